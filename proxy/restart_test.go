@@ -27,9 +27,9 @@ func (r *restartable) start() {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	r.ln = ln
-	r.srv = &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") })}
-	go func() { _ = r.srv.Serve(ln) }()
+	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") })}
+	r.ln, r.srv = ln, srv
+	go func() { _ = srv.Serve(ln) }()
 }
 
 // stop closes the listener too, which the server does not know before Serve has begun.
