@@ -14,7 +14,7 @@ import (
 
 // commandsCommand compares what the commands of each group cost.
 type commandsCommand struct {
-	Groups []string      `placeholder:"GROUP,..." help:"Measure only these: strings, hashes, lists, sets, sorted-sets, bits, scripts, hand-over."`
+	Groups []string      `placeholder:"GROUP" help:"Measure only these: strings, hashes, lists, sets, sorted-sets, bits, scripts, hand-over."`
 	Nodes  []int         `default:"1,3" help:"Numbers of nodes. Redis has a master and replicas, and WAIT 1 after writes."`
 	Shapes []storeShape  `default:"50,50x16" help:"Loads: clients, or clients x pipeline."`
 	Rounds int           `default:"3" help:"Rounds of each system and load, in turn."`

@@ -25,7 +25,7 @@ const idleFor = 2 * time.Second
 
 // watchIdle measures what the system takes without clients, such as for heartbeats.
 func (s *commandSystem) watchIdle(ctx context.Context) error {
-	before, err := s.cpu()
+	before, err := cpuTime(s.nodes)
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func (s *commandSystem) watchIdle(ctx context.Context) error {
 	if err := sleep(ctx, idleFor); err != nil {
 		return err
 	}
-	after, err := s.cpu()
+	after, err := cpuTime(s.nodes)
 	s.idle = float64(after-before) / float64(time.Since(began))
 	return err
 }
@@ -107,18 +107,6 @@ func (s commandSystem) stop(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// cpu returns the processor time of all nodes so far.
-func (s commandSystem) cpu() (sum time.Duration, err error) {
-	for _, n := range s.nodes {
-		t, err := n.CPUTime()
-		if err != nil {
-			return 0, err
-		}
-		sum += t
-	}
-	return sum, nil
-}
-
 // commandRound is what one round took.
 type commandRound struct {
 	Ops int64         `json:"ops"`
@@ -147,7 +135,7 @@ func (s commandSystem) measure(ctx context.Context, l commandLoad, sh storeShape
 	if l.writes {
 		replicas = s.replicas
 	}
-	before, err := s.cpu()
+	before, err := cpuTime(s.nodes)
 	if err != nil {
 		return r, err
 	}
@@ -170,7 +158,7 @@ func (s commandSystem) measure(ctx context.Context, l commandLoad, sh storeShape
 	if err != nil {
 		return r, err
 	}
-	after, err := s.cpu()
+	after, err := cpuTime(s.nodes)
 	r.CPU = max(after-before-time.Duration(s.idle*float64(r.For)), 0)
 	return r, err
 }

@@ -11,7 +11,7 @@ import (
 
 // commitCommand counts what one write costs.
 type commitCommand struct {
-	Only   []string      `placeholder:"SYSTEM,..." help:"Count only these: pingd, etcd, redis-wait, redis-alone."`
+	Only   []string      `placeholder:"SYSTEM" help:"Count only these: pingd, etcd, redis-wait, redis-alone."`
 	Shapes []storeShape  `default:"1,50" help:"Loads: clients, or clients x pipeline."`
 	Round  time.Duration `default:"2s" help:"Time counted, of each system and shape."`
 	Log    []string      `name:"log-store" default:"wal,bolt" help:"pingd's --log-store; several are systems of their own."`
@@ -92,8 +92,8 @@ func (c *commitCommand) count(ctx context.Context, dir string, s storeSystem, sh
 		return costs, err
 	}
 	defer func() { _, _ = end() }() // on an error
-	for _, pid := range s.pids() {
-		t, err := traceDisk(ctx, dir, pid)
+	for _, node := range s.nodes {
+		t, err := traceDisk(ctx, dir, node.PID())
 		if err != nil {
 			return f, err
 		}

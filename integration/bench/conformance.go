@@ -13,7 +13,7 @@ import (
 
 // conformanceCommand checks the demands of the RFCs on every proxy.
 type conformanceCommand struct {
-	Only []string `placeholder:"PROXY,..." help:"Ask only these: pingd, pingd-goroutines, haproxy, nginx, caddy."`
+	Only []string `placeholder:"PROXY" help:"Ask only these: pingd, pingd-goroutines, haproxy, nginx, caddy."`
 }
 
 // Validate refuses unknown proxies.

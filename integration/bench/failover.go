@@ -15,7 +15,7 @@ import (
 
 // failoverCommand measures how long writes fail when the leader is lost.
 type failoverCommand struct {
-	Only      []string      `placeholder:"SYSTEM,..." help:"Measure only these: pingd, redis-sentinel."`
+	Only      []string      `placeholder:"SYSTEM" help:"Measure only these: pingd, redis-sentinel."`
 	Faults    []string      `default:"kill,terminate,pause" help:"What happens to the leader: kill (SIGKILL), terminate (SIGTERM), pause (SIGSTOP, then SIGCONT)."`
 	Rounds    int           `default:"5" help:"Rounds of each fault and system, in turn."`
 	Every     time.Duration `default:"5ms" help:"Between the writes of the one client (0: the next at once)."`

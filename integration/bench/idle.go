@@ -18,7 +18,7 @@ import (
 
 // idleCommand compares what idle systems cost.
 type idleCommand struct {
-	Only   []string      `placeholder:"SYSTEM,..." help:"Measure only these: stores, stack, etcd, redis."`
+	Only   []string      `placeholder:"SYSTEM" help:"Measure only these: stores, stack, etcd, redis."`
 	Rounds int           `default:"5" help:"Rounds of each system, in turn."`
 	Round  time.Duration `default:"3s" help:"Time measured in a round."`
 	Settle time.Duration `default:"10s" help:"Time between the start of the systems and the first round."`

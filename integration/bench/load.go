@@ -26,7 +26,7 @@ type loadCommand struct {
 	Stores       int           `default:"3" help:"With --cluster: stores."`
 	Counters     int           `default:"3" help:"With --cluster: counters."`
 	Proxies      int           `default:"2" help:"With --cluster: proxies."`
-	Fault        []loadFault   `placeholder:"FAULT,..." help:"With --cluster, evenly spread over the time: kill-leader, pause-leader, stop-leader (SIGTERM), kill-counter, stop-counter, none."`
+	Fault        []loadFault   `placeholder:"FAULT" help:"With --cluster, evenly spread over the time: kill-leader, pause-leader, stop-leader (SIGTERM), kill-counter, stop-counter, none."`
 	PauseFor     time.Duration `default:"4s" help:"How long pause-leader lasts."`
 	RestartAfter time.Duration `default:"2s" help:"How long after a fault a process that it ended is started again."`
 }

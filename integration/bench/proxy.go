@@ -16,7 +16,7 @@ import (
 
 // proxyCommand compares proxies that serve the same backends.
 type proxyCommand struct {
-	Only     []string      `placeholder:"PROXY,..." help:"Measure only these: pingd, pingd-log, pingd-full (log, rate limit, cookie and routes), pingd-goroutines, haproxy, nginx, caddy."`
+	Only     []string      `placeholder:"PROXY" help:"Measure only these: pingd, pingd-log, pingd-full (log, rate limit, cookie and routes), pingd-goroutines, haproxy, nginx, caddy."`
 	Shapes   []proxyShape  `default:"idle:10000,get:1,get:8,get:64,get:512,large:64,post:64,new:64,tls:64,h2:64,shake:8,again:8,join:50,slow:5000" placeholder:"KIND:CLIENTS,..." help:"Loads, one after the other: get (small answers), large (64 KiB), post (15 KiB up), new (a connection each), tls (small answers over TLS), h2 (over HTTP/2), shake and again (a TLS connection each; again: resumed), join (64 clients over TLS beside so many new ones a second), idle, slow (quick clients beside slow ones)."`
 	Beside   string        `placeholder:"PATH" help:"Measure this pingd, too, such as the last release."`
 	PHP      bool          `help:"Compare pingd and nginx in front of php-fpm, whose script prints a line, for example with --shapes=get:16,get:64."`

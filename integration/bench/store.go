@@ -15,12 +15,13 @@ import (
 
 // storeCommand compares how many writes per second the systems commit.
 type storeCommand struct {
-	Only   []string      `placeholder:"SYSTEM,..." help:"Measure only these: pingd, etcd, redis-wait, redis-alone."`
+	Only   []string      `placeholder:"SYSTEM" help:"Measure only these: pingd, etcd, redis-wait, redis-alone."`
 	Shapes []storeShape  `default:"1,50,200,50x16" help:"Loads: clients, or clients x pipeline."`
 	Rounds int           `default:"3" help:"Rounds of each system and shape, in turn."`
 	Round  time.Duration `default:"1500ms" help:"Time measured in a round."`
 	Warm   time.Duration `default:"300ms" help:"Time before it."`
 	Log    []string      `name:"log-store" default:"wal" help:"pingd's --log-store; several are measured as systems of their own."`
+	Beside []string      `placeholder:"PATH" help:"Also measure these programs of pingd, such as the last release."`
 }
 
 // Validate refuses unknown systems.
@@ -39,14 +40,16 @@ func (c *storeCommand) Validate() error {
 
 // storeFigure is one system under one shape.
 type storeFigure struct {
-	Shape  string           `json:"shape"`
-	System string           `json:"system"`
-	Ops    float64          `json:"ops"` // medians over the rounds
-	P50    float64          `json:"p50_ms"`
-	P99    float64          `json:"p99_ms"`
-	Spread float64          `json:"spread"` // of ops
-	Ratio  float64          `json:"first_to_this"`
-	Rounds []loadgen.Result `json:"rounds"`
+	Shape    string           `json:"shape"`
+	System   string           `json:"system"`
+	Ops      float64          `json:"ops"` // medians over the rounds
+	P50      float64          `json:"p50_ms"`
+	P99      float64          `json:"p99_ms"`
+	Spread   float64          `json:"spread"` // of ops
+	Ratio    float64          `json:"first_to_this"`
+	CPU      float64          `json:"cpu_us"` // of all nodes, for one operation
+	CPURatio float64          `json:"cpu_first_to_this"`
+	Rounds   []loadgen.Result `json:"rounds"`
 }
 
 // storeReport is the result of store.
@@ -86,14 +89,15 @@ func (c *storeCommand) Run(ctx context.Context, env *session) error {
 // affects all of them.
 func (c *storeCommand) measure(ctx context.Context, env *session, systems []storeSystem, sh storeShape) ([]storeFigure, error) {
 	rounds := make([][]loadgen.Result, len(systems))
+	costs := make([][]float64, len(systems))
 	for r := range c.Rounds {
 		for i, s := range systems {
-			result, err := s.round(ctx, sh, c.Warm, c.Round)
+			result, cost, err := c.round(ctx, s, sh)
 			if err != nil {
 				return nil, fmt.Errorf("%s, %s clients, round %d: %w", s.name, sh, r+1, err)
 			}
 			env.Log.Info("round", "system", s.name, "clients", sh.String(), "round", r+1, "ops", int(result.Ops), "p50_ms", result.P50)
-			rounds[i] = append(rounds[i], result)
+			rounds[i], costs[i] = append(rounds[i], result), append(costs[i], cost)
 		}
 	}
 	ops := func(i int) []float64 { return column(rounds[i], func(r loadgen.Result) float64 { return r.Ops }) }
@@ -104,9 +108,23 @@ func (c *storeCommand) measure(ctx context.Context, env *session, systems []stor
 			P50:    loadgen.Median(column(rounds[i], func(r loadgen.Result) float64 { return r.P50 })),
 			P99:    loadgen.Median(column(rounds[i], func(r loadgen.Result) float64 { return r.P99 })),
 			Spread: loadgen.Spread(ops(i)), Ratio: loadgen.Ratio(ops(0), ops(i)), Rounds: rounds[i],
+			CPU: loadgen.Median(costs[i]), CPURatio: loadgen.Ratio(costs[0], costs[i]),
 		})
 	}
 	return figures, nil
+}
+
+// round measures one round. cost is the processor time of an operation in microseconds.
+func (c *storeCommand) round(ctx context.Context, s storeSystem, sh storeShape) (result loadgen.Result, cost float64, err error) {
+	before, err := cpuTime(s.nodes)
+	if err != nil {
+		return result, 0, err
+	}
+	if result, err = s.round(ctx, sh, c.Warm, c.Round); err != nil {
+		return result, 0, err
+	}
+	after, err := cpuTime(s.nodes)
+	return result, commandRound{Ops: int64(result.All), CPU: after - before}.cost(), err
 }
 
 // column returns one figure of every round.
@@ -127,10 +145,10 @@ func (r *storeReport) print(env *session) error {
 		fmt.Fprintln(env.Stdout, note)
 	}
 	first := r.Figures[0].System
-	t := table{Head: []string{"clients", "system", "op/s", "p50 ms", "p99 ms", "spread", first + " / it"}}
+	t := table{Head: []string{"clients", "system", "op/s", "p50 ms", "p99 ms", "spread", first + " / it", "CPU µs", first + " / it"}}
 	for _, f := range r.Figures {
 		t.Add(f.Shape, f.System, formatRate(f.Ops), formatMillis(f.P50), formatMillis(f.P99),
-			fmt.Sprintf("%.0f %%", 100*f.Spread), fmt.Sprintf("%.2f", f.Ratio))
+			fmt.Sprintf("%.0f %%", 100*f.Spread), fmt.Sprintf("%.2f", f.Ratio), fmt.Sprintf("%.1f", f.CPU), fmt.Sprintf("%.2f", f.CPURatio))
 	}
 	return t.Write(env.Stdout)
 }

@@ -25,17 +25,32 @@ type storeSystem struct {
 	name  string
 	note  string // what exactly is measured
 	round func(ctx context.Context, sh storeShape, warm, takes time.Duration) (loadgen.Result, error)
-	pids  func() []int // of its nodes, the leader first where that is known
+	nodes []storeNode // the leader first where that is known
 }
 
-// pids returns a function that lists the process IDs of nodes.
-func pids[P interface{ PID() int }](nodes ...P) func() []int {
-	return func() (list []int) {
-		for _, n := range nodes {
-			list = append(list, n.PID())
-		}
-		return list
+// storeNode is a process of a system.
+type storeNode interface {
+	PID() int
+	CPUTime() (time.Duration, error)
+}
+
+func storeNodes[N storeNode](nodes ...N) (list []storeNode) {
+	for _, n := range nodes {
+		list = append(list, n)
 	}
+	return list
+}
+
+// cpuTime returns the processor time of all nodes so far.
+func cpuTime[N storeNode](nodes []N) (sum time.Duration, err error) {
+	for _, n := range nodes {
+		t, err := n.CPUTime()
+		if err != nil {
+			return 0, err
+		}
+		sum += t
+	}
+	return sum, nil
 }
 
 // start starts the systems asked for, pingd first.
@@ -64,26 +79,44 @@ func (c *storeCommand) start(ctx context.Context, env *session, lab *procs.Lab) 
 }
 
 func (c *storeCommand) startPingd(ctx context.Context, env *session, lab *procs.Lab) ([]storeSystem, error) {
+	own, err := env.Binary(ctx, lab)
+	if err != nil {
+		return nil, err
+	}
 	var systems []storeSystem
-	for _, log := range c.Log {
-		cluster, err := env.StartCluster(ctx, lab, procs.ClusterConfig{
-			Stores: 3, StoreArgs: []string{"--log-store=" + log}, Prefix: log + "-",
-		})
-		if err != nil {
-			return nil, err
+	for i, binary := range append([]string{own}, c.Beside...) {
+		for _, log := range c.Log {
+			name := "pingd-" + log
+			if i > 0 {
+				name = fmt.Sprintf("other%d-%s", i, log)
+			}
+			s, err := startStores(ctx, lab, name, binary, log)
+			if err != nil {
+				return nil, err
+			}
+			systems = append(systems, s)
 		}
-		leader, err := cluster.WaitWhole(ctx)
-		if err != nil {
-			return nil, err
-		}
-		systems = append(systems, storeSystem{
-			name:  "pingd-" + log,
-			note:  "3 nodes, INCR at the leader, on disk on a majority before the answer",
-			round: redisRound(leader.Redis, 0),
-			pids:  pids(leaderFirst(cluster.Stores, leader)...),
-		})
 	}
 	return systems, nil
+}
+
+func startStores(ctx context.Context, lab *procs.Lab, name, binary, log string) (storeSystem, error) {
+	cluster, err := procs.StartCluster(ctx, lab, procs.ClusterConfig{
+		Binary: binary, Stores: 3, StoreArgs: []string{"--log-store=" + log}, Prefix: name + "-",
+	})
+	if err != nil {
+		return storeSystem{}, err
+	}
+	leader, err := cluster.WaitWhole(ctx)
+	if err != nil {
+		return storeSystem{}, err
+	}
+	return storeSystem{
+		name:  name,
+		note:  "3 nodes, INCR at the leader, on disk on a majority before the answer",
+		round: redisRound(leader.Redis, 0),
+		nodes: storeNodes(leaderFirst(cluster.Stores, leader)...),
+	}, nil
 }
 
 // leaderFirst returns nodes with the leader in front.
@@ -115,7 +148,7 @@ func startRedisWait(ctx context.Context, _ *session, lab *procs.Lab) ([]storeSys
 		name:  "redis-wait",
 		note:  "master and 2 replicas, appendfsync always; INCR and WAIT 1 in one write (one WAIT per pipeline); no consensus: a failover may lose acknowledged writes",
 		round: redisRound(g.Servers[0].Addr, 1),
-		pids:  pids(g.Servers...),
+		nodes: storeNodes(g.Servers...),
 	}}, nil
 }
 
@@ -128,7 +161,7 @@ func startRedisAlone(ctx context.Context, _ *session, lab *procs.Lab) ([]storeSy
 		name:  "redis-alone",
 		note:  "one server, appendfsync always; nothing is replicated",
 		round: redisRound(r.Addr, 0),
-		pids:  pids(r),
+		nodes: storeNodes(r),
 	}}, nil
 }
 
@@ -152,7 +185,7 @@ func startEtcd(ctx context.Context, env *session, lab *procs.Lab) ([]storeSystem
 		round: func(ctx context.Context, sh storeShape, warm, takes time.Duration) (loadgen.Result, error) {
 			return etcdRound(ctx, load, e.Endpoints, sh, warm, takes)
 		},
-		pids: pids(e.Members...),
+		nodes: storeNodes(e.Members...),
 	}}, nil
 }
 
@@ -182,5 +215,7 @@ func etcdRound(ctx context.Context, program string, endpoints []string, sh store
 	for _, d := range times {
 		h.Record(d)
 	}
-	return loadgen.NewResult(&h, takes), nil
+	result := loadgen.NewResult(&h, takes)
+	result.All = uint64(result.Ops * (warm + takes).Seconds()) // the program reports the measured time only
+	return result, nil
 }

@@ -13,7 +13,7 @@ import (
 
 // tutorialCommand compares pingd with the stack of separate programs that it replaces.
 type tutorialCommand struct {
-	Only      []string      `placeholder:"STACK,..." help:"Measure only these: tutorial, pingd."`
+	Only      []string      `placeholder:"STACK" help:"Measure only these: tutorial, pingd."`
 	For       time.Duration `default:"8s" help:"How long each round of visits takes."`
 	Clients   []int         `default:"50,1" help:"Concurrent clients of the rounds, the first for the targets."`
 	Rounds    int           `default:"3" help:"Rounds of visits, the stacks in turn."`

@@ -16,7 +16,7 @@ import (
 
 // vipCommand measures how a virtual address moves.
 type vipCommand struct {
-	Only   []string `placeholder:"SYSTEM,..." help:"Measure only these: pingd, keepalived (as installed), keepalived-fast (adverts each 0.1 s)."`
+	Only   []string `placeholder:"SYSTEM" help:"Measure only these: pingd, keepalived (as installed), keepalived-fast (adverts each 0.1 s)."`
 	Faults []string `default:"off,cut,freeze,stop,restart" help:"What happens to the machine with the address: off (power), cut (by the switch, its link stays up), freeze (its processes, for 4 s), stop (SIGTERM), restart (of all machines' processes)."`
 	Rounds int      `default:"3" help:"Rounds of each fault and system, in turn."`
 }
