@@ -221,7 +221,7 @@ func noLeader(st replica.Status) error {
 // Run serves until ctx ends; the package comment shows the order in which it stops.
 // It returns nil after an orderly stop.
 func (n *Node) Run(ctx context.Context) error {
-	// The replica outlives ctx until the server has answered commands in flight.
+	// The replica outlives ctx until the server has answered commands in flight, or these cannot be committed.
 	replicaCtx, stopReplica := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopReplica()
 	// The server outlives it until another node leads.
@@ -233,6 +233,8 @@ func (n *Node) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			n.replica.HandOver(ctx)
 			stopServer()
+			n.replica.AwaitStranded(replicaCtx)
+			stopReplica()
 		case <-serverCtx.Done():
 		}
 		return nil

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"pingd/kv/client"
+	"pingd/kv/replica"
 )
 
 func TestMain(m *testing.M) {
@@ -304,5 +306,40 @@ func TestDiscoverInvalidAnswers(t *testing.T) {
 		}
 		_ = l.Close()
 		conns.Wait()
+	}
+}
+
+// When a whole cluster is stopped, commands do not keep a node until their time for finding a leader is over.
+func TestStopWaitsForNoLeaderThatCannotCome(t *testing.T) {
+	for name, ended := range map[string]int{"the others have ended": 2, "the other one stops too": 1} {
+		t.Run(name, func(t *testing.T) {
+			nodes, stops := cluster(t, 3)
+			last := nodes[2]
+			until(t, "answers of all nodes", func() bool {
+				return !slices.ContainsFunc(last.Replica().Status().Members, func(m replica.Member) bool { return m.Applied == 0 })
+			})
+			for _, n := range nodes[1:] {
+				n.Replica().HandOver(t.Context()) // all get the signal at once
+			}
+			stop := func(list []func() error) {
+				for _, stop := range list {
+					if err := stop(); err != nil {
+						t.Error(err)
+					}
+				}
+			}
+			stop(stops[:ended])
+			received := func() int64 { return last.Status().(Status).Redis.BytesIn }
+			c, before := dial(t, last), received()
+			if _, err := io.WriteString(c, "INCR n\r\n"); err != nil {
+				t.Fatal(err)
+			}
+			until(t, "the command", func() bool { return received() > before })
+			stop(stops[2:])
+			if reply, err := c.r.ReadString('\n'); reply != "-"+replica.ErrClosed.Error()+"\r\n" {
+				t.Errorf("%q, %v", reply, err)
+			}
+			stop(stops[ended:2])
+		})
 	}
 }

@@ -63,6 +63,7 @@ type Replica struct {
 	diskHangs  atomic.Bool            // a write to this node's disk does not return
 	yields     atomic.Bool            // see Yield
 	stops      atomic.Bool            // see HandOver
+	stranded   atomic.Bool            // see AwaitStranded
 	shorten    atomic.Bool            // see ShortenLog
 
 	// Set by Run: ctx ends when the node stops working. That is after Run's own context

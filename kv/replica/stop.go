@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -42,20 +43,39 @@ func (r *Replica) majorityRuns() bool {
 	return n-gone > n/2
 }
 
+// mayCommit reports whether commands may yet be committed while this node stops: a majority runs, and
+// one of it leads or may be elected.
+func (r *Replica) mayCommit() bool {
+	return r.majorityRuns() && (r.route().Self || slices.ContainsFunc(r.members.Others(), func(s raft.Server) bool {
+		seen, _ := r.prober.LastSeen(string(s.ID))
+		return s.Suffrage == raft.Voter && !r.prober.Disconnected(string(s.ID)) && (!seen.State.Stops || seen.State.IsLeader)
+	}))
+}
+
 // endedAfter is how long the connections to other nodes have to be lost before these count as ended:
 // a broken connection is replaced sooner.
 const endedAfter = 2 * membership.ProbeInterval
 
-// drain waits for commands in flight, unless too few nodes are left to commit them.
+// AwaitStranded waits, after HandOver, until ctx ends or no command can be committed any more, as when the
+// whole cluster is stopped.
+func (r *Replica) AwaitStranded(ctx context.Context) {
+	r.awaitUnlessStranded(ctx, func() bool { return false })
+}
+
+// drain waits for commands in flight.
 func (r *Replica) drain(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainWait)
 	defer cancel()
-	ran := time.Now()
-	for !r.proposer.Idle() && ctx.Err() == nil && time.Since(ran) < endedAfter {
-		if r.majorityRuns() {
-			ran = time.Now()
+	r.awaitUnlessStranded(ctx, r.proposer.Idle)
+}
+
+func (r *Replica) awaitUnlessStranded(ctx context.Context, done func() bool) {
+	for able := time.Now(); !done() && !r.stranded.Load() && ctx.Err() == nil; pause(ctx, time.Millisecond) {
+		if r.mayCommit() {
+			able = time.Now()
+		} else if time.Since(able) >= endedAfter {
+			r.stranded.Store(true)
 		}
-		pause(ctx, time.Millisecond)
 	}
 }
 
