@@ -60,10 +60,19 @@ func (s *spareFiles) Create(dir, name string, size uint64) (types.WritableFile, 
 			continue
 		}
 		if file, ok := f.(*fs.File); ok && err == nil {
-			return &newFile{File: &file.File, dir: s.dir}, nil
+			return &segmentFile{File: &file.File, dir: s.dir}, nil
 		}
 		return f, err
 	}
+}
+
+// OpenWriter implements types.VFS.
+func (s *spareFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
+	f, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	return &segmentFile{File: f, dir: s.dir}, nil
 }
 
 // Delete implements types.VFS.
@@ -80,20 +89,5 @@ func (s *spareFiles) Close() error {
 		err = errors.Join(err, f.Close())
 	}
 	s.spares = nil
-	return err
-}
-
-// newFile is a file whose name reaches the disk with the first Sync.
-type newFile struct {
-	*os.File
-	dir *os.File // nil after that
-}
-
-// Sync implements types.WritableFile.
-func (f *newFile) Sync() error {
-	err := f.File.Sync()
-	if err == nil && f.dir != nil {
-		err, f.dir = f.dir.Sync(), nil
-	}
 	return err
 }
