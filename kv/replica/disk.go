@@ -19,8 +19,8 @@ const diskFloor = logstore.SegmentBytes + 16<<20
 
 // watchDisk watches the disk until ctx ends. While a write to the log hangs this node
 // cannot lead, so it sends no heartbeats (hashicorp/raft#503). If one hangs for too
-// long, the node ends. A leader whose disk is nearly full hands its leadership over to
-// a node with space.
+// long, the node ends. A leader whose disk is nearly full or slow hands its leadership
+// over to a node with a better one.
 func (r *Replica) watchDisk(ctx context.Context) {
 	var handed time.Time
 	var write writeClock
@@ -42,11 +42,8 @@ func (r *Replica) watchDisk(ctx context.Context) {
 		if r.engine.OverLimit() {
 			r.proposer.Wake() // the limit may have been lowered
 		}
-		if (r.space.isLow() || r.yields.Load()) && r.route().Self && time.Since(handed) > handOverInterval {
-			if to, ok := r.voterWithSpace(); ok {
-				handed = time.Now()
-				r.handOver(ctx, to)
-			}
+		if r.route().Self && time.Since(handed) > handOverInterval && r.giveWay(ctx) {
+			handed = time.Now()
 		}
 	}
 }
@@ -68,25 +65,6 @@ func (w *writeClock) takes(now time.Time, busy time.Duration) time.Duration {
 	}
 	w.looked, w.busy = now, busy
 	return max(0, busy-w.absent)
-}
-
-// handOverInterval is the time between two tries to hand leadership over because of a
-// full disk, or because this node yields.
-const handOverInterval = 5 * time.Second
-
-// voterWithSpace returns a live voter that has disk space, does not yield and has nearly caught up.
-func (r *Replica) voterWithSpace() (name string, ok bool) {
-	commit := r.commitIndex()
-	for _, s := range r.members.Servers() {
-		if s.Suffrage != raft.Voter || string(s.ID) == r.cfg.Name {
-			continue
-		}
-		seen, known := r.prober.LastSeen(string(s.ID))
-		if known && r.prober.SilentFor(string(s.ID)) == 0 && !seen.State.LowDisk && !seen.State.Yields && seen.State.Applied+nearlyCaughtUp > commit {
-			return string(s.ID), true
-		}
-	}
-	return "", false
 }
 
 // updateRefusal decides whether this node, as the leader, refuses writes that may grow

@@ -310,7 +310,7 @@ func (r *Replica) startElection(l followedLeader) error {
 		return errNotFollowing
 	}
 	self := transport.Target(r.cfg.Name, r.cfg.Self.Raft)
-	if err := r.raftTransport.NetworkTransport.TimeoutNow(raft.ServerID(r.cfg.Name), self, r.timeoutNow(), &raft.TimeoutNowResponse{}); err != nil {
+	if err := r.raftTransport.Network.TimeoutNow(raft.ServerID(r.cfg.Name), self, r.timeoutNow(), &raft.TimeoutNowResponse{}); err != nil {
 		return fmt.Errorf("start an election: %w", err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -49,6 +50,7 @@ type Replica struct {
 	failed       chan error    // why the node has to end; of capacity 1
 	publish      atomic.Pointer[func(channel, payload []byte) int64]
 	server       atomic.Pointer[ServerHooks]
+	syncs        syncWindow
 	snapshots    sync.Mutex    // held while one is taken
 	reloading    sync.Mutex    // held while Raft's configuration changes
 	transfers    chan struct{} // holds one while this node hands its leadership over
@@ -144,7 +146,10 @@ func (r *Replica) assemble() (err error) {
 	if r.metrics, err = newMetrics(cfg.Metrics, r.Status); err != nil {
 		return err
 	}
-	r.store.OnSync(r.metrics.observeSync)
+	r.store.OnSync(func(took time.Duration) {
+		r.metrics.observeSync(took)
+		r.syncs.observe(took)
+	})
 	return nil
 }
 

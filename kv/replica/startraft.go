@@ -23,7 +23,7 @@ func (r *Replica) startRaft() error {
 	conf.ElectionTimeout = r.cfg.ElectionTimeout
 	conf.LeaderLeaseTimeout = r.cfg.ElectionTimeout
 	conf.CommitTimeout = r.cfg.CommitTimeout
-	conf.MaxAppendEntries = 64
+	conf.MaxAppendEntries = requestEntries
 	conf.ShutdownOnRemove = false
 	// This package takes snapshots by bytes of log, because entries are batches of any
 	// size.
@@ -37,12 +37,10 @@ func (r *Replica) startRaft() error {
 		return err
 	}
 	trans := transport.NewRaftTransport(transport.RaftConfig{
-		Network: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-			Stream: r.bus.Stream(r.cfg.Self.Raft, delay), MaxPool: transport.RaftPool, Timeout: raftTimeout, Logger: r.raftLog,
-		}),
-		Ctx: r.ctx, OnCandidate: r.followWinner, OnHeartbeat: r.readIndex.heartbeatAccepted, Replicates: r.replicates,
+		Network: r.bus.Network(r.cfg.Self.Raft, delay, raftTimeout, r.raftLog),
+		Ctx:     r.ctx, OnCandidate: r.followWinner, OnHeartbeat: r.readIndex.heartbeatAccepted, Replicates: r.replicates,
 		DiskHangs: r.diskHangs.Load, StandsBack: r.standsBack, Clock: r.cfg.Clock, Resolve: r.members.Resolve, Spawn: r.spawn,
-		OnDisk: r.store.Logs.OnDisk, OnIdle: r.paceCommits,
+		OnDisk: r.store.Logs.OnDisk, OnIdle: r.paceCommits, Fill: r.fillRequest,
 	})
 	r.raftTransport = trans
 	if err := r.bootstrap(conf, trans); err != nil {

@@ -123,6 +123,7 @@ func (r *Replica) state() membership.NodeState {
 		LowDisk: r.space.isLow(), Incarnation: r.incarnation, LeaseReads: r.cfg.LeaseReads, Yields: r.yields.Load(), Stops: r.stops.Load(),
 		Clock: r.cfg.Now().UnixMilli(),
 	}
+	s.Sync, _ = r.syncs.usual()
 	if to := r.route(); to.Self {
 		// Before an entry of its term is applied, a leader's commit index may lag
 		// behind what earlier leaders acknowledged.

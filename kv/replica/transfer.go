@@ -70,7 +70,10 @@ func (r *Replica) transferTo(ctx context.Context, node *raft.Raft, to raft.Serve
 	if err := r.awaitLog(ctx, node, to, nearlyCaughtUp); err != nil {
 		return err
 	}
-	release := r.proposer.Hold(ctx)
+	// An entry that takes longer waits for this node's disk. It has been sent, and the next leader commits it.
+	appended, cancel := context.WithTimeout(ctx, transferTry/2)
+	defer cancel()
+	release := r.proposer.Hold(appended)
 	defer release()
 	defer context.AfterFunc(ctx, release)() // TimeoutNow may take longer
 	if err := r.awaitLog(ctx, node, to, 0); err != nil {

@@ -4,6 +4,10 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"github.com/hashicorp/raft"
+
+	"pingd/kv/replica/membership"
 )
 
 // Yield says whether this node leaves the leadership to others (Redis setting replica-priority 0).
@@ -25,20 +29,57 @@ func (r *Replica) standsBack(handed bool) bool {
 	return r.yields.Load() && !handed && node != nil && time.Since(node.LastContact()) < yieldElections*r.cfg.ElectionTimeout
 }
 
-// handOver tries to give the leadership to the named node, because of a full disk or because this
-// node yields.
-func (r *Replica) handOver(ctx context.Context, to string) {
-	level, why := slog.LevelWarn, "disk is nearly full"
-	if !r.space.isLow() {
+// handOverInterval is the time between two tries of giveWay.
+const handOverInterval = 5 * time.Second
+
+// giveWay tries to hand the leadership over if this node's disk is nearly full or slow, or this node yields,
+// and another one is fit to lead.
+func (r *Replica) giveWay(ctx context.Context) (tried bool) {
+	var to, why string
+	level := slog.LevelWarn
+	sync, slow := r.syncs.usual()
+	switch {
+	case r.space.isLow():
+		to, tried = r.fitVoter()
+		why = "disk is nearly full"
+	case r.yields.Load():
+		to, tried = r.fitVoter()
 		level, why = slog.LevelInfo, "this node leaves the leadership to others (replica-priority 0)"
+	case slow:
+		to, tried = r.fasterVoter(sync)
+		why = "disk is slow"
 	}
-	// Raft does not answer while the disk hangs.
-	try, cancel := context.WithTimeout(ctx, transferWait)
-	err := r.transferAsLeader(try, to)
-	cancel()
-	if err != nil {
-		r.log.Warn(why+"; could not hand leadership over", "to", to, "free_bytes", r.space.freeBytes(), "err", err)
+	if !tried {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, transferWait) // Raft does not answer while the disk hangs
+	defer cancel()
+	log := r.log.With("to", to, "free_bytes", r.space.freeBytes(), "write_takes", sync.Round(100*time.Microsecond))
+	if err := r.transferAsLeader(ctx, to); err != nil {
+		log.Warn(why+"; could not hand leadership over", "err", err)
 	} else {
-		r.log.Log(ctx, level, why+"; handed leadership over", "to", to, "free_bytes", r.space.freeBytes())
+		log.Log(ctx, level, why+"; handed leadership over")
 	}
+	return true
+}
+
+// fitVoter returns a live voter that may lead.
+func (r *Replica) fitVoter() (name string, ok bool) {
+	for _, s := range r.members.Others() {
+		if state, live := r.liveVoter(s); live && r.mayLead(state) {
+			return string(s.ID), true
+		}
+	}
+	return "", false
+}
+
+// mayLead reports whether a voter has disk space, does not yield and has nearly caught up.
+func (r *Replica) mayLead(s membership.NodeState) bool {
+	return !s.LowDisk && !s.Yields && s.Applied+nearlyCaughtUp > r.commitIndex()
+}
+
+// liveVoter returns the state of another member, and whether it votes and answers.
+func (r *Replica) liveVoter(s raft.Server) (membership.NodeState, bool) {
+	seen, known := r.prober.LastSeen(string(s.ID))
+	return seen.State, known && s.Suffrage == raft.Voter && r.prober.SilentFor(string(s.ID)) == 0
 }

@@ -1,6 +1,9 @@
 package membership
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"time"
+)
 
 // NodeState is what a node reports about itself. A later version may append fields to
 // the encoding: earlier ones ignore them.
@@ -15,8 +18,9 @@ type NodeState struct {
 	Leader     string // the leader that the node follows, and its bus address; empty if there is none
 	Addr       string
 
-	Incarnation uint64 // of the node's process; 0: not reported, by an earlier version
-	Clock       int64  // its wall clock in Unix milliseconds; 0: not reported
+	Incarnation uint64        // of the node's process; 0: not reported, by an earlier version
+	Clock       int64         // its wall clock in Unix milliseconds; 0: not reported
+	Sync        time.Duration // how long a sync of its disk takes now; 0: not reported
 }
 
 const (
@@ -55,7 +59,8 @@ func (s *NodeState) Append(dst []byte) []byte {
 		dst = append(binary.AppendUvarint(dst, uint64(len(t))), t...)
 	}
 	dst = binary.AppendUvarint(dst, s.Incarnation)
-	return binary.AppendVarint(dst, s.Clock)
+	dst = binary.AppendVarint(dst, s.Clock)
+	return binary.AppendVarint(dst, int64(s.Sync))
 }
 
 // ParseNodeState decodes a state. The first version wrote only the four numbers.
@@ -81,9 +86,13 @@ func ParseNodeState(b []byte) (s NodeState, ok bool) {
 		}
 		*t, b = string(b[n:n+int(size)]), b[n+int(size):]
 	}
-	// Both are 0 if nothing is left.
-	if s.Incarnation, n = binary.Uvarint(b); n > 0 {
-		s.Clock, _ = binary.Varint(b[n:])
+	// These are 0 if nothing is left.
+	s.Incarnation, n = binary.Uvarint(b)
+	for _, v := range []*int64{&s.Clock, (*int64)(&s.Sync)} {
+		if n > 0 {
+			b = b[n:]
+			*v, n = binary.Varint(b)
+		}
 	}
 	return s, true
 }

@@ -24,7 +24,7 @@ func TestNodeStateRoundTrip(t *testing.T) {
 			Term: n.Draw(t, "term"), Last: n.Draw(t, "last"), Commit: n.Draw(t, "commit"), Applied: n.Draw(t, "applied"),
 			LowDisk: rapid.Bool().Draw(t, "low"), IsLeader: rapid.Bool().Draw(t, "leads"), LeaseReads: rapid.Bool().Draw(t, "leases"),
 			Leader: rapid.StringN(0, 60, 200).Draw(t, "leader"), Addr: rapid.StringN(0, 60, 200).Draw(t, "addr"),
-			Incarnation: n.Draw(t, "incarnation"), Clock: rapid.Int64().Draw(t, "clock"),
+			Incarnation: n.Draw(t, "incarnation"), Clock: rapid.Int64().Draw(t, "clock"), Sync: time.Duration(rapid.Int64().Draw(t, "sync")),
 		}
 		b := s.Append(nil)
 		got, ok := ParseNodeState(b)
@@ -35,7 +35,7 @@ func TestNodeStateRoundTrip(t *testing.T) {
 			t.Fatalf("with appended fields: %+v, %v", longer, ok)
 		}
 		numbers := (&NodeState{Term: s.Term, Last: s.Last, Commit: s.Commit, Applied: s.Applied}).Append(nil)
-		if got, ok := ParseNodeState(numbers[:len(numbers)-5]); !ok || got.Applied != s.Applied || got.Leader != "" {
+		if got, ok := ParseNodeState(numbers[:len(numbers)-6]); !ok || got.Applied != s.Applied || got.Leader != "" {
 			t.Fatalf("from the first version: %+v, %v", got, ok)
 		}
 	})

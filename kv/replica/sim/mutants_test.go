@@ -62,7 +62,7 @@ var mutants = []mutant{
 		{"kv/replica/status.go", "= of == s.Term, r.cfg.Name", "= of <= s.Term, r.cfg.Name"},
 	}},
 	{"heartbeats take Raft's fast path", []edit{
-		{"kv/replica/transport/raft.go", "func (t *RaftTransport) SetHeartbeatHandler(func(raft.RPC)) {}", "func (t *RaftTransport) SetHeartbeatHandler(f func(raft.RPC)) { t.NetworkTransport.SetHeartbeatHandler(f) }"},
+		{"kv/replica/transport/raft.go", "func (t *RaftTransport) SetHeartbeatHandler(func(raft.RPC)) {}", "func (t *RaftTransport) SetHeartbeatHandler(f func(raft.RPC)) { t.Network.SetHeartbeatHandler(f) }"},
 	}},
 	{"the log is not synced before it counts", []edit{
 		{

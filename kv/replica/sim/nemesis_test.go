@@ -110,6 +110,7 @@ var faults = []fault{
 	{name: "old image", do: restoreImage},
 	{name: "copied directory", last: 3 * time.Second, do: copyDirectory},
 	{name: "replaced machine", last: 3 * time.Second, do: replaceMachine},
+	{name: "slow disk", last: 3 * time.Second, do: slowDisk},
 }
 
 func partition(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
@@ -267,6 +268,13 @@ func hang(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
 	v.disk.freeze()
 	return v.disk.thaw, v.name
+}
+
+func slowDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
+	v, sync := w.victim(rng), pick[time.Duration](rng, 110, 250, 800)*time.Millisecond
+	d := v.disk
+	d.slowDown(sync)
+	return func() { d.slowDown(w.plan.sync) }, fmt.Sprintf("a sync of %s takes %s", v.name, sync)
 }
 
 func failDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {

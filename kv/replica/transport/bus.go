@@ -171,8 +171,8 @@ func (b *Bus) serveConn(ctx context.Context, c net.Conn, handshake *socket.Slot)
 		b.cfg.Logger.Log(ctx, level, "refused bus connection", "remote", c.RemoteAddr().String(), "peer", peer.Name, "err", err)
 		return
 	}
-	if p == Raft {
-		if !b.cfg.Clear(ctx, peer.Name) || !b.passToRaft(c) {
+	if p.ofRaft() {
+		if !b.cfg.Clear(ctx, peer.Name) || !b.passToRaft(c, p) {
 			b.closeConn(c)
 		}
 		return
@@ -205,7 +205,7 @@ func (b *Bus) admit(peer Identity, p Purpose) byte {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if p == Raft && (b.raftFrom.IsZero() || time.Now().Before(b.raftFrom)) {
+	if p.ofRaft() && (b.raftFrom.IsZero() || time.Now().Before(b.raftFrom)) {
 		return statusRefused
 	}
 	return statusOK
@@ -217,7 +217,9 @@ func (b *Bus) Dial(ctx context.Context, addr string, p Purpose) (net.Conn, Ident
 	for i, secret := range b.cfg.Secrets { // the other node may not know the first one yet
 		c, peer, err := b.dial(ctx, addr, secret, p)
 		if !errors.Is(err, ErrSecret) || i == len(b.cfg.Secrets)-1 {
-			b.warnPermanent(ctx, addr, err)
+			if p != Replication { // older nodes refuse it, and other causes show on Raft connections too
+				b.warnPermanent(ctx, addr, err)
+			}
 			return c, peer, err
 		}
 	}

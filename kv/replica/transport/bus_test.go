@@ -72,6 +72,8 @@ func TestHandshake(t *testing.T) {
 		{"forward between clusters", "s", "s", "other", Forward, ErrCluster},
 		{"forward without a cluster", "s", "s", "", Forward, ErrCluster},
 		{"raft before raft runs", "s", "s", "c", Raft, ErrRefused},
+		{"replication before raft runs", "s", "s", "c", Replication, ErrRefused},
+		{"replication between clusters", "s", "s", "other", Replication, ErrCluster},
 		{"wrong secret", "s", "S", "c", Control, ErrSecret},
 		{"only the listener has a secret", "", "s", "c", Control, ErrSecret},
 		{"only the dialer has a secret", "s", "", "c", Control, ErrSecret},
@@ -266,7 +268,7 @@ func TestOtherNodeAtAddress(t *testing.T) {
 	if cl, err := links.Get(testContext(t), "", addr); err != nil || cl.Peer.Name != "two" {
 		t.Errorf("any node: %v", err)
 	}
-	s, in := b.Stream("one:1", 0), other.Stream("two:2", 0)
+	s, in := b.stream("one:1", 0), other.stream("two:2", 0)
 	got := make(chan error, 1)
 	go func() { // the refused connection arrives first
 		for range 2 {
@@ -331,7 +333,7 @@ func dialStream(s raft.StreamLayer, to raft.ServerAddress) (net.Conn, error) {
 func TestRaftStreams(t *testing.T) {
 	b1, _ := start(t, Identity{"c", "one", "1"}, "s")
 	b2, addr := start(t, Identity{"c", "two", "2"}, "s")
-	s1, s2 := b1.Stream("one:1", 0), b2.Stream("two:2", 0)
+	s1, s2 := b1.stream("one:1", 0), b2.stream("two:2", 0)
 	if s2.Addr().String() != "two:2" || s2.Addr().Network() != "tcp" {
 		t.Fatal(s2.Addr())
 	}
@@ -366,7 +368,7 @@ func TestRaftStreamDelay(t *testing.T) {
 	b2, addr := start(t, Identity{"c", "two", "2"}, "s")
 	const wait = 300 * time.Millisecond
 	began := time.Now()
-	s1, s2 := b1.Stream("one:1", 0), b2.Stream("two:2", wait)
+	s1, s2 := b1.stream("one:1", 0), b2.stream("two:2", wait)
 	refused := 0
 	accepted := make(chan error, 1)
 	go func() {

@@ -18,6 +18,7 @@
 // dialer's: a proof of the listener would let anybody who gets it test guesses of the secret.
 // Nothing is encrypted: run the bus over TLS, or on a network whose operators are trusted.
 //
-// After the handshake a connection either becomes a stream of Raft's (RaftTransport) or
-// carries numbered requests and replies, many at once (Client, Handler).
+// After the handshake a connection either carries Raft's requests (Network), in the library's
+// encoding or in that of appendcodec.go, or numbered requests and replies, many at once (Client,
+// Handler).
 package transport

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -22,7 +21,12 @@ const (
 	Raft    Purpose = 1 // Raft's requests; within one cluster
 	Forward Purpose = 2 // clients' commands for the leader; within one cluster
 	Control Purpose = 3 // other requests; also for nodes without a cluster
+
+	Replication Purpose = 4 // a pipeline of Raft's entries; within one cluster
 )
+
+// ofRaft reports whether a connection carries requests of Raft.
+func (p Purpose) ofRaft() bool { return p == Raft || p == Replication }
 
 // Identity identifies a node in a handshake.
 type Identity struct {
@@ -159,7 +163,7 @@ func acceptHandshake(c net.Conn, secrets []string, self Identity, deadline time.
 		return Identity{}, 0, ErrProto
 	}
 	p := Purpose(hello[len(magic)+1])
-	if p < Raft || p > Control {
+	if p < Raft || p > Replication {
 		return Identity{}, 0, ErrProto
 	}
 	hello, peer, err := readIdentity(c, hello)
@@ -290,38 +294,4 @@ func readIdentity(r io.Reader, seen []byte) ([]byte, Identity, error) {
 		return nil, id, err
 	}
 	return append(seen, buf[:nonceLen]...), id, nil
-}
-
-// Frames of request connections begin with a head.
-const frameHeadLen = 4 + 8 + 1 // length of the payload, number, kind or status
-
-func appendFrameHead(dst []byte, size int, number uint64, kind byte) []byte {
-	dst = binary.LittleEndian.AppendUint32(dst, uint32(size))
-	dst = binary.LittleEndian.AppendUint64(dst, number)
-	return append(dst, kind)
-}
-
-// readFrame reads one frame. Its buffer grows with the bytes that arrive, so a false
-// length allocates no memory.
-func readFrame(r io.Reader, limit int) (number uint64, kind byte, payload []byte, err error) {
-	var head [frameHeadLen]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return 0, 0, nil, err
-	}
-	size := int(binary.LittleEndian.Uint32(head[:]))
-	if size > limit {
-		return 0, 0, nil, fmt.Errorf("read frame: %d bytes, limit %d", size, limit)
-	}
-	number, kind = binary.LittleEndian.Uint64(head[4:]), head[12]
-	const step = 1 << 20
-	payload = make([]byte, 0, min(size, step))
-	for len(payload) < size {
-		n := min(size-len(payload), max(step, len(payload)))
-		from := len(payload)
-		payload = append(payload, make([]byte, n)...)
-		if _, err := io.ReadFull(r, payload[from:]); err != nil {
-			return 0, 0, nil, err
-		}
-	}
-	return number, kind, payload, nil
 }

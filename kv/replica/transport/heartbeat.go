@@ -32,7 +32,7 @@ func (t *RaftTransport) heartbeat(id raft.ServerID, target raft.ServerAddress, a
 		sent := t.cfg.Clock()
 		var a answer
 		a.err = fresh(func() error {
-			return t.NetworkTransport.AppendEntries(id, t.target(id, target), &req, &a.AppendEntriesResponse)
+			return t.Network.AppendEntries(id, t.target(id, target), &req, &a.AppendEntriesResponse)
 		})
 		if a.err != nil {
 			t.failures.Add(1)

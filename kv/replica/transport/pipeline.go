@@ -12,16 +12,16 @@ import (
 
 // AppendEntriesPipeline opens a pipeline, which fails while this node's disk hangs.
 func (t *RaftTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := t.NetworkTransport.AppendEntriesPipeline(id, t.target(id, target))
+	p, err := t.Network.AppendEntriesPipeline(id, t.target(id, target))
 	if err != nil {
 		return nil, err
 	}
-	return t.wrapPipeline(p)
+	return t.wrapPipeline(id, p)
 }
 
-// wrapPipeline returns a pipeline over one of the library.
-func (t *RaftTransport) wrapPipeline(inner raft.AppendPipeline) (*pipeline, error) {
-	p := &pipeline{AppendPipeline: inner, t: t, answers: make(chan raft.AppendFuture), done: make(chan struct{})}
+// wrapPipeline returns a pipeline over one of the Network.
+func (t *RaftTransport) wrapPipeline(id raft.ServerID, inner raft.AppendPipeline) (*pipeline, error) {
+	p := &pipeline{AppendPipeline: inner, t: t, id: id, answers: make(chan raft.AppendFuture), done: make(chan struct{})}
 	p.stop = context.AfterFunc(t.cfg.Ctx, func() { _ = p.end() }) // may run at once, before p.stop is set
 	if !t.cfg.Spawn(p.forwardAnswers) {
 		_ = p.Close()
@@ -32,12 +32,13 @@ func (t *RaftTransport) wrapPipeline(inner raft.AppendPipeline) (*pipeline, erro
 
 // pipeline is a pipeline that ends with its node, after the first answer that is no
 // success, and when it accepts no request for pipelineWait. Raft reads no answers after
-// one that is no success, and the library's pipeline accepts no request while an answer
+// one that is no success, and the inner pipeline accepts no request while an answer
 // waits to be read: without this, a request at that moment would wait for ever, and so
 // would the follower for later entries.
 type pipeline struct {
 	raft.AppendPipeline
 	t       *RaftTransport
+	id      raft.ServerID // of the follower
 	stop    func() bool
 	answers chan raft.AppendFuture
 	once    sync.Once
@@ -98,6 +99,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	if p.t.cfg.DiskHangs() {
 		return nil, ErrCannotLead
 	}
+	p.t.cfg.Fill(string(p.id), args)
 	p.t.limitCommit(args)
 	p.t.news.note(len(args.Entries) > 0 || args.LeaderCommitIndex != p.told, p.t.cfg.OnIdle)
 	if p.tellsNothing(args) {

@@ -41,12 +41,12 @@ func newPipeline(t *testing.T, ctx context.Context, inner raft.AppendPipeline) *
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
 	tr := NewRaftTransport(RaftConfig{
-		OnCandidate: func() {},
-		OnDisk:      func(index uint64) uint64 { return index }, OnIdle: func(bool) {},
+		OnCandidate: func() {}, Fill: func(string, *raft.AppendEntriesRequest) {},
+		OnDisk: func(index uint64) uint64 { return index }, OnIdle: func(bool) {},
 		Ctx: ctx, DiskHangs: func() bool { return false },
 		Spawn: func(f func()) bool { wg.Go(f); return true },
 	})
-	p, err := tr.wrapPipeline(inner)
+	p, err := tr.wrapPipeline("f", inner)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ var ErrCannotLead = errors.New("this node must not lead now")
 
 // RaftConfig configures a RaftTransport. All fields are required.
 type RaftConfig struct {
-	Network   *raft.NetworkTransport
+	Network   Network
 	Ctx       context.Context // ends with the node
 	DiskHangs func() bool     // a write to this node's disk does not return
 	// StandsBack: this node asks for no votes now, as while its disk is full. handed: the leader
@@ -37,15 +37,15 @@ type RaftConfig struct {
 	Resolve func(id, addr string) string
 	// OnDisk returns how much of the log up to index is on this node's disk.
 	OnDisk func(index uint64) uint64
+	// Fill may add entries to a request for a node.
+	Fill func(id string, req *raft.AppendEntriesRequest)
 	// OnIdle is called when this node, as the leader, has had nothing new for its followers for
 	// a while, and when it has again.
 	OnIdle func(idle bool)
 	Spawn  func(func()) bool // runs f on a goroutine of the node; false while it stops
 }
 
-// RaftTransport is hashicorp/raft's network transport over the cluster bus, with other
-// heartbeats and with checks of this node's disk. It implements raft.Transport,
-// raft.WithPreVote and raft.WithClose.
+// RaftTransport is a Network with other heartbeats, and with checks of this node's disk.
 //
 // The library answers heartbeats outside its main loop. That lets logs diverge when a
 // deposed leader receives a heartbeat of the new one while it writes
@@ -59,9 +59,9 @@ type RaftConfig struct {
 //
 //	Raft ──▶ RaftTransport ──┬─ disk unfit ─▶ ErrCannotLead
 //	                         ├─ heartbeat ──▶ answered ─▶ OnHeartbeat
-//	                         └─ others ─────▶ raft.NetworkTransport ──▶ bus
+//	                         └─ others ─────▶ Network ──▶ bus
 type RaftTransport struct {
-	*raft.NetworkTransport
+	Network
 	cfg         RaftConfig
 	snapshots   atomic.Int32
 	resignation resignation
@@ -72,7 +72,7 @@ type RaftTransport struct {
 
 // NewRaftTransport returns a RaftTransport over cfg.Network.
 func NewRaftTransport(cfg RaftConfig) *RaftTransport {
-	return &RaftTransport{NetworkTransport: cfg.Network, cfg: cfg}
+	return &RaftTransport{Network: cfg.Network, cfg: cfg}
 }
 
 // SetHeartbeatHandler does nothing: Raft handles heartbeats in its main loop.
@@ -81,14 +81,11 @@ func (t *RaftTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 // SnapshotsInFlight returns how many snapshots are being sent.
 func (t *RaftTransport) SnapshotsInFlight() int { return int(t.snapshots.Load()) }
 
-// RaftPool is how many idle connections to a node the library should keep.
-const RaftPool = 3
-
 // fresh sends a request again if the node has closed the connection, as when it has restarted. The
 // library does not notice the end of an idle connection, and a candidate that so misses a vote waits for
 // its next election. Each of these requests may arrive twice.
 func fresh(send func() error) error {
-	for range RaftPool {
+	for range raftPool {
 		if err := send(); !closed(err) {
 			return err
 		}
@@ -110,6 +107,7 @@ func (t *RaftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	if isHeartbeat(args) {
 		return t.heartbeat(id, target, args, resp)
 	}
+	t.cfg.Fill(string(id), args)
 	t.limitCommit(args)
 	t.news.note(true, t.cfg.OnIdle) // before there is a pipeline
 	return t.sendEntries(id, target, args, resp)
@@ -128,7 +126,7 @@ func (t *RaftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
 	if t.cfg.DiskHangs() || t.cfg.StandsBack(args.LeadershipTransfer) {
 		return ErrCannotLead
 	}
-	return fresh(func() error { return t.NetworkTransport.RequestVote(id, t.target(id, target), args, resp) })
+	return fresh(func() error { return t.Network.RequestVote(id, t.target(id, target), args, resp) })
 }
 
 // RequestPreVote asks whether a node would vote for this one, unless this one cannot lead or
@@ -137,17 +135,17 @@ func (t *RaftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddre
 	if t.cfg.DiskHangs() || t.cfg.StandsBack(false) {
 		return ErrCannotLead
 	}
-	return fresh(func() error { return t.NetworkTransport.RequestPreVote(id, t.target(id, target), args, resp) })
+	return fresh(func() error { return t.Network.RequestPreVote(id, t.target(id, target), args, resp) })
 }
 
 // InstallSnapshot sends a snapshot.
 func (t *RaftTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	t.snapshots.Add(1)
 	defer t.snapshots.Add(-1)
-	return t.NetworkTransport.InstallSnapshot(id, t.target(id, target), args, resp, data)
+	return t.Network.InstallSnapshot(id, t.target(id, target), args, resp, data)
 }
 
 // TimeoutNow asks a node to start an election at once.
 func (t *RaftTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return fresh(func() error { return t.NetworkTransport.TimeoutNow(id, t.target(id, target), args, resp) })
+	return fresh(func() error { return t.Network.TimeoutNow(id, t.target(id, target), args, resp) })
 }

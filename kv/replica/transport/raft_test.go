@@ -81,7 +81,7 @@ func TestRequestsAfterRestart(t *testing.T) {
 			node := &restartable{Listener: listen(t)}
 			sender, target, release, taken := slowFollowerAt(t, &diskState{}, node)
 			var wg sync.WaitGroup
-			for range RaftPool { // at the same time, so that each has a connection
+			for range raftPool { // at the same time, so that each has a connection
 				wg.Go(func() {
 					if err := send(sender, target); err != nil {
 						t.Error(err)
@@ -113,7 +113,7 @@ func slowFollower(t *testing.T, sick *diskState) (leader *RaftTransport, target 
 func slowFollowerAt(t *testing.T, sick *diskState, ln net.Listener) (leader *RaftTransport, target raft.ServerAddress, release chan struct{}, taken *atomic.Int32) {
 	t.Helper()
 	transport := func(ln net.Listener) *raft.NetworkTransport {
-		return raft.NewNetworkTransport(tcpStream{ln}, RaftPool, 2*time.Second, io.Discard)
+		return raft.NewNetworkTransport(tcpStream{ln}, raftPool, 2*time.Second, io.Discard)
 	}
 	follower, inner := transport(ln), transport(listen(t))
 	release, taken = make(chan struct{}), new(atomic.Int32)
@@ -141,6 +141,7 @@ func slowFollowerAt(t *testing.T, sick *diskState, ln net.Listener) (leader *Raf
 	})
 	leader = NewRaftTransport(RaftConfig{
 		OnCandidate: func() {},
+		Fill:        func(string, *raft.AppendEntriesRequest) {},
 		OnDisk:      func(index uint64) uint64 { return index },
 		OnIdle:      func(bool) {},
 		Network:     inner, Ctx: ctx,

@@ -46,7 +46,7 @@ func (t *RaftTransport) sendEntries(id raft.ServerID, target raft.ServerAddress,
 	if t.cfg.DiskHangs() {
 		return ErrCannotLead
 	}
-	err := fresh(func() error { return t.NetworkTransport.AppendEntries(id, t.target(id, target), args, resp) })
+	err := fresh(func() error { return t.Network.AppendEntries(id, t.target(id, target), args, resp) })
 	if err != nil {
 		t.awaitAnswer(id, args.Term)
 	}

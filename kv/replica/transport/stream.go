@@ -12,13 +12,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Stream returns the stream layer for a raft.NetworkTransport with the advertised
-// address addr. The bus accepts Raft connections after delay. Stream must be called
-// only once.
-func (b *Bus) Stream(addr string, delay time.Duration) raft.StreamLayer {
+// stream returns the stream layer of Network.
+func (b *Bus) stream(addr string, delay time.Duration) *raftStream {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.raft = &raftStream{bus: b, addr: advertisedAddr(addr), in: make(chan net.Conn), done: make(chan struct{})}
+	b.raft = &raftStream{bus: b, addr: advertisedAddr(addr), in: make(chan net.Conn), requests: make(chan raft.RPC), done: make(chan struct{})}
 	b.raftFrom = time.Now().Add(delay)
 	if b.closed {
 		b.raft.stop()
@@ -26,12 +24,17 @@ func (b *Bus) Stream(addr string, delay time.Duration) raft.StreamLayer {
 	return b.raft
 }
 
-// passToRaft passes an accepted connection to Raft.
-func (b *Bus) passToRaft(c net.Conn) bool {
+// passToRaft passes an accepted connection to Raft, or the requests on it until it fails. Unless the
+// library has kept the connection, the caller closes it.
+func (b *Bus) passToRaft(c net.Conn, p Purpose) (kept bool) {
 	b.mu.Lock()
 	s := b.raft
 	b.mu.Unlock()
 	if s == nil {
+		return false
+	}
+	if p == Replication {
+		s.serveReplication(c)
 		return false
 	}
 	select {
@@ -44,14 +47,23 @@ func (b *Bus) passToRaft(c net.Conn) bool {
 
 // raftStream implements raft.StreamLayer.
 type raftStream struct {
-	bus  *Bus
-	addr advertisedAddr
-	in   chan net.Conn
-	once sync.Once
-	done chan struct{}
+	bus      *Bus
+	addr     advertisedAddr
+	in       chan net.Conn
+	requests chan raft.RPC // Raft reads these
+	once     sync.Once
+	done     chan struct{}
 }
 
 func (s *raftStream) stop() { s.once.Do(func() { close(s.done) }) }
+
+// deliver waits until Raft takes a request, or stops.
+func (s *raftStream) deliver(rpc raft.RPC) {
+	select {
+	case s.requests <- rpc:
+	case <-s.done:
+	}
+}
 
 // Accept waits for the next connection.
 func (s *raftStream) Accept() (net.Conn, error) {
@@ -72,7 +84,7 @@ func (s *raftStream) Close() error {
 // Addr returns the advertised address.
 func (s *raftStream) Addr() net.Addr { return s.addr }
 
-// Target returns the address of the named node for Dial of a Stream. Dial fails if
+// Target returns the address of the named node for a Network. A request fails if
 // another node is at addr: Raft counts votes by the node it asked, so a node that
 // answers for another one would have two votes.
 func Target(name, addr string) raft.ServerAddress { return raft.ServerAddress(name + "@" + addr) }
@@ -82,6 +94,10 @@ var ErrOtherNode = errors.New("another node is at that address now")
 
 // Dial opens a Raft connection to a Target.
 func (s *raftStream) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	return s.dial(target, Raft, timeout)
+}
+
+func (s *raftStream) dial(target raft.ServerAddress, p Purpose, timeout time.Duration) (net.Conn, error) {
 	name, addr := "", string(target)
 	if i := strings.LastIndexByte(addr, '@'); i >= 0 {
 		name, addr = addr[:i], addr[i+1:]
@@ -98,7 +114,7 @@ func (s *raftStream) Dial(target raft.ServerAddress, timeout time.Duration) (net
 	if !s.bus.cfg.Clear(ctx, name) {
 		return nil, fmt.Errorf("dial %s at %s: %w", name, addr, ErrRefused)
 	}
-	c, peer, err := s.bus.Dial(ctx, addr, Raft)
+	c, peer, err := s.bus.Dial(ctx, addr, p)
 	if err == nil && peer.Name != name {
 		_ = c.Close()
 		return nil, fmt.Errorf("dial %s at %s: %w: %s", name, addr, ErrOtherNode, peer.Name)

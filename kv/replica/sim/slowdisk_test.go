@@ -1,0 +1,105 @@
+package sim
+
+import (
+	"context"
+	"testing"
+	"time"
+)
+
+func (d *disk) slowDown(sync time.Duration) { d.set(func(d *disk) { d.usual = sync }) }
+
+// writeFor writes through a node, one command after the other, and returns how long the slowest one took.
+func (w *world) writeFor(n *node, length time.Duration) (longest time.Duration) {
+	for end := time.Now().Add(length); time.Now().Before(end); {
+		began := time.Now()
+		w.once(w.process(n), "INCR", "f")
+		longest = max(longest, time.Since(began))
+	}
+	return longest
+}
+
+// Every write waits for the leader's disk, so a slow one must not keep leading.
+func TestLeaderWithSlowDiskHandsOver(t *testing.T) {
+	for sync, within := range map[time.Duration]time.Duration{
+		120 * time.Millisecond: 2500 * time.Millisecond, time.Second: 6 * time.Second, 1900 * time.Millisecond: 11 * time.Second,
+	} {
+		runPlan(t, 1, calm(func(w *world) {
+			leader, other, _ := w.roles()
+			leader.disk.slowDown(sync)
+			defer leader.disk.slowDown(w.plan.sync)
+			for _, n := range []*node{other, leader} { // the former leader has to store the new term first
+				w.writeFor(n, within)
+				if took := w.writeFor(n, time.Second); took > 50*time.Millisecond {
+					w.fail("a sync of %s takes %s, and a write through %s still %s", leader.name, sync, n.name, took)
+				}
+				within = 3 * sync
+			}
+		})).report(t)
+	}
+}
+
+// A change of the leader closes connections. There is none if it would not help.
+func TestSlowDisksThatChangeNoLeader(t *testing.T) {
+	for name, fault := range map[string]func(w *world, leader, a, b *node){
+		"all are slow": func(w *world, _, _, _ *node) {
+			for _, n := range w.nodes {
+				n.disk.slowDown(300 * time.Millisecond)
+			}
+		},
+		"the fast ones are no majority": func(_ *world, leader, a, _ *node) {
+			leader.disk.slowDown(300 * time.Millisecond)
+			a.disk.slowDown(300 * time.Millisecond)
+		},
+		"slow for a moment": func(w *world, leader, _, _ *node) {
+			leader.disk.slowDown(200 * time.Millisecond)
+			w.writeFor(leader, 600*time.Millisecond)
+			leader.disk.slowDown(w.plan.sync)
+		},
+		"slower than the others, and fast enough": func(_ *world, leader, _, _ *node) { leader.disk.slowDown(30 * time.Millisecond) },
+	} {
+		runPlan(t, 1, calm(func(w *world) {
+			leader, a, b := w.roles()
+			term := w.process(leader).r.Status().Term
+			fault(w, leader, a, b)
+			w.writeFor(leader, 4*time.Second)
+			if now := w.process(leader).r.Status().Term; now != term {
+				w.fail("%s: term %d became %d", name, term, now)
+			}
+			for _, n := range w.nodes {
+				n.disk.slowDown(w.plan.sync)
+			}
+		})).report(t)
+	}
+}
+
+// An operator can take the leadership from a node whose writes take longer than a try to hand it over.
+func TestTransferFromSlowDisk(t *testing.T) {
+	runPlan(t, 1, calm(func(w *world) {
+		leader, next, _ := w.roles()
+		leader.disk.slowDown(1500 * time.Millisecond)
+		defer leader.disk.slowDown(w.plan.sync)
+		w.send(leader)
+		p := w.process(leader)
+		w.procs.Go(func() { _ = p.r.Transfer(context.Background(), next.name) })
+		if pass(time.Second); !w.process(next).r.IsLeader() {
+			w.fail("%s does not lead", next.name)
+		}
+	})).report(t)
+}
+
+// A follower with a slow disk delays no write, and keeps up: the next failure makes all writes wait for it.
+func TestFollowerWithSlowDiskKeepsUp(t *testing.T) {
+	runPlan(t, 1, calm(func(w *world) {
+		leader, slow, _ := w.roles()
+		slow.disk.slowDown(time.Second)
+		defer slow.disk.slowDown(w.plan.sync)
+		longest := w.writeFor(leader, 5*time.Second)
+		written := w.process(leader).r.Status().LastIndex
+		if longest = max(longest, w.writeFor(leader, 5*time.Second)); longest > 50*time.Millisecond {
+			w.fail("a write took %s", longest)
+		}
+		if has := w.process(slow).r.Status().LastIndex; has < written {
+			w.fail("%s has %d of the %d entries that the leader had 5 s ago", slow.name, has, written)
+		}
+	})).report(t)
+}
