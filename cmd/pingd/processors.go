@@ -27,6 +27,9 @@ type usage struct {
 const (
 	minPatience = time.Second
 	maxPatience = time.Minute
+	// A stall after one processor was enough for provenAfter is taken for the machine's: it does not
+	// postpone the next try.
+	provenAfter = 2 * time.Second
 	// lateAfter is less than the 10 ms for which Go lets a goroutine run before others.
 	lateAfter = 8 * time.Millisecond
 	// slowSync is how long a system call may block a processor: Go takes it back after up to
@@ -41,11 +44,14 @@ func (p *processors) next(u usage) (one bool) {
 	p.lasted += u.took
 	starved := u.waited > u.took/2 && u.waited > 2*u.ran // others keep the machine busy
 	enough := !starved && !u.late && u.sync < slowSync
+	saturated := u.ran >= u.took*9/10
 	switch {
-	case p.one && enough && u.ran < u.took*9/10:
+	case p.one && enough && !saturated:
 		if p.lasted >= maxPatience {
 			p.patience = minPatience
 		}
+	case p.one && !saturated && p.lasted >= provenAfter:
+		p.one, p.lasted, p.patience = false, 0, minPatience
 	case p.one:
 		p.one, p.lasted, p.patience = false, 0, min(2*p.patience, maxPatience)
 	case !enough || u.ran > u.took*3/2:

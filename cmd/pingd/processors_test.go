@@ -70,3 +70,18 @@ func TestProcessorsTryRarely(t *testing.T) {
 		t.Errorf("%.2f %% of the time with one processor", 100*share)
 	}
 }
+
+// A machine that stalls for a moment now and then, as virtual ones do, is no reason to keep several processors.
+func TestProcessorsAfterRareStalls(t *testing.T) {
+	const step, steps = 100 * time.Millisecond, 36_000
+	var p processors
+	with := 0
+	for i := range steps {
+		if p.next(usage{took: step, ran: step / 2, late: i%100 == 99}) {
+			with++
+		}
+	}
+	if with < steps*85/100 {
+		t.Errorf("%.1f %% of the time with one processor", 100*float64(with)/steps)
+	}
+}
