@@ -140,6 +140,12 @@ func (b *blockingCall) settleToken() engine.Command {
 	return engine.Command{DB: b.db, Proto: b.proto, Client: b.client, Txn: &engine.Txn{Cmds: []engine.Command{b.command(b.args), used}}}
 }
 
+// usedUp reports whether reply is that of the EXISTS of settleToken, which ran before although its answer
+// was lost: the token has no element, and pops none. No blocking command replies with a number.
+func (b *blockingCall) usedUp(reply []byte) bool {
+	return b.ownToken && len(reply) > 0 && reply[0] == ':'
+}
+
 // unknown reports whether the command may have an element of which only the log knows.
 func (b *blockingCall) unknown() bool { return b.ownToken && b.again }
 

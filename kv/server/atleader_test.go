@@ -213,3 +213,69 @@ func TestQuestionToAFormerLeader(t *testing.T) {
 		t.Error("waits at a node that does not lead")
 	}
 }
+
+// lostTwice is a store of a follower that loses the answer to a command which waits at the leader, and then the
+// one to the command that settles its token.
+type lostTwice struct {
+	*loneStore
+	asked, settled *atomic.Bool
+}
+
+func (s lostTwice) AskLeader(_ []byte, then func(answer []byte, err error)) error {
+	if s.asked.Swap(true) {
+		return replica.ErrNoLeader
+	}
+	go then(nil, replica.ErrUncertain)
+	return nil
+}
+
+func (s lostTwice) Do(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
+	if cmds[0].Txn == nil || s.settled.Swap(true) {
+		return s.loneStore.Do(ctx, cmds, out)
+	}
+	_ = s.loneStore.Do(ctx, cmds, &engine.Replies{})
+	time.Sleep(500 * time.Millisecond)
+	return replica.ErrUncertain
+}
+
+// The reply that uses a token up is not the client's.
+func TestTokenIsSettledTwice(t *testing.T) {
+	const null, element = "*-1\r\n", "*2\r\n$1\r\nk\r\n$1\r\na\r\n"
+	for _, c := range []struct {
+		words  string
+		pushed time.Duration // 0: never
+		want   string
+	}{
+		{"BLPOP k 2", 0, null},
+		{"BLPOP k 0.2", 0, null},
+		{"BLPOP k 2", 200 * time.Millisecond, element},
+		{"BLPOP k 2", time.Second, element},
+		{"BLPOP other k 2", 200 * time.Millisecond, element},
+		{"BLMOVE k to LEFT LEFT 2", 200 * time.Millisecond, "$1\r\na\r\n"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			store := lostTwice{newLoneStore(), new(atomic.Bool), new(atomic.Bool)}
+			store.follows.Store(true)
+			ws := NewWaiters(store)
+			ctx, cancel := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			wg.Go(func() { ws.Run(ctx) })
+			if c.pushed > 0 {
+				time.AfterFunc(c.pushed, func() {
+					_ = store.Do(ctx, []engine.Command{asCommand("RPUSH k a")}, &engine.Replies{})
+					ws.Restored()
+				})
+				time.AfterFunc(1500*time.Millisecond, func() {
+					if ws.count.Load() > 0 {
+						t.Errorf("%s still waits beside an element", c.words)
+					}
+				})
+			}
+			if reply, _ := ws.Pop(ctx, asCommand(c.words), time.Now(), sleeper{}); string(reply) != c.want {
+				t.Errorf("%s, an element after %s: %q, want %q", c.words, c.pushed, reply, c.want)
+			}
+			cancel()
+			wg.Wait()
+		})
+	}
+}

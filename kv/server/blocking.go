@@ -222,7 +222,7 @@ func (ws *Waiters) lastLook(ctx context.Context, b *blockingCall) []byte {
 	if err := ws.Do(ctx, []engine.Command{a.cmd}, &out); err != nil {
 		return b.errorReply(err)
 	}
-	if reply := a.outcome(out.Buf); !bytes.HasPrefix(reply, []byte("-WRONGTYPE ")) {
+	if reply := a.outcome(out.Buf); !b.usedUp(reply) && !bytes.HasPrefix(reply, []byte("-WRONGTYPE ")) {
 		return reply
 	}
 	return nil

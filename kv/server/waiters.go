@@ -595,16 +595,18 @@ func (ws *Waiters) settle(a *attempt, reply []byte) bool {
 	reply = a.outcome(reply)
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if reply != nil {
+	usedUp := a.usedUp(reply)
+	if reply != nil && !usedUp {
 		ws.remove(a.waiter, bytes.Clone(reply))
 		if a.queue != nil && (reply[0] == '-' || a.again) { // the element may still be there
 			ws.setReady(a.queue)
 		}
 		return true
 	}
-	if a.queue == nil && a.again { // the token has no reply
+	a.missed = a.missed || usedUp            // the command has not looked at its keys
+	if usedUp || a.queue == nil && a.again { // the token has no element
 		a.again, a.lost = false, time.Time{}
-		if a.settles {
+		if usedUp || a.settles {
 			a.once, a.ownToken = nil, false
 		}
 		ws.goLater()

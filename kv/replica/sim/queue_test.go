@@ -132,6 +132,8 @@ func (w *world) checkQueues() {
 			q.pushes[o.arg] = o
 		case o.outcome == unknown:
 			q.unknown++
+		case !strings.HasPrefix(o.reply, "*"):
+			w.fail("BLPOP %s on %s answered %q", o.key, o.at.node.name, o.reply)
 		case popped(o.reply) == "":
 			q.nulls = append(q.nulls, o)
 		default:
