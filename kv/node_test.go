@@ -313,6 +313,7 @@ func TestDiscoverInvalidAnswers(t *testing.T) {
 func TestStopWaitsForNoLeaderThatCannotCome(t *testing.T) {
 	for name, ended := range map[string]int{"the others have ended": 2, "the other one stops too": 1} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			nodes, stops := cluster(t, 3)
 			last := nodes[2]
 			until(t, "answers of all nodes", func() bool {
@@ -331,7 +332,8 @@ func TestStopWaitsForNoLeaderThatCannotCome(t *testing.T) {
 			stop(stops[:ended])
 			received := func() int64 { return last.Status().(Status).Redis.BytesIn }
 			c, before := dial(t, last), received()
-			if _, err := io.WriteString(c, "INCR n\r\n"); err != nil {
+			// A write might still be sent to the leader that has ended, and have an unknown outcome.
+			if _, err := io.WriteString(c, "GET n\r\n"); err != nil {
 				t.Fatal(err)
 			}
 			until(t, "the command", func() bool { return received() > before })
