@@ -73,14 +73,20 @@ func (e *entry) list(keys ...string) (all []string) {
 	return all
 }
 
+// kid returns the entry of a name directly below e, which it makes if there is none.
+func (e *entry) kid(at place, key string) *entry {
+	k := e.at(key)
+	if k == nil {
+		k = &entry{place: at, key: key}
+		e.kids = append(e.kids, k)
+	}
+	return k
+}
+
 // put returns the entry at a path of names, which it makes if there is none. In a list it is the last item.
 func (e *entry) put(at place, path []string) *entry {
 	for _, key := range path[:min(len(path), maxDepth)] {
-		next := e.at(key)
-		if next == nil {
-			next = &entry{place: at, key: key}
-			e.kids = append(e.kids, next)
-		}
+		next := e.kid(at, key)
 		if n := len(next.kids); n > 0 && next.kids[n-1].key == "" && key != "" {
 			next = next.kids[n-1]
 		}

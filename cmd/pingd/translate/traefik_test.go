@@ -310,6 +310,7 @@ func TestTraefikNotations(t *testing.T) {
 func FuzzReadTOML(f *testing.F) {
 	f.Add("[a.\"b.c\"]\nd = [ 1, 'e', { f = \"\"\"\ng\"\"\" } ] # h\n[[i.j]]\nk.l = true\n")
 	f.Add("[[a]]\n[a.b]\n[[a]]\n = \n[[]]\n[\n")
+	f.Add("[[a.\"\"]]\n") // a list whose name is that of an item
 	f.Fuzz(func(t *testing.T, text string) {
 		n := 0
 		readTOML("", text).each(func(*string) { n++ })

@@ -20,11 +20,12 @@ func readTOML(file, text string) *entry {
 			v.text = "\n" + rest
 			line = withoutComment(line)
 			path := tomlPath(strings.Trim(line, "[] \t"))
-			if table = root.put(at, path); strings.HasPrefix(line, "[[") {
-				parent := root.put(at, path[:len(path)-1])
+			if strings.HasPrefix(line, "[[") {
+				list := root.put(at, path[:len(path)-1]).kid(at, path[len(path)-1])
 				table = &entry{place: at}
-				list := parent.at(path[len(path)-1])
 				list.kids = append(list.kids, table)
+			} else {
+				table = root.put(at, path)
 			}
 			continue
 		}
