@@ -5,9 +5,17 @@ import (
 	"slices"
 )
 
+const (
+	// RegistryPrefix begins the keys of registered backends, unless --prefix names another prefix.
+	// Applications may write these keys.
+	RegistryPrefix = "/app/servers/"
+	// StatePrefix begins the keys that nodes share with each other.
+	StatePrefix = "/pingd/"
+)
+
 // OwnPrefixes begin the names of pingd's own keys: registered servers, and what nodes share.
 // They are in the users' databases, but listing, counting and flushing those leaves them out.
-var OwnPrefixes = []string{"/app/servers/", "/pingd/"}
+var OwnPrefixes = []string{RegistryPrefix, StatePrefix}
 
 // IsOwn reports whether a key is one of pingd's own. What a flush leaves depends on it, so
 // after a release another prefix needs a new level of the log.
