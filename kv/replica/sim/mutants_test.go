@@ -134,6 +134,9 @@ var mutants = []mutant{
 		{"kv/replica/copied.go", "r.store.Place == place || r.store.Place", "r.store.Place != place || r.store.Place"},
 		{"kv/replica/membership/clear.go", "st.Incarnation != q.Incarnation && st", "st.Incarnation == q.Incarnation && st"},
 	}},
+	{"a follower commits beyond the entries of the request", []edit{
+		{"kv/replica/transport/commitindex.go", "min(req.LeaderCommitIndex, lastIndexOf(req))", "req.LeaderCommitIndex + 0"},
+	}},
 	{"a blocked pipeline stays open", []edit{
 		{"kv/replica/transport/pipeline.go", "	late := time.AfterFunc(pipelineWait, func() { _ = p.Close() })\n	defer late.Stop()\n", ""},
 		{"kv/replica/transport/pipeline.go", "p.stop = context.AfterFunc(t.cfg.Ctx, func() { _ = p.end() })", "p.stop = context.AfterFunc(context.Background(), func() {})"},

@@ -224,9 +224,9 @@ func (w *world) keepUp(stop <-chan struct{}) {
 
 // look clears w.incomplete once the cluster has been healthy for a while.
 func (w *world) look() {
-	if w.removing || !w.whole() {
+	if w.incomplete == nil || w.removing || !w.whole() {
 		w.healthySince = time.Now()
-	} else if w.incomplete != nil && time.Since(w.healthySince) > healthyFor {
+	} else if time.Since(w.healthySince) > healthyFor {
 		w.trace("%s is complete again", w.incomplete.name)
 		w.incomplete = nil
 	}

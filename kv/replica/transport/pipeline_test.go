@@ -161,7 +161,7 @@ func TestIdlePipelineIsQuiet(t *testing.T) {
 			before := inner.sent
 			for range times {
 				time.Sleep(10 * time.Millisecond)
-				req := &raft.AppendEntriesRequest{LeaderCommitIndex: commit, Entries: make([]*raft.Log, entries)}
+				req := &raft.AppendEntriesRequest{PrevLogEntry: commit, LeaderCommitIndex: commit, Entries: make([]*raft.Log, entries)}
 				if _, err := p.AppendEntries(req, nil); err != nil {
 					t.Fatal(err)
 				}

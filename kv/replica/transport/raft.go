@@ -113,10 +113,11 @@ func (t *RaftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	return t.sendEntries(id, target, args, resp)
 }
 
-// limitCommit keeps the commit index of a request within what this leader has on its own
-// disk. Raft counts an entry for the majority while it is still being written here, and a
-// follower that applied it could be the only one to have it after a power cut.
+// limitCommit keeps the commit index within the entries that the request verifies, and within what this
+// leader has on its own disk. Raft counts an entry for the majority while it is still being written here,
+// and a follower that applied it could be the only one to have it after a power cut.
 func (t *RaftTransport) limitCommit(args *raft.AppendEntriesRequest) {
+	limitCommitToRequest(args)
 	args.LeaderCommitIndex = t.cfg.OnDisk(args.LeaderCommitIndex)
 }
 

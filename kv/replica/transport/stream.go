@@ -59,6 +59,9 @@ func (s *raftStream) stop() { s.once.Do(func() { close(s.done) }) }
 
 // deliver waits until Raft takes a request, or stops.
 func (s *raftStream) deliver(rpc raft.RPC) {
+	if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+		limitCommitToRequest(req)
+	}
 	select {
 	case s.requests <- rpc:
 	case <-s.done:

@@ -1,0 +1,29 @@
+package sim
+
+import (
+	"testing"
+	"time"
+)
+
+// A former leader has an entry that was never committed, and a full disk, so it cannot remove the entry.
+// After each refusal the new leader goes back one entry, until a request holds only entries that match.
+// The commit index of that request must not reach the uncommitted entry.
+func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
+	p := calm(func(w *world) {
+		former, next, _ := w.roles()
+		for range 100 {
+			w.once(w.process(former), "INCR", "f")
+		}
+		w.isolated(former)
+		w.send(former)
+		former.disk.set(func(d *disk) { d.free = 0 })
+		pass(10 * w.plan.election)
+		w.send(next)
+		w.isolated()
+		pass(10 * time.Minute)
+		former.disk.set(func(d *disk) { d.free = 1 << 40 })
+		pass(15 * time.Second)
+	})
+	p.clients, p.election, p.commit = 0, 2*time.Second, time.Second
+	runPlan(t, 1, p).report(t)
+}
