@@ -69,12 +69,14 @@ type stable struct {
 	logs  *Log       // nil until it is open
 	facts sync.Mutex // held while one is written
 
+	voteTerm []byte // of the vote that Raft's main goroutine is storing; see Set
+
 	use    sync.RWMutex // held for reading while anything is written
 	closed bool
 }
 
-// Set stores durably.
-func (s *stable) Set(key, value []byte) error {
+// write stores a value durably.
+func (s *stable) write(key, value []byte) error {
 	kind := stableWrite
 	if strings.HasPrefix(string(key), factPrefix) {
 		kind = factWrite
