@@ -38,6 +38,8 @@ type Log struct {
 	// there is none.
 	newest func() (index, term uint64)
 
+	replaced replacedLog
+
 	cut     atomic.Bool // the end was truncated: new entries have to follow
 	started atomic.Bool
 	bytes   atomic.Int64
@@ -59,7 +61,11 @@ func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 func (l *Log) StoreLogs(entries []*raft.Log) error {
 	for _, e := range entries {
 		if err := sumUp(e); err != nil {
-			return fmt.Errorf("write log: %w", err)
+			err = fmt.Errorf("write log: %w", err)
+			if l.cut.Load() { // Raft's record of the last entry is wrong until it restarts
+				l.watch.fail(err)
+			}
+			return err
 		}
 	}
 	// Two kinds of appends must not fail. After Raft has truncated the log, it would
@@ -69,6 +75,10 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 		return fmt.Errorf("write log: %w", ErrFull)
 	}
 	l.cut.Store(false)
+	if err := l.removeHidden(); err != nil {
+		return err
+	}
+	l.replaced.end.Store(0)
 	if l.Note != nil {
 		for _, e := range entries {
 			l.Note(e)
@@ -90,7 +100,7 @@ func (l *Log) mayWriteAhead(entries []*raft.Log) bool {
 
 // write appends entries, and returns once they are on the disk.
 func (l *Log) write(entries []*raft.Log) error {
-	err := l.watch.do("write log", logWrite, func() error { return l.LogStore.StoreLogs(entries) })
+	err := l.watch.do("write log", logWrite, func() error { return l.appendContiguous(entries) })
 	if err == nil {
 		for _, e := range entries {
 			l.bytes.Add(int64(len(e.Data)))
@@ -98,6 +108,18 @@ func (l *Log) write(entries []*raft.Log) error {
 		l.entries.Add(int64(len(entries)))
 	}
 	return err
+}
+
+// appendContiguous appends entries unless they would leave a gap, which bbolt itself would accept.
+func (l *Log) appendContiguous(entries []*raft.Log) error {
+	last, err := l.LogStore.LastIndex()
+	if err != nil {
+		return err
+	}
+	if last != 0 && len(entries) > 0 && entries[0].Index > last+1 {
+		return fmt.Errorf("entry %d does not follow entry %d", entries[0].Index, last)
+	}
+	return l.LogStore.StoreLogs(entries)
 }
 
 func changesMembers(entries []*raft.Log) bool {
@@ -125,63 +147,89 @@ func (l *Log) Await(index uint64) error {
 	return l.ahead.waitFor(index)
 }
 
+// FirstIndex returns the index of the first entry; 0 if there is none.
+func (l *Log) FirstIndex() (uint64, error) {
+	if l.replaced.hidden.Load() {
+		return 0, nil
+	}
+	return l.LogStore.FirstIndex()
+}
+
 // LastIndex returns the index of the last entry; 0 if there is none.
 func (l *Log) LastIndex() (uint64, error) {
 	if _, last := l.ahead.find(0); last != nil {
 		return last.Index, nil
 	}
+	if l.replaced.hidden.Load() {
+		return 0, nil
+	}
 	return l.LogStore.LastIndex()
 }
 
-// DeleteRange removes entries durably. Truncating the end returns ErrFull if StoreLogs
-// would.
+// bounds returns the first and the last entry on the disk, also if they are hidden.
+func (l *Log) bounds() (first, last uint64, err error) {
+	first, err1 := l.LogStore.FirstIndex()
+	last, err2 := l.LogStore.LastIndex()
+	return first, last, errors.Join(err1, err2)
+}
+
+// Contains reports whether the log on the disk has an entry with that index and term.
+func (l *Log) Contains(index, term uint64) bool {
+	var e raft.Log
+	return l.readEntry(index, &e) == nil && e.Term == term
+}
+
+func (l *Log) readEntry(index uint64, e *raft.Log) error {
+	if l.replaced.hidden.Load() {
+		return raft.ErrLogNotFound
+	}
+	return l.LogStore.GetLog(index, e)
+}
+
+// DeleteRange removes entries durably. Raft calls it to compact the log, to clear the log for a snapshot
+// from the leader, and to truncate entries that conflict with the leader's. A truncation returns ErrFull
+// if StoreLogs would.
 func (l *Log) DeleteRange(from, to uint64) error {
 	// What is under way would be written behind the new end.
 	if err := l.ahead.wait(); err != nil {
 		return fmt.Errorf("shorten log: %w", err)
 	}
-	last, err := l.LastIndex()
-	if err != nil {
+	first, err1 := l.FirstIndex()
+	last, err2 := l.LastIndex()
+	if err := errors.Join(err1, err2); err != nil {
 		return fmt.Errorf("shorten log: %w", err)
 	}
-	if to >= last {
-		to = l.covered(from, to)
+	if to < last {
+		return l.remove(from, to)
 	}
-	if to >= last {
-		if l.full() {
-			return fmt.Errorf("shorten log: %w", ErrFull)
+	if last == 0 {
+		return nil
+	}
+	if from <= first && l.newest != nil {
+		if index, term := l.newest(); index >= first {
+			return l.clearForSnapshot(first, last, index, term)
 		}
-		l.cut.Store(true)
 	}
+	if l.full() {
+		return fmt.Errorf("shorten log: %w", ErrFull)
+	}
+	l.cut.Store(true)
+	return l.remove(from, to)
+}
+
+func (l *Log) remove(from, to uint64) error {
 	return l.watch.do("shorten log", logWrite, func() error { return l.LogStore.DeleteRange(from, to) })
 }
 
-// covered returns the last entry to remove. When Raft installs a snapshot from the
-// leader it empties the log, also of later entries, which it has confirmed to the
-// leader. They are kept if the log has the last entry of the snapshot (Raft, figure 13,
-// rule 6).
-func (l *Log) covered(from, to uint64) uint64 {
-	if l.newest == nil {
-		return to
-	}
-	index, term := l.newest()
-	var e raft.Log
-	if index < from || index >= to || l.LogStore.GetLog(index, &e) != nil || e.Term != term {
-		return to
-	}
-	return index
-}
-
-// GetLog reads one entry. If it is damaged, the node has to end. The last entry of the
-// newest snapshot may be missing in the log: GetLog returns at least its index and
-// term.
+// GetLog reads one entry. If it is damaged, the node has to end. For some entries that are not in the log,
+// GetLog returns a substitute: see substituteEntry.
 func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	if under, _ := l.ahead.find(index); under != nil {
 		*e = *under
 		return nil
 	}
-	err := l.LogStore.GetLog(index, e)
-	if errors.Is(err, raft.ErrLogNotFound) && l.endOfSnapshot(index, e) {
+	err := l.readEntry(index, e)
+	if errors.Is(err, raft.ErrLogNotFound) && l.substituteEntry(index, e) {
 		return nil
 	}
 	if err == nil {
@@ -206,29 +254,8 @@ func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	return err
 }
 
-// endOfSnapshot sets index and term of e if the newest snapshot ends with that entry.
-// The leader sends the entries after a snapshot again if it got no answer. To accept
-// them, a follower needs the term of the entry before them, which Raft looks for only
-// in the log. Without it the follower would refuse them, and the leader would go back
-// entry by entry to the beginning of its own log, which may be hundreds of thousands.
-//
-// e is never sent to another node as an entry: to send one, Raft needs the entry before
-// it, and if that is in the log, so is this one. The first entry has none before it.
-func (l *Log) endOfSnapshot(index uint64, e *raft.Log) bool {
-	if index <= 1 || l.newest == nil || !l.started.Load() {
-		return false
-	}
-	last, term := l.newest()
-	if last != index {
-		return false
-	}
-	*e = raft.Log{Index: index, Term: term, Type: raft.LogNoop}
-	return true
-}
-
-// IsMonotonic returns true: the store refuses gaps. That holds for the write-ahead log.
-// For bbolt it makes Raft empty the log when it installs a snapshot, so that no entry
-// remains that contradicts the snapshot (hashicorp/raft#697).
+// IsMonotonic returns true: the log refuses gaps. Raft therefore clears the log when it installs a
+// snapshot, so that no entry remains that contradicts the snapshot.
 func (l *Log) IsMonotonic() bool { return true }
 
 // Started ends the counting of read entries. Call it once Raft has started.

@@ -63,11 +63,22 @@ type Parts struct {
 // NewStore returns a Store that keeps its state in p. name is for messages.
 func NewStore(name string, p Parts) *Store {
 	w := newWatch(name)
-	logs := newLog(p.Logs, w, func() (uint64, uint64) { return newest(p.Snapshots) })
-	return &Store{
-		Logs: logs, Snapshots: p.Snapshots, Free: p.Free, Place: p.Place,
-		dir: name, stable: &stable{bolt: p.Stable, watch: w, logs: logs}, log: p.Log, watch: w,
+	s := &Store{Free: p.Free, Place: p.Place, dir: name, stable: &stable{bolt: p.Stable, watch: w}, log: p.Log, watch: w}
+	if err := s.attach(p.Logs, p.Snapshots); err != nil {
+		w.fail(err)
 	}
+	return s
+}
+
+// attach sets the log and the snapshots of the store.
+func (s *Store) attach(logs raft.LogStore, snapshots raft.SnapshotStore) error {
+	s.Logs = newLog(logs, s.watch, func() (uint64, uint64) { return newest(snapshots) })
+	s.stable.logs = s.Logs
+	s.Snapshots = usableSnapshots{snapshots, s.Logs}
+	if err := s.Logs.hideReplacedLog(); err != nil {
+		return fmt.Errorf("compare the log in %q with the newest snapshot: %w", s.dir, err)
+	}
+	return nil
 }
 
 func newest(s raft.SnapshotStore) (index, term uint64) {
@@ -139,10 +150,11 @@ func (s *Store) open(kind string, logger hclog.Logger, segmentBytes int) error {
 		}
 		s.log, logs = w, w
 	}
-	s.Logs = newLog(logs, s.watch, func() (uint64, uint64) { return newest(s.Snapshots) })
-	s.stable.logs = s.Logs
-	s.Snapshots, err = openSnapshots(s.dir, logger)
-	return err
+	snapshots, err := openSnapshots(s.dir, logger)
+	if err != nil {
+		return err
+	}
+	return s.attach(logs, snapshots)
 }
 
 // private creates a directory that only its owner may access, or restricts the access

@@ -66,7 +66,7 @@ var mutants = []mutant{
 	}},
 	{"the log is not synced before it counts", []edit{
 		{
-			"kv/replica/logstore/log.go", `err := l.watch.do("write log", logWrite, func() error { return l.LogStore.StoreLogs(entries) })`,
+			"kv/replica/logstore/log.go", `err := l.watch.do("write log", logWrite, func() error { return l.appendContiguous(entries) })`,
 			"var err error\n	go func() { _ = l.LogStore.StoreLogs(entries) }()",
 		},
 	}},
@@ -83,7 +83,7 @@ var mutants = []mutant{
 		{"kv/replica/logstore/segments.go", "wal.WithMetaStore(sealer{meta, f})", "wal.WithMetaStore(meta)"},
 	}},
 	{"a snapshot empties the log", []edit{
-		{"kv/replica/logstore/log.go", "to = l.covered(from, to)", "_ = l.covered"},
+		{"kv/replica/logstore/install.go", "if l.Contains(index, term) {", "if l.Contains(index, 0*term) {"},
 	}},
 	{"an older snapshot replaces newer data", []edit{
 		{"kv/replica/fsm/snapshot.go", "head.Index < applied {", "head.Index < applied*0 {"},
