@@ -132,6 +132,30 @@ func TestKeys(t *testing.T) {
 }
 
 // What a call does with a key may depend on its options: users may have the right to write it alone.
+// The key specifications of Redis, which COMMAND GETKEYS shows, miss keys that these calls use.
+func TestUsedKeys(t *testing.T) {
+	for _, tc := range []struct{ call, shown, used string }{
+		{"georadius g 0 0 1 km STORE a STORE b", "g a", "g a b"},
+		{"georadius g 0 0 1 km storedist a COUNT 1 storedist b", "g a", "g a b"},
+		{"georadiusbymember g STORE 1 km STORE a STORE b", "g a", "g a b"},
+		{"georadius g 0 0 1 km STORE STOREDIST ASC", "g STOREDIST ASC", "g STOREDIST"},
+		{"sort k STORE BY STORE b", "k BY", "k b"},
+		{"sort k STORE STORE ASC", "k ASC", "k STORE"},
+		{"sort k STORE a STORE b", "k b", "k b"},
+		{"xreadgroup COUNT 1 GROUP streams c STREAMS k >", "c STREAMS", "k"},
+		{"xreadgroup NOACK GROUP g streams STREAMS k >", "STREAMS", "k"},
+		{"xread COUNT 1 STREAMS a b 0 0", "a b", "a b"},
+	} {
+		args := split(tc.call)
+		var shown, used []string
+		Find(args).EachKey(args, func(key []byte) { shown = append(shown, string(key)) })
+		Find(args).EachUsedKey(args, func(key []byte, _ KeyFlags) { used = append(used, string(key)) })
+		if strings.Join(shown, " ") != tc.shown || strings.Join(used, " ") != tc.used {
+			t.Errorf("%s: shown %q, used %q; want %q and %q", tc.call, shown, used, tc.shown, tc.used)
+		}
+	}
+}
+
 func TestFlagsOfOptions(t *testing.T) {
 	for call, want := range map[string]string{
 		"SET k v": "OW update", "SET k v GET": "RW access update", "SET k v ifeq w": "RW update", "SET k ifeq NX": "OW update",
