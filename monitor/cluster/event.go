@@ -173,7 +173,7 @@ func (d *differ) stores(old, next State) {
 		}
 		switch {
 		case n.Refuses != "" && o.Refuses == "":
-			d.add("store", Bad, n.Name, "%s refuses writes: its disk is nearly full", n.Name)
+			d.add("store", Bad, n.Name, "%s refuses writes: %s", n.Name, n.refusalCause())
 		case n.Refuses == "" && o.Refuses != "" && next.Leader == n.Name:
 			d.add("store", Good, n.Name, "%s takes writes again", n.Name)
 		case !o.Voter && n.Voter:

@@ -42,7 +42,7 @@ func Merge(old, next State, now time.Time) State {
 		}
 	}
 	fillLag(&next)
-	markRefusals(&next, old.Stores)
+	markRefusals(&next, &old)
 	next.LastLeader = cmp.Or(next.Leader, old.LastLeader)
 	switch {
 	case next.Leader != "" || len(next.Stores) == 0:
@@ -70,21 +70,6 @@ func markStopped(next, old []Node, now time.Time) {
 			n.Left = time.Time{}
 		case o != nil && o.Alive && now.Sub(n.LastSeen) <= recentAnswer:
 			n.Left = now
-		}
-	}
-}
-
-// markRefusals sets since when stores refuse writes.
-func markRefusals(next *State, old []Store) {
-	for i := range next.Stores {
-		s := &next.Stores[i]
-		if s.Refuses == "" || !s.Alive {
-			s.Refuses, s.RefusesSince = "", time.Time{} // a dead one refuses nothing
-			continue
-		}
-		s.RefusesSince = next.Time
-		if o := series.Find(old, i, s.Name, func(s *Store) string { return s.Name }); o != nil && o.Refuses != "" {
-			s.RefusesSince = o.RefusesSince
 		}
 	}
 }

@@ -55,7 +55,8 @@ func Problems(s *State, alerts []Alert, v Verdict) []Problem {
 		case !a.Cluster:
 			id += "/" + a.Node
 		}
-		if id != "nodes" && (a.Cause() == "space" || a.Cause() == "certificate" || a.Cause() == "restarts") {
+		// A refusal is one problem, however often the leader changes while it lasts.
+		if id != "nodes" && a.Rule != "store_refuses_writes" && (a.Cause() == "space" || a.Cause() == "certificate" || a.Cause() == "restarts") {
 			id += "/" + a.Subject // each is a cause of its own
 		}
 		at, known := place[id]
@@ -73,6 +74,7 @@ func Problems(s *State, alerts []Alert, v Verdict) []Problem {
 	goesOn, rest := s.works(v)
 	for i := range out {
 		out[i].describe(lost, goesOn+rest)
+		out[i].describeRefusal(s)
 	}
 	if p := v.problem(out); p != nil {
 		p.Headline, p.Rest = v.Headline, strings.TrimLeft(rest, ",; ")

@@ -18,6 +18,7 @@ func Record(r *series.Recorder, old, now *State) {
 	recordProxies(r, old, now)
 	recordVisits(r, old, now)
 	recordStores(r, old, now)
+	recordRefusals(r, now)
 	recordHosts(r, now)
 	recordAddresses(r, now)
 }
@@ -106,9 +107,6 @@ func recordStores(r *series.Recorder, old, now *State) {
 		}
 		c := series.Rate(o.Commands, n.Commands, dt)
 		r.Put(c, "store", n.Name, "commands")
-		if n.State == "leader" {
-			r.Put(series.Bool(n.Refuses != ""), "store", n.Name, "refuses")
-		}
 		commands, keys, clients = commands+c, max(keys, float64(n.Keys)), clients+float64(n.Clients)
 		commit, oldCommit = max(commit, n.Commit), max(oldCommit, o.Commit)
 		lag = max(lag, float64(n.Lag))

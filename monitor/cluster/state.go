@@ -39,6 +39,9 @@ type State struct {
 	LeaderLost time.Time `json:"leader_lost,omitzero"`
 	// LastLeader is the leader, or the last one while there is none. Merge sets it.
 	LastLeader string `json:"last_leader,omitempty"`
+	// Refusing names the stores that have refused writes since a leader last accepted them.
+	// Merge sets it.
+	Refusing []string `json:"-"`
 }
 
 // WithoutBuckets returns the state without the buckets of its latencies, which are most of

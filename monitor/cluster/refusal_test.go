@@ -1,0 +1,67 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"pingd/monitor/alert"
+	"pingd/monitor/series"
+)
+
+const (
+	diskRefusal   = "MISCONF writes that may grow the data are refused: the disk of node s1 has 9 MiB free"
+	memoryRefusal = "OOM writes that may grow the data are refused: memory is full on node s1"
+)
+
+// ledBy returns the state of the named stores, whose leader refuses writes for the given reason.
+func ledBy(second int, leader, refuses string, names ...string) State {
+	s := State{Time: t0.Add(time.Duration(second) * time.Second), Leader: leader}
+	for _, name := range names {
+		st := Store{Name: name, State: "follower", Alive: true, Voter: true}
+		if name == leader {
+			st.State, st.Refuses = "leader", refuses
+		}
+		s.Stores = append(s.Stores, st)
+	}
+	return s
+}
+
+// An alert is cleared when its series has no more values, so the series must outlast the report.
+func TestRefusalLastsUntilALeaderAcceptsWrites(t *testing.T) {
+	state := Merge(State{}, ledBy(0, "s1", "", "s1", "s2"), t0)
+	for _, step := range []struct {
+		name string
+		next State
+		want map[string]float64
+	}{
+		{"the leader refuses", ledBy(1, "s1", diskRefusal, "s1", "s2"), map[string]float64{"store.s1.refuses": 1}},
+		{"no leader", ledBy(2, "", "", "s1", "s2"), map[string]float64{"store.s1.refuses": 1}},
+		{"no store responds", ledBy(3, "", ""), map[string]float64{"store.s1.refuses": 1}},
+		{"the leader does not respond", ledBy(4, "s1", "", "s2"), map[string]float64{"store.s1.refuses": 1}},
+		{"the next leader refuses", ledBy(5, "s2", diskRefusal, "s1", "s2"), map[string]float64{"store.s1.refuses": 1, "store.s2.refuses": 1}},
+		{"it accepts writes", ledBy(6, "s2", "", "s1", "s2"), map[string]float64{"store.s1.refuses": 0, "store.s2.refuses": 0}},
+	} {
+		old := state
+		state = Merge(old, step.next, step.next.Time)
+		t.Run(step.name, func(t *testing.T) {
+			expect(t, recorded(t, func(r *series.Recorder) { Record(r, &old, &state) }), step.want)
+		})
+	}
+}
+
+func TestFullMemoryIsNamedAsTheCause(t *testing.T) {
+	state := Merge(State{}, ledBy(0, "s1", memoryRefusal, "s1", "s2"), t0)
+	verdict := VerdictOf(state, Answers{})
+	if verdict.Headline != "Writes are refused" || !strings.HasPrefix(verdict.Why, "memory is full") {
+		t.Errorf("verdict: %+v", verdict)
+	}
+	var alerts []Alert
+	for _, name := range []string{"s2", "s1"} { // s2 led before
+		alerts = append(alerts, Alert{Alert: alert.Alert{Rule: "store_refuses_writes", Subject: name, Severity: alert.Crit, Cluster: true}})
+	}
+	problems := Problems(&state, alerts, verdict)
+	if len(problems) != 1 || problems[0].Title != "store s1 refuses writes: its memory is full" || !strings.Contains(problems[0].Do, "--store-maxmemory") {
+		t.Errorf("problems: %+v", problems)
+	}
+}
