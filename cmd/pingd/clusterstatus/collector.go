@@ -75,6 +75,7 @@ type Collector struct {
 	listed  chan struct{}                  // closed when there is a first list
 	last    atomic.Pointer[answers]        // what changes little is not read again
 
+	recent   recentProcesses
 	troubles troubles
 }
 
@@ -147,8 +148,8 @@ type ProcessStatus struct {
 	backends []cluster.Backend // the same
 }
 
-// State returns the state of the cluster. Processes that do not answer are in it, with the
-// error. It fails only without a list of processes, for which it waits a moment: a store that has
+// State returns the state of the cluster. Announced processes that do not answer are in it, with the
+// error, and so are processes that still answer after their announcement has gone. It fails only without a list of processes, for which it waits a moment: a store that has
 // just started needs a leader first.
 func (c *Collector) State(ctx context.Context) (cluster.State, error) {
 	wait := time.NewTimer(c.within)
@@ -158,10 +159,11 @@ func (c *Collector) State(ctx context.Context) (cluster.State, error) {
 	case <-wait.C:
 	case <-ctx.Done():
 	}
-	nodes, err := c.Nodes()
+	announced, err := c.Nodes()
 	if err != nil {
 		return cluster.State{}, err
 	}
+	nodes := c.recent.withUnannounced(time.Now(), announced)
 	statuses := make([]*ProcessStatus, len(nodes))
 	errs := make([]error, len(nodes))
 	each(len(nodes), func(i int) {
@@ -169,6 +171,12 @@ func (c *Collector) State(ctx context.Context) (cluster.State, error) {
 		defer cancel()
 		statuses[i], errs[i] = c.ask(ctx, nodes[i].Admin)
 	})
+	now := time.Now()
+	for i := len(nodes) - 1; i >= 0; i-- {
+		if !c.recent.record(now, nodes[i], i < len(announced), statuses[i]) {
+			nodes, statuses, errs = slices.Delete(nodes, i, i+1), slices.Delete(statuses, i, i+1), slices.Delete(errs, i, i+1)
+		}
+	}
 	last := make(answers, len(nodes))
 	for i, a := range statuses {
 		if a != nil {
@@ -176,7 +184,7 @@ func (c *Collector) State(ctx context.Context) (cluster.State, error) {
 		}
 	}
 	c.last.Store(&last)
-	return merge(time.Now(), nodes, statuses, errs), nil
+	return merge(now, nodes, statuses, errs), nil
 }
 
 // each calls fn for 0 to n-1, up to atOnce at the same time, and waits for all.

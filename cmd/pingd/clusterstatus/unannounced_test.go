@@ -1,0 +1,44 @@
+package clusterstatus
+
+import (
+	"testing"
+	"time"
+)
+
+func TestProcessThatRespondsIsAliveWithoutItsAnnouncement(t *testing.T) {
+	status := account(time.Now())
+	status.Name = "s1"
+	c := newCollector(t, "", process(t, "s1", status, "", ""))
+	if _, err := c.State(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	c.nodes.Store(&[]Announcement{})
+	for range 2 {
+		state, err := c.State(t.Context())
+		if err != nil || len(state.Nodes) != 1 || !state.Nodes[0].Alive || state.Leader != "s1" {
+			t.Fatalf("nodes %+v, leader %q, error %v", state.Nodes, state.Leader, err)
+		}
+	}
+}
+
+func TestUnannouncedProcessIsForgotten(t *testing.T) {
+	began := time.Now()
+	a, status := Announcement{Name: "s1"}, &ProcessStatus{Name: "s1", Started: began}
+	var recent recentProcesses
+	recent.record(began, a, true, status)
+
+	if recent.record(began, a, false, nil) {
+		t.Error("a process without an announcement and without a response is listed")
+	}
+	if len(recent.withUnannounced(began.Add(askUnannouncedFor), nil)) != 1 {
+		t.Error("one missed response ends the polling")
+	}
+	if len(recent.withUnannounced(began.Add(2*askUnannouncedFor), nil)) != 0 {
+		t.Error("a silent process is polled forever")
+	}
+
+	recent.record(began, a, true, status)
+	if recent.record(began, a, false, &ProcessStatus{Name: "s1", Started: began.Add(time.Second)}) {
+		t.Error("another process at the same address is listed")
+	}
+}
