@@ -50,6 +50,14 @@ func TestRefusalLastsUntilALeaderAcceptsWrites(t *testing.T) {
 	}
 }
 
+func TestFullDisksAreNamedAsTheCauseOfNoLeader(t *testing.T) {
+	state := ledBy(0, "", "", "s1", "s2")
+	state.Stores[0].Refuses = diskRefusal
+	if verdict := VerdictOf(state, Answers{}); !strings.HasSuffix(verdict.Why, "; the disk of node s1 has 9 MiB free") {
+		t.Errorf("verdict: %+v", verdict)
+	}
+}
+
 func TestFullMemoryIsNamedAsTheCause(t *testing.T) {
 	state := Merge(State{}, ledBy(0, "s1", memoryRefusal, "s1", "s2"), t0)
 	verdict := VerdictOf(state, Answers{})

@@ -114,7 +114,7 @@ type Store struct {
 	Fsync Latency `json:"fsync"`
 	// Gap is how many seconds this node had no leader before the current one; 0: unknown.
 	Gap float64 `json:"gap,omitempty"`
-	// Refuses is why it refuses writes as the leader; empty: it does not.
+	// Refuses is why it refuses writes, as the leader or because its disk is too full to lead; empty: it does not.
 	Refuses string `json:"refuses,omitempty"`
 	// RefusesSince is when it was first seen to refuse them. Merge sets it.
 	RefusesSince time.Time `json:"refuses_since,omitzero"`

@@ -71,6 +71,9 @@ func VerdictOf(c State, a Answers) Verdict {
 	if len(c.Stores) > 0 && c.Leader == "" {
 		alive, voters := c.voters()
 		v := Verdict{Down, "Nothing can be written", fmt.Sprintf("no leader: %d of %d stores answer", alive, voters), c.LeaderLost}
+		if refusal := c.refusal(); refusal.Word != "" {
+			v.Why += "; " + refusal.Why
+		}
 		if errors.Word == Down {
 			v.Headline = errors.Headline
 		}
