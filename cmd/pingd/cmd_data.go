@@ -110,9 +110,10 @@ func nodeName(o config.Options) string {
 }
 
 // Run makes a stopped node a cluster of its own.
-func (c *recoverCmd) Run(_ context.Context, e *env) error {
+func (c *recoverCmd) Run(ctx context.Context, e *env) error {
 	log, _ := newLogger(e.msg, e.Options)
-	return datacmd.Recover(e.Data, nodeName(e.Options), c.Confirm != "", log, e.streams())
+	recovery := datacmd.Recover{Dir: e.Data, Name: nodeName(e.Options), Confirmed: c.Confirm != "", Log: log}
+	return recovery.Run(ctx, e.streams())
 }
 
 type checkCmd struct {

@@ -1,10 +1,11 @@
 package replica
 
 import (
-	"crypto/rand"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,155 +15,156 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// Survivor describes the data directory of a stopped node: all that Recover can
-// restore.
-type Survivor struct {
-	Cluster string    // name of its cluster
-	Index   uint64    // of the last entry
-	Term    uint64    // of the last entry
-	Written time.Time // when the last command was written; zero if unknown
-	Members []string  // names, by the last configuration
-	Keys    int       // in all databases, once the whole log is applied
-}
-
 // ErrNotMember: the data directory belongs to a cluster without a member of that name.
 var ErrNotMember = errors.New("no member of the cluster has that name")
 
-// Recover makes the stopped node name, whose data directory is dir, a new cluster of
-// one with all of its data. It is for clusters that have lost their majority for good.
-// The data may include entries that were never acknowledged, and lacks those that only
-// other nodes have. The cluster gets a new ID, so that nodes of the old one cannot
-// connect to it. Recover changes nothing unless confirmed is true, and may be repeated
-// after it was interrupted.
+// Survivor describes the data directory of a stopped node.
+type Survivor struct {
+	Cluster  string    // name of its cluster
+	Index    uint64    // of the last entry
+	Term     uint64    // of the last entry
+	Written  time.Time // when the last command was written; zero if unknown
+	Oldest   time.Time // when the first command in the log was written; zero if unknown
+	Members  []string  // names, by the last configuration
+	Suspects []Suspect // entries in which the node or an earlier Recovery has ended
+}
+
+// Recovery makes a stopped node a new cluster of one. It is for a cluster that has lost its
+// majority for good, or whose log has an entry that must not be applied.
+//
+// The log is never edited, because other nodes have the same entries under the same index
+// and term, and Raft would take the two logs for equal. Instead a Recovery replays the log
+// without the dropped commands, stores the result as a snapshot, and removes the log. The
+// cluster gets a new ID, so nodes of the old cluster cannot connect and bring an entry back.
+// They join with empty directories and receive the snapshot.
+//
+// The data may include entries that were never acknowledged, and lacks those that only other
+// nodes have.
+//
+// The steps are OpenRecovery, Plan, Replay, Commit and Close. Only Commit changes the data.
+type Recovery struct {
+	Survivor
+
+	dir   string
+	log   *slog.Logger
+	store *logstore.Store
+
+	// Set by OpenRecovery.
+	self        raft.Server
+	snapshots   []*raft.SnapshotMeta // newest first
+	first, last uint64               // entries in the log; first > last if it is empty
+	pending     pendingRecovery      // left by an interrupted Commit; zero if there is none
+
+	// Set by Plan.
+	drop    Drop               // with a time resolved to an index
+	base    *raft.SnapshotMeta // the snapshot that the replay starts from; nil: no data
+	repeats map[groupRef]bool  // groups that were sent again, and that an earlier entry holds
+
+	// Set by Replay.
+	state   *fsm.FSM
+	data    *engine.Engine
+	skipped bool                  // a command has been skipped
+	later   int                   // commands that were applied after a skipped one
+	failing map[CommandRef]string // why commands after a skipped one fail
+}
+
+// OpenRecovery locks and reads the data directory of the stopped node with that name.
 //
 // Errors: ErrNotMember, ErrInUse, ErrDamaged and others of the data directory.
-func Recover(dir, name string, confirmed bool, log *slog.Logger) (s Survivor, err error) {
+func OpenRecovery(dir, name string, log *slog.Logger) (*Recovery, error) {
 	found, err := logstore.Check(dir)
 	if err != nil {
-		return s, err
+		return nil, err
 	}
-	logger := newRaftLogger(log)
-	store, err := logstore.Open(dir, found.Kind, logger)
+	store, err := logstore.Open(dir, found.Kind, newRaftLogger(log))
 	if err != nil {
-		return s, err
+		return nil, err
 	}
-	defer func() { err = errors.Join(err, store.Close()) }()
-	s.Cluster = found.Cluster
-	self, err := s.read(store, name)
-	if err != nil {
-		return s, err
+	r := &Recovery{Survivor: Survivor{Cluster: found.Cluster}, dir: dir, log: log, store: store}
+	if err := r.read(name); err != nil {
+		return nil, errors.Join(err, store.Close())
 	}
-	var failed error
-	data := engine.New(engine.Options{})
-	m := fsm.New(fsm.Config{Engine: data, Logger: log, OnChange: func() {}, OnFailure: func(err error) { failed = err }})
-	_, trans := raft.NewInmemTransport(self.Address)
-	defer func() { err = errors.Join(err, trans.Close()) }()
-	if !confirmed {
-		err := replay(store, m, s.Index)
-		s.Keys = countKeys(data)
-		return s, errors.Join(err, failed)
-	}
-	conf := raft.DefaultConfig()
-	conf.LocalID, conf.Logger, conf.NoLegacyTelemetry = self.ID, logger, true
-	alone := raft.Configuration{Servers: []raft.Server{{ID: self.ID, Address: self.Address}}}
-	err = raft.RecoverCluster(conf, lastMember{m, name, &failed}, store.Logs, store.Stable(), store.Snapshots, trans, alone)
-	if err != nil {
-		return s, fmt.Errorf("recover %q: %w", dir, errors.Join(err, failed))
-	}
-	s.Keys = countKeys(data)
-	// This is the last step, so that an interrupted recovery can be repeated.
-	return s, store.SetFact("cluster", map[string]string{"id": rand.Text()})
+	r.Suspects = findSuspects(store, dir)
+	return r, nil
 }
 
-// lastMember is a state machine whose snapshots contain only one member.
-type lastMember struct {
-	*fsm.FSM
-	name   string
-	failed *error
-}
+// Close unlocks the data directory.
+func (r *Recovery) Close() error { return r.store.Close() }
 
-// Snapshot removes the other members, then takes a snapshot.
-func (l lastMember) Snapshot() (raft.FSMSnapshot, error) {
-	if *l.failed != nil {
-		return nil, *l.failed
+// read finds the last entry, the last configuration, and the server of that name in it.
+func (r *Recovery) read(name string) (err error) {
+	if _, err := r.store.Fact(recoveryFact, &r.pending); err != nil {
+		return err
 	}
-	l.KeepOnly(l.name)
-	return l.FSM.Snapshot()
-}
-
-// read reads the last configuration and the last entry, and returns the server of that
-// name.
-func (s *Survivor) read(store *logstore.Store, name string) (self raft.Server, err error) {
-	var c raft.Configuration
-	list, err := store.Snapshots.List()
-	if err != nil {
-		return self, fmt.Errorf("list snapshots: %w", err)
+	if r.snapshots, err = r.store.Snapshots.List(); err != nil {
+		return fmt.Errorf("list snapshots: %w", err)
 	}
-	if len(list) > 0 {
-		c, s.Index, s.Term = list[0].Configuration, list[0].Index, list[0].Term
+	var members raft.Configuration
+	if len(r.snapshots) > 0 {
+		newest := r.snapshots[0]
+		members, r.Index, r.Term = newest.Configuration, newest.Index, newest.Term
 	}
-	first, err1 := store.Logs.FirstIndex()
-	last, err2 := store.Logs.LastIndex()
+	first, err1 := r.store.Logs.FirstIndex()
+	last, err2 := r.store.Logs.LastIndex()
 	if err := errors.Join(err1, err2); err != nil {
-		return self, fmt.Errorf("read log: %w", err)
+		return fmt.Errorf("read log: %w", err)
 	}
+	r.first, r.last = max(first, 1), last
+	err = r.eachEntry(r.first, func(l *raft.Log, e *fsm.Entry) error {
+		if e != nil {
+			r.Written = time.UnixMilli(e.Stamp.UnixMilli)
+			r.Oldest = cmp.Or(r.Oldest, r.Written)
+		}
+		if l.Index <= r.Index {
+			return nil
+		}
+		r.Index, r.Term = l.Index, l.Term
+		if l.Type == raft.LogConfiguration {
+			members = raft.DecodeConfiguration(l.Data)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, member := range members.Servers {
+		r.Members = append(r.Members, string(member.ID))
+	}
+	i := slices.Index(r.Members, name)
+	if i < 0 {
+		return fmt.Errorf("%w: %q is not one of %q\nhint: --name must be that of the node whose data this is", ErrNotMember, name, r.Members)
+	}
+	r.self = members.Servers[i]
+	return nil
+}
+
+// eachEntry calls visit for each entry of the log from index from on, until visit returns an
+// error. e is nil for Raft's own entries and for entries that cannot be decoded, and is valid
+// only during the call.
+func (r *Recovery) eachEntry(from uint64, visit func(l *raft.Log, e *fsm.Entry) error) error {
 	var dec fsm.Decoder
-	for i := max(first, 1); i <= last; i++ {
-		var l raft.Log
-		if err := store.Logs.GetLog(i, &l); err != nil {
-			return self, fmt.Errorf("read log entry %d: %w", i, err)
+	for index := max(from, r.first); index <= r.last; index++ {
+		l, err := r.readEntry(index)
+		if err != nil {
+			return err
 		}
-		if i > s.Index {
-			s.Index, s.Term = l.Index, l.Term
-		}
-		switch l.Type {
-		case raft.LogConfiguration:
-			c = raft.DecodeConfiguration(l.Data)
-		case raft.LogCommand:
+		var decoded *fsm.Entry
+		if l.Type == raft.LogCommand {
 			if e, err := dec.Entry(l.Data); err == nil {
-				s.Written = time.UnixMilli(e.Stamp.UnixMilli)
+				decoded = &e
 			}
 		}
-	}
-	for _, member := range c.Servers {
-		s.Members = append(s.Members, string(member.ID))
-		if string(member.ID) == name {
-			self = member
+		if err := visit(l, decoded); err != nil {
+			return err
 		}
 	}
-	if self.ID == "" {
-		return self, fmt.Errorf("%w: %q is not one of %q\nhint: --name must be that of the node whose data this is", ErrNotMember, name, s.Members)
-	}
-	return self, nil
+	return nil
 }
 
-// replay applies the newest snapshot and all entries up to last, and writes nothing.
-func replay(store *logstore.Store, m *fsm.FSM, last uint64) error {
-	from := uint64(1)
-	list, err := store.Snapshots.List()
-	if err == nil && len(list) > 0 {
-		meta, rc, err := store.Snapshots.Open(list[0].ID)
-		if err == nil {
-			from = meta.Index + 1
-			err = errors.Join(m.Restore(rc), rc.Close())
-		}
-		if err != nil {
-			return fmt.Errorf("read snapshot: %w", err)
-		}
+func (r *Recovery) readEntry(index uint64) (*raft.Log, error) {
+	l := new(raft.Log)
+	if err := r.store.Logs.GetLog(index, l); err != nil {
+		return nil, fmt.Errorf("read log entry %d: %w", index, err)
 	}
-	for i := from; i <= last && err == nil; i++ {
-		var l raft.Log
-		if err = store.Logs.GetLog(i, &l); err == nil && l.Type == raft.LogCommand {
-			m.Apply(&l)
-		}
-	}
-	return err
-}
-
-func countKeys(e *engine.Engine) int {
-	n := 0
-	for _, keys := range e.Stats().Keys {
-		n += keys
-	}
-	return n
+	return l, nil
 }

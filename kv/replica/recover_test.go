@@ -12,6 +12,44 @@ import (
 	"pingd/kv/replica/transport"
 )
 
+// recovered is the result of recoverDir.
+type recovered struct {
+	Survivor
+	Keys  int
+	Lost  []string // the commands of EachLost
+	Saved string
+}
+
+// recoverDir runs the steps of a Recovery.
+func recoverDir(t *testing.T, dir, name string, drop Drop, commit bool) (result recovered, err error) {
+	t.Helper()
+	r, err := OpenRecovery(dir, name, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return result, err
+	}
+	defer func() { err = errors.Join(err, r.Close()) }()
+	result.Survivor = r.Survivor
+	if r.Decided() {
+		err = r.Finish()
+		result.Saved = r.Saved()
+		return result, err
+	}
+	if _, err := r.Plan(drop); err != nil {
+		return result, err
+	}
+	if result.Keys, err = r.Replay(t.Context(), func(EntrySummary, StuckEntry) {}); err != nil {
+		return result, err
+	}
+	err = r.EachLost(func(c *LoggedCommand) {
+		result.Lost = append(result.Lost, strings.TrimSpace(fmt.Sprint(c.Ref, " ", c.Name(), " ", c.Failure)))
+	})
+	if err == nil && commit {
+		err = r.Commit()
+	}
+	result.Saved = r.Saved()
+	return result, err
+}
+
 // TestRecoverLostQuorum loses two of three nodes and recovers from the third. It keeps
 // all of its data, new nodes can join it, and an old node cannot connect.
 func TestRecoverLostQuorum(t *testing.T) {
@@ -42,19 +80,19 @@ func TestRecoverLostQuorum(t *testing.T) {
 			dir := survivor.config().Dir
 
 			// Without confirmation it changes nothing.
-			described, err := Recover(dir, "n1", false, slog.New(slog.DiscardHandler))
+			described, err := recoverDir(t, dir, "n1", Drop{}, false)
 			if err != nil || described.Keys != 50 || described.Cluster != old || fmt.Sprint(described.Members) != "[n1 n2 n3]" || described.Written.IsZero() || described.Index < 100 {
 				t.Fatalf("%+v, %v", described, err)
 			}
-			if again, err := Recover(dir, "n1", false, slog.New(slog.DiscardHandler)); err != nil || again.Index != described.Index || again.Keys != described.Keys {
+			if again, err := recoverDir(t, dir, "n1", Drop{}, false); err != nil || again.Index != described.Index || again.Keys != described.Keys {
 				t.Fatalf("again %+v, %v", again, err)
 			}
-			if _, err := Recover(dir, "other", true, slog.New(slog.DiscardHandler)); !errors.Is(err, ErrNotMember) {
+			if _, err := recoverDir(t, dir, "other", Drop{}, true); !errors.Is(err, ErrNotMember) {
 				t.Fatalf("another name: %v", err)
 			}
-			recovered, err := Recover(dir, "n1", true, slog.New(slog.DiscardHandler))
-			if err != nil || recovered.Index != described.Index || recovered.Keys != described.Keys {
-				t.Fatalf("%+v, %v", recovered, err)
+			done, err := recoverDir(t, dir, "n1", Drop{}, true)
+			if err != nil || done.Index != described.Index || done.Keys != described.Keys {
+				t.Fatalf("%+v, %v", done, err)
 			}
 
 			survivor.start()
@@ -106,13 +144,12 @@ func TestRecoverLostQuorum(t *testing.T) {
 
 // TestRecoverRefuses directories that do not belong to a stopped node.
 func TestRecoverRefuses(t *testing.T) {
-	log := slog.New(slog.DiscardHandler)
-	if _, err := Recover(t.TempDir(), "n1", true, log); err == nil || !strings.Contains(err.Error(), "no node has stored anything") {
+	if _, err := recoverDir(t, t.TempDir(), "n1", Drop{}, true); err == nil || !strings.Contains(err.Error(), "no node has stored anything") {
 		t.Errorf("an empty directory: %v", err)
 	}
 	c := newCluster(t, 1, nil)
 	lead := c.form()
-	if _, err := Recover(lead.config().Dir, "n1", true, log); !errors.Is(err, ErrInUse) {
+	if _, err := recoverDir(t, lead.config().Dir, "n1", Drop{}, true); !errors.Is(err, ErrInUse) {
 		t.Errorf("a node that runs: %v", err)
 	}
 }

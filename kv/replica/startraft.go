@@ -17,6 +17,9 @@ const recentEntries = 16
 
 // startRaft starts Raft in the cluster that the bootstrapper found or formed.
 func (r *Replica) startRaft() error {
+	if err := checkRecovered(r.store, r.cfg.Dir); err != nil {
+		return err
+	}
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(r.cfg.Name)
 	conf.HeartbeatTimeout = r.cfg.ElectionTimeout
@@ -51,7 +54,8 @@ func (r *Replica) startRaft() error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
-	node, err := raft.NewRaft(conf, fsm.AfterSync(r.cfg.Observe(r.fsm), r.store.Logs.Await), recent, r.store.Stable(), r.store.Snapshots, trans)
+	watch := r.watchApply(r.cfg.Observe(r.fsm))
+	node, err := raft.NewRaft(conf, fsm.AfterSync(watch, r.store.Logs.Await), recent, r.store.Stable(), r.store.Snapshots, trans)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}

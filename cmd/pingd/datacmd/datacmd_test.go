@@ -211,7 +211,8 @@ func TestCheckRefuses(t *testing.T) {
 	// Recover must not create a missing directory.
 	none := filepath.Join(dir, "none")
 	var out bytes.Buffer
-	if err := Recover(none, "n", false, slog.New(slog.DiscardHandler), Streams{Out: &out, Err: io.Discard}); err == nil {
+	recovery := Recover{Dir: none, Name: "n", Log: slog.New(slog.DiscardHandler)}
+	if err := recovery.Run(t.Context(), Streams{Out: &out, Err: io.Discard}); err == nil {
 		t.Errorf("recovered from nothing:\n%s", &out)
 	}
 	if _, err := os.Stat(none); !errors.Is(err, fs.ErrNotExist) {

@@ -1,6 +1,7 @@
 // Package datacmd implements the subcommands for data in files: backup, restore, check and
 // recover. A backup file is complete or does not exist, a restore reads its file to the end
-// before it changes anything, and recover explains what may be lost before it acts.
+// before it changes anything, and recover explains what may be lost, and what it drops,
+// before it acts.
 package datacmd
 
 import "io"

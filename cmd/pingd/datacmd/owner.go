@@ -6,7 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
+
+	"pingd/kv/replica"
 )
 
 // Resolve returns the directory behind a symbolic link, such as systemd makes for a service with
@@ -22,7 +25,7 @@ func Resolve(dir string) string {
 }
 
 // ownFiles are what pingd makes in its data directory, which may hold other files too.
-var ownFiles = []string{"lock", "stable.db", "log.db", "wal", "snapshots", "monitor", "dump.rdb"}
+var ownFiles = []string{"lock", "stable.db", "log.db", "wal", "snapshots", "monitor", "dump.rdb", replica.NodeMarkerFile, replica.RecoverMarkerFile}
 
 // KeepOwner gives the files that root has made in dir to the owner of dir, so that the service can
 // read them. For other users it does nothing.
@@ -35,7 +38,8 @@ func KeepOwner(dir string) error {
 	if !ok {
 		return nil
 	}
-	for _, name := range ownFiles {
+	saved, _ := fs.Glob(os.DirFS(dir), replica.SavedPrefix+"*") // fails only for a malformed pattern
+	for _, name := range slices.Concat(ownFiles, saved) {
 		err := filepath.WalkDir(filepath.Join(dir, name), func(path string, _ fs.DirEntry, err error) error {
 			if errors.Is(err, fs.ErrNotExist) {
 				return nil

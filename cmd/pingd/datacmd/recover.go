@@ -1,23 +1,22 @@
 package datacmd
 
 import (
-	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
-	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
-	"pingd/kv/backup"
 	"pingd/kv/replica"
-	"pingd/kv/replica/logstore"
 )
 
-// recoverText explains the consequences before a user confirms.
-const recoverText = `
+// lostMajorityText explains the consequences of a recovery that drops nothing.
+const lostMajorityText = `
 What may be lost: every write after the entry above. A majority without this node may have acknowledged such
 writes; this node cannot know.
 What may appear: the last entries may not have been acknowledged to any client. They will become part of the data.
@@ -30,90 +29,165 @@ Before you continue:
   - Never start the other nodes of the old cluster again with their data: give them empty directories.
 `
 
-// Recover makes the stopped node with this name and data directory a cluster of its own.
-// Unless confirmed it changes nothing and prints what that would mean.
-func Recover(dir, name string, confirmed bool, log *slog.Logger, std Streams) error {
-	dir = Resolve(dir)
-	s, err := replica.Recover(dir, name, confirmed, log)
-	err = errors.Join(err, KeepOwner(dir))
+// otherNodesText explains what dropping entries means for a cluster of several nodes.
+const otherNodesText = `
+This node will become a cluster of its own. Before you continue:
+  - Stop all other nodes. Two that keep running would go on as a second cluster with the old data.
+  - Confirm on ONE node only: the one whose last entry has the highest term, and among those the highest number.
+    Writes that only another node has are lost. The last entries may not have been acknowledged to any client;
+    unless they are dropped, they will become part of the data.
+  - Afterwards move the data directories of the other nodes away. They join again and receive all data.
+`
+
+// Recover is the subcommand that makes a stopped node a cluster of its own.
+type Recover struct {
+	Dir, Name string       // the node's data directory and name
+	Drop      replica.Drop // the log entries to leave out
+	List      bool         // only print the dropped commands
+	Confirmed bool         // if false, nothing is changed
+	Log       *slog.Logger
+}
+
+// Run prints what the recovery means, and carries it out if it is confirmed.
+func (c Recover) Run(ctx context.Context, std Streams) (err error) {
+	c.Dir = Resolve(c.Dir)
+	defer func() { err = errors.Join(err, KeepOwner(c.Dir)) }()
+	r, err := replica.OpenRecovery(c.Dir, c.Name, c.Log)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w\nhint: pingd recover --data=DIR, the directory of the stopped node", err)
 	}
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(std.Out, "node %s in %s, of cluster %s\n", name, dir, s.Cluster)
-	fmt.Fprintf(std.Out, "  members     %s\n", strings.Join(s.Members, ", "))
-	fmt.Fprintf(std.Out, "  last entry  term %d, number %d%s\n", s.Term, s.Index, writtenAt(s.Written))
-	fmt.Fprintf(std.Out, "  data        %d keys\n", s.Keys)
-	if !confirmed {
-		fmt.Fprintf(std.Out, recoverText, dir)
-		return fmt.Errorf("nothing was changed\nhint: to continue with %s alone: pingd recover --data=%s --name=%[1]s --confirm=%[1]s", name, dir)
+	defer func() { err = errors.Join(err, r.Close()) }()
+	// The replay may end this process before the deferred call runs.
+	if err := KeepOwner(c.Dir); err != nil {
+		return err
 	}
-	fmt.Fprintf(std.Out, "%s is a cluster of its own now. Start it with the same flags as before. Start more nodes with empty data\n"+
-		"directories and --join to it; they will receive all data.\n", name)
+	if r.Decided() {
+		return c.finish(r, std)
+	}
+	if c.List {
+		return c.list(r, std)
+	}
+	c.printNode(r, std.Out)
+	if c.Drop, err = r.Plan(c.Drop); err != nil {
+		return err
+	}
+	if err := printDropped(std.Out, r, c.Drop); err != nil {
+		return err
+	}
+	if likely := likelySuspects(r.Suspects, c.Drop); len(likely) > 0 && !c.Confirmed {
+		more := c.Drop
+		more.Skip = slices.Concat(more.Skip, likely)
+		return fmt.Errorf("nothing was changed, and the log was not replayed, because entry %d may crash or hang this command too\n"+
+			"hint: to see what dropping it would lose: %s\n"+
+			"hint: to apply it anyway, for example with more memory, add --confirm=%s in place of that --skip",
+			likely[0].Index, c.command(more), replica.ShellWord(c.Name))
+	}
+	if err := c.replay(ctx, r, std); err != nil {
+		return err
+	}
+	if !c.Confirmed {
+		return c.explain(r, std.Out)
+	}
+	if err := r.Commit(); err != nil {
+		return fmt.Errorf("%w\nhint: fix the cause, then run the same command again", err)
+	}
+	c.printDone(r, std.Out)
 	return nil
 }
 
-func writtenAt(t time.Time) string {
-	if t.IsZero() {
-		return ""
-	}
-	return ", written " + t.Format(time.RFC3339)
-}
-
-// Check checks whether a data directory, or a backup, is intact.
-func Check(path string, std Streams) error {
-	info, err := os.Stat(path)
-	if err != nil {
-		return fmt.Errorf("check %s: %w\nhint: pingd check DIR, the directory of a stopped node, or the FILE of a backup", path, cause(err))
-	}
-	if !info.IsDir() {
-		return checkFile(path, std)
-	}
-	path = Resolve(path)
-	r, err := logstore.Check(path)
-	err = errors.Join(err, KeepOwner(path))
-	if r.Kind != "" {
-		fmt.Fprintf(std.Out, "%s: term %d, cluster %s\n", path, r.Term, cmp.Or(r.Cluster, "-"))
-		fmt.Fprintf(std.Out, "  log        %s, entries %d to %d\n", r.Kind, r.First, r.Last)
-		if r.Rest {
-			fmt.Fprintln(std.Out, "             followed by an incomplete entry, cut short by a crash; the next start removes it")
-		}
-		for _, s := range r.Snapshots {
-			fmt.Fprintf(std.Out, "  snapshot   up to entry %d, %d bytes%s\n", s.Index, s.Bytes, damage(s.Err))
-		}
-	}
+// list prints the selected commands, as far as the log still has them.
+func (c Recover) list(r *replica.Recovery, std Streams) error {
+	drop, err := r.Select(c.Drop)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(std.Out, "intact")
+	if _, _, unlisted := r.Unlisted(); !r.Oldest.IsZero() && (unlisted || !drop.UntilTime.IsZero() && drop.UntilTime.Before(r.Oldest)) {
+		fmt.Fprintf(std.Err, "The log begins at %s.\n", r.Oldest.Format(replica.EntryTimeLayout))
+	}
+	return r.WriteLost(std.Out)
+}
+
+func (c Recover) printNode(r *replica.Recovery, w io.Writer) {
+	written := ""
+	if !r.Written.IsZero() {
+		written = ", written " + r.Written.Format(time.RFC3339)
+	}
+	fmt.Fprintf(w, "node %s in %s, of cluster %s\n", c.Name, c.Dir, r.Cluster)
+	fmt.Fprintf(w, "  members     %s\n", strings.Join(r.Members, ", "))
+	fmt.Fprintf(w, "  last entry  term %d, number %d%s\n", r.Term, r.Index, written)
+	printSuspects(w, r.Suspects)
+}
+
+// replay builds the recovered data in memory and prints the result.
+func (c Recover) replay(ctx context.Context, r *replica.Recovery, std Streams) error {
+	fmt.Fprintln(std.Err, "Replaying the log. If that crashes, run this command again: it will name the entry.")
+	keys, err := r.Replay(ctx, func(entry replica.EntrySummary, stuck replica.StuckEntry) {
+		more := c.Drop
+		more.Skip = append(slices.Clone(more.Skip), replica.CommandRef{Index: entry.Index})
+		fmt.Fprintf(std.Err, "%v, written %s\n", &stuck, entry.Time.Format(replica.EntryTimeLayout))
+		printIndented(std.Err, entry.Lines)
+		fmt.Fprintf(std.Err, "hint: wait, or press Ctrl-C and see what dropping it would lose: %s\n", c.command(more))
+	})
+	if err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	if err := printFailing(std.Out, r, c.Drop); err != nil {
+		return err
+	}
+	fmt.Fprintf(std.Out, "  data        %d keys\n", keys)
 	return nil
 }
 
-func damage(err error) string {
-	if err == nil {
-		return ""
+// explain ends a dry run. Its error holds the command that confirms.
+func (c Recover) explain(r *replica.Recovery, w io.Writer) error {
+	switch {
+	case !c.Drop.Any():
+		fmt.Fprintf(w, lostMajorityText, replica.ShellWord(c.Dir))
+	case len(r.Members) > 1:
+		fmt.Fprint(w, otherNodesText)
 	}
-	return ": damaged"
+	name := replica.ShellWord(c.Name)
+	return fmt.Errorf("nothing was changed\nhint: to continue with %s alone: %s --name=%s --confirm=%[3]s", c.Name, c.command(c.Drop), name)
 }
 
-// checkFile verifies a backup or an RDB file.
-func checkFile(path string, std Streams) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return fmt.Errorf("check %s: %w", path, err)
+// finish completes a recovery that was interrupted after it had stored the new data.
+func (c Recover) finish(r *replica.Recovery, std Streams) error {
+	if !c.Confirmed {
+		return fmt.Errorf("an interrupted pingd recover has already replaced the data\nhint: to complete it: %s --name=%s --confirm=%[2]s",
+			c.command(replica.Drop{}), replica.ShellWord(c.Name))
 	}
-	defer f.Close()
-	bar := newProgress(std.Err, "check")
-	report, err := backup.Verify(bar.reader(io.Reader(f)), isRegistration)
-	if err != nil {
-		return fmt.Errorf("check %s: %w", path, err)
+	if err := r.Finish(); err != nil {
+		return err
 	}
-	describe(std.Out, path, report)
-	for _, line := range report.UnsupportedList() {
-		fmt.Fprintln(std.Out, "the store does not support "+line)
-	}
-	fmt.Fprintln(std.Out, "intact")
+	fmt.Fprintln(std.Out, "Completed an interrupted pingd recover. It had already replaced the data, so its own --skip and --until apply.")
+	c.printDone(r, std.Out)
 	return nil
+}
+
+func (c Recover) printDone(r *replica.Recovery, w io.Writer) {
+	if saved := r.Saved(); saved != "" {
+		fmt.Fprintf(w, "The dropped commands are in %s, next to a copy of the old log and snapshots.\n", filepath.Join(saved, replica.LostFile))
+	}
+	fmt.Fprintf(w, "%s is a cluster of its own now. Start it with the same flags as before. Start more nodes with empty data\n"+
+		"directories and --join to it; they will receive all data.\n", c.Name)
+}
+
+// command returns the dry run for drop. A time appears as the index that it was resolved to,
+// so the command means the same whenever and wherever it is pasted.
+func (c Recover) command(drop replica.Drop) string {
+	return "pingd recover --data=" + replica.ShellWord(c.Dir) + dropFlags(drop)
+}
+
+func dropFlags(drop replica.Drop) string {
+	var flags strings.Builder
+	if drop.Until != 0 {
+		fmt.Fprintf(&flags, " --until=%d", drop.Until)
+	}
+	for _, s := range drop.Skip {
+		fmt.Fprintf(&flags, " --skip=%s", s)
+	}
+	return flags.String()
 }

@@ -1,0 +1,81 @@
+package datacmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"pingd/kv/backup"
+	"pingd/kv/replica"
+	"pingd/kv/replica/logstore"
+)
+
+// Check checks whether a data directory, or a backup, is intact.
+func Check(path string, std Streams) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return fmt.Errorf("check %s: %w\nhint: pingd check DIR, the directory of a stopped node, or the FILE of a backup", path, cause(err))
+	}
+	if !info.IsDir() {
+		return checkFile(path, std)
+	}
+	path = Resolve(path)
+	r, err := logstore.Check(path)
+	err = errors.Join(err, KeepOwner(path))
+	if r.Kind != "" {
+		fmt.Fprintf(std.Out, "%s: term %d, cluster %s\n", path, r.Term, cmp.Or(r.Cluster, "-"))
+		fmt.Fprintf(std.Out, "  log        %s, entries %d to %d\n", r.Kind, r.First, r.Last)
+		if r.Rest {
+			fmt.Fprintln(std.Out, "             followed by an incomplete entry, cut short by a crash; the next start removes it")
+		}
+		for _, s := range r.Snapshots {
+			fmt.Fprintf(std.Out, "  snapshot   up to entry %d, %d bytes%s\n", s.Index, s.Bytes, damage(s.Err))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if err := replica.CheckRecovered(path); err != nil {
+		return err
+	}
+	suspects, err := replica.Suspects(path, r.Kind)
+	if err := errors.Join(err, KeepOwner(path)); err != nil {
+		return err
+	}
+	printSuspects(std.Out, suspects)
+	if likely := likelySuspects(suspects, replica.Drop{}); len(likely) > 0 {
+		return fmt.Errorf("no file is damaged, but entry %d may crash or hang the node\nhint: to see what dropping it would lose: pingd recover --data=%s%s",
+			likely[0].Index, replica.ShellWord(path), dropFlags(replica.Drop{Skip: likely}))
+	}
+	fmt.Fprintln(std.Out, "intact")
+	return nil
+}
+
+func damage(err error) string {
+	if err == nil {
+		return ""
+	}
+	return ": damaged"
+}
+
+// checkFile verifies a backup or an RDB file.
+func checkFile(path string, std Streams) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return fmt.Errorf("check %s: %w", path, err)
+	}
+	defer f.Close()
+	bar := newProgress(std.Err, "check")
+	report, err := backup.Verify(bar.reader(io.Reader(f)), isRegistration)
+	if err != nil {
+		return fmt.Errorf("check %s: %w", path, err)
+	}
+	describe(std.Out, path, report)
+	for _, line := range report.UnsupportedList() {
+		fmt.Fprintln(std.Out, "the store does not support "+line)
+	}
+	fmt.Fprintln(std.Out, "intact")
+	return nil
+}

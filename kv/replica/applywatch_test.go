@@ -1,0 +1,223 @@
+package replica
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"pingd/kv/replica/fsm"
+	"pingd/kv/replica/logstore"
+)
+
+// applyFunc is a state machine that only applies entries.
+type applyFunc struct {
+	fsm.StateMachine
+	apply func(*raft.Log) any
+}
+
+func (f applyFunc) Apply(l *raft.Log) any { return f.apply(l) }
+
+// newTestWatch returns a watch over apply whose marker is at path, as after a start.
+func newTestWatch(t testing.TB, path string, apply func()) *applyWatch {
+	t.Helper()
+	marker, err := openApplyMarker(path, readInterruption(path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(marker.close)
+	return &applyWatch{
+		StateMachine: applyFunc{apply: func(*raft.Log) any { apply(); return nil }}, marker: marker,
+		waitsForRead: func() bool { return false }, onStuck: func(*raft.Log, StuckEntry) {}, onResumed: func(StuckEntry) {},
+	}
+}
+
+func likely(i Interruption) bool { return (&Suspect{Interruption: i}).Likely() }
+
+func TestApplyWatchNoticesOnlyLongEntries(t *testing.T) {
+	for _, waiting := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), NodeMarkerFile)
+			takes := 3 * time.Second
+			w := newTestWatch(t, path, func() { time.Sleep(takes) })
+			var logged, resumed atomic.Int32
+			w.waitsForRead = func() bool { return waiting }
+			w.onStuck = func(*raft.Log, StuckEntry) { logged.Add(1) }
+			w.onResumed = func(StuckEntry) { resumed.Add(1) }
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			go w.run(ctx)
+			for index := range uint64(20) {
+				w.Apply(&raft.Log{Index: 1 + index, Term: 2})
+			}
+			if logged.Load() != 0 || readInterruption(path).Index != 0 {
+				t.Fatalf("a minute of 3 s entries: %d log lines, %+v", logged.Load(), readInterruption(path))
+			}
+
+			takes = 100 * time.Second
+			go w.Apply(&raft.Log{Index: 21, Term: 2})
+			time.Sleep(stuckAfter + 2*applySampleInterval)
+			if s := w.stuckEntry(); s == nil || s.Index != 21 || s.Waiting != waiting {
+				t.Errorf("stuck in %+v", s)
+			}
+			// An entry that only waits for a read is not to blame.
+			if found := readInterruption(path); found.Index != 21 || likely(found) == waiting {
+				t.Errorf("waiting %t: recorded %+v", waiting, found)
+			}
+			time.Sleep(takes)
+			if w.stuckEntry() != nil || logged.Load() != 2 || resumed.Load() != 1 || readInterruption(path).Index != 0 {
+				t.Errorf("afterwards: %d log lines, resumed %d times, %+v", logged.Load(), resumed.Load(), readInterruption(path))
+			}
+		})
+	}
+}
+
+// TestProcessThatEndsInAnEntry is the child process of TestMarkerOutlivesItsProcess.
+func TestProcessThatEndsInAnEntry(t *testing.T) {
+	how, path, _ := strings.Cut(os.Getenv("PINGD_TEST_END"), " ")
+	var recurse func()
+	recurse = func() { recurse(); recurse() }
+	end := map[string]func(){
+		"kill":      func() { _ = syscall.Kill(os.Getpid(), syscall.SIGKILL); select {} },
+		"panic":     func() { panic("in the entry") },
+		"fatal":     func() { debug.SetMaxStack(1 << 20); recurse() },
+		"elsewhere": func() { go panic("in another goroutine"); select {} },
+	}[how]
+	if end == nil {
+		t.Skip("runs only as a child process")
+	}
+	newTestWatch(t, path, end).Apply(&raft.Log{Index: 7, Term: 2})
+}
+
+func TestMarkerOutlivesItsProcess(t *testing.T) {
+	t.Parallel()
+	for ends, want := range map[string]Interruption{
+		"kill":       {Attempts: 1},
+		"elsewhere":  {Attempts: 1},
+		"kill kill":  {Attempts: 2},
+		"panic":      {Attempts: 1, Crashed: true},
+		"fatal kill": {Attempts: 2, Crashed: true},
+	} {
+		path := filepath.Join(t.TempDir(), NodeMarkerFile)
+		for how := range strings.FieldsSeq(ends) {
+			child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestProcessThatEndsInAnEntry$")
+			child.Env = append(os.Environ(), "PINGD_TEST_END="+how+" "+path)
+			if out, err := child.CombinedOutput(); err == nil {
+				t.Fatalf("%s: the process has survived:\n%s", how, out)
+			}
+		}
+		want.Index, want.Term = 7, 2
+		if got := readInterruption(path); got != want || likely(got) != (want.Attempts > 1 || want.Crashed) {
+			t.Errorf("%s: got %+v, want %+v", ends, got, want)
+		}
+	}
+}
+
+func TestMarkerKeepsInterruptionUntilEntryIsApplied(t *testing.T) {
+	path := filepath.Join(t.TempDir(), NodeMarkerFile)
+	earlier := Interruption{Index: 7, Term: 2, Attempts: 3, Longest: time.Minute, Crashed: true}
+	replaceMarker(path, earlier)
+	w := newTestWatch(t, path, func() {})
+	w.Apply(&raft.Log{Index: 6, Term: 2})
+	if got := readInterruption(path); got != earlier {
+		t.Errorf("before the entry: %+v", got)
+	}
+	w.Apply(&raft.Log{Index: 7, Term: 2})
+	if got := readInterruption(path); got.Index != 0 {
+		t.Errorf("after the entry: %+v", got)
+	}
+}
+
+// Truncating the file causes the same SIGBUS as a full or failed file system.
+func TestMarkerSurvivesFault(t *testing.T) {
+	path := filepath.Join(t.TempDir(), NodeMarkerFile)
+	applied := 0
+	w := newTestWatch(t, path, func() { applied++ })
+	if err := os.Truncate(path, 0); err != nil {
+		t.Fatal(err)
+	}
+	w.Apply(&raft.Log{Index: 1})
+	w.Apply(&raft.Log{Index: 2})
+	if applied != 2 {
+		t.Errorf("applied %d entries", applied)
+	}
+}
+
+// logBuffer collects the log of a node.
+type logBuffer struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *logBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
+
+// The node names the entry before it applies it again, and advises dropping it only if it is
+// the likely cause.
+func TestStartNamesInterruptedEntry(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, nil)
+	nd := c.form()
+	nd.must("SET", "the-key", "the-value")
+	entry := nd.entryWith("the-key")
+	index, term := entry.Index, entry.Term
+	dir := nd.config().Dir
+	for attempts := 1; attempts <= 2; attempts++ {
+		if err := nd.shut(); err != nil {
+			t.Fatal(err)
+		}
+		if suspects, err := Suspects(dir, logstore.WAL); err != nil || suspects != nil {
+			t.Fatalf("after an orderly stop: %+v, %v", suspects, err)
+		}
+		replaceMarker(filepath.Join(dir, NodeMarkerFile), Interruption{Index: index, Term: term, Attempts: attempts})
+		var log logBuffer
+		logged := make(chan string, 1)
+		nd.cfg = func(cfg *Config) {
+			cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine {
+				return applyFunc{m, func(l *raft.Log) any {
+					if l.Index == index {
+						logged <- log.String()
+					}
+					return m.Apply(l)
+				}}
+			}
+		}
+		nd.start()
+		before := <-logged
+		alarming := strings.Contains(before, "--skip=") || strings.Contains(before, "level=ERROR")
+		if !strings.Contains(before, "SET the-key <9 B>") || alarming != (attempts > 1) {
+			t.Errorf("after %d attempts:\n%s", attempts, before)
+		}
+		nd.must("GET", "the-key")
+	}
+}
+
+func BenchmarkApplyWatch(b *testing.B) {
+	w := newTestWatch(b, filepath.Join(b.TempDir(), NodeMarkerFile), func() {})
+	l := &raft.Log{Index: 1, Term: 1}
+	for b.Loop() {
+		w.Apply(l)
+	}
+}

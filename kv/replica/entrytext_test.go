@@ -1,0 +1,62 @@
+package replica
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"pingd/kv/engine"
+	"pingd/kv/replica/fsm"
+	"pingd/kv/spec"
+)
+
+func TestSummarizeCommand(t *testing.T) {
+	for want, words := range map[string][]string{
+		`SET "a\x0a\x1b[m" <7 B>`:                         {"set", "a\n\x1b[m", "hunter2"},
+		`MSET a <7 B> b <7 B>`:                            {"MSET", "a", "hunter2", "b", "hunter2"},
+		`INCR n`:                                          {"ONCE", "hunter2", "1000", "INCR", "n"},
+		`PINGD.USER <3 B> <0 B> <8 B>`:                    {"PINGD.USER", "bob", "", ">hunter2"},
+		`(unknown command)`:                               {"hunter2", "x"},
+		`FCALL f 1 k <7 B>`:                               {"FCALL", "f", "1", "k", "hunter2"},
+		`EVAL "redis.call('set', KEYS[1], '?')" 1 k`:      {"EVAL", "-- hunter2\nredis.call('set', KEYS[1], \"hun\\\"ter2\")", "1", "k"},
+		`EVAL "return '?'" 0`:                             {"PINGD.FULL", "EVAL", "return [==[hunter2]==]", "0"},
+		`DEL a b c d e f <2 more>`:                        strings.Fields("DEL a b c d e f g h"),
+		`GET ` + strings.Repeat("k", maxShownKey) + "...": {"GET", strings.Repeat("k", 1000)},
+	} {
+		c := command(words...)
+		if got := summarizeCommand(&c); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+// No command with any number of arguments makes the summary long, unprintable or panic.
+func TestSummaryOfEveryCommandIsBounded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for long in one goroutine")
+	}
+	printable := regexp.MustCompile(`^[ -~]{1,500}$`)
+	for _, cmd := range spec.All() {
+		for _, arg := range []string{"", "2", strings.Repeat("\x00\xff\n", 100)} {
+			for n := range 9 {
+				c := command(append(strings.Split(cmd.Name, "|"), slices.Repeat([]string{arg}, n)...)...)
+				txn := engine.Command{Txn: &engine.Txn{Cmds: slices.Repeat([]engine.Command{c}, n+1)}}
+				if got := summarizeCommand(&txn); !printable.MatchString(got) {
+					t.Fatalf("%s with %d arguments: %q", cmd.Name, n, got)
+				}
+			}
+		}
+	}
+}
+
+func TestSummaryShowsRareCommandOfLargeEntry(t *testing.T) {
+	cmds := slices.Repeat([]engine.Command{command("INCR", "n")}, 1000)
+	cmds[700] = command("FLUSHALL")
+	got := summarizeEntry(&raft.Log{Data: encodeBatch(logEpoch, fsm.Group{Cmds: cmds})})
+	if want := []string{"1: INCR n", "701: FLUSHALL", "and 998 more commands"}; !slices.Equal(got.Lines, want) || !got.Time.Equal(logEpoch) {
+		t.Errorf("%+v", got)
+	}
+}

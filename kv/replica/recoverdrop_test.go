@@ -1,0 +1,397 @@
+package replica
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"pingd/kv/engine"
+	"pingd/kv/replica/fsm"
+	"pingd/kv/replica/logstore"
+)
+
+// logEpoch is the time of entry 0 of a logWriter. Each entry is one second later.
+var logEpoch = time.Date(2026, 3, 1, 14, 0, 0, 0, time.UTC)
+
+func timeOfEntry(index uint64) time.Time { return logEpoch.Add(time.Duration(index) * time.Second) }
+
+// logWriter writes the data directory of node n1 entry by entry.
+type logWriter struct {
+	t       *testing.T
+	dir     string
+	store   *logstore.Store
+	state   *fsm.FSM
+	data    *engine.Engine
+	members raft.Configuration
+	last    uint64
+	groups  uint64
+}
+
+// newLogWriter returns a directory whose entry 1 is the configuration.
+func newLogWriter(t *testing.T, kind string) *logWriter {
+	t.Helper()
+	if testing.Short() {
+		kind = logstore.Bolt // with the race detector, reading segments of 64 MiB takes long
+	}
+	w := &logWriter{t: t, dir: t.TempDir(), data: engine.New(engine.Options{})}
+	var err error
+	w.store, err = logstore.OpenSized(w.dir, kind, hclog.NewNullLogger(), 64<<10)
+	w.check(err)
+	w.state = fsm.New(fsm.Config{Engine: w.data, Logger: slog.New(slog.DiscardHandler), OnChange: func() {}, OnFailure: func(error) {}})
+	w.members = raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a:1"}, {ID: "n2", Address: "b:1"}}}
+	w.check(w.store.SetFact("cluster", map[string]string{"id": "old"}))
+	w.append(raft.LogConfiguration, raft.EncodeConfiguration(w.members))
+	return w
+}
+
+func (w *logWriter) check(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *logWriter) append(kind raft.LogType, data []byte) {
+	w.last++
+	l := &raft.Log{Index: w.last, Term: 1, Type: kind, Data: data}
+	w.check(w.store.Logs.StoreLog(l))
+	if kind == raft.LogCommand {
+		w.state.Apply(l)
+	}
+}
+
+// group returns a new group with one command for each line.
+func (w *logWriter) group(lines ...string) fsm.Group {
+	w.groups++
+	g := fsm.Group{Origin: fsm.Origin{Node: "n2", Incarnation: 1, Number: w.groups}}
+	for _, line := range lines {
+		g.Cmds = append(g.Cmds, command(strings.Fields(line)...))
+	}
+	return g
+}
+
+func (w *logWriter) entry(groups ...fsm.Group) {
+	w.append(raft.LogCommand, encodeBatch(timeOfEntry(w.last+1), groups...))
+}
+
+// each writes one entry for each line.
+func (w *logWriter) each(lines ...string) {
+	for _, line := range lines {
+		w.entry(w.group(line))
+	}
+}
+
+func encodeBatch(at time.Time, groups ...fsm.Group) []byte {
+	data := fsm.AppendBatch(nil, engine.Stamp{UnixMilli: at.UnixMilli(), Level: 5}, len(groups))
+	for _, g := range groups {
+		data = fsm.AppendGroup(data, g.Origin, len(g.Cmds))
+		for i := range g.Cmds {
+			data = fsm.AppendCommand(data, &g.Cmds[i])
+		}
+	}
+	return data
+}
+
+func (w *logWriter) snapshot() {
+	snapshot, err := w.state.Snapshot()
+	w.check(err)
+	defer snapshot.Release()
+	_, trans := raft.NewInmemTransport("")
+	sink, err := w.store.Snapshots.Create(raft.SnapshotVersionMax, w.last, 1, w.members, 1, trans)
+	w.check(err)
+	w.check(snapshot.Persist(sink))
+}
+
+func (w *logWriter) close() string {
+	w.check(w.store.Close())
+	return w.dir
+}
+
+// valuesIn returns the values of keys in the data of a stopped node; "-" if a key is absent.
+func valuesIn(t *testing.T, dir string, keys ...string) string {
+	t.Helper()
+	r, err := OpenRecovery(dir, "n1", slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if _, err := r.Plan(Drop{}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Replay(t.Context(), nil); err != nil {
+		t.Fatal(err)
+	}
+	var values []string
+	for _, key := range keys {
+		var out engine.Replies
+		r.data.Read(0, []engine.Command{command("GET", key)}, &out)
+		_, value, _ := strings.Cut(strings.TrimSpace(string(out.At(0))), "\r\n")
+		values = append(values, cmp.Or(value, "-"))
+	}
+	return strings.Join(values, " ")
+}
+
+func skip(index uint64, number int) Drop { return Drop{Skip: []CommandRef{{index, number}}} }
+
+// writeMistake writes a log with a FLUSHALL among the commands of other clients, in entry 4.
+func writeMistake(w *logWriter) {
+	w.each("SET a 1", "INCR n") // 2, 3
+	flush := w.group("SET b 1", "FLUSHALL")
+	w.entry(w.group("INCR n"), flush) // 4
+	w.append(raft.LogNoop, nil)       // 5: a new leader
+	w.entry(flush, w.group("INCR n")) // 6: the group is sent again
+	w.each("SET c 1")                 // 7
+}
+
+func TestRecoveryDrops(t *testing.T) {
+	t.Parallel()
+	tests := []struct {
+		name         string
+		drop         Drop
+		values, lost string // of a, b, c and n
+	}{
+		{"nothing", Drop{}, "- - 1 1", ""},
+		{"entry", skip(4, 0), "1 - 1 2", "4:1 INCR, 4:2 SET, 4:3 FLUSHALL"},
+		{"command", skip(4, 3), "1 1 1 3", "4:3 FLUSHALL"},
+		{"until index", Drop{Until: 4}, "1 - - 1", "4:1 INCR, 4:2 SET, 4:3 FLUSHALL, 6:3 INCR, 7:1 SET"},
+		{"until time", Drop{UntilTime: timeOfEntry(4)}, "1 - - 1", "4:1 INCR, 4:2 SET, 4:3 FLUSHALL, 6:3 INCR, 7:1 SET"},
+		{"both", Drop{Until: 7, Skip: []CommandRef{{4, 3}, {2, 0}}}, "- 1 - 3", "2:1 SET, 4:3 FLUSHALL, 7:1 SET"},
+	}
+	for i, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			w := newLogWriter(t, []string{logstore.Bolt, logstore.WAL}[i%2])
+			writeMistake(w)
+			dir := w.close()
+			for _, commit := range []bool{false, true} {
+				got, err := recoverDir(t, dir, "n1", tt.drop, commit)
+				if lost := strings.Join(got.Lost, ", "); err != nil || lost != tt.lost || got.Cluster != "old" {
+					t.Fatalf("commit %t: lost %q in cluster %s, %v", commit, lost, got.Cluster, err)
+				}
+				if commit && tt.drop.Any() {
+					if old := valuesIn(t, got.Saved, "a", "b", "c", "n"); old != "- - 1 1" {
+						t.Errorf("the copy of the old files has %s", old)
+					}
+				}
+			}
+			if got := valuesIn(t, dir, "a", "b", "c", "n"); got != tt.values {
+				t.Errorf("values %s, want %s", got, tt.values)
+			}
+			if report, err := logstore.Check(dir); err != nil || report.Last != 0 || report.Cluster == "old" {
+				t.Errorf("%+v, %v", report, err)
+			}
+		})
+	}
+}
+
+func TestRecoveryRefusesDrops(t *testing.T) {
+	t.Parallel()
+	w := newLogWriter(t, logstore.Bolt)
+	writeMistake(w)
+	dir := w.close()
+	for want, drop := range map[string]Drop{
+		"--skip=8: the last entry is 7":             skip(8, 0),
+		"--skip=1: the entry records an election":   skip(1, 0),
+		"--skip=4:4: the entry has 3 commands":      skip(4, 4),
+		"--skip=6:2: this only repeats commands":    skip(6, 2),
+		"--until=8: the last entry is 7":            {Until: 8},
+		"was written at 2026-03-01T14:00:07.000Z":   {UntilTime: timeOfEntry(8)},
+		"the log begins at 2026-03-01T14:00:02.000": {UntilTime: logEpoch},
+	} {
+		if _, err := recoverDir(t, dir, "n1", drop, true); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("want %q, got %v", want, err)
+		}
+	}
+	if report, err := logstore.Check(dir); err != nil || report.Last != 7 || report.Cluster != "old" {
+		t.Errorf("the directory has changed: %+v, %v", report, err)
+	}
+}
+
+// The entry to drop is part of the newest snapshot.
+func TestRecoveryStartsFromOlderSnapshot(t *testing.T) {
+	t.Parallel()
+	write := func(trimTo uint64) string {
+		w := newLogWriter(t, logstore.Bolt)
+		w.each("SET a 1", "SET b 1") // 2, 3
+		w.snapshot()
+		w.each("SET c 1", "FLUSHALL", "SET d 1") // 4, 5, 6
+		w.snapshot()
+		w.each("SET e 1") // 7
+		w.check(w.store.Logs.DeleteRange(1, trimTo))
+		return w.close()
+	}
+	for _, tt := range []struct {
+		trimTo uint64
+		drop   Drop
+		want   string // values, or a part of the error
+	}{
+		{3, skip(5, 0), "1 1 1 1 1"},
+		{3, Drop{Until: 5}, "1 1 1 - -"},
+		{2, skip(3, 0), "entries from 4 on can be dropped"},
+		{4, skip(5, 0), "entry 5 is already part of a snapshot"},
+		{5, skip(5, 0), "--until=4 goes back to an older snapshot; entries from 7 on can be dropped"},
+		{5, Drop{Until: 4}, "1 1 - - -"},
+		{5, Drop{UntilTime: timeOfEntry(5)}, "the log begins at"},
+	} {
+		dir := write(tt.trimTo)
+		_, err := recoverDir(t, dir, "n1", tt.drop, true)
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = valuesIn(t, dir, "a", "b", "c", "d", "e")
+		}
+		if !strings.Contains(got, tt.want) {
+			t.Errorf("log from %d, %+v: got %q, want %q", tt.trimTo+1, tt.drop, got, tt.want)
+		}
+	}
+}
+
+func TestRecoveryReportsCommandsThatDependOnSkippedOnes(t *testing.T) {
+	t.Parallel()
+	w := newLogWriter(t, logstore.Bolt)
+	w.each("RENAME before x", "SET a 1", "RENAME a b", "SET w 1") // 2 to 5
+	txn := w.group()
+	txn.Cmds = []engine.Command{{Proto: 2, Txn: &engine.Txn{
+		Watch: []engine.Watch{{Key: []byte("w"), Version: w.data.Version(0, []byte("w"))}},
+		Cmds:  []engine.Command{command("SET", "w", "two\nlines")},
+	}}}
+	w.entry(txn) // 6
+	got, err := recoverDir(t, w.close(), "n1", skip(3, 0), true)
+	want := []string{"3:1 SET", "4:1 RENAME error ERR", "6:1 MULTI a watched key has another version"}
+	if err != nil || !slices.Equal(got.Lost, want) {
+		t.Fatalf("lost %q, %v", got.Lost, err)
+	}
+	file, err := os.ReadFile(filepath.Join(got.Saved, LostFile))
+	commands := slices.DeleteFunc(strings.Split(string(file), "\n"), func(line string) bool { return strings.HasPrefix(line, "#") })
+	if err != nil || strings.Join(commands, "|") != `SET a 1|RENAME a b|MULTI|SET w "two\x0alines"|EXEC|` {
+		t.Errorf("%s, %v", file, err)
+	}
+}
+
+func TestRecoverySkipsEntryThatCannotBeDecoded(t *testing.T) {
+	t.Parallel()
+	w := newLogWriter(t, logstore.Bolt)
+	w.append(raft.LogCommand, []byte{1, 99})
+	w.each("SET a 1")
+	dir := w.close()
+	if _, err := recoverDir(t, dir, "n1", Drop{}, true); !errors.Is(err, fsm.ErrFormat) || !strings.Contains(err.Error(), "--skip=2") {
+		t.Errorf("without --skip: %v", err)
+	}
+	if got, err := recoverDir(t, dir, "n1", skip(2, 0), true); err != nil || got.Keys != 1 || len(got.Lost) != 1 {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
+
+// After each step of Commit the process ends. Either nothing has changed or the node refuses to
+// start, and the same command completes the recovery.
+func TestInterruptedRecovery(t *testing.T) {
+	t.Parallel()
+	steps := len((&Recovery{}).commitSteps())
+	for done := 1; done < steps; done++ {
+		w := newLogWriter(t, []string{logstore.Bolt, logstore.WAL}[done%2])
+		writeMistake(w)
+		dir := w.close()
+		r, err := OpenRecovery(dir, "n1", slog.New(slog.DiscardHandler))
+		w.check(err)
+		_, err = r.Plan(skip(4, 3))
+		w.check(err)
+		_, err = r.Replay(t.Context(), nil)
+		w.check(err)
+		for _, step := range r.commitSteps()[:done] {
+			w.check(step())
+		}
+		w.check(r.Close())
+
+		report, err := logstore.Check(dir)
+		w.check(err)
+		unchanged := report.Cluster == "old" && report.Last == 7 && len(report.Snapshots) == 0
+		if err := CheckRecovered(dir); !unchanged && !errors.Is(err, ErrRecoveryInterrupted) {
+			t.Errorf("after %d steps the node would start: %v", done, err)
+		}
+		got, err := recoverDir(t, dir, "n1", skip(4, 3), true)
+		w.check(errors.Join(err, CheckRecovered(dir)))
+		if values := valuesIn(t, dir, "a", "b", "c", "n"); values != "1 1 1 3" {
+			t.Errorf("after %d steps: %s", done, values)
+		}
+		if report, err := logstore.Check(dir); err != nil || report.Last != 0 || report.Cluster == "old" {
+			t.Errorf("after %d steps: %+v, %v", done, report, err)
+		}
+		if old, err := logstore.Check(got.Saved); err != nil || old.Last != 7 || old.Cluster != "old" {
+			t.Errorf("after %d steps the copy is %+v, %v", done, old, err)
+		}
+	}
+}
+
+func TestNodeRefusesInterruptedRecovery(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, nil)
+	nd := c.form()
+	if err := errors.Join(nd.replica().store.SetFact(recoveryFact, pendingRecovery{Index: 9}), nd.shut()); err != nil {
+		t.Fatal(err)
+	}
+	nd.start()
+	c.eventually("the node to end", func() bool { return len(nd.done) > 0 })
+	if err := nd.shut(); !errors.Is(err, ErrRecoveryInterrupted) {
+		t.Error(err)
+	}
+}
+
+// entryWith waits for a log entry that contains text, and returns the first one.
+func (nd *node) entryWith(text string) (l raft.Log) {
+	logs := nd.replica().store.Logs
+	nd.c.eventually("an entry with "+text, func() bool {
+		for index := uint64(1); logs.GetLog(index, &l) == nil; index++ {
+			if bytes.Contains(l.Data, []byte(text)) {
+				return true
+			}
+		}
+		return false
+	})
+	return l
+}
+
+// A node goes back to a time at which an earlier directory had its name. It leads, and an empty
+// node receives the data without the dropped entries.
+func TestRecoveryGoesBackBeforeTheNodeJoined(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, nil)
+	lead := c.form()
+	lead.must("SET", "kept", "1")
+	until := lead.entryWith("kept").Index + 1
+	lead.must("FLUSHALL")
+	survivor, empty := c.others(lead)[0], c.others(lead)[1]
+	if err := errors.Join(survivor.shut(), os.RemoveAll(survivor.config().Dir)); err != nil {
+		t.Fatal(err)
+	}
+	survivor.start()
+	c.eventually("the replaced node to vote", func() bool { return survivor.replica().Status().Voter && survivor.replica().Status().Ready })
+	survivor.must("SET", "dropped", "1")
+	c.eventually("the write to arrive", func() bool { return countKeys(survivor.replica().Engine()) == 1 })
+	for _, nd := range c.nodes {
+		_ = nd.shut()
+	}
+	if _, err := recoverDir(t, survivor.config().Dir, survivor.name, Drop{Until: until}, true); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.RemoveAll(empty.config().Dir); err != nil {
+		t.Fatal(err)
+	}
+	survivor.start()
+	empty.start()
+	c.eventually("two voters with the same data", func() bool {
+		status := empty.replica().Status()
+		return status.Voters == 2 && status.Ready && empty.replica().Engine().Digest() == survivor.replica().Engine().Digest()
+	})
+	if got := empty.must("KEYS", "*"); got != "*1\r\n$4\r\nkept" {
+		t.Errorf("keys %q", got)
+	}
+}
