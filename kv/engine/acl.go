@@ -18,6 +18,9 @@ type User struct {
 
 	sanitize  string // the last of two rules that have no effect, or ""
 	selectors []selector
+
+	// legacy makes Check work as in 0.2, for the scripts in log entries below accessLevel.
+	legacy bool
 }
 
 // NewUser returns a user as it is after its creation: it may neither log in nor do anything.

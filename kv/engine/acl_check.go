@@ -72,42 +72,58 @@ func (u *User) All() bool {
 	return slices.ContainsFunc(u.selectors, func(s selector) bool { return s.allCommands && s.allKeys && s.allChannels })
 }
 
-// Check returns why the user may not run a command, whose number of words is right. ONCE
-// needs the permissions of the command that it runs too.
+// Check returns why the user may not run a command, whose number of words is right. ONCE and
+// PINGD.FULL need the permissions of the command that they run too.
 func (u *User) Check(cmd *spec.Command, args [][]byte) Denial {
+	for {
+		if d := u.checkSelectors(cmd, args); d.Reason != Permitted || u.legacy && cmd.Name != "once" {
+			return d
+		}
+		args = wrappedCommand(cmd, args)
+		if args == nil {
+			return Denial{}
+		}
+		if cmd = spec.Find(args); cmd == nil || !cmd.ArityOK(len(args)) || u.legacy && cmd.Level >= accessLevel {
+			return Denial{}
+		}
+	}
+}
+
+// checkSelectors returns the denial that Redis reports if no selector permits a command.
+func (u *User) checkSelectors(cmd *spec.Command, args [][]byte) Denial {
 	worst := Denial{Reason: DeniedCommand, Object: cmd.Name}
-	permitted := slices.ContainsFunc(u.selectors, func(s selector) bool {
-		d := s.check(cmd, args)
+	for i := range u.selectors {
+		d := u.selectors[i].check(cmd, args, u.legacy)
+		if d.Reason == Permitted {
+			return d
+		}
 		if d.Reason > worst.Reason || d.Reason == worst.Reason && d.at > worst.at {
 			worst = d
 		}
-		return d.Reason == Permitted
-	})
-	if !permitted {
-		return worst
 	}
-	if cmd.Name == "once" {
-		if inner := spec.Find(args[3:]); inner != nil && inner.ArityOK(len(args)-3) {
-			return u.Check(inner, args[3:])
-		}
-	}
-	return Denial{}
+	return worst
 }
 
-func (s *selector) check(cmd *spec.Command, args [][]byte) (d Denial) {
+// check returns why the selector does not permit a command. For legacy see User.
+func (s *selector) check(cmd *spec.Command, args [][]byte, legacy bool) (d Denial) {
 	if !s.allCommands && !cmd.Is(spec.NoAuth) && !s.permits(cmd, args) {
 		return Denial{Reason: DeniedCommand, Object: cmd.Name}
 	}
-	n := 0
 	if !s.allKeys {
-		if cmd.Name == "pingd.load" { // its keys are in the payload
+		if cmd.Name == "pingd.load" || cmd.Name == "pingd.follow" && !legacy { // its keys are in the payload
 			return Denial{DeniedKey, "*", 1}
 		}
-		cmd.EachKeyFlags(args, func(key []byte, f spec.KeyFlags) {
+		n := 0
+		checkKey := func(key []byte, f spec.KeyFlags) {
 			if n++; d.Reason == Permitted && !s.permitsKey(key, f) {
 				d = Denial{DeniedKey, string(key), n}
 			}
-		})
+		}
+		if legacy {
+			cmd.EachKeyFlags(args, checkKey)
+		} else {
+			cmd.EachUsedKey(args, checkKey)
+		}
 	}
 	if d.Reason != Permitted || s.allChannels {
 		return d
@@ -168,17 +184,16 @@ func (u *User) PermitsChannel(name string, pattern bool) bool {
 // CheckSort returns the error reply to SORT with patterns that lead to other keys than those
 // in the command, which needs the permission to read all keys; "" if there is none.
 func (u *User) CheckSort(cmd *spec.Command, args [][]byte) string {
-	if cmd.Name == "once" {
-		if args = args[3:]; len(args) < 2 {
-			return ""
-		}
-		cmd = spec.Find(args)
+	if !u.legacy {
+		cmd, args = innermostCommand(cmd, args)
+	} else if cmd.Name == "once" {
+		cmd, args = spec.Find(args[3:]), args[3:]
 	}
-	if cmd == nil || cmd.Name != "sort" && cmd.Name != "sort_ro" {
+	if cmd == nil || len(args) < 2 || cmd.Name != "sort" && cmd.Name != "sort_ro" {
 		return ""
 	}
 	readsAll := slices.ContainsFunc(u.selectors, func(s selector) bool {
-		return s.check(cmd, args).Reason == Permitted && (s.allKeys ||
+		return s.check(cmd, args, u.legacy).Reason == Permitted && (s.allKeys ||
 			slices.ContainsFunc(s.keys, func(p keyPattern) bool { return p.read && p.pattern == "*" }))
 	})
 	for i := 2; i+1 < len(args) && !readsAll; i++ {

@@ -41,10 +41,7 @@ type Call struct {
 
 	hosted scriptHost // of the script that runs
 
-	scriptUser struct { // the latest one, reused from call to call
-		rights string
-		*User
-	}
+	access accessControl // permissions of the running command
 
 	Events  *[]Event // collects keyspace events unless nil
 	newKeys bool     // with one for each new key
@@ -62,6 +59,7 @@ type Call struct {
 // Get returns the entry of key in the current database, or nil. What has expired, the key or
 // fields of a hash, is not there; a write removes it.
 func (c *Call) Get(key []byte) *keyspace.Entry {
+	c.guardLookup(key)
 	hash := xxhash.Sum64(key)
 	ent := c.Store.LookupHash(c.DB, hash, key)
 	if ent != nil && ent.Due(c.Now) && !c.follows {
@@ -94,7 +92,7 @@ func (c *Call) Expire(ent *keyspace.Entry) {
 		return
 	}
 	c.expired++
-	c.Remove(ent)
+	c.unguarded(func() { c.Remove(ent) })
 	c.Notify(ClassExpired, "expired", ent.Name())
 }
 
@@ -105,7 +103,10 @@ func (c *Call) Create(key []byte, val value.Value) *keyspace.Entry {
 }
 
 // Touch must precede every change of an entry (keyspace.Store.Touch).
-func (c *Call) Touch(ent *keyspace.Entry) { c.Store.Touch(c.DB, ent) }
+func (c *Call) Touch(ent *keyspace.Entry) {
+	c.guardChange(ent)
+	c.Store.Touch(c.DB, ent)
+}
 
 // Replace gives a touched entry another value (keyspace.Store.Replace).
 func (c *Call) Replace(ent *keyspace.Entry, val value.Value) { c.Store.Replace(c.DB, ent, val) }
@@ -114,7 +115,10 @@ func (c *Call) Replace(ent *keyspace.Entry, val value.Value) { c.Store.Replace(c
 func (c *Call) Resized(delta int) { c.Store.Resized(c.DB, delta) }
 
 // Remove deletes an entry of the current database.
-func (c *Call) Remove(ent *keyspace.Entry) { c.Store.Remove(c.DB, ent) }
+func (c *Call) Remove(ent *keyspace.Entry) {
+	c.guardChange(ent)
+	c.Store.Remove(c.DB, ent)
+}
 
 // SetExpire changes when a touched entry expires (unix ms), 0 for never.
 func (c *Call) SetExpire(ent *keyspace.Entry, at int64) { c.Store.SetExpire(c.DB, ent, at) }
@@ -159,6 +163,7 @@ func (c *Call) Version(db uint8, key []byte) uint64 {
 	if db >= keyspace.Databases {
 		return 0
 	}
+	c.guardLookup(key)
 	ent := c.Store.Lookup(db, key)
 	if ent == nil || ent.Due(c.Now) {
 		return 0

@@ -43,8 +43,8 @@ type Command struct {
 	// effect. 0 = unknown.
 	Client uint64
 
-	// Rights limit the commands of a script to those that a user may run (User.Encode).
-	// Empty: all.
+	// Rights limit the command, and the commands of its script, to what a user may do. Empty:
+	// no limit. ApplicationRights describes the forms.
 	Rights string
 }
 

@@ -41,7 +41,7 @@ func LevelWanted(cmds []Command) (level uint8) {
 		if c := &cmds[i]; c.Txn != nil {
 			level = max(level, LevelWanted(c.Txn.Cmds))
 		} else {
-			level = max(level, levelWanted(c.Resolve(), c.Args))
+			level = max(level, levelWanted(c.Resolve(), c.Args), accessLevelWanted(c))
 		}
 	}
 	return level

@@ -60,6 +60,7 @@ func editOrCreate[V value.Value](c *Call, key []byte, event string, change func(
 }
 
 func editEntry[V value.Value](c *Call, ent *keyspace.Entry, key []byte, event string, change func(V) bool) {
+	c.guardChange(ent)
 	v := c.Store.Edit(c.DB, ent).(V)
 	before := v.Size()
 	if !change(v) {

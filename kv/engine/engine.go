@@ -126,7 +126,7 @@ func (e *Engine) apply(stamp Stamp, cmds []Command, out *Replies) {
 	*c = Call{
 		Store: e.store, Now: e.store.Now, Writes: true, Seed: stamp.Seed, Scratch: c.Scratch[:0], runtime: c.runtime,
 		Writer: resp.Writer{Out: out.Buf}, functions: implementations, usage: &e.usage,
-		Level: stamp.level(), scriptUser: c.scriptUser, scripts: e.scripts, newKeys: e.newKeys.Load(),
+		Level: stamp.level(), access: c.access.reuse(), scripts: e.scripts, newKeys: e.newKeys.Load(),
 	}
 	if e.onEvents != nil {
 		c.Events = &e.fired
@@ -177,7 +177,7 @@ func (e *Engine) read(now int64, cmds []Command, out *Replies, settled bool) {
 	*c = Call{
 		Store: e.store, Now: max(e.store.Now, now), Seed: seed, Scratch: c.Scratch[:0], runtime: c.runtime,
 		Writer: resp.Writer{Out: out.Buf}, functions: implementations, usage: &e.usage,
-		Level: spec.Level, scriptUser: c.scriptUser, scripts: e.scripts, encodings: e.encodings.Load(),
+		Level: spec.Level, access: c.access.reuse(), scripts: e.scripts, encodings: e.encodings.Load(),
 	}
 	for i := range cmds {
 		limit := out.limit()

@@ -50,6 +50,7 @@ func (c *Call) NotifyIn(db uint8, class EventClass, name string, key []byte) {
 
 // created reports a new key, before the event of the command that made it.
 func (c *Call) created(db uint8, key []byte) {
+	c.guardCreate(key)
 	if c.newKeys {
 		c.NotifyIn(db, ClassNew, "new", key)
 	}

@@ -64,7 +64,7 @@ func (c *Call) execute(cmd *spec.Command, args [][]byte) {
 	case c.leavesToSource(cmd, args):
 		c.Fail(msgFollowing)
 	default:
-		run(c)
+		c.runCommand(run)
 	}
 }
 

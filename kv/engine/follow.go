@@ -106,10 +106,15 @@ func (c *Call) leavesToSource(cmd *spec.Command, args [][]byte) bool {
 		return false
 	}
 	keys, own := 0, true
-	cmd.EachKey(args, func(key []byte) {
+	note := func(key []byte, _ spec.KeyFlags) {
 		keys++
 		own = own && c.DB == 0 && keyspace.IsOwn(key)
-	})
+	}
+	if c.Level < accessLevel {
+		cmd.EachKeyFlags(args, note)
+	} else {
+		cmd.EachUsedKey(args, note)
+	}
 	return keys == 0 || !own
 }
 

@@ -44,7 +44,8 @@ func (c *Call) withoutDue(ent *keyspace.Entry) *keyspace.Entry {
 	if !c.Writes || c.Store.Holds(ent) {
 		return ent.WithoutDue(c.Now)
 	}
-	if c.expireFields(ent, math.MaxInt); ent.Val.Elements() == 0 {
+	c.unguarded(func() { c.expireFields(ent, math.MaxInt) })
+	if ent.Val.Elements() == 0 {
 		return nil
 	}
 	return ent

@@ -28,9 +28,9 @@ func cmdScan(c *Call) {
 }
 
 // hides reports whether a key is one of pingd's own, which are listed only for a pattern that
-// begins as they do.
+// begins as they do, and only to clients that may see them.
 func (c *Call) hides(ent *keyspace.Entry, pattern []byte) bool {
-	return c.hidesOwn() && !bytes.HasPrefix(pattern, []byte("/")) && keyspace.IsOwn(ent.Name())
+	return c.conceals(ent.Name()) || c.hidesOwn() && !bytes.HasPrefix(pattern, []byte("/")) && keyspace.IsOwn(ent.Name())
 }
 
 func bulkKeys(c *Call, keys []*keyspace.Entry) {

@@ -55,6 +55,10 @@ func cmdOnce(c *Call) {
 		c.Fail("ERR ONCE cannot run PINGD.FULL")
 		return
 	}
+	if cmd := spec.Find(inner); c.inScript && c.Level >= accessLevel && cmd != nil && cmd.Is(spec.NoScript) && !cmd.Is(spec.Blocking) {
+		c.Fail("ERR This Redis command is not allowed from script")
+		return
+	}
 	token := dedup.Hash(onceSpace, c.Args[1])
 	if reply, ok := c.Store.Tokens.Get(token, c.Now); ok {
 		if len(reply) == 0 {
@@ -65,9 +69,12 @@ func cmdOnce(c *Call) {
 		return
 	}
 	start := len(c.Out)
-	c.once = true
+	c.once, c.access.refused = true, false
 	c.Execute(inner)
 	c.once = false
+	if c.access.refused {
+		return
+	}
 	reply := c.Out[start:]
 	if cmd := spec.Find(inner); c.function(cmd) != nil && cmd.Is(spec.Blocking) && (reply[0] == '-' || resp.IsNull(reply)) {
 		return

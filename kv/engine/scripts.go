@@ -162,17 +162,6 @@ func shebang(source []byte) (flags script.Flags, body []byte, problem string) {
 	return flags, source[len(line):], ""
 }
 
-// user returns the user whose script runs, nil for one that may do everything.
-func (c *Call) user() *User {
-	if c.rights == "" {
-		return nil
-	}
-	if u := &c.scriptUser; u.User == nil || u.rights != c.rights {
-		u.rights, u.User = c.rights, DecodeUser(c.rights)
-	}
-	return c.scriptUser.User
-}
-
 // scriptHost runs the commands of a script within the call of EVAL.
 type scriptHost struct {
 	c        *Call
@@ -188,6 +177,9 @@ type scriptHost struct {
 // Permits implements script.Host.
 func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 	cmd := spec.Find(args)
+	if cmd != nil && cmd.Level >= accessLevel && cmd.Level > h.c.Level { // 0.2 does not know the command
+		return false, false
+	}
 	return cmd != nil && (h.user == nil || cmd.ArityOK(len(args)) && h.user.Check(cmd, args).Reason == Permitted), cmd != nil
 }
 

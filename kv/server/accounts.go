@@ -13,6 +13,7 @@ import (
 	"pingd/kv/engine/keyspace"
 	"pingd/kv/replica"
 	"pingd/kv/resp"
+	"pingd/kv/spec"
 )
 
 // account is a user of ACL as this node knows it. Its connections share it.
@@ -24,7 +25,9 @@ type account struct {
 // rights are those of a user at one time.
 type rights struct {
 	*engine.User
-	text string // engine.User.Encode, for scripts; empty if the user may do everything
+	// The two forms of engine.Command.Rights. Both are empty if the user may do everything.
+	text      string // the complete rules, for scripts
+	reference string // for all other commands
 }
 
 // accounts are the users of the store. A client with a password of Passwords.Full, or any client
@@ -55,7 +58,7 @@ func (a *accounts) update(stored keyspace.Users) (deleted, fewer []*account) {
 		if next[name] = acc; acc.rights.Load() == nil || a.stored.Rules[name] != text {
 			r := &rights{User: engine.DecodeUser(text)}
 			if !r.All() {
-				r.text = text
+				r.text, r.reference = text, engine.UserRights(name)
 			}
 			acc.rights.Store(r)
 		}
@@ -277,17 +280,20 @@ func (c *conn) deniedAtExec(cmd *command, args [][]byte) string {
 	return text
 }
 
-// scriptRights returns the rights that limit what a script does for the client; other commands
-// need none, because this node has checked them.
-func (c *conn) scriptRights(cmd *command) string {
+// commandRights returns the engine.Command.Rights for a command of the client.
+func (c *conn) commandRights(cmd *spec.Command, args [][]byte) string {
 	acc := c.account.Load()
-	if acc == nil || cmd.Group != "scripting" && cmd.Name != "once" {
+	if acc == nil {
 		return ""
 	}
-	if r := acc.rights.Load(); r != nil {
+	r := acc.rights.Load()
+	switch {
+	case r == nil:
+		return noRights
+	case engine.NeedsCompleteRules(cmd, args):
 		return r.text
 	}
-	return noRights
+	return r.reference
 }
 
 // noRights are the rights of a user that may do nothing.

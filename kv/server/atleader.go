@@ -137,6 +137,7 @@ func (ws *Waiters) askAgain(w *waiter) {
 // or pops one now. Then the token is used up, so that a former leader cannot pop with it later. The reply is an array that begins with that of the command.
 func (b *blockingCall) settleToken() engine.Command {
 	used := b.command([][]byte{[]byte("EXISTS"), b.keys[0]})
+	used.Rights = "" // the node's own command, which the client may have no permission for
 	return engine.Command{DB: b.db, Proto: b.proto, Client: b.client, Txn: &engine.Txn{Cmds: []engine.Command{b.command(b.args), used}}}
 }
 

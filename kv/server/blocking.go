@@ -20,6 +20,7 @@ import (
 type blockingCall struct {
 	db, proto uint8
 	client    uint64 // engine.Command.Client
+	rights    string // engine.Command.Rights
 	sorted    bool   // pops from sorted sets, not from lists
 	moves     bool   // pushes the element to another list
 
@@ -58,7 +59,7 @@ func newBlockingCall(whole engine.Command) *blockingCall {
 		return nil
 	}
 	b := &blockingCall{
-		db: whole.DB, proto: whole.Proto, client: whole.Client, sorted: cmd.Group == "sorted-set",
+		db: whole.DB, proto: whole.Proto, client: whole.Client, rights: whole.Rights, sorted: cmd.Group == "sorted-set",
 		once: once, args: args, again: once != nil,
 	}
 	timeout := args[len(args)-1]
@@ -80,7 +81,7 @@ func (b *blockingCall) command(args [][]byte) engine.Command {
 	if b.once != nil {
 		args = append(b.once[:3:3], args...)
 	}
-	return engine.Command{DB: b.db, Proto: b.proto, Args: args, Client: b.client}
+	return engine.Command{DB: b.db, Proto: b.proto, Args: args, Client: b.client, Rights: b.rights}
 }
 
 // forKey returns the command for one of its keys. Where an error may be about the other list,
@@ -110,6 +111,7 @@ func (s *syntaxChecker) check(cmd engine.Command) []byte {
 	s.Lock()
 	defer s.Unlock()
 	var out engine.Replies
+	cmd.Rights = "" // the empty engine has no users
 	s.empty.Apply(engine.Stamp{}, []engine.Command{cmd}, &out)
 	if out.Buf[0] == '-' {
 		return out.Buf
@@ -122,7 +124,7 @@ func (c *conn) block(cmd *command, args [][]byte) {
 	c.flush()
 	start := time.Now()
 	c.awaitPause(true)
-	call := engine.Command{DB: c.DB, Proto: c.Proto, Args: args, Spec: cmd.Command, Client: c.tracker.NoLoop()}
+	call := engine.Command{DB: c.DB, Proto: c.Proto, Args: args, Spec: cmd.Command, Client: c.tracker.NoLoop(), Rights: c.commandRights(cmd.Command, args)}
 	reply, waited := c.srv.waiters.Pop(c.ctx, call, start, &blockedClient{c})
 	c.endBlocking(cmd, args, reply, start, waited)
 }

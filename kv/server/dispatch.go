@@ -114,7 +114,7 @@ func (c *conn) addData(cmd *command, args [][]byte) {
 	if c.tracker.Tracks() && c.readsKeys(cmd, args) {
 		c.trackKeys(cmd, args)
 	}
-	c.addToBatch(cmd, engine.Command{DB: c.DB, Proto: c.Proto, Args: args, Spec: cmd.Command, Client: c.tracker.NoLoop(), Rights: c.scriptRights(cmd)}, cmd.Writes())
+	c.addToBatch(cmd, engine.Command{DB: c.DB, Proto: c.Proto, Args: args, Spec: cmd.Command, Client: c.tracker.NoLoop(), Rights: c.commandRights(cmd.Command, args)}, cmd.Writes())
 }
 
 // addToBatch adds a command to a batch that is not full. Reads before the first write run

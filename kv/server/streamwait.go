@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"container/list"
 	"context"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"pingd/kv/engine"
 	"pingd/kv/replica"
 	"pingd/kv/resp"
+	"pingd/kv/spec"
 )
 
 // streamReaders are the clients of this node that wait in XREAD or XREADGROUP. An event of a stream
@@ -222,6 +224,7 @@ func (c *conn) readAgain(ctx context.Context, r *streamReader, b *engine.Waiting
 		return nil
 	case err != nil:
 		return resp.AppendError(nil, errorText(err))
+	case bytes.HasPrefix(reply, []byte("-NOPERM ")): // the user's rules have changed during the wait
 	case resp.IsNull(reply), b.Group == nil && reply[0] == '-': // another type has replaced the stream
 		return nil
 	}
@@ -231,7 +234,7 @@ func (c *conn) readAgain(ctx context.Context, r *streamReader, b *engine.Waiting
 // readOnce runs the command, which does not wait in the store.
 func (c *conn) readOnce(args [][]byte) ([]byte, error) {
 	var out engine.Replies
-	cmd := engine.Command{DB: c.DB, Proto: c.Proto, Args: args, Client: c.tracker.NoLoop()}
+	cmd := engine.Command{DB: c.DB, Proto: c.Proto, Args: args, Client: c.tracker.NoLoop(), Rights: c.commandRights(spec.Find(args), args)}
 	err := c.srv.cfg.Store.Do(c.ctx, []engine.Command{cmd}, &out)
 	return out.Buf, err
 }

@@ -109,8 +109,7 @@ const (
 	// withClient is added to the shape of a command with a Client, which then follows
 	// database and protocol.
 	withClient = 0x80
-	// withRights is added to that of a command with Rights, which follow next. Only scripts
-	// have them, so that no node knows the command and not the rights.
+	// withRights is added to that of a command with Rights, which follow next.
 	withRights = 0x40
 )
 
