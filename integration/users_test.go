@@ -94,8 +94,16 @@ func TestUsersOfACluster(t *testing.T) {
 	t.Setenv("PINGD_SECRET", secret)
 	file := filepath.Join(t.TempDir(), "users.pingd")
 	join := "--join=" + c.Stores[0].Redis
-	mustRun(t, "backup", file, join)
 	rdb := shop(c.Stores[1], "p2")
+	library := func(name string) string {
+		return "#!lua name=" + name + "\nredis.register_function('" + name + "', function() end)"
+	}
+	operator(c.Stores[0], "FUNCTION", "LOAD", library("ops"))
+	if err := rdb.FunctionLoad(within(t), library("shop")).Err(); err != nil {
+		t.Fatal(err)
+	}
+	mustRun(t, "backup", file, join)
+	operator(c.Stores[0], "FUNCTION", "FLUSH")
 	if err := rdb.Ping(within(t)).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -112,5 +120,12 @@ func TestUsersOfACluster(t *testing.T) {
 	everywhere("p2")
 	if got := operator(c.Stores[2], "ACL", "LIST"); !strings.Contains(got, "~shop:* resetchannels +@all -@dangerous") {
 		t.Errorf("ACL LIST after the restore: %s", got)
+	}
+	rdb = shop(c.Stores[2], "p2")
+	if err := rdb.FunctionDelete(within(t), "ops").Err(); err == nil || !strings.Contains(err.Error(), "NOPERM") {
+		t.Errorf("the user deletes the operator's restored library: %v", err)
+	}
+	if err := rdb.FunctionDelete(within(t), "shop").Err(); err != nil {
+		t.Errorf("the user cannot delete its own restored library: %v", err)
 	}
 }

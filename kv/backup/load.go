@@ -90,6 +90,9 @@ func walk(r io.Reader, report *Report, ignore Ignore, to func(part) error, skip 
 	report.Users = scanned.Users.Rules
 	for _, lib := range scanned.Functions.All() {
 		report.Libraries = append(report.Libraries, lib.Source)
+		if lib.Delegated {
+			report.Delegated[lib.Source] = true
+		}
 	}
 	return err
 }

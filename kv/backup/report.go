@@ -25,6 +25,7 @@ type Report struct {
 	Databases int               // number of databases with Keys
 	Users     map[string]string // rules of ACL by the names of their users, see engine.User
 	Libraries []string          // texts of the libraries of functions
+	Delegated map[string]bool   // the texts among Libraries that belong to applications
 
 	// Unsupported counts the keys that the store does not support, by reason.
 	Unsupported map[string]int
@@ -38,7 +39,7 @@ type Report struct {
 }
 
 func newReport(now time.Time) *Report {
-	return &Report{ByType: map[string]int{}, Unsupported: map[string]int{}, started: now}
+	return &Report{Delegated: map[string]bool{}, ByType: map[string]int{}, Unsupported: map[string]int{}, started: now}
 }
 
 // maxElement is the largest single element of a value, in bytes. Commands in the log have a

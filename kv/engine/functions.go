@@ -12,14 +12,15 @@ import (
 )
 
 var functionCommands = functions{
-	"fcall":            func(c *Call) { callFunction(c, false) },
-	"fcall_ro":         func(c *Call) { callFunction(c, true) },
-	"function|delete":  cmdFunctionDelete,
-	"function|dump":    cmdFunctionDump,
-	"function|flush":   cmdFunctionFlush,
-	"function|list":    cmdFunctionList,
-	"function|load":    cmdFunctionLoad,
-	"function|restore": cmdFunctionRestore,
+	"fcall":             func(c *Call) { callFunction(c, false) },
+	"fcall_ro":          func(c *Call) { callFunction(c, true) },
+	"function|delegate": cmdFunctionDelegate,
+	"function|delete":   cmdFunctionDelete,
+	"function|dump":     cmdFunctionDump,
+	"function|flush":    cmdFunctionFlush,
+	"function|list":     cmdFunctionList,
+	"function|load":     cmdFunctionLoad,
+	"function|restore":  cmdFunctionRestore,
 }
 
 // callFunction is FCALL function numkeys [key ...] [arg ...]. The order of its errors is Redis's.
@@ -44,6 +45,9 @@ func callFunction(c *Call, readOnly bool) {
 	}
 	words := c.Args[3:]
 	host.function = name
+	outer := c.access.delegated
+	c.access.delegated = outer || lib.Delegated
+	defer func() { c.access.delegated = outer }()
 	host.run(script.Call{Sum: name, Keys: words[:n], Args: words[n:], Seed: c.Random(), Host: host},
 		func(call script.Call, out *resp.Writer) { c.interpreter().RunFunction(lib, i, call, out) })
 }
@@ -67,7 +71,7 @@ func cmdFunctionLoad(c *Call) {
 			return
 		}
 	}
-	lib, err := script.ParseLibrary(c.Args[last])
+	lib, err := c.parseLibrary(c.Args[last])
 	if err != nil {
 		c.Fail(err.Error())
 		return
@@ -76,7 +80,16 @@ func cmdFunctionLoad(c *Call) {
 		c.Fail("ERR Library '" + lib.Name + "' already exists")
 		return
 	}
-	if _, ok := c.register(lib, script.MaxSteps); ok && c.addLibraries(&c.Store.Functions, lib) {
+	c.loadLibrary(lib)
+}
+
+// loadLibrary installs a library in the place of the one with its name, and replies.
+func (c *Call) loadLibrary(lib *script.Library) {
+	libs, ok := c.withoutProtected([]*script.Library{lib})
+	if !ok {
+		return
+	}
+	if _, ok := c.register(lib, script.MaxSteps); ok && c.addLibraries(&c.Store.Functions, libs...) {
 		c.BulkString(lib.Name)
 	}
 }
@@ -91,6 +104,10 @@ func (c *Call) addLibraries(to *keyspace.Functions, libs ...*script.Library) boo
 }
 
 func cmdFunctionDelete(c *Call) {
+	if lib := c.Store.Functions.Library(string(c.Args[2])); c.isProtected(lib) {
+		c.failProtected(lib)
+		return
+	}
 	if !c.Store.Functions.Delete(string(c.Args[2])) {
 		c.Fail("ERR Library not found")
 		return
@@ -106,7 +123,7 @@ func cmdFunctionFlush(c *Call) {
 	case len(c.Args) == 3 && !isWord(c.Args[2], "ASYNC") && !isWord(c.Args[2], "SYNC"):
 		c.Fail("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
 	default:
-		c.Store.Functions = keyspace.Functions{}
+		c.Store.Functions = c.protectedLibraries()
 		c.OK()
 	}
 }
@@ -202,19 +219,22 @@ func cmdFunctionRestore(c *Call) {
 	if !ok {
 		return
 	}
-	if flush {
-		c.Store.Functions = restored
-		c.OK()
-		return
-	}
-	libs := restored.All()
-	for _, lib := range libs {
-		if !replace && c.Store.Functions.Library(lib.Name) != nil {
+	for _, lib := range restored.All() {
+		if !flush && !replace && c.Store.Functions.Library(lib.Name) != nil {
 			c.Fail("ERR Library " + lib.Name + " already exists")
 			return
 		}
 	}
-	if c.addLibraries(&c.Store.Functions, libs...) {
+	libs, ok := c.withoutProtected(restored.All())
+	if !ok {
+		return
+	}
+	next := c.Store.Functions
+	if flush {
+		next = c.protectedLibraries()
+	}
+	if c.addLibraries(&next, libs...) {
+		c.Store.Functions = next
 		c.OK()
 	}
 }
@@ -236,7 +256,7 @@ func (c *Call) readFunctions(dump []byte) (f keyspace.Functions, ok bool) {
 	}
 	left := script.MaxSteps
 	for _, source := range sources {
-		lib, err := script.ParseLibrary(source)
+		lib, err := c.parseLibrary(source)
 		if err == nil && f.Library(lib.Name) != nil {
 			err = errors.New("ERR Library '" + lib.Name + "' already exists")
 		}

@@ -8,6 +8,7 @@ var scriptingCommands = []Command{
 	{Name: "fcall", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite, Keys: counted(2, RW|Access|Update), Since: "7.0.0", Summary: "Invoke a function", Level: 4},
 	{Name: "fcall_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys, Keys: counted(2, RO|Access), Since: "7.0.0", Summary: "Invoke a read-only function", Level: 4},
 	{Name: "function", Arity: -2, Since: "7.0.0", Summary: "A container for function commands", Subs: []Command{
+		{Name: "delegate", Arity: 3, Flags: Write | DenyOOM | NoScript | Hidden, Summary: "Load or replace a library on behalf of applications", Level: 6},
 		{Name: "delete", Arity: 3, Flags: Write | NoScript, Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "7.0.0", Summary: "Delete a function by name", Level: 4},
 		{Name: "dump", Arity: 2, Flags: NoScript, Since: "7.0.0", Summary: "Dump all functions into a serialized binary payload", Level: 4},
 		{Name: "flush", Arity: -2, Flags: Write | NoScript, Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "7.0.0", Summary: "Deleting all functions", Level: 4},

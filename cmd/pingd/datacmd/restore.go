@@ -99,7 +99,7 @@ func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error
 		fmt.Fprintf(std.Out, ", %d left out because they had expired", late)
 	}
 	fmt.Fprintln(std.Out)
-	if err := restoreFunctions(ctx, c, report.Libraries, std.Out); err != nil {
+	if err := restoreFunctions(ctx, c, report, std.Out); err != nil {
 		return err
 	}
 	return restoreUsers(ctx, c, report.Users, std.Out)
@@ -143,15 +143,20 @@ func describe(w io.Writer, path string, report *backup.Report) {
 }
 
 // restoreFunctions loads libraries of functions, in the place of those that have their names.
-func restoreFunctions(ctx context.Context, c *client.Client, libraries []string, stdout io.Writer) error {
+// A library of applications remains theirs.
+func restoreFunctions(ctx context.Context, c *client.Client, report *backup.Report, stdout io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, loadLimit)
 	defer cancel()
-	for _, source := range libraries {
-		if name, err := c.Do(ctx, "FUNCTION", "LOAD", "REPLACE", source); err == nil {
+	for _, source := range report.Libraries {
+		load := []any{"FUNCTION", "LOAD", "REPLACE", source}
+		if report.Delegated[source] {
+			load = []any{"FUNCTION", "DELEGATE", source}
+		}
+		if name, err := c.Do(ctx, load...); err == nil {
 			fmt.Fprintf(stdout, "library %v restored\n", name)
 		} else {
 			first, _, _ := strings.Cut(source, "\n")
-			return fmt.Errorf("restore the functions of %.100q: %w\nhint: all keys are restored; load the library with FUNCTION LOAD", first, err)
+			return fmt.Errorf("restore the functions of %.100q: %w\nhint: all keys are restored; load the library with FUNCTION %s", first, err, load[1])
 		}
 	}
 	return nil

@@ -18,6 +18,8 @@ const (
 	recordLibrary = 'f' // name, text, functions with flags and description; from level 4 on
 	recordSource  = 'r' // version, state of the copy of another server; from level 4 of the log on
 	recordEnd     = 'e' // how many keys and tokens there were
+
+	recordDelegatedLibrary = 'F' // as recordLibrary, for a library of applications; from level 6 on
 )
 
 func (ent *Entry) append(dst []byte) []byte {

@@ -109,7 +109,11 @@ func libraryBytes(lib *script.Library) int {
 func (f *Functions) Bytes() int { return f.bytes }
 
 func appendLibrary(dst []byte, lib *script.Library) []byte {
-	dst = value.AppendBytes(append(dst, recordLibrary), []byte(lib.Name))
+	record := byte(recordLibrary)
+	if lib.Delegated {
+		record = recordDelegatedLibrary
+	}
+	dst = value.AppendBytes(append(dst, record), []byte(lib.Name))
 	dst = value.AppendBytes(dst, []byte(lib.Source))
 	dst = binary.AppendUvarint(dst, uint64(len(lib.Functions)))
 	for _, fn := range lib.Functions {
@@ -123,8 +127,8 @@ func appendLibrary(dst []byte, lib *script.Library) []byte {
 	return dst
 }
 
-func decodeLibrary(d *value.Decoder) *script.Library {
-	lib := &script.Library{Name: string(d.Bytes()), Source: string(d.Bytes())}
+func decodeLibrary(d *value.Decoder, record byte) *script.Library {
+	lib := &script.Library{Name: string(d.Bytes()), Source: string(d.Bytes()), Delegated: record == recordDelegatedLibrary}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		fn := script.Function{Name: string(d.Bytes()), Flags: script.Flags(d.Byte()), Described: d.Byte() != 0}
 		fn.Description = string(d.Bytes())

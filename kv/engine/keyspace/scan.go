@@ -140,8 +140,8 @@ func (s *scanner) record(d *value.Decoder) {
 		s.Users = decodeUsers(d)
 	case recordSource:
 		s.Source = decodeSource(d)
-	case recordLibrary:
-		s.libraries = append(s.libraries, decodeLibrary(d))
+	case recordLibrary, recordDelegatedLibrary:
+		s.libraries = append(s.libraries, decodeLibrary(d, tag))
 	case recordEnd:
 		s.ended = true
 		if d.Uvarint() != s.Keys || d.Uvarint() != s.Tokens || s.Functions.Add(s.libraries...) != "" {

@@ -19,7 +19,7 @@ var ErrSnapshotClosed = errors.New("snapshot is closed")
 
 // Level is the latest level of the log (spec.Level) from which on a snapshot may have records
 // or kinds of values that earlier programs do not know: streams that have something of Redis 8, for example.
-const Level = 5
+const Level = 6
 
 const (
 	// snapshotMagic begins a snapshot; its last byte is the version of the format.

@@ -15,6 +15,7 @@ type Library struct {
 	Name      string
 	Source    string // with the first line
 	Functions []Function
+	Delegated bool // it belongs to applications, not to operators
 }
 
 // Function is what a library says of one of its functions.
