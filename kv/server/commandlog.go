@@ -23,7 +23,7 @@ func (c *conn) isSlowLog(name []byte) (slow, ok bool) {
 // commandLogGet is COMMANDLOG GET count type.
 func (c *conn) commandLogGet(args [][]byte) {
 	if slow, ok := c.isSlowLog(args[3]); slow {
-		c.srv.slow.replyGet(&c.Writer, args[:3])
+		c.srv.slow.replyGet(&c.Writer, args[:3], c.seesText)
 	} else if ok {
 		c.Array(0)
 	}

@@ -82,8 +82,8 @@ func pubsubCommands() handlers {
 			}
 		}
 	}
-	onHub := func(f func(*pubsub.Hub, *resp.Writer, [][]byte, bool), shard bool) func(*conn, [][]byte) {
-		return func(c *conn, a [][]byte) { f(c.srv.hub, &c.Writer, a, shard) }
+	onHub := func(f func(*pubsub.Hub, *resp.Writer, [][]byte, bool, func([]byte) bool), shard bool) func(*conn, [][]byte) {
+		return func(c *conn, a [][]byte) { f(c.srv.hub, &c.Writer, a, shard, c.seesText) }
 	}
 	return handlers{
 		"subscribe":            {run: subscribe(pubsub.Channel), mode: whileSubscribed},

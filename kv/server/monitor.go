@@ -8,7 +8,10 @@ import (
 )
 
 // monitorClient is a client of MONITOR. pushLine must neither block nor keep the line.
-type monitorClient interface{ pushLine(line []byte) }
+type monitorClient interface {
+	pushLine(line []byte)
+	seesCommand(args [][]byte) bool
+}
 
 // monitorClients are the clients of MONITOR. The zero value is ready. It is safe for
 // concurrent use.
@@ -44,13 +47,15 @@ func (m *monitorClients) leave(w monitorClient) {
 	m.n.Store(int64(len(m.clients)))
 }
 
-// show sends a command to every client.
+// show sends a command to every client that may see it.
 func (m *monitorClients) show(at time.Time, db uint8, addr string, args [][]byte) {
 	line := appendMonitorLine(nil, at, db, addr, args)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for w := range m.clients {
-		w.pushLine(line)
+		if w.seesCommand(args) {
+			w.pushLine(line)
+		}
 	}
 }
 

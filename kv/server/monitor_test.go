@@ -8,6 +8,8 @@ import (
 
 type lines struct{ got []string }
 
+func (l *lines) seesCommand([][]byte) bool { return true }
+
 func (l *lines) pushLine(b []byte) { l.got = append(l.got, string(b)) }
 
 func args(words ...string) (list [][]byte) {

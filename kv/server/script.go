@@ -67,8 +67,12 @@ func (c *conn) functionStats([][]byte) {
 		c.BulkString("name")
 		c.BulkString(running.Function)
 		c.BulkString("command")
-		c.Array(len(running.Args))
-		for _, arg := range running.Args {
+		args := running.Args
+		if !c.seesCommand(args) {
+			args = args[:2] // FCALL and the name of the function
+		}
+		c.Array(len(args))
+		for _, arg := range args {
 			c.Bulk(arg)
 		}
 		c.BulkString("duration_ms")
@@ -88,6 +92,7 @@ func (c *conn) functionStats([][]byte) {
 // functionHelp is FUNCTION HELP.
 func functionHelp(w *resp.Writer) {
 	w.Help("FUNCTION",
+		"DELEGATE <code>", "    Add or replace a library, which then belongs to applications.",
 		"DELETE <library>", "    Remove a library.",
 		"DUMP", "    Return all libraries in the format that RESTORE reads, here and in Redis.",
 		"FLUSH [ASYNC|SYNC]", "    Remove all libraries.",

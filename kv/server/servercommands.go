@@ -60,7 +60,7 @@ func adminCommands() handlers {
 		"commandlog|help":     {run: replyOnly(commandLogHelp)},
 		"commandlog|len":      {run: (*conn).commandLogLen},
 		"commandlog|reset":    {run: (*conn).commandLogReset},
-		"slowlog|get":         {run: slow(func(l *slowLog, c *conn, a [][]byte) { l.replyGet(&c.Writer, a) })},
+		"slowlog|get":         {run: slow(func(l *slowLog, c *conn, a [][]byte) { l.replyGet(&c.Writer, a, c.seesText) })},
 		"slowlog|help":        {run: replyOnly(slowlogHelp)},
 		"slowlog|len":         {run: slow(func(l *slowLog, c *conn, _ [][]byte) { c.Int(int64(l.len())) })},
 		"slowlog|reset":       {run: slow(func(l *slowLog, c *conn, _ [][]byte) { l.reset(); c.OK() })},

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -130,8 +131,9 @@ func shortenArgs(args [][]byte) []string {
 	return short
 }
 
-// replyGet is SLOWLOG GET [count].
-func (l *slowLog) replyGet(w *resp.Writer, args [][]byte) {
+// replyGet is SLOWLOG GET [count]. It leaves out entries with an argument that is not visible to
+// the client.
+func (l *slowLog) replyGet(w *resp.Writer, args [][]byte, visible func(arg []byte) bool) {
 	n := 10
 	if len(args) > 2 {
 		var err error
@@ -144,7 +146,9 @@ func (l *slowLog) replyGet(w *resp.Writer, args [][]byte) {
 		w.Fail(resp.MsgBadSubcommand("slowlog", args[1]))
 		return
 	}
-	entries := l.latest(n)
+	entries := slices.DeleteFunc(l.latest(n), func(e slowEntry) bool {
+		return slices.ContainsFunc(e.args, func(arg string) bool { return !visible([]byte(arg)) })
+	})
 	w.Array(len(entries))
 	for _, e := range entries {
 		w.Array(6)

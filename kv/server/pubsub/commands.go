@@ -1,9 +1,14 @@
 package pubsub
 
-import "pingd/kv/resp"
+import (
+	"slices"
 
-// PubSubChannels is PUBSUB CHANNELS or, if shard, SHARDCHANNELS [pattern].
-func (h *Hub) PubSubChannels(w *resp.Writer, args [][]byte, shard bool) {
+	"pingd/kv/resp"
+)
+
+// PubSubChannels is PUBSUB CHANNELS or, if shard, SHARDCHANNELS [pattern]. It lists only
+// channels that are visible to the client.
+func (h *Hub) PubSubChannels(w *resp.Writer, args [][]byte, shard bool, visible func(channel []byte) bool) {
 	if len(args) > 3 {
 		w.Fail(resp.MsgBadSubcommand("pubsub", args[1]))
 		return
@@ -12,21 +17,25 @@ func (h *Hub) PubSubChannels(w *resp.Writer, args [][]byte, shard bool) {
 	if len(args) == 3 {
 		pattern = args[2]
 	}
+	list := h.Channels
 	if shard {
-		w.Strings(h.Shards(pattern))
-		return
+		list = h.Shards
 	}
-	w.Strings(h.Channels(pattern))
+	w.Strings(slices.DeleteFunc(list(pattern), func(name string) bool { return !visible([]byte(name)) }))
 }
 
-// PubSubNumSub is PUBSUB NUMSUB or, if shard, SHARDNUMSUB [channel ...].
-func (h *Hub) PubSubNumSub(w *resp.Writer, args [][]byte, shard bool) {
+// PubSubNumSub is PUBSUB NUMSUB or, if shard, SHARDNUMSUB [channel ...]. A channel that is
+// not visible to the client has no subscribers.
+func (h *Hub) PubSubNumSub(w *resp.Writer, args [][]byte, shard bool, visible func(channel []byte) bool) {
 	w.Array(2 * (len(args) - 2))
 	for _, name := range args[2:] {
 		w.Bulk(name)
-		if shard {
+		switch {
+		case !visible(name):
+			w.Int(0)
+		case shard:
 			w.Int(int64(h.shardSubscribers(name)))
-		} else {
+		default:
 			w.Int(int64(h.subscribers(name)))
 		}
 	}

@@ -121,13 +121,13 @@ func (e *Events) deliver(q queue) {
 		if m.keyspace && !ev.flush {
 			channel = appendChannel(channel[:0], "keyspace", ev.db, "")
 			channel = append(channel, key...)
-			e.hub.Publish(channel, []byte(ev.name))
+			e.hub.publishAbout(key, channel, []byte(ev.name))
 		}
 		if m.keyevent {
 			// Redis has no event for a flush. pingd publishes one, so that clients that
 			// watch keys learn of their removal.
 			channel = appendChannel(channel[:0], "keyevent", ev.db, ev.name)
-			e.hub.Publish(channel, key)
+			e.hub.publishAbout(key, channel, key)
 		}
 		if m.keyevent && ev.flush && ev.name == "flushall" {
 			e.flushed(ev)

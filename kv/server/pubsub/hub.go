@@ -12,10 +12,12 @@ import (
 
 // Subscriber receives messages. Push must copy message, which is encoded for RESP2, and must
 // neither block nor call the Hub. Cut disconnects the subscriber after the loss of messages.
+// Sees reports whether the subscriber may receive the events of a key; it must not block either.
 // Implementations are compared by identity.
 type Subscriber interface {
 	Push(message []byte)
 	Cut(reason string)
+	Sees(key []byte) bool
 }
 
 // Hub connects publishers with subscribers of channels and patterns (Redis
@@ -140,7 +142,10 @@ func without(subs []Subscriber, s Subscriber) (left []Subscriber, gone bool) {
 // Publish delivers a message to the subscribers of channel and of every pattern
 // that matches it, and returns how many deliveries that were (Redis command
 // PUBLISH). channel and payload are not kept.
-func (h *Hub) Publish(channel, payload []byte) int64 {
+func (h *Hub) Publish(channel, payload []byte) int64 { return h.publishAbout(nil, channel, payload) }
+
+// publishAbout is Publish for the subscribers that may see a key, or for all if key is nil.
+func (h *Hub) publishAbout(key, channel, payload []byte) int64 {
 	if h.Idle() {
 		return 0
 	}
@@ -150,22 +155,26 @@ func (h *Hub) Publish(channel, payload []byte) int64 {
 	defer h.mu.RUnlock()
 	if subs := h.channels[string(channel)]; len(subs) > 0 {
 		message = appendMessage(message, "message", channel, payload)
-		for _, s := range subs {
-			s.Push(message)
-		}
-		n += int64(len(subs))
+		n += pushAbout(key, subs, message)
 	}
 	for _, p := range h.patterns {
 		if !p.matches(channel) {
 			continue
 		}
 		message = appendPatternMessage(message[:0], p.glob, channel, payload)
-		for _, s := range p.subs {
-			s.Push(message)
-		}
-		n += int64(len(p.subs))
+		n += pushAbout(key, p.subs, message)
 	}
 	return n
+}
+
+func pushAbout(key []byte, subs []Subscriber, message []byte) (delivered int64) {
+	for _, s := range subs {
+		if key == nil || s.Sees(key) {
+			s.Push(message)
+			delivered++
+		}
+	}
+	return delivered
 }
 
 // PublishShard delivers a message to the subscribers of a channel of SSUBSCRIBE.

@@ -36,6 +36,8 @@ func (r *recorder) Push(m []byte) {
 	r.come <- struct{}{}
 }
 
+func (r *recorder) Sees([]byte) bool { return true }
+
 func (r *recorder) Cut(reason string) {
 	r.mu.Lock()
 	r.cut = reason
@@ -191,5 +193,6 @@ func BenchmarkEvents(b *testing.B) {
 
 type discard struct{}
 
-func (discard) Push([]byte) {}
-func (discard) Cut(string)  {}
+func (discard) Push([]byte)      {}
+func (discard) Cut(string)       {}
+func (discard) Sees([]byte) bool { return true }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"pingd/kv/engine"
+	"pingd/kv/engine/keyspace"
 )
 
 // Table records which clients of a node may have cached which keys. Create it with NewTable;
@@ -224,10 +225,13 @@ func (t *Table) broadcast(prefix string, trackers map[*Tracker]struct{}, events 
 		return
 	}
 	slices.Sort(keys)
+	mayHide := slices.ContainsFunc(keys, func(k string) bool { return strings.HasPrefix(k, keyspace.StatePrefix) })
 	for r := range trackers {
 		mine := keys
-		if r.opt.noLoop {
-			mine = slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return by[k] == uint64(r.id) })
+		if r.opt.noLoop || mayHide {
+			mine = slices.DeleteFunc(slices.Clone(keys), func(k string) bool {
+				return r.opt.noLoop && by[k] == uint64(r.id) || mayHide && !r.self.Sees([]byte(k))
+			})
 		}
 		if len(mine) > 0 {
 			r.notify(message{keys: mine})

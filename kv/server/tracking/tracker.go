@@ -10,8 +10,9 @@ import (
 // Push must neither block nor keep the message.
 type Client interface {
 	RESP3() bool
-	Subscribes() bool    // to a channel or pattern
-	Push(message []byte) // encoded for RESP2
+	Subscribes() bool     // to a channel or pattern
+	Sees(key []byte) bool // may learn that the key exists
+	Push(message []byte)  // encoded for RESP2
 }
 
 // Tracker is the tracking state of one connection. Create it with Table.NewTracker. Only the

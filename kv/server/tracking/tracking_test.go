@@ -19,6 +19,7 @@ type client struct {
 
 func (c *client) RESP3() bool      { return c.resp3 }
 func (c *client) Subscribes() bool { return c.subscribes }
+func (c *client) Sees([]byte) bool { return true }
 func (c *client) Push(b []byte) {
 	words := strings.Split(strings.TrimSuffix(string(b), "\r\n"), "\r\n")
 	words = slices.DeleteFunc(words, func(w string) bool { return w != "" && (w[0] == '*' && w != "*-1" || w[0] == '$' && w != "$-1") })
