@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 
 	"pingd/proxy/upstream"
@@ -18,16 +17,6 @@ type Backend = upstream.Backend
 // same Idempotency-Key once; with retry=connect it never gets a request twice. Errors
 // contain a hint.
 func ParseBackend(name, value string) (Backend, error) { return upstream.Parse(name, value) }
-
-// ParseRegistered is ParseBackend for a server that is registered in the store. Such a one is reached over TCP and
-// speaks HTTP: who may write to the store must not choose files of this machine, nor scripts of others.
-func ParseRegistered(name, value string) (Backend, error) {
-	b, err := ParseBackend(name, value)
-	if err == nil && (b.FastCGI || strings.HasPrefix(b.Addr, "unix:")) {
-		err = &upstream.ParseError{Name: name, Value: value, Rule: "unix: and proto=fastcgi are for servers of --backend and --route"}
-	}
-	return b, err
-}
 
 // Source provides a list of backends.
 type Source interface {

@@ -162,7 +162,7 @@ func (p *process) proxyTLS(cfg *proxy.Config) {
 func (p *process) service(s *router.Spec) proxy.Service {
 	service := proxy.Service{Name: s.Name, Balance: s.Balance, Cookie: s.Cookie, Source: proxy.Static(s.Servers)}
 	if s.Prefix != "" {
-		service.Source = registeredServers{p.store, s.Prefix, p.log}
+		service.Source = registeredServers{p.store, s.Prefix, p.o.ProxyRegisteredFiles, p.log}
 	}
 	return service
 }
@@ -180,7 +180,7 @@ func (p *process) defaultSource() (proxy.Source, error) {
 	}
 	sources := []proxy.Source{proxy.Static(own)}
 	if p.store != nil {
-		sources = append(sources, registeredServers{p.store, p.o.Prefix, p.log})
+		sources = append(sources, registeredServers{p.store, p.o.Prefix, p.o.ProxyRegisteredFiles, p.log})
 	}
 	return proxy.Merge(sources...), nil
 }
@@ -228,6 +228,7 @@ func foreverIfZero(d time.Duration) time.Duration {
 type registeredServers struct {
 	store  *client.Client
 	prefix string
+	files  []string // that registrations may name
 	log    *slog.Logger
 }
 
@@ -235,7 +236,7 @@ func (r registeredServers) Watch(ctx context.Context, fn func([]proxy.Backend)) 
 	return r.store.WatchServers(ctx, r.prefix, func(values map[string]string) {
 		list := make([]proxy.Backend, 0, len(values))
 		for key, value := range values {
-			b, err := proxy.ParseRegistered(strings.TrimPrefix(key, r.prefix), value)
+			b, err := proxy.ParseRegistered(strings.TrimPrefix(key, r.prefix), value, r.files)
 			if err != nil {
 				// One mistyped key must not affect the other servers.
 				r.log.Warn("ignored an invalid server registration", "key", key, "err", err)

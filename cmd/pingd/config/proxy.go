@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"net/url"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,6 +40,8 @@ type ProxyOptions struct {
 	RateLimit          string   `placeholder:"RATE" roles:"proxy" help:"Requests allowed from one address, over all proxies: \"100/s [burst=200]\", 6000/m, 5/h."`
 	ProxyCompress      string   `default:"off" placeholder:"HOW" roles:"proxy" complete:"off,gzip,br gzip,zstd gzip" help:"Compress responses for clients that accept it: \"[br] [zstd] [gzip] [min=1024] [types=text/*,application/json] [level=5] [streams=256]\", or off. Compression disables the event loops."`
 	ProxyTrusted       []string `placeholder:"CIDR,..." roles:"proxy" help:"Networks of proxies in front, whose X-Forwarded-* and X-Request-Id headers are trusted."`
+
+	ProxyRegisteredFiles []string `placeholder:"FILE,..." roles:"proxy" complete:"file" help:"Files that servers registered in the store may name in tls-ca, tls-cert and tls-key. Every application that may register a server can use them."`
 
 	ProxyMaxconn int           `default:"10000" placeholder:"N" roles:"proxy" help:"Maximum number of requests at once, however they come."`
 	ProxyLoops   int           `default:"0" placeholder:"N" roles:"proxy" help:"Event loops for HTTP/1, with a thread each; 0: by the number of processors and the roles; -1: none, a goroutine per client."`
@@ -149,6 +152,7 @@ func (v *validator) proxy() {
 		v.serverFiles("backend", b, server)
 	}
 	v.services()
+	v.registeredFiles()
 	if err := router.CheckPages(o.ErrorPages); err != nil {
 		v.invalid("error-pages", o.ErrorPages, err.Error(), "/etc/pingd/errors")
 	}
@@ -187,6 +191,15 @@ func (v *validator) serverFiles(flag, text string, servers ...upstream.Backend) 
 		if err := b.TLS.Check(); err != nil {
 			v.invalid(flag, text, err.Error(), "https://"+b.Addr+" tls-ca=/etc/ssl/certs/ca-certificates.crt")
 			return
+		}
+	}
+}
+
+// registeredFiles checks that the files of --proxy-registered-files can be read.
+func (v *validator) registeredFiles() {
+	for _, file := range v.o.ProxyRegisteredFiles {
+		if _, err := os.ReadFile(file); err != nil {
+			v.invalid("proxy-registered-files", file, err.Error(), "/etc/pingd/backend-ca.crt")
 		}
 	}
 }
