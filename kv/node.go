@@ -56,8 +56,9 @@ type Config struct {
 	RemoveDead      time.Duration // remove members that do not answer for longer; 0: never
 	MostClients     int           // that CONFIG SET maxclients may allow; default: any number
 	Memory          int64         // bytes that the process may use; default: enough for everything
+	HardMemory      int64         // bytes beyond which the process is killed; 0: not known
 	MaxClients      int           // default 10000
-	MaxMemory       engine.Limit  // of the data; zero: none
+	MaxMemory       engine.Limit  // of the data and of one command; zero: shares of HardMemory
 	KeepPrefix      string        // of keys that are never evicted, beside pingd's own
 
 	// FollowerWrites says how a follower answers a client's write: "forward" (default)
@@ -127,6 +128,7 @@ func (n *Node) openReplica(cfg Config) (err error) {
 		Reserve:         cfg.Reserve,
 		RemoveDead:      cfg.RemoveDead,
 		Engine:          engine.Options{Keep: keep},
+		Memory:          cfg.HardMemory,
 		Discover:        discover.peers,
 		Dial:            cfg.DialBus,
 		Logger:          cfg.Logger,

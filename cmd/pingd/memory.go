@@ -1,40 +1,53 @@
 package main
 
 import (
-	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 )
 
-// cgroupShare is how much of the control group's memory, in percent, the process may have
-// before garbage is collected more often.
-const cgroupShare = 90
+// softPercent is how much of its memory limit the process may use before garbage is collected
+// more often.
+const softPercent = 90
 
-// limitMemory sets the memory limit of the process to that of its control group, unless the user
-// has set GOMEMLIMIT, and returns how many bytes it may use: without a limit, those of the machine.
-func limitMemory() int64 {
-	if os.Getenv("GOMEMLIMIT") == "" {
-		if limit := cgroupMemory("/proc/self/cgroup", "/sys/fs/cgroup"); limit > 0 {
-			debug.SetMemoryLimit(limit / 100 * cgroupShare)
-		}
-	}
-	return min(debug.SetMemoryLimit(-1), machineMemory("/proc/meminfo"))
+// memoryLimits are how many bytes the process may use.
+type memoryLimits struct {
+	hard int64 // beyond it the process is killed; 0: not known
+	soft int64 // buffers are sized by it, and the garbage collector tries to stay below it
 }
 
-// machineMemory returns the memory of the machine, from /proc/meminfo of Linux, or the largest
-// number if it is not known.
-func machineMemory(file string) int64 {
-	text, err := os.ReadFile(file)
-	var kib int64
-	if _, bad := fmt.Sscanf(string(text), "MemTotal: %d kB", &kib); err != nil || bad != nil {
-		return math.MaxInt64
+// limitMemory finds the limits of the process, from the machine, the cgroup and ulimit -d. It tells
+// the garbage collector of them, unless the user has set GOMEMLIMIT.
+func limitMemory() memoryLimits {
+	limit := lowestLimit(cgroupMemory("/proc/self/cgroup", "/sys/fs/cgroup"), dataSegmentLimit())
+	if limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(limit / 100 * softPercent)
 	}
-	return kib << 10
+	machine := installedMemory()
+	return memoryLimits{hard: lowestLimit(limit, machine), soft: lowestLimit(debug.SetMemoryLimit(-1), machine)}
+}
+
+// lowestLimit returns the lower of two limits, of which 0 is none.
+func lowestLimit(a, b int64) int64 {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
+}
+
+// dataSegmentLimit returns what ulimit -d, or LimitDATA= of systemd, leaves for the heap; 0 if
+// there is no limit. It counts address space, which Go maps in large pieces and never returns, so a
+// quarter is set aside for fragmentation.
+func dataSegmentLimit() int64 {
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_DATA, &limit); err != nil || limit.Cur >= noLimit {
+		return 0
+	}
+	return int64(limit.Cur) / 4 * 3
 }
 
 // cgroupMemory returns the lowest memory limit of the process's control groups (version 1 or

@@ -44,7 +44,7 @@ type process struct {
 	advertise string // host that others reach this node at
 	listeners *listeners
 	files     files
-	memory    int64           // bytes that the process may use
+	memory    memoryLimits
 	certs     *certs.Reloader // nil: no TLS
 	store     *client.Client  // client of the cluster for the other roles; nil without --join and role store
 	admin     *admin.Server   // nil when it is off

@@ -76,7 +76,7 @@ func (p *process) proxyConfig(access io.Writer) (proxy.Config, error) {
 		Hold:          o.TimeoutRestart,
 		MaxConn:       o.ProxyMaxconn,
 		Files:         p.files.proxy,
-		Memory:        p.memory,
+		Memory:        p.memory.soft,
 		Loops:         p.proxyLoops(),
 		Retries:       noneIfZero(o.ProxyRetries),
 		AccessLog:     access,

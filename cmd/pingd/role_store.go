@@ -22,7 +22,6 @@ type storeRole struct {
 
 // newStore returns the store node, with its Sentinel endpoint unless that is off.
 func newStore(p *process) (role, error) {
-	limit, _ := p.o.MemoryLimit() // checked with the other settings
 	node, err := kv.New(kv.Config{
 		Name:  p.o.Name,
 		Dir:   datacmd.Resolve(p.o.Data),
@@ -47,8 +46,9 @@ func newStore(p *process) (role, error) {
 		RemoveDead:      p.o.StoreRemoveDead,
 		MaxClients:      p.files.redis,
 		MostClients:     p.files.mostRedis,
-		Memory:          p.memory,
-		MaxMemory:       limit,
+		Memory:          p.memory.soft,
+		HardMemory:      p.memory.hard,
+		MaxMemory:       p.o.MemoryLimit(),
 		KeepPrefix:      p.o.Prefix,
 		Logger:          p.log, LogLevel: p.logLevel, Metrics: p.metrics,
 	})

@@ -112,9 +112,9 @@ func TestOnlyCommandsThatNeedItRaiseTheLevel(t *testing.T) {
 		rights, call string
 		want         uint8
 	}{
-		{"", "GEORADIUS g 1 1 1 km", 0},
+		{"", "MSETEX 1 k v", 0},
 		{ApplicationRights, "SET k v", 0},
-		{ApplicationRights, "BLPOP k 0", 0},
+		{ApplicationRights, "MSETEX 1 k v", accessLevel},
 		{UserRights("shop"), "ONCE t 1 BLPOP k 0", accessLevel},
 		{ApplicationRights, "GEORADIUS g 1 1 1 km", accessLevel},
 		{ApplicationRights, "ONCE t 1 KEYS *", accessLevel},

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"pingd/kv/engine/value"
-	"pingd/kv/resp/glob"
 )
 
 // argPositive reads argument i as a count that is not negative.
@@ -27,13 +26,15 @@ func (c *Call) argPositive(i int) (int64, bool) {
 const maxWork = 10_000_000
 
 // afford counts work, before it is done; it is not ok after replying that it is too much. Commands
-// use it whose work neither their arguments nor their replies bound.
+// use it whose work neither their arguments nor their replies bound. Like require, it must precede
+// the command's first change.
 func (c *Call) afford(n int) bool {
 	if n < 0 || n > maxWork {
 		c.tooMuch()
 		return false
 	}
 	c.work += n
+	c.require(0, 0)
 	return true
 }
 
@@ -42,21 +43,32 @@ func (c *Call) tooMuch() {
 	c.Fail("ERR '" + c.Spec.Name + "' would hold up all other commands for seconds: do less at once")
 }
 
-// affordSets is afford for an operation on sets of these sizes: a union takes all members, a
+// affordSets is afford for an operation on sets, of which absent ones are nil: a union takes all members, a
 // difference looks up those of the first set in the others, an intersection those of the smallest.
-func (c *Call) affordSets(sizes []int) bool {
-	n := 0
+func (c *Call) affordSets(sets []value.Value) bool {
+	sizes, weights := make([]int, len(sets)), make([]int, len(sets))
+	for i, set := range sets {
+		if set != nil {
+			sizes[i], weights[i] = set.Elements(), value.Weight(set)
+		}
+	}
+	n, scanned := 0, 0
 	switch name := c.Spec.Name[1:]; {
 	case strings.HasPrefix(name, "union"):
-		for _, size := range sizes {
-			n += size
+		for i := range sets {
+			n, scanned = n+sizes[i], scanned+weights[i]
 		}
 	case strings.HasPrefix(name, "diff"):
-		n = sizes[0] * len(sizes)
+		n, scanned = sizes[0]*len(sets), weights[0]*len(sets)
 	default:
-		n = slices.Min(sizes) * len(sizes)
+		smallest := slices.Index(sizes, slices.Min(sizes))
+		n, scanned = sizes[smallest]*len(sets), weights[smallest]*len(sets)
 	}
-	return c.afford(n)
+	if !c.afford(n) {
+		return false
+	}
+	c.require(scanned/(2*scannedPerStep), 0)
+	return true
 }
 
 // kilobytes is the work of reading or writing n bytes.
@@ -202,7 +214,8 @@ func scanElements[V value.Value](c *Call, step func(v V, cursor uint64, count in
 			return
 		}
 		next = step(v, cursor, o.Count, func(name []byte, add func()) {
-			if o.Match != nil && !glob.Match(o.Match, name) {
+			c.charge(4)
+			if o.Match != nil && !c.matches(o.Match, name) {
 				return
 			}
 			c.Bulk(name)
@@ -252,6 +265,7 @@ const repeatMax = 64 << 20
 func (c *Call) repeat(start int, n int64, add func()) {
 	for range n {
 		c.work++
+		c.require(0, 0)
 		add()
 		if c.TooLarge() { // Out does not grow any more
 			return

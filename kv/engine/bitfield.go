@@ -43,7 +43,13 @@ func cmdBitField(c *Call, readOnly bool) {
 		}
 		return
 	}
-	editString(c, c.Get(c.Args[1]), c.Args[1], "setbit", int((writes+7)/8), func(b []byte) {
+	var written []byteRange
+	for i := range ops {
+		if op := &ops[i]; op.kind != 'g' {
+			written = append(written, byteRange{int(op.at / 8), int((op.at + op.width + 7) / 8)})
+		}
+	}
+	editString(c, c.Get(c.Args[1]), c.Args[1], "setbit", func(b []byte) {
 		for i := range ops {
 			old := ops[i].get(b)
 			if ops[i].kind == 'g' {
@@ -61,7 +67,7 @@ func cmdBitField(c *Call, readOnly bool) {
 			}
 			c.Int(result)
 		}
-	})
+	}, written...)
 }
 
 // parseFieldOps reads the operations. writes is the number of bits that the string needs for

@@ -78,10 +78,10 @@ func cmdSetBit(c *Call) {
 	}
 	old := getBit(b, at)
 	if old != on || at>>3 >= int64(len(b)) {
-		editString(c, c.Get(c.Args[1]), c.Args[1], "setbit", int(at>>3)+1, func(b []byte) {
+		editString(c, c.Get(c.Args[1]), c.Args[1], "setbit", func(b []byte) {
 			mask := byte(0x80) >> (at & 7)
 			b[at>>3] = b[at>>3]&^mask | mask*byte(on)
-		})
+		}, byteRange{int(at >> 3), int(at>>3) + 1})
 	}
 	c.Int(old)
 }
@@ -261,6 +261,11 @@ func cmdBitOp(c *Call) {
 	if !c.afford(kilobytes(total)) {
 		return
 	}
+	passes := 1
+	if name == "one" {
+		passes = 3
+	}
+	c.require(passes*len(sources)*(size/scannedPerStep), passes*size) // a shorter source is padded
 	result := op.apply(name, sources, size)
 	dst := c.Args[2]
 	if size > 0 {

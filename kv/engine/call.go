@@ -39,6 +39,12 @@ type Call struct {
 	rights   string          // Command.Rights
 	messages *[]Message      // published by scripts; nil if nothing receives them
 
+	meter         meter
+	before        outputMark // of the savepoint
+	readMeter     entryMeter // meter.entry of a read
+	nesting       int        // of Execute
+	inTransaction bool
+
 	hosted scriptHost // of the script that runs
 
 	access accessControl // permissions of the running command
@@ -111,9 +117,6 @@ func (c *Call) Touch(ent *keyspace.Entry) {
 // Replace gives a touched entry another value (keyspace.Store.Replace).
 func (c *Call) Replace(ent *keyspace.Entry, val value.Value) { c.Store.Replace(c.DB, ent, val) }
 
-// Resized counts that a value has grown in place (keyspace.Store.Resized).
-func (c *Call) Resized(delta int) { c.Store.Resized(c.DB, delta) }
-
 // Remove deletes an entry of the current database.
 func (c *Call) Remove(ent *keyspace.Entry) {
 	c.guardChange(ent)
@@ -182,6 +185,7 @@ func (c *Call) Version(db uint8, key []byte) uint64 {
 // Random returns the next number of the generator (SplitMix64), the same on
 // every replica within Apply.
 func (c *Call) Random() uint64 {
+	c.charge(1) // choosing from a sparse table takes many tries
 	c.Seed += 0x9e3779b97f4a7c15
 	return mix(c.Seed)
 }

@@ -307,8 +307,8 @@ func TestWants(t *testing.T) {
 		{scanOptions{Type: []byte("stream")}, false, false},
 		{scanOptions{Match: []byte("")}, false, false},
 	} {
-		if test.o.wants(text) != test.text || test.o.wants(hash) != test.hash {
-			t.Errorf("%+v: %v %v", test.o, test.o.wants(text), test.o.wants(hash))
+		if test.o.wants(&Call{}, text) != test.text || test.o.wants(&Call{}, hash) != test.hash {
+			t.Errorf("%+v: %v %v", test.o, test.o.wants(&Call{}, text), test.o.wants(&Call{}, hash))
 		}
 	}
 }

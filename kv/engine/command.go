@@ -15,6 +15,7 @@ type Stamp struct {
 	UnixMilli int64  // log time in milliseconds since 1970; never goes back (see Engine.Now)
 	Seed      uint64 // for commands that choose at random
 	Level     uint8  // of the entry, see spec.Level; 0 = the newest
+	Budget    Budget // from BudgetLevel on
 }
 
 func (s *Stamp) level() uint8 {
@@ -109,6 +110,16 @@ func (r *Replies) limit() int {
 		return r.Limit
 	}
 	return len(r.Buf) + maxReply
+}
+
+// Applied returns how many replies from reply i on are those of commands that ran. The others
+// are empty: their commands were postponed (see Budget).
+func (r *Replies) Applied(i int) int {
+	end := r.Len()
+	for end > i && len(r.At(end-1)) == 0 {
+		end--
+	}
+	return end - i
 }
 
 // End marks the end of the reply appended to Buf last.

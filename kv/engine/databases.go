@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"pingd/kv/engine/keyspace"
 	"pingd/kv/engine/value"
 	"pingd/kv/spec"
 )
@@ -34,8 +35,8 @@ func (c *Call) hidesOwn() bool { return !c.Writes || c.Level >= flushLevel }
 const flushLevel = 3
 
 // LevelWanted returns the level that an entry with cmds should have, or the highest below it that
-// every node knows: then a flush keeps pingd's own keys, and scripts find the commands of newer
-// levels. 0: its own level will do.
+// every node knows: then the entry has a budget, a flush keeps pingd's own keys, and scripts find
+// the commands of newer levels. 0: its own level will do.
 func LevelWanted(cmds []Command) (level uint8) {
 	for i := range cmds {
 		if c := &cmds[i]; c.Txn != nil {
@@ -49,13 +50,13 @@ func LevelWanted(cmds []Command) (level uint8) {
 
 func levelWanted(cmd *spec.Command, args [][]byte) uint8 {
 	switch {
-	case cmd == nil || !cmd.Writes():
-	case cmd.Group == "scripting":
+	case cmd == nil || !Runs(cmd):
+	case cmd.Group == "scripting" && cmd.Writes():
 		return spec.Level
+	case !isBounded(cmd, args):
+		return BudgetLevel
 	case len(args) > 5 && (cmd.Name == "set" || cmd.Name == "getex") && repeatsExpiry(args):
 		return repeatLevel
-	case cmd.Name == "flushall", cmd.Name == "flushdb", cmd.Name == "swapdb":
-		return flushLevel
 	case cmd.Name == "once" && cmd.ArityOK(len(args)):
 		return levelWanted(spec.Find(args[3:]), args[3:])
 	}
@@ -64,11 +65,18 @@ func levelWanted(cmd *spec.Command, args [][]byte) uint8 {
 
 // flush empties a database for a user.
 func (c *Call) flush(db uint8) {
+	c.chargeDatabase(db)
 	if c.hidesOwn() {
 		c.Store.FlushUsers(db)
 	} else {
 		c.Store.Flush(db)
 	}
+}
+
+// chargeDatabase counts flushing or swapping a database: pingd's own keys are moved, and WATCH
+// is told of some thousand others.
+func (c *Call) chargeDatabase(db uint8) {
+	c.charge(4*elementSteps*c.Store.OwnKeys(db) + 4*min(c.Store.Size(db), keyspace.RemovalSlots))
 }
 
 // cmdSelect is SELECT within a transaction. It changes nothing: each command has its
@@ -94,6 +102,8 @@ func cmdSwapDB(c *Call) {
 		c.Fail(msgDBIndex)
 		return
 	}
+	c.chargeDatabase(uint8(a))
+	c.chargeDatabase(uint8(b))
 	if c.hidesOwn() {
 		c.Store.SwapUsers(uint8(a), uint8(b))
 	} else {

@@ -115,7 +115,7 @@ func (d *DatasetDigest) Add(k keyspace.Stored, now int64) {
 
 // DigestOfDump returns the Digest of a value from the reply of DUMP.
 func DigestOfDump(dump []byte, expires bool) (d Digest, err error) {
-	r := restored{level: math.MaxUint8}
+	r := restored{c: &Call{Level: math.MaxUint8}}
 	if err := rdb.ReadDump(dump, &r); err != nil {
 		return d, err
 	}

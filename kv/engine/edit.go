@@ -61,12 +61,12 @@ func editOrCreate[V value.Value](c *Call, key []byte, event string, change func(
 
 func editEntry[V value.Value](c *Call, ent *keyspace.Entry, key []byte, event string, change func(V) bool) {
 	c.guardChange(ent)
-	v := c.Store.Edit(c.DB, ent).(V)
-	before := v.Size()
+	val, before := c.Store.Edit(c.DB, ent)
+	v := val.(V)
 	if !change(v) {
 		return
 	}
-	c.Store.Edited(c.DB, ent, v.Size()-before)
+	c.Store.Edited(c.DB, ent, before)
 	if event != "" { // reading from a stream changes its groups, without an event
 		c.Notify(classOf(v), event, key)
 	}
@@ -89,10 +89,20 @@ func putString(c *Call, ent *keyspace.Entry, key []byte, val value.Value, event 
 	return ent
 }
 
+// byteRange is the bytes of a string from one offset up to, but not including, another.
+type byteRange struct{ from, to int }
+
 // editString runs change on the bytes of a string key, whose entry is ent or nil if it is
-// absent: it is created then. Zeros make the string at least size bytes long before. It
-// returns the new length.
-func editString(c *Call, ent *keyspace.Entry, key []byte, event string, size int, change func(b []byte)) int {
+// absent: it is created then. change may write to the given ranges. Zeros make the string long
+// enough for them before. It returns the new length.
+func editString(c *Call, ent *keyspace.Entry, key []byte, event string, change func(b []byte), ranges ...byteRange) int {
+	size := 0
+	for _, r := range ranges {
+		size = max(size, r.to)
+	}
+	if size > value.Len(valueOf(ent)) {
+		c.require(0, size) // the string may have to move
+	}
 	if ent == nil {
 		ent = c.Create(key, &value.Text{Grown: true})
 	}
@@ -100,12 +110,15 @@ func editString(c *Call, ent *keyspace.Entry, key []byte, event string, size int
 	if n, ok := ent.Val.(*value.Number); ok {
 		c.Replace(ent, &value.Text{B: value.Bytes(n, nil)})
 	}
-	v := c.Store.Own(ent).(*value.Text)
+	v := c.Store.OwnText(ent)
+	for _, r := range ranges {
+		c.Store.WillOverwrite(c.DB, ent, r.from, r.to)
+	}
 	v.Grown = true
 	if more := size - len(v.B); more > 0 {
 		c.work += kilobytes(more)
 		v.B = append(v.B, make([]byte, more)...)
-		c.Resized(more)
+		c.Store.Extended(c.DB, more)
 	}
 	change(v.B)
 	c.Notify(ClassString, event, key)

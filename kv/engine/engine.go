@@ -51,9 +51,12 @@ type Engine struct {
 
 	libraries, libraryFunctions atomic.Int64 // see Functions
 
-	write any       // *Call, reused by Apply
-	fired []Event   // of the current Apply; reused
-	sent  []Message // by scripts of the current Apply
+	progress atomic.Uint64 // see ScriptProgress
+
+	entry entryMeter // of the current Apply
+	write any        // *Call, reused by Apply
+	fired []Event    // of the current Apply; reused
+	sent  []Message  // by scripts of the current Apply
 
 	usage  usage // of keys; the store's lock guards it
 	memory memoryLimit
@@ -65,6 +68,7 @@ type Engine struct {
 func New(opts Options) *Engine {
 	e := &Engine{store: keyspace.New(opts.MaxTokens), write: new(Call)}
 	e.reads.New = func() any { return new(Call) }
+	e.entry.progress = &e.progress
 	e.usage.clear(e.store)
 	e.memory.keep = append(slices.Clone(keyspace.OwnPrefixes), opts.Keep...)
 	return e
@@ -73,7 +77,7 @@ func New(opts Options) *Engine {
 // Apply runs cmds in order as one atomic step and appends one reply for each to out. Before,
 // log time moves to stamp.UnixMilli unless it is later already, and some expired keys and
 // tokens are removed. The replies may have 512 MB together; an error replaces each that does
-// not fit. Only one goroutine may call Apply at a time. It does not retain cmds.
+// not fit, and commands that stamp.Budget postpones get an empty one. Only one goroutine may call Apply at a time. It does not retain cmds.
 func (e *Engine) Apply(stamp Stamp, cmds []Command, out *Replies) {
 	before := e.begin()
 	e.apply(stamp, cmds, out)
@@ -94,6 +98,7 @@ type counts struct{ users, source uint64 }
 // begin locks the store for apply.
 func (e *Engine) begin() counts {
 	e.store.Lock()
+	e.entry.reset()
 	return counts{e.store.Users.Version, e.store.Source.Version}
 }
 
@@ -135,6 +140,12 @@ func (e *Engine) apply(stamp Stamp, cmds []Command, out *Replies) {
 		c.messages = &e.sent
 	}
 	sweep(c)
+	if c.Level >= BudgetLevel {
+		c.meter = meter{Budget: stamp.Budget, entry: &e.entry}
+		if !e.entry.started {
+			e.entry.started, e.entry.weight = true, e.store.Weight()
+		}
+	}
 	limit := out.limit()
 	for i := range cmds {
 		c.Client = cmds[i].Client
@@ -178,7 +189,9 @@ func (e *Engine) read(now int64, cmds []Command, out *Replies, settled bool) {
 		Store: e.store, Now: max(e.store.Now, now), Seed: seed, Scratch: c.Scratch[:0], runtime: c.runtime,
 		Writer: resp.Writer{Out: out.Buf}, functions: implementations, usage: &e.usage,
 		Level: spec.Level, access: c.access.reuse(), scripts: e.scripts, encodings: e.encodings.Load(),
+		meter: meter{Budget: e.readBudget(), entry: &c.readMeter}, readMeter: c.readMeter,
 	}
+	c.readMeter.reset()
 	for i := range cmds {
 		limit := out.limit()
 		if out.ReadLimit > 0 {

@@ -43,6 +43,9 @@ func (c *Call) Notify(class EventClass, name string, key []byte) {
 
 // NotifyIn adds an event.
 func (c *Call) NotifyIn(db uint8, class EventClass, name string, key []byte) {
+	if class != ClassNew { // whether these are reported differs between replicas
+		c.meter.bytes += int64(eventBytes + len(key))
+	}
 	if c.Events != nil {
 		*c.Events = append(*c.Events, Event{DB: db, Class: class, Name: name, Key: key, Client: c.Client})
 	}

@@ -7,18 +7,28 @@ import (
 
 // serve runs one command of a client and ends its reply, which may extend out to limit.
 func (c *Call) serve(cmd *Command, out *Replies, limit int) {
+	if c.meter.on() {
+		c.serveWithBudget(cmd, out, limit)
+		return
+	}
 	c.Begin(limit)
 	c.run(cmd)
-	if !c.Finish() {
-		out.Cut = true
-		if c.Writes {
-			c.Fail("ERR command applied, but its reply exceeds the 512 MB limit of a batch")
-		} else {
-			c.Fail("ERR reply exceeds the limit of 512 MB: request less at once")
-		}
-	}
+	c.finishReply(out)
 	out.Buf = c.Out
 	out.End()
+}
+
+// finishReply replaces a reply that exceeds its limit by an error.
+func (c *Call) finishReply(out *Replies) {
+	if c.Finish() {
+		return
+	}
+	out.Cut = true
+	if c.Writes {
+		c.Fail("ERR command applied, but its reply exceeds the 512 MB limit of a batch")
+	} else {
+		c.Fail("ERR reply exceeds the limit of 512 MB: request less at once")
+	}
 }
 
 // run executes one command or transaction and appends its reply.
@@ -38,10 +48,19 @@ func (c *Call) run(cmd *Command) {
 // Execute runs another command within this one, in the current database, and appends its
 // reply.
 func (c *Call) Execute(args [][]byte) {
+	if c.meter.on() && c.nesting == maxNesting {
+		c.Fail("ERR commands are nested too deeply")
+		return
+	}
 	outer, outerArgs := c.Spec, c.Args
+	c.nesting++
 	c.execute(spec.Find(args), args)
+	c.nesting--
 	c.Spec, c.Args = outer, outerArgs
 }
+
+// maxNesting is how deeply commands such as ONCE may run one another.
+const maxNesting = 8
 
 func (c *Call) execute(cmd *spec.Command, args [][]byte) {
 	if len(args) == 0 || c.DB >= Databases {
@@ -63,9 +82,27 @@ func (c *Call) execute(cmd *spec.Command, args [][]byte) {
 		c.Fail(msgReadOnly)
 	case c.leavesToSource(cmd, args):
 		c.Fail(msgFollowing)
+	case c.meter.on():
+		c.runCounted(run)
 	default:
 		c.runCommand(run)
 	}
+}
+
+// runCounted runs a command and counts its cost. Within a savepoint, the budget is checked before
+// each command.
+func (c *Call) runCounted(run func(*Call)) {
+	c.chargeCall(c.Spec, c.Args)
+	if c.Writes && c.Store.InSavepoint() {
+		c.Store.DropGarbage()
+		c.checkBudget()
+		if c.Spec.Is(spec.DenyOOM) {
+			c.checkOvershoot()
+		}
+	}
+	temporary := c.meter.temporary
+	c.runCommand(run)
+	c.meter.temporary = temporary
 }
 
 // function returns the implementation of the command, nil if there is none at the level of
@@ -89,6 +126,12 @@ func (c *Call) transaction(txn *Txn) {
 		c.evict(txn)
 		return
 	}
+	mayExceed := c.meter.on() && !allBounded(txn.Cmds)
+	if mayExceed {
+		c.beginAtomic()
+	}
+	c.inTransaction = true
+	start := len(c.Out)
 	c.Array(len(txn.Cmds))
 	for i := range txn.Cmds {
 		if cmd := &txn.Cmds[i]; cmd.Txn == nil {
@@ -96,7 +139,11 @@ func (c *Call) transaction(txn *Txn) {
 		} else {
 			c.Fail("ERR MULTI calls can not be nested")
 		}
+		if mayExceed {
+			c.checkPartialReply(start)
+		}
 	}
+	c.inTransaction = false
 }
 
 // cmdVersion is PINGD.VERSION key: the version that WATCH compares. Followers ask the

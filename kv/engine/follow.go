@@ -42,6 +42,7 @@ func cmdFollow(c *Call) {
 		c.Fail(followUnknown + unknown)
 		return
 	}
+	c.beginAtomic()
 	if string(args[2]) != "" { // it may begin with the commands
 		c.Store.SetSource(string(args[2]))
 	}
@@ -55,6 +56,7 @@ func cmdFollow(c *Call) {
 				first = string(words[0]) + ": " + string(c.Out[start+1:len(c.Out)-2])
 			}
 		}
+		c.charge((len(c.Out) - start) / copiedPerStep)
 		c.Out = c.Out[:start]
 	})
 	c.follows = false

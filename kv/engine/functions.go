@@ -8,7 +8,6 @@ import (
 	"pingd/kv/engine/value"
 	"pingd/kv/rdb"
 	"pingd/kv/resp"
-	"pingd/kv/resp/glob"
 )
 
 var functionCommands = functions{
@@ -48,14 +47,13 @@ func callFunction(c *Call, readOnly bool) {
 	outer := c.access.delegated
 	c.access.delegated = outer || lib.Delegated
 	defer func() { c.access.delegated = outer }()
-	host.run(script.Call{Sum: name, Keys: words[:n], Args: words[n:], Seed: c.Random(), Host: host},
-		func(call script.Call, out *resp.Writer) { c.interpreter().RunFunction(lib, i, call, out) })
+	host.runFunction(lib, i, script.Call{Sum: name, Keys: words[:n], Args: words[n:], Seed: c.Random(), Host: host})
 }
 
 // register runs the code of a library, which may take most steps; not ok after replying what is
 // wrong with it.
 func (c *Call) register(lib *script.Library, most int) (steps int, ok bool) {
-	steps, err := c.interpreter().Register(lib, most)
+	steps, err := c.registerWithinBudget(lib, most)
 	if err != nil {
 		c.Fail(err.Error())
 	}
@@ -149,7 +147,7 @@ func cmdFunctionList(c *Call) {
 	}
 	start, n := len(c.Out), 0
 	for _, lib := range c.Store.Functions.All() {
-		if !named || glob.Match(pattern, lowerBytes([]byte(lib.Name))) {
+		if !named || c.matches(pattern, lowerBytes([]byte(lib.Name))) {
 			n++
 			c.replyLibrary(lib, withCode)
 		}
@@ -193,6 +191,7 @@ func (c *Call) replyLibrary(lib *script.Library, withCode bool) {
 }
 
 func cmdFunctionDump(c *Call) {
+	c.require(c.Store.Functions.Bytes()/encodedPerStep, 2*c.Store.Functions.Bytes())
 	var sources []string
 	for _, lib := range c.Store.Functions.All() {
 		sources = append(sources, lib.Source)
@@ -242,6 +241,7 @@ func cmdFunctionRestore(c *Call) {
 // readFunctions returns the libraries in a dump; not ok after replying what is wrong with it. All
 // together may take as many steps as a script.
 func (c *Call) readFunctions(dump []byte) (f keyspace.Functions, ok bool) {
+	c.require(len(dump), rdb.MaxExpansion*len(dump))
 	sources, err := rdb.ReadFunctionDump(dump)
 	switch {
 	case errors.Is(err, rdb.ErrChecksum), errors.Is(err, rdb.ErrVersion):

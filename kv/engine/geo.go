@@ -414,6 +414,7 @@ func (s *geoSearch) members(c *Call, z *value.SortedSet) (list []found, ok bool)
 		if !c.afford(left) || !c.afford(left*(len(s.polygon)/16)) {
 			return nil, false
 		}
+		c.require(left*elementSteps, left*elementBytes)
 		z.Each(first, func(name []byte, score float64) bool {
 			if distance, in := s.contains(placeOf(score)); in {
 				list = append(list, found{name, score, distance})
@@ -456,7 +457,7 @@ func (s *geoSearch) storeMembers(c *Call, list []found) {
 		if s.storeDistance {
 			f.score = f.distance / s.unit
 		}
-		result.Set(f.name, f.score)
+		c.setScore(result, f.name, f.score)
 	}
 	event := "georadiusstore"
 	if c.Spec.Name == "geosearchstore" {

@@ -35,6 +35,7 @@ func (c *Call) expireFields(ent *keyspace.Entry, limit int) (n int) {
 		return n > 0
 	})
 	c.expiredFields += int64(n)
+	c.charge(3 * elementSteps * n)
 	return n
 }
 

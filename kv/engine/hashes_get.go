@@ -136,6 +136,7 @@ func cmdHRandField(c *Call) {
 	case h == nil || n == 0:
 		c.Array(0)
 	case n > 0:
+		c.requireSample(h, n)
 		fields := h.Sample(int(n), c.Random)
 		randFieldHead(c, len(fields), withValues)
 		for _, f := range fields {

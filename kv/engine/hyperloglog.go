@@ -29,8 +29,12 @@ func (c *Call) hyperloglog(key []byte) (b []byte, ok bool) {
 		c.Fail("WRONGTYPE Key is not a valid HyperLogLog string value.")
 		return nil, false
 	}
+	c.require(len(b)/hllBytesPerStep, 0)
 	return b, true
 }
+
+// hllBytesPerStep is how many bytes of a HyperLogLog are decoded in a step.
+const hllBytesPerStep = 8
 
 func (c *Call) putHyperloglog(key, b []byte) {
 	putString(c, c.Get(key), key, &value.Text{B: b, Grown: true}, "pfadd")
@@ -47,6 +51,9 @@ func cmdPFAdd(c *Call) {
 		b = hllEmpty()
 	}
 	for _, element := range c.Args[2:] {
+		if b[4] != hllDense { // each element rewrites the sparse form
+			c.require(len(b)/2, 0)
+		}
 		register, v := hllElement(element)
 		next, ok := hllSet(b, register, v, changed)
 		if !ok {
@@ -93,6 +100,7 @@ func (c *Call) mergeAll(r *registers) (dense, ok bool) {
 	if !c.afford(len(c.Args) * kilobytes(hllRegisters)) {
 		return false, false
 	}
+	c.require(hllRegisters/4, 0)
 	for _, key := range c.Args[1:] {
 		b, ok := c.hyperloglog(key)
 		if !ok {

@@ -158,12 +158,15 @@ func cmdCopy(c *Call) {
 	}
 	here := c.DB
 	c.DB = db
-	if old := c.Get(to); old != nil {
-		if !replace {
-			c.DB = here
-			c.Int(0)
-			return
-		}
+	old := c.Get(to)
+	if old != nil && !replace {
+		c.DB = here
+		c.Int(0)
+		return
+	}
+	// A large value shares its parts with the copy at first, but not after a restart.
+	c.require(0, value.Weight(ent.Val))
+	if old != nil {
 		c.Remove(old)
 	}
 	made := c.Create(to, ent.Val.Clone())

@@ -16,6 +16,7 @@ func cmdDump(c *Call) {
 		return
 	}
 	v := ent.Val
+	c.require(4*v.Elements()+value.Weight(v)/encodedPerStep, 2*value.Weight(v))
 	c.Bulk(rdb.AppendDump(nil, v.Type().RDB, v.Elements(), func(add func(a, b []byte)) {
 		v.EachElement(func(a, b []byte) bool {
 			add(a, b)
@@ -26,9 +27,9 @@ func cmdDump(c *Call) {
 
 // restored is an rdb.Visitor that builds the value of a dump.
 type restored struct {
-	level uint8 // of the log entry: types of a higher one are unknown
-	val   value.Value
-	size  int
+	c    *Call
+	val  value.Value
+	size int
 }
 
 var errDumpKind = errors.New("ERR RESTORE: this store has no such type")
@@ -36,7 +37,7 @@ var errDumpKind = errors.New("ERR RESTORE: this store has no such type")
 // Key implements rdb.Visitor.
 func (r *restored) Key(k rdb.Key) error {
 	t := value.TypeOfRDB(k.Kind)
-	if t == nil || t.Level > r.level {
+	if t == nil || t.Level > r.c.Level {
 		return errDumpKind
 	}
 	r.val = t.New()
@@ -45,11 +46,15 @@ func (r *restored) Key(k rdb.Key) error {
 
 // Part implements rdb.Visitor.
 func (r *restored) Part(a, b []byte) error {
+	r.c.require(2*elementSteps+(len(a)+len(b))/encodedPerStep, elementBytes/2+len(a)+len(b))
 	if r.size += len(a) + len(b); r.size > maxString || !r.val.AddElement(a, b) {
 		return rdb.ErrFormat
 	}
 	return nil
 }
+
+// Expand implements rdb.Expander.
+func (r *restored) Expand(size int) { r.c.require(size/encodedPerStep, size) }
 
 // End implements rdb.Visitor.
 func (r *restored) End() error {
@@ -149,7 +154,7 @@ func restoreOptions(c *Call) (o restoreFlags, ok bool) {
 
 // readDump returns the value of a dump.
 func readDump(c *Call, dump []byte) (value.Value, bool) {
-	r := restored{level: c.Level}
+	r := restored{c: c}
 	err := rdb.ReadDump(dump, &r)
 	switch {
 	case errors.Is(err, rdb.ErrChecksum), errors.Is(err, rdb.ErrVersion):
@@ -185,7 +190,9 @@ func cmdMemoryUsage(c *Call) {
 	case ent == nil:
 		c.Null()
 	case c.Writes: // a script may store it, so replicas must agree
-		c.Int(int64(len(ent.Name()) + value.Estimate(ent.Val)))
+		estimate := value.Estimate(ent.Val)
+		c.charge(estimate / max(ent.Val.Elements(), 1) / encodedPerStep) // a stream encodes its samples
+		c.Int(int64(len(ent.Name()) + estimate))
 	default:
 		c.Int(ent.Size())
 	}

@@ -21,7 +21,8 @@ func cmdScan(c *Call) {
 		return
 	}
 	keys, next := c.Store.Step(c.DB, c.Scratch[:0], pos, o.Count)
-	c.Scratch = slices.DeleteFunc(keys, func(ent *keyspace.Entry) bool { return ent.Due(c.Now) || !o.wants(ent) || c.hides(ent, o.Match) })
+	c.charge(2 * len(keys))
+	c.Scratch = slices.DeleteFunc(keys, func(ent *keyspace.Entry) bool { return ent.Due(c.Now) || !o.wants(c, ent) || c.hides(ent, o.Match) })
 	c.Array(2)
 	c.BulkString(strconv.FormatUint(next, 10))
 	bulkKeys(c, c.Scratch)
@@ -43,7 +44,10 @@ func bulkKeys(c *Call, keys []*keyspace.Entry) {
 
 // each calls fn for every key of the current database that has not expired.
 func each(c *Call, fn func(*keyspace.Entry) bool) {
-	c.Store.Each(c.DB, func(ent *keyspace.Entry) bool { return ent.Due(c.Now) || fn(ent) })
+	c.Store.Each(c.DB, func(ent *keyspace.Entry) bool {
+		c.charge(2)
+		return ent.Due(c.Now) || fn(ent)
+	})
 }
 
 // keysWork is how many names KEYS looks at in the time that afford counts for one element.
@@ -57,7 +61,7 @@ func cmdKeys(c *Call) {
 	c.work += c.Store.Size(c.DB) / keysWork
 	keys := c.Scratch[:0]
 	each(c, func(ent *keyspace.Entry) bool {
-		if o.wants(ent) && !c.hides(ent, o.Match) {
+		if o.wants(c, ent) && !c.hides(ent, o.Match) {
 			keys = append(keys, ent)
 		}
 		return true

@@ -137,6 +137,7 @@ func popElement(c *Call, key []byte, s side) {
 // them.
 func popElements(c *Call, key []byte, s side, count int64) {
 	edit(c, key, s.popEvent(), func(l *value.List) bool {
+		c.requireElements(l, count)
 		n := int(min(count, int64(l.Len())))
 		c.Array(n)
 		reply := func(element []byte) bool {
@@ -382,6 +383,12 @@ func cmdLSet(c *Call) {
 // listWork is how many elements of a list are compared in the time that afford counts for one.
 const listWork = 16
 
+// chargeSearch counts comparing all elements of a list with one. Only those of its length are read.
+func (c *Call) chargeSearch(l *value.List, element []byte) {
+	c.work += l.Len() / listWork
+	c.charge(min(l.Len()*len(element), value.Weight(l)) / (4 * scannedPerStep))
+}
+
 // cmdLInsert is LINSERT key BEFORE|AFTER pivot element.
 func cmdLInsert(c *Call) {
 	after := 0
@@ -394,7 +401,7 @@ func cmdLInsert(c *Call) {
 	}
 	length := 0
 	if edit(c, c.Args[1], "linsert", func(l *value.List) bool {
-		c.work += l.Len() / listWork
+		c.chargeSearch(l, c.Args[3])
 		at := l.Index(c.Args[3])
 		if at < 0 {
 			length = -1
@@ -419,8 +426,9 @@ func cmdLRem(c *Call) {
 	}
 	removed := 0
 	if edit(c, c.Args[1], "lrem", func(l *value.List) bool {
-		c.work += l.Len() / listWork
+		c.chargeSearch(l, c.Args[3])
 		removed = l.DeleteValue(c.Args[3], limit, count < 0)
+		c.charge(removed * 2 * elementSteps)
 		return removed > 0
 	}) {
 		c.Int(int64(removed))
@@ -493,7 +501,7 @@ func cmdLPos(c *Call) {
 func replyPositions(c *Call, l *value.List, rank, count, most int64) {
 	var found []int64
 	if l != nil {
-		c.work += l.Len() / listWork
+		c.chargeSearch(l, c.Args[2])
 		at, step, skip, seen := 0, 1, rank-1, int64(0)
 		walk := func(element []byte) bool {
 			if bytes.Equal(element, c.Args[2]) {

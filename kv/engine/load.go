@@ -15,6 +15,7 @@ func cmdLoad(c *Call) {
 		c.Fail("ERR PINGD.LOAD: " + err.Error())
 		return
 	}
+	c.charge(len(c.Args[1]) / 2) // an element may be as short as a few bytes
 	set, late, orphans := 0, 0, 0
 	for i := range records {
 		r := &records[i]
@@ -55,14 +56,13 @@ func extend(c *Call, r *loadfmt.Record) bool {
 		c.Fail(msgWrongType)
 		return false
 	}
-	v := c.Store.Edit(c.DB, ent)
-	before := v.Size()
+	v, before := c.Store.Edit(c.DB, ent)
 	merged, _ := value.Merge(v, r.Value)
 	if merged != v {
 		c.Touch(ent)
 		c.Replace(ent, merged)
 	} else {
-		c.Store.Edited(c.DB, ent, v.Size()-before)
+		c.Store.Edited(c.DB, ent, before)
 	}
 	return true
 }

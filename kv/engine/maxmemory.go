@@ -2,9 +2,11 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 )
 
@@ -12,9 +14,12 @@ import (
 // settings maxmemory, maxmemory-policy and maxmemory-samples. The leader's limit counts; the
 // log has what it removes, so that all replicas remove the same.
 type Limit struct {
-	Bytes   int64  // as in Stats.Bytes; 0: no limit
+	Bytes   int64  // as in Stats.Bytes; 0: a share of the capacity, see SetCapacity
 	Policy  string // one of Policies; empty: noeviction
 	Samples int    // keys that are compared for each one that is removed
+
+	BudgetSteps int64 // Budget.Steps; 0: DefaultSteps
+	BudgetBytes int64 // Budget.Bytes; 0: a share of the memory that is free
 }
 
 // Policies are the values of maxmemory-policy.
@@ -26,11 +31,16 @@ func (l *Limit) evicts() bool { return l.Policy != "" && l.Policy != Policies[0]
 
 // memoryLimit is the engine's limit and how much memory the data takes.
 type memoryLimit struct {
-	limit   atomic.Pointer[Limit]
-	used    atomic.Int64 // after the latest Apply; unknown without a limit
-	nothing atomic.Bool  // Evictions has found no key to remove
-	keep    []string     // prefixes of keys in database 0 that are never removed
-	best    []candidate  // of earlier samples, for Evictions
+	limit   atomic.Pointer[Limit] // in effect
+	used    atomic.Int64          // after the latest Apply
+	nothing atomic.Bool           // Evictions has found no key to remove
+	keep    []string              // prefixes of keys in database 0 that are never removed
+	best    []candidate           // of earlier samples, for Evictions
+
+	capacity atomic.Int64 // see SetCapacity
+
+	mu         sync.Mutex // held while limit changes
+	configured Limit      // by SetLimit
 }
 
 // SetLimit changes the limit at once. Uses of keys are counted anew if the policy changes
@@ -42,17 +52,25 @@ func (e *Engine) SetLimit(l Limit) {
 		e.usage.frequent = frequent
 		e.usage.clear(e.store)
 	}
-	e.memory.limit.Store(&l)
-	e.memory.nothing.Store(false)
+	e.memory.mu.Lock()
+	defer e.memory.mu.Unlock()
+	e.memory.configured = l
+	e.memory.updateLimit()
 	e.countMemory()
+}
+
+// updateLimit derives the limit that is in effect. The caller holds m.mu.
+func (m *memoryLimit) updateLimit() {
+	l := m.configured
+	l.Bytes = cmp.Or(l.Bytes, derivedLimit(m.capacity.Load()))
+	m.limit.Store(&l)
+	m.nothing.Store(false)
 }
 
 // countMemory updates figures after a change of the data. The caller holds the store's lock.
 func (e *Engine) countMemory() {
 	e.usage.grow(e.store)
-	if l := e.memory.limit.Load(); l != nil && l.Bytes > 0 {
-		e.memory.used.Store(e.bytes())
-	}
+	e.memory.used.Store(e.bytes())
 }
 
 // OverLimit reports whether the data takes more memory than the limit.

@@ -56,11 +56,11 @@ func cmdOnce(c *Call) {
 		return
 	}
 	if cmd := spec.Find(inner); c.inScript && c.Level >= accessLevel && cmd != nil && cmd.Is(spec.NoScript) && !cmd.Is(spec.Blocking) {
-		c.Fail("ERR This Redis command is not allowed from script")
+		c.Fail(msgNotFromScript)
 		return
 	}
 	token := dedup.Hash(onceSpace, c.Args[1])
-	if reply, ok := c.Store.Tokens.Get(token, c.Now); ok {
+	if reply, ok := c.Store.Token(token, c.Now); ok {
 		if len(reply) == 0 {
 			c.Fail(msgReplyGone)
 			return
@@ -82,7 +82,7 @@ func cmdOnce(c *Call) {
 	if c.TooLarge() {
 		reply = nil
 	}
-	c.Store.Tokens.Put(token, due, reply)
+	c.Store.PutToken(token, due, reply)
 }
 
 // cmdOnceIncr is ONCEINCR key ms token [token ...]: it increments the key once for each new
@@ -98,7 +98,7 @@ func cmdOnceIncr(c *Call) {
 	c.Array(len(c.Args) - 3)
 	for _, arg := range c.Args[3:] {
 		token := dedup.Hash(onceIncrSpace, key, arg)
-		if reply, ok := c.Store.Tokens.Get(token, c.Now); ok {
+		if reply, ok := c.Store.Token(token, c.Now); ok {
 			c.Out = append(c.Out, reply...)
 			continue
 		}
@@ -109,6 +109,6 @@ func cmdOnceIncr(c *Call) {
 			return
 		}
 		c.Int(sum)
-		c.Store.Tokens.Put(token, due, c.Out[mark:])
+		c.Store.PutToken(token, due, c.Out[mark:])
 	}
 }

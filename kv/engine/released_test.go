@@ -1,9 +1,15 @@
 package engine
 
 import (
+	"compress/gzip"
+	"encoding/json"
+	"fmt"
 	"math/rand"
+	"os"
 	"strings"
 	"testing"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // releasedLines are commands of level 1. Single letters stand for random words: k a key, h a
@@ -61,5 +67,37 @@ func TestAReleasedLogLeadsToTheSameState(t *testing.T) {
 		if s := e.Stats(); s.Keys[0]+s.Keys[1] < 10 || s.Tokens == 0 {
 			t.Errorf("log %d leaves only %+v", seed, s)
 		}
+	}
+}
+
+// testdata/level5.log.gz has random commands of all types, alone and in scripts, and scripts that
+// reach their limit of steps after writes. Each line is a command as a JSON array of base64 strings.
+// The sums are those of 0.2.
+func TestALogOfLevel5LeadsToTheSameStateAndReplies(t *testing.T) {
+	const wantState, wantReplies uint64 = 0x7fb0d546b5f02d6a, 0x4d35f8c3926843df
+	file, err := os.Open("testdata/level5.log.gz")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	lines, err := gzip.NewReader(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e, states, replies := New(Options{}), xxhash.New(), xxhash.New()
+	for i, d := 0, json.NewDecoder(lines); d.More(); i++ {
+		cmd := Command{Proto: 2}
+		if err := d.Decode(&cmd.Args); err != nil {
+			t.Fatal(err)
+		}
+		var out Replies
+		e.Apply(Stamp{UnixMilli: 1_000_000 + int64(i), Seed: uint64(i), Level: 5}, []Command{cmd}, &out)
+		_, _ = replies.Write(out.Buf)
+		if i%100 == 0 || !d.More() {
+			fmt.Fprint(states, e.Digest())
+		}
+	}
+	if states.Sum64() != wantState || replies.Sum64() != wantReplies {
+		t.Errorf("the states sum to %#x and the replies to %#x; with 0.2 to %#x and %#x", states.Sum64(), replies.Sum64(), wantState, wantReplies)
 	}
 }

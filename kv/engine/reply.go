@@ -91,6 +91,9 @@ func (c *Call) BadExpire() {
 // no number.
 func (c *Call) AddFloat(old, delta []byte, errOld string) ([]byte, bool) {
 	sum, err := value.AddFloat(old, delta)
+	c.chargeFloat(old)
+	c.chargeFloat(delta)
+	c.chargeFloat(sum)
 	switch {
 	case err == nil:
 		return sum, true

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"pingd/kv/engine/keyspace"
-	"pingd/kv/resp/glob"
 )
 
 // scanOptions are the options of SCAN, HSCAN, SSCAN and ZSCAN.
@@ -91,7 +90,7 @@ func (c *Call) ArgCursor(i int) (uint64, bool) {
 }
 
 // wants reports whether the options select a key.
-func (o *scanOptions) wants(ent *keyspace.Entry) bool {
-	return (o.Match == nil || glob.Match(o.Match, ent.Name())) &&
+func (o *scanOptions) wants(c *Call, ent *keyspace.Entry) bool {
+	return (o.Match == nil || c.matches(o.Match, ent.Name())) &&
 		(o.Type == nil || string(o.Type) == ent.Val.Type().Name)
 }

@@ -24,7 +24,10 @@ var scriptCommands = functions{
 // scriptLevel is the level of the log from which on scripts are closer to those of Redis.
 const scriptLevel = 4
 
-const msgNoScript = "NOSCRIPT No matching script. Please use EVAL."
+const (
+	msgNoScript      = "NOSCRIPT No matching script. Please use EVAL."
+	msgNotFromScript = "ERR This Redis command is not allowed from script"
+)
 
 // eval is EVAL script numkeys [key ...] [arg ...], and its relatives that take the SHA1 of a
 // script that ran before, or only read. The script itself goes through the log: every replica
@@ -104,6 +107,10 @@ func (c *Call) host(flags script.Flags, declared, readOnly bool) *scriptHost {
 func (h *scriptHost) run(call script.Call, run func(script.Call, *resp.Writer)) {
 	c := h.c
 	spec, args, db := c.Spec, c.Args, c.DB
+	if !h.readOnly {
+		c.beginAtomic()
+	}
+	call.Budget = h.beginCounting()
 	c.inScript = true
 	start := len(c.Out)
 	h.args = args
@@ -113,6 +120,7 @@ func (h *scriptHost) run(call script.Call, run func(script.Call, *resp.Writer)) 
 	if h.works {
 		c.scripts.Ended()
 	}
+	h.endCounting()
 }
 
 // load compiles a script, and returns its flags and its text without them; not ok after replying
@@ -120,7 +128,9 @@ func (h *scriptHost) run(call script.Call, run func(script.Call, *resp.Writer)) 
 func (c *Call) load(sum string, source []byte) (flags script.Flags, body []byte, ok bool) {
 	flags, body, problem := shebang(source)
 	if problem == "" {
+		c.chargeCompilation(sum, len(body))
 		if err := c.interpreter().Load(sum, body, c.Level < scriptLevel); err != nil {
+			c.charge(script.CompileCost(min(len(body), script.MaxSource)).Steps) // it is not cached
 			problem = err.Error()
 		}
 	}
@@ -172,6 +182,8 @@ type scriptHost struct {
 	failure  string   // the latest error of a command, not reported yet
 	works    bool     // the observer knows that the script runs
 	function string   // that runs, "" for a script
+
+	before struct{ steps, bytes int64 } // the meter when the script began
 }
 
 // Permits implements script.Host.
@@ -187,6 +199,16 @@ func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 // nor changes data, nor has a reply that replicas keep.
 func (h *scriptHost) Stop(isolated bool) bool {
 	c := h.c
+	mayEnd := !c.Writes || isolated && !c.once
+	if c.Writes && c.meter.on() {
+		// What a killed script has used differs between replicas. So nothing may depend on it:
+		// neither the rest of a transaction, nor further commands of the entry.
+		mayEnd = mayEnd && !c.inTransaction && !c.follows
+		c.meter.entry.full = c.meter.entry.full || mayEnd
+		if int64(c.runtime.Spent().Steps) > longScriptSteps {
+			c.meter.entry.progress.Add(1)
+		}
+	}
 	if c.scripts == nil {
 		return false
 	}
@@ -195,7 +217,7 @@ func (h *scriptHost) Stop(isolated bool) bool {
 		started = &ScriptRun{Function: h.function, Args: h.args}
 	}
 	h.works = true
-	return c.scripts.Working(started, !c.Writes || isolated && !c.once)
+	return c.scripts.Working(started, mayEnd)
 }
 
 // scriptReplyMax is the largest reply that a script gets from a command, in bytes.
@@ -205,11 +227,12 @@ const scriptReplyMax = 128 << 20
 const workSteps = 10
 
 // Command implements script.Host.
-func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, steps int) {
+func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, cost script.Cost) {
 	c := h.c
 	outer := c.Writer // its limit is for what the client gets
+	defer func() { c.Writer = outer }()
 	c.Writer, c.work = resp.Writer{Out: outer.Out[len(outer.Out):], Proto: proto}, 0
-	c.Begin(scriptReplyMax)
+	c.Begin(h.beginCommand())
 	cmd := spec.Find(args)
 	refused := h.refuse(cmd, args)
 	if refused != "" {
@@ -217,14 +240,15 @@ func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, steps in
 	} else if !h.own(cmd, args) {
 		c.execute(cmd, args)
 	}
+	cost = h.endCommand(cmd, args)
 	if !c.Finish() {
 		c.Fail("ERR reply is too large for a script: request less at once")
 	}
-	reply, c.Writer = c.Out, outer
+	reply = c.Out
 	if c.scripts != nil {
 		h.report(cmd, args, refused != "", reply)
 	}
-	return reply, c.work * workSteps
+	return reply, cost
 }
 
 // report tells the observer of a command and its reply.
@@ -253,13 +277,13 @@ func (h *scriptHost) refuse(cmd *spec.Command, args [][]byte) string {
 	case !h.c.arityOK(cmd, args):
 		return "ERR Wrong number of args calling Redis command from script"
 	case cmd.Is(spec.NoScript) && !(h.c.Level >= scriptLevel && isExample(cmd, args)):
-		return "ERR This Redis command is not allowed from script"
+		return msgNotFromScript
 	case h.user != nil && h.user.Check(cmd, args).Reason != Permitted:
 		return h.user.Check(cmd, args).inScript()
 	case h.readOnly && (cmd.Writes() || cmd.Name == "publish" && (!h.c.Writes || h.c.Level >= scriptLevel)):
 		return "ERR Write commands are not allowed from read-only scripts."
 	case !Runs(cmd) && !ownCommands[cmd.Name] && !isExample(cmd, args):
-		return "ERR This Redis command is not allowed from script"
+		return msgNotFromScript
 	case !h.mayGrow && cmd.Is(spec.DenyOOM):
 		return OutOfMemory
 	}
@@ -288,6 +312,7 @@ func (h *scriptHost) own(cmd *spec.Command, args [][]byte) bool {
 		c.BulkString(strconv.FormatInt(c.Now/1000, 10))
 		c.BulkString(strconv.FormatInt(c.Now%1000*1000, 10))
 	case "publish": // how many receive it differs between replicas
+		c.meter.bytes += int64(eventBytes + len(args[1]) + len(args[2]))
 		if c.messages != nil {
 			*c.messages = append(*c.messages, Message{bytes.Clone(args[1]), bytes.Clone(args[2])})
 		}

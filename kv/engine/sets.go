@@ -138,6 +138,7 @@ func cmdSPop(c *Call) {
 			return s.Delete(m)
 		})
 	default:
+		c.requireSample(s, count)
 		edit(c, c.Args[1], "spop", func(s *value.Set) bool {
 			taken := sampleSet(c, s, count)
 			c.Writer.Set(len(taken))
@@ -191,6 +192,7 @@ func cmdSRandMember(c *Call) {
 		c.Array(int(-count))
 		c.repeat(start, -count, func() { c.Bulk(s.Random(c.Random)) })
 	default:
+		c.requireSample(s, count)
 		list := sampleSet(c, s, count)
 		c.Array(len(list))
 		for _, m := range list {
@@ -210,17 +212,17 @@ type operand = *value.Set
 
 // setsOf returns the sets of the keys, unless combining them takes too long.
 func setsOf(c *Call, keys [][]byte) ([]operand, bool) {
-	sets, sizes := make([]operand, len(keys)), make([]int, len(keys))
+	sets, values := make([]operand, len(keys)), make([]value.Value, len(keys))
 	for i, key := range keys {
 		var ok bool
 		if sets[i], ok = view[*value.Set](c, key); !ok {
 			return nil, false
 		}
 		if sets[i] != nil {
-			sizes[i] = sets[i].Len()
+			values[i] = sets[i]
 		}
 	}
-	return sets, c.affordSets(sizes)
+	return sets, c.affordSets(values)
 }
 
 func unionOf(sets []operand, emit func(m []byte) bool) {
@@ -259,6 +261,7 @@ func replyMembers(c *Call, combine func([]operand, func([]byte) bool)) {
 	}
 	start, n := len(c.Out), 0
 	combine(sets, func(m []byte) bool {
+		c.requireElement(m) // a union remembers its members
 		c.Bulk(m)
 		n++
 		return !c.TooLarge()
@@ -273,6 +276,8 @@ func storeMembers(c *Call, combine func([]operand, func([]byte) bool), event str
 	}
 	result := value.NewSet()
 	combine(sets, func(m []byte) bool {
+		c.requireElement(m)
+		c.require(0, len(m)) // a union remembers its members beside the result
 		result.Add(m)
 		return true
 	})

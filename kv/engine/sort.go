@@ -48,7 +48,10 @@ func cmdSort(c *Call, readOnly bool) {
 		return
 	}
 	result := value.NewList()
-	o.emit(c, elements, func(b []byte) { result.Insert(result.Len(), b) })
+	o.emit(c, elements, func(b []byte) {
+		c.require(elementSteps+len(b)/copiedPerStep, len(b)+2)
+		result.Insert(result.Len(), b)
+	})
 	storeResult(c, o.store, result, "sortstore")
 }
 
@@ -112,6 +115,7 @@ func sortedElements(c *Call, o *sortOptions) ([][]byte, bool) {
 			return nil, false
 		}
 		ent.Val.EachElement(func(a, _ []byte) bool {
+			c.require(len(a)/sortedPerStep, elementBytes+len(a))
 			list = append(list, bytes.Clone(a))
 			return true
 		})
@@ -208,20 +212,30 @@ func lookupPattern(c *Call, pattern, element []byte) []byte {
 	if i := bytes.Index(after, []byte("->")); i >= 0 && i+2 < len(after) {
 		after, field = after[:i], after[i+2:]
 	}
+	c.require(elementSteps+(len(pattern)+len(element))/scannedPerStep, 0)
 	ent := c.Get(slices.Concat(before, element, after))
 	switch v := valueOf(ent).(type) {
 	case *value.Hash:
 		if field != nil {
 			if b, ok := v.Get(field); ok {
-				return append([]byte{}, b...)
+				return c.copyForSort(b)
 			}
 		}
 	case *value.Number, *value.Text:
 		if field == nil {
-			return append([]byte{}, value.Bytes(v, nil)...)
+			return c.copyForSort(value.Bytes(v, nil))
 		}
 	}
 	return nil
+}
+
+// sortedPerStep is how many bytes SORT copies, parses and compares in a step.
+const sortedPerStep = 8
+
+// copyForSort returns a copy of a value that a pattern refers to, which is not nil.
+func (c *Call) copyForSort(b []byte) []byte {
+	c.require(len(b)/sortedPerStep, len(b))
+	return append([]byte{}, b...)
 }
 
 // valueOf returns the value of an entry, nil without one.

@@ -284,6 +284,7 @@ func cmdZRandMember(c *Call) {
 		p := beginPairs(c, int(-count), scores)
 		c.repeat(start, -count, func() { p.add(z.At(randomRank(c, z))) })
 	default:
+		c.requireSample(z, count)
 		ranks := sample(c, z.Len(), int(min(count, int64(z.Len()))), func() []int {
 			all := make([]int, z.Len())
 			for i := range all {

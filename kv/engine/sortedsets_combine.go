@@ -28,7 +28,7 @@ type source struct {
 
 // sourcesOf returns the sources of the keys, unless combining them takes too long.
 func sourcesOf(c *Call, keys [][]byte) ([]source, bool) {
-	list, sizes := make([]source, len(keys)), make([]int, len(keys))
+	list, values := make([]source, len(keys)), make([]value.Value, len(keys))
 	for i, key := range keys {
 		list[i].weight = 1
 		ent := c.Get(key)
@@ -44,9 +44,9 @@ func sourcesOf(c *Call, keys [][]byte) ([]source, bool) {
 			c.Fail(msgWrongType)
 			return nil, false
 		}
-		sizes[i] = list[i].len()
+		values[i] = ent.Val
 	}
-	return list, c.affordSets(sizes)
+	return list, c.affordSets(values)
 }
 
 // countedSources reads numkeys key [key ...] from argument i on, and returns the sources and
@@ -139,14 +139,22 @@ func most(a, b float64) float64 {
 	return a
 }
 
-func unionOfScored(list []source, join aggregate) *value.SortedSet {
+// setScore sets a member of a result that is being built, within the budget.
+func (c *Call) setScore(result *value.SortedSet, name []byte, score float64) {
+	c.charge(elementSteps) // for the order
+	if result.Set(name, score) {
+		c.requireElement(name)
+	}
+}
+
+func unionOfScored(c *Call, list []source, join aggregate) *value.SortedSet {
 	result := value.NewSortedSet()
 	for i := range list {
 		list[i].each(func(name []byte, score float64) bool {
 			if old, has := result.Score(name); has {
 				score = join(old, score)
 			}
-			result.Set(name, score)
+			c.setScore(result, name, score)
 			return true
 		})
 	}
@@ -181,16 +189,16 @@ func eachCommon(list []source, join aggregate, fn func(name []byte, score float6
 	})
 }
 
-func intersectionOfScored(list []source, join aggregate) *value.SortedSet {
+func intersectionOfScored(c *Call, list []source, join aggregate) *value.SortedSet {
 	result := value.NewSortedSet()
 	eachCommon(list, join, func(name []byte, score float64) bool {
-		result.Set(name, score)
+		c.setScore(result, name, score)
 		return true
 	})
 	return result
 }
 
-func differenceOfScored(list []source, _ aggregate) *value.SortedSet {
+func differenceOfScored(c *Call, list []source, _ aggregate) *value.SortedSet {
 	result := value.NewSortedSet()
 	list[0].each(func(name []byte, score float64) bool {
 		for i := range list[1:] {
@@ -198,7 +206,7 @@ func differenceOfScored(list []source, _ aggregate) *value.SortedSet {
 				return true
 			}
 		}
-		result.Set(name, score)
+		c.setScore(result, name, score)
 		return true
 	})
 	return result
@@ -207,7 +215,7 @@ func differenceOfScored(list []source, _ aggregate) *value.SortedSet {
 // combineCommand is ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]]
 // [AGGREGATE SUM|MIN|MAX|COUNT] [WITHSCORES], and ZINTER, ZDIFF and their STORE forms. numkeys is
 // argument i: 2 after a destination, else 1.
-func combineCommand(c *Call, combine func([]source, aggregate) *value.SortedSet, i int) {
+func combineCommand(c *Call, combine func(*Call, []source, aggregate) *value.SortedSet, i int) {
 	list, rest, ok := countedSources(c, i)
 	if !ok {
 		return
@@ -216,7 +224,7 @@ func combineCommand(c *Call, combine func([]source, aggregate) *value.SortedSet,
 	if !ok {
 		return
 	}
-	result := combine(list, join)
+	result := combine(c, list, join)
 	if i == 2 {
 		storeResult(c, c.Args[1], result, c.Spec.Name)
 		return

@@ -36,6 +36,12 @@ func (e end) take(z *value.SortedSet, count int, reply func(name []byte, score f
 	}
 }
 
+// requireRemoval is require for popping up to count members of a sorted set.
+func (c *Call) requireRemoval(z *value.SortedSet, count int64) {
+	c.requireElements(z, count)
+	c.charge(elementSteps * int(min(count, int64(z.Len()))))
+}
+
 // popScored is ZPOPMIN key [count].
 func popScored(c *Call, e end) {
 	if len(c.Args) > 3 {
@@ -55,6 +61,7 @@ func popScored(c *Call, e end) {
 	case z == nil || count == 0:
 		c.Array(0)
 	default:
+		c.requireRemoval(z, count)
 		edit(c, c.Args[1], e.event(), func(z *value.SortedSet) bool {
 			n := int(min(count, int64(z.Len())))
 			if len(c.Args) == 2 { // one flat pair, also in RESP3
@@ -104,6 +111,7 @@ func popScoredKey(c *Call, key, where []byte, count int64) (found, ok bool) {
 	if z == nil {
 		return false, ok
 	}
+	c.requireRemoval(z, count)
 	e := end(isWord(where, "MAX"))
 	edit(c, key, e.event(), func(z *value.SortedSet) bool {
 		n := int(min(count, int64(z.Len())))

@@ -165,7 +165,9 @@ func removeRange(c *Call, by order, event string) {
 	if edit(c, c.Args[1], event, func(z *value.SortedSet) bool {
 		from, to := in(z)
 		removed = to - from
+		before := value.Weight(z)
 		z.DeleteRange(from, to)
+		c.charge(removed*elementSteps + (before-value.Weight(z))/scannedPerStep)
 		return removed > 0
 	}) {
 		c.Int(int64(removed))
@@ -283,7 +285,7 @@ func rangeCommand(c *Call, r rangeArgs, key int) {
 	}
 	if r.store {
 		result := value.NewSortedSet()
-		r.each(z, from, n, func(name []byte, score float64) { result.Set(name, score) })
+		r.each(z, from, n, func(name []byte, score float64) { c.setScore(result, name, score) })
 		storeResult(c, c.Args[1], result, "zrangestore")
 		return
 	}

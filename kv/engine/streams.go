@@ -206,9 +206,9 @@ func (c *Call) checkTrim(t *trim) bool {
 }
 
 // apply trims the stream and returns how many entries it removed.
-func (t *trim) apply(v *value.Stream) int {
+func (t *trim) apply(c *Call, v *value.Stream) int {
 	if t.refs == dropReferences || t.refs == ifAcknowledged {
-		return t.applyTo(v)
+		return t.applyTo(c, v)
 	}
 	n := 0
 	switch t.by {
@@ -224,6 +224,7 @@ func (t *trim) apply(v *value.Stream) int {
 	}
 	if n > 0 {
 		v.DeleteFirst(n)
+		c.charge(trimBlock/2 + n/trimBlock)
 	}
 	return n
 }
@@ -256,6 +257,7 @@ func cmdXAdd(c *Call) {
 	}
 	trimmed := 0
 	add := func(v *value.Stream) bool {
+		c.requireTrim(v, &a.trim)
 		if id, has := v.Producers.Find(a.producer, a.name, c.Now); has && a.producer != nil {
 			c.StreamID(id)
 			return false
@@ -275,7 +277,7 @@ func cmdXAdd(c *Call) {
 		if a.producer != nil {
 			v.Producers.Add(a.producer, a.name, id, c.Now)
 		}
-		trimmed = a.trim.apply(v)
+		trimmed = a.trim.apply(c, v)
 		c.StreamID(id)
 		return true
 	}
@@ -402,7 +404,8 @@ func cmdXTrim(c *Call) {
 	}
 	n := 0
 	if edit(c, c.Args[1], "xtrim", func(v *value.Stream) bool {
-		n = t.apply(v)
+		c.requireTrim(v, &t)
+		n = t.apply(c, v)
 		return n > 0
 	}) {
 		c.Int(int64(n))

@@ -101,6 +101,7 @@ func cmdXGroupCreate(c *Call) {
 		return
 	}
 	editOrCreate(c, c.Args[2], "xgroup-create", func(v *value.Stream) bool {
+		c.charge(len(v.Groups()) / 16)
 		g := v.AddGroup(c.Args[3])
 		if g == nil {
 			c.Fail("BUSYGROUP Consumer Group name already exists")
@@ -134,6 +135,7 @@ func cmdXGroupSetID(c *Call) {
 func cmdXGroupDestroy(c *Call) {
 	if _, ok := c.groupStream(); ok {
 		edit(c, c.Args[2], "xgroup-destroy", func(v *value.Stream) bool {
+			c.charge(len(v.Groups()) / 16)
 			removed := v.DeleteGroup(c.Args[3])
 			c.flag(removed)
 			return removed
@@ -144,6 +146,7 @@ func cmdXGroupDestroy(c *Call) {
 func cmdXGroupCreateConsumer(c *Call) {
 	if c.hasGroup() {
 		edit(c, c.Args[2], "xgroup-createconsumer", func(v *value.Stream) bool {
+			c.charge(len(v.Group(c.Args[3]).Consumers()) / 16)
 			consumer := v.Group(c.Args[3]).AddConsumer(c.Args[4])
 			if consumer != nil {
 				consumer.Seen = c.Now
@@ -159,6 +162,7 @@ func cmdXGroupDelConsumer(c *Call) {
 		edit(c, c.Args[2], "xgroup-delconsumer", func(v *value.Stream) bool {
 			pending, removed := v.Group(c.Args[3]).DeleteConsumer(c.Args[4])
 			c.work += pending
+			c.charge(pending*pendingSteps/4 + len(v.Group(c.Args[3]).Consumers())/16)
 			c.Int(int64(pending))
 			return removed
 		})
@@ -241,6 +245,7 @@ func cmdXClaim(c *Call) {
 		return
 	}
 	edit(c, c.Args[1], "", func(v *value.Stream) bool {
+		c.requireElements(v, int64(at-5))
 		g := v.Group(c.Args[2])
 		if o.last.Compare(g.Last) > 0 {
 			g.Last = o.last
@@ -307,6 +312,7 @@ func (c *Call) parseClaim(o *claim, i int) (ok bool) {
 
 // claim gives an entry to the consumer of the call, and replies with it.
 func (c *Call) claim(v *value.Stream, g *value.StreamGroup, id value.StreamID, o *claim) {
+	c.charge(pendingSteps)
 	consumer := c.seenConsumer(c.Args[1], g, c.Args[3])
 	p, pending := g.FindPending(id)
 	p.ID, p.Delivered = id, o.delivered
@@ -376,6 +382,7 @@ func (c *Call) autoClaim(v *value.Stream, start value.StreamID, count int64, o *
 		}
 		looks--
 		c.work++
+		c.charge(4 * elementSteps)
 		switch {
 		case !v.Has(p.ID):
 			deleted = append(deleted, p.ID)
@@ -426,6 +433,7 @@ func replyPendingSummary(c *Call, g *value.StreamGroup) {
 		return false
 	})
 	c.StreamID(g.LastPending())
+	c.charge(len(g.Consumers()))
 	busy := slices.DeleteFunc(slices.Clone(g.Consumers()), func(consumer *value.StreamConsumer) bool { return consumer.Pending() == 0 })
 	c.Array(len(busy))
 	for _, consumer := range busy {

@@ -292,6 +292,7 @@ func cmdXReadGroup(c *Call) {
 				return
 			}
 		}
+		c.requireDelivery(v, g, &r, after[i] == value.MaxStreamID)
 	}
 	begin, n := len(c.Out), 0
 	for i, key := range r.keys {
@@ -319,6 +320,30 @@ func cmdXReadGroup(c *Call) {
 	c.streamsFrom(begin, n)
 }
 
+// requireDelivery is require for what XREADGROUP delivers from one stream: new entries, or those
+// that the consumer has not acknowledged.
+func (c *Call) requireDelivery(v *value.Stream, g *value.StreamGroup, r *streamRead, isNew bool) {
+	if !c.meter.on() {
+		return
+	}
+	n, steps := 0, pendingSteps
+	if isNew {
+		n = v.Len() - v.RankAfter(g.Last)
+	} else if consumer := g.Consumer(r.consumer); consumer != nil {
+		n = consumer.Pending()
+	}
+	if isNew && r.claims {
+		n += g.Pending()
+	} else if isNew {
+		steps = 2 * elementSteps // they are appended
+	}
+	if r.count > 0 {
+		n = int(min(r.count, int64(n)))
+	}
+	c.requireElements(v, int64(n))
+	c.require(n*steps, n*2*elementBytes)
+}
+
 func groupOf(v *value.Stream, name []byte) *value.StreamGroup {
 	if v == nil {
 		return nil
@@ -331,6 +356,7 @@ func (c *Call) seenConsumer(key []byte, g *value.StreamGroup, name []byte) *valu
 	consumer := g.Consumer(name)
 	if consumer == nil {
 		consumer = g.AddConsumer(name)
+		c.charge(len(g.Consumers()) / 16)
 		c.Notify(ClassStream, "xgroup-createconsumer", key)
 	}
 	consumer.Seen = c.Now

@@ -53,8 +53,18 @@ func hasNewTrim(cmd *spec.Command, args [][]byte) bool {
 	return false
 }
 
+// fewGroups is the number of groups up to which a trim costs as much as one pass over the stream.
+const fewGroups = 16
+
+// requireTrim is require for a trim that may look for each entry in each of many groups.
+func (c *Call) requireTrim(v *value.Stream, t *trim) {
+	if groups := len(v.Groups()); groups > fewGroups && t.by != trimNot && (t.refs == dropReferences || t.refs == ifAcknowledged) {
+		c.require(v.Len()*groups/4, 0)
+	}
+}
+
 // applyTo is apply where it matters who has read the entries. ~ limits by whole blocks then, but trims exactly.
-func (t *trim) applyTo(v *value.Stream) int {
+func (t *trim) applyTo(c *Call, v *value.Stream) int {
 	most := math.MaxInt
 	if t.by == trimToLen {
 		most = int(max(int64(v.Len())-t.maxLen, 0))
@@ -81,6 +91,7 @@ func (t *trim) applyTo(v *value.Stream) int {
 		looks++
 		return len(ids) < most
 	})
+	c.charge(looks*elementSteps*(1+len(v.Groups())) + (len(ids)-first)*slowArguments["xdel"])
 	v.DeleteFirst(first)
 	for i, id := range ids {
 		if t.refs == dropReferences {
@@ -177,6 +188,9 @@ func (c *Call) deleteEntries(v *value.Stream, group []byte, refs references, wor
 			return
 		}
 		ids[i] = id
+	}
+	if refs == dropReferences || refs == ifAcknowledged {
+		c.require(len(ids)*len(v.Groups())*elementSteps, 0)
 	}
 	deleted := 0
 	edit(c, c.Args[1], "", func(v *value.Stream) bool {

@@ -180,6 +180,7 @@ func cmdLCS(c *Call) {
 		return
 	}
 	c.work += len(strs[0]) * len(strs[1]) / lcsWork
+	c.require(len(strs[0])+len(strs[1]), 4*(len(strs[0])+1)*(len(strs[1])+1))
 	common, runs := value.LCS(strs[0], strs[1])
 	switch {
 	case o.runs:

@@ -71,12 +71,18 @@ func (c *Call) holds(w *condition, ent *keyspace.Entry) (holds, ok bool) {
 		c.Fail("ERR must be exactly 16 hexadecimal characters")
 		return false, false
 	}
-	return bytes.EqualFold(digestOf(old), w.arg) != negated, true
+	return bytes.EqualFold(c.digest(old), w.arg) != negated, true
 }
 
 const digestLength = 16
 
 func digestOf(b []byte) []byte { return fmt.Appendf(nil, "%016x", xxh3(b)) }
+
+// digest is digestOf, and counts the work.
+func (c *Call) digest(b []byte) []byte {
+	c.charge(len(b) / (scannedPerStep / 2))
+	return digestOf(b)
+}
 
 // cmdDigest is DIGEST key.
 func cmdDigest(c *Call) {
@@ -87,7 +93,7 @@ func cmdDigest(c *Call) {
 		c.Null()
 	default:
 		var buf [20]byte
-		c.Bulk(digestOf(value.Bytes(ent.Val, buf[:])))
+		c.Bulk(c.digest(value.Bytes(ent.Val, buf[:])))
 	}
 }
 

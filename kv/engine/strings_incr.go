@@ -58,7 +58,7 @@ func add(c *Call, key []byte, delta int64) (sum int64, ok bool) {
 		putString(c, ent, key, &value.Number{N: sum}, "incrby")
 	} else { // in place: no allocation
 		c.Touch(ent)
-		c.Store.Own(ent).(*value.Number).N = sum
+		c.Store.Own(c.DB, ent).(*value.Number).N = sum
 		c.Notify(ClassString, "incrby", key)
 	}
 	return sum, true

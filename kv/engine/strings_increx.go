@@ -131,6 +131,7 @@ func (c *Call) optionalFloat(i int, without *big.Float, name string) (f *big.Flo
 	if i == 0 {
 		return without, true
 	}
+	c.chargeFloat(c.Args[i])
 	if f, ok = value.ParseFloat(c.Args[i]); !ok {
 		c.Fail("ERR " + name + " is not a valid float")
 	}
@@ -169,6 +170,8 @@ func (c *Call) incrFloatWithin(o *increx) {
 		return
 	}
 	text := value.FormatFloat(sum)
+	c.chargeFloat(text)
+	c.chargeFloat(text) // for what was added
 	if !outside || o.saturate {
 		c.incremented(o, ent, &value.Text{B: text}, "incrbyfloat")
 	}
@@ -183,6 +186,7 @@ func (c *Call) floatOf(ent *keyspace.Entry) (f *big.Float, ok bool) {
 		return new(big.Float), true
 	}
 	var buf [20]byte
+	c.chargeFloat(value.Bytes(ent.Val, buf[:]))
 	if f, ok = value.ParseFloat(value.Bytes(ent.Val, buf[:])); !ok {
 		c.Fail(msgNotFloat)
 	} else if f.IsInf() {

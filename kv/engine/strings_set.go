@@ -264,7 +264,7 @@ func cmdAppend(c *Call) {
 		c.Fail(msgTooLong)
 		return
 	}
-	length := editString(c, ent, key, "append", before+len(tail), func(b []byte) { copy(b[before:], tail) })
+	length := editString(c, ent, key, "append", func(b []byte) { copy(b[before:], tail) }, byteRange{before, before + len(tail)})
 	c.Int(int64(length))
 }
 
@@ -294,6 +294,6 @@ func cmdSetRange(c *Call) {
 		c.Fail(msgTooLong)
 		return
 	}
-	length := editString(c, ent, key, "setrange", int(offset)+len(patch), func(b []byte) { copy(b[offset:], patch) })
+	length := editString(c, ent, key, "setrange", func(b []byte) { copy(b[offset:], patch) }, byteRange{int(offset), int(offset) + len(patch)})
 	c.Int(int64(length))
 }

@@ -45,6 +45,15 @@ func DumpKind(dump []byte) Kind {
 	return layouts[dump[0]].kind
 }
 
+// MaxExpansion is how many times longer than its compressed form a string can be.
+const MaxExpansion = 88
+
+// Expander is a Visitor of ReadDump that accounts for memory.
+type Expander interface {
+	// Expand is called before a string of size bytes is decompressed.
+	Expand(size int)
+}
+
 // ReadDump reads a value in the format of DUMP and calls v as Read does for a key with an
 // empty name.
 //
@@ -54,6 +63,7 @@ func ReadDump(dump []byte, v Visitor) error {
 	if err != nil {
 		return err
 	}
+	w.expander, _ = v.(Expander)
 	kind, err := w.byte()
 	if err != nil {
 		return err

@@ -7,6 +7,8 @@ import (
 
 // source reads bytes and computes their checksum.
 type source struct {
+	expander Expander // or nil
+
 	r   io.Reader
 	buf []byte
 	pos int // next byte

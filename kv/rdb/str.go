@@ -70,6 +70,9 @@ func (s *source) compressed(dst []byte) ([]byte, error) {
 	if err != nil {
 		return dst, err
 	}
+	if s.expander != nil {
+		s.expander.Expand(min(int(size), MaxExpansion*len(in)))
+	}
 	out, ok := unpackLZF(dst, in, int(size))
 	if !ok {
 		return dst, s.wrong("malformed LZF data")

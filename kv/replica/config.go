@@ -43,6 +43,7 @@ type Config struct {
 	RemoveDead      time.Duration  // remove members that do not answer for longer; default 0: never
 	MaxCommand      int            // bytes of the largest command; default: the constant
 	Engine          engine.Options // zero: defaults
+	Memory          int64          // bytes beyond which the process is killed; 0: not known
 
 	// Discover returns the nodes behind a Redis address. Nil: Join holds bus addresses.
 	Discover func(ctx context.Context, addr string) ([]membership.Peer, error)

@@ -52,9 +52,16 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	if level > 1 {
 		level = r.levelFor(cmds[first:end]) // the reads that stay out of the log do not count
 	}
+	before := out.Len()
 	local, err := r.proposer.Write(ctx, cmds[first:end], level, out)
-	if err != nil || end == len(cmds) {
+	if err != nil {
 		return err
+	}
+	switch next := first + out.Len() - before; {
+	case next < end:
+		return r.doPostponed(ctx, cmds[next:], out)
+	case end == len(cmds):
+		return nil
 	}
 	if local {
 		r.engine.ReadSettled(r.now().UnixMilli(), cmds[end:], out)

@@ -85,5 +85,10 @@ func (r *Replica) commandsBehind(forwarded []engine.Command) *proposer.Behind {
 		done(nil, err)
 		return nil
 	}
-	return &proposer.Behind{Cmds: cmds, Level: level, Done: done}
+	return &proposer.Behind{Cmds: cmds, Level: level, Done: func(out *engine.Replies, err error) {
+		if err == nil && out.Len() < len(cmds) {
+			err = r.doPostponed(r.ctx, cmds[out.Len():], out)
+		}
+		done(out, err)
+	}}
 }

@@ -55,6 +55,7 @@ type Replica struct {
 	reloading    sync.Mutex    // held while Raft's configuration changes
 	transfers    chan struct{} // holds one while this node hands its leadership over
 	reloaded     reloaded      // by it
+	capacityDue  time.Duration // see entryBudget
 
 	raft          atomic.Pointer[raft.Raft] // nil before the node belongs to a cluster
 	raftTransport *transport.RaftTransport  // set before raft
@@ -119,6 +120,7 @@ func (r *Replica) assemble() (err error) {
 	}
 	r.incarnation = r.store.Incarnation()
 	r.engine = engine.New(cfg.Engine)
+	r.engine.SetCapacity(cfg.Memory)
 	r.fsm = fsm.New(fsm.Config{
 		Engine: r.engine, Logger: r.log, OnChange: r.notifyChange, OnFailure: r.fail,
 		Name: cfg.Name, Incarnation: r.incarnation,
@@ -135,7 +137,7 @@ func (r *Replica) assemble() (err error) {
 		RouteWait: cfg.RouteWait, AnswerWait: answerWait + cfg.RouteWait, MaxCommand: cfg.MaxCommand,
 		Now: r.now, Logger: r.log, Engine: r.engine, Bus: r.bus,
 		Route: r.route, Read: r.readEncoded, Spawn: r.spawn,
-		Apply: r.apply, NewTerm: r.newTerm, NextExpiry: r.nextExpiry, Evict: r.evict, Level: r.fsm.Level,
+		Apply: r.apply, NewTerm: r.newTerm, NextExpiry: r.nextExpiry, Evict: r.evict, Level: r.fsm.Level, Budget: r.entryBudget,
 	})
 	r.readIndex = newReadIndex(r, cfg.Clock, cfg.lease())
 	r.leaderWatch = &leaderWatch{node: r, name: cfg.Name, log: r.log}

@@ -33,6 +33,10 @@ func (r *Replica) Start(ctx context.Context, list []*Request) {
 		}
 	}
 	if len(writes) > 0 {
+		resume := func(q *Request, from int) { r.resume(ctx, q, from) }
+		for _, q := range writes {
+			q.Resume = resume
+		}
 		r.proposer.Start(writes, false)
 	}
 	switch {

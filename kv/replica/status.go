@@ -121,7 +121,7 @@ func (r *Replica) state() membership.NodeState {
 	s := membership.NodeState{
 		Term: node.CurrentTerm(), Last: node.LastIndex(), Commit: r.commitIndex(), Applied: applied,
 		LowDisk: r.space.isLow(), Incarnation: r.incarnation, LeaseReads: r.cfg.LeaseReads, Yields: r.yields.Load(), Stops: r.stops.Load(),
-		Clock: r.cfg.Now().UnixMilli(),
+		Clock: r.cfg.Now().UnixMilli(), Memory: r.cfg.Memory,
 	}
 	s.Sync, _ = r.syncs.usual()
 	if to := r.route(); to.Self {

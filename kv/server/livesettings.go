@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"log/slog"
 	"net"
 	"strings"
@@ -47,6 +48,8 @@ func (s *Server) configure() {
 	if s.cfg.MaxMemory.Policy != "" {
 		s.settings.Preset("maxmemory-policy", s.cfg.MaxMemory.Policy)
 	}
+	s.settings.Preset("store-budget-steps", itoa(cmp.Or(s.cfg.MaxMemory.BudgetSteps, engine.DefaultSteps)))
+	s.settings.Preset("store-budget-memory", itoa(s.cfg.MaxMemory.BudgetBytes))
 	if !s.cfg.Passwords.None() {
 		s.settings.Preset("requirepass", "(set)") // instead of the password
 	}
@@ -89,10 +92,12 @@ var appliers = map[string]func(*Server){
 		list, _ := settings.Percentiles(s.settings.Get("latency-tracking-info-percentiles"))
 		s.live.percentiles.Store(&list)
 	},
-	"maxmemory-clients": (*Server).applyMemoryLimit,
-	"maxmemory":         (*Server).applyMemoryLimit,
-	"maxmemory-policy":  (*Server).applyMemoryLimit,
-	"maxmemory-samples": (*Server).applyMemoryLimit,
+	"maxmemory-clients":   (*Server).applyMemoryLimit,
+	"maxmemory":           (*Server).applyMemoryLimit,
+	"maxmemory-policy":    (*Server).applyMemoryLimit,
+	"maxmemory-samples":   (*Server).applyMemoryLimit,
+	"store-budget-steps":  (*Server).applyMemoryLimit,
+	"store-budget-memory": (*Server).applyMemoryLimit,
 	"notify-keyspace-events": func(s *Server) {
 		letters := s.settings.Get("notify-keyspace-events")
 		s.cfg.Store.Engine().ReportNewKeys(strings.Contains(letters, "n"))

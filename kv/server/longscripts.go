@@ -15,7 +15,7 @@ const (
 	msgBusyFunction = "BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE."
 	notBusy         = "NOTBUSY No scripts in execution right now."
 	// notKillable is for scripts that would leave replicas different if one ended them early.
-	notKillable = "UNKILLABLE The script may read or change data, and runs on every node. It ends by itself after 20 million steps, within seconds."
+	notKillable = "UNKILLABLE The script may read or change data, and runs on every node. It ends by itself at the limit of --store-budget-steps, by default within seconds."
 )
 
 // longScripts are the scripts and functions that have run for some milliseconds on this node. The zero

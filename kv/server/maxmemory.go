@@ -14,5 +14,8 @@ func (s *Server) applyMemoryLimit() {
 		Bytes:   s.settings.Int("maxmemory"),
 		Policy:  s.settings.Get("maxmemory-policy"),
 		Samples: int(s.settings.Int("maxmemory-samples")),
+
+		BudgetSteps: s.settings.Int("store-budget-steps"),
+		BudgetBytes: s.settings.Int("store-budget-memory"),
 	})
 }

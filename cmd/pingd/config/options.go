@@ -94,8 +94,10 @@ type StoreOptions struct {
 	StoreLeaseReads      bool          `roles:"store" help:"Answer reads on the leader's lease, without asking the followers: faster, and linearizable as long as clocks run at the same rate."`
 	StoreStaleBound      time.Duration `default:"5s" placeholder:"TIME" roles:"store" help:"Maximum age of the data that READONLY connections read."`
 	StoreReserve         int           `default:"192" placeholder:"MIB" roles:"store" help:"Free disk space in MiB below which writes that may grow the data are refused; 0: no limit."`
-	StoreMaxmemory       string        `default:"0" placeholder:"SIZE" roles:"store" help:"Memory that the data may take, such as 500mb or 2gb; 0: no limit. Set the same on all stores."`
+	StoreMaxmemory       string        `default:"0" placeholder:"SIZE" roles:"store" help:"Memory that the data may take, such as 500mb or 2gb; 0: 60 % of the memory of the smallest store. Set the same on all stores."`
 	StoreMaxmemoryPolicy string        `default:"noeviction" placeholder:"POLICY" roles:"store" complete:"noeviction,allkeys-lru,allkeys-lfu,allkeys-random,volatile-lru,volatile-lfu,volatile-random,volatile-ttl" help:"What happens at --store-maxmemory: refuse writes that need more (noeviction), or remove keys as Redis does: allkeys- or volatile- with lru, lfu or random, or volatile-ttl."`
+	StoreBudgetSteps     int           `default:"120000000" placeholder:"N" roles:"store" help:"Work that one command, script or transaction may do; one that needs more fails and changes nothing. The default is a few seconds, in which all other commands wait."`
+	StoreBudgetMemory    string        `default:"0" placeholder:"SIZE" roles:"store" help:"Memory that one command, script or transaction may allocate; 0: a third of what is free on the smallest store."`
 	StoreRemoveDead      time.Duration `default:"0s" placeholder:"TIME" roles:"store" help:"Remove a store that has not answered for this long, if three voters remain and all are healthy; 0: never."`
 }
 

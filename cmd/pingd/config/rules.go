@@ -221,14 +221,10 @@ func (v *validator) store() {
 	v.duration("election-timeout", o.ElectionTimeout, 20*time.Millisecond, time.Minute, "150ms")
 	v.duration("store-stale-bound", o.StoreStaleBound, 500*time.Millisecond, 24*time.Hour, "5s")
 	v.count("store-reserve", o.StoreReserve, 0, 1<<30, "192")
-	limit, ok := o.MemoryLimit()
-	switch {
-	case !ok:
-		v.invalid("store-maxmemory", o.StoreMaxmemory, "must be a whole number with a unit: kb, mb or gb", "2gb")
-	case limit.Bytes > 0 && limit.Bytes < leastMemory:
-		v.invalid("store-maxmemory", o.StoreMaxmemory, "is "+strconv.FormatInt(limit.Bytes, 10)+" bytes; must be at least 1mb, or 0 for no limit", withUnit(o.StoreMaxmemory))
-	}
-	v.oneOf("store-maxmemory-policy", limit.Policy, engine.Policies...)
+	v.memorySize("store-maxmemory", o.StoreMaxmemory)
+	v.oneOf("store-maxmemory-policy", o.MemoryLimit().Policy, engine.Policies...)
+	v.count("store-budget-steps", o.StoreBudgetSteps, engine.MinSteps, engine.MaxSteps, "500000000")
+	v.memorySize("store-budget-memory", o.StoreBudgetMemory)
 	if o.StoreRemoveDead != 0 {
 		v.duration("store-remove-dead", o.StoreRemoveDead, time.Minute, 365*24*time.Hour, "72h")
 	}

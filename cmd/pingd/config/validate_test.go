@@ -231,8 +231,8 @@ func TestMemoryLimit(t *testing.T) {
 		"0": 0, "100mb": 100 << 20, "2gb": 2 << 30, "1G": 1e9, "512 MB": 512 << 20, " 512MiB ": 512 << 20, "1 GiB": 1 << 30, "1048576": 1 << 20,
 	} {
 		o := valid(t, "--store-maxmemory="+size, "--store-maxmemory-policy=ALLKEYS-LRU")
-		if l, ok := o.MemoryLimit(); !ok || l.Bytes != want || l.Policy != "allkeys-lru" {
-			t.Errorf("%q: got %+v %v, want %d", size, l, ok, want)
+		if l := o.MemoryLimit(); l.Bytes != want || l.Policy != "allkeys-lru" {
+			t.Errorf("%q: got %+v, want %d", size, l, want)
 		}
 	}
 	for size, hint := range map[string]string{"": "2gb", "1.5gb": "2gb", "-1": "2gb", "75%": "2gb", "1 0mb": "2gb", "10b": "2gb", "512": "512mb"} {

@@ -18,6 +18,8 @@ type Entry struct {
 	// text.B is the value itself if that is a short string, else empty, and the key lies
 	// in the same memory behind it: between length and capacity. These bytes never
 	// change. text.Mark is the snapshot epoch since which nothing else refers to Val.
+	// text.Cloned is set if Val was cloned since the present savepoint, and text.Fresh if the key
+	// was created since.
 	text value.Text
 }
 
@@ -103,6 +105,11 @@ const (
 	entryOverhead = 64 + 30
 	dueOverhead   = 24
 )
+
+// weight is Size as the budget of a log entry counts it; see value.Weight.
+func (ent *Entry) weight() int64 {
+	return int64(entryOverhead + len(ent.Name()) + value.Weight(ent.Val))
+}
 
 // Size returns about how many bytes key and value take.
 func (ent *Entry) Size() int64 {

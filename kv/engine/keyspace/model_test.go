@@ -34,12 +34,14 @@ func (f *facts) clone() (c facts) {
 
 // look reads a store into a model, and checks what it counts on the way.
 func look(t *rapid.T, s *Store) (f facts) {
+	weight := int64(0)
 	for db := range uint8(Databases) {
 		f[db] = map[string]fact{}
 		size, expires, next := int64(0), 0, int64(0)
 		s.Each(db, func(ent *Entry) bool {
 			f[db][string(ent.Name())] = fact{string(value.Append([]byte{byte(ent.Val.Kind())}, ent.Val)), ent.ExpireAt}
 			size += ent.Size()
+			weight += ent.weight()
 			if ent.ExpireAt != 0 {
 				expires++
 				if next == 0 || ent.ExpireAt < next {
@@ -58,6 +60,9 @@ func look(t *rapid.T, s *Store) (f facts) {
 		if ent, ok := s.FirstDue(db); ok != (expires > 0) || ok && ent.ExpireAt != next {
 			t.Fatalf("database %d: first due is %v, want %d", db, ent, next)
 		}
+	}
+	if s.Weight() != weight {
+		t.Fatalf("counts a weight of %d, has %d", s.Weight(), weight)
 	}
 	return f
 }
@@ -150,22 +155,50 @@ func (m *machine) move(db uint8, key string, ent *Entry) {
 
 // inPlace changes the value itself.
 func (m *machine) inPlace(db uint8, key string, ent *Entry, n int) {
-	m.s.Touch(db, ent)
-	val := m.s.Own(ent)
-	before := val.Size()
-	switch val := val.(type) {
+	switch ent.Val.(type) {
 	case *value.Number:
-		val.N++
+		m.s.Touch(db, ent)
+		m.s.Own(db, ent).(*value.Number).N++
 	case *value.Text:
+		m.s.Touch(db, ent)
+		val := m.s.OwnText(ent)
+		m.s.WillOverwrite(db, ent, 0, 1)
 		val.B[0]++
+		if n%3 == 0 {
+			val.B, val.Grown = append(val.B, make([]byte, n)...), true
+			m.s.Extended(db, n)
+		}
 	case *value.Hash:
+		edited, before := m.s.Edit(db, ent)
+		val := edited.(*value.Hash)
 		val.Set(fmt.Append(nil, n%300), []byte("changed"))
 		if val.Len() > 1 {
 			val.Delete(fmt.Append(nil, n%7))
 		}
+		m.s.Edited(db, ent, before)
 	}
-	m.s.Resized(db, val.Size()-before)
-	m.f[db][key] = fact{text(val), m.f[db][key].expireAt}
+	m.f[db][key] = fact{text(ent.Val), m.f[db][key].expireAt}
+}
+
+// step makes one change, or several within a savepoint that is committed or rolled back.
+func (m *machine) step() {
+	changes := rapid.IntRange(-40, 20).Draw(m.t, "changes in a savepoint")
+	if changes <= 0 {
+		m.change()
+		return
+	}
+	before := m.f.clone()
+	m.s.Savepoint()
+	for range changes {
+		m.change()
+		m.s.DropGarbage()
+	}
+	if rapid.Bool().Draw(m.t, "commit") {
+		m.s.Commit()
+		return
+	}
+	m.s.Rollback()
+	m.f = before
 }
 
 // stepWriter changes the store at every write.
@@ -190,7 +223,7 @@ func TestStoreAgainstModel(t *testing.T) {
 		}
 		for range rapid.IntRange(1, 4).Draw(t, "rounds") {
 			for range rapid.IntRange(0, 150).Draw(t, "changes") {
-				m.change()
+				m.step()
 			}
 			want := m.f.clone()
 			if rapid.IntRange(0, 4).Draw(t, "abandon") == 0 {
@@ -203,7 +236,7 @@ func TestStoreAgainstModel(t *testing.T) {
 			version := m.s.version
 			w := &stepWriter{step: func() {
 				for range 20 {
-					m.change()
+					m.step()
 				}
 			}}
 			if _, err := snap.WriteTo(w); err != nil {
@@ -261,7 +294,7 @@ func TestOrderAndDigest(t *testing.T) {
 	if other, _ := b.Random(3, random); !bytes.Equal(one.Name(), other.Name()) {
 		t.Errorf("the same numbers choose %s and %s", one.Name(), other.Name())
 	}
-	b.Own(b.Lookup(3, []byte("5"))).(*value.Number).N = 2
+	b.Own(3, b.Lookup(3, []byte("5"))).(*value.Number).N = 2
 	if a.Digest() == b.Digest() {
 		t.Error("the digest does not see a value")
 	}

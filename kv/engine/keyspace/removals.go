@@ -2,10 +2,13 @@ package keyspace
 
 import "github.com/cespare/xxhash/v2"
 
+// RemovalSlots is how many removed keys the store tells apart.
+const RemovalSlots = 8192
+
 // removals records when keys were removed, as versions of the store. It is this process's own:
 // replicas need not agree on more than that a removal which both know has one version on both.
 type removals struct {
-	slots [8192]removal
+	slots [RemovalSlots]removal
 	all   uint64 // nothing is known of removals before it
 }
 

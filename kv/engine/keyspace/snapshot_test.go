@@ -27,9 +27,10 @@ func TestFirstWriteBesideSnapshotCopiesLittle(t *testing.T) {
 		snap := s.Snapshot()
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		add(s.Edit(0, ent), members)
+		v, size := s.Edit(0, ent)
+		add(v, members)
 		runtime.ReadMemStats(&after)
-		s.Edited(0, ent, 0)
+		s.Edited(0, ent, size)
 		// Half a byte for each member: 5 MB of 10 million.
 		if n := after.TotalAlloc - before.TotalAlloc; n > 32<<10+members/2 {
 			t.Errorf("%s of %d members: the first write copies %d bytes", v.Type().Name, members, n)
@@ -57,7 +58,7 @@ func TestStringsBesideTheirKeys(t *testing.T) {
 				t.Errorf("%.20q after %.20q: %.20q = %.20q", to, from, ent.Name(), got)
 			}
 			_ = append(got, "xyz"...) // must not reach the key
-			if v, ok := s.Own(ent).(*value.Text); ok {
+			if v, ok := s.Own(0, ent).(*value.Text); ok {
 				v.B = append(v.B, "more"...)
 				if got := value.Bytes(ent.Val, nil); string(got) != to+"more" {
 					t.Errorf("%.20q after %.20q in place: %.20q", to, from, got)

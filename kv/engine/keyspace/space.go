@@ -11,9 +11,10 @@ import (
 // space is one numbered database. A nil *space is an empty one that must not be
 // written to.
 type space struct {
+	spaceSize
+
 	table *exthash.Table[*Entry]
 	due   timetable           // keys that expire, by time
-	bytes int64               // approximate
 	own   map[*Entry]struct{} // pingd's own keys
 	held  timetable           // in place of due for users' keys while there is a Source; else nil
 
@@ -29,6 +30,12 @@ type space struct {
 	pre  *exthash.Table[*Entry]
 	done uint64
 	full bool
+}
+
+// spaceSize is the approximate memory of a database, in bytes.
+type spaceSize struct {
+	bytes  int64 // by Entry.Size
+	weight int64 // by Entry.weight, which is the same on every replica
 }
 
 type due struct {
@@ -110,6 +117,7 @@ func (sp *space) insert(ent *Entry) {
 	}
 	sp.table.Put(ent.hash(), ent)
 	sp.bytes += ent.Size()
+	sp.weight += ent.weight()
 	if ent.ExpireAt != 0 {
 		sp.expiring(ent).Set(due{ent.ExpireAt, ent})
 	}
@@ -124,6 +132,7 @@ func (sp *space) delete(ent *Entry) {
 		sp.expiring(ent).Delete(due{ent.ExpireAt, ent})
 	}
 	sp.bytes -= ent.Size()
+	sp.weight -= ent.weight()
 	sp.table.Delete(ent.hash(), ent.Name())
 }
 

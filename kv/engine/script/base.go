@@ -309,11 +309,13 @@ func convertNumber(l *call) []value {
 		if _, ok := v.(float64); ok {
 			return l.one(v)
 		}
+		l.r.chargeNumber(v)
 		if f, ok := toNumber(v); ok {
 			return l.one(f)
 		}
 		return l.one(nil)
 	}
+	l.r.chargeExtra(len(l.text(1)) / 2)
 	s := strings.ToLower(strings.Trim(cString(l.text(1)), blanks))
 	if base < 2 || base > 36 {
 		l.argError(2, "base out of range")
@@ -379,7 +381,9 @@ func load(l *call) []value {
 }
 
 func loadText(l *call, source string) []value {
-	l.charge(1000 + 10*len(source)) // compiling takes longer than running
+	cost := CompileCost(len(source))
+	l.charge(1000 + cost.Steps)
+	l.r.allocate(1000 + cost.Bytes)
 	p, err := compile([]byte(source), l.r.chunk, l.r.old)
 	if err != nil {
 		return push(nil, err.Error())

@@ -27,6 +27,8 @@ type site struct {
 	line int
 	name string // of the function, for messages
 	inGo bool   // by a metamethod or a loop
+
+	discards bool // the call is a statement, so its results are garbage at once
 }
 
 // define begins the scope of a local variable.
@@ -83,6 +85,9 @@ func (r *Runtime) callBack(fn value, args []value, at *site) []value {
 		r.fail(r.top.at(), "stack overflow")
 	}
 	defer func() { r.stack -= stackOfLibrary }()
+	size := len(args) * variableBytes // the library function holds them meanwhile
+	r.allocate(size)
+	defer func() { r.bytes -= size }()
 	return r.invoke(fn, args, at)
 }
 
@@ -106,10 +111,11 @@ func (r *Runtime) invoke(v value, args []value, at *site) []value {
 	f := &frame{r: r, outer: r.top, called: at}
 	f.inGo = r.top != nil && (r.top.inGo || at == nil || at.inGo)
 	r.top = f
-	used := 0
+	used, held := 0, 0 // parts of the stack, and bytes
 	defer func() {
 		r.top = f.outer
 		r.stack -= used
+		r.bytes -= held
 	}()
 	for {
 		more := fn.proto.nesting + stackOfCall
@@ -117,6 +123,9 @@ func (r *Runtime) invoke(v value, args []value, at *site) []value {
 		if r.stack += more; r.stack > maxStack {
 			r.fail(f.outer.at(), "stack overflow")
 		}
+		size := more*stackBytes + (len(args)+fn.proto.slots)*variableBytes
+		r.allocate(size)
+		held = size
 		f.enter(fn, args)
 		if runBlock(f, fn.proto.body) != returns {
 			return nil
@@ -131,7 +140,8 @@ func (r *Runtime) invoke(v value, args []value, at *site) []value {
 			return r.invoke(v, args, at)
 		}
 		r.stack -= used
-		fn, used, f.called = next, 0, nil
+		r.bytes -= held
+		fn, used, held, f.called = next, 0, 0, nil
 	}
 }
 
@@ -172,11 +182,9 @@ type luaError struct {
 
 func (e *luaError) Error() string { return fmt.Sprint(e.v) }
 
-// These panics end a script, whatever it catches: it has taken all its steps, or is over while
-// a coroutine waits.
+// These panics end a script, whatever it catches: it is over while a coroutine waits, or was killed.
 var (
-	errSteps = errors.New("script exceeds the limit of steps: do less in one script")
-	errOver  = errors.New("script is over")
+	errOver = errors.New("script is over")
 
 	//lint:ignore ST1005 Redis's words
 	errKilled = errors.New("Script killed by user with SCRIPT KILL.")
@@ -205,49 +213,11 @@ func (r *Runtime) catch(fn func() []value) (list []value, failure *luaError) {
 			}
 			r.top = top
 			r.charge(errorSteps)
+			if message, ok := failure.v.(string); ok {
+				r.chargeExtra(len(message) / bytesPerStep)
+				r.allocate(len(message))
+			}
 		}
 	}()
 	return fn(), nil
 }
-
-// charge counts work, before it is done.
-func (r *Runtime) charge(n int) {
-	if n < 0 || n > r.next-r.steps {
-		r.pause(n)
-	}
-	r.steps += n
-}
-
-// pauseSteps is after how many steps a script looks whether it shall end: some milliseconds.
-const pauseSteps = 1 << 17
-
-// pause ends a script that would exceed its limit, or is to end.
-func (r *Runtime) pause(n int) {
-	switch {
-	case n < 0 || n > r.limit-r.steps:
-	case r.host != nil && r.host.Stop(r.isolated):
-		r.limit = 0 // it cannot go on, whatever it catches
-	default:
-		r.next = min(r.limit, r.steps+n+pauseSteps)
-		return
-	}
-	r.steps, r.next = r.limit, r.limit
-	panic(r.ending())
-}
-
-func (r *Runtime) ending() error {
-	if r.limit == 0 && r.chunk == functionChunk {
-		return errFunctionKilled
-	}
-	if r.limit == 0 {
-		return errKilled
-	}
-	return errSteps
-}
-
-// bytesPerStep is how many bytes may be read or written for a step. As strings and tables cost
-// steps by their size, the limit of steps also bounds the memory that a script takes.
-const bytesPerStep = 32
-
-// chargeBytes counts bytes that are read or written.
-func (r *Runtime) chargeBytes(n int) { r.charge(n/bytesPerStep + 1) }

@@ -17,9 +17,9 @@ const (
 	functionChunk = "user_function"
 )
 
-// maxSource is how long the text of a script may be, in bytes: compiling takes time, on every
+// MaxSource is how long the text of a script may be, in bytes: compiling takes time, on every
 // node.
-const maxSource = 1 << 20
+const MaxSource = 1 << 20
 
 // maxNesting is how deep statements and expressions may nest: they are compiled and run by
 // functions that call one another.
@@ -80,8 +80,8 @@ type local struct {
 
 // compile turns the text of a script into code. chunk is its name in messages.
 func compile(source []byte, chunk string, old bool) (p *proto, err error) {
-	if len(source) > maxSource {
-		return nil, fmt.Errorf("%s:1: script is longer than %d bytes", chunk, maxSource)
+	if len(source) > MaxSource {
+		return nil, fmt.Errorf("%s:1: script is longer than %d bytes", chunk, MaxSource)
 	}
 	defer func() {
 		if v := recover(); v != nil {
@@ -196,7 +196,7 @@ func (c *compiler) statement(s ast.Stmt) execute {
 	case *ast.LocalAssignStmt:
 		return c.localAssignment(s)
 	case *ast.FuncCallStmt:
-		_, all := c.call(s.Expr.(*ast.FuncCallExpr))
+		_, all := c.call(s.Expr.(*ast.FuncCallExpr), true)
 		return func(f *frame) outcome {
 			all(f)
 			return goOn
@@ -303,6 +303,7 @@ func (c *compiler) count(s *ast.NumberForStmt) execute {
 }
 
 func (r *Runtime) bound(line int, v value, what string) float64 {
+	r.chargeNumber(v)
 	f, ok := toNumber(v)
 	if !ok {
 		r.fail(line, "'for' "+what+" must be a number")

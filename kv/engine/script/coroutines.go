@@ -4,7 +4,7 @@ import (
 	"iter"
 )
 
-// threadSteps is what a coroutine counts: it takes some 10 KiB.
+// threadSteps is what a coroutine counts.
 const threadSteps = 200
 
 // thread is a coroutine.
@@ -19,11 +19,13 @@ type thread struct {
 	over   bool
 	outer  *thread // that has resumed it
 	runs   bool
+	values int // the most that were passed to or from it
 }
 
 func (r *Runtime) coroutines() library {
 	create := func(l *call) *thread {
 		l.charge(threadSteps)
+		r.allocate(threadBytes)
 		fn, ok := l.get(1).(*function)
 		if !ok || fn.proto == nil {
 			l.argError(1, "Lua function expected")
@@ -117,12 +119,25 @@ func (r *Runtime) resume(t *thread, args []value) ([]value, *luaError) {
 		t.runs, r.thread, r.top = false, t.outer, top
 		r.stack -= stackOfCall
 	}()
+	r.hold(t, len(args))
 	list, yielded := t.resume()
 	if yielded {
+		r.hold(t, len(list))
 		return list, nil
 	}
+	r.hold(t, len(t.result))
 	t.over = true
 	return t.result, t.failed
+}
+
+// hold counts n values that are passed to or from a coroutine, which may keep them until the
+// script ends.
+func (r *Runtime) hold(t *thread, n int) {
+	r.chargeExtra(20 + n/4)
+	if n > t.values {
+		r.allocate(2 * (n - t.values) * slotBytes)
+		t.values = n
+	}
 }
 
 // endThreads ends the coroutines that wait for ever.

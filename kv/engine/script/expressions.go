@@ -38,9 +38,13 @@ func (c *compiler) many(e ast.Expr) evaluateAll {
 	case *ast.FuncCallExpr:
 		if !e.AdjustRet {
 			c.enter(e)
-			_, all := c.call(e)
+			_, all := c.call(e, false)
 			c.depth--
-			return func(f *frame, list []value) []value { return append(list, all(f)...) }
+			return func(f *frame, list []value) []value {
+				results := all(f)
+				f.r.chargeExtra(len(results) / 4)
+				return append(list, results...)
+			}
 		}
 	case *ast.Comma3Expr:
 		if !e.AdjustRet {
@@ -89,7 +93,7 @@ func (c *compiler) expr(e ast.Expr) evaluate {
 	case *ast.FunctionExpr:
 		return c.function(e, "")
 	case *ast.FuncCallExpr:
-		one, _ := c.call(e)
+		one, _ := c.call(e, false)
 		return one
 	}
 	c.steps++
@@ -99,6 +103,7 @@ func (c *compiler) expr(e ast.Expr) evaluate {
 // argTable is the value of argExpr.
 func argTable(f *frame) value {
 	f.r.charge(len(f.varargs))
+	f.r.allocate(tableBytes + itemBytes + len(f.varargs)*slotBytes)
 	t := &table{list: slices.Clone(f.varargs)}
 	t.trim()
 	t.set("n", number(float64(len(f.varargs))))
@@ -171,6 +176,7 @@ func (c *compiler) function(e *ast.FunctionExpr, self string) evaluate {
 	p := inner.proto
 	c.steps += 1 + len(p.up)
 	return func(f *frame) value {
+		f.r.allocate(closureBytes + len(p.up)*cellBytes)
 		fn := &function{proto: p, up: make([]*cell, len(p.up))}
 		for i, u := range p.up {
 			if u.local != nil {
@@ -183,9 +189,10 @@ func (c *compiler) function(e *ast.FunctionExpr, self string) evaluate {
 	}
 }
 
-// call compiles a call: for its first value, and for all.
-func (c *compiler) call(e *ast.FuncCallExpr) (one evaluate, all func(f *frame) []value) {
+// call compiles a call: for its first value, and for all. A statement discards the values.
+func (c *compiler) call(e *ast.FuncCallExpr, discards bool) (one evaluate, all func(f *frame) []value) {
 	prepare, at := c.prepare(e)
+	at.discards = discards
 	all = func(f *frame) []value {
 		fn, args := prepare(f)
 		return f.r.callAt(f, fn, args, at)
@@ -329,14 +336,16 @@ func (c *compiler) constructor(e *ast.TableExpr) evaluate {
 		t := &table{}
 		if len(listed) > 0 {
 			t.list = list(f, make([]value, 0, len(listed)))
-			t.trim()
 		}
+		f.r.allocate(tableBytes + len(t.list)*slotBytes + len(keys)*itemBytes)
+		t.trim()
 		if len(keys) > 0 {
 			t.items = make([]item, 0, len(keys))
 		}
 		for i := range keys {
 			key, v := keys[i](f), values[i](f)
 			f.r.checkKey(line, key)
+			f.r.chargeKey(key)
 			if n, ok := key.(float64); !ok || place(n, len(listed)) == 0 { // a place in the list counts
 				t.set(key, v)
 			}

@@ -19,6 +19,7 @@ const (
 
 func format(l *call) []value {
 	layout := l.text(1)
+	l.r.allocate(len(layout))
 	var b strings.Builder
 	arg := 1
 	for layout != "" {
@@ -43,9 +44,14 @@ func format(l *call) []value {
 		if layout != "" {
 			verb, layout = layout[0], layout[1:]
 		}
+		before := b.Len()
 		d.write(l, &b, verb, arg)
+		if verb != 's' && verb != 'q' || b.Len()-before <= maxFormat { // long strings are counted before they are written
+			l.r.chargeExtra(b.Len() - before)
+			l.r.allocate(b.Len() - before)
+		}
 	}
-	l.chargeBytes(b.Len())
+	l.chargeRead(b.Len())
 	return push(b.String())
 }
 
@@ -126,7 +132,10 @@ func (d *directive) write(l *call, b *strings.Builder, verb byte, arg int) {
 		d.zero = false
 		d.pad(b, "", s)
 	case 'q':
-		quote(b, l.text(arg))
+		s := l.text(arg)
+		l.r.chargeExtra(len(s) / 4)
+		l.r.allocate(len(`\000`) * len(s))
+		quote(b, s)
 	default:
 		l.fail("invalid option '%%%s' to 'format'", cString(string([]byte{verb})))
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -110,17 +111,22 @@ func isFunctionName(s string) bool {
 type loaded struct {
 	proto     *proto
 	functions []*function // in the order of Library.Functions
+	cost      Cost        // of running the code; zero if it ran without a budget
 }
 
 // Register runs the code of a library and notes the functions that it registers. steps is how
-// many the code took; it may take no more than most.
-func (r *Runtime) Register(lib *Library, most int) (steps int, err error) {
+// many the code took; it may take no more than most. With a budget, Spent and Exceeded report
+// on the code afterwards.
+func (r *Runtime) Register(lib *Library, most int, budget Cost) (steps int, err error) {
 	of, err := r.compileLibrary(lib)
 	if err != nil {
+		r.begin(budget, most)
 		return 0, err
 	}
 	lib.Functions = nil
-	if err = r.load(lib, of, min(most, maxLoadSteps)); err == nil && len(lib.Functions) == 0 {
+	most = min(most, maxLoadSteps)
+	budget.Steps = min(budget.Steps, most)
+	if err = r.load(lib, of, budget, most); err == nil && len(lib.Functions) == 0 {
 		err = errors.New("ERR No functions registered")
 	}
 	if err != nil {
@@ -145,14 +151,14 @@ func (r *Runtime) compileLibrary(lib *Library) (*loaded, error) {
 }
 
 // load runs the code of a library. Then nothing changes what its functions share without notice.
-func (r *Runtime) load(lib *Library, of *loaded, most int) error {
-	r.begin(most)
+func (r *Runtime) load(lib *Library, of *loaded, budget Cost, most int) error {
+	r.begin(budget, most)
 	r.globals, r.chunk, r.old, r.host, r.loading = r.loadGlobals, functionChunk, false, nil, lib
 	r.registered = nil
 	_, failure := r.protected(func() []value { return r.call(&function{proto: of.proto}) })
 	of.functions, r.registered, r.loading, r.top = r.registered, nil, nil, nil
-	if failure == "ERR "+errSteps.Error() {
-		failure = "ERR FUNCTION LOAD timeout"
+	if failure == "ERR "+ErrSteps.Error() {
+		failure, r.exceeded = "ERR FUNCTION LOAD timeout", nil
 	}
 	if failure != "" {
 		of.functions = nil
@@ -161,21 +167,37 @@ func (r *Runtime) load(lib *Library, of *loaded, most int) error {
 	for _, fn := range of.functions {
 		keep(fn)
 	}
+	if r.budgeted && of.cost == (Cost{}) {
+		of.cost = r.Spent()
+		r.texts += of.cost.Bytes / codeBytes // the variables of the library stay in memory too
+	}
 	return nil
 }
 
+// reloadBudget is for running the code of a library again, which has ended within its limits before.
+var reloadBudget = Cost{Steps: 100 * maxLoadSteps, Bytes: math.MaxInt}
+
 // RunFunction runs the function of a library whose place in Library.Functions is i, and writes
 // its reply, an error reply if it fails.
-func (r *Runtime) RunFunction(lib *Library, i int, call Call, out *resp.Writer) {
+//
+// If the call has a budget, load is the cost of running the code of the library, whether or not
+// this runtime had to do so. changed reports that the next call has to run that code again.
+func (r *Runtime) RunFunction(lib *Library, i int, call Call, out *resp.Writer) (load Cost, changed bool) {
+	budgeted := call.Budget.Steps > 0
 	of, err := r.compileLibrary(lib)
-	if err == nil && of.functions == nil {
+	if err == nil && (of.functions == nil || budgeted && of.cost == Cost{}) {
 		known := *lib // its functions are registered once more
 		known.Functions = nil
-		err = r.load(&known, of, maxLoadSteps)
+		budget := Cost{}
+		if budgeted {
+			budget = reloadBudget
+		}
+		err = r.load(&known, of, budget, maxLoadSteps)
 	}
 	if err != nil {
+		r.begin(call.Budget, r.max)
 		out.Fail(err.Error())
-		return
+		return Cost{Steps: reloadBudget.Steps}, true
 	}
 	fn := of.functions[i]
 	r.globals, r.chunk, r.changed = r.functionGlobals, functionChunk, false
@@ -183,6 +205,7 @@ func (r *Runtime) RunFunction(lib *Library, i int, call Call, out *resp.Writer) 
 	if r.changed {
 		of.functions = nil
 	}
+	return of.cost, r.changed
 }
 
 // keep marks everything that a function reaches, so that a change of it is noticed.
@@ -287,6 +310,7 @@ func (r *Runtime) registerFunction(l *call) []value {
 	if slices.ContainsFunc(lib.Functions, func(f Function) bool { return f.Name == fn.Name }) {
 		r.refuse("Function already exists in the library")
 	}
+	r.allocate(itemBytes + len(fn.Name) + len(fn.Description))
 	lib.Functions = append(lib.Functions, fn)
 	r.registered = append(r.registered, callback.(*function))
 	return nil

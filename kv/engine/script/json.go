@@ -93,6 +93,7 @@ type jsonWriter struct {
 
 func (w *jsonWriter) value(v value, depth int) {
 	w.r.charge(1)
+	w.r.allocate(scalarBytes)
 	switch v := v.(type) {
 	case string:
 		w.string(string(v))
@@ -118,6 +119,7 @@ func (w *jsonWriter) value(v value, depth int) {
 }
 
 func (w *jsonWriter) number(f float64) {
+	w.r.chargeExtra(4)
 	if math.IsNaN(f) || math.IsInf(f, 0) {
 		switch w.r.jsonSettings.encodeInvalid {
 		case "null":
@@ -135,6 +137,7 @@ func (w *jsonWriter) number(f float64) {
 // arrayLength returns how long an array of the table is; 0 if it is to be an object.
 func (w *jsonWriter) arrayLength(t *table) int {
 	most, n, list := 0.0, 0, true
+	w.r.chargeTraversal(t)
 	t.each(func(key, _ value) bool {
 		f, ok := key.(float64)
 		if list = ok && f >= 1 && math.Trunc(f) == f; list {
@@ -195,8 +198,13 @@ func (w *jsonWriter) object(t *table, depth int) {
 
 func (w *jsonWriter) string(s string) {
 	w.r.chargeBytes(len(s))
+	w.r.chargeExtra(len(s) / 8)
 	w.b.WriteByte('"')
 	for _, c := range []byte(s) {
+		if c < ' ' || c == 0x7f || c == '"' || c == '\\' || c == '/' {
+			w.r.chargeExtra(2)
+			w.r.allocate(len(`\u000`))
+		}
 		switch c {
 		case '"', '\\', '/':
 			w.b.WriteByte('\\')
@@ -228,6 +236,7 @@ func (r *Runtime) decodeJSON(l *call) []value {
 	}
 	d := jsonReader{r: r, l: l, s: l.text(1)}
 	r.chargeBytes(len(d.s))
+	r.chargeExtra(len(d.s) / 8)
 	if len(d.s) > 1 && (d.s[0] == 0 || d.s[1] == 0) {
 		l.fail("JSON parser does not support UTF-16 or UTF-32")
 	}
@@ -317,11 +326,13 @@ func (d *jsonReader) value(depth int) value {
 }
 
 func (d *jsonReader) array(depth int) value {
+	d.r.allocate(tableBytes)
 	t := &table{}
 	if d.next(']') {
 		return t
 	}
 	for i := 1; ; i++ {
+		d.r.allocate(slotBytes)
 		t.set(number(float64(i)), d.value(depth))
 		if d.next(']') {
 			return t
@@ -333,11 +344,13 @@ func (d *jsonReader) array(depth int) value {
 }
 
 func (d *jsonReader) object(depth int) value {
+	d.r.allocate(tableBytes)
 	t := &table{}
 	if d.next('}') {
 		return t
 	}
 	for {
+		d.r.allocate(itemBytes)
 		if d.skip(); d.at == len(d.s) || d.s[d.at] != '"' {
 			d.expected("object key string")
 		}

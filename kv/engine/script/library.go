@@ -20,6 +20,9 @@ type call struct {
 
 // library calls a function of a library, which must not keep the call.
 func (r *Runtime) library(fn *function, args []value, at *site) []value {
+	if r.budgeted {
+		r.chargeArguments(fn, args)
+	}
 	l := r.spare
 	if r.spare = nil; l == nil {
 		l = new(call)
@@ -34,7 +37,7 @@ func (r *Runtime) library(fn *function, args []value, at *site) []value {
 // register adds functions to a table, in the order of their names: replicas must have the same.
 func register(t *table, lib library) {
 	for _, name := range slices.Sorted(maps.Keys(lib)) {
-		t.set(name, &function{native: lib[name]})
+		t.set(name, &function{native: lib[name], unscanned: unscanned[name]})
 	}
 }
 
@@ -44,6 +47,7 @@ func (l *call) top() int { return len(l.args) }
 func (l *call) get(i int) value { return pick(l.args, i-1) }
 
 func (l *call) charge(n int)      { l.r.charge(n) }
+func (l *call) chargeRead(n int)  { l.r.chargeRead(n) }
 func (l *call) chargeBytes(n int) { l.r.chargeBytes(n) }
 
 // fail raises an error. The place of the call stands before the text.
@@ -113,6 +117,7 @@ func (l *call) text(i int) string {
 
 // float returns an argument as a number.
 func (l *call) float(i int) float64 {
+	l.r.chargeNumber(l.get(i))
 	f, ok := toNumber(l.get(i))
 	if !ok {
 		l.typeError(i, "number")

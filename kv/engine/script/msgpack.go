@@ -31,6 +31,7 @@ func (r *Runtime) packMessage(l *call) []value {
 
 func (r *Runtime) appendMessage(l *call, b []byte, v value, depth int) []byte {
 	r.charge(1)
+	r.allocate(scalarBytes)
 	switch v := v.(type) {
 	case string:
 		r.chargeBytes(len(v))
@@ -97,6 +98,7 @@ func appendNumber(b []byte, f float64) []byte {
 // appendTable writes an array if the keys are 1 to n, else a map.
 func (r *Runtime) appendTable(l *call, b []byte, t *table, depth int) []byte {
 	n, list := 0, true
+	r.chargeTraversal(t)
 	t.each(func(key, _ value) bool {
 		n++
 		f, ok := key.(float64)
@@ -126,7 +128,7 @@ func (r *Runtime) unpackMessage(l *call, limit, offset int) []value {
 	if offset < 0 || limit == 0 || offset > len(s) {
 		l.fail("Start offset %d greater than input length %d.", offset, len(s))
 	}
-	r.chargeBytes(len(s) - offset)
+	r.chargeRead(len(s) - offset)
 	m := message{r: r, l: l, b: s[offset:]}
 	var list []value
 	for len(m.b) > 0 && len(list) != limit {
@@ -215,8 +217,11 @@ func (m *message) value(depth int) value {
 }
 
 func (m *message) array(n uint64, depth int) value {
+	m.r.chargeExtra(tableSteps)
+	m.r.allocate(tableBytes)
 	t := &table{}
 	for i := 1; n > 0; n-- {
+		m.r.allocate(slotBytes)
 		t.set(number(float64(i)), m.value(depth+1))
 		i++
 	}
@@ -224,8 +229,12 @@ func (m *message) array(n uint64, depth int) value {
 }
 
 func (m *message) mapping(n uint64, depth int) value {
+	m.r.chargeExtra(tableSteps)
+	m.r.allocate(tableBytes)
 	t := &table{}
 	for ; n > 0; n-- {
+		m.r.chargeExtra(tableSteps)
+		m.r.allocate(itemBytes)
 		key, v := m.value(depth+1), m.value(depth+1)
 		if f, ok := key.(float64); key == nil || ok && math.IsNaN(float64(f)) {
 			m.l.fail("table index is nil or NaN")

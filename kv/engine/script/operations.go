@@ -45,6 +45,8 @@ func (r *Runtime) wrongType(line int, what string, v value, name string) {
 
 // arithmetic is what an operator does unless both operands are numbers.
 func (r *Runtime) arithmetic(line int, op *operator, a, b value, nameA, nameB string) value {
+	r.chargeNumber(a)
+	r.chargeNumber(b)
 	x, ok := toNumber(a)
 	y, ok2 := toNumber(b)
 	if ok && ok2 {
@@ -68,6 +70,7 @@ func (r *Runtime) concat(line int, list []value, names []string) value {
 	var few [8]string
 	parts := few[:0]
 	for _, v := range list {
+		r.chargeText(v)
 		s, ok := text(v)
 		if !ok {
 			return r.concatPairs(line, list, names)
@@ -75,7 +78,10 @@ func (r *Runtime) concat(line int, list []value, names []string) value {
 		size += len(s)
 		parts = append(parts, s)
 	}
-	r.chargeBytes(size)
+	r.chargeRead(size)
+	if size > smallString {
+		r.allocate(size)
+	}
 	return strings.Join(parts, "")
 }
 
@@ -225,6 +231,9 @@ func (r *Runtime) setIndex(line int, object, key, v value, name string) {
 		t, isTable := object.(*table)
 		var h value
 		if isTable {
+			if t.meta != nil {
+				r.chargeKey(key)
+			}
 			if t.meta != nil && t.get(key) == nil {
 				h = t.meta.get("__newindex")
 			}
@@ -253,9 +262,14 @@ func (r *Runtime) rawSet(line int, t *table, key, v value) {
 	if s, ok := key.(string); ok {
 		r.compared(len(s))
 	}
-	before := len(t.items)
-	if t.set(key, v); len(t.items) > before {
+	items, listed := len(t.items), len(t.list)
+	t.set(key, v)
+	if len(t.items) > items {
 		r.charge(itemSteps)
+		r.allocate(itemBytes)
+	}
+	if len(t.list) > listed {
+		r.allocate((len(t.list) - listed) * slotBytes)
 	}
 }
 

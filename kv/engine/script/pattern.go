@@ -124,7 +124,7 @@ func (m *matcher) special(s, p int) (next, q int, ok bool) {
 
 // classEnd returns where the class that begins at p ends.
 func (m *matcher) classEnd(p int) int {
-	c := m.p[p]
+	c, start := m.p[p], p
 	p++
 	switch c {
 	case '%':
@@ -145,9 +145,17 @@ func (m *matcher) classEnd(p int) int {
 			}
 			p++
 		}
+		m.scanned(p - start)
 		return p + 1
 	}
 	return p
+}
+
+// scanned counts reading a set of n characters in the pattern.
+func (m *matcher) scanned(n int) {
+	if n > 16 {
+		m.l.r.chargeExtra(n / 16)
+	}
 }
 
 // single reports whether the character at s is of the class from p to end.
@@ -170,6 +178,7 @@ func (m *matcher) single(s, p, end int) bool {
 
 // inSet reports whether a character is in the set between the brackets at p and end.
 func (m *matcher) inSet(c byte, p, end int) bool {
+	m.scanned(end - p)
 	p++
 	want := true
 	if m.p[p] == '^' {
@@ -334,7 +343,7 @@ func (m *matcher) back(s int, digit byte) int {
 		return -1
 	}
 	text := m.s[c.start : c.start+c.length]
-	m.l.chargeBytes(len(text))
+	m.l.chargeRead(len(text))
 	if len(m.s)-s < len(text) || m.s[s:s+len(text)] != text {
 		return -1
 	}

@@ -18,6 +18,7 @@ func (r *Runtime) redis() library {
 			if !ok {
 				return push(field("err", "ERR wrong number or type of arguments"))
 			}
+			r.allocate(fieldBytes + len(text))
 			if !strings.HasPrefix(text, "-") && !strings.Contains(text, " ") {
 				text = "ERR " + text
 			}
@@ -28,6 +29,7 @@ func (r *Runtime) redis() library {
 			if !ok {
 				return push(field("err", "ERR wrong number or type of arguments"))
 			}
+			r.allocate(fieldBytes)
 			return push(field("ok", text))
 		},
 		"sha1hex":            sha1hex,
@@ -50,6 +52,7 @@ func (r *Runtime) redis() library {
 
 // aclCheck is redis.acl_check_cmd.
 func (r *Runtime) aclCheck(l *call) []value {
+	defer r.release(r.bytes)
 	args, problem := r.arguments(l)
 	yes, known := false, false
 	if problem == "" {
@@ -83,6 +86,9 @@ func (r *Runtime) refuse(problem string) {
 	panic(&luaError{field("err", "ERR "+problem), r.top.at()})
 }
 
+// fieldBytes is the memory of a table that field returns.
+const fieldBytes = tableBytes + itemBytes
+
 // field returns a table of one field.
 func field(name string, v value) *table {
 	t := &table{}
@@ -96,19 +102,30 @@ const commandSteps = 20
 // command is redis.call, which raises the errors of the command, and redis.pcall, which
 // returns them.
 func (r *Runtime) command(l *call, raise bool) []value {
+	held := r.bytes
 	args, problem := r.arguments(l)
 	var v value
 	if problem != "" {
+		r.allocate(fieldBytes)
 		v = field("err", problem)
 	} else {
-		reply, steps := r.host.Command(args, r.proto)
-		r.charge(steps)
-		r.chargeBytes(len(reply))
+		reply, cost := r.host.Command(args, r.proto)
+		r.release(held) // the cost includes what the store keeps of the words
+		r.charge(cost.Steps)
+		r.allocate(cost.Bytes)
+		held = r.bytes
+		r.chargeRead(len(reply))
+		if len(reply) > smallString {
+			r.allocate(len(reply))
+		}
 		p := replyReader{r: r, b: reply}
 		v = p.value()
 	}
 	if t, ok := v.(*table); ok && raise && t.get("err") != nil {
 		panic(&luaError{t, r.top.at()})
+	}
+	if l.at != nil && l.at.discards {
+		r.release(held)
 	}
 	return l.one(v)
 }
@@ -124,8 +141,10 @@ func (r *Runtime) arguments(l *call) (args [][]byte, problem string) {
 	for i := range args {
 		switch v := l.args[i].(type) {
 		case string:
+			r.allocate(len(v) + variableBytes)
 			args[i] = r.words.text(v)
 		case float64:
+			r.chargeText(v)
 			args[i] = []byte(formatG(v, 17))
 		default:
 			return nil, "ERR Lua redis lib command arguments must be strings or integers"
@@ -133,7 +152,7 @@ func (r *Runtime) arguments(l *call) (args [][]byte, problem string) {
 		size += len(args[i])
 	}
 	r.charge(commandSteps + n)
-	r.chargeBytes(size)
+	r.chargeRead(size)
 	return args, ""
 }
 
@@ -181,6 +200,7 @@ func (r *Runtime) reply(v value, depth int) {
 		return
 	}
 	r.charge(1)
+	r.allocate(scalarBytes)
 	switch v := v.(type) {
 	case string:
 		r.chargeBytes(len(v))
@@ -209,10 +229,12 @@ func (r *Runtime) replyTable(t *table, depth int) {
 		if r.old {
 			err = strings.TrimPrefix(err, "-")
 		}
+		r.chargeLine(err)
 		out.Fail(err)
 		return
 	}
 	if status, ok := t.get("ok").(string); ok {
+		r.chargeLine(status)
 		out.Status(lineEnds.Replace(status))
 		return
 	}
@@ -224,13 +246,13 @@ func (r *Runtime) replyTable(t *table, depth int) {
 		return
 	}
 	if m, ok := t.get("map").(*table); ok {
-		list := entries(m)
+		list := r.entries(m)
 		out.Map(len(list) / 2)
 		r.replyAll(list, depth)
 		return
 	}
 	if s, ok := t.get("set").(*table); ok {
-		list := entries(s)
+		list := r.entries(s)
 		members := make([]value, 0, len(list)/2)
 		for i := 0; i < len(list); i += 2 {
 			members = append(members, list[i])
@@ -245,10 +267,17 @@ func (r *Runtime) replyTable(t *table, depth int) {
 		if v == nil {
 			break
 		}
+		r.allocate(variableBytes)
 		list = append(list, v)
 	}
 	out.Array(len(list))
 	r.replyAll(list, depth)
+}
+
+// chargeLine counts a status or an error that becomes a reply.
+func (r *Runtime) chargeLine(text string) {
+	r.chargeExtra(len(text) / 8)
+	r.allocate(2 * len(text))
 }
 
 // lineEnds replaces what would end a reply of one line.
@@ -284,7 +313,9 @@ func (r *Runtime) replyAll(list []value, depth int) {
 }
 
 // entries returns keys and values of a table, alternating.
-func entries(t *table) (list []value) {
+func (r *Runtime) entries(t *table) (list []value) {
+	r.chargeTraversal(t)
+	r.allocate(2 * (len(t.list) + t.live) * variableBytes)
 	t.each(func(key, v value) bool {
 		list = append(list, key, v)
 		return true

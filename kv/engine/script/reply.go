@@ -40,6 +40,9 @@ func (p *replyReader) value() value {
 	}
 	kind, rest := line[0], line[1:]
 	n, _ := strconv.Atoi(rest)
+	if kind != '$' && kind != '_' && kind != '#' && kind != '*' {
+		p.r.allocate(fieldBytes)
+	}
 	switch kind {
 	case '+':
 		return field("ok", string(rest))
@@ -83,6 +86,7 @@ func (p *replyReader) value() value {
 }
 
 func (p *replyReader) list(n int) *table {
+	p.r.allocate(tableBytes + n*slotBytes)
 	t := &table{list: make([]value, 0, min(n, 1024))}
 	for i := range n {
 		t.set(number(float64(i+1)), p.value())
@@ -92,6 +96,7 @@ func (p *replyReader) list(n int) *table {
 
 // keyed returns a map, or a set whose members are keys.
 func (p *replyReader) keyed(kind byte, n int) *table {
+	p.r.allocate(tableBytes + n*itemBytes)
 	t := &table{}
 	for range n {
 		key, v := p.value(), value(true)

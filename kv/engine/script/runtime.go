@@ -10,16 +10,12 @@ import (
 	"pingd/kv/resp"
 )
 
-// MaxSteps is how many steps a script may take: an operation of Lua is one, and what a
-// library function does counts by its work. Every replica must have the same.
-const MaxSteps = 20_000_000
-
 // Host runs the commands that a script calls.
 type Host interface {
 	// Command runs a command and returns the reply in the protocol version, an error reply
-	// if it fails, and how many steps it counts beside what its words and its reply do. The
-	// slice is valid until the next call.
-	Command(args [][]byte, proto uint8) (reply []byte, steps int)
+	// if it fails, and what it costs beside its words and its reply. The slice is valid until
+	// the next call.
+	Command(args [][]byte, proto uint8) (reply []byte, cost Cost)
 	// Permits reports whether the user of the script may run a command.
 	Permits(args [][]byte) (yes, known bool)
 	// Stop is called every some steps, and reports whether the script shall end. An isolated
@@ -46,11 +42,15 @@ type Runtime struct {
 	registered []*function
 	changed    bool // something that functions of a library share
 
-	max          int // limit of each script
+	max          int  // steps of a script without a budget
+	budgeted     bool // the script has a budget
 	limit, steps int
-	next         int  // step of the next pause
-	isolated     bool // the script can neither read nor change data
-	stack        int  // how deep functions call one another, see maxStack
+	byteLimit    int
+	bytes        int
+	exceeded     error // see Exceeded
+	next         int   // step of the next pause
+	isolated     bool  // the script can neither read nor change data
+	stack        int   // how deep functions call one another, see maxStack
 	top          *frame
 	thread       *thread // that runs; nil: none, the script itself
 	threads      []*thread
@@ -75,15 +75,15 @@ type version struct {
 }
 
 // These bound what is kept of compiled scripts and libraries: how many, and the bytes of their texts.
-// Code takes some 40 times as much memory as its text.
+// Code takes codeBytes times as much memory as its text.
 const (
-	maxCompiled     = 1024
-	maxCompiledText = 4 << 20
+	MaxCompiled     = 1024
+	MaxCompiledText = 2 << 20
 )
 
 // makeRoom counts a text whose code will be kept, and drops all others if that would be too much.
 func (r *Runtime) makeRoom(size int) {
-	if len(r.compiled)+len(r.libraries) >= maxCompiled || r.texts+size > maxCompiledText {
+	if len(r.compiled)+len(r.libraries) >= MaxCompiled || r.texts+size > MaxCompiledText {
 		clear(r.compiled)
 		clear(r.libraries)
 		r.texts = 0
@@ -105,12 +105,14 @@ type Call struct {
 	Keys, Args [][]byte
 	Seed       uint64 // of math.random
 	Old        bool   // the entry of the log is below level 4
+	Budget     Cost   // the most that the script may cost; zero: the entry is below level 6
 	Host       Host
 }
 
 // Run runs a script and writes its reply, an error reply if it fails.
 func (r *Runtime) Run(call Call, out *resp.Writer) {
 	if err := r.Load(call.Sum, call.Source, call.Old); err != nil {
+		r.begin(call.Budget, r.max)
 		out.Fail(err.Error())
 		return
 	}
@@ -123,15 +125,9 @@ func (r *Runtime) Run(call Call, out *resp.Writer) {
 	r.globals.set("ARGV", nil)
 }
 
-// begin resets what counts for one run.
-func (r *Runtime) begin(limit int) {
-	r.steps, r.stack, r.top, r.thread = 0, 0, nil, nil
-	r.limit, r.next, r.isolated = limit, min(limit, pauseSteps), false
-}
-
 // run runs code and writes its first value, or its error, as the reply.
 func (r *Runtime) run(call Call, isolated bool, out *resp.Writer, code func() []value) {
-	r.begin(r.max)
+	r.begin(call.Budget, r.max)
 	r.random.seed(call.Seed)
 	r.jsonSettings = jsonDefaults
 	r.host, r.out, r.proto, r.old, r.isolated = call.Host, out, resp.RESP2, call.Old, isolated
@@ -164,7 +160,7 @@ func (r *Runtime) protected(fn func() []value) (list []value, failure string) {
 		case *luaError:
 			failure, line = uncaught(v.v), v.line
 		case error:
-			if failure = "ERR " + v.Error(); !errors.Is(v, errSteps) && !errors.Is(v, errKilled) && !errors.Is(v, errFunctionKilled) {
+			if failure = "ERR " + v.Error(); r.exceeded == nil && !errors.Is(v, errKilled) && !errors.Is(v, errFunctionKilled) {
 				failure = "ERR the script could not be run: " + v.Error()
 			}
 		default:

@@ -16,7 +16,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // fixed replies with the same to every command.
 type fixed string
 
-func (f fixed) Command([][]byte, uint8) ([]byte, int) { return []byte(f), 0 }
+func (f fixed) Command([][]byte, uint8) ([]byte, Cost) { return []byte(f), Cost{} }
 
 func (f fixed) Permits([][]byte) (yes, known bool) { return true, true }
 func (f fixed) Stop(bool) bool                     { return false }
@@ -149,7 +149,7 @@ func TestDeepNesting(t *testing.T) {
 	r := New()
 	const many = 30_000
 	for name, source := range map[string]string{
-		"large text": "return 1 --" + strings.Repeat("x", maxSource),
+		"large text": "return 1 --" + strings.Repeat("x", MaxSource),
 		"tables":     "return " + strings.Repeat("{", many) + strings.Repeat("}", many),
 		"not":        "return " + strings.Repeat("not ", many) + "1",
 		"minus":      "return " + strings.Repeat("- ", many) + "1",
@@ -293,12 +293,12 @@ func TestCompiledCodeIsBounded(t *testing.T) {
 		}
 		lib, err := ParseLibrary([]byte("#!lua name=l\nredis.register_function('f', function() end)" + text))
 		if err == nil {
-			_, err = r.Register(lib, MaxSteps)
+			_, err = r.Register(lib, MaxSteps, Cost{})
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if kept := len(r.compiled) + len(r.libraries); kept == 0 || kept*size > maxCompiledText {
+		if kept := len(r.compiled) + len(r.libraries); kept == 0 || kept*size > MaxCompiledText {
 			t.Fatalf("the code of %d texts is kept", kept)
 		}
 	}

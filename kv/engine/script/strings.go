@@ -96,6 +96,7 @@ func byteValues(l *call) []value {
 }
 
 func char(l *call) []value {
+	l.r.allocate(l.top())
 	b := make([]byte, l.top())
 	for i := range b {
 		n := l.int(i + 1)
@@ -119,6 +120,9 @@ func rep(l *call) []value {
 	return push(strings.Repeat(s, n))
 }
 
+// longNeedle is the length above which Go searches for a text byte by byte.
+const longNeedle = 32
+
 // find is string.find, or string.match if it does not reply with places.
 func find(l *call, places bool) []value {
 	s, p := l.text(1), l.text(2)
@@ -130,7 +134,10 @@ func find(l *call, places bool) []value {
 		init = len(s)
 	}
 	if places && (truth(l.get(4)) || !strings.ContainsAny(cString(p), "^$*+?.([%-")) {
-		l.chargeBytes(len(s) - init)
+		l.chargeRead(len(s) - init)
+		if len(p) > longNeedle {
+			l.r.chargeExtra((len(s) - init) / 8)
+		}
 		i := strings.Index(s[init:], p)
 		if i < 0 {
 			return push(nil)
@@ -150,9 +157,10 @@ func find(l *call, places bool) []value {
 
 func gmatch(l *call) []value {
 	s, p := l.text(1), l.text(2)
-	at := 0
+	at, p := 0, cString(p)
+	l.r.allocate(closureBytes + 2*cellBytes)
 	return push(&function{native: func(l *call) []value {
-		m := matcher{l: l, s: s, p: cString(p)}
+		m := matcher{l: l, s: s, p: p}
 		for ; at <= len(s); at++ {
 			m.captures = m.captures[:0]
 			end := m.match(at, 0)
@@ -180,6 +188,7 @@ func gsub(l *call) []value {
 		l.argError(3, "string/function/table expected")
 	}
 	limit := int(int32(l.optional(4, len(s)+1)))
+	l.r.allocate(len(s)) // for the parts that are not replaced
 	var b strings.Builder
 	m := matcher{l: l, s: s, p: cString(p)}
 	from := 0
@@ -210,7 +219,7 @@ func gsub(l *call) []value {
 	if at < len(s) {
 		b.WriteString(s[at:])
 	}
-	l.chargeBytes(b.Len())
+	l.chargeRead(b.Len())
 	return push(b.String(), float64(n))
 }
 

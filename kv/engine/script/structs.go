@@ -40,6 +40,7 @@ func (f *layout) digits(otherwise int) int {
 // next returns the next part; false at the end.
 func (f *layout) next() (part, bool) {
 	for f.format != "" {
+		f.l.r.chargeExtra(1)
 		c := f.format[0]
 		f.format = f.format[1:]
 		switch c {
@@ -94,6 +95,7 @@ func packStruct(l *call) []value {
 	var b []byte
 	arg := 2
 	for fd, ok := f.next(); ok; fd, ok = f.next() {
+		l.r.allocate(f.padding(fd, len(b)) + 1)
 		b = append(b, make([]byte, f.padding(fd, len(b)))...)
 		l.chargeBytes(fd.size)
 		switch fd.kind {
@@ -177,6 +179,7 @@ func unpackStruct(l *call) []value {
 		if fd.kind == 's' {
 			for size = 0; at+size < len(data) && data[at+size] != 0; size++ {
 			}
+			l.r.chargeExtra(size / bytesPerStep)
 			if at+size >= len(data) {
 				l.fail("unfinished string in data")
 			}
@@ -190,7 +193,7 @@ func unpackStruct(l *call) []value {
 		if size < 0 || size > len(data)-at {
 			l.argError(2, "data string too short")
 		}
-		l.chargeBytes(size)
+		l.chargeRead(size)
 		if fd.kind != 'x' {
 			list = append(list, f.value(fd, data[at:at+size]))
 		}

@@ -27,6 +27,7 @@ func tableConcat(l *call) []value {
 	from, to := int(int32(l.optional(3, 1))), int(int32(l.optional(4, len(t.list))))
 	var b strings.Builder
 	for i := from; i <= to; i++ {
+		l.r.chargeText(t.at(i))
 		s, ok := text(t.at(i))
 		if !ok {
 			l.fail("invalid value (%s) at index %d in table for 'concat'", typeName(t.at(i)), i)
@@ -62,6 +63,7 @@ func tableInsert(l *call) []value {
 		return nil
 	}
 	l.charge((n - at) / moveSteps) // all behind it move
+	l.r.allocate(slotBytes)
 	t.list = append(t.list, nil)
 	copy(t.list[at:], t.list[at-1:])
 	t.list[at-1] = v
@@ -89,6 +91,7 @@ func tableRemove(l *call) []value {
 
 func maxN(l *call) []value {
 	most := 0.0
+	l.r.chargeTraversal(l.table(1))
 	l.table(1).each(func(key, _ value) bool {
 		if n, ok := key.(float64); ok && n > most {
 			most = n
@@ -102,7 +105,9 @@ func maxN(l *call) []value {
 // forEach is the old table.foreach, which ends when the function returns something.
 func forEach(l *call) []value {
 	t, fn := l.table(1), l.function(2)
+	l.r.chargeTraversal(t)
 	for key, v, _, _ := t.next(nil); key != nil; key, v, _, _ = t.next(key) {
+		l.r.chargeKey(key)
 		if list := l.r.call(fn, key, v); pick(list, 0) != nil {
 			return list[:1]
 		}

@@ -16,6 +16,8 @@ type function struct {
 	native func(l *call) []value
 	proto  *proto
 	up     []*cell
+
+	unscanned argumentSet // of a library function
 }
 
 // cell is a local variable that functions share.

@@ -14,10 +14,8 @@ const (
 	chunkBytes    = 4 << 10
 )
 
-const (
-	listOverhead  = 128
-	chunkOverhead = 64
-)
+// listOverhead is the size of a list without its elements.
+const listOverhead = 192
 
 // owner marks the chunks that a list may change in place. It has a size, so that no two
 // have the same address.
@@ -34,8 +32,9 @@ type listChunk struct {
 // Count implements ranktree.Item.
 func (c *listChunk) Count() int { return c.n }
 
-// Size implements ranktree.Item.
-func (c *listChunk) Size() int { return chunkOverhead + len(c.b) }
+// Size implements ranktree.Item. The overhead of a chunk counts as one byte for each element, so
+// that the size of a list does not depend on where its chunks end.
+func (c *listChunk) Size() int { return len(c.b) + c.n }
 
 // offset returns where element i begins.
 func (c *listChunk) offset(i int) int {

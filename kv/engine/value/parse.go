@@ -44,11 +44,13 @@ const floatPrec = 64
 // maxFloatExp is the largest binary exponent of a long double.
 const maxFloatExp = 16384
 
+// MaxFloatText is the longest text that a long double has in Redis. It also bounds the work.
+const MaxFloatText = 5 * 1024
+
 // parseFloat reads a number for INCRBYFLOAT. inf is reported apart, because
 // big.Float's arithmetic on infinities panics.
 func parseFloat(b []byte) (f *big.Float, inf, ok bool) {
-	// The longest text a long double has in Redis, which also bounds the work.
-	if len(b) == 0 || len(b) > 5*1024 {
+	if len(b) == 0 || len(b) > MaxFloatText {
 		return nil, false, false
 	}
 	for _, c := range b {

@@ -24,8 +24,9 @@ type Stream struct {
 	MaxDeleted StreamID // greatest ID deleted by XDEL
 	Added      uint64   // number of entries ever added
 
-	chunks ranktree.Tree[*streamChunk]
-	owner  *owner // of the chunks that may grow in place
+	chunks      ranktree.Tree[*streamChunk]
+	owner       *owner // of the chunks that may grow in place
+	entryWeight int    // of all entries, see Weight
 
 	groups   []*StreamGroup // by name
 	members  int            // groups, consumers and pending entries
@@ -87,6 +88,7 @@ type streamChunk struct {
 	fields     int    // number of names
 	b          []byte
 	n          int
+	weight     int // of the entries, see Weight
 	owner      *owner
 }
 
@@ -223,6 +225,8 @@ func (v *Stream) Append(id StreamID, fields [][]byte) {
 	for _, s := range fields {
 		size += packedSize(len(s))
 	}
+	weight := streamEntryOverhead + size
+	v.entryWeight += weight
 	n := v.Len()
 	if n > 0 {
 		c, _ := v.chunks.Find(n - 1)
@@ -233,13 +237,14 @@ func (v *Stream) Append(id StreamID, fields [][]byte) {
 		if c.fits(id, size) {
 			changed.b = c.appendEntry(changed.b, id, fields)
 			changed.n++
+			changed.weight += weight
 			changed.last = id
 			v.chunks.Replace(n-1, &changed)
 			return
 		}
 		v.chunks.Replace(n-1, &changed)
 	}
-	c := &streamChunk{base: id, last: id, n: 1, owner: v.owner, fields: len(fields) / 2}
+	c := &streamChunk{base: id, last: id, n: 1, weight: weight, owner: v.owner, fields: len(fields) / 2}
 	for i := 0; i < len(fields); i += 2 {
 		c.names = AppendBytes(c.names, fields[i])
 	}
@@ -322,19 +327,28 @@ func (v *Stream) EachBack(from StreamID, fn func(*StreamEntry) bool) {
 // DeleteFirst removes the first n entries.
 func (v *Stream) DeleteFirst(n int) {
 	if n >= v.Len() {
-		v.chunks = ranktree.Tree[*streamChunk]{}
+		v.chunks, v.entryWeight = ranktree.Tree[*streamChunk]{}, 0
 		return
 	}
 	c, first := v.chunks.Find(n)
+	v.chunks.Ascend(0, func(deleted *streamChunk, at int) bool {
+		if at < first {
+			v.entryWeight -= deleted.weight
+		}
+		return at < first
+	})
 	v.chunks.Delete(0, first)
 	if n == first {
 		return
 	}
 	rest := *c
 	for ; first < n; first++ {
-		_, rest.b = c.next(rest.b)
+		var deleted StreamEntry
+		deleted, rest.b = c.next(rest.b)
 		rest.n--
+		rest.weight -= deleted.weight()
 	}
+	v.entryWeight -= c.weight - rest.weight
 	v.chunks.Replace(0, &rest)
 }
 
@@ -354,6 +368,7 @@ func (v *Stream) Delete(id StreamID) bool {
 		} else {
 			left.b = append(left.b, b[:len(b)-len(rest)]...)
 			left.n++
+			left.weight += e.weight()
 			left.last = e.ID
 		}
 		b = rest
@@ -366,5 +381,6 @@ func (v *Stream) Delete(id StreamID) bool {
 	default:
 		v.chunks.Replace(pos, &left)
 	}
+	v.entryWeight -= c.weight - left.weight
 	return true
 }

@@ -61,8 +61,11 @@ func (v *Number) AddElement(_, _ []byte) bool { return false }
 // the owner of the value may append.
 type Text struct {
 	B     []byte
-	Grown bool   // APPEND or SETRANGE made it
-	Mark  uint32 // free for the use of what holds the value
+	Grown bool // APPEND or SETRANGE made it
+
+	// These are free for the use of what holds the value.
+	Cloned, Fresh bool
+	Mark   uint32
 }
 
 // Kind implements Value.

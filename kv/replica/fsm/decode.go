@@ -37,6 +37,9 @@ func (d *Decoder) Entry(b []byte) (Entry, error) {
 	case KindMember, KindRemoveMember:
 		e.Payload = d.rest
 	case KindBatch:
+		if version >= engine.BudgetLevel {
+			e.Stamp.Budget = engine.Budget{Steps: d.amount(), Bytes: d.amount(), MaxMemory: d.amount(), Used: d.amount()}
+		}
 		n := d.count(MaxGroups)
 		for range n {
 			d.groups = append(d.groups, d.group())
@@ -249,6 +252,16 @@ func (d *Decoder) varint() int64 {
 		return 0
 	}
 	d.rest = d.rest[n:]
+	return v
+}
+
+// amount reads a number of steps or bytes.
+func (d *Decoder) amount() int64 {
+	v := d.varint()
+	if v < 0 {
+		d.fail("negative budget")
+		return 0
+	}
 	return v
 }
 

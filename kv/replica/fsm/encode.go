@@ -11,6 +11,11 @@ import (
 func AppendBatch(dst []byte, stamp engine.Stamp, n int) []byte {
 	dst = append(dst, max(1, stamp.Level), byte(KindBatch))
 	dst = appendStamp(dst, stamp)
+	if b := &stamp.Budget; stamp.Level >= engine.BudgetLevel {
+		for _, v := range [...]int64{b.Steps, b.Bytes, b.MaxMemory, b.Used} {
+			dst = binary.AppendVarint(dst, v)
+		}
+	}
 	return binary.AppendUvarint(dst, uint64(n))
 }
 

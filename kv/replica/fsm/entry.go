@@ -9,8 +9,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// Version is the newest version of entries. All versions have the same format: the
-// version is the level of the entry's commands (see spec.Level), so that a program that
+// Version is the newest version of entries. All versions have the same format, except that a batch
+// has a budget from engine.BudgetLevel on. The version is the level of the entry's commands (see spec.Level), so that a program that
 // does not know them refuses the entry instead of applying it differently. Decoder
 // accepts every version from 1. Entries are written with the lowest possible one, so
 // that earlier programs can read them.

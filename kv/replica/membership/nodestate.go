@@ -21,6 +21,7 @@ type NodeState struct {
 	Incarnation uint64        // of the node's process; 0: not reported, by an earlier version
 	Clock       int64         // its wall clock in Unix milliseconds; 0: not reported
 	Sync        time.Duration // how long a sync of its disk takes now; 0: not reported
+	Memory      int64         // bytes that its process may use; 0: not reported
 }
 
 const (
@@ -60,7 +61,8 @@ func (s *NodeState) Append(dst []byte) []byte {
 	}
 	dst = binary.AppendUvarint(dst, s.Incarnation)
 	dst = binary.AppendVarint(dst, s.Clock)
-	return binary.AppendVarint(dst, int64(s.Sync))
+	dst = binary.AppendVarint(dst, int64(s.Sync))
+	return binary.AppendVarint(dst, s.Memory)
 }
 
 // ParseNodeState decodes a state. The first version wrote only the four numbers.
@@ -88,7 +90,7 @@ func ParseNodeState(b []byte) (s NodeState, ok bool) {
 	}
 	// These are 0 if nothing is left.
 	s.Incarnation, n = binary.Uvarint(b)
-	for _, v := range []*int64{&s.Clock, (*int64)(&s.Sync)} {
+	for _, v := range []*int64{&s.Clock, (*int64)(&s.Sync), &s.Memory} {
 		if n > 0 {
 			b = b[n:]
 			*v, n = binary.Varint(b)

@@ -42,7 +42,7 @@ type Route struct {
 	Addr string // of the leader's bus; empty while there is no leader
 }
 
-// Config configures a Proposer. All fields but Now, Evict and Level are required.
+// Config configures a Proposer. All fields but Now, Evict, Level and Budget are required.
 type Config struct {
 	Name        string           // of the node
 	Incarnation uint64           // of the process: a number that none before it had
@@ -77,4 +77,7 @@ type Config struct {
 	// Level returns the highest level that the log has: once it has one, no node runs an
 	// earlier version, and all later entries are of that level. Default: 1.
 	Level func() uint8
+	// Budget returns the budget of an entry with that many bytes of commands, and whether the
+	// entry must have the level at which it applies. Default: that of the engine.
+	Budget func(size int) (budget engine.Budget, required bool)
 }

@@ -10,7 +10,8 @@ import (
 // Write appends commands to the log and their replies to out, which is unchanged after
 // an error. level is at least that of every command (see spec.Level). Groups that are
 // too large for one entry are split. local reports that this node led when it applied
-// them.
+// them. If out gets fewer replies than there are commands, the remaining commands were
+// postponed, and the caller has to write them again.
 func (pr *Proposer) Write(ctx context.Context, cmds []engine.Command, level uint8, out *engine.Replies) (local bool, err error) {
 	p := newProposal(cmds, level)
 	if len(p.body) > pr.cfg.MaxCommand && len(cmds) > 1 {
@@ -21,8 +22,8 @@ func (pr *Proposer) Write(ctx context.Context, cmds []engine.Command, level uint
 
 // writeHalves writes a group that is too large for one entry in two halves.
 func (pr *Proposer) writeHalves(ctx context.Context, cmds []engine.Command, level uint8, out *engine.Replies) (bool, error) {
-	half := len(cmds) / 2
-	if _, err := pr.Write(ctx, cmds[:half], level, out); err != nil {
+	half, before := len(cmds)/2, out.Len()
+	if _, err := pr.Write(ctx, cmds[:half], level, out); err != nil || out.Len() < before+half {
 		return false, err
 	}
 	local, err := pr.Write(ctx, cmds[half:], level, out)
@@ -63,6 +64,6 @@ func (pr *Proposer) do(ctx context.Context, p *proposal, read bool, out *engine.
 	if got.err != nil {
 		return false, got.err
 	}
-	appendRange(out, got.replies, got.from, p.n)
+	appendRange(out, got.replies, got.from, p.n-got.postponed)
 	return got.local, nil
 }

@@ -19,8 +19,9 @@ func (pr *Proposer) expire(now time.Time) time.Time {
 // expireWhileApplying is expire while this node, as the leader, waits for an entry:
 // every proposal then waits for an answer.
 func (pr *Proposer) expireWhileApplying(now time.Time) {
+	pr.noteScriptProgress(now)
 	for _, f := range pr.frames {
-		if f.proposals != nil && now.Sub(f.born) >= pr.cfg.AnswerWait {
+		if f.proposals != nil && now.Sub(pr.waitsSince(f)) >= pr.cfg.AnswerWait {
 			f.maybeApplied = true // it may be in the entry
 			f.fail(ErrNoLeader)
 			f.proposals = nil // a later answer is ignored
@@ -29,20 +30,37 @@ func (pr *Proposer) expireWhileApplying(now time.Time) {
 	pr.expireWaiting(now, pr.cfg.AnswerWait, pr.cfg.AnswerWait)
 }
 
+// noteScriptProgress records whether this node has run a long script since the last call.
+func (pr *Proposer) noteScriptProgress(now time.Time) {
+	if progress := pr.cfg.Engine.ScriptProgress(); progress != pr.scriptProgress {
+		pr.scriptProgress, pr.scriptSeen = progress, now
+	}
+}
+
+// waitsSince returns from when a frame that was sent counts as unanswered. The time of a long script
+// does not count: the script may be in the frame, and its client should get the result.
+func (pr *Proposer) waitsSince(f *frame) time.Time {
+	if pr.scriptSeen.After(f.born) {
+		return pr.scriptSeen
+	}
+	return f.born
+}
+
 // expireFrames fails frames that are too old. reads is the limit for frames of reads
 // that have not been sent.
 func (pr *Proposer) expireFrames(now time.Time, reads time.Duration) time.Time {
 	var next time.Time
 	var unanswered [2]bool // by connection, see connIndex
+	pr.noteScriptProgress(now)
 	for _, f := range pr.frames {
-		limit := pr.cfg.RouteWait
+		since, limit := f.born, pr.cfg.RouteWait
 		switch {
 		case f.inFlight:
-			limit = pr.cfg.AnswerWait
+			since, limit = pr.waitsSince(f), pr.cfg.AnswerWait
 		case f.read:
 			limit = reads
 		}
-		if end := f.born.Add(limit); end.After(now) {
+		if end := since.Add(limit); end.After(now) {
 			next = earliest(next, end)
 			continue
 		}

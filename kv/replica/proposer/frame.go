@@ -28,12 +28,13 @@ func (p *proposal) finish(o outcome) {
 	p.done <- o
 }
 
-// outcome is the result of a proposal: n replies that begin at from, or an error.
+// outcome is the result of a proposal: its replies, which begin at from, or an error.
 type outcome struct {
-	replies *engine.Replies
-	from    int
-	local   bool // applied by this node while it led
-	err     error
+	replies   *engine.Replies
+	from      int
+	postponed int  // commands at the end of the proposal that did not run, and have no reply
+	local     bool // applied by this node while it led
+	err       error
 }
 
 // bodies holds buffers for encoded commands.

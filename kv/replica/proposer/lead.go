@@ -122,6 +122,10 @@ func (pr *Proposer) nextBatch() *batch {
 	}
 	stamp := pr.nextStamp()
 	stamp.Level = pr.levelOf(b, proposals, behind)
+	budget, required := pr.cfg.Budget(size)
+	if stamp.Budget = budget; required {
+		stamp.Level = max(stamp.Level, engine.BudgetLevel)
+	}
 	b.data = fsm.AppendBatch(make([]byte, 0, size+256), stamp, groups)
 	for _, f := range b.own {
 		b.data = append(b.data, f.body...)
@@ -142,15 +146,18 @@ func (pr *Proposer) nextBatch() *batch {
 // be sent again, or else its proposals, and groups of other nodes. size is that of their commands.
 func (pr *Proposer) takeQueued() (b *batch, proposals []*proposal, size int) {
 	b = &batch{}
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	// The commands of this node come first in an entry, and could use the budget of every one.
+	yields := pr.othersFirst && len(pr.forwarded) > 0
+	pr.othersFirst = pr.othersFirst && !yields
 	for _, f := range pr.frames {
-		if !f.read && !f.inFlight && size < EntryTarget {
+		if !f.read && !f.inFlight && size < EntryTarget && !yields {
 			b.own = append(b.own, f)
 			size += len(f.body)
 		}
 	}
-	pr.mu.Lock()
-	defer pr.mu.Unlock()
-	if len(b.own) == 0 {
+	if len(b.own) == 0 && !yields {
 		proposals = pr.take(&pr.writes, math.MaxInt)
 		for _, p := range proposals {
 			size += len(p.body)
@@ -294,6 +301,7 @@ func (pr *Proposer) deliver(b *batch, outcomes []fsm.Outcome) {
 			g.reply(StatusRepliesGone, nil)
 			continue
 		}
+		pr.othersFirst = pr.othersFirst || len(b.own) > 0 && out.Replies.Applied(0) < out.Replies.Len()
 		g.reply(transport.StatusOK, fsm.AppendReplies(make([]byte, 0, len(out.Replies.Buf)+3*out.Replies.Len()+8), out.Replies))
 	}
 }

@@ -45,8 +45,12 @@ type Proposer struct {
 	pausedUntil time.Time
 	lastEntry   time.Time
 	abandoned   bool // the applier still has an abandoned entry
+	othersFirst bool // commands of another node were postponed: the next entry with such has none of this node
 	leaderCheck *time.Timer
 	readWindow  readWindow
+
+	scriptProgress uint64 // the last value of engine.Engine.ScriptProgress
+	scriptSeen time.Time // when it last changed
 
 	entries chan []byte      // to the applier
 	results chan applyResult // of capacity 1
@@ -64,7 +68,7 @@ type forwardedGroup struct {
 type Behind struct {
 	Cmds  []engine.Command
 	Level uint8 // see Write
-	// Done is called once with the replies, or with an error of Do.
+	// Done is called once with the replies, or with an error, as Write returns them. It may block.
 	Done func(out *engine.Replies, err error)
 }
 
@@ -83,6 +87,9 @@ func New(cfg Config) *Proposer {
 	}
 	if cfg.Level == nil {
 		cfg.Level = func() uint8 { return 1 }
+	}
+	if cfg.Budget == nil {
+		cfg.Budget = func(int) (engine.Budget, bool) { return cfg.Engine.Budget(), false }
 	}
 	return &Proposer{
 		cfg: cfg, wakeup: make(chan struct{}, 1),
@@ -166,7 +173,7 @@ func (pr *Proposer) propose(b *Behind) *proposal {
 		var out engine.Replies
 		got := <-p.done
 		if got.err == nil {
-			appendRange(&out, got.replies, got.from, p.n)
+			appendRange(&out, got.replies, got.from, p.n-got.postponed)
 		}
 		b.Done(&out, got.err)
 	}) {
@@ -253,8 +260,10 @@ func (pr *Proposer) handleAnswer(a answer) {
 	case a.err == nil:
 		if f.read {
 			pr.readWindow.update(f.proposals, a.replies)
+			f.resolve(a.replies, a.local)
+		} else {
+			pr.resolveWrites(f, a.replies, a.local)
 		}
-		f.resolve(a.replies, a.local)
 		f.proposals = nil
 	case a.err == errRetry:
 		pr.pausedUntil = time.Now().Add(retryInterval)

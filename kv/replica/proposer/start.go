@@ -20,6 +20,9 @@ type Request struct {
 	// Done is called once, before Start returns or later. It must neither wait nor call the
 	// Proposer.
 	Done func(*Request)
+	// Resume is called instead of Done if the commands from the given one on were postponed. It
+	// has to finish the request, and must not wait.
+	Resume func(q *Request, from int)
 
 	proposal proposal
 	pending  *atomic.Int64 // of the Proposer
@@ -98,7 +101,11 @@ func (q *Request) finish(o outcome) {
 		o.err = ErrNoLeader // a read without an answer had no effect
 	}
 	if o.err == nil {
-		appendRange(&q.Replies, o.replies, o.from, q.proposal.n)
+		appendRange(&q.Replies, o.replies, o.from, q.proposal.n-o.postponed)
+	}
+	if o.postponed > 0 {
+		q.Resume(q, q.proposal.n-o.postponed)
+		return
 	}
 	q.Finish(o.err)
 }

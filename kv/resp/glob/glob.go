@@ -1,5 +1,7 @@
 package glob
 
+import "math"
+
 // maxSteps bounds the time of one Match to about a tenth of a second.
 const maxSteps = 1 << 24
 
@@ -9,33 +11,47 @@ const maxSteps = 1 << 24
 // cost is therefore at most len(pattern) x len(s). Beyond maxSteps Match returns false, on
 // every replica alike. Unlike in Redis, several * match the empty string too.
 func Match(pattern, s []byte) bool {
+	matched, _ := MatchWithin(pattern, s, math.MaxInt)
+	return matched
+}
+
+// MatchWithin is Match that also returns how many bytes of the pattern it compared. It gives up,
+// and returns false, once these are more than limit.
+func MatchWithin(pattern, s []byte, limit int) (matched bool, compared int) {
 	p, i := 0, 0
 	star, resume := -1, 0 // where the pattern continues after the last *, and where in s
 	for steps := 0; i < len(s) && steps < maxSteps; steps++ {
+		if compared > limit {
+			return false, compared
+		}
 		if p < len(pattern) && pattern[p] == '*' {
 			for p < len(pattern) && pattern[p] == '*' {
 				p++
+				compared++
 			}
 			if p == len(pattern) {
-				return true
+				return true, compared
 			}
 			star, resume = p, i
 			continue
 		}
-		if next, ok := one(pattern, p, s[i]); ok {
+		next, ok := one(pattern, p, s[i])
+		compared += max(next-p, 1)
+		if ok {
 			p, i = next, i+1
 			continue
 		}
 		if star < 0 {
-			return false
+			return false, compared
 		}
 		resume++
 		p, i = star, resume
 	}
 	for p < len(pattern) && pattern[p] == '*' {
 		p++
+		compared++
 	}
-	return i == len(s) && p == len(pattern)
+	return i == len(s) && p == len(pattern), compared
 }
 
 // one matches a single byte against the pattern element at p, which is not *, and returns

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"strconv"
+
+	"pingd/kv/engine"
 )
 
 // aliases maps older names of settings to their current names.
@@ -83,6 +85,8 @@ var effective = map[string]rule{
 	"maxmemory-samples":       num("5", 1, maxInt),
 	"maxmemory-policy": oneOf("noeviction", "volatile-lru", "volatile-lfu", "volatile-random",
 		"volatile-ttl", "allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"),
+	"store-budget-steps":                num(strconv.Itoa(engine.DefaultSteps), engine.MinSteps, engine.MaxSteps),
+	"store-budget-memory":               mem("0", 0),
 	"maxclients":                        num("10000", 1, math.MaxUint32),
 	"timeout":                           num("0", 0, maxInt),
 	"tcp-keepalive":                     num(strconv.Itoa(DefaultKeepAlive), 0, maxInt),

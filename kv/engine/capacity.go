@@ -1,0 +1,88 @@
+package engine
+
+import (
+	"cmp"
+	"math"
+)
+
+// The limit for the data and the budget of a log entry follow from the memory of the nodes, unless
+// the operator sets them in Limit.
+const (
+	// processBytes is the memory of a node without data: code, buffers and queues.
+	processBytes = 64 << 20
+	// dataPercent is the share of the remaining memory that the data may take. The rest is for
+	// garbage, for changes during a snapshot, and for the budget.
+	dataPercent = 60
+	// freeDivisor leaves room for what a budget does not count: the garbage of a command, and the
+	// former copy of a growing buffer.
+	freeDivisor = 3
+	// ampleBytes is the largest budget that is derived, unless the data is larger. It keeps a script
+	// that has run wild from filling a large machine before it ends.
+	ampleBytes = 2 << 30
+	// minDerived is the smallest limit or budget that is derived.
+	minDerived = 16 << 20
+	// minBudgetBytes is the smallest budget, whatever is set: pingd's own scripts must run.
+	minBudgetBytes = 1 << 20
+	// noLimitBytes is more than any machine has, and small enough to add to.
+	noLimitBytes = math.MaxInt64 / 4
+)
+
+// derivedLimit returns the limit for the data of a node with the given capacity; 0: none.
+func derivedLimit(capacity int64) int64 {
+	if capacity == 0 {
+		return 0
+	}
+	return max((capacity-processBytes)/100*dataPercent, minDerived)
+}
+
+// derivedBytes returns Budget.Bytes for a node with the given capacity and data.
+func derivedBytes(capacity, used int64) int64 {
+	if capacity == 0 {
+		return noLimitBytes
+	}
+	free := capacity - processBytes - used - used/5 // used is an estimate
+	return max(min(free/freeDivisor, max(used, ampleBytes)), minDerived)
+}
+
+// SetCapacity sets how many bytes the process of the smallest node may use; 0: not known. It does
+// not wait for Apply.
+func (e *Engine) SetCapacity(bytes int64) {
+	m := &e.memory
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.capacity.Swap(bytes) != bytes || m.limit.Load() == nil {
+		m.updateLimit()
+	}
+}
+
+// Budget returns the budget for the next log entry. It does not wait for Apply.
+func (e *Engine) Budget() Budget {
+	m := &e.memory
+	l := m.limit.Load()
+	if l == nil {
+		l = &Limit{}
+	}
+	b := Budget{Steps: cmp.Or(l.BudgetSteps, DefaultSteps), MaxMemory: l.Bytes, Used: m.used.Load()}
+	b.Bytes = min(max(cmp.Or(l.BudgetBytes, derivedBytes(m.capacity.Load(), b.Used)), minBudgetBytes), noLimitBytes)
+	b.MaxMemory = min(b.MaxMemory, noLimitBytes)
+	return b
+}
+
+// readBudget returns the budget of each read. An engine that got neither a limit nor a capacity
+// serves no clients, and its reads have none.
+func (e *Engine) readBudget() Budget {
+	if e.memory.limit.Load() == nil {
+		return Budget{}
+	}
+	return e.Budget()
+}
+
+// entryGrowthFactor is how many times more memory than its length an entry of bounded commands may need.
+const entryGrowthFactor = 32
+
+// NearLimit reports whether an entry with size bytes of commands may take the data over a limit at
+// which writes are refused. Such an entry needs a budget, whatever its commands are.
+func (e *Engine) NearLimit(size int) bool {
+	l := e.memory.limit.Load()
+	return l != nil && l.Bytes > 0 && !l.evicts() && e.memory.used.Load()+entryGrowthFactor*int64(size) > l.Bytes
+}

@@ -1,0 +1,191 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"pingd/kv/engine/value"
+	"pingd/kv/resp/glob"
+	"pingd/kv/spec"
+)
+
+// This file has what commands cost. The numbers decide where a command of the log ends, so they
+// are part of the log format: changing one needs a new level. BenchmarkStep shows how long a step
+// of each command takes.
+
+// Every command costs commandSteps, its arguments, its reply, and what the store allocates for it.
+// A command whose work is not in proportion to these adds the rest by Call.charge or Call.require.
+const (
+	commandSteps  = 8
+	argumentSteps = 4
+
+	copiedPerStep  = 64 // bytes that are allocated and copied
+	scannedPerStep = 64 // bytes that are hashed or compared
+	encodedPerStep = 16 // bytes that are encoded or decoded one by one
+	replySteps     = 4  // for each string or score in a reply, beside its bytes
+
+	elementSteps = 12  // to find, add or remove an element of a large value
+	pendingSteps = 200 // to move a pending entry of a stream, which is in three trees
+	elementBytes = 96  // of an element in a result, without its name
+
+	eventBytes = 160 // of a keyspace event, without its key
+)
+
+// slowArguments has the steps for each argument of commands that need more than argumentSteps.
+var slowArguments = map[string]int{
+	"del": 8, "unlink": 8, "mset": 8, "msetex": 8, "msetnx": 8, "onceincr": 32,
+	"hdel": 12, "hmget": 12, "hmset": 8, "hset": 8, "hgetdel": 16, "hgetex": 32, "hsetex": 24, "hpersist": 24,
+	"hexpire": 32, "hexpireat": 32, "hpexpire": 32, "hpexpireat": 32,
+	"hexpiretime": 16, "hpexpiretime": 16, "hpttl": 16, "httl": 16,
+	"lpush": 8, "lpushx": 8, "rpush": 8, "rpushx": 8, "lset": 16,
+	"sadd": 12, "smismember": 12, "srem": 12,
+	"geoadd": 16, "geohash": 24, "geopos": 48, "zadd": 16, "zincrby": 16, "zmscore": 12, "zrem": 24,
+	"xack": 64, "xackdel": 128, "xclaim": 64, "xdel": 128, "xdelex": 128, "xnack": 128, "xread": 32, "xreadgroup": 32,
+	"xrange": 48, "xrevrange": 64, "xtrim": 32, "bitfield": 8, "bitfield_ro": 8,
+	"georadius": 32, "georadius_ro": 32, "georadiusbymember": 32, "georadiusbymember_ro": 32, "geosearch": 32, "geosearchstore": 32,
+}
+
+// boundedCommands need work and memory only in proportion to their arguments, and have short
+// replies. The size of a log entry limits them, so they never exceed a budget. They need no
+// savepoint in a transaction, and do not raise the level of the log: a cluster that only runs
+// them can go back to 0.2. A command that is missing here is merely treated with more care.
+var boundedCommands = []string{
+	"dbsize", "del", "exists", "expire", "expireat", "expiretime", "move", "persist", "pexpire", "pexpireat", "pexpiretime",
+	"pttl", "rename", "renamenx", "select", "touch", "ttl", "type", "unlink",
+	"decr", "decrby", "incr", "incrby", "mset", "msetex", "msetnx", "onceincr", "psetex", "set", "setex", "setnx", "strlen",
+	"hdel", "hexists", "hexpire", "hexpireat", "hincrby", "hlen", "hmset", "hpersist", "hpexpire", "hpexpireat", "hset", "hsetex", "hsetnx",
+	"llen", "lpush", "lpushx", "lset", "ltrim", "rpush", "rpushx",
+	"sadd", "scard", "sismember", "smove", "srem",
+	"geoadd", "zadd", "zcard", "zcount", "zincrby", "zrem", "zscore",
+	"xack", "xadd", "xdel", "xlen",
+	"pingd.load", "pingd.removed", "pingd.sizes", "pingd.user", "pingd.users", "pingd.version",
+}
+
+// commandCost is what is known of a command's cost before it runs.
+type commandCost struct {
+	argumentSteps  int
+	bounded        bool
+	listsFunctions bool // it copies or sorts the list of all functions
+}
+
+// commandCosts has the cost of each command at its spec.Command.Index.
+var commandCosts = func() []commandCost {
+	list := make([]commandCost, spec.Len())
+	for _, cmd := range spec.All() {
+		list[cmd.Index] = commandCost{
+			argumentSteps:  max(slowArguments[cmd.Name], argumentSteps),
+			bounded:        slices.Contains(boundedCommands, cmd.Name),
+			listsFunctions: strings.HasPrefix(cmd.Name, "function|"),
+		}
+	}
+	return list
+}()
+
+var (
+	onceCommand = spec.Named("once")
+	setCommand  = spec.Named("set")
+	xaddCommand = spec.Named("xadd")
+)
+
+// isBounded reports whether a call is one of boundedCommands, without an option that makes it
+// depend on the data. A call that is only answered with an error is bounded too.
+func isBounded(cmd *spec.Command, args [][]byte) bool {
+	if cmd == onceCommand && cmd.ArityOK(len(args)) {
+		cmd, args = spec.Find(args[3:]), args[3:]
+	}
+	switch {
+	case cmd == nil || !cmd.ArityOK(len(args)):
+		return true
+	case cmd == setCommand:
+		return len(args) == 3 || !spec.Compares(args[3:]) && !slices.ContainsFunc(args[3:], func(arg []byte) bool { return isWord(arg, "GET") })
+	case cmd == xaddCommand:
+		return !hasNewTrim(cmd, args)
+	}
+	return commandCosts[cmd.Index].bounded
+}
+
+// allBounded reports whether isBounded holds for all commands of a transaction.
+func allBounded(cmds []Command) bool {
+	for i := range cmds {
+		if cmd := &cmds[i]; cmd.Args != nil && !isBounded(cmd.Resolve(), cmd.Args) {
+			return false
+		}
+	}
+	return true
+}
+
+// chargeCall counts a command and its arguments.
+func (c *Call) chargeCall(cmd *spec.Command, args [][]byte) {
+	c.charge(commandSteps + len(args)*commandCosts[cmd.Index].argumentSteps + sizeOfArguments(args)/scannedPerStep)
+	if commandCosts[cmd.Index].listsFunctions {
+		libraries, functions := c.Store.Functions.Len()
+		c.charge((libraries + functions) * elementSteps)
+	}
+}
+
+func sizeOfArguments(args [][]byte) (size int) {
+	for _, arg := range args {
+		size += len(arg)
+	}
+	return size
+}
+
+// Bulk replies with a string, and counts it.
+func (c *Call) Bulk(b []byte) {
+	c.charge(replySteps)
+	c.Writer.Bulk(b)
+}
+
+// Double replies with a score, and counts it.
+func (c *Call) Double(f float64) {
+	c.charge(replySteps)
+	c.Writer.Double(f)
+}
+
+// requireElement is require for adding an element to a result that is being built.
+func (c *Call) requireElement(name []byte) {
+	c.require(elementSteps+len(name)/scannedPerStep, elementBytes+len(name))
+}
+
+// requireElements is require for copying up to count elements of v, of average size.
+func (c *Call) requireElements(v value.Value, count int64) {
+	if all := v.Elements(); c.meter.on() && count > 0 && all > 0 {
+		n := int(min(count, int64(all)))
+		c.require(0, n*(value.Weight(v)/all))
+	}
+}
+
+// requireSample is require for choosing up to count different elements of v at random.
+func (c *Call) requireSample(v value.Value, count int64) {
+	all := v.Elements()
+	n := int(min(count, int64(all)))
+	if n > all/3 { // all are listed first
+		n = all
+	}
+	c.requireElements(v, int64(n))
+	c.require(n*elementSteps, n*elementBytes/2)
+}
+
+// patternBytesPerStep is how many bytes of a glob pattern are compared in a step.
+const patternBytesPerStep = 8
+
+// matches is glob.Match within the budget. It must precede the command's first change.
+func (c *Call) matches(pattern, name []byte) bool {
+	if !c.meter.on() {
+		return glob.Match(pattern, name)
+	}
+	matched, compared := glob.MatchWithin(pattern, name, (c.meter.left().Steps+1)*patternBytesPerStep)
+	c.require(compared/patternBytesPerStep, 0)
+	return matched
+}
+
+// chargeFloat counts reading or writing a number of INCRBYFLOAT. With a large exponent a short
+// text stands for thousands of digits.
+func (c *Call) chargeFloat(text []byte) {
+	digits := min(len(text), value.MaxFloatText)
+	c.charge(40 + digits + digits*digits/1024)
+	if at := bytes.LastIndexAny(text[:digits], "eEpP"); at >= 0 && digits-at > len("e-99") {
+		c.charge(value.MaxFloatText * 8)
+	}
+}

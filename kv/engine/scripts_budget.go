@@ -1,0 +1,112 @@
+package engine
+
+import (
+	"errors"
+
+	"pingd/kv/engine/script"
+	"pingd/kv/resp"
+	"pingd/kv/spec"
+)
+
+// While a script runs, the interpreter counts its cost, that of its commands included. The
+// methods here keep the meter of the Call in step with that count.
+
+// beginCounting returns the budget of the script that is about to run; zero if there is none.
+func (h *scriptHost) beginCounting() script.Cost {
+	m := &h.c.meter
+	if !m.on() {
+		return script.Cost{}
+	}
+	h.c.checkBudget()
+	h.before.steps, h.before.bytes = m.steps, m.bytes
+	return m.left()
+}
+
+// updateMeter sets the meter to what the interpreter has counted.
+func (h *scriptHost) updateMeter() {
+	spent := h.c.runtime.Spent()
+	h.c.meter.steps = h.before.steps + int64(spent.Steps)
+	h.c.meter.bytes = h.before.bytes + int64(spent.Bytes)
+}
+
+// endCounting counts the script that has ended, and aborts if it has exceeded the budget.
+func (h *scriptHost) endCounting() {
+	c := h.c
+	if !c.meter.on() {
+		return
+	}
+	if c.meter.exceeded != "" { // by one of its commands
+		c.abort(c.meter.exceeded)
+	}
+	h.updateMeter()
+	c.abortIfInterpreterExceeded()
+}
+
+// abortIfInterpreterExceeded aborts if the code that the interpreter ran last exceeded its budget.
+func (c *Call) abortIfInterpreterExceeded() {
+	switch err := c.runtime.Exceeded(); {
+	case errors.Is(err, script.ErrSteps):
+		c.abort(msgScriptSteps)
+	case errors.Is(err, script.ErrMemory):
+		c.abort(msgMemory)
+	}
+}
+
+// beginCommand precedes a command of the script, and returns the size that its reply may have.
+func (h *scriptHost) beginCommand() (replyLimit int) {
+	if !h.c.meter.on() {
+		return scriptReplyMax
+	}
+	h.updateMeter()
+	return min(scriptReplyMax, h.c.meter.left().Bytes/2+1) // the interpreter copies the reply
+}
+
+// keptArguments is how many bytes of a command's arguments its events may keep in memory: the
+// interpreter allocates short arguments side by side.
+const keptArguments = 1024
+
+// endCommand returns the cost of the command that the script has just run.
+func (h *scriptHost) endCommand(cmd *spec.Command, args [][]byte) script.Cost {
+	c, m := h.c, &h.c.meter
+	if !m.on() {
+		return script.Cost{Steps: c.work * workSteps}
+	}
+	if c.TooLarge() {
+		if m.left().Bytes/2 < scriptReplyMax {
+			c.abort(msgMemory)
+		}
+		c.charge(int(m.Steps / 4)) // the command may have gone through a value of any size
+	}
+	if cmd != nil && cmd.Is(spec.Write) {
+		m.bytes += int64(min(sizeOfArguments(args), keptArguments))
+	}
+	c.settleCost()
+	spent := c.runtime.Spent()
+	return script.Cost{Steps: int(m.steps-h.before.steps) - spent.Steps, Bytes: int(m.bytes-h.before.bytes) - spent.Bytes}
+}
+
+// runFunction runs a function of a library, and counts what the library itself costs.
+func (h *scriptHost) runFunction(lib *script.Library, i int, call script.Call) {
+	c := h.c
+	first := c.chargeCompilation(lib, len(lib.Source))
+	var load script.Cost
+	changed := false
+	h.run(call, func(call script.Call, out *resp.Writer) {
+		load, changed = c.interpreter().RunFunction(lib, i, call, out)
+	})
+	if first || changed {
+		c.charge(load.Steps)
+	}
+}
+
+// registerWithinBudget is script.Runtime.Register. It must precede the command's first change.
+func (c *Call) registerWithinBudget(lib *script.Library, most int) (steps int, err error) {
+	if !c.meter.on() {
+		return c.interpreter().Register(lib, most, script.Cost{})
+	}
+	c.chargeCompilation(lib, len(lib.Source))
+	steps, err = c.interpreter().Register(lib, most, script.Cost{Steps: most, Bytes: c.meter.left().Bytes})
+	c.abortIfInterpreterExceeded()
+	c.require(steps, c.runtime.Spent().Bytes)
+	return steps, err
+}

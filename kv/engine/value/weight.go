@@ -1,0 +1,45 @@
+package value
+
+// Weight returns the approximate size of v in bytes, as the budget of a log entry counts it.
+//
+// Size follows the layout in memory, which may depend on how a value was built: a replica that
+// loaded the value from a snapshot can report another size than one that applied the commands.
+// Weight depends only on the contents, so all replicas stop a command at the same point.
+//
+// The results are part of the log format. Changing one needs a new level.
+func Weight(v Value) int {
+	switch v := v.(type) {
+	case *Hash:
+		weight := v.Size() - v.ends.size()
+		if v.ends != nil {
+			weight += v.ends.names + manyOverhead*v.ends.len()
+		}
+		return weight
+	case *Set:
+		if v.width > 0 {
+			return setOverhead + 8*v.Len()
+		}
+	case *Stream:
+		return v.Size() - v.chunks.Size() + v.entryWeight
+	}
+	return v.Size()
+}
+
+// CloneWeight returns about how many bytes Clone allocates for v at once, beside the parts
+// that are copied when they change. Like Weight, it is the same on every replica.
+func CloneWeight(v Value) int {
+	weight := Weight(v) / 4096 // the directory of a large table
+	if stream, ok := v.(*Stream); ok {
+		for _, g := range stream.groups {
+			weight += groupOverhead + consumerOverhead*len(g.consumers)
+		}
+	}
+	return weight
+}
+
+// streamEntryOverhead is the weight of a stream entry without its fields.
+const streamEntryOverhead = 8
+
+// weight returns the weight of the entry. It includes the field names, although a chunk stores
+// equal names only once, because chunk boundaries differ between replicas.
+func (e *StreamEntry) weight() int { return streamEntryOverhead + len(e.names) + len(e.b) }

@@ -1,0 +1,78 @@
+package proposer
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"pingd/kv/engine"
+)
+
+// countingLoop returns a script of about that many steps, which then increments the key k.
+func countingLoop(steps int) engine.Command {
+	source := fmt.Sprintf("local s = string.rep('x', 32000) for i = 1, %d do s:find('y', 1, true) end return redis.call('incr', 'k')", steps/1000)
+	return engine.Command{Proto: 2, Args: [][]byte{[]byte("EVAL"), []byte(source), []byte("0")}}
+}
+
+// startWithBudgets starts a leader whose entries have budgets, and a follower. Each value that is
+// sent to the channel lets the leader apply one entry; closing it lets all through.
+func startWithBudgets(t *testing.T) (leader, follower *node, gate chan struct{}) {
+	l := newLog()
+	leader, follower, gate = start(t, l, "a"), start(t, l, "b"), make(chan struct{})
+	synctest.Wait()
+	leader.proposer.cfg.Level = func() uint8 { return engine.BudgetLevel }
+	leader.set(func() {
+		leader.route, leader.settled = Route{Self: true, Name: "a"}, true
+		leader.apply = func(data []byte) (any, error) { <-gate; return l.apply(data), nil }
+	})
+	follower.set(func() { follower.route, follower.dial = Route{Name: "a", Addr: "a:1"}, leader.dial })
+	return leader, follower, gate
+}
+
+func TestClientsTakeTurnsWithSlowScripts(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		leader, follower, gate := startWithBudgets(t)
+		slow := countingLoop(engine.DefaultSteps / 8) // more than the share of an entry
+		submit := func(n *node, cmds ...engine.Command) *call {
+			defer synctest.Wait()
+			return n.do(t.Context(), false, cmds...)
+		}
+		submit(leader, incr("other")) // holds up the entry with the following commands
+		pipeline, second, third := submit(leader, slow, slow), submit(leader, slow), submit(leader, slow)
+		forwarded := submit(follower, incr("k"))
+		for range 5 {
+			gate <- struct{}{}
+			synctest.Wait()
+		}
+		close(gate)
+		pipeline.want(t, ":1") // its caller has to write the second script again
+		second.want(t, ":2")
+		forwarded.want(t, ":3")
+		third.want(t, ":4")
+	})
+}
+
+func TestClientWaitsForItsLongScript(t *testing.T) {
+	for _, forwards := range []bool{false, true} {
+		bubble(t, func(t *testing.T) {
+			n, follower, gate := startWithBudgets(t)
+			if forwards {
+				n = follower
+			}
+			defer close(gate)
+			c := n.do(t.Context(), false, incr("k"))
+			for range 5 { // as if the entry ran for 40 s
+				stamp := engine.Stamp{Budget: n.log.engine.Budget()}
+				n.log.engine.Apply(stamp, []engine.Command{countingLoop(11_000_000)}, &engine.Replies{})
+				advance(8 * time.Second)
+				c.want(t, "(pending)")
+			}
+			advance(21 * time.Second) // without any progress
+			if !strings.HasPrefix(c.reply(), "UNCERTAIN") {
+				t.Errorf("got %q", c.reply())
+			}
+		})
+	}
+}
