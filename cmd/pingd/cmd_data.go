@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"pingd/cmd/pingd/config"
 	"pingd/cmd/pingd/datacmd"
@@ -87,11 +88,18 @@ func (c *restoreCmd) Run(ctx context.Context, e *env) error {
 }
 
 type recoverCmd struct {
-	Confirm string `name:"confirm" placeholder:"NAME" help:"Confirm with the name of this node, as in --name. Without it, only show the state of the node."`
+	Confirm string `name:"confirm" placeholder:"NAME" help:"Confirm with the name of this node, as in --name. Without it, only show the state of the node and what would be dropped."`
+
+	Until string   `name:"until" placeholder:"INDEX|TIME" help:"Drop the log entry with this index and all later entries, or all entries from this time on: 14:03, \"2026-03-01 14:03:20\" (local time), 2026-03-01T13:03:20Z, or 10m for ten minutes ago."`
+	Skip  []string `name:"skip" placeholder:"INDEX[:N]" help:"Drop the log entry with this index, or only its Nth command, and keep the later entries. Repeatable."`
+	List  bool     `name:"list" help:"Only print every command that would be dropped, with its values."`
 }
 
 // Problems implements config.Checker.
 func (c *recoverCmd) Problems(o config.Options) []config.Problem {
+	if _, problems := c.drop(); problems != nil {
+		return problems
+	}
 	name := nodeName(o)
 	if c.Confirm == "" || c.Confirm == name {
 		return nil
@@ -99,6 +107,34 @@ func (c *recoverCmd) Problems(o config.Options) []config.Problem {
 	return []config.Problem{{
 		Where: "--confirm=" + c.Confirm, Rule: "is not the name of this node, " + name, Hint: "pingd recover, without --confirm, shows what to type",
 	}}
+}
+
+// drop parses --until and --skip.
+func (c *recoverCmd) drop() (drop replica.Drop, problems []config.Problem) {
+	if c.Until != "" {
+		var err error
+		if drop.Until, drop.UntilTime, err = datacmd.ParseUntil(c.Until, time.Now()); err != nil {
+			problems = append(problems, config.Problem{
+				Where: "--until=" + c.Until, Rule: err.Error(), Hint: "--until=1234, --until=14:03 or --until=2026-03-01T14:03:20+01:00",
+			})
+		}
+	}
+	for _, text := range c.Skip {
+		ref, err := datacmd.ParseSkip(text)
+		if err != nil {
+			problems = append(problems, config.Problem{
+				Where: "--skip=" + text, Rule: err.Error(), Hint: "--skip=1234 drops entry 1234, and --skip=1234:2 only its second command",
+			})
+		}
+		drop.Skip = append(drop.Skip, ref)
+	}
+	switch {
+	case c.List && c.Confirm != "":
+		problems = append(problems, config.Problem{Where: "--list", Rule: "excludes --confirm", Hint: "--confirm writes the same list to a file"})
+	case c.List && c.Until == "" && len(c.Skip) == 0:
+		problems = append(problems, config.Problem{Where: "--list", Rule: "needs --until or --skip", Hint: "pingd recover --list --until=10m lists the last ten minutes"})
+	}
+	return drop, problems
 }
 
 // nodeName returns --name, or else the name that the data directory has.
@@ -112,7 +148,8 @@ func nodeName(o config.Options) string {
 // Run makes a stopped node a cluster of its own.
 func (c *recoverCmd) Run(ctx context.Context, e *env) error {
 	log, _ := newLogger(e.msg, e.Options)
-	recovery := datacmd.Recover{Dir: e.Data, Name: nodeName(e.Options), Confirmed: c.Confirm != "", Log: log}
+	drop, _ := c.drop() // checked by Problems
+	recovery := datacmd.Recover{Dir: e.Data, Name: nodeName(e.Options), Drop: drop, List: c.List, Confirmed: c.Confirm != "", Log: log}
 	return recovery.Run(ctx, e.streams())
 }
 

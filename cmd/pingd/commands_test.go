@@ -40,7 +40,7 @@ func TestCommandLines(t *testing.T) {
 		"restore --merge --dry-run -":            &restoreCmd{datacmd.Restore{File: "-", Merge: true, DryRun: true}},
 		"restore --replace --skip-unsupported b": &restoreCmd{datacmd.Restore{File: "b", Replace: true, SkipUnsupported: true}},
 		"recover":                                &recoverCmd{},
-		"recover --confirm=n1":                   &recoverCmd{"n1"},
+		"recover --confirm=n1":                   &recoverCmd{Confirm: "n1"},
 		"check d":                                &checkCmd{"d"},
 		"completion zsh":                         &completionCmd{"zsh"},
 	} {
