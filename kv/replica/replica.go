@@ -68,6 +68,7 @@ type Replica struct {
 	stops      atomic.Bool            // see HandOver
 	stranded   atomic.Bool            // see AwaitStranded
 	shorten    atomic.Bool            // see ShortenLog
+	retainLog  atomic.Bool            // see retainingLog
 
 	// Set by Run: ctx ends when the node stops working. That is after Run's own context
 	// has ended, because the node first hands its leadership over.

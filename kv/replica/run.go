@@ -172,6 +172,8 @@ func (r *Replica) snapshotAfter() int64 {
 
 func (r *Replica) snapshot(grown, entries int64) error {
 	began := time.Now()
+	r.retainLog.Store(true)
+	defer r.retainLog.Store(false)
 	if err := r.takeSnapshot(max(uint64(entries), r.cfg.MinTrailing)); err != nil {
 		return err
 	}

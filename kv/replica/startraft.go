@@ -50,7 +50,7 @@ func (r *Replica) startRaft() error {
 		return errors.Join(err, trans.Close())
 	}
 	r.store.Logs.Overlap = r.syncsBesideOthers
-	recent, err := raft.NewLogCache(recentEntries, r.store.Logs)
+	recent, err := raft.NewLogCache(recentEntries, retainingLog{r.store.Logs, r.store.Snapshots, &r.retainLog})
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
