@@ -85,7 +85,8 @@ func (m *Manager) findMoved(ctx context.Context) {
 		return
 	}
 	if servers := m.Servers(); len(servers) == 1 && string(servers[0].ID) == m.cfg.Self.Name {
-		m.cfg.Fail(fmt.Errorf("data directory %q belongs to a cluster of its own, %s: %w, %s\nhint: to join that one, give an empty --data directory; to keep this data, start without --join",
+		m.cfg.Fail(fmt.Errorf("data directory %q belongs to a cluster of its own, %s: %w, %s\nhint: to join that one, give an empty --data directory; to keep this data, start without --join\n"+
+			"hint: after pingd recover on this node, keep its data: stop the other nodes and move their data directories away",
 			m.cfg.Dir, own, ErrOtherCluster, other))
 		return
 	}
