@@ -184,7 +184,7 @@ type Status struct {
 // Status returns the present status, a value of type Status.
 func (n *Node) Status() any {
 	redis, _ := n.server.Status().(server.Status)
-	return Status{Raft: n.replica.Status(), Redis: redis, Data: n.replica.Engine().Stats()}
+	return Status{Raft: n.replica.Status(), Redis: redis, Data: n.replica.Engine().RecentStats()}
 }
 
 // Errors of Ready.
@@ -194,10 +194,12 @@ var (
 )
 
 // Ready returns nil when the node can serve commands, itself or through the leader, and
-// knows the other members. Otherwise its error is ErrApplying, or ErrNoLeader with the nodes
-// that do not answer.
+// knows the other members. Otherwise its error is a *replica.StuckEntry, ErrApplying, or
+// ErrNoLeader with the nodes that do not answer.
 func (n *Node) Ready() error {
 	switch st := n.replica.Status(); {
+	case st.Stuck != nil:
+		return st.Stuck
 	case st.Leader == "":
 		return noLeader(st)
 	case !st.Ready:
@@ -253,7 +255,7 @@ func (n *Node) Run(ctx context.Context) error {
 		defer stopReplica()
 		return n.server.Run(serverCtx)
 	})
-	return g.Wait()
+	return n.waitUnlessStuck(ctx, g.Wait)
 }
 
 // Close releases what New opened, for a node that never ran.

@@ -17,6 +17,7 @@ import (
 	"pingd/cmd/pingd/config"
 	"pingd/cmd/pingd/top"
 	"pingd/kv/client"
+	"pingd/kv/replica"
 	"pingd/monitor/cluster"
 )
 
@@ -68,6 +69,8 @@ type clusterStatus struct {
 	Leader  string   `json:"leader"`
 	Term    uint64   `json:"term"`
 	Members []member `json:"members"`
+
+	Stuck *replica.StuckEntry `json:"stuck,omitempty"` // of the answering node
 
 	Node json.RawMessage `json:"node"` // the whole status of the answering node
 }
@@ -214,6 +217,8 @@ func (c *statusCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) error
 	switch {
 	case err != nil:
 		return err
+	case st.Stuck != nil:
+		return fmt.Errorf("the node that answered is %w\nhint: its log shows the commands of the entry, and how to get past it", st.Stuck)
 	case st.Leader == "":
 		return noLeader(members)
 	}
@@ -241,6 +246,9 @@ func (st clusterStatus) table(w io.Writer) error {
 	}
 	if json.Unmarshal(st.Node, &node) == nil && node.Busy {
 		fmt.Fprintf(w, "%s runs on a busy machine: a silent leader is replaced after %.1fs\n", node.Name, node.Timeout)
+	}
+	if st.Stuck != nil {
+		fmt.Fprintf(w, "%s is %v\n", node.Name, st.Stuck)
 	}
 	if node.Refuses != "" {
 		fmt.Fprintf(w, "%s answers writes with an error: %s\n", node.Name, node.Refuses)

@@ -271,10 +271,14 @@ func newServiceNotifier(started []role, log *slog.Logger) *serviceNotifier {
 			}
 			return all
 		},
-		check: func() {
+		check: func() (err error) {
 			for _, r := range started {
 				r.Status()
+				if r, ok := r.(interface{ Live() error }); ok {
+					err = errors.Join(err, r.Live())
+				}
 			}
+			return err
 		},
 		log: log,
 	}

@@ -15,7 +15,7 @@ import (
 //	READY=1       once every role can serve, or after readyWait at the latest: the
 //	              first of three stores is not ready before a second one runs
 //	STATUS=...    in words, whenever it changes; "systemctl status" shows it
-//	WATCHDOG=1    at half of WATCHDOG_USEC, as long as the status check returns
+//	WATCHDOG=1    at half of WATCHDOG_USEC, as long as the status check succeeds
 //	STOPPING=1    when the stop begins
 //
 // Without these variables it does nothing.
@@ -23,8 +23,8 @@ type serviceNotifier struct {
 	// reasons returns why the process cannot serve yet; none when it can.
 	reasons func() []string
 	// check returns once every role has answered a request for its status. It may block
-	// for as long as a role is stuck.
-	check     func()
+	// for as long as a role hangs, and returns an error if a role needs a restart.
+	check     func() error
 	readyWait time.Duration // longest time before READY=1 (default 15s)
 	log       *slog.Logger
 
@@ -100,7 +100,7 @@ func (s *serviceNotifier) reportStatus(ctx context.Context) {
 	}
 }
 
-// feedWatchdog sends WATCHDOG=1, if a watchdog is set, as long as the status check returns
+// feedWatchdog sends WATCHDOG=1, if a watchdog is set, as long as the status check succeeds
 // in time.
 func (s *serviceNotifier) feedWatchdog(ctx context.Context) {
 	limit, err := daemon.SdWatchdogEnabled(false)
@@ -112,13 +112,10 @@ func (s *serviceNotifier) feedWatchdog(ctx context.Context) {
 	}
 	tick := time.NewTicker(limit / 2)
 	defer tick.Stop()
-	// The check of a role that is stuck never returns: its goroutine is left behind, and
+	// The check of a role that hangs never returns: its goroutine is left behind, and
 	// the service manager kills the process.
-	answers := make(chan struct{}, 1)
-	check := func() {
-		s.check()
-		answers <- struct{}{}
-	}
+	answers := make(chan error, 1)
+	check := func() { answers <- s.check() }
 	go check()
 	for {
 		select {
@@ -127,8 +124,12 @@ func (s *serviceNotifier) feedWatchdog(ctx context.Context) {
 		case <-tick.C:
 		}
 		select {
-		case <-answers:
-			s.notify(daemon.SdNotifyWatchdog)
+		case err := <-answers:
+			if err == nil {
+				s.notify(daemon.SdNotifyWatchdog)
+			} else {
+				s.log.Error("status check failed; skipping the systemd watchdog ping", "err", err)
+			}
 			go check()
 		default:
 			s.log.Error("status check timed out; skipping the systemd watchdog ping", "waited", limit/2)

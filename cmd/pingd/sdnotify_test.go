@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"path/filepath"
@@ -126,7 +127,7 @@ func TestWatchdogIsFedWhileTheStatusCheckReturns(t *testing.T) {
 	stuck, asked := make(chan struct{}), make(chan struct{}, 1)
 	var mu sync.Mutex
 	block := false
-	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: (&reasons{}).get, check: func() {
+	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: (&reasons{}).get, check: func() error {
 		mu.Lock()
 		wait := block
 		mu.Unlock()
@@ -137,6 +138,7 @@ func TestWatchdogIsFedWhileTheStatusCheckReturns(t *testing.T) {
 			}
 			<-stuck
 		}
+		return nil
 	}})
 	for range 3 {
 		m.until("WATCHDOG=1")
@@ -160,12 +162,34 @@ func TestWatchdogIsFedWhileTheStatusCheckReturns(t *testing.T) {
 	m.until("WATCHDOG=1")
 }
 
+func TestWatchdogIsNotFedAfterAFailedCheck(t *testing.T) {
+	m := newServiceManager(t)
+	t.Setenv("WATCHDOG_USEC", "2000")
+	results := make(chan error)
+	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: (&reasons{}).get, check: func() error { return <-results }})
+	defer close(results)
+	// Each result is handled before the next check begins.
+	for _, result := range []error{errors.New("locked"), nil, errors.New("locked"), errors.New("locked")} {
+		results <- result
+	}
+	notifyStopping()
+	pings := 0
+	for got := m.next(); got[0] != "STOPPING=1"; got = m.next() {
+		if got[0] == "WATCHDOG=1" {
+			pings++
+		}
+	}
+	if pings != 1 {
+		t.Errorf("%d pings after one successful check", pings)
+	}
+}
+
 func TestWatchdogOfAnotherProcess(t *testing.T) {
 	for _, env := range [][2]string{{"20000", "1"}, {"x", ""}, {"0", ""}, {"", ""}} {
 		newServiceManager(t)
 		t.Setenv("WATCHDOG_USEC", env[0])
 		t.Setenv("WATCHDOG_PID", env[1])
-		s := &serviceNotifier{check: func() { t.Error("asked") }, log: slog.New(slog.DiscardHandler)}
+		s := &serviceNotifier{check: func() error { t.Error("asked"); return nil }, log: slog.New(slog.DiscardHandler)}
 		s.feedWatchdog(t.Context()) // returns at once
 	}
 }

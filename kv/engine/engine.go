@@ -51,7 +51,9 @@ type Engine struct {
 
 	libraries, libraryFunctions atomic.Int64 // see Functions
 
-	progress atomic.Uint64 // see ScriptProgress
+	recent       statsCache    // see RecentStats
+	waitsForRead atomic.Bool   // see WaitsForRead
+	progress     atomic.Uint64 // see ScriptProgress
 
 	entry entryMeter // of the current Apply
 	write any        // *Call, reused by Apply
@@ -97,7 +99,9 @@ type counts struct{ users, source uint64 }
 
 // begin locks the store for apply.
 func (e *Engine) begin() counts {
+	e.waitsForRead.Store(true)
 	e.store.Lock()
+	e.waitsForRead.Store(false)
 	e.entry.reset()
 	return counts{e.store.Users.Version, e.store.Source.Version}
 }

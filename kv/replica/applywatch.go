@@ -47,6 +47,8 @@ func (s *StuckEntry) Error() string {
 type applyWatch struct {
 	fsm.StateMachine
 	marker *applyMarker
+	// suspect is the index of an entry that is likely to crash or hang the node again; 0: none.
+	suspect uint64
 	// waitsForRead reports whether the current entry is waiting for the engine's lock.
 	waitsForRead func() bool
 	// onStuck is called when an entry becomes stuck, and then every stuckLogInterval.
@@ -114,8 +116,12 @@ func (w *applyWatch) run(ctx context.Context) {
 func (r *Replica) watchApply(m fsm.StateMachine) *applyWatch {
 	path := filepath.Join(r.cfg.Dir, NodeMarkerFile)
 	var earlier Interruption
+	var likely uint64
 	if suspect := findSuspect(r.store, path); suspect != nil {
 		earlier = suspect.Interruption
+		if suspect.Likely() {
+			likely = suspect.Index
+		}
 		r.logSuspect(suspect)
 	}
 	marker, err := openApplyMarker(path, earlier)
@@ -126,7 +132,7 @@ func (r *Replica) watchApply(m fsm.StateMachine) *applyWatch {
 	// From now on the node's own marker is the newer one.
 	_ = os.Remove(filepath.Join(r.cfg.Dir, RecoverMarkerFile))
 	w := &applyWatch{
-		StateMachine: m, marker: marker, waitsForRead: func() bool { return false }, onStuck: r.logStuck,
+		StateMachine: m, marker: marker, suspect: likely, waitsForRead: r.engine.WaitsForRead, onStuck: r.logStuck,
 		onResumed: func(s StuckEntry) {
 			r.log.Info("applied the log entry that was stuck", "index", s.Index, "seconds", s.Seconds)
 		},
@@ -135,6 +141,14 @@ func (r *Replica) watchApply(m fsm.StateMachine) *applyWatch {
 		marker.close()
 	}
 	return w
+}
+
+// Stuck returns the log entry in which this node is stuck, or nil.
+func (r *Replica) Stuck() *StuckEntry {
+	if r.raftNode() == nil {
+		return nil
+	}
+	return r.applyWatch.stuckEntry()
 }
 
 func (r *Replica) logSuspect(s *Suspect) {

@@ -46,11 +46,13 @@ var (
 	freeDesc    = desc("disk_free_bytes", "Free space on the disk of the data; -1 if unknown.")
 	refusesDesc = desc("refuses_writes", "Whether this node, as leader, takes no writes for lack of space.")
 	hangsDesc   = desc("disk_hangs", "Whether a write to the log does not return.")
+	stuckDesc   = desc("apply_stuck_seconds", "How long this node has been applying one log entry; 0 below 10 seconds.")
 	snapAtDesc  = desc("snapshot_index", "Log index of the last snapshot.")
 	raftStates  = []raft.RaftState{raft.Follower, raft.Candidate, raft.Leader, raft.Shutdown}
 	descs       = []*prometheus.Desc{
 		stateDesc, leaderDesc, changesDesc, termDesc, commitDesc, appliedDesc, contactDesc,
 		lagDesc, aliveDesc, votersDesc, gapDesc, timeoutDesc, logDesc, snapDesc, snapAtDesc, freeDesc, refusesDesc, hangsDesc,
+		stuckDesc,
 	}
 )
 
@@ -156,6 +158,11 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	gauge(freeDesc, float64(s.DiskFree))
 	gauge(refusesDesc, boolValue(s.Refuses != ""))
 	gauge(hangsDesc, boolValue(s.DiskHangs))
+	stuck := 0.0
+	if s.Stuck != nil {
+		stuck = s.Stuck.Seconds
+	}
+	gauge(stuckDesc, stuck)
 	for _, p := range s.Members {
 		if p.Name != s.Name {
 			gauge(lagDesc, float64(p.LagEntries), p.Name)

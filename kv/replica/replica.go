@@ -59,6 +59,7 @@ type Replica struct {
 
 	raft          atomic.Pointer[raft.Raft] // nil before the node belongs to a cluster
 	raftTransport *transport.RaftTransport  // set before raft
+	applyWatch    *applyWatch               // set before raft
 	raftEnded     chan struct{}             // closed when Raft has stopped
 
 	refusal    atomic.Pointer[string] // why writes that may grow the data are refused; nil: they are not

@@ -54,12 +54,13 @@ func (r *Replica) startRaft() error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
-	watch := r.watchApply(r.cfg.Observe(r.fsm))
-	node, err := raft.NewRaft(conf, fsm.AfterSync(watch, r.store.Logs.Await), recent, r.store.Stable(), r.store.Snapshots, trans)
+	r.applyWatch = r.watchApply(r.cfg.Observe(r.fsm))
+	node, err := raft.NewRaft(conf, fsm.AfterSync(r.applyWatch, r.store.Logs.Await), recent, r.store.Stable(), r.store.Snapshots, trans)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
 	r.store.Logs.Started()
+	r.engine.RecentStats() // if the replay hangs, the status shows the data of the snapshot
 	events := make(chan raft.Observation, 64)
 	node.RegisterObserver(raft.NewObserver(events, false, nil))
 	if err := r.rest(node, false); err != nil {

@@ -41,6 +41,8 @@ type Status struct {
 	DiskFree   int64    `json:"disk_free_bytes"` // -1: unknown
 	DiskHangs  bool     `json:"disk_hangs,omitempty"`
 	Refuses    string   `json:"refuses_writes,omitempty"` // why, if this node leads and refuses writes
+
+	Stuck *StuckEntry `json:"stuck,omitempty"` // the log entry that takes too long; nil: none
 }
 
 // Times is a distribution of durations. Bounds are upper bounds in seconds, ascending.
@@ -79,6 +81,9 @@ func (r *Replica) Status() Status {
 	s.State = stateName(node.State().String())
 	s.Term, s.LastIndex, s.Commit, s.Applied = st.Term, st.Last, st.Commit, st.Applied
 	s.Leader, s.Ready = to.Name, (to.Self || to.Addr != "") && r.caughtUp()
+	if s.Stuck = r.Stuck(); s.Stuck != nil || s.Applied < r.applyWatch.suspect {
+		s.Ready = false
+	}
 	s.Members, s.Voters = r.Members(), r.voters()
 	for _, m := range s.Members {
 		s.Voter = s.Voter || m.Name == s.Name && m.Voter

@@ -72,7 +72,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	tracked := s.tracking.Counts()
 	gauge(descTracking, int64(tracked.Clients))
 	gauge(descTracked, int64(tracked.Keys))
-	st := s.cfg.Store.Engine().Stats()
+	st := s.cfg.Store.Engine().RecentStats()
 	keys, expires := totals(st)
 	gauge(descKeys, int64(keys))
 	gauge(descExpires, int64(expires))

@@ -1,0 +1,48 @@
+package kv
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// Live returns an error if the node is stuck in a way that a restart cures: a read keeps the
+// data locked, so that no log entry can be applied.
+//
+// A node that is stuck within an entry is live. After a restart it would apply the same entry
+// from its beginning, so a watchdog would keep a long entry from ever finishing.
+func (n *Node) Live() error {
+	if stuck := n.replica.Stuck(); stuck != nil && stuck.Waiting {
+		return stuck
+	}
+	return nil
+}
+
+// stuckPoll is how often a stopping node checks whether it is stuck.
+const stuckPoll = 250 * time.Millisecond
+
+// waitUnlessStuck returns the result of wait. Once ctx has ended, it gives up if the node is
+// stuck in a log entry. An entry cannot be interrupted, and the parts of the node wait for
+// the engine's lock, so they would never stop. They are left to end with the process, which
+// is as safe as a kill.
+func (n *Node) waitUnlessStuck(ctx context.Context, wait func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- wait() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+	}
+	tick := time.NewTicker(stuckPoll)
+	defer tick.Stop()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-tick.C:
+			if stuck := n.replica.Stuck(); stuck != nil {
+				return fmt.Errorf("%w; the next start applies the entry again", stuck)
+			}
+		}
+	}
+}
