@@ -47,6 +47,14 @@ func (n *notices) until(line string) {
 	}
 }
 
+// discard drops the messages that have arrived.
+func (n *notices) discard() {
+	b := make([]byte, 4096)
+	for err := error(nil); err == nil; _, err = n.conn.Read(b) {
+		_ = n.conn.SetReadDeadline(time.Now().Add(time.Millisecond))
+	}
+}
+
 // systemd starts dependent services when the stack is ready, and restarts a process that hangs:
 // it is notified of start, stop and watchdog pings, which a frozen process does not send.
 func TestServiceNotifications(t *testing.T) {
@@ -196,8 +204,8 @@ esac
 	for _, b := range block.FindAllStringSubmatch(document(t, "docs/repair.md"), -1) {
 		steps = append(steps, here.Replace(b[2]))
 	}
-	if len(steps) != 3 {
-		t.Fatalf("the page has %d blocks of commands: replace, recover and undo are known", len(steps))
+	if len(steps) != 7 {
+		t.Fatalf("the page has %d blocks of commands; known are replace, recover and undo, and four to drop entries", len(steps))
 	}
 	shell("systemctl start")
 	count("1")
@@ -210,4 +218,18 @@ esac
 	if _, err := os.Stat(filepath.Join(dir, "lib/pingd.damaged/stable.db")); err != nil {
 		t.Error(err)
 	}
+
+	shell("pingd redis-cli -p " + port + " FLUSHALL; systemctl stop")
+	index := entryOf(t, shell("pingd recover --data="+dir+"/lib/pingd --until=10m --list"), "FLUSHALL")
+	drop := func(step int) { shell(strings.ReplaceAll(steps[step], "1234", index)) }
+	shell("systemctl start")
+	drop(3) // dry run
+	drop(4) // confirm
+	count("2")
+	drop(6) // start over
+	shell("systemctl start")
+	count("1")
+	shell("systemctl stop")
+	drop(5) // another node
+	count("1")
 }

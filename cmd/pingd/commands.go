@@ -34,7 +34,7 @@ type commands struct {
 	Backup     backupCmd     `cmd:"" uses:"join,secret-file,config,tls" example:"pingd backup store.pingd" help:"Write a consistent backup of all data to FILE, or to standard output (-)."`
 	Restore    restoreCmd    `cmd:"" uses:"join,secret-file,config,tls" example:"pingd restore store.pingd   or dump.rdb, appendonlydir, redis://HOST:6379 --follow" help:"Load a backup, an RDB or append-only file of Redis, or the data and writes of a Redis server, into a running cluster."`
 	Import     importCmd     `cmd:"" example:"pingd import /etc/haproxy/haproxy.cfg > pingd.conf" help:"Print the settings of pingd for a configuration file of HAProxy, nginx, Caddy, Traefik, confd, Redis or Sentinel, or a compose file with pingd in place of these, and what has no counterpart."`
-	Recover    recoverCmd    `cmd:"" uses:"data,name,config" help:"Continue with this stopped node alone, when a majority of the nodes is lost for good."`
+	Recover    recoverCmd    `cmd:"" uses:"data,name,config" help:"Continue with this stopped node alone, when a majority of the nodes is lost for good, or to drop log entries that crash the store or were a mistake."`
 	Check      checkCmd      `cmd:"" name:"check" example:"pingd check pingd-data   (the directory given by --data), or a backup" help:"Check whether a stopped node's data directory, or a backup, is intact."`
 	Top        topCmd        `cmd:"" uses:"admin-addr,bind,join,secret-file,config,tls" help:"Watch the cluster and this host, or host NAME, in the terminal. With --join, a monitor of that cluster."`
 	Note       noteCmd       `cmd:"" uses:"join,secret-file,config,tls" example:"pingd note deployed 1.4" help:"Put a note on the timeline of the monitor's page."`
