@@ -143,6 +143,7 @@ func (p *process) components(leave func()) ([]component, error) {
 	if p.store != nil && !p.o.Limited() {
 		a := &announcer{store: p.store, announcement: announcement, log: p.log}
 		components = append(components, component{name: "announcement", run: a.run})
+		components = append(components, component{name: "registries", run: p.declareRegistries})
 	}
 	p.logStart(&announcement)
 	return components, nil

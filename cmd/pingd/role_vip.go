@@ -14,6 +14,7 @@ import (
 	"pingd/cmd/pingd/timerslack"
 	"pingd/cmd/pingd/vip"
 	"pingd/kv/client"
+	"pingd/kv/engine"
 )
 
 // virtualAddresses competes for the addresses of --vip, as a role.
@@ -79,16 +80,9 @@ type leaseStore struct{ *client.Client }
 // onceTime is longer than any Swap is tried.
 const onceTime = 5 * time.Second
 
-// swap changes a key from one value to another; no value is no key. Sent again, it has the same
-// result.
-const swap = `local v = redis.call('GET', KEYS[1]) or ''
-if v ~= ARGV[1] or v == ARGV[2] then return v end
-if ARGV[2] == '' then redis.call('DEL', KEYS[1]) else redis.call('SET', KEYS[1], ARGV[2]) end
-return ARGV[2]`
-
 func (s leaseStore) Swap(ctx context.Context, key, old, next string) (string, error) {
 	// Once also asks the next node when one is silent, such as a leader whose machine has just gone.
-	answer, err := s.Once(ctx, onceTime, fmt.Sprintf("vip-%x", rand.Uint64()), "EVAL", swap, 1, key, old, next)
+	answer, err := s.Once(ctx, onceTime, fmt.Sprintf("vip-%x", rand.Uint64()), "EVAL", engine.SwapScript, 1, key, old, next)
 	if err != nil {
 		return "", err
 	}

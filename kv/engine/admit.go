@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"slices"
+
 	"pingd/kv/engine/dedup"
 	"pingd/kv/spec"
 )
@@ -8,52 +10,175 @@ import (
 // OutOfMemory is the error for a command that is refused because of the limit.
 const OutOfMemory = "OOM command not allowed when used memory > 'maxmemory'."
 
-// Admission is what becomes of commands while the data is over its limit.
-type Admission struct {
-	Cmds    []Command
-	Changed bool
-	Refused int // commands, or whole transactions, whose place an error has
+// memoryCheckLevel is the log format version from which the engine checks memory again before it runs
+// each command.
+const memoryCheckLevel = 6
+
+// DiskPolicy says which writes the disks have space for. The reserve is available under every policy.
+type DiskPolicy uint8
+
+const (
+	// AllWrites is the policy while the disks have space.
+	AllWrites DiskPolicy = iota
+	// NoGrowth refuses the commands that may grow the data.
+	NoGrowth
+	// OnlyDeletes admits the commands that delete keys, and refuses all other writes.
+	OnlyDeletes
+	// OnlyFlushes admits FLUSHDB and FLUSHALL, and refuses all other writes.
+	OnlyFlushes
+)
+
+// Disk is the state of the disks, as far as admission depends on it.
+type Disk struct {
+	Policy DiskPolicy
+	Error  string // the reply to a refused command, without "-"
 }
 
-// Admit returns cmds with the error of Redis in the place of each command that may need more
-// memory. A script only learns that there is none, so that it may still remove data; before
-// level 4 of the log it is refused if it names a command that needs memory. Nothing changes
-// unless the data is over the limit and nothing can be evicted.
+// Admission is the outcome of Admit.
+type Admission struct {
+	Cmds    []Command
+	Changed bool // Cmds differs from the commands that were passed
+	Refused int  // commands or transactions that are replaced by an error
+	NoSpace int  // how many of them were refused because of Disk.Policy
+}
+
+// Admit is AdmitWithDisk for disks that have space.
 func (e *Engine) Admit(cmds []Command, level uint8) Admission {
-	a := Admission{Cmds: cmds}
-	if !e.RefusesGrowth() {
-		return a
+	return e.AdmitWithDisk(cmds, level, Disk{})
+}
+
+// AdmitWithDisk decides on the leader which commands may enter the log, and replaces each of the
+// others by an error reply. It refuses the commands that disk.Policy excludes and, while
+// RefusesGrowth is true, the commands that may need more memory. Writes of pingd's own state are
+// charged to the reserve instead, so call it once for each command.
+//
+// A script is only told that memory is full, so that it can still remove data. Before level 4 of the
+// log, a script is refused if it names a command that needs memory.
+func (e *Engine) AdmitWithDisk(cmds []Command, level uint8, disk Disk) Admission {
+	g := gate{e: e, level: level, disk: disk, memoryFull: e.RefusesGrowth()}
+	if !g.memoryFull && disk.Policy == AllWrites {
+		return Admission{Cmds: cmds}
 	}
-	a.Cmds = make([]Command, len(cmds))
-	for i := range cmds {
-		c := cmds[i]
+	return g.admit(cmds)
+}
+
+// gate holds the conditions of one admission.
+type gate struct {
+	e          *Engine
+	level      uint8
+	disk       Disk
+	memoryFull bool
+}
+
+// ruling is the decision about one command.
+type ruling uint8
+
+const (
+	admitted       ruling = iota
+	admittedAsFull        // it runs behind PINGD.FULL
+	lacksMemory
+	lacksDisk
+)
+
+func (g *gate) admit(cmds []Command) Admission {
+	a := Admission{Cmds: slices.Clone(cmds)}
+	refuse := func(c *Command, text string) {
+		c.Args, c.Spec, c.Txn, c.Literal = nil, nil, nil, []byte("-"+text+"\r\n")
+		a.Changed = true
+		a.Refused++
+	}
+	for i := range a.Cmds {
+		c := &a.Cmds[i]
 		if c.Txn != nil {
-			inner := e.Admit(c.Txn.Cmds, level)
-			switch {
+			switch inner := g.admit(c.Txn.Cmds); {
+			case inner.NoSpace > 0:
+				refuse(c, g.disk.Error)
+				a.NoSpace++
 			case inner.Refused > 0:
-				c.Txn, c.Literal = nil, []byte("-EXECABORT Transaction discarded because of: "+OutOfMemory+"\r\n")
-				a.Refused++
+				refuse(c, "EXECABORT Transaction discarded because of: "+OutOfMemory)
 			case inner.Changed:
-				c.Txn = &Txn{Watch: c.Txn.Watch, Cmds: inner.Cmds}
+				c.Txn, a.Changed = &Txn{Watch: c.Txn.Watch, Cmds: inner.Cmds}, true
 			}
-			a.Changed = a.Changed || inner.Changed
-		} else if cmd := c.Resolve(); len(c.Args) > 0 && e.needsMemory(cmd, c.Args) {
-			a.Changed = true
-			if level >= scriptLevel && runsScript(cmd, c.Args) {
-				c.Args, c.Spec = append([][]byte{fullWord}, c.Args...), nil
-			} else {
-				c.Args, c.Spec, c.Literal = nil, nil, []byte("-"+OutOfMemory+"\r\n")
-				a.Refused++
-			}
+			continue
 		}
-		a.Cmds[i] = c
+		switch g.rule(c.DB, c.Resolve(), c.Args) {
+		case admittedAsFull:
+			c.Args, c.Spec, a.Changed = append([][]byte{fullWord}, c.Args...), nil, true
+		case lacksMemory:
+			refuse(c, OutOfMemory)
+		case lacksDisk:
+			refuse(c, g.disk.Error)
+			a.NoSpace++
+		}
 	}
 	return a
 }
 
+func (g *gate) rule(db uint8, cmd *spec.Command, args [][]byte) ruling {
+	if cmd == nil || !cmd.ArityOK(len(args)) || !cmd.Writes() {
+		return admitted
+	}
+	if g.e.chargeReserve(db, cmd, args, g.disk.Policy != AllWrites) {
+		// The memory check of the engine knows only the default prefixes.
+		if g.memoryFull && g.level >= memoryCheckLevel && !writesOwnState(db, cmd, args) {
+			return admittedAsFull
+		}
+		return admitted
+	}
+	switch {
+	case !g.diskAllows(db, cmd, args):
+		return lacksDisk
+	case !g.memoryFull || !g.e.needsMemory(db, cmd, args):
+		return admitted
+	case g.level >= scriptLevel && runsScript(cmd, args) && assignedPairs(db, cmd, args) == nil:
+		return admittedAsFull
+	}
+	return lacksMemory
+}
+
+// diskAllows applies the disk policy to a write that does not use the reserve.
+func (g *gate) diskAllows(db uint8, cmd *spec.Command, args [][]byte) bool {
+	switch {
+	case g.disk.Policy == AllWrites, cmd.Name == "flushdb", cmd.Name == "flushall":
+		return true
+	case cmd.Name == "once":
+		// ONCE stores the reply of any command, which may be large. Followers send blocking pops
+		// with ONCE, and their replies are no larger than what they remove.
+		inner := spec.Find(args[3:])
+		isPop := inner != nil && inner.Is(spec.Blocking) && inner.Writes() && !inner.Is(spec.DenyOOM)
+		return isPop && g.disk.Policy == NoGrowth || g.e.knowsToken(dedup.Hash(onceSpace, args[1]))
+	case g.disk.Policy == NoGrowth:
+		return !cmd.Is(spec.DenyOOM) && assignedPairs(db, cmd, args) == nil && !g.e.leavesReserve(db, cmd, args)
+	case g.disk.Policy == OnlyDeletes && (cmd.Name == "del" || cmd.Name == "unlink"):
+		return true
+	}
+	return g.e.keepsReservedKey(db, cmd, args)
+}
+
+// RefusesCommand reports whether a full memory makes Admit refuse a command, however much of the
+// reserve is left. MULTI uses it to report the error when the command is queued, as Redis does.
+func (e *Engine) RefusesCommand(db uint8, cmd *spec.Command, args [][]byte) bool {
+	if !cmd.Is(spec.DenyOOM) || !e.RefusesGrowth() {
+		return false
+	}
+	e.store.RLock()
+	defer e.store.RUnlock()
+	return e.reservePairs(db, cmd, args) == nil
+}
+
+// MemoryUsage returns the size of the data and its limit in bytes. The size is valid only if there is
+// a limit. It does not wait for a running command.
+func (e *Engine) MemoryUsage() (used, limit int64) {
+	if l := e.memory.limit.Load(); l != nil {
+		limit = l.Bytes
+	}
+	return e.memory.used.Load(), limit
+}
+
 var fullWord = []byte("PINGD.FULL")
 
-// cmdFull is PINGD.FULL command [arg ...]: it runs a script while the data is over its limit.
+// cmdFull is PINGD.FULL command [arg ...]. It runs a command that the leader has admitted although
+// the data is over its limit: a script, or a write to the reserve under a custom prefix.
 func cmdFull(c *Call) {
 	c.full = true
 	c.Execute(c.Args[1:])
@@ -72,13 +197,13 @@ func runsScript(cmd *spec.Command, args [][]byte) bool {
 }
 
 // needsMemory reports whether a command may need more memory.
-func (e *Engine) needsMemory(cmd *spec.Command, args [][]byte) bool {
+func (e *Engine) needsMemory(db uint8, cmd *spec.Command, args [][]byte) bool {
 	if cmd == nil || !cmd.ArityOK(len(args)) {
 		return false
 	}
 	switch cmd.Name {
 	case "once": // a token that is known gets its reply again
-		return !e.knowsToken(dedup.Hash(onceSpace, args[1])) && e.needsMemory(spec.Find(args[3:]), args[3:])
+		return !e.knowsToken(dedup.Hash(onceSpace, args[1])) && e.needsMemory(db, spec.Find(args[3:]), args[3:])
 	case "onceincr":
 		for _, token := range args[3:] {
 			if !e.knowsToken(dedup.Hash(onceIncrSpace, args[1], token)) {
@@ -90,7 +215,7 @@ func (e *Engine) needsMemory(cmd *spec.Command, args [][]byte) bool {
 	if runners[cmd.Name] {
 		return e.programOf(cmd, args).grows()
 	}
-	return cmd.Is(spec.DenyOOM)
+	return cmd.Is(spec.DenyOOM) || e.leavesReserve(db, cmd, args)
 }
 
 func (e *Engine) knowsToken(token dedup.Token) bool {

@@ -63,6 +63,8 @@ type Engine struct {
 	usage  usage // of keys; the store's lock guards it
 	memory memoryLimit
 
+	reserve reserve
+
 	store *keyspace.Store // its lock is taken once by each Apply and each Read
 }
 

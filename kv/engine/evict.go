@@ -157,9 +157,7 @@ func (ev *evictor) removable(db uint8, ent *keyspace.Entry) bool {
 	if ev.chosen[ent] || ev.volatile() && ent.ExpireAt == 0 {
 		return false
 	}
-	return db != 0 || !slices.ContainsFunc(ev.e.memory.keep, func(prefix string) bool {
-		return bytes.HasPrefix(ent.Name(), []byte(prefix))
-	})
+	return db != 0 || !isState(ent.Name()) && !ev.e.isRegistration(ent.Name())
 }
 
 func (ev *evictor) score(db uint8, ent *keyspace.Entry) int64 {

@@ -181,7 +181,7 @@ func (c *conn) check(cmd *command, args [][]byte) string {
 		return text
 	}
 	switch {
-	case c.multi.open && cmd.Is(spec.DenyOOM) && c.srv.cfg.Store.Engine().RefusesGrowth() && c.srv.cfg.Store.IsLeader():
+	case c.multi.open && c.srv.cfg.Store.Engine().RefusesCommand(c.DB, cmd.Command, args) && c.srv.cfg.Store.IsLeader():
 		return engine.OutOfMemory // now, not by EXEC
 	case c.srv.lacksReplicas(c, cmd, args):
 		return "NOREPLICAS Not enough good replicas to write."

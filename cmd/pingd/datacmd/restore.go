@@ -36,7 +36,7 @@ const (
 
 // leased are the prefixes of keys that processes hold as long as they run. Such keys with an
 // expiry are not data: a restore keeps those of the cluster and ignores those of the file.
-var leased = []string{clusterstatus.Prefix, clusterstatus.Silences, "/app/servers/", client.OptionsPrefix}
+var leased = []string{clusterstatus.Prefix, clusterstatus.Silences, "/app/servers/", client.OptionsPrefix, engine.RegistriesPrefix}
 
 func isRegistration(db uint8, name []byte, expireAt int64) bool {
 	return db == 0 && expireAt != 0 && slices.ContainsFunc(leased, func(p string) bool { return strings.HasPrefix(string(name), p) })

@@ -85,3 +85,25 @@ func (s *Store) SwapUsers(a, b uint8) {
 	s.putOwn(a, ownA)
 	s.putOwn(b, ownB)
 }
+
+// EachOwn calls fn for each of pingd's own keys in database 0, in no particular order.
+func (s *Store) EachOwn(fn func(*Entry)) {
+	if sp := s.spaces[0]; sp != nil {
+		for ent := range sp.own {
+			fn(ent)
+		}
+	}
+}
+
+// EachExpiringBefore calls fn for each key in database 0 that expires before the given time in unix
+// milliseconds.
+func (s *Store) EachExpiringBefore(end int64, fn func(*Entry)) {
+	if sp := s.spaces[0]; sp != nil {
+		sp.due.Scan(func(d due) bool {
+			if d.at < end {
+				fn(d.ent)
+			}
+			return d.at < end
+		})
+	}
+}

@@ -1,0 +1,255 @@
+package engine
+
+import (
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"pingd/kv/engine/keyspace"
+	"pingd/kv/engine/value"
+	"pingd/kv/spec"
+)
+
+const (
+	// RegistryReserve is the number of bytes by which registrations may grow a full store. It is
+	// enough for about 5,000 new backends.
+	RegistryReserve = 1 << 20
+	// StateReserve is the number of bytes by which the keys under /pingd/ may grow a full store.
+	StateReserve = 4 << 20
+
+	// maxRegistration is the largest size of a registration, key and value together.
+	maxRegistration = 4 << 10
+	// maxRenewalsPerSecond limits the writes to one registration while the disk is nearly full.
+	// A renewal does not grow the data, but it does grow the log.
+	maxRenewalsPerSecond = 10
+	// maxSwapTokenLife is the longest time, in milliseconds, for which the reserve keeps a ONCE token.
+	maxSwapTokenLife = 10_000
+
+	// keyOverhead is at least the memory that a key with an expiry needs besides its name and value.
+	keyOverhead = 160
+	// minStateValue is the smallest size at which a value under /pingd/ is counted. Leases contain
+	// counters, and one more digit must not depend on space in the reserve.
+	minStateValue = 512
+	// chargeSettleTime is after how many milliseconds of log time an admitted write is taken to be
+	// applied.
+	chargeSettleTime = 2000
+)
+
+// reserve is the space that a full store keeps for pingd's own writes.
+//
+// When memory or disk is full, the leader refuses writes that may grow the data. Registrations,
+// leases and certificates live in the same store, so refusing them would take down sites that never
+// use it. Exempting their keys altogether is no answer either, because applications may write
+// registrations and could then fill the machine. A limit on the total size of those keys would fail
+// in a large cluster that was above the limit before the store became full.
+//
+// The reserve therefore limits growth. A write that replaces a value by one that is no larger costs
+// nothing, so renewals always succeed. Any other write is charged to one of two pools, and is
+// refused when its pool is used up. Registrations and the keys under /pingd/ have separate pools,
+// so an application cannot starve the latter. A charge is refunded when its key has been deleted or
+// has expired.
+//
+// Only the leader keeps this account. It is not part of the replicated state, and each process that
+// leads has its own.
+type reserve struct {
+	registries atomic.Pointer[registryList]
+	used       atomic.Bool // a write was admitted since ResetReserve
+
+	mu       sync.Mutex // guards the fields below; taken after the store's lock
+	registry reservePool
+	state    reservePool
+	renewals map[string]int // writes to each registration in the current second
+	second   int64          // the current second, in log time
+}
+
+// reservePool is the account of one group of keys.
+type reservePool struct {
+	charges   map[string]charge // by key
+	total     int               // sum of the charges
+	recounted int64             // log time of the latest recount
+}
+
+// charge is the growth of one key.
+type charge struct {
+	before int   // size of the key before its first charge; 0 if it was absent
+	bytes  int   // growth since then, including writes that are not applied yet
+	at     int64 // log time of the latest charge
+}
+
+// footprint returns the size at which the reserve counts a key with a string of the given length.
+func footprint(key []byte, length int) int {
+	if isState(key) {
+		length = max(length, minStateValue)
+	}
+	return keyOverhead + len(key) + length
+}
+
+// storedFootprint returns the footprint of a key in database 0, or 0 if the key is absent.
+func storedFootprint(store *keyspace.Store, key []byte) int {
+	ent := store.Lookup(0, key)
+	if ent == nil {
+		return 0
+	}
+	return footprint(key, value.Len(ent.Val))
+}
+
+// charge records that key is set to a string of the given length. It reports whether the growth
+// fits within limit.
+func (p *reservePool) charge(store *keyspace.Store, key []byte, length, limit int) bool {
+	stored := storedFootprint(store, key)
+	growth := footprint(key, length) - stored
+	if growth <= 0 {
+		return true
+	}
+	if p.total+growth > limit && p.recounted/1000 != store.Now/1000 {
+		p.recount(store)
+	}
+	if p.total+growth > limit {
+		return false
+	}
+	c, known := p.charges[string(key)]
+	if !known {
+		c.before = stored
+	}
+	c.bytes += growth
+	c.at = store.Now
+	if p.charges == nil {
+		p.charges = map[string]charge{}
+	}
+	p.charges[string(key)] = c
+	p.total += growth
+	return true
+}
+
+// recount refunds the charges for keys that have disappeared or become smaller.
+func (p *reservePool) recount(store *keyspace.Store) {
+	p.recounted = store.Now
+	for key, c := range p.charges {
+		if store.Now < c.at+chargeSettleTime {
+			continue
+		}
+		remaining := min(c.bytes, max(0, storedFootprint(store, []byte(key))-c.before))
+		p.total -= c.bytes - remaining
+		c.bytes = remaining
+		if remaining == 0 {
+			delete(p.charges, key)
+		} else {
+			p.charges[key] = c
+		}
+	}
+}
+
+// countRenewal counts a write to a registration and reports whether the key is within
+// maxRenewalsPerSecond. The caller holds r.mu.
+func (r *reserve) countRenewal(now int64, key []byte) bool {
+	if r.renewals == nil || r.second != now/1000 {
+		r.renewals, r.second = map[string]int{}, now/1000
+	}
+	r.renewals[string(key)]++
+	return r.renewals[string(key)] <= maxRenewalsPerSecond
+}
+
+// reservePairs returns the keys and values, alternating, of a command that may use the reserve, or
+// nil. The caller holds the store's lock.
+func (e *Engine) reservePairs(db uint8, cmd *spec.Command, args [][]byte) [][]byte {
+	pairs := assignedPairs(db, cmd, args)
+	if pairs == nil {
+		return nil
+	}
+	if cmd.Name == "once" {
+		if life, err := strconv.Atoi(string(args[2])); err != nil || life > maxSwapTokenLife {
+			return nil
+		}
+	}
+	for i := 0; i < len(pairs); i += 2 {
+		key, val := pairs[i], pairs[i+1]
+		if !isState(key) && (len(key)+len(val) > maxRegistration || !e.isRegistration(key)) {
+			return nil
+		}
+	}
+	return pairs
+}
+
+// chargeReserve reports whether a command may use the reserve and fits into it, and charges it if
+// so. With limitRate, each registration is also held to maxRenewalsPerSecond.
+func (e *Engine) chargeReserve(db uint8, cmd *spec.Command, args [][]byte, limitRate bool) bool {
+	if assignedPairs(db, cmd, args) == nil {
+		return false // without waiting for the lock
+	}
+	e.store.RLock()
+	defer e.store.RUnlock()
+	pairs := e.reservePairs(db, cmd, args)
+	if pairs == nil {
+		return false
+	}
+	r := &e.reserve
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.used.Store(true)
+	for i := 0; i < len(pairs); i += 2 {
+		key, length := pairs[i], len(pairs[i+1])
+		var fits bool
+		if isState(key) {
+			fits = r.state.charge(e.store, key, length, StateReserve)
+		} else {
+			fits = r.registry.charge(e.store, key, length, RegistryReserve) && (!limitRate || r.countRenewal(e.store.Now, key))
+		}
+		if !fits {
+			return false // a recount refunds the earlier keys
+		}
+	}
+	return true
+}
+
+// keepsReservedKey reports whether a command prolongs or deletes one key of the reserve and does
+// nothing else. A registration must exist, and is held to maxRenewalsPerSecond.
+func (e *Engine) keepsReservedKey(db uint8, cmd *spec.Command, args [][]byte) bool {
+	switch cmd.Name {
+	case "expire", "pexpire", "expireat", "pexpireat", "getex":
+	case "del", "unlink":
+		if len(args) != 2 {
+			return false
+		}
+	default:
+		return false
+	}
+	key := args[1]
+	e.store.RLock()
+	defer e.store.RUnlock()
+	if db != 0 || isState(key) {
+		return db == 0
+	}
+	if !e.isRegistration(key) {
+		return false
+	}
+	r := &e.reserve
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.used.Store(true)
+	_, charged := r.registry.charges[string(key)] // its SET may not be applied yet
+	return (charged || e.store.Lookup(0, key) != nil) && r.countRenewal(e.store.Now, key)
+}
+
+// leavesReserve reports whether a command gives a key of the reserve another name or database. The
+// key would be refunded although it still takes space.
+func (e *Engine) leavesReserve(db uint8, cmd *spec.Command, args [][]byte) bool {
+	if db != 0 || cmd.Name != "rename" && cmd.Name != "renamenx" && cmd.Name != "move" {
+		return false
+	}
+	e.store.RLock()
+	defer e.store.RUnlock()
+	return isState(args[1]) || e.isRegistration(args[1])
+}
+
+// ResetReserve forgets all charges. Call it while neither memory nor disk is full: the keys that
+// were charged then count as ordinary data.
+func (e *Engine) ResetReserve() {
+	r := &e.reserve
+	if !r.used.Load() {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.used.Store(false)
+	r.registry, r.state, r.renewals = reservePool{}, reservePool{}, nil
+}
