@@ -71,7 +71,7 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	// Two kinds of appends must not fail. After Raft has truncated the log, it would
 	// assume that the old end is still there. And the leader would apply a change of
 	// members that it could not append.
-	if l.full() && !l.cut.Load() && !changesMembers(entries) {
+	if l.full() && !l.cut.Load() && !changesMembers(entries) && !l.fitsLastSegment(entries) {
 		return fmt.Errorf("write log: %w", ErrFull)
 	}
 	l.cut.Store(false)

@@ -22,7 +22,8 @@ import (
 // walLog is a write-ahead log with the descriptors that it holds for its next files.
 type walLog struct {
 	*wal.WAL
-	files *spareFiles
+	files  *spareFiles
+	cursor segmentCursor
 }
 
 // openWAL opens the write-ahead log in dir with segments of about segmentBytes.
@@ -36,7 +37,7 @@ func openWAL(dir string, logger hclog.Logger, segmentBytes int) (*walLog, error)
 	if err != nil {
 		return nil, errors.Join(err, meta.Close(), files.Close())
 	}
-	l := &walLog{w, files}
+	l := &walLog{WAL: w, files: files}
 	// The index and the names of new files may not have reached the disk.
 	if err := errors.Join(syncFile(filepath.Join(dir, metaName)), syncFile(dir)); err != nil {
 		return nil, errors.Join(err, l.Close())

@@ -251,6 +251,7 @@ func openBolt(path string) (*raftboltdb.BoltStore, error) {
 	if err != nil {
 		return nil, err
 	}
+	preallocate(path)
 	// If an earlier process was killed before a sync, this one reads data that a power
 	// cut would lose.
 	if err := errors.Join(syncFile(path), syncFile(filepath.Dir(path))); err != nil {
