@@ -7,10 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pingd/kv/engine"
 	"pingd/kv/replica/logstore"
 	"pingd/kv/replica/membership"
-	"pingd/kv/spec"
 )
 
 // diskFloor is how much must be free for the log to grow: it allocates its next segment
@@ -39,6 +37,10 @@ func (r *Replica) watchDisk(ctx context.Context) {
 			r.notifyChange()
 		}
 		r.updateRefusal()
+		r.watchStall(time.Now())
+		if !r.underPressure() {
+			r.engine.ResetReserve()
+		}
 		if r.engine.OverLimit() {
 			r.proposer.Wake() // the limit may have been lowered
 		}
@@ -111,39 +113,3 @@ func (r *Replica) updateRefusal() {
 		r.log.Error("disk is nearly full: refusing writes that may grow the data", "reason", why)
 	}
 }
-
-// checkSpace returns an error if this node, as the leader, refuses cmds.
-func (r *Replica) checkSpace(cmds []engine.Command) error {
-	why := r.refusal.Load()
-	if why == nil || !r.space.isFull() && !mayGrow(cmds) {
-		return nil
-	}
-	return spaceError(*why)
-}
-
-// mayGrow reports whether one of cmds may make the data larger.
-func mayGrow(cmds []engine.Command) bool {
-	for i := range cmds {
-		c := &cmds[i]
-		if c.Txn != nil {
-			if mayGrow(c.Txn.Cmds) {
-				return true
-			}
-			continue
-		}
-		if len(c.Args) == 0 {
-			continue
-		}
-		// ONCE runs any command, and stores its reply.
-		if cmd := c.Resolve(); cmd != nil && (cmd.Is(spec.DenyOOM) || cmd.Name == "once") {
-			return true
-		}
-	}
-	return false
-}
-
-// spaceError is an ErrNoSpace that names the disk.
-type spaceError string
-
-func (e spaceError) Error() string        { return string(e) }
-func (e spaceError) Is(target error) bool { return target == ErrNoSpace }

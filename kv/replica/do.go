@@ -30,11 +30,15 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	}
 	leads := r.route().Self
 	if leads {
-		if err := r.checkSpace(cmds); err != nil {
+		a, err := r.admit(cmds, level)
+		if err != nil {
 			return err
 		}
-		if a := r.engine.Admit(cmds, level); a.Changed {
-			return r.do(ctx, a.Cmds, out)
+		if a.Changed {
+			cmds, level = a.Cmds, r.levelFor(a.Cmds)
+			if first, last = writeSpan(cmds); first < 0 {
+				return r.read(ctx, cmds, out)
+			}
 		}
 	}
 	if first > 0 {

@@ -44,7 +44,7 @@ var (
 	logDesc     = desc("log_bytes", "Log bytes since the last snapshot.")
 	snapDesc    = desc("snapshot_size_bytes", "Size of the last snapshot.")
 	freeDesc    = desc("disk_free_bytes", "Free space on the disk of the data; -1 if unknown.")
-	refusesDesc = desc("refuses_writes", "Whether this node, as leader, takes no writes for lack of space.")
+	refusesDesc = desc("refuses_writes", "Whether this node, as leader, refuses writes because memory or disk is full.")
 	hangsDesc   = desc("disk_hangs", "Whether a write to the log does not return.")
 	stuckDesc   = desc("apply_stuck_seconds", "How long this node has been applying one log entry; 0 below 10 seconds.")
 	snapAtDesc  = desc("snapshot_index", "Log index of the last snapshot.")

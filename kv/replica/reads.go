@@ -46,7 +46,7 @@ func (r *Replica) reader(byClock bool) func([]engine.Command, *engine.Replies) {
 	now := r.now()
 	if byClock {
 		return func(cmds []engine.Command, out *engine.Replies) {
-			r.engine.Read(now.Add(-fullDiskGrace).UnixMilli(), cmds, out)
+			r.engine.ReadStalled(now.Add(-fullDiskGrace).UnixMilli(), cmds, out)
 		}
 	}
 	return func(cmds []engine.Command, out *engine.Replies) { r.engine.ReadSettled(now.UnixMilli(), cmds, out) }
@@ -66,7 +66,7 @@ const fullDiskGrace = 2*lowDiskInterval + time.Second
 // awaitExpiry waits until no key exists that should have expired long ago. byClock
 // reports that the clock has to decide, because the disk is full.
 func (r *Replica) awaitExpiry(ctx context.Context) (byClock bool, err error) {
-	for !r.space.isFull() {
+	for !r.logStalled() {
 		late := r.engine.Overdue(r.now().UnixMilli())
 		if late <= expiryGrace || late <= 2*lowDiskInterval && r.space.isLow() {
 			return false, nil
@@ -90,6 +90,10 @@ func (r *Replica) ReadLocal(cmds []engine.Command, out *engine.Replies) error {
 	}
 	if !ok || age > r.cfg.StaleBound {
 		return ErrStale
+	}
+	if r.stall.extensionNeeded.Load() {
+		r.engine.ReadStalled(r.now().UnixMilli(), cmds, out)
+		return nil
 	}
 	r.engine.Read(r.now().UnixMilli(), cmds, out)
 	return nil

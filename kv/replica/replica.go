@@ -40,6 +40,7 @@ type Replica struct {
 	leaderWatch  *leaderWatch
 	peerWatch    *peerWatch
 	space        *diskSpace
+	stall        logStall
 	metrics      *metrics
 	changes      notifier // of leader, term and members
 	incarnation  uint64
@@ -112,6 +113,7 @@ func (r *Replica) assemble() (err error) {
 	cfg := &r.cfg
 	r.space = newDiskSpace(diskSpaceConfig{
 		reserve: cfg.Reserve, floor: diskFloor, free: r.store.Free, onChange: r.notifyChange,
+		room: func() int64 { return r.store.Logs.LastSegment().Room },
 	})
 	r.store.Logs.Full = r.space.isFull
 	if cfg.Self.Instance, err = r.identify(); err != nil {
@@ -139,7 +141,7 @@ func (r *Replica) assemble() (err error) {
 		RouteWait: cfg.RouteWait, AnswerWait: answerWait + cfg.RouteWait, MaxCommand: cfg.MaxCommand,
 		Now: r.now, Logger: r.log, Engine: r.engine, Bus: r.bus,
 		Route: r.route, Read: r.readEncoded, Spawn: r.spawn,
-		Apply: r.apply, NewTerm: r.newTerm, NextExpiry: r.nextExpiry, Evict: r.evict, Level: r.fsm.Level, Budget: r.entryBudget,
+		Apply: r.applyEntry, NewTerm: r.newTerm, NextExpiry: r.nextExpiry, Evict: r.evict, Level: r.fsm.Level, Budget: r.entryBudget,
 	})
 	r.readIndex = newReadIndex(r, cfg.Clock, cfg.lease())
 	r.leaderWatch = &leaderWatch{node: r, name: cfg.Name, log: r.log}

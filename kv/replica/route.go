@@ -74,7 +74,7 @@ func (r *Replica) newTerm() bool {
 func (r *Replica) nextExpiry() (int64, bool) {
 	due, ok := r.engine.NextDue()
 	switch {
-	case r.space.isFull():
+	case r.space.blocksLog():
 		return 0, false
 	case r.space.isLow():
 		due = max(due, r.engine.Now()+lowDiskInterval.Milliseconds())

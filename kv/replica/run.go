@@ -112,7 +112,12 @@ func (r *Replica) joinCluster(ctx context.Context) error {
 // leaves about as much log behind it, so that a node that restarts catches up from the
 // log.
 func (r *Replica) keepSnapshots(ctx context.Context) {
+	lowDisk := lowDiskCompactor{r: r}
 	for membership.Tick(ctx, watchInterval) {
+		if r.space.isLow() {
+			lowDisk.compact()
+			continue
+		}
 		grown, entries := r.store.Logs.Grown()
 		after := r.snapshotAfter()
 		asked := r.shorten.Load() && after <= r.cfg.SnapshotBytes // else another node catches up

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -74,13 +73,13 @@ func (r *Replica) handleWrite(from transport.Sender, payload []byte, reply func(
 		return
 	}
 	level := r.levelFor(g.Cmds)
-	if err := cmp.Or(r.checkLevel(level), r.checkSpace(g.Cmds)); err != nil {
+	if err := r.checkLevel(level); err != nil {
 		reply(proposer.StatusRefused, []byte(err.Error()))
 		return
 	}
-	payload, ok := r.admitGroup(g, payload, level)
-	if !ok {
-		reply(proposer.StatusRefused, []byte(engine.OutOfMemory))
+	payload, err = r.admitGroup(g, payload, level)
+	if err != nil {
+		reply(proposer.StatusRefused, []byte(err.Error()))
 		return
 	}
 	if !r.proposer.Accept(payload, level, reply, r.commandsBehind(g.Cmds)) {

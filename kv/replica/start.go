@@ -92,11 +92,8 @@ func (r *Replica) sort(q *Request, leads bool) (startKind, error) {
 			return apart, err
 		}
 	}
-	if leads {
-		if r.engine.RefusesGrowth() {
-			return apart, nil
-		}
-		return writing, r.checkSpace(q.Cmds)
+	if leads && r.underPressure() {
+		return apart, nil
 	}
 	return writing, nil
 }

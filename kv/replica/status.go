@@ -40,7 +40,7 @@ type Status struct {
 	SnapshotID string   `json:"snapshot_id,omitempty"`
 	DiskFree   int64    `json:"disk_free_bytes"` // -1: unknown
 	DiskHangs  bool     `json:"disk_hangs,omitempty"`
-	Refuses    string   `json:"refuses_writes,omitempty"` // why, if this node leads and refuses writes
+	Refuses    string   `json:"refuses_writes,omitempty"` // why, if this node leads and refuses writes, or if its full disk leaves it without a leader
 
 	Stuck *StuckEntry `json:"stuck,omitempty"` // the log entry that takes too long; nil: none
 }
@@ -97,8 +97,8 @@ func (r *Replica) Status() Status {
 	s.LogBytes, _ = r.store.Logs.Grown()
 	s.SnapIndex, s.SnapBytes, s.SnapshotID = r.lastSnapshot()
 	s.DiskFree, s.DiskHangs = r.space.freeBytes(), r.diskHangs.Load()
-	if why := r.refusal.Load(); why != nil && to.Self {
-		s.Refuses = *why
+	if to.Self || to.Name == "" && r.space.preventsLeading() {
+		s.Refuses = r.whyWritesAreRefused()
 	}
 	return s
 }

@@ -1,0 +1,111 @@
+package replica
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"pingd/kv/engine"
+	"pingd/kv/replica/fsm"
+)
+
+// logStall tracks periods in which full disks keep the cluster from writing its log.
+//
+// Nobody can renew a registration during a stall. If the first entry after the stall moved log time
+// to the present, all registrations would expire at once, and the proxies would have no backends
+// until the next renewals. So every node notes a stall, and the node that leads when the stall ends
+// first commits an entry that extends all leases. That entry carries the old log time and ordinary
+// commands, so nodes of every version apply it alike.
+type logStall struct {
+	commitStuck     atomic.Bool // entries have waited for stallAfter while disks are nearly full
+	extensionNeeded atomic.Bool // there was a stall, and leases have not been extended since
+
+	// Used only by watchDisk.
+	commit      uint64    // the commit index at the previous check
+	stuckSince  time.Time // when entries were first seen waiting at that index; zero if none wait
+	lastApplied uint64
+
+	extensions uint64 // number of extension entries of this process; used only by applyEntry
+}
+
+const (
+	// stallAfter is how long an entry must wait before full disks are taken to be the cause.
+	stallAfter = 2 * time.Second
+	// extensionsPerEntry keeps the entries that extend leases well below proposer.EntryTarget.
+	extensionsPerEntry = 4096
+)
+
+// logStalled reports whether this node knows that the log cannot be written now.
+func (r *Replica) logStalled() bool { return r.space.blocksLog() || r.stall.commitStuck.Load() }
+
+// watchStall updates r.stall. watchDisk calls it after updateRefusal.
+func (r *Replica) watchStall(now time.Time) {
+	node := r.raftNode()
+	if node == nil {
+		return
+	}
+	s := &r.stall
+	disksLow := r.refusal.Load() != nil
+	commit := r.commitIndex()
+	switch waiting := disksLow && node.LastIndex() > commit; {
+	case !waiting:
+		s.stuckSince = time.Time{}
+	case commit != s.commit || s.stuckSince.IsZero():
+		s.stuckSince = now
+	}
+	s.commit = commit
+	s.commitStuck.Store(!s.stuckSince.IsZero() && now.Sub(s.stuckSince) >= stallAfter)
+
+	applied, _ := r.fsm.Applied()
+	advanced := applied != s.lastApplied
+	s.lastApplied = applied
+	follows := !r.route().Self
+	switch {
+	case r.logStalled():
+		s.extensionNeeded.Store(true)
+	case follows && advanced: // the leader has taken care of it
+		s.extensionNeeded.Store(false)
+	case follows && disksLow && r.engine.Overdue(r.now().UnixMilli()) > fullDiskGrace: // the leader cannot write
+		s.extensionNeeded.Store(true)
+	}
+}
+
+// applyEntry commits one entry of the proposer. After a stall it extends the leases first.
+func (r *Replica) applyEntry(data []byte) (any, error) {
+	// The flag is cleared beforehand because the extension may itself wait for disk space.
+	if r.stall.extensionNeeded.Load() && r.stall.extensionNeeded.Swap(false) {
+		if err := r.extendLeases(); err != nil {
+			r.stall.extensionNeeded.Store(true)
+			return nil, err
+		}
+	}
+	return r.apply(data)
+}
+
+// extendLeases commits the entries that extend all leases, without advancing log time.
+func (r *Replica) extendLeases() error {
+	stamp := engine.Stamp{UnixMilli: r.engine.Now(), Level: 1}
+	if r.newTerm() { // the engine may lack entries of earlier terms
+		if _, err := r.apply(fsm.AppendBatch(nil, stamp, 0)); err != nil {
+			return err
+		}
+		stamp.UnixMilli = r.engine.Now()
+	}
+	cmds := r.engine.LeaseExtensions(r.now().UnixMilli())
+	for part := range slices.Chunk(cmds, extensionsPerEntry) {
+		// The proposer numbers the groups of r.incarnation, so these groups need a session of their own.
+		r.stall.extensions++
+		origin := fsm.Origin{Node: r.cfg.Name, Incarnation: ^r.incarnation, Number: r.stall.extensions, Oldest: r.stall.extensions}
+		data := fsm.AppendGroup(fsm.AppendBatch(nil, stamp, 1), origin, len(part))
+		for i := range part {
+			data = fsm.AppendCommand(data, &part[i])
+		}
+		if _, err := r.apply(data); err != nil {
+			return err
+		}
+	}
+	if len(cmds) > 0 {
+		r.log.Info("the log can be written again: extended registrations so that they can be renewed", "keys", len(cmds))
+	}
+	return nil
+}
