@@ -26,7 +26,7 @@ groups:
       - alert: PingdStoreRefusesWrites
         expr: pingd_raft_refuses_writes == 1
         labels: {severity: critical}
-        annotations: {summary: "store {{ $labels.instance }} refuses writes: its disk is full or hangs"}
+        annotations: {summary: "store {{ $labels.instance }} refuses writes: its memory or disk is full"}
       - alert: PingdSlowSync
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(pingd_raft_fsync_duration_seconds_bucket[1m]))) > 0.1
         for: 1m

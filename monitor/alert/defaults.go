@@ -33,7 +33,7 @@ var defaults = []preset{
 	{"no_leader: raft.has_leader crit < 1 for 2s", "stores", "the stores have no leader{}", "start the stores that are down: `systemctl start pingd`"},
 	{"node_dead: nodes.dead warn > 0 for 5s", "stores", "a process of the cluster does not answer{}", "`systemctl start pingd` there; `pingd members` shows them"},
 	{"quorum_at_risk: raft.margin warn < 1 crit < 0 for 5s", "stores", "stores that may still fail before writes stop: {v}", "start the one that is down, or replace it: `pingd replace OLD NEW`"},
-	{"store_refuses_writes: store.*.refuses crit > 0", "space", "store {s} refuses writes for lack of space{}", "free space below --data on {s}: `df -h`"},
+	{"store_refuses_writes: store.*.refuses crit > 0", "space", "store {s} refuses writes for lack of memory or disk space{}", "`pingd status` names the cause; for a full disk, free space below --data on {s}: `df -h`"},
 	{"leader_flapping: raft.leader_changes sum 10m warn > 2 clear 1", "elections", "the leader changed {v} times in 10 min", "look for a slow disk or a processor without time at the changes: `pingd top`; between zones raise --election-timeout"},
 	{"slow_fsync: store.*.p99 avg 1m warn > 100 clear 50 crit > 500 clear 200 down 5m", "elections", "the disk of store {s} is slow: a sync of the log takes {v} (p99)", "see what else writes to its disk: `pingd top {s}`"},
 	{"follower_lag: store.*.lag min 30s warn > 10000 clear 1000 down 1m", "elections", "store {s} is {v} entries behind", "compare its disk and network with the others': `pingd top {s}`"},

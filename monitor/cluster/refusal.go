@@ -68,10 +68,15 @@ func recordRefusals(r *series.Recorder, s *State) {
 // leader reports.
 func (p *Problem) describeRefusal(s *State) {
 	at := slices.IndexFunc(s.Stores, func(st Store) bool { return st.Refuses != "" })
-	if p.ID == "nodes" || p.Alerts[0].Rule != "store_refuses_writes" || at < 0 || !s.Stores[at].lacksMemory() {
+	if p.ID == "nodes" || p.Alerts[0].Rule != "store_refuses_writes" || at < 0 {
 		return
 	}
 	leader := &s.Stores[at]
-	p.Title = "store " + leader.Name + " refuses writes: " + leader.refusalCause()
-	p.Do, p.Commands = alert.Step("delete keys, or raise --store-maxmemory on every store; `pingd redis-cli INFO memory` shows usage and limit", "")
+	if leader.lacksMemory() {
+		p.Title = "store " + leader.Name + " refuses writes: its memory is full"
+		p.Do, p.Commands = alert.Step("delete keys, or raise --store-maxmemory on every store; `pingd redis-cli INFO memory` shows usage and limit", "")
+		return
+	}
+	p.Title = "store " + leader.Name + " refuses writes for lack of disk space"
+	p.Do, p.Commands = alert.Step("free space below --data on the nodes that `pingd status` names: `df -h`", "")
 }
