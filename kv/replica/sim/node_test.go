@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -192,6 +193,10 @@ func (p *process) do(cmds []engine.Command, limit time.Duration) (replies []stri
 		}
 		for i := range res.out.Len() {
 			replies = append(replies, string(res.out.At(i)))
+			// A full disk refuses single commands. All writes of one simulated request are of one kind.
+			if strings.HasPrefix(replies[i], "-MISCONF ") {
+				return nil, replica.ErrNoSpace, true
+			}
 		}
 		return replies, res.err, true
 	case <-p.gone:
