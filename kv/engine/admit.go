@@ -10,10 +10,6 @@ import (
 // OutOfMemory is the error for a command that is refused because of the limit.
 const OutOfMemory = "OOM command not allowed when used memory > 'maxmemory'."
 
-// memoryCheckLevel is the log format version from which the engine checks memory again before it runs
-// each command.
-const memoryCheckLevel = 6
-
 // DiskPolicy says which writes the disks have space for. The reserve is available under every policy.
 type DiskPolicy uint8
 
@@ -40,6 +36,10 @@ type Admission struct {
 	Changed bool // Cmds differs from the commands that were passed
 	Refused int  // commands or transactions that are replaced by an error
 	NoSpace int  // how many of them were refused because of Disk.Policy
+
+	// Postponed is how many commands are left out at the end of Cmds. They need memory that an
+	// earlier command may free, so they have to be admitted again once that command has run.
+	Postponed int
 }
 
 // Admit is AdmitWithDisk for disks that have space.
@@ -59,7 +59,7 @@ func (e *Engine) AdmitWithDisk(cmds []Command, level uint8, disk Disk) Admission
 	if !g.memoryFull && disk.Policy == AllWrites {
 		return Admission{Cmds: cmds}
 	}
-	return g.admit(cmds)
+	return g.admit(cmds, level >= BudgetLevel)
 }
 
 // gate holds the conditions of one admission.
@@ -69,6 +69,9 @@ type gate struct {
 	disk       Disk
 	memoryFull bool
 }
+
+// removesKeys has the commands with which clients make room in a full store.
+var removesKeys = map[string]bool{"del": true, "unlink": true, "flushdb": true, "flushall": true}
 
 // ruling is the decision about one command.
 type ruling uint8
@@ -80,7 +83,10 @@ const (
 	lacksDisk
 )
 
-func (g *gate) admit(cmds []Command) Admission {
+// admit examines a pipeline or the commands of a transaction. Only a pipeline can be postponed, and
+// only if all nodes know how.
+func (g *gate) admit(cmds []Command, mayPostpone bool) Admission {
+	frees := false // an admitted command removes keys
 	a := Admission{Cmds: slices.Clone(cmds)}
 	refuse := func(c *Command, text string) {
 		c.Args, c.Spec, c.Txn, c.Literal = nil, nil, nil, []byte("-"+text+"\r\n")
@@ -90,7 +96,7 @@ func (g *gate) admit(cmds []Command) Admission {
 	for i := range a.Cmds {
 		c := &a.Cmds[i]
 		if c.Txn != nil {
-			switch inner := g.admit(c.Txn.Cmds); {
+			switch inner := g.admit(c.Txn.Cmds, false); {
 			case inner.NoSpace > 0:
 				refuse(c, g.disk.Error)
 				a.NoSpace++
@@ -101,10 +107,17 @@ func (g *gate) admit(cmds []Command) Admission {
 			}
 			continue
 		}
-		switch g.rule(c.DB, c.Resolve(), c.Args) {
+		cmd := c.Resolve()
+		switch g.rule(c.DB, cmd, c.Args) {
+		case admitted:
+			frees = frees || cmd != nil && removesKeys[cmd.Name]
 		case admittedAsFull:
 			c.Args, c.Spec, a.Changed = append([][]byte{fullWord}, c.Args...), nil, true
 		case lacksMemory:
+			if frees && mayPostpone {
+				a.Cmds, a.Postponed, a.Changed = a.Cmds[:i], len(cmds)-i, true
+				return a
+			}
 			refuse(c, OutOfMemory)
 		case lacksDisk:
 			refuse(c, g.disk.Error)
@@ -119,10 +132,6 @@ func (g *gate) rule(db uint8, cmd *spec.Command, args [][]byte) ruling {
 		return admitted
 	}
 	if g.e.chargeReserve(db, cmd, args, g.disk.Policy != AllWrites) {
-		// The memory check of the engine knows only the default prefixes.
-		if g.memoryFull && g.level >= memoryCheckLevel && !writesOwnState(db, cmd, args) {
-			return admittedAsFull
-		}
 		return admitted
 	}
 	switch {
@@ -177,8 +186,8 @@ func (e *Engine) MemoryUsage() (used, limit int64) {
 
 var fullWord = []byte("PINGD.FULL")
 
-// cmdFull is PINGD.FULL command [arg ...]. It runs a command that the leader has admitted although
-// the data is over its limit: a script, or a write to the reserve under a custom prefix.
+// cmdFull is PINGD.FULL command [arg ...]. It runs a script that the leader has admitted although
+// the data is over its limit.
 func cmdFull(c *Call) {
 	c.full = true
 	c.Execute(c.Args[1:])

@@ -80,9 +80,13 @@ func (e *Engine) readBudget() Budget {
 // entryGrowthFactor is how many times more memory than its length an entry of bounded commands may need.
 const entryGrowthFactor = 32
 
-// NearLimit reports whether an entry with size bytes of commands may take the data over a limit at
-// which writes are refused. Such an entry needs a budget, whatever its commands are.
-func (e *Engine) NearLimit(size int) bool {
+// MayFill reports whether an entry with size bytes of bounded commands may take the data over its limit.
+func (b *Budget) MayFill(size int) bool {
+	return b.MaxMemory > 0 && entryGrowthFactor*int64(size) > b.room()
+}
+
+// Evicts reports whether keys are removed at the limit, so that writes need not be refused.
+func (e *Engine) Evicts() bool {
 	l := e.memory.limit.Load()
-	return l != nil && l.Bytes > 0 && !l.evicts() && e.memory.used.Load()+entryGrowthFactor*int64(size) > l.Bytes
+	return l != nil && l.evicts()
 }

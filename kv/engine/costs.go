@@ -105,6 +105,14 @@ func isBounded(cmd *spec.Command, args [][]byte) bool {
 	return commandCosts[cmd.Index].bounded
 }
 
+// IsBounded reports whether the cost of a command or transaction follows from its arguments.
+func IsBounded(cmd *Command) bool {
+	if cmd.Txn != nil {
+		return allBounded(cmd.Txn.Cmds)
+	}
+	return isBounded(cmd.Resolve(), cmd.Args)
+}
+
 // allBounded reports whether isBounded holds for all commands of a transaction.
 func allBounded(cmds []Command) bool {
 	for i := range cmds {

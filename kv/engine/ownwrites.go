@@ -18,19 +18,6 @@ if v ~= ARGV[1] or v == ARGV[2] then return v end
 if ARGV[2] == '' then redis.call('DEL', KEYS[1]) else redis.call('SET', KEYS[1], ARGV[2]) end
 return ARGV[2]`
 
-// writesOwnState reports whether a command writes only pingd's own keys and allocates no more than
-// the size of its arguments. A full store still runs such a command. The result depends on the
-// arguments alone, so all replicas agree on it.
-func writesOwnState(db uint8, cmd *spec.Command, args [][]byte) bool {
-	pairs := assignedPairs(db, cmd, args)
-	for i := 0; i < len(pairs); i += 2 {
-		if !keyspace.IsOwn(pairs[i]) {
-			return false
-		}
-	}
-	return len(pairs) > 0
-}
-
 // assignedPairs returns the keys and values, alternating, of a command in database 0 that does
 // nothing but set keys to strings among its arguments. It returns nil for every other command.
 // APPEND, SETRANGE and the commands of collections are excluded because the size of their result

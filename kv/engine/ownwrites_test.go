@@ -3,10 +3,11 @@ package engine
 import (
 	"testing"
 
+	"pingd/kv/engine/keyspace"
 	"pingd/kv/spec"
 )
 
-func TestWritesOwnState(t *testing.T) {
+func TestAssignedPairsOfOwnKeys(t *testing.T) {
 	const backend, lease = "/app/servers/a", "/pingd/vip/10.0.0.1"
 	for _, tt := range []struct {
 		db    uint8
@@ -39,7 +40,12 @@ func TestWritesOwnState(t *testing.T) {
 		{0, []string{"NOSUCH", backend, "x"}, false},
 	} {
 		words := args(tt.words...)
-		if got := writesOwnState(tt.db, spec.Find(words), words); got != tt.want {
+		pairs := assignedPairs(tt.db, spec.Find(words), words)
+		got := len(pairs) > 0
+		for i := 0; i < len(pairs); i += 2 {
+			got = got && keyspace.IsOwn(pairs[i])
+		}
+		if got != tt.want {
 			t.Errorf("database %d, %q: got %v, want %v", tt.db, tt.words, got, tt.want)
 		}
 	}

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"pingd/kv/engine"
@@ -13,15 +14,16 @@ import (
 const capacityInterval = time.Second
 
 // entryBudget returns the budget of the next entry, which has size bytes of commands. required
-// reports that the entry needs the budget even if none of its commands does. Only the proposer's
+// reports that the entry needs the budget even if none of its commands does, because
+// memory has to be checked before each of them. Only the proposer's
 // goroutine calls it.
 func (r *Replica) entryBudget(size int) (budget engine.Budget, required bool) {
 	if now := r.cfg.Clock(); now >= r.capacityDue {
 		r.capacityDue = now + capacityInterval
 		r.updateCapacity()
 	}
-	required = size > 0 && r.engine.NearLimit(size) && r.Knows(engine.BudgetLevel)
-	return r.engine.Budget(), required
+	budget = r.engine.Budget()
+	return budget, budget.MayFill(size) && !r.engine.Evicts() && r.Knows(engine.BudgetLevel)
 }
 
 // updateCapacity tells the engine what the cluster can afford. Every member applies every entry, so
@@ -37,15 +39,19 @@ func (r *Replica) updateCapacity() {
 	r.engine.SetCapacity(capacity)
 }
 
-// doPostponed runs the commands that an entry has postponed, and appends their replies to out.
-// Earlier commands of the same client were applied, so an error cannot stand for all of them: it
-// becomes the reply of each remaining command. Only ErrUncertain is returned.
-func (r *Replica) doPostponed(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
-	err := r.Do(ctx, cmds, out)
-	if err == nil || errors.Is(err, ErrUncertain) {
+// doPostponed runs the commands from the given one on, which were postponed, and appends their replies
+// to out. If earlier commands were applied, an error cannot stand for all commands. It becomes the
+// reply of each remaining one, unless their outcome is unknown.
+func (r *Replica) doPostponed(ctx context.Context, cmds []engine.Command, from int, out *engine.Replies) error {
+	rest := cmds[from:]
+	err := r.Do(ctx, rest, out)
+	switch {
+	case err == nil || from == 0:
 		return err
+	case errors.Is(err, ErrUncertain) || slices.ContainsFunc(rest, blocksWithToken): // see refusesBlockedClient
+		return ErrUncertain
 	}
-	for range cmds {
+	for range rest {
 		out.Buf = resp.AppendError(out.Buf, err.Error())
 		out.End()
 	}
@@ -54,7 +60,7 @@ func (r *Replica) doPostponed(ctx context.Context, cmds []engine.Command, out *e
 
 // resume finishes a request of Start whose commands from the given one on were postponed.
 func (r *Replica) resume(ctx context.Context, q *Request, from int) {
-	if !r.spawn(func() { q.Run(func() error { return r.doPostponed(ctx, q.Cmds[from:], &q.Replies) }) }) {
+	if !r.spawn(func() { q.Run(func() error { return r.doPostponed(ctx, q.Cmds, from, &q.Replies) }) }) {
 		q.Finish(ErrUncertain)
 	}
 }

@@ -28,7 +28,7 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	if err := r.awaitLevel(ctx, level); err != nil {
 		return err
 	}
-	leads := r.route().Self
+	all, leads := cmds, r.route().Self
 	if leads {
 		a, err := r.admit(cmds, level)
 		if err != nil {
@@ -50,7 +50,7 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	// trip for each change between reading and writing. Reads after the last write are
 	// answered here if this node leads: the entry has just confirmed that.
 	end := last + 1
-	if !leads {
+	if !leads || len(cmds) < len(all) {
 		end = len(cmds)
 	}
 	if level > 1 {
@@ -62,8 +62,8 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 		return err
 	}
 	switch next := first + out.Len() - before; {
-	case next < end:
-		return r.doPostponed(ctx, cmds[next:], out)
+	case next < end || len(cmds) < len(all): // postponed by the entry, or by the admission
+		return r.doPostponed(ctx, all, next, out)
 	case end == len(cmds):
 		return nil
 	}

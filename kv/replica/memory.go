@@ -33,9 +33,12 @@ func (r *Replica) admitGroup(g fsm.Group, encoded []byte, level uint8) ([]byte, 
 	if alone {
 		return nil, memoryError{}
 	}
-	b := fsm.AppendGroup(make([]byte, 0, len(encoded)), g.Origin, len(a.Cmds))
+	b := fsm.AppendGroup(make([]byte, 0, len(encoded)), g.Origin, len(g.Cmds))
 	for i := range a.Cmds {
 		b = fsm.AppendCommand(b, &a.Cmds[i])
+	}
+	for range a.Postponed {
+		b = fsm.AppendCommand(b, &engine.Command{Literal: []byte{}}) // an empty reply means postponed
 	}
 	return b, nil
 }

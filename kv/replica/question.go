@@ -87,7 +87,7 @@ func (r *Replica) commandsBehind(forwarded []engine.Command) *proposer.Behind {
 	}
 	return &proposer.Behind{Cmds: cmds, Level: level, Done: func(out *engine.Replies, err error) {
 		if err == nil && out.Len() < len(cmds) {
-			err = r.doPostponed(r.ctx, cmds[out.Len():], out)
+			err = r.doPostponed(r.ctx, cmds, out.Len(), out)
 		}
 		done(out, err)
 	}}

@@ -395,3 +395,29 @@ func TestRecoveryGoesBackBeforeTheNodeJoined(t *testing.T) {
 		t.Errorf("keys %q", got)
 	}
 }
+
+// The commands after an expensive one may be in the log twice: postponed, and in a later entry.
+func TestRecoveryDoesNotRunPostponedCommandsTwice(t *testing.T) {
+	w := newLogWriter(t, logstore.Bolt)
+	entry := func(lines ...string) {
+		g := w.group(lines...)
+		stamp := engine.Stamp{UnixMilli: timeOfEntry(w.last + 1).UnixMilli(), Level: engine.BudgetLevel, Budget: engine.Budget{Steps: 1e6, Bytes: 1 << 20}}
+		data := fsm.AppendGroup(fsm.AppendBatch(nil, stamp, 1), g.Origin, len(g.Cmds))
+		for i := range g.Cmds {
+			data = fsm.AppendCommand(data, &g.Cmds[i])
+		}
+		w.append(raft.LogCommand, data)
+	}
+	entry("SETRANGE mistake 500000 x", "INCR n")
+	entry("INCR n")
+	dir := w.close()
+	if _, err := recoverDir(t, dir, "n1", skip(2, 1), true); err == nil || !strings.Contains(err.Error(), "--skip=2") {
+		t.Fatalf("skipping the command alone: %v", err)
+	}
+	if _, err := recoverDir(t, dir, "n1", skip(2, 0), true); err != nil {
+		t.Fatal(err)
+	}
+	if got := valuesIn(t, dir, "mistake", "n"); got != "- 1" {
+		t.Errorf("values %s", got)
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pingd/kv/engine"
 	"pingd/kv/replica/fsm"
 )
 
@@ -175,11 +176,24 @@ func (r *Recovery) checkSkip(s CommandRef) error {
 		return nil
 	}
 	for c := range r.commandsOf(l, &e) {
+		if s == c.Ref && mayHavePostponed(&e, c) {
+			return fmt.Errorf("the command may have used up the budget of its entry. The commands after it were then repeated in a later entry, "+
+				"and would run twice\nhint: drop the complete entry with --skip=%d", s.Index)
+		}
 		if s.Number == 0 || s == c.Ref {
 			return nil
 		}
 	}
 	return errors.New("this only repeats commands of an earlier entry, and has no effect\nhint: skip the earlier entry")
+}
+
+// mayHavePostponed reports whether the later commands of an entry may have been postponed because of
+// the cost of c. The log does not record that.
+func mayHavePostponed(e *fsm.Entry, c *LoggedCommand) bool {
+	if e.Version < engine.BudgetLevel || c.Ref.Number == countCommands(e) {
+		return false
+	}
+	return !engine.IsBounded(c.cmd) || e.Stamp.Budget.MayFill(len(c.entry.Data))
 }
 
 // chooseBase finds the newest snapshot that holds nothing that is dropped, and from which the

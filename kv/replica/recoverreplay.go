@@ -199,6 +199,8 @@ func (r *Recovery) noteFailures(l *raft.Log, e *fsm.Entry, outcomes []fsm.Outcom
 		r.later++
 		reply := replies.At(c.place)
 		switch {
+		case len(reply) == 0:
+			r.failing[c.Ref] = "its entry has used up its budget; a later entry may repeat it"
 		case c.cmd.Txn != nil && (bytes.HasPrefix(reply, []byte("*-1")) || bytes.HasPrefix(reply, []byte("_"))):
 			r.failing[c.Ref] = "a watched key has another version"
 		case bytes.HasPrefix(reply, []byte("-")):

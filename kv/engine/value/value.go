@@ -65,7 +65,7 @@ type Text struct {
 
 	// These are free for the use of what holds the value.
 	Cloned, Fresh bool
-	Mark   uint32
+	Mark          uint32
 }
 
 // Kind implements Value.

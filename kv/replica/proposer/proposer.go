@@ -49,8 +49,8 @@ type Proposer struct {
 	leaderCheck *time.Timer
 	readWindow  readWindow
 
-	scriptProgress uint64 // the last value of engine.Engine.ScriptProgress
-	scriptSeen time.Time // when it last changed
+	scriptProgress uint64    // the last value of engine.Engine.ScriptProgress
+	scriptSeen     time.Time // when it last changed
 
 	entries chan []byte      // to the applier
 	results chan applyResult // of capacity 1
