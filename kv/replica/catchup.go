@@ -33,3 +33,28 @@ func (r *Replica) fillRequest(name string, req *raft.AppendEntriesRequest) {
 		req.Entries = entries
 	}
 }
+
+// currentTerm returns Raft's current term; 0 before Raft has started.
+func (r *Replica) currentTerm() uint64 {
+	if node := r.raftNode(); node != nil {
+		return node.CurrentTerm()
+	}
+	return 0
+}
+
+// localLog implements transport.LocalLog.
+type localLog struct{ r *Replica }
+
+func (l localLog) Applied() uint64 {
+	if node := l.r.raftNode(); node != nil {
+		return node.AppliedIndex()
+	}
+	return 0
+}
+
+func (l localLog) First() uint64 {
+	first, _ := l.r.store.Logs.FirstIndex() // fails only after the store was closed
+	return first
+}
+
+func (l localLog) Contains(index, term uint64) bool { return l.r.store.Logs.Contains(index, term) }

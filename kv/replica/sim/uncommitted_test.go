@@ -27,3 +27,18 @@ func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
 	p.clients, p.election, p.commit = 0, 2*time.Second, time.Second
 	runPlan(t, 1, p).report(t)
 }
+
+// Raft would wait up to 10 s before it tries again.
+func TestFollowerCatchesUpSoonAfterFullDisk(t *testing.T) {
+	runPlan(t, 1, calm(func(w *world) {
+		leader, full, _ := w.roles()
+		full.disk.set(func(d *disk) { d.free = 0 })
+		pass(22 * time.Second)
+		full.disk.set(func(d *disk) { d.free = 1 << 40 })
+		written := w.process(leader).r.Status().LastIndex
+		pass(2 * time.Second)
+		if has := w.process(full).r.Status().LastIndex; has < written {
+			w.fail("%s has %d of %d entries", full.name, has, written)
+		}
+	})).report(t)
+}

@@ -50,9 +50,9 @@ type Bus struct {
 	mu          sync.Mutex
 	ctx         context.Context // that of Serve
 	closed      bool
-	lastWarning time.Time             // when an error was last logged as a warning
-	raftFrom    time.Time             // from when on Raft connections are accepted; zero: not yet
-	conns       map[net.Conn]struct{} // all connections, so that Shut can close them
+	lastWarning time.Time           // when an error was last logged as a warning
+	raftFrom    time.Time           // from when on Raft connections are accepted; zero: not yet
+	conns       map[net.Conn]string // for an accepted connection of Raft the name of its node, else empty
 
 	wg sync.WaitGroup
 }
@@ -78,7 +78,7 @@ func New(cfg Config) *Bus {
 		cfg.Clear = func(context.Context, string) bool { return true }
 	}
 	cfg.Listener = socket.Retry(cfg.Listener, cfg.Logger)
-	return &Bus{cfg: cfg, conns: map[net.Conn]struct{}{}}
+	return &Bus{cfg: cfg, conns: map[net.Conn]string{}}
 }
 
 // Serve accepts connections until ctx ends or the listener is closed, then closes all
@@ -136,7 +136,7 @@ func (b *Bus) track(c net.Conn) bool {
 		_ = c.Close()
 		return false
 	}
-	b.conns[c] = struct{}{}
+	b.conns[c] = ""
 	return true
 }
 
@@ -172,7 +172,7 @@ func (b *Bus) serveConn(ctx context.Context, c net.Conn, handshake *socket.Slot)
 		return
 	}
 	if p.ofRaft() {
-		if !b.cfg.Clear(ctx, peer.Name) || !b.passToRaft(c, p) {
+		if !b.cfg.Clear(ctx, peer.Name) || !b.passToRaft(c, peer.Name, p) {
 			b.closeConn(c)
 		}
 		return

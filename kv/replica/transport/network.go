@@ -21,8 +21,8 @@ const raftPool = 3
 
 // Network returns the Network over this bus, for a node with the advertised address addr. The bus
 // accepts connections of Raft after delay. timeout bounds one request. It must be called only once.
-func (b *Bus) Network(addr string, delay, timeout time.Duration, logger hclog.Logger) Network {
-	n := &busNetwork{stream: b.stream(addr, delay), timeout: timeout}
+func (b *Bus) Network(addr string, delay, timeout time.Duration, log LocalLog, logger hclog.Logger) Network {
+	n := &busNetwork{stream: b.stream(addr, delay, log), timeout: timeout}
 	n.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: n.stream, MaxPool: raftPool, Timeout: timeout, Logger: logger,
 	})
@@ -39,14 +39,20 @@ type busNetwork struct {
 }
 
 // Consumer returns the requests that arrive on connections of both kinds.
-func (n *busNetwork) Consumer() <-chan raft.RPC { return n.stream.requests }
+func (n *busNetwork) Consumer() <-chan raft.RPC { return n.stream.receiver.requests }
+
+// DecodePeer returns the address in a request, without the name that nameCandidate may have added.
+func (n *busNetwork) DecodePeer(encoded []byte) raft.ServerAddress {
+	_, addr := splitTarget(string(encoded))
+	return raft.ServerAddress(addr)
+}
 
 // mergeRequests passes the requests that the library has received on to Consumer.
 func (n *busNetwork) mergeRequests() {
 	for {
 		select {
 		case rpc := <-n.NetworkTransport.Consumer():
-			n.stream.deliver(rpc)
+			n.stream.receiver.deliver(rpc)
 		case <-n.stream.done:
 			return
 		}

@@ -99,8 +99,9 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	if p.t.cfg.DiskHangs() {
 		return nil, ErrCannotLead
 	}
-	p.t.cfg.Fill(string(p.id), args)
-	p.t.limitCommit(args)
+	if err := p.t.prepareRequest(p.id, args); err != nil {
+		return nil, err
+	}
 	p.t.news.note(len(args.Entries) > 0 || args.LeaderCommitIndex != p.told, p.t.cfg.OnIdle)
 	if p.tellsNothing(args) {
 		runtime.Gosched() // Raft may make these without a pause, until another goroutine has read the last answer

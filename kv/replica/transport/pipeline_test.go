@@ -43,7 +43,8 @@ func newPipeline(t *testing.T, ctx context.Context, inner raft.AppendPipeline) *
 	tr := NewRaftTransport(RaftConfig{
 		OnCandidate: func() {}, Fill: func(string, *raft.AppendEntriesRequest) {},
 		OnDisk: func(index uint64) uint64 { return index }, OnIdle: func(bool) {},
-		Ctx: ctx, DiskHangs: func() bool { return false },
+		Term: func() uint64 { return 0 },
+		Ctx:  ctx, DiskHangs: func() bool { return false },
 		Spawn: func(f func()) bool { wg.Go(f); return true },
 	})
 	p, err := tr.wrapPipeline("f", inner)

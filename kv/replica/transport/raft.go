@@ -35,6 +35,8 @@ type RaftConfig struct {
 	// Resolve returns the present address of a node that Raft's configuration has at
 	// addr.
 	Resolve func(id, addr string) string
+	// Term returns this node's current term.
+	Term func() uint64
 	// OnDisk returns how much of the log up to index is on this node's disk.
 	OnDisk func(index uint64) uint64
 	// Fill may add entries to a request for a node.
@@ -107,10 +109,28 @@ func (t *RaftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	if isHeartbeat(args) {
 		return t.heartbeat(id, target, args, resp)
 	}
+	if err := t.prepareRequest(id, args); err != nil {
+		return err
+	}
+	t.news.note(true, t.cfg.OnIdle) // before there is a pipeline
+	if err := t.sendEntries(id, target, args, resp); err != nil || !couldNotStore(args, resp) {
+		return err
+	}
+	return t.repeatUntilStored(id, target, args, resp)
+}
+
+// prepareRequest completes and corrects a request that Raft has built from the log.
+//
+// Raft builds requests on goroutines that may outlive the leadership. By then the next leader may have replaced
+// the end of this node's log, and the request would mix entries of both leaders under the old term. Raft enters
+// the next term before it changes the log, so a request is consistent if its term is still the current one.
+func (t *RaftTransport) prepareRequest(id raft.ServerID, args *raft.AppendEntriesRequest) error {
 	t.cfg.Fill(string(id), args)
 	t.limitCommit(args)
-	t.news.note(true, t.cfg.OnIdle) // before there is a pipeline
-	return t.sendEntries(id, target, args, resp)
+	if t.cfg.Term() > args.Term {
+		return raft.ErrLeadershipLost
+	}
+	return nil
 }
 
 // limitCommit keeps the commit index within the entries that the request verifies, and within what this

@@ -144,6 +144,7 @@ func slowFollowerAt(t *testing.T, sick *diskState, ln net.Listener) (leader *Raf
 		Fill:        func(string, *raft.AppendEntriesRequest) {},
 		OnDisk:      func(index uint64) uint64 { return index },
 		OnIdle:      func(bool) {},
+		Term:        func() uint64 { return 0 },
 		Network:     inner, Ctx: ctx,
 		Spawn:       func(f func()) bool { wg.Go(f); return true },
 		Replicates:  func(string, uint64) bool { return false },

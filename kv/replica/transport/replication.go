@@ -115,7 +115,7 @@ func (s *raftStream) serveReplication(c net.Conn) {
 		if err != nil {
 			return
 		}
-		s.deliver(raft.RPC{Command: req, RespChan: results})
+		s.receiver.deliver(raft.RPC{Command: req, RespChan: results})
 		select {
 		case result := <-results:
 			resp, ok := result.Response.(*raft.AppendEntriesResponse)

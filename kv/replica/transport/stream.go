@@ -13,10 +13,17 @@ import (
 )
 
 // stream returns the stream layer of Network.
-func (b *Bus) stream(addr string, delay time.Duration) *raftStream {
+func (b *Bus) stream(addr string, delay time.Duration, log LocalLog) *raftStream {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.raft = &raftStream{bus: b, addr: advertisedAddr(addr), in: make(chan net.Conn), requests: make(chan raft.RPC), done: make(chan struct{})}
+	done := make(chan struct{})
+	b.raft = &raftStream{
+		bus: b, addr: advertisedAddr(addr), in: make(chan net.Conn), done: done,
+		receiver: receiver{
+			log: log, spawn: b.spawn, disconnect: b.closeRaftFrom,
+			requests: make(chan raft.RPC), turn: make(chan struct{}, 1), done: done,
+		},
+	}
 	b.raftFrom = time.Now().Add(delay)
 	if b.closed {
 		b.raft.stop()
@@ -26,8 +33,9 @@ func (b *Bus) stream(addr string, delay time.Duration) *raftStream {
 
 // passToRaft passes an accepted connection to Raft, or the requests on it until it fails. Unless the
 // library has kept the connection, the caller closes it.
-func (b *Bus) passToRaft(c net.Conn, p Purpose) (kept bool) {
+func (b *Bus) passToRaft(c net.Conn, peer string, p Purpose) (kept bool) {
 	b.mu.Lock()
+	b.conns[c] = peer
 	s := b.raft
 	b.mu.Unlock()
 	if s == nil {
@@ -45,28 +53,32 @@ func (b *Bus) passToRaft(c net.Conn, p Purpose) (kept bool) {
 	}
 }
 
+// closeRaftFrom closes the Raft connections that a node has opened to this one.
+func (b *Bus) closeRaftFrom(peer string) {
+	var conns []net.Conn
+	b.mu.Lock()
+	for c, name := range b.conns {
+		if name != "" && name == peer {
+			conns = append(conns, c)
+		}
+	}
+	b.mu.Unlock()
+	for _, c := range conns {
+		b.closeConn(c)
+	}
+}
+
 // raftStream implements raft.StreamLayer.
 type raftStream struct {
 	bus      *Bus
 	addr     advertisedAddr
 	in       chan net.Conn
-	requests chan raft.RPC // Raft reads these
+	receiver receiver
 	once     sync.Once
 	done     chan struct{}
 }
 
 func (s *raftStream) stop() { s.once.Do(func() { close(s.done) }) }
-
-// deliver waits until Raft takes a request, or stops.
-func (s *raftStream) deliver(rpc raft.RPC) {
-	if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
-		limitCommitToRequest(req)
-	}
-	select {
-	case s.requests <- rpc:
-	case <-s.done:
-	}
-}
 
 // Accept waits for the next connection.
 func (s *raftStream) Accept() (net.Conn, error) {
@@ -92,6 +104,14 @@ func (s *raftStream) Addr() net.Addr { return s.addr }
 // answers for another one would have two votes.
 func Target(name, addr string) raft.ServerAddress { return raft.ServerAddress(name + "@" + addr) }
 
+// splitTarget reverses Target. The name is empty for a plain address.
+func splitTarget(target string) (name, addr string) {
+	if i := strings.LastIndexByte(target, '@'); i >= 0 {
+		return target[:i], target[i+1:]
+	}
+	return "", target
+}
+
 // ErrOtherNode: the node at an address is not the one that was dialed.
 var ErrOtherNode = errors.New("another node is at that address now")
 
@@ -101,10 +121,7 @@ func (s *raftStream) Dial(target raft.ServerAddress, timeout time.Duration) (net
 }
 
 func (s *raftStream) dial(target raft.ServerAddress, p Purpose, timeout time.Duration) (net.Conn, error) {
-	name, addr := "", string(target)
-	if i := strings.LastIndexByte(addr, '@'); i >= 0 {
-		name, addr = addr[:i], addr[i+1:]
-	}
+	name, addr := splitTarget(string(target))
 	// raft.StreamLayer passes no context: that of Serve ends the dial.
 	s.bus.mu.Lock()
 	ctx := s.bus.ctx
