@@ -24,8 +24,8 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	if first < 0 {
 		return r.read(ctx, cmds, out)
 	}
-	level := r.levelFor(cmds)
-	if err := r.awaitLevel(ctx, level); err != nil {
+	level, err := r.awaitLevel(ctx, cmds)
+	if err != nil {
 		return err
 	}
 	all, leads := cmds, r.route().Self
@@ -35,7 +35,10 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 			return err
 		}
 		if a.Changed {
-			cmds, level = a.Cmds, r.levelFor(a.Cmds)
+			cmds = a.Cmds
+			if level, err = r.awaitLevel(ctx, cmds); err != nil {
+				return err
+			}
 			if first, last = writeSpan(cmds); first < 0 {
 				return r.read(ctx, cmds, out)
 			}
@@ -54,7 +57,7 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 		end = len(cmds)
 	}
 	if level > 1 {
-		level = r.levelFor(cmds[first:end]) // the reads that stay out of the log do not count
+		level = min(level, r.wantedLevel(cmds[first:end])) // the reads that stay out of the log do not count
 	}
 	before := out.Len()
 	local, err := r.proposer.Write(ctx, cmds[first:end], level, out)

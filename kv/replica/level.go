@@ -2,91 +2,175 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"pingd/kv/engine"
+	"pingd/kv/replica/membership"
 )
 
-// announceTimeout is how long a command waits for members that have not announced their
-// version yet: those of a new cluster, and new ones.
-const announceTimeout = 3 * time.Second
+// A level is a version of the log format (see spec.Level). An entry may have a level only if every member knows
+// it. This node learns the levels of the members from these sources:
+//
+//   - The log. Once it has an entry of a level, no older node is admitted or can run.
+//   - The state that a running member reports to the prober. Nodes of 0.2 report no level there.
+//   - The record that a member has announced in the log. It counts only after this node has caught up, because
+//     the member may have changed its version since an old record.
+//   - The leader, which reports what it has found out.
+//
+// A member about which no source says anything is not taken for an old one. Commands wait for it.
 
-// awaitLevel is checkLevel, but waits for members that have not announced anything.
-func (r *Replica) awaitLevel(ctx context.Context, level uint8) error {
-	if level <= 1 || !r.unannounced() {
-		return r.checkLevel(level)
+// lastUnreportedLevel is the level of 0.2, the last version whose state does not include its level.
+const lastUnreportedLevel = 5
+
+// errLevelPending: it is not known yet whether every member knows a level. The command may be sent again.
+var errLevelPending = errors.New("CLUSTERDOWN the versions of the nodes are not known yet")
+
+// levelRange holds what is known about the level of a node, or about the lowest level among the members.
+type levelRange struct {
+	atLeast, atMost uint8
+	unknownNode     string // the member that limits atLeast
+	olderNode       string // the member that limits atMost
+}
+
+// wantedLevel returns the level that an entry with cmds has if every member knows it.
+func (r *Replica) wantedLevel(cmds []engine.Command) uint8 {
+	return max(r.cfg.levelOf(cmds), min(engine.LevelWanted(cmds), r.cfg.level))
+}
+
+// levelFor returns the level of the entry for cmds: wantedLevel, or a lower one if a member is known to be older.
+// Its error is ErrLevel if that member does not know the commands, and errLevelPending if it is too early to tell.
+func (r *Replica) levelFor(cmds []engine.Command) (uint8, error) {
+	wanted := r.wantedLevel(cmds)
+	if wanted <= r.fsm.Level() {
+		return wanted, nil
 	}
-	changed := r.changes.listen()
-	defer r.changes.leave(changed)
-	timeout := time.NewTimer(announceTimeout)
-	defer timeout.Stop()
-	for r.unannounced() {
-		select {
-		case <-changed:
-		case <-timeout.C:
-			if len(r.members.Servers()) == 0 {
-				return ErrNoLeader
+	common := r.commonLevel()
+	level := min(wanted, common.atMost)
+	switch {
+	case level < r.cfg.levelOf(cmds):
+		return 0, fmt.Errorf("%w: node %s runs an older version of pingd; upgrade it, or remove it", ErrLevel, common.olderNode)
+	case level > common.atLeast:
+		return 0, fmt.Errorf("%w: waiting for node %s; the command was not applied", errLevelPending, common.unknownNode)
+	}
+	return level, nil
+}
+
+// awaitLevel is levelFor, but waits for an answer as long as a command waits for a leader.
+func (r *Replica) awaitLevel(ctx context.Context, cmds []engine.Command) (uint8, error) {
+	level, err := r.levelFor(cmds)
+	for waited := time.Duration(0); errors.Is(err, errLevelPending); waited += retryInterval {
+		if waited >= r.cfg.RouteWait {
+			if r.route().Name == "" {
+				return 0, ErrNoLeader
 			}
-			return r.checkLevel(level)
-		case <-ctx.Done():
-			return ErrCanceled
+			break
 		}
+		if pause(ctx, retryInterval); ctx.Err() != nil {
+			return 0, ErrCanceled
+		}
+		level, err = r.levelFor(cmds)
 	}
-	return r.checkLevel(level)
+	return level, err
 }
 
-// levelFor returns the level of the entry for cmds: that of the commands, or the highest one that
-// every member knows and the commands do better in.
-func (r *Replica) levelFor(cmds []engine.Command) uint8 {
-	level := r.cfg.levelOf(cmds)
-	wanted := min(engine.LevelWanted(cmds), r.cfg.level)
-	if wanted <= level || r.unannounced() {
-		return level
-	}
-	for wanted > level && r.checkLevel(wanted) != nil {
-		wanted--
-	}
-	return wanted
+// Knows reports whether it is certain that every member knows a level.
+func (r *Replica) Knows(level uint8) bool {
+	return level <= r.fsm.Level() || level <= r.commonLevel().atLeast
 }
 
-// unannounced reports whether some member's level is not known yet, or the cluster is not.
-func (r *Replica) unannounced() bool {
+// Lacks reports whether it is certain that a member does not know a level. While this node cannot tell, both
+// Knows and Lacks are false.
+func (r *Replica) Lacks(level uint8) bool {
+	return level > r.fsm.Level() && level > r.commonLevel().atMost
+}
+
+// commonLevel returns the highest level that every member knows.
+func (r *Replica) commonLevel() levelRange {
+	common := levelRange{atLeast: r.cfg.level, atMost: r.cfg.level, unknownNode: r.cfg.Name, olderNode: r.cfg.Name}
 	servers := r.members.Servers()
+	if len(servers) == 0 { // this node has not joined yet
+		common.atLeast = 1
+	}
+	upToDate := r.hasCurrentRecords()
 	for _, s := range servers {
-		if m, _ := r.fsm.Member(string(s.ID)); m.Level == 0 && string(s.ID) != r.cfg.Name {
-			return true
+		name := string(s.ID)
+		if name == r.cfg.Name {
+			continue
+		}
+		member := r.memberLevel(name, upToDate)
+		if member.atLeast < common.atLeast {
+			common.atLeast, common.unknownNode = member.atLeast, name
+		}
+		if member.atMost < common.atMost {
+			common.atMost, common.olderNode = member.atMost, name
 		}
 	}
-	return len(servers) == 0
+	common.atLeast = max(common.atLeast, r.fsm.Level())
+	if leader, running := r.runningState(r.route().Name); running {
+		common.atLeast = max(common.atLeast, min(leader.CommonLevel, r.cfg.level))
+	}
+	common.atMost = max(common.atMost, common.atLeast)
+	return common
 }
 
-// checkLevel returns an error if a member runs a version that does not know commands of
-// that level: they must not go into the log before every node applies them alike.
-// Members announce their level with their addresses.
-func (r *Replica) checkLevel(level uint8) error {
-	if level <= 1 {
-		return nil
+// memberLevel returns the level of another member.
+func (r *Replica) memberLevel(name string, useRecord bool) levelRange {
+	var recorded uint8
+	if useRecord {
+		recorded = r.recordedLevel(name)
 	}
-	for _, s := range r.members.Servers() {
-		if string(s.ID) == r.cfg.Name {
-			continue // what it announced may be that of an earlier run
-		}
-		if m, _ := r.fsm.Member(string(s.ID)); max(1, m.Level) < level {
-			return levelError(fmt.Sprintf("%s: node %s runs an older version of pingd; upgrade it, or remove it", ErrLevel.Error(), s.ID))
-		}
+	// If the record is higher than the report, the member has just been restarted with another version, and
+	// it is not clear yet which of the two is out of date.
+	state, running := r.runningState(name)
+	switch {
+	case running && state.Level > 0:
+		return levelRange{atLeast: state.Level, atMost: max(state.Level, recorded)}
+	case recorded == 0 && running:
+		return levelRange{atLeast: 1, atMost: lastUnreportedLevel}
+	case recorded == 0:
+		return levelRange{atLeast: 1, atMost: math.MaxUint8}
+	case running:
+		return levelRange{atLeast: min(recorded, lastUnreportedLevel), atMost: recorded}
 	}
-	if r.cfg.level < level { // tests run nodes of earlier versions
-		return levelError(fmt.Sprintf("%s: node %s runs an older version of pingd; upgrade it, or remove it", ErrLevel.Error(), r.cfg.Name))
-	}
-	return nil
+	return levelRange{atLeast: recorded, atMost: recorded}
 }
 
-// Knows reports whether every node knows commands of that level.
-func (r *Replica) Knows(level uint8) bool { return r.checkLevel(level) == nil }
+// recordedLevel returns the level that a member has announced; 0 if it has announced nothing.
+func (r *Replica) recordedLevel(name string) uint8 {
+	record, _ := r.fsm.Member(name)
+	switch {
+	case record.Level > 0:
+		return record.Level
+	case record.Redis != "": // 0.1 announces its addresses and no level
+		return 1
+	}
+	return r.bootstrapper.FounderLevel(name, record.Instance)
+}
 
-// levelError is an ErrLevel that names the node.
-type levelError string
+// hasCurrentRecords reports whether this node has applied what was committed a moment ago.
+func (r *Replica) hasCurrentRecords() bool {
+	if r.route().Self {
+		return r.hasAppliedOwnTerm()
+	}
+	age, caughtUp := r.prober.Staleness()
+	return caughtUp && age < r.cfg.StaleBound
+}
 
-func (e levelError) Error() string        { return string(e) }
-func (e levelError) Is(target error) bool { return target == ErrLevel }
+// runningState returns the state of another member, if the process that has reported it still runs.
+func (r *Replica) runningState(name string) (state membership.NodeState, running bool) {
+	seen, ok := r.prober.LastSeen(name)
+	return seen.State, ok && time.Since(seen.At) < membership.AliveFor && !r.prober.Disconnected(name)
+}
+
+// stateWithLevels returns the state that this node reports to the prober of another node.
+func (r *Replica) stateWithLevels() membership.NodeState {
+	state := r.state()
+	state.Level = r.cfg.level
+	if r.route().Self {
+		state.CommonLevel = r.commonLevel().atLeast
+	}
+	return state
+}

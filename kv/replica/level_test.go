@@ -1,11 +1,16 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
 
 	"pingd/kv/engine"
+	"pingd/kv/replica/fsm"
 	"pingd/kv/spec"
 )
 
@@ -89,7 +94,6 @@ func TestAScriptHasTheHighestCommonLevel(t *testing.T) {
 	c.nodes[0].cfg = func(cfg *Config) { cfg.level = spec.Level - 1 }
 	c.form()
 	c.voters(2)
-	c.eventually("the levels to be announced", func() bool { return !c.nodes[0].replica().unannounced() && !c.nodes[1].replica().unannounced() })
 	c.nodes[1].must("EVAL", "return redis.call('SET', 'k', 'v')", "0")
 	c.sameDigest()
 	if level := c.nodes[1].replica().fsm.Level(); level != spec.Level-1 {
@@ -109,6 +113,111 @@ func TestNewCommandsWorkFromTheFirstMomentOn(t *testing.T) {
 				t.Errorf("%s of %d nodes: %q, %v", nd.name, nodes, reply, err)
 			}
 		}
+	}
+}
+
+// stalledReplay is a state machine that stops before the first entry after a given index.
+type stalledReplay struct {
+	fsm.StateMachine
+	after  uint64
+	resume <-chan struct{}
+}
+
+func (s stalledReplay) Apply(l *raft.Log) any {
+	if l.Index > s.after {
+		<-s.resume
+	}
+	return s.StateMachine.Apply(l)
+}
+
+// A follower that replays its log has no records of the members, or records from before an upgrade. The upgraded
+// member has stopped, so only the leader can tell its version.
+func TestReplayingFollowerTakesNoMemberForOlder(t *testing.T) {
+	t.Parallel()
+	for _, records := range []string{"none", "outdated"} {
+		t.Run(records, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, 3, nil)
+			upgraded, replaying, leader := c.nodes[0], c.nodes[1], c.nodes[2]
+			upgraded.cfg = func(cfg *Config) { cfg.level = 2 }
+			c.form()
+			c.voters(3)
+			announced := func(level uint8) {
+				c.eventually("the level to be announced", func() bool {
+					first, _ := leader.replica().fsm.Member(upgraded.name)
+					second, _ := replaying.replica().fsm.Member(upgraded.name)
+					return first.Level == level && second.Level == level
+				})
+			}
+			stop := func(nd *node) {
+				if err := nd.shut(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			announced(2)
+			var replayed uint64
+			if records == "outdated" {
+				replayed, _ = replaying.replica().fsm.Applied()
+			}
+			stop(upgraded)
+			upgraded.cfg = nil
+			upgraded.start()
+			announced(spec.Level)
+			stop(replaying)
+			leader.must("SET", "k", "v") // the stopped node lacks this entry, so it is rarely elected
+			stop(upgraded)
+
+			resume := make(chan struct{})
+			defer close(resume)
+			replaying.cfg = func(cfg *Config) {
+				cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine { return stalledReplay{m, replayed, resume} }
+			}
+			replaying.start()
+			r := replaying.replica()
+			r.Yield(true)
+			c.eventually("the commands to be accepted", func() bool {
+				if r.IsLeader() { // it could apply nothing
+					_ = r.Transfer(t.Context(), leader.name)
+					return false
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				pushErr := r.Do(ctx, []engine.Command{command("RPUSH", "jobs", "a")}, &engine.Replies{})
+				level, scriptErr := r.awaitLevel(ctx, script)
+				err := errors.Join(pushErr, scriptErr)
+				if lacks := r.Lacks(spec.Level); lacks || err != nil && strings.Contains(err.Error(), "older") {
+					t.Fatalf("a node counts as older: %t, %v", lacks, err)
+				}
+				if scriptErr == nil && level != spec.Level {
+					t.Fatalf("a script gets level %d", level)
+				}
+				return err == nil
+			})
+		})
+	}
+}
+
+var script = []engine.Command{command("EVAL", "return 1", "0")}
+
+// A member has been added, and has neither announced itself nor answered.
+func TestMemberOfUnknownVersion(t *testing.T) {
+	t.Parallel()
+	nd := newCluster(t, 1, func(cfg *Config) { cfg.RouteWait = 100 * time.Millisecond }).form()
+	r := nd.replica()
+	nd.c.eventually("a list", func() bool { _, err := nd.do("RPUSH", "jobs", "a"); return err == nil })
+	if err := r.raftNode().AddNonvoter("silent", "127.0.0.1:1", 0, 0).Error(); err != nil {
+		t.Fatal(err)
+	}
+	list := []engine.Command{command("RPUSH", "jobs", "b")}
+	if _, err := r.levelFor(list); err != nil {
+		t.Errorf("a command of the level that the log has reached: %v", err)
+	}
+	_, err := r.awaitLevel(t.Context(), script)
+	if !errors.Is(err, errLevelPending) || !strings.HasPrefix(err.Error(), "CLUSTERDOWN") || !strings.Contains(err.Error(), "node silent") {
+		t.Errorf("a script: %v", err)
+	}
+	if r.Knows(spec.Level) || r.Lacks(spec.Level) {
+		t.Error("the node claims to know the version of the member")
 	}
 }
 

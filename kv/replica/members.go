@@ -51,7 +51,7 @@ func (r *Replica) Peer() []byte {
 		membership.Peer
 		Leader  string   `json:"leader,omitempty"` // name of the leader, if known
 		Members []Member `json:"members,omitempty"`
-	}{Peer: membership.Peer{Name: self.Name, Instance: self.Instance, Bus: self.Raft, Former: r.former}, Leader: r.route().Name}
+	}{Peer: membership.Peer{Name: self.Name, Instance: self.Instance, Bus: self.Raft, Former: r.former, Level: self.Level}, Leader: r.route().Name}
 	if cluster := r.bootstrapper.Cluster(); cluster != "" && r.raftNode() != nil {
 		p.Cluster, p.Formed, p.Members = cluster, true, r.Members()
 	}

@@ -80,8 +80,8 @@ func (r *Replica) commandsBehind(forwarded []engine.Command) *proposer.Behind {
 	if len(cmds) == 0 {
 		return nil
 	}
-	level := r.levelFor(cmds)
-	if err := r.checkLevel(level); err != nil {
+	level, err := r.levelFor(cmds)
+	if err != nil {
 		done(nil, err)
 		return nil
 	}

@@ -21,7 +21,7 @@ func (r *Replica) handle(ctx context.Context, from transport.Sender, kind byte, 
 	case transport.KindTerm:
 		r.handleTerm(payload, reply)
 	case transport.KindState:
-		s := r.state()
+		s := r.stateWithLevels()
 		reply(transport.StatusOK, s.Append(nil))
 	case transport.KindPublish:
 		r.handlePublish(payload, reply)
@@ -72,8 +72,12 @@ func (r *Replica) handleWrite(from transport.Sender, payload []byte, reply func(
 		reply(proposer.StatusRetry, nil)
 		return
 	}
-	level := r.levelFor(g.Cmds)
-	if err := r.checkLevel(level); err != nil {
+	level, err := r.levelFor(g.Cmds)
+	if errors.Is(err, errLevelPending) {
+		reply(proposer.StatusRetry, nil)
+		return
+	}
+	if err != nil {
 		reply(proposer.StatusRefused, []byte(err.Error()))
 		return
 	}

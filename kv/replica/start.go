@@ -84,13 +84,9 @@ func (r *Replica) sort(q *Request, leads bool) (startKind, error) {
 	case first > 0 || leads && last < len(q.Cmds)-1:
 		return apart, nil
 	}
-	if q.Level = r.levelFor(q.Cmds); q.Level > 1 {
-		if r.unannounced() {
-			return apart, nil
-		}
-		if err := r.checkLevel(q.Level); err != nil {
-			return apart, err
-		}
+	var err error
+	if q.Level, err = r.levelFor(q.Cmds); err != nil {
+		return apart, nil // Do waits for the level, or returns the error
 	}
 	if leads && r.underPressure() {
 		return apart, nil

@@ -68,7 +68,7 @@ func (c *conn) route(cmd *command, args [][]byte) {
 		c.block(cmd, args)
 	case reading != nil:
 		c.awaitStream(cmd, args, reading)
-	case cmd.Group == "scripting" && noFunctions[cmd.Name] != "" && !c.srv.cfg.Store.Knows(cmd.Level):
+	case cmd.Group == "scripting" && noFunctions[cmd.Name] != "" && c.srv.cfg.Store.Lacks(cmd.Level):
 		c.atOnce(func() { c.Out = append(c.Out, noFunctions[cmd.Name]...) })
 	case cmd.isData():
 		c.addData(cmd, args)

@@ -93,7 +93,7 @@ func (s *loneStore) ReadLocal(cmds []engine.Command, out *engine.Replies) error 
 	return nil
 }
 
-func (s *loneStore) Knows(level uint8) bool { return s.older == 0 || level < s.older }
+func (s *loneStore) Lacks(level uint8) bool { return s.older != 0 && level >= s.older }
 
 func (s *loneStore) Engine() *engine.Engine { return s.engine }
 

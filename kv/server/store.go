@@ -20,8 +20,8 @@ type Store interface {
 	// ReadLocal runs read-only commands on the data of this node, which may be stale
 	// (Redis command READONLY).
 	ReadLocal(cmds []engine.Command, out *engine.Replies) error
-	// Knows reports whether every node knows commands of a level (spec.Level).
-	Knows(level uint8) bool
+	// Lacks reports whether a node is known to lack the commands of a level (spec.Level).
+	Lacks(level uint8) bool
 	// Engine returns the engine, for figures and keyspace events.
 	Engine() *engine.Engine
 	// Publish delivers a message on every node. OnPublish sets the function that does so

@@ -29,6 +29,7 @@ type Attempt struct {
 	Number    uint64    `json:"number"` // counted by the initiator, never reused
 	Cluster   string    `json:"cluster"`
 	Founders  []Founder `json:"founders"`
+	Level     uint8     `json:"level,omitempty"` // that every founder knows; 0: unknown
 }
 
 func (a *Attempt) same(b *Attempt) bool {
@@ -102,6 +103,22 @@ func (b *Bootstrapper) Founders() []Founder {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.cluster.Founders
+}
+
+// FounderLevel returns the log format version that a member knew when it formed the cluster with this node; 0 if
+// that is unknown. A founder may stop before it has announced itself. instance is empty if the log has no record.
+func (b *Bootstrapper) FounderLevel(name, instance string) uint8 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.promised == nil || b.promised.Cluster != b.cluster.ID {
+		return 0
+	}
+	for _, f := range b.promised.Founders {
+		if f.Name == name && (instance == "" || instance == f.Instance) {
+			return b.promised.Level
+		}
+	}
+	return 0
 }
 
 // setCluster makes the node a member of a cluster, durably. b.mu is held.

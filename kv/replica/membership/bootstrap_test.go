@@ -181,7 +181,7 @@ func TestPromiseHoldsUntilAttemptIsGivenUp(t *testing.T) {
 	ctx := context.Background()
 	// b starts an attempt with c while a is away.
 	a, b, c := w.add("a", "ia", 2, "b", "c"), w.add("b", "ib", 2, "a", "c"), w.add("c", "ic", 2, "a", "b")
-	mine, err := b.b.startAttempt([]Founder{b.id, c.id})
+	mine, err := b.b.startAttempt([]Founder{b.id, c.id}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -189,7 +189,7 @@ func TestPromiseHoldsUntilAttemptIsGivenUp(t *testing.T) {
 		t.Fatal(ok, err)
 	}
 	// c refuses a, also after a restart, while b's attempt stands or b does not answer.
-	others, err := a.b.startAttempt([]Founder{a.id, c.id})
+	others, err := a.b.startAttempt([]Founder{a.id, c.id}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +202,7 @@ func TestPromiseHoldsUntilAttemptIsGivenUp(t *testing.T) {
 	}
 	b.down = false
 	// b gives up its attempt for that of a, whose name is lower. That frees c.
-	theirs, err := a.b.startAttempt([]Founder{a.id, b.id})
+	theirs, err := a.b.startAttempt([]Founder{a.id, b.id}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -219,7 +219,7 @@ func TestPromiseHoldsUntilAttemptIsGivenUp(t *testing.T) {
 		t.Fatal("an outdated attempt was promised")
 	}
 	// b cannot start another attempt while it holds the promise to a.
-	if _, err := b.b.startAttempt([]Founder{b.id, c.id}); err == nil {
+	if _, err := b.b.startAttempt([]Founder{b.id, c.id}, 0); err == nil {
 		t.Fatal("started an attempt while bound by a promise")
 	}
 }

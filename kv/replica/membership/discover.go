@@ -53,6 +53,7 @@ func (b *Bootstrapper) Discover(ctx context.Context) ([]Peer, error) {
 func (b *Bootstrapper) step(ctx context.Context, peers []Peer) (bool, error) {
 	cluster, via := "", Peer{}
 	var unformed []Founder
+	level := b.cfg.Self.Level // the lowest among the unformed nodes
 	for _, p := range peers {
 		if p.Name == b.self.Name {
 			return false, fmt.Errorf("node %s runs at %s: %w", p.Name, p.Bus, ErrNameTaken)
@@ -60,6 +61,7 @@ func (b *Bootstrapper) step(ctx context.Context, peers []Peer) (bool, error) {
 		switch {
 		case !p.Formed:
 			unformed = append(unformed, p.founder())
+			level = min(level, p.Level)
 		case cluster == "" || cluster == p.Cluster:
 			cluster, via = p.Cluster, p
 		default:
@@ -72,7 +74,7 @@ func (b *Bootstrapper) step(ctx context.Context, peers []Peer) (bool, error) {
 	if b.cfg.Expect == 0 {
 		return false, errors.New("no node at the join addresses belongs to a cluster yet\nhint: start one node without --join, or give all of them --expect")
 	}
-	return b.formCluster(ctx, unformed)
+	return b.formCluster(ctx, unformed, level)
 }
 
 // joinCluster makes the node a member of an existing cluster.
@@ -96,7 +98,7 @@ func (b *Bootstrapper) joinCluster(ctx context.Context, cluster string, via Peer
 
 // formCluster forms a cluster of the nodes with the lowest names, if this node's is the
 // lowest.
-func (b *Bootstrapper) formCluster(ctx context.Context, unformed []Founder) (bool, error) {
+func (b *Bootstrapper) formCluster(ctx context.Context, unformed []Founder, level uint8) (bool, error) {
 	all := append([]Founder{b.self}, unformed...)
 	slices.SortFunc(all, func(a, b Founder) int { return cmp.Compare(a.Name, b.Name) })
 	n := b.cfg.Expect
@@ -106,7 +108,7 @@ func (b *Bootstrapper) formCluster(ctx context.Context, unformed []Founder) (boo
 	if all[0].Name != b.self.Name {
 		return false, fmt.Errorf("waiting for node %s to form the cluster", all[0].Name)
 	}
-	a, err := b.startAttempt(all[:n])
+	a, err := b.startAttempt(all[:n], level)
 	if err != nil {
 		return false, err
 	}

@@ -18,6 +18,9 @@ type NodeState struct {
 	Leader     string // the leader that the node follows, and its bus address; empty if there is none
 	Addr       string
 
+	Level       uint8 // the highest log format version that the node knows; 0: not reported, by 0.2 or earlier
+	CommonLevel uint8 // of a leader: every member is known to have at least this Level; else 0
+
 	Incarnation uint64        // of the node's process; 0: not reported, by an earlier version
 	Clock       int64         // its wall clock in Unix milliseconds; 0: not reported
 	Sync        time.Duration // how long a sync of its disk takes now; 0: not reported
@@ -33,12 +36,18 @@ const (
 	maxText        = 512
 )
 
+// The levels take one byte each of the number that holds the flags.
+const (
+	levelShift       = 8
+	commonLevelShift = 16
+)
+
 // Append appends the encoded state.
 func (s *NodeState) Append(dst []byte) []byte {
 	for _, v := range []uint64{s.Term, s.Last, s.Commit, s.Applied} {
 		dst = binary.AppendUvarint(dst, v)
 	}
-	flags := uint64(0)
+	flags := uint64(s.Level)<<levelShift | uint64(s.CommonLevel)<<commonLevelShift
 	if s.LowDisk {
 		flags |= flagLowDisk
 	}
@@ -78,6 +87,7 @@ func ParseNodeState(b []byte) (s NodeState, ok bool) {
 	if n <= 0 {
 		return s, len(b) == 0
 	}
+	s.Level, s.CommonLevel = uint8(flags>>levelShift), uint8(flags>>commonLevelShift)
 	s.LowDisk, s.IsLeader = flags&flagLowDisk != 0, flags&flagIsLeader != 0
 	s.LeaseReads, s.Yields, s.Stops = flags&flagLeaseReads != 0, flags&flagYields != 0, flags&flagStops != 0
 	b = b[n:]

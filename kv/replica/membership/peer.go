@@ -10,6 +10,8 @@ type Peer struct {
 	// Former is the instance that the log has for the node while that of its data
 	// directory, a copy, is new.
 	Former string `json:"former,omitempty"`
+	// Level is the highest log format version that the node knows; 0: not reported, by 0.2 or earlier.
+	Level uint8 `json:"level,omitempty"`
 }
 
 func (p *Peer) founder() Founder { return Founder{Name: p.Name, Instance: p.Instance, Raft: p.Bus} }

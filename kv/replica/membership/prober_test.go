@@ -23,6 +23,7 @@ func TestNodeStateRoundTrip(t *testing.T) {
 		s := NodeState{
 			Term: n.Draw(t, "term"), Last: n.Draw(t, "last"), Commit: n.Draw(t, "commit"), Applied: n.Draw(t, "applied"),
 			LowDisk: rapid.Bool().Draw(t, "low"), IsLeader: rapid.Bool().Draw(t, "leads"), LeaseReads: rapid.Bool().Draw(t, "leases"),
+			Level: rapid.Uint8().Draw(t, "level"), CommonLevel: rapid.Uint8().Draw(t, "common level"),
 			Leader: rapid.StringN(0, 60, 200).Draw(t, "leader"), Addr: rapid.StringN(0, 60, 200).Draw(t, "addr"),
 			Incarnation: n.Draw(t, "incarnation"), Clock: rapid.Int64().Draw(t, "clock"), Sync: time.Duration(rapid.Int64().Draw(t, "sync")),
 		}

@@ -10,7 +10,7 @@ import (
 
 // startAttempt returns this node's attempt with these founders: its present one, or a
 // new one.
-func (b *Bootstrapper) startAttempt(founders []Founder) (*Attempt, error) {
+func (b *Bootstrapper) startAttempt(founders []Founder, level uint8) (*Attempt, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if p := b.promised; p != nil {
@@ -26,7 +26,7 @@ func (b *Bootstrapper) startAttempt(founders []Founder) (*Attempt, error) {
 	if err := b.cfg.Facts.SetFact("attempts", b.attempts); err != nil {
 		return nil, err
 	}
-	a := &Attempt{Initiator: b.self, Number: b.attempts, Cluster: newClusterID(), Founders: founders}
+	a := &Attempt{Initiator: b.self, Number: b.attempts, Cluster: newClusterID(), Founders: founders, Level: level}
 	return a, b.storePromise(a)
 }
 

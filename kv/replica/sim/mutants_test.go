@@ -137,6 +137,9 @@ var mutants = []mutant{
 	{"a follower commits beyond the entries of the request", []edit{
 		{"kv/replica/transport/commitindex.go", "min(req.LeaderCommitIndex, lastIndexOf(req))", "req.LeaderCommitIndex + 0"},
 	}},
+	{"a member of unknown version counts as older", []edit{
+		{"kv/replica/level.go", "atMost: math.MaxUint8}", "atMost: math.MaxUint8 / 255}"},
+	}},
 	{"a blocked pipeline stays open", []edit{
 		{"kv/replica/transport/pipeline.go", "	late := time.AfterFunc(pipelineWait, func() { _ = p.Close() })\n	defer late.Stop()\n", ""},
 		{"kv/replica/transport/pipeline.go", "p.stop = context.AfterFunc(t.cfg.Ctx, func() { _ = p.end() })", "p.stop = context.AfterFunc(context.Background(), func() {})"},

@@ -191,6 +191,9 @@ func (p *process) do(cmds []engine.Command, limit time.Duration) (replies []stri
 		if !p.thawed() {
 			return nil, nil, false
 		}
+		if res.err != nil {
+			p.checkVersionError(res.err.Error())
+		}
 		for i := range res.out.Len() {
 			replies = append(replies, string(res.out.At(i)))
 			// A full disk refuses single commands. All writes of one simulated request are of one kind.

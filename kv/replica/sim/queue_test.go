@@ -41,6 +41,7 @@ func (c *client) pop(p *process) {
 	})
 	select {
 	case got := <-reply:
+		p.checkVersionError(got)
 		switch {
 		case !p.thawed() || got == "" || strings.HasPrefix(got, "-UNCERTAIN"):
 			done(unknown, "")

@@ -20,6 +20,7 @@ type watcher struct {
 	digests map[uint64]uint64 // of the data, after some of the entries
 	stamps  map[uint64]int64
 	last    uint64
+	level   uint8 // the highest of all entries
 }
 
 type record struct {
@@ -50,13 +51,14 @@ func (o *observed) Apply(l *raft.Log) any {
 	if o.p.isGone() {
 		return o.StateMachine.Apply(l)
 	}
-	if _, err := o.dec.Entry(l.Data); err != nil {
+	entry, err := o.dec.Entry(l.Data)
+	if err != nil {
 		o.v.w.fail("%s: entry %d cannot be read: %v", o.p.node.name, l.Index, err)
 	}
 	if !o.p.node.disk.has(l.Index) && !o.p.isGone() {
 		o.v.w.fail("%s applies entry %d, which is not on its disk", o.p.node.name, l.Index)
 	}
-	o.v.saw(o.p, l)
+	o.v.saw(o.p, l, entry.Version)
 	before := o.p.r.Engine().Now()
 	res := o.StateMachine.Apply(l)
 	if now := o.p.r.Engine().Now(); now < before {
@@ -85,11 +87,11 @@ func (o *observed) Restore(rc io.ReadCloser) error {
 	return err
 }
 
-func (v *watcher) saw(p *process, l *raft.Log) {
+func (v *watcher) saw(p *process, l *raft.Log, level uint8) {
 	r := record{term: l.Term, sum: xxhash.Sum64(l.Data), by: p.node.name}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.last = max(v.last, l.Index)
+	v.last, v.level = max(v.last, l.Index), max(v.level, level)
 	was, ok := v.applied[l.Index]
 	if !ok {
 		v.applied[l.Index] = r

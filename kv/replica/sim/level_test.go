@@ -1,0 +1,73 @@
+package sim
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"pingd/kv/spec"
+)
+
+// checkVersionError fails the run if a client is told that a node is older: all nodes run one program.
+func (p *process) checkVersionError(message string) {
+	if strings.Contains(message, "older version") && !p.isGone() {
+		p.node.w.fail("%s replies: %s", p.node.name, message)
+	}
+}
+
+// runScript sends a script through a node, and checks that it runs in an entry of the newest level.
+func (w *world) runScript(n *node) {
+	p := w.process(n)
+	if replies, err, _ := p.do(one("EVAL", "return redis.call('SET', 'script', 1)", "0"), 5*time.Second); err != nil || first(replies) != "+OK\r\n" {
+		w.fail("a script through %s: %q, %v", n.name, replies, err)
+	}
+	w.watch.mu.Lock()
+	defer w.watch.mu.Unlock()
+	if w.watch.level != spec.Level {
+		w.fail("a script through %s ran at level %d", n.name, w.watch.level)
+	}
+}
+
+// The first script of a cluster arrives after a node was added, and before that node is announced.
+func TestJoinInterruptsNoWrite(t *testing.T) {
+	for _, throughLeader := range []bool{true, false} {
+		p := calm(func(w *world) {
+			pass(2 * time.Second)
+			var via *node
+			w.do(func() {
+				for _, p := range w.procsUp() {
+					if p.r.IsLeader() == throughLeader {
+						via = p.node
+					}
+				}
+				w.down[w.nodes[3]] = time.Time{}
+			})
+			for len(w.process(via).r.Members()) < 4 {
+				pass(100 * time.Microsecond)
+			}
+			began := time.Now()
+			if w.runScript(via); time.Since(began) > 50*time.Millisecond {
+				w.fail("a script through %s took %s", via.name, time.Since(began))
+			}
+		})
+		p.spare, p.clients, p.length = 1, 0, 9*time.Second // the fourth node would join after 3 s
+		runPlan(t, 1, p).report(t)
+	}
+}
+
+// One of the founders stops before it has announced its version.
+func TestFounderThatNeverAnnouncedIsNotOlder(t *testing.T) {
+	p := calm(func(w *world) {
+		for w.process(w.nodes[0]).r.Status().Cluster == "" {
+			pass(100 * time.Microsecond)
+		}
+		w.do(func() {
+			w.down[w.nodes[2]] = time.Now().Add(time.Minute)
+			w.nodes[2].proc.end("kill -9", false, false)
+		})
+		pass(3 * time.Second)
+		w.runScript(w.nodes[1])
+	})
+	p.clients = 0
+	runPlan(t, 1, p).report(t)
+}
