@@ -27,7 +27,7 @@ type client struct {
 const keysOfKind = 3
 
 func (c *client) run(stop <-chan struct{}) {
-	for sleep(stop, time.Duration(c.rng.Int64N(int64(30*time.Millisecond)))) {
+	for sleep(stop, c.pause()) {
 		p := c.w.process(pick(c.rng, c.w.nodes...))
 		if p == nil {
 			continue
@@ -38,6 +38,18 @@ func (c *client) run(stop <-chan struct{}) {
 		kind(c, p)
 	}
 }
+
+// pause returns the time until the client's next operation.
+func (c *client) pause() time.Duration {
+	upTo := func(limit time.Duration) time.Duration { return time.Duration(c.rng.Int64N(int64(limit))) }
+	if c.w.plan.quiet == nil {
+		return upTo(30 * time.Millisecond)
+	}
+	return c.w.nextPause(upTo(longClientPause), upTo(quietClientPause))
+}
+
+// tokenLifetime is longer than any run, in milliseconds.
+const tokenLifetime = "36000000"
 
 func command(words ...string) engine.Command {
 	cmd := engine.Command{Proto: 2}
@@ -185,7 +197,7 @@ func (c *client) once(p *process) {
 				continue
 			}
 		}
-		replies, o := c.send(p, command("ONCE", token, "600000", "INCR", key))
+		replies, o := c.send(p, command("ONCE", token, tokenLifetime, "INCR", key))
 		p = nil
 		if o == unknown {
 			total = unknown
@@ -208,7 +220,7 @@ func (c *client) once(p *process) {
 func (c *client) onceIncr(p *process) {
 	c.n++
 	key := fmt.Sprintf("b%d", c.id%keysOfKind)
-	words := []string{"ONCEINCR", key, "600000"}
+	words := []string{"ONCEINCR", key, tokenLifetime}
 	if n := len(c.tokens); n > 0 && c.rng.IntN(2) == 0 {
 		words = append(words, c.tokens[c.rng.IntN(n)])
 	}

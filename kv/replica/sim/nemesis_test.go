@@ -21,8 +21,7 @@ type fault struct {
 }
 
 // injectFaults causes one fault after the other, and ends each, until stop.
-func (w *world) injectFaults(stop <-chan struct{}) {
-	rng := stream(w.seed, "nemesis", 0)
+func (w *world) injectFaults(rng *rand.Rand, stop <-chan struct{}) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	// The cluster gets some time to form first, or none.
@@ -49,7 +48,11 @@ func (w *world) injectFaults(stop <-chan struct{}) {
 		if undo != nil {
 			wg.Go(func() {
 				sleep(stop, lasts)
-				w.do(func() { undo(); w.trace("%s is over", f.name) })
+				w.do(func() {
+					undo()
+					w.trace("%s is over", f.name)
+					w.renewLongFaults()
+				})
 			})
 		}
 		if !sleep(stop, time.Duration(rng.Int64N(int64(2*w.plan.pace)))) {
@@ -148,13 +151,17 @@ func (w *world) cut(pairs [][2]string) func() {
 
 func isolate(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
-	var pairs [][2]string
+	return w.cut(w.linksOf(v)), v.name
+}
+
+// linksOf returns both directions between v and every other node.
+func (w *world) linksOf(v *node) (pairs [][2]string) {
 	for _, n := range w.nodes {
 		if n != v {
 			pairs = append(pairs, [2]string{v.name, n.name}, [2]string{n.name, v.name})
 		}
 	}
-	return w.cut(pairs), v.name
+	return pairs
 }
 
 func oneWay(w *world, rng *rand.Rand, _ func(func())) (func(), string) {

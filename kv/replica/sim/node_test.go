@@ -17,14 +17,15 @@ import (
 
 // node is one machine. Its disk outlives its processes.
 type node struct {
-	w    *world
-	name string
-	host string // its machine
-	port int
-	skew time.Duration // of its wall clock from the real time
-	disk *disk
-	proc *process // nil while the node is down
-	away bool     // removed from the cluster: it restarts with an empty disk
+	w      *world
+	name   string
+	host   string // its machine
+	port   int
+	skew   time.Duration // of its wall clock from the real time
+	disk   *disk
+	proc   *process // nil while the node is down
+	absent bool     // it stays down during a long fault
+	away   bool     // removed from the cluster: it restarts with an empty disk
 }
 
 // process is one process of a node.

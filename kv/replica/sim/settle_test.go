@@ -34,6 +34,8 @@ func (w *world) heal() {
 const (
 	serveWithin  = 8 * time.Second
 	settleWithin = 25 * time.Second // nodes with an empty disk catch up and vote
+	// serveWithinElections replaces serveWithin in long plans, whose election timeouts are long.
+	serveWithinElections = 10
 )
 
 // settle waits until every node accepts writes and is a voter.
@@ -55,7 +57,7 @@ func (w *world) settle() {
 			if delete(left, n); !served {
 				served = true
 				w.trace("writes are accepted again after %s", time.Since(w.healed))
-				if took := time.Since(w.healed); took > serveWithin {
+				if took := time.Since(w.healed); took > max(serveWithin, serveWithinElections*w.plan.election) {
 					w.fail("no node accepted a write for %s after the faults", took)
 				}
 			}

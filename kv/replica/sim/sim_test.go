@@ -28,6 +28,7 @@ var (
 	flagSeeds = flag.Int("sim.seeds", 0, "number of seeds, each run deterministically; default: as many as fit 7 s, or 15 s in the checks, in one process")
 	flagFrom  = flag.Uint64("sim.from", 1, "the first seed")
 	flagOnly  = flag.String("sim.faults", "", "only these faults, separated by commas")
+	flagLong  = flag.Bool("sim.long", false, "give every seed faults that last minutes to hours")
 	flagTrace = flag.Bool("sim.trace", false, "print the trace of the seed")
 	flagHere  = flag.Bool("sim.here", false, "run the seed in this process, where the order of events depends on the scheduler")
 )
@@ -76,7 +77,7 @@ func runExactly(t *testing.T, from uint64, n int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	more := []string{"-sim.faults=" + *flagOnly}
+	more := []string{"-sim.faults=" + *flagOnly, fmt.Sprint("-sim.long=", *flagLong)}
 	if *flagTrace {
 		more = append(more, "-sim.trace")
 	}
@@ -118,6 +119,9 @@ func runSeed(t *testing.T, seed uint64) *world {
 			}
 			p.faults = append(p.faults, faults[i])
 		}
+	}
+	if *flagLong || *flagOnly == "" && seed%longPlanEvery == 0 {
+		p.lengthen(stream(seed, "long plan", 0))
 	}
 	return runPlan(t, seed, p)
 }

@@ -35,8 +35,9 @@ type plan struct {
 	sync, slow    time.Duration // of the disks
 	skew          time.Duration // of the clocks, at most
 	faults        []fault
-	pace          time.Duration // mean time between faults
-	script        func(*world)  // instead of faults, if it is set
+	pace          time.Duration   // mean time between faults
+	script        func(*world)    // instead of faults, if it is set
+	quiet         []time.Duration // the quiet phases of a long plan; nil for other plans
 }
 
 // pick returns one of list.
@@ -88,6 +89,8 @@ type world struct {
 	healthySince time.Time           // when the cluster became healthy
 	down         map[*node]time.Time // nodes that stay down until a time
 	calmUntil    time.Time           // no further fault begins before
+	lasting      []*longFault        // that have begun and not ended
+	quietUntil   time.Time           // the end of the last quiet phase
 	healed       time.Time
 	undecided    int            // keys whose histories took too long to check
 	finals       map[string]int // counters in the end
@@ -198,17 +201,10 @@ func (w *world) process(n *node) (p *process) {
 
 // keepUp restarts nodes whose time down is over, until stop.
 func (w *world) keepUp(stop <-chan struct{}) {
-	t := time.NewTicker(20 * time.Millisecond)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-		case <-stop:
-			return
-		}
+	for sleep(stop, w.nextPause(20*time.Millisecond, quietRestart)) {
 		w.do(func() {
 			for _, n := range w.nodes {
-				if n.proc == nil && time.Now().After(w.down[n]) {
+				if n.proc == nil && !n.absent && time.Now().After(w.down[n]) {
 					if n.away {
 						n.away = false
 						n.disk.wipe()
@@ -255,7 +251,7 @@ func (w *world) run() {
 			w.plan.script(w)
 			return
 		}
-		w.injectFaults(stopFaults)
+		w.injectFaults(stream(w.seed, "nemesis", 0), stopFaults)
 	})
 	pass(w.plan.length)
 	close(stopFaults)
@@ -278,6 +274,9 @@ func (p plan) String() string {
 	var names []string
 	for _, f := range p.faults {
 		names = append(names, f.name)
+	}
+	if p.quiet != nil {
+		names = append(names, fmt.Sprint("long faults with quiet phases of ", p.quiet))
 	}
 	return fmt.Sprintf("%d+%d nodes, %d clients, log %s, election %s, commit %s, stale %s, disk slow %s stall %s, lease %t, snapshot %d trailing %d, network %s+%s, sync %s..%s, skew %s, a fault each %s of: %s",
 		p.nodes, p.spare, p.clients, p.kind, p.election, p.commit, p.stale, p.diskSlow, p.diskStall, p.lease, p.snapshotBytes, p.trailing,

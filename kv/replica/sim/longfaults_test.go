@@ -1,0 +1,180 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Some bugs need a fault that outlasts every timeout and back-off. A long plan has faults of minutes or hours. To
+// keep it cheap, it alternates between two phases, and its nodes have long election timeouts:
+//
+//   - In a busy phase of a few seconds, clients and short faults are active as in other plans, and long faults begin.
+//   - In a quiet phase, each client sends a command every few minutes. Long faults continue, or end.
+//
+// A long fault may outlast its quiet phase, and then overlaps with the faults of the next busy phase.
+
+// longPlanEvery is the share of the seeds that have a long plan.
+const longPlanEvery = 12
+
+const (
+	longClientPause  = 150 * time.Millisecond // at most, between two commands of a client in a busy phase
+	quietClientPause = 5 * time.Minute        // the same in a quiet phase
+	quietRestart     = 30 * time.Second       // until a node that has ended in a quiet phase is started again
+)
+
+// lengthen turns p into a long plan.
+func (p *plan) lengthen(rng *rand.Rand) {
+	p.nodes = pick(rng, 3, 3, 3, 3, 3, 3, 3, 5)
+	p.election = pick(rng, time.Second, 2*time.Second)
+	for range 1 + rng.IntN(2) {
+		p.quiet = append(p.quiet, pick[time.Duration](rng, 1, 3, 5, 12, 12, 15)*time.Minute)
+	}
+	if rng.IntN(16) == 0 {
+		p.quiet[0], p.election = time.Hour+time.Duration(rng.Int64N(int64(time.Hour))), 2*time.Second
+	}
+	p.commit, p.stale, p.pace = p.election/2, 3*p.election, 2*p.election
+	p.script = (*world).injectLongFaults
+}
+
+// longFault is a fault of one node that lasts for minutes or hours. begin is called with w.mu held, and again
+// whenever another fault has ended, because that may have undone this one.
+type longFault struct {
+	name       string
+	begin, end func()
+}
+
+// longFaults make the kinds of long faults. They are called without w.mu, and may let time pass.
+var longFaults = []func(w *world, rng *rand.Rand, v *node) longFault{
+	longFullDisk, longFullDiskAfterIsolation, longSlowDisk, longPartition, longAbsence,
+}
+
+func longFullDisk(_ *world, rng *rand.Rand, v *node) longFault {
+	free := pick[int64](rng, 0, 0, 50<<20, 100<<20) // no room, room for snapshots only, or nearly full
+	return longFault{
+		name:  fmt.Sprintf("%s has %d MiB free", v.name, free>>20),
+		begin: func() { v.disk.set(func(d *disk) { d.free = free }) },
+		end:   func() { v.disk.set(func(d *disk) { d.free = 1 << 40 }) },
+	}
+}
+
+// longFullDiskAfterIsolation fills the disk of a node while that is cut off, so that it may be left with
+// entries that it cannot remove.
+func longFullDiskAfterIsolation(w *world, rng *rand.Rand, v *node) longFault {
+	w.trace("%s is cut off", v.name)
+	reconnect := w.cut(w.linksOf(v))
+	pass(w.plan.election)
+	f := longFullDisk(w, rng, v)
+	w.do(f.begin)
+	pass(3 * w.plan.election)
+	reconnect()
+	return f
+}
+
+func longSlowDisk(w *world, rng *rand.Rand, v *node) longFault {
+	took := pick[time.Duration](rng, 110, 250, 800) * time.Millisecond
+	return longFault{
+		name:  fmt.Sprintf("a sync of %s takes %s", v.name, took),
+		begin: func() { v.disk.slowDown(took) },
+		end:   func() { v.disk.slowDown(w.plan.sync) },
+	}
+}
+
+// longPartition cuts all links of a node, or some of them, which includes cuts in one direction.
+func longPartition(w *world, rng *rand.Rand, v *node) longFault {
+	links := w.linksOf(v)
+	if rng.IntN(2) == 0 {
+		links = slices.DeleteFunc(links, func([2]string) bool { return rng.IntN(2) == 0 })
+	}
+	var reconnect func()
+	return longFault{
+		name:  fmt.Sprint("cut ", links),
+		begin: func() { reconnect = w.cut(links) },
+		end:   func() { reconnect() },
+	}
+}
+
+func longAbsence(_ *world, rng *rand.Rand, v *node) longFault {
+	powerCut := rng.IntN(2) == 0
+	return longFault{
+		name: v.name + " is absent",
+		begin: func() {
+			if v.absent = true; v.proc != nil {
+				v.proc.end("absent", powerCut, powerCut)
+			}
+		},
+		end: func() { v.absent = false },
+	}
+}
+
+// injectLongFaults runs the phases of a long plan.
+func (w *world) injectLongFaults() {
+	rng := stream(w.seed, "long faults", 0)
+	over := make(chan struct{})
+	var ends sync.WaitGroup
+	pass(4*w.plan.election + 2*time.Second) // the cluster forms, and its log grows
+	for phase, quiet := range w.plan.quiet {
+		w.busyPhase(phase, func() {
+			var v *node
+			for i := range 1 + rng.IntN(3) {
+				if i == 0 || rng.IntN(2) == 0 {
+					w.do(func() { v = w.victim(rng) })
+				}
+				f := pick(rng, longFaults...)(w, rng, v)
+				lasts := quiet/4 + time.Duration(rng.Int64N(int64(2*quiet)))
+				w.do(func() { w.beginLongFault(&f, lasts) })
+				ends.Go(func() {
+					sleep(over, lasts)
+					w.do(func() { w.endLongFault(&f) })
+				})
+				pass(time.Duration(rng.Int64N(int64(w.plan.election))))
+			}
+		})
+		w.trace("quiet for %s", quiet)
+		w.do(func() { w.quietUntil = time.Now().Add(quiet) })
+		pass(quiet)
+	}
+	w.busyPhase(len(w.plan.quiet), func() {})
+	close(over)
+	ends.Wait()
+}
+
+// busyPhase causes short faults while first runs, and for a few election timeouts after it.
+func (w *world) busyPhase(phase int, first func()) {
+	stop := make(chan struct{})
+	var nemesis sync.WaitGroup
+	nemesis.Go(func() { w.injectFaults(stream(w.seed, "nemesis", phase), stop) })
+	first()
+	pass(3 * w.plan.election)
+	close(stop)
+	nemesis.Wait()
+}
+
+// beginLongFault and the next two methods are called with w.mu held.
+func (w *world) beginLongFault(f *longFault, lasts time.Duration) {
+	w.trace("for %s: %s", lasts.Round(time.Second), f.name)
+	w.lasting = append(w.lasting, f)
+	f.begin()
+}
+
+func (w *world) endLongFault(f *longFault) {
+	w.trace("no longer: %s", f.name)
+	w.lasting = slices.DeleteFunc(w.lasting, func(other *longFault) bool { return other == f })
+	f.end()
+	w.renewLongFaults()
+}
+
+func (w *world) renewLongFaults() {
+	for _, f := range w.lasting {
+		f.begin()
+	}
+}
+
+// nextPause returns busy, or in a quiet phase the time until that ends, but no more than quiet.
+func (w *world) nextPause(busy, quiet time.Duration) time.Duration {
+	var left time.Duration
+	w.do(func() { left = time.Until(w.quietUntil) })
+	return busy + max(0, min(left, quiet))
+}
