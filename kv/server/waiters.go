@@ -195,7 +195,9 @@ func (ws *Waiters) look(ctx context.Context, w *waiter) (settled bool) {
 	out.Reset()
 	if err := ws.store.Do(ctx, reads, &out); err != nil {
 		ws.fail(w, resp.AppendError(nil, errorText(err)))
-	} else if i, n := firstLength(&out); n < 0 {
+		return false // w goes on waiting if it is being tried
+	}
+	if i, n := firstLength(&out); n < 0 {
 		ws.fail(w, bytes.Clone(out.At(i)))
 	} else if n > 0 {
 		ws.found(w, i, n)
