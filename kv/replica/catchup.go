@@ -58,3 +58,17 @@ func (l localLog) First() uint64 {
 }
 
 func (l localLog) Contains(index, term uint64) bool { return l.r.store.Logs.Contains(index, term) }
+
+func (l localLog) Last() (index, term uint64) {
+	end := l.r.logEnd()
+	return end.index, end.term
+}
+
+func (l localLog) Voters() (names []string) {
+	for _, s := range l.r.members.Servers() {
+		if s.Suffrage == raft.Voter {
+			names = append(names, string(s.ID))
+		}
+	}
+	return names
+}

@@ -74,3 +74,38 @@ func (w *world) leaderWithin(limit time.Duration) *node {
 	}
 	return nil
 }
+
+// While one node is absent, another one joins and a third one is removed. Then the leader ends. The absent node
+// returns and forms a majority with the new node, although its log does not name that node.
+func TestReturningNodeVotesForMemberThatItDoesNotKnow(t *testing.T) {
+	p := calm(func(w *world) {
+		leader := w.leaderWithin(2 * time.Second)
+		others := slices.DeleteFunc(slices.Clone(w.nodes[:3]), func(n *node) bool { return n == leader })
+		returning, removed, joining := others[0], others[1], w.nodes[3]
+		setAbsent := func(n *node, absent bool) {
+			w.do(func() {
+				if n.absent, w.down[n] = absent, (time.Time{}); absent && n.proc != nil {
+					n.proc.end("kill -9", false, false)
+				}
+			})
+		}
+		setAbsent(joining, true)
+		pass(time.Second)
+		setAbsent(returning, true)
+		setAbsent(joining, false)
+		pass(3 * time.Second)
+		if err := w.process(leader).r.Remove(context.Background(), removed.name); err != nil {
+			w.fail("remove %s: %v", removed.name, err)
+		}
+		setAbsent(removed, true)
+		setAbsent(leader, true)
+		setAbsent(returning, false)
+		if w.leaderWithin(5*time.Second) == nil {
+			w.fail("%s and %s are a majority, and elect no leader", returning.name, joining.name)
+		}
+		setAbsent(leader, false)
+		setAbsent(removed, false)
+	})
+	p.spare, p.length = 1, 9*time.Second
+	runPlan(t, 1, p).report(t)
+}

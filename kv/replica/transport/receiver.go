@@ -2,6 +2,7 @@ package transport
 
 import (
 	"io"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,6 +16,10 @@ type LocalLog interface {
 	First() uint64
 	// Contains reports whether the log has an entry with that index and term.
 	Contains(index, term uint64) bool
+	// Last returns the last entry of the log.
+	Last() (index, term uint64)
+	// Voters returns the names of the voters, by the newest entry of the log that sets the members.
+	Voters() []string
 }
 
 // receiver passes the requests of other nodes to Raft, and corrects those that hashicorp/raft would handle
@@ -42,6 +47,9 @@ func (r *receiver) deliver(rpc raft.RPC) {
 		r.skipCompactedEntries(req)
 	case *raft.RequestVoteRequest:
 		nameCandidate(req)
+		r.admitNewVoter(&req.RPCHeader, req.LastLogIndex, req.LastLogTerm)
+	case *raft.RequestPreVoteRequest:
+		r.admitNewVoter(&req.RPCHeader, req.LastLogIndex, req.LastLogTerm)
 	case *raft.InstallSnapshotRequest:
 		rpc.Reader = &watchedReader{Reader: rpc.Reader, onStall: func() { r.disconnect(string(req.ID)) }}
 		if r.skipSnapshot(rpc, req) {
@@ -131,5 +139,21 @@ func (w *watchedReader) Read(p []byte) (int, error) {
 func nameCandidate(req *raft.RequestVoteRequest) {
 	if len(req.ID) > 0 && len(req.Addr) > 0 {
 		req.Addr = []byte(Target(string(req.ID), string(req.Addr)))
+	}
+}
+
+// admitNewVoter lets Raft consider a candidate that may have become a voter in an entry which this node lacks.
+//
+// Raft refuses candidates that are not voters by its own log. A node that has missed a change of members could
+// then neither vote for the new member nor win against its longer log, and a majority would elect no leader. The
+// dissertation (section 4.1) lets a node vote without consulting its configuration. Raft uses the ID of the request
+// only for that check, so the ID of any voter disables it.
+func (r *receiver) admitNewVoter(header *raft.RPCHeader, lastIndex, lastTerm uint64) {
+	voters := r.log.Voters()
+	if len(voters) == 0 || slices.Contains(voters, string(header.ID)) {
+		return
+	}
+	if index, term := r.log.Last(); lastTerm > term || lastTerm == term && lastIndex > index {
+		header.ID = []byte(voters[0])
 	}
 }

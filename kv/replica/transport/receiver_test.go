@@ -37,6 +37,15 @@ func (l *testLog) Contains(index, term uint64) bool {
 	return l.store.GetLog(index, &e) == nil && e.Term == term
 }
 
+func (l *testLog) Last() (index, term uint64) { return l.node.LastIndex(), 7 }
+
+func (l *testLog) Voters() (names []string) {
+	for _, s := range l.node.GetConfiguration().Configuration().Servers {
+		names = append(names, string(s.ID))
+	}
+	return names
+}
+
 // testFollower is a real Raft behind a bus. The test plays the other nodes.
 type testFollower struct {
 	testLog
@@ -174,6 +183,19 @@ func TestTwoCandidatesAtOneAddressGetOneVote(t *testing.T) {
 	heartbeat := &raft.AppendEntriesRequest{RPCHeader: headerOf("a", "10.0.0.1:16379"), Term: 2}
 	if err := f.from.AppendEntries("f", f.target, heartbeat, &raft.AppendEntriesResponse{}); err != nil || !requestVote("a", 3) {
 		t.Errorf("the follower does not recognize its leader as the candidate of the next term; %v", err)
+	}
+}
+
+func TestUnknownCandidateNeedsLongerLog(t *testing.T) {
+	f := startFollower(t)
+	f.fill(30)
+	for _, last := range []uint64{29, 30, 31} {
+		req := &raft.RequestVoteRequest{RPCHeader: headerOf("new", "new"), Term: 8, LastLogIndex: last, LastLogTerm: 7, LeadershipTransfer: true}
+		var resp raft.RequestVoteResponse
+		err := f.from.RequestVote("f", f.target, req, &resp)
+		if want := last > 30; err != nil || resp.Granted != want || (resp.Term == 8) != want {
+			t.Errorf("a candidate with %d entries: %+v, %v", last, resp, err)
+		}
 	}
 }
 
