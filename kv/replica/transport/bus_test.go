@@ -268,7 +268,7 @@ func TestOtherNodeAtAddress(t *testing.T) {
 	if cl, err := links.Get(testContext(t), "", addr); err != nil || cl.Peer.Name != "two" {
 		t.Errorf("any node: %v", err)
 	}
-	s, in := b.stream("one:1", 0, &testLog{}), other.stream("two:2", 0, &testLog{})
+	s, in := b.stream("one:1", 0, &testRaft{}), other.stream("two:2", 0, &testRaft{})
 	got := make(chan error, 1)
 	go func() { // the refused connection arrives first
 		for range 2 {
@@ -333,7 +333,7 @@ func dialStream(s raft.StreamLayer, to raft.ServerAddress) (net.Conn, error) {
 func TestRaftStreams(t *testing.T) {
 	b1, _ := start(t, Identity{"c", "one", "1"}, "s")
 	b2, addr := start(t, Identity{"c", "two", "2"}, "s")
-	s1, s2 := b1.stream("one:1", 0, &testLog{}), b2.stream("two:2", 0, &testLog{})
+	s1, s2 := b1.stream("one:1", 0, &testRaft{}), b2.stream("two:2", 0, &testRaft{})
 	if s2.Addr().String() != "two:2" || s2.Addr().Network() != "tcp" {
 		t.Fatal(s2.Addr())
 	}
@@ -368,7 +368,7 @@ func TestRaftStreamDelay(t *testing.T) {
 	b2, addr := start(t, Identity{"c", "two", "2"}, "s")
 	const wait = 300 * time.Millisecond
 	began := time.Now()
-	s1, s2 := b1.stream("one:1", 0, &testLog{}), b2.stream("two:2", wait, &testLog{})
+	s1, s2 := b1.stream("one:1", 0, &testRaft{}), b2.stream("two:2", wait, &testRaft{})
 	refused := 0
 	accepted := make(chan error, 1)
 	go func() {

@@ -21,8 +21,8 @@ const raftPool = 3
 
 // Network returns the Network over this bus, for a node with the advertised address addr. The bus
 // accepts connections of Raft after delay. timeout bounds one request. It must be called only once.
-func (b *Bus) Network(addr string, delay, timeout time.Duration, log LocalLog, logger hclog.Logger) Network {
-	n := &busNetwork{stream: b.stream(addr, delay, log), timeout: timeout}
+func (b *Bus) Network(addr string, delay, timeout time.Duration, local LocalRaft, logger hclog.Logger) Network {
+	n := &busNetwork{stream: b.stream(addr, delay, local), timeout: timeout}
 	n.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: n.stream, MaxPool: raftPool, Timeout: timeout, Logger: logger,
 	})

@@ -19,7 +19,7 @@ import (
 func startNetwork(t *testing.T, name string, timeout time.Duration, change ...func(*Config)) (Network, raft.ServerAddress) {
 	t.Helper()
 	b, addr := start(t, Identity{"c", name, name}, "secret", append(change, func(c *Config) { c.HandshakeTimeout = testTimeout })...)
-	n := b.Network(addr, 0, timeout, &testLog{}, hclog.NewNullLogger())
+	n := b.Network(addr, 0, timeout, &testRaft{}, hclog.NewNullLogger())
 	t.Cleanup(func() { _ = n.Close() })
 	c, _, err := b.Dial(testContext(t), addr, Control) // returns once the bus serves
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// LocalLog describes the Raft log of this node. Its methods are called concurrently.
-type LocalLog interface {
+// LocalRaft describes the state of Raft on this node. Its methods are called concurrently.
+type LocalRaft interface {
 	// Applied returns the last entry that Raft has passed to the state machine or restored from a snapshot.
 	Applied() uint64
 	// First returns the first entry of the log; 0 if the log is empty.
@@ -20,12 +20,14 @@ type LocalLog interface {
 	Last() (index, term uint64)
 	// Voters returns the names of the voters, by the newest entry of the log that sets the members.
 	Voters() []string
+	// Superseded reports whether name is another node, and this node knows that a different one leads.
+	Superseded(name string) bool
 }
 
 // receiver passes the requests of other nodes to Raft, and corrects those that hashicorp/raft would handle
 // wrongly. docs/raft.md lists the reasons.
 type receiver struct {
-	log        LocalLog
+	local      LocalRaft
 	spawn      func(func()) bool
 	disconnect func(peer string) // closes the connections from a node
 	requests   chan raft.RPC     // Raft reads these; unbuffered
@@ -50,6 +52,12 @@ func (r *receiver) deliver(rpc raft.RPC) {
 		r.admitNewVoter(&req.RPCHeader, req.LastLogIndex, req.LastLogTerm)
 	case *raft.RequestPreVoteRequest:
 		r.admitNewVoter(&req.RPCHeader, req.LastLogIndex, req.LastLogTerm)
+	case *raft.TimeoutNowRequest:
+		// The request has no term. If it arrives late, the election would ignore the lease of the next leader.
+		if r.local.Superseded(string(req.ID)) {
+			rpc.Respond(&raft.TimeoutNowResponse{}, raft.ErrNotLeader)
+			return
+		}
 	case *raft.InstallSnapshotRequest:
 		rpc.Reader = &watchedReader{Reader: rpc.Reader, onStall: func() { r.disconnect(string(req.ID)) }}
 		if r.skipSnapshot(rpc, req) {
@@ -72,11 +80,11 @@ func (r *receiver) pass(rpc raft.RPC) {
 // Raft refuses such a request, and the leader then goes further back, so the follower would never catch up.
 // Applied entries are committed, so they match those of every leader whose term Raft accepts.
 func (r *receiver) skipCompactedEntries(req *raft.AppendEntriesRequest) {
-	applied := r.log.Applied()
+	applied := r.local.Applied()
 	if req.PrevLogEntry >= applied || isHeartbeat(req) {
 		return
 	}
-	if first := r.log.First(); first != 0 && first <= max(req.PrevLogEntry, 1) {
+	if first := r.local.First(); first != 0 && first <= max(req.PrevLogEntry, 1) {
 		return
 	}
 	if lastIndexOf(req) < applied { // only the term is left to check
@@ -107,7 +115,7 @@ func (r *receiver) skipSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) 
 	if heartbeat == nil {
 		return false // Raft refuses the snapshot for the same reason
 	}
-	needed := req.LastLogIndex > r.log.Applied() && !r.log.Contains(req.LastLogIndex, req.LastLogTerm)
+	needed := req.LastLogIndex > r.local.Applied() && !r.local.Contains(req.LastLogIndex, req.LastLogTerm)
 	if heartbeat.Success && needed {
 		return false
 	}
@@ -149,11 +157,11 @@ func nameCandidate(req *raft.RequestVoteRequest) {
 // dissertation (section 4.1) lets a node vote without consulting its configuration. Raft uses the ID of the request
 // only for that check, so the ID of any voter disables it.
 func (r *receiver) admitNewVoter(header *raft.RPCHeader, lastIndex, lastTerm uint64) {
-	voters := r.log.Voters()
+	voters := r.local.Voters()
 	if len(voters) == 0 || slices.Contains(voters, string(header.ID)) {
 		return
 	}
-	if index, term := r.log.Last(); lastTerm > term || lastTerm == term && lastIndex > index {
+	if index, term := r.local.Last(); lastTerm > term || lastTerm == term && lastIndex > index {
 		header.ID = []byte(voters[0])
 	}
 }

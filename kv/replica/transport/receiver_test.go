@@ -14,41 +14,43 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// testLog implements LocalLog. Its zero value is an empty log.
-type testLog struct {
+// testRaft implements LocalRaft. Its zero value has applied nothing.
+type testRaft struct {
 	node  *raft.Raft
 	store *raft.InmemStore
 }
 
-func (l *testLog) Applied() uint64 {
+func (l *testRaft) Applied() uint64 {
 	if l.node == nil {
 		return 0
 	}
 	return l.node.AppliedIndex()
 }
 
-func (l *testLog) First() uint64 {
+func (l *testRaft) First() uint64 {
 	first, _ := l.store.FirstIndex()
 	return first
 }
 
-func (l *testLog) Contains(index, term uint64) bool {
+func (l *testRaft) Contains(index, term uint64) bool {
 	var e raft.Log
 	return l.store.GetLog(index, &e) == nil && e.Term == term
 }
 
-func (l *testLog) Last() (index, term uint64) { return l.node.LastIndex(), 7 }
+func (l *testRaft) Last() (index, term uint64) { return l.node.LastIndex(), 7 }
 
-func (l *testLog) Voters() (names []string) {
+func (l *testRaft) Voters() (names []string) {
 	for _, s := range l.node.GetConfiguration().Configuration().Servers {
 		names = append(names, string(s.ID))
 	}
 	return names
 }
 
+func (l *testRaft) Superseded(string) bool { return false }
+
 // testFollower is a real Raft behind a bus. The test plays the other nodes.
 type testFollower struct {
-	testLog
+	testRaft
 	t      *testing.T
 	from   Network
 	target raft.ServerAddress
@@ -56,13 +58,13 @@ type testFollower struct {
 
 func startFollower(t *testing.T) *testFollower {
 	t.Helper()
-	f := &testFollower{t: t, testLog: testLog{store: raft.NewInmemStore()}}
+	f := &testFollower{t: t, testRaft: testRaft{store: raft.NewInmemStore()}}
 	f.from, _ = startNetwork(t, "leader", testTimeout)
 	bus, addr := start(t, Identity{"c", "f", "f"}, "secret", func(c *Config) { c.HandshakeTimeout = testTimeout })
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.Logger = "f", hclog.NewNullLogger()
 	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.TrailingLogs = time.Hour, time.Hour, 1
-	network := NewRaftTransport(RaftConfig{Network: bus.Network(addr, 0, testTimeout, &f.testLog, conf.Logger)})
+	network := NewRaftTransport(RaftConfig{Network: bus.Network(addr, 0, testTimeout, &f.testRaft, conf.Logger)})
 	node, err := raft.NewRaft(conf, &raft.MockFSMConfigStore{FSM: &raft.MockFSM{}}, f.store, f.store, raft.NewInmemSnapshotStore(), network)
 	if err != nil {
 		t.Fatal(err)
@@ -203,7 +205,7 @@ func TestStalledSnapshotEndsItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		data, connection := io.Pipe()
 		r := &receiver{
-			log: &testLog{store: raft.NewInmemStore()}, requests: make(chan raft.RPC), turn: make(chan struct{}, 1),
+			local: &testRaft{store: raft.NewInmemStore()}, requests: make(chan raft.RPC), turn: make(chan struct{}, 1),
 			disconnect: func(peer string) { _ = connection.CloseWithError(errors.New("disconnected " + peer)) },
 		}
 		go r.deliver(raft.RPC{Command: &raft.InstallSnapshotRequest{RPCHeader: headerOf("leader", ""), LastLogIndex: 9}, Reader: data})

@@ -13,14 +13,14 @@ import (
 )
 
 // stream returns the stream layer of Network.
-func (b *Bus) stream(addr string, delay time.Duration, log LocalLog) *raftStream {
+func (b *Bus) stream(addr string, delay time.Duration, local LocalRaft) *raftStream {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	done := make(chan struct{})
 	b.raft = &raftStream{
 		bus: b, addr: advertisedAddr(addr), in: make(chan net.Conn), done: done,
 		receiver: receiver{
-			log: log, spawn: b.spawn, disconnect: b.closeRaftFrom,
+			local: local, spawn: b.spawn, disconnect: b.closeRaftFrom,
 			requests: make(chan raft.RPC), turn: make(chan struct{}, 1), done: done,
 		},
 	}

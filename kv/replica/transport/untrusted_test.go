@@ -50,7 +50,7 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 // without end. That allocates little memory, and other nodes are served.
 func TestFalseLengthsInRaftRequests(t *testing.T) {
 	b, addr := start(t, Identity{"c", "n1", "i"}, "secret")
-	tr := raft.NewNetworkTransport(b.stream(addr, 0, &testLog{}), 3, time.Second, io.Discard)
+	tr := raft.NewNetworkTransport(b.stream(addr, 0, &testRaft{}), 3, time.Second, io.Discard)
 	defer tr.Close()
 	answered := make(chan struct{})
 	defer func() { <-answered }()
