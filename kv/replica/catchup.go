@@ -33,3 +33,9 @@ func (r *Replica) fillRequest(name string, req *raft.AppendEntriesRequest) {
 		req.Entries = entries
 	}
 }
+
+// reportsLowDisk reports whether the last state of another node says that its disk is nearly full.
+func (r *Replica) reportsLowDisk(name string) bool {
+	seen, _ := r.prober.LastSeen(name)
+	return seen.State.LowDisk
+}

@@ -43,7 +43,7 @@ func (r *Replica) startRaft() error {
 		Network: r.bus.Network(r.cfg.Self.Raft, delay, raftTimeout, localRaft{r}, r.raftLog),
 		Ctx:     r.ctx, OnCandidate: r.followWinner, OnHeartbeat: r.readIndex.heartbeatAccepted, Replicates: r.replicates,
 		DiskHangs: r.diskHangs.Load, StandsBack: r.standsBack, Clock: r.cfg.Clock, Resolve: r.members.Resolve, Spawn: r.spawn,
-		OnDisk: r.store.Logs.OnDisk, OnIdle: r.paceCommits, Fill: r.fillRequest, Term: r.currentTerm,
+		OnDisk: r.store.Logs.OnDisk, OnIdle: r.paceCommits, Fill: r.fillRequest, Term: r.currentTerm, LowDisk: r.reportsLowDisk,
 	})
 	r.raftTransport = trans
 	if err := r.bootstrap(conf, trans); err != nil {

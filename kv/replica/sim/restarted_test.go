@@ -76,3 +76,36 @@ func endNewLeader(w *world) {
 		pass(time.Millisecond)
 	}
 }
+
+// A node falls behind the leader's log while its disk is full. After each snapshot that fails, Raft would wait
+// longer, up to 10 s.
+func TestNodeThatNeedsSnapshotCatchesUpSoon(t *testing.T) {
+	for _, absent := range []bool{false, true} {
+		p := calm(func(w *world) {
+			leader, behind, _ := w.roles()
+			behind.disk.set(func(d *disk) { d.free = 0 })
+			for range 4 { // the leader takes several snapshots
+				for range 100 {
+					w.once(w.process(leader), "INCR", "f")
+				}
+				pass(3 * time.Second)
+			}
+			w.do(func() {
+				if behind.absent = absent; absent {
+					behind.proc.end("kill -9", false, false)
+				}
+			})
+			pass(43 * time.Second)
+			behind.disk.set(func(d *disk) { d.free = 1 << 40 })
+			w.do(func() { behind.absent = false })
+			written := w.process(leader).r.Status().Applied
+			pass(3 * time.Second)
+			if has := w.process(behind).r.Status().Applied; has < written {
+				w.fail("absent: %t; %s has applied %d of %d entries", absent, behind.name, has, written)
+			}
+		})
+		p.clients, p.snapshotBytes, p.trailing = 0, 256, 1
+		p.election, p.commit = 500*time.Millisecond, 200*time.Millisecond
+		runPlan(t, 1, p).report(t)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -35,6 +36,8 @@ type RaftConfig struct {
 	// Resolve returns the present address of a node that Raft's configuration has at
 	// addr.
 	Resolve func(id, addr string) string
+	// LowDisk reports whether another node has said that its disk is nearly full.
+	LowDisk func(id string) bool
 	// Term returns this node's current term.
 	Term func() uint64
 	// OnDisk returns how much of the log up to index is on this node's disk.
@@ -70,6 +73,8 @@ type RaftTransport struct {
 	news        news
 	failures    atomic.Int64 // of heartbeats
 	answers     answers
+
+	snapshotHolds sync.Map // raft.ServerID to time.Duration, see firstSnapshotHold
 }
 
 // NewRaftTransport returns a RaftTransport over cfg.Network.
@@ -157,13 +162,6 @@ func (t *RaftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddre
 		return ErrCannotLead
 	}
 	return fresh(func() error { return t.Network.RequestPreVote(id, t.target(id, target), args, resp) })
-}
-
-// InstallSnapshot sends a snapshot.
-func (t *RaftTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	t.snapshots.Add(1)
-	defer t.snapshots.Add(-1)
-	return t.Network.InstallSnapshot(id, t.target(id, target), args, resp, data)
 }
 
 // TimeoutNow asks a node to start an election at once.
