@@ -13,6 +13,8 @@
 //	   checks: linearizable, nothing lost or applied twice, same data on all nodes,
 //	   progress after the faults, no goroutine left
 //
+// One seed in twelve has faults that last minutes to hours (longfaults_test.go); -sim.long gives them to every seed.
+//
 // A failure prints the command that runs its seed again:
 //
 //	go test ./kv/replica/sim -run TestSeeds -sim.seed=42

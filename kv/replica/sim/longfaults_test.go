@@ -30,10 +30,13 @@ func (p *plan) lengthen(rng *rand.Rand) {
 	p.nodes = pick(rng, 3, 3, 3, 3, 3, 3, 3, 5)
 	p.election = pick(rng, time.Second, 2*time.Second)
 	for range 1 + rng.IntN(2) {
-		p.quiet = append(p.quiet, pick[time.Duration](rng, 1, 3, 5, 12, 12, 15)*time.Minute)
+		p.quiet = append(p.quiet, pick[time.Duration](rng, 2, 5, 13, 15)*time.Minute)
 	}
-	if rng.IntN(16) == 0 {
+	if rng.IntN(20) == 0 {
 		p.quiet[0], p.election = time.Hour+time.Duration(rng.Int64N(int64(time.Hour))), 2*time.Second
+	}
+	if rng.IntN(3) > 0 { // else most long faults end with a snapshot
+		p.snapshotBytes = 1 << 30
 	}
 	p.commit, p.stale, p.pace = p.election/2, 3*p.election, 2*p.election
 	p.script = (*world).injectLongFaults
@@ -48,11 +51,14 @@ type longFault struct {
 
 // longFaults make the kinds of long faults. They are called without w.mu, and may let time pass.
 var longFaults = []func(w *world, rng *rand.Rand, v *node) longFault{
-	longFullDisk, longFullDiskAfterIsolation, longSlowDisk, longPartition, longAbsence,
+	longFullDisk, longFullDiskAfterIsolation, longFullDiskAfterIsolation, longSlowDisk, longPartition, longAbsence,
 }
 
 func longFullDisk(_ *world, rng *rand.Rand, v *node) longFault {
-	free := pick[int64](rng, 0, 0, 50<<20, 100<<20) // no room, room for snapshots only, or nearly full
+	return diskWithFreeBytes(v, pick[int64](rng, 0, 50<<20, 100<<20)) // no room, room for snapshots only, or nearly full
+}
+
+func diskWithFreeBytes(v *node, free int64) longFault {
 	return longFault{
 		name:  fmt.Sprintf("%s has %d MiB free", v.name, free>>20),
 		begin: func() { v.disk.set(func(d *disk) { d.free = free }) },
@@ -66,7 +72,7 @@ func longFullDiskAfterIsolation(w *world, rng *rand.Rand, v *node) longFault {
 	w.trace("%s is cut off", v.name)
 	reconnect := w.cut(w.linksOf(v))
 	pass(w.plan.election)
-	f := longFullDisk(w, rng, v)
+	f := diskWithFreeBytes(v, pick[int64](rng, 0, 50<<20))
 	w.do(f.begin)
 	pass(3 * w.plan.election)
 	reconnect()
@@ -118,12 +124,12 @@ func (w *world) injectLongFaults() {
 	for phase, quiet := range w.plan.quiet {
 		w.busyPhase(phase, func() {
 			var v *node
-			for i := range 1 + rng.IntN(3) {
+			for i := range pick(rng, 1, 1, 2, 2, 3) {
 				if i == 0 || rng.IntN(2) == 0 {
 					w.do(func() { v = w.victim(rng) })
 				}
 				f := pick(rng, longFaults...)(w, rng, v)
-				lasts := quiet/4 + time.Duration(rng.Int64N(int64(2*quiet)))
+				lasts := quiet/2 + time.Duration(rng.Int64N(int64(2*quiet)))
 				w.do(func() { w.beginLongFault(&f, lasts) })
 				ends.Go(func() {
 					sleep(over, lasts)

@@ -20,7 +20,7 @@ func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
 		pass(10 * w.plan.election)
 		w.send(next)
 		w.isolated()
-		pass(10 * time.Minute)
+		pass(12 * time.Minute)
 		former.disk.set(func(d *disk) { d.free = 1 << 40 })
 		pass(15 * time.Second)
 	})

@@ -59,6 +59,10 @@ func (o *observed) Apply(l *raft.Log) any {
 		o.v.w.fail("%s applies entry %d, which is not on its disk", o.p.node.name, l.Index)
 	}
 	o.v.saw(o.p, l, entry.Version)
+	previous, _ := o.Applied()
+	for index := previous + 1; index < l.Index; index++ { // no-ops, where no other node may apply a command
+		o.v.saw(o.p, &raft.Log{Index: index}, 0)
+	}
 	before := o.p.r.Engine().Now()
 	res := o.StateMachine.Apply(l)
 	if now := o.p.r.Engine().Now(); now < before {

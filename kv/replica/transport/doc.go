@@ -20,5 +20,5 @@
 //
 // After the handshake a connection either carries Raft's requests (Network), in the library's
 // encoding or in that of appendcodec.go, or numbered requests and replies, many at once (Client,
-// Handler).
+// Handler). docs/raft.md lists how this package corrects Raft's requests, and why.
 package transport
