@@ -4,10 +4,13 @@ import (
 	"errors"
 	"flag"
 	"math/rand/v2"
+	"os"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,7 +20,7 @@ import (
 
 var (
 	greedySeed   = flag.Uint64("greedy.seed", 1, "seed of TestNoCommandExhaustsTheMemory")
-	greedyRounds = flag.Int("greedy.rounds", 60, "number of random requests in TestNoCommandExhaustsTheMemory")
+	greedyRounds = flag.Int("greedy.rounds", 12, "number of rounds, of three clients each, in TestNoCommandExhaustsTheMemory")
 )
 
 // greedyCommands need much work or memory. K stands for a key, B for a number of bytes, N for a
@@ -123,21 +126,31 @@ func TestNoCommandExhaustsTheMemory(t *testing.T) {
 		t.Helper()
 		for _, store := range cluster.Stores {
 			if !store.Running() {
-				t.Fatalf("%s has died after %.300q", store.Name(), after)
+				log, _ := os.ReadFile(store.LogPath())
+				_, crash, _ := strings.Cut(string(log), "fatal error")
+				t.Fatalf("%s has died after %.100q: %.5000s", store.Name(), after, crash)
 			}
 		}
 	}
-	g, refused := greedyClient{rand.New(rand.NewPCG(*greedySeed, 0))}, 0
+	g := greedyClient{rand.New(rand.NewPCG(*greedySeed, 0))}
+	var refused atomic.Int64
 	for range *greedyRounds {
-		request := g.request()
-		replies, err := sendPipeline(t, cluster.Stores[g.IntN(3)].Redis, request)
-		allRun(request)
-		if err != nil { // a change of the leader closes connections
-			t.Logf("%.200q: %v", request, err)
+		requests := [][][]string{g.request(), g.request(), g.request()}
+		var wg sync.WaitGroup
+		for _, request := range requests {
+			addr := cluster.Stores[g.IntN(3)].Redis
+			wg.Go(func() {
+				replies, err := sendPipeline(t, addr, request)
+				if err != nil { // a change of the leader closes connections
+					t.Logf("%.100q: %v", request, err)
+				}
+				refused.Add(int64(strings.Count(replies, "Nothing was changed")))
+			})
 		}
-		refused += strings.Count(replies, "Nothing was changed")
+		wg.Wait()
+		allRun(requests)
 	}
-	if refused == 0 {
+	if refused.Load() == 0 {
 		t.Error("no command has exceeded its budget")
 	}
 	for _, store := range cluster.Stores {

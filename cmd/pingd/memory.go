@@ -40,14 +40,14 @@ func lowestLimit(a, b int64) int64 {
 }
 
 // dataSegmentLimit returns what ulimit -d, or LimitDATA= of systemd, leaves for the heap; 0 if
-// there is no limit. It counts address space, which Go maps in large pieces and never returns, so a
-// quarter is set aside for fragmentation.
+// there is no limit. It counts address space, which Go maps in large pieces and never returns, so half
+// is set aside for fragmentation.
 func dataSegmentLimit() int64 {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_DATA, &limit); err != nil || limit.Cur >= noLimit {
 		return 0
 	}
-	return int64(limit.Cur) / 4 * 3
+	return int64(limit.Cur) / 2
 }
 
 // cgroupMemory returns the lowest memory limit of the process's control groups (version 1 or

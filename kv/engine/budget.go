@@ -64,6 +64,7 @@ func (b *Budget) room() int64 { return max(b.MaxMemory-b.Used, 0) }
 type entryMeter struct {
 	started      bool
 	steps, bytes int64
+	peak         int64 // the most bytes that one command has used, temporary ones included
 	weight       int64 // of the data before the entry
 	full         bool  // the remaining commands are postponed
 
@@ -104,6 +105,8 @@ type meter struct {
 	temporary    int64  // bytes that are garbage once the innermost command ends
 	allocated    int64  // keyspace.Store.Allocated, as far as bytes includes it
 	exceeded     string // the error reply, once the budget is exceeded
+
+	readTurn readTurn
 }
 
 // on reports whether there is a budget.
@@ -151,14 +154,18 @@ func (c *Call) require(steps, bytes int) {
 // checkBudget ends the command if it has exceeded the budget.
 func (c *Call) checkBudget() {
 	c.settleCost()
-	switch m := &c.meter; {
-	case m.bytes+m.temporary > m.Bytes:
+	m := &c.meter
+	bytes := m.bytes + m.temporary
+	switch {
+	case bytes > m.Bytes:
 		c.abort(msgMemory)
 	case m.steps > m.Steps && c.inScript:
 		c.abort(msgScriptSteps)
 	case m.steps > m.Steps:
 		c.abort(msgSteps)
 	}
+	m.entry.peak = max(m.entry.peak, bytes)
+	m.readTurn.takeIfLarge(bytes)
 }
 
 // settleCost adds to the meter what is counted elsewhere: Call.work, and allocations of the store.
@@ -215,6 +222,10 @@ func (c *Call) rollback() {
 	}
 }
 
+// replyCopies is how many copies of a reply a node may hold: its buffer grows in steps, and it is
+// copied for the client or for another node.
+const replyCopies = 3
+
 // serveWithBudget is serve for a call that has a budget.
 func (c *Call) serveWithBudget(cmd *Command, out *Replies, limit int) {
 	m, start := &c.meter, len(c.Out)
@@ -223,9 +234,9 @@ func (c *Call) serveWithBudget(cmd *Command, out *Replies, limit int) {
 		return
 	}
 	m.steps, m.bytes, m.temporary, m.allocated, m.exceeded = 0, 0, 0, c.Store.Allocated(), ""
-	budgetLimitsReply := m.Bytes < int64(limit-start)
+	budgetLimitsReply := m.Bytes/replyCopies < int64(limit-start)
 	if budgetLimitsReply {
-		limit = start + int(m.Bytes)
+		limit = start + int(m.Bytes/replyCopies)
 	}
 	c.Begin(limit)
 	c.runUntilExceeded(cmd)
@@ -253,6 +264,7 @@ func (c *Call) serveWithBudget(cmd *Command, out *Replies, limit int) {
 	}
 	out.Buf = c.Out
 	out.End()
+	m.entry.peak = max(m.entry.peak, m.bytes)
 	if c.Writes {
 		c.addToEntry()
 	}
@@ -286,7 +298,7 @@ func (c *Call) replaceReply(cmd *Command, start int) {
 // chargeReply counts a reply of n bytes.
 func (c *Call) chargeReply(n int) {
 	c.meter.steps += int64(n / copiedPerStep)
-	c.meter.bytes += int64(n)
+	c.meter.bytes += int64(n) * replyCopies
 }
 
 // checkPartialReply is checkBudget for a transaction whose reply begins at start and is not

@@ -138,7 +138,7 @@ func TestEntryPostponesCommandsOnceItHasUsedItsShare(t *testing.T) {
 		want   int // commands that run
 	}{
 		"work":         {smallBudget, work, 2},
-		"replies":      {smallBudget, call("GET", "big"), 3},
+		"replies":      {smallBudget, call("GETRANGE", "big", "0", "300000"), 3},
 		"new memory":   {smallBudget, call("COPY", "big", "other", "REPLACE"), 3},
 		"a failure":    {smallBudget, call("SETBIT", "b", "4000000000", "1"), 1},
 		"a full store": {Budget{Steps: 1e6, Bytes: 1e8, MaxMemory: 10_000, Used: 7_500}, call("APPEND", "n", strings.Repeat("x", 1000)), 3},

@@ -44,6 +44,7 @@ type Engine struct {
 	scripts    ScriptObserver
 	newKeys    atomic.Bool // see ReportNewKeys
 	reads      sync.Pool   // of *Call
+	largeReads sync.Mutex  // see readTurn
 	encodings  atomic.Pointer[EncodingLimits]
 	readSeed   atomic.Uint64 // reads need not choose the same on every node
 
@@ -113,7 +114,9 @@ func (e *Engine) end(before counts) {
 	fired, sent := e.fired, e.sent
 	e.sent = nil
 	now := counts{e.store.Users.Version, e.store.Source.Version}
+	allocated := max(e.entry.bytes, e.entry.peak)
 	e.store.Unlock()
+	defer e.collectAfter(allocated)
 	if now.users != before.users && e.onUsers != nil {
 		e.onUsers()
 	}
@@ -195,7 +198,7 @@ func (e *Engine) read(now int64, cmds []Command, out *Replies, settled bool) {
 		Store: e.store, Now: max(e.store.Now, now), Seed: seed, Scratch: c.Scratch[:0], runtime: c.runtime,
 		Writer: resp.Writer{Out: out.Buf}, functions: implementations, usage: &e.usage,
 		Level: spec.Level, access: c.access.reuse(), scripts: e.scripts, encodings: e.encodings.Load(),
-		meter: meter{Budget: e.readBudget(), entry: &c.readMeter}, readMeter: c.readMeter,
+		meter: meter{Budget: e.readBudget(), entry: &c.readMeter, readTurn: readTurn{turn: &e.largeReads}}, readMeter: c.readMeter,
 	}
 	c.readMeter.reset()
 	for i := range cmds {
@@ -206,6 +209,8 @@ func (e *Engine) read(now int64, cmds []Command, out *Replies, settled bool) {
 		c.serve(&cmds[i], out, limit)
 	}
 	e.store.RUnlock()
+	e.collectAfter(c.readMeter.peak)
+	c.meter.readTurn.release()
 	c.finish(e)
 	e.reads.Put(c)
 }

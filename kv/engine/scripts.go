@@ -199,6 +199,7 @@ func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 // nor changes data, nor has a reply that replicas keep.
 func (h *scriptHost) Stop(isolated bool) bool {
 	c := h.c
+	c.meter.readTurn.takeIfLarge(largeRead) // a script allocates much only in many steps
 	mayEnd := !c.Writes || isolated && !c.once
 	if c.Writes && c.meter.on() {
 		// What a killed script has used differs between replicas. So nothing may depend on it:

@@ -58,7 +58,7 @@ func (h *scriptHost) beginCommand() (replyLimit int) {
 		return scriptReplyMax
 	}
 	h.updateMeter()
-	return min(scriptReplyMax, h.c.meter.left().Bytes/2+1) // the interpreter copies the reply
+	return min(scriptReplyMax, h.c.meter.left().Bytes/replyCopies+1)
 }
 
 // keptArguments is how many bytes of a command's arguments its events may keep in memory: the
@@ -72,7 +72,7 @@ func (h *scriptHost) endCommand(cmd *spec.Command, args [][]byte) script.Cost {
 		return script.Cost{Steps: c.work * workSteps}
 	}
 	if c.TooLarge() {
-		if m.left().Bytes/2 < scriptReplyMax {
+		if m.left().Bytes/replyCopies < scriptReplyMax {
 			c.abort(msgMemory)
 		}
 		c.charge(int(m.Steps / 4)) // the command may have gone through a value of any size
