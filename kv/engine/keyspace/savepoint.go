@@ -168,8 +168,8 @@ func (s *Store) Rollback() {
 // that was saved for the snapshot has to go.
 func (s *Store) reinsert(sp *space, ent *Entry) {
 	sp.insert(ent)
-	if sp.pre != nil && s.snap.needs(ent) {
-		sp.pre.Delete(ent.hash(), ent.Name())
+	for snap := s.snap; snap != nil; snap = snap.older {
+		snap.forget(sp, ent)
 	}
 }
 

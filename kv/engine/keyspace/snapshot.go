@@ -39,11 +39,15 @@ const (
 // Snapshot is the state as it was when Store.Snapshot was called. It costs
 // little while there are no writes: an entry is copied only when it first changes.
 type Snapshot struct {
-	store     *Store
+	store   *Store
+	purpose purpose
+	older   *Snapshot // the next in the list of open snapshots, which begins at Store.snap
+	closed  bool
+
 	epoch     uint32
 	now       int64
 	version   uint64
-	spaces    [Databases]*space
+	spaces    [Databases]frozenSpace
 	tokens    dedup.View
 	scripts   [][]byte
 	users     Users
@@ -52,23 +56,47 @@ type Snapshot struct {
 	scratch   []Entry
 }
 
+// purpose is what a snapshot is for. One snapshot of each purpose can be open, so that
+// hashing the state neither ends nor delays a snapshot that is written to disk.
+type purpose uint8
+
+const (
+	forWriting purpose = iota
+	forHashing
+)
+
+// frozenSpace is one database of a snapshot.
+type frozenSpace struct {
+	live *space // goes on changing; nil if the database was empty
+
+	// pre holds the state of entries before their first change. Entries with hashes below
+	// done have been read already, and all of them if full is set, so these are not saved.
+	pre  *exthash.Table[*Entry]
+	done uint64
+	full bool
+}
+
 // Snapshot freezes the present state, in time that does not depend on the number
 // of keys. The caller must Close it. One at a time: taking another ends the
 // earlier one.
-func (s *Store) Snapshot() *Snapshot {
+func (s *Store) Snapshot() *Snapshot { return s.freeze(forWriting) }
+
+func (s *Store) freeze(p purpose) *Snapshot {
 	s.Lock()
 	defer s.Unlock()
-	if s.snap != nil {
-		s.snap.detach()
+	for open := s.snap; open != nil; open = open.older {
+		if open.purpose == p {
+			open.detach()
+		}
 	}
 	s.epoch++
 	snap := &Snapshot{
-		store: s, epoch: s.epoch, now: s.Now, version: s.version,
-		spaces: s.spaces, tokens: s.Tokens.Freeze(), scripts: s.Scripts.texts(), users: s.Users, functions: s.Functions, source: s.Source,
+		store: s, purpose: p, older: s.snap, epoch: s.epoch, now: s.Now, version: s.version,
+		tokens: s.Tokens.Freeze(), scripts: s.Scripts.texts(), users: s.Users, functions: s.Functions, source: s.Source,
 	}
-	for _, sp := range snap.spaces {
+	for db, sp := range s.spaces {
 		if sp != nil {
-			sp.pre, sp.done, sp.full = exthash.New[*Entry](), 0, false
+			snap.spaces[db] = frozenSpace{live: sp, pre: exthash.New[*Entry]()}
 		}
 	}
 	s.snap = snap
@@ -79,25 +107,54 @@ func (s *Store) Snapshot() *Snapshot {
 func (s *Snapshot) Close() {
 	s.store.Lock()
 	defer s.store.Unlock()
-	if s.store.snap == s {
+	if !s.closed {
 		s.detach()
 	}
+}
+
+// detach removes the snapshot from the list of open snapshots.
+func (s *Snapshot) detach() {
+	link := &s.store.snap
+	for *link != s {
+		link = &(*link).older
+	}
+	*link = s.older
+	s.spaces, s.closed = [Databases]frozenSpace{}, true
 }
 
 // needs reports whether a key is still as it was when the snapshot was taken, value
 // included.
 func (s *Snapshot) needs(ent *Entry) bool {
-	return ent.Version <= s.version && ent.text.Mark != s.epoch
+	return ent.Version <= s.version && ent.text.Mark < s.epoch
 }
 
-func (s *Snapshot) detach() {
-	for _, sp := range s.spaces {
-		if sp != nil {
-			sp.pre = nil
+// unread returns the database of the snapshot that has yet to read an entry of sp in its present
+// state, or nil.
+func (s *Snapshot) unread(sp *space, ent *Entry) *frozenSpace {
+	if !s.needs(ent) {
+		return nil
+	}
+	for db := range s.spaces { // SWAPDB may have moved sp to another number
+		if frozen := &s.spaces[db]; frozen.live == sp && !frozen.full && ent.hash() >= frozen.done {
+			return frozen
 		}
 	}
-	s.spaces = [Databases]*space{}
-	s.store.snap = nil
+	return nil
+}
+
+// save keeps an entry of sp that is about to change, if the snapshot has yet to read it.
+func (s *Snapshot) save(sp *space, ent *Entry) {
+	if frozen := s.unread(sp, ent); frozen != nil {
+		old := ent.frozen()
+		frozen.pre.Put(ent.hash(), &old)
+	}
+}
+
+// forget undoes save for an entry that is back in sp, unchanged.
+func (s *Snapshot) forget(sp *space, ent *Entry) {
+	if frozen := s.unread(sp, ent); frozen != nil {
+		frozen.pre.Delete(ent.hash(), ent.Name())
+	}
 }
 
 // WriteTo writes the frozen state to w and returns the number of bytes. It runs
@@ -178,18 +235,18 @@ func (s *Snapshot) writeSpace(b *blockWriter, db uint8) (keys uint64, err error)
 func (s *Snapshot) copySpan(db uint8, pos uint64) (batch []Entry, next uint64, err error) {
 	s.store.RLock()
 	defer s.store.RUnlock()
-	if s.store.snap != s {
+	if s.closed {
 		return nil, 0, ErrSnapshotClosed
 	}
-	sp := s.spaces[db]
-	if sp == nil {
+	sp := &s.spaces[db]
+	if sp.live == nil {
 		return nil, 0, nil
 	}
 	batch = s.scratch[:0]
 	next = pos
 	for {
 		var entries []*Entry
-		entries, next = sp.table.Span(next)
+		entries, next = sp.live.table.Span(next)
 		for _, ent := range entries {
 			if s.needs(ent) {
 				batch = append(batch, ent.frozen())

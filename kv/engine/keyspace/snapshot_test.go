@@ -27,8 +27,8 @@ func TestFirstWriteBesideSnapshotCopiesLittle(t *testing.T) {
 		snap := s.Snapshot()
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		v, size := s.Edit(0, ent)
-		add(v, members)
+		edited, size := s.Edit(0, ent)
+		add(edited, members)
 		runtime.ReadMemStats(&after)
 		s.Edited(0, ent, size)
 		// Half a byte for each member: 5 MB of 10 million.

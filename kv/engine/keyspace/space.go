@@ -22,14 +22,6 @@ type space struct {
 	// there; nil before the first.
 	fields   timetable
 	fieldsAt map[*Entry]int64
-
-	// While a snapshot is written, pre holds what it still needs of entries changed
-	// since: their state before the first change. Hashes below done are written
-	// already, all of them if full, so their entries need no more saving. Pre is nil
-	// otherwise.
-	pre  *exthash.Table[*Entry]
-	done uint64
-	full bool
 }
 
 // spaceSize is the approximate memory of a database, in bytes.
@@ -96,14 +88,10 @@ func (sp *space) len() int {
 	return sp.table.Len()
 }
 
-// save keeps the entry as it is for the running snapshot, once.
+// save keeps the entry as it is, once, for snap and for the older snapshots that are open.
 func (sp *space) save(ent *Entry, snap *Snapshot) {
-	if sp.pre == nil || sp.full || !snap.needs(ent) {
-		return
-	}
-	if h := ent.hash(); h >= sp.done {
-		old := ent.frozen()
-		sp.pre.Put(h, &old)
+	for ; snap != nil; snap = snap.older {
+		snap.save(sp, ent)
 	}
 }
 

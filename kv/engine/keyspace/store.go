@@ -23,7 +23,7 @@ type Store struct {
 	maxTokens int
 	removed   removals
 	epoch     uint32    // of the latest snapshot
-	snap      *Snapshot // being written, or nil
+	snap      *Snapshot // the newest open snapshot, or nil
 	savepoint savepoint
 	allocated int64 // see Allocated
 }
