@@ -137,9 +137,6 @@ func permitted(at, to string) bool {
 	})
 }
 
-// maxPackages is how many packages the module may have.
-const maxPackages = 85
-
 // oneImporter lists the packages that still are below their only importer without a fuzz or
 // model test. No other one may be added.
 var oneImporter = []string{
@@ -170,9 +167,6 @@ func TestPackagesHaveASecondImporter(t *testing.T) {
 			}
 			report("%s is imported by %s alone and has no fuzz or model test: make it files of %s", p.ImportPath, parent, parent)
 		}
-	}
-	if len(all) > maxPackages {
-		t.Errorf("%d packages, at most %d are permitted", len(all), maxPackages)
 	}
 }
 

@@ -1,0 +1,296 @@
+package consistency
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"pingd/kv/engine"
+	"pingd/kv/engine/keyspace"
+)
+
+// cluster is checkers with real engines in simulated time. Its log applies an entry on all nodes
+// at once, and its first node leads. Package replica tests the checkers with Raft.
+type cluster struct {
+	t     *testing.T
+	nodes []*node
+
+	mu      sync.Mutex // guards the fields below and those of the nodes
+	index   uint64
+	seeds   []uint64                        // of the markers
+	onCall  func(to *node, op string) error // runs before each request between nodes
+	freezes int
+}
+
+type node struct {
+	*Checker
+	name   string
+	engine *engine.Engine
+	down   bool
+}
+
+func newCluster(t *testing.T, size int, interval time.Duration) *cluster {
+	c := &cluster{t: t}
+	var goroutines sync.WaitGroup
+	ctx, cancel := context.WithCancel(t.Context())
+	t.Cleanup(func() {
+		cancel()
+		goroutines.Wait()
+	})
+	for i := range size {
+		n := &node{name: fmt.Sprintf("n%d", i+1), engine: engine.New(engine.Options{})}
+		n.Checker = New(Config{
+			Name: n.name, Initial: Unverified, Interval: interval, Logger: slog.New(slog.DiscardHandler), Now: time.Now,
+			Members: c.members, Mark: c.mark, Call: c.call, OnChange: func() {},
+			Leader:   func() string { return "n1" },
+			CaughtUp: func() bool { return !locked(c, &n.down) },
+			Applied:  func() uint64 { return locked(c, &c.index) },
+			Describe: func() NodeStatus { return NodeStatus{} },
+			Spawn:    func(f func()) bool { goroutines.Go(f); return true },
+			Freeze: func() *keyspace.Frozen {
+				c.set(func() { c.freezes++ })
+				return n.engine.Freeze()
+			},
+		})
+		c.nodes = append(c.nodes, n)
+	}
+	for _, n := range c.nodes {
+		goroutines.Go(func() { n.Run(ctx) })
+	}
+	return c
+}
+
+func locked[T any](c *cluster, field *T) T {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return *field
+}
+
+func (c *cluster) set(change func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change()
+}
+
+func (c *cluster) members() (list []Member) {
+	for _, n := range c.nodes {
+		list = append(list, Member{Name: n.name, Voter: true, Alive: !locked(c, &n.down)})
+	}
+	return list
+}
+
+func (c *cluster) mark(_ context.Context, round uint64) error {
+	c.set(func() {
+		c.index++
+		c.seeds = append(c.seeds, round)
+	})
+	for _, n := range c.nodes {
+		n.EmptyBatch(locked(c, &c.index), round)
+	}
+	return nil
+}
+
+func (c *cluster) call(ctx context.Context, name string, request []byte) ([]byte, error) {
+	to := c.nodes[name[1]-'1']
+	if locked(c, &to.down) {
+		return nil, errors.New("connection refused")
+	}
+	if onCall := locked(c, &c.onCall); onCall != nil {
+		if err := onCall(to, strings.Split(string(request), `"`)[3]); err != nil {
+			return nil, err
+		}
+	}
+	return to.Handle(ctx, request)
+}
+
+// write sets one key to a value of each node's own.
+func (c *cluster) write(values ...string) {
+	c.set(func() { c.index++ })
+	for i, n := range c.nodes {
+		set := engine.Command{Proto: 2, Args: [][]byte{[]byte("SET"), []byte("k"), []byte(values[i])}}
+		n.engine.Apply(engine.Stamp{UnixMilli: 1}, []engine.Command{set}, &engine.Replies{})
+	}
+}
+
+// after lets time pass and checks the number of markers so far and the states of the nodes.
+func (c *cluster) after(d time.Duration, markers int, states ...State) {
+	c.t.Helper()
+	time.Sleep(d)
+	synctest.Wait()
+	if got := len(locked(c, &c.seeds)); got != markers {
+		c.t.Errorf("%d markers, want %d", got, markers)
+	}
+	for i, want := range states {
+		if got, _ := c.nodes[i].State(); got != want {
+			c.t.Errorf("%s is %s, want %s", c.nodes[i].name, got, want)
+		}
+	}
+}
+
+// started returns a cluster that has compared its data after its start.
+func started(t *testing.T, size int) *cluster {
+	c := newCluster(t, size, DefaultInterval)
+	time.Sleep(10 * time.Second)
+	c.set(func() { c.seeds = nil })
+	c.after(0, 0, Consistent, Consistent)
+	return c
+}
+
+func TestComparesPeriodicallyUnlessIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := started(t, 3)
+		c.after(2*time.Hour, 0)
+		c.write("a", "a", "a")
+		c.after(2*time.Second, 1, Consistent, Consistent, Consistent)
+		c.write("b", "b", "b")
+		c.after(DefaultInterval-10*time.Second, 1)
+		c.after(20*time.Second, 2)
+	})
+}
+
+func TestLargeDataIsComparedLessOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := started(t, 3)
+		c.nodes[0].accept(&Report{Index: 100, Nodes: []NodeResult{{WorkSeconds: 1}, {WorkSeconds: 18}}})
+		c.after(59*time.Minute, 0)
+		c.after(2*time.Minute, 1) // 18 s are 0.5 % of an hour
+	})
+}
+
+func TestSingleNodeAndDisabledComparisonsWriteNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		alone, disabled := newCluster(t, 1, DefaultInterval), newCluster(t, 3, -1)
+		alone.write("a")
+		disabled.write("a", "a", "b")
+		alone.after(time.Hour, 0, Unverified)
+		disabled.after(0, 0, Unverified, Unverified, Unverified)
+		if _, err := disabled.nodes[1].Compare(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		disabled.after(0, 2, Consistent, Consistent, Diverged)
+	})
+}
+
+func TestComparesAfterSnapshotAndIgnoresOldMarkers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := started(t, 3)
+		c.nodes[2].Restored()
+		c.after(0, 0, Consistent, Consistent, Unverified)
+		c.after(3*time.Second, 1, Consistent, Consistent, Consistent)
+		before := locked(c, &c.freezes)
+		c.nodes[2].EmptyBatch(7, c.seeds[0])
+		c.nodes[2].EmptyBatch(8, 12345)
+		if locked(c, &c.freezes) != before {
+			t.Error("a node hashes its data for a marker that it has not been prepared for")
+		}
+	})
+}
+
+func TestMismatchThatIsNotConfirmedChangesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := started(t, 3)
+		c.write("a", "a", "b")
+		var once sync.Once
+		c.set(func() {
+			c.onCall = func(_ *node, op string) error {
+				if op == string(opCollect) {
+					once.Do(func() { c.write("c", "c", "c") })
+				}
+				return nil
+			}
+		})
+		if report, err := c.nodes[1].Compare(t.Context()); err != nil || report.Outcome != Equal {
+			t.Fatalf("%+v, %v", report, err)
+		}
+		c.after(0, 2, Consistent, Consistent, Consistent)
+	})
+}
+
+func TestVerdictAboutReplacedDataIsIgnored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := started(t, 3)
+		c.write("a", "a", "b")
+		c.set(func() {
+			c.onCall = func(to *node, op string) error {
+				if op == string(opAnnounce) && to.name == "n3" {
+					to.Restored()
+				}
+				return nil
+			}
+		})
+		if _, err := c.nodes[0].Compare(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c.after(0, 2, Consistent, Consistent, Unverified)
+	})
+}
+
+func TestLostVerdictIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := started(t, 3)
+		c.write("a", "a", "b")
+		c.set(func() {
+			c.onCall = func(_ *node, op string) error {
+				if op == string(opAnnounce) && len(locked(c, &c.seeds)) == 2 {
+					return errors.New("connection reset")
+				}
+				return nil
+			}
+		})
+		if _, err := c.nodes[0].Compare(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c.after(3*time.Second, 4, Consistent, Consistent, Diverged)
+		if got := c.nodes[0].Status().Last.Nodes[2].Status.State; got != Diverged {
+			t.Errorf("the leader knows the node as %s", got)
+		}
+	})
+}
+
+func TestWithoutMajorityNoNodeDiverges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		two, three, oneDown := started(t, 2), started(t, 3), started(t, 3)
+		two.write("a", "b")
+		three.write("a", "b", "c")
+		oneDown.write("a", "b", "b")
+		oneDown.set(func() { oneDown.nodes[2].down = true })
+		two.after(time.Hour, 2, Disputed, Disputed)
+		three.after(0, 2, Disputed, Disputed, Disputed)
+		oneDown.after(0, 2, Disputed, Disputed)
+		// The node that returns decides, here against the leader.
+		oneDown.set(func() { oneDown.nodes[2].down = false })
+		oneDown.after(2*time.Second, 4, Diverged, Consistent, Consistent)
+	})
+}
+
+func TestReportNamesNodesThatWereNotCompared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := started(t, 5)
+		c.set(func() {
+			c.nodes[3].down = true
+			c.onCall = func(to *node, _ string) error {
+				if to.name == "n5" {
+					return ErrUnsupported
+				}
+				return nil
+			}
+		})
+		report, err := c.nodes[1].Compare(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if report.Outcome != Incomplete || report.Nodes[3].Reason != reasonSilent || report.Nodes[4].Reason != ErrUnsupported.Error() {
+			t.Errorf("%+v", report)
+		}
+		a := c.nodes[1].answer(t.Context(), request{Op: opPrepare, Round: 1, HashVersion: keyspace.HashVersion + 1})
+		if !strings.Contains(a.Refusal, "hash version") {
+			t.Errorf("a node takes part with another algorithm: %+v", a)
+		}
+	})
+}

@@ -1,0 +1,261 @@
+package consistency
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"pingd/kv/engine/keyspace"
+)
+
+const (
+	callTimeout = 2*time.Second + collectWait // for one request
+	markTimeout = 5 * time.Second             // for the marker to be committed
+	reachWait   = 30 * time.Second            // for a member to apply the marker
+	leaderPoll  = 250 * time.Millisecond      // while Compare waits for another node
+
+	// maxRounds limits the rounds of one comparison. A mismatch counts only if two rounds in a
+	// row show it.
+	maxRounds = 4
+)
+
+// Reasons for which the leader has no hash of a node.
+const (
+	reasonSilent = "does not answer"
+	reasonAlone  = "is the only node"
+	reasonTooFew = "too few other nodes took part"
+)
+
+// MismatchMessage is logged for a round with different hashes that has not been confirmed yet.
+const MismatchMessage = "the hashes of the nodes' data differ: comparing again"
+
+// Errors of Compare.
+var (
+	ErrNoLeader    = errors.New("the cluster has no leader")
+	errNewLeader   = errors.New("the leader changed during the comparison")
+	errUnconfirmed = errors.New("the hashes differ, but no two rounds in a row had the same result")
+)
+
+// Compare has the leader compare the data of all members now, and returns the report. It takes as
+// long as the slowest node needs to hash its data, and twice as long if hashes differ.
+func (c *Checker) Compare(ctx context.Context) (*Report, error) {
+	leader := c.cfg.Leader()
+	switch leader {
+	case "":
+		return nil, ErrNoLeader
+	case c.cfg.Name:
+		return c.coordinate(ctx)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel()
+	watcher.Go(func() {
+		c.awaitLoss(ctx, leader)
+		cancel()
+	})
+	a, err := c.call(ctx, leader, request{Op: opCompare})
+	switch {
+	case errors.Is(err, ErrUnsupported):
+		return nil, fmt.Errorf("the leader, %s, %w", leader, err)
+	case err != nil:
+		return nil, fmt.Errorf("the leader, %s, %s", leader, reasonSilent)
+	case a.Report == nil:
+		return nil, errors.New(a.Refusal)
+	}
+	return a.Report, nil
+}
+
+// awaitLoss returns when ctx ends, or some time after a node has stopped leading. A leader that
+// differs steps down before it returns its report.
+func (c *Checker) awaitLoss(ctx context.Context, leader string) {
+	for c.cfg.Leader() == leader && sleep(ctx, leaderPoll) {
+	}
+	sleep(ctx, callTimeout)
+}
+
+// coordinate runs one comparison as the leader and announces its report.
+func (c *Checker) coordinate(ctx context.Context) (*Report, error) {
+	select {
+	case c.turn <- struct{}{}:
+		defer func() { <-c.turn }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if c.cfg.Leader() != c.cfg.Name {
+		return nil, errNewLeader
+	}
+	members := c.cfg.Members()
+	c.beginComparison(members)
+	report, err := c.confirmedReport(ctx, members)
+	if err != nil {
+		return nil, err
+	}
+	if report.Outcome == MinorityDiffers {
+		c.cfg.Logger.Error("nodes hold other data than the majority", "nodes", report.Names(Differs), "majority", report.Names(Agrees), "index", report.Index)
+	}
+	c.announce(ctx, report)
+	return report, nil
+}
+
+// confirmedReport runs rounds until one finds no mismatch, or confirms the previous mismatch.
+func (c *Checker) confirmedReport(ctx context.Context, members []Member) (*Report, error) {
+	var previous *Report
+	for range maxRounds {
+		report, err := c.runRound(ctx, members)
+		if err != nil {
+			if previous != nil {
+				c.noteRequest(c.cfg.Name) // the mismatch must not wait for the next period
+			}
+			return nil, err
+		}
+		if !report.Mismatch() || previous != nil && report.confirms(previous) {
+			return report, nil
+		}
+		c.cfg.Logger.Warn(MismatchMessage, "index", report.Index, "hashes", hashesOf(report))
+		previous = report
+		members = c.cfg.Members()
+	}
+	return nil, errUnconfirmed
+}
+
+func hashesOf(report *Report) []string {
+	var list []string
+	for _, n := range report.Nodes {
+		if n.Hash != "" {
+			list = append(list, n.Name+"="+n.Hash)
+		}
+	}
+	return list
+}
+
+// runRound collects the hashes of the members at one marker and judges them.
+func (c *Checker) runRound(ctx context.Context, members []Member) (*Report, error) {
+	report := &Report{Round: rand.Uint64() | 1, Time: c.cfg.Now(), Nodes: make([]NodeResult, len(members))}
+	for i, m := range members {
+		report.Nodes[i] = NodeResult{Name: m.Name, Voter: m.Voter}
+		switch {
+		case len(members) == 1:
+			report.Nodes[i].Reason = reasonAlone
+		case !m.Alive:
+			report.Nodes[i].Reason = reasonSilent
+		}
+	}
+	prepare := request{Op: opPrepare, Round: report.Round, HashVersion: keyspace.HashVersion, Applied: c.cfg.Applied()}
+	taking := eachParticipant(report, func(n *NodeResult) {
+		var a response
+		a, n.Reason = c.ask(ctx, n.Name, prepare)
+		n.Status = a.Status
+	})
+	if taking < 2 {
+		eachParticipant(report, func(n *NodeResult) { n.Reason = reasonTooFew })
+		report.judge()
+		return report, ctx.Err()
+	}
+	marking, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	if err := c.cfg.Mark(marking, report.Round); err != nil {
+		return nil, fmt.Errorf("append a marker to the log: %w", err)
+	}
+	var mu sync.Mutex
+	eachParticipant(report, func(n *NodeResult) {
+		var a response
+		if a, n.Reason = c.awaitHash(ctx, n.Name, report.Round); n.Reason != "" {
+			return
+		}
+		n.Hash, n.Keys, n.WorkSeconds = a.Hash, a.Keys, a.WorkSeconds
+		mu.Lock()
+		defer mu.Unlock()
+		report.Index = a.Index // the same for all: the log has this marker once
+	})
+	report.judge()
+	return report, ctx.Err()
+}
+
+// eachParticipant calls f concurrently for the nodes without a Reason, and returns how many
+// still have none.
+func eachParticipant(report *Report, f func(*NodeResult)) (remaining int) {
+	var all sync.WaitGroup
+	for i := range report.Nodes {
+		if n := &report.Nodes[i]; n.Reason == "" {
+			all.Go(func() { f(n) })
+		}
+	}
+	all.Wait()
+	for _, n := range report.Nodes {
+		if n.Reason == "" {
+			remaining++
+		}
+	}
+	return remaining
+}
+
+// ask sends a request to a member. reason is empty if the member has carried it out.
+func (c *Checker) ask(ctx context.Context, name string, q request) (a response, reason string) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	a, err := c.call(ctx, name, q)
+	switch {
+	case errors.Is(err, ErrUnsupported):
+		return a, ErrUnsupported.Error()
+	case err != nil:
+		c.cfg.Logger.Debug("a node did not answer a request of a comparison", "peer", name, "request", q.Op, "err", err)
+		return a, reasonSilent
+	}
+	return a, a.Refusal
+}
+
+// awaitHash waits for a member's hash, for as long as the member reports that it is hashing.
+func (c *Checker) awaitHash(ctx context.Context, name string, round uint64) (a response, reason string) {
+	for began := time.Now(); ctx.Err() == nil; {
+		a, reason = c.ask(ctx, name, request{Op: opCollect, Round: round})
+		switch {
+		case reason != "" || a.Phase == hashed:
+			return a, reason
+		case a.Phase != hashing && time.Since(began) > reachWait:
+			return a, errBehind.Error()
+		}
+	}
+	return a, reasonSilent
+}
+
+// announce sends the report to the members that answer. This node accepts it last, because it
+// steps down if it differs.
+func (c *Checker) announce(ctx context.Context, report *Report) {
+	var all sync.WaitGroup
+	var mu sync.Mutex
+	var uninformed []string
+	for _, n := range report.Nodes {
+		if n.Name == c.cfg.Name || n.Reason == reasonSilent {
+			continue
+		}
+		all.Go(func() {
+			_, reason := c.ask(ctx, n.Name, request{Op: opAnnounce, Report: report})
+			if reason != "" && n.Finding == Differs {
+				mu.Lock()
+				defer mu.Unlock()
+				uninformed = append(uninformed, n.Name)
+			}
+		})
+	}
+	all.Wait()
+	c.accept(report)
+	for _, name := range uninformed {
+		c.noteRequest(name) // it still serves
+	}
+}
+
+// sleep waits for d. It returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
