@@ -17,6 +17,7 @@ import (
 	"pingd/kv/client"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
+	"pingd/kv/replica/consistency"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/membership"
 	"pingd/kv/resp/session"
@@ -54,6 +55,7 @@ type Config struct {
 	StaleBound      time.Duration // maximum age of READONLY reads; default 5 s
 	Reserve         int64         // free bytes below which writes are refused; default 192 MiB, negative: never
 	RemoveDead      time.Duration // remove members that do not answer for longer; 0: never
+	CompareInterval time.Duration // between comparisons of the nodes' data; default 5 min, negative: only on demand
 	MostClients     int           // that CONFIG SET maxclients may allow; default: any number
 	Memory          int64         // bytes that the process may use; default: enough for everything
 	HardMemory      int64         // bytes beyond which the process is killed; 0: not known
@@ -127,6 +129,7 @@ func (n *Node) openReplica(cfg Config) (err error) {
 		StaleBound:      cfg.StaleBound,
 		Reserve:         cfg.Reserve,
 		RemoveDead:      cfg.RemoveDead,
+		CompareInterval: cfg.CompareInterval,
 		Engine:          engine.Options{Keep: keep},
 		Memory:          cfg.HardMemory,
 		Discover:        discover.peers,
@@ -191,15 +194,18 @@ func (n *Node) Status() any {
 var (
 	ErrNoLeader = errors.New("no leader known")
 	ErrApplying = errors.New("the log is still being applied")
+	ErrDiverged = errors.New("this node's data differs from the majority's")
 )
 
 // Ready returns nil when the node can serve commands, itself or through the leader, and
-// knows the other members. Otherwise its error is a *replica.StuckEntry, ErrApplying, or
+// knows the other members. Otherwise its error is a *replica.StuckEntry, ErrDiverged, ErrApplying, or
 // ErrNoLeader with the nodes that do not answer.
 func (n *Node) Ready() error {
 	switch st := n.replica.Status(); {
 	case st.Stuck != nil:
 		return st.Stuck
+	case st.Consistency.State == consistency.Diverged:
+		return ErrDiverged
 	case st.Leader == "":
 		return noLeader(st)
 	case !st.Ready:

@@ -25,10 +25,13 @@ type Point struct {
 // no leader. It is read from a file, so a slow reader delays no writes and takes no
 // memory. The caller closes it.
 //
-// Errors: ErrNoLeader, those of ctx, and those of taking and opening a snapshot.
+// Errors: ErrNoLeader, ErrDiverged, those of ctx, and those of taking and opening a snapshot.
 func (r *Replica) Backup(ctx context.Context, stale bool) (Point, io.ReadCloser, error) {
 	if r.raftNode() == nil {
 		return Point{}, nil, ErrNoLeader
+	}
+	if r.checker.Diverged() {
+		return Point{}, nil, ErrDiverged
 	}
 	if !stale {
 		if err := r.catchUp(ctx); err != nil {

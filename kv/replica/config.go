@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"pingd/kv/engine"
+	"pingd/kv/replica/consistency"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/logstore"
 	"pingd/kv/replica/membership"
@@ -41,6 +42,7 @@ type Config struct {
 	DiskStall       time.Duration  // a log write that takes longer ends Run; default 20 s
 	Reserve         int64          // free bytes below which writes are refused; default 192 MiB, negative: never
 	RemoveDead      time.Duration  // remove members that do not answer for longer; default 0: never
+	CompareInterval time.Duration  // between comparisons of the nodes' data; default 5 min, negative: only on demand
 	MaxCommand      int            // bytes of the largest command; default: the constant
 	Engine          engine.Options // zero: defaults
 	Memory          int64          // bytes beyond which the process is killed; 0: not known
@@ -89,6 +91,7 @@ func (c *Config) setDefaults() error {
 	setDefault(&c.DiskSlow, 2*time.Second)
 	setDefault(&c.DiskStall, 20*time.Second)
 	setDefault(&c.Reserve, 192<<20)
+	setDefault(&c.CompareInterval, consistency.DefaultInterval)
 	setDefault(&c.MaxCommand, MaxCommand)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

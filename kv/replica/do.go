@@ -11,6 +11,9 @@ import (
 // each of them guarantees. What a successful Do wrote is on the disks of a majority,
 // and what it read is no older than the call. Safe for concurrent use.
 func (r *Replica) Do(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
+	if r.checker.Diverged() {
+		return ErrDiverged
+	}
 	n, size := out.Len(), len(out.Buf)
 	err := r.do(ctx, cmds, out)
 	if err != nil {

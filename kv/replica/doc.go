@@ -20,6 +20,7 @@
 //
 // The packages below: proposer gets commands into the log; fsm applies them and defines
 // the format of entries; membership forms clusters and maintains their members;
+// consistency compares the data of the nodes;
 // transport connects nodes; logstore keeps log, term, vote and snapshots on disk; sim
 // tests all of it on simulated networks, disks and clocks.
 package replica

@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"pingd/kv/replica/consistency"
 )
 
 // metrics holds the pingd_raft_* metrics of a node. It is safe for concurrent use.
@@ -48,11 +50,14 @@ var (
 	hangsDesc   = desc("disk_hangs", "Whether a write to the log does not return.")
 	stuckDesc   = desc("apply_stuck_seconds", "How long this node has been applying one log entry; 0 below 10 seconds.")
 	snapAtDesc  = desc("snapshot_index", "Log index of the last snapshot.")
+	dataDesc    = desc("consistency", "1 for what the last comparison found about this node's data.", "state")
+	equalDesc   = desc("verified_timestamp_seconds", "When this node's data last equaled the majority's; 0: not since the start.")
+	rebuiltDesc = desc("rebuilt_timestamp_seconds", "When this node last set diverged data aside to rebuild itself; 0: never.")
 	raftStates  = []raft.RaftState{raft.Follower, raft.Candidate, raft.Leader, raft.Shutdown}
 	descs       = []*prometheus.Desc{
 		stateDesc, leaderDesc, changesDesc, termDesc, commitDesc, appliedDesc, contactDesc,
 		lagDesc, aliveDesc, votersDesc, gapDesc, timeoutDesc, logDesc, snapDesc, snapAtDesc, freeDesc, refusesDesc, hangsDesc,
-		stuckDesc,
+		stuckDesc, dataDesc, equalDesc, rebuiltDesc,
 	}
 )
 
@@ -163,6 +168,11 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 		stuck = s.Stuck.Seconds
 	}
 	gauge(stuckDesc, stuck)
+	for _, state := range consistency.States {
+		gauge(dataDesc, boolValue(state == s.Consistency.State), string(state))
+	}
+	gauge(equalDesc, unixSeconds(s.Consistency.VerifiedAt))
+	gauge(rebuiltDesc, unixSeconds(s.Consistency.RebuiltAt))
 	for _, p := range s.Members {
 		if p.Name != s.Name {
 			gauge(lagDesc, float64(p.LagEntries), p.Name)
@@ -170,6 +180,13 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	m.fsync.Collect(ch)
+}
+
+func unixSeconds(t time.Time) float64 {
+	if t.IsZero() {
+		return 0
+	}
+	return float64(t.Unix())
 }
 
 func boolValue(b bool) float64 {

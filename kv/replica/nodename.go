@@ -25,6 +25,9 @@ const nameFact = "name"
 // NodeName returns the name of the node that a data directory belongs to. It is empty if
 // no node has used the directory, or if it cannot be read: New then says why.
 func NodeName(dir string, log *slog.Logger) string {
+	if d, _ := readDivergence(dir); d.Step == stepMoving || d.Step == stepJoining {
+		return d.Name
+	}
 	if _, err := os.Stat(filepath.Join(dir, "stable.db")); errors.Is(err, fs.ErrNotExist) {
 		return ""
 	}

@@ -25,6 +25,9 @@ func (r *Replica) readAsLeader(ctx context.Context, cmds []engine.Command, out *
 
 // confirmRead does what readAsLeader does before it reads, and returns the function that reads.
 func (r *Replica) confirmRead(ctx context.Context) (read func([]engine.Command, *engine.Replies), err error) {
+	if r.checker.Diverged() {
+		return nil, errNotLeader
+	}
 	index, term, err := r.readIndex.get(ctx)
 	if err != nil {
 		return nil, err
@@ -84,6 +87,9 @@ func (r *Replica) awaitExpiry(ctx context.Context) (byClock bool, err error) {
 // than the leader's by at most Config.StaleBound. It returns ErrStale if that is not
 // certain.
 func (r *Replica) ReadLocal(cmds []engine.Command, out *engine.Replies) error {
+	if r.checker.Diverged() {
+		return ErrDiverged
+	}
 	age, ok := r.readIndex.quorumAge() // if this node leads
 	if !ok || !r.hasAppliedOwnTerm() {
 		age, ok = r.prober.Staleness()

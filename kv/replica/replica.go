@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pingd/kv/engine"
+	"pingd/kv/replica/consistency"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/logstore"
 	"pingd/kv/replica/membership"
@@ -39,6 +40,8 @@ type Replica struct {
 	readIndex    *readIndex
 	leaderWatch  *leaderWatch
 	peerWatch    *peerWatch
+	checker      *consistency.Checker
+	rebuilder    *rebuilder
 	space        *diskSpace
 	stall        logStall
 	metrics      *metrics
@@ -99,6 +102,9 @@ func New(cfg Config) (*Replica, error) {
 	}
 	r.raftLog = newRaftLogger(cfg.Logger)
 	var err error
+	if r.rebuilder, err = newRebuilder(r); err != nil {
+		return nil, err
+	}
 	if r.store, err = cfg.Storage(r.raftLog); err != nil {
 		return nil, err
 	}
@@ -128,6 +134,7 @@ func (r *Replica) assemble() (err error) {
 	r.fsm = fsm.New(fsm.Config{
 		Engine: r.engine, Logger: r.log, OnChange: r.notifyChange, OnFailure: r.fail,
 		Name: cfg.Name, Incarnation: r.incarnation,
+		OnEmptyBatch: func(index, seed uint64) { r.checker.EmptyBatch(index, seed) }, OnRestore: func() { r.checker.Restored() },
 	})
 	r.bus = transport.New(transport.Config{
 		Listener: cfg.Listener, Secrets: cfg.Secrets, Self: r.identity,
@@ -149,6 +156,7 @@ func (r *Replica) assemble() (err error) {
 	if err := r.assembleMembership(); err != nil {
 		return err
 	}
+	r.checker = r.newChecker()
 	if r.metrics, err = newMetrics(cfg.Metrics, r.Status); err != nil {
 		return err
 	}
@@ -162,10 +170,12 @@ func (r *Replica) assemble() (err error) {
 func (r *Replica) assembleMembership() (err error) {
 	cfg := &r.cfg
 	client := &membership.Client{Bus: r.bus, Pool: r.control, Instance: cfg.Self.Instance, Lookup: cfg.Discover}
-	if r.bootstrapper, err = membership.NewBootstrapper(membership.BootstrapConfig{
+	bootstrap := membership.BootstrapConfig{
 		Self: cfg.Self, Join: cfg.Join, Expect: cfg.Expect,
 		Facts: r.store, Client: client, Spawn: r.spawn, Logger: r.log,
-	}); err != nil {
+	}
+	r.rebuilder.rejoin(&bootstrap)
+	if r.bootstrapper, err = membership.NewBootstrapper(bootstrap); err != nil {
 		return err
 	}
 	r.prober = membership.NewProber(membership.ProberConfig{

@@ -26,7 +26,7 @@ const (
 // leadership over, waits for commands in flight, and returns nil. It returns an error
 // when the node must not continue: a write to its disk failed or stalled (ErrStalled),
 // its name is taken (ErrNameTaken), it was removed (ErrRemoved), or this program cannot
-// read the log.
+// read the log. After ErrRebuild the caller should start the node again.
 func (r *Replica) Run(ctx context.Context) error {
 	defer r.metrics.unregister()
 	r.ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
@@ -102,7 +102,7 @@ func (r *Replica) joinCluster(ctx context.Context) error {
 		return err
 	}
 	r.log.Info("started in cluster", "cluster", r.bootstrapper.Cluster(), "raft", r.cfg.Self.Raft)
-	for _, f := range []func(context.Context){r.members.KeepAnnounced, r.members.Maintain, r.leaderWatch.run, r.peerWatch.run, r.keepSnapshots, r.logLeader, r.watchClock, r.keepLives} {
+	for _, f := range []func(context.Context){r.members.KeepAnnounced, r.members.Maintain, r.leaderWatch.run, r.peerWatch.run, r.keepSnapshots, r.logLeader, r.watchClock, r.keepLives, r.checker.Run, r.rebuilder.run} {
 		r.spawn(func() { f(r.ctx) })
 	}
 	return nil

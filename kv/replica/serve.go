@@ -68,7 +68,7 @@ func (r *Replica) handleWrite(from transport.Sender, payload []byte, reply func(
 		reply(proposer.StatusMalformed, nil)
 		return
 	}
-	if !r.route().Self {
+	if !r.route().Self || r.checker.Diverged() {
 		reply(proposer.StatusRetry, nil)
 		return
 	}
@@ -125,6 +125,8 @@ func (r *Replica) handleControl(ctx context.Context, kind byte, payload []byte) 
 		return nil, r.removeAsLeader(ctx, string(payload))
 	case transport.KindLeaderRefuses:
 		return r.leaderWatch.answer(ctx, payload)
+	case transport.KindCompare:
+		return r.checker.Handle(ctx, payload)
 	case transport.KindIndex:
 		return r.handleIndex(ctx)
 	}

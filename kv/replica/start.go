@@ -64,6 +64,9 @@ const largeRequest = 256 << 10
 
 // sort returns how to run a request, or the error of Do that is certain already.
 func (r *Replica) sort(q *Request, leads bool) (startKind, error) {
+	if r.checker.Diverged() {
+		return apart, ErrDiverged
+	}
 	first, last := writeSpan(q.Cmds)
 	size := 0
 	for i := range q.Cmds {

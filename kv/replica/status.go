@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pingd/kv/replica/consistency"
 	"pingd/kv/replica/membership"
 )
 
@@ -43,6 +44,8 @@ type Status struct {
 	Refuses    string   `json:"refuses_writes,omitempty"` // why, if this node leads and refuses writes, or if its full disk leaves it without a leader
 
 	Stuck *StuckEntry `json:"stuck,omitempty"` // the log entry that takes too long; nil: none
+
+	Consistency consistency.Status `json:"consistency"` // whether the node's data equals the other nodes' data
 }
 
 // Times is a distribution of durations. Bounds are upper bounds in seconds, ascending.
@@ -72,7 +75,7 @@ func (s *Status) fingerprint() string {
 
 // Status returns the node's present status.
 func (r *Replica) Status() Status {
-	s := Status{Name: r.cfg.Name, Cluster: r.bootstrapper.Cluster(), State: Forming, LogStore: r.cfg.LogStore}
+	s := Status{Name: r.cfg.Name, Cluster: r.bootstrapper.Cluster(), State: Forming, LogStore: r.cfg.LogStore, Consistency: r.checker.Status()}
 	node := r.raftNode()
 	if node == nil {
 		return s
@@ -80,7 +83,7 @@ func (r *Replica) Status() Status {
 	st, to := r.state(), r.route()
 	s.State = stateName(node.State().String())
 	s.Term, s.LastIndex, s.Commit, s.Applied = st.Term, st.Last, st.Commit, st.Applied
-	s.Leader, s.Ready = to.Name, (to.Self || to.Addr != "") && r.caughtUp()
+	s.Leader, s.Ready = to.Name, (to.Self || to.Addr != "") && r.caughtUp() && !r.checker.Diverged()
 	if s.Stuck = r.Stuck(); s.Stuck != nil || s.Applied < r.applyWatch.suspect {
 		s.Ready = false
 	}
@@ -127,6 +130,9 @@ func (r *Replica) state() membership.NodeState {
 		Term: node.CurrentTerm(), Last: node.LastIndex(), Commit: r.commitIndex(), Applied: applied,
 		LowDisk: r.space.isLow(), Incarnation: r.incarnation, LeaseReads: r.cfg.LeaseReads, Yields: r.yields.Load(), Stops: r.stops.Load(),
 		Clock: r.cfg.Now().UnixMilli(), Memory: r.cfg.Memory,
+	}
+	if r.checker.Diverged() {
+		s.Yields, s.Stops = true, true // no leader, not even of 0.2, transfers its leadership to such a node
 	}
 	s.Sync, _ = r.syncs.usual()
 	if to := r.route(); to.Self {

@@ -106,7 +106,7 @@ func (r *Replica) awaitLog(ctx context.Context, node *raft.Raft, to raft.Server,
 		}
 		s, ok := membership.ParseNodeState(b)
 		if s.Stops {
-			return errors.New("it is about to end")
+			return errors.New("it is about to end, or its data has diverged")
 		}
 		if ok && s.Term == node.CurrentTerm() && s.Last+missing >= node.LastIndex() {
 			return nil

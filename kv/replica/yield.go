@@ -22,7 +22,7 @@ const yieldElections = 10
 // standsBack reports whether this node must ask for no votes now. handed: the leader hands its
 // leadership to this node.
 func (r *Replica) standsBack(handed bool) bool {
-	if r.space.preventsLeading() || r.stops.Load() {
+	if r.space.preventsLeading() || r.stops.Load() || r.checker.Diverged() {
 		return true
 	}
 	node := r.raftNode()

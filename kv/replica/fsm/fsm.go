@@ -64,6 +64,11 @@ type Config struct {
 	// OnFailure is called once if an entry cannot be applied: a newer version wrote it,
 	// or it is damaged. No further entry is applied.
 	OnFailure func(error)
+
+	// OnEmptyBatch is called after a batch without commands was applied, and OnRestore after a
+	// snapshot has replaced the state. No entry is applied meanwhile. Both may be nil.
+	OnEmptyBatch func(index, seed uint64)
+	OnRestore    func()
 }
 
 // StateMachine is the part of an FSM that Raft uses.
@@ -114,6 +119,9 @@ func (f *FSM) Apply(l *raft.Log) any {
 	switch e.Kind {
 	case KindBatch:
 		out = f.batch(&e)
+		if len(e.Groups) == 0 && f.cfg.OnEmptyBatch != nil {
+			f.cfg.OnEmptyBatch(l.Index, e.Stamp.Seed)
+		}
 	case KindMember:
 		f.cfg.Engine.Apply(e.Stamp, nil, &engine.Replies{})
 		f.setMember(e.Payload)

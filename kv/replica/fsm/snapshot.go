@@ -135,6 +135,9 @@ func (f *FSM) Restore(rc io.ReadCloser) error {
 	f.broken = false
 	f.level.Store(uint32(head.level))
 	f.countRestore(head.Index)
+	if f.cfg.OnRestore != nil {
+		f.cfg.OnRestore()
+	}
 	f.progress.advance(head.Index, head.Term)
 	f.cfg.OnChange()
 	return nil

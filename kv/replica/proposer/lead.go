@@ -224,13 +224,18 @@ func (pr *Proposer) nextStamp() engine.Stamp {
 type metaEntry struct {
 	kind    fsm.Kind
 	payload []byte
+	seed    uint64     // of the stamp; 0: random
 	done    chan error // holds one
 }
 
 // ProposeMeta appends one entry to the log that is not a batch of commands. Only the
 // leader can. After an error the entry may still be applied.
 func (pr *Proposer) ProposeMeta(ctx context.Context, kind fsm.Kind, payload []byte) error {
-	e := &metaEntry{kind: kind, payload: payload, done: make(chan error, 1)}
+	return pr.proposeMeta(ctx, &metaEntry{kind: kind, payload: payload})
+}
+
+func (pr *Proposer) proposeMeta(ctx context.Context, e *metaEntry) error {
+	e.done = make(chan error, 1)
 	pr.mu.Lock()
 	closed := pr.closed
 	if !closed {
@@ -261,7 +266,11 @@ func (pr *Proposer) takeMetas() []*metaEntry {
 func (pr *Proposer) commitMetas(ctx context.Context) bool {
 	ok := true
 	for _, e := range pr.takeMetas() {
-		_, err := pr.apply(ctx, fsm.AppendPayload(nil, e.kind, pr.nextStamp(), e.payload))
+		stamp := pr.nextStamp()
+		if e.seed != 0 {
+			stamp.Seed = e.seed
+		}
+		_, err := pr.apply(ctx, fsm.AppendPayload(nil, e.kind, stamp, e.payload))
 		if err != nil {
 			ok = false
 			pr.pausedUntil = time.Now().Add(retryInterval)

@@ -117,18 +117,19 @@ func (n *node) config(p *process, ln *listener) replica.Config {
 		LogStore: n.disk.kind, SnapshotBytes: w.plan.snapshotBytes, MinTrailing: w.plan.trailing,
 		ElectionTimeout: w.plan.election, CommitTimeout: w.plan.commit, StaleBound: w.plan.stale,
 		DiskSlow: w.plan.diskSlow, DiskStall: w.plan.diskStall,
-		LeaseReads: w.plan.lease,
-		Dial:       p.host.dial,
-		Clock:      func() time.Duration { return time.Since(epoch) },
-		Sleep:      p.sleep,
-		Now:        func() time.Time { return time.Now().Add(n.skewed()) },
-		Storage:    p.mount.open,
-		Observe:    w.watch.observe(p),
-		Logger:     slog.New(slog.DiscardHandler),
+		LeaseReads: w.plan.lease, CompareInterval: w.plan.compareInterval(),
+		Dial:    p.host.dial,
+		Clock:   func() time.Duration { return time.Since(epoch) },
+		Sleep:   p.sleep,
+		Now:     func() time.Time { return time.Now().Add(n.skewed()) },
+		Storage: p.mount.open,
+		Observe: w.watch.observe(p),
+		Logger:  slog.New(slog.DiscardHandler),
 	}
 	if w.log != nil {
 		cfg.Logger = w.log.With("at", n.name)
 	}
+	cfg.Logger = slog.New(slog.NewMultiHandler(cfg.Logger.Handler(), mismatchWatcher{n}))
 	return cfg
 }
 

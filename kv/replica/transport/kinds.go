@@ -18,4 +18,5 @@ const (
 	KindIndex         = 16 // how far is the log committed?
 	KindClear         = 17 // may a process that has just started vote? (membership.ClearQuestion)
 	KindQuestion      = 18 // of the node's Redis server to that of the leader; on Forward connections only
+	KindCompare       = 19 // a request of package consistency
 )

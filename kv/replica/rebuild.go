@@ -1,0 +1,361 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"pingd/kv/replica/consistency"
+	"pingd/kv/replica/logstore"
+	"pingd/kv/replica/membership"
+)
+
+// ErrRebuild is the error of Run after the node has decided to replace its diverged data. The
+// caller should create another Replica with the same Config, which sets the old files aside and
+// gets the data from the leader.
+var ErrRebuild = errors.New("this node's data has diverged: it starts again to rebuild it from the leader")
+
+const (
+	// rebuildDelay lets the node deliver the report, and other replies, before it closes its
+	// connections.
+	rebuildDelay = time.Second
+	// A node rebuilds itself at most maxRebuilds times in rebuildWindow, and keeps the data of as
+	// many rebuilds. Data that diverges again and again has a cause that rebuilding does not fix.
+	maxRebuilds   = 3
+	rebuildWindow = time.Hour
+	// keptDataInterval is how often a node that keeps diverged data checks its disk.
+	keptDataInterval = 5 * time.Second
+)
+
+// rebuilder acts on the result of comparisons: it takes a diverged node out of service and has it
+// start again with an empty log. The steps are described at rebuildStep.
+//
+// Replacing only the data in memory would be quicker, but the fault may as well be in the node's
+// snapshots or in its log, from where it would return at the next start or spread to other nodes.
+// A node that forgets its log also forgets what it has promised, so it must not come back as the
+// same voter. It comes back as a node that has lost its disk does: its new files have a new
+// instance, for which the leader removes the old member and adds a member without a vote. The node
+// runs no Raft before that, and is promoted once it has caught up.
+type rebuilder struct {
+	r     *Replica
+	woken chan struct{} // of capacity 1
+
+	// mu guards the fields below. Only the goroutine of run changes them.
+	mu      sync.Mutex
+	record  divergence
+	waiting string // the present obstacle
+}
+
+// newRebuilder reads the record of the data directory and finishes moving diverged files. It must
+// be called before the store is opened.
+func newRebuilder(r *Replica) (*rebuilder, error) {
+	record, err := readDivergence(r.cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	underWay := record.Step == stepMoving || record.Step == stepJoining
+	if underWay && record.Name != r.cfg.Name {
+		return nil, fmt.Errorf("open data directory %q as node %s: %w, %s\nhint: --name=%[4]s, or no --name", r.cfg.Dir, r.cfg.Name, ErrOtherName, record.Name)
+	}
+	if record.Step == stepMoving {
+		if err := record.finishMove(r.cfg.Dir); err != nil {
+			return nil, fmt.Errorf("rebuild diverged data: %w", err)
+		}
+		r.log.Warn("set this node's diverged data aside: getting the data from the leader", "kept_in", record.keptPath(r.cfg.Dir))
+	}
+	return &rebuilder{r: r, woken: make(chan struct{}, 1), record: record}, nil
+}
+
+// initialState returns the state in which the node starts.
+func (b *rebuilder) initialState() consistency.State {
+	// After "pingd recover", or after an operator has replaced the files, the record is about other data.
+	sameData := b.record.Cluster == b.r.bootstrapper.Cluster() &&
+		(b.record.Instance == b.r.cfg.Self.Instance || b.record.Instance == b.r.former)
+	switch {
+	case b.record.Step == stepWaiting && sameData:
+		return consistency.Diverged
+	case b.record.Step == stepJoining:
+		return consistency.Rebuilding
+	}
+	return consistency.Unverified
+}
+
+// rejoin changes how a node finds its cluster while it is being rebuilt. The flags do not do: the
+// node that founded the cluster may have no join addresses, and would form a new cluster.
+func (b *rebuilder) rejoin(cfg *membership.BootstrapConfig) {
+	if b.record.Step != stepJoining {
+		return
+	}
+	client, cluster, peers := cfg.Client, b.record.Cluster, b.record.Peers
+	configured := client.Lookup
+	cfg.Join, cfg.Expect = slices.Concat(peers, cfg.Join), 0
+	client.Lookup = func(ctx context.Context, addr string) ([]membership.Peer, error) {
+		if !slices.Contains(peers, addr) {
+			if configured == nil {
+				return []membership.Peer{{Bus: addr}}, nil
+			}
+			return configured(ctx, addr)
+		}
+		peer, err := client.Peer(ctx, addr)
+		switch {
+		case err != nil:
+			return nil, err
+		case peer.Cluster != cluster:
+			return nil, errors.New("the node there is no longer a member of this cluster")
+		}
+		return []membership.Peer{peer}, nil
+	}
+}
+
+func (b *rebuilder) status() consistency.NodeStatus {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := consistency.NodeStatus{Waiting: b.waiting, KeptIn: b.record.keptPath(b.r.cfg.Dir)}
+	if n := len(b.record.Rebuilds); n > 0 {
+		s.RebuiltAt = b.record.Rebuilds[n-1]
+	}
+	return s
+}
+
+// wake makes run look at the state. It does not block.
+func (b *rebuilder) wake() {
+	select {
+	case b.woken <- struct{}{}:
+	default:
+	}
+}
+
+// run acts on the node's state until ctx ends or the node ends with ErrRebuild.
+func (b *rebuilder) run(ctx context.Context) {
+	var divergedAt time.Time
+	for {
+		state, _ := b.r.checker.State()
+		var again <-chan time.Time
+		if state == consistency.Diverged {
+			if divergedAt.IsZero() {
+				divergedAt = time.Now()
+				b.quarantine()
+			}
+			b.stepDown(ctx)
+			if time.Since(divergedAt) >= rebuildDelay && b.tryRebuild() {
+				return
+			}
+			again = time.After(watchInterval)
+		} else {
+			divergedAt = time.Time{}
+			b.settle(state)
+			if b.record.Kept != "" {
+				again = time.After(keptDataInterval)
+			}
+		}
+		select {
+		case <-b.woken:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// save makes a record durable, and then the present record.
+func (b *rebuilder) save(record divergence) error {
+	if err := record.write(b.r.cfg.Dir); err != nil {
+		return fmt.Errorf("write %s: %w", DivergenceFile, err)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.record = record
+	return nil
+}
+
+// at returns the record for this node's present data at a step.
+func (b *rebuilder) at(step rebuildStep) divergence {
+	record := b.record
+	record.Step, record.Name = step, b.r.cfg.Name
+	record.Cluster, record.Instance = b.r.bootstrapper.Cluster(), b.r.cfg.Self.Instance
+	return record
+}
+
+// quarantine keeps the node out of service across restarts.
+func (b *rebuilder) quarantine() {
+	if err := b.save(b.at(stepWaiting)); err != nil {
+		b.r.log.Error("could not record that this node's data has diverged; after a restart it serves until the next comparison", "err", err)
+	}
+}
+
+// stepDown ends this node's leadership. Replica.standsBack keeps it from being elected again.
+func (b *rebuilder) stepDown(ctx context.Context) {
+	r := b.r
+	if !r.route().Self || r.voters() < 2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, transferWait)
+	defer cancel()
+	node := r.raftNode()
+	term := node.CurrentTerm()
+	if err := r.transferAsLeader(ctx, ""); err != nil && r.route().Self {
+		r.log.Warn("could not transfer the leadership: resigning", "err", err)
+		r.readIndex.endLease(term)
+		r.raftTransport.Resign(term)
+		node.VerifyLeader() // Raft gives up when the transport denies it
+	}
+}
+
+// tryRebuild ends the node with ErrRebuild, unless something is in the way.
+func (b *rebuilder) tryRebuild() bool {
+	// Raft does not stop while it writes a snapshot, and that may take longer than Run waits.
+	b.r.snapshots.Lock()
+	defer b.r.snapshots.Unlock()
+	_, verdict := b.r.checker.State()
+	err := b.recordRebuild(verdict)
+	b.setWaiting(err)
+	if err != nil {
+		return false
+	}
+	b.r.fail(ErrRebuild)
+	<-b.r.raftEnded
+	return true
+}
+
+// recordRebuild makes the decision to rebuild durable, or returns what is in the way.
+func (b *rebuilder) recordRebuild(verdict *consistency.Report) (err error) {
+	if err := b.obstacle(verdict); err != nil {
+		return err
+	}
+	record := b.at(stepMoving)
+	if record.DropSnapshots, err = b.makeRoom(); err != nil {
+		return err
+	}
+	now := b.r.cfg.Now().UTC()
+	record.Kept = now.Format(keptLayout)
+	record.Rebuilds = append(slices.Clone(record.Rebuilds[max(0, len(record.Rebuilds)-maxRebuilds+1):]), now)
+	record.Peers = nil
+	for _, s := range b.r.members.Others() {
+		record.Peers = append(record.Peers, string(s.Address))
+	}
+	return b.save(record)
+}
+
+func (b *rebuilder) setWaiting(obstacle error) {
+	text := ""
+	if obstacle != nil {
+		text = obstacle.Error()
+	}
+	b.mu.Lock()
+	changed := text != b.waiting
+	b.waiting = text
+	b.mu.Unlock()
+	if changed && obstacle != nil {
+		b.r.log.Error("this node's data has diverged, and it cannot rebuild itself yet", "reason", text)
+	}
+}
+
+// obstacle returns why the node must keep its log and its vote for now.
+func (b *rebuilder) obstacle(verdict *consistency.Report) error {
+	r := b.r
+	if verdict == nil {
+		return errors.New("a comparison has to confirm that a majority agrees; pingd check --cluster starts one")
+	}
+	if to := r.route(); to.Self || to.Name == "" {
+		return errors.New("no other node leads")
+	}
+	agreeing := verdict.Names(consistency.Agrees)
+	present := 0
+	for _, s := range r.members.Others() {
+		name := string(s.ID)
+		switch {
+		case !r.answers(name):
+		case s.Suffrage != raft.Voter:
+			return fmt.Errorf("node %s is catching up, and too few nodes would vote meanwhile", name)
+		case slices.Contains(agreeing, name):
+			present++
+		}
+	}
+	if present <= r.voters()/2 {
+		return errors.New("the nodes with the majority's data that answer are no majority; start the nodes that are down")
+	}
+	if past := b.record.Rebuilds; len(past) >= maxRebuilds {
+		next := past[len(past)-maxRebuilds].Add(rebuildWindow)
+		if r.cfg.Now().Before(next) {
+			return fmt.Errorf("it has been rebuilt %d times within an hour, so check the memory of its machine; the next try is at %s", maxRebuilds, next.Format(time.RFC3339))
+		}
+	}
+	return nil
+}
+
+// makeRoom checks that the disk can hold the leader's data as well as the diverged data. If space
+// is short it deletes the data of earlier rebuilds, and returns older snapshots to delete: the
+// newest snapshot and the log contain all of the diverged data.
+func (b *rebuilder) makeRoom() (dropSnapshots []string, err error) {
+	r := b.r
+	snapshots, err := r.store.Snapshots.List()
+	if err != nil {
+		return nil, fmt.Errorf("list snapshots: %w", err)
+	}
+	logBytes, _ := r.store.Logs.Grown()
+	needed := logBytes + logstore.SegmentBytes + diskFloor
+	if len(snapshots) > 0 {
+		needed += snapshots[0].Size
+	}
+	var free int64
+	for _, keep := range []int{maxRebuilds - 1, 0} {
+		b.deleteKept(keep)
+		if free, err = r.store.Free(); err != nil {
+			return nil, fmt.Errorf("read the free disk space: %w", err)
+		}
+		if free >= needed {
+			return nil, nil
+		}
+	}
+	for _, older := range snapshots[min(1, len(snapshots)):] {
+		dropSnapshots = append(dropSnapshots, older.ID)
+		free += older.Size
+	}
+	if free < needed {
+		const step = 64 << 20 // so that the message does not change with every write
+		missing := (needed - free + step - 1) / step * step
+		return nil, fmt.Errorf("its disk cannot hold a second copy of the data; free %d MiB on the disk of %s", missing>>20, r.cfg.Dir)
+	}
+	return dropSnapshots, nil
+}
+
+func (b *rebuilder) deleteKept(keep int) {
+	deleted, err := deleteKept(b.r.cfg.Dir, keep)
+	if len(deleted) > 0 {
+		b.r.log.Warn("deleted diverged data of earlier rebuilds to make room", "paths", deleted)
+	}
+	if err != nil {
+		b.r.log.Warn("could not delete diverged data of earlier rebuilds", "err", err)
+	}
+}
+
+// settle updates the record of a node that serves. Once the new data is verified, the diverged data
+// gives way if the disk is nearly full: the node would otherwise fall behind because of it.
+func (b *rebuilder) settle(state consistency.State) {
+	b.setWaiting(nil)
+	if state == consistency.Rebuilding {
+		return
+	}
+	record := b.record
+	record.Step = stepSettled
+	if record.Kept != "" {
+		if state == consistency.Consistent && b.r.space.isLow() {
+			b.deleteKept(0)
+		}
+		if _, err := os.Stat(record.keptPath(b.r.cfg.Dir)); errors.Is(err, os.ErrNotExist) {
+			record.Kept = ""
+		}
+	}
+	if record.Step == b.record.Step && record.Kept == b.record.Kept {
+		return
+	}
+	if err := b.save(record); err != nil {
+		b.r.log.Warn("could not record the end of the rebuild", "err", err)
+	}
+}

@@ -1,0 +1,33 @@
+package sim
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"pingd/kv/replica/consistency"
+)
+
+// compareInterval makes the nodes compare their data several times in a run, during the faults.
+// Plans with long election timeouts last much longer.
+func (p *plan) compareInterval() time.Duration {
+	if p.election >= time.Second {
+		return time.Minute
+	}
+	return time.Second
+}
+
+// mismatchWatcher is a log handler that fails the run when a round of a comparison finds different
+// hashes. It also sees the first round, which the node itself does not act on.
+type mismatchWatcher struct{ n *node }
+
+func (m mismatchWatcher) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
+func (m mismatchWatcher) WithAttrs([]slog.Attr) slog.Handler           { return m }
+func (m mismatchWatcher) WithGroup(string) slog.Handler                { return m }
+
+func (m mismatchWatcher) Handle(_ context.Context, r slog.Record) error {
+	if r.Message == consistency.MismatchMessage {
+		m.n.w.fail("%s finds that the hashes of the nodes differ", m.n.name)
+	}
+	return nil
+}
