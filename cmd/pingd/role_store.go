@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -21,12 +22,12 @@ type storeRole struct {
 }
 
 // newStore returns the store node, with its Sentinel endpoint unless that is off.
-func newStore(p *process) (role, error) {
+func newStore(p *process, bound *listeners) (*storeRole, error) {
 	node, err := kv.New(kv.Config{
 		Name:  p.o.Name,
 		Dir:   datacmd.Resolve(p.o.Data),
-		Redis: p.listeners.take("redis-addr"),
-		Raft:  p.listeners.take("raft-addr"),
+		Redis: bound.take("redis-addr"),
+		Raft:  bound.take("raft-addr"),
 		Advertised: kv.Addresses{
 			Redis: p.addr("redis-addr"), Raft: p.addr("raft-addr"),
 			Sentinel: p.addr("sentinel-addr"), Admin: p.addr("admin-addr"),
@@ -44,6 +45,7 @@ func newStore(p *process) (role, error) {
 		StaleBound:      p.o.StoreStaleBound,
 		Reserve:         reserveBytes(p.o.StoreReserve),
 		RemoveDead:      p.o.StoreRemoveDead,
+		CompareInterval: cmp.Or(p.o.StoreCompareInterval, -1), // its 0 means never
 		MaxClients:      p.files.redis,
 		MostClients:     p.files.mostRedis,
 		Memory:          p.memory.soft,
@@ -55,8 +57,8 @@ func newStore(p *process) (role, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := storeRole{Node: node, adapts: slices.Equal(p.o.Started(), []string{config.Store})}
-	if ln := p.listeners.take("sentinel-addr"); ln != nil {
+	r := &storeRole{Node: node, adapts: slices.Equal(p.o.Started(), []string{config.Store})}
+	if ln := bound.take("sentinel-addr"); ln != nil {
 		if r.sentinel, err = p.sentinelOn(ln, nodeView{node.Replica()}, p.files.sentinel); err != nil {
 			return nil, errors.Join(err, node.Close())
 		}

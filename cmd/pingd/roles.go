@@ -23,7 +23,7 @@ var roles = []struct {
 	name string
 	make func(*process) (role, error)
 }{
-	{config.Store, newStore},
+	{config.Store, newRestartingStore},
 	{config.Sentinel, newSentinel},
 	{config.Counter, newCounter},
 	{config.Program, newProgram},

@@ -235,6 +235,9 @@ func (s *Server) Close() error { return s.cfg.Listener.Close() }
 // for running commands, closes all connections and returns nil. It returns an error if the
 // listener fails. Run may be called once.
 func (s *Server) Run(ctx context.Context) error {
+	if s.cfg.Metrics != nil {
+		defer s.cfg.Metrics.Unregister(collector{s}) // the process may start another server
+	}
 	runCtx, stopRun := context.WithCancel(ctx)
 	defer stopRun()
 	var g errgroup.Group

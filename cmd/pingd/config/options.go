@@ -98,6 +98,7 @@ type StoreOptions struct {
 	StoreMaxmemoryPolicy string        `default:"noeviction" placeholder:"POLICY" roles:"store" complete:"noeviction,allkeys-lru,allkeys-lfu,allkeys-random,volatile-lru,volatile-lfu,volatile-random,volatile-ttl" help:"What happens at --store-maxmemory: refuse writes that need more (noeviction), or remove keys as Redis does: allkeys- or volatile- with lru, lfu or random, or volatile-ttl."`
 	StoreBudgetSteps     int           `default:"120000000" placeholder:"N" roles:"store" help:"Work that one command, script or transaction may do; one that needs more fails and changes nothing. The default is a few seconds, in which all other commands wait."`
 	StoreBudgetMemory    string        `default:"0" placeholder:"SIZE" roles:"store" help:"Memory that one command, script or transaction may allocate; 0: a third of what is free on the smallest store."`
+	StoreCompareInterval time.Duration `default:"5m" placeholder:"TIME" roles:"store" help:"Compare the data of the stores this often; a store that differs from the majority rebuilds itself. 0: only for pingd check --cluster."`
 	StoreRemoveDead      time.Duration `default:"0s" placeholder:"TIME" roles:"store" help:"Remove a store that has not answered for this long, if three voters remain and all are healthy; 0: never."`
 }
 

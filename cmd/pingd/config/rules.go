@@ -225,6 +225,9 @@ func (v *validator) store() {
 	v.oneOf("store-maxmemory-policy", o.MemoryLimit().Policy, engine.Policies...)
 	v.count("store-budget-steps", o.StoreBudgetSteps, engine.MinSteps, engine.MaxSteps, "500000000")
 	v.memorySize("store-budget-memory", o.StoreBudgetMemory)
+	if o.StoreCompareInterval != 0 {
+		v.duration("store-compare-interval", o.StoreCompareInterval, time.Second, 365*24*time.Hour, "5m")
+	}
 	if o.StoreRemoveDead != 0 {
 		v.duration("store-remove-dead", o.StoreRemoveDead, time.Minute, 365*24*time.Hour, "72h")
 	}

@@ -25,7 +25,10 @@ func Resolve(dir string) string {
 }
 
 // ownFiles are what pingd makes in its data directory, which may hold other files too.
-var ownFiles = []string{"lock", "stable.db", "log.db", "wal", "snapshots", "monitor", "dump.rdb", replica.NodeMarkerFile, replica.RecoverMarkerFile}
+var ownFiles = []string{
+	"lock", "stable.db", "log.db", "wal", "snapshots", "monitor", "dump.rdb",
+	replica.NodeMarkerFile, replica.RecoverMarkerFile, replica.DivergenceFile, replica.DivergedDir,
+}
 
 // KeepOwner gives the files that root has made in dir to the owner of dir, so that the service can
 // read them. For other users it does nothing.
