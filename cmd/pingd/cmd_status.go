@@ -18,6 +18,7 @@ import (
 	"pingd/cmd/pingd/top"
 	"pingd/kv/client"
 	"pingd/kv/replica"
+	"pingd/kv/replica/consistency"
 	"pingd/monitor/cluster"
 )
 
@@ -243,6 +244,8 @@ func (st clusterStatus) table(w io.Writer) error {
 		Busy    bool    `json:"machine_busy"`
 		Timeout float64 `json:"election_timeout_seconds"`
 		Refuses string  `json:"refuses_writes"`
+
+		Consistency consistency.Status
 	}
 	if json.Unmarshal(st.Node, &node) == nil && node.Busy {
 		fmt.Fprintf(w, "%s runs on a busy machine: a silent leader is replaced after %.1fs\n", node.Name, node.Timeout)
@@ -253,6 +256,7 @@ func (st clusterStatus) table(w io.Writer) error {
 	if node.Refuses != "" {
 		fmt.Fprintf(w, "%s answers writes with an error: %s\n", node.Name, node.Refuses)
 	}
+	printConsistency(w, node.Name, node.Consistency, time.Now())
 	fmt.Fprintln(w)
 	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(t, "NAME\tROLE\tSTATE\tREDIS\tLAG\tLAST CONTACT")

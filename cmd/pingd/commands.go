@@ -35,7 +35,7 @@ type commands struct {
 	Restore    restoreCmd    `cmd:"" uses:"join,secret-file,config,tls" example:"pingd restore store.pingd   or dump.rdb, appendonlydir, redis://HOST:6379 --follow" help:"Load a backup, an RDB or append-only file of Redis, or the data and writes of a Redis server, into a running cluster."`
 	Import     importCmd     `cmd:"" example:"pingd import /etc/haproxy/haproxy.cfg > pingd.conf" help:"Print the settings of pingd for a configuration file of HAProxy, nginx, Caddy, Traefik, confd, Redis or Sentinel, or a compose file with pingd in place of these, and what has no counterpart."`
 	Recover    recoverCmd    `cmd:"" uses:"data,name,config" help:"Continue with this stopped node alone, when a majority of the nodes is lost for good, or to drop log entries that crash the store or were a mistake."`
-	Check      checkCmd      `cmd:"" name:"check" example:"pingd check pingd-data   (the directory given by --data), or a backup" help:"Check whether a stopped node's data directory, or a backup, is intact."`
+	Check      checkAnyCmd   `cmd:"" name:"check" uses:"join,secret-file,config,tls" help:"Check whether a stopped node's data directory, or a backup, is intact; with --cluster, whether all stores hold the same data."`
 	Top        topCmd        `cmd:"" uses:"admin-addr,bind,join,secret-file,config,tls" help:"Watch the cluster and this host, or host NAME, in the terminal. With --join, a monitor of that cluster."`
 	Note       noteCmd       `cmd:"" uses:"join,secret-file,config,tls" example:"pingd note deployed 1.4" help:"Put a note on the timeline of the monitor's page."`
 	Health     healthCmd     `cmd:"" uses:"admin-addr,bind,config,tls" help:"Check the health of the process on this machine (exit status 0 or 1)."`

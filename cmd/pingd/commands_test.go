@@ -41,7 +41,7 @@ func TestCommandLines(t *testing.T) {
 		"restore --replace --skip-unsupported b": &restoreCmd{datacmd.Restore{File: "b", Replace: true, SkipUnsupported: true}},
 		"recover":                                &recoverCmd{},
 		"recover --confirm=n1":                   &recoverCmd{Confirm: "n1"},
-		"check d":                                &checkCmd{"d"},
+		"check d":                                &checkAnyCmd{Path: "d"},
 		"completion zsh":                         &completionCmd{"zsh"},
 	} {
 		l := load(strings.Fields(line)...)

@@ -200,7 +200,7 @@ func (c *conn) check(cmd *command, args [][]byte) string {
 func (c *conn) unknown(args [][]byte) string {
 	if container := spec.Container(args); container != nil {
 		if container.Name == "pingd" { // it has no HELP
-			return "ERR unknown subcommand '" + resp.Quote(args[1]) + "'. Try PEER, MEMBERS, STATUS, TRANSFER [name], REMOVE name, BACKUP [STALE], FOLLOW [url|SWITCH]."
+			return "ERR unknown subcommand '" + resp.Quote(args[1]) + "'. Try PEER, MEMBERS, STATUS, COMPARE, TRANSFER [name], REMOVE name, BACKUP [STALE], FOLLOW [url|SWITCH]."
 		}
 		return resp.MsgUnknownSubcommand(container.Name, args[1])
 	}

@@ -19,6 +19,7 @@ import (
 
 	"pingd/kv/engine"
 	"pingd/kv/replica"
+	"pingd/kv/replica/consistency"
 )
 
 // Every test passes with event loops, which clients join at once and again and again, and without.
@@ -154,6 +155,10 @@ func (s *loneStore) Changes(ctx context.Context) <-chan replica.Status {
 func (s *loneStore) Yield(yields bool) { s.yields.Store(yields) }
 
 func (s *loneStore) ShortenLog() { s.shortened.Add(1) }
+
+func (s *loneStore) Compare(context.Context) (*consistency.Report, error) {
+	return nil, consistency.ErrNoLeader
+}
 
 func (s *loneStore) Transfer(context.Context, string) error { return nil }
 

@@ -11,6 +11,7 @@ import (
 func pingdCommands() handlers {
 	return handlers{
 		"pingd|backup":   {run: (*conn).pingdBackup},
+		"pingd|compare":  {run: (*conn).pingdCompare},
 		"pingd|follow":   {run: (*conn).pingdFollow},
 		"pingd|members":  {run: func(c *conn, _ [][]byte) { c.json(c.srv.cfg.Store.Members()) }},
 		"pingd|peer":     {run: func(c *conn, _ [][]byte) { c.Bulk(c.srv.cfg.Store.Peer()) }},
@@ -32,6 +33,16 @@ func (c *conn) pingdTransfer(args [][]byte) {
 		return
 	}
 	c.done(c.srv.cfg.Store.Transfer(c.ctx, name))
+}
+
+// pingdCompare is PINGD COMPARE.
+func (c *conn) pingdCompare([][]byte) {
+	report, err := c.srv.cfg.Store.Compare(c.ctx)
+	if err != nil {
+		c.done(err)
+		return
+	}
+	c.json(report)
 }
 
 // pingdBackup is PINGD BACKUP [STALE].

@@ -6,6 +6,7 @@ import (
 
 	"pingd/kv/engine"
 	"pingd/kv/replica"
+	"pingd/kv/replica/consistency"
 )
 
 // Store is the replicated store that a Server gives access to (*replica.Replica). All methods
@@ -41,6 +42,8 @@ type Store interface {
 	// Yield says whether this node leaves the leadership to others as long as one of them can lead.
 	Yield(yields bool)
 	Remove(ctx context.Context, name string) error
+	// Compare compares the data of all nodes.
+	Compare(ctx context.Context) (*consistency.Report, error)
 	Peer() []byte
 	WaitReplicas(ctx context.Context, n int) int
 	// Backup returns a snapshot of the engine that includes all writes before the call, or,

@@ -93,6 +93,7 @@ var serverCommands = []Command{
 	// pingd's own.
 	{Name: "pingd", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Hidden, Summary: "Cluster of this store", Subs: []Command{
 		{Name: "backup", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Send a backup of all data"},
+		{Name: "compare", Arity: 2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Repeatable, Summary: "Compare the data of all nodes"},
 		{Name: "follow", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Copy another server and its writes"},
 		{Name: "members", Arity: 2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Repeatable, Summary: "Return the nodes of the cluster"},
 		{Name: "peer", Arity: 2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Repeatable, Summary: "Return what other nodes have to know of this one"},
