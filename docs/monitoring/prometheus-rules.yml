@@ -27,6 +27,18 @@ groups:
         expr: pingd_raft_refuses_writes == 1
         labels: {severity: critical}
         annotations: {summary: "store {{ $labels.instance }} refuses writes: its memory or disk is full"}
+      - alert: PingdStoresDisagree
+        expr: pingd_raft_consistency{state="disputed"} == 1
+        labels: {severity: critical}
+        annotations: {summary: "the data of store {{ $labels.instance }} differs from another store's, and no majority agrees: run pingd check --cluster"}
+      - alert: PingdStoreDiverged
+        expr: pingd_raft_consistency{state=~"diverged|rebuilding"} == 1
+        labels: {severity: critical}
+        annotations: {summary: "the data of store {{ $labels.instance }} differs from the majority's: it rebuilds itself"}
+      - alert: PingdStoreRebuilt
+        expr: time() - pingd_raft_rebuilt_timestamp_seconds < 86400
+        labels: {severity: warning}
+        annotations: {summary: "the data of store {{ $labels.instance }} had diverged, and was rebuilt within the last day"}
       - alert: PingdSlowSync
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(pingd_raft_fsync_duration_seconds_bucket[1m]))) > 0.1
         for: 1m

@@ -99,6 +99,9 @@ func recordStores(r *series.Recorder, old, now *State) {
 		}
 		dt := since(old, now, o.LastSeen, n.LastSeen)
 		r.Put(float64(n.Lag), "store", n.Name, "lag")
+		r.Put(series.Bool(n.Diverged), "store", n.Name, "diverged")
+		r.Put(series.Bool(n.Rebuilt), "store", n.Name, "rebuilt")
+		r.Put(series.Bool(n.Disputed), "store", n.Name, "disputed")
 		r.Put(n.LastContactMS, "store", n.Name, "last_contact")
 		sync := n.Fsync.Since(o.Fsync)
 		recordLatency(r, sync, "store", n.Name)

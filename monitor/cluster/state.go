@@ -118,6 +118,11 @@ type Store struct {
 	Refuses string `json:"refuses,omitempty"`
 	// RefusesSince is when it was first seen to refuse them. Merge sets it.
 	RefusesSince time.Time `json:"refuses_since,omitzero"`
+	// Diverged is set from when its data is found to differ from the majority's until it has been
+	// rebuilt, and Rebuilt for a day after that. Disputed: its data differs, and no majority agrees.
+	Diverged bool `json:"diverged,omitempty"`
+	Rebuilt  bool `json:"rebuilt,omitempty"`
+	Disputed bool `json:"disputed,omitempty"`
 
 	Commands  uint64    `json:"commands"` // all commands
 	Writes    uint64    `json:"writes"`   // those that went through the log

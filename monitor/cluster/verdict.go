@@ -88,6 +88,9 @@ func VerdictOf(c State, a Answers) Verdict {
 	if errors.Word != "" {
 		return errors
 	}
+	if v := c.divergence(); v.Word != "" {
+		return v
+	}
 	if v := c.broken(); v.Word != "" {
 		return v
 	}

@@ -75,7 +75,7 @@ var Families = []Family{
 	{Name: "self", Series: []Unit{{"%", "cpu"}, {"bytes", "memory"}}},                                                              // this process
 	{Name: "served", Cluster: true, Series: []Unit{{"%", "share"}}},                                                                // 100 while visitors are served, 0 in an outage
 	{Name: "space", Metrics: "node_filesystem_", Series: []Unit{{"%", "*.used *.inodes"}, {"bytes", "*.avail"}, {"h", "*.hours"}}}, // hours until full
-	{Name: "store", Cluster: true, Series: []Unit{{"", "keys clients *.commands *.lag *.refuses"}, {"ms", "*.last_contact *.p50 *.p95 *.p99"}}},
+	{Name: "store", Cluster: true, Series: []Unit{{"", "keys clients *.commands *.lag *.refuses *.diverged *.rebuilt *.disputed"}, {"ms", "*.last_contact *.p50 *.p95 *.p99"}}},
 	{Name: "swap", Metrics: "node_memory_Swap", Series: []Unit{{"bytes", "total used"}, {"%", "used_share"}, {"bytes/s", "in out"}}},
 	{Name: "tcp", Metrics: "node_netstat_Tcp", Series: []Unit{
 		{"", "established active_opens passive_opens resets timeouts listen_overflows listen_drops inuse time_wait orphan"},

@@ -6,6 +6,7 @@ import (
 	"pingd/counter"
 	"pingd/kv"
 	"pingd/kv/replica"
+	"pingd/kv/replica/consistency"
 	"pingd/monitor/cluster"
 	"pingd/proxy"
 )
@@ -112,6 +113,9 @@ func store(now time.Time, n Announcement, s *kv.Status) cluster.Store {
 		Fsync:         cluster.Latency{Bounds: r.Fsync.Bounds, Counts: r.Fsync.Counts},
 		Gap:           r.LeaderGap,
 		Refuses:       r.Refuses,
+		Diverged:      r.Consistency.State == consistency.Diverged || r.Consistency.State == consistency.Rebuilding,
+		Rebuilt:       r.Consistency.RebuiltRecently(now),
+		Disputed:      r.Consistency.State == consistency.Disputed,
 		Commands:      uint64(s.Redis.Commands),
 		Keys:          keys, Clients: s.Redis.Clients, Bytes: uint64(s.Data.Bytes),
 		DiskBytes: uint64(r.LogBytes + r.SnapBytes), LastSeen: now,

@@ -1,0 +1,22 @@
+package cluster
+
+// divergence returns the verdict if stores hold different data; without a word, if none is known to.
+func (s *State) divergence() Verdict {
+	var disputed, diverged []string
+	for i := range s.Stores {
+		switch st := &s.Stores[i]; {
+		case !st.Alive:
+		case st.Disputed:
+			disputed = append(disputed, st.Name)
+		case st.Diverged:
+			diverged = append(diverged, st.Name)
+		}
+	}
+	switch {
+	case disputed != nil:
+		return Verdict{Word: Degraded, Headline: "The stores hold different data", Why: "no majority agrees, and clients may get wrong data: pingd check --cluster says what to do"}
+	case diverged != nil:
+		return Verdict{Word: Degraded, Headline: "The data of " + joinNames(diverged) + " has diverged", Why: "the other stores serve until it is rebuilt"}
+	}
+	return Verdict{}
+}
