@@ -163,6 +163,7 @@ func TestNoCommandExhaustsTheMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	command(t, 0, "check", "--cluster", "--join="+strings.Join(cluster.RedisAddrs(), ","))
 }
 
 // sendPipeline sends commands on a new connection, and returns the errors among their replies.

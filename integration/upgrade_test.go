@@ -19,7 +19,7 @@ import (
 // previous is the released version that nodes are upgraded from. Its program has to run in
 // one cluster with this one. The next release moves it, and previousLevel with it.
 const (
-	previous      = "6738c612596bdc862622c43a8995fd4ab6c81ff8"
+	previous      = "84128006429b7a0cf7d78c8d3a239a2214a5405f" // 0.2
 	previousLevel = 5 // its spec.Level
 )
 

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"pingd/kv/engine/keyspace"
+	"pingd/kv/resp"
 	"pingd/kv/spec"
 )
 
@@ -124,6 +125,12 @@ func (r *Replies) Applied(i int) int {
 
 // End marks the end of the reply appended to Buf last.
 func (r *Replies) End() { r.Ends = append(r.Ends, len(r.Buf)) }
+
+// AddError appends an error reply.
+func (r *Replies) AddError(text string) {
+	r.Buf = resp.AppendError(r.Buf, text)
+	r.End()
+}
 
 // Reset removes all replies and keeps the memory.
 func (r *Replies) Reset() { r.Buf, r.Ends, r.Cut = r.Buf[:0], r.Ends[:0], false }

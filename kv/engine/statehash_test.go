@@ -81,6 +81,17 @@ func TestStateHashSeesEveryDifference(t *testing.T) {
 	}
 }
 
+func TestStateHashSeesTheOwnerOfALibrary(t *testing.T) {
+	hashAfter := func(subcommand string) keyspace.StateHash {
+		e := New(Options{})
+		wantReply(t, applyAs(e, 6, "", "FUNCTION", subcommand, forwardingLibrary("ops", "f")), "$3\r\nops")
+		return stateHash(t, e)
+	}
+	if hashAfter("LOAD") == hashAfter("DELEGATE") {
+		t.Error("a library of operators and one of applications have the same hash")
+	}
+}
+
 func TestStateHashIgnoresHowValuesAreStored(t *testing.T) {
 	long := strings.Repeat("x", 100) // makes a container large for good
 	for _, pair := range [][2]string{

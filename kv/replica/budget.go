@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"pingd/kv/engine"
-	"pingd/kv/resp"
 )
 
 // capacityInterval is how often a leader looks for the member with the least memory.
@@ -52,8 +51,7 @@ func (r *Replica) doPostponed(ctx context.Context, cmds []engine.Command, from i
 		return ErrUncertain
 	}
 	for range rest {
-		out.Buf = resp.AppendError(out.Buf, err.Error())
-		out.End()
+		out.AddError(err.Error())
 	}
 	return nil
 }

@@ -59,6 +59,9 @@ func (f *Frozen) Hash(pause func() error) (StateHash, error) {
 	}
 	for _, lib := range s.functions.All() {
 		sum = combine(sum, h.bytes([]byte(lib.Source)))
+		if lib.Delegated {
+			sum = combine(sum, recordDelegatedLibrary)
+		}
 	}
 	sum = combine(sum, h.bytes(appendUsers(nil, s.users)))
 	sum = combine(sum, h.bytes(appendSource(nil, s.source)))

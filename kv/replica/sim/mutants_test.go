@@ -107,7 +107,7 @@ var mutants = []mutant{
 		{"kv/replica/proposer/proposer.go", "		// Sent, and without a usable answer: the number makes a retry safe.\n		f.maybeApplied = true\n", ""},
 	}},
 	{"ONCE remembers nothing", []edit{
-		{"kv/engine/once.go", "c.Store.Tokens.Put(token, due, c.Out[mark:])", "c.Store.Tokens.Put(token, min(c.Now, due), c.Out[mark:])"},
+		{"kv/engine/once.go", "c.Store.PutToken(token, due, c.Out[mark:])", "c.Store.PutToken(token, min(c.Now, due), c.Out[mark:])"},
 	}},
 	{"a waiting command whose answer was lost forgets its token", []edit{
 		{"kv/server/atleader.go", "	case unknown:\n		ws.askAgain(w)\n", "	case unknown:\n		w.once, w.ownToken = nil, false\n		ws.waitOn(w)\n		ws.goLater()\n"},
