@@ -62,17 +62,19 @@ func (e *Events) Select(letters string) {
 	e.mask.Store(m)
 }
 
-// Add queues copies of events without blocking. Without subscribers it does nothing.
+// Add queues copies of events without blocking, except those that no subscription can match.
 func (e *Events) Add(events []engine.Event) {
 	m := e.mask.Load()
 	if e.hub.Idle() || !(m.keyspace || m.keyevent) {
 		return
 	}
 	e.mu.Lock()
+	wanted := false
 	for _, ev := range events {
-		if !m.classes[ev.Class] && ev.Key != nil {
+		if !m.classes[ev.Class] && ev.Key != nil || !e.hub.keys.mayMatch(ev.Key) {
 			continue
 		}
+		wanted = true
 		if len(e.queue.keys)+64*len(e.queue.events) > maxQueued {
 			e.lost = true
 			break
@@ -81,6 +83,9 @@ func (e *Events) Add(events []engine.Event) {
 		e.queue.events = append(e.queue.events, queued{ev.DB, ev.Class, ev.Name, len(e.queue.keys), ev.Key == nil})
 	}
 	e.mu.Unlock()
+	if !wanted {
+		return
+	}
 	select {
 	case e.wake <- struct{}{}:
 	default: // Run will wake up already

@@ -24,6 +24,7 @@ type Subscriber interface {
 // commands SUBSCRIBE and PSUBSCRIBE). It is safe for concurrent use.
 type Hub struct {
 	active atomic.Int64 // number of subscriptions; 0 makes publishing cheap
+	keys   keyFilter
 
 	mu       sync.RWMutex
 	channels map[string][]Subscriber
@@ -60,6 +61,7 @@ func (h *Hub) join(channels map[string][]Subscriber, s Subscriber, name string, 
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	channels[name] = append(channels[name], s)
+	h.keys.countChannel(name, 1)
 	h.active.Add(1)
 	joined()
 }
@@ -78,6 +80,7 @@ func (h *Hub) leave(channels map[string][]Subscriber, s Subscriber, name string)
 		return
 	}
 	h.active.Add(-1)
+	h.keys.countChannel(name, -1)
 	if channels[name] = left; len(left) == 0 {
 		delete(channels, name)
 	}
@@ -91,6 +94,7 @@ func (h *Hub) subscribePattern(s Subscriber, p string, joined func()) {
 		h.patterns[p] = &pattern{prefix: glob.Prefix([]byte(p)), glob: []byte(p)}
 	}
 	h.patterns[p].subs = append(h.patterns[p].subs, s)
+	h.keys.countPrefix(string(h.patterns[p].prefix), 1)
 	h.active.Add(1)
 	joined()
 }
@@ -107,6 +111,7 @@ func (h *Hub) unsubscribePattern(s Subscriber, p string) {
 		return
 	}
 	h.active.Add(-1)
+	h.keys.countPrefix(string(h.patterns[p].prefix), -1)
 	if h.patterns[p].subs = left; len(left) == 0 {
 		delete(h.patterns, p)
 	}

@@ -159,7 +159,7 @@ func TestEventsCopyAndOrder(t *testing.T) {
 func TestEventsOverflow(t *testing.T) {
 	h, r := NewHub(), newRecorder()
 	e := NewEvents(h) // not running: nothing is delivered
-	h.Subscribe(r, "c", nothing)
+	h.Subscribe(r, "__keyevent@0__:del", nothing)
 	e.Add([]engine.Event{
 		{Class: engine.ClassString, Name: "set", Key: make([]byte, maxQueued)},
 		{Class: engine.ClassString, Name: "set", Key: []byte("k")},
