@@ -20,7 +20,7 @@ import (
 // one cluster with this one. The next release moves it, and previousLevel with it.
 const (
 	previous      = "84128006429b7a0cf7d78c8d3a239a2214a5405f" // 0.2
-	previousLevel = 5 // its spec.Level
+	previousLevel = 5                                          // its spec.Level
 )
 
 // first is the first released version. Unlike previous, it surely lacks commands of this one, and
