@@ -219,6 +219,13 @@ func TestNodeOfReleasedVersionComesBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	eventually(t, func(ctx context.Context) error {
+		members, err := respclient.Ask(ctx, store.Redis, "PINGD", "MEMBERS")
+		if err == nil && !strings.Contains(members.Text, last.Redis) {
+			err = errors.New("the last node has not announced itself, so its version would stay unknown")
+		}
+		return err
+	})
 	if err := last.Terminate(within(t)); err != nil {
 		t.Fatal(err)
 	}

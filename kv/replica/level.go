@@ -20,7 +20,8 @@ import (
 //     the member may have changed its version since an old record.
 //   - The leader, which reports what it has found out.
 //
-// A member about which no source says anything is not taken for an old one. Commands wait for it.
+// A member about which no source says anything is not taken for an old one. Commands wait for it. If it
+// stays absent, those that do not need the level run at the highest level that is certain.
 
 // lastUnreportedLevel is the level of 0.2, the last version whose state does not include its level.
 const lastUnreportedLevel = 5
@@ -52,6 +53,8 @@ func (r *Replica) levelFor(cmds []engine.Command) (uint8, error) {
 	switch {
 	case level < r.cfg.levelOf(cmds):
 		return 0, fmt.Errorf("%w: node %s runs an older version of pingd; upgrade it, or remove it", ErrLevel, common.olderNode)
+	case level > common.atLeast && common.atLeast >= r.cfg.levelOf(cmds) && r.stoppedWaitingFor(common.unknownNode):
+		return common.atLeast, nil
 	case level > common.atLeast:
 		return 0, fmt.Errorf("%w: waiting for node %s; the command was not applied", errLevelPending, common.unknownNode)
 	}
@@ -66,7 +69,9 @@ func (r *Replica) awaitLevel(ctx context.Context, cmds []engine.Command) (uint8,
 			if r.route().Name == "" {
 				return 0, ErrNoLeader
 			}
-			break
+			name := r.commonLevel().unknownNode
+			r.awaitedInVain.Store(&name)
+			return r.levelFor(cmds)
 		}
 		if pause(ctx, retryInterval); ctx.Err() != nil {
 			return 0, ErrCanceled
@@ -74,6 +79,15 @@ func (r *Replica) awaitLevel(ctx context.Context, cmds []engine.Command) (uint8,
 		level, err = r.levelFor(cmds)
 	}
 	return level, err
+}
+
+// stoppedWaitingFor reports whether a command has waited in vain for the level of a member that is still absent.
+func (r *Replica) stoppedWaitingFor(name string) bool {
+	if awaited := r.awaitedInVain.Load(); awaited == nil || *awaited != name {
+		return false
+	}
+	_, running := r.runningState(name)
+	return !running && r.hasCurrentRecords()
 }
 
 // Knows reports whether it is certain that every member knows a level.

@@ -75,6 +75,8 @@ type Replica struct {
 	shorten    atomic.Bool            // see ShortenLog
 	retainLog  atomic.Bool            // see retainingLog
 
+	awaitedInVain atomic.Pointer[string] // see stoppedWaitingFor
+
 	// Set by Run: ctx ends when the node stops working. That is after Run's own context
 	// has ended, because the node first hands its leadership over.
 	ctx    context.Context

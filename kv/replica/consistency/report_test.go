@@ -1,11 +1,16 @@
 package consistency
 
 import (
+	"flag"
 	"strconv"
 	"testing"
 
 	"pgregory.net/rapid"
 )
+
+func init() {
+	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+}
 
 // TestJudgeAgainstModel draws clusters and hashes, and counts for each node who agrees with it.
 func TestJudgeAgainstModel(t *testing.T) {

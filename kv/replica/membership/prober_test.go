@@ -26,6 +26,7 @@ func TestNodeStateRoundTrip(t *testing.T) {
 			Level: rapid.Uint8().Draw(t, "level"), CommonLevel: rapid.Uint8().Draw(t, "common level"),
 			Leader: rapid.StringN(0, 60, 200).Draw(t, "leader"), Addr: rapid.StringN(0, 60, 200).Draw(t, "addr"),
 			Incarnation: n.Draw(t, "incarnation"), Clock: rapid.Int64().Draw(t, "clock"), Sync: time.Duration(rapid.Int64().Draw(t, "sync")),
+			Memory: rapid.Int64().Draw(t, "memory"),
 		}
 		b := s.Append(nil)
 		got, ok := ParseNodeState(b)
@@ -36,7 +37,7 @@ func TestNodeStateRoundTrip(t *testing.T) {
 			t.Fatalf("with appended fields: %+v, %v", longer, ok)
 		}
 		numbers := (&NodeState{Term: s.Term, Last: s.Last, Commit: s.Commit, Applied: s.Applied}).Append(nil)
-		if got, ok := ParseNodeState(numbers[:len(numbers)-6]); !ok || got.Applied != s.Applied || got.Leader != "" {
+		if got, ok := ParseNodeState(numbers[:len(numbers)-7]); !ok || got.Applied != s.Applied || got.Leader != "" {
 			t.Fatalf("from the first version: %+v, %v", got, ok)
 		}
 	})

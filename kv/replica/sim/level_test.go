@@ -71,3 +71,35 @@ func TestFounderThatNeverAnnouncedIsNotOlder(t *testing.T) {
 	p.clients = 0
 	runPlan(t, 1, p).report(t)
 }
+
+// A node stops between its admission and its announcement. Commands that any version can run must
+// not wait for it for ever.
+func TestMemberThatNeverAnnouncedBlocksNoOldCommand(t *testing.T) {
+	p := calm(func(w *world) {
+		pass(2 * time.Second)
+		var leader *process
+		w.do(func() {
+			for _, p := range w.procsUp() {
+				if p.r.IsLeader() {
+					leader = p
+				}
+			}
+			w.down[w.nodes[3]] = time.Time{}
+		})
+		for len(leader.r.Members()) < 4 {
+			pass(100 * time.Microsecond)
+		}
+		w.do(func() {
+			w.down[w.nodes[3]] = time.Now().Add(time.Minute)
+			w.nodes[3].proc.end("kill -9", false, false)
+		})
+		pass(time.Second)
+		for _, limit := range []time.Duration{5 * time.Second, 50 * time.Millisecond} {
+			if replies, err, _ := leader.do(one("SETRANGE", "text", "0", "a"), limit); err != nil || first(replies) != ":1\r\n" {
+				w.fail("SETRANGE, which wants a budget, with %s to wait: %q, %v", limit, replies, err)
+			}
+		}
+	})
+	p.spare, p.clients, p.length = 1, 0, 12*time.Second
+	runPlan(t, 1, p).report(t)
+}
