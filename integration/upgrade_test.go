@@ -111,7 +111,7 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 // A user who does not like the new version goes back to the released one, with everything that
-// was written meanwhile, as long as no command was used that only the new one has.
+// was written meanwhile, as long as no command was used that only the new one has, or that needs a budget.
 func TestGoBackToReleasedVersion(t *testing.T) {
 	t.Parallel()
 	old := older(t, previous)
@@ -134,7 +134,7 @@ func TestGoBackToReleasedVersion(t *testing.T) {
 	ask("OK0", "SET", "/app/servers/app9", "127.0.0.1:9 weight=3")
 	file := filepath.Join(t.TempDir(), "backup")
 	mustRun(t, "backup", file, "--join="+p.Redis) // takes a snapshot
-	ask("5", "APPEND", "a", "!")                  // and an entry after it
+	ask("OK0", "SET", "a", "text!", "KEEPTTL")    // and an entry after it
 	p.Use(old)
 	if err := errors.Join(p.Terminate(within(t)), p.Restart(within(t))); err != nil {
 		t.Fatal(err)
