@@ -207,6 +207,9 @@ func (f *accessFixture) run(t *testing.T, call []string) string {
 //   - The first two properties also hold if the keys are predicted as inexactly as in 0.2, so that
 //     only the keyGuard protects them.
 func TestCommandsTouchOnlyPermittedKeys(t *testing.T) {
+	if testing.Short() {
+		t.Skip("one goroutine computes for long")
+	}
 	user := DecodeUser(propertyRules)
 	complete, withoutForbidden := newAccessFixture(t, keyPrefixes), newAccessFixture(t, keyPrefixes[:3])
 	guardOnly, guardOnlyWithoutForbidden := newAccessFixture(t, keyPrefixes), newAccessFixture(t, keyPrefixes[:3])

@@ -66,6 +66,9 @@ redis.call('once', 'token', 9000, 'incr', 'n') redis.call('publish', 'news', 'he
 redis.call('swapdb', 0, 1) redis.call('copy', 'big', 'kept') redis.call('flushall') redis.call('setrange', 'big', 1000000, 'z') `
 
 func TestWhatExceedsTheBudgetChangesNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("one goroutine computes for long")
+	}
 	script := func(source string) Command { return call("EVAL", changeEverything+source, "0") }
 	library := "#!lua name=lib\nredis.register_function('f', function() " + changeEverything + " while true do end end)"
 	set := call("SET", "n", "2")

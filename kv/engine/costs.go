@@ -98,12 +98,7 @@ func isBounded(cmd *spec.Command, args [][]byte) bool {
 	case cmd == nil || !cmd.ArityOK(len(args)):
 		return true
 	case cmd == setCommand:
-		// GET returns a value that is freed, as in every renewal of a registration. With NX the value
-		// stays, and could be returned any number of times.
-		has := func(option string) bool {
-			return slices.ContainsFunc(args[3:], func(arg []byte) bool { return isWord(arg, option) })
-		}
-		return len(args) == 3 || !spec.Compares(args[3:]) && (!has("GET") || !has("NX"))
+		return len(args) == 3 || !spec.Compares(args[3:]) && !slices.ContainsFunc(args[3:], func(arg []byte) bool { return isWord(arg, "GET") })
 	case cmd == xaddCommand:
 		return !hasNewTrim(cmd, args)
 	}

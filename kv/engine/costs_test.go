@@ -189,6 +189,9 @@ func allocatedBy(fn func()) int64 {
 // is charged must grow with the data if its work does, and must cover the memory that it really
 // allocates. BenchmarkStep compares the charges with the time.
 func TestEveryCommandChargesForItsWork(t *testing.T) {
+	if testing.Short() {
+		t.Skip("one goroutine computes for long")
+	}
 	const (
 		bytesPerStep = 256      // the most that may really be allocated for a step
 		slack        = 64 << 10 // bytes that the test and the runtime allocate meanwhile
@@ -236,7 +239,7 @@ func TestEveryCommandChargesForItsWork(t *testing.T) {
 func TestOnlyUnboundedCommandsWantABudget(t *testing.T) {
 	for line, want := range map[string]uint8{
 		"SET k v PX 5 NX": 0, "ONCE t 9 INCR k": 0, "ONCEINCR k 9 t": 0, "HSET h f v": 0, "XADD s * f v": 0, "DEL a b": 0, "NOSUCH": 0,
-		"SET k v PX 5 GET": 0, "SET k v NX GET": BudgetLevel, "XADD s DELREF MAXLEN 1 * f v": BudgetLevel, "ONCE t 9 COPY a b": BudgetLevel, "GET k": BudgetLevel,
+		"SET k v PX 5 GET": 0, "SET k v GET": BudgetLevel, "XADD s DELREF MAXLEN 1 * f v": BudgetLevel, "ONCE t 9 COPY a b": BudgetLevel, "GET k": BudgetLevel,
 		"SETBIT k 1 1": BudgetLevel, "ONCE t 9 PINGD.FOLLOW 0 x": BudgetLevel,
 	} {
 		cmd := call(strings.Fields(line)...)

@@ -53,6 +53,9 @@ func levelWanted(cmd *spec.Command, args [][]byte) uint8 {
 	case cmd == nil || !Runs(cmd):
 	case cmd.Group == "scripting" && cmd.Writes():
 		return spec.Level
+	case cmd == setCommand && len(args) == 6 && isWord(args[3], "PX") && isWord(args[5], "GET"):
+		// Every node renews its registration in this way, which must not end the way back to 0.2.
+		// The reply is a value that the command frees.
 	case !isBounded(cmd, args):
 		return BudgetLevel
 	case len(args) > 5 && (cmd.Name == "set" || cmd.Name == "getex") && repeatsExpiry(args):

@@ -42,6 +42,9 @@ func (nd *node) pipeline(t *testing.T, byStart bool, cmds []engine.Command) (rep
 // Pipelines that need many times the budget of an entry run on all nodes at once. Each command runs
 // once and in order, and an endless script among them fails alone.
 func TestPostponedCommandsRunOnceAndInOrder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("with the race detector, its scripts take as long as a node waits for an answer")
+	}
 	t.Parallel()
 	c := newBudgetCluster(t, engine.Limit{BudgetSteps: engine.MinSteps})
 	const commands, endlessAt = 12, 5

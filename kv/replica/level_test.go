@@ -212,9 +212,15 @@ func TestMemberOfUnknownVersion(t *testing.T) {
 	if _, err := r.levelFor(list); err != nil {
 		t.Errorf("a command of the level that the log has reached: %v", err)
 	}
-	_, err := r.awaitLevel(t.Context(), script)
+	if _, err := r.levelFor(script); !errors.Is(err, errLevelPending) {
+		t.Errorf("a script does not wait for the member: %v", err)
+	}
+	if level, err := r.awaitLevel(t.Context(), script); err != nil || level != r.fsm.Level() {
+		t.Errorf("after waiting, a script gets level %d, %v; want the level of the log", level, err)
+	}
+	_, err := r.awaitLevel(t.Context(), []engine.Command{command("XADD", "s", "*", "f", "v")})
 	if !errors.Is(err, errLevelPending) || !strings.HasPrefix(err.Error(), "CLUSTERDOWN") || !strings.Contains(err.Error(), "node silent") {
-		t.Errorf("a script: %v", err)
+		t.Errorf("a command of a higher level: %v", err)
 	}
 	if r.Knows(spec.Level) || r.Lacks(spec.Level) {
 		t.Error("the node claims to know the version of the member")
