@@ -18,9 +18,19 @@ var (
 	ErrNoAccess = errors.New("data directory cannot be read and written by this user")
 )
 
+// dirLock is the lock of a data directory.
+type dirLock struct{ file *os.File }
+
+// Close releases the lock. Closing the file would not be enough: a child process that is just being
+// started holds a copy of the descriptor until its exec.
+func (l *dirLock) Close() error {
+	_ = syscall.Flock(int(l.file.Fd()), syscall.LOCK_UN)
+	return l.file.Close()
+}
+
 // lockDir creates dir if necessary and locks it. The kernel releases the lock when the
 // process ends.
-func lockDir(dir string) (*os.File, error) {
+func lockDir(dir string) (*dirLock, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, dirError(dir, err)
 	}
@@ -48,7 +58,7 @@ func lockDir(dir string) (*os.File, error) {
 	// The process ID is for the error message above.
 	_ = f.Truncate(0)
 	_, _ = fmt.Fprintf(f, "%d\n", os.Getpid())
-	return f, nil
+	return &dirLock{f}, nil
 }
 
 func dirError(dir string, err error) error {

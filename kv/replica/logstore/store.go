@@ -40,7 +40,7 @@ type Store struct {
 	Place string
 
 	dir    string
-	lock   *os.File
+	lock   *dirLock
 	bolt   *raftboltdb.BoltStore // term, vote and facts
 	stable *stable
 	log    interface{ Close() error }

@@ -207,7 +207,7 @@ type call struct {
 	out   engine.Replies
 	local bool
 	err   error
-	done  bool
+	done  atomic.Bool
 	at    time.Time // when it returned
 }
 
@@ -219,7 +219,8 @@ func (n *node) do(ctx context.Context, read bool, cmds ...engine.Command) *call 
 		} else {
 			c.local, c.err = n.proposer.Write(ctx, cmds, 1, &c.out)
 		}
-		c.done, c.at = true, time.Now()
+		c.at = time.Now()
+		c.done.Store(true)
 	})
 	return c
 }
@@ -233,7 +234,7 @@ func get(key string) engine.Command {
 }
 
 func (c *call) reply() string {
-	if !c.done {
+	if !c.done.Load() {
 		return "(pending)"
 	}
 	if c.err != nil {
@@ -379,7 +380,7 @@ func TestHold(t *testing.T) {
 		release()
 		release()
 		advance(time.Second)
-		if w.done {
+		if w.done.Load() {
 			t.Fatal("an entry was appended meanwhile")
 		}
 		also()
@@ -499,7 +500,7 @@ func TestLeaderWithHungDiskForwardsToNextLeader(t *testing.T) {
 		next.set(func() { next.route, next.settled = Route{Self: true, Name: "a"}, true })
 		old.set(func() { old.route = Route{Name: "a", Addr: "a:1"} })
 		advance(time.Second)
-		if !w.done || !waiting.done {
+		if !w.done.Load() || !waiting.done.Load() {
 			t.Fatalf("%q, %q", w.reply(), waiting.reply())
 		}
 		if got := w.reply() + waiting.reply(); got != ":1:2" && got != ":2:1" {
@@ -607,8 +608,8 @@ func TestMissingAnswerTimesOut(t *testing.T) {
 			*call
 			want error
 		}{{sent, ErrUncertain}, {waits, ErrNoLeader}, {forwarded, ErrUncertain}} {
-			if took := c.at.Sub(began); !c.done || !errors.Is(c.err, c.want) || took < 9*time.Second {
-				t.Errorf("done %v, %v, after %v; want %v", c.done, c.err, took, c.want)
+			if took := c.at.Sub(began); !c.done.Load() || !errors.Is(c.err, c.want) || took < 9*time.Second {
+				t.Errorf("done %v, %v, after %v; want %v", c.done.Load(), c.err, took, c.want)
 			}
 		}
 		// The commands of unknown outcome are applied once in the end.

@@ -76,8 +76,8 @@ func TestLargeRepliesOverSlowNetwork(t *testing.T) {
 		write := follower.do(t.Context(), false, incr("k"))
 		advance(8 * time.Second)
 		for i, c := range calls {
-			if !c.done || c.err != nil || len(c.out.Buf) != size {
-				t.Fatalf("read %d: done %v, %v, %d bytes", i, c.done, c.err, len(c.out.Buf))
+			if !c.done.Load() || c.err != nil || len(c.out.Buf) != size {
+				t.Fatalf("read %d: done %v, %v, %d bytes", i, c.done.Load(), c.err, len(c.out.Buf))
 			}
 		}
 		last := slices.MaxFunc(calls[:], func(a, b *call) int { return a.at.Compare(b.at) })
@@ -104,7 +104,7 @@ func TestSlowReadsTimeOut(t *testing.T) {
 		advance(12 * time.Second)
 		for _, c := range []*call{large, waits} {
 			if !errors.Is(c.err, ErrNoLeader) || len(c.out.Buf) != 0 {
-				t.Errorf("done %v, %v, %d bytes", c.done, c.err, len(c.out.Buf))
+				t.Errorf("done %v, %v, %d bytes", c.done.Load(), c.err, len(c.out.Buf))
 			}
 		}
 		advance(30 * time.Second)

@@ -80,6 +80,9 @@ func endNewLeader(w *world) {
 // A node falls behind the leader's log while its disk is full. After each snapshot that fails, Raft would wait
 // longer, up to 10 s.
 func TestNodeThatNeedsSnapshotCatchesUpSoon(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates minutes")
+	}
 	for _, absent := range []bool{false, true} {
 		p := calm(func(w *world) {
 			leader, behind, _ := w.roles()

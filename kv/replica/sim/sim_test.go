@@ -120,7 +120,7 @@ func runSeed(t *testing.T, seed uint64) *world {
 			p.faults = append(p.faults, faults[i])
 		}
 	}
-	if *flagLong || *flagOnly == "" && seed%longPlanEvery == 0 {
+	if *flagLong || *flagOnly == "" && seed%longPlanEvery == 0 && !testing.Short() {
 		p.lengthen(stream(seed, "long plan", 0))
 	}
 	return runPlan(t, seed, p)

@@ -9,6 +9,9 @@ import (
 // After each refusal the new leader goes back one entry, until a request holds only entries that match.
 // The commit index of that request must not reach the uncommitted entry.
 func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates minutes")
+	}
 	p := calm(func(w *world) {
 		former, next, _ := w.roles()
 		for range 100 {
@@ -30,6 +33,9 @@ func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
 
 // Raft would wait up to 10 s before it tries again.
 func TestFollowerCatchesUpSoonAfterFullDisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates minutes")
+	}
 	runPlan(t, 1, calm(func(w *world) {
 		leader, full, _ := w.roles()
 		full.disk.set(func(d *disk) { d.free = 0 })
