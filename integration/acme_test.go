@@ -22,8 +22,9 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // startDNS starts a DNS server that answers every query for an address with 127.0.0.1, over TCP.
@@ -88,7 +89,7 @@ func answerDNS(conn net.Conn) error {
 // directory and the file with its certificate. more are further settings, as JSON.
 func startAuthority(t *testing.T, lab *procs.Lab, asks, asksTLS, more string) (url, root string, p *procs.Process) {
 	t.Helper()
-	path := procs.Need(t, "pebble", "(none: go install github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.1)")
+	path := testkit.Need(t, "pebble", "(none: go install github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.1)")
 	dir, err := lab.Dir("authority")
 	if err != nil {
 		t.Fatal(err)
@@ -179,7 +180,7 @@ func TestACMECertificates(t *testing.T) {
 		// A failed order is repeated after a minute.
 		long, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 		defer cancel()
-		err := procs.Poll(long, func(ctx context.Context) error {
+		err := testkit.Poll(long, func(ctx context.Context) error {
 			one, err := shown(ctx, at1, name)
 			if err != nil {
 				return err
@@ -243,7 +244,7 @@ func TestACMEOverTLS(t *testing.T) {
 	startUnder(t, lab, env, "p1", "store,proxy", append(args, "--proxy-tls-addr="+own, "--redis-addr="+store)...)
 	long, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // a failed order is repeated
 	defer cancel()
-	err := procs.Poll(long, func(ctx context.Context) error {
+	err := testkit.Poll(long, func(ctx context.Context) error {
 		one, err := shown(ctx, own, name)
 		if err != nil {
 			return err
@@ -280,7 +281,7 @@ func TestACMEOverTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	startUnder(t, lab, env, "p3", "proxy", append(args, "--proxy-tls-addr="+third, "--join="+store)...)
-	err = procs.Poll(long, func(ctx context.Context) error {
+	err = testkit.Poll(long, func(ctx context.Context) error {
 		now, err := shown(ctx, own, name)
 		if err == nil && now.Equal(before) {
 			err = errors.New("the certificate is not replaced")

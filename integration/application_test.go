@@ -12,7 +12,8 @@ import (
 	"testing"
 
 	"pingd/integration/clients"
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // Users start a program of their own behind the proxy, and replace it without losing a request.
@@ -20,7 +21,7 @@ import (
 func TestOwnApplication(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
-	p := startSingle(t, lab, "one", "store,proxy,monitor", "run", "--copies=2", fmt.Sprintf("--app-ports=%d", procs.Ports(t, 4)), "--",
+	p := startSingle(t, lab, "one", "store,proxy,monitor", "run", "--copies=2", fmt.Sprintf("--app-ports=%d", testkit.Ports(t, 4)), "--",
 		pingd(t), "--role=proxy", "--admin-addr=off", "--proxy-addr=127.0.0.1:", "--route=/ answer=200:hello") // the shell has removed $PORT
 	url := "http://" + p.Proxy + "/"
 	until(t, url, "hello")
@@ -122,7 +123,7 @@ func TestUsualStack(t *testing.T) {
 		t.Fatal(err)
 	}
 	var ports [4]any // of the copies, and of one's successor
-	for i, first := 0, procs.Ports(t, len(ports)); i < len(ports); i++ {
+	for i, first := 0, testkit.Ports(t, len(ports)); i < len(ports); i++ {
 		ports[i] = first + i
 	}
 	stack := startSingle(t, lab, "stack", "store,proxy,monitor", "run", "--copies=3", fmt.Sprintf("--app-ports=%d", ports[0]), "--",

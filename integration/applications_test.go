@@ -19,8 +19,9 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // visitor uses an application behind the proxy.
@@ -111,7 +112,7 @@ func (v *visitor) upload(target string, fields ...string) {
 // startApplication starts a program that listens on addr.
 func startApplication(t *testing.T, lab *procs.Lab, addr, program, debian string, args ...string) {
 	t.Helper()
-	path := procs.Need(t, program, debian)
+	path := testkit.Need(t, program, debian)
 	p, err := lab.Start(within(t), procs.Spec{Name: filepath.Base(program), Path: path, Args: args, Env: []string{"PYTHONDONTWRITEBYTECODE=1"}, Workers: true})
 	if err != nil {
 		t.Fatal(err)
@@ -199,7 +200,7 @@ php_admin_value[post_max_size] = 100M
 // startPHP starts php-fpm, and nginx in front of it.
 func startPHP(t *testing.T, lab *procs.Lab, addr, files string) {
 	t.Helper()
-	procs.Need(t, "nginx", "nginx-light")
+	testkit.Need(t, "nginx", "nginx-light")
 	fpm, err := lab.Addr()
 	if err != nil {
 		t.Fatal(err)
@@ -290,7 +291,7 @@ func pushLayer(v *visitor) {
 // A repository is pushed and cloned with git's own server program behind the proxy.
 func TestGitOverHTTP(t *testing.T) {
 	t.Parallel()
-	path := procs.Need(t, "git", "git")
+	path := testkit.Need(t, "git", "git")
 	dir := t.TempDir()
 	git := func(args ...string) string {
 		t.Helper()

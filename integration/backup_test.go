@@ -16,8 +16,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 	"pingd/kv/rdb"
 )
 
@@ -120,7 +121,7 @@ func agree(t *testing.T, nodes []*procs.Node, want string) {
 func redisFile(t *testing.T, lab *procs.Lab, keys int) string {
 	t.Helper()
 	ctx := within(t)
-	procs.Need(t, "redis-server", "redis-server")
+	testkit.Need(t, "redis-server", "redis-server")
 	r, err := thirdparty.StartRedis(ctx, lab, "source")
 	if err != nil {
 		t.Fatal(err)

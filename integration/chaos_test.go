@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
 )
 
 // Whatever happens to the nodes of a cluster, its clients must see a linearizable store: no

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"pingd/integration/lincheck"
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
 )
 
 // Few keys make clients collide, and new registers from time to time keep each history short

@@ -16,7 +16,7 @@ import (
 
 	"pingd/counter"
 	"pingd/integration/loadgen"
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // stack starts three stores, three counters and two proxies.

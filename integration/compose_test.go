@@ -12,7 +12,8 @@ import (
 	"time"
 
 	"pingd/integration/loadgen"
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // load makes visits in the background and accounts for every number.
@@ -85,7 +86,7 @@ func (l *load) account() {
 // restarted or replaced under load, and no number is given twice.
 func TestComposeStack(t *testing.T) {
 	lab := procs.ForTest(t)
-	first := procs.Ports(t, 2) // one for each proxy
+	first := testkit.Ports(t, 2) // one for each proxy
 	second := first + 1
 	page, err := lab.Addr()
 	if err != nil {

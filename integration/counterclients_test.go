@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"pingd/integration/lincheck"
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
 )
 
 // counterClients increment and read one counter on all stores until they are stopped, and

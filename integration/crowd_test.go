@@ -13,14 +13,15 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // Strangers bring ten times as many connections and requests as each port allows. The store of
 // the same process goes on, its operator reaches it, and enough descriptors remain.
 func TestCrowdsLeaveDescriptorsToTheStore(t *testing.T) {
 	const limit = 1000
-	prlimit := procs.Need(t, "prlimit", "util-linux")
+	prlimit := testkit.Need(t, "prlimit", "util-linux")
 	needRedisCLI(t)
 	lab := procs.ForTest(t)
 	app, err := net.Listen("tcp", "127.0.0.1:0") // takes requests and answers none

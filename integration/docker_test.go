@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 // dockerCLI is Debian's client. Another one on PATH may lack a builder.
@@ -27,13 +27,13 @@ func composeTool(t *testing.T) []string {
 	if words := strings.Fields(os.Getenv("PINGD_TEST_COMPOSE")); len(words) > 0 {
 		return words
 	}
-	return []string{procs.Need(t, "/usr/bin/docker-compose", "docker-compose")}
+	return []string{testkit.Need(t, "/usr/bin/docker-compose", "docker-compose")}
 }
 
 // needDocker skips the test without a Docker engine, or fails it if PINGD_TEST_ALL=1 is set.
 func needDocker(t *testing.T) {
 	t.Helper()
-	procs.Need(t, dockerCLI, "docker.io")
+	testkit.Need(t, dockerCLI, "docker.io")
 	out, err := exec.CommandContext(within(t), dockerCLI, "info").CombinedOutput()
 	if err == nil {
 		return

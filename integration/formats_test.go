@@ -16,8 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
 	"pingd/monitor/history"
 )
 
@@ -40,7 +41,7 @@ func (r release) path(name string) string { return filepath.Join("testdata/relea
 // unpack unpacks a data directory of the released program into dir.
 func (r release) unpack(t *testing.T, name, dir string) {
 	t.Helper()
-	procs.Need(t, "tar", "tar")
+	testkit.Need(t, "tar", "tar")
 	// tar restores holes: a log file is 64 MiB long, and nearly empty.
 	out, err := exec.CommandContext(within(t), "tar", "-xzf", r.path(name+".tar.gz"), "-C", dir).CombinedOutput()
 	if err != nil {

@@ -12,8 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
 )
 
 // site is three nodes that each run a store, a proxy, a monitor and an application that never uses
@@ -42,7 +43,7 @@ func startSite(t *testing.T) *site {
 		}
 	})
 	for i := range 3 {
-		args := []string{"run", "--copies=1", "--store-maxmemory=4mb", "--prefix=" + sitePrefix, fmt.Sprint("--app-ports=", procs.Ports(t, 4))}
+		args := []string{"run", "--copies=1", "--store-maxmemory=4mb", "--prefix=" + sitePrefix, fmt.Sprint("--app-ports=", testkit.Ports(t, 4))}
 		if i > 0 {
 			args = append(args, "--join="+s.nodes[0].Redis)
 		}

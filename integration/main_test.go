@@ -18,7 +18,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // binary builds pingd once for all tests of this package.
@@ -154,7 +155,7 @@ func mustGet(t *testing.T, url string) string {
 // eventually polls ask until it returns nil.
 func eventually(t *testing.T, ask func(context.Context) error) {
 	t.Helper()
-	if err := procs.Poll(within(t), ask); err != nil {
+	if err := testkit.Poll(within(t), ask); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -175,7 +176,7 @@ func until(t *testing.T, url, want string) {
 // it before they start processes.
 func needRedisCLI(t *testing.T) string {
 	t.Helper()
-	return procs.Need(t, "redis-cli", "redis-tools")
+	return testkit.Need(t, "redis-cli", "redis-tools")
 }
 
 // redisCLI runs redis-cli on a store node and returns what it printed.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 	"pingd/monitor/cluster"
 )
 

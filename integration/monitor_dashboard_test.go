@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 var metricName = regexp.MustCompile(`\b(?:pingd|node|container|process)_[A-Za-z0-9_]+`)
@@ -20,7 +20,7 @@ var metricName = regexp.MustCompile(`\b(?:pingd|node|container|process)_[A-Za-z0
 // dashboard and the metrics.
 func checkDashboards(t *testing.T, exposition string) {
 	t.Helper()
-	tool := procs.Need(t, "promtool", "prometheus")
+	tool := testkit.Need(t, "promtool", "prometheus")
 	known := map[string]bool{}
 	for line := range strings.Lines(exposition) {
 		if name := metricName.FindString(line); name != "" && strings.HasPrefix(line, name) {

@@ -10,13 +10,14 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // Dashboards made for node_exporter work with pingd: every metric with one of its names has the
 // same labels, type and value as that of Debian's node_exporter on the same machine.
 func TestMonitorAgreesWithNodeExporter(t *testing.T) {
-	exporter := procs.Need(t, "prometheus-node-exporter", "prometheus-node-exporter")
+	exporter := testkit.Need(t, "prometheus-node-exporter", "prometheus-node-exporter")
 	lab := procs.ForTest(t)
 	addr, err := lab.Addr()
 	if err != nil {

@@ -13,13 +13,13 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // makeRelease runs .ci/release for this machine's system, and returns the directory of what it made.
 func makeRelease(t *testing.T, what string) string {
 	t.Helper()
-	procs.Long(t)
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), filepath.Join("..", ".ci", "release"), what, dir) // a build may take long
 	cmd.Env = append(os.Environ(), "VERSION=1.2.3")
@@ -38,8 +38,8 @@ type machine struct {
 // bootMachine boots systemd with the directory shared at /mnt.
 func bootMachine(t *testing.T, shared string) machine {
 	t.Helper()
-	procs.Need(t, "systemctl", "systemd")
-	unshare := procs.Need(t, "unshare", "util-linux")
+	testkit.Need(t, "systemctl", "systemd")
+	unshare := testkit.Need(t, "unshare", "util-linux")
 	if os.Getuid() != 0 {
 		t.Skip("needs root to create namespaces")
 	}
@@ -109,8 +109,8 @@ func (m machine) visit(want string) {
 // hand while it serves: no number is lost.
 func TestPackageAndUnit(t *testing.T) {
 	t.Parallel()
-	procs.Need(t, "dpkg", "dpkg")
-	procs.Need(t, "curl", "curl")
+	testkit.Need(t, "dpkg", "dpkg")
+	testkit.Need(t, "curl", "curl")
 	dir := makeRelease(t, "packages")
 	name := filepath.Join(dir, "pingd-1.2.3-"+runtime.GOARCH)
 	if rpm, err := os.ReadFile(name + ".rpm"); err != nil || !bytes.HasPrefix(rpm, []byte("\xed\xab\xee\xdb")) {

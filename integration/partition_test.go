@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // Clients lose no acknowledged write and read nothing stale when stores are cut off from one

@@ -11,8 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 	"pingd/proxy"
 )
 
@@ -163,7 +164,7 @@ func TestVisitorsSeeNoBackendFaults(t *testing.T) {
 }
 
 func hidesFaults(t *testing.T, args ...string) {
-	procs.Need(t, "nginx", "nginx-light")
+	testkit.Need(t, "nginx", "nginx-light")
 	lab := procs.ForTest(t)
 	var apps []*thirdparty.Proxy
 	for i := range 3 {

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
 )
 
 // queueClients push to two lists and wait for their elements, on all stores. They pop from one

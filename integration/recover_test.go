@@ -11,7 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // entryOf returns the index of the entry with a command, from the output of pingd recover --list.
@@ -35,15 +36,15 @@ func startPoisoned(t *testing.T, name, logStore, memory string, env ...string) p
 	t.Helper()
 	needRedisCLI(t)
 	lab := procs.ForTest(t)
-	s := poisoned{dir: dirOf(t, lab, "data"), redis: procs.Addr(t), admin: procs.Addr(t)}
-	tar := procs.Need(t, "tar", "tar")
+	s := poisoned{dir: dirOf(t, lab, "data"), redis: testkit.Addr(t), admin: testkit.Addr(t)}
+	tar := testkit.Need(t, "tar", "tar")
 	if out, err := exec.CommandContext(within(t), tar, "-xzf", "testdata/poison/"+name+".tar.gz", "-C", s.dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	var err error
 	s.Process, err = lab.Start(within(t), procs.Spec{Name: "s1", Path: "/bin/sh", Env: env, Args: []string{
 		"-c", "ulimit -d " + memory + `; exec "$@"`, "sh", pingd(t), "--role=store", "--name=s1", "--data=" + s.dir, "--log-store=" + logStore,
-		"--redis-addr=" + s.redis, "--admin-addr=" + s.admin, "--raft-addr=" + procs.Addr(t), "--sentinel-addr=off",
+		"--redis-addr=" + s.redis, "--admin-addr=" + s.admin, "--raft-addr=" + testkit.Addr(t), "--sentinel-addr=off",
 	}})
 	if err != nil {
 		t.Fatal(err)

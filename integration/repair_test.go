@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // A user who has lost two stores of three for good keeps the data of the third, with the

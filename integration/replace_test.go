@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // A user whose machine is lost for good replaces it with one command and loses no write: the

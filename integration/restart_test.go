@@ -14,8 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // fresh sends each GET over a new connection, which fails if the port is closed even for a
@@ -27,7 +28,7 @@ func fresh(t *testing.T, url, want string) *getting {
 // Visitors see no failure when a proxy is restarted under load, over kept and new connections,
 // and an upgraded connection stays open.
 func TestProxyIsReplacedUnderLoad(t *testing.T) {
-	procs.Need(t, "nginx", "nginx-light")
+	testkit.Need(t, "nginx", "nginx-light")
 	for name, loops := range map[string]string{"loops": "0", "goroutines": "-1"} {
 		t.Run(name, func(t *testing.T) {
 			lab := procs.ForTest(t)
@@ -93,7 +94,7 @@ func takenOver(_ context.Context, p *procs.Process) error {
 // Visitors see no failure while servers are registered and removed under load, and a WebSocket
 // to a removed server stays open.
 func TestServersChangeUnderLoad(t *testing.T) {
-	procs.Need(t, "nginx", "nginx-light")
+	testkit.Need(t, "nginx", "nginx-light")
 	lab := procs.ForTest(t)
 	p := startSingle(t, lab, "front", "store,proxy")
 	eventually(t, procs.Listens(p.Redis))

@@ -12,7 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // notices is the notification socket of a service manager.
@@ -103,7 +104,7 @@ func TestServiceNotifications(t *testing.T) {
 // Users install docs/pingd.service: systemd accepts it and rates it as well protected.
 func TestSystemdUnit(t *testing.T) {
 	t.Parallel()
-	analyze := procs.Need(t, "systemd-analyze", "systemd")
+	analyze := testkit.Need(t, "systemd-analyze", "systemd")
 	unit, err := os.ReadFile("../docs/pingd.service")
 	if err != nil {
 		t.Fatal(err)
@@ -127,7 +128,7 @@ func TestSystemdUnit(t *testing.T) {
 // a script that does what systemd does for StateDirectory and DynamicUser.
 func TestRepairPageWithUnit(t *testing.T) {
 	t.Parallel()
-	setpriv := procs.Need(t, "setpriv", "util-linux")
+	setpriv := testkit.Need(t, "setpriv", "util-linux")
 	if os.Getuid() != 0 {
 		t.Skip("needs root to run the service as another user")
 	}

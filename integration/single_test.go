@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // A user who types "pingd" gets the first answer within a second, and keeps every visit after a

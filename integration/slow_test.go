@@ -10,8 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 	"pingd/proxy"
 )
 
@@ -26,8 +27,8 @@ var attacks = map[string][]string{
 
 // Visitors are served without delay while thousands of slow clients hold connections.
 func TestSlowClientsDelayNoVisitor(t *testing.T) {
-	procs.Need(t, "nginx", "nginx-light")
-	program := procs.Need(t, "slowhttptest", "slowhttptest")
+	testkit.Need(t, "nginx", "nginx-light")
+	program := testkit.Need(t, "slowhttptest", "slowhttptest")
 	lab := procs.ForTest(t)
 	app, err := thirdparty.StartBackend(within(t), lab, "app", "hello")
 	if err != nil {
@@ -78,13 +79,13 @@ func TestSlowClientsDelayNoVisitor(t *testing.T) {
 // With a low limit of open files a proxy serves as many clients as that permits, the operator
 // still reaches it, and waiting clients cost no processor time.
 func TestFewDescriptors(t *testing.T) {
-	procs.Need(t, "nginx", "nginx-light")
+	testkit.Need(t, "nginx", "nginx-light")
 	lab := procs.ForTest(t)
 	app, err := thirdparty.StartBackend(within(t), lab, "app", "hello")
 	if err != nil {
 		t.Fatal(err)
 	}
-	prlimit := procs.Need(t, "prlimit", "util-linux")
+	prlimit := testkit.Need(t, "prlimit", "util-linux")
 	p := startUnder(t, lab, []string{prlimit, "--nofile=700:700"}, "front", "proxy", "--backend="+app.Addr)
 	rotation(t, p.Admin, app.Addr, true)
 	var conns []net.Conn

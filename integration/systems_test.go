@@ -14,8 +14,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"pingd/integration/procs"
 )
 
 // program is a package as "go list -json" describes it.
@@ -42,7 +40,6 @@ func (c compiled) Import(path string) (*types.Package, error) {
 // Users of other systems can build pingd: every package and its tests are type-checked for
 // them; .ci/release really builds the released systems.
 func TestOtherSystemsCompile(t *testing.T) {
-	procs.Long(t)
 	t.Parallel()
 	for _, system := range []string{"darwin/arm64", "linux/arm64"} {
 		t.Run(strings.ReplaceAll(system, "/", "-"), func(t *testing.T) {

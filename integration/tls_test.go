@@ -16,13 +16,14 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // certificates runs the commands of docs/security.md in a new directory and returns it.
 func certificates(t *testing.T) string {
 	t.Helper()
-	procs.Need(t, "openssl", "openssl")
+	testkit.Need(t, "openssl", "openssl")
 	text, err := os.ReadFile("../docs/security.md")
 	if err != nil {
 		t.Fatal(err)

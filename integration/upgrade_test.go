@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
 	"pingd/kv/spec"
 )
 
@@ -45,7 +45,6 @@ func olderBinary(commit string) func() (string, error) {
 // test is skipped, in the checks too: a clone without history is no fault of the program.
 func older(t *testing.T, commit string) string {
 	t.Helper()
-	procs.Long(t)
 	old, err := olderBinaries[commit]()
 	if errors.Is(err, procs.ErrNoCommit) {
 		t.Skipf("the upgrade from the released version is NOT tested: %v\nhint: git fetch --unshallow", err)

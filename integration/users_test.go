@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // An application has a user of its own on every store, from the moment of its creation on, after

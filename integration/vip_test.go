@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // A virtual address follows the machines that can serve, and is at one of them only.

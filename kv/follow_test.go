@@ -16,7 +16,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 // redisServer starts a real Redis with more settings.
@@ -29,7 +29,7 @@ func redisServer(t *testing.T, settings ...string) *redis.Client {
 		}
 		t.Skip("install the Debian package redis-server")
 	}
-	addr := procs.Addr(t)
+	addr := testkit.Addr(t)
 	host, port, _ := net.SplitHostPort(addr)
 	cmd := exec.Command(path, append([]string{"--bind", host, "--port", port, "--save", "", "--repl-diskless-sync-delay", "0", "--dir", t.TempDir()}, settings...)...)
 	if err := cmd.Start(); err != nil {

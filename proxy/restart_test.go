@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 // restartable is a server that can stop and start again at its address.
@@ -36,7 +36,7 @@ func (r *restartable) start() {
 func (r *restartable) stop() { _, _ = r.ln.Close(), r.srv.Close() }
 
 func newRestartable(t *testing.T) *restartable {
-	r := &restartable{t: t, addr: procs.Addr(t)}
+	r := &restartable{t: t, addr: testkit.Addr(t)}
 	r.start()
 	return r
 }

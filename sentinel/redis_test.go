@@ -14,7 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 // program returns the path of a program of the named Debian package.
@@ -39,7 +39,7 @@ func missing(t *testing.T, what, pkg string) {
 func startRedis(t *testing.T, config string, args ...string) string {
 	t.Helper()
 	path := program(t, "redis-server", "redis-server")
-	addr := procs.Addr(t)
+	addr := testkit.Addr(t)
 	host, port, _ := net.SplitHostPort(addr)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "redis.conf")

@@ -17,7 +17,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"go.uber.org/goleak"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 // leakChecked runs the tests and then reports goroutines that still run.
@@ -46,7 +46,7 @@ func TestScripts(t *testing.T) {
 		Dir:           "testdata",
 		UpdateScripts: os.Getenv("PINGD_TEST_UPDATE") != "",
 		Setup: func(env *testscript.Env) error {
-			first := procs.Ports(t, 6)
+			first := testkit.Ports(t, 6)
 			for i := range 6 {
 				env.Setenv(fmt.Sprintf("PORT%d", i+1), strconv.Itoa(first+i))
 			}

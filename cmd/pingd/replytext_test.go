@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"pingd/cmd/pingd/config"
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 // commandsForCLI are read by redis-cli and by pingd redis-cli.
@@ -44,7 +44,7 @@ func TestRedisCLI(t *testing.T) {
 		}
 		t.Skip("install the Debian package redis-server")
 	}
-	port := strconv.Itoa(procs.Ports(t, 1))
+	port := strconv.Itoa(testkit.Ports(t, 1))
 	redis := exec.CommandContext(t.Context(), server, "--port", port, "--save", "", "--dir", t.TempDir())
 	if err := redis.Start(); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	libraries "pingd/integration/clients"
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // clientsCommand compares what client libraries see of a fail-over.

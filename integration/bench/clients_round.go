@@ -8,7 +8,7 @@ import (
 	"time"
 
 	libraries "pingd/integration/clients"
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // Times of a round: enough increments before the fault to have one under way, and

@@ -7,9 +7,10 @@ import (
 	"time"
 
 	libraries "pingd/integration/clients"
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // clientsSystem is one of the two compared systems.
@@ -103,7 +104,7 @@ func (s *clientsSystem) inject(ctx context.Context, fault string) (*procs.Proces
 	}
 	// Sentinel refuses as long as it considers an earlier fail-over unfinished.
 	return leader, within(ctx, clientsWholeWithin, func(ctx context.Context) error {
-		return procs.Poll(ctx, func(ctx context.Context) error {
+		return testkit.Poll(ctx, func(ctx context.Context) error {
 			_, err := respclient.Ask(ctx, s.target.Sentinels[0], "SENTINEL", "FAILOVER", s.target.Master)
 			return err
 		})
@@ -113,7 +114,7 @@ func (s *clientsSystem) inject(ctx context.Context, fault string) (*procs.Proces
 // value reads a counter from the present leader.
 func (s *clientsSystem) value(ctx context.Context, key string) (value int64, err error) {
 	err = within(ctx, clientsReadWithin, func(ctx context.Context) error {
-		return procs.Poll(ctx, func(ctx context.Context) error {
+		return testkit.Poll(ctx, func(ctx context.Context) error {
 			addr, _, err := s.leader(ctx)
 			if err != nil {
 				return err

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	libraries "pingd/integration/clients"
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // at makes acknowledgements of alternating milliseconds and numbers.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pingd/integration/loadgen"
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // commandsCommand compares what the commands of each group cost.

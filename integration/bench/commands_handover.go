@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit/respclient"
 )
 
 // handOvers is a round in which the clients of each pair hand one element to and fro: one waits for it

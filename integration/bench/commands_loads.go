@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/respclient"
 )
 
 // commandLoad is what the clients of a round do, each with a key of its own. In its commands KEY
@@ -93,7 +93,7 @@ func (l commandLoad) expand(templates []string, client int) (commands [][]string
 func (l commandLoad) prepare(ctx context.Context, addr string, clients int) error {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
-	return procs.Poll(ctx, func(ctx context.Context) error {
+	return testkit.Poll(ctx, func(ctx context.Context) error {
 		conn, err := respclient.Dial(ctx, addr)
 		if err != nil {
 			return fmt.Errorf("connect: %w", err)

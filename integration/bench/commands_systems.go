@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"pingd/integration/loadgen"
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // commandSystem is one running pingd or Redis.

@@ -13,14 +13,14 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/respclient"
 )
 
 // Every load runs on pingd and on Redis with replicas: an error reply would end it.
 func TestCommands(t *testing.T) {
 	t.Parallel()
-	procs.Need(t, "redis-server", "redis-server")
+	testkit.Need(t, "redis-server", "redis-server")
 	var out, errs bytes.Buffer
 	args := []string{"--json", "commands", "--nodes=2", "--shapes=2", "--rounds=1", "--round=5ms"}
 	if code := run(t.Context(), args, &out, &errs); code != 0 {

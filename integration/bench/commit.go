@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // commitCommand counts what one write costs.

@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // diskCalls counts what a process did to its disk.
@@ -45,7 +45,7 @@ func traceDisk(ctx context.Context, dir string, pid int) (*tracer, error) {
 	if err := t.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start strace: %w", err)
 	}
-	if err := procs.Poll(ctx, func(context.Context) error { return traced(pid) }); err != nil {
+	if err := testkit.Poll(ctx, func(context.Context) error { return traced(pid) }); err != nil {
 		_, endErr := t.end()
 		return nil, errors.Join(err, endErr)
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // conformanceCommand checks the demands of the RFCs on every proxy.

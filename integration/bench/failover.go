@@ -10,7 +10,7 @@ import (
 
 	"pingd/integration/loadgen"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // failoverCommand measures how long writes fail when the leader is lost.

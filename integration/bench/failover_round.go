@@ -7,9 +7,10 @@ import (
 	"time"
 
 	"pingd/integration/loadgen"
+	"pingd/integration/testkit"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
 )
 
 // failoverOutcome is the result of one fault.
@@ -132,7 +133,7 @@ func readValue(ctx context.Context, g leaderGroup) (int64, error) {
 	var last string
 	ctx, cancel := context.WithTimeout(ctx, failoverReadWithin)
 	defer cancel()
-	err := procs.Poll(ctx, func(ctx context.Context) error {
+	err := testkit.Poll(ctx, func(ctx context.Context) error {
 		addr, err := g.locate(ctx, last)
 		if err != nil {
 			return err

@@ -22,8 +22,8 @@ import (
 	"sync"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
 )
 
 // growthCommand measures what pingd costs at ten and a hundred times the usual size.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"pingd/integration/loadgen"
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // idleCommand compares what idle systems cost.

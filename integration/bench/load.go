@@ -10,7 +10,7 @@ import (
 
 	"pingd/integration/loadgen"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // loadCommand makes visits, against URLs or a cluster of its own, with faults.

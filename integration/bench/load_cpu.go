@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // loadRole stands for this process, which generates the load.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"pingd/integration/loadgen"
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // loadFault is something done to a process under load.

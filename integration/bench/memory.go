@@ -7,9 +7,10 @@ import (
 	"strconv"
 	"strings"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // memoryCommand compares how much memory a key takes.
@@ -171,7 +172,7 @@ func (s memoryShape) write(key int) []string {
 func (s memoryShape) accepted(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
-	return procs.Poll(ctx, func(ctx context.Context) error {
+	return testkit.Poll(ctx, func(ctx context.Context) error {
 		_, err := respclient.Ask(ctx, addr, s.write(0)...)
 		return err
 	})

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // monitorCommand compares what monitoring this machine costs.

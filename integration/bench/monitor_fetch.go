@@ -16,7 +16,7 @@ import (
 
 	"pingd/integration/loadgen"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // awaitData waits for a monitor's first answer and its first data, counted from

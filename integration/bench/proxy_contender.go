@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // contenders are the compared proxies in the order of the table.

@@ -6,8 +6,8 @@ import (
 	"net"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // idle opens connections, sends one request on each, keeps them open, and divides the

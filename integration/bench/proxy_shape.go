@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // proxyShape is one way to load a proxy: a kind, and how many clients.

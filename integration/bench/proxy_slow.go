@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"pingd/integration/loadgen"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // quickClients is the number of clients that are measured beside the slow ones.

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"os"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // Flags are the flags of every subcommand.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // startWithin bounds the start of any system; a healthy one takes less than a tenth.

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 func made(dir string) *session {

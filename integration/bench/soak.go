@@ -11,7 +11,7 @@ import (
 
 	"pingd/integration/loadgen"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // soakCommand runs a cluster for a long time under load and faults, and reports whether

@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"pingd/integration/loadgen"
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // resourceUse is what all processes together use at one time.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"pingd/integration/loadgen"
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // visitTimeout is how long a visitor waits.

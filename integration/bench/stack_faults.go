@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"pingd/integration/loadgen"
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // Times of the faults.
@@ -112,7 +113,7 @@ func (s *stack) Do(ctx context.Context, fault string, rec *loadgen.Recorder, f *
 // another waits until a process other than target leads.
 func (s *stack) another(ctx context.Context, target *procs.Process) error {
 	return within(ctx, recoverWithin, func(ctx context.Context) error {
-		return procs.Poll(ctx, func(ctx context.Context) error {
+		return testkit.Poll(ctx, func(ctx context.Context) error {
 			now, err := s.leader(ctx)
 			if err == nil && now == target {
 				err = fmt.Errorf("%s still leads", target.Name())
@@ -136,7 +137,7 @@ func (s *stack) add(ctx context.Context, f *stackFault) error {
 		if err != nil {
 			return err
 		}
-		if err := procs.Poll(ctx, answered); err != nil {
+		if err := testkit.Poll(ctx, answered); err != nil {
 			return err
 		}
 		f.Joined = time.Since(registered).Seconds()

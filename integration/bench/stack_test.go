@@ -12,7 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // counting is a stack that consists of a counter in this process. If loses is set it
@@ -117,7 +118,7 @@ func TestAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		if err := errors.Join(procs.Poll(ctx, stands(parts[run], false)), procs.Poll(ctx, stands(parts[1-run], true))); err != nil {
+		if err := errors.Join(testkit.Poll(ctx, stands(parts[run], false)), testkit.Poll(ctx, stands(parts[1-run], true))); err != nil {
 			t.Errorf("%s alone: %v", all[run].Name, err)
 		}
 		cancel()

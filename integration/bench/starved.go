@@ -12,8 +12,9 @@ import (
 	"time"
 
 	"pingd/integration/loadgen"
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // starvedCommand measures how soon a lost leader is replaced, and then counts elections that
@@ -162,7 +163,7 @@ func termsOf(ctx context.Context, groups []starvedGroup) ([]uint64, error) {
 	list := make([]uint64, len(groups))
 	for i, g := range groups {
 		for _, term := range g.terms {
-			if err := procs.Poll(ctx, func(ctx context.Context) error {
+			if err := testkit.Poll(ctx, func(ctx context.Context) error {
 				n, err := term(ctx)
 				list[i] = max(list[i], n)
 				return err

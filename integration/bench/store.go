@@ -10,7 +10,7 @@ import (
 
 	"pingd/integration/loadgen"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // storeCommand compares how many writes per second the systems commit.

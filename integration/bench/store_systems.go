@@ -13,8 +13,8 @@ import (
 
 	"pingd/integration/loadgen"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // storeSystems are the systems that store compares, in the order of the table.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // tutorialCommand compares pingd with the stack of separate programs that it replaces.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
 )
 
 // start starts the selected stacks. stop ends the tutorial's watch on etcd; it is never

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"pingd/integration/loadgen"
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // vipCommand measures how a virtual address moves.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // vipGroup is three machines that share an address.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // watchVIP watches an IPv4 address from a network namespace until ctx ends.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // Applications whose libraries keep queues, locks and limits in Redis, with their own Lua
@@ -77,7 +77,6 @@ func applicationTime(t *testing.T) context.Context {
 func golang(name string) func(*testing.T) *exec.Cmd {
 	return func(t *testing.T) *exec.Cmd {
 		t.Helper()
-		procs.Long(t)
 		path, err := procs.Build(applicationTime(t), t.TempDir(), "integration/clients/apps/golang/"+name)
 		if err != nil {
 			t.Fatal(err)

@@ -13,8 +13,8 @@ import (
 	"go.uber.org/goleak"
 
 	"pingd/integration/loadgen"
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
 )
 
 // built is the directory of the pingd that is built once for all tests.
@@ -44,11 +44,10 @@ func within(t *testing.T) context.Context {
 	return ctx
 }
 
-// find prepares a library. If it is missing the test ends as with procs.Need.
+// find prepares a library. If it is missing the test ends as with testkit.Need.
 func find(t *testing.T, dir, name string) *Library {
 	t.Helper()
 	if name == "rueidis" {
-		procs.Long(t)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), npmWait) // the first time needs a download
 	defer cancel()

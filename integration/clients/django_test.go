@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // django returns a command that runs the Django example. Without Django the test ends as with
-// procs.Need.
+// testkit.Need.
 func django(t *testing.T, words ...string) *exec.Cmd {
 	t.Helper()
 	if out, err := exec.CommandContext(within(t), DebianPython, "-c", "import django, django_redis").CombinedOutput(); err != nil {

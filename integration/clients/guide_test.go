@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // flat removes indentation and line ends.

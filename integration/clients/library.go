@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit/procs"
 )
 
 // Library is a client library with a program that uses it.

@@ -10,8 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
 )
 
 // talk is a connection of a library that is not installed: the test sends what the library's
@@ -185,7 +186,7 @@ func replay(t *testing.T, cluster *procs.Cluster, to Target) {
 // appear to be down for a moment.
 func until(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	err := procs.Poll(within(t), func(context.Context) error {
+	err := testkit.Poll(within(t), func(context.Context) error {
 		if ok() {
 			return nil
 		}

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit/respclient"
 )
 
 // Round is one round of commands to a server that speaks the Redis protocol, each client on a

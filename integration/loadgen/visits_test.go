@@ -13,9 +13,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"pingd/integration/procs"
-	"pingd/integration/procs/respclient"
-	"pingd/integration/procs/thirdparty"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
+	"pingd/integration/testkit/thirdparty"
 )
 
 func TestMain(m *testing.M) {
@@ -143,7 +144,7 @@ func TestVisitOnceIsBounded(t *testing.T) {
 
 func TestKindDropsAddresses(t *testing.T) {
 	refused := func() error {
-		_, err := respclient.Dial(t.Context(), procs.Addr(t))
+		_, err := respclient.Dial(t.Context(), testkit.Addr(t))
 		return fmt.Errorf("connect: %w", err)
 	}
 	if a, b := kind(refused()), kind(refused()); a != b || !strings.Contains(a, "refused") {
@@ -184,7 +185,7 @@ func TestAckedSince(t *testing.T) {
 
 // TestRedis runs rounds and a writer against a real Redis.
 func TestRedis(t *testing.T) {
-	procs.Need(t, "redis-server", "redis-server")
+	testkit.Need(t, "redis-server", "redis-server")
 	lab := procs.ForTest(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()

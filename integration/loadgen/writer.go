@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"pingd/integration/procs/respclient"
+	"pingd/integration/testkit/respclient"
 )
 
 // Writer is one client that increments one key, like an application that knows several

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 func TestNewChecksAddresses(t *testing.T) {
@@ -84,7 +84,7 @@ func TestSecondNodeIsTried(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			addr := procs.Addr(t)
+			addr := testkit.Addr(t)
 			if tc.first != "" {
 				addr = startFake(t, replying(tc.first)).addr
 			}
@@ -247,7 +247,7 @@ func TestErrorAtTheDeadline(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			addr := procs.Addr(t)
+			addr := testkit.Addr(t)
 			if tc.reply != "" {
 				addr = startFake(t, replying(tc.reply)).addr
 			}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 // hold starts a Lease and returns a function that ends it and returns its error.
@@ -104,7 +104,7 @@ func TestLeaseWithoutStore(t *testing.T) {
 }
 
 func TestLeaseWithCancelledContext(t *testing.T) {
-	c := connect(t, procs.Addr(t))
+	c := connect(t, testkit.Addr(t))
 	stop := hold(t, c, "k", "v", time.Second)
 	if err := stop(); err != nil {
 		t.Errorf("Lease: %v", err)

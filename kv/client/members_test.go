@@ -13,7 +13,7 @@ import (
 
 	"github.com/gomodule/redigo/redis"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 func TestOrder(t *testing.T) {
@@ -215,11 +215,11 @@ func TestPingdSubcommands(t *testing.T) {
 
 func TestPeers(t *testing.T) {
 	a := pingdNode(t, func() []Member { return nil })
-	got, err := Peers(within(t, 5*time.Second), Config{Addrs: []string{procs.Addr(t), a.addr}})
+	got, err := Peers(within(t, 5*time.Second), Config{Addrs: []string{testkit.Addr(t), a.addr}})
 	if err != nil || len(got) != 1 || string(got[0]) != `{"name":"a"}` {
 		t.Errorf("%s %v", got, err)
 	}
-	if _, err := Peers(within(t, 5*time.Second), Config{Addrs: []string{procs.Addr(t)}}); err == nil {
+	if _, err := Peers(within(t, 5*time.Second), Config{Addrs: []string{testkit.Addr(t)}}); err == nil {
 		t.Error("no error without a listener")
 	}
 	if _, err := Peers(within(t, 5*time.Second), Config{}); err == nil {
@@ -229,7 +229,7 @@ func TestPeers(t *testing.T) {
 
 // A host name is resolved to all its addresses.
 func TestNamesAreResolved(t *testing.T) {
-	_, port, _ := net.SplitHostPort(procs.Addr(t))
+	_, port, _ := net.SplitHostPort(testkit.Addr(t))
 	server := startRedisAt(t, redisPath(t), "127.0.0.1:"+port)
 	c := connect(t, net.JoinHostPort("localhost", port))
 	must(t, c, "SET", "k", "v")

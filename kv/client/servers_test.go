@@ -18,7 +18,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -34,7 +34,7 @@ type redisServer struct {
 // startRedis starts a redis-server with keyspace events on a free port.
 func startRedis(t *testing.T, args ...string) *redisServer {
 	t.Helper()
-	return startRedisAt(t, redisPath(t), procs.Addr(t), args...)
+	return startRedisAt(t, redisPath(t), testkit.Addr(t), args...)
 }
 
 func redisPath(t *testing.T) string {

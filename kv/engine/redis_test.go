@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 	"pingd/kv/engine/value"
 	"pingd/kv/resp"
 )
@@ -41,7 +41,7 @@ func startRedis(t *testing.T) *redis {
 // startServer starts a Redis or Valkey on a free port.
 func startServer(t *testing.T, bin string) *redis {
 	t.Helper()
-	addr := procs.Addr(t)
+	addr := testkit.Addr(t)
 	host, port, _ := net.SplitHostPort(addr)
 	cmd := exec.Command(bin, "--bind", host, "--port", port, "--save", "", "--enable-debug-command", "yes", "--dir", t.TempDir())
 	if err := cmd.Start(); err != nil {
@@ -290,7 +290,7 @@ func comparable(words []string, reply string) string {
 	return reply
 }
 
-var commandsCount = flag.Int("commands.count", procs.Cases(10_000), "how many random commands of each group TestLikeRedis compares; 30000 after changes of many commands")
+var commandsCount = flag.Int("commands.count", testkit.Cases(5000, 10_000), "how many random commands of each group TestLikeRedis compares; 30000 after changes of many commands")
 
 // TestLikeRedis compares the replies to random commands with those of a real server.
 func TestLikeRedis(t *testing.T) {

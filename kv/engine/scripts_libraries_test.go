@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 var (
-	scriptsCount = flag.Int("scripts.count", procs.Cases(300), "how many random scripts TestScriptLibrariesLikeRedis compares")
+	scriptsCount = flag.Int("scripts.count", testkit.Cases(150, 300), "how many random scripts TestScriptLibrariesLikeRedis compares")
 	scriptsSeed  = flag.Int64("scripts.seed", 1, "the seed of the first of them; each has its own, one more than the last")
 )
 

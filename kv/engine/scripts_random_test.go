@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 	"pingd/kv/spec"
 )
 
@@ -107,7 +107,7 @@ func TestRandomScriptsLikeRedis(t *testing.T) {
 	server, e := startRedis(t), New(Options{})
 	p := programs{generator{rand.New(rand.NewSource(1))}}
 	failed := 0
-	for i := range procs.Cases(2000) {
+	for i := range testkit.Cases(1000, 2000) {
 		head := `local function S(v) local k = type(v) if k == 'table' or k == 'function' then return k end return tostring(v) end
 local function f(x, y) return y, x end local a, b, c, t, r = 1, 'two', {3}, {4, 5, 6, x = 7}, {}
 `

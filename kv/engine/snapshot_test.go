@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 	"pingd/kv/spec"
 )
 
@@ -144,7 +144,7 @@ func (w *slowWriter) Write(p []byte) (int, error) {
 // flush, swap, rename and expiry.
 func TestSnapshotStep(t *testing.T) {
 	muchWork(t)
-	for seed := range int64(procs.Cases(20)) {
+	for seed := range int64(testkit.Cases(10, 20)) {
 		g := generator{rand.New(rand.NewSource(seed))}
 		e := New(Options{})
 		for i := range 20000 {

@@ -19,7 +19,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"go.uber.org/goleak"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/logstore"
@@ -73,7 +73,7 @@ func newCluster(t testing.TB, n int, tune func(*Config)) *cluster {
 
 // add adds a node that is down.
 func (c *cluster) add(name string) *node {
-	nd := &node{c: c, name: name, addr: procs.Addr(c.t)}
+	nd := &node{c: c, name: name, addr: testkit.Addr(c.t)}
 	c.net.name(nd.addr, name)
 	c.nodes = append(c.nodes, nd)
 	return nd

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 	"pingd/kv/replica/logstore"
 	"pingd/kv/replica/membership"
 )
@@ -47,7 +47,7 @@ func forgetLives(t *testing.T, dir string) {
 
 // startCopy starts a copy of the directory of a node at another address.
 func (nd *node) startCopy(dir string) *node {
-	twin := &node{c: nd.c, name: nd.name, addr: procs.Addr(nd.c.t), cfg: func(cfg *Config) {
+	twin := &node{c: nd.c, name: nd.name, addr: testkit.Addr(nd.c.t), cfg: func(cfg *Config) {
 		cfg.Dir, cfg.Dial = dir, nd.c.net.dialer(nd.name+"-copy")
 	}}
 	nd.c.t.Cleanup(func() { _ = twin.shut() })
@@ -140,7 +140,7 @@ func TestAllDirectoriesAreCopied(t *testing.T) {
 		}
 		copyDir(t, from, dir)
 		nd.cfg = func(cfg *Config) { cfg.Dir = dir }
-		nd.move(procs.Addr(t))
+		nd.move(testkit.Addr(t))
 	}
 	for _, nd := range c.nodes {
 		nd.start()

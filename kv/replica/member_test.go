@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica/membership"
 	"pingd/kv/replica/transport"
@@ -304,7 +304,7 @@ func TestAllNodesChangeTheirAddresses(t *testing.T) {
 	}
 	t.Parallel()
 	for name, where := range map[string]func(c *cluster, i int) string{
-		"to new addresses": func(c *cluster, i int) string { return procs.Addr(t) },
+		"to new addresses": func(c *cluster, i int) string { return testkit.Addr(t) },
 		"rotated":          func(c *cluster, i int) string { return c.nodes[(i+1)%3].addr },
 		"two swapped":      func(c *cluster, i int) string { return c.nodes[[]int{1, 0, 2}[i]].addr },
 	} {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 	"pingd/kv/resp"
 )
 
@@ -470,7 +470,7 @@ var unlikeRedis = map[string]string{
 func startRedis(t *testing.T) (addr string) {
 	t.Helper()
 	server := program(t, "redis-server", "redis-server")
-	addr = procs.Addr(t)
+	addr = testkit.Addr(t)
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 	"pingd/monitor/alert"
 )
 
@@ -107,7 +107,7 @@ func TestHeartbeat(t *testing.T) {
 		t.Errorf("refused: %v", err)
 	}
 	srv.Close()
-	for _, address := range []string{"http://" + procs.Addr(t) + "/KEY", "http://[/KEY"} {
+	for _, address := range []string{"http://" + testkit.Addr(t) + "/KEY", "http://[/KEY"} {
 		if err := Heartbeat(t.Context(), address); err == nil || strings.Contains(err.Error(), "KEY") || errors.Is(err, ErrRefused) {
 			t.Errorf("%s: %v", address, err)
 		}

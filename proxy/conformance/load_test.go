@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 	"pingd/proxy/exchange"
 	"pingd/proxy/health"
 	"pingd/proxy/upstream"
@@ -63,7 +63,7 @@ func load(e *env, clients int) (stop func() (total, failed int64)) {
 
 // killable starts a backend. kill resets all its connections and closes its port.
 func killable(t *testing.T) (addr string, kill func()) {
-	ln, err := net.Listen("tcp", procs.Addr(t))
+	ln, err := net.Listen("tcp", testkit.Addr(t))
 	if err != nil {
 		t.Fatal(err)
 	}

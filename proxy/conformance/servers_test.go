@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 	"pingd/proxy/eventloop"
 	"pingd/proxy/exchange"
 	"pingd/proxy/health"
@@ -180,7 +180,7 @@ func testStaleConnection(t *testing.T, k engine) {
 func TestNoBackend(t *testing.T) { both(t, testNoBackend) }
 
 func testNoBackend(t *testing.T, k engine) {
-	for _, values := range [][]string{nil, {procs.Addr(t)}} {
+	for _, values := range [][]string{nil, {testkit.Addr(t)}} {
 		e := k.start(t, nil, values...)
 		until(t, "the first check", func() bool { return len(values) == 0 || e.set.Servers()[0].View().Check != "" })
 		p := e.dial()

@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 // TestMain is also the program that the tests run: its first argument says what it does.
@@ -107,7 +107,7 @@ func started(t *testing.T, copies int, args ...string) (a *Application, p *proxi
 	var err error
 	a, err = New(Config{
 		Programs: []Program{{Name: "app", Args: append([]string{os.Args[0], "program"}, args...), Copies: copies, Serves: true}},
-		Name:     "h1", Host: "127.0.0.1", Port: procs.Ports(t, 10), Register: p.register, StartTime: time.Minute, StopTime: time.Second,
+		Name:     "h1", Host: "127.0.0.1", Port: testkit.Ports(t, 10), Register: p.register, StartTime: time.Minute, StopTime: time.Second,
 		Notice: 50 * time.Millisecond, Stdout: out, Stderr: out, Log: slog.New(slog.NewTextHandler(out, nil)),
 	})
 	if err != nil {
@@ -234,7 +234,7 @@ func TestProgramsThatDoNotBehave(t *testing.T) {
 	})
 	t.Run("has a port of its own", func(t *testing.T) {
 		t.Parallel()
-		own := procs.Addr(t)
+		own := testkit.Addr(t)
 		a, p, out, _ := started(t, 1, "fixed", own)
 		if _, known := connections(1); !known {
 			t.Skip("only Linux tells it")
@@ -274,7 +274,7 @@ func TestSilentProgram(t *testing.T) {
 
 // TestLoopbackOnly: a program that proxies cannot reach is told from one that is slow to answer.
 func TestLoopbackOnly(t *testing.T) {
-	ln, err := net.Listen("tcp", procs.Addr(t))
+	ln, err := net.Listen("tcp", testkit.Addr(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"pingd/cmd/pingd/admin"
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 	"pingd/monitor"
 	"pingd/monitor/alert"
 	"pingd/monitor/api"
@@ -256,7 +256,7 @@ func TestRefusals(t *testing.T) {
 	}
 	c.HTTP.CloseIdleConnections()
 	srv.Close()
-	c.Base = "http://" + procs.Addr(t)
+	c.Base = "http://" + testkit.Addr(t)
 	if err := Follow(t.Context(), c, nil); err == nil || !strings.Contains(err.Error(), "hint: --admin-addr=") {
 		t.Errorf("without a monitor: %v", err)
 	}

@@ -11,7 +11,8 @@ import (
 	"testing"
 
 	"pingd/cmd/pingd/translate"
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // comparedSites have PORT for the port, DIR for a directory with files and ONE for a server.
@@ -103,7 +104,7 @@ func TestLikeCaddy(t *testing.T) {
 		}
 		write(t, filepath.Join(www, name), text)
 	}
-	first, one := procs.Ports(t, 3), echo(t, "one")
+	first, one := testkit.Ports(t, 3), echo(t, "one")
 	text := func(port int) string {
 		return strings.NewReplacer("PORT", fmt.Sprint(port), "DIR", www, "ONE", one).Replace(comparedSites)
 	}

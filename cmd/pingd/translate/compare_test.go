@@ -9,7 +9,8 @@ import (
 	"testing"
 
 	"pingd/cmd/pingd/translate"
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // compared is a program whose answers pingd must give with the settings that its configuration becomes.
@@ -31,7 +32,7 @@ func (c compared) test(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first := procs.Ports(t, 3)
+	first := testkit.Ports(t, 3)
 	port := func(i int) string { return fmt.Sprint(first + i) }
 	one, two := echo(t, "one"), echo(t, "two")
 	file := filepath.Join(dir, "original.conf")

@@ -14,7 +14,8 @@ import (
 	"testing"
 
 	"pingd/cmd/pingd/translate"
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
 )
 
 // comparedRouters have %[1]s for the port without TLS, %[2]s for that with, %[3]s to %[5]s for servers and %[6]s for a file of users.
@@ -194,7 +195,7 @@ func TestLikeTraefik(t *testing.T) {
 	}
 	users := filepath.Join(dir, "users") // anna:secret
 	write(t, users, "anna:$2a$04$fv2U3CKL6XYKedc6uxSw2O87GV2uN1vqJCbv0wyXcTqOLqTRP0WeS\n")
-	first := procs.Ports(t, 6)
+	first := testkit.Ports(t, 6)
 	port := func(i int) string { return fmt.Sprint(first + i) }
 	one, two, three := echo(t, "one"), echo(t, "two"), echo(t, "three")
 	texts := []string{

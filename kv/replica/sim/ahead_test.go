@@ -57,17 +57,16 @@ func (w *world) roles() (leader, a, b *node) {
 
 // isolated cuts these nodes off from every other one, and no more.
 func (w *world) isolated(list ...*node) {
-	w.net.set(func() {
-		clear(w.net.cuts)
-		for _, n := range list {
-			w.trace("%s is cut off", n.name)
-			for _, o := range w.nodes {
-				if o != n {
-					w.net.cuts[[2]string{n.name, o.name}], w.net.cuts[[2]string{o.name, n.name}] = true, true
-				}
+	var cuts [][2]string
+	for _, n := range list {
+		w.trace("%s is cut off", n.name)
+		for _, o := range w.nodes {
+			if o != n {
+				cuts = append(cuts, [2]string{n.name, o.name}, [2]string{o.name, n.name})
 			}
 		}
-	})
+	}
+	w.net.CutOnly(cuts...)
 }
 
 // restart cuts the power of n and starts it again. After that it reaches only other.

@@ -34,19 +34,21 @@ func asleep(t *testing.T, seed uint64, d time.Duration, who func(leader int, nod
 			return
 		}
 		before = w.nodes[leader].proc.r.Status().Term
-		w.net.set(func() {
-			for i, n := range w.nodes {
-				w.net.frozen[n.name] = who(leader, i)
+		awake := -1
+		for i, n := range w.nodes {
+			if who(leader, i) {
+				w.net.Freeze(n.name)
+			} else if awake < 0 {
+				awake = i
 			}
-		})
+		}
 		began := time.Now()
-		awake := slices.IndexFunc(w.nodes, func(n *node) bool { return !w.net.frozen[n.name] })
 		for awake >= 0 && time.Since(began) < d && w.serves(w.nodes[awake]) != "" {
 			pass(time.Millisecond)
 		}
 		gap = time.Since(began)
 		pass(d - gap)
-		w.net.set(func() { clear(w.net.frozen) })
+		w.net.ThawAll()
 		pass(time.Second)
 		for _, n := range w.nodes {
 			after = max(after, n.proc.r.Status().Term)

@@ -25,13 +25,11 @@ func endWinner(w *world) {
 	pass(time.Second)
 	leader := w.leaderWithin(time.Second)
 	loser := w.nodes[(slices.Index(w.nodes, leader)+1)%5]
-	w.net.set(func() { // only the leader hears that the loser stands for election
-		for _, n := range w.nodes {
-			if n != leader && n != loser {
-				w.net.cuts[[2]string{n.name, loser.name}], w.net.cuts[[2]string{loser.name, n.name}] = true, true
-			}
+	for _, n := range w.nodes { // only the leader hears that the loser stands for election
+		if n != leader && n != loser {
+			w.net.Partition(n.name, loser.name)
 		}
-	})
+	}
 	end := func(n *node) {
 		w.do(func() {
 			w.down[n] = time.Now().Add(time.Minute)

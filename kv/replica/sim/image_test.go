@@ -74,10 +74,7 @@ func restoreImageWithoutMember(w *world) {
 		old.proc.end("an old image of its disk is restored", true, true)
 		old.disk.restore(before)
 	})
-	w.net.set(func() {
-		clear(w.net.cuts)
-		w.net.cuts[[2]string{lacks.name, joins.name}], w.net.cuts[[2]string{joins.name, lacks.name}] = true, true
-	})
+	w.net.CutOnly([2]string{lacks.name, joins.name}, [2]string{joins.name, lacks.name})
 	pass(2 * time.Second)
 	w.isolated()
 }
@@ -93,7 +90,7 @@ func restoreImageOfFormerTerm(w *world) {
 	before := old.disk.image()
 	w.send(former)
 	pass(time.Second) // the others have seen how far it is
-	w.net.set(func() { w.net.frozen[former.name] = true })
+	w.net.Freeze(former.name)
 	for !w.process(old).r.IsLeader() && !w.process(other).r.IsLeader() {
 		pass(time.Millisecond)
 	}
@@ -107,7 +104,7 @@ func restoreImageOfFormerTerm(w *world) {
 	for w.process(old) == nil {
 		pass(time.Millisecond)
 	}
-	w.net.set(func() { clear(w.net.frozen) })
+	w.net.ThawAll()
 	for range 50 {
 		w.procs.Go(func() { w.once(w.process(former), "GET", "f") })
 		pass(10 * time.Millisecond)

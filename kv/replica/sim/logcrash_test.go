@@ -9,14 +9,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 	"pingd/kv/replica/logstore"
 )
 
 // TestLogAfterPowerCuts: whatever the write in which the power fails, the write-ahead log opens again, has
 // every entry that it confirmed, and takes new ones.
 func TestLogAfterPowerCuts(t *testing.T) {
-	for seed := uint64(600); seed < 600+uint64(procs.Cases(400)); seed++ {
+	for seed := uint64(600); seed < 600+uint64(testkit.Cases(200, 400)); seed++ {
 		if err := cutLog(stream(seed, "log", 0)); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}

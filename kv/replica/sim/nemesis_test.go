@@ -135,17 +135,13 @@ func partition(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 // cut cuts connections between pairs of nodes and returns a function that restores
 // them.
 func (w *world) cut(pairs [][2]string) func() {
-	w.net.set(func() {
-		for _, p := range pairs {
-			w.net.cuts[p] = true
-		}
-	})
+	for _, p := range pairs {
+		w.net.Cut(p[0], p[1])
+	}
 	return func() {
-		w.net.set(func() {
-			for _, p := range pairs {
-				delete(w.net.cuts, p)
-			}
-		})
+		for _, p := range pairs {
+			w.net.Heal(p[0], p[1])
+		}
 	}
 }
 
@@ -184,13 +180,17 @@ func oneWay(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 
 func reset(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	a, b := w.victim(rng), pick(rng, w.nodes...)
-	return nil, fmt.Sprintf("%d between %s and %s", w.net.reset(a.name, b.name, rng.IntN(2) == 0), a.name, b.name)
+	reset := w.net.ResetSome
+	if rng.IntN(2) == 0 {
+		reset = w.net.Reset
+	}
+	return nil, fmt.Sprintf("%d between %s and %s", reset(a.name, b.name), a.name, b.name)
 }
 
 func slowNetwork(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	base, jitter := pick[time.Duration](rng, 0, 20, 60)*time.Millisecond, pick[time.Duration](rng, 10, 100, 400)*time.Millisecond
-	w.net.set(func() { w.net.base, w.net.jitter = base, jitter })
-	return func() { w.net.set(func() { w.net.base, w.net.jitter = w.plan.base, w.plan.jitter }) }, fmt.Sprintf("%s+%s", base, jitter)
+	w.net.SetLatency(base, jitter)
+	return func() { w.net.SetLatency(w.plan.base, w.plan.jitter) }, fmt.Sprintf("%s+%s", base, jitter)
 }
 
 // downFor keeps a node down for a random time.
@@ -243,14 +243,15 @@ func freeze(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 	over := false // it may end before the disk has blocked a write
 	spawn(func() {
 		pass(2 * time.Millisecond)
-		w.net.set(func() {
+		w.reconfigure(func() {
 			if !over {
-				w.net.frozen[v.name] = true
+				w.net.Freeze(v.name)
 			}
 		})
 	})
 	return func() {
-		w.net.set(func() { over = true; delete(w.net.frozen, v.name) })
+		w.reconfigure(func() { over = true })
+		w.net.Thaw(v.name)
 		v.disk.thaw()
 		if p := v.proc; p != nil {
 			for i := range 2 * keysOfKind {
@@ -378,7 +379,7 @@ func wipe(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 func jump(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
 	by := time.Duration(rng.Int64N(int64(20*time.Second))) - 10*time.Second
-	w.net.set(func() { v.skew = by })
+	w.reconfigure(func() { v.skew = by })
 	return nil, fmt.Sprintf("%s to %s", v.name, by)
 }
 
@@ -389,7 +390,7 @@ func move(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	if v.proc != nil {
 		v.proc.end("moved", false, false)
 	}
-	w.net.set(func() { v.port++ })
+	w.reconfigure(func() { v.port++ })
 	return nil, v.addr()
 }
 

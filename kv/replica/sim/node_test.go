@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"strings"
 	"sync"
 	"time"
 
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simnet"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
 	"pingd/kv/replica/fsm"
@@ -31,7 +34,7 @@ type node struct {
 // process is one process of a node.
 type process struct {
 	node     *node
-	host     *host
+	host     *simnet.Host
 	mount    *mount
 	r        *replica.Replica
 	waiters  *server.Waiters // clients that wait for elements
@@ -51,16 +54,19 @@ func (n *node) start() {
 	}
 	w := n.w
 	p := &process{node: n, gone: make(chan struct{}), ended: make(chan struct{})}
-	p.host = &host{net: w.net, name: n.host, dead: make(chan struct{})}
+	p.host = w.net.Host(n.host)
 	p.mount = n.disk.mount(func() { w.do(func() { p.end("power fails in a write", true, true) }) })
-	ln := p.host.listen(n.addr())
+	ln, err := p.host.Listen(n.addr())
+	if err != nil {
+		panic(err)
+	}
 	r, err := replica.New(n.config(p, ln))
 	if err != nil {
 		if w.trace("%s does not start: %v", n.name, err); !errors.Is(err, errFull) {
 			w.fail("%s does not start: %v", n.name, err)
 		}
 		w.down[n] = time.Now().Add(100 * time.Millisecond)
-		p.host.die(false)
+		p.host.Kill()
 		p.mount.die(false)
 		return
 	}
@@ -91,7 +97,7 @@ func (n *node) start() {
 // ran handles the end of Run. w.mu is held.
 func (p *process) ran() {
 	w, n := p.node.w, p.node
-	p.host.die(false) // before the next process uses them
+	p.host.Kill() // before the next process uses them
 	p.mount.die(false)
 	if p.isGone() {
 		return
@@ -108,7 +114,7 @@ func (p *process) ran() {
 	p.vanish()
 }
 
-func (n *node) config(p *process, ln *listener) replica.Config {
+func (n *node) config(p *process, ln net.Listener) replica.Config {
 	w := n.w
 	epoch := time.Now()
 	cfg := replica.Config{
@@ -118,7 +124,7 @@ func (n *node) config(p *process, ln *listener) replica.Config {
 		ElectionTimeout: w.plan.election, CommitTimeout: w.plan.commit, StaleBound: w.plan.stale,
 		DiskSlow: w.plan.diskSlow, DiskStall: w.plan.diskStall,
 		LeaseReads: w.plan.lease, CompareInterval: w.plan.compareInterval(),
-		Dial:    p.host.dial,
+		Dial:    p.host.Dial,
 		Clock:   func() time.Duration { return time.Since(epoch) },
 		Sleep:   p.sleep,
 		Now:     func() time.Time { return time.Now().Add(n.skewed()) },
@@ -134,8 +140,8 @@ func (n *node) config(p *process, ln *listener) replica.Config {
 }
 
 func (n *node) skewed() time.Duration {
-	n.w.net.mu.Lock()
-	defer n.w.net.mu.Unlock()
+	n.w.machinesMu.Lock()
+	defer n.w.machinesMu.Unlock()
 	return n.skew
 }
 
@@ -165,7 +171,11 @@ func (p *process) end(why string, silent, lost bool) {
 	}
 	p.node.w.trace("%s ends: %s", p.node.name, why)
 	p.vanish()
-	p.host.die(silent)
+	if silent {
+		p.host.PowerOff()
+	} else {
+		p.host.Kill()
+	}
 	p.mount.die(lost)
 	p.stop() // its goroutines continue without an effect outside
 }
@@ -211,7 +221,7 @@ func (p *process) do(cmds []engine.Command, limit time.Duration) (replies []stri
 
 // sleep waits for d, and for as long as the process is frozen.
 func (p *process) sleep(ctx context.Context, d time.Duration) {
-	if wait(ctx, d) == nil {
+	if testkit.Sleep(ctx, d) {
 		p.thawed()
 	}
 }
@@ -219,9 +229,7 @@ func (p *process) sleep(ctx context.Context, d time.Duration) {
 // thawed waits until the process is not frozen; false if it has ended.
 func (p *process) thawed() bool {
 	for {
-		p.node.w.net.mu.Lock()
-		frozen, change := p.node.w.net.frozen[p.node.name], p.node.w.net.changed
-		p.node.w.net.mu.Unlock()
+		frozen, change := p.node.w.net.Frozen(p.node.name)
 		if p.isGone() {
 			return false
 		}

@@ -11,11 +11,9 @@ import (
 // heal ends all faults and lets every node restart.
 func (w *world) heal() {
 	w.trace("all faults are over")
-	w.net.set(func() {
-		clear(w.net.cuts)
-		clear(w.net.frozen)
-		w.net.base, w.net.jitter = w.plan.base, w.plan.jitter
-	})
+	w.net.HealAll()
+	w.net.ThawAll()
+	w.net.SetLatency(w.plan.base, w.plan.jitter)
 	w.do(func() {
 		for _, n := range w.nodes {
 			n.disk.thaw()

@@ -20,7 +20,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"pingd/integration/procs"
+	"pingd/integration/testkit"
 )
 
 var (
@@ -36,7 +36,7 @@ var (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // shortTime is how long TestSeeds runs without flags.
-var shortTime = time.Duration(procs.Cases(15)) * time.Second
+var shortTime = time.Duration(testkit.Cases(7, 15)) * time.Second
 
 func TestSeeds(t *testing.T) {
 	switch {

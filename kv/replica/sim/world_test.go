@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit/simnet"
 	"pingd/kv/replica/logstore"
 	"pingd/kv/replica/membership"
 )
@@ -74,7 +75,7 @@ func makePlan(rng *rand.Rand) plan {
 type world struct {
 	seed  uint64
 	plan  plan
-	net   *network
+	net   *simnet.Network
 	watch *watcher
 	hist  *history
 	log   *slog.Logger // nil unless asked for
@@ -95,6 +96,8 @@ type world struct {
 	undecided    int            // keys whose histories took too long to check
 	finals       map[string]int // counters in the end
 	streams      map[string]streamEnd
+
+	machinesMu sync.Mutex // guards the port and the clock skew of every node
 
 	noted  sync.Mutex // guards the fields below
 	events []string
@@ -118,7 +121,7 @@ func newWorldOf(seed uint64, p plan) *world {
 	if os.Getenv("PINGD_TEST_LOG") != "" {
 		w.log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
-	w.net = newNetwork(stream(seed, "network", 0), w.plan.base, w.plan.jitter)
+	w.net = simnet.New(simnet.Config{Rand: stream(seed, "network", 0), Latency: w.plan.base, Jitter: w.plan.jitter})
 	w.watch, w.hist = newWatcher(w), &history{w: w}
 	for i := range w.plan.nodes + w.plan.spare {
 		n := &node{w: w, name: fmt.Sprintf("n%d", i+1), port: 1}
@@ -152,10 +155,17 @@ func (w *world) names() []string {
 	return list
 }
 
+// reconfigure runs change with w.machinesMu held.
+func (w *world) reconfigure(change func()) {
+	w.machinesMu.Lock()
+	defer w.machinesMu.Unlock()
+	change()
+}
+
 // discover stands for DNS, and for the request that returns the address of the bus.
 func (w *world) discover(_ context.Context, name string) (list []membership.Peer, err error) {
-	w.net.mu.Lock()
-	defer w.net.mu.Unlock()
+	w.machinesMu.Lock()
+	defer w.machinesMu.Unlock()
 	for _, n := range w.nodes {
 		if n.name == name {
 			list = append(list, membership.Peer{Bus: n.addr()})

@@ -1,0 +1,53 @@
+//go:build e2e
+
+package testkit
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"syscall"
+	"testing"
+)
+
+// A reserved port refuses, is given to no one else, and can be listened on again and again.
+func TestPorts(t *testing.T) {
+	const n = 10
+	first := Ports(t, n)
+	var set PortSet
+	defer set.Release()
+	seen := map[int]bool{}
+	for i := range 2 * n {
+		port, err := first+i, error(nil)
+		if i >= n {
+			port, err = set.Reserve(1)
+		}
+		if err != nil || seen[port] {
+			t.Fatalf("port %d is handed out again, or %v", port, err)
+		}
+		seen[port] = true
+		if _, err := reserve(port); !errors.Is(err, syscall.EADDRINUSE) {
+			t.Fatalf("port %d is reserved twice, or %v", port, err)
+		}
+		addr := fmt.Sprintf("127.0.0.1:%d", port)
+		for range 2 {
+			if _, err := net.Dial("tcp", addr); !errors.Is(err, syscall.ECONNREFUSED) {
+				t.Fatalf("a connection to port %d: %v", port, err)
+			}
+			ln, err := net.Listen("tcp", addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c, err := net.Dial("tcp", addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, _ = c.Close(), ln.Close()
+		}
+		// As a client does, without SO_REUSEADDR.
+		from := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port}}
+		if _, err := from.Dial("tcp", "127.0.0.1:1"); !errors.Is(err, syscall.EADDRINUSE) {
+			t.Errorf("a connection from port %d: %v", port, err)
+		}
+	}
+}

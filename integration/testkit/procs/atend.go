@@ -1,0 +1,37 @@
+package procs
+
+import (
+	"io"
+	"os/exec"
+	"strings"
+	"syscall"
+
+	"pingd/integration/testkit"
+)
+
+// AtEnd runs a shell script with arguments when the test or its process ends, even by a
+// panic, a time limit or kill -9. It removes what a test creates outside of processes and
+// directories. Scripts run in the reverse order of their calls; a script that fails fails
+// the test.
+func AtEnd(t testkit.TB, script string, args ...string) {
+	t.Helper()
+	// The shell blocks on a pipe that only this process can write to.
+	guard := exec.Command("/bin/sh", append([]string{"-c", "read -r _\n" + script, "sh"}, args...)...)
+	guard.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C does not reach it
+	var out strings.Builder
+	guard.Stdout, guard.Stderr = &out, &out
+	var stdin io.Closer
+	stdin, err := guard.StdinPipe()
+	if err == nil {
+		err = guard.Start()
+	}
+	if err != nil {
+		t.Fatalf("start the clean-up script: %v", err)
+	}
+	t.Cleanup(func() {
+		_ = stdin.Close()
+		if err := guard.Wait(); err != nil {
+			t.Errorf("clean up: %v\n%s", err, &out)
+		}
+	})
+}
