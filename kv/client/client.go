@@ -31,6 +31,9 @@ type Config struct {
 	// has a method NetConn, as tls.Conn has, that returns the one below it. nil = TCP.
 	Dial func(ctx context.Context, addr, name string) (net.Conn, error)
 
+	// LookupHost returns the IP addresses of a host name in Addrs. nil = the system's resolver.
+	LookupHost func(ctx context.Context, host string) ([]string, error)
+
 	// Logger logs changes of state; nil = discard.
 	Logger *slog.Logger
 
@@ -42,6 +45,10 @@ type Config struct {
 	// Resync is how often Watch reads the full list without an event (default
 	// 10 s). It bounds how long a lost event can go unnoticed.
 	Resync time.Duration
+
+	// dialTCP opens connections if Dial is nil. Tests replace it; unlike Dial, it does not
+	// make the client expect TLS.
+	dialTCP func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // Client is a set of connections to the nodes of one store. All methods may be
@@ -84,6 +91,12 @@ func New(cfg Config) (*Client, error) {
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	if cfg.LookupHost == nil {
+		cfg.LookupHost = net.DefaultResolver.LookupHost
+	}
+	if cfg.dialTCP == nil {
+		cfg.dialTCP = new(net.Dialer).DialContext
 	}
 	if cfg.TryTimeout <= 0 {
 		cfg.TryTimeout = DefaultTryTimeout

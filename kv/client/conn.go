@@ -63,7 +63,9 @@ func (c *Client) connect(ctx context.Context, addr string) (*conn, error) {
 func (c *Client) dial(ctx context.Context, addr string) (net.Conn, error) {
 	limit := c.cfg.TryTimeout * 3 / 4
 	if c.cfg.Dial == nil {
-		return (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", addr)
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return c.cfg.dialTCP(ctx, "tcp", addr)
 	}
 	// A TLS handshake takes CPU time: on a busy machine the next tries get more of it.
 	if deadline, ok := ctx.Deadline(); ok {

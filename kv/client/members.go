@@ -170,7 +170,7 @@ func (c *Client) resolve(ctx context.Context) {
 			seeds = append(seeds, seed)
 			continue
 		}
-		ips, err := net.DefaultResolver.LookupHost(ctx, host)
+		ips, err := c.cfg.LookupHost(ctx, host)
 		if err != nil || len(ips) == 0 {
 			seeds = append(seeds, seed)
 			continue
