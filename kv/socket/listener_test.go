@@ -6,8 +6,9 @@ import (
 	"net"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // failing is a listener whose Accept fails some times before it succeeds.
@@ -28,7 +29,7 @@ func (f *failing) Close() error   { return nil }
 func (f *failing) Addr() net.Addr { return &net.TCPAddr{} }
 
 func TestRetryWaitsLongerAfterEachFailure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		for failures, want := range []time.Duration{0, 5 * time.Millisecond, 15 * time.Millisecond, 35 * time.Millisecond} {
 			l := Retry(&failing{failures: failures}, slog.New(slog.DiscardHandler))
 			start := time.Now()
@@ -47,7 +48,7 @@ func TestRetryWaitsLongerAfterEachFailure(t *testing.T) {
 }
 
 func TestCloseEndsTheWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		l := Retry(&failing{failures: 1 << 30}, slog.New(slog.DiscardHandler))
 		time.AfterFunc(time.Minute, func() { _, _ = l.Close(), l.Close() })
 		start := time.Now()
@@ -58,23 +59,18 @@ func TestCloseEndsTheWait(t *testing.T) {
 }
 
 func TestRetryReturnsConnections(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := Retry(ln, slog.New(slog.DiscardHandler))
-	client, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	conn, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = conn.Close()
-	_ = ln.Close()
-	if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("after Close: %v", err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		ln := testkit.Listen(t)
+		l := Retry(ln, slog.New(slog.DiscardHandler))
+		testkit.Dial(t, l.Addr().String())
+		conn, err := l.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = conn.Close()
+		_ = ln.Close()
+		if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
+			t.Errorf("after Close: %v", err)
+		}
+	})
 }

@@ -58,12 +58,20 @@ func peek(fd uintptr) State {
 	return Ended
 }
 
+// awaiter is a connection that is not a socket and can wait without reading, such as a simulated
+// connection in tests.
+type awaiter interface {
+	AwaitInput() bool
+	AwaitEnd() bool
+}
+
 // AwaitInput waits, without reading, until there is input or a connection, the one below TLS, has
 // ended. It returns false if the connection's read deadline passes before.
 func AwaitInput(conn net.Conn) bool {
 	s, ok := conn.(syscall.Conn)
 	if !ok {
-		return true
+		other, ok := conn.(awaiter)
+		return !ok || other.AwaitInput()
 	}
 	raw, err := s.SyscallConn()
 	if err == nil {
@@ -73,12 +81,13 @@ func AwaitInput(conn net.Conn) bool {
 }
 
 // AwaitEnd waits, without reading, until a connection, the one below TLS, has ended. It
-// returns false if the connection's read deadline passes before, and for a conn that is not a
-// socket at once. No other goroutine may read from the connection meanwhile.
+// returns false if the connection's read deadline passes before, and at once for a conn that is neither
+// a socket nor an awaiter. No other goroutine may read from the connection meanwhile.
 func AwaitEnd(conn net.Conn) bool {
 	s, ok := conn.(syscall.Conn)
 	if !ok {
-		return false
+		other, ok := conn.(awaiter)
+		return ok && other.AwaitEnd()
 	}
 	raw, err := s.SyscallConn()
 	if err != nil {
