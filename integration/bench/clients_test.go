@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -159,9 +161,6 @@ func TestClientsRun(t *testing.T) {
 	}
 	env := &session{Stdout: &out, Log: slog.New(slog.DiscardHandler), Flags: Flags{JSON: true}}
 	err := c.Run(t.Context(), env)
-	if errors.Is(err, errNoLibrary) && os.Getenv("PINGD_TEST_ALL") != "1" {
-		t.Skip(err)
-	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,5 +26,7 @@
 //
 // and package loadgen, which generates the load.
 //
+// Without the build tag e2e, the command only starts itself again with that tag (launch.go).
+//
 // Everything listens on loopback addresses or in network namespaces only and ends with the command.
 package main

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -12,7 +14,7 @@ func TestContextSwitches(t *testing.T) {
 	}
 	own, err := os.ReadFile("/proc/self/status")
 	if err != nil {
-		t.Skip("no /proc here")
+		t.Fatal(err)
 	}
 	if n := contextSwitches(string(own)); n == 0 {
 		t.Errorf("no context switch in\n%s", own)

@@ -1,9 +1,13 @@
+//go:build e2e
+
 package browser
 
 import (
 	"bufio"
+	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -17,13 +21,8 @@ import (
 	"time"
 
 	"golang.org/x/net/websocket"
-)
 
-const (
-	answerWithin = 30 * time.Second // for one call of the protocol
-	// Patience is how long Wait waits. A machine that runs tests may be busy.
-	Patience  = 30 * time.Second
-	pollEvery = 30 * time.Millisecond // interval of Wait
+	"pingd/integration/testkit"
 )
 
 // Browser is a running Chromium with one tab. It ends with the test that started it, and is
@@ -36,17 +35,10 @@ type Browser struct {
 	requests []string
 }
 
-// Start starts a browser with a window of the given size. Without Chromium the test is skipped,
-// or fails if PINGD_TEST_ALL=1 is set.
+// Start starts a browser with a window of the given size. Without Chromium the test fails.
 func Start(t testing.TB, width, height int) *Browser {
 	t.Helper()
-	path, err := exec.LookPath("chromium")
-	if err != nil {
-		if os.Getenv("PINGD_TEST_ALL") == "1" {
-			t.Fatal("install the Debian package chromium")
-		}
-		t.Skip("install the Debian package chromium")
-	}
+	path := testkit.Need(t, "chromium", "the Debian package chromium")
 	dir, err := os.MkdirTemp("", "pingd-browser")
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +60,7 @@ func Start(t testing.TB, width, height int) *Browser {
 	})
 	b := &Browser{t: t}
 	b.dial(portOf(t, bufio.NewScanner(out)))
-	for _, m := range []string{"Runtime.enable", "Log.enable", "Page.enable", "Network.enable", "Performance.enable"} {
+	for _, m := range []string{"Runtime.enable", "Log.enable", "Page.enable", "Network.enable"} {
 		b.Call(m, nil, nil)
 	}
 	return b
@@ -115,7 +107,7 @@ func (b *Browser) dial(port string) {
 func (b *Browser) Call(method string, params map[string]any, result any) {
 	b.t.Helper()
 	b.next++
-	_ = b.conn.SetDeadline(time.Now().Add(answerWithin))
+	_ = b.conn.SetDeadline(time.Now().Add(testkit.Patience))
 	if err := websocket.JSON.Send(b.conn, map[string]any{"id": b.next, "method": method, "params": params}); err != nil {
 		b.t.Fatal(err)
 	}
@@ -194,37 +186,18 @@ func (b *Browser) Millis(js string) time.Duration {
 	return time.Duration(ms * float64(time.Millisecond))
 }
 
-// Starved returns how long the page has had work to do, but no processor to do it.
-func (b *Browser) Starved() time.Duration {
-	b.t.Helper()
-	var r struct {
-		Metrics []struct {
-			Name  string
-			Value float64 // seconds
-		}
-	}
-	b.Call("Performance.getMetrics", nil, &r)
-	sum := 0.0
-	for _, m := range r.Metrics {
-		switch m.Name {
-		case "TaskDuration":
-			sum += m.Value
-		case "ThreadTime":
-			sum -= m.Value
-		}
-	}
-	return time.Duration(max(sum, 0) * float64(time.Second))
-}
-
 // Wait waits until an expression is true, and returns how long that took.
 func (b *Browser) Wait(js string) time.Duration {
 	b.t.Helper()
 	start := time.Now()
-	for b.Eval(js) != "true" {
-		if time.Since(start) > Patience {
-			b.t.Fatalf("never true: %s\nconsole %q\npage %.1500s", js, b.console, b.Eval("document.body.innerText"))
+	err := testkit.Poll(testkit.Context(b.t), func(context.Context) error {
+		if got := b.Eval(js); got != "true" {
+			return errors.New(got)
 		}
-		<-time.After(pollEvery)
+		return nil
+	})
+	if err != nil {
+		b.t.Fatalf("never true: %s: %v\nconsole %q\npage %.1500s", js, err, b.console, b.Eval("document.body.innerText"))
 	}
 	return time.Since(start)
 }

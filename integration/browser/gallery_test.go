@@ -1,3 +1,5 @@
+//go:build e2e && gallery
+
 package browser
 
 import (
@@ -7,13 +9,13 @@ import (
 
 // TestGallery takes the pictures in docs from a running monitor:
 //
-//	PINGD_TEST_GALLERY=http://127.0.0.1:19999/ go test -run TestGallery -artifacts ./integration/browser
+//	PINGD_TEST_GALLERY=http://127.0.0.1:19999/ go test -tags e2e,gallery -run TestGallery -artifacts ./integration/browser
 //
 // PINGD_TEST_GALLERY_SECRET is its secret, if it has one.
 func TestGallery(t *testing.T) {
 	address := os.Getenv("PINGD_TEST_GALLERY")
 	if address == "" {
-		t.Skip("set PINGD_TEST_GALLERY to the address of a page")
+		t.Fatal("set PINGD_TEST_GALLERY to the address of a page")
 	}
 	b := Start(t, 1440, 900)
 	if secret := os.Getenv("PINGD_TEST_GALLERY_SECRET"); secret != "" {

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package browser
 
 import (
@@ -15,6 +17,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"pingd/integration/testkit"
 	"pingd/monitor"
 	"pingd/monitor/alert"
 	"pingd/monitor/api"
@@ -90,27 +93,9 @@ const (
 	firstChart = 1500 * time.Millisecond
 	// newLeader is the promised time from a change of leader to its name on the page.
 	newLeader = 2 * time.Second
-	tries     = 5
 	drawn     = `document.querySelectorAll("#charts .legend td").length > 20 && document.querySelector("#lead").textContent === "★ h1"`
 	evil      = `<img src=x onerror=document.title='broken'>`
 )
-
-// checkPromise compares a promised time with the best of several attempts. try returns what the page took, and how
-// long it had lacked a processor before: on a busy machine that does not count.
-func checkPromise(t *testing.T, b *Browser, what string, promised time.Duration, try func() (took, starved time.Duration)) {
-	t.Helper()
-	best := time.Hour
-	for range tries {
-		took, before := try()
-		if best = min(best, max(took-(b.Starved()-before), 0)); best <= promised {
-			break
-		}
-	}
-	t.Logf("%s after %v", what, best)
-	if best > promised {
-		t.Errorf("%s after %v, promised within %v", what, best, promised)
-	}
-}
 
 // An operator sees the state of the cluster on one page soon after it is opened. The page loads
 // nothing from other hosts, and a hostile name of a server runs no script in it.
@@ -139,13 +124,10 @@ func TestPage(t *testing.T) {
 		})
 	})
 	b := Start(t, 1440, 900)
-	checkPromise(t, b, "first chart", firstChart, func() (took, starved time.Duration) {
-		b.Blank()
-		starved = b.Starved()
-		b.Open(s.url + "?theme=dark")
-		b.Wait(drawn)
-		return b.Millis(`performance.getEntriesByName("first chart")[0].startTime`), starved // since the request
-	})
+	b.Blank()
+	b.Open(s.url + "?theme=dark")
+	b.Wait(drawn)
+	testkit.CheckDuration(t, "from the request to the first chart", b.Millis(`performance.getEntriesByName("first chart")[0].startTime`), firstChart)
 	if n := len(b.Requests()); n > 4 {
 		t.Errorf("%d requests, at most 4 are promised: %q", n, b.Requests())
 	}
@@ -193,15 +175,9 @@ func TestPage(t *testing.T) {
 	b.Wait(`document.documentElement.dataset.theme === "light"`)
 	b.Shot("light.png")
 
-	next := 0
-	checkPromise(t, b, "new leader", newLeader, func() (took, starved time.Duration) {
-		next++
-		name := []string{"h3", "h2"}[next%2]
-		start, starved := time.Now(), b.Starved()
-		s.c.Lead(name)
-		b.Wait(`document.querySelector("#lead").textContent === "★ ` + name + `" && document.querySelector(".lead b").textContent === "` + name + `"`)
-		return time.Since(start), starved
-	})
+	s.c.Lead("h2")
+	took := b.Wait(`document.querySelector("#lead").textContent === "★ h2" && document.querySelector(".lead b").textContent === "h2"`)
+	testkit.CheckDuration(t, "from a failover to the new leader's name", took, newLeader)
 	b.Size(320, 2400) // as with a zoom of 400 % in a window of 1280
 	b.Wait(`innerWidth === 320 && document.documentElement.scrollWidth <= 320`)
 	b.Size(360, 2400)
@@ -457,8 +433,7 @@ func TestOutages(t *testing.T) {
 			b.Shot("lost.png")
 			asked := streams.Load()
 			b.Eval(later)
-			for end := time.Now().Add(Patience); streams.Load() == asked && time.Now().Before(end); <-time.After(pollEvery) {
-			}
+			testkit.Eventually(t, "a new stream", func() bool { return streams.Load() != asked })
 			b.Eval(later)
 			b.Eval(later) // a greeting may take ten seconds over a slow line
 			b.Wait(`new Promise(ok => setTimeout(() => ok(true), 1100))`)

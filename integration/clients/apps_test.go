@@ -1,14 +1,16 @@
+//go:build e2e
+
 package clients
 
 import (
 	"context"
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/integration/testkit/procs"
 )
 
@@ -41,8 +43,7 @@ func TestApplications(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := testkit.Context(t)
 	cluster, err := procs.StartCluster(ctx, lab, procs.ClusterConfig{Binary: program, Stores: 3, Secret: secret})
 	if err != nil {
 		t.Fatal(err)
@@ -89,9 +90,6 @@ func node(script string) func(*testing.T) *exec.Cmd {
 	return func(t *testing.T) *exec.Cmd {
 		t.Helper()
 		program, libraries, err := NPM(applicationTime(t), "apps/node")
-		if errors.Is(err, ErrMissing) {
-			missing(t, err.Error())
-		}
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -107,17 +105,8 @@ func debian(name, interpreter, option, probe, script string) func(*testing.T) *e
 	return func(t *testing.T) *exec.Cmd {
 		t.Helper()
 		if exec.CommandContext(applicationTime(t), interpreter, option, probe).Run() != nil {
-			missing(t, "install the Debian package "+name)
+			t.Fatal("install the Debian package " + name)
 		}
 		return exec.CommandContext(applicationTime(t), interpreter, script)
 	}
-}
-
-// missing skips a test, or fails it where nothing may be skipped.
-func missing(t *testing.T, text string) {
-	t.Helper()
-	if os.Getenv("PINGD_TEST_ALL") == "1" {
-		t.Fatal(text)
-	}
-	t.Skip(text)
 }

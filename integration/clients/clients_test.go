@@ -1,3 +1,5 @@
+//go:build e2e
+
 package clients
 
 import (
@@ -13,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"pingd/integration/loadgen"
+	"pingd/integration/testkit"
 	"pingd/integration/testkit/procs"
 	"pingd/integration/testkit/respclient"
 )
@@ -36,42 +39,27 @@ func TestMain(m *testing.M) {
 
 const secret = "correct horse"
 
-// within returns a context that bounds a step of a test; a normal one takes less than a tenth.
-func within(t *testing.T) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// find prepares a library. If it is missing the test ends as with testkit.Need.
+// find prepares a library. If it is missing the test fails.
 func find(t *testing.T, dir, name string) *Library {
 	t.Helper()
-	if name == "rueidis" {
-	}
 	ctx, cancel := context.WithTimeout(t.Context(), npmWait) // the first time needs a download
 	defer cancel()
 	l, err := Find(ctx, dir, name)
-	switch {
-	case err == nil:
-		return l
-	case errors.Is(err, ErrMissing) && os.Getenv("PINGD_TEST_ALL") != "1":
-		t.Skip(err)
-	default:
+	if err != nil {
 		t.Fatal(err)
 	}
-	return nil
+	return l
 }
 
 // stores starts a cluster; password may be empty.
-func stores(t *testing.T, n int, password string) *procs.Cluster {
+func stores(t *testing.T, n int, password string, args ...string) *procs.Cluster {
 	t.Helper()
 	lab := procs.ForTest(t)
 	path, err := binary()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cluster, err := procs.StartCluster(within(t), lab, procs.ClusterConfig{Binary: path, Stores: n, Secret: password})
+	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: path, Stores: n, Secret: password, StoreArgs: args})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,10 +67,10 @@ func stores(t *testing.T, n int, password string) *procs.Cluster {
 }
 
 // start starts three stores with a password and returns them with their Sentinel addresses.
-func start(t *testing.T) (*procs.Cluster, Target) {
+func start(t *testing.T, args ...string) (*procs.Cluster, Target) {
 	t.Helper()
-	cluster := stores(t, 3, secret)
-	if _, err := cluster.WaitWhole(within(t)); err != nil {
+	cluster := stores(t, 3, secret, args...)
+	if _, err := cluster.WaitWhole(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	to := Target{Master: "master", Password: secret}
@@ -107,7 +95,7 @@ func TestLibraries(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := find(t, dir, name)
 			libraries = append(libraries, l)
-			results, version, err := l.Features(within(t), to, "features:"+name)
+			results, version, err := l.Features(testkit.Context(t), to, "features:"+name)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -122,13 +110,12 @@ func TestLibraries(t *testing.T) {
 		l := find(t, dir, "redis-py")
 		alone := to
 		alone.Sentinels = []string{beside(t, cluster)}
-		results, _, err := l.Features(within(t), alone, "features:beside")
+		results, _, err := l.Features(testkit.Context(t), alone, "features:beside")
 		if err != nil {
 			t.Fatal(err)
 		}
 		checkFeatures(t, results)
 	})
-	t.Run("libraries that are not installed", func(t *testing.T) { replay(t, cluster, to) })
 	t.Run("count", func(t *testing.T) { count(t, cluster, to, libraries) })
 }
 
@@ -167,14 +154,14 @@ func beside(t *testing.T, cluster *procs.Cluster) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := lab.Start(within(t), procs.Spec{
+	p, err := lab.Start(testkit.Context(t), procs.Spec{
 		Name: "beside", Path: path, Env: []string{"PINGD_SECRET=" + secret},
 		Args: []string{"--role=sentinel", "--sentinel-addr=" + addr, "--admin-addr=" + admin, "--join=" + strings.Join(cluster.RedisAddrs(), ",")},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = p.WaitReady(within(t), func(ctx context.Context) error {
+	err = p.WaitReady(testkit.Context(t), func(ctx context.Context) error {
 		r, err := respclient.AskAs(ctx, addr, secret, "SENTINEL", "REPLICAS", "master")
 		if err == nil && len(r.Items) != 2 {
 			err = fmt.Errorf("%d replicas", len(r.Items))
@@ -194,11 +181,8 @@ type counting struct {
 	rec  *loadgen.Recorder
 }
 
-// promised is how long writes may be refused, in the best of several attempts.
-const (
-	promised = time.Second
-	tries    = 3
-)
+// promised is how long writes may be refused.
+const promised = time.Second
 
 // count runs an incrementing client with every library through an orderly fail-over and a kill
 // of the leader. No acknowledged increment may be missing. How long writes are refused is
@@ -232,7 +216,7 @@ func count(t *testing.T, cluster *procs.Cluster, to Target, libraries []*Library
 		inject func(t *testing.T, leader *procs.Node)
 	}{
 		{"SENTINEL FAILOVER", func(t *testing.T, leader *procs.Node) {
-			if _, err := respclient.AskAs(within(t), leader.Sentinel, secret, "SENTINEL", "FAILOVER", to.Master); err != nil {
+			if _, err := respclient.AskAs(testkit.Context(t), leader.Sentinel, secret, "SENTINEL", "FAILOVER", to.Master); err != nil {
 				t.Fatal(err)
 			}
 		}},
@@ -243,13 +227,7 @@ func count(t *testing.T, cluster *procs.Cluster, to Target, libraries []*Library
 		}},
 	}
 	for _, f := range faults {
-		best := time.Hour
-		for try := 0; try < tries && (best >= promised || testing.Verbose() && try == 0); try++ {
-			best = min(best, injectFault(t, cluster, counters, f.name, f.inject))
-		}
-		if best >= promised {
-			t.Errorf("%s: writes were refused for %v at best, want less than %v", f.name, best, promised)
-		}
+		testkit.CheckDuration(t, f.name+": writes were refused for", injectFault(t, cluster, counters, f.name, f.inject), promised)
 	}
 	stop()
 	running.Wait()
@@ -258,11 +236,10 @@ func count(t *testing.T, cluster *procs.Cluster, to Target, libraries []*Library
 	}
 }
 
-// injectFault injects one fault while all clients write, and returns how long writes were refused, without
-// the time for which a store waited for a processor.
+// injectFault injects one fault while all clients write, and returns how long writes were refused.
 func injectFault(t *testing.T, cluster *procs.Cluster, counters []*counting, name string, fault func(*testing.T, *procs.Node)) time.Duration {
 	t.Helper()
-	leader, err := cluster.WaitWhole(within(t))
+	leader, err := cluster.WaitWhole(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -270,10 +247,6 @@ func injectFault(t *testing.T, cluster *procs.Cluster, counters []*counting, nam
 	var at []time.Duration
 	for _, c := range counters {
 		at = append(at, c.rec.Since())
-	}
-	starved := map[int]time.Duration{}
-	for _, n := range cluster.Stores {
-		starved[n.PID()] = n.Starved()
 	}
 	fault(t, leader)
 	// Some versions of some libraries wait for the killed node: they must continue when it is
@@ -284,7 +257,7 @@ func injectFault(t *testing.T, cluster *procs.Cluster, counters []*counting, nam
 		t.Logf("%s: not before the node is back: %v", name, err)
 	}
 	if !leader.Running() {
-		if err := leader.Restart(within(t)); err != nil {
+		if err := leader.Restart(testkit.Context(t)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -294,20 +267,13 @@ func injectFault(t *testing.T, cluster *procs.Cluster, counters []*counting, nam
 		gaps = append(gaps, fmt.Sprintf("%s %v", c.name, c.rec.LongestWithin(at[i], c.rec.Since()).Long.Round(time.Millisecond)))
 	}
 	t.Logf("%s: longest time without an acknowledged write: %s", name, strings.Join(gaps, ", "))
-	longest := counters[0].rec.LongestWithin(at[0], counters[0].rec.Since()).Long
-	var waited time.Duration
-	for _, n := range cluster.Stores {
-		if before, same := starved[n.PID()]; same {
-			waited = max(waited, n.Starved()-before)
-		}
-	}
-	return max(0, longest-waited)
+	return counters[0].rec.LongestWithin(at[0], counters[0].rec.Since()).Long
 }
 
 // progress waits until every client has a write acknowledged.
 func progress(t *testing.T, counters []*counting) {
 	t.Helper()
-	if err := acknowledged(within(t), counters); err != nil {
+	if err := acknowledged(testkit.Context(t), counters); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -326,7 +292,7 @@ func acknowledged(ctx context.Context, counters []*counting) error {
 // account compares the numbers that a client received with its counter.
 func account(t *testing.T, cluster *procs.Cluster, c *counting) {
 	t.Helper()
-	r, err := respclient.AskAs(within(t), cluster.Stores[0].Redis, secret, "INCRBY", c.key, "0")
+	r, err := respclient.AskAs(testkit.Context(t), cluster.Stores[0].Redis, secret, "INCRBY", c.key, "0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,13 +1,15 @@
+//go:build e2e
+
 package clients
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/integration/testkit/procs"
 )
 
@@ -15,19 +17,15 @@ import (
 // testkit.Need.
 func django(t *testing.T, words ...string) *exec.Cmd {
 	t.Helper()
-	if out, err := exec.CommandContext(within(t), DebianPython, "-c", "import django, django_redis").CombinedOutput(); err != nil {
-		end := t.Skipf
-		if os.Getenv("PINGD_TEST_ALL") == "1" {
-			end = t.Fatalf
-		}
-		end("Django: install the Debian packages python3-django and python3-django-redis\n%s", out)
+	if out, err := exec.CommandContext(testkit.Context(t), DebianPython, "-c", "import django, django_redis").CombinedOutput(); err != nil {
+		t.Fatalf("Django: install the Debian packages python3-django and python3-django-redis\n%s", out)
 	}
-	root, err := procs.ModuleRoot(within(t))
+	root, err := procs.ModuleRoot(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	script := filepath.Join(root, "integration", "clients", "python", "djangoapp.py")
-	return exec.CommandContext(within(t), DebianPython, append([]string{"-B", script}, words...)...)
+	return exec.CommandContext(testkit.Context(t), DebianPython, append([]string{"-B", script}, words...)...)
 }
 
 func run(t *testing.T, cmd *exec.Cmd) string {

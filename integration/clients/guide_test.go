@@ -1,3 +1,5 @@
+//go:build e2e
+
 package clients
 
 import (
@@ -8,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/integration/testkit/procs"
 )
 
@@ -16,7 +19,7 @@ func flat(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // Examples in docs/clients.md work, because they are parts of programs that the tests run.
 func TestGuideShowsWhatIsRun(t *testing.T) {
-	root, err := procs.ModuleRoot(within(t))
+	root, err := procs.ModuleRoot(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}

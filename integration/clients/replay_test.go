@@ -1,7 +1,8 @@
+//go:build e2e
+
 package clients
 
 import (
-	"context"
 	"errors"
 	"net"
 	"slices"
@@ -16,40 +17,33 @@ import (
 )
 
 // talk is a connection of a library that is not installed: the test sends what the library's
-// public sources send, and reads from the answers what they read. A former leader closes its
-// connections, on a busy machine at any time: after that nothing more is checked.
+// public sources send, and reads from the answers what they read. A lost connection
+// fails the test, except in closed.
 type talk struct {
 	t    *testing.T
 	conn *respclient.Conn
-	lost error
 }
 
 func dial(t *testing.T, addr string) *talk {
 	t.Helper()
-	c, err := respclient.Dial(within(t), addr)
+	c, err := respclient.Dial(testkit.Context(t), addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	if err := c.SetDeadline(time.Now().Add(2 * time.Minute)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testkit.Patience)); err != nil {
 		t.Fatal(err)
 	}
 	return &talk{t: t, conn: c}
 }
 
-// call sends one command: words is split at spaces, arg is not. The reply is empty if the
-// connection is lost or the cluster has no leader.
+// call sends one command: words is split at spaces, arg is not.
 func (c *talk) call(words string, arg ...string) respclient.Reply {
 	c.t.Helper()
-	if c.lost != nil {
-		return respclient.Reply{}
-	}
 	r, err := c.conn.Call(append(strings.Fields(words), arg...)...)
-	var refusal respclient.Error
-	if errors.As(err, &refusal) && !strings.HasPrefix(string(refusal), "CLUSTERDOWN") && !strings.HasPrefix(string(refusal), "UNCERTAIN") {
+	if err != nil {
 		c.t.Fatalf("%s: %v", words, err)
 	}
-	c.lost = err
 	return r
 }
 
@@ -62,25 +56,18 @@ func (c *talk) text(words string, arg ...string) string {
 // refused is call for a command that must return an error; it returns the error's text.
 func (c *talk) refused(words string) string {
 	c.t.Helper()
-	if c.lost != nil {
-		return ""
-	}
 	_, err := c.conn.Call(strings.Fields(words)...)
 	var refusal respclient.Error
-	switch {
-	case errors.As(err, &refusal):
-	case err == nil:
-		c.t.Fatalf("%s: answered, want an error", words)
-	default:
-		c.lost = err
+	if !errors.As(err, &refusal) {
+		c.t.Fatalf("%s: %v, want an error reply", words, err)
 	}
 	return string(refusal)
 }
 
-// check fails the test unless ok is true or the connection is lost.
+// check fails the test unless ok is true.
 func (c *talk) check(ok bool, format string, args ...any) {
 	c.t.Helper()
-	if !ok && c.lost == nil {
+	if !ok {
 		c.t.Errorf(format, args...)
 	}
 }
@@ -103,7 +90,7 @@ func (c *talk) event() (channel string, words []string) {
 // some libraries.
 func (c *talk) closed() {
 	c.t.Helper()
-	for c.lost == nil {
+	for {
 		_, err := c.conn.Read()
 		var late net.Error
 		switch {
@@ -160,12 +147,10 @@ func (c *talk) master(name string) string {
 	return net.JoinHostPort(r.Items[0].Text, r.Items[1].Text)
 }
 
-// replay plays the three libraries: they connect, the leadership is handed over, and they must
-// find the new leader.
-func replay(t *testing.T, cluster *procs.Cluster, to Target) {
-	if _, err := cluster.WaitWhole(within(t)); err != nil {
-		t.Fatal(err)
-	}
+// The test plays three libraries: they connect, the leadership is transferred, and they must find
+// the new leader.
+func TestLibrariesThatAreNotInstalled(t *testing.T) {
+	_, to := start(t, procs.CalmElections)
 	followers := []struct {
 		name   string
 		follow func(t *testing.T)
@@ -173,27 +158,10 @@ func replay(t *testing.T, cluster *procs.Cluster, to Target) {
 	s := dial(t, to.Sentinels[0])
 	s.call("AUTH", to.Password)
 	was := s.master(to.Master)
-	until(t, "another leader", func() bool {
-		_, _ = s.conn.Call("SENTINEL", "FAILOVER", to.Master) // a busy machine may need a second attempt
-		return s.master(to.Master) != was
-	})
+	s.call("SENTINEL FAILOVER", to.Master)
+	testkit.Eventually(t, "another leader", func() bool { return s.master(to.Master) != was })
 	for _, f := range followers {
 		t.Run(f.name, func(t *testing.T) { f.follow(t) })
-	}
-}
-
-// until waits for a condition: on a busy machine there may be another election, and a replica may
-// appear to be down for a moment.
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	err := testkit.Poll(within(t), func(context.Context) error {
-		if ok() {
-			return nil
-		}
-		return errors.New("not yet")
-	})
-	if err != nil {
-		t.Fatalf("%s: %v", what, err)
 	}
 }
 
@@ -201,7 +169,7 @@ func until(t *testing.T, what string, ok func() bool) {
 // them with the leader.
 func (c *talk) replicas(sub, name string) (leader string, list []map[string]string) {
 	c.t.Helper()
-	until(c.t, "two replicas", func() bool {
+	testkit.Eventually(c.t, "two replicas", func() bool {
 		leader, list = c.master(name), nil
 		for _, r := range c.call("SENTINEL "+sub, name).Items {
 			if m := fields(r); healthy(m["flags"]) && address(c.t, m) != leader {
@@ -213,22 +181,17 @@ func (c *talk) replicas(sub, name string) (leader string, list []map[string]stri
 	return leader, list
 }
 
-// write increments key once, on as many connections as that needs, and returns its value.
-func write(t *testing.T, key string, connect func() *talk) (n int64) {
+// write increments key on a new connection, and returns its value.
+func write(t *testing.T, key string, connect func() *talk) int64 {
 	t.Helper()
-	until(t, "a write", func() bool {
-		c := connect()
-		n = c.call("INCR", key).Int
-		return c.lost == nil
-	})
-	return n
+	return connect().call("INCR", key).Int
 }
 
 // leads returns a connection to a node that reports itself as the leader. The node closes it when
 // it stops being the leader.
 func leads(t *testing.T, connect func() *talk) (c *talk) {
 	t.Helper()
-	until(t, "a leader that says so", func() bool {
+	testkit.Eventually(t, "a leader that says so", func() bool {
 		c = connect()
 		role := c.call("ROLE").Items
 		return len(role) > 0 && role[0].Text == "master"

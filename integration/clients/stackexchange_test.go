@@ -1,8 +1,12 @@
+//go:build e2e
+
 package clients
 
 import (
 	"strings"
 	"testing"
+
+	"pingd/integration/testkit"
 )
 
 func stackExchangeSentinel(t *testing.T, to Target, addr string) *talk {
@@ -60,7 +64,7 @@ func stackExchange(t *testing.T, to Target) (follow func(t *testing.T)) {
 		c, _ := stackExchangeNode(t, to, asking.master(to.Master))
 		return c
 	}
-	until(t, "a leader and two replicas that say so", func() bool {
+	testkit.Eventually(t, "a leader and two replicas that say so", func() bool {
 		leader, list := asking.replicas("REPLICAS", to.Master)
 		_, role := stackExchangeNode(t, to, leader)
 		fit := role == "master"

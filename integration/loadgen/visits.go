@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // Visits is a load of HTTP visits: every answer is the number of the visit.
@@ -71,20 +73,10 @@ func (v Visits) client(ctx context.Context, c *visitor, rec *Recorder) (*Histogr
 			}
 		}
 		if pause > 0 {
-			wait(ctx, pause)
+			testkit.Sleep(ctx, pause)
 		}
 	}
 	return h, nil
-}
-
-// wait returns after d or when ctx ends.
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // VisitOnce makes one visit and returns its number; it retries until ctx ends. failed is
@@ -105,7 +97,7 @@ func VisitOnce(ctx context.Context, url string, timeout time.Duration) (number i
 		if last == nil || ctx.Err() == nil { // An attempt that ctx cancelled has no meaningful error.
 			last = err
 		}
-		wait(ctx, afterError)
+		testkit.Sleep(ctx, afterError)
 		if ctx.Err() != nil {
 			return 0, failed, fmt.Errorf("visit %s: %w: last answer: %w", url, ctx.Err(), last)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/integration/testkit/respclient"
 )
 
@@ -47,14 +48,14 @@ func (w Writer) Run(ctx context.Context, rec *Recorder) error {
 		number, err := w.try(ctx, &conn, &addr, command)
 		if err != nil {
 			rec.Fail(kind(err))
-			wait(ctx, betweenTries)
+			testkit.Sleep(ctx, betweenTries)
 			continue
 		}
 		if err := rec.Ack(number); err != nil {
 			return err
 		}
 		if rest := w.Every - time.Since(start); rest > 0 {
-			wait(ctx, rest)
+			testkit.Sleep(ctx, rest)
 		}
 	}
 	return nil

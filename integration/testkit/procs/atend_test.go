@@ -1,3 +1,5 @@
+//go:build e2e
+
 package procs
 
 import (
@@ -7,7 +9,6 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 
 	"pingd/integration/testkit"
 )
@@ -40,7 +41,7 @@ func TestAtEndRunsWhenTheProcessIsKilled(t *testing.T) {
 	if text, err := other.CombinedOutput(); err == nil || other.ProcessState.ExitCode() != -1 {
 		t.Fatalf("it was not killed: %v\n%s", err, text)
 	}
-	err := testkit.Poll(within(t, 30*time.Second), func(context.Context) error {
+	err := testkit.Poll(testkit.Context(t), func(context.Context) error {
 		_, err := os.ReadFile(out)
 		return err
 	})

@@ -36,6 +36,10 @@ type ClusterConfig struct {
 	Prefix string
 }
 
+// CalmElections is a flag for stores in tests that cannot bear an unplanned election. With the default
+// timeout, a leader that waits 150 ms for a CPU is replaced.
+const CalmElections = "--election-timeout=3s"
+
 // Host is a network host that runs processes.
 type Host struct {
 	IP    string
@@ -250,7 +254,7 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 	}
 	for _, n := range c.Proxies {
 		// HEAD reaches a counter through the proxy and counts no visit.
-		if err := n.WaitReady(ctx, answersHead("http://"+n.HTTP+"/")); err != nil {
+		if err := n.WaitReady(ctx, AnswersHead("http://"+n.HTTP+"/")); err != nil {
 			return err
 		}
 	}
@@ -260,7 +264,8 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 // errNotYet means that the expected state is not reached.
 var errNotYet = errors.New("not ready")
 
-func answersHead(url string) func(context.Context) error {
+// AnswersHead returns a condition for testkit.Poll: a HEAD request for url answers 200.
+func AnswersHead(url string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodHead, url, nil)
 		if err != nil {

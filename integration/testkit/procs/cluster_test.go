@@ -1,9 +1,10 @@
+//go:build e2e
+
 package procs
 
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"pingd/integration/testkit"
 )
@@ -20,7 +21,7 @@ func TestCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx := within(t, time.Minute)
+	ctx := testkit.Context(t)
 	c, err := StartCluster(ctx, lab, ClusterConfig{Binary: binary, Stores: 3, Counters: 1, Proxies: 1, Monitor: true})
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +53,7 @@ func TestCluster(t *testing.T) {
 		t.Error(err)
 	}
 	for _, n := range slices.Backward(c.Nodes()) { // those first that use the store
-		if err := n.Terminate(within(t, 20*time.Second)); err != nil {
+		if err := n.Terminate(testkit.Context(t)); err != nil {
 			t.Error(err)
 		}
 	}

@@ -1,9 +1,10 @@
+//go:build e2e
+
 package procs
 
 import (
 	"context"
 	"errors"
-	"os"
 	"testing"
 	"time"
 
@@ -14,9 +15,6 @@ import (
 
 // Of two busy processes that share a processor, each waits for half of the time.
 func TestStarved(t *testing.T) {
-	if _, err := os.Stat("/proc/self/schedstat"); err != nil {
-		t.Skip(err)
-	}
 	var allowed, one unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
 		t.Fatal(err)
@@ -26,7 +24,7 @@ func TestStarved(t *testing.T) {
 			one.Set(cpu)
 		}
 	}
-	lab, ctx := ForTest(t), within(t, 20*time.Second)
+	lab, ctx := ForTest(t), testkit.Context(t)
 	var p *Process
 	for _, name := range []string{"busy1", "busy2"} {
 		var err error

@@ -1,5 +1,5 @@
 // Package procs runs real processes for tests and benchmarks: the pingd binary in any
-// number of roles, and (in procs/thirdparty) the systems that it is compared with. Disk and
+// number of roles, and (in package thirdparty) the systems that it is compared with. Disk and
 // Network give them disks and networks that fail.
 //
 // A Lab owns a directory, a block of ports, and the processes. They end with Lab.Close, and
@@ -13,6 +13,6 @@
 //	leader, err := cluster.Leader(ctx)
 //	err = leader.Kill()
 //
-// Nothing here waits for a fixed time: Poll checks a condition until it holds or the context
-// ends, and its error then includes the last failure.
+// Nothing here waits for a fixed time: testkit.Poll checks a condition until it holds or the
+// context ends, and its error then includes the last failure.
 package procs

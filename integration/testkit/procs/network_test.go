@@ -1,3 +1,5 @@
+//go:build e2e
+
 package procs
 
 import (
@@ -18,8 +20,7 @@ func TestCutsAreOneWay(t *testing.T) {
 	server, cli := testkit.Need(t, "redis-server", "redis-server"), testkit.Need(t, "redis-cli", "redis-tools")
 	nt := NewNetwork(t, 3)
 	lab := ForTest(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := testkit.Context(t)
 	for i, h := range nt.Hosts {
 		args := slices.Concat(h.Under[1:], []string{server, "--bind", h.IP, "--port", "6379", "--protected-mode", "no", "--save", ""})
 		if _, err := lab.Start(ctx, Spec{Name: string(rune('a' + i)), Path: h.Under[0], Args: args}); err != nil {

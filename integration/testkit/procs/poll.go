@@ -16,7 +16,7 @@ import (
 // errEnded ends the wait for a process that has ended.
 var errEnded = errors.New("process ended")
 
-// WaitReady is Poll, but returns at once if the process ends. The error includes the end of
+// WaitReady is testkit.Poll, but returns at once if the process ends. The error includes the end of
 // the process's output.
 func (p *Process) WaitReady(ctx context.Context, ask func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -36,7 +36,7 @@ func (p *Process) WaitReady(ctx context.Context, ask func(context.Context) error
 	return nil
 }
 
-// Listens returns a condition for Poll: addr accepts connections.
+// Listens returns a condition for testkit.Poll: addr accepts connections.
 func Listens(addr string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		d := net.Dialer{Timeout: time.Second}
@@ -48,7 +48,7 @@ func Listens(addr string) func(context.Context) error {
 	}
 }
 
-// Answers returns a condition for Poll: a GET of url answers 200. For https the context
+// Answers returns a condition for testkit.Poll: a GET of url answers 200. For https the context
 // needs a configuration (respclient.WithTLS).
 func Answers(url string) func(context.Context) error {
 	return func(ctx context.Context) error {

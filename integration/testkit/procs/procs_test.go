@@ -1,3 +1,5 @@
+//go:build e2e
+
 package procs
 
 import (
@@ -24,14 +26,6 @@ func TestMain(m *testing.M) {
 		return
 	}
 	goleak.VerifyTestMain(m)
-}
-
-// within bounds a test's waits.
-func within(t *testing.T, d time.Duration) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), d)
-	t.Cleanup(cancel)
-	return ctx
 }
 
 // sh is a Spec of a shell script.
@@ -80,7 +74,7 @@ func waitTail(ctx context.Context, t *testing.T, p *Process, want string) {
 }
 
 func TestProcessLifecycle(t *testing.T) {
-	lab, ctx := ForTest(t), within(t, 10*time.Second)
+	lab, ctx := ForTest(t), testkit.Context(t)
 	p, err := lab.Start(ctx, sh("loop", "trap 'echo bye; exit 0' TERM; echo up; while :; do read -r _ </dev/null; done"))
 	if err != nil {
 		t.Fatal(err)
@@ -127,7 +121,7 @@ func TestProcessLifecycle(t *testing.T) {
 }
 
 func TestTerminateReportsStatus(t *testing.T) {
-	lab, ctx := ForTest(t), within(t, 10*time.Second)
+	lab, ctx := ForTest(t), testkit.Context(t)
 	p, err := lab.Start(ctx, sh("sulk", "trap 'echo no; exit 3' TERM; echo up; while :; do read -r _ </dev/null; done"))
 	if err != nil {
 		t.Fatal(err)
@@ -140,13 +134,15 @@ func TestTerminateReportsStatus(t *testing.T) {
 }
 
 func TestTerminateIsBounded(t *testing.T) {
-	lab, ctx := ForTest(t), within(t, 10*time.Second)
+	lab, ctx := ForTest(t), testkit.Context(t)
 	p, err := lab.Start(ctx, sh("deaf", "trap '' TERM; echo up; while :; do read -r _ </dev/null; done"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	waitTail(ctx, t, p, "up")
-	if err := p.Terminate(within(t, 50*time.Millisecond)); !errors.Is(err, context.DeadlineExceeded) {
+	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+	defer cancel()
+	if err := p.Terminate(short); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("error %v, want the deadline", err)
 	}
 	if !p.Running() {
@@ -155,7 +151,7 @@ func TestTerminateIsBounded(t *testing.T) {
 }
 
 func TestWaitReadyEndsWithTheProcess(t *testing.T) {
-	lab, ctx := ForTest(t), within(t, 10*time.Second)
+	lab, ctx := ForTest(t), testkit.Context(t)
 	p, err := lab.Start(ctx, sh("wrong", "echo unknown flag >&2; exit 2"))
 	if err != nil {
 		t.Fatal(err)
@@ -177,7 +173,7 @@ func TestLabClose(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer lab.Close()
-	ctx := within(t, 10*time.Second)
+	ctx := testkit.Context(t)
 	var pids []int
 	for i := range 3 {
 		// Each has a child, because the whole group must end, and one is paused, because
@@ -247,7 +243,7 @@ func callerThatDies() {
 }
 
 func TestNothingOutlivesAKilledCaller(t *testing.T) {
-	ctx := within(t, 10*time.Second)
+	ctx := testkit.Context(t)
 	dir := t.TempDir()
 	out := filepath.Join(dir, "out")
 	f, err := os.Create(out)
@@ -292,7 +288,7 @@ func TestNothingOutlivesAKilledCaller(t *testing.T) {
 }
 
 func TestStartErrors(t *testing.T) {
-	lab, ctx := ForTest(t), within(t, 5*time.Second)
+	lab, ctx := ForTest(t), testkit.Context(t)
 	if _, err := lab.Start(ctx, Spec{Name: "nothing", Path: "/nonexistent/program"}); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("error %v, want not exist", err)
 	}
@@ -305,7 +301,7 @@ func TestStartErrors(t *testing.T) {
 }
 
 func TestUsageOfItself(t *testing.T) {
-	lab, ctx := ForTest(t), within(t, 10*time.Second)
+	lab, ctx := ForTest(t), testkit.Context(t)
 	p, err := lab.Start(ctx, sh("busy", "while :; do :; done"))
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,257 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/thirdparty"
+	"pingd/kv/rdb"
+)
+
+// run runs a subcommand of pingd and returns what it printed.
+func run(ctx context.Context, t *testing.T, args ...string) (stdout, stderr string, err error) {
+	t.Helper()
+	var out, errs bytes.Buffer
+	cmd := exec.CommandContext(ctx, pingd(t), args...)
+	cmd.Stdout, cmd.Stderr = &out, &errs
+	err = cmd.Run()
+	if err != nil {
+		err = fmt.Errorf("pingd %s: %w\n%s%s", strings.Join(args, " "), err, out.String(), errs.String())
+	}
+	return out.String(), errs.String(), err
+}
+
+// mustRun is run, and fails the test on an error.
+func mustRun(t *testing.T, args ...string) string {
+	t.Helper()
+	out, _, err := run(testkit.Context(t), t, args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+// digest is a checksum of the keys and values of an RDB file, independent of their order,
+// without keys that expire, such as registrations.
+type digest struct {
+	sum   [32]byte
+	keys  int
+	name  string
+	parts []string
+	skip  bool
+}
+
+func (d *digest) Key(k rdb.Key) error {
+	d.skip = k.ExpireAt != 0
+	d.name, d.parts = fmt.Sprintf("%d %s %q", k.DB, k.Kind, k.Name), d.parts[:0]
+	return nil
+}
+
+func (d *digest) Part(a, b []byte) error {
+	d.parts = append(d.parts, fmt.Sprintf("%q=%q", a, b))
+	return nil
+}
+
+func (d *digest) End() error {
+	if d.skip {
+		return nil
+	}
+	d.keys++
+	slices.Sort(d.parts)
+	for i, c := range sha256.Sum256([]byte(d.name + strings.Join(d.parts, " "))) {
+		d.sum[i] ^= c
+	}
+	return nil
+}
+
+func (d *digest) String() string { return fmt.Sprintf("%d keys, %x", d.keys, d.sum[:8]) }
+
+// digestOf returns the digest of an RDB file.
+func digestOf(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	var d digest
+	if _, err := rdb.Read(f, &d); err != nil {
+		return "", fmt.Errorf("read %s: %w", path, err)
+	}
+	return d.String(), nil
+}
+
+// holds returns a condition: the node's own data has the digest want.
+func holds(t *testing.T, addr, want string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		file := filepath.Join(t.TempDir(), "dump.rdb")
+		if _, _, err := run(ctx, t, "backup", "--stale", "--format=rdb", "--join="+addr, file); err != nil {
+			return err
+		}
+		got, err := digestOf(file)
+		if err == nil && got != want {
+			err = fmt.Errorf("%s holds %s, not %s", addr, got, want)
+		}
+		return err
+	}
+}
+
+// agree waits until the data of every node has the digest want.
+func agree(t *testing.T, nodes []*procs.Node, want string) {
+	t.Helper()
+	for _, n := range nodes {
+		testkit.Await(t, holds(t, n.Redis, want))
+	}
+}
+
+// redisFile returns an RDB file, written by a real Redis, with strings and hashes.
+func redisFile(t *testing.T, lab *procs.Lab, keys int) string {
+	t.Helper()
+	ctx := testkit.Context(t)
+	testkit.Need(t, "redis-server", "redis-server")
+	r, err := thirdparty.StartRedis(ctx, lab, "source")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := redis.NewClient(&redis.Options{Addr: r.Addr, ReadTimeout: time.Minute, WriteTimeout: time.Minute}) // on a busy machine
+	defer c.Close()
+	pipe := c.Pipeline()
+	const part = 1000 // a long script would make Redis refuse the commands behind it on a busy machine
+	for i := 1; i <= keys; i += part {
+		pipe.Eval(ctx, `for i = ARGV[1], ARGV[2] do redis.call('SET', 'key:' .. i, string.rep('x', i % 150)) end return 1`, nil, i, min(i+part-1, keys))
+	}
+	for i := range 300 {
+		pipe.HSet(ctx, fmt.Sprint("hash", i%3), fmt.Sprint("field", i), strings.Repeat("v", i))
+	}
+	pipe.Set(ctx, "large", strings.Repeat("0123456789", 500_000), 0)
+	pipe.Save(ctx)
+	if _, err := pipe.Exec(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(dirOf(t, lab, r.Name()), "dump.rdb")
+}
+
+// A user must get back every key from a backup that was taken under load, and from an RDB file
+// of Redis, although the leader is killed while it is restored. Each backup must show one
+// moment: transfers between accounts leave their sum unchanged.
+func TestBackupAndRestoreOfACluster(t *testing.T) {
+	t.Parallel()
+	lab := procs.ForTest(t)
+	file := redisFile(t, lab, 50_000)
+	want, err := digestOf(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	join := "--join=" + strings.Join(c.RedisAddrs(), ",")
+	leader, err := c.WaitWhole(testkit.Context(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The leader is killed while the data is restored.
+	ctx := testkit.Context(t)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		testkit.Await(t, func(context.Context) error {
+			if n := redisCLI(t, leader.Redis, "DBSIZE"); atoi(t, n) < 1000 {
+				return fmt.Errorf("%s keys so far", n)
+			}
+			return nil
+		})
+		if err := leader.Kill(); err != nil {
+			t.Error(err)
+		}
+	})
+	out, stderr, err := run(ctx, t, "restore", join, file)
+	wg.Wait()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%s%s", out, stderr)
+	if err := leader.Restart(testkit.Context(t)); err != nil {
+		t.Fatal(err)
+	}
+	agree(t, c.Stores, want)
+
+	// Each node takes a backup while clients write.
+	if _, err := c.WaitWhole(testkit.Context(t)); err != nil {
+		t.Fatal(err)
+	}
+	writes, stop := context.WithCancel(t.Context())
+	defer stop()
+	client := redis.NewClient(&redis.Options{Addr: c.Stores[0].Redis})
+	defer client.Close()
+	wg.Go(func() {
+		for n := 0; writes.Err() == nil; n++ {
+			pipe := client.TxPipeline()
+			pipe.IncrBy(writes, "account:a", 1)
+			pipe.IncrBy(writes, "account:b", -1)
+			if _, err := pipe.Exec(writes); err != nil && writes.Err() == nil {
+				t.Errorf("write: %v", err)
+				return
+			}
+		}
+	})
+	var backups []string
+	for i, n := range c.Stores {
+		b := filepath.Join(t.TempDir(), fmt.Sprintf("b%d.pingd", i))
+		mustRun(t, "backup", "--join="+n.Redis, b)
+		backups = append(backups, b)
+	}
+	stop()
+	wg.Wait()
+
+	one := startSingle(t, lab, "fresh", "store")
+	testkit.Await(t, procs.Answers("http://"+one.Admin+"/readyz"))
+	// After a restore that was killed, the next one refuses to mix its data with what is
+	// there.
+	killed, kill := context.WithCancel(testkit.Context(t))
+	defer kill()
+	wg.Go(func() {
+		testkit.Await(t, func(context.Context) error {
+			if n := redisCLI(t, one.Redis, "DBSIZE"); atoi(t, n) < 1000 {
+				return fmt.Errorf("%s keys so far", n)
+			}
+			return nil
+		})
+		kill()
+	})
+	_, _, err = run(killed, t, "restore", "--join="+one.Redis, backups[0])
+	wg.Wait()
+	t.Logf("killed: %v, at %s keys", err, redisCLI(t, one.Redis, "DBSIZE"))
+	if _, _, err = run(testkit.Context(t), t, "restore", "--join="+one.Redis, backups[0]); err == nil || !strings.Contains(err.Error(), "the cluster is not empty") {
+		t.Errorf("after a restore that was killed: %v", err)
+	}
+	for _, b := range backups {
+		mustRun(t, "restore", "--replace", "--join="+one.Redis, b)
+		sum := atoi(t, redisCLI(t, one.Redis, "GET", "account:a")) + atoi(t, redisCLI(t, one.Redis, "GET", "account:b"))
+		if sum != 0 {
+			t.Errorf("%s does not show one moment: the accounts differ by %d", b, sum)
+		}
+		redisCLI(t, one.Redis, "DEL", "account:a", "account:b")
+		if err := holds(t, one.Redis, want)(testkit.Context(t)); err != nil {
+			t.Errorf("restored from %s: %v", b, err)
+		}
+	}
+}

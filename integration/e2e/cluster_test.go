@@ -1,0 +1,320 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"pingd/counter"
+	"pingd/integration/loadgen"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+)
+
+// stack starts three stores, three counters and two proxies.
+func stack(t *testing.T) *procs.Cluster {
+	t.Helper()
+	lab := procs.ForTest(t)
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3, Counters: 3, Proxies: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// visitTimeout is how long a visitor waits for a response.
+var visitTimeout = testkit.Timeout(5 * time.Second)
+
+// visiting makes visits through both proxies in the background.
+type visiting struct {
+	rec *loadgen.Recorder
+	url string
+	end func() error
+}
+
+func visit(t *testing.T, c *procs.Cluster, clients int) *visiting {
+	t.Helper()
+	v := &visiting{url: "http://" + c.Proxies[0].HTTP + "/"}
+	base, _, err := loadgen.VisitOnce(testkit.Context(t), v.url, visitTimeout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	v.rec = loadgen.NewRecorder(base)
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan error, 1)
+	var urls []string
+	for _, p := range c.Proxies {
+		urls = append(urls, "http://"+p.HTTP+"/")
+	}
+	go func() {
+		_, err := loadgen.Visits{URLs: urls, Clients: clients, For: time.Hour, Timeout: visitTimeout}.Run(ctx, v.rec)
+		done <- err
+	}()
+	v.end = sync.OnceValue(func() error {
+		cancel()
+		err := <-done
+		if errors.Is(err, context.Canceled) {
+			err = nil
+		}
+		return err
+	})
+	t.Cleanup(func() { _ = v.end() })
+	return v
+}
+
+// acked waits until a visit that was sent after at has been answered.
+func (v *visiting) acked(t *testing.T, at time.Duration) {
+	t.Helper()
+	testkit.Await(t, v.rec.AckedSince(at))
+}
+
+// check ends the visits and fails the test if a number was lost or given twice.
+func (v *visiting) check(t *testing.T) {
+	t.Helper()
+	if err := v.end(); err != nil {
+		t.Fatal(err)
+	}
+	final, _, err := loadgen.VisitOnce(testkit.Context(t), v.url, visitTimeout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := v.rec.Account(final - 1)
+	failed, kinds := v.rec.Errors()
+	t.Logf("acked %d, duplicates %d, lost %d, errors %d %v, longest gap %s", a.Acked, a.Duplicates, a.Lost, failed, kinds, v.rec.Longest().Long)
+	if a.Acked == 0 || a.Lost != 0 || a.Duplicates != 0 {
+		t.Errorf("visits were lost or counted twice: %+v", a)
+	}
+}
+
+const maxGap = time.Second // promised for any single fault of a store
+
+// Visitors get an answer within a second after any single fault of a store or counter, and no visit
+// is lost or counted twice.
+func TestVisitsSurviveFaults(t *testing.T) {
+	c := stack(t)
+	v := visit(t, c, 50)
+	fault := func(name string, do func(leader *procs.Node) error) {
+		t.Run(name, func(t *testing.T) {
+			leader, err := c.WaitWhole(testkit.Context(t))
+			if err != nil {
+				t.Fatal(err)
+			}
+			at := v.rec.Since()
+			if err := do(leader); err != nil {
+				t.Fatal(err)
+			}
+			v.acked(t, v.rec.Since())
+			testkit.CheckDuration(t, "longest time without a response", v.rec.LongestWithin(at, v.rec.Since()).Long, maxGap)
+			failed, kinds := v.rec.Errors()
+			if failed > 0 {
+				t.Errorf("clients saw %d errors: %v", failed, kinds)
+			}
+		})
+	}
+	fault("kill -9 of the leader", func(leader *procs.Node) error {
+		err := leader.Kill()
+		at := v.rec.Since()
+		v.acked(t, at)
+		return errors.Join(err, leader.Restart(testkit.Context(t)))
+	})
+	fault("leader paused for 4 s", func(leader *procs.Node) error {
+		err := leader.Pause()
+		time.Sleep(4 * time.Second)
+		v.acked(t, v.rec.Since()) // the others have taken over
+		return errors.Join(err, leader.Resume())
+	})
+	fault("leader stopped by SIGTERM", func(leader *procs.Node) error {
+		return errors.Join(leader.Terminate(testkit.Context(t)), leader.Restart(testkit.Context(t)))
+	})
+	fault("kill -9 of a counter", func(*procs.Node) error {
+		err := c.Counters[0].Kill()
+		v.acked(t, v.rec.Since())
+		return errors.Join(err, c.Counters[0].Restart(testkit.Context(t)))
+	})
+	fault("counter stopped by SIGTERM", func(*procs.Node) error {
+		return errors.Join(c.Counters[1].Terminate(testkit.Context(t)), c.Counters[1].Restart(testkit.Context(t)))
+	})
+	v.check(t)
+}
+
+// Capacity that a user adds helps at once: a new counter serves before the next check of its health,
+// two seconds later.
+func TestNewCounterServesAtOnce(t *testing.T) {
+	c := stack(t)
+	v := visit(t, c, 20)
+	v.acked(t, v.rec.Since())
+	n, err := c.AddCounter(testkit.Context(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	testkit.Await(t, procs.Answers("http://"+n.HTTP+"/healthz"))
+	healthy := time.Now()
+	testkit.Await(t, func(ctx context.Context) error {
+		var s counter.Status
+		if err := roleStatus(ctx, n.Admin, "counter", &s); err != nil {
+			return err
+		}
+		if s.Visits == 0 {
+			return errors.New("no visit served")
+		}
+		return nil
+	})
+	testkit.CheckDuration(t, "from healthy to the first visit", time.Since(healthy), 500*time.Millisecond)
+	if err := n.Terminate(testkit.Context(t)); err != nil {
+		t.Fatal(err)
+	}
+	if failed, kinds := v.rec.Errors(); failed > 0 {
+		t.Errorf("clients saw %d errors: %v", failed, kinds)
+	}
+	v.check(t)
+}
+
+// Applications may connect to any store: it forwards writes, and reads are up to date.
+func TestEveryStoreAcceptsCommands(t *testing.T) {
+	needRedisCLI(t)
+	t.Parallel()
+	lab := procs.ForTest(t)
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, n := range c.Stores {
+		if got := redisCLI(t, n.Redis, "INCR", "n"); got != fmt.Sprint(i+1) {
+			t.Errorf("INCR on %s: %q", n.Name(), got)
+		}
+		if got := redisCLI(t, c.Stores[(i+1)%3].Redis, "GET", "n"); got != fmt.Sprint(i+1) {
+			t.Errorf("GET after INCR on %s: %q", n.Name(), got)
+		}
+	}
+}
+
+// Applications that find their master through Sentinel continue after a fail-over.
+func TestSentinelClientFailsOver(t *testing.T) {
+	t.Parallel()
+	lab := procs.ForTest(t)
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var sentinels []string
+	for _, n := range c.Stores {
+		sentinels = append(sentinels, n.Sentinel)
+	}
+	// By default go-redis dials the Sentinel of a lost leader 40 times, a tenth of a second apart.
+	rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "master", SentinelAddrs: sentinels, DialerRetries: 1})
+	defer rdb.Close()
+	ctx := testkit.Context(t)
+	var acked int64
+	for range 20 {
+		if acked, err = rdb.Incr(ctx, "n").Result(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	leader, err := c.WaitWhole(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := leader.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	down := time.Now()
+	testkit.Await(t, func(ctx context.Context) error {
+		n, err := rdb.Incr(ctx, "n").Result()
+		if err == nil && n <= acked {
+			t.Errorf("INCR went back from %d to %d", acked, n)
+		}
+		return err
+	})
+	t.Logf("writes again %s after kill -9 of the leader", time.Since(down))
+}
+
+// Operators see the leader on the monitor's page, in its metrics and with pingd's commands.
+func TestMonitorAndCommandsKnowTheLeader(t *testing.T) {
+	t.Parallel()
+	lab := procs.ForTest(t)
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3, Counters: 1, Proxies: 1, Monitor: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.WaitWhole(testkit.Context(t)); err != nil {
+		t.Fatal(err)
+	}
+	var leader *procs.Node
+	ask := func(ctx context.Context) error {
+		// A busy machine may elect another one meanwhile.
+		if leader, err = c.Leader(ctx); err != nil {
+			return err
+		}
+		body, err := plain(ctx, "http://"+c.Monitor.Admin+"/")
+		if err != nil {
+			return err
+		}
+		for _, want := range []string{"leader " + leader.Name(), "counter1", "proxy1"} {
+			if !strings.Contains(body, want) {
+				return fmt.Errorf("no %q in:\n%s", want, body)
+			}
+		}
+		return nil
+	}
+	testkit.Await(t, ask)
+	for _, args := range [][]string{{"status"}, {"members"}} {
+		out := command(t, 0, append(args, "--join="+c.Stores[1].Redis)...)
+		if !strings.Contains(out, "leader") || !strings.Contains(out, "store3") {
+			t.Errorf("pingd %v:\n%s", args, out)
+		}
+	}
+	next := c.Stores[0]
+	if leader == next {
+		next = c.Stores[1]
+	}
+	testkit.Await(t, func(ctx context.Context) error {
+		now, err := c.Leader(ctx)
+		if err != nil || now == next {
+			return err
+		}
+		_, _, err = run(ctx, t, "transfer", next.Name(), "--join="+c.Stores[2].Redis) // takes another try if the machine is busy
+		return errors.Join(fmt.Errorf("%s leads", now.Name()), err)
+	})
+	if out := command(t, 0, "health", "--admin-addr="+c.Counters[0].Admin); out != "ok" {
+		t.Errorf("health: %q", out)
+	}
+}
+
+// plain fetches a page as curl would.
+func plain(ctx context.Context, url string) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return "", err
+	}
+	req.Close = true
+	req.Header.Set("User-Agent", "curl/8")
+	res, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer res.Body.Close()
+	body, err := io.ReadAll(res.Body)
+	return string(body), err
+}
+
+// command runs a subcommand of pingd and checks its exit status.
+func command(t *testing.T, status int, args ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(testkit.Context(t), pingd(t), args...)
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil || cmd.ProcessState.ExitCode() != status {
+		t.Fatalf("pingd %v: %v\n%s", args, err, out)
+	}
+	return strings.TrimSpace(string(out))
+}

@@ -1,0 +1,206 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pingd/integration/loadgen"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+)
+
+// load makes visits in the background and accounts for every number.
+type load struct {
+	t    *testing.T
+	url  string
+	rec  *loadgen.Recorder
+	stop func() error
+}
+
+func startLoad(t *testing.T, url string, clients int) *load {
+	t.Helper()
+	base, _, err := loadgen.VisitOnce(testkit.Context(t), url, 5*time.Second)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := &load{t: t, url: url, rec: loadgen.NewRecorder(base)}
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan error, 1)
+	go func() {
+		// The pause leaves processor time to the container engine.
+		v := loadgen.Visits{URLs: []string{url}, Clients: clients, For: time.Hour, Pause: 20 * time.Millisecond, Timeout: 5 * time.Second}
+		_, err := v.Run(ctx, l.rec)
+		done <- err
+	}()
+	l.stop = func() error {
+		cancel()
+		if err := <-done; err != nil && !errors.Is(err, context.Canceled) {
+			return err
+		}
+		return nil
+	}
+	return l
+}
+
+// goesOn waits for an answer to a visit that is sent from now on.
+func (l *load) goesOn() {
+	l.t.Helper()
+	testkit.Await(l.t, l.rec.AckedSince(l.rec.Since()))
+}
+
+// during runs do under load and logs the longest time without an answer.
+func (l *load) during(what string, do func()) {
+	l.t.Helper()
+	began, at := time.Now(), l.rec.Since()
+	do()
+	l.goesOn()
+	l.t.Logf("%-44s longest gap %s, done in %.1f s", what, l.rec.LongestWithin(at, l.rec.Since()).Long.Round(time.Millisecond), time.Since(began).Seconds())
+}
+
+// account ends the load and fails the test if a visit was lost or counted twice.
+func (l *load) account() {
+	l.t.Helper()
+	if err := l.stop(); err != nil {
+		l.t.Fatal(err)
+	}
+	final, _, err := loadgen.VisitOnce(testkit.Context(l.t), l.url, 5*time.Second)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	a := l.rec.Account(final - 1)
+	failed, kinds := l.rec.Errors()
+	l.t.Logf("acked %d, lost %d, duplicates %d, errors %d %v", a.Acked, a.Lost, a.Duplicates, failed, kinds)
+	if a.Acked == 0 || a.Lost != 0 || a.Duplicates != 0 {
+		l.t.Errorf("visits were lost or counted twice: %+v", a)
+	}
+}
+
+// A user of compose.yaml loses no visit when containers are paused, killed, cut off, scaled,
+// restarted or replaced under load, and no number is given twice.
+func TestComposeStack(t *testing.T) {
+	lab := procs.ForTest(t)
+	first := testkit.Ports(t, 2) // one for each proxy
+	second := first + 1
+	page, err := lab.Addr()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := startCompose(t, fmt.Sprintf("%d-%d", first, second), page)
+	url := c.visitAt(t)[0]
+	bothServe := func() {
+		t.Helper()
+		for _, port := range []int{first, second} {
+			served(t, fmt.Sprintf("http://127.0.0.1:%d/", port))
+		}
+	}
+	bothServe()
+	c.whole(t, 3)
+	l := startLoad(t, url, 20)
+
+	leader := c.leader(t)
+	l.during("docker pause of the leader", func() { docker(t, "pause", leader); l.goesOn() })
+	l.during("docker unpause", func() { docker(t, "unpause", leader); c.whole(t, 3) })
+
+	network := c.project + "_default"
+	leader = c.leader(t)
+	l.during("network disconnect of the leader", func() { docker(t, "network", "disconnect", network, leader); l.goesOn() })
+	l.during("network connect", func() { docker(t, "network", "connect", "--alias", "store", network, leader); c.whole(t, 3) })
+
+	l.during("docker kill of a counter", func() { docker(t, "kill", c.container(t, "counter")) })
+	l.during("counters 3 to 4, stores 3 to 4", func() { c.scale(t, "counter=4", "store=4"); c.whole(t, 4) })
+	l.during("counters 4 to 2, stores 4 to 3", func() { c.scale(t, "counter=2", "store=3"); c.whole(t, 3) })
+	t.Run("monitor", func(t *testing.T) { monitorShowsTheHost(t, page) })
+
+	// A restarted proxy has its old port.
+	l.during("restart of all", func() { c.must(t, "restart"); c.whole(t, 3); bothServe() })
+	// New containers with the old volumes.
+	l.during("replaced by a new image", func() {
+		c.env = append(c.env, "PINGD_TAG="+imageTag()+"next", "VERSION=2")
+		c.must(t, "up", "-d", "--build")
+		c.whole(t, 3)
+		bothServe()
+	})
+	l.account()
+}
+
+// served waits for an answer. Each attempt is short, because a connection that the engine
+// accepted before the container was ready may hang.
+func served(t *testing.T, url string) {
+	t.Helper()
+	testkit.Await(t, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+		defer cancel()
+		_, err := get(url)(ctx)
+		return err
+	})
+}
+
+// monitorShowsTheHost checks that the monitor in a container reports the host and not the
+// container.
+func monitorShowsTheHost(t *testing.T, page string) {
+	testkit.Await(t, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		body, err := plain(ctx, "http://"+page+"/")
+		if err == nil && !strings.Contains(body, " leader ") {
+			err = fmt.Errorf("the page says:\n%s", body)
+		}
+		return err
+	})
+	metrics := mustGet(t, "http://"+page+"/metrics")
+	value := func(name string) (values []string) {
+		for line := range strings.Lines(metrics) {
+			if strings.HasPrefix(line, name) {
+				values = append(values, strings.TrimSpace(line))
+			}
+		}
+		return values
+	}
+	var total int64
+	meminfo, err := os.ReadFile("/proc/meminfo")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := fmt.Sscanf(string(meminfo), "MemTotal: %d kB", &total); err != nil {
+		t.Fatal(err)
+	}
+	var shown float64
+	for _, line := range value("node_memory_MemTotal_bytes ") {
+		if _, err := fmt.Sscanf(line, "node_memory_MemTotal_bytes %g", &shown); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if int64(shown) != total<<10 {
+		t.Errorf("memory %g, the host has %d kB", shown, total)
+	}
+	// The host's interfaces, not the container's own.
+	dev, err := os.Open("/proc/net/dev")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dev.Close()
+	var physical []string
+	for lines := bufio.NewScanner(dev); lines.Scan(); {
+		name, _, ok := strings.Cut(strings.TrimSpace(lines.Text()), ":")
+		if ok && name != "lo" && !strings.HasPrefix(name, "veth") {
+			physical = append(physical, name)
+		}
+	}
+	for _, name := range physical {
+		if !slices.ContainsFunc(value("node_network_receive_bytes_total"), func(l string) bool { return strings.Contains(l, `"`+name+`"`) }) {
+			t.Errorf("interface %s of the host is missing", name)
+		}
+	}
+	if len(value("node_cpu_seconds_total")) == 0 {
+		t.Error("no processor is shown")
+	}
+}

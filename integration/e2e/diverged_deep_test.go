@@ -1,0 +1,133 @@
+//go:build deep
+
+package e2e
+
+import (
+	"bytes"
+	"context"
+	binaryenc "encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc64"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cespare/xxhash/v2"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
+)
+
+// A store holds other data than the rest of a cluster of the released version, which does not
+// notice. After a rolling upgrade the store finds that out and rebuilds itself, in the same process.
+func TestUpgradeFindsDivergedStore(t *testing.T) {
+	binary, old := pingd(t), older(t, previous)
+	lab := procs.ForTest(t)
+	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: old, Stores: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	bad, join := cluster.Stores[0], "--join="+strings.Join(cluster.RedisAddrs(), ",")
+	expectBalance := func(want string) {
+		t.Helper()
+		testkit.Await(t, func(ctx context.Context) error {
+			_, transferErr := respclient.Ask(ctx, bad.Redis, "PINGD", "TRANSFER", bad.Name())
+			reply, err := respclient.Ask(ctx, bad.Redis, "GET", "balance")
+			if leader, _ := cluster.Leader(ctx); leader != bad || reply.Text != want {
+				return errors.Join(fmt.Errorf("the balance is %q, want %q from %s", reply.Text, want, bad.Name()), transferErr, err)
+			}
+			return nil
+		})
+	}
+	restart := func(n *procs.Node, program string, whileDown func()) {
+		t.Helper()
+		if _, err := cluster.WaitWhole(testkit.Context(t)); err != nil {
+			t.Fatal(err)
+		}
+		if err := n.Terminate(testkit.Context(t)); err != nil {
+			t.Fatal(err)
+		}
+		whileDown()
+		n.Use(program)
+		if err := n.Restart(testkit.Context(t)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	testkit.Await(t, func(ctx context.Context) error {
+		_, err := respclient.Ask(ctx, bad.Redis, "SET", "balance", "EUR 1000")
+		return err
+	})
+	expectBalance("EUR 1000")
+	dir := dirOf(t, lab, bad.Name())
+	testkit.Await(t, func(ctx context.Context) error {
+		_, err := respclient.Ask(ctx, bad.Redis, "BGREWRITEAOF")
+		if found, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*[0-9]")); len(found) == 0 {
+			return errors.Join(errors.New("no snapshot yet"), err)
+		}
+		return nil
+	})
+	restart(bad, old, func() { changeSnapshots(t, dir, "EUR 1000", "EUR 1100") })
+	expectBalance("EUR 1100")
+
+	restart(bad, binary, func() {})
+	pid := bad.PID()
+	if out := command(t, 1, "check", "--cluster", join); !strings.Contains(out, "runs pingd 0.2") {
+		t.Errorf("the check does not name the stores that it cannot compare:\n%s", out)
+	}
+	restart(cluster.Stores[1], binary, func() {})
+	restart(cluster.Stores[2], binary, func() {})
+
+	testkit.Await(t, func(ctx context.Context) error {
+		metrics, err := get("http://" + bad.Admin + "/metrics")(ctx)
+		if err == nil && !strings.Contains(metrics, `pingd_raft_consistency{state="consistent"} 1`) {
+			err = errors.New("the store has not been rebuilt and verified")
+		}
+		return err
+	})
+	expectBalance("EUR 1000")
+	if !bad.Running() || bad.PID() != pid {
+		t.Error("the process has ended")
+	}
+	for _, args := range [][]string{{"check", "--cluster", join}, {"status", join}} {
+		if out := command(t, 0, args...); !strings.Contains(out, "the data of store1 had diverged") {
+			t.Errorf("pingd %s does not mention the rebuild:\n%s", args[0], out)
+		}
+	}
+	kept, _ := filepath.Glob(filepath.Join(dir, "diverged", "*"))
+	if len(kept) != 1 {
+		t.Fatalf("kept data: %v", kept)
+	}
+	command(t, 0, "check", kept[0])
+}
+
+// changeSnapshots replaces a text in the snapshots of a stopped store, and corrects the checksums.
+// The result is what the store would have written from wrong data in its memory.
+func changeSnapshots(t *testing.T, dir, from, to string) {
+	t.Helper()
+	snapshots, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*[0-9]"))
+	for _, snapshot := range snapshots {
+		statePath, metaPath := filepath.Join(snapshot, "state.bin"), filepath.Join(snapshot, "meta.json")
+		state, stateErr := os.ReadFile(statePath)
+		metaText, metaErr := os.ReadFile(metaPath)
+		var meta map[string]any
+		if err := errors.Join(stateErr, metaErr, json.Unmarshal(metaText, &meta)); err != nil {
+			t.Fatal(err)
+		}
+		_, blocks, _ := bytes.Cut(state, []byte("PINGDKV\x01"))
+		for len(blocks) > 0 { // length, checksum, records
+			records := blocks[16 : 16+binaryenc.LittleEndian.Uint64(blocks)]
+			copy(records, bytes.ReplaceAll(records, []byte(from), []byte(to)))
+			binaryenc.LittleEndian.PutUint64(blocks[8:], xxhash.Sum64(records))
+			blocks = blocks[16+len(records):]
+		}
+		meta["CRC"] = binaryenc.BigEndian.AppendUint64(nil, crc64.Checksum(state, crc64.MakeTable(crc64.ECMA)))
+		metaText, err := json.Marshal(meta)
+		if err := errors.Join(err, os.WriteFile(statePath, state, 0o600), os.WriteFile(metaPath, metaText, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

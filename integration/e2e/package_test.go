@@ -1,0 +1,192 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+)
+
+// makeRelease runs .ci/release for this machine's system, and returns the directory of what it made.
+func makeRelease(t *testing.T, what string) string {
+	t.Helper()
+	dir := t.TempDir()
+	cmd := exec.CommandContext(t.Context(), filepath.Join(moduleRoot, ".ci", "release"), what, dir) // a build may take long
+	cmd.Env = append(os.Environ(), "VERSION=1.2.3")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("release %s: %v\n%s", what, err, out)
+	}
+	return dir
+}
+
+// machine is a copy of this one with a systemd and a network of its own, in namespaces.
+type machine struct {
+	t    *testing.T
+	unit *procs.Process // of unshare, the parent of systemd
+}
+
+// bootMachine boots systemd with the directory shared at /mnt.
+func bootMachine(t *testing.T, shared string) machine {
+	t.Helper()
+	testkit.Need(t, "systemctl", "systemd")
+	unshare := testkit.Need(t, "unshare", "util-linux")
+	testkit.NeedRoot(t)
+	script, err := filepath.Abs("../testdata/machine.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	systemd, err := procs.ForTest(t).Start(testkit.Context(t), procs.Spec{
+		Name: "systemd", Path: unshare,
+		Args: []string{"--mount", "--pid", "--fork", "--kill-child", "--cgroup", "--mount-proc", "--uts", "--net", "sh", script, "/", shared},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := machine{t, systemd}
+	testkit.Await(t, func(ctx context.Context) error { _, err := m.try(ctx, "systemctl is-active test.target"); return err })
+	return m
+}
+
+// try runs a script on the machine. It refuses to run one outside.
+func (m machine) try(ctx context.Context, script string) (string, error) {
+	child, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", m.unit.PID()))
+	if err != nil {
+		return "", err
+	}
+	pid := strings.TrimSpace(string(child))
+	if pid == "" {
+		return "", errors.New("the machine has not started")
+	}
+	inside := "test -e /etc/systemd/system/test.target\n" + script
+	out, err := exec.CommandContext(ctx, "nsenter", "--mount", "--pid", "--cgroup", "--net", "--uts", "--target", pid, "sh", "-ec", inside).CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("%s\n%w: %s", script, err, out)
+	}
+	return strings.TrimSpace(string(out)), err
+}
+
+func (m machine) run(script string) string {
+	m.t.Helper()
+	out, err := m.try(testkit.Context(m.t), script)
+	if err != nil {
+		log, _ := m.try(testkit.Context(m.t), "journalctl -u pingd -n 30 --no-pager")
+		m.t.Fatalf("%v\n%s", err, log)
+	}
+	return out
+}
+
+func (m machine) awaitOutput(script, want string) {
+	m.t.Helper()
+	testkit.Await(m.t, func(ctx context.Context) error {
+		out, err := m.try(ctx, script)
+		if err == nil && out != want {
+			err = fmt.Errorf("%s: %q, not %q", script, out, want)
+		}
+		return err
+	})
+}
+
+func (m machine) visit(want string) {
+	m.t.Helper()
+	if got := m.run("curl -sS localhost:8080"); got != want {
+		m.t.Errorf("visit %s, want %s", got, want)
+	}
+}
+
+// The unit runs with what docs/install.md names, and the package takes over from an installation by
+// hand while it serves: no number is lost.
+func TestPackageAndUnit(t *testing.T) {
+	t.Parallel()
+	testkit.Need(t, "dpkg", "dpkg")
+	testkit.Need(t, "curl", "curl")
+	dir := makeRelease(t, "packages")
+	name := filepath.Join(dir, "pingd-1.2.3-"+runtime.GOARCH)
+	if rpm, err := os.ReadFile(name + ".rpm"); err != nil || !bytes.HasPrefix(rpm, []byte("\xed\xab\xee\xdb")) {
+		t.Errorf("no RPM package: %v", err)
+	}
+	program, err := os.ReadFile(pingd(t))
+	if err := errors.Join(err, os.WriteFile(filepath.Join(dir, "pingd"), program, 0o755), os.Rename(name+".deb", filepath.Join(dir, "pingd.deb"))); err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range []string{"pingd.service", "pingd.conf"} {
+		if err := os.WriteFile(filepath.Join(dir, file), []byte(document(t, "docs/"+file)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m := bootMachine(t, dir)
+
+	// By hand, without a secret. A process that hangs is restarted.
+	m.run(`cd /mnt && install pingd /usr/local/bin/ && install -m 644 pingd.service /etc/systemd/system/ && install -m 644 pingd.conf /etc/
+mkdir -p /etc/systemd/system/pingd.service.d && printf '[Service]\nWatchdogSec=2s\n' >/etc/systemd/system/pingd.service.d/test.conf
+systemctl daemon-reload && systemctl enable --now pingd`)
+	m.visit("1")
+	m.run("kill -STOP $(systemctl show pingd --value -p MainPID)")
+	m.awaitOutput("systemctl show pingd --value -p NRestarts; systemctl show pingd --value -p StatusText", "1\nserving")
+	m.visit("2")
+	m.run("rm /etc/systemd/system/pingd.service.d/test.conf && systemctl daemon-reload")
+
+	// The package over it, then in its place.
+	const dpkg = "dpkg --no-triggers --force-unsafe-io " // no index of all manual pages, no waiting for the disk
+	said := m.run(dpkg + "-i /mnt/pingd.deb")
+	m.visit("3")
+	takeOver := regexp.MustCompile(`(?m)^  (rm /etc/systemd/system/pingd.service /usr/local/bin/pingd && .*)$`).FindStringSubmatch(said)
+	if takeOver == nil {
+		t.Fatalf("installation over an earlier one says\n%s", said)
+	}
+	m.run(takeOver[1])
+	m.visit("4")
+	if got := m.run("ps -o user= -p $(systemctl show pingd --value -p MainPID); pingd version | cut -d ' ' -f 2; grep -c ^pingd: /etc/passwd"); got != "pingd\n1.2.3\n1" {
+		t.Errorf("user, version and accounts of the service: %q", got)
+	}
+
+	// A secret, certificates, a log file, a low port and a virtual address.
+	dropIn := regexp.MustCompile("(?s)```ini\n(.*?)```").FindStringSubmatch(document(t, "docs/vip.md"))
+	if dropIn == nil {
+		t.Fatal("docs/vip.md has no drop-in for --vip")
+	}
+	m.run(`cat >/etc/systemd/system/pingd.service.d/vip.conf <<'END'
+` + dropIn[1] + `END
+ip link add wan type veth peer name lan && ip link set lan up && ip link set wan up && ip addr add 10.77.0.1/24 dev wan
+(umask 077; head -c 24 /dev/urandom | base64 >/etc/pingd.secret)
+cd /etc/pingd
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ca.key -out ca.crt -subj /CN=ca -days 2
+openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout node.key -out node.csr -subj /CN=node
+printf 'subjectAltName=IP:127.0.0.1,DNS:localhost\nextendedKeyUsage=serverAuth,clientAuth\n' >node.ext
+openssl x509 -req -in node.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days 2 -extfile node.ext -out node.crt
+chgrp pingd node.key && chmod 640 node.key
+cat >/etc/pingd.conf <<'END'
+bind = 0.0.0.0
+proxy-addr = :80
+access-log = /var/log/pingd/access.log
+tls-cert = /etc/pingd/node.crt
+tls-key = /etc/pingd/node.key
+tls-ca = /etc/pingd/ca.crt
+vip = 10.77.0.100/24
+END
+systemctl daemon-reload && systemctl restart pingd`)
+	m.awaitOutput("ip -brief addr show wan | grep -c 10.77.0.100", "1")
+	if got := m.run("curl -sS http://10.77.0.100/"); got != "5" {
+		t.Errorf("visit %s at the virtual address, want 5", got)
+	}
+	m.awaitOutput("grep -c 'GET 10.77.0.100' /var/log/pingd/access.log", "1")
+	m.awaitOutput(`curl -sS --cacert /etc/pingd/ca.crt -H "Authorization: Bearer $(cat /etc/pingd.secret)" https://localhost:19999/metrics | grep -c '^node_timex_sync_status '`, "1")
+
+	// A proxy that hands its connections over; removal keeps the data.
+	m.run(`printf 'role = proxy\nbackend = 127.0.0.1:9\nproxy-handover = /run/pingd/proxy.sock\n' >/etc/pingd.conf; systemctl restart --no-block pingd`)
+	m.awaitOutput("stat -c %F /run/pingd/proxy.sock", "socket")
+	m.run("systemctl stop pingd; " + dpkg + "-P pingd; : >/etc/pingd.conf; rm /etc/pingd.secret")
+	m.run(dpkg + "-i /mnt/pingd.deb; systemctl start pingd")
+	m.visit("6")
+}

@@ -1,0 +1,26 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"io/fs"
+	"slices"
+	"strings"
+)
+
+// goSources is a checkout without the files that a build does not need.
+type goSources struct{ fs.FS }
+
+// ReadDir implements fs.ReadDirFS.
+func (s goSources) ReadDir(name string) ([]fs.DirEntry, error) {
+	entries, err := fs.ReadDir(s.FS, name)
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+		file := e.Name()
+		switch {
+		case e.IsDir():
+			return slices.Contains([]string{".git", "dist", "pingd-data", "integration", "docs"}, file)
+		default:
+			return strings.HasSuffix(file, "_test.go") || !e.Type().IsRegular()
+		}
+	}), err
+}

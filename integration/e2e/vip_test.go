@@ -1,0 +1,104 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+)
+
+// A virtual address follows the machines that can serve, and is at one of them only.
+func TestVirtualAddressMoves(t *testing.T) {
+	net := procs.NewNetwork(t, 3)
+	lab := procs.ForTest(t)
+	address := net.Hosts[0].IP[:strings.LastIndexByte(net.Hosts[0].IP, '.')] + ".100"
+	var join []string
+	for _, h := range net.Hosts {
+		join = append(join, h.IP)
+	}
+	var nodes []*procs.Process
+	for i, h := range net.Hosts {
+		name := fmt.Sprintf("h%d", i+1)
+		dir, err := lab.Dir(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		args := slices.Concat(h.Under[1:], []string{
+			pingd(t), "--role=store,proxy", "--name=" + name, "--data=" + dir, "--bind=" + h.IP, "--insecure", "--join=" + strings.Join(join, ","), "--expect=3",
+			"--proxy-addr=0.0.0.0:80", "--route=/ answer=200:" + name, "--vip=" + address + "/24",
+		})
+		p, err := lab.Start(testkit.Context(t), procs.Spec{Name: name, Path: h.Under[0], Args: args})
+		if err != nil {
+			t.Fatal(err)
+		}
+		nodes = append(nodes, p)
+	}
+	neighbours, err := procs.OpenNeighbours(net.Device)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer neighbours.Close()
+	vip := netip.MustParseAddr(address)
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 300 * time.Millisecond}
+	// moved waits until the address is at another host than before, and returns that.
+	moved := func(what string, before string) string {
+		t.Helper()
+		began, now := time.Now(), before
+		testkit.Await(t, func(context.Context) error {
+			list := neighbours.Ask(vip, 10*time.Millisecond)
+			if len(list) > 1 {
+				t.Errorf("%s: several hosts have it: %v", what, list)
+			}
+			if len(list) == 0 || list[0] == before {
+				return fmt.Errorf("%s: answers of %v", what, list)
+			}
+			now = list[0]
+			resp, err := client.Get("http://" + address + "/")
+			if err != nil {
+				return err
+			}
+			return resp.Body.Close()
+		})
+		t.Logf("%s: from %s to %s in %s", what, before, now, time.Since(began).Round(time.Millisecond))
+		return now
+	}
+	// at returns the process on the machine with a hardware address.
+	at := func(mac string) *procs.Process {
+		t.Helper()
+		for i, h := range net.Hosts {
+			out, err := exec.Command(h.Under[0], append(h.Under[1:], "cat", "/sys/class/net/eth0/address")...).Output()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if strings.TrimSpace(string(out)) == mac {
+				return nodes[i]
+			}
+		}
+		t.Fatalf("no machine has %s", mac)
+		return nil
+	}
+	first := moved("start", "")
+	frozen := at(first)
+	if err := frozen.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	second := moved("frozen", first)
+	if err := frozen.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	if err := at(second).Kill(); err != nil {
+		t.Fatal(err)
+	}
+	moved("killed", second)
+}

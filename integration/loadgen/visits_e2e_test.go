@@ -1,0 +1,228 @@
+//go:build e2e
+
+package loadgen
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+	"pingd/integration/testkit/respclient"
+	"pingd/integration/testkit/thirdparty"
+)
+
+// serve is a counter that answers as handle says.
+func serve(t *testing.T, handle func(n int64, w http.ResponseWriter)) string {
+	t.Helper()
+	var visits atomic.Int64
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { handle(visits.Add(1), w) }))
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+func number(n int64, w http.ResponseWriter) { fmt.Fprintln(w, n) }
+
+// visits makes at least 200 visits and returns what the recorder saw.
+func visits(t *testing.T, url string) (*Recorder, uint64) {
+	t.Helper()
+	base, failed, err := VisitOnce(t.Context(), url, testkit.Patience)
+	if err != nil || failed != 0 {
+		t.Fatalf("first visit: %v after %d tries", err, failed)
+	}
+	rec := NewRecorder(base)
+	var answered uint64
+	for {
+		h, err := Visits{URLs: []string{url}, Clients: 4, For: 100 * time.Millisecond, Timeout: testkit.Patience}.Run(t.Context(), rec)
+		if err != nil {
+			t.Fatal(err)
+		}
+		answered += h.Count()
+		if failed, _ := rec.Errors(); answered+uint64(failed) >= 200 {
+			break
+		}
+	}
+	return rec, answered
+}
+
+func TestVisitsOfACorrectCounter(t *testing.T) {
+	url := serve(t, number)
+	rec, answered := visits(t, url)
+	final, _, err := VisitOnce(t.Context(), url, testkit.Patience)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := rec.Account(final - 1)
+	if a.Acked == 0 || uint64(a.Acked) != answered || a.Lost != 0 || a.Unclaimed != 0 {
+		t.Errorf("account %+v of %d answers, want all of them and no loss", a, answered)
+	}
+	if n, kinds := rec.Errors(); n != 0 {
+		t.Errorf("%d errors: %v", n, kinds)
+	}
+}
+
+func TestVisitsReportALoss(t *testing.T) {
+	// Every tenth number is handed out again to the next visit.
+	var handed atomic.Int64
+	url := serve(t, func(n int64, w http.ResponseWriter) {
+		if n%10 == 0 {
+			number(handed.Load(), w)
+			return
+		}
+		number(handed.Add(1), w)
+	})
+	rec, _ := visits(t, url)
+	if a := rec.Account(handed.Load()); a.Duplicates == 0 || a.Lost < a.Duplicates {
+		t.Errorf("account %+v, want duplicates and their loss", a)
+	}
+}
+
+func TestVisitsReportErrors(t *testing.T) {
+	url := serve(t, func(n int64, w http.ResponseWriter) {
+		switch {
+		case n%3 == 0:
+			http.Error(w, "no server", http.StatusServiceUnavailable)
+		case n%5 == 0:
+			panic(http.ErrAbortHandler) // the connection dies without an answer
+		case n%7 == 0:
+			fmt.Fprint(w, "hello")
+		default:
+			number(n, w)
+		}
+	})
+	rec, _ := visits(t, url)
+	n, kinds := rec.Errors()
+	var sum int64
+	for _, k := range kinds {
+		sum += k
+	}
+	if n == 0 || sum != n {
+		t.Errorf("%d errors of kinds %v", n, kinds)
+	}
+	for _, want := range []string{"status 503", "read answer", "answer is not a number"} {
+		if !strings.Contains(fmt.Sprint(kinds), want) {
+			t.Errorf("no %q among %v", want, kinds)
+		}
+	}
+}
+
+func TestVisitOnceIsBounded(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	url := serve(t, func(n int64, w http.ResponseWriter) {
+		http.Error(w, "no", http.StatusServiceUnavailable)
+		if n == 3 {
+			cancel()
+		}
+	})
+	_, failed, err := VisitOnce(ctx, url, testkit.Patience)
+	if !errors.Is(err, context.Canceled) || failed < 2 || !strings.Contains(err.Error(), "503") {
+		t.Errorf("after %d tries: %v, want the end of the context and the last answer", failed, err)
+	}
+}
+
+// TestRedis runs rounds and a writer against a real Redis.
+func TestRedis(t *testing.T) {
+	testkit.Need(t, "redis-server", "redis-server")
+	lab := procs.ForTest(t)
+	ctx := testkit.Context(t)
+	g, err := thirdparty.StartRedisGroup(ctx, lab, "redis", 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	master, replica := g.Servers[0].Addr, g.Servers[1].Addr
+	t.Run("round", func(t *testing.T) {
+		// Redis may begin to stream to a new replica a second after it reports the replica as online.
+		conn, err := respclient.Dial(ctx, master)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		for _, command := range [][]string{{"SET", "ready", "1"}, {"WAIT", "1", "0"}} {
+			if _, err := conn.Call(command...); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r := Round{Addr: master, Clients: 3, Pipeline: 4, Replicas: 1, Warm: 10 * time.Millisecond, For: time.Second}
+		got, err := r.Run(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.Samples == 0 || got.Samples%4 != 0 || got.P50 <= 0 || got.P99 < got.P50 || got.Ops != float64(got.Samples) {
+			t.Errorf("result %+v", got)
+		}
+		stored, err := respclient.Ask(ctx, master, "GET", "bench:0")
+		if err != nil || stored.Text == "" {
+			t.Errorf("the first client's key holds %q, %v", stored.Text, err)
+		}
+	})
+	t.Run("a server that refuses writes", func(t *testing.T) {
+		r := Round{Addr: replica, Clients: 1, Pipeline: 1, For: 50 * time.Millisecond}
+		var reply respclient.Error
+		if _, err := r.Run(ctx); !errors.As(err, &reply) {
+			t.Errorf("error %v, want the server's", err)
+		}
+	})
+	t.Run("writer goes elsewhere", func(t *testing.T) {
+		rec := NewRecorder(0)
+		run, stop := context.WithCancel(ctx)
+		defer stop()
+		go func() {
+			_ = rec.AckedSince(0)(run)
+			stop()
+		}()
+		w := Writer{Key: "w", Every: time.Millisecond, Try: testkit.Patience, Locate: InTurn([]string{replica, master})}
+		if err := w.Run(run, rec); err != nil {
+			t.Fatal(err)
+		}
+		final, err := respclient.Ask(ctx, master, "INCRBY", "w", "0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		a := rec.Account(final.Int)
+		if n, _ := rec.Errors(); n != 1 || a.Acked == 0 || a.Lost != 0 || a.Unclaimed != 0 {
+			t.Errorf("account %+v with %d errors, want one error (the replica refuses) and no loss", a, n)
+		}
+	})
+	t.Run("writer follows an announced leader before its next write", func(t *testing.T) {
+		rec := NewRecorder(0)
+		run, stop := context.WithCancel(ctx)
+		defer stop()
+		moved := make(chan struct{}, 1)
+		located := 0
+		w := Writer{Key: "m", Try: testkit.Patience, Moved: moved, Locate: func(context.Context, string) (string, error) {
+			if located++; located < 3 {
+				moved <- struct{}{}
+			} else {
+				stop()
+			}
+			return master, nil
+		}}
+		if err := w.Run(run, rec); err != nil {
+			t.Fatal(err)
+		}
+		if n, kinds := rec.Errors(); located != 3 || n != 0 {
+			t.Errorf("located %d times with errors %v, want 3 without any", located, kinds)
+		}
+	})
+}
+
+func TestKindDropsAddresses(t *testing.T) {
+	refused := func() error {
+		_, err := respclient.Dial(t.Context(), testkit.Addr(t))
+		return fmt.Errorf("connect: %w", err)
+	}
+	if a, b := kind(refused()), kind(refused()); a != b || !strings.Contains(a, "refused") {
+		t.Errorf("kinds %q and %q, want the same", a, b)
+	}
+	if got := kind(errors.New(strings.Repeat("x", 1000))); len(got) > 200 {
+		t.Errorf("a kind of %d bytes", len(got))
+	}
+}
