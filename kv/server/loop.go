@@ -23,6 +23,9 @@ type loop struct {
 	poller  *poller
 	stopped chan struct{}
 
+	used     chan struct{} // closed when the first connection joins
+	usedOnce sync.Once
+
 	mu     sync.Mutex // held during a turn
 	places []*member  // by the lower half of their keys
 	free   []int
@@ -58,7 +61,7 @@ func newLoops(ctx context.Context, s *Server, conns *sync.WaitGroup) []*loop {
 	}
 	var list []*loop
 	for range n {
-		l := &loop{srv: s, ctx: ctx, conns: conns, stopped: make(chan struct{}), io: newTransfer()}
+		l := &loop{srv: s, ctx: ctx, conns: conns, stopped: make(chan struct{}), used: make(chan struct{}), io: newTransfer()}
 		p, err := newPoller(&l.mu)
 		if err != nil {
 			if !errors.Is(err, errors.ErrUnsupported) {
@@ -73,8 +76,14 @@ func newLoops(ctx context.Context, s *Server, conns *sync.WaitGroup) []*loop {
 	return list
 }
 
-// run takes turns until stop.
+// run takes turns until stop. It uses the poller only after the first connection has joined: a goroutine
+// that waits in the kernel would stop fake time in tests, whose simulated connections never join.
 func (l *loop) run() {
+	select {
+	case <-l.used:
+	case <-l.stopped:
+		return
+	}
 	var wg sync.WaitGroup
 	wg.Go(l.awaitReplies)
 	ended := context.AfterFunc(l.ctx, l.abandon)

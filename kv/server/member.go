@@ -72,6 +72,7 @@ func (c *conn) joinLoop() bool {
 	}
 	l := s.loops[int(c.ID)%len(s.loops)]
 	m := &member{conn: c, loop: l, raw: raw}
+	l.usedOnce.Do(func() { close(l.used) })
 	l.conns.Add(1) // until it leaves
 	c.member.Store(m)
 	l.post(letter{to: m})
