@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/http1"
 	"pingd/proxy/rawconn"
 )
@@ -98,51 +99,53 @@ func TestKeys(t *testing.T) {
 
 // TestGate: the number of connections stays within the limit, and callers that found it full are notified.
 func TestGate(t *testing.T) {
-	g := NewGate(3)
-	freed := make(chan struct{}, 1000)
-	g.Notify(func() { freed <- struct{}{} })
-	var wg sync.WaitGroup
-	for range 8 {
-		wg.Go(func() {
-			for range 200 {
-				if !g.TryEnter() {
-					select {
-					case <-freed:
-					case <-time.After(time.Second):
+	testkit.Simulate(t, func(t *testing.T) {
+		g := NewGate(3)
+		freed := make(chan struct{}, 1000)
+		g.Notify(func() { freed <- struct{}{} })
+		var wg sync.WaitGroup
+		for range 8 {
+			wg.Go(func() {
+				for range 200 {
+					if !g.TryEnter() {
+						select {
+						case <-freed:
+						case <-time.After(time.Second):
+						}
+						continue
 					}
-					continue
+					g.Accepted()
+					if s := g.Stats(); s.Connections > 3 {
+						t.Errorf("%d inside", s.Connections)
+					}
+					g.Leave()
 				}
-				g.Accepted()
-				if s := g.Stats(); s.Connections > 3 {
-					t.Errorf("%d inside", s.Connections)
-				}
-				g.Leave()
-			}
-		})
-	}
-	wg.Wait()
-	if s := g.Stats(); s.Connections != 0 || s.Peak > 3 || s.Peak < 1 || s.Limit != 3 || s.Accepted == 0 {
-		t.Errorf("%+v", s)
-	}
-	done := make(chan struct{})
-	for range 3 {
-		if !g.Enter(done) {
-			t.Fatal("no room")
+			})
 		}
-	}
-	close(done)
-	if g.Enter(done) || g.TryEnter() {
-		t.Error("more than fit")
-	}
-	g.Cancel()
-	if !g.TryEnter() {
-		t.Error("no room after Cancel")
-	}
-	g.Refused(404)
-	g.Refused(799)
-	if s := g.Stats(); s.Own[4] != 1 || s.Own[5] != 1 {
-		t.Errorf("%+v", s.Own)
-	}
+		wg.Wait()
+		if s := g.Stats(); s.Connections != 0 || s.Peak > 3 || s.Peak < 1 || s.Limit != 3 || s.Accepted == 0 {
+			t.Errorf("%+v", s)
+		}
+		done := make(chan struct{})
+		for range 3 {
+			if !g.Enter(done) {
+				t.Fatal("no room")
+			}
+		}
+		close(done)
+		if g.Enter(done) || g.TryEnter() {
+			t.Error("more than fit")
+		}
+		g.Cancel()
+		if !g.TryEnter() {
+			t.Error("no room after Cancel")
+		}
+		g.Refused(404)
+		g.Refused(799)
+		if s := g.Stats(); s.Own[4] != 1 || s.Own[5] != 1 {
+			t.Errorf("%+v", s.Own)
+		}
+	})
 }
 
 func TestDefaults(t *testing.T) {

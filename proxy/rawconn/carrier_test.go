@@ -14,16 +14,23 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
+
+// carrierOf is NewCarrier that also accepts a connection without raw system calls, such as a simulated one.
+func carrierOf(c *Conn) *Carrier {
+	if by := NewCarrier(c); by != nil {
+		return by
+	}
+	return &Carrier{Conn: c.Conn, w: c}
+}
 
 // secured returns both ends of a TLS connection, the first one over a Carrier.
 func secured(t *testing.T) (*Conn, *tls.Conn) {
 	t.Helper()
 	c, peer := pair(t)
-	by := NewCarrier(c)
-	if by == nil {
-		t.Skip("this system has no raw calls")
-	}
+	by := carrierOf(c)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -49,109 +56,97 @@ func secured(t *testing.T) (*Conn, *tls.Conn) {
 // TestOverCarrier: data of all sizes arrives in both directions, and the connection still works after a read
 // has timed out.
 func TestOverCarrier(t *testing.T) {
-	c, client := secured(t)
-	buf := make([]byte, 100)
-	if _, err := c.Read(buf, soon(30*time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("nothing to read: %v", err)
-	}
-	done := make(chan struct{})
-	go func() { defer close(done); _, _ = io.Copy(client, io.LimitReader(client, 1+20<<10+300<<10)) }() // an echo
-	for _, size := range []int{1, 20 << 10, 300 << 10} {
-		sent := bytes.Repeat([]byte{byte(size), 7, byte(size >> 8)}, size/3+1)[:size]
-		wrote := make(chan error, 1)
-		go func() { wrote <- c.Write(sent, 20*time.Second) }()
-		got := make([]byte, size)
-		for n := 0; n < size; {
-			m, err := c.Read(got[n:], soon(20*time.Second))
-			if err != nil {
-				t.Fatalf("%d bytes of %d: %v", n, size, err)
+	testkit.InBothTiers(t, func(t *testing.T) {
+		c, client := secured(t)
+		buf := make([]byte, 100)
+		if _, err := c.Read(buf, soon(30*time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("nothing to read: %v", err)
+		}
+		done := make(chan struct{})
+		go func() { defer close(done); _, _ = io.Copy(client, io.LimitReader(client, 1+20<<10+300<<10)) }() // an echo
+		for _, size := range []int{1, 20 << 10, 300 << 10} {
+			sent := bytes.Repeat([]byte{byte(size), 7, byte(size >> 8)}, size/3+1)[:size]
+			wrote := make(chan error, 1)
+			go func() { wrote <- c.Write(sent, testkit.Patience) }()
+			got := make([]byte, size)
+			for n := 0; n < size; {
+				m, err := c.Read(got[n:], soon(testkit.Patience))
+				if err != nil {
+					t.Fatalf("%d bytes of %d: %v", n, size, err)
+				}
+				n += m
 			}
-			n += m
+			if err := <-wrote; err != nil || !bytes.Equal(got, sent) {
+				t.Errorf("%d bytes: %v, the same: %v", size, err, bytes.Equal(got, sent))
+			}
 		}
-		if err := <-wrote; err != nil || !bytes.Equal(got, sent) {
-			t.Errorf("%d bytes: %v, the same: %v", size, err, bytes.Equal(got, sent))
+		<-done
+		c.Interrupt()
+		if _, err := c.Read(buf, soon(testkit.Patience)); !errors.Is(err, ErrInterrupted) {
+			t.Error(err)
 		}
-	}
-	<-done
-	c.Interrupt()
-	if _, err := c.Read(buf, soon(time.Minute)); !errors.Is(err, ErrInterrupted) {
-		t.Error(err)
-	}
-	c.Resume()
-	if _, err := client.Write([]byte("still here")); err != nil {
-		t.Fatal(err)
-	}
-	if n, err := c.Read(buf, soon(20*time.Second)); string(buf[:n]) != "still here" {
-		t.Errorf("%q, %v", buf[:n], err)
-	}
-	if err := c.Close(); err != nil {
-		t.Error(err)
-	}
-	if n, err := client.Read(buf); n != 0 || err != io.EOF {
-		t.Errorf("%d, %v after a proper end", n, err)
-	}
+		c.Resume()
+		if _, err := client.Write([]byte("still here")); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := c.Read(buf, soon(testkit.Patience)); string(buf[:n]) != "still here" {
+			t.Errorf("%q, %v", buf[:n], err)
+		}
+		if err := c.Close(); err != nil {
+			t.Error(err)
+		}
+		if n, err := client.Read(buf); n != 0 || err != io.EOF {
+			t.Errorf("%d, %v after a proper end", n, err)
+		}
+	})
 }
 
 // TestCarrierStalls: a write fails if the client reads nothing.
 func TestCarrierStalls(t *testing.T) {
-	c, _ := secured(t)
-	began := time.Now()
-	err := c.Write(make([]byte, 64<<20), 50*time.Millisecond)
-	if !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) > 20*time.Second {
-		t.Errorf("%v after %v", err, time.Since(began))
-	}
-	c.Abort()
+	testkit.InBothTiers(t, func(t *testing.T) {
+		c, _ := secured(t)
+		began := time.Now()
+		err := c.Write(make([]byte, 64<<20), 50*time.Millisecond)
+		if !timedOut(t, err, time.Since(began), 50*time.Millisecond) {
+			t.Errorf("%v after %v", err, time.Since(began))
+		}
+		c.Abort()
+	})
 }
 
 // TestCarrierGathers: several writes of TLS become one.
 func TestCarrierGathers(t *testing.T) {
-	c, peer := pair(t)
-	by := NewCarrier(c)
-	if by == nil {
-		t.Skip("this system has no raw calls")
-	}
-	var _ net.Conn = by
-	by.gather(time.Second)
-	for _, part := range []string{"one ", "and ", "the other"} {
-		if n, err := by.Write([]byte(part)); n != len(part) || err != nil {
-			t.Fatal(n, err)
+	testkit.InBothTiers(t, func(t *testing.T) {
+		c, peer := pair(t)
+		by := carrierOf(c)
+		var _ net.Conn = by
+		by.gather(testkit.Patience)
+		for _, part := range []string{"one ", "and ", "the other"} {
+			if n, err := by.Write([]byte(part)); n != len(part) || err != nil {
+				t.Fatal(n, err)
+			}
 		}
-	}
-	_ = peer.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
-	buf := make([]byte, 100)
-	if n, err := peer.Read(buf); err == nil {
-		t.Errorf("%q has been sent already", buf[:n])
-	}
-	_ = peer.SetReadDeadline(time.Now().Add(20 * time.Second))
-	if err := by.send(); err != nil {
-		t.Fatal(err)
-	}
-	if n, err := peer.Read(buf); string(buf[:n]) != "one and the other" {
-		t.Errorf("%q, %v", buf[:n], err)
-	}
-	// Later writes are sent at once.
-	if _, err := by.Write([]byte("at once")); err != nil {
-		t.Fatal(err)
-	}
-	if n, err := peer.Read(buf); string(buf[:n]) != "at once" {
-		t.Errorf("%q, %v", buf[:n], err)
-	}
-	if by.held != nil {
-		t.Error("memory is kept")
-	}
-}
-
-// TestCarrierFrozenPastTheLimit is TestFrozenPastTheLimit over TLS.
-func TestCarrierFrozenPastTheLimit(t *testing.T) {
-	c, client := secured(t)
-	if _, err := client.Write([]byte("ab")); err != nil {
-		t.Fatal(err)
-	}
-	buf := make([]byte, 8)
-	if got := readLate(t, func() (int, error) { return c.Read(buf, Now()) }); got != 2 {
-		t.Errorf("%d bytes of 2", got)
-	}
-	if _, err := c.Read(buf, Now()); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("nothing has come: %v", err)
-	}
+		_ = peer.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
+		buf := make([]byte, 100)
+		if n, err := peer.Read(buf); err == nil {
+			t.Errorf("%q has been sent already", buf[:n])
+		}
+		_ = peer.SetReadDeadline(time.Now().Add(testkit.Patience))
+		if err := by.send(); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := peer.Read(buf); string(buf[:n]) != "one and the other" {
+			t.Errorf("%q, %v", buf[:n], err)
+		}
+		// Later writes are sent at once.
+		if _, err := by.Write([]byte("at once")); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := peer.Read(buf); string(buf[:n]) != "at once" {
+			t.Errorf("%q, %v", buf[:n], err)
+		}
+		if by.held != nil {
+			t.Error("memory is kept")
+		}
+	})
 }

@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // once is a connection like one with TLS: after a write has timed out all others fail.
@@ -34,29 +36,33 @@ func (o *once) Write(p []byte) (int, error) {
 // of a large one, has its own deadline: a client that reads slowly for longer than the stall time is not
 // disconnected.
 func TestDeadlineOfEachWrite(t *testing.T) {
-	o := &once{}
-	c := New(o)
-	const stall = time.Hour
-	for _, size := range []int{1, 1, 100 << 10} {
-		began, before := time.Now(), len(o.written)
-		if err := c.Write(make([]byte, size), stall); err != nil {
-			t.Fatal(err)
-		}
-		for i, d := range o.written[before:] {
-			if d.Before(began.Add(stall)) {
-				t.Errorf("%d bytes: write %d has %v left of %v", size, i, d.Sub(began), stall)
+	testkit.Simulate(t, func(t *testing.T) {
+		o := &once{}
+		c := New(o)
+		const stall = time.Hour
+		for _, size := range []int{1, 1, 100 << 10} {
+			began, before := time.Now(), len(o.written)
+			if err := c.Write(make([]byte, size), stall); err != nil {
+				t.Fatal(err)
+			}
+			for i, d := range o.written[before:] {
+				if d.Before(began.Add(stall)) {
+					t.Errorf("%d bytes: write %d has %v left of %v", size, i, d.Sub(began), stall)
+				}
 			}
 		}
-	}
-	if len(o.written) < 5 || o.most > piece {
-		t.Errorf("%d writes of up to %d bytes: a slow client has too little time", len(o.written), o.most)
-	}
+		if len(o.written) < 5 || o.most > piece {
+			t.Errorf("%d writes of up to %d bytes: a slow client has too little time", len(o.written), o.most)
+		}
+	})
 }
 
 // TestNoWriteAfterTheLast: a write that cannot succeed is not repeated until the limit.
 func TestNoWriteAfterTheLast(t *testing.T) {
-	o := &once{late: true}
-	if err := New(o).Write(make([]byte, 100), time.Hour); err == nil || len(o.written) != 1 {
-		t.Errorf("%v after %d writes", err, len(o.written))
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		o := &once{late: true}
+		if err := New(o).Write(make([]byte, 100), time.Hour); err == nil || len(o.written) != 1 {
+			t.Errorf("%v after %d writes", err, len(o.written))
+		}
+	})
 }

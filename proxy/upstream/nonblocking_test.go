@@ -7,8 +7,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/health"
 )
 
@@ -35,113 +37,119 @@ func upServers(t *testing.T, values ...string) *Set {
 // TestPickersShareSlots: with many workers and queued requests there are never more than
 // maxconn requests, and every request ends.
 func TestPickersShareSlots(t *testing.T) {
-	s := upServers(t, "10.0.0.1:1 maxconn=2", "10.0.0.2:1 maxconn=1", "10.0.0.3:1 maxconn=3")
-	inside := map[*Server]*atomic.Int64{}
-	for _, m := range s.Servers() {
-		inside[m] = new(atomic.Int64)
-	}
-	use := func(m *Server) {
-		if n := inside[m].Add(1); n > int64(m.Backend().MaxConn) {
-			t.Errorf("%d at once on %s", n, m.Name())
+	testkit.Simulate(t, func(t *testing.T) {
+		s := upServers(t, "10.0.0.1:1 maxconn=2", "10.0.0.2:1 maxconn=1", "10.0.0.3:1 maxconn=3")
+		inside := map[*Server]*atomic.Int64{}
+		for _, m := range s.Servers() {
+			inside[m] = new(atomic.Int64)
 		}
-		inside[m].Add(-1)
-		s.Release(m)
-	}
-	var wg sync.WaitGroup
-	for worker := range 6 {
-		wg.Go(func() {
-			p := s.NewPicker()
-			var takesAny Want
-			for range 500 {
-				if !s.HasQueue() {
-					if m, _ := p.Pick(&takesAny); m != nil {
+		use := func(m *Server) {
+			if n := inside[m].Add(1); n > int64(m.Backend().MaxConn) {
+				t.Errorf("%d at once on %s", n, m.Name())
+			}
+			inside[m].Add(-1)
+			s.Release(m)
+		}
+		var wg sync.WaitGroup
+		for worker := range 6 {
+			wg.Go(func() {
+				p := s.NewPicker()
+				var takesAny Want
+				for range 500 {
+					if !s.HasQueue() {
+						if m, _ := p.Pick(&takesAny); m != nil {
+							use(m)
+							continue
+						}
+					}
+					if worker%2 == 0 {
+						m, err := s.Acquire(t.Context(), &takesAny)
+						if err != nil {
+							t.Error(err)
+							return
+						}
 						use(m)
 						continue
 					}
-				}
-				if worker%2 == 0 {
-					m, err := s.Acquire(t.Context(), &takesAny)
-					if err != nil {
-						t.Error(err)
-						return
+					got := make(chan *Server, 1)
+					w := &Waiter{Got: func(m *Server) { got <- m }}
+					m, wait := s.Wait(w)
+					if m == nil && wait > 0 {
+						m = <-got
 					}
 					use(m)
-					continue
 				}
-				got := make(chan *Server, 1)
-				w := &Waiter{Got: func(m *Server) { got <- m }}
-				m, wait := s.Wait(w)
-				if m == nil && wait > 0 {
-					m = <-got
-				}
-				use(m)
-			}
-		})
-	}
-	wg.Wait()
-	if s.Waiting() != 0 || s.HasQueue() {
-		t.Errorf("%d still queued", s.Waiting())
-	}
-	for _, m := range s.Servers() {
-		if v := m.View(); v.Active != 0 || v.Peak > int64(m.Backend().MaxConn) {
-			t.Errorf("%s: %d active, peak %d", m.Name(), v.Active, v.Peak)
+			})
 		}
-	}
+		wg.Wait()
+		if s.Waiting() != 0 || s.HasQueue() {
+			t.Errorf("%d still queued", s.Waiting())
+		}
+		for _, m := range s.Servers() {
+			if v := m.View(); v.Active != 0 || v.Peak > int64(m.Backend().MaxConn) {
+				t.Errorf("%s: %d active, peak %d", m.Name(), v.Active, v.Peak)
+			}
+		}
+	})
 }
 
 // TestQueueLetsOthersPass: a request that only certain servers accept does not block those
 // behind it.
 func TestQueueLetsOthersPass(t *testing.T) {
-	s := upServers(t, "10.0.0.1:1 maxconn=1 idempotency=key", "10.0.0.2:1 maxconn=1")
-	var takesAny Want
-	p := s.NewPicker()
-	a, _ := p.Pick(&takesAny)
-	b, _ := p.Pick(&takesAny)
-	keyed, plain := a, b
-	if !keyed.Backend().Keyed {
-		keyed, plain = b, a
-	}
-	order := []string{}
-	wait := func(name string, keyed bool) {
-		w := &Waiter{Want: Want{Keyed: keyed}, Got: func(m *Server) { order = append(order, name) }}
-		if m, d := s.Wait(w); m != nil || d <= 0 {
-			t.Fatalf("%s is not queued", name)
+	testkit.Simulate(t, func(t *testing.T) {
+		s := upServers(t, "10.0.0.1:1 maxconn=1 idempotency=key", "10.0.0.2:1 maxconn=1")
+		var takesAny Want
+		p := s.NewPicker()
+		a, _ := p.Pick(&takesAny)
+		b, _ := p.Pick(&takesAny)
+		keyed, plain := a, b
+		if !keyed.Backend().Keyed {
+			keyed, plain = b, a
 		}
-	}
-	wait("keyed", true)
-	wait("first", false)
-	wait("second", false)
-	s.Release(plain)
-	s.Release(keyed)
-	s.Release(plain)
-	if !slices.Equal(order, []string{"first", "keyed", "second"}) {
-		t.Errorf("served %v", order)
-	}
+		order := []string{}
+		wait := func(name string, keyed bool) {
+			w := &Waiter{Want: Want{Keyed: keyed}, Got: func(m *Server) { order = append(order, name) }}
+			if m, d := s.Wait(w); m != nil || d <= 0 {
+				t.Fatalf("%s is not queued", name)
+			}
+		}
+		wait("keyed", true)
+		wait("first", false)
+		wait("second", false)
+		s.Release(plain)
+		s.Release(keyed)
+		s.Release(plain)
+		if !slices.Equal(order, []string{"first", "keyed", "second"}) {
+			t.Errorf("served %v", order)
+		}
+	})
 }
 
 func TestLeaveTheQueue(t *testing.T) {
-	s := upServers(t, "10.0.0.1:1 maxconn=1")
-	var takesAny Want
-	m, _ := s.NewPicker().Pick(&takesAny)
-	calls := 0
-	gone, stays := &Waiter{Got: func(*Server) { t.Error("called after leaving") }}, &Waiter{Got: func(*Server) { calls++ }}
-	s.Wait(gone)
-	s.Wait(stays)
-	if !s.Leave(gone) || s.Leave(gone) {
-		t.Error("Leave did not succeed exactly once")
-	}
-	s.Release(m)
-	if calls != 1 || s.Leave(stays) || s.HasQueue() {
-		t.Errorf("called %d times, queue %v", calls, s.HasQueue())
-	}
-	// Without members, waiting requests get nil.
-	got := make(chan *Server, 1)
-	s.began = time.Now().Add(-time.Hour)
-	s.Wait(&Waiter{Got: func(m *Server) { got <- m }})
-	s.Update(nil)
-	if m := <-got; m != nil {
-		t.Error("got a removed server")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		s := upServers(t, "10.0.0.1:1 maxconn=1")
+		var takesAny Want
+		m, _ := s.NewPicker().Pick(&takesAny)
+		calls := 0
+		gone, stays := &Waiter{Got: func(*Server) { t.Error("called after leaving") }}, &Waiter{Got: func(*Server) { calls++ }}
+		s.Wait(gone)
+		s.Wait(stays)
+		if !s.Leave(gone) || s.Leave(gone) {
+			t.Error("Leave did not succeed exactly once")
+		}
+		s.Release(m)
+		if calls != 1 || s.Leave(stays) || s.HasQueue() {
+			t.Errorf("called %d times, queue %v", calls, s.HasQueue())
+		}
+		// Without members, waiting requests get nil.
+		got := make(chan *Server, 1)
+		s.began = time.Now().Add(-time.Hour)
+		s.Wait(&Waiter{Got: func(m *Server) { got <- m }})
+		s.Update(nil)
+		if m := <-got; m != nil {
+			t.Error("got a removed server")
+		}
+	})
 }
 
 // TestPickersFollowTheMembers: each picker sees changes with its next pick.
@@ -187,47 +195,40 @@ func TestResolved(t *testing.T) {
 
 // TestReportConnect: failed connections of event loops count like any others.
 func TestReportConnect(t *testing.T) {
-	s := NewSet(Config{
-		Health: health.Config{Interval: time.Hour, Refusals: 3},
-		Dial:   func(context.Context, string) (net.Conn, error) { a, b := net.Pipe(); _ = b.Close(); return a, nil },
-	})
-	s.Update([]Backend{{Name: "a", Addr: "10.0.0.1:1", Weight: 1}, {Name: "b", Addr: "10.0.0.2:1", Weight: 1}})
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan struct{})
-	go func() { s.Run(ctx); close(ended) }()
-	defer func() { cancel(); <-ended }()
-	m, marker := s.Servers()[0], s.Servers()[1]
-	wait := func(what string, cond func() bool) {
-		t.Helper()
-		for range 2000 {
-			if cond() {
-				return
+	testkit.Simulate(t, func(t *testing.T) {
+		s := NewSet(Config{
+			Health: health.Config{Interval: time.Hour, Refusals: 3},
+			Dial:   func(context.Context, string) (net.Conn, error) { a, b := net.Pipe(); _ = b.Close(); return a, nil },
+		})
+		s.Update([]Backend{{Name: "a", Addr: "10.0.0.1:1", Weight: 1}, {Name: "b", Addr: "10.0.0.2:1", Weight: 1}})
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan struct{})
+		go func() { s.Run(ctx); close(ended) }()
+		defer func() { cancel(); <-ended }()
+		m := s.Servers()[0]
+		synctest.Wait()
+		if m.State() != health.Up {
+			t.Fatalf("%s after the first check", m.State())
+		}
+		applied := func(errors int64, state health.State) {
+			t.Helper()
+			if n := m.ConnectErrors.Load(); n != errors {
+				t.Errorf("%d errors counted, want %d", n, errors)
 			}
-			<-time.After(time.Millisecond)
+			synctest.Wait()
+			if m.State() != state {
+				t.Errorf("%s after %d errors, want %s", m.State(), errors, state)
+			}
 		}
-		t.Fatal(what)
-	}
-	wait("up", func() bool { return m.State() == health.Up && marker.State() == health.Up })
-	applied := func(errors int64, state health.State) {
-		t.Helper()
-		if n := m.ConnectErrors.Load(); n != errors {
-			t.Errorf("%d errors counted, want %d", n, errors)
-		}
-		marker.connectFailed.Store(true)
-		marker.ReportConnect(true)
-		wait("the reports to be applied", func() bool { return !marker.connectFailed.Load() })
-		if m.State() != state {
-			t.Errorf("%s after %d errors, want %s", m.State(), errors, state)
-		}
-	}
-	m.ReportConnect(true)
-	m.ReportConnect(false)
-	m.ReportConnect(false)
-	applied(2, health.Up)
-	m.ReportConnect(true) // only consecutive failures count
-	m.ReportConnect(false)
-	m.ReportConnect(false)
-	applied(4, health.Up)
-	m.ReportConnect(false)
-	applied(5, health.Refusing)
+		m.ReportConnect(true)
+		m.ReportConnect(false)
+		m.ReportConnect(false)
+		applied(2, health.Up)
+		m.ReportConnect(true) // only consecutive failures count
+		m.ReportConnect(false)
+		m.ReportConnect(false)
+		applied(4, health.Up)
+		m.ReportConnect(false)
+		applied(5, health.Refusing)
+	})
 }

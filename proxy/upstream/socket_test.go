@@ -52,11 +52,9 @@ func TestPlaceholders(t *testing.T) {
 func TestSocketWithoutPermission(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "app.sock")
-	ln, err := net.Listen("unix", file)
-	if err != nil {
+	if err := os.WriteFile(file, nil, 0o600); err != nil { // only its group and mode matter
 		t.Fatal(err)
 	}
-	defer ln.Close()
 	if err := os.Chmod(file, 0o660); err != nil {
 		t.Fatal(err)
 	}

@@ -1,18 +1,18 @@
+//go:build e2e
+
 package upstream
 
 import (
 	"context"
 	"net"
 	"testing"
+
+	"pingd/integration/testkit"
 )
 
 // TestConnectedInTime: a connection that exists when the time is over is not taken for a failed one.
 func TestConnectedInTime(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
+	ln := testkit.Listen(t)
 	for range 300 {
 		ctx, end := context.WithCancelCause(t.Context())
 		accepted := make(chan net.Conn)

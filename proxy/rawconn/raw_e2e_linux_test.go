@@ -1,0 +1,155 @@
+//go:build e2e && !386 && !s390x
+
+package rawconn
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"testing"
+	"time"
+
+	"pingd/integration/testkit"
+)
+
+// readLate calls read, whose limit has passed, until something has come.
+func readLate(t *testing.T, read func() (int, error)) (n int) {
+	t.Helper()
+	var err error
+	testkit.Eventually(t, "bytes to arrive", func() bool {
+		n, err = read()
+		return !errors.Is(err, os.ErrDeadlineExceeded)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// TestFrozenPastTheLimit: what the peer did in time counts, although the process looks only after the limit.
+func TestFrozenPastTheLimit(t *testing.T) {
+	c, peer := pair(t)
+	buf := make([]byte, 8)
+	for name, read := range map[string]func() (int, error){
+		"read":        func() (int, error) { return c.Read(buf, Now()) },
+		"leased read": func() (int, error) { return c.ReadLeased(&lease{}, Now()) },
+	} {
+		if _, err := read(); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("%s: nothing has come: %v", name, err)
+		}
+		if _, err := peer.Write([]byte("ab")); err != nil {
+			t.Fatal(err)
+		}
+		if n := readLate(t, read); n != 2 {
+			t.Errorf("%s: %d bytes of 2", name, n)
+		}
+	}
+	if err := c.Write([]byte("cd"), 0); err != nil {
+		t.Errorf("there is room: %v", err)
+	}
+	if err := c.Write(make([]byte, 64<<20), 0); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("there is no room: %v", err)
+	}
+}
+
+func TestLeaseHoldsNothingWhileWaiting(t *testing.T) {
+	c, peer := pair(t)
+	var l lease
+	if _, err := c.ReadLeased(&l, soon(20*time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) || l.taken != l.returned {
+		t.Error(err, l)
+	}
+	_, _ = peer.Write([]byte("abc"))
+	if n, err := c.ReadLeased(&l, soon(testkit.Patience)); n != 3 || err != nil || l.taken != l.returned+1 {
+		t.Error(n, err, l)
+	}
+}
+
+func TestQuiet(t *testing.T) {
+	c, peer := pair(t)
+	if !c.Quiet() {
+		t.Error("an open connection is not quiet")
+	}
+	_, _ = peer.Write([]byte("x"))
+	testkit.Eventually(t, "the connection not to be quiet", func() bool { return !c.Quiet() })
+	buf := make([]byte, 8)
+	_, _ = c.Read(buf, soon(testkit.Patience))
+	if !c.Quiet() {
+		t.Error("not quiet after the read")
+	}
+	_ = peer.Close()
+	testkit.Eventually(t, "the connection not to be quiet", func() bool { return !c.Quiet() })
+}
+
+func TestAbortIsAReset(t *testing.T) {
+	c, peer := pair(t)
+	c.Abort()
+	if _, err := io.ReadAll(peer); err == nil {
+		t.Error("looks like a proper end")
+	}
+}
+
+// TestInterruptWrite: a write tells at once how much the socket took, and can be continued, also after it was
+// interrupted.
+func TestInterruptWrite(t *testing.T) {
+	c, peer := pair(t)
+	sent := make([]byte, 64<<20)
+	for i := range sent {
+		sent[i] = byte(i >> 12)
+	}
+	type result struct {
+		n   int
+		err error
+	}
+	ended := make(chan result)
+	write := func(from int) {
+		var r result
+		for r.err == nil && from+r.n < len(sent) {
+			var n int
+			n, r.err = c.WriteSome(sent[from+r.n:])
+			r.n += n
+		}
+		ended <- r
+	}
+	begun, err := c.WriteSome(sent)
+	if begun == 0 || begun == len(sent) || err != nil {
+		t.Fatalf("%d bytes, %v although the peer does not read", begun, err)
+	}
+	go write(begun)
+	got := make([]byte, len(sent))
+	if _, err := io.ReadFull(peer, got[:begun+1]); err != nil { // the write goes on
+		t.Fatal(err)
+	}
+	c.InterruptWrite()
+	first := <-ended
+	first.n += begun
+	if !errors.Is(first.err, ErrInterrupted) || first.n == begun || first.n == len(sent) {
+		t.Fatalf("%+v", first)
+	}
+	if n, err := c.WriteSome(sent); n != 0 || !errors.Is(err, ErrInterrupted) {
+		t.Errorf("before ResumeWrite: %d, %v", n, err)
+	}
+	c.ResumeWrite()
+	go write(first.n)
+	if _, err := io.ReadFull(peer, got[begun+1:]); err != nil {
+		t.Fatal(err)
+	}
+	if last := <-ended; last.err != nil || first.n+last.n != len(sent) || !bytes.Equal(got, sent) {
+		t.Errorf("%+v, then %+v; the same: %v", first, last, bytes.Equal(got, sent))
+	}
+}
+
+// TestCarrierFrozenPastTheLimit is TestFrozenPastTheLimit over TLS.
+func TestCarrierFrozenPastTheLimit(t *testing.T) {
+	c, client := secured(t)
+	if _, err := client.Write([]byte("ab")); err != nil {
+		t.Fatal(err)
+	}
+	buf := make([]byte, 8)
+	if got := readLate(t, func() (int, error) { return c.Read(buf, Now()) }); got != 2 {
+		t.Errorf("%d bytes of 2", got)
+	}
+	if _, err := c.Read(buf, Now()); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("nothing has come: %v", err)
+	}
+}
