@@ -15,10 +15,14 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/quicvarint"
+	quicsim "github.com/quic-go/quic-go/testutils/simnet"
+
+	"pingd/integration/testkit"
 )
 
 // h3Frame returns a frame.
@@ -44,9 +48,9 @@ func h3Post(more ...string) string {
 	return h3Head(append([]string{":method", "POST", ":scheme", "https", ":authority", "h", ":path", "/"}, more...)...)
 }
 
-// dialH3 connects to a server whose handler answers with the text of the request. A request with x-wait gets no
+// dialH3 connects over a simulated network to a server whose handler answers with the text of the request. A request with x-wait gets no
 // answer, and its body is not read.
-func dialH3(t *testing.T) func() *quic.Conn {
+func dialH3(t *testing.T) *quic.Conn {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -57,7 +61,14 @@ func dialH3(t *testing.T) func() *quic.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := quic.ListenAddr("127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, NextProtos: []string{"h3"}},
+	router := new(quicsim.PerfectRouter)
+	endpoint := func(port int) *quic.Transport {
+		socket := quicsim.NewSimConn(&net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port}, router)
+		transport := &quic.Transport{Conn: socket}
+		t.Cleanup(func() { _, _ = transport.Close(), socket.Close() })
+		return transport
+	}
+	ln, err := endpoint(443).Listen(&tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, NextProtos: []string{"h3"}},
 		QUICConfig(time.Minute, func() error { return nil }))
 	if err != nil {
 		t.Fatal(err)
@@ -88,54 +99,56 @@ func dialH3(t *testing.T) func() *quic.Conn {
 		}
 	}()
 	t.Cleanup(func() { _ = ln.Close(); <-served })
-	return func() *quic.Conn {
-		conn, err := quic.DialAddr(t.Context(), ln.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h3"}}, nil) //nolint:gosec // of this test
-		if err != nil {
-			t.Fatal(err)
-		}
-		return conn
+	conn, err := endpoint(50000).Dial(t.Context(), ln.Addr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h3"}}, nil) //nolint:gosec // of this test
+	if err != nil {
+		t.Fatal(err)
 	}
+	t.Cleanup(func() {
+		_ = conn.CloseWithError(h3NoError, "")
+		synctest.Wait() // the server gets the packet before the endpoint is closed
+	})
+	return conn
 }
 
 // TestHTTP3Limits: a client whose data nobody reads can send no more than over HTTP/2, and one connection
 // takes any number of requests, one after the other.
 func TestHTTP3Limits(t *testing.T) {
-	conn := dialH3(t)()
-	defer func() { _ = conn.CloseWithError(0, "") }()
-	for i := range 250 {
+	testkit.Simulate(t, func(t *testing.T) {
+		conn := dialH3(t)
+		for i := range 250 {
+			st, err := conn.OpenStreamSync(t.Context())
+			if err != nil {
+				t.Fatalf("request %d: %v", i+1, err)
+			}
+			_ = st.SetDeadline(time.Now().Add(testkit.Patience))
+			if i%2 == 0 { // canceled
+				_, _ = io.WriteString(st, h3Post()+h3Frame(h3Data, "x"))
+				st.CancelWrite(h3StreamCode(h3NoError))
+				st.CancelRead(h3StreamCode(h3NoError))
+				continue
+			}
+			_, _ = io.WriteString(st, h3Get())
+			_ = st.Close()
+			if text, err := io.ReadAll(st); err != nil || len(text) == 0 {
+				t.Fatalf("request %d: %q, %v", i+1, text, err)
+			}
+		}
 		st, err := conn.OpenStreamSync(t.Context())
 		if err != nil {
-			t.Fatalf("request %d: %v", i+1, err)
+			t.Fatal(err)
 		}
-		_ = st.SetDeadline(time.Now().Add(20 * time.Second))
-		if i%2 == 0 { // canceled
-			_, _ = io.WriteString(st, h3Post()+h3Frame(h3Data, "x"))
-			st.CancelWrite(h3StreamCode(h3NoError))
-			st.CancelRead(h3StreamCode(h3NoError))
-			continue
+		_, _ = io.WriteString(st, h3Post("x-wait", "yes"))
+		_ = st.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
+		body := h3Frame(h3Data, strings.Repeat("x", 8*streamWindow))
+		if n, err := io.WriteString(st, body); err == nil || n > 2*streamWindow {
+			t.Errorf("sent %d bytes that nobody read, %v", n, err)
 		}
-		_, _ = io.WriteString(st, h3Get())
-		_ = st.Close()
-		if text, err := io.ReadAll(st); err != nil || len(text) == 0 {
-			t.Fatalf("request %d: %q, %v", i+1, text, err)
-		}
-	}
-	st, err := conn.OpenStreamSync(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, _ = io.WriteString(st, h3Post("x-wait", "yes"))
-	_ = st.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
-	body := h3Frame(h3Data, strings.Repeat("x", 8*streamWindow))
-	if n, err := io.WriteString(st, body); err == nil || n > 2*streamWindow {
-		t.Errorf("sent %d bytes that nobody read, %v", n, err)
-	}
+	})
 }
 
 // TestHTTP3Faults: what a client must not send ends its stream or its connection with the code that RFC
 // 9114 names.
 func TestHTTP3Faults(t *testing.T) {
-	dial := dialH3(t)
 	settings := string([]byte{h3Control}) + h3Frame(h3Settings, "")
 	for name, c := range map[string]struct {
 		other  string // on a unidirectional stream
@@ -165,39 +178,40 @@ func TestHTTP3Faults(t *testing.T) {
 		"push by a client":             {other: string([]byte{h3Push}), conn: h3StreamCreation},
 	} {
 		t.Run(name, func(t *testing.T) {
-			conn := dial()
-			defer func() { _ = conn.CloseWithError(h3NoError, "") }()
-			var err error
-			if c.other != "" {
-				s, err := conn.OpenUniStream()
-				if err != nil {
-					t.Fatal(err)
+			testkit.Simulate(t, func(t *testing.T) {
+				conn := dialH3(t)
+				var err error
+				if c.other != "" {
+					s, err := conn.OpenUniStream()
+					if err != nil {
+						t.Fatal(err)
+					}
+					_, _ = io.WriteString(s, c.other)
+					_ = s.Close()
+				} else {
+					s, err2 := conn.OpenStream()
+					if err2 != nil {
+						t.Fatal(err2)
+					}
+					_, _ = io.WriteString(s, c.text)
+					_ = s.Close()
+					_ = s.SetReadDeadline(time.Now().Add(testkit.Patience))
+					_, err = io.ReadAll(s)
 				}
-				_, _ = io.WriteString(s, c.other)
-				_ = s.Close()
-			} else {
-				s, err2 := conn.OpenStream()
-				if err2 != nil {
-					t.Fatal(err2)
+				if c.stream != 0 {
+					if e, ok := errors.AsType[*quic.StreamError](err); !ok || uint64(e.ErrorCode) != c.stream {
+						t.Errorf("got %v, want %#x", err, c.stream)
+					}
+					return
 				}
-				_, _ = io.WriteString(s, c.text)
-				_ = s.Close()
-				_ = s.SetReadDeadline(time.Now().Add(10 * time.Second))
-				_, err = io.ReadAll(s)
-			}
-			if c.stream != 0 {
-				if e, ok := errors.AsType[*quic.StreamError](err); !ok || uint64(e.ErrorCode) != c.stream {
-					t.Errorf("got %v, want %#x", err, c.stream)
+				select {
+				case <-conn.Context().Done():
+				case <-time.After(10 * time.Second):
 				}
-				return
-			}
-			select {
-			case <-conn.Context().Done():
-			case <-time.After(10 * time.Second):
-			}
-			if e, ok := errors.AsType[*quic.ApplicationError](context.Cause(conn.Context())); !ok || uint64(e.ErrorCode) != c.conn {
-				t.Errorf("got %v, want %#x", context.Cause(conn.Context()), c.conn)
-			}
+				if e, ok := errors.AsType[*quic.ApplicationError](context.Cause(conn.Context())); !ok || uint64(e.ErrorCode) != c.conn {
+					t.Errorf("got %v, want %#x", context.Cause(conn.Context()), c.conn)
+				}
+			})
 		})
 	}
 }

@@ -10,9 +10,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -21,10 +23,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // address and a function that stops it gracefully.
 func listen(t testing.TB, cfg ServerConfig) (addr string, stop func()) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -73,26 +72,18 @@ func echo(w io.Writer, r *http.Request) error {
 	return err
 }
 
-// within returns a context with a time limit for one step of a test.
-func within(t testing.TB) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	t.Cleanup(cancel)
-	return ctx
-}
-
 // transport returns Go's client for unencrypted HTTP/2.
 func transport(t testing.TB) *http.Client {
 	t.Helper()
-	tr := &http.Transport{DisableCompression: true, Protocols: new(http.Protocols)}
+	tr := simhttp.Transport(t)
+	tr.DisableCompression, tr.Protocols = true, new(http.Protocols)
 	tr.Protocols.SetUnencryptedHTTP2(true)
-	t.Cleanup(tr.CloseIdleConnections)
 	return &http.Client{Transport: tr}
 }
 
 func do(t testing.TB, c *http.Client, method, url string, body io.Reader) (*http.Response, string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(within(t), method, url, body)
+	req, err := http.NewRequestWithContext(testkit.Context(t), method, url, body)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,28 +13,31 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
+	"pingd/proxy/rawconn"
 )
 
 // goServer is Go's server for unencrypted HTTP/2.
 func goServer(t testing.TB, h http.HandlerFunc) (addr string, srv *httptest.Server) {
 	t.Helper()
-	srv = httptest.NewUnstartedServer(h)
+	srv = simhttp.NewUnstartedServer(t, h)
 	srv.Config.Protocols = new(http.Protocols)
 	srv.Config.Protocols.SetUnencryptedHTTP2(true)
 	srv.Start()
-	t.Cleanup(srv.Close)
 	return srv.Listener.Addr().String(), srv
 }
 
 func pool(t testing.TB, addr string, cfg PoolConfig) *Pool {
 	t.Helper()
 	cfg.Dial = func(ctx context.Context) (net.Conn, error) {
-		var d net.Dialer
-		return d.DialContext(ctx, "tcp", addr)
+		return testkit.Dialer(t)(ctx, addr)
 	}
 	p := NewPool(cfg)
 	t.Cleanup(p.Close)
@@ -62,209 +65,217 @@ func ask(ctx context.Context, p *Pool, method, text string) (*http.Response, str
 	return resp, string(body), err
 }
 
-// empty waits until p has no connections.
-func empty(t testing.TB, p *Pool) {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for ctx := within(t); p.Conns() > 0; {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatal("an unused connection is kept")
-		}
-	}
-}
-
 func TestPoolAsksGoServer(t *testing.T) {
-	addr, _ := goServer(t, func(w http.ResponseWriter, r *http.Request) {
-		body, err := io.ReadAll(r.Body)
-		if err != nil {
-			t.Error(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		addr, _ := goServer(t, func(w http.ResponseWriter, r *http.Request) {
+			body, err := io.ReadAll(r.Body)
+			if err != nil {
+				t.Error(err)
+			}
+			w.Header().Set("Trailer", "X-Sum")
+			fmt.Fprintf(w, "%s %s %s %s %d %v %s", r.Proto, r.Method, r.Host, r.URL, len(body), r.Trailer, r.Header.Get("TE"))
+			w.Header().Set("X-Sum", "7")
+		})
+		p := pool(t, addr, PoolConfig{})
+		resp, body, err := ask(testkit.Context(t), p, "GET", "GET /a?b HTTP/1.1\r\nHost: h\r\nConnection: keep-alive\r\n\r\n")
+		if err != nil || resp.StatusCode != 200 || resp.Trailer.Get("X-Sum") != "7" {
+			t.Fatalf("%+v %v", resp, err)
 		}
-		w.Header().Set("Trailer", "X-Sum")
-		fmt.Fprintf(w, "%s %s %s %s %d %v %s", r.Proto, r.Method, r.Host, r.URL, len(body), r.Trailer, r.Header.Get("TE"))
-		w.Header().Set("X-Sum", "7")
+		has(t, body, "HTTP/2.0 GET h /a?b 0 map[] trailers")
+		_, body, err = ask(testkit.Context(t), p, "POST", "POST / HTTP/1.1\r\nHost: h\r\nTrailer: t\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\nt: 1\r\n\r\n")
+		if err != nil {
+			t.Fatal(err)
+		}
+		has(t, body, "HTTP/2.0 POST h / 3 map[T:[1]]")
+		big := strings.Repeat("z", 3<<20)
+		_, body, err = ask(testkit.Context(t), p, "PUT", fmt.Sprintf("PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(big), big))
+		if err != nil {
+			t.Fatal(err)
+		}
+		has(t, body, fmt.Sprintf(" %d ", len(big)))
+		resp, body, err = ask(testkit.Context(t), p, "HEAD", "HEAD / HTTP/1.1\r\nHost: h\r\n\r\n")
+		if err != nil || body != "" || resp.StatusCode != 200 {
+			t.Fatalf("%+v %q %v", resp, body, err)
+		}
+		if p.Conns() != 1 {
+			t.Errorf("%d connections", p.Conns())
+		}
 	})
-	p := pool(t, addr, PoolConfig{})
-	resp, body, err := ask(within(t), p, "GET", "GET /a?b HTTP/1.1\r\nHost: h\r\nConnection: keep-alive\r\n\r\n")
-	if err != nil || resp.StatusCode != 200 || resp.Trailer.Get("X-Sum") != "7" {
-		t.Fatalf("%+v %v", resp, err)
-	}
-	has(t, body, "HTTP/2.0 GET h /a?b 0 map[] trailers")
-	_, body, err = ask(within(t), p, "POST", "POST / HTTP/1.1\r\nHost: h\r\nTrailer: t\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\nt: 1\r\n\r\n")
-	if err != nil {
-		t.Fatal(err)
-	}
-	has(t, body, "HTTP/2.0 POST h / 3 map[T:[1]]")
-	big := strings.Repeat("z", 3<<20)
-	_, body, err = ask(within(t), p, "PUT", fmt.Sprintf("PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(big), big))
-	if err != nil {
-		t.Fatal(err)
-	}
-	has(t, body, fmt.Sprintf(" %d ", len(big)))
-	resp, body, err = ask(within(t), p, "HEAD", "HEAD / HTTP/1.1\r\nHost: h\r\n\r\n")
-	if err != nil || body != "" || resp.StatusCode != 200 {
-		t.Fatalf("%+v %q %v", resp, body, err)
-	}
-	if p.Conns() != 1 {
-		t.Errorf("%d connections", p.Conns())
-	}
 }
 
 // TestPoolSharesConnections: many concurrent requests need few connections, and none
 // exceeds the server's limit of streams.
 func TestPoolSharesConnections(t *testing.T) {
-	addr, _ := listen(t, ServerConfig{Streams: 20, Handle: handle(t, echo)})
-	p := pool(t, addr, PoolConfig{})
-	var wg sync.WaitGroup
-	for i := range 300 {
-		wg.Go(func() {
-			_, body, err := ask(within(t), p, "POST", fmt.Sprintf("POST /%d HTTP/1.1\r\nHost: h\r\nContent-Length: 4\r\n\r\nbody", i))
-			if err != nil {
-				t.Error(err)
-			}
-			has(t, body, fmt.Sprintf("POST h /%d 4", i))
-		})
-	}
-	wg.Wait()
-	if n := p.Conns(); n > 15 {
-		t.Errorf("%d connections for 300 requests", n)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		addr, _ := listen(t, ServerConfig{Streams: 20, Handle: handle(t, echo)})
+		p := pool(t, addr, PoolConfig{})
+		var wg sync.WaitGroup
+		for i := range 300 {
+			wg.Go(func() {
+				_, body, err := ask(testkit.Context(t), p, "POST", fmt.Sprintf("POST /%d HTTP/1.1\r\nHost: h\r\nContent-Length: 4\r\n\r\nbody", i))
+				if err != nil {
+					t.Error(err)
+				}
+				has(t, body, fmt.Sprintf("POST h /%d 4", i))
+			})
+		}
+		wg.Wait()
+		if n := p.Conns(); n > 15 {
+			t.Errorf("%d connections for 300 requests", n)
+		}
+	})
 }
 
 func TestPoolServerGone(t *testing.T) {
-	addr, srv := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
-	p := pool(t, addr, PoolConfig{})
-	if resp, _, err := ask(within(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil || resp.StatusCode != 204 {
-		t.Fatal(resp, err)
-	}
-	srv.Close()
-	empty(t, p)
-	if _, _, err := ask(within(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
-		t.Error("got a response without a server")
-	}
-	p.Close()
-	if _, err := p.Dial(within(t)); !errors.Is(err, net.ErrClosed) {
-		t.Error(err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		addr, srv := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
+		p := pool(t, addr, PoolConfig{})
+		if resp, _, err := ask(testkit.Context(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil || resp.StatusCode != 204 {
+			t.Fatal(resp, err)
+		}
+		srv.Close()
+		synctest.Wait()
+		if n := p.Conns(); n != 0 {
+			t.Errorf("%d connections to a closed server are kept", n)
+		}
+		if _, _, err := ask(testkit.Context(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
+			t.Error("got a response without a server")
+		}
+		p.Close()
+		if _, err := p.Dial(testkit.Context(t)); !errors.Is(err, net.ErrClosed) {
+			t.Error(err)
+		}
+	})
 }
 
 // TestPoolCutResponse: a response that ends early is an error.
 func TestPoolCutResponse(t *testing.T) {
-	addr, _ := goServer(t, func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Length", "10")
-		_, _ = io.WriteString(w, "hello")
-		panic(http.ErrAbortHandler)
+	testkit.Simulate(t, func(t *testing.T) {
+		addr, _ := goServer(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", "10")
+			_, _ = io.WriteString(w, "hello")
+			panic(http.ErrAbortHandler)
+		})
+		if _, body, err := ask(testkit.Context(t), pool(t, addr, PoolConfig{}), "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
+			t.Errorf("an incomplete response is accepted: %q", body)
+		}
 	})
-	if _, body, err := ask(within(t), pool(t, addr, PoolConfig{}), "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
-		t.Errorf("an incomplete response is accepted: %q", body)
-	}
 }
 
 func TestPoolClosesIdleConnections(t *testing.T) {
-	addr, _ := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
-	p := pool(t, addr, PoolConfig{Idle: 20 * time.Millisecond})
-	if _, _, err := ask(within(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
-		t.Fatal(err)
-	}
-	empty(t, p)
+	testkit.Simulate(t, func(t *testing.T) {
+		addr, _ := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
+		p := pool(t, addr, PoolConfig{Idle: 20 * time.Millisecond})
+		if _, _, err := ask(testkit.Context(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		if n := p.Conns(); n != 1 {
+			t.Errorf("%d connections after the response", n)
+		}
+		time.Sleep(20*time.Millisecond + time.Microsecond)
+		synctest.Wait()
+		if n := p.Conns(); n != 0 {
+			t.Errorf("%d connections after the idle time", n)
+		}
+	})
 }
 
 func TestDeadline(t *testing.T) {
-	addr, _ := goServer(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	p := pool(t, addr, PoolConfig{})
-	c, err := p.Dial(within(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\n\r\n")
-	_ = c.SetReadDeadline(time.Now().Add(10 * time.Millisecond))
-	var ne net.Error
-	if _, err := c.Read(make([]byte, 1)); !errors.As(err, &ne) || !ne.Timeout() {
-		t.Error(err)
-	}
-	ended := make(chan error)
-	_ = c.SetReadDeadline(time.Time{})
-	go func() { _, err := c.Read(make([]byte, 1)); ended <- err }()
-	_ = c.SetReadDeadline(time.Unix(1, 0)) // wakes a blocked Read
-	if err := <-ended; !errors.As(err, &ne) || !ne.Timeout() {
-		t.Error(err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		addr, _ := goServer(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+		p := pool(t, addr, PoolConfig{})
+		c, err := p.Dial(testkit.Context(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\n\r\n")
+		_ = c.SetReadDeadline(time.Now().Add(10 * time.Millisecond))
+		var ne net.Error
+		if _, err := c.Read(make([]byte, 1)); !errors.As(err, &ne) || !ne.Timeout() {
+			t.Error(err)
+		}
+		ended := make(chan error)
+		_ = c.SetReadDeadline(time.Time{})
+		go func() { _, err := c.Read(make([]byte, 1)); ended <- err }()
+		synctest.Wait()
+		_ = c.SetReadDeadline(time.Unix(1, 0)) // wakes a blocked Read
+		if err := <-ended; !errors.As(err, &ne) || !ne.Timeout() {
+			t.Error(err)
+		}
+	})
 }
 
 // TestPoolDropsSilentConnections: a server that disappears without closing its connection
 // fails one request, not those that come later.
 func TestPoolDropsSilentConnections(t *testing.T) {
-	addr, _ := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var mute sync.WaitGroup
-	mute.Go(func() {
-		conn, err := ln.Accept()
-		if err != nil {
-			return
+	testkit.Simulate(t, func(t *testing.T) {
+		addr, _ := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
+		ln := testkit.Listen(t)
+		var mute sync.WaitGroup
+		mute.Go(func() {
+			conn, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			defer conn.Close()
+			_, _ = conn.Write([]byte{0, 0, 0, 4, 0, 0, 0, 0, 0}) // SETTINGS, and then nothing
+			_, _ = io.Copy(io.Discard, conn)
+		})
+		t.Cleanup(func() { _ = ln.Close(); mute.Wait() })
+		dials := 0
+		p := NewPool(PoolConfig{Dial: func(ctx context.Context) (net.Conn, error) {
+			to := addr
+			if dials++; dials == 1 {
+				to = ln.Addr().String()
+			}
+			return testkit.Dialer(t)(ctx, to)
+		}})
+		t.Cleanup(p.Close)
+		// Fake time begins before the start of the process, where a rawconn.Instant would be negative.
+		time.Sleep(time.Until(rawconn.Instant(0).Time()))
+		short, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		if _, _, err := ask(short, p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
+			t.Fatal("got a response without a server")
 		}
-		defer conn.Close()
-		_, _ = conn.Write([]byte{0, 0, 0, 4, 0, 0, 0, 0, 0}) // SETTINGS, and then nothing
-		_, _ = io.Copy(io.Discard, conn)
+		later, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+		defer cancel()
+		if resp, _, err := ask(later, p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil || resp.StatusCode != 204 {
+			t.Errorf("the next request: %v, %v", resp, err)
+		}
 	})
-	t.Cleanup(func() { _ = ln.Close(); mute.Wait() })
-	dials := 0
-	p := NewPool(PoolConfig{Dial: func(ctx context.Context) (net.Conn, error) {
-		to := addr
-		if dials++; dials == 1 {
-			to = ln.Addr().String()
-		}
-		var d net.Dialer
-		return d.DialContext(ctx, "tcp", to)
-	}})
-	t.Cleanup(p.Close)
-	short, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
-	if _, _, err := ask(short, p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
-		t.Fatal("got a response without a server")
-	}
-	later, cancel := context.WithTimeout(t.Context(), 8*time.Second)
-	defer cancel()
-	if resp, _, err := ask(later, p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil || resp.StatusCode != 204 {
-		t.Errorf("the next request: %v, %v", resp, err)
-	}
 }
 
 // TestPoolBoundsInterimResponses: heads have no flow control, so interim responses that are
 // not read must be bounded.
 func TestPoolBoundsInterimResponses(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	flooded := make(chan error, 1)
-	var flood sync.WaitGroup
-	flood.Go(func() {
-		conn, err := ln.Accept()
+	testkit.Simulate(t, func(t *testing.T) {
+		ln := testkit.Listen(t)
+		flooded := make(chan error, 1)
+		var flood sync.WaitGroup
+		flood.Go(func() {
+			conn, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			defer conn.Close()
+			flooded <- interimUntilReset(conn)
+		})
+		t.Cleanup(func() { _ = ln.Close(); flood.Wait() })
+		p := pool(t, ln.Addr().String(), PoolConfig{})
+		c, err := p.Dial(testkit.Context(t))
 		if err != nil {
-			return
+			t.Fatal(err)
 		}
-		defer conn.Close()
-		flooded <- interimUntilReset(conn)
+		defer c.Close()
+		if _, err := io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-flooded; err != nil {
+			t.Error(err)
+		}
 	})
-	t.Cleanup(func() { _ = ln.Close(); flood.Wait() })
-	p := pool(t, ln.Addr().String(), PoolConfig{})
-	c, err := p.Dial(within(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	if _, err := io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-flooded; err != nil {
-		t.Error(err)
-	}
 }
 
 // interimUntilReset sends 103 responses on stream 1 until it is reset.

@@ -18,157 +18,173 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/rawconn"
 )
 
 func TestServeGoClient(t *testing.T) {
-	addr, _ := listen(t, ServerConfig{Handle: handle(t, echo)})
-	c := transport(t)
-	resp, body := do(t, c, "GET", "http://"+addr+"/a?b=c;d", nil)
-	if resp.ProtoMajor != 2 || resp.StatusCode != 200 || resp.Header.Get("X-From") != "echo" || resp.Header.Get("Connection") != "" {
-		t.Errorf("%+v", resp)
-	}
-	has(t, body, "GET "+addr+" /a?b=c;d 0 ")
-	resp, body = do(t, c, "HEAD", "http://"+addr+"/", nil)
-	if body != "" || resp.ContentLength <= 0 {
-		t.Errorf("HEAD: %q, %d", body, resp.ContentLength)
-	}
-	_, body = do(t, c, "POST", "http://"+addr+"/", strings.NewReader("hello"))
-	has(t, body, " 5 ")
-	_, body = do(t, c, "POST", "http://"+addr+"/", io.MultiReader(strings.NewReader(strings.Repeat("x", 3<<20))))
-	has(t, body, fmt.Sprintf(" %d ", 3<<20))
-	var wg sync.WaitGroup
-	for i := range 200 {
-		wg.Go(func() {
-			_, body := do(t, c, "GET", fmt.Sprintf("http://%s/%d", addr, i), nil)
-			has(t, body, fmt.Sprintf(" /%d ", i))
-		})
-	}
-	wg.Wait()
+	testkit.Simulate(t, func(t *testing.T) {
+		addr, _ := listen(t, ServerConfig{Handle: handle(t, echo)})
+		c := transport(t)
+		resp, body := do(t, c, "GET", "http://"+addr+"/a?b=c;d", nil)
+		if resp.ProtoMajor != 2 || resp.StatusCode != 200 || resp.Header.Get("X-From") != "echo" || resp.Header.Get("Connection") != "" {
+			t.Errorf("%+v", resp)
+		}
+		has(t, body, "GET "+addr+" /a?b=c;d 0 ")
+		resp, body = do(t, c, "HEAD", "http://"+addr+"/", nil)
+		if body != "" || resp.ContentLength <= 0 {
+			t.Errorf("HEAD: %q, %d", body, resp.ContentLength)
+		}
+		_, body = do(t, c, "POST", "http://"+addr+"/", strings.NewReader("hello"))
+		has(t, body, " 5 ")
+		_, body = do(t, c, "POST", "http://"+addr+"/", io.MultiReader(strings.NewReader(strings.Repeat("x", 3<<20))))
+		has(t, body, fmt.Sprintf(" %d ", 3<<20))
+		var wg sync.WaitGroup
+		for i := range 200 {
+			wg.Go(func() {
+				_, body := do(t, c, "GET", fmt.Sprintf("http://%s/%d", addr, i), nil)
+				has(t, body, fmt.Sprintf(" /%d ", i))
+			})
+		}
+		wg.Wait()
+	})
 }
 
 func TestLargeResponse(t *testing.T) {
-	const size = 5 << 20
-	addr, _ := listen(t, ServerConfig{Handle: handle(t, func(w io.Writer, r *http.Request) error {
-		fmt.Fprintf(w, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: X-Sum\r\n\r\n")
-		part := strings.Repeat("y", 10_000)
-		for left := size; left > 0; left -= len(part) {
-			part = part[:min(len(part), left)]
-			if _, err := fmt.Fprintf(w, "%x\r\n%s\r\n", len(part), part); err != nil {
-				return err
+	testkit.Simulate(t, func(t *testing.T) {
+		const size = 5 << 20
+		addr, _ := listen(t, ServerConfig{Handle: handle(t, func(w io.Writer, r *http.Request) error {
+			fmt.Fprintf(w, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: X-Sum\r\n\r\n")
+			part := strings.Repeat("y", 10_000)
+			for left := size; left > 0; left -= len(part) {
+				part = part[:min(len(part), left)]
+				if _, err := fmt.Fprintf(w, "%x\r\n%s\r\n", len(part), part); err != nil {
+					return err
+				}
 			}
+			_, err := fmt.Fprintf(w, "0\r\nX-Sum: 1\r\n\r\n")
+			return err
+		})})
+		resp, body := do(t, transport(t), "GET", "http://"+addr+"/", nil)
+		if len(body) != size || resp.Trailer.Get("X-Sum") != "1" {
+			t.Errorf("%d bytes, trailers %v", len(body), resp.Trailer)
 		}
-		_, err := fmt.Fprintf(w, "0\r\nX-Sum: 1\r\n\r\n")
-		return err
-	})})
-	resp, body := do(t, transport(t), "GET", "http://"+addr+"/", nil)
-	if len(body) != size || resp.Trailer.Get("X-Sum") != "1" {
-		t.Errorf("%d bytes, trailers %v", len(body), resp.Trailer)
-	}
+	})
 }
 
 // TestTruncationIsVisible: a client notices that a response ended early.
 func TestTruncationIsVisible(t *testing.T) {
-	for _, text := range []string{
-		"HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhello", "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n",
-		"HTTP/1.1 200 OK\r\n\r\nhello",
-	} {
-		addr, _ := listen(t, ServerConfig{Handle: handle(t, func(w io.Writer, r *http.Request) error {
-			_, err := io.WriteString(w, text)
-			return err
-		})})
-		resp, err := transport(t).Get("http://" + addr + "/")
-		if err != nil {
-			continue // an error before the head is visible, too
+	testkit.Simulate(t, func(t *testing.T) {
+		for _, text := range []string{
+			"HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhello", "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n",
+			"HTTP/1.1 200 OK\r\n\r\nhello",
+		} {
+			addr, _ := listen(t, ServerConfig{Handle: handle(t, func(w io.Writer, r *http.Request) error {
+				_, err := io.WriteString(w, text)
+				return err
+			})})
+			resp, err := transport(t).Get("http://" + addr + "/")
+			if err != nil {
+				continue // an error before the head is visible, too
+			}
+			got, err := io.ReadAll(resp.Body)
+			_ = resp.Body.Close()
+			if err == nil {
+				t.Errorf("%q: an incomplete response is accepted: %q", text, got)
+			}
 		}
-		got, err := io.ReadAll(resp.Body)
-		_ = resp.Body.Close()
-		if err == nil {
-			t.Errorf("%q: an incomplete response is accepted: %q", text, got)
-		}
-	}
+	})
 }
 
 // TestInterim: 1xx responses are forwarded before the final one.
 func TestInterim(t *testing.T) {
-	addr, _ := listen(t, ServerConfig{Handle: handle(t, func(w io.Writer, r *http.Request) error {
-		_, err := io.WriteString(w, "HTTP/1.1 103 Early\r\nLink: </a>\r\n\r\nHTTP/1.1 204 No Content\r\n\r\n")
-		return err
-	})})
-	if resp, _ := do(t, transport(t), "GET", "http://"+addr+"/", nil); resp.StatusCode != 204 {
-		t.Error(resp.Status)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		addr, _ := listen(t, ServerConfig{Handle: handle(t, func(w io.Writer, r *http.Request) error {
+			_, err := io.WriteString(w, "HTTP/1.1 103 Early\r\nLink: </a>\r\n\r\nHTTP/1.1 204 No Content\r\n\r\n")
+			return err
+		})})
+		if resp, _ := do(t, transport(t), "GET", "http://"+addr+"/", nil); resp.StatusCode != 204 {
+			t.Error(resp.Status)
+		}
+	})
 }
 
 // TestEarlyResponse: a response before the end of the request reaches the client, and the
 // stream is reset.
 func TestEarlyResponse(t *testing.T) {
-	addr, _ := listen(t, ServerConfig{Handle: func(c net.Conn) {
-		_, _ = c.Read(make([]byte, 1<<10))
-		_, _ = io.WriteString(c, "HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\n\r\nno\n")
-	}})
-	pr, pw := io.Pipe()
-	go func() {
-		for {
-			if _, err := pw.Write(make([]byte, 10_000)); err != nil {
-				return
+	testkit.Simulate(t, func(t *testing.T) {
+		addr, _ := listen(t, ServerConfig{Handle: func(c net.Conn) {
+			_, _ = c.Read(make([]byte, 1<<10))
+			_, _ = io.WriteString(c, "HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\n\r\nno\n")
+		}})
+		pr, pw := io.Pipe()
+		go func() {
+			for {
+				if _, err := pw.Write(make([]byte, 10_000)); err != nil {
+					return
+				}
 			}
+		}()
+		resp, body := do(t, transport(t), "POST", "http://"+addr+"/", pr)
+		if resp.StatusCode != 413 || body != "no\n" {
+			t.Errorf("%s %q", resp.Status, body)
 		}
-	}()
-	resp, body := do(t, transport(t), "POST", "http://"+addr+"/", pr)
-	if resp.StatusCode != 413 || body != "no\n" {
-		t.Errorf("%s %q", resp.Status, body)
-	}
-	_ = pr.CloseWithError(errors.New("over"))
+		_ = pr.CloseWithError(errors.New("over"))
+	})
 }
 
 // TestGracefulStop: requests under way are finished.
 func TestGracefulStop(t *testing.T) {
-	begun, finish := make(chan struct{}), make(chan struct{})
-	addr, stop := listen(t, ServerConfig{Handle: handle(t, func(w io.Writer, r *http.Request) error {
-		close(begun)
-		<-finish
-		return echo(w, r)
-	})})
-	got := make(chan string)
-	go func() {
-		_, body := do(t, transport(t), "GET", "http://"+addr+"/x", nil)
-		got <- body
-	}()
-	<-begun
-	stopped := make(chan struct{})
-	go func() { stop(); close(stopped) }()
-	close(finish)
-	has(t, <-got, " /x ")
-	<-stopped
+	testkit.Simulate(t, func(t *testing.T) {
+		begun, finish := make(chan struct{}), make(chan struct{})
+		addr, stop := listen(t, ServerConfig{Handle: handle(t, func(w io.Writer, r *http.Request) error {
+			close(begun)
+			<-finish
+			return echo(w, r)
+		})})
+		got := make(chan string)
+		go func() {
+			_, body := do(t, transport(t), "GET", "http://"+addr+"/x", nil)
+			got <- body
+		}()
+		<-begun
+		stopped := make(chan struct{})
+		go func() { stop(); close(stopped) }()
+		synctest.Wait() // the server is stopping
+		close(finish)
+		has(t, <-got, " /x ")
+		<-stopped
+	})
 }
 
 // TestCancelReachesTheHandler: the handler notices that the client has canceled its
 // request.
 func TestCancelReachesTheHandler(t *testing.T) {
-	gone := make(chan struct{})
-	addr, _ := listen(t, ServerConfig{Handle: func(c net.Conn) {
-		c.(*stream).OnGone(func() { close(gone) })
+	testkit.Simulate(t, func(t *testing.T) {
+		gone := make(chan struct{})
+		addr, _ := listen(t, ServerConfig{Handle: func(c net.Conn) {
+			c.(*stream).OnGone(func() { close(gone) })
+			<-gone
+			if _, err := c.Read(make([]byte, 1000)); err != nil {
+				t.Error("data received before the reset is lost:", err)
+			}
+			if _, err := c.Read(make([]byte, 1000)); !errors.Is(err, errGone) {
+				t.Error(err)
+			}
+			if _, err := io.WriteString(c, "HTTP/1.1 204 No Content\r\n\r\n"); !errors.Is(err, errGone) {
+				t.Error(err)
+			}
+		}})
+		pr, pw := io.Pipe()
+		go func() { <-gone; _ = pw.Close() }()
+		req, _ := http.NewRequestWithContext(testkit.Context(t), "POST", "http://"+addr+"/", pr)
+		c := transport(t)
+		c.Timeout = 200 * time.Millisecond
+		if _, err := c.Do(req); err == nil {
+			t.Error("answered")
+		}
 		<-gone
-		if _, err := c.Read(make([]byte, 1000)); err != nil {
-			t.Error("data received before the reset is lost:", err)
-		}
-		if _, err := c.Read(make([]byte, 1000)); !errors.Is(err, errGone) {
-			t.Error(err)
-		}
-		if _, err := io.WriteString(c, "HTTP/1.1 204 No Content\r\n\r\n"); !errors.Is(err, errGone) {
-			t.Error(err)
-		}
-	}})
-	pr, pw := io.Pipe()
-	go func() { <-gone; _ = pw.Close() }()
-	req, _ := http.NewRequestWithContext(within(t), "POST", "http://"+addr+"/", pr)
-	c := transport(t)
-	c.Timeout = 200 * 1e6
-	if _, err := c.Do(req); err == nil {
-		t.Error("answered")
-	}
-	<-gone
+	})
 }
 
 // TestSlowPreface: the time for the first request includes the preface, however slowly it
@@ -186,10 +202,10 @@ func TestSlowPreface(t *testing.T) {
 			if _, err := client.Write([]byte{clientPreface[i]}); err != nil {
 				break
 			}
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 		}
 		<-ended
-		if took := time.Since(begin); took > 7*time.Second {
+		if took := time.Since(begin); took > 6*time.Second {
 			t.Errorf("closed after %v", took)
 		}
 		_ = client.Close()
@@ -212,7 +228,7 @@ func TestFirstRequestWhileStopping(t *testing.T) {
 		transport := &http.Transport{
 			Protocols: new(http.Protocols),
 			DialContext: func(context.Context, string, string) (net.Conn, error) {
-				<-time.After(shutdownDelay / 5)
+				time.Sleep(shutdownDelay / 5)
 				return client, nil
 			},
 		}
@@ -232,78 +248,74 @@ func TestFirstRequestWhileStopping(t *testing.T) {
 // TestInvalidTrailersCount: a client can make the server reset a stream whose request is
 // being served by trailers that only the translation to HTTP/1.1 refuses (CVE-2025-8671).
 func TestInvalidTrailersCount(t *testing.T) {
-	addr, _ := listen(t, ServerConfig{Handle: func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }})
-	c, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
-	id := uint32(1)
-	request := func() {
-		begin := frame(frameHeaders, flagEndHeaders, id, block(":method=POST :scheme=http :path=/ :authority=a"))
-		if _, err := c.Write(append(begin, frame(frameHeaders, ends, id, block("Upper=x"))...)); err != nil {
+	testkit.Simulate(t, func(t *testing.T) {
+		addr, _ := listen(t, ServerConfig{Handle: func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }})
+		c := testkit.Dial(t, addr)
+		_ = c.SetDeadline(time.Now().Add(testkit.Patience))
+		id := uint32(1)
+		request := func() {
+			begin := frame(frameHeaders, flagEndHeaders, id, block(":method=POST :scheme=http :path=/ :authority=a"))
+			if _, err := c.Write(append(begin, frame(frameHeaders, ends, id, block("Upper=x"))...)); err != nil {
+				t.Fatal(err)
+			}
+			id += 2
+		}
+		if _, err := c.Write(clientHello()); err != nil {
 			t.Fatal(err)
 		}
-		id += 2
-	}
-	if _, err := c.Write(clientHello()); err != nil {
-		t.Fatal(err)
-	}
-	request()
-	resets := 0
-	for fr := http2.NewFramer(io.Discard, c); ; {
-		f, err := fr.ReadFrame()
-		if err != nil {
-			t.Fatalf("no GOAWAY after %d resets: %v", resets, err)
-		}
-		switch f := f.(type) {
-		case *http2.RSTStreamFrame:
-			if f.ErrCode != http2.ErrCodeRefusedStream { // handlers of others are still running
-				resets++
+		request()
+		resets := 0
+		for fr := http2.NewFramer(io.Discard, c); ; {
+			f, err := fr.ReadFrame()
+			if err != nil {
+				t.Fatalf("no GOAWAY after %d resets: %v", resets, err)
 			}
-			request() // one at a time: a GOAWAY is lost if requests are still on their way when the server closes
-		case *http2.GoAwayFrame:
-			if f.ErrCode != http2.ErrCodeEnhanceYourCalm || resets > resetAllowance+1 {
-				t.Errorf("%v after %d resets", f.ErrCode, resets)
+			switch f := f.(type) {
+			case *http2.RSTStreamFrame:
+				if f.ErrCode != http2.ErrCodeRefusedStream { // handlers of others are still running
+					resets++
+				}
+				request() // one at a time: a GOAWAY is lost if requests are still on their way when the server closes
+			case *http2.GoAwayFrame:
+				if f.ErrCode != http2.ErrCodeEnhanceYourCalm || resets > resetAllowance+1 {
+					t.Errorf("%v after %d resets", f.ErrCode, resets)
+				}
+				return
 			}
-			return
 		}
-	}
+	})
 }
 
 // TestHeaderBomb: a few bytes that stand for large heads are not kept as text while the
 // client does not read its responses (CVE-2026-49975).
 func TestHeaderBomb(t *testing.T) {
-	held := make(chan int)
-	addr, _ := listen(t, ServerConfig{Handle: func(c net.Conn) {
-		st := c.(*stream)
-		buf := make([]byte, 2*maxList)
-		for st.Ready() {
-			_, _ = c.Read(buf)
+	testkit.Simulate(t, func(t *testing.T) {
+		held := make(chan int)
+		addr, _ := listen(t, ServerConfig{Handle: func(c net.Conn) {
+			st := c.(*stream)
+			buf := make([]byte, 2*maxList)
+			for st.Ready() {
+				_, _ = c.Read(buf)
+			}
+			st.s.mu.Lock()
+			n := cap(st.in)
+			st.s.mu.Unlock()
+			held <- n
+		}})
+		c := testkit.Dial(t, addr)
+		var b bytes.Buffer
+		e := hpack.NewEncoder(&b)
+		for range 11 {
+			must(e.WriteField(headerField{Name: "x", Value: strings.Repeat("y", 4000)}))
 		}
-		st.s.mu.Lock()
-		n := cap(st.in)
-		st.s.mu.Unlock()
-		held <- n
-	}})
-	c, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	var b bytes.Buffer
-	e := hpack.NewEncoder(&b)
-	for range 11 {
-		must(e.WriteField(headerField{Name: "x", Value: strings.Repeat("y", 4000)}))
-	}
-	if b.Len() > 4100 {
-		t.Fatalf("%d bytes for 44 KB", b.Len())
-	}
-	_, _ = c.Write(append(clientHello(), frame(frameHeaders, ends, 1, get+b.String())...))
-	if n := <-held; n > keptHead {
-		t.Errorf("%d bytes are kept", n)
-	}
+		if b.Len() > 4100 {
+			t.Fatalf("%d bytes for 44 KB", b.Len())
+		}
+		_, _ = c.Write(append(clientHello(), frame(frameHeaders, ends, 1, get+b.String())...))
+		if n := <-held; n > keptHead {
+			t.Errorf("%d bytes are kept", n)
+		}
+	})
 }
 
 // TestSlowReaderGetsEverything: a client that reads slowly, but reads, gets a whole response: a
@@ -332,7 +344,7 @@ func TestSlowReaderGetsEverything(t *testing.T) {
 					defer close(opened)
 					_, _ = client.Write(append(append([]byte(clientPreface), settingsFrame(setWindow, 1000)...), frame(frameHeaders, ends, 1, get)...))
 					for range len(body) / 1000 {
-						<-time.After(500 * time.Millisecond)
+						time.Sleep(500 * time.Millisecond)
 						_ = fr.WriteWindowUpdate(1, 1000)
 					}
 				}()
@@ -394,7 +406,7 @@ func TestManyResponsesOverASlowLine(t *testing.T) {
 				break
 			}
 			if d, ok := f.(*http2.DataFrame); ok {
-				<-time.After(100 * time.Millisecond)
+				time.Sleep(100 * time.Millisecond)
 				if d.StreamEnded() {
 					whole++
 				}
@@ -426,7 +438,7 @@ func TestWindowOpensDuringWrite(t *testing.T) {
 			_, _ = client.Write(append(append([]byte(clientPreface), settingsFrame(setWindow, 0)...), frame(frameHeaders, ends, 1, get)...))
 		}()
 		fr := http2.NewFramer(client, client)
-		until := func(kind http2.FrameType, flags http2.Flags) {
+		readUntil := func(kind http2.FrameType, flags http2.Flags) {
 			t.Helper()
 			for {
 				f, err := fr.ReadFrame()
@@ -438,7 +450,7 @@ func TestWindowOpensDuringWrite(t *testing.T) {
 				}
 			}
 		}
-		until(http2.FrameSettings, http2.FlagSettingsAck)
+		readUntil(http2.FrameSettings, http2.FlagSettingsAck)
 		synctest.Wait() // the server reads again
 		close(begin)
 		synctest.Wait() // the server writes the head, which nobody reads yet
@@ -447,7 +459,7 @@ func TestWindowOpensDuringWrite(t *testing.T) {
 		}
 		synctest.Wait()
 		start := time.Now()
-		until(http2.FrameData, http2.FlagDataEndStream)
+		readUntil(http2.FrameData, http2.FlagDataEndStream)
 		if took := time.Since(start); took > 0 {
 			t.Errorf("it took %v", took)
 		}
