@@ -1,4 +1,4 @@
-//go:build amd64 || arm64
+//go:build e2e && (amd64 || arm64)
 
 package eventloop
 
@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/rawconn"
 )
 
@@ -35,17 +36,10 @@ func greeted(t *testing.T) (server *tls.Conn, by *rawconn.Carrier, client *tls.C
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	defer ln.Close()
-	a, err := net.Dial("tcp", ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = a.SetDeadline(time.Now().Add(20 * time.Second))
-	t.Cleanup(func() { _ = a.Close() })
+	a := testkit.Dial(t, ln.Addr().String())
+	_ = a.SetDeadline(time.Now().Add(testkit.Patience))
 	b, err := ln.Accept()
 	if err != nil {
 		t.Fatal(err)
@@ -81,10 +75,7 @@ func (l *lab) dialTLS() (*tls.Conn, *net.TCPConn) {
 // sends answers one request of each connection with size bytes, whose values depend on their position.
 func sends(t *testing.T, size int) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for {
@@ -123,7 +114,7 @@ func TestSecureSlowReader(t *testing.T) {
 	if _, err := io.WriteString(c, "GET /x HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	<-time.After(50 * time.Millisecond) // until the socket is full
+	time.Sleep(50 * time.Millisecond) // until the socket is full
 	got, err := io.ReadAll(c)
 	_, body, _ := bytes.Cut(got, []byte("\r\n\r\n"))
 	if err != nil || !bytes.Equal(body, pattern(size)) {

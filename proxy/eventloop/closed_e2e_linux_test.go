@@ -1,13 +1,13 @@
-//go:build amd64 || arm64
+//go:build e2e && (amd64 || arm64)
 
 package eventloop
 
 import (
 	"context"
-	"net"
 	"syscall"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/exchange"
 	"pingd/proxy/upstream"
 )
@@ -15,10 +15,7 @@ import (
 // TestNothingIsWrittenAfterTheEnd: changes of the servers and notifications of the gate may come after
 // the loops have ended, when other connections or files may have the numbers of their descriptors.
 func TestNothingIsWrittenAfterTheEnd(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	set := upstream.NewSet(upstream.Config{})
 	gate := exchange.NewGate(1)
 	e, err := New(Config{Loops: 1, Sets: []*upstream.Set{set}, Exchange: exchange.Config{Router: exchange.To(set), Gate: gate}}, Port{Listener: ln})
@@ -38,7 +35,7 @@ func TestNothingIsWrittenAfterTheEnd(t *testing.T) {
 	}
 	reused := int(e.loops[0].mail.fd)
 	if _, _, errno := syscall.Syscall(syscall.SYS_FCNTL, uintptr(reused), syscall.F_GETFD, 0); errno != syscall.EBADF {
-		t.Skip("something else has the number already")
+		t.Fatal("the descriptor of the mailbox is still open")
 	}
 	if err := syscall.Dup3(pipe[1], reused, syscall.O_CLOEXEC); err != nil {
 		t.Fatal(err)

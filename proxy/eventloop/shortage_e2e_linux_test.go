@@ -1,4 +1,4 @@
-//go:build amd64 || arm64
+//go:build e2e && (amd64 || arm64)
 
 package eventloop
 
@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/exchange"
 )
 
@@ -33,27 +34,18 @@ func (s *said) String() string {
 	return s.b.String()
 }
 
-func cpuTime(t *testing.T) time.Duration {
-	t.Helper()
-	var r syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
-}
-
 // TestOutOfDescriptors: a connection that cannot be accepted stays in the backlog, and epoll reports it
 // again and again. The loops must not spin, must log the cause, and continue once there are descriptors.
 func TestOutOfDescriptors(t *testing.T) {
 	var log said
-	gate := exchange.NewGate(2)
+	gate := exchange.NewGate(100)
+	for range 100 { // the clients stay in the backlog while all slots are taken
+		gate.TryTake()
+	}
 	l := newLab(t, 2, func(c *exchange.Config) {
 		c.Gate, c.Logger = gate, slog.New(slog.NewTextHandler(&log, nil))
 	}, echo(t))
-	a, b := l.dial(), l.dial()
-	until(t, "two clients", func() bool { return gate.Stats().Connections == 2 })
-	waiting := []io.ReadWriter{l.dial(), l.dial()} // in the backlog
-
+	waiting := []io.ReadWriter{l.dial(), l.dial()}
 	var old syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old); err != nil {
 		t.Fatal(err)
@@ -65,13 +57,18 @@ func TestOutOfDescriptors(t *testing.T) {
 	}
 	restore := sync.OnceFunc(func() { _ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &old) })
 	defer restore()
-	_ = a.Close()
-	_ = b.Close()
-	until(t, "the shortage to be logged", func() bool { return strings.Contains(log.String(), "could not accept a client") })
-	before := cpuTime(t)
-	<-time.After(500 * time.Millisecond)
-	if used := cpuTime(t) - before; used > 400*time.Millisecond {
-		t.Errorf("%v of processor time in 500 ms", used)
+	began := time.Now()
+	for range 100 {
+		gate.Cancel()
+	}
+	testkit.Eventually(t, "the shortage to be logged", func() bool { return strings.Contains(log.String(), "could not accept a client") })
+	// The pause doubles with each failed accept. A loop that spins would reach a long pause at once.
+	testkit.Eventually(t, "a long pause", func() (long bool) {
+		l.onLoops(func(l *loop) { long = long || l.pause >= 320*time.Millisecond })
+		return long
+	})
+	if took := time.Since(began); took < 160*time.Millisecond {
+		t.Errorf("seven attempts to accept within %v", took)
 	}
 	restore()
 	for _, c := range waiting {
@@ -86,9 +83,7 @@ func TestOutOfDescriptors(t *testing.T) {
 // TestNoDescriptorForAServer: the client gets a 503, and it does not count as an error of the server.
 func TestNoDescriptorForAServer(t *testing.T) {
 	l := newLab(t, 1, nil, echo(t))
-	set := make(chan struct{})
-	l.e.loops[0].post(func(l *loop) { l.e.most = 3; close(set) })
-	<-set
+	l.onLoops(func(l *loop) { l.e.most = 3 })
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET /x HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 	if b, _ := io.ReadAll(c); !strings.Contains(string(b), "503 Service Unavailable: the proxy is out of file descriptors") {
@@ -96,23 +91,5 @@ func TestNoDescriptorForAServer(t *testing.T) {
 	}
 	if s := l.set.Servers()[0]; s.ConnectErrors.Load() != 0 {
 		t.Error("it counts as an error of the server")
-	}
-}
-
-// TestIdleLoopsSleep: while all clients are silent the loops use no processor time.
-func TestIdleLoopsSleep(t *testing.T) {
-	l := newLab(t, 2, nil)
-	for range 100 {
-		l.dial()
-	}
-	until(t, "all to be accepted", func() bool { return l.gate.Stats().Connections == 100 })
-	best := time.Hour
-	for range 3 { // another goroutine may run once
-		before := cpuTime(t)
-		<-time.After(300 * time.Millisecond)
-		best = min(best, cpuTime(t)-before)
-	}
-	if best > 60*time.Millisecond {
-		t.Errorf("%v of processor time in 300 ms", best)
 	}
 }

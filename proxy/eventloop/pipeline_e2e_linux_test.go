@@ -1,4 +1,4 @@
-//go:build amd64 || arm64
+//go:build e2e && (amd64 || arm64)
 
 package eventloop
 
@@ -14,23 +14,23 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // grouped is a server that asks for pipelined requests and answers each with its path.
 type grouped struct {
-	addr  string
-	hold  atomic.Int64 // it answers nothing before so many requests have come on a connection
-	cut   atomic.Bool  // then it closes the connection instead
-	close atomic.Bool  // then it answers the first and announces the end of the connection
-	most  atomic.Int64 // the most requests that one read has brought
+	addr    string
+	hold    atomic.Int64 // it answers nothing before so many requests have come on a connection
+	cut     atomic.Bool  // then it closes the connection instead
+	close   atomic.Bool  // then it answers the first and announces the end of the connection
+	most    atomic.Int64 // the most requests that one read has brought
+	arrived atomic.Int64 // requests other than health checks; counted after most is updated
 }
 
 func newGrouped(t *testing.T) *grouped {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	g := &grouped{addr: ln.Addr().String()}
 	var wg sync.WaitGroup
 	var open sync.Map
@@ -63,6 +63,7 @@ func (g *grouped) serve(c net.Conn) {
 			return
 		}
 		text += string(buf[:n])
+		earlier := len(paths)
 		for {
 			head, rest, whole := strings.Cut(text, "\r\n\r\n")
 			if !whole {
@@ -70,8 +71,13 @@ func (g *grouped) serve(c net.Conn) {
 			}
 			paths, text = append(paths, strings.Fields(head)[1]), rest
 		}
-		g.most.Store(max(g.most.Load(), int64(len(paths))))
+		for most := g.most.Load(); most < int64(len(paths)); most = g.most.Load() {
+			g.most.CompareAndSwap(most, int64(len(paths)))
+		}
 		held := len(paths) > 0 && paths[0] != "/check"
+		if held {
+			g.arrived.Add(int64(len(paths) - earlier))
+		}
 		if held && int64(len(paths)) < g.hold.Load() {
 			continue
 		}
@@ -103,11 +109,12 @@ func newPipelined(t *testing.T, loops int) (*lab, *grouped) {
 	t.Helper()
 	g := newGrouped(t)
 	l := newLab(t, loops, nil, g.addr+" check=/check")
-	until(t, "the server to ask for it", func() bool { return l.set.Servers()[0].Pipelines() })
+	testkit.Eventually(t, "the server to ask for it", func() bool { return l.set.Servers()[0].Pipelines() })
 	if got := l.ask("/first"); !strings.HasSuffix(got, "/first") {
 		t.Fatalf("%q", got)
 	}
-	until(t, "its connection to be kept", func() bool { return l.set.Servers()[0].View().Idle == 1 })
+	testkit.Eventually(t, "its connection to be kept", func() bool { return l.set.Servers()[0].View().Idle == 1 })
+	g.arrived.Store(0)
 	return l, g
 }
 
@@ -171,12 +178,11 @@ func TestPipelinedClientLeaves(t *testing.T) {
 	g.hold.Store(3)
 	gone, _ := l.asked("/gone")
 	_, second := l.asked("/second")
-	until(t, "both to arrive", func() bool { return g.most.Load() == 2 })
+	testkit.Eventually(t, "both to arrive", func() bool { return g.most.Load() == 2 })
 	_ = gone.Close()
-	until(t, "it to be noticed", func() bool { return server.View().Active == 1 })
+	testkit.Eventually(t, "it to be noticed", func() bool { return server.View().Active == 1 })
 	_, third := l.asked("/third")
-	until(t, "the third to arrive", func() bool { return server.View().Active == 2 })
-	<-time.After(10 * time.Millisecond)
+	testkit.Eventually(t, "the third to arrive", func() bool { return g.arrived.Load() == 3 })
 	if g.most.Load() != 2 {
 		t.Error("the third request is on a connection that ends")
 	}
@@ -195,7 +201,7 @@ func TestNotPipelined(t *testing.T) {
 	l, g := newPipelined(t, 1)
 	g.hold.Store(2)
 	_, _ = l.asked("/waits")
-	until(t, "it to arrive", func() bool { return g.most.Load() == 1 })
+	testkit.Eventually(t, "it to arrive", func() bool { return g.arrived.Load() == 1 })
 	for _, request := range []string{
 		"POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n",
 		"HEAD / HTTP/1.1\r\nHost: h\r\n\r\n",
@@ -206,8 +212,7 @@ func TestNotPipelined(t *testing.T) {
 		c := l.dial()
 		_, _ = io.WriteString(c, request)
 	}
-	until(t, "all to be under way", func() bool { return l.set.Servers()[0].View().Active == 6 })
-	<-time.After(10 * time.Millisecond)
+	testkit.Eventually(t, "all to arrive", func() bool { return g.arrived.Load() == 6 })
 	if n := g.most.Load(); n != 1 {
 		t.Errorf("%d requests on one connection", n)
 	}

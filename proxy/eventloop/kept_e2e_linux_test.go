@@ -1,4 +1,4 @@
-//go:build amd64 || arm64
+//go:build e2e && (amd64 || arm64)
 
 package eventloop
 
@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/exchange"
-	"pingd/proxy/rawconn"
 	"pingd/proxy/upstream"
 )
 
@@ -23,10 +23,7 @@ import (
 // nothing is sent.
 func counting(t *testing.T, serve func(net.Conn)) (addr string, conns chan net.Conn) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	conns = make(chan net.Conn, 100)
 	served := make(chan struct{})
 	open := 1 // this goroutine
@@ -124,9 +121,9 @@ func TestKeptConnections(t *testing.T) {
 			if len(conns) > 0 {
 				t.Errorf("%d connections more than one", len(conns))
 			}
-			until(t, "it to be kept", func() bool { v := server.View(); return v.Idle == 1 && v.Active == 0 })
+			testkit.Eventually(t, "it to be kept", func() bool { v := server.View(); return v.Idle == 1 && v.Active == 0 })
 			c.end(l, first)
-			until(t, "the connection to be let go of", func() bool { return server.View().Idle == 0 })
+			testkit.Eventually(t, "the connection to be let go of", func() bool { return server.View().Idle == 0 })
 			if c.name != "server left" {
 				if got := l.ask("/again"); !strings.HasSuffix(got, "\r\n\r\n/again") {
 					t.Errorf("%q", got)
@@ -162,8 +159,8 @@ func TestFewAreKept(t *testing.T) {
 		clients = append(clients, c)
 	}
 	server := l.set.Servers()[0]
-	until(t, "all to be asked", func() bool { return len(conns) == many })
-	l.e.each(func(l *loop) {
+	testkit.Eventually(t, "all to be asked", func() bool { return len(conns) == many })
+	l.onLoops(func(l *loop) {
 		for _, p := range l.pools {
 			p.most = most
 		}
@@ -174,7 +171,8 @@ func TestFewAreKept(t *testing.T) {
 			t.Fatal(line, err)
 		}
 	}
-	until(t, "all to be free", func() bool { return server.View().Active == 0 })
+	testkit.Eventually(t, "all to be free", func() bool { return server.View().Active == 0 })
+	l.onLoops(func(*loop) {}) // the loop has finished the last response
 	if got := server.View().Idle; got != most {
 		t.Errorf("%d kept, want %d", got, most)
 	}
@@ -262,43 +260,16 @@ func TestWaitIsVisible(t *testing.T) {
 // TestPools: the pool of a removed server is removed too.
 func TestPools(t *testing.T) {
 	l := newLab(t, 1, nil, echo(t), echo(t))
-	pools := func() int {
-		n := make(chan int)
-		l.e.loops[0].post(func(l *loop) { n <- len(l.pools) })
-		return <-n
+	pools := func() (n int) {
+		l.onLoops(func(l *loop) { n = len(l.pools) })
+		return n
 	}
-	until(t, "a pool for each server, once it has passed its check", func() bool {
+	testkit.Eventually(t, "a pool for each server", func() bool {
 		l.ask("/x")
 		return pools() == 2
 	})
 	l.set.Update([]upstream.Backend{*l.set.Servers()[1].Backend()})
-	until(t, "one pool", func() bool { return pools() == 1 })
+	testkit.Eventually(t, "one pool", func() bool { return pools() == 1 })
 	l.set.Update(nil)
-	until(t, "no pool", func() bool { return pools() == 0 })
-}
-
-// TestSparesAreShared: a loop may keep what the others do not need, and gives it back.
-func TestSparesAreShared(t *testing.T) {
-	spares := rawconn.NewSpares(3*reserved + 2)
-	e := &Engine{cfg: Config{Spares: spares}}
-	srv := new(upstream.Server)
-	a, b := &loop{e: e}, &loop{e: e}
-	keep := func(l *loop) (n int) {
-		for p := (&pool{l: l, srv: srv}); l.room(); n++ {
-			p.idle(1)
-		}
-		return n
-	}
-	if n := keep(a); n != 3*reserved+2 {
-		t.Errorf("a loop keeps %d", n)
-	}
-	if n := keep(b); n != 0 {
-		t.Errorf("another one %d more", n)
-	}
-	for range a.kept {
-		(&pool{l: a, srv: srv}).idle(-1)
-	}
-	if n := keep(b); n < 2*reserved {
-		t.Errorf("the other one keeps %d then", n)
-	}
+	testkit.Eventually(t, "no pool", func() bool { return pools() == 0 })
 }

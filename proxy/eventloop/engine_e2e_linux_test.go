@@ -1,4 +1,4 @@
-//go:build amd64 || arm64
+//go:build e2e && (amd64 || arm64)
 
 package eventloop
 
@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/exchange"
 	"pingd/proxy/health"
 	"pingd/proxy/upstream"
@@ -36,10 +37,7 @@ type lab struct {
 // echo answers each request with its path.
 func echo(t *testing.T) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var open []net.Conn
@@ -47,7 +45,7 @@ func echo(t *testing.T) string {
 		for {
 			c, err := ln.Accept()
 			if errors.Is(err, syscall.EMFILE) { // a test has lowered the limit of descriptors
-				<-time.After(time.Millisecond)
+				time.Sleep(time.Millisecond)
 				continue
 			}
 			if err != nil {
@@ -92,12 +90,13 @@ func echoing(c net.Conn) {
 
 func newLab(t *testing.T, loops int, change func(*exchange.Config), backends ...string) *lab {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	l := &lab{t: t, addr: ln.Addr().String(), adopted: make(chan string, 100)}
-	l.set = upstream.NewSet(upstream.Config{Health: health.Config{Interval: 100 * time.Millisecond, FastInterval: 20 * time.Millisecond, Timeout: 10 * time.Second}})
+	// Each server gets a single health check, so that a lack of descriptors cannot fail a later one.
+	l.set = upstream.NewSet(upstream.Config{
+		Health: health.Config{Interval: time.Hour, FastInterval: time.Hour, Timeout: testkit.Patience},
+		Queue:  testkit.Patience,
+	})
 	var list []upstream.Backend
 	for _, v := range backends {
 		b, err := upstream.Parse("", v)
@@ -109,12 +108,16 @@ func newLab(t *testing.T, loops int, change func(*exchange.Config), backends ...
 	l.set.Update(list)
 	cfg := exchange.Config{
 		Router: exchange.To(l.set), Retry: exchange.RetryPolicy{Connects: 2, Replays: 1}, Gate: exchange.NewGate(4000),
-		Timeouts: exchange.Timeouts{Grace: 5 * time.Second},
+		Timeouts: exchange.Timeouts{
+			Connect: testkit.Patience, Head: testkit.Patience, Body: testkit.Patience, Response: testkit.Patience,
+			KeepAlive: 2 * testkit.Patience, Grace: time.Second,
+		},
 	}
 	if change != nil {
 		change(&cfg)
 	}
 	l.gate = cfg.Gate
+	var err error
 	l.e, err = New(Config{Exchange: cfg, Loops: loops, Sets: []*upstream.Set{l.set}, Adopt: l.adopt}, Port{Listener: ln})
 	if err != nil {
 		t.Fatal(err)
@@ -131,7 +134,19 @@ func newLab(t *testing.T, loops int, change func(*exchange.Config), backends ...
 		wg.Wait()
 	})
 	t.Cleanup(l.stop)
+	for _, s := range l.set.Servers() {
+		testkit.Eventually(t, s.Name()+" to be up", func() bool { return s.State() == health.Up })
+	}
 	return l
+}
+
+// onLoops calls do on the thread of each loop, one after the other, and waits for it.
+func (l *lab) onLoops(do func(*loop)) {
+	for _, each := range l.e.loops {
+		done := make(chan struct{})
+		each.post(func(each *loop) { do(each); close(done) })
+		<-done
+	}
 }
 
 // adopt stands for the other engine: it returns what was handed over and closes the connection.
@@ -143,25 +158,11 @@ func (l *lab) adopt(c net.Conn, early []byte, _ *exchange.Listener) bool {
 	return true
 }
 
-func until(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(20 * time.Second)
-	for !cond() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal("timed out waiting: " + what)
-		}
-	}
-}
-
 // settled waits until no request is under way and no client is connected.
 func (l *lab) settled() {
 	l.t.Helper()
-	until(l.t, "all clients to be gone", func() bool { return l.gate.Stats().Connections == 0 })
-	until(l.t, "all slots to be free", func() bool {
+	testkit.Eventually(l.t, "all clients to be gone", func() bool { return l.gate.Stats().Connections == 0 })
+	testkit.Eventually(l.t, "all slots to be free", func() bool {
 		for _, s := range l.set.Servers() {
 			if s.View().Active != 0 {
 				return false
@@ -173,12 +174,8 @@ func (l *lab) settled() {
 
 func (l *lab) dial() net.Conn {
 	l.t.Helper()
-	c, err := net.Dial("tcp", l.addr)
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
-	l.t.Cleanup(func() { _ = c.Close() })
+	c := testkit.Dial(l.t, l.addr)
+	_ = c.SetDeadline(time.Now().Add(testkit.Patience))
 	return c
 }
 
@@ -218,7 +215,7 @@ func oneOf(addr string, r *rand.Rand, id string, served *atomic.Int64) error {
 		return err
 	}
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(testkit.Patience))
 	if r.IntN(3) == 0 {
 		_ = c.(*net.TCPConn).SetLinger(0) // ends with a reset
 	}
@@ -261,10 +258,17 @@ func oneOf(addr string, r *rand.Rand, id string, served *atomic.Int64) error {
 // TestEvenDeal: clients are spread evenly over the loops, whichever loop accepts them.
 func TestEvenDeal(t *testing.T) {
 	l := newLab(t, 4, nil, echo(t))
-	for range 40 {
+	for i := range int64(40) {
 		l.dial()
+		// Loops that accept at the same time may choose the same loop.
+		testkit.Eventually(t, "the client to get a loop", func() bool {
+			var dealt int64
+			for _, loop := range l.e.loops {
+				dealt += loop.clients.Load()
+			}
+			return dealt == i+1
+		})
 	}
-	until(t, "all to be accepted", func() bool { return l.gate.Stats().Connections == 40 })
 	for i, loop := range l.e.loops {
 		if n := loop.clients.Load(); n < 8 || n > 12 {
 			t.Errorf("loop %d has %d of 40", i, n)
@@ -287,13 +291,12 @@ func TestHandOver(t *testing.T) {
 }
 
 func TestManyIdle(t *testing.T) {
-	patient := func(c *exchange.Config) { c.Timeouts.Head, c.Timeouts.KeepAlive = time.Hour, time.Hour }
-	l := newLab(t, 2, patient, echo(t))
+	l := newLab(t, 2, nil, echo(t))
 	var conns []net.Conn
 	for range 1500 {
 		conns = append(conns, l.dial())
 	}
-	until(t, "all to be accepted", func() bool { return l.gate.Stats().Connections == 1500 })
+	testkit.Eventually(t, "all to be accepted", func() bool { return l.gate.Stats().Connections == 1500 })
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET /x HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 	if b, _ := io.ReadAll(c); !strings.HasSuffix(string(b), "\r\n\r\n/x") {
@@ -323,20 +326,9 @@ func TestStop(t *testing.T) {
 	}
 }
 
-func TestOnlyTCP(t *testing.T) {
-	if _, err := New(Config{Loops: 1}, Port{Listener: pipeListener{}}); !errors.Is(err, errListener) {
-		t.Error(err)
-	}
-}
-
-type pipeListener struct{ net.Listener }
-
 // TestCloseWithoutServe: Close frees the resources of an Engine that never served.
 func TestCloseWithoutServe(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.ListenOn(t, testkit.Addr(t)) // no one else gets the port after Close
 	e, err := New(Config{Loops: 2, Exchange: exchange.Config{}}, Port{Listener: ln})
 	if err != nil {
 		t.Fatal(err)

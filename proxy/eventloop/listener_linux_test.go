@@ -1,0 +1,17 @@
+//go:build amd64 || arm64
+
+package eventloop
+
+import (
+	"errors"
+	"net"
+	"testing"
+)
+
+func TestOnlyTCP(t *testing.T) {
+	if _, err := New(Config{Loops: 1}, Port{Listener: pipeListener{}}); !errors.Is(err, errListener) {
+		t.Error(err)
+	}
+}
+
+type pipeListener struct{ net.Listener }

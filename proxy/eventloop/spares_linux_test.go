@@ -1,0 +1,36 @@
+//go:build amd64 || arm64
+
+package eventloop
+
+import (
+	"testing"
+
+	"pingd/proxy/rawconn"
+	"pingd/proxy/upstream"
+)
+
+// TestSparesAreShared: a loop may keep what the others do not need, and gives it back.
+func TestSparesAreShared(t *testing.T) {
+	spares := rawconn.NewSpares(3*reserved + 2)
+	e := &Engine{cfg: Config{Spares: spares}}
+	srv := new(upstream.Server)
+	a, b := &loop{e: e}, &loop{e: e}
+	keep := func(l *loop) (n int) {
+		for p := (&pool{l: l, srv: srv}); l.room(); n++ {
+			p.idle(1)
+		}
+		return n
+	}
+	if n := keep(a); n != 3*reserved+2 {
+		t.Errorf("a loop keeps %d", n)
+	}
+	if n := keep(b); n != 0 {
+		t.Errorf("another one %d more", n)
+	}
+	for range a.kept {
+		(&pool{l: a, srv: srv}).idle(-1)
+	}
+	if n := keep(b); n < 2*reserved {
+		t.Errorf("the other one keeps %d then", n)
+	}
+}
