@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/exchange"
 )
 
@@ -39,6 +40,15 @@ func flood(sent *atomic.Int64) script {
 	}
 }
 
+// largeBody returns a size that is several times what the connections between a client and a server buffer.
+// Allocations for such a body are counted only on real sockets: a simulated connection copies each write.
+func largeBody(t *testing.T) int64 {
+	if testkit.Simulated(t) {
+		return 4 << 20
+	}
+	return 64 << 20
+}
+
 // TestSlowReaderSlowsTheServer: a client that does not read makes the proxy stop reading from the server,
 // instead of buffering the response, and gets everything once it reads.
 func TestSlowReaderSlowsTheServer(t *testing.T) { alone(t, testSlowReaderSlowsTheServer) }
@@ -47,13 +57,13 @@ func testSlowReaderSlowsTheServer(t *testing.T, k engine) {
 	var sent atomic.Int64
 	e := k.start(t, nil, backend(t, flood(&sent)))
 	e.allUp(1)
-	const size = 64 << 20
+	size := largeBody(t)
 	p := e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", size))
 	p.head()
 	// The server is stopped when the buffers of the sockets are full.
 	last := int64(-1)
-	until(t, "the server to be stopped", func() bool {
-		<-time.After(50 * time.Millisecond)
+	testkit.Eventually(t, "the server to be stopped", func() bool {
+		time.Sleep(50 * time.Millisecond)
 		now := sent.Load()
 		still := now == last
 		last = now
@@ -69,7 +79,7 @@ func testSlowReaderSlowsTheServer(t *testing.T, k engine) {
 		t.Fatalf("%d bytes, %v", n, err)
 	}
 	runtime.ReadMemStats(&after)
-	if grown := after.TotalAlloc - before.TotalAlloc; grown > 8<<20 {
+	if grown := after.TotalAlloc - before.TotalAlloc; grown > 8<<20 && !testkit.Simulated(t) {
 		t.Errorf("%d bytes allocated for %d", grown, size)
 	}
 	p.send("GET /3 HTTP/1.1\r\nHost: h\r\n\r\n") // the connection still works
@@ -80,12 +90,14 @@ func testSlowReaderSlowsTheServer(t *testing.T, k engine) {
 
 // TestServerStopsReading: a server that neither reads the request body nor answers costs the client the body
 // time, and then a 504.
-func TestServerStopsReading(t *testing.T) { every(t, testServerStopsReading) }
+func TestServerStopsReading(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) { testServerStopsReading(t, goroutines) })
+}
 
 func testServerStopsReading(t *testing.T, k engine) {
 	hang := make(chan struct{})
 	e := k.start(t, func(c *exchange.Config) {
-		c.Timeouts.Body, c.Timeouts.Response = time.Second, time.Second // a busy client sends something within it
+		c.Timeouts.Body, c.Timeouts.Response = time.Second, time.Second
 	}, backend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHead(r)
 		<-hang
@@ -93,10 +105,17 @@ func testServerStopsReading(t *testing.T, k engine) {
 	t.Cleanup(func() { close(hang) })
 	e.allUp(1)
 	p := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000000\r\n\r\n")
+	began := time.Now()
 	go func() { _, _ = io.Copy(p, zeros{}) }()
 	if head := p.head(); status(head) != "504" || !strings.Contains(head, "Connection: close\r\n") {
 		t.Error(head)
 	}
+	want := time.Second
+	if testkit.Simulated(t) {
+		// Without raw system calls, the proxy learns of a partial write only at the timeout, and counts it as progress.
+		want *= 2
+	}
+	checkElapsed(t, began, want)
 	if n := e.set.Servers()[0].Timeouts.Load(); n != 1 {
 		t.Errorf("%d timeouts counted", n)
 	}
@@ -109,12 +128,14 @@ func testClientStopsReading(t *testing.T, k engine) {
 	var sent atomic.Int64
 	e := k.start(t, func(c *exchange.Config) { c.Timeouts.Body = 300 * time.Millisecond }, backend(t, flood(&sent)))
 	e.allUp(1)
+	began := time.Now()
 	p := e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", int64(1)<<40))
 	p.head()
 	if r := <-e.records; r.End != exchange.EndClientStall || r.Status != 200 {
 		t.Errorf("recorded %d %q", r.Status, r.End)
 	}
-	until(t, "the slot to be free", func() bool { return e.set.Servers()[0].View().Active == 0 })
+	checkElapsed(t, began, 300*time.Millisecond)
+	testkit.Eventually(t, "the slot to be free", func() bool { return e.set.Servers()[0].View().Active == 0 })
 }
 
 // TestBothDirectionsAtOnce: a server that echoes a body while it still comes must not lead to a
@@ -157,7 +178,7 @@ func testClientGoneDuringDownload(t *testing.T, k engine) {
 	if r := <-e.records; r.End != exchange.EndClientGone || r.Status != 200 {
 		t.Errorf("recorded %d %q", r.Status, r.End)
 	}
-	until(t, "the slot to be free", func() bool { return e.set.Servers()[0].View().Active == 0 })
+	testkit.Eventually(t, "the slot to be free", func() bool { return e.set.Servers()[0].View().Active == 0 })
 	if n := e.set.Servers()[0].View().Idle; n != 0 {
 		t.Errorf("%d connections kept", n)
 	}
@@ -177,29 +198,23 @@ func testServerByName(t *testing.T, k engine) {
 
 // TestConnectTimeout: when a server neither accepts nor refuses the connection, the request goes to
 // another one after the configured time.
-func TestConnectTimeout(t *testing.T) { both(t, testConnectTimeout) }
+func TestConnectTimeout(t *testing.T) { testkit.Simulate(t, testConnectTimeout) }
 
-func testConnectTimeout(t *testing.T, k engine) {
-	for range 20 {
-		full := unresponsive(t)
-		e := k.start(t, func(c *exchange.Config) { c.Timeouts.Connect = 100 * time.Millisecond },
-			full.addr+" weight=256", backend(t, replies(hello)))
-		e.allUp(2)
-		full.fill()
-		head := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n").head()
-		r := <-e.records
-		if e.set.Servers()[1].ConnectErrors.Load() > 0 {
-			continue // a busy machine gave this process no time for so long
-		}
-		if status(head) != "200" || r.Retries != 1 || r.Redispatches != 1 {
-			t.Errorf("got %q after %d retries", head, r.Retries)
-		}
-		if n := e.set.Servers()[0].ConnectErrors.Load(); n != 1 {
-			t.Errorf("%d connection errors", n)
-		}
-		return
+func testConnectTimeout(t *testing.T) {
+	const timeout = 100 * time.Millisecond
+	silent, _ := killableBackend(t, listenOn(t, "10.0.0.2:80"), replies(hello))
+	e := goroutines.start(t, func(c *exchange.Config) { c.Timeouts.Connect = timeout }, silent+" weight=256", backend(t, replies(hello)))
+	e.allUp(2)
+	testkit.Network(t).Partition("127.0.0.1", "10.0.0.2")
+	began := time.Now()
+	head := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n").head()
+	checkElapsed(t, began, timeout)
+	if r := <-e.records; status(head) != "200" || r.Retries != 1 || r.Redispatches != 1 {
+		t.Errorf("got %q after %d retries", head, r.Retries)
 	}
-	t.Error("the other server could never be reached in time")
+	if n := e.set.Servers()[0].ConnectErrors.Load(); n != 1 {
+		t.Errorf("%d connection errors", n)
+	}
 }
 
 // TestFairQueue: requests get free slots in the order in which they came.
@@ -224,7 +239,7 @@ func testFairQueue(t *testing.T, k engine) {
 	var peers []*peer
 	for i := range 8 {
 		peers = append(peers, e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", i)))
-		until(t, "the request to wait", func() bool { return e.set.Waiting() == max(i, 0) && (i > 0 || len(served) == 1) })
+		testkit.Eventually(t, "the request to wait", func() bool { return e.set.Waiting() == max(i, 0) && (i > 0 || len(served) == 1) })
 	}
 	for i, p := range peers {
 		if got := <-served; got != fmt.Sprintf("/%d", i) {
@@ -255,11 +270,11 @@ func testWaitingClientLeaves(t *testing.T, k engine) {
 	t.Cleanup(answer)
 	e.allUp(1)
 	first := e.dial().send("GET /1 HTTP/1.1\r\nHost: h\r\n\r\n")
-	until(t, "the first", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
+	testkit.Eventually(t, "the first", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
 	gone := e.dial().send("GET /2 HTTP/1.1\r\nHost: h\r\n\r\n")
-	until(t, "a queue", func() bool { return e.set.Waiting() == 1 })
+	testkit.Eventually(t, "a queue", func() bool { return e.set.Waiting() == 1 })
 	last := e.dial().send("GET /3 HTTP/1.1\r\nHost: h\r\n\r\n")
-	until(t, "a longer queue", func() bool { return e.set.Waiting() == 2 })
+	testkit.Eventually(t, "a longer queue", func() bool { return e.set.Waiting() == 2 })
 	_ = gone.SetLinger(0)
 	_ = gone.Close()
 	next <- struct{}{}

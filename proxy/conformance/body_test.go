@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/exchange"
 )
 
@@ -107,17 +108,17 @@ func TestAnswerBeforeFailedWrite(t *testing.T) {
 		{"no answer to the body", "", "502", 1},
 		{"half an answer", answer[:20], "502", 1},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runCase(t, c.name, func(t *testing.T) {
 			checks := backend(t, func(net.Conn, *bufio.Reader, int) {})
 			e := goroutines.startDialing(t, func(ctx context.Context, addr string) (net.Conn, error) {
-				conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+				conn, err := testkit.Dialer(t)(ctx, addr)
 				if err != nil {
 					return nil, err
 				}
 				return &refuser{Conn: conn, answer: strings.NewReader(c.answer), broken: make(chan struct{}), after: c.after}, nil
 			}, checks)
 			p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n")
-			until(t, "the head at the backend", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
+			testkit.Eventually(t, "the head at the backend", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
 			_, _ = p.Write([]byte("more")) // may be refused already
 			head := p.head()
 			if status(head) != c.want || !strings.Contains(head, "Connection: close\r\n") {
@@ -135,25 +136,27 @@ func TestAnswerBeforeFailedWrite(t *testing.T) {
 // TestHalfSentRequestEndsTheConnection: a backend that answers before it has read all of a request
 // would take the next one for the rest of the first.
 func TestHalfSentRequestEndsTheConnection(t *testing.T) {
-	e := goroutines.startDialing(t, func(ctx context.Context, addr string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-		if err != nil {
-			return nil, err
+	testkit.InBothTiers(t, func(t *testing.T) {
+		e := goroutines.startDialing(t, func(ctx context.Context, addr string) (net.Conn, error) {
+			conn, err := testkit.Dialer(t)(ctx, addr)
+			if err != nil {
+				return nil, err
+			}
+			return &refuser{Conn: conn, answer: strings.NewReader(hello), broken: make(chan struct{})}, nil
+		}, backend(t, func(net.Conn, *bufio.Reader, int) {}))
+		p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx")
+		if head := p.head(); status(head) != "200" || !strings.Contains(head, "Connection: close\r\n") || p.body(5) != "hello" {
+			t.Fatal(head)
 		}
-		return &refuser{Conn: conn, answer: strings.NewReader(hello), broken: make(chan struct{})}, nil
-	}, backend(t, func(net.Conn, *bufio.Reader, int) {}))
-	p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx")
-	if head := p.head(); status(head) != "200" || !strings.Contains(head, "Connection: close\r\n") || p.body(5) != "hello" {
-		t.Fatal(head)
-	}
-	_ = p.CloseWrite()
-	p.closed()
-	if r := <-e.records; r.End != exchange.EndEarly {
-		t.Errorf("recorded as %q", r.End)
-	}
-	if n := e.set.Servers()[0].View().Idle; n != 0 {
-		t.Errorf("%d connections kept", n)
-	}
+		_ = p.CloseWrite()
+		p.closed()
+		if r := <-e.records; r.End != exchange.EndEarly {
+			t.Errorf("recorded as %q", r.End)
+		}
+		if n := e.set.Servers()[0].View().Idle; n != 0 {
+			t.Errorf("%d connections kept", n)
+		}
+	})
 }
 
 type zeros struct{}
@@ -177,10 +180,10 @@ func testUploadStreamsInConstantMemory(t *testing.T, k engine) {
 		}
 		_, _ = io.WriteString(c, hello)
 	}))
-	const size = 64 << 20
+	size := largeBody(t)
 	p := e.dial().send(fmt.Sprintf("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n", size))
 	p.send("x")
-	until(t, "the first byte at the backend", func() bool { return got.Load() == 1 })
+	testkit.Eventually(t, "the first byte at the backend", func() bool { return got.Load() == 1 })
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	if _, err := io.Copy(p, io.LimitReader(zeros{}, size-1)); err != nil {
@@ -190,7 +193,7 @@ func testUploadStreamsInConstantMemory(t *testing.T, k engine) {
 		t.Fatalf("%q after %d bytes", head, got.Load())
 	}
 	runtime.ReadMemStats(&after)
-	if grown := after.TotalAlloc - before.TotalAlloc; grown > 4<<20 {
+	if grown := after.TotalAlloc - before.TotalAlloc; grown > 4<<20 && !testkit.Simulated(t) {
 		t.Errorf("%d bytes allocated for %d", grown, size)
 	}
 }
@@ -205,7 +208,7 @@ func testClientGoneDuringUpload(t *testing.T, k engine) {
 		ended <- err
 	}))
 	p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\nabc")
-	until(t, "the request", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
+	testkit.Eventually(t, "the request", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
 	_ = p.Close()
 	<-ended
 	if r := <-e.records; r.End != exchange.EndClientGone {

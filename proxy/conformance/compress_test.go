@@ -17,6 +17,7 @@ import (
 	"github.com/andybalholm/brotli"
 	"github.com/klauspost/compress/zstd"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/compress"
 	"pingd/proxy/exchange"
 )
@@ -102,7 +103,7 @@ func TestCompressed(t *testing.T) {
 		"until close": {response: "\r\n" + text, closes: true},
 		"HTTP/1.0":    {response: "\r\n" + text, closes: true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runCase(t, name, func(t *testing.T) {
 			raw := htmlHead + "ETag: \"v1\"\r\nAccept-Ranges: bytes\r\nVary: Cookie\r\n" + c.response
 			if name == "HTTP/1.0" {
 				raw = strings.Replace(raw, "HTTP/1.1", "HTTP/1.0", 1)
@@ -140,31 +141,37 @@ func TestCompressed(t *testing.T) {
 
 // TestCompressedInPieces: the body and its framing come byte by byte.
 func TestCompressedInPieces(t *testing.T) {
-	raw := htmlHead + "Transfer-Encoding: chunked\r\n\r\n" + chunk("hello ") + "5;a=\"b\"\r\nworld\r\n0\r\nX-Sum: 7\r\n\r\n"
-	e := compressing(t, compress.Options{}, func(c net.Conn, r *bufio.Reader, _ int) {
-		for {
-			if _, err := readHead(r); err != nil {
-				return
-			}
-			for i := range raw {
-				if _, err := io.WriteString(c, raw[i:i+1]); err != nil {
+	testkit.InBothTiers(t, func(t *testing.T) {
+		raw := htmlHead + "Transfer-Encoding: chunked\r\n\r\n" + chunk("hello ") + "5;a=\"b\"\r\nworld\r\n0\r\nX-Sum: 7\r\n\r\n"
+		e := compressing(t, compress.Options{}, func(c net.Conn, r *bufio.Reader, _ int) {
+			for {
+				if _, err := readHead(r); err != nil {
 					return
 				}
+				for i := range raw {
+					if _, err := io.WriteString(c, raw[i:i+1]); err != nil {
+						return
+					}
+				}
+			}
+		})
+		p := e.dial()
+		for range 3 {
+			resp, got, err := p.send(wantGzip).unpack()
+			if err != nil || got != "hello world" || resp.Trailer.Get("X-Sum") != "7" {
+				t.Errorf("%q, %v, %v", got, resp.Trailer, err)
 			}
 		}
 	})
-	p := e.dial()
-	for range 3 {
-		resp, got, err := p.send(wantGzip).unpack()
-		if err != nil || got != "hello world" || resp.Trailer.Get("X-Sum") != "7" {
-			t.Errorf("%q, %v, %v", got, resp.Trailer, err)
-		}
-	}
 }
 
 // TestCompressedStream: everything that a server has sent reaches the client, even if the server then
 // stays silent.
-func TestCompressedStream(t *testing.T) { eachCoding(t, testCompressedStream) }
+func TestCompressedStream(t *testing.T) {
+	eachCoding(t, func(t *testing.T, o compress.Options, request string) {
+		testkit.InBothTiers(t, func(t *testing.T) { testCompressedStream(t, o, request) })
+	})
+}
 
 func testCompressedStream(t *testing.T, o compress.Options, request string) {
 	next := make(chan struct{})
@@ -217,7 +224,7 @@ func testCompressedAndCut(t *testing.T, o compress.Options, request string) {
 		"bad chunk":  "Transfer-Encoding: chunked\r\n\r\n" + chunk(text) + "zz\r\n",
 		"no body":    "Content-Length: 5000\r\n\r\n",
 	} {
-		t.Run(name, func(t *testing.T) {
+		runCase(t, name, func(t *testing.T) {
 			e := compressing(t, o, once(htmlHead+raw))
 			rest, _ := e.dial().send(request).rest()
 			_, body, ok := strings.Cut(rest, "\r\n\r\n")
@@ -245,7 +252,7 @@ func testCompressedAndCut(t *testing.T, o compress.Options, request string) {
 			if err == nil && (n > 0 || resp.Header.Get("Content-Encoding") != "zstd") { // no frame is valid Zstandard
 				t.Error("the compressed data looks complete")
 			}
-			until(t, "the record", func() bool { return len(e.records) == 1 })
+			testkit.Eventually(t, "the record", func() bool { return len(e.records) == 1 })
 			if r := <-e.records; r.End != exchange.EndTruncated {
 				t.Errorf("ended %q", r.End)
 			}
@@ -255,10 +262,12 @@ func testCompressedAndCut(t *testing.T, o compress.Options, request string) {
 
 // TestInvalidFirstChunk: before anything has been sent the client can still get a 502.
 func TestInvalidFirstChunk(t *testing.T) {
-	e := compressing(t, compress.Options{}, once(htmlHead+"Transfer-Encoding: chunked\r\n\r\nzz\r\n"))
-	if head := e.dial().send(wantGzip).head(); status(head) != "502" {
-		t.Error(head)
-	}
+	testkit.InBothTiers(t, func(t *testing.T) {
+		e := compressing(t, compress.Options{}, once(htmlHead+"Transfer-Encoding: chunked\r\n\r\nzz\r\n"))
+		if head := e.dial().send(wantGzip).head(); status(head) != "502" {
+			t.Error(head)
+		}
+	})
 }
 
 // TestNotCompressed: responses that must not be compressed.
@@ -274,7 +283,7 @@ func TestNotCompressed(t *testing.T) {
 		"not wanted":  {"GET / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip;q=0\r\n\r\n", whole},
 		"not grammar": {"GET / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip;q=9\r\n\r\n", whole},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runCase(t, name, func(t *testing.T) {
 			p := compressing(t, compress.Options{}, replies(c.response+"\r\n"+text)).dial()
 			for range 1 + strings.Count(c.request, "HTTP/1.1") {
 				head := p.send(c.request).head()
@@ -284,37 +293,41 @@ func TestNotCompressed(t *testing.T) {
 			}
 		})
 	}
-	p := compressing(t, compress.Options{}, replies(whole+"\r\n")).dial()
-	for range 2 { // the head alone, without a body that would be taken for the next response
-		if head := p.send(strings.Replace(wantGzip, "GET", "HEAD", 1)).head(); strings.Contains(head, "gzip") || !strings.Contains(head, "Content-Length: 5000\r\n") {
-			t.Fatal(head)
+	runCase(t, "HEAD", func(t *testing.T) {
+		p := compressing(t, compress.Options{}, replies(whole+"\r\n")).dial()
+		for range 2 { // the head alone, without a body that would be taken for the next response
+			if head := p.send(strings.Replace(wantGzip, "GET", "HEAD", 1)).head(); strings.Contains(head, "gzip") || !strings.Contains(head, "Content-Length: 5000\r\n") {
+				t.Fatal(head)
+			}
 		}
-	}
+	})
 }
 
 // TestCompressionLimit: when the allowed number of responses is being compressed, others pass
 // unchanged.
 func TestCompressionLimit(t *testing.T) {
-	first, over := make(chan struct{}), make(chan struct{})
-	e := compressing(t, compress.Options{Streams: 1}, func(c net.Conn, r *bufio.Reader, _ int) {
-		head, _ := readHead(r)
-		if strings.HasPrefix(head, "GET /slow") {
-			_, _ = io.WriteString(c, htmlHead+"\r\nbegun")
-			close(first)
-			<-over
-			return
+	testkit.InBothTiers(t, func(t *testing.T) {
+		first, over := make(chan struct{}), make(chan struct{})
+		e := compressing(t, compress.Options{Streams: 1}, func(c net.Conn, r *bufio.Reader, _ int) {
+			head, _ := readHead(r)
+			if strings.HasPrefix(head, "GET /slow") {
+				_, _ = io.WriteString(c, htmlHead+"\r\nbegun")
+				close(first)
+				<-over
+				return
+			}
+			_, _ = io.WriteString(c, htmlHead+"ETag: \"v1\"\r\nContent-Length: 5000\r\n\r\n"+strings.Repeat("x", 5000))
+		})
+		t.Cleanup(func() { close(over) })
+		slow := e.dial().send(strings.Replace(wantGzip, "/ ", "/slow ", 1))
+		<-first
+		if head := slow.head(); !strings.Contains(head, "gzip") {
+			t.Fatal(head)
 		}
-		_, _ = io.WriteString(c, htmlHead+"ETag: \"v1\"\r\nContent-Length: 5000\r\n\r\n"+strings.Repeat("x", 5000))
+		p := e.dial()
+		if head := p.send(wantGzip).head(); strings.Contains(head, "gzip") || !strings.Contains(head, "ETag: \"v1\"") || !strings.Contains(head, "Vary: Accept-Encoding") {
+			t.Error(head)
+		}
+		p.body(5000)
 	})
-	t.Cleanup(func() { close(over) })
-	slow := e.dial().send(strings.Replace(wantGzip, "/ ", "/slow ", 1))
-	<-first
-	if head := slow.head(); !strings.Contains(head, "gzip") {
-		t.Fatal(head)
-	}
-	p := e.dial()
-	if head := p.send(wantGzip).head(); strings.Contains(head, "gzip") || !strings.Contains(head, "ETag: \"v1\"") || !strings.Contains(head, "Vary: Accept-Encoding") {
-		t.Error(head)
-	}
-	p.body(5000)
 }

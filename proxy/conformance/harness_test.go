@@ -25,17 +25,21 @@ import (
 
 	"go.uber.org/goleak"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/eventloop"
 	"pingd/proxy/exchange"
 	"pingd/proxy/health"
 	"pingd/proxy/perconn"
+	"pingd/proxy/rawconn"
 	"pingd/proxy/upstream"
 )
 
 func TestMain(m *testing.M) {
-	// Event loops count among Go's processors, see eventloop.Config: two for each test that runs at a time.
-	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 16)
-	_ = flag.Set("test.parallel", "8") // most tests wait; an argument has precedence
+	if testkit.E2E {
+		// Event loops count among Go's processors, see eventloop.Config: two for each test that runs at a time.
+		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 16)
+		_ = flag.Set("test.parallel", "8") // most tests wait; an argument has precedence
+	}
 	goleak.VerifyTestMain(m)
 }
 
@@ -47,47 +51,43 @@ type script func(c net.Conn, r *bufio.Reader, n int)
 // for health checks, connections on which nothing is sent.
 func backend(t testing.TB, do script) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	count := 0
-	open := map[net.Conn]bool{}
-	wg.Go(func() {
+	addr, _ := killableBackend(t, listen(t), do)
+	return addr
+}
+
+// killableBackend is backend on a given listener. kill closes the listener, resets all connections, and
+// waits for do to return.
+func killableBackend(t testing.TB, ln net.Listener, do script) (addr string, kill func()) {
+	var accepting, serving sync.WaitGroup
+	var conns []socket
+	var count atomic.Int64
+	accepting.Go(func() {
 		for {
 			c, err := ln.Accept()
 			if err != nil {
 				return
 			}
-			mu.Lock()
-			open[c] = true
-			mu.Unlock()
-			wg.Go(func() {
+			conns = append(conns, c.(socket))
+			serving.Go(func() {
 				defer c.Close()
 				r := bufio.NewReader(c)
-				if _, err := r.Peek(1); err != nil {
-					return
+				if _, err := r.Peek(1); err == nil {
+					do(c, r, int(count.Add(1))-1)
 				}
-				mu.Lock()
-				n := count
-				count++
-				mu.Unlock()
-				do(c, r, n)
 			})
 		}
 	})
-	t.Cleanup(func() {
+	kill = sync.OnceFunc(func() {
 		_ = ln.Close()
-		mu.Lock()
-		for c := range open {
+		accepting.Wait()
+		for _, c := range conns {
+			_ = c.SetLinger(0)
 			_ = c.Close()
 		}
-		mu.Unlock()
-		wg.Wait()
+		serving.Wait()
 	})
-	return ln.Addr().String()
+	t.Cleanup(kill)
+	return ln.Addr().String(), kill
 }
 
 // readHead reads a head and returns it with its empty line.
@@ -122,7 +122,7 @@ func replies(raw string) script {
 func early(raw string) script {
 	return func(c net.Conn, r *bufio.Reader, n int) {
 		once(raw)(c, r, n)
-		_ = c.(*net.TCPConn).CloseWrite()
+		_ = c.(socket).CloseWrite()
 		_, _ = io.Copy(io.Discard, r)
 	}
 }
@@ -138,6 +138,9 @@ func once(raw string) script {
 
 const hello = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"
 
+// heldFor is how long the proxy holds back a short response that is incomplete.
+const heldFor = 50 * time.Millisecond
+
 // engine names an engine and how clients connect to it.
 type engine string
 
@@ -147,32 +150,70 @@ const (
 	secure     engine = "secure"     // the same, for TLS clients
 )
 
-// both runs test with both engines, if the system supports event loops, beside other tests.
-func both(t *testing.T, test func(*testing.T, engine)) {
-	t.Parallel()
-	alone(t, test)
+// eachEngine runs a subtest for each of the engines that is available. Event loops need real sockets.
+func eachEngine(t *testing.T, test func(*testing.T, engine), engines ...engine) {
+	for _, k := range engines {
+		if k == goroutines || testkit.E2E && eventloop.Supported {
+			t.Run(string(k), func(t *testing.T) { test(t, k) })
+		}
+	}
 }
+
+// inBothTiers returns a test that runs test in testkit.InBothTiers.
+func inBothTiers(test func(*testing.T, engine)) func(*testing.T, engine) {
+	return func(t *testing.T, k engine) { testkit.InBothTiers(t, func(t *testing.T) { test(t, k) }) }
+}
+
+// both runs test with both engines, in parallel with other tests.
+func both(t *testing.T, test func(*testing.T, engine)) { bothWithCases(t, inBothTiers(test)) }
 
 // alone is both for a test that measures memory, or keeps all processors busy.
 func alone(t *testing.T, test func(*testing.T, engine)) {
-	t.Run(string(goroutines), func(t *testing.T) { test(t, goroutines) })
-	t.Run(string(loops), func(t *testing.T) {
-		if !eventloop.Supported {
-			t.Skip("this system has no event loops")
-		}
-		test(t, loops)
-	})
+	eachEngine(t, inBothTiers(test), goroutines, loops)
 }
 
 // every runs test with both engines, and with event loops for TLS clients.
-func every(t *testing.T, test func(*testing.T, engine)) {
-	both(t, test)
-	t.Run(string(secure), func(t *testing.T) {
-		if !eventloop.Supported {
-			t.Skip("this system has no event loops")
-		}
-		test(t, secure)
+func every(t *testing.T, test func(*testing.T, engine)) { everyWithCases(t, inBothTiers(test)) }
+
+// bothWithCases is both for a test that does its work in calls of runCase.
+func bothWithCases(t *testing.T, test func(*testing.T, engine)) {
+	t.Parallel()
+	eachEngine(t, test, goroutines, loops)
+}
+
+// everyWithCases is every for a test that does its work in calls of runCase.
+func everyWithCases(t *testing.T, test func(*testing.T, engine)) {
+	t.Parallel()
+	eachEngine(t, test, goroutines, loops, secure)
+}
+
+// runCase runs a parallel subtest in testkit.InBothTiers.
+func runCase(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, func(t *testing.T) {
+		t.Parallel()
+		testkit.InBothTiers(t, test)
 	})
+}
+
+// checkCase calls check, and logs name if the test fails in it. It is for cases that share an engine,
+// because a test in fake time cannot have subtests.
+func checkCase(t *testing.T, name string, check func()) {
+	failedBefore := t.Failed()
+	defer func() {
+		if t.Failed() && !failedBefore {
+			t.Logf("the first case that failed is %q", name)
+		}
+	}()
+	check()
+}
+
+// checkElapsed checks that want has passed since began: exactly in fake time, and at least in real time.
+// Each deadline of package rawconn adds a nanosecond.
+func checkElapsed(t *testing.T, began time.Time, want time.Duration) {
+	t.Helper()
+	if took := time.Since(began).Round(time.Microsecond); took < want || took > want && testkit.Simulated(t) {
+		t.Errorf("took %v, want %v", took, want)
+	}
 }
 
 // env is a running engine.
@@ -205,18 +246,28 @@ func (k engine) startDialing(t testing.TB, dial func(context.Context, string) (n
 // startWith is start with other settings of the set of backends.
 func (k engine) startWith(t testing.TB, tune func(*upstream.Config), change func(*exchange.Config), values ...string) *env {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := listenReserved(t)
 	e := &env{t: t, addr: ln.Addr().String(), records: make(chan exchange.Record, 1000)}
-	servers := upstream.Config{Health: health.Config{Interval: 200 * time.Millisecond, FastInterval: 20 * time.Millisecond, Timeout: 10 * time.Second}, Queue: 20 * time.Second}
+	servers := upstream.Config{
+		Health: health.Config{Interval: 200 * time.Millisecond, FastInterval: 20 * time.Millisecond, Timeout: testkit.Patience},
+		Queue:  testkit.Patience,
+	}
+	if testkit.Simulated(t) {
+		servers.Dial = dialer(t)
+		// Fake time begins before the start of the process, where a rawconn.Instant would be negative.
+		time.Sleep(time.Until(rawconn.Instant(0).Time()))
+	}
 	tune(&servers)
 	e.set = upstream.NewSet(servers)
 	cfg := exchange.Config{
 		NoRequestID: true,
 		Router:      exchange.To(e.set), Retry: exchange.RetryPolicy{Connects: 2, Replays: 1}, Via: "pingd",
-		Timeouts: exchange.Timeouts{Grace: 2 * time.Second},
+		// A test shortens the timeout that it examines. Grace only ends the requests that a test leaves behind.
+		Timeouts: exchange.Timeouts{
+			Connect: testkit.Patience, Head: testkit.Patience, Body: testkit.Patience, Response: testkit.Patience,
+			KeepAlive: 2 * testkit.Patience, Grace: 100 * time.Millisecond,
+		},
+		Queue: testkit.Patience,
 		Record: func(r *exchange.Record) {
 			cp := *r
 			select {
@@ -249,10 +300,7 @@ func (k engine) startWith(t testing.TB, tune func(*upstream.Config), change func
 		}
 		if ln = nil; k == secure {
 			f.Offload(l.Admit)
-			over, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
+			over := listenReserved(t)
 			e.addr, e.secure = over.Addr().String(), true
 			serving.Go(func() { _ = f.Listen(ctx, over, nil, serverTLS(t)) })
 		}
@@ -277,7 +325,7 @@ func (k engine) startWith(t testing.TB, tune func(*upstream.Config), change func
 		e.set.Close()
 	})
 	t.Cleanup(e.stop)
-	until(t, "the first checks", func() bool {
+	testkit.Eventually(t, "the first checks", func() bool {
 		return !slices.ContainsFunc(e.set.Servers(), func(s *upstream.Server) bool { return s.View().Check == "" })
 	})
 	return e
@@ -296,17 +344,34 @@ func (e *env) update(values ...string) {
 	e.set.Update(list)
 }
 
-// until waits for cond.
-func until(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(20 * time.Second)
-	for !cond() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal("timed out waiting: " + what)
+// closeKept waits until no request is under way and the proxy keeps no connection to a backend. The
+// backends must have closed their connections: event loops notice that, and the pool of the other engine
+// is emptied here.
+func (e *env) closeKept() {
+	e.t.Helper()
+	for _, s := range e.set.Servers() {
+		testkit.Eventually(e.t, "the end of all connections to "+s.Name(), func() bool {
+			if s.View().Active > 0 {
+				return false
+			}
+			for c := s.Idle(false); c != nil; c = s.Idle(false) {
+				_ = c.Close()
+			}
+			return s.View().Idle == 0
+		})
+	}
+}
+
+// closedGate returns a gate whose slots are all taken until open is called. A client that connects and
+// writes before that call cannot be too slow for a short timeout.
+func closedGate(slots int) (gate *exchange.Gate, open func()) {
+	gate = exchange.NewGate(slots)
+	for range slots {
+		gate.TryTake()
+	}
+	return gate, func() {
+		for range slots {
+			gate.Cancel()
 		}
 	}
 }
@@ -328,7 +393,7 @@ type socket interface {
 // tlsSocket is TLS on a TCP connection.
 type tlsSocket struct {
 	*tls.Conn
-	tcp *net.TCPConn
+	tcp socket
 }
 
 func (s tlsSocket) SetLinger(seconds int) error { return s.tcp.SetLinger(seconds) }
@@ -359,7 +424,7 @@ var trusting = &tls.Config{InsecureSkipVerify: true} //nolint:gosec // the certi
 
 // http2 returns a client that speaks HTTP/2, over TLS if the engine does.
 func (e *env) http2() *http.Transport {
-	tr := &http.Transport{Protocols: new(http.Protocols), TLSClientConfig: trusting.Clone()}
+	tr := &http.Transport{DialContext: testkit.Dialer(e.t).DialContext, Protocols: new(http.Protocols), TLSClientConfig: trusting.Clone()}
 	tr.Protocols.SetUnencryptedHTTP2(!e.secure)
 	tr.Protocols.SetHTTP2(e.secure)
 	e.t.Cleanup(tr.CloseIdleConnections)
@@ -384,14 +449,14 @@ func (e *env) url(path string) string {
 
 // connect connects to the engine.
 func (e *env) connect() (socket, error) {
-	c, err := net.Dial("tcp", e.addr)
+	c, err := dialer(e.t)(context.Background(), e.addr)
 	if err != nil {
 		return nil, err
 	}
-	if tcp := c.(*net.TCPConn); e.secure {
+	if tcp := c.(socket); e.secure {
 		return tlsSocket{tls.Client(tcp, trusting), tcp}, nil
 	}
-	return c.(*net.TCPConn), nil
+	return c.(socket), nil
 }
 
 // forwarded returns text, the expected request at a server, with the scheme that clients use.
@@ -408,7 +473,7 @@ func (e *env) dial() *peer {
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	_ = s.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = s.SetDeadline(time.Now().Add(testkit.Patience))
 	e.t.Cleanup(func() { _ = s.Close() })
 	return &peer{t: e.t, socket: s, r: bufio.NewReader(s)}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/upstream"
 )
 
@@ -14,7 +15,6 @@ import (
 // for so long that the server may be closing it at this moment.
 func TestLimitOfIdleConnections(t *testing.T) {
 	both(t, func(t *testing.T, k engine) {
-		t.Parallel()
 		asked := make(chan int, 3) // the connections of the requests
 		e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, n int) {
 			for {
@@ -30,13 +30,17 @@ func TestLimitOfIdleConnections(t *testing.T) {
 		last := -1
 		for i := range 3 {
 			if i == 2 {
-				<-time.After(upstream.SureFor + 50*time.Millisecond)
+				time.Sleep(upstream.SureFor)
 			}
 			p.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
 			if head := p.head(); status(head) != "200" || p.body(5) != "hello" {
 				t.Errorf("request %d got %q", i, head)
 			}
+			<-e.records // the connection is idle from now on at the latest
 			n := <-asked
+			if i == 1 && n != last && testkit.Simulated(t) {
+				t.Error("a connection that has just become idle is not used")
+			}
 			if i == 2 && n == last {
 				t.Error("the connection was idle for too long")
 			}

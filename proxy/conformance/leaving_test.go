@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/exchange"
 )
 
@@ -22,47 +23,8 @@ var leavingAt = []struct{ name, sent string }{
 	{"between events of an old server", "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\none"},
 }
 
-// TestLeaving: a client closes its connection, and the server learns it at once, not when it sends the
-// next part. The request is not sent again, and the log does not blame the server.
-func TestLeaving(t *testing.T) { every(t, testLeaving) }
-
-func testLeaving(t *testing.T, k engine) {
-	for _, c := range leavingAt {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			asked, told := make(chan struct{}, 9), make(chan error, 9)
-			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
-				_, _ = readHead(r)
-				_, _ = io.WriteString(conn, c.sent)
-				asked <- struct{}{}
-				_, err := r.ReadByte()
-				told <- err
-			}))
-			p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-			if <-asked; c.sent != "" {
-				_, _ = p.r.ReadByte()
-			}
-			_ = p.Close()
-			select {
-			case err := <-told:
-				if err == nil {
-					t.Error("the server got more")
-				}
-			case <-time.After(10 * time.Second):
-				t.Fatal("the server is not told")
-			}
-			if r := <-e.records; r.End != exchange.EndClientGone || r.Retries > 0 || r.Server.Deaths.Load()+r.Server.Truncated.Load() > 0 {
-				t.Errorf("recorded %q after %d retries", r.End, r.Retries)
-			}
-			if len(asked) > 0 {
-				t.Error("sent again")
-			}
-		})
-	}
-}
-
 // TestHalfClosedClient: a client that only ends its requests gets the whole response.
-func TestHalfClosedClient(t *testing.T) { every(t, testHalfClosedClient) }
+func TestHalfClosedClient(t *testing.T) { everyWithCases(t, testHalfClosedClient) }
 
 func testHalfClosedClient(t *testing.T, k engine) {
 	const chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -75,12 +37,11 @@ func testHalfClosedClient(t *testing.T, k engine) {
 		{"no HTTP", "", "rubbish", "502 502 Bad Gateway: the backend's answer was not a valid response\n"},
 		{"bad chunks", "", chunked + "x", "502 502 Bad Gateway: the backend's answer was not a valid response\n"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		runCase(t, c.name, func(t *testing.T) {
 			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				_, _ = readHead(r)
 				_, _ = io.WriteString(conn, c.sent)
-				<-time.After(400 * time.Millisecond) // long enough for either engine to notice
+				time.Sleep(400 * time.Millisecond) // long enough for either engine to notice
 				_, _ = io.WriteString(conn, c.later)
 				_, _ = io.Copy(io.Discard, r)
 			}))
@@ -112,7 +73,7 @@ func testHalfClosedClient(t *testing.T, k engine) {
 
 // TestCancelledStream: a client of HTTP/2 cancels its request. The server learns it, or never gets the
 // request, and nothing is sent again.
-func TestCancelledStream(t *testing.T) { every(t, testCancelledStream) }
+func TestCancelledStream(t *testing.T) { everyWithCases(t, testCancelledStream) }
 
 func testCancelledStream(t *testing.T, k engine) {
 	for _, c := range []struct {
@@ -124,7 +85,7 @@ func testCancelledStream(t *testing.T, k engine) {
 		{"in the queue", "DELETE", " maxconn=1", true, ""},
 		{"within the response", "GET", "", false, leavingAt[2].sent},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runCase(t, c.name, func(t *testing.T) {
 			asked, told, release := make(chan string, 9), make(chan error, 9), make(chan struct{})
 			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				head, _ := readHead(r)
@@ -155,7 +116,7 @@ func testCancelledStream(t *testing.T, k engine) {
 				}
 			}()
 			if c.busy {
-				until(t, "the request to be queued", func() bool { return e.set.Waiting() == 1 })
+				testkit.Eventually(t, "the request to be queued", func() bool { return e.set.Waiting() == 1 })
 			} else {
 				<-asked
 			}

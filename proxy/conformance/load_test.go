@@ -2,98 +2,103 @@ package conformance
 
 import (
 	"bufio"
-	"bytes"
+	"context"
+	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 	"pingd/proxy/exchange"
 	"pingd/proxy/health"
-	"pingd/proxy/upstream"
 )
 
-// load sends GETs from several clients until stop is called, which returns how many were sent and
-// how many of them failed.
-func load(e *env, clients int) (stop func() (total, failed int64)) {
-	tr := &http.Transport{MaxIdleConnsPerHost: clients, DisableCompression: true, TLSClientConfig: trusting}
-	url := "http://" + e.addr + "/"
-	if e.secure {
-		url = "https://" + e.addr + "/"
-	}
-	c := &http.Client{Transport: tr, Timeout: 20 * time.Second}
-	var total, failed atomic.Int64
-	var wg sync.WaitGroup
-	end := make(chan struct{})
-	for range clients {
-		wg.Go(func() {
-			for {
-				select {
-				case <-end:
-					return
-				default:
-				}
-				resp, err := c.Get(url)
-				total.Add(1)
-				if err != nil {
-					failed.Add(1)
+// traffic is a group of clients that send GETs until stop is called.
+type traffic struct {
+	e         *env
+	transport *http.Transport
+	sent      []atomic.Int64 // completed requests, by client
+	failed    atomic.Int64
+	end       context.CancelFunc
+	wg        sync.WaitGroup
+}
+
+func startTraffic(e *env, clients int) *traffic {
+	ctx, end := context.WithCancel(e.t.Context())
+	l := &traffic{e: e, transport: simhttp.Transport(e.t), sent: make([]atomic.Int64, clients), end: end}
+	l.transport.MaxIdleConnsPerHost, l.transport.DisableCompression = clients, true
+	c := &http.Client{Transport: l.transport, Timeout: testkit.Patience}
+	for i := range clients {
+		l.wg.Go(func() {
+			for ctx.Err() == nil {
+				if err := getHello(c, e.url("/")); err != nil {
+					l.failed.Add(1)
 					e.t.Log(err)
-					continue
+					time.Sleep(time.Millisecond) // lets fake time advance
 				}
-				b, err := io.ReadAll(resp.Body)
-				_ = resp.Body.Close()
-				if resp.StatusCode != 200 || err != nil || string(b) != "hello" {
-					failed.Add(1)
-					e.t.Log(resp.Status, string(b), err)
-				}
+				l.sent[i].Add(1)
 			}
 		})
 	}
-	return func() (int64, int64) {
-		close(end)
-		wg.Wait()
-		tr.CloseIdleConnections()
-		return total.Load(), failed.Load()
+	e.t.Cleanup(l.wg.Wait)
+	return l
+}
+
+func getHello(c *http.Client, url string) error {
+	resp, err := c.Get(url)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	b, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != 200 || err != nil || string(b) != "hello" {
+		return errors.Join(fmt.Errorf("got %s %q", resp.Status, b), err)
+	}
+	return nil
+}
+
+// awaitRound waits until all requests that are under way have ended.
+func (l *traffic) awaitRound() {
+	l.e.t.Helper()
+	for i := range l.sent {
+		before := l.sent[i].Load()
+		testkit.Eventually(l.e.t, "the end of a request", func() bool { return l.sent[i].Load() > before })
+	}
+}
+
+// stop ends the clients and checks that no request has failed.
+func (l *traffic) stop() {
+	l.e.t.Helper()
+	l.end()
+	l.wg.Wait()
+	l.transport.CloseIdleConnections()
+	if n := l.failed.Load(); n > 0 {
+		l.e.t.Errorf("%d requests failed", n)
 	}
 }
 
 // killable starts a backend. kill resets all its connections and closes its port.
 func killable(t *testing.T) (addr string, kill func()) {
-	ln, err := net.Listen("tcp", testkit.Addr(t))
-	if err != nil {
-		t.Fatal(err)
+	var delay time.Duration
+	if testkit.Simulated(t) {
+		delay = 700 * time.Microsecond // fake time stands still while requests take no time
 	}
-	var mu sync.Mutex
-	var conns []*net.TCPConn
-	var wg sync.WaitGroup
-	wg.Go(func() {
+	return killableBackend(t, listenReserved(t), func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
-			c, err := ln.Accept()
-			if err != nil {
+			if _, err := readHead(r); err != nil {
 				return
 			}
-			mu.Lock()
-			conns = append(conns, c.(*net.TCPConn))
-			mu.Unlock()
-			wg.Go(func() { defer c.Close(); replies(hello)(c, bufio.NewReader(c), 0) })
+			time.Sleep(delay)
+			_, _ = io.WriteString(c, hello)
 		}
 	})
-	kill = sync.OnceFunc(func() {
-		_ = ln.Close()
-		mu.Lock()
-		for _, c := range conns {
-			_ = c.SetLinger(0)
-			_ = c.Close()
-		}
-		mu.Unlock()
-		wg.Wait()
-	})
-	t.Cleanup(kill)
-	return ln.Addr().String(), kill
 }
 
 func TestKilledBackendCostsNothing(t *testing.T) { alone(t, testKilledBackendCostsNothing) }
@@ -104,20 +109,14 @@ func testKilledBackendCostsNothing(t *testing.T, k engine) {
 	c, _ := killable(t)
 	e := k.start(t, nil, a, b, c)
 	e.allUp(3)
-	stop := load(e, 16)
+	load := startTraffic(e, 16)
 	victim := e.set.Servers()[0]
-	until(t, "load on every backend", func() bool { return victim.Requests.Load() > 200 })
-	began := time.Now()
+	testkit.Eventually(t, "load on every backend", func() bool { return victim.Requests.Load() > 200 })
 	kill()
-	until(t, "the killed backend to be down", func() bool { return victim.State() != health.Up })
-	out := time.Since(began)
+	testkit.Eventually(t, "the killed backend to be down", func() bool { return victim.State() != health.Up })
 	n := e.set.Servers()[1].Requests.Load()
-	until(t, "more load on the rest", func() bool { return e.set.Servers()[1].Requests.Load() > n+300 })
-	total, failed := stop()
-	if failed > 0 {
-		t.Errorf("%d of %d requests failed", failed, total)
-	}
-	t.Logf("down after %v, %d requests", out, total)
+	testkit.Eventually(t, "more load on the rest", func() bool { return e.set.Servers()[1].Requests.Load() > n+300 })
+	load.stop()
 }
 
 func TestMembershipUnderLoad(t *testing.T) { alone(t, testMembershipUnderLoad) }
@@ -128,79 +127,55 @@ func testMembershipUnderLoad(t *testing.T, k engine) {
 	c, killC := killable(t)
 	e := k.start(t, nil, a, b)
 	e.allUp(2)
-	stop := load(e, 8)
+	load := startTraffic(e, 8)
 	for range 5 {
 		began := time.Now()
 		e.update(a, b, c)
-		until(t, "the new backend to serve", func() bool {
+		testkit.Eventually(t, "the new backend to serve", func() bool {
 			s := e.set.Servers()
 			return len(s) == 3 && s[2].Responses[2].Load() > 10
 		})
-		if took := time.Since(began); took > 10*time.Second {
+		if took := time.Since(began); took > 100*time.Millisecond && testkit.Simulated(t) {
 			t.Errorf("the new backend served after %v", took)
 		}
 		gone := e.set.Servers()[2]
 		e.update(a, b)
-		until(t, "the removed backend to be idle", func() bool { return gone.View().Active == 0 })
+		load.awaitRound() // an earlier request may have chosen the backend already
+		testkit.Eventually(t, "the removed backend to have no connections", func() bool {
+			v := gone.View()
+			return v.Active == 0 && v.Idle == 0
+		})
 		n := gone.Requests.Load()
 		m := e.set.Servers()[0].Requests.Load()
-		until(t, "more load", func() bool { return e.set.Servers()[0].Requests.Load() > m+50 })
+		testkit.Eventually(t, "more load", func() bool { return e.set.Servers()[0].Requests.Load() > m+50 })
 		if gone.Requests.Load() != n || gone.View().Idle != 0 {
 			t.Error("a removed backend got requests, or connections were kept")
 		}
 	}
 	killC()
-	total, failed := stop()
-	if failed > 0 {
-		t.Errorf("%d of %d requests failed", failed, total)
-	}
+	load.stop()
 }
 
 func TestMaxConn(t *testing.T) { alone(t, testMaxConn) }
 
 func testMaxConn(t *testing.T, k engine) {
-	e := k.start(t, func(c *exchange.Config) { c.Gate = exchange.NewGate(1) }, backend(t, replies(hello)))
+	gate, open := closedGate(1)
+	e := k.start(t, func(c *exchange.Config) { c.Gate = gate }, backend(t, replies(hello)))
 	first := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-	first.head()
 	second := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-	if s := e.gate.Stats(); s.Connections != 1 || s.Peak != 1 {
-		t.Errorf("%d connections", s.Connections)
+	open()
+	first.head()
+	if testkit.Simulated(t) { // in real time the idle client may have lost its slot already
+		synctest.Wait()
+		if s := gate.Stats(); s.Connections != 1 || s.Accepted != 1 {
+			t.Errorf("%d connections, %d accepted", s.Connections, s.Accepted)
+		}
 	}
 	_ = first.Close()
 	if head := second.head(); status(head) != "200" {
 		t.Error(head)
 	}
-}
-
-// TestRequestDoesNotAllocate counts the allocations of the whole process for a request. The test's
-// client and backend do not allocate.
-func TestRequestDoesNotAllocate(t *testing.T) { alone(t, testRequestDoesNotAllocate) }
-
-func testRequestDoesNotAllocate(t *testing.T, k engine) {
-	rarely := func(c *upstream.Config) { c.Health.Interval = time.Hour } // a check allocates too
-	e := k.startWith(t, rarely, func(c *exchange.Config) { c.Record = nil }, backend(t, func(c net.Conn, _ *bufio.Reader, _ int) {
-		answer, buf := []byte(hello), make([]byte, 4096)
-		_, _ = c.Write(answer)
-		for {
-			if _, err := c.Read(buf); err != nil {
-				return
-			}
-			_, _ = c.Write(answer)
-		}
-	}))
-	e.allUp(1)
-	p := e.dial()
-	request, buf := []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n"), make([]byte, 4096)
-	one := func() {
-		_, _ = p.Write(request)
-		n, err := p.Read(buf)
-		if err != nil || !bytes.HasSuffix(buf[:n], []byte("hello")) {
-			t.Fatalf("%q %v", buf[:n], err)
-		}
-	}
-	one()
-	// The race detector makes sync.Pool drop items at random, hence the margin.
-	if n := testing.AllocsPerRun(50, one); n > 8 {
-		t.Errorf("%v allocations per request", n)
+	if peak := gate.Stats().Peak; peak != 1 {
+		t.Errorf("%d connections at once", peak)
 	}
 }

@@ -10,11 +10,14 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // moody is a server whose responses repeat the request's path, in one of many ways, valid and invalid,
@@ -45,12 +48,16 @@ const (
 
 func (m *moody) serve(c net.Conn, in *bufio.Reader, n int) {
 	r := rand.New(rand.NewPCG(m.seed, uint64(n)))
-	for m.one(c.(*net.TCPConn), in, r) {
+	for {
+		time.Sleep(time.Duration(n%3) * time.Millisecond) // so that clients cancel requests in fake time too
+		if !m.one(c.(socket), in, r) {
+			return
+		}
 	}
 }
 
 // one serves one request, and reports whether the connection is kept.
-func (m *moody) one(c *net.TCPConn, in *bufio.Reader, r *rand.Rand) bool {
+func (m *moody) one(c socket, in *bufio.Reader, r *rand.Rand) bool {
 	req, err := http.ReadRequest(in)
 	if err != nil {
 		return false
@@ -183,11 +190,11 @@ func storm(t *testing.T, k engine, prepare func(*env) func(r *rand.Rand, id stri
 		})
 	}
 	wg.Wait()
-	until(t, "all clients to be gone", func() bool {
+	testkit.Eventually(t, "all clients to be gone", func() bool {
 		e.closeIdle() // again: a canceled request may still keep its connection
 		return e.gate.Stats().Connections == 0
 	})
-	until(t, "all slots to be free", func() bool {
+	testkit.Eventually(t, "all slots to be free", func() bool {
 		for _, s := range e.set.Servers() {
 			if s.View().Active != 0 {
 				return false
@@ -215,37 +222,51 @@ func storm(t *testing.T, k engine, prepare func(*env) func(r *rand.Rand, id stri
 
 var errStorm = errors.New("wrong answer")
 
+// isHang reports whether err means that a client has waited in vain until its deadline.
+func isHang(err error) bool {
+	return errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)
+}
+
 // caller is one client connection that behaves at random.
 func (e *env) caller(r *rand.Rand, id string) error {
 	c, err := e.connect()
 	if err != nil {
 		return err
 	}
+	var writing sync.WaitGroup
+	defer writing.Wait()
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(60 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(testkit.Patience))
 	methods, raw := requests(r, id)
+	piece := len(raw)
 	switch n := r.IntN(8); {
 	case n == 0: // the client disconnects within its requests
+		_ = c.SetWriteDeadline(time.Now().Add(time.Second)) // it reads no responses, so the proxy may stop reading
 		_, _ = io.WriteString(c, raw[:r.IntN(len(raw))])
 		if r.IntN(2) == 0 {
 			_ = c.SetLinger(0)
 		}
 		return nil
 	case n < 3 && len(raw) < 4000:
-		for i := range len(raw) {
-			if _, err := io.WriteString(c, raw[i:i+1]); err != nil {
-				break // the proxy has closed the connection: read its response
+		piece = 1
+	}
+	halfCloses := r.IntN(6) == 0
+	writing.Go(func() { // the responses to the first requests may fill the connection before the last is written
+		for i := 0; i < len(raw); i += piece {
+			if _, err := io.WriteString(c, raw[i:i+piece]); err != nil {
+				break // the proxy has closed the connection
 			}
 		}
-	default:
-		_, _ = io.WriteString(c, raw)
-	}
-	if r.IntN(6) == 0 {
-		_ = c.CloseWrite()
-	}
+		if halfCloses {
+			_ = c.CloseWrite()
+		}
+	})
 	in := bufio.NewReaderSize(c, 16+r.IntN(8192))
 	for n, method := range methods {
 		if r.IntN(12) == 0 {
+			if n == 0 && len(raw) < 4000 {
+				writing.Wait()
+			}
 			_ = c.SetLinger(0)
 			return nil // the client disconnects before or within the response
 		}
@@ -258,7 +279,7 @@ func (e *env) caller(r *rand.Rand, id string) error {
 
 // stream sends one request over HTTP/2.
 func (e *env) stream(c *http.Transport, r *rand.Rand, id string) error {
-	ctx, cancel := context.WithTimeout(e.t.Context(), 60*time.Second)
+	ctx, cancel := context.WithTimeout(e.t.Context(), testkit.Patience)
 	defer cancel()
 	method, size := []string{"GET", "GET", "HEAD", "POST", "PUT"}[r.IntN(5)], 0
 	if method == "POST" || method == "PUT" {
@@ -282,6 +303,9 @@ func (e *env) stream(c *http.Transport, r *rand.Rand, id string) error {
 		return err
 	}
 	resp, err := c.RoundTrip(req)
+	if isHang(err) {
+		return fmt.Errorf("%s %s: %w", method, id, err)
+	}
 	if err != nil {
 		return nil //nolint:nilerr // the proxy may end a stream without a response
 	}
@@ -318,6 +342,9 @@ func requests(r *rand.Rand, id string) (methods []string, raw string) {
 
 // readAnswer reads the response to one request, and reports whether another one may follow.
 func readAnswer(in *bufio.Reader, method, path string) (on bool, err error) {
+	if _, err := in.Peek(1); isHang(err) {
+		return false, fmt.Errorf("%s %s: %w", method, path, err)
+	}
 	resp, err := http.ReadResponse(in, &http.Request{Method: method})
 	if err != nil {
 		return false, nil // the connection may end without a response
@@ -332,6 +359,8 @@ func checkAnswer(resp *http.Response, method, path string) (on bool, err error) 
 	body, err := io.ReadAll(resp.Body)
 	_ = resp.Body.Close()
 	switch {
+	case isHang(err):
+		return false, fmt.Errorf("%s %s: %w", method, path, err)
 	case resp.StatusCode == http.StatusBadGateway || resp.StatusCode == http.StatusServiceUnavailable:
 		return err == nil && !resp.Close, nil
 	case resp.StatusCode != http.StatusOK:

@@ -73,9 +73,8 @@ func testRawRequests(t *testing.T, k engine) {
 		}
 	}))
 	for _, c := range rawRequests {
-		t.Run(c.name, func(t *testing.T) {
+		checkCase(t, c.name, func() {
 			p := e.dial()
-			p.t = t
 			p.send(c.raw)
 			head := p.head()
 			if status(head) != c.status {
@@ -141,11 +140,11 @@ var rawResponses = []struct {
 
 // TestRawResponses sends raw responses from a backend and checks what the client gets: status, body, and
 // whether the connection is kept.
-func TestRawResponses(t *testing.T) { every(t, testRawResponses) }
+func TestRawResponses(t *testing.T) { everyWithCases(t, testRawResponses) }
 
 func testRawResponses(t *testing.T, k engine) {
 	for _, c := range rawResponses {
-		t.Run(c.name, func(t *testing.T) {
+		runCase(t, c.name, func(t *testing.T) {
 			e := k.start(t, nil, backend(t, once(c.raw)))
 			p := e.dial().send(c.method + " / HTTP/" + c.version + "\r\nHost: a\r\n\r\n")
 			head := p.head()
@@ -199,7 +198,7 @@ func testResetIsNotAnEnd(t *testing.T, k engine) {
 		_, _ = readHead(r)
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\nabc")
 		_, _ = r.ReadByte() // until the client has the first part
-		_ = c.(*net.TCPConn).SetLinger(0)
+		_ = c.(socket).SetLinger(0)
 	}))
 	for _, version := range []string{"1.0", "1.1"} {
 		p := e.dial().send("POST / HTTP/" + version + "\r\nHost: a\r\nContent-Length: 1\r\n\r\n")
@@ -320,83 +319,4 @@ func testForwardedRequest(t *testing.T, k engine) {
 	if !strings.Contains(second, "Idempotency-Key: mine\r\n") {
 		t.Errorf("the client's key is lost: %q", second)
 	}
-}
-
-func TestTimeouts(t *testing.T) { both(t, testTimeouts) }
-
-func testTimeouts(t *testing.T, k engine) {
-	// Only the limit of the case is short: elsewhere a busy machine would reach it.
-	start := func(t *testing.T, limits exchange.Timeouts) *env {
-		t.Helper()
-		t.Parallel()
-		hang := make(chan struct{})
-		limits.Grace = time.Second
-		e := k.start(t, func(c *exchange.Config) { c.Timeouts = limits }, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-			for {
-				head, err := readHead(r)
-				switch {
-				case err != nil:
-					return
-				case strings.Contains(head, "/hang"):
-					<-hang
-					return
-				case strings.Contains(head, "/stall"):
-					_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc")
-					<-hang
-					return
-				case strings.Contains(head, "POST"):
-					_, _ = r.Discard(9)
-				}
-				_, _ = io.WriteString(c, hello)
-			}
-		}))
-		t.Cleanup(func() { close(hang) }) // before the backend waits for its connections
-		return e
-	}
-	// A client that has connected may take a while to send.
-	const short, connected = 200 * time.Millisecond, time.Second
-	t.Run("head", func(t *testing.T) {
-		p := start(t, exchange.Timeouts{Head: connected}).dial().send("GET / HTTP/1.1\r\nHo")
-		if head := p.head(); status(head) != "408" {
-			t.Error(head)
-		}
-		_, _ = p.rest()
-	})
-	t.Run("silent client", func(t *testing.T) { start(t, exchange.Timeouts{Head: short, KeepAlive: short}).dial().closed() })
-	t.Run("keep-alive", func(t *testing.T) {
-		p := start(t, exchange.Timeouts{KeepAlive: connected}).dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-		p.head()
-		p.body(5)
-		p.closed()
-	})
-	t.Run("request body", func(t *testing.T) {
-		p := start(t, exchange.Timeouts{Body: short}).dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nabc")
-		if head := p.head(); status(head) != "408" {
-			t.Error(head)
-		}
-		_, _ = p.rest()
-	})
-	t.Run("slow request body", func(t *testing.T) {
-		p := start(t, exchange.Timeouts{Body: time.Second}).dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n")
-		for range 9 { // more than the limit in all
-			<-time.After(130 * time.Millisecond)
-			p.send("x")
-		}
-		if head := p.head(); status(head) != "200" {
-			t.Error(head)
-		}
-	})
-	t.Run("response", func(t *testing.T) {
-		p := start(t, exchange.Timeouts{Response: short}).dial().send("GET /hang HTTP/1.1\r\nHost: a\r\n\r\n")
-		if head := p.head(); status(head) != "504" {
-			t.Error(head)
-		}
-	})
-	t.Run("response body", func(t *testing.T) {
-		p := start(t, exchange.Timeouts{Silence: short}).dial().send("GET /stall HTTP/1.1\r\nHost: a\r\n\r\n")
-		p.head()
-		if rest, _ := p.rest(); rest != "abc" {
-			t.Errorf("rest %q", rest)
-		}
-	})
 }

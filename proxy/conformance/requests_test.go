@@ -8,8 +8,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/http1"
 )
 
@@ -75,17 +77,19 @@ func wholeRequest(p []byte) int {
 	return n
 }
 
-// all returns what arrived on all connections since the last call.
-func (r *recorder) all() string {
+// byConnection returns what arrived on each connection since the last call.
+func (r *recorder) byConnection() (texts []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var s strings.Builder
 	for _, c := range r.conns {
-		s.Write(c.Bytes())
+		texts = append(texts, c.String())
 		c.Reset()
 	}
-	return s.String()
+	return texts
 }
+
+// all returns what arrived on all connections since the last call.
+func (r *recorder) all() string { return strings.Join(r.byConnection(), "") }
 
 // added stands for the fields that the proxy adds to a request for host h.
 const added = "X-Forwarded-For: 127.0.0.1\r\nX-Forwarded-Proto: http\r\nX-Forwarded-Host: h\r\nVia: 1.1 pingd\r\n\r\n"
@@ -215,9 +219,8 @@ func testBothSidesOfARequest(t *testing.T, k engine) {
 	e := k.start(t, nil, backend(t, r.serve))
 	e.allUp(1)
 	for _, c := range exchanges {
-		t.Run(c.name, func(t *testing.T) {
+		checkCase(t, c.name, func() {
 			p := e.dial()
-			p.t = t
 			p.send(c.request)
 			head := p.head()
 			if status(head) != c.status {
@@ -263,14 +266,25 @@ func testSplitRequests(t *testing.T, k engine) {
 		if _, err := io.WriteString(p, c.request[:cut]); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(time.Millisecond) // so that the pieces probably arrive apart
+		time.Sleep(time.Millisecond) // the pieces arrive apart: always in fake time, and mostly in real time
 		_, _ = io.WriteString(p, c.request[cut:])
 		if head := p.head(); status(head) != c.status {
 			t.Errorf("%s, cut at %d: got %q, want %s", c.name, cut, head, c.status)
 		}
 		_ = p.Close()
-		if got := r.all(); c.server == "" && strings.Count(got, " HTTP/1.1\r\n") > 1 {
-			t.Errorf("%s, cut at %d: the server got %q", c.name, cut, got)
+		// In real time the server may read a part of a refused request only during the next case, on
+		// the connection of that request.
+		var received []string
+		if testkit.Simulated(t) {
+			synctest.Wait()
+			received = []string{r.all()}
+		} else {
+			received = r.byConnection()
+		}
+		for _, got := range received {
+			if c.server == "" && strings.Count(got, " HTTP/1.1\r\n") > 1 || strings.Contains(got, "/smuggled") {
+				t.Errorf("%s, cut at %d: the server got %q", c.name, cut, got)
+			}
 		}
 	}
 }

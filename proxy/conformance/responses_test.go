@@ -7,6 +7,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"pingd/integration/testkit"
 )
 
 const ok = "HTTP/1.1 200 OK\r\nDate: d\r\n"
@@ -106,6 +109,9 @@ func TestBothSidesOfAnAnswer(t *testing.T) { both(t, testBothSidesOfAnAnswer) }
 
 func testBothSidesOfAnAnswer(t *testing.T, k engine) {
 	r := &answerer{}
+	if testkit.Simulated(t) {
+		r.pause = time.Microsecond
+	}
 	// Two servers that behave the same, so that a retry gets the same response.
 	e := k.start(t, nil, backend(t, r.serve), backend(t, r.serve))
 	e.allUp(2)
@@ -118,16 +124,18 @@ func testBothSidesOfAnAnswer(t *testing.T, k engine) {
 			if pieces {
 				name += ", byte by byte"
 			}
-			t.Run(name, func(t *testing.T) {
+			checkCase(t, name, func() {
+				e.closeKept() // a POST is not repeated if it gets a connection that the server has closed
 				r.set(c.server, pieces, c.reset)
 				p := e.dial()
-				p.t = t
 				version, also := c.version, ""
 				if strings.HasSuffix(version, "+") {
 					version, also = "1.0", "Connection: keep-alive\r\n"
 				}
 				p.send(c.method + " / HTTP/" + version + "\r\nHost: h\r\n" + also + "\r\n")
-				r.compare(t, p, c.client, pieces)
+				if truncated := r.compare(t, p, c.client, pieces); truncated {
+					return
+				}
 				if !c.keeps {
 					if rest, err := p.rest(); rest != "" || err != nil && !c.reset && version != "1.0" {
 						t.Errorf("then %q, %v", rest, err)
@@ -146,7 +154,7 @@ func testBothSidesOfAnAnswer(t *testing.T, k engine) {
 
 // compare reads what the client should get; "502" stands for an answer of the proxy. If the
 // response comes in pieces, some faults come too late for a 502, and it is truncated.
-func (r *answerer) compare(t *testing.T, p *peer, want string, pieces bool) {
+func (r *answerer) compare(t *testing.T, p *peer, want string, pieces bool) (truncated bool) {
 	t.Helper()
 	exact, own := strings.CutSuffix(want, "502")
 	got := p.body(len(exact))
@@ -156,7 +164,7 @@ func (r *answerer) compare(t *testing.T, p *peer, want string, pieces bool) {
 		t.Fatalf("got %q\nwant %q", got+rest, exact)
 	}
 	if !own {
-		return
+		return false
 	}
 	head := p.head()
 	if pieces && status(head) == "200" && strings.Contains(head, "chunked") {
@@ -164,7 +172,7 @@ func (r *answerer) compare(t *testing.T, p *peer, want string, pieces bool) {
 		if strings.HasSuffix(rest, "0\r\n\r\n") {
 			t.Fatalf("a truncated response looks complete: %q", rest)
 		}
-		t.SkipNow()
+		return true
 	}
 	if status(head) != "502" {
 		t.Fatalf("got %q, want 502", head)
@@ -172,11 +180,14 @@ func (r *answerer) compare(t *testing.T, p *peer, want string, pieces bool) {
 	if !strings.HasPrefix(p.body(int(contentLength(head))), "502 Bad Gateway: ") {
 		t.Error("no reason in the body")
 	}
+	return false
 }
 
 // answerer sends raw bytes as the response to one request on each connection, at once or in pieces,
 // and closes the connection.
 type answerer struct {
+	pause time.Duration // after each piece, so that the proxy reads it alone
+
 	mu     sync.Mutex
 	raw    string
 	pieces bool
@@ -201,13 +212,16 @@ func (r *answerer) serve(c net.Conn, in *bufio.Reader, _ int) {
 	}
 	r.mu.Unlock()
 	for i := 0; i < len(raw); i += step {
-		_, _ = io.WriteString(c, raw[i:i+step])
+		if _, err := io.WriteString(c, raw[i:i+step]); err != nil {
+			return
+		}
+		time.Sleep(r.pause)
 	}
 	if reset {
 		<-seen
-		_ = c.(*net.TCPConn).SetLinger(0)
+		_ = c.(socket).SetLinger(0)
 		return
 	}
-	_ = c.(*net.TCPConn).CloseWrite()
+	_ = c.(socket).CloseWrite()
 	_, _ = io.Copy(io.Discard, in)
 }

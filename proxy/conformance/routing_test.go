@@ -1,9 +1,6 @@
 package conformance
 
 import (
-	"bufio"
-	"io"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -67,43 +64,5 @@ func testRouting(t *testing.T, k engine) {
 	}
 	if n := e.adopted.Load(); n != 0 {
 		t.Errorf("%d clients handed over", n)
-	}
-}
-
-// TestHandedOver: a loop hands over only clients that ask for another protocol.
-func TestHandedOver(t *testing.T) {
-	e := loops.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		for {
-			head, err := readHead(r)
-			if err != nil {
-				return
-			}
-			if strings.Contains(head, "Expect") {
-				_, _ = io.WriteString(c, "HTTP/1.1 100 Continue\r\n\r\n")
-			}
-			_, _ = r.Discard(int(contentLength(head)))
-			_, _ = io.WriteString(c, hello)
-		}
-	}))
-	e.allUp(1)
-	for i, c := range []struct {
-		fields, body string
-		want         int64
-	}{
-		{"", "", 0},
-		{"Expect: 100-continue\r\nContent-Length: 3\r\n", "abc", 0},
-		{"TE: trailers\r\nConnection: TE\r\n", "", 0},
-		{"Upgrade: h2c\r\nConnection: Upgrade\r\n", "", 0}, // never forwarded
-		{"Upgrade: chat\r\n", "", 0},                       // invalid without Connection: Upgrade
-		{"Upgrade: chat\r\nConnection: Upgrade\r\n", "", 1},
-	} {
-		p := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\n" + c.fields + "\r\n" + c.body)
-		head := p.head()
-		if status(head) == "100" {
-			head = p.head()
-		}
-		if status(head) != "200" || p.body(5) != "hello" || e.adopted.Load() != c.want {
-			t.Errorf("%d: %q, %d handed over", i, head, e.adopted.Load())
-		}
 	}
 }

@@ -2,7 +2,6 @@ package conformance
 
 import (
 	"bufio"
-	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"pingd/integration/testkit"
-	"pingd/proxy/eventloop"
 	"pingd/proxy/exchange"
 	"pingd/proxy/health"
 	"pingd/proxy/upstream"
@@ -20,7 +18,7 @@ import (
 
 func (e *env) allUp(n int) {
 	e.t.Helper()
-	until(e.t, "backends up", func() bool {
+	testkit.Eventually(e.t, "backends up", func() bool {
 		up := 0
 		for _, s := range e.set.Servers() {
 			if s.State() == health.Up {
@@ -36,11 +34,11 @@ func dying(seen *atomic.Int64) script {
 	return func(c net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHead(r)
 		seen.Add(1)
-		_ = c.(*net.TCPConn).SetLinger(0)
+		_ = c.(socket).SetLinger(0)
 	}
 }
 
-func TestReplay(t *testing.T) { every(t, testReplay) }
+func TestReplay(t *testing.T) { everyWithCases(t, testReplay) }
 
 func testReplay(t *testing.T, k engine) {
 	for _, c := range []struct {
@@ -56,7 +54,7 @@ func testReplay(t *testing.T, k engine) {
 		{"FROB", "", "", "502", 1},
 		{"GET", "", " retry=connect", "502", 1},
 	} {
-		t.Run(c.method+c.options, func(t *testing.T) {
+		runCase(t, c.method+c.options, func(t *testing.T) {
 			var seen atomic.Int64
 			bad := backend(t, dying(&seen))
 			e := k.start(t, nil, bad+" weight=256"+c.options, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
@@ -145,44 +143,14 @@ func testReplayKeepsTheKey(t *testing.T, k engine) {
 	}
 }
 
-// TestStaleConnection: no request fails because the backend has closed a kept connection, whatever
-// the method.
-func TestStaleConnection(t *testing.T) { every(t, testStaleConnection) }
-
-func testStaleConnection(t *testing.T, k engine) {
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		head, _ := readHead(r)
-		_, _ = r.Discard(int(contentLength(head)))
-		_, _ = io.WriteString(c, hello)
-		_ = c.Close() // without Connection: close
-	}))
-	p := e.dial()
-	for range 20 {
-		p.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx")
-		if head := p.head(); status(head) != "200" {
-			t.Fatal(head)
-		}
-		p.body(5)
-		<-e.records // the connection has been returned to the pool before
-		until(t, "the closed connection to be noticed", func() bool {
-			if k != goroutines {
-				return e.set.Servers()[0].View().Idle == 0
-			}
-			c := e.set.Servers()[0].Idle(false)
-			if c != nil {
-				e.set.Servers()[0].Keep(c)
-			}
-			return c == nil
-		})
-	}
-}
-
 func TestNoBackend(t *testing.T) { both(t, testNoBackend) }
 
 func testNoBackend(t *testing.T, k engine) {
 	for _, values := range [][]string{nil, {testkit.Addr(t)}} {
 		e := k.start(t, nil, values...)
-		until(t, "the first check", func() bool { return len(values) == 0 || e.set.Servers()[0].View().Check != "" })
+		if testkit.Simulated(t) {
+			time.Sleep(time.Second) // for so long after the start, requests wait for a first backend
+		}
 		p := e.dial()
 		for range 2 {
 			began := time.Now()
@@ -191,9 +159,7 @@ func testNoBackend(t *testing.T, k engine) {
 			if status(head) != "503" || !strings.Contains(head, "Retry-After: 1\r\n") {
 				t.Fatal(head)
 			}
-			if took := time.Since(began); took > 10*time.Second {
-				t.Errorf("%v for a 503", took)
-			}
+			checkElapsed(t, began, 0)
 			p.body(int(contentLength(head)))
 		}
 	}
@@ -220,9 +186,9 @@ func testQueue(t *testing.T, k engine) {
 	t.Cleanup(func() { close(release) })
 	e.allUp(1)
 	a := e.dial().send(get)
-	until(t, "the first request", func() bool { return now.Load() == 1 })
+	testkit.Eventually(t, "the first request", func() bool { return now.Load() == 1 })
 	b := e.dial().send(get)
-	until(t, "a queue", func() bool { return e.set.Waiting() == 1 })
+	testkit.Eventually(t, "a queue", func() bool { return e.set.Waiting() == 1 })
 	release <- struct{}{}
 	a.head()
 	release <- struct{}{}
@@ -233,10 +199,12 @@ func testQueue(t *testing.T, k engine) {
 	short := k.startWith(t, func(c *upstream.Config) { c.Queue = 100 * time.Millisecond }, nil, server)
 	short.allUp(1)
 	a = short.dial().send(get)
-	until(t, "a request that takes long", func() bool { return now.Load() == 1 })
+	testkit.Eventually(t, "a request that takes long", func() bool { return now.Load() == 1 })
+	began := time.Now()
 	if head := short.dial().send(get).head(); status(head) != "503" {
 		t.Errorf("after the queue time: %q", head)
 	}
+	checkElapsed(t, began, 100*time.Millisecond)
 	release <- struct{}{}
 	if head := a.head(); status(head) != "200" {
 		t.Error(head)
@@ -277,36 +245,9 @@ func testTunnel(t *testing.T, k engine) {
 	}
 }
 
-// TestTunnelWithoutAClient: a client that has half-closed its tunnel vanishes, while the server says nothing.
-func TestTunnelWithoutAClient(t *testing.T) { every(t, testTunnelWithoutAClient) }
-
-func testTunnelWithoutAClient(t *testing.T, k engine) {
-	ended, over := make(chan struct{}), make(chan struct{})
-	defer close(over)
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		_, _ = readHead(r)
-		_, _ = io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: echo\r\nConnection: upgrade\r\n\r\n")
-		_, _ = io.Copy(io.Discard, r)
-		close(ended)
-		<-over
-	}))
-	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n")
-	if head := p.head(); status(head) != "101" {
-		t.Fatal(head)
-	}
-	_ = p.CloseWrite()
-	<-ended
-	if n := e.gate.Stats().Connections; n != 1 {
-		t.Errorf("half-closed: %d connections", n)
-	}
-	_ = p.SetLinger(0)
-	_ = p.Close()
-	until(t, "the end of the tunnel", func() bool { return e.gate.Stats().Connections == 0 })
-}
-
 // TestTunnelBehindABody: as docker exec does, a request with a body asks for another protocol, which
 // begins behind the body. Some servers switch before they have read it.
-func TestTunnelBehindABody(t *testing.T) { every(t, testTunnelBehindABody) }
+func TestTunnelBehindABody(t *testing.T) { everyWithCases(t, testTunnelBehindABody) }
 
 func testTunnelBehindABody(t *testing.T, k engine) {
 	const head = "POST /exec HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n"
@@ -320,7 +261,7 @@ func testTunnelBehindABody(t *testing.T, k engine) {
 		{"behind the switch", length + "bo", "dynew", "bodynew"},
 		{"all of it behind the switch", length, "bodynew", "bodynew"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runCase(t, c.name, func(t *testing.T) {
 			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				if got, _ := readHead(r); !strings.Contains(got, "Upgrade: tcp\r\n") {
 					t.Errorf("upgrade not forwarded: %q", got)
@@ -338,7 +279,7 @@ func testTunnelBehindABody(t *testing.T, k engine) {
 			}
 		})
 	}
-	t.Run("declined", func(t *testing.T) {
+	runCase(t, "declined", func(t *testing.T) {
 		e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 			for {
 				got, err := readHead(r)
@@ -384,7 +325,7 @@ func testDrain(t *testing.T, k engine) {
 	stopped := make(chan struct{})
 	go func() { e.stop(); close(stopped) }()
 	idle.closed()
-	if _, err := net.Dial("tcp", e.addr); err == nil {
+	if _, err := e.connect(); err == nil {
 		t.Error("still accepting")
 	}
 	close(release)
@@ -395,37 +336,8 @@ func testDrain(t *testing.T, k engine) {
 	<-stopped
 }
 
-// patiently lets requests finish while the proxy stops, also on a busy machine.
-func patiently(c *exchange.Config) { c.Timeouts.Grace = 20 * time.Second }
-
-// TestSlowHandshakeWhileStopping: a handshake that was under way when the proxy stopped, or gave its
-// sockets to the next process, ends well over a slow line too.
-func TestSlowHandshakeWhileStopping(t *testing.T) {
-	if !eventloop.Supported {
-		t.Skip("this system has no event loops")
-	}
-	e := secure.start(t, patiently, backend(t, replies(hello)))
-	stopped := make(chan struct{})
-	slow := trusting.Clone()
-	slow.VerifyConnection = func(tls.ConnectionState) error { // before the client's last message
-		go func() { e.stop(); close(stopped) }()
-		<-time.After(exchange.Parting + 200*time.Millisecond)
-		return nil
-	}
-	tcp, err := net.Dial("tcp", e.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer tcp.Close()
-	_ = tcp.SetDeadline(time.Now().Add(20 * time.Second))
-	c := tls.Client(tcp, slow)
-	p := &peer{t: t, socket: tlsSocket{c, tcp.(*net.TCPConn)}, r: bufio.NewReader(c)}
-	if head := p.send("GET / HTTP/1.1\r\nHost: h\r\n\r\n").head(); status(head) != "200" {
-		t.Error(head)
-	}
-	_ = c.Close()
-	<-stopped
-}
+// patiently lets requests finish while the proxy stops.
+func patiently(c *exchange.Config) { c.Timeouts.Grace = testkit.Patience }
 
 func TestGraceEnds(t *testing.T) { every(t, testGraceEnds) }
 
@@ -437,8 +349,10 @@ func testGraceEnds(t *testing.T, k engine) {
 	}))
 	t.Cleanup(func() { close(hang) })
 	_ = e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-	until(t, "the request", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
+	testkit.Eventually(t, "the request", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
+	began := time.Now()
 	e.stop()
+	checkElapsed(t, began, exchange.Parting+50*time.Millisecond)
 }
 
 // TestDeathWithinAShortResponse: a server writes the head and dies, and the client gets the response of
@@ -449,13 +363,19 @@ func testDeathWithinAShortResponse(t *testing.T, k engine) {
 	head, _, _ := strings.Cut(hello, "hello")
 	e := k.start(t, nil, backend(t, once(head))+" weight=256", backend(t, replies(hello)))
 	e.allUp(2)
-	for range 20 { // a busy machine may pause the server for longer than the proxy waits
-		p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
-		p.head()
-		text, _ := p.rest()
-		if r := <-e.records; text == "hello" && r.Retries == 1 && r.Failed[0].Failure == exchange.FailedCut {
-			return
+	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+	p.head()
+	text, _ := p.rest()
+	r := <-e.records
+	// The proxy holds a response back for a limited time. In real time the server may need longer than that to
+	// close its connection, and the response must then be recorded as truncated.
+	if !testkit.Simulated(t) && r.Retries == 0 && r.Done.Sub(r.Answered) >= heldFor {
+		if text != "" || r.End != exchange.EndTruncated {
+			t.Errorf("after a late death: body %q, recorded as %q", text, r.End)
 		}
+		return
 	}
-	t.Error("every response was cut")
+	if text != "hello" || r.Retries != 1 || r.Failed[0].Failure != exchange.FailedCut {
+		t.Errorf("body %q after %d retries, first failure %v", text, r.Retries, r.Failed[0].Failure)
+	}
 }

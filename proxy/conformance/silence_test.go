@@ -10,12 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/exchange"
 )
 
 // TestSilenceWithinAResponse: what a client may do has no influence on how long a server may be silent,
 // and event streams may be so for ever.
-func TestSilenceWithinAResponse(t *testing.T) { every(t, testSilenceWithinAResponse) }
+func TestSilenceWithinAResponse(t *testing.T) { everyWithCases(t, testSilenceWithinAResponse) }
 
 func testSilenceWithinAResponse(t *testing.T, k engine) {
 	const limit = 100 * time.Millisecond
@@ -28,13 +29,12 @@ func testSilenceWithinAResponse(t *testing.T, k engine) {
 		{"report with a limit", "Content-Type: text/csv\r\n", limit, false},
 		{"events", "Content-Type: Text/Event-Stream;charset=utf-8\r\n", limit, true},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		runCase(t, c.name, func(t *testing.T) {
 			e := k.start(t, func(cfg *exchange.Config) { cfg.Timeouts.Body, cfg.Timeouts.Silence = limit, c.silence },
 				backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 					_, _ = readHead(r)
 					_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\n"+c.fields+"Transfer-Encoding: chunked\r\n\r\n3\r\none\r\n")
-					pause := time.Minute // the proxy ends it
+					pause := testkit.Patience // the proxy ends it
 					if c.whole {
 						pause = limit * 5 / 2
 					}

@@ -7,10 +7,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // TestStrayBodies: a server sends a body where HTTP forbids one. No other request gets any of it.
-func TestStrayBodies(t *testing.T) { every(t, testStrayBodies) }
+func TestStrayBodies(t *testing.T) { everyWithCases(t, testStrayBodies) }
 
 func testStrayBodies(t *testing.T, k engine) {
 	for _, c := range []struct {
@@ -24,7 +26,10 @@ func testStrayBodies(t *testing.T, k engine) {
 		{"304", "GET", "HTTP/1.1 304 Not Modified\r\nContent-Length: 5\r\n\r\n", true},
 		{"304 without a length", "GET", "HTTP/1.1 304 Not Modified\r\n\r\n", false},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		if !c.late && !testkit.E2E {
+			continue // only a real socket shows that an idle connection has unread bytes
+		}
+		runCase(t, c.name, func(t *testing.T) {
 			next, sent := make(chan struct{}), make(chan struct{})
 			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				for {
@@ -52,7 +57,7 @@ func testStrayBodies(t *testing.T, k engine) {
 			}
 			p.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
 			if c.late {
-				<-time.After(20 * time.Millisecond) // the request is on its way
+				time.Sleep(20 * time.Millisecond) // the request is on its way
 				close(next)
 			}
 			if head := p.head(); status(head) != "200" || p.body(5) != "hello" {

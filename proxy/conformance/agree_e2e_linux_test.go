@@ -1,3 +1,5 @@
+//go:build e2e && (amd64 || arm64)
+
 package conformance
 
 import (
@@ -9,10 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
-	"pingd/proxy/eventloop"
-	"pingd/proxy/exchange"
+	"pingd/integration/testkit"
 )
 
 // inbox collects what one end of a connection receives.
@@ -44,7 +44,7 @@ func (i *inbox) all() (text string, ended error) {
 // serverEnd is a server's end of a connection.
 type serverEnd struct {
 	inbox
-	*net.TCPConn
+	socket
 	x    *talk
 	over chan struct{}
 	once sync.Once
@@ -68,14 +68,14 @@ func newTalk(t *testing.T, k engine, options string) *talk {
 	t.Helper()
 	x := &talk{t: t}
 	x.server = backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		end := &serverEnd{TCPConn: c.(*net.TCPConn), x: x, over: make(chan struct{})}
+		end := &serverEnd{socket: c.(socket), x: x, over: make(chan struct{})}
 		x.mu.Lock()
 		x.conns = append(x.conns, end)
 		x.mu.Unlock()
 		end.fill(r)
 		<-end.over
 	})
-	x.e = k.start(t, func(c *exchange.Config) { c.Timeouts.Body = 10 * time.Second }, x.server+options)
+	x.e = k.start(t, nil, x.server+options)
 	x.e.allUp(1)
 	t.Cleanup(func() {
 		x.mu.Lock()
@@ -101,16 +101,23 @@ func (x *talk) say(text string) {
 // hear waits until the client has received text.
 func (x *talk) hear(text string) {
 	x.t.Helper()
-	until(x.t, fmt.Sprintf("%q at the client", text), func() bool {
+	testkit.Eventually(x.t, fmt.Sprintf("%q at the client", text), func() bool {
 		got, _ := x.heard.all()
 		return strings.Contains(got, text)
 	})
 }
 
+// awaitEnd waits until the proxy has ended its exchange with the server. What the client does afterwards
+// cannot race with the end of the response.
+func (x *talk) awaitEnd() {
+	x.t.Helper()
+	testkit.Eventually(x.t, "the end of the exchange", func() bool { return x.e.set.Servers()[0].View().Active == 0 })
+}
+
 // conn waits for the server's connection number i.
 func (x *talk) conn(i int) (end *serverEnd) {
 	x.t.Helper()
-	until(x.t, fmt.Sprintf("connection %d to the server", i), func() bool {
+	testkit.Eventually(x.t, fmt.Sprintf("connection %d to the server", i), func() bool {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		if len(x.conns) > i {
@@ -124,7 +131,7 @@ func (x *talk) conn(i int) (end *serverEnd) {
 // gets waits until the server has received text on this connection.
 func (s *serverEnd) gets(text string) *serverEnd {
 	s.x.t.Helper()
-	until(s.x.t, fmt.Sprintf("%q at the server", text), func() bool {
+	testkit.Eventually(s.x.t, fmt.Sprintf("%q at the server", text), func() bool {
 		got, _ := s.all()
 		return strings.Contains(got, text)
 	})
@@ -134,7 +141,7 @@ func (s *serverEnd) gets(text string) *serverEnd {
 // says sends text from the server.
 func (s *serverEnd) says(text string) *serverEnd {
 	s.x.t.Helper()
-	if _, err := io.WriteString(s.TCPConn, text); err != nil {
+	if _, err := io.WriteString(s.socket, text); err != nil {
 		s.x.t.Fatalf("server says %q: %v", text, err)
 	}
 	return s
@@ -160,9 +167,10 @@ var (
 // and generated keys.
 func (x *talk) transcript() string {
 	x.t.Helper()
+	x.awaitEnd()
 	_ = x.client.CloseWrite()
-	until(x.t, "the end of the client's connection", func() bool { _, ended := x.heard.all(); return ended != nil })
-	until(x.t, "the record", func() bool { return x.e.gate.Stats().Connections == 0 })
+	testkit.Eventually(x.t, "the end of the client's connection", func() bool { _, ended := x.heard.all(); return ended != nil })
+	testkit.Eventually(x.t, "the record", func() bool { return x.e.gate.Stats().Connections == 0 })
 	got, ended := x.heard.all()
 	var b strings.Builder
 	fmt.Fprintf(&b, "client: %q\nproper end: %v\n", got, ended == io.EOF)
@@ -191,9 +199,6 @@ func agree(t *testing.T, name, options string, play func(x *talk)) {
 		t.Parallel()
 		var first string
 		for _, k := range []engine{goroutines, loops, secure} {
-			if k != goroutines && !eventloop.Supported {
-				continue
-			}
 			x := newTalk(t, k, options)
 			play(x)
 			got := x.transcript()
@@ -217,6 +222,7 @@ const (
 // TestEnginesAgreeOnBodies: request bodies that come after the head, in pieces and in chunks, and
 // interim responses.
 func TestEnginesAgreeOnBodies(t *testing.T) {
+	t.Parallel()
 	agree(t, "later", "", func(x *talk) {
 		x.say(headOnly)
 		x.conn(0).gets(headEnd)
@@ -283,6 +289,7 @@ func TestEnginesAgreeOnBodies(t *testing.T) {
 // TestEnginesAgreeOnEnds: who closes which connection, for both versions and all kinds of
 // response bodies.
 func TestEnginesAgreeOnEnds(t *testing.T) {
+	t.Parallel()
 	requests := map[string]string{
 		"1.1":            getOnce,
 		"1.1, close":     "GET /g HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n",
@@ -320,6 +327,7 @@ func TestEnginesAgreeOnEnds(t *testing.T) {
 
 // TestEnginesAgreeOnEarlyAnswers: a server may answer while the request body still comes.
 func TestEnginesAgreeOnEarlyAnswers(t *testing.T) {
+	t.Parallel()
 	for name, response := range map[string]string{
 		"refused":     "HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\nConnection: close\r\n\r\nbig",
 		"complete":    hello,
@@ -330,6 +338,7 @@ func TestEnginesAgreeOnEarlyAnswers(t *testing.T) {
 			x.say(headOnly + "a")
 			x.conn(0).gets(headEnd + "a").says(response)
 			x.hear("\r\n\r\n")
+			x.awaitEnd()
 			_, _ = io.WriteString(x.client, "bcdef") // the proxy may have closed
 		})
 	}
@@ -346,6 +355,7 @@ func TestEnginesAgreeOnEarlyAnswers(t *testing.T) {
 // TestEnginesAgreeOnDeaths: the server's connection ends, properly or with a reset, at each
 // point of an exchange.
 func TestEnginesAgreeOnDeaths(t *testing.T) {
+	t.Parallel()
 	points := []struct {
 		name, upload, says string
 		begins             bool // the client gets a part of the response
@@ -406,6 +416,7 @@ func (x *talk) afterDeath(method, options, upload, says string) {
 
 // TestEnginesAgreeOnTables plays the cases of the other tests.
 func TestEnginesAgreeOnTables(t *testing.T) {
+	t.Parallel()
 	for _, c := range exchanges {
 		agree(t, "request: "+c.name, "", func(x *talk) {
 			x.say(c.request)

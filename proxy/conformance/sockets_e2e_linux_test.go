@@ -1,0 +1,286 @@
+//go:build e2e && (amd64 || arm64)
+
+package conformance
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pingd/integration/testkit"
+	"pingd/proxy/exchange"
+	"pingd/proxy/upstream"
+)
+
+// The tests in this file need event loops, or the state of a socket that the proxy gets from the kernel without reading.
+
+// listenWithoutAccepting returns the address of a listener whose backlog holds one connection, and a function
+// that reports whether the backlog is full. The kernel then neither completes nor refuses further connections.
+func listenWithoutAccepting(t *testing.T) (addr string, full func() bool) {
+	t.Helper()
+	ln := testkit.Listen(t)
+	raw, err := ln.(*net.TCPListener).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	control := func(call func(fd int) error) {
+		var failed error
+		if err := raw.Control(func(fd uintptr) { failed = call(int(fd)) }); err != nil || failed != nil {
+			t.Fatal(err, failed)
+		}
+	}
+	control(func(fd int) error { return unix.Listen(fd, 0) })
+	return ln.Addr().String(), func() bool {
+		listener := []unix.PollFd{{Events: unix.POLLIN}}
+		control(func(fd int) error {
+			listener[0].Fd = int32(fd)
+			if _, err := unix.Poll(listener, 0); !errors.Is(err, unix.EINTR) {
+				return err
+			}
+			return nil
+		})
+		return listener[0].Revents&unix.POLLIN != 0
+	}
+}
+
+// TestConnectTimeoutOfSockets: each engine gives up a connection that the kernel neither completes nor refuses.
+// TestConnectTimeout covers the retry, for which the same timeout would apply.
+func TestConnectTimeoutOfSockets(t *testing.T) {
+	both(t, func(t *testing.T, k engine) {
+		addr, full := listenWithoutAccepting(t)
+		e := k.start(t, func(c *exchange.Config) { c.Timeouts.Connect, c.Retry = shortTimeout, exchange.RetryPolicy{} }, addr)
+		e.allUp(1)
+		testkit.Eventually(t, "the health check to fill the backlog", full)
+		began := time.Now()
+		if head := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n").head(); status(head) != "503" {
+			t.Error(head)
+		}
+		checkElapsed(t, began, shortTimeout)
+		if r := <-e.records; r.Failed[0].Failure != exchange.FailedConnect {
+			t.Errorf("failure %v", r.Failed[0].Failure)
+		}
+		if n := e.set.Servers()[0].ConnectErrors.Load(); n != 1 {
+			t.Errorf("%d connection errors", n)
+		}
+	})
+}
+
+// TestStaleConnection: no request fails because the backend has closed a kept connection, whatever
+// the method.
+func TestStaleConnection(t *testing.T) { every(t, testStaleConnection) }
+
+func testStaleConnection(t *testing.T, k engine) {
+	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+		head, _ := readHead(r)
+		_, _ = r.Discard(int(contentLength(head)))
+		_, _ = io.WriteString(c, hello)
+		_ = c.Close() // without Connection: close
+	}))
+	p := e.dial()
+	for range 20 {
+		p.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx")
+		if head := p.head(); status(head) != "200" {
+			t.Fatal(head)
+		}
+		p.body(5)
+		<-e.records // the connection has been returned to the pool before
+		testkit.Eventually(t, "the closed connection to be noticed", func() bool {
+			if k != goroutines {
+				return e.set.Servers()[0].View().Idle == 0
+			}
+			c := e.set.Servers()[0].Idle(false)
+			if c != nil {
+				e.set.Servers()[0].Keep(c)
+			}
+			return c == nil
+		})
+	}
+}
+
+// TestTunnelWithoutAClient: a client that has half-closed its tunnel vanishes, while the server says nothing.
+func TestTunnelWithoutAClient(t *testing.T) { every(t, testTunnelWithoutAClient) }
+
+func testTunnelWithoutAClient(t *testing.T, k engine) {
+	ended, over := make(chan struct{}), make(chan struct{})
+	defer close(over)
+	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+		_, _ = readHead(r)
+		_, _ = io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: echo\r\nConnection: upgrade\r\n\r\n")
+		_, _ = io.Copy(io.Discard, r)
+		close(ended)
+		<-over
+	}))
+	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n")
+	if head := p.head(); status(head) != "101" {
+		t.Fatal(head)
+	}
+	_ = p.CloseWrite()
+	<-ended
+	if n := e.gate.Stats().Connections; n != 1 {
+		t.Errorf("half-closed: %d connections", n)
+	}
+	_ = p.SetLinger(0)
+	_ = p.Close()
+	testkit.Eventually(t, "the end of the tunnel", func() bool { return e.gate.Stats().Connections == 0 })
+}
+
+// TestSlowHandshakeWhileStopping: a handshake that was under way when the proxy stopped, or gave its
+// sockets to the next process, ends well over a slow line too.
+func TestSlowHandshakeWhileStopping(t *testing.T) {
+	t.Parallel()
+	e := secure.start(t, patiently, backend(t, replies(hello)))
+	stopped := make(chan struct{})
+	slow := trusting.Clone()
+	slow.VerifyConnection = func(tls.ConnectionState) error { // before the client's last message
+		go func() { e.stop(); close(stopped) }()
+		time.Sleep(exchange.Parting + 200*time.Millisecond)
+		return nil
+	}
+	tcp := testkit.Dial(t, e.addr)
+	_ = tcp.SetDeadline(time.Now().Add(testkit.Patience))
+	c := tls.Client(&gatheringConn{Conn: tcp}, slow) // the request arrives with the end of the handshake
+	p := &peer{t: t, socket: tlsSocket{c, tcp.(socket)}, r: bufio.NewReader(c)}
+	if head := p.send("GET / HTTP/1.1\r\nHost: h\r\n\r\n").head(); status(head) != "200" {
+		t.Error(head)
+	}
+	_ = c.Close()
+	<-stopped
+}
+
+// gatheringConn sends what was written to it when it is read next.
+type gatheringConn struct {
+	net.Conn
+	pending []byte
+}
+
+func (g *gatheringConn) Write(p []byte) (int, error) {
+	g.pending = append(g.pending, p...)
+	return len(p), nil
+}
+
+func (g *gatheringConn) Read(p []byte) (int, error) {
+	if len(g.pending) > 0 {
+		if _, err := g.Conn.Write(g.pending); err != nil {
+			return 0, err
+		}
+		g.pending = nil
+	}
+	return g.Conn.Read(p)
+}
+
+// TestLeaving: a client closes its connection, and the server learns it at once, not when it sends the
+// next part. The request is not sent again, and the log does not blame the server.
+func TestLeaving(t *testing.T) { everyWithCases(t, testLeaving) }
+
+func testLeaving(t *testing.T, k engine) {
+	for _, c := range leavingAt {
+		runCase(t, c.name, func(t *testing.T) {
+			asked, told := make(chan struct{}, 9), make(chan error, 9)
+			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+				_, _ = readHead(r)
+				_, _ = io.WriteString(conn, c.sent)
+				asked <- struct{}{}
+				_, err := r.ReadByte()
+				told <- err
+			}))
+			p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+			if <-asked; c.sent != "" {
+				_, _ = p.r.ReadByte()
+			}
+			_ = p.Close()
+			select {
+			case err := <-told:
+				if err == nil {
+					t.Error("the server got more")
+				}
+			case <-time.After(testkit.Patience / 2): // before the proxy's own timeouts
+				t.Fatal("the server is not told")
+			}
+			if r := <-e.records; r.End != exchange.EndClientGone || r.Retries > 0 || r.Server.Deaths.Load()+r.Server.Truncated.Load() > 0 {
+				t.Errorf("recorded %q after %d retries", r.End, r.Retries)
+			}
+			if len(asked) > 0 {
+				t.Error("sent again")
+			}
+		})
+	}
+}
+
+// TestHandedOver: a loop hands over only clients that ask for another protocol.
+func TestHandedOver(t *testing.T) {
+	e := loops.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+		for {
+			head, err := readHead(r)
+			if err != nil {
+				return
+			}
+			if strings.Contains(head, "Expect") {
+				_, _ = io.WriteString(c, "HTTP/1.1 100 Continue\r\n\r\n")
+			}
+			_, _ = r.Discard(int(contentLength(head)))
+			_, _ = io.WriteString(c, hello)
+		}
+	}))
+	e.allUp(1)
+	for i, c := range []struct {
+		fields, body string
+		want         int64
+	}{
+		{"", "", 0},
+		{"Expect: 100-continue\r\nContent-Length: 3\r\n", "abc", 0},
+		{"TE: trailers\r\nConnection: TE\r\n", "", 0},
+		{"Upgrade: h2c\r\nConnection: Upgrade\r\n", "", 0}, // never forwarded
+		{"Upgrade: chat\r\n", "", 0},                       // invalid without Connection: Upgrade
+		{"Upgrade: chat\r\nConnection: Upgrade\r\n", "", 1},
+	} {
+		p := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\n" + c.fields + "\r\n" + c.body)
+		head := p.head()
+		if status(head) == "100" {
+			head = p.head()
+		}
+		if status(head) != "200" || p.body(5) != "hello" || e.adopted.Load() != c.want {
+			t.Errorf("%d: %q, %d handed over", i, head, e.adopted.Load())
+		}
+	}
+}
+
+// TestRequestDoesNotAllocate counts the allocations of the whole process for a request. The test's
+// client and backend do not allocate.
+func TestRequestDoesNotAllocate(t *testing.T) { alone(t, testRequestDoesNotAllocate) }
+
+func testRequestDoesNotAllocate(t *testing.T, k engine) {
+	rarely := func(c *upstream.Config) { c.Health.Interval = time.Hour } // a check allocates too
+	e := k.startWith(t, rarely, func(c *exchange.Config) { c.Record = nil }, backend(t, func(c net.Conn, _ *bufio.Reader, _ int) {
+		answer, buf := []byte(hello), make([]byte, 4096)
+		_, _ = c.Write(answer)
+		for {
+			if _, err := c.Read(buf); err != nil {
+				return
+			}
+			_, _ = c.Write(answer)
+		}
+	}))
+	e.allUp(1)
+	p := e.dial()
+	request, buf := []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n"), make([]byte, 4096)
+	one := func() {
+		_, _ = p.Write(request)
+		n, err := p.Read(buf)
+		if err != nil || !bytes.HasSuffix(buf[:n], []byte("hello")) {
+			t.Fatalf("%q %v", buf[:n], err)
+		}
+	}
+	one()
+	// The race detector makes sync.Pool drop items at random, hence the margin.
+	if n := testing.AllocsPerRun(50, one); n > 8 {
+		t.Errorf("%v allocations per request", n)
+	}
+}

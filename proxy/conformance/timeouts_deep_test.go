@@ -1,0 +1,11 @@
+//go:build deep
+
+package conformance
+
+import "testing"
+
+// These tests fail if the client pauses for a second, so they run on real sockets only in this tier.
+
+func TestSlowRequestBodyInRealTime(t *testing.T) { both(t, testSlowRequestBody) }
+
+func TestServerStopsReadingInRealTime(t *testing.T) { every(t, testServerStopsReading) }

@@ -1,0 +1,115 @@
+package conformance
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"pingd/integration/testkit"
+	"pingd/proxy/exchange"
+)
+
+// shortTimeout is the timeout that a case of TestTimeouts examines.
+const shortTimeout = 200 * time.Millisecond
+
+// requestWithTimeouts starts an engine whose timeouts shorten has changed, and sends request to it. It
+// returns the client, and a time before the engine has accepted the client.
+func requestWithTimeouts(t *testing.T, k engine, shorten func(*exchange.Timeouts), request string) (p *peer, began time.Time) {
+	t.Helper()
+	hang := make(chan struct{})
+	gate, open := closedGate(100)
+	e := k.start(t, func(c *exchange.Config) {
+		c.Gate = gate
+		shorten(&c.Timeouts)
+	}, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+		for {
+			head, err := readHead(r)
+			switch {
+			case err != nil:
+				return
+			case strings.Contains(head, "/hang"):
+				<-hang
+				return
+			case strings.Contains(head, "/stall"):
+				_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc")
+				<-hang
+				return
+			case strings.Contains(head, "POST"):
+				_, _ = r.Discard(9)
+			}
+			_, _ = io.WriteString(c, hello)
+		}
+	}))
+	t.Cleanup(func() { close(hang) }) // before the backend waits for its connections
+	p = e.dial().send(request)
+	began = time.Now()
+	open()
+	return p, began
+}
+
+func TestTimeouts(t *testing.T) { bothWithCases(t, testTimeouts) }
+
+func testTimeouts(t *testing.T, k engine) {
+	runCase(t, "head", func(t *testing.T) {
+		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Head = shortTimeout }, "GET / HTTP/1.1\r\nHo")
+		if head := p.head(); status(head) != "408" {
+			t.Error(head)
+		}
+		checkElapsed(t, began, shortTimeout)
+		_, _ = p.rest()
+	})
+	runCase(t, "silent client", func(t *testing.T) {
+		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Head, c.KeepAlive = shortTimeout, shortTimeout }, "")
+		p.closed()
+		checkElapsed(t, began, shortTimeout)
+	})
+	runCase(t, "keep-alive", func(t *testing.T) {
+		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.KeepAlive = shortTimeout }, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+		p.head()
+		p.body(5)
+		p.closed()
+		checkElapsed(t, began, shortTimeout)
+	})
+	runCase(t, "request body", func(t *testing.T) {
+		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Body = shortTimeout }, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nabc")
+		if head := p.head(); status(head) != "408" {
+			t.Error(head)
+		}
+		checkElapsed(t, began, shortTimeout)
+		_, _ = p.rest()
+	})
+	runCase(t, "response", func(t *testing.T) {
+		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Response = shortTimeout }, "GET /hang HTTP/1.1\r\nHost: a\r\n\r\n")
+		if head := p.head(); status(head) != "504" {
+			t.Error(head)
+		}
+		checkElapsed(t, began, shortTimeout)
+	})
+	runCase(t, "response body", func(t *testing.T) {
+		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Silence = shortTimeout }, "GET /stall HTTP/1.1\r\nHost: a\r\n\r\n")
+		p.head()
+		if rest, _ := p.rest(); rest != "abc" {
+			t.Errorf("rest %q", rest)
+		}
+		checkElapsed(t, began, heldFor+shortTimeout)
+	})
+}
+
+// TestSlowRequestBody: the timeout for a body applies to each pause, not to the complete body.
+func TestSlowRequestBody(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) { testSlowRequestBody(t, goroutines) })
+}
+
+func testSlowRequestBody(t *testing.T, k engine) {
+	p, _ := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Body = time.Second }, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n")
+	for range 9 {
+		time.Sleep(130 * time.Millisecond)
+		p.send("x")
+	}
+	if head := p.head(); status(head) != "200" {
+		t.Error(head)
+	}
+}
