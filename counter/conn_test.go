@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,18 +16,17 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // talk sends bytes over a new connection and returns the responses, until the counter
 // closes or the given number of them has come.
 func talk(t *testing.T, addr, send string, answers int) (got []string, closed bool) {
 	t.Helper()
-	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := testkit.Dial(t, addr)
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
 	go io.WriteString(conn, send)
 	in := bufio.NewReader(conn)
 	for range answers {
@@ -40,7 +40,7 @@ func talk(t *testing.T, addr, send string, answers int) (got []string, closed bo
 	if answers > 0 && !strings.Contains(got[answers-1], " close") {
 		return got, false
 	}
-	_, err = in.ReadByte()
+	_, err := in.ReadByte()
 	return got, errors.Is(err, io.EOF)
 }
 
@@ -105,25 +105,28 @@ func TestConversations(t *testing.T) {
 		{"two keys", get + "Idempotency-Key: a\r\nIdempotency-Key: a\r\n\r\n" + get + "\r\n", []string{"400 " + errKeyRepeated.Error(), "200 1"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c := start(t, Config{Grace: time.Millisecond})
-			got, closed := talk(t, c.Addr().String(), tc.send, len(tc.want))
-			if strings.Join(got, "|") != strings.Join(tc.want, "|") {
-				t.Errorf("answers %q, want %q", got, tc.want)
-			}
-			if want := strings.HasSuffix(tc.want[len(tc.want)-1], " close"); closed != want {
-				t.Errorf("connection closed %v, want %v", closed, want)
-			}
-			counted := 0
-			for _, a := range tc.want {
-				if n := 0; strings.HasPrefix(a, "200 ") {
-					if k, _ := fmt.Sscan(a[4:], &n); k == 1 {
-						counted = n
+			// A real socket sends a reset if it is closed with unread bytes.
+			testkit.InBothTiers(t, func(t *testing.T) {
+				c := start(t, Config{Grace: time.Millisecond, VisitTimeout: testkit.Patience})
+				got, closed := talk(t, c.Addr().String(), tc.send, len(tc.want))
+				if strings.Join(got, "|") != strings.Join(tc.want, "|") {
+					t.Errorf("answers %q, want %q", got, tc.want)
+				}
+				if want := strings.HasSuffix(tc.want[len(tc.want)-1], " close"); closed != want {
+					t.Errorf("connection closed %v, want %v", closed, want)
+				}
+				counted := 0
+				for _, a := range tc.want {
+					if n := 0; strings.HasPrefix(a, "200 ") {
+						if k, _ := fmt.Sscan(a[4:], &n); k == 1 {
+							counted = n
+						}
 					}
 				}
-			}
-			if st := c.Status().(Status); int(st.Visits) != counted {
-				t.Errorf("%d visits counted, want %d", st.Visits, counted)
-			}
+				if st := c.Status().(Status); int(st.Visits) != counted {
+					t.Errorf("%d visits counted, want %d", st.Visits, counted)
+				}
+			})
 		})
 	}
 }
@@ -137,20 +140,22 @@ func numbers(n int) (list []string) {
 
 // Every response has these fields.
 func TestFieldsOfAnswers(t *testing.T) {
-	c := start(t, Config{})
-	for _, path := range []string{"/", "/healthz", "/nowhere"} {
-		resp, body := c.do("GET", path)
-		when, err := http.ParseTime(resp.Header.Get("Date"))
-		if err != nil || time.Since(when).Abs() > time.Minute {
-			t.Errorf("%s: Date %q: %v", path, resp.Header.Get("Date"), err)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := start(t, Config{})
+		for _, path := range []string{"/", "/healthz", "/nowhere"} {
+			resp, body := c.do("GET", path)
+			when, err := http.ParseTime(resp.Header.Get("Date"))
+			if err != nil || !when.Equal(time.Now().Truncate(time.Second)) {
+				t.Errorf("%s: Date %q: %v", path, resp.Header.Get("Date"), err)
+			}
+			if resp.ContentLength != int64(len(body)) || resp.Header.Get("Connection") != "" {
+				t.Errorf("%s: %d bytes with Content-Length %d, Connection %q", path, len(body), resp.ContentLength, resp.Header.Get("Connection"))
+			}
 		}
-		if resp.ContentLength != int64(len(body)) || resp.Header.Get("Connection") != "" {
-			t.Errorf("%s: %d bytes with Content-Length %d, Connection %q", path, len(body), resp.ContentLength, resp.Header.Get("Connection"))
+		if resp, _ := c.do("HEAD", "/healthz"); resp.ContentLength != 3 {
+			t.Errorf("HEAD /healthz: Content-Length %d, want that of GET", resp.ContentLength)
 		}
-	}
-	if resp, _ := c.do("HEAD", "/healthz"); resp.ContentLength != 3 {
-		t.Errorf("HEAD /healthz: Content-Length %d, want that of GET", resp.ContentLength)
-	}
+	})
 }
 
 // pipes is a listener with in-memory connections, for tests in fake time. Writes block
@@ -243,43 +248,36 @@ func near(got, want time.Duration) bool { return got >= want && got <= want+2*sw
 
 func TestSlowClientsAreLetGo(t *testing.T) {
 	const get = "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
-	visit := func(t *testing.T, conn net.Conn) {
-		go io.WriteString(conn, get)
-		if a, _, err := readAnswer(bufio.NewReader(conn), false); err != nil || !strings.HasPrefix(a, "200 ") {
-			t.Errorf("answer %q, %v", a, err)
-		}
-	}
 	for _, tc := range []struct {
-		name string
-		do   func(t *testing.T, conn net.Conn)
-		want time.Duration
+		name   string
+		visits bool          // the client begins with a visit
+		idle   time.Duration // then it is silent for so long
+		pieces []string      // then it sends these, with a second between two
+		want   time.Duration // from the last piece to the end of the connection
 	}{
-		{"silent from the start", func(*testing.T, net.Conn) {}, readHeaderTimeout},
-		{"half a head", func(_ *testing.T, conn net.Conn) { _, _ = io.WriteString(conn, get[:20]) }, readHeaderTimeout},
-		{"half a head after a visit", func(t *testing.T, conn net.Conn) {
-			visit(t, conn)
-			<-time.After(time.Minute)
-			_, _ = io.WriteString(conn, get[:20])
-		}, readHeaderTimeout},
-		{"a byte each second", func(_ *testing.T, conn net.Conn) {
-			for i := range 4 {
-				_, _ = io.WriteString(conn, get[i:i+1])
-				<-time.After(time.Second)
-			}
-		}, readHeaderTimeout - 4*time.Second},
-		{"only empty lines", func(_ *testing.T, conn net.Conn) {
-			for range 4 {
-				_, _ = io.WriteString(conn, "\r\n")
-				<-time.After(time.Second)
-			}
-		}, readHeaderTimeout - 4*time.Second},
-		{"idle after a visit", visit, idleTimeout},
+		{name: "silent from the start", want: readHeaderTimeout},
+		{name: "half a head", pieces: []string{get[:20]}, want: readHeaderTimeout},
+		{name: "half a head after a visit", visits: true, idle: time.Minute, pieces: []string{get[:20]}, want: readHeaderTimeout},
+		{name: "a byte each second", pieces: strings.Split(get[:4], ""), want: readHeaderTimeout - 3*time.Second},
+		{name: "only empty lines", pieces: slices.Repeat([]string{"\r\n"}, 4), want: readHeaderTimeout - 3*time.Second},
+		{name: "idle after a visit", visits: true, want: idleTimeout},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			inOwnTime(t, Config{}, func(t *testing.T, p *pipes, _ *Counter, _ func()) {
 				conn := p.dial()
 				defer conn.Close()
-				tc.do(t, conn)
+				if tc.visits {
+					if a, _, err := ask(conn, "/"); err != nil || !strings.HasPrefix(a, "200 ") {
+						t.Errorf("answer %q, %v", a, err)
+					}
+				}
+				time.Sleep(tc.idle)
+				for i, piece := range tc.pieces {
+					if i > 0 {
+						time.Sleep(time.Second)
+					}
+					_, _ = io.WriteString(conn, piece)
+				}
 				if got := lives(t, conn); !near(got, tc.want) {
 					t.Errorf("closed after %v, want %v", got, tc.want)
 				}
@@ -302,7 +300,7 @@ func TestVisitorThatDoesNotRead(t *testing.T) {
 		if a, _, err := readAnswer(bufio.NewReader(other), false); a != "200 2" || time.Since(begin) != 0 {
 			t.Errorf("the other visitor got %q, %v, after %v", a, err, time.Since(begin))
 		}
-		<-time.After(c.writeTimeout() + time.Second)
+		time.Sleep(c.writeTimeout() + time.Second)
 		synctest.Wait()
 		if n := len(c.conns.snapshot(nil)); n != 1 {
 			t.Errorf("%d connections are open, want the other one", n)
@@ -329,41 +327,41 @@ func TestConnectionsThatCannotBeTaken(t *testing.T) {
 
 // A client that disconnects before its visit is sent is not counted.
 func TestVisitorThatLeavesInTime(t *testing.T) {
-	store, begun, release := held()
-	c := start(t, Config{Store: store})
-	first := make(chan string, 1)
-	go func() {
-		_, body, err := c.try("GET", "/")
-		first <- body + errText(err)
-	}()
-	eventually(t, "the first is on its way", func() bool { return begun.Load() == 1 })
-	gone, err := net.Dial("tcp", c.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, _ = io.WriteString(gone, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-	eventually(t, "the second waits", func() bool { return c.batch.size() == 1 })
-	gone.Close()
-	eventually(t, "it was withdrawn", func() bool { return c.batch.size() == 0 && c.Status().(Status).Left == 1 })
-	close(release)
-	if got := <-first; got != "1\n" {
-		t.Errorf("the first got %q", got)
-	}
-	if _, body := c.do("GET", "/"); body != "2\n" {
-		t.Errorf("the next got %q", body)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		store, begun, release := held()
+		c := start(t, Config{Store: store})
+		first := make(chan string, 1)
+		go func() {
+			_, body, err := c.try("GET", "/")
+			first <- body + errText(err)
+		}()
+		testkit.Eventually(t, "the first is on its way", func() bool { return begun.Load() == 1 })
+		gone := testkit.Dial(t, c.Addr().String())
+		_, _ = io.WriteString(gone, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+		testkit.Eventually(t, "the second waits", func() bool { return c.batch.size() == 1 })
+		gone.Close()
+		testkit.Eventually(t, "it was withdrawn", func() bool { return c.batch.size() == 0 && c.Status().(Status).Left == 1 })
+		close(release)
+		if got := <-first; got != "1\n" {
+			t.Errorf("the first got %q", got)
+		}
+		if _, body := c.do("GET", "/"); body != "2\n" {
+			t.Errorf("the next got %q", body)
+		}
+	})
 }
 
 // A connection stays usable after a visit timed out, and the late outcome is discarded.
 func TestConnectionOutlivesAVisitThatWasLate(t *testing.T) {
 	var calls atomic.Int32
-	store := &memory{before: func(context.Context, []string) error {
-		if calls.Add(1) == 1 {
-			<-time.After(4 * time.Second)
-		}
-		return nil
-	}}
+	store := &memory{}
 	inOwnTime(t, Config{VisitTimeout: time.Second, Store: store}, func(t *testing.T, p *pipes, _ *Counter, _ func()) {
+		store.before = func(context.Context, []string) error {
+			if calls.Add(1) == 1 {
+				time.Sleep(4 * time.Second)
+			}
+			return nil
+		}
 		conn := p.dial()
 		defer conn.Close()
 		expect := func(want string) {
@@ -374,7 +372,7 @@ func TestConnectionOutlivesAVisitThatWasLate(t *testing.T) {
 		}
 		expect("503 " + strings.TrimSpace(textUncertain))  // sent, and without a result in time
 		expect("503 " + strings.TrimSpace(textNotCounted)) // still waiting
-		<-time.After(2 * time.Second)
+		time.Sleep(2 * time.Second)
 		expect("200 2")
 		expect("200 3")
 	})
@@ -406,7 +404,7 @@ func TestStopWaitsForHeadsUnderWay(t *testing.T) {
 		defer conn.Close()
 		_, _ = io.WriteString(conn, "GET / HTTP/1.1\r\nHost: ")
 		stop()
-		<-time.After(3 * time.Second) // the listener is closed by now
+		time.Sleep(3 * time.Second) // the listener is closed by now
 		go io.WriteString(conn, "x\r\n\r\n")
 		if a, _, err := readAnswer(bufio.NewReader(conn), false); a != "200 1 close" {
 			t.Errorf("answer %q, %v", a, err)
@@ -417,7 +415,7 @@ func TestStopWaitsForHeadsUnderWay(t *testing.T) {
 // BenchmarkVisit measures the HTTP cost of a visit over TCP, with 50 clients and a store
 // that takes no time. The work of the clients is included.
 func BenchmarkVisit(b *testing.B) {
-	c, err := New(Config{Addr: "127.0.0.1:0", Store: nothing{}})
+	c, err := New(Config{Listener: testkit.Listen(b), Store: nothing{}})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -427,7 +425,7 @@ func BenchmarkVisit(b *testing.B) {
 	b.ReportAllocs()
 	b.SetParallelism(25)
 	b.RunParallel(func(pb *testing.PB) {
-		conn, err := net.Dial("tcp", c.Addr().String())
+		conn, err := testkit.Dialer(b)(b.Context(), c.Addr().String())
 		if err != nil {
 			b.Error(err)
 			return
@@ -454,20 +452,18 @@ func BenchmarkVisit(b *testing.B) {
 
 // TestSilentConnectionsMakeRoom: connections without visits take no more than their number, and lock nobody out.
 func TestSilentConnectionsMakeRoom(t *testing.T) {
-	r := start(t, Config{MaxConns: 5})
-	for range 50 {
-		conn, err := net.Dial("tcp", r.Addr().String())
-		if err != nil {
-			t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		r := start(t, Config{MaxConns: 5})
+		for range 50 {
+			testkit.Dial(t, r.Addr().String())
+			time.Sleep(time.Millisecond) // the oldest connection makes room
 		}
-		defer conn.Close()
-	}
-	if got, _ := talk(t, r.Addr().String(), "GET / HTTP/1.1\r\nHost: h\r\n\r\n", 1); len(got) != 1 || got[0] != "200 1" {
-		t.Errorf("a visitor in the crowd got %q", got)
-	}
-	for end := time.Now().Add(20 * time.Second); len(r.conns.snapshot(nil)) > 5; <-time.After(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%d connections", len(r.conns.snapshot(nil)))
+		if got, _ := talk(t, r.Addr().String(), "GET / HTTP/1.1\r\nHost: h\r\n\r\n", 1); len(got) != 1 || got[0] != "200 1" {
+			t.Errorf("a visitor in the crowd got %q", got)
 		}
-	}
+		synctest.Wait()
+		if n := len(r.conns.snapshot(nil)); n > 5 {
+			t.Errorf("%d connections", n)
+		}
+	})
 }

@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -80,9 +83,7 @@ type running struct {
 // start runs a counter until the test ends.
 func start(t *testing.T, cfg Config) *running {
 	t.Helper()
-	if cfg.Addr == "" {
-		cfg.Addr = "127.0.0.1:0"
-	}
+	cfg.Listener = testkit.Listen(t)
 	if cfg.Store == nil {
 		cfg.Store = &memory{}
 	}
@@ -91,10 +92,11 @@ func start(t *testing.T, cfg Config) *running {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	transport := &http.Transport{MaxIdleConnsPerHost: 100}
+	transport := simhttp.Transport(t)
+	transport.MaxIdleConnsPerHost = 100
 	r := &running{
 		Counter: c, t: t, url: "http://" + c.Addr().String(), stop: cancel, done: make(chan error, 1),
-		client: &http.Client{Transport: transport, Timeout: 30 * time.Second},
+		client: &http.Client{Transport: transport, Timeout: testkit.Patience},
 	}
 	go func() { r.done <- c.Run(ctx) }()
 	t.Cleanup(func() {
@@ -112,7 +114,7 @@ func (r *running) wait() error {
 	case err := <-r.done:
 		r.done <- err
 		return err
-	case <-time.After(time.Minute):
+	case <-time.After(testkit.Patience):
 		r.t.Fatal("Run did not end")
 		return nil
 	}
@@ -145,89 +147,78 @@ func (r *running) try(method, path string, header ...string) (*http.Response, st
 	return resp, string(body), err
 }
 
-// eventually polls a condition.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(30 * time.Second)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline:
-			t.Fatalf("not within 30 s: %s", what)
-		case <-tick.C:
-		}
-	}
-}
-
 func TestWhatCounts(t *testing.T) {
-	c := start(t, Config{})
-	for _, tc := range []struct {
-		method, path string
-		status       int
-		body, allow  string
-	}{
-		{"GET", "/", 200, "1\n", ""},
-		{"GET", "/", 200, "2\n", ""},
-		{"GET", "/?a=b&c", 200, "3\n", ""},
-		{"HEAD", "/", 200, "", ""},
-		{"GET", "/index.html", 404, "not found\n", ""},
-		{"GET", "//", 404, "not found\n", ""},
-		{"GET", "/favicon.ico", 404, "not found\n", ""},
-		{"POST", "/nowhere", 404, "not found\n", ""},
-		{"POST", "/", 405, "method not allowed\n", "GET, HEAD"},
-		{"PUT", "/", 405, "method not allowed\n", "GET, HEAD"},
-		{"OPTIONS", "/", 405, "method not allowed\n", "GET, HEAD"},
-		{"DELETE", "/", 405, "method not allowed\n", "GET, HEAD"},
-		{"get", "/", 405, "method not allowed\n", "GET, HEAD"},
-		{"GET", "/healthz", 200, "ok\n", ""},
-		{"HEAD", "/healthz", 200, "", ""},
-		{"POST", "/healthz", 405, "method not allowed\n", "GET, HEAD"},
-		{"GET", "/", 200, "4\n", ""},
-	} {
-		resp, body := c.do(tc.method, tc.path)
-		if resp.StatusCode != tc.status || body != tc.body || resp.Header.Get("Allow") != tc.allow {
-			t.Errorf("%s %s: %d %q Allow %q, want %d %q %q", tc.method, tc.path,
-				resp.StatusCode, body, resp.Header.Get("Allow"), tc.status, tc.body, tc.allow)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := start(t, Config{})
+		for _, tc := range []struct {
+			method, path string
+			status       int
+			body, allow  string
+		}{
+			{"GET", "/", 200, "1\n", ""},
+			{"GET", "/", 200, "2\n", ""},
+			{"GET", "/?a=b&c", 200, "3\n", ""},
+			{"HEAD", "/", 200, "", ""},
+			{"GET", "/index.html", 404, "not found\n", ""},
+			{"GET", "//", 404, "not found\n", ""},
+			{"GET", "/favicon.ico", 404, "not found\n", ""},
+			{"POST", "/nowhere", 404, "not found\n", ""},
+			{"POST", "/", 405, "method not allowed\n", "GET, HEAD"},
+			{"PUT", "/", 405, "method not allowed\n", "GET, HEAD"},
+			{"OPTIONS", "/", 405, "method not allowed\n", "GET, HEAD"},
+			{"DELETE", "/", 405, "method not allowed\n", "GET, HEAD"},
+			{"get", "/", 405, "method not allowed\n", "GET, HEAD"},
+			{"GET", "/healthz", 200, "ok\n", ""},
+			{"HEAD", "/healthz", 200, "", ""},
+			{"POST", "/healthz", 405, "method not allowed\n", "GET, HEAD"},
+			{"GET", "/", 200, "4\n", ""},
+		} {
+			resp, body := c.do(tc.method, tc.path)
+			if resp.StatusCode != tc.status || body != tc.body || resp.Header.Get("Allow") != tc.allow {
+				t.Errorf("%s %s: %d %q Allow %q, want %d %q %q", tc.method, tc.path,
+					resp.StatusCode, body, resp.Header.Get("Allow"), tc.status, tc.body, tc.allow)
+			}
+			if ct := resp.Header.Get("Content-Type"); !strings.HasPrefix(ct, "text/plain") {
+				t.Errorf("%s %s: Content-Type %q", tc.method, tc.path, ct)
+			}
+			if cc := resp.Header.Get("Cache-Control"); cc != "no-store" {
+				t.Errorf("%s %s: Cache-Control %q", tc.method, tc.path, cc)
+			}
 		}
-		if ct := resp.Header.Get("Content-Type"); !strings.HasPrefix(ct, "text/plain") {
-			t.Errorf("%s %s: Content-Type %q", tc.method, tc.path, ct)
-		}
-		if cc := resp.Header.Get("Cache-Control"); cc != "no-store" {
-			t.Errorf("%s %s: Cache-Control %q", tc.method, tc.path, cc)
-		}
-	}
+	})
 }
 
 func TestIdempotencyKey(t *testing.T) {
-	store := &memory{}
-	c := start(t, Config{Store: store})
-	long := strings.Repeat("k", 255)
-	for _, tc := range []struct {
-		name   string
-		header []string
-		status int
-		body   string
-	}{
-		{"first", []string{"Idempotency-Key", "abc"}, 200, "1\n"},
-		{"again", []string{"Idempotency-Key", "abc"}, 200, "1\n"},
-		{"other spelling of the field", []string{"idempotency-key", "abc"}, 200, "1\n"},
-		{"other key", []string{"Idempotency-Key", `"abc"`}, 200, "2\n"},
-		{"longest", []string{"Idempotency-Key", long}, 200, "3\n"},
-		{"none", nil, 200, "4\n"},
-		{"none again", nil, 200, "5\n"},
-		{"too long", []string{"Idempotency-Key", long + "k"}, 400, errKeyInvalid.Error() + "\n"},
-		{"empty", []string{"Idempotency-Key", ""}, 400, errKeyInvalid.Error() + "\n"},
-		{"space inside", []string{"Idempotency-Key", "a b"}, 400, errKeyInvalid.Error() + "\n"},
-		{"not ASCII", []string{"Idempotency-Key", "schlüssel"}, 400, errKeyInvalid.Error() + "\n"},
-		{"two", []string{"Idempotency-Key", "a", "Idempotency-Key", "b"}, 400, errKeyRepeated.Error() + "\n"},
-		{"still the first", []string{"Idempotency-Key", "abc"}, 200, "1\n"},
-	} {
-		resp, body := c.do("GET", "/", tc.header...)
-		if resp.StatusCode != tc.status || body != tc.body {
-			t.Errorf("%s: %d %q, want %d %q", tc.name, resp.StatusCode, body, tc.status, tc.body)
+	testkit.Simulate(t, func(t *testing.T) {
+		store := &memory{}
+		c := start(t, Config{Store: store})
+		long := strings.Repeat("k", 255)
+		for _, tc := range []struct {
+			name   string
+			header []string
+			status int
+			body   string
+		}{
+			{"first", []string{"Idempotency-Key", "abc"}, 200, "1\n"},
+			{"again", []string{"Idempotency-Key", "abc"}, 200, "1\n"},
+			{"other spelling of the field", []string{"idempotency-key", "abc"}, 200, "1\n"},
+			{"other key", []string{"Idempotency-Key", `"abc"`}, 200, "2\n"},
+			{"longest", []string{"Idempotency-Key", long}, 200, "3\n"},
+			{"none", nil, 200, "4\n"},
+			{"none again", nil, 200, "5\n"},
+			{"too long", []string{"Idempotency-Key", long + "k"}, 400, errKeyInvalid.Error() + "\n"},
+			{"empty", []string{"Idempotency-Key", ""}, 400, errKeyInvalid.Error() + "\n"},
+			{"space inside", []string{"Idempotency-Key", "a b"}, 400, errKeyInvalid.Error() + "\n"},
+			{"not ASCII", []string{"Idempotency-Key", "schlüssel"}, 400, errKeyInvalid.Error() + "\n"},
+			{"two", []string{"Idempotency-Key", "a", "Idempotency-Key", "b"}, 400, errKeyRepeated.Error() + "\n"},
+			{"still the first", []string{"Idempotency-Key", "abc"}, 200, "1\n"},
+		} {
+			resp, body := c.do("GET", "/", tc.header...)
+			if resp.StatusCode != tc.status || body != tc.body {
+				t.Errorf("%s: %d %q, want %d %q", tc.name, resp.StatusCode, body, tc.status, tc.body)
+			}
 		}
-	}
+	})
 }
 
 // An Idempotency-Key cannot equal a generated token.
@@ -267,35 +258,37 @@ func FuzzToken(f *testing.F) {
 }
 
 func TestEveryVisitorGetsANumberOfItsOwn(t *testing.T) {
-	store := &memory{before: func(context.Context, []string) error { return nil }}
-	c := start(t, Config{Store: store, MaxBatch: 7})
-	const visitors, each = 20, 25
-	seen := make([]bool, visitors*each+1)
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for range visitors {
-		wg.Go(func() {
-			for range each {
-				resp, body, err := c.try("GET", "/")
-				n, perr := strconv.Atoi(strings.TrimSuffix(body, "\n"))
-				if err != nil || perr != nil || resp.StatusCode != 200 || n < 1 || n >= len(seen) {
-					t.Errorf("answer %q: %v %v", body, err, perr)
-					return
+	testkit.Simulate(t, func(t *testing.T) {
+		store := &memory{before: func(context.Context, []string) error { return nil }}
+		c := start(t, Config{Store: store, MaxBatch: 7})
+		const visitors, each = 20, 25
+		seen := make([]bool, visitors*each+1)
+		var mu sync.Mutex
+		var wg sync.WaitGroup
+		for range visitors {
+			wg.Go(func() {
+				for range each {
+					resp, body, err := c.try("GET", "/")
+					n, perr := strconv.Atoi(strings.TrimSuffix(body, "\n"))
+					if err != nil || perr != nil || resp.StatusCode != 200 || n < 1 || n >= len(seen) {
+						t.Errorf("answer %q: %v %v", body, err, perr)
+						return
+					}
+					mu.Lock()
+					if seen[n] {
+						t.Errorf("number %d twice", n)
+					}
+					seen[n] = true
+					mu.Unlock()
 				}
-				mu.Lock()
-				if seen[n] {
-					t.Errorf("number %d twice", n)
-				}
-				seen[n] = true
-				mu.Unlock()
-			}
-		})
-	}
-	wg.Wait()
-	st := c.Status().(Status)
-	if st.Visits != visitors*each || st.Errors != 0 || st.MeanBatch < 1 || st.MeanBatch > 7 {
-		t.Errorf("status %+v", st)
-	}
+			})
+		}
+		wg.Wait()
+		st := c.Status().(Status)
+		if st.Visits != visitors*each || st.Errors != 0 || st.MeanBatch < 1 || st.MeanBatch > 7 {
+			t.Errorf("status %+v", st)
+		}
+	})
 }
 
 // definiteError guarantees that nothing was counted.
@@ -305,30 +298,32 @@ func (definiteError) Error() string  { return "no leader" }
 func (definiteError) Definite() bool { return true }
 
 func TestStoreFailures(t *testing.T) {
-	var fail error
-	store := &memory{before: func(context.Context, []string) error { return fail }}
-	c := start(t, Config{Store: store})
-	for _, tc := range []struct {
-		name string
-		err  error
-		body string
-	}{
-		{"surely not", definiteError{}, textNotCounted},
-		{"perhaps", errors.New("connection lost"), textUncertain},
-	} {
-		fail = tc.err
-		resp, body := c.do("GET", "/")
-		if resp.StatusCode != 503 || body != tc.body || resp.Header.Get("Retry-After") != "1" {
-			t.Errorf("%s: %d %q Retry-After %q", tc.name, resp.StatusCode, body, resp.Header.Get("Retry-After"))
+	testkit.Simulate(t, func(t *testing.T) {
+		var fail error
+		store := &memory{before: func(context.Context, []string) error { return fail }}
+		c := start(t, Config{Store: store})
+		for _, tc := range []struct {
+			name string
+			err  error
+			body string
+		}{
+			{"surely not", definiteError{}, textNotCounted},
+			{"perhaps", errors.New("connection lost"), textUncertain},
+		} {
+			fail = tc.err
+			resp, body := c.do("GET", "/")
+			if resp.StatusCode != 503 || body != tc.body || resp.Header.Get("Retry-After") != "1" {
+				t.Errorf("%s: %d %q Retry-After %q", tc.name, resp.StatusCode, body, resp.Header.Get("Retry-After"))
+			}
 		}
-	}
-	fail = nil
-	if _, body := c.do("GET", "/"); body != "1\n" {
-		t.Errorf("after the failures: %q", body)
-	}
-	if st := c.Status().(Status); st.Errors != 2 || st.Visits != 1 || st.Batches != 1 {
-		t.Errorf("status %+v", st)
-	}
+		fail = nil
+		if _, body := c.do("GET", "/"); body != "1\n" {
+			t.Errorf("after the failures: %q", body)
+		}
+		if st := c.Status().(Status); st.Errors != 2 || st.Visits != 1 || st.Batches != 1 {
+			t.Errorf("status %+v", st)
+		}
+	})
 }
 
 // shortStore returns too few numbers.
@@ -337,8 +332,10 @@ type shortStore struct{}
 func (shortStore) Incr(context.Context, string, []string) ([]int64, error) { return nil, nil }
 
 func TestStoreThatAnswersTooLittle(t *testing.T) {
-	c := start(t, Config{Store: shortStore{}})
-	if resp, body := c.do("GET", "/"); resp.StatusCode != 503 || body != textUncertain {
-		t.Errorf("%d %q", resp.StatusCode, body)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := start(t, Config{Store: shortStore{}})
+		if resp, body := c.do("GET", "/"); resp.StatusCode != 503 || body != textUncertain {
+			t.Errorf("%d %q", resp.StatusCode, body)
+		}
+	})
 }

@@ -4,11 +4,12 @@ import (
 	"bufio"
 	"context"
 	"io"
-	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 const getVisit = "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
@@ -40,23 +41,26 @@ func TestPipelinedVisitsShareACall(t *testing.T) {
 
 // A client that sends more than the counter reads ahead still gets every number once.
 func TestMoreThanIsReadAhead(t *testing.T) {
-	const visits = 5 * maxPending
-	c := start(t, Config{MaxWaiting: 2 * maxPending})
-	got, closed := talk(t, c.Addr().String(), strings.Repeat(getVisit, visits), visits)
-	if want := numbers(visits); strings.Join(got, "|") != strings.Join(want, "|") || closed {
-		t.Errorf("answers %q, closed %v", got, closed)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		const visits = 5 * maxPending
+		c := start(t, Config{MaxWaiting: 2 * maxPending})
+		got, closed := talk(t, c.Addr().String(), strings.Repeat(getVisit, visits), visits)
+		if want := numbers(visits); strings.Join(got, "|") != strings.Join(want, "|") || closed {
+			t.Errorf("answers %q, closed %v", got, closed)
+		}
+	})
 }
 
 // Each visit on a connection has its own time limit, and a late result does not become the answer to another.
 func TestPipelinedTimeouts(t *testing.T) {
-	store := &memory{before: func(_ context.Context, tokens []string) error {
-		if len(tokens) == 3 {
-			<-time.After(4 * time.Second)
-		}
-		return nil
-	}}
+	store := &memory{}
 	inOwnTime(t, Config{VisitTimeout: time.Second, Store: store}, func(t *testing.T, p *pipes, _ *Counter, _ func()) {
+		store.before = func(_ context.Context, tokens []string) error {
+			if len(tokens) == 3 {
+				time.Sleep(4 * time.Second)
+			}
+			return nil
+		}
 		conn := p.dial()
 		defer conn.Close()
 		in := bufio.NewReader(conn)
@@ -70,7 +74,7 @@ func TestPipelinedTimeouts(t *testing.T) {
 		for range 2 {
 			expect("503 " + strings.TrimSpace(textNotCounted))
 		}
-		<-time.After(4 * time.Second)
+		time.Sleep(4 * time.Second)
 		_, _ = io.WriteString(conn, getVisit)
 		expect("200 4")
 	})
@@ -99,20 +103,19 @@ func TestStopWithPipelinedVisits(t *testing.T) {
 // A client that has sent its requests and closes its side gets all responses but the last, and one that is gone
 // leaves nothing behind.
 func TestPipelinedAndHalfClosed(t *testing.T) {
-	c := start(t, Config{})
-	conn, err := net.Dial("tcp", c.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	_, _ = io.WriteString(conn, strings.Repeat(getVisit, 10))
-	_ = conn.(*net.TCPConn).CloseWrite()
-	_ = conn.SetDeadline(time.Now().Add(20 * time.Second))
-	all, _ := io.ReadAll(conn)
-	if n := strings.Count(string(all), " 200 OK"); n < 9 {
-		t.Errorf("%d responses", n)
-	}
-	eventually(t, "its connection is removed", func() bool { return len(c.conns.snapshot(nil)) == 0 })
+	testkit.Simulate(t, func(t *testing.T) {
+		c := start(t, Config{})
+		conn := testkit.Dial(t, c.Addr().String())
+		defer conn.Close()
+		_, _ = io.WriteString(conn, strings.Repeat(getVisit, 10))
+		_ = testkit.CloseWrite(conn)
+		_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
+		all, _ := io.ReadAll(conn)
+		if n := strings.Count(string(all), " 200 OK"); n < 9 {
+			t.Errorf("%d responses", n)
+		}
+		testkit.Eventually(t, "its connection is removed", func() bool { return len(c.conns.snapshot(nil)) == 0 })
+	})
 }
 
 // expectAnswer reads the next answer and compares it.

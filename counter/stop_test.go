@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // registry is a Registrar that records its calls.
@@ -49,7 +51,7 @@ func TestStopFailsNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reg, p := newRegistry(), newPipes()
 		store := &memory{before: func(context.Context, []string) error {
-			<-time.After(time.Millisecond)
+			time.Sleep(time.Millisecond)
 			return nil
 		}}
 		c, stop, done := p.serve(t, Config{Registrar: reg, Store: store})
@@ -83,7 +85,7 @@ func TestStopFailsNobody(t *testing.T) {
 				}
 			})
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		stop()
 		wg.Wait()
 		if n := closed.Load(); n == 0 {
@@ -117,29 +119,31 @@ func TestStopFailsNobody(t *testing.T) {
 
 // A visit under way when the counter stops gets its number.
 func TestStopWaitsForVisitsUnderWay(t *testing.T) {
-	store, begun, release := held()
-	c := start(t, Config{Store: store, Grace: time.Millisecond})
-	answer := make(chan string, 1)
-	go func() {
-		_, body, err := c.try("GET", "/")
-		answer <- body + errText(err)
-	}()
-	eventually(t, "the visit is on its way", func() bool { return begun.Load() == 1 })
-	c.stop()
-	eventually(t, "the listener is closed", func() bool {
-		conn, err := net.Dial("tcp", c.Addr().String())
-		if err == nil {
-			conn.Close()
+	testkit.Simulate(t, func(t *testing.T) {
+		store, begun, release := held()
+		c := start(t, Config{Store: store, Grace: time.Millisecond})
+		answer := make(chan string, 1)
+		go func() {
+			_, body, err := c.try("GET", "/")
+			answer <- body + errText(err)
+		}()
+		testkit.Eventually(t, "the visit is on its way", func() bool { return begun.Load() == 1 })
+		c.stop()
+		testkit.Eventually(t, "the listener is closed", func() bool {
+			conn, err := testkit.Dialer(t)(t.Context(), c.Addr().String())
+			if err == nil {
+				conn.Close()
+			}
+			return err != nil
+		})
+		close(release)
+		if got := <-answer; got != "1\n" {
+			t.Errorf("visit under way got %q", got)
 		}
-		return err != nil
+		if err := c.wait(); err != nil {
+			t.Errorf("Run: %v", err)
+		}
 	})
-	close(release)
-	if got := <-answer; got != "1\n" {
-		t.Errorf("visit under way got %q", got)
-	}
-	if err := c.wait(); err != nil {
-		t.Errorf("Run: %v", err)
-	}
 }
 
 func errText(err error) string {
@@ -151,92 +155,92 @@ func errText(err error) string {
 
 // Silent connections and a Registrar that hangs do not prevent the counter from stopping.
 func TestStopIsBounded(t *testing.T) {
-	reg := newRegistry()
-	reg.leave = make(chan struct{})
-	c := start(t, Config{Registrar: reg, Grace: 20 * time.Millisecond, DrainTimeout: 300 * time.Millisecond})
-	silent, err := net.Dial("tcp", c.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	c.do("HEAD", "/")
-	begin := time.Now()
-	c.stop()
-	<-reg.removed
-	eventually(t, "the port is free", func() bool {
-		conn, err := net.Dial("tcp", c.Addr().String())
-		if err == nil {
-			conn.Close()
+	testkit.Simulate(t, func(t *testing.T) {
+		reg := newRegistry()
+		reg.leave = make(chan struct{})
+		c := start(t, Config{Registrar: reg, Grace: 20 * time.Millisecond, DrainTimeout: 300 * time.Millisecond})
+		testkit.Dial(t, c.Addr().String()) // stays silent
+		c.do("HEAD", "/")
+		begin := time.Now()
+		c.stop()
+		<-reg.removed
+		testkit.Eventually(t, "the port is free", func() bool {
+			conn, err := testkit.Dialer(t)(t.Context(), c.Addr().String())
+			if err == nil {
+				conn.Close()
+			}
+			return err != nil
+		})
+		if took := time.Since(begin); took > 310*time.Millisecond { // DrainTimeout, and one pause of Eventually
+			t.Errorf("stopping took %v", took)
 		}
-		return err != nil
+		close(reg.leave)
+		if err := c.wait(); err != nil {
+			t.Errorf("Run: %v", err)
+		}
 	})
-	if took := time.Since(begin); took > 10*time.Second {
-		t.Errorf("stopping took %v", took)
-	}
-	close(reg.leave)
-	if err := c.wait(); err != nil {
-		t.Errorf("Run: %v", err)
-	}
 }
 
 func TestSilentConnectionsAreClosedEarly(t *testing.T) {
-	c := start(t, Config{Grace: 20 * time.Millisecond})
-	silent, err := net.Dial("tcp", c.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	c.do("HEAD", "/")
-	begin := time.Now()
-	c.stop()
-	if err := c.wait(); err != nil {
-		t.Errorf("Run: %v", err)
-	}
-	if took := time.Since(begin); took > 10*time.Second {
-		t.Errorf("stopping took %v", took)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := start(t, Config{Grace: 20 * time.Millisecond})
+		testkit.Dial(t, c.Addr().String()) // stays silent
+		c.do("HEAD", "/")
+		begin := time.Now()
+		c.stop()
+		if err := c.wait(); err != nil {
+			t.Errorf("Run: %v", err)
+		}
+		// Grace without a visit, Grace for the silent connection, and at most one pause of shutdown.
+		if took := time.Since(begin); took < 40*time.Millisecond || took > 90*time.Millisecond {
+			t.Errorf("stopping took %v", took)
+		}
+	})
 }
 
 func TestRegistrarErrorEndsTheRole(t *testing.T) {
-	reg := newRegistry()
-	reg.err = errors.New("wrong password")
-	c := start(t, Config{Registrar: reg, Grace: time.Millisecond})
-	if err := c.wait(); !errors.Is(err, reg.err) {
-		t.Errorf("Run: %v", err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		reg := newRegistry()
+		reg.err = errors.New("wrong password")
+		c := start(t, Config{Registrar: reg, Grace: time.Millisecond})
+		if err := c.wait(); !errors.Is(err, reg.err) {
+			t.Errorf("Run: %v", err)
+		}
+	})
 }
 
 func TestListenerFailureEndsTheRole(t *testing.T) {
-	c := start(t, Config{Grace: time.Millisecond})
-	c.do("HEAD", "/")
-	_ = c.Close()
-	if err := c.wait(); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("Run: %v", err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := start(t, Config{Grace: time.Millisecond})
+		c.do("HEAD", "/")
+		_ = c.Close()
+		if err := c.wait(); !errors.Is(err, net.ErrClosed) {
+			t.Errorf("Run: %v", err)
+		}
+	})
 }
 
 // A client that disconnects does not affect the others in its batch.
 func TestVisitorThatLeaves(t *testing.T) {
-	store, begun, release := held()
-	c := start(t, Config{Store: store})
-	gone, err := net.Dial("tcp", c.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, _ = io.WriteString(gone, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-	eventually(t, "its visit is on its way", func() bool { return begun.Load() == 1 })
-	stays := make(chan string, 1)
-	go func() {
-		_, body, err := c.try("GET", "/")
-		stays <- body + errText(err)
-	}()
-	eventually(t, "the other one waits", func() bool { return c.batch.size() == 1 })
-	gone.Close()
-	eventually(t, "it is noticed", func() bool { return c.Status().(Status).Left == 1 })
-	close(release)
-	if got := <-stays; got != "2\n" {
-		t.Errorf("the other visitor got %q", got)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		store, begun, release := held()
+		c := start(t, Config{Store: store})
+		gone := testkit.Dial(t, c.Addr().String())
+		_, _ = io.WriteString(gone, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+		testkit.Eventually(t, "its visit is on its way", func() bool { return begun.Load() == 1 })
+		stays := make(chan string, 1)
+		go func() {
+			_, body, err := c.try("GET", "/")
+			stays <- body + errText(err)
+		}()
+		testkit.Eventually(t, "the other one waits", func() bool { return c.batch.size() == 1 })
+		gone.Close()
+		testkit.Eventually(t, "it is noticed", func() bool { return c.Status().(Status).Left == 1 })
+		close(release)
+		if got := <-stays; got != "2\n" {
+			t.Errorf("the other visitor got %q", got)
+		}
+	})
 }
 
 // The response to a visit that timed out says whether the visit may have been counted.
@@ -285,29 +289,28 @@ func TestVisitTimeout(t *testing.T) {
 
 // Malformed and oversized requests only end their own connection.
 func TestBadInput(t *testing.T) {
-	c := start(t, Config{})
-	for _, tc := range []struct{ name, send, want string }{
-		{"garbage", "\x00\x01\x02 nonsense\r\n\r\n", "400"},
-		{"no host", "GET / HTTP/1.1\r\n\r\n", "400"},
-		{"huge header", "GET / HTTP/1.1\r\nHost: x\r\nA: " + strings.Repeat("a", 64<<10) + "\r\n\r\n", "431"},
-		{"wrong version", "GET / HTTP/9.1\r\nHost: x\r\n\r\n", "505"},
-		{"a field with a control character", "GET / HTTP/1.1\r\nHost: x\r\nIdempotency-Key: a\x01\r\n\r\n", "400"},
-	} {
-		conn, err := net.Dial("tcp", c.Addr().String())
-		if err != nil {
-			t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := start(t, Config{})
+		for _, tc := range []struct{ name, send, want string }{
+			{"garbage", "\x00\x01\x02 nonsense\r\n\r\n", "400"},
+			{"no host", "GET / HTTP/1.1\r\n\r\n", "400"},
+			{"huge header", "GET / HTTP/1.1\r\nHost: x\r\nA: " + strings.Repeat("a", 64<<10) + "\r\n\r\n", "431"},
+			{"wrong version", "GET / HTTP/9.1\r\nHost: x\r\n\r\n", "505"},
+			{"a field with a control character", "GET / HTTP/1.1\r\nHost: x\r\nIdempotency-Key: a\x01\r\n\r\n", "400"},
+		} {
+			conn := testkit.Dial(t, c.Addr().String())
+			_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
+			go io.WriteString(conn, tc.send)
+			resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+			if err != nil {
+				t.Errorf("%s: %v", tc.name, err)
+			} else if !strings.HasPrefix(resp.Status, tc.want) {
+				t.Errorf("%s: %s, want %s", tc.name, resp.Status, tc.want)
+			}
+			conn.Close()
 		}
-		_ = conn.SetDeadline(time.Now().Add(20 * time.Second))
-		go io.WriteString(conn, tc.send)
-		resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
-		if err != nil {
-			t.Errorf("%s: %v", tc.name, err)
-		} else if !strings.HasPrefix(resp.Status, tc.want) {
-			t.Errorf("%s: %s, want %s", tc.name, resp.Status, tc.want)
+		if _, body := c.do("GET", "/"); body != "1\n" {
+			t.Errorf("after the garbage: %q", body)
 		}
-		conn.Close()
-	}
-	if _, body := c.do("GET", "/"); body != "1\n" {
-		t.Errorf("after the garbage: %q", body)
-	}
+	})
 }
