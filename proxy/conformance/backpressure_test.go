@@ -110,9 +110,10 @@ func testServerStopsReading(t *testing.T, k engine) {
 	if head := p.head(); status(head) != "504" || !strings.Contains(head, "Connection: close\r\n") {
 		t.Error(head)
 	}
+	// Without raw system calls, the proxy learns only at the timeout whether its last write was partial. If so,
+	// that counts as progress, and the timeout begins once more. The sizes of the writes depend on scheduling.
 	want := time.Second
-	if testkit.Simulated(t) {
-		// Without raw system calls, the proxy learns of a partial write only at the timeout, and counts it as progress.
+	if testkit.Simulated(t) && time.Since(began) >= 2*time.Second {
 		want *= 2
 	}
 	checkElapsed(t, began, want)
