@@ -6,8 +6,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
 	"pingd/kv/resp/session"
@@ -158,221 +160,241 @@ const wrongPass = "-WRONGPASS invalid username-password pair or user is disabled
 
 // Whatever the rules of the user default say, the cluster's secret gives all rights.
 func TestNobodyIsLockedOut(t *testing.T) {
-	r := start(t, func(cfg *Config) { cfg.Passwords.Full = []string{"secret"} })
-	operator := r.dial()
-	operator.talk("AUTH secret", "+OK\r\n")
-	operator.talk("ACL SETUSER default off -@all resetkeys resetchannels", "+OK\r\n")
-	operator.talk("SET k 1", "+OK\r\n")
-	for _, login := range []string{"AUTH secret", "AUTH default secret"} {
-		p := r.dial()
-		p.talk("GET k", "-NOAUTH Authentication required.\r\n")
-		p.talk("AUTH other", wrongPass)
-		p.talk(login, "+OK\r\n")
-		p.talk("GET k", "$1\r\n1\r\n")
-		p.talk("ACL WHOAMI", "$7\r\ndefault\r\n")
-		p.talk("RESET", "+RESET\r\n")
-		p.talk("GET k", "-NOAUTH Authentication required.\r\n")
-	}
-	operator.talk("ACL LIST", "*1\r\n"+bulk("user default off #"+hiddenHash+" resetchannels -@all"))
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, func(cfg *Config) { cfg.Passwords.Full = []string{"secret"} })
+		operator := r.dial()
+		operator.talk("AUTH secret", "+OK\r\n")
+		operator.talk("ACL SETUSER default off -@all resetkeys resetchannels", "+OK\r\n")
+		operator.talk("SET k 1", "+OK\r\n")
+		for _, login := range []string{"AUTH secret", "AUTH default secret"} {
+			p := r.dial()
+			p.talk("GET k", "-NOAUTH Authentication required.\r\n")
+			p.talk("AUTH other", wrongPass)
+			p.talk(login, "+OK\r\n")
+			p.talk("GET k", "$1\r\n1\r\n")
+			p.talk("ACL WHOAMI", "$7\r\ndefault\r\n")
+			p.talk("RESET", "+RESET\r\n")
+			p.talk("GET k", "-NOAUTH Authentication required.\r\n")
+		}
+		operator.talk("ACL LIST", "*1\r\n"+bulk("user default off #"+hiddenHash+" resetchannels -@all"))
 
-	// A further password has the rights of the rules.
-	operator.talk("ACL SETUSER default on >app ~* +get", "+OK\r\n")
-	app := r.dial()
-	app.talk("AUTH app", "+OK\r\n")
-	app.talk("GET k", "$1\r\n1\r\n")
-	app.talk("SET k 2", "-NOPERM this user has no permissions to run the 'set' command\r\n")
-	app.talk("AUTH secret", "+OK\r\n")
-	app.talk("SET k 2", "+OK\r\n")
-	operator.talk("ACL SETUSER default nopass",
-		"-ERR user default cannot be nopass: the cluster has a secret, and everybody would get in without it\r\n")
+		// A further password has the rights of the rules.
+		operator.talk("ACL SETUSER default on >app ~* +get", "+OK\r\n")
+		app := r.dial()
+		app.talk("AUTH app", "+OK\r\n")
+		app.talk("GET k", "$1\r\n1\r\n")
+		app.talk("SET k 2", "-NOPERM this user has no permissions to run the 'set' command\r\n")
+		app.talk("AUTH secret", "+OK\r\n")
+		app.talk("SET k 2", "+OK\r\n")
+		operator.talk("ACL SETUSER default nopass",
+			"-ERR user default cannot be nopass: the cluster has a secret, and everybody would get in without it\r\n")
+	})
 }
 
 func TestDefaultUserWithoutSecret(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	p.talk("ACL SETUSER default on nopass ~* &* +@all", "+OK\r\n")
-	for _, rule := range []string{"off", ">pw", "-get", "resetkeys", "reset"} {
-		p.talk("ACL SETUSER default "+rule, "-ERR user default cannot be limited while the cluster has no secret: pingd's own "+
-			"processes need it. Start all processes with --secret-file, or give clients other users\r\n")
-	}
-	r.dial().talk("PING", "+PONG\r\n")
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		p.talk("ACL SETUSER default on nopass ~* &* +@all", "+OK\r\n")
+		for _, rule := range []string{"off", ">pw", "-get", "resetkeys", "reset"} {
+			p.talk("ACL SETUSER default "+rule, "-ERR user default cannot be limited while the cluster has no secret: pingd's own "+
+				"processes need it. Start all processes with --secret-file, or give clients other users\r\n")
+		}
+		r.dial().talk("PING", "+PONG\r\n")
+	})
 }
 
 // The rules are out of reach of other commands, even for a user with all rights.
 func TestUsersAreNoKeys(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	p.talk("ACL SETUSER al on >pw ~* +@all", "+OK\r\n")
-	p.talk("PINGD.USER al on +@all", "-ERR use ACL SETUSER and ACL DELUSER\r\n")
-	p.talk(`ONCE t 1000 PINGD.USER al "" ""`, "-ERR ONCE cannot run PINGD.USER\r\n")
-	p.talk(`EVAL "return redis.pcall('PINGD.USER','al','','').err" 0`, bulk("ERR This Redis command is not allowed from script"))
-	p.talk("ACL SETUSER part on nopass ~a +@all", "+OK\r\n")
-	part := r.dial()
-	part.talk("AUTH part x", "+OK\r\n")
-	part.talk("PINGD.LOAD x", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
-	p.talk("ACL SETUSER part allkeys -@dangerous", "+OK\r\n")
-	part.talk("PINGD.LOAD x", "-NOPERM this user has no permissions to run the 'pingd.load' command\r\n")
-	p.talk("DBSIZE", ":0\r\n")
-	p.talk("FLUSHALL", "+OK\r\n")
-	p.talk("AUTH al pw", "+OK\r\n")
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		p.talk("ACL SETUSER al on >pw ~* +@all", "+OK\r\n")
+		p.talk("PINGD.USER al on +@all", "-ERR use ACL SETUSER and ACL DELUSER\r\n")
+		p.talk(`ONCE t 1000 PINGD.USER al "" ""`, "-ERR ONCE cannot run PINGD.USER\r\n")
+		p.talk(`EVAL "return redis.pcall('PINGD.USER','al','','').err" 0`, bulk("ERR This Redis command is not allowed from script"))
+		p.talk("ACL SETUSER part on nopass ~a +@all", "+OK\r\n")
+		part := r.dial()
+		part.talk("AUTH part x", "+OK\r\n")
+		part.talk("PINGD.LOAD x", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
+		p.talk("ACL SETUSER part allkeys -@dangerous", "+OK\r\n")
+		part.talk("PINGD.LOAD x", "-NOPERM this user has no permissions to run the 'pingd.load' command\r\n")
+		p.talk("DBSIZE", ":0\r\n")
+		p.talk("FLUSHALL", "+OK\r\n")
+		p.talk("AUTH al pw", "+OK\r\n")
+	})
 }
 
 // ONCE runs what its user may run, and nothing else.
 func TestOnceNeedsThePermissionOfItsCommand(t *testing.T) {
-	r := start(t, nil)
-	admin, p := r.dial(), r.dial()
-	admin.talk("ACL SETUSER al on nopass ~a +@all -del", "+OK\r\n")
-	p.talk("AUTH al x", "+OK\r\n")
-	p.talk("ONCE t1 1000 SET a 1", "+OK\r\n")
-	p.talk("ONCE t2 1000 SET b 1", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
-	p.talk("ONCE t3 1000 DEL a", "-NOPERM this user has no permissions to run the 'del' command\r\n")
-	p.talk(`ONCE t4 1000 EVAL "return redis.pcall('GET','b').err" 0`,
-		bulk("ERR The user executing the script can't access at least one of the keys mentioned in the command arguments"))
-	p.talk("ONCEINCR b 1000 t", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		admin, p := r.dial(), r.dial()
+		admin.talk("ACL SETUSER al on nopass ~a +@all -del", "+OK\r\n")
+		p.talk("AUTH al x", "+OK\r\n")
+		p.talk("ONCE t1 1000 SET a 1", "+OK\r\n")
+		p.talk("ONCE t2 1000 SET b 1", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
+		p.talk("ONCE t3 1000 DEL a", "-NOPERM this user has no permissions to run the 'del' command\r\n")
+		p.talk(`ONCE t4 1000 EVAL "return redis.pcall('GET','b').err" 0`,
+			bulk("ERR The user executing the script can't access at least one of the keys mentioned in the command arguments"))
+		p.talk("ONCEINCR b 1000 t", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
+	})
 }
 
 func TestACLLog(t *testing.T) {
-	r := start(t, nil)
-	admin, p := r.dial(), r.dial()
-	admin.talk("ACL SETUSER al on >pw ~a +@all -del", "+OK\r\n")
-	p.talk("AUTH al nope", wrongPass)
-	p.talk("AUTH al pw", "+OK\r\n")
-	for range 3 {
-		p.talk("DEL a", "-NOPERM this user has no permissions to run the 'del' command\r\n")
-	}
-	p.talk("MULTI", "+OK\r\n")
-	p.talk("GET secret", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
-	var got []aclEntry
-	for _, e := range r.aclLog.entries {
-		e.at = time.Time{}
-		if !strings.Contains(e.client, " user=") {
-			t.Errorf("client-info is %q", e.client)
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		admin, p := r.dial(), r.dial()
+		admin.talk("ACL SETUSER al on >pw ~a +@all -del", "+OK\r\n")
+		p.talk("AUTH al nope", wrongPass)
+		p.talk("AUTH al pw", "+OK\r\n")
+		for range 3 {
+			p.talk("DEL a", "-NOPERM this user has no permissions to run the 'del' command\r\n")
 		}
-		e.client = ""
-		got = append(got, e)
-	}
-	want := []aclEntry{
-		{aclRefusal: aclRefusal{"key", "multi", "secret", "al"}, count: 1},
-		{aclRefusal: aclRefusal{"command", "toplevel", "del", "al"}, count: 3},
-		{aclRefusal: aclRefusal{"auth", "toplevel", "AUTH", "al"}, count: 1},
-	}
-	if !slices.Equal(got, want) {
-		t.Errorf("got  %+v\nwant %+v", got, want)
-	}
-	admin.talk("ACL LOG 0", "*0\r\n")
-	admin.talk("ACL LOG RESET", "+OK\r\n")
-	admin.talk("ACL LOG", "*0\r\n")
+		p.talk("MULTI", "+OK\r\n")
+		p.talk("GET secret", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
+		var got []aclEntry
+		for _, e := range r.aclLog.entries {
+			e.at = time.Time{}
+			if !strings.Contains(e.client, " user=") {
+				t.Errorf("client-info is %q", e.client)
+			}
+			e.client = ""
+			got = append(got, e)
+		}
+		want := []aclEntry{
+			{aclRefusal: aclRefusal{"key", "multi", "secret", "al"}, count: 1},
+			{aclRefusal: aclRefusal{"command", "toplevel", "del", "al"}, count: 3},
+			{aclRefusal: aclRefusal{"auth", "toplevel", "AUTH", "al"}, count: 1},
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("got  %+v\nwant %+v", got, want)
+		}
+		admin.talk("ACL LOG 0", "*0\r\n")
+		admin.talk("ACL LOG RESET", "+OK\r\n")
+		admin.talk("ACL LOG", "*0\r\n")
+	})
 }
 
 // A password of applications gives what an application needs, and nothing that is pingd's own.
 func TestPasswordOfApplications(t *testing.T) {
-	r := start(t, func(cfg *Config) {
-		cfg.Passwords = session.Passwords{Full: []string{"secret"}, Apps: []string{"old", "app"}}
-	})
-	operator, app := r.dial(), r.dial()
-	operator.talk("AUTH secret", "+OK\r\n")
-	operator.talk("SET /pingd/nodes/n1 private", "+OK\r\n")
-	app.talk("AUTH app", "+OK\r\n")
-	const noKey = "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
-	for _, line := range []string{
-		"GET /pingd/nodes/n1", "SET /pingd/nodes/n2 x", "DEL /pingd/x", "RENAME /pingd/nodes/n1 mine", "COPY /pingd/nodes/n1 mine", "MGET a /pingd/x",
-		"ONCE t 1000 GET /pingd/nodes/n1", "PINGD.LOAD x",
-	} {
-		want := noKey
-		if line == "PINGD.LOAD x" {
-			want = "-NOPERM this user has no permissions to run the 'pingd.load' command\r\n"
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, func(cfg *Config) {
+			cfg.Passwords = session.Passwords{Full: []string{"secret"}, Apps: []string{"old", "app"}}
+		})
+		operator, app := r.dial(), r.dial()
+		operator.talk("AUTH secret", "+OK\r\n")
+		operator.talk("SET /pingd/nodes/n1 private", "+OK\r\n")
+		app.talk("AUTH app", "+OK\r\n")
+		const noKey = "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
+		for _, line := range []string{
+			"GET /pingd/nodes/n1", "SET /pingd/nodes/n2 x", "DEL /pingd/x", "RENAME /pingd/nodes/n1 mine", "COPY /pingd/nodes/n1 mine", "MGET a /pingd/x",
+			"ONCE t 1000 GET /pingd/nodes/n1", "PINGD.LOAD x",
+		} {
+			want := noKey
+			if line == "PINGD.LOAD x" {
+				want = "-NOPERM this user has no permissions to run the 'pingd.load' command\r\n"
+			}
+			app.talk(line, want)
 		}
-		app.talk(line, want)
-	}
-	for line, name := range map[string]string{
-		"PINGD MEMBERS": "pingd|members", "PINGD STATUS": "pingd|status", "CONFIG SET maxclients 1": "config|set", "CLIENT KILL TYPE normal": "client|kill",
-		"CLIENT PAUSE 1000": "client|pause", "ACL LIST": "acl|list", "ACL SETUSER default on": "acl|setuser", "ACL DELUSER x": "acl|deluser",
-		"DEBUG SLEEP 1": "debug", "SHUTDOWN": "shutdown", "MONITOR": "monitor", "SLOWLOG GET": "slowlog|get", "REPLICAOF NO ONE": "replicaof",
-		"PINGD.USER x a b": "pingd.user", "FAILOVER": "failover",
-	} {
-		app.talk(line, "-NOPERM this user has no permissions to run the '"+name+"' command\r\n")
-	}
-	app.talk("SET /app/servers/x 127.0.0.1:1", "+OK\r\n")
-	app.talk("MGET /app/servers/x /pingd/options/app/servers/x", "*2\r\n$11\r\n127.0.0.1:1\r\n$-1\r\n")
-	app.talk("SET /pingd/options/app/servers/x 1", noKey)
-	for _, key := range []string{"k", "/", "/pin", "/pingd", "/pingdom/x", "/app/x", "x/pingd/y"} {
-		app.talk("SET "+key+" 1", "+OK\r\n")
-		app.talk("GET "+key, "$1\r\n1\r\n")
-	}
-	app.talk("ACL WHOAMI", "$7\r\ndefault\r\n")
-	app.talk("FLUSHALL", "+OK\r\n")
-	operator.talk("GET /pingd/nodes/n1", "$7\r\nprivate\r\n")
-	// Scripts are limited on every node.
-	const script = `EVAL "return redis.call('GET', ARGV[1])" 0 `
-	app.talk("SET k v", "+OK\r\n")
-	app.talk(script+"k", "$1\r\nv\r\n")
-	app.send(script + "/pingd/nodes/n1\r\n")
-	if got, err := app.br.ReadString('\n'); err != nil || !strings.Contains(got, "can't access at least one of the keys") {
-		t.Errorf("a script reads what is pingd's own: %q %v", got, err)
-	}
-	app.talk("RPUSH l n1", ":1\r\n")
-	for _, sort := range []string{"SORT l BY nosort GET /pingd/nodes/*", `EVAL "return redis.call('SORT', 'l', 'BY', 'nosort', 'GET', '/pingd/nodes/*')" 1 l`} {
-		app.send(sort + "\r\n")
-		if got, err := app.br.ReadString('\n'); err != nil || !strings.Contains(got, "insufficient ACL permissions") {
-			t.Errorf("%s: %q %v", sort, got, err)
+		for line, name := range map[string]string{
+			"PINGD MEMBERS": "pingd|members", "PINGD STATUS": "pingd|status", "CONFIG SET maxclients 1": "config|set", "CLIENT KILL TYPE normal": "client|kill",
+			"CLIENT PAUSE 1000": "client|pause", "ACL LIST": "acl|list", "ACL SETUSER default on": "acl|setuser", "ACL DELUSER x": "acl|deluser",
+			"DEBUG SLEEP 1": "debug", "SHUTDOWN": "shutdown", "MONITOR": "monitor", "SLOWLOG GET": "slowlog|get", "REPLICAOF NO ONE": "replicaof",
+			"PINGD.USER x a b": "pingd.user", "FAILOVER": "failover",
+		} {
+			app.talk(line, "-NOPERM this user has no permissions to run the '"+name+"' command\r\n")
 		}
-	}
+		app.talk("SET /app/servers/x 127.0.0.1:1", "+OK\r\n")
+		app.talk("MGET /app/servers/x /pingd/options/app/servers/x", "*2\r\n$11\r\n127.0.0.1:1\r\n$-1\r\n")
+		app.talk("SET /pingd/options/app/servers/x 1", noKey)
+		for _, key := range []string{"k", "/", "/pin", "/pingd", "/pingdom/x", "/app/x", "x/pingd/y"} {
+			app.talk("SET "+key+" 1", "+OK\r\n")
+			app.talk("GET "+key, "$1\r\n1\r\n")
+		}
+		app.talk("ACL WHOAMI", "$7\r\ndefault\r\n")
+		app.talk("FLUSHALL", "+OK\r\n")
+		operator.talk("GET /pingd/nodes/n1", "$7\r\nprivate\r\n")
+		// Scripts are limited on every node.
+		const script = `EVAL "return redis.call('GET', ARGV[1])" 0 `
+		app.talk("SET k v", "+OK\r\n")
+		app.talk(script+"k", "$1\r\nv\r\n")
+		app.send(script + "/pingd/nodes/n1\r\n")
+		if got, err := app.br.ReadString('\n'); err != nil || !strings.Contains(got, "can't access at least one of the keys") {
+			t.Errorf("a script reads what is pingd's own: %q %v", got, err)
+		}
+		app.talk("RPUSH l n1", ":1\r\n")
+		for _, sort := range []string{"SORT l BY nosort GET /pingd/nodes/*", `EVAL "return redis.call('SORT', 'l', 'BY', 'nosort', 'GET', '/pingd/nodes/*')" 1 l`} {
+			app.send(sort + "\r\n")
+			if got, err := app.br.ReadString('\n'); err != nil || !strings.Contains(got, "insufficient ACL permissions") {
+				t.Errorf("%s: %q %v", sort, got, err)
+			}
+		}
 
-	// ACL SETUSER does not change what that password permits, and begins with the same rules.
-	operator.talk("ACL SETUSER default >further", "+OK\r\n")
-	further := r.dial()
-	further.talk("AUTH further", "+OK\r\n")
-	further.talk("GET /pingd/nodes/n1", noKey)
-	operator.talk("ACL SETUSER default allkeys +@all", "+OK\r\n")
-	further.talk("GET /pingd/nodes/n1", "$7\r\nprivate\r\n")
-	app.talk("GET /pingd/nodes/n1", noKey)
-	app.talk("AUTH secret", "+OK\r\n")
-	app.talk("GET /pingd/nodes/n1", "$7\r\nprivate\r\n")
+		// ACL SETUSER does not change what that password permits, and begins with the same rules.
+		operator.talk("ACL SETUSER default >further", "+OK\r\n")
+		further := r.dial()
+		further.talk("AUTH further", "+OK\r\n")
+		further.talk("GET /pingd/nodes/n1", noKey)
+		operator.talk("ACL SETUSER default allkeys +@all", "+OK\r\n")
+		further.talk("GET /pingd/nodes/n1", "$7\r\nprivate\r\n")
+		app.talk("GET /pingd/nodes/n1", noKey)
+		app.talk("AUTH secret", "+OK\r\n")
+		app.talk("GET /pingd/nodes/n1", "$7\r\nprivate\r\n")
+	})
 }
 
 // Nodes that look for one another have no leader to ask for new users: a wrong secret is refused
 // before they lose patience, and can say so.
 func TestWrongPasswordBeforeTheClusterForms(t *testing.T) {
-	r := start(t, func(c *Config) {
-		store := c.Store.(*loneStore)
-		store.state = replica.Forming
-		store.before = func(ctx context.Context, _ []engine.Command) error { <-ctx.Done(); return ctx.Err() }
-		c.Passwords.Full = []string{"right"}
+	testkit.Simulate(t, func(t *testing.T) {
+		r := start(t, func(c *Config) {
+			store := c.Store.(*loneStore)
+			store.state = replica.Forming
+			store.before = func(ctx context.Context, _ []engine.Command) error { <-ctx.Done(); return ctx.Err() }
+			c.Passwords.Full = []string{"right"}
+		})
+		began := time.Now()
+		p := r.dial()
+		p.talk("AUTH wrong", "-WRONGPASS invalid username-password pair or user is disabled.\r\n")
+		wantElapsed(t, began, 0)
 	})
-	began := time.Now()
-	p := r.dial()
-	p.talk("AUTH wrong", "-WRONGPASS invalid username-password pair or user is disabled.\r\n")
-	if took := time.Since(began); took > usersTimeout/2 {
-		t.Errorf("took %s", took)
-	}
 }
 
 // Wrong passwords of many clients at once cost the store one question at a time: its answer serves all
 // that had asked before.
 func TestWrongPasswordsShareAQuestion(t *testing.T) {
-	r := start(t, nil)
-	var asked, atOnce atomic.Int64
-	answer := make(chan struct{})
-	r.store.before = func(_ context.Context, cmds []engine.Command) error {
-		if string(cmds[0].Args[0]) == "PINGD.USERS" {
-			if asked.Add(1); atOnce.Add(1) > 1 {
-				t.Error("several questions at once")
+	testkit.Simulate(t, func(t *testing.T) {
+		r := start(t, nil)
+		var asked, atOnce atomic.Int64
+		answer := make(chan struct{})
+		r.store.before = func(_ context.Context, cmds []engine.Command) error {
+			if string(cmds[0].Args[0]) == "PINGD.USERS" {
+				if asked.Add(1); atOnce.Add(1) > 1 {
+					t.Error("several questions at once")
+				}
+				<-answer
+				atOnce.Add(-1)
 			}
-			<-answer
-			atOnce.Add(-1)
+			return nil
 		}
-		return nil
-	}
-	var list []*peer
-	for range 50 {
-		p := r.dial()
-		p.send("AUTH al wrong\r\n")
-		list = append(list, p)
-	}
-	wait(t, "a question", func() bool { return asked.Load() > 0 })
-	r.dial().talk("SET k v", "+OK\r\n")
-	close(answer)
-	for _, p := range list {
-		p.want(wrongPass)
-	}
+		var list []*peer
+		for range 50 {
+			p := r.dial()
+			p.send("AUTH al wrong\r\n")
+			list = append(list, p)
+		}
+		synctest.Wait()
+		if n := asked.Load(); n != 1 {
+			t.Errorf("%d questions before the first answer, want 1", n)
+		}
+		r.dial().talk("SET k v", "+OK\r\n")
+		close(answer)
+		for _, p := range list {
+			p.want(wrongPass)
+		}
+		if n := asked.Load(); n > 2 {
+			t.Errorf("%d questions for 50 clients, want at most 2", n)
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/resp/session"
 )
 
@@ -36,120 +37,129 @@ func (p *peer) readUntil(end string) string {
 }
 
 func TestOptionsCannotHideAKey(t *testing.T) {
-	_, login := startWithApplications(t)
-	operator, app := login("secret"), login("app")
-	operator.talk("SET /pingd/x 1", "+OK\r\n")
-	operator.talk("ACL SETUSER shop on nopass ~[^/]* +@all", "+OK\r\n")
-	app.talk("GEOADD g 1 1 a", ":1\r\n")
-	for _, client := range []*peer{app, login("shop x")} {
-		for _, call := range []string{
-			"GEORADIUS g 50 50 1 km STORE mine STORE /pingd/x",
-			"GEORADIUSBYMEMBER g a 1 km STOREDIST mine STOREDIST /pingd/x",
-			"SORT g ALPHA STORE BY STORE /pingd/x",
-			"XREADGROUP NOACK GROUP g STREAMS STREAMS /pingd/x >",
-			"ONCEINCR /pingd/options/x 1000 token",
-		} {
-			client.talk(call, noKeyPermission)
-			client.talk("MULTI\r\n"+call+"\r\nDISCARD", "+OK\r\n"+noKeyPermission+"+OK\r\n")
-			client.talk("ONCE token 1000 "+call, noKeyPermission)
-			client.send(`EVAL "return redis.call(unpack(ARGV))" 0 ` + call + "\r\n")
-			client.want("-ERR The user executing the script can't access")
-			client.readUntil("\n")
+	testkit.InBothTiers(t, func(t *testing.T) {
+		_, login := startWithApplications(t)
+		operator, app := login("secret"), login("app")
+		operator.talk("SET /pingd/x 1", "+OK\r\n")
+		operator.talk("ACL SETUSER shop on nopass ~[^/]* +@all", "+OK\r\n")
+		app.talk("GEOADD g 1 1 a", ":1\r\n")
+		for _, client := range []*peer{app, login("shop x")} {
+			for _, call := range []string{
+				"GEORADIUS g 50 50 1 km STORE mine STORE /pingd/x",
+				"GEORADIUSBYMEMBER g a 1 km STOREDIST mine STOREDIST /pingd/x",
+				"SORT g ALPHA STORE BY STORE /pingd/x",
+				"XREADGROUP NOACK GROUP g STREAMS STREAMS /pingd/x >",
+				"ONCEINCR /pingd/options/x 1000 token",
+			} {
+				client.talk(call, noKeyPermission)
+				client.talk("MULTI\r\n"+call+"\r\nDISCARD", "+OK\r\n"+noKeyPermission+"+OK\r\n")
+				client.talk("ONCE token 1000 "+call, noKeyPermission)
+				client.send(`EVAL "return redis.call(unpack(ARGV))" 0 ` + call + "\r\n")
+				client.want("-ERR The user executing the script can't access")
+				client.readUntil("\n")
+			}
 		}
-	}
-	login("shop x").talk(`ONCE token 1000 PINGD.FOLLOW 0 "" 0 2 DEL /pingd/x`, noKeyPermission)
-	operator.talk("GET /pingd/x", bulk("1"))
+		login("shop x").talk(`ONCE token 1000 PINGD.FOLLOW 0 "" 0 2 DEL /pingd/x`, noKeyPermission)
+		operator.talk("GET /pingd/x", bulk("1"))
+	})
 }
 
 func TestBlockedClientLosesItsPermission(t *testing.T) {
-	r, login := startWithApplications(t)
-	operator := login("secret")
-	operator.talk("ACL SETUSER shop on nopass ~jobs ~done ~events +blpop +blmove +xread", "+OK\r\n")
-	pops, moves, other, reads := login("shop x"), login("shop x"), login("app"), login("shop x")
-	for i, wish := range []struct {
-		client *peer
-		call   string
-	}{{pops, "BLPOP jobs 0"}, {moves, "BLMOVE jobs done LEFT LEFT 0"}, {other, "BLPOP jobs 0"}} {
-		wish.client.send(wish.call + "\r\n")
-		wait(t, "a blocked client", func() bool { return r.Waiting() == i+1 })
-	}
-	reads.send("XREAD BLOCK 0 STREAMS events 0\r\n") // refused whether or not it blocks in time
-	operator.talk("ACL SETUSER shop resetkeys", "+OK\r\n")
-	operator.talk("RPUSH jobs a", ":1\r\n")
-	operator.talk("XADD events 1 a b", bulk("1-0"))
-	pops.want(noKeyPermission)
-	moves.want(noKeyPermission)
-	reads.want(noKeyPermission)
-	other.want("*2\r\n" + bulk("jobs") + bulk("a"))
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r, login := startWithApplications(t)
+		operator := login("secret")
+		operator.talk("ACL SETUSER shop on nopass ~jobs ~done ~events +blpop +blmove +xread", "+OK\r\n")
+		pops, moves, other, reads := login("shop x"), login("shop x"), login("app"), login("shop x")
+		for i, wish := range []struct {
+			client *peer
+			call   string
+		}{{pops, "BLPOP jobs 0"}, {moves, "BLMOVE jobs done LEFT LEFT 0"}, {other, "BLPOP jobs 0"}} {
+			wish.client.send(wish.call + "\r\n")
+			testkit.Eventually(t, "a blocked client", func() bool { return r.Waiting() == i+1 })
+		}
+		reads.send("XREAD BLOCK 0 STREAMS events 0\r\n") // refused whether or not it blocks in time
+		operator.talk("ACL SETUSER shop resetkeys", "+OK\r\n")
+		operator.talk("RPUSH jobs a", ":1\r\n")
+		operator.talk("XADD events 1 a b", bulk("1-0"))
+		pops.want(noKeyPermission)
+		moves.want(noKeyPermission)
+		reads.want(noKeyPermission)
+		other.want("*2\r\n" + bulk("jobs") + bulk("a"))
+	})
 }
 
 func TestApplicationsDoNotSeeTheNamesOfPingd(t *testing.T) {
-	r, login := startWithApplications(t)
-	operator, app := login("secret"), login("app")
-	operator.talk("ACL SETUSER observer on nopass +@all ~shop:* allchannels", "+OK\r\n")
-	operator.talk("CONFIG SET slowlog-log-slower-than 0 notify-keyspace-events AKE", "+OK\r\n")
-	login("secret").talk("SUBSCRIBE __keyspace@0__:/pingd/hidden", "*3\r\n"+bulk("subscribe")+bulk("__keyspace@0__:/pingd/hidden")+":1\r\n")
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r, login := startWithApplications(t)
+		operator, app := login("secret"), login("app")
+		operator.talk("ACL SETUSER observer on nopass +@all ~shop:* allchannels", "+OK\r\n")
+		operator.talk("CONFIG SET slowlog-log-slower-than 0 notify-keyspace-events AKE", "+OK\r\n")
+		login("secret").talk("SUBSCRIBE __keyspace@0__:/pingd/hidden", "*3\r\n"+bulk("subscribe")+bulk("__keyspace@0__:/pingd/hidden")+":1\r\n")
 
-	streams := map[string]string{
-		"PSUBSCRIBE __keyspace@*":             "psubscribe",
-		"SUBSCRIBE __keyevent@0__:set":        "subscribe",
-		"HELLO 3\r\nCLIENT TRACKING on BCAST": "+OK",
-		"MONITOR":                             "+OK",
-	}
-	type listener struct {
-		*peer
-		call, user string
-	}
-	var listeners []listener
-	for call, confirmation := range streams {
-		for _, user := range []string{"secret", "app", "observer x"} {
-			if call == "MONITOR" && user == "app" {
-				continue
-			}
-			p := login(user)
-			p.send(call + "\r\n")
-			p.readUntil(confirmation)
-			listeners = append(listeners, listener{p, call, user})
+		streams := map[string]string{
+			"PSUBSCRIBE __keyspace@*":             "psubscribe",
+			"SUBSCRIBE __keyevent@0__:set":        "subscribe",
+			"HELLO 3\r\nCLIENT TRACKING on BCAST": "+OK",
+			"MONITOR":                             "+OK",
 		}
-	}
-	wait(t, "both clients of MONITOR", func() bool { return r.monitors.n.Load() == 2 }) // they join after the reply
-	operator.talk("SET /pingd/hidden 1", "+OK\r\n")
-	operator.talk("SET /pingd/options/x 1", "+OK\r\n")
-	operator.talk("SET last 1", "+OK\r\n")
-	for _, l := range listeners {
-		got := l.readUntil("last")
-		if strings.Contains(got, "/pingd/hidden") != (l.user == "secret") || strings.Contains(got, "/pingd/options/x") == (l.user == "observer x") {
-			t.Errorf("%s as %s: got %q", l.call, l.user, got)
+		type listener struct {
+			*peer
+			call, user string
 		}
-	}
-
-	observer := login("observer x")
-	for _, call := range []string{
-		"KEYS /*", "SCAN 0 MATCH /pingd/* COUNT 100", "ONCE t 1 KEYS /p*", "MULTI\r\nSET shop:a 1\r\nKEYS /*\r\nEXEC",
-		`EVAL "return redis.call('KEYS', '/*')" 0`, `EVAL_RO "return redis.call('KEYS', '/*')" 0`,
-		"PUBSUB CHANNELS", "SLOWLOG GET -1", "COMMANDLOG GET -1 slow",
-	} {
-		for i, client := range []*peer{operator, app, observer} {
-			client.send(strings.Replace(call, "ONCE t", "ONCE t"+string(rune('0'+i)), 1) + "\r\nECHO end" + strings.Repeat("x", 200) + "END\r\n")
-			if got := client.readUntil("xEND"); strings.Contains(got, "/pingd/hidden") != (client == operator) {
-				t.Errorf("%s as client %d: got %q", call, i, got)
+		var listeners []listener
+		for call, confirmation := range streams {
+			for _, user := range []string{"secret", "app", "observer x"} {
+				if call == "MONITOR" && user == "app" {
+					continue
+				}
+				p := login(user)
+				p.send(call + "\r\n")
+				p.readUntil(confirmation)
+				listeners = append(listeners, listener{p, call, user})
 			}
 		}
-	}
-	app.talk("PUBSUB NUMSUB __keyspace@0__:/pingd/hidden", "*2\r\n"+bulk("__keyspace@0__:/pingd/hidden")+":0\r\n")
+		testkit.Eventually(t, "both clients of MONITOR", func() bool { return r.monitors.n.Load() == 2 }) // they join after the reply
+		operator.talk("SET /pingd/hidden 1", "+OK\r\n")
+		operator.talk("SET /pingd/options/x 1", "+OK\r\n")
+		operator.talk("SET last 1", "+OK\r\n")
+		for _, l := range listeners {
+			got := l.readUntil("last")
+			if strings.Contains(got, "/pingd/hidden") != (l.user == "secret") || strings.Contains(got, "/pingd/options/x") == (l.user == "observer x") {
+				t.Errorf("%s as %s: got %q", l.call, l.user, got)
+			}
+		}
+
+		observer := login("observer x")
+		for _, call := range []string{
+			"KEYS /*", "SCAN 0 MATCH /pingd/* COUNT 100", "ONCE t 1 KEYS /p*", "MULTI\r\nSET shop:a 1\r\nKEYS /*\r\nEXEC",
+			`EVAL "return redis.call('KEYS', '/*')" 0`, `EVAL_RO "return redis.call('KEYS', '/*')" 0`,
+			"PUBSUB CHANNELS", "SLOWLOG GET -1", "COMMANDLOG GET -1 slow",
+		} {
+			for i, client := range []*peer{operator, app, observer} {
+				client.send(strings.Replace(call, "ONCE t", "ONCE t"+string(rune('0'+i)), 1) + "\r\nECHO end" + strings.Repeat("x", 200) + "END\r\n")
+				if got := client.readUntil("xEND"); strings.Contains(got, "/pingd/hidden") != (client == operator) {
+					t.Errorf("%s as client %d: got %q", call, i, got)
+				}
+			}
+		}
+		app.talk("PUBSUB NUMSUB __keyspace@0__:/pingd/hidden", "*2\r\n"+bulk("__keyspace@0__:/pingd/hidden")+":0\r\n")
+	})
 }
 
 func TestFunctionStatsHidesTheNamesOfPingd(t *testing.T) {
-	r, login := startWithApplications(t)
-	caller, operator, app := login("secret"), login("secret"), login("app")
-	operator.talk("CONFIG SET lua-time-limit 1", "+OK\r\n")
-	operator.talk(`FUNCTION LOAD "#!lua name=l\nredis.register_function('f', function() while true do end end)"`, bulk("l"))
-	caller.send("FCALL f 0 /pingd/hidden\r\n")
-	wait(t, "the function to be slow", r.busy)
-	app.send("FUNCTION STATS\r\n")
-	if got := app.readUntil("functions_count"); strings.Contains(got, "/pingd/hidden") {
-		t.Errorf("got %q", got)
-	}
-	operator.send("FUNCTION KILL\r\n")
-	caller.want("-ERR ")
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r, login := startWithApplications(t)
+		r.holdLongScripts()
+		caller, operator, app := login("secret"), login("secret"), login("app")
+		operator.talk("CONFIG SET lua-time-limit 1", "+OK\r\n")
+		operator.talk(`FUNCTION LOAD "#!lua name=l\nredis.register_function('f', function() while true do end end)"`, bulk("l"))
+		caller.send("FCALL f 0 /pingd/hidden\r\n")
+		testkit.Eventually(t, "the function to be slow", r.busy)
+		app.send("FUNCTION STATS\r\n")
+		if got := app.readUntil("functions_count"); strings.Contains(got, "/pingd/hidden") {
+			t.Errorf("got %q", got)
+		}
+		operator.send("FUNCTION KILL\r\n")
+		caller.want("-ERR ")
+	})
 }

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
 )
@@ -85,7 +85,7 @@ func (sleeper) Number() int64 { return 1 }
 // While the store refuses commands, as with full disks, a command that may have an element already
 // is tried now and then, not all the time.
 func TestRefusedCommandIsTriedNowAndThen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		store := uncertainLeader{newLoneStore()}
 		store.follows.Store(true)
 		tries := 0
@@ -134,7 +134,7 @@ func (s foundLeader) AskLeader(_ []byte, then func(answer []byte, err error)) er
 // fails, the client is not told that nothing happened.
 func TestFailedLookAfterAnUnknownOutcome(t *testing.T) {
 	for _, words := range []string{"BLPOP k 1", "ONCE t 60000 BLPOP k 1"} {
-		synctest.Test(t, func(t *testing.T) { testFailedLook(t, words) })
+		testkit.Simulate(t, func(t *testing.T) { testFailedLook(t, words) })
 	}
 }
 
@@ -178,7 +178,7 @@ func (s askedLeader) AskLeader([]byte, func(answer []byte, err error)) error {
 // A client that came while this node led waits at the next leader, whose clients it has to queue
 // with.
 func TestClientFollowsTheLeadership(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		store := askedLeader{newLoneStore(), new(int)}
 		ws := NewWaiters(store)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -253,7 +253,7 @@ func TestTokenIsSettledTwice(t *testing.T) {
 		{"BLPOP other k 2", 200 * time.Millisecond, element},
 		{"BLMOVE k to LEFT LEFT 2", 200 * time.Millisecond, "$1\r\na\r\n"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			store := lostTwice{newLoneStore(), new(atomic.Bool), new(atomic.Bool)}
 			store.follows.Store(true)
 			ws := NewWaiters(store)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/backup"
 	"pingd/kv/engine/keyspace"
 	"pingd/kv/replica"
@@ -15,47 +16,51 @@ import (
 )
 
 func TestBackupCommand(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	p.talk("SET a 1", "+OK\r\n")
-	// Replies of a pipeline with a backup stay in order.
-	p.send("ECHO before\r\nPINGD BACKUP\r\nECHO after\r\n")
-	p.want("$6\r\nbefore\r\n")
-	s, err := resp.NewStreamReader(p.br)
-	if err != nil {
-		t.Fatal(err)
-	}
-	keys := 0
-	head, _, err := backup.Read(s, func(keyspace.Stored) error { keys++; return nil })
-	if err != nil || keys != 1 || head.Node != "n1" || head.Index != 7 {
-		t.Errorf("%d keys, head %+v, %v", keys, head, err)
-	}
-	if _, err := io.Copy(io.Discard, s); err != nil {
-		t.Fatal(err)
-	}
-	p.want("$5\r\nafter\r\n")
-}
-
-func TestBackupRefused(t *testing.T) {
-	r := start(t, func(cfg *Config) { cfg.Passwords.Full = []string{"s"} })
-	p := r.dial()
-	p.talk("PINGD BACKUP", "-NOAUTH Authentication required.\r\n")
-	p.talk("AUTH s", "+OK\r\n")
-	p.talk("PINGD BACKUP NOW", "-ERR wrong number of arguments for 'pingd|backup' command\r\n")
-	p.talk("MULTI", "+OK\r\n")
-	p.talk("PINGD BACKUP", "-ERR Command not allowed inside a transaction\r\n")
-	p.talk("DISCARD", "+OK\r\n")
-	p.talk("HELLO 3", "")
-	p.send("SUBSCRIBE c\r\nPINGD BACKUP\r\n")
-	for {
-		line, err := p.br.ReadString('\n')
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		p.talk("SET a 1", "+OK\r\n")
+		// Replies of a pipeline with a backup stay in order.
+		p.send("ECHO before\r\nPINGD BACKUP\r\nECHO after\r\n")
+		p.want("$6\r\nbefore\r\n")
+		s, err := resp.NewStreamReader(p.br)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.HasPrefix(line, "-ERR PINGD BACKUP is not possible") {
-			break
+		keys := 0
+		head, _, err := backup.Read(s, func(keyspace.Stored) error { keys++; return nil })
+		if err != nil || keys != 1 || head.Node != "n1" || head.Index != 7 {
+			t.Errorf("%d keys, head %+v, %v", keys, head, err)
 		}
-	}
+		if _, err := io.Copy(io.Discard, s); err != nil {
+			t.Fatal(err)
+		}
+		p.want("$5\r\nafter\r\n")
+	})
+}
+
+func TestBackupRefused(t *testing.T) {
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, func(cfg *Config) { cfg.Passwords.Full = []string{"s"} })
+		p := r.dial()
+		p.talk("PINGD BACKUP", "-NOAUTH Authentication required.\r\n")
+		p.talk("AUTH s", "+OK\r\n")
+		p.talk("PINGD BACKUP NOW", "-ERR wrong number of arguments for 'pingd|backup' command\r\n")
+		p.talk("MULTI", "+OK\r\n")
+		p.talk("PINGD BACKUP", "-ERR Command not allowed inside a transaction\r\n")
+		p.talk("DISCARD", "+OK\r\n")
+		p.talk("HELLO 3", "")
+		p.send("SUBSCRIBE c\r\nPINGD BACKUP\r\n")
+		for {
+			line, err := p.br.ReadString('\n')
+			if err != nil {
+				t.Fatal(err)
+			}
+			if strings.HasPrefix(line, "-ERR PINGD BACKUP is not possible") {
+				break
+			}
+		}
+	})
 }
 
 // failingStore returns incomplete backups, or none.
@@ -77,34 +82,39 @@ func (e errorReader) Read([]byte) (int, error) { return 0, e.err }
 
 // A client can tell an incomplete backup from a complete one.
 func TestIncompleteBackup(t *testing.T) {
-	store := &failingStore{loneStore: newLoneStore(), read: errors.New("disk says no")}
-	r := start(t, func(cfg *Config) { cfg.Store = store })
-	p := r.dial()
-	p.send("PINGD BACKUP\r\n")
-	s, err := resp.NewStreamReader(p.br)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n, err := io.Copy(io.Discard, s); !errors.Is(err, io.ErrUnexpectedEOF) || n < 1<<20 {
-		t.Errorf("read %d bytes, %v", n, err)
-	}
-	p.closed()
+	testkit.InBothTiers(t, func(t *testing.T) {
+		store := &failingStore{loneStore: newLoneStore(), read: errors.New("disk says no")}
+		r := start(t, func(cfg *Config) { cfg.Store = store })
+		p := r.dial()
+		p.send("PINGD BACKUP\r\n")
+		s, err := resp.NewStreamReader(p.br)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n, err := io.Copy(io.Discard, s); !errors.Is(err, io.ErrUnexpectedEOF) || n < 1<<20 {
+			t.Errorf("read %d bytes, %v", n, err)
+		}
+		p.closed()
 
-	store.begin = replica.ErrNoLeader
-	p = r.dial()
-	p.talk("PINGD BACKUP STALE", "-CLUSTERDOWN no leader was found in time: the command was not applied\r\n")
-	p.talk("PING", "+PONG\r\n")
+		store.begin = replica.ErrNoLeader
+		p = r.dial()
+		p.talk("PINGD BACKUP STALE", "-CLUSTERDOWN no leader was found in time: the command was not applied\r\n")
+		p.talk("PING", "+PONG\r\n")
+	})
 }
 
 // A client that stops reading is disconnected, and delays neither other clients nor the stop.
 func TestBackupOfSlowReader(t *testing.T) {
-	endless := &endlessStore{loneStore: newLoneStore()}
-	r := start(t, func(cfg *Config) { cfg.Store, cfg.WriteTimeout = endless, 100*time.Millisecond })
-	slow := r.dial()
-	slow.send("PINGD BACKUP\r\n")
-	other := r.dial()
-	other.talk("PING", "+PONG\r\n")
-	wait(t, "the slow reader to be cut", func() bool { return r.clients.Count() == 1 })
+	testkit.Simulate(t, func(t *testing.T) {
+		endless := &endlessStore{loneStore: newLoneStore()}
+		r := start(t, func(cfg *Config) { cfg.Store, cfg.WriteTimeout = endless, 100*time.Millisecond })
+		slow, began := r.dial(), time.Now()
+		slow.send("PINGD BACKUP\r\n")
+		other := r.dial()
+		other.talk("PING", "+PONG\r\n")
+		wantElapsed(t, began, 0)
+		r.wantDisconnectAfter(100 * time.Millisecond)
+	})
 }
 
 // endlessStore returns a backup without an end.
@@ -123,20 +133,22 @@ func (zeros) Read(p []byte) (int, error) {
 
 // A stop does not wait for a backup.
 func TestBackupEndsWithTheServer(t *testing.T) {
-	r := start(t, func(cfg *Config) { cfg.Store = &endlessStore{newLoneStore()} })
-	p := r.dial()
-	p.send("PINGD BACKUP\r\n")
-	s, err := resp.NewStreamReader(p.br)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := io.CopyN(io.Discard, s, 1<<20); err != nil {
-		t.Fatal(err)
-	}
-	stopped := make(chan struct{})
-	go func() { r.stop(); close(stopped) }()
-	if _, err := io.Copy(io.Discard, s); err == nil {
-		t.Error("the backup ended as if it were whole")
-	}
-	<-stopped
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, func(cfg *Config) { cfg.Store = &endlessStore{newLoneStore()} })
+		p := r.dial()
+		p.send("PINGD BACKUP\r\n")
+		s, err := resp.NewStreamReader(p.br)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.CopyN(io.Discard, s, 1<<20); err != nil {
+			t.Fatal(err)
+		}
+		stopped := make(chan struct{})
+		go func() { r.stop(); close(stopped) }()
+		if _, err := io.Copy(io.Discard, s); err == nil {
+			t.Error("the backup ended as if it were whole")
+		}
+		<-stopped
+	})
 }

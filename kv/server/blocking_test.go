@@ -6,15 +6,15 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
 )
@@ -182,8 +182,8 @@ a: CLIENT REPLY OFF\nBLPOP k 0.01\nCLIENT REPLY ON | 0
 
 var waitingClients = regexp.MustCompile(`blocked_clients:(\d+)`)
 
-// playBlocking runs a script and returns what each connection has received.
-func playBlocking(t *testing.T, addr, script string) string {
+// playBlocking is the player of blockingScripts. Each step has all that one connection has received.
+func playBlocking(t *testing.T, addr, script string, _ transcript) (steps transcript) {
 	t.Helper()
 	info := newAsker(t, addr)
 	k := &talkers{t: t, addr: addr, all: map[string]*asker{}, ids: map[string]string{}}
@@ -199,7 +199,7 @@ func playBlocking(t *testing.T, addr, script string) string {
 		}
 		a := k.get(name)
 		command = idOf.ReplaceAllStringFunc(command, func(m string) string { return k.ids[m[3:len(m)-1]] })
-		a.nc.SetDeadline(time.Now().Add(time.Minute))
+		a.nc.SetDeadline(time.Now().Add(testkit.Patience))
 		if _, err := io.WriteString(a.nc, strings.ReplaceAll(command, `\n`, "\r\n")+"\r\n"); err != nil {
 			t.Fatal(err)
 		}
@@ -207,15 +207,15 @@ func playBlocking(t *testing.T, addr, script string) string {
 			received[name] += a.upToMarker()
 		}
 		before = waiting
-		wait(t, fmt.Sprintf("%s waiting clients after %s", waiting, line), func() bool {
+		settle(t)
+		testkit.Eventually(t, fmt.Sprintf("%s waiting clients after %s", waiting, line), func() bool {
 			return waitingClients.FindStringSubmatch(k.must(info, "INFO clients"))[1] == waiting
 		})
 	}
-	var all strings.Builder
 	for _, n := range names {
-		fmt.Fprintf(&all, "%s gets %q\n", n, received[n]+k.all[n].upToMarker())
+		steps = append(steps, fmt.Sprintf("> %s gets\n%q\n", n, received[n]+k.all[n].upToMarker()))
 	}
-	return all.String()
+	return steps
 }
 
 // upToMarker sends a PING and returns the replies before its own.
@@ -237,25 +237,13 @@ func (a *asker) upToMarker() (all string) {
 	}
 }
 
-func TestBlockingCommandsAreThoseOfRedis(t *testing.T) {
-	redis := startRedis(t)
-	for title, script := range blockingScripts {
-		t.Run(title, func(t *testing.T) {
-			want := playBlocking(t, redis, script)
-			if got := playBlocking(t, start(t, nil).addr, script); got != want {
-				t.Errorf("got\n%swant\n%s", got, want)
-			}
-		})
-	}
-}
-
 // block starts n clients that wait for a command and returns them in order.
 func (r *running) block(n int, command string) (clients []*peer) {
 	for range n {
 		p := r.dial()
 		p.send(command + "\r\n")
 		clients = append(clients, p)
-		wait(r.t, "a waiting client", func() bool { return r.stats.blocked.Load() == int64(len(clients)) })
+		r.awaitBlocked(len(clients))
 	}
 	return clients
 }
@@ -273,195 +261,209 @@ func (r *running) recordWrites(written func(cmds []engine.Command) error) {
 
 // One element wakes one client, and clients that wait for nothing cost no entry of the log.
 func TestOneElementWakesOneClient(t *testing.T) {
-	r := start(t, nil)
-	var written atomic.Int64
-	r.recordWrites(func(cmds []engine.Command) error { written.Add(int64(len(cmds))); return nil })
-	clients := r.block(200, "BLPOP k 0")
-	if n := written.Load(); n != 0 {
-		t.Errorf("%d commands in the log for clients that wait", n)
-	}
-	p := r.dial()
-	for i, c := range clients[:20] {
-		p.talk(fmt.Sprintf("RPUSH k %d", 100+i), ":1\r\n")
-		c.want(fmt.Sprintf("*2\r\n$1\r\nk\r\n$3\r\n%d\r\n", 100+i))
-	}
-	if n := written.Load(); n != 40 {
-		t.Errorf("%d commands in the log for 20 elements, want 40", n)
-	}
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		var written atomic.Int64
+		r.recordWrites(func(cmds []engine.Command) error { written.Add(int64(len(cmds))); return nil })
+		clients := r.block(200, "BLPOP k 0")
+		if n := written.Load(); n != 0 {
+			t.Errorf("%d commands in the log for clients that wait", n)
+		}
+		p := r.dial()
+		for i, c := range clients[:20] {
+			p.talk(fmt.Sprintf("RPUSH k %d", 100+i), ":1\r\n")
+			c.want(fmt.Sprintf("*2\r\n$1\r\nk\r\n$3\r\n%d\r\n", 100+i))
+		}
+		if n := written.Load(); n != 40 {
+			t.Errorf("%d commands in the log for 20 elements, want 40", n)
+		}
+	})
 }
 
 func TestWaitingClientsThatEnd(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	for name, end := range map[string]func(c *peer){
-		"gone":                     func(c *peer) { c.nc.Close() },
-		"gone with unread input":   func(c *peer) { c.send("PING\r\n"); c.nc.Close() },
-		"gone, with a read closed": func(c *peer) { c.nc.(*net.TCPConn).CloseWrite() },
-	} {
-		end(r.block(1, "BLPOP k 0")[0])
-		wait(t, "the end of a client that is "+name, func() bool { return r.stats.blocked.Load() == 0 })
-		p.talk("RPUSH k 1", ":1\r\n")
-		p.talk("LPOP k", "$1\r\n1\r\n")
-	}
-	c := r.block(1, "BLPOP k 0")[0]
-	p.send("CLIENT LIST\r\n")
-	if list := p.text(); !strings.Contains(list, " flags=b ") || !strings.Contains(list, " cmd=blpop ") {
-		t.Errorf("CLIENT LIST with a waiting client:\n%s", list)
-	}
-	p.nc.Close()
-	begun := time.Now()
-	r.stop()
-	c.closed()
-	if took := time.Since(begun); took > r.cfg.DrainTimeout {
-		t.Errorf("waited %v for a client that waits", took)
-	}
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, func(c *Config) { c.DrainTimeout = time.Hour }) // the stop must not wait for it
+		p := r.dial()
+		for name, end := range map[string]func(c *peer){
+			"gone":                     func(c *peer) { c.nc.Close() },
+			"gone with unread input":   func(c *peer) { c.send("PING\r\n"); c.nc.Close() },
+			"gone, with a read closed": func(c *peer) { testkit.CloseWrite(c.nc) },
+		} {
+			end(r.block(1, "BLPOP k 0")[0])
+			testkit.Eventually(t, "the end of a client that is "+name, func() bool { return r.stats.blocked.Load() == 0 })
+			p.talk("RPUSH k 1", ":1\r\n")
+			p.talk("LPOP k", "$1\r\n1\r\n")
+		}
+		c := r.block(1, "BLPOP k 0")[0]
+		p.send("CLIENT LIST\r\n")
+		if list := p.text(); !strings.Contains(list, " flags=b ") || !strings.Contains(list, " cmd=blpop ") {
+			t.Errorf("CLIENT LIST with a waiting client:\n%s", list)
+		}
+		p.nc.Close()
+		begun := time.Now()
+		r.stop()
+		c.closed()
+		wantElapsed(t, begun, 0)
+	})
 }
 
 // A client that waits goes on while there is no leader; one that has just sent its command
 // gets the error.
 func TestBlockingWithoutLeader(t *testing.T) {
-	r := start(t, nil)
-	var lost atomic.Int64
-	failure := replica.ErrNoLeader
-	r.recordWrites(func(cmds []engine.Command) error {
-		if string(cmds[len(cmds)-1].Args[0]) == "BLPOP" && lost.Add(-1) >= 0 {
-			return failure
-		}
-		return nil
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		var lost atomic.Int64
+		failure := replica.ErrNoLeader
+		r.recordWrites(func(cmds []engine.Command) error {
+			if string(cmds[len(cmds)-1].Args[0]) == "BLPOP" && lost.Add(-1) >= 0 {
+				return failure
+			}
+			return nil
+		})
+		p := r.dial()
+		c := r.block(1, "BLPOP k 0")[0]
+		lost.Store(1)
+		p.talk("RPUSH k 1", "-"+replica.ErrNoLeader.Error()+"\r\n")
+		p.talk("RPUSH k 1", ":1\r\n")
+		c.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
+
+		c = r.block(1, "BLPOP k 0")[0]
+		lost.Store(2)
+		p.talk("EVAL \"return redis.call('RPUSH', 'k', '1')\" 0", ":1\r\n") // the key shows in its event only
+		c.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
+
+		p.talk("RPUSH k 1", ":1\r\n")
+		lost.Store(1)
+		p.talk("BLPOP k 0", "-"+replica.ErrNoLeader.Error()+"\r\n")
+		p.talk("BLPOP k 0", "*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
+
+		failure = replica.ErrUncertain
+		c = r.block(1, "BLPOP k 0")[0]
+		lost.Store(1)
+		p.talk("RPUSH k 1", "-"+replica.ErrUncertain.Error()+"\r\n")
+		c.want("-" + replica.ErrUncertain.Error() + "\r\n")
 	})
-	p := r.dial()
-	c := r.block(1, "BLPOP k 0")[0]
-	lost.Store(1)
-	p.talk("RPUSH k 1", "-"+replica.ErrNoLeader.Error()+"\r\n")
-	p.talk("RPUSH k 1", ":1\r\n")
-	c.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
-
-	c = r.block(1, "BLPOP k 0")[0]
-	lost.Store(2)
-	p.talk("EVAL \"return redis.call('RPUSH', 'k', '1')\" 0", ":1\r\n") // the key shows in its event only
-	c.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
-
-	p.talk("RPUSH k 1", ":1\r\n")
-	lost.Store(1)
-	p.talk("BLPOP k 0", "-"+replica.ErrNoLeader.Error()+"\r\n")
-	p.talk("BLPOP k 0", "*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
-
-	failure = replica.ErrUncertain
-	c = r.block(1, "BLPOP k 0")[0]
-	lost.Store(1)
-	p.talk("RPUSH k 1", "-"+replica.ErrUncertain.Error()+"\r\n")
-	c.want("-" + replica.ErrUncertain.Error() + "\r\n")
 }
 
 // ONCE makes a blocking command safe to send again: only an element uses the token up.
 func TestOnceWaits(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	p.talk("ONCE t 60000 BLPOP k 0.01", "*-1\r\n")
-	c := r.block(1, "ONCE t 60000 BLPOP k 0")[0]
-	p.talk("RPUSH k 1", ":1\r\n")
-	c.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
-	p.talk("RPUSH k 2", ":1\r\n")
-	p.talk("ONCE t 60000 BLPOP k 0", "*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
-	p.talk("ONCE u 60000 BLMOVE k l LEFT LEFT 0", "$1\r\n2\r\n")
-	p.talk("ONCE u 60000 BLMOVE k l LEFT LEFT 0", "$1\r\n2\r\n")
-	p.talk("ONCE v 60000 BLMOVE k l LEFT UP 0", "-ERR syntax error\r\n")
-	p.talk("ONCE v 60000 BLPOP", "-ERR wrong number of arguments for 'blpop' command\r\n")
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		p.talk("ONCE t 60000 BLPOP k 0.01", "*-1\r\n")
+		c := r.block(1, "ONCE t 60000 BLPOP k 0")[0]
+		p.talk("RPUSH k 1", ":1\r\n")
+		c.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
+		p.talk("RPUSH k 2", ":1\r\n")
+		p.talk("ONCE t 60000 BLPOP k 0", "*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
+		p.talk("ONCE u 60000 BLMOVE k l LEFT LEFT 0", "$1\r\n2\r\n")
+		p.talk("ONCE u 60000 BLMOVE k l LEFT LEFT 0", "$1\r\n2\r\n")
+		p.talk("ONCE v 60000 BLMOVE k l LEFT UP 0", "-ERR syntax error\r\n")
+		p.talk("ONCE v 60000 BLPOP", "-ERR wrong number of arguments for 'blpop' command\r\n")
+	})
 }
 
 // A connection works as before after a wait, also with TLS and with the setting timeout.
 func TestConnectionAfterAWait(t *testing.T) {
-	secured := httptest.NewTLSServer(nil)
-	defer secured.Close()
-	r := start(t, func(cfg *Config) { cfg.Listener = tls.NewListener(cfg.Listener, secured.TLS) })
-	dial := func() *peer {
-		p := r.dial()
-		roots := secured.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
-		p.nc = tls.Client(p.nc, &tls.Config{RootCAs: roots, ServerName: "example.com"})
-		p.br = bufio.NewReader(p.nc)
-		return p
-	}
-	p, waiting := dial(), dial()
-	p.talk("CONFIG SET timeout 1", "+OK\r\n")
-	for i := range 3 {
-		waiting.send("BLPOP k 0\r\nPING\r\n")
-		wait(t, "a waiting client", func() bool { return r.stats.blocked.Load() == 1 })
-		if i == 0 { // longer than the setting
-			<-time.After(1500 * time.Millisecond)
-			p = dial()
+	testkit.InBothTiers(t, func(t *testing.T) {
+		secured := simhttp.NewUnstartedServer(t, nil) // for its certificate
+		secured.StartTLS()
+		r := start(t, func(cfg *Config) { cfg.Listener = tls.NewListener(cfg.Listener, secured.TLS) })
+		dial := func() *peer {
+			p := r.dial()
+			roots := secured.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
+			p.nc = tls.Client(p.nc, &tls.Config{RootCAs: roots, ServerName: "example.com"})
+			p.br = bufio.NewReader(p.nc)
+			return p
 		}
-		p.talk("RPUSH k 1", ":1\r\n")
-		waiting.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n+PONG\r\n")
-	}
-	waiting.send("BLPOP k 0\r\n")
-	wait(t, "a waiting client", func() bool { return r.stats.blocked.Load() == 1 })
-	waiting.nc.Close()
-	wait(t, "its end", func() bool { return r.stats.blocked.Load() == 0 })
+		p, waiting := dial(), dial()
+		p.talk("CONFIG SET timeout 60", "+OK\r\n")
+		for i := range 3 {
+			waiting.send("BLPOP k 0\r\nPING\r\n")
+			r.awaitBlocked(1)
+			if i == 0 && testkit.Simulated(t) {
+				time.Sleep(61 * time.Second) // longer than the setting
+				p = dial()
+			}
+			p.talk("RPUSH k 1", ":1\r\n")
+			waiting.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n+PONG\r\n")
+		}
+		waiting.send("BLPOP k 0\r\n")
+		r.awaitBlocked(1)
+		waiting.nc.Close()
+		r.awaitBlocked(0)
+	})
 }
 
 // One element goes through a chain of clients, each of which waits for what the one before it
 // moves, in the entry of the push.
 func TestChainOfMovesIsServedAtOnce(t *testing.T) {
-	r := start(t, nil)
-	var rounds atomic.Int64
-	r.recordWrites(func([]engine.Command) error { rounds.Add(1); return nil })
-	var chain []*peer
-	for i, command := range []string{"BLPOP d 0", "BLMOVE c d LEFT LEFT 0", "BRPOPLPUSH b c 0", "BLMOVE a b LEFT RIGHT 0", "BLMOVE d a LEFT LEFT 0"} {
-		p := r.dial()
-		p.send(command + "\r\n")
-		wait(t, "a waiting client", func() bool { return r.stats.blocked.Load() == int64(i+1) })
-		chain = append(chain, p)
-	}
-	r.dial().talk("RPUSH a 1", ":1\r\n")
-	chain[0].want("*2\r\n$1\r\nd\r\n$1\r\n1\r\n")
-	for _, p := range chain[1:4] {
-		p.want("$1\r\n1\r\n")
-	}
-	if n := rounds.Load(); n != 1 {
-		t.Errorf("%d entries of the log for a push and what follows, want 1", n)
-	}
-	r.dial().talk("RPUSH d 2", ":1\r\n") // the last client waits still
-	chain[4].want("$1\r\n2\r\n")
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		var rounds atomic.Int64
+		r.recordWrites(func([]engine.Command) error { rounds.Add(1); return nil })
+		var chain []*peer
+		for i, command := range []string{"BLPOP d 0", "BLMOVE c d LEFT LEFT 0", "BRPOPLPUSH b c 0", "BLMOVE a b LEFT RIGHT 0", "BLMOVE d a LEFT LEFT 0"} {
+			p := r.dial()
+			p.send(command + "\r\n")
+			r.awaitBlocked(i + 1)
+			chain = append(chain, p)
+		}
+		r.dial().talk("RPUSH a 1", ":1\r\n")
+		chain[0].want("*2\r\n$1\r\nd\r\n$1\r\n1\r\n")
+		for _, p := range chain[1:4] {
+			p.want("$1\r\n1\r\n")
+		}
+		if n := rounds.Load(); n != 1 {
+			t.Errorf("%d entries of the log for a push and what follows, want 1", n)
+		}
+		r.dial().talk("RPUSH d 2", ":1\r\n") // the last client waits still
+		chain[4].want("$1\r\n2\r\n")
+	})
 }
 
 // Nobody sees an element that a client waits for, not even behind the push in one pipeline.
 func TestWaitingClientIsServedBeforeThePushIsAnswered(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	const element = "*2\r\n$1\r\nk\r\n$1\r\n1\r\n"
-	for push, replies := range map[string]string{
-		"RPUSH k 1\r\nLLEN k":                  ":1\r\n:0\r\n",
-		"LPUSH k 2 1\r\nLPOP k\r\nLLEN k":      ":2\r\n$1\r\n2\r\n:0\r\n",
-		"ONCE t 60000 RPUSH k 1\r\nEXISTS k":   ":1\r\n:0\r\n",
-		"MULTI\r\nRPUSH k 1\r\nLLEN k\r\nEXEC": "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:1\r\n",
-		"RPUSH l 1\r\nLMOVE l k LEFT LEFT":     ":1\r\n$1\r\n1\r\n",
-		"RPUSH l 1\r\nRENAME l k\r\nEXISTS k":  ":1\r\n+OK\r\n:0\r\n",
-		"EVAL \"redis.call('RPUSH', KEYS[1], '1') return redis.call('LLEN', KEYS[1])\" 1 k\r\nEXISTS k": ":1\r\n:0\r\n",
-	} {
-		c := r.block(1, "BLPOP k 0")[0]
-		p.talk(push, replies)
-		p.talk("EXISTS k", ":0\r\n")
-		c.want(element)
-		wait(t, "the end of the wait", func() bool { return r.stats.blocked.Load() == 0 })
-	}
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		const element = "*2\r\n$1\r\nk\r\n$1\r\n1\r\n"
+		for push, replies := range map[string]string{
+			"RPUSH k 1\r\nLLEN k":                  ":1\r\n:0\r\n",
+			"LPUSH k 2 1\r\nLPOP k\r\nLLEN k":      ":2\r\n$1\r\n2\r\n:0\r\n",
+			"ONCE t 60000 RPUSH k 1\r\nEXISTS k":   ":1\r\n:0\r\n",
+			"MULTI\r\nRPUSH k 1\r\nLLEN k\r\nEXEC": "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:1\r\n",
+			"RPUSH l 1\r\nLMOVE l k LEFT LEFT":     ":1\r\n$1\r\n1\r\n",
+			"RPUSH l 1\r\nRENAME l k\r\nEXISTS k":  ":1\r\n+OK\r\n:0\r\n",
+			"EVAL \"redis.call('RPUSH', KEYS[1], '1') return redis.call('LLEN', KEYS[1])\" 1 k\r\nEXISTS k": ":1\r\n:0\r\n",
+		} {
+			c := r.block(1, "BLPOP k 0")[0]
+			p.talk(push, replies)
+			p.talk("EXISTS k", ":0\r\n")
+			c.want(element)
+			r.awaitBlocked(0)
+		}
+	})
 }
 
 // A client whose command fails leaves the element to the next one, in the same entry.
 func TestFailedMoveLeavesTheElement(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	p.talk("SET s string", "+OK\r\n")
-	var waiting []*peer
-	for i, to := range []string{"s", "l"} {
-		c := r.dial()
-		c.send("BRPOPLPUSH k " + to + " 0\r\n")
-		wait(t, "a waiting client", func() bool { return r.stats.blocked.Load() == int64(i+1) })
-		waiting = append(waiting, c)
-	}
-	p.talk("RPUSH k 1", ":1\r\n")
-	p.talk("LRANGE l 0 -1", "*1\r\n$1\r\n1\r\n")
-	waiting[0].want("-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")
-	waiting[1].want("$1\r\n1\r\n")
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		p.talk("SET s string", "+OK\r\n")
+		var waiting []*peer
+		for i, to := range []string{"s", "l"} {
+			c := r.dial()
+			c.send("BRPOPLPUSH k " + to + " 0\r\n")
+			r.awaitBlocked(i + 1)
+			waiting = append(waiting, c)
+		}
+		p.talk("RPUSH k 1", ":1\r\n")
+		p.talk("LRANGE l 0 -1", "*1\r\n$1\r\n1\r\n")
+		waiting[0].want("-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")
+		waiting[1].want("$1\r\n1\r\n")
+	})
 }
 
 // Of commands that arrive together, that on the older connection is served first; else the one that
@@ -485,27 +487,29 @@ func TestOrderOfCommandsThatArriveTogether(t *testing.T) {
 // Without a leader commands are tried again in the next round. If the server stops instead, their
 // clients leave all the same.
 func TestClientsLeaveAfterTheLastRound(t *testing.T) {
-	for name, before := range map[string]bool{"before": true, "after": false} {
-		ws := NewWaiters(newLoneStore())
-		left := false
-		w := &waiter{
-			blockingCall: newBlockingCall(engine.Command{Args: [][]byte{[]byte("BLPOP"), []byte("k"), []byte("0")}}),
-			end:          func([]byte) { left = true },
+	testkit.Simulate(t, func(t *testing.T) {
+		for name, before := range map[string]bool{"before": true, "after": false} {
+			ws := NewWaiters(newLoneStore())
+			left := false
+			w := &waiter{
+				blockingCall: newBlockingCall(engine.Command{Args: [][]byte{[]byte("BLPOP"), []byte("k"), []byte("0")}}),
+				end:          func([]byte) { left = true },
+			}
+			ws.add(w)
+			ws.found(w, 0, 1)
+			if before {
+				ws.leave(w, false)
+			}
+			<-ws.wake // this round does not begin
+			stopped, stop := context.WithCancel(t.Context())
+			stop()
+			ws.Run(stopped)
+			if !before {
+				ws.leave(w, false)
+			}
+			if !left {
+				t.Errorf("a client that wants to leave %s the last round waits for ever", name)
+			}
 		}
-		ws.add(w)
-		ws.found(w, 0, 1)
-		if before {
-			ws.leave(w, false)
-		}
-		<-ws.wake // this round does not begin
-		stopped, stop := context.WithCancel(t.Context())
-		stop()
-		ws.Run(stopped)
-		if !before {
-			ws.leave(w, false)
-		}
-		if !left {
-			t.Errorf("a client that wants to leave %s the last round waits for ever", name)
-		}
-	}
+	})
 }

@@ -1,11 +1,15 @@
 package server
 
 import (
+	"context"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"pingd/integration/testkit"
 )
 
 // conversations have lines "connection: command". After each line every connection must have
@@ -330,6 +334,7 @@ func (k *talkers) say(line string, names []string) (received map[string]string) 
 	command = idOf.ReplaceAllStringFunc(command, func(m string) string { return k.ids[m[3:len(m)-1]] })
 	received = map[string]string{}
 	k.ask(name, command, received)
+	settle(k.t)
 	k.receive(names, received)
 	return received
 }
@@ -376,45 +381,41 @@ var markers = regexp.MustCompile(`\+[0-9.]+ \[[^\]]+\] \\"PING\\" \\"marker\\"\\
 // monitored matches times and addresses in MONITOR.
 var monitored = regexp.MustCompile(`\+[0-9]+\.[0-9]+ \[([0-9]+) [^\]]+\]`)
 
-func TestConversationsAreThoseOfRedis(t *testing.T) {
-	redis := startRedis(t)
+// allConversations returns conversations and aclConversations together.
+func allConversations() map[string]string {
+	all := maps.Clone(conversations)
 	for title, lines := range aclConversations {
-		conversations["users: "+title] = lines
+		all["users: "+title] = lines
 	}
-	for title, lines := range conversations {
-		t.Run(title, func(t *testing.T) {
-			var sides [2]*talkers
-			for i, addr := range []string{redis, start(t, nil).addr} {
-				sides[i] = &talkers{t: t, addr: addr, all: map[string]*asker{}, ids: map[string]string{}, gone: map[string]bool{}}
-				sides[i].must(newAsker(t, addr), "FLUSHALL")
-			}
-			var names []string // of the connections, in order
-			seen := map[string]bool{}
-			list := strings.Split(strings.TrimSpace(lines), "\n")
-			for _, l := range list {
-				if n, _, _ := strings.Cut(l, ":"); !seen[n] {
-					seen[n] = true
-					names = append(names, n)
-				}
-			}
-			for _, side := range sides {
-				for _, n := range names {
-					side.get(n)
-				}
-			}
-			for i, l := range list {
-				want := sides[0].describe(l, names, sides[0].say(l, names))
-				received := sides[1].say(l, names)
-				got := sides[1].describe(l, names, received)
-				for end := time.Now().Add(20 * time.Second); got != want && time.Now().Before(end); {
-					// Messages to other connections may not have arrived yet.
-					sides[1].receive(names, received)
-					got = sides[1].describe(l, names, received)
-				}
-				if got != want {
-					t.Errorf("line %d, %s\ngot\n%swant\n%s", i+1, l, got, want)
-				}
-			}
-		})
+	return all
+}
+
+// playConversation is the player of conversations. Each line is a step.
+func playConversation(t *testing.T, addr, script string, want transcript) (steps transcript) {
+	k := &talkers{t: t, addr: addr, all: map[string]*asker{}, ids: map[string]string{}, gone: map[string]bool{}}
+	k.must(newAsker(t, addr), "FLUSHALL")
+	var names []string // of the connections, in order
+	lines := strings.Split(strings.TrimSpace(script), "\n")
+	for _, line := range lines {
+		if name, _, _ := strings.Cut(line, ":"); !slices.Contains(names, name) {
+			names = append(names, name)
+			k.get(name)
+		}
 	}
+	for i, line := range lines {
+		received := k.say(line, names)
+		step := func() string { return "> " + line + "\n" + k.describe(line, names, received) }
+		// pingd sends messages to other connections after the reply. In fake time they have arrived by now.
+		if i < len(want) && !testkit.Simulated(t) && step() != want[i] {
+			testkit.Await(t, func(context.Context) error {
+				k.receive(names, received)
+				if step() != want[i] {
+					return fmt.Errorf("line %d\ngot\n%swant\n%s", i+1, step(), want[i])
+				}
+				return nil
+			})
+		}
+		steps = append(steps, step())
+	}
+	return steps
 }

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
 )
@@ -16,7 +16,7 @@ import (
 // A node without a leader cannot tell that a list is empty. Here its read fails while the blocked command is being
 // sent with another client's push, which fails too.
 func TestBlockedClientWithoutLeaderGetsNoNull(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		store := newLoneStore()
 		store.follows.Store(true)
 		store.before = func(context.Context, []engine.Command) error {

@@ -194,7 +194,7 @@ func (a *copier) run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	from := a.source()
-	conn, err := from.dial(ctx)
+	conn, err := from.dial(ctx, a.srv.cfg.dialSource)
 	if err != nil {
 		return err
 	}
@@ -628,7 +628,7 @@ func (a *copier) acknowledged() int64 {
 // obey, the copy goes on.
 func (a *copier) stopWrites(ctx context.Context) error {
 	err := func() error {
-		c, err := a.source().dial(ctx)
+		c, err := a.source().dial(ctx, a.srv.cfg.dialSource)
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"pingd/integration/testkit"
 	"pingd/kv/backup"
 	"pingd/kv/rdb"
 	"pingd/kv/resp"
@@ -65,33 +66,32 @@ func TestMarkReader(t *testing.T) {
 }
 
 func TestSpool(t *testing.T) {
-	s, err := newSpool(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.file.Close()
-	var want bytes.Buffer
-	go func() {
-		for i := range 500 {
-			_, _ = s.Write(bytes.Repeat([]byte{byte(i)}, i))
+	testkit.Simulate(t, func(t *testing.T) {
+		s, err := newSpool(t.TempDir())
+		if err != nil {
+			t.Fatal(err)
 		}
-		s.end(io.EOF)
-	}()
-	for i := range 500 {
-		want.Write(bytes.Repeat([]byte{byte(i)}, i))
-	}
-	if got, err := io.ReadAll(s); err != nil || !bytes.Equal(got, want.Bytes()) {
-		t.Errorf("%d bytes of %d, %v", len(got), want.Len(), err)
-	}
+		defer s.file.Close()
+		var want bytes.Buffer
+		go func() {
+			for i := range 500 {
+				_, _ = s.Write(bytes.Repeat([]byte{byte(i)}, i))
+			}
+			s.end(io.EOF)
+		}()
+		for i := range 500 {
+			want.Write(bytes.Repeat([]byte{byte(i)}, i))
+		}
+		if got, err := io.ReadAll(s); err != nil || !bytes.Equal(got, want.Bytes()) {
+			t.Errorf("%d bytes of %d, %v", len(got), want.Len(), err)
+		}
+	})
 }
 
 // master is a server that is copied: it plays its part in each of the connections in turn.
 func master(t *testing.T, parts ...func(c *replicaLink, psync string)) (addr string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testkit.Listen(t)
 	var served sync.WaitGroup
 	served.Go(func() {
 		for {
@@ -180,52 +180,56 @@ func (c *replicaLink) untilClosed() {
 
 // The cluster takes over from a server that has had no write since its start, whose offset is 0.
 func TestSwitchFromIdleMaster(t *testing.T) {
-	snapshot := snapshotAt(t, 0)
-	addr := master(t,
-		func(c *replicaLink, _ string) { c.say(snapshot); c.untilClosed() },
-		func(c *replicaLink, _ string) { c.say("+CONTINUE\r\n"); c.untilClosed() })
-	s := start(t, nil)
-	p := s.dial()
-	p.talk("PINGD FOLLOW redis://"+addr, "+OK\r\n")
-	wait(t, "the snapshot", func() bool { v := s.followView(); return v.Link && !v.Loads })
-	p.talk("PINGD FOLLOW SWITCH", "+OK\r\n")
-	wait(t, "the switch", func() bool { return s.followView().Source == "" })
-	p.talk("INCR n", ":6\r\n")
+	testkit.Simulate(t, func(t *testing.T) {
+		snapshot := snapshotAt(t, 0)
+		addr := master(t,
+			func(c *replicaLink, _ string) { c.say(snapshot); c.untilClosed() },
+			func(c *replicaLink, _ string) { c.say("+CONTINUE\r\n"); c.untilClosed() })
+		s := start(t, nil)
+		p := s.dial()
+		p.talk("PINGD FOLLOW redis://"+addr, "+OK\r\n")
+		testkit.Eventually(t, "the snapshot", func() bool { v := s.followView(); return v.Link && !v.Loads })
+		p.talk("PINGD FOLLOW SWITCH", "+OK\r\n")
+		testkit.Eventually(t, "the switch", func() bool { return s.followView().Source == "" })
+		p.talk("INCR n", ":6\r\n")
+	})
 }
 
 // A server that goes away in the middle of its snapshot or of a command, comes back, and sends what
 // the store does not know: nothing is lost, doubled or left out.
 func TestFollowMasterThatGoesAway(t *testing.T) {
-	snapshot := snapshotAt(t, 1000)
-	first, cut := encoded("SELECT", "3")+encoded("INCR", "n")+encoded("MULTI")+encoded("SET", "a", "1")+encoded("INCR", "n")+encoded("EXEC"), encoded("INCR", "n")
-	addr := master(t,
-		func(c *replicaLink, _ string) { c.say(snapshot[:len(snapshot)-5]) },
-		func(c *replicaLink, _ string) { c.say(snapshot + first + cut[:9]) },
-		func(c *replicaLink, psync string) {
-			if want := fmt.Sprintf("id %d", 1000+len(first)+1); psync != want {
-				t.Errorf("it goes on from %s, want %s", psync, want)
-			}
-			c.say("+CONTINUE id2\r\n" + cut + encoded("REPLCONF", "GETACK", "*") + encoded("JSON.SET", "a", "$", "1") + encoded("INCR", "n"))
-			c.untilClosed()
-		})
-	s := start(t, nil)
-	p := s.dial()
-	p.talk("SET old 1", "+OK\r\n")
-	host, port, _ := net.SplitHostPort(addr)
-	p.send("REPLICAOF " + host + " " + port + "\r\n")
-	p.want("-ERR the cluster has 1 keys")
-	p = s.dial()
-	p.talk("PINGD FOLLOW redis://"+addr+" REPLACE", "+OK\r\n")
-	wait(t, "the unknown command", func() bool { return s.followView().Halted })
-	if got := s.followView().Problem; !strings.Contains(got, `"JSON.SET", which the store does not know`) {
-		t.Error(got)
-	}
-	p.talk("GET n", "$1\r\n5\r\n")
-	p.talk("SELECT 3", "+OK\r\n")
-	p.talk("GET n", "$1\r\n3\r\n")
-	p.talk("SET n 9", "-"+"READONLY")
-	p = s.dial()
-	p.talk("REPLICAOF NO ONE", "+OK\r\n")
-	p.talk("EXISTS old", ":0\r\n")
-	p.talk("SET n 9", "+OK\r\n")
+	testkit.Simulate(t, func(t *testing.T) {
+		snapshot := snapshotAt(t, 1000)
+		first, cut := encoded("SELECT", "3")+encoded("INCR", "n")+encoded("MULTI")+encoded("SET", "a", "1")+encoded("INCR", "n")+encoded("EXEC"), encoded("INCR", "n")
+		addr := master(t,
+			func(c *replicaLink, _ string) { c.say(snapshot[:len(snapshot)-5]) },
+			func(c *replicaLink, _ string) { c.say(snapshot + first + cut[:9]) },
+			func(c *replicaLink, psync string) {
+				if want := fmt.Sprintf("id %d", 1000+len(first)+1); psync != want {
+					t.Errorf("it goes on from %s, want %s", psync, want)
+				}
+				c.say("+CONTINUE id2\r\n" + cut + encoded("REPLCONF", "GETACK", "*") + encoded("JSON.SET", "a", "$", "1") + encoded("INCR", "n"))
+				c.untilClosed()
+			})
+		s := start(t, nil)
+		p := s.dial()
+		p.talk("SET old 1", "+OK\r\n")
+		host, port, _ := net.SplitHostPort(addr)
+		p.send("REPLICAOF " + host + " " + port + "\r\n")
+		p.want("-ERR the cluster has 1 keys")
+		p = s.dial()
+		p.talk("PINGD FOLLOW redis://"+addr+" REPLACE", "+OK\r\n")
+		testkit.Eventually(t, "the unknown command", func() bool { return s.followView().Halted })
+		if got := s.followView().Problem; !strings.Contains(got, `"JSON.SET", which the store does not know`) {
+			t.Error(got)
+		}
+		p.talk("GET n", "$1\r\n5\r\n")
+		p.talk("SELECT 3", "+OK\r\n")
+		p.talk("GET n", "$1\r\n3\r\n")
+		p.talk("SET n 9", "-"+"READONLY")
+		p = s.dial()
+		p.talk("REPLICAOF NO ONE", "+OK\r\n")
+		p.talk("EXISTS old", ":0\r\n")
+		p.talk("SET n 9", "+OK\r\n")
+	})
 }

@@ -68,7 +68,7 @@ func (s *Server) startFollow(ctx context.Context, url string, replace, skip bool
 	if err != nil {
 		return err
 	}
-	other, err := from.dial(ctx)
+	other, err := from.dial(ctx, s.cfg.dialSource)
 	if err == nil {
 		err = other.masterOnly()
 		_ = other.Close()

@@ -121,23 +121,26 @@ type sourceConn struct {
 	stop func() bool
 }
 
+// dialFunc has the signature of net.Dialer.DialContext.
+type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
+
 // dial connects to the server and logs in. The end of ctx closes the connection.
-func (s source) dial(ctx context.Context) (*sourceConn, error) {
+func (s source) dial(ctx context.Context, dial dialFunc) (*sourceConn, error) {
 	if s.master == "" {
-		return s.connect(ctx, s.hosts[0])
+		return s.connect(ctx, dial, s.hosts[0])
 	}
 	var failures []error
 	for _, host := range s.hosts {
-		c, err := s.connect(ctx, host)
+		c, err := s.connect(ctx, dial, host)
 		if err != nil && strings.Contains(err.Error(), "password") { // that of the master is no use to Sentinels without one
-			c, err = source{tls: s.tls}.connect(ctx, host)
+			c, err = source{tls: s.tls}.connect(ctx, dial, host)
 		}
 		if err == nil {
 			var list []string
 			list, err = c.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.master)
 			_ = c.Close()
 			if err == nil && len(list) == 2 {
-				return s.connect(ctx, net.JoinHostPort(list[0], list[1]))
+				return s.connect(ctx, dial, net.JoinHostPort(list[0], list[1]))
 			}
 			if err == nil {
 				err = fmt.Errorf("the Sentinel %s knows no master %q: SENTINEL MASTERS lists them", host, s.master)
@@ -148,10 +151,10 @@ func (s source) dial(ctx context.Context) (*sourceConn, error) {
 	return nil, errors.Join(failures...)
 }
 
-func (s source) connect(ctx context.Context, addr string) (*sourceConn, error) {
+func (s source) connect(ctx context.Context, dial dialFunc, addr string) (*sourceConn, error) {
 	limited, cancel := context.WithTimeout(ctx, sourceWait)
 	defer cancel()
-	nc, err := (&net.Dialer{}).DialContext(limited, "tcp", addr)
+	nc, err := dial(limited, "tcp", addr)
 	if err == nil && s.tls {
 		host, _, _ := net.SplitHostPort(addr)
 		secure := tls.Client(nc, &tls.Config{ServerName: host})

@@ -6,24 +6,27 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
 	"pingd/kv/replica/consistency"
 )
 
-// Every test passes with event loops, which clients join at once and again and again, and without.
-var loops = flag.Int("server.loops", 1, "number of event loops; -1: none")
+// Event loops need real sockets, so only the e2e tier has them. Clients join a loop at once, and again
+// after each command that makes them leave it.
+var loops = flag.Int("server.loops", 1, "number of event loops with the build tag e2e; -1: none")
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -39,6 +42,7 @@ type loneStore struct {
 	snapshot  string // ID of the latest one
 	state     string // of Status
 	changed   chan replica.Status
+	watched   chan struct{}                                          // closed when the server calls Changes
 	shortened atomic.Int64                                           // calls of ShortenLog
 	dos       atomic.Int64                                           // calls of Do
 	wait      func(ctx context.Context) int                          // unless nil, replaces WaitReplicas
@@ -46,7 +50,7 @@ type loneStore struct {
 }
 
 func newLoneStore() *loneStore {
-	return &loneStore{engine: engine.New(engine.Options{}), changed: make(chan replica.Status, 1)}
+	return &loneStore{engine: engine.New(engine.Options{}), changed: make(chan replica.Status, 1), watched: make(chan struct{})}
 }
 
 func (s *loneStore) Do(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
@@ -134,6 +138,7 @@ func (s *loneStore) Status() replica.Status {
 }
 
 func (s *loneStore) Changes(ctx context.Context) <-chan replica.Status {
+	close(s.watched)
 	ch := make(chan replica.Status)
 	go func() {
 		defer close(ch)
@@ -183,6 +188,7 @@ func (s *loneStore) AskLeader([]byte, func([]byte, error)) error {
 
 // stepDown makes the store a follower and notifies the server.
 func (s *loneStore) stepDown() {
+	<-s.watched // the server has noted its first role
 	s.follows.Store(true)
 	s.changed <- replica.Status{}
 }
@@ -199,12 +205,12 @@ type running struct {
 // start runs a server on a free port until the test ends.
 func start(t testing.TB, change func(*Config)) *running {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testkit.Listen(t)
 	store := newLoneStore()
 	cfg := Config{Listener: l, Store: store, Name: "n1", loops: *loops, settledAfter: -1}
+	if testkit.Simulated(t) {
+		cfg.dialSource = testkit.Dialer(t).DialContext
+	}
 	if change != nil {
 		change(&cfg)
 	}
@@ -225,6 +231,7 @@ func start(t testing.TB, change func(*Config)) *running {
 		})
 	}
 	t.Cleanup(stop)
+	settle(t)
 	return &running{Server: s, t: t, store: store, addr: l.Addr().String(), stop: stop}
 }
 
@@ -237,12 +244,8 @@ type peer struct {
 
 func (r *running) dial() *peer {
 	r.t.Helper()
-	nc, err := net.Dial("tcp", r.addr)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	r.t.Cleanup(func() { nc.Close() })
-	nc.SetDeadline(time.Now().Add(2 * time.Minute))
+	nc := testkit.Dial(r.t, r.addr)
+	nc.SetDeadline(time.Now().Add(testkit.Patience))
 	return &peer{t: r.t, nc: nc, br: bufio.NewReader(nc)}
 }
 
@@ -282,30 +285,51 @@ func (p *peer) closed() {
 	}
 }
 
-// wait polls until ok or fails the test.
-func wait(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(time.Minute) // enough for a busy machine
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal("waited in vain for " + what)
-		}
+// silent expects the server to send nothing for a moment. Only fake time makes this check certain.
+func (p *peer) silent() {
+	p.t.Helper()
+	p.nc.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
+	if b, err := p.br.Peek(1); !errors.Is(err, os.ErrDeadlineExceeded) {
+		p.t.Fatalf("got %q, %v, want nothing", b, err)
+	}
+	p.nc.SetReadDeadline(time.Now().Add(testkit.Patience))
+}
+
+// awaitBlocked waits until n clients are blocked.
+func (r *running) awaitBlocked(n int) {
+	r.t.Helper()
+	settle(r.t)
+	testkit.Eventually(r.t, fmt.Sprintf("%d blocked clients", n), func() bool { return r.stats.blocked.Load() == int64(n) })
+}
+
+// settle lets a simulated server do everything that takes no time. It does nothing in real time.
+func settle(t testing.TB) {
+	if testkit.Simulated(t) {
+		synctest.Wait()
 	}
 }
 
-// program returns the path of a program that a test needs.
-func program(t testing.TB, name, debianPackage string) string {
+// wantElapsed checks the fake time since began. It checks nothing in real time.
+func wantElapsed(t testing.TB, began time.Time, want time.Duration) {
 	t.Helper()
-	path, err := exec.LookPath(name)
-	if err != nil {
-		if os.Getenv("PINGD_TEST_ALL") == "1" {
-			t.Fatalf("install the Debian package %s", debianPackage)
-		}
-		t.Skipf("install the Debian package %s", debianPackage)
+	if took := time.Since(began); testkit.Simulated(t) && took != want {
+		t.Errorf("took %v, want %v", took, want)
 	}
-	return path
+}
+
+// wantDisconnectAfter checks that the server drops one client after exactly d of fake time.
+func (r *running) wantDisconnectAfter(d time.Duration) {
+	r.t.Helper()
+	synctest.Wait()
+	clients := r.clients.Count()
+	time.Sleep(d - 1)
+	synctest.Wait()
+	if r.clients.Count() != clients {
+		r.t.Errorf("a client was disconnected before %v", d)
+	}
+	time.Sleep(1)
+	synctest.Wait()
+	if n := r.clients.Count(); n != clients-1 {
+		r.t.Errorf("%d of %d clients are connected after %v", n, clients, d)
+	}
 }

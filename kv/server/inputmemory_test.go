@@ -7,96 +7,112 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
+	"pingd/kv/engine"
 )
 
 // Clients that send large commands in part must not fill the memory, and all that go on with
 // them succeed.
 func TestPartialCommandsAreBounded(t *testing.T) {
-	const size, limit = 15 << 20, 20 << 20
-	var log lockedBuffer
-	r := start(t, func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-	r.replies.stall = time.Second
-	p := r.dial()
-	p.talk(fmt.Sprintf("CONFIG SET maxmemory-clients %d", limit), "+OK\r\n")
-	value := strings.Repeat("x", size)
-	for i := range 2 {
-		silent := r.dial()
-		go silent.nc.Write([]byte(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$2\r\ns%d\r\n$%d\r\n%s", i, size, value[1:]))) // ends with the connection
-	}
-	wait(t, "silent clients", func() bool { return r.input.held.Load() >= limit })
-	done := make(chan string, 2)
-	for i := range 2 {
-		c := r.dial()
-		go func() {
-			fmt.Fprintf(c.nc, "*3\r\n$3\r\nSET\r\n$2\r\nk%d\r\n$%d\r\n%s\r\n", i, size, value)
-			line, _ := c.br.ReadString('\n')
-			done <- line
-		}()
-	}
-	most := int64(0)
-	for n := 0; n < 2; {
-		select {
-		case line := <-done:
-			if n++; line != "+OK\r\n" {
+	testkit.Simulate(t, func(t *testing.T) {
+		const size, limit = 6 << 20, 8 << 20
+		var log lockedBuffer
+		r := start(t, func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		r.replies.stall = time.Second
+		// The input is at its peak when a command is complete.
+		const bound = limit + size + 4*(smallInput+inputStep)
+		checkBound := func() {
+			if held := r.input.held.Load(); held > bound {
+				t.Errorf("%d bytes of commands, the limit is %d", held, limit)
+			}
+		}
+		r.recordWrites(func([]engine.Command) error { checkBound(); return nil })
+		p := r.dial()
+		p.talk(fmt.Sprintf("CONFIG SET maxmemory-clients %d", limit), "+OK\r\n")
+		value := strings.Repeat("x", size)
+		for i := range 2 {
+			silent := r.dial()
+			go silent.nc.Write([]byte(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$2\r\ns%d\r\n$%d\r\n%s", i, size, value[1:]))) // ends with the connection
+		}
+		testkit.Eventually(t, "silent clients", func() bool { return r.input.held.Load() >= limit })
+		done := make(chan string, 2)
+		for i := range 2 {
+			c := r.dial()
+			go func() {
+				fmt.Fprintf(c.nc, "*3\r\n$3\r\nSET\r\n$2\r\nk%d\r\n$%d\r\n%s\r\n", i, size, value)
+				line, _ := c.br.ReadString('\n')
+				done <- line
+			}()
+		}
+		testkit.Eventually(t, "both replies", func() bool {
+			p.talk("PING", "+PONG\r\n")
+			checkBound()
+			return len(done) == 2
+		})
+		for range 2 {
+			if line := <-done; line != "+OK\r\n" {
 				t.Errorf("got %q", line)
 			}
-		default:
-			p.talk("PING", "+PONG\r\n")
-			most = max(most, r.input.held.Load())
 		}
-	}
-	if most > limit+size+4*(smallInput+inputStep) {
-		t.Errorf("%d bytes of commands, the limit is %d", most, limit)
-	}
-	if !strings.Contains(log.String(), " MB of a command and then nothing for 1s") {
-		t.Error(log.String())
-	}
-	r.stop()
-	if n := r.input.held.Load(); n != 0 {
-		t.Errorf("%d bytes held by nobody", n)
-	}
+		if !strings.Contains(log.String(), " MB of a command and then nothing for 1s") {
+			t.Error(log.String())
+		}
+		r.stop()
+		if n := r.input.held.Load(); n != 0 {
+			t.Errorf("%d bytes held by nobody", n)
+		}
+	})
 }
 
 // A write that is too large for the log is refused before its bytes have come. The client may send
 // them all the same, and goes on.
 func TestLargeWriteIsRefusedAtItsLength(t *testing.T) {
-	r := start(t, nil)
-	const refused = "-ERR command is too large for one entry of the replicated log\r\n"
-	p := r.dial()
-	p.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$300000000\r\n")
-	p.want(refused)
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	part := make([]byte, 1_000_000)
-	for range 300 {
-		if _, err := p.nc.Write(part); err != nil {
-			t.Fatal(err)
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		const refused = "-ERR command is too large for one entry of the replicated log\r\n"
+		p := r.dial()
+		p.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$30000000\r\n")
+		p.want(refused)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		part := make([]byte, 1_000_000)
+		for range 30 {
+			if _, err := p.nc.Write(part); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	p.send("\r\nPING\r\n")
-	p.want("+PONG\r\n")
-	runtime.ReadMemStats(&after)
-	if used := after.TotalAlloc - before.TotalAlloc; used > 50<<20 {
-		t.Errorf("%d MB were allocated", used>>20)
-	}
-	if n := r.input.held.Load(); n != 0 {
-		t.Errorf("%d bytes are held", n)
-	}
-	// The sum of the arguments counts, a transaction fails, and other commands have other limits.
-	half := strings.Repeat("y", 9<<20)
-	p.send("MULTI\r\n*5\r\n$4\r\nMSET\r\n$1\r\na\r\n$9437184\r\n" + half + "\r\n$1\r\nb\r\n$9437184\r\n" + half + "\r\nEXEC\r\nEXISTS a b k\r\n")
-	p.want("+OK\r\n" + refused + "-EXECABORT Transaction discarded because of previous errors.\r\n:0\r\n")
-	p.talk("*2\r\n$4\r\nECHO\r\n$18874368\r\n"+half+half+"\r\n", "$18874368\r\n"+half+half+"\r\n")
+		p.send("\r\nPING\r\n")
+		p.want("+PONG\r\n")
+		runtime.ReadMemStats(&after)
+		allowed := uint64(5 << 20)
+		if testkit.Simulated(t) {
+			allowed += 30_000_000 // the simulated network copies what is written
+		}
+		if used := after.TotalAlloc - before.TotalAlloc; used > allowed {
+			t.Errorf("%d MB were allocated", used>>20)
+		}
+		if n := r.input.held.Load(); n != 0 {
+			t.Errorf("%d bytes are held", n)
+		}
+		// The sum of the arguments counts, a transaction fails, and other commands have other limits.
+		half := strings.Repeat("y", 9<<20)
+		p.send("MULTI\r\n*5\r\n$4\r\nMSET\r\n$1\r\na\r\n$9437184\r\n" + half + "\r\n$1\r\nb\r\n$9437184\r\n" + half + "\r\nEXEC\r\nEXISTS a b k\r\n")
+		p.want("+OK\r\n" + refused + "-EXECABORT Transaction discarded because of previous errors.\r\n:0\r\n")
+		p.talk("*2\r\n$4\r\nECHO\r\n$18874368\r\n"+half+half+"\r\n", "$18874368\r\n"+half+half+"\r\n")
+	})
 }
 
 // A client that sends all of an invalid command before it reads gets the error, and no reset.
 func TestProtocolErrorArrives(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	p.send("*2\r\n$4\r\nECHO\r\n$600000000\r\n")
-	if _, err := p.nc.Write(make([]byte, 10<<20)); err != nil {
-		t.Errorf("while it sends: %v", err)
-	}
-	p.want("-ERR Protocol error: invalid bulk length\r\n")
-	p.closed()
+	testkit.Simulate(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		p.send("*2\r\n$4\r\nECHO\r\n$600000000\r\n")
+		if _, err := p.nc.Write(make([]byte, 10<<20)); err != nil {
+			t.Errorf("while it sends: %v", err)
+		}
+		p.want("-ERR Protocol error: invalid bulk length\r\n")
+		p.closed()
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/server/settings"
 )
 
@@ -18,104 +19,116 @@ func TestEffectiveSettingsAreApplied(t *testing.T) {
 }
 
 func TestSettingsThatFlagsDecide(t *testing.T) {
-	r := start(t, func(c *Config) { c.Dir, c.Advertised, c.Passwords.Full = "/srv/s1", "h1:7001", []string{"hush"} })
-	p := r.dial()
-	p.talk("AUTH hush", "+OK\r\n")
-	for _, c := range []struct{ name, value, other, flag string }{
-		{"dir", "/srv/s1", "/tmp", "--data"},
-		{"replica-announce-ip", "h1", "10.0.0.1", "--advertise"},
-		{"replica-announce-port", "7001", "6379", "--advertise"},
-		{"slave-announce-port", "7001", "6379", "--advertise"},
-		{"replica-read-only", "no", "yes", "--follower-writes=readonly"},
-		{"requirepass", "(set)", "foo", "--secret-file"},
-		{"bind", "127.0.0.1", "0.0.0.0", "--bind"},
-		{"stop-writes-on-bgsave-error", "yes", "no", "--store-reserve"},
-	} {
-		p.talk("CONFIG GET "+c.name, "*2\r\n$"+itoa(int64(len(c.name)))+"\r\n"+c.name+"\r\n$"+itoa(int64(len(c.value)))+"\r\n"+c.value+"\r\n")
-		p.talk("CONFIG SET "+c.name+" "+c.value, "+OK\r\n")
-		p.send("CONFIG SET " + c.name + " " + c.other + "\r\n")
-		if line, err := p.br.ReadString('\n'); err != nil || !strings.HasPrefix(line, "-ERR CONFIG SET failed") || !strings.Contains(line, c.flag) {
-			t.Errorf("%s: got %q", c.name, line)
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, func(c *Config) { c.Dir, c.Advertised, c.Passwords.Full = "/srv/s1", "h1:7001", []string{"hush"} })
+		p := r.dial()
+		p.talk("AUTH hush", "+OK\r\n")
+		for _, c := range []struct{ name, value, other, flag string }{
+			{"dir", "/srv/s1", "/tmp", "--data"},
+			{"replica-announce-ip", "h1", "10.0.0.1", "--advertise"},
+			{"replica-announce-port", "7001", "6379", "--advertise"},
+			{"slave-announce-port", "7001", "6379", "--advertise"},
+			{"replica-read-only", "no", "yes", "--follower-writes=readonly"},
+			{"requirepass", "(set)", "foo", "--secret-file"},
+			{"bind", "127.0.0.1", "0.0.0.0", "--bind"},
+			{"stop-writes-on-bgsave-error", "yes", "no", "--store-reserve"},
+		} {
+			p.talk("CONFIG GET "+c.name, "*2\r\n$"+itoa(int64(len(c.name)))+"\r\n"+c.name+"\r\n$"+itoa(int64(len(c.value)))+"\r\n"+c.value+"\r\n")
+			p.talk("CONFIG SET "+c.name+" "+c.value, "+OK\r\n")
+			p.send("CONFIG SET " + c.name + " " + c.other + "\r\n")
+			if line, err := p.br.ReadString('\n'); err != nil || !strings.HasPrefix(line, "-ERR CONFIG SET failed") || !strings.Contains(line, c.flag) {
+				t.Errorf("%s: got %q", c.name, line)
+			}
 		}
-	}
+	})
 }
 
 func TestLogLevelIsSet(t *testing.T) {
-	level := new(slog.LevelVar)
-	level.Set(slog.LevelError)
-	p := start(t, func(c *Config) { c.LogLevel = level }).dial()
-	p.talk("CONFIG GET loglevel", "*2\r\n$8\r\nloglevel\r\n$7\r\nwarning\r\n")
-	if level.Level() != slog.LevelError {
-		t.Errorf("the start changed the level to %s", level.Level())
-	}
-	p.talk("CONFIG SET loglevel debug", "+OK\r\n")
-	if level.Level() != slog.LevelDebug {
-		t.Errorf("level %s", level.Level())
-	}
+	testkit.InBothTiers(t, func(t *testing.T) {
+		level := new(slog.LevelVar)
+		level.Set(slog.LevelError)
+		p := start(t, func(c *Config) { c.LogLevel = level }).dial()
+		p.talk("CONFIG GET loglevel", "*2\r\n$8\r\nloglevel\r\n$7\r\nwarning\r\n")
+		if level.Level() != slog.LevelError {
+			t.Errorf("the start changed the level to %s", level.Level())
+		}
+		p.talk("CONFIG SET loglevel debug", "+OK\r\n")
+		if level.Level() != slog.LevelDebug {
+			t.Errorf("level %s", level.Level())
+		}
+	})
 }
 
 func TestPriority(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	p.talk("CONFIG SET slave-priority 0", "+OK\r\n")
-	if !r.store.yields.Load() {
-		t.Error("the node does not yield")
-	}
-	p.talk("CONFIG SET replica-priority 100", "+OK\r\n")
-	if r.store.yields.Load() {
-		t.Error("the node still yields")
-	}
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		p.talk("CONFIG SET slave-priority 0", "+OK\r\n")
+		if !r.store.yields.Load() {
+			t.Error("the node does not yield")
+		}
+		p.talk("CONFIG SET replica-priority 100", "+OK\r\n")
+		if r.store.yields.Load() {
+			t.Error("the node still yields")
+		}
+	})
 }
 
 func TestWritesWaitForReplicas(t *testing.T) {
-	r := start(t, nil) // with one other node, which answers
-	p := r.dial()
-	const refused = "-NOREPLICAS Not enough good replicas to write.\r\n"
-	run(t, p, []exchange{
-		{"CONFIG SET min-replicas-to-write 1", "+OK\r\n"},
-		{"SET k v", "+OK\r\n"},
-		{"CONFIG SET min-replicas-to-write 2", "+OK\r\n"},
-	})
-	r.replicas.checked.Store(0) // the number is counted again
-	run(t, p, []exchange{
-		{"SET k w", refused},
-		{"GET k", "$1\r\nv\r\n"},
-		{`EVAL "return redis.call('set', 'k', 'w')" 0`, refused},
-		{`EVAL "#!lua\nreturn 1" 0`, refused},
-		{`EVAL "return redis.call('get', 'k')" 0`, "$1\r\nv\r\n"},
-		{"EVAL_RO return(1) 0", ":1\r\n"},
-		{"MULTI", "+OK\r\n"},
-		{"GET k", "+QUEUED\r\n"},
-		{"EXEC", "*1\r\n$1\r\nv\r\n"},
-		{"CONFIG SET min-replicas-max-lag 0", "+OK\r\n"},
-		{"SET k w", "+OK\r\n"},
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil) // with one other node, which answers
+		p := r.dial()
+		const refused = "-NOREPLICAS Not enough good replicas to write.\r\n"
+		run(t, p, []exchange{
+			{"CONFIG SET min-replicas-to-write 1", "+OK\r\n"},
+			{"SET k v", "+OK\r\n"},
+			{"CONFIG SET min-replicas-to-write 2", "+OK\r\n"},
+		})
+		r.replicas.checked.Store(0) // the number is counted again
+		run(t, p, []exchange{
+			{"SET k w", refused},
+			{"GET k", "$1\r\nv\r\n"},
+			{`EVAL "return redis.call('set', 'k', 'w')" 0`, refused},
+			{`EVAL "#!lua\nreturn 1" 0`, refused},
+			{`EVAL "return redis.call('get', 'k')" 0`, "$1\r\nv\r\n"},
+			{"EVAL_RO return(1) 0", ":1\r\n"},
+			{"MULTI", "+OK\r\n"},
+			{"GET k", "+QUEUED\r\n"},
+			{"EXEC", "*1\r\n$1\r\nv\r\n"},
+			{"CONFIG SET min-replicas-max-lag 0", "+OK\r\n"},
+			{"SET k w", "+OK\r\n"},
+		})
 	})
 }
 
 func TestLatencyTrackingIsSet(t *testing.T) {
-	run(t, start(t, nil).dial(), []exchange{
-		{"PING", "+PONG\r\n"},
-		{"CONFIG SET latency-tracking no", "+OK\r\n"},
-		{"LATENCY HISTOGRAM ping", "*0\r\n"},
-		{"PING", "+PONG\r\n"},
-		{"CONFIG SET latency-tracking yes", "+OK\r\n"},
-		{"LATENCY HISTOGRAM ping", "*0\r\n"},
-		{"PING", "+PONG\r\n"},
-		{"LATENCY HISTOGRAM ping", "*2\r\n$4\r\nping\r\n"},
+	testkit.InBothTiers(t, func(t *testing.T) {
+		run(t, start(t, nil).dial(), []exchange{
+			{"PING", "+PONG\r\n"},
+			{"CONFIG SET latency-tracking no", "+OK\r\n"},
+			{"LATENCY HISTOGRAM ping", "*0\r\n"},
+			{"PING", "+PONG\r\n"},
+			{"CONFIG SET latency-tracking yes", "+OK\r\n"},
+			{"LATENCY HISTOGRAM ping", "*0\r\n"},
+			{"PING", "+PONG\r\n"},
+			{"LATENCY HISTOGRAM ping", "*2\r\n$4\r\nping\r\n"},
+		})
 	})
 }
 
 func TestLengthOfACLLogIsSet(t *testing.T) {
-	p := start(t, func(c *Config) { c.Passwords.Full = []string{"hush"} }).dial()
-	p.talk("AUTH hush", "+OK\r\n")
-	for _, user := range []string{"a", "b", "c"} {
-		p.send("AUTH " + user + " x\r\n")
-		p.want("-WRONGPASS ")
-		if _, err := p.br.ReadString('\n'); err != nil {
-			t.Fatal(err)
+	testkit.InBothTiers(t, func(t *testing.T) {
+		p := start(t, func(c *Config) { c.Passwords.Full = []string{"hush"} }).dial()
+		p.talk("AUTH hush", "+OK\r\n")
+		for _, user := range []string{"a", "b", "c"} {
+			p.send("AUTH " + user + " x\r\n")
+			p.want("-WRONGPASS ")
+			if _, err := p.br.ReadString('\n'); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	p.talk("CONFIG SET acllog-max-len 2", "+OK\r\n")
-	p.send("ACL LOG\r\n")
-	p.want("*2\r\n")
+		p.talk("CONFIG SET acllog-max-len 2", "+OK\r\n")
+		p.send("ACL LOG\r\n")
+		p.want("*2\r\n")
+	})
 }

@@ -1,65 +1,101 @@
 package server
 
 import (
+	"context"
 	"testing"
+	"time"
+
+	"pingd/integration/testkit"
+	"pingd/kv/engine"
 )
 
+// holdingObserver makes a long script sleep until it is killed. A busy script would keep fake time from
+// advancing, and in real time it might use up its budget before the test kills it.
+type holdingObserver struct {
+	scriptObserver
+	ctx context.Context
+}
+
+func (o holdingObserver) Working(started *engine.ScriptRun, mayEnd bool) (end bool) {
+	end = o.scriptObserver.Working(started, mayEnd)
+	for mayEnd && !end {
+		if !testkit.Sleep(o.ctx, time.Millisecond) {
+			return true
+		}
+		end = o.scriptObserver.Working(nil, mayEnd)
+	}
+	return end
+}
+
+// holdLongScripts installs a holdingObserver. Call it before the first script.
+func (r *running) holdLongScripts() {
+	r.store.engine.ObserveScripts(holdingObserver{scriptObserver{r.Server}, r.t.Context()})
+}
+
 func TestLongScripts(t *testing.T) {
-	r := start(t, nil)
-	p, other := r.dial(), r.dial()
-	run(t, other, []exchange{
-		{"SCRIPT KILL", "-" + notBusy + "\r\n"},
-		{"CONFIG SET lua-time-limit 1", "+OK\r\n"},
-		{"MULTI", "+OK\r\n"},
-		{"SET k v", "+QUEUED\r\n"},
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		r.holdLongScripts()
+		p, other := r.dial(), r.dial()
+		run(t, other, []exchange{
+			{"SCRIPT KILL", "-" + notBusy + "\r\n"},
+			{"CONFIG SET lua-time-limit 1", "+OK\r\n"},
+			{"MULTI", "+OK\r\n"},
+			{"SET k v", "+QUEUED\r\n"},
+		})
+		p.send("EVAL \"while true do end\" 0\r\n")
+		testkit.Eventually(t, "the script to be slow", r.busy)
+		run(t, other, []exchange{
+			{"EXEC", "-EXECABORT Transaction discarded because of: " + msgBusy + "\r\n"},
+			{"PING", "-" + msgBusy + "\r\n"},
+			{"SCRIPT KILL", "+OK\r\n"},
+		})
+		p.want("-ERR Script killed by user with SCRIPT KILL. script: ")
+		testkit.Eventually(t, "the end of the script", func() bool { return !r.busy() })
+		other.talk("EXISTS k", ":0\r\n")
 	})
-	p.send("EVAL \"while true do end\" 0\r\n")
-	wait(t, "the script to be slow", r.busy)
-	run(t, other, []exchange{
-		{"EXEC", "-EXECABORT Transaction discarded because of: " + msgBusy + "\r\n"},
-		{"PING", "-" + msgBusy + "\r\n"},
-		{"SCRIPT KILL", "+OK\r\n"},
-	})
-	p.want("-ERR Script killed by user with SCRIPT KILL. script: ")
-	wait(t, "the end of the script", func() bool { return !r.busy() })
-	other.talk("EXISTS k", ":0\r\n")
 }
 
 func TestLongFunctions(t *testing.T) {
-	r := start(t, nil)
-	p, other := r.dial(), r.dial()
-	none := "*4\r\n$14\r\nrunning_script\r\n$-1\r\n$7\r\nengines\r\n*2\r\n$3\r\nLUA\r\n*4\r\n$15\r\nlibraries_count\r\n:1\r\n$15\r\nfunctions_count\r\n:1\r\n"
-	run(t, other, []exchange{
-		{"FUNCTION KILL", "-" + notBusy + "\r\n"},
-		{"CONFIG SET lua-time-limit 1", "+OK\r\n"},
-		{"FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function() while true do end end)\"", "$1\r\nl\r\n"},
-		{"FUNCTION STATS", none},
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		r.holdLongScripts()
+		p, other := r.dial(), r.dial()
+		none := "*4\r\n$14\r\nrunning_script\r\n$-1\r\n$7\r\nengines\r\n*2\r\n$3\r\nLUA\r\n*4\r\n$15\r\nlibraries_count\r\n:1\r\n$15\r\nfunctions_count\r\n:1\r\n"
+		run(t, other, []exchange{
+			{"FUNCTION KILL", "-" + notBusy + "\r\n"},
+			{"CONFIG SET lua-time-limit 1", "+OK\r\n"},
+			{"FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function() while true do end end)\"", "$1\r\nl\r\n"},
+			{"FUNCTION STATS", none},
+		})
+		p.send("FCALL f 0 arg\r\n")
+		testkit.Eventually(t, "the function to be slow", r.busy)
+		run(t, other, []exchange{
+			{"PING", "-" + msgBusyFunction + "\r\n"},
+			{"SCRIPT KILL", "-" + msgBusyFunction + "\r\n"},
+		})
+		other.send("FUNCTION STATS\r\n")
+		other.want("*4\r\n$14\r\nrunning_script\r\n*6\r\n$4\r\nname\r\n$1\r\nf\r\n$7\r\ncommand\r\n*4\r\n$5\r\nFCALL\r\n$1\r\nf\r\n$1\r\n0\r\n$3\r\narg\r\n$11\r\nduration_ms\r\n:")
+		r.dial().talk("FUNCTION KILL", "+OK\r\n")
+		p.want("-ERR Script killed by user with FUNCTION KILL. script: f, on @user_function:")
+		testkit.Eventually(t, "the end of the function", func() bool { return !r.busy() })
+		r.dial().talk("FUNCTION STATS", none)
 	})
-	p.send("FCALL f 0 arg\r\n")
-	wait(t, "the function to be slow", r.busy)
-	run(t, other, []exchange{
-		{"PING", "-" + msgBusyFunction + "\r\n"},
-		{"SCRIPT KILL", "-" + msgBusyFunction + "\r\n"},
-	})
-	other.send("FUNCTION STATS\r\n")
-	other.want("*4\r\n$14\r\nrunning_script\r\n*6\r\n$4\r\nname\r\n$1\r\nf\r\n$7\r\ncommand\r\n*4\r\n$5\r\nFCALL\r\n$1\r\nf\r\n$1\r\n0\r\n$3\r\narg\r\n$11\r\nduration_ms\r\n:")
-	r.dial().talk("FUNCTION KILL", "+OK\r\n")
-	p.want("-ERR Script killed by user with FUNCTION KILL. script: f, on @user_function:")
-	wait(t, "the end of the function", func() bool { return !r.busy() })
-	r.dial().talk("FUNCTION STATS", none)
 }
 
 // TestFunctionsWhileANodeIsOlder holds that commands which released versions answer without having
 // functions do so until every node has them.
 func TestFunctionsWhileANodeIsOlder(t *testing.T) {
-	r := start(t, nil)
-	r.store.older = 4
-	run(t, r.dial(), []exchange{
-		{"FUNCTION FLUSH", "+OK\r\n"},
-		{"FUNCTION LIST", "*0\r\n"},
-		{"FUNCTION DELETE x", "-ERR Library not found\r\n"},
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		r.store.older = 4
+		run(t, r.dial(), []exchange{
+			{"FUNCTION FLUSH", "+OK\r\n"},
+			{"FUNCTION LIST", "*0\r\n"},
+			{"FUNCTION DELETE x", "-ERR Library not found\r\n"},
+		})
+		if n := r.store.dos.Load(); n != 0 {
+			t.Errorf("%d commands reached the store", n)
+		}
 	})
-	if n := r.store.dos.Load(); n != 0 {
-		t.Errorf("%d commands reached the store", n)
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/server/settings"
 )
 
@@ -44,32 +45,34 @@ func newRig(limit settings.Limit, send func([]byte) error) *rig {
 }
 
 func TestOutputBufferOrder(t *testing.T) {
-	o := newRig(settings.Limit{}, nil)
-	o.add([]byte("*1\r\n"), false)
-	o.add([]byte("*2\r\n"), true)
-	for i := range 100 {
-		if i%10 == 0 { // earlier messages are sent first
-			if err := o.Write([]byte{'0' + byte(i/10)}); err != nil {
-				t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		o := newRig(settings.Limit{}, nil)
+		o.add([]byte("*1\r\n"), false)
+		o.add([]byte("*2\r\n"), true)
+		for i := range 100 {
+			if i%10 == 0 { // earlier messages are sent first
+				if err := o.Write([]byte{'0' + byte(i/10)}); err != nil {
+					t.Fatal(err)
+				}
+				continue
 			}
-			continue
+			o.add([]byte("."), false)
 		}
-		o.add([]byte("."), false)
-	}
-	o.finish()
-	o.add([]byte("late"), false)
-	want := "*1\r\n>2\r\n"
-	for i := range 10 {
-		want += string(rune('0'+i)) + strings.Repeat(".", 9)
-	}
-	if got := o.sent.String(); got != want {
-		t.Errorf("sent %q\nwant %q", got, want)
-	}
+		o.finish()
+		o.add([]byte("late"), false)
+		want := "*1\r\n>2\r\n"
+		for i := range 10 {
+			want += string(rune('0'+i)) + strings.Repeat(".", 9)
+		}
+		if got := o.sent.String(); got != want {
+			t.Errorf("sent %q\nwant %q", got, want)
+		}
+	})
 }
 
 // Messages wait while begin lets the caller send, and the other way round.
 func TestOutputBufferForACallerThatSends(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		o := newRig(settings.Limit{}, nil)
 		if !o.begin() || o.begin() || o.hadMessages() {
 			t.Fatal("not for one caller at a time")
@@ -111,43 +114,47 @@ func TestOutputBufferWithoutMessages(t *testing.T) {
 
 // Replies and messages from many goroutines are each sent once and in one piece.
 func TestOutputBufferConcurrently(t *testing.T) {
-	o := newRig(settings.Limit{}, nil)
-	var wg sync.WaitGroup
-	for range 4 {
-		wg.Go(func() {
-			for range 500 {
-				o.add([]byte("<message>"), false)
-			}
-		})
-	}
-	for range 500 {
-		if err := o.Write([]byte("<reply>")); err != nil {
-			t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		o := newRig(settings.Limit{}, nil)
+		var wg sync.WaitGroup
+		for range 4 {
+			wg.Go(func() {
+				for range 500 {
+					o.add([]byte("<message>"), false)
+				}
+			})
 		}
-	}
-	wg.Wait()
-	o.finish()
-	got := o.sent.String()
-	if strings.Count(got, "<message>") != 2000 || strings.Count(got, "<reply>") != 500 || len(got) != 2000*9+500*7 {
-		t.Errorf("%d messages, %d replies in %d bytes", strings.Count(got, "<message>"), strings.Count(got, "<reply>"), len(got))
-	}
+		for range 500 {
+			if err := o.Write([]byte("<reply>")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		wg.Wait()
+		o.finish()
+		got := o.sent.String()
+		if strings.Count(got, "<message>") != 2000 || strings.Count(got, "<reply>") != 500 || len(got) != 2000*9+500*7 {
+			t.Errorf("%d messages, %d replies in %d bytes", strings.Count(got, "<message>"), strings.Count(got, "<reply>"), len(got))
+		}
+	})
 }
 
 func TestOutputBufferSendFails(t *testing.T) {
-	bad := errors.New("bad")
-	o := newRig(settings.Limit{}, func([]byte) error { return bad })
-	if err := o.Write([]byte("x")); !errors.Is(err, bad) {
-		t.Error(err)
-	}
-	o.add([]byte("x"), false)
-	o.finish() // must return
-	if o.lost != 1 {
-		t.Errorf("lost %d times", o.lost)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		bad := errors.New("bad")
+		o := newRig(settings.Limit{}, func([]byte) error { return bad })
+		if err := o.Write([]byte("x")); !errors.Is(err, bad) {
+			t.Error(err)
+		}
+		o.add([]byte("x"), false)
+		o.finish() // must return
+		if o.lost != 1 {
+			t.Errorf("lost %d times", o.lost)
+		}
+	})
 }
 
 func TestOutputBufferLimits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		taken := make(chan struct{}) // closed when the client begins to read
 		o := newRig(settings.Limit{Hard: 10}, func([]byte) error { <-taken; return nil })
 		o.add(make([]byte, 10), false)
@@ -165,7 +172,7 @@ func TestOutputBufferLimits(t *testing.T) {
 			t.Errorf("%d bytes left", o.size())
 		}
 	})
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		taken := make(chan struct{})
 		o := newRig(settings.Limit{Soft: 10, SoftSeconds: 60}, func([]byte) error { <-taken; return nil })
 		o.add(make([]byte, 11), false)
@@ -185,51 +192,55 @@ func TestOutputBufferLimits(t *testing.T) {
 }
 
 func TestLimitOfReplies(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	p.talk("CONFIG SET client-output-buffer-limit \"normal 200000 0 0\"", "+OK\r\n")
-	p.talk("SETRANGE small 99999 x", ":100000\r\n")
-	p.talk("SETRANGE large 299999 x", ":300000\r\n")
-	other := r.dial()
-	other.talk("GET small", "$100000\r\n"+strings.Repeat("\x00", 99999)+"x\r\n")
-	other.send("GET large\r\n")
-	other.closed()
-	p.talk("PING", "+PONG\r\n")
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		p.talk("CONFIG SET client-output-buffer-limit \"normal 200000 0 0\"", "+OK\r\n")
+		p.talk("SETRANGE small 99999 x", ":100000\r\n")
+		p.talk("SETRANGE large 299999 x", ":300000\r\n")
+		other := r.dial()
+		other.talk("GET small", "$100000\r\n"+strings.Repeat("\x00", 99999)+"x\r\n")
+		other.send("GET large\r\n")
+		other.closed()
+		p.talk("PING", "+PONG\r\n")
+	})
 }
 
 // Together clients may leave as many messages unread as the common limit allows; those with few keep their connection.
 func TestMessagesOfAllClientsAreBounded(t *testing.T) {
-	taken := make(chan struct{})
-	var all *messageMemory
-	clients := make([]*rig, 20)
-	for i := range clients {
-		clients[i] = newRig(settings.Limit{}, func([]byte) error { <-taken; return errors.New("closed") })
-		if i > 0 {
-			clients[i].cfg.all = all
+	testkit.Simulate(t, func(t *testing.T) {
+		taken := make(chan struct{})
+		var all *messageMemory
+		clients := make([]*rig, 20)
+		for i := range clients {
+			clients[i] = newRig(settings.Limit{}, func([]byte) error { <-taken; return errors.New("closed") })
+			if i > 0 {
+				clients[i].cfg.all = all
+			}
+			all = clients[i].cfg.all
 		}
-		all = clients[i].cfg.all
-	}
-	all.limit.Store(1 << 20)
-	for range 10 {
-		for i, c := range clients {
-			if c.cuts == 0 {
-				c.add(make([]byte, 1000+100_000*(i%2)), false)
+		all.limit.Store(1 << 20)
+		for range 10 {
+			for i, c := range clients {
+				if c.cuts == 0 {
+					c.add(make([]byte, 1000+100_000*(i%2)), false)
+				}
 			}
 		}
-	}
-	for i, c := range clients {
-		if few := i%2 == 0; few != (c.cuts == 0) {
-			t.Errorf("client %d has %d bytes, closed: %t", i, c.size(), c.cuts > 0)
+		for i, c := range clients {
+			if few := i%2 == 0; few != (c.cuts == 0) {
+				t.Errorf("client %d has %d bytes, closed: %t", i, c.size(), c.cuts > 0)
+			}
 		}
-	}
-	if n := all.unread.Load(); n > 4<<20 {
-		t.Errorf("%d bytes are unread", n)
-	}
-	close(taken)
-	for _, c := range clients {
-		c.finish()
-	}
-	if n := all.unread.Load(); n != 0 {
-		t.Errorf("%d bytes are counted and gone", n)
-	}
+		if n := all.unread.Load(); n > 4<<20 {
+			t.Errorf("%d bytes are unread", n)
+		}
+		close(taken)
+		for _, c := range clients {
+			c.finish()
+		}
+		if n := all.unread.Load(); n != 0 {
+			t.Errorf("%d bytes are counted and gone", n)
+		}
+	})
 }

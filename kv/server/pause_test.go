@@ -4,14 +4,14 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/resp"
 )
 
 func TestPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		var p pause
 		took := func(write bool) time.Duration {
 			start := time.Now()
@@ -71,15 +71,20 @@ func TestPauseCommand(t *testing.T) {
 
 // Operators see the clients that a pause holds back, as in Redis.
 func TestPausedClientsCountAsBlocked(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	p.talk("CLIENT PAUSE 60000 WRITE", "+OK\r\n")
-	for _, command := range []string{"SET k 1", "MULTI\r\nSET k 1\r\nEXEC", "BLPOP l 1"} {
-		r.dial().send(command + "\r\n")
-	}
-	wait(t, "3 blocked clients", func() bool { return r.stats.blocked.Load() == 3 })
-	p.talk("MULTI\r\nGET k\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n")
-	p.talk("CLIENT UNPAUSE", "+OK\r\n")
-	wait(t, "no blocked client", func() bool { return r.stats.blocked.Load() == 0 })
-	p.talk("GET k", "$1\r\n1\r\n")
+	testkit.Simulate(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		p.talk("CLIENT PAUSE 60000 WRITE", "+OK\r\n")
+		for _, command := range []string{"SET k 1", "MULTI\r\nSET k 1\r\nEXEC", "BLPOP l 1"} {
+			r.dial().send(command + "\r\n")
+		}
+		r.awaitBlocked(3)
+		p.talk("MULTI\r\nGET k\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n")
+		p.talk("CLIENT UNPAUSE", "+OK\r\n")
+		began := time.Now()
+		r.awaitBlocked(1) // BLPOP
+		wantElapsed(t, began, 0)
+		r.awaitBlocked(0)
+		p.talk("GET k", "$1\r\n1\r\n")
+	})
 }

@@ -3,7 +3,6 @@ package server
 import (
 	"fmt"
 	"net"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -466,33 +465,6 @@ var unlikeRedis = map[string]string{
 	"ACL SAVE x":                                          "",
 }
 
-// startRedis runs a real Redis until the test ends.
-func startRedis(t *testing.T) (addr string) {
-	t.Helper()
-	server := program(t, "redis-server", "redis-server")
-	addr = testkit.Addr(t)
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(server, "--bind", host, "--port", port, "--save", "", "--dir", t.TempDir())
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-	})
-	wait(t, "Redis to listen", func() bool {
-		nc, err := net.Dial("tcp", addr)
-		if err == nil {
-			nc.Close()
-		}
-		return err == nil
-	})
-	return addr
-}
-
 // asker sends commands and reads complete replies.
 type asker struct {
 	nc  net.Conn
@@ -501,17 +473,12 @@ type asker struct {
 
 func newAsker(t *testing.T, addr string) *asker {
 	t.Helper()
-	nc, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { nc.Close() })
-	return &asker{nc: nc}
+	return &asker{nc: testkit.Dial(t, addr)}
 }
 
 // ask returns all replies to one command: those before the reply to a PING after it.
 func (a *asker) ask(command string) (string, error) {
-	a.nc.SetDeadline(time.Now().Add(time.Minute))
+	a.nc.SetDeadline(time.Now().Add(testkit.Patience))
 	if _, err := fmt.Fprintf(a.nc, "%s\r\nPING marker\r\n", command); err != nil {
 		return "", err
 	}
@@ -538,38 +505,33 @@ func (a *asker) ask(command string) (string, error) {
 	}
 }
 
-func TestRepliesAreThoseOfRedis(t *testing.T) {
-	redis := startRedis(t)
+// replyScripts returns sameAsRedis and sameOfData for each protocol version, which is the first line of a script.
+func replyScripts() map[string]string {
+	scripts := map[string]string{}
 	for _, proto := range []string{"2", "3"} {
-		for _, commands := range []string{sameAsRedis, sameOfData} {
-			compareReplies(t, redis, proto, commands)
-		}
+		scripts["RESP"+proto+", commands of the server"] = proto + sameAsRedis
+		scripts["RESP"+proto+", data"] = proto + sameOfData
 	}
+	return scripts
 }
 
-// compareReplies sends the same commands, one a line, to Redis and pingd.
-func compareReplies(t *testing.T, redis, proto, commands string) {
-	t.Helper()
-	theirs, ours := newAsker(t, redis), newAsker(t, start(t, nil).addr)
-	for _, a := range []*asker{theirs, ours} {
-		for _, line := range []string{"HELLO " + proto, "FLUSHALL", "CONFIG SET hash-max-listpack-entries 512 timeout 0 slowlog-log-slower-than -1", "SLOWLOG RESET"} {
-			if _, err := a.ask(line); err != nil {
-				t.Fatal(err)
-			}
+// playReplies is the player of replyScripts. Each command is a step, except for those in unlikeRedis.
+func playReplies(t *testing.T, addr, script string, _ transcript) (steps transcript) {
+	proto, commands, _ := strings.Cut(strings.TrimSpace(script), "\n")
+	a := newAsker(t, addr)
+	for _, line := range []string{"HELLO " + proto, "FLUSHALL", "CONFIG SET hash-max-listpack-entries 512 timeout 0 slowlog-log-slower-than -1", "SLOWLOG RESET"} {
+		if _, err := a.ask(line); err != nil {
+			t.Fatal(err)
 		}
 	}
-	for command := range strings.Lines(strings.TrimSpace(commands)) {
-		command = strings.TrimRight(command, "\n")
-		want, err := theirs.ask(command)
-		if err != nil {
-			t.Fatalf("Redis on %s: %v", command, err)
-		}
-		got, err := ours.ask(command)
+	for command := range strings.SplitSeq(commands, "\n") {
+		reply, err := a.ask(command)
 		if err != nil {
 			t.Fatalf("%s: %v", command, err)
 		}
-		if _, known := unlikeRedis[command]; got != want && !known {
-			t.Errorf("RESP%s %.60s\ngot  %q\nwant %q", proto, command, got, want)
+		if _, differs := unlikeRedis[command]; !differs {
+			steps = append(steps, fmt.Sprintf("> %s\n%q\n", command, reply))
 		}
 	}
+	return steps
 }

@@ -58,8 +58,9 @@ type Config struct {
 	Logger  *slog.Logger          // default: discarded
 	Metrics prometheus.Registerer // default: none
 
-	loops        int // for tests: number of event loops; 0: by the number of processors; negative: none
-	settledAfter int // for tests: see the constant; negative: 0
+	loops        int      // for tests: number of event loops; 0: by the number of processors; negative: none
+	settledAfter int      // for tests: see the constant; negative: 0
+	dialSource   dialFunc // for tests: connects to the Redis that is copied; nil: TCP
 }
 
 // Server serves the Redis protocol for one store node. Create it with New.
@@ -117,6 +118,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	if cfg.DrainTimeout <= 0 {
 		cfg.DrainTimeout = 5 * time.Second
+	}
+	if cfg.dialSource == nil {
+		cfg.dialSource = new(net.Dialer).DialContext
 	}
 	if cfg.settledAfter == 0 {
 		cfg.settledAfter = settledAfter

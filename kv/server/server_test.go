@@ -9,10 +9,12 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
 )
@@ -26,76 +28,91 @@ func TestNewChecksConfig(t *testing.T) {
 }
 
 func TestMaxClients(t *testing.T) {
-	r := start(t, func(c *Config) { c.MaxClients, c.MostClients = 2, 100 })
-	first := r.dial()
-	first.talk("PING", "+PONG\r\n")
-	r.dial().talk("PING", "+PONG\r\n")
-	third := r.dial()
-	third.want("-ERR max number of clients reached\r\n")
-	third.closed()
-	fourth := r.dial()
-	fourth.talk("GET k", "-ERR max number of clients reached\r\n")
-	fourth.closed()
-	operator := r.dial()
-	operator.talk("CONFIG GET maxclients", "*2\r\n$10\r\nmaxclients\r\n$1\r\n2\r\n")
-	operator.talk("CONFIG SET timeout 0 MaxClients 101", "-ERR CONFIG SET failed (possibly related to argument 'maxclients') - "+
-		"The operating system is not able to handle the specified number of clients, try with 100\r\n")
-	operator.talk("CONFIG SET maxclients 4", "+OK\r\n")
-	r.dial().talk("PING", "+PONG\r\n")
-	if st := r.Status().(Status); st.Clients != 4 || st.Rejected != 2 {
-		t.Errorf("status %+v", st)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		r := start(t, func(c *Config) { c.MaxClients, c.MostClients = 2, 100 })
+		first := r.dial()
+		first.talk("PING", "+PONG\r\n")
+		r.dial().talk("PING", "+PONG\r\n")
+		third := r.dial()
+		third.want("-ERR max number of clients reached\r\n")
+		third.closed()
+		fourth := r.dial()
+		fourth.talk("GET k", "-ERR max number of clients reached\r\n")
+		fourth.closed()
+		operator := r.dial()
+		operator.talk("CONFIG GET maxclients", "*2\r\n$10\r\nmaxclients\r\n$1\r\n2\r\n")
+		operator.talk("CONFIG SET timeout 0 MaxClients 101", "-ERR CONFIG SET failed (possibly related to argument 'maxclients') - "+
+			"The operating system is not able to handle the specified number of clients, try with 100\r\n")
+		operator.talk("CONFIG SET maxclients 4", "+OK\r\n")
+		r.dial().talk("PING", "+PONG\r\n")
+		if st := r.Status().(Status); st.Clients != 4 || st.Rejected != 2 {
+			t.Errorf("status %+v", st)
+		}
+	})
 }
 
 func TestIdleTimeout(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	p.talk("CONFIG SET timeout 1", "+OK\r\n")
-	p.closed()
+	testkit.Simulate(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		p.talk("CONFIG SET timeout 1", "+OK\r\n")
+		time.Sleep(900 * time.Millisecond)
+		p.talk("PING", "+PONG\r\n") // a command restarts the timeout
+		r.wantDisconnectAfter(time.Second)
+		p.closed()
+	})
 }
 
 func TestProtocolErrorsCloseOnlyTheirConnection(t *testing.T) {
-	r := start(t, nil)
-	healthy := r.dial()
-	for send, want := range map[string]string{
-		"*1\r\n$9223372036854775807\r\n": "-ERR Protocol error: invalid bulk length\r\n",
-		"*9223372036854775807\r\n":       "-ERR Protocol error: invalid multibulk length\r\n",
-		"PING\r\n*1\r\n:1\r\n":           "+PONG\r\n-ERR Protocol error: expected '$', got ':'\r\n",
-		"SET k \"v\r\n":                  "-ERR Protocol error: unbalanced quotes in request\r\n",
-	} {
-		p := r.dial()
-		p.send(send)
-		p.want(want)
-		p.closed()
-		healthy.talk("PING", "+PONG\r\n")
-	}
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		healthy := r.dial()
+		for send, want := range map[string]string{
+			"*1\r\n$9223372036854775807\r\n": "-ERR Protocol error: invalid bulk length\r\n",
+			"*9223372036854775807\r\n":       "-ERR Protocol error: invalid multibulk length\r\n",
+			"PING\r\n*1\r\n:1\r\n":           "+PONG\r\n-ERR Protocol error: expected '$', got ':'\r\n",
+			"SET k \"v\r\n":                  "-ERR Protocol error: unbalanced quotes in request\r\n",
+		} {
+			p := r.dial()
+			p.send(send)
+			p.want(want)
+			p.closed()
+			healthy.talk("PING", "+PONG\r\n")
+		}
+	})
 }
 
 // An HTTP request must not run commands from its body.
 func TestHTTPRequestIsClosed(t *testing.T) {
-	p := start(t, nil).dial()
-	p.send("POST / HTTP/1.1\r\nHost: x\r\n\r\nSET k v\r\n")
-	p.want("-ERR unknown command 'POST', with args beginning with: '/' 'HTTP/1.1' \r\n")
-	p.closed()
+	testkit.InBothTiers(t, func(t *testing.T) {
+		p := start(t, nil).dial()
+		p.send("POST / HTTP/1.1\r\nHost: x\r\n\r\nSET k v\r\n")
+		p.want("-ERR unknown command 'POST', with args beginning with: '/' 'HTTP/1.1' \r\n")
+		p.closed()
+	})
 }
 
 func TestInvalidInput(t *testing.T) {
-	r := start(t, nil)
-	for _, garbage := range []string{
-		"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n", // TLS hello
-		strings.Repeat("\x00", 100_000),
-		strings.Repeat("\xff\r\n", 1000),
-		"GET / HTTP/1.1\r\n\r\n",
-		"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1", // an incomplete command
-		"*\r\n", "$\r\n", "\r\n\r\n",
-	} {
-		p := r.dial()
-		p.nc.Write([]byte(garbage))
-		p.nc.(interface{ CloseWrite() error }).CloseWrite()
-		io.Copy(io.Discard, p.nc)
-	}
-	r.dial().talk("GET k", "$-1\r\n")
-	wait(t, "the connections to end", func() bool { return r.clients.Count() == 1 })
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		for _, garbage := range []string{
+			"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n", // TLS hello
+			strings.Repeat("\x00", 100_000),
+			strings.Repeat("\xff\r\n", 1000),
+			"GET / HTTP/1.1\r\n\r\n",
+			"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1", // an incomplete command
+			"*\r\n", "$\r\n", "\r\n\r\n",
+		} {
+			p := r.dial()
+			p.nc.Write([]byte(garbage))
+			testkit.CloseWrite(p.nc)
+			if _, err := io.Copy(io.Discard, p.nc); errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("the connection hangs after %.20q", garbage)
+			}
+		}
+		r.dial().talk("GET k", "$-1\r\n")
+		testkit.Eventually(t, "the connections to end", func() bool { return r.clients.Count() == 1 })
+	})
 }
 
 // 50,000 writes of one byte, all of one command.
@@ -103,155 +120,175 @@ func TestTinyWrites(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
-	r := start(t, nil)
-	p := r.dial()
-	p.send("*2\r\n$4\r\nECHO\r\n$50000\r\n")
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	for range 50_000 {
-		p.send("x")
-	}
-	wait(t, "all bytes to arrive", func() bool { return r.stats.bytesIn.Load() >= 50_000 })
-	runtime.ReadMemStats(&after)
-	if grown := int64(after.HeapSys+after.StackSys) - int64(before.HeapSys+before.StackSys); grown > 16<<20 {
-		t.Errorf("memory grew by %d bytes", grown)
-	}
-	p.send("\r\n")
-	p.want("$50000\r\n")
+	testkit.Simulate(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		p.send("*2\r\n$4\r\nECHO\r\n$50000\r\n")
+		var before, after runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&before)
+		for range 50_000 {
+			p.send("x")
+			synctest.Wait() // the server reads each byte by itself
+		}
+		testkit.Eventually(t, "all bytes to arrive", func() bool { return r.stats.bytesIn.Load() >= 50_000 })
+		runtime.GC()
+		runtime.ReadMemStats(&after)
+		if grown := int64(after.HeapAlloc+after.StackInuse) - int64(before.HeapAlloc+before.StackInuse); grown > 1<<20 {
+			t.Errorf("memory grew by %d bytes", grown)
+		}
+		p.send("\r\n")
+		p.want("$50000\r\n")
+	})
 }
 
 // A panic in a handler ends one connection, not the process.
 func TestPanicEndsOneConnection(t *testing.T) {
-	r := start(t, nil)
-	r.store.before = func(_ context.Context, cmds []engine.Command) error {
-		if string(cmds[0].Args[0]) == "TTL" {
-			panic("planted")
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		r.store.before = func(_ context.Context, cmds []engine.Command) error {
+			if string(cmds[0].Args[0]) == "TTL" {
+				panic("planted")
+			}
+			return nil
 		}
-		return nil
-	}
-	p := r.dial()
-	p.send("TTL k\r\n")
-	p.closed()
-	r.dial().talk("SET k v", "+OK\r\n")
-	if r.stats.panics.Load() != 1 {
-		t.Error("not counted")
-	}
+		p := r.dial()
+		p.send("TTL k\r\n")
+		p.closed()
+		r.dial().talk("SET k v", "+OK\r\n")
+		if r.stats.panics.Load() != 1 {
+			t.Error("not counted")
+		}
+	})
 }
 
 func TestStoreErrors(t *testing.T) {
-	r := start(t, nil)
-	fail := replica.ErrNoLeader
-	r.store.before = func(context.Context, []engine.Command) error { return fail }
-	p := r.dial()
-	p.send("SET k v\r\nPING\r\nGET k\r\n")
-	line := "-" + fail.Error() + "\r\n"
-	p.want(line + "+PONG\r\n" + line)
-	p.talk("WATCH k", line)
-	p.talk("MULTI\r\nSET k v\r\nEXEC", "+OK\r\n+QUEUED\r\n"+line)
-	for err, want := range map[error]string{
-		errors.New("lower case"):           "ERR lower case",
-		errors.New("ERR as it is"):         "ERR as it is",
-		errors.New("UNCERTAIN who knows"):  "UNCERTAIN who knows",
-		errors.New("Capital is no code"):   "ERR Capital is no code",
-		errors.New("CODE\nhint: and more"): "ERR CODE\nhint: and more",
-	} {
-		if got := errorText(err); got != want {
-			t.Errorf("%q becomes %q", err, got)
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		fail := replica.ErrNoLeader
+		r.store.before = func(context.Context, []engine.Command) error { return fail }
+		p := r.dial()
+		p.send("SET k v\r\nPING\r\nGET k\r\n")
+		line := "-" + fail.Error() + "\r\n"
+		p.want(line + "+PONG\r\n" + line)
+		p.talk("WATCH k", line)
+		p.talk("MULTI\r\nSET k v\r\nEXEC", "+OK\r\n+QUEUED\r\n"+line)
+		for err, want := range map[error]string{
+			errors.New("lower case"):           "ERR lower case",
+			errors.New("ERR as it is"):         "ERR as it is",
+			errors.New("UNCERTAIN who knows"):  "UNCERTAIN who knows",
+			errors.New("Capital is no code"):   "ERR Capital is no code",
+			errors.New("CODE\nhint: and more"): "ERR CODE\nhint: and more",
+		} {
+			if got := errorText(err); got != want {
+				t.Errorf("%q becomes %q", err, got)
+			}
 		}
-	}
+	})
 }
 
 // A node that loses leadership closes its connections: idle ones at once, others after their
 // replies. It accepts new ones.
 func TestLeadershipLoss(t *testing.T) {
-	r := start(t, nil)
-	idle, busy, sub := r.dial(), r.dial(), r.dial()
-	idle.talk("PING", "+PONG\r\n")
-	sub.talk("SUBSCRIBE c", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
-	entered, release := make(chan struct{}), make(chan struct{})
-	r.store.before = func(context.Context, []engine.Command) error {
-		close(entered)
-		<-release
-		return nil
-	}
-	busy.send("SET k v\r\n")
-	<-entered
-	r.store.stepDown()
-	idle.closed()
-	sub.closed()
-	r.store.before = nil
-	close(release)
-	busy.want("+OK\r\n")
-	busy.closed()
-	p := r.dial()
-	p.talk("GET k", "$1\r\nv\r\n")
-	p.talk("ROLE", "*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:7002\r\n$9\r\nconnected\r\n:0\r\n")
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		idle, busy, sub := r.dial(), r.dial(), r.dial()
+		idle.talk("PING", "+PONG\r\n")
+		sub.talk("SUBSCRIBE c", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
+		entered, release := make(chan struct{}), make(chan struct{})
+		r.store.before = func(context.Context, []engine.Command) error {
+			close(entered)
+			<-release
+			return nil
+		}
+		busy.send("SET k v\r\n")
+		<-entered
+		r.store.stepDown()
+		idle.closed()
+		sub.closed()
+		r.store.before = nil
+		close(release)
+		busy.want("+OK\r\n")
+		busy.closed()
+		p := r.dial()
+		p.talk("GET k", "$1\r\nv\r\n")
+		p.talk("ROLE", "*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:7002\r\n$9\r\nconnected\r\n:0\r\n")
+	})
 }
 
 // Run waits for running commands until DrainTimeout.
 func TestDrain(t *testing.T) {
-	for _, finishes := range []bool{true, false} {
-		r := start(t, func(c *Config) { c.DrainTimeout = 100 * time.Millisecond })
-		if finishes {
-			r.cfg.DrainTimeout = 10 * time.Second
-		}
-		entered, release := make(chan struct{}), make(chan struct{})
-		r.store.before = func(ctx context.Context, _ []engine.Command) error {
-			close(entered)
-			select {
-			case <-release:
-				return nil
-			case <-ctx.Done():
-				return context.Cause(ctx)
+	testkit.InBothTiers(t, func(t *testing.T) {
+		for _, finishes := range []bool{true, false} {
+			r := start(t, func(c *Config) { c.DrainTimeout = 100 * time.Millisecond })
+			if finishes {
+				r.cfg.DrainTimeout = time.Hour
+			}
+			entered, release := make(chan struct{}), make(chan struct{})
+			r.store.before = func(ctx context.Context, _ []engine.Command) error {
+				close(entered)
+				select {
+				case <-release:
+					return nil
+				case <-ctx.Done():
+					return context.Cause(ctx)
+				}
+			}
+			busy, idle := r.dial(), r.dial()
+			idle.talk("PING", "+PONG\r\n")
+			busy.send("SET k v\r\n")
+			<-entered
+			stopped, began := make(chan struct{}), time.Now()
+			go func() { r.stop(); close(stopped) }()
+			idle.closed()
+			if finishes {
+				close(release)
+				busy.want("+OK\r\n")
+			}
+			io.Copy(io.Discard, busy.nc)
+			<-stopped
+			if finishes {
+				wantElapsed(t, began, 0)
+			} else {
+				wantElapsed(t, began, r.cfg.DrainTimeout)
 			}
 		}
-		busy, idle := r.dial(), r.dial()
-		idle.talk("PING", "+PONG\r\n")
-		busy.send("SET k v\r\n")
-		<-entered
-		stopped := make(chan struct{})
-		go func() { r.stop(); close(stopped) }()
-		idle.closed()
-		if finishes {
-			close(release)
-			busy.want("+OK\r\n")
-		}
-		io.Copy(io.Discard, busy.nc)
-		<-stopped
-	}
+	})
 }
 
 func TestMetrics(t *testing.T) {
-	reg := prometheus.NewRegistry()
-	r := start(t, func(c *Config) { c.Metrics = reg })
-	p := r.dial()
-	p.talk("SET k v\r\nGET k\r\nfoo a b\r\nPING", "+OK\r\n$1\r\nv\r\n"+unknownFoo+"+PONG\r\n")
-	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	got := map[string]float64{}
-	for _, f := range families {
-		for _, m := range f.GetMetric() {
-			name := f.GetName()
-			for _, l := range m.GetLabel() {
-				name += "/" + l.GetValue()
+	testkit.InBothTiers(t, func(t *testing.T) {
+		reg := prometheus.NewRegistry()
+		r := start(t, func(c *Config) { c.Metrics = reg })
+		p := r.dial()
+		p.talk("SET k v\r\nGET k\r\nfoo a b\r\nPING", "+OK\r\n$1\r\nv\r\n"+unknownFoo+"+PONG\r\n")
+		families, err := reg.Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := map[string]float64{}
+		for _, f := range families {
+			for _, m := range f.GetMetric() {
+				name := f.GetName()
+				for _, l := range m.GetLabel() {
+					name += "/" + l.GetValue()
+				}
+				got[name] = m.GetCounter().GetValue() + m.GetGauge().GetValue()
 			}
-			got[name] = m.GetCounter().GetValue() + m.GetGauge().GetValue()
 		}
-	}
-	for name, want := range map[string]float64{
-		"pingd_store_commands_total/set": 1, "pingd_store_commands_total/get": 1,
-		"pingd_store_commands_total/ping": 1, "pingd_store_clients": 1, "pingd_store_keys": 1,
-		"pingd_store_error_replies_total": 1,
-	} {
-		if got[name] != want {
-			t.Errorf("%s is %v, want %v", name, got[name], want)
+		for name, want := range map[string]float64{
+			"pingd_store_commands_total/set": 1, "pingd_store_commands_total/get": 1,
+			"pingd_store_commands_total/ping": 1, "pingd_store_clients": 1, "pingd_store_keys": 1,
+			"pingd_store_error_replies_total": 1,
+		} {
+			if got[name] != want {
+				t.Errorf("%s is %v, want %v", name, got[name], want)
+			}
 		}
-	}
-	if _, ok := got["pingd_store_commands_total/foo"]; ok {
-		t.Error("clients can add label values")
-	}
+		if _, ok := got["pingd_store_commands_total/foo"]; ok {
+			t.Error("clients can add label values")
+		}
+	})
 }
 
 // The server neither crashes nor hangs for any input.
@@ -259,24 +296,26 @@ func FuzzServe(f *testing.F) {
 	f.Add([]byte("MULTI\r\nSET a b\r\nEXEC\r\nSUBSCRIBE c\r\nPUBLISH c m\r\n"))
 	f.Add([]byte("HELLO 3\r\nWATCH a\r\nCLIENT LIST\r\nCOMMAND\r\nCOMMAND DOCS get\r\nINFO all\r\n"))
 	f.Add([]byte("CLIENT REPLY SKIP\r\nGET a\r\nCONFIG SET timeout 1 save x\r\nCONFIG GET *\r\nRESET\r\n"))
-	r := start(f, nil)
 	f.Fuzz(func(t *testing.T, in []byte) {
-		if strings.Contains(strings.ToUpper(string(in)), "PAUSE") || strings.Contains(strings.ToUpper(string(in)), "MAXCLIENTS") {
-			t.Skip("would hold up the other inputs")
+		if strings.Contains(strings.ToUpper(string(in)), "PAUSE") {
+			t.Skip("would delay the end of the connection")
 		}
-		nc, err := net.Dial("tcp", r.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer nc.Close()
-		nc.Write(in)
-		nc.(interface{ CloseWrite() error }).CloseWrite()
-		nc.SetReadDeadline(time.Now().Add(10 * time.Second))
-		if _, err := io.Copy(io.Discard, nc); errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatal("the connection hangs")
-		}
-		if r.stats.panics.Load() > 0 {
-			t.Fatal("a handler panicked")
-		}
+		testkit.InBothTiers(t, func(t *testing.T) {
+			r := start(t, func(c *Config) {
+				c.Dir = t.TempDir()
+				c.dialSource = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no network") }
+			})
+			p := r.dial()
+			go func() { // a failed write shows in the read below
+				_, _ = p.nc.Write(in)
+				_ = testkit.CloseWrite(p.nc)
+			}()
+			if _, err := io.Copy(io.Discard, p.nc); errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Fatal("the connection hangs")
+			}
+			if r.stats.panics.Load() > 0 {
+				t.Fatal("a handler panicked")
+			}
+		})
 	})
 }

@@ -4,14 +4,15 @@ import (
 	"context"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // Whatever their number, callers at the same time cost two runs at most: one may have begun before
 // the others called.
 func TestSharedRuns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		var s shared
 		var wg sync.WaitGroup
 		began, runs := time.Now(), 0

@@ -3,6 +3,8 @@ package server
 import (
 	"strings"
 	"testing"
+
+	"pingd/integration/testkit"
 )
 
 func TestSlowLog(t *testing.T) {
@@ -44,23 +46,25 @@ func TestShortenArgs(t *testing.T) {
 
 // The slow log has commands of the server and those that waited too, without passwords.
 func TestSlowLogHasAllCommands(t *testing.T) {
-	r := start(t, nil)
-	p := r.dial()
-	p.talk("CONFIG SET slowlog-log-slower-than 0", "+OK\r\n")
-	p.talk("SLOWLOG RESET", "+OK\r\n")
-	p.talk("PING", "+PONG\r\n")
-	p.talk("SET k v", "+OK\r\n")
-	p.talk("BLPOP none 0.001", "*-1\r\n")
-	p.talk("MULTI\r\nGET k\r\nPING\r\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$1\r\nv\r\n+PONG\r\n")
-	p.send("CONFIG SET masterauth hidden\r\n")
-	p.want("-ERR CONFIG SET failed (possibly related to argument 'masterauth') - can't set immutable config: nodes use the secret of --secret-file\r\n")
-	p.talk("CONFIG SET slowlog-log-slower-than -1", "+OK\r\n")
-	var got []string
-	for _, e := range r.slow.latest(-1) {
-		got = append(got, strings.Join(e.args, " "))
-	}
-	want := "CONFIG SET masterauth (redacted)|PING|MULTI|BLPOP none 0.001|SET k v|PING|SLOWLOG RESET"
-	if all := strings.Join(got, "|"); all != want {
-		t.Errorf("got  %s\nwant %s", all, want)
-	}
+	testkit.InBothTiers(t, func(t *testing.T) {
+		r := start(t, nil)
+		p := r.dial()
+		p.talk("CONFIG SET slowlog-log-slower-than 0", "+OK\r\n")
+		p.talk("SLOWLOG RESET", "+OK\r\n")
+		p.talk("PING", "+PONG\r\n")
+		p.talk("SET k v", "+OK\r\n")
+		p.talk("BLPOP none 0.001", "*-1\r\n")
+		p.talk("MULTI\r\nGET k\r\nPING\r\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$1\r\nv\r\n+PONG\r\n")
+		p.send("CONFIG SET masterauth hidden\r\n")
+		p.want("-ERR CONFIG SET failed (possibly related to argument 'masterauth') - can't set immutable config: nodes use the secret of --secret-file\r\n")
+		p.talk("CONFIG SET slowlog-log-slower-than -1", "+OK\r\n")
+		var got []string
+		for _, e := range r.slow.latest(-1) {
+			got = append(got, strings.Join(e.args, " "))
+		}
+		want := "CONFIG SET masterauth (redacted)|PING|MULTI|BLPOP none 0.001|SET k v|PING|SLOWLOG RESET"
+		if all := strings.Join(got, "|"); all != want {
+			t.Errorf("got  %s\nwant %s", all, want)
+		}
+	})
 }

@@ -3,6 +3,9 @@ package server
 import (
 	"strings"
 	"testing"
+	"time"
+
+	"pingd/integration/testkit"
 )
 
 // streamScripts are conversations with clients that wait for entries of streams: "client: command |
@@ -64,49 +67,45 @@ var streamScripts = map[string]string{
 		c: CLIENT UNBLOCK ID(a) | 0`,
 }
 
-func TestWaitingForStreamsIsThatOfRedis(t *testing.T) {
-	redis := startRedis(t)
-	for title, script := range streamScripts {
-		t.Run(title, func(t *testing.T) {
-			want := playBlocking(t, redis, script)
-			if got := playBlocking(t, start(t, nil).addr, script); got != want {
-				t.Errorf("got\n%swant\n%s", got, want)
-			}
-		})
-	}
-}
-
 // A client waits until what another one has not acknowledged is old enough for CLAIM.
 func TestWaitingForIdleEntries(t *testing.T) {
-	k := &talkers{t: t, addr: start(t, nil).addr, all: map[string]*asker{}, ids: map[string]string{}}
-	a, b := k.get("a"), k.get("b")
-	k.must(a, "XGROUP CREATE s g 0 MKSTREAM")
-	k.must(a, "XADD s 1 f v")
-	k.must(a, "XREADGROUP GROUP g a STREAMS s >")
-	if reply := k.must(b, "XREADGROUP GROUP g b CLAIM 300 BLOCK 60000 STREAMS s >"); !strings.Contains(reply, "1-0") {
-		t.Errorf("got %q", reply)
-	}
-	if reply := k.must(a, "XPENDING s g - + 10 b"); !strings.Contains(reply, "1-0") {
-		t.Errorf("pending: %q", reply)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		k := &talkers{t: t, addr: start(t, nil).addr, all: map[string]*asker{}, ids: map[string]string{}}
+		a, b := k.get("a"), k.get("b")
+		k.must(a, "XGROUP CREATE s g 0 MKSTREAM")
+		k.must(a, "XADD s 1 f v")
+		k.must(a, "XREADGROUP GROUP g a STREAMS s >")
+		began := time.Now()
+		if reply := k.must(b, "XREADGROUP GROUP g b CLAIM 300 BLOCK 60000 STREAMS s >"); !strings.Contains(reply, "1-0") {
+			t.Errorf("got %q", reply)
+		}
+		wantElapsed(t, began, 300*time.Millisecond)
+		if reply := k.must(a, "XPENDING s g - + 10 b"); !strings.Contains(reply, "1-0") {
+			t.Errorf("pending: %q", reply)
+		}
+	})
 }
 
 // What a consumer gives back goes to one that waits, at once.
 func TestWaitingForReleasedEntries(t *testing.T) {
-	s := start(t, nil)
-	k := &talkers{t: t, addr: s.addr, all: map[string]*asker{}, ids: map[string]string{}}
-	a, b := k.get("a"), k.get("b")
-	k.must(a, "XGROUP CREATE s g 0 MKSTREAM")
-	k.must(a, "XADD s 1 f v")
-	k.must(a, "XREADGROUP GROUP g a STREAMS s >")
-	got := make(chan string, 1)
-	go func() {
-		reply, _ := b.ask("XREADGROUP GROUP g b CLAIM 3600000 BLOCK 60000 STREAMS s >")
-		got <- reply
-	}()
-	wait(t, "a client that waits", func() bool { return strings.Contains(k.must(a, "INFO clients"), "blocked_clients:1") })
-	k.must(a, "XNACK s g FAIL IDS 1 1")
-	if reply := <-got; !strings.Contains(reply, "1-0") {
-		t.Errorf("got %q", reply)
-	}
+	testkit.InBothTiers(t, func(t *testing.T) {
+		s := start(t, nil)
+		k := &talkers{t: t, addr: s.addr, all: map[string]*asker{}, ids: map[string]string{}}
+		a, b := k.get("a"), k.get("b")
+		k.must(a, "XGROUP CREATE s g 0 MKSTREAM")
+		k.must(a, "XADD s 1 f v")
+		k.must(a, "XREADGROUP GROUP g a STREAMS s >")
+		got := make(chan string, 1)
+		go func() {
+			reply, _ := b.ask("XREADGROUP GROUP g b CLAIM 3600000 BLOCK 60000 STREAMS s >")
+			got <- reply
+		}()
+		testkit.Eventually(t, "a client that waits", func() bool { return strings.Contains(k.must(a, "INFO clients"), "blocked_clients:1") })
+		began := time.Now()
+		k.must(a, "XNACK s g FAIL IDS 1 1")
+		if reply := <-got; !strings.Contains(reply, "1-0") {
+			t.Errorf("got %q", reply)
+		}
+		wantElapsed(t, began, 0)
+	})
 }

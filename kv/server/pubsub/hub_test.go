@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 )
 
@@ -117,62 +118,68 @@ func startEvents(t *testing.T, h *Hub) *Events {
 }
 
 func TestEvents(t *testing.T) {
-	h, r := NewHub(), newRecorder()
-	e := startEvents(t, h)
-	set := engine.Event{DB: 3, Class: engine.ClassString, Name: "set", Key: []byte("k")}
-	e.Add([]engine.Event{set}) // without subscribers
-	h.subscribePattern(r, "__key*", nothing)
-	e.Add([]engine.Event{set, {DB: 3, Class: engine.ClassGeneric, Name: "del", Key: []byte{}}})
-	r.want(t, "pmessage __key* __keyspace@3__:k set", "pmessage __key* __keyevent@3__:set k",
-		"pmessage __key* __keyspace@3__: del", "pmessage __key* __keyevent@3__:del ")
-	e.Select("Eg")
-	e.Add([]engine.Event{set, {DB: 3, Class: engine.ClassGeneric, Name: "del", Key: []byte("k")}})
-	r.want(t, "pmessage __key* __keyevent@3__:del k")
-	e.Select("")
-	e.Add([]engine.Event{set})
-	e.Select("KEA")
-	e.Add([]engine.Event{{DB: 1, Class: engine.ClassGeneric, Name: "flushdb"}})
-	r.want(t, "pmessage __key* __keyevent@1__:flushdb ")
-	e.Add([]engine.Event{{DB: 1, Class: engine.ClassGeneric, Name: "flushall"}})
-	for range engine.Databases {
-		<-r.come
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		h, r := NewHub(), newRecorder()
+		e := startEvents(t, h)
+		set := engine.Event{DB: 3, Class: engine.ClassString, Name: "set", Key: []byte("k")}
+		e.Add([]engine.Event{set}) // without subscribers
+		h.subscribePattern(r, "__key*", nothing)
+		e.Add([]engine.Event{set, {DB: 3, Class: engine.ClassGeneric, Name: "del", Key: []byte{}}})
+		r.want(t, "pmessage __key* __keyspace@3__:k set", "pmessage __key* __keyevent@3__:set k",
+			"pmessage __key* __keyspace@3__: del", "pmessage __key* __keyevent@3__:del ")
+		e.Select("Eg")
+		e.Add([]engine.Event{set, {DB: 3, Class: engine.ClassGeneric, Name: "del", Key: []byte("k")}})
+		r.want(t, "pmessage __key* __keyevent@3__:del k")
+		e.Select("")
+		e.Add([]engine.Event{set})
+		e.Select("KEA")
+		e.Add([]engine.Event{{DB: 1, Class: engine.ClassGeneric, Name: "flushdb"}})
+		r.want(t, "pmessage __key* __keyevent@1__:flushdb ")
+		e.Add([]engine.Event{{DB: 1, Class: engine.ClassGeneric, Name: "flushall"}})
+		for range engine.Databases {
+			<-r.come
+		}
+	})
 }
 
 // Add copies keys, and events stay in order.
 func TestEventsCopyAndOrder(t *testing.T) {
-	h, r := NewHub(), newRecorder()
-	e := startEvents(t, h)
-	h.subscribePattern(r, "__keyspace*", nothing)
-	key := []byte("0")
-	var want []string
-	for i := range 10 {
-		key[0] = byte('0' + i)
-		e.Add([]engine.Event{{Class: engine.ClassString, Name: "set", Key: key}})
-		want = append(want, "pmessage __keyspace* __keyspace@0__:"+string(key)+" set")
-	}
-	key[0] = 'x'
-	r.want(t, want...)
+	testkit.Simulate(t, func(t *testing.T) {
+		h, r := NewHub(), newRecorder()
+		e := startEvents(t, h)
+		h.subscribePattern(r, "__keyspace*", nothing)
+		key := []byte("0")
+		var want []string
+		for i := range 10 {
+			key[0] = byte('0' + i)
+			e.Add([]engine.Event{{Class: engine.ClassString, Name: "set", Key: key}})
+			want = append(want, "pmessage __keyspace* __keyspace@0__:"+string(key)+" set")
+		}
+		key[0] = 'x'
+		r.want(t, want...)
+	})
 }
 
 // A queue that overflows disconnects all subscribers instead of omitting events.
 func TestEventsOverflow(t *testing.T) {
-	h, r := NewHub(), newRecorder()
-	e := NewEvents(h) // not running: nothing is delivered
-	h.Subscribe(r, "__keyevent@0__:del", nothing)
-	e.Add([]engine.Event{
-		{Class: engine.ClassString, Name: "set", Key: make([]byte, maxQueued)},
-		{Class: engine.ClassString, Name: "set", Key: []byte("k")},
+	testkit.Simulate(t, func(t *testing.T) {
+		h, r := NewHub(), newRecorder()
+		e := NewEvents(h) // not running: nothing is delivered
+		h.Subscribe(r, "__keyevent@0__:del", nothing)
+		e.Add([]engine.Event{
+			{Class: engine.ClassString, Name: "set", Key: make([]byte, maxQueued)},
+			{Class: engine.ClassString, Name: "set", Key: []byte("k")},
+		})
+		ctx, cancel := context.WithCancel(context.Background())
+		done := make(chan struct{})
+		go func() { defer close(done); e.Run(ctx) }()
+		<-r.come
+		cancel()
+		<-done
+		if r.cut == "" {
+			t.Error("not cut")
+		}
 	})
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() { defer close(done); e.Run(ctx) }()
-	<-r.come
-	cancel()
-	<-done
-	if r.cut == "" {
-		t.Error("not cut")
-	}
 }
 
 func BenchmarkEvents(b *testing.B) {

@@ -1,19 +1,23 @@
+//go:build e2e
+
 package server
 
 import (
-	"context"
 	"errors"
 	"net"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"pingd/integration/testkit"
 )
 
 func TestRedisCLI(t *testing.T) {
-	cli := program(t, "redis-cli", "redis-tools")
+	cli := testkit.Need(t, "redis-cli", "redis-tools")
 	r := start(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
 	host, port, err := net.SplitHostPort(r.addr)
 	if err != nil {
@@ -56,7 +60,10 @@ func TestRedisCLI(t *testing.T) {
 func goRedis(t *testing.T, r *running, proto int) *redis.Client {
 	t.Helper()
 	password := strings.Join(r.cfg.Passwords.Full, "") // one or none
-	rdb := redis.NewClient(&redis.Options{Addr: r.addr, Password: password, Protocol: proto, MaxRetries: -1})
+	rdb := redis.NewClient(&redis.Options{
+		Addr: r.addr, Password: password, Protocol: proto, MaxRetries: -1,
+		DialTimeout: testkit.Patience, ReadTimeout: testkit.Patience,
+	})
 	t.Cleanup(func() { rdb.Close() })
 	return rdb
 }
@@ -66,7 +73,7 @@ func TestGoRedis(t *testing.T) {
 		r := start(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
 		rdb := goRedis(t, r, proto)
 		ctx := t.Context()
-		if err := rdb.Set(ctx, "k", 1, time.Minute).Err(); err != nil {
+		if err := rdb.Set(ctx, "k", 1, time.Hour).Err(); err != nil {
 			t.Fatal(err)
 		}
 		cmds, err := rdb.TxPipelined(ctx, func(p redis.Pipeliner) error {
@@ -141,7 +148,7 @@ func TestGoRedisSubscribe(t *testing.T) {
 	for _, proto := range []int{2, 3} {
 		r := start(t, nil)
 		rdb := goRedis(t, r, proto)
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx := testkit.Context(t)
 		sub := rdb.PSubscribe(ctx, "__keyspace@0__:app/*")
 		if _, err := sub.Receive(ctx); err != nil {
 			t.Fatal(err)
@@ -156,7 +163,20 @@ func TestGoRedisSubscribe(t *testing.T) {
 		if err := sub.Close(); err != nil {
 			t.Error(err)
 		}
-		cancel()
-		wait(t, "the hub to be idle", r.hub.Idle)
+		testkit.Eventually(t, "the hub to be idle", r.hub.Idle)
+	}
+}
+
+func TestRedisCLIFetchesRDB(t *testing.T) {
+	cli := testkit.Need(t, "redis-cli", "redis-tools")
+	r := start(t, nil)
+	r.dial().talk("MSET a 1 b 2 c 3", "+OK\r\n")
+	file := filepath.Join(t.TempDir(), "copy.rdb")
+	_, port, _ := strings.Cut(r.addr, ":")
+	if out, err := exec.Command(cli, "-p", port, "--rdb", file).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	if got := keysIn(t, file); got != 3 {
+		t.Errorf("%d keys", got)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package server
 
 import (
@@ -10,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // script returns commands of one client, most of them ordinary.
@@ -72,7 +76,7 @@ func converse(addr string, lines []string, r *rand.Rand, client int) (string, er
 		return "", err
 	}
 	defer nc.Close()
-	nc.SetDeadline(time.Now().Add(time.Minute))
+	nc.SetDeadline(time.Now().Add(testkit.Patience))
 	var all strings.Builder
 	br := bufio.NewReader(io.TeeReader(nc, &all))
 	mark := fmt.Sprintf("end%d\r\n", client)
@@ -142,9 +146,10 @@ func TestLoopsReplyLikeGoroutines(t *testing.T) {
 
 // The setting timeout holds from the next command on, also for a client that a loop serves.
 func TestTimeoutInLoop(t *testing.T) {
-	r := start(t, nil)
+	r := start(t, func(c *Config) { c.loops = 1 })
 	p := r.dial()
 	p.talk("SET k v", "+OK\r\n")
+	testkit.Eventually(t, "the client to join the loop", func() bool { return r.clients.Get(1).(*conn).member.Load() != nil })
 	r.dial().talk("CONFIG SET timeout 1", "+OK\r\n")
 	p.talk("GET k", "$1\r\nv\r\n")
 	p.closed()
