@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 )
 
@@ -29,45 +30,42 @@ func (d *connection) info(name string) int64 {
 
 // The limit of the configuration holds from the start, and CONFIG SET changes it at once.
 func TestMaxMemory(t *testing.T) {
-	cfg := alone(t, t.TempDir())
-	cfg.MaxMemory = engine.Limit{Bytes: 100_000}
-	cfg.KeepPrefix = "/mine/"
-	n, stop := started(t, cfg)
-	defer func() {
-		if err := stop(); err != nil {
-			t.Error(err)
-		}
-	}()
-	c := dial(t, n)
-	value := strings.Repeat("x", 1000)
-	c.ask("SET /mine/a " + value)
-	set := 0
-	for ; set < 1000; set++ {
-		if got := c.ask(fmt.Sprintf("SET key:%d %s", set, value)); got != "+OK" {
-			if got != "-OOM command not allowed when used memory > 'maxmemory'." {
-				t.Fatal(got)
+	testkit.Simulate(t, func(t *testing.T) {
+		cfg := alone(t, t.TempDir())
+		cfg.MaxMemory = engine.Limit{Bytes: 100_000}
+		cfg.KeepPrefix = "/mine/"
+		n, _ := started(t, cfg)
+		c := dial(t, n)
+		value := strings.Repeat("x", 1000)
+		c.ask("SET /mine/a " + value)
+		set := 0
+		for ; set < 1000; set++ {
+			if got := c.ask(fmt.Sprintf("SET key:%d %s", set, value)); got != "+OK" {
+				if got != "-OOM command not allowed when used memory > 'maxmemory'." {
+					t.Fatal(got)
+				}
+				break
 			}
-			break
 		}
-	}
-	if set < 80 || set > 100 || c.info("used_memory") < 100_000 || c.info("maxmemory") != 100_000 {
-		t.Errorf("refused after %d writes, with %d bytes in use", set, c.info("used_memory"))
-	}
-	if got := c.ask("CONFIG SET maxmemory-policy allkeys-lru maxmemory 50000"); got != "+OK" {
-		t.Fatal(got)
-	}
-	for i := range 100 {
-		if got := c.ask(fmt.Sprintf("SET next:%d %s", i, value)); got != "+OK" {
+		if set < 80 || set > 100 || c.info("used_memory") < 100_000 || c.info("maxmemory") != 100_000 {
+			t.Errorf("refused after %d writes, with %d bytes in use", set, c.info("used_memory"))
+		}
+		if got := c.ask("CONFIG SET maxmemory-policy allkeys-lru maxmemory 50000"); got != "+OK" {
 			t.Fatal(got)
 		}
-		if used := c.info("used_memory"); used > 50_000 {
-			t.Fatalf("%d bytes in use after write %d", used, i)
+		for i := range 100 {
+			if got := c.ask(fmt.Sprintf("SET next:%d %s", i, value)); got != "+OK" {
+				t.Fatal(got)
+			}
+			if used := c.info("used_memory"); used > 50_000 {
+				t.Fatalf("%d bytes in use after write %d", used, i)
+			}
 		}
-	}
-	if got := c.info("evicted_keys"); got < int64(set) {
-		t.Errorf("%d keys evicted", got)
-	}
-	if got := c.ask("EXISTS /mine/a next:99 key:0"); got != ":2" {
-		t.Errorf("%s keys are left, want :2", got)
-	}
+		if got := c.info("evicted_keys"); got < int64(set) {
+			t.Errorf("%d keys evicted", got)
+		}
+		if got := c.ask("EXISTS /mine/a next:99 key:0"); got != ":2" {
+			t.Errorf("%s keys are left, want :2", got)
+		}
+	})
 }

@@ -6,18 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"pingd/integration/testkit"
 	"pingd/kv/client"
 	"pingd/kv/replica"
 )
@@ -26,29 +27,27 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// listen listens on a random loopback host, so that no other process reuses the port once
-// it is closed.
-func listen(t *testing.T) net.Listener {
-	t.Helper()
-	n := rand.Uint32()
-	l, err := net.Listen("tcp", fmt.Sprintf("127.%d.%d.%d:0", 1+n%254, byte(n>>8), 1+n>>16%254))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return l
-}
-
 // alone returns the configuration of a cluster of one node.
 func alone(t *testing.T, dir string) Config {
 	t.Helper()
-	redis, raft := listen(t), listen(t)
-	return Config{
+	redis, raft := testkit.Listen(t), testkit.Listen(t)
+	cfg := Config{
 		Name: "s1", Dir: dir, Redis: redis, Raft: raft, Reserve: -1,
 		Advertised: Addresses{Redis: redis.Addr().String(), Raft: raft.Addr().String()},
 	}
+	if testkit.Simulated(t) {
+		cfg.Dial, cfg.DialBus = dialerOf(t), testkit.Dialer(t)
+	}
+	return cfg
 }
 
-// started runs a node. stop stops it and returns the result of Run.
+// dialerOf returns a Config.Dial for the network of the test.
+func dialerOf(t *testing.T) func(ctx context.Context, addr, name string) (net.Conn, error) {
+	dial := testkit.Dialer(t)
+	return func(ctx context.Context, addr, _ string) (net.Conn, error) { return dial(ctx, addr) }
+}
+
+// started runs a node until the test ends. stop stops it earlier and returns the result of Run.
 func started(t *testing.T, cfg Config) (n *Node, stop func() error) {
 	t.Helper()
 	n, err := New(cfg)
@@ -58,24 +57,23 @@ func started(t *testing.T, cfg Config) (n *Node, stop func() error) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
-	stop = func() error { cancel(); return <-done }
-	ready(t, n)
+	stop = sync.OnceValue(func() error { cancel(); return <-done })
+	t.Cleanup(func() {
+		if err := stop(); err != nil {
+			t.Errorf("stop %s: %v", cfg.Name, err)
+		}
+	})
+	testkit.Await(t, func(context.Context) error { return n.Ready() })
 	return n, stop
 }
 
-// ready waits until the node serves.
-func ready(t *testing.T, n *Node) {
-	t.Helper()
-	limit := time.After(30 * time.Second)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for n.Ready() != nil {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatal("no leader after 30 s")
-		}
+// listens reports whether addr accepts connections.
+func listens(t *testing.T, addr string) bool {
+	c, err := testkit.Dialer(t)(t.Context(), addr)
+	if err == nil {
+		_ = c.Close()
 	}
+	return err == nil
 }
 
 // connection is a connection to a node.
@@ -87,12 +85,8 @@ type connection struct {
 
 func dial(t *testing.T, n *Node) *connection {
 	t.Helper()
-	c, err := net.Dial("tcp", n.Addrs()["redis"])
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(time.Minute))
+	c := testkit.Dial(t, n.Addrs()["redis"])
+	_ = c.SetDeadline(time.Now().Add(testkit.Patience))
 	return &connection{t, c, bufio.NewReader(c)}
 }
 
@@ -112,236 +106,259 @@ func (d *connection) ask(line string) string {
 // TestStopAndStart runs a node twice in one directory: acknowledged writes remain, the
 // status is right, and no connection or listener is left.
 func TestStopAndStart(t *testing.T) {
-	dir := t.TempDir()
-	for run := range 2 {
-		n, stop := started(t, alone(t, dir))
-		c := dial(t, n)
-		if got, want := c.ask("INCR visits"), []string{":1", ":2"}[run]; got != want {
-			t.Errorf("run %d: %s, want %s", run, got, want)
+	testkit.Simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		for run := range 2 {
+			n, stop := started(t, alone(t, dir))
+			c := dial(t, n)
+			if got, want := c.ask("INCR visits"), []string{":1", ":2"}[run]; got != want {
+				t.Errorf("run %d: %s, want %s", run, got, want)
+			}
+			s, ok := n.Status().(Status)
+			if !ok || !s.Raft.Ready || s.Data.Keys[0] != 1 || s.Data.Bytes == 0 {
+				t.Errorf("run %d: status %+v", run, s)
+			}
+			if n.Replica() == nil || n.Addrs()["raft"] == "" {
+				t.Errorf("run %d: addresses %v", run, n.Addrs())
+			}
+			if err := stop(); err != nil {
+				t.Errorf("run %d: %v", run, err)
+			}
+			if _, err := c.r.ReadByte(); err == nil {
+				t.Errorf("run %d: the connection outlived the node", run)
+			}
+			if listens(t, n.Addrs()["redis"]) {
+				t.Errorf("run %d: it still listens", run)
+			}
 		}
-		s, ok := n.Status().(Status)
-		if !ok || !s.Raft.Ready || s.Data.Keys[0] != 1 || s.Data.Bytes == 0 {
-			t.Errorf("run %d: status %+v", run, s)
-		}
-		if n.Replica() == nil || n.Addrs()["raft"] == "" {
-			t.Errorf("run %d: addresses %v", run, n.Addrs())
-		}
-		if err := stop(); err != nil {
-			t.Errorf("run %d: %v", run, err)
-		}
-		if _, err := c.r.ReadByte(); err == nil {
-			t.Errorf("run %d: the connection outlived the node", run)
-		}
-		if extra, err := net.Dial("tcp", n.Addrs()["redis"]); err == nil {
-			_ = extra.Close()
-			t.Errorf("run %d: it still listens", run)
-		}
-	}
+	})
 }
 
 // TestStopAnswersCommandsInFlight: the server stops first, and answers commands in flight
 // while the log can still commit. What it acknowledged is there after a restart.
 func TestStopAnswersCommandsInFlight(t *testing.T) {
-	dir := t.TempDir()
-	n, stop := started(t, alone(t, dir))
-	c := dial(t, n)
-	const commands = 2000
-	if _, err := io.WriteString(c, strings.Repeat("INCR n\r\n", commands)); err != nil {
-		t.Fatal(err)
-	}
-	answered := 0
-	next := func() bool {
-		line, err := c.r.ReadString('\n')
-		if err != nil {
-			return false
+	testkit.Simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n, stop := started(t, alone(t, dir))
+		c := dial(t, n)
+		const commands = 2000
+		if _, err := io.WriteString(c, strings.Repeat("INCR n\r\n", commands)); err != nil {
+			t.Fatal(err)
 		}
-		answered++
-		if want := fmt.Sprintf(":%d\r\n", answered); line != want {
-			t.Fatalf("answer %d: %q", answered, line)
+		answered := 0
+		next := func() bool {
+			line, err := c.r.ReadString('\n')
+			if err != nil {
+				return false
+			}
+			answered++
+			if want := fmt.Sprintf(":%d\r\n", answered); line != want {
+				t.Fatalf("answer %d: %q", answered, line)
+			}
+			return true
 		}
-		return true
-	}
-	next() // the commands are being served
-	if err := stop(); err != nil {
-		t.Error(err)
-	}
-	for next() {
-	}
-	n, stop = started(t, alone(t, dir))
-	var kept int
-	if _, err := fmt.Sscanf(dial(t, n).ask("INCRBY n 0"), ":%d", &kept); err != nil || answered < 1 || kept < answered || kept > commands {
-		t.Errorf("%d answered, %d kept of %d, %v", answered, kept, commands, err)
-	}
-	if err := stop(); err != nil {
-		t.Error(err)
-	}
+		next() // the commands are being served
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+		for next() {
+		}
+		n, stop = started(t, alone(t, dir))
+		var kept int
+		if _, err := fmt.Sscanf(dial(t, n).ask("INCRBY n 0"), ":%d", &kept); err != nil || answered < 1 || kept < answered || kept > commands {
+			t.Errorf("%d answered, %d kept of %d, %v", answered, kept, commands, err)
+		}
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// closeObserver is a listener that calls closing before it closes.
+type closeObserver struct {
+	net.Listener
+	closing func()
+}
+
+func (l closeObserver) Close() error {
+	l.closing()
+	return l.Listener.Close()
 }
 
 // Clients of a leader that stops find another one: those that come to a closed port may pause before they look again.
 func TestAnotherNodeLeadsBeforeThePortCloses(t *testing.T) {
-	nodes, stops := cluster(t, 3)
-	another := make(chan bool)
-	go func() {
-		for {
-			c, err := net.Dial("tcp", nodes[0].Addrs()["redis"])
-			if err != nil {
-				another <- nodes[1].Replica().IsLeader() || nodes[2].Replica().IsLeader()
-				return
+	testkit.Simulate(t, func(t *testing.T) {
+		var nodes []*Node
+		another := make(chan bool, 1)
+		nodes, stops := cluster(t, 3, func(cfg *Config) {
+			if cfg.Name == "s1" {
+				cfg.Redis = closeObserver{cfg.Redis, sync.OnceFunc(func() {
+					another <- slices.ContainsFunc(nodes, func(n *Node) bool { return n != nodes[0] && n.Replica().IsLeader() })
+				})}
 			}
-			_ = c.Close()
-		}
-	}()
-	for i, stop := range stops {
-		if err := stop(); err != nil {
+		})
+		if err := stops[0](); err != nil {
 			t.Error(err)
 		}
-		if i == 0 && !<-another {
+		if !<-another {
 			t.Error("no other node led when the port was closed")
 		}
-	}
+	})
 }
 
 // TestRunWithEndedContext: a node whose context ended before Run stops without an error.
 func TestRunWithEndedContext(t *testing.T) {
-	n, err := New(alone(t, t.TempDir()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Ready(); !errors.Is(err, ErrNoLeader) {
-		t.Errorf("before it runs: %v", err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := n.Run(ctx); err != nil {
-		t.Error(err)
-	}
-}
-
-func TestCloseWithoutRun(t *testing.T) {
-	dir := t.TempDir()
-	for range 2 { // the directory is unlocked for the second one
-		n, err := New(alone(t, dir))
+	testkit.Simulate(t, func(t *testing.T) {
+		n, err := New(alone(t, t.TempDir()))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := n.Close(); err != nil {
+		if err := n.Ready(); !errors.Is(err, ErrNoLeader) {
+			t.Errorf("before it runs: %v", err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := n.Run(ctx); err != nil {
 			t.Error(err)
 		}
-	}
+	})
+}
+
+func TestCloseWithoutRun(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		for range 2 { // the directory is unlocked for the second one
+			n, err := New(alone(t, dir))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := n.Close(); err != nil {
+				t.Error(err)
+			}
+		}
+	})
 }
 
 // TestNewFails: if a part fails, both listeners are closed and the directory is unlocked.
 func TestNewFails(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	taken := t.TempDir()
-	owner, err := New(alone(t, taken))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer owner.Close()
-	for name, spoil := range map[string]func(*Config){
-		"a directory that is a file":    func(c *Config) { c.Dir = filepath.Join(file, "below") },
-		"a directory that has an owner": func(c *Config) { c.Dir = taken },
-		"an unknown log store":          func(c *Config) { c.LogStore = "paper" },
-	} {
-		cfg := alone(t, t.TempDir())
-		spoil(&cfg)
-		n, err := New(cfg)
-		if err == nil {
-			t.Errorf("%s: no error", name)
-			_ = n.Close()
+	testkit.Simulate(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "file")
+		if err := os.WriteFile(file, nil, 0o600); err != nil {
+			t.Fatal(err)
 		}
-		for _, l := range []net.Listener{cfg.Redis, cfg.Raft} {
-			if c, err := net.Dial("tcp", l.Addr().String()); err == nil {
-				_ = c.Close()
-				t.Errorf("%s: %s still listens", name, l.Addr())
+		taken := t.TempDir()
+		owner, err := New(alone(t, taken))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer owner.Close()
+		for name, spoil := range map[string]func(*Config){
+			"a directory that is a file":    func(c *Config) { c.Dir = filepath.Join(file, "below") },
+			"a directory that has an owner": func(c *Config) { c.Dir = taken },
+			"an unknown log store":          func(c *Config) { c.LogStore = "paper" },
+		} {
+			cfg := alone(t, t.TempDir())
+			spoil(&cfg)
+			n, err := New(cfg)
+			if err == nil {
+				t.Errorf("%s: no error", name)
+				_ = n.Close()
+			}
+			for _, l := range []net.Listener{cfg.Redis, cfg.Raft} {
+				if listens(t, l.Addr().String()) {
+					t.Errorf("%s: %s still listens", name, l.Addr())
+				}
 			}
 		}
-	}
+	})
 }
 
 // TestDiscoverInvalidAnswers asks servers that are no nodes. Each results in an error that
 // names the address.
 func TestDiscoverInvalidAnswers(t *testing.T) {
-	for name, answer := range map[string]string{
-		"another JSON":  "$2\r\n[]\r\n",
-		"no JSON":       "$3\r\n{,}\r\n",
-		"a number":      ":1\r\n",
-		"an error":      "-ERR unknown command 'PINGD'\r\n",
-		"no protocol":   "HTTP/1.1 400 Bad Request\r\n\r\n",
-		"a large claim": "$999999999999\r\nx",
-		"nothing":       "",
-	} {
-		l := listen(t)
-		var conns sync.WaitGroup
-		conns.Go(func() {
-			for {
-				c, err := l.Accept()
-				if err != nil {
-					return
-				}
-				conns.Go(func() {
-					defer c.Close()
-					lines := bufio.NewScanner(c)
-					for lines.Scan() {
-						switch lines.Text() {
-						case "PEER":
-							_, _ = io.WriteString(c, answer)
-							return
-						case "HELLO", "CLIENT", "MEMBERS":
-							_, _ = io.WriteString(c, "-ERR unknown command\r\n")
-						}
+	testkit.Simulate(t, func(t *testing.T) {
+		for name, answer := range map[string]string{
+			"another JSON":  "$2\r\n[]\r\n",
+			"no JSON":       "$3\r\n{,}\r\n",
+			"a number":      ":1\r\n",
+			"an error":      "-ERR unknown command 'PINGD'\r\n",
+			"no protocol":   "HTTP/1.1 400 Bad Request\r\n\r\n",
+			"a large claim": "$999999999999\r\nx",
+			"nothing":       "",
+		} {
+			l := testkit.Listen(t)
+			var conns sync.WaitGroup
+			var asked atomic.Bool
+			conns.Go(func() {
+				for {
+					c, err := l.Accept()
+					if err != nil {
+						return
 					}
-				})
+					conns.Go(func() {
+						defer c.Close()
+						lines := bufio.NewScanner(c)
+						for lines.Scan() {
+							switch lines.Text() {
+							case "PEER":
+								asked.Store(true)
+								_, _ = io.WriteString(c, answer)
+								return
+							case "PING":
+								_, _ = io.WriteString(c, "+PONG\r\n")
+							case "HELLO", "CLIENT", "MEMBERS":
+								_, _ = io.WriteString(c, "-ERR unknown command\r\n")
+							}
+						}
+					})
+				}
+			})
+			d := &discoverer{client.Config{Dial: dialerOf(t)}}
+			addr := l.Addr().String()
+			peers, err := d.peers(t.Context(), addr)
+			if !asked.Load() || err == nil || len(peers) > 0 || !strings.Contains(err.Error(), addr) {
+				t.Errorf("%s: asked %t, %v, %v", name, asked.Load(), peers, err)
 			}
-		})
-		d := &discoverer{client.Config{TryTimeout: 5 * time.Second}}
-		addr := l.Addr().String()
-		peers, err := d.peers(t.Context(), addr)
-		if err == nil || len(peers) > 0 || !strings.Contains(err.Error(), addr) {
-			t.Errorf("%s: %v, %v", name, peers, err)
+			_ = l.Close()
+			conns.Wait()
 		}
-		_ = l.Close()
-		conns.Wait()
-	}
+	})
 }
 
 // When a whole cluster is stopped, commands do not keep a node until their time for finding a leader is over.
 func TestStopWaitsForNoLeaderThatCannotCome(t *testing.T) {
 	for name, ended := range map[string]int{"the others have ended": 2, "the other one stops too": 1} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			nodes, stops := cluster(t, 3)
-			last := nodes[2]
-			until(t, "answers of all nodes", func() bool {
-				return !slices.ContainsFunc(last.Replica().Status().Members, func(m replica.Member) bool { return m.Applied == 0 })
-			})
-			for _, n := range nodes[1:] {
-				n.Replica().HandOver(t.Context()) // all get the signal at once
-			}
-			stop := func(list []func() error) {
-				for _, stop := range list {
-					if err := stop(); err != nil {
-						t.Error(err)
+			testkit.Simulate(t, func(t *testing.T) {
+				nodes, stops := cluster(t, 3)
+				last := nodes[2]
+				testkit.Eventually(t, "answers of all nodes", func() bool {
+					return !slices.ContainsFunc(last.Replica().Status().Members, func(m replica.Member) bool { return m.Applied == 0 })
+				})
+				for _, n := range nodes[1:] {
+					n.Replica().HandOver(t.Context()) // all get the signal at once
+				}
+				stop := func(list []func() error) {
+					for _, stop := range list {
+						if err := stop(); err != nil {
+							t.Error(err)
+						}
 					}
 				}
-			}
-			stop(stops[:ended])
-			received := func() int64 { return last.Status().(Status).Redis.BytesIn }
-			c, before := dial(t, last), received()
-			// A write might still be sent to the leader that has ended, and have an unknown outcome.
-			if _, err := io.WriteString(c, "GET n\r\n"); err != nil {
-				t.Fatal(err)
-			}
-			until(t, "the command", func() bool { return received() > before })
-			stop(stops[2:])
-			if reply, err := c.r.ReadString('\n'); reply != "-"+replica.ErrClosed.Error()+"\r\n" {
-				t.Errorf("%q, %v", reply, err)
-			}
-			stop(stops[ended:2])
+				stop(stops[:ended])
+				received := func() int64 { return last.Status().(Status).Redis.BytesIn }
+				c, before := dial(t, last), received()
+				// A write might still be sent to the leader that has ended, and have an unknown outcome.
+				if _, err := io.WriteString(c, "GET n\r\n"); err != nil {
+					t.Fatal(err)
+				}
+				testkit.Eventually(t, "the command", func() bool { return received() > before })
+				stop(stops[2:])
+				if reply, err := c.r.ReadString('\n'); reply != "-"+replica.ErrClosed.Error()+"\r\n" {
+					t.Errorf("%q, %v", reply, err)
+				}
+				stop(stops[ended:2])
+			})
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/replica"
 )
 
@@ -25,33 +26,30 @@ func (d *connection) past(line, last string) {
 
 // Messages of SPUBLISH reach the subscribers on all nodes, in either protocol.
 func TestShardChannelsOfAllNodes(t *testing.T) {
-	nodes, stops := cluster(t, 2)
-	for _, n := range nodes { // a node sends messages to those that it is connected with
-		until(t, "connections between the nodes", func() bool {
-			return !slices.ContainsFunc(n.Replica().Members(), func(m replica.Member) bool { return !m.Alive })
-		})
-	}
-	subscribers := []*connection{dial(t, nodes[0]), dial(t, nodes[1])}
-	subscribers[1].past("HELLO 3", "*0")
-	for _, d := range subscribers {
-		d.past("SSUBSCRIBE orders", ":1")
-	}
-	for i, n := range nodes {
-		if got := dial(t, n).ask(fmt.Sprintf("SPUBLISH orders from%d", i)); got != ":2" {
-			t.Errorf("node %d: %s receivers", i, got)
+	testkit.Simulate(t, func(t *testing.T) {
+		nodes, _ := cluster(t, 2)
+		for _, n := range nodes { // a node sends messages to those that it is connected with
+			testkit.Eventually(t, "connections between the nodes", func() bool {
+				return !slices.ContainsFunc(n.Replica().Members(), func(m replica.Member) bool { return !m.Alive })
+			})
 		}
-	}
-	for i, d := range subscribers {
-		one := []string{"*", ">"}[i] + "3\r\n$8\r\nsmessage\r\n$6\r\norders\r\n$5\r\nfrom0\r\n"
-		want := one + strings.Replace(one, "from0", "from1", 1)
-		got := make([]byte, len(want))
-		if _, err := io.ReadFull(d.r, got); err != nil || string(got) != want {
-			t.Errorf("node %d: got %q, %v, want %q", i, got, err, want)
+		subscribers := []*connection{dial(t, nodes[0]), dial(t, nodes[1])}
+		subscribers[1].past("HELLO 3", "*0")
+		for _, d := range subscribers {
+			d.past("SSUBSCRIBE orders", ":1")
 		}
-	}
-	for _, stop := range stops {
-		if err := stop(); err != nil {
-			t.Error(err)
+		for i, n := range nodes {
+			if got := dial(t, n).ask(fmt.Sprintf("SPUBLISH orders from%d", i)); got != ":2" {
+				t.Errorf("node %d: %s receivers", i, got)
+			}
 		}
-	}
+		for i, d := range subscribers {
+			one := []string{"*", ">"}[i] + "3\r\n$8\r\nsmessage\r\n$6\r\norders\r\n$5\r\nfrom0\r\n"
+			want := one + strings.Replace(one, "from0", "from1", 1)
+			got := make([]byte, len(want))
+			if _, err := io.ReadFull(d.r, got); err != nil || string(got) != want {
+				t.Errorf("node %d: got %q, %v, want %q", i, got, err, want)
+			}
+		}
+	})
 }

@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // cluster starts a cluster of n nodes, the first of which leads.
-func cluster(t *testing.T, n int) (nodes []*Node, stops []func() error) {
+func cluster(t *testing.T, n int, changes ...func(*Config)) (nodes []*Node, stops []func() error) {
 	t.Helper()
 	for i := range n {
 		cfg := alone(t, t.TempDir())
@@ -18,27 +20,16 @@ func cluster(t *testing.T, n int) (nodes []*Node, stops []func() error) {
 		if i > 0 {
 			cfg.Join = []string{nodes[0].Addrs()["redis"]}
 		}
+		for _, change := range changes {
+			change(&cfg)
+		}
 		node, stop := started(t, cfg)
 		nodes, stops = append(nodes, node), append(stops, stop)
 	}
 	for i := range nodes {
-		until(t, "voters", func() bool { s := nodes[i].Replica().Status(); return s.Voters == n && s.Voter })
+		testkit.Eventually(t, "voters", func() bool { s := nodes[i].Replica().Status(); return s.Voters == n && s.Voter })
 	}
 	return nodes, stops
-}
-
-// until polls until ok.
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	limit, tick := time.After(30*time.Second), time.NewTicker(2*time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatal("waited in vain for " + what)
-		}
-	}
 }
 
 // begin sends a command that waits for an element, and returns once it waits in the queue of the
@@ -48,7 +39,7 @@ func (d *connection) begin(line string, leader *Node, waiting int) {
 	if _, err := io.WriteString(d, line+"\r\n"); err != nil {
 		d.t.Fatal(err)
 	}
-	until(d.t, fmt.Sprintf("%d waiting clients", waiting), func() bool { return leader.server.Waiting() == waiting })
+	testkit.Eventually(d.t, fmt.Sprintf("%d waiting clients", waiting), func() bool { return leader.server.Waiting() == waiting })
 }
 
 // element returns the element in the reply to BLPOP.
@@ -70,53 +61,52 @@ func (d *connection) element() string {
 // Clients of all nodes are served in the order in which they came, whichever node gets the push,
 // and before that is answered; also by the next leader.
 func TestOneQueueForAllNodes(t *testing.T) {
-	nodes, stops := cluster(t, 3)
-	defer func() {
-		for _, stop := range stops[1:] {
-			_ = stop()
-		}
-	}()
-	for _, n := range nodes {
-		until(t, "the way to the leader", func() bool { return dial(t, n).ask("BLPOP none 0.001") == "*-1" })
-	}
-	var waiting []*connection
-	for i := range 9 {
-		c := dial(t, nodes[(2*i+1)%3])
-		c.begin("BLPOP k 0", nodes[0], i+1)
-		waiting = append(waiting, c)
-	}
-	for i, c := range waiting[:6] {
-		p := dial(t, nodes[i%3])
-		if got := p.ask(fmt.Sprintf("RPUSH k e%d", i)); got != ":1" {
-			t.Fatal(got)
-		}
-		if got := dial(t, nodes[(i+1)%3]).ask("LLEN k"); got != ":0" {
-			t.Errorf("%s elements after the push, which a client waits for", got)
-		}
-		if got, want := c.element(), fmt.Sprintf("e%d", i); got != want {
-			t.Errorf("client %d got %s, want %s", i, got, want)
-		}
-	}
-
-	if err := stops[0](); err != nil { // its client has to come again
-		t.Fatal(err)
-	}
-	var leader *Node
-	until(t, "the next leader", func() bool {
-		for _, n := range nodes[1:] {
-			if n.Replica().IsLeader() {
-				leader = n
+	testkit.Simulate(t, func(t *testing.T) {
+		nodes, stops := cluster(t, 3)
+		for _, n := range nodes {
+			if got := dial(t, n).ask("BLPOP none 0.001"); got != "*-1" {
+				t.Fatal(got)
 			}
 		}
-		return leader != nil && leader.server.Waiting() == 2
-	})
-	p := dial(t, nodes[1])
-	if got := p.ask("RPUSH k last last"); got != ":2" {
-		t.Fatal(got)
-	}
-	for _, i := range []int{6, 8} { // that of client 7 was at the former leader
-		if got := waiting[i].element(); got != "last" {
-			t.Errorf("client %d got %s from the next leader", i, got)
+		var waiting []*connection
+		for i := range 9 {
+			c := dial(t, nodes[(2*i+1)%3])
+			c.begin("BLPOP k 0", nodes[0], i+1)
+			waiting = append(waiting, c)
 		}
-	}
+		for i, c := range waiting[:6] {
+			p := dial(t, nodes[i%3])
+			if got := p.ask(fmt.Sprintf("RPUSH k e%d", i)); got != ":1" {
+				t.Fatal(got)
+			}
+			if got := dial(t, nodes[(i+1)%3]).ask("LLEN k"); got != ":0" {
+				t.Errorf("%s elements after the push, which a client waits for", got)
+			}
+			if got, want := c.element(), fmt.Sprintf("e%d", i); got != want {
+				t.Errorf("client %d got %s, want %s", i, got, want)
+			}
+		}
+
+		if err := stops[0](); err != nil { // its client has to come again
+			t.Fatal(err)
+		}
+		var leader *Node
+		testkit.Eventually(t, "the next leader", func() bool {
+			for _, n := range nodes[1:] {
+				if n.Replica().IsLeader() {
+					leader = n
+				}
+			}
+			return leader != nil && leader.server.Waiting() == 2
+		})
+		p := dial(t, nodes[1])
+		if got := p.ask("RPUSH k last last"); got != ":2" {
+			t.Fatal(got)
+		}
+		for _, i := range []int{6, 8} { // that of client 7 was at the former leader
+			if got := waiting[i].element(); got != "last" {
+				t.Errorf("client %d got %s from the next leader", i, got)
+			}
+		}
+	})
 }

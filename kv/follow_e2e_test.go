@@ -1,3 +1,5 @@
+//go:build e2e
+
 package kv
 
 import (
@@ -5,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -22,13 +23,7 @@ import (
 // redisServer starts a real Redis with more settings.
 func redisServer(t *testing.T, settings ...string) *redis.Client {
 	t.Helper()
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
-		if os.Getenv("PINGD_TEST_ALL") == "1" {
-			t.Fatal("install the Debian package redis-server")
-		}
-		t.Skip("install the Debian package redis-server")
-	}
+	path := testkit.Need(t, "redis-server", "redis-server")
 	addr := testkit.Addr(t)
 	host, port, _ := net.SplitHostPort(addr)
 	cmd := exec.Command(path, append([]string{"--bind", host, "--port", port, "--save", "", "--repl-diskless-sync-delay", "0", "--dir", t.TempDir()}, settings...)...)
@@ -37,18 +32,21 @@ func redisServer(t *testing.T, settings ...string) *redis.Client {
 	}
 	c := redisClient(t, addr)
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	until(t, "Redis", func() bool { return c.Ping(t.Context()).Err() == nil })
+	testkit.Eventually(t, "Redis", func() bool { return c.Ping(t.Context()).Err() == nil })
 	return c
 }
 
 func redisClient(t *testing.T, addr string) *redis.Client {
-	c := redis.NewClient(&redis.Options{Addr: addr, Protocol: 2, MaxRetries: -1, ReadTimeout: 20 * time.Second, DisableIdentity: true})
+	c := redis.NewClient(&redis.Options{
+		Addr: addr, Protocol: 2, MaxRetries: -1, DisableIdentity: true,
+		DialTimeout: testkit.Patience, ReadTimeout: testkit.Patience,
+	})
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
-// contents describes all keys of a database, with their expiry, or whether they have one.
-func contents(t *testing.T, c *redis.Client, exact bool) map[string]string {
+// contents describes all keys of a database, with their expiry.
+func contents(t *testing.T, c *redis.Client) map[string]string {
 	t.Helper()
 	ctx := context.Background()
 	all := map[string]string{}
@@ -82,11 +80,7 @@ func contents(t *testing.T, c *redis.Client, exact bool) map[string]string {
 		if list, ok := v.([]string); ok && sorted {
 			slices.Sort(list)
 		}
-		if exact {
-			all[k] = fmt.Sprint(v, c.PExpireTime(ctx, k).Val())
-		} else {
-			all[k] = fmt.Sprint(v, c.PTTL(ctx, k).Val() > 0)
-		}
+		all[k] = fmt.Sprint(v, c.PExpireTime(ctx, k).Val())
 	}
 	return all
 }
@@ -135,11 +129,6 @@ func TestMoveFromBusyRedis(t *testing.T) {
 	old := redisServer(t)
 	ctx := t.Context()
 	nodes, stops := cluster(t, 3)
-	defer func() {
-		for _, stop := range stops[1:] {
-			_ = stop()
-		}
-	}()
 	old.Set(ctx, "large", strings.Repeat("z", 3<<20), 0)
 	fill := []any{}
 	for i := range 500 {
@@ -166,7 +155,7 @@ func TestMoveFromBusyRedis(t *testing.T) {
 			return strings.Contains(info, "master_link_status:up") && strings.Contains(info, "master_sync_in_progress:0") && strings.Contains(info, "copy_lag_bytes:")
 		}
 	}
-	until(t, "the snapshot", follows(nodes[0]))
+	testkit.Eventually(t, "the snapshot", follows(nodes[0]))
 	if got := dial(t, nodes[2]).ask("SET a 1"); !strings.HasPrefix(got, "-READONLY") {
 		t.Errorf("another write: %s", got)
 	}
@@ -176,25 +165,24 @@ func TestMoveFromBusyRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	second, third := follows(nodes[1]), follows(nodes[2])
-	until(t, "the next leader", func() bool { return second() || third() })
-	until(t, "the switch", func() bool { return dial(t, nodes[1]).ask("PINGD FOLLOW SWITCH") == "+OK" })
+	testkit.Eventually(t, "the next leader", func() bool { return second() || third() })
+	testkit.Eventually(t, "the switch", func() bool { return dial(t, nodes[1]).ask("PINGD FOLLOW SWITCH") == "+OK" })
 	writers.Wait()
 	taken := redisClient(t, nodes[2].Addrs()["redis"])
-	until(t, "the last writes", func() bool { return taken.Set(ctx, "after", 1, 0).Err() == nil })
+	testkit.Eventually(t, "the last writes", func() bool { return taken.Set(ctx, "after", 1, 0).Err() == nil })
 	taken.Del(ctx, "after")
 	for i := range counts {
 		if got, _ := taken.Get(ctx, fmt.Sprintf("count:%d", i)).Int64(); got != counts[i].Load() {
 			t.Errorf("client %d: %d increments were acknowledged, %d are there", i, counts[i].Load(), got)
 		}
 	}
-	exact := old.PExpireTime(ctx, "large").Err() == nil // since Redis 7
 	for _, name := range []string{"before", "later"} {
-		if got, err := taken.FCall(ctx, name, nil).Text(); exact && got != name {
+		if got, err := taken.FCall(ctx, name, nil).Text(); got != name {
 			t.Errorf("function %s: %q, %v", name, got, err)
 		}
 	}
-	until(t, "the shortest expiries", func() bool { return len(old.Keys(ctx, "short:*").Val())+len(taken.Keys(ctx, "short:*").Val()) == 0 })
-	want, got := contents(t, old, exact), contents(t, taken, exact)
+	testkit.Eventually(t, "the shortest expiries", func() bool { return len(old.Keys(ctx, "short:*").Val())+len(taken.Keys(ctx, "short:*").Val()) == 0 })
+	want, got := contents(t, old), contents(t, taken)
 	for k := range want {
 		if got[k] != want[k] {
 			t.Errorf("%s is %.300q, not %.300q", k, got[k], want[k])
