@@ -8,14 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9/logging"
 	"go.uber.org/goleak"
+
+	"pingd/integration/testkit"
 )
 
-func TestMain(m *testing.M) {
-	logging.Disable() // go-redis would write to standard error
-	goleak.VerifyTestMain(m)
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // fakeCluster is a Cluster whose View a test sets.
 type fakeCluster struct {
@@ -100,7 +98,7 @@ func dies(v View, name string) View {
 // start runs a server on the cluster until the test ends.
 func start(t *testing.T, cluster Cluster, mutate ...func(*Config)) *Server {
 	t.Helper()
-	cfg := Config{Addr: "127.0.0.1:0", Cluster: cluster, Logger: nil}
+	cfg := Config{Listener: testkit.Listen(t), Cluster: cluster}
 	for _, m := range mutate {
 		m(&cfg)
 	}
@@ -118,7 +116,7 @@ func start(t *testing.T, cluster Cluster, mutate ...func(*Config)) *Server {
 			if err != nil {
 				t.Errorf("Run: %v", err)
 			}
-		case <-time.After(time.Minute):
+		case <-time.After(testkit.Patience):
 			t.Error("Run did not end")
 		}
 	})
@@ -127,11 +125,7 @@ func start(t *testing.T, cluster Cluster, mutate ...func(*Config)) *Server {
 
 func dial(t *testing.T, s *Server) net.Conn {
 	t.Helper()
-	conn, err := net.Dial("tcp", s.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(time.Minute))
+	conn := testkit.Dial(t, s.Addr().String())
+	_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
 	return conn
 }

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package sentinel
 
 import (
@@ -8,37 +10,24 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
 	"pingd/integration/testkit"
+	"pingd/integration/testkit/respclient"
 )
 
-// program returns the path of a program of the named Debian package.
-func program(t *testing.T, name, pkg string) string {
-	t.Helper()
-	path, err := exec.LookPath(name)
-	if err != nil {
-		missing(t, name+" not found", pkg)
-	}
-	return path
-}
-
-func missing(t *testing.T, what, pkg string) {
-	t.Helper()
-	if os.Getenv("PINGD_TEST_ALL") == "1" {
-		t.Fatalf("%s: install the Debian package %s", what, pkg)
-	}
-	t.Skipf("%s: install the Debian package %s", what, pkg)
-}
+func init() { logging.Disable() } // go-redis would write to standard error
 
 // startRedis starts a redis-server on a free port and returns its address.
 func startRedis(t *testing.T, config string, args ...string) string {
 	t.Helper()
-	path := program(t, "redis-server", "redis-server")
+	path := testkit.Need(t, "redis-server", "redis-server")
 	addr := testkit.Addr(t)
 	host, port, _ := net.SplitHostPort(addr)
 	dir := t.TempDir()
@@ -58,7 +47,7 @@ func startRedis(t *testing.T, config string, args ...string) string {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	eventually(t, "redis-server listens", func() bool {
+	testkit.Eventually(t, "redis-server listens", func() bool {
 		conn, err := net.Dial("tcp", addr)
 		if err == nil {
 			conn.Close()
@@ -68,21 +57,7 @@ func startRedis(t *testing.T, config string, args ...string) string {
 	return addr
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(time.Minute)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline:
-			t.Fatalf("not within a minute: %s", what)
-		case <-tick.C:
-		}
-	}
-}
-
-// numbers matches numbers and identifiers, which differ between any two Sentinels.
+// varying matches numbers and identifiers, which differ between any two Sentinels.
 var varying = regexp.MustCompile(`[0-9a-f]{40}|[0-9]+`)
 
 // Both servers reply to the same commands with the same bytes, numbers aside.
@@ -101,11 +76,11 @@ func TestSameRepliesAsRedisSentinel(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { conn.Close() })
-		_ = conn.SetDeadline(time.Now().Add(time.Minute))
+		_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
 		return conn
 	}
 	// Redis Sentinel learns the run ID of its master after a moment.
-	eventually(t, "Sentinel knows the master", func() bool {
+	testkit.Eventually(t, "Sentinel knows the master", func() bool {
 		told := ask(t, realConn(), "SENTINEL MASTER master")
 		return strings.Contains(told, "runid\r\n$40\r\n") && strings.Contains(told, "flags\r\n$6\r\nmaster\r\n")
 	})
@@ -177,10 +152,10 @@ func TestGoRedisFollowsTheMaster(t *testing.T) {
 	s := start(t, cluster, func(c *Config) { c.Passwords.Full = []string{"pw"} })
 	c := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName: "master", SentinelAddrs: []string{s.Addr().String()}, SentinelPassword: "pw",
+		DialTimeout: testkit.Patience, ReadTimeout: testkit.Patience,
 	})
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
+	ctx := testkit.Context(t)
 	port := func() string {
 		info, _ := c.Info(ctx, "server").Result()
 		_, rest, _ := strings.Cut(info, "tcp_port:")
@@ -194,13 +169,13 @@ func TestGoRedisFollowsTheMaster(t *testing.T) {
 	if got := port(); got != portOf("a") {
 		t.Fatalf("connected to port %s, want that of %s", got, addrs["a"])
 	}
-	if err := redis.NewClient(&redis.Options{Addr: addrs["b"]}).ReplicaOf(ctx, "no", "one").Err(); err != nil {
+	if _, err := respclient.Ask(ctx, addrs["b"], "REPLICAOF", "NO", "ONE"); err != nil {
 		t.Fatal(err)
 	}
 	cluster.set(view("b"))
-	eventually(t, "go-redis moved to the new master", func() bool { return port() == portOf("b") })
+	testkit.Eventually(t, "go-redis moved to the new master", func() bool { return port() == portOf("b") })
 
-	sentinel := redis.NewSentinelClient(&redis.Options{Addr: s.Addr().String(), Password: "pw"})
+	sentinel := redis.NewSentinelClient(&redis.Options{Addr: s.Addr().String(), Password: "pw", ReadTimeout: testkit.Patience})
 	defer sentinel.Close()
 	m, err := sentinel.Master(ctx, "master").Result()
 	if err != nil || m["flags"] != "master" || m["num-slaves"] != "1" {
@@ -215,18 +190,18 @@ func TestGoRedisFollowsTheMaster(t *testing.T) {
 const redisPy = `
 import sys
 from redis.sentinel import Sentinel
-s = Sentinel([("127.0.0.1", int(sys.argv[1]))], socket_timeout=5)
+s = Sentinel([("127.0.0.1", int(sys.argv[1]))], socket_timeout=180)
 print(*s.discover_master("master"))
 for r in s.discover_slaves("master"): print(*r)
-m = s.master_for("master", socket_timeout=5)
+m = s.master_for("master", socket_timeout=180)
 m.set("k", "v")
 print(m.get("k").decode())
 `
 
 func TestRedisPyFindsTheMaster(t *testing.T) {
-	python := "/usr/bin/python3" // Debian's, which finds Debian's packages
+	python := testkit.Need(t, "/usr/bin/python3", "python3") // Debian's, which finds Debian's packages
 	if err := exec.Command(python, "-c", "import redis.sentinel").Run(); err != nil {
-		missing(t, "redis-py not found", "python3-redis")
+		t.Fatalf("redis-py is missing: install python3-redis, or run .ci/setup: %v", err)
 	}
 	view, addrs := pair(t)
 	s := start(t, newFakeCluster(view("a")))
@@ -239,7 +214,7 @@ func TestRedisPyFindsTheMaster(t *testing.T) {
 }
 
 func TestRedisCli(t *testing.T) {
-	cli := program(t, "redis-cli", "redis-tools")
+	cli := testkit.Need(t, "redis-cli", "redis-tools")
 	s := start(t, newFakeCluster(three()))
 	_, port, _ := net.SplitHostPort(s.Addr().String())
 	for _, tc := range []struct{ args, want string }{
@@ -250,14 +225,61 @@ func TestRedisCli(t *testing.T) {
 		{"sentinel help", "Prints this help"},
 		{"client info", "resp=2"},
 		{"client help", "SETNAME"},
-		{"command", "get-master"},
+		{"command", "psubscribe"},
 	} {
 		out, err := exec.Command(cli, append([]string{"-p", port}, strings.Fields(tc.args)...)...).CombinedOutput()
-		if tc.args == "command" {
-			tc.want = "psubscribe"
-		}
 		if err != nil || !strings.Contains(string(out), tc.want) {
 			t.Errorf("redis-cli %s: %v\n%s\nwant %q", tc.args, err, out, tc.want)
 		}
+	}
+}
+
+// For a master, a replica and two Sentinels both servers reply with the same fields in the
+// same order and with the same values, numbers aside.
+func TestSameListsAsRedisSentinel(t *testing.T) {
+	view, addrs := pair(t)
+	host, port, _ := net.SplitHostPort(addrs["a"])
+	config := "sentinel monitor master " + host + " " + port + " 2"
+	real := []string{startRedis(t, config, "--sentinel"), startRedis(t, config, "--sentinel")}
+	told := view("a")
+	told.Nodes = slices.Clone(told.Nodes)
+	for i := range told.Nodes {
+		told.Nodes[i].SentinelPort, told.Nodes[i].RunID = 26379+i, strings.Repeat("a", 40)
+	}
+	told.Nodes[1].LastContact = time.Millisecond
+	ours := start(t, newFakeCluster(told))
+	asked := func(addr, proto, line string) string {
+		conn, err := net.Dial("tcp", addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
+		return varying.ReplaceAllString(ask(t, conn, "HELLO "+proto, line), "N")
+	}
+	// Shorter than the default of ten seconds.
+	for _, addr := range real {
+		asked(addr, "2", "SENTINEL DEBUG info-period 100 ping-period 100 publish-period 100 ask-period 100")
+	}
+	for _, proto := range []string{"2", "3"} {
+		for _, line := range []string{
+			"SENTINEL MASTER master", "SENTINEL MASTERS", "SENTINEL REPLICAS master", "SENTINEL SLAVES master", "SENTINEL SENTINELS master",
+			"SENTINEL CKQUORUM master", "SENTINEL GET-MASTER-ADDR-BY-NAME master", "ROLE", "INFO sentinel",
+		} {
+			got := asked(ours.Addr().String(), proto, line)
+			testkit.Await(t, func(context.Context) error { // Sentinels need time to find each other
+				if want := asked(real[0], proto, line); got != want {
+					return fmt.Errorf("RESP%s %s\n got %s\nwant %s", proto, line, oneLine(got), oneLine(want))
+				}
+				return nil
+			})
+		}
+	}
+}
+
+func TestListensOnAddr(t *testing.T) {
+	s := start(t, newFakeCluster(three()), func(c *Config) { c.Listener, c.Addr = nil, "127.0.0.1:0" })
+	if got := ask(t, dial(t, s), "PING"); got != "+PONG\r\n" {
+		t.Errorf("PING: %q", got)
 	}
 }
