@@ -61,6 +61,7 @@ type conn struct {
 	last       *command
 	lastActive time.Time
 	writeUntil time.Time // the current write deadline
+	writeErr   error     // of the first write that failed
 
 	// For other goroutines too.
 	closing    atomic.Bool            // close after the current pass

@@ -50,8 +50,12 @@ func (c *conn) linger() {
 
 // send writes b with a deadline for each chunk. Setting a deadline takes about as long as a
 // small write, so send renews it only after half of the time. The output buffer calls it,
-// from one goroutine at a time.
+// from one goroutine at a time. After a failed write it sends nothing more, because the client
+// may have received only a part of a reply.
 func (c *conn) send(b []byte) error {
+	if c.writeErr != nil {
+		return c.writeErr
+	}
 	for len(b) > 0 {
 		timeout := c.srv.cfg.WriteTimeout
 		if c.closing.Load() {
@@ -66,6 +70,7 @@ func (c *conn) send(b []byte) error {
 		n, err := c.nc.Write(b[:min(len(b), writeChunk)])
 		c.srv.stats.bytesOut.Add(int64(n))
 		if err != nil {
+			c.writeErr = err
 			return err
 		}
 		if b = b[n:]; len(b) > 0 {

@@ -134,7 +134,8 @@ func TestClientThatNeverReadsIsDisconnected(t *testing.T) {
 		if err := r.store.Do(t.Context(), []engine.Command{asCommand("SETRANGE big 4000000 x")}, &engine.Replies{}); err != nil {
 			t.Fatal(err)
 		}
-		r.dial().send(strings.Repeat("GET big\r\n", 50)) // far more than the buffers of a socket hold
+		// The replies are far more than a socket holds, and the commands are more than one batch.
+		r.dial().send(strings.Repeat("GET big\r\n", firstReads+1))
 		if testkit.Simulated(t) {
 			r.wantDisconnectAfter(100 * time.Millisecond)
 		}
