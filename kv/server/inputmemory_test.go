@@ -68,6 +68,9 @@ func TestPartialCommandsAreBounded(t *testing.T) {
 // A write that is too large for the log is refused before its bytes have come. The client may send
 // them all the same, and goes on.
 func TestLargeWriteIsRefusedAtItsLength(t *testing.T) {
+	if testing.Short() {
+		t.Skip("sends tens of megabytes")
+	}
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
 		const refused = "-ERR command is too large for one entry of the replicated log\r\n"

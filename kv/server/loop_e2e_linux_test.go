@@ -112,7 +112,11 @@ func converse(addr string, lines []string, r *rand.Rand, client int) (string, er
 // Clients get the same replies from event loops as from goroutines, however their commands are split
 // and joined on the way, and wherever their connections move meanwhile.
 func TestLoopsReplyLikeGoroutines(t *testing.T) {
-	for seed := range uint64(3) {
+	seeds := uint64(3)
+	if testing.Short() {
+		seeds = 1
+	}
+	for seed := range seeds {
 		const clients = 12
 		replies := func(loops int) (list [clients]string) {
 			s := start(t, func(c *Config) { c.loops = loops })
