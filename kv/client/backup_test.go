@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/backup"
 	"pingd/kv/client"
 	"pingd/kv/engine/keyspace"
@@ -24,10 +24,7 @@ const unusedAddr = "127.99.99.99:1"
 // the connection.
 func script(t *testing.T, answer string) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -51,7 +48,7 @@ func newClient(t *testing.T, secret string, addrs ...string) *client.Client {
 	if secret != "" {
 		secrets = []string{secret}
 	}
-	c, err := client.New(client.Config{Addrs: addrs, Secrets: secrets})
+	c, err := client.New(client.ForTier(t, client.Config{Addrs: addrs, Secrets: secrets}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,110 +57,115 @@ func newClient(t *testing.T, secret string, addrs ...string) *client.Client {
 }
 
 func TestBackupStream(t *testing.T) {
-	ctx := t.Context()
-	good := script(t, "$?\r\n;5\r\nHello\r\n;0\r\n")
-	refused := script(t, "-ERR unknown command 'PINGD'\r\n")
-	c := newClient(t, "", unusedAddr, good)
-	rc, err := c.Backup(ctx, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if b, err := io.ReadAll(rc); string(b) != "Hello" || err != nil {
-		t.Errorf("read %q, %v", b, err)
-	}
-	if err := rc.Close(); err != nil {
-		t.Error(err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx := t.Context()
+		good := script(t, "$?\r\n;5\r\nHello\r\n;0\r\n")
+		refused := script(t, "-ERR unknown command 'PINGD'\r\n")
+		c := newClient(t, "", unusedAddr, good)
+		rc, err := c.Backup(ctx, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if b, err := io.ReadAll(rc); string(b) != "Hello" || err != nil {
+			t.Errorf("read %q, %v", b, err)
+		}
+		if err := rc.Close(); err != nil {
+			t.Error(err)
+		}
 
-	rc, err = newClient(t, "", script(t, "$?\r\n;5\r\nHel")).Backup(ctx, true)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := io.ReadAll(rc); !errors.Is(err, io.ErrUnexpectedEOF) || !strings.Contains(err.Error(), "stopped sending the backup") {
-		t.Errorf("incomplete backup: %v", err)
-	}
-	_ = rc.Close()
+		rc, err = newClient(t, "", script(t, "$?\r\n;5\r\nHel")).Backup(ctx, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.ReadAll(rc); !errors.Is(err, io.ErrUnexpectedEOF) || !strings.Contains(err.Error(), "stopped sending the backup") {
+			t.Errorf("incomplete backup: %v", err)
+		}
+		_ = rc.Close()
 
-	var reply *client.ReplyError
-	if _, err := newClient(t, "", refused, good).Backup(ctx, false); !errors.As(err, &reply) {
-		t.Errorf("server without backups: %v", err)
-	}
-	if _, err := newClient(t, "", script(t, "-NOAUTH Authentication required.\r\n")).Backup(ctx, false); !errors.Is(err, client.ErrAuth) {
-		t.Errorf("without a password: %v", err)
-	}
-	if _, err := newClient(t, "wrong", script(t, "-WRONGPASS no\r\n")).Backup(ctx, false); !errors.Is(err, client.ErrAuth) {
-		t.Errorf("with a wrong password: %v", err)
-	}
-	_, err = newClient(t, "", unusedAddr, script(t, "-CLUSTERDOWN no leader\r\n"), script(t, "+OK\r\n")).Backup(ctx, false)
-	if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "CLUSTERDOWN no leader") {
-		t.Errorf("no node with a backup: %v", err)
-	}
+		var reply *client.ReplyError
+		if _, err := newClient(t, "", refused, good).Backup(ctx, false); !errors.As(err, &reply) {
+			t.Errorf("server without backups: %v", err)
+		}
+		if _, err := newClient(t, "", script(t, "-NOAUTH Authentication required.\r\n")).Backup(ctx, false); !errors.Is(err, client.ErrAuth) {
+			t.Errorf("without a password: %v", err)
+		}
+		if _, err := newClient(t, "wrong", script(t, "-WRONGPASS no\r\n")).Backup(ctx, false); !errors.Is(err, client.ErrAuth) {
+			t.Errorf("with a wrong password: %v", err)
+		}
+		_, err = newClient(t, "", unusedAddr, script(t, "-CLUSTERDOWN no leader\r\n"), script(t, "+OK\r\n")).Backup(ctx, false)
+		if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "CLUSTERDOWN no leader") {
+			t.Errorf("no node with a backup: %v", err)
+		}
+	})
 }
 
 // The end of the context also ends the wait for a node that does not answer.
 func TestBackupEndsWithItsContext(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if _, err := newClient(t, "", ln.Addr().String()).Backup(ctx, false); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("error %v", err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		ln := testkit.Listen(t) // connections wait in its backlog
+		start := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		if _, err := newClient(t, "", ln.Addr().String()).Backup(ctx, false); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("error %v", err)
+		}
+		if took := time.Since(start); took != 50*time.Millisecond {
+			t.Errorf("took %v", took)
+		}
+	})
 }
 
 // A payload that is sent twice is applied once, and the backups of all nodes are equal.
 func TestLoadAndBackupOfARealStore(t *testing.T) {
-	t.Parallel()
-	nodes := startStore(t, 3)
-	leaderAmong(t, nodes)
-	c := newClient(t, "", nodes[0].redis)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	// "s" = "ab" in two parts.
-	payload := []byte("\x01k\x01\x01s\x00\x01am\x01\x01s\x01b")
-	for range 2 {
-		got, err := c.Load(ctx, "token", payload)
-		if err != nil || got != (client.Loaded{Set: 1}) {
-			t.Fatalf("Load: %+v, %v", got, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		nodes := startStore(t, 3)
+		leaderAmong(t, nodes)
+		c := newClient(t, "", nodes[0].redis)
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		// "s" = "ab" in two parts.
+		payload := []byte("\x01k\x01\x01s\x00\x01am\x01\x01s\x01b")
+		for range 2 {
+			got, err := c.Load(ctx, "token", payload)
+			if err != nil || got != (client.Loaded{Set: 1}) {
+				t.Fatalf("Load: %+v, %v", got, err)
+			}
 		}
-	}
-	if v, err := c.Do(ctx, "GET", "s"); v != "ab" || err != nil {
-		t.Errorf("GET s = %v, %v", v, err)
-	}
-	if _, err := c.Load(ctx, "other", []byte("?")); err == nil || !strings.Contains(err.Error(), "malformed bulk payload") {
-		t.Errorf("a malformed payload: %v", err)
-	}
-	if sizes, err := c.Sizes(ctx); err != nil || len(sizes) != 16 || sizes[0] != 1 {
-		t.Errorf("sizes %v, %v", sizes, err)
-	}
-	write(ctx, t, c, "SET", "/lease/a", "1", "PX", "60000")
-	write(ctx, t, c, "SET", "/lease/b", "1")
-	if got, err := c.Leased(ctx, "/lease/", "/none/"); fmt.Sprint(got) != "[/lease/a]" || err != nil {
-		t.Errorf("leased %v, %v", got, err)
-	}
-	var first string
-	for _, n := range nodes {
-		rc, err := newClient(t, "", n.redis).Backup(ctx, false)
-		if err != nil {
-			t.Fatal(err)
+		if v, err := c.Do(ctx, "GET", "s"); v != "ab" || err != nil {
+			t.Errorf("GET s = %v, %v", v, err)
 		}
-		var keys []string
-		head, _, err := backup.Read(rc, func(k keyspace.Stored) error {
-			keys = append(keys, fmt.Sprintf("%d %q %d %q", k.DB, k.Name, k.ExpireAt, value.Append(nil, k.Value)))
-			return nil
-		})
-		_ = rc.Close()
-		if err != nil || head.Node != n.name {
-			t.Fatalf("%s: head %+v, %v", n.name, head, err)
+		if _, err := c.Load(ctx, "other", []byte("?")); err == nil || !strings.Contains(err.Error(), "malformed bulk payload") {
+			t.Errorf("a malformed payload: %v", err)
 		}
-		if first == "" {
-			first = fmt.Sprint(keys)
+		if sizes, err := c.Sizes(ctx); err != nil || len(sizes) != 16 || sizes[0] != 1 {
+			t.Errorf("sizes %v, %v", sizes, err)
 		}
-		if len(keys) != 3 || fmt.Sprint(keys) != first {
-			t.Errorf("%s has %v, %s has %s", n.name, keys, nodes[0].name, first)
+		write(ctx, t, c, "SET", "/lease/a", "1", "PX", "60000")
+		write(ctx, t, c, "SET", "/lease/b", "1")
+		if got, err := c.Leased(ctx, "/lease/", "/none/"); fmt.Sprint(got) != "[/lease/a]" || err != nil {
+			t.Errorf("leased %v, %v", got, err)
 		}
-	}
+		var first string
+		for _, n := range nodes {
+			rc, err := newClient(t, "", n.redis).Backup(ctx, false)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var keys []string
+			head, _, err := backup.Read(rc, func(k keyspace.Stored) error {
+				keys = append(keys, fmt.Sprintf("%d %q %d %q", k.DB, k.Name, k.ExpireAt, value.Append(nil, k.Value)))
+				return nil
+			})
+			_ = rc.Close()
+			if err != nil || head.Node != n.name {
+				t.Fatalf("%s: head %+v, %v", n.name, head, err)
+			}
+			if first == "" {
+				first = fmt.Sprint(keys)
+			}
+			if len(keys) != 3 || fmt.Sprint(keys) != first {
+				t.Errorf("%s has %v, %s has %s", n.name, keys, nodes[0].name, first)
+			}
+		}
+	})
 }

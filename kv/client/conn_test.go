@@ -8,7 +8,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 func TestPlain(t *testing.T) {
@@ -25,100 +28,85 @@ func TestPlain(t *testing.T) {
 	}
 }
 
-// The restart of a server closes idle connections. A write on one of them would have an
-// unknown outcome.
-func TestIdleConnectionIsCheckedBeforeAWrite(t *testing.T) {
-	t.Parallel()
-	server := startRedis(t)
-	c := connect(t, server.addr)
-	for i := range 3 {
-		must(t, c, "INCR", "k")
-		server.kill()
-		server.start()
-		if got, err := c.Do(within(t, 30*time.Second), "INCR", "k"); err != nil || got != int64(1) {
-			t.Fatalf("restart %d: %v %v", i, got, err)
-		}
-	}
-}
-
 // A node that accepts connections but does not answer AUTH was not sent the command, so a
 // write may go to the next node.
 func TestWriteMovesOnAfterUnansweredAuth(t *testing.T) {
-	paused, healthy := startFake(t, replying(hang)), startFake(t, replying("+OK\r\n"))
-	c := connectWith(t, Config{Addrs: []string{paused.addr, healthy.addr}, Secrets: []string{"s"}, TryTimeout: 50 * time.Millisecond})
-	if got := must(t, c, "INCRBY", "k", 1); got != "OK" {
-		t.Errorf("reply %v", got)
-	}
-	if paused.seen("INCRBY") != 0 || paused.seen("AUTH") == 0 {
-		t.Error("the paused node should have received AUTH only")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		paused, healthy := startFake(t, replying(hang)), startFake(t, replying("+OK\r\n"))
+		c := connectWith(t, Config{Addrs: []string{paused.addr, healthy.addr}, Secrets: []string{"s"}, TryTimeout: 50 * time.Millisecond})
+		if got := must(t, c, "INCRBY", "k", 1); got != "OK" {
+			t.Errorf("reply %v", got)
+		}
+		if paused.seen("INCRBY") != 0 || paused.seen("AUTH") == 0 {
+			t.Error("the paused node should have received AUTH only")
+		}
+	})
 }
 
 // The end of the caller's context ends the wait at once, and no later command gets the
 // late reply.
 func TestCancelledCommand(t *testing.T) {
-	release := make(chan struct{})
-	f := startFake(t, func(args []string) string {
-		switch args[0] {
-		case "ECHO":
-			return fmt.Sprintf("$%d\r\n%s\r\n", len(args[1]), args[1])
-		case "SLOW":
-			<-release
-			return "+late\r\n"
+	testkit.Simulate(t, func(t *testing.T) {
+		f := startFake(t, func(args []string) string {
+			switch args[0] {
+			case "ECHO":
+				return fmt.Sprintf("$%d\r\n%s\r\n", len(args[1]), args[1])
+			case "SLOW":
+				return late
+			}
+			return ""
+		})
+		c := connectWith(t, Config{Addrs: []string{f.addr}, TryTimeout: time.Minute})
+		must(t, c, "ECHO", "warm")
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { _, err := c.Do(ctx, "SLOW"); done <- err }()
+		synctest.Wait()
+		if f.seen("SLOW") != 1 || len(done) > 0 {
+			t.Error("the command is not waiting for its reply")
 		}
-		return ""
+		start := time.Now()
+		cancel()
+		if err := <-done; !errors.Is(err, context.Canceled) || time.Since(start) != 0 {
+			t.Errorf("cancelled: %v after %v", err, time.Since(start))
+		}
+		close(f.release)
+		synctest.Wait()
+		for i := range 3 {
+			if got := must(t, c, "ECHO", fmt.Sprint(i)); got != fmt.Sprint(i) {
+				t.Errorf("reply %v to ECHO %d", got, i)
+			}
+		}
 	})
-	c := connectWith(t, Config{Addrs: []string{f.addr}, TryTimeout: time.Minute})
-	must(t, c, "ECHO", "warm")
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { _, err := c.Do(ctx, "SLOW"); done <- err }()
-	eventually(t, "the node has the command", func() bool {
-		select {
-		case release <- struct{}{}: // the handler receives it
-			return true
-		default:
-			return false
-		}
-	})
-	if err := <-done; err != nil {
-		t.Fatalf("the released command: %v", err)
-	}
-	go func() { _, err := c.Do(ctx, "SLOW"); done <- err }()
-	cancel()
-	if err := <-done; !errors.Is(err, context.Canceled) {
-		t.Errorf("cancelled: %v", err)
-	}
-	close(release)
-	for i := range 3 {
-		if got := must(t, c, "ECHO", fmt.Sprint(i)); got != fmt.Sprint(i) {
-			t.Errorf("reply %v to ECHO %d", got, i)
-		}
-	}
 }
 
 // At most maxIdle connections are kept, however many commands run at the same time.
 func TestIdleConnectionsAreLimited(t *testing.T) {
-	f := startFake(t, replying("+OK\r\n"))
-	c := connect(t, f.addr)
-	var wg sync.WaitGroup
-	for i := range 50 {
-		wg.Go(func() {
-			if _, err := c.Do(within(t, 10*time.Second), "SET", fmt.Sprint(i), strings.Repeat("x", 1000)); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	wg.Wait()
-	c.mu.Lock()
-	n := c.nodes[f.addr]
-	c.mu.Unlock()
-	n.mu.Lock()
-	idle := len(n.idle)
-	n.mu.Unlock()
-	if idle == 0 || idle > maxIdle {
-		t.Errorf("%d idle connections", idle)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		f := startFake(t, replying(late))
+		c := connect(t, f.addr)
+		var wg sync.WaitGroup
+		for i := range 50 {
+			wg.Go(func() {
+				if _, err := c.Do(timeoutContext(t, 10*time.Second), "SET", fmt.Sprint(i), strings.Repeat("x", 1000)); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		synctest.Wait() // each command has a connection now
+		close(f.release)
+		wg.Wait()
+		synctest.Wait()
+		c.mu.Lock()
+		n := c.nodes[f.addr]
+		c.mu.Unlock()
+		n.mu.Lock()
+		idle := len(n.idle)
+		n.mu.Unlock()
+		if idle != maxIdle {
+			t.Errorf("%d idle connections", idle)
+		}
+	})
 }
 
 // BenchmarkOnceIncr is one call of the counter for 50 visits.

@@ -32,8 +32,10 @@ func TestNewChecksAddresses(t *testing.T) {
 	}
 }
 
-func TestReplies(t *testing.T) {
-	c := connect(t, startRedis(t).addr)
+func TestReplies(t *testing.T) { withSimRedis(t, checkReplies) }
+
+func checkReplies(t *testing.T, addr string) {
+	c := connect(t, addr)
 	for _, tc := range []struct {
 		args []any
 		want any
@@ -48,7 +50,7 @@ func TestReplies(t *testing.T) {
 			t.Errorf("%v: %#v, want %#v", tc.args, got, tc.want)
 		}
 	}
-	_, err := c.Do(within(t, time.Second), "INCR", "k")
+	_, err := c.Do(testkit.Context(t), "INCR", "k")
 	var reply *ReplyError
 	if !errors.As(err, &reply) || !reply.Definite() || err.Error() != "INCR: ERR value is not an integer or out of range" {
 		t.Errorf("INCR of a word: %v", err)
@@ -57,147 +59,172 @@ func TestReplies(t *testing.T) {
 
 // How long a failing first node delays a command, and whether the second one gets it.
 func TestSecondNodeIsTried(t *testing.T) {
-	// A case that does not wait for the timeout of a try takes a fraction of it; the
-	// margin is for a busy machine.
-	const oneTry, soon, limit = 3 * time.Second, 2500 * time.Millisecond, 20 * time.Second
 	ok := replying("$2\r\nok\r\n")
 	for _, tc := range []struct {
 		name  string
 		first string // reply of the first node; empty = nothing listens there
 		args  []any
-		err   error         // nil: the second node's answer
-		most  time.Duration // bounds of the time that it takes
-		least time.Duration
+		err   error // nil: the second node's answer
+		delay time.Duration
 	}{
-		{"killed, read", "", []any{"GET", "k"}, nil, soon, 0},
-		{"killed, write", "", []any{"SET", "k", "v"}, nil, soon, 0},
-		{"paused, read", hang, []any{"GET", "k"}, nil, limit, oneTry},
-		{"broken, read", cut, []any{"GET", "k"}, nil, soon, 0},
-		{"broken, write", cut, []any{"INCR", "k"}, ErrUncertain, soon, 0},
-		{"no leader", "-CLUSTERDOWN no leader\r\n", []any{"INCR", "k"}, nil, soon, 0},
-		{"loading", "-LOADING Redis is loading the dataset in memory\r\n", []any{"INCR", "k"}, nil, soon, 0},
-		{"read only", "-READONLY You can't write against a read only replica.\r\n", []any{"INCR", "k"}, nil, soon, 0},
-		{"moved", "-MOVED 1 127.0.0.1:1\r\n", []any{"INCR", "k"}, nil, soon, 0},
-		{"too many clients", "-ERR max number of clients reached\r\n", []any{"INCR", "k"}, nil, soon, 0},
-		{"uncertain, read", "-UNCERTAIN leader lost\r\n", []any{"GET", "k"}, nil, soon, 0},
-		{"uncertain, write", "-UNCERTAIN leader lost\r\n", []any{"INCR", "k"}, ErrUncertain, soon, 0},
+		{"killed, read", "", []any{"GET", "k"}, nil, 0},
+		{"killed, write", "", []any{"SET", "k", "v"}, nil, 0},
+		{"paused, read", hang, []any{"GET", "k"}, nil, DefaultTryTimeout},
+		{"broken, read", cut, []any{"GET", "k"}, nil, 0},
+		{"broken, write", cut, []any{"INCR", "k"}, ErrUncertain, 0},
+		{"no leader", "-CLUSTERDOWN no leader\r\n", []any{"INCR", "k"}, nil, 0},
+		{"loading", "-LOADING Redis is loading the dataset in memory\r\n", []any{"INCR", "k"}, nil, 0},
+		{"read only", "-READONLY You can't write against a read only replica.\r\n", []any{"INCR", "k"}, nil, 0},
+		{"moved", "-MOVED 1 127.0.0.1:1\r\n", []any{"INCR", "k"}, nil, 0},
+		{"too many clients", "-ERR max number of clients reached\r\n", []any{"INCR", "k"}, nil, 0},
+		{"uncertain, read", "-UNCERTAIN leader lost\r\n", []any{"GET", "k"}, nil, 0},
+		{"uncertain, write", "-UNCERTAIN leader lost\r\n", []any{"INCR", "k"}, ErrUncertain, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			addr := testkit.Addr(t)
-			if tc.first != "" {
-				addr = startFake(t, replying(tc.first)).addr
-			}
-			c := connectWith(t, Config{Addrs: []string{addr, startFake(t, ok).addr}, TryTimeout: oneTry})
-			start := time.Now()
-			got, err := c.Do(within(t, limit), tc.args...)
-			took := time.Since(start)
-			if !errors.Is(err, tc.err) || tc.err == nil && got != "ok" {
-				t.Errorf("%v %v, want %v", got, err, tc.err)
-			}
-			if took > tc.most || took < tc.least {
-				t.Errorf("took %v", took)
-			}
+			testkit.Simulate(t, func(t *testing.T) {
+				addr := testkit.Addr(t)
+				if tc.first != "" {
+					addr = startFake(t, replying(tc.first)).addr
+				}
+				second := startFake(t, ok)
+				c := connect(t, addr, second.addr)
+				start := time.Now()
+				got, err := c.Do(testkit.Context(t), tc.args...)
+				took := time.Since(start)
+				if !errors.Is(err, tc.err) || tc.err == nil && got != "ok" {
+					t.Errorf("%v %v, want %v", got, err, tc.err)
+				}
+				if took != tc.delay {
+					t.Errorf("took %v, want %v", took, tc.delay)
+				}
+				if sent := second.seen(tc.args[0].(string)) > 0; sent != (tc.err == nil) {
+					t.Errorf("the second node got the command: %v", sent)
+				}
+			})
 		})
 	}
 }
 
 // A paused node is tried once and then avoided.
 func TestPausedNodeIsAvoided(t *testing.T) {
-	paused, healthy := startFake(t, replying(hang)), startFake(t, replying("+ok\r\n"))
-	// Long enough for an answer of the healthy node on a busy machine.
-	c := connectWith(t, Config{Addrs: []string{paused.addr, healthy.addr}, TryTimeout: time.Second})
-	start := time.Now()
-	for range 20 {
+	testkit.Simulate(t, func(t *testing.T) {
+		paused, healthy := startFake(t, replying(hang)), startFake(t, replying("+ok\r\n"))
+		c := connect(t, paused.addr, healthy.addr)
+		for range 20 {
+			must(t, c, "GET", "k")
+		}
+		time.Sleep(avoidSilent - time.Millisecond)
 		must(t, c, "GET", "k")
-	}
-	most := 1 + int(time.Since(start)/avoidSilent)
-	if n := paused.seen("GET"); n < 1 || n > most {
-		t.Errorf("the paused node got %d commands, want at most %d", n, most)
-	}
+		if n := paused.seen("GET"); n != 1 {
+			t.Errorf("the paused node got %d commands while it was avoided, want 1", n)
+		}
+		time.Sleep(time.Millisecond)
+		must(t, c, "GET", "k")
+		if n := paused.seen("GET"); n != 2 {
+			t.Errorf("the paused node got %d commands after %v, want 2", n, avoidSilent)
+		}
+	})
 }
 
+// A server that pauses after it has replied delays only the first read.
 func TestRealPausedServer(t *testing.T) {
-	t.Parallel()
-	a, b := startRedis(t), startRedis(t)
-	const oneTry = 2 * time.Second
-	c := connectWith(t, Config{Addrs: []string{a.addr, b.addr}, TryTimeout: oneTry})
-	must(t, c, "SET", "k", "v")
-	a.pause()
-	must(t, c, "GET", "k")
-	start := time.Now()
-	must(t, c, "GET", "k")
-	if took := time.Since(start); took >= oneTry {
-		t.Errorf("the second read took %v", took)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		a, b := startSimRedis(t, "10.0.0.1", ""), startSimRedis(t, "10.0.0.2", "")
+		c := connect(t, a.addr, b.addr)
+		must(t, c, "SET", "k", "v")
+		synctest.Wait()
+		testkit.Network(t).Freeze("10.0.0.1")
+		for i, want := range []time.Duration{DefaultTryTimeout, 0} {
+			start := time.Now()
+			must(t, c, "GET", "k")
+			if took := time.Since(start); took != want {
+				t.Errorf("read %d took %v, want %v", i, took, want)
+			}
+		}
+	})
 }
 
 // A command with a token is repeated after any failure.
 func TestOnceIsRepeated(t *testing.T) {
 	for _, reply := range []string{"-UNCERTAIN leader lost\r\n", cut, hang, "-CLUSTERDOWN no leader\r\n"} {
 		t.Run(strings.Fields(reply)[0], func(t *testing.T) {
-			t.Parallel()
-			first, second := startFake(t, replying(reply)), startFake(t, replying(":7\r\n"))
-			c := connectWith(t, Config{Addrs: []string{first.addr, second.addr}, TryTimeout: 100 * time.Millisecond})
-			got, err := c.Once(within(t, 5*time.Second), time.Minute, "tok", "INCR", "k")
-			if err != nil || got != int64(7) {
-				t.Fatalf("%v %v", got, err)
-			}
-			for i, f := range []*fake{first, second} {
-				if !f.got("ONCE", "tok", "60000", "INCR", "k") {
-					t.Errorf("node %d did not get the command", i)
+			testkit.Simulate(t, func(t *testing.T) {
+				first, second := startFake(t, replying(reply)), startFake(t, replying(":7\r\n"))
+				c := connectWith(t, Config{Addrs: []string{first.addr, second.addr}, TryTimeout: 100 * time.Millisecond})
+				got, err := c.Once(timeoutContext(t, 5*time.Second), time.Minute, "tok", "INCR", "k")
+				if err != nil || got != int64(7) {
+					t.Fatalf("%v %v", got, err)
 				}
-			}
+				for i, f := range []*fake{first, second} {
+					if !f.got("ONCE", "tok", "60000", "INCR", "k") {
+						t.Errorf("node %d did not get the command", i)
+					}
+				}
+			})
 		})
 	}
 }
 
 // The server counts each token once, as pingd does, and loses some replies.
 func TestOnceIncrWithLostReplies(t *testing.T) {
-	numbers, next, calls := map[string]int{}, 0, 0
-	f := startFake(t, func(args []string) string {
-		if args[0] != "ONCEINCR" {
-			return ""
-		}
-		calls++
-		reply := fmt.Sprintf("*%d\r\n", len(args)-3)
-		for _, tok := range args[3:] {
-			if numbers[tok] == 0 {
-				next++
-				numbers[tok] = next
+	testkit.Simulate(t, func(t *testing.T) {
+		numbers, next, calls := map[string]int{}, 0, 0
+		f := startFake(t, func(args []string) string {
+			if args[0] != "ONCEINCR" {
+				return ""
 			}
-			reply += fmt.Sprintf(":%d\r\n", numbers[tok])
+			calls++
+			reply := fmt.Sprintf("*%d\r\n", len(args)-3)
+			for _, tok := range args[3:] {
+				if numbers[tok] == 0 {
+					next++
+					numbers[tok] = next
+				}
+				reply += fmt.Sprintf(":%d\r\n", numbers[tok])
+			}
+			switch calls % 3 {
+			case 1:
+				return cut // counted without a reply
+			case 2:
+				return "-UNCERTAIN leader lost\r\n"
+			}
+			return reply
+		})
+		c := connect(t, f.addr)
+		for i := range 5 {
+			// Each call is counted at once and answered at the third attempt.
+			tokens := []string{fmt.Sprint("a", i), fmt.Sprint("b", i)}
+			got, err := c.OnceIncr(timeoutContext(t, 5*time.Second), "hits", time.Minute, tokens)
+			if want := []int64{int64(2*i + 1), int64(2*i + 2)}; err != nil || !slices.Equal(got, want) {
+				t.Fatalf("%v %v, want %v", got, err, want)
+			}
 		}
-		switch calls % 3 {
-		case 1:
-			return cut // counted without a reply
-		case 2:
-			return "-UNCERTAIN leader lost\r\n"
-		}
-		return reply
 	})
-	c := connect(t, f.addr)
-	for i := range 5 {
-		// Each call is counted at once and answered at the third attempt.
-		tokens := []string{fmt.Sprint("a", i), fmt.Sprint("b", i)}
-		got, err := c.OnceIncr(within(t, 5*time.Second), "hits", time.Minute, tokens)
-		if want := []int64{int64(2*i + 1), int64(2*i + 2)}; err != nil || !slices.Equal(got, want) {
-			t.Fatalf("%v %v, want %v", got, err, want)
-		}
-	}
 }
 
 func TestOnceIncrChecksTheReply(t *testing.T) {
-	for _, reply := range []string{"+OK\r\n", "*1\r\n:1\r\n", "*2\r\n:1\r\n$1\r\nx\r\n"} {
-		c := connect(t, startFake(t, replying(reply)).addr)
-		if got, err := c.OnceIncr(within(t, time.Second), "k", time.Minute, []string{"a", "b"}); err == nil {
-			t.Errorf("reply %q gave %v", reply, got)
+	testkit.Simulate(t, func(t *testing.T) {
+		for _, reply := range []string{"+OK\r\n", "*1\r\n:1\r\n", "*2\r\n:1\r\n$1\r\nx\r\n"} {
+			c := connect(t, startFake(t, replying(reply)).addr)
+			if got, err := c.OnceIncr(timeoutContext(t, time.Second), "k", time.Minute, []string{"a", "b"}); err == nil {
+				t.Errorf("reply %q gave %v", reply, got)
+			}
 		}
-	}
+	})
 }
 
 func TestWrongPasswordIsReportedAtOnce(t *testing.T) {
-	server := startRedis(t, "--requirepass", "right")
+	testkit.Simulate(t, func(t *testing.T) {
+		start := time.Now()
+		checkWrongPassword(t, startSimRedis(t, "10.0.0.1", "right").addr)
+		if took := time.Since(start); took != 0 {
+			t.Errorf("took %v", took)
+		}
+	})
+}
+
+// checkWrongPassword needs a server with the password "right".
+func checkWrongPassword(t *testing.T, addr string) {
 	for _, tc := range []struct{ secret, hint string }{
 		{"wrong", "the same password"},
 		{"", "--secret-file=FILE"},
@@ -206,30 +233,26 @@ func TestWrongPasswordIsReportedAtOnce(t *testing.T) {
 		if tc.secret != "" {
 			secrets = []string{tc.secret, "also wrong"}
 		}
-		c := connectWith(t, Config{Addrs: []string{server.addr}, Secrets: secrets})
-		start := time.Now()
-		_, err := c.Do(within(t, 5*time.Second), "GET", "k")
+		c := connectWith(t, Config{Addrs: []string{addr}, Secrets: secrets})
+		_, err := c.Do(testkit.Context(t), "GET", "k")
 		if !errors.Is(err, ErrAuth) || !strings.Contains(err.Error(), "\nhint: ") || !strings.Contains(err.Error(), tc.hint) {
 			t.Errorf("secret %q: %v", tc.secret, err)
 		}
-		if took := time.Since(start); took > 4*time.Second {
-			t.Errorf("took %v, until the deadline", took)
-		}
 		noop := func(map[string]string) { t.Error("Watch called back") }
-		if err := c.Watch(within(t, 5*time.Second), "/p/", noop); !errors.Is(err, ErrAuth) {
+		if err := c.Watch(testkit.Context(t), "/p/", noop); !errors.Is(err, ErrAuth) {
 			t.Errorf("Watch: %v", err)
 		}
-		if err := c.Lease(within(t, 5*time.Second), "k", "v", time.Second); !errors.Is(err, ErrAuth) {
+		if err := c.Lease(testkit.Context(t), "k", "v", time.Second); !errors.Is(err, ErrAuth) {
 			t.Errorf("Lease: %v", err)
 		}
 		if tc.secret == "" {
 			continue // Redis reports the unknown command PINGD before the missing password
 		}
-		if _, err := Peers(within(t, 5*time.Second), Config{Addrs: []string{server.addr}, Secrets: secrets}); !errors.Is(err, ErrAuth) {
+		if _, err := Peers(testkit.Context(t), forTier(t, Config{Addrs: []string{addr}, Secrets: secrets})); !errors.Is(err, ErrAuth) {
 			t.Errorf("Peers: %v", err)
 		}
 	}
-	c := connectWith(t, Config{Addrs: []string{server.addr}, Secrets: []string{"old", "right"}})
+	c := connectWith(t, Config{Addrs: []string{addr}, Secrets: []string{"old", "right"}})
 	must(t, c, "SET", "k", "v")
 }
 
@@ -246,97 +269,101 @@ func TestErrorAtTheDeadline(t *testing.T) {
 		{"connections end", cut, ErrUncertain},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			addr := testkit.Addr(t)
-			if tc.reply != "" {
-				addr = startFake(t, replying(tc.reply)).addr
-			}
-			c := connectWith(t, Config{Addrs: []string{addr}, TryTimeout: 30 * time.Millisecond})
-			var err error
-			// A try that is in progress at the deadline makes the outcome uncertain. On
-			// a busy machine that also happens in the case "no leader".
-			for range 20 {
+			testkit.Simulate(t, func(t *testing.T) {
+				addr := testkit.Addr(t)
+				if tc.reply != "" {
+					addr = startFake(t, replying(tc.reply)).addr
+				}
+				c := connectWith(t, Config{Addrs: []string{addr}, TryTimeout: 30 * time.Millisecond})
 				start := time.Now()
-				_, err = c.Once(within(t, 200*time.Millisecond), time.Minute, "t", "INCR", "k")
-				if took := time.Since(start); took < 200*time.Millisecond || took > 10*time.Second {
+				_, err := c.Once(timeoutContext(t, 200*time.Millisecond), time.Minute, "t", "INCR", "k")
+				if took := time.Since(start); took != 200*time.Millisecond {
 					t.Errorf("took %v", took)
 				}
-				if errors.Is(err, tc.kind) {
-					break
+				var call *CallError
+				if !errors.Is(err, tc.kind) || !errors.Is(err, context.DeadlineExceeded) || !errors.As(err, &call) {
+					t.Fatalf("error %v", err)
 				}
-			}
-			var call *CallError
-			if !errors.Is(err, tc.kind) || !errors.Is(err, context.DeadlineExceeded) || !errors.As(err, &call) {
-				t.Fatalf("error %v", err)
-			}
-			if call.Definite() != (tc.kind == ErrUnavailable) || call.Command != "ONCE" {
-				t.Errorf("definite %v, command %s", call.Definite(), call.Command)
-			}
+				if call.Definite() != (tc.kind == ErrUnavailable) || call.Command != "ONCE" {
+					t.Errorf("definite %v, command %s", call.Definite(), call.Command)
+				}
+			})
 		})
 	}
 }
 
 // Commands succeed soon after the store has restarted.
 func TestStoreRestarts(t *testing.T) {
-	f := startFake(t, replying("-CLUSTERDOWN no leader\r\n"))
-	c := connect(t, f.addr)
-	done := make(chan error, 1)
-	go func() {
-		_, err := c.Do(within(t, 5*time.Second), "INCR", "k")
-		done <- err
-	}()
-	eventually(t, "it was asked a few times", func() bool { return f.seen("INCR") > 3 })
-	f.set(replying(":1\r\n"))
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		f := startFake(t, replying("-CLUSTERDOWN no leader\r\n"))
+		c := connect(t, f.addr)
+		done := make(chan error, 1)
+		go func() {
+			_, err := c.Do(t.Context(), "INCR", "k")
+			done <- err
+		}()
+		testkit.Eventually(t, "a few tries", func() bool { return f.seen("INCR") > 3 })
+		time.Sleep(time.Second) // the pause between tries reaches its maximum
+		f.set(replying(":1\r\n"))
+		start := time.Now()
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(start); took > backoffMax {
+			t.Errorf("the command succeeded %v after the restart", took)
+		}
+	})
 }
 
 func TestCloseIsFinal(t *testing.T) {
-	c := connect(t, startRedis(t).addr)
-	must(t, c, "SET", "k", "v")
-	for range 2 {
-		if err := c.Close(); err != nil {
-			t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := connect(t, startFake(t, replying("+OK\r\n")).addr)
+		must(t, c, "SET", "k", "v")
+		for range 2 {
+			if err := c.Close(); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if _, err := c.Do(within(t, time.Second), "GET", "k"); !errors.Is(err, ErrClosed) {
-		t.Errorf("Do: %v", err)
-	}
-	if err := c.Watch(within(t, time.Second), "p", func(map[string]string) {}); !errors.Is(err, ErrClosed) {
-		t.Errorf("Watch: %v", err)
-	}
-	if err := c.Lease(within(t, time.Second), "k", "v", time.Second); !errors.Is(err, ErrClosed) {
-		t.Errorf("Lease: %v", err)
-	}
+		if _, err := c.Do(timeoutContext(t, time.Second), "GET", "k"); !errors.Is(err, ErrClosed) {
+			t.Errorf("Do: %v", err)
+		}
+		if err := c.Watch(timeoutContext(t, time.Second), "p", func(map[string]string) {}); !errors.Is(err, ErrClosed) {
+			t.Errorf("Watch: %v", err)
+		}
+		if err := c.Lease(timeoutContext(t, time.Second), "k", "v", time.Second); !errors.Is(err, ErrClosed) {
+			t.Errorf("Lease: %v", err)
+		}
+	})
 }
 
 // A store that starts beside its client and elects a leader is no fault.
 func TestStartOfStoreIsSilent(t *testing.T) {
-	var log bytes.Buffer
-	tries := 0
-	f := startFake(t, func([]string) string {
-		if tries++; tries < 5 {
-			return "-CLUSTERDOWN no leader\r\n"
+	testkit.Simulate(t, func(t *testing.T) {
+		var log bytes.Buffer
+		tries := 0
+		f := startFake(t, func([]string) string {
+			if tries++; tries < 5 {
+				return "-CLUSTERDOWN no leader\r\n"
+			}
+			return "+OK\r\n"
+		})
+		c := connectWith(t, Config{Addrs: []string{f.addr}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		must(t, c, "SET", "k", "v")
+		if log.Len() > 0 {
+			t.Errorf("logged at a healthy start:\n%s", log.String())
 		}
-		return "+OK\r\n"
+		f.set(replying(cut))
+		if _, err := c.Do(timeoutContext(t, 5*time.Second), "SET", "k", "v"); err == nil {
+			t.Fatal("no error")
+		}
+		if !strings.Contains(log.String(), "store node failed") {
+			t.Errorf("a failure after the start is not logged:\n%s", log.String())
+		}
 	})
-	c := connectWith(t, Config{Addrs: []string{f.addr}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	must(t, c, "SET", "k", "v")
-	if log.Len() > 0 {
-		t.Errorf("logged at a healthy start:\n%s", log.String())
-	}
-	f.set(replying(cut))
-	if _, err := c.Do(within(t, 5*time.Second), "SET", "k", "v"); err == nil {
-		t.Fatal("no error")
-	}
-	if !strings.Contains(log.String(), "store node failed") {
-		t.Errorf("a failure after the start is not logged:\n%s", log.String())
-	}
 }
 
 func TestStoreThatNeverStartsIsLogged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		var log bytes.Buffer
 		c := connectWith(t, Config{
 			Addrs:  []string{"127.0.0.1:1"},
@@ -344,7 +371,7 @@ func TestStoreThatNeverStartsIsLogged(t *testing.T) {
 			Logger: slog.New(slog.NewTextHandler(&log, nil)),
 		})
 		for range 3 {
-			if _, err := c.Do(within(t, startTime/2), "GET", "k"); !errors.Is(err, ErrUnavailable) {
+			if _, err := c.Do(timeoutContext(t, startTime/2), "GET", "k"); !errors.Is(err, ErrUnavailable) {
 				t.Fatal(err)
 			}
 		}

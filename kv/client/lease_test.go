@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pingd/integration/testkit"
@@ -27,38 +28,31 @@ func hold(t *testing.T, c *Client, key, value string, ttl time.Duration) func() 
 	return stop
 }
 
-func TestLease(t *testing.T) {
-	t.Parallel()
-	c := connect(t, startRedis(t).addr)
+func TestLease(t *testing.T) { withSimRedis(t, checkLeaseRestoresItsKey) }
+
+func checkLeaseRestoresItsKey(t *testing.T, addr string) {
+	c := connect(t, addr)
 
 	// Removed by another client: written again at once, not at the next renewal.
 	stop := hold(t, c, "/app/a", "h:1", time.Hour)
 	has := func() bool { return must(t, c, "GET", "/app/a") == "h:1" }
-	eventually(t, "the key is written", has)
+	testkit.Eventually(t, "the key to be written", has)
 	for _, remove := range [][]any{{"DEL", "/app/a"}, {"RENAME", "/app/a", "notRun"}} {
 		must(t, c, remove...)
-		eventually(t, "the key is back", has)
+		testkit.Eventually(t, "the key to come back", has)
 	}
 	if err := stop(); err != nil {
 		t.Errorf("Lease: %v", err)
 	}
 
-	stop = hold(t, c, "/app/a", "h:1", 2*time.Second)
-	eventually(t, "the key is written", has)
-	if ttl, _ := asInt(must(t, c, "PTTL", "/app/a")); ttl <= 0 || ttl > 2000 {
-		t.Errorf("time to live %d ms", ttl)
-	}
-
-	// Renewal: the time to live grows again.
-	eventually(t, "the key grows old", func() bool { ttl, _ := asInt(must(t, c, "PTTL", "/app/a")); return ttl < 1600 })
-	eventually(t, "it is renewed", func() bool { ttl, _ := asInt(must(t, c, "PTTL", "/app/a")); return ttl > 1850 })
-
+	stop = hold(t, c, "/app/a", "h:1", 600*time.Millisecond)
+	testkit.Eventually(t, "the key to be written", has)
 	// Removed without an event (FLUSHALL of Redis): the next renewal writes it.
 	must(t, c, "FLUSHALL")
-	eventually(t, "the key is back", has)
+	testkit.Eventually(t, "the key to come back", has)
 	// Overwritten: the next renewal restores the value.
 	must(t, c, "SET", "/app/a", "other")
-	eventually(t, "the key is ours again", has)
+	testkit.Eventually(t, "the value to be restored", has)
 
 	if err := stop(); err != nil {
 		t.Errorf("Lease: %v", err)
@@ -68,48 +62,71 @@ func TestLease(t *testing.T) {
 	}
 }
 
+func TestLeaseIsRenewedAfterAThirdOfItsTTL(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := connect(t, startSimRedis(t, "10.0.0.1", "").addr)
+		hold(t, c, "k", "v", 3*time.Second)
+		for _, step := range []struct {
+			after time.Duration
+			ttl   int64
+		}{{0, 3000}, {999 * time.Millisecond, 2001}, {time.Millisecond, 3000}, {1500 * time.Millisecond, 2500}} {
+			time.Sleep(step.after)
+			synctest.Wait()
+			if got := must(t, c, "PTTL", "k"); got != step.ttl {
+				t.Errorf("after another %v: PTTL is %v, want %d", step.after, got, step.ttl)
+			}
+		}
+	})
+}
+
 // The end of a lease does not remove a key that another client has overwritten.
 func TestLeaseKeepsAnOverwrittenKey(t *testing.T) {
-	// The repetition of a try that timed out would overwrite the other value.
-	c := connectWith(t, Config{Addrs: []string{startRedis(t).addr}, TryTimeout: 5 * time.Second})
-	stop := hold(t, c, "k", "mine", time.Minute)
-	eventually(t, "the key is written", func() bool { return must(t, c, "GET", "k") == "mine" })
-	must(t, c, "SET", "k", "theirs")
-	if err := stop(); err != nil {
-		t.Errorf("Lease: %v", err)
-	}
-	if got := must(t, c, "GET", "k"); got != "theirs" {
-		t.Errorf("key holds %v", got)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := connect(t, startSimRedis(t, "10.0.0.1", "").addr)
+		stop := hold(t, c, "k", "mine", time.Minute)
+		synctest.Wait()
+		if old := must(t, c, "SET", "k", "theirs", "GET"); old != "mine" {
+			t.Errorf("key held %v", old)
+		}
+		if err := stop(); err != nil {
+			t.Errorf("Lease: %v", err)
+		}
+		if got := must(t, c, "GET", "k"); got != "theirs" {
+			t.Errorf("key holds %v", got)
+		}
+	})
 }
 
 func TestLeaseWithoutStore(t *testing.T) {
-	t.Parallel()
-	server := startRedis(t)
-	c := connect(t, server.addr)
-	stop := hold(t, c, "k", "v", time.Second)
-	has := func() bool { return must(t, c, "GET", "k") == "v" }
-	eventually(t, "the key is written", has)
-	server.kill()
-	server.start()
-	eventually(t, "the key is written again", has)
-	server.kill()
-	start := time.Now()
-	if err := stop(); err == nil {
-		t.Error("removal from a dead store without an error")
-	}
-	if took := time.Since(start); took > 10*time.Second {
-		t.Errorf("giving up took %v", took)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		server := startSimRedis(t, "10.0.0.1", "")
+		c := connect(t, server.addr)
+		stop := hold(t, c, "k", "v", time.Second)
+		has := func() bool { return must(t, c, "GET", "k") == "v" }
+		testkit.Eventually(t, "the key to be written", has)
+		server.kill()
+		server.start()
+		testkit.Eventually(t, "the key to be written again", has)
+		server.kill()
+		start := time.Now()
+		if err := stop(); err == nil {
+			t.Error("removal from a dead store without an error")
+		}
+		if took := time.Since(start); took != releaseTimeout {
+			t.Errorf("giving up took %v", took)
+		}
+	})
 }
 
 func TestLeaseWithCancelledContext(t *testing.T) {
-	c := connect(t, testkit.Addr(t))
-	stop := hold(t, c, "k", "v", time.Second)
-	if err := stop(); err != nil {
-		t.Errorf("Lease: %v", err)
-	}
-	if err := c.Lease(t.Context(), "k", "v", time.Millisecond); err == nil {
-		t.Error("a time to live of 1 ms is accepted")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := connect(t, testkit.Addr(t))
+		stop := hold(t, c, "k", "v", time.Second)
+		if err := stop(); err != nil {
+			t.Errorf("Lease: %v", err)
+		}
+		if err := c.Lease(t.Context(), "k", "v", time.Millisecond); err == nil {
+			t.Error("a time to live of 1 ms is accepted")
+		}
+	})
 }

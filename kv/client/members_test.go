@@ -161,92 +161,96 @@ func bulk(s string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(s), s) }
 
 // The client learns the leader from its seed, and then works without the seed.
 func TestMembersAreLearned(t *testing.T) {
-	var list []Member
-	members := func() []Member { return list }
-	a, b := pingdNode(t, members), pingdNode(t, members)
-	list = []Member{
-		{Name: "a", Redis: a.addr, Alive: true, Voter: true},
-		{Name: "b", Redis: b.addr, Alive: true, Voter: true, Leader: true},
-	}
-	c := connect(t, a.addr)
-	must(t, c, "SET", "k", "v") // goes to the seed
-	eventually(t, "commands go to the leader", func() bool {
+	testkit.Simulate(t, func(t *testing.T) {
+		var list []Member
+		members := func() []Member { return list }
+		a, b := pingdNode(t, members), pingdNode(t, members)
+		list = []Member{
+			{Name: "a", Redis: a.addr, Alive: true, Voter: true},
+			{Name: "b", Redis: b.addr, Alive: true, Voter: true, Leader: true},
+		}
+		c := connect(t, a.addr)
+		must(t, c, "SET", "k", "v") // goes to the seed
+		testkit.Eventually(t, "commands to go to the leader", func() bool {
+			must(t, c, "SET", "k", "v")
+			return b.seen("SET") > 0
+		})
+		before := a.seen("SET")
 		must(t, c, "SET", "k", "v")
-		return b.seen("SET") > 0
+		if a.seen("SET") != before {
+			t.Error("the seed gets commands although the leader is known")
+		}
+		a.stop()
+		must(t, c, "SET", "k", "v")
 	})
-	before := a.seen("SET")
-	must(t, c, "SET", "k", "v")
-	if a.seen("SET") != before {
-		t.Error("the seed gets commands although the leader is known")
-	}
-	a.stop()
-	must(t, c, "SET", "k", "v")
 }
 
 func TestPingdSubcommands(t *testing.T) {
-	want := []Member{{Name: "a", Redis: "127.0.0.1:1", Alive: true}}
-	f := pingdNode(t, func() []Member { return want })
-	c := connect(t, f.addr)
-	ctx := within(t, 5*time.Second)
-	if got, err := c.Members(ctx); err != nil || !slices.Equal(got, want) {
-		t.Errorf("Members: %+v %v", got, err)
-	}
-	if got, err := c.Status(ctx); err != nil || string(got) != `{"term":7}` {
-		t.Errorf("Status: %s %v", got, err)
-	}
-	if got, err := c.Peer(ctx); err != nil || string(got) != `{"name":"a"}` {
-		t.Errorf("Peer: %s %v", got, err)
-	}
-	for _, err := range []error{c.Transfer(ctx, ""), c.Transfer(ctx, "b"), c.Remove(ctx, "c")} {
-		if err != nil {
-			t.Error(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		want := []Member{{Name: "a", Redis: "127.0.0.1:1", Alive: true}}
+		f := pingdNode(t, func() []Member { return want })
+		c := connect(t, f.addr)
+		ctx := timeoutContext(t, 5*time.Second)
+		if got, err := c.Members(ctx); err != nil || !slices.Equal(got, want) {
+			t.Errorf("Members: %+v %v", got, err)
 		}
-	}
-	for _, call := range []string{"PINGD TRANSFER", "PINGD TRANSFER b", "PINGD REMOVE c"} {
-		if !f.got(strings.Fields(call)...) {
-			t.Errorf("%s was not sent", call)
+		if got, err := c.Status(ctx); err != nil || string(got) != `{"term":7}` {
+			t.Errorf("Status: %s %v", got, err)
 		}
-	}
-	f.set(func([]string) string { return "+not JSON\r\n" })
-	if _, err := c.Status(ctx); !errors.Is(err, errNotJSON) {
-		t.Errorf("Status: %v", err)
-	}
+		if got, err := c.Peer(ctx); err != nil || string(got) != `{"name":"a"}` {
+			t.Errorf("Peer: %s %v", got, err)
+		}
+		for _, err := range []error{c.Transfer(ctx, ""), c.Transfer(ctx, "b"), c.Remove(ctx, "c")} {
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		for _, call := range []string{"PINGD TRANSFER", "PINGD TRANSFER b", "PINGD REMOVE c"} {
+			if !f.got(strings.Fields(call)...) {
+				t.Errorf("%s was not sent", call)
+			}
+		}
+		f.set(func([]string) string { return "+not JSON\r\n" })
+		if _, err := c.Status(ctx); !errors.Is(err, errNotJSON) {
+			t.Errorf("Status: %v", err)
+		}
+	})
 }
 
 func TestPeers(t *testing.T) {
-	a := pingdNode(t, func() []Member { return nil })
-	got, err := Peers(within(t, 5*time.Second), Config{Addrs: []string{testkit.Addr(t), a.addr}})
-	if err != nil || len(got) != 1 || string(got[0]) != `{"name":"a"}` {
-		t.Errorf("%s %v", got, err)
-	}
-	if _, err := Peers(within(t, 5*time.Second), Config{Addrs: []string{testkit.Addr(t)}}); err == nil {
-		t.Error("no error without a listener")
-	}
-	if _, err := Peers(within(t, 5*time.Second), Config{}); err == nil {
-		t.Error("no error without an address")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		a := pingdNode(t, func() []Member { return nil })
+		got, err := Peers(timeoutContext(t, 5*time.Second), forTier(t, Config{Addrs: []string{testkit.Addr(t), a.addr}}))
+		if err != nil || len(got) != 1 || string(got[0]) != `{"name":"a"}` {
+			t.Errorf("%s %v", got, err)
+		}
+		if _, err := Peers(timeoutContext(t, 5*time.Second), forTier(t, Config{Addrs: []string{testkit.Addr(t)}})); err == nil {
+			t.Error("no error without a listener")
+		}
+		if _, err := Peers(timeoutContext(t, 5*time.Second), Config{}); err == nil {
+			t.Error("no error without an address")
+		}
+	})
 }
 
 // A host name is resolved to all its addresses.
 func TestNamesAreResolved(t *testing.T) {
-	_, port, _ := net.SplitHostPort(testkit.Addr(t))
-	server := startRedisAt(t, redisPath(t), "127.0.0.1:"+port)
-	c := connect(t, net.JoinHostPort("localhost", port))
-	must(t, c, "SET", "k", "v")
-	c.mu.Lock()
-	seeds := slices.Clone(c.seeds)
-	c.mu.Unlock()
-	if !slices.Contains(seeds, server.addr) {
-		t.Errorf("seeds %v, want %s among them", seeds, server.addr)
-	}
-	// The error names a host that does not exist.
-	c = connect(t, "no-such-host.invalid:1")
-	var err error
-	// A lookup that is in progress at the deadline leaves the outcome open.
-	for try := 0; try < 20 && !errors.Is(err, ErrUnavailable); try++ {
-		_, err = c.Do(within(t, 300*time.Millisecond), "GET", "k")
-	}
-	if !errors.Is(err, ErrUnavailable) {
-		t.Errorf("unknown host: %v", err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		startSimRedis(t, "10.0.0.2", "")
+		lookup := lookupStore("10.0.0.1", "10.0.0.2")
+		c := connectWith(t, Config{Addrs: []string{"store.test:6379"}, LookupHost: lookup})
+		must(t, c, "SET", "k", "v")
+		c.mu.Lock()
+		seeds := slices.Clone(c.seeds)
+		c.mu.Unlock()
+		if want := []string{"10.0.0.1:6379", "10.0.0.2:6379"}; !slices.Equal(seeds, want) {
+			t.Errorf("seeds %v, want %v", seeds, want)
+		}
+		// The error names a host that does not exist.
+		c = connectWith(t, Config{Addrs: []string{"no-such-host.invalid:1"}, LookupHost: lookup})
+		_, err := c.Do(timeoutContext(t, 300*time.Millisecond), "GET", "k")
+		if !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), "no-such-host.invalid") {
+			t.Errorf("unknown host: %v", err)
+		}
+	})
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // readers stands for the proxies of a cluster, of which one may be of an earlier version.
@@ -31,9 +33,10 @@ func (r *readers) set(whole bool) {
 
 // The key of a server holds its address alone, as programs for etcd's registry expect it, unless
 // a proxy needs the options there. Watchers get the options either way.
-func TestServersWithOptions(t *testing.T) {
-	t.Parallel()
-	c := byEvents(t, startRedis(t).addr)
+func TestServersWithOptions(t *testing.T) { withSimRedis(t, checkServersWithOptions) }
+
+func checkServersWithOptions(t *testing.T, addr string) {
+	c := byEvents(t, addr)
 	proxies := &readers{changed: make(chan struct{})}
 	ctx, stop := context.WithCancel(t.Context())
 	done, watched := make(chan error, 1), make(chan error, 1)
@@ -51,7 +54,7 @@ func TestServersWithOptions(t *testing.T) {
 	}()
 	shows := func(key, want string) {
 		t.Helper()
-		eventually(t, key+" = "+want, func() bool {
+		testkit.Eventually(t, key+" = "+want, func() bool {
 			seen.Lock()
 			defer seen.Unlock()
 			return last[key] == want
@@ -59,7 +62,7 @@ func TestServersWithOptions(t *testing.T) {
 	}
 	holds := func(key string, want any) {
 		t.Helper()
-		eventually(t, key, func() bool { return must(t, c, "GET", key) == want })
+		testkit.Eventually(t, key, func() bool { return must(t, c, "GET", key) == want })
 	}
 
 	must(t, c, "SET", "/app/old", "h:2 weight=3")

@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -23,98 +20,33 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// redisServer is a real redis-server.
-type redisServer struct {
-	t    *testing.T
-	addr string
-	args []string
-	cmd  *exec.Cmd
-}
-
-// startRedis starts a redis-server with keyspace events on a free port.
-func startRedis(t *testing.T, args ...string) *redisServer {
-	t.Helper()
-	return startRedisAt(t, redisPath(t), testkit.Addr(t), args...)
-}
-
-func redisPath(t *testing.T) string {
-	t.Helper()
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
-		if os.Getenv("PINGD_TEST_ALL") == "1" {
-			t.Fatal("redis-server not found: install the Debian package redis-server")
-		}
-		t.Skip("redis-server not found: install the Debian package redis-server")
-	}
-	return path
-}
-
-// startRedisAt starts the program at path; addr has to be free.
-func startRedisAt(t *testing.T, path, addr string, args ...string) *redisServer {
-	t.Helper()
-	host, port, _ := net.SplitHostPort(addr)
-	r := &redisServer{t: t, addr: addr, args: append([]string{
-		path, "--port", port, "--bind", host, "--save", "", "--appendonly", "no",
-		"--notify-keyspace-events", "KEA", "--dir", t.TempDir(),
-	}, args...)}
-	r.start()
-	t.Cleanup(r.kill)
-	return r
-}
-
-func (r *redisServer) start() {
-	r.t.Helper()
-	r.cmd = exec.Command(r.args[0], r.args[1:]...)
-	if err := r.cmd.Start(); err != nil {
-		r.t.Fatal(err)
-	}
-	eventually(r.t, "redis-server listens", func() bool {
-		conn, err := net.Dial("tcp", r.addr)
-		if err == nil {
-			conn.Close()
-		}
-		return err == nil
-	})
-}
-
-func (r *redisServer) kill() {
-	if r.cmd.ProcessState != nil {
-		return
-	}
-	_ = r.cmd.Process.Signal(syscall.SIGCONT)
-	_ = r.cmd.Process.Kill()
-	_ = r.cmd.Wait()
-}
-
-func (r *redisServer) pause() { _ = r.cmd.Process.Signal(syscall.SIGSTOP) }
-
 // fake is a node whose replies a test defines.
 type fake struct {
 	addr     string
 	listener net.Listener
+	release  chan struct{} // close it to send the replies of late
 	wg       sync.WaitGroup
 
-	mu     sync.Mutex
-	handle func(args []string) string
-	calls  [][]string // without HELLO
-	conns  map[net.Conn]struct{}
+	mu      sync.Mutex
+	handle  func(args []string) string
+	calls   [][]string // without HELLO
+	conns   []net.Conn
+	stopped bool
 }
 
 // Special replies of a fake.
 const (
 	hang = "hang" // never answer
 	cut  = "cut"  // close the connection
+	late = "late" // reply +late once fake.release is closed
 )
 
-// startFake starts a node. handle returns RESP, hang, cut, or "" for an unknown command;
+// startFake starts a node. handle returns RESP, a special reply, or "" for an unknown command;
 // one goroutine at a time calls it.
 func startFake(t testing.TB, handle func(args []string) string) *fake {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := &fake{addr: l.Addr().String(), listener: l, handle: handle, conns: map[net.Conn]struct{}{}}
+	l := testkit.Listen(t)
+	f := &fake{addr: l.Addr().String(), listener: l, handle: handle, release: make(chan struct{})}
 	f.wg.Go(f.accept)
 	t.Cleanup(f.stop)
 	return f
@@ -123,7 +55,8 @@ func startFake(t testing.TB, handle func(args []string) string) *fake {
 func (f *fake) stop() {
 	f.listener.Close()
 	f.mu.Lock()
-	for c := range f.conns {
+	f.stopped = true
+	for _, c := range f.conns {
 		c.Close()
 	}
 	f.mu.Unlock()
@@ -137,7 +70,10 @@ func (f *fake) accept() {
 			return
 		}
 		f.mu.Lock()
-		f.conns[conn] = struct{}{}
+		f.conns = append(f.conns, conn)
+		if f.stopped {
+			conn.Close()
+		}
 		f.mu.Unlock()
 		f.wg.Go(func() {
 			f.serve(conn)
@@ -168,6 +104,9 @@ func (f *fake) serve(conn net.Conn) {
 			return
 		case cut:
 			return
+		case late:
+			<-f.release
+			reply = "+late\r\n"
 		}
 		if _, err := io.WriteString(conn, reply); err != nil {
 			return
@@ -245,9 +184,20 @@ func connect(t testing.TB, addrs ...string) *Client {
 	return connectWith(t, Config{Addrs: addrs})
 }
 
+// forTier puts cfg on the simulated network if the test has one. In real time it sets a
+// timeout that does not expire.
+func forTier(t testing.TB, cfg Config) Config {
+	if testkit.Simulated(t) {
+		cfg.dialTCP = testkit.Dialer(t).DialContext
+	} else {
+		cfg.TryTimeout = testkit.Patience
+	}
+	return cfg
+}
+
 func connectWith(t testing.TB, cfg Config) *Client {
 	t.Helper()
-	c, err := New(cfg)
+	c, err := New(forTier(t, cfg))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -255,8 +205,8 @@ func connectWith(t testing.TB, cfg Config) *Client {
 	return c
 }
 
-// within returns a context that ends after d.
-func within(t *testing.T, d time.Duration) context.Context {
+// timeoutContext returns a context that ends after d.
+func timeoutContext(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
@@ -266,24 +216,9 @@ func within(t *testing.T, d time.Duration) context.Context {
 // must runs a command that has to succeed.
 func must(t *testing.T, c *Client, args ...any) any {
 	t.Helper()
-	reply, err := c.Do(within(t, 5*time.Second), args...)
+	reply, err := c.Do(testkit.Context(t), args...)
 	if err != nil {
 		t.Fatalf("%v: %v", args, err)
 	}
 	return reply
-}
-
-// eventually polls a condition.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(time.Minute)
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline:
-			t.Fatalf("waited in vain for %s", what)
-		case <-tick.C:
-		}
-	}
 }

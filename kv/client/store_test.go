@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv"
 	"pingd/kv/client"
 )
@@ -35,17 +36,11 @@ func (m *member) end(t *testing.T) {
 // startStore starts n store nodes that form one cluster.
 func startStore(t *testing.T, n int) []*member {
 	t.Helper()
-	listen := func() net.Listener {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		return l
-	}
+	dial := testkit.Dialer(t)
 	var redis, raft []net.Listener
 	var join []string
 	for range n {
-		redis, raft = append(redis, listen()), append(raft, listen())
+		redis, raft = append(redis, testkit.Listen(t)), append(raft, testkit.Listen(t))
 		join = append(join, redis[len(redis)-1].Addr().String())
 	}
 	nodes := make([]*member, n)
@@ -54,6 +49,9 @@ func startStore(t *testing.T, n int) []*member {
 		node, err := kv.New(kv.Config{
 			Name: name, Dir: t.TempDir(), Redis: redis[i], Raft: raft[i], Join: join, Expect: n,
 			Advertised: kv.Addresses{Redis: join[i], Raft: raft[i].Addr().String()},
+			Dial:       func(ctx context.Context, addr, _ string) (net.Conn, error) { return dial(ctx, addr) },
+			DialBus:    dial,
+			Reserve:    -1, // the free space of the real disk does not matter
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -70,7 +68,7 @@ func startStore(t *testing.T, n int) []*member {
 func leaderAmong(t *testing.T, nodes []*member) *member {
 	t.Helper()
 	var leader *member
-	waitFor(t, "a leader", func() bool {
+	testkit.Eventually(t, "a leader", func() bool {
 		i := slices.IndexFunc(nodes, func(m *member) bool { return m.Replica().IsLeader() })
 		if i < 0 {
 			return false
@@ -81,24 +79,10 @@ func leaderAmong(t *testing.T, nodes []*member) *member {
 	return leader
 }
 
-func waitFor(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(time.Minute)
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline:
-			t.Fatalf("waited in vain for %s", what)
-		case <-tick.C:
-		}
-	}
-}
-
 // write runs a command that may run twice: if a leader is lost meanwhile, its outcome is unknown.
 func write(ctx context.Context, t *testing.T, c *client.Client, args ...any) {
 	t.Helper()
-	waitFor(t, fmt.Sprint("the reply to ", args[0]), func() bool {
+	testkit.Eventually(t, fmt.Sprint("the reply to ", args[0]), func() bool {
 		_, err := c.Do(ctx, args...)
 		if err != nil && !errors.Is(err, client.ErrUncertain) && !errors.Is(err, client.ErrUnavailable) {
 			t.Fatal(err)
@@ -110,110 +94,104 @@ func write(ctx context.Context, t *testing.T, c *client.Client, args ...any) {
 // When the leader stops, no number is missing or repeated, the lease holds and the watch
 // misses no change.
 func TestRealStoreLosesItsLeader(t *testing.T) {
-	t.Parallel()
-	nodes := startStore(t, 3)
-	c, err := client.New(client.Config{Addrs: []string{nodes[0].redis}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
+	testkit.Simulate(t, func(t *testing.T) {
+		nodes := startStore(t, 3)
+		c := newClient(t, "", nodes[0].redis)
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
 
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	background, stop := context.WithCancel(ctx)
-	defer stop()
-	wg.Go(func() {
-		if err := c.Lease(background, "/app/a", "h:1", 2*time.Second); err != nil {
-			t.Errorf("Lease: %v", err)
-		}
-	})
-	var mu sync.Mutex
-	seen := map[string]string{}
-	wg.Go(func() {
-		err := c.Watch(background, "/app/", func(m map[string]string) {
-			mu.Lock()
-			seen = m
-			mu.Unlock()
-		})
-		if !errors.Is(err, context.Canceled) {
-			t.Errorf("Watch: %v", err)
-		}
-	})
-	shows := func(want map[string]string) {
-		t.Helper()
-		waitFor(t, fmt.Sprint("list ", want), func() bool {
-			mu.Lock()
-			defer mu.Unlock()
-			return maps.Equal(seen, want)
-		})
-	}
-	shows(map[string]string{"/app/a": "h:1"})
-
-	next := int64(1)
-	var longest time.Duration
-	count := func(rounds int) {
-		t.Helper()
-		for range rounds {
-			start := time.Now()
-			got, err := c.OnceIncr(ctx, "hits", time.Minute, []string{fmt.Sprint("x", next), fmt.Sprint("y", next)})
-			if want := []int64{next, next + 1}; err != nil || !slices.Equal(got, want) {
-				t.Fatalf("got %v %v, want %v", got, err, want)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		background, stop := context.WithCancel(ctx)
+		defer stop()
+		wg.Go(func() {
+			if err := c.Lease(background, "/app/a", "h:1", 2*time.Second); err != nil {
+				t.Errorf("Lease: %v", err)
 			}
-			next += 2
-			longest = max(longest, time.Since(start))
+		})
+		var mu sync.Mutex
+		seen := map[string]string{}
+		wg.Go(func() {
+			err := c.Watch(background, "/app/", func(m map[string]string) {
+				mu.Lock()
+				seen = m
+				mu.Unlock()
+			})
+			if !errors.Is(err, context.Canceled) {
+				t.Errorf("Watch: %v", err)
+			}
+		})
+		shows := func(want map[string]string) {
+			t.Helper()
+			testkit.Eventually(t, fmt.Sprint("list ", want), func() bool {
+				mu.Lock()
+				defer mu.Unlock()
+				return maps.Equal(seen, want)
+			})
 		}
-	}
-	count(50)
-	waitFor(t, "the members' addresses", func() bool {
-		members, err := c.Members(ctx)
-		if err != nil {
-			t.Fatalf("Members: %v", err)
+		shows(map[string]string{"/app/a": "h:1"})
+
+		next := int64(1)
+		var longest time.Duration
+		count := func(rounds int) {
+			t.Helper()
+			for range rounds {
+				start := time.Now()
+				got, err := c.OnceIncr(ctx, "hits", time.Minute, []string{fmt.Sprint("x", next), fmt.Sprint("y", next)})
+				if want := []int64{next, next + 1}; err != nil || !slices.Equal(got, want) {
+					t.Fatalf("got %v %v, want %v", got, err, want)
+				}
+				next += 2
+				longest = max(longest, time.Since(start))
+			}
 		}
-		return len(members) == 3 && !slices.ContainsFunc(members, func(m client.Member) bool { return m.Redis == "" })
+		count(50)
+		testkit.Eventually(t, "the members' addresses", func() bool {
+			members, err := c.Members(ctx)
+			if err != nil {
+				t.Fatalf("Members: %v", err)
+			}
+			return len(members) == 3 && !slices.ContainsFunc(members, func(m client.Member) bool { return m.Redis == "" })
+		})
+		gone := leaderAmong(t, nodes)
+		ended := make(chan struct{})
+		go func() { gone.end(t); close(ended) }()
+		count(100)
+		<-ended
+		count(50)
+		if longest > 2*time.Second {
+			t.Errorf("a call took %v", longest)
+		}
+		write(ctx, t, c, "SET", "/app/b", "h:2")
+		shows(map[string]string{"/app/a": "h:1", "/app/b": "h:2"})
+		write(ctx, t, c, "FLUSHALL")
+		shows(map[string]string{"/app/a": "h:1"}) // the lease writes its key again
+		stop()
+		wg.Wait()
+		if got, err := c.Do(ctx, "GET", "/app/a"); got != nil || err != nil {
+			t.Errorf("the lease's key still exists: %v %v", got, err)
+		}
 	})
-	gone := leaderAmong(t, nodes)
-	ended := make(chan struct{})
-	go func() { gone.end(t); close(ended) }()
-	count(100)
-	<-ended
-	count(50)
-	t.Logf("longest call %v", longest)
-	if longest > 10*time.Second {
-		t.Errorf("a call took %v", longest)
-	}
-	write(ctx, t, c, "SET", "/app/b", "h:2")
-	shows(map[string]string{"/app/a": "h:1", "/app/b": "h:2"})
-	write(ctx, t, c, "FLUSHALL")
-	shows(map[string]string{"/app/a": "h:1"}) // the lease writes its key again
-	stop()
-	wg.Wait()
-	if got, err := c.Do(ctx, "GET", "/app/a"); got != nil || err != nil {
-		t.Errorf("the lease's key still exists: %v %v", got, err)
-	}
 }
 
 // Commands with the same token get the same reply.
 func TestRealStoreOnce(t *testing.T) {
-	nodes := startStore(t, 1)
-	c, err := client.New(client.Config{Addrs: []string{nodes[0].redis}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
-	defer cancel()
-	for range 3 {
-		if got, err := c.Once(ctx, time.Minute, "tok", "INCRBY", "n", 5); got != int64(5) || err != nil {
-			t.Fatalf("%v %v", got, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		nodes := startStore(t, 1)
+		c := newClient(t, "", nodes[0].redis)
+		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+		defer cancel()
+		for range 3 {
+			if got, err := c.Once(ctx, time.Minute, "tok", "INCRBY", "n", 5); got != int64(5) || err != nil {
+				t.Fatalf("%v %v", got, err)
+			}
 		}
-	}
-	peers, err := client.Peers(ctx, client.Config{Addrs: []string{nodes[0].redis}})
-	if err != nil || len(peers) != 1 {
-		t.Errorf("Peers: %s %v", peers, err)
-	}
-	if st, err := c.Status(ctx); err != nil || len(st) == 0 {
-		t.Errorf("Status: %s %v", st, err)
-	}
+		peers, err := client.Peers(ctx, client.ForTier(t, client.Config{Addrs: []string{nodes[0].redis}}))
+		if err != nil || len(peers) != 1 {
+			t.Errorf("Peers: %s %v", peers, err)
+		}
+		if st, err := c.Status(ctx); err != nil || len(st) == 0 {
+			t.Errorf("Status: %s %v", st, err)
+		}
+	})
 }

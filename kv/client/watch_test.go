@@ -7,7 +7,10 @@ import (
 	"maps"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // observed is a Watch under test.
@@ -48,7 +51,7 @@ func (o *observed) shows(pairs ...string) {
 	for i := 0; i < len(pairs); i += 2 {
 		want[pairs[i]] = pairs[i+1]
 	}
-	eventually(o.t, fmt.Sprint("list ", want), func() bool {
+	testkit.Eventually(o.t, fmt.Sprint("list ", want), func() bool {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		return o.calls > 0 && maps.Equal(o.last, want)
@@ -67,8 +70,10 @@ func (o *observed) count() int {
 	return o.calls
 }
 
-func TestWatchReportsEveryChange(t *testing.T) {
-	c := byEvents(t, startRedis(t).addr)
+func TestWatchReportsEveryChange(t *testing.T) { withSimRedis(t, checkWatchReportsEveryChange) }
+
+func checkWatchReportsEveryChange(t *testing.T, addr string) {
+	c := byEvents(t, addr)
 	must(t, c, "SET", "/app/a", "1")
 	must(t, c, "SET", "/other", "x")
 	o := observe(t, c, "/app/")
@@ -99,7 +104,11 @@ func TestWatchReportsEveryChange(t *testing.T) {
 
 // Special characters of patterns have no meaning in a prefix.
 func TestWatchPrefixWithSpecialCharacters(t *testing.T) {
-	c := byEvents(t, startRedis(t).addr)
+	withSimRedis(t, checkWatchPrefixWithSpecialCharacters)
+}
+
+func checkWatchPrefixWithSpecialCharacters(t *testing.T, addr string) {
+	c := byEvents(t, addr)
 	for _, prefix := range []string{`a*b?[c]\d^`, ""} {
 		must(t, c, "FLUSHALL")
 		must(t, c, "SET", prefix+"1", "x")
@@ -114,9 +123,10 @@ func TestWatchPrefixWithSpecialCharacters(t *testing.T) {
 	}
 }
 
-func TestWatchLongList(t *testing.T) {
-	t.Parallel()
-	c := connect(t, startRedis(t).addr)
+func TestWatchLongList(t *testing.T) { withSimRedis(t, checkWatchLongList) }
+
+func checkWatchLongList(t *testing.T, addr string) {
+	c := byEvents(t, addr)
 	var want []string
 	set := func(from, to int) {
 		args := []any{"MSET"}
@@ -135,8 +145,10 @@ func TestWatchLongList(t *testing.T) {
 }
 
 // FLUSHALL has no keyspace event in Redis: the resync finds it.
-func TestWatchResync(t *testing.T) {
-	c := connectWith(t, Config{Addrs: []string{startRedis(t).addr}, Resync: 50 * time.Millisecond})
+func TestWatchResync(t *testing.T) { withSimRedis(t, checkWatchResync) }
+
+func checkWatchResync(t *testing.T, addr string) {
+	c := connectWith(t, Config{Addrs: []string{addr}, Resync: 50 * time.Millisecond})
 	must(t, c, "SET", "/app/a", "1")
 	o := observe(t, c, "/app/")
 	o.shows("/app/a", "1")
@@ -146,55 +158,61 @@ func TestWatchResync(t *testing.T) {
 
 // pingd publishes FLUSHALL.
 func TestWatchFlushEvent(t *testing.T) {
-	c := byEvents(t, startRedis(t).addr)
-	must(t, c, "SET", "/app/a", "1")
-	o := observe(t, c, "/app/")
-	o.shows("/app/a", "1")
-	must(t, c, "FLUSHALL")
-	must(t, c, "PUBLISH", "__keyevent@0__:flushall", "")
-	o.shows()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := byEvents(t, startSimRedis(t, "10.0.0.1", "").addr)
+		must(t, c, "SET", "/app/a", "1")
+		o := observe(t, c, "/app/")
+		o.shows("/app/a", "1")
+		must(t, c, "FLUSHALL")
+		synctest.Wait()
+		o.shows("/app/a", "1")
+		must(t, c, "PUBLISH", "__keyevent@0__:flushall", "")
+		o.shows()
+	})
 }
 
 // While no node answers the last list stays valid; afterwards the current one is
 // reported.
 func TestWatchSurvivesARestart(t *testing.T) {
-	t.Parallel()
-	server := startRedis(t)
-	c := byEvents(t, server.addr)
-	must(t, c, "SET", "/app/a", "1")
-	o := observe(t, c, "/app/")
-	o.shows("/app/a", "1")
-	calls := o.count()
-	server.kill()
-	if _, err := c.Do(within(t, 3*time.Second), "GET", "k"); !errors.Is(err, ErrUnavailable) {
-		t.Errorf("GET of a dead store: %v", err)
-	}
-	if o.count() != calls {
-		t.Error("called back while the store was down")
-	}
-	server.start()
-	must(t, c, "SET", "/app/b", "2")
-	o.shows("/app/b", "2")
-	must(t, c, "SET", "/app/c", "3")
-	o.shows("/app/b", "2", "/app/c", "3")
+	testkit.Simulate(t, func(t *testing.T) {
+		server := startSimRedis(t, "10.0.0.1", "")
+		must(t, connect(t, server.addr), "SET", "/app/a", "1")
+		o := observe(t, byEvents(t, server.addr), "/app/")
+		o.shows("/app/a", "1")
+		calls := o.count()
+		server.kill()
+		c := connect(t, server.addr)
+		if _, err := c.Do(timeoutContext(t, 3*time.Second), "GET", "k"); !errors.Is(err, ErrUnavailable) {
+			t.Errorf("GET of a dead store: %v", err)
+		}
+		if o.count() != calls {
+			t.Error("called back while the store was down")
+		}
+		server.start()
+		must(t, c, "SET", "/app/b", "2")
+		o.shows("/app/b", "2")
+		must(t, c, "SET", "/app/c", "3")
+		o.shows("/app/b", "2", "/app/c", "3")
+	})
 }
 
 // A subscription moves to another node when its own stops answering.
 func TestWatchMovesFromAPausedNode(t *testing.T) {
-	t.Parallel()
-	a, b := startRedis(t), startRedis(t)
-	c := connectWith(t, Config{Addrs: []string{a.addr, b.addr}, TryTimeout: 100 * time.Millisecond, Resync: time.Hour})
-	for _, s := range []*redisServer{a, b} {
-		must(t, connect(t, s.addr), "SET", "/app/x", "1")
-	}
-	o := observe(t, c, "/app/")
-	o.shows("/app/x", "1")
-	a.pause()
-	direct := connect(t, b.addr)
-	must(t, direct, "SET", "/app/y", "2")
-	o.shows("/app/x", "1", "/app/y", "2")
-	must(t, direct, "SET", "/app/z", "3")
-	o.shows("/app/x", "1", "/app/y", "2", "/app/z", "3")
+	testkit.Simulate(t, func(t *testing.T) {
+		a, b := startSimRedis(t, "10.0.0.1", ""), startSimRedis(t, "10.0.0.2", "")
+		c := connectWith(t, Config{Addrs: []string{a.addr, b.addr}, TryTimeout: 100 * time.Millisecond, Resync: time.Hour})
+		for _, s := range []*simRedis{a, b} {
+			must(t, connect(t, s.addr), "SET", "/app/x", "1")
+		}
+		o := observe(t, c, "/app/")
+		o.shows("/app/x", "1")
+		testkit.Network(t).Freeze("10.0.0.1")
+		direct := connect(t, b.addr)
+		must(t, direct, "SET", "/app/y", "2")
+		o.shows("/app/x", "1", "/app/y", "2")
+		must(t, direct, "SET", "/app/z", "3")
+		o.shows("/app/x", "1", "/app/y", "2", "/app/z", "3")
+	})
 }
 
 func TestEscapeGlob(t *testing.T) {

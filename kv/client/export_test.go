@@ -1,0 +1,4 @@
+package client
+
+// ForTier is forTier for the tests in package client_test.
+var ForTier = forTier
