@@ -10,6 +10,8 @@ import (
 	"testing/iotest"
 
 	"github.com/gomodule/redigo/redis"
+
+	"pingd/integration/testkit"
 )
 
 // checkText checks text in pieces of n bytes.
@@ -77,24 +79,26 @@ func TestReplyChecker(t *testing.T) {
 
 // Valid replies are read unchanged, and the error is permanent.
 func TestCheckedConn(t *testing.T) {
-	ours, theirs := net.Pipe()
-	defer ours.Close()
-	const valid, invalid = "*1\r\n$5\r\nhello\r\n", "$999999999999\r\n"
-	go func() {
-		_, _ = io.WriteString(theirs, valid)
-		_, _ = io.WriteString(theirs, invalid)
-		_ = theirs.Close()
-	}()
-	c := CheckReplies(ours)
-	got := make([]byte, len(valid))
-	if _, err := io.ReadFull(iotest.OneByteReader(c), got); err != nil || string(got) != valid {
-		t.Fatalf("%q, %v", got, err)
-	}
-	for range 2 {
-		if n, err := c.Read(make([]byte, 100)); n != 0 || !errors.Is(err, ErrBadReply) {
-			t.Errorf("%d bytes, %v", n, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		ours, theirs := net.Pipe()
+		defer ours.Close()
+		const valid, invalid = "*1\r\n$5\r\nhello\r\n", "$999999999999\r\n"
+		go func() {
+			_, _ = io.WriteString(theirs, valid)
+			_, _ = io.WriteString(theirs, invalid)
+			_ = theirs.Close()
+		}()
+		c := CheckReplies(ours)
+		got := make([]byte, len(valid))
+		if _, err := io.ReadFull(iotest.OneByteReader(c), got); err != nil || string(got) != valid {
+			t.Fatalf("%q, %v", got, err)
 		}
-	}
+		for range 2 {
+			if n, err := c.Read(make([]byte, 100)); n != 0 || !errors.Is(err, ErrBadReply) {
+				t.Errorf("%d bytes, %v", n, err)
+			}
+		}
+	})
 }
 
 var large = regexp.MustCompile(`\d{4}`)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"pingd/integration/testkit"
 )
 
 // stream encodes content that is written in pieces of a given size.
@@ -60,7 +62,7 @@ func TestStream(t *testing.T) {
 func TestStreamIncomplete(t *testing.T) {
 	whole := stream(t, bytes.Repeat([]byte("x"), 3*streamChunk), streamChunk)
 	for n := range len(whole) {
-		if n > 100 && n < len(whole)-100 && n%777 != 0 {
+		if n > 100 && n < len(whole)-100 && n%testkit.Cases(7777, 777) != 0 {
 			continue
 		}
 		s, err := NewStreamReader(bufio.NewReader(bytes.NewReader(whole[:n])))

@@ -2,9 +2,9 @@ package glob
 
 import (
 	"bytes"
+	"math"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestMatch(t *testing.T) {
@@ -55,16 +55,17 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-// A recursive search takes exponential time for this pattern.
+// A recursive search takes exponential time for the first pattern.
 func TestMatchTimeIsBounded(t *testing.T) {
 	pattern := []byte(strings.Repeat("a*", 5000) + "b")
 	s := bytes.Repeat([]byte("a"), 1<<20)
-	start := time.Now()
-	if Match(pattern, s) {
-		t.Error("matched")
+	if matched, compared := MatchWithin(pattern, s, math.MaxInt); matched || compared > 2*len(s) {
+		t.Errorf("matched: %v, after %d comparisons", matched, compared)
 	}
-	if took := time.Since(start); took > 5*time.Second {
-		t.Errorf("took %v", took)
+	// Here each position is compared with the whole pattern, until maxSteps ends the search.
+	pattern = []byte("*" + strings.Repeat("a", 5000) + "b")
+	if matched, compared := MatchWithin(pattern, s, 2*maxSteps); matched || compared > maxSteps {
+		t.Errorf("matched: %v, after %d comparisons", matched, compared)
 	}
 }
 

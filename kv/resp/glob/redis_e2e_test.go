@@ -1,44 +1,36 @@
+//go:build e2e
+
 package glob
 
 import (
+	"context"
 	"math/rand/v2"
-	"os"
+	"net"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/gomodule/redigo/redis"
+
+	"pingd/integration/testkit"
 )
 
-// dialRedis starts a redis-server on a Unix socket, or skips the test.
-func dialRedis(t *testing.T) redis.Conn {
+// dialRedis starts a redis-server and connects to it.
+func dialRedis(t *testing.T) (conn redis.Conn) {
 	t.Helper()
-	bin, err := exec.LookPath("redis-server")
-	if err != nil {
-		if os.Getenv("PINGD_TEST_ALL") == "1" {
-			t.Fatal("install the Debian package redis-server")
-		}
-		t.Skip("install the Debian package redis-server")
-	}
-	socket := filepath.Join(t.TempDir(), "socket")
-	cmd := exec.Command(bin, "--port", "0", "--unixsocket", socket, "--save", "", "--dir", t.TempDir())
+	addr := testkit.Addr(t)
+	host, port, _ := net.SplitHostPort(addr)
+	cmd := exec.Command(testkit.Need(t, "redis-server", "redis-server"), "--bind", host, "--port", port, "--save", "", "--dir", t.TempDir())
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	for end := time.Now().Add(10 * time.Second); ; {
-		conn, err := redis.Dial("unix", socket)
-		if err == nil {
-			t.Cleanup(func() { _ = conn.Close() })
-			return conn
-		}
-		if time.Now().After(end) {
-			t.Fatal(err)
-		}
-		<-time.After(10 * time.Millisecond)
-	}
+	testkit.Await(t, func(ctx context.Context) (err error) {
+		conn, err = redis.DialContext(ctx, "tcp", addr)
+		return err
+	})
+	t.Cleanup(func() { _ = conn.Close() })
+	return conn
 }
 
 // Match agrees with KEYS of Redis for random patterns.

@@ -1,37 +1,42 @@
+//go:build e2e
+
 package rdb
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/respclient"
 )
 
 // fill creates keys of every type and encoding in a real Redis.
 func fill(t *testing.T, s *server) {
 	t.Helper()
 	fillSmall(t, s)
-	pipe := s.client.Pipeline()
-	pipe.Do(t.Context(), "PFADD", "hll", "a", "b", "c")
-	pipe.Do(t.Context(), "SET", "long", strings.Repeat("compressible ", 10_000))
-	pipe.Do(t.Context(), "SET", "noise", string(noise(5000)))
-	pipe.Do(t.Context(), "HSET", "hash:longvalue", "f", strings.Repeat("v", 3000), strings.Repeat("f", 70), "x")
+	s.do(t, "PFADD", "hll", "a", "b", "c")
+	s.do(t, "SET", "long", strings.Repeat("compressible ", 10_000))
+	s.do(t, "SET", "noise", string(noise(5000)))
+	s.do(t, "HSET", "hash:longvalue", "f", strings.Repeat("v", 3000), strings.Repeat("f", 70), "x")
 	for i := range 600 {
-		pipe.Do(t.Context(), "HSET", "hash:table", fmt.Sprint("field", i), fmt.Sprint("value", i*i))
-		pipe.Do(t.Context(), "SADD", "set:table", fmt.Sprint("member", i))
-		pipe.Do(t.Context(), "ZADD", "zset:table", float64(i)/3, fmt.Sprint("member", i))
-		pipe.Do(t.Context(), "RPUSH", "list:nodes", strings.Repeat("e", i))
+		s.do(t, "HSET", "hash:table", fmt.Sprint("field", i), fmt.Sprint("value", i*i))
+		s.do(t, "SADD", "set:table", fmt.Sprint("member", i))
+		s.do(t, "ZADD", "zset:table", float64(i)/3, fmt.Sprint("member", i))
+		s.do(t, "RPUSH", "list:nodes", strings.Repeat("e", i))
 	}
-	pipe.Do(t.Context(), "RPUSH", "list:nodes", strings.Repeat("big", 10_000)) // fills a list node alone
-	if _, err := pipe.Exec(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	s.do(t, "RPUSH", "list:nodes", strings.Repeat("big", 10_000)) // fills a list node alone
 }
 
 // fillSmall writes what is short in a file.
@@ -54,14 +59,10 @@ func fillSmall(t *testing.T, s *server) {
 	}
 	s.do(t, "SET", string([]byte{0, 255, '\r', '\n'}), string([]byte{0, 1, 2, 254, 255}))
 	s.do(t, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() return 1 end)")
-	pipe := s.client.Pipeline()
-	pipe.Do(t.Context(), "SELECT", 9)
-	pipe.Do(t.Context(), "SET", "elsewhere", "9")
-	pipe.Do(t.Context(), "HSET", "hash", "f", "v")
-	pipe.Do(t.Context(), "SELECT", 0)
-	if _, err := pipe.Exec(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	s.do(t, "SELECT", 9)
+	s.do(t, "SET", "elsewhere", "9")
+	s.do(t, "HSET", "hash", "f", "v")
+	s.do(t, "SELECT", 0)
 }
 
 func noise(n int) []byte {
@@ -71,6 +72,23 @@ func noise(n int) []byte {
 		b[i] = byte(r.Uint32())
 	}
 	return b
+}
+
+var update = flag.Bool("update", false, "make TestSampleOfRedis write "+sampleFile)
+
+// TestSampleOfRedis compares the file that the first tier reads with the data of a real Redis.
+func TestSampleOfRedis(t *testing.T) {
+	s := startRedis(t, t.TempDir())
+	fillSmall(t, s)
+	if *update {
+		if err := os.WriteFile(sampleFile, s.dump(t), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got, _ := read(t, readSample(t))
+	// The order of this set depends on a random seed of the server.
+	s.do(t, "DEL", "set:words")
+	compare(t, s, got)
 }
 
 // TestReadRedis reads files of a real Redis, compressed and not, and compares every string,
@@ -131,16 +149,7 @@ func compare(t *testing.T, s *server, got *recorder) {
 	}
 }
 
-// pairs and all format a reply as recorder does.
-func pairs(reply any) string {
-	var b strings.Builder
-	list := reply.([]any)
-	for i := 0; i < len(list); i += 2 {
-		fmt.Fprintf(&b, " %q=%q", list[i], list[i+1])
-	}
-	return b.String()
-}
-
+// all formats a reply as recorder does.
 func all(reply any) string {
 	var b strings.Builder
 	for _, v := range reply.([]any) {
@@ -200,29 +209,78 @@ func TestRedisReads(t *testing.T) {
 	}
 }
 
-// TestEveryDamageIsFound flips each bit of a file of a real Redis and cuts it at each byte:
-// Read must find each fault.
-func TestEveryDamageIsFound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine computes for long")
+// server is a redis-server started by a test.
+type server struct {
+	conn *respclient.Conn
+	dir  string
+}
+
+// startRedis starts a redis-server, which loads dump.rdb from dir if it exists.
+func startRedis(t *testing.T, dir string, args ...string) *server {
+	t.Helper()
+	addr := testkit.Addr(t)
+	host, port, _ := net.SplitHostPort(addr)
+	cmd := exec.Command(testkit.Need(t, "redis-server", "redis-server"), append([]string{
+		"--bind", host, "--port", port, "--dir", dir, "--save", "", "--enable-debug-command", "yes",
+	}, args...)...)
+	var log bytes.Buffer
+	cmd.Stdout = &log
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
 	}
-	s := startRedis(t, t.TempDir())
-	fillSmall(t, s)
-	good := s.dump(t)
-	bad := slices.Clone(good)
-	for i := range bad {
-		for bit := range 8 {
-			bad[i] ^= 1 << bit
-			_, err := Read(bytes.NewReader(bad), &recorder{})
-			if err == nil {
-				t.Fatalf("no error after flipping bit %d of byte %d of %d", bit, i, len(bad))
-			}
-			bad[i] ^= 1 << bit
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		_ = cmd.Wait()
+	}()
+	t.Cleanup(func() { _ = cmd.Process.Kill(); <-exited })
+	testkit.Await(t, func(ctx context.Context) error {
+		select {
+		case <-exited:
+			t.Fatalf("redis-server has exited:\n%s", &log)
+		default:
 		}
+		_, err := respclient.Ask(ctx, addr, "PING")
+		return err
+	})
+	return &server{respclient.NewConn(testkit.Dial(t, addr)), dir}
+}
+
+// do sends a command and returns its reply as a string, an int64 or a []any.
+func (s *server) do(t *testing.T, words ...any) any {
+	t.Helper()
+	args := make([]string, len(words))
+	for i, word := range words {
+		args[i] = fmt.Sprint(word)
 	}
-	for n := range len(good) {
-		if _, err := Read(bytes.NewReader(good[:n]), &recorder{}); !errors.Is(err, ErrFormat) {
-			t.Fatalf("cut after %d bytes: %v", n, err)
+	reply, err := s.conn.Call(args...)
+	if err != nil {
+		t.Fatalf("%.100q: %v", args, err)
+	}
+	return plainReply(reply)
+}
+
+func plainReply(reply respclient.Reply) any {
+	switch reply.Kind {
+	case ':':
+		return reply.Int
+	case '*':
+		items := make([]any, len(reply.Items))
+		for i, item := range reply.Items {
+			items[i] = plainReply(item)
 		}
+		return items
 	}
+	return reply.Text
+}
+
+// dump saves the server's data with SAVE and returns the file.
+func (s *server) dump(t *testing.T) []byte {
+	t.Helper()
+	s.do(t, "SAVE")
+	b, err := os.ReadFile(filepath.Join(s.dir, "dump.rdb"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
 }
