@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -14,6 +16,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/engine/keyspace"
 	"pingd/kv/engine/value"
@@ -56,21 +59,21 @@ func (s *store) run(db uint8, args [][]byte) string {
 // fill creates values of all types, small and large, in every database.
 func (s *store) fill() {
 	r := rand.New(rand.NewPCG(1, 2))
-	for i := range 3000 {
+	for i := range testkit.Cases(600, 6000) {
 		db := uint8(i % keyspace.Databases)
 		s.do(db, "SET", fmt.Sprintf("s%d", i), strings.Repeat("v", r.IntN(200)))
 		s.do(db, "SET", fmt.Sprintf("n%d", i), fmt.Sprint(r.Int64()))
-		s.do(db, "HSET", fmt.Sprintf("h%d", i%300), fmt.Sprintf("f%d", i), fmt.Sprint(i))
-		s.do(db, "RPUSH", fmt.Sprintf("l%d", i%300), fmt.Sprint(i))
-		s.do(db, "SADD", fmt.Sprintf("m%d", i%300), fmt.Sprint(i))
-		s.do(db, "ZADD", fmt.Sprintf("z%d", i%300), fmt.Sprint(i), fmt.Sprintf("f%d", i))
+		s.do(db, "HSET", fmt.Sprintf("h%d", i%20), fmt.Sprintf("f%d", i), fmt.Sprint(i))
+		s.do(db, "RPUSH", fmt.Sprintf("l%d", i%20), fmt.Sprint(i))
+		s.do(db, "SADD", fmt.Sprintf("m%d", i%20), fmt.Sprint(i))
+		s.do(db, "ZADD", fmt.Sprintf("z%d", i%20), fmt.Sprint(i), fmt.Sprintf("f%d", i))
 		if i%7 == 0 {
 			s.do(db, "PEXPIRE", fmt.Sprintf("s%d", i), fmt.Sprint(1000*(i+100)))
 		}
 	}
 	s.do(0, "SET", "big", strings.Repeat("0123456789abcdef", 5<<16)) // 5 MiB
-	for i := range 30_000 {
-		s.do(1, "HSET", "wide", fmt.Sprintf("field%d", i), strings.Repeat("x", 100))
+	for i := range 2500 {                                            // more than two parts of a payload
+		s.do(1, "HSET", "wide", fmt.Sprintf("field%d", i), strings.Repeat("x", 1000))
 	}
 	s.do(2, "SET", "", "the empty name")
 	s.do(2, "ONCE", "token", "60000", "INCR", "once")
@@ -114,13 +117,21 @@ func (s *store) contents() []string {
 	return list
 }
 
+// quoteOrSum quotes a short element, and returns the length and checksum of a long one.
+func quoteOrSum(element []byte) string {
+	if len(element) > 500 {
+		return fmt.Sprintf("(%d bytes, CRC %08x)", len(element), crc32.ChecksumIEEE(element))
+	}
+	return strconv.Quote(string(element))
+}
+
 func describe(db uint8, name []byte, expireAt int64, v value.Value) string {
 	kind := v.Type().RDB
 	var elements []string
 	v.EachElement(func(a, b []byte) bool {
-		s := fmt.Sprintf("%q", a)
+		s := quoteOrSum(a)
 		if kind == rdb.Hash || kind == rdb.HashTTL || kind == rdb.SortedSet {
-			s += fmt.Sprintf("=%q", b)
+			s += "=" + quoteOrSum(b)
 		}
 		elements = append(elements, s)
 		return true
@@ -197,8 +208,8 @@ func TestBackupAndRestore(t *testing.T) {
 	equal(t, third.contents(), want)
 }
 
-// TestEveryDamageIsFound flips each bit of a backup and cuts it at each byte: Read must find
-// each fault.
+// TestEveryDamageIsFound flips bits in each byte of a backup and cuts it at each byte: Read must
+// find each fault.
 func TestEveryDamageIsFound(t *testing.T) {
 	s := newStore(t)
 	s.do(0, "SET", "a", "1")
@@ -207,7 +218,8 @@ func TestEveryDamageIsFound(t *testing.T) {
 	file := s.backup()
 	discard := func(keyspace.Stored) error { return nil }
 	for i := range file {
-		for bit := range 8 {
+		for n := range testkit.Cases(2, 8) {
+			bit := (i + 3*n) % 8
 			file[i] ^= 1 << bit
 			if _, _, err := Read(bytes.NewReader(file), discard); err == nil {
 				t.Fatalf("no error after flipping bit %d of byte %d of %d", bit, i, len(file))
@@ -234,7 +246,6 @@ func TestEveryDamageIsFound(t *testing.T) {
 	}
 }
 
-// TestUnsupported reads a file with contents that the store does not support.
 // The version tells programs whether they know all that a backup may hold: the first release
 // knows version 1, and reads everything that its own log could hold.
 func TestVersionOfBackup(t *testing.T) {
@@ -258,6 +269,7 @@ func TestVersionOfBackup(t *testing.T) {
 	}
 }
 
+// TestUnsupported reads a file with contents that the store does not support.
 func TestUnsupported(t *testing.T) {
 	file := []byte("REDIS0010" +
 		"\xfe\x00" + // database 0
@@ -363,9 +375,9 @@ func TestTooLargeElement(t *testing.T) {
 	var file bytes.Buffer
 	w := rdb.NewWriter(&file)
 	w.Key(rdb.Key{Name: []byte("fine"), Kind: rdb.String, Len: 1})
-	w.Part(make([]byte, 40<<20), nil) // loaded in parts
+	w.Part(make([]byte, maxElement+1), nil) // loaded in parts
 	w.Key(rdb.Key{Name: []byte("h"), Kind: rdb.Hash, Len: 1})
-	w.Part([]byte("f"), make([]byte, 16<<20))
+	w.Part([]byte("f"), make([]byte, maxElement+1))
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -400,8 +412,8 @@ func TestLargeValuesAreOrdered(t *testing.T) {
 func TestExpiredLargeValueIsSkippedWhole(t *testing.T) {
 	old := newStore(t)
 	old.do(0, "SET", "a", strings.Repeat("old", 1<<20), "PX", "1000")
-	for i := range 30_000 {
-		old.do(0, "HSET", "h", fmt.Sprintf("old%d", i), strings.Repeat("x", 100))
+	for i := range 3000 {
+		old.do(0, "HSET", "h", fmt.Sprintf("old%d", i), strings.Repeat("x", 1000))
 	}
 	old.do(0, "PEXPIRE", "h", "1000")
 	old.do(0, "SET", "b", strings.Repeat("stays", 1<<20))

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine/keyspace"
 	"pingd/kv/engine/value"
 )
@@ -14,14 +15,12 @@ import (
 // TestCountedMemoryIsThatOfTheKeys compares the memory that the limit goes by with a recount,
 // after random commands beside snapshots.
 func TestCountedMemoryIsThatOfTheKeys(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine computes for long")
-	}
+	skipIfShort(t)
 	g := generator{rand.New(rand.NewSource(2))}
 	list := slices.Concat(templates, containerTemplates)
 	e := New(Options{})
 	now := int64(1_000_000)
-	for step := range 400 {
+	for step := range testkit.Cases(120, 1000) {
 		now += int64(g.Intn(300))
 		cmds := []Command{{Proto: 2, Args: args(g.large()...)}}
 		for range 30 {
@@ -58,49 +57,50 @@ func TestCountedMemoryIsThatOfTheKeys(t *testing.T) {
 // TestCountedMemoryIsNearTheReal holds how far the counted memory may be from what the process
 // has: a limit of memory is of use only if it is near.
 func TestCountedMemoryIsNearTheReal(t *testing.T) {
-	muchWork(t)
+	skipIfShort(t)
+	total := testkit.Cases(10_000, 50_000) // keys or elements
 	many := func(n int, command, key string, formats ...string) func(*Engine) {
 		return func(e *Engine) {
 			for i := range n {
-				apply(e, 1, 2, 0, elements(command, key+strconv.Itoa(i), 50_000/n, formats...)...)
+				apply(e, 1, 2, 0, elements(command, key+strconv.Itoa(i), total/n, formats...)...)
 			}
 		}
 	}
 	for name, fill := range map[string]func(*Engine){
 		"numbers": func(e *Engine) {
-			for i := range 50_000 {
+			for i := range total {
 				apply(e, 1, 2, 0, "SET", "key:"+strconv.Itoa(i), strconv.Itoa(i))
 			}
 		},
 		"keys that expire": func(e *Engine) {
-			for i := range 50_000 {
+			for i := range total {
 				apply(e, 1, 2, 0, "SET", "key:"+strconv.Itoa(i), "value", "PX", strconv.Itoa(1000+i))
 			}
 		},
 		"large strings": func(e *Engine) {
-			for i := range 500 {
+			for i := range total / 100 {
 				apply(e, 1, 2, 0, "SET", "key:"+strconv.Itoa(i), string(make([]byte, 10_000)))
 			}
 		},
 		"tokens": func(e *Engine) {
-			for i := range 50_000 {
+			for i := range total {
 				apply(e, 1, 2, 0, "ONCE", strconv.Itoa(i), "60000", "INCR", "n")
 			}
 		},
 		"scripts": func(e *Engine) {
-			for i := range 1250 {
+			for i := range total / 40 {
 				apply(e, 1, 2, 0, "EVAL", "return '"+string(make([]byte, 2000))+strconv.Itoa(i)+"'", "0")
 			}
 		},
-		"small hashes":      many(5_000, "HSET", "key:", "field%d", "value%d"),
-		"large hashes":      many(5, "HSET", "key:", "field%d", "value%d"),
-		"small lists":       many(5_000, "RPUSH", "key:", "element%d"),
-		"large lists":       many(5, "RPUSH", "key:", "element%d"),
-		"small sets":        many(5_000, "SADD", "key:", "element%d"),
-		"large sets":        many(5, "SADD", "key:", "element%d"),
-		"sets of integers":  many(5_000, "SADD", "key:", "%d"),
-		"small sorted sets": many(5_000, "ZADD", "key:", "%d", "element%d"),
-		"large sorted sets": many(5, "ZADD", "key:", "%d", "element%d"),
+		"small hashes":      many(total/10, "HSET", "key:", "field%d", "value%d"),
+		"large hashes":      many(total/10_000, "HSET", "key:", "field%d", "value%d"),
+		"small lists":       many(total/10, "RPUSH", "key:", "element%d"),
+		"large lists":       many(total/10_000, "RPUSH", "key:", "element%d"),
+		"small sets":        many(total/10, "SADD", "key:", "element%d"),
+		"large sets":        many(total/10_000, "SADD", "key:", "element%d"),
+		"sets of integers":  many(total/10, "SADD", "key:", "%d"),
+		"small sorted sets": many(total/10, "ZADD", "key:", "%d", "element%d"),
+		"large sorted sets": many(total/10_000, "ZADD", "key:", "%d", "element%d"),
 	} {
 		e := New(Options{})
 		before := liveHeap()

@@ -8,12 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/spec"
 )
 
 var (
 	accessSeed  = flag.Uint64("access.seed", 1, "seed of TestCommandsTouchOnlyPermittedKeys")
-	accessCalls = flag.Int("access.calls", 60, "calls of each command in TestCommandsTouchOnlyPermittedKeys")
+	accessCalls = flag.Int("access.calls", testkit.Cases(12, 200), "calls of each command in TestCommandsTouchOnlyPermittedKeys")
 )
 
 // The prefix of a key says what the user of the property test may do with it: m: everything,
@@ -207,9 +208,7 @@ func (f *accessFixture) run(t *testing.T, call []string) string {
 //   - The first two properties also hold if the keys are predicted as inexactly as in 0.2, so that
 //     only the keyGuard protects them.
 func TestCommandsTouchOnlyPermittedKeys(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine computes for long")
-	}
+	skipIfShort(t)
 	user := DecodeUser(propertyRules)
 	complete, withoutForbidden := newAccessFixture(t, keyPrefixes), newAccessFixture(t, keyPrefixes[:3])
 	guardOnly, guardOnlyWithoutForbidden := newAccessFixture(t, keyPrefixes), newAccessFixture(t, keyPrefixes[:3])

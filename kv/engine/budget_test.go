@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine/keyspace"
 	"pingd/kv/engine/value"
 )
@@ -66,9 +67,7 @@ redis.call('once', 'token', 9000, 'incr', 'n') redis.call('publish', 'news', 'he
 redis.call('swapdb', 0, 1) redis.call('copy', 'big', 'kept') redis.call('flushall') redis.call('setrange', 'big', 1000000, 'z') `
 
 func TestWhatExceedsTheBudgetChangesNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine computes for long")
-	}
+	skipIfShort(t)
 	script := func(source string) Command { return call("EVAL", changeEverything+source, "0") }
 	library := "#!lua name=lib\nredis.register_function('f', function() " + changeEverything + " while true do end end)"
 	set := call("SET", "n", "2")
@@ -287,14 +286,15 @@ func (g generator) anyUnit() Command {
 // so that its values have another layout. Both must count exactly the same, and a command that
 // exceeds its budget must change nothing.
 func TestReplicasAgreeOnBudgets(t *testing.T) {
-	muchWork(t)
+	skipIfShort(t)
 	g := generator{rand.New(rand.NewSource(6))}
 	a, b := New(Options{}), New(Options{})
 	a.OnEvents(func([]Event) {})
 	a.OnMessages(func([]Message) {})
 	a.ReportNewKeys(true)
 	now, exceeded := int64(1_000_000), 0
-	for step := range 1500 {
+	steps := testkit.Cases(500, 5000)
+	for step := range steps {
 		if step%40 == 0 {
 			b = New(Options{})
 			restoreFrom(t, b, a)
@@ -320,7 +320,7 @@ func TestReplicasAgreeOnBudgets(t *testing.T) {
 			}
 		}
 	}
-	if a.Digest() != b.Digest() || exceeded < 100 {
+	if a.Digest() != b.Digest() || exceeded < steps/15 {
 		t.Errorf("digests %x and %x; %d commands exceeded their budget", a.Digest(), b.Digest(), exceeded)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine/loadfmt"
 	"pingd/kv/engine/value"
 	"pingd/kv/rdb"
@@ -128,10 +129,8 @@ func newCostFixture(n int) *costFixture {
 			library += "redis.register_function{function_name='f" + name + "', callback=function() end, flags={'no-writes'}}\n"
 		}
 	}
-	for i := range 5000 {
-		do("PFADD", "dense", strconv.Itoa(i))
-		do("PFADD", "sparse", strconv.Itoa(i%1000))
-	}
+	do(elements("PFADD", "dense", 5000, "%d")...)
+	do(elements("PFADD", "sparse", 1000, "%d")...)
 	do("SADD", "sparseset", strings.Repeat("x", 100), "a")
 	do("SREM", "sparseset", strings.Repeat("x", 100))
 	do("SET", "n", "1")
@@ -189,14 +188,13 @@ func allocatedBy(fn func()) int64 {
 // is charged must grow with the data if its work does, and must cover the memory that it really
 // allocates. BenchmarkStep compares the charges with the time.
 func TestEveryCommandChargesForItsWork(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine computes for long")
-	}
+	skipIfShort(t)
 	const (
 		bytesPerStep = 256      // the most that may really be allocated for a step
 		slack        = 64 << 10 // bytes that the test and the runtime allocate meanwhile
 	)
-	small, large := newCostFixture(600), newCostFixture(6000)
+	n := testkit.Cases(250, 600)
+	small, large := newCostFixture(n), newCostFixture(10*n)
 	sampled := map[*spec.Command]bool{}
 	for _, sample := range parseCostSamples() {
 		cmd := spec.Find(args(sample.words...))

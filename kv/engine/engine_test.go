@@ -9,11 +9,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// muchWork skips a test with -short: with the race detector it takes ten times as long, and finds nothing in one goroutine.
-func muchWork(t *testing.T) {
+// skipIfShort leaves a long computation out of the race detector's run, which has -short. There it
+// would take ten times as long and find nothing, because it has only one goroutine.
+func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("computes for seconds")
+		t.Skip("a long computation in one goroutine")
 	}
 }
 
@@ -24,6 +25,9 @@ func apply(e *Engine, at int64, proto uint8, db uint8, words ...string) string {
 	return string(out.At(0))
 }
 
+// args converts words to arguments. Inlined into its hundreds of callers, it would slow down the compiler.
+//
+//go:noinline
 func args(words ...string) [][]byte {
 	list := make([][]byte, len(words))
 	for i, w := range words {

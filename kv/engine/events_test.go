@@ -5,6 +5,7 @@ import (
 	"math/rand"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine/keyspace"
 )
 
@@ -41,7 +42,8 @@ func TestEveryChangeHasAnEvent(t *testing.T) {
 	g := generator{rand.New(rand.NewSource(7))}
 	now := int64(1_700_000_000_000)
 	changes := 0
-	for step := range 20000 {
+	steps := testkit.Cases(8000, 100_000)
+	for step := range steps {
 		before := versions(e)
 		clear(reported)
 		now += int64(g.Intn(3))
@@ -79,7 +81,7 @@ func TestEveryChangeHasAnEvent(t *testing.T) {
 			}
 		}
 	}
-	if changes < 5000 {
+	if changes < steps/4 {
 		t.Errorf("only %d changes were seen", changes)
 	}
 }

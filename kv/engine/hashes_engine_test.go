@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/kv/engine/value"
+	"pingd/integration/testkit"
 )
 
 // TestHashReplies has exact replies in both protocols. | separates commands; an empty resp3
@@ -122,41 +122,6 @@ func TestHashEvents(t *testing.T) {
 	}
 }
 
-// TestHashGrowsLikeRedis compares the encoding with that of a real server at every size, and
-// the order while the hash is small.
-func TestHashGrowsLikeRedis(t *testing.T) {
-	server := startRedis(t)
-	server.do(t, "CONFIG", "SET", "hash-max-listpack-entries", strconv.Itoa(value.HashSmallFields))
-	e := New(Options{})
-	r := rand.New(rand.NewSource(1))
-	check := func(words ...string) {
-		t.Helper()
-		got, want := apply(e, 1, 3, 0, words...), server.do(t, words...)
-		if got != want {
-			t.Fatalf("%q: got %q, want %q", words, got, want)
-		}
-	}
-	server.do(t, "HELLO", "3")
-	for i := range 2 * value.HashSmallFields {
-		check("HSET", "h", strconv.Itoa(r.Intn(1000)), strconv.Itoa(i))
-		check("OBJECT", "ENCODING", "h")
-		check("HLEN", "h")
-		check("HDEL", "h", strconv.Itoa(r.Intn(1000)))
-		if strings.Contains(apply(e, 1, 3, 0, "OBJECT", "ENCODING", "h"), "listpack") {
-			check("HGETALL", "h")
-		}
-	}
-	for n := 60; n < 70; n++ {
-		long := strings.Repeat("y", n)
-		check("HSET", "v"+long, "f", long)
-		check("OBJECT", "ENCODING", "v"+long)
-		check("HSETNX", "w"+long, long, "1")
-		check("OBJECT", "ENCODING", "w"+long)
-	}
-	check("COPY", "h", "copied")
-	check("OBJECT", "ENCODING", "copied")
-}
-
 // fillHash makes a hash of n fields.
 func fillHash(e *Engine, key string, n int) {
 	words := []string{"HSET", key}
@@ -169,7 +134,7 @@ func fillHash(e *Engine, key string, n int) {
 // TestHashSnapshot changes small and large hashes after each block of a snapshot: it must
 // hold the state from before.
 func TestHashSnapshot(t *testing.T) {
-	for seed := range int64(3) {
+	for seed := range int64(testkit.Cases(1, 10)) {
 		r := rand.New(rand.NewSource(seed))
 		e := New(Options{})
 		for i := range 200 {
@@ -294,7 +259,7 @@ func TestHScanOnTwoReplicas(t *testing.T) {
 
 // TestHRandField checks the number of fields, and whether they may repeat.
 func TestHRandField(t *testing.T) {
-	muchWork(t)
+	skipIfShort(t)
 	for _, size := range []int{10, 1000} {
 		e := New(Options{})
 		fillHash(e, "h", size)
@@ -314,7 +279,7 @@ func TestHRandField(t *testing.T) {
 		}
 	}
 	e := New(Options{})
-	fillHash(e, "h", 10)
+	apply(e, 1000, 2, 0, "HSET", "h", strings.Repeat("f", repeatMax/4), "v") // reaches the limit after a few copies
 	if got := apply(e, 1000, 3, 0, "HRANDFIELD", "h", "-9223372036854775807"); got != "-ERR value is out of range\r\n" {
 		t.Errorf("a count beyond all memory: %.60q", got)
 	}

@@ -1,13 +1,9 @@
 package engine
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
 	"testing"
-	"time"
-
-	"pingd/kv/engine/keyspace"
 )
 
 // bulkOf returns the content of a bulk string reply.
@@ -46,49 +42,20 @@ func values() map[string][]string {
 	}
 }
 
-// Dumps of Redis and of the engine are read by both, and hold the same value.
-func TestDumpAndRestoreWithRedis(t *testing.T) {
-	redis := startRedis(t)
-	now := time.Now().UnixMilli()
+// Each value survives DUMP and RESTORE, and a damaged dump is refused.
+func TestDumpAndRestore(t *testing.T) {
 	for name, set := range values() {
-		e := New(Options{})
-		redis.do(t, "FLUSHALL")
-		redis.do(t, set...)
-		read := []string{"GET", "k"}
-		switch set[0] {
-		case "HSET":
-			read = []string{"HGETALL", "k"}
-		case "RPUSH":
-			read = []string{"LRANGE", "k", "0", "-1"}
-		case "SADD":
-			read = []string{"SMEMBERS", "k"}
-		case "ZADD":
-			read = []string{"ZRANGE", "k", "0", "-1", "WITHSCORES"}
-		}
-		want := comparable(read, redis.do(t, read...))
-
-		dump := bulkOf(t, redis.do(t, "DUMP", "k"))
-		if got := apply(e, now, 2, 0, "RESTORE", "k", "0", dump); got != "+OK\r\n" {
-			t.Errorf("%s: RESTORE of Redis's dump: %s", name, got)
-			continue
-		}
-		if got := comparable(read, apply(e, now, 2, 0, read...)); got != want {
-			t.Errorf("%s: restored here %.80q, want %.80q", name, got, want)
-		}
-		redis.do(t, "DEL", "k")
-		if got := redis.do(t, "RESTORE", "k", "0", bulkOf(t, apply(e, now, 2, 0, "DUMP", "k"))); got != "+OK\r\n" {
-			t.Errorf("%s: RESTORE of our dump: %s", name, got)
-			continue
-		}
-		if got := comparable(read, redis.do(t, read...)); got != want {
-			t.Errorf("%s: restored there %.80q, want %.80q", name, got, want)
-		}
+		original, restored := New(Options{}), New(Options{})
+		apply(original, 1, 2, 0, set...)
+		dump := bulkOf(t, apply(original, 1, 2, 0, "DUMP", "k"))
 		for _, at := range []int{0, 1, len(dump) / 2, len(dump) - 9, len(dump) - 1} {
-			bad := []byte(dump)
-			bad[at] ^= 0x10
-			if got := apply(e, now, 2, 0, "RESTORE", "bad", "0", string(bad)); got != "-ERR DUMP payload version or checksum are wrong\r\n" {
+			damaged := string(flip([]byte(dump), at))
+			if got := apply(restored, 1, 2, 0, "RESTORE", "k", "0", damaged); got != "-ERR DUMP payload version or checksum are wrong\r\n" {
 				t.Errorf("%s: a flipped bit at %d: %q", name, at, got)
 			}
+		}
+		if got := apply(restored, 1, 2, 0, "RESTORE", "k", "0", dump); got != "+OK\r\n" || contents(restored) != contents(original) {
+			t.Errorf("%s: RESTORE replies %q, or the value differs", name, got)
 		}
 	}
 }
@@ -164,53 +131,6 @@ func FuzzRestoreCommand(f *testing.F) {
 			t.Fatalf("%q becomes %q", first, second)
 		}
 	})
-}
-
-// The digest of any data is that of Redis, so that a copy can be compared with its original.
-func TestDigestOfRedis(t *testing.T) {
-	redis := startRedis(t)
-	if got := redis.do(t, "DEBUG", "DIGEST"); got != "+"+strings.Repeat("0", 40)+"\r\n" {
-		t.Fatalf("DEBUG DIGEST of an empty server: %s", got)
-	}
-	e := New(Options{})
-	now := time.Now().UnixMilli()
-	n := 0
-	for _, set := range values() {
-		n++
-		for _, line := range [][]string{
-			append([]string{set[0], fmt.Sprint("k", n)}, set[2:]...),
-			{"EXPIRE", fmt.Sprint("k", n), fmt.Sprint(n % 3 * 1000)},
-			{"XADD", "stream", fmt.Sprintf("%d-1", n), "f", "v", "g", fmt.Sprint(n)},
-		} {
-			if line[0] != "EXPIRE" || n%3 > 0 {
-				redis.do(t, line...)
-				apply(e, now, 2, 0, line...)
-			}
-		}
-	}
-	redis.do(t, "MOVE", "k1", "3")
-	apply(e, now, 2, 0, "MOVE", "k1", "3")
-	apply(e, now, 2, 0, "SET", "/pingd/own", "v") // no data of users
-
-	var sum DatasetDigest
-	var state bytes.Buffer
-	snapshot := e.Snapshot()
-	defer snapshot.Close()
-	if _, err := snapshot.WriteTo(&state); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := keyspace.Walk(&state, func(k keyspace.Stored) error { sum.Add(k, now); return nil }); err != nil {
-		t.Fatal(err)
-	}
-	if got := redis.do(t, "DEBUG", "DIGEST"); got != "+"+sum.String()+"\r\n" {
-		t.Errorf("%s, that of Redis is %s", sum, got)
-	}
-	for _, key := range []string{"k2", "k3", "k4", "k5", "stream"} {
-		d, err := DigestOfDump([]byte(bulkOf(t, apply(e, now, 2, 0, "DUMP", key))), apply(e, now, 2, 0, "PTTL", key) != ":-1\r\n")
-		if got := redis.do(t, "DEBUG", "DIGEST-VALUE", key); err != nil || got != "*1\r\n+"+d.String()+"\r\n" {
-			t.Errorf("%s: %s, %v, that of Redis is %s", key, d, err, got)
-		}
-	}
 }
 
 func TestEncodingsOfRedis(t *testing.T) {

@@ -13,15 +13,10 @@ import (
 func words(text string) Command { return Command{Proto: 2, Args: args(strings.Fields(text)...)} }
 
 // newest returns a command of level 2.
-func newest(t *testing.T) Command {
-	if spec.Level < 2 {
-		t.Skip("this program knows level 1 only")
-	}
-	return words("PINGD.REMOVED k")
-}
+func newest() Command { return words("PINGD.REMOVED k") }
 
 func TestAnEntryFindsNoCommandOfAHigherLevel(t *testing.T) {
-	cmd := newest(t)
+	cmd := newest()
 	for name, c := range map[string]Command{
 		"alone":              cmd,
 		"in a transaction":   {Proto: 2, Txn: &Txn{Cmds: []Command{cmd}}},
@@ -108,7 +103,7 @@ func TestAnEntryCreatesNoTypeOfAHigherLevel(t *testing.T) {
 }
 
 func TestLevelOf(t *testing.T) {
-	cmd := newest(t)
+	cmd := newest()
 	for _, c := range []struct {
 		cmd  Command
 		want uint8

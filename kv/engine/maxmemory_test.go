@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine/keyspace"
 	"pingd/kv/engine/value"
 )
@@ -49,10 +50,9 @@ func makeRoom(t *testing.T, e *Engine, now int64) int {
 // TestPoliciesKeepTheRightKeys fills an engine beyond its limit. Every tenth key is in use, or
 // expires last; every second one expires at all.
 func TestPoliciesKeepTheRightKeys(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine computes for long")
-	}
-	const keys, start = 4000, int64(1_700_000_000_000)
+	skipIfShort(t)
+	const start = int64(1_700_000_000_000)
+	keys := testkit.Cases(2000, 4000)
 	for _, policy := range Policies[1:] {
 		t.Run(policy, func(t *testing.T) {
 			e := New(Options{Keep: []string{"/mine/"}})
@@ -76,8 +76,12 @@ func TestPoliciesKeepTheRightKeys(t *testing.T) {
 			read := func(i int) {
 				e.Read(now, []Command{{DB: uint8(i % 2), Proto: 2, Args: args("GET", name(i))}}, &Replies{})
 			}
+			reads := 1
+			if strings.HasSuffix(policy, "-lfu") {
+				reads = 300
+			}
 			for i := 0; i < keys; i += 10 {
-				for range 300 {
+				for range reads {
 					read(i)
 				}
 			}

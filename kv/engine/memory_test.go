@@ -6,12 +6,14 @@ import (
 	"runtime"
 	"strconv"
 	"testing"
+
+	"pingd/integration/testkit"
 )
 
 // TestMemoryOfKeys holds how much memory a key takes, beside Redis 7.0.15, whose
 // used_memory grows by the figure of the third column.
 func TestMemoryOfKeys(t *testing.T) {
-	muchWork(t)
+	skipIfShort(t)
 	for _, test := range []struct {
 		name        string
 		keys, redis int
@@ -25,10 +27,11 @@ func TestMemoryOfKeys(t *testing.T) {
 	} {
 		e := New(Options{})
 		before := liveHeap()
-		for i := range test.keys {
+		keys := test.keys / testkit.Cases(4, 1)
+		for i := range keys {
 			apply(e, 1, 2, 0, test.command(fmt.Sprintf("%07d", i))...)
 		}
-		got := int(liveHeap()-before) / test.keys
+		got := int(liveHeap()-before) / keys
 		t.Logf("%s: %d bytes, Redis %d", test.name, got, test.redis)
 		if got > test.redis*12/10 {
 			t.Errorf("a %s takes %d bytes, more than 1.2 times Redis's %d", test.name, got, test.redis)

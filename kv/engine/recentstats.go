@@ -24,14 +24,16 @@ type statsRead struct {
 // RecentStats is Stats for status pages and metrics, which must answer while a long entry
 // keeps the store locked. If the lock is not free within statsWait, it returns the figures
 // that it read last.
-func (e *Engine) RecentStats() Stats {
-	c := &e.recent
+func (e *Engine) RecentStats() Stats { return e.recent.get(e.Stats) }
+
+// get returns the result of readStats, or the last result if that takes longer than statsWait.
+func (c *statsCache) get(readStats func() Stats) Stats {
 	c.mu.Lock()
 	if c.reading == nil {
 		read := &statsRead{deadline: time.Now().Add(statsWait), done: make(chan struct{})}
 		c.reading = read
 		go func() {
-			stats := e.Stats()
+			stats := readStats()
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.last, c.reading = stats, nil

@@ -3,27 +3,40 @@ package engine
 import (
 	"runtime"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"pingd/integration/testkit"
 )
 
 func TestRecentStatsWhileAnEntryRuns(t *testing.T) {
-	e := New(Options{})
-	set := func(key string) []Command {
-		return []Command{{Proto: 2, Args: [][]byte{[]byte("SET"), []byte(key), []byte("v")}}}
-	}
-	awaitKeys := func(want int) {
-		for e.RecentStats().Keys[0] != want { // a busy machine may miss statsWait
-			runtime.Gosched()
+	testkit.Simulate(t, func(t *testing.T) {
+		e := New(Options{})
+		e.Apply(Stamp{}, []Command{call("SET", "a", "v")}, &Replies{})
+		if keys := e.RecentStats().Keys[0]; keys != 1 {
+			t.Errorf("before the entry: %d keys", keys)
 		}
-	}
-	e.Apply(Stamp{}, set("a"), &Replies{})
-	awaitKeys(1)
-	e.ApplyTogether(func(apply func(Stamp, []Command, *Replies)) {
-		apply(Stamp{}, set("b"), &Replies{})
-		if keys := e.RecentStats().Keys[0]; keys != 1 || e.WaitsForRead() {
-			t.Errorf("during the entry: %d keys, waits for a read: %t", keys, e.WaitsForRead())
+		// Fake time stops while a goroutine waits for the store's lock, so this waits for a channel first.
+		unlocked := make(chan struct{})
+		readStats := func() Stats {
+			<-unlocked
+			return e.Stats()
+		}
+		e.ApplyTogether(func(apply func(Stamp, []Command, *Replies)) {
+			apply(Stamp{}, []Command{call("SET", "b", "v")}, &Replies{})
+			start := time.Now()
+			for range 2 { // the second call does not wait again
+				if keys := e.recent.get(readStats).Keys[0]; keys != 1 || e.WaitsForRead() || time.Since(start) != statsWait {
+					t.Errorf("during the entry: %d keys after %v, waits for a read: %t", keys, time.Since(start), e.WaitsForRead())
+				}
+			}
+		})
+		close(unlocked)
+		synctest.Wait()
+		if keys := e.RecentStats().Keys[0]; keys != 2 {
+			t.Errorf("after the entry: %d keys", keys)
 		}
 	})
-	awaitKeys(2)
 }
 
 func TestWaitsForRead(t *testing.T) {

@@ -1,111 +1,10 @@
 package engine
 
 import (
-	"bufio"
-	"flag"
-	"fmt"
 	"math/rand"
-	"net"
-	"os"
-	"os/exec"
-	"slices"
 	"strconv"
 	"strings"
-	"testing"
-	"time"
-
-	"pingd/integration/testkit"
-	"pingd/kv/engine/value"
-	"pingd/kv/resp"
 )
-
-// redis is a connection to a real redis-server that the test started.
-type redis struct {
-	conn net.Conn
-	r    *bufio.Reader
-}
-
-// startRedis starts a redis-server on a free port, or skips the test.
-func startRedis(t *testing.T) *redis {
-	t.Helper()
-	bin, err := exec.LookPath("redis-server")
-	if err != nil {
-		if os.Getenv("PINGD_TEST_ALL") == "1" {
-			t.Fatal("install the Debian package redis-server")
-		}
-		t.Skip("install the Debian package redis-server")
-	}
-	return startServer(t, bin)
-}
-
-// startServer starts a Redis or Valkey on a free port.
-func startServer(t *testing.T, bin string) *redis {
-	t.Helper()
-	addr := testkit.Addr(t)
-	host, port, _ := net.SplitHostPort(addr)
-	cmd := exec.Command(bin, "--bind", host, "--port", port, "--save", "", "--enable-debug-command", "yes", "--dir", t.TempDir())
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	for end := time.Now().Add(10 * time.Second); ; {
-		conn, err := net.Dial("tcp", addr)
-		if err == nil {
-			t.Cleanup(func() { conn.Close() })
-			return &redis{conn, bufio.NewReader(conn)}
-		}
-		if time.Now().After(end) {
-			t.Fatal(err)
-		}
-		<-time.After(10 * time.Millisecond)
-	}
-}
-
-// do sends a command and returns the raw reply.
-func (c *redis) do(t *testing.T, words ...string) string {
-	t.Helper()
-	buf := resp.AppendArray(nil, len(words))
-	for _, w := range words {
-		buf = resp.AppendBulkString(buf, w)
-	}
-	if _, err := c.conn.Write(buf); err != nil {
-		t.Fatal(err)
-	}
-	var b strings.Builder
-	c.read(t, &b)
-	return b.String()
-}
-
-func (c *redis) read(t *testing.T, b *strings.Builder) {
-	t.Helper()
-	line, err := c.r.ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.WriteString(line)
-	n, _ := strconv.Atoi(strings.TrimSpace(line[1:]))
-	switch line[0] {
-	case '$', '=':
-		if n >= 0 {
-			bulk := make([]byte, n+2)
-			for i := 0; i < len(bulk); {
-				k, err := c.r.Read(bulk[i:])
-				if err != nil {
-					t.Fatal(err)
-				}
-				i += k
-			}
-			b.Write(bulk)
-		}
-	case '%':
-		n *= 2
-		fallthrough
-	case '*', '~':
-		for range n {
-			c.read(t, b)
-		}
-	}
-}
 
 // generator makes random commands on few keys.
 type generator struct{ *rand.Rand }
@@ -147,7 +46,7 @@ func (g generator) once() string {
 
 // templates are commands whose words k v n t and so on stand for arguments of the generator.
 var templates = strings.Split(strings.TrimSpace(`
-SET k v|SET k v|SET k v NX|SET k v XX GET|SET k v GET|SET k v o|SET k v o o|SET k v o t|SET k v o t o|SET k v EX 10 EX 20|SET k v px 5000 PX 9000 NX|SET k v PX 5000 EX 3|GETEX k EX 10 ex 20|SET k v o o t
+SET k v|SET k v|SET k v NX|SET k v XX GET|SET k v GET|SET k v o|SET k v o o|SET k v o t|SET k v o t o|SET k v EX 1000 EX 2000|SET k v px 500000 PX 900000 NX|SET k v PX 5000 EX 3|GETEX k EX 1000 ex 2000|SET k v o o t
 GET k|GET k|GETSET k v|SETNX k v|SETEX k t v|PSETEX k t v|MGET k k k|MSET k v k v|MSET k v k|MSETNX k v k v|APPEND k v|STRLEN k
 SETRANGE k n v|GETRANGE k n n|SUBSTR k n n|GETEX k|GETEX k o|GETEX k o t|GETDEL k|INCR k|INCR k|DECR k|INCRBY k n|INCRBY k v|DECRBY k n|DECRBY k v
 INCRBYFLOAT k v|INCRBYFLOAT k v|LCS k k|LCS k k LEN|LCS k k IDX|LCS k k IDX MINMATCHLEN n WITHMATCHLEN|LCS k k LEN IDX|LCS k k MINMATCHLEN n|LCS k k MINMATCHLEN
@@ -252,98 +151,4 @@ func (g generator) command(templates []string) []string {
 		words = append(words, w)
 	}
 	return words
-}
-
-// unordered are the commands whose replies have any order.
-var unordered = []string{"KEYS", "SCAN", "HKEYS", "HVALS", "HGETALL", "HSCAN", "HRANDFIELD", "SMEMBERS", "SINTER", "SUNION", "SDIFF", "SSCAN", "SPOP", "SRANDMEMBER", "ZRANDMEMBER", "ZSCAN"}
-
-// comparable makes replies comparable: it sorts those without an order, and rounds times.
-func comparable(words []string, reply string) string {
-	name := strings.ToUpper(words[0])
-	if name[0] == 'Z' { // a score of -0 is 0 here, and in Redis where the set is small
-		reply = strings.NewReplacer("$2\r\n-0\r\n", "$1\r\n0\r\n", ",-0\r\n", ",0\r\n").Replace(reply)
-	}
-	switch {
-	case name == "XREADGROUP" && slices.Contains(words, "CLAIM"): // in the order of times
-		lines := strings.Split(idleAndCount.ReplaceAllString(reply, "$1"), "\r\n")
-		slices.Sort(lines)
-		return strings.Join(lines, "\r\n")
-	case name[0] == 'X':
-		return withoutTimes(reply)
-	case slices.Contains(unordered, name), name == "SORT" && slices.Contains(words, "nosort"):
-		lines := strings.Split(reply, "\r\n")
-		slices.Sort(lines)
-		return strings.Join(lines, "\r\n")
-	case name == "OBJECT": // sorting a small sorted set makes it large in Redis
-		return strings.Replace(reply, "skiplist", "listpack", 1)
-	case name == "TTL":
-		if n, err := strconv.Atoi(strings.TrimSpace(reply[1:])); err == nil && n > 50 {
-			return fmt.Sprintf("about %d", (n+50)/100)
-		}
-	case (name == "EXPIRETIME" || name == "PEXPIRETIME") && len(reply) > 6:
-		n, _ := strconv.Atoi(strings.TrimSpace(reply[1 : len(reply)-2]))
-		if name == "PEXPIRETIME" {
-			n /= 1000
-		}
-		return fmt.Sprintf("about %d", (n+50)/100)
-	}
-	return reply
-}
-
-var commandsCount = flag.Int("commands.count", testkit.Cases(5000, 10_000), "how many random commands of each group TestLikeRedis compares; 30000 after changes of many commands")
-
-// TestLikeRedis compares the replies to random commands with those of a real server.
-func TestLikeRedis(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine computes for long")
-	}
-	server := startRedis(t)
-	server.do(t, "CONFIG", "SET", "hash-max-listpack-entries", strconv.Itoa(value.HashSmallFields))
-	likeRedisIn(t, server, redis8Level-1, []commandGroup{ // of a level where they have no newer options
-		{"strings, hashes, keys", 1, func(g generator) []string { return g.command(templates) }},
-		{"lists, sets, sorted sets", 1, func(g generator) []string { return g.command(containerTemplates) }},
-		{"streams", 2, generator.streamCommand},
-		{"places", 2, generator.geoCommand},
-		{"HyperLogLog", 10, generator.hyperloglogCommand},
-	})
-}
-
-// commandGroup is a group of random commands.
-type commandGroup struct {
-	name string
-	part int // of the usual number of commands
-	next func(generator) []string
-}
-
-// likeRedisIn compares groups in both protocols.
-func likeRedisIn(t *testing.T, server *redis, level uint8, groups []commandGroup) {
-	for _, group := range groups {
-		for _, proto := range []uint8{2, 3} {
-			t.Run(fmt.Sprintf("%s, RESP%d", group.name, proto), func(t *testing.T) {
-				likeRedis(t, server, Stamp{Seed: 1, Level: level}, proto, group.part, group.next)
-			})
-		}
-	}
-}
-
-func likeRedis(t *testing.T, server *redis, stamp Stamp, proto uint8, part int, next func(generator) []string) {
-	g := generator{rand.New(rand.NewSource(int64(proto)))}
-	e := New(Options{})
-	server.do(t, "HELLO", strconv.Itoa(int(proto)))
-	server.do(t, "FLUSHALL")
-	failures := 0
-	for step := range *commandsCount / part {
-		words := next(g)
-		var out Replies
-		stamp.UnixMilli = time.Now().UnixMilli()
-		e.Apply(stamp, []Command{{Proto: proto, Args: args(words...)}}, &out)
-		got := string(out.At(0))
-		want := server.do(t, words...)
-		if comparable(words, got) != comparable(words, want) {
-			t.Errorf("step %d: %q\n got %q\nwant %q", step, words, got, want)
-			if failures++; failures > 10 {
-				return
-			}
-		}
-	}
 }

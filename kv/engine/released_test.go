@@ -74,9 +74,7 @@ func TestAReleasedLogLeadsToTheSameState(t *testing.T) {
 // reach their limit of steps after writes. Each line is a command as a JSON array of base64 strings.
 // The sums are those of 0.2.
 func TestALogOfLevel5LeadsToTheSameStateAndReplies(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine computes for long")
-	}
+	skipIfShort(t)
 	const wantState, wantReplies uint64 = 0x7fb0d546b5f02d6a, 0x4d35f8c3926843df
 	file, err := os.Open("testdata/level5.log.gz")
 	if err != nil {

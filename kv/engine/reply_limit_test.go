@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine/dedup"
 )
 
@@ -34,7 +35,7 @@ func withLarge(t *testing.T) *Engine {
 // all not that of every node.
 func TestRepliesAreLimited(t *testing.T) {
 	many := func(name string, key ...string) [][]byte {
-		return args(append(append([]string{name}, key...), strings.Fields(strings.Repeat(" a f", 500))...)...)
+		return args(append(append([]string{name}, key...), strings.Fields(strings.Repeat(" a f", testkit.Cases(20, 500)))...)...)
 	}
 	large := []Command{
 		{Args: many("MGET")},
@@ -85,7 +86,7 @@ func TestOnlyLargeRepliesAreDropped(t *testing.T) {
 
 // TestWorkIsLimited has short commands that would take minutes on every node.
 func TestWorkIsLimited(t *testing.T) {
-	muchWork(t)
+	skipIfShort(t)
 	e := New(Options{})
 	members := []string{"SADD", "s"}
 	scored := []string{"ZADD", "z"}
@@ -113,8 +114,14 @@ func TestWorkIsLimited(t *testing.T) {
 			t.Errorf("%.50q: %.100q", words, got)
 		}
 	}
-	for _, command := range []string{"'SUNIONSTORE', 'd', 's', 's'", "'BITCOUNT', 'text'", "'SORT', 's', 'BY', 'nosort', 'STORE', 'd'"} {
-		if got := apply(e, 1000, 2, 0, "EVAL", "for i = 1, 1e5 do redis.call("+command+") end", "0"); !strings.Contains(got, "limit of steps") {
+	// A search in a long string uses up most steps of a script in little time. The rest must suffice
+	// for a loop of cheap commands, but not for a loop of these.
+	const prologue = "local s = string.rep('x', 32000) for i = 1, 19000 do s:find('y', 1, true) end "
+	for command, tooMuch := range map[string]bool{
+		"'DBSIZE'": false, "'SUNIONSTORE', 'd', 's', 's'": true, "'BITCOUNT', 'text'": true, "'SORT', 's', 'BY', 'nosort', 'STORE', 'd'": true,
+	} {
+		got := apply(e, 1000, 2, 0, "EVAL", prologue+"for i = 1, 200 do redis.call("+command+") end", "0")
+		if strings.Contains(got, "limit of steps") != tooMuch {
 			t.Errorf("%s in a loop: %.200q", command, got)
 		}
 	}

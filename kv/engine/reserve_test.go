@@ -109,9 +109,7 @@ func TestFullStoreAcceptsOwnWrites(t *testing.T) {
 }
 
 func TestReserveIsBounded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine computes for long")
-	}
+	skipIfShort(t)
 	forEachShortage(t, func(t *testing.T, l *leader) {
 		const backend, value = "/app/servers/real", "127.0.0.1:80"
 		l.accept("SET", backend, value)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"pingd/integration/testkit"
 )
 
 // readInScripts are further templates of commands whose replies a script may store.
@@ -37,7 +39,7 @@ func TestScriptsAgreeAfterRestore(t *testing.T) {
 	list := slices.Concat(templates, containerTemplates)
 	a, b := New(Options{}), New(Options{})
 	now := int64(1_000_000)
-	for step := range 300 {
+	for step := range testkit.Cases(100, 1000) {
 		now += int64(g.Intn(300))
 		cmds := []Command{{Proto: 2, Args: args(g.large()...)}}
 		for range 30 {

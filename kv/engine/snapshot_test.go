@@ -90,61 +90,68 @@ func TestReplicasAgree(t *testing.T) {
 // TestSnapshotWhileApplying writes snapshots while entries are applied: each must hold the
 // state at the moment of Snapshot.
 func TestSnapshotWhileApplying(t *testing.T) {
-	g := generator{rand.New(rand.NewSource(11))}
-	e := New(Options{})
-	now := int64(1_000_000)
-	step := func() {
-		now += int64(g.Intn(50))
-		var out Replies
-		e.Apply(Stamp{UnixMilli: now, Seed: g.Uint64()}, batch(g, 20), &out)
-	}
-	for i := range 5000 {
-		apply(e, now, 2, uint8(i%3), "SET", "x"+strconv.Itoa(i), strconv.Itoa(i))
-	}
-	for range 30 {
-		want := e.Digest()
-		snap := e.Snapshot()
-		var buf bytes.Buffer
-		done := make(chan error, 1)
-		go func() {
-			_, err := snap.WriteTo(&slowWriter{&buf})
-			done <- err
-		}()
-		for running := true; running; {
-			select {
-			case err := <-done:
-				if err != nil {
-					t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		g := generator{rand.New(rand.NewSource(11))}
+		e := New(Options{})
+		now := int64(1_000_000)
+		step := func() {
+			now += int64(g.Intn(50))
+			var out Replies
+			e.Apply(Stamp{UnixMilli: now, Seed: g.Uint64()}, batch(g, 20), &out)
+		}
+		for i := range 5000 {
+			apply(e, now, 2, uint8(i%3), "SET", "x"+strconv.Itoa(i), strconv.Itoa(i))
+		}
+		for range testkit.Cases(10, 30) {
+			want := e.Digest()
+			snap := e.Snapshot()
+			var buf bytes.Buffer
+			done := make(chan error, 1)
+			go func() {
+				_, err := snap.WriteTo(&slowWriter{&buf})
+				done <- err
+			}()
+			for running := true; running; {
+				select {
+				case err := <-done:
+					if err != nil {
+						t.Fatal(err)
+					}
+					running = false
+				default:
+					step()
+					time.Sleep(writePause / 2)
 				}
-				running = false
-			default:
-				step()
+			}
+			snap.Close()
+			copied := New(Options{})
+			if err := copied.Restore(&buf); err != nil {
+				t.Fatal(err)
+			}
+			if copied.Digest() != want {
+				t.Fatal("the snapshot is not the state at the moment it was taken")
 			}
 		}
-		snap.Close()
-		copied := New(Options{})
-		if err := copied.Restore(&buf); err != nil {
-			t.Fatal(err)
-		}
-		if copied.Digest() != want {
-			t.Fatal("the snapshot is not the state at the moment it was taken")
-		}
-	}
+	})
 }
 
-// slowWriter yields, so that entries are applied between the blocks.
+// writePause is how long a slowWriter takes for a write. In fake time, the writer then continues at
+// the same moment as a goroutine that sleeps for half as long, so the two run concurrently.
+const writePause = time.Millisecond
+
+// slowWriter pauses, so that entries are applied between the blocks.
 type slowWriter struct{ *bytes.Buffer }
 
 func (w *slowWriter) Write(p []byte) (int, error) {
-	<-time.After(100 * time.Microsecond)
+	time.Sleep(writePause)
 	return w.Buffer.Write(p)
 }
 
 // TestSnapshotStep changes the state within the writer of a snapshot, after each block: by
 // flush, swap, rename and expiry.
 func TestSnapshotStep(t *testing.T) {
-	muchWork(t)
-	for seed := range int64(testkit.Cases(10, 20)) {
+	skipIfShort(t)
+	for seed := range int64(testkit.Cases(2, 20)) {
 		g := generator{rand.New(rand.NewSource(seed))}
 		e := New(Options{})
 		for i := range 20000 {

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine/keyspace"
 )
 
@@ -122,7 +123,7 @@ func TestStateHashAndSnapshotOverlap(t *testing.T) {
 		now += int64(g.Intn(50))
 		e.Apply(Stamp{UnixMilli: now, Seed: g.Uint64()}, batch(g, 150), &Replies{})
 	}
-	for round := range 12 {
+	for round := range testkit.Cases(4, 24) { // four rounds have all orders
 		for i := range 3000 { // enough for several pauses and blocks
 			apply(e, now, 2, uint8(i%3), "SET", "x"+strconv.Itoa(i), strings.Repeat("v", 60))
 		}

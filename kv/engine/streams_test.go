@@ -1,11 +1,8 @@
 package engine
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
-	"testing"
-	"time"
 )
 
 // streamTemplates are commands of streams; the words in braces stand for arguments.
@@ -73,59 +70,20 @@ func (g generator) streamWords(templates []string) []string {
 	return all
 }
 
-var times, idle = regexp.MustCompile(`:1\d{12}\r`), regexp.MustCompile(`(idle\r\n|\$\d+\r\n(?:alice|bob|carol)\r\n):\d+`)
+// newStreamTemplates are commands of streams that came with Redis 8, and others that make them do something.
+var newStreamTemplates = strings.Split(strings.TrimSpace(`
+XADD {key} {new} f {val}|XADD {key} {new} f {val} g {val}|XADD {key} {new} f {val}|XADD {key} {refs} {trim} {new} f v|XADD {key} {trim} {refs} {new} f v|XADD {key} {refs} {new} f v|XADD {key} {refs} {refs} {new} f v|XADD {key} NOMKSTREAM {refs} {new} f v
+XRANGE {key} - +|XDEL {key} {id}|XTRIM {key} {refs} {trim}|XTRIM {key} {trim} {refs}|XTRIM {key} {trim} {refs} LIMIT {n}|XTRIM {key} {trim} {refs} {refs}|XGROUP CREATE {key} {group} {start}|XGROUP CREATE {key} {group} 0 MKSTREAM|XGROUP SETID {key} {group} {start}|XGROUP DESTROY {key} {group}|XGROUP DELCONSUMER {key} {group} {consumer}
+XREADGROUP GROUP {group} {consumer} COUNT {n} STREAMS {key} >|XREADGROUP GROUP {group} {consumer} STREAMS {key} >|XREADGROUP GROUP {group} {consumer} STREAMS {key} {id}|XACK {key} {group} {id}|XACK {key} {group} {id} {id} {id}|XPENDING {key} {group}|XPENDING {key} {group} - + 10|XPENDING {key} {group} - + 10|XCLAIM {key} {group} {consumer} 0 {id} {id}
+XREADGROUP GROUP {group} {consumer} CLAIM 0 STREAMS {key} >|XREADGROUP GROUP {group} {consumer} CLAIM 0 COUNT 0 NOACK STREAMS {key} >|XREAD STREAMS {key} +|XREAD COUNT {n} STREAMS {key} {key} + {id}|XREADGROUP GROUP {group} {consumer} CLAIM 9999999 STREAMS {key} >|XREADGROUP GROUP {group} {consumer} CLAIM {n} STREAMS {key} {id}|XREADGROUP GROUP {group} {consumer} CLAIM x STREAMS {key} >|XREAD CLAIM 0 STREAMS {key} 0|XCLAIM {key} {group} {consumer} 0 {id} IDLE 1000000|XCLAIM {key} {group} {consumer} 0 {id} IDLE 2000000|XREADGROUP GROUP {group} {consumer} CLAIM 900000 STREAMS {key} >
+XDELEX {key} IDS 1 {id}|XDELEX {key} {refs} IDS 1 {id}|XDELEX {key} {refs} IDS 2 {id} {id}|XDELEX {key} IDS 2 {id} {id} {refs}|XDELEX {key} IDS {n} {id} {id}|XDELEX {key} {refs} {refs} IDS 1 {id}|XDELEX {key} {refs} 1 {id}
+XACKDEL {key} {group} IDS 1 {id}|XACKDEL {key} {group} {refs} IDS 1 {id}|XACKDEL {key} {group} {refs} IDS 3 {id} {id} {id}|XACKDEL {key} {group} IDS 2 {id} {id} {refs}|XACKDEL {key} {group} IDS {n} {id} {id}|XACKDEL {key} {group} {refs} {refs} IDS 1 {id}|XACKDEL {key} {group} {refs} foo 1 {id}
+XNACK {key} {group} {mode} IDS 1 {id}|XNACK {key} {group} {mode} IDS 1 {id}|XNACK {key} {group} {mode} IDS 2 {id} {id} FORCE|XNACK {key} {group} {mode} IDS 1 {id} RETRYCOUNT {n}|XNACK {key} {group} {mode} IDS {n} {id} {id}|XNACK {key} {group} {mode} FORCE IDS 1 {id} {n}|XNACK {key} {group} foo IDS {n} {id}|XNACK {key} {group} {mode} IDS 1 {id} RETRYCOUNT|XNACK {key} {group} {mode} FORCE FORCE FORCE
+XAUTOCLAIM {key} {group} {consumer} 0 0 COUNT {n}|XPENDING {key} {group} IDLE 9999999 - + 10|XPENDING {key} {group} - + 10 {consumer}
+XADD {ahead} 9999999999999-1 f v|XADD {ahead} NOMKSTREAM IDMP {consumer} {n} * f v|XADD {ahead} NOMKSTREAM IDMP {consumer} {n} * f v|XADD {ahead} {trim} NOMKSTREAM IDMPAUTO {consumer} * f {n}|XADD {ahead} IDMPAUTO {consumer} NOMKSTREAM * f {n} g {n}|XRANGE {ahead} - +|XCFGSET {ahead} IDMP-MAXSIZE {n}|XCFGSET {ahead} IDMP-DURATION {n}|DEL {ahead}
+XADD {key} IDMP {consumer} {n} 5 f v|XADD {key} {trim} IDMPAUTO {consumer} 5 f v|XADD {key} IDMP {consumer} {n} IDMPAUTO {consumer} * f v|XADD {key} IDMP {consumer} {n} * f|XADD {key} IDMPAUTO {consumer}
+XCFGSET {key} IDMP-DURATION {n}|XCFGSET {key} IDMP-MAXSIZE {n}|XCFGSET {key} IDMP-DURATION {n} idmp-maxsize {n}|XCFGSET {key}|XCFGSET {key} IDMP-DURATION {n} IDMP-DURATION {n}|XCFGSET {key} IDMP-MAXSIZE|XCFGSET {key} foo {n}|XCFGSET {key} IDMP-MAXSIZE 10001
+DEL {key}|SET x1 v|DEL x1|EXISTS {key}
+`), "\n")
 
-// idleAndCount is what follows each entry that XREADGROUP replies with under CLAIM.
-var idleAndCount = regexp.MustCompile(`:\d+\r\n(:\d+\r\n)`)
-
-// withoutTimes takes the times out of the reply to a command of streams: the two servers were asked
-// at different ones.
-func withoutTimes(reply string) string {
-	return idle.ReplaceAllString(times.ReplaceAllString(reply, "time"), "$1")
-}
-
-// A stream with groups moves between a real Redis and the engine, in both directions.
-func TestStreamsMoveToRedisAndBack(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine computes for long")
-	}
-	server := startRedis(t)
-	now := time.Now().UnixMilli()
-	e := New(Options{})
-	for i := range 250 {
-		server.do(t, "XADD", "s", strconv.Itoa(i+1)+"-0", "field", strconv.Itoa(i), "text", strings.Repeat("x", i*i/2))
-	}
-	for _, line := range []string{
-		"XDEL s 7 250", "XADD s 300-1 other names", "XGROUP CREATE s all 0", "XGROUP CREATE s late $", "XREADGROUP GROUP all alice COUNT 20 STREAMS s >",
-		"XREADGROUP GROUP all bob COUNT 3 STREAMS s >", "XACK s all 1 2 3", "XCLAIM s all carol 0 5 9", "XGROUP CREATE empty g $ MKSTREAM",
-	} {
-		if got := server.do(t, strings.Fields(line)...); got[0] == '-' {
-			t.Fatalf("%s: %s", line, got)
-		}
-	}
-	nodes := regexp.MustCompile(`nodes\r\n:\d+|keys\r\n:\d+`) // as they lie in memory
-	same := func(where, got, want string) {
-		t.Helper()
-		got, want = nodes.ReplaceAllString(got, ""), nodes.ReplaceAllString(want, "")
-		at := 0
-		for at < len(got) && at < len(want) && got[at] == want[at] {
-			at++
-		}
-		if got != want {
-			t.Errorf("restored %s: %.80q, want %.80q at %d", where, got[at:], want[at:], at)
-		}
-	}
-	for _, key := range []string{"s", "empty"} {
-		read := []string{"XINFO", "STREAM", key, "FULL", "COUNT", "0"}
-		want := server.do(t, read...)
-		if got := apply(e, now, 2, 0, "RESTORE", key, "0", bulkOf(t, server.do(t, "DUMP", key))); got != "+OK\r\n" {
-			t.Fatalf("RESTORE of Redis's dump: %s", got)
-		}
-		same("here", apply(e, now, 2, 0, read...), want)
-		server.do(t, "DEL", key)
-		if got := server.do(t, "RESTORE", key, "0", bulkOf(t, apply(e, now, 2, 0, "DUMP", key))); got != "+OK\r\n" {
-			t.Fatalf("RESTORE of our dump: %s", got)
-		}
-		same("there", server.do(t, read...), want)
-	}
-}
+func (g generator) newStreamCommand() []string { return g.streamWords(newStreamTemplates) }

@@ -10,10 +10,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"pingd/integration/testkit"
 )
 
 func init() {
 	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.checks", strconv.Itoa(testkit.Cases(30, 500)))
 }
 
 // keyed is an item with a value, replaced and never changed.
@@ -71,6 +74,7 @@ func TestCloneOfManyPages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("one goroutine computes for long")
 	}
+	changes := testkit.Cases(8000, 40_000)
 	r := rand.New(rand.NewSource(1))
 	where := func(name string) uint64 {
 		h := hash(name)
@@ -83,8 +87,8 @@ func TestCloneOfManyPages(t *testing.T) {
 	contents := []map[string]string{{}}
 	for round := range 4 {
 		for i, table := range tables {
-			for range 40_000 {
-				name, val := strconv.Itoa(r.Intn(60_000)), fmt.Sprint(round, i)
+			for range changes {
+				name, val := strconv.Itoa(r.Intn(changes*3/2)), fmt.Sprint(round, i)
 				h := where(name)
 				old, ok := table.Get(h, []byte(name))
 				if want, has := contents[i][name]; ok != has || ok && old.val != want {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/cespare/xxhash/v2"
+
+	"pingd/integration/testkit"
 )
 
 type item struct{ name string }
@@ -153,7 +155,7 @@ func TestRandomIsFair(t *testing.T) {
 // TestRandomForgetsHistory chooses from a table that was a hundred times larger and from
 // a new one with the same items.
 func TestRandomForgetsHistory(t *testing.T) {
-	for _, left := range []int{1, 40, 150, 3000} {
+	for _, left := range []int{1, 40, 150, testkit.Cases(600, 3000)} {
 		old, fresh := New[*item](), New[*item]()
 		for i := range 100 * left {
 			n := strconv.Itoa(i)

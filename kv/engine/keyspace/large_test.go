@@ -78,7 +78,7 @@ func TestLargeValuesAreStoredAsOneBlock(t *testing.T) {
 // TestLargeValuesNeedNoMemoryToWrite measures what writing a snapshot allocates.
 func TestLargeValuesNeedNoMemoryToWrite(t *testing.T) {
 	s := New(0)
-	s.Create(0, []byte("hash"), largeHash(64<<20))
+	s.Create(0, []byte("hash"), largeHash(16<<20))
 	snap := s.Snapshot()
 	defer snap.Close()
 	var before, after runtime.MemStats
@@ -87,7 +87,7 @@ func TestLargeValuesNeedNoMemoryToWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	runtime.ReadMemStats(&after)
-	if n := after.TotalAlloc - before.TotalAlloc; n > 4<<20 {
-		t.Errorf("a value of 64 MiB took %d bytes to write", n)
+	if n := after.TotalAlloc - before.TotalAlloc; n > 1<<20 {
+		t.Errorf("a value of 16 MiB took %d bytes to write", n)
 	}
 }

@@ -5,15 +5,18 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"strconv"
 	"testing"
 
 	"pgregory.net/rapid"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine/value"
 )
 
 func init() {
 	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.checks", strconv.Itoa(testkit.Cases(25, 500)))
 }
 
 // fact is what a model knows about a key.

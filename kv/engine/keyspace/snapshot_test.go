@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine/value"
 )
 
@@ -13,7 +14,7 @@ import (
 // copies while a snapshot still needs the old state: the longer it takes, the longer every
 // write waits.
 func TestFirstWriteBesideSnapshotCopiesLittle(t *testing.T) {
-	const members = 200_000
+	members := testkit.Cases(40_000, 200_000)
 	for _, v := range []value.Value{value.NewSet(), value.NewHash(), value.NewSortedSet(), value.NewList()} {
 		s := New(0)
 		add := func(v value.Value, i int) {
@@ -32,7 +33,7 @@ func TestFirstWriteBesideSnapshotCopiesLittle(t *testing.T) {
 		runtime.ReadMemStats(&after)
 		s.Edited(0, ent, size)
 		// Half a byte for each member: 5 MB of 10 million.
-		if n := after.TotalAlloc - before.TotalAlloc; n > 32<<10+members/2 {
+		if n := after.TotalAlloc - before.TotalAlloc; n > uint64(32<<10+members/2) {
 			t.Errorf("%s of %d members: the first write copies %d bytes", v.Type().Name, members, n)
 		}
 		if got := snap.spaces[0].pre.Len(); got != 1 || v.Elements() != members {

@@ -3,13 +3,17 @@ package ranktree
 import (
 	"flag"
 	"slices"
+	"strconv"
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"pingd/integration/testkit"
 )
 
 func init() {
 	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.checks", strconv.Itoa(testkit.Cases(40, 500)))
 }
 
 // run is an item of several elements with the same value.

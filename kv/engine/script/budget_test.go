@@ -2,14 +2,17 @@ package script
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/resp"
 )
 
@@ -66,7 +69,11 @@ func TestCountedMemoryCoversWhatAScriptKeeps(t *testing.T) {
 		`local function deep(n) if n == 0 then redis.call('measure') else deep(n - 1) end end deep(10000)`,
 	}
 	for _, expression := range hoarded {
-		sources = append(sources, `for i = 1, 3000 do kept[i] = `+expression+` end redis.call('measure') return #kept`)
+		count := 3000
+		if strings.Contains(expression, "long") || strings.Contains(expression, "list") { // large values exceed the slack sooner
+			count = testkit.Cases(500, count)
+		}
+		sources = append(sources, fmt.Sprintf(`for i = 1, %d do kept[i] = %s end redis.call('measure') return #kept`, count, expression))
 	}
 	for _, source := range sources {
 		r := New()
@@ -108,8 +115,8 @@ func TestScriptCannotCatchTheEndOfItsMemory(t *testing.T) {
 // A loop that only passes short-lived values to commands needs no memory, however long it runs.
 func TestGarbageOfOrdinaryLoopsIsNotCounted(t *testing.T) {
 	r := New()
-	source := `local function key(i) return 'job:' .. i end for i = 1, 1e5 do redis.call('set', key(i), i) end return 1`
-	if reply := runWithBudget(r, source, Cost{Steps: 1 << 40, Bytes: 64 << 10}, fixed("+OK\r\n")); reply != ":1\r\n" {
+	source := `local function key(i) return 'job:' .. i end for i = 1, 25000 do redis.call('set', key(i), i) end return 1`
+	if reply := runWithBudget(r, source, Cost{Steps: 1 << 40, Bytes: 16 << 10}, fixed("+OK\r\n")); reply != ":1\r\n" {
 		t.Errorf("%q", reply)
 	}
 }
@@ -134,7 +141,8 @@ for i = 1, 1e6 do holes[i] = 1 end for i = 1, 1e6 - 1 do holes[i] = nil end `
 
 func TestLongOperandsAreCharged(t *testing.T) {
 	r := New()
-	source, names := slowPrologue+"redis.call('mark') ", slices.Sorted(maps.Keys(slowOperations))
+	size := testkit.Cases(100_000, 1_000_000)
+	source, names := strings.ReplaceAll(slowPrologue, "1e6", strconv.Itoa(size))+"redis.call('mark') ", slices.Sorted(maps.Keys(slowOperations))
 	for _, name := range names {
 		source += slowOperations[name] + " redis.call('mark') "
 	}
@@ -144,7 +152,7 @@ func TestLongOperandsAreCharged(t *testing.T) {
 		t.Fatalf("after %d operations: %q", len(marks), reply)
 	}
 	for i, name := range names {
-		if steps := marks[i+1] - marks[i]; steps < 1e6/bytesPerStep {
+		if steps := marks[i+1] - marks[i]; steps < size/bytesPerStep {
 			t.Errorf("%s counts %d steps", name, steps)
 		}
 	}

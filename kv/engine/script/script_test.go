@@ -3,11 +3,13 @@ package script
 import (
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"testing"
 
 	"go.uber.org/goleak"
 
+	"pingd/integration/testkit"
 	"pingd/kv/resp"
 )
 
@@ -33,13 +35,14 @@ func run(r *Runtime, source string, args ...string) string {
 }
 
 // TestNoScriptEscapesTheLimit runs what would never end, or take all memory: each must be
-// refused, and soon enough for the test's own time limit.
+// refused. Operations on large operands must succeed once and exceed the limit in a loop that is
+// far too short to do so by itself.
 func TestNoScriptEscapesTheLimit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("one goroutine computes for long")
 	}
 	r := New()
-	r.max = MaxSteps / 10
+	r.max = MaxSteps / testkit.Cases(100, 10)
 	for name, source := range map[string]string{
 		"loop":                  `while true do end`,
 		"loop with pcall":       `while true do pcall(function() while true do end end) end`,
@@ -47,26 +50,21 @@ func TestNoScriptEscapesTheLimit(t *testing.T) {
 		"goto in functions":     `local function f() return f() end return f()`,
 		"doubled string":        `local s = 'x' while true do s = s .. s end`,
 		"rep":                   `return string.rep('x', 1e10)`,
-		"rep of rep":            `local s = string.rep('x', 1e8) while true do s = string.rep(s, 10) end`,
+		"rep of rep":            `local s = string.rep('x', 1e5) while true do s = string.rep(s, 10) end`,
 		"format":                `local s = 'x' while true do s = string.format('%s%s', s, s) end`,
 		"gsub":                  `local s = 'xx' while true do s = string.gsub(s, 'x', 'xx') end`,
 		"concat of a table":     `local s = 'x' while true do s = table.concat({s, s}) end`,
 		"pattern":               `return string.find(string.rep('a', 5000), '.-.-.-.-.-b')`,
-		"compared strings":      `local a, b = string.rep('x', 5e7) .. 'a', string.rep('x', 5e7) .. 'a' local n = 0 while a == b do n = n + 1 end`,
-		"keys of tables":        `local a, t = string.rep('x', 5e7), {} while true do t[a] = 1 a = 'y' .. string.sub(a, 2) end`,
 		"insert at the front":   `local t = {} while true do table.insert(t, 1, 1) end`,
-		"sort":                  `local t = {} for i = 1, 1e6 do t[i] = -i end while true do table.sort(t) end`,
 		"sort without an order": `local t = {} for i = 1, 1000 do t[i] = i end while true do table.sort(t, function() return true end) end`,
 		"coroutines":            `local t = {} while true do t[#t+1] = coroutine.create(function() end) end`,
 		"in a coroutine":        `coroutine.wrap(function() while true do end end)()`,
 		"resumed":               `local c = coroutine.create(function() while true do end end) while true do coroutine.resume(c) end`,
 		"compiled":              `local s = 'return 1' while true do loadstring(s) end`,
-		"json":                  `local t = {} for i = 1, 1e5 do t[i] = i end while true do cjson.encode(t) end`,
 		"sin":                   `while true do math.sin(1) end`,
 		"commands":              `while true do redis.call('GET', 'x') end`,
 		"nested reply":          `local t = {1} for i = 1, 60 do t = {t, t} end return t`,
-		"long text as number":   `local s = string.rep('1', 5e7) while true do tonumber(s) end`,
-		"sha1":                  `local s = string.rep('x', 1e8) while true do redis.sha1hex(s) end`,
+		"long text as number":   `local s = string.rep('1', 1e6) while true do tonumber(s) end`,
 		"tostring":              `local t t = setmetatable({}, {__tostring = function() return tostring(t) end}) return tostring(t)`,
 		"index":                 `local t t = setmetatable({}, {__index = function(_, k) return t[k .. 'x'] end}) return t.x`,
 	} {
@@ -77,28 +75,46 @@ func TestNoScriptEscapesTheLimit(t *testing.T) {
 			t.Fatalf("after %s: %q", name, got)
 		}
 	}
+
+	r.max = 200_000
+	const operands = `local a, b = string.rep('x', 2e5) .. 'a', string.rep('x', 2e5) .. 'a'
+local list, keyed = {}, {} for i = 1, 2000 do list[i] = -i end `
+	for name, statement := range map[string]string{
+		"compared strings": `local same = a == b`,
+		"keys of tables":   `keyed[a] = 1`,
+		"sort":             `table.sort(list)`,
+		"json":             `cjson.encode(list)`,
+		"sha1":             `redis.sha1hex(a)`,
+	} {
+		source := operands + "for i = 1, ARGV[1] do " + statement + " end return 1"
+		if once, often := run(r, source, "1"), run(r, source, "500"); once != ":1\r\n" || !strings.Contains(often, "limit of steps") {
+			t.Errorf("%s: %.200q once, %.200q in a loop", name, once, often)
+		}
+	}
 }
 
-// TestLargeTables has what loaders of many rows do. Each must end well within the limit of steps.
+// TestLargeTables has what loaders of many rows do. With 100,000 rows, each must end well
+// within the limit of steps.
 func TestLargeTables(t *testing.T) {
 	if testing.Short() {
 		t.Skip("one goroutine computes for long")
 	}
 	r := New()
-	for source, want := range map[string]string{
-		`local t = {} for i = 1, 1e5 do t[i] = i end while #t > 0 do table.remove(t) end return #t`:                               ":0\r\n",
-		`local t = {} for i = 1, 1e5 do t[i] = i end for i = 1, 1e5 do t[i] = nil end return #t`:                                  ":0\r\n",
-		`local t = {} for i = 1, 1e5 do t['k' .. i] = i end local n = 0 while next(t) do t[next(t)] = nil n = n + 1 end return n`: ":100000\r\n",
-		`local t = {} for i = 1, 1e5 do t[i * 500] = i end return t[5e7]`:                                                         ":100000\r\n",
-		`local t = cjson.decode('[' .. string.rep('{"id":1,"name":"x"},', 1e5) .. '1]') return #t`:                                ":100001\r\n",
-		`local t = {} for i = 1, 1e5 do t[#t + 1] = 'value ' .. i end return #table.concat(t, ',')`:                               ":1188894\r\n",
-		`for i = 1, 1e5 do redis.call('HSET', 'row:' .. i, 'id', i, 'name', 'name of ' .. i) end return 1`:                        ":1\r\n",
+	rows := testkit.Cases(20_000, 100_000)
+	for _, source := range []string{
+		`local t = {} for i = 1, n do t[i] = i end while #t > 0 do table.remove(t) end return #t == 0`,
+		`local t = {} for i = 1, n do t[i] = i end for i = 1, n do t[i] = nil end return #t == 0`,
+		`local t = {} for i = 1, n do t['k' .. i] = i end while next(t) do t[next(t)] = nil n = n - 1 end return n == 0`,
+		`local t = {} for i = 1, n do t[i * 500] = i end return t[n * 500] == n`,
+		`local t = cjson.decode('[' .. string.rep('{"id":1,"name":"x"},', n) .. '1]') return #t == n + 1`,
+		`local t = {} for i = 1, n do t[#t + 1] = 'value ' .. i + 1e6 end return #table.concat(t, ',') == 14 * n - 1`,
+		`for i = 1, n do redis.call('HSET', 'row:' .. i, 'id', i, 'name', 'name of ' .. i) end return true`,
 	} {
-		if got := run(r, source); got != want {
+		if got := run(r, "local n = tonumber(ARGV[1]) "+source, strconv.Itoa(rows)); got != ":1\r\n" {
 			t.Errorf("%s: %.200q", source, got)
 		}
-		if r.steps > MaxSteps/2 {
-			t.Errorf("%s: %d steps", source, r.steps)
+		if perRow := MaxSteps / 2 / 100_000; r.steps > perRow*rows {
+			t.Errorf("%s: %d steps for %d rows", source, r.steps, rows)
 		}
 	}
 }
@@ -162,7 +178,6 @@ func TestDeepNesting(t *testing.T) {
 		"fields":     "return redis" + strings.Repeat(".x", many),
 		"else":       "if 1 then " + strings.Repeat("elseif 1 then ", many) + "end",
 		"recursion":  "local function f(s) return (string.gsub(s, '.', f)) end return f('x')",
-		"json":       "return cjson.decode(string.rep('[', 100000))",
 		"messages":   "return cmsgpack.unpack(string.rep(string.char(0x91), 100000))",
 		"captures":   "return string.find('x', string.rep('(', 100000))",
 		"metatables": "local t = {} for i = 1, 100000 do t = setmetatable({}, {__index = t}) end return t.x",

@@ -13,10 +13,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"pingd/integration/testkit"
 )
 
 func init() {
 	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.checks", strconv.Itoa(testkit.Cases(25, 500)))
 }
 
 // again checks that a value comes out the same from its stored form and from its

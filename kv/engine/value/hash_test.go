@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"pingd/integration/testkit"
 )
 
 // pairs returns the fields in order as name=value.
@@ -131,7 +133,7 @@ func TestHashAgainstModel(t *testing.T) {
 }
 
 func TestHashGetAndSample(t *testing.T) {
-	for _, size := range []int{1, 20, 1000} {
+	for _, size := range []int{1, 20, testkit.Cases(300, 1000)} {
 		h := NewHash()
 		for i := range size {
 			h.Set(fmt.Append(nil, i), fmt.Append(nil, "v", i))

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package engine
 
 import (
@@ -9,7 +11,6 @@ import (
 	"testing"
 
 	"pingd/integration/testkit"
-	"pingd/kv/spec"
 )
 
 // programs makes random scripts.
@@ -103,11 +104,11 @@ func meaning(reply string) string {
 
 // TestRandomScriptsLikeRedis runs random scripts here and in a real Redis.
 func TestRandomScriptsLikeRedis(t *testing.T) {
-	muchWork(t)
+	skipIfShort(t)
 	server, e := startRedis(t), New(Options{})
 	p := programs{generator{rand.New(rand.NewSource(1))}}
 	failed := 0
-	for i := range testkit.Cases(1000, 2000) {
+	for i := range testkit.Cases(2000, 10_000) {
 		head := `local function S(v) local k = type(v) if k == 'table' or k == 'function' then return k end return tostring(v) end
 local function f(x, y) return y, x end local a, b, c, t, r = 1, 'two', {3}, {4, 5, 6, x = 7}, {}
 `
@@ -159,32 +160,5 @@ func TestScriptTextsLikeRedis(t *testing.T) {
 		if got, want := apply(e, 1000, 2, 0, "SCRIPT", "LOAD", source), server.do(t, "SCRIPT", "LOAD", source); got != want {
 			t.Fatalf("%q\n got %.300q\nwant %.300q", source, got, want)
 		}
-	}
-}
-
-// Entries that an earlier version wrote must do what they did.
-func TestOldEntriesKeepTheirParser(t *testing.T) {
-	for source, want := range map[string][2]string{
-		"local goto = 1 return goto": {"-ERR Error compiling script", ":1\r\n"},
-		"return 1;;":                 {"-ERR Error compiling script", "-ERR Error compiling script"},
-		"local a = 1;; return a":     {":1\r\n", "-ERR Error compiling script"},
-		"local function f(...) return arg.n end return f(1)":            {"-ERR user_script:1: Script attempted", ":1\r\n"},
-		"#!lua flags=no-writes\nreturn redis.call('publish', 'a', 'b')": {":0\r\n", "-ERR Write commands are not allowed"},
-	} {
-		for i, level := range []uint8{3, 4} {
-			var out Replies
-			New(Options{}).Apply(Stamp{UnixMilli: 1, Level: level}, []Command{{Proto: 2, Args: args("EVAL", source, "0")}}, &out)
-			if !strings.HasPrefix(string(out.Buf), want[i]) {
-				t.Errorf("level %d, %q: %q", level, source, out.Buf)
-			}
-		}
-	}
-	var out Replies
-	repeated := Command{Proto: 2, Args: args("SET", "k", "v", "EX", "10", "EX", "20")}
-	if New(Options{}).Apply(Stamp{UnixMilli: 1, Level: 3}, []Command{repeated}, &out); string(out.Buf) != "-ERR syntax error\r\n" || LevelWanted([]Command{repeated}) != repeatLevel {
-		t.Errorf("%q", out.Buf)
-	}
-	if got := LevelWanted([]Command{{Txn: &Txn{Cmds: []Command{{Args: args("ONCE", "t", "9", "EVALSHA", "x", "0")}}}}}); got != spec.Level {
-		t.Errorf("level %d", got)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build deep
+
 package engine
 
 import (
@@ -7,6 +9,8 @@ import (
 	"os/exec"
 	"regexp"
 	"testing"
+
+	"pingd/integration/testkit"
 )
 
 // Replicas on amd64 and on arm64 must compute the same numbers. On arm64 the compiler makes
@@ -14,10 +18,7 @@ import (
 // functions such as math.Sin and math.Exp have other code there; those that cut or scale a
 // number have nothing to round.
 func TestFloatsAreTheSameOnEveryProcessor(t *testing.T) {
-	if os.Getenv("PINGD_TEST_ALL") != "1" {
-		t.Skip("compiles the engine for arm64: set PINGD_TEST_ALL=1")
-	}
-	cmd := exec.Command("go", "build", "-gcflags=-S", "./...")
+	cmd := exec.Command(testkit.Need(t, "go", "golang"), "build", "-gcflags=-S", "./...")
 	cmd.Env = append(os.Environ(), "GOARCH=arm64", "CGO_ENABLED=0")
 	out, err := cmd.StderrPipe()
 	if err != nil {

@@ -1,11 +1,13 @@
+//go:build e2e
+
 package engine
 
 import (
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // newStringTemplates are commands of strings that came with Redis 8; the words in braces stand for
@@ -83,24 +85,6 @@ func (g generator) newOptionCommand() []string {
 	return words
 }
 
-// newStreamTemplates are commands of streams that came with Redis 8, and others that make them do something.
-var newStreamTemplates = strings.Split(strings.TrimSpace(`
-XADD {key} {new} f {val}|XADD {key} {new} f {val} g {val}|XADD {key} {new} f {val}|XADD {key} {refs} {trim} {new} f v|XADD {key} {trim} {refs} {new} f v|XADD {key} {refs} {new} f v|XADD {key} {refs} {refs} {new} f v|XADD {key} NOMKSTREAM {refs} {new} f v
-XRANGE {key} - +|XDEL {key} {id}|XTRIM {key} {refs} {trim}|XTRIM {key} {trim} {refs}|XTRIM {key} {trim} {refs} LIMIT {n}|XTRIM {key} {trim} {refs} {refs}|XGROUP CREATE {key} {group} {start}|XGROUP CREATE {key} {group} 0 MKSTREAM|XGROUP SETID {key} {group} {start}|XGROUP DESTROY {key} {group}|XGROUP DELCONSUMER {key} {group} {consumer}
-XREADGROUP GROUP {group} {consumer} COUNT {n} STREAMS {key} >|XREADGROUP GROUP {group} {consumer} STREAMS {key} >|XREADGROUP GROUP {group} {consumer} STREAMS {key} {id}|XACK {key} {group} {id}|XACK {key} {group} {id} {id} {id}|XPENDING {key} {group}|XPENDING {key} {group} - + 10|XPENDING {key} {group} - + 10|XCLAIM {key} {group} {consumer} 0 {id} {id}
-XREADGROUP GROUP {group} {consumer} CLAIM 0 STREAMS {key} >|XREADGROUP GROUP {group} {consumer} CLAIM 0 COUNT 0 NOACK STREAMS {key} >|XREAD STREAMS {key} +|XREAD COUNT {n} STREAMS {key} {key} + {id}|XREADGROUP GROUP {group} {consumer} CLAIM 9999999 STREAMS {key} >|XREADGROUP GROUP {group} {consumer} CLAIM {n} STREAMS {key} {id}|XREADGROUP GROUP {group} {consumer} CLAIM x STREAMS {key} >|XREAD CLAIM 0 STREAMS {key} 0|XCLAIM {key} {group} {consumer} 0 {id} IDLE 1000000|XCLAIM {key} {group} {consumer} 0 {id} IDLE 2000000|XREADGROUP GROUP {group} {consumer} CLAIM 900000 STREAMS {key} >
-XDELEX {key} IDS 1 {id}|XDELEX {key} {refs} IDS 1 {id}|XDELEX {key} {refs} IDS 2 {id} {id}|XDELEX {key} IDS 2 {id} {id} {refs}|XDELEX {key} IDS {n} {id} {id}|XDELEX {key} {refs} {refs} IDS 1 {id}|XDELEX {key} {refs} 1 {id}
-XACKDEL {key} {group} IDS 1 {id}|XACKDEL {key} {group} {refs} IDS 1 {id}|XACKDEL {key} {group} {refs} IDS 3 {id} {id} {id}|XACKDEL {key} {group} IDS 2 {id} {id} {refs}|XACKDEL {key} {group} IDS {n} {id} {id}|XACKDEL {key} {group} {refs} {refs} IDS 1 {id}|XACKDEL {key} {group} {refs} foo 1 {id}
-XNACK {key} {group} {mode} IDS 1 {id}|XNACK {key} {group} {mode} IDS 1 {id}|XNACK {key} {group} {mode} IDS 2 {id} {id} FORCE|XNACK {key} {group} {mode} IDS 1 {id} RETRYCOUNT {n}|XNACK {key} {group} {mode} IDS {n} {id} {id}|XNACK {key} {group} {mode} FORCE IDS 1 {id} {n}|XNACK {key} {group} foo IDS {n} {id}|XNACK {key} {group} {mode} IDS 1 {id} RETRYCOUNT|XNACK {key} {group} {mode} FORCE FORCE FORCE
-XAUTOCLAIM {key} {group} {consumer} 0 0 COUNT {n}|XPENDING {key} {group} IDLE 9999999 - + 10|XPENDING {key} {group} - + 10 {consumer}
-XADD {ahead} 9999999999999-1 f v|XADD {ahead} NOMKSTREAM IDMP {consumer} {n} * f v|XADD {ahead} NOMKSTREAM IDMP {consumer} {n} * f v|XADD {ahead} {trim} NOMKSTREAM IDMPAUTO {consumer} * f {n}|XADD {ahead} IDMPAUTO {consumer} NOMKSTREAM * f {n} g {n}|XRANGE {ahead} - +|XCFGSET {ahead} IDMP-MAXSIZE {n}|XCFGSET {ahead} IDMP-DURATION {n}|DEL {ahead}
-XADD {key} IDMP {consumer} {n} 5 f v|XADD {key} {trim} IDMPAUTO {consumer} 5 f v|XADD {key} IDMP {consumer} {n} IDMPAUTO {consumer} * f v|XADD {key} IDMP {consumer} {n} * f|XADD {key} IDMPAUTO {consumer}
-XCFGSET {key} IDMP-DURATION {n}|XCFGSET {key} IDMP-MAXSIZE {n}|XCFGSET {key} IDMP-DURATION {n} idmp-maxsize {n}|XCFGSET {key}|XCFGSET {key} IDMP-DURATION {n} IDMP-DURATION {n}|XCFGSET {key} IDMP-MAXSIZE|XCFGSET {key} foo {n}|XCFGSET {key} IDMP-MAXSIZE 10001
-DEL {key}|SET x1 v|DEL x1|EXISTS {key}
-`), "\n")
-
-func (g generator) newStreamCommand() []string { return g.streamWords(newStreamTemplates) }
-
 // valkeyTemplates are commands and options of Valkey 9 alone.
 var valkeyTemplates = strings.Split(strings.TrimSpace(`
 GEOADD {key} {place} {member}|GEOADD {key} {place} {member} {place} {member} {place} {member}|ZREM {key} {member}
@@ -112,9 +96,7 @@ SET s {n}|DELIFEQ s {n}|DELIFEQ {key} {n}|GET s|ZSCAN {key} 0 NOSCORES COUNT 100
 
 // TestLikeRedis8 is TestLikeRedis for the commands and options that came after Redis 7.0.
 func TestLikeRedis8(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine computes for long")
-	}
+	skipIfShort(t)
 	likeRedisIn(t, startRedis8(t), redis8Level, []commandGroup{
 		{"strings", 2, generator.newStringCommand},
 		{"streams", 2, generator.newStreamCommand},
@@ -122,22 +104,15 @@ func TestLikeRedis8(t *testing.T) {
 	})
 }
 
-// startRedis8 starts a Redis 8.8 or later, or skips the test.
+// startRedis8 starts a Redis 8.8 or later.
 func startRedis8(t *testing.T) *redis {
 	t.Helper()
-	bin := os.Getenv("PINGD_TEST_REDIS8")
-	if bin == "" {
-		t.Skip("set PINGD_TEST_REDIS8 to the redis-server of Redis 8.8 or later")
-	}
-	return startServer(t, bin)
+	return startServer(t, testkit.Need(t, "redis8-server", "Redis 8.8 or later under that name"))
 }
 
 // TestLikeValkey has what only Valkey 9 has.
 func TestLikeValkey(t *testing.T) {
-	bin, err := exec.LookPath("valkey-server")
-	if err != nil {
-		t.Skip("install Valkey 9")
-	}
+	bin := testkit.Need(t, "valkey-server", "Valkey 9")
 	likeRedis(t, startServer(t, bin), Stamp{Seed: 1, Level: redis8Level}, 2, 5, func(g generator) []string { return g.geoWords(valkeyTemplates) })
 }
 

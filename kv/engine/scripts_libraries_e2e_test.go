@@ -1,3 +1,5 @@
+//go:build e2e
+
 package engine
 
 import (
@@ -11,16 +13,14 @@ import (
 )
 
 var (
-	scriptsCount = flag.Int("scripts.count", testkit.Cases(150, 300), "how many random scripts TestScriptLibrariesLikeRedis compares")
+	scriptsCount = flag.Int("scripts.count", testkit.Cases(300, 3000), "how many random scripts TestScriptLibrariesLikeRedis compares")
 	scriptsSeed  = flag.Int64("scripts.seed", 1, "the seed of the first of them; each has its own, one more than the last")
 )
 
 // TestScriptLibrariesLikeRedis runs random programs here and in a real Redis: results and errors
 // must be the same.
 func TestScriptLibrariesLikeRedis(t *testing.T) {
-	if testing.Short() {
-		t.Skip("one goroutine computes for long")
-	}
+	skipIfShort(t)
 	server := startRedis(t)
 	e := New(Options{})
 	grammar := parseGrammar(luaGrammar)

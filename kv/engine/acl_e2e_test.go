@@ -1,0 +1,162 @@
+//go:build e2e
+
+package engine
+
+import (
+	"math/rand"
+	"slices"
+	"strings"
+	"testing"
+
+	"pingd/kv/spec"
+)
+
+var aclCalls = strings.Split(strings.TrimSpace(`
+get a1
+GET b
+set a1 x
+set a1 x GET
+set b x EX 10
+mget a1 b
+mget a1 c1 d
+mset a1 x b y
+del a1
+exists a1 b
+copy a1 b
+rename a1 c1
+strlen b
+append a1 x
+getdel a1
+hgetall a1
+lpush d x
+lmpop 2 a1 b LEFT
+lmpop 5 a1
+blpop a1 b 0
+zunionstore a1 2 b c1
+sort a1
+sort a1 STORE b
+sort_ro c1
+bitfield a1 GET u8 0
+bitfield a1 SET u8 0 1
+eval return 1 a1
+eval return 2 a1 b x
+eval_ro return 1 a1
+publish news.x m
+publish n m
+spublish m m
+subscribe n news.y
+psubscribe news.*
+psubscribe n
+ssubscribe m
+unsubscribe x
+config get x
+config set a b
+client id
+client list
+select 0
+select 1
+debug object x
+auth x
+hello
+ping
+multi
+exec
+watch a1 b
+keys *
+flushall
+info
+acl whoami
+acl setuser x
+object encoding a1
+memory usage b
+script load x
+nope a
+get
+`), "\n")
+
+// TestUsersLikeRedis gives a user random rules here and in a real Redis, and compares errors,
+// ACL LIST and ACL DRYRUN. The rules for commands have another order here: Redis gets those of
+// this program for a second user, who must then be like the first one.
+func TestUsersLikeRedis(t *testing.T) {
+	server := startRedis(t)
+	rnd := rand.New(rand.NewSource(1))
+	u, _ := NewUser().With([]string{"reset"})
+	server.do(t, "ACL", "SETUSER", "u", "reset")
+	changed := 0
+	for range 500 {
+		var rules []string
+		for range 1 + rnd.Intn(4) {
+			rules = append(rules, strings.ReplaceAll(aclRules[rnd.Intn(len(aclRules))], "_", " "))
+		}
+		want := server.do(t, append([]string{"ACL", "SETUSER", "u"}, rules...)...)
+		next, err := u.With(rules)
+		got := "+OK\r\n"
+		if err != nil {
+			got = "-ERR " + err.Error() + "\r\n"
+		}
+		if got != want {
+			t.Fatalf("%q after %s:\n got %q\nwant %q", rules, u, got, want)
+		}
+		if err != nil {
+			continue
+		}
+		changed++
+		u = next
+		compareUser(t, server, u, rules)
+		if again := DecodeUser(u.Encode()); again.String() != u.String() || !slices.EqualFunc(again.selectors, u.selectors, func(a, b selector) bool {
+			return slices.Equal(a.permitted, b.permitted) && a.allCommands == b.allCommands
+		}) {
+			t.Fatalf("%s is %s after Encode and DecodeUser", u, again)
+		}
+		if rnd.Intn(8) == 0 {
+			u, _ = u.With([]string{"reset"})
+			server.do(t, "ACL", "SETUSER", "u", "reset")
+		}
+	}
+	if changed < 100 {
+		t.Errorf("only %d of the random rules were valid", changed)
+	}
+}
+
+func compareUser(t *testing.T, server *redis, u *User, rules []string) {
+	t.Helper()
+	words := append([]string{"ACL", "SETUSER", "copy", "reset"}, u.Rules()...)
+	if got := server.do(t, words...); got != "+OK\r\n" {
+		t.Fatalf("%q: Redis refuses %q: %s", rules, words, got)
+	}
+	list := strings.Split(server.do(t, "ACL", "LIST"), "\r\n")
+	theirs, ofCopy := list[6], list[2]
+	sorted := func(line string) []string { return slices.Sorted(strings.FieldsSeq(line)) } // first arguments are in any order
+	if !slices.Equal(sorted(strings.TrimPrefix(theirs, "user u ")), sorted(strings.TrimPrefix(ofCopy, "user copy "))) {
+		t.Fatalf("%q: the rules %s are not those of Redis:\n got %s\nwant %s", rules, u, ofCopy, theirs)
+	}
+	if got, want := withoutCommands(u.String()), withoutCommands(strings.TrimPrefix(theirs, "user u ")); got != want {
+		t.Fatalf("%q: ACL LIST\n got %s\nwant %s", rules, got, want)
+	}
+	for _, line := range aclCalls {
+		call := strings.Fields(line)
+		if call[0] == "eval" || call[0] == "eval_ro" {
+			call = slices.Insert(call, 2, "1")[:len(call)+1]
+		}
+		cmd := spec.Find(args(call...))
+		if cmd == nil || !cmd.ArityOK(len(call)) {
+			continue
+		}
+		got := "+OK\r\n"
+		if d := u.Check(cmd, args(call...)); d.Reason != Permitted {
+			got = d.DryRun()
+		}
+		want := server.do(t, append([]string{"ACL", "DRYRUN", "u"}, call...)...)
+		if strings.HasPrefix(want, "$") {
+			want = strings.Split(want, "\r\n")[1]
+		}
+		if got != want {
+			t.Fatalf("user %s, %s:\n got %s\nwant %s", u, line, got, want)
+		}
+	}
+}
+
+// withoutCommands leaves the rules for commands out, which are last in each selector.
+func withoutCommands(rules string) string {
+	return strings.Join(slices.DeleteFunc(strings.Fields(rules), func(w string) bool { return w[0] == '+' || w[0] == '-' }), " ")
+}

@@ -1,0 +1,107 @@
+//go:build e2e
+
+package engine
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"pingd/kv/engine/keyspace"
+)
+
+// Dumps of Redis and of the engine are read by both, and hold the same value.
+func TestDumpAndRestoreWithRedis(t *testing.T) {
+	redis := startRedis(t)
+	now := time.Now().UnixMilli()
+	for name, set := range values() {
+		e := New(Options{})
+		redis.do(t, "FLUSHALL")
+		redis.do(t, set...)
+		read := []string{"GET", "k"}
+		switch set[0] {
+		case "HSET":
+			read = []string{"HGETALL", "k"}
+		case "RPUSH":
+			read = []string{"LRANGE", "k", "0", "-1"}
+		case "SADD":
+			read = []string{"SMEMBERS", "k"}
+		case "ZADD":
+			read = []string{"ZRANGE", "k", "0", "-1", "WITHSCORES"}
+		}
+		want := comparable(read, redis.do(t, read...))
+
+		dump := bulkOf(t, redis.do(t, "DUMP", "k"))
+		if got := apply(e, now, 2, 0, "RESTORE", "k", "0", dump); got != "+OK\r\n" {
+			t.Errorf("%s: RESTORE of Redis's dump: %s", name, got)
+			continue
+		}
+		if got := comparable(read, apply(e, now, 2, 0, read...)); got != want {
+			t.Errorf("%s: restored here %.80q, want %.80q", name, got, want)
+		}
+		redis.do(t, "DEL", "k")
+		if got := redis.do(t, "RESTORE", "k", "0", bulkOf(t, apply(e, now, 2, 0, "DUMP", "k"))); got != "+OK\r\n" {
+			t.Errorf("%s: RESTORE of our dump: %s", name, got)
+			continue
+		}
+		if got := comparable(read, redis.do(t, read...)); got != want {
+			t.Errorf("%s: restored there %.80q, want %.80q", name, got, want)
+		}
+		for _, at := range []int{0, 1, len(dump) / 2, len(dump) - 9, len(dump) - 1} {
+			bad := []byte(dump)
+			bad[at] ^= 0x10
+			if got := apply(e, now, 2, 0, "RESTORE", "bad", "0", string(bad)); got != "-ERR DUMP payload version or checksum are wrong\r\n" {
+				t.Errorf("%s: a flipped bit at %d: %q", name, at, got)
+			}
+		}
+	}
+}
+
+// The digest of any data is that of Redis, so that a copy can be compared with its original.
+func TestDigestOfRedis(t *testing.T) {
+	redis := startRedis(t)
+	if got := redis.do(t, "DEBUG", "DIGEST"); got != "+"+strings.Repeat("0", 40)+"\r\n" {
+		t.Fatalf("DEBUG DIGEST of an empty server: %s", got)
+	}
+	e := New(Options{})
+	now := time.Now().UnixMilli()
+	n := 0
+	for _, set := range values() {
+		n++
+		for _, line := range [][]string{
+			append([]string{set[0], fmt.Sprint("k", n)}, set[2:]...),
+			{"EXPIRE", fmt.Sprint("k", n), fmt.Sprint(n % 3 * 1000)},
+			{"XADD", "stream", fmt.Sprintf("%d-1", n), "f", "v", "g", fmt.Sprint(n)},
+		} {
+			if line[0] != "EXPIRE" || n%3 > 0 {
+				redis.do(t, line...)
+				apply(e, now, 2, 0, line...)
+			}
+		}
+	}
+	redis.do(t, "MOVE", "k1", "3")
+	apply(e, now, 2, 0, "MOVE", "k1", "3")
+	apply(e, now, 2, 0, "SET", "/pingd/own", "v") // no data of users
+
+	var sum DatasetDigest
+	var state bytes.Buffer
+	snapshot := e.Snapshot()
+	defer snapshot.Close()
+	if _, err := snapshot.WriteTo(&state); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := keyspace.Walk(&state, func(k keyspace.Stored) error { sum.Add(k, now); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if got := redis.do(t, "DEBUG", "DIGEST"); got != "+"+sum.String()+"\r\n" {
+		t.Errorf("%s, that of Redis is %s", sum, got)
+	}
+	for _, key := range []string{"k2", "k3", "k4", "k5", "stream"} {
+		d, err := DigestOfDump([]byte(bulkOf(t, apply(e, now, 2, 0, "DUMP", key))), apply(e, now, 2, 0, "PTTL", key) != ":-1\r\n")
+		if got := redis.do(t, "DEBUG", "DIGEST-VALUE", key); err != nil || got != "*1\r\n+"+d.String()+"\r\n" {
+			t.Errorf("%s: %s, %v, that of Redis is %s", key, d, err, got)
+		}
+	}
+}

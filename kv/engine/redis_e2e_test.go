@@ -1,0 +1,233 @@
+//go:build e2e
+
+package engine
+
+import (
+	"bufio"
+	"context"
+	"flag"
+	"fmt"
+	"math/rand"
+	"net"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"pingd/integration/testkit"
+	"pingd/kv/engine/value"
+	"pingd/kv/resp"
+)
+
+// redis is a connection to a real redis-server that the test started.
+type redis struct {
+	conn net.Conn
+	r    *bufio.Reader
+}
+
+// startRedis starts a redis-server on a free port.
+func startRedis(t *testing.T) *redis {
+	t.Helper()
+	return startServer(t, testkit.Need(t, "redis-server", "redis-server"))
+}
+
+// startServer starts a Redis or Valkey on a free port.
+func startServer(t *testing.T, bin string) *redis {
+	t.Helper()
+	addr := testkit.Addr(t)
+	host, port, _ := net.SplitHostPort(addr)
+	cmd := exec.Command(bin, "--bind", host, "--port", port, "--save", "", "--enable-debug-command", "yes", "--dir", t.TempDir())
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	var conn net.Conn
+	testkit.Await(t, func(ctx context.Context) (err error) {
+		conn, err = testkit.Dialer(t)(ctx, addr)
+		return err
+	})
+	t.Cleanup(func() { conn.Close() })
+	return &redis{conn, bufio.NewReader(conn)}
+}
+
+// do sends a command and returns the raw reply.
+func (c *redis) do(t *testing.T, words ...string) string {
+	t.Helper()
+	buf := resp.AppendArray(nil, len(words))
+	for _, w := range words {
+		buf = resp.AppendBulkString(buf, w)
+	}
+	if _, err := c.conn.Write(buf); err != nil {
+		t.Fatal(err)
+	}
+	var b strings.Builder
+	c.read(t, &b)
+	return b.String()
+}
+
+func (c *redis) read(t *testing.T, b *strings.Builder) {
+	t.Helper()
+	line, err := c.r.ReadString('\n')
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.WriteString(line)
+	n, _ := strconv.Atoi(strings.TrimSpace(line[1:]))
+	switch line[0] {
+	case '$', '=':
+		if n >= 0 {
+			bulk := make([]byte, n+2)
+			for i := 0; i < len(bulk); {
+				k, err := c.r.Read(bulk[i:])
+				if err != nil {
+					t.Fatal(err)
+				}
+				i += k
+			}
+			b.Write(bulk)
+		}
+	case '%':
+		n *= 2
+		fallthrough
+	case '*', '~':
+		for range n {
+			c.read(t, b)
+		}
+	}
+}
+
+// unordered are the commands whose replies have any order.
+var unordered = []string{"KEYS", "SCAN", "HKEYS", "HVALS", "HGETALL", "HSCAN", "HRANDFIELD", "SMEMBERS", "SINTER", "SUNION", "SDIFF", "SSCAN", "SPOP", "SRANDMEMBER", "ZRANDMEMBER", "ZSCAN"}
+
+// comparable makes replies comparable: it sorts those without an order, and removes the times of streams.
+func comparable(words []string, reply string) string {
+	name := strings.ToUpper(words[0])
+	if name[0] == 'Z' { // a score of -0 is 0 here, and in Redis where the set is small
+		reply = strings.NewReplacer("$2\r\n-0\r\n", "$1\r\n0\r\n", ",-0\r\n", ",0\r\n").Replace(reply)
+	}
+	switch {
+	case name == "XREADGROUP" && slices.Contains(words, "CLAIM"): // in the order of times
+		lines := strings.Split(idleAndCount.ReplaceAllString(reply, "$1"), "\r\n")
+		slices.Sort(lines)
+		return strings.Join(lines, "\r\n")
+	case name[0] == 'X':
+		return withoutTimes(reply)
+	case slices.Contains(unordered, name), name == "SORT" && slices.Contains(words, "nosort"):
+		lines := strings.Split(reply, "\r\n")
+		slices.Sort(lines)
+		return strings.Join(lines, "\r\n")
+	case name == "OBJECT": // sorting a small sorted set makes it large in Redis
+		return strings.Replace(reply, "skiplist", "listpack", 1)
+	}
+	return reply
+}
+
+// sameReply reports whether two replies to a command agree. Expiry times may differ by clockSlack.
+func sameReply(words []string, got, want string) bool {
+	unit, isTime := map[string]time.Duration{"TTL": time.Second, "EXPIRETIME": time.Second, "PEXPIRETIME": time.Millisecond}[words[0]]
+	if isTime && got[0] == ':' && want[0] == ':' {
+		a, _ := strconv.ParseInt(strings.TrimSpace(got[1:]), 10, 64)
+		b, _ := strconv.ParseInt(strings.TrimSpace(want[1:]), 10, 64)
+		if a > 0 && b > 0 {
+			return max(a-b, b-a) <= int64(clockSlack/unit)
+		}
+	}
+	return comparable(words, got) == comparable(words, want)
+}
+
+// clockSlack is how much later than the engine Redis may run a command. The templates have no
+// shorter time to live.
+const clockSlack = 50 * time.Second
+
+var commandsCount = flag.Int("commands.count", testkit.Cases(10_000, 30_000), "how many random commands of each group TestLikeRedis compares")
+
+// TestLikeRedis compares the replies to random commands with those of a real server.
+func TestLikeRedis(t *testing.T) {
+	skipIfShort(t)
+	server := startRedis(t)
+	server.do(t, "CONFIG", "SET", "hash-max-listpack-entries", strconv.Itoa(value.HashSmallFields))
+	likeRedisIn(t, server, redis8Level-1, []commandGroup{ // of a level where they have no newer options
+		{"strings, hashes, keys", 1, func(g generator) []string { return g.command(templates) }},
+		{"lists, sets, sorted sets", 1, func(g generator) []string { return g.command(containerTemplates) }},
+		{"streams", 2, generator.streamCommand},
+		{"places", 2, generator.geoCommand},
+		{"HyperLogLog", 10, generator.hyperloglogCommand},
+	})
+}
+
+// commandGroup is a group of random commands.
+type commandGroup struct {
+	name string
+	part int // of the usual number of commands
+	next func(generator) []string
+}
+
+// likeRedisIn compares groups in both protocols.
+func likeRedisIn(t *testing.T, server *redis, level uint8, groups []commandGroup) {
+	for _, group := range groups {
+		for _, proto := range []uint8{2, 3} {
+			t.Run(fmt.Sprintf("%s, RESP%d", group.name, proto), func(t *testing.T) {
+				likeRedis(t, server, Stamp{Seed: 1, Level: level}, proto, group.part, group.next)
+			})
+		}
+	}
+}
+
+func likeRedis(t *testing.T, server *redis, stamp Stamp, proto uint8, part int, next func(generator) []string) {
+	g := generator{rand.New(rand.NewSource(int64(proto)))}
+	e := New(Options{})
+	server.do(t, "HELLO", strconv.Itoa(int(proto)))
+	server.do(t, "FLUSHALL")
+	failures := 0
+	for step := range *commandsCount / part {
+		words := next(g)
+		var out Replies
+		stamp.UnixMilli = time.Now().UnixMilli()
+		e.Apply(stamp, []Command{{Proto: proto, Args: args(words...)}}, &out)
+		got := string(out.At(0))
+		want := server.do(t, words...)
+		if !sameReply(words, got, want) {
+			t.Errorf("step %d: %q\n got %q\nwant %q", step, words, got, want)
+			if failures++; failures > 10 {
+				return
+			}
+		}
+	}
+}
+
+// TestHashGrowsLikeRedis compares the encoding with that of a real server at every size, and
+// the order while the hash is small.
+func TestHashGrowsLikeRedis(t *testing.T) {
+	server := startRedis(t)
+	server.do(t, "CONFIG", "SET", "hash-max-listpack-entries", strconv.Itoa(value.HashSmallFields))
+	e := New(Options{})
+	r := rand.New(rand.NewSource(1))
+	check := func(words ...string) {
+		t.Helper()
+		got, want := apply(e, 1, 3, 0, words...), server.do(t, words...)
+		if got != want {
+			t.Fatalf("%q: got %q, want %q", words, got, want)
+		}
+	}
+	server.do(t, "HELLO", "3")
+	for i := range 2 * value.HashSmallFields {
+		check("HSET", "h", strconv.Itoa(r.Intn(1000)), strconv.Itoa(i))
+		check("OBJECT", "ENCODING", "h")
+		check("HLEN", "h")
+		check("HDEL", "h", strconv.Itoa(r.Intn(1000)))
+		if strings.Contains(apply(e, 1, 3, 0, "OBJECT", "ENCODING", "h"), "listpack") {
+			check("HGETALL", "h")
+		}
+	}
+	for n := 60; n < 70; n++ {
+		long := strings.Repeat("y", n)
+		check("HSET", "v"+long, "f", long)
+		check("OBJECT", "ENCODING", "v"+long)
+		check("HSETNX", "w"+long, long, "1")
+		check("OBJECT", "ENCODING", "w"+long)
+	}
+	check("COPY", "h", "copied")
+	check("OBJECT", "ENCODING", "copied")
+}
