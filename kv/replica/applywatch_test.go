@@ -5,19 +5,17 @@ import (
 	"context"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"pingd/integration/testkit"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/logstore"
 )
@@ -84,47 +82,6 @@ func TestApplyWatchNoticesOnlyLongEntries(t *testing.T) {
 	}
 }
 
-// TestProcessThatEndsInAnEntry is the child process of TestMarkerOutlivesItsProcess.
-func TestProcessThatEndsInAnEntry(t *testing.T) {
-	how, path, _ := strings.Cut(os.Getenv("PINGD_TEST_END"), " ")
-	var recurse func()
-	recurse = func() { recurse(); recurse() }
-	end := map[string]func(){
-		"kill":      func() { _ = syscall.Kill(os.Getpid(), syscall.SIGKILL); select {} },
-		"panic":     func() { panic("in the entry") },
-		"fatal":     func() { debug.SetMaxStack(1 << 20); recurse() },
-		"elsewhere": func() { go panic("in another goroutine"); select {} },
-	}[how]
-	if end == nil {
-		t.Skip("runs only as a child process")
-	}
-	newTestWatch(t, path, end).Apply(&raft.Log{Index: 7, Term: 2})
-}
-
-func TestMarkerOutlivesItsProcess(t *testing.T) {
-	t.Parallel()
-	for ends, want := range map[string]Interruption{
-		"kill":       {Attempts: 1},
-		"elsewhere":  {Attempts: 1},
-		"kill kill":  {Attempts: 2},
-		"panic":      {Attempts: 1, Crashed: true},
-		"fatal kill": {Attempts: 2, Crashed: true},
-	} {
-		path := filepath.Join(t.TempDir(), NodeMarkerFile)
-		for how := range strings.FieldsSeq(ends) {
-			child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestProcessThatEndsInAnEntry$")
-			child.Env = append(os.Environ(), "PINGD_TEST_END="+how+" "+path)
-			if out, err := child.CombinedOutput(); err == nil {
-				t.Fatalf("%s: the process has survived:\n%s", how, out)
-			}
-		}
-		want.Index, want.Term = 7, 2
-		if got := readInterruption(path); got != want || likely(got) != (want.Attempts > 1 || want.Crashed) {
-			t.Errorf("%s: got %+v, want %+v", ends, got, want)
-		}
-	}
-}
-
 func TestMarkerKeepsInterruptionUntilEntryIsApplied(t *testing.T) {
 	path := filepath.Join(t.TempDir(), NodeMarkerFile)
 	earlier := Interruption{Index: 7, Term: 2, Attempts: 3, Longest: time.Minute, Crashed: true}
@@ -177,41 +134,41 @@ func (b *logBuffer) String() string {
 // the likely cause.
 func TestStartNamesInterruptedEntry(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1, nil)
-	nd := c.form()
-	nd.must("SET", "the-key", "the-value")
-	entry := nd.entryWith("the-key")
-	index, term := entry.Index, entry.Term
-	dir := nd.config().Dir
-	for attempts := 1; attempts <= 2; attempts++ {
-		if err := nd.shut(); err != nil {
-			t.Fatal(err)
-		}
-		if suspects, err := Suspects(dir, logstore.WAL); err != nil || suspects != nil {
-			t.Fatalf("after an orderly stop: %+v, %v", suspects, err)
-		}
-		replaceMarker(filepath.Join(dir, NodeMarkerFile), Interruption{Index: index, Term: term, Attempts: attempts})
-		var log logBuffer
-		logged := make(chan string, 1)
-		nd.cfg = func(cfg *Config) {
-			cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
-			cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine {
-				return applyFunc{m, func(l *raft.Log) any {
-					if l.Index == index {
-						logged <- log.String()
-					}
-					return m.Apply(l)
-				}}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newClusterOnDisk(t, 1, nil)
+		nd := c.form()
+		nd.must("SET", "the-key", "the-value")
+		entry := nd.entryWith("the-key")
+		index, term := entry.Index, entry.Term
+		dir := nd.config().Dir
+		for attempts := 1; attempts <= 2; attempts++ {
+			nd.stop()
+			if suspects, err := Suspects(dir, logstore.WAL); err != nil || suspects != nil {
+				t.Fatalf("after an orderly stop: %+v, %v", suspects, err)
 			}
+			replaceMarker(filepath.Join(dir, NodeMarkerFile), Interruption{Index: index, Term: term, Attempts: attempts})
+			var log logBuffer
+			logged := make(chan string, 1)
+			nd.cfg = func(cfg *Config) {
+				cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+				cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine {
+					return applyFunc{m, func(l *raft.Log) any {
+						if l.Index == index {
+							logged <- log.String()
+						}
+						return m.Apply(l)
+					}}
+				}
+			}
+			nd.start()
+			before := <-logged
+			alarming := strings.Contains(before, "--skip=") || strings.Contains(before, "level=ERROR")
+			if !strings.Contains(before, "SET the-key <9 B>") || alarming != (attempts > 1) {
+				t.Errorf("after %d attempts:\n%s", attempts, before)
+			}
+			nd.must("GET", "the-key")
 		}
-		nd.start()
-		before := <-logged
-		alarming := strings.Contains(before, "--skip=") || strings.Contains(before, "level=ERROR")
-		if !strings.Contains(before, "SET the-key <9 B>") || alarming != (attempts > 1) {
-			t.Errorf("after %d attempts:\n%s", attempts, before)
-		}
-		nd.must("GET", "the-key")
-	}
+	})
 }
 
 func BenchmarkApplyWatch(b *testing.B) {

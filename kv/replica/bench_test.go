@@ -8,14 +8,27 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 )
+
+// newBenchCluster is newCluster for three nodes in real time, on loopback sockets. The nodes cannot
+// be restarted or isolated.
+func newBenchCluster(b *testing.B, tune func(*Config)) *cluster {
+	c := &cluster{t: b, dir: b.TempDir(), tune: tune}
+	for _, name := range []string{"n1", "n2", "n3"} {
+		ln := testkit.Listen(b)
+		c.nodes = append(c.nodes, &node{c: c, name: name, addr: ln.Addr().String(), cfg: func(cfg *Config) { cfg.Listener = ln }})
+	}
+	b.Cleanup(c.stopAll)
+	return c
+}
 
 // BenchmarkDo measures INCR and GET on three nodes of this process, each with its own
 // log on disk and real fsync.
 func BenchmarkDo(b *testing.B) {
 	for _, store := range []string{"wal", "bolt"} {
-		c := newCluster(b, 3, func(cfg *Config) { cfg.LogStore = store })
+		c := newBenchCluster(b, func(cfg *Config) { cfg.LogStore = store })
 		leader := c.form()
 		follower := c.others(leader)[0]
 		for _, bench := range []struct {
@@ -64,9 +77,7 @@ func BenchmarkDo(b *testing.B) {
 				b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "op/s")
 			})
 		}
-		for _, nd := range c.nodes {
-			nd.shut()
-		}
+		c.stopAll()
 	}
 }
 
@@ -74,7 +85,7 @@ func BenchmarkDo(b *testing.B) {
 // Config.CommitTimeout.
 func BenchmarkFollowerLag(b *testing.B) {
 	for _, timeout := range []time.Duration{5, 10, 20, 50} {
-		c := newCluster(b, 3, func(cfg *Config) { cfg.CommitTimeout = timeout * time.Millisecond })
+		c := newBenchCluster(b, func(cfg *Config) { cfg.CommitTimeout = timeout * time.Millisecond })
 		leader := c.form()
 		follower := c.others(leader)[0].replica()
 		b.Run(fmt.Sprintf("commit-timeout=%dms", timeout), func(b *testing.B) {
@@ -90,8 +101,6 @@ func BenchmarkFollowerLag(b *testing.B) {
 			}
 			b.ReportMetric(float64(sum.Microseconds())/float64(b.N), "lag-us")
 		})
-		for _, nd := range c.nodes {
-			nd.shut()
-		}
+		c.stopAll()
 	}
 }

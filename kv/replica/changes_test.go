@@ -4,31 +4,31 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 func TestWaitCountsOnlyNodesThatHaveTheWrite(t *testing.T) {
 	t.Parallel()
-	// Followers learn of commits late.
-	c := newCluster(t, 3, func(cfg *Config) { cfg.CommitTimeout = 200 * time.Millisecond })
-	leader := c.form()
-	f, cut := c.others(leader)[0], c.others(leader)[1]
-	f.must("SET", "k", "0")
-	c.eventually("all nodes to catch up", func() bool {
-		seen, ok := f.replica().prober.LastSeen(cut.name)
-		commit := leader.replica().commitIndex()
-		return ok && seen.State.Applied >= commit && f.replica().commitIndex() == commit
-	})
-	c.net.isolate(cut.name)
-	c.net.cut(cut.name)
-	f.must("SET", "k", "1")
-	c.eventually("the connected node to count", func() bool {
-		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
+	testkit.Simulate(t, func(t *testing.T) {
+		// Followers learn of commits late.
+		c := newCluster(t, 3, func(cfg *Config) { cfg.CommitTimeout = 200 * time.Millisecond })
+		leader := c.form()
+		f, cut := c.others(leader)[0], c.others(leader)[1]
+		f.must("SET", "k", "0")
+		testkit.Eventually(t, "all nodes to catch up", func() bool {
+			seen, ok := f.replica().prober.LastSeen(cut.name)
+			commit := leader.replica().commitIndex()
+			return ok && seen.State.Applied >= commit && f.replica().commitIndex() == commit
+		})
+		cut.isolate()
+		cut.resetConnections()
+		f.must("SET", "k", "1")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		n := f.replica().WaitReplicas(ctx, 2)
-		if n > 1 {
-			t.Fatalf("WAIT 2 counts %d other nodes, one of which is disconnected", n)
+		if n := f.replica().WaitReplicas(ctx, 2); n != 1 {
+			t.Errorf("WAIT 2 counts %d other nodes, want only the connected one", n)
 		}
-		return n == 1
 	})
 }
 
@@ -36,41 +36,43 @@ func TestWaitCountsOnlyNodesThatHaveTheWrite(t *testing.T) {
 // WAIT cannot use its commit index.
 func TestNewLeadersIndexCoversAcknowledgedWrites(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, func(cfg *Config) { cfg.CommitTimeout, cfg.RouteWait = 3*time.Second, time.Second })
-	disks := withDisks(c)
-	old := c.form()
-	c.voters(3)
-	old.must("SET", "k", "1")
-	acknowledged := old.replica().commitIndex()
-	left := c.others(old)
-	c.eventually("all to have the write", func() bool {
-		for _, nd := range left {
-			if nd.replica().raftNode().LastIndex() < acknowledged {
-				return false
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) { cfg.CommitTimeout, cfg.RouteWait = 3*time.Second, time.Second })
+		disks := withDisks(c)
+		old := c.form()
+		c.voters(3)
+		old.must("SET", "k", "1")
+		acknowledged := old.replica().commitIndex()
+		left := c.others(old)
+		testkit.Eventually(t, "all to have the write", func() bool {
+			for _, nd := range left {
+				if nd.replica().raftNode().LastIndex() < acknowledged {
+					return false
+				}
 			}
-		}
-		return true
-	})
-	disks[left[0]].hang() // one of the two that remain: no entry can be committed
-	old.kill()
-	indexFrom := func(nd *node) (uint64, error) {
-		ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
-		defer cancel()
-		return nd.replica().leaderIndex(ctx)
-	}
-	for range 4 {
-		for _, nd := range left {
-			if index, err := indexFrom(nd); err == nil && index < acknowledged {
-				t.Fatalf("%s got index %d, %d was acknowledged", nd.name, index, acknowledged)
-			}
-			sleep(50 * time.Millisecond)
-		}
-	}
-	disks[left[0]].thaw()
-	for _, nd := range left {
-		c.eventually("an index that covers acknowledged writes", func() bool {
-			index, err := indexFrom(nd)
-			return err == nil && index >= acknowledged
+			return true
 		})
-	}
+		disks[left[0]].hang() // one of the two that remain: no entry can be committed
+		old.kill()
+		indexFrom := func(nd *node) (uint64, error) {
+			ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+			defer cancel()
+			return nd.replica().leaderIndex(ctx)
+		}
+		for range 4 {
+			for _, nd := range left {
+				if index, err := indexFrom(nd); err == nil && index < acknowledged {
+					t.Fatalf("%s got index %d, %d was acknowledged", nd.name, index, acknowledged)
+				}
+				time.Sleep(50 * time.Millisecond)
+			}
+		}
+		disks[left[0]].thaw()
+		for _, nd := range left {
+			testkit.Eventually(t, "an index that covers acknowledged writes", func() bool {
+				index, err := indexFrom(nd)
+				return err == nil && index >= acknowledged
+			})
+		}
+	})
 }

@@ -4,88 +4,111 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
 	"pingd/integration/testkit"
+	"pingd/integration/testkit/simnet"
 	"pingd/kv/engine"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/logstore"
 )
 
-func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "4") // most tests wait; an argument has precedence
-	goleak.VerifyTestMain(m)
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// cluster is a set of nodes in this process, with a network that breaks on demand.
+const (
+	// latency is the shortest one-way delay between nodes; the longest is twice that. Without a delay,
+	// clients that send one command after another would keep fake time from advancing.
+	latency = 500 * time.Microsecond
+	// testSegmentBytes is small because a node that starts reads all of its last log segment.
+	testSegmentBytes = 128 << 10
+	// plenty is the free space of a healthy disk.
+	plenty = 10 << 30
+)
+
+// cluster is a set of nodes for a test in testkit.Simulate. Each node has a machine of the simulated
+// network to itself.
 type cluster struct {
-	t     testing.TB
-	dir   string
-	net   *network
-	tune  func(*Config)
-	nodes []*node
+	t        testing.TB
+	dir      string
+	net      *simnet.Network
+	tune     func(*Config) // changes the configuration of all nodes
+	nodes    []*node
+	machines int // how many addresses newAddr has returned
+
+	// memory holds the durable state of the nodes, by the name of the data directory. It is nil if
+	// the nodes use real files.
+	memory map[string]logstore.Parts
+
+	// Not every file system can tell a copy of a directory from the original, so logstore.Store.Place
+	// is made of the path and the number of times that copyDir has written it, unless realPlaces is set.
+	copies     map[string]int
+	realPlaces bool
 }
 
-// node is one of them. r is nil while it is down.
+// node is a node of a cluster. It may be started and stopped many times.
 type node struct {
 	c    *cluster
 	name string
 	addr string
-	cfg  func(*Config)
+	cfg  func(*Config) // changes the configuration after cluster.tune
 
-	// hangs: Raft on this node cannot end, because its disk hangs. For other nodes that
-	// is an error.
-	hangs bool
+	host   *simnet.Host
+	cancel context.CancelFunc
+	done   chan error // receives the result of Run
 
-	mu   sync.Mutex
-	r    *Replica
-	stop context.CancelFunc
-	done chan error
+	mu sync.Mutex // guards r, which clients read while the test restarts the node
+	r  *Replica   // nil while the node is down
 }
 
+// newCluster returns n nodes that are down and keep their durable state in memory. When the test
+// ends, the nodes that are up must stop without an error.
 func newCluster(t testing.TB, n int, tune func(*Config)) *cluster {
 	t.Helper()
-	c := &cluster{t: t, dir: t.TempDir(), net: newNetwork(), tune: tune}
+	c := newClusterOnDisk(t, n, tune)
+	c.memory = map[string]logstore.Parts{}
+	return c
+}
+
+// newClusterOnDisk is newCluster with real data directories, for tests of files and snapshots.
+func newClusterOnDisk(t testing.TB, n int, tune func(*Config)) *cluster {
+	t.Helper()
+	c := &cluster{t: t, dir: t.TempDir(), net: testkit.Network(t), tune: tune, copies: map[string]int{}}
+	c.net.SetLatency(latency, latency)
 	for i := range n {
 		c.add(fmt.Sprintf("n%d", i+1))
 	}
 	t.Cleanup(func() {
-		c.net.healAll()
-		for _, nd := range c.nodes {
-			nd.shut()
-		}
+		c.net.ThawAll()
+		c.stopAll()
 	})
 	return c
 }
 
 // add adds a node that is down.
 func (c *cluster) add(name string) *node {
-	nd := &node{c: c, name: name, addr: testkit.Addr(c.t)}
-	c.net.name(nd.addr, name)
+	nd := &node{c: c, name: name, addr: c.newAddr()}
 	c.nodes = append(c.nodes, nd)
 	return nd
 }
 
-// addrs returns all bus addresses, as join addresses.
-func (c *cluster) addrs() []string {
-	var list []string
-	for _, nd := range c.nodes {
-		list = append(list, nd.addr)
-	}
-	return list
+// newAddr returns a bus address on a new machine.
+func (c *cluster) newAddr() string {
+	c.machines++
+	return fmt.Sprintf("machine%d:7000", c.machines)
 }
 
 // form starts all nodes with --expect and waits for a leader.
@@ -97,52 +120,193 @@ func (c *cluster) form() *node {
 	return c.leader()
 }
 
-func (nd *node) config() Config {
-	cfg := Config{
-		Name: nd.name, Dir: filepath.Join(nd.c.dir, nd.name),
-		Self: fsm.NodeInfo{Raft: nd.addr, Redis: "redis-of-" + nd.name},
-		Join: nd.c.addrs(), Expect: len(nd.c.nodes),
-		Dial: nd.c.net.dialer(nd.name),
+func (c *cluster) stopAll() {
+	c.t.Helper()
+	for _, nd := range c.nodes {
+		nd.stop()
 	}
+}
+
+func (c *cluster) others(than *node) []*node {
+	return slices.DeleteFunc(slices.Clone(c.nodes), func(nd *node) bool { return nd == than })
+}
+
+// reachable returns the nodes that are up and not isolated.
+func (c *cluster) reachable() []*node {
+	return slices.DeleteFunc(slices.Clone(c.nodes), func(nd *node) bool { return nd.replica() == nil || nd.isIsolated() })
+}
+
+// leader waits until a majority of the nodes follows a leader that is up.
+func (c *cluster) leader() (found *node) {
+	c.t.Helper()
+	testkit.Eventually(c.t, "a leader", func() bool {
+		followers := map[string]int{}
+		for _, nd := range c.reachable() {
+			followers[nd.replica().route().Name]++
+		}
+		for _, nd := range c.reachable() {
+			if nd.replica().IsLeader() && followers[nd.name] > len(c.nodes)/2 {
+				found = nd
+			}
+		}
+		return found != nil
+	})
+	return found
+}
+
+// leaderBut waits for a leader other than nd.
+func (c *cluster) leaderBut(nd *node) (found *node) {
+	c.t.Helper()
+	testkit.Eventually(c.t, "another leader", func() bool {
+		for _, other := range c.reachable() {
+			if other != nd && other.replica().IsLeader() {
+				found = other
+			}
+		}
+		return found != nil
+	})
+	return found
+}
+
+// awaitReady waits until all reachable nodes are ready, vote, have heard from each other and
+// follow one leader, which it returns.
+func (c *cluster) awaitReady() (leader *node) {
+	c.t.Helper()
+	testkit.Eventually(c.t, "all nodes to be ready", func() bool {
+		leader = c.leader()
+		return !slices.ContainsFunc(c.reachable(), func(nd *node) bool {
+			s := nd.replica().Status()
+			return !s.Ready || !s.Voter || s.Leader != leader.name || !nd.hearsAll()
+		})
+	})
+	return leader
+}
+
+// hearsAll reports whether the node's probes get replies from all other reachable nodes.
+func (nd *node) hearsAll() bool {
+	members := nd.replica().Members()
+	return !slices.ContainsFunc(nd.c.reachable(), func(other *node) bool {
+		return !slices.ContainsFunc(members, func(m Member) bool { return m.RunID == other.replica().RunID() && m.Alive && !m.Cut })
+	})
+}
+
+// transferTo makes nd the leader, with one leadership transfer.
+func (c *cluster) transferTo(nd *node) {
+	c.t.Helper()
+	if err := c.awaitReady().replica().Transfer(c.t.Context(), nd.name); err != nil {
+		c.t.Fatal(err)
+	}
+	if leader := c.awaitReady(); leader != nd {
+		c.t.Fatalf("%s leads after a transfer to %s", leader.name, nd.name)
+	}
+}
+
+// voters waits until all reachable nodes count n voters.
+func (c *cluster) voters(n int) {
+	c.t.Helper()
+	testkit.Eventually(c.t, fmt.Sprintf("%d voters", n), func() bool {
+		return !slices.ContainsFunc(c.reachable(), func(nd *node) bool { return nd.replica().voters() != n })
+	})
+}
+
+// sameDigest waits until all nodes hold the same data.
+func (c *cluster) sameDigest() {
+	c.t.Helper()
+	testkit.Eventually(c.t, "equal data on all nodes", func() bool {
+		first := c.nodes[0].replica()
+		index, _ := first.fsm.Applied()
+		return !slices.ContainsFunc(c.nodes[1:], func(nd *node) bool {
+			applied, _ := nd.replica().fsm.Applied()
+			return applied != index || nd.replica().Engine().Digest() != first.Engine().Digest()
+		})
+	})
+}
+
+// copyDir replaces a directory with a copy of another one, at a moment when no node writes.
+func (c *cluster) copyDir(from, to string) {
+	c.t.Helper()
+	synctest.Wait()
+	if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(from))); err != nil {
+		c.t.Fatal(err)
+	}
+	c.copies[to]++
+}
+
+// openStore opens the durable state of a node. Its free space does not depend on the real disk.
+func (c *cluster) openStore(cfg *Config, logger hclog.Logger) (*logstore.Store, error) {
+	free := func() (int64, error) { return plenty, nil }
+	if c.memory != nil {
+		if _, exists := c.memory[cfg.Dir]; !exists {
+			c.memory[cfg.Dir] = logstore.Parts{Logs: raft.NewInmemStore(), Stable: raft.NewInmemStore(), Snapshots: raft.NewInmemSnapshotStore(), Free: free}
+		}
+		return logstore.NewStore(cfg.Dir, c.memory[cfg.Dir]), nil
+	}
+	s, err := logstore.OpenSized(cfg.Dir, cmp.Or(cfg.LogStore, logstore.WAL), logger, testSegmentBytes)
+	if err == nil {
+		s.Free = free
+	}
+	return s, err
+}
+
+func (nd *node) config() Config {
+	c := nd.c
+	cfg := Config{
+		Name: nd.name, Dir: filepath.Join(c.dir, nd.name),
+		Self: fsm.NodeInfo{Raft: nd.addr, Redis: "redis-of-" + nd.name}, Expect: len(c.nodes),
+	}
+	for _, member := range c.nodes {
+		cfg.Join = append(cfg.Join, member.addr)
+	}
+	cfg.Storage = func(l hclog.Logger) (*logstore.Store, error) { return c.openStore(&cfg, l) }
 	if os.Getenv("PINGD_TEST_LOG") != "" {
 		cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
-	if nd.c.tune != nil {
-		nd.c.tune(&cfg)
+	if c.tune != nil {
+		c.tune(&cfg)
 	}
 	if nd.cfg != nil {
 		nd.cfg(&cfg)
 	}
-	if cfg.Storage == nil {
-		dir, kind := cfg.Dir, cmp.Or(cfg.LogStore, logstore.WAL)
-		cfg.Storage = func(l hclog.Logger) (*logstore.Store, error) {
-			return logstore.OpenSized(dir, kind, l, 1<<20) // a start reads all of the last segment
-		}
-	}
 	return cfg
+}
+
+// simulate gives cfg a new process on the node's machine, and the fake clock.
+func (nd *node) simulate(cfg *Config) (err error) {
+	nd.host = nd.c.net.Host(nd.machine())
+	if cfg.Dial == nil {
+		cfg.Dial = nd.host.Dial
+	}
+	booted := time.Now().Add(-time.Hour)
+	cfg.Clock = func() time.Duration { return time.Since(booted) }
+	open := cfg.Storage
+	cfg.Storage = func(l hclog.Logger) (*logstore.Store, error) {
+		s, err := open(l)
+		if err == nil && !nd.c.realPlaces {
+			s.Place = fmt.Sprint(cfg.Dir, " ", nd.c.copies[cfg.Dir])
+		}
+		return s, err
+	}
+	cfg.Listener, err = nd.host.Listen(nd.addr)
+	return err
 }
 
 // tryStart starts the node and returns New's error.
 func (nd *node) tryStart() error {
-	nd.c.t.Helper()
 	cfg := nd.config()
-	if cfg.Listener == nil {
-		ln, err := net.Listen("tcp", nd.addr)
-		if err != nil {
+	if cfg.Listener == nil { // a benchmark has a real one
+		if err := nd.simulate(&cfg); err != nil {
 			return err
 		}
-		cfg.Listener = ln
 	}
 	r, err := New(cfg)
 	if err != nil {
 		_ = cfg.Listener.Close()
 		return err
 	}
-	ctx, stop := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	nd.mu.Lock()
-	nd.r, nd.stop, nd.done = r, stop, done
-	nd.mu.Unlock()
+	nd.cancel, nd.done = cancel, done
+	nd.setReplica(r)
 	go func() { done <- r.Run(ctx) }()
 	return nil
 }
@@ -160,86 +324,76 @@ func (nd *node) replica() *Replica {
 	return nd.r
 }
 
-// shut stops the node and returns Run's error.
-func (nd *node) shut() error {
+func (nd *node) setReplica(r *Replica) {
 	nd.mu.Lock()
-	r, stop, done := nd.r, nd.stop, nd.done
-	nd.r = nil
-	nd.mu.Unlock()
-	if r == nil {
-		return nil
-	}
-	stop()
-	err := <-done
-	if err != nil && strings.Contains(err.Error(), "timed out") && !nd.hangs {
-		buf := make([]byte, 8<<20)
-		panic(string(buf[:runtime.Stack(buf, true)]))
-	}
-	return err
+	defer nd.mu.Unlock()
+	nd.r = r
 }
 
-// kill disconnects the node at once and then stops it, so that the others see no effect
-// of an orderly stop.
-func (nd *node) kill() {
-	nd.c.net.isolate(nd.name)
-	nd.c.net.cut(nd.name)
-	nd.mu.Lock()
-	r := nd.r
-	nd.mu.Unlock()
-	if r != nil {
-		r.fail(errKilled)
+// shut stops the node, if it is up, and returns Run's error.
+func (nd *node) shut() error {
+	if nd.replica() == nil {
+		return nil
 	}
-	_ = nd.shut()
-	nd.c.net.heal(nd.name)
+	nd.setReplica(nil)
+	nd.cancel()
+	return <-nd.done
+}
+
+// stop is shut for a node that must stop without an error.
+func (nd *node) stop() {
+	nd.c.t.Helper()
+	if err := nd.shut(); err != nil {
+		nd.c.t.Errorf("%s ended with: %v", nd.name, err)
+	}
+}
+
+// awaitEnd waits until the node ends by itself, and returns Run's error.
+func (nd *node) awaitEnd() error {
+	nd.c.t.Helper()
+	testkit.Eventually(nd.c.t, nd.name+" to end", func() bool { return len(nd.done) > 0 })
+	return nd.shut()
 }
 
 var errKilled = errors.New("killed")
 
-// leader waits until a majority follows a leader that is up.
-func (c *cluster) leader() *node {
-	c.t.Helper()
-	var found *node
-	c.eventually("a leader", func() bool {
-		count := map[string]int{}
-		for _, nd := range c.nodes {
-			if r := nd.replica(); r != nil && !c.net.isIsolated(nd.name) {
-				count[r.route().Name]++
-			}
-		}
-		for _, nd := range c.nodes {
-			if r := nd.replica(); r != nil && r.IsLeader() && count[nd.name] > len(c.nodes)/2 {
-				found = nd
-				return true
-			}
-		}
+// kill ends the node as kill -9 does: its connections are reset, and new ones are refused.
+func (nd *node) kill() {
+	nd.c.t.Helper()
+	r := nd.replica()
+	nd.setReplica(nil)
+	nd.host.Kill()
+	r.fail(errKilled)
+	if err := <-nd.done; err == nil || err.Error() != errKilled.Error() {
+		nd.c.t.Errorf("%s was killed, and ended with: %v", nd.name, err)
+	}
+	nd.cancel()
+}
+
+func (nd *node) machine() string {
+	machine, _, _ := net.SplitHostPort(nd.addr)
+	return machine
+}
+
+// isolate holds back all bytes from and to the node, until heal. Connections stay open.
+func (nd *node) isolate() { nd.c.net.Freeze(nd.machine()) }
+
+func (nd *node) heal() { nd.c.net.Thaw(nd.machine()) }
+
+func (nd *node) isIsolated() bool {
+	if nd.c.net == nil { // a benchmark
 		return false
-	})
-	return found
-}
-
-func (c *cluster) others(than *node) []*node {
-	var list []*node
-	for _, nd := range c.nodes {
-		if nd != than {
-			list = append(list, nd)
-		}
 	}
-	return list
+	frozen, _ := nd.c.net.Frozen(nd.machine())
+	return frozen
 }
 
-func (c *cluster) eventually(what string, ok func() bool) {
-	c.t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for !ok() {
-		if time.Now().After(deadline) {
-			c.t.Fatalf("timed out waiting for %s", what)
-		}
-		sleep(5 * time.Millisecond)
+// resetConnections resets the node's connections to all other nodes.
+func (nd *node) resetConnections() {
+	for _, other := range nd.c.others(nd) {
+		nd.c.net.Reset(nd.machine(), other.machine())
 	}
 }
-
-// sleep waits for d: these tests run in real time.
-func sleep(d time.Duration) { <-time.After(d) }
 
 // do runs one command and returns its reply.
 func (nd *node) do(words ...string) (string, error) {
@@ -259,21 +413,14 @@ func (nd *node) do(words ...string) (string, error) {
 	return strings.TrimSuffix(string(out.At(0)), "\r\n"), nil
 }
 
-// must is do for a command that has to succeed. A busy machine may be without a leader
-// for a while, so it repeats commands that were not applied, or that may be applied
-// twice.
+// must is do for a command that has to succeed.
 func (nd *node) must(words ...string) string {
 	nd.c.t.Helper()
-	for end := time.Now().Add(time.Minute); ; {
-		reply, err := nd.do(words...)
-		again := errors.Is(err, ErrNoLeader) || errors.Is(err, ErrCanceled) || errors.Is(err, ErrUncertain) && words[0] != "INCR"
-		if err != nil && (!again || time.Now().After(end)) {
-			nd.c.t.Fatalf("%s: %v: %v", nd.name, words, err)
-		}
-		if err == nil {
-			return reply
-		}
+	reply, err := nd.do(words...)
+	if err != nil {
+		nd.c.t.Fatalf("%s: %.40q: %v", nd.name, words, err)
 	}
+	return reply
 }
 
 func command(words ...string) engine.Command {
@@ -282,164 +429,4 @@ func command(words ...string) engine.Command {
 		c.Args = append(c.Args, []byte(w))
 	}
 	return c
-}
-
-// network knows the addresses of the nodes and which nodes are isolated.
-type network struct {
-	mu       sync.Mutex
-	names    map[string]string // by address
-	isolated map[string]bool
-	changed  chan struct{} // closed at each change
-	conns    map[*link]struct{}
-}
-
-func newNetwork() *network {
-	return &network{names: map[string]string{}, isolated: map[string]bool{}, changed: make(chan struct{}), conns: map[*link]struct{}{}}
-}
-
-func (n *network) name(addr, name string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.names[addr] = name
-}
-
-func (n *network) set(f func()) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	f()
-	close(n.changed)
-	n.changed = make(chan struct{})
-}
-
-// isolate blocks all data from and to a node. Connections stay open.
-func (n *network) isolate(name string) { n.set(func() { n.isolated[name] = true }) }
-
-func (n *network) heal(name string) { n.set(func() { delete(n.isolated, name) }) }
-
-func (n *network) healAll() { n.set(func() { clear(n.isolated) }) }
-
-// cut closes all connections of a node.
-func (n *network) cut(name string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for l := range n.conns {
-		if l.from == name || l.to == name {
-			_ = l.Conn.Close()
-		}
-	}
-}
-
-func (n *network) isIsolated(name string) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.isolated[name]
-}
-
-// broken reports whether a connection is blocked, and returns a channel that is closed
-// at the next change.
-func (n *network) broken(from, to string) (bool, <-chan struct{}) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.isolated[from] || n.isolated[to], n.changed
-}
-
-func (n *network) dialer(from string) func(context.Context, string) (net.Conn, error) {
-	return func(ctx context.Context, addr string) (net.Conn, error) {
-		n.mu.Lock()
-		to := n.names[addr]
-		n.mu.Unlock()
-		for {
-			bad, change := n.broken(from, to)
-			if !bad {
-				break
-			}
-			select {
-			case <-change:
-			case <-ctx.Done():
-				return nil, ctx.Err()
-			}
-		}
-		var d net.Dialer
-		c, err := d.DialContext(ctx, "tcp", addr)
-		if err != nil {
-			return nil, err
-		}
-		l := &link{Conn: c, n: n, from: from, to: to, closed: make(chan struct{})}
-		n.mu.Lock()
-		n.conns[l] = struct{}{}
-		n.mu.Unlock()
-		return l, nil
-	}
-}
-
-// link is a connection that blocks while one of its nodes is isolated.
-type link struct {
-	net.Conn
-	n        *network
-	from, to string
-	once     sync.Once
-	closed   chan struct{}
-
-	mu       sync.Mutex
-	deadline time.Time
-}
-
-// pass waits until the link is not blocked. It fails if the link is closed or its
-// deadline passes.
-func (l *link) pass() error {
-	for {
-		bad, change := l.n.broken(l.from, l.to)
-		if !bad {
-			return nil
-		}
-		l.mu.Lock()
-		d := l.deadline
-		l.mu.Unlock()
-		var late <-chan time.Time
-		if !d.IsZero() {
-			t := time.NewTimer(time.Until(d))
-			defer t.Stop()
-			late = t.C
-		}
-		select {
-		case <-change:
-		case <-l.closed:
-			return net.ErrClosed
-		case <-late:
-			return os.ErrDeadlineExceeded
-		}
-	}
-}
-
-func (l *link) Read(b []byte) (int, error) {
-	n, err := l.Conn.Read(b)
-	if err != nil {
-		return n, err
-	}
-	return n, l.pass()
-}
-
-func (l *link) Write(b []byte) (int, error) {
-	if err := l.pass(); err != nil {
-		return 0, err
-	}
-	return l.Conn.Write(b)
-}
-
-func (l *link) set(t time.Time) {
-	l.mu.Lock()
-	l.deadline = t
-	l.mu.Unlock()
-}
-
-func (l *link) SetDeadline(t time.Time) error      { l.set(t); return l.Conn.SetDeadline(t) }
-func (l *link) SetReadDeadline(t time.Time) error  { l.set(t); return l.Conn.SetReadDeadline(t) }
-func (l *link) SetWriteDeadline(t time.Time) error { l.set(t); return l.Conn.SetWriteDeadline(t) }
-
-func (l *link) Close() error {
-	l.once.Do(func() { close(l.closed) })
-	l.n.mu.Lock()
-	delete(l.n.conns, l)
-	l.n.mu.Unlock()
-	return l.Conn.Close()
 }

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -19,7 +18,8 @@ import (
 
 // restoreImage writes the files of a directory into those that are there, as the restored
 // image of a disk has them in the same place.
-func restoreImage(t *testing.T, image, dir string) {
+func (c *cluster) restoreImage(image, dir string) {
+	t := c.t
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(image, "stable.db"))
 	if err != nil {
@@ -29,14 +29,14 @@ func restoreImage(t *testing.T, image, dir string) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"wal", "snapshots"} {
-		copyDir(t, filepath.Join(image, name), filepath.Join(dir, name))
+		c.copyDir(filepath.Join(image, name), filepath.Join(dir, name))
 	}
 }
 
 // forgetLives makes a node that is shut forget how far it has seen the others.
 func forgetLives(t *testing.T, dir string) {
 	t.Helper()
-	s, err := logstore.Open(dir, logstore.WAL, hclog.NewNullLogger())
+	s, err := logstore.OpenSized(dir, logstore.WAL, hclog.NewNullLogger(), testSegmentBytes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,44 +47,26 @@ func forgetLives(t *testing.T, dir string) {
 
 // startCopy starts a copy of the directory of a node at another address.
 func (nd *node) startCopy(dir string) *node {
-	twin := &node{c: nd.c, name: nd.name, addr: testkit.Addr(nd.c.t), cfg: func(cfg *Config) {
-		cfg.Dir, cfg.Dial = dir, nd.c.net.dialer(nd.name+"-copy")
-	}}
-	nd.c.t.Cleanup(func() { _ = twin.shut() })
+	twin := &node{c: nd.c, name: nd.name, addr: nd.c.newAddr(), cfg: func(cfg *Config) { cfg.Dir = dir }}
+	nd.c.t.Cleanup(twin.stop)
 	twin.start()
 	return twin
 }
 
-// tellsCopies skips a test where copies are not told from their originals.
-func (c *cluster) tellsCopies(t *testing.T) {
-	t.Helper()
-	if c.nodes[0].replica().store.Place == "" {
-		t.Skip("the file system of the temporary directory does not tell copies: set TMPDIR to one on ext4 or tmpfs")
-	}
-}
-
-func (nd *node) ended() error {
-	select {
-	case err := <-nd.done:
-		nd.done <- err
-		return err
-	case <-time.After(30 * time.Second):
-		return errors.New("the node still runs")
-	}
-}
-
 func TestCopyOfADirectoryInUseIsRefused(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
+	testkit.Simulate(t, func(t *testing.T) { checkCopyIsRefused(t, newClusterOnDisk(t, 3, nil)) })
+}
+
+func checkCopyIsRefused(t *testing.T, c *cluster) {
 	leader := c.form()
-	c.tellsCopies(t)
 	c.voters(3)
 	leader.must("SET", "k", "v")
 	for _, nd := range []*node{c.others(leader)[0], leader} {
 		dir := filepath.Join(t.TempDir(), "copy")
-		copyDir(t, nd.config().Dir, dir)
+		c.copyDir(nd.config().Dir, dir)
 		twin := nd.startCopy(dir)
-		if err := twin.ended(); !errors.Is(err, ErrCopy) || !strings.Contains(err.Error(), "--data=") {
+		if err := twin.awaitEnd(); !errors.Is(err, ErrCopy) || !strings.Contains(err.Error(), "--data=") {
 			t.Errorf("Run of the copy returned %v", err)
 		}
 		for _, o := range c.nodes {
@@ -99,115 +81,108 @@ func TestCopyOfADirectoryInUseIsRefused(t *testing.T) {
 // A copy takes the place of an original that is gone, and the original does not come back.
 func TestCopyReplacesItsOriginal(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	leader := c.form()
-	c.tellsCopies(t)
-	c.voters(3)
-	old := c.others(leader)[0]
-	dir := filepath.Join(t.TempDir(), "copy")
-	copyDir(t, old.config().Dir, dir)
-	leader.must("SET", "k", "later than the copy")
-	old.kill()
-	twin := old.startCopy(dir)
-	c.eventually("the copy to vote", func() bool {
-		s := twin.replica().Status()
-		return s.Voter && s.Voters == 3 && s.Applied == leader.replica().Status().Applied && !twin.replica().members.Copied()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newClusterOnDisk(t, 3, nil)
+		leader := c.form()
+		c.voters(3)
+		old := c.others(leader)[0]
+		dir := filepath.Join(t.TempDir(), "copy")
+		c.copyDir(old.config().Dir, dir)
+		leader.must("SET", "k", "later than the copy")
+		old.kill()
+		twin := old.startCopy(dir)
+		testkit.Eventually(t, "the copy to vote", func() bool {
+			s := twin.replica().Status()
+			return s.Voter && s.Voters == 3 && s.Applied == leader.replica().Status().Applied && !twin.replica().members.Copied()
+		})
+		if got := twin.must("GET", "k"); !strings.HasSuffix(got, "later than the copy") {
+			t.Error(got)
+		}
+		old.start()
+		if err := old.awaitEnd(); !errors.Is(err, ErrRemoved) && !errors.Is(err, ErrNameTaken) {
+			t.Errorf("Run of the original returned %v", err)
+		}
+		// The copy goes on like any directory.
+		twin.stop()
+		twin.start()
+		twin.must("INCR", "n")
 	})
-	if got := twin.must("GET", "k"); !strings.HasSuffix(got, "later than the copy") {
-		t.Error(got)
-	}
-	old.start()
-	if err := old.ended(); !errors.Is(err, ErrRemoved) && !errors.Is(err, ErrNameTaken) {
-		t.Errorf("Run of the original returned %v", err)
-	}
-	// The copy goes on like any directory.
-	if err := twin.shut(); err != nil {
-		t.Fatal(err)
-	}
-	twin.start()
-	twin.must("INCR", "n")
 }
 
 func TestAllDirectoriesAreCopied(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	c.form().must("SET", "k", "v")
-	c.voters(3)
-	for _, nd := range c.nodes {
-		from, dir := nd.config().Dir, filepath.Join(t.TempDir(), "copy")
-		if err := nd.shut(); err != nil {
-			t.Fatal(err)
-		}
-		copyDir(t, from, dir)
-		nd.cfg = func(cfg *Config) { cfg.Dir = dir }
-		nd.move(testkit.Addr(t))
-	}
-	for _, nd := range c.nodes {
-		nd.start()
-	}
-	c.leader()
-	c.eventually("all nodes to be settled", func() bool {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newClusterOnDisk(t, 3, nil)
+		c.form().must("SET", "k", "v")
+		c.voters(3)
 		for _, nd := range c.nodes {
-			if s := nd.replica().Status(); nd.replica().members.Copied() || !s.Voter || s.Voters != 3 {
-				return false
+			from, dir := nd.config().Dir, filepath.Join(t.TempDir(), "copy")
+			nd.stop()
+			c.copyDir(from, dir)
+			nd.cfg = func(cfg *Config) { cfg.Dir = dir }
+			nd.addr = c.newAddr()
+		}
+		for _, nd := range c.nodes {
+			nd.start()
+		}
+		c.leader()
+		testkit.Eventually(t, "all nodes to be settled", func() bool {
+			for _, nd := range c.nodes {
+				if s := nd.replica().Status(); nd.replica().members.Copied() || !s.Voter || s.Voters != 3 {
+					return false
+				}
+			}
+			return true
+		})
+		for _, nd := range c.nodes {
+			if got := nd.must("GET", "k"); got != "$1\r\nv" {
+				t.Error(got)
 			}
 		}
-		return true
 	})
-	for _, nd := range c.nodes {
-		if got := nd.must("GET", "k"); got != "$1\r\nv" {
-			t.Error(got)
-		}
-	}
 }
 
 // The restored image of a disk lacks what its node has confirmed since.
 func TestRestoredImageOfADiskIsRefused(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	leader := c.form()
-	c.voters(3)
-	leader.must("SET", "k", "v")
-	old := c.others(leader)[0]
-	dir, image := old.config().Dir, filepath.Join(t.TempDir(), "image")
-	if err := old.shut(); err != nil {
-		t.Fatal(err)
-	}
-	copyDir(t, dir, image)
-	old.start()
-	for i := range 20 {
-		leader.must("SET", "k"+strconv.Itoa(i), "v")
-	}
-	c.eventually("the others to see the entries", func() bool {
-		seen, _ := leader.replica().prober.LastSeen(old.name)
-		return seen.State.Commit == leader.replica().commitIndex()
-	})
-	old.kill()
-	ignorant := c.nodes[slices.IndexFunc(c.nodes, func(nd *node) bool { return nd != old && nd != leader })]
-	for _, nd := range c.nodes { // what they have seen outlives their processes
-		if nd != old {
-			if err := nd.shut(); err != nil {
-				t.Fatal(err)
-			}
-			if nd == ignorant {
-				forgetLives(t, nd.config().Dir)
-			}
-			nd.start()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newClusterOnDisk(t, 3, nil)
+		leader := c.form()
+		c.voters(3)
+		leader.must("SET", "k", "v")
+		old := c.others(leader)[0]
+		dir, image := old.config().Dir, filepath.Join(t.TempDir(), "image")
+		old.stop()
+		c.copyDir(dir, image)
+		old.start()
+		for i := range 20 {
+			leader.must("SET", "k"+strconv.Itoa(i), "v")
 		}
-	}
-	c.eventually("the others to answer", func() bool { // it does not wait for them for long
-		return !slices.ContainsFunc(c.nodes, func(nd *node) bool { return nd != old && !nd.replica().Status().Ready })
+		testkit.Eventually(t, "the others to see the entries", func() bool {
+			seen, _ := leader.replica().prober.LastSeen(old.name)
+			return seen.State.Commit == leader.replica().commitIndex()
+		})
+		old.kill()
+		ignorant := c.nodes[slices.IndexFunc(c.nodes, func(nd *node) bool { return nd != old && nd != leader })]
+		for _, nd := range c.nodes { // what they have seen outlives their processes
+			if nd != old {
+				nd.stop()
+				if nd == ignorant {
+					forgetLives(t, nd.config().Dir)
+				}
+				nd.start()
+			}
+		}
+		c.transferTo(ignorant) // it connects first
+		c.restoreImage(image, dir)
+		old.start()
+		if err := old.awaitEnd(); !errors.Is(err, ErrOutdated) || !strings.Contains(err.Error(), "mv "+dir) {
+			t.Errorf("Run returned %v", err)
+		}
+		if err := os.Rename(dir, dir+".old"); err != nil {
+			t.Fatal(err)
+		}
+		old.start()
+		c.voters(3)
 	})
-	c.lead(ignorant.name) // it connects first
-	restoreImage(t, image, dir)
-	old.start()
-	if err := old.ended(); !errors.Is(err, ErrOutdated) || !strings.Contains(err.Error(), "mv "+dir) {
-		t.Errorf("Run returned %v", err)
-	}
-	if err := os.Rename(dir, dir+".old"); err != nil {
-		t.Fatal(err)
-	}
-	_ = old.shut()
-	old.start()
-	c.voters(3)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica/logstore"
 )
@@ -67,8 +68,6 @@ func (d *disk) fail(err error) {
 	d.err = err
 }
 
-const plenty = 10 << 30
-
 // withDisks gives every node of c a disk of its own.
 func withDisks(c *cluster) map[*node]*disk {
 	disks := map[*node]*disk{}
@@ -78,7 +77,7 @@ func withDisks(c *cluster) map[*node]*disk {
 		disks[nd] = d
 		nd.cfg = func(cfg *Config) {
 			cfg.Storage = func(l hclog.Logger) (*logstore.Store, error) {
-				s, err := logstore.Open(cfg.Dir, logstore.WAL, l)
+				s, err := c.openStore(cfg, l)
 				if err != nil {
 					return nil, err
 				}
@@ -93,264 +92,237 @@ func withDisks(c *cluster) map[*node]*disk {
 }
 
 func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	disks := withDisks(c)
-	old := c.form()
-	c.voters(3)
-	old.must("SET", "k", "before")
-	began := time.Now()
-	disks[old].hang()
-	// A command of a client of that node waits, then is forwarded to the next leader.
-	reply, err := old.do("INCR", "n")
-	for err != nil { // until there is a leader
-		reply, err = old.do("INCR", "n")
-	}
-	took := time.Since(began)
-	t.Logf("no service for %v, reply %q", took, reply)
-	if took > 5*time.Second {
-		t.Errorf("no service for %v", took)
-	}
-	next := c.leaderBut(old)
-	if n := next.must("GET", "n"); !strings.HasPrefix(n, "$") {
-		t.Fatal(n)
-	}
-	if got := old.must("GET", "k"); got != "$6\r\nbefore" {
-		t.Fatal(got)
-	}
-	if s := old.replica().Status(); !s.DiskHangs || old.replica().IsLeader() {
-		t.Errorf("hangs %v, leads %v", s.DiskHangs, old.replica().IsLeader())
-	}
-	next.must("SET", "k", "after")
-	disks[old].thaw()
-	c.eventually("the node to follow once its disk responds", func() bool {
-		s := old.replica().Status()
-		return !s.DiskHangs && s.Leader == next.name && s.Applied >= s.Commit
+	testkit.Simulate(t, func(t *testing.T) {
+		// The default RouteWait covers DiskSlow and one election, but not a split vote.
+		c := newCluster(t, 3, func(cfg *Config) { cfg.RouteWait = 10 * time.Second })
+		disks := withDisks(c)
+		old := c.form()
+		c.voters(3)
+		old.must("SET", "k", "before")
+		began := time.Now()
+		disks[old].hang()
+		// A command of a client of that node waits, then is forwarded to the next leader.
+		if reply := old.must("INCR", "n"); reply != ":1" {
+			t.Errorf("INCR returned %q", reply)
+		}
+		if took := time.Since(began); took > 5*time.Second {
+			t.Errorf("no service for %v", took)
+		}
+		next := c.leaderBut(old)
+		if n := next.must("GET", "n"); n != "$1\r\n1" {
+			t.Fatal(n)
+		}
+		if got := old.must("GET", "k"); got != "$6\r\nbefore" {
+			t.Fatal(got)
+		}
+		if s := old.replica().Status(); !s.DiskHangs || old.replica().IsLeader() {
+			t.Errorf("hangs %v, leads %v", s.DiskHangs, old.replica().IsLeader())
+		}
+		next.must("SET", "k", "after")
+		disks[old].thaw()
+		testkit.Eventually(t, "the node to follow once its disk responds", func() bool {
+			s := old.replica().Status()
+			return !s.DiskHangs && s.Leader == next.name && s.Applied >= s.Commit
+		})
+		c.sameDigest()
+		if got := old.must("GET", "k"); got != "$5\r\nafter" {
+			t.Fatal(got)
+		}
 	})
-	c.sameDigest()
-	if got := old.must("GET", "k"); got != "$5\r\nafter" {
-		t.Fatal(got)
-	}
 }
 
 // A leader that hands over because its disk is nearly full must still notice that the
 // disk hangs. Raft does not answer meanwhile.
 func TestLeaderWithHungAndFullDiskIsReplaced(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	disks := withDisks(c)
-	old := c.form()
-	c.voters(3)
-	old.must("SET", "k", "before")
-	disks[old].hang()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_, _ = old.do("INCR", "n") // waits, then may be applied by the next leader
-	}()
-	c.eventually("the write to hang", func() bool { return old.replica().store.Busy() > 0 })
-	disks[old].free.Store(150 << 20)
-	next := c.leaderBut(old)
-	next.must("SET", "k", "after")
-	disks[old].thaw()
-	<-done
-}
-
-// lead makes the named node the leader.
-func (c *cluster) lead(name string) (found *node) {
-	c.t.Helper()
-	c.eventually(name+" to lead", func() bool {
-		found = c.leader()
-		if found.name == name {
-			return true
-		}
-		_ = found.replica().Transfer(c.t.Context(), name) // repeated until it succeeds
-		return false
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		disks := withDisks(c)
+		old := c.form()
+		c.voters(3)
+		old.must("SET", "k", "before")
+		disks[old].hang()
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			_, _ = old.do("INCR", "n") // waits, then may be applied by the next leader
+		}()
+		testkit.Eventually(t, "the write to hang", func() bool { return old.replica().store.Busy() > 0 })
+		disks[old].free.Store(150 << 20)
+		next := c.leaderBut(old)
+		next.must("SET", "k", "after")
+		disks[old].thaw()
+		<-done
 	})
-	return found
-}
-
-// leaderBut waits for a leader other than nd.
-func (c *cluster) leaderBut(nd *node) (found *node) {
-	c.t.Helper()
-	c.eventually("another leader", func() bool {
-		for _, o := range c.others(nd) {
-			if r := o.replica(); r != nil && r.IsLeader() {
-				found = o
-				return true
-			}
-		}
-		return false
-	})
-	return found
 }
 
 func TestStalledDiskEndsNode(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, func(cfg *Config) {
-		if cfg.Name == "n1" { // the disks of the others may be slow on a busy machine
-			cfg.DiskSlow, cfg.DiskStall = 300*time.Millisecond, time.Second
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) { cfg.DiskSlow, cfg.DiskStall = 300*time.Millisecond, time.Second })
+		disks := withDisks(c)
+		c.form()
+		leader := c.awaitReady()
+		disks[leader].hang()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		gone := leader.replica()
+		go func() { _ = gone.Do(ctx, []engine.Command{command("SET", "k", "v")}, &engine.Replies{}) }()
+		if err := leader.awaitEnd(); !errors.Is(err, ErrStalled) {
+			t.Fatalf("Run returned %v", err)
 		}
+		next := c.leaderBut(leader)
+		next.must("SET", "k", "w")
+		cancel()
+		// A process would have ended. Here Raft ends once the disk responds.
+		disks[leader].thaw()
+		if err := errors.Join(gone.raftNode().Shutdown().Error(), gone.store.Close()); err != nil {
+			t.Error(err)
+		}
+		gone.wg.Wait()
 	})
-	disks := withDisks(c)
-	c.form()
-	c.voters(3)
-	leader := c.lead("n1")
-	disks[leader].hang()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	gone := leader.replica()
-	leader.hangs = true
-	go func() { _ = leader.replica().Do(ctx, []engine.Command{command("SET", "k", "v")}, &engine.Replies{}) }()
-	err := <-leader.done
-	leader.done <- err
-	if !errors.Is(err, ErrStalled) {
-		t.Fatalf("Run returned %v", err)
-	}
-	next := c.leaderBut(leader)
-	next.must("SET", "k", "w")
-	cancel()
-	leader.shut()
-	// A process would have ended. Here Raft ends once the disk responds.
-	disks[leader].thaw()
-	if err := errors.Join(gone.raftNode().Shutdown().Error(), gone.store.Close()); err != nil {
-		t.Error(err)
-	}
-	gone.wg.Wait()
 }
 
 func TestFailedWriteEndsNodeAndLosesNothing(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	disks := withDisks(c)
-	leader := c.form()
-	c.voters(3)
-	l := startLoad(c, 6)
-	c.eventually("progress", func() bool { return l.count() > 100 })
-	broken := errors.New("input/output error")
-	disks[leader].fail(broken)
-	err := <-leader.done
-	leader.done <- err
-	if !errors.Is(err, broken) {
-		t.Errorf("Run returned %v", err)
-	}
-	c.leaderBut(leader)
-	leader.shut()
-	before := l.count()
-	c.eventually("progress of the others", func() bool { return l.count() > before+100 })
-	disks[leader].fail(nil)
-	leader.start()
-	c.leader()
-	l.stop.Store(true)
-	l.wg.Wait()
-	l.end(t, c.counter())
-	c.sameDigest()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newClusterOnDisk(t, 3, nil)
+		disks := withDisks(c)
+		leader := c.form()
+		c.voters(3)
+		l := startLoad(c, 6)
+		testkit.Eventually(t, "progress", func() bool { return l.count() > 30 })
+		broken := errors.New("input/output error")
+		disks[leader].fail(broken)
+		if err := leader.awaitEnd(); !errors.Is(err, broken) {
+			t.Errorf("Run returned %v", err)
+		}
+		c.leaderBut(leader)
+		before := l.count()
+		testkit.Eventually(t, "progress of the others", func() bool { return l.count() > before+30 })
+		disks[leader].fail(nil)
+		leader.start()
+		c.leader()
+		l.end(t, c.nodes[0])
+		c.sameDigest()
+	})
 }
 
 func TestLeaderWithFullDiskHandsOver(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	disks := withDisks(c)
-	old := c.form()
-	c.voters(3)
-	disks[old].free.Store(100 << 20)
-	next := c.leaderBut(old)
-	old.must("SET", "k", "v") // a majority has disk space
-	c.eventually("the leader to know", func() bool {
-		return slices.ContainsFunc(next.replica().Members(), func(m Member) bool { return m.Name == old.name && m.LowDisk })
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		disks := withDisks(c)
+		old := c.form()
+		c.voters(3)
+		disks[old].free.Store(100 << 20)
+		next := c.leaderBut(old)
+		old.must("SET", "k", "v") // a majority has disk space
+		testkit.Eventually(t, "the leader to know", func() bool {
+			return slices.ContainsFunc(next.replica().Members(), func(m Member) bool { return m.Name == old.name && m.LowDisk })
+		})
 	})
 }
 
 func TestWritesAreRefusedWhileDisksAreNearlyFull(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	disks := withDisks(c)
-	c.form()
-	c.voters(3)
-	c.nodes[0].must("SET", "k", "v")
-	for _, d := range disks {
-		d.free.Store(100 << 20)
-	}
-	for _, nd := range c.nodes {
-		// Leaders change here, and the next one may have yet to look at its disk.
-		for _, write := range [][]string{{"SET", "k", "w"}, {"ONCE", "t", "1000", "SET", "k", "w"}} {
-			c.eventually(write[0]+" to be refused on "+nd.name, func() bool {
-				_, err := nd.do(write...)
-				return err != nil && strings.HasPrefix(err.Error(), "MISCONF ") && errors.Is(err, ErrRefused) != errors.Is(err, ErrNoSpace)
-			})
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		disks := withDisks(c)
+		c.form()
+		c.voters(3)
+		c.nodes[0].must("SET", "k", "v")
+		for _, d := range disks {
+			d.free.Store(100 << 20)
 		}
-		if got := nd.must("GET", "k"); got != "$1\r\nw" && got != "$1\r\nv" {
+		time.Sleep(time.Second) // all nodes look at their disks; the leader may change
+		for _, nd := range c.nodes {
+			for _, write := range [][]string{{"SET", "k", "w"}, {"ONCE", "t", "1000", "SET", "k", "w"}} {
+				_, err := nd.do(write...)
+				if err == nil || !strings.HasPrefix(err.Error(), "MISCONF ") || errors.Is(err, ErrRefused) == errors.Is(err, ErrNoSpace) {
+					t.Errorf("%s on %s: %v", write[0], nd.name, err)
+				}
+			}
+			if got := nd.must("GET", "k"); got != "$1\r\nv" {
+				t.Fatal(got)
+			}
+		}
+		// Commands that free space are accepted.
+		if got := c.nodes[1].must("DEL", "k"); got != ":1" {
 			t.Fatal(got)
 		}
-	}
-	// Commands that free space are accepted.
-	if got := c.nodes[1].must("DEL", "k"); got != ":1" {
-		t.Fatal(got)
-	}
-	for _, d := range disks {
-		d.free.Store(plenty)
-	}
-	for _, nd := range c.nodes {
-		c.eventually("writes to be accepted on "+nd.name, func() bool { _, err := nd.do("SET", "k", "x"); return err == nil })
-	}
-	c.sameDigest()
+		for _, d := range disks {
+			d.free.Store(plenty)
+		}
+		time.Sleep(time.Second)
+		for _, nd := range c.nodes {
+			nd.must("SET", "k", "x")
+		}
+		c.sameDigest()
+	})
 }
 
 func TestFollowerWithFullDiskCatchesUpLater(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	disks := withDisks(c)
-	leader := c.form()
-	c.voters(3)
-	full := c.others(leader)[0]
-	disks[full].free.Store(1 << 20)
-	c.eventually("the disk to be found full", func() bool { return full.replica().space.isFull() })
-	sleep(200 * time.Millisecond) // a write may be in progress
-	before := full.replica().Status().LastIndex
-	for range 20 {
-		leader.must("INCR", "n")
-	}
-	if s := full.replica().Status(); s.LastIndex > before+1 {
-		t.Errorf("the log went from %d to %d", before, s.LastIndex)
-	}
-	// This node cannot become the next leader.
-	leader.kill()
-	next := c.leaderBut(leader)
-	if next == full {
-		t.Fatal("a node that cannot write leads")
-	}
-	leader.start()
-	disks[full].free.Store(plenty)
-	c.eventually("the node to catch up", func() bool { _, err := full.do("INCR", "n"); return err == nil })
-	c.sameDigest()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		disks := withDisks(c)
+		leader := c.form()
+		c.voters(3)
+		full := c.others(leader)[0]
+		disks[full].free.Store(1 << 20)
+		testkit.Eventually(t, "the disk to be found full", func() bool { return full.replica().space.isFull() })
+		time.Sleep(200 * time.Millisecond) // a write may be in progress
+		before := full.replica().Status().LastIndex
+		for range 20 {
+			leader.must("INCR", "n")
+		}
+		if s := full.replica().Status(); s.LastIndex > before+1 {
+			t.Errorf("the log went from %d to %d", before, s.LastIndex)
+		}
+		// This node cannot become the next leader.
+		leader.kill()
+		next := c.leaderBut(leader)
+		if next == full {
+			t.Fatal("a node that cannot write leads")
+		}
+		leader.start()
+		disks[full].free.Store(plenty)
+		c.awaitReady()
+		full.must("INCR", "n")
+		c.sameDigest()
+	})
 }
 
 // While a disk is full, keys expire by the leader's clock, and by the log once there is
 // some space again.
 func TestExpiredKeyStaysGoneAfterAFullDisk(t *testing.T) {
 	t.Parallel()
-	var ahead atomic.Int64
-	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	testkit.Simulate(t, func(t *testing.T) {
+		var ahead atomic.Int64
+		c := newCluster(t, 1, func(cfg *Config) {
+			cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+		})
+		disks := withDisks(c)
+		nd := c.form()
+		testkit.Eventually(t, "the node's own record to be written", func() bool { _, ok := nd.replica().fsm.Member(nd.name); return ok })
+		nd.must("SET", "k", "v", "PX", "400") // longer than it takes to find the disk full
+		disks[nd].free.Store(1 << 20)
+		testkit.Eventually(t, "the disk to be found full", func() bool { return nd.replica().space.isFull() })
+		gone := false
+		for i := 0; i < 50 && !gone; i++ {
+			ahead.Add(int64(100 * time.Millisecond))
+			gone = nd.must("GET", "k") == "$-1"
+		}
+		if !gone {
+			t.Fatal("the key does not expire while the disk is full")
+		}
+		disks[nd].free.Store(100 << 20)
+		testkit.Eventually(t, "some space to be found", func() bool { return !nd.replica().space.isFull() })
+		if got := nd.must("GET", "k"); got != "$-1" {
+			t.Errorf("the expired key is back: %q", got)
+		}
 	})
-	disks := withDisks(c)
-	nd := c.form()
-	c.eventually("the node's own record to be written", func() bool { _, ok := nd.replica().fsm.Member(nd.name); return ok })
-	nd.must("SET", "k", "v", "PX", "400") // longer than it takes to find the disk full
-	disks[nd].free.Store(1 << 20)
-	c.eventually("the disk to be found full", func() bool { return nd.replica().space.isFull() })
-	gone := false
-	for i := 0; i < 50 && !gone; i++ {
-		ahead.Add(int64(100 * time.Millisecond))
-		gone = nd.must("GET", "k") == "$-1"
-	}
-	if !gone {
-		t.Fatal("the key does not expire while the disk is full")
-	}
-	disks[nd].free.Store(100 << 20)
-	c.eventually("some space to be found", func() bool { return !nd.replica().space.isFull() })
-	if got := nd.must("GET", "k"); got != "$-1" {
-		t.Errorf("the expired key is back: %q", got)
-	}
 }
 
 // A write that was interrupted together with the process says nothing about the disk.

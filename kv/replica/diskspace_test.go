@@ -38,7 +38,7 @@ func TestDiskSpace(t *testing.T) {
 			{1000, false, false, 5},
 		} {
 			free.Store(step.free)
-			<-time.After(diskSpaceInterval)
+			time.Sleep(diskSpaceInterval)
 			synctest.Wait()
 			if w.isLow() != step.low || w.isFull() != step.full || changes.Load() != step.changes {
 				t.Errorf("%d free: low %v, full %v, %d changes, want %+v", step.free, w.isLow(), w.isFull(), changes.Load(), step)

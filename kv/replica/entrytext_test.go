@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -38,13 +37,13 @@ func TestSummaryOfEveryCommandIsBounded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("computes for long in one goroutine")
 	}
-	printable := regexp.MustCompile(`^[ -~]{1,500}$`)
+	unprintable := func(r rune) bool { return r < ' ' || r > '~' }
 	for _, cmd := range spec.All() {
 		for _, arg := range []string{"", "2", strings.Repeat("\x00\xff\n", 100)} {
 			for n := range 9 {
 				c := command(append(strings.Split(cmd.Name, "|"), slices.Repeat([]string{arg}, n)...)...)
 				txn := engine.Command{Txn: &engine.Txn{Cmds: slices.Repeat([]engine.Command{c}, n+1)}}
-				if got := summarizeCommand(&txn); !printable.MatchString(got) {
+				if got := summarizeCommand(&txn); got == "" || len(got) > 500 || strings.ContainsFunc(got, unprintable) {
 					t.Fatalf("%s with %d arguments: %q", cmd.Name, n, got)
 				}
 			}

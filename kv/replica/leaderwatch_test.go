@@ -146,7 +146,7 @@ func (w *testCluster) disconnect(refuses bool) {
 
 // settle waits and returns the followers that started an election.
 func (w *testCluster) settle() []string {
-	<-time.After(time.Second)
+	time.Sleep(time.Second)
 	synctest.Wait()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -209,7 +209,7 @@ func TestElectionsAreRare(t *testing.T) {
 		for range 10 {
 			synctest.Wait()
 			w.disconnect(true)
-			<-time.After(refusalTimeout)
+			time.Sleep(refusalTimeout)
 		}
 		if got := w.settle(); len(got) != 1 {
 			t.Errorf("%v started elections", got)
@@ -217,7 +217,7 @@ func TestElectionsAreRare(t *testing.T) {
 		if w.dials > 50 {
 			t.Errorf("%d dials", w.dials)
 		}
-		<-time.After(electionPause)
+		time.Sleep(electionPause)
 		synctest.Wait()
 		w.disconnect(true)
 		if got := w.settle(); len(got) != 2 {

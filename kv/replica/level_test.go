@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/spec"
@@ -26,79 +27,81 @@ func newCommand(cmds []engine.Command) uint8 {
 
 func TestCommandNeedsVersionOnEveryNode(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, func(cfg *Config) { cfg.levelOf, cfg.level = newCommand, 2 })
-	old := c.nodes[0]
-	old.cfg = func(cfg *Config) { cfg.level = 1 }
-	c.form()
-	c.voters(3)
-	announced := func(level uint8) func() bool {
-		return func() bool {
-			for _, nd := range c.nodes {
-				for _, o := range c.nodes {
-					if m, _ := nd.replica().fsm.Member(o.name); m.Level != level && o == old || m.Level != 2 && o != old {
-						return false
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) { cfg.levelOf, cfg.level = newCommand, 2 })
+		old := c.nodes[0]
+		old.cfg = func(cfg *Config) { cfg.level = 1 }
+		c.form()
+		c.voters(3)
+		announced := func(level uint8) func() bool {
+			return func() bool {
+				for _, nd := range c.nodes {
+					for _, o := range c.nodes {
+						if m, _ := nd.replica().fsm.Member(o.name); m.Level != level && o == old || m.Level != 2 && o != old {
+							return false
+						}
 					}
 				}
+				return true
 			}
-			return true
 		}
-	}
-	c.eventually("all levels to be announced", announced(1))
-	for _, nd := range c.nodes {
-		_, err := nd.do("GETSET", "k", "v")
-		if err == nil || !errors.Is(err, ErrLevel) || !strings.Contains(err.Error(), "node n1 runs an older version") {
-			t.Errorf("%s accepted the command: %v", nd.name, err)
+		testkit.Eventually(t, "all levels to be announced", announced(1))
+		for _, nd := range c.nodes {
+			_, err := nd.do("GETSET", "k", "v")
+			if err == nil || !errors.Is(err, ErrLevel) || !strings.Contains(err.Error(), "node n1 runs an older version") {
+				t.Errorf("%s accepted the command: %v", nd.name, err)
+			}
+			nd.must("SET", "k", "w")
+			if level := nd.replica().fsm.Level(); level != 1 {
+				t.Errorf("the log has level %d", level)
+			}
 		}
-		nd.must("SET", "k", "w")
-		if level := nd.replica().fsm.Level(); level != 1 {
-			t.Errorf("the log has level %d", level)
+		// The last node is upgraded.
+		old.stop()
+		old.cfg = nil
+		old.start()
+		testkit.Eventually(t, "the upgraded node to announce its level", announced(2))
+		for _, nd := range c.nodes {
+			nd.must("GETSET", "k", "v")
 		}
-	}
-	// The last node is upgraded.
-	if err := old.shut(); err != nil {
-		t.Fatal(err)
-	}
-	old.cfg = nil
-	old.start()
-	c.eventually("the upgraded node to announce its level", announced(2))
-	for _, nd := range c.nodes {
-		c.eventually("the command to be accepted", func() bool { _, err := nd.do("GETSET", "k", "v"); return err == nil })
-	}
-	c.sameDigest()
-	for _, nd := range c.nodes {
-		if level := nd.replica().fsm.Level(); level != 2 {
-			t.Errorf("the log on %s has level %d", nd.name, level)
+		c.sameDigest()
+		for _, nd := range c.nodes {
+			if level := nd.replica().fsm.Level(); level != 2 {
+				t.Errorf("the log on %s has level %d", nd.name, level)
+			}
 		}
-	}
-	// A node with an older version cannot join again: it does not know all commands in
-	// the log.
-	if err := c.leader().replica().snapshotNow(); err != nil {
-		t.Fatal(err)
-	}
-	late := c.add("late")
-	late.cfg = func(cfg *Config) { cfg.Expect, cfg.level = 0, 1 }
-	late.start()
-	sleep(500e6)
-	if s := late.replica().Status(); s.State != "forming" {
-		t.Errorf("an older node was admitted: %+v", s.State)
-	}
-	if s := c.leader().replica().Status(); s.Voters != 3 || len(s.Members) != 3 {
-		t.Errorf("%d voters, %d members", s.Voters, len(s.Members))
-	}
+		// A node with an older version cannot join again: it does not know all commands in
+		// the log.
+		if err := c.leader().replica().snapshotNow(); err != nil {
+			t.Fatal(err)
+		}
+		late := c.add("late")
+		late.cfg = func(cfg *Config) { cfg.Expect, cfg.level = 0, 1 }
+		late.start()
+		time.Sleep(500 * time.Millisecond)
+		if s := late.replica().Status(); s.State != "forming" {
+			t.Errorf("an older node was admitted: %+v", s.State)
+		}
+		if s := c.leader().replica().Status(); s.Voters != 3 || len(s.Members) != 3 {
+			t.Errorf("%d voters, %d members", s.Voters, len(s.Members))
+		}
+	})
 }
 
 // A script finds the commands that all nodes know, also if there are newer ones.
 func TestAScriptHasTheHighestCommonLevel(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 2, nil)
-	c.nodes[0].cfg = func(cfg *Config) { cfg.level = spec.Level - 1 }
-	c.form()
-	c.voters(2)
-	c.nodes[1].must("EVAL", "return redis.call('SET', 'k', 'v')", "0")
-	c.sameDigest()
-	if level := c.nodes[1].replica().fsm.Level(); level != spec.Level-1 {
-		t.Errorf("the log has level %d", level)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 2, nil)
+		c.nodes[0].cfg = func(cfg *Config) { cfg.level = spec.Level - 1 }
+		c.form()
+		c.voters(2)
+		c.nodes[1].must("EVAL", "return redis.call('SET', 'k', 'v')", "0")
+		c.sameDigest()
+		if level := c.nodes[1].replica().fsm.Level(); level != spec.Level-1 {
+			t.Errorf("the log has level %d", level)
+		}
+	})
 }
 
 // TestNewCommandsWorkFromTheFirstMomentOn sends one while the nodes of a new cluster have not
@@ -106,13 +109,15 @@ func TestAScriptHasTheHighestCommonLevel(t *testing.T) {
 func TestNewCommandsWorkFromTheFirstMomentOn(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{1, 3} {
-		c := newCluster(t, nodes, func(cfg *Config) { cfg.levelOf, cfg.level = newCommand, 2 })
-		c.form()
-		for _, nd := range c.nodes {
-			if reply, err := nd.do("GETSET", "k", "v"); err != nil {
-				t.Errorf("%s of %d nodes: %q, %v", nd.name, nodes, reply, err)
+		testkit.Simulate(t, func(t *testing.T) {
+			c := newCluster(t, nodes, func(cfg *Config) { cfg.levelOf, cfg.level = newCommand, 2 })
+			c.form()
+			for _, nd := range c.nodes {
+				if reply, err := nd.do("GETSET", "k", "v"); err != nil {
+					t.Errorf("%s of %d nodes: %q, %v", nd.name, nodes, reply, err)
+				}
 			}
-		}
+		})
 	}
 }
 
@@ -137,61 +142,58 @@ func TestReplayingFollowerTakesNoMemberForOlder(t *testing.T) {
 	for _, records := range []string{"none", "outdated"} {
 		t.Run(records, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, 3, nil)
-			upgraded, replaying, leader := c.nodes[0], c.nodes[1], c.nodes[2]
-			upgraded.cfg = func(cfg *Config) { cfg.level = 2 }
-			c.form()
-			c.voters(3)
-			announced := func(level uint8) {
-				c.eventually("the level to be announced", func() bool {
-					first, _ := leader.replica().fsm.Member(upgraded.name)
-					second, _ := replaying.replica().fsm.Member(upgraded.name)
-					return first.Level == level && second.Level == level
-				})
-			}
-			stop := func(nd *node) {
-				if err := nd.shut(); err != nil {
-					t.Fatal(err)
+			testkit.Simulate(t, func(t *testing.T) {
+				c := newCluster(t, 3, nil)
+				upgraded, replaying, leader := c.nodes[0], c.nodes[1], c.nodes[2]
+				upgraded.cfg = func(cfg *Config) { cfg.level = 2 }
+				c.form()
+				c.voters(3)
+				announced := func(level uint8) {
+					testkit.Eventually(t, "the level to be announced", func() bool {
+						first, _ := leader.replica().fsm.Member(upgraded.name)
+						second, _ := replaying.replica().fsm.Member(upgraded.name)
+						return first.Level == level && second.Level == level
+					})
 				}
-			}
-			announced(2)
-			var replayed uint64
-			if records == "outdated" {
-				replayed, _ = replaying.replica().fsm.Applied()
-			}
-			stop(upgraded)
-			upgraded.cfg = nil
-			upgraded.start()
-			announced(spec.Level)
-			stop(replaying)
-			leader.must("SET", "k", "v") // the stopped node lacks this entry, so it is rarely elected
-			stop(upgraded)
+				announced(2)
+				var replayed uint64
+				if records == "outdated" {
+					replayed, _ = replaying.replica().fsm.Applied()
+				}
+				upgraded.stop()
+				upgraded.cfg = nil
+				upgraded.start()
+				announced(spec.Level)
+				replaying.stop()
+				leader.must("SET", "k", "v") // the stopped node lacks this entry, so it is rarely elected
+				upgraded.stop()
 
-			resume := make(chan struct{})
-			defer close(resume)
-			replaying.cfg = func(cfg *Config) {
-				cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine { return stalledReplay{m, replayed, resume} }
-			}
-			replaying.start()
-			r := replaying.replica()
-			r.Yield(true)
-			c.eventually("the commands to be accepted", func() bool {
-				if r.IsLeader() { // it could apply nothing
-					_ = r.Transfer(t.Context(), leader.name)
-					return false
+				resume := make(chan struct{})
+				defer close(resume)
+				replaying.cfg = func(cfg *Config) {
+					cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine { return stalledReplay{m, replayed, resume} }
 				}
-				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				defer cancel()
-				pushErr := r.Do(ctx, []engine.Command{command("RPUSH", "jobs", "a")}, &engine.Replies{})
-				level, scriptErr := r.awaitLevel(ctx, script)
-				err := errors.Join(pushErr, scriptErr)
-				if lacks := r.Lacks(spec.Level); lacks || err != nil && strings.Contains(err.Error(), "older") {
-					t.Fatalf("a node counts as older: %t, %v", lacks, err)
-				}
-				if scriptErr == nil && level != spec.Level {
-					t.Fatalf("a script gets level %d", level)
-				}
-				return err == nil
+				replaying.start()
+				r := replaying.replica()
+				r.Yield(true)
+				testkit.Eventually(t, "the commands to be accepted", func() bool {
+					if r.IsLeader() { // it could apply nothing
+						_ = r.Transfer(t.Context(), leader.name)
+						return false
+					}
+					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+					defer cancel()
+					pushErr := r.Do(ctx, []engine.Command{command("RPUSH", "jobs", "a")}, &engine.Replies{})
+					level, scriptErr := r.awaitLevel(ctx, script)
+					err := errors.Join(pushErr, scriptErr)
+					if lacks := r.Lacks(spec.Level); lacks || err != nil && strings.Contains(err.Error(), "older") {
+						t.Fatalf("a node counts as older: %t, %v", lacks, err)
+					}
+					if scriptErr == nil && level != spec.Level {
+						t.Fatalf("a script gets level %d", level)
+					}
+					return err == nil
+				})
 			})
 		})
 	}
@@ -202,29 +204,32 @@ var script = []engine.Command{command("EVAL", "return 1", "0")}
 // A member has been added, and has neither announced itself nor answered.
 func TestMemberOfUnknownVersion(t *testing.T) {
 	t.Parallel()
-	nd := newCluster(t, 1, func(cfg *Config) { cfg.RouteWait = 100 * time.Millisecond }).form()
-	r := nd.replica()
-	nd.c.eventually("a list", func() bool { _, err := nd.do("RPUSH", "jobs", "a"); return err == nil })
-	if err := r.raftNode().AddNonvoter("silent", "127.0.0.1:1", 0, 0).Error(); err != nil {
-		t.Fatal(err)
-	}
-	list := []engine.Command{command("RPUSH", "jobs", "b")}
-	if _, err := r.levelFor(list); err != nil {
-		t.Errorf("a command of the level that the log has reached: %v", err)
-	}
-	if _, err := r.levelFor(script); !errors.Is(err, errLevelPending) {
-		t.Errorf("a script does not wait for the member: %v", err)
-	}
-	if level, err := r.awaitLevel(t.Context(), script); err != nil || level != r.fsm.Level() {
-		t.Errorf("after waiting, a script gets level %d, %v; want the level of the log", level, err)
-	}
-	_, err := r.awaitLevel(t.Context(), []engine.Command{command("XADD", "s", "*", "f", "v")})
-	if !errors.Is(err, errLevelPending) || !strings.HasPrefix(err.Error(), "CLUSTERDOWN") || !strings.Contains(err.Error(), "node silent") {
-		t.Errorf("a command of a higher level: %v", err)
-	}
-	if r.Knows(spec.Level) || r.Lacks(spec.Level) {
-		t.Error("the node claims to know the version of the member")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		nd := newCluster(t, 1, func(cfg *Config) { cfg.RouteWait = 100 * time.Millisecond }).form()
+		r := nd.replica()
+		nd.c.awaitReady()
+		nd.must("RPUSH", "jobs", "a")
+		if err := r.raftNode().AddNonvoter("silent", "nowhere:7000", 0, 0).Error(); err != nil {
+			t.Fatal(err)
+		}
+		list := []engine.Command{command("RPUSH", "jobs", "b")}
+		if _, err := r.levelFor(list); err != nil {
+			t.Errorf("a command of the level that the log has reached: %v", err)
+		}
+		if _, err := r.levelFor(script); !errors.Is(err, errLevelPending) {
+			t.Errorf("a script does not wait for the member: %v", err)
+		}
+		if level, err := r.awaitLevel(t.Context(), script); err != nil || level != r.fsm.Level() {
+			t.Errorf("after waiting, a script gets level %d, %v; want the level of the log", level, err)
+		}
+		_, err := r.awaitLevel(t.Context(), []engine.Command{command("XADD", "s", "*", "f", "v")})
+		if !errors.Is(err, errLevelPending) || !strings.HasPrefix(err.Error(), "CLUSTERDOWN") || !strings.Contains(err.Error(), "node silent") {
+			t.Errorf("a command of a higher level: %v", err)
+		}
+		if r.Knows(spec.Level) || r.Lacks(spec.Level) {
+			t.Error("the node claims to know the version of the member")
+		}
+	})
 }
 
 // snapshotNow takes a snapshot and removes all but one of the entries before it.

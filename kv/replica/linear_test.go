@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"pingd/integration/testkit"
 )
 
 // op is an operation on one key: INCR or GET.
@@ -50,7 +52,9 @@ func TestLinearizableOnEveryNode(t *testing.T) {
 	for name, lease := range map[string]bool{"asking": false, "with a lease": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			linearizable(t, newCluster(t, 3, func(cfg *Config) { cfg.LeaseReads = lease }))
+			testkit.Simulate(t, func(t *testing.T) {
+				linearizable(t, newCluster(t, 3, func(cfg *Config) { cfg.LeaseReads = lease }))
+			})
 		})
 	}
 }
@@ -62,6 +66,8 @@ func linearizable(t *testing.T, c *cluster) {
 	var history []porcupine.Operation
 	var stop atomic.Bool
 	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer stop.Store(true)
 	reads, writes := 0, 0
 	for id := range 9 {
 		nd := c.nodes[id%3]
@@ -73,7 +79,7 @@ func linearizable(t *testing.T, c *cluster) {
 				got, err := nd.run(o)
 				end := time.Since(start).Nanoseconds()
 				if err != nil && (!o.incr || !errors.Is(err, ErrUncertain)) {
-					sleep(2 * time.Millisecond)
+					time.Sleep(2 * time.Millisecond)
 					continue // not applied
 				}
 				if err != nil {
@@ -87,39 +93,39 @@ func linearizable(t *testing.T, c *cluster) {
 					reads++
 				}
 				mu.Unlock()
-				sleep(time.Duration(r.IntN(4)) * time.Millisecond)
+				time.Sleep(time.Duration(r.IntN(20)) * time.Millisecond)
 			}
 		})
 	}
-	for i := range 8 {
-		sleep(200 * time.Millisecond)
+	for i := range testkit.Cases(4, 40) {
+		time.Sleep(200 * time.Millisecond)
 		switch victim := c.leader(); i % 4 {
 		case 0:
-			c.net.isolate(victim.name)
-			sleep(500 * time.Millisecond)
-			c.net.heal(victim.name)
+			victim.isolate()
+			time.Sleep(500 * time.Millisecond)
+			victim.heal()
 		case 1:
 			victim.kill()
 			victim.start()
 		case 2:
 			f := c.others(victim)[0]
-			c.net.isolate(f.name)
-			sleep(300 * time.Millisecond)
-			c.net.heal(f.name)
+			f.isolate()
+			time.Sleep(300 * time.Millisecond)
+			f.heal()
 		case 3:
 			if err := victim.replica().Transfer(t.Context(), c.others(victim)[0].name); err != nil {
-				t.Log(err)
+				t.Error(err)
 			}
 		}
 	}
 	c.leader()
-	sleep(200 * time.Millisecond)
-	c.eventually("enough operations", func() bool { mu.Lock(); defer mu.Unlock(); return min(reads, writes) >= 100 })
+	time.Sleep(200 * time.Millisecond)
+	testkit.Eventually(t, "enough operations", func() bool { mu.Lock(); defer mu.Unlock(); return min(reads, writes) >= 100 })
 	stop.Store(true)
 	wg.Wait()
 	t.Logf("%d reads, %d writes", reads, writes)
-	if got := porcupine.CheckOperationsTimeout(counterModel, history, 20*time.Second); got != porcupine.Ok {
-		t.Fatalf("history is not linearizable: %v", got)
+	if !porcupine.CheckOperations(counterModel, history) {
+		t.Fatal("history is not linearizable")
 	}
 }
 
@@ -147,7 +153,9 @@ func TestIsolatedLeaderAnswersNoRead(t *testing.T) {
 	for name, lease := range map[string]bool{"asking": false, "with a lease": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			isolated(t, newCluster(t, 3, func(cfg *Config) { cfg.RouteWait, cfg.LeaseReads = 700*time.Millisecond, lease }))
+			testkit.Simulate(t, func(t *testing.T) {
+				isolated(t, newCluster(t, 3, func(cfg *Config) { cfg.RouteWait, cfg.LeaseReads = 700*time.Millisecond, lease }))
+			})
 		})
 	}
 }
@@ -155,26 +163,17 @@ func TestIsolatedLeaderAnswersNoRead(t *testing.T) {
 func isolated(t *testing.T, c *cluster) {
 	old := c.form()
 	old.must("SET", "k", "old")
-	c.net.isolate(old.name)
-	var next *node
-	c.eventually("another leader", func() bool {
-		for _, nd := range c.others(old) {
-			if nd.replica().IsLeader() {
-				next = nd
-			}
-		}
-		return next != nil
-	})
-	next.must("SET", "k", "new")
+	old.isolate()
+	c.leaderBut(old).must("SET", "k", "new")
 	if reply, err := old.do("GET", "k"); !errors.Is(err, ErrNoLeader) {
 		t.Fatalf("isolated leader answered %q, %v", reply, err)
 	}
 	if _, err := old.do("SET", "k", "lost"); !errors.Is(err, ErrNoLeader) && !errors.Is(err, ErrUncertain) {
 		t.Fatalf("isolated leader accepted a write: %v", err)
 	}
-	c.net.heal(old.name)
-	c.eventually("the new value on the old leader", func() bool {
-		reply, err := old.do("GET", "k")
-		return err == nil && reply == "$3\r\nnew"
-	})
+	old.heal()
+	c.awaitReady()
+	if got := old.must("GET", "k"); got != "$3\r\nnew" {
+		t.Errorf("the old leader returns %q", got)
+	}
 }

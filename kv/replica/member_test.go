@@ -4,16 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"pingd/integration/testkit"
+
 	"pingd/kv/engine"
+	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/membership"
 	"pingd/kv/replica/transport"
 )
@@ -32,317 +34,295 @@ func joining(t *testing.T, n int) *cluster {
 	return c
 }
 
-func (c *cluster) voters(n int) {
-	c.t.Helper()
-	c.eventually(fmt.Sprintf("%d voters", n), func() bool {
-		for _, nd := range c.nodes {
-			if r := nd.replica(); r != nil && r.Status().Voters != n {
-				return false
-			}
-		}
-		return true
-	})
-}
-
 func TestJoinedNodesSurviveTheFirstNode(t *testing.T) {
 	t.Parallel()
-	c := joining(t, 3)
-	c.nodes[2].start() // before there is a cluster to join
-	sleep(200 * time.Millisecond)
-	c.nodes[0].start()
-	c.eventually("first node", func() bool { _, err := c.nodes[0].do("SET", "k", "v"); return err == nil })
-	c.nodes[1].start()
-	c.voters(3)
-	c.nodes[0].kill()
-	c.eventually("a leader among the joined", func() bool {
-		reply, err := c.nodes[2].do("GET", "k")
-		return err == nil && reply == "$1\r\nv"
+	testkit.Simulate(t, func(t *testing.T) {
+		c := joining(t, 3)
+		c.nodes[2].start() // before there is a cluster to join
+		time.Sleep(200 * time.Millisecond)
+		c.nodes[0].start()
+		c.nodes[0].must("SET", "k", "v")
+		c.nodes[1].start()
+		c.voters(3)
+		c.nodes[0].kill()
+		if got := c.nodes[2].must("GET", "k"); got != "$1\r\nv" {
+			t.Errorf("without the first node: %q", got)
+		}
+		c.nodes[0].start()
+		c.leader()
+		c.sameDigest()
 	})
-	c.nodes[0].start()
-	c.leader()
-	c.sameDigest()
 }
 
 func TestNameInUseIsRefused(t *testing.T) {
 	t.Parallel()
-	c := joining(t, 2)
-	c.nodes[0].start()
-	c.leader0()
-	twin := c.add("twin")
-	twin.cfg = func(cfg *Config) { cfg.Name, cfg.Expect = "n1", 0 }
-	twin.start()
-	err := <-twin.done
-	twin.done <- err
-	if !errors.Is(err, ErrNameTaken) {
-		t.Fatalf("Run returned %v", err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := joining(t, 2)
+		c.nodes[0].start()
+		c.leader0()
+		twin := c.add("twin")
+		twin.cfg = func(cfg *Config) { cfg.Name, cfg.Expect = "n1", 0 }
+		twin.start()
+		if err := twin.awaitEnd(); !errors.Is(err, ErrNameTaken) {
+			t.Fatalf("Run returned %v", err)
+		}
+	})
 }
 
 // leader0 waits until the first node leads.
 func (c *cluster) leader0() {
-	c.eventually("the first node to lead", func() bool { return c.nodes[0].replica().IsLeader() })
+	testkit.Eventually(c.t, "the first node to lead", func() bool { return c.nodes[0].replica().IsLeader() })
 }
 
 func TestRemovedAndWipedNodes(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	leader := c.form()
-	c.voters(3)
-	away := c.others(leader)[0]
-	away.kill()
-	// A node with another data directory under the same name has no vote at first.
-	dir := t.TempDir()
-	old := away.cfg
-	away.cfg = func(cfg *Config) { cfg.Dir = dir }
-	away.start()
-	c.eventually("the wiped node to hold the data", func() bool {
-		var out engine.Replies
-		_, _ = leader.do("SET", "k", "v") // a busy machine may be without a leader
-		err := away.replica().ReadLocal([]engine.Command{command("GET", "k")}, &out)
-		return err == nil && string(out.Buf) == "$1\r\nv\r\n"
-	})
-	c.voters(3)
-	away.cfg = old
-	// Removed through a third node, which forwards the request to the leader.
-	via := c.others(leader)[1]
-	if err := via.replica().Remove(context.Background(), away.name); err != nil {
-		t.Fatal(err)
-	}
-	err := <-away.done
-	away.done <- err
-	if !errors.Is(err, ErrRemoved) {
-		t.Fatalf("Run of the removed node returned %v", err)
-	}
-	away.shut()
-	c.voters(2)
-	if err := via.replica().Remove(context.Background(), "unknown"); err == nil || !strings.Contains(err.Error(), ErrUnknown.Error()) {
-		t.Fatalf("removing an unknown node: %v", err)
-	}
-	// A leader can be removed through any node. It hands its leadership over first.
-	if err := via.replica().Remove(context.Background(), c.leader().name); err != nil {
-		t.Fatal(err)
-	}
-	var last *node
-	c.eventually("the last node alone", func() bool {
-		for _, nd := range []*node{via, leader} {
-			if s := nd.replica().Status(); s.Voters == 1 && nd.replica().IsLeader() {
-				last = nd
-			}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.form()
+		c.voters(3)
+		away := c.others(leader)[0]
+		away.kill()
+		// A node with another data directory under the same name has no vote at first.
+		dir := t.TempDir()
+		old := away.cfg
+		away.cfg = func(cfg *Config) { cfg.Dir = dir }
+		away.start()
+		leader.must("SET", "k", "v")
+		testkit.Eventually(t, "the wiped node to hold the data", func() bool {
+			var out engine.Replies
+			err := away.replica().ReadLocal([]engine.Command{command("GET", "k")}, &out)
+			return err == nil && string(out.Buf) == "$1\r\nv\r\n"
+		})
+		c.voters(3)
+		away.cfg = old
+		// Removed through a third node, which forwards the request to the leader.
+		via := c.others(leader)[1]
+		if err := via.replica().Remove(context.Background(), away.name); err != nil {
+			t.Fatal(err)
 		}
-		return last != nil
+		if err := away.awaitEnd(); !errors.Is(err, ErrRemoved) {
+			t.Fatalf("Run of the removed node returned %v", err)
+		}
+		c.voters(2)
+		if err := via.replica().Remove(context.Background(), "unknown"); err == nil || !strings.Contains(err.Error(), ErrUnknown.Error()) {
+			t.Fatalf("removing an unknown node: %v", err)
+		}
+		// A leader can be removed through any node. It hands its leadership over first.
+		if err := via.replica().Remove(context.Background(), leader.name); err != nil {
+			t.Fatal(err)
+		}
+		if err := leader.awaitEnd(); !errors.Is(err, ErrRemoved) {
+			t.Fatalf("Run of the removed leader returned %v", err)
+		}
+		last := c.leaderBut(leader)
+		c.voters(1)
+		last.must("SET", "k", "alone")
+		if err := last.replica().Remove(context.Background(), last.name); !errors.Is(err, ErrLast) {
+			t.Fatalf("removing the last: %v", err)
+		}
 	})
-	last.must("SET", "k", "alone")
-	if err := last.replica().Remove(context.Background(), last.name); !errors.Is(err, ErrLast) {
-		t.Fatalf("removing the last: %v", err)
-	}
 }
 
 func TestLeaderRemovesItself(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	leader := c.form()
-	c.voters(3)
-	l := startLoad(c, 6)
-	c.eventually("progress", func() bool { return l.count() > 50 })
-	// The connection may end before the answer arrives.
-	if err := leader.replica().Remove(context.Background(), leader.name); err != nil && !errors.Is(err, transport.ErrLost) {
-		t.Fatal(err)
-	}
-	err := <-leader.done
-	leader.done <- err
-	if !errors.Is(err, ErrRemoved) {
-		t.Fatalf("Run of the removed leader returned %v", err)
-	}
-	leader.shut()
-	next := c.leaderBut(leader)
-	before := l.count()
-	c.eventually("progress without it", func() bool { return l.count() > before+50 })
-	l.stop.Store(true)
-	l.wg.Wait()
-	l.end(t, next.counter())
-	// The removed node may end before the entry that takes it off the list.
-	c.eventually("two members, both voters", func() bool { s := next.replica().Status(); return s.Voters == 2 && len(s.Members) == 2 })
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.form()
+		c.voters(3)
+		l := startLoad(c, 6)
+		testkit.Eventually(t, "progress", func() bool { return l.count() > 50 })
+		// The connection may end before the answer arrives.
+		if err := leader.replica().Remove(context.Background(), leader.name); err != nil && !errors.Is(err, transport.ErrLost) {
+			t.Fatal(err)
+		}
+		if err := leader.awaitEnd(); !errors.Is(err, ErrRemoved) {
+			t.Fatalf("Run of the removed leader returned %v", err)
+		}
+		next := c.leaderBut(leader)
+		before := l.count()
+		testkit.Eventually(t, "progress without it", func() bool { return l.count() > before+50 })
+		l.end(t, next)
+		// The removed node may end before the entry that takes it off the list.
+		testkit.Eventually(t, "two members, both voters", func() bool { s := next.replica().Status(); return s.Voters == 2 && len(s.Members) == 2 })
+	})
 }
 
 func TestNodeChangesItsAddress(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	leader := c.form()
-	c.voters(3)
-	moved := c.others(leader)[0]
-	if err := moved.shut(); err != nil {
-		t.Fatal(err)
-	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	moved.addr = ln.Addr().String()
-	c.net.name(moved.addr, moved.name)
-	moved.cfg = func(cfg *Config) { cfg.Listener = ln }
-	moved.start()
-	c.eventually("the new address at the leader", func() bool {
-		s, ok := leader.replica().members.Server(moved.name)
-		m, _ := leader.replica().fsm.Member(moved.name)
-		return ok && string(s.Address) == moved.addr && m.Raft == moved.addr
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.form()
+		c.voters(3)
+		moved := c.others(leader)[0]
+		moved.stop()
+		moved.addr = c.newAddr()
+		moved.start()
+		testkit.Eventually(t, "the new address at the leader", func() bool {
+			s, ok := leader.replica().members.Server(moved.name)
+			m, _ := leader.replica().fsm.Member(moved.name)
+			return ok && string(s.Address) == moved.addr && m.Raft == moved.addr
+		})
+		c.sameDigest()
+		moved.must("SET", "k", "v")
 	})
-	c.sameDigest()
-	moved.must("SET", "k", "v")
-	moved.cfg = nil
 }
 
 func TestWrongSecretIsRefused(t *testing.T) {
 	t.Parallel()
-	c := joining(t, 2)
-	c.tune = func(cfg *Config) { cfg.Secrets = []string{"secret of " + cfg.Name} }
-	c.nodes[0].start()
-	c.leader0()
-	n := c.nodes[1]
-	n.start()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	_, err := (&membership.Client{Bus: n.replica().bus, Pool: n.replica().control}).Peer(ctx, c.nodes[0].addr)
-	if err == nil || !strings.Contains(err.Error(), "wrong cluster secret") {
-		t.Fatalf("error %v", err)
-	}
-	if s := n.replica().Status(); s.State != "forming" {
-		t.Fatalf("state %q", s.State)
-	}
-	c.nodes[0].must("SET", "k", "v")
+	testkit.Simulate(t, func(t *testing.T) {
+		c := joining(t, 2)
+		c.tune = func(cfg *Config) { cfg.Secrets = []string{"secret of " + cfg.Name} }
+		c.nodes[0].start()
+		c.leader0()
+		n := c.nodes[1]
+		n.start()
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		_, err := (&membership.Client{Bus: n.replica().bus, Pool: n.replica().control}).Peer(ctx, c.nodes[0].addr)
+		if err == nil || !strings.Contains(err.Error(), "wrong cluster secret") {
+			t.Fatalf("error %v", err)
+		}
+		if s := n.replica().Status(); s.State != "forming" {
+			t.Fatalf("state %q", s.State)
+		}
+		c.nodes[0].must("SET", "k", "v")
+	})
 }
 
 func TestPublishReachesEveryNode(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	var got sync.Map // what each node delivers; several times if not all have joined at first
-	c.form()
-	for _, nd := range c.nodes {
-		nd.replica().OnPublish(func(channel, payload []byte) int64 {
-			got.Store(nd.name+" "+string(channel)+" "+string(payload), true)
-			return 2
-		})
-	}
-	c.eventually("all three nodes to deliver", func() bool {
-		n, err := c.nodes[1].replica().Publish(context.Background(), []byte("news"), []byte("hello"))
-		return err == nil && n == 6
-	})
-	for _, nd := range c.nodes {
-		if _, ok := got.Load(nd.name + " news hello"); !ok {
-			t.Errorf("%s got no message", nd.name)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		var got sync.Map // what each node delivers
+		c.form()
+		c.awaitReady()
+		for _, nd := range c.nodes {
+			nd.replica().OnPublish(func(channel, payload []byte) int64 {
+				got.Store(nd.name+" "+string(channel)+" "+string(payload), true)
+				return 2
+			})
 		}
-	}
+		if n, err := c.nodes[1].replica().Publish(t.Context(), []byte("news"), []byte("hello")); err != nil || n != 6 {
+			t.Errorf("%d receivers, %v", n, err)
+		}
+		for _, nd := range c.nodes {
+			if _, ok := got.Load(nd.name + " news hello"); !ok {
+				t.Errorf("%s got no message", nd.name)
+			}
+		}
+	})
 }
 
 func TestKeysExpireOnEveryNode(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	leader := c.form()
-	leader.must("SET", "k", "v", "PX", "150")
-	c.eventually("the key to go", func() bool {
-		for _, nd := range c.nodes {
-			if nd.replica().Engine().Version(0, []byte("k")) != 0 {
-				return false
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.form()
+		leader.must("SET", "k", "v", "PX", "150")
+		c.sameDigest() // all nodes have the key
+		testkit.Eventually(t, "the key to go", func() bool {
+			for _, nd := range c.nodes {
+				if nd.replica().Engine().Version(0, []byte("k")) != 0 {
+					return false
+				}
 			}
-		}
-		return true
+			return true
+		})
 	})
 }
 
 func TestPipelinesMixReadsAndWrites(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	c.form()
-	for _, nd := range c.nodes {
-		var out engine.Replies
-		out.Buf = append(out.Buf, "kept\r\n"...)
-		out.End()
-		key := "k-" + nd.name
-		err := nd.replica().Do(context.Background(), []engine.Command{
-			command("GET", key), command("INCR", key), command("GET", key), command("INCR", key),
-			command("GET", key), command("NOSUCH", key), command("DEL", key),
-		}, &out)
-		if err != nil {
-			t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.form()
+		for _, nd := range c.nodes {
+			var out engine.Replies
+			out.Buf = append(out.Buf, "kept\r\n"...)
+			out.End()
+			key := "k-" + nd.name
+			err := nd.replica().Do(context.Background(), []engine.Command{
+				command("GET", key), command("INCR", key), command("GET", key), command("INCR", key),
+				command("GET", key), command("NOSUCH", key), command("DEL", key),
+			}, &out)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var got []string
+			for i := range out.Len() {
+				got = append(got, strings.TrimSpace(string(out.At(i))))
+			}
+			if s := strings.Join(got[:6], "|"); s != "kept|$-1|:1|$1\r\n1|:2|$1\r\n2" || len(got) != 8 || !strings.HasPrefix(got[6], "-ERR") || got[7] != ":1" {
+				t.Fatalf("%s: %q", nd.name, got)
+			}
 		}
-		var got []string
-		for i := range out.Len() {
-			got = append(got, strings.TrimSpace(string(out.At(i))))
-		}
-		if s := strings.Join(got[:6], "|"); s != "kept|$-1|:1|$1\r\n1|:2|$1\r\n2" || len(got) != 8 || !strings.HasPrefix(got[6], "-ERR") || got[7] != ":1" {
-			t.Fatalf("%s: %q", nd.name, got)
-		}
-	}
+	})
 }
 
 func TestLargeCommands(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1, func(cfg *Config) { cfg.Join, cfg.Expect, cfg.MaxCommand = nil, 0, 100_000 })
-	n := c.nodes[0]
-	n.start()
-	if _, err := n.do("SET", "k", strings.Repeat("x", 100_001)); !errors.Is(err, ErrTooLarge) {
-		t.Fatalf("error %v", err)
-	}
-	var cmds []engine.Command
-	for i := range 40 {
-		cmds = append(cmds, command("SET", fmt.Sprint(i), strings.Repeat("x", 20_000)))
-	}
-	var out engine.Replies
-	if err := n.replica().Do(context.Background(), cmds, &out); err != nil || out.Len() != 40 {
-		t.Fatal(err, out.Len())
-	}
-}
-
-// move changes the address of a node that is down.
-func (nd *node) move(addr string) {
-	nd.addr = addr
-	nd.c.net.name(addr, nd.name)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) { cfg.Join, cfg.Expect, cfg.MaxCommand = nil, 0, 100_000 })
+		n := c.nodes[0]
+		n.start()
+		if _, err := n.do("SET", "k", strings.Repeat("x", 100_001)); !errors.Is(err, ErrTooLarge) {
+			t.Fatalf("error %v", err)
+		}
+		var cmds []engine.Command
+		for i := range 40 {
+			cmds = append(cmds, command("SET", fmt.Sprint(i), strings.Repeat("x", 20_000)))
+		}
+		var out engine.Replies
+		if err := n.replica().Do(context.Background(), cmds, &out); err != nil || out.Len() != 40 {
+			t.Fatal(err, out.Len())
+		}
+	})
 }
 
 func TestAllNodesChangeTheirAddresses(t *testing.T) {
-	if testing.Short() { // as the race detector runs it
-		t.Skip("Raft reads the address of a server while it changes it, without harm")
-	}
 	t.Parallel()
 	for name, where := range map[string]func(c *cluster, i int) string{
-		"to new addresses": func(c *cluster, i int) string { return testkit.Addr(t) },
+		"to new addresses": func(c *cluster, i int) string { return c.newAddr() },
 		"rotated":          func(c *cluster, i int) string { return c.nodes[(i+1)%3].addr },
 		"two swapped":      func(c *cluster, i int) string { return c.nodes[[]int{1, 0, 2}[i]].addr },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, 3, nil)
-			c.form()
-			c.voters(3)
-			c.nodes[0].must("SET", "k", "v")
-			var addrs []string
-			for i, nd := range c.nodes {
-				addrs = append(addrs, where(c, i))
-				_ = nd.shut()
-			}
-			for i, nd := range c.nodes {
-				nd.move(addrs[i])
-			}
-			for _, nd := range c.nodes {
-				nd.start()
-			}
-			c.leader()
-			for _, nd := range c.nodes {
-				if got := nd.must("GET", "k"); got != "$1\r\nv" {
-					t.Fatal(got)
+			testkit.Simulate(t, func(t *testing.T) {
+				c := newCluster(t, 3, nil)
+				c.form()
+				c.voters(3)
+				c.nodes[0].must("SET", "k", "v")
+				var addrs []string
+				for i, nd := range c.nodes {
+					addrs = append(addrs, where(c, i))
+					nd.stop()
 				}
-			}
-			c.eventually("all addresses to be up to date", func() bool {
+				for i, nd := range c.nodes {
+					nd.addr = addrs[i]
+				}
 				for _, nd := range c.nodes {
-					for _, s := range nd.replica().members.Servers() {
-						i := slices.IndexFunc(c.nodes, func(o *node) bool { return o.name == string(s.ID) })
-						if string(s.Address) != c.nodes[i].addr || nd.replica().members.Addr(s) != string(s.Address) {
-							return false
-						}
+					nd.start()
+				}
+				c.leader()
+				for _, nd := range c.nodes {
+					if got := nd.must("GET", "k"); got != "$1\r\nv" {
+						t.Fatal(got)
 					}
 				}
-				return true
+				testkit.Eventually(t, "all addresses to be up to date", func() bool {
+					for _, nd := range c.nodes {
+						for _, s := range nd.replica().members.Servers() {
+							i := slices.IndexFunc(c.nodes, func(o *node) bool { return o.name == string(s.ID) })
+							if string(s.Address) != c.nodes[i].addr || nd.replica().members.Addr(s) != string(s.Address) {
+								return false
+							}
+						}
+					}
+					return true
+				})
+				c.sameDigest()
 			})
-			c.sameDigest()
 		})
 	}
 }
@@ -351,22 +331,25 @@ func TestAllNodesChangeTheirAddresses(t *testing.T) {
 // the addresses of the members.
 func TestReadyNodeKnowsTheAddressesOfAllMembers(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	leader := c.form()
-	c.voters(3)
-	for range 500 {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.form()
+		c.voters(3)
 		leader.must("INCR", "n")
-	}
-	nd := c.others(leader)[0]
-	for range 3 {
-		if err := nd.shut(); err != nil {
-			t.Fatal(err)
+		nd := c.others(leader)[0]
+		c.awaitReady()
+		nd.stop()
+		nd.cfg = func(cfg *Config) {
+			cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine {
+				return applyFunc{m, func(l *raft.Log) any {
+					time.Sleep(100 * time.Millisecond) // the test sees the status after each entry
+					return m.Apply(l)
+				}}
+			}
 		}
 		nd.start()
 		var s Status
-		for deadline := time.Now().Add(20 * time.Second); !s.Ready && time.Now().Before(deadline); s = nd.replica().Status() {
-			runtime.Gosched()
-		}
+		testkit.Eventually(t, "the node to be ready", func() bool { s = nd.replica().Status(); return s.Ready })
 		if len(s.Members) != 3 {
 			t.Fatalf("%+v", s.Members)
 		}
@@ -375,75 +358,73 @@ func TestReadyNodeKnowsTheAddressesOfAllMembers(t *testing.T) {
 				t.Errorf("ready, and the Redis address of %s is unknown", m.Name)
 			}
 		}
-	}
+	})
 }
 
 func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 	t.Parallel()
-	c := joining(t, 2)
-	alone := c.add("alone")
-	alone.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 }
-	c.nodes[0].start()
-	c.nodes[1].start()
-	c.voters(2)
-	alone.start()
-	alone.must("SET", "mine", "1")
-	_ = alone.shut()
-	// Its data remains, and the error has a hint.
-	alone.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = []string{c.nodes[0].addr}, 0 }
-	alone.start()
-	err := <-alone.done
-	alone.done <- err
-	if !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), "hint: ") {
-		t.Fatalf("Run returned %v", err)
-	}
-	_ = alone.shut()
-	if s := c.nodes[0].replica().Status(); s.Voters != 2 || len(s.Members) != 2 {
-		t.Errorf("%d voters, %d members", s.Voters, len(s.Members))
-	}
-	alone.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 }
-	alone.start()
-	if got := alone.must("GET", "mine"); got != "$1\r\n1" {
-		t.Fatal(got)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := joining(t, 2)
+		alone := c.add("alone")
+		alone.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 }
+		c.nodes[0].start()
+		c.nodes[1].start()
+		c.voters(2)
+		alone.start()
+		alone.must("SET", "mine", "1")
+		alone.stop()
+		// Its data remains, and the error has a hint.
+		alone.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = []string{c.nodes[0].addr}, 0 }
+		alone.start()
+		if err := alone.awaitEnd(); !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), "hint: ") {
+			t.Fatalf("Run returned %v", err)
+		}
+		if s := c.nodes[0].replica().Status(); s.Voters != 2 || len(s.Members) != 2 {
+			t.Errorf("%d voters, %d members", s.Voters, len(s.Members))
+		}
+		alone.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 }
+		alone.start()
+		if got := alone.must("GET", "mine"); got != "$1\r\n1" {
+			t.Fatal(got)
+		}
+	})
 }
 
 func TestDeadMemberIsRemovedWhileEnoughRemain(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 4, func(cfg *Config) { cfg.RemoveDead = 1500 * time.Millisecond })
-	leader := c.form()
-	c.voters(4)
-	dead := c.others(leader)[0]
-	dead.kill()
-	left := func(n int) bool {
-		for _, nd := range c.nodes {
-			if r := nd.replica(); r != nil && (r.Status().Voters != n || len(r.Members()) != n) {
-				return false
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 4, func(cfg *Config) { cfg.RemoveDead = 1500 * time.Millisecond })
+		leader := c.form()
+		c.voters(4)
+		dead := c.others(leader)[0]
+		dead.kill()
+		left := func(n int) bool {
+			for _, nd := range c.nodes {
+				if r := nd.replica(); r != nil && (r.Status().Voters != n || len(r.Members()) != n) {
+					return false
+				}
+			}
+			return true
+		}
+		testkit.Eventually(t, "the dead node to be removed", func() bool { return left(3) })
+		// It ends with an error, and may join again with an empty directory.
+		dead.start()
+		if err := dead.awaitEnd(); !errors.Is(err, ErrRemoved) {
+			t.Fatalf("Run of the removed node returned %v", err)
+		}
+		// The next one remains, because three voters have to.
+		next := c.others(c.leader())
+		for _, nd := range next {
+			if nd != dead {
+				nd.kill()
+				time.Sleep(3 * time.Second)
+				if !left(3) {
+					t.Error("a third voter was removed")
+				}
+				nd.start()
+				break
 			}
 		}
-		return true
-	}
-	c.eventually("the dead node to be removed", func() bool { return left(3) })
-	// It ends with an error, and may join again with an empty directory.
-	dead.start()
-	err := <-dead.done
-	dead.done <- err
-	if !errors.Is(err, ErrRemoved) {
-		t.Fatalf("Run of the removed node returned %v", err)
-	}
-	dead.shut()
-	// The next one remains, because three voters have to.
-	next := c.others(c.leader())
-	for _, nd := range next {
-		if nd != dead {
-			nd.kill()
-			sleep(3 * time.Second)
-			if !left(3) {
-				t.Error("a third voter was removed")
-			}
-			nd.start()
-			break
-		}
-	}
-	c.leader().must("SET", "k", "v")
+		c.leader().must("SET", "k", "v")
+	})
 }

@@ -8,53 +8,54 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"pingd/integration/testkit"
 	"pingd/kv/replica/logstore"
 )
 
 // A data directory knows the name of its node, also one of an earlier version, which has
 // it only in its log or its snapshot.
 func TestDirectoryKeepsTheNameOfItsNode(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	leader := c.form()
-	leader.must("SET", "k", "v")
-	for i, nd := range c.nodes {
-		c.eventually("members are recorded", func() bool {
-			_, ok := nd.replica().fsm.Member(nd.name)
-			return ok
-		})
-		if i == 1 {
-			if err := nd.replica().takeSnapshot(1); err != nil {
-				t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newClusterOnDisk(t, 3, nil)
+		leader := c.form()
+		leader.must("SET", "k", "v")
+		for i, nd := range c.nodes {
+			testkit.Eventually(t, "members are recorded", func() bool {
+				_, ok := nd.replica().fsm.Member(nd.name)
+				return ok
+			})
+			if i == 1 {
+				if err := nd.replica().takeSnapshot(1); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	for _, nd := range c.nodes {
-		if err := nd.shut(); err != nil {
-			t.Fatal(err)
-		}
-		dir := nd.config().Dir
-		for _, version := range []string{"this", "earlier"} {
-			if got := NodeName(dir, slog.New(slog.DiscardHandler)); got != nd.name {
-				t.Errorf("%s, directory of %s version: name %q", nd.name, version, got)
-			}
-			right := nd.name
-			nd.name = "laptop.home"
-			nd.cfg = func(cfg *Config) { cfg.Dir = dir }
-			err := nd.tryStart()
-			if !errors.Is(err, ErrOtherName) || !strings.Contains(err.Error(), "--name="+right) {
-				t.Errorf("%s started as another node: %v", right, err)
-			}
-			nd.name = right
-			s, err := logstore.Open(dir, logstore.WAL, hclog.NewNullLogger())
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := errors.Join(s.SetFact(nameFact, ""), s.Close()); err != nil {
-				t.Fatal(err)
+		for _, nd := range c.nodes {
+			nd.stop()
+			dir := nd.config().Dir
+			for _, version := range []string{"this", "earlier"} {
+				if got := NodeName(dir, slog.New(slog.DiscardHandler)); got != nd.name {
+					t.Errorf("%s, directory of %s version: name %q", nd.name, version, got)
+				}
+				right := nd.name
+				nd.name = "laptop.home"
+				nd.cfg = func(cfg *Config) { cfg.Dir = dir }
+				err := nd.tryStart()
+				if !errors.Is(err, ErrOtherName) || !strings.Contains(err.Error(), "--name="+right) {
+					t.Errorf("%s started as another node: %v", right, err)
+				}
+				nd.name = right
+				s, err := logstore.OpenSized(dir, logstore.WAL, hclog.NewNullLogger(), testSegmentBytes)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := errors.Join(s.SetFact(nameFact, ""), s.Close()); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	if got := NodeName(t.TempDir(), slog.New(slog.DiscardHandler)); got != "" {
-		t.Errorf("an empty directory has the name %q", got)
-	}
+		if got := NodeName(t.TempDir(), slog.New(slog.DiscardHandler)); got != "" {
+			t.Errorf("an empty directory has the name %q", got)
+		}
+	})
 }

@@ -3,6 +3,8 @@ package replica
 import (
 	"sync"
 	"testing"
+
+	"pingd/integration/testkit"
 )
 
 // notified reports whether c has received, without waiting.
@@ -47,40 +49,42 @@ func TestNotifier(t *testing.T) {
 // TestNotifierSignalsLastChange: each listener gets a signal after the last change,
 // with concurrent changes and listeners.
 func TestNotifierSignalsLastChange(t *testing.T) {
-	var h notifier
-	var value int
-	var mu sync.Mutex
-	const changes, listeners = 200, 4
-	ready, done := make(chan struct{}, listeners), sync.WaitGroup{}
-	for range listeners {
-		done.Go(func() {
-			c := h.listen()
-			defer h.leave(c)
-			ready <- struct{}{}
-			for range c {
-				mu.Lock()
-				last := value == changes
-				mu.Unlock()
-				if last {
-					return
+	testkit.Simulate(t, func(t *testing.T) {
+		var h notifier
+		var value int
+		var mu sync.Mutex
+		const changes, listeners = 200, 4
+		ready, done := make(chan struct{}, listeners), sync.WaitGroup{}
+		for range listeners {
+			done.Go(func() {
+				c := h.listen()
+				defer h.leave(c)
+				ready <- struct{}{}
+				for range c {
+					mu.Lock()
+					last := value == changes
+					mu.Unlock()
+					if last {
+						return
+					}
 				}
-			}
-		})
-	}
-	for range listeners {
-		<-ready
-	}
-	var writers sync.WaitGroup
-	for range 4 {
-		writers.Go(func() {
-			for range changes / 4 {
-				mu.Lock()
-				value++
-				mu.Unlock()
-				h.notify()
-			}
-		})
-	}
-	writers.Wait()
-	done.Wait() // blocks if a listener misses the last change
+			})
+		}
+		for range listeners {
+			<-ready
+		}
+		var writers sync.WaitGroup
+		for range 4 {
+			writers.Go(func() {
+				for range changes / 4 {
+					mu.Lock()
+					value++
+					mu.Unlock()
+					h.notify()
+				}
+			})
+		}
+		writers.Wait()
+		done.Wait() // blocks if a listener misses the last change
+	})
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"pingd/integration/testkit"
 )
 
 // testQuorum is a leader with its voters and its clock.
@@ -67,49 +69,55 @@ func TestMajorityConfirmsLeader(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			q := newTestQuorum(7, 42)
-			q.votes["b"], q.votes["c"] = c.b, c.c
-			index, term, err := q.readIndex(t, 0).get(t.Context())
-			if !errors.Is(err, c.want) {
-				t.Fatalf("error %v, want %v", err, c.want)
-			}
-			if err == nil && (index != 42 || term != 7) {
-				t.Fatalf("index %d, term %d", index, term)
-			}
+			testkit.Simulate(t, func(t *testing.T) {
+				q := newTestQuorum(7, 42)
+				q.votes["b"], q.votes["c"] = c.b, c.c
+				index, term, err := q.readIndex(t, 0).get(t.Context())
+				if !errors.Is(err, c.want) {
+					t.Fatalf("error %v, want %v", err, c.want)
+				}
+				if err == nil && (index != 42 || term != 7) {
+					t.Fatalf("index %d, term %d", index, term)
+				}
+			})
 		})
 	}
 }
 
 func TestDeposedLeaderIsNotConfirmed(t *testing.T) {
-	q := newTestQuorum(7, 42)
-	q.votes["b"], q.votes["c"] = "yes", "yes"
-	q.state.isLeader = false
-	r := q.readIndex(t, 0)
-	if _, _, err := r.get(t.Context()); !errors.Is(err, errNotLeader) {
-		t.Fatalf("a follower was confirmed: %v", err)
-	}
-	q.state.isLeader = true
-	q.onAsk = func(func(bool)) bool {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		q.state.term = 8
-		return false
-	}
-	if _, _, err := r.get(t.Context()); !errors.Is(err, errNotLeader) {
-		t.Fatalf("another term was confirmed: %v", err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		q := newTestQuorum(7, 42)
+		q.votes["b"], q.votes["c"] = "yes", "yes"
+		q.state.isLeader = false
+		r := q.readIndex(t, 0)
+		if _, _, err := r.get(t.Context()); !errors.Is(err, errNotLeader) {
+			t.Fatalf("a follower was confirmed: %v", err)
+		}
+		q.state.isLeader = true
+		q.onAsk = func(func(bool)) bool {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			q.state.term = 8
+			return false
+		}
+		if _, _, err := r.get(t.Context()); !errors.Is(err, errNotLeader) {
+			t.Fatalf("another term was confirmed: %v", err)
+		}
+	})
 }
 
 func TestSingleNodeNeedsNoConfirmation(t *testing.T) {
-	q := newTestQuorum(3, 9)
-	q.state.voters, q.state.others = 1, nil
-	r := q.readIndex(t, 0)
-	if index, _, err := r.get(t.Context()); err != nil || index != 9 {
-		t.Fatal(index, err)
-	}
-	if age, ok := r.quorumAge(); !ok || age != 0 {
-		t.Fatal(age, ok)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		q := newTestQuorum(3, 9)
+		q.state.voters, q.state.others = 1, nil
+		r := q.readIndex(t, 0)
+		if index, _, err := r.get(t.Context()); err != nil || index != 9 {
+			t.Fatal(index, err)
+		}
+		if age, ok := r.quorumAge(); !ok || age != 0 {
+			t.Fatal(age, ok)
+		}
+	})
 }
 
 func TestReadsShareRounds(t *testing.T) {
@@ -140,12 +148,14 @@ func TestReadsShareRounds(t *testing.T) {
 }
 
 func TestCanceledRead(t *testing.T) {
-	r := newTestQuorum(7, 42).readIndex(t, 0)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, _, err := r.get(ctx); !errors.Is(err, context.Canceled) {
-		t.Fatal(err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		r := newTestQuorum(7, 42).readIndex(t, 0)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, _, err := r.get(ctx); !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+	})
 }
 
 const testLease = 100 * time.Millisecond
@@ -174,42 +184,48 @@ func TestLease(t *testing.T) {
 		"the machine slept":            {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); q.now += time.Hour }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			q := newTestQuorum(7, 42)
-			q.votes["b"], q.votes["c"] = "no", "no"
-			r := q.readIndex(t, testLease)
-			c.do(q, r)
-			index, term, err := r.get(t.Context())
-			if got := err == nil; got != c.want || got && (index != 42 || term != 7) {
-				t.Fatalf("index %d, term %d, %v", index, term, err)
-			}
-			if c.want && q.asked.Load() > 0 {
-				t.Error("voters were asked")
-			}
+			testkit.Simulate(t, func(t *testing.T) {
+				q := newTestQuorum(7, 42)
+				q.votes["b"], q.votes["c"] = "no", "no"
+				r := q.readIndex(t, testLease)
+				c.do(q, r)
+				index, term, err := r.get(t.Context())
+				if got := err == nil; got != c.want || got && (index != 42 || term != 7) {
+					t.Fatalf("index %d, term %d, %v", index, term, err)
+				}
+				if c.want && q.asked.Load() > 0 {
+					t.Error("voters were asked")
+				}
+			})
 		})
 	}
 }
 
 func TestQuorumAgeOfFive(t *testing.T) {
-	q := newTestQuorum(7, 42)
-	q.state.voters = 5
-	q.state.others = []raft.Server{{ID: "b"}, {ID: "c"}, {ID: "d"}, {ID: "e"}}
-	r := q.readIndex(t, testLease)
-	for i, id := range []string{"b", "c", "d", "e"} {
-		q.accept(r, id, 7, time.Duration(i+1)*time.Millisecond)
-	}
-	if age, ok := r.quorumAge(); !ok || age != 2*time.Millisecond {
-		t.Fatal(age, ok)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		q := newTestQuorum(7, 42)
+		q.state.voters = 5
+		q.state.others = []raft.Server{{ID: "b"}, {ID: "c"}, {ID: "d"}, {ID: "e"}}
+		r := q.readIndex(t, testLease)
+		for i, id := range []string{"b", "c", "d", "e"} {
+			q.accept(r, id, 7, time.Duration(i+1)*time.Millisecond)
+		}
+		if age, ok := r.quorumAge(); !ok || age != 2*time.Millisecond {
+			t.Fatal(age, ok)
+		}
+	})
 }
 
 func TestNoLease(t *testing.T) {
-	q := newTestQuorum(7, 42)
-	q.votes["b"] = "yes"
-	r := q.readIndex(t, 0)
-	q.accept(r, "b", 7, 1)
-	if _, _, err := r.get(t.Context()); err != nil || q.asked.Load() == 0 {
-		t.Fatal(err, q.asked.Load())
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		q := newTestQuorum(7, 42)
+		q.votes["b"] = "yes"
+		r := q.readIndex(t, 0)
+		q.accept(r, "b", 7, 1)
+		if _, _, err := r.get(t.Context()); err != nil || q.asked.Load() == 0 {
+			t.Fatal(err, q.asked.Load())
+		}
+	})
 }
 
 func TestBoottime(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pingd/integration/testkit"
 	"pingd/kv/replica/fsm"
 )
 
@@ -24,27 +25,29 @@ func (s slowReplay) Apply(l *raft.Log) any {
 // does not vote, so it is not, even if it knows the leader and, from its snapshot, all members.
 func TestNodeIsReadyOnceItHasReplayedItsLog(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	leader := c.form()
-	nd := c.others(leader)[0]
-	c.eventually("the node to be ready", func() bool { return nd.replica().Status().Ready })
-	if err := nd.replica().takeSnapshot(1); err != nil {
-		t.Fatal(err)
-	}
-	_ = nd.shut()
-	c.leader().must("SET", "k", "v")
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newClusterOnDisk(t, 3, nil)
+		leader := c.form()
+		nd := c.others(leader)[0]
+		testkit.Eventually(t, "the node to be ready", func() bool { return nd.replica().Status().Ready })
+		if err := nd.replica().takeSnapshot(1); err != nil {
+			t.Fatal(err)
+		}
+		nd.stop()
+		c.leader().must("SET", "k", "v")
 
-	release := make(chan struct{})
-	let := sync.OnceFunc(func() { close(release) })
-	defer let()
-	nd.cfg = func(cfg *Config) {
-		cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine { return slowReplay{m, release} }
-	}
-	nd.start()
-	c.eventually("the node to know the leader", func() bool { return nd.replica().Status().Leader != "" })
-	if nd.replica().Status().Ready {
-		t.Error("the node is ready before it has replayed its log")
-	}
-	let()
-	c.eventually("the node to be ready again", func() bool { return nd.replica().Status().Ready })
+		release := make(chan struct{})
+		let := sync.OnceFunc(func() { close(release) })
+		defer let()
+		nd.cfg = func(cfg *Config) {
+			cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine { return slowReplay{m, release} }
+		}
+		nd.start()
+		testkit.Eventually(t, "the node to know the leader", func() bool { return nd.replica().Status().Leader != "" })
+		if nd.replica().Status().Ready {
+			t.Error("the node is ready before it has replayed its log")
+		}
+		let()
+		testkit.Eventually(t, "the node to be ready again", func() bool { return nd.replica().Status().Ready })
+	})
 }

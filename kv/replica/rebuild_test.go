@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica/consistency"
 	"pingd/kv/replica/logstore"
@@ -25,36 +26,36 @@ func onDemand(c *Config) { c.CompareInterval = -1 }
 // diverge applies a command on this node alone, and puts the result into its snapshot.
 func (nd *node) diverge(words ...string) {
 	nd.c.t.Helper()
-	nd.c.eventually(nd.name+" to catch up", func() bool { return nd.replica().catchUp(context.Background()) == nil })
 	r := nd.replica()
+	if err := r.catchUp(nd.c.t.Context()); err != nil {
+		nd.c.t.Fatal(err)
+	}
 	r.engine.Apply(engine.Stamp{}, []engine.Command{command(words...)}, &engine.Replies{})
 	if err := r.takeSnapshot(minTrailing); err != nil {
 		nd.c.t.Fatal(err)
 	}
 }
 
-// compareUntil compares the nodes until one of them is in a state: on a busy machine a comparison
-// may leave a node out.
-func (nd *node) compareUntil(subject *node, want consistency.State) {
+// compare compares the data of all nodes once, and waits until subject is in the wanted state.
+func (nd *node) compare(subject *node, want consistency.State) {
 	nd.c.t.Helper()
-	nd.c.eventually(subject.name+" to be "+string(want), func() bool {
-		_, _ = nd.replica().Compare(context.Background())
-		return subject.dataStatus().State == want
-	})
+	if _, err := nd.replica().Compare(nd.c.t.Context()); err != nil {
+		nd.c.t.Fatal(err)
+	}
+	testkit.Eventually(nd.c.t, subject.name+" to be "+string(want), func() bool { return subject.dataStatus().State == want })
 }
 
 func (nd *node) dataStatus() consistency.Status { return nd.replica().Status().Consistency }
 
 func (nd *node) awaitObstacle(text string) {
 	nd.c.t.Helper()
-	nd.c.eventually("the obstacle "+text, func() bool { return strings.Contains(nd.dataStatus().Waiting, text) })
+	testkit.Eventually(nd.c.t, "the obstacle "+text, func() bool { return strings.Contains(nd.dataStatus().Waiting, text) })
 }
 
 // awaitRebuildRequest waits until the node has ended with ErrRebuild.
 func (nd *node) awaitRebuildRequest() {
 	nd.c.t.Helper()
-	nd.c.eventually(nd.name+" to end", func() bool { return len(nd.done) > 0 })
-	if err := nd.shut(); !errors.Is(err, ErrRebuild) {
+	if err := nd.awaitEnd(); !errors.Is(err, ErrRebuild) {
 		nd.c.t.Fatalf("%s ended with %v", nd.name, err)
 	}
 }
@@ -66,7 +67,7 @@ func (nd *node) withFreeSpace() *atomic.Int64 {
 	nd.cfg = func(c *Config) {
 		c.Reserve = 1 << 20
 		c.Storage = func(l hclog.Logger) (*logstore.Store, error) {
-			s, err := logstore.OpenSized(c.Dir, logstore.WAL, l, 1<<20)
+			s, err := nd.c.openStore(c, l)
 			if err == nil {
 				s.Free = func() (int64, error) { return free.Load(), nil }
 			}
@@ -80,132 +81,132 @@ func (nd *node) withFreeSpace() *atomic.Int64 {
 // would make it form a cluster of its own.
 func TestDivergedLeaderRebuildsItself(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, onDemand)
-	bad, good := c.nodes[0], c.nodes[1]
-	bad.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 }
-	good.cfg = func(cfg *Config) { cfg.Expect = 0 }
-	c.nodes[2].cfg = good.cfg
-	c.form()
-	c.eventually("three voters", func() bool { return bad.replica().voters() == 3 })
-	bad.must("SET", "balance", "1000")
-	good.compareUntil(bad, consistency.Consistent)
-	c.eventually("n1 to lead", func() bool { return bad.replica().IsLeader() || good.replica().Transfer(t.Context(), bad.name) == nil })
-	bad.diverge("INCRBY", "balance", "100")
-	cluster, instance := bad.replica().Status().Cluster, bad.replica().cfg.Self.Instance
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newClusterOnDisk(t, 3, onDemand)
+		bad, good := c.nodes[0], c.nodes[1]
+		bad.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 }
+		good.cfg = func(cfg *Config) { cfg.Expect = 0 }
+		c.nodes[2].cfg = good.cfg
+		c.form()
+		c.awaitReady()
+		bad.must("SET", "balance", "1000")
+		good.compare(bad, consistency.Consistent)
+		c.transferTo(bad)
+		bad.diverge("INCRBY", "balance", "100")
+		cluster, instance := bad.replica().Status().Cluster, bad.replica().cfg.Self.Instance
 
-	good.compareUntil(bad, consistency.Diverged)
-	bad.awaitRebuildRequest()
-	if got := good.must("GET", "balance"); got != "$4\r\n1000" {
-		t.Errorf("the cluster answers %q", got)
-	}
-	bad.start()
-	if s := bad.dataStatus(); s.State != consistency.Rebuilding {
-		t.Errorf("state %s after the restart", s.State)
-	}
-	c.eventually("n1 to vote again", func() bool { s := bad.replica().Status(); return s.Voter && s.Ready })
-	good.compareUntil(bad, consistency.Consistent)
-	s := bad.replica().Status()
-	if s.Cluster != cluster || bad.replica().cfg.Self.Instance == instance {
-		t.Errorf("cluster %s, was %s; the instance must be new", s.Cluster, cluster)
-	}
-	if report, err := logstore.Check(s.Consistency.KeptIn); err != nil || !s.Consistency.RebuiltRecently(time.Now()) {
-		t.Errorf("the kept data: %+v, %v; status %+v", report, err, s.Consistency)
-	}
+		good.compare(bad, consistency.Diverged)
+		bad.awaitRebuildRequest()
+		if got := good.must("GET", "balance"); got != "$4\r\n1000" {
+			t.Errorf("the cluster answers %q", got)
+		}
+		bad.start()
+		if s := bad.dataStatus(); s.State != consistency.Rebuilding {
+			t.Errorf("state %s after the restart", s.State)
+		}
+		testkit.Eventually(t, "n1 to vote again", func() bool { s := bad.replica().Status(); return s.Voter && s.Ready })
+		good.compare(bad, consistency.Consistent)
+		s := bad.replica().Status()
+		if s.Cluster != cluster || bad.replica().cfg.Self.Instance == instance {
+			t.Errorf("cluster %s, was %s; the instance must be new", s.Cluster, cluster)
+		}
+		if report, err := logstore.Check(s.Consistency.KeptIn); err != nil || !s.Consistency.RebuiltRecently(time.Now()) {
+			t.Errorf("the kept data: %+v, %v; status %+v", report, err, s.Consistency)
+		}
+	})
 }
 
 func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, onDemand)
-	bad, good, other := c.nodes[0], c.nodes[1], c.nodes[2]
-	free := bad.withFreeSpace()
-	free.Store(100 << 20)
-	c.form()
-	good.must("SET", "balance", "1000")
-	good.compareUntil(bad, consistency.Consistent)
-	bad.diverge("INCRBY", "balance", "100")
-	good.compareUntil(bad, consistency.Diverged)
-	bad.awaitObstacle("free 64 MiB")
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newClusterOnDisk(t, 3, onDemand)
+		bad, good, other := c.nodes[0], c.nodes[1], c.nodes[2]
+		free := bad.withFreeSpace()
+		free.Store(100 << 20)
+		c.form()
+		c.awaitReady()
+		good.must("SET", "balance", "1000")
+		good.compare(bad, consistency.Consistent)
+		bad.diverge("INCRBY", "balance", "100")
+		good.compare(bad, consistency.Diverged)
+		bad.awaitObstacle("free 64 MiB")
 
-	outOfService := func() {
-		t.Helper()
-		r, get := bad.replica(), []engine.Command{command("GET", "balance")}
-		_, _, backupErr := r.Backup(t.Context(), true)
-		_, writeErr := bad.do("SET", "k", "v")
-		_, startErr := r.sort(&Request{Cmds: get}, false)
-		for i, err := range []error{backupErr, writeErr, startErr, r.Do(t.Context(), get, &engine.Replies{}), r.ReadLocal(get, &engine.Replies{})} {
-			if !errors.Is(err, ErrDiverged) {
-				t.Errorf("call %d of a diverged node returns %v", i, err)
+		outOfService := func() {
+			t.Helper()
+			r, get := bad.replica(), []engine.Command{command("GET", "balance")}
+			_, _, backupErr := r.Backup(t.Context(), true)
+			_, writeErr := bad.do("SET", "k", "v")
+			_, startErr := r.sort(&Request{Cmds: get}, false)
+			for i, err := range []error{backupErr, writeErr, startErr, r.Do(t.Context(), get, &engine.Replies{}), r.ReadLocal(get, &engine.Replies{})} {
+				if !errors.Is(err, ErrDiverged) {
+					t.Errorf("call %d of a diverged node returns %v", i, err)
+				}
+			}
+			if r.Status().Ready || !r.standsBack(true) || good.replica().Transfer(t.Context(), bad.name) == nil {
+				t.Error("a diverged node is ready, or may lead")
 			}
 		}
-		if r.Status().Ready || !r.standsBack(true) || good.replica().Transfer(t.Context(), bad.name) == nil {
-			t.Error("a diverged node is ready, or may lead")
+		outOfService()
+
+		// It stays out of service after a restart, and its vote keeps the cluster up.
+		if err := errors.Join(bad.shut(), other.shut()); err != nil {
+			t.Fatal(err)
 		}
-	}
-	outOfService()
+		free.Store(1 << 40)
+		bad.start()
+		good.must("SET", "k", "v")
+		outOfService()
+		if report, err := good.replica().Compare(t.Context()); err != nil || report.Outcome != consistency.NoMajority {
+			t.Fatalf("a comparison without a majority: %+v, %v", report, err)
+		}
+		bad.awaitObstacle("has to confirm")
 
-	// It stays out of service after a restart, and its vote keeps the cluster up.
-	if err := errors.Join(bad.shut(), other.shut()); err != nil {
-		t.Fatal(err)
-	}
-	free.Store(1 << 40)
-	bad.start()
-	good.must("SET", "k", "v")
-	outOfService()
-	c.eventually("a comparison without a majority", func() bool {
-		report, err := good.replica().Compare(t.Context())
-		return err == nil && report.Outcome == consistency.NoMajority
-	})
-	bad.awaitObstacle("has to confirm")
+		other.start()
+		testkit.Eventually(t, "the leader to hear from the third node", good.hearsAll)
+		good.compare(bad, consistency.Diverged)
+		bad.awaitRebuildRequest()
+		bad.start()
+		c.awaitReady()
+		good.compare(bad, consistency.Consistent)
 
-	other.start()
-	c.eventually("a majority to confirm it", func() bool {
-		_, _ = good.replica().Compare(t.Context())
-		_, verdict := bad.replica().checker.State()
-		return verdict != nil
+		// The old data gives way when the disk fills up.
+		kept := bad.dataStatus().KeptIn
+		free.Store(0)
+		testkit.Eventually(t, "the old data to be deleted", func() bool {
+			bad.replica().rebuilder.wake()
+			return bad.dataStatus().KeptIn == ""
+		})
+		if _, err := os.Stat(kept); kept == "" || err == nil {
+			t.Errorf("%q is still there", kept)
+		}
 	})
-	bad.awaitRebuildRequest()
-	bad.start()
-	good.compareUntil(bad, consistency.Consistent)
-
-	// The old data gives way when the disk fills up.
-	kept := bad.dataStatus().KeptIn
-	free.Store(0)
-	c.eventually("the old data to be deleted", func() bool {
-		bad.replica().rebuilder.wake()
-		return bad.dataStatus().KeptIn == ""
-	})
-	if _, err := os.Stat(kept); kept == "" || err == nil {
-		t.Errorf("%q is still there", kept)
-	}
 }
 
 func TestObstaclesToRebuild(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, onDemand)
-	c.form()
-	nd, gone := c.nodes[0], c.nodes[2]
-	nd.replica().Yield(true)
-	c.eventually("another leader", func() bool {
-		return !nd.replica().IsLeader() || nd.replica().Transfer(t.Context(), "") == nil
-	})
-	verdict := &consistency.Report{Nodes: []consistency.NodeResult{{Name: "n2", Finding: consistency.Agrees}, {Name: "n3", Finding: consistency.Agrees}}}
-	await := func(want string, rebuilds ...time.Time) {
-		t.Helper()
-		b := &rebuilder{r: nd.replica(), record: divergence{Rebuilds: rebuilds}}
-		c.eventually("the obstacle "+want, func() bool {
-			err := b.obstacle(verdict)
-			return err == nil && want == "" || err != nil && want != "" && strings.Contains(err.Error(), want)
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, onDemand)
+		c.form()
+		nd, gone := c.nodes[0], c.nodes[2]
+		c.transferTo(c.nodes[1])
+		nd.replica().Yield(true)
+		verdict := &consistency.Report{Nodes: []consistency.NodeResult{{Name: "n2", Finding: consistency.Agrees}, {Name: "n3", Finding: consistency.Agrees}}}
+		await := func(want string, rebuilds ...time.Time) {
+			t.Helper()
+			b := &rebuilder{r: nd.replica(), record: divergence{Rebuilds: rebuilds}}
+			testkit.Eventually(t, "the obstacle "+want, func() bool {
+				err := b.obstacle(verdict)
+				return err == nil && want == "" || err != nil && want != "" && strings.Contains(err.Error(), want)
+			})
+		}
+		now := time.Now()
+		await("", now.Add(-2*rebuildWindow), now, now)
+		await("3 times within an hour", now, now, now)
+		gone.stop()
+		testkit.Eventually(t, "an obstacle", func() bool {
+			err := (&rebuilder{r: nd.replica()}).obstacle(verdict)
+			return err != nil && !nd.replica().answers(gone.name)
 		})
-	}
-	now := time.Now()
-	await("", now.Add(-2*rebuildWindow), now, now)
-	await("3 times within an hour", now, now, now)
-	if err := gone.shut(); err != nil {
-		t.Fatal(err)
-	}
-	c.eventually("an obstacle", func() bool {
-		err := (&rebuilder{r: nd.replica()}).obstacle(verdict)
-		return err != nil && !nd.replica().answers(gone.name)
 	})
 }
 
@@ -214,44 +215,46 @@ func TestRebuildContinuesAfterCrash(t *testing.T) {
 	t.Parallel()
 	files := []string{"stable.db", "wal", "snapshots"}
 	for moved := range 1 << len(files) { // a power cut may keep any of the renames
-		c := newCluster(t, 1, func(cfg *Config) { cfg.Join, cfg.Expect, cfg.ElectionTimeout = nil, 0, 20*time.Millisecond })
-		nd := c.form()
-		nd.must("SET", "k", "v")
-		dir := nd.config().Dir
-		record := nd.replica().rebuilder.at(stepMoving)
-		record.Kept, record.Peers = "20260101T000000.000Z", []string{"127.0.0.1:1"}
-		kept, history := record.keptPath(dir), filepath.Join(dir, "monitor")
-		err := errors.Join(nd.shut(), record.write(dir), os.MkdirAll(kept, 0o700), os.Mkdir(history, 0o700))
-		for i, name := range files {
-			if moved&(1<<i) != 0 {
-				err = errors.Join(err, os.Rename(filepath.Join(dir, name), filepath.Join(kept, name)))
+		testkit.Simulate(t, func(t *testing.T) {
+			c := newClusterOnDisk(t, 1, func(cfg *Config) { cfg.Join, cfg.Expect, cfg.ElectionTimeout = nil, 0, 20*time.Millisecond })
+			nd := c.form()
+			nd.must("SET", "k", "v")
+			dir := nd.config().Dir
+			record := nd.replica().rebuilder.at(stepMoving)
+			record.Kept, record.Peers = "20260101T000000.000Z", []string{"nowhere:7000"}
+			kept, history := record.keptPath(dir), filepath.Join(dir, "monitor")
+			err := errors.Join(nd.shut(), record.write(dir), os.MkdirAll(kept, 0o700), os.Mkdir(history, 0o700))
+			for i, name := range files {
+				if moved&(1<<i) != 0 {
+					err = errors.Join(err, os.Rename(filepath.Join(dir, name), filepath.Join(kept, name)))
+				}
 			}
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if name := NodeName(dir, slog.New(slog.DiscardHandler)); name != nd.name {
-			t.Errorf("moved %03b: the directory has the name %q", moved, name)
-		}
-		var dials atomic.Int32
-		nd.cfg = func(cfg *Config) {
-			cfg.Dial = func(context.Context, string) (net.Conn, error) {
-				dials.Add(1)
-				return nil, errors.New("no route")
+			if err != nil {
+				t.Fatal(err)
 			}
-		}
-		nd.start()
-		c.eventually("the node to look for its cluster", func() bool { return dials.Load() > 0 })
-		if s := nd.replica().Status(); s.State != Forming || s.Consistency.State != consistency.Rebuilding {
-			t.Errorf("moved %03b: the node is %s and %s", moved, s.State, s.Consistency.State)
-		}
-		if _, err := os.Stat(history); errors.Join(err, nd.shut()) != nil {
-			t.Errorf("moved %03b: the monitor's history: %v", moved, err)
-		}
-		nd.cfg = func(cfg *Config) { cfg.Dir = kept }
-		nd.start()
-		if got := nd.must("GET", "k"); got != "$1\r\nv" {
-			t.Errorf("moved %03b: the kept data has %q", moved, got)
-		}
+			if name := NodeName(dir, slog.New(slog.DiscardHandler)); name != nd.name {
+				t.Errorf("moved %03b: the directory has the name %q", moved, name)
+			}
+			var dials atomic.Int32
+			nd.cfg = func(cfg *Config) {
+				cfg.Dial = func(context.Context, string) (net.Conn, error) {
+					dials.Add(1)
+					return nil, errors.New("no route")
+				}
+			}
+			nd.start()
+			testkit.Eventually(t, "the node to look for its cluster", func() bool { return dials.Load() > 0 })
+			if s := nd.replica().Status(); s.State != Forming || s.Consistency.State != consistency.Rebuilding {
+				t.Errorf("moved %03b: the node is %s and %s", moved, s.State, s.Consistency.State)
+			}
+			if _, err := os.Stat(history); errors.Join(err, nd.shut()) != nil {
+				t.Errorf("moved %03b: the monitor's history: %v", moved, err)
+			}
+			nd.cfg = func(cfg *Config) { cfg.Dir = kept }
+			nd.start()
+			if got := nd.must("GET", "k"); got != "$1\r\nv" {
+				t.Errorf("moved %03b: the kept data has %q", moved, got)
+			}
+		})
 	}
 }

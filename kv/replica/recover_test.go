@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/replica/logstore"
 	"pingd/kv/replica/transport"
 )
@@ -56,87 +57,84 @@ func TestRecoverLostQuorum(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{logstore.WAL, logstore.Bolt} {
 		t.Run(kind, func(t *testing.T) {
-			c := newCluster(t, 3, func(cfg *Config) { cfg.LogStore = kind })
-			lead := c.form()
-			survivor, back, lost := c.nodes[0], c.nodes[1], c.nodes[2]
-			for i := range 50 {
-				lead.must("SET", fmt.Sprint("key", i), fmt.Sprint(i))
-			}
-			if _, _, err := survivor.backup(false); err != nil { // takes a snapshot
-				t.Fatal(err)
-			}
-			for i := range 50 {
-				lead.must("INCR", fmt.Sprint("key", i))
-			}
-			c.eventually("the survivor to have all", func() bool {
-				return survivor.replica().Engine().Digest() == lead.replica().Engine().Digest()
-			})
-			old := survivor.replica().bootstrapper.Cluster()
-			for _, nd := range c.nodes {
-				if err := nd.shut(); err != nil {
+			testkit.Simulate(t, func(t *testing.T) {
+				c := newClusterOnDisk(t, 3, func(cfg *Config) { cfg.LogStore = kind })
+				lead := c.form()
+				const keys = 10
+				survivor, back, lost := c.nodes[0], c.nodes[1], c.nodes[2]
+				for i := range keys {
+					lead.must("SET", fmt.Sprint("key", i), fmt.Sprint(i))
+				}
+				if _, _, err := survivor.backup(false); err != nil { // takes a snapshot
 					t.Fatal(err)
 				}
-			}
-			dir := survivor.config().Dir
-
-			// Without confirmation it changes nothing.
-			described, err := recoverDir(t, dir, "n1", Drop{}, false)
-			if err != nil || described.Keys != 50 || described.Cluster != old || fmt.Sprint(described.Members) != "[n1 n2 n3]" || described.Written.IsZero() || described.Index < 100 {
-				t.Fatalf("%+v, %v", described, err)
-			}
-			if again, err := recoverDir(t, dir, "n1", Drop{}, false); err != nil || again.Index != described.Index || again.Keys != described.Keys {
-				t.Fatalf("again %+v, %v", again, err)
-			}
-			if _, err := recoverDir(t, dir, "other", Drop{}, true); !errors.Is(err, ErrNotMember) {
-				t.Fatalf("another name: %v", err)
-			}
-			done, err := recoverDir(t, dir, "n1", Drop{}, true)
-			if err != nil || done.Index != described.Index || done.Keys != described.Keys {
-				t.Fatalf("%+v, %v", done, err)
-			}
-
-			survivor.start()
-			c.eventually("the survivor to lead", func() bool { return survivor.replica().IsLeader() })
-			for i := range 50 {
-				if got := survivor.must("GET", fmt.Sprint("key", i)); !strings.HasSuffix(got, fmt.Sprint(i+1)) {
-					t.Fatalf("key%d = %q", i, got)
+				for i := range keys {
+					lead.must("INCR", fmt.Sprint("key", i))
 				}
-			}
-			if got := survivor.replica().bootstrapper.Cluster(); got == old || got == "" {
-				t.Errorf("the cluster is still named %q", got)
-			}
-			if members := survivor.replica().Members(); len(members) != 1 {
-				t.Errorf("members %+v", members)
-			}
+				testkit.Eventually(t, "the survivor to have all", func() bool {
+					return survivor.replica().Engine().Digest() == lead.replica().Engine().Digest()
+				})
+				old := survivor.replica().bootstrapper.Cluster()
+				c.stopAll()
+				dir := survivor.config().Dir
 
-			// An old node with its data cannot connect ...
-			back.start()
-			c.eventually("the old node to be refused", func() bool {
-				_, _, err := survivor.replica().bus.Dial(t.Context(), back.addr, transport.Raft)
-				return errors.Is(err, transport.ErrCluster)
-			})
-			if back.replica().IsLeader() {
-				t.Error("an old node leads")
-			}
-			if err := back.shut(); err != nil {
-				t.Fatal(err)
-			}
-			// ... and one with an empty directory joins, also under its old name.
-			if err := os.RemoveAll(lost.config().Dir); err != nil {
-				t.Fatal(err)
-			}
-			lost.start()
-			c.eventually("the new node to vote", func() bool {
-				for _, m := range survivor.replica().Members() {
-					if m.Name == "n3" && m.Voter {
-						return true
+				// Without confirmation it changes nothing.
+				described, err := recoverDir(t, dir, "n1", Drop{}, false)
+				if err != nil || described.Keys != keys || described.Cluster != old || fmt.Sprint(described.Members) != "[n1 n2 n3]" || described.Written.IsZero() || described.Index < 2*keys {
+					t.Fatalf("%+v, %v", described, err)
+				}
+				if again, err := recoverDir(t, dir, "n1", Drop{}, false); err != nil || again.Index != described.Index || again.Keys != described.Keys {
+					t.Fatalf("again %+v, %v", again, err)
+				}
+				if _, err := recoverDir(t, dir, "other", Drop{}, true); !errors.Is(err, ErrNotMember) {
+					t.Fatalf("another name: %v", err)
+				}
+				done, err := recoverDir(t, dir, "n1", Drop{}, true)
+				if err != nil || done.Index != described.Index || done.Keys != described.Keys {
+					t.Fatalf("%+v, %v", done, err)
+				}
+
+				survivor.start()
+				testkit.Eventually(t, "the survivor to lead", func() bool { return survivor.replica().IsLeader() })
+				for i := range keys {
+					if got := survivor.must("GET", fmt.Sprint("key", i)); !strings.HasSuffix(got, fmt.Sprint(i+1)) {
+						t.Fatalf("key%d = %q", i, got)
 					}
 				}
-				return false
-			})
-			survivor.must("SET", "more", "1")
-			c.eventually("equal digests", func() bool {
-				return lost.replica().Engine().Digest() == survivor.replica().Engine().Digest()
+				if got := survivor.replica().bootstrapper.Cluster(); got == old || got == "" {
+					t.Errorf("the cluster is still named %q", got)
+				}
+				if members := survivor.replica().Members(); len(members) != 1 {
+					t.Errorf("members %+v", members)
+				}
+
+				// An old node with its data cannot connect ...
+				back.start()
+				testkit.Eventually(t, "the old node to be refused", func() bool {
+					_, _, err := survivor.replica().bus.Dial(t.Context(), back.addr, transport.Raft)
+					return errors.Is(err, transport.ErrCluster)
+				})
+				if back.replica().IsLeader() {
+					t.Error("an old node leads")
+				}
+				back.stop()
+				// ... and one with an empty directory joins, also under its old name.
+				if err := os.RemoveAll(lost.config().Dir); err != nil {
+					t.Fatal(err)
+				}
+				lost.start()
+				testkit.Eventually(t, "the new node to vote", func() bool {
+					for _, m := range survivor.replica().Members() {
+						if m.Name == "n3" && m.Voter {
+							return true
+						}
+					}
+					return false
+				})
+				survivor.must("SET", "more", "1")
+				testkit.Eventually(t, "equal digests", func() bool {
+					return lost.replica().Engine().Digest() == survivor.replica().Engine().Digest()
+				})
 			})
 		})
 	}
@@ -144,12 +142,14 @@ func TestRecoverLostQuorum(t *testing.T) {
 
 // TestRecoverRefuses directories that do not belong to a stopped node.
 func TestRecoverRefuses(t *testing.T) {
-	if _, err := recoverDir(t, t.TempDir(), "n1", Drop{}, true); err == nil || !strings.Contains(err.Error(), "no node has stored anything") {
-		t.Errorf("an empty directory: %v", err)
-	}
-	c := newCluster(t, 1, nil)
-	lead := c.form()
-	if _, err := recoverDir(t, lead.config().Dir, "n1", Drop{}, true); !errors.Is(err, ErrInUse) {
-		t.Errorf("a node that runs: %v", err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		if _, err := recoverDir(t, t.TempDir(), "n1", Drop{}, true); err == nil || !strings.Contains(err.Error(), "no node has stored anything") {
+			t.Errorf("an empty directory: %v", err)
+		}
+		c := newClusterOnDisk(t, 1, nil)
+		lead := c.form()
+		if _, err := recoverDir(t, lead.config().Dir, "n1", Drop{}, true); !errors.Is(err, ErrInUse) {
+			t.Errorf("a node that runs: %v", err)
+		}
+	})
 }

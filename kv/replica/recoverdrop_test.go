@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/logstore"
@@ -36,6 +37,15 @@ type logWriter struct {
 	members raft.Configuration
 	last    uint64
 	groups  uint64
+}
+
+// recoveryStore returns the log store for case i of n. Recovering a write-ahead log reads segments of
+// 64 MiB, so only the last case has one, and with the tag deep every other case as well.
+func recoveryStore(i, n int) string {
+	if i == n-1 || testkit.Deep && i%2 == 1 {
+		return logstore.WAL
+	}
+	return logstore.Bolt
 }
 
 // newLogWriter returns a directory whose entry 1 is the configuration.
@@ -170,185 +180,198 @@ func TestRecoveryDrops(t *testing.T) {
 	}
 	for i, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			w := newLogWriter(t, []string{logstore.Bolt, logstore.WAL}[i%2])
-			writeMistake(w)
-			dir := w.close()
-			for _, commit := range []bool{false, true} {
-				got, err := recoverDir(t, dir, "n1", tt.drop, commit)
-				if lost := strings.Join(got.Lost, ", "); err != nil || lost != tt.lost || got.Cluster != "old" {
-					t.Fatalf("commit %t: lost %q in cluster %s, %v", commit, lost, got.Cluster, err)
-				}
-				if commit && tt.drop.Any() {
-					if old := valuesIn(t, got.Saved, "a", "b", "c", "n"); old != "- - 1 1" {
-						t.Errorf("the copy of the old files has %s", old)
+			testkit.Simulate(t, func(t *testing.T) {
+				w := newLogWriter(t, recoveryStore(i, len(tests)))
+				writeMistake(w)
+				dir := w.close()
+				for _, commit := range []bool{false, true} {
+					got, err := recoverDir(t, dir, "n1", tt.drop, commit)
+					if lost := strings.Join(got.Lost, ", "); err != nil || lost != tt.lost || got.Cluster != "old" {
+						t.Fatalf("commit %t: lost %q in cluster %s, %v", commit, lost, got.Cluster, err)
+					}
+					if commit && tt.drop.Any() {
+						if old := valuesIn(t, got.Saved, "a", "b", "c", "n"); old != "- - 1 1" {
+							t.Errorf("the copy of the old files has %s", old)
+						}
 					}
 				}
-			}
-			if got := valuesIn(t, dir, "a", "b", "c", "n"); got != tt.values {
-				t.Errorf("values %s, want %s", got, tt.values)
-			}
-			if report, err := logstore.Check(dir); err != nil || report.Last != 0 || report.Cluster == "old" {
-				t.Errorf("%+v, %v", report, err)
-			}
+				if got := valuesIn(t, dir, "a", "b", "c", "n"); got != tt.values {
+					t.Errorf("values %s, want %s", got, tt.values)
+				}
+				if report, err := logstore.Check(dir); err != nil || report.Last != 0 || report.Cluster == "old" {
+					t.Errorf("%+v, %v", report, err)
+				}
+			})
 		})
 	}
 }
 
 func TestRecoveryRefusesDrops(t *testing.T) {
 	t.Parallel()
-	w := newLogWriter(t, logstore.Bolt)
-	writeMistake(w)
-	dir := w.close()
-	for want, drop := range map[string]Drop{
-		"--skip=8: the last entry is 7":             skip(8, 0),
-		"--skip=1: the entry records an election":   skip(1, 0),
-		"--skip=4:4: the entry has 3 commands":      skip(4, 4),
-		"--skip=6:2: this only repeats commands":    skip(6, 2),
-		"--until=8: the last entry is 7":            {Until: 8},
-		"was written at 2026-03-01T14:00:07.000Z":   {UntilTime: timeOfEntry(8)},
-		"the log begins at 2026-03-01T14:00:02.000": {UntilTime: logEpoch},
-	} {
-		if _, err := recoverDir(t, dir, "n1", drop, true); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("want %q, got %v", want, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newLogWriter(t, logstore.Bolt)
+		writeMistake(w)
+		dir := w.close()
+		for want, drop := range map[string]Drop{
+			"--skip=8: the last entry is 7":             skip(8, 0),
+			"--skip=1: the entry records an election":   skip(1, 0),
+			"--skip=4:4: the entry has 3 commands":      skip(4, 4),
+			"--skip=6:2: this only repeats commands":    skip(6, 2),
+			"--until=8: the last entry is 7":            {Until: 8},
+			"was written at 2026-03-01T14:00:07.000Z":   {UntilTime: timeOfEntry(8)},
+			"the log begins at 2026-03-01T14:00:02.000": {UntilTime: logEpoch},
+		} {
+			if _, err := recoverDir(t, dir, "n1", drop, true); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("want %q, got %v", want, err)
+			}
 		}
-	}
-	if report, err := logstore.Check(dir); err != nil || report.Last != 7 || report.Cluster != "old" {
-		t.Errorf("the directory has changed: %+v, %v", report, err)
-	}
+		if report, err := logstore.Check(dir); err != nil || report.Last != 7 || report.Cluster != "old" {
+			t.Errorf("the directory has changed: %+v, %v", report, err)
+		}
+	})
 }
 
 // The entry to drop is part of the newest snapshot.
 func TestRecoveryStartsFromOlderSnapshot(t *testing.T) {
 	t.Parallel()
-	write := func(trimTo uint64) string {
-		w := newLogWriter(t, logstore.Bolt)
-		w.each("SET a 1", "SET b 1") // 2, 3
-		w.snapshot()
-		w.each("SET c 1", "FLUSHALL", "SET d 1") // 4, 5, 6
-		w.snapshot()
-		w.each("SET e 1") // 7
-		w.check(w.store.Logs.DeleteRange(1, trimTo))
-		return w.close()
-	}
-	for _, tt := range []struct {
-		trimTo uint64
-		drop   Drop
-		want   string // values, or a part of the error
-	}{
-		{3, skip(5, 0), "1 1 1 1 1"},
-		{3, Drop{Until: 5}, "1 1 1 - -"},
-		{2, skip(3, 0), "entries from 4 on can be dropped"},
-		{4, skip(5, 0), "entry 5 is already part of a snapshot"},
-		{5, skip(5, 0), "--until=4 goes back to an older snapshot; entries from 7 on can be dropped"},
-		{5, Drop{Until: 4}, "1 1 - - -"},
-		{5, Drop{UntilTime: timeOfEntry(5)}, "the log begins at"},
-	} {
-		dir := write(tt.trimTo)
-		_, err := recoverDir(t, dir, "n1", tt.drop, true)
-		got := fmt.Sprint(err)
-		if err == nil {
-			got = valuesIn(t, dir, "a", "b", "c", "d", "e")
+	testkit.Simulate(t, func(t *testing.T) {
+		write := func(trimTo uint64) string {
+			w := newLogWriter(t, logstore.Bolt)
+			w.each("SET a 1", "SET b 1") // 2, 3
+			w.snapshot()
+			w.each("SET c 1", "FLUSHALL", "SET d 1") // 4, 5, 6
+			w.snapshot()
+			w.each("SET e 1") // 7
+			w.check(w.store.Logs.DeleteRange(1, trimTo))
+			return w.close()
 		}
-		if !strings.Contains(got, tt.want) {
-			t.Errorf("log from %d, %+v: got %q, want %q", tt.trimTo+1, tt.drop, got, tt.want)
+		for _, tt := range []struct {
+			trimTo uint64
+			drop   Drop
+			want   string // values, or a part of the error
+		}{
+			{3, skip(5, 0), "1 1 1 1 1"},
+			{3, Drop{Until: 5}, "1 1 1 - -"},
+			{2, skip(3, 0), "entries from 4 on can be dropped"},
+			{4, skip(5, 0), "entry 5 is already part of a snapshot"},
+			{5, skip(5, 0), "--until=4 goes back to an older snapshot; entries from 7 on can be dropped"},
+			{5, Drop{Until: 4}, "1 1 - - -"},
+			{5, Drop{UntilTime: timeOfEntry(5)}, "the log begins at"},
+		} {
+			dir := write(tt.trimTo)
+			_, err := recoverDir(t, dir, "n1", tt.drop, true)
+			got := fmt.Sprint(err)
+			if err == nil {
+				got = valuesIn(t, dir, "a", "b", "c", "d", "e")
+			}
+			if !strings.Contains(got, tt.want) {
+				t.Errorf("log from %d, %+v: got %q, want %q", tt.trimTo+1, tt.drop, got, tt.want)
+			}
 		}
-	}
+	})
 }
 
 func TestRecoveryReportsCommandsThatDependOnSkippedOnes(t *testing.T) {
 	t.Parallel()
-	w := newLogWriter(t, logstore.Bolt)
-	w.each("RENAME before x", "SET a 1", "RENAME a b", "SET w 1") // 2 to 5
-	txn := w.group()
-	txn.Cmds = []engine.Command{{Proto: 2, Txn: &engine.Txn{
-		Watch: []engine.Watch{{Key: []byte("w"), Version: w.data.Version(0, []byte("w"))}},
-		Cmds:  []engine.Command{command("SET", "w", "two\nlines")},
-	}}}
-	w.entry(txn) // 6
-	got, err := recoverDir(t, w.close(), "n1", skip(3, 0), true)
-	want := []string{"3:1 SET", "4:1 RENAME error ERR", "6:1 MULTI a watched key has another version"}
-	if err != nil || !slices.Equal(got.Lost, want) {
-		t.Fatalf("lost %q, %v", got.Lost, err)
-	}
-	file, err := os.ReadFile(filepath.Join(got.Saved, LostFile))
-	commands := slices.DeleteFunc(strings.Split(string(file), "\n"), func(line string) bool { return strings.HasPrefix(line, "#") })
-	if err != nil || strings.Join(commands, "|") != `SET a 1|RENAME a b|MULTI|SET w "two\x0alines"|EXEC|` {
-		t.Errorf("%s, %v", file, err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newLogWriter(t, logstore.Bolt)
+		w.each("RENAME before x", "SET a 1", "RENAME a b", "SET w 1") // 2 to 5
+		txn := w.group()
+		txn.Cmds = []engine.Command{{Proto: 2, Txn: &engine.Txn{
+			Watch: []engine.Watch{{Key: []byte("w"), Version: w.data.Version(0, []byte("w"))}},
+			Cmds:  []engine.Command{command("SET", "w", "two\nlines")},
+		}}}
+		w.entry(txn) // 6
+		got, err := recoverDir(t, w.close(), "n1", skip(3, 0), true)
+		want := []string{"3:1 SET", "4:1 RENAME error ERR", "6:1 MULTI a watched key has another version"}
+		if err != nil || !slices.Equal(got.Lost, want) {
+			t.Fatalf("lost %q, %v", got.Lost, err)
+		}
+		file, err := os.ReadFile(filepath.Join(got.Saved, LostFile))
+		commands := slices.DeleteFunc(strings.Split(string(file), "\n"), func(line string) bool { return strings.HasPrefix(line, "#") })
+		if err != nil || strings.Join(commands, "|") != `SET a 1|RENAME a b|MULTI|SET w "two\x0alines"|EXEC|` {
+			t.Errorf("%s, %v", file, err)
+		}
+	})
 }
 
 func TestRecoverySkipsEntryThatCannotBeDecoded(t *testing.T) {
 	t.Parallel()
-	w := newLogWriter(t, logstore.Bolt)
-	w.append(raft.LogCommand, []byte{1, 99})
-	w.each("SET a 1")
-	dir := w.close()
-	if _, err := recoverDir(t, dir, "n1", Drop{}, true); !errors.Is(err, fsm.ErrFormat) || !strings.Contains(err.Error(), "--skip=2") {
-		t.Errorf("without --skip: %v", err)
-	}
-	if got, err := recoverDir(t, dir, "n1", skip(2, 0), true); err != nil || got.Keys != 1 || len(got.Lost) != 1 {
-		t.Errorf("%+v, %v", got, err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newLogWriter(t, logstore.Bolt)
+		w.append(raft.LogCommand, []byte{1, 99})
+		w.each("SET a 1")
+		dir := w.close()
+		if _, err := recoverDir(t, dir, "n1", Drop{}, true); !errors.Is(err, fsm.ErrFormat) || !strings.Contains(err.Error(), "--skip=2") {
+			t.Errorf("without --skip: %v", err)
+		}
+		if got, err := recoverDir(t, dir, "n1", skip(2, 0), true); err != nil || got.Keys != 1 || len(got.Lost) != 1 {
+			t.Errorf("%+v, %v", got, err)
+		}
+	})
 }
 
 // After each step of Commit the process ends. Either nothing has changed or the node refuses to
 // start, and the same command completes the recovery.
 func TestInterruptedRecovery(t *testing.T) {
 	t.Parallel()
-	steps := len((&Recovery{}).commitSteps())
-	for done := 1; done < steps; done++ {
-		w := newLogWriter(t, []string{logstore.Bolt, logstore.WAL}[done%2])
-		writeMistake(w)
-		dir := w.close()
-		r, err := OpenRecovery(dir, "n1", slog.New(slog.DiscardHandler))
-		w.check(err)
-		_, err = r.Plan(skip(4, 3))
-		w.check(err)
-		_, err = r.Replay(t.Context(), nil)
-		w.check(err)
-		for _, step := range r.commitSteps()[:done] {
-			w.check(step())
-		}
-		w.check(r.Close())
+	testkit.Simulate(t, func(t *testing.T) {
+		steps := len((&Recovery{}).commitSteps())
+		for done := 1; done < steps; done++ {
+			w := newLogWriter(t, recoveryStore(done, steps))
+			writeMistake(w)
+			dir := w.close()
+			r, err := OpenRecovery(dir, "n1", slog.New(slog.DiscardHandler))
+			w.check(err)
+			_, err = r.Plan(skip(4, 3))
+			w.check(err)
+			_, err = r.Replay(t.Context(), nil)
+			w.check(err)
+			for _, step := range r.commitSteps()[:done] {
+				w.check(step())
+			}
+			w.check(r.Close())
 
-		report, err := logstore.Check(dir)
-		w.check(err)
-		unchanged := report.Cluster == "old" && report.Last == 7 && len(report.Snapshots) == 0
-		if err := CheckRecovered(dir); !unchanged && !errors.Is(err, ErrRecoveryInterrupted) {
-			t.Errorf("after %d steps the node would start: %v", done, err)
+			report, err := logstore.Check(dir)
+			w.check(err)
+			unchanged := report.Cluster == "old" && report.Last == 7 && len(report.Snapshots) == 0
+			if err := CheckRecovered(dir); !unchanged && !errors.Is(err, ErrRecoveryInterrupted) {
+				t.Errorf("after %d steps the node would start: %v", done, err)
+			}
+			got, err := recoverDir(t, dir, "n1", skip(4, 3), true)
+			w.check(errors.Join(err, CheckRecovered(dir)))
+			if values := valuesIn(t, dir, "a", "b", "c", "n"); values != "1 1 1 3" {
+				t.Errorf("after %d steps: %s", done, values)
+			}
+			if report, err := logstore.Check(dir); err != nil || report.Last != 0 || report.Cluster == "old" {
+				t.Errorf("after %d steps: %+v, %v", done, report, err)
+			}
+			if old, err := logstore.Check(got.Saved); err != nil || old.Last != 7 || old.Cluster != "old" {
+				t.Errorf("after %d steps the copy is %+v, %v", done, old, err)
+			}
 		}
-		got, err := recoverDir(t, dir, "n1", skip(4, 3), true)
-		w.check(errors.Join(err, CheckRecovered(dir)))
-		if values := valuesIn(t, dir, "a", "b", "c", "n"); values != "1 1 1 3" {
-			t.Errorf("after %d steps: %s", done, values)
-		}
-		if report, err := logstore.Check(dir); err != nil || report.Last != 0 || report.Cluster == "old" {
-			t.Errorf("after %d steps: %+v, %v", done, report, err)
-		}
-		if old, err := logstore.Check(got.Saved); err != nil || old.Last != 7 || old.Cluster != "old" {
-			t.Errorf("after %d steps the copy is %+v, %v", done, old, err)
-		}
-	}
+	})
 }
 
 func TestNodeRefusesInterruptedRecovery(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1, nil)
-	nd := c.form()
-	if err := errors.Join(nd.replica().store.SetFact(recoveryFact, pendingRecovery{Index: 9}), nd.shut()); err != nil {
-		t.Fatal(err)
-	}
-	nd.start()
-	c.eventually("the node to end", func() bool { return len(nd.done) > 0 })
-	if err := nd.shut(); !errors.Is(err, ErrRecoveryInterrupted) {
-		t.Error(err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newClusterOnDisk(t, 1, nil)
+		nd := c.form()
+		if err := errors.Join(nd.replica().store.SetFact(recoveryFact, pendingRecovery{Index: 9}), nd.shut()); err != nil {
+			t.Fatal(err)
+		}
+		nd.start()
+		if err := nd.awaitEnd(); !errors.Is(err, ErrRecoveryInterrupted) {
+			t.Error(err)
+		}
+	})
 }
 
 // entryWith waits for a log entry that contains text, and returns the first one.
 func (nd *node) entryWith(text string) (l raft.Log) {
 	logs := nd.replica().store.Logs
-	nd.c.eventually("an entry with "+text, func() bool {
+	testkit.Eventually(nd.c.t, "an entry with "+text, func() bool {
 		for index := uint64(1); logs.GetLog(index, &l) == nil; index++ {
 			if bytes.Contains(l.Data, []byte(text)) {
 				return true
@@ -363,61 +386,63 @@ func (nd *node) entryWith(text string) (l raft.Log) {
 // node receives the data without the dropped entries.
 func TestRecoveryGoesBackBeforeTheNodeJoined(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, nil)
-	lead := c.form()
-	lead.must("SET", "kept", "1")
-	until := lead.entryWith("kept").Index + 1
-	lead.must("FLUSHALL")
-	survivor, empty := c.others(lead)[0], c.others(lead)[1]
-	if err := errors.Join(survivor.shut(), os.RemoveAll(survivor.config().Dir)); err != nil {
-		t.Fatal(err)
-	}
-	survivor.start()
-	c.eventually("the replaced node to vote", func() bool { return survivor.replica().Status().Voter && survivor.replica().Status().Ready })
-	survivor.must("SET", "dropped", "1")
-	c.eventually("the write to arrive", func() bool { return countKeys(survivor.replica().Engine()) == 1 })
-	for _, nd := range c.nodes {
-		_ = nd.shut()
-	}
-	if _, err := recoverDir(t, survivor.config().Dir, survivor.name, Drop{Until: until}, true); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.RemoveAll(empty.config().Dir); err != nil {
-		t.Fatal(err)
-	}
-	survivor.start()
-	empty.start()
-	c.eventually("two voters with the same data", func() bool {
-		status := empty.replica().Status()
-		return status.Voters == 2 && status.Ready && empty.replica().Engine().Digest() == survivor.replica().Engine().Digest()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newClusterOnDisk(t, 3, nil)
+		lead := c.form()
+		lead.must("SET", "kept", "1")
+		until := lead.entryWith("kept").Index + 1
+		lead.must("FLUSHALL")
+		survivor, empty := c.others(lead)[0], c.others(lead)[1]
+		if err := errors.Join(survivor.shut(), os.RemoveAll(survivor.config().Dir)); err != nil {
+			t.Fatal(err)
+		}
+		survivor.start()
+		testkit.Eventually(t, "the replaced node to vote", func() bool { return survivor.replica().Status().Voter && survivor.replica().Status().Ready })
+		survivor.must("SET", "dropped", "1")
+		testkit.Eventually(t, "the write to arrive", func() bool { return countKeys(survivor.replica().Engine()) == 1 })
+		c.stopAll()
+		if _, err := recoverDir(t, survivor.config().Dir, survivor.name, Drop{Until: until}, true); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.RemoveAll(empty.config().Dir); err != nil {
+			t.Fatal(err)
+		}
+		survivor.start()
+		empty.start()
+		testkit.Eventually(t, "two voters with the same data", func() bool {
+			status := empty.replica().Status()
+			return status.Voters == 2 && status.Ready && empty.replica().Engine().Digest() == survivor.replica().Engine().Digest()
+		})
+		if got := empty.must("KEYS", "*"); got != "*1\r\n$4\r\nkept" {
+			t.Errorf("keys %q", got)
+		}
 	})
-	if got := empty.must("KEYS", "*"); got != "*1\r\n$4\r\nkept" {
-		t.Errorf("keys %q", got)
-	}
 }
 
 // The commands after an expensive one may be in the log twice: postponed, and in a later entry.
 func TestRecoveryDoesNotRunPostponedCommandsTwice(t *testing.T) {
-	w := newLogWriter(t, logstore.Bolt)
-	entry := func(lines ...string) {
-		g := w.group(lines...)
-		stamp := engine.Stamp{UnixMilli: timeOfEntry(w.last + 1).UnixMilli(), Level: engine.BudgetLevel, Budget: engine.Budget{Steps: 1e6, Bytes: 1 << 20}}
-		data := fsm.AppendGroup(fsm.AppendBatch(nil, stamp, 1), g.Origin, len(g.Cmds))
-		for i := range g.Cmds {
-			data = fsm.AppendCommand(data, &g.Cmds[i])
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newLogWriter(t, logstore.Bolt)
+		entry := func(lines ...string) {
+			g := w.group(lines...)
+			stamp := engine.Stamp{UnixMilli: timeOfEntry(w.last + 1).UnixMilli(), Level: engine.BudgetLevel, Budget: engine.Budget{Steps: 1e6, Bytes: 1 << 20}}
+			data := fsm.AppendGroup(fsm.AppendBatch(nil, stamp, 1), g.Origin, len(g.Cmds))
+			for i := range g.Cmds {
+				data = fsm.AppendCommand(data, &g.Cmds[i])
+			}
+			w.append(raft.LogCommand, data)
 		}
-		w.append(raft.LogCommand, data)
-	}
-	entry("SETRANGE mistake 500000 x", "INCR n")
-	entry("INCR n")
-	dir := w.close()
-	if _, err := recoverDir(t, dir, "n1", skip(2, 1), true); err == nil || !strings.Contains(err.Error(), "--skip=2") {
-		t.Fatalf("skipping the command alone: %v", err)
-	}
-	if _, err := recoverDir(t, dir, "n1", skip(2, 0), true); err != nil {
-		t.Fatal(err)
-	}
-	if got := valuesIn(t, dir, "mistake", "n"); got != "- 1" {
-		t.Errorf("values %s", got)
-	}
+		entry("SETRANGE mistake 500000 x", "INCR n")
+		entry("INCR n")
+		dir := w.close()
+		if _, err := recoverDir(t, dir, "n1", skip(2, 1), true); err == nil || !strings.Contains(err.Error(), "--skip=2") {
+			t.Fatalf("skipping the command alone: %v", err)
+		}
+		if _, err := recoverDir(t, dir, "n1", skip(2, 0), true); err != nil {
+			t.Fatal(err)
+		}
+		if got := valuesIn(t, dir, "mistake", "n"); got != "- 1" {
+			t.Errorf("values %s", got)
+		}
+	})
 }

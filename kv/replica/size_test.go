@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
-	"github.com/hashicorp/go-hclog"
-
+	"pingd/integration/testkit"
 	"pingd/kv/replica/logstore"
 )
 
@@ -32,48 +32,48 @@ func used(t *testing.T, dir string) (total int64) {
 func TestFilesShrinkAfterManyWrites(t *testing.T) {
 	t.Parallel()
 	const (
-		segment = 1 << 20 // also the log bytes between snapshots
-		spike   = 40 << 20
-		value   = 100_000
-		growth  = 24 << 20 // bbolt allocates 16 MiB at a time
+		segment = testSegmentBytes // also the log bytes between snapshots
+		spike   = 4 << 20
+		value   = 50_000
 	)
 	for _, kind := range []string{logstore.WAL, logstore.Bolt} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, 1, func(cfg *Config) {
-				cfg.Join, cfg.Expect, cfg.SnapshotBytes = nil, 0, segment
-				cfg.Storage = func(l hclog.Logger) (*logstore.Store, error) {
-					return logstore.OpenSized(cfg.Dir, kind, l, segment)
+			testkit.Simulate(t, func(t *testing.T) {
+				c := newClusterOnDisk(t, 1, func(cfg *Config) {
+					cfg.Join, cfg.Expect, cfg.SnapshotBytes, cfg.LogStore = nil, 0, segment, kind
+					cfg.MinTrailing = 2
+				})
+				n := c.nodes[0]
+				n.start()
+				dir := n.config().Dir
+				write := func() {
+					for range spike / value {
+						n.must("SET", "k", strings.Repeat("x", value)) // one key, so that the data stays small
+					}
+					n.must("DEL", "k")
+					last := n.replica().raftNode().LastIndex()
+					// The node checks the size of the log at intervals. Entries written
+					// meanwhile remain until the next snapshot, with as much log again
+					// behind it.
+					testkit.Eventually(t, "the log to be cut", func() bool {
+						time.Sleep(watchInterval)
+						n.must("SET", "steady", strings.Repeat("y", value))
+						first, err := n.replica().store.Logs.FirstIndex()
+						// The writes of this loop count too.
+						return err == nil && first > last && (kind == logstore.Bolt || used(t, dir) < spike/4)
+					})
+				}
+				write()
+				once := used(t, dir)
+				write()
+				twice := used(t, dir)
+				t.Logf("%d MiB after %d were written, %d after as much again", once>>20, spike>>20, twice>>20)
+				// The file of bbolt never shrinks, but its free pages are reused.
+				if kind == logstore.Bolt && twice > once+spike/2 {
+					t.Errorf("%d bytes, then %d: want the first used again", once, twice)
 				}
 			})
-			n := c.nodes[0]
-			n.start()
-			dir := n.config().Dir
-			write := func() {
-				for range spike / value {
-					n.must("SET", "k", strings.Repeat("x", value)) // one key, so that the data stays small
-				}
-				n.must("DEL", "k")
-				last := n.replica().raftNode().LastIndex()
-				// The node checks the size of the log at intervals. Entries written
-				// meanwhile remain until the next snapshot, with as much log again
-				// behind it.
-				c.eventually("the log to be cut", func() bool {
-					n.must("SET", "steady", strings.Repeat("y", value))
-					first, err := n.replica().store.Logs.FirstIndex()
-					// The writes of this loop count too.
-					return err == nil && first > last && (kind == logstore.Bolt || used(t, dir) < spike/4)
-				})
-			}
-			write()
-			once := used(t, dir)
-			write()
-			twice := used(t, dir)
-			t.Logf("%d MiB after %d were written, %d after as much again", once>>20, spike>>20, twice>>20)
-			// The file of bbolt never shrinks, but its free pages are reused.
-			if kind == logstore.Bolt && twice > max(once, spike)+growth {
-				t.Errorf("%d bytes, then %d: want the first used again", once, twice)
-			}
 		})
 	}
 }
@@ -81,34 +81,38 @@ func TestFilesShrinkAfterManyWrites(t *testing.T) {
 // BGREWRITEAOF takes a snapshot of a log that is much too short for one.
 func TestLogIsShortenedOnDemand(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1, func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 })
-	n := c.nodes[0]
-	n.start()
-	n.must("SET", "k", "v")
-	if at := n.replica().Status().SnapIndex; at != 0 {
-		t.Fatalf("there is a snapshot up to entry %d", at)
-	}
-	n.replica().ShortenLog()
-	c.eventually("a snapshot", func() bool { return n.replica().Status().SnapIndex > 0 })
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newClusterOnDisk(t, 1, func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 })
+		n := c.nodes[0]
+		n.start()
+		n.must("SET", "k", "v")
+		if at := n.replica().Status().SnapIndex; at != 0 {
+			t.Fatalf("there is a snapshot up to entry %d", at)
+		}
+		n.replica().ShortenLog()
+		testkit.Eventually(t, "a snapshot", func() bool { return n.replica().Status().SnapIndex > 0 })
+	})
 }
 
 // A node does not vote while it replays its log after a start, so a log of many small entries is
 // cut as well, if a snapshot is small.
 func TestSnapshotAfterManySmallEntries(t *testing.T) {
 	t.Parallel()
-	const perSnapshot = 300
-	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.Join, cfg.Expect, cfg.SnapshotBytes = nil, 0, perSnapshot*entryCost
-	})
-	n := c.nodes[0]
-	n.start()
-	n.must("SET", "a", "1")
-	c.eventually("a snapshot", func() bool {
-		n.must("SET", "a", "2")
-		s := n.replica().Status()
-		if s.LastIndex > 20*perSnapshot {
-			t.Fatalf("%d entries, %d bytes, and no snapshot", s.LastIndex, s.LogBytes)
-		}
-		return s.SnapIndex > 0
+	testkit.Simulate(t, func(t *testing.T) {
+		const perSnapshot = 50
+		c := newClusterOnDisk(t, 1, func(cfg *Config) {
+			cfg.Join, cfg.Expect, cfg.SnapshotBytes = nil, 0, perSnapshot*entryCost
+		})
+		n := c.nodes[0]
+		n.start()
+		n.must("SET", "a", "1")
+		testkit.Eventually(t, "a snapshot", func() bool {
+			n.must("SET", "a", "2")
+			s := n.replica().Status()
+			if s.LastIndex > 20*perSnapshot {
+				t.Fatalf("%d entries, %d bytes, and no snapshot", s.LastIndex, s.LogBytes)
+			}
+			return s.SnapIndex > 0
+		})
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 )
 
@@ -38,34 +39,35 @@ func runTogether(r *Replica, requests ...[]string) []string {
 
 func TestStart(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 2, nil)
-	leader := c.form()
-	c.voters(2)
-	leader.must("SET", "k", "v")
-	for _, nd := range []*node{leader, c.others(leader)[0]} {
-		nd.must("GET", "k") // there is a leader for it
-		n := nd.name
-		large := strings.Repeat("x", largeRequest+1)
-		got := runTogether(
-			nd.replica(),
-			[]string{"INCR a" + n, "INCR a" + n}, []string{"GET k"}, []string{"RPUSH l" + n + " x y"},
-			[]string{"STRLEN k", "SET b" + n + " 1", "GET b" + n}, []string{"KEYS nothing"}, []string{"SET c" + n + " " + large, "STRLEN c" + n}, []string{"INCR k"},
-		)
-		want := []string{
-			":1\r\n:2\r\n", "$1\r\nv\r\n", ":2\r\n", ":1\r\n+OK\r\n$1\r\n1\r\n", "*0\r\n", "+OK\r\n:262145\r\n",
-			"-ERR value is not an integer or out of range\r\n",
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 2, nil)
+		leader := c.form()
+		c.awaitReady()
+		leader.must("SET", "k", "v")
+		for _, nd := range []*node{leader, c.others(leader)[0]} {
+			n := nd.name
+			large := strings.Repeat("x", largeRequest+1)
+			got := runTogether(
+				nd.replica(),
+				[]string{"INCR a" + n, "INCR a" + n}, []string{"GET k"}, []string{"RPUSH l" + n + " x y"},
+				[]string{"STRLEN k", "SET b" + n + " 1", "GET b" + n}, []string{"KEYS nothing"}, []string{"SET c" + n + " " + large, "STRLEN c" + n}, []string{"INCR k"},
+			)
+			want := []string{
+				":1\r\n:2\r\n", "$1\r\nv\r\n", ":2\r\n", ":1\r\n+OK\r\n$1\r\n1\r\n", "*0\r\n", "+OK\r\n:262145\r\n",
+				"-ERR value is not an integer or out of range\r\n",
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("%s: got  %q\nwant %q", nd.name, got, want)
+			}
 		}
-		if !slices.Equal(got, want) {
-			t.Errorf("%s: got  %q\nwant %q", nd.name, got, want)
+		stopped := leader.replica()
+		leader.stop()
+		for _, reply := range runTogether(stopped, []string{"SET k w"}, []string{"GET k"}, []string{"KEYS *"}) {
+			if reply != ErrClosed.Error() {
+				t.Errorf("after the end: %q", reply)
+			}
 		}
-	}
-	stopped := leader.replica()
-	_ = leader.shut()
-	for _, reply := range runTogether(stopped, []string{"SET k w"}, []string{"GET k"}, []string{"KEYS *"}) {
-		if reply != ErrClosed.Error() {
-			t.Errorf("after the end: %q", reply)
-		}
-	}
+	})
 }
 
 // A panic while a request runs is its error, and ends nothing else.

@@ -2,10 +2,10 @@ package replica
 
 import (
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
 
+	"pingd/integration/testkit"
 	"pingd/kv/replica/fsm"
 )
 
@@ -26,32 +26,30 @@ func TestStopBeforeAnEntryIsApplied(t *testing.T) {
 	for range 5 { // it is a matter of chance whether Raft applies it
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
-			begun, release := make(chan struct{}), make(chan struct{})
-			c := newCluster(t, 1, func(cfg *Config) {
-				cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine { return slowSnapshot{m, begun, release} }
+			testkit.Simulate(t, func(t *testing.T) {
+				begun, release := make(chan struct{}), make(chan struct{})
+				c := newCluster(t, 1, func(cfg *Config) {
+					cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine { return slowSnapshot{m, begun, release} }
+				})
+				nd := c.form()
+				nd.must("SET", "k", "0")
+				r := nd.replica()
+				snapshot, write := make(chan error, 1), make(chan error, 1)
+				go func() { snapshot <- r.takeSnapshot(1) }()
+				<-begun
+				before := r.commitIndex()
+				go func() { _, err := nd.do("SET", "k", "1"); write <- err }()
+				testkit.Eventually(t, "the commit", func() bool { return r.commitIndex() > before })
+				stopped := make(chan struct{})
+				go func() { nd.kill(); close(stopped) }()
+				testkit.Eventually(t, "Raft to stop", func() bool { return r.raftNode().State() == raft.Shutdown })
+				close(release)
+				<-stopped
+				<-snapshot
+				if err := <-write; err == nil {
+					t.Error("a write was acknowledged whose outcome nobody knew")
+				}
 			})
-			nd := c.form()
-			nd.must("SET", "k", "0")
-			r := nd.replica()
-			snapshot, write := make(chan error, 1), make(chan error, 1)
-			go func() { snapshot <- r.takeSnapshot(1) }()
-			<-begun
-			before := r.commitIndex()
-			go func() { _, err := nd.do("SET", "k", "1"); write <- err }()
-			c.eventually("the commit", func() bool { return r.commitIndex() > before })
-			stopped := make(chan struct{})
-			go func() { nd.kill(); close(stopped) }()
-			c.eventually("Raft to stop", func() bool { return r.raftNode().State() == raft.Shutdown })
-			close(release)
-			select {
-			case <-stopped:
-			case <-time.After(20 * time.Second):
-				t.Fatal("the node does not stop")
-			}
-			<-snapshot
-			if err := <-write; err == nil {
-				t.Error("a write was acknowledged whose outcome nobody knew")
-			}
 		})
 	}
 }

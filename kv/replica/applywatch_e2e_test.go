@@ -1,0 +1,56 @@
+//go:build e2e
+
+package replica
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime/debug"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+// endInEntry ends the process, in the way that how names, while it applies entry 7.
+func endInEntry(t *testing.T, how, path string) {
+	var recurse func()
+	recurse = func() { recurse(); recurse() }
+	end := map[string]func(){
+		"kill":      func() { _ = syscall.Kill(os.Getpid(), syscall.SIGKILL); select {} },
+		"panic":     func() { panic("in the entry") },
+		"fatal":     func() { debug.SetMaxStack(1 << 20); recurse() },
+		"elsewhere": func() { go panic("in another goroutine"); select {} },
+	}[how]
+	newTestWatch(t, path, end).Apply(&raft.Log{Index: 7, Term: 2})
+}
+
+func TestMarkerOutlivesItsProcess(t *testing.T) {
+	if how, path, isChild := strings.Cut(os.Getenv("PINGD_TEST_END"), " "); isChild {
+		endInEntry(t, how, path)
+		return
+	}
+	t.Parallel()
+	for ends, want := range map[string]Interruption{
+		"kill":       {Attempts: 1},
+		"elsewhere":  {Attempts: 1},
+		"kill kill":  {Attempts: 2},
+		"panic":      {Attempts: 1, Crashed: true},
+		"fatal kill": {Attempts: 2, Crashed: true},
+	} {
+		path := filepath.Join(t.TempDir(), NodeMarkerFile)
+		for how := range strings.FieldsSeq(ends) {
+			child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestMarkerOutlivesItsProcess$")
+			child.Env = append(os.Environ(), "PINGD_TEST_END="+how+" "+path)
+			if out, err := child.CombinedOutput(); err == nil {
+				t.Fatalf("%s: the process has survived:\n%s", how, out)
+			}
+		}
+		want.Index, want.Term = 7, 2
+		if got := readInterruption(path); got != want || likely(got) != (want.Attempts > 1 || want.Crashed) {
+			t.Errorf("%s: got %+v, want %+v", ends, got, want)
+		}
+	}
+}

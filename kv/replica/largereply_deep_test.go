@@ -1,0 +1,52 @@
+//go:build deep
+
+package replica
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+
+	"pingd/kv/engine"
+
+	"pingd/integration/testkit"
+)
+
+// The writes are applied although their replies do not fit into a frame.
+func TestLargeRepliesToWrites(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.form()
+		leader.must("SETRANGE", "large", "31457279", "x") // three of them do not fit into a frame
+		writes := slices.Repeat([]engine.Command{command("GETEX", "large")}, 3)
+		if err := c.others(leader)[0].replica().Do(t.Context(), writes, &engine.Replies{}); !errors.Is(err, ErrUncertain) {
+			t.Errorf("three writes with large replies: %v", err)
+		}
+	})
+}
+
+// Concurrent reads are sent in one frame, although their replies do not fit into one. Each gets its own reply.
+func TestLargeRepliesToConcurrentReads(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.form()
+		leader.must("SETRANGE", "large", "31457279", "x") // three of them do not fit into a frame
+		leader.must("SET", "small", "1")
+		f := c.others(leader)[0]
+		var wg sync.WaitGroup
+		for i := range 30 {
+			wg.Go(func() {
+				key := "small"
+				if i%10 == 0 {
+					key = "large"
+				}
+				var out engine.Replies
+				if err := f.replica().Do(t.Context(), []engine.Command{command("GET", key)}, &out); err != nil {
+					t.Errorf("GET %s: %v", key, err)
+				}
+			})
+		}
+		wg.Wait()
+	})
+}
