@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -150,7 +151,10 @@ func TestLeaderRemovesItself(t *testing.T) {
 func TestNodeChangesItsAddress(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, nil)
+		var log logBuffer
+		c := newCluster(t, 3, func(cfg *Config) {
+			cfg.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		})
 		leader := c.form()
 		c.voters(3)
 		moved := c.others(leader)[0]
@@ -164,6 +168,9 @@ func TestNodeChangesItsAddress(t *testing.T) {
 		})
 		c.sameDigest()
 		moved.must("SET", "k", "v")
+		if text := log.String(); !strings.Contains(text, "updating configuration") || strings.Contains(text, "updating peer") {
+			t.Errorf("Raft must change its configuration without replacing a follower, see peerAddressLog:\n%s", text)
+		}
 	})
 }
 

@@ -127,8 +127,22 @@ var errConfig = errors.New("this version of hashicorp/raft keeps its configurati
 
 // raftField returns a field of Raft that it has no method for; nil if it is not there or has another type.
 func raftField[T any](node *raft.Raft, name string) *T {
-	field := reflect.ValueOf(node).Elem().FieldByName(name)
-	if !field.IsValid() || field.Type() != reflect.TypeFor[T]() {
+	return fieldPointer[T](reflect.ValueOf(node), name)
+}
+
+// fieldByName returns a field of a struct or of a pointer to a struct; the zero Value if there is none.
+func fieldByName(owner reflect.Value, name string) reflect.Value {
+	if owner = reflect.Indirect(owner); owner.Kind() != reflect.Struct {
+		return reflect.Value{}
+	}
+	return owner.FieldByName(name)
+}
+
+// fieldPointer returns the address of a field, which may be unexported; nil if the field is not there or
+// has another type.
+func fieldPointer[T any](owner reflect.Value, name string) *T {
+	field := fieldByName(owner, name)
+	if !field.CanAddr() || field.Type() != reflect.TypeFor[T]() {
 		return nil
 	}
 	return (*T)(unsafe.Pointer(field.UnsafeAddr()))

@@ -55,7 +55,7 @@ func (r *Replica) startRaft() error {
 		return errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
 	r.applyWatch = r.watchApply(r.cfg.Observe(r.fsm))
-	node, err := raft.NewRaft(conf, fsm.AfterSync(r.applyWatch, r.store.Logs.Await), recent, r.store.Stable(), r.store.Snapshots, trans)
+	node, err := raft.NewRaft(conf, fsm.AfterSync(r.applyWatch, r.store.Logs.Await), peerAddressLog{recent, r}, r.store.Stable(), r.store.Snapshots, trans)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
