@@ -81,6 +81,9 @@ func TestPostponedCommandsRunOnceAndInOrder(t *testing.T) {
 
 // As in Redis, the command that crosses the limit runs, and those after it in the pipeline do not.
 func TestMemoryIsCheckedBeforeEachCommand(t *testing.T) {
+	if testing.Short() {
+		t.Skip("copies many megabytes")
+	}
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newBudgetCluster(t, engine.Limit{Bytes: 1 << 20})

@@ -94,6 +94,9 @@ func TestDetectorBlamesNobodyForItsOwnSleep(t *testing.T) {
 }
 
 func TestDetectorLearnsDelays(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for long in one goroutine")
+	}
 	for seed := range uint64(50) {
 		p := newWatchedPeer(seed)
 		p.jam = 100 * ms

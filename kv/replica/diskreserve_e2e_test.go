@@ -54,6 +54,9 @@ func smallDisk(nd *node, size *atomic.Int64, segmentBytes int) (used func() int6
 // Renewals fill one segment after another while the disk stays below the reserve. Each new segment
 // takes the disk below the floor until a snapshot has freed the previous segment.
 func TestLowDiskKeepsUpWithRenewals(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads and writes large files")
+	}
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const segmentBytes = 8 << 20
@@ -83,6 +86,9 @@ func TestLowDiskKeepsUpWithRenewals(t *testing.T) {
 
 // The disk has no space for a snapshot until the older snapshot is removed.
 func TestDeletingDataFreesAFullDisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads and writes large files")
+	}
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 1, nil)

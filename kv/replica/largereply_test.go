@@ -11,6 +11,9 @@ import (
 )
 
 func TestLargeReplies(t *testing.T) {
+	if testing.Short() {
+		t.Skip("copies many megabytes")
+	}
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 2, nil)
@@ -27,6 +30,9 @@ func TestLargeReplies(t *testing.T) {
 // A message that does not fit into a frame would end the connections to the other
 // nodes, which the leader needs to confirm its term.
 func TestLargeMessages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("copies many megabytes")
+	}
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 1, func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 })

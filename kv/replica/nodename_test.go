@@ -15,6 +15,9 @@ import (
 // A data directory knows the name of its node, also one of an earlier version, which has
 // it only in its log or its snapshot.
 func TestDirectoryKeepsTheNameOfItsNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("checks files, for long")
+	}
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
 		leader := c.form()

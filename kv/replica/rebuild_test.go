@@ -212,6 +212,9 @@ func TestObstaclesToRebuild(t *testing.T) {
 
 // TestRebuildContinuesAfterCrash starts a node on each state in which a crash can leave the move.
 func TestRebuildContinuesAfterCrash(t *testing.T) {
+	if testing.Short() {
+		t.Skip("checks files, for long")
+	}
 	t.Parallel()
 	files := []string{"stable.db", "wal", "snapshots"}
 	for moved := range 1 << len(files) { // a power cut may keep any of the renames

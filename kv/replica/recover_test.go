@@ -54,6 +54,9 @@ func recoverDir(t *testing.T, dir, name string, drop Drop, commit bool) (result 
 // TestRecoverLostQuorum loses two of three nodes and recovers from the third. It keeps
 // all of its data, new nodes can join it, and an old node cannot connect.
 func TestRecoverLostQuorum(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads and writes large files")
+	}
 	t.Parallel()
 	for _, kind := range []string{logstore.WAL, logstore.Bolt} {
 		t.Run(kind, func(t *testing.T) {

@@ -165,6 +165,9 @@ func writeMistake(w *logWriter) {
 }
 
 func TestRecoveryDrops(t *testing.T) {
+	if testing.Short() {
+		t.Skip("checks files, for long")
+	}
 	t.Parallel()
 	tests := []struct {
 		name         string
@@ -233,6 +236,9 @@ func TestRecoveryRefusesDrops(t *testing.T) {
 
 // The entry to drop is part of the newest snapshot.
 func TestRecoveryStartsFromOlderSnapshot(t *testing.T) {
+	if testing.Short() {
+		t.Skip("checks files, for long")
+	}
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		write := func(trimTo uint64) string {
@@ -314,6 +320,9 @@ func TestRecoverySkipsEntryThatCannotBeDecoded(t *testing.T) {
 // After each step of Commit the process ends. Either nothing has changed or the node refuses to
 // start, and the same command completes the recovery.
 func TestInterruptedRecovery(t *testing.T) {
+	if testing.Short() {
+		t.Skip("checks files, for long")
+	}
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		steps := len((&Recovery{}).commitSteps())

@@ -30,6 +30,9 @@ func used(t *testing.T, dir string) (total int64) {
 }
 
 func TestFilesShrinkAfterManyWrites(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads and writes large files")
+	}
 	t.Parallel()
 	const (
 		segment = testSegmentBytes // also the log bytes between snapshots
