@@ -62,6 +62,9 @@ type Config struct {
 	// Lookup returns the addresses of a host name (nil: the system's resolver). A name with
 	// several is several servers.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
+	// Dial connects to backends and auth servers (nil: the operating system's network). It
+	// disables the event loops, which open their own sockets.
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// ServiceName, Balance and Cookie configure the default service; see Service.
 	ServiceName string
 	Balance     Balance
@@ -229,7 +232,7 @@ func (c Config) filled() Config {
 	if c.Loops == 0 {
 		c.Loops = runtime.GOMAXPROCS(0)
 	}
-	if c.Compress != nil {
+	if c.Compress != nil || c.Dial != nil {
 		c.Loops = -1
 	}
 	if c.Retries == 0 {

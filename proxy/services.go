@@ -68,7 +68,7 @@ const defaultService = "default"
 // makeServices creates all services, the default one first, and the router.
 func (p *Proxy) makeServices() (*router.Router, error) {
 	cfg := &p.cfg
-	dc := router.Config{Limit: p.limit, RedirectPort: cfg.RedirectPort}
+	dc := router.Config{Limit: p.limit, RedirectPort: cfg.RedirectPort, Dial: cfg.Dial}
 	if cfg.ACME != nil {
 		dc.Challenge = func(token string) (string, bool) { return p.acme.Answer(token) }
 	}
@@ -100,6 +100,7 @@ func (p *Proxy) service(s Service) *router.Service {
 	made.Set = upstream.NewSet(upstream.Config{
 		Name: s.Name, Balance: s.Balance.New, StickyKeys: p.cfg.Secrets.Cluster, SlowStart: p.cfg.SlowStart,
 		Health: p.cfg.Checks, Queue: p.cfg.Queue, Hold: p.cfg.Hold, Logger: p.log.With("service", s.Name), Changed: p.checksChanged, Spares: p.spares, Checks: p.checks,
+		Dial: p.cfg.Dial,
 	})
 	if list, ok := s.Source.(static); ok && len(list) == 0 {
 		made.Set.Update(nil) // known before the first request, which would wait for a list otherwise

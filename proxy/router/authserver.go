@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -34,11 +35,15 @@ type authServer struct {
 type copied struct{ from, to string }
 
 // newAuthClient returns the client for all authServers of a Router.
-func newAuthClient() *http.Client {
+func newAuthClient(dial func(ctx context.Context, addr string) (net.Conn, error)) *http.Client {
+	transport := &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second}
+	if dial != nil {
+		transport.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) }
+	}
 	return &http.Client{
 		Timeout:       authWait,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // they are for the visitor
-		Transport:     &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second},
+		Transport:     transport,
 	}
 }
 

@@ -2,8 +2,10 @@ package router
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -73,6 +75,8 @@ type guards struct {
 	// failures limits how often an address may be wrong: each time costs much more than it costs the
 	// client.
 	failures *ratelimit.Limiter
+	// dial is Config.Dial.
+	dial func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 // checkWait is how long a request waits for its password to be checked.
@@ -101,7 +105,7 @@ func (a *guards) guard(g *Guard) (made *guard, err error) {
 	}
 	if g.Server != "" {
 		if a.asks == nil {
-			a.asks = newAuthClient()
+			a.asks = newAuthClient(a.dial)
 		}
 		if made.asks, err = g.authServer(a.asks); err != nil {
 			return nil, err

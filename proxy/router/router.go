@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -58,6 +59,8 @@ type Config struct {
 	// Challenge returns the response to an ACME http-01 challenge (RFC 8555 section
 	// 8.3; nil: there are none).
 	Challenge func(token string) (answer string, ok bool)
+	// Dial connects to auth servers (nil: TCP).
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 // Router routes requests. Create it with New. It is safe for concurrent use.
@@ -81,7 +84,7 @@ func New(cfg Config) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Router{cfg: cfg, every: every, table: table, pages: map[string]*pages{}}
+	r := &Router{cfg: cfg, every: every, table: table, guards: guards{dial: cfg.Dial}, pages: map[string]*pages{}}
 	for _, route := range cfg.Routes {
 		r.protected = r.protected || route.To.protects()
 		if route.To.guard, err = r.guards.guard(route.To.Guard); err != nil {
