@@ -5,13 +5,14 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/router"
 )
 
 // TestMaintenance: what one proxy closes is closed at all, also at one that starts later, until it is
 // opened; what cannot be read closes nothing.
 func TestMaintenance(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		start := func(name string) (*Sync, *router.Router) {
 			r, err := router.New(router.Config{})

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/health"
 	"pingd/proxy/ratelimit"
 	"pingd/proxy/tlscert"
@@ -55,7 +56,7 @@ func (s *testProxy) state(server string) health.State {
 	return 99
 }
 
-// startProxy starts a proxy. Call it in a synctest bubble.
+// startProxy starts a proxy. Call it in testkit.Simulate.
 func startProxy(t *testing.T, store Store, name string) *testProxy {
 	t.Helper()
 	s := &testProxy{broken: map[string]bool{}}
@@ -91,7 +92,11 @@ func startProxy(t *testing.T, store Store, name string) *testProxy {
 	return s
 }
 
-func later(d time.Duration) { <-time.After(d); synctest.Wait() } // fake time
+// later advances fake time by d and lets the proxies finish what is due.
+func later(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
 
 func expect(t *testing.T, what string, want health.State, sites ...*testProxy) {
 	t.Helper()
@@ -105,7 +110,7 @@ func expect(t *testing.T, what string, want health.State, sites ...*testProxy) {
 // TestQuorum: a proxy with a broken link takes no server out of service for others; the
 // majority decides for all; a stopped proxy has no vote.
 func TestQuorum(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		p1, p2, p3 := startProxy(t, store, "p1"), startProxy(t, store, "p2"), startProxy(t, store, "p3")
 		later(10 * time.Second)
@@ -136,7 +141,7 @@ func TestQuorum(t *testing.T) {
 
 // TestVotesExpire: a proxy that crashes has no vote after a while.
 func TestVotesExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		_ = store.Set(t.Context(), statePrefix+"ghost", proxyState{Services: []string{"app"}, Beat: 1}.Encode(), stateTTL)
 		p := startProxy(t, store, "p1")
@@ -150,7 +155,7 @@ func TestVotesExpire(t *testing.T) {
 
 // TestRestart: a restarted proxy still treats a server as down that it found down before.
 func TestRestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		p := startProxy(t, store, "p1")
 		p.reach("a:1", false)
@@ -167,7 +172,7 @@ func TestRestart(t *testing.T) {
 // TestOverridesAreShared: an override applies to all proxies at once, survives restarts, and lasts
 // until it is deleted.
 func TestOverridesAreShared(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		p1, p2 := startProxy(t, store, "p1"), startProxy(t, store, "p2")
 		view := func(s *testProxy) upstream.View {
@@ -223,7 +228,10 @@ func TestOverridesAreShared(t *testing.T) {
 // TestTicketKeys: all proxies have the same ticket keys and rotate them, and the store
 // holds them encrypted.
 func TestTicketKeys(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow under the race detector")
+	}
+	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		p1, p2 := startProxy(t, store, "p1"), startProxy(t, store, "p2")
 		first := func(s *testProxy) string {
@@ -263,7 +271,7 @@ func TestTicketKeys(t *testing.T) {
 // TestRateOverProxies: a client that uses several proxies is limited to about the
 // configured rate.
 func TestRateOverProxies(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		sites := []*testProxy{startProxy(t, store, "p1"), startProxy(t, store, "p2"), startProxy(t, store, "p3")}
 		later(5 * time.Second)
@@ -274,9 +282,8 @@ func TestRateOverProxies(t *testing.T) {
 			}
 			<-time.After(time.Millisecond)
 		}
-		t.Logf("%d of 10,000 requests in 10 s, 1,100 are allowed", got)
-		if got > 2000 {
-			t.Errorf("%d requests let through", got)
+		if got < 900 || got > 2000 {
+			t.Errorf("%d of 10,000 requests let through in 10 s, 1,100 are allowed", got)
 		}
 		later(rateTTL*time.Second + 5*time.Second)
 		if left := store.now(ratePrefix); len(left) != 0 {
@@ -287,7 +294,7 @@ func TestRateOverProxies(t *testing.T) {
 
 // TestWithoutStore: without the store the proxies go on, and overrides stay in effect.
 func TestWithoutStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		p := startProxy(t, store, "p1")
 		store.lose(true)
@@ -308,7 +315,7 @@ func TestWithoutStore(t *testing.T) {
 
 // TestUpdateOverride: a change keeps the other parts of an override.
 func TestUpdateOverride(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		p := startProxy(t, store, "p1")
 		decide := func(change func(*upstream.Override)) {

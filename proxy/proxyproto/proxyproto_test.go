@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 func ports(src, dst string) Header {
@@ -134,42 +136,45 @@ func FuzzParse(f *testing.F) {
 
 // TestAccept sends a header and data in pieces of all sizes.
 func TestAccept(t *testing.T) {
-	text := good[0].bytes + "hello"
-	for size := 1; size <= len(text); size++ {
-		here, there := net.Pipe()
-		go func() {
-			for rest := text; len(rest) > 0; {
-				n := min(size, len(rest))
-				_, _ = io.WriteString(there, rest[:n])
-				rest = rest[n:]
+	testkit.Simulate(t, func(t *testing.T) {
+		text := good[0].bytes + "hello"
+		for size := 1; size <= len(text); size++ {
+			here, there := net.Pipe()
+			go func() {
+				for rest := text; len(rest) > 0; {
+					n := min(size, len(rest))
+					_, _ = io.WriteString(there, rest[:n])
+					rest = rest[n:]
+				}
+				_ = there.Close()
+			}()
+			c, err := Accept(here, time.Now().Add(10*time.Second))
+			if err != nil {
+				t.Fatal(err)
 			}
-			_ = there.Close()
-		}()
-		c, err := Accept(here, time.Now().Add(10*time.Second))
-		if err != nil {
-			t.Fatal(err)
+			body, err := io.ReadAll(c)
+			if string(body) != "hello" || err != nil || c.RemoteAddr().String() != "192.0.2.1:56324" || c.LocalAddr().String() != "192.0.2.2:443" {
+				t.Errorf("in pieces of %d: %q, %v, from %v to %v", size, body, err, c.RemoteAddr(), c.LocalAddr())
+			}
+			_ = c.Close()
 		}
-		body, err := io.ReadAll(c)
-		if string(body) != "hello" || err != nil || c.RemoteAddr().String() != "192.0.2.1:56324" || c.LocalAddr().String() != "192.0.2.2:443" {
-			t.Errorf("in pieces of %d: %q, %v, from %v to %v", size, body, err, c.RemoteAddr(), c.LocalAddr())
+		for _, text := range []string{"GET / HTTP/1.1\r\n", "PROXY TCP4 1.2"} {
+			here, there := net.Pipe()
+			go func() { _, _ = io.WriteString(there, text); _ = there.Close() }()
+			if _, err := Accept(here, time.Now().Add(10*time.Second)); !errors.Is(err, ErrMalformed) {
+				t.Errorf("%q: %v", text, err)
+			}
+			_ = here.Close()
 		}
-		_ = c.Close()
-	}
-	for _, text := range []string{"GET / HTTP/1.1\r\n", "PROXY TCP4 1.2"} {
 		here, there := net.Pipe()
-		go func() { _, _ = io.WriteString(there, text); _ = there.Close() }()
-		if _, err := Accept(here, time.Now().Add(10*time.Second)); !errors.Is(err, ErrMalformed) {
-			t.Errorf("%q: %v", text, err)
+		defer there.Close()
+		began := time.Now()
+		if _, err := Accept(here, began.Add(10*time.Second)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != 10*time.Second {
+			t.Errorf("a silent client: %v after %v", err, time.Since(began))
 		}
-		_ = here.Close()
-	}
-	here, there := net.Pipe()
-	defer there.Close()
-	if _, err := Accept(here, time.Now().Add(10*time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Error(err)
-	}
-	local := &Conn{Conn: here}
-	if local.RemoteAddr() != here.RemoteAddr() || local.LocalAddr() != here.LocalAddr() || local.NetConn() != here || local.CloseWrite() != nil {
-		t.Error("a LOCAL header must leave the connection's addresses")
-	}
+		local := &Conn{Conn: here}
+		if local.RemoteAddr() != here.RemoteAddr() || local.LocalAddr() != here.LocalAddr() || local.NetConn() != here || local.CloseWrite() != nil {
+			t.Error("a LOCAL header must leave the connection's addresses")
+		}
+	})
 }

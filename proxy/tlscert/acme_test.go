@@ -14,7 +14,6 @@ import (
 	"math/big"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,6 +22,9 @@ import (
 	"time"
 
 	"golang.org/x/crypto/acme"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 )
 
 // fakeStore is an in-memory Store.
@@ -83,9 +85,18 @@ func (s *fakeStore) Delete(_ context.Context, key string) error {
 	return nil
 }
 
+// noRequests is a transport that fails the test if it is used.
+type noRequests struct{ t *testing.T }
+
+func (n noRequests) RoundTrip(r *http.Request) (*http.Response, error) {
+	n.t.Errorf("unexpected request for %s", r.URL)
+	return nil, errors.ErrUnsupported
+}
+
 func newTestRenewer(t *testing.T, store *fakeStore, change func(*RenewerConfig)) *Renewer {
 	t.Helper()
 	cfg := RenewerConfig{Names: []string{"a.example.org", "b.example.org"}, Store: store, Proxy: "p1", Secrets: Secrets{Cluster: []string{"s", "before"}}, Certificates: New()}
+	cfg.HTTP = &http.Client{Transport: noRequests{t}}
 	if change != nil {
 		change(&cfg)
 	}
@@ -181,46 +192,45 @@ func TestApplyStore(t *testing.T) {
 // TestAuthorityFails: a failure is logged and retried later, and the lock is released. No
 // order is made while another proxy holds the lock.
 func TestAuthorityFails(t *testing.T) {
-	asked := 0
-	authority := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		asked++
-		http.Error(w, "closed today", http.StatusForbidden)
-	}))
-	defer authority.Close()
-	store := &fakeStore{values: map[string]string{}}
-	transport := &http.Transport{}
-	defer transport.CloseIdleConnections()
-	k := newTestRenewer(t, store, func(c *RenewerConfig) { c.Directory, c.HTTP = authority.URL, &http.Client{Transport: transport} })
-	k.applyStore(store.values)
-	store.fn = k.applyStore
+	testkit.Simulate(t, func(t *testing.T) {
+		asked := 0
+		authority := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			asked++
+			http.Error(w, "closed today", http.StatusForbidden)
+		}))
+		store := &fakeStore{values: map[string]string{}}
+		k := newTestRenewer(t, store, func(c *RenewerConfig) { c.Directory, c.HTTP = authority.URL, simhttp.Client(t) })
+		k.applyStore(store.values)
+		store.fn = k.applyStore
 
-	store.values[lockKey] = "p2"
-	k.renew(t.Context(), "a.example.org")
-	if asked != 0 || len(k.due(time.Now())) != 2 {
-		t.Error("ordered while another proxy holds the lock")
-	}
-	delete(store.values, lockKey)
-	k.renew(t.Context(), "a.example.org")
-	if names := k.due(time.Now()); asked == 0 || len(names) != 1 || names[0] != "b.example.org" {
-		t.Errorf("asked %d times, %v are due", asked, names)
-	}
-	if names := k.due(time.Now().Add(time.Minute + time.Second)); len(names) != 2 {
-		t.Errorf("%v are due a minute later", names)
-	}
-	if _, locked := store.values[lockKey]; locked || store.values[accountKey] == "" {
-		t.Errorf("%v", store.values)
-	}
-	// The account stays the same.
-	first, err := k.accountKey(t.Context())
-	again, err2 := startRenewer(t, store).accountKey(t.Context())
-	if err != nil || err2 != nil || !first.Public().(*ecdsa.PublicKey).Equal(again.Public()) {
-		t.Errorf("another account: %v, %v", err, err2)
-	}
-	store.lost = true
-	k.renew(t.Context(), "b.example.org")
-	if len(k.due(time.Now())) != 0 {
-		t.Error("an unavailable store is asked again at once")
-	}
+		store.values[lockKey] = "p2"
+		k.renew(t.Context(), "a.example.org")
+		if asked != 0 || len(k.due(time.Now())) != 2 {
+			t.Error("ordered while another proxy holds the lock")
+		}
+		delete(store.values, lockKey)
+		k.renew(t.Context(), "a.example.org")
+		if names := k.due(time.Now()); asked == 0 || len(names) != 1 || names[0] != "b.example.org" {
+			t.Errorf("asked %d times, %v are due", asked, names)
+		}
+		if names := k.due(time.Now().Add(time.Minute + time.Second)); len(names) != 2 {
+			t.Errorf("%v are due a minute later", names)
+		}
+		if _, locked := store.values[lockKey]; locked || store.values[accountKey] == "" {
+			t.Errorf("%v", store.values)
+		}
+		// The account stays the same.
+		first, err := k.accountKey(t.Context())
+		again, err2 := startRenewer(t, store).accountKey(t.Context())
+		if err != nil || err2 != nil || !first.Public().(*ecdsa.PublicKey).Equal(again.Public()) {
+			t.Errorf("another account: %v, %v", err, err2)
+		}
+		store.lost = true
+		k.renew(t.Context(), "b.example.org")
+		if len(k.due(time.Now())) != 0 {
+			t.Error("an unavailable store is asked again at once")
+		}
+	})
 }
 
 func startRenewer(t *testing.T, store *fakeStore) *Renewer {
@@ -252,25 +262,27 @@ func TestDamagedAccount(t *testing.T) {
 
 // TestReseal: what an earlier secret encrypted is encrypted with the present one.
 func TestReseal(t *testing.T) {
-	store := &fakeStore{values: map[string]string{}}
-	before := newTestRenewer(t, store, func(c *RenewerConfig) { c.Secrets.Cluster = []string{"before"} })
-	if _, err := before.accountKey(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	store.values[certPrefix+"a.example.org"] = mustSeal(t, before.box, string(certificate(t, "a.example.org", time.Now())))
-	k := startRenewer(t, store)
-	k.reseal(t.Context())
-	after := newTestRenewer(t, store, func(c *RenewerConfig) { c.Secrets.Cluster = []string{"s"} })
-	after.applyStore(store.values)
-	if !after.isFresh("a.example.org") {
-		t.Error("the certificate cannot be read with the present secret alone")
-	}
-	if _, err := after.readAccountKey(store.values[accountKey]); err != nil {
-		t.Error(err)
-	}
-	if _, held := store.values[lockKey]; held {
-		t.Error("the lock is held")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		store := &fakeStore{values: map[string]string{}}
+		before := newTestRenewer(t, store, func(c *RenewerConfig) { c.Secrets.Cluster = []string{"before"} })
+		if _, err := before.accountKey(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		store.values[certPrefix+"a.example.org"] = mustSeal(t, before.box, string(certificate(t, "a.example.org", time.Now())))
+		k := startRenewer(t, store)
+		k.reseal(t.Context())
+		after := newTestRenewer(t, store, func(c *RenewerConfig) { c.Secrets.Cluster = []string{"s"} })
+		after.applyStore(store.values)
+		if !after.isFresh("a.example.org") {
+			t.Error("the certificate cannot be read with the present secret alone")
+		}
+		if _, err := after.readAccountKey(store.values[accountKey]); err != nil {
+			t.Error(err)
+		}
+		if _, held := store.values[lockKey]; held {
+			t.Error("the lock is held")
+		}
+	})
 }
 
 // TestNoCertificateWithoutSecret: the authority is not asked for a certificate whose key could only
@@ -279,7 +291,7 @@ func TestNoCertificateWithoutSecret(t *testing.T) {
 	var log strings.Builder
 	store := &fakeStore{values: map[string]string{}}
 	k := newTestRenewer(t, store, func(c *RenewerConfig) {
-		c.Secrets, c.Logger, c.Directory = Secrets{}, slog.New(slog.NewTextHandler(&log, nil)), "http://127.0.0.1:1/"
+		c.Secrets, c.Logger = Secrets{}, slog.New(slog.NewTextHandler(&log, nil))
 	})
 	k.applyStore(store.values)
 	k.renew(t.Context(), "a.example.org")
@@ -291,20 +303,22 @@ func TestNoCertificateWithoutSecret(t *testing.T) {
 // TestPublishWaits: publish returns when the response has come back from the store, or the
 // context has ended.
 func TestPublishWaits(t *testing.T) {
-	store := &fakeStore{values: map[string]string{}}
-	k := newTestRenewer(t, store, nil)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := k.publish(ctx, tokenPrefix+"t", "a"); !errors.Is(err, context.Canceled) {
-		t.Error(err)
-	}
-	store.fn = k.applyStore
-	if err := k.publish(t.Context(), tokenPrefix+"t2", "a2"); err != nil {
-		t.Error(err)
-	}
-	if a, _ := k.Answer("t2"); a != "a2" {
-		t.Errorf("%q", a)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		store := &fakeStore{values: map[string]string{}}
+		k := newTestRenewer(t, store, nil)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := k.publish(ctx, tokenPrefix+"t", "a"); !errors.Is(err, context.Canceled) {
+			t.Error(err)
+		}
+		store.fn = k.applyStore
+		if err := k.publish(t.Context(), tokenPrefix+"t2", "a2"); err != nil {
+			t.Error(err)
+		}
+		if a, _ := k.Answer("t2"); a != "a2" {
+			t.Errorf("%q", a)
+		}
+	})
 }
 
 // unreachableStore is a Store whose Delete blocks until its context ends.
@@ -315,22 +329,24 @@ func (unreachableStore) Delete(ctx context.Context, _ string) error {
 	return ctx.Err()
 }
 
-// TestStoreIsAwayAtTheEnd: a stopping proxy does not wait for an unavailable store.
+// TestStoreIsAwayAtTheEnd: a proxy that stops during an order waits only briefly for an unavailable store.
 func TestStoreIsAwayAtTheEnd(t *testing.T) {
-	authority := httptest.NewServer(http.NotFoundHandler())
-	defer authority.Close()
-	k := newTestRenewer(t, &fakeStore{values: map[string]string{}}, func(c *RenewerConfig) {
-		c.Store, c.Directory = unreachableStore{&fakeStore{values: map[string]string{}}}, authority.URL
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		authority := simhttp.NewServer(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			stop()
+			<-r.Context().Done()
+		}))
+		k := newTestRenewer(t, nil, func(c *RenewerConfig) {
+			c.Store, c.Directory, c.HTTP = unreachableStore{&fakeStore{values: map[string]string{}}}, authority.URL, simhttp.Client(t)
+		})
+		began := time.Now()
+		k.renew(ctx, "a.example.org")
+		if took := time.Since(began); took != cleanupTimeout {
+			t.Errorf("the order ended after %v, want %v", took, cleanupTimeout)
+		}
 	})
-	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan struct{})
-	go func() { k.renew(ctx, "a.example.org"); close(ended) }()
-	stop()
-	select {
-	case <-ended:
-	case <-time.After(20 * time.Second):
-		t.Fatal("still waiting")
-	}
 }
 
 // TestKinds: both challenges take turns, unless one is configured.
@@ -353,56 +369,58 @@ func TestKinds(t *testing.T) {
 // TestProofs: every proxy shows the certificate of a tls-alpn-01 challenge, but only for
 // that protocol and only during the challenge.
 func TestProofs(t *testing.T) {
-	store := &fakeStore{values: map[string]string{}}
-	k, other := newTestRenewer(t, store, nil), newTestRenewer(t, store, nil)
-	account, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	key, value, asks, err := k.proof(&acme.Client{Key: account}, "a.example.org", &acme.Challenge{Type: challengeTLSALPN01, Token: "tok"})
-	if err != nil || !strings.HasPrefix(value, "sealed:") || asks != "a.example.org:443" {
-		t.Fatalf("%q, %q, %v", value, asks, err)
-	}
-	show := func(protos ...string) (*tls.Certificate, string, error) {
-		a, b := net.Pipe()
-		defer a.Close()
-		defer b.Close()
-		server := tls.Server(a, other.cfg.Certificates.Config())
-		failed := make(chan error, 1)
-		go func() { failed <- server.Handshake() }()
-		client := tls.Client(b, &tls.Config{ServerName: "a.example.org", NextProtos: protos, InsecureSkipVerify: true}) //nolint:gosec // made for this test
-		if err := client.Handshake(); err != nil {
-			_ = b.Close()
-			<-failed
-			return nil, "", err
+	testkit.Simulate(t, func(t *testing.T) {
+		store := &fakeStore{values: map[string]string{}}
+		k, other := newTestRenewer(t, store, nil), newTestRenewer(t, store, nil)
+		account, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		if err != nil {
+			t.Fatal(err)
 		}
-		s := client.ConnectionState()
-		return &tls.Certificate{Leaf: s.PeerCertificates[0]}, s.NegotiatedProtocol, <-failed
-	}
-	store.values[certPrefix+"a.example.org"] = mustSeal(t, k.box, string(certificate(t, "a.example.org", time.Now())))
-	other.applyStore(store.values)
-	if c, _, err := show(ProtocolACME); err == nil {
-		t.Errorf("a proof without a challenge: %v", c.Leaf.DNSNames)
-	}
-	store.values[key] = value
-	store.values[proofPrefix+"elsewhere.example.org"] = value
-	other.applyStore(store.values)
-	isProof := func(c *tls.Certificate) bool {
-		return slices.ContainsFunc(c.Leaf.Extensions, func(e pkix.Extension) bool { return e.Id.String() == "1.3.6.1.5.5.7.1.31" })
-	}
-	if c, proto, err := show(ProtocolACME); err != nil || !isProof(c) || proto != ProtocolACME {
-		t.Errorf("no proof: %v, %q", err, proto)
-	}
-	for _, protos := range [][]string{nil, {"h2"}, {"http/1.1", ProtocolACME}} {
-		if c, proto, err := show(protos...); err != nil || isProof(c) || proto == ProtocolACME {
-			t.Errorf("%v: %v, %q", protos, err, proto)
+		key, value, asks, err := k.proof(&acme.Client{Key: account}, "a.example.org", &acme.Challenge{Type: challengeTLSALPN01, Token: "tok"})
+		if err != nil || !strings.HasPrefix(value, "sealed:") || asks != "a.example.org:443" {
+			t.Fatalf("%q, %q, %v", value, asks, err)
 		}
-	}
-	delete(store.values, key)
-	other.applyStore(store.values)
-	if _, _, err := show(ProtocolACME); err == nil {
-		t.Error("a proof after the challenge")
-	}
+		show := func(protos ...string) (*tls.Certificate, string, error) {
+			a, b := net.Pipe()
+			defer a.Close()
+			defer b.Close()
+			server := tls.Server(a, other.cfg.Certificates.Config())
+			failed := make(chan error, 1)
+			go func() { failed <- server.Handshake() }()
+			client := tls.Client(b, &tls.Config{ServerName: "a.example.org", NextProtos: protos, InsecureSkipVerify: true}) //nolint:gosec // made for this test
+			if err := client.Handshake(); err != nil {
+				_ = b.Close()
+				<-failed
+				return nil, "", err
+			}
+			s := client.ConnectionState()
+			return &tls.Certificate{Leaf: s.PeerCertificates[0]}, s.NegotiatedProtocol, <-failed
+		}
+		store.values[certPrefix+"a.example.org"] = mustSeal(t, k.box, string(certificate(t, "a.example.org", time.Now())))
+		other.applyStore(store.values)
+		if c, _, err := show(ProtocolACME); err == nil {
+			t.Errorf("a proof without a challenge: %v", c.Leaf.DNSNames)
+		}
+		store.values[key] = value
+		store.values[proofPrefix+"elsewhere.example.org"] = value
+		other.applyStore(store.values)
+		isProof := func(c *tls.Certificate) bool {
+			return slices.ContainsFunc(c.Leaf.Extensions, func(e pkix.Extension) bool { return e.Id.String() == "1.3.6.1.5.5.7.1.31" })
+		}
+		if c, proto, err := show(ProtocolACME); err != nil || !isProof(c) || proto != ProtocolACME {
+			t.Errorf("no proof: %v, %q", err, proto)
+		}
+		for _, protos := range [][]string{nil, {"h2"}, {"http/1.1", ProtocolACME}} {
+			if c, proto, err := show(protos...); err != nil || isProof(c) || proto == ProtocolACME {
+				t.Errorf("%v: %v, %q", protos, err, proto)
+			}
+		}
+		delete(store.values, key)
+		other.applyStore(store.values)
+		if _, _, err := show(ProtocolACME); err == nil {
+			t.Error("a proof after the challenge")
+		}
+	})
 }
 
 // Users paste what the authority's page or tool shows.
@@ -440,65 +458,69 @@ func FuzzParseBinding(f *testing.F) {
 // TestSharedFailures: what failed at one proxy is not tried by another before its time, and many
 // names that fail do not exceed what authorities allow an account.
 func TestSharedFailures(t *testing.T) {
-	authority := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/limited" {
-			w.Header().Set("Retry-After", "7200")
-			w.Header().Set("Content-Type", "application/problem+json")
-			w.WriteHeader(http.StatusTooManyRequests)
-			_, _ = w.Write([]byte(`{"type":"urn:ietf:params:acme:error:rateLimited","detail":"too many"}`))
-			return
+	if testing.Short() {
+		t.Skip("slow under the race detector")
+	}
+	testkit.Simulate(t, func(t *testing.T) {
+		authority := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/limited" {
+				w.Header().Set("Retry-After", "7200")
+				w.Header().Set("Content-Type", "application/problem+json")
+				w.WriteHeader(http.StatusTooManyRequests)
+				_, _ = w.Write([]byte(`{"type":"urn:ietf:params:acme:error:rateLimited","detail":"too many"}`))
+				return
+			}
+			http.Error(w, "closed today", http.StatusForbidden)
+		}))
+		store := &fakeStore{values: map[string]string{}}
+		one := newTestRenewer(t, store, func(c *RenewerConfig) { c.Directory, c.HTTP = authority.URL, simhttp.Client(t) })
+		one.applyStore(store.values)
+		one.renew(t.Context(), "a.example.org")
+		now := time.Now()
+		other := startRenewer(t, store)
+		if names := other.due(now); len(names) != 1 || names[0] != "b.example.org" {
+			t.Errorf("%v are due at another proxy", names)
 		}
-		http.Error(w, "closed today", http.StatusForbidden)
-	}))
-	defer authority.Close()
-	store := &fakeStore{values: map[string]string{}}
-	one := newTestRenewer(t, store, func(c *RenewerConfig) { c.Directory = authority.URL })
-	one.applyStore(store.values)
-	one.renew(t.Context(), "a.example.org")
-	now := time.Now()
-	other := startRenewer(t, store)
-	if names := other.due(now); len(names) != 1 || names[0] != "b.example.org" {
-		t.Errorf("%v are due at another proxy", names)
-	}
-	other.cfg.Directory = authority.URL
-	if other.renew(t.Context(), "a.example.org"); other.plan["a.example.org"].Failed != 2 {
-		t.Errorf("%+v after two failures", other.plan)
-	}
-	other.cfg.Directory = authority.URL + "/limited"
-	if other.renew(t.Context(), "b.example.org"); other.plan["b.example.org"].Next < now.Add(time.Hour).Unix() {
-		t.Errorf("%+v after too many requests", other.plan)
-	}
-	if n := len(startRenewer(t, store).due(now.Add(59 * time.Minute))); n != 1 {
-		t.Errorf("%d are due in an hour", n)
-	}
+		other.cfg.Directory, other.cfg.HTTP = authority.URL, simhttp.Client(t)
+		if other.renew(t.Context(), "a.example.org"); other.plan["a.example.org"].Failed != 2 {
+			t.Errorf("%+v after two failures", other.plan)
+		}
+		other.cfg.Directory = authority.URL + "/limited"
+		if other.renew(t.Context(), "b.example.org"); other.plan["b.example.org"].Next < now.Add(time.Hour).Unix() {
+			t.Errorf("%+v after too many requests", other.plan)
+		}
+		if n := len(startRenewer(t, store).due(now.Add(59 * time.Minute))); n != 1 {
+			t.Errorf("%d are due in an hour", n)
+		}
 
-	// 199 names fail, the last one does not.
-	var names []string
-	for i := range 200 {
-		names = append(names, strconv.Itoa(i))
-	}
-	k := newTestRenewer(t, &fakeStore{}, func(c *RenewerConfig) { c.Names = names })
-	k.read, k.plan = true, schedule{}
-	orders, late := 0, false
-	for minute := range 600 {
-		at := now.Add(time.Duration(minute) * time.Minute)
-		for _, name := range k.due(at) {
-			switch {
-			case !k.mayOrder(at):
-			case name == names[199]:
-				late = true
-			default:
-				k.plan.fail(name, at, errStoreDown)
-				orders++
+		// 199 names fail, the last one does not.
+		var names []string
+		for i := range 200 {
+			names = append(names, strconv.Itoa(i))
+		}
+		k := newTestRenewer(t, &fakeStore{}, func(c *RenewerConfig) { c.Names = names })
+		k.read, k.plan = true, schedule{}
+		orders, late := 0, false
+		for minute := range 600 {
+			at := now.Add(time.Duration(minute) * time.Minute)
+			for _, name := range k.due(at) {
+				switch {
+				case !k.mayOrder(at):
+				case name == names[199]:
+					late = true
+				default:
+					k.plan.fail(name, at, errStoreDown)
+					orders++
+				}
+			}
+			if minute == 180 && orders > 250 {
+				t.Errorf("%d orders in three hours", orders)
 			}
 		}
-		if minute == 180 && orders > 250 {
-			t.Errorf("%d orders in three hours", orders)
+		if !late {
+			t.Error("names that fail keep another from its turn")
 		}
-	}
-	if !late {
-		t.Error("names that fail keep another from its turn")
-	}
+	})
 }
 
 // TestRenewalTime: the authority's time counts for the certificate that it is for, and never so

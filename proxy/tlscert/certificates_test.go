@@ -34,7 +34,7 @@ func testPair(t testing.TB, useRSA bool, names ...string) (certificate, key []by
 	var signer crypto.Signer
 	var err error
 	if useRSA {
-		signer, err = rsa.GenerateKey(rand.Reader, 2048)
+		signer, err = rsa.GenerateKey(rand.Reader, 1024) // larger keys take much longer to generate
 	} else {
 		signer, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	}
