@@ -83,7 +83,7 @@ func (s *sink) Write(p []byte) (int, error) {
 }
 
 func TestBatchesAndFlushesAtTheEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		var s sink
 		l := newAccessLog(&s, false, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
@@ -109,78 +109,84 @@ func TestBatchesAndFlushesAtTheEnd(t *testing.T) {
 // TestDropsInsteadOfBlocking: with a slow writer lines are dropped and counted, and
 // requests do not wait.
 func TestDropsInsteadOfBlocking(t *testing.T) {
-	var said bytes.Buffer
-	var s sink
-	l := newAccessLog(&s, true, slog.New(slog.NewTextHandler(&said, nil)))
-	r := accessRecord()
-	b := l.NewBatch()
-	added := int64(0)
-	for l.dropped.Load() == 0 { // Run has not started
+	simulate(t, func(t *testing.T) {
+		var said bytes.Buffer
+		var s sink
+		l := newAccessLog(&s, true, slog.New(slog.NewTextHandler(&said, nil)))
+		r := accessRecord()
+		b := l.NewBatch()
+		added := int64(0)
+		for l.dropped.Load() == 0 { // Run has not started
+			b.Add(r)
+			added++
+		}
+		dropped := l.dropped.Load()
+		l.flush()
+		if want := fmt.Sprintf("lines=%d", dropped); !strings.Contains(said.String(), want) {
+			t.Errorf("log says %q, not %s", said.String(), want)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
 		b.Add(r)
-		added++
-	}
-	dropped := l.dropped.Load()
-	l.flush()
-	if want := fmt.Sprintf("lines=%d", dropped); !strings.Contains(said.String(), want) {
-		t.Errorf("log says %q, not %s", said.String(), want)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	b.Add(r)
-	l.Run(ctx) // writes the remaining batches
-	if lines := int64(bytes.Count(s.buf.Bytes(), []byte("\n"))); lines != added-dropped {
-		t.Errorf("%d lines written of %d, %d dropped", lines, added, dropped)
-	}
-	if b.Flush(); len(l.full) != 1 {
-		t.Error("no lines are accepted after some were dropped")
-	}
+		l.Run(ctx) // writes the remaining batches
+		if lines := int64(bytes.Count(s.buf.Bytes(), []byte("\n"))); lines != added-dropped {
+			t.Errorf("%d lines written of %d, %d dropped", lines, added, dropped)
+		}
+		if b.Flush(); len(l.full) != 1 {
+			t.Error("no lines are accepted after some were dropped")
+		}
+	})
 }
 
 func TestWriterThatFails(t *testing.T) {
-	var said bytes.Buffer
-	l := newAccessLog(&sink{err: errors.New("disk full")}, false, slog.New(slog.NewTextHandler(&said, nil)))
-	l.Add(accessRecord())
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if l.Run(ctx); !strings.Contains(said.String(), "disk full") {
-		t.Errorf("log says %q", said.String())
-	}
+	simulate(t, func(t *testing.T) {
+		var said bytes.Buffer
+		l := newAccessLog(&sink{err: errors.New("disk full")}, false, slog.New(slog.NewTextHandler(&said, nil)))
+		l.Add(accessRecord())
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if l.Run(ctx); !strings.Contains(said.String(), "disk full") {
+			t.Errorf("log says %q", said.String())
+		}
+	})
 }
 
 // TestManyWriters: every line of every goroutine is written once and intact.
 func TestManyWriters(t *testing.T) {
-	var s sink
-	l := newAccessLog(&s, false, slog.New(slog.DiscardHandler))
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan struct{})
-	go func() { l.Run(ctx); close(ended) }()
-	want := string(appendAccessText(nil, accessRecord()))
-	var wg sync.WaitGroup
-	for i := range 4 {
-		wg.Go(func() {
-			b := l.NewBatch()
-			defer b.Flush()
-			for range 2000 {
-				if i == 0 {
-					l.Add(accessRecord())
-				} else {
-					b.Add(accessRecord())
+	simulate(t, func(t *testing.T) {
+		var s sink
+		l := newAccessLog(&s, false, slog.New(slog.DiscardHandler))
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan struct{})
+		go func() { l.Run(ctx); close(ended) }()
+		want := string(appendAccessText(nil, accessRecord()))
+		var wg sync.WaitGroup
+		for i := range 4 {
+			wg.Go(func() {
+				b := l.NewBatch()
+				defer b.Flush()
+				for range 2000 {
+					if i == 0 {
+						l.Add(accessRecord())
+					} else {
+						b.Add(accessRecord())
+					}
 				}
-			}
-		})
-	}
-	wg.Wait()
-	cancel()
-	<-ended
-	lines := strings.SplitAfter(s.buf.String(), "\n")
-	if len(lines) != 8001 {
-		t.Fatalf("%d lines", len(lines)-1)
-	}
-	for _, line := range lines[:8000] {
-		if line != want {
-			t.Fatalf("a line is %q", line)
+			})
 		}
-	}
+		wg.Wait()
+		cancel()
+		<-ended
+		lines := strings.SplitAfter(s.buf.String(), "\n")
+		if len(lines) != 8001 {
+			t.Fatalf("%d lines", len(lines)-1)
+		}
+		for _, line := range lines[:8000] {
+			if line != want {
+				t.Fatalf("a line is %q", line)
+			}
+		}
+	})
 }
 
 // TestStamps: the cached second is replaced in time.

@@ -6,52 +6,57 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"pingd/integration/testkit/simhttp"
 )
 
 // TestCompression: responses are compressed for clients of every protocol, from HTTP/1 and
 // HTTP/2 servers, also concurrently, and counted in the metrics.
 func TestCompression(t *testing.T) {
-	page := []byte(strings.Repeat("All work and no play makes Jack a dull boy. ", 2000))
-	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "text/plain")
-		w.Header().Set("Trailer", "X-Sum")
-		_, _ = w.Write(page[:100])
-		_ = http.NewResponseController(w).Flush()
-		_, _ = w.Write(page[100:])
-		w.Header().Set("X-Sum", "7")
-	}))
-	srv.Config.Protocols = new(http.Protocols)
-	srv.Config.Protocols.SetHTTP1(true)
-	srv.Config.Protocols.SetUnencryptedHTTP2(true)
-	srv.Start()
-	defer srv.Close()
-	for _, proto := range []string{"", " proto=h2"} {
-		reg := prometheus.NewRegistry()
-		source := Static([]Backend{backend(t, "a", srv.Listener.Addr().String()+proto)})
-		p, pool := runSecure(t, Config{Source: source, Compress: &Compression{}, Metrics: reg})
-		for name, c := range map[string]struct {
-			url    string
-			client *http.Client
-		}{
-			"plain":    {"http://" + p.Addrs()["proxy"], over(t, pool, false)},
-			"HTTP/1.1": {"https://" + p.Addrs()["proxy-tls"], over(t, pool, false)},
-			"HTTP/2.0": {"https://" + p.Addrs()["proxy-tls"], over(t, pool, true)},
-		} {
-			t.Run(name+proto, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		page := []byte(strings.Repeat("All work and no play makes Jack a dull boy. ", 2000))
+		srv := simhttp.NewUnstartedServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "text/plain")
+			w.Header().Set("Trailer", "X-Sum")
+			_, _ = w.Write(page[:100])
+			_ = http.NewResponseController(w).Flush()
+			_, _ = w.Write(page[100:])
+			w.Header().Set("X-Sum", "7")
+		}))
+		srv.Config.Protocols = new(http.Protocols)
+		srv.Config.Protocols.SetHTTP1(true)
+		srv.Config.Protocols.SetUnencryptedHTTP2(true)
+		srv.Start()
+		for _, proto := range []string{"", " proto=h2"} {
+			reg := prometheus.NewRegistry()
+			source := Static([]Backend{backend(t, "a", srv.Listener.Addr().String()+proto)})
+			p, pool := runSecure(t, Config{Source: source, Compress: &Compression{}, Metrics: reg})
+			for _, c := range []struct {
+				url    string
+				client *http.Client
+			}{
+				{"http://" + p.Addrs()["proxy"], over(t, pool, false)},
+				{"https://" + p.Addrs()["proxy-tls"], over(t, pool, false)},
+				{"https://" + p.Addrs()["proxy-tls"], over(t, pool, true)},
+			} {
 				for range 3 {
 					compressed(t, c.client, c.url, page)
 				}
-			})
+			}
+			synctest.Wait() // a client may receive the end of its response before the proxy has counted it
+			text := metricsText(t, reg)
+			for _, want := range []string{`pingd_proxy_compressed_total{result="compressed"} 9`, fmt.Sprintf(`pingd_proxy_compression_bytes_total{direction="in"} %d`, 9*len(page))} {
+				if !strings.Contains(text, want+"\n") {
+					t.Errorf("backend%s: %s is not in\n%s", proto, want, text)
+				}
+			}
 		}
-		waitForMetrics(t, reg, `pingd_proxy_compressed_total{result="compressed"} 9`, fmt.Sprintf(`pingd_proxy_compression_bytes_total{direction="in"} %d`, 9*len(page)))
-	}
+	})
 }
 
 // compressed fetches url and checks that the response is page, compressed.
@@ -70,25 +75,6 @@ func compressed(t *testing.T, c *http.Client, url string, page []byte) {
 	text, err := io.ReadAll(z)
 	if err != nil || !bytes.Equal(text, page) || len(body) > len(page)/10 || resp.Header.Get("Content-Encoding") != "gzip" || resp.Header.Get("Vary") != "Accept-Encoding" || resp.Trailer.Get("X-Sum") != "7" {
 		t.Errorf("%d of %d bytes, %v: %+v", len(text), len(page), err, resp)
-	}
-}
-
-// waitForMetrics waits until the metrics contain all of want: a client may receive the end
-// of its response before the proxy has counted it.
-func waitForMetrics(t *testing.T, reg *prometheus.Registry, want ...string) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(20 * time.Second); ; {
-		text := metricsText(t, reg)
-		if !slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(text, w+"\n") }) {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal(text)
-		}
 	}
 }
 

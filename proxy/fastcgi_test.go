@@ -8,45 +8,41 @@ import (
 	"net/http"
 	"net/http/fcgi"
 	"net/netip"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"pingd/integration/testkit"
 )
 
-// application starts a FastCGI application at a new Unix socket and returns its address.
-func application(t *testing.T, h http.HandlerFunc) (addr string) {
+// application serves FastCGI on ln until the test ends, and returns its address.
+func application(t *testing.T, ln net.Listener, h http.HandlerFunc) (addr string) {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "app.sock")
-	ln, err := net.Listen("unix", file)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = fcgi.Serve(ln, h) })
 	t.Cleanup(func() { _ = ln.Close(); wg.Wait() })
-	return "unix:" + file
+	return ln.Addr().String()
 }
 
 // TestFastCGI: an application with FastCGI is a server like others, beside the files of its directory.
 func TestFastCGI(t *testing.T) {
-	addr := application(t, func(w http.ResponseWriter, r *http.Request) {
-		env := fcgi.ProcessEnv(r)
-		if r.URL.Path == "/big" {
-			_, _ = io.Copy(w, r.Body)
-			return
-		}
-		w.Header().Set("X-From", r.RemoteAddr[:strings.LastIndexByte(r.RemoteAddr, ':')])
-		if r.URL.Path == "/teapot" {
-			w.WriteHeader(http.StatusTeapot)
-		}
-		body, _ := io.ReadAll(r.Body)
-		_, _ = fmt.Fprintf(w, "%s %s %s", r.Method, strings.TrimPrefix(env["SCRIPT_FILENAME"], env["DOCUMENT_ROOT"]), body)
-	})
-	dir := site(t, map[string]string{"index.php": "secret", "index.html": "no", "admin/index.php": "secret", "a.css": "css", "conf.php.bak": "secret", "docs/index.html": "docs"})
-	big := bytes.Repeat([]byte("0123456789abcdef"), 50_000)
 	engines(t, func(t *testing.T, loops int) {
+		addr := application(t, testkit.Listen(t), func(w http.ResponseWriter, r *http.Request) {
+			env := fcgi.ProcessEnv(r)
+			if r.URL.Path == "/big" {
+				_, _ = io.Copy(w, r.Body)
+				return
+			}
+			w.Header().Set("X-From", r.RemoteAddr[:strings.LastIndexByte(r.RemoteAddr, ':')])
+			if r.URL.Path == "/teapot" {
+				w.WriteHeader(http.StatusTeapot)
+			}
+			body, _ := io.ReadAll(r.Body)
+			_, _ = fmt.Fprintf(w, "%s %s %s", r.Method, strings.TrimPrefix(env["SCRIPT_FILENAME"], env["DOCUMENT_ROOT"]), body)
+		})
+		dir := site(t, map[string]string{"index.php": "secret", "index.html": "no", "admin/index.php": "secret", "a.css": "css", "conf.php.bak": "secret", "docs/index.html": "docs"})
+		big := bytes.Repeat([]byte("0123456789abcdef"), 50_000)
 		p, pool := runSecure(t, Config{
 			Loops: loops, Source: Static(nil), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")},
 			Routes: []Route{
@@ -54,6 +50,7 @@ func TestFastCGI(t *testing.T) {
 				route(t, "/plain files="+dir), route(t, "/strict="+addr+" proto=fastcgi fastcgi-root=/srv"),
 			},
 		})
+		clients := protocols(t, p, pool)
 		for _, c := range []struct {
 			method, path, sent string
 			status             int
@@ -75,7 +72,7 @@ func TestFastCGI(t *testing.T) {
 			{"GET", "/strict/none", "", 404, "there is no such file or script\n"},
 			{"POST", "/strict/a.php", "x", 200, "POST /strict/a.php x"},
 		} {
-			for base, client := range protocols(t, p, pool) {
+			for base, client := range clients {
 				ways := []io.Reader{strings.NewReader(c.sent), io.MultiReader(strings.NewReader(c.sent))} // the second of unknown length
 				if c.sent == "" {
 					ways = []io.Reader{nil}
@@ -101,10 +98,10 @@ func TestFastCGI(t *testing.T) {
 
 // TestFastCGIRewritten: the rewritten path names the script, which gets as REQUEST_URI what the visitor asked for.
 func TestFastCGIRewritten(t *testing.T) {
-	addr := application(t, func(w http.ResponseWriter, r *http.Request) {
-		_, _ = fmt.Fprintf(w, "%s %s %q", fcgi.ProcessEnv(r)["SCRIPT_FILENAME"], r.URL.RequestURI(), r.Header["X-Pingd-Asked"])
-	})
 	engines(t, func(t *testing.T, loops int) {
+		addr := application(t, testkit.Listen(t), func(w http.ResponseWriter, r *http.Request) {
+			_, _ = fmt.Fprintf(w, "%s %s %q", fcgi.ProcessEnv(r)["SCRIPT_FILENAME"], r.URL.RequestURI(), r.Header["X-Pingd-Asked"])
+		})
 		p := run(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
 			route(t, `/=`+addr+` proto=fastcgi fastcgi-root=/srv rewrite=^/(\d+)/(\w+)$:/show.php?id=$1`),
 		}})
@@ -121,45 +118,42 @@ func TestFastCGIRewritten(t *testing.T) {
 
 // TestFastCGIFails: a request is sent again as to any other server, and a response that is cut short is seen to be.
 func TestFastCGIFails(t *testing.T) {
-	t.Parallel()
-	var dies atomic.Int64
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	const half = "\x01\x06\x00\x01\x00\x09\x00\x00A: b\r\n\r\nx" // a record of a response that has begun
-	go func() {
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer c.Close()
-				buf := make([]byte, 4096)
-				if n, _ := c.Read(buf); n == 0 { // a check
+	inBothTiers(t, func(t *testing.T) {
+		var dies atomic.Int64
+		ln := testkit.Listen(t)
+		const half = "\x01\x06\x00\x01\x00\x09\x00\x00A: b\r\n\r\nx" // a record of a response that has begun
+		go func() {
+			for {
+				c, err := ln.Accept()
+				if err != nil {
 					return
 				}
-				if dies.Add(-1) < 0 {
-					_, _ = io.WriteString(c, half)
-				}
-			}()
+				go func() {
+					defer c.Close()
+					buf := make([]byte, 4096)
+					if n, _ := c.Read(buf); n == 0 { // a check
+						return
+					}
+					if dies.Add(-1) < 0 {
+						_, _ = io.WriteString(c, half)
+					}
+				}()
+			}
+		}()
+		p := run(t, Config{Source: Static([]Backend{backend(t, "a", ln.Addr().String()+" proto=fastcgi fastcgi-root=/srv fastcgi-script=/x.php")})})
+		url := "http://" + p.Addrs()["proxy"]
+		dies.Store(1)
+		resp, err := fetcher(t).Get(url) // once more, and then it has a response
+		if err != nil {
+			t.Fatal(err)
 		}
-	}()
-	p := run(t, Config{Source: Static([]Backend{backend(t, "a", ln.Addr().String()+" proto=fastcgi fastcgi-root=/srv fastcgi-script=/x.php")})})
-	url := "http://" + p.Addrs()["proxy"]
-	dies.Store(1)
-	resp, err := fetcher(t).Get(url) // once more, and then it has a response
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if text, err := io.ReadAll(resp.Body); err == nil || string(text) != "x" || resp.Header.Get("A") != "b" {
-		t.Errorf("%q, %v", text, err)
-	}
-	dies.Store(1)
-	if resp, _ := fetch(t, fetcher(t), "POST", url, strings.NewReader("x")); resp.StatusCode != http.StatusBadGateway {
-		t.Errorf("status %d", resp.StatusCode)
-	}
+		defer resp.Body.Close()
+		if text, err := io.ReadAll(resp.Body); err == nil || string(text) != "x" || resp.Header.Get("A") != "b" {
+			t.Errorf("%q, %v", text, err)
+		}
+		dies.Store(1)
+		if resp, _ := fetch(t, fetcher(t), "POST", url, strings.NewReader("x")); resp.StatusCode != http.StatusBadGateway {
+			t.Errorf("status %d", resp.StatusCode)
+		}
+	})
 }

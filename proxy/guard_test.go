@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +11,9 @@ import (
 	"testing"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 )
 
 // htpasswd writes a file of users as htpasswd -B does: each name is its own password.
@@ -40,19 +42,17 @@ func TestPasswords(t *testing.T) {
 			route(t, "/staff answer=200:in auth="+file+" auth-realm=Staff%20only response-header=X-User:{user}"),
 			route(t, "/ answer=200:open response-header=X-User:{user}"),
 		}})
+		clients := protocols(t, p, pool)
 		type login struct{ user, password string }
 		try := func(want int, path string, logins ...login) {
 			t.Helper()
 			for _, l := range logins {
-				for _, at := range []struct {
-					base string
-					c    *http.Client
-				}{{"http://" + p.Addrs()["proxy"], fetcher(t)}, {"https://" + p.Addrs()["proxy-tls"], over(t, pool, false)}, {"https://" + p.Addrs()["proxy-tls"], over(t, pool, true)}} {
-					req, _ := http.NewRequestWithContext(t.Context(), "GET", at.base+path, nil)
+				for base, client := range clients {
+					req, _ := http.NewRequestWithContext(t.Context(), "GET", strings.TrimSuffix(base, "/.")+path, nil)
 					if l != (login{}) {
 						req.SetBasicAuth(l.user, l.password)
 					}
-					resp, _ := fetchReq(t, at.c, req)
+					resp, _ := fetchReq(t, client, req)
 					realm, user := "", ""
 					if want == 401 {
 						realm = `Basic realm="Staff only", charset="UTF-8"`
@@ -69,10 +69,10 @@ func TestPasswords(t *testing.T) {
 		try(200, "/staff", login{"jürgen", "jürgen"}, login{"anna", "anna"})
 		try(401, "/staff", login{}, login{"anna", "jürgen"}, login{"anna", ""}, login{"", ""}, login{"bob", "bob"}, login{"jürgen", "anna"})
 		htpasswd(t, file, "anna", "bob", "carl") // another size: the same second may hold both
-		until(t, "the file is read again", func() bool {
+		testkit.Eventually(t, "the file is read again", func() bool {
 			req, _ := http.NewRequestWithContext(t.Context(), "GET", "http://"+p.Addrs()["proxy"]+"/staff", nil)
 			req.SetBasicAuth("jürgen", "jürgen")
-			resp, _ := fetchReq(t, fetcher(t), req)
+			resp, _ := fetchReq(t, clients["http://"+p.Addrs()["proxy"]], req)
 			return resp.StatusCode == 401
 		})
 		try(200, "/staff", login{"bob", "bob"}, login{"anna", "anna"})
@@ -82,32 +82,29 @@ func TestPasswords(t *testing.T) {
 // TestAuthServer: a program decides about each request. It sees whose it is and for what, without the body; its headers
 // reach the server in place of the visitor's own, and its refusals the visitor.
 func TestAuthServer(t *testing.T) {
-	var down atomic.Bool
-	decides := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		h := r.Header
-		if down.Load() || r.Method != "GET" || r.URL.String() != "/verify?x" || len(body) > 0 || r.Host != "shop.example" || h.Get("X-Forwarded-Method") != "POST" ||
-			h.Get("X-Forwarded-Uri") != "/in/a?b" || h.Get("X-Original-Url") != "http://shop.example/in/a?b" || h.Get("X-Forwarded-For") != "127.0.0.1" {
-			panic(http.ErrAbortHandler)
-		}
-		if c, err := r.Cookie("session"); err != nil || c.Value != "1" {
-			w.Header().Set("Location", "https://login.example/")
-			w.Header().Set("X-Reason", "none")
-			w.WriteHeader(map[bool]int{true: 401, false: 303}[h.Get("X-Strict") != ""])
-			fmt.Fprint(w, "log in")
-			return
-		}
-		w.Header().Set("Set-Cookie", "session=2")
-		w.Header().Set("Remote-User", "{host} anna")
-	}))
-	defer decides.Close()
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		fmt.Fprintf(w, "%s %q %q %s", r.URL, r.Header["X-User"], r.Header["Remote-Groups"], body)
-	}))
-	defer srv.Close()
 	engines(t, func(t *testing.T, loops int) {
-		down.Store(false)
+		var down atomic.Bool
+		decides := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			h := r.Header
+			if down.Load() || r.Method != "GET" || r.URL.String() != "/verify?x" || len(body) > 0 || r.Host != "shop.example" || h.Get("X-Forwarded-Method") != "POST" ||
+				h.Get("X-Forwarded-Uri") != "/in/a?b" || h.Get("X-Original-Url") != "http://shop.example/in/a?b" || h.Get("X-Forwarded-For") != "127.0.0.1" {
+				panic(http.ErrAbortHandler)
+			}
+			if c, err := r.Cookie("session"); err != nil || c.Value != "1" {
+				w.Header().Set("Location", "https://login.example/")
+				w.Header().Set("X-Reason", "none")
+				w.WriteHeader(map[bool]int{true: 401, false: 303}[h.Get("X-Strict") != ""])
+				fmt.Fprint(w, "log in")
+				return
+			}
+			w.Header().Set("Set-Cookie", "session=2")
+			w.Header().Set("Remote-User", "{host} anna")
+		}))
+		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			fmt.Fprintf(w, "%s %q %q %s", r.URL, r.Header["X-User"], r.Header["Remote-Groups"], body)
+		}))
 		asks := " auth=" + decides.URL + "/verify?x auth-copy=Remote-User>X-User,Remote-Groups"
 		p := run(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), Routes: []Route{
 			route(t, "/in"+asks), route(t, "/in"+asks+" if-header=X-Strict auth-login=/login?next={uri}"),

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"pingd/integration/testkit"
 )
 
 // TestOwnPages: pages replace the proxy's own texts, those of a route first, in all protocols.
@@ -24,21 +26,19 @@ func TestOwnPages(t *testing.T) {
 			}
 		}
 		p, pool := runSecure(t, Config{Loops: loops, Source: Static(nil), Errors: filepath.Join(dir, "general"), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, Routes: []Route{
-			route(t, "/shop=127.0.0.1:1 errors="+dir+"/sorry.html"),
-			route(t, "/api=127.0.0.1:1"),
+			route(t, "/shop="+testkit.Addr(t)+" errors="+dir+"/sorry.html"),
+			route(t, "/api="+testkit.Addr(t)),
 			route(t, "/text answer=503:gone"),
 		}})
+		clients := protocols(t, p, pool)
 		try := func(method, path, field string, status int, kind, want string) {
 			t.Helper()
-			for _, at := range []struct {
-				base string
-				c    *http.Client
-			}{{"http://" + p.Addrs()["proxy"], fetcher(t)}, {"https://" + p.Addrs()["proxy-tls"], over(t, pool, false)}, {"https://" + p.Addrs()["proxy-tls"], over(t, pool, true)}} {
-				req, _ := http.NewRequestWithContext(t.Context(), method, at.base+path, nil)
+			for base, client := range clients {
+				req, _ := http.NewRequestWithContext(t.Context(), method, strings.TrimSuffix(base, "/.")+path, nil)
 				if name, value, ok := strings.Cut(field, ": "); ok {
 					req.Header.Set(name, value)
 				}
-				resp, body := fetchReq(t, at.c, req)
+				resp, body := fetchReq(t, client, req)
 				if method == "HEAD" && body == "" && resp.ContentLength == int64(len(want)) {
 					body = want
 				}
@@ -62,7 +62,8 @@ func TestOwnPages(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "sorry.html"), []byte("Back soon"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		until(t, "the page is read again", func() bool { _, body := ask(t, fetcher(t), p, "h", "/shop"); return body == "Back soon" })
+		c := fetcher(t)
+		testkit.Eventually(t, "the page is read again", func() bool { _, body := ask(t, c, p, "h", "/shop"); return body == "Back soon" })
 		if err := p.Maintain(t.Context(), Maintenance{Open: true}); err != nil || len(p.router.Closed()) > 0 {
 			t.Error(err, p.router.Closed())
 		}

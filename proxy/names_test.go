@@ -3,9 +3,12 @@ package proxy
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/upstream"
 )
 
@@ -36,11 +39,14 @@ func TestHostileNamesAreRefused(t *testing.T) {
 // TestMetricsOfHostileNames: an invalid UTF-8 name does not end the process when metrics
 // are collected.
 func TestMetricsOfHostileNames(t *testing.T) {
-	reg := prometheus.NewPedanticRegistry()
-	b := backend(t, "a", "127.0.0.1:80")
-	b.Name = "\xff"
-	run(t, Config{Source: Static([]Backend{b}), Metrics: reg})
-	if _, err := reg.Gather(); err != nil {
-		t.Error(err)
-	}
+	simulate(t, func(t *testing.T) {
+		reg := prometheus.NewPedanticRegistry()
+		b := backend(t, "a", testkit.Addr(t))
+		b.Name = "\xff"
+		run(t, Config{Source: Static([]Backend{b}), Metrics: reg})
+		synctest.Wait() // the proxy knows the backend
+		if n, err := testutil.GatherAndCount(reg, "pingd_proxy_backend_up"); n != 1 || err != nil {
+			t.Errorf("%d backends in the metrics, %v", n, err)
+		}
+	})
 }

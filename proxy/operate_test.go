@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 	"pingd/proxy/exchange"
 )
 
@@ -75,17 +77,17 @@ func TestAct(t *testing.T) {
 }
 
 func TestSameNameInTwoServices(t *testing.T) {
-	src := Static([]Backend{{Name: "a", Addr: "127.0.0.1:1", Weight: 1}})
-	p := run(t, Config{Source: src, Routes: []Route{{Pattern: pattern(t, "/x"), Service: Service{Name: "x", Source: src}}}})
-	until := func() error { return p.Act(t.Context(), Action{Server: "a", Do: "drain"}) }
-	for err := until(); !errors.Is(err, ErrWhich); err = until() {
-		if !errors.Is(err, ErrNoServer) && err != nil { // the lists may still be loading
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		src := Static([]Backend{{Name: "a", Addr: testkit.Addr(t), Weight: 1}})
+		p := run(t, Config{Source: src, Routes: []Route{{Pattern: pattern(t, "/x"), Service: Service{Name: "x", Source: src}}}})
+		synctest.Wait() // both services know their backends
+		if err := p.Act(t.Context(), Action{Server: "a", Do: "drain"}); !errors.Is(err, ErrWhich) {
+			t.Errorf("without a service: %v", err)
 		}
-	}
-	if err := p.Act(t.Context(), Action{Service: "x", Server: "a", Do: "drain"}); err != nil {
-		t.Error(err)
-	}
+		if err := p.Act(t.Context(), Action{Service: "x", Server: "a", Do: "drain"}); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestExplain(t *testing.T) {
@@ -94,10 +96,8 @@ func TestExplain(t *testing.T) {
 		c := fetcher(t)
 		resp, body := ask(t, c, p, "h", "/why?x")
 		id := resp.Header.Get("X-Request-Id")
+		testkit.Eventually(t, "the record of the request", func() bool { return len(p.Explain(id)) > 0 })
 		found := p.Explain(id)
-		for len(found) == 0 { // the client may have the response before the request is recorded
-			found = p.Explain(id)
-		}
 		q := found[0]
 		if len(found) != 1 || q.Proxy != "p1" || q.Target != "/why?x" || q.Server != body[:1] || q.Status != 200 || q.Service != "default" || q.Why == "" {
 			t.Errorf("%+v", found)
@@ -106,7 +106,7 @@ func TestExplain(t *testing.T) {
 			t.Error(got)
 		}
 		for _, q := range p.Explain("") {
-			if q.Trouble() != "slow" { // as on a machine with much other work
+			if testkit.Simulated(t) || q.Trouble() != "slow" { // in real time any request may be slow
 				t.Errorf("went wrong: %+v", q)
 			}
 		}
@@ -138,43 +138,40 @@ func TestTroubledRequests(t *testing.T) {
 }
 
 func TestAPI(t *testing.T) {
-	p, shares := two(t, Config{})
-	srv := httptest.NewServer(http.StripPrefix("/proxy", p.API()))
-	defer srv.Close()
-	do := func(method, path, body string) (int, string) {
-		t.Helper()
-		req, _ := http.NewRequestWithContext(t.Context(), method, srv.URL+path, strings.NewReader(body))
-		resp, text := fetchReq(t, srv.Client(), req)
-		return resp.StatusCode, text
-	}
-	code, text := do("GET", "/proxy/servers", "")
-	var rows []BackendStatus
-	if err := json.Unmarshal([]byte(text), &rows); err != nil || code != 200 || len(rows) != 2 || rows[0].Name != "a" {
-		t.Errorf("%d %s %v", code, text, err)
-	}
-	if code, text := do("POST", "/proxy/servers", `{"server":"a","do":"drain"}`); code != 204 {
-		t.Errorf("%d %s", code, text)
-	}
-	if got := shares(4); got["b"] != 4 {
-		t.Error(got)
-	}
-	for body, want := range map[string]int{`{"server":"x","do":"drain"}`: 404, `{"server":"a","do":"x"}`: 400, `{`: 400, `"` + strings.Repeat("x", maxAction) + `"`: 400} {
-		if code, text := do("POST", "/proxy/servers", body); code != want {
-			t.Errorf("%.40s: %d %s", body, code, text)
+	simulate(t, func(t *testing.T) {
+		p, shares := two(t, Config{})
+		srv := simhttp.NewServer(t, http.StripPrefix("/proxy", p.API()))
+		do := func(method, path, body string) (int, string) {
+			t.Helper()
+			req, _ := http.NewRequestWithContext(t.Context(), method, srv.URL+path, strings.NewReader(body))
+			resp, text := fetchReq(t, fetcher(t), req)
+			return resp.StatusCode, text
 		}
-	}
-	resp, _ := ask(t, fetcher(t), p, "h", "/")
-	for {
-		code, text := do("GET", "/proxy/explain?id="+resp.Header.Get("X-Request-Id"), "")
+		code, text := do("GET", "/proxy/servers", "")
+		var rows []BackendStatus
+		if err := json.Unmarshal([]byte(text), &rows); err != nil || code != 200 || len(rows) != 2 || rows[0].Name != "a" {
+			t.Errorf("%d %s %v", code, text, err)
+		}
+		if code, text := do("POST", "/proxy/servers", `{"server":"a","do":"drain"}`); code != 204 {
+			t.Errorf("%d %s", code, text)
+		}
+		if got := shares(4); got["b"] != 4 {
+			t.Error(got)
+		}
+		for body, want := range map[string]int{`{"server":"x","do":"drain"}`: 404, `{"server":"a","do":"x"}`: 400, `{`: 400, `"` + strings.Repeat("x", maxAction) + `"`: 400} {
+			if code, text := do("POST", "/proxy/servers", body); code != want {
+				t.Errorf("%.40s: %d %s", body, code, text)
+			}
+		}
+		resp, _ := ask(t, fetcher(t), p, "h", "/")
+		synctest.Wait() // the request is recorded
+		code, text = do("GET", "/proxy/explain?id="+resp.Header.Get("X-Request-Id"), "")
 		var found []Request
-		if err := json.Unmarshal([]byte(text), &found); err != nil || code != 200 {
-			t.Fatalf("%d %s %v", code, text, err)
+		if err := json.Unmarshal([]byte(text), &found); err != nil || code != 200 || len(found) != 1 {
+			t.Errorf("%d %s %v", code, text, err)
 		}
-		if len(found) == 1 {
-			break
+		if code, _ := do("DELETE", "/proxy/servers", ""); code != 405 {
+			t.Error(fmt.Sprint("DELETE gives ", code))
 		}
-	}
-	if code, _ := do("DELETE", "/proxy/servers", ""); code != 405 {
-		t.Error(fmt.Sprint("DELETE gives ", code))
-	}
+	})
 }

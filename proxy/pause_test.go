@@ -6,76 +6,86 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strconv"
 	"sync"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
+	"pingd/proxy/exchange"
 )
 
-// pausedConn is a connection that is not read while pause is locked.
+// pausedConn is a connection that is not read between the closing of paused and of resumed.
 type pausedConn struct {
 	net.Conn
-	pause *sync.RWMutex
+	paused, resumed <-chan struct{}
 }
 
 func (c pausedConn) Read(p []byte) (int, error) {
-	c.pause.RLock()
-	defer c.pause.RUnlock()
+	select {
+	case <-c.paused:
+		<-c.resumed
+	default:
+	}
 	return c.Conn.Read(p[:min(len(p), 1<<10)])
 }
 
-// TestUnsentIsNotIdle: a client of HTTP/2 that reads slowly gets all of its response, although the request has ended
-// for the proxy, and the time between requests is over or the proxy stops. How much the system's buffers hold is not
-// known, so that there are responses of many sizes.
+// TestUnsentIsNotIdle: an HTTP/2 client that reads slowly gets all of its response, although the request has ended
+// for the proxy, and the keep-alive timeout expires or the proxy stops.
 func TestUnsentIsNotIdle(t *testing.T) {
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	t.Run("keep-alive timeout", func(t *testing.T) { simulate(t, testUnsentAfterKeepAlive) })
+	t.Run("stop", func(t *testing.T) {
+		inBothTiers(t, func(t *testing.T) {
+			testUnsent(t, Timeouts{KeepAlive: time.Hour, Grace: time.Hour}, func(stop func()) {
+				stop()
+				time.Sleep(2 * exchange.Parting) // idle clients have been disconnected by then
+			})
+		})
+	})
+}
+
+func testUnsentAfterKeepAlive(t *testing.T) {
+	const keepAlive = time.Second
+	testUnsent(t, Timeouts{KeepAlive: keepAlive}, func(func()) { time.Sleep(3 * keepAlive) })
+}
+
+// testUnsent calls pause while clients have received their response headers and read no more. Its argument stops the proxy.
+// How much the buffers of a connection hold is not known, so the responses have many sizes.
+func testUnsent(t *testing.T, timeouts Timeouts, pause func(stop func())) {
+	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n, _ := strconv.Atoi(r.URL.Path[1:])
 		_, _ = w.Write(make([]byte, n))
 	}))
-	defer srv.Close()
+	file, pool := certificate(t)
+	p, stop := start(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}}, Timeouts: timeouts})
+	resumed := make(chan struct{})
 	var clients sync.WaitGroup
 	defer clients.Wait()
-	const idle = 200 * time.Millisecond
-	for _, limit := range []time.Duration{idle, time.Minute} {
-		t.Run(fmt.Sprint("idle for ", limit), func(sub *testing.T) { // at its end the proxy stops
-			p, pool := runSecure(sub, Config{Source: Static([]Backend{backend(sub, "a", srv.Listener.Addr().String())}), Timeouts: Timeouts{KeepAlive: limit}})
-			var begun sync.WaitGroup
-			for size := 100 << 10; size < 2<<20; size += 500 << 10 {
-				begun.Add(1)
-				clients.Go(func() {
-					var pause sync.RWMutex
-					c := over(t, pool, true)
-					c.Transport.(*http.Transport).DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-						conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-						if err == nil {
-							err = conn.(*net.TCPConn).SetReadBuffer(16 << 10)
-						}
-						return pausedConn{conn, &pause}, err
-					}
-					url := fmt.Sprintf("https://%s/%d", p.Addrs()["proxy-tls"], size)
-					resp, err := c.Get(url)
-					for range 20 {
-						if err == nil {
-							break
-						}
-						resp, err = c.Get(url) // on a busy machine the request may have come too late for a new connection
-					}
-					begun.Done()
-					if err != nil {
-						t.Error(err)
-						return
-					}
-					defer resp.Body.Close()
-					pause.Lock()
-					time.Sleep(3 * idle)
-					pause.Unlock()
-					if n, err := io.Copy(io.Discard, resp.Body); int(n) != size || err != nil {
-						t.Errorf("%v between requests: %d of %d bytes: %v", limit, n, size, err)
-					}
-				})
+	defer close(resumed)
+	dial := testkit.Dialer(t)
+	for _, size := range []int{100 << 10, 280 << 10, 310 << 10, 600 << 10, 1100 << 10, 1600 << 10} {
+		paused := make(chan struct{})
+		c := over(t, pool, true)
+		c.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, addr)
+			if tcp, ok := conn.(*net.TCPConn); ok {
+				err = tcp.SetReadBuffer(16 << 10)
 			}
-			begun.Wait()
+			return pausedConn{conn, paused, resumed}, err
+		}
+		resp, err := c.Get(fmt.Sprintf("https://%s/%d", p.Addrs()["proxy-tls"], size))
+		if err != nil {
+			t.Fatal(err)
+		}
+		close(paused)
+		clients.Go(func() {
+			defer resp.Body.Close()
+			<-resumed
+			if n, err := io.Copy(io.Discard, resp.Body); int(n) != size || err != nil {
+				t.Errorf("%d of %d bytes: %v", n, size, err)
+			}
 		})
 	}
+	pause(stop)
 }

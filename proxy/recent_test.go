@@ -3,8 +3,10 @@ package proxy
 import (
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -135,20 +137,41 @@ func TestHistoryAddDoesNotAllocate(t *testing.T) {
 	}
 }
 
+// TestInParallel: while requests are added, Find returns only complete records, the latest first. All
+// fields of a record are derived from its number, so a record that is read while it is overwritten is noticed.
 func TestInParallel(t *testing.T) {
+	const ids, perID = 8, recentCapacity / 8
 	g := newRequestHistory()
+	add := func(n int) {
+		r := testRecord(strconv.Itoa(n % ids))
+		r.Target, r.Out = []byte("/"+strconv.Itoa(n)), int64(n)
+		g.Add(r)
+	}
+	for n := range recentCapacity {
+		add(n)
+	}
+	var stop atomic.Bool
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for i := range 10_000 {
-			g.Add(testRecord(fmt.Sprint(i % 10)))
+		for n := recentCapacity; !stop.Load(); n++ {
+			add(n)
 		}
 	})
-	wg.Go(func() {
-		for i := range 100 {
-			g.Find(fmt.Sprint(i % 10))
+	defer wg.Wait()
+	defer stop.Store(true)
+	for i := range 200 {
+		id := i % ids
+		found := g.Find(strconv.Itoa(id))
+		if len(found) != perID {
+			t.Fatalf("%d requests with ID %d, want %d", len(found), id, perID)
 		}
-	})
-	wg.Wait()
+		for age, q := range found {
+			n := found[0].Out - int64(age*ids)
+			if q.Out != n || q.Target != fmt.Sprint("/", n) || n%ids != int64(id) {
+				t.Fatalf("ID %d: got %+v, want request %d", id, q, n)
+			}
+		}
+	}
 }
 
 func BenchmarkHistoryAdd(b *testing.B) {

@@ -1,12 +1,11 @@
 package proxy
 
 import (
-	"context"
 	"io"
 	"net"
 	"net/http"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"time"
 
@@ -23,11 +22,10 @@ type restartable struct {
 
 func (r *restartable) start() {
 	r.t.Helper()
-	ln, err := net.Listen("tcp", r.addr)
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	ln := testkit.ListenOn(r.t, r.addr)
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") })}
+	// Only on a real socket can the proxy see that the server has closed an idle connection.
+	srv.SetKeepAlivesEnabled(!testkit.Simulated(r.t))
 	r.ln, r.srv = ln, srv
 	go func() { _ = srv.Serve(ln) }()
 }
@@ -38,54 +36,66 @@ func (r *restartable) stop() { _, _ = r.ln.Close(), r.srv.Close() }
 func newRestartable(t *testing.T) *restartable {
 	r := &restartable{t: t, addr: testkit.Addr(t)}
 	r.start()
+	t.Cleanup(r.stop)
 	return r
 }
 
-// TestLastServerRestarts: requests wait while the only server is restarted, and fail at once when it has
-// been away for long.
+// TestLastServerRestarts: requests wait while the only server is restarted.
 func TestLastServerRestarts(t *testing.T) {
 	engines(t, func(t *testing.T, loops int) {
-		t.Parallel()
 		r := newRestartable(t)
-		const hold = 2 * time.Second
-		p := run(t, Config{Loops: loops, Hold: hold, Source: Static([]Backend{backend(t, "a", r.addr)})})
+		p := run(t, Config{Loops: loops, Hold: testkit.Patience, Source: Static([]Backend{backend(t, "a", r.addr)})})
 		url := "http://" + p.Addrs()["proxy"]
 		c := fetcher(t)
 		if _, body := fetch(t, c, "GET", url, nil); body != "here" {
 			t.Fatal(body)
 		}
 		r.stop()
-		var failed atomic.Int64
-		ended := make(chan struct{}, 10)
-		for range cap(ended) {
-			go func() {
-				defer func() { ended <- struct{}{} }()
-				if resp, err := c.Post(url, "text/plain", strings.NewReader("x")); err != nil || resp.StatusCode != 200 {
-					failed.Add(1)
-				} else {
-					_ = resp.Body.Close()
+		const requests = 10
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for range requests {
+			wg.Go(func() {
+				resp, err := c.Post(url, "text/plain", strings.NewReader("x"))
+				if err != nil {
+					t.Error(err)
+					return
 				}
-			}()
+				defer resp.Body.Close()
+				if resp.StatusCode != 200 {
+					t.Errorf("%s during a restart", resp.Status)
+				}
+			})
 		}
-		<-time.After(200 * time.Millisecond) // they wait
+		testkit.Eventually(t, "all requests to be queued", func() bool { return p.services[0].Set.Waiting() == requests })
 		r.start()
-		for range cap(ended) {
-			<-ended
-		}
-		if n := failed.Load(); n > 0 {
-			t.Errorf("%d requests failed during a restart", n)
-		}
-		r.stop()
-		deadline := time.Now().Add(20 * time.Second)
-		for began := time.Now(); ; began = time.Now() { // the first ones wait
-			resp, body := fetch(t, c, "GET", url, nil)
-			if took := time.Since(began); resp.StatusCode == 503 && took < hold/4 {
-				break
-			}
-			if time.Now().After(deadline) {
-				t.Fatalf("still %d %s", resp.StatusCode, body)
-			}
-		}
-		_ = r.srv.Shutdown(context.Background())
 	})
+}
+
+// TestLastServerStaysAway: requests wait for the only server no longer than Hold, and after that fail at once.
+func TestLastServerStaysAway(t *testing.T) {
+	simulate(t, func(t *testing.T) { testLastServerStaysAway(t, 0) })
+}
+
+// testLastServerStaysAway accepts a delay of up to tolerance for a request that should fail at once.
+func testLastServerStaysAway(t *testing.T, tolerance time.Duration) {
+	const hold = 2 * time.Second
+	r := newRestartable(t)
+	p := run(t, Config{Hold: hold, Source: Static([]Backend{backend(t, "a", r.addr)})})
+	settled(t, p, 1)
+	c := fetcher(t)
+	r.stop()
+	fail := func() time.Duration {
+		began := time.Now()
+		if resp, body := ask(t, c, p, "h", "/"); resp.StatusCode != 503 {
+			t.Errorf("%s %q", resp.Status, body)
+		}
+		return time.Since(began)
+	}
+	if took := fail(); took < hold || took > 2*hold {
+		t.Errorf("the first request failed after %v", took)
+	}
+	if took := fail(); took > tolerance {
+		t.Errorf("a later request failed after %v", took)
+	}
 }

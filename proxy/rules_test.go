@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 	"pingd/proxy/router"
 )
 
@@ -30,22 +31,21 @@ func route(t *testing.T, text string) Route {
 // TestRules: what a route says about paths, headers and time holds for both engines, for HTTP/2, and for
 // the proxy's own answers.
 func TestRules(t *testing.T) {
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Server", "secret")
-		if from := r.Header.Get("X-From"); from != "" && from != "/api/x?y" {
-			t.Errorf("X-From: %s", from)
-		}
-		fmt.Fprintf(w, "%s %s env=%s real=%s prefix=%s cookie=%s", r.Host, r.URL, r.Header.Get("X-Env"), r.Header.Get("X-Real-IP"), r.Header.Get("X-Forwarded-Prefix"), r.Header.Get("Cookie"))
-	}))
-	defer srv.Close()
-	addr := srv.Listener.Addr().String()
-	for _, loops := range []int{0, -1} {
+	engines(t, func(t *testing.T, loops int) {
+		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Server", "secret")
+			if from := r.Header.Get("X-From"); from != "" && from != "/api/x?y" {
+				t.Errorf("X-From: %s", from)
+			}
+			fmt.Fprintf(w, "%s %s env=%s real=%s prefix=%s cookie=%s", r.Host, r.URL, r.Header.Get("X-Env"), r.Header.Get("X-Real-IP"), r.Header.Get("X-Forwarded-Prefix"), r.Header.Get("Cookie"))
+		}))
+		addr := srv.Listener.Addr().String()
 		p, pool := runSecure(t, Config{
 			Loops: loops, Source: Static([]Backend{backend(t, "a", addr)}),
 			Routes: []Route{
 				route(t, "/api="+addr+" path=/ request-header=Host:app.internal request-header=X-Env:a%20b request-header=X-Real-IP:{client} request-header=-Cookie request-header=X-From:{uri} response-header=X-Server:{server} response-header=-Server response-header=Strict-Transport-Security:max-age=63072000"),
 				route(t, "/v="+addr+" rewrite=^/v/(\\d+)/(.*)$:/new/$2?v=$1 rewrite=^/v/old.*:/new?"),
-				route(t, "/none=127.0.0.1:1 response-header=X-Frame-Options:SAMEORIGIN response-header=Cache-Control:max-age=60"),
+				route(t, "/none="+testkit.Addr(t)+" response-header=X-Frame-Options:SAMEORIGIN response-header=Cache-Control:max-age=60"),
 				route(t, "/ response-header=X-Frame-Options:DENY"),
 			},
 		})
@@ -77,7 +77,7 @@ func TestRules(t *testing.T) {
 				}
 			}
 		}
-	}
+	})
 }
 
 // TestAnswersOfARoute: redirects keep what is behind the route's path, and texts need no server.
@@ -233,7 +233,7 @@ func TestRulesForEveryRoute(t *testing.T) {
 			route(t, "/plain=default"),
 			route(t, "/own answer=200 response-header=x-frame-options:SAMEORIGIN response-header=+Link:b"),
 			route(t, "* response-header=X-Frame-Options:DENY response-header=+Link:a max-body=5"),
-			route(t, "/none=127.0.0.1:1 max-body=10"),
+			route(t, "/none="+testkit.Addr(t)+" max-body=10"),
 		}})
 		for _, c := range []struct {
 			path, body  string

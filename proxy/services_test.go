@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -16,6 +14,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 	"pingd/proxy/router"
 	"pingd/proxy/tlscert"
 )
@@ -23,11 +23,10 @@ import (
 // named is a server that responds with its name and details of the request.
 func named(t *testing.T, name string) Source {
 	t.Helper()
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Request-Id", "of the server")
 		fmt.Fprintf(w, "%s id=%s for=%s proto=%s", name, r.Header.Get("X-Request-Id"), r.Header.Get("X-Forwarded-For"), r.Header.Get("X-Forwarded-Proto"))
 	}))
-	t.Cleanup(srv.Close)
 	return Static([]Backend{backend(t, name, srv.Listener.Addr().String())})
 }
 
@@ -64,13 +63,6 @@ func pattern(t *testing.T, text string) Pattern {
 	return p
 }
 
-// engines runs a test with event loops and without.
-func engines(t *testing.T, test func(t *testing.T, loops int)) {
-	t.Parallel()
-	t.Run("loops", func(t *testing.T) { test(t, 0) })
-	t.Run("goroutines", func(t *testing.T) { test(t, -1) })
-}
-
 func TestServicesByHostAndPath(t *testing.T) {
 	engines(t, func(t *testing.T, loops int) {
 		reg := prometheus.NewPedanticRegistry()
@@ -96,6 +88,7 @@ func TestServicesByHostAndPath(t *testing.T) {
 		if resp, body := ask(t, c, p, "other.example", "/"); resp.StatusCode != 404 {
 			t.Errorf("an unknown host: %s %q", resp.Status, body)
 		}
+		settled(t, p, 2)
 		s := p.Status().(Status)
 		if len(s.Services) != 3 || len(s.Services[1].Routes) != 2 || s.Services[1].Up != 1 || s.Services[2].Name != "cart" || len(s.Backends) != 2 || s.Backends[0].Service != "shop" {
 			t.Errorf("%+v", s.Services)
@@ -107,13 +100,15 @@ func TestServicesByHostAndPath(t *testing.T) {
 }
 
 func TestConfigOfRoutes(t *testing.T) {
-	src := Static(nil)
-	if _, err := New(Config{Addr: "127.0.0.1:0", Source: src, Routes: []Route{{Pattern: pattern(t, "/a"), Service: Service{Name: "a"}}}}); err == nil || !strings.Contains(err.Error(), "route /a/") {
-		t.Error(err)
-	}
-	if _, err := New(Config{Addr: "127.0.0.1:0", Source: src, Routes: []Route{{Pattern: pattern(t, "/a"), Service: Service{Name: "a", Source: src}}, {Pattern: pattern(t, "/a"), Service: Service{Name: "b", Source: src}}}}); err == nil {
-		t.Error("two services for the same path")
-	}
+	simulate(t, func(t *testing.T) {
+		src := Static(nil)
+		if _, err := New(onTestNetwork(t, Config{Source: src, Routes: []Route{{Pattern: pattern(t, "/a"), Service: Service{Name: "a"}}}})); err == nil || !strings.Contains(err.Error(), "route /a/") {
+			t.Error(err)
+		}
+		if _, err := New(onTestNetwork(t, Config{Source: src, Routes: []Route{{Pattern: pattern(t, "/a"), Service: Service{Name: "a", Source: src}}, {Pattern: pattern(t, "/a"), Service: Service{Name: "b", Source: src}}}})); err == nil {
+			t.Error("two services for the same path")
+		}
+	})
 }
 
 func TestRequestIDs(t *testing.T) {
@@ -178,38 +173,29 @@ func cancelled() context.Context {
 // settled waits until n servers are up.
 func settled(t *testing.T, p *Proxy, n int) {
 	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(10 * time.Second)
-	for {
+	testkit.Eventually(t, fmt.Sprint(n, " servers to be up"), func() bool {
 		up := 0
 		for _, b := range p.Status().(Status).Backends {
 			if b.State == "UP" {
 				up++
 			}
 		}
-		if up >= n {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("%d of %d servers are up", up, n)
-		}
-	}
+		return up >= n
+	})
 }
 
 func TestRateLimit(t *testing.T) {
 	engines(t, func(t *testing.T, loops int) {
 		p := run(t, Config{Loops: loops, Source: named(t, "a"), RateLimit: Rate{Every: time.Hour, Burst: 3}})
 		c := fetcher(t)
+		began := time.Now()
 		for i := range 5 {
 			resp, body := ask(t, c, p, "h", "/")
 			if want := map[bool]int{true: 200, false: 429}[i < 3]; resp.StatusCode != want {
 				t.Errorf("request %d: %s %q", i, resp.Status, body)
 			}
 			after, err := strconv.Atoi(resp.Header.Get("Retry-After"))
-			if i == 4 && (err != nil || after > 3600 || after < 3500) { // it counts from the first request
+			if i == 4 && (err != nil || after > 3600 || after < 3600-int(time.Since(began)/time.Second)) { // it counts from the first request
 				t.Errorf("retry after %q", resp.Header.Get("Retry-After"))
 			}
 		}
@@ -220,11 +206,7 @@ func TestRateLimit(t *testing.T) {
 // not reused.
 func TestSendProxy(t *testing.T) {
 	engines(t, func(t *testing.T, loops int) {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer ln.Close()
+		ln := testkit.Listen(t)
 		heads := make(chan string, 10)
 		go func() {
 			for {
@@ -261,11 +243,14 @@ func TestSendProxy(t *testing.T) {
 
 // TestNoServersAreKnownAtOnce: a proxy that has routes only answers for them from its first request on.
 func TestNoServersAreKnownAtOnce(t *testing.T) {
-	p, err := New(Config{Addr: "127.0.0.1:0", Source: Static(nil), Routes: []Route{route(t, "/a answer=204")}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !p.services[0].Set.Empty() {
-		t.Error("requests would wait for a list of servers")
-	}
+	simulate(t, func(t *testing.T) {
+		p, err := New(onTestNetwork(t, Config{Source: Static(nil), Routes: []Route{route(t, "/a answer=204")}}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer p.Close()
+		if !p.services[0].Set.Empty() {
+			t.Error("requests would wait for a list of servers")
+		}
+	})
 }

@@ -7,8 +7,8 @@ import (
 	"io"
 	"net"
 	"testing"
-	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/router"
 )
 
@@ -27,45 +27,44 @@ func tlsNamed(t *testing.T, cfg *tls.Config, name string) string {
 // TestNamesInTLS: connections to one port go to the servers of the name in TLS, undecrypted, and the
 // rest to the others.
 func TestNamesInTLS(t *testing.T) {
-	file, _ := certificate(t)
-	cert, err := tls.LoadX509KeyPair(file, file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	own := &tls.Config{Certificates: []tls.Certificate{cert}}
-	var tcps []TCP
-	for _, text := range []string{
-		":0=" + tlsNamed(t, own, "shop") + " if-sni=shop.example,*.shop.example",
-		":0=" + startTCPServer(t, func(c net.Conn) { // not TLS
-			line, _ := bufio.NewReader(c).ReadString('\n')
-			fmt.Fprint(c, "plain ", line)
-			_ = c.Close()
-		}),
-		":0=" + tlsNamed(t, own, "mail") + " if-sni=Mail.example",
-	} {
-		_, s, err := router.ParseTCP(text)
+	inBothTiers(t, func(t *testing.T) {
+		file, _ := certificate(t)
+		cert, err := tls.LoadX509KeyPair(file, file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		tcps = append(tcps, TCP{Addr: "127.0.0.1:0", Service: Service{Name: s.Name, Source: Static(s.Servers)}, Names: s.ServerNames})
-	}
-	p := run(t, Config{Source: Static(nil), TCP: tcps})
-	settled(t, p, 3)
-	addr := p.Addrs()["proxy-tcp "+tcps[0].Service.Name]
-	for name, want := range map[string]string{"shop.example": "shop shop.example\n", "A.Shop.Example": "shop A.Shop.Example\n", "mail.example": "mail mail.example\n"} {
-		c, err := tls.DialWithDialer(&net.Dialer{Timeout: 10 * time.Second}, "tcp", addr, &tls.Config{ServerName: name, InsecureSkipVerify: true})
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-			continue
+		own := &tls.Config{Certificates: []tls.Certificate{cert}}
+		var tcps []TCP
+		for _, text := range []string{
+			":0=" + tlsNamed(t, own, "shop") + " if-sni=shop.example,*.shop.example",
+			":0=" + startTCPServer(t, func(c net.Conn) { // not TLS
+				line, _ := bufio.NewReader(c).ReadString('\n')
+				fmt.Fprint(c, "plain ", line)
+				_ = c.Close()
+			}),
+			":0=" + tlsNamed(t, own, "mail") + " if-sni=Mail.example",
+		} {
+			_, s, err := router.ParseTCP(text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			tcps = append(tcps, TCP{Addr: "127.0.0.1:0", Service: Service{Name: s.Name, Source: Static(s.Servers)}, Names: s.ServerNames})
 		}
-		if got, err := io.ReadAll(c); string(got) != want {
-			t.Errorf("%s: %q, %v", name, got, err)
+		tcps[0].Listener = testkit.Listen(t) // the other services share it
+		p := run(t, Config{Source: Static(nil), TCP: tcps})
+		settled(t, p, 3)
+		addr := p.Addrs()["proxy-tcp "+tcps[0].Service.Name]
+		for name, want := range map[string]string{"shop.example": "shop shop.example\n", "A.Shop.Example": "shop A.Shop.Example\n", "mail.example": "mail mail.example\n"} {
+			c := tls.Client(testkit.Dial(t, addr), &tls.Config{ServerName: name, InsecureSkipVerify: true})
+			if got, err := io.ReadAll(c); string(got) != want {
+				t.Errorf("%s: %q, %v", name, got, err)
+			}
+			_ = c.Close()
 		}
-		_ = c.Close()
-	}
-	c, r := dialTCP(t, addr)
-	fmt.Fprintln(c, "hello")
-	if got := readLine(t, r); got != "plain hello" && got != "plain hello\n" {
-		t.Errorf("%q", got)
-	}
+		c, r := dialTCP(t, addr)
+		fmt.Fprintln(c, "hello")
+		if got := readLine(t, r); got != "plain hello" {
+			t.Errorf("%q", got)
+		}
+	})
 }

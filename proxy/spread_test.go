@@ -3,12 +3,16 @@ package proxy
 import (
 	"context"
 	"errors"
+	"io"
+	"net/http"
 	"net/netip"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // resolver has the addresses of names; "" does not resolve.
@@ -39,7 +43,7 @@ func (r *resolver) lookup(_ context.Context, host string) (all []netip.Addr, err
 
 // TestNameWithSeveralAddresses: each address is a server, as long as the resolver names it.
 func TestNameWithSeveralAddresses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		r := &resolver{names: map[string]string{"one": "10.0.0.1", "dual": "10.0.0.2 fd00::2", "app": "::ffff:10.0.0.4 10.0.0.3 fd00::3"}}
 		src := spread{Static([]Backend{
 			backend(t, "", "one:80"), backend(t, "", "dual:80"), backend(t, "", "none:80"), backend(t, "", "10.0.0.9:80"),
@@ -83,21 +87,23 @@ func TestNameWithSeveralAddresses(t *testing.T) {
 
 // TestRequestsGoToAllAddresses of a name.
 func TestRequestsGoToAllAddresses(t *testing.T) {
-	r := &resolver{names: map[string]string{"app": "127.0.0.1 127.0.0.2"}}
-	srv := echoServer(t).(static)
-	_, port, _ := strings.Cut(srv[0].Addr, ":")
-	p := run(t, Config{Source: Static([]Backend{backend(t, "", "app:"+port)}), Lookup: r.lookup})
-	c := fetcher(t)
-	for range 4 {
-		_, _ = fetch(t, c, "GET", "http://"+p.Addrs()["proxy"], nil)
-	}
-	until(t, "requests or checks at both", func() bool {
-		asked := 0
-		for _, s := range p.services[0].Set.Servers() {
-			if s.Requests.Load() > 0 || s.View().Check == "L4CON connection refused" {
-				asked++
-			}
+	simulate(t, func(t *testing.T) {
+		r := &resolver{names: map[string]string{"app": "127.0.0.1 127.0.0.2"}}
+		for _, ip := range []string{"127.0.0.1", "127.0.0.2"} {
+			srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, ip) })}
+			ln := testkit.ListenOn(t, ip+":8000")
+			go func() { _ = srv.Serve(ln) }()
+			defer srv.Close()
 		}
-		return asked == 2
+		p := run(t, Config{Source: Static([]Backend{backend(t, "", "app:8000")}), Lookup: r.lookup})
+		settled(t, p, 2)
+		c, served := fetcher(t), map[string]int{}
+		for range 4 {
+			_, body := ask(t, c, p, "h", "/")
+			served[body]++
+		}
+		if served["127.0.0.1"] != 2 || served["127.0.0.2"] != 2 {
+			t.Errorf("requests by address: %v", served)
+		}
 	})
 }

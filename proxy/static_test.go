@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // site writes files; those named stale have an older compressed one.
@@ -69,7 +71,7 @@ func TestFiles(t *testing.T) {
 			route(t, "/s files="+dir+"/www fallback=/index.html"),
 			route(t, "/mixed answer=404"),
 		}})
-		etag := ""
+		clients, etag := protocols(t, p, pool), ""
 		_, packed := ask(t, fetcher(t), p, "h", "/long.svg", "Accept-Encoding: gzip")
 		if z, err := gzip.NewReader(strings.NewReader(packed)); err != nil {
 			t.Fatal(err)
@@ -130,7 +132,7 @@ func TestFiles(t *testing.T) {
 			{"GET", "/s/old.js", "", 404, "", ""},
 			{"GET", "/s/docs/", "", 200, "docs", ""},
 		} {
-			for base, client := range protocols(t, p, pool) {
+			for base, client := range clients {
 				req, err := http.NewRequestWithContext(t.Context(), c.method, strings.TrimSuffix(base, "/.")+c.path, nil)
 				if err != nil {
 					t.Fatal(err)
@@ -156,31 +158,26 @@ func TestFiles(t *testing.T) {
 
 // TestFilesThenServers: without a file the servers are asked, and changes of the directory count.
 func TestFilesThenServers(t *testing.T) {
-	dir := site(t, map[string]string{"one/index.html": "one", "two/index.html": "two"})
-	link := filepath.Join(dir, "current")
-	if err := os.Symlink("one", link); err != nil {
-		t.Fatal(err)
-	}
 	engines(t, func(t *testing.T, loops int) {
+		dir := site(t, map[string]string{"one/index.html": "one", "two/index.html": "two"})
+		link := filepath.Join(dir, "current")
+		if err := os.Symlink("one", link); err != nil {
+			t.Fatal(err)
+		}
 		p := run(t, Config{Loops: loops, Source: named(t, "app"), Routes: []Route{route(t, "/ files="+link)}})
 		c := fetcher(t)
 		settled(t, p, 1)
-		before := "one"
-		if now, _ := os.Readlink(link); now == "two" {
-			before = "two"
-		}
-		after := map[string]string{"one": "two", "two": "one"}[before]
-		if _, body := ask(t, c, p, "h", "/"); body != before {
+		if _, body := ask(t, c, p, "h", "/"); body != "one" {
 			t.Errorf("%q", body)
 		}
 		if _, body := ask(t, c, p, "h", "/page"); !strings.HasPrefix(body, "app") {
 			t.Errorf("%q", body)
 		}
 		_ = os.Remove(link)
-		if err := os.Symlink(after, link); err != nil {
+		if err := os.Symlink("two", link); err != nil {
 			t.Fatal(err)
 		}
-		until(t, "the new directory", func() bool { _, body := ask(t, c, p, "h", "/"); return body == after })
+		testkit.Eventually(t, "the new directory", func() bool { _, body := ask(t, c, p, "h", "/"); return body == "two" })
 	})
 }
 
@@ -192,8 +189,8 @@ func TestListing(t *testing.T) {
 	if err := os.Symlink("../secret.txt", filepath.Join(dir, "www/out")); err != nil {
 		t.Fatal(err)
 	}
-	for i := range 1000 { // a page that is longer than what event loops read of files
-		if err := os.MkdirAll(filepath.Join(dir, "www/many", fmt.Sprint(i)), 0o700); err != nil {
+	for i := range 200 { // a page that is longer than what event loops read of files
+		if err := os.MkdirAll(filepath.Join(dir, "www/many", fmt.Sprintf("%0200d", i)), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -222,7 +219,7 @@ func TestListing(t *testing.T) {
 			t.Errorf("%q", body)
 		}
 		for range 3 {
-			if n := strings.Count(listed("/many/"), " "); n != 1001 {
+			if n := strings.Count(listed("/many/"), " "); n != 201 {
 				t.Errorf("%d links", n)
 			}
 		}
@@ -230,7 +227,7 @@ func TestListing(t *testing.T) {
 		if err := os.WriteFile(more, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		until(t, "the new file", func() bool { return listed("/sub/") == "../ ./one ./two " })
+		testkit.Eventually(t, "the new file", func() bool { return listed("/sub/") == "../ ./one ./two " })
 		if err := os.Remove(more); err != nil {
 			t.Fatal(err)
 		}

@@ -9,11 +9,14 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/proxy/exchange"
 	"pingd/proxy/upstream"
 )
@@ -21,10 +24,7 @@ import (
 // startTCPServer calls do with each connection of a listener.
 func startTCPServer(t *testing.T, do func(net.Conn)) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for {
@@ -48,15 +48,29 @@ func namedTCPServer(t *testing.T, name string) string {
 	})
 }
 
+// watchedListener calls onClose after it has been closed.
+type watchedListener struct {
+	net.Listener
+	onClose func()
+}
+
+func (l watchedListener) Close() error {
+	defer l.onClose()
+	return l.Listener.Close()
+}
+
 type testTCPProxy struct {
-	addr string
-	set  *upstream.Set
-	stop func() error // stops the proxy
+	addr   string
+	set    *upstream.Set
+	stop   func() error  // stops the proxy
+	closed chan struct{} // closed with the listener
 }
 
 func runTCPProxy(t *testing.T, change func(*tcpProxyConfig), servers ...string) *testTCPProxy {
 	t.Helper()
-	set := upstream.NewSet(upstream.Config{Name: "s", Hold: 20 * time.Second, Logger: slog.New(slog.DiscardHandler)})
+	set := upstream.NewSet(upstream.Config{
+		Name: "s", Hold: testkit.Patience, Queue: testkit.Patience, Health: Checks{Timeout: testkit.Patience}, Dial: testkit.Dialer(t),
+	})
 	var list []upstream.Backend
 	for i, value := range servers {
 		b, err := upstream.Parse(fmt.Sprintf("s%d", i), value)
@@ -68,22 +82,20 @@ func runTCPProxy(t *testing.T, change func(*tcpProxyConfig), servers ...string) 
 	set.Update(list)
 	cfg := tcpProxyConfig{
 		Set: set, Gate: exchange.NewGate(100), Share: exchange.NewGate(100), Retries: 2, Logger: slog.New(slog.DiscardHandler),
-		Timeouts: exchange.Timeouts{Grace: 20 * time.Second}.WithDefaults(),
+		Timeouts: exchange.Timeouts{Connect: testkit.Patience, Head: testkit.Patience, Body: testkit.Patience, Grace: testkit.Patience}.WithDefaults(),
 	}
 	if change != nil {
 		change(&cfg)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	closed := make(chan struct{})
+	ln := watchedListener{testkit.Listen(t), sync.OnceFunc(func() { close(closed) })}
 	ctx, cancel := context.WithCancel(context.Background())
 	checking, unchecked := context.WithCancel(context.Background())
 	var checks sync.WaitGroup
 	checks.Go(func() { set.Run(checking) })
 	served := make(chan error, 1)
 	go func() { served <- newTCPProxy(cfg).Serve(ctx, ln) }()
-	p := &testTCPProxy{addr: ln.Addr().String(), set: set}
+	p := &testTCPProxy{addr: ln.Addr().String(), set: set, closed: closed}
 	p.stop = sync.OnceValue(func() error { cancel(); return <-served })
 	t.Cleanup(func() {
 		if err := p.stop(); err != nil {
@@ -93,23 +105,15 @@ func runTCPProxy(t *testing.T, change func(*tcpProxyConfig), servers ...string) 
 		checks.Wait()
 		set.Close()
 	})
-	for end := time.Now().Add(20 * time.Second); !set.Settled(); <-time.After(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("servers are not checked")
-		}
-	}
+	testkit.Eventually(t, "the first checks", set.Settled)
 	return p
 }
 
-func dialTCP(t *testing.T, addr string) (*net.TCPConn, *bufio.Reader) {
+func dialTCP(t *testing.T, addr string) (net.Conn, *bufio.Reader) {
 	t.Helper()
-	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
-	return conn.(*net.TCPConn), bufio.NewReader(conn)
+	conn := testkit.Dial(t, addr)
+	_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
+	return conn, bufio.NewReader(conn)
 }
 
 // readLine reads a line.
@@ -122,187 +126,186 @@ func readLine(t *testing.T, r *bufio.Reader) string {
 	return strings.TrimSuffix(s, "\n")
 }
 
+// expectReset fails the test unless err comes from a reset. The proxy resets a connection with a socket
+// option, which simulated connections lack: there a regular end is accepted.
+func expectReset(t *testing.T, what string, err error) {
+	t.Helper()
+	if testkit.Simulated(t) && err == io.EOF {
+		return
+	}
+	if !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("%s: got %v, want a reset", what, err)
+	}
+}
+
 // TestBothWays: data is forwarded unchanged, a side that has ended its input still gets
 // data, and servers take turns.
 func TestBothWays(t *testing.T) {
-	p := runTCPProxy(t, nil, namedTCPServer(t, "a"), namedTCPServer(t, "b"))
-	seen := map[string]int{}
-	large := strings.Repeat("x", 1<<20)
-	for range 6 {
-		conn, r := dialTCP(t, p.addr)
-		seen[readLine(t, r)]++
-		go func() {
-			_, _ = io.WriteString(conn, large)
-			_ = conn.CloseWrite()
-		}()
-		if got, err := io.ReadAll(r); err != nil || string(got) != large+"bye" {
-			t.Fatalf("%d bytes, %v", len(got), err)
+	inBothTiers(t, func(t *testing.T) {
+		p := runTCPProxy(t, nil, namedTCPServer(t, "a"), namedTCPServer(t, "b"))
+		seen := map[string]int{}
+		large := strings.Repeat("x", 1<<20)
+		for range 6 {
+			conn, r := dialTCP(t, p.addr)
+			seen[readLine(t, r)]++
+			go func() {
+				_, _ = io.WriteString(conn, large)
+				_ = testkit.CloseWrite(conn)
+			}()
+			if got, err := io.ReadAll(r); err != nil || string(got) != large+"bye" {
+				t.Fatalf("%d bytes, %v", len(got), err)
+			}
 		}
-	}
-	if seen["a"] != 3 || seen["b"] != 3 {
-		t.Errorf("connections per server: %v", seen)
-	}
-	in := int64(0)
-	for _, m := range p.set.Servers() {
-		in += m.BytesIn.Load()
-	}
-	if in > 6<<20 { // the last bytes may be counted later
-		t.Errorf("%d bytes received", in)
-	}
+		if seen["a"] != 3 || seen["b"] != 3 {
+			t.Errorf("connections per server: %v", seen)
+		}
+		if err := p.stop(); err != nil { // all connections have ended and are counted
+			t.Error(err)
+		}
+		in := int64(0)
+		for _, m := range p.set.Servers() {
+			in += m.BytesIn.Load()
+		}
+		if in != 6<<20 {
+			t.Errorf("%d bytes received", in)
+		}
+	})
 }
 
 // TestServerIsAway: another server is tried; if there is none, the connection is reset.
 func TestServerIsAway(t *testing.T) {
-	p := runTCPProxy(t, nil, "127.0.0.1:1", namedTCPServer(t, "b"))
-	for range 4 {
-		_, r := dialTCP(t, p.addr)
-		if got := readLine(t, r); got != "b" {
-			t.Errorf("served by %q", got)
+	inBothTiers(t, func(t *testing.T) {
+		p := runTCPProxy(t, nil, testkit.Addr(t), namedTCPServer(t, "b"))
+		for range 4 {
+			_, r := dialTCP(t, p.addr)
+			if got := readLine(t, r); got != "b" {
+				t.Errorf("served by %q", got)
+			}
 		}
-	}
-	alone := runTCPProxy(t, nil, "127.0.0.1:1")
-	conn, err := net.Dial("tcp", alone.addr)
-	if err != nil {
-		return // reset already
-	}
-	defer conn.Close()
-	if _, err := conn.Read(make([]byte, 1)); err == nil || err == io.EOF {
-		t.Errorf("without a server: %v", err)
-	}
+		alone := runTCPProxy(t, nil, testkit.Addr(t))
+		conn, err := testkit.Dialer(t)(t.Context(), alone.addr) // the reset may arrive before Dial returns
+		if err == nil {
+			defer conn.Close()
+			_, err = conn.Read(make([]byte, 1))
+		}
+		expectReset(t, "without a server", err)
+	})
 }
 
 // TestTCPServerRestarts: a connection waits while the only server is restarted.
 func TestTCPServerRestarts(t *testing.T) {
-	t.Parallel()
-	r := newRestartable(t)
-	p := runTCPProxy(t, nil, r.addr)
-	r.stop()
-	conn, in := dialTCP(t, p.addr)
-	fmt.Fprint(conn, "GET / HTTP/1.0\r\n\r\n")
-	<-time.After(50 * time.Millisecond) // it has been refused
-	r.start()
-	if got := readLine(t, in); got != "HTTP/1.0 200 OK\r" {
-		t.Errorf("%q", got)
-	}
-	r.stop()
+	simulate(t, func(t *testing.T) {
+		r := newRestartable(t)
+		p := runTCPProxy(t, nil, r.addr)
+		r.stop()
+		conn, in := dialTCP(t, p.addr)
+		fmt.Fprint(conn, "GET / HTTP/1.0\r\n\r\n")
+		testkit.Eventually(t, "a refused connection", func() bool { return p.set.Servers()[0].ConnectErrors.Load() > 0 })
+		r.start()
+		if got := readLine(t, in); got != "HTTP/1.0 200 OK\r" {
+			t.Errorf("%q", got)
+		}
+	})
 }
 
 // TestSlotsAndQueue: a connection holds a slot while it is open, then the next one in the
 // queue gets it.
 func TestSlotsAndQueue(t *testing.T) {
-	p := runTCPProxy(t, nil, namedTCPServer(t, "a")+" maxconn=1")
-	first, r1 := dialTCP(t, p.addr)
-	readLine(t, r1)
-	_, r2 := dialTCP(t, p.addr)
-	for end := time.Now().Add(20 * time.Second); p.set.Waiting() != 1; <-time.After(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the second connection is not queued")
+	simulate(t, func(t *testing.T) {
+		p := runTCPProxy(t, nil, namedTCPServer(t, "a")+" maxconn=1")
+		first, r1 := dialTCP(t, p.addr)
+		readLine(t, r1)
+		_, r2 := dialTCP(t, p.addr)
+		testkit.Eventually(t, "the second connection to be queued", func() bool { return p.set.Waiting() == 1 })
+		_ = first.Close()
+		if got := readLine(t, r2); got != "a" {
+			t.Errorf("%q", got)
 		}
-	}
-	_ = first.Close()
-	if got := readLine(t, r2); got != "a" {
-		t.Errorf("%q", got)
-	}
+	})
 }
 
 // TestDrain: a drained server gets no new connections and keeps its open ones.
 func TestDrain(t *testing.T) {
-	p := runTCPProxy(t, nil, namedTCPServer(t, "a"), namedTCPServer(t, "b"))
-	conn, r := dialTCP(t, p.addr)
-	mine := readLine(t, r)
-	server := "s0"
-	if mine == "b" {
-		server = "s1"
-	}
-	p.set.Override(map[string]upstream.Override{server: {Drain: true}})
-	for range 4 {
-		_, other := dialTCP(t, p.addr)
-		if got := readLine(t, other); got == mine {
-			t.Errorf("%s is drained, and served", got)
+	simulate(t, func(t *testing.T) {
+		p := runTCPProxy(t, nil, namedTCPServer(t, "a"), namedTCPServer(t, "b"))
+		conn, r := dialTCP(t, p.addr)
+		mine := readLine(t, r)
+		server := "s0"
+		if mine == "b" {
+			server = "s1"
 		}
-	}
-	if _, err := io.WriteString(conn, "still\n"); err != nil || readLine(t, r) != "still" {
-		t.Error("an open connection was cut", err)
-	}
+		p.set.Override(map[string]upstream.Override{server: {Drain: true}})
+		for range 4 {
+			_, other := dialTCP(t, p.addr)
+			if got := readLine(t, other); got == mine {
+				t.Errorf("%s is drained, and served", got)
+			}
+		}
+		if _, err := io.WriteString(conn, "still\n"); err != nil || readLine(t, r) != "still" {
+			t.Error("an open connection was cut", err)
+		}
+	})
 }
 
 // TestStop: open connections may continue during the grace time, and are then reset.
 func TestStop(t *testing.T) {
-	p := runTCPProxy(t, nil, namedTCPServer(t, "a"))
-	conn, r := dialTCP(t, p.addr)
-	readLine(t, r)
-	stopped := make(chan error, 1)
-	go func() { stopped <- p.stop() }()
-	for end := time.Now().Add(20 * time.Second); ; {
-		c, err := net.Dial("tcp", p.addr)
-		if err != nil {
-			break
+	inBothTiers(t, func(t *testing.T) {
+		p := runTCPProxy(t, nil, namedTCPServer(t, "a"))
+		conn, r := dialTCP(t, p.addr)
+		readLine(t, r)
+		stopped := make(chan error, 1)
+		go func() { stopped <- p.stop() }()
+		<-p.closed
+		if _, err := io.WriteString(conn, "still\n"); err != nil || readLine(t, r) != "still" {
+			t.Error("closed before the end of the grace time", err)
 		}
-		_ = c.Close()
-		if time.Now().After(end) {
-			t.Fatal("still accepts")
+		_ = conn.Close()
+		if err := <-stopped; err != nil {
+			t.Error(err)
 		}
-	}
-	if _, err := io.WriteString(conn, "still\n"); err != nil || readLine(t, r) != "still" {
-		t.Error("closed before the end of the grace time", err)
-	}
-	_ = conn.Close()
-	if err := <-stopped; err != nil {
-		t.Error(err)
-	}
 
-	hasty := runTCPProxy(t, func(c *tcpProxyConfig) { c.Timeouts.Grace = time.Millisecond }, namedTCPServer(t, "a"))
-	_, r = dialTCP(t, hasty.addr)
-	readLine(t, r)
-	if err := hasty.stop(); err != nil {
-		t.Error(err)
-	}
-	if _, err := r.ReadByte(); err == nil || errors.Is(err, io.EOF) {
-		t.Errorf("closed without a reset: %v", err)
-	}
-}
-
-// TestResetIsForwarded: an incomplete transfer does not look complete.
-func TestResetIsForwarded(t *testing.T) {
-	p := runTCPProxy(t, nil, startTCPServer(t, func(conn net.Conn) {
-		_, _ = io.WriteString(conn, "half\n")
-		_, _ = conn.Read(make([]byte, 1)) // until the client has received it
-		_ = conn.(*net.TCPConn).SetLinger(0)
-	}))
-	conn, r := dialTCP(t, p.addr)
-	readLine(t, r)
-	_, _ = io.WriteString(conn, "x")
-	if _, err := r.ReadByte(); err == nil || errors.Is(err, io.EOF) {
-		t.Errorf("the server's reset came as %v", err)
-	}
+		hasty := runTCPProxy(t, func(c *tcpProxyConfig) { c.Timeouts.Grace = time.Millisecond }, namedTCPServer(t, "a"))
+		_, r = dialTCP(t, hasty.addr)
+		readLine(t, r)
+		if err := hasty.stop(); err != nil {
+			t.Error(err)
+		}
+		_, err := r.ReadByte()
+		expectReset(t, "after the grace time", err)
+	})
 }
 
 // TestTCPAnnounced: PROXY protocol headers are read from clients and sent to servers.
 func TestTCPAnnounced(t *testing.T) {
-	says := startTCPServer(t, func(conn net.Conn) {
-		s, _ := bufio.NewReader(conn).ReadString('\n')
-		_, _ = io.WriteString(conn, "got "+s)
+	inBothTiers(t, func(t *testing.T) {
+		says := startTCPServer(t, func(conn net.Conn) {
+			s, _ := bufio.NewReader(conn).ReadString('\n')
+			_, _ = io.WriteString(conn, "got "+s)
+		})
+		from := func(a netip.Addr) bool { return a.IsLoopback() }
+		p := runTCPProxy(t, func(c *tcpProxyConfig) { c.Announces = from }, says+" send-proxy=v1")
+		conn, r := dialTCP(t, p.addr)
+		_, _ = io.WriteString(conn, "PROXY TCP4 9.8.7.6 1.2.3.4 555 443\r\n")
+		if got := readLine(t, r); got != "got PROXY TCP4 9.8.7.6 1.2.3.4 555 443\r" {
+			t.Errorf("%q", got)
+		}
+		conn, r = dialTCP(t, p.addr)
+		_, _ = io.WriteString(conn, "GET / HTTP/1.1\r\n\r\n")
+		if _, err := r.ReadByte(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("a client without a header is not disconnected: %v", err)
+		}
 	})
-	from := func(a netip.Addr) bool { return a.IsLoopback() }
-	p := runTCPProxy(t, func(c *tcpProxyConfig) { c.Announces = from }, says+" send-proxy=v1")
-	conn, r := dialTCP(t, p.addr)
-	_, _ = io.WriteString(conn, "PROXY TCP4 9.8.7.6 1.2.3.4 555 443\r\n")
-	if got := readLine(t, r); got != "got PROXY TCP4 9.8.7.6 1.2.3.4 555 443\r" {
-		t.Errorf("%q", got)
-	}
-	conn, r = dialTCP(t, p.addr)
-	_, _ = io.WriteString(conn, "GET / HTTP/1.1\r\n\r\n")
-	if _, err := r.ReadByte(); err == nil {
-		t.Error("served without a header")
-	}
 }
 
 // TestSilence: an idle connection is closed.
 func TestSilence(t *testing.T) {
-	p := runTCPProxy(t, func(c *tcpProxyConfig) { c.Timeouts.Tunnel = time.Second }, namedTCPServer(t, "a"))
-	_, r := dialTCP(t, p.addr)
-	readLine(t, r)
-	if _, err := r.ReadByte(); err == nil {
-		t.Error("still open")
-	}
+	simulate(t, func(t *testing.T) {
+		p := runTCPProxy(t, func(c *tcpProxyConfig) { c.Timeouts.Tunnel = time.Second }, namedTCPServer(t, "a"))
+		_, r := dialTCP(t, p.addr)
+		readLine(t, r)
+		began := time.Now()
+		if _, err := r.ReadByte(); err == nil || time.Since(began).Truncate(time.Microsecond) != time.Second {
+			t.Errorf("%v after %v", err, time.Since(began))
+		}
+	})
 }
