@@ -44,7 +44,7 @@ func (m *Monitor) backfill(ctx context.Context, now time.Time, pause time.Durati
 	if !ok || !m.history.OnDisk() {
 		return
 	}
-	client := &http.Client{Timeout: backfillTimeout, Transport: &http.Transport{DialTLSContext: m.cfg.DialTLS}}
+	client := &http.Client{Timeout: backfillTimeout, Transport: &http.Transport{DialContext: m.cfg.Dial, DialTLSContext: m.cfg.DialTLS}}
 	defer client.CloseIdleConnections()
 	copied := 0
 	for _, gap := range m.history.Missing(probeSeries, now.Unix()) {

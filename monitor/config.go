@@ -34,6 +34,8 @@ type Config struct {
 	Past func(ctx context.Context, from, to time.Time) ([]cluster.State, error)
 	// Peer returns the address of another node's monitor. Nil: there are no peers.
 	Peer func(node string) (api.Peer, bool)
+	// Dial opens connections to peers with http. Nil: the default of net/http.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// DialTLS opens connections to peers with https. Nil: the default of net/http.
 	DialTLS func(ctx context.Context, network, addr string) (net.Conn, error)
 

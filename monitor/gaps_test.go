@@ -3,13 +3,13 @@ package monitor
 import (
 	"context"
 	"errors"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 	"pingd/monitor/alert"
 	"pingd/monitor/api"
 	"pingd/monitor/cluster"
@@ -21,7 +21,7 @@ import (
 // must have all series and events of that time.
 func TestFillGap(t *testing.T) {
 	proc, sys := fakeHost(t, "")
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := demo.New(time.Now())
 		var mu sync.Mutex
 		remembered := map[int64]cluster.State{} // what the processes remember; guarded by mu
@@ -87,7 +87,7 @@ func TestFillGap(t *testing.T) {
 // have their series, and their events at the right time.
 func TestFillFirstHour(t *testing.T) {
 	proc, sys := fakeHost(t, "")
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		born := time.Now()
 		advance(15 * time.Minute)
 		old := demo.New(born)
@@ -138,59 +138,60 @@ func TestFillFirstHour(t *testing.T) {
 // TestBackfill starts a monitor with an empty disk: it must copy the last days from an
 // older monitor.
 func TestBackfill(t *testing.T) {
-	proc, sys := fakeHost(t, "")
-	now := time.Now().Truncate(time.Hour).Add(90 * time.Second)
-	old := newMonitor(t, Config{Name: "h2", HostProc: proc, HostSys: sys, Engine: "off", Dir: t.TempDir(), Rules: []alert.Rule{}})
-	const hours = 3
-	start := now.Add(-hours * time.Hour)
-	c := demo.New(start)
-	for i := range hours*3600 + 1 {
-		at := start.Add(time.Duration(i) * time.Second)
-		if i%20 != 0 && i < hours*3600-60 {
-			continue // one value in twenty seconds is enough
+	testkit.Simulate(t, func(t *testing.T) {
+		proc, sys := fakeHost(t, "")
+		now := time.Now().Truncate(time.Hour).Add(90 * time.Second)
+		old := newMonitor(t, Config{Name: "h2", HostProc: proc, HostSys: sys, Engine: "off", Dir: t.TempDir(), Rules: []alert.Rule{}})
+		const hours = 3
+		start := now.Add(-hours * time.Hour)
+		c := demo.New(start)
+		for i := range hours*3600 + 1 {
+			at := start.Add(time.Duration(i) * time.Second)
+			if i%20 != 0 && i < hours*3600-60 {
+				continue // one value in twenty seconds is enough
+			}
+			state := c.At(at)
+			old.state.UpdateCluster(state, at)
+			old.prev.Time = at.Add(-time.Second)
+			old.sample.Time = at
+			old.record(at)
+			if at.Second() == 3 || i%60 == 0 {
+				old.history.WriteMinute(at.Unix())
+			}
 		}
-		state := c.At(at)
-		old.state.UpdateCluster(state, at)
-		old.prev.Time = at.Add(-time.Second)
-		old.sample.Time = at
-		old.record(at)
-		if at.Second() == 3 || i%60 == 0 {
-			old.history.WriteMinute(at.Unix())
-		}
-	}
-	srv := httptest.NewServer(old.Handler())
-	defer srv.Close()
+		srv := simhttp.NewServer(t, old.Handler())
 
-	m := newMonitor(t, Config{Name: "h1", HostProc: proc, HostSys: sys, Engine: "off", Dir: t.TempDir(), Rules: []alert.Rule{}, Peer: func(node string) (api.Peer, bool) {
-		return api.Peer{Base: srv.URL}, node == "h2"
-	}})
-	m.updateCluster(c.At(now), nil, now)
-	m.tick(now)
-	gaps := m.history.Missing(probeSeries, now.Unix())
-	if len(gaps) < 24 {
-		t.Fatalf("an empty archive has %d gaps", len(gaps))
-	}
-	m.backfill(t.Context(), now, 0)
-	from := start.Unix()/3600*3600 + 3600
-	q := m.history.Fit(history.Query{From: from, To: from + 3*3600 - 1, Step: 60})
-	points, err := m.history.Points([]string{"requests.rate", "cpu.busy"}, q)
-	if err != nil {
-		t.Fatal(err)
-	}
-	known := 0
-	for _, p := range points[0] {
-		if !p.Empty() && p.Avg > 1000 && p.Min <= p.Avg && p.Avg <= p.Max {
-			known++
+		m := newMonitor(t, Config{Name: "h1", HostProc: proc, HostSys: sys, Engine: "off", Dir: t.TempDir(), Rules: []alert.Rule{}, Dial: testkit.Dialer(t).DialContext, Peer: func(node string) (api.Peer, bool) {
+			return api.Peer{Base: srv.URL}, node == "h2"
+		}})
+		m.updateCluster(c.At(now), nil, now)
+		m.tick(now)
+		gaps := m.history.Missing(probeSeries, now.Unix())
+		if len(gaps) < 24 {
+			t.Fatalf("an empty archive has %d gaps", len(gaps))
 		}
-	}
-	if known < 57 {
-		t.Errorf("%d of 60 minutes were copied", known)
-	}
-	for _, p := range points[1] {
-		if !p.Empty() {
-			t.Fatalf("series of the other host were copied: %v", p)
+		m.backfill(t.Context(), now, 0)
+		from := start.Unix()/3600*3600 + 3600
+		q := m.history.Fit(history.Query{From: from, To: from + 3*3600 - 1, Step: 60})
+		points, err := m.history.Points([]string{"requests.rate", "cpu.busy"}, q)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	srv.Close()
-	m.backfill(t.Context(), now, 0) // the peer does not answer
+		known := 0
+		for _, p := range points[0] {
+			if !p.Empty() && p.Avg > 1000 && p.Min <= p.Avg && p.Avg <= p.Max {
+				known++
+			}
+		}
+		if known < 57 {
+			t.Errorf("%d of 60 minutes were copied", known)
+		}
+		for _, p := range points[1] {
+			if !p.Empty() {
+				t.Fatalf("series of the other host were copied: %v", p)
+			}
+		}
+		srv.Close()
+		m.backfill(t.Context(), now, 0) // the peer does not answer
+	})
 }

@@ -4,34 +4,37 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/monitor/cluster"
 )
 
 // Only the monitor that sends the cluster's alerts calls the heartbeat, and only while visitors are
 // served.
 func TestServes(t *testing.T) {
-	m, c := newTicked(t, Config{Name: "h1"}, 2)
-	now := time.Now()
-	if !m.serves(now) {
-		t.Error("a host alone is not well")
-	}
-	other, _ := newTicked(t, Config{Name: "h1", Cluster: c.State}, 2)
-	state := c.At(now)
-	other.updateCluster(state, nil, now)
-	if !other.serves(now) {
-		t.Errorf("%+v", other.state.Verdict(now))
-	}
-	if other.serves(now.Add(time.Hour)) {
-		t.Error("serves without news from the cluster")
-	}
-	state.Leader = ""
-	other.updateCluster(state, nil, now)
-	if other.serves(now) {
-		t.Error("serves without a leader")
-	}
-	state.Leader, state.Nodes = "h1", append([]cluster.Node{{Name: "a", Alive: true, Roles: []string{"monitor"}}}, state.Nodes...)
-	other.updateCluster(state, nil, now)
-	if other.serves(now) {
-		t.Error("two monitors call")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		m, c := newTicked(t, Config{Name: "h1"}, 2)
+		now := time.Now()
+		if !m.serves(now) {
+			t.Error("a host alone is not well")
+		}
+		other, _ := newTicked(t, Config{Name: "h1", Cluster: c.State}, 2)
+		state := c.At(now)
+		other.updateCluster(state, nil, now)
+		if !other.serves(now) {
+			t.Errorf("%+v", other.state.Verdict(now))
+		}
+		if other.serves(now.Add(time.Hour)) {
+			t.Error("serves without news from the cluster")
+		}
+		state.Leader = ""
+		other.updateCluster(state, nil, now)
+		if other.serves(now) {
+			t.Error("serves without a leader")
+		}
+		state.Leader, state.Nodes = "h1", append([]cluster.Node{{Name: "a", Alive: true, Roles: []string{"monitor"}}}, state.Nodes...)
+		other.updateCluster(state, nil, now)
+		if other.serves(now) {
+			t.Error("two monitors call")
+		}
+	})
 }

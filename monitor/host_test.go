@@ -1,11 +1,16 @@
 package monitor
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/txtar"
+
+	"pingd/monitor/host"
 )
 
 // fakeHost writes the /proc and /sys of a machine from the testdata of package host,
@@ -36,4 +41,23 @@ func fakeHost(t testing.TB, loadavg string, archives ...string) (proc, sys strin
 		write("proc/loadavg", []byte(loadavg))
 	}
 	return filepath.Join(dir, "proc"), filepath.Join(dir, "sys")
+}
+
+// addCPUTime adds one second of user time to the totals of a fake host. Without a change of the
+// totals, a monitor records no CPU usage.
+func addCPUTime(t testing.TB, proc string) {
+	t.Helper()
+	path := filepath.Join(proc, "stat")
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var user int
+	if _, err := fmt.Sscanf(string(text), "cpu %d", &user); err != nil {
+		t.Fatal(err)
+	}
+	changed := strings.Replace(string(text), strconv.Itoa(user), strconv.Itoa(user+host.UserHZ), 1)
+	if err := os.WriteFile(path, []byte(changed), 0o644); err != nil {
+		t.Fatal(err)
+	}
 }

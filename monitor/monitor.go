@@ -104,7 +104,8 @@ func New(cfg Config) (*Monitor, error) {
 
 func (m *Monitor) apiConfig() api.Config {
 	c := api.Config{
-		State: m.state, Hosts: m.cfg.Hosts, Authorize: m.cfg.Authorize, Peer: m.cfg.Peer, DialTLS: m.cfg.DialTLS, Sockets: m.roots.Sockets, Inspect: m.cfg.Inspect, Logger: m.cfg.Logger,
+		State: m.state, Hosts: m.cfg.Hosts, Authorize: m.cfg.Authorize, Peer: m.cfg.Peer, Dial: m.cfg.Dial, DialTLS: m.cfg.DialTLS,
+		Sockets: m.roots.Sockets, Inspect: m.cfg.Inspect, Logger: m.cfg.Logger,
 	}
 	for _, r := range m.alerts.Rules() {
 		c.Rules = append(c.Rules, r.String())

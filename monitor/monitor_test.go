@@ -3,12 +3,10 @@ package monitor
 import (
 	"context"
 	"errors"
-	"math"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/goleak"
 
+	"pingd/integration/testkit"
 	"pingd/monitor/alert"
 	"pingd/monitor/cluster"
 	"pingd/monitor/demo"
@@ -25,8 +24,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+// newMonitor returns a monitor that is not running. It watches a fake host unless cfg names another one.
 func newMonitor(t testing.TB, cfg Config) *Monitor {
 	t.Helper()
+	if cfg.HostProc == "" {
+		cfg.HostProc, cfg.HostSys = fakeHost(t, "", "processes")
+		cfg.HostRoot = t.TempDir()
+	}
 	cfg.Engine = "off"
 	m, err := New(cfg)
 	if err != nil {
@@ -40,7 +44,7 @@ func newMonitor(t testing.TB, cfg Config) *Monitor {
 	return m
 }
 
-// newTicked returns a monitor of this machine that has sampled for so many seconds beside
+// newTicked returns a monitor that has sampled for so many seconds beside
 // the demo cluster.
 func newTicked(t testing.TB, cfg Config, seconds int) (*Monitor, *demo.Cluster) {
 	t.Helper()
@@ -51,6 +55,9 @@ func newTicked(t testing.TB, cfg Config, seconds int) (*Monitor, *demo.Cluster) 
 		now := start.Add(time.Duration(i) * time.Second)
 		m.updateCluster(c.At(now), nil, now)
 		m.tick(now)
+		if cfg.HostProc == "" {
+			addCPUTime(t, m.cfg.HostProc)
+		}
 	}
 	return m, c
 }
@@ -67,11 +74,15 @@ func get(t *testing.T, m *Monitor, url string) string {
 	return w.Body.String()
 }
 
-// TestTicks has a clock of its own: on a busy machine the ticks take so long that the state of the cluster is old.
-func TestTicks(t *testing.T) { synctest.Test(t, testTicks) }
+func TestTicks(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) { checkTicks(t, Config{}) })
+}
 
-func testTicks(t *testing.T) {
-	m, _ := newTicked(t, Config{Name: "h1", Cluster: func(context.Context) (cluster.State, error) { return cluster.State{}, nil }}, 3)
+// checkTicks checks the API of a monitor after four samples of the host that cfg names.
+func checkTicks(t *testing.T, cfg Config) {
+	cfg.Name = "h1"
+	cfg.Cluster = func(context.Context) (cluster.State, error) { return cluster.State{}, nil }
+	m, _ := newTicked(t, cfg, 3)
 	for url, want := range map[string]string{
 		"/api/v1/now?name=cpu.busy,raft.has_leader,procs.count,self.memory": `"raft.has_leader":1`,
 		"/api/v1/details":            `"processes":[{"pid":`,
@@ -91,36 +102,46 @@ func testTicks(t *testing.T) {
 
 // TestClockSetBack: samples, page and alerts continue at the new time.
 func TestClockSetBack(t *testing.T) {
-	m, c := newTicked(t, Config{Name: "h1"}, 90)
-	_, newest := m.history.Bounds()
-	for i := range int64(3) {
-		now := time.Unix(newest-60+i, 0)
-		m.updateCluster(c.At(now), nil, now)
-		m.tick(now)
-		if _, got := m.history.Bounds(); got != now.Unix() {
-			t.Fatalf("the newest second is %d s ahead", got-now.Unix())
+	testkit.Simulate(t, func(t *testing.T) {
+		m, c := newTicked(t, Config{Name: "h1"}, 90)
+		_, newest := m.history.Bounds()
+		for i := range int64(3) {
+			now := time.Unix(newest-60+i, 0)
+			m.updateCluster(c.At(now), nil, now)
+			m.tick(now)
+			if _, got := m.history.Bounds(); got != now.Unix() {
+				t.Fatalf("the newest second is %d s ahead", got-now.Unix())
+			}
 		}
-	}
-	if s := m.history.Stat("procs.count", newest-60, newest); s.N != 3 {
-		t.Errorf("%d seconds since, want 3", s.N)
-	}
-	if body := get(t, m, "/api/v1/now?name=procs.count,raft.has_leader"); !strings.Contains(body, `"procs.count":`) || !strings.Contains(body, time.Unix(newest-58, 0).UTC().Format(time.RFC3339)) {
-		t.Errorf("now: %s", body)
-	}
+		if s := m.history.Stat("procs.count", newest-60, newest); s.N != 3 {
+			t.Errorf("%d seconds since, want 3", s.N)
+		}
+		if body := get(t, m, "/api/v1/now?name=procs.count,raft.has_leader"); !strings.Contains(body, `"procs.count":`) || !strings.Contains(body, time.Unix(newest-58, 0).UTC().Format(time.RFC3339)) {
+			t.Errorf("now: %s", body)
+		}
+	})
 }
 
 func TestFailingPollKeepsTheState(t *testing.T) {
-	m, _ := newTicked(t, Config{Rules: []alert.Rule{}}, 2)
-	m.updateCluster(cluster.State{}, errors.New("no route"), time.Now())
-	c := m.state.Cluster()
-	if c.Error != "no route" || c.Leader != "h2" || !c.Stores[0].Alive || len(m.state.Events.Since(0)) != 0 {
-		t.Errorf("after a failed poll: error %q, leader %q, events %+v", c.Error, c.Leader, m.state.Events.Since(0))
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		m, _ := newTicked(t, Config{Rules: []alert.Rule{}}, 2)
+		m.updateCluster(cluster.State{}, errors.New("no route"), time.Now())
+		c := m.state.Cluster()
+		if c.Error != "no route" || c.Leader != "h2" || !c.Stores[0].Alive || len(m.state.Events.Since(0)) != 0 {
+			t.Errorf("after a failed poll: error %q, leader %q, events %+v", c.Error, c.Leader, m.state.Events.Since(0))
+		}
+	})
 }
 
 func TestMetrics(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) { checkMetrics(t, Config{}) })
+}
+
+// checkMetrics checks the metrics of the host that cfg names, and returns them.
+func checkMetrics(t *testing.T, cfg Config) string {
 	reg := prometheus.NewPedanticRegistry()
-	m, _ := newTicked(t, Config{Metrics: reg}, 2)
+	cfg.Metrics = reg
+	m, _ := newTicked(t, cfg, 2)
 	m.readMachine(t.Context())
 	m.state.SetAlerts([]alert.Alert{{Rule: "full", Subject: "/", Severity: alert.Crit}})
 	m.sample.Containers = []host.Container{{
@@ -131,7 +152,7 @@ func TestMetrics(t *testing.T) {
 	promhttp.HandlerFor(reg, promhttp.HandlerOpts{}).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	body := w.Body.String()
 	for _, want := range []string{
-		`node_cpu_seconds_total{cpu="0",mode="steal"}`, "node_memory_MemTotal_bytes ", "node_load1 ", "pingd_monitor_series ", "node_timex_sync_status ",
+		`node_cpu_seconds_total{cpu="0",mode="steal"}`, "node_memory_MemTotal_bytes ", "node_load1 ", "pingd_monitor_series ",
 		"# TYPE node_netstat_Tcp_CurrEstab untyped", `node_network_receive_bytes_total{device="lo"}`, "node_filesystem_avail_bytes{", `node_network_up{device="lo"}`,
 		"container_cpu_usage_seconds_total{id=\"/docker/a\uFFFD\"", "container_pressure_io_stalled_seconds_total{", "container_network_transmit_bytes_total{",
 		`pingd_alert{rule="full",severity="crit",silenced="false",subject="/"} 1`,
@@ -143,34 +164,14 @@ func TestMetrics(t *testing.T) {
 	if w.Code != 200 || len(body) > 80<<10 {
 		t.Errorf("code %d, %d bytes:\n%.300s", w.Code, len(body), body)
 	}
-	tool, err := exec.LookPath("promtool")
-	if err != nil {
-		if os.Getenv("PINGD_TEST_ALL") == "1" {
-			t.Fatal("install the Debian package prometheus")
-		}
-		t.Skip("install the Debian package prometheus")
-	}
-	cmd := exec.Command(tool, "check", "metrics")
-	cmd.Stdin = strings.NewReader(body)
-	out, err := cmd.CombinedOutput()
-	if err != nil && len(out) == 0 {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(out)) {
-		// promtool objects to names of node_exporter, on which dashboards rely.
-		inherited := strings.HasPrefix(line, "node_memory_") || strings.HasPrefix(line, "node_netstat_")
-		if inherited && strings.Contains(line, "camelCase") || strings.HasPrefix(line, "node_entropy_available_bits use base unit") {
-			continue
-		}
-		t.Errorf("promtool: %s", line)
-	}
+	return body
 }
 
 // TestTickAllocations: sampling, reading the busiest processes, recording and evaluating
 // alerts allocate nothing while no page is open.
 func TestTickAllocations(t *testing.T) {
 	proc, sys := fakeHost(t, "", "cgroup-v2")
-	m := newMonitor(t, Config{HostProc: proc, HostSys: sys, HostRoot: "/", Engine: "off"})
+	m := newMonitor(t, Config{HostProc: proc, HostSys: sys})
 	now := time.Now().Truncate(time.Second)
 	next := func() {
 		now = now.Add(time.Second)
@@ -178,54 +179,42 @@ func TestTickAllocations(t *testing.T) {
 		m.self.at = now
 		m.tick(now)
 	}
-	for range 5 {
+	for range 12 { // the first ten samples look for the networks of containers
 		next()
 	}
-	least := math.Inf(1)
-	for range 5 { // what earlier tests left running may allocate meanwhile
-		least = min(least, testing.AllocsPerRun(20, next))
-	}
-	if least != 0 {
-		t.Errorf("a tick allocates %v times, want 0", least)
+	if n := testing.AllocsPerRun(15, next); n != 0 {
+		t.Errorf("a tick allocates %v times, want 0", n)
 	}
 }
 
 func TestRun(t *testing.T) {
-	polled := make(chan struct{}, 1000)
-	c := demo.New(time.Now())
-	m := newMonitor(t, Config{Name: "h1", Dir: t.TempDir(), Keep: 24 * time.Hour, Cluster: func(ctx context.Context) (cluster.State, error) {
-		select {
-		case polled <- struct{}{}:
-		default:
+	testkit.Simulate(t, func(t *testing.T) {
+		var polled atomic.Bool
+		c := demo.New(time.Now())
+		m := newMonitor(t, Config{Name: "h1", Dir: t.TempDir(), Keep: 24 * time.Hour, Cluster: func(ctx context.Context) (cluster.State, error) {
+			polled.Store(true)
+			return c.State(ctx)
+		}})
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- m.Run(ctx) }()
+		synctest.Wait()
+		addCPUTime(t, m.cfg.HostProc)
+		advance(2 * time.Second)
+		if !polled.Load() || m.samples.Load() < 2 { // rates need two samples
+			t.Errorf("after two seconds: cluster polled %t, %d samples", polled.Load(), m.samples.Load())
 		}
-		return c.State(ctx)
-	}})
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error)
-	start := time.Now()
-	go func() { done <- m.Run(ctx) }()
-	<-polled
-	for m.samples.Load() < 2 { // rates need two samples
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case err := <-done:
-			t.Fatal(err)
+		if _, ok := m.history.Value("cpu.busy"); !ok {
+			t.Error("no rates after the second sample")
 		}
-		if time.Since(start) > time.Minute {
-			t.Fatal("no second sample")
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
 		}
-	}
-	if _, ok := m.history.Value("cpu.busy"); !ok {
-		t.Error("no rates after the second sample")
-	}
-	t.Logf("first rates after %v", time.Since(start))
-	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-	if s := m.history.Stats(); s.Frames == 0 {
-		t.Errorf("nothing was written to disk at the end: %+v", s)
-	}
+		if s := m.history.Stats(); s.Frames == 0 {
+			t.Errorf("nothing was written to disk at the end: %+v", s)
+		}
+	})
 }
 
 func TestConfigErrors(t *testing.T) {
@@ -249,26 +238,28 @@ func TestConfigErrors(t *testing.T) {
 
 // TestWithoutHostRoot: a monitor in a container reports what it cannot see.
 func TestWithoutHostRoot(t *testing.T) {
-	proc, sys := fakeHost(t, "", "cgroup-v2")
-	m := newMonitor(t, Config{Name: "h1", HostProc: proc, HostSys: sys, Engine: "off"})
-	m.readMachine(t.Context())
-	for i := range 6 {
-		m.tick(time.Now().Truncate(time.Second).Add(time.Duration(i) * time.Second))
-	}
-	body := get(t, m, "/api/v1/details")
-	for _, want := range []string{"mount its root with -v /:/host/root:ro", `"spaces":null`, `"host":"h1"`} {
-		if !strings.Contains(body, want) {
-			t.Errorf("details lack %q: %s", want, body)
+	testkit.Simulate(t, func(t *testing.T) {
+		proc, sys := fakeHost(t, "", "cgroup-v2")
+		m := newMonitor(t, Config{Name: "h1", HostProc: proc, HostSys: sys, Engine: "off"})
+		m.readMachine(t.Context())
+		for i := range 6 {
+			m.tick(time.Now().Truncate(time.Second).Add(time.Duration(i) * time.Second))
 		}
-	}
-	now := get(t, m, "/api/v1/now?name=net.*,tcp.established")
-	if !strings.Contains(now, `"net.eth0.rx":0`) || !strings.Contains(now, `"tcp.established":5`) {
-		t.Errorf("the container's own network is shown: %s", now)
-	}
+		body := get(t, m, "/api/v1/details")
+		for _, want := range []string{"mount its root with -v /:/host/root:ro", `"spaces":null`, `"host":"h1"`} {
+			if !strings.Contains(body, want) {
+				t.Errorf("details lack %q: %s", want, body)
+			}
+		}
+		now := get(t, m, "/api/v1/now?name=net.*,tcp.established")
+		if !strings.Contains(now, `"net.eth0.rx":0`) || !strings.Contains(now, `"tcp.established":5`) {
+			t.Errorf("the container's own network is shown: %s", now)
+		}
+	})
 }
 
 func BenchmarkTick(b *testing.B) {
-	m, _ := newTicked(b, Config{}, 2)
+	m, _ := newTicked(b, Config{HostProc: "/proc", HostSys: "/sys"}, 2)
 	now := time.Now()
 	b.ReportAllocs()
 	for b.Loop() {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/monitor/alert"
 	"pingd/monitor/cluster"
 	"pingd/monitor/demo"
@@ -56,19 +58,20 @@ func rules(t *testing.T, lines ...string) []alert.Rule {
 	return out
 }
 
-// running is a monitor that runs in a synctest bubble.
+// running is a monitor that runs in fake time.
 type running struct {
 	*Monitor
 	c   *demo.Cluster
 	way *recorder
 }
 
-// start starts a monitor that stops at the end of the test.
+// start starts a monitor that stops at the end of the test. Its host has no file systems, so that a full
+// disk of the real machine raises no alert.
 func start(t *testing.T, proc, sys string, change func(*Config)) running {
 	t.Helper()
 	r := running{c: demo.New(time.Now()), way: &recorder{}}
 	cfg := Config{
-		Name: "h1", HostProc: proc, HostSys: sys, HostRoot: "/", Engine: "off", Cluster: r.c.State, Channels: []notify.Channel{r.way},
+		Name: "h1", HostProc: proc, HostSys: sys, HostRoot: filepath.Join(proc, "no-root"), Engine: "off", Cluster: r.c.State, Channels: []notify.Channel{r.way},
 		Rules: rules(t, "no_leader: raft.has_leader crit < 1 for 2s", "dead: nodes.dead warn > 0", "busy: load.1 warn > 1"),
 	}
 	if change != nil {
@@ -91,14 +94,15 @@ func start(t *testing.T, proc, sys string, change func(*Config)) running {
 	return r
 }
 
+// advance lets fake time pass, and waits for the work that is due by then.
 func advance(d time.Duration) {
-	<-time.After(d)
+	time.Sleep(d)
 	synctest.Wait()
 }
 
 func TestNotifications(t *testing.T) {
 	proc, sys := fakeHost(t, "0.5 0 0 1/1 1")
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		r := start(t, proc, sys, nil)
 		advance(5 * time.Second)
 		if got := r.way.take(); got != "" {
@@ -127,7 +131,7 @@ func TestNotifications(t *testing.T) {
 // monitor those of its own host, and the next one takes over.
 func TestOneMonitorNotifies(t *testing.T) {
 	proc, sys := fakeHost(t, "5 0 0 1/1 1")
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		r := start(t, proc, sys, func(c *Config) { c.Name = "h2" })
 		advance(5 * time.Second)
 		if got := r.way.take(); got != "h2 WARNING: load.1: 5" {
@@ -149,7 +153,7 @@ func TestOneMonitorNotifies(t *testing.T) {
 func TestSilence(t *testing.T) {
 	proc, sys := fakeHost(t, "5 0 0 1/1 1")
 	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		r := start(t, proc, sys, func(c *Config) { c.Actions, c.Dir = true, dir })
 		post := func(method, url, body string) int {
 			req := httptest.NewRequest(method, url, strings.NewReader(body))
@@ -188,7 +192,7 @@ func TestSilence(t *testing.T) {
 		}
 	})
 	// Alerts, silences and events survive a restart, and notifications are not repeated.
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		r := start(t, proc, sys, func(c *Config) { c.Dir = dir })
 		r.c.Break("h3", true)
 		advance(5 * time.Second)
@@ -254,7 +258,7 @@ func (o *fakeOperator) SetWeight(context.Context, string, int) error { return Er
 
 func TestSharedActions(t *testing.T) {
 	proc, sys := fakeHost(t, "")
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		s, o := &sharedSilences{all: map[string]alert.Silence{}}, &fakeOperator{}
 		r := start(t, proc, sys, func(c *Config) { c.Actions, c.Silences, c.Operator = true, s, o })
 		advance(2 * time.Second)
@@ -290,20 +294,22 @@ func TestSharedActions(t *testing.T) {
 // TestAlertsOfOtherHosts: a page shows alerts that other monitors raised for their hosts,
 // and alerts about the cluster once.
 func TestAlertsOfOtherHosts(t *testing.T) {
-	m, c := newTicked(t, Config{Name: "h1", Rules: []alert.Rule{}}, 2)
-	now := time.Now()
-	state := c.At(now)
-	state.Alerts = []cluster.Alert{
-		{Alert: alert.Alert{Rule: "disk", Subject: "/", Severity: alert.Crit}, Node: "h2", Text: "full"},
-		{Alert: alert.Alert{Rule: "no_leader", Severity: alert.Crit, Cluster: true}, Node: "h2"},
-		{Alert: alert.Alert{Rule: "old", Severity: alert.Warn}, Node: "h1"},
-	}
-	m.updateCluster(state, nil, now)
-	all := m.state.Alerts(now)
-	if len(all) != 1 || all[0].Node != "h2" || all[0].Rule != "disk" {
-		t.Errorf("alerts %+v", all)
-	}
-	if v := m.state.Verdict(now); v.Word != cluster.Degraded || v.Why != "full" {
-		t.Errorf("verdict %+v", v)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		m, c := newTicked(t, Config{Name: "h1", Rules: []alert.Rule{}}, 2)
+		now := time.Now()
+		state := c.At(now)
+		state.Alerts = []cluster.Alert{
+			{Alert: alert.Alert{Rule: "disk", Subject: "/", Severity: alert.Crit}, Node: "h2", Text: "full"},
+			{Alert: alert.Alert{Rule: "no_leader", Severity: alert.Crit, Cluster: true}, Node: "h2"},
+			{Alert: alert.Alert{Rule: "old", Severity: alert.Warn}, Node: "h1"},
+		}
+		m.updateCluster(state, nil, now)
+		all := m.state.Alerts(now)
+		if len(all) != 1 || all[0].Node != "h2" || all[0].Rule != "disk" {
+			t.Errorf("alerts %+v", all)
+		}
+		if v := m.state.Verdict(now); v.Word != cluster.Degraded || v.Why != "full" {
+			t.Errorf("verdict %+v", v)
+		}
+	})
 }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/monitor/alert"
 	"pingd/monitor/cluster"
 	"pingd/monitor/demo"
@@ -36,7 +36,7 @@ func wide(c *demo.Cluster, n int) cluster.State {
 // and a change of the leader counts once.
 func TestLargeClusterIsLookedAtLessOften(t *testing.T) {
 	proc, sys := fakeHost(t, "")
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		var mu sync.Mutex // the monitor looks on a goroutine of its own
 		looks := 0
 		c := demo.New(time.Now())

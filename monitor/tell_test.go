@@ -3,9 +3,9 @@ package monitor
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/monitor/alert"
 	"pingd/monitor/cluster"
 	"pingd/monitor/demo"
@@ -17,29 +17,27 @@ import (
 func TestOneCauseOneMessage(t *testing.T) {
 	proc, sys := fakeHost(t, "0.5 0 0 1/1 1")
 	for _, tc := range []struct {
-		name       string
-		begin, end func(r running)
-		after      time.Duration // no further message comes in this time
-		want       []string      // parts of each message
+		name   string
+		begin  func(r running)
+		worsen func(r running) // 20 seconds later; nil: nothing
+		end    func(r running)
+		after  time.Duration // no further message comes in this time
+		want   []string      // parts of each message
 	}{
 		{
-			"the leader dies", func(r running) { r.c.Break("h2", true); r.c.Lead("h3") }, func(r running) { r.c.Break("h2", false) },
+			"the leader dies", func(r running) { r.c.Break("h2", true); r.c.Lead("h3") }, nil, func(r running) { r.c.Break("h2", false) },
 			11 * time.Minute,
 			[]string{"h1 WARNING: h2 is down, visits go on", "h1 CLEARED: h2 is back after 1 m"},
 		},
 		{
-			"one after the other", func(r running) {
-				r.c.Break("h2", true)
-				r.c.Lead("h3")
-				advance(20 * time.Second)
-				r.c.Break("h1", true)
-			},
+			"one after the other", func(r running) { r.c.Break("h2", true); r.c.Lead("h3") },
+			func(r running) { r.c.Break("h1", true) },
 			func(r running) { r.c.Break("h1", false); r.c.Break("h2", false) },
 			time.Minute,
 			[]string{"WARNING: h2 is down, visits go on", "CRITICAL: Visitors get no answer: h1 and h2 do not answer", "CLEARED: h1 and h2 are back"},
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			old := demo.New(time.Now().Add(-time.Hour)) // its own failures are over
 			r := start(t, proc, sys, func(c *Config) { c.Rules, c.Cluster = alert.Defaults(), old.State })
 			r.c = old
@@ -49,6 +47,10 @@ func TestOneCauseOneMessage(t *testing.T) {
 				t.Errorf("%s: before it: %s", tc.name, got)
 			}
 			tc.begin(r)
+			if tc.worsen != nil {
+				advance(20 * time.Second)
+				tc.worsen(r)
+			}
 			advance(time.Minute)
 			tc.end(r)
 			advance(tc.after)
@@ -71,7 +73,7 @@ func TestOneCauseOneMessage(t *testing.T) {
 // TestBusyMachine: a build machine wakes nobody.
 func TestBusyMachine(t *testing.T) {
 	proc, sys := fakeHost(t, "80 80 80 99/1000 1")
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		r := start(t, proc, sys, func(c *Config) { c.Rules, c.Cluster = alert.Defaults(), nil })
 		advance(time.Minute)
 		if body := get(t, r.Monitor, "/api/v1/alerts"); !strings.Contains(body, `"rule":"load_average_15"`) {

@@ -33,6 +33,8 @@ type Config struct {
 	Authorize func(*http.Request) bool
 	// Peer returns the address of another node's monitor. Nil, or false: there is none.
 	Peer func(node string) (Peer, bool)
+	// Dial opens connections to peers with http. Nil: the default of net/http.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// DialTLS opens connections to peers with https. Nil: the default of net/http.
 	DialTLS func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Sockets counts TCP connections by state. Nil: the route answers 404.
@@ -81,7 +83,7 @@ func New(cfg Config) *Server {
 	}
 	s := &Server{cfg: cfg, state: cfg.State, encoding: make(semaphore, maxEncoding), sending: make(semaphore, maxSending), transport: &http.Transport{
 		ResponseHeaderTimeout: 5 * time.Second, MaxIdleConnsPerHost: 4, IdleConnTimeout: 30 * time.Second,
-		DialTLSContext: cfg.DialTLS,
+		DialContext: cfg.Dial, DialTLSContext: cfg.DialTLS,
 	}}
 	s.parts.seed = maphash.MakeSeed()
 	s.handler = s.routes()

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -44,18 +43,6 @@ func TestPageOrigin(t *testing.T) {
 				t.Errorf("%s names another origin: %s", s.url, u)
 			}
 		}
-	}
-}
-
-func TestPageSyntax(t *testing.T) {
-	node, err := exec.LookPath("node")
-	if err != nil {
-		t.Skip("install the Debian package nodejs")
-	}
-	cmd := exec.Command(node, "--check", "--input-type=module", "-")
-	cmd.Stdin = strings.NewReader(string(pageSources[2].read()))
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("app.js: %v\n%s", err, out)
 	}
 }
 

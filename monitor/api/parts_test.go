@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/monitor/cluster"
 	"pingd/monitor/demo"
 	"pingd/monitor/series"
@@ -111,97 +112,101 @@ const pageQuery = "/api/v1/stream?parts=1&range=300&fill=requests.*,latency.*,ra
 // Over a line of 200 KB/s a page of a thousand servers must be useful within a second, and then
 // leave room for other things.
 func TestBytesOfAThousandServers(t *testing.T) {
-	b := newBusyCluster(t, 1000)
-	b.setState(700, "MAINT")
-	b.second()
-	s := newTestServer(t, Config{State: b.State})
-	v := s.parts.hub.join()
-	defer s.parts.hub.leave(v)
-	next := s.partsGreetings(httptest.NewRequest(http.MethodGet, pageQuery, nil), v)
-	page := known{}
-	first, rest := next(), 0
-	page.take(t, first)
-	if p := page["servers/h1"]; !strings.Contains(p["server-697"], "MAINT") || len(p) != firstParts+1 {
-		t.Errorf("the first message has %d servers, and of the sick one %q", len(p), p["server-697"])
-	}
-	for text := next(); text != nil; text = next() {
-		rest += len((&message{plain: text}).pack())
-		page.take(t, text)
-	}
-	if n := len(page["servers/h1"]); n != 1003 {
-		t.Errorf("the page knows %d servers, want 1003", n)
-	}
-	tick := 0
-	for range 5 {
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newBusyCluster(t, 1000)
+		b.setState(700, "MAINT")
 		b.second()
-		s.Publish(b.now, false)
-		tick = max(tick, len((<-v.queue).pack()))
-	}
-	hello := len((&message{plain: first}).pack())
-	t.Logf("compressed: first message %d bytes, the others %d, a tick %d", hello, rest, tick)
-	if hello > 15_000 || rest > 200_000 || tick > 10_000 {
-		t.Error("at most 15,000, 200,000 and 10,000 are allowed")
-	}
+		s := newTestServer(t, Config{State: b.State})
+		v := s.parts.hub.join()
+		defer s.parts.hub.leave(v)
+		next := s.partsGreetings(httptest.NewRequest(http.MethodGet, pageQuery, nil), v)
+		page := known{}
+		first, rest := next(), 0
+		page.take(t, first)
+		if p := page["servers/h1"]; !strings.Contains(p["server-697"], "MAINT") || len(p) != firstParts+1 {
+			t.Errorf("the first message has %d servers, and of the sick one %q", len(p), p["server-697"])
+		}
+		for text := next(); text != nil; text = next() {
+			rest += len((&message{plain: text}).pack())
+			page.take(t, text)
+		}
+		if n := len(page["servers/h1"]); n != 1003 {
+			t.Errorf("the page knows %d servers, want 1003", n)
+		}
+		tick := 0
+		for range 5 {
+			b.second()
+			s.Publish(b.now, false)
+			tick = max(tick, len((<-v.queue).pack()))
+		}
+		hello := len((&message{plain: first}).pack())
+		t.Logf("compressed: first message %d bytes, the others %d, a tick %d", hello, rest, tick)
+		if hello > 15_000 || rest > 200_000 || tick > 10_000 {
+			t.Error("at most 15,000, 200,000 and 10,000 are allowed")
+		}
+	})
 }
 
 // However the cluster changes, a page that gets parts ends up with what one has that is opened then.
 func TestPartsAddUp(t *testing.T) {
-	b := newBusyCluster(t, 300)
-	s := newTestServer(t, Config{State: b.State})
-	open := func() (known, *viewer) {
-		v, page := s.parts.hub.join(), known{}
-		next := s.partsGreetings(httptest.NewRequest(http.MethodGet, pageQuery, nil), v)
-		for text := next(); text != nil; text = next() {
-			page.take(t, text)
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newBusyCluster(t, 300)
+		s := newTestServer(t, Config{State: b.State})
+		open := func() (known, *viewer) {
+			v, page := s.parts.hub.join(), known{}
+			next := s.partsGreetings(httptest.NewRequest(http.MethodGet, pageQuery, nil), v)
+			for text := next(); text != nil; text = next() {
+				page.take(t, text)
+			}
+			return page, v
 		}
-		return page, v
-	}
-	page, v := open()
-	defer s.parts.hub.leave(v)
-	read := func() (last partsState) {
-		for len(v.queue) > 0 {
-			last = page.take(t, (<-v.queue).plain)
+		page, v := open()
+		defer s.parts.hub.leave(v)
+		read := func() (last partsState) {
+			for len(v.queue) > 0 {
+				last = page.take(t, (<-v.queue).plain)
+			}
+			return last
 		}
-		return last
-	}
-	for i := range 12 {
-		switch i {
-		case 1:
-			b.setState(250, "MAINT")
-		case 3:
-			b.setState(250, "UP")
-		case 5:
-			b.c.Change(func(st *cluster.State) { st.Proxies[0].Backends = slices.Delete(st.Proxies[0].Backends, 9, 12) })
-		case 6:
-			b.c.Break("h3", true)
-		case 8:
-			b.c.Break("h3", false)
-		}
-		b.second()
-		s.Publish(b.now, i%3 == 0)
-		read()
-		if row := page["servers/h2"]["server-247"]; strings.Contains(row, "MAINT") != (i == 1 || i == 2) {
-			t.Errorf("second %d: a change of state is late: %s", i, row)
-		}
-	}
-	for range 8 { // nothing changes any more, and each part has its turn
-		s.Publish(b.now, false)
-		read()
-	}
-	other, w := open()
-	s.parts.hub.leave(w)
-	for list, all := range other {
-		for name, text := range all {
-			if page[list][name] != text {
-				t.Errorf("%s %s is %s, want %s", list, name, page[list][name], text)
+		for i := range 12 {
+			switch i {
+			case 1:
+				b.setState(250, "MAINT")
+			case 3:
+				b.setState(250, "UP")
+			case 5:
+				b.c.Change(func(st *cluster.State) { st.Proxies[0].Backends = slices.Delete(st.Proxies[0].Backends, 9, 12) })
+			case 6:
+				b.c.Break("h3", true)
+			case 8:
+				b.c.Break("h3", false)
+			}
+			b.second()
+			s.Publish(b.now, i%3 == 0)
+			read()
+			if row := page["servers/h2"]["server-247"]; strings.Contains(row, "MAINT") != (i == 1 || i == 2) {
+				t.Errorf("second %d: a change of state is late: %s", i, row)
 			}
 		}
-		if len(page[list]) != len(all) {
-			t.Errorf("%d %s, want %d", len(page[list]), list, len(all))
+		for range 8 { // nothing changes any more, and each part has its turn
+			s.Publish(b.now, false)
+			read()
 		}
-	}
-	s.PublishEvents([]cluster.Event{{ID: 1 << 40, Text: "something"}})
-	if last := read(); len(last.Events) != 1 || last.Verdict == nil {
-		t.Errorf("news %+v", last)
-	}
+		other, w := open()
+		s.parts.hub.leave(w)
+		for list, all := range other {
+			for name, text := range all {
+				if page[list][name] != text {
+					t.Errorf("%s %s is %s, want %s", list, name, page[list][name], text)
+				}
+			}
+			if len(page[list]) != len(all) {
+				t.Errorf("%d %s, want %d", len(page[list]), list, len(all))
+			}
+		}
+		s.PublishEvents([]cluster.Event{{ID: 1 << 40, Text: "something"}})
+		if last := read(); len(last.Events) != 1 || last.Verdict == nil {
+			t.Errorf("news %+v", last)
+		}
+	})
 }

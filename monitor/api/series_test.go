@@ -7,8 +7,10 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/monitor/history"
 	"pingd/monitor/state"
 )
@@ -35,68 +37,78 @@ func newLongServer(t *testing.T) *Server {
 // TestAnswerLimits requests everything at once: the steps grow, the answer covers the
 // whole time, and its memory is bounded.
 func TestAnswerLimits(t *testing.T) {
-	s := newLongServer(t)
-	for _, tc := range []struct {
-		query  string
-		values int // for each point of a series
-		most   uint64
-	}{
-		{"", 1, 120 << 20},
-		{"&minmax=1&step=1", 1, 120 << 20}, // seconds have no minimum and maximum
-		{"&minmax=1&points=4000", 3, 120 << 20},
-		{"&name=s000&step=1", 1, 8 << 20},
-		{"&format=csv", 1, 200 << 20},
-	} {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		w := request(s, "GET", "/api/v1/series?from=-3599&to=0"+tc.query, "")
-		runtime.ReadMemStats(&after)
-		if used := after.TotalAlloc - before.TotalAlloc; w.Code != 200 || used > tc.most {
-			t.Errorf("%s: %d, %d bytes made with %d MB", tc.query, w.Code, w.Body.Len(), used>>20)
+	testkit.Simulate(t, func(t *testing.T) {
+		s := newLongServer(t)
+		for _, tc := range []struct {
+			query  string
+			values int // for each point of a series
+			most   uint64
+		}{
+			{"", 1, 120 << 20},
+			{"&minmax=1&step=1", 1, 120 << 20}, // seconds have no minimum and maximum
+			{"&minmax=1&points=4000", 3, 120 << 20},
+			{"&name=s000&step=1", 1, 8 << 20},
+			{"&format=csv", 1, 200 << 20},
+		} {
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			w := request(s, "GET", "/api/v1/series?from=-3599&to=0"+tc.query, "")
+			runtime.ReadMemStats(&after)
+			if used := after.TotalAlloc - before.TotalAlloc; w.Code != 200 || used > tc.most {
+				t.Errorf("%s: %d, %d bytes made with %d MB", tc.query, w.Code, w.Body.Len(), used>>20)
+			}
+			if strings.Contains(tc.query, "csv") {
+				continue
+			}
+			var out Series
+			if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil {
+				t.Fatal(err)
+			}
+			_, newest := s.state.History.Bounds()
+			end := out.From + int64(out.Points)*out.Step
+			if out.From > newest-3590 || end < newest || len(out.Avg)*out.Points > maxValues+2*maxNames {
+				t.Errorf("%s: %d points of %d s from %d s ago, %d series", tc.query, out.Points, out.Step, newest-out.From, len(out.Avg))
+			}
+			if strings.Contains(tc.query, "s000") && (out.Step != 1 || out.Points != 3600) {
+				t.Errorf("%s: step %d, %d points", tc.query, out.Step, out.Points)
+			}
 		}
-		if strings.Contains(tc.query, "csv") {
-			continue
-		}
-		var out Series
-		if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil {
-			t.Fatal(err)
-		}
-		_, newest := s.state.History.Bounds()
-		end := out.From + int64(out.Points)*out.Step
-		if out.From > newest-3590 || end < newest || len(out.Avg)*out.Points > maxValues+2*maxNames {
-			t.Errorf("%s: %d points of %d s from %d s ago, %d series", tc.query, out.Points, out.Step, newest-out.From, len(out.Avg))
-		}
-		if strings.Contains(tc.query, "s000") && (out.Step != 1 || out.Points != 3600) {
-			t.Errorf("%s: step %d, %d points", tc.query, out.Step, out.Points)
-		}
-	}
+	})
 }
 
 // TestSemaphore: requests wait while others are encoded, and are all answered.
 func TestSemaphore(t *testing.T) {
-	b, _ := newTestState(t)
-	s := newTestServer(t, Config{State: b})
-	var releases []func()
-	for range maxEncoding {
-		release, ok := s.encoding.acquire(httptest.NewRequest("GET", "/", nil))
-		if !ok {
-			t.Fatal("could not acquire the semaphore")
+	testkit.Simulate(t, func(t *testing.T) {
+		b, _ := newTestState(t)
+		s := newTestServer(t, Config{State: b})
+		var releases []func()
+		for range maxEncoding {
+			release, ok := s.encoding.acquire(httptest.NewRequest("GET", "/", nil))
+			if !ok {
+				t.Fatal("could not acquire the semaphore")
+			}
+			releases = append(releases, release)
 		}
-		releases = append(releases, release)
-	}
-	answered := make(chan int)
-	for range 3 {
-		go func() { answered <- request(s, "GET", "/api/v1/series?name=cpu.busy", "").Body.Len() }()
-	}
-	for _, release := range releases {
-		release()
-	}
-	for range 3 {
-		if n := <-answered; n == 0 {
-			t.Error("an empty answer")
+		answered := make(chan int)
+		for range 3 {
+			go func() { answered <- request(s, "GET", "/api/v1/series?name=cpu.busy", "").Body.Len() }()
 		}
-	}
-	if len(s.encoding) != 0 || len(s.sending) != 0 {
-		t.Errorf("%d and %d requests still hold the semaphores", len(s.encoding), len(s.sending))
-	}
+		synctest.Wait()
+		select {
+		case <-answered:
+			t.Fatal("a request did not wait for the semaphore")
+		default:
+		}
+		for _, release := range releases {
+			release()
+		}
+		for range 3 {
+			if n := <-answered; n == 0 {
+				t.Error("an empty answer")
+			}
+		}
+		if len(s.encoding) != 0 || len(s.sending) != 0 {
+			t.Errorf("%d and %d requests still hold the semaphores", len(s.encoding), len(s.sending))
+		}
+	})
 }

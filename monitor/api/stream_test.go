@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 	"pingd/monitor/cluster"
 )
 
@@ -43,77 +44,79 @@ func (e *events) next(t *testing.T) (name, id, data string) {
 }
 
 func TestStream(t *testing.T) {
-	b, c := newTestState(t)
-	s := newTestServer(t, Config{State: b, Rules: []string{"a: load.1 warn > 9"}})
-	srv := httptest.NewServer(s.Handler())
-	defer srv.Close()
-	res, err := http.Get(srv.URL + "/api/v1/stream?range=60&fill=raft.*")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer res.Body.Close()
-	if res.Header.Get("Content-Type") != "text/event-stream" {
-		t.Fatalf("type %q", res.Header.Get("Content-Type"))
-	}
-	in := newEvents(res.Body)
-	name, id, data := in.next(t)
-	var h greeting
-	if err := json.Unmarshal([]byte(data), &h); err != nil || name != "hello" || id == "" {
-		t.Fatalf("greeting %q %q: %v", name, id, err)
-	}
-	if h.State.Cluster.Leader != "h1" || h.State.Verdict.Word != cluster.OK || len(h.Fill.Avg["raft.commits"]) != 60 || h.Fill.Avg["cpu.user"] != nil ||
-		len(h.Names) != b.History.Len() || len(h.Rules) != 1 || len(h.State.Events) == 0 {
-		t.Errorf("greeting %.400s", data)
-	}
-	if strings.Contains(data, `"bounds"`) {
-		t.Error("a page gets the buckets of latencies")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		b, c := newTestState(t)
+		s := newTestServer(t, Config{State: b, Rules: []string{"a: load.1 warn > 9"}})
+		srv := simhttp.NewServer(t, s.Handler())
+		res, err := simhttp.Client(t).Get(srv.URL + "/api/v1/stream?range=60&fill=raft.*")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer res.Body.Close()
+		if res.Header.Get("Content-Type") != "text/event-stream" {
+			t.Fatalf("type %q", res.Header.Get("Content-Type"))
+		}
+		in := newEvents(res.Body)
+		name, id, data := in.next(t)
+		var h greeting
+		if err := json.Unmarshal([]byte(data), &h); err != nil || name != "hello" || id == "" {
+			t.Fatalf("greeting %q %q: %v", name, id, err)
+		}
+		if h.State.Cluster.Leader != "h1" || h.State.Verdict.Word != cluster.OK || len(h.Fill.Avg["raft.commits"]) != 60 || h.Fill.Avg["cpu.user"] != nil ||
+			len(h.Names) != b.History.Len() || len(h.Rules) != 1 || len(h.State.Events) == 0 {
+			t.Errorf("greeting %.400s", data)
+		}
+		if strings.Contains(data, `"bounds"`) {
+			t.Error("a page gets the buckets of latencies")
+		}
 
-	now := time.Now()
-	s.Publish(now, true)
-	if name, _, data = in.next(t); name != "names" {
-		t.Errorf("a first tick names its series, got %q %.100s", name, data)
-	}
-	name, id, data = in.next(t)
-	var tick struct {
-		T       int64
-		V       []*float64
-		State   *snapshot
-		Details *json.RawMessage
-	}
-	if err := json.Unmarshal([]byte(data), &tick); err != nil || len(tick.V) != b.History.Len() || tick.T != now.Unix() || id != fmt.Sprint(now.Unix()) ||
-		name != "" || tick.State == nil || tick.Details == nil {
-		t.Errorf("tick %q %q of %d values, %d series: %v", name, id, len(tick.V), b.History.Len(), err)
-	}
+		now := time.Now()
+		s.Publish(now, true)
+		if name, _, data = in.next(t); name != "names" {
+			t.Errorf("a first tick names its series, got %q %.100s", name, data)
+		}
+		name, id, data = in.next(t)
+		var tick struct {
+			T       int64
+			V       []*float64
+			State   *snapshot
+			Details *json.RawMessage
+		}
+		if err := json.Unmarshal([]byte(data), &tick); err != nil || len(tick.V) != b.History.Len() || tick.T != now.Unix() || id != fmt.Sprint(now.Unix()) ||
+			name != "" || tick.State == nil || tick.Details == nil {
+			t.Errorf("tick %q %q of %d values, %d series: %v", name, id, len(tick.V), b.History.Len(), err)
+		}
 
-	// Events are sent at once.
-	c.Lead("h3")
-	s.PublishEvents(b.UpdateCluster(c.At(now.Add(time.Second)), now))
-	name, _, data = in.next(t)
-	if name != "news" || !strings.Contains(data, "leader h1 → h3, term 9") || !strings.Contains(data, `"leader":"h3"`) {
-		t.Errorf("news %q %.300s", name, data)
-	}
-	s.PublishEvents(nil)
-	s.Publish(now.Add(time.Second), false)
-	if name, _, data = in.next(t); name != "" || strings.Contains(data, `"details"`) {
-		t.Errorf("second tick %q %.100s", name, data)
-	}
-	s.Close()
-	if _, err := io.ReadAll(in.in); err != nil {
-		t.Errorf("end of the stream: %v", err)
-	}
-	if w := request(s, http.MethodGet, "/api/v1/stream", ""); w.Code != 503 || w.Header().Get("Retry-After") == "" {
-		t.Errorf("a closed server accepts viewers: %d", w.Code)
-	}
-	http.DefaultClient.CloseIdleConnections()
+		// Events are sent at once.
+		c.Lead("h3")
+		s.PublishEvents(b.UpdateCluster(c.At(now.Add(time.Second)), now))
+		name, _, data = in.next(t)
+		if name != "news" || !strings.Contains(data, "leader h1 → h3, term 9") || !strings.Contains(data, `"leader":"h3"`) {
+			t.Errorf("news %q %.300s", name, data)
+		}
+		s.PublishEvents(nil)
+		s.Publish(now.Add(time.Second), false)
+		if name, _, data = in.next(t); name != "" || strings.Contains(data, `"details"`) {
+			t.Errorf("second tick %q %.100s", name, data)
+		}
+		s.Close()
+		if _, err := io.ReadAll(in.in); err != nil {
+			t.Errorf("end of the stream: %v", err)
+		}
+		if w := request(s, http.MethodGet, "/api/v1/stream", ""); w.Code != 503 || w.Header().Get("Retry-After") == "" {
+			t.Errorf("a closed server accepts viewers: %d", w.Code)
+		}
+	})
 }
 
 func TestPublishWithoutViewers(t *testing.T) {
-	b, _ := newTestState(t)
-	s := newTestServer(t, Config{State: b})
-	if n := testing.AllocsPerRun(20, func() { s.Publish(time.Now(), true) }); n != 0 {
-		t.Errorf("a tick without viewers allocates %v times", n)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		b, _ := newTestState(t)
+		s := newTestServer(t, Config{State: b})
+		if n := testing.AllocsPerRun(20, func() { s.Publish(time.Now(), true) }); n != 0 {
+			t.Errorf("a tick without viewers allocates %v times", n)
+		}
+	})
 }
 
 func TestSlowViewer(t *testing.T) {
@@ -168,65 +171,67 @@ func BenchmarkPublish(b *testing.B) {
 // TestLargeCluster: the state of a very large cluster is sent less often, the verdict each
 // second.
 func TestLargeCluster(t *testing.T) {
-	b, c := newTestState(t)
-	c.Change(func(st *cluster.State) {
-		for i := range 4000 {
-			n := st.Nodes[0]
-			n.Name = fmt.Sprint("more", i)
-			st.Nodes = append(st.Nodes, n)
+	testkit.Simulate(t, func(t *testing.T) {
+		b, c := newTestState(t)
+		c.Change(func(st *cluster.State) {
+			for i := range 4000 {
+				n := st.Nodes[0]
+				n.Name = fmt.Sprint("more", i)
+				st.Nodes = append(st.Nodes, n)
+			}
+		})
+		b.UpdateCluster(c.At(time.Now()), time.Now())
+		s := newTestServer(t, Config{State: b})
+		v := s.hub.join()
+		defer s.hub.leave(v)
+		sizes := ""
+		for i := range 14 {
+			now := time.Now().Add(time.Duration(i) * time.Second)
+			b.UpdateCluster(c.At(now), now)
+			s.Publish(now, false)
+			msg := string((<-v.queue).plain)
+			if !strings.Contains(msg, `"verdict":{"word":"OK"`) {
+				t.Fatalf("a tick without a verdict: %.300s", msg)
+			}
+			if strings.Contains(msg, `"more3999"`) {
+				sizes += "C"
+			} else {
+				sizes += "."
+			}
+		}
+		if n := strings.Count(sizes, "C"); sizes[0] != 'C' || n < 2 || n > 7 {
+			t.Errorf("the state came %s", sizes)
 		}
 	})
-	b.UpdateCluster(c.At(time.Now()), time.Now())
-	s := newTestServer(t, Config{State: b})
-	v := s.hub.join()
-	defer s.hub.leave(v)
-	sizes := ""
-	for i := range 14 {
-		now := time.Now().Add(time.Duration(i) * time.Second)
-		b.UpdateCluster(c.At(now), now)
-		s.Publish(now, false)
-		msg := string((<-v.queue).plain)
-		if !strings.Contains(msg, `"verdict":{"word":"OK"`) {
-			t.Fatalf("a tick without a verdict: %.300s", msg)
-		}
-		if strings.Contains(msg, `"more3999"`) {
-			sizes += "C"
-		} else {
-			sizes += "."
-		}
-	}
-	if n := strings.Count(sizes, "C"); sizes[0] != 'C' || n < 2 || n > 7 {
-		t.Errorf("the state came %s", sizes)
-	}
 }
 
 // TestCompressedStream: a page that accepts gzip gets each message as soon as it is sent.
 func TestCompressedStream(t *testing.T) {
-	b, c := newTestState(t)
-	s := newTestServer(t, Config{State: b})
-	srv := httptest.NewServer(s.Handler())
-	defer srv.Close()
-	transport := &http.Transport{} // asks for gzip, and unpacks
-	defer transport.CloseIdleConnections()
-	res, err := (&http.Client{Transport: transport}).Get(srv.URL + "/api/v1/stream?range=60&fill=raft.*")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer res.Body.Close()
-	if !res.Uncompressed {
-		t.Error("it is not compressed")
-	}
-	in := newEvents(res.Body)
-	if name, _, _ := in.next(t); name != "hello" {
-		t.Errorf("got %q", name)
-	}
-	for _, leader := range []string{"h3", "h2"} {
-		c.Lead(leader)
-		now := time.Now()
-		s.PublishEvents(b.UpdateCluster(c.At(now), now))
-		if name, _, data := in.next(t); name != "news" || !strings.Contains(data, `"leader":"`+leader+`"`) {
-			t.Errorf("%q %.200s", name, data)
+	testkit.Simulate(t, func(t *testing.T) {
+		b, c := newTestState(t)
+		s := newTestServer(t, Config{State: b})
+		srv := simhttp.NewServer(t, s.Handler())
+		// The client asks for gzip, and unpacks the stream.
+		res, err := simhttp.Client(t).Get(srv.URL + "/api/v1/stream?range=60&fill=raft.*")
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	s.Close()
+		defer res.Body.Close()
+		if !res.Uncompressed {
+			t.Error("it is not compressed")
+		}
+		in := newEvents(res.Body)
+		if name, _, _ := in.next(t); name != "hello" {
+			t.Errorf("got %q", name)
+		}
+		for _, leader := range []string{"h3", "h2"} {
+			c.Lead(leader)
+			now := time.Now()
+			s.PublishEvents(b.UpdateCluster(c.At(now), now))
+			if name, _, data := in.next(t); name != "news" || !strings.Contains(data, `"leader":"`+leader+`"`) {
+				t.Errorf("%q %.200s", name, data)
+			}
+		}
+		s.Close()
+	})
 }

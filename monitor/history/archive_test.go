@@ -197,7 +197,7 @@ const maxMonth = 90 << 20
 
 // TestMonthOf500Series writes a week of every fifth series as a monitor does and checks the size on disk.
 func TestMonthOf500Series(t *testing.T) {
-	if testing.Short() || raceDetector {
+	if testing.Short() {
 		t.Skip("writes a month")
 	}
 	dir := t.TempDir()

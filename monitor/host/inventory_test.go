@@ -7,23 +7,6 @@ import (
 	"testing"
 )
 
-func TestInventoryOfThisMachine(t *testing.T) {
-	roots := Roots{Proc: "/proc", Sys: "/sys", Root: "/"}
-	inv := roots.Take(t.Context())
-	if inv.Cores < 1 || inv.Kernel == "" || inv.Boot.Unix() <= 0 {
-		t.Errorf("inventory %+v", inv)
-	}
-	spaces, err := roots.Spaces()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range spaces {
-		if s.Size == 0 || s.Avail > s.Size || s.Mount == "" || s.Used() < 0 || s.Used() > 1 {
-			t.Errorf("space %+v", s)
-		}
-	}
-}
-
 func TestMounts(t *testing.T) {
 	got := parseMounts(machine["proc/1/mountinfo"])
 	want := []mount{

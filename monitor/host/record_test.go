@@ -96,13 +96,17 @@ func TestRecord(t *testing.T) {
 }
 
 func TestRecordAllocations(t *testing.T) {
-	s := NewSampler("/proc", "/sys")
+	checkRecordAllocations(t, NewSampler(machineV2.write(t)))
+}
+
+// checkRecordAllocations checks that recording the samples of s allocates nothing. It closes s.
+func checkRecordAllocations(t *testing.T, s *Sampler) {
 	defer s.Close()
 	var old, now Sample
 	s.Read(t0, &old)
 	s.Read(t0.Add(time.Second), &now)
 	if now.Memory.Total == 0 {
-		t.Skip("no /proc here")
+		t.Fatal("the sample has no memory")
 	}
 	ring := history.NewRing(300)
 	var r series.Recorder

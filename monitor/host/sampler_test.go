@@ -133,22 +133,6 @@ func TestSampleAllocations(t *testing.T) {
 	}
 }
 
-func TestThisMachine(t *testing.T) {
-	s := NewSampler("/proc", "/sys")
-	defer s.Close()
-	var a Sample
-	s.Read(time.Now(), &a)
-	if a.Stat.Total.Total() == 0 {
-		t.Skip("no /proc here")
-	}
-	if a.Memory.Total == 0 || len(a.Stat.Cores) == 0 || a.Stat.BootTime == 0 {
-		t.Errorf("implausible sample of this machine: %+v", a)
-	}
-	if n := testing.AllocsPerRun(retry-5, func() { s.Read(time.Time{}, &a) }); n != 0 {
-		t.Errorf("one sample of this machine allocates %v times, want 0", n)
-	}
-}
-
 func BenchmarkSample(b *testing.B) {
 	s := NewSampler("/proc", "/sys")
 	defer s.Close()

@@ -30,6 +30,8 @@ type MailConfig struct {
 	Password string
 	// TLS is the client configuration, for tests; nil: the default.
 	TLS *tls.Config
+	// Dial opens the TCP connection, for tests; nil: net.Dialer.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // Mail returns a channel for each recipient, which sends mail over SMTP (RFC 5321): a server may take
@@ -73,8 +75,9 @@ func (m mailer) send(ctx context.Context, text []byte) error {
 	if err != nil {
 		return errors.Join(err, conn.Close())
 	}
-	defer c.Close() // already closed after Quit
-	name := m.hello(conn)
+	defer c.Close()              // already closed after Quit
+	hostName, _ := os.Hostname() // without a host name, hello uses the address
+	name := m.hello(hostName, conn.LocalAddr())
 	if err := c.Hello(name); err != nil {
 		return fmt.Errorf("the server hangs up after EHLO %s (--monitor-mail-from sets the domain): %w", name, err)
 	}
@@ -103,15 +106,14 @@ func (m mailer) send(ctx context.Context, text []byte) error {
 
 // hello returns the name for EHLO. RFC 5321, 4.1.1.1, asks for a domain, or else an address; Google's
 // relay hangs up after "localhost".
-func (m mailer) hello(conn net.Conn) string {
+func (m mailer) hello(hostName string, local net.Addr) string {
 	_, domain, _ := strings.Cut(address(m.cfg.From), "@")
-	host, _ := os.Hostname() // without one the address remains
-	for _, name := range [...]string{domain, host} {
+	for _, name := range [...]string{domain, hostName} {
 		if strings.Contains(strings.Trim(name, "."), ".") {
 			return name
 		}
 	}
-	ip, _, _ := net.SplitHostPort(conn.LocalAddr().String())
+	ip, _, _ := net.SplitHostPort(local.String())
 	if strings.Contains(ip, ":") {
 		ip, _, _ = strings.Cut(ip, "%")
 		return "[IPv6:" + ip + "]"
@@ -124,12 +126,20 @@ func (m mailer) dial(ctx context.Context) (conn net.Conn, host string, err error
 	if err != nil {
 		return nil, "", err
 	}
-	if port == "465" {
-		conn, err = (&tls.Dialer{Config: m.tls(host)}).DialContext(ctx, "tcp", m.cfg.Server)
-	} else {
-		conn, err = (&net.Dialer{}).DialContext(ctx, "tcp", m.cfg.Server)
+	dial := m.cfg.Dial
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
 	}
-	return conn, host, err
+	conn, err = dial(ctx, "tcp", m.cfg.Server)
+	if err != nil || port != "465" {
+		return conn, host, err
+	}
+	secured := tls.Client(conn, m.tls(host))
+	if err := secured.HandshakeContext(ctx); err != nil {
+		_ = conn.Close() // the handshake's error is the one to report
+		return nil, "", err
+	}
+	return secured, host, nil
 }
 
 func (m mailer) tls(host string) *tls.Config {

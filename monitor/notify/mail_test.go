@@ -7,7 +7,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
+	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -18,47 +18,16 @@ import (
 	"net"
 	"net/mail"
 	"net/smtp"
+	"net/textproto"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/monitor/alert"
 )
-
-// server is an SMTP server that uses aiosmtpd. It writes each accepted mail as a line of
-// JSON.
-const server = `
-import asyncio, json, ssl, sys
-from aiosmtpd.smtp import SMTP, AuthResult, LoginPassword
-class Handler:
-    async def handle_RCPT(self, server, session, envelope, address, options):
-        if address.startswith("nobody"):
-            return "550 no such mailbox"
-        if address.startswith("later"):
-            return "450 try later"
-        envelope.rcpt_tos.append(address)
-        return "250 OK"
-    async def handle_DATA(self, server, session, envelope):
-        print(json.dumps({"from": envelope.mail_from, "to": envelope.rcpt_tos, "data": envelope.content.decode("latin1"),
-            "tls": session.ssl is not None, "user": (session.auth_data or LoginPassword(b"", b"")).login.decode()}), flush=True)
-        return "250 OK"
-def authenticate(server, session, envelope, mechanism, data):
-    known = data.login == b"pingd" and data.password == b"hush"
-    return AuthResult(success=known, handled=known, auth_data=data)
-async def main(cert, key):
-    tls = None
-    if cert:
-        tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-        tls.load_cert_chain(cert, key)
-    loop = asyncio.get_running_loop()
-    srv = await loop.create_server(lambda: SMTP(Handler(), hostname="localhost", tls_context=tls, authenticator=authenticate), "127.0.0.1", 0)
-    print(srv.sockets[0].getsockname()[1], flush=True)
-    await srv.serve_forever()
-asyncio.run(main(sys.argv[1] if len(sys.argv) > 1 else "", sys.argv[2] if len(sys.argv) > 2 else ""))
-`
 
 type received struct {
 	From, Data, User string
@@ -66,46 +35,104 @@ type received struct {
 	TLS              bool
 }
 
-// startMail starts the server and returns its address and a function that returns the next
-// mail.
-func startMail(t *testing.T, args ...string) (addr string, next func() received) {
+// mailServer starts an SMTP server, which offers STARTTLS if it gets the files of a certificate and its key.
+// The server knows the user pingd with the password hush, and rejects recipients that begin with "nobody"
+// for good and with "later" for now. next returns the next mail that it has accepted.
+type mailServer func(t *testing.T, certAndKey ...string) (addr string, next func() received)
+
+// startMail is a mailServer on the simulated network.
+func startMail(t *testing.T, certAndKey ...string) (addr string, next func() received) {
 	t.Helper()
-	const python = "/usr/bin/python3" // Debian's Python, which has Debian's packages
-	if out, err := exec.Command(python, "-c", "import aiosmtpd").CombinedOutput(); err != nil {
-		if os.Getenv("PINGD_TEST_ALL") == "1" {
-			t.Fatalf("install the Debian package python3-aiosmtpd: %s", out)
-		}
-		t.Skip("install the Debian package python3-aiosmtpd")
+	ln := testkit.Listen(t)
+	mails := make(chan received, 1)
+	var startTLS *tls.Config
+	if certAndKey != nil {
+		startTLS = serverTLS(t, certAndKey[0], certAndKey[1])
 	}
-	cmd := exec.Command(python, append([]string{"-c", server}, args...)...)
-	cmd.Stderr = os.Stderr
-	out, err := cmd.StdoutPipe()
+	go serveMail(ln, startTLS, mails)
+	_, port, _ := net.SplitHostPort(ln.Addr().String())
+	return "localhost:" + port, func() received { return <-mails }
+}
+
+func serverTLS(t *testing.T, cert, key string) *tls.Config {
+	t.Helper()
+	pair, err := tls.LoadX509KeyPair(cert, key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
-	lines := bufio.NewScanner(out)
-	lines.Buffer(nil, 1<<20)
-	if !lines.Scan() {
-		t.Fatal("the mail server did not start")
-	}
-	addr = net.JoinHostPort("localhost", lines.Text())
-	return addr, func() (r received) {
-		t.Helper()
-		if !lines.Scan() {
-			t.Fatal("no mail came")
+	return &tls.Config{Certificates: []tls.Certificate{pair}}
+}
+
+// serveMail serves one connection after the other until ln is closed.
+func serveMail(ln net.Listener, startTLS *tls.Config, mails chan<- received) {
+	for {
+		conn, err := ln.Accept()
+		if err != nil {
+			return
 		}
-		if err := json.Unmarshal(lines.Bytes(), &r); err != nil {
-			t.Fatal(err)
-		}
-		return r
+		speakSMTP(conn, startTLS, mails)
+		_ = conn.Close()
 	}
+}
+
+// speakSMTP serves one connection until the client quits or hangs up.
+func speakSMTP(conn net.Conn, startTLS *tls.Config, mails chan<- received) {
+	var mail received
+	_, mail.TLS = conn.(*tls.Conn)
+	text := textproto.NewConn(conn)
+	reply := "220 ready"
+	for text.PrintfLine("%s", reply) == nil {
+		line, err := text.ReadLine()
+		if err != nil {
+			return
+		}
+		command, argument, _ := strings.Cut(line, " ")
+		_, address, _ := strings.Cut(strings.TrimSuffix(argument, ">"), "<")
+		reply = "250 OK"
+		switch {
+		case command == "EHLO" && mail.TLS:
+			reply = "250-localhost\r\n250 AUTH PLAIN"
+		case command == "EHLO" && startTLS != nil:
+			reply = "250-localhost\r\n250 STARTTLS"
+		case command == "STARTTLS":
+			_ = text.PrintfLine("220 go on")
+			text, mail.TLS = textproto.NewConn(tls.Server(conn, startTLS)), true
+			if _, err := text.ReadLine(); err != nil { // EHLO again
+				return
+			}
+			reply = "250-localhost\r\n250 AUTH PLAIN"
+		case command == "AUTH" && argument == "PLAIN "+base64.StdEncoding.EncodeToString([]byte("\x00pingd\x00hush")):
+			mail.User, reply = "pingd", "235 welcome"
+		case command == "AUTH":
+			reply = "535 wrong password"
+		case command == "MAIL":
+			mail.From = address
+		case command == "RCPT" && strings.HasPrefix(address, "nobody"):
+			reply = "550 no such mailbox"
+		case command == "RCPT" && strings.HasPrefix(address, "later"):
+			reply = "450 try later"
+		case command == "RCPT":
+			mail.To = append(mail.To, address)
+		case command == "DATA":
+			_ = text.PrintfLine("354 go on")
+			data, err := text.ReadDotBytes()
+			if err != nil {
+				return
+			}
+			mail.Data = string(data)
+			mails <- mail
+		case command == "QUIT":
+			reply = "221 bye"
+		}
+	}
+}
+
+// mailTo returns the channels of cfg, on the network of the test.
+func mailTo(t *testing.T, cfg MailConfig) []Channel {
+	if testkit.Simulated(t) {
+		cfg.Dial = testkit.Dialer(t).DialContext
+	}
+	return Mail(cfg)
 }
 
 // certificate writes a certificate for localhost. It returns its files and a client
@@ -146,8 +173,12 @@ func certificate(t *testing.T) (cert, key string, trust *tls.Config) {
 }
 
 func TestMail(t *testing.T) {
-	addr, next := startMail(t)
-	all := Mail(MailConfig{Server: addr, From: "pingd <pingd@example.org>", To: []string{"ops@example.org", "on call <b@example.org>"}})
+	testkit.Simulate(t, func(t *testing.T) { checkMail(t, startMail) })
+}
+
+func checkMail(t *testing.T, start mailServer) {
+	addr, next := start(t)
+	all := mailTo(t, MailConfig{Server: addr, From: "pingd <pingd@example.org>", To: []string{"ops@example.org", "on call <b@example.org>"}})
 	m := all[1]
 	msg := message()
 	msg.Notices[0].Subject = "/srv\r\nBcc: everybody@example.org\r\n\r\nünïcode " + strings.Repeat("long ", 60)
@@ -177,33 +208,33 @@ func TestMail(t *testing.T) {
 }
 
 func TestMailTLS(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) { checkMailTLS(t, startMail) })
+}
+
+func checkMailTLS(t *testing.T, start mailServer) {
 	cert, key, trust := certificate(t)
-	addr, next := startMail(t, cert, key)
+	addr, next := start(t, cert, key)
 	cfg := MailConfig{Server: addr, From: "pingd@example.org", To: []string{"ops@example.org"}, User: "pingd", Password: "hush", TLS: trust}
-	if err := Mail(cfg)[0].Send(t.Context(), message()); err != nil {
+	if err := mailTo(t, cfg)[0].Send(t.Context(), message()); err != nil {
 		t.Fatal(err)
 	}
 	if got := next(); !got.TLS || got.User != "pingd" {
 		t.Errorf("envelope %+v", got)
 	}
 	cfg.Password = "wrong"
-	if err := Mail(cfg)[0].Send(t.Context(), message()); !errors.Is(err, ErrRefused) {
+	if err := mailTo(t, cfg)[0].Send(t.Context(), message()); !errors.Is(err, ErrRefused) {
 		t.Errorf("a wrong password: %v", err)
 	}
 	cfg.TLS = nil
-	if err := Mail(cfg)[0].Send(t.Context(), message()); err == nil || !strings.Contains(err.Error(), "certificate") {
+	if err := mailTo(t, cfg)[0].Send(t.Context(), message()); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("an untrusted certificate: %v", err)
 	}
 }
 
-// hangUp listens at addr and closes each connection at once. It returns the address,
-// or nothing where this process may not listen there.
+// hangUp listens at addr and closes each connection at once. It returns the address.
 func hangUp(t *testing.T, addr string) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", addr)
-	if err != nil {
-		return ""
-	}
+	ln := testkit.ListenOn(t, addr)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -220,9 +251,13 @@ func hangUp(t *testing.T, addr string) string {
 }
 
 func TestRejectedMail(t *testing.T) {
-	addr, _ := startMail(t)
+	testkit.Simulate(t, func(t *testing.T) { checkRejectedMail(t, startMail) })
+}
+
+func checkRejectedMail(t *testing.T, start mailServer) {
+	addr, _ := start(t)
 	send := func(to string) error {
-		return Mail(MailConfig{Server: addr, From: "a@example.org", To: []string{to}})[0].Send(t.Context(), message())
+		return mailTo(t, MailConfig{Server: addr, From: "a@example.org", To: []string{to}})[0].Send(t.Context(), message())
 	}
 	if err := send("nobody@example.org"); !errors.Is(err, ErrRefused) {
 		t.Errorf("550 is final: %v", err)
@@ -230,16 +265,37 @@ func TestRejectedMail(t *testing.T) {
 	if err := send("later@example.org"); err == nil || errors.Is(err, ErrRefused) {
 		t.Errorf("450 is not: %v", err)
 	}
-	servers := []string{"no port", hangUp(t, "127.0.0.1:0")}
-	if addr := hangUp(t, "127.0.0.1:465"); addr != "" { // TLS from the start
-		servers = append(servers, addr)
-	}
-	for _, server := range servers {
-		err := Mail(MailConfig{Server: server, From: "a@example.org", To: []string{"b@example.org"}})[0].Send(t.Context(), message())
-		if err == nil || errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), server) {
-			t.Errorf("%s: %v", server, err)
+}
+
+// Port 465 has TLS from the start, without STARTTLS.
+func TestMailOnPort465(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		cert, key, trust := certificate(t)
+		mails := make(chan received, 1)
+		go serveMail(tls.NewListener(testkit.ListenOn(t, "localhost:465"), serverTLS(t, cert, key)), nil, mails)
+		cfg := MailConfig{Server: "localhost:465", From: "pingd@example.org", To: []string{"ops@example.org"}, User: "pingd", Password: "hush", TLS: trust}
+		if err := mailTo(t, cfg)[0].Send(t.Context(), message()); err != nil {
+			t.Fatal(err)
 		}
-	}
+		if got := <-mails; !got.TLS || got.User != "pingd" {
+			t.Errorf("envelope %+v", got)
+		}
+		cfg.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+		if err := mailTo(t, cfg)[0].Send(t.Context(), message()); err == nil || !strings.Contains(err.Error(), "certificate") {
+			t.Errorf("an untrusted certificate: %v", err)
+		}
+	})
+}
+
+func TestUnreachableMailServer(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		for _, server := range []string{"no port", testkit.Addr(t), hangUp(t, "127.0.0.1:0"), hangUp(t, "127.0.0.1:465")} {
+			err := mailTo(t, MailConfig{Server: server, From: "a@example.org", To: []string{"b@example.org"}})[0].Send(t.Context(), message())
+			if err == nil || errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), server) {
+				t.Errorf("%s: %v", server, err)
+			}
+		}
+	})
 }
 
 func TestCompose(t *testing.T) {
@@ -257,54 +313,49 @@ func TestCompose(t *testing.T) {
 // TestMailWithoutGoodbye: a mail is not sent again if the server accepts it and closes the
 // connection before QUIT.
 func TestMailWithoutGoodbye(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	served := make(chan error, 1)
-	go func() {
-		conn, err := ln.Accept()
-		if err != nil {
-			served <- err
-			return
-		}
-		defer conn.Close()
-		in := bufio.NewScanner(conn)
-		fmt.Fprint(conn, "220 hello\r\n")
-		for inData := false; in.Scan(); {
-			switch line := in.Text(); {
-			case inData && line == ".":
-				fmt.Fprint(conn, "250 taken\r\n")
-				served <- nil
+	testkit.Simulate(t, func(t *testing.T) {
+		ln := testkit.Listen(t)
+		served := make(chan error, 1)
+		go func() {
+			conn, err := ln.Accept()
+			if err != nil {
+				served <- err
 				return
-			case inData:
-			case line == "DATA":
-				inData = true
-				fmt.Fprint(conn, "354 go on\r\n")
-			default:
-				fmt.Fprint(conn, "250 ok\r\n")
 			}
+			defer conn.Close()
+			in := bufio.NewScanner(conn)
+			fmt.Fprint(conn, "220 hello\r\n")
+			for inData := false; in.Scan(); {
+				switch line := in.Text(); {
+				case inData && line == ".":
+					fmt.Fprint(conn, "250 taken\r\n")
+					served <- nil
+					return
+				case inData:
+				case line == "DATA":
+					inData = true
+					fmt.Fprint(conn, "354 go on\r\n")
+				default:
+					fmt.Fprint(conn, "250 ok\r\n")
+				}
+			}
+			served <- errors.New("no mail came")
+		}()
+		way := mailTo(t, MailConfig{Server: ln.Addr().String(), From: "pingd@example.org", To: []string{"ops@example.org"}})[0]
+		m := Message{Node: "h1", Notices: []Notice{{Change: alert.Change{Alert: alert.Alert{Rule: "r", Series: "cpu.busy"}}}}}
+		if err := way.Send(t.Context(), m); err != nil {
+			t.Errorf("the mail would be sent again: %v", err)
 		}
-		served <- errors.New("no mail came")
-	}()
-	way := Mail(MailConfig{Server: ln.Addr().String(), From: "pingd@example.org", To: []string{"ops@example.org"}})[0]
-	m := Message{Node: "h1", Notices: []Notice{{Change: alert.Change{Alert: alert.Alert{Rule: "r", Series: "cpu.busy"}}}}}
-	if err := way.Send(t.Context(), m); err != nil {
-		t.Errorf("the mail would be sent again: %v", err)
-	}
-	if err := <-served; err != nil {
-		t.Error(err)
-	}
+		if err := <-served; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // strict speaks SMTP as a server that is not the usual one. It returns what the client said.
 func strict(t *testing.T, answer func(line string) string) (addr string, said func() string) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	lines := make(chan string, 1)
 	go func() {
 		conn, err := ln.Accept()
@@ -324,60 +375,58 @@ func strict(t *testing.T, answer func(line string) string) (addr string, said fu
 		}
 		lines <- all
 	}()
-	t.Cleanup(func() { _ = ln.Close() })
 	return ln.Addr().String(), func() string { return <-lines }
 }
 
 // Google's relay hangs up after "EHLO localhost".
 func TestHello(t *testing.T) {
-	for from, want := range map[string]string{"pingd@example.org": "EHLO example.org\n", "pingd <p@h1.example.org>": "EHLO h1.example.org\n"} {
-		addr, said := strict(t, func(string) string { return "421 4.7.0 Try again later, closing connection. (EHLO)\r\n" })
-		err := Mail(MailConfig{Server: addr, From: from, To: []string{"b@example.org"}})[0].Send(t.Context(), message())
-		if err == nil || errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), strings.TrimSpace(want)) {
-			t.Errorf("%s: %v", from, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		for from, want := range map[string]string{"pingd@example.org": "EHLO example.org\n", "pingd <p@h1.example.org>": "EHLO h1.example.org\n"} {
+			addr, said := strict(t, func(string) string { return "421 4.7.0 Try again later, closing connection. (EHLO)\r\n" })
+			err := mailTo(t, MailConfig{Server: addr, From: from, To: []string{"b@example.org"}})[0].Send(t.Context(), message())
+			if err == nil || errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), strings.TrimSpace(want)) {
+				t.Errorf("%s: %v", from, err)
+			}
+			if got := said(); !strings.HasPrefix(got, want) {
+				t.Errorf("%s: said %q, want %q", from, got, want)
+			}
 		}
-		if got := said(); !strings.HasPrefix(got, want) {
-			t.Errorf("%s: said %q, want %q", from, got, want)
+		for hostName, want := range map[string]string{"h1.example.net": "h1.example.net", "h1": "[127.0.0.1]", "": "[127.0.0.1]"} {
+			if got := (mailer{cfg: MailConfig{From: "pingd@h1"}}).hello(hostName, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}); got != want {
+				t.Errorf("a sender without a domain on host %q: %q, want %q", hostName, got, want)
+			}
 		}
-	}
-	if host, _ := os.Hostname(); !strings.Contains(host, ".") {
-		conn, err := net.Dial("udp", "127.0.0.1:9") // sends nothing
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		if got := (mailer{cfg: MailConfig{From: "pingd@h1"}}).hello(conn); got != "[127.0.0.1]" {
-			t.Errorf("without any domain: %q", got)
-		}
-	}
+	})
 }
 
 // Microsoft's servers offer LOGIN, and not PLAIN.
 func TestLogin(t *testing.T) {
-	addr, said := strict(t, func(line string) string {
-		switch word, _, _ := strings.Cut(line, " "); word {
-		case "EHLO":
-			return "250-there\r\n250 AUTH LOGIN XOAUTH2\r\n"
-		case "AUTH":
-			return "334 VXNlcm5hbWU6\r\n" // Username:
-		case "cGluZ2Q=":
-			return "334 UGFzc3dvcmQ6\r\n" // Password:
-		case "aHVzaA==":
-			return "235 welcome\r\n"
-		case "MAIL":
-			return "421 enough\r\n"
+	testkit.Simulate(t, func(t *testing.T) {
+		addr, said := strict(t, func(line string) string {
+			switch word, _, _ := strings.Cut(line, " "); word {
+			case "EHLO":
+				return "250-there\r\n250 AUTH LOGIN XOAUTH2\r\n"
+			case "AUTH":
+				return "334 VXNlcm5hbWU6\r\n" // Username:
+			case "cGluZ2Q=":
+				return "334 UGFzc3dvcmQ6\r\n" // Password:
+			case "aHVzaA==":
+				return "235 welcome\r\n"
+			case "MAIL":
+				return "421 enough\r\n"
+			}
+			return "500 what?\r\n"
+		})
+		_ = mailTo(t, MailConfig{Server: addr, From: "a@example.org", To: []string{"b@example.org"}, User: "pingd", Password: "hush"})[0].Send(t.Context(), message())
+		if got := said(); !strings.HasPrefix(got, "EHLO example.org\nAUTH LOGIN\ncGluZ2Q=\naHVzaA==\nMAIL ") {
+			t.Errorf("the client said %q", got)
 		}
-		return "500 what?\r\n"
+		if _, err := (&loginAuth{}).Next([]byte("Your shoe size?"), true); err == nil {
+			t.Error("answers anything")
+		}
+		a := &loginAuth{plain: smtp.PlainAuth("", "u", "p", "mail.example.org")}
+		if _, _, err := a.Start(&smtp.ServerInfo{Name: "mail.example.org"}); err == nil {
+			t.Error("the password would be sent without TLS")
+		}
 	})
-	_ = Mail(MailConfig{Server: addr, From: "a@example.org", To: []string{"b@example.org"}, User: "pingd", Password: "hush"})[0].Send(t.Context(), message())
-	if got := said(); !strings.HasPrefix(got, "EHLO example.org\nAUTH LOGIN\ncGluZ2Q=\naHVzaA==\nMAIL ") {
-		t.Errorf("the client said %q", got)
-	}
-	if _, err := (&loginAuth{}).Next([]byte("Your shoe size?"), true); err == nil {
-		t.Error("answers anything")
-	}
-	a := &loginAuth{plain: smtp.PlainAuth("", "u", "p", "mail.example.org")}
-	if _, _, err := a.Start(&smtp.ServerInfo{Name: "mail.example.org"}); err == nil {
-		t.Error("the password would be sent without TLS")
-	}
 }

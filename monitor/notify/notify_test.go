@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"pingd/integration/testkit"
 	"pingd/monitor/alert"
 )
 
@@ -68,28 +69,27 @@ func notify(t *testing.T, f *fake, d time.Duration, send func(*Notifier)) *Notif
 	done := make(chan struct{})
 	go func() { n.Run(ctx); close(done) }()
 	send(n)
-	wait(t, d)
+	advance(d)
 	cancel()
 	<-done
 	return n
 }
 
-// wait lets fake time pass.
-func wait(t *testing.T, d time.Duration) {
-	t.Helper()
-	<-time.After(d)
+// advance lets fake time pass, and waits for the work that is due by then.
+func advance(d time.Duration) {
+	time.Sleep(d)
 	synctest.Wait()
 }
 
 func TestGrouping(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		f := &fake{}
 		notify(t, f, time.Minute, func(n *Notifier) {
 			n.Notify([]Notice{change("a", alert.Clear, alert.Warn)})
-			wait(t, 300*time.Millisecond)
+			advance(300 * time.Millisecond)
 			n.Notify([]Notice{change("b", alert.Clear, alert.Crit)})
 			n.Notify(nil)
-			wait(t, 5*time.Second)
+			advance(5 * time.Second)
 			n.Notify([]Notice{change("a", alert.Warn, alert.Clear)})
 		})
 		if got := strings.Join(f.got, "|"); got != "a=warn b=crit|a=clear" {
@@ -99,14 +99,14 @@ func TestGrouping(t *testing.T) {
 }
 
 func TestRetries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		down := errors.New("down")
 		f := &fake{answers: []error{down, down, down}}
 		n := notify(t, f, time.Minute, func(n *Notifier) {
 			n.Notify([]Notice{change("a", alert.Clear, alert.Warn)})
-			wait(t, 4*time.Second)
+			advance(4 * time.Second)
 			n.Notify([]Notice{change("b", alert.Clear, alert.Warn)}) // while the channel fails
-			wait(t, time.Second)
+			advance(time.Second)
 			if s := n.Status()[0]; s.Problem != "down" || s.Waiting != 2 || s.Failed != 2 {
 				t.Errorf("status %+v", s)
 			}
@@ -124,18 +124,18 @@ func TestRetries(t *testing.T) {
 }
 
 func TestGivesUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		f := &fake{answers: []error{fmt.Errorf("%w: no such channel", ErrRefused)}}
 		notify(t, f, time.Hour, func(n *Notifier) {
 			n.Notify([]Notice{change("a", alert.Clear, alert.Warn)})
-			wait(t, 10*time.Second)
+			advance(10 * time.Second)
 			n.Notify([]Notice{change("b", alert.Clear, alert.Warn)})
 		})
 		if got := strings.Join(f.got, "|"); got != "b=warn" {
 			t.Errorf("messages %q: a rejected message must not block the next", got)
 		}
 	})
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		f := &fake{}
 		for range 1000 {
 			f.answers = append(f.answers, errors.New("down"))
@@ -148,7 +148,7 @@ func TestGivesUp(t *testing.T) {
 }
 
 func TestRetryAfter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		f := &fake{answers: []error{&RetryAfter{2 * time.Minute, errors.New("slow down")}}}
 		notify(t, f, 10*time.Minute, func(n *Notifier) { n.Notify([]Notice{change("a", alert.Clear, alert.Warn)}) })
 		if got := fmt.Sprint(f.at); got != "[1s 2m1s]" {
@@ -158,7 +158,7 @@ func TestRetryAfter(t *testing.T) {
 }
 
 func TestQueueLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		f := &fake{answers: []error{errors.New("down")}}
 		notify(t, f, time.Hour, func(n *Notifier) {
 			for i := range maxQueue + 100 {
@@ -209,7 +209,7 @@ func (s *slow) Send(ctx context.Context, m Message) error {
 // TestDropWhileSending: if old changes are dropped while a message is being sent, all
 // changes that were not dropped are still sent.
 func TestDropWhileSending(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		s := &slow{began: make(chan struct{}), goOn: make(chan struct{})}
 		began := s.began
 		n := New("h1", "", slog.New(slog.DiscardHandler), s)
@@ -226,7 +226,7 @@ func TestDropWhileSending(t *testing.T) {
 		<-began
 		n.Notify(numbered(maxQueue, maxQueue+maxChanges)) // drops those that are being sent
 		close(s.goOn)
-		wait(t, time.Hour)
+		advance(time.Hour)
 		cancel()
 		<-done
 		got := " " + strings.Join(s.got, " ") + " "

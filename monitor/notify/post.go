@@ -109,12 +109,16 @@ func CheckTemplate(template string) error {
 // Heartbeat calls a URL. A service there, such as healthchecks.io or a push monitor of Uptime Kuma, tells
 // people when the calls stay away.
 func Heartbeat(ctx context.Context, address string) error {
+	return sendHeartbeat(ctx, newClient(), address)
+}
+
+func sendHeartbeat(ctx context.Context, client *http.Client, address string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return errors.New("the address is invalid") // without it: it is a secret
 	}
 	req.Header.Set("User-Agent", "pingd")
-	resp, err := newClient().Do(req)
+	resp, err := client.Do(req)
 	if err != nil {
 		return withoutURL(err)
 	}

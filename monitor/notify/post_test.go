@@ -6,13 +6,12 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 	"pingd/monitor/alert"
 )
 
@@ -28,48 +27,49 @@ var templates = map[string]struct {
 }
 
 func TestPost(t *testing.T) {
-	var kinds, bodies []string
-	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		b, _ := io.ReadAll(r.Body)
-		kinds, bodies = append(kinds, r.Header.Get("Content-Type")), append(bodies, string(b))
-	}))
-	defer srv.Close()
-	n := change("a", alert.Clear, alert.Crit)
-	n.ID, n.Title, n.Do = "disk/1", `disk "a"`+"\nfull", "df -h"
-	m := Message{Node: "h1", Page: "http://h1:19999/", Notices: []Notice{n}}
-	for name, tc := range templates {
-		if err := CheckTemplate(tc.body); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
-		if err := Post(srv.URL, tc.body).Send(t.Context(), m); err != nil {
-			t.Fatal(err)
-		}
-		var got map[string]any
-		if err := json.Unmarshal([]byte(bodies[len(bodies)-1]), &got); err != nil || kinds[len(kinds)-1] != "application/json" {
-			t.Errorf("%s: %v, %s %s", name, err, kinds[len(kinds)-1], bodies[len(bodies)-1])
-		}
-		for key, want := range tc.has {
-			if got[key] != want {
-				t.Errorf("%s: %s is %q, want %q", name, key, got[key], want)
+	testkit.Simulate(t, func(t *testing.T) {
+		var kinds, bodies []string
+		srv := simhttp.NewServer(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			b, _ := io.ReadAll(r.Body)
+			kinds, bodies = append(kinds, r.Header.Get("Content-Type")), append(bodies, string(b))
+		}))
+		n := change("a", alert.Clear, alert.Crit)
+		n.ID, n.Title, n.Do = "disk/1", `disk "a"`+"\nfull", "df -h"
+		m := Message{Node: "h1", Page: "http://h1:19999/", Notices: []Notice{n}}
+		for name, tc := range templates {
+			if err := CheckTemplate(tc.body); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			if err := postTo(t, Post(srv.URL, tc.body), m); err != nil {
+				t.Fatal(err)
+			}
+			var got map[string]any
+			if err := json.Unmarshal([]byte(bodies[len(bodies)-1]), &got); err != nil || kinds[len(kinds)-1] != "application/json" {
+				t.Errorf("%s: %v, %s %s", name, err, kinds[len(kinds)-1], bodies[len(bodies)-1])
+			}
+			for key, want := range tc.has {
+				if got[key] != want {
+					t.Errorf("%s: %s is %q, want %q", name, key, got[key], want)
+				}
 			}
 		}
-	}
-	if err := Post(srv.URL, "").Send(t.Context(), m); err != nil {
-		t.Fatal(err)
-	}
-	if got := bodies[len(bodies)-1]; !strings.HasPrefix(got, "CRITICAL: disk") || !strings.HasSuffix(got, "\nDo: df -h\nhttp://h1:19999/") || !strings.HasPrefix(kinds[len(kinds)-1], "text/plain") {
-		t.Errorf("without a template: %q", got)
-	}
-	if err := CheckTemplate(`{"text": {text}}`); err == nil {
-		t.Error("an invalid template is accepted")
-	}
-	over := change("a", alert.Crit, alert.Clear)
-	if got := Fill("{action} {severity}", Message{Notices: []Notice{over}}); got != "resolve info" {
-		t.Errorf("over: %q", got)
-	}
-	if got := Fill("{title}", Message{Notices: []Notice{{Title: strings.Repeat("ü", 5000)}}}); len([]rune(got)) != maxTitle {
-		t.Errorf("%d characters", len([]rune(got)))
-	}
+		if err := postTo(t, Post(srv.URL, ""), m); err != nil {
+			t.Fatal(err)
+		}
+		if got := bodies[len(bodies)-1]; !strings.HasPrefix(got, "CRITICAL: disk") || !strings.HasSuffix(got, "\nDo: df -h\nhttp://h1:19999/") || !strings.HasPrefix(kinds[len(kinds)-1], "text/plain") {
+			t.Errorf("without a template: %q", got)
+		}
+		if err := CheckTemplate(`{"text": {text}}`); err == nil {
+			t.Error("an invalid template is accepted")
+		}
+		over := change("a", alert.Crit, alert.Clear)
+		if got := Fill("{action} {severity}", Message{Notices: []Notice{over}}); got != "resolve info" {
+			t.Errorf("over: %q", got)
+		}
+		if got := Fill("{title}", Message{Notices: []Notice{{Title: strings.Repeat("ü", 5000)}}}); len([]rune(got)) != maxTitle {
+			t.Errorf("%d characters", len([]rune(got)))
+		}
+	})
 }
 
 // selecting is a channel that wants one notice in a message, and all or only new ones.
@@ -81,7 +81,7 @@ type selecting struct {
 func (s *selecting) Wants() (all, single bool) { return s.all, true }
 
 func TestSelection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		program, people := &selecting{all: true}, &selecting{}
 		n := New("h1", "", slog.New(slog.DiscardHandler), program, people)
 		done := make(chan struct{})
@@ -89,7 +89,7 @@ func TestSelection(t *testing.T) {
 		joined := change("b", alert.Clear, alert.Warn)
 		joined.Joined = true
 		n.Notify([]Notice{change("a", alert.Clear, alert.Warn), joined})
-		wait(t, time.Minute)
+		advance(time.Minute)
 		if a, b := strings.Join(program.got, "|"), strings.Join(people.got, "|"); a != "a=warn|b=warn" || b != "a=warn" {
 			t.Errorf("programs get %q, people %q", a, b)
 		}
@@ -97,19 +97,22 @@ func TestSelection(t *testing.T) {
 }
 
 func TestHeartbeat(t *testing.T) {
-	status := 200
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
-	if err := Heartbeat(t.Context(), srv.URL+"/KEY"); err != nil {
-		t.Error(err)
-	}
-	status = 404
-	if err := Heartbeat(t.Context(), srv.URL+"/KEY"); err == nil || strings.Contains(err.Error(), "KEY") || !strings.Contains(err.Error(), "404") {
-		t.Errorf("refused: %v", err)
-	}
-	srv.Close()
-	for _, address := range []string{"http://" + testkit.Addr(t) + "/KEY", "http://[/KEY"} {
-		if err := Heartbeat(t.Context(), address); err == nil || strings.Contains(err.Error(), "KEY") || errors.Is(err, ErrRefused) {
-			t.Errorf("%s: %v", address, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		client := simulate(t, newClient())
+		status := 200
+		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+		if err := sendHeartbeat(t.Context(), client, srv.URL+"/KEY"); err != nil {
+			t.Error(err)
 		}
-	}
+		status = 404
+		if err := sendHeartbeat(t.Context(), client, srv.URL+"/KEY"); err == nil || strings.Contains(err.Error(), "KEY") || !strings.Contains(err.Error(), "404") {
+			t.Errorf("refused: %v", err)
+		}
+		srv.Close()
+		for _, address := range []string{"http://" + testkit.Addr(t) + "/KEY", "http://[/KEY"} {
+			if err := sendHeartbeat(t.Context(), client, address); err == nil || strings.Contains(err.Error(), "KEY") || errors.Is(err, ErrRefused) {
+				t.Errorf("%s: %v", address, err)
+			}
+		}
+	})
 }

@@ -58,24 +58,6 @@ func TestLinesAndFields(t *testing.T) {
 	}
 }
 
-// The kernel hands out a file of many lines a page at a time, whatever the size of the buffer.
-func TestWholeFileOfProc(t *testing.T) {
-	f, err := Open("/proc/self/smaps")
-	if err != nil {
-		t.Skip(err)
-	}
-	defer f.Close()
-	for _, size := range []int{100, 64 << 10} {
-		buf := make([]byte, size)
-		for range 2 {
-			var data []byte
-			if buf, data, err = f.ReadAll(buf); err != nil || len(data) < 8<<10 || !bytes.Contains(data, []byte("[stack]")) || !bytes.Contains(data[len(data)-200:], []byte("VmFlags:")) {
-				t.Errorf("buffer of %d: %d bytes, %v", size, len(data), err)
-			}
-		}
-	}
-}
-
 func TestFileGrowsTheBuffer(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
 	want := bytes.Repeat([]byte("0123456789"), 100)
@@ -123,9 +105,13 @@ func TestNumbersOfADirectory(t *testing.T) {
 			t.Errorf("numbers %v", got)
 		}
 	}
-	file, err := Open("/proc/self/stat")
+	path := filepath.Join(dir, "file")
+	if err := os.WriteFile(path, []byte("1"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	file, err := Open(path)
 	if err != nil {
-		t.Skip("no /proc here")
+		t.Fatal(err)
 	}
 	defer file.Close()
 	if err := Numbers(file, buf, func(int) {}); err == nil {

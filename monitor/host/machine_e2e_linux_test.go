@@ -1,0 +1,45 @@
+//go:build e2e
+
+package host
+
+import (
+	"testing"
+	"time"
+)
+
+func TestThisMachine(t *testing.T) {
+	s := NewSampler("/proc", "/sys")
+	defer s.Close()
+	var a Sample
+	s.Read(time.Now(), &a)
+	if a.Stat.Total.Total() == 0 {
+		t.Fatal("the sample has no CPU time")
+	}
+	if a.Memory.Total == 0 || len(a.Stat.Cores) == 0 || a.Stat.BootTime == 0 {
+		t.Errorf("implausible sample of this machine: %+v", a)
+	}
+	if n := testing.AllocsPerRun(retry-5, func() { s.Read(time.Time{}, &a) }); n != 0 {
+		t.Errorf("one sample of this machine allocates %v times, want 0", n)
+	}
+}
+
+func TestInventoryOfThisMachine(t *testing.T) {
+	roots := Roots{Proc: "/proc", Sys: "/sys", Root: "/"}
+	inv := roots.Take(t.Context())
+	if inv.Cores < 1 || inv.Kernel == "" || inv.Boot.Unix() <= 0 {
+		t.Errorf("inventory %+v", inv)
+	}
+	spaces, err := roots.Spaces()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range spaces {
+		if s.Size == 0 || s.Avail > s.Size || s.Mount == "" || s.Used() < 0 || s.Used() > 1 {
+			t.Errorf("space %+v", s)
+		}
+	}
+}
+
+func TestRecordAllocationsOfThisMachine(t *testing.T) {
+	checkRecordAllocations(t, NewSampler("/proc", "/sys"))
+}
