@@ -1,9 +1,12 @@
-package translate
+package translate_test
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
+
+	"pingd/cmd/pingd/translate"
 )
 
 // Each want is the routes and certificates that a site becomes.
@@ -71,7 +74,7 @@ func TestCaddySites(t *testing.T) {
 // pingd refuses, and is told with its name.
 func TestCaddyVariables(t *testing.T) {
 	const text = "{\n {$MORE}\n}\n{$SITE} {\n tls {$MAIL}\n reverse_proxy {$APP}:{$WEB_PORT} {env.OTHER} c:{$NONE:81}\n {$MORE}\n}\n"
-	r, err := File(text, Surroundings{Env: none.Env, Include: func(name string) map[string]string {
+	r, err := translate.File(text, translate.Surroundings{Env: none.Env, Include: func(name string) map[string]string {
 		return map[string]map[string]string{".env": {name: "# SITE=x\nexport APP='app'\n"}}[name]
 	}})
 	if err != nil {
@@ -103,8 +106,16 @@ func TestCommonPaths(t *testing.T) {
 		{"/a/*.css", "/a/b/*", "/a/b/*.css", true},
 		{"*.css", "*.js", "", true},
 	} {
-		if got, ok := commonPaths(c.a, c.b); strings.Join(got, ",") != c.want || ok != c.ok {
-			t.Errorf("%s and %s: %v, %v", c.a, c.b, got, ok)
+		spaced := strings.NewReplacer(",", " ").Replace
+		_, got, missing := settings(t, ":80 {\n @a path "+spaced(c.a)+"\n handle @a {\n  @b path "+spaced(c.b)+"\n  respond @b one\n }\n}", none)
+		paths := ""
+		for _, setting := range got {
+			if prefix, options, ok := strings.Cut(strings.TrimPrefix(setting, "route = "), " answer=200:one"); ok {
+				paths = cmp.Or(strings.TrimPrefix(options, " if-path="), prefix+"*")
+			}
+		}
+		if paths != c.want || (missing == nil) != c.ok {
+			t.Errorf("%s and %s: %q, missing %v", c.a, c.b, got, missing)
 		}
 	}
 }
@@ -115,5 +126,15 @@ func TestCaddyHostsWithinPaths(t *testing.T) {
 	want := []string{"role = proxy", "proxy-addr = 0.0.0.0:80", "route = x.org/ answer=200:one if-path=/a/*.css", "route = y.org/ answer=200:one if-path=/a/*.css"}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q", got)
+	}
+}
+
+// {re.1} means the same as {re.NAME.1}. TestLikeCaddy cannot check that, because Caddy 2.6 needs the name.
+func TestCaddyUnnamedGroups(t *testing.T) {
+	_, named, _ := settings(t, ":80 {\n @m path_regexp m ^/away/(.*)$\n redir @m https://a.example.org/{re.m.1} 308\n}", none)
+	_, got, missing := settings(t, ":80 {\n @m path_regexp ^/away/(.*)$\n redir @m https://a.example.org/{re.1} 308\n}", none)
+	const route = "route = /away/ rewrite=^/away/(.*)$:/$1? redirect=308:https://a.example.org/"
+	if missing != nil || !slices.Equal(got, named) || !slices.Contains(got, route) {
+		t.Errorf("%q, missing %v; with a name: %q", got, missing, named)
 	}
 }

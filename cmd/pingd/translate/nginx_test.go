@@ -1,9 +1,11 @@
-package translate
+package translate_test
 
 import (
 	"slices"
 	"strings"
 	"testing"
+
+	"pingd/cmd/pingd/translate"
 )
 
 // TestNginxRoutes: locations as nginx picks them, and what they do with requests. Each text stands in a server.
@@ -53,7 +55,7 @@ func TestAsTyped(t *testing.T) {
 		"\u200brespond \"“it’s” \u00a0\"": "respond \"“it’s” \u00a0\"",
 		"x 'a' “b”":                       "x 'a' “b”",
 	} {
-		if got := AsTyped(text); got != want {
+		if got := translate.AsTyped(text); got != want {
 			t.Errorf("%q became %q, want %q", text, got, want)
 		}
 	}

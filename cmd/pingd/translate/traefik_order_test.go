@@ -1,4 +1,4 @@
-package translate
+package translate_test
 
 import (
 	"cmp"
@@ -9,58 +9,56 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/cmd/pingd/translate"
 	"pingd/proxy/exchange"
 	"pingd/proxy/http1"
 	"pingd/proxy/router"
 )
 
-// holds is what a rule of Traefik means for a request.
-func holds(c *condition, method, host, path string) bool {
-	switch c.op {
-	case '!':
-		return !holds(c.left, method, host, path)
-	case '&':
-		return holds(c.left, method, host, path) && holds(c.right, method, host, path)
-	case '|':
-		return holds(c.left, method, host, path) || holds(c.right, method, host, path)
+// predicate is what a rule of Traefik means for a request.
+type predicate func(method, host, path string) bool
+
+// randomRule returns a rule of some depth, and its meaning.
+func randomRule(r *rand.Rand, depth int) (string, predicate) {
+	if depth > 0 && r.IntN(3) > 0 {
+		leftText, left := randomRule(r, depth-1)
+		rightText, right := randomRule(r, depth-1)
+		if r.IntN(2) == 0 {
+			return "(" + leftText + " && " + rightText + ")", func(m, h, p string) bool { return left(m, h, p) && right(m, h, p) }
+		}
+		return "(" + leftText + " || " + rightText + ")", func(m, h, p string) bool { return left(m, h, p) || right(m, h, p) }
 	}
-	arg := c.args[0]
-	switch c.name {
-	case "host":
-		suffix, wild := strings.CutPrefix(arg, "*")
-		return host == arg || wild && strings.HasSuffix(host, suffix)
-	case "pathprefix":
-		return strings.HasPrefix(path, arg)
-	case "path":
-		return path == arg
+	negated := r.IntN(4) == 3
+	text, holds := randomMatcher(r)
+	if negated {
+		return "!" + text, func(m, h, p string) bool { return !holds(m, h, p) }
 	}
-	return method == arg
+	return text, holds
 }
 
-// randomRule returns a rule of some depth.
-func randomRule(r *rand.Rand, depth int) string {
-	if depth > 0 && r.IntN(3) > 0 {
-		left, right := randomRule(r, depth-1), randomRule(r, depth-1)
-		return "(" + left + []string{" && ", " || "}[r.IntN(2)] + right + ")"
-	}
-	not := []string{"", "", "", "!"}[r.IntN(4)]
+// randomMatcher returns a rule without operators, and its meaning.
+func randomMatcher(r *rand.Rand) (string, predicate) {
 	paths := []string{"/", "/a", "/a/b", "/b", "/b/a"}
 	switch r.IntN(6) {
 	case 0, 1, 2:
-		return not + "Host(`" + []string{"x.org", "y.org", "*.y.org", "z.y.org"}[r.IntN(4)] + "`)"
+		name := []string{"x.org", "y.org", "*.y.org", "z.y.org"}[r.IntN(4)]
+		suffix, wild := strings.CutPrefix(name, "*")
+		return "Host(`" + name + "`)", func(_, host, _ string) bool { return host == name || wild && strings.HasSuffix(host, suffix) }
 	case 3:
-		return not + "Path(`" + paths[r.IntN(len(paths))] + "`)"
+		exact := paths[r.IntN(len(paths))]
+		return "Path(`" + exact + "`)", func(_, _, path string) bool { return path == exact }
 	case 4:
-		return not + "Method(`POST`)"
+		return "Method(`POST`)", func(method, _, _ string) bool { return method == "POST" }
 	}
-	return not + "PathPrefix(`" + paths[r.IntN(len(paths))] + "`)"
+	prefix := paths[r.IntN(len(paths))]
+	return "PathPrefix(`" + prefix + "`)", func(_, _, path string) bool { return strings.HasPrefix(path, prefix) }
 }
 
 // toServer is the target of a route with a server, whose port is the number of a router.
 var toServer = regexp.MustCompile(`=s:(\d+)( path=\S+)?`)
 
 // routed returns a function that tells the router to which pingd sends a request with some routes.
-func routed(t *testing.T, settings []Setting) func(method, host, path string) string {
+func routed(t *testing.T, settings []translate.Setting) func(method, host, path string) string {
 	var cfg router.Config
 	for _, s := range settings {
 		if s.Key != "route" {
@@ -97,20 +95,20 @@ func TestTraefikOrder(t *testing.T) {
 	whole := 0
 	for range 400 {
 		type one struct {
-			rule     *condition
+			holds    predicate
 			priority int
 		}
 		var all []one
 		routers, services := "", ""
 		for i, priority := range r.Perm(2 + r.IntN(4)) {
-			rule := randomRule(r, r.IntN(3))
-			all = append(all, one{parseRule(rule), priority + 1})
+			rule, holds := randomRule(r, r.IntN(3))
+			all = append(all, one{holds, priority + 1})
 			strip := []string{"", ", middlewares: [cut]"}[r.IntN(2)]
 			routers += fmt.Sprintf("    r%d: {rule: '%s', priority: %d, service: s%d%s}\n", i, rule, priority+1, i, strip)
 			services += fmt.Sprintf("    s%d: {loadBalancer: {servers: [{url: 'http://s:%d'}]}}\n", i, i+1)
 		}
 		text := "entryPoints: {web: {address: ':80'}}\nhttp:\n  middlewares: {cut: {stripPrefix: {prefixes: [/a]}}}\n  routers:\n" + routers + "  services:\n" + services
-		result, err := File(text, none)
+		result, err := translate.File(text, none)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -124,12 +122,12 @@ func TestTraefikOrder(t *testing.T) {
 				for _, path := range []string{"/", "/a", "/a/b", "/a/b/c", "/a/c", "/b", "/b/a", "/c"} {
 					want, best := "", 0
 					for i, o := range all {
-						if o.priority > best && holds(o.rule, method, host, path) {
+						if o.priority > best && o.holds(method, host, path) {
 							want, best = fmt.Sprint(i+1), o.priority
 						}
 					}
 					if is := got(method, host, path); is != want {
-						slices.SortFunc(result.Settings, func(a, b Setting) int { return cmp.Compare(a.Key, b.Key) })
+						slices.SortFunc(result.Settings, func(a, b translate.Setting) int { return cmp.Compare(a.Key, b.Key) })
 						t.Fatalf("%s %s%s goes to %q, not %q\n%s%v", method, host, path, is, want, text, strings.ReplaceAll(fmt.Sprint(result.Settings), "{route", "\n{route"))
 					}
 				}

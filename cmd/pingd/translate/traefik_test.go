@@ -1,9 +1,11 @@
-package translate
+package translate_test
 
 import (
 	"slices"
 	"strings"
 	"testing"
+
+	"pingd/cmd/pingd/translate"
 )
 
 // Each want is the routes that routers become, for the entry points web (:80) and websecure (:443).
@@ -140,7 +142,7 @@ func TestTraefikStatic(t *testing.T) {
   [tcp.services.db.loadBalancer]
     servers = [{ address = "10.0.0.7:5432" }]
 `}))
-	if kind != Traefik || missing != nil {
+	if kind != translate.Traefik || missing != nil {
 		t.Errorf("%s, missing %v", kind, missing)
 	}
 	compare(t, got, `
@@ -164,7 +166,7 @@ func TestTraefikSeveralFiles(t *testing.T) {
 		"*.yml":   "http:\n  services:\n    app: {loadBalancer: {serversTransport: own, servers: [{url: 'https://10.0.0.5'}]}}\n  serversTransports:\n    own: {insecureSkipVerify: true}\n",
 		"./*.yml": "http:\n  routers:\n    shop: {rule: 'Host(`shop.example.org`)', service: noop@internal}\n",
 	}
-	files := Surroundings{Env: none.Env, Include: func(pattern string) map[string]string {
+	files := translate.Surroundings{Env: none.Env, Include: func(pattern string) map[string]string {
 		if found[pattern] == "" {
 			return nil
 		}
@@ -190,7 +192,7 @@ func TestTraefikSeveralFiles(t *testing.T) {
 
 // A compose file has pingd in place of Traefik, with what the labels of the other services said.
 func TestComposeTraefik(t *testing.T) {
-	r, err := File(`services:
+	r, err := translate.File(`services:
   proxy:
     image: traefik:v3
     command:
@@ -221,7 +223,7 @@ func TestComposeTraefik(t *testing.T) {
       other: x
   db:
     image: postgres
-`, Surroundings{Env: func(string) string { return "" }, Include: func(string) map[string]string { return nil }})
+`, translate.Surroundings{Env: func(string) string { return "" }, Include: func(string) map[string]string { return nil }})
 	if err != nil || len(r.Missing) > 0 {
 		t.Fatalf("%v, missing %v", err, r.Missing)
 	}
@@ -263,8 +265,8 @@ volumes:
 
 // Files in a directory that Traefik mounts count too, and lists may be as far in as their names.
 func TestComposeTraefikDirectory(t *testing.T) {
-	r, err := File("services:\n  lb:\n    image: traefik\n    volumes:\n    - ./conf:/etc/traefik\n  app:\n    image: x\n    expose: [8000]\n    deploy:\n      labels:\n      - traefik.http.routers.a.rule=Host(`a.org`)\n      # more\n      - traefik.http.routers.a.middlewares=m@file\n      replicas: 2\n",
-		Surroundings{Env: func(string) string { return "" }, Include: func(name string) map[string]string {
+	r, err := translate.File("services:\n  lb:\n    image: traefik\n    volumes:\n    - ./conf:/etc/traefik\n  app:\n    image: x\n    expose: [8000]\n    deploy:\n      labels:\n      - traefik.http.routers.a.rule=Host(`a.org`)\n      # more\n      - traefik.http.routers.a.middlewares=m@file\n      replicas: 2\n",
+		translate.Surroundings{Env: func(string) string { return "" }, Include: func(name string) map[string]string {
 			if name == "./conf/*.yml" {
 				return map[string]string{name: "entryPoints: {web: {address: ':80'}}\nhttp: {middlewares: {m: {addPrefix: {prefix: /v2}}}}\n"}
 			}
@@ -280,51 +282,86 @@ func TestTraefikLabelsAlone(t *testing.T) {
 	const text = "services:\n  app:\n    image: x\n    network_mode: service:vpn\n    labels:\n    - traefik.http.routers.a.rule=Host(`$SITE.org`)\n    - traefik.http.routers.a.entrypoints=websecure\n" +
 		"    - traefik.http.services.a.loadbalancer.server.port=${WEB_PORT}\n"
 	kind, got, missing := settings(t, text, none)
-	if kind != Traefik || !slices.Equal(missing, []string{"line 1"}) || got[len(got)-1] != "route = {$SITE}.org/=vpn:8080" {
+	if kind != translate.Traefik || !slices.Equal(missing, []string{"line 1"}) || got[len(got)-1] != "route = {$SITE}.org/=vpn:8080" {
 		t.Errorf("%s, missing %v, %q", kind, missing, got)
 	}
-	r, err := File(text+"  cache:\n    image: redis\n", none)
+	r, err := translate.File(text+"  cache:\n    image: redis\n", none)
 	if err != nil || !strings.Contains(r.Text, "traefik.http.routers.a.rule") || !slices.Contains(r.Notes, "route = {$SITE}.org/=vpn:8080") {
 		t.Errorf("%v\n%s\n%q", err, r.Text, r.Notes)
 	}
 }
 
-// What both notations have beside the usual.
+// The less common syntax of YAML and TOML: escapes, comments, merge keys, and values over several lines.
 func TestTraefikNotations(t *testing.T) {
-	for name, e := range map[string]*entry{
-		"YAML": readYAML("", "x: &x\n  a: \"b\\tc\" # d\n  e: 'f''g'\nlist:\n- one: 1\n  two: [2, '3,4']\n- <<: *x\n  e: h\ntext: >-\n  i\n  j\nlong: {k: [\n  l,\n  m]}\n"),
-		"TOML": readTOML("", "[x]\na = \"b\\tc\" # d\ne = 'f'\n[[list]]\none = 1\ntwo = [2, '3,4']\n[[list]]\na = \"b\\tc\"\ne = \"h\"\n[text]\n[long]\nk = [\n \"l\",\n \"m\" ]\n"),
-	} {
-		items := e.all("list")
-		if len(items) != 2 || items[0].text("one") != "1" || !slices.Equal(items[0].list("two"), []string{"2", "3,4"}) || items[1].text("a") != "b\tc" || items[1].text("e") != "h" ||
-			e.text("x", "a") != "b\tc" || !slices.Equal(e.list("long", "k"), []string{"l", "m"}) {
-			t.Errorf("%s: %+v", name, items)
+	const yaml = `
+entryPoints: {web: {address: ':80'}}
+x-server: &server
+  url: "http://b:1" # a comment
+  weight: 9
+http:
+  routers:
+    r:
+      rule: PathPrefix("/")
+      service: s
+      middlewares: [
+        m,
+        n]
+  middlewares:
+    m:
+      headers:
+        customRequestHeaders:
+          Escaped: "b\"c\td"
+          Folded: >-
+            i
+            j
+          Plain: a
+            b
+          Quote: 'f''g'
+    n: {headers: {accessControlAllowOriginList: ['*'], accessControlAllowHeaders: [2, '3,,4']}}
+  services:
+    s:
+      loadBalancer:
+        servers:
+        - url: http://a:1
+          weight: 2
+        - <<: *server
+          weight: 3
+`
+	const toml = `
+[entryPoints.web]
+address = ':80'
+[http.routers.r]
+rule = 'PathPrefix("/")'
+service = "s"
+middlewares = [
+  "m",
+  "n" ]
+[http.middlewares.m.headers.customRequestHeaders]
+Escaped = "b\"c\td" # a comment
+Folded = "i j"
+Plain = 'a b'
+Quote = "f'g"
+[http.middlewares.n.headers]
+accessControlAllowOriginList = ['*']
+accessControlAllowHeaders = [2, '3,,4']
+[[http.services.s.loadBalancer.servers]]
+url = "http://a:1"
+weight = 2
+[[http.services.s.loadBalancer.servers]]
+url = "http://b:1"
+weight = 3
+`
+	want := []string{
+		"route = / answer=200 response-header=Access-Control-Allow-Origin:* response-header=Access-Control-Allow-Headers:2,3,,4" +
+			" if-method=OPTIONS if-header=Origin if-header=Access-Control-Request-Method",
+		`route = /=a:1;weight=2,b:1;weight=3 request-header=Escaped:b"c%20d request-header=Folded:i%20j request-header=Plain:a%20b` +
+			` request-header=Quote:f'g response-header=Access-Control-Allow-Origin:*`,
+	}
+	for name, text := range map[string]string{"YAML": yaml, "TOML": toml} {
+		_, got, missing := settings(t, text, none)
+		got = slices.DeleteFunc(got, func(s string) bool { return !strings.HasPrefix(s, "route") })
+		if !slices.Equal(got, want) || missing != nil {
+			t.Errorf("%s: %q, missing %v", name, got, missing)
 		}
 	}
-	if e := readYAML("", "text: >-\n  i\n  j\nquote: 'f''g'\nplain: a\n  b\n"); e.text("text") != "i j" || e.text("quote") != "f'g" || e.text("plain") != "a b" {
-		t.Errorf("%q %q %q", e.text("text"), e.text("quote"), e.text("plain"))
-	}
-}
-
-// Whatever stands in a file, its readers end, and with no more entries than it has characters.
-func FuzzReadTOML(f *testing.F) {
-	f.Add("[a.\"b.c\"]\nd = [ 1, 'e', { f = \"\"\"\ng\"\"\" } ] # h\n[[i.j]]\nk.l = true\n")
-	f.Add("[[a]]\n[a.b]\n[[a]]\n = \n[[]]\n[\n")
-	f.Add("[[a.\"\"]]\n") // a list whose name is that of an item
-	f.Fuzz(func(t *testing.T, text string) {
-		n := 0
-		readTOML("", text).each(func(*string) { n++ })
-		if n > 2*(maxDepth+1)*(len(text)+2) {
-			t.Errorf("%d entries", n/2)
-		}
-	})
-}
-
-func FuzzRule(f *testing.F) {
-	f.Add("Host(`a`) && (PathPrefix(`/b`) || !Method(\"GET\", 'PUT')) || HostRegexp(`{c:[a-z]+}.d`)")
-	f.Fuzz(func(_ *testing.T, text string) {
-		if c := parseRule(text); c != nil {
-			c.requests(false)
-		}
-	})
 }

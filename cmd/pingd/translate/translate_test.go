@@ -1,26 +1,29 @@
-package translate
+package translate_test
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
 	"testing"
+
+	"pingd/cmd/pingd/translate"
 )
 
 // none is a file that stands alone.
 var none = with(nil)
 
-func with(files map[string]string) Surroundings {
-	return Surroundings{
+func with(files map[string]string) translate.Surroundings {
+	return translate.Surroundings{
 		Include: func(string) map[string]string { return files },
 		Env:     func(name string) string { return map[string]string{"WEB_PORT": "8080"}[name] },
 	}
 }
 
 // translated returns the settings of a file, one a line, and the places of what is missing.
-func settings(t *testing.T, text string, with Surroundings) (kind Kind, got []string, missing []string) {
+func settings(t *testing.T, text string, with translate.Surroundings) (kind translate.Kind, got []string, missing []string) {
 	t.Helper()
-	r, err := File(text, with)
+	r, err := translate.File(text, with)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +87,7 @@ listen stats
 	bind *:9000
 	stats enable
 `, "\t", "  "), none)
-	if kind != HAProxy || !slices.Equal(missing, []string{"line 19"}) {
+	if kind != translate.HAProxy || !slices.Equal(missing, []string{"line 19"}) {
 		t.Errorf("%s, %v", kind, missing)
 	}
 	compare(t, got, `
@@ -256,8 +259,14 @@ func TestPatterns(t *testing.T) {
 		`x`:                 "*x*",
 		`^/[0-9]+$`:         "", `(`: "", `^/a.b$`: "", `a^b`: "", `^/(?:[a-z][a-z]|x)$`: "",
 	} {
-		if got := strings.Join(ofRegexp(expr), " "); got != want {
-			t.Errorf("%s: %s, want %s", expr, got, want)
+		_, got, missing := settings(t, "frontend a\n mode http\n bind :80\n http-request deny if { path_reg '"+expr+"' }", none)
+		want = cmp.Or(strings.ReplaceAll(want, " ", ","), "~"+expr) // without patterns, the expression stays
+		if expr == "(" {
+			if !slices.Contains(missing, "line 4") {
+				t.Errorf("an invalid expression: %q, missing %v", got, missing)
+			}
+		} else if !slices.Contains(got, "route = / answer=403 if-path="+want) {
+			t.Errorf("%s: %q, want %s", expr, got, want)
 		}
 	}
 }
@@ -306,7 +315,7 @@ http {
 	upstream app { least_conn; server 10.0.0.1:8000 weight=2; server 10.0.0.2:8000 backup; }
 	include conf.d/*.conf;
 }`, with(files))
-	if kind != Nginx || !slices.Equal(missing, []string{"conf.d/shop.conf:18"}) {
+	if kind != translate.Nginx || !slices.Equal(missing, []string{"conf.d/shop.conf:18"}) {
 		t.Errorf("%s, %v", kind, missing)
 	}
 	var routes []string
@@ -436,7 +445,7 @@ server {
 
 // Names count where a port has several servers; the default_server of a port has those of all others.
 func TestNginxNames(t *testing.T) {
-	r, err := File(`
+	r, err := translate.File(`
 server { listen 80; server_name b.example; location / { proxy_pass http://b; } }
 server { listen 80 default_server; listen 81; server_name a.example; location /a { proxy_pass http://a; } return 404 "no\n"; }
 server { listen 80; server_name _; location / { proxy_pass http://never; } }
@@ -541,7 +550,7 @@ http://example.org {
 		reverse_proxy e
 	}
 }`, none)
-	if kind != Caddy || !slices.Equal(missing, []string{"line 37"}) {
+	if kind != translate.Caddy || !slices.Equal(missing, []string{"line 37"}) {
 		t.Errorf("%s, %v", kind, missing)
 	}
 	var some []string
@@ -630,7 +639,7 @@ func TestComposeSurroundings(t *testing.T) {
 	files := map[string]string{
 		"./lb.cfg": "listen web\n mode http\r\n bind *:${WEB}\r\n server a ${APP}:8000\n", "pages/Dockerfile": "FROM nginx\nCOPY index.html /usr/share/nginx/html\n", ".env": "APP=shop\n",
 	}
-	r, err := File(`services:
+	r, err := translate.File(`services:
   lb:
     image: haproxy
     environment: [X=1, WEB=8080]
@@ -649,7 +658,7 @@ func TestComposeSurroundings(t *testing.T) {
 configs:
   lb:
     file: ./lb.cfg
-`, Surroundings{Env: func(string) string { return "" }, Include: func(name string) map[string]string {
+`, translate.Surroundings{Env: func(string) string { return "" }, Include: func(name string) map[string]string {
 		if text, ok := files[name]; ok {
 			return map[string]string{name: text}
 		}
@@ -672,7 +681,7 @@ func TestCompose(t *testing.T) {
 		"builds/s/Dockerfile":   "FROM redis\nCOPY sentinel.conf /etc/\n",
 		"Dockerfile":            "FROM django\n",
 	}
-	r, err := File(`version: '2.1'
+	r, err := translate.File(`version: '2.1'
 services:
     lb:
         build: ./builds/lb
@@ -703,7 +712,7 @@ services:
         image: nginx
 volumes:
     other: {}
-`, Surroundings{Env: func(string) string { return "" }, Include: func(name string) map[string]string {
+`, translate.Surroundings{Env: func(string) string { return "" }, Include: func(name string) map[string]string {
 		if text, ok := files[name]; ok {
 			return map[string]string{name: text}
 		}
@@ -775,7 +784,7 @@ volumes:
 
 // TestComposeMonitor: others reach it under the name that netdata had.
 func TestComposeMonitor(t *testing.T) {
-	r, err := File("services:\n  stats:\n    image: netdata/netdata\n    ports: [\"19999:19999\"]\n", none)
+	r, err := translate.File("services:\n  stats:\n    image: netdata/netdata\n    ports: [\"19999:19999\"]\n", none)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -801,8 +810,8 @@ func TestComposeRedis(t *testing.T) {
 		{"out of the proxy's reach", "networks: [back]", "back: {aliases: []}", "PINGD_JOIN: redis\n    ports"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r, err := File("services:\n  redis:\n    image: redis\n    "+c.redis+"\n  lb:\n    image: haproxy\n    container_name: front\n    ports: [\"80:80\"]\n    volumes: [./lb.cfg:/lb.cfg]\n",
-				Surroundings{Env: func(string) string { return "" }, Include: func(name string) map[string]string {
+			r, err := translate.File("services:\n  redis:\n    image: redis\n    "+c.redis+"\n  lb:\n    image: haproxy\n    container_name: front\n    ports: [\"80:80\"]\n    volumes: [./lb.cfg:/lb.cfg]\n",
+				translate.Surroundings{Env: func(string) string { return "" }, Include: func(name string) map[string]string {
 					if text, ok := files[name]; ok {
 						return map[string]string{name: text}
 					}
@@ -820,39 +829,41 @@ func TestComposeRedis(t *testing.T) {
 
 func TestRedisAndSentinel(t *testing.T) {
 	kind, got, missing := settings(t, "\ufeffport 7000\r\nbind * -::*\r\nappendonly yes\r\nmaxmemory 2gb\r\nrequirepass x\r\nslowlog-max-len 5\r\n", none)
-	if kind != Redis || !slices.Equal(missing, []string{"line 5", "line 6"}) {
+	if kind != translate.Redis || !slices.Equal(missing, []string{"line 5", "line 6"}) {
 		t.Errorf("%s, %v", kind, missing)
 	}
 	compare(t, got, "role = store\nredis-addr = :7000\nbind = 0.0.0.0\nstore-maxmemory = 2gb")
 	kind, got, missing = settings(t, "port 26379\nsentinel monitor mymaster h1 6379 2\nsentinel down-after-milliseconds mymaster 5000\n", none)
-	if kind != Sentinel || len(missing) > 0 {
+	if kind != translate.Sentinel || len(missing) > 0 {
 		t.Errorf("%s, %v", kind, missing)
 	}
 	compare(t, got, "role = sentinel\nsentinel-addr = :26379\nmaster-name = mymaster\njoin = h1:6379")
 }
 
+func hasText(err error, text string) bool { return err != nil && strings.Contains(err.Error(), text) }
+
 func TestOtherFiles(t *testing.T) {
 	for _, text := range []string{"role = proxy\nbackend = 10.0.0.1:80\n", "[program:x]\ncommand=y\n"} {
-		if _, err := File(text, none); !errors.Is(err, ErrUnknown) {
+		if _, err := translate.File(text, none); !errors.Is(err, translate.ErrUnknown) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
-	if _, err := File("\ufeff\r\n", none); !errors.Is(err, ErrEmpty) {
+	if _, err := translate.File("\ufeff\r\n", none); !errors.Is(err, translate.ErrEmpty) {
 		t.Error(err)
 	}
-	if _, err := File("services:\n  web:\n\timage: redis\n", none); !errors.Is(err, errTab) || !strings.Contains(err.Error(), "line 3") {
+	if _, err := translate.File("services:\n  web:\n\timage: redis\n", none); !hasText(err, "here is a tab") || !hasText(err, "line 3") {
 		t.Error(err)
 	}
-	if _, err := File("services:\n  web:\n    image: x\n", none); !errors.Is(err, errNoService) {
+	if _, err := translate.File("services:\n  web:\n    image: x\n", none); !hasText(err, "names no service that pingd replaces") {
 		t.Error(err)
 	}
 	for _, text := range []string{"a.org {\nrespond 200", "a.org {\nrespond 200\n}\n}", "a.org {\nhandle {\n} x\n}"} {
-		if _, err := File(text, none); !errors.Is(err, errCaddy) {
+		if _, err := translate.File(text, none); !hasText(err, "Caddy would not read this") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
 	for _, text := range []string{"server { listen 80;", "server { listen 80; } }", "http { server { root \"/x; } }", "server { listen 80 }"} {
-		if _, err := File(text, none); !errors.Is(err, errNginx) || !strings.Contains(err.Error(), "line 1") {
+		if _, err := translate.File(text, none); !hasText(err, "nginx would not read this") || !hasText(err, "line 1") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
@@ -876,8 +887,12 @@ func FuzzFile(f *testing.F) {
 	f.Add("tcp:\n  routers:\n    a: {rule: HostSNI(`*`), service: a}\n  services: {a: {loadBalancer: {servers: [{address: 'a:1'}]}}}\n")
 	f.Add("[http.routers.\"a.b\"]\nrule = \"HostRegexp(`{a:.+}.b.c`)\"\nservice = 'b'\n[[http.services.b.loadBalancer.servers]]\nurl = \"h2c://b:1\"\n")
 	f.Add("services:\n  a:\n    image: traefik\n    command: [--entrypoints.web.address=:80, '--x.y[0]=$z']\n  b:\n    image: c\n    labels:\n    - traefik.http.routers.${A:-b}.rule=Host(`$A`)\n    - \"traefik.http.middlewares.m.basicauth.users=a:$$b\"\n    - traefik.tcp.routers.c.rule=HostSNI(`*`)\n")
+	f.Add("[entryPoints]\n[a.\"b.c\"]\nd = [ 1, 'e', { f = \"\"\"\ng\"\"\" } ] # h\n[[i.j]]\nk.l = true\n")
+	f.Add("[entryPoints]\n[[a]]\n[a.b]\n[[a]]\n = \n[[]]\n[\n")
+	f.Add("[entryPoints]\n[[a.\"\"]]\n")
+	f.Add("http:\n  routers:\n    a:\n      service: b\n      rule: Host(`a`) && (PathPrefix(`/b`) || !Method(\"GET\", 'PUT')) || HostRegexp(`{c:[a-z]+}.d`)\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		r, err := File(text, with(map[string]string{"a": "include a; include a;"}))
+		r, err := translate.File(text, with(map[string]string{"a": "include a; include a;"}))
 		if err != nil {
 			return
 		}
@@ -903,7 +918,7 @@ func FuzzFile(f *testing.F) {
 // TestComposeMounts: variables in the names of mounted files have the values that Compose gives them.
 func TestComposeMounts(t *testing.T) {
 	for _, source := range []string{"$PWD/lb.cfg", "${PWD}/lb.cfg", "${DIR:-.}/lb.cfg", "./${NAME}.cfg"} {
-		r, err := File("services:\n  lb:\n    image: haproxy\n    volumes:\n    - "+source+":/usr/local/etc/haproxy/haproxy.cfg:ro\n", Surroundings{
+		r, err := translate.File("services:\n  lb:\n    image: haproxy\n    volumes:\n    - "+source+":/usr/local/etc/haproxy/haproxy.cfg:ro\n", translate.Surroundings{
 			Env: func(name string) string { return map[string]string{"PWD": "/elsewhere", "NAME": "lb"}[name] },
 			Include: func(name string) map[string]string {
 				if name == "./lb.cfg" {
@@ -923,7 +938,7 @@ func TestComposeMounts(t *testing.T) {
 
 // TestComposeCaddy: a name that is not set yet is put in by Compose.
 func TestComposeCaddy(t *testing.T) {
-	r, err := File("services:\n  web:\n    image: caddy\n    volumes: [./Caddyfile:/etc/caddy/Caddyfile]\n", Surroundings{Env: func(string) string { return "" }, Include: func(name string) map[string]string {
+	r, err := translate.File("services:\n  web:\n    image: caddy\n    volumes: [./Caddyfile:/etc/caddy/Caddyfile]\n", translate.Surroundings{Env: func(string) string { return "" }, Include: func(name string) map[string]string {
 		if name == "./Caddyfile" {
 			return map[string]string{name: "{$SITE} {\n basic_auth {\n  bob $2a$04$x\n }\n reverse_proxy app:8000\n}\n"}
 		}
@@ -942,7 +957,7 @@ func TestComposeCaddy(t *testing.T) {
 
 // TestComposeExpression: Compose would take the $ in an expression of another file for a variable.
 func TestComposeExpression(t *testing.T) {
-	r, err := File("services:\n  web:\n    image: nginx\n    volumes: [./site.conf:/etc/nginx/conf.d/site.conf]\n", Surroundings{Env: func(string) string { return "" }, Include: func(name string) map[string]string {
+	r, err := translate.File("services:\n  web:\n    image: nginx\n    volumes: [./site.conf:/etc/nginx/conf.d/site.conf]\n", translate.Surroundings{Env: func(string) string { return "" }, Include: func(name string) map[string]string {
 		if name == "./site.conf" {
 			return map[string]string{name: "server {\n location / {\n  rewrite ^/old/(.*)$ /new/$1 break;\n  proxy_pass http://app:8000;\n }\n}\n"}
 		}

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package translate_test
 
 import (
@@ -8,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -184,10 +185,7 @@ func answer(t *testing.T, request, plain, secure string) string {
 
 // TestLikeTraefik: with the settings that its configuration becomes, pingd answers like Traefik.
 func TestLikeTraefik(t *testing.T) {
-	program, err := exec.LookPath("traefik")
-	if err != nil {
-		t.Skip(err)
-	}
+	program := testkit.Need(t, "traefik", "Traefik")
 	lab, dir := procs.ForTest(t), t.TempDir()
 	binary, err := procs.Build(t.Context(), dir, "cmd/pingd")
 	if err != nil {
@@ -223,7 +221,7 @@ func TestLikeTraefik(t *testing.T) {
 			t.Fatal(err)
 		}
 		plain := map[string]string{"traefik": port(0), "pingd": port(2)}[spec.Name]
-		if err := p.WaitReady(t.Context(), func(context.Context) error {
+		if err := p.WaitReady(testkit.Context(t), func(context.Context) error {
 			if err := procs.Listens("127.0.0.1:" + plain)(t.Context()); err != nil {
 				return err
 			}

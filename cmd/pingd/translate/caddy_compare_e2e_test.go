@@ -1,10 +1,11 @@
+//go:build e2e
+
 package translate_test
 
 import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -15,7 +16,8 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// comparedSites have PORT for the port, DIR for a directory with files and ONE for a server.
+// comparedSites have PORT for the port, DIR for a directory with files and ONE for a server. They use
+// only what Caddy 2.6 has, the version in Debian 12.
 const comparedSites = `
 http://a.example.org:PORT,
 http://b.example.org:PORT {
@@ -33,12 +35,12 @@ http://d.example.org:PORT {
 	bind 127.0.0.1
 	@old path_regexp old ^\/old\/(\w+)\/$
 	redir @old /new/{re.old.1}
-	@one path_regexp ^/one-([a-z]+?)(?:\.git)?$
-	redir @one /?p={re.1} permanent
+	@one path_regexp one ^/one-([a-z]+?)(?:\.git)?$
+	redir @one /?p={re.one.1} permanent
 	@up path_regexp up ^(\/.*\/)up\/$
 	redir @up {http.regexp.up.1}
-	@away path_regexp ^/away/(.*)$
-	redir @away https://a.example.org/{re.1} 308
+	@away path_regexp away ^/away/(.*)$
+	redir @away https://a.example.org/{re.away.1} 308
 	handle /docs/* {
 		reverse_proxy ONE
 	}
@@ -88,10 +90,7 @@ var listed = regexp.MustCompile(`href="(\./[^"?]*)"`)
 // TestLikeCaddy: with the settings that its configuration becomes, pingd answers like Caddy. Of pages for directories
 // the links count.
 func TestLikeCaddy(t *testing.T) {
-	program, err := exec.LookPath("caddy")
-	if err != nil {
-		t.Skip(err)
-	}
+	program := testkit.Need(t, "caddy", "caddy")
 	lab, dir := procs.ForTest(t), t.TempDir()
 	binary, err := procs.Build(t.Context(), dir, "cmd/pingd")
 	if err != nil {
@@ -119,14 +118,14 @@ func TestLikeCaddy(t *testing.T) {
 	write(t, filepath.Join(dir, "Caddyfile"), "{\n\tadmin off\n\tauto_https off\n}\n"+text(first))
 	write(t, filepath.Join(dir, "pingd.conf"), conf.String())
 	for i, spec := range []procs.Spec{
-		{Name: "caddy", Path: program, Args: []string{"run", "--adapter=caddyfile", "--config=" + filepath.Join(dir, "Caddyfile")}, Env: []string{"HOME=" + dir}},
+		{Name: "caddy", Path: program, Args: []string{"run", "--adapter=caddyfile", "--config=" + filepath.Join(dir, "Caddyfile")}, Env: []string{"HOME=" + dir, "XDG_CONFIG_HOME=" + dir, "XDG_DATA_HOME=" + dir}},
 		{Name: "pingd", Path: binary, Args: []string{"--config=" + filepath.Join(dir, "pingd.conf"), fmt.Sprintf("--admin-addr=127.0.0.1:%d", first+2), "--data=" + dir}},
 	} {
 		p, err := lab.Start(t.Context(), spec)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := p.WaitReady(t.Context(), func(ctx context.Context) error { return procs.Listens(fmt.Sprintf("127.0.0.1:%d", first+i))(ctx) }); err != nil {
+		if err := p.WaitReady(testkit.Context(t), func(ctx context.Context) error { return procs.Listens(fmt.Sprintf("127.0.0.1:%d", first+i))(ctx) }); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,9 +1,10 @@
+//go:build e2e
+
 package translate_test
 
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -23,10 +24,7 @@ type compared struct {
 }
 
 func (c compared) test(t *testing.T) {
-	program, err := exec.LookPath(c.program)
-	if err != nil {
-		t.Skip(err)
-	}
+	program := testkit.Need(t, c.program, c.program)
 	lab, dir := procs.ForTest(t), t.TempDir()
 	binary, err := procs.Build(t.Context(), dir, "cmd/pingd")
 	if err != nil {
@@ -58,7 +56,7 @@ func (c compared) test(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := p.WaitReady(t.Context(), func(context.Context) error {
+		if err := p.WaitReady(testkit.Context(t), func(context.Context) error {
 			if err := procs.Listens("127.0.0.1:" + port(i))(t.Context()); err != nil {
 				return err
 			}
@@ -86,9 +84,9 @@ func TestLikeHAProxy(t *testing.T) {
 	compared{"haproxy", []string{"-db", "-f"}, `
 defaults
   mode http
-  timeout connect 5s
-  timeout client 5s
-  timeout server 5s
+  timeout connect 3m
+  timeout client 3m
+  timeout server 3m
 frontend a
   bind 127.0.0.1:%[1]s
   monitor-uri /alive
