@@ -9,7 +9,11 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 )
 
 // serve runs s until the test ends.
@@ -30,12 +34,7 @@ func serve(t *testing.T, s *Server) string {
 // connect opens a connection and sends the beginning of a request.
 func connect(t *testing.T, addr, beginning string) net.Conn {
 	t.Helper()
-	c, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(20 * time.Second))
+	c := testkit.Dial(t, addr)
 	if _, err := io.WriteString(c, beginning); err != nil {
 		t.Fatal(err)
 	}
@@ -51,71 +50,85 @@ func TestIdleConnectionsAreReplaced(t *testing.T) {
 		"kept alive":   "GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n",
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newServer(t, func(c *Config) { c.Secrets = []string{"sesame"} })
-			addr := serve(t, s)
-			var first net.Conn
-			for i := range 2 * maxConns {
-				c := connect(t, addr, beginning)
-				if i == 0 {
-					first = c
+			testkit.Simulate(t, func(t *testing.T) {
+				s := newServer(t, func(c *Config) { c.Secrets = []string{"sesame"} })
+				addr := serve(t, s)
+				var first net.Conn
+				for i := range 2 * maxConns {
+					c := connect(t, addr, beginning)
+					if i == 0 {
+						first = c
+						synctest.Wait() // until the server has read its request
+					}
 				}
-			}
-			client := &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-			for _, path := range []string{"/healthz", "/status"} {
-				req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+path, nil)
-				if err != nil {
-					t.Fatal(err)
+				began := time.Now()
+				transport := simhttp.Transport(t)
+				transport.DisableKeepAlives = true
+				client := &http.Client{Transport: transport}
+				for _, path := range []string{"/healthz", "/status"} {
+					req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+path, nil)
+					if err != nil {
+						t.Fatal(err)
+					}
+					req.SetBasicAuth("", "sesame")
+					res, err := client.Do(req)
+					if err != nil {
+						t.Fatal(err)
+					}
+					res.Body.Close()
+					if res.StatusCode != http.StatusOK {
+						t.Errorf("%s: %s", path, res.Status)
+					}
 				}
-				req.SetBasicAuth("", "sesame")
-				res, err := client.Do(req)
-				if err != nil {
-					t.Fatal(err)
+				if _, err := io.Copy(io.Discard, first); err != nil && !strings.Contains(err.Error(), "reset") {
+					t.Errorf("the first connection: %v", err)
 				}
-				res.Body.Close()
-				if res.StatusCode != http.StatusOK {
-					t.Errorf("%s: %s", path, res.Status)
+				if waited := time.Since(began); waited != 0 {
+					t.Errorf("a timeout ended the idle connections after %v; they were not replaced", waited)
 				}
-			}
-			if _, err := io.Copy(io.Discard, first); err != nil && !strings.Contains(err.Error(), "reset") {
-				t.Errorf("the first connection: %v", err)
-			}
+			})
 		})
 	}
 }
 
 // An authenticated connection is not replaced during a response, but can be afterwards.
 func TestResponsesAreNotCutOff(t *testing.T) {
-	s := newServer(t, func(c *Config) { c.Secrets = []string{"sesame"} })
-	more := make(chan struct{})
-	s.Mount(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprint(w, "begun,")
-		http.NewResponseController(w).Flush()
-		<-more
-		fmt.Fprint(w, "ended")
-	}))
-	addr := serve(t, s)
-	stream := connect(t, addr, "GET /stream HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Basic OnNlc2FtZQ==\r\n\r\n")
-	in := bufio.NewReader(stream)
-	res, err := http.ReadResponse(in, nil)
-	if err != nil || res.StatusCode != http.StatusOK {
-		t.Fatal(res, err)
-	}
-	if b, err := bufio.NewReader(io.LimitReader(res.Body, 6)).ReadString(','); b != "begun," {
-		t.Fatalf("%q, %v", b, err)
-	}
-	for range 2 * maxConns {
-		connect(t, addr, "")
-	}
-	close(more)
-	if rest, err := io.ReadAll(res.Body); string(rest) != "ended" || err != nil {
-		t.Errorf("%q, %v", rest, err)
-	}
-	for range 2 * maxConns {
-		connect(t, addr, "")
-	}
-	if b, err := in.ReadByte(); err == nil {
-		t.Errorf("still open: %q", b)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		s := newServer(t, func(c *Config) { c.Secrets = []string{"sesame"} })
+		more := make(chan struct{})
+		s.Mount(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprint(w, "begun,")
+			http.NewResponseController(w).Flush()
+			<-more
+			fmt.Fprint(w, "ended")
+		}))
+		addr := serve(t, s)
+		stream := connect(t, addr, "GET /stream HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Basic OnNlc2FtZQ==\r\n\r\n")
+		in := bufio.NewReader(stream)
+		res, err := http.ReadResponse(in, nil)
+		if err != nil || res.StatusCode != http.StatusOK {
+			t.Fatal(res, err)
+		}
+		if b, err := bufio.NewReader(io.LimitReader(res.Body, 6)).ReadString(','); b != "begun," {
+			t.Fatalf("%q, %v", b, err)
+		}
+		for range 2 * maxConns {
+			connect(t, addr, "")
+		}
+		synctest.Wait()
+		close(more)
+		if rest, err := io.ReadAll(res.Body); string(rest) != "ended" || err != nil {
+			t.Errorf("%q, %v", rest, err)
+		}
+		synctest.Wait()
+		for range 2 * maxConns {
+			connect(t, addr, "")
+		}
+		began := time.Now()
+		if b, err := in.ReadByte(); err == nil || time.Since(began) != 0 {
+			t.Errorf("the idle connection was not replaced: read %q, %v after %v", b, err, time.Since(began))
+		}
+	})
 }
 
 // A new connection is refused if all others are being answered.

@@ -7,7 +7,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // sharedKeys is a Shared in memory.
@@ -38,72 +41,69 @@ func (s *sharedKeys) Set(_ context.Context, key, value string, _ time.Duration) 
 
 // A session lasts a day, and ends at all nodes when somebody logs out there or everywhere.
 func TestSessionsEnd(t *testing.T) {
-	shared := &sharedKeys{values: map[string]string{}}
-	withSecret := func(c *Config) { c.Secrets, c.Shared = []string{"hush"}, shared }
-	here, there := newServer(t, withSecret), newServer(t, withSecret)
-	for _, s := range []*Server{here, there} {
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan struct{})
-		go func() { defer close(done); s.auth.sessions.follow(ctx) }()
-		t.Cleanup(func() { cancel(); <-done })
-	}
-	for heard := 0; heard < 2; {
-		shared.mu.Lock()
-		heard = len(shared.tell)
-		shared.mu.Unlock()
-		<-time.After(time.Millisecond)
-	}
-	logIn := func() *http.Cookie {
-		t.Helper()
-		w := ask(here, http.MethodPost, "/login", func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("secret=hush")) })
-		cookies := w.Result().Cookies()
-		if len(cookies) != 1 || time.Until(cookies[0].Expires) > 24*time.Hour {
-			t.Fatalf("%d, cookies %v", w.Code, cookies)
-		}
-		return cookies[0]
-	}
-	with := func(c *http.Cookie) func(*http.Request) { return func(r *http.Request) { r.AddCookie(c) } }
-	logOut := func(c *http.Cookie, body string, change ...func(*http.Request)) int {
-		form := func(r *http.Request) {
-			r.Body = io.NopCloser(strings.NewReader(body))
-			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		}
-		return ask(here, http.MethodPost, "/logout", append(change, with(c), form)...).Code
-	}
-	check := func(what string, c *http.Cookie, want int) {
-		t.Helper()
+	testkit.Simulate(t, func(t *testing.T) {
+		shared := &sharedKeys{values: map[string]string{}}
+		withSecret := func(c *Config) { c.Secrets, c.Shared = []string{"hush"}, shared }
+		here, there := newServer(t, withSecret), newServer(t, withSecret)
 		for _, s := range []*Server{here, there} {
-			if w := ask(s, http.MethodGet, "/status", with(c)); w.Code != want {
-				t.Errorf("%s: %d, want %d", what, w.Code, want)
+			ctx, cancel := context.WithCancel(t.Context())
+			done := make(chan struct{})
+			go func() { defer close(done); s.auth.sessions.follow(ctx) }()
+			t.Cleanup(func() { cancel(); <-done })
+		}
+		synctest.Wait() // until both watch the shared keys
+		logIn := func() *http.Cookie {
+			t.Helper()
+			w := ask(here, http.MethodPost, "/login", func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("secret=hush")) })
+			cookies := w.Result().Cookies()
+			if len(cookies) != 1 || time.Until(cookies[0].Expires) > 24*time.Hour {
+				t.Fatalf("%d, cookies %v", w.Code, cookies)
+			}
+			return cookies[0]
+		}
+		with := func(c *http.Cookie) func(*http.Request) { return func(r *http.Request) { r.AddCookie(c) } }
+		logOut := func(c *http.Cookie, body string, change ...func(*http.Request)) int {
+			form := func(r *http.Request) {
+				r.Body = io.NopCloser(strings.NewReader(body))
+				r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			}
+			return ask(here, http.MethodPost, "/logout", append(change, with(c), form)...).Code
+		}
+		check := func(what string, c *http.Cookie, want int) {
+			t.Helper()
+			for _, s := range []*Server{here, there} {
+				if w := ask(s, http.MethodGet, "/status", with(c)); w.Code != want {
+					t.Errorf("%s: %d, want %d", what, w.Code, want)
+				}
 			}
 		}
-	}
-	first, second, third := logIn(), logIn(), logIn()
-	check("logged in", first, 200)
-	if w := ask(here, http.MethodGet, "/logout", with(first)); w.Code != 200 || !strings.Contains(w.Body.String(), `action="/logout"`) {
-		t.Errorf("the form: %d %s", w.Code, w.Body)
-	}
-	for name, change := range map[string]func(*http.Request){
-		"an application at another port": func(r *http.Request) { r.Header.Set("Origin", "http://127.0.0.1:8080") },
-		"a site that hides its name":     func(r *http.Request) { r.Header.Set("Origin", "null") },
-		"another site over TLS":          func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", "same-site") },
-	} {
-		if code := logOut(first, "all=yes", change); code != http.StatusForbidden {
-			t.Errorf("%s: %d", name, code)
+		first, second, third := logIn(), logIn(), logIn()
+		check("logged in", first, 200)
+		if w := ask(here, http.MethodGet, "/logout", with(first)); w.Code != 200 || !strings.Contains(w.Body.String(), `action="/logout"`) {
+			t.Errorf("the form: %d %s", w.Code, w.Body)
 		}
-	}
-	if code := logOut(first, ""); code != http.StatusSeeOther {
-		t.Errorf("log out: %d", code)
-	}
-	check("logged out", first, 401)
-	check("another session", second, 200)
-	if code := logOut(second, "all=yes", func(r *http.Request) { r.Header.Set("Origin", "http://"+r.Host) }); code != http.StatusSeeOther {
-		t.Errorf("log out everywhere: %d", code)
-	}
-	check("logged out everywhere", second, 401)
-	check("and all others", third, 401)
-	check("logged in again", logIn(), 200)
-	if code := logOut(third, "all=yes"); code != http.StatusSeeOther || ask(here, http.MethodGet, "/logout").Header().Get("Location") != "/login" {
-		t.Errorf("without a session: %d", code)
-	}
+		for name, change := range map[string]func(*http.Request){
+			"an application at another port": func(r *http.Request) { r.Header.Set("Origin", "http://127.0.0.1:8080") },
+			"a site that hides its name":     func(r *http.Request) { r.Header.Set("Origin", "null") },
+			"another site over TLS":          func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", "same-site") },
+		} {
+			if code := logOut(first, "all=yes", change); code != http.StatusForbidden {
+				t.Errorf("%s: %d", name, code)
+			}
+		}
+		if code := logOut(first, ""); code != http.StatusSeeOther {
+			t.Errorf("log out: %d", code)
+		}
+		check("logged out", first, 401)
+		check("another session", second, 200)
+		if code := logOut(second, "all=yes", func(r *http.Request) { r.Header.Set("Origin", "http://"+r.Host) }); code != http.StatusSeeOther {
+			t.Errorf("log out everywhere: %d", code)
+		}
+		check("logged out everywhere", second, 401)
+		check("and all others", third, 401)
+		check("logged in again", logIn(), 200)
+		if code := logOut(third, "all=yes"); code != http.StatusSeeOther || ask(here, http.MethodGet, "/logout").Header().Get("Location") != "/login" {
+			t.Errorf("without a session: %d", code)
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"os/exec"
 	"slices"
@@ -53,12 +54,14 @@ type Application struct {
 	cfg     Config
 	ports   ports
 	keepers []*keeper
+	// dial opens connections to copies, except for the requests of Config.Check. Tests replace it.
+	dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // New checks the programs. Run starts them.
 func New(cfg Config) (*Application, error) {
 	cfg.Notice = cmp.Or(cfg.Notice, 500*time.Millisecond)
-	a := &Application{cfg: cfg, ports: ports{first: cfg.Port}}
+	a := &Application{cfg: cfg, ports: ports{first: cfg.Port}, dial: new(net.Dialer).DialContext}
 	for _, p := range cfg.Programs {
 		path, err := exec.LookPath(p.Args[0])
 		if errors.Is(err, exec.ErrDot) {

@@ -188,7 +188,7 @@ var errSilent = errors.New("it accepts connections, but does not answer them")
 // will do. A connection alone says little: servers such as gunicorn listen before they have loaded
 // the application. What stays silent gets requests all the same after half of StartTime.
 func (i *instance) ping(ctx context.Context, addr string) error {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+	conn, err := i.app.dial(ctx, "tcp", addr)
 	if err != nil {
 		return err
 	}
@@ -241,7 +241,9 @@ func (i *instance) onlyLocal(err error) bool {
 	if ip := net.ParseIP(i.app.cfg.Host); ip != nil && ip.IsLoopback() || !errors.Is(err, syscall.ECONNREFUSED) {
 		return false
 	}
-	conn, err := net.DialTimeout("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(i.port)), time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	conn, err := i.app.dial(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(i.port)))
 	if err != nil {
 		return false
 	}

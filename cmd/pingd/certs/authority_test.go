@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -16,6 +17,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"pingd/integration/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -125,5 +128,6 @@ func open(t *testing.T, cfg Config) *Reloader {
 	if err != nil {
 		t.Fatal(err)
 	}
+	k.dialTCP = func(ctx context.Context, _, addr string) (net.Conn, error) { return testkit.Dialer(t)(ctx, addr) }
 	return k
 }

@@ -74,7 +74,7 @@ func (r *Reloader) anyNode(s tls.ConnectionState) error {
 }
 
 func (r *Reloader) dial(ctx context.Context, addr string, cfg *tls.Config) (net.Conn, error) {
-	raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	raw, err := r.dialTCP(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}

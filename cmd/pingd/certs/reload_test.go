@@ -14,114 +14,113 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"pingd/integration/testkit"
 )
 
 func TestDialSelf(t *testing.T) {
-	a, b := newAuthority(t, "a"), newAuthority(t, "b")
-	files := func(a *authority) Files {
-		cert, key := a.sign(forNodes, func(c *x509.Certificate) { c.IPAddresses = nil }, "node1.example")
-		f := write(t, cert, key, a.pem)
-		return Files{f[0], f[1], f[2]}
-	}
-	server := open(t, Config{Files: files(a), Serves: true})
-	addr := echo(t, server, RequiredCert)
-	self := func(k *Reloader) error {
-		return talk(within(t), func(ctx context.Context) (net.Conn, error) { return k.DialSelf(ctx, addr) })
-	}
-	if err := self(server); err != nil {
-		t.Errorf("its own certificate: %v", err)
-	}
-	if err := self(open(t, Config{Files: files(a), Serves: true})); err != nil {
-		t.Errorf("the certificate of another node: %v", err)
-	}
-	if err := self(open(t, Config{Files: files(b), Serves: true})); !isType[x509.UnknownAuthorityError](err) {
-		t.Errorf("a server with another authority: %v", err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		a, b := newAuthority(t, "a"), newAuthority(t, "b")
+		files := func(a *authority) Files {
+			cert, key := a.sign(forNodes, func(c *x509.Certificate) { c.IPAddresses = nil }, "node1.example")
+			f := write(t, cert, key, a.pem)
+			return Files{f[0], f[1], f[2]}
+		}
+		server := open(t, Config{Files: files(a), Serves: true})
+		addr := echo(t, server, RequiredCert)
+		self := func(k *Reloader) error {
+			return talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.DialSelf(ctx, addr) })
+		}
+		if err := self(server); err != nil {
+			t.Errorf("its own certificate: %v", err)
+		}
+		if err := self(open(t, Config{Files: files(a), Serves: true})); err != nil {
+			t.Errorf("the certificate of another node: %v", err)
+		}
+		if err := self(open(t, Config{Files: files(b), Serves: true})); !isType[x509.UnknownAuthorityError](err) {
+			t.Errorf("a server with another authority: %v", err)
+		}
+	})
 }
 
 // A certificate is renewed in place: open connections continue, new ones get the new one.
 func TestFilesAreReadAgain(t *testing.T) {
-	a := newAuthority(t, "a")
-	var log bytes.Buffer
-	files := a.filesOf(forNodes)
-	server := open(t, Config{Files: files, Serves: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	addr := echo(t, server, RequiredCert)
-	client := open(t, Config{Files: a.filesOf(forNodes)})
-	shown := func() string {
-		t.Helper()
-		server.mu.Lock()
-		server.checked = time.Time{} // as if a second had passed
-		server.mu.Unlock()
-		c, err := client.Dial(within(t), addr, "")
+	testkit.Simulate(t, func(t *testing.T) {
+		a := newAuthority(t, "a")
+		var log bytes.Buffer
+		files := a.filesOf(forNodes)
+		server := open(t, Config{Files: files, Serves: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		addr := echo(t, server, RequiredCert)
+		client := open(t, Config{Files: a.filesOf(forNodes)})
+		shown := func() string {
+			t.Helper()
+			time.Sleep(checkInterval)
+			c, err := client.Dial(testkit.Context(t), addr, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			if err := hello(c); err != nil {
+				t.Fatal(err)
+			}
+			return c.(*outgoing).ConnectionState().PeerCertificates[0].SerialNumber.String()
+		}
+		standing, err := client.Dial(testkit.Context(t), addr, "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer c.Close()
-		if err := hello(c); err != nil {
+		defer standing.Close()
+		if err := hello(standing); err != nil {
 			t.Fatal(err)
 		}
-		return c.(*outgoing).ConnectionState().PeerCertificates[0].SerialNumber.String()
-	}
-	standing, err := client.Dial(within(t), addr, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer standing.Close()
-	if err := hello(standing); err != nil {
-		t.Fatal(err)
-	}
-	first := shown()
+		first := shown()
 
-	cert, key := a.sign(forNodes, nil)
-	replace(t, files.Cert, cert) // the key is still the old one
-	if shown() != first {
-		t.Error("a certificate without its new key was used")
-	}
-	shown()
-	if n := strings.Count(log.String(), "could not reload the certificate files"); n != 1 {
-		t.Errorf("logged %d times:\n%s", n, &log)
-	}
-	replace(t, files.Key, key)
-	second := shown()
-	if second == first {
-		t.Error("the new certificate is not shown")
-	}
-	if err := os.Remove(files.Cert); err != nil {
-		t.Fatal(err)
-	}
-	if shown() != second {
-		t.Error("a missing file changed the certificate")
-	}
-	replace(t, files.Cert, cert)
+		cert, key := a.sign(forNodes, nil)
+		replace(t, files.Cert, cert) // the key is still the old one
+		if shown() != first {
+			t.Error("a certificate without its new key was used")
+		}
+		shown()
+		if n := strings.Count(log.String(), "could not reload the certificate files"); n != 1 {
+			t.Errorf("logged %d times:\n%s", n, &log)
+		}
+		replace(t, files.Key, key)
+		second := shown()
+		if second == first {
+			t.Error("the new certificate is not shown")
+		}
+		if err := os.Remove(files.Cert); err != nil {
+			t.Fatal(err)
+		}
+		if shown() != second {
+			t.Error("a missing file changed the certificate")
+		}
+		replace(t, files.Cert, cert)
 
-	// The authority is replaced: first both are trusted, then the nodes get new certificates,
-	// then only the new one is trusted.
-	b := newAuthority(t, "b")
-	both := append(append([]byte{}, a.pem...), b.pem...)
-	replace(t, files.CA, both)
-	if shown() != second {
-		t.Error("another certificate")
-	}
-	replace(t, client.cfg.CA, both)
-	client.mu.Lock()
-	client.checked = time.Time{}
-	client.mu.Unlock()
-	cert, key = b.sign(forNodes, nil)
-	replace(t, files.Cert, cert)
-	replace(t, files.Key, key)
-	if shown() == second {
-		t.Error("the certificate of the new authority is not shown")
-	}
-	replace(t, files.CA, b.pem)
-	server.mu.Lock()
-	server.checked = time.Time{}
-	server.mu.Unlock()
-	if err := talk(within(t), func(ctx context.Context) (net.Conn, error) { return client.Dial(ctx, addr, "") }); err == nil {
-		t.Error("a certificate of the old authority is accepted")
-	}
-	if err := hello(standing); err != nil {
-		t.Errorf("a connection open all the time: %v", err)
-	}
+		// The authority is replaced: first both are trusted, then the nodes get new certificates,
+		// then only the new one is trusted.
+		b := newAuthority(t, "b")
+		both := append(append([]byte{}, a.pem...), b.pem...)
+		replace(t, files.CA, both)
+		if shown() != second {
+			t.Error("another certificate")
+		}
+		replace(t, client.cfg.CA, both)
+		cert, key = b.sign(forNodes, nil)
+		replace(t, files.Cert, cert)
+		replace(t, files.Key, key)
+		if shown() == second {
+			t.Error("the certificate of the new authority is not shown")
+		}
+		replace(t, files.CA, b.pem)
+		time.Sleep(checkInterval)
+		if err := talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return client.Dial(ctx, addr, "") }); err == nil {
+			t.Error("a certificate of the old authority is accepted")
+		}
+		if err := hello(standing); err != nil {
+			t.Errorf("a connection open all the time: %v", err)
+		}
+	})
 }
 
 // Without handshakes the files are not checked; with many, once a second.

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -37,6 +38,9 @@ type Reloader struct {
 	log *slog.Logger
 	now atomic.Pointer[material]
 
+	// dialTCP opens the connections below TLS. Tests replace it.
+	dialTCP func(ctx context.Context, network, addr string) (net.Conn, error)
+
 	mu      sync.Mutex // held while the files are checked
 	checked time.Time
 	warned  time.Time // when the Warnings were last logged
@@ -56,6 +60,7 @@ func Open(cfg Config) (*Reloader, error) {
 		return nil, err
 	}
 	r := &Reloader{cfg: cfg, log: cfg.Logger.With("component", "tls"), checked: time.Now(), warned: time.Now()}
+	r.dialTCP = new(net.Dialer).DialContext
 	r.refused = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "pingd_tls_handshakes_failed_total", Help: "TLS handshakes of clients that failed.",
 	})

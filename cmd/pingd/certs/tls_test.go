@@ -12,11 +12,14 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"pingd/integration/testkit"
 )
 
 const plainText = "-ERR this port speaks TLS\r\n"
@@ -24,33 +27,23 @@ const plainText = "-ERR this port speaks TLS\r\n"
 // echo serves a listener until the test ends, and returns all input.
 func echo(t *testing.T, k *Reloader, c ClientAuth) (addr string) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	secured := k.Listen(ln, c, plainText)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	var serving sync.WaitGroup
+	serving.Go(func() {
 		for {
 			conn, err := secured.Accept()
 			if err != nil {
 				return
 			}
-			go func() {
+			serving.Go(func() {
 				_, _ = io.Copy(conn, conn)
 				_ = conn.Close()
-			}()
+			})
 		}
-	}()
-	t.Cleanup(func() { _ = ln.Close(); <-done })
+	})
+	t.Cleanup(func() { _ = ln.Close(); serving.Wait() })
 	return ln.Addr().String()
-}
-
-func within(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	t.Cleanup(cancel)
-	return ctx
 }
 
 // talk dials, says hello and expects it back.
@@ -64,7 +57,6 @@ func talk(ctx context.Context, dial func(context.Context) (net.Conn, error)) err
 }
 
 func hello(c net.Conn) error {
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
 	if _, err := io.WriteString(c, "hello"); err != nil {
 		return err
 	}
@@ -79,154 +71,156 @@ func hello(c net.Conn) error {
 }
 
 func TestClientAuth(t *testing.T) {
-	ours, theirs := newAuthority(t, "ours"), newAuthority(t, "theirs")
-	server := open(t, Config{Files: ours.filesOf(forNodes), Serves: true})
-	withCA := func(f Files) Files { f.CA = write(t, ours.pem)[0]; return f }
-	expired, expiredKey := ours.sign(forNodes, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Second) })
-	f := write(t, expired, expiredKey, ours.pem)
-	clients := map[string]Files{
-		"none":    {CA: write(t, ours.pem)[0]},
-		"client":  ours.filesOf(forClients),
-		"node":    ours.filesOf(forNodes),
-		"any use": ours.filesOf(nil),
-		"expired": {f[0], f[1], f[2]},
-		"foreign": theirs.filesOf(forNodes), // does not trust our authority
-	}
-	foreign := withCA(theirs.filesOf(forNodes)) // has a certificate of another authority
-	accepted := map[ClientAuth]string{
-		NoCert:       "none client node anyuse expired",
-		OptionalCert: "none client node anyuse",
-		RequiredCert: "client node anyuse",
-		NodeCert:     "node anyuse",
-	}
-	for kind, in := range accepted {
-		addr := echo(t, server, kind)
-		for name, files := range clients {
-			k := open(t, Config{Files: files})
-			err := talk(within(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, "") })
-			want := strings.Contains(" "+in+" ", " "+strings.ReplaceAll(name, " ", "")+" ")
-			if (err == nil) != want {
-				t.Errorf("listener for %d, %s: %v", kind, name, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		ours, theirs := newAuthority(t, "ours"), newAuthority(t, "theirs")
+		server := open(t, Config{Files: ours.filesOf(forNodes), Serves: true})
+		withCA := func(f Files) Files { f.CA = write(t, ours.pem)[0]; return f }
+		expired, expiredKey := ours.sign(forNodes, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Second) })
+		f := write(t, expired, expiredKey, ours.pem)
+		clients := map[string]Files{
+			"none":    {CA: write(t, ours.pem)[0]},
+			"client":  ours.filesOf(forClients),
+			"node":    ours.filesOf(forNodes),
+			"any use": ours.filesOf(nil),
+			"expired": {f[0], f[1], f[2]},
+			"foreign": theirs.filesOf(forNodes), // does not trust our authority
+		}
+		foreign := withCA(theirs.filesOf(forNodes)) // has a certificate of another authority
+		accepted := map[ClientAuth]string{
+			NoCert:       "none client node anyuse expired",
+			OptionalCert: "none client node anyuse",
+			RequiredCert: "client node anyuse",
+			NodeCert:     "node anyuse",
+		}
+		for kind, in := range accepted {
+			addr := echo(t, server, kind)
+			for name, files := range clients {
+				k := open(t, Config{Files: files})
+				err := talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, "") })
+				want := strings.Contains(" "+in+" ", " "+strings.ReplaceAll(name, " ", "")+" ")
+				if (err == nil) != want {
+					t.Errorf("listener for %d, %s: %v", kind, name, err)
+				}
+				if err != nil && !strings.Contains(err.Error(), "\nhint: ") {
+					t.Errorf("listener for %d, %s: no hint in %q", kind, name, err)
+				}
 			}
-			if err != nil && !strings.Contains(err.Error(), "\nhint: ") {
-				t.Errorf("listener for %d, %s: no hint in %q", kind, name, err)
+			// A client whose certificate does not belong to its authority; Open would refuse it.
+			k := &Reloader{cfg: Config{Files: foreign}, dialTCP: testkit.Dialer(t).DialContext}
+			m, err := (Files{CA: foreign.CA}).load(false)
+			if err != nil {
+				t.Fatal(err)
+			}
+			pair, err := tls.LoadX509KeyPair(foreign.Cert, foreign.Key)
+			if err != nil {
+				t.Fatal(err)
+			}
+			m.cert, m.files, k.checked = &pair, foreign.state(), time.Now().Add(time.Hour)
+			k.now.Store(m)
+			err = talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, "") })
+			if (err == nil) != (kind == NoCert) {
+				t.Errorf("listener for %d, a certificate of another authority: %v", kind, err)
 			}
 		}
-		// A client whose certificate does not belong to its authority; Open would refuse it.
-		k := &Reloader{cfg: Config{Files: foreign}}
-		m, err := (Files{CA: foreign.CA}).load(false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		pair, err := tls.LoadX509KeyPair(foreign.Cert, foreign.Key)
-		if err != nil {
-			t.Fatal(err)
-		}
-		m.cert, m.files, k.checked = &pair, foreign.state(), time.Now().Add(time.Hour)
-		k.now.Store(m)
-		err = talk(within(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, "") })
-		if (err == nil) != (kind == NoCert) {
-			t.Errorf("listener for %d, a certificate of another authority: %v", kind, err)
-		}
-	}
+	})
 }
 
 func TestNamesAreVerified(t *testing.T) {
-	a := newAuthority(t, "a")
-	server := open(t, Config{Files: a.filesOf(forNodes, "node1.example", "nodes.example"), Serves: true})
-	addr := echo(t, server, NoCert)
-	for _, tt := range []struct {
-		config, name string
-		ok           bool
-	}{
-		{"", "", true}, // 127.0.0.1
-		{"", "node1.example", true},
-		{"", "node2.example", false},
-		{"nodes.example", "node2.example", true}, // the address may be anything
-		{"nodes.example", "", true},
-		{"other.example", "node1.example", false},
-	} {
-		k := open(t, Config{Files: Files{CA: write(t, a.pem)[0]}, Name: tt.config})
-		err := talk(within(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, tt.name) })
-		if (err == nil) != tt.ok {
-			t.Errorf("%+v: %v", tt, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		a := newAuthority(t, "a")
+		server := open(t, Config{Files: a.filesOf(forNodes, "node1.example", "nodes.example"), Serves: true})
+		addr := echo(t, server, NoCert)
+		for _, tt := range []struct {
+			config, name string
+			ok           bool
+		}{
+			{"", "", true}, // 127.0.0.1
+			{"", "node1.example", true},
+			{"", "node2.example", false},
+			{"nodes.example", "node2.example", true}, // the address may be anything
+			{"nodes.example", "", true},
+			{"other.example", "node1.example", false},
+		} {
+			k := open(t, Config{Files: Files{CA: write(t, a.pem)[0]}, Name: tt.config})
+			err := talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, tt.name) })
+			if (err == nil) != tt.ok {
+				t.Errorf("%+v: %v", tt, err)
+			}
+			if err != nil && (!isType[x509.HostnameError](err) || !strings.Contains(err.Error(), "--tls-name")) {
+				t.Errorf("%+v: %v", tt, err)
+			}
 		}
-		if err != nil && (!isType[x509.HostnameError](err) || !strings.Contains(err.Error(), "--tls-name")) {
-			t.Errorf("%+v: %v", tt, err)
-		}
-	}
+	})
 }
 
 // With Config.Name a node's certificate must have that name.
 func TestNodesNeedTheName(t *testing.T) {
-	a := newAuthority(t, "a")
-	server := open(t, Config{Files: a.filesOf(forNodes, "nodes.example"), Serves: true, Name: "nodes.example"})
-	addr := echo(t, server, NodeCert)
-	for name, ok := range map[string]bool{"nodes.example": true, "web.example": false} {
-		k := open(t, Config{Files: a.filesOf(forNodes, name), Serves: true, Name: "nodes.example"})
-		err := talk(within(t), func(ctx context.Context) (net.Conn, error) { return k.DialNode(ctx, addr) })
-		if (err == nil) != ok {
-			t.Errorf("%s: %v", name, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		a := newAuthority(t, "a")
+		server := open(t, Config{Files: a.filesOf(forNodes, "nodes.example"), Serves: true, Name: "nodes.example"})
+		addr := echo(t, server, NodeCert)
+		for name, ok := range map[string]bool{"nodes.example": true, "web.example": false} {
+			k := open(t, Config{Files: a.filesOf(forNodes, name), Serves: true, Name: "nodes.example"})
+			err := talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.DialNode(ctx, addr) })
+			if (err == nil) != ok {
+				t.Errorf("%s: %v", name, err)
+			}
 		}
-	}
+	})
 }
 
 func TestVersions(t *testing.T) {
-	a := newAuthority(t, "a")
-	server := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
-	for kind, least := range map[ClientAuth]uint16{NoCert: tls.VersionTLS12, RequiredCert: tls.VersionTLS12, NodeCert: tls.VersionTLS13} {
-		addr := echo(t, server, kind)
-		for _, v := range []uint16{tls.VersionTLS10, tls.VersionTLS11, tls.VersionTLS12, tls.VersionTLS13} {
-			k := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
-			err := talk(within(t), func(ctx context.Context) (net.Conn, error) {
-				cfg := k.client(addr, "")
-				cfg.MinVersion, cfg.MaxVersion = v, v
-				return k.dial(ctx, addr, cfg)
-			})
-			if (err == nil) != (v >= least) {
-				t.Errorf("listener for %d, %s: %v", kind, tls.VersionName(v), err)
+	testkit.Simulate(t, func(t *testing.T) {
+		a := newAuthority(t, "a")
+		server := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
+		for kind, least := range map[ClientAuth]uint16{NoCert: tls.VersionTLS12, RequiredCert: tls.VersionTLS12, NodeCert: tls.VersionTLS13} {
+			addr := echo(t, server, kind)
+			for _, v := range []uint16{tls.VersionTLS10, tls.VersionTLS11, tls.VersionTLS12, tls.VersionTLS13} {
+				k := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
+				err := talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) {
+					cfg := k.client(addr, "")
+					cfg.MinVersion, cfg.MaxVersion = v, v
+					return k.dial(ctx, addr, cfg)
+				})
+				if (err == nil) != (v >= least) {
+					t.Errorf("listener for %d, %s: %v", kind, tls.VersionName(v), err)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestPlainClientsAndServers(t *testing.T) {
-	a := newAuthority(t, "a")
-	k := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
-	c, err := net.Dial("tcp", echo(t, k, NoCert))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
-	if _, err := io.WriteString(c, "*1\r\n$4\r\nPING\r\n"); err != nil {
-		t.Fatal(err)
-	}
-	if got, _ := io.ReadAll(c); string(got) != plainText {
-		t.Errorf("without TLS: %q", got)
-	}
-	for _, answer := range []string{"-ERR unknown command\r\n", ""} { // a server without TLS sends an error, or closes the connection
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
+	testkit.Simulate(t, func(t *testing.T) {
+		a := newAuthority(t, "a")
+		k := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
+		c := testkit.Dial(t, echo(t, k, NoCert))
+		if _, err := io.WriteString(c, "*1\r\n$4\r\nPING\r\n"); err != nil {
 			t.Fatal(err)
 		}
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			_, _ = c.Read(make([]byte, 4096))
-			_, _ = io.WriteString(c, answer)
-			_ = c.Close()
-		}()
-		if _, err := k.Dial(within(t), ln.Addr().String(), ""); err == nil || !strings.Contains(err.Error(), "speak TLS: start it with") && !strings.Contains(err.Error(), "does not speak TLS") {
-			t.Errorf("to a server that answers %q: %v", answer, err)
+		if got, _ := io.ReadAll(c); string(got) != plainText {
+			t.Errorf("without TLS: %q", got)
 		}
-		<-done
-		_ = ln.Close()
-	}
+		for _, answer := range []string{"-ERR unknown command\r\n", ""} { // a server without TLS sends an error, or closes the connection
+			ln := testkit.Listen(t)
+			done := make(chan struct{})
+			go func() {
+				defer close(done)
+				c, err := ln.Accept()
+				if err != nil {
+					return
+				}
+				_, _ = c.Read(make([]byte, 4096))
+				_, _ = io.WriteString(c, answer)
+				_ = c.Close()
+			}()
+			if _, err := k.Dial(testkit.Context(t), ln.Addr().String(), ""); err == nil || !strings.Contains(err.Error(), "speak TLS: start it with") && !strings.Contains(err.Error(), "does not speak TLS") {
+				t.Errorf("to a server that answers %q: %v", answer, err)
+			}
+			<-done
+			_ = ln.Close()
+		}
+	})
 }
 
 // pipes is a listener of connections without a network.

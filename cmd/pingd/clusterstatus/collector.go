@@ -70,10 +70,11 @@ type Collector struct {
 	log     *slog.Logger
 	scheme  string // of the admin listeners: either all use TLS or none
 	http    http.Client
-	within  time.Duration                  // time limit for one process
-	nodes   atomic.Pointer[[]Announcement] // the latest list; nil until the store has answered
-	listed  chan struct{}                  // closed when there is a first list
-	last    atomic.Pointer[answers]        // what changes little is not read again
+	// transport is the transport of http, below the login.
+	transport *http.Transport
+	nodes     atomic.Pointer[[]Announcement] // the latest list; nil until the store has answered
+	listed    chan struct{}                  // closed when there is a first list
+	last      atomic.Pointer[answers]        // what changes little is not read again
 
 	recent   recentProcesses
 	troubles troubles
@@ -82,9 +83,10 @@ type Collector struct {
 // New returns a collector for the cluster of store. secrets are passwords of operators, none if
 // there is none. dialTLS opens TLS connections to admin listeners; nil: they do not use TLS.
 func New(store Watcher, secrets []string, dialTLS func(ctx context.Context, network, addr string) (net.Conn, error), log *slog.Logger) *Collector {
+	transport := &http.Transport{MaxIdleConnsPerHost: 2, DialTLSContext: dialTLS}
 	c := &Collector{
-		store: store, secrets: secrets, log: log, scheme: "http", within: askTimeout, listed: make(chan struct{}),
-		http: http.Client{Transport: admin.LoggedIn(&http.Transport{MaxIdleConnsPerHost: 2, DialTLSContext: dialTLS}, secrets)},
+		store: store, secrets: secrets, log: log, scheme: "http", listed: make(chan struct{}),
+		transport: transport, http: http.Client{Transport: admin.LoggedIn(transport, secrets)},
 	}
 	if dialTLS != nil {
 		c.scheme = "https"
@@ -152,7 +154,7 @@ type ProcessStatus struct {
 // error, and so are processes that still answer after their announcement has gone. It fails only without a list of processes, for which it waits a moment: a store that has
 // just started needs a leader first.
 func (c *Collector) State(ctx context.Context) (cluster.State, error) {
-	wait := time.NewTimer(c.within)
+	wait := time.NewTimer(askTimeout)
 	defer wait.Stop()
 	select {
 	case <-c.listed:
@@ -167,7 +169,7 @@ func (c *Collector) State(ctx context.Context) (cluster.State, error) {
 	statuses := make([]*ProcessStatus, len(nodes))
 	errs := make([]error, len(nodes))
 	each(len(nodes), func(i int) {
-		ctx, cancel := context.WithTimeout(ctx, c.within)
+		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
 		statuses[i], errs[i] = c.ask(ctx, nodes[i].Admin)
 	})

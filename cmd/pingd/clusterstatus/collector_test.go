@@ -8,15 +8,17 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"pingd/counter"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 	"pingd/kv"
 	"pingd/kv/replica"
 	"pingd/monitor"
@@ -56,14 +58,13 @@ func process(t *testing.T, name string, status *ProcessStatus, past string, secr
 		}
 		fmt.Fprint(w, past)
 	})
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if secret != "" && r.Header.Get("Authorization") != "Bearer "+secret {
 			http.Error(w, "no", http.StatusUnauthorized)
 			return
 		}
 		mux.ServeHTTP(w, r)
 	}))
-	t.Cleanup(srv.Close)
 	return Announcement{Name: name, Admin: strings.TrimPrefix(srv.URL, "http://"), Roles: []string{"store", "monitor"}}
 }
 
@@ -82,7 +83,14 @@ func newCollector(t *testing.T, secret string, list ...Announcement) *Collector 
 	if _, err := s.State(t.Context()); !errors.Is(err, ErrNoList) {
 		t.Errorf("before the store answered: %v", err)
 	}
-	s.within = time.Minute // the machine may be busy
+	follow(t, s)
+	return s
+}
+
+// follow connects s to the simulated network, and lets it watch its store until the test ends.
+func follow(t *testing.T, s *Collector) {
+	t.Helper()
+	s.transport.DialContext = testkit.Dialer(t).DialContext
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- s.Follow(ctx) }()
@@ -92,11 +100,9 @@ func newCollector(t *testing.T, secret string, list ...Announcement) *Collector 
 			t.Error(err)
 		}
 	})
-	for {
-		if _, err := s.Nodes(); err == nil {
-			return s
-		}
-		<-time.After(time.Millisecond)
+	synctest.Wait()
+	if _, err := s.Nodes(); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -115,107 +121,112 @@ func account(now time.Time) *ProcessStatus {
 }
 
 func TestState(t *testing.T) {
-	s := newCollector(t, "hush",
-		process(t, "s1", account(time.Now().Add(time.Hour)), "", "hush"),
-		process(t, "s2", nil, "", "hush"),
-		Announcement{Name: "s3"},
-		Announcement{Name: "s4", Admin: "127.0.0.1:1"},
-		process(t, "s5", account(time.Now()), "", "another"),
-	)
-	c, err := s.State(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if c.Leader != "s1" || len(c.Nodes) != 5 || len(c.Members) != 1 {
-		t.Fatalf("state %+v", c)
-	}
-	for i, want := range []string{"", "503", "no admin listener", "connection refused", "401"} {
-		if n := c.Nodes[i]; n.Alive != (want == "") || !strings.Contains(n.Error, want) {
-			t.Errorf("%s: alive %v, error %q, want %q", n.Name, n.Alive, n.Error, want)
+	testkit.Simulate(t, func(t *testing.T) {
+		s := newCollector(t, "hush", // takes askTimeout
+			process(t, "s1", account(time.Now().Add(time.Hour+askTimeout)), "", "hush"),
+			process(t, "s2", nil, "", "hush"),
+			Announcement{Name: "s3"},
+			Announcement{Name: "s4", Admin: "127.0.0.1:1"},
+			process(t, "s5", account(time.Now()), "", "another"),
+		)
+		c, err := s.State(t.Context())
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if skew := c.Nodes[0].SkewMS; skew < 3_590_000 || skew > 3_610_000 {
-		t.Errorf("skew %v ms of a clock that is an hour ahead", skew)
-	}
-	if len(c.Hosts) != 1 || c.Hosts[0].Name != "s1" || !c.Hosts[0].Alive || len(c.Alerts) != 1 || c.Alerts[0].Node != "s1" {
-		t.Errorf("hosts %+v, alerts %+v", c.Hosts, c.Alerts)
-	}
-	if st := c.Stores[0]; st.Gap != 0.25 || len(st.Fsync.Counts) != 2 {
-		t.Errorf("store %+v", st)
-	}
+		if c.Leader != "s1" || len(c.Nodes) != 5 || len(c.Members) != 1 {
+			t.Fatalf("state %+v", c)
+		}
+		for i, want := range []string{"", "503", "no admin listener", "connection refused", "401"} {
+			if n := c.Nodes[i]; n.Alive != (want == "") || !strings.Contains(n.Error, want) {
+				t.Errorf("%s: alive %v, error %q, want %q", n.Name, n.Alive, n.Error, want)
+			}
+		}
+		if skew := c.Nodes[0].SkewMS; skew != 3_600_000 {
+			t.Errorf("skew %v ms of a clock that is an hour ahead", skew)
+		}
+		if len(c.Hosts) != 1 || c.Hosts[0].Name != "s1" || !c.Hosts[0].Alive || len(c.Alerts) != 1 || c.Alerts[0].Node != "s1" {
+			t.Errorf("hosts %+v, alerts %+v", c.Hosts, c.Alerts)
+		}
+		if st := c.Stores[0]; st.Gap != 0.25 || len(st.Fsync.Counts) != 2 {
+			t.Errorf("store %+v", st)
+		}
+	})
 }
 
 // Many processes that do not answer must not delay the state of the others.
 func TestProcessesThatHang(t *testing.T) {
-	hang := make(chan struct{})
-	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-hang }))
-	defer srv.Close()
-	defer close(hang)
-	list := []Announcement{process(t, "z1", account(time.Now()), "", "")}
-	for i := range 100 {
-		list = append(list, Announcement{Name: fmt.Sprint("h", i), Admin: strings.TrimPrefix(srv.URL, "http://")})
-	}
-	s := newCollector(t, "", list...)
-	for s.within = askTimeout; s.within < 30*time.Second; s.within *= 4 { // the machine may be busy
+	testkit.Simulate(t, func(t *testing.T) {
+		hang := make(chan struct{})
+		srv := simhttp.NewServer(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-hang }))
+		defer close(hang)
+		list := []Announcement{process(t, "z1", account(time.Now()), "", "")}
+		for i := range 100 {
+			list = append(list, Announcement{Name: fmt.Sprint("h", i), Admin: strings.TrimPrefix(srv.URL, "http://")})
+		}
+		s := newCollector(t, "", list...)
+		began := time.Now()
 		c, err := s.State(t.Context())
-		if err != nil || c.Nodes[0].Alive || len(c.Nodes) != 101 {
-			t.Fatalf("state %+v, %v", c.Nodes, err)
+		if err != nil || c.Nodes[0].Alive || len(c.Nodes) != 101 || c.Leader != "s1" {
+			t.Fatalf("leader %q, nodes %+v, %v", c.Leader, c.Nodes, err)
 		}
-		if c.Leader == "s1" {
-			return
+		if took := time.Since(began); took != askTimeout {
+			t.Errorf("the state took %v, want %v", took, askTimeout)
 		}
-	}
-	t.Error("no state of z1")
+	})
 }
 
 // TestManyServers: a proxy with thousands of servers says much, and is alive. Its status is in
 // the form of earlier versions, which do not know a brief one.
 func TestManyServers(t *testing.T) {
-	a := account(time.Now())
-	a.Roles.Proxy = &proxy.Status{Latency: proxy.Latency{Bounds: []float64{1}, Counts: []uint64{0, 0}}}
-	for i := range 12_000 {
-		a.Roles.Proxy.Backends = append(a.Roles.Proxy.Backends, proxy.BackendStatus{
-			Name: fmt.Sprint("server-", i), State: "UP", Check: strings.Repeat("L7OK", 20), Latency: proxy.Latency{Bounds: []float64{1}, Counts: []uint64{1, 0}},
-		})
-	}
-	s := newCollector(t, "", process(t, "s1", a, "", ""))
-	c, err := s.State(t.Context())
-	if err != nil || c.Leader != "s1" || !c.Nodes[0].Alive || len(c.Proxies[0].Backends) != 12_000 {
-		t.Fatalf("leader %q, nodes %+v, %v", c.Leader, c.Nodes, err)
-	}
-	if l := c.Proxies[0].Backends[0].Latency; len(l.Bounds) != 1 || len(l.Counts) != 2 {
-		t.Errorf("latency of a backend: %+v", l)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		a := account(time.Now())
+		a.Roles.Proxy = &proxy.Status{Latency: proxy.Latency{Bounds: []float64{1}, Counts: []uint64{0, 0}}}
+		for i := range 12_000 {
+			a.Roles.Proxy.Backends = append(a.Roles.Proxy.Backends, proxy.BackendStatus{
+				Name: fmt.Sprint("server-", i), State: "UP", Check: strings.Repeat("L7OK", 20), Latency: proxy.Latency{Bounds: []float64{1}, Counts: []uint64{1, 0}},
+			})
+		}
+		s := newCollector(t, "", process(t, "s1", a, "", ""))
+		c, err := s.State(t.Context())
+		if err != nil || c.Leader != "s1" || !c.Nodes[0].Alive || len(c.Proxies[0].Backends) != 12_000 {
+			t.Fatalf("leader %q, nodes %+v, %v", c.Leader, c.Nodes, err)
+		}
+		if l := c.Proxies[0].Backends[0].Latency; len(l.Bounds) != 1 || len(l.Counts) != 2 {
+			t.Errorf("latency of a backend: %+v", l)
+		}
+	})
 }
 
 // TestConnectionsAreKept: a look every second must not connect, and begin TLS, each time.
 func TestConnectionsAreKept(t *testing.T) {
-	text, err := json.Marshal(account(time.Now()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var connected atomic.Int64
-	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = w.Write(text)
-		_ = http.NewResponseController(w).Flush() // so that the end comes by itself, as that of a long answer
-		_, _ = w.Write([]byte("\n"))
-	}))
-	srv.Config.ConnState = func(_ net.Conn, s http.ConnState) {
-		if s == http.StateNew {
-			connected.Add(1)
+	testkit.Simulate(t, func(t *testing.T) {
+		text, err := json.Marshal(account(time.Now()))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	srv.Start()
-	defer srv.Close()
-	s := newCollector(t, "", Announcement{Name: "s1", Admin: strings.TrimPrefix(srv.URL, "http://")})
-	for range 5 {
-		if c, err := s.State(t.Context()); err != nil || !c.Nodes[0].Alive {
-			t.Fatalf("%+v, %v", c.Nodes, err)
+		var connected atomic.Int64
+		srv := simhttp.NewUnstartedServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = w.Write(text)
+			_ = http.NewResponseController(w).Flush() // so that the end comes by itself, as that of a long answer
+			_, _ = w.Write([]byte("\n"))
+		}))
+		srv.Config.ConnState = func(_ net.Conn, s http.ConnState) {
+			if s == http.StateNew {
+				connected.Add(1)
+			}
 		}
-	}
-	if n := connected.Load(); n != 1 {
-		t.Errorf("%d connections for 5 looks", n)
-	}
+		srv.Start()
+		s := newCollector(t, "", Announcement{Name: "s1", Admin: strings.TrimPrefix(srv.URL, "http://")})
+		for range 5 {
+			if c, err := s.State(t.Context()); err != nil || !c.Nodes[0].Alive {
+				t.Fatalf("%+v, %v", c.Nodes, err)
+			}
+			time.Sleep(time.Second)
+		}
+		if n := connected.Load(); n != 1 {
+			t.Errorf("%d connections for 5 looks", n)
+		}
+	})
 }
 
 // TestAge: rates count from when a process made its values, not from when it was asked.
@@ -241,36 +252,38 @@ func TestLongHistory(t *testing.T) {
 }
 
 func TestHistory(t *testing.T) {
-	line := func(second, term int) string {
-		a := account(time.Time{})
-		a.Roles.Store.Raft.Term = uint64(term)
-		a.Roles.Monitor = nil
-		text, err := json.Marshal(a)
+	testkit.Simulate(t, func(t *testing.T) {
+		line := func(second, term int) string {
+			a := account(time.Time{})
+			a.Roles.Store.Raft.Term = uint64(term)
+			a.Roles.Monitor = nil
+			text, err := json.Marshal(a)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return fmt.Sprintf("%d %s\n", second, text)
+		}
+		s := newCollector(t, "",
+			process(t, "s1", nil, line(100, 1)+line(102, 2), ""),
+			process(t, "s2", nil, line(102, 3)+"torn", ""),
+			Announcement{Name: "s3", Admin: "127.0.0.1:1"},
+		)
+		got, err := s.History(t.Context(), time.Unix(100, 0), time.Unix(103, 0))
 		if err != nil {
 			t.Fatal(err)
 		}
-		return fmt.Sprintf("%d %s\n", second, text)
-	}
-	s := newCollector(t, "",
-		process(t, "s1", nil, line(100, 1)+line(102, 2), ""),
-		process(t, "s2", nil, line(102, 3)+"torn", ""),
-		Announcement{Name: "s3", Admin: "127.0.0.1:1"},
-	)
-	got, err := s.History(t.Context(), time.Unix(100, 0), time.Unix(103, 0))
-	if err != nil {
-		t.Fatal(err)
-	}
-	text := ""
-	for _, c := range got {
-		text += fmt.Sprintf("%d:%d", c.Time.Unix(), c.Term)
-		for _, n := range c.Nodes {
-			text += fmt.Sprintf(",%v", n.Alive)
+		text := ""
+		for _, c := range got {
+			text += fmt.Sprintf("%d:%d", c.Time.Unix(), c.Term)
+			for _, n := range c.Nodes {
+				text += fmt.Sprintf(",%v", n.Alive)
+			}
+			text += " "
 		}
-		text += " "
-	}
-	if text != "100:1,true,false,false 102:3,true,true,false " {
-		t.Errorf("history %s", text)
-	}
+		if text != "100:1,true,false,false 102:3,true,true,false " {
+			t.Errorf("history %s", text)
+		}
+	})
 }
 
 // Servers of the same name in several services must have different names.
@@ -296,41 +309,33 @@ func TestServerThatNeverAnswered(t *testing.T) {
 }
 
 func TestPeer(t *testing.T) {
-	s := newCollector(t, "hush", Announcement{Name: "m", Admin: "h:1", Roles: []string{"monitor"}}, Announcement{Name: "p", Admin: "h:2", Roles: []string{"proxy"}})
-	if p, ok := s.Peer("m"); !ok || p.Base != "http://h:1" || p.Header.Get("Authorization") != "Bearer hush" {
-		t.Errorf("peer %+v, %v", p, ok)
-	}
-	for _, name := range []string{"p", "none", ""} {
-		if _, ok := s.Peer(name); ok {
-			t.Errorf("%q has no monitor", name)
+	testkit.Simulate(t, func(t *testing.T) {
+		s := newCollector(t, "hush", Announcement{Name: "m", Admin: "h:1", Roles: []string{"monitor"}}, Announcement{Name: "p", Admin: "h:2", Roles: []string{"proxy"}})
+		if p, ok := s.Peer("m"); !ok || p.Base != "http://h:1" || p.Header.Get("Authorization") != "Bearer hush" {
+			t.Errorf("peer %+v, %v", p, ok)
 		}
-	}
-	if _, ok := New(keys{}, nil, nil, nil).Peer("m"); ok {
-		t.Error("a peer before the store has answered")
-	}
+		for _, name := range []string{"p", "none", ""} {
+			if _, ok := s.Peer(name); ok {
+				t.Errorf("%q has no monitor", name)
+			}
+		}
+		if _, ok := New(keys{}, nil, nil, nil).Peer("m"); ok {
+			t.Error("a peer before the store has answered")
+		}
+	})
 }
 
 func TestSelf(t *testing.T) {
-	var announced atomic.Pointer[Announcement]
-	a := process(t, "me", account(time.Now()), "", "")
-	announced.Store(&a)
-	s := New(Self(&announced), nil, nil, slog.New(slog.DiscardHandler))
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error)
-	go func() { done <- s.Follow(ctx) }()
-	for {
-		if _, err := s.Nodes(); err == nil {
-			break
+	testkit.Simulate(t, func(t *testing.T) {
+		var announced atomic.Pointer[Announcement]
+		a := process(t, "me", account(time.Now()), "", "")
+		announced.Store(&a)
+		s := New(Self(&announced), nil, nil, slog.New(slog.DiscardHandler))
+		follow(t, s)
+		if c, err := s.State(t.Context()); err != nil || len(c.Nodes) != 1 || !c.Nodes[0].Alive {
+			t.Errorf("state %+v, %v", c.Nodes, err)
 		}
-		<-time.After(time.Millisecond)
-	}
-	if c, err := s.State(t.Context()); err != nil || len(c.Nodes) != 1 || !c.Nodes[0].Alive {
-		t.Errorf("state %+v, %v", c.Nodes, err)
-	}
-	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+	})
 }
 
 func TestFollowFails(t *testing.T) {

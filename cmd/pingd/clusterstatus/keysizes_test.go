@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/client"
 	"pingd/monitor/api"
 )
@@ -37,50 +38,54 @@ func (s sized) KeySizes(_ context.Context, visit func([]client.KeySize) bool) er
 	return nil
 }
 
-// ended returns the result once the search is over.
+// ended asks for a search, and returns its result.
 func ended(t *testing.T, k *KeySizes) api.KeySizes {
 	t.Helper()
-	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); <-time.After(time.Millisecond) {
-		if found, err := k.Get(t.Context()); err != nil || found.Done {
-			return found
-		}
+	if _, err := k.Get(t.Context()); err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("the search does not end")
-	return api.KeySizes{}
+	time.Sleep(unaskedTime / 2)
+	found, err := k.Get(t.Context())
+	if err != nil || !found.Done {
+		t.Fatalf("the search has not ended: %+v, %v", found, err)
+	}
+	return found
 }
 
 func TestLargestKeys(t *testing.T) {
-	run := func(s sized) *KeySizes {
-		k := NewKeySizes(s)
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan error)
-		go func() { done <- k.Run(ctx) }()
-		t.Cleanup(func() { cancel(); <-done })
-		return k
-	}
-	k := run(sized{steps: 5})
-	found := ended(t, k)
-	if found.Seen != 501 || found.Total != 501 || found.Error != "" || len(found.Types) != 2 {
-		t.Fatalf("%+v", found)
-	}
-	if h := found.Types[0]; h.Type != "hash" || h.Keys != 1 || h.Largest[0] != (api.Key{DB: 1, Name: `"a\nb"`, Bytes: 1e9}) {
-		t.Errorf("hashes %+v", h)
-	}
-	texts := found.Types[1]
-	if texts.Keys != 500 || texts.Bytes != 499*500/2 || len(texts.Largest) != largestKept || texts.Largest[0].Name != "k499" || texts.Largest[largestKept-1].Name != "k480" {
-		t.Errorf("strings %+v", texts)
-	}
-	if again := ended(t, k); again.Since != found.Since {
-		t.Error("a search that has just ended was repeated")
-	}
-	if found := ended(t, run(sized{steps: 1, broken: true})); found.Error != "cut off" || found.Seen != 100 {
-		t.Errorf("a broken search: %+v", found)
-	}
-	k = NewKeySizes(sized{})
-	k.asked = time.Now().Add(-time.Minute)
-	if k.add(nil) {
-		t.Error("it searches on although nobody looks")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		run := func(s sized) *KeySizes {
+			k := NewKeySizes(s)
+			ctx, cancel := context.WithCancel(t.Context())
+			done := make(chan error)
+			go func() { done <- k.Run(ctx) }()
+			t.Cleanup(func() { cancel(); <-done })
+			return k
+		}
+		k := run(sized{steps: 5})
+		found := ended(t, k)
+		if found.Seen != 501 || found.Total != 501 || found.Error != "" || len(found.Types) != 2 {
+			t.Fatalf("%+v", found)
+		}
+		if h := found.Types[0]; h.Type != "hash" || h.Keys != 1 || h.Largest[0] != (api.Key{DB: 1, Name: `"a\nb"`, Bytes: 1e9}) {
+			t.Errorf("hashes %+v", h)
+		}
+		texts := found.Types[1]
+		if texts.Keys != 500 || texts.Bytes != 499*500/2 || len(texts.Largest) != largestKept || texts.Largest[0].Name != "k499" || texts.Largest[largestKept-1].Name != "k480" {
+			t.Errorf("strings %+v", texts)
+		}
+		if again := ended(t, k); again.Since != found.Since {
+			t.Error("a search that has just ended was repeated")
+		}
+		if found := ended(t, run(sized{steps: 1, broken: true})); found.Error != "cut off" || found.Seen != 100 {
+			t.Errorf("a broken search: %+v", found)
+		}
+		k = NewKeySizes(sized{})
+		k.asked = time.Now().Add(-time.Minute)
+		if k.add(nil) {
+			t.Error("it searches on although nobody looks")
+		}
+	})
 }
 
 func TestQuoted(t *testing.T) {

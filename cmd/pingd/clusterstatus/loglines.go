@@ -46,7 +46,7 @@ func (c *Collector) Troubles(ctx context.Context) ([]cluster.Event, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.within)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	found := make([]admin.LastLines, len(nodes))
 	errs := make([]error, len(nodes))
@@ -83,7 +83,7 @@ func (c *Collector) LogLines(ctx context.Context, name string) (api.LogLines, er
 	if err != nil {
 		return api.LogLines{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.within)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	name = name[strings.LastIndexByte(name, '/')+1:] // of SERVICE/SERVER
 	err = errNoProcess

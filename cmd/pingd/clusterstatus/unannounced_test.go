@@ -3,22 +3,26 @@ package clusterstatus
 import (
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 func TestProcessThatRespondsIsAliveWithoutItsAnnouncement(t *testing.T) {
-	status := account(time.Now())
-	status.Name = "s1"
-	c := newCollector(t, "", process(t, "s1", status, "", ""))
-	if _, err := c.State(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	c.nodes.Store(&[]Announcement{})
-	for range 2 {
-		state, err := c.State(t.Context())
-		if err != nil || len(state.Nodes) != 1 || !state.Nodes[0].Alive || state.Leader != "s1" {
-			t.Fatalf("nodes %+v, leader %q, error %v", state.Nodes, state.Leader, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		status := account(time.Now())
+		status.Name = "s1"
+		c := newCollector(t, "", process(t, "s1", status, "", ""))
+		if _, err := c.State(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-	}
+		c.nodes.Store(&[]Announcement{})
+		for range 2 {
+			state, err := c.State(t.Context())
+			if err != nil || len(state.Nodes) != 1 || !state.Nodes[0].Alive || state.Leader != "s1" {
+				t.Fatalf("nodes %+v, leader %q, error %v", state.Nodes, state.Leader, err)
+			}
+		}
+	})
 }
 
 func TestUnannouncedProcessIsForgotten(t *testing.T) {

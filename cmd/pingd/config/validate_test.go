@@ -158,11 +158,13 @@ func TestValidate(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			problems := Load(append([]string{"--name=n1"}, tt.args...), Sources{}, nil).Problems
+			var problems []Problem
 			if tt.mutate != nil {
 				o := valid(t, tt.args...)
 				tt.mutate(&o)
 				problems = Validate(o)
+			} else {
+				problems = Load(append([]string{"--name=n1"}, tt.args...), Sources{}, nil).Problems
 			}
 			if len(problems) != 1 {
 				t.Fatalf("got %d problems, want 1: %v", len(problems), problems)

@@ -3,18 +3,24 @@ package top
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"math"
 	"net/http"
-	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gdamore/tcell/v2"
+	"github.com/rogpeppe/go-internal/txtar"
 	"go.uber.org/goleak"
 
 	"pingd/cmd/pingd/admin"
 	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 	"pingd/monitor"
 	"pingd/monitor/alert"
 	"pingd/monitor/api"
@@ -25,12 +31,44 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// startMonitor returns a client of a running monitor, and its simulated cluster.
+// fakeHost writes the /proc and /sys of a machine from the testdata of package host, and returns their paths.
+func fakeHost(t *testing.T) (proc, sys string) {
+	t.Helper()
+	dir := t.TempDir()
+	for _, name := range []string{"machine", "processes"} {
+		archive, err := txtar.ParseFile("../../../monitor/host/testdata/" + name + ".txtar")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range archive.Files {
+			path := filepath.Join(dir, f.Name)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, f.Data, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	return filepath.Join(dir, "proc"), filepath.Join(dir, "sys")
+}
+
+// see waits until the screen shows a text.
+func see(t *testing.T, screen tcell.SimulationScreen, want string) {
+	t.Helper()
+	testkit.Await(t, func(context.Context) error {
+		synctest.Wait() // until the screen is drawn completely
+		if text := seen(screen); !strings.Contains(text, want) {
+			return fmt.Errorf("no %q on\n%s", want, text)
+		}
+		return nil
+	})
+}
+
+// startMonitor returns a client of a monitor that has run long enough to have rates, and its simulated cluster.
 func startMonitor(t *testing.T) (*Client, *demo.Cluster) {
 	t.Helper()
 	c := demo.New(time.Now())
 	c.Lead("h1")
-	m, err := monitor.New(monitor.Config{Name: "h1", Version: "test", Cluster: c.State, Rules: []alert.Rule{}, Engine: "off", Inspect: api.Inspect{
+	proc, sys := fakeHost(t)
+	m, err := monitor.New(monitor.Config{Name: "h1", HostProc: proc, HostSys: sys, HostRoot: filepath.Join(proc, "no-root"), Version: "test", Cluster: c.State, Rules: []alert.Rule{}, Engine: "off", Inspect: api.Inspect{
 		Requests: func(context.Context) ([]api.Request, error) {
 			return []api.Request{{ID: "7", Method: "GET", Path: "/broken", Status: 502, Why: "502", Steps: []string{"0 ms first byte"}}}, nil
 		},
@@ -44,116 +82,100 @@ func startMonitor(t *testing.T) (*Client, *demo.Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	srv := httptest.NewServer(m.Handler())
+	srv := simhttp.NewServer(t, m.Handler())
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- m.Run(ctx) }()
-	client := &Client{Base: srv.URL, HTTP: *srv.Client()}
+	client := &Client{Base: srv.URL, HTTP: *simhttp.Client(t)}
 	t.Cleanup(func() {
 		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
-		client.HTTP.CloseIdleConnections()
-		srv.Close()
 	})
+	time.Sleep(3 * time.Second)
 	return client, c
 }
 
 func TestOnce(t *testing.T) {
-	c, _ := startMonitor(t)
-	var out bytes.Buffer
-	for end := time.Now().Add(30 * time.Second); !strings.Contains(out.String(), "requests") && time.Now().Before(end); {
-		<-time.After(20 * time.Millisecond) // until there are rates
-		out.Reset()
+	testkit.Simulate(t, func(t *testing.T) {
+		c, _ := startMonitor(t)
+		var out bytes.Buffer
 		if err := Once(t.Context(), c, &out); err != nil {
 			t.Fatal(err)
 		}
-	}
-	for _, want := range []string{
-		"✓ All is well  ★ h1 leads", "leader h1, term 8, 3 stores, 3 servers", "★ leader", "● follower", "answers 200", "NODE", "HOST", "PROCESS", "EVENTS", "commits", " of ",
-	} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("no %q in\n%s", want, &out)
+		for _, want := range []string{
+			"✓ All is well  ★ h1 leads", "leader h1, term 8, 3 stores, 3 servers", "★ leader", "● follower", "answers 200", "NODE", "HOST", "PROCESS", "EVENTS", "requests", "commits", " of ",
+		} {
+			if !strings.Contains(out.String(), want) {
+				t.Errorf("no %q in\n%s", want, &out)
+			}
 		}
-	}
+	})
 }
 
 // The screen shows a failure, keys scroll, and q restores the terminal.
 func TestFollow(t *testing.T) {
-	c, made := startMonitor(t)
-	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); <-time.After(20 * time.Millisecond) {
-		if s, err := c.Fetch(t.Context()); err == nil && s.Verdict.Word == cluster.OK {
-			break
+	testkit.Simulate(t, func(t *testing.T) {
+		c, made := startMonitor(t)
+		screen := terminal{tcell.NewSimulationScreen("UTF-8"), make(chan struct{})}
+		done := make(chan error)
+		go func() { done <- Follow(t.Context(), c, screen) }()
+		<-screen.taken
+		screen.SetSize(120, 12)
+		_ = screen.PostEvent(tcell.NewEventResize(120, 12))
+		see(t, screen, "✓ All is well")
+		see(t, screen, "q quit")
+		for _, r := range "/FOLLOWER" {
+			screen.InjectKey(tcell.KeyRune, r, tcell.ModNone)
 		}
-	}
-	screen := terminal{tcell.NewSimulationScreen("UTF-8"), make(chan struct{})}
-	done := make(chan error)
-	go func() { done <- Follow(t.Context(), c, screen) }()
-	<-screen.taken
-	screen.SetSize(120, 12)
-	_ = screen.PostEvent(tcell.NewEventResize(120, 12))
-	see := func(want string) {
-		t.Helper()
-		text := ""
-		for end := time.Now().Add(30 * time.Second); time.Now().Before(end); <-time.After(10 * time.Millisecond) {
-			if text = seen(screen); strings.Contains(text, want) {
-				return
+		see(t, screen, "/FOLLOWER")
+		if text := seen(screen); strings.Contains(text, "NODE") || !strings.Contains(text, "● follower") {
+			t.Errorf("filtered:\n%s", text)
+		}
+		screen.InjectKey(tcell.KeyEscape, 0, tcell.ModNone)
+		screen.InjectKey(tcell.KeyRune, '?', tcell.ModNone)
+		see(t, screen, "these keys")
+		screen.InjectKey(tcell.KeyRune, '?', tcell.ModNone)
+		see(t, screen, "NODE")
+		screen.InjectKey(tcell.KeyRune, 's', tcell.ModNone)
+		see(t, screen, "sorted by CPU")
+		for tab, want := range []string{"p99 ", "answers 200", "GET /broken", "KEYS *", "IOWAIT", "nothing is wrong", "h2: disk is slow"} {
+			if tab > 0 {
+				screen.InjectKey(tcell.KeyTab, 0, tcell.ModNone)
 			}
+			see(t, screen, want)
+			see(t, screen, "["+tabs[tab].name+"]")
 		}
-		t.Fatalf("no %q on\n%s", want, text)
-	}
-	see("✓ All is well")
-	see("q quit")
-	for _, r := range "/FOLLOWER" {
-		screen.InjectKey(tcell.KeyRune, r, tcell.ModNone)
-	}
-	see("/FOLLOWER")
-	if text := seen(screen); strings.Contains(text, "NODE") || !strings.Contains(text, "● follower") {
-		t.Errorf("filtered:\n%s", text)
-	}
-	screen.InjectKey(tcell.KeyEscape, 0, tcell.ModNone)
-	screen.InjectKey(tcell.KeyRune, '?', tcell.ModNone)
-	see("these keys")
-	screen.InjectKey(tcell.KeyRune, '?', tcell.ModNone)
-	see("NODE")
-	screen.InjectKey(tcell.KeyRune, 's', tcell.ModNone)
-	see("sorted by CPU")
-	for tab, want := range []string{"p99 ", "answers 200", "GET /broken", "KEYS *", "IOWAIT", "nothing is wrong", "h2: disk is slow"} {
-		if tab > 0 {
-			screen.InjectKey(tcell.KeyTab, 0, tcell.ModNone)
+		see(t, screen, "Enter whole lines")
+		screen.InjectKey(tcell.KeyEnter, 0, tcell.ModNone)
+		see(t, screen, "long: the end")
+		screen.InjectKey(tcell.KeyRune, '3', tcell.ModNone)
+		see(t, screen, "GET /broken")
+		screen.InjectKey(tcell.KeyEnter, 0, tcell.ModNone)
+		see(t, screen, "pingd explain 7")
+		see(t, screen, "0 ms first byte")
+		screen.InjectKey(tcell.KeyRune, '1', tcell.ModNone)
+		see(t, screen, "p99 ")
+		made.Break("h3", true)
+		see(t, screen, "! h3 is down, visits go on")
+		for range 200 {
+			screen.InjectKey(tcell.KeyPgDn, 0, tcell.ModNone)
 		}
-		see(want)
-		see("[" + tabs[tab].name + "]")
-	}
-	see("Enter whole lines")
-	screen.InjectKey(tcell.KeyEnter, 0, tcell.ModNone)
-	see("long: the end")
-	screen.InjectKey(tcell.KeyRune, '3', tcell.ModNone)
-	see("GET /broken")
-	screen.InjectKey(tcell.KeyEnter, 0, tcell.ModNone)
-	see("pingd explain 7")
-	see("0 ms first byte")
-	screen.InjectKey(tcell.KeyRune, '1', tcell.ModNone)
-	see("p99 ")
-	made.Break("h3", true)
-	see("! h3 is down, visits go on")
-	for range 200 {
-		screen.InjectKey(tcell.KeyPgDn, 0, tcell.ModNone)
-	}
-	see("node h3 is down")
-	if !strings.HasPrefix(seen(screen), "! h3 is down") {
-		t.Error("the first line scrolls")
-	}
-	screen.InjectKey(tcell.KeyHome, 0, tcell.ModNone)
-	see("just happened")
-	screen.SetSize(20, 3)
-	_ = screen.PostEvent(tcell.NewEventResize(20, 3))
-	see("q qui")
-	screen.InjectKey(tcell.KeyRune, 'q', tcell.ModNone)
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+		see(t, screen, "node h3 is down")
+		if !strings.HasPrefix(seen(screen), "! h3 is down") {
+			t.Error("the first line scrolls")
+		}
+		screen.InjectKey(tcell.KeyHome, 0, tcell.ModNone)
+		see(t, screen, "just happened")
+		screen.SetSize(20, 3)
+		_ = screen.PostEvent(tcell.NewEventResize(20, 3))
+		see(t, screen, "q qui")
+		screen.InjectKey(tcell.KeyRune, 'q', tcell.ModNone)
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // terminal closes taken when Follow has initialised it; it must not be read before.
@@ -183,83 +205,74 @@ func seen(s tcell.SimulationScreen) string {
 // When the monitor stops answering, the screen keeps the last state and says that it is out of
 // date.
 func TestOutOfDate(t *testing.T) {
-	broken := make(chan struct{})
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case <-broken:
-			http.Error(w, "no\x1b[31m", http.StatusInternalServerError)
-			return
-		default:
-		}
-		switch strings.TrimPrefix(r.URL.Path, "/api/v1/") {
-		case "verdict":
-			_, _ = w.Write([]byte(`{"word":"OK","why":"as ever"}`))
-		case "events":
-			_, _ = w.Write([]byte(`[]`))
-		default:
-			_, _ = w.Write([]byte(`{}`))
-		}
-	}))
-	defer srv.Close()
-	screen := terminal{tcell.NewSimulationScreen("UTF-8"), make(chan struct{})}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error)
-	c := &Client{Base: srv.URL, HTTP: *srv.Client()}
-	go func() { done <- Follow(ctx, c, screen) }()
-	<-screen.taken
-	for want, end := "as ever", time.Now().Add(30*time.Second); ; <-time.After(10 * time.Millisecond) {
-		text := seen(screen)
-		if strings.Contains(text, want) && want == "as ever" {
-			close(broken)
-			want = "out of date: "
-		} else if strings.Contains(text, want) {
-			if !strings.Contains(text, "as ever") || strings.Contains(text, "\x1b") {
-				t.Errorf("screen\n%s", text)
+	testkit.Simulate(t, func(t *testing.T) {
+		broken := make(chan struct{})
+		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			select {
+			case <-broken:
+				http.Error(w, "no\x1b[31m", http.StatusInternalServerError)
+				return
+			default:
 			}
-			break
+			switch strings.TrimPrefix(r.URL.Path, "/api/v1/") {
+			case "verdict":
+				_, _ = w.Write([]byte(`{"word":"OK","why":"as ever"}`))
+			case "events":
+				_, _ = w.Write([]byte(`[]`))
+			default:
+				_, _ = w.Write([]byte(`{}`))
+			}
+		}))
+		screen := terminal{tcell.NewSimulationScreen("UTF-8"), make(chan struct{})}
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		c := &Client{Base: srv.URL, HTTP: *simhttp.Client(t)}
+		go func() { done <- Follow(ctx, c, screen) }()
+		<-screen.taken
+		see(t, screen, "as ever")
+		close(broken)
+		see(t, screen, "out of date: ")
+		if text := seen(screen); !strings.Contains(text, "as ever") || strings.Contains(text, "\x1b") {
+			t.Errorf("screen\n%s", text)
 		}
-		if time.Now().After(end) {
-			t.Fatalf("never %q on\n%s", want, text)
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
 		}
-	}
-	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-	c.HTTP.CloseIdleConnections()
+	})
 }
 
 func TestRefusals(t *testing.T) {
-	status := http.StatusOK
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("Authorization") != "Bearer hush" {
-			t.Errorf("no secret shown: %v", r.Header)
+	testkit.Simulate(t, func(t *testing.T) {
+		status := http.StatusOK
+		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Authorization") != "Bearer hush" {
+				t.Errorf("no secret shown: %v", r.Header)
+			}
+			w.WriteHeader(status)
+			_, _ = w.Write([]byte("x"))
+		}))
+		c := &Client{Base: srv.URL, HTTP: *simhttp.Client(t)}
+		c.HTTP.Transport = admin.LoggedIn(c.HTTP.Transport, []string{"hush"})
+		for _, tc := range []struct {
+			status int
+			want   string
+		}{
+			{200, "read the answer"},
+			{401, "hint: --secret-file=FILE"},
+			{404, "has no monitor\nhint: --admin-addr="},
+			{500, "500 Internal Server Error: x"},
+		} {
+			status = tc.status
+			if err := Once(t.Context(), c, new(bytes.Buffer)); err == nil || !strings.Contains(err.Error(), tc.want) {
+				t.Errorf("%d: %v", tc.status, err)
+			}
 		}
-		w.WriteHeader(status)
-		_, _ = w.Write([]byte("x"))
-	}))
-	c := &Client{Base: srv.URL, HTTP: *srv.Client()}
-	c.HTTP.Transport = admin.LoggedIn(c.HTTP.Transport, []string{"hush"})
-	for _, tc := range []struct {
-		status int
-		want   string
-	}{
-		{200, "read the answer"},
-		{401, "hint: --secret-file=FILE"},
-		{404, "has no monitor\nhint: --admin-addr="},
-		{500, "500 Internal Server Error: x"},
-	} {
-		status = tc.status
-		if err := Once(t.Context(), c, new(bytes.Buffer)); err == nil || !strings.Contains(err.Error(), tc.want) {
-			t.Errorf("%d: %v", tc.status, err)
+		c.Base = "http://" + testkit.Addr(t)
+		if err := Follow(t.Context(), c, nil); err == nil || !strings.Contains(err.Error(), "hint: --admin-addr=") {
+			t.Errorf("without a monitor: %v", err)
 		}
-	}
-	c.HTTP.CloseIdleConnections()
-	srv.Close()
-	c.Base = "http://" + testkit.Addr(t)
-	if err := Follow(t.Context(), c, nil); err == nil || !strings.Contains(err.Error(), "hint: --admin-addr=") {
-		t.Errorf("without a monitor: %v", err)
-	}
+	})
 }
 
 // Control characters in names must not reach the terminal, however narrow it is.

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // lab is a store and the neighbours of some machines, in fake time.
@@ -250,7 +252,7 @@ func (l *lab) until(ok func() bool) time.Duration {
 }
 
 func TestAddressMoves(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
 		defer end()
@@ -283,12 +285,8 @@ func TestAddressMoves(t *testing.T) {
 
 // Whatever happens to machines, processes and the network, no two have the address.
 func TestNeverTwoHolders(t *testing.T) {
-	seeds := uint64(10)
-	if testing.Short() {
-		seeds = 3
-	}
-	for seed := range seeds {
-		synctest.Test(t, func(t *testing.T) {
+	for seed := range uint64(testkit.Cases(3, 200)) {
+		testkit.Simulate(t, func(t *testing.T) {
 			ctx, end := context.WithCancel(t.Context())
 			defer time.Sleep(time.Minute)
 			defer end()
@@ -349,7 +347,7 @@ func (l *logged) String() string {
 
 // What keeps an address from being taken is told once, and not for a moment's trouble.
 func TestReasonIsLogged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
 		defer end()
@@ -372,7 +370,7 @@ func TestReasonIsLogged(t *testing.T) {
 
 // Addresses spread over the machines, also over one that starts later.
 func TestAddressesSpread(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
 		defer end()
@@ -392,7 +390,7 @@ func TestAddressesSpread(t *testing.T) {
 
 // An address that a foreign machine uses is left to it, told once, and taken when it is free.
 func TestForeignMachineKeepsAddress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
 		defer end()

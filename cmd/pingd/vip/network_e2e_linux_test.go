@@ -1,3 +1,5 @@
+//go:build e2e
+
 package vip
 
 import (
@@ -9,13 +11,16 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"pingd/integration/testkit"
 )
 
 // ownNetwork gives the thread of this test a network of its own, with a loopback interface only.
 func ownNetwork(t *testing.T) {
+	testkit.NeedRoot(t)
 	runtime.LockOSThread() // never unlocked: the thread ends with the test
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		t.Skipf("network namespaces are not permitted here: %v", err)
+		t.Fatalf("this test needs network namespaces: %v", err)
 	}
 	s, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
 	if err != nil {
@@ -67,26 +72,29 @@ func TestKernelKeepsDeadline(t *testing.T) {
 		t.Fatal(err)
 	}
 	if h.Loose != nil {
-		t.Skipf("no nftables here: %v", h.Loose)
+		t.Fatalf("this test needs nftables in the kernel: %v", h.Loose)
 	}
 	ask := func(a Address) error { return h.Ask(a, time.Minute) }
 	check := func(what string, want bool) {
 		t.Helper()
 		for _, a := range list {
-			got := answers(t, a.Addr())
-			for range 50 {
-				if got || !want {
-					break
+			if !want {
+				if answers(t, a.Addr()) {
+					t.Errorf("%s: %s answers", what, a)
 				}
-				// The kernel makes the route of an IPv6 address a moment later, and this test may be slow.
+				continue
+			}
+			// The kernel adds the route of an IPv6 address a moment later, so the address is renewed
+			// during the wait, as its holder would renew it.
+			testkit.Eventually(t, what+": a response from "+a.String(), func() bool {
+				if answers(t, a.Addr()) {
+					return true
+				}
 				if err := errors.Join(ask(a), h.Set(a)); err != nil {
 					t.Fatal(err)
 				}
-				got = answers(t, a.Addr())
-			}
-			if got != want {
-				t.Errorf("%s: %s answers: %t", what, a, got)
-			}
+				return false
+			})
 		}
 	}
 	each := func(f func(Address) error) error {

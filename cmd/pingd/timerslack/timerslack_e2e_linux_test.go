@@ -1,11 +1,16 @@
+//go:build e2e
+
 package timerslack
 
 import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"testing"
+
+	"pingd/integration/testkit"
 )
 
 // asProgram makes this test's binary tell of itself, as a program that serves.
@@ -38,8 +43,11 @@ func TestMain(m *testing.M) {
 // All threads of a program that serves have the timer slack, Go's monitor thread too, and what it
 // starts by Usual has not.
 func TestProgram(t *testing.T) {
-	if get() != usual {
-		t.Skip("this process was started with another timer slack than the kernel's")
+	testkit.NeedRoot(t) // to read the timer slack of other threads
+	// The program inherits the timer slack of this thread, which ends with the test.
+	runtime.LockOSThread()
+	if !set(usual) {
+		t.Fatal("could not set the timer slack")
 	}
 	cmd := exec.Command(os.Args[0], "--role=store", "", "a b")
 	cmd.Env = append(os.Environ(), asProgram)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package hotrestart
 
 import (
@@ -19,7 +21,12 @@ import (
 
 	"github.com/quic-go/quic-go"
 	"golang.org/x/net/ipv4"
+
+	"pingd/integration/testkit"
 )
+
+// patientQUIC keeps the timeouts of QUIC from ending a connection on a loaded machine.
+var patientQUIC = &quic.Config{HandshakeIdleTimeout: testkit.Patience, MaxIdleTimeout: testkit.Patience}
 
 // serveQUIC answers each stream on p with name.
 func serveQUIC(t *testing.T, p *Packets, name string) (stop func()) {
@@ -34,7 +41,7 @@ func serveQUIC(t *testing.T, p *Packets, name string) (stop func()) {
 		t.Fatal(err)
 	}
 	tr := &quic.Transport{Conn: p, ConnectionIDGenerator: p}
-	ln, err := tr.Listen(&tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, NextProtos: []string{"x"}}, nil)
+	ln, err := tr.Listen(&tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, NextProtos: []string{"x"}}, patientQUIC)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +76,7 @@ func TestPackets(t *testing.T) {
 	}
 	addr := first.LocalAddr().String()
 	dial := func() *quic.Conn {
-		conn, err := quic.DialAddr(t.Context(), addr, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"x"}}, nil) //nolint:gosec // of this test
+		conn, err := quic.DialAddr(t.Context(), addr, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"x"}}, patientQUIC) //nolint:gosec // of this test
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -85,7 +92,7 @@ func TestPackets(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, _ = s.Write([]byte("?"))
-			_ = s.SetReadDeadline(time.Now().Add(10 * time.Second))
+			_ = s.SetReadDeadline(time.Now().Add(testkit.Patience))
 			if got, err := io.ReadAll(s); string(got) != name {
 				t.Errorf("got %q from %s, %v", got, name, err)
 			}
@@ -94,7 +101,7 @@ func TestPackets(t *testing.T) {
 	defer serveQUIC(t, first, "first")()
 	conns["first"] = dial()
 	check()
-	now, ln := first, listener(t)
+	now, ln := first, testkit.Listen(t)
 	for _, next := range []string{"second", "third"} {
 		o, err := NewOffer(map[string]net.Listener{"web": ln}, map[string]*Packets{"web": now})
 		if err != nil {
@@ -227,7 +234,7 @@ func TestPacketsEndWithTheNextProcess(t *testing.T) {
 			if !errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Fatal(err)
 			}
-		case <-time.After(10 * time.Second):
+		case <-time.After(testkit.Patience):
 			t.Fatal("reads for ever")
 		}
 		_ = p.Close()

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package hotrestart
 
 import (
@@ -10,19 +12,11 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"pingd/integration/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-func listener(t *testing.T) net.Listener {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = ln.Close() })
-	return ln
-}
 
 // answer accepts one connection and sends text.
 func answer(t *testing.T, ln net.Listener, text string) {
@@ -56,7 +50,7 @@ func offer(t *testing.T, path string, ln net.Listener) (o *Offer, taken chan boo
 // and the previous process stops.
 func TestTakeover(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
-	ln := listener(t)
+	ln := testkit.Listen(t)
 	addr := ln.Addr().String()
 	o, taken := offer(t, path, ln)
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
@@ -105,7 +99,7 @@ func TestTakeover(t *testing.T) {
 // If a new process fails, the previous one continues, and others can take over.
 func TestFailedTakeover(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
-	ln := listener(t)
+	ln := testkit.Listen(t)
 	_, taken := offer(t, path, ln)
 	for range 3 {
 		i, err := Take(t.Context(), path)
@@ -177,7 +171,7 @@ func TestForeignSocket(t *testing.T) {
 		defer close(done)
 		if conn, err := ln.Accept(); err == nil {
 			_, _ = io.WriteString(conn, `["web"]`)
-			_ = conn.SetReadDeadline(time.Now().Add(10 * time.Second))
+			_ = conn.SetReadDeadline(time.Now().Add(testkit.Patience))
 			_, _ = io.Copy(io.Discard, conn)
 			_ = conn.Close()
 		}
@@ -193,7 +187,7 @@ func TestManyListeners(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	all := map[string]net.Listener{}
 	for range 100 {
-		ln := listener(t)
+		ln := testkit.Listen(t)
 		all["proxy-tcp "+ln.Addr().String()] = ln
 	}
 	o, err := NewOffer(all, nil)
