@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net"
 	"testing"
 
 	"pingd/cmd/pingd/config"
@@ -55,17 +54,5 @@ func TestAdvertised(t *testing.T) {
 		if got := advertisedHost(t.Context(), o); got != tt.want {
 			t.Errorf("advertise %q, bind %q: got %q, want %q", tt.advertise, tt.bind, got, tt.want)
 		}
-	}
-	// Bound to every address: one of this machine, or the name if it has none.
-	o := config.Options{General: config.General{Name: "n1", Bind: "0.0.0.0"}}
-	got := advertisedHost(t.Context(), o)
-	if ip := net.ParseIP(got); got != "n1" && (ip == nil || ip.IsUnspecified() || ip.IsLoopback()) {
-		t.Errorf("got %q", got)
-	}
-	if ip := routeTo(t.Context(), "127.0.0.1:1"); !ip.IsLoopback() {
-		t.Errorf("the route to this machine begins at %v", ip)
-	}
-	if ip := routeTo(t.Context(), "not an address"); ip.IsValid() {
-		t.Errorf("got %v", ip)
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"pingd/cmd/pingd/clusterstatus"
+	"pingd/integration/testkit"
 )
 
 // fakeLease fails a number of times, then holds the key until its context ends.
@@ -36,7 +36,7 @@ func (f *fakeLease) Lease(ctx context.Context, key, value string, ttl time.Durat
 }
 
 func TestAnnouncement(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		store := &fakeLease{failures: 2, held: make(chan struct{}), last: errors.New("not removed")}
 		a := &announcer{store: store, log: slog.New(slog.DiscardHandler), announcement: clusterstatus.Announcement{
 			Name: "n1", Roles: []string{"proxy"}, Admin: "h1:19999", Addrs: map[string]string{"proxy": "h1:80"},
@@ -61,7 +61,7 @@ func TestAnnouncement(t *testing.T) {
 }
 
 func TestAnnouncementStopsBetweenRetries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		a := &announcer{store: &fakeLease{failures: 1 << 30}, log: slog.New(slog.DiscardHandler)}
 		ctx, cancel := context.WithTimeout(t.Context(), 7*time.Second)
 		defer cancel()

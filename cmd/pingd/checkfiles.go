@@ -27,7 +27,7 @@ const serviceUser = "pingd"
 // would end the start are an error. What this user cannot write to or bind is a warning: the service often
 // has another user, or another machine. Root who checks the service's own file learns what its user cannot
 // read, as an error.
-func checkStart(o config.Options) (warnings []string, err error) {
+func checkStart(o config.Options, tryBind func(addr string) error) (warnings []string, err error) {
 	if o.Command != "" {
 		return nil, nil
 	}
@@ -47,7 +47,7 @@ func checkStart(o config.Options) (warnings []string, err error) {
 			_, err = tlscert.NewFiles(tlscert.New(), o.ProxyCert, slog.New(slog.DiscardHandler))
 		}
 	}
-	for _, busy := range checkPorts(o) {
+	for _, busy := range checkPorts(o, tryBind) {
 		warnings = append(warnings, strings.ReplaceAll(busy.Error(), "\nhint: ", "; "))
 	}
 	if account, lookup := user.Lookup(serviceUser); lookup == nil && os.Geteuid() == 0 && o.Config == config.ServiceConfig {
@@ -108,12 +108,12 @@ func unreadableFor(account *user.User, files []string) []string {
 
 // checkPorts returns an error for each address that cannot be bound. Ports of a pingd that runs are fine:
 // its next start has them again.
-func checkPorts(o config.Options) (errs []error) {
+func checkPorts(o config.Options, tryBind func(addr string) error) (errs []error) {
 	for _, l := range o.Listeners() {
 		if _, socket := l.UnixPath(); socket {
 			continue
 		}
-		err := bindOnly(l.Addr)
+		err := tryBind(l.Addr)
 		if errors.Is(err, syscall.EADDRINUSE) {
 			taken := takenPort{l, err}
 			if owner := ownersOf("/proc", []int{taken.port()})[taken.port()]; owner.name != "pingd" {

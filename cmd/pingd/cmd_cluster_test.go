@@ -17,11 +17,13 @@ import (
 
 	"pingd/cmd/pingd/config"
 	"pingd/cmd/pingd/top"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 	"pingd/kv/client"
 )
 
 func TestReplaceWaitsForTheNewNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		old, by := client.Member{Name: "s3", Leader: true, Voter: true, Alive: true}, client.Member{Name: "s4"}
 		c := &changingCluster{fakeCluster: fakeCluster{members: []client.Member{old}}}
 		var out bytes.Buffer
@@ -113,7 +115,7 @@ func TestTransferWhoseAnswerIsLost(t *testing.T) {
 		{"s9", "s2", "connection lost"},
 		{"", "", "transfer leadership: the cluster has no leader"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			c := &endingLeader{next: tt.next, fakeCluster: fakeCluster{members: []client.Member{
 				{Name: "s1", Voter: true, Alive: true, Leader: true}, {Name: "s2", Voter: true, Alive: true}, {Name: "s3", Voter: true, Alive: true},
 			}}}
@@ -148,7 +150,7 @@ func (*silentCluster) Transfer(ctx context.Context, _ string) error {
 
 func TestCommandsEndWithoutStores(t *testing.T) {
 	for _, cmd := range []clusterCommand{&removeCmd{"s3"}, &transferCmd{}, &transferCmd{"s2"}} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), changeTimeout)
 			defer cancel()
 			start := time.Now()
@@ -271,34 +273,34 @@ func TestClusterCommands(t *testing.T) {
 
 // The first line of "pingd status" is that of the page, from whichever monitor answers.
 func TestStatusBeginsWithTheVerdict(t *testing.T) {
-	without := httptest.NewServer(http.NotFoundHandler())
-	defer without.Close()
-	with := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/api/v1/verdict" {
-			_, _ = io.WriteString(w, `{"word": "DEGRADED", "headline": "h2 is down, visits go on", "why": "start\u001b it"}`)
-			return
+	testkit.Simulate(t, func(t *testing.T) {
+		without := simhttp.NewServer(t, http.NotFoundHandler())
+		with := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/api/v1/verdict" {
+				_, _ = io.WriteString(w, `{"word": "DEGRADED", "headline": "h2 is down, visits go on", "why": "start\u001b it"}`)
+				return
+			}
+			_, _ = io.WriteString(w, `{"problems": [{"severity": "warn", "title": "h2 does not answer", "do": "systemctl start pingd"}]}`)
+		}))
+		var out bytes.Buffer
+		e := simulatedEnv(t, config.Options{}, &out)
+		member := func(s *httptest.Server) client.Member {
+			return client.Member{Alive: true, Admin: s.Listener.Addr().String()}
 		}
-		_, _ = io.WriteString(w, `{"problems": [{"severity": "warn", "title": "h2 does not answer", "do": "systemctl start pingd"}]}`)
-	}))
-	defer with.Close()
-	var out bytes.Buffer
-	e := newEnv(config.Options{}, nil, &out, &out)
-	member := func(s *httptest.Server) client.Member {
-		return client.Member{Alive: true, Admin: s.Listener.Addr().String()}
-	}
-	e.showVerdict(t.Context(), &fakeCluster{members: []client.Member{member(without), member(with), {Name: "s3"}}})
-	if got := out.String(); !strings.HasPrefix(got, "! h2 is down, visits go on\n  start. it\n  ! h2 does not answer") || !strings.Contains(got, "do: systemctl start pingd\n") {
-		t.Errorf("%q", got)
-	}
-	// pingd top asks the same one, also while the cluster has no leader.
-	m := &top.Client{}
-	if !ofMember(t.Context(), m, "http://", &fakeCluster{members: []client.Member{member(without), member(with)}}) || m.Base != with.URL {
-		t.Errorf("pingd top asks %s, want %s", m.Base, with.URL)
-	}
-	out.Reset()
-	e.showVerdict(t.Context(), &fakeCluster{members: []client.Member{member(without)}})
-	e.showVerdict(t.Context(), &fakeCluster{err: client.ErrUnavailable})
-	if out.Len() > 0 {
-		t.Errorf("without a monitor: %q", &out)
-	}
+		e.showVerdict(t.Context(), &fakeCluster{members: []client.Member{member(without), member(with), {Name: "s3"}}})
+		if got := out.String(); !strings.HasPrefix(got, "! h2 is down, visits go on\n  start. it\n  ! h2 does not answer") || !strings.Contains(got, "do: systemctl start pingd\n") {
+			t.Errorf("%q", got)
+		}
+		// pingd top asks the same one, also while the cluster has no leader.
+		m := &top.Client{HTTP: *simhttp.Client(t)}
+		if !ofMember(t.Context(), m, "http://", &fakeCluster{members: []client.Member{member(without), member(with)}}) || m.Base != with.URL {
+			t.Errorf("pingd top asks %s, want %s", m.Base, with.URL)
+		}
+		out.Reset()
+		e.showVerdict(t.Context(), &fakeCluster{members: []client.Member{member(without)}})
+		e.showVerdict(t.Context(), &fakeCluster{err: client.ErrUnavailable})
+		if out.Len() > 0 {
+			t.Errorf("without a monitor: %q", &out)
+		}
+	})
 }

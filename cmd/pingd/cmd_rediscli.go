@@ -197,7 +197,7 @@ func (e *env) redisSession(ctx context.Context, c *redisCLI) (*redisSession, err
 	dial := dialer(certificates)
 	if dial == nil {
 		dial = func(ctx context.Context, addr, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+			return e.dial(ctx, "tcp", addr)
 		}
 	}
 	s := &redisSession{}

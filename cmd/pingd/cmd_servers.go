@@ -29,7 +29,7 @@ func (e *env) withProxies(ctx context.Context, do func(context.Context, *proxyAd
 	if err != nil {
 		return err
 	}
-	p := &proxyAdmin{secrets: e.AdminLogins(), dialTLS: dialAdmin(certificates)}
+	p := &proxyAdmin{secrets: e.AdminLogins(), dial: e.dial, dialTLS: dialAdmin(certificates)}
 	if len(e.Join) == 0 && e.AdminAddr != config.Off {
 		p.proxies = []proxyAddr{{name: "this machine's", admin: local(e.HostPort(e.AdminAddr))}}
 		if p.answers(ctx) {

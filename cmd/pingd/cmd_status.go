@@ -117,7 +117,7 @@ func (e *env) showVerdict(ctx context.Context, cluster clusterAdmin) {
 	if err != nil {
 		return
 	}
-	transport, scheme := &http.Transport{DialTLSContext: dialAdmin(certificates)}, "http://"
+	transport, scheme := &http.Transport{DialContext: e.dial, DialTLSContext: dialAdmin(certificates)}, "http://"
 	if certificates != nil {
 		scheme = "https://"
 	}
@@ -154,7 +154,7 @@ func (e *env) showProxies(ctx context.Context, store *client.Client) error {
 	if err != nil {
 		return err
 	}
-	p := &proxyAdmin{secrets: e.AdminLogins(), dialTLS: dialAdmin(certificates)}
+	p := &proxyAdmin{secrets: e.AdminLogins(), dial: e.dial, dialTLS: dialAdmin(certificates)}
 	if p.proxies, err = announced(ctx, store, config.Proxy); err != nil {
 		return nil // there are none, or the list is not there yet: the stores were shown
 	}

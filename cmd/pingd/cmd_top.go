@@ -29,7 +29,7 @@ func (e *env) adminTransport() (t *http.Transport, base string, err error) {
 	if err != nil {
 		return nil, "", err
 	}
-	t = &http.Transport{}
+	t = &http.Transport{DialContext: e.dial}
 	scheme := "http"
 	if certificates != nil {
 		scheme = "https"
@@ -76,7 +76,7 @@ func (c *topCmd) monitor(ctx context.Context, e *env) (*top.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport, scheme := &http.Transport{DialTLSContext: dialAdmin(certificates)}, "http://"
+	transport, scheme := &http.Transport{DialContext: e.dial, DialTLSContext: dialAdmin(certificates)}, "http://"
 	if certificates != nil {
 		scheme = "https://"
 	}

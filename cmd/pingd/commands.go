@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"time"
 
@@ -65,10 +66,12 @@ type env struct {
 	// control characters are replaced, since names come from other machines.
 	out, msg io.Writer
 	raw      io.Writer // standard output without that: for JSON, backups and scripts
+	// dial opens connections without TLS to admin listeners, and those of redis-cli. Tests replace it.
+	dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 func newEnv(o config.Options, in io.Reader, stdout, stderr io.Writer) *env {
-	return &env{Options: o, in: in, out: plain{stdout}, msg: plain{stderr}, raw: stdout}
+	return &env{Options: o, in: in, out: plain{stdout}, msg: plain{stderr}, raw: stdout, dial: new(net.Dialer).DialContext}
 }
 
 // storeAddrs returns the Redis addresses of --join, or that of a store on this machine.

@@ -26,7 +26,7 @@ func TestImportedFilesAreAccepted(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out, msg strings.Builder
-		if status := run(t.Context(), []string{"import", file}, nil, &out, &msg); status != statusOK {
+		if status := run(t.Context(), []string{"import", file}, nil, allPortsFree, &out, &msg); status != statusOK {
 			t.Errorf("%s: status %d\n%s%s", name, status, &out, &msg)
 		}
 		l := config.Load([]string{"--config=" + file + ".pingd"}, config.Sources{ReadFile: func(string) ([]byte, error) { return []byte(out.String()), nil }, HostName: os.Hostname}, nil)
@@ -57,7 +57,7 @@ func TestImportedSiteWithIncludes(t *testing.T) {
 		}
 	}
 	var out, msg strings.Builder
-	if status := run(t.Context(), []string{"import", filepath.Join(dir, "sites-available/shop.conf")}, nil, &out, &msg); status != statusOK {
+	if status := run(t.Context(), []string{"import", filepath.Join(dir, "sites-available/shop.conf")}, nil, allPortsFree, &out, &msg); status != statusOK {
 		t.Errorf("status %d\n%s", status, &msg)
 	}
 	if want := "route = /=10.0.0.1:80 request-header=X-Env:prod response-header=X-Frame-Options:DENY\n"; !strings.Contains(out.String(), want) {

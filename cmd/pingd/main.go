@@ -27,13 +27,13 @@ func main() {
 	if filepath.Base(os.Args[0]) == "redis-cli" { // a link, for scripts that use it
 		args = append([]string{"redis-cli"}, args...)
 	}
-	os.Exit(run(context.Background(), args, os.Environ(), os.Stdout, os.Stderr))
+	os.Exit(run(context.Background(), args, os.Environ(), bindOnly, os.Stdout, os.Stderr))
 }
 
 // run is the whole program. args are without the program's name, environ is that of
-// os.Environ. It returns the exit status: 0 done, 1 failed, 2 a mistake in args, environ or
-// the configuration file.
-func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
+// os.Environ, and tryBind is how --check finds out whether a port is free. It returns the exit
+// status: 0 done, 1 failed, 2 a mistake in args, environ or the configuration file.
+func run(ctx context.Context, args, environ []string, tryBind func(addr string) error, stdout, stderr io.Writer) int {
 	loaded := config.Load(args, config.Sources{Environ: environ, ReadFile: config.ReadFile, Stat: os.Stat, HostName: os.Hostname}, &commands{})
 	if loaded.Help != "" {
 		fmt.Fprint(stdout, loaded.Help)
@@ -61,7 +61,7 @@ func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 				fmt.Fprintln(stderr, "pingd: warning:", w)
 			}
 		}
-		warnings, err := checkStart(o)
+		warnings, err := checkStart(o, tryBind)
 		for _, w := range warnings {
 			fmt.Fprintln(stderr, "pingd: warning:", w)
 		}

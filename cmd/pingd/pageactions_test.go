@@ -6,68 +6,68 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"pingd/cmd/pingd/clusterstatus"
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/simhttp"
 	"pingd/proxy"
 )
 
 // The services have servers of the same name, and one has the separator between service and
 // server in its own name.
 func TestPageActions(t *testing.T) {
-	var got []proxy.Action
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet {
-			_ = json.NewEncoder(w).Encode([]proxy.BackendStatus{{Service: "app/servers", Name: "a"}, {Service: "api", Name: "a"}, {Service: "api", Name: "b"}})
-			return
+	testkit.Simulate(t, func(t *testing.T) {
+		var got []proxy.Action
+		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet {
+				_ = json.NewEncoder(w).Encode([]proxy.BackendStatus{{Service: "app/servers", Name: "a"}, {Service: "api", Name: "a"}, {Service: "api", Name: "b"}})
+				return
+			}
+			var a proxy.Action
+			if err := json.NewDecoder(r.Body).Decode(&a); err != nil {
+				t.Error(err)
+			}
+			got = append(got, a)
+		}))
+		var announced atomic.Pointer[clusterstatus.Announcement]
+		s := clusterstatus.New(clusterstatus.Self(&announced), nil, nil, slog.New(slog.DiscardHandler))
+		a := pageActions{cluster: s, proxies: proxyAdmin{dial: testkit.Dialer(t).DialContext}}
+		if err := a.Drain(t.Context(), "b", true); !errors.Is(err, clusterstatus.ErrNoList) {
+			t.Errorf("before the list of processes is known: %v", err)
 		}
-		var a proxy.Action
-		if err := json.NewDecoder(r.Body).Decode(&a); err != nil {
+		announced.Store(&clusterstatus.Announcement{Name: "one", Admin: strings.TrimPrefix(srv.URL, "http://"), Roles: []string{"proxy"}})
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- s.Follow(ctx) }()
+		synctest.Wait()
+		for _, err := range []error{
+			a.Drain(ctx, "b", true), a.Drain(ctx, "api/a", false), a.SetWeight(ctx, "app/servers/a", 5),
+		} {
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		want := []proxy.Action{{Service: "api", Server: "b", Do: "drain"}, {Service: "api", Server: "a", Do: "ready"}, {Service: "app/servers", Server: "a", Do: "weight", Weight: 5}}
+		for i, w := range want {
+			if i >= len(got) || got[i] != w {
+				t.Fatalf("got %+v, want %+v", got, want)
+			}
+		}
+		if err := a.Drain(ctx, "a", true); !errors.Is(err, errWhichServer) {
+			t.Errorf("a server name in two services: %v", err)
+		}
+		if err := a.SetWeight(ctx, "api/none", 1); !errors.Is(err, errNoServer) {
+			t.Errorf("an unknown server: %v", err)
+		}
+		cancel()
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
-		got = append(got, a)
-	}))
-	defer srv.Close()
-	var announced atomic.Pointer[clusterstatus.Announcement]
-	s := clusterstatus.New(clusterstatus.Self(&announced), nil, nil, slog.New(slog.DiscardHandler))
-	a := pageActions{cluster: s}
-	if err := a.Drain(t.Context(), "b", true); !errors.Is(err, clusterstatus.ErrNoList) {
-		t.Errorf("before the list of processes is known: %v", err)
-	}
-	announced.Store(&clusterstatus.Announcement{Name: "one", Admin: strings.TrimPrefix(srv.URL, "http://"), Roles: []string{"proxy"}})
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error)
-	go func() { done <- s.Follow(ctx) }()
-	for _, err := s.Nodes(); err != nil; _, err = s.Nodes() {
-		<-time.After(time.Millisecond)
-	}
-	for _, err := range []error{
-		a.Drain(ctx, "b", true), a.Drain(ctx, "api/a", false), a.SetWeight(ctx, "app/servers/a", 5),
-	} {
-		if err != nil {
-			t.Error(err)
-		}
-	}
-	want := []proxy.Action{{Service: "api", Server: "b", Do: "drain"}, {Service: "api", Server: "a", Do: "ready"}, {Service: "app/servers", Server: "a", Do: "weight", Weight: 5}}
-	for i, w := range want {
-		if i >= len(got) || got[i] != w {
-			t.Fatalf("got %+v, want %+v", got, want)
-		}
-	}
-	if err := a.Drain(ctx, "a", true); !errors.Is(err, errWhichServer) {
-		t.Errorf("a server name in two services: %v", err)
-	}
-	if err := a.SetWeight(ctx, "api/none", 1); !errors.Is(err, errNoServer) {
-		t.Errorf("an unknown server: %v", err)
-	}
-	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+	})
 }
 
 // What the page shows of a request has no secrets of its query, and not the client's address.

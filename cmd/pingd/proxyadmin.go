@@ -46,6 +46,8 @@ type proxyAddr struct {
 type proxyAdmin struct {
 	proxies []proxyAddr
 	secrets []string // passwords of operators; none: the admin listeners have none
+	// dial opens connections to admin listeners without TLS; nil: the default of net/http.
+	dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// dialTLS opens TLS connections to admin listeners; nil: they do not use TLS.
 	dialTLS func(ctx context.Context, network, addr string) (net.Conn, error)
 	// store holds the state that proxies share; nil: changes go to the only proxy.
@@ -163,7 +165,7 @@ func (p *proxyAdmin) do(ctx context.Context, to proxyAddr, method, path string, 
 		return fmt.Errorf("proxy %s has no admin listener", to.name)
 	}
 	scheme := "http"
-	transport := &http.Transport{DisableKeepAlives: true, DialTLSContext: p.dialTLS}
+	transport := &http.Transport{DisableKeepAlives: true, DialContext: p.dial, DialTLSContext: p.dialTLS}
 	defer transport.CloseIdleConnections()
 	if p.dialTLS != nil {
 		scheme = "https"

@@ -167,7 +167,7 @@ func (c *reloadCmd) Run(ctx context.Context, e *env) error {
 	if e.AdminAddr == config.Off {
 		return errors.New("--admin-addr=off: this command needs an admin listener\nhint: kill -HUP PID does the same")
 	}
-	p := &proxyAdmin{secrets: e.AdminLogins(), dialTLS: dialAdmin(certificates)}
+	p := &proxyAdmin{secrets: e.AdminLogins(), dial: e.dial, dialTLS: dialAdmin(certificates)}
 	err = p.do(ctx, proxyAddr{name: "this machine's", admin: local(e.HostPort(e.AdminAddr))}, http.MethodPost, "/program/reload", nil, nil)
 	if err != nil {
 		return err

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // journal records what components do, with the time since its start.
@@ -43,7 +45,7 @@ func (j *journal) component(name string, stopping time.Duration, err error) comp
 }
 
 func TestGroupStopsInReverseOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		j := newJournal()
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
@@ -63,7 +65,7 @@ func TestGroupStopsInReverseOrder(t *testing.T) {
 }
 
 func TestGroupStoppedBeforeItStarts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel() // each component must still run and stop once
 		ran := map[string]int{}
@@ -89,7 +91,7 @@ func TestGroupStoppedBeforeItStarts(t *testing.T) {
 var errBroken = errors.New("disk is gone")
 
 func TestFirstFailureStopsTheGroup(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		j := newJournal()
 		failing := component{name: "store", run: func(context.Context) error {
 			<-time.After(time.Second)
@@ -106,7 +108,7 @@ func TestFirstFailureStopsTheGroup(t *testing.T) {
 }
 
 func TestComponentThatEndsByItselfIsAFailure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		err := runGroup(t.Context(), groupConfig{}, newJournal().component("a", 0, nil), component{name: "b", run: func(context.Context) error { return nil }})
 		if err == nil || err.Error() != "b: ended by itself" {
 			t.Errorf("got %v", err)
@@ -115,7 +117,7 @@ func TestComponentThatEndsByItselfIsAFailure(t *testing.T) {
 }
 
 func TestErrorsWhileStoppingNameTheComponent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		j := newJournal()
@@ -127,7 +129,7 @@ func TestErrorsWhileStoppingNameTheComponent(t *testing.T) {
 }
 
 func TestComponentThatHangsLeavesTimeForTheOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		j := newJournal()
 		ctx, cancel := context.WithCancel(t.Context())
 		release := make(chan struct{})
@@ -154,7 +156,7 @@ func TestComponentThatHangsLeavesTimeForTheOthers(t *testing.T) {
 }
 
 func TestSlowComponentWithinTheLimitIsNoFailure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		j := newJournal()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -168,7 +170,7 @@ func TestSlowComponentWithinTheLimitIsNoFailure(t *testing.T) {
 }
 
 func TestEmptyGroupWaitsForItsContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := runGroup(ctx, groupConfig{}); err != nil || ctx.Err() == nil {

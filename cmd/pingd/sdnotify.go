@@ -27,6 +27,8 @@ type serviceNotifier struct {
 	check     func() error
 	readyWait time.Duration // longest time before READY=1 (default 15s)
 	log       *slog.Logger
+	// send sends a message and reports whether there is a service manager (default sdNotify).
+	send func(state string) (sent bool, err error)
 
 	failed bool // a message could not be sent; logged once
 }
@@ -42,6 +44,9 @@ func (s *serviceNotifier) run(ctx context.Context) error {
 	if s.readyWait <= 0 {
 		s.readyWait = 15 * time.Second
 	}
+	if s.send == nil {
+		s.send = sdNotify
+	}
 	if !s.notify("STATUS=starting") {
 		<-ctx.Done()
 		return nil
@@ -56,14 +61,17 @@ func (s *serviceNotifier) run(ctx context.Context) error {
 	return nil
 }
 
+// sdNotify sends a message to the socket that NOTIFY_SOCKET names.
+func sdNotify(state string) (sent bool, err error) { return daemon.SdNotify(false, state) }
+
 // notifyStopping reports that the stop has begun.
 func notifyStopping() {
-	_, _ = daemon.SdNotify(false, daemon.SdNotifyStopping+"\nSTATUS=stopping") // there may be no service manager
+	_, _ = sdNotify(daemon.SdNotifyStopping + "\nSTATUS=stopping") // there may be no service manager
 }
 
 // notify sends a message and returns false if there is no service manager.
 func (s *serviceNotifier) notify(state string) bool {
-	sent, err := daemon.SdNotify(false, state)
+	sent, err := s.send(state)
 	if err != nil && !s.failed {
 		s.failed = true
 		s.log.Warn("could not notify the service manager", "err", err)

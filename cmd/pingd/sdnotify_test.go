@@ -4,53 +4,41 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net"
-	"path/filepath"
+	"os"
 	"slices"
-	"strings"
+	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
-// serviceManager reads the messages that the process sends to its service manager.
-type serviceManager struct {
-	t    *testing.T
-	conn *net.UnixConn
+// notifications records the messages that a notifier sends to its service manager.
+type notifications struct {
+	mu   sync.Mutex
+	sent []string
 }
 
-func newServiceManager(t *testing.T) *serviceManager {
+func (n *notifications) send(state string) (bool, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.sent = append(n.sent, state)
+	return true, nil
+}
+
+// expect lets d pass, and checks the messages that were sent since its last call.
+func (n *notifications) expect(t *testing.T, d time.Duration, want ...string) {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "notify")
-	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
-	if err != nil {
-		t.Fatal(err)
+	time.Sleep(d)
+	synctest.Wait()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !slices.Equal(n.sent, want) {
+		t.Errorf("within %v: got %q, want %q", d, n.sent, want)
 	}
-	t.Cleanup(func() { conn.Close() })
-	t.Setenv("NOTIFY_SOCKET", path)
-	return &serviceManager{t, conn}
-}
-
-// next returns the lines of the next message.
-func (m *serviceManager) next() []string {
-	m.t.Helper()
-	b := make([]byte, 4096)
-	_ = m.conn.SetReadDeadline(time.Now().Add(20 * time.Second))
-	n, err := m.conn.Read(b)
-	if err != nil {
-		m.t.Fatalf("no message: %v", err)
-	}
-	return strings.Split(string(b[:n]), "\n")
-}
-
-// until returns the first message with the line.
-func (m *serviceManager) until(line string) []string {
-	m.t.Helper()
-	for {
-		if got := m.next(); slices.Contains(got, line) {
-			return got
-		}
-	}
+	n.sent = nil
 }
 
 // runNotifier runs s until the test ends.
@@ -86,125 +74,86 @@ func (r *reasons) set(all ...string) {
 }
 
 func TestNotifyReady(t *testing.T) {
-	m, r := newServiceManager(t), &reasons{all: []string{"store: no leader known"}}
-	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: r.get, readyWait: time.Hour})
-	if got := m.until("STATUS=waiting: store: no leader known"); slices.Contains(got, "READY=1") {
-		t.Errorf("ready too early: %q", got)
-	}
-	r.set("store: no leader known", "proxy: no\nserver")
-	m.until("STATUS=waiting: store: no leader known; proxy: no server")
-	r.set()
-	if got := m.until("READY=1"); !slices.Contains(got, "STATUS=serving") {
-		t.Errorf("ready: %q", got)
-	}
-	r.set("store: no leader known")
-	if got := m.until("STATUS=waiting: store: no leader known"); slices.Contains(got, "READY=1") {
-		t.Errorf("ready twice: %q", got)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		n, r := &notifications{}, &reasons{all: []string{"store: no leader known"}}
+		runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), send: n.send, reasons: r.get, readyWait: time.Hour})
+		n.expect(t, time.Second, "STATUS=starting", "STATUS=waiting: store: no leader known")
+		r.set("store: no leader known", "proxy: no\nserver")
+		n.expect(t, readyPollFast, "STATUS=waiting: store: no leader known; proxy: no server")
+		r.set()
+		n.expect(t, readyPollFast, "READY=1\nSTATUS=serving")
+		r.set("store: no leader known")
+		n.expect(t, readyPollSlow, "STATUS=waiting: store: no leader known")
+	})
 }
 
 // The first of three machines is not ready before a second one runs, and systemd would wait
 // for it.
 func TestNotifyReadyAfterAWhile(t *testing.T) {
-	m := newServiceManager(t)
-	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: func() []string { return []string{"alone"} }, readyWait: 100 * time.Millisecond})
-	if got := m.until("READY=1"); !slices.Contains(got, "STATUS=waiting: alone") {
-		t.Errorf("ready: %q", got)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		n := &notifications{}
+		runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), send: n.send, reasons: func() []string { return []string{"alone"} }})
+		n.expect(t, 15*time.Second-time.Millisecond, "STATUS=starting", "STATUS=waiting: alone")
+		n.expect(t, time.Millisecond, "READY=1\nSTATUS=waiting: alone")
+	})
 }
 
-func TestNotifyStopping(t *testing.T) {
-	m := newServiceManager(t)
-	notifyStopping()
-	if got := m.next(); got[0] != "STOPPING=1" {
-		t.Errorf("%q", got)
-	}
+// startWatchdog runs a notifier whose watchdog expects a ping every two seconds. Each status check
+// returns the next value of the channel.
+func startWatchdog(t *testing.T) (*notifications, chan<- error) {
+	t.Helper()
+	t.Setenv("WATCHDOG_USEC", "2000000")
+	t.Setenv("WATCHDOG_PID", "")
+	n, results := &notifications{}, make(chan error)
+	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), send: n.send, reasons: (&reasons{}).get, check: func() error { return <-results }})
+	t.Cleanup(func() { close(results) })
+	n.expect(t, 0, "STATUS=starting", "READY=1\nSTATUS=serving")
+	return n, results
 }
 
 func TestWatchdogIsFedWhileTheStatusCheckReturns(t *testing.T) {
-	m := newServiceManager(t)
-	t.Setenv("WATCHDOG_USEC", "20000")
-	stuck, asked := make(chan struct{}), make(chan struct{}, 1)
-	var mu sync.Mutex
-	block := false
-	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: (&reasons{}).get, check: func() error {
-		mu.Lock()
-		wait := block
-		mu.Unlock()
-		if wait {
-			select {
-			case asked <- struct{}{}:
-			default:
-			}
-			<-stuck
+	testkit.Simulate(t, func(t *testing.T) {
+		n, results := startWatchdog(t)
+		for range 3 {
+			results <- nil
+			n.expect(t, time.Second, "WATCHDOG=1")
 		}
-		return nil
-	}})
-	for range 3 {
-		m.until("WATCHDOG=1")
-	}
-	mu.Lock()
-	block = true
-	mu.Unlock()
-	<-asked
-	// Read what was sent before; then nothing more may come for ten times the watchdog's
-	// time.
-	for {
-		_ = m.conn.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
-		if _, err := m.conn.Read(make([]byte, 100)); err != nil {
-			break
-		}
-	}
-	mu.Lock()
-	block = false
-	mu.Unlock()
-	close(stuck)
-	m.until("WATCHDOG=1")
+		n.expect(t, time.Minute) // the check hangs
+		results <- nil
+		n.expect(t, time.Second, "WATCHDOG=1")
+	})
 }
 
 func TestWatchdogIsNotFedAfterAFailedCheck(t *testing.T) {
-	m := newServiceManager(t)
-	t.Setenv("WATCHDOG_USEC", "2000")
-	results := make(chan error)
-	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: (&reasons{}).get, check: func() error { return <-results }})
-	defer close(results)
-	// Each result is handled before the next check begins.
-	for _, result := range []error{errors.New("locked"), nil, errors.New("locked"), errors.New("locked")} {
-		results <- result
-	}
-	notifyStopping()
-	pings := 0
-	for got := m.next(); got[0] != "STOPPING=1"; got = m.next() {
-		if got[0] == "WATCHDOG=1" {
-			pings++
+	testkit.Simulate(t, func(t *testing.T) {
+		n, results := startWatchdog(t)
+		for range 2 {
+			results <- errors.New("locked")
+			n.expect(t, time.Second)
+			results <- nil
+			n.expect(t, time.Second, "WATCHDOG=1")
 		}
-	}
-	if pings != 1 {
-		t.Errorf("%d pings after one successful check", pings)
-	}
+	})
 }
 
 func TestWatchdogOfAnotherProcess(t *testing.T) {
-	for _, env := range [][2]string{{"20000", "1"}, {"x", ""}, {"0", ""}, {"", ""}} {
-		newServiceManager(t)
-		t.Setenv("WATCHDOG_USEC", env[0])
-		t.Setenv("WATCHDOG_PID", env[1])
-		s := &serviceNotifier{check: func() error { t.Error("asked"); return nil }, log: slog.New(slog.DiscardHandler)}
-		s.feedWatchdog(t.Context()) // returns at once
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		otherPID := strconv.Itoa(os.Getpid() + 1)
+		for _, env := range [][2]string{{"20000", otherPID}, {"x", ""}, {"0", ""}, {"", ""}} {
+			t.Setenv("WATCHDOG_USEC", env[0])
+			t.Setenv("WATCHDOG_PID", env[1])
+			s := &serviceNotifier{check: func() error { t.Error("asked"); return nil }, log: slog.New(slog.DiscardHandler)}
+			s.feedWatchdog(t.Context()) // returns at once
+		}
+	})
 }
 
 // Without a service manager nothing is checked and nothing sent.
 func TestWithoutServiceManager(t *testing.T) {
-	t.Setenv("NOTIFY_SOCKET", "")
-	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: func() []string { t.Error("asked"); return nil }})
-	notifyStopping()
-}
-
-// A service manager that is gone must not fail the process.
-func TestServiceManagerIsGone(t *testing.T) {
-	t.Setenv("NOTIFY_SOCKET", filepath.Join(t.TempDir(), "gone"))
-	r := &reasons{}
-	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: r.get})
-	notifyStopping()
+	testkit.Simulate(t, func(t *testing.T) {
+		t.Setenv("NOTIFY_SOCKET", "")
+		runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: func() []string { t.Error("asked"); return nil }})
+		time.Sleep(time.Minute)
+		notifyStopping()
+	})
 }

@@ -7,8 +7,9 @@ import (
 	"os"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 func TestSignals(t *testing.T) {
@@ -30,7 +31,7 @@ func TestSignals(t *testing.T) {
 	})
 	// It counts only if it is no copy of the first one, as timeout(1) sends it.
 	t.Run("second signal", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			signals := make(chan os.Signal, 2)
 			signals <- syscall.SIGTERM
 			signals <- syscall.SIGTERM

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -9,18 +11,13 @@ import (
 	"testing"
 
 	"pingd/cmd/pingd/config"
+	"pingd/integration/testkit"
 )
 
 // scriptOf returns a shell's path and a file with its completion script.
 func scriptOf(t *testing.T, name string) (path, script string) {
 	t.Helper()
-	path, err := exec.LookPath(name)
-	if err != nil {
-		if os.Getenv("PINGD_TEST_ALL") == "1" {
-			t.Fatalf("%s: install the Debian package %[1]s", name)
-		}
-		t.Skipf("%s: install the Debian package %[1]s", name)
-	}
+	path = testkit.Need(t, name, name)
 	script = filepath.Join(t.TempDir(), "_pingd")
 	if err := os.WriteFile(script, []byte(config.Completion(name, &commands{})), 0o600); err != nil {
 		t.Fatal(err)

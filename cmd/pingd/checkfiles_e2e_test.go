@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -10,15 +12,14 @@ import (
 	"testing"
 
 	"pingd/cmd/pingd/config"
+	"pingd/integration/testkit"
 )
 
 func TestFilesThatTheServiceCannotRead(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root to become another user")
-	}
+	testkit.NeedRoot(t) // to become another user
 	account, err := user.Lookup("nobody")
 	if err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	dir, err := os.MkdirTemp("/tmp", "pingd-files") // that of t, and often TMPDIR, are closed to other users
 	if err != nil {
@@ -42,11 +43,7 @@ func TestFilesThatTheServiceCannotRead(t *testing.T) {
 
 // A check names ports that a start would not get, and leaves those alone that are free.
 func TestCheckOfPorts(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
+	ln := testkit.Listen(t)
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
 	for _, tt := range []struct{ bind, want string }{
 		{"127.0.0.1", "--admin-addr=127.0.0.1:" + port + ": address already in use"},
@@ -55,7 +52,7 @@ func TestCheckOfPorts(t *testing.T) {
 	} {
 		o := config.Options{General: config.General{Role: []string{config.Monitor}, Bind: tt.bind, AdminAddr: ":" + port}}
 		var all []string
-		for _, err := range checkPorts(o) {
+		for _, err := range checkPorts(o, bindOnly) {
 			all = append(all, err.Error())
 		}
 		if got := strings.Join(all, "\n"); tt.want == "" && got != "" || !strings.HasPrefix(got, tt.want) {
