@@ -78,7 +78,7 @@ func (w *world) restart(n, other, isolated *node) {
 			n.proc.end("power cut", true, true)
 		}
 	})
-	n.disk.thaw()
+	n.disk.Thaw()
 	for w.process(n) == nil {
 		pass(5 * time.Millisecond)
 	}
@@ -102,8 +102,8 @@ func loseSentEntry(w *world, fails bool) {
 	w.send(leader)
 	pass(50 * time.Millisecond) // the leader tells how far entries are committed
 	if fails {
-		leader.disk.set(func(d *disk) { d.broken = true })
-		leader.disk.thaw()
+		leader.disk.SetFailing(true)
+		leader.disk.Thaw()
 		pass(50 * time.Millisecond)
 	}
 	if applied := w.process(has).r.Status().Applied; !leader.disk.has(applied) {

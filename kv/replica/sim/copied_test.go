@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit/simdisk"
 	"pingd/kv/replica"
 )
 
@@ -112,7 +113,8 @@ func (n *node) copied(host string) *node {
 	w.noted.Lock()
 	events := len(w.events)
 	w.noted.Unlock()
-	twin := &node{w: w, name: n.name, host: host, port: 1, skew: n.skew, disk: newDisk(stream(w.seed, "copy", events), n.disk.kind, n.disk.usual, n.disk.rare)}
+	cfg := simdisk.Config{Rand: stream(w.seed, "copy", events), SyncTime: n.disk.SyncTime(), SlowSyncTime: w.plan.slow}
+	twin := &node{w: w, name: n.name, host: host, port: 1, skew: n.skew, disk: newDisk(n.disk.kind, cfg)}
 	twin.disk.restore(n.disk.image())
 	twin.disk.place = "there"
 	return twin

@@ -10,13 +10,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pingd/integration/testkit"
+	"pingd/integration/testkit/simdisk"
 	"pingd/kv/replica/logstore"
 )
 
 // TestLogAfterPowerCuts: whatever the write in which the power fails, the write-ahead log opens again, has
 // every entry that it confirmed, and takes new ones.
 func TestLogAfterPowerCuts(t *testing.T) {
-	for seed := uint64(600); seed < 600+uint64(testkit.Cases(200, 400)); seed++ {
+	for seed := uint64(600); seed < 600+uint64(testkit.Cases(60, 1000)); seed++ {
 		if err := cutLog(stream(seed, "log", 0)); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -31,7 +32,7 @@ type logModel struct {
 }
 
 func cutLog(rng *rand.Rand) error {
-	d := newDisk(rand.New(rand.NewPCG(rng.Uint64(), 0)), logstore.WAL, 0, 0) // it draws on another goroutine
+	d := newDisk(logstore.WAL, simdisk.Config{Rand: rand.New(rand.NewPCG(rng.Uint64(), 0))}) // it draws on another goroutine
 	m := logModel{first: 1, text: map[uint64]string{}}
 	for life := range 8 {
 		if err := m.live(rng, d); err != nil {
@@ -44,18 +45,18 @@ func cutLog(rng *rand.Rand) error {
 // live opens the log, checks and changes it until the process is killed, or the power fails, maybe in a write.
 func (m *logModel) live(rng *rand.Rand, d *disk) error {
 	var p *mount
-	p = d.mount(func() { p.die(true) })
-	w, err := logstore.OpenSegments("wal", &mountedFiles{m: p, f: d.files}, &mountedMeta{p}, 4<<10, hclog.NewNullLogger())
+	p = d.mount(func() { p.PowerOff() })
+	w, err := logstore.OpenSegments("wal", walFiles{p}, walIndex{p}, 4<<10, hclog.NewNullLogger())
 	if err != nil {
 		return fmt.Errorf("open: %w", err)
 	}
 	defer w.Close()
-	defer p.die(rng.IntN(2) == 0)
+	defer p.end(rng.IntN(2) == 0)
 	if err := m.check(w); err != nil {
 		return err
 	}
-	d.set(func(d *disk) { d.fuse = 1 + rng.IntN(60) })
-	for !p.isDead() && rng.IntN(100) > 0 {
+	d.CutPowerAt(1 + rng.IntN(60))
+	for !p.Ended() && rng.IntN(100) > 0 {
 		if err := m.change(rng, w, p); err != nil {
 			return err
 		}
@@ -105,7 +106,7 @@ func (m *logModel) change(rng *rand.Rand, w raft.LogStore, p *mount) error {
 		if err := w.DeleteRange(from, m.last); err != nil {
 			return fmt.Errorf("remove from entry %d: %w", from, err)
 		}
-		if !p.isDead() {
+		if !p.Ended() {
 			m.last = from - 1
 		}
 	case n == 1 && has:
@@ -128,7 +129,7 @@ func (m *logModel) change(rng *rand.Rand, w raft.LogStore, p *mount) error {
 			return fmt.Errorf("append entry %d: %w", m.last+1, err)
 		}
 		m.last += uint64(len(list))
-		if !p.isDead() {
+		if !p.Ended() {
 			m.sure = m.last
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"pingd/integration/testkit/simdisk"
 )
 
 // Some bugs need a fault that outlasts every timeout and back-off. A long plan has faults of minutes or hours. To
@@ -61,8 +63,8 @@ func longFullDisk(_ *world, rng *rand.Rand, v *node) longFault {
 func diskWithFreeBytes(v *node, free int64) longFault {
 	return longFault{
 		name:  fmt.Sprintf("%s has %d MiB free", v.name, free>>20),
-		begin: func() { v.disk.set(func(d *disk) { d.free = free }) },
-		end:   func() { v.disk.set(func(d *disk) { d.free = 1 << 40 }) },
+		begin: func() { v.disk.SetFree(free) },
+		end:   func() { v.disk.SetFree(simdisk.Capacity) },
 	}
 }
 
@@ -83,8 +85,8 @@ func longSlowDisk(w *world, rng *rand.Rand, v *node) longFault {
 	took := pick[time.Duration](rng, 110, 250, 800) * time.Millisecond
 	return longFault{
 		name:  fmt.Sprintf("a sync of %s takes %s", v.name, took),
-		begin: func() { v.disk.slowDown(took) },
-		end:   func() { v.disk.slowDown(w.plan.sync) },
+		begin: func() { v.disk.SetSyncTime(took) },
+		end:   func() { v.disk.SetSyncTime(w.plan.sync) },
 	}
 }
 

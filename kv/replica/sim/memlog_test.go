@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -95,21 +96,10 @@ func (b *boltLog) DeleteRange(from, to uint64) error {
 }
 
 func (b *boltLog) both(write func(*memLog) error) error {
-	d := b.m.d
-	d.mu.Lock()
-	dead, broken, off := b.m.isDead(), d.broken, false
-	if !dead && !broken {
-		if off = !b.m.countOp(); !off {
-			_ = write(&d.logs)
-		}
+	if err := b.m.SyncError(); err != nil {
+		return err
 	}
-	d.mu.Unlock()
-	switch {
-	case broken && !dead:
-		return errIO
-	case off:
-		b.m.off()
-	}
+	b.m.Commit(func() { _ = write(b.m.d.logs) }) // a memLog returns no errors
 	return write(b.memLog)
 }
 
@@ -135,13 +125,12 @@ func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf 
 	}}}, nil
 }
 
-func (s *snapshotStore) list() []*snapshot {
-	return append(slices.Clone(s.mine), s.m.d.snaps...)
+func (s *snapshotStore) list() (all []*snapshot) {
+	s.m.d.Locked(func() { all = slices.Concat(s.mine, s.m.d.snaps) })
+	return all
 }
 
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
-	s.m.d.mu.Lock()
-	defer s.m.d.mu.Unlock()
 	var list []*raft.SnapshotMeta
 	for _, snap := range s.list() {
 		meta := snap.meta
@@ -151,8 +140,6 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 }
 
 func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	s.m.d.mu.Lock()
-	defer s.m.d.mu.Unlock()
 	for _, snap := range s.list() {
 		if snap.meta.ID == id {
 			meta := snap.meta
@@ -184,32 +171,21 @@ func (k *sink) Close() error {
 	}
 	k.done = true
 	k.snap.meta.Size = int64(len(k.snap.data))
-	k.s.m.sync()
-	err, off := k.keep()
-	if off {
-		k.s.m.off()
+	m := k.s.m
+	m.WaitForSync()
+	if err := cmp.Or(m.SyncError(), m.SpaceError()); err != nil {
+		return err
 	}
-	return err
+	if !m.Commit(func() { m.d.addSnapshot(k.snap) }) {
+		m.d.Locked(func() { k.s.mine = slices.Insert(k.s.mine, 0, k.snap) })
+	}
+	return nil
 }
 
-// keep stores the snapshot, unless the power has failed.
-func (k *sink) keep() (err error, off bool) {
-	d := k.s.m.d
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	switch {
-	case k.s.m.isDead():
-		k.s.mine = slices.Insert(k.s.mine, 0, k.snap)
-		return nil, false
-	case d.broken:
-		return errIO, false
-	case d.free == 0:
-		return errFull, false
-	case !k.s.m.countOp():
-		return nil, true
-	}
+// addSnapshot stores a snapshot and removes old ones. The disk is locked.
+func (d *disk) addSnapshot(snap *snapshot) {
 	// Newest first by term and index, like Raft's own store.
-	d.snaps = append(d.snaps, k.snap)
+	d.snaps = append(d.snaps, snap)
 	slices.SortStableFunc(d.snaps, func(a, b *snapshot) int {
 		if a.meta.Term != b.meta.Term {
 			return int(b.meta.Term) - int(a.meta.Term)
@@ -217,5 +193,4 @@ func (k *sink) keep() (err error, off bool) {
 		return int(b.meta.Index) - int(a.meta.Index)
 	})
 	d.snaps = d.snaps[:min(len(d.snaps), retained)]
-	return nil, false
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"pingd/integration/testkit/simdisk"
 	"pingd/kv/replica"
 )
 
@@ -227,7 +228,7 @@ func powerCutAll(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 func lightFuse(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v, n := w.victim(rng), 1+rng.IntN(40)
 	w.downFor(v, rng)
-	v.disk.set(func(d *disk) { d.fuse = n })
+	v.disk.CutPowerAt(n)
 	return nil, fmt.Sprintf("%s after %d operations of its disk", v.name, n)
 }
 
@@ -239,7 +240,7 @@ func freeze(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 	if p := v.proc; p != nil {
 		spawn(func() { w.once(p, "INCR", "f") })
 	}
-	v.disk.freeze()
+	v.disk.Freeze()
 	over := false // it may end before the disk has blocked a write
 	spawn(func() {
 		pass(2 * time.Millisecond)
@@ -252,7 +253,7 @@ func freeze(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 	return func() {
 		w.reconfigure(func() { over = true })
 		w.net.Thaw(v.name)
-		v.disk.thaw()
+		v.disk.Thaw()
 		if p := v.proc; p != nil {
 			for i := range 2 * keysOfKind {
 				spawn(func() { w.once(p, "GET", fmt.Sprintf("c%d", i%keysOfKind)) })
@@ -274,27 +275,27 @@ func (w *world) once(p *process, word, key string) {
 
 func hang(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
-	v.disk.freeze()
-	return v.disk.thaw, v.name
+	v.disk.Freeze()
+	return v.disk.Thaw, v.name
 }
 
 func slowDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v, sync := w.victim(rng), pick[time.Duration](rng, 110, 250, 800)*time.Millisecond
 	d := v.disk
-	d.slowDown(sync)
-	return func() { d.slowDown(w.plan.sync) }, fmt.Sprintf("a sync of %s takes %s", v.name, sync)
+	d.SetSyncTime(sync)
+	return func() { d.SetSyncTime(w.plan.sync) }, fmt.Sprintf("a sync of %s takes %s", v.name, sync)
 }
 
 func failDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
-	v.disk.set(func(d *disk) { d.broken = true })
-	return func() { v.disk.set(func(d *disk) { d.broken = false }) }, v.name
+	v.disk.SetFailing(true)
+	return func() { v.disk.SetFailing(false) }, v.name
 }
 
 func fillDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v, free := w.victim(rng), pick[int64](rng, 0, 0, 100<<20) // full, or nearly full
-	v.disk.set(func(d *disk) { d.free = free })
-	return func() { v.disk.set(func(d *disk) { d.free = 1 << 40 }) }, fmt.Sprintf("%s has %d MiB free", v.name, free>>20)
+	v.disk.SetFree(free)
+	return func() { v.disk.SetFree(simdisk.Capacity) }, fmt.Sprintf("%s has %d MiB free", v.name, free>>20)
 }
 
 func transfer(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
@@ -449,8 +450,7 @@ func (w *world) knownBeyond(v *node, index uint64) bool {
 		if p.node == v {
 			continue
 		}
-		unwell := p.stopping
-		p.node.disk.set(func(d *disk) { unwell = unwell || d.fuse != 0 || d.broken })
+		unwell := p.stopping || p.node.disk.Doomed()
 		if unwell || !slices.ContainsFunc(p.r.Members(), func(m replica.Member) bool { return m.Name == v.name && m.Applied > index }) {
 			return false
 		}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"pingd/integration/testkit"
@@ -62,12 +63,12 @@ func (n *node) start() {
 	}
 	r, err := replica.New(n.config(p, ln))
 	if err != nil {
-		if w.trace("%s does not start: %v", n.name, err); !errors.Is(err, errFull) {
+		if w.trace("%s does not start: %v", n.name, err); !errors.Is(err, syscall.ENOSPC) {
 			w.fail("%s does not start: %v", n.name, err)
 		}
 		w.down[n] = time.Now().Add(100 * time.Millisecond)
 		p.host.Kill()
-		p.mount.die(false)
+		p.mount.Kill()
 		return
 	}
 	p.r, p.waiters = r, server.NewWaiters(r)
@@ -98,7 +99,7 @@ func (n *node) start() {
 func (p *process) ran() {
 	w, n := p.node.w, p.node
 	p.host.Kill() // before the next process uses them
-	p.mount.die(false)
+	p.mount.Kill()
 	if p.isGone() {
 		return
 	}
@@ -176,7 +177,7 @@ func (p *process) end(why string, silent, lost bool) {
 	} else {
 		p.host.Kill()
 	}
-	p.mount.die(lost)
+	p.mount.end(lost)
 	p.stop() // its goroutines continue without an effect outside
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit/simdisk"
 	"pingd/kv/replica/logstore"
 )
 
@@ -86,7 +87,7 @@ func TestNodeThatNeedsSnapshotCatchesUpSoon(t *testing.T) {
 	for _, absent := range []bool{false, true} {
 		p := calm(func(w *world) {
 			leader, behind, _ := w.roles()
-			behind.disk.set(func(d *disk) { d.free = 0 })
+			behind.disk.SetFree(0)
 			for range 4 { // the leader takes several snapshots
 				for range 100 {
 					w.once(w.process(leader), "INCR", "f")
@@ -99,7 +100,7 @@ func TestNodeThatNeedsSnapshotCatchesUpSoon(t *testing.T) {
 				}
 			})
 			pass(43 * time.Second)
-			behind.disk.set(func(d *disk) { d.free = 1 << 40 })
+			behind.disk.SetFree(simdisk.Capacity)
 			w.do(func() { behind.absent = false })
 			written := w.process(leader).r.Status().Applied
 			pass(3 * time.Second)

@@ -16,12 +16,8 @@ func (w *world) heal() {
 	w.net.SetLatency(w.plan.base, w.plan.jitter)
 	w.do(func() {
 		for _, n := range w.nodes {
-			n.disk.thaw()
-			n.disk.set(func(d *disk) {
-				d.free = 1 << 40
-				d.broken = false
-				d.fuse = 0
-			})
+			n.disk.Thaw()
+			n.disk.Repair()
 			w.down[n] = time.Time{}
 		}
 	})

@@ -6,8 +6,6 @@ import (
 	"time"
 )
 
-func (d *disk) slowDown(sync time.Duration) { d.set(func(d *disk) { d.usual = sync }) }
-
 // writeFor writes through a node, one command after the other, and returns how long the slowest one took.
 func (w *world) writeFor(n *node, length time.Duration) (longest time.Duration) {
 	for end := time.Now().Add(length); time.Now().Before(end); {
@@ -25,8 +23,8 @@ func TestLeaderWithSlowDiskHandsOver(t *testing.T) {
 	} {
 		runPlan(t, 1, calm(func(w *world) {
 			leader, other, _ := w.roles()
-			leader.disk.slowDown(sync)
-			defer leader.disk.slowDown(w.plan.sync)
+			leader.disk.SetSyncTime(sync)
+			defer leader.disk.SetSyncTime(w.plan.sync)
 			for _, n := range []*node{other, leader} { // the former leader has to store the new term first
 				w.writeFor(n, within)
 				if took := w.writeFor(n, time.Second); took > 50*time.Millisecond {
@@ -43,19 +41,19 @@ func TestSlowDisksThatChangeNoLeader(t *testing.T) {
 	for name, fault := range map[string]func(w *world, leader, a, b *node){
 		"all are slow": func(w *world, _, _, _ *node) {
 			for _, n := range w.nodes {
-				n.disk.slowDown(300 * time.Millisecond)
+				n.disk.SetSyncTime(300 * time.Millisecond)
 			}
 		},
 		"the fast ones are no majority": func(_ *world, leader, a, _ *node) {
-			leader.disk.slowDown(300 * time.Millisecond)
-			a.disk.slowDown(300 * time.Millisecond)
+			leader.disk.SetSyncTime(300 * time.Millisecond)
+			a.disk.SetSyncTime(300 * time.Millisecond)
 		},
 		"slow for a moment": func(w *world, leader, _, _ *node) {
-			leader.disk.slowDown(200 * time.Millisecond)
+			leader.disk.SetSyncTime(200 * time.Millisecond)
 			w.writeFor(leader, 600*time.Millisecond)
-			leader.disk.slowDown(w.plan.sync)
+			leader.disk.SetSyncTime(w.plan.sync)
 		},
-		"slower than the others, and fast enough": func(_ *world, leader, _, _ *node) { leader.disk.slowDown(30 * time.Millisecond) },
+		"slower than the others, and fast enough": func(_ *world, leader, _, _ *node) { leader.disk.SetSyncTime(30 * time.Millisecond) },
 	} {
 		runPlan(t, 1, calm(func(w *world) {
 			leader, a, b := w.roles()
@@ -66,7 +64,7 @@ func TestSlowDisksThatChangeNoLeader(t *testing.T) {
 				w.fail("%s: term %d became %d", name, term, now)
 			}
 			for _, n := range w.nodes {
-				n.disk.slowDown(w.plan.sync)
+				n.disk.SetSyncTime(w.plan.sync)
 			}
 		})).report(t)
 	}
@@ -76,8 +74,8 @@ func TestSlowDisksThatChangeNoLeader(t *testing.T) {
 func TestTransferFromSlowDisk(t *testing.T) {
 	runPlan(t, 1, calm(func(w *world) {
 		leader, next, _ := w.roles()
-		leader.disk.slowDown(1500 * time.Millisecond)
-		defer leader.disk.slowDown(w.plan.sync)
+		leader.disk.SetSyncTime(1500 * time.Millisecond)
+		defer leader.disk.SetSyncTime(w.plan.sync)
 		w.send(leader)
 		p := w.process(leader)
 		w.procs.Go(func() { _ = p.r.Transfer(context.Background(), next.name) })
@@ -91,8 +89,8 @@ func TestTransferFromSlowDisk(t *testing.T) {
 func TestFollowerWithSlowDiskKeepsUp(t *testing.T) {
 	runPlan(t, 1, calm(func(w *world) {
 		leader, slow, _ := w.roles()
-		slow.disk.slowDown(time.Second)
-		defer slow.disk.slowDown(w.plan.sync)
+		slow.disk.SetSyncTime(time.Second)
+		defer slow.disk.SetSyncTime(w.plan.sync)
 		longest := w.writeFor(leader, 5*time.Second)
 		written := w.process(leader).r.Status().LastIndex
 		if longest = max(longest, w.writeFor(leader, 5*time.Second)); longest > 50*time.Millisecond {

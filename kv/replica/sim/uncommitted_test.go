@@ -3,6 +3,8 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"pingd/integration/testkit/simdisk"
 )
 
 // A former leader has an entry that was never committed, and a full disk, so it cannot remove the entry.
@@ -19,12 +21,12 @@ func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
 		}
 		w.isolated(former)
 		w.send(former)
-		former.disk.set(func(d *disk) { d.free = 0 })
+		former.disk.SetFree(0)
 		pass(10 * w.plan.election)
 		w.send(next)
 		w.isolated()
 		pass(12 * time.Minute)
-		former.disk.set(func(d *disk) { d.free = 1 << 40 })
+		former.disk.SetFree(simdisk.Capacity)
 		pass(15 * time.Second)
 	})
 	p.clients, p.election, p.commit = 0, 2*time.Second, time.Second
@@ -38,9 +40,9 @@ func TestFollowerCatchesUpSoonAfterFullDisk(t *testing.T) {
 	}
 	runPlan(t, 1, calm(func(w *world) {
 		leader, full, _ := w.roles()
-		full.disk.set(func(d *disk) { d.free = 0 })
+		full.disk.SetFree(0)
 		pass(22 * time.Second)
-		full.disk.set(func(d *disk) { d.free = 1 << 40 })
+		full.disk.SetFree(simdisk.Capacity)
 		written := w.process(leader).r.Status().LastIndex
 		pass(2 * time.Second)
 		if has := w.process(full).r.Status().LastIndex; has < written {

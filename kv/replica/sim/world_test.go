@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit/simdisk"
 	"pingd/integration/testkit/simnet"
 	"pingd/kv/replica/logstore"
 	"pingd/kv/replica/membership"
@@ -126,7 +127,7 @@ func newWorldOf(seed uint64, p plan) *world {
 	for i := range w.plan.nodes + w.plan.spare {
 		n := &node{w: w, name: fmt.Sprintf("n%d", i+1), port: 1}
 		n.host = n.name
-		n.disk = newDisk(stream(seed, "disk", i), w.plan.kind, w.plan.sync, w.plan.slow)
+		n.disk = newDisk(w.plan.kind, simdisk.Config{Rand: stream(seed, "disk", i), SyncTime: w.plan.sync, SlowSyncTime: w.plan.slow})
 		if w.plan.skew > 0 {
 			n.skew = time.Duration(stream(seed, "skew", i).Int64N(int64(2*w.plan.skew))) - w.plan.skew
 		}
