@@ -10,9 +10,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 )
 
@@ -228,29 +230,35 @@ func TestUnreadableEntryStopsFSM(t *testing.T) {
 }
 
 func TestWait(t *testing.T) {
-	r := newTestFSM(t)
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 2)
-	go func() { done <- r.Wait(ctx, 2, 2) }()
-	go func() { done <- r.Wait(ctx, 1, 0) }()
-	r.apply(AppendBatch(nil, engine.Stamp{}, 0))
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	r.StoreConfiguration(2, raft.Configuration{})
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	if i, term := r.Applied(); i != 2 || term != 2 {
-		t.Fatal(i, term)
-	}
-	cancel()
-	if err := r.Wait(ctx, 99, 0); !errors.Is(err, context.Canceled) {
-		t.Fatal(err)
-	}
-	if len(r.progress.waiting) != 0 {
-		t.Fatal("a waiter was left behind")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		r := newTestFSM(t)
+		ctx, cancel := context.WithCancel(context.Background())
+		done := make(chan error, 2)
+		go func() { done <- r.Wait(ctx, 2, 2) }()
+		go func() { done <- r.Wait(ctx, 1, 0) }()
+		synctest.Wait()
+		if len(done) > 0 {
+			t.Fatal("Wait returned before an entry was applied")
+		}
+		r.apply(AppendBatch(nil, engine.Stamp{}, 0))
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		r.StoreConfiguration(2, raft.Configuration{})
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		if i, term := r.Applied(); i != 2 || term != 2 {
+			t.Fatal(i, term)
+		}
+		cancel()
+		if err := r.Wait(ctx, 99, 0); !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+		if len(r.progress.waiting) != 0 {
+			t.Fatal("a waiter was left behind")
+		}
+	})
 }
 
 func FuzzRestore(f *testing.F) {

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/proposer"
@@ -93,47 +94,51 @@ func startNewLeader(t *testing.T) *newLeader {
 // A member was removed and rejoined with an empty disk. A leader that has not applied
 // this yet must not turn it away: that would be the end of a cluster of two.
 func TestNewLeaderCatchesUpBeforeItAdmits(t *testing.T) {
-	l := startNewLeader(t)
-	l.setMember(fsm.NodeInfo{Name: "n2", Instance: "before", Raft: "n2:1"})
-	q := JoinRequest{Cluster: "c", Member: fsm.NodeInfo{Name: "n2", Instance: "back", Raft: "n2:1"}, Rejoin: true}
+	testkit.Simulate(t, func(t *testing.T) {
+		l := startNewLeader(t)
+		l.setMember(fsm.NodeInfo{Name: "n2", Instance: "before", Raft: "n2:1"})
+		q := JoinRequest{Cluster: "c", Member: fsm.NodeInfo{Name: "n2", Instance: "back", Raft: "n2:1"}, Rejoin: true}
 
-	l.catchUp = func() error { return errors.New("no majority answers") }
-	if a, err := l.Admit(t.Context(), q); err != nil || a.Retry == "" || a.Removed {
-		t.Errorf("a leader that cannot catch up answers %+v, %v", a, err)
-	}
-	l.catchUp = func() error { l.setMember(q.Member); return nil }
-	if a, err := l.Admit(t.Context(), q); err != nil || a != (JoinAnswer{}) {
-		t.Errorf("a leader that has caught up answers %+v, %v", a, err)
-	}
-	q.Member = fsm.NodeInfo{Name: "n3", Instance: "x", Raft: "n3:1"}
-	l.catchUp = func() error { return nil }
-	if a, err := l.Admit(t.Context(), q); err != nil || !a.Removed {
-		t.Errorf("a former member that was removed is answered %+v, %v", a, err)
-	}
+		l.catchUp = func() error { return errors.New("no majority answers") }
+		if a, err := l.Admit(t.Context(), q); err != nil || a.Retry == "" || a.Removed {
+			t.Errorf("a leader that cannot catch up answers %+v, %v", a, err)
+		}
+		l.catchUp = func() error { l.setMember(q.Member); return nil }
+		if a, err := l.Admit(t.Context(), q); err != nil || a != (JoinAnswer{}) {
+			t.Errorf("a leader that has caught up answers %+v, %v", a, err)
+		}
+		q.Member = fsm.NodeInfo{Name: "n3", Instance: "x", Raft: "n3:1"}
+		l.catchUp = func() error { return nil }
+		if a, err := l.Admit(t.Context(), q); err != nil || !a.Removed {
+			t.Errorf("a former member that was removed is answered %+v, %v", a, err)
+		}
+	})
 }
 
 // A founder of the cluster may have been replaced by another node of its name.
 func TestReplacedFounderIsNotAnnounced(t *testing.T) {
-	l := startNewLeader(t)
-	founder := Founder{Name: "n2", Instance: "before", Raft: "n2:1"}
+	testkit.Simulate(t, func(t *testing.T) {
+		l := startNewLeader(t)
+		founder := Founder{Name: "n2", Instance: "before", Raft: "n2:1"}
 
-	unavailable := errors.New("no majority answers")
-	l.catchUp = func() error { return unavailable }
-	if err := l.announceFounder(t.Context(), founder); !errors.Is(err, unavailable) || l.entries > 0 {
-		t.Errorf("a leader that cannot catch up proposed %d entries, %v", l.entries, err)
-	}
-	l.catchUp = func() error {
-		l.setMember(fsm.NodeInfo{Name: "n2", Instance: "back", Raft: "n2:1"})
-		return nil
-	}
-	if err := l.announceFounder(t.Context(), founder); err != nil || l.entries > 0 {
-		t.Errorf("a leader that has caught up proposed %d entries for a replaced founder, %v", l.entries, err)
-	}
-	l.apply(fsm.KindRemoveMember, []byte("n2"))
-	l.catchUp = func() error { return nil }
-	if err := l.announceFounder(t.Context(), founder); err != nil || l.entries != 1 {
-		t.Errorf("%d entries for a founder without a record, %v", l.entries, err)
-	}
+		unavailable := errors.New("no majority answers")
+		l.catchUp = func() error { return unavailable }
+		if err := l.announceFounder(t.Context(), founder); !errors.Is(err, unavailable) || l.entries > 0 {
+			t.Errorf("a leader that cannot catch up proposed %d entries, %v", l.entries, err)
+		}
+		l.catchUp = func() error {
+			l.setMember(fsm.NodeInfo{Name: "n2", Instance: "back", Raft: "n2:1"})
+			return nil
+		}
+		if err := l.announceFounder(t.Context(), founder); err != nil || l.entries > 0 {
+			t.Errorf("a leader that has caught up proposed %d entries for a replaced founder, %v", l.entries, err)
+		}
+		l.apply(fsm.KindRemoveMember, []byte("n2"))
+		l.catchUp = func() error { return nil }
+		if err := l.announceFounder(t.Context(), founder); err != nil || l.entries != 1 {
+			t.Errorf("%d entries for a founder without a record, %v", l.entries, err)
+		}
+	})
 }
 
 // catchingUp is the leader of a cluster with a non-voter, n2, that is removed while it
@@ -149,41 +154,43 @@ func (c *catchingUp) state(context.Context, string, string) (NodeState, error) {
 }
 
 func TestPromoteDoesNotRestoreRemovedMember(t *testing.T) {
-	store, snaps := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
-	addr, trans := raft.NewInmemTransport("n1:1")
-	cfg := raft.DefaultConfig()
-	cfg.LocalID, cfg.Logger = "n1", discardLogs()
-	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = 50*time.Millisecond, 50*time.Millisecond, 50*time.Millisecond
-	n2 := raft.Server{Suffrage: raft.Nonvoter, ID: "n2", Address: "n2:1"}
-	err := raft.BootstrapCluster(cfg, store, store, snaps, trans, raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: addr}, n2}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	node, err := raft.NewRaft(cfg, &raft.MockFSM{}, store, store, snaps, trans)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = node.Shutdown().Error() }()
-	if !<-node.LeaderCh() {
-		t.Fatal("n1 does not lead")
-	}
-	l := &catchingUp{newLeader: manage(t, node)}
-	l.Manager.requests = l
-	l.remove = func() {
-		if err := node.RemoveServer("n2", 0, 0).Error(); err != nil {
-			t.Error(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		store, snaps := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+		addr, trans := raft.NewInmemTransport("n1:1")
+		cfg := raft.DefaultConfig()
+		cfg.LocalID, cfg.Logger = "n1", discardLogs()
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = 50*time.Millisecond, 50*time.Millisecond, 50*time.Millisecond
+		n2 := raft.Server{Suffrage: raft.Nonvoter, ID: "n2", Address: "n2:1"}
+		err := raft.BootstrapCluster(cfg, store, store, snaps, trans, raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: addr}, n2}})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	l.promote(t.Context(), n2)
-	if s, ok := l.Server("n2"); ok {
-		t.Errorf("the removed member is back: %+v", s)
-	}
-	if err := node.AddNonvoter("n2", "n2:1", 0, 0).Error(); err != nil {
-		t.Fatal(err)
-	}
-	l.remove = func() {}
-	l.promote(t.Context(), n2)
-	if s, ok := l.Server("n2"); !ok || s.Suffrage != raft.Voter {
-		t.Errorf("a member that has caught up is no voter: %+v, %v", s, ok)
-	}
+		node, err := raft.NewRaft(cfg, &raft.MockFSM{}, store, store, snaps, trans)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = node.Shutdown().Error() }()
+		if !<-node.LeaderCh() {
+			t.Fatal("n1 does not lead")
+		}
+		l := &catchingUp{newLeader: manage(t, node)}
+		l.Manager.requests = l
+		l.remove = func() {
+			if err := node.RemoveServer("n2", 0, 0).Error(); err != nil {
+				t.Error(err)
+			}
+		}
+		l.promote(t.Context(), n2)
+		if s, ok := l.Server("n2"); ok {
+			t.Errorf("the removed member is back: %+v", s)
+		}
+		if err := node.AddNonvoter("n2", "n2:1", 0, 0).Error(); err != nil {
+			t.Fatal(err)
+		}
+		l.remove = func() {}
+		l.promote(t.Context(), n2)
+		if s, ok := l.Server("n2"); !ok || s.Suffrage != raft.Voter {
+			t.Errorf("a member that has caught up is no voter: %+v, %v", s, ok)
+		}
+	})
 }

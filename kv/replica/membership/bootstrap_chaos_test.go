@@ -7,8 +7,9 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // runner runs a node's Bootstrapper, and a new one after each restart.
@@ -57,12 +58,18 @@ func (c *clusters) note(id string) {
 // lose their network, and one may lose its disk. They never form two clusters, and
 // always one unless a disk was lost.
 func TestNeverTwoClusters(t *testing.T) {
-	for seed := range uint64(150) {
+	for seed := range uint64(testkit.Cases(150, 3000)) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			w := newTestNodes(t)
 			slow := rng.IntN(300) + 1
-			w.delay = func() { <-time.After(time.Duration(rand.IntN(slow)) * time.Millisecond) }
+			delays := rand.New(rand.NewPCG(seed, 2)) // guarded by w.mu
+			w.delay = func() {
+				w.mu.Lock()
+				delay := time.Duration(delays.IntN(slow)) * time.Millisecond
+				w.mu.Unlock()
+				time.Sleep(delay)
+			}
 			ever := clusters{seen: map[string]bool{}}
 			join := []string{"n0", "n1", "n2", "n3"}
 			wipes := rng.IntN(2)

@@ -8,8 +8,8 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
-	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/replica/fsm"
 )
 
@@ -130,11 +130,9 @@ func (m *testNode) SetFact(name string, v any) error {
 	return err
 }
 
-// runSearches runs the nodes' bootstrappers for a few seconds at most and returns their
-// clusters.
+// runSearches runs the nodes' bootstrappers and returns their clusters.
 func runSearches(t *testing.T, members ...*testNode) []string {
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
+	ctx := testkit.Context(t)
 	var wg sync.WaitGroup
 	for _, m := range members {
 		wg.Go(func() {
@@ -153,84 +151,90 @@ func runSearches(t *testing.T, members ...*testNode) []string {
 }
 
 func TestExpectedNodesFormOneCluster(t *testing.T) {
-	w := newTestNodes(t)
-	var all []*testNode
-	for i := range 5 {
-		all = append(all, w.add(fmt.Sprint("n", i), fmt.Sprint("i", i), 3, "n0", "n1", "n2", "n3", "n4"))
-	}
-	clusters := runSearches(t, all...)
-	founders := 0
-	for i, c := range clusters {
-		if c == "" || c != clusters[0] {
-			t.Fatalf("clusters %q", clusters)
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestNodes(t)
+		var all []*testNode
+		for i := range 5 {
+			all = append(all, w.add(fmt.Sprint("n", i), fmt.Sprint("i", i), 3, "n0", "n1", "n2", "n3", "n4"))
 		}
-		founders += len(all[i].b.Founders())
-	}
-	if founders != 3 {
-		t.Fatalf("%d founders", founders)
-	}
-	all[1].restart(3) // it has stored its cluster
-	all[0].down = true
-	if got := runSearches(t, all[1]); got[0] != clusters[0] {
-		t.Fatalf("after a restart: %q", got)
-	}
+		clusters := runSearches(t, all...)
+		founders := 0
+		for i, c := range clusters {
+			if c == "" || c != clusters[0] {
+				t.Fatalf("clusters %q", clusters)
+			}
+			founders += len(all[i].b.Founders())
+		}
+		if founders != 3 {
+			t.Fatalf("%d founders", founders)
+		}
+		all[1].restart(3) // it has stored its cluster
+		all[0].down = true
+		if got := runSearches(t, all[1]); got[0] != clusters[0] {
+			t.Fatalf("after a restart: %q", got)
+		}
+	})
 }
 
 func TestPromiseHoldsUntilAttemptIsGivenUp(t *testing.T) {
-	w := newTestNodes(t)
-	ctx := context.Background()
-	// b starts an attempt with c while a is away.
-	a, b, c := w.add("a", "ia", 2, "b", "c"), w.add("b", "ib", 2, "a", "c"), w.add("c", "ic", 2, "a", "b")
-	mine, err := b.b.startAttempt([]Founder{b.id, c.id}, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if ok, err := c.b.Promise(ctx, *mine); !ok || err != nil {
-		t.Fatal(ok, err)
-	}
-	// c refuses a, also after a restart, while b's attempt stands or b does not answer.
-	others, err := a.b.startAttempt([]Founder{a.id, c.id}, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, down := range []bool{false, true} {
-		b.down = down
-		c.restart(2)
-		if ok, _ := c.b.Promise(ctx, *others); ok {
-			t.Fatal("promised twice")
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestNodes(t)
+		ctx := context.Background()
+		// b starts an attempt with c while a is away.
+		a, b, c := w.add("a", "ia", 2, "b", "c"), w.add("b", "ib", 2, "a", "c"), w.add("c", "ic", 2, "a", "b")
+		mine, err := b.b.startAttempt([]Founder{b.id, c.id}, 0)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	b.down = false
-	// b gives up its attempt for that of a, whose name is lower. That frees c.
-	theirs, err := a.b.startAttempt([]Founder{a.id, b.id}, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if ok, err := b.b.Promise(ctx, *theirs); !ok || err != nil {
-		t.Fatal(ok, err)
-	}
-	if ok, err := c.b.Promise(ctx, *theirs); !ok || err != nil {
-		t.Fatal(ok, err)
-	}
-	if stands, _ := b.b.AttemptStands(ctx, mine.Number); stands {
-		t.Fatal("an attempt that was given up stands")
-	}
-	if ok, _ := c.b.Promise(ctx, *others); ok {
-		t.Fatal("an outdated attempt was promised")
-	}
-	// b cannot start another attempt while it holds the promise to a.
-	if _, err := b.b.startAttempt([]Founder{b.id, c.id}, 0); err == nil {
-		t.Fatal("started an attempt while bound by a promise")
-	}
+		if ok, err := c.b.Promise(ctx, *mine); !ok || err != nil {
+			t.Fatal(ok, err)
+		}
+		// c refuses a, also after a restart, while b's attempt stands or b does not answer.
+		others, err := a.b.startAttempt([]Founder{a.id, c.id}, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, down := range []bool{false, true} {
+			b.down = down
+			c.restart(2)
+			if ok, _ := c.b.Promise(ctx, *others); ok {
+				t.Fatal("promised twice")
+			}
+		}
+		b.down = false
+		// b gives up its attempt for that of a, whose name is lower. That frees c.
+		theirs, err := a.b.startAttempt([]Founder{a.id, b.id}, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if ok, err := b.b.Promise(ctx, *theirs); !ok || err != nil {
+			t.Fatal(ok, err)
+		}
+		if ok, err := c.b.Promise(ctx, *theirs); !ok || err != nil {
+			t.Fatal(ok, err)
+		}
+		if stands, _ := b.b.AttemptStands(ctx, mine.Number); stands {
+			t.Fatal("an attempt that was given up stands")
+		}
+		if ok, _ := c.b.Promise(ctx, *others); ok {
+			t.Fatal("an outdated attempt was promised")
+		}
+		// b cannot start another attempt while it holds the promise to a.
+		if _, err := b.b.startAttempt([]Founder{b.id, c.id}, 0); err == nil {
+			t.Fatal("started an attempt while bound by a promise")
+		}
+	})
 }
 
 func TestRunFailsIfNameIsTaken(t *testing.T) {
-	w := newTestNodes(t)
-	w.add("a", "i1", 2, "b")
-	twin := &testNode{w: w, id: Founder{Name: "a", Instance: "i2", Raft: "x"}, facts: map[string][]byte{}, joinAddrs: []string{"a"}}
-	twin.restart(2)
-	if err := twin.b.Run(context.Background()); !errors.Is(err, ErrNameTaken) {
-		t.Fatalf("error %v", err)
-	}
-	twin.wg.Wait()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestNodes(t)
+		w.add("a", "i1", 2, "b")
+		twin := &testNode{w: w, id: Founder{Name: "a", Instance: "i2", Raft: "x"}, facts: map[string][]byte{}, joinAddrs: []string{"a"}}
+		twin.restart(2)
+		if err := twin.b.Run(context.Background()); !errors.Is(err, ErrNameTaken) {
+			t.Fatalf("error %v", err)
+		}
+		twin.wg.Wait()
+	})
 }

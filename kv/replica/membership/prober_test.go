@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"net"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 
+	"pingd/integration/testkit"
 	"pingd/kv/replica/transport"
 )
 
@@ -118,13 +118,11 @@ type probedMember struct {
 
 func startMember(t *testing.T, name string) *probedMember {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	m := &probedMember{addr: ln.Addr().String()}
 	m.bus = transport.New(transport.Config{
-		Listener: ln, Self: func() transport.Identity { return transport.Identity{Cluster: "c", Name: name, Instance: name} },
+		Listener: ln, Dial: testkit.Dialer(t),
+		Self: func() transport.Identity { return transport.Identity{Cluster: "c", Name: name, Instance: name} },
 		Handler: func(_ context.Context, _ transport.Sender, _ byte, _ []byte, reply func(byte, []byte)) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
@@ -146,82 +144,75 @@ func (m *probedMember) set(f func()) {
 	f()
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(15 * time.Second); !ok(); <-time.After(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
-
 func TestProber(t *testing.T) {
-	self, other := startMember(t, "a"), startMember(t, "b")
-	other.set(func() {
-		other.state = NodeState{Term: 3, Commit: 10, Applied: 10, IsLeader: true, Leader: "b", Addr: other.addr}
-	})
-	self.set(func() { self.state = NodeState{Term: 3, Applied: 9, Leader: "b"} })
-	changes := make(chan struct{}, 100)
-	gone := false
-	p := NewProber(ProberConfig{
-		Pool: self.bus.NewPool(transport.Control),
-		Self: func() NodeState { self.mu.Lock(); defer self.mu.Unlock(); return self.state },
-		Servers: func() []raft.Server {
-			self.mu.Lock()
-			defer self.mu.Unlock()
-			if gone {
-				return nil
-			}
-			return []raft.Server{{ID: "b", Address: raft.ServerAddress(other.addr)}}
-		},
-		OnChange: func() {
-			select {
-			case changes <- struct{}{}:
-			default:
-			}
-		},
-	})
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() { defer close(done); p.Run(ctx) }()
-	defer func() { cancel(); <-done }()
+	testkit.Simulate(t, func(t *testing.T) {
+		self, other := startMember(t, "a"), startMember(t, "b")
+		other.set(func() {
+			other.state = NodeState{Term: 3, Commit: 10, Applied: 10, IsLeader: true, Leader: "b", Addr: other.addr}
+		})
+		self.set(func() { self.state = NodeState{Term: 3, Applied: 9, Leader: "b"} })
+		changes := make(chan struct{}, 100)
+		gone := false
+		p := NewProber(ProberConfig{
+			Pool: self.bus.NewPool(transport.Control),
+			Self: func() NodeState { self.mu.Lock(); defer self.mu.Unlock(); return self.state },
+			Servers: func() []raft.Server {
+				self.mu.Lock()
+				defer self.mu.Unlock()
+				if gone {
+					return nil
+				}
+				return []raft.Server{{ID: "b", Address: raft.ServerAddress(other.addr)}}
+			},
+			OnChange: func() {
+				select {
+				case changes <- struct{}{}:
+				default:
+				}
+			},
+		})
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func() { defer close(done); p.Run(ctx) }()
+		defer func() { cancel(); <-done }()
 
-	<-changes
-	eventually(t, "the state", func() bool { s, ok := p.LastSeen("b"); return ok && s.State.Commit == 10 })
-	if _, ok := p.Staleness(); ok {
-		t.Error("the data has an age before the leader's commit is applied")
-	}
-	self.set(func() { self.state.Applied = 10 })
-	if age, ok := p.Staleness(); !ok || age > 10*time.Second {
-		t.Error(age, ok)
-	}
-	if name, addr, ok := p.NewerLeader(2); !ok || name != "b" || addr != other.addr {
-		t.Error(name, addr, ok)
-	}
-	if _, _, ok := p.NewerLeader(3); ok {
-		t.Error("a leader of the same term counts as a later one")
-	}
-	if d := p.SilentFor("b"); d != 0 {
-		t.Error("silent for", d)
-	}
-	for range len(changes) {
 		<-changes
-	}
-	other.set(func() { other.state.Term = 4 }) // it was elected again; nothing else changes
-	select {
-	case <-changes:
-	case <-time.After(15 * time.Second):
-		t.Error("no change reported after b was elected in another term")
-	}
-	other.set(func() { other.mute = true })
-	eventually(t, "b to fall silent", func() bool { return p.SilentFor("b") > AliveFor })
-	other.set(func() { other.mute = false })
-	eventually(t, "b to answer again", func() bool { return p.SilentFor("b") == 0 })
-	if p.Disconnected("b") || p.Disconnected("unknown") {
-		t.Error("disconnected before any connection ended")
-	}
-	other.bus.Shut() // as if its process had ended
-	eventually(t, "the connection to end", func() bool { return p.Disconnected("b") })
-	self.set(func() { gone = true })
-	eventually(t, "b to be forgotten", func() bool { _, ok := p.LastSeen("b"); return !ok })
+		testkit.Eventually(t, "the state", func() bool { s, ok := p.LastSeen("b"); return ok && s.State.Commit == 10 })
+		if _, ok := p.Staleness(); ok {
+			t.Error("the data has an age before the leader's commit is applied")
+		}
+		self.set(func() { self.state.Applied = 10 })
+		if age, ok := p.Staleness(); !ok || age > AliveFor {
+			t.Error(age, ok)
+		}
+		if name, addr, ok := p.NewerLeader(2); !ok || name != "b" || addr != other.addr {
+			t.Error(name, addr, ok)
+		}
+		if _, _, ok := p.NewerLeader(3); ok {
+			t.Error("a leader of the same term counts as a later one")
+		}
+		if d := p.SilentFor("b"); d != 0 {
+			t.Error("silent for", d)
+		}
+		for range len(changes) {
+			<-changes
+		}
+		other.set(func() { other.state.Term = 4 }) // it was elected again; nothing else changes
+		select {
+		case <-changes:
+		case <-time.After(15 * time.Second):
+			t.Error("no change reported after b was elected in another term")
+		}
+		other.set(func() { other.mute = true })
+		testkit.Eventually(t, "b to fall silent", func() bool { return p.SilentFor("b") > AliveFor })
+		other.set(func() { other.mute = false })
+		testkit.Eventually(t, "b to answer again", func() bool { return p.SilentFor("b") == 0 })
+		if p.Disconnected("b") || p.Disconnected("unknown") {
+			t.Error("disconnected before any connection ended")
+		}
+		other.bus.Shut() // as if its process had ended
+		testkit.Eventually(t, "the connection to end", func() bool { return p.Disconnected("b") })
+		self.set(func() { gone = true })
+		testkit.Eventually(t, "b to be forgotten", func() bool { _, ok := p.LastSeen("b"); return !ok })
+	})
 }

@@ -6,35 +6,38 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica/fsm"
 )
 
 func TestRecordsBeforeTheyAreApplied(t *testing.T) {
-	l := startNewLeader(t)
-	replaced := 0
-	l.Manager.cfg.OnReplaced = func() { replaced++ }
-	l.setMember(fsm.NodeInfo{Name: "n2", Instance: "first"})
+	testkit.Simulate(t, func(t *testing.T) {
+		l := startNewLeader(t)
+		replaced := 0
+		l.Manager.cfg.OnReplaced = func() { replaced++ }
+		l.setMember(fsm.NodeInfo{Name: "n2", Instance: "first"})
 
-	for i, c := range []struct {
-		instance string
-		replaced int
-	}{{"first", 0}, {"second", 1}, {"second", 1}} {
-		payload, err := json.Marshal(fsm.NodeInfo{Name: "n2", Instance: c.instance})
-		if err != nil {
-			t.Fatal(err)
+		for i, c := range []struct {
+			instance string
+			replaced int
+		}{{"first", 0}, {"second", 1}, {"second", 1}} {
+			payload, err := json.Marshal(fsm.NodeInfo{Name: "n2", Instance: c.instance})
+			if err != nil {
+				t.Fatal(err)
+			}
+			index := l.index + 10 + uint64(i)
+			l.Note(&raft.Log{Index: index, Term: 7, Data: fsm.AppendPayload(nil, fsm.KindMember, engine.Stamp{}, payload)})
+			if r, ok := l.record("n2"); !ok || r != (record{c.instance, index, 7}) || replaced != c.replaced {
+				t.Errorf("after entry %d the record is %+v, and %d members were replaced", index, r, replaced)
+			}
 		}
-		index := l.index + 10 + uint64(i)
-		l.Note(&raft.Log{Index: index, Term: 7, Data: fsm.AppendPayload(nil, fsm.KindMember, engine.Stamp{}, payload)})
-		if r, ok := l.record("n2"); !ok || r != (record{c.instance, index, 7}) || replaced != c.replaced {
-			t.Errorf("after entry %d the record is %+v, and %d members were replaced", index, r, replaced)
+		l.Note(&raft.Log{Index: l.index + 20, Term: 7, Data: fsm.AppendPayload(nil, fsm.KindRemoveMember, engine.Stamp{}, []byte("n2"))})
+		l.Note(&raft.Log{Index: l.index + 21, Term: 7, Type: raft.LogNoop})
+		if r, _ := l.record("n2"); r.instance != "second" {
+			t.Errorf("entries without a record changed it to %+v", r)
 		}
-	}
-	l.Note(&raft.Log{Index: l.index + 20, Term: 7, Data: fsm.AppendPayload(nil, fsm.KindRemoveMember, engine.Stamp{}, []byte("n2"))})
-	l.Note(&raft.Log{Index: l.index + 21, Term: 7, Type: raft.LogNoop})
-	if r, _ := l.record("n2"); r.instance != "second" {
-		t.Errorf("entries without a record changed it to %+v", r)
-	}
+	})
 }
 
 func TestLogEndsBeforeEntry(t *testing.T) {

@@ -8,35 +8,32 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
+
+	"pingd/integration/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const testTimeout = 10 * time.Second
-
-func testContext(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
-	t.Cleanup(cancel)
-	return ctx
-}
+// Timeouts in fake time.
+const (
+	testTimeout      = 10 * time.Second
+	handshakeTimeout = time.Second
+)
 
 // start runs a bus until the test ends. It echoes requests of kind 1, fails those of
 // kind 2 and does not answer others.
 func start(t testing.TB, id Identity, secret string, change ...func(*Config)) (*Bus, string) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testkit.Listen(t)
 	cfg := Config{
-		Listener: ln, Secrets: []string{secret}, Self: func() Identity { return id }, HandshakeTimeout: time.Second,
+		Listener: ln, Dial: testkit.Dialer(t), Secrets: []string{secret}, Self: func() Identity { return id }, HandshakeTimeout: handshakeTimeout,
 		Handler: func(_ context.Context, from Sender, kind byte, payload []byte, reply func(byte, []byte)) {
 			switch kind {
 			case 1:
@@ -54,6 +51,11 @@ func start(t testing.TB, id Identity, secret string, change ...func(*Config)) (*
 	done := make(chan struct{})
 	go func() { defer close(done); b.Serve(ctx) }()
 	t.Cleanup(func() { cancel(); <-done })
+	testkit.Eventually(t, "the bus to serve", func() bool {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		return b.ctx != nil
+	})
 	return b, ln.Addr().String()
 }
 
@@ -80,52 +82,51 @@ func TestHandshake(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			b1, _ := start(t, Identity{c.cluster1, "one", "i1"}, c.secret1)
-			_, addr := start(t, Identity{"c", "two", "i2"}, c.secret2)
-			cl, err := b1.Connect(testContext(t), addr, c.purpose)
-			if !errors.Is(err, c.want) {
-				t.Fatalf("error %v, want %v", err, c.want)
-			}
-			if err != nil {
-				return
-			}
-			defer cl.Close()
-			if cl.Peer != (Identity{"c", "two", "i2"}) {
-				t.Fatalf("peer %+v", cl.Peer)
-			}
-			got, err := cl.Call(testContext(t), 1, []byte("hello"))
-			if err != nil || string(got) != "one:hello" {
-				t.Fatalf("%q, %v", got, err)
-			}
+			testkit.Simulate(t, func(t *testing.T) {
+				b1, _ := start(t, Identity{c.cluster1, "one", "i1"}, c.secret1)
+				_, addr := start(t, Identity{"c", "two", "i2"}, c.secret2)
+				cl, err := b1.Connect(testkit.Context(t), addr, c.purpose)
+				if !errors.Is(err, c.want) {
+					t.Fatalf("error %v, want %v", err, c.want)
+				}
+				if err != nil {
+					return
+				}
+				defer cl.Close()
+				if cl.Peer != (Identity{"c", "two", "i2"}) {
+					t.Fatalf("peer %+v", cl.Peer)
+				}
+				got, err := cl.Call(testkit.Context(t), 1, []byte("hello"))
+				if err != nil || string(got) != "one:hello" {
+					t.Fatalf("%q, %v", got, err)
+				}
+			})
 		})
 	}
 }
 
 func TestProofsCannotBeReflected(t *testing.T) {
-	// A peer that sends back the proof it received does not know the secret.
-	_, addr := start(t, Identity{"c", "n", "i"}, "secret")
-	c, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(testTimeout))
-	hello := append([]byte(magic), version, byte(Control))
-	hello = appendRandom(appendIdentity(hello, Identity{"c", "x", "y"}), nonceLen)
-	_, _ = c.Write(hello)
-	answer := make([]byte, 1+3+len("cni")+nonceLen+32)
-	if _, err := io.ReadFull(c, answer); err != nil {
-		t.Fatal(err)
-	}
-	_, _ = c.Write(answer[len(answer)-32:])
-	var status [1]byte
-	if _, err := io.ReadFull(c, status[:]); err == nil && status[0] == statusOK {
-		t.Fatal("accepted")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		// A peer that sends back the proof it received does not know the secret.
+		_, addr := start(t, Identity{"c", "n", "i"}, "secret")
+		c := testkit.Dial(t, addr)
+		_ = c.SetDeadline(time.Now().Add(testTimeout))
+		hello := append([]byte(magic), version, byte(Control))
+		hello = appendRandom(appendIdentity(hello, Identity{"c", "x", "y"}), nonceLen)
+		_, _ = c.Write(hello)
+		answer := make([]byte, 1+3+len("cni")+nonceLen+32)
+		if _, err := io.ReadFull(c, answer); err != nil {
+			t.Fatal(err)
+		}
+		_, _ = c.Write(answer[len(answer)-32:])
+		var status [1]byte
+		if _, err := io.ReadFull(c, status[:]); err == nil && status[0] == statusOK {
+			t.Fatal("accepted")
+		}
+	})
 }
 
 func TestGarbageClosesConnection(t *testing.T) {
-	b, addr := start(t, Identity{"c", "n", "i"}, "secret")
 	noise := make([]byte, 1<<16)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 	hello := append([]byte(magic), version, byte(Control))
@@ -144,28 +145,23 @@ func TestGarbageClosesConnection(t *testing.T) {
 	}
 	for name, garbage := range cases {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c, err := net.Dial("tcp", addr)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer c.Close()
-			_ = c.SetDeadline(time.Now().Add(testTimeout))
-			_, _ = c.Write(garbage)
-			// The bus closes the connection, at the latest when the handshake times
-			// out.
-			if n, err := io.Copy(io.Discard, c); n > 512 || errors.Is(err, context.DeadlineExceeded) {
-				t.Fatalf("%d bytes, %v", n, err)
-			}
+			testkit.Simulate(t, func(t *testing.T) {
+				b, addr := start(t, Identity{"c", "n", "i"}, "secret")
+				c := testkit.Dial(t, addr)
+				// The bus closes the connection, at the latest when the handshake times out.
+				_ = c.SetDeadline(time.Now().Add(handshakeTimeout + time.Nanosecond))
+				_, _ = c.Write(garbage)
+				if n, err := io.Copy(io.Discard, c); n > 512 || errors.Is(err, os.ErrDeadlineExceeded) {
+					t.Fatalf("%d bytes, %v", n, err)
+				}
+				cl, err := b.Connect(testkit.Context(t), addr, Control)
+				if err != nil {
+					t.Fatalf("the bus does not accept connections: %v", err)
+				}
+				cl.Close()
+			})
 		})
 	}
-	t.Cleanup(func() {
-		if cl, err := b.Connect(testContext(t), addr, Control); err != nil {
-			t.Errorf("the bus does not accept connections: %v", err)
-		} else {
-			cl.Close()
-		}
-	})
 }
 
 func TestFalseFrameLength(t *testing.T) {
@@ -185,215 +181,203 @@ func TestFalseFrameLength(t *testing.T) {
 }
 
 func TestManyCallsShareOneConnection(t *testing.T) {
-	b, _ := start(t, Identity{"c", "one", "1"}, "s")
-	_, addr := start(t, Identity{"c", "two", "2"}, "s")
-	links := b.NewPool(Control)
-	defer links.Close()
-	var wg sync.WaitGroup
-	for i := range 50 {
-		wg.Go(func() {
-			for j := range 20 {
-				cl, err := links.Get(testContext(t), "two", addr)
-				if err != nil {
-					t.Error(err)
-					return
+	testkit.Simulate(t, func(t *testing.T) {
+		b, _ := start(t, Identity{"c", "one", "1"}, "s")
+		_, addr := start(t, Identity{"c", "two", "2"}, "s")
+		links := b.NewPool(Control)
+		defer links.Close()
+		var wg sync.WaitGroup
+		for i := range 50 {
+			wg.Go(func() {
+				for j := range 20 {
+					cl, err := links.Get(testkit.Context(t), "two", addr)
+					if err != nil {
+						t.Error(err)
+						return
+					}
+					text := fmt.Sprint(i, j)
+					got, err := cl.Call(testkit.Context(t), 1, []byte(text))
+					if err != nil || string(got) != "one:"+text {
+						t.Errorf("%q, %v", got, err)
+					}
 				}
-				text := fmt.Sprint(i, j)
-				got, err := cl.Call(testContext(t), 1, []byte(text))
-				if err != nil || string(got) != "one:"+text {
-					t.Errorf("%q, %v", got, err)
-				}
-			}
-		})
-	}
-	wg.Wait()
-	cl, _ := links.Get(testContext(t), "two", addr)
-	if _, err := cl.Call(testContext(t), 2, nil); err == nil || err.Error() != "no" {
-		t.Errorf("error %v", err)
-	}
-	if links.TryGet(testContext(t), "two", addr) != cl {
-		t.Error("another connection")
-	}
-	links.Drop("two", addr)
-	<-cl.Done()
-	if err := cl.Start(1, nil, func(byte, []byte, error) { t.Error("called") }); !errors.Is(err, ErrLost) {
-		t.Errorf("error %v", err)
-	}
+			})
+		}
+		wg.Wait()
+		cl, _ := links.Get(testkit.Context(t), "two", addr)
+		if _, err := cl.Call(testkit.Context(t), 2, nil); err == nil || err.Error() != "no" {
+			t.Errorf("error %v", err)
+		}
+		if links.TryGet(testkit.Context(t), "two", addr) != cl {
+			t.Error("another connection")
+		}
+		links.Drop("two", addr)
+		<-cl.Done()
+		if err := cl.Start(1, nil, func(byte, []byte, error) { t.Error("called") }); !errors.Is(err, ErrLost) {
+			t.Errorf("error %v", err)
+		}
+	})
 }
 
 // What is sent once must reach a node to which there is no connection yet, without waiting again and
 // again for one that does not answer.
 func TestFirstConnectionIsAwaited(t *testing.T) {
-	b, _ := start(t, Identity{"c", "one", "1"}, "s")
-	_, addr := start(t, Identity{"c", "two", "2"}, "s")
-	links := b.NewPool(Control)
-	defer links.Close()
-	cl := links.TryGetFirst(testContext(t), "two", addr)
-	if cl == nil {
-		t.Fatal("not connected")
-	}
-	cl.Close()
-	<-cl.Done()
-	if cl = links.TryGetFirst(testContext(t), "two", addr); cl == nil {
-		t.Error("not connected after the connection ended")
-	}
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts, and never answers
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	to := silent.Addr().String()
-	if _, err := links.Get(testContext(t), "three", to); err == nil {
-		t.Fatal("connected with nobody")
-	}
-	pause := time.NewTimer(retryDial)
-	defer pause.Stop()
-	<-pause.C
-	if links.TryGetFirst(context.Background(), "three", to) != nil {
-		t.Error("connected with nobody")
-	}
-	if links.lookup(testContext(t), endpoint{"three", to}).likely {
-		t.Error("it waits for a peer that has not answered before")
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		b, _ := start(t, Identity{"c", "one", "1"}, "s")
+		_, addr := start(t, Identity{"c", "two", "2"}, "s")
+		links := b.NewPool(Control)
+		defer links.Close()
+		cl := links.TryGetFirst(testkit.Context(t), "two", addr)
+		if cl == nil {
+			t.Fatal("not connected")
+		}
+		cl.Close()
+		<-cl.Done()
+		if cl = links.TryGetFirst(testkit.Context(t), "two", addr); cl == nil {
+			t.Error("not connected after the connection ended")
+		}
+		to := testkit.Listen(t).Addr().String() // accepts, and never answers
+		if _, err := links.Get(testkit.Context(t), "three", to); err == nil {
+			t.Fatal("connected with nobody")
+		}
+		time.Sleep(retryDial)
+		began := time.Now()
+		if links.TryGetFirst(context.Background(), "three", to) != nil {
+			t.Error("connected with nobody")
+		}
+		if time.Since(began) > 0 || links.lookup(testkit.Context(t), endpoint{"three", to}).likely {
+			t.Error("it waits for a peer that has not answered before")
+		}
+	})
 }
 
 func TestOtherNodeAtAddress(t *testing.T) {
-	b, _ := start(t, Identity{"c", "one", "1"}, "s")
-	other, addr := start(t, Identity{"c", "two", "2"}, "s")
-	links := b.NewPool(Control)
-	defer links.Close()
-	if _, err := links.Get(testContext(t), "three", addr); !errors.Is(err, ErrOtherNode) {
-		t.Errorf("error %v", err)
-	}
-	if cl, err := links.Get(testContext(t), "", addr); err != nil || cl.Peer.Name != "two" {
-		t.Errorf("any node: %v", err)
-	}
-	s, in := b.stream("one:1", 0, &testRaft{}), other.stream("two:2", 0, &testRaft{})
-	got := make(chan error, 1)
-	go func() { // the refused connection arrives first
-		for range 2 {
-			c, err := in.Accept()
-			if err != nil {
-				got <- err
-				return
-			}
-			_ = c.Close()
+	testkit.Simulate(t, func(t *testing.T) {
+		b, _ := start(t, Identity{"c", "one", "1"}, "s")
+		other, addr := start(t, Identity{"c", "two", "2"}, "s")
+		links := b.NewPool(Control)
+		defer links.Close()
+		if _, err := links.Get(testkit.Context(t), "three", addr); !errors.Is(err, ErrOtherNode) {
+			t.Errorf("error %v", err)
 		}
-		got <- nil
-	}()
-	if _, err := dialStream(s, Target("three", addr)); !errors.Is(err, ErrOtherNode) {
-		t.Errorf("error %v", err)
-	}
-	c, err := dialStream(s, Target("two", addr))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = c.Close()
-	if err := <-got; err != nil {
-		t.Error(err)
-	}
+		if cl, err := links.Get(testkit.Context(t), "", addr); err != nil || cl.Peer.Name != "two" {
+			t.Errorf("any node: %v", err)
+		}
+		s, in := b.stream("one:1", 0, &testRaft{}), other.stream("two:2", 0, &testRaft{})
+		got := make(chan error, 1)
+		go func() { // the refused connection arrives first
+			for range 2 {
+				c, err := in.Accept()
+				if err != nil {
+					got <- err
+					return
+				}
+				_ = c.Close()
+			}
+			got <- nil
+		}()
+		if _, err := s.Dial(Target("three", addr), testTimeout); !errors.Is(err, ErrOtherNode) {
+			t.Errorf("error %v", err)
+		}
+		c, err := s.Dial(Target("two", addr), testTimeout)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = c.Close()
+		if err := <-got; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestLostConnectionFailsCalls(t *testing.T) {
-	b, _ := start(t, Identity{"c", "one", "1"}, "s")
-	peer, addr := start(t, Identity{"c", "two", "2"}, "s")
-	cl, err := b.Connect(testContext(t), addr, Control)
-	if err != nil {
-		t.Fatal(err)
-	}
-	lost := make(chan error, 1)
-	if err := cl.Start(3, nil, func(_ byte, _ []byte, err error) { lost <- err }); err != nil {
-		t.Fatal(err)
-	}
-	for range maxCalls - 1 {
-		if err := cl.Start(3, nil, func(byte, []byte, error) {}); err != nil {
+	testkit.Simulate(t, func(t *testing.T) {
+		b, _ := start(t, Identity{"c", "one", "1"}, "s")
+		peer, addr := start(t, Identity{"c", "two", "2"}, "s")
+		cl, err := b.Connect(testkit.Context(t), addr, Control)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := cl.Start(3, nil, func(byte, []byte, error) {}); !errors.Is(err, ErrBusy) {
-		t.Fatalf("error %v", err)
-	}
-	peer.Shut()
-	if err := <-lost; !errors.Is(err, ErrLost) {
-		t.Fatalf("error %v", err)
-	}
-}
-
-// dialStream dials once Serve runs.
-func dialStream(s raft.StreamLayer, to raft.ServerAddress) (net.Conn, error) {
-	for {
-		c, err := s.Dial(to, testTimeout)
-		if !errors.Is(err, net.ErrClosed) {
-			return c, err
+		lost := make(chan error, 1)
+		if err := cl.Start(3, nil, func(_ byte, _ []byte, err error) { lost <- err }); err != nil {
+			t.Fatal(err)
 		}
-		<-time.After(5 * time.Millisecond)
-	}
+		for range maxCalls - 1 {
+			if err := cl.Start(3, nil, func(byte, []byte, error) {}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := cl.Start(3, nil, func(byte, []byte, error) {}); !errors.Is(err, ErrBusy) {
+			t.Fatalf("error %v", err)
+		}
+		peer.Shut()
+		if err := <-lost; !errors.Is(err, ErrLost) {
+			t.Fatalf("error %v", err)
+		}
+	})
 }
 
 func TestRaftStreams(t *testing.T) {
-	b1, _ := start(t, Identity{"c", "one", "1"}, "s")
-	b2, addr := start(t, Identity{"c", "two", "2"}, "s")
-	s1, s2 := b1.stream("one:1", 0, &testRaft{}), b2.stream("two:2", 0, &testRaft{})
-	if s2.Addr().String() != "two:2" || s2.Addr().Network() != "tcp" {
-		t.Fatal(s2.Addr())
-	}
-	got := make(chan string, 1)
-	go func() {
-		c, err := s2.Accept()
-		if err != nil {
-			got <- err.Error()
-			return
+	testkit.Simulate(t, func(t *testing.T) {
+		b1, _ := start(t, Identity{"c", "one", "1"}, "s")
+		b2, addr := start(t, Identity{"c", "two", "2"}, "s")
+		s1, s2 := b1.stream("one:1", 0, &testRaft{}), b2.stream("two:2", 0, &testRaft{})
+		if s2.Addr().String() != "two:2" || s2.Addr().Network() != "tcp" {
+			t.Fatal(s2.Addr())
 		}
-		b, _ := io.ReadAll(c)
+		got := make(chan string, 1)
+		go func() {
+			c, err := s2.Accept()
+			if err != nil {
+				got <- err.Error()
+				return
+			}
+			b, _ := io.ReadAll(c)
+			_ = c.Close()
+			got <- string(b)
+		}()
+		c, err := s1.Dial(Target("two", addr), testTimeout)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = c.Write([]byte("entries"))
 		_ = c.Close()
-		got <- string(b)
-	}()
-	c, err := dialStream(s1, Target("two", addr))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, _ = c.Write([]byte("entries"))
-	_ = c.Close()
-	if s := <-got; s != "entries" {
-		t.Fatal(s)
-	}
-	_ = s2.Close()
-	if _, err := s2.Accept(); !errors.Is(err, net.ErrClosed) {
-		t.Fatal(err)
-	}
+		if s := <-got; s != "entries" {
+			t.Fatal(s)
+		}
+		_ = s2.Close()
+		if _, err := s2.Accept(); !errors.Is(err, net.ErrClosed) {
+			t.Fatal(err)
+		}
+	})
 }
 
 func TestRaftStreamDelay(t *testing.T) {
-	b1, _ := start(t, Identity{"c", "one", "1"}, "s")
-	b2, addr := start(t, Identity{"c", "two", "2"}, "s")
-	const wait = 300 * time.Millisecond
-	began := time.Now()
-	s1, s2 := b1.stream("one:1", 0, &testRaft{}), b2.stream("two:2", wait, &testRaft{})
-	refused := 0
-	accepted := make(chan error, 1)
-	go func() {
-		c, err := s2.Accept()
-		if err == nil {
-			_ = c.Close()
+	testkit.Simulate(t, func(t *testing.T) {
+		b1, _ := start(t, Identity{"c", "one", "1"}, "s")
+		b2, addr := start(t, Identity{"c", "two", "2"}, "s")
+		const wait = 300 * time.Millisecond
+		s1, s2 := b1.stream("one:1", 0, &testRaft{}), b2.stream("two:2", wait, &testRaft{})
+		accepted := make(chan error, 1)
+		go func() {
+			c, err := s2.Accept()
+			if err == nil {
+				_ = c.Close()
+			}
+			accepted <- err
+		}()
+		time.Sleep(wait - time.Nanosecond)
+		if _, err := s1.Dial(Target("two", addr), testTimeout); !errors.Is(err, ErrRefused) {
+			t.Fatalf("just before the end of the delay: %v", err)
 		}
-		accepted <- err
-	}()
-	for {
-		c, err := dialStream(s1, Target("two", addr))
-		if err == nil {
-			_ = c.Close()
-			break
+		time.Sleep(time.Nanosecond)
+		c, err := s1.Dial(Target("two", addr), testTimeout)
+		if err != nil {
+			t.Fatalf("at the end of the delay: %v", err)
 		}
-		if !errors.Is(err, ErrRefused) {
-			t.Fatal(err)
+		_ = c.Close()
+		if err := <-accepted; err != nil {
+			t.Error(err)
 		}
-		refused++
-		<-time.After(5 * time.Millisecond)
-	}
-	if took := time.Since(began); took < wait || refused == 0 {
-		t.Errorf("accepted after %v, refused %d times", took, refused)
-	}
-	if err := <-accepted; err != nil {
-		t.Error(err)
-	}
+	})
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"pingd/integration/testkit"
 )
 
 // entriesRequest returns a request with count entries after the entry at index previous.
@@ -56,59 +58,63 @@ func (p recordingPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *r
 }
 
 func TestLeaderCommitsOnlyWhatRequestVerifies(t *testing.T) {
-	leader, _, _, _ := slowFollower(t, &diskState{})
-	network := &recordingNetwork{}
-	leader.Network = network
-	pipe := openPipeline(t, leader, "")
-	for path, send := range map[string]func(*raft.AppendEntriesRequest) error{
-		"single request": func(req *raft.AppendEntriesRequest) error {
-			return leader.AppendEntries("f", "", req, &raft.AppendEntriesResponse{})
-		},
-		"pipeline": func(req *raft.AppendEntriesRequest) error {
-			_, err := pipe.AppendEntries(req, &raft.AppendEntriesResponse{})
-			return err
-		},
-	} {
-		leader.cfg.Fill = func(string, *raft.AppendEntriesRequest) {}
-		for _, c := range commitCases {
-			if err := send(entriesRequest(c.previous, c.entries, c.commit)); err != nil || network.commit != c.want {
-				t.Errorf("%s, %s: commit index %d, want %d; %v", path, c.name, network.commit, c.want, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		leader, _, _, _ := slowFollower(t, &diskState{})
+		network := &recordingNetwork{}
+		leader.Network = network
+		pipe := openPipeline(t, leader, "")
+		for path, send := range map[string]func(*raft.AppendEntriesRequest) error{
+			"single request": func(req *raft.AppendEntriesRequest) error {
+				return leader.AppendEntries("f", "", req, &raft.AppendEntriesResponse{})
+			},
+			"pipeline": func(req *raft.AppendEntriesRequest) error {
+				_, err := pipe.AppendEntries(req, &raft.AppendEntriesResponse{})
+				return err
+			},
+		} {
+			leader.cfg.Fill = func(string, *raft.AppendEntriesRequest) {}
+			for _, c := range commitCases {
+				if err := send(entriesRequest(c.previous, c.entries, c.commit)); err != nil || network.commit != c.want {
+					t.Errorf("%s, %s: commit index %d, want %d; %v", path, c.name, network.commit, c.want, err)
+				}
+			}
+			leader.cfg.Fill = func(_ string, req *raft.AppendEntriesRequest) { appendEntry(req) }
+			if err := send(entriesRequest(10, 5, 100)); err != nil || network.commit != 16 {
+				t.Errorf("%s, with an added entry: commit index %d, want 16; %v", path, network.commit, err)
 			}
 		}
-		leader.cfg.Fill = func(_ string, req *raft.AppendEntriesRequest) { appendEntry(req) }
-		if err := send(entriesRequest(10, 5, 100)); err != nil || network.commit != 16 {
-			t.Errorf("%s, with an added entry: commit index %d, want 16; %v", path, network.commit, err)
-		}
-	}
+	})
 }
 
 // The bare Network stands for a leader of 0.2, which sends its own commit index.
 func TestFollowerCommitsOnlyWhatRequestVerifies(t *testing.T) {
-	leader, _ := startNetwork(t, "leader", testTimeout)
-	follower, target := startNetwork(t, "follower", testTimeout)
-	pipe := openPipeline(t, leader, target)
-	for path, send := range map[string]func(*raft.AppendEntriesRequest) error{
-		"single request": func(req *raft.AppendEntriesRequest) error {
-			return leader.AppendEntries("", target, req, &raft.AppendEntriesResponse{})
-		},
-		"pipeline": func(req *raft.AppendEntriesRequest) error {
-			if _, err := pipe.AppendEntries(req, &raft.AppendEntriesResponse{}); err != nil {
-				return err
-			}
-			return (<-pipe.Consumer()).Error()
-		},
-	} {
-		for _, c := range commitCases {
-			sent := make(chan error, 1)
-			go func() { sent <- send(entriesRequest(c.previous, c.entries, c.commit)) }()
-			rpc := <-follower.Consumer()
-			if got := rpc.Command.(*raft.AppendEntriesRequest).LeaderCommitIndex; got != c.want {
-				t.Errorf("%s, %s: commit index %d, want %d", path, c.name, got, c.want)
-			}
-			rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
-			if err := <-sent; err != nil {
-				t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		leader, _ := startNetwork(t, "leader", testTimeout)
+		follower, target := startNetwork(t, "follower", testTimeout)
+		pipe := openPipeline(t, leader, target)
+		for path, send := range map[string]func(*raft.AppendEntriesRequest) error{
+			"single request": func(req *raft.AppendEntriesRequest) error {
+				return leader.AppendEntries("", target, req, &raft.AppendEntriesResponse{})
+			},
+			"pipeline": func(req *raft.AppendEntriesRequest) error {
+				if _, err := pipe.AppendEntries(req, &raft.AppendEntriesResponse{}); err != nil {
+					return err
+				}
+				return (<-pipe.Consumer()).Error()
+			},
+		} {
+			for _, c := range commitCases {
+				sent := make(chan error, 1)
+				go func() { sent <- send(entriesRequest(c.previous, c.entries, c.commit)) }()
+				rpc := <-follower.Consumer()
+				if got := rpc.Command.(*raft.AppendEntriesRequest).LeaderCommitIndex; got != c.want {
+					t.Errorf("%s, %s: commit index %d, want %d", path, c.name, got, c.want)
+				}
+				rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
+				if err := <-sent; err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
+	})
 }

@@ -13,19 +13,16 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"pingd/integration/testkit"
 )
 
 // startNetwork returns the Network of a running bus, and its address for others.
 func startNetwork(t *testing.T, name string, timeout time.Duration, change ...func(*Config)) (Network, raft.ServerAddress) {
 	t.Helper()
-	b, addr := start(t, Identity{"c", name, name}, "secret", append(change, func(c *Config) { c.HandshakeTimeout = testTimeout })...)
+	b, addr := start(t, Identity{"c", name, name}, "secret", change...)
 	n := b.Network(addr, 0, timeout, &testRaft{}, hclog.NewNullLogger())
 	t.Cleanup(func() { _ = n.Close() })
-	c, _, err := b.Dial(testContext(t), addr, Control) // returns once the bus serves
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = c.Close()
 	return n, Target(name, addr)
 }
 
@@ -60,13 +57,15 @@ func replicate(t *testing.T, p raft.AppendPipeline, follower Network) {
 }
 
 func TestReplication(t *testing.T) {
-	leader, _ := startNetwork(t, "leader", testTimeout)
-	follower, target := startNetwork(t, "follower", testTimeout)
-	p := openPipeline(t, leader, target)
-	if _, ok := p.(*replication); !ok {
-		t.Errorf("the pipeline is a %T", p)
-	}
-	replicate(t, p, follower)
+	testkit.Simulate(t, func(t *testing.T) {
+		leader, _ := startNetwork(t, "leader", testTimeout)
+		follower, target := startNetwork(t, "follower", testTimeout)
+		p := openPipeline(t, leader, target)
+		if _, ok := p.(*replication); !ok {
+			t.Errorf("the pipeline is a %T", p)
+		}
+		replicate(t, p, follower)
+	})
 }
 
 // unknownPurpose replaces Replication in a hello by a purpose that the listener does not know.
@@ -82,20 +81,22 @@ func (c unknownPurpose) Write(b []byte) (int, error) {
 
 // A node without Replication gets its entries, and that is no cause for a warning.
 func TestReplicationToOlderNode(t *testing.T) {
-	var log bytes.Buffer
-	leader, _ := startNetwork(t, "leader", testTimeout, func(c *Config) {
-		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
-		c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-			return unknownPurpose{c}, err
+	testkit.Simulate(t, func(t *testing.T) {
+		var log bytes.Buffer
+		leader, _ := startNetwork(t, "leader", testTimeout, func(c *Config) {
+			c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				c, err := testkit.Dialer(t)(ctx, addr)
+				return unknownPurpose{c}, err
+			}
+		})
+		follower, target := startNetwork(t, "follower", testTimeout)
+		p := openPipeline(t, leader, target)
+		if _, ok := p.(*replication); ok || log.Len() > 0 {
+			t.Errorf("the pipeline is a %T; log: %s", p, &log)
 		}
+		replicate(t, p, follower)
 	})
-	follower, target := startNetwork(t, "follower", testTimeout)
-	p := openPipeline(t, leader, target)
-	if _, ok := p.(*replication); ok || log.Len() > 0 {
-		t.Errorf("the pipeline is a %T; log: %s", p, &log)
-	}
-	replicate(t, p, follower)
 }
 
 // Raft counts a response with Success for the majority, whatever the error is.
@@ -109,45 +110,49 @@ func TestFailedReplicationConfirmsNothing(t *testing.T) {
 		"no answer":            nil,
 	} {
 		t.Run(name, func(t *testing.T) {
-			leader, _ := startNetwork(t, "leader", testTimeout)
-			follower, target := startNetwork(t, "follower", testTimeout)
-			p := openPipeline(t, leader, target)
-			if fail == nil {
-				p.(*replication).timeout = time.Second
-			}
-			if _, err := p.AppendEntries(sampleRequest(), new(raft.AppendEntriesResponse)); err != nil {
-				t.Fatal(err)
-			}
-			if rpc := <-follower.Consumer(); fail != nil {
-				fail(follower, rpc)
-			}
-			f := <-p.Consumer()
-			if err := f.Error(); err == nil || f.Response().Success || errors.Is(err, os.ErrDeadlineExceeded) != (fail == nil) {
-				t.Errorf("%+v, %v", f.Response(), err)
-			}
-			if _, err := p.AppendEntries(sampleRequest(), new(raft.AppendEntriesResponse)); err == nil {
-				t.Error("the pipeline takes further requests")
-			}
+			testkit.Simulate(t, func(t *testing.T) {
+				leader, _ := startNetwork(t, "leader", testTimeout)
+				follower, target := startNetwork(t, "follower", testTimeout)
+				p := openPipeline(t, leader, target)
+				if fail == nil {
+					p.(*replication).timeout = time.Second
+				}
+				if _, err := p.AppendEntries(sampleRequest(), new(raft.AppendEntriesResponse)); err != nil {
+					t.Fatal(err)
+				}
+				if rpc := <-follower.Consumer(); fail != nil {
+					fail(follower, rpc)
+				}
+				f := <-p.Consumer()
+				if err := f.Error(); err == nil || f.Response().Success || errors.Is(err, os.ErrDeadlineExceeded) != (fail == nil) {
+					t.Errorf("%+v, %v", f.Response(), err)
+				}
+				if _, err := p.AppendEntries(sampleRequest(), new(raft.AppendEntriesResponse)); err == nil {
+					t.Error("the pipeline takes further requests")
+				}
+			})
 		})
 	}
 }
 
 // A node that must not take part in Raft, such as an old image of a disk, confirms no entries.
 func TestReplicationNeedsClearance(t *testing.T) {
-	leader, _ := startNetwork(t, "leader", testTimeout)
-	follower, target := startNetwork(t, "follower", testTimeout, func(c *Config) {
-		c.Clear = func(context.Context, string) bool { return false }
-	})
-	p := openPipeline(t, leader, target)
-	if _, err := p.AppendEntries(sampleRequest(), new(raft.AppendEntriesResponse)); err != nil {
-		return // closed already
-	}
-	select {
-	case <-follower.Consumer():
-		t.Error("Raft got the entries")
-	case f := <-p.Consumer():
-		if f.Error() == nil {
-			t.Error("the entries were answered")
+	testkit.Simulate(t, func(t *testing.T) {
+		leader, _ := startNetwork(t, "leader", testTimeout)
+		follower, target := startNetwork(t, "follower", testTimeout, func(c *Config) {
+			c.Clear = func(context.Context, string) bool { return false }
+		})
+		p := openPipeline(t, leader, target)
+		if _, err := p.AppendEntries(sampleRequest(), new(raft.AppendEntriesResponse)); err != nil {
+			return // closed already
 		}
-	}
+		select {
+		case <-follower.Consumer():
+			t.Error("Raft got the entries")
+		case f := <-p.Consumer():
+			if f.Error() == nil {
+				t.Error("the entries were answered")
+			}
+		}
+	})
 }

@@ -9,26 +9,23 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"pingd/integration/testkit"
 )
 
 // tcpStream is a stream layer without a bus.
-type tcpStream struct{ net.Listener }
-
-func (tcpStream) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	_, addr, _ := strings.Cut(string(to), "@")
-	return net.DialTimeout("tcp", addr, timeout)
+type tcpStream struct {
+	net.Listener
+	dial testkit.DialFunc
 }
 
-func listen(t *testing.T) net.Listener {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ln
+func (s tcpStream) Dial(to raft.ServerAddress, _ time.Duration) (net.Conn, error) {
+	_, addr, _ := strings.Cut(string(to), "@")
+	return s.dial(context.Background(), addr)
 }
 
 // restartable closes its connections as the end of a process does.
@@ -78,27 +75,27 @@ func TestRequestsAfterRestart(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			node := &restartable{Listener: listen(t)}
-			sender, target, release, taken := slowFollowerAt(t, &diskState{}, node)
-			var wg sync.WaitGroup
-			for range raftPool { // at the same time, so that each has a connection
-				wg.Go(func() {
-					if err := send(sender, target); err != nil {
-						t.Error(err)
-					}
-				})
-			}
-			for taken.Load() == 0 {
-				<-time.After(time.Millisecond)
-			}
-			close(release)
-			wg.Wait()
-			if n := node.restart(); n == 0 {
-				t.Error("no connection was kept")
-			}
-			if err := send(sender, target); err != nil {
-				t.Error(err)
-			}
+			testkit.Simulate(t, func(t *testing.T) {
+				node := &restartable{Listener: testkit.Listen(t)}
+				sender, target, release, _ := slowFollowerAt(t, &diskState{}, node)
+				var wg sync.WaitGroup
+				for range raftPool { // at the same time, so that each has a connection
+					wg.Go(func() {
+						if err := send(sender, target); err != nil {
+							t.Error(err)
+						}
+					})
+				}
+				synctest.Wait()
+				close(release)
+				wg.Wait()
+				if n := node.restart(); n == 0 {
+					t.Error("no connection was kept")
+				}
+				if err := send(sender, target); err != nil {
+					t.Error(err)
+				}
+			})
 		})
 	}
 }
@@ -107,15 +104,15 @@ func TestRequestsAfterRestart(t *testing.T) {
 // released.
 func slowFollower(t *testing.T, sick *diskState) (leader *RaftTransport, target raft.ServerAddress, release chan struct{}, taken *atomic.Int32) {
 	t.Helper()
-	return slowFollowerAt(t, sick, listen(t))
+	return slowFollowerAt(t, sick, testkit.Listen(t))
 }
 
 func slowFollowerAt(t *testing.T, sick *diskState, ln net.Listener) (leader *RaftTransport, target raft.ServerAddress, release chan struct{}, taken *atomic.Int32) {
 	t.Helper()
 	transport := func(ln net.Listener) *raft.NetworkTransport {
-		return raft.NewNetworkTransport(tcpStream{ln}, raftPool, 2*time.Second, io.Discard)
+		return raft.NewNetworkTransport(tcpStream{ln, testkit.Dialer(t)}, raftPool, 2*time.Second, io.Discard)
 	}
-	follower, inner := transport(ln), transport(listen(t))
+	follower, inner := transport(ln), transport(testkit.Listen(t))
 	release, taken = make(chan struct{}), new(atomic.Int32)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -137,6 +134,7 @@ func slowFollowerAt(t *testing.T, sick *diskState, ln net.Listener) (leader *Raf
 	t.Cleanup(func() {
 		cancel()
 		wg.Wait()
+		inner.CloseStreams() // Close leaves idle connections open
 		_, _ = inner.Close(), follower.Close()
 	})
 	leader = NewRaftTransport(RaftConfig{
@@ -156,111 +154,139 @@ func slowFollowerAt(t *testing.T, sick *diskState, ln net.Listener) (leader *Raf
 }
 
 func TestResignation(t *testing.T) {
-	leader, target, release, taken := slowFollower(t, &diskState{})
-	heartbeat := func(term uint64) (resp raft.AppendEntriesResponse) {
-		if err := leader.AppendEntries("f", target, &raft.AppendEntriesRequest{Term: term}, &resp); err != nil {
-			t.Error(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		leader, target, release, taken := slowFollower(t, &diskState{})
+		heartbeat := func(term uint64) (resp raft.AppendEntriesResponse) {
+			if err := leader.AppendEntries("f", target, &raft.AppendEntriesRequest{Term: term}, &resp); err != nil {
+				t.Error(err)
+			}
+			return resp
 		}
-		return resp
-	}
-	waiting := make(chan raft.AppendEntriesResponse, 1)
-	go func() { waiting <- heartbeat(7) }()
-	for taken.Load() == 0 {
-		<-time.After(time.Millisecond)
-	}
-	leader.Resign(7)
-	if resp := <-waiting; resp.Success || resp.Term != 7 {
-		t.Errorf("a heartbeat that waited when the leader resigned: %+v", resp)
-	}
-	if resp := heartbeat(7); resp.Success || taken.Load() != 1 {
-		t.Errorf("a heartbeat after that: %+v, %d sent", resp, taken.Load())
-	}
-	close(release)
-	if resp := heartbeat(8); !resp.Success {
-		t.Errorf("a heartbeat of a later term: %+v", resp)
-	}
+		waiting := make(chan raft.AppendEntriesResponse, 1)
+		go func() { waiting <- heartbeat(7) }()
+		synctest.Wait()
+		leader.Resign(7)
+		if resp := <-waiting; resp.Success || resp.Term != 7 {
+			t.Errorf("a heartbeat that waited when the leader resigned: %+v", resp)
+		}
+		if resp := heartbeat(7); resp.Success || taken.Load() != 1 {
+			t.Errorf("a heartbeat after that: %+v, %d sent", resp, taken.Load())
+		}
+		close(release)
+		if resp := heartbeat(8); !resp.Success {
+			t.Errorf("a heartbeat of a later term: %+v", resp)
+		}
+	})
 }
 
 // diskState is the state of a node's disk.
 type diskState struct{ hangs, full atomic.Bool }
 
 func TestUnfitDisk(t *testing.T) {
-	sick := &diskState{}
-	leader, target, release, taken := slowFollower(t, sick)
-	close(release)
-	heartbeat := func() error {
-		return leader.AppendEntries("f", target, &raft.AppendEntriesRequest{Term: 7}, &raft.AppendEntriesResponse{})
-	}
-	entries := func() error {
-		return leader.AppendEntries("f", target, &raft.AppendEntriesRequest{Term: 7, PrevLogEntry: 3, PrevLogTerm: 7}, &raft.AppendEntriesResponse{})
-	}
-	pipe, err := leader.AppendEntriesPipeline("f", target)
-	if err != nil {
-		t.Fatal(err)
-	}
-	stop, drained := make(chan struct{}), make(chan struct{})
-	defer func() { close(stop); _ = pipe.Close(); <-drained }()
-	go func() {
-		defer close(drained)
-		for {
-			select {
-			case <-pipe.Consumer():
-			case <-stop:
-				return
+	testkit.Simulate(t, func(t *testing.T) {
+		sick := &diskState{}
+		leader, target, release, taken := slowFollower(t, sick)
+		close(release)
+		heartbeat := func() error {
+			return leader.AppendEntries("f", target, &raft.AppendEntriesRequest{Term: 7}, &raft.AppendEntriesResponse{})
+		}
+		entries := func() error {
+			return leader.AppendEntries("f", target, &raft.AppendEntriesRequest{Term: 7, PrevLogEntry: 3, PrevLogTerm: 7}, &raft.AppendEntriesResponse{})
+		}
+		pipe, err := leader.AppendEntriesPipeline("f", target)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stop, drained := make(chan struct{}), make(chan struct{})
+		defer func() { close(stop); _ = pipe.Close(); <-drained }()
+		go func() {
+			defer close(drained)
+			for {
+				select {
+				case <-pipe.Consumer():
+				case <-stop:
+					return
+				}
+			}
+		}()
+		piped := func() error {
+			_, err := pipe.AppendEntries(&raft.AppendEntriesRequest{Term: 7, PrevLogEntry: 3, PrevLogTerm: 7}, &raft.AppendEntriesResponse{})
+			return err
+		}
+		vote := func() error {
+			return leader.RequestVote("f", target, &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{})
+		}
+		preVote := func() error {
+			return leader.RequestPreVote("f", target, &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{})
+		}
+		for name, c := range map[string]struct {
+			hung, full bool
+			refused    map[string]bool
+		}{
+			"hangs":   {hung: true, refused: map[string]bool{"heartbeat": true, "entries": true, "piped": true, "vote": true, "preVote": true}},
+			"full":    {full: true, refused: map[string]bool{"vote": true, "preVote": true}},
+			"healthy": {},
+		} {
+			synctest.Wait() // pipelined requests of the previous case have arrived
+			sick.hangs.Store(c.hung)
+			sick.full.Store(c.full)
+			before := taken.Load()
+			for what, send := range map[string]func() error{"heartbeat": heartbeat, "entries": entries, "piped": piped, "vote": vote, "preVote": preVote} {
+				if err := send(); errors.Is(err, ErrCannotLead) != c.refused[what] {
+					t.Errorf("disk %s, %s: %v", name, what, err)
+				}
+			}
+			synctest.Wait()
+			if c.hung && taken.Load() != before {
+				t.Errorf("disk %s: %d requests left the node", name, taken.Load()-before)
 			}
 		}
-	}()
-	piped := func() error {
-		_, err := pipe.AppendEntries(&raft.AppendEntriesRequest{Term: 7, PrevLogEntry: 3, PrevLogTerm: 7}, &raft.AppendEntriesResponse{})
-		return err
-	}
-	vote := func() error {
-		return leader.RequestVote("f", target, &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{})
-	}
-	preVote := func() error {
-		return leader.RequestPreVote("f", target, &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{})
-	}
-	for name, c := range map[string]struct {
-		hung, full bool
-		refused    map[string]bool
-	}{
-		"hangs":   {hung: true, refused: map[string]bool{"heartbeat": true, "entries": true, "piped": true, "vote": true, "preVote": true}},
-		"full":    {full: true, refused: map[string]bool{"vote": true, "preVote": true}},
-		"healthy": {},
-	} {
-		sick.hangs.Store(c.hung)
-		sick.full.Store(c.full)
-		before := taken.Load()
-		for what, send := range map[string]func() error{"heartbeat": heartbeat, "entries": entries, "piped": piped, "vote": vote, "preVote": preVote} {
-			if err := send(); errors.Is(err, ErrCannotLead) != c.refused[what] {
-				t.Errorf("disk %s, %s: %v", name, what, err)
-			}
-		}
-		if c.hung && taken.Load() != before {
-			t.Errorf("disk %s: %d requests left the node", name, taken.Load()-before)
-		}
-	}
+	})
 }
 
 func TestOnHeartbeat(t *testing.T) {
-	leader, target, release, _ := slowFollower(t, &diskState{})
-	type accepted struct {
-		id   string
-		term uint64
-		sent time.Duration
-	}
-	heard := make(chan accepted, 10)
-	leader.cfg.Clock = func() time.Duration { return 5 * time.Second }
-	leader.cfg.OnHeartbeat = func(id string, term uint64, sent time.Duration) { heard <- accepted{id, term, sent} }
-	close(release)
-	for _, c := range []struct{ term uint64 }{{7}, {6}} { // the follower is in term 7
-		if err := leader.AppendEntries("f", target, &raft.AppendEntriesRequest{Term: c.term}, &raft.AppendEntriesResponse{}); err != nil {
-			t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		leader, target, release, _ := slowFollower(t, &diskState{})
+		type accepted struct {
+			id   string
+			term uint64
+			sent time.Duration
 		}
-	}
-	if got := <-heard; got != (accepted{"f", 7, 5 * time.Second}) || len(heard) > 0 {
-		t.Errorf("got %v, and %d more", got, len(heard))
-	}
+		heard := make(chan accepted, 10)
+		leader.cfg.Clock = func() time.Duration { return 5 * time.Second }
+		leader.cfg.OnHeartbeat = func(id string, term uint64, sent time.Duration) { heard <- accepted{id, term, sent} }
+		close(release)
+		for _, c := range []struct{ term uint64 }{{7}, {6}} { // the follower is in term 7
+			if err := leader.AppendEntries("f", target, &raft.AppendEntriesRequest{Term: c.term}, &raft.AppendEntriesResponse{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := <-heard; got != (accepted{"f", 7, 5 * time.Second}) || len(heard) > 0 {
+			t.Errorf("got %v, and %d more", got, len(heard))
+		}
+	})
+}
+
+// Raft's fast path handles a heartbeat on the goroutine of its connection, where it races with the main loop.
+func TestHeartbeatsTakeNoFastPath(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		leader, _ := startNetwork(t, "leader", testTimeout)
+		network, target := startNetwork(t, "follower", testTimeout)
+		follower := NewRaftTransport(RaftConfig{Network: network})
+		follower.SetHeartbeatHandler(func(rpc raft.RPC) { rpc.Respond(nil, errors.New("took the fast path")) })
+		go func() {
+			select {
+			case rpc := <-follower.Consumer():
+				rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
+			case <-t.Context().Done():
+			}
+		}()
+		heartbeat := &raft.AppendEntriesRequest{RPCHeader: headerOf("leader", "leader"), Term: 7}
+		var resp raft.AppendEntriesResponse
+		if err := leader.AppendEntries("follower", target, heartbeat, &resp); err != nil || !resp.Success {
+			t.Errorf("%+v, %v", resp, err)
+		}
+	})
 }
 
 func TestIsHeartbeat(t *testing.T) {

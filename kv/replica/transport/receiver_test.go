@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"pingd/integration/testkit"
 )
 
 // testRaft implements LocalRaft. Its zero value has applied nothing.
@@ -60,7 +62,7 @@ func startFollower(t *testing.T) *testFollower {
 	t.Helper()
 	f := &testFollower{t: t, testRaft: testRaft{store: raft.NewInmemStore()}}
 	f.from, _ = startNetwork(t, "leader", testTimeout)
-	bus, addr := start(t, Identity{"c", "f", "f"}, "secret", func(c *Config) { c.HandshakeTimeout = testTimeout })
+	bus, addr := start(t, Identity{"c", "f", "f"}, "secret")
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.Logger = "f", hclog.NewNullLogger()
 	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.TrailingLogs = time.Hour, time.Hour, 1
@@ -86,7 +88,7 @@ func membersOf(names ...string) []byte {
 	return raft.EncodeConfiguration(c)
 }
 
-// append sends a request and reports whether the follower accepts it.
+// append sends a request, waits until the follower is idle, and reports whether it has accepted the request.
 func (f *testFollower) append(req *raft.AppendEntriesRequest) bool {
 	f.t.Helper()
 	req.RPCHeader = headerOf("leader", "leader")
@@ -94,6 +96,7 @@ func (f *testFollower) append(req *raft.AppendEntriesRequest) bool {
 	if err := f.from.AppendEntries("f", f.target, req, &resp); err != nil {
 		f.t.Fatal(err)
 	}
+	synctest.Wait()
 	return resp.Success
 }
 
@@ -123,82 +126,87 @@ func (f *testFollower) sendSnapshot(term, index uint64) raft.InstallSnapshotResp
 }
 
 func TestSnapshotOfKnownEntriesChangesNothing(t *testing.T) {
-	f := startFollower(t)
-	f.fill(20)
-	for _, index := range []uint64{10, 20, 25} {
-		if resp := f.sendSnapshot(7, index); !resp.Success {
-			t.Errorf("the snapshot of entry %d was refused", index)
+	testkit.Simulate(t, func(t *testing.T) {
+		f := startFollower(t)
+		f.fill(20)
+		for _, index := range []uint64{10, 20, 25} {
+			if resp := f.sendSnapshot(7, index); !resp.Success {
+				t.Errorf("the snapshot of entry %d was refused", index)
+			}
+			members := f.node.GetConfiguration().Configuration().Servers
+			if applied := f.Applied(); applied != 20 || len(members) != 3 {
+				t.Errorf("after the snapshot of entry %d: entry %d is applied, members %v", index, applied, members)
+			}
 		}
-		members := f.node.GetConfiguration().Configuration().Servers
-		if applied := f.Applied(); applied != 20 || len(members) != 3 {
-			t.Errorf("after the snapshot of entry %d: entry %d is applied, members %v", index, applied, members)
+		if resp := f.sendSnapshot(6, 25); resp.Success || resp.Term != 7 {
+			t.Errorf("the response to a former leader: %+v", resp)
 		}
-	}
-	if resp := f.sendSnapshot(6, 25); resp.Success || resp.Term != 7 {
-		t.Errorf("the response to a former leader: %+v", resp)
-	}
-	if resp := f.sendSnapshot(7, 40); !resp.Success || f.Applied() != 40 {
-		t.Errorf("a snapshot of new entries: %+v, entry %d is applied", resp, f.Applied())
-	}
+		if resp := f.sendSnapshot(7, 40); !resp.Success || f.Applied() != 40 {
+			t.Errorf("a snapshot of new entries: %+v, entry %d is applied", resp, f.Applied())
+		}
+	})
 }
 
 func TestCompactedEntriesMayArriveAgain(t *testing.T) {
-	f := startFollower(t)
-	f.fill(30)
-	for deadline := time.Now().Add(testTimeout); f.First() < 30; { // until the state machine has applied all entries
-		if time.Now().After(deadline) {
-			t.Fatalf("the log still begins at entry %d", f.First())
+	testkit.Simulate(t, func(t *testing.T) {
+		f := startFollower(t)
+		f.fill(30)
+		if err := f.node.Snapshot().Error(); err != nil || f.First() != 30 {
+			t.Fatalf("the log begins at entry %d after a snapshot; %v", f.First(), err)
 		}
-		_ = f.node.Snapshot().Error()
-	}
-	stale := entriesRequest(5, 3, 8)
-	stale.Term = 6
-	conflicting := entriesRequest(25, 6, 30)
-	conflicting.Entries[4].Term = 6
-	if f.append(stale) || f.append(conflicting) {
-		t.Error("a request of a former term, or of another log, was accepted")
-	}
-	for _, req := range []*raft.AppendEntriesRequest{entriesRequest(0, 3, 3), entriesRequest(5, 3, 8), entriesRequest(25, 5, 30), entriesRequest(25, 8, 33)} {
-		if !f.append(req) {
-			t.Errorf("entries %d to %d were refused", req.PrevLogEntry+1, lastIndexOf(req))
+		stale := entriesRequest(5, 3, 8)
+		stale.Term = 6
+		conflicting := entriesRequest(25, 6, 30)
+		conflicting.Entries[4].Term = 6
+		if f.append(stale) || f.append(conflicting) {
+			t.Error("a request of a former term, or of another log, was accepted")
 		}
-	}
-	if last, applied := f.node.LastIndex(), f.Applied(); last != 33 || applied != 33 {
-		t.Errorf("the log ends at %d, entry %d is applied", last, applied)
-	}
+		for _, req := range []*raft.AppendEntriesRequest{entriesRequest(0, 3, 3), entriesRequest(5, 3, 8), entriesRequest(25, 5, 30), entriesRequest(25, 8, 33)} {
+			if !f.append(req) {
+				t.Errorf("entries %d to %d were refused", req.PrevLogEntry+1, lastIndexOf(req))
+			}
+		}
+		if last, applied := f.node.LastIndex(), f.Applied(); last != 33 || applied != 33 {
+			t.Errorf("the log ends at %d, entry %d is applied", last, applied)
+		}
+	})
 }
 
 func TestTwoCandidatesAtOneAddressGetOneVote(t *testing.T) {
-	f := startFollower(t)
-	requestVote := func(name string, term uint64) bool {
-		var resp raft.RequestVoteResponse
-		req := &raft.RequestVoteRequest{RPCHeader: headerOf(name, "10.0.0.1:16379"), Term: term}
-		if err := f.from.RequestVote("f", f.target, req, &resp); err != nil {
-			t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		f := startFollower(t)
+		requestVote := func(name string, term uint64) bool {
+			var resp raft.RequestVoteResponse
+			req := &raft.RequestVoteRequest{RPCHeader: headerOf(name, "10.0.0.1:16379"), Term: term}
+			if err := f.from.RequestVote("f", f.target, req, &resp); err != nil {
+				t.Fatal(err)
+			}
+			return resp.Granted
 		}
-		return resp.Granted
-	}
-	votes := []bool{requestVote("a", 2), requestVote("b", 2), requestVote("a", 2)}
-	if !slices.Equal(votes, []bool{true, false, true}) {
-		t.Errorf("votes for a, b and a again: %v", votes)
-	}
-	heartbeat := &raft.AppendEntriesRequest{RPCHeader: headerOf("a", "10.0.0.1:16379"), Term: 2}
-	if err := f.from.AppendEntries("f", f.target, heartbeat, &raft.AppendEntriesResponse{}); err != nil || !requestVote("a", 3) {
-		t.Errorf("the follower does not recognize its leader as the candidate of the next term; %v", err)
-	}
+		votes := []bool{requestVote("a", 2), requestVote("b", 2), requestVote("a", 2)}
+		if !slices.Equal(votes, []bool{true, false, true}) {
+			t.Errorf("votes for a, b and a again: %v", votes)
+		}
+		heartbeat := &raft.AppendEntriesRequest{RPCHeader: headerOf("a", "10.0.0.1:16379"), Term: 2}
+		if err := f.from.AppendEntries("f", f.target, heartbeat, &raft.AppendEntriesResponse{}); err != nil || !requestVote("a", 3) {
+			t.Errorf("the follower does not recognize its leader as the candidate of the next term; %v", err)
+		}
+	})
 }
 
 func TestUnknownCandidateNeedsLongerLog(t *testing.T) {
-	f := startFollower(t)
-	f.fill(30)
-	for _, last := range []uint64{29, 30, 31} {
-		req := &raft.RequestVoteRequest{RPCHeader: headerOf("new", "new"), Term: 8, LastLogIndex: last, LastLogTerm: 7, LeadershipTransfer: true}
-		var resp raft.RequestVoteResponse
-		err := f.from.RequestVote("f", f.target, req, &resp)
-		if want := last > 30; err != nil || resp.Granted != want || (resp.Term == 8) != want {
-			t.Errorf("a candidate with %d entries: %+v, %v", last, resp, err)
+	testkit.Simulate(t, func(t *testing.T) {
+		f := startFollower(t)
+		f.fill(30)
+		for _, last := range []uint64{29, 30, 31} {
+			req := &raft.RequestVoteRequest{RPCHeader: headerOf("new", "new"), Term: 8, LastLogIndex: last, LastLogTerm: 7, LeadershipTransfer: true}
+			var resp raft.RequestVoteResponse
+			err := f.from.RequestVote("f", f.target, req, &resp)
+			if want := last > 30; err != nil || resp.Granted != want || (resp.Term == 8) != want {
+				t.Errorf("a candidate with %d entries: %+v, %v", last, resp, err)
+			}
 		}
-	}
+	})
 }
 
 func TestStalledSnapshotEndsItsConnection(t *testing.T) {
@@ -225,26 +233,30 @@ func TestStalledSnapshotEndsItsConnection(t *testing.T) {
 }
 
 func TestCloseRaftFromClosesOnlyThatNode(t *testing.T) {
-	follower, target := startNetwork(t, "follower", testTimeout)
-	stalled, _ := startNetwork(t, "stalled", testTimeout)
-	other, _ := startNetwork(t, "other", testTimeout)
-	closedPipe, openPipe := openPipeline(t, stalled, target), openPipeline(t, other, target)
-	replicate(t, closedPipe, follower)
-	replicate(t, openPipe, follower)
-	follower.(*busNetwork).stream.receiver.disconnect("stalled")
-	if _, err := closedPipe.AppendEntries(sampleRequest(), &raft.AppendEntriesResponse{}); err == nil && (<-closedPipe.Consumer()).Error() == nil {
-		t.Error("the connection is still open")
-	}
-	replicate(t, openPipe, follower)
+	testkit.Simulate(t, func(t *testing.T) {
+		follower, target := startNetwork(t, "follower", testTimeout)
+		stalled, _ := startNetwork(t, "stalled", testTimeout)
+		other, _ := startNetwork(t, "other", testTimeout)
+		closedPipe, openPipe := openPipeline(t, stalled, target), openPipeline(t, other, target)
+		replicate(t, closedPipe, follower)
+		replicate(t, openPipe, follower)
+		follower.(*busNetwork).stream.receiver.disconnect("stalled")
+		if _, err := closedPipe.AppendEntries(sampleRequest(), &raft.AppendEntriesResponse{}); err == nil && (<-closedPipe.Consumer()).Error() == nil {
+			t.Error("the connection is still open")
+		}
+		replicate(t, openPipe, follower)
+	})
 }
 
 func TestFormerLeaderSendsNoEntries(t *testing.T) {
-	leader, _, _, _ := slowFollower(t, &diskState{})
-	network := &recordingNetwork{}
-	leader.Network, leader.cfg.Term = network, func() uint64 { return 8 }
-	single := leader.AppendEntries("f", "", entriesRequest(10, 5, 12), &raft.AppendEntriesResponse{})
-	_, piped := openPipeline(t, leader, "").AppendEntries(entriesRequest(10, 5, 12), &raft.AppendEntriesResponse{})
-	if single == nil || piped == nil || network.commit != 0 {
-		t.Errorf("a request of term 7 left a node of term 8: %v, %v", single, piped)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		leader, _, _, _ := slowFollower(t, &diskState{})
+		network := &recordingNetwork{}
+		leader.Network, leader.cfg.Term = network, func() uint64 { return 8 }
+		single := leader.AppendEntries("f", "", entriesRequest(10, 5, 12), &raft.AppendEntriesResponse{})
+		_, piped := openPipeline(t, leader, "").AppendEntries(entriesRequest(10, 5, 12), &raft.AppendEntriesResponse{})
+		if single == nil || piped == nil || network.commit != 0 {
+			t.Errorf("a request of term 7 left a node of term 8: %v, %v", single, piped)
+		}
+	})
 }

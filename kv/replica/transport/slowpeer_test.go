@@ -2,84 +2,77 @@ package transport
 
 import (
 	"context"
-	"net"
 	"sync"
 	"testing"
+
+	"pingd/integration/testkit"
 )
-
-// plainListener hides the TCP type of its connections, so that they get no send
-// timeout. On a busy machine a test may not read for some seconds.
-type plainListener struct{ net.Listener }
-
-func (p plainListener) Accept() (net.Conn, error) {
-	c, err := p.Listener.Accept()
-	return struct{ net.Conn }{c}, err
-}
 
 // TestTooManyRepliesKeepConnection: a peer that reads slowly gets StatusBusy for some
 // replies, and the others in full.
 func TestTooManyRepliesKeepConnection(t *testing.T) {
-	const (
-		size = 16 << 20
-		n    = 2*maxReplies/size + 4
-	)
-	var asked sync.WaitGroup
-	asked.Add(n)
-	large := make([]byte, size)
-	_, addr := start(t, Identity{"c", "n1", "i"}, "", func(c *Config) {
-		c.Listener = plainListener{c.Listener}
-		c.Handler = func(_ context.Context, _ Sender, kind byte, payload []byte, reply func(byte, []byte)) {
-			if kind == 1 {
-				reply(StatusOK, payload)
-				return
+	testkit.Simulate(t, func(t *testing.T) {
+		const (
+			size = 16 << 20
+			n    = 2*maxReplies/size + 4
+		)
+		var asked sync.WaitGroup
+		asked.Add(n)
+		large := make([]byte, size)
+		_, addr := start(t, Identity{"c", "n1", "i"}, "", func(c *Config) {
+			c.Handler = func(_ context.Context, _ Sender, kind byte, payload []byte, reply func(byte, []byte)) {
+				if kind == 1 {
+					reply(StatusOK, payload)
+					return
+				}
+				reply(StatusOK, large)
+				asked.Done()
 			}
-			reply(StatusOK, large)
-			asked.Done()
-		}
-	})
-	b, _ := start(t, Identity{"c", "n2", "j"}, "")
-	cl, err := b.Connect(testContext(t), addr, Forward)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	release := make(chan struct{}) // the reading goroutine waits for it
-	defer sync.OnceFunc(func() { close(release) })()
-	type answer struct {
-		status byte
-		size   int
-		err    error
-	}
-	answers := make(chan answer, n)
-	for range n {
-		if err := cl.Start(2, nil, func(status byte, payload []byte, err error) {
-			<-release
-			answers <- answer{status, len(payload), err}
-		}); err != nil {
+		})
+		b, _ := start(t, Identity{"c", "n2", "j"}, "")
+		cl, err := b.Connect(testkit.Context(t), addr, Forward)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	asked.Wait()
-	release <- struct{}{} // for the first reply; the others follow below
-	busy := 0
-	for i := range n {
-		if i > 0 {
-			release <- struct{}{}
+		defer cl.Close()
+		release := make(chan struct{}) // the reading goroutine waits for it
+		defer sync.OnceFunc(func() { close(release) })()
+		type answer struct {
+			status byte
+			size   int
+			err    error
 		}
-		a := <-answers
-		switch {
-		case a.err != nil:
-			t.Fatal(a.err)
-		case a.status == StatusBusy && a.size == 0:
-			busy++
-		case a.status != StatusOK || a.size != size:
-			t.Errorf("reply %d: status %d, %d bytes", i, a.status, a.size)
+		answers := make(chan answer, n)
+		for range n {
+			if err := cl.Start(2, nil, func(status byte, payload []byte, err error) {
+				<-release
+				answers <- answer{status, len(payload), err}
+			}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if busy == 0 || n-busy < maxReplies/size {
-		t.Errorf("%d of %d did not fit", busy, n)
-	}
-	if got, err := cl.Call(testContext(t), 1, []byte("x")); string(got) != "x" || err != nil {
-		t.Errorf("afterwards: %q, %v", got, err)
-	}
+		asked.Wait()
+		release <- struct{}{} // for the first reply; the others follow below
+		busy := 0
+		for i := range n {
+			if i > 0 {
+				release <- struct{}{}
+			}
+			a := <-answers
+			switch {
+			case a.err != nil:
+				t.Fatal(a.err)
+			case a.status == StatusBusy && a.size == 0:
+				busy++
+			case a.status != StatusOK || a.size != size:
+				t.Errorf("reply %d: status %d, %d bytes", i, a.status, a.size)
+			}
+		}
+		if busy == 0 || n-busy < maxReplies/size {
+			t.Errorf("%d of %d did not fit", busy, n)
+		}
+		if got, err := cl.Call(testkit.Context(t), 1, []byte("x")); string(got) != "x" || err != nil {
+			t.Errorf("afterwards: %q, %v", got, err)
+		}
+	})
 }

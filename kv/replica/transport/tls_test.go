@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // certificate returns a self-signed certificate. Verification is not part of this
@@ -43,65 +45,75 @@ func startTLS(t *testing.T, id Identity, secret string) (*Bus, string) {
 		cfg := certificate(t)
 		c.Listener = tls.NewListener(c.Listener, cfg)
 		c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			return (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
+			conn, err := testkit.Dialer(t)(ctx, addr)
+			if err != nil {
+				return nil, err
+			}
+			client := tls.Client(conn, cfg)
+			if err := client.HandshakeContext(ctx); err != nil {
+				_ = conn.Close()
+				return nil, err
+			}
+			return client, nil
 		}
 	})
 	return b, addr
 }
 
 func TestHandshakeOverTLS(t *testing.T) {
-	a, _ := startTLS(t, Identity{"c", "a", "1"}, "s")
-	_, addr := startTLS(t, Identity{"c", "b", "2"}, "s")
-	cl, err := a.Connect(testContext(t), addr, Forward)
-	if err != nil || cl.Peer.Name != "b" {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	if reply, err := cl.Call(testContext(t), 1, []byte("hello")); err != nil || string(reply) != "a:hello" {
-		t.Errorf("%q %v", reply, err)
-	}
-	wrong, _ := startTLS(t, Identity{"c", "w", "3"}, "S")
-	if _, _, err := wrong.Dial(testContext(t), addr, Forward); !errors.Is(err, ErrSecret) {
-		t.Errorf("another secret: %v", err)
-	}
+	testkit.Simulate(t, func(t *testing.T) {
+		a, _ := startTLS(t, Identity{"c", "a", "1"}, "s")
+		_, addr := startTLS(t, Identity{"c", "b", "2"}, "s")
+		cl, err := a.Connect(testkit.Context(t), addr, Forward)
+		if err != nil || cl.Peer.Name != "b" {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		if reply, err := cl.Call(testkit.Context(t), 1, []byte("hello")); err != nil || string(reply) != "a:hello" {
+			t.Errorf("%q %v", reply, err)
+		}
+		wrong, _ := startTLS(t, Identity{"c", "w", "3"}, "S")
+		if _, _, err := wrong.Dial(testkit.Context(t), addr, Forward); !errors.Is(err, ErrSecret) {
+			t.Errorf("another secret: %v", err)
+		}
+	})
 }
 
 // A man in the middle, with a certificate that both nodes accept, relays the handshake.
 // Without the secret he gets no connection.
 func TestProofsCannotBeRelayed(t *testing.T) {
-	a, _ := startTLS(t, Identity{"c", "a", "1"}, "s")
-	_, addr := startTLS(t, Identity{"c", "b", "2"}, "s")
-	cfg := certificate(t)
-	plain, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	between := tls.NewListener(plain, cfg)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		in, err := between.Accept()
-		if err != nil {
-			return
+	testkit.Simulate(t, func(t *testing.T) {
+		a, _ := startTLS(t, Identity{"c", "a", "1"}, "s")
+		_, addr := startTLS(t, Identity{"c", "b", "2"}, "s")
+		cfg := certificate(t)
+		plain := testkit.Listen(t)
+		out := tls.Client(testkit.Dial(t, addr), cfg)
+		between := tls.NewListener(plain, cfg)
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			in, err := between.Accept()
+			if err != nil {
+				return
+			}
+			defer in.Close()
+			if err := out.Handshake(); err != nil {
+				t.Error(err)
+				return
+			}
+			defer out.Close()
+			back := make(chan struct{})
+			go func() { defer close(back); _, _ = io.Copy(in, out) }()
+			_, _ = io.Copy(out, in)
+			_ = out.Close()
+			<-back
+		}()
+		if _, _, err := a.Dial(testkit.Context(t), plain.Addr().String(), Forward); !errors.Is(err, ErrSecret) {
+			t.Errorf("relayed handshake: %v", err)
 		}
-		defer in.Close()
-		out, err := tls.Dial("tcp", addr, cfg)
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		defer out.Close()
-		back := make(chan struct{})
-		go func() { defer close(back); _, _ = io.Copy(in, out) }()
-		_, _ = io.Copy(out, in)
-		_ = out.Close()
-		<-back
-	}()
-	if _, _, err := a.Dial(testContext(t), plain.Addr().String(), Forward); !errors.Is(err, ErrSecret) {
-		t.Errorf("relayed handshake: %v", err)
-	}
-	_ = between.Close()
-	<-done
+		_ = between.Close()
+		<-done
+	})
 }
 
 // lineWriter sends each line of a log.
@@ -113,34 +125,32 @@ func (l lineWriter) Write(b []byte) (int, error) {
 }
 
 func TestOneSideWithoutTLS(t *testing.T) {
-	logged := make(chan string, 10)
-	without, addr := start(t, Identity{"c", "a", "1"}, "s", func(c *Config) {
-		c.Logger = slog.New(slog.NewTextHandler(lineWriter(logged), nil))
-	})
-	with, _ := startTLS(t, Identity{"c", "b", "2"}, "s")
-	if _, _, err := with.Dial(testContext(t), addr, Control); err == nil {
-		t.Error("a node with TLS reached one without")
-	}
-	if line := <-logged; !strings.Contains(line, "refused bus connection") || !strings.Contains(line, "speaks TLS") {
-		t.Errorf("log: %s", line)
-	}
-
-	// A listener with TLS answers a dialer without it with one byte.
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	go func() {
-		c, err := ln.Accept()
-		if err == nil {
-			_, _ = io.ReadFull(c, make([]byte, 5))
-			_, _ = io.WriteString(c, WantsTLS)
-			_ = c.Close()
+	testkit.Simulate(t, func(t *testing.T) {
+		logged := make(chan string, 10)
+		without, addr := start(t, Identity{"c", "a", "1"}, "s", func(c *Config) {
+			c.Logger = slog.New(slog.NewTextHandler(lineWriter(logged), nil))
+		})
+		with, _ := startTLS(t, Identity{"c", "b", "2"}, "s")
+		if _, _, err := with.Dial(testkit.Context(t), addr, Control); err == nil {
+			t.Error("a node with TLS reached one without")
 		}
-	}()
-	_, _, err = without.Dial(testContext(t), ln.Addr().String(), Control)
-	if !errors.Is(err, ErrTLS) || !strings.Contains(err.Error(), "hint: ") {
-		t.Errorf("a node without TLS at one with: %v", err)
-	}
+		if line := <-logged; !strings.Contains(line, "refused bus connection") || !strings.Contains(line, "speaks TLS") {
+			t.Errorf("log: %s", line)
+		}
+
+		// A listener with TLS answers a dialer without it with one byte.
+		ln := testkit.Listen(t)
+		go func() {
+			c, err := ln.Accept()
+			if err == nil {
+				_, _ = io.ReadFull(c, make([]byte, 5))
+				_, _ = io.WriteString(c, WantsTLS)
+				_ = c.Close()
+			}
+		}()
+		_, _, err := without.Dial(testkit.Context(t), ln.Addr().String(), Control)
+		if !errors.Is(err, ErrTLS) || !strings.Contains(err.Error(), "hint: ") {
+			t.Errorf("a node without TLS at one with: %v", err)
+		}
+	})
 }

@@ -12,82 +12,84 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"pingd/integration/testkit"
 )
 
 // Connections that stay in their handshakes do not lock nodes out.
 func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
-	_, addr := start(t, Identity{"c", "n1", "i"}, "secret", func(c *Config) { c.HandshakeTimeout = time.Minute })
-	var first net.Conn
-	for i := range 2 * maxHandshakes {
-		c, err := net.Dial("tcp", addr)
+	testkit.Simulate(t, func(t *testing.T) {
+		_, addr := start(t, Identity{"c", "n1", "i"}, "secret", func(c *Config) { c.HandshakeTimeout = time.Minute })
+		var first net.Conn
+		for i := range 2 * maxHandshakes {
+			c := testkit.Dial(t, addr)
+			if i == 0 {
+				first = c
+			}
+			if i%2 == 0 {
+				_, _ = c.Write([]byte(magic))
+			}
+		}
+		b, _ := start(t, Identity{"c", "n2", "j"}, "secret")
+		cl, err := b.Connect(testkit.Context(t), addr, Forward)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer c.Close()
-		if i == 0 {
-			first = c
+		defer cl.Close()
+		_ = first.SetDeadline(time.Now().Add(testTimeout))
+		if n, err := io.Copy(io.Discard, first); n != 0 || err != nil && !strings.Contains(err.Error(), "reset") {
+			t.Errorf("the first connection got %d bytes, %v", n, err)
 		}
-		if i%2 == 0 {
-			_, _ = c.Write([]byte(magic))
+		if got, err := cl.Call(testkit.Context(t), 1, []byte("x")); string(got) != "n2:x" || err != nil {
+			t.Errorf("%q, %v", got, err)
 		}
-	}
-	b, _ := start(t, Identity{"c", "n2", "j"}, "secret")
-	cl, err := b.Connect(testContext(t), addr, Forward)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	_ = first.SetDeadline(time.Now().Add(testTimeout))
-	if n, err := io.Copy(io.Discard, first); n != 0 || err != nil && !strings.Contains(err.Error(), "reset") {
-		t.Errorf("the first connection got %d bytes, %v", n, err)
-	}
-	if got, err := cl.Call(testContext(t), 1, []byte("x")); string(got) != "n2:x" || err != nil {
-		t.Errorf("%q, %v", got, err)
-	}
+	})
 }
 
 // A peer that knows the secret announces lengths to Raft that never arrive, or nests
 // without end. That allocates little memory, and other nodes are served.
 func TestFalseLengthsInRaftRequests(t *testing.T) {
-	b, addr := start(t, Identity{"c", "n1", "i"}, "secret")
-	tr := raft.NewNetworkTransport(b.stream(addr, 0, &testRaft{}), 3, time.Second, io.Discard)
-	defer tr.Close()
-	answered := make(chan struct{})
-	defer func() { <-answered }()
-	ended := make(chan struct{})
-	defer close(ended)
-	go func() {
-		defer close(answered)
-		for {
-			select {
-			case rpc := <-tr.Consumer():
-				rpc.Respond(nil, raft.ErrRaftShutdown)
-			case <-ended:
-				return
+	testkit.Simulate(t, func(t *testing.T) {
+		b, addr := start(t, Identity{"c", "n1", "i"}, "secret")
+		tr := raft.NewNetworkTransport(b.stream(addr, 0, &testRaft{}), 3, time.Second, io.Discard)
+		defer tr.Close()
+		answered := make(chan struct{})
+		defer func() { <-answered }()
+		ended := make(chan struct{})
+		defer close(ended)
+		go func() {
+			defer close(answered)
+			for {
+				select {
+				case rpc := <-tr.Consumer():
+					rpc.Respond(nil, raft.ErrRaftShutdown)
+				case <-ended:
+					return
+				}
+			}
+		}()
+		peer, _ := start(t, Identity{"c", "n2", "j"}, "secret")
+		for name, text := range falseLengths() {
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			c, _, err := peer.Dial(testkit.Context(t), addr, Raft)
+			if err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			_ = c.SetDeadline(time.Now().Add(testTimeout))
+			_, _ = c.Write(append(text, strings.Repeat("x", 1000)...))
+			_ = testkit.CloseWrite(c.(*trackedConn).Conn)
+			_, err = io.Copy(io.Discard, c)
+			if ne, ok := err.(net.Error); ok && ne.Timeout() {
+				t.Errorf("%s: not hung up on", name)
+			}
+			c.Close()
+			runtime.ReadMemStats(&after)
+			if took := after.TotalAlloc - before.TotalAlloc; took > 16<<20 { // 4 GiB are announced
+				t.Errorf("%s: %d bytes of memory", name, took)
 			}
 		}
-	}()
-	peer, _ := start(t, Identity{"c", "n2", "j"}, "secret")
-	for name, text := range falseLengths() {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		c, _, err := peer.Dial(testContext(t), addr, Raft)
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
-		_ = c.SetDeadline(time.Now().Add(testTimeout))
-		_, _ = c.Write(append(text, strings.Repeat("x", 1000)...))
-		_ = c.(*trackedConn).Conn.(*net.TCPConn).CloseWrite()
-		_, err = io.Copy(io.Discard, c)
-		if ne, ok := err.(net.Error); ok && ne.Timeout() {
-			t.Errorf("%s: not hung up on", name)
-		}
-		c.Close()
-		runtime.ReadMemStats(&after)
-		if took := after.TotalAlloc - before.TotalAlloc; took > 16<<20 { // 4 GiB are announced
-			t.Errorf("%s: %d bytes of memory", name, took)
-		}
-	}
+	})
 }
 
 // falseLengths returns beginnings of Raft's requests, in msgpack.
@@ -184,54 +186,54 @@ func FuzzFrame(f *testing.F) {
 // Who neither knows the secret nor the cluster's ID gets nothing to test guesses with. Nodes of
 // 25a7ce5, whose hello proves nothing, are members, or join a cluster whose secret nobody guesses.
 func TestListenerProvesNothingToStrangers(t *testing.T) {
-	long := strings.Repeat("0123", safeLength/4)
-	for _, c := range []struct {
-		name, secret, cluster string
-		proof                 bool
-	}{
-		{"stranger", "secret", "", false},
-		{"member of another cluster", "secret", "d", false},
-		{"member", "secret", "c", true},
-		{"joins with a long secret", long, "", true},
-	} {
-		_, addr := start(t, Identity{"c", "n", "i"}, c.secret)
-		conn, err := net.Dial("tcp", addr)
-		if err != nil {
-			t.Fatal(err)
+	testkit.Simulate(t, func(t *testing.T) {
+		long := strings.Repeat("0123", safeLength/4)
+		for _, c := range []struct {
+			name, secret, cluster string
+			proof                 bool
+		}{
+			{"stranger", "secret", "", false},
+			{"member of another cluster", "secret", "d", false},
+			{"member", "secret", "c", true},
+			{"joins with a long secret", long, "", true},
+		} {
+			_, addr := start(t, Identity{"c", "n", "i"}, c.secret)
+			conn := testkit.Dial(t, addr)
+			_ = conn.SetDeadline(time.Now().Add(testTimeout))
+			hello := append([]byte(magic), version, byte(Control))
+			hello = appendRandom(appendIdentity(hello, Identity{c.cluster, "x", "y"}), nonceLen)
+			_, _ = conn.Write(hello)
+			_ = testkit.CloseWrite(conn)
+			got, _ := io.ReadAll(conn)
+			if want := []byte{statusUnknown}; !c.proof && !bytes.Equal(got, want) {
+				t.Errorf("%s got %d bytes: %x", c.name, len(got), got)
+			}
+			if want := 1 + 3 + len("cni") + nonceLen + sha256.Size; c.proof && len(got) != want {
+				t.Errorf("%s got %d bytes, want %d with a proof", c.name, len(got), want)
+			}
 		}
-		defer conn.Close()
-		_ = conn.SetDeadline(time.Now().Add(testTimeout))
-		hello := append([]byte(magic), version, byte(Control))
-		hello = appendRandom(appendIdentity(hello, Identity{c.cluster, "x", "y"}), nonceLen)
-		_, _ = conn.Write(hello)
-		_ = conn.(*net.TCPConn).CloseWrite()
-		got, _ := io.ReadAll(conn)
-		if want := []byte{statusUnknown}; !c.proof && !bytes.Equal(got, want) {
-			t.Errorf("%s got %d bytes: %x", c.name, len(got), got)
-		}
-		if want := 1 + 3 + len("cni") + nonceLen + sha256.Size; c.proof && len(got) != want {
-			t.Errorf("%s got %d bytes, want %d with a proof", c.name, len(got), want)
-		}
-	}
+	})
 }
 
 // While the secret is being changed, every two nodes that share any of theirs connect.
 func TestNodesShareOneOfSeveralSecrets(t *testing.T) {
-	steps := [][]string{{"old"}, {"old", "new"}, {"new", "old"}, {"new"}}
-	for _, cluster := range []string{"c", ""} { // a member, and a node that joins
-		for i, mine := range steps {
-			for k, theirs := range steps {
-				several := func(secrets []string) func(*Config) { return func(c *Config) { c.Secrets = secrets } }
-				b, _ := start(t, Identity{cluster, "one", "1"}, "", several(mine))
-				_, addr := start(t, Identity{"c", "two", "2"}, "", several(theirs))
-				c, _, err := b.Dial(testContext(t), addr, Control)
-				if shared := i+k != 3 || i != 0 && k != 0; (err == nil) != shared {
-					t.Errorf("%q dials %q: %v", mine, theirs, err)
-				}
-				if err == nil {
-					_ = c.Close()
+	testkit.Simulate(t, func(t *testing.T) {
+		steps := [][]string{{"old"}, {"old", "new"}, {"new", "old"}, {"new"}}
+		for _, cluster := range []string{"c", ""} { // a member, and a node that joins
+			for i, mine := range steps {
+				for k, theirs := range steps {
+					several := func(secrets []string) func(*Config) { return func(c *Config) { c.Secrets = secrets } }
+					b, _ := start(t, Identity{cluster, "one", "1"}, "", several(mine))
+					_, addr := start(t, Identity{"c", "two", "2"}, "", several(theirs))
+					c, _, err := b.Dial(testkit.Context(t), addr, Control)
+					if shared := i+k != 3 || i != 0 && k != 0; (err == nil) != shared {
+						t.Errorf("%q dials %q: %v", mine, theirs, err)
+					}
+					if err == nil {
+						_ = c.Close()
+					}
 				}
 			}
 		}
-	}
+	})
 }

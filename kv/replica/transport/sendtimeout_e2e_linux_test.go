@@ -1,3 +1,5 @@
+//go:build e2e
+
 package transport
 
 import (
@@ -6,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pingd/integration/testkit"
 	"pingd/kv/socket"
 )
 
@@ -29,9 +32,9 @@ func userTimeout(t *testing.T, c net.Conn) (ms int) {
 // follower sent to the leader on existing connections: the follower served again after
 // 5.5 s, and after 14.9 s without the timeout.
 func TestSendTimeout(t *testing.T) {
-	a, _ := start(t, Identity{Name: "a"}, "secret")
-	b, addr := start(t, Identity{Name: "b"}, "secret")
-	c, _, err := a.Dial(testContext(t), addr, Control)
+	a, _ := start(t, Identity{Name: "a"}, "secret", func(c *Config) { c.HandshakeTimeout, c.Dial = testkit.Patience, nil }) // the default dialer
+	b, addr := start(t, Identity{Name: "b"}, "secret", func(c *Config) { c.HandshakeTimeout = testkit.Patience })
+	c, _, err := a.Dial(testkit.Context(t), addr, Control)
 	if err != nil {
 		t.Fatal(err)
 	}
