@@ -71,6 +71,24 @@ func TestFullDiskAcceptsChangeOfMembers(t *testing.T) {
 	must(t, s.Logs.StoreLogs(e))
 }
 
+// logWithRoom is a log whose last segment has a fixed number of unused bytes.
+type logWithRoom struct {
+	raft.LogStore
+	room int64
+}
+
+func (l logWithRoom) LastSegment() LastSegment { return LastSegment{Room: l.room} }
+
+func TestFullDiskAcceptsEntriesThatFitTheLastSegment(t *testing.T) {
+	logs := raft.NewInmemStore()
+	s := NewStore("dir", Parts{Logs: logs, Stable: logs, Snapshots: raft.NewInmemSnapshotStore()})
+	s.Logs.LogStore, s.Logs.Full = logWithRoom{s.Logs.LogStore, 1000}, func() bool { return true }
+	must(t, s.Logs.StoreLogs(entries(1, 1, strings.Repeat("x", 500))))
+	if err := s.Logs.StoreLogs(entries(2, 3, strings.Repeat("x", 500))); !errors.Is(err, ErrFull) {
+		t.Errorf("entries that do not fit: %v", err)
+	}
+}
+
 // countedFiles counts written and synced bytes.
 type countedFiles struct {
 	types.VFS
@@ -102,7 +120,8 @@ func (c counted) Sync() error {
 // process reads data that may not be on the disk. It has to write that again first.
 func TestUnsyncedSegmentIsWrittenAgain(t *testing.T) {
 	dir := t.TempDir()
-	s := open(t, dir, WAL)
+	const segmentBytes = 4 << 20
+	s := openSized(t, dir, WAL, segmentBytes)
 	must(t, s.Logs.StoreLogs(entries(1, 50, strings.Repeat("x", 10_000))))
 	must(t, s.Close())
 	list, err := filepath.Glob(filepath.Join(dir, "wal", "*.wal"))
@@ -116,14 +135,14 @@ func TestUnsyncedSegmentIsWrittenAgain(t *testing.T) {
 	f := countedFiles{fs.New(), map[string]int{}, map[string]int{}}
 	must(t, renew(f, filepath.Join(dir, "wal"), types.SegmentInfo{BaseIndex: 1, Codec: wal.CodecBinaryV1}))
 	if n := f.synced[name]; n < 500_000 || n > 1_000_000 {
-		t.Fatalf("%d bytes were written again and synced, of 500 kB in a file of 64 MiB", n)
+		t.Fatalf("%d bytes were written again and synced, of 500 kB in a file of 4 MiB", n)
 	}
 	after, err := os.ReadFile(list[0])
 	must(t, err)
 	if string(before) != string(after) {
 		t.Fatal("the file changed")
 	}
-	s = open(t, dir, WAL)
+	s = openSized(t, dir, WAL, segmentBytes)
 	defer s.Close()
 	if last, err := s.Logs.LastIndex(); last != 50 || err != nil {
 		t.Fatal(last, err)

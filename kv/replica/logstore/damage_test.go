@@ -15,6 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"pingd/integration/testkit"
 )
 
 // snapshot takes a snapshot with text as its state.
@@ -213,7 +215,7 @@ func TestFlippedBits(t *testing.T) {
 			}
 			r := rand.New(rand.NewPCG(11, 12))
 			logger := hclog.NewNullLogger()
-			const flips = 200
+			flips, opens := testkit.Cases(30, 200), testkit.Cases(2, 8)
 			for _, path := range files(t, dir) {
 				used := len(data(t, path))
 				found, harmless := 0, 0
@@ -232,7 +234,7 @@ func TestFlippedBits(t *testing.T) {
 						}
 					case err != nil:
 						t.Fatalf("%s, byte %d: unexpected kind of error: %v", path, at, err)
-					case harmless < 8: // opening is slow
+					case harmless < opens: // opening is slow
 						harmless++
 						got, err := holds(clone(t, dir), kind)
 						if errors.Is(err, ErrDamaged) {
@@ -291,9 +293,6 @@ func TestMissingFiles(t *testing.T) {
 // A copy of a directory that was interrupted lacks the end of the log, which would look
 // like a shorter log.
 func TestHalfCopiedDirectory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("computes for long in one goroutine")
-	}
 	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, dir, WAL)
@@ -308,7 +307,7 @@ func TestHalfCopiedDirectory(t *testing.T) {
 	must(t, err)
 	segment, _ := filepath.Glob(filepath.Join(dir, "wal/*.wal"))
 	used := len(data(t, segment[0]))
-	for _, size := range []int{0, 1, 20, 32, 100, used / 2, used - 9, used - 1, used, used + 4096, SegmentBytes - 1} {
+	for _, size := range []int{0, 1, 20, 32, 100, used / 2, used - 9, used - 1, used, used + 4096, smallSegment - 1} {
 		half := clone(t, dir)
 		must(t, os.Truncate(filepath.Join(half, "wal", filepath.Base(segment[0])), int64(size)))
 		got, err := holds(half, WAL)

@@ -12,11 +12,6 @@ func TestSpaceError(t *testing.T) {
 	if err := spaceError(t.TempDir(), nil); err != nil {
 		t.Errorf("without an error: %v", err)
 	}
-	// The kernel reports no free blocks for /proc.
-	err := spaceError("/proc", cause)
-	if !errors.Is(err, cause) || !strings.Contains(err.Error(), "has 0 MiB free") || !strings.Contains(err.Error(), "\nhint: ") {
-		t.Errorf("full disk: %v", err)
-	}
 	if err := spaceError("/no such directory", cause); !errors.Is(err, cause) || strings.Contains(err.Error(), "hint") {
 		t.Errorf("unknown disk: %v", err)
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"pingd/integration/testkit"
 )
 
 // options are those of the two kinds of bbolt files in a data directory.
@@ -146,7 +148,8 @@ func TestFlips(t *testing.T) {
 			r := rand.New(rand.NewPCG(5, 6))
 			bad := slices.Clone(good)
 			found, harmless, content := 0, 0, 0
-			for range 1200 {
+			flips := testkit.Cases(150, 1200)
+			for range flips {
 				// Half of the bits are in the heads of pages and their elements.
 				at := r.IntN(len(good))
 				if r.IntN(2) == 0 {
@@ -177,7 +180,7 @@ func TestFlips(t *testing.T) {
 				bad[at] ^= bit
 			}
 			t.Logf("%d found, %d accepted, %d of them within keys and values", found, harmless, content)
-			if found < 100 {
+			if found < flips/12 {
 				t.Errorf("only %d flips were found", found)
 			}
 		})

@@ -17,6 +17,8 @@ import (
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
+
+	"pingd/integration/testkit"
 )
 
 // file is a segment file and its entry in the index of the log.
@@ -134,17 +136,18 @@ func TestIntact(t *testing.T) {
 	}
 }
 
-// TestFlips flips a bit of each written byte, in full segments, in a truncated one and
-// in the tail. All are found. Flips behind the end do not matter.
+// TestFlips flips a bit of every fifth written byte (with the tag deep, of every byte), in full segments,
+// in a truncated segment and in the tail. All flips are found. Flips after the end do not matter.
 func TestFlips(t *testing.T) {
 	if testing.Short() {
 		t.Skip("computes for long in one goroutine")
 	}
+	stride := testkit.Cases(5, 1) // coprime with the alignment of frames, so that it reaches every byte of a header
 	for i, f := range mixed(t) {
 		used := bytes.TrimRight(f.b, "\x00")
 		end := (len(used) + 7) &^ 7
 		bad := slices.Clone(f.b)
-		for at := range end {
+		for at := 0; at < end; at += stride {
 			// The padding behind the last nonzero byte is part of a frame too.
 			bit := (at / 3) % 8 // so that each bit of a head is flipped in some frame
 			bad[at] ^= 1 << bit
@@ -158,7 +161,7 @@ func TestFlips(t *testing.T) {
 		}
 		want, _ := f.tail(f.b)
 		want.Rest = true
-		for at := end; at < min(end+2000, len(bad)); at++ {
+		for at := end; at < min(end+2000, len(bad)); at += stride {
 			bad[at] ^= 1 << (at % 8)
 			if got, err := f.tail(bad); got != want || err != nil {
 				t.Fatalf("flip behind the end, byte %d: %+v, want %+v, %v", at, got, want, err)
@@ -175,7 +178,7 @@ func TestInterruptedWrites(t *testing.T) {
 		t.Skip("computes for long in one goroutine")
 	}
 	r := rand.New(rand.NewPCG(7, 8))
-	for round := range 100 {
+	for round := range testkit.Cases(15, 100) {
 		var before int
 		f := build(t, 1<<20, func(w *wal.WAL) {
 			appendBatches(t, w, r, r.IntN(4), 300)

@@ -1,0 +1,16 @@
+package logstore
+
+import (
+	"errors"
+	"strings"
+	"testing"
+)
+
+func TestSpaceErrorOnFullDisk(t *testing.T) {
+	cause := errors.New("segment is sealed")
+	// The kernel reports no free blocks for /proc.
+	err := spaceError("/proc", cause)
+	if !errors.Is(err, cause) || !strings.Contains(err.Error(), "has 0 MiB free") || !strings.Contains(err.Error(), "\nhint: ") {
+		t.Errorf("full disk: %v", err)
+	}
+}
