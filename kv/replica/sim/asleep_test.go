@@ -5,20 +5,15 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"pingd/kv/replica/logstore"
 )
 
 // asleep runs three nodes, lets some of them sleep together for d, and returns the terms
 // before and after that, and how long writes were not served.
 func asleep(t *testing.T, seed uint64, d time.Duration, who func(leader int, node int) bool) (before, after uint64, gap time.Duration) {
 	t.Helper()
-	if left := bubble(t, func() {
-		w := newWorldOf(seed, plan{
-			nodes: 3, kind: logstore.WAL, election: 150 * time.Millisecond, commit: 10 * time.Millisecond, stale: time.Second,
-			diskSlow: 2 * time.Second, diskStall: 20 * time.Second, snapshotBytes: 1 << 30, trailing: 64,
-			base: 100 * time.Microsecond, jitter: time.Millisecond, sync: time.Millisecond,
-		})
+	p := calm()
+	p.clients = 0
+	simulate(t, seed, p, func(w *world) {
 		w.do(func() {
 			for _, n := range w.nodes {
 				n.start()
@@ -26,10 +21,10 @@ func asleep(t *testing.T, seed uint64, d time.Duration, who func(leader int, nod
 		})
 		w.healed = time.Now()
 		w.settle()
-		pass(time.Second) // all is calm
+		time.Sleep(time.Second) // all is calm
 		leader := slices.IndexFunc(w.nodes, func(n *node) bool { return n.proc.r.IsLeader() })
 		if leader < 0 {
-			t.Error("no node leads")
+			w.fail("no node leads")
 			w.shut()
 			return
 		}
@@ -44,19 +39,17 @@ func asleep(t *testing.T, seed uint64, d time.Duration, who func(leader int, nod
 		}
 		began := time.Now()
 		for awake >= 0 && time.Since(began) < d && w.serves(w.nodes[awake]) != "" {
-			pass(time.Millisecond)
+			time.Sleep(time.Millisecond)
 		}
 		gap = time.Since(began)
-		pass(d - gap)
+		time.Sleep(d - gap)
 		w.net.ThawAll()
-		pass(time.Second)
+		time.Sleep(time.Second)
 		for _, n := range w.nodes {
 			after = max(after, n.proc.r.Status().Term)
 		}
 		w.shut()
-	}); left != "" {
-		t.Errorf("remaining goroutines:\n%s", left)
-	}
+	}).report(t, scenarioCommand(t))
 	return before, after, gap
 }
 

@@ -80,12 +80,30 @@ const expiryGrace = 3500 * time.Millisecond // on a node whose disk is full
 
 var farFuture = time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// checkWait bounds the search for an order of one key's operations, in real time.
-const checkWait = 20 * time.Second
+// maxCheckSteps bounds the search for an order of one key's operations, which can take exponential time.
+const maxCheckSteps = 2_000_000
 
-// check verifies everything that the clients saw. It must be called outside the bubble,
-// because it takes real time.
-func (w *world) check() (undecided int) {
+// checkKey checks whether the operations on one key are linearizable. The result is porcupine.Unknown if
+// the search needs more than maxSteps steps of the model. Unlike a timeout, that does not depend on the machine.
+func checkKey(ops []porcupine.Operation, skew time.Duration, maxSteps int) porcupine.CheckResult {
+	limited, steps := model(skew), 0
+	limited.Step = func(s, in, _ any) (bool, any) {
+		if steps++; steps > maxSteps {
+			return false, s // no operation can be next, so the search backtracks to its start and ends
+		}
+		return step(s.(state), in.(*op), skew)
+	}
+	switch {
+	case porcupine.CheckOperations(limited, ops):
+		return porcupine.Ok
+	case steps > maxSteps:
+		return porcupine.Unknown
+	}
+	return porcupine.Illegal
+}
+
+// check verifies everything that the clients saw.
+func (w *world) check() {
 	byKey, counters := map[string][]porcupine.Operation{}, map[string][]*op{}
 	for i, o := range w.hist.all() {
 		switch {
@@ -108,14 +126,14 @@ func (w *world) check() (undecided int) {
 		} else if skew > time.Second && w.plan.has("disk full") {
 			continue // with a full disk keys expire by the clock of each leader, not by the log
 		}
-		switch porcupine.CheckOperationsTimeout(model(skew), byKey[key], checkWait) {
+		switch checkKey(byKey[key], skew, maxCheckSteps) {
 		case porcupine.Illegal:
 			w.fail("history of key %s is not linearizable (%d operations)", key, len(byKey[key]))
 			for _, o := range w.shortest(key, byKey[key], skew) {
 				w.trace("  %s: call %d return %d %s", key, o.Call, o.Return, o.Input.(*op))
 			}
 		case porcupine.Unknown:
-			undecided++
+			w.fail("history of key %s is undecided after %d steps (%d operations)", key, maxCheckSteps, len(byKey[key]))
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(counters)) {
@@ -127,7 +145,6 @@ func (w *world) check() (undecided int) {
 	w.checkQueues()
 	w.checkStreams()
 	w.checkLocals()
-	return undecided
 }
 
 func isCounter(key string) bool { return key[0] != 'r' && key[0] != 'e' }
@@ -156,7 +173,7 @@ func (w *world) shortest(_ string, list []porcupine.Operation, skew time.Duratio
 		return part
 	}
 	i, _ := slices.BinarySearchFunc(ends, 0, func(end int64, _ int) int {
-		if porcupine.CheckOperationsTimeout(model(skew), cut(end), time.Second) == porcupine.Illegal {
+		if checkKey(cut(end), skew, maxCheckSteps/10) == porcupine.Illegal {
 			return 1
 		}
 		return -1

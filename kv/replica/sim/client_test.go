@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
 )
@@ -26,8 +28,8 @@ type client struct {
 // There are few keys, so that clients conflict.
 const keysOfKind = 3
 
-func (c *client) run(stop <-chan struct{}) {
-	for sleep(stop, c.pause()) {
+func (c *client) run(ctx context.Context) {
+	for testkit.Sleep(ctx, c.pause()) {
 		p := c.w.process(pick(c.rng, c.w.nodes...))
 		if p == nil {
 			continue
@@ -193,7 +195,7 @@ func (c *client) once(p *process) {
 		if p == nil {
 			p = c.w.process(pick(c.rng, c.w.nodes...))
 			if p == nil {
-				pass(10 * time.Millisecond)
+				time.Sleep(10 * time.Millisecond)
 				continue
 			}
 		}

@@ -26,9 +26,9 @@ func TestReplacedNodeDoesNotVote(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for seed := uint64(1); seed <= 2; seed++ { // a log of each kind
-				p := onlyScript(seed, func(w *world) { replace(w, c.suffix, c.empty) })
+				p := healthyPlan(seed)
 				p.snapshotBytes, p.commit = 1<<30, 10*time.Millisecond // no snapshot has the successor's record
-				runPlan(t, seed, p).report(t)
+				runScenario(t, seed, p, func(w *world) { replace(w, c.suffix, c.empty) })
 			}
 		})
 	}
@@ -51,7 +51,7 @@ func replace(w *world, suffix string, empty bool) {
 		})
 	}
 	for !votes() {
-		pass(5 * time.Millisecond)
+		time.Sleep(5 * time.Millisecond)
 	}
 	w.isolated(other)
 	for range 3 {
@@ -64,7 +64,7 @@ func replace(w *world, suffix string, empty bool) {
 		other.proc.end("kill -9", false, false)
 	})
 	w.isolated()
-	pass(2 * time.Second)
+	time.Sleep(2 * time.Second)
 }
 
 // copyDirectory starts a second process with a copy of a node's directory, on a machine of

@@ -13,16 +13,31 @@
 //	   checks: linearizable, nothing lost or applied twice, same data on all nodes,
 //	   progress after the faults, no goroutine left
 //
-// One seed in twelve has faults that last minutes to hours (longfaults_test.go); -sim.long gives them to every seed.
+// One seed in twelve has faults that last minutes to hours (longfaults_test.go). Scripted tests use the same
+// world with a fixed sequence of faults. The network is testkit/simnet, and the disks are built on
+// testkit/simdisk.
 //
-// A failure prints the command that runs its seed again:
+// No result depends on real time. The search for a linearization is bounded by a number of steps, and a
+// history that reaches the bound fails the test. Only a watchdog, which ends a stuck run, uses the real clock.
+// Goroutines are still scheduled in any order, so two runs of one seed are similar but not identical.
 //
-//	go test ./kv/replica/sim -run TestSeeds -sim.seed=42
+// Without a build tag, TestSeeds runs a few fixed seeds. With the tag e2e, TestMoreSeeds runs the next ones.
+// Everything that builds or starts programs needs the tag deep, and so do all flags:
 //
-// The long run, and the proof that it finds bugs (docs/guarantees.md):
+//	go test -tags e2e,deep ./kv/replica/sim -run '^TestSeeds$' -sim.trace -sim.seed=42
+//	go test -tags e2e,deep ./kv/replica/sim -run '^TestSeeds$' -sim.seeds=10000 -timeout=4h
 //
-//	go test ./kv/replica/sim -run TestSeeds -sim.seeds=10000 -timeout=2h
-//	go test ./kv/replica/sim -run TestMutants -sim.mutants=all -timeout=2h
+// A failing seed prints the first of these commands. Both commands run each seed in a process of its own, with
+// a deterministic Go runtime. -sim.here runs the seeds in the test's process instead, -sim.faults selects
+// the faults, and -sim.long gives long faults to every seed.
+//
+// Mutants show that the tests find bugs (docs/guarantees.md). Each mutant breaks one rule:
+//
+//	go test -tags e2e,deep ./kv/replica/sim -run Mutants -v -timeout=2h
+//	go test -tags e2e,deep ./kv/replica/sim -run Mutants -v -sim.mutants='log time goes back'
+//
+// For each mutant, the tests and seeds that are likely to find it run first, including tests of other packages.
+// With -sim.hints=false, TestMutants runs only the seeds 1, 2, 3 and so on.
 //
 // Not simulated are a process whose timers stop (a frozen node's disk, network and
 // failure detection stop here, its other timers do not), read errors of a disk, and

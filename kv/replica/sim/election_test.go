@@ -5,24 +5,26 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // TestLoserFollowsTheWinner: a node that was handed the leadership, and gets no votes, follows the node that wins
 // that election. Until it does, it refuses its vote to all others, and if the winner ends, there is no leader.
 func TestLoserFollowsTheWinner(t *testing.T) {
-	for seed := range uint64(4) {
-		p := calm(endWinner)
+	for seed := range uint64(testkit.Cases(2, 4)) {
+		p := calm()
 		p.nodes, p.election = 5, time.Second
-		runPlan(t, seed+1, p).report(t)
+		runScenario(t, seed+1, p, endWinner)
 	}
 }
 
 func endWinner(w *world) {
 	for well := false; !well; {
-		pass(time.Millisecond)
+		time.Sleep(time.Millisecond)
 		w.do(func() { well = w.whole() })
 	}
-	pass(time.Second)
+	time.Sleep(time.Second)
 	leader := w.leaderWithin(time.Second)
 	loser := w.nodes[(slices.Index(w.nodes, leader)+1)%5]
 	for _, n := range w.nodes { // only the leader hears that the loser stands for election
@@ -40,7 +42,7 @@ func endWinner(w *world) {
 	old := w.process(leader)
 	w.procs.Go(func() { _ = old.r.Transfer(context.Background(), loser.name) })
 	for w.process(loser).r.Status().Term == before {
-		pass(20 * time.Microsecond)
+		time.Sleep(20 * time.Microsecond)
 	}
 	end(leader)
 	winner := w.leaderWithin(time.Minute)
@@ -49,7 +51,7 @@ func endWinner(w *world) {
 		return
 	}
 	w.isolated()
-	pass(200 * time.Millisecond)
+	time.Sleep(200 * time.Millisecond)
 	w.isolated(loser)
 	for range 3 {
 		w.send(winner) // entries that the loser lacks: it cannot lead itself
@@ -63,7 +65,7 @@ func endWinner(w *world) {
 
 // leaderWithin waits until a node leads; nil if that takes longer.
 func (w *world) leaderWithin(limit time.Duration) *node {
-	for began := time.Now(); time.Since(began) < limit; pass(time.Millisecond) {
+	for began := time.Now(); time.Since(began) < limit; time.Sleep(time.Millisecond) {
 		for _, n := range w.nodes {
 			if p := w.process(n); p != nil && p.r.IsLeader() {
 				return n
@@ -76,7 +78,9 @@ func (w *world) leaderWithin(limit time.Duration) *node {
 // While one node is absent, another one joins and a third one is removed. Then the leader ends. The absent node
 // returns and forms a majority with the new node, although its log does not name that node.
 func TestReturningNodeVotesForMemberThatItDoesNotKnow(t *testing.T) {
-	p := calm(func(w *world) {
+	p := calm()
+	p.spare, p.length = 1, 9*time.Second
+	runScenario(t, 1, p, func(w *world) {
 		leader := w.leaderWithin(2 * time.Second)
 		others := slices.DeleteFunc(slices.Clone(w.nodes[:3]), func(n *node) bool { return n == leader })
 		returning, removed, joining := others[0], others[1], w.nodes[3]
@@ -88,10 +92,10 @@ func TestReturningNodeVotesForMemberThatItDoesNotKnow(t *testing.T) {
 			})
 		}
 		setAbsent(joining, true)
-		pass(time.Second)
+		time.Sleep(time.Second)
 		setAbsent(returning, true)
 		setAbsent(joining, false)
-		pass(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		if err := w.process(leader).r.Remove(context.Background(), removed.name); err != nil {
 			w.fail("remove %s: %v", removed.name, err)
 		}
@@ -104,6 +108,4 @@ func TestReturningNodeVotesForMemberThatItDoesNotKnow(t *testing.T) {
 		setAbsent(leader, false)
 		setAbsent(removed, false)
 	})
-	p.spare, p.length = 1, 9*time.Second
-	runPlan(t, 1, p).report(t)
 }

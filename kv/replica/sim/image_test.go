@@ -9,9 +9,9 @@ import (
 // runImages runs a script that restores old images of disks.
 func runImages(t *testing.T, script func(*world)) {
 	for seed := uint64(1); seed <= 2; seed++ { // a log of each kind
-		p := onlyScript(seed, script)
+		p := healthyPlan(seed)
 		p.faults = []fault{{name: "old image"}} // the script's own
-		runPlan(t, seed, p).report(t)
+		runScenario(t, seed, p, script)
 	}
 }
 
@@ -23,7 +23,7 @@ func TestImageOfNewNode(t *testing.T) {
 
 func restoreFirstImage(w *world) {
 	images := map[*node]image{}
-	for empty := true; empty; pass(time.Millisecond) {
+	for empty := true; empty; time.Sleep(time.Millisecond) {
 		for _, n := range w.nodes {
 			if p := w.process(n); p.r.Status().LastIndex > 0 {
 				empty = false
@@ -33,7 +33,7 @@ func restoreFirstImage(w *world) {
 		}
 	}
 	leader, old, lacks := w.roles()
-	pass(time.Second) // the others have seen how far it is
+	time.Sleep(time.Second) // the others have seen how far it is
 	w.isolated(lacks)
 	w.send(leader)
 	w.do(func() {
@@ -43,7 +43,7 @@ func restoreFirstImage(w *world) {
 		old.disk.restore(images[old])
 	})
 	w.isolated()
-	pass(2 * time.Second)
+	time.Sleep(2 * time.Second)
 }
 
 // TestImageWithoutPresentMember: the image of a disk may be from before a node joined that alone knows
@@ -58,16 +58,16 @@ func restoreImageWithoutMember(w *world) {
 	defer cancel()
 	w.trace("remove %s: %v", joins.name, w.process(lacks).r.Remove(ctx, joins.name))
 	for w.process(old).r.Status().Voters != 2 {
-		pass(time.Millisecond)
+		time.Sleep(time.Millisecond)
 	}
 	before := old.disk.image()
 	w.roles() // it has joined again, with an empty disk
 	w.isolated(lacks)
-	pass(time.Second)
+	time.Sleep(time.Second)
 	for range 5 {
 		w.send(old)
 	}
-	pass(time.Second) // joins has seen how far it is
+	time.Sleep(time.Second) // joins has seen how far it is
 	w.do(func() {
 		w.down[lacks], w.down[old] = time.Now().Add(20*time.Millisecond), time.Now().Add(20*time.Millisecond)
 		lacks.proc.end("power cut", true, true)
@@ -75,7 +75,7 @@ func restoreImageWithoutMember(w *world) {
 		old.disk.restore(before)
 	})
 	w.net.CutOnly([2]string{lacks.name, joins.name}, [2]string{joins.name, lacks.name})
-	pass(2 * time.Second)
+	time.Sleep(2 * time.Second)
 	w.isolated()
 }
 
@@ -89,10 +89,10 @@ func restoreImageOfFormerTerm(w *world) {
 	former, old, other := w.roles()
 	before := old.disk.image()
 	w.send(former)
-	pass(time.Second) // the others have seen how far it is
+	time.Sleep(time.Second) // the others have seen how far it is
 	w.net.Freeze(former.name)
 	for !w.process(old).r.IsLeader() && !w.process(other).r.IsLeader() {
-		pass(time.Millisecond)
+		time.Sleep(time.Millisecond)
 	}
 	w.once(w.process(old), "INCR", "f")
 	w.do(func() {
@@ -102,11 +102,11 @@ func restoreImageOfFormerTerm(w *world) {
 		old.disk.restore(before)
 	})
 	for w.process(old) == nil {
-		pass(time.Millisecond)
+		time.Sleep(time.Millisecond)
 	}
 	w.net.ThawAll()
 	for range 50 {
 		w.procs.Go(func() { w.once(w.process(former), "GET", "f") })
-		pass(10 * time.Millisecond)
+		time.Sleep(10 * time.Millisecond)
 	}
 }

@@ -31,8 +31,10 @@ func (w *world) runScript(n *node) {
 // The first script of a cluster arrives after a node was added, and before that node is announced.
 func TestJoinInterruptsNoWrite(t *testing.T) {
 	for _, throughLeader := range []bool{true, false} {
-		p := calm(func(w *world) {
-			pass(2 * time.Second)
+		p := calm()
+		p.spare, p.clients, p.length = 1, 0, 9*time.Second // the fourth node would join after 3 s
+		runScenario(t, 1, p, func(w *world) {
+			time.Sleep(2 * time.Second)
 			var via *node
 			w.do(func() {
 				for _, p := range w.procsUp() {
@@ -43,40 +45,40 @@ func TestJoinInterruptsNoWrite(t *testing.T) {
 				w.down[w.nodes[3]] = time.Time{}
 			})
 			for len(w.process(via).r.Members()) < 4 {
-				pass(100 * time.Microsecond)
+				time.Sleep(100 * time.Microsecond)
 			}
 			began := time.Now()
 			if w.runScript(via); time.Since(began) > 50*time.Millisecond {
 				w.fail("a script through %s took %s", via.name, time.Since(began))
 			}
 		})
-		p.spare, p.clients, p.length = 1, 0, 9*time.Second // the fourth node would join after 3 s
-		runPlan(t, 1, p).report(t)
 	}
 }
 
 // One of the founders stops before it has announced its version.
 func TestFounderThatNeverAnnouncedIsNotOlder(t *testing.T) {
-	p := calm(func(w *world) {
+	p := calm()
+	p.clients = 0
+	runScenario(t, 1, p, func(w *world) {
 		for w.process(w.nodes[0]).r.Status().Cluster == "" {
-			pass(100 * time.Microsecond)
+			time.Sleep(100 * time.Microsecond)
 		}
 		w.do(func() {
 			w.down[w.nodes[2]] = time.Now().Add(time.Minute)
 			w.nodes[2].proc.end("kill -9", false, false)
 		})
-		pass(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		w.runScript(w.nodes[1])
 	})
-	p.clients = 0
-	runPlan(t, 1, p).report(t)
 }
 
 // A node stops between its admission and its announcement. Commands that any version can run must
 // not wait for it for ever.
 func TestMemberThatNeverAnnouncedBlocksNoOldCommand(t *testing.T) {
-	p := calm(func(w *world) {
-		pass(2 * time.Second)
+	p := calm()
+	p.spare, p.clients, p.length = 1, 0, 12*time.Second
+	runScenario(t, 1, p, func(w *world) {
+		time.Sleep(2 * time.Second)
 		var leader *process
 		w.do(func() {
 			for _, p := range w.procsUp() {
@@ -87,19 +89,17 @@ func TestMemberThatNeverAnnouncedBlocksNoOldCommand(t *testing.T) {
 			w.down[w.nodes[3]] = time.Time{}
 		})
 		for len(leader.r.Members()) < 4 {
-			pass(100 * time.Microsecond)
+			time.Sleep(100 * time.Microsecond)
 		}
 		w.do(func() {
 			w.down[w.nodes[3]] = time.Now().Add(time.Minute)
 			w.nodes[3].proc.end("kill -9", false, false)
 		})
-		pass(time.Second)
+		time.Sleep(time.Second)
 		for _, limit := range []time.Duration{5 * time.Second, 50 * time.Millisecond} {
 			if replies, err, _ := leader.do(one("SETRANGE", "text", "0", "a"), limit); err != nil || first(replies) != ":1\r\n" {
 				w.fail("SETRANGE, which wants a budget, with %s to wait: %q, %v", limit, replies, err)
 			}
 		}
 	})
-	p.spare, p.clients, p.length = 1, 0, 12*time.Second
-	runPlan(t, 1, p).report(t)
 }

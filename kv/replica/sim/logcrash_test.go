@@ -17,7 +17,7 @@ import (
 // TestLogAfterPowerCuts: whatever the write in which the power fails, the write-ahead log opens again, has
 // every entry that it confirmed, and takes new ones.
 func TestLogAfterPowerCuts(t *testing.T) {
-	for seed := uint64(600); seed < 600+uint64(testkit.Cases(60, 1000)); seed++ {
+	for seed := uint64(600); seed < 600+uint64(testkit.Cases(200, 1000)); seed++ {
 		if err := cutLog(stream(seed, "log", 0)); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}

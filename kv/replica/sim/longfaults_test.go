@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/integration/testkit/simdisk"
 )
 
@@ -73,10 +75,10 @@ func diskWithFreeBytes(v *node, free int64) longFault {
 func longFullDiskAfterIsolation(w *world, rng *rand.Rand, v *node) longFault {
 	w.trace("%s is cut off", v.name)
 	reconnect := w.cut(w.linksOf(v))
-	pass(w.plan.election)
+	time.Sleep(w.plan.election)
 	f := diskWithFreeBytes(v, pick[int64](rng, 0, 50<<20))
 	w.do(f.begin)
-	pass(3 * w.plan.election)
+	time.Sleep(3 * w.plan.election)
 	reconnect()
 	return f
 }
@@ -120,9 +122,9 @@ func longAbsence(_ *world, rng *rand.Rand, v *node) longFault {
 // injectLongFaults runs the phases of a long plan.
 func (w *world) injectLongFaults() {
 	rng := stream(w.seed, "long faults", 0)
-	over := make(chan struct{})
+	ctx, endFaults := context.WithCancel(context.Background())
 	var ends sync.WaitGroup
-	pass(4*w.plan.election + 2*time.Second) // the cluster forms, and its log grows
+	time.Sleep(4*w.plan.election + 2*time.Second) // the cluster forms, and its log grows
 	for phase, quiet := range w.plan.quiet {
 		w.busyPhase(phase, func() {
 			var v *node
@@ -134,29 +136,29 @@ func (w *world) injectLongFaults() {
 				lasts := quiet/2 + time.Duration(rng.Int64N(int64(2*quiet)))
 				w.do(func() { w.beginLongFault(&f, lasts) })
 				ends.Go(func() {
-					sleep(over, lasts)
+					testkit.Sleep(ctx, lasts)
 					w.do(func() { w.endLongFault(&f) })
 				})
-				pass(time.Duration(rng.Int64N(int64(w.plan.election))))
+				time.Sleep(time.Duration(rng.Int64N(int64(w.plan.election))))
 			}
 		})
 		w.trace("quiet for %s", quiet)
 		w.do(func() { w.quietUntil = time.Now().Add(quiet) })
-		pass(quiet)
+		time.Sleep(quiet)
 	}
 	w.busyPhase(len(w.plan.quiet), func() {})
-	close(over)
+	endFaults()
 	ends.Wait()
 }
 
 // busyPhase causes short faults while first runs, and for a few election timeouts after it.
 func (w *world) busyPhase(phase int, first func()) {
-	stop := make(chan struct{})
+	ctx, stop := context.WithCancel(context.Background())
 	var nemesis sync.WaitGroup
-	nemesis.Go(func() { w.injectFaults(stream(w.seed, "nemesis", phase), stop) })
+	nemesis.Go(func() { w.injectFaults(ctx, stream(w.seed, "nemesis", phase)) })
 	first()
-	pass(3 * w.plan.election)
-	close(stop)
+	time.Sleep(3 * w.plan.election)
+	stop()
 	nemesis.Wait()
 }
 

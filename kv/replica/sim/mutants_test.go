@@ -1,17 +1,8 @@
 package sim
 
 import (
-	"flag"
-	"fmt"
-	"os/exec"
-	"strings"
+	"slices"
 	"testing"
-	"time"
-)
-
-var (
-	flagMutants = flag.String("sim.mutants", "", "build these mutants and count the seeds until each is found: names, or all")
-	flagPatient = flag.Int("sim.patience", 3000, "seeds before a mutant counts as not found")
 )
 
 // mutant is a version of pingd that breaks one rule.
@@ -20,7 +11,7 @@ type mutant struct {
 	edits []edit
 }
 
-// mutants are the faults that the simulation has to find. Each was a bug of pingd or of
+// mutants are the bugs that the tests have to find. Each was a bug of pingd or of
 // another store, or looks like an improvement.
 var mutants = []mutant{
 	{"reads need no entry of the leader's own term", []edit{
@@ -146,61 +137,41 @@ var mutants = []mutant{
 	}},
 }
 
-// TestMutantsApply checks that most of the list still fits the code. A change of a
-// listed line does not have to update it at once.
+// aheadMutants break the rules of logstore.writeAhead, one each. Scripted tests have to find them.
+var aheadMutants = []mutant{
+	{"entries are applied before they are on the leader's disk", []edit{
+		{"kv/replica/fsm/aftersync.go", "a.await(index) != nil", "index == 0"},
+	}},
+	{"followers learn of a commit index beyond the leader's disk", []edit{
+		{"kv/replica/transport/raft.go", "t.cfg.OnDisk(args.LeaderCommitIndex)", "max(args.LeaderCommitIndex, t.cfg.OnDisk(0))"},
+	}},
+	{"other nodes see a commit index beyond the leader's disk", []edit{
+		{"kv/replica/members.go", "r.store.Logs.OnDisk(node.CommitIndex())", "node.CommitIndex()"},
+	}},
+	{"followers write ahead too", []edit{
+		{"kv/replica/logstore/log.go", "l.Overlap != nil && l.Overlap()", "l.Overlap != nil"},
+	}},
+	{"a node enters a term while its disk still writes", []edit{
+		{"kv/replica/logstore/watch.go", "} else if err := s.settle(); err != nil {", "} else if err := error(nil); err != nil {"},
+	}},
+	{"a change of members is written ahead", []edit{
+		{"kv/replica/logstore/log.go", "l.Overlap() && !changesMembers(entries)", "l.Overlap()"},
+	}},
+	{"the end is cut off while the disk still writes", []edit{
+		{"kv/replica/logstore/log.go", "if err := l.ahead.wait(); err != nil {", "if err := l.Await(0); err != nil {"},
+	}},
+	{"a write is repeated after it has failed", []edit{
+		{"kv/replica/logstore/ahead.go", "		if err != nil {\n			a.err = err\n		} else if", "		if err != nil {\n			a.err = nil\n		} else if"},
+	}},
+	{"entries are written after a failed write", []edit{
+		{"kv/replica/logstore/ahead.go", "		return a.err\n	}\n	if len(a.entries) == 0 {", "		a.err = nil\n	}\n	if len(a.entries) == 0 {"},
+	}},
+}
+
+// TestMutantsApply checks that every mutant fits the code. If it fails, update the mutant so that it breaks
+// the same rule in the new code.
 func TestMutantsApply(t *testing.T) {
-	lost := 0
-	for _, m := range mutants {
-		if _, err := overlay(t.TempDir(), "../../..", m.edits...); err != nil {
-			lost++
-			t.Logf("%s: %v", m.name, err)
-		}
+	if _, err := switchableSources(slices.Concat(mutants, aheadMutants)); err != nil {
+		t.Error(err)
 	}
-	if lost > len(mutants)/5 {
-		t.Errorf("%d of %d mutants do not fit the code", lost, len(mutants))
-	}
-}
-
-// TestMutants builds each mutant and runs seeds until one fails. It prints a table for
-// docs/guarantees.md.
-func TestMutants(t *testing.T) {
-	if *flagMutants == "" {
-		t.Skip("takes about 15 s for each; run it with -sim.mutants=all")
-	}
-	for _, m := range mutants {
-		if *flagMutants != "all" && !strings.Contains(*flagMutants, m.name) {
-			continue
-		}
-		binary, err := build(t.TempDir(), false, m.edits...)
-		if err != nil {
-			t.Errorf("%s: %v", m.name, err)
-			continue
-		}
-		began := time.Now()
-		cmd := exec.Command(binary, "-test.run=^TestSeeds$", "-test.timeout=30m", "-sim.here", fmt.Sprintf("-sim.seeds=%d", *flagPatient))
-		out, err := cmd.CombinedOutput()
-		if err == nil {
-			t.Errorf("| %s | not found in %d seeds |", m.name, *flagPatient)
-			continue
-		}
-		n, what := found(string(out))
-		fmt.Printf("| %s | %d | %.1f | %s |\n", m.name, n, time.Since(began).Seconds(), what)
-	}
-}
-
-// found returns the number of seeds in out, and the first failure.
-func found(out string) (seeds int, what string) {
-	seeds = strings.Count(out, "seed-done\n") + 1
-	for line := range strings.Lines(out) {
-		line = strings.TrimSpace(line)
-		if strings.HasPrefix(line, "panic:") || strings.HasPrefix(line, "fatal error:") {
-			return seeds, line
-		}
-	}
-	_, rest, _ := strings.Cut(out, ": seed ")
-	lines := strings.SplitN(rest, "\n", 3)
-	if len(lines) < 2 {
-		return seeds, "?"
-	}
-	return seeds, strings.TrimSpace(lines[1])
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/integration/testkit/simdisk"
 	"pingd/kv/replica"
 )
@@ -21,18 +22,18 @@ type fault struct {
 	last time.Duration // the longest time before it ends
 }
 
-// injectFaults causes one fault after the other, and ends each, until stop.
-func (w *world) injectFaults(rng *rand.Rand, stop <-chan struct{}) {
+// injectFaults causes one fault after the other, and ends each, until ctx ends.
+func (w *world) injectFaults(ctx context.Context, rng *rand.Rand) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	// The cluster gets some time to form first, or none.
-	if !sleep(stop, time.Duration(rng.Int64N(int64(600*time.Millisecond)))) {
+	if !testkit.Sleep(ctx, time.Duration(rng.Int64N(int64(600*time.Millisecond)))) {
 		return
 	}
 	for {
 		calm := time.Duration(0)
 		w.do(func() { calm = time.Until(w.calmUntil) })
-		if calm > 0 && !sleep(stop, calm) {
+		if calm > 0 && !testkit.Sleep(ctx, calm) {
 			return
 		}
 		f := pick(rng, w.plan.faults...)
@@ -48,7 +49,7 @@ func (w *world) injectFaults(rng *rand.Rand, stop <-chan struct{}) {
 		})
 		if undo != nil {
 			wg.Go(func() {
-				sleep(stop, lasts)
+				testkit.Sleep(ctx, lasts)
 				w.do(func() {
 					undo()
 					w.trace("%s is over", f.name)
@@ -56,21 +57,9 @@ func (w *world) injectFaults(rng *rand.Rand, stop <-chan struct{}) {
 				})
 			})
 		}
-		if !sleep(stop, time.Duration(rng.Int64N(int64(2*w.plan.pace)))) {
+		if !testkit.Sleep(ctx, time.Duration(rng.Int64N(int64(2*w.plan.pace)))) {
 			return
 		}
-	}
-}
-
-// sleep waits for d; false if stop is closed first.
-func sleep(stop <-chan struct{}, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-stop:
-		return false
 	}
 }
 
@@ -243,7 +232,7 @@ func freeze(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 	v.disk.Freeze()
 	over := false // it may end before the disk has blocked a write
 	spawn(func() {
-		pass(2 * time.Millisecond)
+		time.Sleep(2 * time.Millisecond)
 		w.reconfigure(func() {
 			if !over {
 				w.net.Freeze(v.name)
@@ -407,7 +396,7 @@ func restoreImage(w *world, rng *rand.Rand, spawn func(func())) (func(), string)
 	image, last := v.disk.image(), v.proc.r.Status().LastIndex
 	with := pick(rng, w.nodes...)
 	spawn(func() {
-		pass(age)
+		time.Sleep(age)
 		var heal func()
 		w.do(func() {
 			if with == v || !w.whole() || w.incomplete != nil || !w.knownBeyond(v, last) {
@@ -428,7 +417,7 @@ func restoreImage(w *world, rng *rand.Rand, spawn func(func())) (func(), string)
 		if heal == nil {
 			return
 		}
-		pass(300 * time.Millisecond)
+		time.Sleep(300 * time.Millisecond)
 		w.do(func() {
 			heal()
 			if v.proc == nil || with.proc == nil {

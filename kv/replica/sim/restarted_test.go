@@ -13,16 +13,16 @@ import (
 // A node that was down for long has all entries soon after it is back. Until then another failure
 // would stop the cluster.
 func TestRestartedNodeCatchesUpSoon(t *testing.T) {
-	runPlan(t, 1, calm(catchUp)).report(t)
+	runScenario(t, 1, calm(), catchUp)
 }
 
-// calm returns the plan of a healthy cluster in which only script happens.
-func calm(script func(*world)) plan {
+// calm returns the plan of a healthy cluster without faults.
+func calm() plan {
 	return plan{
 		nodes: 3, kind: logstore.WAL, election: 150 * time.Millisecond, commit: 10 * time.Millisecond, stale: time.Second,
 		diskSlow: 2 * time.Second, diskStall: 20 * time.Second, snapshotBytes: 1 << 30, trailing: 64,
 		base: 100 * time.Microsecond, jitter: time.Millisecond, sync: time.Millisecond,
-		clients: 1, length: time.Millisecond, script: script,
+		clients: 1, length: time.Millisecond,
 	}
 }
 
@@ -32,12 +32,12 @@ func catchUp(w *world) {
 		w.down[down] = time.Now().Add(time.Minute)
 		down.proc.end("kill -9", false, false)
 	})
-	pass(time.Minute)
+	time.Sleep(time.Minute)
 	w.send(leader)
 	written := w.process(leader).r.Status().Applied
 	began := time.Now()
 	for p := w.process(down); p == nil || p.r.Status().Applied < written; p = w.process(down) {
-		pass(5 * time.Millisecond)
+		time.Sleep(5 * time.Millisecond)
 		if took := time.Since(began); took > time.Second {
 			w.fail("%s is back and still lacks entries after %s", down.name, took)
 			return
@@ -49,20 +49,20 @@ func catchUp(w *world) {
 // show it, not the election timeout.
 func TestNewLeaderIsReplacedAtOnce(t *testing.T) {
 	for seed := range uint64(4) {
-		runPlan(t, seed+1, calm(endNewLeader)).report(t)
+		runScenario(t, seed+1, calm(), endNewLeader)
 	}
 }
 
 func endNewLeader(w *world) {
 	leader, _, _ := w.roles()
-	pass(time.Second) // all nodes are connected
+	time.Sleep(time.Second) // all nodes are connected
 	_ = w.process(leader).r.Transfer(context.Background(), "")
 	next := leader
 	for next == leader || !w.process(next).r.IsLeader() {
-		pass(time.Millisecond)
+		time.Sleep(time.Millisecond)
 		next = w.nodes[(slices.Index(w.nodes, next)+1)%len(w.nodes)]
 	}
-	pass(20 * time.Millisecond)
+	time.Sleep(20 * time.Millisecond)
 	w.do(func() {
 		w.down[next] = time.Now().Add(time.Second)
 		next.proc.end("kill -9", false, false)
@@ -74,7 +74,7 @@ func endNewLeader(w *world) {
 			w.fail("no other leader %s after the end of %s", took, next.name)
 			return
 		}
-		pass(time.Millisecond)
+		time.Sleep(time.Millisecond)
 	}
 }
 
@@ -85,31 +85,31 @@ func TestNodeThatNeedsSnapshotCatchesUpSoon(t *testing.T) {
 		t.Skip("simulates minutes")
 	}
 	for _, absent := range []bool{false, true} {
-		p := calm(func(w *world) {
+		p := calm()
+		p.clients, p.snapshotBytes, p.trailing = 0, 256, 1
+		p.election, p.commit = 500*time.Millisecond, 200*time.Millisecond
+		runScenario(t, 1, p, func(w *world) {
 			leader, behind, _ := w.roles()
 			behind.disk.SetFree(0)
 			for range 4 { // the leader takes several snapshots
 				for range 100 {
 					w.once(w.process(leader), "INCR", "f")
 				}
-				pass(3 * time.Second)
+				time.Sleep(3 * time.Second)
 			}
 			w.do(func() {
 				if behind.absent = absent; absent {
 					behind.proc.end("kill -9", false, false)
 				}
 			})
-			pass(43 * time.Second)
+			time.Sleep(43 * time.Second)
 			behind.disk.SetFree(simdisk.Capacity)
 			w.do(func() { behind.absent = false })
 			written := w.process(leader).r.Status().Applied
-			pass(3 * time.Second)
+			time.Sleep(3 * time.Second)
 			if has := w.process(behind).r.Status().Applied; has < written {
 				w.fail("absent: %t; %s has applied %d of %d entries", absent, behind.name, has, written)
 			}
 		})
-		p.clients, p.snapshotBytes, p.trailing = 0, 256, 1
-		p.election, p.commit = 500*time.Millisecond, 200*time.Millisecond
-		runPlan(t, 1, p).report(t)
 	}
 }

@@ -1,17 +1,136 @@
+//go:build deep
+
 package sim
 
 import (
 	"encoding/json"
-	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
 )
 
-// edit is a replacement in a source file.
-type edit struct{ file, old, new string }
+var (
+	flagSeed   = flag.Uint64("sim.seed", 0, "run only this seed, deterministically")
+	flagSeeds  = flag.Uint64("sim.seeds", 0, "run this many seeds, each deterministically in a process of its own")
+	flagFrom   = flag.Uint64("sim.from", 1, "the first seed")
+	flagFaults = flag.String("sim.faults", "", "use only these faults, separated by commas")
+	flagLong   = flag.Bool("sim.long", false, "give every seed faults that last minutes to hours")
+	flagTrace  = flag.Bool("sim.trace", false, "print the trace of each seed")
+	flagHere   = flag.Bool("sim.here", false, "run the seeds in this process until one fails; the order of events then depends on the scheduler")
+)
+
+func init() { runRequestedSeeds = runSeedsOfFlags }
+
+func runSeedsOfFlags(t *testing.T) bool {
+	switch {
+	case *flagSeed != 0 && *flagHere:
+		runHere(t, *flagSeed, 1)
+	case *flagSeed != 0:
+		runExactly(t, *flagSeed, 1)
+	case *flagSeeds != 0 && *flagHere:
+		runHere(t, *flagFrom, *flagSeeds)
+	case *flagSeeds != 0:
+		runExactly(t, *flagFrom, *flagSeeds)
+	case *flagFrom != 1 || *flagFaults != "" || *flagLong || *flagTrace:
+		runHere(t, *flagFrom, defaultSeeds)
+	default:
+		return false
+	}
+	return true
+}
+
+// seedPassed is the line that runHere prints after each seed that passes.
+const seedPassed = "seed passed\n"
+
+// runHere runs count seeds in this process, until one fails.
+func runHere(t *testing.T, first, count uint64) {
+	for seed := first; seed < first+count; seed++ {
+		w := runPlan(t, seed, planOfFlags(t, seed))
+		again := seedCommand(seed)
+		if *flagFaults != "" {
+			again += fmt.Sprintf(" -sim.faults='%s'", *flagFaults)
+		}
+		if *flagLong {
+			again += " -sim.long"
+		}
+		if w.report(t, again); t.Failed() {
+			return
+		}
+		if *flagTrace {
+			fmt.Println(strings.Join(w.events, "\n"))
+		}
+		fmt.Print(seedPassed)
+	}
+}
+
+// planOfFlags returns the plan of a seed, as changed by -sim.faults and -sim.long.
+func planOfFlags(t *testing.T, seed uint64) plan {
+	if *flagFaults == "" && !*flagLong {
+		return planOf(seed)
+	}
+	p := makePlan(stream(seed, "plan", 0))
+	if *flagFaults != "" {
+		p.faults = faultsNamed(t, *flagFaults)
+	}
+	if *flagLong {
+		p.lengthen(stream(seed, "long plan", 0))
+	}
+	return p
+}
+
+// faultsNamed returns the faults of a list of names that are separated by commas.
+func faultsNamed(t *testing.T, names string) (list []fault) {
+	for name := range strings.SplitSeq(names, ",") {
+		i := slices.IndexFunc(faults, func(f fault) bool { return f.name == name })
+		if i < 0 {
+			t.Fatalf("no fault is called %q", name)
+		}
+		list = append(list, faults[i])
+	}
+	return list
+}
+
+// runExactly runs count seeds, each in a process of its own with a deterministic runtime.
+func runExactly(t *testing.T, first, count uint64) {
+	goroot, err := exec.Command("go", "env", "GOROOT").Output()
+	must(t, err)
+	source := filepath.Join(strings.TrimSpace(string(goroot)), "src")
+	edited, err := applyEdits(source, exactRuntime)
+	must(t, err)
+	binary := filepath.Join(t.TempDir(), "sim.test")
+	must(t, buildTests(binary, simPackage, writeOverlay(t, source, edited)))
+
+	began := time.Now()
+	var started, failed atomic.Uint64
+	var wg sync.WaitGroup
+	for range runtime.GOMAXPROCS(0) {
+		wg.Go(func() {
+			for n := started.Add(1); n <= count; n = started.Add(1) {
+				seed := first + n - 1
+				cmd := exec.Command(binary, "-test.run=^TestSeeds$", "-sim.here", fmt.Sprint("-sim.seed=", seed),
+					"-sim.faults="+*flagFaults, fmt.Sprint("-sim.long=", *flagLong), fmt.Sprint("-sim.trace=", *flagTrace))
+				cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=3GiB", "GODEBUG=asyncpreemptoff=1")
+				if out, err := cmd.CombinedOutput(); err != nil {
+					failed.Add(1)
+					t.Errorf("seed %d: %v\n%s", seed, err, out)
+				} else if *flagTrace {
+					t.Logf("seed %d:\n%s", seed, out)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	t.Logf("%d seeds in %s, %d failed", count, time.Since(began).Round(time.Second), failed.Load())
+}
 
 // exactRuntime makes Go's scheduler deterministic: in a bubble, its random choices
 // (select, order of maps, math/rand/v2) come from a fixed source, hashes have a fixed
@@ -36,89 +155,38 @@ func exactNext() uint64 {
 	{"runtime/proc.go", "const forcePreemptNS = 10 * 1000 * 1000 // 10ms", "const forcePreemptNS = 1 << 60"},
 }
 
-// overlay writes edited copies of files, named relative to root, into dir, and returns
-// the argument that makes the go command use them.
-func overlay(dir, root string, edits ...edit) (string, error) {
-	text := map[string]string{}
-	for _, e := range edits {
-		path := filepath.Join(root, e.file)
-		if _, ok := text[path]; !ok {
-			b, err := os.ReadFile(path)
-			if err != nil {
-				return "", err
-			}
-			text[path] = string(b)
-		}
-		if n := strings.Count(text[path], e.old); n != 1 {
-			return "", fmt.Errorf("%s holds the text to replace %d times, want once: %q", e.file, n, e.old)
-		}
-		text[path] = strings.Replace(text[path], e.old, e.new, 1)
-	}
-	replace := map[string]string{}
-	for path, s := range text {
-		copied := filepath.Join(dir, strings.ReplaceAll(strings.TrimPrefix(path, "/"), "/", "_"))
-		if err := os.WriteFile(copied, []byte(s), 0o600); err != nil {
-			return "", err
-		}
-		replace[path] = copied
+// writeOverlay stores the texts of files that are named relative to root, and returns the flag that
+// makes the go command compile these texts instead of the files.
+func writeOverlay(t *testing.T, root string, texts map[string]string) string {
+	root, err := filepath.Abs(root)
+	must(t, err)
+	dir, replace := t.TempDir(), map[string]string{}
+	for file, text := range texts {
+		copied := filepath.Join(dir, strings.ReplaceAll(file, "/", "_"))
+		must(t, os.WriteFile(copied, []byte(text), 0o600))
+		replace[filepath.Join(root, file)] = copied
 	}
 	b, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		return "", err
-	}
+	must(t, err)
 	list := filepath.Join(dir, "overlay.json")
-	return "-overlay=" + list, os.WriteFile(list, b, 0o600)
+	must(t, os.WriteFile(list, b, 0o600))
+	return "-overlay=" + list
 }
 
-// build compiles this package's tests with edits of the runtime and of pingd, and
-// returns the binary.
-func build(dir string, exact bool, house ...edit) (string, error) {
-	var all []edit
-	for _, e := range house {
-		e.file = filepath.Join("..", "..", "..", e.file)
-		all = append(all, e)
-	}
-	here, err := os.Getwd()
-	if err != nil {
-		return "", err
-	}
-	for i := range all {
-		all[i].file = filepath.Join(here, all[i].file)
-	}
-	if exact {
-		root, err := exec.Command("go", "env", "GOROOT").Output()
-		if err != nil {
-			return "", err
-		}
-		for _, e := range exactRuntime {
-			e.file = filepath.Join(strings.TrimSpace(string(root)), "src", e.file)
-			all = append(all, e)
-		}
-	}
-	args := []string{"test", "-c", "-o", filepath.Join(dir, "sim.test")}
-	if len(all) > 0 {
-		arg, err := overlay(dir, "/", all...)
-		if err != nil {
-			return "", err
-		}
-		args = append(args, arg)
-	}
-	out, err := exec.Command("go", append(args, ".")...).CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("build the simulation: %w\n%s", err, out)
-	}
-	return filepath.Join(dir, "sim.test"), nil
-}
+// simPackage is the directory of this package in the module.
+const simPackage = "kv/replica/sim"
 
-// runOnce runs one seed in a process of its own.
-func runOnce(binary string, seed uint64, more ...string) (out string, failed bool, err error) {
-	args := append([]string{"-test.run=^TestSeeds$", "-test.timeout=10m", "-sim.here", fmt.Sprintf("-sim.seed=%d", seed)}, more...)
-	cmd := exec.Command(binary, args...)
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=3GiB", "GODEBUG=asyncpreemptoff=1")
-	b, err := cmd.CombinedOutput()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
-		return string(b), true, nil
+// buildTests builds the test binary of a package of the module. Only the simulation needs build tags, for
+// its flags; other packages get the tests of the first tier.
+func buildTests(binary, pkg, overlay string) error {
+	args := []string{"test", "-c", "-vet=off", "-ldflags=-w", "-o", binary, overlay}
+	if pkg == simPackage {
+		args = append(args, "-tags=e2e,deep")
 	}
-	return string(b), false, err
+	cmd := exec.Command("go", append(args, "./"+pkg)...)
+	cmd.Dir = moduleRoot
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build the tests of %s: %w\n%s", pkg, err, out)
+	}
+	return nil
 }

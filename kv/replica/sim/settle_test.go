@@ -65,7 +65,7 @@ func (w *world) settle() {
 			w.do(w.describe)
 			return
 		}
-		pass(20 * time.Millisecond)
+		time.Sleep(20 * time.Millisecond)
 	}
 	w.trace("every node serves after %s", time.Since(w.healed))
 }
@@ -113,7 +113,7 @@ func (w *world) last() {
 				w.do(w.describe)
 				return
 			}
-			pass(20 * time.Millisecond)
+			time.Sleep(20 * time.Millisecond)
 		}
 	}
 	for i := range keysOfKind {
@@ -123,7 +123,7 @@ func (w *world) last() {
 				w.fail("%s cannot be emptied in the end", key)
 				return
 			}
-			pass(20 * time.Millisecond)
+			time.Sleep(20 * time.Millisecond)
 		}
 	}
 	for i := range keysOfKind {
@@ -133,7 +133,7 @@ func (w *world) last() {
 				w.fail("%s cannot be read in the end", key)
 				return
 			}
-			pass(20 * time.Millisecond)
+			time.Sleep(20 * time.Millisecond)
 		}
 	}
 	w.alike()
@@ -179,7 +179,7 @@ func (w *world) alike() {
 			}
 			return
 		}
-		pass(10 * time.Millisecond)
+		time.Sleep(10 * time.Millisecond)
 	}
 }
 

@@ -6,12 +6,17 @@ import (
 	"time"
 )
 
+// writeInterval is shorter than every slow sync in these tests, so it keeps a slow disk busy.
+const writeInterval = 25 * time.Millisecond
+
 // writeFor writes through a node, one command after the other, and returns how long the slowest one took.
-func (w *world) writeFor(n *node, length time.Duration) (longest time.Duration) {
+// It starts at most one command per interval, which saves CPU time while the disks are fast.
+func (w *world) writeFor(n *node, length, interval time.Duration) (longest time.Duration) {
 	for end := time.Now().Add(length); time.Now().Before(end); {
 		began := time.Now()
 		w.once(w.process(n), "INCR", "f")
 		longest = max(longest, time.Since(began))
+		time.Sleep(interval - time.Since(began))
 	}
 	return longest
 }
@@ -21,18 +26,18 @@ func TestLeaderWithSlowDiskHandsOver(t *testing.T) {
 	for sync, within := range map[time.Duration]time.Duration{
 		120 * time.Millisecond: 2500 * time.Millisecond, time.Second: 6 * time.Second, 1900 * time.Millisecond: 11 * time.Second,
 	} {
-		runPlan(t, 1, calm(func(w *world) {
+		runScenario(t, 1, calm(), func(w *world) {
 			leader, other, _ := w.roles()
 			leader.disk.SetSyncTime(sync)
 			defer leader.disk.SetSyncTime(w.plan.sync)
 			for _, n := range []*node{other, leader} { // the former leader has to store the new term first
-				w.writeFor(n, within)
-				if took := w.writeFor(n, time.Second); took > 50*time.Millisecond {
+				w.writeFor(n, within, writeInterval)
+				if took := w.writeFor(n, time.Second, writeInterval); took > 50*time.Millisecond {
 					w.fail("a sync of %s takes %s, and a write through %s still %s", leader.name, sync, n.name, took)
 				}
 				within = 3 * sync
 			}
-		})).report(t)
+		})
 	}
 }
 
@@ -50,54 +55,54 @@ func TestSlowDisksThatChangeNoLeader(t *testing.T) {
 		},
 		"slow for a moment": func(w *world, leader, _, _ *node) {
 			leader.disk.SetSyncTime(200 * time.Millisecond)
-			w.writeFor(leader, 600*time.Millisecond)
+			w.writeFor(leader, 600*time.Millisecond, writeInterval)
 			leader.disk.SetSyncTime(w.plan.sync)
 		},
 		"slower than the others, and fast enough": func(_ *world, leader, _, _ *node) { leader.disk.SetSyncTime(30 * time.Millisecond) },
 	} {
-		runPlan(t, 1, calm(func(w *world) {
+		runScenario(t, 1, calm(), func(w *world) {
 			leader, a, b := w.roles()
 			term := w.process(leader).r.Status().Term
 			fault(w, leader, a, b)
-			w.writeFor(leader, 4*time.Second)
+			w.writeFor(leader, 4*time.Second, writeInterval)
 			if now := w.process(leader).r.Status().Term; now != term {
 				w.fail("%s: term %d became %d", name, term, now)
 			}
 			for _, n := range w.nodes {
 				n.disk.SetSyncTime(w.plan.sync)
 			}
-		})).report(t)
+		})
 	}
 }
 
 // An operator can take the leadership from a node whose writes take longer than a try to hand it over.
 func TestTransferFromSlowDisk(t *testing.T) {
-	runPlan(t, 1, calm(func(w *world) {
+	runScenario(t, 1, calm(), func(w *world) {
 		leader, next, _ := w.roles()
 		leader.disk.SetSyncTime(1500 * time.Millisecond)
 		defer leader.disk.SetSyncTime(w.plan.sync)
 		w.send(leader)
 		p := w.process(leader)
 		w.procs.Go(func() { _ = p.r.Transfer(context.Background(), next.name) })
-		if pass(time.Second); !w.process(next).r.IsLeader() {
+		if time.Sleep(time.Second); !w.process(next).r.IsLeader() {
 			w.fail("%s does not lead", next.name)
 		}
-	})).report(t)
+	})
 }
 
 // A follower with a slow disk delays no write, and keeps up: the next failure makes all writes wait for it.
 func TestFollowerWithSlowDiskKeepsUp(t *testing.T) {
-	runPlan(t, 1, calm(func(w *world) {
+	runScenario(t, 1, calm(), func(w *world) {
 		leader, slow, _ := w.roles()
 		slow.disk.SetSyncTime(time.Second)
 		defer slow.disk.SetSyncTime(w.plan.sync)
-		longest := w.writeFor(leader, 5*time.Second)
+		longest := w.writeFor(leader, 5*time.Second, 0)
 		written := w.process(leader).r.Status().LastIndex
-		if longest = max(longest, w.writeFor(leader, 5*time.Second)); longest > 50*time.Millisecond {
+		if longest = max(longest, w.writeFor(leader, 5*time.Second, 0)); longest > 50*time.Millisecond {
 			w.fail("a write took %s", longest)
 		}
 		if has := w.process(slow).r.Status().LastIndex; has < written {
 			w.fail("%s has %d of the %d entries that the leader had 5 s ago", slow.name, has, written)
 		}
-	})).report(t)
+	})
 }

@@ -14,7 +14,9 @@ func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates minutes")
 	}
-	p := calm(func(w *world) {
+	p := calm()
+	p.clients, p.election, p.commit = 0, 2*time.Second, time.Second
+	runScenario(t, 1, p, func(w *world) {
 		former, next, _ := w.roles()
 		for range 100 {
 			w.once(w.process(former), "INCR", "f")
@@ -22,15 +24,13 @@ func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
 		w.isolated(former)
 		w.send(former)
 		former.disk.SetFree(0)
-		pass(10 * w.plan.election)
+		time.Sleep(10 * w.plan.election)
 		w.send(next)
 		w.isolated()
-		pass(12 * time.Minute)
+		time.Sleep(12 * time.Minute)
 		former.disk.SetFree(simdisk.Capacity)
-		pass(15 * time.Second)
+		time.Sleep(15 * time.Second)
 	})
-	p.clients, p.election, p.commit = 0, 2*time.Second, time.Second
-	runPlan(t, 1, p).report(t)
 }
 
 // Raft would wait up to 10 s before it tries again.
@@ -38,15 +38,15 @@ func TestFollowerCatchesUpSoonAfterFullDisk(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates minutes")
 	}
-	runPlan(t, 1, calm(func(w *world) {
+	runScenario(t, 1, calm(), func(w *world) {
 		leader, full, _ := w.roles()
 		full.disk.SetFree(0)
-		pass(22 * time.Second)
+		time.Sleep(22 * time.Second)
 		full.disk.SetFree(simdisk.Capacity)
 		written := w.process(leader).r.Status().LastIndex
-		pass(2 * time.Second)
+		time.Sleep(2 * time.Second)
 		if has := w.process(full).r.Status().LastIndex; has < written {
 			w.fail("%s has %d of %d entries", full.name, has, written)
 		}
-	})).report(t)
+	})
 }

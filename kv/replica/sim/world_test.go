@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/integration/testkit"
 	"pingd/integration/testkit/simdisk"
 	"pingd/integration/testkit/simnet"
 	"pingd/kv/replica/logstore"
@@ -94,7 +95,6 @@ type world struct {
 	lasting      []*longFault        // that have begun and not ended
 	quietUntil   time.Time           // the end of the last quiet phase
 	healed       time.Time
-	undecided    int            // keys whose histories took too long to check
 	finals       map[string]int // counters in the end
 	streams      map[string]streamEnd
 
@@ -210,9 +210,9 @@ func (w *world) process(n *node) (p *process) {
 	return p
 }
 
-// keepUp restarts nodes whose time down is over, until stop.
-func (w *world) keepUp(stop <-chan struct{}) {
-	for sleep(stop, w.nextPause(20*time.Millisecond, quietRestart)) {
+// keepUp restarts nodes whose time down is over, until ctx ends.
+func (w *world) keepUp(ctx context.Context) {
+	for testkit.Sleep(ctx, w.nextPause(20*time.Millisecond, quietRestart)) {
 		w.do(func() {
 			for _, n := range w.nodes {
 				if n.proc == nil && !n.absent && time.Now().After(w.down[n]) {
@@ -249,30 +249,31 @@ func (w *world) run() {
 			n.start()
 		}
 	})
-	stopClients, stopFaults := make(chan struct{}), make(chan struct{})
-	stopKeeping := make(chan struct{})
+	clientsCtx, stopClients := context.WithCancel(context.Background())
+	faultsCtx, stopFaults := context.WithCancel(context.Background())
+	keeperCtx, stopKeeper := context.WithCancel(context.Background())
 	var clients, nemesis, keeper sync.WaitGroup
-	keeper.Go(func() { w.keepUp(stopKeeping) })
+	keeper.Go(func() { w.keepUp(keeperCtx) })
 	for i := range w.plan.clients {
 		c := &client{w: w, id: i, rng: stream(w.seed, "client", i)}
-		clients.Go(func() { c.run(stopClients) })
+		clients.Go(func() { c.run(clientsCtx) })
 	}
 	nemesis.Go(func() {
 		if w.plan.script != nil {
 			w.plan.script(w)
 			return
 		}
-		w.injectFaults(stream(w.seed, "nemesis", 0), stopFaults)
+		w.injectFaults(faultsCtx, stream(w.seed, "nemesis", 0))
 	})
-	pass(w.plan.length)
-	close(stopFaults)
+	time.Sleep(w.plan.length)
+	stopFaults()
 	nemesis.Wait()
 	w.heal()
 	w.settle()
-	close(stopClients)
+	stopClients()
 	clients.Wait()
 	w.last()
-	close(stopKeeping)
+	stopKeeper()
 	keeper.Wait()
 	w.shut()
 }
@@ -305,15 +306,12 @@ func (w *world) shut() {
 	w.procs.Wait()
 }
 
-// report fails t if there was a failure.
-func (w *world) report(t *testing.T) {
+// report fails t if there was a failure. again is the command that repeats the run.
+func (w *world) report(t *testing.T, again string) {
 	t.Helper()
 	if len(w.failed) == 0 {
 		return
 	}
-	t.Errorf("seed %d: %s\n%s\nrun it again, with its trace: go test ./kv/replica/sim -run TestSeeds -sim.trace -sim.seed=%d\nwhat happened here:\n%s",
-		w.seed, w.plan, strings.Join(w.failed, "\n"), w.seed, strings.Join(w.events, "\n"))
+	t.Errorf("seed %d: %s\n%s\nrun it again: %s\nwhat happened here:\n%s",
+		w.seed, w.plan, strings.Join(w.failed, "\n"), again, strings.Join(w.events, "\n"))
 }
-
-// pass waits for d in fake time.
-func pass(d time.Duration) { <-time.After(d) }

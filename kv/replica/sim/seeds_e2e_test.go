@@ -1,0 +1,14 @@
+//go:build e2e
+
+package sim
+
+import "testing"
+
+// TestMoreSeeds continues after the seeds of TestSeeds. It needs nothing real: the tag only keeps its CPU
+// time out of the first tier.
+func TestMoreSeeds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates many clusters")
+	}
+	runSeeds(t, defaultSeeds+1, 42)
+}
