@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -30,7 +31,7 @@ type serviceNotifier struct {
 	// send sends a message and reports whether there is a service manager (default sdNotify).
 	send func(state string) (sent bool, err error)
 
-	failed bool // a message could not be sent; logged once
+	failed atomic.Bool // a message could not be sent; logged once
 }
 
 // How often readiness is checked, before and after READY=1.
@@ -72,8 +73,7 @@ func notifyStopping() {
 // notify sends a message and returns false if there is no service manager.
 func (s *serviceNotifier) notify(state string) bool {
 	sent, err := s.send(state)
-	if err != nil && !s.failed {
-		s.failed = true
+	if err != nil && !s.failed.Swap(true) {
 		s.log.Warn("could not notify the service manager", "err", err)
 	}
 	return sent || err != nil
