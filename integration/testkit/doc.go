@@ -13,6 +13,7 @@
 // The packages below this one:
 //
 //	simnet      a TCP network in memory that can fail
+//	simdisk     files in memory that lose unsynced data in a power cut
 //	simhttp     HTTP servers and clients on the network of a test
 //	procs       real processes, clusters of pingd, network namespaces and loop disks
 //	thirdparty  Redis, etcd, HAProxy, nginx and other peers as processes
