@@ -243,19 +243,15 @@ func TestSentinelClientFailsOver(t *testing.T) {
 func TestMonitorAndCommandsKnowTheLeader(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
-	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3, Counters: 1, Proxies: 1, Monitor: true})
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3, Counters: 1, Proxies: 1, Monitor: true, StoreArgs: []string{procs.CalmElections}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.WaitWhole(testkit.Context(t)); err != nil {
+	leader, err := c.WaitWhole(testkit.Context(t))
+	if err != nil {
 		t.Fatal(err)
 	}
-	var leader *procs.Node
 	ask := func(ctx context.Context) error {
-		// A busy machine may elect another one meanwhile.
-		if leader, err = c.Leader(ctx); err != nil {
-			return err
-		}
 		body, err := plain(ctx, "http://"+c.Monitor.Admin+"/")
 		if err != nil {
 			return err
@@ -278,14 +274,10 @@ func TestMonitorAndCommandsKnowTheLeader(t *testing.T) {
 	if leader == next {
 		next = c.Stores[1]
 	}
-	testkit.Await(t, func(ctx context.Context) error {
-		now, err := c.Leader(ctx)
-		if err != nil || now == next {
-			return err
-		}
-		_, _, err = run(ctx, t, "transfer", next.Name(), "--join="+c.Stores[2].Redis) // takes another try if the machine is busy
-		return errors.Join(fmt.Errorf("%s leads", now.Name()), err)
-	})
+	command(t, 0, "transfer", next.Name(), "--join="+c.Stores[2].Redis)
+	if now, err := c.WaitWhole(testkit.Context(t)); err != nil || now != next {
+		t.Errorf("%s does not lead after the transfer: %v", next.Name(), err)
+	}
 	if out := command(t, 0, "health", "--admin-addr="+c.Counters[0].Admin); out != "ok" {
 		t.Errorf("health: %q", out)
 	}

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -209,19 +208,17 @@ func roleStatus(ctx context.Context, admin, role string, into any) error {
 	return json.Unmarshal(all.Roles[role], into)
 }
 
-// sendRaw sends bytes and returns the answer, up to limit bytes or 300 ms.
-func sendRaw(t *testing.T, addr string, b []byte, limit int) string {
+// sendRaw sends bytes on a new connection, half-closes it, and waits until the server has closed it too.
+func sendRaw(t *testing.T, addr, data string) {
 	t.Helper()
-	conn, err := net.DialTimeout("tcp", addr, 5*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := testkit.Dial(t, addr)
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(300 * time.Millisecond))
-	_, _ = conn.Write(b) // the peer may already have closed the connection
-	buf := make([]byte, limit)
-	n, _ := io.ReadFull(bufio.NewReader(conn), buf)
-	return string(buf[:n])
+	_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
+	_, _ = io.WriteString(conn, data) // the server may already have closed the connection
+	_ = testkit.CloseWrite(conn)
+	if _, err := io.Copy(io.Discard, conn); isTimeout(err) {
+		t.Errorf("%s keeps the connection open after %q and its end", addr, data)
+	}
 }
 
 func atoi(t *testing.T, s string) int64 {

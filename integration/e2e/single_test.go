@@ -104,18 +104,15 @@ func TestGarbageOnEveryPort(t *testing.T) {
 	ports := map[string]string{
 		"proxy": p.Proxy, "redis": p.Redis, "raft": p.Raft, "sentinel": p.Sentinel, "admin": p.Admin, "counter": p.Counter,
 	}
-	// The counter and the proxy count a well-formed GET as a visit.
-	visits := int64(1)
 	for what, bytes := range hostile {
 		for port, addr := range ports {
-			sendRaw(t, addr, []byte(bytes), 1<<10)
-			if what == "http" && (port == "proxy" || port == "counter") {
-				visits++
+			if what != "http" || (port != "proxy" && port != "counter") { // there it is a valid visit
+				sendRaw(t, addr, bytes)
 			}
 		}
 	}
-	if got := atoi(t, mustGet(t, url)); got != visits+1 {
-		t.Errorf("visit %d after the garbage, expected %d", got, visits+1)
+	if got := atoi(t, mustGet(t, url)); got != 2 {
+		t.Errorf("visit %d after the garbage, expected 2", got)
 	}
 	if got := redisCLI(t, p.Redis, "PING"); got != "PONG" {
 		t.Errorf("PING: %q", got)

@@ -239,15 +239,10 @@ func (l *lab) holder() string {
 	return ""
 }
 
-// until returns how long it takes until ok.
-func (l *lab) until(ok func() bool) time.Duration {
+// timeUntil returns how long it takes until ok is true.
+func (l *lab) timeUntil(ok func() bool) time.Duration {
 	began := time.Now()
-	for !ok() {
-		if time.Since(began) > 30*time.Second {
-			l.t.Fatal("waited in vain")
-		}
-		time.Sleep(time.Millisecond)
-	}
+	testkit.Eventually(l.t, "the address to move", ok)
 	return time.Since(began)
 }
 
@@ -261,7 +256,7 @@ func TestAddressMoves(t *testing.T) {
 		for _, name := range []string{"h1", "h2", "h3"} {
 			all[name] = l.start(ctx, name)
 		}
-		l.until(func() bool { return l.holder() != "" })
+		l.timeUntil(func() bool { return l.holder() != "" })
 		time.Sleep(time.Minute)
 		if len(l.moves) != 1 {
 			t.Errorf("it moved without a reason: %v", l.moves)
@@ -270,7 +265,7 @@ func TestAddressMoves(t *testing.T) {
 		moves := func(what string, most time.Duration, change func(*machine)) {
 			before := all[l.holder()]
 			set(before, func() { change(before) })
-			if took := l.until(func() bool { h := l.holder(); return h != "" && h != before.name }); took > most {
+			if took := l.timeUntil(func() bool { h := l.holder(); return h != "" && h != before.name }); took > most {
 				t.Errorf("%s: on another machine after %s", what, took)
 			}
 			time.Sleep(3 * time.Second)
@@ -319,7 +314,7 @@ func TestNeverTwoHolders(t *testing.T) {
 				m.cut, m.frozen, m.slow, m.fails = false, false, 0, nil
 			}
 			l.mu.Unlock()
-			l.until(func() bool { return l.holder() != "" })
+			l.timeUntil(func() bool { return l.holder() != "" })
 			if len(l.moves) < 5 {
 				t.Errorf("seed %d: it moved %d times only", seed, len(l.moves))
 			}
