@@ -35,10 +35,18 @@ func TestScriptLibrariesLikeRedis(t *testing.T) {
 			call = []string{"FCALL", "f", "0"}
 		}
 		got := apply(e, 1_000_000, 2, 0, call...)
-		if want := server.do(t, call...); meaning(got) != meaning(want) {
+		if want := server.do(t, call...); meaning(got) != meaning(want) && !knownDifference(got, want) {
 			t.Errorf("-scripts.seed=%d\n%s\n got %q\nwant %q", seed, script, got, want)
 		}
 	}
+}
+
+// knownDifference reports whether two replies differ in a way that docs/store.md lists: only Redis
+// decodes "-nan", and only Redis ends a recursion with "C stack overflow".
+func knownDifference(got, want string) bool {
+	const refusal, overflow = "found invalid number", "C stack overflow"
+	negativeNaN := strings.Count(got, refusal) > strings.Count(want, refusal) && strings.Contains(want, "nan")
+	return negativeNaN || strings.Count(want, overflow) > strings.Count(got, overflow)
 }
 
 // grammarWriter writes random programs by a grammar.
