@@ -172,7 +172,8 @@ func checkMetrics(t *testing.T, cfg Config) string {
 func TestTickAllocations(t *testing.T) {
 	proc, sys := fakeHost(t, "", "cgroup-v2")
 	m := newMonitor(t, Config{HostProc: proc, HostSys: sys})
-	now := time.Now().Truncate(time.Second)
+	// The tick at every fifth minute of the clock does allocate, so the ticks must not span one.
+	now := time.Date(2026, 1, 1, 0, 1, 0, 0, time.UTC)
 	next := func() {
 		now = now.Add(time.Second)
 		m.ticks, m.nextScan = 6, 1000 // between two scans of all processes
