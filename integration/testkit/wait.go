@@ -53,7 +53,7 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 }
 
 // Await waits until check returns nil. After Patience it fails the test with the last error.
-// Without the build tag e2e it works only in fake time.
+// Without the build tag e2e, Await fails the test unless the caller runs in fake time.
 func Await(t TB, check func(context.Context) error) {
 	t.Helper()
 	if err := await(t, check); err != nil {
@@ -86,8 +86,8 @@ func await(t TB, check func(context.Context) error) error {
 	return Poll(ctx, check)
 }
 
-// inFakeTime reports whether the caller is in a synctest bubble. Only there has time.Now no
-// monotonic clock reading, which Round(0) removes.
+// inFakeTime reports whether the caller is in a synctest bubble. In a bubble, time.Now has no
+// monotonic clock reading, so removing that reading with Round(0) changes nothing.
 func inFakeTime() bool {
 	now := time.Now()
 	return now == now.Round(0)

@@ -42,8 +42,12 @@ func TestScriptLibrariesLikeRedis(t *testing.T) {
 }
 
 // knownDifference reports whether two replies differ in a way that docs/store.md lists: only Redis
-// decodes "-nan", and only Redis ends a recursion with "C stack overflow".
+// decodes "-nan", and only Redis ends a recursion with "C stack overflow". This excuses the whole
+// reply, so it applies only with the build tag deep: the first 300 scripts must match exactly.
 func knownDifference(got, want string) bool {
+	if !testkit.Deep {
+		return false
+	}
 	const refusal, overflow = "found invalid number", "C stack overflow"
 	negativeNaN := strings.Count(got, refusal) > strings.Count(want, refusal) && strings.Contains(want, "nan")
 	return negativeNaN || strings.Count(want, overflow) > strings.Count(got, overflow)

@@ -2,10 +2,6 @@ package procs
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -23,18 +19,4 @@ func (p *Process) CPUTime() (time.Duration, error) {
 		return 0, fmt.Errorf("processor time of %s: %w", p.Name(), err)
 	}
 	return time.Duration(t.Nano()), nil
-}
-
-// Starved returns how long the threads of the process have waited for a processor, added up. A measured
-// time without it is what pingd needs, whatever else the machine does.
-func (p *Process) Starved() (sum time.Duration) {
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.PID())) // fails only for a malformed pattern
-	for _, thread := range threads {
-		text, err := os.ReadFile(thread)
-		if fields := strings.Fields(string(text)); err == nil && len(fields) == 3 { // running, waiting, turns
-			ns, _ := strconv.ParseInt(fields[1], 10, 64)
-			sum += time.Duration(ns)
-		}
-	}
-	return sum
 }

@@ -9,6 +9,3 @@ func (p *Process) CPUTime() (time.Duration, error) {
 	u, err := p.Usage()
 	return u.CPU(), err
 }
-
-// Starved is known on Linux only.
-func (p *Process) Starved() time.Duration { return 0 }

@@ -102,7 +102,7 @@ func (s *stream) finish(err error) {
 	})
 }
 
-// closeWriter is finish for a writer that has closed its end.
+// closeWriter closes the writing end. The reader gets the queued bytes and then the error peerReads.
 func (s *stream) closeWriter(peerReads error) {
 	s.finish(peerReads)
 	s.update(func() { s.writeErr = net.ErrClosed })
