@@ -319,11 +319,11 @@ func TestSlowSubscriber(t *testing.T) {
 
 		ask2(t, dial(t, s), "PSUBSCRIBE *\r\n", ":1\r\n")
 		publish(8) // more than the connection holds, less than maxPending
-		time.Sleep(timeout - 1)
+		time.Sleep(timeout - time.Nanosecond)
 		if clients() != 1 {
 			t.Error("disconnected before the write timeout")
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		if clients() != 0 {
 			t.Error("still connected after the write timeout")
 		}

@@ -322,12 +322,12 @@ func (r *running) wantDisconnectAfter(d time.Duration) {
 	r.t.Helper()
 	synctest.Wait()
 	clients := r.clients.Count()
-	time.Sleep(d - 1)
+	time.Sleep(d - time.Nanosecond)
 	synctest.Wait()
 	if r.clients.Count() != clients {
 		r.t.Errorf("a client was disconnected before %v", d)
 	}
-	time.Sleep(1)
+	time.Sleep(time.Nanosecond)
 	synctest.Wait()
 	if n := r.clients.Count(); n != clients-1 {
 		r.t.Errorf("%d of %d clients are connected after %v", n, clients, d)
