@@ -68,6 +68,9 @@ type Config struct {
 	// redirects the client to the leader.
 	FollowerWrites string
 
+	// Clock replaces the kernel's monotonic clock, for tests in fake time. See replica.Config.
+	Clock func() time.Duration
+
 	Logger   *slog.Logger          // default: discards
 	LogLevel *slog.LevelVar        // of Logger, which CONFIG SET loglevel changes; default: none
 	Metrics  prometheus.Registerer // default: none
@@ -134,6 +137,7 @@ func (n *Node) openReplica(cfg Config) (err error) {
 		Memory:          cfg.HardMemory,
 		Discover:        discover.peers,
 		Dial:            cfg.DialBus,
+		Clock:           cfg.Clock,
 		Logger:          cfg.Logger,
 		Metrics:         cfg.Metrics,
 	})

@@ -30,10 +30,24 @@ const (
 func (c *Client) Backup(ctx context.Context, stale bool) (io.ReadCloser, error) {
 	c.resolve(ctx)
 	c.mu.Lock()
-	seeds := c.seeds
+	seeds := make([]*node, len(c.seeds))
+	for i, addr := range c.seeds {
+		seeds[i] = c.nodeAt(addr)
+	}
 	c.mu.Unlock()
+	if len(seeds) > 1 {
+		// A frozen node accepts the connection, and would get backupBegin for its first byte.
+		ping := call{client: c, args: []any{"PING"}, repeatable: true, nodes: seeds, probe: true}
+		if !stale {
+			ping.args, ping.prefer = []any{"PINGD", "MEMBERS"}, listsLeader
+		}
+		if winner, _ := ping.run(ctx); winner != nil {
+			seeds = moveToFront(seeds, winner.node)
+		}
+	}
 	call := CallError{Command: "BACKUP", kind: ErrUnavailable}
-	for _, addr := range seeds {
+	for _, n := range seeds {
+		addr := n.addr
 		rc, err := c.backupFrom(ctx, addr, stale)
 		var refused *ReplyError
 		switch {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -37,9 +38,9 @@ type Config struct {
 	// Logger logs changes of state; nil = discard.
 	Logger *slog.Logger
 
-	// TryTimeout bounds one try of a command on one node, connecting included
-	// (default 300 ms). A paused node delays a command by it. It doubles with each
-	// round over all nodes, so that a slow store gets enough time to answer.
+	// TryTimeout is how long a node may take for a reply before it counts as failed and gets the
+	// command again (default 300 ms). The time doubles with each repetition. The next node gets the
+	// command after a third of it. A late reply still counts: see call.
 	TryTimeout time.Duration
 
 	// Resync is how often Watch reads the full list without an event (default
@@ -57,7 +58,8 @@ type Client struct {
 	cfg Config
 	log *slog.Logger
 
-	wg sync.WaitGroup // learning in the background
+	wg      sync.WaitGroup // learning in the background
+	latency atomic.Int64   // moving average of successful attempts, in nanoseconds
 
 	mu         sync.Mutex
 	nodes      map[string]*node  // by address

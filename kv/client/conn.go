@@ -58,21 +58,11 @@ func (c *Client) connect(ctx context.Context, addr string) (*conn, error) {
 	return nil, &connectError{fmt.Errorf("connect: %w", err)}
 }
 
-// dial opens a connection in less time than a try has, so that a dial that hangs can be
-// distinguished from a command that hangs.
+// dial opens a connection, with TLS if that is configured.
 func (c *Client) dial(ctx context.Context, addr string) (net.Conn, error) {
-	limit := c.cfg.TryTimeout * 3 / 4
 	if c.cfg.Dial == nil {
-		ctx, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
 		return c.cfg.dialTCP(ctx, "tcp", addr)
 	}
-	// A TLS handshake takes CPU time: on a busy machine the next tries get more of it.
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = max(limit, time.Until(deadline)/4)
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
 	c.mu.Lock()
 	name := c.names[addr]
 	c.mu.Unlock()
@@ -87,8 +77,12 @@ func (c *Client) dial(ctx context.Context, addr string) (net.Conn, error) {
 func (cn *conn) do(ctx context.Context, name string, args ...any) (any, error) {
 	stop := context.AfterFunc(ctx, func() { _ = cn.raw.Close() })
 	reply, err := cn.Do(name, args...)
-	if !stop() && err != nil {
-		err = ctx.Err() // the cause, instead of the closed connection
+	if !stop() {
+		_ = cn.raw.Close() // first: closing TLS would wait for the node
+		cn.close()
+		if _, replied := errors.AsType[redis.Error](err); err != nil && !replied {
+			err = ctx.Err() // the cause, instead of the closed connection
+		}
 	}
 	return plain(reply), err
 }

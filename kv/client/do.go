@@ -8,13 +8,6 @@ import (
 	"time"
 )
 
-// Bounds of the wait after a round in which no node ran the command. An election takes
-// a few of them.
-const (
-	backoffMin = 5 * time.Millisecond
-	backoffMax = 50 * time.Millisecond
-)
-
 // startTime is how long a store may take to its first answer before that is a fault: it may
 // start together with its clients, and has to elect a leader.
 const startTime = 3 * time.Second
@@ -65,53 +58,29 @@ func (c *Client) OnceIncr(ctx context.Context, key string, ttl time.Duration, to
 	return numbers, nil
 }
 
-// run tries one node after the other. A repeatable command may run twice.
+// run runs a command on the first node that can. A repeatable command may run twice.
 func (c *Client) run(ctx context.Context, repeatable bool, args []any) (any, error) {
-	call := CallError{Command: fmt.Sprint(args[0]), kind: ErrUnavailable}
-	wait := backoffMin
-	for round := 0; ; round++ {
-		timeout := c.cfg.TryTimeout << min(round, 5)
-		if !repeatable {
-			// A short timeout would turn a slow answer into an unknown outcome.
-			timeout = max(timeout, 10*c.cfg.TryTimeout)
-		}
-		list, err := c.candidates(ctx)
-		if err != nil {
-			return nil, err
-		}
-		for _, n := range list {
-			if ctx.Err() != nil {
-				break
-			}
-			start := time.Now()
-			reply, err := c.try(ctx, n, timeout, args)
-			v := classify(err)
-			if v.final() || ctx.Err() == nil || time.Since(start) >= c.cfg.TryTimeout {
-				// Otherwise the caller's deadline was too short to count as a failure of the node.
-				c.note(ctx, n, v, err)
-			}
-			switch {
-			case v == answered:
-				return reply, nil
-			case v == rejected:
-				return nil, &ReplyError{Command: call.Command, err: err}
-			case v == authFailed:
-				return nil, authError(n.addr, len(c.cfg.Secrets) > 0, err)
-			}
-			call.failed(n.addr, err)
-			if v.mayHaveRun() {
-				call.kind = ErrUncertain
-				if !repeatable {
-					return nil, &call
-				}
-			}
-		}
-		if err := pause(ctx, wait); err != nil {
-			call.cause = context.Cause(ctx)
-			return nil, &call
-		}
-		wait = min(2*wait, backoffMax)
+	winner, err := (&call{client: c, args: args, repeatable: repeatable}).run(ctx)
+	if err != nil {
+		return nil, err
 	}
+	return winner.reply, nil
+}
+
+// connectDelay returns how long a call waits for a connection before it also tries the next node.
+func (c *Client) connectDelay() time.Duration { return min(c.cfg.TryTimeout, DefaultTryTimeout) / 3 }
+
+// replyDelay returns how long a call waits for a reply before it also tries the next node. A store that is
+// slow gets more time, so that it does not receive every command twice.
+func (c *Client) replyDelay() time.Duration {
+	usual := time.Duration(c.latency.Load())
+	return min(max(2*usual, c.cfg.TryTimeout/3), c.cfg.TryTimeout)
+}
+
+// observeLatency adds the duration of a successful attempt to the moving average.
+func (c *Client) observeLatency(took time.Duration) {
+	usual := c.latency.Load()
+	c.latency.Store(usual + (int64(took)-usual)/4) // a lost update does no harm
 }
 
 // try runs the command on one node.
@@ -153,10 +122,12 @@ func (c *Client) note(ctx context.Context, n *node, v outcome, err error) {
 	c.learnSoon(ctx, !v.final())
 }
 
-// pause waits for about d or until ctx ends. The jitter spreads the retries of clients
-// that failed at the same time.
+// jitter returns a time between d/2 and d. It spreads the retries of clients that failed together.
+func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2+1) }
+
+// pause waits for about d or until ctx ends.
 func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d/2 + rand.N(d/2+1))
+	t := time.NewTimer(jitter(d))
 	defer t.Stop()
 	select {
 	case <-ctx.Done():

@@ -69,7 +69,7 @@ func TestSecondNodeIsTried(t *testing.T) {
 	}{
 		{"killed, read", "", []any{"GET", "k"}, nil, 0},
 		{"killed, write", "", []any{"SET", "k", "v"}, nil, 0},
-		{"paused, read", hang, []any{"GET", "k"}, nil, DefaultTryTimeout},
+		{"paused, read", hang, []any{"GET", "k"}, nil, DefaultTryTimeout / 3},
 		{"broken, read", cut, []any{"GET", "k"}, nil, 0},
 		{"broken, write", cut, []any{"INCR", "k"}, ErrUncertain, 0},
 		{"no leader", "-CLUSTERDOWN no leader\r\n", []any{"INCR", "k"}, nil, 0},
@@ -134,7 +134,7 @@ func TestRealPausedServer(t *testing.T) {
 		must(t, c, "SET", "k", "v")
 		synctest.Wait()
 		testkit.Network(t).Freeze("10.0.0.1")
-		for i, want := range []time.Duration{DefaultTryTimeout, 0} {
+		for i, want := range []time.Duration{DefaultTryTimeout / 3, 0} {
 			start := time.Now()
 			must(t, c, "GET", "k")
 			if took := time.Since(start); took != want {

@@ -14,7 +14,8 @@ type NodeReply struct {
 	Err   error
 }
 
-// Each runs a command that only reads on each member, at the same time and once. Errors as Do.
+// Each runs a command that only reads on each member, at the same time and once. It does not wait for
+// members that the cluster knows to be down. Errors as Do.
 func (c *Client) Each(ctx context.Context, args ...any) ([]NodeReply, error) {
 	members, err := c.Members(ctx)
 	if err != nil {
@@ -29,7 +30,7 @@ func (c *Client) Each(ctx context.Context, args ...any) ([]NodeReply, error) {
 	for i, m := range members {
 		replies[i] = NodeReply{Member: m, Err: ErrUnavailable}
 		for _, n := range nodes {
-			if n.addr == m.Redis {
+			if n.addr == m.Redis && m.Alive {
 				wg.Go(func() { replies[i].Reply, replies[i].Err = c.try(ctx, n, 3*c.cfg.TryTimeout, args) })
 			}
 		}
@@ -112,13 +113,10 @@ func (c *Client) idleMember(ctx context.Context) (*conn, error) {
 	if len(nodes) > 1 {
 		nodes = append(nodes[1:len(nodes):len(nodes)], nodes[0])
 	}
-	for _, n := range nodes {
-		var cn *conn
-		if cn, err = c.connect(ctx, n.addr); err == nil {
-			return cn, nil
-		}
-	}
-	return nil, err
+	first := c.respondingFirst(ctx, nodes)[0]
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	return c.connect(ctx, first.addr)
 }
 
 // measure asks for the types and sizes of keys at once. Keys that are gone by then are left out.

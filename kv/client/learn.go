@@ -41,37 +41,44 @@ func (c *Client) learnSoon(ctx context.Context, failure bool) {
 	})
 }
 
-// learn requests the members from one node after the other until one answers.
+// learn updates the list of members. It stops after one try at each node: the next use of the client
+// starts it again.
 func (c *Client) learn(ctx context.Context) {
 	c.resolve(ctx)
-	nodes, err := c.candidates(ctx)
-	if err != nil {
+	winner, err := c.askMembers(ctx, nil)
+	if winner == nil {
 		return
 	}
-	for _, n := range nodes {
-		reply, err := c.try(ctx, n, c.cfg.TryTimeout, []any{"PINGD", "MEMBERS"})
-		v := classify(err)
-		if v == rejected && strings.Contains(err.Error(), "unknown command") || v == authFailed && strings.HasPrefix(err.Error(), "NOPERM") {
+	if err != nil {
+		if text := winner.err.Error(); strings.Contains(text, "unknown command") || strings.HasPrefix(text, "NOPERM") {
 			c.mu.Lock()
 			c.plain = true
 			c.mu.Unlock()
-			return
 		}
-		if v != answered {
-			n.failed(time.Now(), v)
-			continue
-		}
-		text, _ := reply.(string)
-		members, err := parseMembers([]byte(text))
-		if err != nil {
-			c.log.Warn("invalid member list from store", "node", n.addr, "err", err)
-			continue
-		}
-		if len(members) > 0 {
-			c.setMembers(members)
-			return
-		}
+		return
 	}
+	text, _ := winner.reply.(string)
+	members, err := parseMembers([]byte(text))
+	if err != nil {
+		c.log.Warn("invalid member list from store", "node", winner.node.addr, "err", err)
+	} else if len(members) > 0 {
+		c.setMembers(members)
+	}
+}
+
+// askMembers sends PINGD MEMBERS to nodes, or to all known nodes if that is nil, at most once to each. The
+// winner is the first node that knows a leader, or else the first that responds; nil if none does.
+func (c *Client) askMembers(ctx context.Context, nodes []*node) (winner *attempt, err error) {
+	members := call{client: c, args: []any{"PINGD", "MEMBERS"}, repeatable: true, nodes: nodes, prefer: listsLeader, probe: true}
+	return members.run(ctx)
+}
+
+// listsLeader reports whether a reply to PINGD MEMBERS or PINGD STATUS names a leader. A node that is cut off
+// from the majority knows none. A reply that is not understood counts as one with a leader.
+func listsLeader(reply any) bool {
+	text, _ := reply.(string)
+	members, err := parseMembers([]byte(text))
+	return err != nil || leaderOf(members) != ""
 }
 
 // setMembers replaces the list of members and closes connections to nodes that are

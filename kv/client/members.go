@@ -35,8 +35,8 @@ func (c *Client) Members(ctx context.Context) ([]Member, error) {
 	return members, err
 }
 
-// Status returns the JSON state of the node that answers first, usually the leader
-// (PINGD STATUS). Errors as Do.
+// Status returns the JSON state of one node, usually the leader (PINGD STATUS). It prefers a node
+// that knows a leader. Errors as Do.
 func (c *Client) Status(ctx context.Context) (json.RawMessage, error) { return c.pingd(ctx, "STATUS") }
 
 // Peer returns a node's JSON description for nodes that join (PINGD PEER). Errors as
@@ -61,11 +61,13 @@ func (c *Client) Remove(ctx context.Context, name string) error {
 }
 
 func (c *Client) pingd(ctx context.Context, sub string) (json.RawMessage, error) {
-	reply, err := c.Do(ctx, "PINGD", sub)
+	// A node that is cut off from the majority would describe a cluster without a leader.
+	state := call{client: c, args: []any{"PINGD", sub}, repeatable: true, prefer: listsLeader}
+	winner, err := state.run(ctx)
 	if err != nil {
 		return nil, err
 	}
-	text, ok := reply.(string)
+	text, ok := winner.reply.(string)
 	if !ok || !json.Valid([]byte(text)) {
 		return nil, fmt.Errorf("PINGD %s: %w", sub, errNotJSON)
 	}
@@ -147,14 +149,37 @@ func (c *Client) candidates(ctx context.Context) ([]*node, error) {
 	addrs := order(c.members, c.seeds, badUntil, time.Now())
 	list := make([]*node, len(addrs))
 	for i, addr := range addrs {
-		n := c.nodes[addr]
-		if n == nil {
-			n = newNode(addr, c.connect)
-			c.nodes[addr] = n
-		}
-		list[i] = n
+		list[i] = c.nodeAt(addr)
 	}
 	return list, nil
+}
+
+// nodeAt returns the node at an address. c.mu is held.
+func (c *Client) nodeAt(addr string) *node {
+	n := c.nodes[addr]
+	if n == nil {
+		n = newNode(addr, c.connect)
+		c.nodes[addr] = n
+	}
+	return n
+}
+
+// moveToFront returns a copy of nodes that begins with first.
+func moveToFront(nodes []*node, first *node) []*node {
+	others := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return n == first })
+	return slices.Insert(others, 0, first)
+}
+
+// respondingFirst returns nodes, beginning with the first one that responds and knows a leader.
+func (c *Client) respondingFirst(ctx context.Context, nodes []*node) []*node {
+	if len(nodes) < 2 {
+		return nodes
+	}
+	winner, _ := c.askMembers(ctx, nodes) // an error reply is a response too
+	if winner == nil {
+		return nodes
+	}
+	return moveToFront(nodes, winner.node)
 }
 
 // resolve looks up the addresses of all seeds. A name that cannot be resolved is kept, so

@@ -28,12 +28,14 @@ type node struct {
 	mu       sync.Mutex
 	idle     []*conn // the last used is the last
 	closed   bool
-	refused  int       // failed dials in a row
-	badUntil time.Time // avoid the node until then
+	refused  int           // failed dials in a row
+	badUntil time.Time     // avoid the node until then
+	checked  time.Time     // when a subscription last asked the node for its leader
+	cutOff   chan struct{} // see nextCutOff
 }
 
 func newNode(addr string, connect func(context.Context, string) (*conn, error)) *node {
-	return &node{addr: addr, connect: connect}
+	return &node{addr: addr, connect: connect, cutOff: make(chan struct{})}
 }
 
 // do runs one command on a connection that no other command uses meanwhile. It returns
@@ -125,5 +127,33 @@ func (n *node) failed(now time.Time, v outcome) {
 	default:
 		return // the node itself works: it answered
 	}
-	n.badUntil = now.Add(avoid)
+	if until := now.Add(avoid); until.After(n.badUntil) {
+		n.badUntil = until
+	}
+}
+
+// claimCheck reports whether the last check of the node is older than interval, and then counts one as begun.
+func (n *node) claimCheck(interval time.Duration) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if time.Since(n.checked) < interval {
+		return false
+	}
+	n.checked = time.Now()
+	return true
+}
+
+// nextCutOff returns a channel that the next call of reportCutOff closes.
+func (n *node) nextCutOff() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.cutOff
+}
+
+// reportCutOff tells the subscriptions at the node that it is cut off from the majority.
+func (n *node) reportCutOff() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	close(n.cutOff)
+	n.cutOff = make(chan struct{})
 }

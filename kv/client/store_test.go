@@ -19,9 +19,9 @@ import (
 // member is one node of the real store.
 type member struct {
 	*kv.Node
-	name, redis string
-	stop        context.CancelFunc
-	done        chan error
+	name, machine, redis string
+	stop                 context.CancelFunc
+	done                 chan error
 }
 
 func (m *member) end(t *testing.T) {
@@ -33,31 +33,37 @@ func (m *member) end(t *testing.T) {
 	m.done <- nil
 }
 
-// startStore starts n store nodes that form one cluster.
+// machineOf returns the address of the machine of node i.
+func machineOf(i int) string { return fmt.Sprint("10.0.0.", i+1) }
+
+// startStore starts n store nodes that form one cluster, each on a machine of its own.
 func startStore(t *testing.T, n int) []*member {
 	t.Helper()
-	dial := testkit.Dialer(t)
 	var redis, raft []net.Listener
 	var join []string
-	for range n {
-		redis, raft = append(redis, testkit.Listen(t)), append(raft, testkit.Listen(t))
+	for i := range n {
+		redis = append(redis, testkit.ListenOn(t, machineOf(i)+":6379"))
+		raft = append(raft, testkit.ListenOn(t, machineOf(i)+":7000"))
 		join = append(join, redis[len(redis)-1].Addr().String())
 	}
+	booted := time.Now().Add(-time.Hour)
 	nodes := make([]*member, n)
 	for i := range n {
 		name := fmt.Sprint("n", i)
+		dial := testkit.Network(t).Host(machineOf(i)).Dial
 		node, err := kv.New(kv.Config{
 			Name: name, Dir: t.TempDir(), Redis: redis[i], Raft: raft[i], Join: join, Expect: n,
 			Advertised: kv.Addresses{Redis: join[i], Raft: raft[i].Addr().String()},
 			Dial:       func(ctx context.Context, addr, _ string) (net.Conn, error) { return dial(ctx, addr) },
 			DialBus:    dial,
+			Clock:      func() time.Duration { return time.Since(booted) },
 			Reserve:    -1, // the free space of the real disk does not matter
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		m := &member{Node: node, name: name, redis: join[i], stop: cancel, done: make(chan error, 1)}
+		m := &member{Node: node, name: name, machine: machineOf(i), redis: join[i], stop: cancel, done: make(chan error, 1)}
 		go func() { m.done <- node.Run(ctx) }()
 		nodes[i] = m
 		t.Cleanup(func() { m.end(t) })

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,7 +32,7 @@ type event struct {
 }
 
 // subscription receives keyspace events. It moves to another node when its own stops
-// answering.
+// responding, or is cut off from the majority and so receives no more changes.
 type subscription struct {
 	c       *Client
 	pattern bool   // topic is a prefix of keys; otherwise one key
@@ -47,6 +48,9 @@ func (f *subscription) run(ctx context.Context) error {
 		nodes, err := f.c.candidates(ctx)
 		if err != nil {
 			return err
+		}
+		if skip == 0 {
+			nodes = f.c.respondingFirst(ctx, nodes)
 		}
 		n := nodes[skip%len(nodes)]
 		worked, err := f.follow(ctx, n, f.c.cfg.TryTimeout<<min(skip, 4))
@@ -104,12 +108,22 @@ func (f *subscription) follow(ctx context.Context, n *node, dialTimeout time.Dur
 	}
 	n.worked()
 	f.report(event{connected: true})
-	done := make(chan struct{})
+	checking, stopChecking := context.WithCancel(ctx)
+	cutOff := n.nextCutOff()
 	var wg sync.WaitGroup
-	wg.Go(func() { keepPinging(sub, done) })
-	defer wg.Wait()
-	defer close(done)
-	return true, f.receive(ctx, sub)
+	wg.Go(func() {
+		f.keepChecking(checking, n, sub, cutOff)
+		_ = cn.raw.Close() // ends receive
+	})
+	err = f.receive(ctx, sub)
+	stopChecking()
+	wg.Wait()
+	select {
+	case <-cutOff:
+		err = errCutOff
+	default:
+	}
+	return true, err
 }
 
 // subscribe sends the subscriptions and returns how many confirmations to expect.
@@ -124,20 +138,48 @@ func (f *subscription) subscribe(sub redis.PubSubConn) (int, error) {
 	return len(channels) + 1, sub.PSubscribe(keyspace + escapeGlob(f.topic) + "*")
 }
 
-// keepPinging sends a PING each pingInterval until done is closed or the connection
-// fails, which receive reports.
-func keepPinging(sub redis.PubSubConn, done <-chan struct{}) {
+var errCutOff = errors.New("subscription: the node is cut off from the leader")
+
+// keepChecking sends a PING each pingInterval, and checks that the node has a leader. It returns when ctx
+// ends, the connection fails, or cutOff is closed.
+func (f *subscription) keepChecking(ctx context.Context, n *node, sub redis.PubSubConn, cutOff <-chan struct{}) {
 	tick := time.NewTicker(pingInterval)
 	defer tick.Stop()
 	for {
 		select {
-		case <-done:
+		case <-ctx.Done():
+			return
+		case <-cutOff:
 			return
 		case <-tick.C:
-			if sub.Ping("") != nil {
-				return
-			}
 		}
+		if sub.Ping("") != nil {
+			return
+		}
+		f.c.checkCutOff(ctx, n)
+	}
+}
+
+// checkCutOff ends all subscriptions at n if n knows no leader and another node does. The subscriptions
+// share one check in each half of a pingInterval.
+func (c *Client) checkCutOff(ctx context.Context, n *node) {
+	c.mu.Lock()
+	plain := c.plain
+	c.mu.Unlock()
+	nodes, err := c.candidates(ctx)
+	if plain || err != nil || len(nodes) < 2 || !n.claimCheck(pingInterval/2) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, pingInterval/2) // the next PING must not be late
+	defer cancel()
+	reply, err := n.do(ctx, "PINGD", "MEMBERS")
+	if err != nil || listsLeader(reply) {
+		return
+	}
+	others := moveToFront(nodes, n)[1:]
+	if winner, err := c.askMembers(ctx, others); err == nil && listsLeader(winner.reply) {
+		n.failed(time.Now(), silent)
+		n.reportCutOff()
 	}
 }
 

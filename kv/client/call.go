@@ -1,0 +1,320 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// Bounds of the wait before a node that failed gets a command again. An election takes a few of them.
+const (
+	backoffMin = 5 * time.Millisecond
+	backoffMax = 50 * time.Millisecond
+)
+
+// maxDoublings is how often the time between two unanswered attempts at one node doubles.
+const maxDoublings = 5
+
+// attemptTimeouts is the lifetime of an attempt, in multiples of Config.TryTimeout. With the default it is
+// longer than a node waits for its leader, so a node that is alive always reports the outcome itself.
+const attemptTimeouts = 50
+
+// call is one command on its way to the store.
+//
+// A machine that has lost power sends nothing, and so does a node that waits for a slow disk. A timeout cannot
+// tell them apart: a short one cuts off slow nodes, and a long one makes every failover slow. So a call does
+// not give up on a node in order to try the next one. When an attempt has had no reply for a short time, the
+// call starts another attempt at the next node, and the first reply wins:
+//
+//	leader (silent)  ├── command ───────────────────────╳ canceled, and avoided for a while
+//	follower                     ├── command ── reply ──┤
+//	                 ◀── 100 ms ─▶
+//
+// The same rule gets past a node that is cut off from the majority, and past a lost packet.
+//
+// A command that must not run twice races only up to the point of sending: each attempt first checks that its
+// node responds and knows a leader, and only the first to succeed sends the command. See sendOnce.
+type call struct {
+	client     *Client
+	args       []any
+	repeatable bool // the command may run twice
+
+	// nodes are the nodes to try, in order. Nil: all known nodes, the best first.
+	nodes []*node
+	// prefer rejects a reply as long as another node may have a better one. It is optional, and only for
+	// commands that a node answers from its own state.
+	prefer func(reply any) bool
+	// probe marks the client's own questions. Such a call tries each node only once, does not log, and does not
+	// start an update of the list of members.
+	probe bool
+
+	// sender is the attempt that has sent a command which is not repeatable. It is the only
+	// field that the goroutines of attempts change.
+	sender atomic.Pointer[attempt]
+
+	results  chan *attempt
+	pending  []*attempt // oldest first
+	latest   *attempt   // started last; nil once it has ended
+	tried    map[*node]*schedule
+	fallback *attempt // the first one whose reply prefer has rejected
+	failure  CallError
+}
+
+// attempt is the part of a call that runs at one node, on a goroutine of its own.
+type attempt struct {
+	node    *node
+	started time.Time
+	sent    atomic.Bool // it has a connection, and the command is on its way
+
+	// Set when the attempt ends:
+	reply any
+	err   error
+}
+
+// schedule says when a call may try a node again.
+type schedule struct {
+	due        time.Time
+	unanswered int           // attempts in a row that had no outcome when the next one started
+	backoff    time.Duration // after the next failure
+}
+
+// run returns the attempt that got a final reply, and the error of the call. The attempt is nil if
+// no node gave a final reply.
+func (c *call) run(ctx context.Context) (*attempt, error) {
+	c.failure = CallError{Command: fmt.Sprint(c.args[0]), kind: ErrUnavailable}
+	c.results, c.tried = make(chan *attempt), map[*node]*schedule{}
+	attempts, cancel := context.WithCancel(ctx)
+	winner, err := c.race(attempts)
+	cancel()
+	for len(c.pending) > 0 {
+		a := <-c.results
+		c.remove(a)
+		switch {
+		case winner != nil:
+			c.noteOvertaken(ctx, a, winner)
+		case classify(a.err).final() && a.sent.Load():
+			winner = a // the reply arrived together with the end of ctx
+		default:
+			c.recordFailure(a)
+			if time.Since(a.started) >= c.client.cfg.TryTimeout { // else the caller's deadline was too short to judge
+				c.note(ctx, a.node, classify(a.err), a.err)
+			}
+		}
+	}
+	if winner == nil {
+		winner = c.fallback
+	}
+	if winner == nil {
+		return nil, err
+	}
+	outcome := classify(winner.err)
+	c.note(ctx, winner.node, outcome, winner.err)
+	switch outcome {
+	case rejected:
+		return winner, &ReplyError{Command: c.failure.Command, err: winner.err}
+	case authFailed:
+		return winner, authError(winner.node.addr, len(c.client.cfg.Secrets) > 0, winner.err)
+	}
+	return winner, nil
+}
+
+// race starts attempts until one of them decides the call, or ctx ends.
+func (c *call) race(ctx context.Context) (*attempt, error) {
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for ctx.Err() == nil {
+		nodes, err := c.candidates(ctx)
+		if err != nil {
+			return nil, err
+		}
+		next, due := c.nextNode(nodes)
+		// With a fallback, and in a probe, no node gets a second attempt.
+		exhausted := c.tried[next] != nil && (c.fallback != nil || c.probe)
+		if exhausted {
+			due = c.giveUpTime()
+		}
+		// The timer is short, because an attempt may get its connection and the list of nodes may change.
+		switch wait := time.Until(due); {
+		case wait > 0:
+			timer.Reset(min(wait, c.client.connectDelay()))
+		case exhausted:
+			return c.fallback, &c.failure
+		default:
+			c.start(ctx, next)
+			timer.Reset(c.client.connectDelay())
+		}
+		select {
+		case <-timer.C:
+		case <-ctx.Done():
+		case a := <-c.results:
+			if winner, err := c.finish(ctx, a); winner != nil || err != nil {
+				return winner, err
+			}
+		}
+	}
+	c.failure.cause = context.Cause(ctx)
+	return nil, &c.failure
+}
+
+func (c *call) candidates(ctx context.Context) ([]*node, error) {
+	all, err := c.client.candidates(ctx) // also reports that the client is closed
+	if c.nodes != nil {
+		return c.nodes, err
+	}
+	return all, err
+}
+
+// nextNode returns the node of the next attempt, and when to start that. A node that has not been tried
+// precedes all others.
+func (c *call) nextNode(nodes []*node) (next *node, due time.Time) {
+	for _, n := range nodes {
+		s := c.tried[n]
+		if s == nil {
+			next, due = n, time.Time{}
+			break
+		}
+		if next == nil || s.due.Before(due) {
+			next, due = n, s.due
+		}
+	}
+	if c.sender.Load() != nil {
+		return next, time.Now().Add(time.Hour)
+	}
+	if c.latest == nil {
+		return next, due
+	}
+	delay := c.client.connectDelay()
+	if c.latest.sent.Load() {
+		delay = c.client.replyDelay()
+	}
+	if earliest := c.latest.started.Add(delay); earliest.After(due) {
+		due = earliest
+	}
+	return next, due
+}
+
+// giveUpTime returns when a call that starts no more attempts stops waiting for the pending ones.
+func (c *call) giveUpTime() time.Time {
+	if len(c.pending) == 0 {
+		return time.Time{}
+	}
+	wait := c.client.cfg.TryTimeout
+	if c.fallback != nil {
+		wait = c.client.connectDelay()
+	}
+	return c.pending[len(c.pending)-1].started.Add(wait)
+}
+
+// start starts an attempt at n.
+func (c *call) start(ctx context.Context, n *node) {
+	s := c.tried[n]
+	if s == nil {
+		s = &schedule{backoff: backoffMin}
+		c.tried[n] = s
+	}
+	if slices.ContainsFunc(c.pending, func(a *attempt) bool { return a.node == n }) {
+		s.unanswered++
+		c.note(ctx, n, silent, context.DeadlineExceeded)
+	}
+	a := &attempt{node: n, started: time.Now()}
+	s.due = a.started.Add(c.client.cfg.TryTimeout << min(s.unanswered, maxDoublings))
+	c.pending, c.latest = append(c.pending, a), a
+	go func() {
+		ctx, cancel := context.WithTimeout(ctx, attemptTimeouts*c.client.cfg.TryTimeout)
+		defer cancel()
+		a.reply, a.err = c.send(ctx, a)
+		c.results <- a
+	}()
+}
+
+// send runs an attempt.
+func (c *call) send(ctx context.Context, a *attempt) (any, error) {
+	cn, err := a.node.take(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer a.node.giveBack(cn)
+	if !c.repeatable {
+		return c.sendOnce(ctx, a, cn)
+	}
+	a.sent.Store(true)
+	return cn.do(ctx, c.failure.Command, c.args[1:]...)
+}
+
+// finish handles the end of an attempt. It returns a winner or an error if that decides the call.
+func (c *call) finish(ctx context.Context, a *attempt) (*attempt, error) {
+	c.remove(a)
+	outcome := classify(a.err)
+	sender := c.sender.Load()
+	switch {
+	case errors.Is(a.err, errOtherSender):
+		c.tried[a.node].due = time.Now().Add(backoffMin)
+		return nil, nil //nolint:nilnil // undecided
+	case outcome == answered && c.prefer != nil && !c.prefer(a.reply):
+		if c.fallback == nil {
+			c.fallback = a
+		}
+		return nil, nil //nolint:nilnil // undecided
+	case outcome == answered:
+		c.client.observeLatency(time.Since(a.started))
+		return a, nil
+	case outcome.final() && (sender == nil || sender == a) && c.fallback == nil:
+		return a, nil
+	}
+	c.recordFailure(a)
+	if ctx.Err() == nil || time.Since(a.started) >= c.client.cfg.TryTimeout {
+		c.note(ctx, a.node, outcome, a.err)
+	}
+	if sender == a {
+		if outcome.mayHaveRun() {
+			c.failure.cause = context.Cause(ctx)
+			return nil, &c.failure
+		}
+		c.sender.Store(nil)
+	}
+	s := c.tried[a.node]
+	s.due, s.backoff = time.Now().Add(jitter(s.backoff)), min(2*s.backoff, backoffMax)
+	return nil, nil //nolint:nilnil // undecided
+}
+
+func (c *call) remove(a *attempt) {
+	c.pending = slices.DeleteFunc(c.pending, func(other *attempt) bool { return other == a })
+	if c.latest == a {
+		c.latest = nil
+	}
+}
+
+// recordFailure adds a failed attempt to the error of the call.
+func (c *call) recordFailure(a *attempt) {
+	if errors.Is(a.err, errOtherSender) {
+		return
+	}
+	c.failure.failed(a.node.addr, a.err)
+	if classify(a.err).mayHaveRun() {
+		c.failure.kind = ErrUncertain
+	}
+}
+
+// noteOvertaken makes later calls avoid a node that had a head start and still lost.
+func (c *call) noteOvertaken(ctx context.Context, loser, winner *attempt) {
+	if loser.node == winner.node || !loser.started.Before(winner.started) {
+		return
+	}
+	loser.node.failed(time.Now(), silent)
+	if !c.probe {
+		c.client.learnSoon(ctx, true)
+	}
+}
+
+// note records what an attempt has shown about a node.
+func (c *call) note(ctx context.Context, n *node, v outcome, err error) {
+	switch {
+	case !c.probe:
+		c.client.note(ctx, n, v, err)
+	case !v.final():
+		n.failed(time.Now(), v)
+	}
+}

@@ -1,0 +1,77 @@
+package client
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"pingd/integration/testkit"
+)
+
+// startSlowFake starts a node that replies to GET and INCR only when its channel release is closed.
+func startSlowFake(t *testing.T) *fake {
+	return startFake(t, func(args []string) string {
+		if args[0] == "GET" || args[0] == "INCR" {
+			return late
+		}
+		return ""
+	})
+}
+
+// A slow store is not cut off: the reply to the first attempt counts, whenever it arrives.
+func TestSlowNodeIsNotCutOff(t *testing.T) {
+	for _, command := range []string{"GET", "INCR"} {
+		t.Run(command, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
+				const slow = 8 * time.Second
+				f := startSlowFake(t)
+				time.AfterFunc(slow, func() { close(f.release) })
+				c := connect(t, f.addr, testkit.Addr(t))
+				began := time.Now()
+				if got := must(t, c, command, "k"); got != "late" || time.Since(began) != slow {
+					t.Errorf("%v after %v", got, time.Since(began))
+				}
+				if n := f.seen("INCR"); n > 1 {
+					t.Errorf("INCR was sent %d times", n)
+				}
+			})
+		})
+	}
+}
+
+// A write fails soon when its node falls silent, and no other node gets it.
+func TestWriteInFlightAtSilentNode(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		first, second := startSlowFake(t), startFake(t, replying(":1\r\n"))
+		defer close(first.release)
+		time.AfterFunc(time.Millisecond, func() { first.set(replying(hang)) })
+		c := connect(t, first.addr, second.addr)
+		began := time.Now()
+		_, err := c.Do(testkit.Context(t), "INCR", "k")
+		if took := time.Since(began); !errors.Is(err, ErrUncertain) || took > 1500*time.Millisecond {
+			t.Errorf("%v after %v", err, took)
+		}
+		if second.seen("INCR") > 0 {
+			t.Error("the second node got the command too")
+		}
+	})
+}
+
+// Once the client knows that the store is slow, it no longer sends commands twice.
+func TestSlowStoreGetsCommandsOnce(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		first, second := startFake(t, replying("+ok\r\n")), startFake(t, replying("+ok\r\n"))
+		testkit.Network(t).SetLatency(75*time.Millisecond, 0)
+		c := connect(t, first.addr, second.addr)
+		for range 5 {
+			must(t, c, "GET", "k")
+		}
+		before := first.seen("GET") + second.seen("GET")
+		for range 10 {
+			must(t, c, "GET", "k")
+		}
+		if n := first.seen("GET") + second.seen("GET") - before; n != 10 {
+			t.Errorf("10 commands were sent %d times", n)
+		}
+	})
+}

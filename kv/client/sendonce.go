@@ -1,0 +1,92 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// Times of a command that is not repeatable, in multiples of Config.TryTimeout.
+const (
+	// leaderWaitTimeouts is how long an attempt leaves the command to other nodes while its own node knows no leader.
+	leaderWaitTimeouts = 3
+	// silenceTimeouts is how long the node that has the command may leave a PING unanswered.
+	silenceTimeouts = 4
+)
+
+// errOtherSender ends an attempt that was ready to send the command when another attempt had sent it.
+var errOtherSender = errors.New("another node has the command")
+
+// errSilent ends the wait for the reply of a node that no longer responds at all.
+var errSilent = fmt.Errorf("the node has stopped responding: %w", context.DeadlineExceeded)
+
+// sendOnce sends a command that must not run twice, unless another attempt has sent it.
+//
+// If such a command is sent to a silent node, its outcome is unknown and the call fails. So the node has to
+// respond on this connection first. Afterwards the command may take long, as long as the node responds to PING.
+// A client that knows only one node has no choice, and skips both checks.
+func (c *call) sendOnce(ctx context.Context, a *attempt, cn *conn) (any, error) {
+	nodes, _ := c.candidates(ctx) // race reports the error
+	hasChoice := len(nodes) > 1
+	if hasChoice {
+		if err := c.client.awaitLeader(ctx, cn); err != nil {
+			return nil, &connectError{err}
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, &connectError{err}
+	}
+	if !c.sender.CompareAndSwap(nil, a) {
+		return nil, errOtherSender
+	}
+	a.sent.Store(true)
+	if !hasChoice {
+		return cn.do(ctx, c.failure.Command, c.args[1:]...)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel(nil)
+	watcher.Go(func() {
+		if c.client.awaitSilence(ctx, a.node) {
+			cancel(errSilent)
+		}
+	})
+	reply, err := cn.do(ctx, c.failure.Command, c.args[1:]...)
+	if errors.Is(err, context.Canceled) && errors.Is(context.Cause(ctx), errSilent) {
+		err = errSilent
+	}
+	return reply, err
+}
+
+// awaitLeader returns nil when the node at the other end of cn responds and knows a leader. It also returns nil
+// if the node cannot tell, or still knows none after a while: the reply to the command then has the reason.
+func (c *Client) awaitLeader(ctx context.Context, cn *conn) error {
+	for began := time.Now(); ; {
+		reply, err := cn.do(ctx, "PINGD", "MEMBERS")
+		if broken := cn.Err(); broken != nil {
+			return cmp.Or(err, broken)
+		}
+		if err != nil || listsLeader(reply) || time.Since(began) >= leaderWaitTimeouts*c.cfg.TryTimeout {
+			return nil //nolint:nilerr // an error reply is a response
+		}
+		if err := pause(ctx, backoffMax); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitSilence sends PING to a node until it does not respond, and then returns true. It returns false
+// when ctx ends.
+func (c *Client) awaitSilence(ctx context.Context, n *node) bool {
+	for pause(ctx, c.cfg.TryTimeout) == nil {
+		_, err := c.try(ctx, n, silenceTimeouts*c.cfg.TryTimeout, []any{"PING"})
+		if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
+			return true
+		}
+	}
+	return false
+}
