@@ -147,8 +147,12 @@ func TestOverTLS(t *testing.T) {
 					t.Errorf("TLS %x", resp.TLS.Version)
 				}
 				s := p.Status().(Status)
-				if s.TLS == nil || s.TLS.Handshakes != 1 || len(s.TLS.Certificates) != 1 || s.TLS.Certificates[0].Names[0] != "localhost" {
-					t.Errorf("%+v", s.TLS)
+				if s.TLS == nil || s.TLS.Handshakes == 0 || len(s.TLS.Certificates) != 1 || s.TLS.Certificates[0].Names[0] != "localhost" {
+					t.Fatalf("%+v", s.TLS)
+				}
+				// In real time, net/http drops a connection whose writing goroutine is 50 ms late.
+				if testkit.Simulated(t) && s.TLS.Handshakes != 1 {
+					t.Errorf("%d handshakes, want one connection for all requests", s.TLS.Handshakes)
 				}
 			})
 		})
