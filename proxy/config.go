@@ -129,6 +129,12 @@ type Config struct {
 	// Hold is how long after the last server of a service went down requests wait for one to
 	// come back (default 0: they get 503 at once).
 	Hold time.Duration
+	// LostTimeout is how long a backend may be silent at the level of TCP before its connections are
+	// reset (default 0: no limit). It has no effect with Dial.
+	LostTimeout time.Duration
+	// OwnerPort returns a port of the pingd process that has registered a backend, or 0 (nil: always
+	// 0). A backend whose process is frozen is treated like a silent one.
+	OwnerPort func(*Backend) uint16
 	// Retries is the number of failed connections after which a request fails (default 2,
 	// negative none). A request that a server may have received is sent again once, and
 	// only if its method is idempotent.

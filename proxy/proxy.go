@@ -12,6 +12,7 @@ import (
 	"pingd/proxy/compress"
 	"pingd/proxy/eventloop"
 	"pingd/proxy/exchange"
+	"pingd/proxy/liveness"
 	"pingd/proxy/peers"
 	"pingd/proxy/perconn"
 	"pingd/proxy/ratelimit"
@@ -31,6 +32,7 @@ type Proxy struct {
 	http2      *exchange.Gate // see exchange.Config
 	tcpShare   *exchange.Gate // leaves a tenth of gate to HTTP
 	spares     *rawconn.Spares
+	watcher    *liveness.Watcher    // nil: silent backends are not detected
 	checks     chan struct{}        // see upstream.Config
 	compressor *compress.Compressor // nil: no compression
 	perConn    *perconn.Engine      // serves any client
@@ -90,6 +92,9 @@ func New(cfg Config) (*Proxy, error) {
 	}
 	p.gate, p.http2 = exchange.NewGate(p.files.requests), http2Gate(cfg.Memory)
 	p.tcpShare = exchange.NewGate(max(len(cfg.TCP), p.files.requests*9/10))
+	if cfg.Dial == nil {
+		p.watcher = liveness.NewWatcher(cfg.LostTimeout)
+	}
 	p.spares, p.checks = rawconn.NewSpares(p.files.spares), make(chan struct{}, min(p.files.checks, 1<<16))
 	router, err := p.makeServices()
 	if err != nil {

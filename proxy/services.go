@@ -100,7 +100,7 @@ func (p *Proxy) service(s Service) *router.Service {
 	made.Set = upstream.NewSet(upstream.Config{
 		Name: s.Name, Balance: s.Balance.New, StickyKeys: p.cfg.Secrets.Cluster, SlowStart: p.cfg.SlowStart,
 		Health: p.cfg.Checks, Queue: p.cfg.Queue, Hold: p.cfg.Hold, Logger: p.log.With("service", s.Name), Changed: p.checksChanged, Spares: p.spares, Checks: p.checks,
-		Dial: p.cfg.Dial,
+		Dial: p.cfg.Dial, Watcher: p.watcher, OwnerPort: p.cfg.OwnerPort,
 	})
 	if list, ok := s.Source.(static); ok && len(list) == 0 {
 		made.Set.Update(nil) // known before the first request, which would wait for a list otherwise

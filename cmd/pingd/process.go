@@ -53,6 +53,7 @@ type process struct {
 	program    *program // nil without pingd run
 	proxy      *proxy.Proxy
 	proxies    *proxyVersions // of the whole cluster
+	owners     backendOwners
 
 	announced atomic.Pointer[clusterstatus.Announcement] // set when all roles are built
 	succeeded chan struct{}                              // closed when another process has taken over the listeners
@@ -143,6 +144,9 @@ func (p *process) components(leave func()) ([]component, error) {
 	if p.store != nil && !p.o.Limited() {
 		a := &announcer{store: p.store, announcement: announcement, log: p.log}
 		components = append(components, component{name: "announcement", run: a.run})
+		if p.o.Starts(config.Proxy) {
+			components = append(components, component{name: "owners", run: p.followOwners})
+		}
 		components = append(components, component{name: "registries", run: p.declareRegistries})
 	}
 	p.logStart(&announcement)

@@ -74,6 +74,8 @@ func (p *process) proxyConfig(access io.Writer) (proxy.Config, error) {
 		},
 		Queue:         o.TimeoutQueue,
 		Hold:          o.TimeoutRestart,
+		LostTimeout:   o.TimeoutLost,
+		OwnerPort:     p.owners.port,
 		MaxConn:       o.ProxyMaxconn,
 		Files:         p.files.proxy,
 		Memory:        p.memory.soft,

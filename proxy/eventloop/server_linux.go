@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"pingd/proxy/liveness"
 	"pingd/proxy/rawconn"
 	"pingd/proxy/upstream"
 )
@@ -15,8 +16,9 @@ type server struct {
 	pool       *pool
 	client     *client // whose request it carries; nil while kept
 	fd         int32
-	at         int             // index in pool.kept
-	since      rawconn.Instant // kept since
+	watched    *liveness.Descriptor // fd, for the watcher of silent servers
+	at         int                  // index in pool.kept
+	since      rawconn.Instant      // kept since
 	connecting bool
 	reused     bool
 	doubtful   bool      // may still get a body that the last response must not have
@@ -134,6 +136,7 @@ func (s *server) end(*loop) {
 // shut closes the connection.
 func (s *server) shut() {
 	s.pool.l.forget(s.fd)
+	s.watched.Release()
 	closeFD(s.fd, false)
 }
 
@@ -218,7 +221,8 @@ func (c *client) connect() {
 		m.ConnectFailed()
 		return
 	}
-	s := &server{pool: p, client: c, fd: fd, connecting: true}
+	s := &server{pool: p, client: c, fd: fd, watched: liveness.NewDescriptor(int(fd)), connecting: true}
+	c.slot.Track(s.watched)
 	l.add(fd, nil, s)
 	if l.interest(fd, writable, true) != nil {
 		s.shut()

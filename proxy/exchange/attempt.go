@@ -243,7 +243,9 @@ func (m *Machine) again(s *upstream.Server, f Failure) bool {
 	if !c.Retry.again(t, m.req.Method, b.Keyed, b.ConnectOnly) {
 		return false
 	}
-	if c.Budget != nil && !c.Budget.Spend(m.env.Now.Sub(0)) {
+	// The budget protects overloaded servers. All requests of a silent server fail at the same moment,
+	// and none of them has added to the load of the others yet.
+	if c.Budget != nil && !s.Silent() && !c.Budget.Spend(m.env.Now.Sub(0)) {
 		return false
 	}
 	s.Retries.Add(1)

@@ -11,9 +11,9 @@ const (
 	New State = iota
 	// Up gets traffic.
 	Up
-	// Refusing passed its checks but refused several connections in a row. It gets traffic
-	// only if no other server is up, so that failed connections alone never cause an
-	// outage.
+	// Refusing passed its checks but then refused several connections in a row or became silent.
+	// It gets traffic only if no other server is up, so that failed connections alone never cause
+	// an outage.
 	Refusing
 	// Down failed its checks and gets no traffic.
 	Down
@@ -183,6 +183,16 @@ func (m *Machine) ConnectFailed() (changed bool) {
 		return true
 	}
 	return false
+}
+
+// Silent records that the server has stopped responding to packets, and reports whether the state
+// changed.
+func (m *Machine) Silent() (changed bool) {
+	if m.state != Up {
+		return false
+	}
+	m.set(Refusing)
+	return true
 }
 
 // Connected records a successful connection: only consecutive failures count.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"pingd/proxy/health"
+	"pingd/proxy/liveness"
 )
 
 // checkLoop checks m until ctx ends. The first check is immediate.
@@ -90,9 +91,18 @@ func (m *Server) check(ctx context.Context) {
 
 // probe runs a check until ctx ends.
 func (m *Server) probe(ctx context.Context) health.Result {
+	if m.liveness.Verdict() == liveness.Frozen { // its kernel would still accept a connection
+		return health.Result{Text: "L7TOUT " + liveness.Frozen.String()}
+	}
 	b := m.Backend()
+	m.checkConnecting.Store(true)
+	m.liveness.Wake()
 	c, err := m.reach(ctx, b)
+	m.checkConnecting.Store(false)
 	if err != nil {
+		if errors.Is(err, syscall.ECONNRESET) && m.Silent() { // by the watcher
+			err = os.ErrDeadlineExceeded
+		}
 		return health.Result{Text: connectResult(err)}
 	}
 	defer func() { _ = c.Close() }()
@@ -139,7 +149,7 @@ func (m *Server) probe(ctx context.Context) health.Result {
 func (m *Server) reach(ctx context.Context, b *Backend) (net.Conn, error) {
 	if b.CheckPort > 0 {
 		host, _, _ := net.SplitHostPort(m.addr)
-		return m.set.dial(ctx, net.JoinHostPort(host, strconv.Itoa(b.CheckPort)))
+		return m.dial(ctx, net.JoinHostPort(host, strconv.Itoa(b.CheckPort)))
 	}
 	if b.HTTP2 && b.Check.Kind == health.CheckHTTP {
 		return m.pool.Dial(ctx)

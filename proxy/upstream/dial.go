@@ -6,28 +6,27 @@ import (
 	"net"
 	"sync/atomic"
 	"syscall"
+
+	"pingd/proxy/liveness"
 )
 
-// dial connects to host:port or unix:FILE.
-func dial(ctx context.Context, addr string) (net.Conn, error) {
+// dial connects to host:port or unix:FILE. It passes each TCP socket to track before it connects.
+func dial(ctx context.Context, addr string, track func(liveness.RawSocket)) (net.Conn, error) {
 	if file := socketIn(addr); file != "" {
 		return net.DialUnix("unix", nil, &net.UnixAddr{Name: file, Net: "unix"})
 	}
-	var d net.Dialer
+	var socket atomic.Pointer[syscall.RawConn]
+	d := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
+		socket.Store(&c)
+		track(c)
+		return nil
+	}}
 	if literal(addr) == nil { // the time is divided among the addresses of a name
 		return d.DialContext(ctx, "tcp", addr)
 	}
-	return dialAddress(ctx, d, addr)
-}
 
-// dialAddress connects to IP:port. A connection that was made before ctx's deadline counts, although this process
-// may only notice it later: it may have been stopped, or have had no processor.
-func dialAddress(ctx context.Context, d net.Dialer, addr string) (net.Conn, error) {
-	var socket atomic.Pointer[syscall.RawConn]
-	d.Control = func(_, _ string, c syscall.RawConn) error {
-		socket.Store(&c)
-		return nil
-	}
+	// A connection that was made before ctx's deadline counts, although this process may only notice
+	// it later: it may have been stopped, or have had no CPU.
 	attempt, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	defer context.AfterFunc(ctx, func() {

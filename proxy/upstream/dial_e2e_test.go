@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"pingd/integration/testkit"
+	"pingd/proxy/liveness"
 )
 
 // TestConnectedInTime: a connection that exists when the time is over is not taken for a failed one.
@@ -21,7 +22,7 @@ func TestConnectedInTime(t *testing.T) {
 			end(context.DeadlineExceeded)
 			accepted <- c
 		}()
-		c, err := dial(ctx, ln.Addr().String())
+		c, err := dial(ctx, ln.Addr().String(), func(liveness.RawSocket) {})
 		if err != nil {
 			_ = ln.Close()
 			t.Error(err)

@@ -11,6 +11,7 @@ import (
 
 	"pingd/proxy/health"
 	"pingd/proxy/http2"
+	"pingd/proxy/liveness"
 	"pingd/proxy/rawconn"
 	"pingd/proxy/sticky"
 )
@@ -38,6 +39,9 @@ type Server struct {
 	resolved      atomic.Pointer[netip.AddrPort] // address of the last successful connection for a check, or addr itself
 	connectFailed atomic.Bool                    // the last connection failed
 	loopIdle      atomic.Int64                   // idle connections of event loops
+
+	liveness        *liveness.Backend // nil: the server is not watched
+	checkConnecting atomic.Bool       // a check waits for its connection
 
 	stickyMarks []sticky.Mark // the first is in new cookies
 	id          uint64        // hash of the name, equal in every proxy
@@ -269,6 +273,7 @@ func (s *Server) takeSlot() bool {
 		s.active.Add(-1)
 		return false
 	}
+	s.liveness.Wake()
 	if n > s.peak.Load() {
 		s.peak.Store(n) // a race may lose an update; the value is informational
 	}

@@ -16,6 +16,7 @@ import (
 	"pingd/proxy/balance"
 	"pingd/proxy/health"
 	"pingd/proxy/http2"
+	"pingd/proxy/liveness"
 	"pingd/proxy/rawconn"
 	"pingd/proxy/sticky"
 )
@@ -65,13 +66,16 @@ type Config struct {
 	Logger *slog.Logger
 	// Dial makes connections (nil: TCP).
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// Watcher detects servers that have become silent (nil: only checks and timeouts do).
+	Watcher *liveness.Watcher
+	// OwnerPort returns a port of the pingd process that has registered b, or 0 (nil: always 0).
+	OwnerPort func(b *Backend) uint16
 }
 
 // Set holds the current members. Create it with NewSet. It is safe for concurrent use.
 type Set struct {
-	cfg  Config
-	log  *slog.Logger
-	dial func(ctx context.Context, addr string) (net.Conn, error)
+	cfg Config
+	log *slog.Logger
 
 	mu      sync.Mutex
 	known   bool // Update has been called
@@ -108,11 +112,8 @@ func NewSet(cfg Config) *Set {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	if cfg.Dial == nil {
-		cfg.Dial = dial
-	}
 	// A request that comes before Run waits for it.
-	s := &Set{cfg: cfg, log: cfg.Logger, dial: cfg.Dial, began: time.Now(), signals: make(chan connectReport, 256), ramp: make(chan struct{}, 1)}
+	s := &Set{cfg: cfg, log: cfg.Logger, began: time.Now(), signals: make(chan connectReport, 256), ramp: make(chan struct{}, 1)}
 	s.list.Store(&membership{})
 	s.picker = s.NewPicker()
 	return s
@@ -264,6 +265,7 @@ func (s *Set) newServer(b *Backend) *Server {
 	m.drained.Store(m.override.Drain)
 	m.resolved.Store(literal(b.Addr))
 	m.setBackend(b)
+	m.watch()
 	m.votes = s.votesAbout(m, s.votes)
 	if s.downs[m.name] {
 		m.machine.Restore()
@@ -275,6 +277,7 @@ func (s *Set) newServer(b *Backend) *Server {
 // remove removes m. s.mu is held.
 func (s *Set) remove(m *Server) {
 	m.removed.Store(true)
+	m.liveness.Remove()
 	if m.stop != nil {
 		m.stop()
 	}

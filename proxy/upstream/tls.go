@@ -156,7 +156,7 @@ func printed(s string) string {
 // connect makes a connection to the server at addr for a client at src that connected to dst: TCP, then
 // the PROXY protocol header and TLS if the server expects them.
 func (s *Server) connect(ctx context.Context, addr string, b *Backend, src, dst netip.AddrPort) (net.Conn, error) {
-	c, err := s.set.dial(ctx, addr)
+	c, err := s.dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

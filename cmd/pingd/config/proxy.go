@@ -59,6 +59,7 @@ type ProxyOptions struct {
 	Slowstart         time.Duration `default:"0s" placeholder:"TIME" roles:"proxy" help:"Time in which a server that came up reaches its full share of the requests."`
 
 	TimeoutConnect  time.Duration `default:"5s" placeholder:"TIME" roles:"proxy" help:"Time limit for connecting to a server."`
+	TimeoutLost     time.Duration `default:"1s" placeholder:"TIME" roles:"proxy" help:"Time without any packet from a backend, despite probes, after which its requests move to another backend or fail; 0s: never. A slow backend is not affected."`
 	TimeoutQueue    time.Duration `default:"5s" placeholder:"TIME" roles:"proxy" help:"Time that a request waits while every server has its maxconn."`
 	TimeoutRestart  time.Duration `default:"5s" placeholder:"TIME" roles:"proxy" help:"Time that requests wait for a server to come back after the last one of a service went down; 0s: none, they get 503 at once."`
 	TimeoutResponse time.Duration `default:"30s" placeholder:"TIME" roles:"proxy" help:"Time limit for a server to begin its response."`
@@ -168,6 +169,9 @@ func (v *validator) proxy() {
 	v.count("proxy-retries", o.ProxyRetries, 0, 100, "2")
 	v.duration("proxy-grace", o.ProxyGrace, 0, time.Hour, "30s")
 	v.duration("timeout-connect", o.TimeoutConnect, time.Millisecond, time.Hour, "5s")
+	if o.TimeoutLost != 0 {
+		v.duration("timeout-lost", o.TimeoutLost, 500*time.Millisecond, time.Hour, "1s")
+	}
 	v.duration("timeout-queue", o.TimeoutQueue, time.Millisecond, time.Hour, "5s")
 	v.duration("timeout-restart", o.TimeoutRestart, 0, time.Hour, "5s")
 	v.duration("timeout-response", o.TimeoutResponse, time.Millisecond, 24*time.Hour, "30s")

@@ -1,0 +1,322 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+)
+
+// noOtherLimits leaves only the detection of silent backends to end a request.
+const noOtherLimits = " --admin-addr=off --timeout-response=1h --timeout-connect=1h --timeout-client=1h --check-interval=1h"
+
+func listenOn(t *testing.T, m *procs.Machine, port int) (ln net.Listener) {
+	t.Helper()
+	if err := m.InNetwork(func() (err error) {
+		ln, err = net.Listen("tcp4", fmt.Sprintf(":%d", port))
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = ln.Close() })
+	return ln
+}
+
+// serveAllProtocols serves HTTP/1.1 and HTTP/2 on the ports 8000 and 8001, and HTTPS on port 8443.
+func serveAllProtocols(t *testing.T, m *procs.Machine, handler http.HandlerFunc) {
+	t.Helper()
+	certified := httptest.NewTLSServer(nil)
+	certified.Close()
+	var protocols http.Protocols
+	protocols.SetHTTP1(true)
+	protocols.SetUnencryptedHTTP2(true)
+	server := &http.Server{Handler: handler, Protocols: &protocols, ErrorLog: log.New(io.Discard, "", 0)}
+	var wg sync.WaitGroup
+	for _, ln := range []net.Listener{listenOn(t, m, 8000), listenOn(t, m, 8001), tls.NewListener(listenOn(t, m, 8443), certified.TLS)} {
+		wg.Go(func() { _ = server.Serve(ln) })
+	}
+	t.Cleanup(func() {
+		_ = server.Close()
+		wg.Wait()
+	})
+}
+
+// localClient sends requests from a machine to its own ports.
+type localClient struct {
+	ctx    context.Context
+	client *http.Client
+}
+
+func newLocalClient(t *testing.T, m *procs.Machine) localClient {
+	return localClient{testkit.Context(t), &http.Client{Transport: &http.Transport{DialContext: m.Dial, DisableKeepAlives: true}}}
+}
+
+// send returns the body of a response with status 200, the status of any other, or "broken".
+func (v localClient) send(method string, port int, path string, body []byte) string {
+	req, _ := http.NewRequestWithContext(v.ctx, method, fmt.Sprintf("http://127.0.0.1:%d%s", port, path), bytes.NewReader(body))
+	resp, err := v.client.Do(req)
+	var text []byte
+	if err == nil {
+		defer resp.Body.Close()
+		text, err = io.ReadAll(resp.Body)
+	}
+	switch {
+	case v.ctx.Err() != nil:
+		return "no response"
+	case err != nil:
+		return "broken"
+	case resp.StatusCode != http.StatusOK:
+		return fmt.Sprint(resp.StatusCode)
+	}
+	return string(text)
+}
+
+// The preferred backend's machine becomes silent while the proxy has connections in every state.
+func TestSilentBackend(t *testing.T) {
+	t.Parallel()
+	lan := procs.NewLAN(t)
+	front, lost, spare := lan.AddMachine("h1"), lan.AddMachine("h2"), lan.AddMachine("h3")
+	front.Install(pingd(t), "pingd")
+	arrived := make(chan struct{}, 1000)
+	serveAllProtocols(t, lost, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, "h2")
+		if r.URL.Path == "/" {
+			return
+		}
+		if r.URL.Path == "/stream" {
+			_ = http.NewResponseController(w).Flush()
+		}
+		arrived <- struct{}{}
+		<-r.Context().Done()
+	})
+	serveAllProtocols(t, spare, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "h3") })
+
+	setups := []struct{ name, flags string }{
+		{"event loops", "--backend=h2:8000 --backend='h3:8000 backup' --proxy-addr=:%d"},
+		{"goroutines", "--backend=10.0.0.2:8000 --backend='10.0.0.3:8000 backup' --proxy-loops=-1 --proxy-addr=:%d"},
+		{"TLS", "--backend='https://h2:8443 tls-verify=off' --backend='https://h3:8443 tls-verify=off backup' --proxy-addr=:%d"},
+		{"HTTP/2", "--backend='h2:8000 proto=h2' --backend='h3:8000 proto=h2 backup' --proxy-addr=:%d"},
+		{"TCP mode", "--backend=h3:8000 --proxy-tcp=':%d=h2:8000,h3:8000;backup' --proxy-addr=:70"},
+	}
+	v := newLocalClient(t, front)
+	for i, setup := range setups {
+		if _, err := front.Start(v.ctx, fmt.Sprint("proxy", i), "pingd --role=proxy "+fmt.Sprintf(setup.flags, 80+i)+noOtherLimits); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	var wg sync.WaitGroup
+	var silentSince time.Time
+	silent := make(chan struct{})
+	expect := func(i int, method, path, want string) {
+		if setups[i].name == "TCP mode" && path != "/" {
+			want = "broken"
+		}
+		wg.Go(func() {
+			what := fmt.Sprintf("%s: %s %s", setups[i].name, method, path)
+			if got := v.send(method, 80+i, path, nil); got != want {
+				t.Errorf("%s: %s, want %s", what, got, want)
+			}
+			<-silent
+			testkit.CheckDuration(t, what, time.Since(silentSince), 2*time.Second)
+		})
+	}
+	const crowd = 150 // more than the budget for retries allows
+	waiting := 0
+	for i := range setups {
+		testkit.Eventually(t, "the preferred backend serves", func() bool { return v.send("GET", 80+i, "/", nil) == "h2" })
+		expect(i, "GET", "/slow", "h3")
+		expect(i, "POST", "/slow", "502")
+		expect(i, "GET", "/stream", "broken")
+		waiting += 3
+	}
+	for range crowd {
+		wg.Go(func() {
+			if got := v.send("GET", 80, "/slow", nil); got != "h3" {
+				t.Errorf("one of many requests: %s, want h3", got)
+			}
+		})
+	}
+	for range waiting + crowd {
+		select {
+		case <-arrived:
+		case <-v.ctx.Done():
+		}
+	}
+	for i := range setups { // leaves a kept connection
+		if got := v.send("GET", 80+i, "/", nil); got != "h2" {
+			t.Errorf("%s: %s before the fault, want h2", setups[i].name, got)
+		}
+	}
+
+	if err := lost.DropFrames(100, 100); err != nil {
+		t.Error(err)
+	}
+	silentSince = time.Now()
+	close(silent)
+	for i := range setups {
+		expect(i, "GET", "/", "h3") // over the kept connection
+		expect(i, "GET", "/", "h3") // over a new one
+	}
+	wg.Wait()
+
+	// The next requests do not try the silent backend: a POST could not be sent again.
+	for i := range setups {
+		if got := v.send("POST", 80+i, "/", nil); got != "h3" {
+			t.Errorf("%s: POST after the fault: %s, want h3", setups[i].name, got)
+		}
+	}
+}
+
+// A backend that neither accepts connections nor reads nor responds for a while is slow, not silent.
+func TestSlowBackendIsNotCutOff(t *testing.T) {
+	t.Parallel()
+	lan := procs.NewLAN(t)
+	front, slow := lan.AddMachine("h1"), lan.AddMachine("h2")
+	front.Install(pingd(t), "pingd")
+	v := newLocalClient(t, front)
+
+	var wg sync.WaitGroup
+	for i, flags := range []string{
+		"--backend=h2:%d --proxy-addr=:%d", "--backend=h2:%d --proxy-addr=:%d --proxy-loops=-1",
+		"--proxy-tcp=:%[2]d=h2:%[1]d --backend=h2:1 --proxy-addr=:70",
+	} {
+		backend := startSingleWorker(t, listenOn(t, slow, 8000+i))
+		p, err := front.Start(v.ctx, fmt.Sprint("proxy", i), "pingd --role=proxy "+fmt.Sprintf(flags, 8000+i, 80+i)+noOtherLimits)
+		if err != nil {
+			t.Fatal(err)
+		}
+		testkit.Eventually(t, "the backend serves", func() bool { return v.send("GET", 80+i, "/", nil) == "0" })
+		upload := make([]byte, 16<<20) // more than the sockets hold
+		wg.Go(func() {
+			if got := v.send("POST", 80+i, "/stall", upload); got != fmt.Sprint(len(upload)) {
+				t.Errorf("%s: upload: %s\n%s", flags, got, p.Tail(10))
+			}
+		})
+		wg.Go(func() {
+			select {
+			case <-backend.stalled:
+			case <-v.ctx.Done():
+			}
+			for range 4 { // more than the accept queue holds
+				wg.Go(func() {
+					if got := v.send("POST", 80+i, "/", []byte("x")); got != "1" {
+						t.Errorf("%s: queued request: %s\n%s", flags, got, p.Tail(10))
+					}
+				})
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// singleWorker serves one request at a time, with an accept queue of two. A request for /stall
+// occupies it for several times the proxy's limit on silence before it reads the body.
+type singleWorker struct{ stalled chan struct{} }
+
+func startSingleWorker(t *testing.T, ln net.Listener) singleWorker {
+	t.Helper()
+	setBacklog := func(n int) {
+		raw, err := ln.(*net.TCPListener).SyscallConn()
+		if err == nil {
+			err = raw.Control(func(fd uintptr) { _ = syscall.Listen(int(fd), n) })
+		}
+		if err != nil && !errors.Is(err, os.ErrClosed) {
+			t.Error(err)
+		}
+	}
+	w := singleWorker{make(chan struct{})}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for {
+			conn, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			if req, err := http.ReadRequest(bufio.NewReader(conn)); err == nil {
+				if strings.HasSuffix(req.URL.Path, "/stall") {
+					setBacklog(1)
+					close(w.stalled)
+					testkit.Sleep(t.Context(), 3500*time.Millisecond)
+					setBacklog(128)
+				}
+				n, _ := io.Copy(io.Discard, req.Body)
+				_, _ = fmt.Fprintf(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%d", len(fmt.Sprint(n)), n)
+			}
+			_ = conn.Close()
+		}
+	})
+	t.Cleanup(func() {
+		_ = ln.Close()
+		wg.Wait()
+	})
+	return w
+}
+
+// A pingd process with a counter is stopped, as by docker pause. Its kernel still acknowledges.
+func TestFrozenBackend(t *testing.T) {
+	t.Parallel()
+	lan := procs.NewLAN(t)
+	front, frozen := lan.AddMachine("h1"), lan.AddMachine("h2")
+	v := newLocalClient(t, front)
+	for m, flags := range map[*procs.Machine]string{
+		front:  "--role=store,proxy,counter --data=/var/lib/pingd --proxy-addr=:80 --timeout-response=1h",
+		frozen: "--role=counter --join=h1",
+	} {
+		m.Install(pingd(t), "pingd")
+		if _, err := m.Start(v.ctx, "pingd", "pingd --bind=0.0.0.0 --insecure "+flags); err != nil {
+			t.Fatal(err)
+		}
+	}
+	countersUp := func(n int) func() bool {
+		return func() bool {
+			servers, _ := front.Run(v.ctx, "pingd servers")
+			return strings.Count(servers, " UP ") == n
+		}
+	}
+	testkit.Eventually(t, "two counters are up", countersUp(2))
+	testkit.Eventually(t, "both processes are announced", func() bool {
+		names, _ := front.Run(v.ctx, "pingd redis-cli exists /pingd/nodes/h1 /pingd/nodes/h2")
+		return strings.Contains(names, "2")
+	})
+	visit := func() {
+		if got := v.send("GET", 80, "/", nil); len(got) > 2 { // not a small number of visits
+			t.Fatalf("visit: %s", got)
+		}
+	}
+	for range 4 {
+		visit()
+	}
+
+	if err := frozen.StopProcesses(); err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	for range 4 {
+		visit()
+	}
+	testkit.CheckDuration(t, "four visits", time.Since(began), 1500*time.Millisecond)
+
+	if err := frozen.ContinueProcesses(); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "the counter is back", countersUp(2))
+}

@@ -1,0 +1,236 @@
+package liveness
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+const (
+	// quietTicks is how long a backend is silent before anything is sent to it or to its owner.
+	quietTicks ticks = 2
+	// keepAliveTicks is how long a backend is silent before keepalive probes are requested.
+	keepAliveTicks = timeoutTicks / 2
+	// maxKeepAlives bounds the connections of one backend that send them.
+	maxKeepAlives = 4
+	// unacceptedTicks is how long a connection that the backend never accepted survives silence. The
+	// backend may only have a full accept queue, so this resembles a timeout for connecting.
+	unacceptedTicks = 5 * timeoutTicks
+)
+
+// episode is the evidence about a backend since its last response. The spans count rounds.
+type episode struct {
+	// withoutData is for how long no data has arrived.
+	withoutData ticks
+	// alerted is set if another backend on the same machine is in trouble.
+	alerted bool
+	silence
+}
+
+// silence is the evidence about a backend since its last packet.
+type silence struct {
+	// withoutPacket is for how long no packet has arrived.
+	withoutPacket ticks
+	// unanswered is for how long any packet has been unanswered, and unansweredAccepted for how long
+	// a packet on an accepted connection has.
+	unanswered, unansweredAccepted ticks
+	probes                         probeList
+	keepAlives                     []socket // those with urgent keepalive probes
+	alertedOthers                  bool
+}
+
+// observation summarizes a sample of sockets in one round.
+type observation struct {
+	packet, data                   bool // has arrived since the previous round
+	unanswered, unansweredAccepted bool
+	quiet                          []socket // able to send keepalive probes, the accepted ones first
+}
+
+// examine is one round for the backend. It reports whether the backend needs the next round, too.
+func (b *Backend) examine() bool {
+	e := &b.episode
+	busy, responses := b.cfg.Activity()
+	progressed := responses != b.responses
+	b.responses = responses
+	if progressed && b.Verdict() == Alive { // otherwise, responses may end because they were reset
+		b.endEpisode()
+		return true
+	}
+	reached := b.reached.Swap(false)
+	frozen := b.Verdict() == Frozen && !b.removed.Load()
+	if !busy && !e.alerted && !frozen {
+		if reached {
+			b.setVerdict(Alive)
+		}
+		return false
+	}
+
+	seen := b.observe()
+	e.withoutData++
+	if seen.data {
+		e.withoutData = 0
+	}
+	if seen.packet || reached || b.isProbeAnswered() {
+		b.endSilence()
+	} else {
+		b.prolongSilence(seen)
+	}
+	b.conclude(busy)
+	return true
+}
+
+// observe reads the state of a sample of the backend's sockets.
+func (b *Backend) observe() (seen observation) {
+	var unaccepted []socket
+	for _, s := range b.sample() {
+		state := s.state()
+		switch state.phase {
+		case notConnected:
+			continue
+		case connecting:
+			seen.unanswered = true
+			continue
+		case established, finished:
+		}
+		if b.watcher.isRecent(state.sincePacket) {
+			seen.packet = true
+			b.roundTrip.Store(int64(state.roundTrip))
+		}
+		seen.data = seen.data || b.watcher.isRecent(state.sinceData)
+		seen.unanswered = seen.unanswered || state.unanswered
+		seen.unansweredAccepted = seen.unansweredAccepted || state.unanswered && state.accepted
+		switch {
+		case state.sending:
+		case state.accepted:
+			seen.quiet = append(seen.quiet, s)
+		default:
+			unaccepted = append(unaccepted, s)
+		}
+	}
+	seen.quiet = append(seen.quiet, unaccepted...)
+	return seen
+}
+
+func (b *Backend) isProbeAnswered() bool {
+	return slices.ContainsFunc(b.episode.probes, func(p sentProbe) bool { return p.result() != noReply })
+}
+
+// networkDelay returns the time that a reply may take in addition to one tick.
+func (b *Backend) networkDelay() ticks {
+	return ticks(3 * time.Duration(b.roundTrip.Load()) / b.watcher.tick)
+}
+
+// prolongSilence records a round without a packet, and asks the backend for one if that is due.
+func (b *Backend) prolongSilence(seen observation) {
+	e, w := &b.episode, b.watcher
+	e.withoutPacket++
+	if seen.unanswered || e.unanswered > 0 {
+		e.unanswered++
+	}
+	if seen.unansweredAccepted || e.unansweredAccepted > 0 {
+		e.unansweredAccepted++
+	}
+
+	if e.withoutPacket >= keepAliveTicks {
+		e.keepAlives = slices.DeleteFunc(e.keepAlives, socket.isClosed)
+		for _, s := range seen.quiet {
+			if len(e.keepAlives) < maxKeepAlives && !slices.Contains(e.keepAlives, s) {
+				e.keepAlives = append(e.keepAlives, s)
+			}
+		}
+		for _, s := range e.keepAlives {
+			s.setKeepAlive(true)
+		}
+	}
+
+	overdue := e.unanswered > 1+b.networkDelay() && e.withoutPacket >= quietTicks
+	if addr := b.cfg.Addr(); addr.IsValid() && (overdue || e.alerted && e.withoutData <= enoughProbes) {
+		e.probes.add(w.startProbe(addr), w.now)
+	}
+}
+
+// conclude sets the verdict that the evidence supports, and resets connections accordingly.
+func (b *Backend) conclude(busy bool) {
+	e, now, delay := &b.episode, b.watcher.now, b.networkDelay()
+	missed := e.probes.count(func(p sentProbe) bool { return now-p.sent > delay })
+	unreachable := missed >= enoughProbes
+	silent := unreachable && e.withoutPacket >= timeoutTicks
+	o := b.watchOwner()
+
+	verdict := b.Verdict()
+	switch {
+	case silent && e.unansweredAccepted > 1+delay:
+		verdict = Lost
+	case unreachable:
+		verdict = Unreachable
+	case o != nil && o.isFrozen(now, delay) && (e.withoutData >= timeoutTicks || e.alerted && !busy):
+		verdict = Frozen
+	case e.withoutPacket == 0 || verdict == Frozen:
+		verdict = Alive
+	}
+	// An alerted backend has no traffic that would keep it awake, so the alert lasts until its own
+	// probes and its owner have had their say.
+	if verdict != Alive || e.withoutData > timeoutTicks+delay || len(e.probes) == 0 && (o == nil || len(o.probes) == 0) {
+		e.alerted = false
+	}
+	if verdict == Frozen {
+		e.withoutData = max(e.withoutData, timeoutTicks)
+	}
+	newlyFrozen := verdict == Frozen && b.Verdict() != Frozen
+	b.setVerdict(verdict)
+	if newlyFrozen || missed > 0 && !e.alerted && !e.alertedOthers {
+		e.alertedOthers = true
+		b.watcher.alertMachine(b)
+	}
+
+	if !unreachable && verdict != Frozen {
+		return
+	}
+	alternative := b.cfg.HasAlternative()
+	resetAll := verdict == Lost || verdict == Frozen && alternative
+	resetUnaccepted := silent && (e.withoutPacket >= unacceptedTicks || o != nil && o.isUnreachable(now, delay))
+	if alternative || resetAll || resetUnaccepted {
+		b.resetSockets(func(s socketState) bool {
+			if s.phase == connecting {
+				return alternative
+			}
+			return s.phase == established && (resetAll || resetUnaccepted && !s.accepted)
+		})
+	}
+}
+
+// watchOwner has the backend's owner probed if the backend has sent no data for a while. It returns
+// nil otherwise, and if there is no owner.
+func (b *Backend) watchOwner() *owner {
+	if e := &b.episode; e.withoutData < quietTicks && !e.alerted {
+		return nil
+	}
+	addr := b.cfg.Addr()
+	port := b.cfg.OwnerPort()
+	if port == 0 || !addr.IsValid() {
+		return nil
+	}
+	return b.watcher.owner(netip.AddrPortFrom(addr.Addr(), port))
+}
+
+func (b *Backend) setVerdict(v Verdict) {
+	if Verdict(b.verdict.Swap(uint32(v))) != v {
+		b.cfg.Changed(v)
+	}
+}
+
+// endSilence discards the evidence that a packet from the backend has refuted.
+func (b *Backend) endSilence() {
+	e := &b.episode
+	e.probes.close()
+	for _, s := range e.keepAlives {
+		s.setKeepAlive(false)
+	}
+	e.silence = silence{}
+}
+
+// endEpisode discards all evidence.
+func (b *Backend) endEpisode() {
+	b.endSilence()
+	b.episode = episode{}
+}

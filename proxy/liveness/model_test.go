@@ -1,0 +1,225 @@
+package liveness
+
+import (
+	"math/rand/v2"
+	"net/netip"
+	"sync"
+	"time"
+)
+
+const ownerPort = 9000
+
+// world is a model of one remote machine and of the local kernel's TCP timers, in fake time.
+type world struct {
+	watcher *Watcher
+
+	mu         sync.Mutex // guards the rest, and all sockets, probes and backends of the world
+	rand       *rand.Rand
+	roundTrip  time.Duration
+	loss       float64         // the share of packets that is lost, in each direction
+	off        bool            // the machine is silent
+	frozen     bool            // only the kernel runs
+	dropsSYN   map[uint16]bool // ports with a full accept queue or a firewall
+	probes     map[uint16]int  // started so far, by port
+	openProbes int
+	reads      int // of the state of a socket
+}
+
+func newWorld(timeout time.Duration) *world {
+	w := &world{rand: rand.New(rand.NewPCG(1, 2)), roundTrip: time.Millisecond, dropsSYN: map[uint16]bool{}, probes: map[uint16]int{}}
+	w.watcher = newWatcher(timeout, w.startProbe)
+	return w
+}
+
+// do calls f with the world locked.
+func (w *world) do(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
+}
+
+func (w *world) after(d time.Duration, f func()) { time.AfterFunc(d, func() { w.do(f) }) }
+
+// exchange sends a packet. It calls replied after a round trip, unless the packet or the reply is lost.
+func (w *world) exchange(replied func()) {
+	if !w.off && w.rand.Float64() >= w.loss && w.rand.Float64() >= w.loss {
+		w.after(w.roundTrip, replied)
+	}
+}
+
+// retransmit calls send now and then with exponential backoff, until it returns false.
+func (w *world) retransmit(timeout time.Duration, send func() bool) {
+	if send() {
+		w.after(timeout, func() { w.retransmit(2*timeout, send) })
+	}
+}
+
+// fakeBackend is a backend on the machine.
+type fakeBackend struct {
+	*Backend
+	world       *world
+	port        uint16
+	owned       bool
+	alternative bool
+	requests    int
+	responses   int64
+	verdicts    []Verdict
+}
+
+func (w *world) addBackend(port uint16) *fakeBackend {
+	b := &fakeBackend{world: w, port: port, alternative: true}
+	b.Backend = w.watcher.Add(Config{
+		Addr: func() netip.AddrPort { return netip.AddrPortFrom(netip.MustParseAddr("10.0.0.2"), port) },
+		OwnerPort: func() (port uint16) {
+			w.do(func() {
+				if b.owned {
+					port = ownerPort
+				}
+			})
+			return port
+		},
+		Activity: func() (busy bool, responses int64) {
+			w.do(func() { busy, responses = b.requests > 0, b.responses })
+			return busy, responses
+		},
+		HasAlternative: func() (has bool) {
+			w.do(func() { has = b.alternative })
+			return has
+		},
+		Changed: func(v Verdict) { w.do(func() { b.verdicts = append(b.verdicts, v) }) },
+	})
+	b.noteReached(w.roundTrip)
+	return b
+}
+
+// fakeSocket is a connection to a fakeBackend.
+type fakeSocket struct {
+	backend              *fakeBackend
+	phase                phase
+	accepted             bool
+	lastPacket, lastData time.Time
+	unacked, keepAlive   bool // data or a keepalive probe is unanswered
+	windowClosed         bool
+	urgent               bool // see setKeepAlive
+	inUse, closed        bool
+	resetAt              time.Time
+}
+
+// open returns a socket in the given phase without a request.
+func (b *fakeBackend) open(p phase, accepted bool) *fakeSocket {
+	s := &fakeSocket{backend: b, phase: p, accepted: accepted, lastPacket: time.Now()}
+	b.track(s)
+	return s
+}
+
+// request starts a request on a kept connection.
+func (b *fakeBackend) request() *fakeSocket { return b.open(established, true).send() }
+
+// send starts a request. The backend never responds to it.
+func (s *fakeSocket) send() *fakeSocket {
+	w := s.backend.world
+	w.do(func() {
+		s.inUse = true
+		s.backend.requests++
+		s.unacked = s.phase == established
+		w.retransmit(200*time.Millisecond+w.roundTrip, func() bool {
+			if s.unacked && s.accepted {
+				w.exchange(func() { s.unacked, s.lastPacket = false, time.Now() })
+			}
+			return s.unacked && !s.closed
+		})
+	})
+	s.backend.Wake()
+	return s
+}
+
+// finish ends the request and closes the socket. The world is locked.
+func (s *fakeSocket) finish() {
+	if s.inUse {
+		s.backend.requests--
+	}
+	s.inUse, s.closed, s.phase = false, true, notConnected
+}
+
+func (s *fakeSocket) isClosed() (closed bool) {
+	s.backend.world.do(func() { closed = s.closed })
+	return closed
+}
+
+func (s *fakeSocket) state() (state socketState) {
+	w := s.backend.world
+	w.do(func() {
+		w.reads++
+		state = socketState{
+			phase: s.phase, sincePacket: time.Since(s.lastPacket), sinceData: time.Since(s.lastData), roundTrip: w.roundTrip,
+			accepted: s.accepted, unanswered: s.unacked || s.keepAlive, sending: s.unacked || s.windowClosed,
+		}
+	})
+	return state
+}
+
+func (s *fakeSocket) setKeepAlive(urgent bool) {
+	w := s.backend.world
+	w.do(func() {
+		s.urgent = urgent
+		w.after(time.Second-time.Since(s.lastPacket), func() {
+			if s.urgent && !s.unacked && !s.windowClosed && time.Since(s.lastPacket) >= time.Second {
+				s.keepAlive = true
+				w.exchange(func() { s.keepAlive, s.lastPacket = false, time.Now() })
+			}
+		})
+	})
+}
+
+func (s *fakeSocket) reset() {
+	s.backend.world.do(func() {
+		s.resetAt = time.Now()
+		s.finish()
+	})
+}
+
+// fakeProbe is a probe of the machine.
+type fakeProbe struct {
+	world  *world
+	state  probeResult
+	closed bool
+}
+
+func (w *world) startProbe(addr netip.AddrPort) probe {
+	p := &fakeProbe{world: w}
+	w.do(func() {
+		w.probes[addr.Port()]++
+		w.openProbes++
+		w.retransmit(time.Second, func() bool {
+			if p.state == noReply && !w.dropsSYN[addr.Port()] {
+				w.exchange(func() { p.state = max(p.state, kernelReplied) })
+			}
+			return p.state == noReply && !p.closed
+		})
+	})
+	return p
+}
+
+func (p *fakeProbe) result() (r probeResult) {
+	p.world.do(func() { r = p.state })
+	return r
+}
+
+func (p *fakeProbe) closeWrite() {
+	w := p.world
+	w.do(func() {
+		w.retransmit(200*time.Millisecond, func() bool {
+			if !w.frozen {
+				w.exchange(func() { p.state = peerClosed })
+			}
+			return p.state != peerClosed && !p.closed
+		})
+	})
+}
+
+func (p *fakeProbe) close() {
+	p.world.do(func() {
+		p.closed = true
+		p.world.openProbes--
+	})
+}

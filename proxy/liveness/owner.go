@@ -1,0 +1,70 @@
+package liveness
+
+const (
+	// ownerInterval is the time from an owner's response to the next probe.
+	ownerInterval ticks = 2
+	// ownerPatience is how long a probe of an owner may take before further ones are sent.
+	ownerPatience ticks = 3
+)
+
+// owner is the state of a pingd process that has registered backends. A probe connects to one of
+// its ports and closes the sending side. The kernel acknowledges that; only a running process then
+// closes the connection. This works with and without TLS, and with every version of pingd. A port
+// behind a firewall never acknowledges anything, so its process never counts as frozen.
+type owner struct {
+	probes    probeList
+	responded ticks // when the process last closed a probe
+	wanted    ticks // when a backend last asked about it
+}
+
+// readProbes advances the probes.
+func (o *owner) readProbes(now ticks) {
+	for i := range o.probes {
+		p := &o.probes[i]
+		switch p.result() {
+		case peerClosed:
+			o.probes.close()
+			o.responded = now
+			return
+		case kernelReplied:
+			if p.halfClosed == 0 {
+				p.closeWrite()
+				p.halfClosed = now
+			}
+		case noReply:
+		}
+	}
+}
+
+// needsProbe reports whether another probe is due.
+func (o *owner) needsProbe(now ticks) bool {
+	if len(o.probes) == 0 {
+		return now-o.responded >= ownerInterval
+	}
+	switch waited := now - o.probes[0].sent; {
+	case waited < ownerPatience:
+		return false
+	case waited < timeoutTicks:
+		return true
+	default:
+		return now%(timeoutTicks/2) == 0
+	}
+}
+
+// isSilent reports whether the owner has not responded for the timeout, counted from the last
+// moment at which it would have been probed. delay is the allowance for the network.
+func (o *owner) isSilent(now, delay ticks) bool {
+	return len(o.probes) >= enoughProbes && now-o.probes[0].sent >= timeoutTicks-ownerInterval+delay
+}
+
+// isFrozen reports whether the owner is silent although its kernel responds.
+func (o *owner) isFrozen(now, delay ticks) bool {
+	ignored := o.probes.count(func(p sentProbe) bool { return p.halfClosed != 0 && now-p.halfClosed > delay })
+	return o.isSilent(now, delay) && ignored >= enoughProbes
+}
+
+// isUnreachable reports whether the owner is silent and its kernel is too.
+func (o *owner) isUnreachable(now, delay ticks) bool {
+	dropped := o.probes.count(func(p sentProbe) bool { return p.halfClosed == 0 && now-p.sent > delay })
+	return o.isSilent(now, delay) && dropped >= enoughProbes
+}

@@ -1,0 +1,53 @@
+package liveness
+
+import "slices"
+
+const (
+	// enoughProbes is how many probes must go unanswered before any conclusion is drawn, so that
+	// ordinary packet loss does not lead to one.
+	enoughProbes = 3
+	// maxProbes bounds the open probes of one address.
+	maxProbes = 16
+)
+
+// sentProbe is a probe with its history.
+type sentProbe struct {
+	probe
+	sent ticks
+	// halfClosed is when the sending side was closed (0: it is open).
+	halfClosed ticks
+}
+
+// probeList holds the unanswered probes of one address, oldest first.
+type probeList []sentProbe
+
+// add appends p, unless it is nil. If the list is full, a probe from the middle gives way: the old
+// probes are the evidence, and the new ones are the most likely to be answered.
+func (l *probeList) add(p probe, now ticks) {
+	if p == nil {
+		return
+	}
+	if n := len(*l); n == maxProbes {
+		(*l)[n/2].close()
+		*l = slices.Delete(*l, n/2, n/2+1)
+	}
+	*l = append(*l, sentProbe{probe: p, sent: now})
+}
+
+// count returns the number of probes that match.
+func (l probeList) count(match func(sentProbe) bool) (n int) {
+	for _, p := range l {
+		if match(p) {
+			n++
+		}
+	}
+	return n
+}
+
+// close closes all probes.
+func (l *probeList) close() {
+	for _, p := range *l {
+		p.close()
+	}
+	*l = nil
+}

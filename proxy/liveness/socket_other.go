@@ -1,0 +1,9 @@
+//go:build !linux
+
+package liveness
+
+// Other systems do not report the state of a connection in the same way, so nothing is watched.
+
+var startProbe probeFunc
+
+func newSocket(RawSocket) socket { return nil }
