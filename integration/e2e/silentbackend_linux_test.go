@@ -92,10 +92,16 @@ func (v localClient) send(method string, port int, path string, body []byte) str
 // The preferred backend's machine becomes silent while the proxy has connections in every state.
 func TestSilentBackend(t *testing.T) {
 	t.Parallel()
+	t.Run("cut off", func(t *testing.T) { testSilentBackend(t, 100, 100) })
+	t.Run("only sends", func(t *testing.T) { testSilentBackend(t, 0, 100) })
+}
+
+// testSilentBackend drops the given percentages of what the backend's machine sends and receives.
+func testSilentBackend(t *testing.T, sent, received int) {
 	lan := procs.NewLAN(t)
 	front, lost, spare := lan.AddMachine("h1"), lan.AddMachine("h2"), lan.AddMachine("h3")
 	front.Install(pingd(t), "pingd")
-	arrived := make(chan struct{}, 1000)
+	arrived, silent := make(chan struct{}, 1000), make(chan struct{})
 	serveAllProtocols(t, lost, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, "h2")
 		if r.URL.Path == "/" {
@@ -105,6 +111,11 @@ func TestSilentBackend(t *testing.T) {
 			_ = http.NewResponseController(w).Flush()
 		}
 		arrived <- struct{}{}
+		<-silent
+		if r.URL.Path == "/stream" { // never acknowledged, so it is retransmitted again and again
+			_, _ = io.WriteString(w, "more")
+			_ = http.NewResponseController(w).Flush()
+		}
 		<-r.Context().Done()
 	})
 	serveAllProtocols(t, spare, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "h3") })
@@ -125,7 +136,6 @@ func TestSilentBackend(t *testing.T) {
 
 	var wg sync.WaitGroup
 	var silentSince time.Time
-	silent := make(chan struct{})
 	expect := func(i int, method, path, want string) {
 		if setups[i].name == "TCP mode" && path != "/" {
 			want = "broken"
@@ -167,7 +177,7 @@ func TestSilentBackend(t *testing.T) {
 		}
 	}
 
-	if err := lost.DropFrames(100, 100); err != nil {
+	if err := lost.DropFrames(sent, received); err != nil {
 		t.Error(err)
 	}
 	silentSince = time.Now()

@@ -10,8 +10,8 @@
 // While a backend has requests in flight and completes none, a Watcher reads the kernel's state of
 // a sample of its sockets ten times per timeout. It has the kernel send keepalive probes on quiet
 // connections. If a packet stays unanswered, it opens further connections ("probes"). Any packet
-// from the backend, a reset included, proves that it is alive. A backend that responds costs no
-// system call, and an idle proxy runs no timer.
+// from the backend, except a retransmission, proves that it is alive. A backend that responds costs
+// no system call, and an idle proxy runs no timer.
 //
 // The kernel of a paused container or a hung machine still acknowledges packets, and from outside
 // its application looks like a slow one. For a backend that a pingd process has registered, the
@@ -20,7 +20,7 @@
 //
 //	verdict      evidence                                     connections that are reset
 //	Alive        any packet from the backend                  none
-//	Unreachable  three probes are unanswered                  those still connecting, if another
+//	Unreachable  nine probes are unanswered                   those still connecting, if another
 //	                                                          backend is up
 //	Lost         also, an established connection has been     all established ones, too
 //	             silent for the timeout although it was

@@ -36,7 +36,9 @@ type silence struct {
 	unanswered, unansweredAccepted ticks
 	probes                         probeList
 	keepAlives                     []socket // those with urgent keepalive probes
-	alertedOthers                  bool
+	// suspected is set together with episode.alerted. It causes probes although nothing is unanswered.
+	suspected     bool
+	alertedOthers bool
 }
 
 // observation summarizes a sample of sockets in one round.
@@ -144,7 +146,15 @@ func (b *Backend) prolongSilence(seen observation) {
 	}
 
 	overdue := e.unanswered > 1+b.networkDelay() && e.withoutPacket >= quietTicks
-	if addr := b.cfg.Addr(); addr.IsValid() && (overdue || e.alerted && e.withoutData <= enoughProbes) {
+	addr := b.cfg.Addr()
+	if !addr.IsValid() || !overdue && !e.suspected {
+		return
+	}
+	count := 1
+	if n := len(e.probes); n > 0 && n < enoughProbes {
+		count = probesPerRound
+	}
+	for range count {
 		e.probes.add(w.startProbe(addr), w.now)
 	}
 }

@@ -14,7 +14,7 @@ type world struct {
 	watcher *Watcher
 
 	mu         sync.Mutex // guards the rest, and all sockets, probes and backends of the world
-	rand       *rand.Rand
+	flows      uint64     // sockets and probes so far
 	roundTrip  time.Duration
 	loss       float64         // the share of packets that is lost, in each direction
 	off        bool            // the machine is silent
@@ -26,7 +26,7 @@ type world struct {
 }
 
 func newWorld(timeout time.Duration) *world {
-	w := &world{rand: rand.New(rand.NewPCG(1, 2)), roundTrip: time.Millisecond, dropsSYN: map[uint16]bool{}, probes: map[uint16]int{}}
+	w := &world{roundTrip: time.Millisecond + 7, dropsSYN: map[uint16]bool{}, probes: map[uint16]int{}}
 	w.watcher = newWatcher(timeout, w.startProbe)
 	return w
 }
@@ -40,9 +40,16 @@ func (w *world) do(f func()) {
 
 func (w *world) after(d time.Duration, f func()) { time.AfterFunc(d, func() { w.do(f) }) }
 
+// newFlow returns a source of packet loss. Each connection has its own, so that the result does not
+// depend on the order of timers that fire at the same moment.
+func (w *world) newFlow() *rand.Rand {
+	w.flows++
+	return rand.New(rand.NewPCG(1, w.flows))
+}
+
 // exchange sends a packet. It calls replied after a round trip, unless the packet or the reply is lost.
-func (w *world) exchange(replied func()) {
-	if !w.off && w.rand.Float64() >= w.loss && w.rand.Float64() >= w.loss {
+func (w *world) exchange(flow *rand.Rand, replied func()) {
+	if !w.off && flow.Float64() >= w.loss && flow.Float64() >= w.loss {
 		w.after(w.roundTrip, replied)
 	}
 }
@@ -94,20 +101,22 @@ func (w *world) addBackend(port uint16) *fakeBackend {
 
 // fakeSocket is a connection to a fakeBackend.
 type fakeSocket struct {
-	backend              *fakeBackend
-	phase                phase
-	accepted             bool
-	lastPacket, lastData time.Time
-	unacked, keepAlive   bool // data or a keepalive probe is unanswered
-	windowClosed         bool
-	urgent               bool // see setKeepAlive
-	inUse, closed        bool
-	resetAt              time.Time
+	backend                *fakeBackend
+	flow                   *rand.Rand
+	phase                  phase
+	accepted               bool
+	lastPacket, lastData   time.Time
+	unacked, keepAlive     bool // data or a keepalive probe is unanswered
+	windowClosed           bool
+	urgent                 bool // see setKeepAlive
+	inUse, closed          bool
+	resetAt, lastKeepAlive time.Time
 }
 
 // open returns a socket in the given phase without a request.
 func (b *fakeBackend) open(p phase, accepted bool) *fakeSocket {
 	s := &fakeSocket{backend: b, phase: p, accepted: accepted, lastPacket: time.Now()}
+	b.world.do(func() { s.flow = b.world.newFlow() })
 	b.track(s)
 	return s
 }
@@ -124,7 +133,7 @@ func (s *fakeSocket) send() *fakeSocket {
 		s.unacked = s.phase == established
 		w.retransmit(200*time.Millisecond+w.roundTrip, func() bool {
 			if s.unacked && s.accepted {
-				w.exchange(func() { s.unacked, s.lastPacket = false, time.Now() })
+				w.exchange(s.flow, func() { s.unacked, s.lastPacket = false, time.Now() })
 			}
 			return s.unacked && !s.closed
 		})
@@ -164,8 +173,12 @@ func (s *fakeSocket) setKeepAlive(urgent bool) {
 		s.urgent = urgent
 		w.after(time.Second-time.Since(s.lastPacket), func() {
 			if s.urgent && !s.unacked && !s.windowClosed && time.Since(s.lastPacket) >= time.Second {
+				// Linux replies twice a second at most. The model assumes that the probe always arrives.
 				s.keepAlive = true
-				w.exchange(func() { s.keepAlive, s.lastPacket = false, time.Now() })
+				if time.Since(s.lastKeepAlive) >= 500*time.Millisecond {
+					s.lastKeepAlive = time.Now()
+					w.exchange(s.flow, func() { s.keepAlive, s.lastPacket = false, time.Now() })
+				}
 			}
 		})
 	})
@@ -181,6 +194,7 @@ func (s *fakeSocket) reset() {
 // fakeProbe is a probe of the machine.
 type fakeProbe struct {
 	world  *world
+	flow   *rand.Rand
 	state  probeResult
 	closed bool
 }
@@ -190,9 +204,10 @@ func (w *world) startProbe(addr netip.AddrPort) probe {
 	w.do(func() {
 		w.probes[addr.Port()]++
 		w.openProbes++
+		p.flow = w.newFlow()
 		w.retransmit(time.Second, func() bool {
 			if p.state == noReply && !w.dropsSYN[addr.Port()] {
-				w.exchange(func() { p.state = max(p.state, kernelReplied) })
+				w.exchange(p.flow, func() { p.state = max(p.state, kernelReplied) })
 			}
 			return p.state == noReply && !p.closed
 		})
@@ -209,8 +224,9 @@ func (p *fakeProbe) closeWrite() {
 	w := p.world
 	w.do(func() {
 		w.retransmit(200*time.Millisecond, func() bool {
+			w.exchange(p.flow, func() { p.state = max(p.state, kernelAcknowledgedEnd) })
 			if !w.frozen {
-				w.exchange(func() { p.state = peerClosed })
+				w.exchange(p.flow, func() { p.state = peerClosed })
 			}
 			return p.state != peerClosed && !p.closed
 		})

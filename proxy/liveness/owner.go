@@ -5,6 +5,8 @@ const (
 	ownerInterval ticks = 2
 	// ownerPatience is how long a probe of an owner may take before further ones are sent.
 	ownerPatience ticks = 3
+	// enoughOwnerProbes is how many probes of an owner must fail in the same way.
+	enoughOwnerProbes = 4
 )
 
 // owner is the state of a pingd process that has registered backends. A probe connects to one of
@@ -27,44 +29,52 @@ func (o *owner) readProbes(now ticks) {
 			o.responded = now
 			return
 		case kernelReplied:
-			if p.halfClosed == 0 {
+			if !p.halfClosed {
 				p.closeWrite()
-				p.halfClosed = now
+				p.halfClosed = true
+			}
+		case kernelAcknowledgedEnd:
+			if p.endAcknowledged == 0 {
+				p.endAcknowledged = now
 			}
 		case noReply:
 		}
 	}
 }
 
-// needsProbe reports whether another probe is due.
-func (o *owner) needsProbe(now ticks) bool {
+// dueProbes returns how many probes to send in this round.
+func (o *owner) dueProbes(now ticks) int {
 	if len(o.probes) == 0 {
-		return now-o.responded >= ownerInterval
+		if now-o.responded < ownerInterval {
+			return 0
+		}
+		return 1
 	}
 	switch waited := now - o.probes[0].sent; {
 	case waited < ownerPatience:
-		return false
+		return 0
 	case waited < timeoutTicks:
-		return true
-	default:
-		return now%(timeoutTicks/2) == 0
+		return probesPerRound / 2
+	case now%(timeoutTicks/2) == 0:
+		return 1
 	}
+	return 0
 }
 
 // isSilent reports whether the owner has not responded for the timeout, counted from the last
 // moment at which it would have been probed. delay is the allowance for the network.
 func (o *owner) isSilent(now, delay ticks) bool {
-	return len(o.probes) >= enoughProbes && now-o.probes[0].sent >= timeoutTicks-ownerInterval+delay
+	return len(o.probes) > 0 && now-o.probes[0].sent >= timeoutTicks-ownerInterval+delay
 }
 
 // isFrozen reports whether the owner is silent although its kernel responds.
 func (o *owner) isFrozen(now, delay ticks) bool {
-	ignored := o.probes.count(func(p sentProbe) bool { return p.halfClosed != 0 && now-p.halfClosed > delay })
-	return o.isSilent(now, delay) && ignored >= enoughProbes
+	ignored := o.probes.count(func(p sentProbe) bool { return p.endAcknowledged != 0 && now-p.endAcknowledged > delay })
+	return o.isSilent(now, delay) && ignored >= enoughOwnerProbes
 }
 
 // isUnreachable reports whether the owner is silent and its kernel is too.
 func (o *owner) isUnreachable(now, delay ticks) bool {
-	dropped := o.probes.count(func(p sentProbe) bool { return p.halfClosed == 0 && now-p.sent > delay })
-	return o.isSilent(now, delay) && dropped >= enoughProbes
+	dropped := o.probes.count(func(p sentProbe) bool { return !p.halfClosed && now-p.sent > delay })
+	return o.isSilent(now, delay) && dropped >= enoughOwnerProbes
 }

@@ -3,19 +3,23 @@ package liveness
 import "slices"
 
 const (
-	// enoughProbes is how many probes must go unanswered before any conclusion is drawn, so that
-	// ordinary packet loss does not lead to one.
-	enoughProbes = 3
+	// enoughProbes is how many probes of a backend must go unanswered before any conclusion is drawn.
+	// With 10 % packet loss in each direction, that happens in one of three million attempts.
+	enoughProbes = 9
+	// probesPerRound is how many probes are sent at once after the first one got no reply.
+	probesPerRound = 4
 	// maxProbes bounds the open probes of one address.
-	maxProbes = 16
+	maxProbes = 24
 )
 
 // sentProbe is a probe with its history.
 type sentProbe struct {
 	probe
 	sent ticks
-	// halfClosed is when the sending side was closed (0: it is open).
-	halfClosed ticks
+	// halfClosed is set once the sending side has been closed.
+	halfClosed bool
+	// endAcknowledged is when the peer's kernel was seen to acknowledge that (0: not yet).
+	endAcknowledged ticks
 }
 
 // probeList holds the unanswered probes of one address, oldest first.

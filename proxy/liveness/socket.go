@@ -58,6 +58,8 @@ const (
 	noReply probeResult = iota
 	// kernelReplied means that the connection is established.
 	kernelReplied
+	// kernelAcknowledgedEnd means that the peer's kernel has also acknowledged closeWrite.
+	kernelAcknowledgedEnd
 	// peerClosed means that the peer has refused the connection or closed it.
 	peerClosed
 )

@@ -9,24 +9,42 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// kernelSocket is a socket of Linux.
-type kernelSocket struct{ raw RawSocket }
+// kernelSocket is a socket of Linux. One goroutine at a time may read its state.
+type kernelSocket struct {
+	raw RawSocket
+	// counted holds the counters at the previous reading.
+	counted segmentCounters
+	// onlyDuplicates is set if the last packets were retransmissions of data that had arrived before.
+	// They show that the peer does not receive acknowledgements, so they are no sign of life.
+	onlyDuplicates bool
+}
 
-func newSocket(raw RawSocket) socket { return kernelSocket{raw} }
+type segmentCounters struct {
+	segments, dataSegments uint32 // received
+	bytes                  uint64 // received or acknowledged, without duplicates
+}
 
-func (s kernelSocket) isClosed() bool { return s.raw.Control(func(uintptr) {}) != nil }
+func newSocket(raw RawSocket) socket { return &kernelSocket{raw: raw} }
 
-func (s kernelSocket) state() (state socketState) {
+func (s *kernelSocket) isClosed() bool { return s.raw.Control(func(uintptr) {}) != nil }
+
+func (s *kernelSocket) state() (state socketState) {
 	_ = s.raw.Control(func(fd uintptr) {
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			state = stateOf(info)
+			state = s.interpret(info)
 		}
 	})
 	return state
 }
 
-// stateOf interprets TCP_INFO.
-func stateOf(info *unix.TCPInfo) socketState {
+// interpret turns a reading of TCP_INFO into a socketState.
+func (s *kernelSocket) interpret(info *unix.TCPInfo) socketState {
+	before := s.counted
+	s.counted = segmentCounters{info.Segs_in, info.Data_segs_in, info.Bytes_received + info.Bytes_acked}
+	if arrived := s.counted.segments - before.segments; arrived > 0 {
+		s.onlyDuplicates = s.counted.dataSegments-before.dataSegments == arrived && s.counted.bytes == before.bytes
+	}
+
 	state := socketState{
 		sincePacket: time.Duration(min(info.Last_ack_recv, info.Last_data_recv)) * time.Millisecond,
 		sinceData:   time.Duration(info.Last_data_recv) * time.Millisecond,
@@ -51,13 +69,16 @@ func stateOf(info *unix.TCPInfo) socketState {
 	if info.Bytes_received == 0 {
 		state.sinceData = never
 	}
+	if s.onlyDuplicates {
+		state.sincePacket, state.sinceData = never, never
+	}
 
 	switch {
 	case info.Unacked > 0:
 		// A peer whose buffers are full drops data but replies to it, and the next attempt may be
 		// far off. That is no unanswered packet.
 		lostFIN := info.State == unix.BPF_TCP_FIN_WAIT1 && info.Retransmits > 0 && info.Snd_wnd > 0
-		state.unanswered = info.Last_data_sent < info.Last_ack_recv || lostFIN
+		state.unanswered = info.Last_data_sent < info.Last_ack_recv || s.onlyDuplicates || lostFIN
 	case info.Notsent_bytes > 0:
 		// The peer's window is closed. Linux replies to window probes at most twice a second
 		// (tcp_invalid_ratelimit), so a single one may stay unanswered.
@@ -68,7 +89,7 @@ func stateOf(info *unix.TCPInfo) socketState {
 	return state
 }
 
-func (s kernelSocket) setKeepAlive(urgent bool) {
+func (s *kernelSocket) setKeepAlive(urgent bool) {
 	idleSeconds, count := 60, 4
 	if urgent {
 		// Setting the idle time restarts the timer, so each call sends a probe. The kernel must not
@@ -84,7 +105,7 @@ func (s kernelSocket) setKeepAlive(urgent bool) {
 // reset connects the socket to AF_UNSPEC. Linux then sends a reset, fails reads and writes with
 // ECONNRESET and wakes pollers, but keeps the descriptor for its user to close. Unlike after
 // shutdown, a truncated response cannot be mistaken for a complete one.
-func (s kernelSocket) reset() {
+func (s *kernelSocket) reset() {
 	_ = s.raw.Control(func(fd uintptr) {
 		if unread, err := unix.IoctlGetInt(int(fd), unix.SIOCINQ); err == nil && unread > 0 {
 			return
@@ -129,8 +150,10 @@ func (p *kernelProbe) result() probeResult {
 	switch info.State {
 	case unix.BPF_TCP_SYN_SENT:
 		return noReply
-	case unix.BPF_TCP_ESTABLISHED, unix.BPF_TCP_FIN_WAIT1, unix.BPF_TCP_FIN_WAIT2:
+	case unix.BPF_TCP_ESTABLISHED, unix.BPF_TCP_FIN_WAIT1:
 		return kernelReplied
+	case unix.BPF_TCP_FIN_WAIT2:
+		return kernelAcknowledgedEnd
 	}
 	errno, _ := unix.GetsockoptInt(p.fd, unix.SOL_SOCKET, unix.SO_ERROR)
 	switch unix.Errno(errno) {

@@ -92,7 +92,9 @@ func (w *Watcher) runRound() {
 		if o.wanted < w.now {
 			o.probes.close()
 			delete(w.owners, addr)
-		} else if o.needsProbe(w.now) {
+			continue
+		}
+		for range o.dueProbes(w.now) {
 			o.probes.add(w.startProbe(addr), w.now)
 		}
 	}
@@ -122,7 +124,7 @@ func (w *Watcher) alertMachine(suspect *Backend) {
 	w.mu.Unlock()
 	for _, b := range neighbors {
 		if b.Verdict() == Alive && !b.episode.alerted {
-			b.episode.alerted = true
+			b.episode.alerted, b.episode.suspected = true, true
 			w.wake(b)
 		}
 	}

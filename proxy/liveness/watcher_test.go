@@ -194,7 +194,7 @@ func TestLiveBackendIsNotCutOff(t *testing.T) {
 	simulate(t, "with 10 % packet loss in each direction", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
 		w.do(func() { w.loss, b.owned = 0.1, true })
-		wantOpen(t, 10*time.Minute, b.request())
+		wantOpen(t, time.Duration(testkit.Cases(20, 600))*time.Minute, b.request())
 	})
 }
 
