@@ -110,3 +110,44 @@ func TestOneQueueForAllNodes(t *testing.T) {
 		}
 	})
 }
+
+// An element is not popped for a client of a node that has just fallen silent, however it is added.
+func TestSilentNodeSwallowsNoElement(t *testing.T) {
+	for _, tc := range []struct {
+		name, push string
+		via        int
+	}{
+		{"at the leader", "RPUSH k e", 0},
+		{"through a follower", "RPUSH k e", 1},
+		{"by a script", `EVAL "return redis.call('RPUSH', 'k', 'e')" 0`, 0},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
+				const lostMachine = "10.0.0.3"
+				network := testkit.Network(t)
+				defer network.ThawAll()
+				nodes, _ := cluster(t, 3, func(cfg *Config) {
+					if cfg.Name == "s3" {
+						cfg.Raft, cfg.DialBus = testkit.ListenOn(t, lostMachine+":7000"), network.Host(lostMachine).Dial
+						cfg.Advertised.Raft = cfg.Raft.Addr().String()
+					}
+				})
+				dial(t, nodes[2]).begin("BLPOP k 0", nodes[0], 1)
+				second := dial(t, nodes[1])
+				second.begin("BLPOP k 5", nodes[0], 2)
+				time.Sleep(10 * time.Millisecond)
+				network.Freeze(lostMachine)
+				began := time.Now()
+				if got := dial(t, nodes[tc.via]).ask(tc.push); got != ":1" {
+					t.Fatal(got)
+				}
+				if got, _ := second.r.Peek(2); string(got) != "*2" || second.element() != "e" {
+					t.Fatal("the client of the live node did not get the element")
+				}
+				if took := time.Since(began); took > 300*time.Millisecond {
+					t.Errorf("the element arrived after %v", took)
+				}
+			})
+		})
+	}
+}

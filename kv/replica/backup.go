@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -76,13 +77,15 @@ func (r *Replica) leaderIndex(ctx context.Context) (uint64, error) {
 	case to.Addr == "":
 		return 0, ErrNoLeader
 	}
+	ctx, cancel := r.whileLeaderIs(ctx, to.Name)
+	defer cancel()
 	conn, err := r.control.Get(ctx, to.Name, to.Addr)
-	if err != nil {
-		return 0, err
+	var b []byte
+	if err == nil {
+		b, err = conn.Call(ctx, transport.KindIndex, nil)
 	}
-	b, err := conn.Call(ctx, transport.KindIndex, nil)
 	if err != nil {
-		return 0, err
+		return 0, cmp.Or(context.Cause(ctx), err)
 	}
 	index, n := binary.Uvarint(b)
 	if n <= 0 {

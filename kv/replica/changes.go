@@ -34,6 +34,24 @@ func (r *Replica) Changes(ctx context.Context) <-chan Status {
 	return out
 }
 
+// whileLeaderIs returns a context that ends with the cause ErrNoLeader when this node no longer follows the
+// named leader. A request to a silent leader then ends as soon as Raft has given that leader up.
+func (r *Replica) whileLeaderIs(ctx context.Context, name string) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	changes := r.leaderChanges(ctx)
+	go func() { // ends with ctx
+		for r.route().Name == name {
+			select {
+			case <-changes:
+			case <-ctx.Done():
+				return
+			}
+		}
+		cancel(ErrNoLeader)
+	}()
+	return ctx, func() { cancel(nil) }
+}
+
 // logLeader logs each change of leader, and measures the time without one. That time
 // begins with the last contact to the old leader: its clients have waited since then.
 func (r *Replica) logLeader(ctx context.Context) {

@@ -3,14 +3,10 @@ package replica
 import (
 	"context"
 	"encoding/binary"
-	"sync/atomic"
 	"time"
 
 	"pingd/kv/replica/transport"
 )
-
-// publishWait bounds the wait for the answers of other nodes.
-const publishWait = 300 * time.Millisecond
 
 // OnPublish sets the function that delivers messages to the subscribers of this node.
 // It returns how many there were, and must not block. Call OnPublish before Run.
@@ -25,7 +21,8 @@ func (r *Replica) publishHere(channel, payload []byte) int64 {
 
 // Publish delivers a message to the subscribers of every node and returns how many
 // there were on the nodes that answered. Messages do not go through the log: a node
-// that is down misses them, as in Redis (PUBLISH). After ErrLargeMessage no subscriber
+// that is down misses them, as in Redis (PUBLISH). A silent node is sent the message, but
+// is not waited for (see overdueAfter). After ErrLargeMessage no subscriber
 // got the message.
 func (r *Replica) Publish(ctx context.Context, channel, payload []byte) (int64, error) {
 	msg := binary.AppendUvarint(make([]byte, 0, len(channel)+len(payload)+8), uint64(len(channel)))
@@ -33,41 +30,43 @@ func (r *Replica) Publish(ctx context.Context, channel, payload []byte) (int64, 
 	if len(msg) > transport.MaxFrame {
 		return 0, ErrLargeMessage
 	}
-	var total atomic.Int64
-	answers, sent := make(chan struct{}, 16), 0
-	soon, cancel := context.WithTimeout(r.ctx, publishWait)
-	defer cancel()
+	type delivery struct {
+		subscribers chan int64 // receives once
+		overdue     time.Time
+	}
+	var deliveries []delivery
 	for _, s := range r.members.Others() {
-		conn := r.control.TryGetFirst(soon, string(s.ID), string(s.Address))
+		conn := r.control.TryGetFirst(r.ctx, string(s.ID), string(s.Address), overdueAfter)
 		if conn == nil {
 			continue
 		}
+		subscribers := make(chan int64, 1)
 		err := conn.Start(transport.KindPublish, msg, func(status byte, b []byte, err error) {
-			if n, _ := binary.Uvarint(b); err == nil && status == transport.StatusOK {
-				total.Add(int64(n))
+			var n uint64
+			if err == nil && status == transport.StatusOK {
+				n, _ = binary.Uvarint(b)
 			}
-			select {
-			case answers <- struct{}{}:
-			default:
-			}
+			subscribers <- int64(n)
 		})
-		if err == nil {
-			sent++
+		if wait := patience(conn); err == nil && wait > 0 {
+			deliveries = append(deliveries, delivery{subscribers, time.Now().Add(wait)})
 		}
 	}
-	total.Add(r.publishHere(channel, payload))
-	t := time.NewTimer(publishWait)
-	defer t.Stop()
-	for range min(sent, cap(answers)) {
+	total := r.publishHere(channel, payload)
+	for _, d := range deliveries {
+		if len(d.subscribers) > 0 { // also if the wait for another node has used up the time
+			total += <-d.subscribers
+			continue
+		}
 		select {
-		case <-answers:
-		case <-t.C:
-			return total.Load(), nil
+		case n := <-d.subscribers:
+			total += n
+		case <-time.After(time.Until(d.overdue)):
 		case <-ctx.Done():
-			return total.Load(), nil
+			return total, nil
 		}
 	}
-	return total.Load(), nil
+	return total, nil
 }
 
 func (r *Replica) handlePublish(payload []byte, reply func(byte, []byte)) {

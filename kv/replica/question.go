@@ -10,7 +10,7 @@ import (
 )
 
 // ServerHooks are functions of a node's Redis server that the leader calls for the other nodes.
-// They must not block.
+// Asked must not block, and Behind only in Question.Probe.
 type ServerHooks struct {
 	// Asked answers a question of another node's server.
 	Asked func(Question)
@@ -24,8 +24,10 @@ type Question struct {
 	Body   []byte
 	Answer func([]byte) // to be called once
 
+	Node  string          // name of the other node
 	Ctx   context.Context // ends with the connection to the other node
-	Alive func() bool     // whether that has answered lately
+	Alive func() bool     // whether the other node has responded lately; it does not block
+	Probe func()          // brings Alive up to date; it takes a round trip, or at most 300 ms
 }
 
 // SetServer sets the functions of the node's Redis server. Call it before Run.
@@ -66,7 +68,7 @@ func (r *Replica) handleQuestion(ctx context.Context, from transport.Sender, pay
 	}
 	h.Asked(Question{
 		Body: payload, Answer: func(answer []byte) { reply(transport.StatusOK, answer) }, Ctx: ctx,
-		Alive: func() bool { return r.prober.SilentFor(from.Name) == 0 && !r.prober.Disconnected(from.Name) },
+		Node: from.Name, Alive: func() bool { return r.isResponsive(from.Name) }, Probe: func() { r.probe(from.Name) },
 	})
 }
 

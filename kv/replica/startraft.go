@@ -44,6 +44,7 @@ func (r *Replica) startRaft() error {
 		Ctx:     r.ctx, OnCandidate: r.followWinner, OnHeartbeat: r.readIndex.heartbeatAccepted, Replicates: r.replicates,
 		DiskHangs: r.diskHangs.Load, StandsBack: r.standsBack, Clock: r.cfg.Clock, Resolve: r.members.Resolve, Spawn: r.spawn,
 		OnDisk: r.store.Logs.OnDisk, OnIdle: r.paceCommits, Fill: r.fillRequest, Term: r.currentTerm, LowDisk: r.reportsLowDisk,
+		SilentFor: r.prober.SilentFor, Disconnect: r.bus.CloseRaftTo,
 	})
 	r.raftTransport = trans
 	if err := r.bootstrap(conf, trans); err != nil {

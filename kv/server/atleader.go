@@ -22,11 +22,12 @@ import (
 
 // atLeader is the part of Waiters that sends commands to the leader and receives them there.
 type atLeader struct {
-	guests    map[string]*waiter // of other nodes, by token
-	away      int                // commands that wait at the leader
-	oldLeader bool               // the leader's version does not let them wait
-	stay      bool               // some wait here that could not go to the leader
-	later     bool               // goToLeader will run again
+	guests      map[string]*waiter     // of other nodes, by token
+	remoteNodes map[string]*remoteNode // of the guests, by name
+	away        int                    // commands that wait at the leader
+	oldLeader   bool                   // the leader's version does not let them wait
+	stay        bool                   // some wait here that could not go to the leader
+	later       bool                   // goToLeader will run again
 }
 
 const (
@@ -281,6 +282,7 @@ func (ws *Waiters) receive(q replica.Question, b *blockingCall, since time.Time)
 		if ws.guests[g.token] == w {
 			delete(ws.guests, g.token)
 		}
+		ws.removeRemoteWaiter(q)
 		g.stop()
 		g.Answer(reply)
 	}
@@ -289,6 +291,7 @@ func (ws *Waiters) receive(q replica.Question, b *blockingCall, since time.Time)
 		ws.dismiss(before)
 	}
 	ws.guests[g.token] = w
+	ws.addRemoteWaiter(q)
 	g.stop = context.AfterFunc(q.Ctx, func() { ws.leave(w, true) })
 	ws.insert(w)
 	if !ws.store.IsLeader() { // LeaderChanged may have come before

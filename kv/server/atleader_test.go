@@ -37,7 +37,7 @@ func FuzzQuestion(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		ws := NewWaiters(newLoneStore())
 		answers := 0
-		ws.asked(replica.Question{Body: body, Ctx: t.Context(), Answer: func([]byte) { answers++ }, Alive: func() bool { return true }})
+		ws.asked(replica.Question{Body: body, Ctx: t.Context(), Answer: func([]byte) { answers++ }, Alive: func() bool { return true }, Probe: func() {}})
 		if waits := len(ws.guests); answers+waits != 1 {
 			t.Errorf("%d answers to %q, and %d commands that wait", answers, body, waits)
 		}
@@ -57,7 +57,7 @@ func TestQuestions(t *testing.T) {
 		"BLPOP k 0": false, "ONCE v 60000 SET k v": false, "ONCE w 60000 BLPOP k x": false, "ONCE x 60000 BLMPOP 0 9 a LEFT": false,
 	} {
 		answered := false
-		ws.asked(replica.Question{Body: questionOf(words), Ctx: t.Context(), Answer: func([]byte) { answered = true }, Alive: func() bool { return true }})
+		ws.asked(replica.Question{Body: questionOf(words), Ctx: t.Context(), Answer: func([]byte) { answered = true }, Alive: func() bool { return true }, Probe: func() {}})
 		if answered == waits {
 			t.Errorf("%s waits: %t", words, !answered)
 		}
@@ -208,7 +208,7 @@ func (s lostLeadership) IsLeader() bool { return !s.follows.Swap(true) }
 func TestQuestionToAFormerLeader(t *testing.T) {
 	ws := NewWaiters(lostLeadership{newLoneStore()})
 	answered := false
-	ws.asked(replica.Question{Body: questionOf("ONCE t 60000 BLPOP k 0"), Ctx: t.Context(), Answer: func([]byte) { answered = true }, Alive: func() bool { return true }})
+	ws.asked(replica.Question{Body: questionOf("ONCE t 60000 BLPOP k 0"), Ctx: t.Context(), Answer: func([]byte) { answered = true }, Alive: func() bool { return true }, Probe: func() {}})
 	if !answered {
 		t.Error("waits at a node that does not lead")
 	}

@@ -72,6 +72,7 @@ func (ws *Waiters) behind(forwarded []engine.Command) (cmds []engine.Command, do
 // handOver returns cmds with the commands of the clients that get what they add, and these
 // attempts in their order.
 func (ws *Waiters) handOver(cmds []engine.Command) (all []engine.Command, list []attempt) {
+	ws.probeRemoteNodes(func() bool { return ws.suppliesWaiters(cmds) })
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for i := range cmds {

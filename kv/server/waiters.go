@@ -54,7 +54,7 @@ type WaitStore interface {
 func NewWaiters(store WaitStore) *Waiters {
 	ws := &Waiters{
 		store: store, pause: &pause{}, wake: make(chan struct{}, 1),
-		queues: map[waitKey]*waitQueue{}, atLeader: atLeader{guests: map[string]*waiter{}},
+		queues: map[waitKey]*waitQueue{}, atLeader: atLeader{guests: map[string]*waiter{}, remoteNodes: map[string]*remoteNode{}},
 	}
 	ws.syntax.empty = engine.New(engine.Options{})
 	ws.tokens.init()
@@ -389,6 +389,7 @@ func (ws *Waiters) Run(ctx context.Context) {
 		case <-ws.wake:
 		}
 		ws.pause.wait(ctx, true)
+		ws.probeRemoteNodes(func() bool { return slices.ContainsFunc(ws.ready, func(q *waitQueue) bool { return q.ready }) })
 		list := ws.next()
 		if len(list) > 0 && ws.try(ctx, list) != nil {
 			t := time.NewTimer(retryWait)

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pingd/kv/socket"
+
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -60,7 +62,7 @@ func Open(cfg Config) (*Reloader, error) {
 		return nil, err
 	}
 	r := &Reloader{cfg: cfg, log: cfg.Logger.With("component", "tls"), checked: time.Now(), warned: time.Now()}
-	r.dialTCP = new(net.Dialer).DialContext
+	r.dialTCP = socket.Redial(new(net.Dialer).DialContext)
 	r.refused = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "pingd_tls_handshakes_failed_total", Help: "TLS handshakes of clients that failed.",
 	})

@@ -43,9 +43,9 @@ var errConnBusy = errors.New("too many replies are in flight: send the same numb
 // leaderConn is a connection to the leader. Writes and reads have one each, so that the
 // answer to a write does not wait behind megabytes of replies to reads.
 type leaderConn struct {
-	conn    *transport.Client
-	to      string
-	dialing bool
+	conn     *transport.Client
+	to       string
+	stopDial context.CancelFunc // set while it is being dialed
 }
 
 // dialWait bounds connecting to the leader.
@@ -63,12 +63,12 @@ func (pr *Proposer) connect(ctx context.Context, l *leaderConn, addr string) *tr
 			return l.conn
 		}
 	}
-	if l.dialing {
+	if l.stopDial != nil {
 		return nil
 	}
-	l.dialing = true
+	ctx, cancel := context.WithTimeout(ctx, dialWait)
+	l.to, l.stopDial = addr, cancel
 	pr.cfg.Spawn(func() {
-		ctx, cancel := context.WithTimeout(ctx, dialWait)
 		defer cancel()
 		conn, err := pr.cfg.Bus.Connect(ctx, addr, transport.Forward)
 		if err != nil {
@@ -99,6 +99,9 @@ func connIndex(read bool) int {
 // it fail, and are sent to the new leader.
 func (pr *Proposer) disconnect(l *leaderConn, addr string) {
 	pr.mu.Lock()
+	if l.stopDial != nil && l.to != addr {
+		l.stopDial() // a dial to a silent leader would keep this node from connecting to the next one
+	}
 	conn := l.conn
 	if conn == nil || l.to == addr {
 		pr.mu.Unlock()

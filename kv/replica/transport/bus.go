@@ -20,7 +20,7 @@ type Config struct {
 	Self     func() Identity // called for each handshake
 	Logger   *slog.Logger
 
-	// Dial opens a connection. It resolves host names each time. Default: net.Dialer.
+	// Dial opens a connection. It resolves host names each time. Default: TCP with socket.Redial.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
 	// Handler answers requests on Forward and Control connections.
@@ -53,6 +53,7 @@ type Bus struct {
 	lastWarning time.Time           // when an error was last logged as a warning
 	raftFrom    time.Time           // from when on Raft connections are accepted; zero: not yet
 	conns       map[net.Conn]string // for an accepted connection of Raft the name of its node, else empty
+	raftTo      map[net.Conn]string // Raft connections that this node has opened, with the name of the other node
 
 	wg sync.WaitGroup
 }
@@ -64,8 +65,7 @@ func New(cfg Config) *Bus {
 	}
 	if cfg.Dial == nil {
 		cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "tcp", addr)
+			return socket.Redial(new(net.Dialer).DialContext)(ctx, "tcp", addr)
 		}
 	}
 	if cfg.HandshakeTimeout <= 0 {
@@ -78,7 +78,7 @@ func New(cfg Config) *Bus {
 		cfg.Clear = func(context.Context, string) bool { return true }
 	}
 	cfg.Listener = socket.Retry(cfg.Listener, cfg.Logger)
-	return &Bus{cfg: cfg, conns: map[net.Conn]string{}}
+	return &Bus{cfg: cfg, conns: map[net.Conn]string{}, raftTo: map[net.Conn]string{}}
 }
 
 // Serve accepts connections until ctx ends or the listener is closed, then closes all
@@ -127,9 +127,18 @@ func (b *Bus) Shut() {
 // not fail.
 const sendTimeout = 5 * time.Second
 
+// keepAlive ends an idle connection to a machine that is gone after as long as sendTimeout, and within 2 s
+// after that machine has started again.
+var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 3}
+
 // track lets Shut close c, or closes c if the bus is shut.
 func (b *Bus) track(c net.Conn) bool {
-	setSendTimeout(socket.BelowTLS(c))
+	raw := socket.BelowTLS(c)
+	setSendTimeout(raw, sendTimeout)
+	setLinearRetransmits(raw)
+	if tcp, ok := raw.(*net.TCPConn); ok {
+		_ = tcp.SetKeepAliveConfig(keepAlive) // the connection works without it
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
@@ -151,9 +160,11 @@ func (b *Bus) spawn(f func()) bool {
 }
 
 func (b *Bus) closeConn(c net.Conn) {
+	setSendTimeout(socket.BelowTLS(c), sendTimeout) // also bounds how long the kernel delivers requests after Close
 	_ = c.Close()
 	b.mu.Lock()
 	delete(b.conns, c)
+	delete(b.raftTo, c)
 	b.mu.Unlock()
 }
 
@@ -246,6 +257,14 @@ func (b *Bus) dial(ctx context.Context, addr, secret string, p Purpose) (net.Con
 	if err != nil {
 		b.closeConn(c)
 		return nil, peer, fmt.Errorf("dial %s: %w", addr, err)
+	}
+	if p == Raft {
+		// The send timeout would also end the connection while a follower is alive but does not read, as when its
+		// disk stalls during a snapshot. Other requests have deadlines, and InstallSnapshot watches the follower.
+		setSendTimeout(socket.BelowTLS(c), 0)
+		b.mu.Lock()
+		b.raftTo[c] = peer.Name
+		b.mu.Unlock()
 	}
 	return &trackedConn{Conn: c, bus: b}, peer, nil
 }

@@ -227,13 +227,13 @@ func TestFirstConnectionIsAwaited(t *testing.T) {
 		_, addr := start(t, Identity{"c", "two", "2"}, "s")
 		links := b.NewPool(Control)
 		defer links.Close()
-		cl := links.TryGetFirst(testkit.Context(t), "two", addr)
+		cl := links.TryGetFirst(testkit.Context(t), "two", addr, testkit.Patience)
 		if cl == nil {
 			t.Fatal("not connected")
 		}
 		cl.Close()
 		<-cl.Done()
-		if cl = links.TryGetFirst(testkit.Context(t), "two", addr); cl == nil {
+		if cl = links.TryGetFirst(testkit.Context(t), "two", addr, testkit.Patience); cl == nil {
 			t.Error("not connected after the connection ended")
 		}
 		to := testkit.Listen(t).Addr().String() // accepts, and never answers
@@ -242,7 +242,7 @@ func TestFirstConnectionIsAwaited(t *testing.T) {
 		}
 		time.Sleep(retryDial)
 		began := time.Now()
-		if links.TryGetFirst(context.Background(), "three", to) != nil {
+		if links.TryGetFirst(context.Background(), "three", to, testkit.Patience) != nil {
 			t.Error("connected with nobody")
 		}
 		if time.Since(began) > 0 || links.lookup(testkit.Context(t), endpoint{"three", to}).likely {

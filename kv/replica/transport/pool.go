@@ -63,13 +63,16 @@ func (l *Pool) TryGet(ctx context.Context, name, addr string) *Client {
 }
 
 // TryGetFirst is TryGet, but waits for the dial if it is the first one, or the first since a
-// connection ended: a node that has just started, or whose peer has, is not connected yet. It does
-// not wait again for a peer that did not answer.
-func (l *Pool) TryGetFirst(ctx context.Context, name, addr string) *Client {
+// connection ended: a node that has just started, or whose peer has, is not connected yet. It waits
+// until the dial has taken limit, and does not wait again for a peer that did not answer.
+func (l *Pool) TryGetFirst(ctx context.Context, name, addr string, limit time.Duration) *Client {
 	k := l.lookup(ctx, endpoint{name, addr})
-	if k.likely {
+	if wait := limit - time.Since(k.since); k.likely && wait > 0 {
+		timer := time.NewTimer(wait)
+		defer timer.Stop()
 		select {
 		case <-k.ready:
+		case <-timer.C:
 		case <-ctx.Done():
 			return nil
 		}
@@ -102,11 +105,13 @@ func (l *Pool) lookup(ctx context.Context, to endpoint) *pooledConn {
 	return k
 }
 
-// Drop closes the connection that Get would return.
+// Drop closes the connection that Get would return, because the peer does not answer on it.
 func (l *Pool) Drop(name, addr string) {
+	failed := &pooledConn{ready: make(chan struct{}), err: ErrLost} // stale, and the next dial is not likely to succeed
+	close(failed.ready)
 	l.mu.Lock()
 	k := l.conns[endpoint{name, addr}]
-	delete(l.conns, endpoint{name, addr})
+	l.conns[endpoint{name, addr}] = failed
 	l.mu.Unlock()
 	k.close()
 }

@@ -38,6 +38,10 @@ type RaftConfig struct {
 	Resolve func(id, addr string) string
 	// LowDisk reports whether another node has said that its disk is nearly full.
 	LowDisk func(id string) bool
+	// SilentFor returns for how long another node has not responded to requests that need no disk.
+	SilentFor func(id string) time.Duration
+	// Disconnect closes the connections of Network to another node.
+	Disconnect func(id string)
 	// Term returns this node's current term.
 	Term func() uint64
 	// OnDisk returns how much of the log up to index is on this node's disk.

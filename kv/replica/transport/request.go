@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"time"
 )
 
 // Handler answers one request. It runs on the goroutine that reads the connection, so
@@ -181,6 +182,8 @@ type Client struct {
 	number uint64
 	calls  map[uint64]func(status byte, payload []byte, err error)
 	err    error
+	// unansweredSince is when the first request since the last reply was sent; zero if there is none.
+	unansweredSince time.Time
 
 	done chan struct{}
 }
@@ -212,6 +215,17 @@ func (b *Bus) Connect(ctx context.Context, addr string, p Purpose) (*Client, err
 // Done returns a channel that is closed once the connection has ended.
 func (cl *Client) Done() <-chan struct{} { return cl.done }
 
+// UnansweredFor returns for how long the peer has sent nothing although it was sent a request. Any reply
+// resets the time, so a request that takes long does not count while others are answered.
+func (cl *Client) UnansweredFor() time.Duration {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	if cl.unansweredSince.IsZero() {
+		return 0
+	}
+	return time.Since(cl.unansweredSince)
+}
+
 // Close closes the connection. Calls in flight fail with ErrLost.
 func (cl *Client) Close() { _ = cl.c.Close() }
 
@@ -231,6 +245,9 @@ func (cl *Client) Start(kind byte, payload []byte, then func(status byte, payloa
 	cl.number++
 	n := cl.number
 	cl.calls[n] = then
+	if cl.unansweredSince.IsZero() {
+		cl.unansweredSince = time.Now()
+	}
 	cl.mu.Unlock()
 	if err := cl.w.send(n, kind, payload); err != nil {
 		cl.mu.Lock()
@@ -280,6 +297,7 @@ func (cl *Client) read() {
 		cl.mu.Lock()
 		then := cl.calls[number]
 		delete(cl.calls, number)
+		cl.unansweredSince = time.Time{}
 		cl.mu.Unlock()
 		if then != nil {
 			then(status, payload, nil)

@@ -15,7 +15,10 @@ const firstSnapshotHold = 10 * time.Second
 // waits longer after each error (see answers), and reads the whole snapshot for each try.
 func (t *RaftTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	t.snapshots.Add(1)
+	sent := make(chan struct{})
+	t.cfg.Spawn(func() { t.abortSnapshotIfSilent(id, sent) })
 	err := t.Network.InstallSnapshot(id, t.target(id, target), args, resp, data)
+	close(sent)
 	t.snapshots.Add(-1)
 	if err == nil {
 		t.snapshotHolds.Delete(id)
@@ -27,6 +30,23 @@ func (t *RaftTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddr
 	t.awaitAnswer(id, args.Term)
 	t.awaitDiskSpace(id, args.Term)
 	return err
+}
+
+// abortSnapshotIfSilent ends the transfer of a snapshot when the follower has been silent for snapshotStall, unless
+// sent is closed before. The library's own deadline grows with the snapshot, to more than an hour for a gigabyte.
+func (t *RaftTransport) abortSnapshotIfSilent(id raft.ServerID, sent <-chan struct{}) {
+	check := time.NewTicker(time.Second)
+	defer check.Stop()
+	for {
+		select {
+		case <-sent:
+			return
+		case <-check.C:
+		}
+		if t.cfg.SilentFor(string(id)) >= snapshotStall {
+			t.cfg.Disconnect(string(id))
+		}
+	}
 }
 
 // awaitDiskSpace waits while a follower reports a nearly full disk, but not forever: the snapshot may fit anyway.

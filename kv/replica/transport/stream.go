@@ -54,10 +54,16 @@ func (b *Bus) passToRaft(c net.Conn, peer string, p Purpose) (kept bool) {
 }
 
 // closeRaftFrom closes the Raft connections that a node has opened to this one.
-func (b *Bus) closeRaftFrom(peer string) {
+func (b *Bus) closeRaftFrom(peer string) { b.closeConnsOf(b.conns, peer) }
+
+// CloseRaftTo closes the Raft connections that this node has opened to another one.
+func (b *Bus) CloseRaftTo(peer string) { b.closeConnsOf(b.raftTo, peer) }
+
+// closeConnsOf closes the connections that have the name of peer in names, which b.mu protects.
+func (b *Bus) closeConnsOf(names map[net.Conn]string, peer string) {
 	var conns []net.Conn
 	b.mu.Lock()
-	for c, name := range b.conns {
+	for c, name := range names {
 		if name != "" && name == peer {
 			conns = append(conns, c)
 		}

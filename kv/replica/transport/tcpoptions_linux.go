@@ -1,0 +1,32 @@
+package transport
+
+import (
+	"net"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// setSendTimeout makes a TCP connection fail once sent data is unacknowledged for timeout; 0 removes the limit.
+// The other end may have gone without closing it (its container moved, a firewall dropped the connection), and
+// by default the kernel retries for 15 minutes.
+func setSendTimeout(c net.Conn, timeout time.Duration) {
+	setTCPOption(c, unix.TCP_USER_TIMEOUT, int(timeout.Milliseconds()))
+}
+
+// setLinearRetransmits keeps the kernel from doubling the time between the first retransmissions on a connection
+// with few packets in flight. Otherwise three lost packets in a row would stall it for 1.4 s instead of 0.6 s.
+func setLinearRetransmits(c net.Conn) { setTCPOption(c, unix.TCP_THIN_LINEAR_TIMEOUTS, 1) }
+
+// setTCPOption ignores errors: the connection works without the options.
+func setTCPOption(c net.Conn, option, value int) {
+	t, ok := c.(*net.TCPConn)
+	if !ok {
+		return
+	}
+	raw, err := t.SyscallConn()
+	if err != nil {
+		return
+	}
+	_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, option, value) })
+}

@@ -1,0 +1,14 @@
+//go:build !linux
+
+package transport
+
+import (
+	"net"
+	"time"
+)
+
+// setSendTimeout does nothing: only Linux has the option.
+func setSendTimeout(net.Conn, time.Duration) {}
+
+// setLinearRetransmits does nothing: only Linux has the option.
+func setLinearRetransmits(net.Conn) {}
