@@ -88,7 +88,7 @@ func (c *maintainCmd) Run(ctx context.Context, e *env) error {
 // closed returns what is closed for maintenance, and the proxy that says so.
 func (p *proxyAdmin) closed(ctx context.Context) (by proxyAddr, list []proxy.Closure, err error) {
 	answers := make([][]proxy.Closure, len(p.proxies))
-	silent, err := p.each(func(i int, to proxyAddr) error {
+	silent, err := p.each(ctx, func(ctx context.Context, i int, to proxyAddr) error {
 		return p.do(ctx, to, http.MethodGet, "/proxy/maintenance", nil, &answers[i])
 	})
 	if err != nil {

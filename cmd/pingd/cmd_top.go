@@ -89,16 +89,13 @@ func (c *topCmd) monitor(ctx context.Context, e *env) (*top.Client, error) {
 		if err != nil {
 			return err
 		}
+		var bases []string
 		for _, a := range monitors { // one that has just died is still announced
-			if a.admin == "" {
-				continue
-			}
-			m.Base = scheme + a.admin
-			if err = answersTop(ctx, m); err == nil {
-				return nil
+			if a.admin != "" {
+				bases = append(bases, scheme+a.admin)
 			}
 		}
-		return err
+		return chooseMonitor(ctx, m, bases)
 	})
 }
 
@@ -109,16 +106,47 @@ func ofMember(ctx context.Context, m *top.Client, scheme string, cluster cluster
 	if err != nil {
 		return false
 	}
+	var bases []string
 	for _, member := range members {
-		if member.Admin == "" || !member.Alive {
-			continue
-		}
-		m.Base = scheme + member.Admin
-		if answersTop(ctx, m) == nil {
-			return true
+		if member.Admin != "" && member.Alive {
+			bases = append(bases, scheme+member.Admin)
 		}
 	}
-	return false
+	return len(bases) > 0 && chooseMonitor(ctx, m, bases) == nil
+}
+
+// monitorHeadStart is how long a monitor may take to respond before chooseMonitor also asks the next one.
+const monitorHeadStart = 200 * time.Millisecond
+
+// chooseMonitor sets m.Base to the first of bases that responds. If none does, it returns the last error.
+func chooseMonitor(ctx context.Context, m *top.Client, bases []string) (err error) {
+	type result struct {
+		base string
+		err  error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan result, len(bases))
+	for pending := 0; len(bases) > 0 || pending > 0; {
+		var headStartOver <-chan time.Time
+		if len(bases) > 0 {
+			candidate := *m
+			candidate.Base, bases = bases[0], bases[1:]
+			go func() { results <- result{candidate.Base, answersTop(ctx, &candidate)} }()
+			pending++
+			headStartOver = time.After(monitorHeadStart)
+		}
+		select {
+		case <-headStartOver:
+		case r := <-results:
+			pending--
+			m.Base, err = r.base, r.err
+			if err == nil {
+				return nil
+			}
+		}
+	}
+	return err
 }
 
 func answersTop(ctx context.Context, m *top.Client) error {

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"pingd/cmd/pingd/admin"
 	"pingd/proxy"
@@ -65,7 +66,7 @@ type serverRow struct {
 // not answer, by name. It fails if no proxy answers.
 func (p *proxyAdmin) servers(ctx context.Context) (rows []serverRow, silent map[string]error, err error) {
 	answers := make([][]proxy.BackendStatus, len(p.proxies))
-	silent, err = p.each(func(i int, to proxyAddr) error {
+	silent, err = p.each(ctx, func(ctx context.Context, i int, to proxyAddr) error {
 		return p.do(ctx, to, http.MethodGet, "/proxy/servers", nil, &answers[i])
 	})
 	if err != nil {
@@ -93,7 +94,7 @@ func (p *proxyAdmin) servers(ctx context.Context) (rows []serverRow, silent map[
 // explain returns the recorded requests with an id, the latest first.
 func (p *proxyAdmin) explain(ctx context.Context, id string) (found []proxy.Request, silent map[string]error, err error) {
 	answers := make([][]proxy.Request, len(p.proxies))
-	silent, err = p.each(func(i int, to proxyAddr) error {
+	silent, err = p.each(ctx, func(ctx context.Context, i int, to proxyAddr) error {
 		return p.do(ctx, to, http.MethodGet, "/proxy/explain?id="+url.QueryEscape(id), nil, &answers[i])
 	})
 	for i, list := range answers {
@@ -139,12 +140,31 @@ func serviceOf(rows []serverRow, service, server string) (found string, err erro
 	return found, nil
 }
 
-// each calls ask for all proxies at once. It fails if every call does.
-func (p *proxyAdmin) each(ask func(i int, to proxyAddr) error) (silent map[string]error, err error) {
+// each calls ask for all proxies at once. It fails if every call does. Once a proxy has responded, each
+// waits for the others only as long as they show that they are alive.
+func (p *proxyAdmin) each(ctx context.Context, ask func(ctx context.Context, i int, to proxyAddr) error) (silent map[string]error, err error) {
 	errs := make([]error, len(p.proxies))
+	responded := make(chan struct{})
+	noteResponse := sync.OnceFunc(func() { close(responded) })
 	var wg sync.WaitGroup
 	for i, to := range p.proxies {
-		wg.Go(func() { errs[i] = ask(i, to) })
+		ctx, cancel := context.WithCancelCause(ctx)
+		wg.Go(func() {
+			defer cancel(nil)
+			errs[i] = ask(ctx, i, to)
+			if errs[i] == nil {
+				noteResponse()
+			} else if errors.Is(context.Cause(ctx), errSilentProxy) {
+				errs[i] = fmt.Errorf("ask %s: %w", to.admin, errSilentProxy)
+			}
+		})
+		wg.Go(func() {
+			select {
+			case <-responded:
+				cancel(p.awaitSilence(ctx, to))
+			case <-ctx.Done():
+			}
+		})
 	}
 	wg.Wait()
 	silent = map[string]error{}
@@ -157,6 +177,31 @@ func (p *proxyAdmin) each(ask func(i int, to proxyAddr) error) (silent map[strin
 		return silent, errors.Join(append([]error{errNoProxy}, errs...)...)
 	}
 	return silent, nil
+}
+
+// Times of the health checks of a proxy whose response is late.
+const (
+	livenessInterval = 100 * time.Millisecond
+	livenessTimeout  = 800 * time.Millisecond
+)
+
+var errSilentProxy = fmt.Errorf("no response to a health check within %s", livenessTimeout)
+
+// awaitSilence returns errSilentProxy when a health check of a proxy times out, or nil when ctx ends.
+func (p *proxyAdmin) awaitSilence(ctx context.Context, to proxyAddr) error {
+	for {
+		select {
+		case <-time.After(livenessInterval):
+		case <-ctx.Done():
+			return nil
+		}
+		check, cancel := context.WithTimeout(ctx, livenessTimeout)
+		err := p.do(check, to, http.MethodGet, "/healthz", nil, nil)
+		cancel()
+		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+			return errSilentProxy
+		}
+	}
 }
 
 // do sends a request to a proxy; in is sent and out received as JSON unless nil.

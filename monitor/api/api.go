@@ -81,9 +81,12 @@ func New(cfg Config) *Server {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
+	if cfg.Dial == nil {
+		cfg.Dial = new(net.Dialer).DialContext
+	}
 	s := &Server{cfg: cfg, state: cfg.State, encoding: make(semaphore, maxEncoding), sending: make(semaphore, maxSending), transport: &http.Transport{
 		ResponseHeaderTimeout: 5 * time.Second, MaxIdleConnsPerHost: 4, IdleConnTimeout: 30 * time.Second,
-		DialContext: cfg.Dial, DialTLSContext: cfg.DialTLS,
+		DialContext: limitDial(cfg.Dial), DialTLSContext: limitDial(cfg.DialTLS),
 	}}
 	s.parts.seed = maphash.MakeSeed()
 	s.handler = s.routes()

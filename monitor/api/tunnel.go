@@ -1,11 +1,30 @@
 package api
 
 import (
+	"context"
+	"net"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
 	"time"
 )
+
+// dialTimeout bounds connecting to another monitor. For a machine without power the kernel would try for two minutes.
+const dialTimeout = 2 * time.Second
+
+type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// limitDial returns dial with a limit of dialTimeout; nil if dial is nil.
+func limitDial(dial dialFunc) dialFunc {
+	if dial == nil {
+		return nil
+	}
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		return dial(ctx, network, addr)
+	}
+}
 
 // forwardToNode lets the monitor of another node answer requests with ?node=NAME. It
 // forwards only reads, and only to nodes of the cluster.

@@ -77,6 +77,7 @@ type Collector struct {
 	last      atomic.Pointer[answers]        // what changes little is not read again
 
 	recent   recentProcesses
+	silent   *silentProcesses
 	troubles troubles
 }
 
@@ -85,7 +86,7 @@ type Collector struct {
 func New(store Watcher, secrets []string, dialTLS func(ctx context.Context, network, addr string) (net.Conn, error), log *slog.Logger) *Collector {
 	transport := &http.Transport{MaxIdleConnsPerHost: 2, DialTLSContext: dialTLS}
 	c := &Collector{
-		store: store, secrets: secrets, log: log, scheme: "http", listed: make(chan struct{}),
+		store: store, secrets: secrets, log: log, scheme: "http", listed: make(chan struct{}), silent: newSilentProcesses(),
 		transport: transport, http: http.Client{Transport: admin.LoggedIn(transport, secrets)},
 	}
 	if dialTLS != nil {
@@ -97,6 +98,7 @@ func New(store Watcher, secrets []string, dialTLS func(ctx context.Context, netw
 // Follow watches the list of processes until ctx ends.
 func (c *Collector) Follow(ctx context.Context) error {
 	defer c.http.CloseIdleConnections()
+	defer c.silent.stop()
 	err := c.store.Watch(ctx, Prefix, func(values map[string]string) {
 		list := make([]Announcement, 0, len(values))
 		for key, value := range values {
@@ -168,11 +170,8 @@ func (c *Collector) State(ctx context.Context) (cluster.State, error) {
 	nodes := c.recent.withUnannounced(time.Now(), announced)
 	statuses := make([]*ProcessStatus, len(nodes))
 	errs := make([]error, len(nodes))
-	each(len(nodes), func(i int) {
-		ctx, cancel := context.WithTimeout(ctx, askTimeout)
-		defer cancel()
-		statuses[i], errs[i] = c.ask(ctx, nodes[i].Admin)
-	})
+	c.silent.keepOnly(nodes)
+	each(len(nodes), func(i int) { statuses[i], errs[i] = c.silent.ask(ctx, nodes[i].Admin, c.ask) })
 	now := time.Now()
 	for i := len(nodes) - 1; i >= 0; i-- {
 		if !c.recent.record(now, nodes[i], i < len(announced), statuses[i]) {

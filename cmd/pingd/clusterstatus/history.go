@@ -27,6 +27,9 @@ func (c *Collector) History(ctx context.Context, from, to time.Time) ([]cluster.
 	path := fmt.Sprintf("/status/past?from=%d&to=%d", from.Unix(), to.Unix())
 	each(len(nodes), func(i int) {
 		// A process that does not answer, or whose version has no history, is left out.
+		if c.silent.lastTimeout(nodes[i].Admin) != nil {
+			return
+		}
 		_ = c.get(ctx, nodes[i].Admin, path, func(r io.Reader) (err error) {
 			recorded[i], err = readHistory(r)
 			return err

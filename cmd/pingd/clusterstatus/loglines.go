@@ -51,6 +51,9 @@ func (c *Collector) Troubles(ctx context.Context) ([]cluster.Event, error) {
 	found := make([]admin.LastLines, len(nodes))
 	errs := make([]error, len(nodes))
 	each(len(nodes), func(i int) {
+		if c.silent.lastTimeout(nodes[i].Admin) != nil {
+			return
+		}
 		errs[i] = c.get(ctx, nodes[i].Admin, "/log?troubles=1", func(r io.Reader) error {
 			return json.NewDecoder(io.LimitReader(r, limit)).Decode(&found[i])
 		})
