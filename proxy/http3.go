@@ -4,13 +4,17 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"net/netip"
 	"os"
 	"strconv"
 	"sync/atomic"
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"pingd/proxy/perconn"
 )
 
 // udpBuffer is the size of the buffers that HTTP/3 needs for fast connections.
@@ -19,8 +23,9 @@ const udpBuffer = 7 << 20
 // quicPort is a socket for HTTP/3.
 type quicPort struct {
 	packets   net.PacketConn
-	transport *quic.Transport
-	ln        *quic.Listener
+	resetKeys resetKeys
+	ln        perconn.QUICListener
+	closer    io.Closer // of ln and its connections; nil before listenHTTP3
 }
 
 // advertise returns the field that tells clients of HTTP/1 and HTTP/2 about HTTP/3 (RFC 7838).
@@ -34,11 +39,7 @@ func (p *Proxy) listenHTTP3() error {
 			continue
 		}
 		_ = os.Setenv("QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING", "true") // it is ours below
-		q.transport = &quic.Transport{Conn: q.packets, VerifySourceAddress: new(handshakes).many}
-		// A socket that goes from process to process tells their connections apart by the IDs.
-		q.transport.ConnectionIDGenerator, _ = q.packets.(quic.ConnectionIDGenerator)
-		var err error
-		if q.ln, err = q.transport.Listen(p.secure.quicConfig(), p.perConn.QUIC()); err != nil {
+		if err := p.listenQUIC(q); err != nil {
 			return fmt.Errorf("listen for HTTP/3 on %s: %w", q.packets.LocalAddr(), err)
 		}
 		if n := receiveBuffer(q.packets); n > 0 && n < udpBuffer {
@@ -49,10 +50,44 @@ func (p *Proxy) listenHTTP3() error {
 	return nil
 }
 
+// listenQUIC begins to accept connections on q.
+func (p *Proxy) listenQUIC(q *quicPort) error {
+	var bound netip.AddrPort
+	if addr, ok := q.packets.LocalAddr().(*net.UDPAddr); ok {
+		bound = addr.AddrPort()
+	}
+	// A socket that goes from process to process tells their connections apart by the IDs.
+	ids, _ := q.packets.(quic.ConnectionIDGenerator)
+	recent := new(handshakes)
+	listen := func(conn net.PacketConn, local netip.Addr) (*quic.Transport, *quic.Listener, error) {
+		transport := &quic.Transport{
+			Conn: conn, VerifySourceAddress: recent.many, ConnectionIDGenerator: ids,
+			StatelessResetKey: q.resetKeys.forAddress(netip.AddrPortFrom(local, bound.Port())),
+		}
+		ln, err := transport.Listen(p.secure.quicConfig(), p.perConn.QUIC())
+		if err != nil {
+			return nil, nil, errors.Join(err, transport.Close())
+		}
+		return transport, ln, nil
+	}
+	if socket, ok := q.packets.(quic.OOBCapablePacketConn); ok && bound.Addr().Unmap().IsUnspecified() {
+		ln, err := listenSplit(socket, listen)
+		if err == nil {
+			q.ln, q.closer = ln, ln
+		}
+		return err
+	}
+	transport, ln, err := listen(q.packets, bound.Addr())
+	if err == nil {
+		q.ln, q.closer = ln, transport
+	}
+	return err
+}
+
 // close closes the socket and all connections.
 func (q *quicPort) close() (err error) {
-	if q.transport != nil {
-		err = q.transport.Close()
+	if q.closer != nil {
+		err = q.closer.Close()
 	}
 	return errors.Join(err, q.packets.Close())
 }

@@ -91,6 +91,7 @@ func bind(cfg *Config) (ports []port, err error) {
 			return nil, err
 		}
 	}
+	deriveResetKeys := sync.OnceValues(func() (resetKeys, error) { return newResetKeys(cfg.Secrets) })
 	for _, l := range append(all, cfg.Listeners...) {
 		on := &exchange.Listener{Name: l.Name, Port: l.Addr().String(), Announced: l.Announced}
 		if _, number, err := net.SplitHostPort(on.Port); err == nil && l.Addr().Network() == "tcp" {
@@ -100,7 +101,11 @@ func bind(cfg *Config) (ports []port, err error) {
 		one := port{Port: eventloop.Port{Listener: l.Listener, On: on}, addr: l.Addr().String(), secure: l.TLS}
 		one.looped = tcp && !l.TLS && eventloop.Supported && cfg.Loops > 0
 		if l.Packets != nil {
-			one.quic = &quicPort{packets: l.Packets}
+			keys, err := deriveResetKeys()
+			if err != nil {
+				return nil, err
+			}
+			one.quic = &quicPort{packets: l.Packets, resetKeys: keys}
 			on.Extra = advertise(cmp.Or(cfg.TLS.Advertised, portOf(l.Packets.LocalAddr())))
 		}
 		ports = append(ports, one)

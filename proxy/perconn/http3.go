@@ -24,10 +24,15 @@ func (e *Engine) QUIC() *quic.Config {
 	})
 }
 
+// QUICListener accepts connections, as a quic.Listener does.
+type QUICListener interface {
+	Accept(ctx context.Context) (*quic.Conn, error)
+}
+
 // ListenHTTP3 accepts clients from ln until ctx ends. Like connections of HTTP/2, each takes a slot of
 // the Gate and one of Config.HTTP2, and each further request takes others. It returns nil, or the error
 // that ended accepting early.
-func (e *Engine) ListenHTTP3(ctx context.Context, ln *quic.Listener, on *exchange.Listener) error {
+func (e *Engine) ListenHTTP3(ctx context.Context, ln QUICListener, on *exchange.Listener) error {
 	for {
 		if !e.cfg.Gate.Enter(ctx.Done()) {
 			return nil
