@@ -52,6 +52,8 @@ type Config struct {
 	TLS *TLS
 	// TCP are the listeners of the TCP proxy.
 	TCP []TCP
+	// Direct are the ports with direct return.
+	Direct []Direct
 	// Announced are the networks of proxies that send a PROXY protocol header.
 	Announced []netip.Prefix
 	// ReadyWithoutServers is for a process that others need, too, such as the clients of its store:

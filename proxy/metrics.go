@@ -122,13 +122,15 @@ func (c collector) collectServer(service string, m *upstream.Server, counter, ga
 	for i := 1; i < len(classes); i++ {
 		counter(descRequests, m.Responses[i].Load(), service, name, classes[i])
 	}
+	row := BackendStatus{Service: service, Name: name, State: v.State.String(), Current: v.Active}
+	c.p.addDirectStatus(&row)
 	up := int64(0)
-	if v.State == health.Up {
+	if row.State == health.Up.String() {
 		up = 1
 	}
 	gauge(descUp, up, service, name)
 	gauge(descWeight, int64(v.Weight), service, name)
-	gauge(descActive, v.Active, service, name)
+	gauge(descActive, row.Current, service, name)
 	counter(descChecksFailed, m.ChecksFailed.Load(), service, name)
 	counter(descErrors, m.ConnectErrors.Load(), service, name, "connect")
 	counter(descErrors, m.Deaths.Load(), service, name, "died")

@@ -90,7 +90,8 @@ func (p *Proxy) OverrideOf(service, server string) Override {
 func (p *Proxy) Settle(ctx context.Context) bool {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for slices.ContainsFunc(p.services, func(s *router.Service) bool { return !s.Set.Settled() }) {
+	for slices.ContainsFunc(p.services, func(s *router.Service) bool { return !s.Set.Settled() }) ||
+		slices.ContainsFunc(p.directPorts, func(d directPort) bool { return !d.Active() }) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

@@ -52,6 +52,8 @@ type Proxy struct {
 	acme     *tlscert.Renewer // nil: none
 	sync     *peers.Sync      // nil: this proxy decides alone
 
+	directPorts []directPort
+
 	mu        sync.Mutex
 	overrides map[string]map[string]Override // by service and server, if there is no sync
 	histories []*requestHistory
@@ -157,6 +159,11 @@ func (p *Proxy) complete(ec *exchange.Config) (err error) {
 			return err
 		}
 	}
+	for _, d := range cfg.Direct {
+		if err := p.newDirectPort(d); err != nil {
+			return err
+		}
+	}
 	if cfg.ACME != nil {
 		if p.acme, err = p.newRenewer(cfg.ACME); err != nil {
 			return err
@@ -245,6 +252,9 @@ func (p *Proxy) Close() error {
 		for _, t := range p.tcps {
 			err = errors.Join(err, t.ln.Close())
 		}
+		for _, d := range p.directPorts {
+			err = errors.Join(err, d.Close())
+		}
 		if p.loops != nil {
 			p.loops.Close() // closes the other listeners
 		}
@@ -272,6 +282,9 @@ func (p *Proxy) Run(ctx context.Context) error {
 		wg.Go(func() { p.sync.Run(behind) })
 	}
 	wg.Go(func() { p.router.Run(behind, p.log) })
+	for _, d := range p.directPorts {
+		wg.Go(func() { d.Run(behind) })
+	}
 	if p.acme != nil {
 		wg.Go(func() { p.acme.Run(behind) })
 	}

@@ -21,8 +21,17 @@ func (p *Proxy) Ready() error {
 
 // Serves is Ready for a proxy that may also stand beside a store.
 func (p *Proxy) Serves() error {
+	var directErr error
+	for _, d := range p.directPorts {
+		if directErr = d.Serves(); directErr == nil {
+			return nil
+		}
+	}
 	servers := 0
 	for _, service := range p.services {
+		if p.directOnly(service.Name) {
+			continue
+		}
 		for _, m := range service.Set.Servers() {
 			servers++
 			if state := m.State(); (state == health.Up || state == health.Refusing) && !m.Draining() && m.View().Weight > 0 {
@@ -33,6 +42,9 @@ func (p *Proxy) Serves() error {
 	serverless := func(r Route) bool { return r.Files != nil || r.Rules != nil && r.Rules.Own != nil }
 	if servers == 0 && slices.ContainsFunc(p.cfg.Routes, serverless) {
 		return nil
+	}
+	if directErr != nil {
+		return directErr
 	}
 	if servers == 0 {
 		return errNoServers

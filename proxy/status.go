@@ -116,8 +116,17 @@ func (s *Status) add(p *Proxy, service *router.Service) {
 			row.Routes = append(row.Routes, "tcp "+t.addr)
 		}
 	}
+	for _, d := range p.directPorts {
+		if d.service == service.Name {
+			row.Routes = append(row.Routes, "tcp "+d.addr.String()+" return=direct")
+		}
+		if d.service == service.Name && d.exclusive && service.Balance == (Balance{}) {
+			row.Balance = "hash:connection"
+		}
+	}
 	for _, m := range service.Set.Servers() {
 		b := backendStatus(service.Name, m)
+		p.addDirectStatus(&b)
 		s.Backends = append(s.Backends, b)
 		if row.Servers++; b.State == "UP" {
 			row.Up++

@@ -24,6 +24,7 @@ import (
 	"pingd/kv/resp/session"
 	"pingd/monitor/host"
 	"pingd/proxy"
+	"pingd/proxy/direct"
 )
 
 // surroundings are what a process has before it starts a role.
@@ -52,7 +53,8 @@ type process struct {
 	accessFile *logFile // nil without a file
 	program    *program // nil without pingd run
 	proxy      *proxy.Proxy
-	proxies    *proxyVersions // of the whole cluster
+	loopback   *direct.Loopback // the addresses for which this machine is a backend with direct return
+	proxies    *proxyVersions   // of the whole cluster
 	owners     backendOwners
 
 	announced atomic.Pointer[clusterstatus.Announcement] // set when all roles are built
@@ -103,6 +105,11 @@ func serve(ctx context.Context, o config.Options, with surroundings) (err error)
 		}
 		defer func() { err = errors.Join(err, p.store.Close()) }()
 	}
+	p.loopback = direct.NewLoopback(p.hasSuccessor)
+	defer func() { err = errors.Join(err, p.loopback.Close()) }()
+	if err := p.addBackendAddresses(o.DirectBackendAddresses()); err != nil {
+		return err
+	}
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	components, err := p.components(leave)
@@ -138,6 +145,9 @@ func (p *process) components(leave func()) ([]component, error) {
 	first := []component{{name: "supervisor", run: notifier.run}}
 	if p.store != nil && (p.o.Starts(config.Counter) || p.program != nil) {
 		first = append(first, component{name: "registry", run: p.followProxies})
+	}
+	if len(p.o.DirectBackend) > 0 {
+		first = append(first, component{name: "direct-backend", run: p.keepBackendAddresses})
 	}
 	components = append(first, components...)
 	components = append(components, component{name: "readiness", run: readinessLog{notifier.reasons, p.log}.run})

@@ -129,6 +129,10 @@ func (p *process) proxyRoutes(cfg *proxy.Config) {
 		cfg.Routes = append(cfg.Routes, r)
 	}
 	for _, l := range p.o.TCPListeners() {
+		if l.Direct.IsValid() {
+			cfg.Direct = append(cfg.Direct, p.directPort(&l))
+			continue
+		}
 		addr := p.o.HostPort(l.Addr)
 		key := config.Listener{Flag: "proxy-tcp", Addr: addr}.Key()
 		cfg.TCP = append(cfg.TCP, proxy.TCP{Listener: p.listeners.take(key), Addr: addr, Service: p.service(&l.Spec), Names: l.ServerNames})

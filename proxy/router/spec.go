@@ -3,6 +3,7 @@ package router
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 	"unicode"
 
@@ -27,6 +28,8 @@ type Spec struct {
 	Rules   *exchange.Rules
 	// ServerNames are the names in TLS for which a TCP listener has the servers (nil: for all).
 	ServerNames []string
+	// Direct is the address of a TCP listener with direct return (invalid: connections are proxied).
+	Direct netip.AddrPort
 	// If and Guard restrict the route (nil: they do not).
 	If    *Conditions
 	Guard *Guard

@@ -1,13 +1,15 @@
 package router
 
 import (
+	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 )
 
-// ParseTCP reads "[HOST]:PORT=TARGET [balance=HOW] [if-sni=HOST,...]", a TCP listener. TARGET is that of
-// ParseSpec.
+// ParseTCP reads "[HOST]:PORT=TARGET [balance=HOW] [if-sni=HOST,...] [return=direct]", a TCP listener.
+// TARGET is the same as for ParseSpec.
 func ParseTCP(text string) (addr string, s Spec, err error) {
 	addr, target, ok := strings.Cut(strings.TrimSpace(text), "=")
 	if !ok || !strings.Contains(addr, ":") || strings.ContainsAny(addr, " /") {
@@ -26,10 +28,14 @@ func ParseTCP(text string) (addr string, s Spec, err error) {
 		}
 	}
 	words = slices.DeleteFunc(words, func(w string) bool { return strings.HasPrefix(w, "if-sni=") })
+	directAddr, words, err := parseReturn(addr, words, names != nil)
+	if err != nil {
+		return "", s, err
+	}
 	if s, err = ParseSpec("/=" + strings.Join(words, " ")); err != nil {
 		return "", s, err
 	}
-	s.ServerNames = names
+	s.ServerNames, s.Direct = names, directAddr
 	if s.Rules != nil || s.If != nil || s.Guard != nil || s.Errors != "" || s.Files != nil || s.Default() {
 		return "", s, fmt.Errorf("rules and conditions are for HTTP; %s=10.0.0.5:5432 is a TCP listener", addr)
 	}
@@ -46,4 +52,35 @@ func ParseTCP(text string) (addr string, s Spec, err error) {
 		}
 	}
 	return addr, s, nil
+}
+
+// parseReturn removes the option return= from the words of a TCP listener. It returns the listener's
+// address if the option asks for direct return.
+func parseReturn(addr string, words []string, hasServerNames bool) (direct netip.AddrPort, rest []string, err error) {
+	wanted, balance := false, ""
+	for _, word := range words {
+		switch key, value, _ := strings.Cut(word, "="); {
+		case word == "return=direct":
+			wanted = true
+			continue
+		case key == "return" || word == "direct":
+			return direct, nil, fmt.Errorf("%q: the option for direct return is return=direct", word)
+		case key == "balance":
+			balance = value
+		}
+		rest = append(rest, word)
+	}
+	if !wanted {
+		return direct, rest, nil
+	}
+	direct, err = netip.ParseAddrPort(addr)
+	switch ip := direct.Addr(); {
+	case err != nil || ip.IsUnspecified() || direct.Port() == 0:
+		err = fmt.Errorf("direct return needs a virtual address and a port, such as 10.0.0.100:80, not %q", addr)
+	case hasServerNames:
+		err = errors.New("if-sni does not work with direct return, because the backend is chosen before the client sends any data")
+	case balance != "" && balance != "hash:client":
+		err = fmt.Errorf("balance=%s does not work with direct return, which hashes the client's address and port, or with balance=hash:client only its address", balance)
+	}
+	return direct, rest, err
 }

@@ -78,6 +78,7 @@ type General struct {
 	LogLevel        string        `default:"info" placeholder:"LEVEL" complete:"debug,info,warn,error" help:"Log level: debug, info, warn or error."`
 	LogFormat       string        `default:"text" placeholder:"FORMAT" complete:"text,json" help:"Log format: text or json."`
 	ShutdownTimeout time.Duration `default:"30s" placeholder:"TIME" help:"Time limit of a graceful stop."`
+	DirectBackend   []string      `placeholder:"ADDRESS,..." help:"Virtual addresses for which this machine is a backend with direct return. pingd keeps them on lo and hides them from ARP while it runs."`
 	Config          string        `placeholder:"FILE" complete:"file" help:"File of settings, one \"flag = value\" a line; # starts a comment."`
 	Check           bool          `help:"Check the configuration, print it and exit."`
 }

@@ -33,7 +33,7 @@ type ProxyOptions struct {
 	ProxyProtocol      []string `placeholder:"CIDR,..." roles:"proxy" help:"Networks of proxies whose connections begin with a PROXY protocol header, version 1 or 2."`
 	Backend            []string `sep:"none" placeholder:"SERVER" roles:"proxy" help:"A static server, repeatable: \"host:port [weight=N] [check=/path]\". https://host:port is a server with TLS, unix:FILE one at a socket."`
 	Route              []string `sep:"none" placeholder:"ROUTE" roles:"proxy" help:"Servers of their own for a host and path, repeatable: \"shop.example.org/cart=/app/cart/ [balance=HOW] [sticky=COOKIE] [RULE ...]\" for those that register under /app/cart/, or \"/=host:port,...\". docs/proxy.md has the rules, for paths, headers, passwords, limits and more. *.example.org matches all names below it, no host matches any. Requests without a route go to --backend and --prefix."`
-	ProxyTCP           []string `name:"proxy-tcp" sep:"none" placeholder:"LISTENER" roles:"proxy" help:"A port whose TCP connections are forwarded, repeatable: \":5432=/db/servers/ [balance=HOW]\", or \":5432=host:port,...\"."`
+	ProxyTCP           []string `name:"proxy-tcp" sep:"none" placeholder:"LISTENER" roles:"proxy" help:"A port whose TCP connections are forwarded, repeatable: \":5432=/db/servers/ [balance=HOW]\", or \":5432=host:port,...\". On a virtual address, return=direct lets the backends reply straight to the clients."`
 	ErrorPages         string   `placeholder:"PATH" roles:"proxy" complete:"file" help:"Pages in place of the proxy's own error texts: a directory with 503.html, 4xx.html, maintenance.html ..., or one page for all failures."`
 	Balance            string   `default:"roundrobin" placeholder:"HOW" roles:"proxy" complete:"balance" help:"How a server is picked: ${balance}."`
 	Sticky             string   `placeholder:"COOKIE" roles:"proxy" help:"Name of a cookie that keeps each client with the server of its first request."`
@@ -316,6 +316,8 @@ func (v *validator) services() {
 	for _, text := range o.ProxyTCP {
 		_, s, err := router.ParseTCP(text)
 		switch {
+		case err != nil && strings.Contains(text, "return="):
+			v.invalid("proxy-tcp", text, err.Error(), "10.0.0.100:80=10.0.0.5:80,10.0.0.6:80 return=direct")
 		case err != nil:
 			v.invalid("proxy-tcp", text, err.Error(), ":5432=10.0.0.5:5432,10.0.0.6:5432")
 		case s.Prefix != "" && !o.Starts(Store) && len(o.Join) == 0:

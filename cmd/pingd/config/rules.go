@@ -117,6 +117,9 @@ func (o *Options) listening() []listener {
 		}
 		shared, whole := map[string]bool{}, map[string]bool{} // for some names in TLS, or for all
 		for _, l := range o.TCPListeners() {
+			if l.Direct.IsValid() {
+				continue // the kernel forwards its packets
+			}
 			named := len(l.ServerNames) > 0
 			if !shared[l.Addr] && !whole[l.Addr] || !named && whole[l.Addr] {
 				all = append(all, listener{flag: "proxy-tcp", addr: l.Addr})

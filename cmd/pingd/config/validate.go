@@ -25,6 +25,7 @@ func Validate(o Options) []Problem {
 	v.monitor()
 	v.run()
 	v.addresses()
+	v.directReturn()
 	return v.problems
 }
 

@@ -1,0 +1,75 @@
+package config
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"pingd/cmd/pingd/vip"
+	"pingd/proxy/direct"
+	"pingd/proxy/router"
+)
+
+// DirectPorts returns the ports of a virtual address that use direct return.
+func (o *Options) DirectPorts(ip netip.Addr) (ports []uint16) {
+	for _, l := range o.TCPListeners() {
+		if l.Direct.Addr() == ip {
+			ports = append(ports, l.Direct.Port())
+		}
+	}
+	return ports
+}
+
+// DirectBackendAddresses returns the valid addresses of --direct-backend.
+func (o *Options) DirectBackendAddresses() (list []netip.Addr) {
+	for _, text := range o.DirectBackend {
+		if ip, ok := parseDirectBackend(text); ok {
+			list = append(list, ip)
+		}
+	}
+	return list
+}
+
+// parseDirectBackend also accepts an address with its network, as --vip has it.
+func parseDirectBackend(text string) (netip.Addr, bool) {
+	a, err := vip.ParseAddress(text)
+	return a.Addr(), err == nil && !a.Addr().Is4In6()
+}
+
+// directReturn checks the ports with direct return and --direct-backend.
+func (v *validator) directReturn() {
+	o := v.o
+	for _, text := range o.DirectBackend {
+		if ip, ok := parseDirectBackend(text); !ok {
+			v.invalid("direct-backend", strings.Join(o.DirectBackend, ","), "must be a virtual address, without a port", "10.0.0.100")
+		} else if o.Starts(Proxy) && len(o.DirectPorts(ip)) > 0 {
+			v.report(v.spell("direct-backend", text), "is not needed: a proxy with return=direct sets its own machine up when that is a backend", "leave it out")
+		}
+	}
+	virtual, err := o.VirtualAddresses()
+	if err != nil || !o.Starts(Proxy) {
+		return
+	}
+	for i, text := range o.ProxyTCP {
+		_, spec, err := router.ParseTCP(text)
+		if err != nil || !spec.Direct.IsValid() {
+			continue
+		}
+		where, ip := v.spell("proxy-tcp", text), spec.Direct.Addr()
+		if !slices.ContainsFunc(virtual, func(a vip.Address) bool { return a.Addr() == ip }) {
+			v.report(where, "direct return needs a virtual address, and --vip does not name "+ip.String(), v.inNotationOf("proxy-tcp", "vip", ip.String()))
+		}
+		for j := range spec.Servers {
+			if err := direct.CheckBackend(&spec.Servers[j], spec.Direct.Port()); err != nil {
+				v.report(where, "backend "+spec.Servers[j].Name+": "+err.Error(), "without return=direct, pingd proxies the connections")
+			}
+		}
+		for j, otherText := range o.ProxyTCP {
+			addr, other, err := router.ParseTCP(otherText)
+			listensAt, _ := netip.ParseAddrPort(addr)
+			if err == nil && listensAt == spec.Direct && (j < i || !other.Direct.IsValid()) {
+				v.report(where, "has the same address as another --proxy-tcp, "+addr, "keep one of them")
+			}
+		}
+	}
+}

@@ -1,0 +1,212 @@
+package direct
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// addressLifetime is the number of seconds for which an address stays on lo without a renewal.
+const addressLifetime = 5
+
+// arpSetting is an IPv4 setting of an interface.
+type arpSetting struct {
+	name   string
+	number uint16 // IPV4_DEVCONF_* in linux/ip.h
+	value  int    // the value that pingd sets
+	enough int    // the lowest value that pingd leaves unchanged
+}
+
+var (
+	// arpIgnore suppresses ARP replies only for addresses with the scope host. Unlike the customary value
+	// 1, it changes nothing for the machine's other addresses.
+	arpIgnore = arpSetting{name: "arp_ignore", number: 19, value: 3, enough: 1}
+	// arpAnnounce keeps the virtual address out of ARP requests, from which neighbors would learn it.
+	arpAnnounce = arpSetting{name: "arp_announce", number: 18, value: 2, enough: 2}
+)
+
+// interfaceSetting is a setting of the interface with an index.
+type interfaceSetting struct {
+	index int
+	arpSetting
+}
+
+// Loopback makes this machine a backend for direct return: it keeps virtual addresses on lo, and keeps
+// the machine from claiming them by ARP. IPv6 needs no settings, because an interface advertises only
+// its own addresses. A Loopback is safe for concurrent use.
+//
+// It changes the ARP settings through netlink, which works although the service's /proc/sys is read-only.
+// ARP rules in nftables would be unsafe: a dead pingd's rules would vanish before its address expires.
+type Loopback struct {
+	hasSuccessor func() bool
+
+	mu       sync.Mutex
+	closed   bool
+	added    map[netip.Addr]bool
+	original map[interfaceSetting]int // the values that Close restores
+}
+
+// NewLoopback returns a Loopback without addresses. hasSuccessor reports whether another process has
+// taken over in a hot restart; Close then leaves everything to that process.
+func NewLoopback(hasSuccessor func() bool) *Loopback {
+	return &Loopback{hasSuccessor: hasSuccessor, added: map[netip.Addr]bool{}, original: map[interfaceSetting]int{}}
+}
+
+// Renew adds an address or extends its lifetime. Call it every RenewInterval. An address that the
+// administrator has put on lo stays as it is.
+func (l *Loopback) Renew(ip netip.Addr) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return nil
+	}
+	err := l.renew(ip)
+	if errors.Is(err, unix.EPERM) {
+		return fmt.Errorf("adding %s to lo needs the capability NET_ADMIN%s", ip, capabilityHint)
+	}
+	if err != nil {
+		return fmt.Errorf("add %s to lo: %w", ip, err)
+	}
+	return nil
+}
+
+func (l *Loopback) renew(ip netip.Addr) error {
+	addrs, err := listAddresses()
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(addrs, func(a interfaceAddr) bool { return a.index == loopbackIndex && a.prefix.Addr() == ip })
+	manual := i >= 0 && addrs[i].permanent
+	if ip.Is4() {
+		inherited := i >= 0 && !manual && !l.added[ip]
+		if err := l.restrictARP(inherited); err != nil {
+			return err
+		}
+	}
+	if manual {
+		delete(l.added, ip)
+		return nil
+	}
+	if err := changeAddress(unix.RTM_NEWADDR, netlink.Create|netlink.Replace, ip); err != nil {
+		return err
+	}
+	l.added[ip] = true
+	return nil
+}
+
+// restrictARP applies the ARP settings to all Ethernet interfaces, because any of them may be connected
+// to the network of the virtual address. If the address is inherited from an earlier pingd, so is the
+// duty to restore the settings, which arpIgnore's unusual value identifies.
+func (l *Loopback) restrictARP(inherited bool) error {
+	devices, err := net.Interfaces()
+	if err != nil {
+		return err
+	}
+	for _, device := range devices {
+		if len(device.HardwareAddr) != len(macAddr{}) {
+			continue
+		}
+		adopt := inherited && arpIgnore.read(device.Name) == arpIgnore.value
+		for _, setting := range []arpSetting{arpIgnore, arpAnnounce} {
+			key, current := interfaceSetting{device.Index, setting}, setting.read(device.Name)
+			if _, known := l.original[key]; adopt && !known && current == setting.value {
+				l.original[key] = 0
+			}
+			if max(current, setting.read("all")) >= setting.enough { // the kernel uses the higher value
+				continue
+			}
+			err := key.write(setting.value)
+			switch {
+			case err == nil:
+				l.original[key] = current
+			case !errors.Is(err, unix.ENODEV) && !errors.Is(err, unix.EAFNOSUPPORT): // deleted, or without IPv4
+				return fmt.Errorf("set %s of %s: %w", setting.name, device.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// Close removes the addresses and restores the ARP settings. Later calls of Renew have no effect.
+func (l *Loopback) Close() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		return nil
+	}
+	l.closed = true
+	if l.hasSuccessor() {
+		return nil
+	}
+	for ip := range l.added {
+		if err := changeAddress(unix.RTM_DELADDR, 0, ip); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
+			return fmt.Errorf("remove %s from lo: %w", ip, err) // the ARP settings must outlast the address
+		}
+	}
+	var errs []error
+	for setting, value := range l.original {
+		if err := setting.write(value); err != nil && !errors.Is(err, unix.ENODEV) {
+			errs = append(errs, fmt.Errorf("restore %s: %w", setting.name, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// read returns the value for an interface, or the kernel's default of 0 if the value cannot be read.
+func (s arpSetting) read(device string) int {
+	text, _ := os.ReadFile("/proc/sys/net/ipv4/conf/" + device + "/" + s.name)
+	value, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+	return value
+}
+
+func (s interfaceSetting) write(value int) error {
+	encoder := netlink.NewAttributeEncoder()
+	encoder.Nested(unix.IFLA_AF_SPEC, func(families *netlink.AttributeEncoder) error {
+		families.Nested(unix.AF_INET, func(ipv4 *netlink.AttributeEncoder) error {
+			ipv4.Nested(unix.IFLA_INET_CONF, func(settings *netlink.AttributeEncoder) error {
+				settings.Uint32(s.number, uint32(value))
+				return nil
+			})
+			return nil
+		})
+		return nil
+	})
+	attributes, err := encoder.Encode()
+	if err != nil {
+		return err
+	}
+	header := make([]byte, unix.SizeofIfInfomsg)
+	binary.NativeEndian.PutUint32(header[4:], uint32(s.index))
+	_, err = routeRequest(unix.RTM_SETLINK, netlink.Acknowledge, append(header, attributes...))
+	return err
+}
+
+// changeAddress adds an address to lo or deletes it.
+func changeAddress(kind netlink.HeaderType, flags netlink.HeaderFlags, ip netip.Addr) error {
+	encoder := netlink.NewAttributeEncoder()
+	encoder.Bytes(unix.IFA_LOCAL, ip.AsSlice())
+	if kind == unix.RTM_NEWADDR {
+		// The preferred lifetime stays 0, so that outgoing connections do not use the address.
+		lifetimes := make([]byte, unix.SizeofIfaCacheinfo)
+		binary.NativeEndian.PutUint32(lifetimes[4:], addressLifetime)
+		encoder.Bytes(unix.IFA_CACHEINFO, lifetimes)
+		encoder.Uint32(unix.IFA_FLAGS, unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)
+	}
+	attributes, err := encoder.Encode()
+	if err != nil {
+		return err
+	}
+	header := binary.NativeEndian.AppendUint32([]byte{familyOf(ip), byte(ip.BitLen()), 0, unix.RT_SCOPE_HOST}, loopbackIndex)
+	_, err = routeRequest(kind, flags|netlink.Acknowledge, append(header, attributes...))
+	return err
+}

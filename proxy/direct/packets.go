@@ -1,0 +1,127 @@
+package direct
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"slices"
+)
+
+// Protocol numbers and flags of the packets that the probes use. All packets begin at the network header.
+const (
+	etherTypeIPv4 = 0x0800
+	etherTypeARP  = 0x0806
+	etherTypeIPv6 = 0x86dd
+
+	protoICMP   = 1
+	protoTCP    = 6
+	protoICMPv6 = 58
+
+	tcpFIN = 0x01
+	tcpSYN = 0x02
+	tcpRST = 0x04
+	tcpACK = 0x10
+
+	arpRequest            = 1
+	arpReply              = 2
+	neighborSolicitation  = 135
+	neighborAdvertisement = 136
+)
+
+var broadcastMAC = macAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+
+func etherTypeOf(ip netip.Addr) uint16 {
+	if ip.Is4() {
+		return etherTypeIPv4
+	}
+	return etherTypeIPv6
+}
+
+// checksum returns the Internet checksum of data, whose length is even.
+func checksum(data []byte) uint16 {
+	var sum uint32
+	for i := 0; i < len(data); i += 2 {
+		sum += uint32(binary.BigEndian.Uint16(data[i:]))
+	}
+	for sum > 0xffff {
+		sum = sum>>16 + sum&0xffff
+	}
+	return ^uint16(sum)
+}
+
+// ipPacket puts an IP header before a short payload, and writes the payload's checksum at checksumOffset.
+func ipPacket(src, dst netip.Addr, proto, ttl byte, payload []byte, checksumOffset int) []byte {
+	addrs := slices.Concat(src.AsSlice(), dst.AsSlice())
+	length := byte(len(payload))
+	binary.BigEndian.PutUint16(payload[checksumOffset:], checksum(slices.Concat(addrs, []byte{0, proto, 0, length}, payload)))
+	if src.Is6() {
+		return slices.Concat([]byte{0x60, 0, 0, 0, 0, length, proto, ttl}, addrs, payload)
+	}
+	const dontFragment = 0x40
+	header := slices.Concat([]byte{0x45, 0, 0, 20 + length, 0, 0, dontFragment, 0, ttl, proto, 0, 0}, addrs)
+	binary.BigEndian.PutUint16(header[10:], checksum(header))
+	return append(header, payload...)
+}
+
+// tcpPacket returns a segment without data that looks as if a balancer had forwarded it.
+func tcpPacket(src, dst netip.AddrPort, seq uint32, flags byte) []byte {
+	segment := make([]byte, 20)
+	binary.BigEndian.PutUint16(segment[0:], src.Port())
+	binary.BigEndian.PutUint16(segment[2:], dst.Port())
+	binary.BigEndian.PutUint32(segment[4:], seq)
+	segment[12], segment[13] = 5<<4, flags
+	binary.BigEndian.PutUint16(segment[14:], 0xffff) // the window
+	return ipPacket(src.Addr(), dst.Addr(), protoTCP, ForwardedTTL, segment, 16)
+}
+
+// neighborRequest returns an ARP request or a neighbor solicitation for ip, and the group MAC address
+// that reaches ip.
+func neighborRequest(srcMAC macAddr, src, ip netip.Addr) (etherType uint16, group macAddr, packet []byte) {
+	if ip.Is4() {
+		header := []byte{0, 1, etherTypeIPv4 >> 8, 0, 6, 4, 0, arpRequest}
+		return etherTypeARP, broadcastMAC, slices.Concat(header, srcMAC[:], src.AsSlice(), make([]byte, 6), ip.AsSlice())
+	}
+	wanted := ip.As16()
+	solicitedNode := netip.AddrFrom16([16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff, 13: wanted[13], 14: wanted[14], 15: wanted[15]})
+	sourceLinkOption := []byte{1, 1}
+	message := slices.Concat([]byte{neighborSolicitation, 0, 0, 0, 0, 0, 0, 0}, wanted[:], sourceLinkOption, srcMAC[:])
+	group = macAddr{0x33, 0x33, 0xff, wanted[13], wanted[14], wanted[15]}
+	return etherTypeIPv6, group, ipPacket(src, solicitedNode, protoICMPv6, 255, message, 2)
+}
+
+// parseNeighborReply reads an ARP reply or a neighbor advertisement that came from the MAC address sender.
+func parseNeighborReply(etherType uint16, sender macAddr, packet []byte) (ip netip.Addr, mac macAddr, ok bool) {
+	switch {
+	case etherType == etherTypeARP && len(packet) >= 28 && packet[7] == arpReply:
+		ip, mac = netip.AddrFrom4([4]byte(packet[14:])), macAddr(packet[8:])
+	case etherType == etherTypeIPv6 && len(packet) >= 64 && packet[6] == protoICMPv6 && packet[7] == 255 && packet[40] == neighborAdvertisement:
+		ip, mac = netip.AddrFrom16([16]byte(packet[48:])), sender
+		const targetLinkOption = 2
+		if len(packet) >= 72 && packet[64] == targetLinkOption {
+			mac = macAddr(packet[66:])
+		}
+	}
+	isGroup := mac[0]&1 != 0
+	return ip, mac, mac != macAddr{} && !isGroup
+}
+
+// tcpReply is a received TCP segment.
+type tcpReply struct {
+	src   netip.AddrPort
+	ack   uint32
+	flags byte
+}
+
+func parseTCPReply(etherType uint16, packet []byte) (reply tcpReply, ok bool) {
+	var src netip.Addr
+	var segment []byte
+	switch {
+	case etherType == etherTypeIPv4 && len(packet) >= 20 && packet[9] == protoTCP:
+		src, segment = netip.AddrFrom4([4]byte(packet[12:])), packet[min(len(packet), 4*int(packet[0]&0xf)):]
+	case etherType == etherTypeIPv6 && len(packet) >= 40 && packet[6] == protoTCP:
+		src, segment = netip.AddrFrom16([16]byte(packet[8:])), packet[40:]
+	}
+	if len(segment) < 20 {
+		return reply, false
+	}
+	return tcpReply{netip.AddrPortFrom(src, binary.BigEndian.Uint16(segment)), binary.BigEndian.Uint32(segment[8:]), segment[13]}, true
+}

@@ -1,0 +1,94 @@
+package proxy
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"pingd/proxy/direct"
+	"pingd/proxy/health"
+	"pingd/proxy/upstream"
+)
+
+// Direct configures a port of a virtual address whose connections the kernel forwards with direct return.
+type Direct struct {
+	// Config is completed by New, which sets the backends, the store and the logger.
+	direct.Config
+	Service Service
+}
+
+// directPort is a running Direct.
+type directPort struct {
+	*direct.Balancer
+	addr    netip.AddrPort
+	service string
+	// exclusive is true if no route or proxied port uses the service. The state of its backends is then
+	// their state for direct return.
+	exclusive bool
+}
+
+// newDirectPort creates the balancer of d.
+func (p *Proxy) newDirectPort(d Direct) error {
+	name, set := d.Service.Name, p.service(d.Service).Set
+	cfg := d.Config
+	cfg.Logger = p.log.With("service", name, "address", cfg.Addr)
+	cfg.Backends = func() ([]direct.Backend, bool) { return directBackends(set) }
+	if p.cfg.Store != nil {
+		cfg.Store = p.cfg.Store
+	}
+	configured, _ := d.Service.Source.(static)
+	for _, b := range configured {
+		addr, _ := netip.ParseAddrPort(b.Addr) // a host name is checked when it has been resolved
+		cfg.Configured = append(cfg.Configured, direct.Backend{Backend: b, IP: plainIP(addr)})
+	}
+	balancer, err := direct.New(cfg)
+	if err != nil {
+		return fmt.Errorf("--proxy-tcp=%s: %w", cfg.Addr, err)
+	}
+	shared := name == p.cfg.ServiceName ||
+		slices.ContainsFunc(p.cfg.Routes, func(r Route) bool { return r.Service.Name == name }) ||
+		slices.ContainsFunc(p.cfg.TCP, func(t TCP) bool { return t.Service.Name == name })
+	p.directPorts = append(p.directPorts, directPort{Balancer: balancer, addr: cfg.Addr, service: name, exclusive: !shared})
+	return nil
+}
+
+// directBackends returns the members of a set, and whether each has been checked.
+func directBackends(set *upstream.Set) (list []direct.Backend, checked bool) {
+	checked = set.Settled() // read first, so that the states below include the results
+	for _, m := range set.Servers() {
+		view := m.View()
+		b := direct.Backend{Backend: *m.Backend(), IP: plainIP(m.Resolved()), Healthy: view.State == health.Up}
+		b.Weight = view.Weight
+		list = append(list, b)
+	}
+	return list, checked
+}
+
+func plainIP(addr netip.AddrPort) netip.Addr { return addr.Addr().Unmap().WithZone("") }
+
+// directOnly reports whether a service is used only for direct return.
+func (p *Proxy) directOnly(service string) bool {
+	return slices.ContainsFunc(p.directPorts, func(d directPort) bool { return d.service == service && d.exclusive })
+}
+
+// addDirectStatus adds the results of direct return to the row of a backend.
+func (p *Proxy) addDirectStatus(row *BackendStatus) {
+	for _, d := range p.directPorts {
+		if d.service != row.Service {
+			continue
+		}
+		status := d.Status(row.Name)
+		row.Current += status.Open
+		row.Requests += status.Total
+		switch {
+		case status.Problem == "":
+		case status.Probed:
+			row.Check += "; direct return: " + status.Problem
+			if d.exclusive {
+				row.State = health.Down.String()
+			}
+		case d.exclusive && row.State == health.Up.String():
+			row.State = health.New.String()
+		}
+	}
+}
