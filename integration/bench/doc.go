@@ -10,6 +10,7 @@
 //	go run ./integration/bench failover                         gaps beside Redis Sentinel
 //	go run ./integration/bench clients                          the same, as six client libraries see it
 //	go run ./integration/bench vip                              how an address moves, beside keepalived
+//	go run ./integration/bench direct                           direct return compared with proxying
 //	go run ./integration/bench tutorial                         the whole stack beside the usual one
 //	go run ./integration/bench soak --for=1h                    under load and faults: does anything grow
 //	go run ./integration/bench path                             durable visits beside HAProxy before a constant

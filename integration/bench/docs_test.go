@@ -38,7 +38,7 @@ func TestCommandsInDocuments(t *testing.T) {
 			flags["--"+f.Name] = true
 		}
 	}
-	command := regexp.MustCompile("[`/]bench ((?:load|store|idle|commands|memory|commit|failover|tutorial|soak|path|proxy|vip|growth|monitor|conformance)[^`\n#]*)")
+	command := regexp.MustCompile("[`/]bench ((?:load|store|idle|commands|memory|commit|failover|tutorial|soak|path|proxy|vip|direct|growth|monitor|conformance)[^`\n#]*)")
 	names := []string{"README.md"}
 	for _, pattern := range []string{"docs/*.md", "docs/decisions/*.md"} {
 		matches, err := filepath.Glob("../../" + pattern)

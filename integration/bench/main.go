@@ -28,6 +28,7 @@ type commandLine struct {
 	Starved  starvedCommand  `cmd:"" help:"Kill and pause the leader of pingd; then count needless elections beside busy loops: pingd, etcd."`
 	Clients  clientsCommand  `cmd:"" help:"Compare what client libraries see of a fail-over: increments acknowledged and missing, gaps; pingd, Redis Sentinel. Exit status 1 if pingd lost one."`
 	VIP      vipCommand      `cmd:"" name:"vip" help:"Compare how an address moves between machines: silence, and two holders; pingd, keepalived. Exit status 1 if two machines had pingd's."`
+	Direct   directCommand   `cmd:"" help:"Compare the balancer's CPU per GB and per connection: direct return, proxying."`
 	Tutorial tutorialCommand `cmd:"" help:"Compare whole stacks: pingd and HAProxy, gunicorn, Redis, Sentinel, etcd; speed, memory, start, faults."`
 	Soak     soakCommand     `cmd:"" help:"A cluster under load and one fault after the other, for a long time: does anything grow? Exit status 1 if so, or if a visit was lost."`
 	Path     pathCommand     `cmd:"" help:"Compare visits per second through proxy, counter and stores with HAProxy before an nginx that answers a constant."`
