@@ -140,11 +140,6 @@ func TestLoadAndBackupOfARealStore(t *testing.T) {
 		if sizes, err := c.Sizes(ctx); err != nil || len(sizes) != 16 || sizes[0] != 1 {
 			t.Errorf("sizes %v, %v", sizes, err)
 		}
-		write(ctx, t, c, "SET", "/lease/a", "1", "PX", "60000")
-		write(ctx, t, c, "SET", "/lease/b", "1")
-		if got, err := c.Leased(ctx, "/lease/", "/none/"); fmt.Sprint(got) != "[/lease/a]" || err != nil {
-			t.Errorf("leased %v, %v", got, err)
-		}
 		var first string
 		for _, n := range nodes {
 			rc, err := newClient(t, "", n.redis).Backup(ctx, false)

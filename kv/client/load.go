@@ -54,25 +54,3 @@ func integers(command string, reply any, atLeast int) ([]int64, error) {
 	}
 	return out, nil
 }
-
-// Leased returns the keys that begin with one of the prefixes and have a time to live:
-// those that running processes renew (see Lease).
-func (c *Client) Leased(ctx context.Context, prefixes ...string) ([]string, error) {
-	var leased []string
-	for _, prefix := range prefixes {
-		list, err := c.list(ctx, prefix, false)
-		if err != nil {
-			return nil, err
-		}
-		for key := range list {
-			ttl, err := c.read(ctx, "PTTL", key)
-			if err != nil {
-				return nil, err
-			}
-			if n, ok := asInt(ttl); ok && n > 0 {
-				leased = append(leased, key)
-			}
-		}
-	}
-	return leased, nil
-}

@@ -45,11 +45,11 @@ func (b *Backup) Write(ctx context.Context, c *client.Client, std Streams) (err 
 	w := bufio.NewWriterSize(out, 256<<10)
 	keys := 0
 	if b.Format == FormatRDB {
-		keys, err = backup.ToRDB(w, bar.reader(from), isRegistration)
+		keys, err = backup.ToRDB(w, bar.reader(from), isProcessState)
 	} else {
 		// Verify the backup while it is written.
 		_, _, err = backup.Read(io.TeeReader(bar.reader(from), w), func(k keyspace.Stored) error {
-			if !isRegistration(k.DB, k.Name, k.ExpireAt) {
+			if !isProcessState(k.DB, k.Name, k.ExpireAt) {
 				keys++
 			}
 			return nil

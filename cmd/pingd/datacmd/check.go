@@ -68,7 +68,7 @@ func checkFile(path string, std Streams) error {
 	}
 	defer f.Close()
 	bar := newProgress(std.Err, "check")
-	report, err := backup.Verify(bar.reader(io.Reader(f)), isRegistration)
+	report, err := backup.Verify(bar.reader(io.Reader(f)), isProcessState)
 	if err != nil {
 		return fmt.Errorf("check %s: %w", path, err)
 	}

@@ -169,8 +169,8 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// Registrations, which a restore ignores, expire and are in the first database.
-func TestRegistrations(t *testing.T) {
+// A restore ignores the state of the processes in a backup, but neither data nor settings.
+func TestProcessState(t *testing.T) {
 	for _, test := range []struct {
 		db     uint8
 		name   string
@@ -184,9 +184,14 @@ func TestRegistrations(t *testing.T) {
 		{0, "x/app/servers/a", 1, false},
 		{0, "/pingd/nodes/n", 1, true},
 		{0, "/pingd/silences/s", 1, true},
+		{0, "/pingd/vip/10.0.0.100", 0, true},
+		{0, "/pingd/proxy/state/h1", 1, true},
+		{0, "/pingd/proxy/acme/lock", 1, true},
+		{0, "/pingd/proxy/acme/cert/shop.example.org", 0, false},
+		{0, "/pingd/notes/1", 1, false},
 		{0, "", 1, false},
 	} {
-		if got := isRegistration(test.db, []byte(test.name), test.expire); got != test.is {
+		if got := isProcessState(test.db, []byte(test.name), test.expire); got != test.is {
 			t.Errorf("%+v: %v", test, got)
 		}
 	}

@@ -1,6 +1,7 @@
 package datacmd
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -15,7 +16,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pingd/cmd/pingd/clusterstatus"
 	"pingd/kv/backup"
 	"pingd/kv/client"
 	"pingd/kv/engine"
@@ -29,18 +29,7 @@ const (
 
 	loadLimit  = 2 * time.Minute // for one part, including fail-overs
 	loadAtOnce = 4               // parts sent at the same time
-	// fewKeys is the number of keys up to which Load checks whether all are registrations. A
-	// store with more counts as not empty.
-	fewKeys = 10_000
 )
-
-// leased are the prefixes of keys that processes hold as long as they run. Such keys with an
-// expiry are not data: a restore keeps those of the cluster and ignores those of the file.
-var leased = []string{clusterstatus.Prefix, clusterstatus.Silences, "/app/servers/", client.OptionsPrefix, engine.RegistriesPrefix}
-
-func isRegistration(db uint8, name []byte, expireAt int64) bool {
-	return db == 0 && expireAt != 0 && slices.ContainsFunc(leased, func(p string) bool { return strings.HasPrefix(string(name), p) })
-}
 
 // Restore is the command that loads a backup. Its tags are those of the command line.
 type Restore struct {
@@ -99,6 +88,12 @@ func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error
 		fmt.Fprintf(std.Out, ", %d left out because they had expired", late)
 	}
 	fmt.Fprintln(std.Out)
+	if l.maintenance {
+		fmt.Fprintln(std.Out, "the backup was taken during maintenance, so visitors get 503; to end it: pingd maintenance off")
+	}
+	if l.overrides {
+		fmt.Fprintln(std.Out, "the drains and weights of the backup apply again; to see them: pingd servers")
+	}
 	if err := restoreFunctions(ctx, c, report, std.Out); err != nil {
 		return err
 	}
@@ -112,7 +107,7 @@ func (r *Restore) verify(std Streams) (in *os.File, report *backup.Report, err e
 		return nil, nil, err
 	}
 	read := func() (*backup.Report, error) {
-		return backup.Verify(newProgress(std.Err, "check").reader(in), isRegistration)
+		return backup.Verify(newProgress(std.Err, "check").reader(in), isProcessState)
 	}
 	report, err = read()
 	if errors.Is(err, backup.ErrAppendOnly) {
@@ -297,29 +292,19 @@ func (r *Restore) acceptable(report *backup.Report, stdout io.Writer) error {
 type restorePlan struct {
 	text    string
 	refusal error
-	empty   bool     // the cluster holds no data
-	keep    []string // registrations, which --replace keeps
+	empty   bool            // the cluster holds no data
+	keep    map[string]bool // pingd's own keys in the cluster, which a restore leaves as they are
 }
 
 func (r *Restore) plan(ctx context.Context, c *client.Client) (p restorePlan, err error) {
 	ctx, cancel := context.WithTimeout(ctx, loadLimit)
 	defer cancel()
-	sizes, err := c.Sizes(ctx)
+	keys, err := takeCensus(ctx, c)
 	if err != nil {
 		return p, err
 	}
-	total := int64(0)
-	for _, n := range sizes {
-		total += n
-	}
-	data := total
-	if total <= fewKeys || r.Replace {
-		if p.keep, err = c.Leased(ctx, leased...); err != nil {
-			return p, err
-		}
-		data = max(0, total-int64(len(p.keep)))
-	}
-	p.empty = data == 0
+	data := keys.userKeys
+	p.keep, p.empty = keys.own, data == 0
 	switch {
 	case p.empty:
 		p.text = "the cluster has no keys: those of the file are added"
@@ -343,6 +328,9 @@ type loader struct {
 	wg    sync.WaitGroup
 	n     int
 
+	maintenance bool // a route that is closed for maintenance was loaded
+	overrides   bool // the drain or weight of a backend was loaded
+
 	mu  sync.Mutex
 	sum client.Loaded
 	err error
@@ -357,7 +345,7 @@ func (l *loader) load(bar *progress, in io.Reader, plan restorePlan, replace boo
 	defer l.wg.Wait()
 	if replace && !plan.empty {
 		var keep [][]byte
-		for _, k := range plan.keep {
+		for k := range plan.keep {
 			keep = append(keep, []byte(k))
 		}
 		var p loadfmt.Payload
@@ -367,7 +355,15 @@ func (l *loader) load(bar *progress, in io.Reader, plan restorePlan, replace boo
 		}
 		l.wg.Wait()
 	}
-	err := backup.Load(bar.reader(in), isRegistration, l.send)
+	ignore := func(db uint8, name []byte, expireAt int64) bool {
+		if isProcessState(db, name, expireAt) || db == 0 && plan.keep[string(name)] {
+			return true
+		}
+		l.maintenance = l.maintenance || db == 0 && bytes.HasPrefix(name, []byte(maintenancePrefix))
+		l.overrides = l.overrides || db == 0 && bytes.HasPrefix(name, []byte(overridesPrefix))
+		return false
+	}
+	err := backup.Load(bar.reader(in), ignore, l.send)
 	if err != nil {
 		cancel() // the parts under way are useless
 	}
