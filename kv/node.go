@@ -210,6 +210,8 @@ func (n *Node) Ready() error {
 		return st.Stuck
 	case st.Consistency.State == consistency.Diverged:
 		return ErrDiverged
+	case st.AddressConflict != "":
+		return errors.New(st.AddressConflict)
 	case st.Leader == "":
 		return noLeader(st)
 	case !st.Ready:

@@ -62,6 +62,18 @@ func TestReplaceWaitsForTheNewNode(t *testing.T) {
 	})
 }
 
+func TestReplaceNamesAnAddressConflict(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := &fakeCluster{status: `{"refused_nodes": {"s4": "s4 advertises the address of s1"}}`, members: []client.Member{{Name: "s3"}}}
+		ctx, cancel := context.WithTimeout(t.Context(), replaceTimeout)
+		defer cancel()
+		err := (&replaceCmd{"s3", "s4"}).ask(ctx, newEnv(config.Options{}, nil, io.Discard, io.Discard), c)
+		if err == nil || !strings.Contains(err.Error(), "s4 advertises the address of s1") || ctx.Err() != nil || c.did != "" {
+			t.Errorf("error %v, context %v, did %q", err, ctx.Err(), c.did)
+		}
+	})
+}
+
 // fakeCluster answers the commands and records their changes.
 type fakeCluster struct {
 	status  string
@@ -178,6 +190,12 @@ func (c *changingCluster) Members(ctx context.Context) ([]client.Member, error) 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.fakeCluster.Members(ctx)
+}
+
+func (c *changingCluster) Status(ctx context.Context) (json.RawMessage, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.fakeCluster.Status(ctx)
 }
 
 const threeNodes = `{"leader":"s1","term":7,"members":[

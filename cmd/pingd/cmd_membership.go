@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"pingd/cmd/pingd/config"
 	"pingd/kv/client"
+	"pingd/kv/replica/membership"
 )
 
 // hintMembers adds to a refusal of the store how to find the names of its nodes.
@@ -162,7 +164,7 @@ func (c *replaceCmd) Run(ctx context.Context, e *env) error {
 // ask removes the old node as soon as the new one votes, so that the cluster never has fewer
 // voters than before.
 func (c *replaceCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) error {
-	reported := time.Time{}
+	var reported, refusedSince time.Time
 	for {
 		members, err := cluster.Members(ctx)
 		if err == nil {
@@ -173,6 +175,18 @@ func (c *replaceCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) erro
 		}
 		if !errors.Is(err, errNotReady) && !errors.Is(err, client.ErrUnavailable) {
 			return err
+		}
+		reason := refusalOf(ctx, cluster, c.New)
+		switch {
+		case reason == "":
+			refusedSince = time.Time{}
+		case refusedSince.IsZero():
+			refusedSince, reported = time.Now(), time.Time{}
+		case time.Since(refusedSince) > 2*membership.RefusalMemory: // longer than a corrected mistake is remembered
+			return fmt.Errorf("replace %s: %s\nhint: then restart pingd on %s and run this command again", c.Old, reason, c.New)
+		}
+		if reason != "" {
+			err = fmt.Errorf("%s %w: %s", c.New, errNotReady, reason)
 		}
 		if time.Since(reported) > replaceProgress {
 			reported = time.Now()
@@ -193,6 +207,17 @@ func (c *replaceCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) erro
 	return nil
 }
 
+// refusalOf returns why the leader refuses to admit a node, or the empty string.
+func refusalOf(ctx context.Context, cluster clusterAdmin, name string) string {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var status clusterStatus
+	if raw, err := cluster.Status(ctx); err != nil || json.Unmarshal(raw, &status) != nil {
+		return ""
+	}
+	return status.Refused[name]
+}
+
 // errNotReady is wrapped in the reason why the new node cannot replace the old one yet.
 var errNotReady = errors.New("is not ready")
 
@@ -210,7 +235,7 @@ func (c *replaceCmd) ready(members []client.Member) error {
 	case i < 0:
 		return fmt.Errorf("%s %w: it has not joined yet; start it on its machine with --name=%s and --join", c.New, errNotReady, c.New)
 	case !members[i].Alive:
-		return fmt.Errorf("%s %w: it does not answer", c.New, errNotReady)
+		return fmt.Errorf("%s %w: it does not answer at %s; check its --advertise and the firewall", c.New, errNotReady, members[i].Raft)
 	case !members[i].Voter:
 		return fmt.Errorf("%s %w: it is still receiving the data", c.New, errNotReady)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -72,6 +73,8 @@ type clusterStatus struct {
 	Members []member `json:"members"`
 
 	Stuck *replica.StuckEntry `json:"stuck,omitempty"` // of the answering node
+
+	Refused map[string]string `json:"refused_nodes,omitempty"` // why nodes cannot join, by name
 
 	Node json.RawMessage `json:"node"` // the whole status of the answering node
 }
@@ -255,6 +258,9 @@ func (st clusterStatus) table(w io.Writer) error {
 	}
 	if node.Refuses != "" {
 		fmt.Fprintf(w, "%s answers writes with an error: %s\n", node.Name, node.Refuses)
+	}
+	for _, name := range slices.Sorted(maps.Keys(st.Refused)) {
+		fmt.Fprintln(w, st.Refused[name])
 	}
 	printConsistency(w, node.Name, node.Consistency, time.Now())
 	fmt.Fprintln(w)

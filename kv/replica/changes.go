@@ -72,6 +72,9 @@ func (r *Replica) logLeader(ctx context.Context) {
 			gap, lost = time.Since(lost), time.Time{}
 		}
 		r.metrics.leaderChanged(gap)
+		if s.Leader == s.Name && s.Term != s.TransferTerm {
+			r.metrics.failovers.Add(1)
+		}
 		r.log.Info("new leader", "leader", s.Leader, "self", s.Leader == s.Name, "term", s.Term, "gap", gap.Round(time.Millisecond))
 	}
 }

@@ -49,3 +49,9 @@ func (l localRaft) Superseded(name string) bool {
 	_, leader := node.LeaderWithID()
 	return leader != "" && string(leader) != name
 }
+
+func (l localRaft) ElectionRequested(by string) {
+	if by != l.r.cfg.Name { // else the leader was lost, see startElection
+		l.r.transferTerm.Store(l.r.currentTerm() + 1)
+	}
+}

@@ -19,6 +19,7 @@ type metrics struct {
 	fsync    prometheus.Histogram
 
 	leaderChanges atomic.Uint64
+	failovers     atomic.Uint64
 	leaderGap     atomic.Int64 // nanoseconds
 	buckets       [len(syncBounds) + 1]atomic.Uint64
 	count         atomic.Int64
@@ -34,6 +35,7 @@ var (
 	stateDesc   = desc("state", "1 for the state that Raft is in.", "state")
 	leaderDesc  = desc("has_leader", "Whether this node knows a leader.")
 	changesDesc = desc("leader_changes_total", "Leaders seen since the start.")
+	electedDesc = desc("failovers_total", "Elections that this node has won since the start, not counting leadership transfers.")
 	termDesc    = desc("term", "Raft's current term.")
 	commitDesc  = desc("commit_index", "Last log index known to be committed.")
 	appliedDesc = desc("applied_index", "Last log index applied to the store.")
@@ -55,7 +57,7 @@ var (
 	rebuiltDesc = desc("rebuilt_timestamp_seconds", "When this node last set diverged data aside to rebuild itself; 0: never.")
 	raftStates  = []raft.RaftState{raft.Follower, raft.Candidate, raft.Leader, raft.Shutdown}
 	descs       = []*prometheus.Desc{
-		stateDesc, leaderDesc, changesDesc, termDesc, commitDesc, appliedDesc, contactDesc,
+		stateDesc, leaderDesc, changesDesc, electedDesc, termDesc, commitDesc, appliedDesc, contactDesc,
 		lagDesc, aliveDesc, votersDesc, gapDesc, timeoutDesc, logDesc, snapDesc, snapAtDesc, freeDesc, refusesDesc, hangsDesc,
 		stuckDesc, dataDesc, equalDesc, rebuiltDesc,
 	}
@@ -150,6 +152,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(leaderDesc, boolValue(s.Leader != ""))
 	ch <- prometheus.MustNewConstMetric(changesDesc, prometheus.CounterValue, float64(m.leaderChanges.Load()))
+	ch <- prometheus.MustNewConstMetric(electedDesc, prometheus.CounterValue, float64(m.failovers.Load()))
 	gauge(termDesc, float64(s.Term))
 	gauge(commitDesc, float64(s.Commit))
 	gauge(appliedDesc, float64(s.Applied))

@@ -75,6 +75,7 @@ type Replica struct {
 	shorten    atomic.Bool            // see ShortenLog
 	retainLog  atomic.Bool            // see retainingLog
 
+	transferTerm  atomic.Uint64          // see Status.TransferTerm
 	awaitedInVain atomic.Pointer[string] // see stoppedWaitingFor
 
 	// Set by Run: ctx ends when the node stops working. That is after Run's own context

@@ -43,6 +43,13 @@ type Status struct {
 	DiskHangs  bool     `json:"disk_hangs,omitempty"`
 	Refuses    string   `json:"refuses_writes,omitempty"` // why, if this node leads and refuses writes, or if its full disk leaves it without a leader
 
+	// TransferTerm is the term that began with the last leadership transfer from or to this node; 0: none.
+	TransferTerm uint64 `json:"transfer_term,omitempty"`
+	// AddressConflict says which other node responds at the address that this node advertises; empty: none.
+	AddressConflict string `json:"address_conflict,omitempty"`
+	// Refused holds, by name, why this leader refuses the addresses of nodes that are asking to join.
+	Refused map[string]string `json:"refused_nodes,omitempty"`
+
 	Stuck *StuckEntry `json:"stuck,omitempty"` // the log entry that takes too long; nil: none
 
 	Consistency consistency.Status `json:"consistency"` // whether the node's data equals the other nodes' data
@@ -78,6 +85,7 @@ func (r *Replica) Status() Status {
 	s := Status{Name: r.cfg.Name, Cluster: r.bootstrapper.Cluster(), State: Forming, LogStore: r.cfg.LogStore, Consistency: r.checker.Status()}
 	node := r.raftNode()
 	if node == nil {
+		s.AddressConflict = r.bootstrapper.AddressConflict()
 		return s
 	}
 	st, to := r.state(), r.route()
@@ -87,6 +95,7 @@ func (r *Replica) Status() Status {
 	if s.Stuck = r.Stuck(); s.Stuck != nil || s.Applied < r.applyWatch.suspect {
 		s.Ready = false
 	}
+	s.TransferTerm, s.Refused = r.transferTerm.Load(), r.members.Refused()
 	s.Members, s.Voters = r.Members(), r.voters()
 	for _, m := range s.Members {
 		s.Voter = s.Voter || m.Name == s.Name && m.Voter

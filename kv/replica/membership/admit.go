@@ -36,7 +36,8 @@ func (m *Manager) Admit(ctx context.Context, q JoinRequest) (JoinAnswer, error) 
 	}
 	a, err := m.admit(ctx, q)
 	if err != nil {
-		return JoinAnswer{Retry: err.Error()}, nil
+		_, conflict := errors.AsType[addressConflict](err)
+		return JoinAnswer{Retry: err.Error(), Conflict: conflict}, nil
 	}
 	return a, nil
 }
@@ -56,6 +57,11 @@ func (m *Manager) admit(ctx context.Context, q JoinRequest) (JoinAnswer, error) 
 	stored, announced := m.cfg.FSM.Member(n.Name)
 	if !announced && q.Rejoin {
 		stored.Instance = n.Instance // a founder that the log has no record of yet
+	}
+	if known && string(s.Address) != n.Raft || !known && !q.Rejoin {
+		if err := m.checkAddress(ctx, n); err != nil {
+			return JoinAnswer{}, err
+		}
 	}
 	// This node leads with a copy of its directory.
 	itself := n.Name == m.cfg.Self.Name && n.Instance == m.cfg.Self.Instance
@@ -113,7 +119,7 @@ func (m *Manager) setAddress(ctx context.Context, n fsm.NodeInfo, voter bool) er
 			continue
 		}
 		if n.Name != m.cfg.Self.Name && !m.answersAt(ctx, n, n.Raft) {
-			return fmt.Errorf("%s is the address of member %s", n.Raft, o.ID)
+			return newAddressConflict(n.Name, n.Raft, string(o.ID))
 		}
 		if err := m.setServer(ctx, o.ID, placeholderAddr(string(o.ID)), o.Suffrage == raft.Voter); err != nil {
 			return err

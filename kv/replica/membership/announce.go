@@ -56,8 +56,10 @@ func (m *Manager) announceSelf(ctx context.Context) {
 	defer cancel()
 	q := JoinRequest{Cluster: m.cfg.Bootstrapper.Cluster(), Member: m.cfg.Self, Rejoin: !m.copied.Load()}
 	if m.cfg.Route().Self {
-		if _, err := m.Admit(ctx, q); err != nil {
+		if a, err := m.Admit(ctx, q); err != nil {
 			m.cfg.Logger.Debug("could not record this node's addresses", "err", err)
+		} else if a.Conflict {
+			m.logConflict(addressConflict(a.Retry))
 		}
 		return
 	}
@@ -68,6 +70,10 @@ func (m *Manager) announceSelf(ctx context.Context) {
 			return
 		case errors.Is(err, ErrRemoved), errors.Is(err, ErrNameTaken):
 			m.cfg.Fail(err)
+			return
+		}
+		if conflict, ok := errors.AsType[addressConflict](err); ok {
+			m.logConflict(conflict)
 			return
 		}
 		m.cfg.Logger.Debug("could not announce this node's addresses", "addr", addr, "err", err)

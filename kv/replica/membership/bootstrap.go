@@ -76,7 +76,8 @@ type Bootstrapper struct {
 	mu       sync.Mutex
 	cluster  clusterFact // ID is empty while the node has no cluster
 	promised *Attempt
-	attempts uint64 // number of this node's last attempt
+	attempts uint64          // number of this node's last attempt
+	conflict addressConflict // found by the last call of diagnose
 }
 
 // NewBootstrapper reads what the node has stored.
@@ -153,7 +154,7 @@ func (b *Bootstrapper) Run(ctx context.Context) error {
 		}
 		if time.Since(logged) > logInterval {
 			logged = time.Now()
-			b.logWaiting(peers, err)
+			b.logWaiting(peers, b.diagnose(ctx, err))
 		}
 		wait(ctx, discoverInterval)
 		if ctx.Err() != nil {

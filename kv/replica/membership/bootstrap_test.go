@@ -11,6 +11,7 @@ import (
 
 	"pingd/integration/testkit"
 	"pingd/kv/replica/fsm"
+	"pingd/kv/replica/transport"
 )
 
 // testNodes are nodes that look for a cluster, without a network between them.
@@ -81,6 +82,11 @@ func (m *testNode) discover(_ context.Context, addr string) ([]Peer, error) {
 	}
 	c := b.Cluster()
 	return []Peer{{Name: id.Name, Instance: id.Instance, Bus: id.Raft, Cluster: c, Formed: c != ""}}, nil
+}
+
+func (m *testNode) identify(_ context.Context, addr string) (transport.Identity, error) {
+	id, _, err := m.at(addr)
+	return transport.Identity{Name: id.Name, Instance: id.Instance}, err
 }
 
 func (m *testNode) join(_ context.Context, addr string, _ JoinRequest) (JoinAnswer, error) {

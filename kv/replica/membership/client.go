@@ -75,6 +75,9 @@ func (c *Client) discover(ctx context.Context, addr string) ([]Peer, error) {
 			errs = append(errs, err)
 			continue
 		}
+		if f.Name != "" && f.Name != p.Name {
+			errs = append(errs, newAddressConflict(f.Name, f.Bus, p.Name))
+		}
 		peers = append(peers, p)
 	}
 	return peers, errors.Join(errs...)
@@ -175,6 +178,8 @@ func askLeader(ctx context.Context, r requests, addr string, q JoinRequest) erro
 			return fmt.Errorf("join as %s: %w", q.Member.Name, ErrNameTaken)
 		case a.Removed:
 			return ErrRemoved
+		case a.Conflict:
+			return addressConflict(a.Retry)
 		case a.Retry != "":
 			return fmt.Errorf("ask %s to join: %s", addr, a.Retry)
 		case a.Leader == "":

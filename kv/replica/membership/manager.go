@@ -45,6 +45,9 @@ type JoinAnswer struct {
 	NameTaken bool   `json:"taken,omitempty"`
 	Removed   bool   `json:"removed,omitempty"`
 	Retry     string `json:"retry,omitempty"` // why the request cannot be granted now
+
+	// Conflict is set in addition to Retry if the node advertises the address of another node.
+	Conflict bool `json:"conflict,omitempty"`
 }
 
 // Config configures a Manager. All fields but Join, RemoveDead and Settle are required.
@@ -97,6 +100,9 @@ type Manager struct {
 	copied    atomic.Bool   // the log has yet to learn the instance of this directory
 	clear     clearances
 	records   records
+	refusals  refusals
+
+	conflictLogged time.Time // see logConflict
 }
 
 // New returns a Manager.

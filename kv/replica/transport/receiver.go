@@ -22,6 +22,8 @@ type LocalRaft interface {
 	Voters() []string
 	// Superseded reports whether name is another node, and this node knows that a different one leads.
 	Superseded(name string) bool
+	// ElectionRequested reports that the named node, which may be this one, has asked this node to start an election.
+	ElectionRequested(by string)
 }
 
 // receiver passes the requests of other nodes to Raft, and corrects those that hashicorp/raft would handle
@@ -58,6 +60,7 @@ func (r *receiver) deliver(rpc raft.RPC) {
 			rpc.Respond(&raft.TimeoutNowResponse{}, raft.ErrNotLeader)
 			return
 		}
+		r.local.ElectionRequested(string(req.ID))
 	case *raft.InstallSnapshotRequest:
 		rpc.Reader = &watchedReader{Reader: rpc.Reader, onStall: func() { r.disconnect(string(req.ID)) }}
 		if r.skipSnapshot(rpc, req) {

@@ -50,6 +50,8 @@ func (l *testRaft) Voters() (names []string) {
 
 func (l *testRaft) Superseded(string) bool { return false }
 
+func (l *testRaft) ElectionRequested(string) {}
+
 // testFollower is a real Raft behind a bus. The test plays the other nodes.
 type testFollower struct {
 	testRaft
