@@ -114,7 +114,7 @@ func (m *Monitor) record(now time.Time) {
 		m.rec.Keep(func() { cluster.Record(&m.rec, &before, &state) })
 		m.recorded = state.Time
 	case every > time.Second && now.Sub(state.Time) < every+time.Second:
-		m.rec.Repeat("raft.leader_changes", "node.*.restarts") // each counts once
+		m.rec.Repeat("raft.leader_changes", "raft.failovers", "node.*.restarts") // each counts once
 	}
 }
 

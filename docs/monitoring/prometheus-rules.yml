@@ -10,9 +10,9 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "the stores have no leader: no writes, no reads"}
       - alert: PingdLeaderFlapping
-        expr: max(increase(pingd_raft_leader_changes_total[10m])) > 3
+        expr: sum by (job) (increase(pingd_raft_failovers_total[10m])) > 3
         labels: {severity: warning}
-        annotations: {summary: "{{ $value | humanize }} leader changes in 10 minutes"}
+        annotations: {summary: "{{ $value | humanize }} failovers in 10 minutes"}
       - alert: PingdQuorumAtRisk
         expr: count by (job) (pingd_raft_has_leader == 1) - floor(max by (job) (pingd_raft_voters) / 2) - 1 < 1 and on (job) max by (job) (pingd_raft_voters) > 1
         for: 10s

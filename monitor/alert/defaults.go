@@ -37,7 +37,7 @@ var defaults = []preset{
 	{"stores_disagree: store.*.disputed crit > 0", "data", "the data of store {s} differs from another store's, and no majority agrees{}", "`pingd check --cluster` says what to do"},
 	{"store_diverged: store.*.diverged crit > 0", "data", "the data of store {s} differs from the majority's: it rebuilds itself{}", "if this lasts, `pingd status` shows what it waits for"},
 	{"store_rebuilt: store.*.rebuilt warn > 0", "data", "the data of store {s} had diverged, and was rebuilt within the last day{}", "`pingd status` shows where its old data is; test the memory of its machine"},
-	{"leader_flapping: raft.leader_changes sum 10m warn > 2 clear 1", "elections", "the leader changed {v} times in 10 min", "look for a slow disk or a processor without time at the changes: `pingd top`; between zones raise --election-timeout"},
+	{"leader_flapping: raft.failovers sum 10m warn > 2 clear 1", "elections", "the leader changed {v} times in 10 min", "look for a slow disk or a processor without time at the changes: `pingd top`; between zones raise --election-timeout"},
 	{"slow_fsync: store.*.p99 avg 1m warn > 100 clear 50 crit > 500 clear 200 down 5m", "elections", "the disk of store {s} is slow: a sync of the log takes {v} (p99)", "see what else writes to its disk: `pingd top {s}`"},
 	{"follower_lag: store.*.lag min 30s warn > 10000 clear 1000 down 1m", "elections", "store {s} is {v} entries behind", "compare its disk and network with the others': `pingd top {s}`"},
 	{"node_restarts: node.*.restarts sum 10m warn > 3 clear 0", "restarts", "{s} restarted {v} times in 10 min", "read why on {s}: `journalctl -u pingd -n 50`"},

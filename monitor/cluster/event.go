@@ -80,6 +80,8 @@ func (d *differ) leader(old, next State) {
 			next.Time.Sub(old.LeaderLost).Seconds())
 	case old.Leader == "":
 		d.add("leader", Good, next.Leader, "%s leads, term %d", next.Leader, next.Term)
+	case next.leaderWasTransferred():
+		d.add("leader", Info, next.Leader, "leader %s → %s, term %d, by a leadership transfer", old.Leader, next.Leader, next.Term)
 	default:
 		d.add("leader", Warn, next.Leader, "leader %s → %s, term %d%s", old.Leader, next.Leader, next.Term, leaderless(next))
 	}

@@ -90,7 +90,7 @@ func recordStores(r *series.Recorder, old, now *State) {
 		if !n.Alive {
 			continue
 		}
-		if n.Voter {
+		if n.acknowledges() {
 			alive++
 		}
 		o := series.Find(old.Stores, i, n.Name, func(s *Store) string { return s.Name })
@@ -124,7 +124,9 @@ func recordStores(r *series.Recorder, old, now *State) {
 	r.Put(lag, "raft.lag")
 	recordLatency(r, fsync, "raft.fsync")
 	r.Put(series.Bool(now.Leader != ""), "raft.has_leader")
-	r.Put(series.Bool(now.Leader != "" && old.LastLeader != "" && now.Leader != old.LastLeader), "raft.leader_changes")
+	leaderChanged := now.Leader != "" && old.LastLeader != "" && now.Leader != old.LastLeader
+	r.Put(series.Bool(leaderChanged), "raft.leader_changes")
+	r.Put(series.Bool(leaderChanged && !now.leaderWasTransferred()), "raft.failovers")
 	r.Put(float64(alive), "raft.alive")
 	// One or two stores can never lose a voter: a margin of 0 would be a permanent alert.
 	if now.Quorum > 0 && len(now.Stores) > 2 {

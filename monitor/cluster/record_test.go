@@ -71,7 +71,7 @@ func TestRecord(t *testing.T) {
 		"backend.c1.requests": 100, "backend.c1.errors": 10, "backend.c1.error_share": 10, "backend.c1.up": 1, "backend.c1.current": 3,
 		"backend.c2.up": 0, "backend.c2.requests": 0, "backends.up": 1, "backends.down": 1, "-latency.p50": 0,
 		"visits.rate": 5, "visits.batches": 1, "counter.c1.visits": 5,
-		"raft.commits": 250, "raft.commands": 100, "raft.has_leader": 1, "raft.leader_changes": 1, "raft.alive": 2, "raft.margin": 0, "raft.lag": 7,
+		"raft.commits": 250, "raft.commands": 100, "raft.has_leader": 1, "raft.leader_changes": 1, "raft.failovers": 1, "raft.alive": 2, "raft.margin": 0, "raft.lag": 7,
 		"raft.fsync.p50": 5.5, "store.s1.lag": 7, "store.s1.p50": 5.5, "-store.s3.lag": 0,
 		"nodes.alive": 1, "nodes.dead": 1, "node.h1.skew": 12, "-node.h2.skew": 0,
 		"host.h1.cpu": 50, "host.h1.memory": 25, "host.h1.space": 90, "-host.h2.cpu": 0,
@@ -79,6 +79,16 @@ func TestRecord(t *testing.T) {
 	if none := recorded(t, func(r *series.Recorder) { Record(r, &State{}, &now); Record(r, &now, &old) }); none.Len() != 0 {
 		t.Errorf("a first state, and one in the past, give %q", none.Names())
 	}
+}
+
+// A leadership transfer is a change of leader, but no failover.
+func TestRecordLeadershipTransfer(t *testing.T) {
+	old := State{Time: t0, Leader: "s1", LastLeader: "s1", Term: 3}
+	now := State{Time: t0.Add(time.Second), Leader: "s2", Term: 4, Stores: []Store{{Name: "s2", Alive: true, TransferTerm: 4}}}
+	record := func(r *series.Recorder) { Record(r, &old, &now) }
+	expect(t, recorded(t, record), map[string]float64{"raft.leader_changes": 1, "raft.failovers": 0})
+	now.Term = 5
+	expect(t, recorded(t, record), map[string]float64{"raft.leader_changes": 1, "raft.failovers": 1})
 }
 
 // TestRecordAfterOutage: a minute of requests after an outage of a minute is no spike.

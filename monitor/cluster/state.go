@@ -99,6 +99,8 @@ type Store struct {
 	State string `json:"state,omitempty"` // leader, follower, candidate, learner
 	Alive bool   `json:"alive"`
 	Voter bool   `json:"voter"`
+	// CutOff is set if the store responds to the monitor but not to the leader. It does not count for the quorum.
+	CutOff bool `json:"cut_off,omitempty"`
 
 	Term     uint64 `json:"term"`
 	Last     uint64 `json:"last"` // newest log index
@@ -114,6 +116,8 @@ type Store struct {
 	Fsync Latency `json:"fsync"`
 	// Gap is how many seconds this node had no leader before the current one; 0: unknown.
 	Gap float64 `json:"gap,omitempty"`
+	// TransferTerm is the term that began with the last leadership transfer from or to this store; 0: none.
+	TransferTerm uint64 `json:"transfer_term,omitempty"`
 	// Refuses is why it refuses writes, as the leader or because its disk is too full to lead; empty: it does not.
 	Refuses string `json:"refuses,omitempty"`
 	// RefusesSince is when it was first seen to refuse them. Merge sets it.
@@ -131,6 +135,14 @@ type Store struct {
 	Bytes     uint64    `json:"bytes"`      // approximate size of the data in memory
 	DiskBytes uint64    `json:"disk_bytes"` // log and snapshots
 	LastSeen  time.Time `json:"last_seen,omitzero"`
+}
+
+// acknowledges reports whether the store counts for the quorum of a write.
+func (s *Store) acknowledges() bool { return s.Alive && s.Voter && !s.CutOff }
+
+// leaderWasTransferred reports whether the present leader took over by a leadership transfer rather than a failover.
+func (s *State) leaderWasTransferred() bool {
+	return slices.ContainsFunc(s.Stores, func(st Store) bool { return st.TransferTerm != 0 && st.TransferTerm == s.Term })
 }
 
 // Counter is one process of the visit service. Its counters start with the process.

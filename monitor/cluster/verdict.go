@@ -207,9 +207,13 @@ func (s *State) broken() Verdict {
 	if running > 0 {
 		goesOn = "visits go on"
 	}
+	cutOff := slices.IndexFunc(s.Stores, func(st Store) bool { return st.CutOff })
 	switch {
 	case len(dead) > 0:
 		return Verdict{Degraded, AreDown(dead) + ", " + goesOn, s.safety() + "start pingd there", last}
+	case cutOff >= 0:
+		headline := s.Stores[cutOff].Name + " is cut off from the leader, " + goesOn
+		return Verdict{Word: Degraded, Headline: headline, Why: s.safety() + "check its network and its --advertise"}
 	case len(down) > 0:
 		check, since := s.failure(down)
 		return Verdict{Degraded, AreDown(down) + ", " + goesOn, fmt.Sprintf("%d of %d servers serve%s", up, up+len(down), check), since}
@@ -264,7 +268,7 @@ func (s *State) deadNodes() (names []string, last time.Time) {
 func (s *State) voters() (alive, all int) {
 	for i := range s.Stores {
 		st := &s.Stores[i]
-		if st.Alive {
+		if st.Alive && st.Voter {
 			alive++
 		}
 		if st.Voter || !st.Alive {
@@ -278,7 +282,7 @@ func (s *State) voters() (alive, all int) {
 func (s *State) safety() string {
 	alive := 0
 	for i := range s.Stores {
-		if s.Stores[i].Alive && s.Stores[i].Voter {
+		if s.Stores[i].acknowledges() {
 			alive++
 		}
 	}

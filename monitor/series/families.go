@@ -67,7 +67,7 @@ var Families = []Family{
 	{Name: "proxy", Cluster: true, Series: []Unit{{"", "*.requests *.connections"}, {"%", "*.connection_share"}}},
 	{Name: "psi", Metrics: "node_pressure_", Series: []Unit{{"%", "cpu memory memory_full io io_full irq"}}}, // of the time
 	{Name: "raft", Cluster: true, Series: []Unit{
-		{"", "commits commands term has_leader leader_changes alive margin lag"}, {"ms", "fsync.p50 fsync.p95 fsync.p99"},
+		{"", "commits commands term has_leader leader_changes failovers alive margin lag"}, {"ms", "fsync.p50 fsync.p95 fsync.p99"},
 	}},
 	{Name: "requests", Cluster: true, Series: []Unit{
 		{"", "rate errors retries redispatches queue connections usual 1xx 2xx 3xx 4xx 5xx"}, {"%", "error_share of_usual"}, {"bytes/s", "in out"},

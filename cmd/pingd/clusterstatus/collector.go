@@ -171,7 +171,12 @@ func (c *Collector) State(ctx context.Context) (cluster.State, error) {
 	statuses := make([]*ProcessStatus, len(nodes))
 	errs := make([]error, len(nodes))
 	c.silent.keepOnly(nodes)
-	each(len(nodes), func(i int) { statuses[i], errs[i] = c.silent.ask(ctx, nodes[i].Admin, c.ask) })
+	each(len(nodes), func(i int) {
+		statuses[i], errs[i] = c.silent.ask(ctx, nodes[i].Admin, c.ask)
+		if st := statuses[i]; st != nil && st.Name != "" && st.Name != nodes[i].Name {
+			statuses[i], errs[i] = nil, fmt.Errorf("%s responds at its address %s: check --advertise of %s", st.Name, nodes[i].Admin, nodes[i].Name)
+		}
+	})
 	now := time.Now()
 	for i := len(nodes) - 1; i >= 0; i-- {
 		if !c.recent.record(now, nodes[i], i < len(announced), statuses[i]) {

@@ -5,7 +5,6 @@ import (
 
 	"pingd/counter"
 	"pingd/kv"
-	"pingd/kv/replica"
 	"pingd/kv/replica/consistency"
 	"pingd/monitor/cluster"
 	"pingd/proxy"
@@ -15,7 +14,7 @@ import (
 // errs[i] has the reason.
 func merge(now time.Time, nodes []Announcement, statuses []*ProcessStatus, errs []error) cluster.State {
 	c := cluster.State{Time: now}
-	var best *replica.Status // status of the store node with the newest term, preferably the leader
+	var stores []storeResponse
 	for i, n := range nodes {
 		a := statuses[i]
 		c.Nodes = append(c.Nodes, node(now, n, a, errs[i]))
@@ -24,10 +23,7 @@ func merge(now time.Time, nodes []Announcement, statuses []*ProcessStatus, errs 
 		}
 		seen := now.Add(-time.Duration(a.Age * float64(time.Second))) // rates count from there
 		if st := a.Roles.Store; st != nil {
-			c.Stores = append(c.Stores, store(seen, n, st))
-			if best == nil || newer(&st.Raft, best) {
-				best = &st.Raft
-			}
+			stores = append(stores, storeResponse{&st.Raft, store(seen, n, st)})
 		}
 		if p := a.Roles.Proxy; p != nil {
 			backends := a.backends
@@ -52,38 +48,8 @@ func merge(now time.Time, nodes []Announcement, statuses []*ProcessStatus, errs 
 			}
 		}
 	}
-	if best != nil {
-		c.Name, c.Leader, c.Term, c.Quorum = best.Cluster, best.Leader, best.Term, best.Voters/2+1
-		addMissing(&c, best.Members)
-		for _, m := range best.Members {
-			c.Members = append(c.Members, m.Name)
-		}
-	}
+	addStores(&c, stores)
 	return c
-}
-
-// newer reports whether a is from a newer term than b, or from its leader.
-func newer(a, b *replica.Status) bool {
-	if a.Term != b.Term {
-		return a.Term > b.Term
-	}
-	return a.State == "leader" && b.State != "leader"
-}
-
-// addMissing adds the store nodes that belong to the cluster but did not answer.
-func addMissing(c *cluster.State, members []replica.Member) {
-	known := map[string]bool{}
-	for _, s := range c.Stores {
-		known[s.Name] = true
-	}
-	for _, m := range members {
-		if !known[m.Name] {
-			c.Stores = append(c.Stores, cluster.Store{
-				Name: m.Name, Addr: m.Redis, Alive: m.Alive, Voter: m.Voter, Applied: m.Applied,
-				LastContactMS: 1000 * max(0, m.LastContactSeconds),
-			})
-		}
-	}
 }
 
 func node(now time.Time, n Announcement, a *ProcessStatus, failure error) cluster.Node {
@@ -112,6 +78,7 @@ func store(now time.Time, n Announcement, s *kv.Status) cluster.Store {
 		LastContactMS: 1000 * r.LastHeard,
 		Fsync:         cluster.Latency{Bounds: r.Fsync.Bounds, Counts: r.Fsync.Counts},
 		Gap:           r.LeaderGap,
+		TransferTerm:  r.TransferTerm,
 		Refuses:       r.Refuses,
 		Diverged:      r.Consistency.State == consistency.Diverged || r.Consistency.State == consistency.Rebuilding,
 		Rebuilt:       r.Consistency.RebuiltRecently(now),

@@ -40,7 +40,7 @@ func TestMerge(t *testing.T) {
 			{Name: "silent"},
 		},
 		[]*ProcessStatus{
-			storeAccount(replica.Status{Name: "s1", Cluster: "old", Term: 4, Leader: "s9", State: "leader", Voters: 3}),
+			storeAccount(replica.Status{Name: "s1", Cluster: "c", Term: 4, Leader: "s9", State: "leader", Voters: 3}),
 			storeAccount(replica.Status{Name: "s2", Cluster: "c", Term: 5, Leader: "s1", State: "follower", Voters: 3, Members: members}),
 			edge, nil, nil,
 		},

@@ -1,0 +1,71 @@
+package clusterstatus
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pingd/integration/testkit"
+	"pingd/kv/replica"
+	"pingd/monitor/cluster"
+)
+
+// h1 leads, h2 follows, and the leader does not hear from h3. Whatever else responds, there are three
+// stores and none to spare.
+func TestOnlyMembersCountAsStores(t *testing.T) {
+	members := []replica.Member{{Name: "h1", Voter: true, Alive: true}, {Name: "h2", Voter: true, Alive: true}, {Name: "h3", Voter: true}}
+	member := func(name, state string) replica.Status {
+		return replica.Status{Name: name, Cluster: "ours", State: state, Term: 2, Leader: "h1", Voter: true, Voters: 3, Members: members}
+	}
+	foreign := func(name string) replica.Status {
+		return replica.Status{
+			Name: name, Cluster: "other", State: "leader", Term: 9, Leader: name, Voter: true, Voters: 1,
+			Members: []replica.Member{{Name: name, Voter: true, Alive: true}},
+		}
+	}
+	for name, extra := range map[string]replica.Status{
+		"a member at a second address":           member("h2", "follower"),
+		"a removed store":                        member("h0", "follower"),
+		"a store that has not joined":            {Name: "h4", State: replica.Forming},
+		"an empty store with the lost name":      {Name: "h3", State: replica.Forming},
+		"a store of another cluster":             foreign("x"),
+		"another cluster with the lost name":     foreign("h3"),
+		"a member that only the monitor reaches": member("h3", "follower"),
+	} {
+		var nodes []Announcement
+		var statuses []*ProcessStatus
+		for i, status := range []replica.Status{extra, member("h1", "leader"), member("h2", "follower")} {
+			nodes, statuses = append(nodes, Announcement{Name: fmt.Sprint("process", i)}), append(statuses, storeAccount(status))
+		}
+		state := cluster.Merge(cluster.State{}, merge(mergeTime, nodes, statuses, make([]error, 3)), mergeTime)
+		var stores []string
+		for _, s := range state.Stores {
+			stores = append(stores, s.Name)
+		}
+		if !slices.Equal(stores, []string{"h1", "h2", "h3"}) || state.Leader != "h1" || state.Quorum != 2 {
+			t.Errorf("%s: stores %v, leader %s, quorum %d", name, stores, state.Leader, state.Quorum)
+		}
+		verdict := cluster.VerdictOf(state, cluster.Answers{})
+		if verdict.Word != cluster.Degraded || !strings.HasPrefix(verdict.Headline, "h3 ") || !strings.Contains(verdict.Why, "one more lost store stops writing") {
+			t.Errorf("%s: verdict %+v", name, verdict)
+		}
+	}
+}
+
+// A process that announces the address of another process is not healthy, and the other one counts once.
+func TestAddressOfAnotherProcess(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		status := account(time.Now())
+		status.Name = "s1"
+		first := process(t, "s1", status, "", "")
+		state, err := newCollector(t, "", first, Announcement{Name: "s4", Admin: first.Admin}).State(t.Context())
+		if err != nil || len(state.Stores) != 1 || len(state.Hosts) != 1 {
+			t.Fatalf("stores %+v, hosts %+v, error %v", state.Stores, state.Hosts, err)
+		}
+		if n := state.Nodes[1]; n.Alive || !strings.Contains(n.Error, "check --advertise of s4") {
+			t.Errorf("node %+v", n)
+		}
+	})
+}
