@@ -213,7 +213,11 @@ func (e *env) redisSession(ctx context.Context, c *redisCLI) (*redisSession, err
 		return nil, fmt.Errorf("could not connect to Redis at %s: %w\nhint: --join=HOST:PORT before redis-cli, or -h and -p after it, name a server", s.addr, err)
 	}
 	s.in = bufio.NewReader(s.conn)
-	return s, s.login(c, e.StoreLogins())
+	logins := e.StoreLogins()
+	if _, named := e.Given["secret-file"]; e.SecretFile == config.ServiceSecret && !named && (c.host != "" || c.port != "") {
+		logins = nil // -h and -p may name any server, which must not learn the secret of the service
+	}
+	return s, s.login(c, logins)
 }
 
 // login sends the password, and chooses protocol and database.

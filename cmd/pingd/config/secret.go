@@ -87,7 +87,7 @@ const (
 // credential returns the file in which systemd passes the secret to a service, "" without one. A unit
 // names it by LoadCredential=secret:FILE, admin-secret:FILE or app-secret:FILE. White space alone, the
 // default in a unit for a missing file, is no secret. A check of the service's settings takes the file that
-// the service would get.
+// the service would get, and so does a subcommand that talks to the service.
 func (s *secretSetting) credential(o *Options, src Sources) string {
 	const variable = "CREDENTIALS_DIRECTORY="
 	i := slices.IndexFunc(src.Environ, func(kv string) bool { return strings.HasPrefix(kv, variable) })
@@ -96,6 +96,8 @@ func (s *secretSetting) credential(o *Options, src Sources) string {
 	case i >= 0 && src.Environ[i] != variable:
 		file = filepath.Join(strings.TrimPrefix(src.Environ[i], variable), strings.TrimSuffix(s.flag, "-file"))
 	case o.Check && o.Config == ServiceConfig && s.flag == "secret-file":
+		file = ServiceSecret
+	case s.flag == "secret-file" && o.mayUseServiceSecret(src):
 		file = ServiceSecret
 	default:
 		return ""
