@@ -8,8 +8,14 @@ if [ -d /run/systemd/system ]; then
 	if systemctl is-active --quiet pingd; then running=yes; fi
 fi
 
+# On Debian, an administrator may forbid packages to restart services. Status 104 also means "allowed".
+forbidden=
+if [ "$running" ] && [ -x /usr/sbin/policy-rc.d ]; then
+	/usr/sbin/policy-rc.d pingd restart || [ $? = 104 ] || forbidden=yes
+fi
+
 # Of an earlier installation the service may hold the name, by DynamicUser, as long as it runs.
-if [ "$running" ] && ! grep -q '^pingd:' /etc/passwd && getent passwd pingd >/dev/null; then
+if [ "$running" ] && [ -z "$forbidden" ] && ! grep -q '^pingd:' /etc/passwd && getent passwd pingd >/dev/null; then
 	systemctl stop pingd
 fi
 getent group pingd >/dev/null || groupadd --system pingd
@@ -22,7 +28,11 @@ if ! [ -e /etc/pingd.conf ]; then
 	mv /etc/pingd.conf.new /etc/pingd.conf
 fi
 
-if [ "$running" ]; then
+if [ "$forbidden" ]; then
+	echo "pingd: policy-rc.d forbids a restart, so the previous version keeps running until: systemctl restart pingd"
+elif [ "$running" ]; then
+	# Versions 0.1 and 0.2 do not pass their sockets to systemd themselves. Later versions do not depend on this.
+	/usr/bin/pingd keep-ports "$(systemctl show pingd --value -p MainPID)" --config=/etc/pingd.conf >/dev/null 2>&1 || true
 	systemctl restart pingd || echo "pingd: the service does not start; the reason: journalctl -u pingd -n 20"
 elif [ -d /run/systemd/system ]; then
 	systemctl is-enabled --quiet pingd || echo "pingd: settings are in /etc/pingd.conf; start it: systemctl enable --now pingd"

@@ -116,8 +116,11 @@ type Config struct {
 	Files int
 	// Settle is how long Run may wait before it serves, until all servers are known and
 	// checked once (default 0: each request waits instead, for up to a second). It is for a
-	// listener that another process serves meanwhile.
+	// listener that another process serves meanwhile, or on which clients are queued.
 	Settle time.Duration
+	// AwaitsBackends reports whether backends are about to be registered. If it is set, Settle does not
+	// wait for services that are empty once it returns false.
+	AwaitsBackends func() bool
 	// Memory is how many bytes the process may use (default: enough for everything). With little,
 	// fewer clients get HTTP/2, and the others HTTP/1.1.
 	Memory int64

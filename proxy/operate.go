@@ -90,8 +90,10 @@ func (p *Proxy) OverrideOf(service, server string) Override {
 func (p *Proxy) Settle(ctx context.Context) bool {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for slices.ContainsFunc(p.services, func(s *router.Service) bool { return !s.Set.Settled() }) ||
-		slices.ContainsFunc(p.directPorts, func(d directPort) bool { return !d.Active() }) {
+	awaits := p.cfg.AwaitsBackends
+	unsettled := func(s *router.Service) bool { return !s.Set.Settled() && (awaits == nil || !s.Set.Empty()) }
+	inactive := func(d directPort) bool { return !d.Active() }
+	for awaits != nil && awaits() || slices.ContainsFunc(p.services, unsettled) || slices.ContainsFunc(p.directPorts, inactive) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -99,6 +101,15 @@ func (p *Proxy) Settle(ctx context.Context) bool {
 		}
 	}
 	return true
+}
+
+// CloseTunnels closes the connections of the TCP mode and upgraded connections such as WebSockets, and
+// those that are opened later. It shortens a stop that has begun.
+func (p *Proxy) CloseTunnels() {
+	for _, t := range p.tcps {
+		t.server.cutAll()
+	}
+	p.perConn.CloseTunnels()
 }
 
 // mostTroubled is how many requests Explain returns without an ID.

@@ -1,9 +1,12 @@
 package proxy
 
 import (
+	"bufio"
+	"errors"
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -98,4 +101,38 @@ func testLastServerStaysAway(t *testing.T, tolerance time.Duration) {
 	if took := fail(); took > tolerance {
 		t.Errorf("a later request failed after %v", took)
 	}
+}
+
+// CloseTunnels ends upgraded connections, and leaves ordinary requests alone.
+func TestCloseTunnels(t *testing.T) {
+	engines(t, func(t *testing.T, loops int) {
+		srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Upgrade") == "" {
+				_, _ = io.WriteString(w, "here")
+			} else if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
+				defer conn.Close()
+				_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n")
+				_, _ = io.Copy(io.Discard, conn)
+			}
+		})}
+		ln := testkit.Listen(t)
+		go func() { _ = srv.Serve(ln) }()
+		t.Cleanup(func() { _ = srv.Close() })
+		p := run(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", ln.Addr().String())})})
+
+		conn := testkit.Dial(t, p.Addrs()["proxy"])
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
+		_, _ = io.WriteString(conn, "GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\n")
+		if line, err := bufio.NewReader(conn).ReadString('\n'); !strings.Contains(line, "101") {
+			t.Fatal(line, err)
+		}
+		p.CloseTunnels()
+		if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Error("the tunnel stays open")
+		}
+		if _, body := fetch(t, fetcher(t), "GET", "http://"+p.Addrs()["proxy"], nil); body != "here" {
+			t.Error(body)
+		}
+	})
 }

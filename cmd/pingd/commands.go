@@ -40,6 +40,7 @@ type commands struct {
 	Top        topCmd        `cmd:"" uses:"admin-addr,bind,join,secret-file,config,tls" help:"Watch the cluster and this host, or host NAME, in the terminal. With --join, a monitor of that cluster."`
 	Note       noteCmd       `cmd:"" uses:"join,secret-file,config,tls" example:"pingd note deployed 1.4" help:"Put a note on the timeline of the monitor's page."`
 	Health     healthCmd     `cmd:"" uses:"admin-addr,bind,config,tls" help:"Check the health of the process on this machine (exit status 0 or 1)."`
+	KeepPorts  keepPortsCmd  `cmd:"" name:"keep-ports" uses:"config" example:"pingd keep-ports $(systemctl show pingd --value -p MainPID) --config=/etc/pingd.conf" help:"Before an upgrade from 0.2: let systemd keep the proxy ports of process PID open during the restart. The packages do this."`
 	RedisCLI   redisCLICmd   `cmd:"" name:"redis-cli" uses:"join,secret-file,config,tls" help:"Send a Redis command, or those of standard input, as redis-cli does, with its arguments. Flags of pingd stand before redis-cli. Also when pingd is called by that name."`
 	Version    versionCmd    `cmd:"" help:"Show the version."`
 	Completion completionCmd `cmd:"" example:"pingd completion bash" help:"Write the completion script for a shell: bash, zsh or fish."`

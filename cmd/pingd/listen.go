@@ -27,12 +27,15 @@ type listeners struct {
 
 	offer     *hotrestart.Offer       // to the next process; nil without --proxy-handover
 	inherited *hotrestart.Inheritance // from the previous process; nil: none
+
+	keeper    *hotrestart.Keeper // of the proxy's sockets, for a restart; nil without systemd
+	restarted bool               // systemd has kept sockets, on which clients are waiting
 }
 
 // listen binds every port of o, and returns an error for each that it cannot bind. It runs
 // first, so that a port in use is found before a log is opened or a cluster joined. With
 // certificates the ports of the cluster use TLS.
-func listen(ctx context.Context, o config.Options, certificates *certs.Reloader) (*listeners, error) {
+func listen(ctx context.Context, o config.Options, certificates *certs.Reloader, log *slog.Logger) (*listeners, error) {
 	bound := &listeners{open: map[string]net.Listener{}, udp: map[string]*hotrestart.Packets{}, addrs: map[string]string{}}
 	raw := map[string]net.Listener{}
 	var errs []error
@@ -44,11 +47,18 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader)
 		}
 	}
 	all := o.Listeners()
+	kept := takeKeptSockets(o, log)
+	defer kept.closeUnused()
+	bound.restarted = kept.restarted
+	var ofProxy []net.Listener
 	for _, l := range all {
 		var err error
-		ln := bound.inherited.Listener(l.Flag, l.Addr)
+		ln := kept.takeListener(l.Key())
 		if ln == nil {
-			ln, err = open(ctx, l, all)
+			ln = bound.inherited.Listener(l.Flag, l.Addr)
+		}
+		if ln == nil {
+			err = kept.retryInUse(func() (err error) { ln, err = open(ctx, l, all); return err })
 		}
 		if errors.Is(err, syscall.EADDRINUSE) {
 			taken = append(taken, takenPort{l, err})
@@ -59,11 +69,20 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader)
 			continue
 		}
 		raw[l.Key()] = ln
+		if servesVisitors(l) {
+			ofProxy = append(ofProxy, ln)
+		}
 		bound.open[l.Key()], bound.addrs[l.Key()] = withTLS(ln, l.Flag, o, certificates), ln.Addr().String()
 	}
 	errs = append(errs, takenErrors(taken)...)
 	if errs == nil {
-		errs = bound.listenHTTP3(ctx, o)
+		errs = bound.listenHTTP3(ctx, o, kept)
+	}
+	if errs == nil {
+		var err error
+		if bound.keeper, err = hotrestart.NewKeeper(ofProxy, bound.udp); err != nil {
+			errs = append(errs, err)
+		}
 	}
 	if errs == nil && o.ProxyHandover != "" {
 		var err error
@@ -148,7 +167,7 @@ func (l *listeners) awaitSuccessor(ctx context.Context, path string, log *slog.L
 }
 
 // listenHTTP3 binds the UDP ports beside those of TCP.
-func (l *listeners) listenHTTP3(ctx context.Context, o config.Options) (errs []error) {
+func (l *listeners) listenHTTP3(ctx context.Context, o config.Options, kept *keptSockets) (errs []error) {
 	for _, h := range o.HTTPListeners() {
 		if !h.Packets(&o) {
 			continue
@@ -156,7 +175,10 @@ func (l *listeners) listenHTTP3(ctx context.Context, o config.Options) (errs []e
 		addr := l.addrs[h.Key()]
 		conn, err := l.inherited.Packets(addr), error(nil)
 		if conn == nil {
-			conn, err = hotrestart.ListenPackets(ctx, addr)
+			conn = kept.takePackets(h.Key())
+		}
+		if conn == nil {
+			err = kept.retryInUse(func() (err error) { conn, err = hotrestart.ListenPackets(ctx, addr); return err })
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("--proxy-http3=%s: %w\nhint: see which process has it: ss -lunp 'sport = :%s'   or --proxy-http3=off", o.ProxyHTTP3, err, addr[strings.LastIndexByte(addr, ':')+1:]))
@@ -198,6 +220,7 @@ func (l *listeners) close() {
 
 // endOffer closes the copies of the sockets that are kept for the next process.
 func (l *listeners) endOffer() {
+	l.keeper.Close()
 	if l.offer != nil {
 		l.offer.Close()
 	}

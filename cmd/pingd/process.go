@@ -56,6 +56,7 @@ type process struct {
 	loopback   *direct.Loopback // the addresses for which this machine is a backend with direct return
 	proxies    *proxyVersions   // of the whole cluster
 	owners     backendOwners
+	awaited    firstValues // what the proxy has yet to read from the store
 
 	announced atomic.Pointer[clusterstatus.Announcement] // set when all roles are built
 	succeeded chan struct{}                              // closed when another process has taken over the listeners
@@ -84,7 +85,7 @@ func serve(ctx context.Context, o config.Options, with surroundings) (err error)
 	if err != nil {
 		return err
 	}
-	bound, err := listen(ctx, o, certificates)
+	bound, err := listen(ctx, o, certificates, log)
 	if err != nil {
 		return err
 	}
@@ -119,7 +120,7 @@ func serve(ctx context.Context, o config.Options, with surroundings) (err error)
 	if o.Starts(config.Store) {
 		defer func() { err = errors.Join(err, datacmd.KeepOwner(o.Data)) }()
 	}
-	err = runGroup(ctx, groupConfig{timeout: o.ShutdownTimeout, stopping: p.stopping, log: log}, components...)
+	err = runGroup(ctx, groupConfig{timeout: o.ShutdownTimeout, stopping: func() { p.stopping(context.Cause(ctx)) }, log: log}, components...)
 	if err == nil {
 		log.Info("pingd has stopped")
 	}
@@ -318,13 +319,16 @@ func (p *process) adminHosts() []string {
 	return hosts
 }
 
-// stopping is called once when the stop begins.
-func (p *process) stopping() {
+// stopping is called once when the stop begins. cause is nil if a component has failed.
+func (p *process) stopping(cause error) {
 	notifyStopping()
-	p.listeners.endOffer()
 	if p.admin != nil {
 		p.admin.Stopping()
 	}
+	if errors.Is(cause, errRestart) {
+		p.keepSocketsForRestart()
+	}
+	p.listeners.endOffer()
 }
 
 // storeAddrs returns the Redis addresses of the cluster, that of this process first.

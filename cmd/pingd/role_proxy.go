@@ -86,10 +86,14 @@ func (p *process) proxyConfig(access io.Writer) (proxy.Config, error) {
 		Logger:        p.log, Metrics: p.metrics,
 	}
 	if p.store != nil && !o.Limited() {
-		cfg.Name, cfg.Store = o.Name, sharedState{p.store}
+		cfg.Name, cfg.Store = o.Name, awaitedState{sharedState{p.store}, &p.awaited}
 	}
-	if p.listeners.inherited != nil {
-		cfg.Settle = settleTimeout // the previous process serves until then
+	if p.listeners.inherited != nil || p.listeners.restarted {
+		// Until then the previous process serves, or the kernel queues the connections.
+		cfg.Settle, cfg.AwaitsBackends = settleTimeout, p.awaited.incomplete
+		if o.Run {
+			cfg.Settle = max(cfg.Settle, o.AppStartTimeout)
+		}
 	}
 	if c, on := o.Compression(); on {
 		cfg.Compress = &c
@@ -168,7 +172,7 @@ func (p *process) proxyTLS(cfg *proxy.Config) {
 func (p *process) service(s *router.Spec) proxy.Service {
 	service := proxy.Service{Name: s.Name, Balance: s.Balance, Cookie: s.Cookie, Source: proxy.Static(s.Servers)}
 	if s.Prefix != "" {
-		service.Source = registeredServers{p.store, s.Prefix, p.o.ProxyRegisteredFiles, p.log}
+		service.Source = p.registeredServers(s.Prefix)
 	}
 	return service
 }
@@ -186,7 +190,7 @@ func (p *process) defaultSource() (proxy.Source, error) {
 	}
 	sources := []proxy.Source{proxy.Static(own)}
 	if p.store != nil {
-		sources = append(sources, registeredServers{p.store, p.o.Prefix, p.o.ProxyRegisteredFiles, p.log})
+		sources = append(sources, p.registeredServers(p.o.Prefix))
 	}
 	return proxy.Merge(sources...), nil
 }
@@ -236,6 +240,16 @@ type registeredServers struct {
 	prefix string
 	files  []string // that registrations may name
 	log    *slog.Logger
+
+	hasOwn  bool   // this process registers a server under the prefix
+	arrived func() // reports that the list is complete, see firstValues
+}
+
+func (p *process) registeredServers(prefix string) registeredServers {
+	return registeredServers{
+		store: p.store, prefix: prefix, files: p.o.ProxyRegisteredFiles, log: p.log, arrived: p.awaited.expectList(prefix),
+		hasOwn: prefix == p.o.Prefix && (p.o.Starts(config.Counter) || p.program != nil),
+	}
 }
 
 func (r registeredServers) Watch(ctx context.Context, fn func([]proxy.Backend)) error {
@@ -251,6 +265,9 @@ func (r registeredServers) Watch(ctx context.Context, fn func([]proxy.Backend)) 
 			list = append(list, b)
 		}
 		fn(list)
+		if len(list) > 0 || !r.hasOwn {
+			r.arrived()
+		}
 	})
 }
 

@@ -27,6 +27,13 @@ func onSignals(signals []os.Signal, room int) (received chan os.Signal, stop fun
 	return received, func() { signal.Stop(received) }
 }
 
+// restartSignal is the RestartKillSignal of the systemd unit: it announces that another process will
+// follow. Without systemd it is an ordinary stop.
+const restartSignal = syscall.SIGINT
+
+// errRestart is the cause of a stop by restartSignal.
+var errRestart = errors.New("restart")
+
 // errSecondSignal is the result of a second signal.
 var errSecondSignal = errors.New("stopped at once on a second signal; requests under way are lost")
 
@@ -37,8 +44,8 @@ const sameStop = 200 * time.Millisecond
 // untilSignal runs serve until it returns. The first signal ends its context; after a second
 // one untilSignal returns at once, and serve ends with the process.
 func untilSignal(ctx context.Context, signals <-chan os.Signal, log *slog.Logger, serve func(context.Context) error) error {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	done := make(chan error, 1)
 	go func() { done <- serve(ctx) }()
 	var first time.Time
@@ -55,7 +62,10 @@ func untilSignal(ctx context.Context, signals <-chan os.Signal, log *slog.Logger
 			}
 			first = time.Now()
 			log.Info("stopping; a second signal stops at once", "signal", s.String())
-			stop()
+			if s == restartSignal {
+				stop(errRestart)
+			}
+			stop(nil)
 		}
 	}
 }

@@ -5,6 +5,7 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 
 	"pingd/integration/testkit"
@@ -23,13 +25,39 @@ import (
 func makeRelease(t *testing.T, what string) string {
 	t.Helper()
 	dir := t.TempDir()
-	cmd := exec.CommandContext(t.Context(), filepath.Join(moduleRoot, ".ci", "release"), what, dir) // a build may take long
-	cmd.Env = append(os.Environ(), "VERSION=1.2.3")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("release %s: %v\n%s", what, err, out)
+	if err := runRelease(moduleRoot, "1.2.3", what, dir); err != nil {
+		t.Fatal(err)
 	}
 	return dir
 }
+
+// runRelease runs .ci/release of a source tree. It has no timeout, because a build may take long.
+func runRelease(root, version, what, dir string) error {
+	cmd := exec.Command(filepath.Join(root, ".ci", "release"), what, dir)
+	cmd.Env = append(os.Environ(), "VERSION="+version)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("release %s: %w\n%s", what, err, out)
+	}
+	return nil
+}
+
+// packageName is the name of the packages in packagesDir, without the extension.
+const packageName = "pingd-1.2.3-" + runtime.GOARCH
+
+var buildPackages = sync.OnceValue(func() error { return runRelease(moduleRoot, "1.2.3", "packages", filepath.Join(built, "packages")) })
+
+// packagesDir returns a directory with the packages, which are built once for all tests.
+func packagesDir(t *testing.T) string {
+	t.Helper()
+	testkit.Need(t, "dpkg", "dpkg")
+	if err := buildPackages(); err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(built, "packages")
+}
+
+// dpkg builds no index of all manual pages, and does not wait for the disk.
+const dpkg = "dpkg --no-triggers --force-unsafe-io "
 
 // machine is a copy of this one with a systemd and a network of its own, in namespaces.
 type machine struct {
@@ -37,24 +65,51 @@ type machine struct {
 	unit *procs.Process // of unshare, the parent of systemd
 }
 
-// bootMachine boots systemd with the directory shared at /mnt.
+// bootMachine boots systemd without a network, with the directory shared at /mnt.
 func bootMachine(t *testing.T, shared string) machine {
 	t.Helper()
+	lab := procs.ForTest(t)
+	return bootSystemd(t, shared, func(args []string) (*procs.Process, error) {
+		return lab.Start(testkit.Context(t), procs.Spec{Name: "systemd", Path: "unshare", Args: append([]string{"--uts", "--net"}, args...)})
+	})
+}
+
+// removeCgroup ends the processes in the cgroup named $1, and removes it.
+const removeCgroup = `
+root=$(findmnt -n -f -o TARGET -t cgroup2)
+dir=$(find "$root" -type d -name "$1" -prune 2>/dev/null || true)
+[ -n "$dir" ] || exit 0
+for try in $(seq 600); do
+	find "$dir" -depth -type d -delete 2>/dev/null && exit 0
+	kill -9 $(find "$dir" -name cgroup.procs -exec cat {} +) 2>/dev/null || true
+	sleep 0.1
+done
+exit 1`
+
+// bootSystemd boots a machine. start runs unshare with the arguments, in a UTS and a network namespace.
+func bootSystemd(t *testing.T, shared string, start func(args []string) (*procs.Process, error)) machine {
+	t.Helper()
 	testkit.Need(t, "systemctl", "systemd")
-	unshare := testkit.Need(t, "unshare", "util-linux")
+	testkit.Need(t, "unshare", "util-linux")
 	testkit.NeedRoot(t)
 	script, err := filepath.Abs("../testdata/machine.sh")
 	if err != nil {
 		t.Fatal(err)
 	}
-	systemd, err := procs.ForTest(t).Start(testkit.Context(t), procs.Spec{
-		Name: "systemd", Path: unshare,
-		Args: []string{"--mount", "--pid", "--fork", "--kill-child", "--cgroup", "--mount-proc", "--uts", "--net", "sh", script, "/", shared},
-	})
+	cgroup := "pingd-test-" + rand.Text()
+	procs.AtEnd(t, removeCgroup, cgroup)
+	systemd, err := start([]string{"--mount", "--pid", "--fork", "--kill-child", "--cgroup", "--mount-proc", "sh", script, "/", shared, cgroup})
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := machine{t, systemd}
+	t.Cleanup(func() {
+		if t.Failed() {
+			log, _ := m.try(context.Background(), "journalctl -u pingd -n 40 --no-pager")
+			t.Log(log)
+		}
+		_ = systemd.Kill() // fails if the test has cut the power
+	})
 	testkit.Await(t, func(ctx context.Context) error { _, err := m.try(ctx, "systemctl is-active test.target"); return err })
 	return m
 }
@@ -70,7 +125,9 @@ func (m machine) try(ctx context.Context, script string) (string, error) {
 		return "", errors.New("the machine has not started")
 	}
 	inside := "test -e /etc/systemd/system/test.target\n" + script
-	out, err := exec.CommandContext(ctx, "nsenter", "--mount", "--pid", "--cgroup", "--net", "--uts", "--target", pid, "sh", "-ec", inside).CombinedOutput()
+	cmd := exec.CommandContext(ctx, "nsenter", "--mount", "--pid", "--cgroup", "--net", "--uts", "--target", pid, "sh", "-ec", inside)
+	cmd.Env = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
+	out, err := cmd.CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%s\n%w: %s", script, err, out)
 	}
@@ -81,8 +138,7 @@ func (m machine) run(script string) string {
 	m.t.Helper()
 	out, err := m.try(testkit.Context(m.t), script)
 	if err != nil {
-		log, _ := m.try(testkit.Context(m.t), "journalctl -u pingd -n 30 --no-pager")
-		m.t.Fatalf("%v\n%s", err, log)
+		m.t.Fatal(err)
 	}
 	return out
 }
@@ -109,15 +165,12 @@ func (m machine) visit(want string) {
 // hand while it serves: no number is lost.
 func TestPackageAndUnit(t *testing.T) {
 	t.Parallel()
-	testkit.Need(t, "dpkg", "dpkg")
 	testkit.Need(t, "curl", "curl")
-	dir := makeRelease(t, "packages")
-	name := filepath.Join(dir, "pingd-1.2.3-"+runtime.GOARCH)
+	dir, name := t.TempDir(), filepath.Join(packagesDir(t), packageName)
 	if rpm, err := os.ReadFile(name + ".rpm"); err != nil || !bytes.HasPrefix(rpm, []byte("\xed\xab\xee\xdb")) {
 		t.Errorf("no RPM package: %v", err)
 	}
-	program, err := os.ReadFile(pingd(t))
-	if err := errors.Join(err, os.WriteFile(filepath.Join(dir, "pingd"), program, 0o755), os.Rename(name+".deb", filepath.Join(dir, "pingd.deb"))); err != nil {
+	if err := errors.Join(os.Link(pingd(t), filepath.Join(dir, "pingd")), os.Link(name+".deb", filepath.Join(dir, "pingd.deb"))); err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range []string{"pingd.service", "pingd.conf"} {
@@ -138,7 +191,6 @@ systemctl daemon-reload && systemctl enable --now pingd`)
 	m.run("rm /etc/systemd/system/pingd.service.d/test.conf && systemctl daemon-reload")
 
 	// The package over it, then in its place.
-	const dpkg = "dpkg --no-triggers --force-unsafe-io " // no index of all manual pages, no waiting for the disk
 	said := m.run(dpkg + "-i /mnt/pingd.deb")
 	m.visit("3")
 	takeOver := regexp.MustCompile(`(?m)^  (rm /etc/systemd/system/pingd.service /usr/local/bin/pingd && .*)$`).FindStringSubmatch(said)
@@ -183,10 +235,18 @@ systemctl daemon-reload && systemctl restart pingd`)
 	m.awaitOutput("grep -c 'GET 10.77.0.100' /var/log/pingd/access.log", "1")
 	m.awaitOutput(`curl -sS --cacert /etc/pingd/ca.crt -H "Authorization: Bearer $(cat /etc/pingd.secret)" https://localhost:19999/metrics | grep -c '^node_timex_sync_status '`, "1")
 
-	// A proxy that hands its connections over; removal keeps the data.
-	m.run(`printf 'role = proxy\nbackend = 127.0.0.1:9\nproxy-handover = /run/pingd/proxy.sock\n' >/etc/pingd.conf; systemctl restart --no-block pingd`)
-	m.awaitOutput("stat -c %F /run/pingd/proxy.sock", "socket")
-	m.run("systemctl stop pingd; " + dpkg + "-P pingd; : >/etc/pingd.conf; rm /etc/pingd.secret")
+	// A reload needs no procps, and an upgrade asks policy-rc.d before it restarts the service.
+	const mainPID = "systemctl show pingd --value -p MainPID"
+	before := m.run(mainPID)
+	m.run(`rm /bin/kill; mv /var/log/pingd/access.log /var/log/pingd/access.log.1; systemctl reload pingd
+printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d`)
+	m.awaitOutput("ls /var/log/pingd/access.log", "/var/log/pingd/access.log")
+	if said := m.run(dpkg + "-i /mnt/pingd.deb; rm /usr/sbin/policy-rc.d"); !strings.Contains(said, "policy-rc.d forbids") || m.run(mainPID) != before {
+		t.Errorf("the upgrade has restarted the service, or does not say why not:\n%s", said)
+	}
+
+	// A purge stops the service and deletes the settings, but keeps the data.
+	m.run(dpkg + "-P pingd; test ! -e /etc/pingd.conf; test $(" + mainPID + ") = 0; rm /etc/pingd.secret")
 	m.run(dpkg + "-i /mnt/pingd.deb; systemctl start pingd")
 	m.visit("6")
 }

@@ -21,14 +21,16 @@ type Engine struct {
 	cfg exchange.Config
 	log *slog.Logger
 
-	cutoff    context.Context // ends when the grace time is over
-	cutAll    context.CancelFunc
-	stopping  context.Context // ends when the engine starts to stop
-	startStop context.CancelFunc
-	draining  atomic.Bool
-	secure    secureStats
-	waiting   atomic.Int64 // requests of HTTP/2 that wait for a slot of the Gate
-	offload   Admit
+	cutoff     context.Context // ends when the grace time is over
+	cutAll     context.CancelFunc
+	stopping   context.Context // ends when the engine starts to stop
+	startStop  context.CancelFunc
+	tunnels    context.Context // ends with CloseTunnels
+	endTunnels context.CancelFunc
+	draining   atomic.Bool
+	secure     secureStats
+	waiting    atomic.Int64 // requests of HTTP/2 that wait for a slot of the Gate
+	offload    Admit
 
 	mu      sync.Mutex
 	ended   bool // Serve accepts no more clients
@@ -49,8 +51,12 @@ func New(cfg exchange.Config) *Engine {
 	// Not derived from Serve's context: requests in flight may outlive it.
 	e.cutoff, e.cutAll = context.WithCancel(context.Background())
 	e.stopping, e.startStop = context.WithCancel(context.Background())
+	e.tunnels, e.endTunnels = context.WithCancel(context.Background())
 	return e
 }
+
+// CloseTunnels cuts all upgraded connections, now and from now on.
+func (e *Engine) CloseTunnels() { e.endTunnels() }
 
 // Serve accepts clients from ln, unless that is nil, and serves those of Adopt and Listen until
 // ctx ends. Then it closes ln, lets requests in flight finish within the grace time, with

@@ -1,6 +1,7 @@
 package perconn
 
 import (
+	"context"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -403,6 +404,7 @@ func (c *client) tunnel() (in, out int64) {
 			return 0, 0
 		}
 	}
+	defer context.AfterFunc(c.e.tunnels, c.cut)()
 	in, out = rawconn.Tunnel(c.conn, c.server.Conn, exchange.Forever, t.Body)
 	c.now()
 	return in, out

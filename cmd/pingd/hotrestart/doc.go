@@ -16,4 +16,6 @@
 //	clients ── socket ─▶ new process ── its own ─▶ quic-go
 //	                          └── others, relayed ─▶ old process ── its own ─▶ quic-go
 //	                                                     └── others ─▶ the one before
+//
+// Under systemd the two processes do not overlap, and the sockets pass through its file descriptor store: see Stored.
 package hotrestart

@@ -26,6 +26,9 @@ type Packets struct {
 	before atomic.Pointer[net.UnixConn] // to the previous process; nil: there is none
 	after  atomic.Pointer[net.UnixConn] // to the next process, once that reads the socket
 
+	// ignoresNew is set before a restart. Clients repeat their first packet until the next process responds.
+	ignoresNew atomic.Bool
+
 	reading  sync.Mutex // while this process reads the socket
 	mu       sync.Mutex // while deadlines change
 	deadline time.Time  // of quic-go, for wherever this process reads
@@ -81,6 +84,12 @@ func (p *Packets) foreign(b []byte) bool {
 	return b[0]&kind == handshake
 }
 
+// beginsConnection reports whether a packet has a long header and a connection ID that this process has not issued.
+func (p *Packets) beginsConnection(b []byte) bool {
+	const long = 0x80
+	return len(b) >= 6+idSize && b[0]&long != 0 && (b[5] != idSize || tag(b[6:8]) != p.tag)
+}
+
 // ReadBatch reads packets for this process. quic-go reads them by it.
 func (p *Packets) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 	for {
@@ -107,6 +116,9 @@ func (p *Packets) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 		for i := range ms[:n] {
 			if p.before.Load() != nil && p.foreign(ms[i].Buffers[0][:ms[i].N]) {
 				p.passOn(&ms[i])
+			}
+			if p.ignoresNew.Load() && p.beginsConnection(ms[i].Buffers[0][:ms[i].N]) {
+				ms[i].N = 0
 			}
 		}
 		return n, nil
