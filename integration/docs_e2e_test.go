@@ -18,7 +18,7 @@ import (
 
 var (
 	block = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")
-	begin = regexp.MustCompile(`(?m)^((?:\$ )?)pingd( .*)?$`)
+	begin = regexp.MustCompile(`(?m)^ *((?:\$ )?)pingd( .*)?$`)
 	chain = regexp.MustCompile(` (?:\||&&|>) `)
 )
 

@@ -202,7 +202,8 @@ esac
 		}
 	}
 	var steps []string
-	for _, b := range shellBlock.FindAllStringSubmatch(document(t, "docs/repair.md"), -1) {
+	_, page, _ := strings.Cut(document(t, "docs/repair.md"), "## Replace a node's data")
+	for _, b := range shellBlock.FindAllStringSubmatch(page, -1) {
 		steps = append(steps, here.Replace(b[2]))
 	}
 	if len(steps) != 7 {

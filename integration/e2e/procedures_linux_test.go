@@ -1,0 +1,304 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/manual"
+	"pingd/integration/testkit/procs"
+)
+
+// The procedures of the manual work as they are written, on machines with systemd and the package, while
+// clients write and visit. Every command and setting comes from the manual's text.
+func TestProcedures(t *testing.T) {
+	t.Parallel()
+	t.Run("upgrade and change the secret", func(t *testing.T) {
+		t.Parallel()
+		s := newManualSite(t, packageName+".deb")
+		s.upgrade()
+		s.changeSecret()
+	})
+	t.Run("replace a machine and restore", func(t *testing.T) {
+		t.Parallel()
+		s := newManualSite(t, packageName+".deb")
+		s.replaceMachine()
+		s.restoreIntoNewCluster()
+	})
+}
+
+// manualSite is the three machines of docs/operations.md, with a spare machine and one for clients.
+type manualSite struct {
+	t             *testing.T
+	hosts         []serviceHost // the members of the cluster
+	spare, client *procs.Machine
+
+	mu           sync.Mutex
+	secret       string   // that clients log in with
+	written      int      // the number of writes that were sent
+	acknowledged []string // the members that were added to the set "ledger"
+}
+
+const threeMachines = "Three machines, step by step"
+
+// newManualSite installs a package on three machines and sets up the cluster.
+func newManualSite(t *testing.T, deb string) *manualSite {
+	testkit.Need(t, "apt", "apt")
+	testkit.Need(t, "curl", "curl")
+	lan := procs.NewLAN(t)
+	machines := []*procs.Machine{lan.AddMachine("h1"), lan.AddMachine("h2"), lan.AddMachine("h3")}
+	s := &manualSite{t: t, spare: lan.AddMachine("h4"), client: lan.AddMachine("client")}
+	settings := manual.Block(t, "docs/operations.md", threeMachines, "advertise")
+	for _, m := range machines {
+		h := newServiceHost(t, m, deb)
+		h.writeFile("/etc/pingd.conf", manual.Replace(t, settings, "advertise = h1", "advertise = "+m.Name))
+		s.hosts = append(s.hosts, h)
+	}
+	s.hosts[0].run(manual.Block(t, "docs/operations.md", threeMachines, "urandom"))
+	s.secret = s.copyFromFirst("/etc/pingd.secret", s.hosts[1:]...)
+	s.startAll()
+	return s
+}
+
+// copyFromFirst copies a file from h1 with its permissions, and returns its text.
+func (s *manualSite) copyFromFirst(path string, to ...serviceHost) string {
+	text, mode := s.hosts[0].run("cat "+path), s.hosts[0].run("stat -c %a "+path)
+	for _, h := range to {
+		h.writeFile(path, text+"\n")
+		h.run("chmod " + mode + " " + path)
+	}
+	return text
+}
+
+// startAll starts the machines at the same time, because each waits for the others.
+func (s *manualSite) startAll() {
+	start := manual.Block(s.t, "docs/operations.md", threeMachines, "systemctl enable")
+	var wg sync.WaitGroup
+	for _, h := range s.hosts {
+		wg.Go(func() {
+			if _, err := h.try(testkit.Context(s.t), start); err != nil {
+				s.t.Error(err)
+			}
+		})
+	}
+	if wg.Wait(); s.t.Failed() {
+		s.t.FailNow()
+	}
+	s.awaitStatus("3 of 3 members alive")
+}
+
+// awaitStatus waits until "pingd status" on h1 prints a text, and returns all of its output.
+func (s *manualSite) awaitStatus(want string) (status string) {
+	s.t.Helper()
+	testkit.Await(s.t, func(ctx context.Context) (err error) {
+		// Version 0.2 needs the variable.
+		if status, err = s.hosts[0].try(ctx, "PINGD_SECRET_FILE=/etc/pingd.secret pingd status"); err == nil && !strings.Contains(status, want) {
+			err = fmt.Errorf("no %q in the status:\n%s", want, status)
+		}
+		return err
+	})
+	return status
+}
+
+// connect returns a client of one store that never retries.
+func (s *manualSite) connect(h serviceHost) *redis.Client {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return redis.NewClient(&redis.Options{
+		Addr: h.lan.IP + ":6379", Password: s.secret, Dialer: s.client.Dial, MaxRetries: -1, DialerRetries: 1, ReadTimeout: testkit.Patience, DisableIdentity: true,
+	})
+}
+
+// startClients writes to each of the hosts and visits each of them. A write may fail while its store restarts; a visit may not.
+func (s *manualSite) startClients(hosts ...serviceHost) *workload {
+	w := newWorkload(s.t)
+	for _, h := range hosts {
+		w.repeat("visit to "+h.lan.Name, 50*time.Millisecond, w.visit(&http.Transport{DialContext: s.client.Dial, DisableKeepAlives: true}, "http://"+h.lan.Name+":8080/"))
+		w.repeat("write to "+h.lan.Name, 50*time.Millisecond, func(ctx context.Context) error {
+			probe, err := s.client.Dial(ctx, "tcp", h.lan.Name+":6379") // go-redis would log each refusal
+			if err != nil {
+				return errNotAcknowledged
+			}
+			_ = probe.Close()
+			store := s.connect(h)
+			defer store.Close()
+			s.mu.Lock()
+			s.written++
+			member := fmt.Sprint(s.written)
+			s.mu.Unlock()
+			if err := store.SAdd(ctx, "ledger", member).Err(); redis.IsAuthError(err) {
+				return err
+			} else if err != nil {
+				return errNotAcknowledged
+			}
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.acknowledged = append(s.acknowledged, member)
+			return nil
+		})
+	}
+	w.check("the start of the clients")
+	return w
+}
+
+// checkLedger checks that every member returns every acknowledged write. No client may be writing.
+func (s *manualSite) checkLedger(after string) {
+	s.t.Helper()
+	for _, h := range s.hosts {
+		store := s.connect(h)
+		defer store.Close()
+		var stored map[string]struct{}
+		testkit.Await(s.t, func(ctx context.Context) (err error) {
+			stored, err = store.SMembersMap(ctx, "ledger").Result()
+			return err
+		})
+		lost := slices.DeleteFunc(slices.Clone(s.acknowledged), func(member string) bool { _, found := stored[member]; return found })
+		if len(lost) > 0 {
+			s.t.Fatalf("after %s, %s lacks %d of %d acknowledged writes: %v", after, h.lan.Name, len(lost), len(s.acknowledged), lost)
+		}
+	}
+}
+
+// steps returns the blocks of commands of a procedure. Their number is checked, so that a new step is not left out.
+func (s *manualSite) steps(document, heading string, count int) []string {
+	s.t.Helper()
+	blocks := manual.Blocks(s.t, document, heading)
+	if len(blocks) != count {
+		s.t.Fatalf("%s, %q has %d blocks of commands; the test knows %d", document, heading, len(blocks), count)
+	}
+	return blocks
+}
+
+// leaderLast returns the hosts with the leader, which it reads from the output of "pingd status", at the end.
+func (s *manualSite) leaderLast(status string) []serviceHost {
+	s.t.Helper()
+	leader := regexp.MustCompile(`(?m)^leader (\w+),`).FindStringSubmatch(status)
+	if leader == nil {
+		s.t.Fatalf("no leader in the status:\n%s", status)
+	}
+	i := slices.IndexFunc(s.hosts, func(h serviceHost) bool { return h.lan.Name == leader[1] })
+	return slices.Concat(s.hosts[i+1:], s.hosts[:i+1])
+}
+
+func (s *manualSite) upgrade() {
+	steps := s.steps("docs/operations.md", "Upgrade", 2)
+	install := manual.Replace(s.t, steps[1], "pingd-VERSION-amd64", packageName)
+	clients := s.startClients(s.hosts...)
+	for _, h := range s.leaderLast(s.hosts[0].run("cd /root; export PINGD_SECRET_FILE=/etc/pingd.secret\n" + steps[0])) {
+		// The package may have the installed version. Package lists and an index of manual pages would take long.
+		h.run("rm -f /var/lib/man-db/auto-update")
+		h.writeFile("/etc/apt/apt.conf.d/99test", `APT::Get::ReInstall "true"; APT::Get::Assume-Yes "true";
+Dir::Etc::SourceList "/dev/null"; Dir::Etc::SourceParts "/dev/null";
+DPkg::Options { "--force-unsafe-io"; };
+#clear DPkg::Pre-Install-Pkgs;
+`)
+		const process = "systemctl show pingd --value -p InvocationID"
+		before := h.run(process)
+		h.run("cd /mnt\n" + install)
+		if h.run(process) == before {
+			s.t.Fatalf("the upgrade has not restarted %s", h.lan.Name)
+		}
+	}
+	clients.stop("the upgrade")
+	s.checkLedger("the upgrade")
+}
+
+func (s *manualSite) changeSecret() {
+	steps := s.steps("docs/security.md", "Change a secret", 4)
+	onEachMachine := func(step string) {
+		for _, h := range s.leaderLast(s.awaitStatus("3 of 3 members alive")) {
+			h.run(step)
+		}
+	}
+	clients := s.startClients(s.hosts...)
+	withOldSecret := s.connect(s.hosts[0])
+	defer withOldSecret.Close()
+
+	s.hosts[0].run(steps[0])
+	secret := s.copyFromFirst("/etc/pingd.secret.new", s.hosts[1:]...)
+	onEachMachine(steps[1])
+	onEachMachine(steps[2])
+	s.mu.Lock()
+	s.secret = secret
+	s.mu.Unlock()
+	clients.check("the clients got the new secret")
+	onEachMachine(steps[3])
+
+	clients.stop("the change of the secret")
+	s.checkLedger("the change of the secret")
+	if err := withOldSecret.Ping(testkit.Context(s.t)).Err(); !redis.IsAuthError(err) {
+		s.t.Errorf("login with the old secret: %v", err)
+	}
+	for _, h := range s.hosts {
+		if alerts := h.run(`curl -fsS -u ":$(cat /etc/pingd.secret)" localhost:19999/metrics`); leaderFlapping.MatchString(alerts) {
+			s.t.Errorf("the restarts have raised an alert on %s: %s", h.lan.Name, leaderFlapping.FindString(alerts))
+		}
+	}
+}
+
+var leaderFlapping = regexp.MustCompile(`(?m)^pingd_alert\{.*leader_flapping.*\} [1-9]`)
+
+func (s *manualSite) replaceMachine() {
+	steps := s.steps("docs/repair.md", "Replace a machine", 3)
+	h1, h2, h3 := s.hosts[0], s.hosts[1], s.hosts[2]
+	if err := h3.lan.PowerOff(); err != nil {
+		s.t.Fatal(err)
+	}
+	h4 := newServiceHost(s.t, s.spare, packageName+".deb")
+	s.copyFromFirst("/etc/pingd.conf", h4)
+	s.copyFromFirst("/etc/pingd.secret", h4)
+
+	// The usual mistake: h4 starts with the unchanged settings of h1.
+	const conflict = "h4 advertises h1:16379, which is the address of h1"
+	h4.run("systemctl start --no-block pingd")
+	h4.awaitOutput("systemctl show pingd --value -p StatusText | grep -o '"+conflict+"'", conflict)
+	if said, err := h1.try(testkit.Context(s.t), steps[1]); err == nil || !strings.Contains(said, "pingd: replace h3: "+conflict) {
+		s.t.Fatalf("replace with a duplicate address: %v\n%s", err, said)
+	}
+	if status := s.awaitStatus("one more lost store stops writing"); !strings.Contains(status, "2 of 3 members alive") {
+		s.t.Errorf("status with a duplicate address:\n%s", status)
+	}
+	h4.run("systemctl stop pingd")
+
+	s.awaitStatus("proxy h1: 2 of 2 servers up") // other tests are about the loss of a machine
+	clients := s.startClients(h1, h2)
+	h4.run(steps[0])
+	h1.run(steps[1])
+	h1.run(steps[2])
+	h2.run(steps[2])
+	s.hosts[2] = h4
+	s.awaitStatus("3 of 3 members alive")
+	clients.stop("the replacement")
+	s.checkLedger("the replacement")
+}
+
+func (s *manualSite) restoreIntoNewCluster() {
+	steps := s.steps("docs/backup.md", "Restore into a new cluster", 1)
+	h1 := s.hosts[0]
+	lastVisit := atoi(s.t, h1.run("curl -fsS h1:8080"))
+	backup, _, _ := strings.Cut(manual.Block(s.t, "docs/backup.md", "Take a backup", "pingd backup store.pingd"), "\n")
+	h1.run("cd /root\n" + backup)
+	for _, h := range s.hosts {
+		h.run("systemctl stop pingd; rm -r /var/lib/pingd /var/lib/private/pingd")
+	}
+
+	s.startAll()
+	s.awaitStatus("proxy h1: 3 of 3 servers up") // the new cluster has written its own keys
+	h1.run("cd /root\n" + steps[0])
+	s.checkLedger("the restore")
+	if visit := atoi(s.t, h1.run("curl -fsS h4:8080")); visit != lastVisit+1 {
+		s.t.Errorf("visit %d after the restore, want %d", visit, lastVisit+1)
+	}
+	s.startClients(s.hosts...).stop("the restore")
+}
