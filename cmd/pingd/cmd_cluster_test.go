@@ -322,3 +322,22 @@ func TestStatusBeginsWithTheVerdict(t *testing.T) {
 		}
 	})
 }
+
+// The verdict of a monitor that has not noticed the loss of a member yet is left out.
+func TestStatusOmitsAnOutdatedVerdict(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		noticed := time.Now().Add(verdictTimeout * 3 / 2)
+		monitor := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"headline": "the verdict", "stores": [{"alive": true, "voter": true}, {"alive": %t, "voter": true}]}`, time.Now().Before(noticed))
+		}))
+		members := &fakeCluster{members: []client.Member{{Voter: true, Alive: true, Admin: monitor.Listener.Addr().String()}, {Voter: true}}}
+		var out bytes.Buffer
+		e := simulatedEnv(t, config.Options{}, &out)
+		if e.showVerdict(t.Context(), members); out.Len() > 0 {
+			t.Errorf("before the monitor has noticed: %q", &out)
+		}
+		if e.showVerdict(t.Context(), members); !strings.Contains(out.String(), "the verdict") {
+			t.Errorf("after the monitor has noticed: %q", &out)
+		}
+	})
+}

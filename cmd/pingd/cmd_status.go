@@ -131,7 +131,9 @@ func (e *env) showVerdict(ctx context.Context, cluster clusterAdmin) {
 			var lines []top.Line
 			if m.Admin != "" && m.Alive {
 				c := &top.Client{Base: scheme + m.Admin, HTTP: http.Client{Transport: admin.LoggedIn(transport, e.AdminLogins())}}
-				lines, _ = c.Summary(ctx, time.Now()) // one without a monitor answers 404
+				if awaitLossesNoticed(ctx, c, members) {
+					lines, _ = c.Summary(ctx, time.Now()) // one without a monitor answers 404
+				}
 			}
 			answers <- lines
 		}()
@@ -148,6 +150,28 @@ func (e *env) showVerdict(ctx context.Context, cluster clusterAdmin) {
 			fmt.Fprintln(e.out, l)
 		}
 		fmt.Fprintln(e.out)
+	}
+}
+
+// awaitLossesNoticed waits until a monitor counts no more voters than are alive among the members, and
+// reports whether it does. A monitor polls once a second; until then its verdict would promise a spare
+// store that the table of members does not show.
+func awaitLossesNoticed(ctx context.Context, monitor *top.Client, members []client.Member) bool {
+	voters := slices.DeleteFunc(slices.Clone(members), func(m client.Member) bool { return !m.Voter })
+	alive := slices.DeleteFunc(slices.Clone(voters), func(m client.Member) bool { return !m.Alive })
+	if len(alive) == len(voters) {
+		return true
+	}
+	for {
+		state, err := monitor.Cluster(ctx)
+		if err != nil || state.RespondingVoters() <= len(alive) {
+			return err == nil
+		}
+		select {
+		case <-time.After(verdictTimeout / 5):
+		case <-ctx.Done():
+			return false
+		}
 	}
 }
 

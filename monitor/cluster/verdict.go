@@ -278,15 +278,22 @@ func (s *State) voters() (alive, all int) {
 	return alive, all
 }
 
-// safety says how many more stores may fail, followed by a semicolon.
-func (s *State) safety() string {
-	alive := 0
+// RespondingVoters returns the number of stores that vote and that both the leader and the monitor reach.
+// The two notice a loss at different moments, and the first to notice decides.
+func (s *State) RespondingVoters() (count int) {
 	for i := range s.Stores {
-		if s.Stores[i].acknowledges() {
-			alive++
+		st := &s.Stores[i]
+		process := findByName(s.Nodes, st.Name, func(n *Node) string { return n.Name })
+		if st.acknowledges() && (process == nil || process.Alive || process.Admin == "") {
+			count++
 		}
 	}
-	switch spare := alive - s.Quorum; {
+	return count
+}
+
+// safety says how many more stores may fail, followed by a semicolon.
+func (s *State) safety() string {
+	switch spare := s.RespondingVoters() - s.Quorum; {
 	case s.Quorum == 0 || len(s.Stores) == 0 || spare < 0:
 		return ""
 	case spare == 0:

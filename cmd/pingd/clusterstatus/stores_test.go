@@ -69,3 +69,13 @@ func TestAddressOfAnotherProcess(t *testing.T) {
 		}
 	})
 }
+
+// The leader takes a second to notice that a member is lost. The monitor does not promise a spare store meanwhile.
+func TestLostStoreThatTheLeaderStillCounts(t *testing.T) {
+	members := []replica.Member{{Name: "h1", Voter: true, Alive: true}, {Name: "h2", Voter: true, Alive: true}, {Name: "h3", Voter: true, Alive: true}}
+	leader := storeAccount(replica.Status{Name: "h1", State: "leader", Leader: "h1", Voters: 3, Members: members})
+	state := merge(mergeTime, []Announcement{{Name: "h1"}, {Name: "h3", Admin: "h3:19999"}}, []*ProcessStatus{leader, nil}, make([]error, 2))
+	if verdict := cluster.VerdictOf(state, cluster.Answers{}); !strings.Contains(verdict.Why, "one more lost store stops writing") {
+		t.Errorf("verdict %+v", verdict)
+	}
+}

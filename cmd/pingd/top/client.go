@@ -107,6 +107,12 @@ func (c *Client) Summary(ctx context.Context, now time.Time) ([]Line, error) {
 	return append(verdict(s, now), alerts(s, now, false)...), nil
 }
 
+// Cluster returns the state of the cluster as the monitor last saw it.
+func (c *Client) Cluster(ctx context.Context) (state cluster.State, err error) {
+	err = c.get(ctx, "cluster", "", &state)
+	return state, err
+}
+
 func (c *Client) get(ctx context.Context, path, query string, to any) error {
 	address := c.Base + "/api/v1/" + path + "?" + query
 	if c.Node != "" {
