@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"pingd/cmd/pingd/timerslack"
@@ -28,12 +30,10 @@ func newVirtualAddresses(p *process) (role, error) {
 	if err != nil {
 		return nil, err
 	}
-	host, err := vip.NewHost(list)
+	advertised, _ := netip.ParseAddr(p.advertise) // it may be a name
+	host, err := vip.NewHost(vip.HostConfig{Addresses: list, Advertised: advertised, Cloud: p.o.VIPNotify != "", DirectPorts: p.o.DirectPorts, Log: p.log})
 	if err != nil {
 		return nil, err
-	}
-	if host.Loose != nil {
-		p.log.Warn("virtual addresses move after 2.6 s instead of one: the kernel has no nftables", "err", host.Loose)
 	}
 	cfg := vip.Config{Name: p.o.Name, Addresses: list, Store: leaseStore{p.store}, Network: host, Serves: p.proxy.Serves, Log: p.log}
 	if p.o.VIPNotify != "" {
@@ -53,25 +53,27 @@ func (v virtualAddresses) Run(ctx context.Context) error {
 // Close implements role.
 func (v virtualAddresses) Close() error { return v.host.Close() }
 
-// notifyTimeout bounds the command of --vip-notify.
-const notifyTimeout = time.Minute
-
-// notifyAddress runs the command of --vip-notify.
-func (p *process) notifyAddress(a vip.Address, held bool) {
-	state := "released"
-	if held {
-		state = "held"
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), notifyTimeout)
-	defer cancel()
+// notifyAddress runs the command of --vip-notify once. The command's output may contain secrets, so
+// it follows the first line of the error, which alone is published.
+func (p *process) notifyAddress(ctx context.Context, a vip.Address, held bool) error {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", p.o.VIPNotify)
-	cmd.Env = append(os.Environ(), "VIP="+a.Addr().String(), "VIP_STATE="+state)
+	cmd.Env = append(os.Environ(), "VIP="+a.Addr().String(), "VIP_STATE="+vip.StateName(held))
+	// Killing only the shell would leave its children to move the address later.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
 	var out []byte
 	err := timerslack.Usual(func() (err error) { out, err = cmd.CombinedOutput(); return err })
-	if err != nil {
-		p.log.Error("the command of --vip-notify failed", "address", a, "state", state, "err", err, "output", strings.TrimSpace(string(out[:min(len(out), 1000)])))
+	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // ErrWaitDelay: it succeeded, and left a background process
+		return nil
 	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	if output := strings.TrimSpace(string(out[:min(len(out), 1000)])); output != "" {
+		return fmt.Errorf("%w\noutput: %s", err, output)
+	}
+	return err
 }
 
 // leaseStore keeps the leases of virtual addresses.
@@ -119,26 +121,31 @@ func (e *env) showAddresses(ctx context.Context, store *client.Client) {
 	})
 	var lines []string
 	for ip, l := range last {
-		line := "virtual address " + ip + ": "
-		switch {
-		case l.Rival != "":
-			line += "no machine of the cluster, because another one uses it, with the hardware address " + l.Rival + "\nhint: give that machine another address"
-		case l.Holder == "" || l.N == first[ip].N && l.Run == first[ip].Run:
-			line += "nobody has it\nhint: journalctl -u pingd -g 'virtual address', on the proxies; if it is no longer used: pingd redis-cli DEL " + vip.KeyPrefix + ip
-		default:
-			line += l.Holder + ", since " + l.Since.Local().Format(time.DateTime)
-		}
-		if l.Why != "" && l.Rival == "" {
-			first, hint, _ := strings.Cut(line, "\n")
-			line = first + " (" + l.Why + ")"
-			if hint != "" {
-				line += "\n" + hint
-			}
-		}
-		lines = append(lines, line)
+		renewed := l.N != first[ip].N || l.Run != first[ip].Run
+		lines = append(lines, describeAddress(ip, &l, renewed))
 	}
 	slices.Sort(lines)
 	if len(lines) > 0 {
 		fmt.Fprintf(e.out, "\n%s\n", strings.Join(lines, "\n"))
 	}
+}
+
+// describeAddress returns the line of "pingd status" for a virtual address, and a hint if needed.
+func describeAddress(ip string, l *vip.Lease, renewed bool) string {
+	const journalHint = "\nhint: journalctl -u pingd -g 'virtual address', on the proxies"
+	line, why := "virtual address "+ip+": ", ""
+	if l.Why != "" {
+		why = " (" + l.Why + ")"
+	}
+	switch {
+	case l.Rival != "":
+		return line + "no machine of the cluster, because another one uses it, with the hardware address " + l.Rival + "\nhint: give that machine another address"
+	case l.Holder == "" || !renewed:
+		return line + "nobody has it" + why + journalHint + "; if it is no longer used: pingd redis-cli DEL " + vip.KeyPrefix + ip
+	case l.Pending && l.NotifyError != "":
+		return line + "moving to " + l.Holder + ", not complete: " + l.NotifyError + "; retrying" + why + journalHint
+	case l.Pending:
+		return line + "moving to " + l.Holder + ", not complete: --vip-notify is running" + why
+	}
+	return line + l.Holder + ", since " + l.Since.Local().Format(time.DateTime) + why
 }

@@ -22,6 +22,8 @@ type preset struct {
 var defaults = []preset{
 	{"visitors_cut_off: proxies.alive crit < 1 for 5s", "proxies", "no proxy answers{}", "`systemctl start pingd`, on a node with role proxy"},
 	{"address_unheld: vip.*.held crit < 1 for 5s", "addresses", "no machine has the address {s}{}", "see why: `pingd status`; then on each proxy: `journalctl -u pingd -g 'virtual address'`"},
+	{"address_not_moved: vip.*.move_failed crit > 0 for 2s", "addresses", "the address {s} has not moved: --vip-notify fails{}", "`pingd status` names the machine; the command's output is there: `journalctl -u pingd -g vip-notify`"},
+	{"address_not_released: vip.*.release_failed warn > 0 for 5s", "addresses", "--vip-notify fails on a machine that released the address {s}{}", "see the command's output, on each proxy: `journalctl -u pingd -g vip-notify`"},
 	{"all_backends_down: backends.up crit < 1 for 1s", "servers", "no server is up{}", "start the application, then see what its check says: `pingd servers`"},
 	{"error_rate: requests.error_share avg 1m warn > 1 clear 0.5 if requests.errors sum 5m > 9 crit > 5 clear 2 if requests.errors sum 5m > 9 down 1m", "servers", "{v} of the answers of the last minute were errors (5xx)", "`pingd servers` shows which server they come from; `pingd explain ID` (X-Request-Id) tells what happened to one"},
 	{"backend_down: backend.*.up warn < 1 for 30s", "servers", "server {s} is down", "see what its check says: `pingd servers`"},

@@ -14,12 +14,25 @@ type Address struct {
 	Holder string    `json:"holder,omitempty"`
 	Since  time.Time `json:"since"`
 	Why    string    `json:"why,omitempty"` // it is there, or nowhere
+	// MovingTo is the process that has the lease, but whose --vip-notify has not succeeded yet.
+	// Holder is empty meanwhile.
+	MovingTo string `json:"moving_to,omitempty"`
+	// MoveError and ReleaseError are the latest failures of --vip-notify that are still being
+	// retried, for the states held and released.
+	MoveError    string `json:"move_error,omitempty"`
+	ReleaseError string `json:"release_error,omitempty"`
 }
 
-// recordAddresses records which addresses have a holder.
+// Leased reports whether a process has the address or is moving it to its machine.
+func (a *Address) Leased() bool { return a.Holder != "" || a.MovingTo != "" }
+
+// recordAddresses records which addresses have a holder, and for which --vip-notify fails.
 func recordAddresses(r *series.Recorder, now *State) {
 	for i := range now.Addresses {
-		r.Put(series.Bool(now.Addresses[i].Holder != ""), "vip", now.Addresses[i].Name, "held")
+		a := &now.Addresses[i]
+		r.Put(series.Bool(a.Leased()), "vip", a.Name, "held")
+		r.Put(series.Bool(a.MoveError != ""), "vip", a.Name, "move_failed")
+		r.Put(series.Bool(a.ReleaseError != ""), "vip", a.Name, "release_failed")
 	}
 }
 
@@ -27,7 +40,10 @@ func recordAddresses(r *series.Recorder, now *State) {
 func (d *differ) addresses(old, next []Address) {
 	for _, a := range next {
 		i := slices.IndexFunc(old, func(o Address) bool { return o.Name == a.Name })
-		if i >= 0 && old[i].Holder == a.Holder {
+		if a.MoveError != "" && (i < 0 || old[i].MoveError != a.MoveError) {
+			d.add("address", Bad, a.Name, "the address %s has not moved: %s", a.Name, a.MoveError)
+		}
+		if a.MovingTo != "" || i >= 0 && old[i].Holder == a.Holder && old[i].MovingTo == "" {
 			continue
 		}
 		why := ""

@@ -9,6 +9,9 @@ func TestAddressesInTimeline(t *testing.T) {
 	at := func(holder, why string) State {
 		return State{Time: time.Unix(1, 0), Addresses: []Address{{Name: "10.0.0.100", Holder: holder, Why: why}}}
 	}
+	moving := func(moveError string) State {
+		return State{Time: time.Unix(1, 0), Addresses: []Address{{Name: "10.0.0.100", MovingTo: "h2", MoveError: moveError}}}
+	}
 	for _, c := range []struct {
 		old, next State
 		want      string
@@ -17,6 +20,11 @@ func TestAddressesInTimeline(t *testing.T) {
 		{at("h1", ""), at("h1", "it moved there and back"), ""},
 		{at("h1", ""), at("h2", "h1 gave it up: pingd stops"), "h2 has the address 10.0.0.100: h1 gave it up: pingd stops"},
 		{at("h1", ""), at("", "h1 gave it up: no server is up"), "no machine has 10.0.0.100: h1 gave it up: no server is up"},
+		{at("h1", ""), moving(""), ""},
+		{moving(""), moving("exit status 1"), "the address 10.0.0.100 has not moved: exit status 1"},
+		{moving("exit status 1"), moving("exit status 1"), ""},
+		{moving("exit status 1"), at("h2", ""), "h2 has the address 10.0.0.100"},
+		{moving(""), at("", ""), "no machine has 10.0.0.100"},
 		{at("h1", ""), State{Time: time.Unix(1, 0)}, ""},
 	} {
 		got := ""

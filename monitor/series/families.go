@@ -83,7 +83,7 @@ var Families = []Family{
 		{"bytes", "memory"},
 	}},
 	{Name: "temp", Metrics: "node_hwmon_temp_", Series: []Unit{{"°C", "*"}}},
-	{Name: "vip", Cluster: true, Series: []Unit{{"", "*.held"}}}, // virtual addresses
+	{Name: "vip", Cluster: true, Series: []Unit{{"", "*.held *.move_failed *.release_failed"}}}, // virtual addresses
 	{Name: "visits", Cluster: true, Series: []Unit{{"", "rate batches errors"}}},
 }
 

@@ -16,6 +16,8 @@ func addresses(list []cluster.Address, known *vip.Statuses) []cluster.Address {
 		s := &known.Addresses[i]
 		a := cluster.Address{Name: s.Address, Since: s.Lease.Since, Why: s.Lease.Why}
 		switch {
+		case s.Alive && s.Lease.Pending:
+			a.MovingTo, a.MoveError = s.Lease.Holder, s.Lease.NotifyError
 		case s.Alive:
 			a.Holder = s.Lease.Holder
 		case s.Lease.Rival != "":
@@ -24,13 +26,27 @@ func addresses(list []cluster.Address, known *vip.Statuses) []cluster.Address {
 			a.Why = s.Lease.Holder + " does not renew its lease"
 		}
 		at := slices.IndexFunc(list, func(o cluster.Address) bool { return o.Name == a.Name })
-		switch {
-		case at < 0:
+		if at < 0 {
+			at = len(list)
 			list = append(list, a)
-		case a.Holder != "" && list[at].Holder == "", (a.Holder == "") == (list[at].Holder == "") && a.Since.After(list[at].Since):
+		}
+		a.ReleaseError = cmp.Or(list[at].ReleaseError, s.ReleaseError)
+		if supersedes(&a, &list[at]) {
 			list[at] = a
 		}
+		list[at].ReleaseError = a.ReleaseError
 	}
 	slices.SortFunc(list, func(a, b cluster.Address) int { return cmp.Compare(a.Name, b.Name) })
 	return list
+}
+
+// supersedes reports whether a is a better view of an address than b.
+func supersedes(a, b *cluster.Address) bool {
+	if a.Leased() != b.Leased() {
+		return a.Leased()
+	}
+	if a.Since.Equal(b.Since) {
+		return a.Holder != "" // within one lease, a move can only become complete
+	}
+	return a.Since.After(b.Since)
 }

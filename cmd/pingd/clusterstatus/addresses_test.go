@@ -8,6 +8,25 @@ import (
 	"pingd/monitor/cluster"
 )
 
+// A move is complete only when --vip-notify has succeeded.
+func TestPendingMoveHasNoHolder(t *testing.T) {
+	view := func(pending bool, releaseError string) *vip.Statuses {
+		lease := vip.Lease{Holder: "h2", Pending: pending}
+		if pending {
+			lease.NotifyError = "it failed"
+		}
+		return &vip.Statuses{Addresses: []vip.Status{{Address: "10.0.0.100", Alive: true, Lease: lease, ReleaseError: releaseError}}}
+	}
+	list := addresses(addresses(nil, view(true, "")), view(true, "so did h1"))
+	if want := (cluster.Address{Name: "10.0.0.100", MovingTo: "h2", MoveError: "it failed", ReleaseError: "so did h1"}); list[0] != want {
+		t.Errorf("%+v, want %+v", list[0], want)
+	}
+	list = addresses(addresses(list, view(false, "")), view(true, ""))
+	if want := (cluster.Address{Name: "10.0.0.100", Holder: "h2", ReleaseError: "so did h1"}); list[0] != want {
+		t.Errorf("%+v, want %+v", list[0], want)
+	}
+}
+
 // The cluster's address is where a process that reaches the store sees it, whatever the clocks say.
 func TestAddressesOfCluster(t *testing.T) {
 	known := func(holder string, since int64, alive bool, rival string) *vip.Statuses {

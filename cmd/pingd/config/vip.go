@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -15,6 +16,9 @@ func (o *Options) VirtualAddresses() (list []vip.Address, err error) {
 		a, err := vip.ParseAddress(text)
 		if err != nil {
 			return nil, err
+		}
+		if slices.ContainsFunc(list, func(other vip.Address) bool { return other.Addr() == a.Addr() }) {
+			return nil, fmt.Errorf("%s is listed twice", a.Addr())
 		}
 		list = append(list, a)
 	}

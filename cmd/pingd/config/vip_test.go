@@ -14,6 +14,7 @@ func TestVirtualAddressNeedsListener(t *testing.T) {
 		"--vip=10.0.0.100/24 --bind=0.0.0.0":                       "",
 		"--vip=10.0.0.100/24 --proxy-tcp=:5432=10.0.0.7:5432":      "",
 		"--vip=10.0.0 --bind=0.0.0.0":                              "--vip=10.0.0.100/24",
+		"--vip=10.0.0.9/24,10.0.0.9/32 --bind=0.0.0.0":             "--vip=10.0.0.100/24",
 		"--vip-notify=true":                                        "--vip=10.0.0.100/24",
 	} {
 		var hints []string

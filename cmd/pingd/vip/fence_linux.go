@@ -1,246 +1,326 @@
 package vip
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 )
 
-// fence is a table of nftables that lets an address answer only until a deadline, which the kernel
-// checks for each packet:
+// fence lets an address answer only until a deadline, which the kernel checks for each packet. It
+// consists of an nftables table of the inet family and, for IPv4, one of the arp family. Both drop
+// the packets of the address while the set "fenced" has an element and the set "held" has
+// none. The elements of all sets expire by themselves.
 //
-//	table ip pingd-10.0.0.100 {
-//		set ticket { type ipv4_addr; flags timeout; }
-//		set held { type ipv4_addr; flags timeout; }
-//		set fenced { type ipv4_addr; flags timeout; }
-//		chain out {
-//			type filter hook output priority -300;
-//			ip saddr 10.0.0.100 ip saddr @fenced ip saddr != @held drop
-//		}
-//	}
+// A process can be frozen between any two instructions, so it cannot be trusted to check that a
+// renewal is still in time before it extends "held". The kernel checks that instead. Before it asks
+// the store, the process draws a ticket, which goes into several sets: it stays in "left-800" while
+// at least 800 ms of the lease are left, in "left-650" while 650 ms are left, and so on. After the
+// store's reply the process presents the ticket, and the kernel extends "held" by the time of the
+// first set that still contains it. A late reply gets the rest of the lease, or nothing.
 //
-// and the same for packets to the address, and for ARP. A renewal puts the address into ticket
-// before it asks the store. The answer takes it out again and puts it into held, in one transaction,
-// which the kernel refuses if the ticket has expired: however long a process stands still between
-// two instructions, it cannot prolong what is no longer its own. What a killed process leaves behind
-// has no effect once fenced has expired.
+// The obvious way to change a set is an nftables transaction. But every transaction makes nft and
+// iptables-save start reading the ruleset again, so that they never finish a large one, and every
+// transaction is an audit record. The sets are therefore changed by rules, which the process
+// triggers with small control packets on the loopback interface: UDP for the inet table, ARP for
+// the arp table. Control packets carry a socket mark, which only a privileged process can set.
+// Transactions are needed only to create the tables and to give the address up.
+//
+// A fence is not safe for concurrent use.
 type fence struct {
-	ip     netip.Addr
-	name   string
-	tables []table
+	ip          netip.Addr
+	mark        uint32 // identifies the control packets of this address
+	directPorts []uint16
+	tables      []*nftables.Table // inet first
+
+	conn      *nftables.Conn // nil until it is needed, and after an error
+	udpSocket int
+	arpSocket int
+	ticket    netip.Addr // the latest ticket: an address in 127.0.0.0/8
 }
 
 const (
-	heldTime   = 800 * time.Millisecond
-	fencedTime = 10 * time.Second // longer than the kernel keeps the address itself
-	tick       = 10 * time.Millisecond
+	// heldTime is how long the address answers after a renewal that was in time.
+	heldTime = 800 * time.Millisecond
+	// fencedTime is how long the fence outlasts its process. The kernel removes the address sooner.
+	fencedTime = 10 * time.Second
+	// longFencedTime replaces fencedTime while another program has configured the address, which
+	// the kernel then never removes. Cloud agents need about a minute to notice a move.
+	longFencedTime = 5 * time.Minute
+	// tick is the longest resolution of the kernel's timeouts.
+	tick = 10 * time.Millisecond
+
+	loopbackIndex = 1
 )
 
-// table has the hooks of one family of protocols.
-type table struct {
-	family byte
-	hooks  []hook
-}
+// grantTimes are the times by which a ticket can extend "held", longest first.
+var grantTimes = []time.Duration{heldTime, 650 * time.Millisecond, 450 * time.Millisecond, 250 * time.Millisecond}
 
-// hook drops packets with the address at this offset of their network header.
-type hook struct {
-	name   string
-	number uint32
-	offset uint32
-}
+// command is the meaning of a control packet: its UDP port, or its ARP operation. The numbers are
+// unassigned as either, so a packet has no effect while the tables are missing.
+type command uint16
 
-func newFence(ip netip.Addr) *fence {
-	f := &fence{ip: ip, name: "pingd-" + strings.ReplaceAll(ip.WithZone("").String(), ":", "-")}
+const (
+	commandArm     command = 230 + iota // fill "fenced" for fencedTime
+	commandArmLong                      // the same for longFencedTime
+	commandGrant                        // present a ticket
+	commandAsk                          // draw a ticket for replyTimes[0]; the next numbers are for the other times
+)
+
+// errNoEffect means that a table exists but did not react to a control packet.
+var errNoEffect = errors.New("a packet on the interface lo did not reach the rules")
+
+// openFence returns the fence of an address, not yet armed. It takes over the tables of an earlier
+// process as they are, because that process may still hold the address.
+func openFence(ip netip.Addr, directPorts []uint16) (_ *fence, err error) {
+	f := &fence{ip: ip, mark: addressHash(ip), ticket: netip.AddrFrom4([4]byte{127, 0, 0, 1}), directPorts: directPorts, udpSocket: -1, arpSocket: -1}
+	name := "pingd-vip-" + tableSuffix(ip)
+	f.tables = []*nftables.Table{{Family: nftables.TableFamilyINet, Name: name}}
 	if ip.Is4() {
-		f.tables = []table{
-			{unix.NFPROTO_IPV4, []hook{{"in", unix.NF_INET_LOCAL_IN, 16}, {"out", unix.NF_INET_LOCAL_OUT, 12}}},
-			{unix.NFPROTO_ARP, []hook{{"out", 1, 14}}},
-		}
-	} else {
-		f.tables = []table{{unix.NFPROTO_IPV6, []hook{{"in", unix.NF_INET_LOCAL_IN, 24}, {"out", unix.NF_INET_LOCAL_OUT, 8}}}}
+		f.tables = append(f.tables, &nftables.Table{Family: nftables.TableFamilyARP, Name: name})
 	}
-	return f
+	defer func() {
+		if err != nil {
+			_ = f.remove() // there may be no tables
+			f.close()
+		}
+	}()
+	if f.udpSocket, err = markedSocket(unix.AF_INET, f.mark); err != nil {
+		return nil, err
+	}
+	if f.arpSocket, err = markedSocket(unix.AF_PACKET, f.mark); err != nil {
+		return nil, err
+	}
+	if err := f.ask(replyTimes[0]); err != nil {
+		return nil, err
+	}
+	return f, f.transact(f.replaceDirectPorts)
 }
 
-// ask puts the address into ticket, and makes the tables if they are not there, as after
-// "nft flush ruleset".
+// addressHash returns a number that identifies an address and is unlikely to be in use as a mark or
+// as the number of a routing table.
+func addressHash(ip netip.Addr) uint32 {
+	return 1<<30 | crc32.ChecksumIEEE(ip.AsSlice())>>2
+}
+
+func tableSuffix(ip netip.Addr) string { return strings.ReplaceAll(ip.String(), ":", "-") }
+
+func markedSocket(domain int, mark uint32) (int, error) {
+	s, err := unix.Socket(domain, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return -1, fmt.Errorf("open a socket: %w", err)
+	}
+	if err := unix.SetsockoptInt(s, unix.SOL_SOCKET, unix.SO_MARK, int(mark)); err != nil {
+		return -1, errors.Join(fmt.Errorf("mark a socket: %w", err), unix.Close(s))
+	}
+	return s, nil
+}
+
+// ask draws a ticket for a lease that ends within+heldTime from now. When ask returns, the kernel
+// has the ticket.
 func (f *fence) ask(within time.Duration) error {
-	b := &batch{}
-	f.renew(b, f.tables[0], "ticket", within)
-	err := b.send()
-	if !errors.Is(err, unix.ENOENT) {
+	i := slices.Index(replyTimes, within)
+	if i < 0 {
+		return fmt.Errorf("the fence has no rule for a reply within %s", within)
+	}
+	return f.repairing(func() error {
+		f.ticket = netip.AddrFrom4([4]byte{127, byte(1 + rand.IntN(254)), byte(rand.Uint32()), byte(rand.Uint32())})
+		if err := f.send(commandAsk + command(i)); err != nil {
+			return err
+		}
+		return f.await(lastTicketSet(), f.ticket.AsSlice())
+	})
+}
+
+// grant lets the address answer for the rest of the ticket's lease, at most for heldTime.
+func (f *fence) grant() error {
+	if err := f.send(commandGrant); err != nil {
 		return err
 	}
-	b = &batch{}
-	for _, t := range f.tables {
-		f.build(b, t)
+	// A ticket that is still valid was valid when the packet arrived.
+	if found, _ := f.contains(f.tables[0], lastTicketSet(), f.ticket.AsSlice()); !found {
+		return ErrLate // if the table is missing, the next ask creates it
 	}
-	f.renew(b, f.tables[0], "ticket", within)
-	return b.send()
+	return nil
 }
 
-// set lets the address answer for heldTime from now, if the ticket is still valid.
-func (f *fence) set() error {
-	b := &batch{}
-	b.element(unix.NFT_MSG_DELSETELEM, f.tables[0].family, f.name, "ticket", f.ip, 0)
-	for _, t := range f.tables {
-		f.renew(b, t, "fenced", fencedTime)
-		f.renew(b, t, "held", heldTime)
+// arm puts the fence in force for fencedTime, or for longFencedTime.
+func (f *fence) arm(long bool) error {
+	c := commandArm
+	if long {
+		c = commandArmLong
 	}
-	err := b.send()
+	return f.repairing(func() error {
+		if err := f.send(c); err != nil {
+			return err
+		}
+		return f.await(fencedSet, flagKey)
+	})
+}
+
+// revoke silences the address at once.
+func (f *fence) revoke() error {
+	err := f.transact(func(c *nftables.Conn) error {
+		for _, table := range f.tables {
+			c.FlushSet(&nftables.Set{Table: table, Name: heldSet})
+		}
+		return nil
+	})
 	if errors.Is(err, unix.ENOENT) {
-		return ErrLate
+		return nil // the next arm creates the tables, with an empty set
 	}
 	return err
 }
 
+// repairing runs an operation, and creates the tables if it fails, as it does after
+// "nft flush ruleset".
+func (f *fence) repairing(operation func() error) error {
+	err := operation()
+	if errors.Is(err, errNoEffect) {
+		err = operation() // the element may have expired while this process was frozen
+	}
+	if err == nil {
+		return nil
+	}
+	if err := f.transact(f.createTables); err != nil {
+		return err
+	}
+	return operation()
+}
+
+// send sends a control packet to each table. The inet table comes last, so that a ticket which it
+// accepts was accepted by the arp table too.
+func (f *fence) send(c command) error {
+	if f.ip.Is4() {
+		frame := arpFrame(make([]byte, 6), netip.IPv4Unspecified(), f.ticket)
+		packet := frame[ethernetHeaderLen:]
+		binary.BigEndian.PutUint16(packet[arpOperationOffset:], uint16(c))
+		to := &unix.SockaddrLinklayer{Ifindex: loopbackIndex, Protocol: networkOrder(unix.ETH_P_ARP), Halen: 6}
+		if err := unix.Sendto(f.arpSocket, packet, 0, to); err != nil {
+			return fmt.Errorf("send on lo: %w", err)
+		}
+	}
+	err := unix.Sendto(f.udpSocket, nil, 0, &unix.SockaddrInet4{Addr: f.ticket.As4(), Port: int(c)})
+	if err != nil && !errors.Is(err, unix.EPERM) { // EPERM: the rule has dropped the packet, as it should
+		return fmt.Errorf("send on lo: %w", err)
+	}
+	return nil
+}
+
+// await waits until a set of each table contains the key. A busy kernel may process the ARP packet
+// after the system call has returned.
+func (f *fence) await(set string, key []byte) error {
+	const longestPause = 32 * time.Millisecond
+	for _, table := range f.tables {
+		for wait := time.Millisecond; ; wait *= 2 {
+			found, err := f.contains(table, set, key)
+			if err != nil {
+				return err
+			}
+			if found {
+				break
+			}
+			if wait > longestPause {
+				return errNoEffect
+			}
+			time.Sleep(wait)
+		}
+	}
+	return nil
+}
+
+// contains reads a set, which is not a transaction.
+func (f *fence) contains(table *nftables.Table, set string, key []byte) (found bool, err error) {
+	err = f.withConn(func(c *nftables.Conn) error {
+		elements, err := c.GetSetElements(&nftables.Set{Table: table, Name: set})
+		found = slices.ContainsFunc(elements, func(e nftables.SetElement) bool { return bytes.Equal(e.Key, key) })
+		return err
+	})
+	return found, err
+}
+
+// transact applies all changes that fill makes, or none.
+func (f *fence) transact(fill func(*nftables.Conn) error) error {
+	return f.withConn(func(c *nftables.Conn) error {
+		if err := fill(c); err != nil {
+			return err
+		}
+		return c.Flush()
+	})
+}
+
+// withConn keeps one connection open, because closing one waits for the transactions of other
+// programs, which take seconds with a large ruleset.
+func (f *fence) withConn(use func(*nftables.Conn) error) (err error) {
+	if f.conn == nil {
+		f.conn, err = nftables.New(nftables.AsLasting())
+	}
+	if err == nil {
+		err = use(f.conn)
+	}
+	if err == nil {
+		return nil
+	}
+	f.closeConn() // it may have unread replies
+	if errno, ok := errors.AsType[unix.Errno](err); ok {
+		err = errno // the library repeats it for each message of a transaction
+	}
+	return fmt.Errorf("nftables: %w", err)
+}
+
+func (f *fence) closeConn() {
+	if f.conn != nil {
+		_ = f.conn.CloseLasting()
+		f.conn = nil
+	}
+}
+
 // remove deletes the tables.
-func (f *fence) remove() error {
-	b := &batch{}
-	for _, t := range f.tables {
-		b.add(unix.NFT_MSG_DELTABLE, t.family, 0, text(unix.NFTA_TABLE_NAME, f.name))
-	}
-	return b.send()
-}
+func (f *fence) remove() error { return f.removeTables(f.tables...) }
 
-// renew gives an element a new timeout: it has to be removed for that, and to be there for that.
-func (f *fence) renew(b *batch, t table, set string, timeout time.Duration) {
-	b.element(unix.NFT_MSG_NEWSETELEM, t.family, f.name, set, f.ip, timeout)
-	b.element(unix.NFT_MSG_DELSETELEM, t.family, f.name, set, f.ip, 0)
-	b.element(unix.NFT_MSG_NEWSETELEM, t.family, f.name, set, f.ip, timeout)
-}
-
-func (f *fence) build(b *batch, t table) {
-	size := uint32(f.ip.BitLen() / 8)
-	name := text(unix.NFTA_TABLE_NAME, f.name)
-	b.add(unix.NFT_MSG_NEWTABLE, t.family, unix.NLM_F_CREATE, name) // so that there is one to delete
-	b.add(unix.NFT_MSG_DELTABLE, t.family, 0, name)
-	b.add(unix.NFT_MSG_NEWTABLE, t.family, unix.NLM_F_CREATE, name)
-	keyType := uint32(7) // ipv4_addr, for the program nft
+// removeOldTables deletes the tables that a killed pingd 0.2 has left behind. They would block the
+// address for up to 10 s.
+func (f *fence) removeOldTables() error {
+	name := "pingd-" + tableSuffix(f.ip)
 	if f.ip.Is6() {
-		keyType = 8
+		return f.removeTables(&nftables.Table{Family: nftables.TableFamilyIPv6, Name: name})
 	}
-	for i, set := range []string{"ticket", "held", "fenced"} {
-		b.add(unix.NFT_MSG_NEWSET, t.family, unix.NLM_F_CREATE, text(unix.NFTA_SET_TABLE, f.name), text(unix.NFTA_SET_NAME, set),
-			number(unix.NFTA_SET_FLAGS, unix.NFT_SET_TIMEOUT), number(unix.NFTA_SET_KEY_TYPE, keyType),
-			number(unix.NFTA_SET_KEY_LEN, size), number(unix.NFTA_SET_ID, uint32(i+1)))
-	}
-	f.renew(b, t, "fenced", fencedTime)
-	for _, h := range t.hooks {
-		priority := int32(-300) // before connection tracking
-		b.add(unix.NFT_MSG_NEWCHAIN, t.family, unix.NLM_F_CREATE, text(unix.NFTA_CHAIN_TABLE, f.name), text(unix.NFTA_CHAIN_NAME, h.name),
-			nested(unix.NFTA_CHAIN_HOOK, number(unix.NFTA_HOOK_HOOKNUM, h.number), number(unix.NFTA_HOOK_PRIORITY, uint32(priority))),
-			text(unix.NFTA_CHAIN_TYPE, "filter"))
-		lookup := func(set string, flags uint32) []byte {
-			return expression("lookup", text(unix.NFTA_LOOKUP_SET, set), number(unix.NFTA_LOOKUP_SREG, unix.NFT_REG_1), number(unix.NFTA_LOOKUP_FLAGS, flags))
-		}
-		b.add(unix.NFT_MSG_NEWRULE, t.family, unix.NLM_F_CREATE|unix.NLM_F_APPEND, text(unix.NFTA_RULE_TABLE, f.name), text(unix.NFTA_RULE_CHAIN, h.name),
-			nested(unix.NFTA_RULE_EXPRESSIONS,
-				expression("payload", number(unix.NFTA_PAYLOAD_DREG, unix.NFT_REG_1), number(unix.NFTA_PAYLOAD_BASE, unix.NFT_PAYLOAD_NETWORK_HEADER),
-					number(unix.NFTA_PAYLOAD_OFFSET, h.offset), number(unix.NFTA_PAYLOAD_LEN, size)),
-				expression("cmp", number(unix.NFTA_CMP_SREG, unix.NFT_REG_1), number(unix.NFTA_CMP_OP, unix.NFT_CMP_EQ),
-					nested(unix.NFTA_CMP_DATA, attribute(unix.NFTA_DATA_VALUE, f.ip.AsSlice()))),
-				lookup("fenced", 0),
-				lookup("held", unix.NFT_LOOKUP_F_INV),
-				expression("immediate", number(unix.NFTA_IMMEDIATE_DREG, unix.NFT_REG_VERDICT),
-					nested(unix.NFTA_IMMEDIATE_DATA, nested(unix.NFTA_DATA_VERDICT, number(unix.NFTA_VERDICT_CODE, 0)))), // drop
-			))
-	}
+	return f.removeTables(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: name}, &nftables.Table{Family: nftables.TableFamilyARP, Name: name})
 }
 
-// batch is a transaction of nftables.
-type batch struct{ messages []byte }
-
-func (b *batch) add(kind uint16, family byte, flags uint16, attributes ...[]byte) {
-	b.message(unix.NFNL_SUBSYS_NFTABLES<<8|kind, family, 0, flags, attributes...)
-}
-
-func (b *batch) message(kind uint16, family byte, resource, flags uint16, attributes ...[]byte) {
-	size := 20
-	for _, a := range attributes {
-		size += len(a)
-	}
-	order := binary.NativeEndian
-	m := order.AppendUint32(b.messages, uint32(size))
-	m = order.AppendUint16(m, kind)
-	m = order.AppendUint16(m, unix.NLM_F_REQUEST|flags)
-	m = append(m, 0, 0, 0, 0, 0, 0, 0, 0, family, unix.NFNETLINK_V0)
-	m = binary.BigEndian.AppendUint16(m, resource)
-	for _, a := range attributes {
-		m = append(m, a...)
-	}
-	b.messages = m
-}
-
-func (b *batch) element(kind uint16, family byte, table, set string, ip netip.Addr, timeout time.Duration) {
-	flags := uint16(0)
-	item := [][]byte{nested(unix.NFTA_SET_ELEM_KEY, attribute(unix.NFTA_DATA_VALUE, ip.AsSlice()))}
-	if kind == unix.NFT_MSG_NEWSETELEM {
-		flags = unix.NLM_F_CREATE
-		item = append(item, attribute(unix.NFTA_SET_ELEM_TIMEOUT, binary.BigEndian.AppendUint64(nil, uint64(timeout.Milliseconds()))))
-	}
-	b.add(kind, family, flags, text(unix.NFTA_SET_ELEM_LIST_TABLE, table), text(unix.NFTA_SET_ELEM_LIST_SET, set),
-		nested(unix.NFTA_SET_ELEM_LIST_ELEMENTS, nested(unix.NFTA_LIST_ELEM, item...)))
-}
-
-// send runs the transaction, all of it or nothing.
-func (b *batch) send() error {
-	all := &batch{}
-	all.message(unix.NFNL_MSG_BATCH_BEGIN, unix.AF_UNSPEC, unix.NFNL_SUBSYS_NFTABLES, 0)
-	all.messages = append(all.messages, b.messages...)
-	all.message(unix.NFNL_MSG_BATCH_END, unix.AF_UNSPEC, unix.NFNL_SUBSYS_NFTABLES, 0)
-	s, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER)
-	if err != nil {
-		return fmt.Errorf("nftables: %w", err)
-	}
-	defer unix.Close(s)
-	if err := unix.Sendto(s, all.messages, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
-		return fmt.Errorf("nftables: %w", err)
-	}
-	// The kernel has answered when sendto returns, and only if something is wrong.
-	answer := make([]byte, 1<<16)
-	for {
-		n, _, err := unix.Recvfrom(s, answer, unix.MSG_DONTWAIT)
-		if errors.Is(err, unix.EAGAIN) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("nftables: %w", err)
-		}
-		if n >= 20 && binary.NativeEndian.Uint16(answer[4:]) == unix.NLMSG_ERROR {
-			if code := int32(binary.NativeEndian.Uint32(answer[16:])); code != 0 {
-				return fmt.Errorf("nftables: %w", unix.Errno(-code))
+// removeTables deletes those of the tables that exist. Without any, there is no transaction.
+func (f *fence) removeTables(tables ...*nftables.Table) error {
+	return f.transact(func(c *nftables.Conn) error {
+		existing, err := c.ListTables()
+		for _, e := range existing {
+			if slices.ContainsFunc(tables, func(t *nftables.Table) bool { return t.Family == e.Family && t.Name == e.Name }) {
+				c.DelTable(e)
 			}
 		}
+		return err
+	})
+}
+
+// close closes the sockets, and leaves the tables as they are.
+func (f *fence) close() {
+	f.closeConn()
+	closeSocket(&f.udpSocket)
+	closeSocket(&f.arpSocket)
+}
+
+// closeSocket closes a socket unless it is -1, and sets it to -1.
+func closeSocket(s *int) {
+	if *s >= 0 {
+		_ = unix.Close(*s)
+		*s = -1
 	}
-}
-
-// attribute returns an attribute of netlink(7), padded to four bytes.
-func attribute(kind uint16, value []byte) []byte {
-	b := binary.NativeEndian.AppendUint16(nil, uint16(4+len(value)))
-	b = append(binary.NativeEndian.AppendUint16(b, kind), value...)
-	return append(b, make([]byte, -len(b)&3)...)
-}
-
-func nested(kind uint16, attributes ...[]byte) []byte {
-	var all []byte
-	for _, a := range attributes {
-		all = append(all, a...)
-	}
-	return attribute(kind|unix.NLA_F_NESTED, all)
-}
-
-func text(kind uint16, s string) []byte { return attribute(kind, append([]byte(s), 0)) }
-
-func number(kind uint16, n uint32) []byte {
-	return attribute(kind, binary.BigEndian.AppendUint32(nil, n))
-}
-
-func expression(name string, attributes ...[]byte) []byte {
-	return nested(unix.NFTA_LIST_ELEM, text(unix.NFTA_EXPR_NAME, name), nested(unix.NFTA_EXPR_DATA, attributes...))
 }

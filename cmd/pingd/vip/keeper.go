@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 )
@@ -16,7 +17,8 @@ const (
 	wishTime      = 5 * time.Second
 	reservedFor   = 300 * time.Millisecond
 	troubleIsTold = 5 * time.Second // after a fail-over of the store
-	lastNotes     = 5 * time.Second // calls of Notify when pingd stops
+	// shunTime is how long a machine whose Notify has failed does not ask for its share.
+	shunTime = 10 * time.Minute
 )
 
 // Store holds the leases.
@@ -33,18 +35,25 @@ var ErrLate = errors.New("the store's answer came too late")
 
 // Network changes the addresses of this machine.
 type Network interface {
-	// Ask comes before each question to the store: Set works only within this time after it.
+	// Standby is called regularly while this machine does not hold the address. It keeps the address
+	// silent, and returns an error if the machine could not use the address now.
+	Standby(a Address) error
+	// Ask comes before each request to the store. It starts a lease that ends after within+Lasts().
+	// within is one of replyTimes.
 	Ask(a Address, within time.Duration) error
-	// Set lets the address answer for the time that Lasts returns.
-	Set(a Address) error
+	// Set lets the address answer, at most for Lasts() and never after the end of the lease. It
+	// returns ErrLate if too little of the lease is left. fresh is true if the address is new on its
+	// interface, so that the neighbours need an announcement.
+	Set(a Address) (fresh bool, err error)
 	Lasts() time.Duration
+	// Remove silences the address.
 	Remove(a Address) error
 	// Announce tells the neighbours where the address is.
 	Announce(a Address) error
-	// Probe asks the neighbours who has the address. Rival returns the hardware address of one that
-	// has answered, or said so unasked, since the last call; empty: none.
+	// Probe forgets earlier claims, and asks the neighbours who has the address.
 	Probe(a Address) error
-	Rival(a Address) string
+	// Claim returns a claim that has arrived since the last call. A later call may verify it.
+	Claim(a Address) Claim
 }
 
 // Config of a Keeper.
@@ -55,32 +64,39 @@ type Config struct {
 	Network   Network
 	// Serves returns nil while this machine can serve visitors.
 	Serves func() error
-	// Notify is called after this machine took or gave up an address; nil: nothing is called. Who has
-	// it then decides where packets go: neighbours are not asked.
-	Notify func(a Address, held bool)
+	// Notify tells a cloud that this machine has taken or released an address. It is called again
+	// until it succeeds or the state changes. The first line of its error is published in the lease.
+	// nil: the address moves by ARP or neighbour discovery alone.
+	Notify func(ctx context.Context, a Address, held bool) error
 	Log    *slog.Logger
 }
 
 // Keeper competes for the addresses.
 type Keeper struct {
-	cfg  Config
-	seen map[Address]*seen
+	cfg       Config
+	seen      map[Address]*seen
+	notifiers map[Address]*notifier // empty without Config.Notify
 
-	mu   sync.Mutex
-	held map[Address]bool
+	mu       sync.Mutex
+	held     map[Address]bool
+	unusable map[Address]bool // Network.Standby has failed, for example because the link is down
 }
 
 // New returns a Keeper. Run starts it.
 func New(cfg Config) *Keeper {
-	k := &Keeper{cfg: cfg, seen: map[Address]*seen{}, held: map[Address]bool{}}
+	k := &Keeper{cfg: cfg, seen: map[Address]*seen{}, notifiers: map[Address]*notifier{}, held: map[Address]bool{}, unusable: map[Address]bool{}}
 	for _, a := range cfg.Addresses {
-		k.seen[a] = &seen{changed: make(chan struct{}, 1), notes: make(chan bool, 100)}
+		k.seen[a] = &seen{changed: make(chan struct{}, 1)}
+		if cfg.Notify != nil {
+			k.notifiers[a] = &notifier{cfg: &k.cfg, address: a, wake: make(chan struct{}, 1)}
+		}
 	}
 	return k
 }
 
 // Run competes until ctx ends, and then gives up what it holds.
 func (k *Keeper) Run(ctx context.Context) error {
+	defer k.startNotifiers(ctx)()
 	var all sync.WaitGroup
 	all.Go(func() {
 		for ctx.Err() == nil {
@@ -97,30 +113,25 @@ func (k *Keeper) Run(ctx context.Context) error {
 	for a, s := range k.seen {
 		all.Go(func() { k.keep(ctx, a, s) })
 	}
-	told := make(chan struct{})
-	go func() { k.notify(); close(told) }()
 	all.Wait()
-	for _, s := range k.seen {
-		close(s.notes)
-	}
-	select {
-	case <-told:
-	case <-time.After(lastNotes):
-	}
 	return nil
 }
 
-// notify calls Notify for each address in the order of its changes.
-func (k *Keeper) notify() {
+// startNotifiers starts the notifiers. They outlive ctx, so that they can report the last releases.
+func (k *Keeper) startNotifiers(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stopping := make(chan struct{})
 	var all sync.WaitGroup
-	for a, s := range k.seen {
-		all.Go(func() {
-			for here := range s.notes {
-				k.cfg.Notify(a, here)
-			}
-		})
+	for _, n := range k.notifiers {
+		all.Go(func() { n.run(ctx, stopping) })
 	}
-	all.Wait()
+	return func() {
+		defer cancel()
+		close(stopping)
+		deadline := time.AfterFunc(lastNotifyTime, cancel)
+		defer deadline.Stop()
+		all.Wait()
+	}
 }
 
 // Status is the state of one address.
@@ -130,6 +141,8 @@ type Status struct {
 	Here    bool   `json:"here"`
 	// Alive is false if no machine has the address: the lease is not renewed.
 	Alive bool `json:"alive"`
+	// ReleaseError is why this machine has not yet reported its release of the address.
+	ReleaseError string `json:"release_error,omitempty"`
 }
 
 // Statuses are those of all addresses.
@@ -148,16 +161,41 @@ func (k *Keeper) Status() any {
 		k.mu.Lock()
 		here := k.held[a]
 		k.mu.Unlock()
-		list = append(list, Status{Address: a.Addr().String(), Lease: l, Here: here, Alive: l.Holder != "" && l.Rival == "" && wait > 0})
+		status := Status{Address: a.Addr().String(), Lease: l, Here: here, Alive: l.Holder != "" && l.Rival == "" && wait > 0}
+		if n := k.notifiers[a]; n != nil {
+			if state := n.state(); !state.held && state.err != nil {
+				status.ReleaseError = k.describeNotifyError(state.err)
+			}
+		}
+		list = append(list, status)
 	}
 	return &Statuses{list}
 }
 
+func (k *Keeper) describeNotifyError(err error) string {
+	return "--vip-notify failed on " + k.cfg.Name + ": " + firstLine(err)
+}
+
+// firstLine returns the text of an error without its hint or details.
+func firstLine(err error) string {
+	line, _, _ := strings.Cut(err.Error(), "\n")
+	return line
+}
+
 // keep competes for one address.
 func (k *Keeper) keep(ctx context.Context, a Address, s *seen) {
-	var trouble trouble
+	var trouble, standbyTrouble trouble
 	var missed time.Time // when the renewal that is due now is missed
+	var checked time.Time
+	var standbyErr error
 	for ctx.Err() == nil {
+		if time.Since(checked) >= renewTime {
+			checked = time.Now()
+			standbyErr = k.standby(a)
+			if standbyTrouble.tell(standbyErr) {
+				k.cfg.Log.Warn("this machine cannot take a virtual address", "address", a, "err", standbyErr)
+			}
+		}
 		old, wait := s.free(k.cfg.Name)
 		if at := s.due(); wait > 0 && !at.Equal(missed) {
 			if wait = min(wait, time.Until(at)); wait <= 0 {
@@ -168,7 +206,7 @@ func (k *Keeper) keep(ctx context.Context, a Address, s *seen) {
 		}
 		if wait <= 0 {
 			delay := time.Duration(k.counts()[k.cfg.Name]) * perHeld
-			if k.cfg.Serves() != nil {
+			if standbyErr != nil || k.cfg.Serves() != nil {
 				wait = pollServing
 			} else if delay == 0 || s.unchanged(ctx, delay, old) {
 				err := k.hold(ctx, a, s, old)
@@ -176,11 +214,11 @@ func (k *Keeper) keep(ctx context.Context, a Address, s *seen) {
 					k.cfg.Log.Warn("could not take a virtual address, retrying", "address", a, "err", err)
 				}
 				if err != nil {
-					wait = renewTime
+					pause(ctx, pollServing)
 				}
 			}
 		}
-		t := time.NewTimer(max(wait, time.Millisecond))
+		t := time.NewTimer(max(min(wait, renewTime-time.Since(checked)), time.Millisecond))
 		select {
 		case <-ctx.Done():
 		case <-s.changed:
@@ -190,16 +228,24 @@ func (k *Keeper) keep(ctx context.Context, a Address, s *seen) {
 	}
 }
 
+// standby keeps an address silent that this machine does not hold, and records whether the machine
+// could take it.
+func (k *Keeper) standby(a Address) error {
+	err := k.cfg.Network.Standby(a)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.unusable[a] = err != nil
+	return err
+}
+
 // ask reads a lease that was not renewed in time. The node that this machine watches it at may have
 // gone, and the next question then finds another one at once.
 func (k *Keeper) ask(ctx context.Context, a Address, s *seen) {
-	ctx, cancel := context.WithTimeout(ctx, mostWithin)
+	ctx, cancel := context.WithTimeout(ctx, swapTimeout)
 	defer cancel()
-	old, wish := s.get()
-	if now, err := k.cfg.Store.Swap(ctx, KeyPrefix+a.Addr().String(), "?", "?"); err == nil && now != old {
-		if newer, _ := s.get(); newer == old {
-			s.set(now, wish)
-		}
+	old, _ := s.get()
+	if now, err := k.cfg.Store.Swap(ctx, KeyPrefix+a.Addr().String(), "?", "?"); err == nil {
+		s.advance(old, now)
 	}
 }
 
@@ -245,7 +291,7 @@ func (k *Keeper) counts() map[string]int {
 	return n
 }
 
-// balance asks for an address of a machine that has at least two more than this one.
+// balance asks other machines for the addresses that this machine should have.
 func (k *Keeper) balance(ctx context.Context) {
 	var serving time.Time
 	for ; ctx.Err() == nil; pause(ctx, time.Second) {
@@ -262,7 +308,7 @@ func (k *Keeper) balance(ctx context.Context) {
 		n := k.counts()
 		for _, a := range k.cfg.Addresses {
 			value, wish := k.seen[a].get()
-			if holder := ParseLease(value).Holder; holder == "" || n[holder] < n[k.cfg.Name]+2 || wish == k.cfg.Name {
+			if wish == k.cfg.Name || !k.wants(a, ParseLease(value), n) {
 				continue
 			}
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -274,13 +320,22 @@ func (k *Keeper) balance(ctx context.Context) {
 	}
 }
 
-// wished returns the machine to hand the address to, if one asks for it and has fewer.
-func (k *Keeper) wished(s *seen) string {
-	_, wish := s.get()
-	if n := k.counts(); wish != "" && wish != k.cfg.Name && n[k.cfg.Name] >= n[wish]+2 {
-		return wish
+// wants reports whether this machine should ask for an address: its holder cannot move it in the
+// cloud, or has at least two addresses more than this machine.
+func (k *Keeper) wants(a Address, l Lease, counts map[string]int) bool {
+	k.mu.Lock()
+	unusable := k.unusable[a]
+	k.mu.Unlock()
+	n := k.notifiers[a]
+	switch {
+	case unusable || l.Holder == "" || l.Holder == k.cfg.Name:
+		return false
+	case l.stuck():
+		return true
+	case n != nil && n.failedWithin(shunTime):
+		return false
 	}
-	return ""
+	return counts[l.Holder] >= counts[k.cfg.Name]+2
 }
 
 // mark records whether the address is here, and calls Notify.
@@ -292,11 +347,8 @@ func (k *Keeper) mark(a Address, here bool) {
 		delete(k.held, a)
 	}
 	k.mu.Unlock()
-	if k.cfg.Notify != nil {
-		select {
-		case k.seen[a].notes <- here:
-		default: // a hundred calls are behind
-		}
+	if n := k.notifiers[a]; n != nil {
+		n.set(here)
 	}
 }
 

@@ -28,7 +28,8 @@ type lab struct {
 	watchers map[chan map[string]string]bool
 	has      map[Address]map[string]time.Time // until when the address answers, by machine
 	moves    []string
-	foreign  string // hardware address of a machine without pingd that has the address
+	foreign  Claim  // of a device without pingd that answers for the address
+	cloud    string // the machine whose Notify last succeeded for "held"
 }
 
 // machine is one of them.
@@ -41,8 +42,12 @@ type machine struct {
 	fails  error         // why it cannot serve
 	denied error         // what the kernel answers
 
-	ticket map[Address]time.Time
-	asked  bool // neighbours
+	linkDown error
+	latency  time.Duration // of each request to the store, each way
+
+	leaseEnd      map[Address]time.Time
+	asked         bool // neighbours
+	announcements int
 }
 
 var errCut = errors.New("no store answers")
@@ -62,7 +67,7 @@ func (m *machine) stand() {
 
 func (m *machine) travel(ctx context.Context) error {
 	m.mu.Lock()
-	slow := time.Duration(m.rng.Int64N(int64(m.slow + time.Millisecond)))
+	slow := m.latency + time.Duration(m.rng.Int64N(int64(m.slow+time.Millisecond)))
 	m.mu.Unlock()
 	pause(ctx, slow)
 	m.stand()
@@ -117,17 +122,23 @@ func (m *machine) Ask(a Address, within time.Duration) error {
 	m.stand()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.ticket[a] = time.Now().Add(within)
-	return nil
+	m.leaseEnd[a] = time.Now().Add(within + lasts)
+	return m.linkDown
+}
+
+func (m *machine) Standby(Address) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.linkDown
 }
 
 const lasts = 800 * time.Millisecond
 
 func (m *machine) Lasts() time.Duration { return lasts }
 
-// Set has the rule of the kernel: a ticket that has expired is refused, however long the process
-// stood still before the call.
-func (m *machine) Set(a Address) error {
+// Set follows the rule of the kernel: the address answers no longer than the lease, however long the
+// process was frozen before the call. It grants the most that the kernel may grant.
+func (m *machine) Set(a Address) (fresh bool, err error) {
 	m.mu.Lock()
 	pause := time.Duration(0)
 	if m.slow > 0 && m.rng.IntN(10) == 0 {
@@ -139,11 +150,12 @@ func (m *machine) Set(a Address) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.denied != nil {
-		return m.denied
+		return false, m.denied
 	}
 	now := time.Now()
-	if m.ticket[a].Before(now) {
-		return ErrLate
+	left := min(m.leaseEnd[a].Sub(now), lasts)
+	if left < 250*time.Millisecond {
+		return false, ErrLate
 	}
 	if m.has[a] == nil {
 		m.has[a] = map[string]time.Time{}
@@ -156,8 +168,8 @@ func (m *machine) Set(a Address) error {
 	if until := m.has[a][m.name]; !until.After(now) {
 		m.moves = append(m.moves, m.name)
 	}
-	m.has[a][m.name] = now.Add(lasts)
-	return nil
+	m.has[a][m.name] = now.Add(left)
+	return false, nil
 }
 
 func (m *machine) Remove(a Address) error {
@@ -167,7 +179,12 @@ func (m *machine) Remove(a Address) error {
 	return nil
 }
 
-func (m *machine) Announce(Address) error { return nil }
+func (m *machine) Announce(Address) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.announcements++
+	return nil
+}
 
 func (m *machine) Probe(Address) error {
 	m.mu.Lock()
@@ -176,11 +193,11 @@ func (m *machine) Probe(Address) error {
 	return nil
 }
 
-func (m *machine) Rival(Address) string {
+func (m *machine) Claim(Address) Claim {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.asked {
-		return ""
+		return Claim{}
 	}
 	m.asked = false
 	return m.foreign
@@ -194,7 +211,7 @@ func (m *machine) Serves() error {
 }
 
 func (l *lab) machine(name string) *machine {
-	return &machine{lab: l, name: name, ticket: map[Address]time.Time{}}
+	return &machine{lab: l, name: name, leaseEnd: map[Address]time.Time{}}
 }
 
 // keeper returns that of a machine, for n addresses.
@@ -239,6 +256,13 @@ func (l *lab) holder() string {
 	return ""
 }
 
+// change calls f with the lock held.
+func (l *lab) change(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f()
+}
+
 // timeUntil returns how long it takes until ok is true.
 func (l *lab) timeUntil(ok func() bool) time.Duration {
 	began := time.Now()
@@ -269,12 +293,13 @@ func TestAddressMoves(t *testing.T) {
 				t.Errorf("%s: on another machine after %s", what, took)
 			}
 			time.Sleep(3 * time.Second)
-			set(before, func() { before.cut, before.frozen, before.fails = false, false, nil })
+			set(before, func() { before.cut, before.frozen, before.fails, before.linkDown = false, false, nil, nil })
 			time.Sleep(10 * time.Second)
 		}
 		moves("its servers are down", 300*time.Millisecond, func(m *machine) { m.fails = errors.New("no server is up") })
-		moves("cut off from the store", 1100*time.Millisecond, func(m *machine) { m.cut = true })
-		moves("frozen", 1100*time.Millisecond, func(m *machine) { m.frozen = true })
+		moves("cut off from the store", 900*time.Millisecond, func(m *machine) { m.cut = true })
+		moves("its link is down", 900*time.Millisecond, func(m *machine) { m.linkDown = errors.New("no carrier") })
+		moves("frozen", 900*time.Millisecond, func(m *machine) { m.frozen = true })
 	})
 }
 
@@ -391,7 +416,7 @@ func TestForeignMachineKeepsAddress(t *testing.T) {
 		defer end()
 		var log logged
 		l := newLab(t, 1)
-		foreign := func(mac string) { l.mu.Lock(); l.foreign = mac; l.mu.Unlock() }
+		foreign := func(mac string) { l.mu.Lock(); l.foreign = Claim{From: mac, Verified: mac != ""}; l.mu.Unlock() }
 		const mac = "02:00:00:00:00:01"
 		foreign(mac)
 		k := l.machine("h1").keeper(1, slog.New(slog.NewTextHandler(&log, nil)))
@@ -416,6 +441,59 @@ func TestForeignMachineKeepsAddress(t *testing.T) {
 	})
 }
 
+// A switch with ARP suppression answers for the last holder. That neither delays nor ends a tenure.
+func TestUnverifiedClaimIsNoRival(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		ctx, end := context.WithCancel(t.Context())
+		defer time.Sleep(time.Minute)
+		defer end()
+		l := newLab(t, 1)
+		l.foreign = Claim{From: "02:00:00:00:00:01"}
+		m := l.start(ctx, "h1")
+		if took := l.timeUntil(func() bool { return l.holder() == "h1" }); took > 100*time.Millisecond {
+			t.Errorf("the address was taken after %s", took)
+		}
+		time.Sleep(2 * time.Minute)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if len(l.moves) != 1 {
+			t.Errorf("moves: %v", l.moves)
+		}
+		if want := int(2 * time.Minute / defendAgain); m.announcements < want {
+			t.Errorf("%d announcements, want one after each of the %d claims", m.announcements, want)
+		}
+	})
+}
+
+// A slow store neither interrupts the address nor, up to a point, delays a failover.
+func TestSlowStore(t *testing.T) {
+	for roundTrip, failover := range map[time.Duration]time.Duration{
+		120 * time.Millisecond: 1100 * time.Millisecond,
+		400 * time.Millisecond: 2200 * time.Millisecond,
+	} {
+		testkit.Simulate(t, func(t *testing.T) {
+			ctx, end := context.WithCancel(t.Context())
+			defer time.Sleep(time.Minute)
+			defer end()
+			l := newLab(t, 1)
+			h1 := l.start(ctx, "h1")
+			l.timeUntil(func() bool { return l.holder() == "h1" })
+			h2 := l.start(ctx, "h2")
+			l.change(func() { h1.latency, h2.latency = roundTrip/2, roundTrip/2 })
+			time.Sleep(time.Minute)
+			l.change(func() {
+				if len(l.moves) != 1 {
+					t.Errorf("round trip %s: moves: %v", roundTrip, l.moves)
+				}
+				h1.cut = true
+			})
+			if took := l.timeUntil(func() bool { return l.holder() == "h2" }); took > failover {
+				t.Errorf("round trip %s: failover after %s", roundTrip, took)
+			}
+		})
+	}
+}
+
 func TestParseAddress(t *testing.T) {
 	for _, text := range []string{"10.0.0.100/24", "10.0.0.100/32", "fd00::100/64 dev=eth1"} {
 		if a, err := ParseAddress(text); err != nil || a.String() != text {
@@ -425,7 +503,7 @@ func TestParseAddress(t *testing.T) {
 	if a, err := ParseAddress(" 10.0.0.100 "); err != nil || a.String() != "10.0.0.100/32" {
 		t.Errorf("%s, %v", a, err)
 	}
-	for _, text := range []string{"", "h1", "127.0.0.5/8", "0.0.0.0/0", "224.0.0.1/4", "10.0.0.1/33", "10.0.0.1/24 eth0", "10.0.0.1/24 dev=", "10.0.0.1/24 dev=muchtoolongname1"} {
+	for _, text := range []string{"", "h1", "127.0.0.5/8", "::ffff:10.0.0.1", "0.0.0.0/0", "224.0.0.1/4", "10.0.0.1/33", "10.0.0.1/24 eth0", "10.0.0.1/24 dev=", "10.0.0.1/24 dev=muchtoolongname1"} {
 		if a, err := ParseAddress(text); err == nil {
 			t.Errorf("%s: %s", text, a)
 		}

@@ -24,6 +24,21 @@ type Lease struct {
 	Why    string    `json:"why,omitempty"`   // it moved
 	Rival  string    `json:"rival,omitempty"` // hardware address of a foreign machine that uses the address, so that the holder does not
 	For    string    `json:"for,omitempty"`   // the machine that may take a free address first
+
+	// The remaining fields are for --vip-notify. Nodes of 0.2 ignore them, and do not pass them on.
+
+	// Pending is true until the holder's command has succeeded: the move is not complete.
+	Pending bool `json:"pending,omitempty"`
+	// NotifyError is the latest failure. It passes from holder to holder until a command succeeds.
+	NotifyError string `json:"notify_error,omitempty"`
+	// Notified is the last machine whose command succeeded, to which the cloud still sends packets.
+	Notified string `json:"notified,omitempty"`
+}
+
+// stuck reports whether the holder fails to move the address to itself in the cloud. If the cloud
+// still sends packets to the holder, handing the address over could only make things worse.
+func (l *Lease) stuck() bool {
+	return l.Pending && l.NotifyError != "" && l.Notified != l.Holder
 }
 
 // longestWait is for a value that is not understood.
@@ -66,7 +81,6 @@ func Leases(values map[string]string) map[string]Lease {
 // seen is the value of a lease and when this machine saw it first.
 type seen struct {
 	changed chan struct{}
-	notes   chan bool // whether the address is here, for Notify
 
 	mu    sync.Mutex
 	value string
@@ -79,6 +93,21 @@ func (s *seen) set(value, wish string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.wish = wish
+	s.setValue(value)
+}
+
+// advance records a value from a reply of the store, unless a value other than old has arrived in
+// the meantime. Replies keep the value current while the watch waits for a lost node.
+func (s *seen) advance(old, value string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.value == old {
+		s.setValue(value)
+	}
+}
+
+// setValue needs s.mu.
+func (s *seen) setValue(value string) {
 	if value != s.value || s.at.IsZero() {
 		s.value, s.at, s.n = value, time.Now(), s.n+1
 		select {
@@ -94,13 +123,12 @@ func (s *seen) get() (value, wish string) {
 	return s.value, s.wish
 }
 
-// inUse reports whether a machine of the cluster had the address until just now, so that no other
-// one has it.
+// inUse reports whether a machine of the cluster had the address, without a rival, a few seconds ago.
 func (s *seen) inUse() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := ParseLease(s.value)
-	return s.n > 1 && l.Rival == "" && time.Since(s.at) < l.Wait()+renewTime
+	return s.n > 1 && l.Rival == "" && time.Since(s.at) < l.Wait()+defendAgain
 }
 
 // due returns when the next value should have been there.

@@ -7,179 +7,184 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
-// Announce implements Network: by ARP, or by a neighbour advertisement (RFC 5227, RFC 4861).
-func (h *Host) Announce(a Address) error {
-	p := h.at(a)
-	mac := p.device.HardwareAddr
-	if len(mac) != 6 {
-		return nil // such as a tunnel: it has no neighbours to tell
-	}
-	if a.Addr().Is6() {
-		return p.send(advertisement(mac, a.Addr()))
-	}
-	return p.send(arp(mac, a.Addr(), a.Addr()))
+// neighbours announces a virtual address on an Ethernet interface, and finds other users of it.
+//
+// An ARP reply or a neighbour advertisement does not prove that another machine uses the address.
+// Switches with ARP suppression reply on behalf of the last holder until they learn of the move,
+// and routers with proxy ARP reply for everyone. So neighbours sends a ping to the hardware address
+// in the reply, and verifies the claim only if the machine there reacts.
+type neighbours struct {
+	ip     netip.Addr
+	device *netlink.LinkAttrs
+
+	// Packet sockets; -1 if closed. They stay open because closing one takes many milliseconds.
+	sender      int
+	claims      int
+	echoReplies int
+
+	pinged net.HardwareAddr // the latest machine that was sent a ping since the last probe
 }
 
-// Probe implements Network: it asks who has the address, as if this machine had none yet.
-func (h *Host) Probe(a Address) error {
-	p := h.at(a)
-	mac := p.device.HardwareAddr
-	if len(mac) != 6 {
-		return nil
-	}
-	if err := p.listen(a.Addr()); err != nil {
-		return err
-	}
-	if a.Addr().Is6() {
-		return p.send(solicitation(mac, a.Addr()))
-	}
-	return p.send(arp(mac, netip.IPv4Unspecified(), a.Addr()))
-}
-
-// Rival implements Network.
-func (h *Host) Rival(a Address) (rival string) {
-	p := h.at(a)
-	if p.ears == 0 {
-		return ""
-	}
-	frame := make([]byte, 128)
-	for {
-		n, _, err := unix.Recvfrom(p.ears, frame, unix.MSG_DONTWAIT)
-		if err != nil {
-			if !errors.Is(err, unix.EAGAIN) {
-				p.deafen() // the interface has gone; the next probe listens again
-			}
-			return rival
-		}
-		if from := net.HardwareAddr(frame[6:12]); n >= 12 && !slices.Equal(from, p.device.HardwareAddr) {
-			rival = from.String()
-		}
-	}
-}
-
-func (p *place) send(frame []byte) error {
-	s, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return fmt.Errorf("open a packet socket: %w", err)
-	}
-	defer unix.Close(s)
-	to := unix.SockaddrLinklayer{Ifindex: p.device.Index, Halen: 6, Protocol: binary.NativeEndian.Uint16(frame[12:])}
-	copy(to.Addr[:], frame[:6])
-	if err := unix.Sendto(s, frame, 0, &to); err != nil {
-		return fmt.Errorf("send on %s: %w", p.device.Name, err)
-	}
-	return nil
-}
-
-// listen opens a socket for frames of machines that say they have the address.
-func (p *place) listen(ip netip.Addr) error {
-	if p.ears != 0 {
-		return nil
-	}
-	protocol := uint16(unix.ETH_P_ARP)
-	words := []test{{unix.BPF_W, 14 + 14, binary.BigEndian.Uint32(ip.AsSlice())}} // the sender's
-	if ip.Is6() {
-		protocol = unix.ETH_P_IPV6
-		words = []test{{unix.BPF_B, 14 + 6, unix.IPPROTO_ICMPV6}, {unix.BPF_B, 14 + 40, neighbourAdvertisement}}
-		for i := uint32(0); i < 16; i += 4 {
-			words = append(words, test{unix.BPF_W, 14 + 40 + 8 + i, binary.BigEndian.Uint32(ip.AsSlice()[i:])})
-		}
-	}
-	protocol = binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, protocol))
-	s, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0) // it receives nothing before it is bound
-	if err != nil {
-		return fmt.Errorf("open a packet socket: %w", err)
-	}
-	program := filter(words)
-	err = unix.SetsockoptSockFprog(s, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
-	if err == nil {
-		err = unix.Bind(s, &unix.SockaddrLinklayer{Protocol: protocol, Ifindex: p.device.Index})
-	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("listen on %s: %w", p.device.Name, err), unix.Close(s))
-	}
-	p.ears = s
-	return nil
-}
-
-func (p *place) deafen() {
-	if p.ears != 0 {
-		_ = unix.Close(p.ears)
-		p.ears = 0
-	}
-}
-
-// test is what a frame must have at an offset.
-type test struct {
-	size   uint16
-	offset uint32
-	value  uint32
-}
-
-// filter returns a program that accepts frames which pass all tests.
-func filter(all []test) []unix.SockFilter {
-	var program []unix.SockFilter
-	for i, t := range all {
-		refuse := uint8(2*(len(all)-i-1) + 1) // instructions until the last one
-		program = append(program,
-			unix.SockFilter{Code: unix.BPF_LD | unix.BPF_ABS | t.size, K: t.offset},
-			unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: t.value, Jf: refuse})
-	}
-	return append(program, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 128}, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K})
-}
-
-// arp returns a question to all neighbours for an address. From its own address, it tells them who
-// has it.
-func arp(mac net.HardwareAddr, from, ip netip.Addr) []byte {
-	f := []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
-	f = append(f, mac...)
-	f = append(f, 0x08, 0x06, 0, 1, 0x08, 0, 6, 4, 0, 1)
-	f = append(append(f, mac...), from.AsSlice()...)
-	f = append(append(f, 0, 0, 0, 0, 0, 0), ip.AsSlice()...)
-	return append(f, make([]byte, 60-len(f))...) // the least size of a frame
-}
-
-// Types of ICMPv6.
 const (
-	neighbourSolicitation  = 135
-	neighbourAdvertisement = 136
+	// capturedLen is the part of a frame that is read.
+	capturedLen = 128
+	// maxFrames bounds the frames that are read at once, so that a flood cannot delay a renewal.
+	maxFrames = 1000
 )
 
-// advertisement tells all neighbours who has an address.
-func advertisement(mac net.HardwareAddr, ip netip.Addr) []byte {
-	body := append([]byte{neighbourAdvertisement, 0, 0, 0, 0x20, 0, 0, 0}, ip.AsSlice()...) // with the flag that overrides what is known
-	return icmp(mac, ip, netip.MustParseAddr("ff02::1"), append(append(body, 2, 1), mac...))
+func newNeighbours(a Address) neighbours {
+	return neighbours{ip: a.Addr(), sender: -1, claims: -1, echoReplies: -1}
 }
 
-// solicitation asks who has an address.
-func solicitation(mac net.HardwareAddr, ip netip.Addr) []byte {
-	group := netip.MustParseAddr("ff02::1:ff00:0").As16()
-	copy(group[13:], ip.AsSlice()[13:])
-	body := append([]byte{neighbourSolicitation, 0, 0, 0, 0, 0, 0, 0}, ip.AsSlice()...)
-	return icmp(mac, netip.IPv6Unspecified(), netip.AddrFrom16(group), body)
+func (n *neighbours) open() (err error) {
+	n.sender, err = packetSocket()
+	return err
 }
 
-// icmp returns a frame with a message of ICMPv6 to a group.
-func icmp(mac net.HardwareAddr, from, to netip.Addr, body []byte) []byte {
-	pseudo := append(append(from.AsSlice(), to.AsSlice()...), 0, 0, 0, byte(len(body)), 0, 0, 0, unix.IPPROTO_ICMPV6)
-	binary.BigEndian.PutUint16(body[2:], checksum(append(pseudo, body...)))
-	f := append([]byte{0x33, 0x33}, to.AsSlice()[12:]...)
-	f = append(append(f, mac...), 0x86, 0xdd, 0x60, 0, 0, 0, 0, byte(len(body)), unix.IPPROTO_ICMPV6, 255)
-	return append(append(append(f, from.AsSlice()...), to.AsSlice()...), body...)
+func (n *neighbours) close() {
+	closeSocket(&n.sender)
+	n.useDevice(nil)
 }
 
-// checksum is that of RFC 1071 for an even number of bytes.
-func checksum(b []byte) uint16 {
-	var sum uint32
-	for i := 0; i+1 < len(b); i += 2 {
-		sum += uint32(b[i])<<8 | uint32(b[i+1])
+// useDevice changes the interface.
+func (n *neighbours) useDevice(device *netlink.LinkAttrs) {
+	n.device = device
+	closeSocket(&n.claims)
+	closeSocket(&n.echoReplies)
+}
+
+// isEthernet is false for an interface without neighbours, such as a tunnel.
+func (n *neighbours) isEthernet() bool { return len(n.device.HardwareAddr) == 6 }
+
+// announce tells all neighbours that this machine has the address.
+func (n *neighbours) announce() error {
+	switch {
+	case !n.isEthernet():
+		return nil
+	case n.ip.Is6():
+		return n.send(advertisementFrame(n.device.HardwareAddr, n.ip))
 	}
-	for sum>>16 != 0 {
-		sum = sum&0xffff + sum>>16
+	return n.send(arpFrame(n.device.HardwareAddr, n.ip, n.ip))
+}
+
+// probe forgets all earlier claims, and asks who has the address.
+func (n *neighbours) probe() error {
+	if !n.isEthernet() {
+		return nil
 	}
-	return ^uint16(sum)
+	n.pinged = nil
+	readFrames(&n.claims, func([]byte) {})
+	readFrames(&n.echoReplies, func([]byte) {})
+	if err := n.listen(&n.claims, n.device.Index, claimFilter(n.ip)); err != nil {
+		return err
+	}
+	if n.ip.Is6() {
+		return n.send(solicitationFrame(n.device.HardwareAddr, n.ip))
+	}
+	return n.send(arpFrame(n.device.HardwareAddr, netip.IPv4Unspecified(), n.ip))
+}
+
+// readClaim returns the strongest claim since the last call. It answers a new claim with a ping
+// from pingSource, if that is valid, so a later call may verify the claim.
+func (n *neighbours) readClaim(pingSource netip.Addr) (claim Claim) {
+	// Linux answers ARP for all its addresses on each of its interfaces.
+	links := sync.OnceValues(netlink.LinkList)
+	isOwn := func(mac net.HardwareAddr) bool {
+		all, _ := links()
+		return slices.ContainsFunc(all, func(link netlink.Link) bool { return slices.Equal(link.Attrs().HardwareAddr, mac) })
+	}
+	var toPing []net.HardwareAddr
+	readFrames(&n.claims, func(frame []byte) {
+		from, isRequest := net.HardwareAddr(frame[6:12]), false
+		if n.ip.Is4() {
+			packet := frame[ethernetHeaderLen:]
+			from = packet[arpSenderMACOffset:][:6]
+			isRequest = binary.BigEndian.Uint16(packet[arpOperationOffset:]) == arpRequest
+		}
+		if claim.Verified || isOwn(from) {
+			return
+		}
+		// A machine that wants to reply to the ping may first have to ask for the sender.
+		claim = Claim{From: from.String(), Verified: isRequest && slices.Equal(from, n.pinged)}
+		if !isRequest && !slices.ContainsFunc(toPing, func(mac net.HardwareAddr) bool { return slices.Equal(mac, from) }) {
+			toPing = append(toPing, slices.Clone(from))
+		}
+	})
+	readFrames(&n.echoReplies, func(frame []byte) {
+		if from := net.HardwareAddr(frame[6:12]); n.pinged != nil && !isOwn(from) {
+			claim = Claim{From: from.String(), Verified: true}
+		}
+	})
+	for _, mac := range toPing {
+		const anyInterface = 0 // the reply may go to a second interface in the same network
+		if pingSource.IsValid() && n.listen(&n.echoReplies, anyInterface, echoReplyFilter(n.ip)) == nil {
+			n.pinged = mac
+			_ = n.send(pingFrame(n.device.HardwareAddr, mac, pingSource, n.ip)) // the next probe tries again
+		}
+	}
+	return claim
+}
+
+func (n *neighbours) send(frame []byte) error {
+	to := unix.SockaddrLinklayer{Ifindex: n.device.Index, Halen: 6, Protocol: binary.NativeEndian.Uint16(frame[12:])}
+	copy(to.Addr[:], frame[:6])
+	if err := unix.Sendto(n.sender, frame, 0, &to); err != nil {
+		return fmt.Errorf("send on %s: %w", n.device.Name, err)
+	}
+	return nil
+}
+
+// packetSocket returns a socket that receives nothing until it is bound.
+func packetSocket() (int, error) {
+	s, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return -1, fmt.Errorf("open a packet socket: %w", err)
+	}
+	return s, nil
+}
+
+// listen opens a socket for the frames that pass a filter, unless the socket is open.
+func (n *neighbours) listen(socket *int, interfaceIndex int, filter frameFilter) (err error) {
+	if *socket >= 0 {
+		return nil
+	}
+	if *socket, err = packetSocket(); err != nil {
+		return err
+	}
+	program := filter.program()
+	err = unix.SetsockoptSockFprog(*socket, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
+	if err == nil {
+		err = unix.Bind(*socket, &unix.SockaddrLinklayer{Protocol: networkOrder(filter.protocol), Ifindex: interfaceIndex})
+	}
+	if err != nil {
+		closeSocket(socket)
+		return fmt.Errorf("listen on %s: %w", n.device.Name, err)
+	}
+	return nil
+}
+
+// readFrames calls use for each frame that is waiting. The socket's filter guarantees that a frame
+// is long enough for the fields that it has checked.
+func readFrames(socket *int, use func(frame []byte)) {
+	frame := make([]byte, capturedLen)
+	for i := 0; *socket >= 0 && i < maxFrames; i++ {
+		size, from, err := unix.Recvfrom(*socket, frame, 0)
+		if errors.Is(err, unix.EAGAIN) {
+			return
+		}
+		if err != nil {
+			closeSocket(socket) // the interface went down; the next probe listens again
+			return
+		}
+		// Frames of other VLANs, and those that a promiscuous interface overhears, do not count.
+		if link, ok := from.(*unix.SockaddrLinklayer); ok && link.Hatype == unix.ARPHRD_ETHER && link.Pkttype != unix.PACKET_OTHERHOST {
+			use(frame[:size])
+		}
+	}
 }

@@ -5,22 +5,35 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"time"
 )
 
 const (
-	// A renewal whose answer takes longer than this is void, and asked again. A slow store gets more.
-	leastWithin = 100 * time.Millisecond
-	mostWithin  = time.Second
+	// swapTimeout bounds one request to the store.
+	swapTimeout = time.Second
 	// margin is for clocks that differ in speed, and for packets under way.
 	margin = 20 * time.Millisecond
-	// probeTime is how long neighbours may take to say that they have the address.
-	probeTime   = 20 * time.Millisecond
-	probeAgain  = time.Second
-	defendAgain = 10 * time.Second // RFC 5227, section 2.4
-	repeatAfter = 30 * time.Second // announcements
+	// repeatAfter is the time between announcements once the first series is over.
+	repeatAfter = 30 * time.Second
+	// contestedAfter replaces repeatAfter when another device has claimed the address.
+	contestedAfter = time.Second
 )
+
+// replyTimes are the times that a lease can allow for the store's reply. A later reply shortens the
+// time for which the address answers. A longer allowance delays a failover, so it is used only
+// while the store is slow.
+var replyTimes = []time.Duration{50 * time.Millisecond, 400 * time.Millisecond, swapTimeout}
+
+// chooseReplyTime returns the allowance for the renewal after one that took this long.
+func chooseReplyTime(took time.Duration) time.Duration {
+	const tolerated = 100 * time.Millisecond
+	for _, within := range replyTimes {
+		if took <= within+tolerated {
+			return within
+		}
+	}
+	return swapTimeout
+}
 
 // announcements are the pauses before neighbours are told about a new address: a packet may be lost,
 // and a switch may need a moment.
@@ -36,24 +49,27 @@ type tenure struct {
 	lease     Lease
 	old, next string        // the value in the store; the one that is being written, if any
 	asked     time.Time     // when that was tried first: it may have been written then
-	within    time.Duration // how long the answer may take
+	within    time.Duration // the allowance for the store's reply
+	expires   time.Time     // when the lease of the latest request ends
 
 	until     time.Time // the address answers no longer than this; zero: it is not here
-	announced int
+	announced int       // announcements so far
 	last      time.Time // announcement
-	probed    time.Time
-	defended  time.Time
+	contested bool      // a claim since then may have misled the neighbours
+
+	conflict
 }
 
 // hold takes the lease and keeps the address until the lease is lost, this machine cannot serve
 // or ctx ends. It returns an error if it never had the lease.
 func (k *Keeper) hold(ctx context.Context, a Address, s *seen, old string) error {
 	before := ParseLease(old)
-	t := &tenure{Keeper: k, a: a, key: KeyPrefix + a.Addr().String(), s: s, old: old, within: leastWithin}
-	if s.inUse() {
-		t.probed = time.Now()
-	}
+	t := &tenure{Keeper: k, a: a, key: KeyPrefix + a.Addr().String(), s: s, old: old, within: replyTimes[0]}
+	t.recentlyHeld = s.inUse()
 	t.lease = Lease{Holder: k.cfg.Name, Run: fmt.Sprintf("%x", rand.Uint64()), Since: time.Now().Round(time.Millisecond), Why: before.Why}
+	if k.cfg.Notify != nil {
+		t.lease.NotifyError, t.lease.Notified = before.NotifyError, before.Notified
+	}
 	if old == "" {
 		t.lease.Why = "nobody had it"
 	}
@@ -88,10 +104,43 @@ func (k *Keeper) hold(ctx context.Context, a Address, s *seen, old string) error
 		if err := k.cfg.Serves(); err != nil {
 			return t.end(ctx, err)
 		}
-		if to := k.wished(s); to != "" {
+		if to, why := t.successor(); to != "" {
 			t.lease.For = to
-			return t.end(ctx, fmt.Errorf("%s has fewer addresses", to))
+			return t.end(ctx, why)
 		}
+	}
+}
+
+// successor returns a machine that has asked for the address and should get it, with the reason.
+func (t *tenure) successor() (name string, why error) {
+	_, wish := t.s.get()
+	if wish == "" || wish == t.cfg.Name {
+		return "", nil
+	}
+	if t.lease.stuck() {
+		if state := t.notifiers[t.a].state(); state.held && !state.done && time.Since(state.since) >= notifyHandOver {
+			return wish, fmt.Errorf("its --vip-notify did not succeed for %.0f s", notifyHandOver.Seconds())
+		}
+	}
+	if n := t.counts(); n[t.cfg.Name] >= n[wish]+2 {
+		return wish, fmt.Errorf("%s has fewer addresses", wish)
+	}
+	return "", nil
+}
+
+// recordNotify copies the progress of Config.Notify into the lease.
+func (t *tenure) recordNotify() {
+	n := t.notifiers[t.a]
+	if n == nil {
+		return
+	}
+	state := n.state()
+	t.lease.Pending = !state.held || !state.done
+	switch {
+	case !t.lease.Pending:
+		t.lease.Notified, t.lease.NotifyError = t.cfg.Name, ""
+	case state.held && state.err != nil:
+		t.lease.NotifyError = t.describeNotifyError(state.err)
 	}
 }
 
@@ -99,26 +148,32 @@ func (k *Keeper) hold(ctx context.Context, a Address, s *seen, old string) error
 func (t *tenure) renew(ctx context.Context) (ours bool, err error) {
 	if t.next == "" {
 		t.lease.N++
+		t.recordNotify()
 		t.lease.WaitMS = (t.within + t.cfg.Network.Lasts() + margin).Milliseconds()
 		if err := t.cfg.Network.Ask(t.a, t.within); err != nil {
 			return false, err
 		}
 		t.next, t.asked = t.lease.String(), time.Now()
+		t.expires = t.asked.Add(t.lease.Wait())
 	}
-	ctx, cancel := context.WithTimeout(ctx, mostWithin)
+	ctx, cancel := context.WithTimeout(ctx, swapTimeout)
 	defer cancel()
 	now, err := t.cfg.Store.Swap(ctx, t.key, t.old, t.next)
-	if err != nil || now != t.next {
+	if err != nil {
 		return false, err
 	}
+	if now != t.next {
+		t.s.advance(t.old, now)
+		return false, nil
+	}
 	t.old, t.next = t.next, ""
-	t.within = min(max(2*time.Since(t.asked), leastWithin), mostWithin)
+	t.within = chooseReplyTime(time.Since(t.asked))
 	return true, nil
 }
 
 // use lets the address answer for a while longer, unless a foreign machine uses it.
 func (t *tenure) use(ctx context.Context) error {
-	if rival := t.rival(ctx); rival != "" {
+	if rival := t.findRival(ctx); rival != "" {
 		if t.lease.Rival == "" {
 			t.cfg.Log.Error("another machine uses a virtual address, so pingd does not: give that machine another address", "address", t.a, "hardware address", rival)
 		}
@@ -129,54 +184,41 @@ func (t *tenure) use(ctx context.Context) error {
 		t.cfg.Log.Info("no other machine uses the virtual address any more", "address", t.a)
 		t.lease.Rival = ""
 	}
-	before := time.Now()
-	if err := t.cfg.Network.Set(t.a); err != nil {
+	fresh, err := t.cfg.Network.Set(t.a)
+	if err != nil {
 		return err
 	}
-	if t.until.IsZero() {
-		t.announced, t.last = 0, time.Time{}
+	taken := t.until.IsZero()
+	t.until = t.expires
+	if taken || fresh {
+		t.restartAnnouncements()
+	}
+	t.announceIfDue()
+	if taken {
 		t.cfg.Log.Info("this machine has a virtual address", "address", t.a, "why", t.lease.Why)
 		t.mark(t.a, true)
-	}
-	t.until = before.Add(t.within + t.cfg.Network.Lasts() + margin)
-	if t.announced < len(announcements) && time.Since(t.last) >= announcements[t.announced] || time.Since(t.last) >= repeatAfter {
-		t.announced, t.last = t.announced+1, time.Now()
-		if err := t.cfg.Network.Announce(t.a); err != nil {
-			t.cfg.Log.Warn("could not announce a virtual address to the neighbours", "address", t.a, "err", err)
-		}
 	}
 	return nil
 }
 
-// rival returns the hardware address of a foreign machine that uses the address. It is told once
-// that the address is taken, as it may have missed that; if it stays, it can have it.
-func (t *tenure) rival(ctx context.Context) string {
-	switch {
-	case t.cfg.Notify != nil: // in a cloud the address answers where it was until it is moved
-		return ""
-	case t.until.IsZero() && time.Since(t.probed) >= probeAgain:
-		t.probed = time.Now()
-		_ = t.cfg.Network.Rival(t.a) // what was said before the lease was ours
-		if err := t.cfg.Network.Probe(t.a); err != nil {
-			t.cfg.Log.Warn("could not ask the neighbours for a virtual address", "address", t.a, "err", err)
-			return ""
-		}
-		pause(ctx, probeTime)
-		return t.cfg.Network.Rival(t.a)
-	case t.until.IsZero():
-		return t.lease.Rival
+func (t *tenure) restartAnnouncements() { t.announced, t.last = 0, time.Time{} }
+
+func (t *tenure) announceIfDue() {
+	wait := repeatAfter
+	if t.announced < len(announcements) {
+		wait = announcements[t.announced]
 	}
-	if time.Since(t.probed) >= defendAgain {
-		t.probed = time.Now()
-		_ = t.cfg.Network.Probe(t.a) // the next renewal reads the answers
+	if t.contested {
+		wait = min(wait, contestedAfter)
 	}
-	rival := t.cfg.Network.Rival(t.a)
-	if rival != "" && (t.defended.IsZero() || time.Since(t.defended) > 2*defendAgain) {
-		t.defended, t.announced, t.last = time.Now(), 0, time.Time{}
-		t.probed = time.Time{}
-		return ""
+	if time.Since(t.last) < wait {
+		return
 	}
-	return rival
+	t.announced++
+	t.last, t.contested = time.Now(), false
+	if err := t.cfg.Network.Announce(t.a); err != nil {
+		t.cfg.Log.Warn("could not announce a virtual address to the neighbours", "address", t.a, "err", err)
+	}
 }
 
 // withdraw removes the address. If the kernel refuses, it waits until the address is silent.
@@ -199,16 +241,19 @@ func (t *tenure) end(ctx context.Context, why error) error {
 	if !t.until.IsZero() {
 		t.cfg.Log.Info("this machine gives up a virtual address", "address", t.a, "why", why)
 	}
+	t.recordNotify()
 	_ = t.withdraw()
 	if errors.Is(why, errTaken) {
 		return nil
 	}
-	reason, _, _ := strings.Cut(why.Error(), "\n") // without a hint
-	free := Lease{Since: time.Now().Round(time.Millisecond), Why: t.cfg.Name + " gave it up: " + reason}
+	free := Lease{
+		Since: time.Now().Round(time.Millisecond), Why: t.cfg.Name + " gave it up: " + firstLine(why),
+		NotifyError: t.lease.NotifyError, Notified: t.lease.Notified,
+	}
 	if t.lease.For != "" {
 		free.For, free.WaitMS = t.lease.For, reservedFor.Milliseconds()
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), mostWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), swapTimeout)
 	defer cancel()
 	for _, value := range []string{t.old, t.next} {
 		if l := ParseLease(value); l.Run == t.lease.Run {

@@ -77,7 +77,7 @@ function drawMap() {
   const list = servers(cl);
   for (const k in kinds) kinds[k] = { fine: 0, odd: 0, all: { proxy: cl.proxies || [], server: list, store: cl.stores || [] }[k].length };
   const total = list.reduce((s, x) => s + (now(`backend.${x.name}.requests`) || 0), 0);
-  const has = (p) => (cl.addresses || []).filter((a) => a.holder === p.name).map((a) => ` · has ${a.name}`).join("");
+  const has = (p) => (cl.addresses || []).filter((a) => (a.holder || a.moving_to) === p.name).map((a) => ` · ${a.holder ? "has" : a.move_error ? "cannot take" : "taking"} ${a.name}`).join("");
   for (const p of [...cl.proxies || []].sort((a, b) => byName(a.name, b.name))) {
     const from = card("proxy", p.name, ...(p.alive ? ["good", "● UP", () => `${fmt(now(`proxy.${p.name}.requests`), "rate")} · ${p.connections} open${has(p)}`] : gone(p.name, p.last_seen)));
     if (from) shown.push([from, p]);

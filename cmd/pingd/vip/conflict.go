@@ -1,0 +1,103 @@
+package vip
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// probeTime is how long neighbours may take to answer a probe or a ping.
+	probeTime = 20 * time.Millisecond
+	// probeAgain is the time between probes while a rival uses the address.
+	probeAgain = time.Second
+	// defendAgain is the time between probes while this machine uses it (RFC 5227, section 2.4).
+	defendAgain = 10 * time.Second
+)
+
+// Claim is another machine's statement that it has an address.
+type Claim struct {
+	From string // hardware address; empty: there was no claim
+	// Verified is true if that machine has shown that it uses the address. A switch or a router
+	// that answers on behalf of others does not.
+	Verified bool
+}
+
+// conflict is what a tenure knows about rivals: machines outside the cluster that use the address.
+type conflict struct {
+	// recentlyHeld is true if a machine of the cluster has just used the address. There was no rival
+	// then, so the move does not wait for a probe.
+	recentlyHeld bool
+
+	probed           time.Time
+	verified         time.Time // when a claim was last verified
+	defended         time.Time // when a verified claim was last answered with announcements
+	unverifiedLogged bool
+}
+
+// findRival returns the hardware address of a rival to which this machine must leave the address.
+func (t *tenure) findRival(ctx context.Context) string {
+	switch {
+	case t.cfg.Notify != nil: // a cloud answers for the address wherever it is
+		return ""
+	case !t.until.IsZero():
+		return t.defend()
+	case t.recentlyHeld && t.lease.Rival == "":
+		return ""
+	case t.lease.Rival != "" && time.Since(t.probed) < probeAgain:
+		t.readClaim()
+		return t.lease.Rival
+	}
+	t.probe()
+	pause(ctx, probeTime)
+	claim := t.readClaim()
+	if claim.From != "" && !claim.Verified {
+		pause(ctx, probeTime)
+		t.readClaim()
+	}
+	if time.Since(t.verified) > 3*probeAgain { // a known rival may miss a ping or two
+		return ""
+	}
+	return claim.From
+}
+
+// defend is findRival while this machine uses the address. A rival first gets announcements, because
+// it may have missed the move. If it stays, it can have the address.
+func (t *tenure) defend() (rival string) {
+	var claim Claim
+	if !t.probed.IsZero() {
+		claim = t.readClaim()
+	}
+	switch {
+	case claim.Verified && time.Since(t.defended) <= 2*defendAgain:
+		return claim.From
+	case claim.Verified:
+		t.defended = time.Now()
+		t.restartAnnouncements()
+		t.probe()
+	case claim.From != "":
+		t.contested = true
+	case time.Since(t.probed) >= defendAgain:
+		t.probe() // the next renewal reads the replies
+	}
+	if claim.From != "" && !claim.Verified && !t.unverifiedLogged {
+		t.unverifiedLogged = true
+		t.cfg.Log.Info("another device answers ARP or neighbour discovery for a virtual address; pingd keeps the address unless that device also answers a ping",
+			"address", t.a, "hardware address", claim.From)
+	}
+	return ""
+}
+
+func (t *tenure) probe() {
+	t.probed = time.Now()
+	if err := t.cfg.Network.Probe(t.a); err != nil {
+		t.cfg.Log.Warn("could not ask the neighbours for a virtual address", "address", t.a, "err", err)
+	}
+}
+
+func (t *tenure) readClaim() Claim {
+	claim := t.cfg.Network.Claim(t.a)
+	if claim.Verified {
+		t.verified = time.Now()
+	}
+	return claim
+}

@@ -1,0 +1,171 @@
+package vip
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pingd/integration/testkit"
+)
+
+// cloudMachine is a machine whose Notify calls a simulated API.
+type cloudMachine struct {
+	*machine
+	keeper *Keeper
+	stop   func() // returns when the Keeper has stopped
+
+	// lab.mu protects these fields.
+	apiErr   error
+	apiHangs bool
+	calls    []string // "held" or "released", with the time since the start
+	running  bool
+}
+
+func (l *lab) startInCloud(name string, apiErr error) *cloudMachine {
+	m := &cloudMachine{machine: l.machine(name), apiErr: apiErr}
+	began := time.Now()
+	cfg := m.machine.keeper(1, slog.New(slog.DiscardHandler)).cfg
+	cfg.Notify = func(ctx context.Context, _ Address, held bool) (err error) {
+		var hangs bool
+		l.change(func() {
+			if m.running {
+				l.t.Errorf("%s: two calls at once", name)
+			}
+			m.running, hangs, err = true, m.apiHangs, m.apiErr
+			m.calls = append(m.calls, fmt.Sprint(StateName(held), " ", time.Since(began).Round(500*time.Millisecond)))
+		})
+		if hangs {
+			<-ctx.Done()
+			err = context.Cause(ctx)
+		}
+		l.change(func() {
+			m.running = false
+			if held && err == nil {
+				l.cloud = name
+			}
+		})
+		return err
+	}
+	m.keeper = New(cfg)
+	ctx, cancel := context.WithCancel(context.Background())
+	stopped := make(chan struct{})
+	go func() { _ = m.keeper.Run(ctx); close(stopped) }()
+	m.stop = func() { cancel(); <-stopped }
+	return m
+}
+
+func (m *cloudMachine) status() Status { return m.keeper.Status().(*Statuses).Addresses[0] }
+
+func (m *cloudMachine) wantCalls(want ...string) {
+	m.t.Helper()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !slices.Equal(m.calls, want) {
+		m.t.Errorf("calls: %q, want %q", m.calls, want)
+	}
+}
+
+var errAPI = errors.New("exit status 1\noutput: token=secret")
+
+func TestNotifyIsRetriedUntilItSucceeds(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		l := newLab(t, 1)
+		m := l.startInCloud("h1", errAPI)
+		time.Sleep(40 * time.Second)
+		if lease := m.status().Lease; !lease.Pending || lease.NotifyError != "--vip-notify failed on h1: exit status 1" {
+			t.Errorf("while it fails: %+v", lease)
+		}
+		l.change(func() { m.apiErr = nil })
+		time.Sleep(time.Minute)
+		if lease := m.status().Lease; lease.Pending || lease.NotifyError != "" {
+			t.Errorf("after it succeeded: %+v", lease)
+		}
+		m.stop()
+		m.wantCalls("held 0s", "held 500ms", "held 1.5s", "held 3.5s", "held 7.5s", "held 15.5s", "held 30.5s", "held 45.5s", "released 1m40s")
+	})
+}
+
+func TestHangingNotify(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		l := newLab(t, 1)
+		m := l.startInCloud("h1", nil)
+		l.change(func() { m.apiHangs = true })
+		time.Sleep(time.Second)
+		if lease := m.status().Lease; !lease.Pending || lease.NotifyError != "" {
+			t.Errorf("after a second: %+v", lease)
+		}
+		time.Sleep(19 * time.Second)
+		if lease := m.status().Lease; !strings.Contains(lease.NotifyError, "running for more than 15 s") {
+			t.Errorf("after 20 s: %+v", lease)
+		}
+		time.Sleep(50 * time.Second)
+		// The second call is cancelled, so that it cannot take the address from the next holder.
+		l.change(func() { m.fails = errors.New("no backend is up") })
+		time.Sleep(2 * time.Second)
+		began := time.Now()
+		m.stop()
+		if took := time.Since(began); took > lastNotifyTime+time.Second {
+			t.Errorf("the stop took %s", took)
+		}
+		m.wantCalls("held 0s", "held 1m0.5s", "released 1m11s")
+	})
+}
+
+func TestFailedReleaseIsRetriedUntilTheAddressReturns(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		l := newLab(t, 1)
+		m := l.startInCloud("h1", nil)
+		defer m.stop()
+		time.Sleep(10 * time.Second)
+		l.change(func() { m.fails, m.apiErr = errors.New("no backend is up"), errAPI })
+		time.Sleep(3 * time.Second)
+		if got := m.status().ReleaseError; got != "--vip-notify failed on h1: exit status 1" {
+			t.Errorf("ReleaseError is %q", got)
+		}
+		l.change(func() { m.fails, m.apiErr = nil, nil })
+		time.Sleep(time.Minute)
+		if status := m.status(); status.ReleaseError != "" || status.Lease.Pending {
+			t.Errorf("%+v", status)
+		}
+		m.wantCalls("held 0s", "released 10s", "released 10.5s", "released 11.5s", "held 13s")
+	})
+}
+
+func TestLastingNotifyFailureHandsTheAddressOver(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		l := newLab(t, 1)
+		h1 := l.startInCloud("h1", errAPI)
+		defer h1.stop()
+		l.timeUntil(func() bool { return l.holder() == "h1" })
+		h2 := l.startInCloud("h2", nil)
+		defer h2.stop()
+		if took := l.timeUntil(func() bool { return l.holder() == "h2" }); took < notifyHandOver-time.Second || took > notifyHandOver+time.Second {
+			t.Errorf("handed over after %s", took)
+		}
+		time.Sleep(time.Second)
+		l.change(func() {
+			if l.cloud != "h2" {
+				t.Errorf("the cloud sends packets to %q", l.cloud)
+			}
+		})
+
+		// Now the API fails for everyone. Once the address is back where the cloud sends packets, it stays.
+		l.change(func() { h2.apiErr, h2.fails = errAPI, errors.New("no backend is up") })
+		l.timeUntil(func() bool { return l.holder() == "h1" })
+		l.change(func() { h2.fails = nil })
+		time.Sleep(3 * time.Minute)
+		l.change(func() {
+			if want := []string{"h1", "h2", "h1", "h2"}; !slices.Equal(l.moves, want) {
+				t.Errorf("moves: %v, want %v", l.moves, want)
+			}
+		})
+		if lease := h1.status().Lease; !lease.Pending || lease.NotifyError == "" {
+			t.Errorf("the failure is not reported: %+v", lease)
+		}
+	})
+}
