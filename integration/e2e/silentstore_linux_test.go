@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -130,10 +129,7 @@ func TestStoreWithSilentMachine(t *testing.T) {
 			testkit.CheckDuration(t, "20 messages", time.Since(began), 400*time.Millisecond)
 
 			began = time.Now()
-			out, err := pingdAt("servers")
-			if err != nil && !errors.Is(err, context.DeadlineExceeded) {
-				t.Logf("pingd servers: %v\n%s", err, out) // on a busy machine its time may be too short
-			}
+			testkit.Await(t, func(context.Context) error { _, err := pingdAt("servers"); return err })
 			testkit.CheckDuration(t, "pingd servers", time.Since(began), 1500*time.Millisecond)
 
 			testkit.Eventually(t, "pingd status to show the loss", func() bool { out, _ := pingdAt("status"); return strings.Contains(out, "2 of 3 members alive") })

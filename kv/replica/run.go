@@ -102,7 +102,7 @@ func (r *Replica) joinCluster(ctx context.Context) error {
 		return err
 	}
 	r.log.Info("started in cluster", "cluster", r.bootstrapper.Cluster(), "raft", r.cfg.Self.Raft)
-	for _, f := range []func(context.Context){r.members.KeepAnnounced, r.members.Maintain, r.leaderWatch.run, r.peerWatch.run, r.keepSnapshots, r.logLeader, r.watchClock, r.keepLives, r.checker.Run, r.rebuilder.run} {
+	for _, f := range []func(context.Context){r.members.KeepAnnounced, r.members.Maintain, r.leaderWatch.run, r.peerWatch.run, r.keepSnapshots, r.logLeader, r.watchClock, r.watchPacketLoss, r.keepLives, r.checker.Run, r.rebuilder.run} {
 		r.spawn(func() { f(r.ctx) })
 	}
 	return nil

@@ -50,10 +50,9 @@ type Bus struct {
 	mu          sync.Mutex
 	ctx         context.Context // that of Serve
 	closed      bool
-	lastWarning time.Time           // when an error was last logged as a warning
-	raftFrom    time.Time           // from when on Raft connections are accepted; zero: not yet
-	conns       map[net.Conn]string // for an accepted connection of Raft the name of its node, else empty
-	raftTo      map[net.Conn]string // Raft connections that this node has opened, with the name of the other node
+	lastWarning time.Time              // when an error was last logged as a warning
+	raftFrom    time.Time              // from when on Raft connections are accepted; zero: not yet
+	conns       map[net.Conn]*peerConn // the value is nil during the handshake
 
 	wg sync.WaitGroup
 }
@@ -78,7 +77,7 @@ func New(cfg Config) *Bus {
 		cfg.Clear = func(context.Context, string) bool { return true }
 	}
 	cfg.Listener = socket.Retry(cfg.Listener, cfg.Logger)
-	return &Bus{cfg: cfg, conns: map[net.Conn]string{}, raftTo: map[net.Conn]string{}}
+	return &Bus{cfg: cfg, conns: map[net.Conn]*peerConn{}}
 }
 
 // Serve accepts connections until ctx ends or the listener is closed, then closes all
@@ -145,7 +144,7 @@ func (b *Bus) track(c net.Conn) bool {
 		_ = c.Close()
 		return false
 	}
-	b.conns[c] = ""
+	b.conns[c] = nil
 	return true
 }
 
@@ -164,7 +163,6 @@ func (b *Bus) closeConn(c net.Conn) {
 	_ = c.Close()
 	b.mu.Lock()
 	delete(b.conns, c)
-	delete(b.raftTo, c)
 	b.mu.Unlock()
 }
 
@@ -182,8 +180,9 @@ func (b *Bus) serveConn(ctx context.Context, c net.Conn, handshake *socket.Slot)
 		b.cfg.Logger.Log(ctx, level, "refused bus connection", "remote", c.RemoteAddr().String(), "peer", peer.Name, "err", err)
 		return
 	}
+	b.notePeer(c, peerConn{name: peer.Name, purpose: p})
 	if p.ofRaft() {
-		if !b.cfg.Clear(ctx, peer.Name) || !b.passToRaft(c, peer.Name, p) {
+		if !b.cfg.Clear(ctx, peer.Name) || !b.passToRaft(c, p) {
 			b.closeConn(c)
 		}
 		return
@@ -262,10 +261,8 @@ func (b *Bus) dial(ctx context.Context, addr, secret string, p Purpose) (net.Con
 		// The send timeout would also end the connection while a follower is alive but does not read, as when its
 		// disk stalls during a snapshot. Other requests have deadlines, and InstallSnapshot watches the follower.
 		setSendTimeout(socket.BelowTLS(c), 0)
-		b.mu.Lock()
-		b.raftTo[c] = peer.Name
-		b.mu.Unlock()
 	}
+	b.notePeer(c, peerConn{name: peer.Name, purpose: p, dialed: true})
 	return &trackedConn{Conn: c, bus: b}, peer, nil
 }
 

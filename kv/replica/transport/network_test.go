@@ -21,7 +21,7 @@ import (
 func startNetwork(t *testing.T, name string, timeout time.Duration, change ...func(*Config)) (Network, raft.ServerAddress) {
 	t.Helper()
 	b, addr := start(t, Identity{"c", name, name}, "secret", change...)
-	n := b.Network(addr, 0, timeout, &testRaft{}, hclog.NewNullLogger())
+	n := b.Network(addr, 0, timeout, &testRaft{store: raft.NewInmemStore()}, hclog.NewNullLogger())
 	t.Cleanup(func() { _ = n.Close() })
 	return n, Target(name, addr)
 }

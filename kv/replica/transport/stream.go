@@ -33,9 +33,8 @@ func (b *Bus) stream(addr string, delay time.Duration, local LocalRaft) *raftStr
 
 // passToRaft passes an accepted connection to Raft, or the requests on it until it fails. Unless the
 // library has kept the connection, the caller closes it.
-func (b *Bus) passToRaft(c net.Conn, peer string, p Purpose) (kept bool) {
+func (b *Bus) passToRaft(c net.Conn, p Purpose) (kept bool) {
 	b.mu.Lock()
-	b.conns[c] = peer
 	s := b.raft
 	b.mu.Unlock()
 	if s == nil {
@@ -54,17 +53,16 @@ func (b *Bus) passToRaft(c net.Conn, peer string, p Purpose) (kept bool) {
 }
 
 // closeRaftFrom closes the Raft connections that a node has opened to this one.
-func (b *Bus) closeRaftFrom(peer string) { b.closeConnsOf(b.conns, peer) }
+func (b *Bus) closeRaftFrom(peer string) { b.closeRaftConns(peer, false) }
 
 // CloseRaftTo closes the Raft connections that this node has opened to another one.
-func (b *Bus) CloseRaftTo(peer string) { b.closeConnsOf(b.raftTo, peer) }
+func (b *Bus) CloseRaftTo(peer string) { b.closeRaftConns(peer, true) }
 
-// closeConnsOf closes the connections that have the name of peer in names, which b.mu protects.
-func (b *Bus) closeConnsOf(names map[net.Conn]string, peer string) {
+func (b *Bus) closeRaftConns(name string, dialed bool) {
 	var conns []net.Conn
 	b.mu.Lock()
-	for c, name := range names {
-		if name != "" && name == peer {
+	for c, peer := range b.conns {
+		if peer != nil && peer.name == name && peer.purpose.ofRaft() && peer.dialed == dialed {
 			conns = append(conns, c)
 		}
 	}

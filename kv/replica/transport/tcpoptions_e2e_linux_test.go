@@ -53,3 +53,22 @@ func TestSendTimeout(t *testing.T) {
 		t.Errorf("%d connections", len(b.conns))
 	}
 }
+
+// The send timeout would end a snapshot whose receiver is alive but does not read.
+func TestRaftConnectionHasNoSendTimeout(t *testing.T) {
+	self := func(name string) Identity { return Identity{Name: name, Cluster: "c"} }
+	a, _ := start(t, self("a"), "secret", func(c *Config) { c.HandshakeTimeout, c.Dial = testkit.Patience, nil })
+	b, addr := start(t, self("b"), "secret", func(c *Config) { c.HandshakeTimeout = testkit.Patience })
+	b.stream(addr, 0, nil)
+	c, _, err := a.Dial(testkit.Context(t), addr, Raft)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if got := userTimeout(t, c.(*trackedConn).Conn); got != 0 {
+		t.Errorf("%d ms", got)
+	}
+	if got := a.TakeSegments()["b"]; got.Sent == 0 {
+		t.Errorf("the handshake is not counted: %+v", got)
+	}
+}

@@ -20,13 +20,27 @@ func setLinearRetransmits(c net.Conn) { setTCPOption(c, unix.TCP_THIN_LINEAR_TIM
 
 // setTCPOption ignores errors: the connection works without the options.
 func setTCPOption(c net.Conn, option, value int) {
+	withDescriptor(c, func(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, option, value) })
+}
+
+// segmentsOf returns the kernel's counts since c was opened; zero if c is closed or not a TCP connection.
+func segmentsOf(c net.Conn) (s Segments) {
+	withDescriptor(c, func(fd int) {
+		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			s.Sent = uint64(info.Data_segs_out)
+			s.Lost = uint64(info.Total_retrans - min(info.Dsack_dups, info.Total_retrans))
+		}
+	})
+	return s
+}
+
+// withDescriptor calls f if c is an open TCP connection.
+func withDescriptor(c net.Conn, f func(fd int)) {
 	t, ok := c.(*net.TCPConn)
 	if !ok {
 		return
 	}
-	raw, err := t.SyscallConn()
-	if err != nil {
-		return
+	if raw, err := t.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { f(int(fd)) })
 	}
-	_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, option, value) })
 }
