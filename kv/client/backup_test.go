@@ -158,7 +158,7 @@ func TestLoadAndBackupOfARealStore(t *testing.T) {
 			if first == "" {
 				first = fmt.Sprint(keys)
 			}
-			if len(keys) != 3 || fmt.Sprint(keys) != first {
+			if len(keys) != 1 || fmt.Sprint(keys) != first {
 				t.Errorf("%s has %v, %s has %s", n.name, keys, nodes[0].name, first)
 			}
 		}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,8 +16,12 @@ const (
 	backoffMax = 50 * time.Millisecond
 )
 
-// maxDoublings is how often the time between two unanswered attempts at one node doubles.
-const maxDoublings = 5
+// A node that has a command and does not reply gets it again on another connection, in case only the first
+// connection is dead. That happens after repeatTimeouts times Config.TryTimeout, and then ever more rarely.
+const (
+	repeatTimeouts = 4
+	maxDoublings   = 3
+)
 
 // attemptTimeouts is the lifetime of an attempt, in multiples of Config.TryTimeout. With the default it is
 // longer than a node waits for its leader, so a node that is alive always reports the outcome itself.
@@ -29,7 +34,7 @@ const attemptTimeouts = 50
 // not give up on a node in order to try the next one. When an attempt has had no reply for a short time, the
 // call starts another attempt at the next node, and the first reply wins:
 //
-//	leader (silent)  ├── command ───────────────────────╳ canceled, and avoided for a while
+//	leader (silent)  ├── command ──────────────────────────── avoided for a while
 //	follower                     ├── command ── reply ──┤
 //	                 ◀── 100 ms ─▶
 //
@@ -55,6 +60,9 @@ type call struct {
 	// field that the goroutines of attempts change.
 	sender atomic.Pointer[attempt]
 
+	// replies ends the wait for replies to a repeatable command. It may outlive the call: see awaitLosers.
+	replies context.Context
+
 	results  chan *attempt
 	pending  []*attempt // oldest first
 	latest   *attempt   // started last; nil once it has ended
@@ -67,6 +75,7 @@ type call struct {
 type attempt struct {
 	node    *node
 	started time.Time
+	racing  bool        // another attempt was pending at its start
 	sent    atomic.Bool // it has a connection, and the command is on its way
 
 	// Set when the attempt ends:
@@ -86,23 +95,19 @@ type schedule struct {
 func (c *call) run(ctx context.Context) (*attempt, error) {
 	c.failure = CallError{Command: fmt.Sprint(c.args[0]), kind: ErrUnavailable}
 	c.results, c.tried = make(chan *attempt), map[*node]*schedule{}
-	attempts, cancel := context.WithCancel(ctx)
+	attempts, stopAttempts := context.WithCancel(ctx)
+	replies, stopReplies := context.WithCancelCause(context.WithoutCancel(ctx))
+	c.replies = replies
 	winner, err := c.race(attempts)
-	cancel()
-	for len(c.pending) > 0 {
-		a := <-c.results
-		c.remove(a)
-		switch {
-		case winner != nil:
-			c.noteOvertaken(ctx, a, winner)
-		case classify(a.err).final() && a.sent.Load():
-			winner = a // the reply arrived together with the end of ctx
-		default:
-			c.recordFailure(a)
-			if time.Since(a.started) >= c.client.cfg.TryTimeout { // else the caller's deadline was too short to judge
-				c.note(ctx, a.node, classify(a.err), a.err)
-			}
+	stopAttempts()
+	if winner != nil {
+		for _, loser := range c.pending {
+			c.noteOvertaken(loser, winner)
 		}
+		c.awaitLosers(func() { stopReplies(nil) })
+	} else {
+		stopReplies(cmp.Or(ctx.Err(), context.DeadlineExceeded))
+		winner = c.collectPending()
 	}
 	if winner == nil {
 		winner = c.fallback
@@ -111,7 +116,7 @@ func (c *call) run(ctx context.Context) (*attempt, error) {
 		return nil, err
 	}
 	outcome := classify(winner.err)
-	c.note(ctx, winner.node, outcome, winner.err)
+	c.note(winner.node, outcome, winner.err)
 	switch outcome {
 	case rejected:
 		return winner, &ReplyError{Command: c.failure.Command, err: winner.err}
@@ -119,6 +124,45 @@ func (c *call) run(ctx context.Context) (*attempt, error) {
 		return winner, authError(winner.node.addr, len(c.client.cfg.Secrets) > 0, winner.err)
 	}
 	return winner, nil
+}
+
+// awaitLosers gives the pending attempts Config.TryTimeout to get their replies in the background, so that their
+// connections can be used again. Then it calls stop.
+func (c *call) awaitLosers(stop func()) {
+	wait := func(ctx context.Context) {
+		defer stop()
+		defer context.AfterFunc(ctx, stop)()
+		defer time.AfterFunc(c.client.cfg.TryTimeout, stop).Stop()
+		for range c.pending {
+			<-c.results
+		}
+	}
+	isBuffer := func(arg any) bool { _, ok := arg.([]byte); return ok } // which the caller may reuse
+	if len(c.pending) > 0 && !slices.ContainsFunc(c.args, isBuffer) && c.client.spawn(wait) {
+		return
+	}
+	stop()
+	for range c.pending {
+		<-c.results
+	}
+}
+
+// collectPending waits for the attempts of a call that has failed, and adds them to its error. It returns an attempt
+// whose reply arrived at the last moment, or nil.
+func (c *call) collectPending() (winner *attempt) {
+	for range c.pending {
+		a := <-c.results
+		outcome := classify(a.err)
+		if outcome.final() && a.sent.Load() {
+			winner = a
+			continue
+		}
+		c.recordFailure(a)
+		if time.Since(a.started) >= c.client.cfg.TryTimeout { // else the caller's deadline was too short to judge
+			c.note(a.node, outcome, a.err)
+		}
+	}
+	return winner
 }
 
 // race starts attempts until one of them decides the call, or ctx ends.
@@ -217,14 +261,12 @@ func (c *call) start(ctx context.Context, n *node) {
 	}
 	if slices.ContainsFunc(c.pending, func(a *attempt) bool { return a.node == n }) {
 		s.unanswered++
-		c.note(ctx, n, silent, context.DeadlineExceeded)
+		c.note(n, silent, context.DeadlineExceeded)
 	}
-	a := &attempt{node: n, started: time.Now()}
-	s.due = a.started.Add(c.client.cfg.TryTimeout << min(s.unanswered, maxDoublings))
+	a := &attempt{node: n, started: time.Now(), racing: len(c.pending) > 0}
+	s.due = a.started.Add(repeatTimeouts * c.client.cfg.TryTimeout << min(s.unanswered, maxDoublings))
 	c.pending, c.latest = append(c.pending, a), a
 	go func() {
-		ctx, cancel := context.WithTimeout(ctx, attemptTimeouts*c.client.cfg.TryTimeout)
-		defer cancel()
 		a.reply, a.err = c.send(ctx, a)
 		c.results <- a
 	}()
@@ -232,16 +274,29 @@ func (c *call) start(ctx context.Context, n *node) {
 
 // send runs an attempt.
 func (c *call) send(ctx context.Context, a *attempt) (any, error) {
-	cn, err := a.node.take(ctx)
+	limit := unlimited
+	if a.racing {
+		limit = racingLimit
+	}
+	cn, err := a.node.pool.take(ctx, limit)
 	if err != nil {
 		return nil, err
 	}
-	defer a.node.giveBack(cn)
+	defer a.node.pool.giveBack(cn)
+	if c.repeatable {
+		ctx = c.replies
+	}
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeouts*c.client.cfg.TryTimeout)
+	defer cancel()
 	if !c.repeatable {
 		return c.sendOnce(ctx, a, cn)
 	}
 	a.sent.Store(true)
-	return cn.do(ctx, c.failure.Command, c.args[1:]...)
+	reply, err := cn.do(ctx, c.failure.Command, c.args[1:]...)
+	if errors.Is(err, context.Canceled) {
+		err = context.Cause(ctx)
+	}
+	return reply, err
 }
 
 // finish handles the end of an attempt. It returns a winner or an error if that decides the call.
@@ -266,7 +321,7 @@ func (c *call) finish(ctx context.Context, a *attempt) (*attempt, error) {
 	}
 	c.recordFailure(a)
 	if ctx.Err() == nil || time.Since(a.started) >= c.client.cfg.TryTimeout {
-		c.note(ctx, a.node, outcome, a.err)
+		c.note(a.node, outcome, a.err)
 	}
 	if sender == a {
 		if outcome.mayHaveRun() {
@@ -299,21 +354,21 @@ func (c *call) recordFailure(a *attempt) {
 }
 
 // noteOvertaken makes later calls avoid a node that had a head start and still lost.
-func (c *call) noteOvertaken(ctx context.Context, loser, winner *attempt) {
+func (c *call) noteOvertaken(loser, winner *attempt) {
 	if loser.node == winner.node || !loser.started.Before(winner.started) {
 		return
 	}
 	loser.node.failed(time.Now(), silent)
 	if !c.probe {
-		c.client.learnSoon(ctx, true)
+		c.client.learnSoon(true)
 	}
 }
 
 // note records what an attempt has shown about a node.
-func (c *call) note(ctx context.Context, n *node, v outcome, err error) {
+func (c *call) note(n *node, v outcome, err error) {
 	switch {
 	case !c.probe:
-		c.client.note(ctx, n, v, err)
+		c.client.note(n, v, err)
 	case !v.final():
 		n.failed(time.Now(), v)
 	}

@@ -1,7 +1,11 @@
 package client
 
 import (
+	"context"
 	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -72,6 +76,44 @@ func TestSlowStoreGetsCommandsOnce(t *testing.T) {
 		}
 		if n := first.seen("GET") + second.seen("GET") - before; n != 10 {
 			t.Errorf("10 commands were sent %d times", n)
+		}
+	})
+}
+
+// While no node replies, as during an election, many callers must not cause a storm of TLS handshakes.
+func TestRacingOpensFewConnections(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		const callers = 20
+		nodes := []*fake{startFake(t, nil), startFake(t, nil), startFake(t, nil)}
+		var handshakes, running, mostRunning atomic.Int64
+		dial := func(ctx context.Context, addr, _ string) (net.Conn, error) {
+			handshakes.Add(1)
+			mostRunning.Store(max(mostRunning.Load(), running.Add(1)))
+			defer running.Add(-1)
+			time.Sleep(3 * time.Millisecond)
+			return testkit.Dialer(t)(ctx, addr)
+		}
+		c := connectWith(t, Config{Addrs: []string{nodes[0].addr, nodes[1].addr, nodes[2].addr}, Dial: dial})
+		for _, f := range nodes {
+			f.set(func(args []string) string {
+				if args[0] == "GET" {
+					return late
+				}
+				return "+PONG\r\n"
+			})
+			time.AfterFunc(2*time.Second, func() { close(f.release) })
+		}
+		var wg sync.WaitGroup
+		for range callers {
+			wg.Go(func() {
+				if _, err := c.Do(testkit.Context(t), "GET", "k"); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+		if n, most := handshakes.Load(), mostRunning.Load(); n > callers+3*racingLimit || most > int64(len(nodes)) {
+			t.Errorf("%d handshakes, %d at the same time", n, most)
 		}
 	})
 }

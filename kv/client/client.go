@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"pingd/kv/socket"
 )
 
 // DefaultTryTimeout is Config.TryTimeout when that is zero.
@@ -38,9 +40,8 @@ type Config struct {
 	// Logger logs changes of state; nil = discard.
 	Logger *slog.Logger
 
-	// TryTimeout is how long a node may take for a reply before it counts as failed and gets the
-	// command again (default 300 ms). The time doubles with each repetition. The next node gets the
-	// command after a third of it. A late reply still counts: see call.
+	// TryTimeout is how long a node may take for a reply before it counts as failed (default 300 ms).
+	// The next node gets the command after a third of it. A late reply still counts: see call.
 	TryTimeout time.Duration
 
 	// Resync is how often Watch reads the full list without an event (default
@@ -58,8 +59,13 @@ type Client struct {
 	cfg Config
 	log *slog.Logger
 
-	wg      sync.WaitGroup // learning in the background
-	latency atomic.Int64   // moving average of successful attempts, in nanoseconds
+	// Work in the background, see spawn. Close ends it.
+	background     context.Context
+	stopBackground context.CancelFunc
+	spawning       sync.Mutex // orders spawn and Close; no other lock is taken while it is held
+	wg             sync.WaitGroup
+
+	latency atomic.Int64 // moving average of successful attempts, in nanoseconds
 
 	mu         sync.Mutex
 	nodes      map[string]*node  // by address
@@ -69,7 +75,7 @@ type Client struct {
 	names      map[string]string // by seed: the host name that it was resolved from
 	learned    time.Time         // end of the latest update of members
 	plain      bool              // the server is a Redis, or has no PINGD for this password
-	stopLearn  context.CancelFunc
+	learning   bool              // an update of members is running
 	closed     bool
 	silentFrom time.Time // since when no call got an answer; zero = the last one did
 	unreached  bool      // that is logged
@@ -98,7 +104,7 @@ func New(cfg Config) (*Client, error) {
 		cfg.LookupHost = net.DefaultResolver.LookupHost
 	}
 	if cfg.dialTCP == nil {
-		cfg.dialTCP = new(net.Dialer).DialContext
+		cfg.dialTCP = socket.Redial(new(net.Dialer).DialContext)
 	}
 	if cfg.TryTimeout <= 0 {
 		cfg.TryTimeout = DefaultTryTimeout
@@ -106,11 +112,24 @@ func New(cfg Config) (*Client, error) {
 	if cfg.Resync <= 0 {
 		cfg.Resync = 10 * time.Second
 	}
+	background, stopBackground := context.WithCancel(context.Background())
 	return &Client{
+		background: background, stopBackground: stopBackground,
 		cfg:   cfg,
 		log:   cfg.Logger.With("component", "store-client"),
 		nodes: make(map[string]*node),
 	}, nil
+}
+
+// spawn runs f in the background, with a context that Close ends. It returns false if the client is closed.
+func (c *Client) spawn(f func(context.Context)) bool {
+	c.spawning.Lock()
+	defer c.spawning.Unlock()
+	if c.background.Err() != nil {
+		return false
+	}
+	c.wg.Go(func() { f(c.background) })
+	return true
 }
 
 // Close closes all connections. Calls in progress fail. Watch and Lease end with their
@@ -122,16 +141,16 @@ func (c *Client) Close() error {
 		return nil
 	}
 	c.closed = true
-	if c.stopLearn != nil {
-		c.stopLearn()
-	}
 	nodes := c.nodes
 	c.nodes = map[string]*node{}
 	c.mu.Unlock()
 
+	c.spawning.Lock()
+	c.stopBackground()
+	c.spawning.Unlock()
 	c.wg.Wait()
 	for _, n := range nodes {
-		n.close()
+		n.pool.close()
 	}
 	return nil
 }

@@ -78,8 +78,7 @@ func (cn *conn) do(ctx context.Context, name string, args ...any) (any, error) {
 	stop := context.AfterFunc(ctx, func() { _ = cn.raw.Close() })
 	reply, err := cn.Do(name, args...)
 	if !stop() {
-		_ = cn.raw.Close() // first: closing TLS would wait for the node
-		cn.close()
+		cn.abort()
 		if _, replied := errors.AsType[redis.Error](err); err != nil && !replied {
 			err = ctx.Err() // the cause, instead of the closed connection
 		}
@@ -89,6 +88,12 @@ func (cn *conn) do(ctx context.Context, name string, args ...any) (any, error) {
 
 // close may be called repeatedly and from any goroutine.
 func (cn *conn) close() { _ = cn.Close() }
+
+// abort is close without the closing message of TLS, so it never waits for the node.
+func (cn *conn) abort() {
+	_ = cn.raw.Close()
+	cn.close()
+}
 
 // reusable reports whether a connection that was idle still works: the node has not
 // closed it and has not sent unexpected data.

@@ -100,9 +100,9 @@ func TestIdleConnectionsAreLimited(t *testing.T) {
 		c.mu.Lock()
 		n := c.nodes[f.addr]
 		c.mu.Unlock()
-		n.mu.Lock()
-		idle := len(n.idle)
-		n.mu.Unlock()
+		n.pool.mu.Lock()
+		idle := len(n.pool.idle)
+		n.pool.mu.Unlock()
 		if idle != maxIdle {
 			t.Errorf("%d idle connections", idle)
 		}

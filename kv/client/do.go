@@ -91,7 +91,7 @@ func (c *Client) try(ctx context.Context, n *node, timeout time.Duration, args [
 }
 
 // note records the outcome of one try for later ones.
-func (c *Client) note(ctx context.Context, n *node, v outcome, err error) {
+func (c *Client) note(n *node, v outcome, err error) {
 	if v.final() {
 		n.worked()
 	} else {
@@ -119,7 +119,7 @@ func (c *Client) note(ctx context.Context, n *node, v outcome, err error) {
 	case !v.final():
 		c.log.Debug("store node failed", "node", n.addr, "err", err)
 	}
-	c.learnSoon(ctx, !v.final())
+	c.learnSoon(!v.final())
 }
 
 // jitter returns a time between d/2 and d. It spreads the retries of clients that failed together.

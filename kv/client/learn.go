@@ -16,7 +16,7 @@ const (
 
 // learnSoon updates the list of members in the background if it is too old. It is called
 // at each use, so an idle client causes no traffic.
-func (c *Client) learnSoon(ctx context.Context, failure bool) {
+func (c *Client) learnSoon(failure bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	age := learnInterval
@@ -26,17 +26,16 @@ func (c *Client) learnSoon(ctx context.Context, failure bool) {
 	case failure, incomplete(c.members):
 		age = learnIntervalFailure
 	}
-	if c.closed || c.stopLearn != nil || time.Since(c.learned) < age {
+	if c.closed || c.learning || time.Since(c.learned) < age {
 		return
 	}
 	// Later calls need the result, so the update outlives this one.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
-	c.stopLearn = cancel
-	c.wg.Go(func() {
+	c.learning = c.spawn(func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		c.learn(ctx)
 		c.mu.Lock()
-		c.stopLearn, c.learned = nil, time.Now()
+		c.learning, c.learned = false, time.Now()
 		c.mu.Unlock()
 	})
 }
@@ -102,7 +101,7 @@ func (c *Client) setMembers(members []Member) {
 	}
 	c.mu.Unlock()
 	for _, n := range gone {
-		n.close()
+		n.pool.close()
 	}
 	if changed {
 		c.log.Info("found store leader", "leader", leader, "members", len(members))

@@ -158,7 +158,7 @@ func (c *Client) candidates(ctx context.Context) ([]*node, error) {
 func (c *Client) nodeAt(addr string) *node {
 	n := c.nodes[addr]
 	if n == nil {
-		n = newNode(addr, c.connect)
+		n = newNode(c, addr)
 		c.nodes[addr] = n
 	}
 	return n

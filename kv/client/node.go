@@ -6,12 +6,6 @@ import (
 	"time"
 )
 
-// Limits of the idle connections kept for each node.
-const (
-	maxIdle  = 8
-	idleTime = 5 * time.Minute // an older one is closed instead of used
-)
-
 // How long a node is avoided after a failure, unless all are.
 const (
 	avoidBroken  = 100 * time.Millisecond // its connection ended: a restart, or a leader that stepped down
@@ -22,79 +16,30 @@ const (
 
 // node is one store address and the connections to it.
 type node struct {
-	addr    string
-	connect func(ctx context.Context, addr string) (*conn, error)
+	addr string
+	pool pool
 
 	mu       sync.Mutex
-	idle     []*conn // the last used is the last
-	closed   bool
 	refused  int           // failed dials in a row
 	badUntil time.Time     // avoid the node until then
 	checked  time.Time     // when a subscription last asked the node for its leader
 	cutOff   chan struct{} // see nextCutOff
 }
 
-func newNode(addr string, connect func(context.Context, string) (*conn, error)) *node {
-	return &node{addr: addr, connect: connect, cutOff: make(chan struct{})}
+func newNode(c *Client, addr string) *node {
+	return &node{addr: addr, pool: pool{client: c, addr: addr}, cutOff: make(chan struct{})}
 }
 
 // do runs one command on a connection that no other command uses meanwhile. It returns
 // the error reply, an error of connect or that of the connection.
 func (n *node) do(ctx context.Context, name string, args ...any) (any, error) {
-	cn, err := n.take(ctx)
+	cn, err := n.pool.take(ctx, unlimited)
 	if err != nil {
 		return nil, err
 	}
 	reply, err := cn.do(ctx, name, args...)
-	n.giveBack(cn)
+	n.pool.giveBack(cn)
 	return reply, err
-}
-
-// take returns an idle connection that still works, or a new one.
-func (n *node) take(ctx context.Context) (*conn, error) {
-	for {
-		n.mu.Lock()
-		last := len(n.idle) - 1
-		if last < 0 {
-			n.mu.Unlock()
-			return n.connect(ctx, n.addr)
-		}
-		cn := n.idle[last]
-		n.idle = n.idle[:last]
-		n.mu.Unlock()
-		if time.Since(cn.since) < idleTime && cn.reusable() {
-			return cn, nil
-		}
-		cn.close()
-	}
-}
-
-// giveBack keeps a connection that works for the next command.
-func (n *node) giveBack(cn *conn) {
-	if cn.Err() != nil {
-		return
-	}
-	cn.since = time.Now()
-	n.mu.Lock()
-	keep := !n.closed && len(n.idle) < maxIdle
-	if keep {
-		n.idle = append(n.idle, cn)
-	}
-	n.mu.Unlock()
-	if !keep {
-		cn.close()
-	}
-}
-
-// close closes the idle connections; those in use are closed when given back.
-func (n *node) close() {
-	n.mu.Lock()
-	idle := n.idle
-	n.idle, n.closed = nil, true
-	n.mu.Unlock()
-	for _, cn := range idle {
-		cn.close()
-	}
 }
 
 // avoidUntil returns until when to avoid the node.

@@ -61,7 +61,7 @@ func (f *subscription) run(ctx context.Context) error {
 		if v == authFailed && !f.c.accepted() {
 			return authError(n.addr, len(f.c.cfg.Secrets) > 0, err)
 		}
-		f.c.note(ctx, n, max(v, notRun), err)
+		f.c.note(n, max(v, notRun), err)
 		f.report(event{disconnected: true})
 		if worked {
 			// candidates returns the best node first again.
@@ -88,10 +88,11 @@ func (c *Client) accepted() bool {
 func (f *subscription) follow(ctx context.Context, n *node, dialTimeout time.Duration) (worked bool, err error) {
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	cn, err := f.c.connect(dialing, n.addr)
+	cn, err := n.pool.take(dialing, unlimited)
 	if err != nil {
 		return false, err
 	}
+	n.pool.detach()
 	defer cn.close()
 	stop := context.AfterFunc(ctx, func() { _ = cn.raw.Close() })
 	defer stop()
@@ -115,7 +116,7 @@ func (f *subscription) follow(ctx context.Context, n *node, dialTimeout time.Dur
 		f.keepChecking(checking, n, sub, cutOff)
 		_ = cn.raw.Close() // ends receive
 	})
-	err = f.receive(ctx, sub)
+	err = f.receive(sub)
 	stopChecking()
 	wg.Wait()
 	select {
@@ -184,7 +185,7 @@ func (c *Client) checkCutOff(ctx context.Context, n *node) {
 }
 
 // receive reports events until the connection ends or the node stops answering.
-func (f *subscription) receive(ctx context.Context, sub redis.PubSubConn) error {
+func (f *subscription) receive(sub redis.PubSubConn) error {
 	for {
 		switch m := sub.ReceiveWithTimeout(pingInterval + f.c.cfg.TryTimeout).(type) {
 		case error:
@@ -197,7 +198,7 @@ func (f *subscription) receive(ctx context.Context, sub redis.PubSubConn) error 
 			}
 		}
 		// A client that only watches needs the current members too.
-		f.c.learnSoon(ctx, false)
+		f.c.learnSoon(false)
 	}
 }
 
