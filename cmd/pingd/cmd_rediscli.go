@@ -200,14 +200,20 @@ func (e *env) redisSession(ctx context.Context, c *redisCLI) (*redisSession, err
 			return e.dial(ctx, "tcp", addr)
 		}
 	}
-	s := &redisSession{}
-	for _, s.addr = range addrs {
+	s := &redisSession{addr: addrs[0]}
+	if len(addrs) > 1 {
+		s.addr, err = firstToRespond(ctx, addrs, func(ctx context.Context, addr string) error {
+			conn, err := dial(ctx, addr, "")
+			if err != nil {
+				return err
+			}
+			return pingAndClose(ctx, conn)
+		})
+	}
+	if err == nil {
 		limited, cancel := context.WithTimeout(ctx, askTimeout)
+		defer cancel()
 		s.conn, err = dial(limited, s.addr, "")
-		cancel()
-		if err == nil {
-			break
-		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("could not connect to Redis at %s: %w\nhint: --join=HOST:PORT before redis-cli, or -h and -p after it, name a server", s.addr, err)
@@ -218,6 +224,18 @@ func (e *env) redisSession(ctx context.Context, c *redisCLI) (*redisSession, err
 		logins = nil // -h and -p may name any server, which must not learn the secret of the service
 	}
 	return s, s.login(c, logins)
+}
+
+// pingAndClose returns nil if the server sends any reply to PING. The kernel of a frozen server still
+// accepts connections.
+func pingAndClose(ctx context.Context, conn net.Conn) error {
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
+	if _, err := io.WriteString(conn, "PING\r\n"); err != nil {
+		return err
+	}
+	_, err := bufio.NewReader(conn).ReadString('\n')
+	return err
 }
 
 // login sends the password, and chooses protocol and database.

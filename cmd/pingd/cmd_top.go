@@ -115,44 +115,15 @@ func ofMember(ctx context.Context, m *top.Client, scheme string, cluster cluster
 	return len(bases) > 0 && chooseMonitor(ctx, m, bases) == nil
 }
 
-// monitorHeadStart is how long a monitor may take to respond before chooseMonitor also asks the next one.
-const monitorHeadStart = 200 * time.Millisecond
-
 // chooseMonitor sets m.Base to the first of bases that responds. If none does, it returns the last error.
 func chooseMonitor(ctx context.Context, m *top.Client, bases []string) (err error) {
-	type result struct {
-		base string
-		err  error
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	results := make(chan result, len(bases))
-	for pending := 0; len(bases) > 0 || pending > 0; {
-		var headStartOver <-chan time.Time
-		if len(bases) > 0 {
-			candidate := *m
-			candidate.Base, bases = bases[0], bases[1:]
-			go func() { results <- result{candidate.Base, answersTop(ctx, &candidate)} }()
-			pending++
-			headStartOver = time.After(monitorHeadStart)
-		}
-		select {
-		case <-headStartOver:
-		case r := <-results:
-			pending--
-			m.Base, err = r.base, r.err
-			if err == nil {
-				return nil
-			}
-		}
-	}
-	return err
-}
-
-func answersTop(ctx context.Context, m *top.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	_, err := m.Summary(ctx, time.Now())
+	template := *m
+	m.Base, err = firstToRespond(ctx, bases, func(ctx context.Context, base string) error {
+		candidate := template
+		candidate.Base = base
+		_, err := candidate.Summary(ctx, time.Now())
+		return err
+	})
 	return err
 }
 

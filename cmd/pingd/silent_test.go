@@ -50,7 +50,7 @@ func TestTopSkipsSilentMonitor(t *testing.T) {
 		m := &top.Client{HTTP: *simhttp.Client(t)}
 		live, began := "http://"+slowAdmin(t, 0, "{}"), time.Now()
 		err := chooseMonitor(t.Context(), m, []string{"http://" + frozenAdmin(t), live})
-		if err != nil || m.Base != live || time.Since(began) != monitorHeadStart {
+		if err != nil || m.Base != live || time.Since(began) != headStart {
 			t.Errorf("chose %s after %v, error %v", m.Base, time.Since(began), err)
 		}
 	})
