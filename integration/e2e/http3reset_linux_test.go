@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -33,10 +34,13 @@ func startHTTP3Proxy(t *testing.T, m *procs.Machine, flags string) *procs.Proces
 	if err != nil {
 		t.Fatal(err)
 	}
-	testkit.Await(t, func(ctx context.Context) error {
-		_, err := m.Run(ctx, "pingd health "+flags)
+	err = p.WaitReady(testkit.Context(t), func(ctx context.Context) error {
+		_, err := m.Run(ctx, "pingd health")
 		return err
 	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	return p
 }
 
@@ -64,46 +68,115 @@ func resetToken(t *testing.T, from *procs.Machine, addr string) []byte {
 	return response[n-16 : n]
 }
 
-// expectReset opens a connection to http3Address and calls replaceProxy. The next request on the connection has
-// to end with a stateless reset, and a new connection has to work.
-func expectReset(t *testing.T, from *procs.Machine, replaceProxy func()) {
+// http3Client is one connection to http3Address.
+type http3Client struct {
+	conn   *quic.Conn
+	client *http3.ClientConn
+}
+
+func dialHTTP3(t *testing.T, from *procs.Machine) http3Client {
 	t.Helper()
 	transport := &quic.Transport{Conn: udpSocketOn(t, from)}
-	defer transport.Close()
-	connect := func() *quic.Conn {
-		conn, err := transport.Dial(testkit.Context(t), net.UDPAddrFromAddrPort(netip.MustParseAddrPort(http3Address)),
-			&tls.Config{InsecureSkipVerify: true, ServerName: "localhost", NextProtos: []string{http3.NextProtoH3}},
-			&quic.Config{HandshakeIdleTimeout: testkit.Patience, MaxIdleTimeout: testkit.Patience})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return conn
-	}
-	get := func(client *http3.ClientConn) error {
-		req, _ := http.NewRequestWithContext(testkit.Context(t), http.MethodGet, "https://localhost/a-page", nil)
-		resp, err := client.RoundTrip(req)
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		_, err = io.ReadAll(resp.Body)
-		return err
-	}
-	conn := connect()
-	client := new(http3.Transport).NewClientConn(conn)
-	if err := get(client); err != nil {
+	t.Cleanup(func() { _ = transport.Close() })
+	conn, err := transport.Dial(testkit.Context(t), net.UDPAddrFromAddrPort(netip.MustParseAddrPort(http3Address)),
+		&tls.Config{InsecureSkipVerify: true, ServerName: "localhost", NextProtos: []string{http3.NextProtoH3}},
+		&quic.Config{HandshakeIdleTimeout: testkit.Patience, MaxIdleTimeout: testkit.Patience})
+	if err != nil {
 		t.Fatal(err)
 	}
+	return http3Client{conn, new(http3.Transport).NewClientConn(conn)}
+}
+
+func (c http3Client) send(t *testing.T, method, path string, body io.Reader) (string, error) {
+	req, _ := http.NewRequestWithContext(t.Context(), method, "https://localhost"+path, body)
+	resp, err := c.client.RoundTrip(req)
+	if err != nil {
+		return "", errors.Join(err, context.Cause(c.conn.Context()))
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	return string(text), err
+}
+
+func (c http3Client) mustGet(t *testing.T) {
+	t.Helper()
+	if text, err := c.send(t, http.MethodGet, "/a-page", nil); err != nil || !strings.HasPrefix(text, "ok") {
+		t.Fatalf("response %q, error %v", text, err)
+	}
+}
+
+// expectReset opens a connection and calls replaceProxy. The next request on the connection has to end with
+// a stateless reset, and a new connection has to work.
+func expectReset(t *testing.T, from *procs.Machine, replaceProxy func()) {
+	t.Helper()
+	client := dialHTTP3(t, from)
+	client.mustGet(t)
 	replaceProxy()
 	began := time.Now()
-	err := get(client)
-	if _, reset := errors.AsType[*quic.StatelessResetError](errors.Join(err, context.Cause(conn.Context()))); !reset {
+	_, err := client.send(t, http.MethodGet, "/a-page", nil)
+	if _, reset := errors.AsType[*quic.StatelessResetError](err); !reset {
 		t.Fatalf("the request ended with %v, want a stateless reset", err)
 	}
-	if err := get(new(http3.Transport).NewClientConn(connect())); err != nil {
+	dialHTTP3(t, from).mustGet(t)
+	testkit.CheckDuration(t, "the reset and the repeated request", time.Since(began), 500*time.Millisecond)
+}
+
+// During a hot restart the new process reads the packets of the old one, and has its key. It must not reset them.
+func TestHotRestartResetsNoHTTP3Connection(t *testing.T) {
+	t.Parallel()
+	lan := procs.NewLAN(t)
+	h1, client := lan.AddMachine("h1"), lan.AddMachine("client")
+	h1.Install(pingd(t), "pingd")
+	if _, err := h1.Run(testkit.Context(t), "ip address add 10.0.0.100/32 dev eth0"); err != nil {
 		t.Fatal(err)
 	}
-	testkit.CheckDuration(t, "the reset and the repeated request", time.Since(began), 500*time.Millisecond)
+	var listener net.Listener
+	if err := client.InNetwork(func() (err error) { listener, err = net.Listen("tcp4", ":8000"); return err }); err != nil {
+		t.Fatal(err)
+	}
+	uploading := make(chan struct{})
+	backend := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			close(uploading)
+		}
+		n, _ := io.Copy(io.Discard, r.Body)
+		fmt.Fprint(w, n)
+	})}
+	go func() { _ = backend.Serve(listener) }()
+	defer backend.Close()
+
+	const flags = "--secret-file=/etc/pingd.secret --proxy-handover=/run/pingd.sock --proxy-grace=1m --shutdown-timeout=2m --timeout-client=1m --route=/upload/=10.0.0.2:8000"
+	old := startHTTP3Proxy(t, h1, flags)
+	uploader := dialHTTP3(t, client)
+	testkit.Eventually(t, "the backend", func() bool { text, _ := uploader.send(t, http.MethodGet, "/upload/", nil); return text == "0" })
+	const part = 1 << 20
+	rest, finish := io.Pipe()
+	defer finish.Close()
+	response := make(chan string, 1)
+	go func() {
+		text, err := uploader.send(t, http.MethodPost, "/upload/", io.MultiReader(bytes.NewReader(make([]byte, part)), rest))
+		response <- fmt.Sprint(text, " ", err)
+	}()
+	testkit.Eventually(t, "the upload to begin", func() bool {
+		select {
+		case <-uploading:
+			return true
+		default:
+			return false
+		}
+	})
+	next := startHTTP3Proxy(t, h1, flags)
+	testkit.Eventually(t, "the new process to serve", func() bool { return strings.Contains(next.Tail(100), "proxy serving") })
+	dialHTTP3(t, client).mustGet(t)
+	_, _ = finish.Write(make([]byte, part)) // the response shows a failure
+	_ = finish.Close()
+	if got, want := <-response, fmt.Sprint(2*part, " <nil>"); got != want {
+		t.Errorf("the upload got %q, want %q", got, want)
+	}
+	_ = uploader.conn.CloseWithError(0, "")
+	if err := old.Terminated(testkit.Context(t)); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestHTTP3StatelessReset(t *testing.T) {
