@@ -119,11 +119,19 @@ func (o *Offer) serve(ctx context.Context, conn *net.UnixConn) error {
 	if err != nil {
 		return fmt.Errorf("hand over: %w", err)
 	}
+	taken := false
+	for _, p := range o.packets {
+		p.offered.Store(true)
+		defer func() {
+			if !taken {
+				p.offered.Store(false)
+			}
+		}()
+	}
 	relays, err := o.sendPackets(conn)
 	if err != nil {
 		return err
 	}
-	taken := false
 	defer func() {
 		for name, relay := range relays {
 			if taken {

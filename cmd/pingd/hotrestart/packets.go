@@ -26,6 +26,10 @@ type Packets struct {
 	before atomic.Pointer[net.UnixConn] // to the previous process; nil: there is none
 	after  atomic.Pointer[net.UnixConn] // to the next process, once that reads the socket
 
+	// offered is set once the next process has the socket too. Until that has taken over, both read it. A packet
+	// for its connections must not reach quic-go here, which would answer with a valid stateless reset.
+	offered atomic.Bool
+
 	// ignoresNew is set before a restart. Clients repeat their first packet until the next process responds.
 	ignoresNew atomic.Bool
 
@@ -114,7 +118,8 @@ func (p *Packets) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 			return n, err
 		}
 		for i := range ms[:n] {
-			if p.before.Load() != nil && p.foreign(ms[i].Buffers[0][:ms[i].N]) {
+			shared := p.before.Load() != nil || p.offered.Load()
+			if shared && p.foreign(ms[i].Buffers[0][:ms[i].N]) {
 				p.passOn(&ms[i])
 			}
 			if p.ignoresNew.Load() && p.beginsConnection(ms[i].Buffers[0][:ms[i].N]) {
@@ -184,6 +189,7 @@ func (p *Packets) resume(next *net.UnixConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.after.Store(nil)
+	p.offered.Store(false)
 	_ = next.Close()
 	_ = p.UDPConn.SetReadDeadline(p.deadline)
 }
