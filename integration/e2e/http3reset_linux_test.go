@@ -165,8 +165,8 @@ func TestHotRestartResetsNoHTTP3Connection(t *testing.T) {
 			return false
 		}
 	})
-	next := startHTTP3Proxy(t, h1, flags)
-	testkit.Eventually(t, "the new process to serve", func() bool { return strings.Contains(next.Tail(100), "proxy serving") })
+	startHTTP3Proxy(t, h1, flags)
+	testkit.Eventually(t, "the new process to take over", func() bool { return strings.Contains(old.Tail(100), "another process has taken over") })
 	dialHTTP3(t, client).mustGet(t)
 	_, _ = finish.Write(make([]byte, part)) // the response shows a failure
 	_ = finish.Close()

@@ -115,7 +115,7 @@ func TestStoreWithSilentMachine(t *testing.T) {
 			victim, survivor := machines[0], machines[1]
 			lost := s.view(victim).Name
 			pingdAt := func(subcommand string) (string, error) {
-				return survivor.Run(testkit.Context(t), "pingd "+subcommand+" --secret-file=/etc/pingd.secret --join="+lost+",h1,h2,h3 2>&1")
+				return survivor.Run(testkit.Context(t), "pingd --secret-file=/etc/pingd.secret --join="+lost+",h1,h2,h3 "+subcommand+" 2>&1")
 			}
 			testkit.Eventually(t, "three proxies", func() bool { out, _ := pingdAt("status"); return strings.Count(out, "servers up") == 3 })
 			s.must(fault.begin(victim))
@@ -123,14 +123,18 @@ func TestStoreWithSilentMachine(t *testing.T) {
 
 			began := time.Now()
 			for range 20 {
-				_, err := s.ask(survivor, "PUBLISH", "c", "m")
-				s.must(err)
+				// A busy machine may cause another election, which closes the leader's connections.
+				testkit.Await(t, func(context.Context) error { _, err := s.ask(survivor, "PUBLISH", "c", "m"); return err })
 			}
 			testkit.CheckDuration(t, "20 messages", time.Since(began), 400*time.Millisecond)
 
 			began = time.Now()
 			testkit.Await(t, func(context.Context) error { _, err := pingdAt("servers"); return err })
 			testkit.CheckDuration(t, "pingd servers", time.Since(began), 1500*time.Millisecond)
+
+			began = time.Now()
+			testkit.Await(t, func(context.Context) error { _, err := pingdAt("redis-cli PING"); return err })
+			testkit.CheckDuration(t, "pingd redis-cli", time.Since(began), time.Second)
 
 			testkit.Eventually(t, "pingd status to show the loss", func() bool { out, _ := pingdAt("status"); return strings.Contains(out, "2 of 3 members alive") })
 			if testkit.Deep {
