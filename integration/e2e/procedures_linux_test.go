@@ -217,8 +217,12 @@ DPkg::Options { "--force-unsafe-io"; };
 func (s *manualSite) changeSecret() {
 	steps := s.steps("docs/security.md", "Change a secret", 4)
 	onEachMachine := func(step string) {
-		for _, h := range s.leaderLast(s.awaitStatus("3 of 3 members alive")) {
-			h.run(step)
+		// The worst order: always the leader, unless it has had its turn.
+		for remaining := slices.Clone(s.hosts); len(remaining) > 0; {
+			leader := s.leaderLast(s.awaitStatus("3 of 3 members alive"))[len(s.hosts)-1]
+			next := max(0, slices.Index(remaining, leader))
+			remaining[next].run(step)
+			remaining = slices.Delete(remaining, next, next+1)
 		}
 	}
 	clients := s.startClients(s.hosts...)
