@@ -128,10 +128,10 @@ func (b *Balancer) Run(ctx context.Context) {
 			t.observe(results[ip])
 		}
 	}
-	wg.Wait()
-	if err := b.Close(); err != nil {
+	if err := b.Close(); err != nil { // also interrupts a long reading of the flows
 		b.cfg.Logger.Warn("could not undo the setup for direct return", "err", err)
 	}
+	wg.Wait()
 }
 
 // runRound brings the table in line with the backends, and sends the next probes.

@@ -1,13 +1,13 @@
 package direct
 
 import (
-	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 
-	"github.com/mdlayher/netlink"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -105,43 +105,24 @@ type interfaceAddr struct {
 	permanent bool // it has no lifetime
 }
 
-// listAddresses returns the addresses of all interfaces. Package net needs a request for each interface,
-// and does not report lifetimes.
+// listAddresses returns the addresses of all interfaces.
 func listAddresses() ([]interfaceAddr, error) {
-	replies, err := routeRequest(unix.RTM_GETADDR, netlink.Dump, make([]byte, unix.SizeofIfAddrmsg))
+	list, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	for try := 0; try < 10 && errors.Is(err, netlink.ErrDumpInterrupted); try++ { // an address changed meanwhile
+		list, err = netlink.AddrList(nil, netlink.FAMILY_ALL)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list the addresses of this machine: %w", err)
 	}
 	var addrs []interfaceAddr
-	for _, reply := range replies {
-		if len(reply.Data) < unix.SizeofIfAddrmsg {
-			continue
+	for _, a := range list {
+		if a.IPNet != nil {
+			ip, _ := netip.AddrFromSlice(a.IP)
+			bits, _ := a.Mask.Size()
+			addrs = append(addrs, interfaceAddr{a.LinkIndex, netip.PrefixFrom(ip.Unmap(), bits), a.Flags&unix.IFA_F_PERMANENT != 0})
 		}
-		attributes, err := netlink.UnmarshalAttributes(reply.Data[unix.SizeofIfAddrmsg:])
-		if err != nil {
-			return nil, fmt.Errorf("list the addresses of this machine: %w", err)
-		}
-		var ip netip.Addr
-		for _, a := range attributes {
-			// IFA_ADDRESS is the peer's address if there is also an IFA_LOCAL.
-			if a.Type == unix.IFA_LOCAL || a.Type == unix.IFA_ADDRESS && !ip.IsValid() {
-				ip, _ = netip.AddrFromSlice(a.Data)
-			}
-		}
-		bits, flags, index := reply.Data[1], reply.Data[2], binary.NativeEndian.Uint32(reply.Data[4:])
-		addrs = append(addrs, interfaceAddr{int(index), netip.PrefixFrom(ip, int(bits)), flags&unix.IFA_F_PERMANENT != 0})
 	}
 	return addrs, nil
-}
-
-// routeRequest sends one rtnetlink request and returns the replies.
-func routeRequest(kind netlink.HeaderType, flags netlink.HeaderFlags, data []byte) ([]netlink.Message, error) {
-	conn, err := netlink.Dial(unix.NETLINK_ROUTE, nil)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close() //nolint:errcheck // the replies have been read
-	return conn.Execute(netlink.Message{Header: netlink.Header{Type: kind, Flags: netlink.Request | flags}, Data: data})
 }
 
 func familyOf(ip netip.Addr) byte {

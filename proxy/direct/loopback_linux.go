@@ -1,7 +1,6 @@
 package direct
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -12,7 +11,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/mdlayher/netlink"
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
 
@@ -22,9 +22,9 @@ const addressLifetime = 5
 // arpSetting is an IPv4 setting of an interface.
 type arpSetting struct {
 	name   string
-	number uint16 // IPV4_DEVCONF_* in linux/ip.h
-	value  int    // the value that pingd sets
-	enough int    // the lowest value that pingd leaves unchanged
+	number int // IPV4_DEVCONF_* in linux/ip.h
+	value  int // the value that pingd sets
+	enough int // the lowest value that pingd leaves unchanged
 }
 
 var (
@@ -97,7 +97,7 @@ func (l *Loopback) renew(ip netip.Addr) error {
 		delete(l.added, ip)
 		return nil
 	}
-	if err := changeAddress(unix.RTM_NEWADDR, netlink.Create|netlink.Replace, ip); err != nil {
+	if err := netlink.AddrReplace(loopbackLink, loopbackAddr(ip)); err != nil {
 		return err
 	}
 	l.added[ip] = true
@@ -149,7 +149,7 @@ func (l *Loopback) Close() error {
 		return nil
 	}
 	for ip := range l.added {
-		if err := changeAddress(unix.RTM_DELADDR, 0, ip); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
+		if err := netlink.AddrDel(loopbackLink, loopbackAddr(ip)); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
 			return fmt.Errorf("remove %s from lo: %w", ip, err) // the ARP settings must outlast the address
 		}
 	}
@@ -170,43 +170,24 @@ func (s arpSetting) read(device string) int {
 }
 
 func (s interfaceSetting) write(value int) error {
-	encoder := netlink.NewAttributeEncoder()
-	encoder.Nested(unix.IFLA_AF_SPEC, func(families *netlink.AttributeEncoder) error {
-		families.Nested(unix.AF_INET, func(ipv4 *netlink.AttributeEncoder) error {
-			ipv4.Nested(unix.IFLA_INET_CONF, func(settings *netlink.AttributeEncoder) error {
-				settings.Uint32(s.number, uint32(value))
-				return nil
-			})
-			return nil
-		})
-		return nil
-	})
-	attributes, err := encoder.Encode()
-	if err != nil {
-		return err
-	}
-	header := make([]byte, unix.SizeofIfInfomsg)
-	binary.NativeEndian.PutUint32(header[4:], uint32(s.index))
-	_, err = routeRequest(unix.RTM_SETLINK, netlink.Acknowledge, append(header, attributes...))
+	request := nl.NewNetlinkRequest(unix.RTM_SETLINK, unix.NLM_F_ACK)
+	device := nl.NewIfInfomsg(unix.AF_UNSPEC)
+	device.Index = int32(s.index)
+	request.AddData(device)
+	families := nl.NewRtAttr(unix.IFLA_AF_SPEC, nil)
+	families.AddRtAttr(unix.AF_INET, nil).AddRtAttr(unix.IFLA_INET_CONF, nil).AddRtAttr(s.number, nl.Uint32Attr(uint32(value)))
+	request.AddData(families)
+	_, err := request.Execute(unix.NETLINK_ROUTE, 0)
 	return err
 }
 
-// changeAddress adds an address to lo or deletes it.
-func changeAddress(kind netlink.HeaderType, flags netlink.HeaderFlags, ip netip.Addr) error {
-	encoder := netlink.NewAttributeEncoder()
-	encoder.Bytes(unix.IFA_LOCAL, ip.AsSlice())
-	if kind == unix.RTM_NEWADDR {
-		// The preferred lifetime stays 0, so that outgoing connections do not use the address.
-		lifetimes := make([]byte, unix.SizeofIfaCacheinfo)
-		binary.NativeEndian.PutUint32(lifetimes[4:], addressLifetime)
-		encoder.Bytes(unix.IFA_CACHEINFO, lifetimes)
-		encoder.Uint32(unix.IFA_FLAGS, unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)
+var loopbackLink = &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: loopbackIndex, Name: "lo"}}
+
+// loopbackAddr returns the form in which an address is on lo. Its preferred lifetime is 0, so that
+// outgoing connections do not use it.
+func loopbackAddr(ip netip.Addr) *netlink.Addr {
+	return &netlink.Addr{
+		IPNet: netlink.NewIPNet(ip.AsSlice()), Scope: unix.RT_SCOPE_HOST,
+		Flags: unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE, ValidLft: addressLifetime,
 	}
-	attributes, err := encoder.Encode()
-	if err != nil {
-		return err
-	}
-	header := binary.NativeEndian.AppendUint32([]byte{familyOf(ip), byte(ip.BitLen()), 0, unix.RT_SCOPE_HOST}, loopbackIndex)
-	_, err = routeRequest(kind, flags|netlink.Acknowledge, append(header, attributes...))
-	return err
 }

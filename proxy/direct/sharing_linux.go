@@ -14,6 +14,9 @@ const (
 	// countPauseFactor makes the pause after a reading this much longer than the reading itself, which
 	// limits the CPU time spent on many flows.
 	countPauseFactor = 50
+	maxCountPause    = 2 * time.Minute
+	// minPauseFactor does the same for the readings after changes of the buckets, which are more urgent.
+	minPauseFactor = 4
 	// republishInterval is how often a key is renewed, and thereby cleared of ended flows.
 	republishInterval = 30 * time.Second
 	// formerHolderTime is how long a proxy keeps and publishes its flows after it has lost the address,
@@ -52,7 +55,8 @@ func (b *Balancer) watchOwnFlows(ctx context.Context) {
 		// A former holder forgets its flows, because it will not see them end.
 		forget := began.Sub(lastHeld) > formerHolderTime
 		open, err := b.countFlows(forget)
-		pause = max(countInterval, min(countPauseFactor*time.Since(began), republishInterval))
+		took := time.Since(began)
+		pause = max(countInterval, min(countPauseFactor*took, maxCountPause))
 		switch {
 		case err != nil:
 		case forget:
@@ -67,6 +71,7 @@ func (b *Balancer) watchOwnFlows(ctx context.Context) {
 			}
 		}
 		failing = err != nil
+		sleep(ctx, minPauseFactor*took)
 	}
 }
 
@@ -123,7 +128,7 @@ func (b *Balancer) watchSharedFlows(ctx context.Context) {
 	for {
 		_ = b.cfg.Store.Watch(ctx, b.keyPrefix(), func(values map[string]string) {
 			shared := decodeFlows(values, b.cfg.Addr.Addr())
-			if err := b.table.setShared(shared); err != nil {
+			if err := b.table.setShared(shared); err != nil && ctx.Err() == nil {
 				b.cfg.Logger.Warn("could not load the open connections of other proxies", "err", err)
 			}
 			ids := map[backendID]bool{}

@@ -44,8 +44,10 @@ type table struct {
 	sets       sets
 	rules      ruleBuilder
 
-	// reader has its own socket, so that reading many flows does not delay a change.
-	reader *nftables.Conn
+	// reader has its own socket, so that reading many flows does not delay a change. readerMu keeps
+	// requests and replies together; it is never held with mu.
+	readerMu sync.Mutex
+	reader   *nftables.Conn
 
 	// mu protects the fields below, which describe the kernel's state, and serializes transactions.
 	mu      sync.Mutex
@@ -97,7 +99,7 @@ func (t *table) create(l *link) (err error) {
 	if err != nil {
 		return err
 	}
-	if t.reader, err = nftables.New(nftables.AsLasting()); err != nil {
+	if t.reader, err = nftables.New(nftables.AsLasting(), nftables.WithSockOptions(requestLargeReplies)); err != nil {
 		return err
 	}
 	if err := t.createOwnedTable(); err != nil {
@@ -115,6 +117,30 @@ func (t *table) create(l *link) (err error) {
 		t.replaceRules(name, rules)
 	}
 	return t.attach(l)
+}
+
+// requestLargeReplies makes reading a large map several times cheaper. The kernel walks the map from its
+// beginning for each reply, and makes replies as large as the largest buffer that the socket has been read
+// with, up to 32 KiB. The netlink library reads with 4 KiB.
+func requestLargeReplies(socket *netlink.Conn) error {
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return err
+	}
+	if _, err := socket.Send(netlink.Message{Header: netlink.Header{Type: netlink.Noop, Flags: netlink.Request | netlink.Acknowledge}}); err != nil {
+		return err
+	}
+	return raw.Control(func(fd uintptr) { discardReplies(int(fd)) })
+}
+
+// discardReplies empties the receive queue of a netlink socket.
+func discardReplies(fd int) {
+	buf := make([]byte, 32<<10)
+	for {
+		if _, _, err := unix.Recvfrom(fd, buf, unix.MSG_DONTWAIT); err != nil && !errors.Is(err, unix.ENOBUFS) {
+			return
+		}
+	}
 }
 
 // createOwnedTable sends the one message that the nftables library cannot: a new table with flags.
@@ -136,7 +162,7 @@ func (t *table) createOwnedTable() error {
 		},
 		{Header: netlink.Header{Type: unix.NFNL_MSG_BATCH_END, Flags: netlink.Request}, Data: batch},
 	})
-	if err == nil {
+	if err == nil { // a kernel without nftables sends exactly one error, too
 		_, err = t.socket.Receive()
 	}
 	return err
@@ -148,8 +174,8 @@ func (t *table) addSets() error {
 		addrType = nftables.TypeIP6Addr
 	}
 	flowType, idType := nftables.MustConcatSetType(addrType, nftables.TypeInetService), nftables.TypeMark
-	flowMap := func(name string, timeout time.Duration) *nftables.Set {
-		return &nftables.Set{Name: name, KeyType: flowType, IsMap: true, DataType: idType, Dynamic: true, HasTimeout: true, Timeout: timeout, Size: maxFlows}
+	flowMap := func(name string, timeout time.Duration, size uint32) *nftables.Set {
+		return &nftables.Set{Name: name, KeyType: flowType, IsMap: true, DataType: idType, Dynamic: true, HasTimeout: true, Timeout: timeout, Size: size}
 	}
 	s := &t.sets
 	*s = sets{
@@ -157,8 +183,8 @@ func (t *table) addSets() error {
 		macs:    &nftables.Set{Name: "backend_macs", KeyType: idType, IsMap: true, DataType: nftables.TypeEtherAddr},
 		local:   &nftables.Set{Name: "local_backends", KeyType: idType},
 		shared:  &nftables.Set{Name: "shared_flows", KeyType: flowType, IsMap: true, DataType: idType},
-		open:    flowMap("open_flows", openTimeout),
-		closing: flowMap("closing_flows", closingTimeout),
+		open:    flowMap("open_flows", openTimeout, maxFlows),
+		closing: flowMap("closing_flows", closingTimeout, maxClosingFlows),
 		totals:  &nftables.Set{Name: "connection_totals", KeyType: idType, Dynamic: true, Size: 1<<16 - 1},
 	}
 	for i, set := range []*nftables.Set{s.buckets, s.macs, s.local, s.shared, s.open, s.closing, s.totals} {
@@ -207,13 +233,7 @@ func (t *table) commit() error {
 		return nil
 	}
 	if raw, rawErr := t.socket.SyscallConn(); rawErr == nil {
-		_ = raw.Control(func(fd uintptr) {
-			for {
-				if _, _, err := unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_DONTWAIT); err != nil && !errors.Is(err, unix.ENOBUFS) {
-					return
-				}
-			}
-		})
+		_ = raw.Control(func(fd uintptr) { discardReplies(int(fd)) })
 	}
 	return fmt.Errorf("nftables: %w", err)
 }
@@ -245,7 +265,9 @@ func (t *table) setLink(l *link) error {
 
 // activate starts forwarding. In a hot restart it first copies the flows of the previous process.
 func (t *table) activate() error {
+	t.readerMu.Lock()
 	tables, err := t.reader.ListTablesOfFamily(nftables.TableFamilyNetdev)
+	t.readerMu.Unlock()
 	if err != nil {
 		return fmt.Errorf("list the nftables tables: %w", err)
 	}
@@ -345,8 +367,14 @@ func (t *table) replaceElements(set *nftables.Set, elements []nftables.SetElemen
 	return nil
 }
 
+func (t *table) readElements(set *nftables.Set) ([]nftables.SetElement, error) {
+	t.readerMu.Lock()
+	defer t.readerMu.Unlock()
+	return t.reader.GetSetElements(set)
+}
+
 func (t *table) readFlows(set *nftables.Set) (flows, error) {
-	elements, err := t.reader.GetSetElements(set)
+	elements, err := t.readElements(set)
 	if err != nil {
 		return nil, fmt.Errorf("read the flows from nftables: %w", err)
 	}
@@ -361,7 +389,7 @@ func (t *table) readFlows(set *nftables.Set) (flows, error) {
 
 // readTotals returns the number of SYNs that have been forwarded to each backend.
 func (t *table) readTotals() (map[backendID]int64, error) {
-	elements, err := t.reader.GetSetElements(t.sets.totals)
+	elements, err := t.readElements(t.sets.totals)
 	if err != nil {
 		return nil, fmt.Errorf("read the counters from nftables: %w", err)
 	}

@@ -14,8 +14,10 @@ const (
 	silentRounds = 3
 	lostRounds   = 6
 
-	// maxFlows limits each map of flows in the kernel. Further connections follow their buckets.
-	maxFlows = 1 << 18
+	// maxFlows limits the open flows in the kernel. Further connections follow their buckets. The time that
+	// the kernel needs to list a map grows with the square of its size.
+	maxFlows        = 1 << 17
+	maxClosingFlows = 1 << 19
 	// Flows are forgotten after these times without a packet from the client.
 	openTimeout        = time.Hour
 	unconfirmedTimeout = time.Minute // after the first packet, which may be forged
