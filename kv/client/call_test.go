@@ -112,7 +112,7 @@ func TestRacingOpensFewConnections(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if n, most := handshakes.Load(), mostRunning.Load(); n > callers+3*racingLimit || most > int64(len(nodes)) {
+		if n, most := handshakes.Load(), mostRunning.Load(); n > 2*callers || most > int64(len(nodes)) {
 			t.Errorf("%d handshakes, %d at the same time", n, most)
 		}
 	})
