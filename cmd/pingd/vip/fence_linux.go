@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -42,10 +43,11 @@ type fence struct {
 	directPorts []uint16
 	tables      []*nftables.Table // inet first
 
-	conn      *nftables.Conn // nil until it is needed, and after an error
-	udpSocket int
-	arpSocket int
-	ticket    netip.Addr // the latest ticket: an address in 127.0.0.0/8
+	conn        *nftables.Conn // nil until it is needed, and after an error
+	netlinkConn *netlink.Conn  // the socket of conn
+	udpSocket   int
+	arpSocket   int
+	ticket      netip.Addr // the latest ticket: an address in 127.0.0.0/8
 }
 
 const (
@@ -58,6 +60,9 @@ const (
 	longFencedTime = 5 * time.Minute
 	// tick is the longest resolution of the kernel's timeouts.
 	tick = 10 * time.Millisecond
+
+	// netlinkTimeout ends the wait for replies that never come, as when the kernel is out of memory.
+	netlinkTimeout = 30 * time.Second
 
 	loopbackIndex = 1
 )
@@ -98,6 +103,11 @@ func openFence(ip netip.Addr, directPorts []uint16) (_ *fence, err error) {
 		return nil, err
 	}
 	if f.arpSocket, err = markedSocket(unix.AF_PACKET, f.mark); err != nil {
+		return nil, err
+	}
+	// A kernel without nftables refuses a transaction with a single error, but the library waits for
+	// a reply to each of its messages. So the first request must not be a transaction.
+	if err := f.withConn(func(c *nftables.Conn) error { _, err := c.ListTables(); return err }); err != nil {
 		return nil, err
 	}
 	if err := f.ask(replyTimes[0]); err != nil {
@@ -262,7 +272,13 @@ func (f *fence) transact(fill func(*nftables.Conn) error) error {
 // programs, which take seconds with a large ruleset.
 func (f *fence) withConn(use func(*nftables.Conn) error) (err error) {
 	if f.conn == nil {
-		f.conn, err = nftables.New(nftables.AsLasting())
+		f.conn, err = nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {
+			f.netlinkConn = c
+			return nil
+		}))
+	}
+	if err == nil {
+		err = f.netlinkConn.SetReadDeadline(time.Now().Add(netlinkTimeout))
 	}
 	if err == nil {
 		err = use(f.conn)

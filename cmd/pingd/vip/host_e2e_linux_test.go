@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
@@ -474,28 +475,53 @@ func TestMissingCapabilityIsNamed(t *testing.T) {
 	}
 }
 
-// If the fence cannot work, here because lo is down, addresses rely on their lifetime.
+// hideNftables makes the calling thread see a kernel without netfilter's netlink protocol.
+func hideNftables() error {
+	const numberOffset, domainOffset, protocolOffset = 0, 16, 32 // in seccomp_data, little-endian
+	load := func(offset uint32) unix.SockFilter {
+		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
+	}
+	skipUnless := func(value uint32, count uint8) unix.SockFilter {
+		return unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: value, Jf: count}
+	}
+	program := []unix.SockFilter{
+		load(numberOffset), skipUnless(unix.SYS_SOCKET, 5),
+		load(domainOffset), skipUnless(unix.AF_NETLINK, 3),
+		load(protocolOffset), skipUnless(unix.NETLINK_NETFILTER, 1),
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EPROTONOSUPPORT)},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+	}
+	filter := &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]}
+	if _, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(filter))); errno != 0 {
+		return errno
+	}
+	return nil
+}
+
+// Without nftables, addresses rely on their lifetime.
 func TestWithoutFence(t *testing.T) {
 	n := newTestNetwork(t)
 	n.plug("eth0")
-	n.run("ip address add 10.0.0.1/24 dev eth0; ip link set lo down")
+	n.run("ip address add 10.0.0.1/24 dev eth0")
+	n.must(hideNftables())
 	n.address = Address{Prefix: netip.MustParsePrefix("10.0.0.100/24")}
 	var log logged
 	var err error
 	n.host, err = NewHost(HostConfig{Addresses: []Address{n.address}, Log: slog.New(slog.NewTextHandler(&log, nil))})
 	n.must(err)
-	if !strings.Contains(log.String(), "move after 2.6 s") {
+	if !strings.Contains(log.String(), "the kernel has no nftables") || !strings.Contains(log.String(), "protocol not supported") {
 		t.Errorf("the log says %q", &log)
 	}
-	n.wantClean()
-	n.run("ip link set lo up")
 	n.wantReachable("without a fence")
 	n.must(n.host.Ask(n.address, replyTimes[0]))
 	time.Sleep(replyTimes[0] + unfencedSlack)
 	if _, err := n.host.Set(n.address); !errors.Is(err, ErrLate) {
 		t.Errorf("a late renewal: %v", err)
 	}
-	n.stop()
+	n.must(errors.Join(n.host.Remove(n.address), n.host.Close()))
+	if left := n.run("ip address show to 10.0.0.100"); left != "" {
+		t.Errorf("left behind: %s", left)
+	}
 }
 
 // awaitClaim probes until a claim satisfies the condition, and returns all claims up to that one.

@@ -141,7 +141,8 @@ func (h *Host) checkAddress(a Address) error {
 	for _, c := range configs.foreign {
 		own := a.Addr() == h.cfg.Advertised
 		if !own && configs.isMainAddress(c) {
-			own = !h.cfg.Cloud || hasDefaultRoute(c.LinkIndex, family(a.Addr()))
+			byAgent := h.cfg.Cloud || prefixOf(c).IsSingleIP()
+			own = !byAgent || hasDefaultRoute(c.LinkIndex, family(a.Addr()))
 		}
 		if own {
 			name := interfaceName(c.LinkIndex)
@@ -200,8 +201,11 @@ func (h *Host) inspect(p *place) (*addressConfigs, error) {
 			h.cfg.Log.Info("another program has configured a virtual address; pingd leaves it there, and silences it while another machine holds it", "address", p.Address, "interface", device)
 		}
 	}
+	if err := configs.deprecateForeign(); err != nil && !p.foreignLogged {
+		h.cfg.Log.Warn("this machine may use a virtual address as the source of its connections", "address", p.Address, "err", err)
+	}
 	p.foreignLogged = len(configs.foreign) > 0
-	return configs, configs.deprecateForeign()
+	return configs, nil
 }
 
 func (p *place) arm(configs *addressConfigs) error {

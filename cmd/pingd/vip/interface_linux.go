@@ -264,7 +264,7 @@ func (c *addressConfigs) removeOurs() error {
 			routes = configuredRoutes(config.LinkIndex, c.Addr())
 		}
 		err := netlink.AddrDel(nil, &netlink.Addr{IPNet: config.IPNet, LinkIndex: config.LinkIndex})
-		if err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) && !errors.Is(err, unix.ENODEV) {
+		if err != nil && !isAny(err, unix.EADDRNOTAVAIL, unix.ENODEV) {
 			return fmt.Errorf("remove %s from %s: %w", c.Addr(), interfaceName(config.LinkIndex), err)
 		}
 		if err := restoreRoutes(routes); err != nil {

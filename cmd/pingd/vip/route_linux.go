@@ -46,9 +46,8 @@ func (p *place) removeRoute() error {
 	if !p.mayHaveRoute {
 		return nil
 	}
-	absent := []error{nil, unix.ENOENT, unix.ESRCH, unix.EOPNOTSUPP, unix.EAFNOSUPPORT}
 	for _, err := range []error{netlink.RuleDel(p.policyRule()), netlink.RouteDel(p.networkRoute())} {
-		if !slices.ContainsFunc(absent, func(target error) bool { return errors.Is(err, target) }) {
+		if err != nil && !isAny(err, unix.ENOENT, unix.ESRCH, unix.EOPNOTSUPP, unix.EAFNOSUPPORT) {
 			return fmt.Errorf("remove the route of %s: %w", p.Addr(), err)
 		}
 	}
@@ -88,14 +87,19 @@ func configuredRoutes(index int, virtual netip.Addr) []netlink.Route {
 	return routes
 }
 
-// restoreRoutes adds those of the routes that are missing.
+// restoreRoutes adds those of the routes that are missing and still possible.
 func restoreRoutes(routes []netlink.Route) error {
 	var errs []error
 	for _, route := range routes {
 		route.Flags &= unix.RTNH_F_ONLINK // the kernel refuses the flags that describe a state
-		if err := netlink.RouteAppend(&route); err != nil && !errors.Is(err, unix.EEXIST) {
+		err := netlink.RouteAppend(&route)
+		if err != nil && !isAny(err, unix.EEXIST, unix.ENETUNREACH, unix.ENETDOWN) {
 			errs = append(errs, fmt.Errorf("restore the route to %s: %w", route.Dst, err))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
