@@ -125,7 +125,7 @@ type CounterOptions struct {
 // VIPOptions holds the settings of virtual addresses.
 type VIPOptions struct {
 	VIP       []string `name:"vip" placeholder:"ADDRESS/NET" roles:"proxy" help:"Virtual addresses: each is at one of the machines whose proxies can serve, and moves when that one is gone. \"10.0.0.100/24 [dev=eth0]\". The same on all machines."`
-	VIPNotify string   `name:"vip-notify" placeholder:"COMMAND" roles:"proxy" help:"Shell command to run when this machine has taken or given up an address: $VIP and $VIP_STATE, held or released. For clouds, where an API moves addresses."`
+	VIPNotify string   `name:"vip-notify" placeholder:"COMMAND" roles:"proxy" help:"Shell command to run when this machine has taken or given up an address: $VIP and $VIP_STATE, held or released. For clouds, where an API moves addresses. It is retried until it succeeds."`
 }
 
 // RunOptions holds the settings of the program that pingd run starts.
