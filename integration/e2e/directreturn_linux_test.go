@@ -191,11 +191,21 @@ func (c *directConn) download(size int) error {
 // checkAlive sends a request on all connections at once, and expects all responses.
 func (d *directLAN) checkAlive(after string, conns []*directConn) {
 	d.t.Helper()
+	d.sendRequests(after, conns)
+	d.readResponses(after, conns)
+}
+
+func (d *directLAN) sendRequests(after string, conns []*directConn) {
+	d.t.Helper()
 	for _, c := range conns {
 		if err := c.request(1); err != nil {
 			d.t.Fatalf("after %s, a connection to %s broke: %v", after, c.backend, err)
 		}
 	}
+}
+
+func (d *directLAN) readResponses(after string, conns []*directConn) {
+	d.t.Helper()
 	for _, c := range conns {
 		if _, err := c.reader.ReadByte(); err != nil {
 			d.t.Fatalf("after %s, a connection to %s broke: %v", after, c.backend, err)
@@ -285,7 +295,7 @@ func testDirectReturn(d *directLAN) {
 	d.checkAlive("the start", conns)
 	d.run(plain, manual.Block(t, directManual, "Without pingd", d.virtual.String()))
 	added := d.awaitBackends("h1", "h2", "h3", "plain")
-	for _, m := range proxies {
+	for _, m := range proxies { // after this, even a move of the address must not matter
 		d.await(m, "nft list ruleset netdev | grep -A3 'map shared_flows' | grep elements")
 	}
 	conns = append(conns, added...)
@@ -300,14 +310,10 @@ func testDirectReturn(d *directLAN) {
 	d.await(h1, "pingd drain --join=h1 plain")
 	drained, _ := splitByBackend(conns, "plain")
 	d.awaitBackends("h1", "h2", "h3")
-	for _, m := range proxies {
-		script := "nft list ruleset netdev | sed -n '/map shared_flows/,/map open_flows/p' >shared"
-		for _, c := range drained {
-			script += fmt.Sprintf("\ngrep -q ' %d :' shared", c.LocalAddr().(*net.TCPAddr).Port)
-		}
-		d.await(m, script)
-	}
+	d.awaitShared(proxies, drained)
 	d.checkAlive("a drain and a change of weight", conns)
+
+	d.checkRestartOfHolder(proxies, nodes, conns)
 
 	first := d.holder(proxies)
 	if err := nodes[first].Kill(); err != nil {
@@ -337,12 +343,43 @@ func testDirectReturn(d *directLAN) {
 		}
 	}
 	d.awaitBackends(survivors...)
+}
 
-	last := (first + 1) % len(proxies)
-	if err := nodes[last].Terminate(testkit.Context(t)); err != nil {
-		t.Fatal(err)
+// awaitShared waits until the proxies have loaded the flows of these connections from the store.
+func (d *directLAN) awaitShared(proxies []*procs.Machine, conns []*directConn) {
+	d.t.Helper()
+	for _, m := range proxies {
+		testkit.Await(d.t, func(ctx context.Context) error {
+			shared := d.run(m, "nft list ruleset netdev | sed -n '/map shared_flows/,/map open_flows/p'")
+			for _, c := range conns {
+				if port := c.LocalAddr().(*net.TCPAddr).Port; !strings.Contains(shared, fmt.Sprintf(" %d :", port)) {
+					testkit.Sleep(ctx, 100*time.Millisecond)
+					return fmt.Errorf("%s lacks the flow of port %d", m.Name, port)
+				}
+			}
+			return nil
+		})
 	}
-	d.checkClean(proxies[last])
+}
+
+// checkRestartOfHolder stops the holder's pingd, which takes the backend on its machine out of service.
+// The requests that clients send meanwhile must be served after the restart.
+func (d *directLAN) checkRestartOfHolder(proxies []*procs.Machine, nodes []*procs.Process, conns []*directConn) {
+	i := d.holder(proxies)
+	name, others := proxies[i].Name, slices.Delete(slices.Clone(proxies), i, i+1)
+	if err := nodes[i].Terminate(testkit.Context(d.t)); err != nil {
+		d.t.Fatal(err)
+	}
+	d.checkClean(proxies[i])
+	paused, _ := splitByBackend(conns, name)
+	d.awaitShared(others, paused)
+	d.awaitBackends(others[0].Name, others[1].Name)
+	d.sendRequests("the holder stopped", conns)
+	if err := nodes[i].Restart(testkit.Context(d.t)); err != nil {
+		d.t.Fatal(err)
+	}
+	d.readResponses("the holder restarted", conns)
+	d.await(proxies[i], "[ $(pingd servers --join=h1,h2,h3 --by-proxy | grep -c ' UP ') = 9 ]")
 }
 
 // checkResponsesBypass downloads from each backend, and checks that no other proxy receives the data.

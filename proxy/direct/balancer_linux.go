@@ -128,7 +128,10 @@ func (b *Balancer) Run(ctx context.Context) {
 			t.observe(results[ip])
 		}
 	}
-	if err := b.Close(); err != nil { // also interrupts a long reading of the flows
+	if err := b.publishLocalFlows(context.WithoutCancel(ctx)); err != nil {
+		b.cfg.Logger.Warn("could not share the open connections of this machine's backend", "err", err)
+	}
+	if err := b.Close(); err != nil {
 		b.cfg.Logger.Warn("could not undo the setup for direct return", "err", err)
 	}
 	wg.Wait()

@@ -4,25 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"net/netip"
 	"time"
 )
 
 const (
 	// countInterval is the shortest time between two regular readings of the flows.
 	countInterval = time.Second
-	// countPauseFactor makes the pause after a reading this much longer than the reading itself, which
-	// limits the CPU time spent on many flows.
-	countPauseFactor = 50
-	maxCountPause    = 2 * time.Minute
-	// minPauseFactor does the same for the readings after changes of the buckets, which are more urgent.
-	minPauseFactor = 4
+	// Reading many flows is expensive, so the pause after a reading grows with their number. The shorter
+	// pause applies when the buckets have changed.
+	pausePerFlow       = time.Millisecond
+	urgentPausePerFlow = 50 * time.Microsecond
 	// republishInterval is how often a key is renewed, and thereby cleared of ended flows.
 	republishInterval = 30 * time.Second
 	// formerHolderTime is how long a proxy keeps and publishes its flows after it has lost the address,
 	// which it may regain after a failover of the store.
 	formerHolderTime = 10 * time.Second
-	storeTimeout     = 2 * time.Second
+	storeTimeout     = 5 * time.Second
 )
 
 // keyPrefix begins the keys with the displaced flows of this address and port.
@@ -48,21 +48,20 @@ func (b *Balancer) watchOwnFlows(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		began := time.Now()
+		now := time.Now()
 		if held, err := holdsAddress(b.cfg.Addr.Addr()); held || err != nil {
-			lastHeld = began
+			lastHeld = now
 		}
 		// A former holder forgets its flows, because it will not see them end.
-		forget := began.Sub(lastHeld) > formerHolderTime
+		forget := now.Sub(lastHeld) > formerHolderTime
 		open, err := b.countFlows(forget)
-		took := time.Since(began)
-		pause = max(countInterval, min(countPauseFactor*took, maxCountPause))
+		pause = max(countInterval, time.Duration(len(open))*pausePerFlow)
 		switch {
 		case err != nil:
 		case forget:
 			published = publication{}
 		case b.cfg.Store != nil:
-			err = b.publish(ctx, &published, open)
+			err = b.publish(ctx, &published, open, b.table.currentBuckets())
 		}
 		if err != nil {
 			pause = countInterval
@@ -71,7 +70,7 @@ func (b *Balancer) watchOwnFlows(ctx context.Context) {
 			}
 		}
 		failing = err != nil
-		sleep(ctx, minPauseFactor*took)
+		sleep(ctx, time.Duration(len(open))*urgentPausePerFlow)
 	}
 }
 
@@ -96,8 +95,8 @@ func (b *Balancer) countFlows(forget bool) (open flows, err error) {
 }
 
 // publish writes the displaced flows to the store if the store lacks one of them.
-func (b *Balancer) publish(ctx context.Context, p *publication, open flows) error {
-	displaced, omitted := open.displaced(b.table.currentBuckets(), b.cfg.ByClient)
+func (b *Balancer) publish(ctx context.Context, p *publication, open flows, buckets []backendID) error {
+	displaced, omitted := open.displaced(buckets, b.cfg.ByClient)
 	due := len(p.flows) > 0 && (len(displaced) == 0 || time.Since(p.written) >= republishInterval)
 	if p.flows.contains(displaced) && !due {
 		return nil
@@ -121,6 +120,24 @@ func (b *Balancer) publish(ctx context.Context, p *publication, open flows) erro
 	}
 	p.flows, p.written = displaced, time.Now()
 	return nil
+}
+
+// publishLocalFlows publishes the flows of this machine's backends when pingd stops. These backends are
+// about to lose their buckets, but their connections can continue if pingd starts again soon.
+func (b *Balancer) publishLocalFlows(ctx context.Context) error {
+	if b.cfg.Store == nil || !b.isBackend {
+		return nil
+	}
+	open, err := b.table.readFlows(b.table.sets.open)
+	if err != nil {
+		return err
+	}
+	isLocal := map[backendID]bool{}
+	for _, t := range b.targets {
+		isLocal[t.id] = t.local
+	}
+	maps.DeleteFunc(open, func(_ netip.AddrPort, id backendID) bool { return !isLocal[id] })
+	return b.publish(ctx, &publication{}, open, nil)
 }
 
 // watchSharedFlows loads the displaced flows of all proxies into the table until ctx ends.
