@@ -37,7 +37,7 @@ fsfreeze -u "$1" 2>/dev/null
 while mountpoint -q "$1"; do
 	umount "$1" 2>/dev/null || umount -l "$1" || exit 1
 done
-rm -f "$2"`
+rm -f "$2" "$2.new"`
 
 // NewDisk creates dir and mounts a new file system of so many MiB there. The test is
 // skipped if that is not permitted.
@@ -133,6 +133,11 @@ func (d *Disk) Fail() error { return d.ioctl(ext4Shutdown, noLogFlush) }
 // it must have ended.
 func (d *Disk) Remount() error {
 	if err := runProgram("umount", d.Dir); err != nil {
+		return err
+	}
+	// A private mount namespace of another test may still have the failed file system, and mount would
+	// share it. A copy of the image gets a loop device of its own.
+	if err := runProgram("sh", "-ec", `cp --sparse=always "$1" "$1.new"; mv "$1.new" "$1"`, "sh", d.image); err != nil {
 		return err
 	}
 	return d.mount()

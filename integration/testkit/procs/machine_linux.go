@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -194,7 +195,7 @@ func (m *Machine) Start(ctx context.Context, name, command string, env ...string
 }
 
 // Dial opens a connection from this machine. The host is an IP address or the name of a machine.
-func (m *Machine) Dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
+func (m *Machine) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
@@ -202,40 +203,62 @@ func (m *Machine) Dial(ctx context.Context, network, address string) (conn net.C
 	if i := slices.IndexFunc(m.lan.Machines, func(other *Machine) bool { return other.Name == host }); i >= 0 {
 		host = m.lan.Machines[i].IP
 	}
-	// For a name, the dialer would open sockets on other threads, which are outside of the namespace.
-	if net.ParseIP(host) == nil {
+	if net.ParseIP(host) == nil { // the dialer would ask the DNS of the host
 		return nil, fmt.Errorf("dial %s from %s: no machine has this name", address, m.Name)
 	}
-	err = m.InNetwork(func() (err error) {
-		conn, err = new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(host, port))
+	// Dialing within InNetwork would occupy a thread for as long as the peer is silent.
+	dialer := net.Dialer{Control: func(_, _ string, conn syscall.RawConn) error {
+		var errReplace error
+		errControl := conn.Control(func(fd uintptr) { errReplace = m.replaceSocket(int(fd)) })
+		return errors.Join(errControl, errReplace)
+	}}
+	return dialer.DialContext(ctx, network, net.JoinHostPort(host, port))
+}
+
+// replaceSocket replaces an unused socket by one of the same kind that belongs to the machine.
+func (m *Machine) replaceSocket(fd int) error {
+	domain, errDomain := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DOMAIN)
+	kind, errKind := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TYPE)
+	if err := errors.Join(errDomain, errKind); err != nil {
 		return err
+	}
+	return m.InNetwork(func() error {
+		socket, err := unix.Socket(domain, kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+		if err != nil {
+			return err
+		}
+		return errors.Join(unix.Dup3(socket, fd, unix.O_CLOEXEC), unix.Close(socket))
 	})
-	return conn, err
 }
 
 // InNetwork calls f in the machine's network namespace. Sockets that f opens belong to the machine,
 // but those of goroutines that f starts do not.
 func (m *Machine) InNetwork(f func() error) error {
-	result := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread()
-		if unix.Gettid() == os.Getpid() {
-			// The namespace of the main thread counts as the namespace of the whole process. While this
-			// goroutine occupies that thread, the next one gets another.
-			result <- m.InNetwork(f)
-			runtime.UnlockOSThread()
-			return
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if unix.Gettid() == os.Getpid() {
+		// The namespace of the main thread counts as the namespace of the whole process. While this
+		// goroutine occupies that thread, the next one gets another.
+		result := make(chan error)
+		go func() { result <- m.InNetwork(f) }()
+		return <-result
+	}
+	own, err := os.Open("/proc/thread-self/ns/net")
+	if err != nil {
+		return err
+	}
+	defer own.Close()
+	namespace, err := os.Open("/run/netns/" + m.netNS)
+	if err == nil {
+		err = errors.Join(unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET), namespace.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("enter the network of %s: %w", m.Name, err)
+	}
+	defer func() {
+		if err := unix.Setns(int(own.Fd()), unix.CLONE_NEWNET); err != nil {
+			panic(fmt.Sprintf("leave the network of %s: %v", m.Name, err)) // other goroutines would run in it
 		}
-		// The thread stays locked, so it ends with the goroutine.
-		namespace, err := os.Open("/run/netns/" + m.netNS)
-		if err == nil {
-			err = errors.Join(unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET), namespace.Close())
-		}
-		if err != nil {
-			result <- fmt.Errorf("enter the network of %s: %w", m.Name, err)
-			return
-		}
-		result <- f()
 	}()
-	return <-result
+	return f()
 }
