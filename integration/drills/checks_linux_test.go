@@ -1,0 +1,124 @@
+//go:build e2e
+
+package drills
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/procs"
+)
+
+// The promised durations, which testkit.CheckDuration enforces with the build tag deep.
+const (
+	promisedSlowest = 2 * time.Second
+	promisedNormal  = 1500 * time.Millisecond
+)
+
+// hangLimit is enforced in every tier. It is far above the promise, and below the timeouts that end a
+// request to a silent machine if pingd does not notice the loss.
+const hangLimit = 10 * time.Second
+
+// checks judge a drill after the site has recovered and the load has stopped.
+var checks = []func(*drill){
+	(*drill).checkFailures,
+	(*drill).checkDurations,
+	(*drill).checkSlowRequest,
+	(*drill).checkLedgers,
+	(*drill).checkOrders,
+	(*drill).checkSingleHolder,
+	(*drill).checkNoRebuild,
+	(*drill).checkServicesRun,
+}
+
+// reportOutage fails the drill, unless the host of the test stalled a surviving machine. pingd cannot
+// distinguish such a stall from a second fault, and promises nothing for two faults.
+func (d *drill) reportOutage(format string, args ...any) {
+	d.t.Helper()
+	if d.summary.stalled > 0 && !testkit.Deep {
+		d.t.Logf("tolerated, because surviving machines were stalled: "+format, args...)
+		return
+	}
+	d.t.Errorf(format, args...)
+}
+
+func (d *drill) checkFailures() {
+	if d.summary.failed > 0 {
+		d.reportOutage("%d retryable requests failed", d.summary.failed)
+	}
+}
+
+func (d *drill) checkDurations() {
+	if d.summary.slowest > hangLimit+d.summary.stalled {
+		d.t.Errorf("a request hung for %s", d.summary.slowest)
+	}
+	testkit.CheckDuration(d.t, "slowest request", d.summary.slowest, promisedSlowest)
+	testkit.CheckDuration(d.t, "time until service is normal", d.summary.normalAfter, promisedNormal)
+}
+
+func (d *drill) checkSlowRequest() {
+	if d.slowRequestErr != nil {
+		d.reportOutage("the slow request between the surviving machines was cut off: %v", d.slowRequestErr)
+	}
+}
+
+// checkLedgers demands that no number was given twice and that the store has all acknowledged numbers.
+func (d *drill) checkLedgers() {
+	for _, l := range []*ledger{d.site.visits, d.site.writes} {
+		var final int64
+		must(d.t, await(d.ctx, func(ctx context.Context) error {
+			reply, err := d.site.askStore(ctx, d.target, "GET", l.key)
+			if err == nil {
+				final, err = strconv.ParseInt(reply.Text, 10, 64)
+			}
+			return err
+		}))
+		if account := l.account(final); account.Lost > 0 || account.Acked == 0 {
+			d.t.Errorf("acknowledged increments of %s were lost: %+v", l.key, account)
+		}
+	}
+}
+
+// checkOrders demands that the application executed each successful POST once, and no POST twice.
+func (d *drill) checkOrders() {
+	orders, err := os.ReadFile(filepath.Join(d.site.shopDir, "orders"))
+	must(d.t, err)
+	executions := map[string]int{}
+	for id := range strings.FieldsSeq(string(orders)) {
+		executions[id]++
+	}
+	for _, r := range d.requests {
+		if n := executions[r.id]; r.client.kind == unretryable && (n > 1 || n == 0 && r.err == nil) {
+			d.t.Errorf("executed %d times: %s", n, d.describe(r))
+		}
+	}
+}
+
+func (d *drill) checkSingleHolder() {
+	if len(d.rivalHolders) > 0 {
+		d.t.Errorf("several machines answered one ARP request for the virtual address: %v", d.rivalHolders)
+	}
+}
+
+func (d *drill) checkNoRebuild() {
+	for _, n := range d.site.nodes {
+		if traces, _ := filepath.Glob(n.Path(procs.DataDir + "/diverge*")); len(traces) > 0 { // the pattern is valid
+			d.t.Errorf("the data of %s differed from the data of the other stores: %v", n.Name, traces)
+		}
+	}
+}
+
+func (d *drill) checkServicesRun() {
+	for _, n := range d.site.nodes {
+		for _, service := range n.services {
+			if !service.Running() {
+				d.t.Errorf("%s has exited with status %d", service.Name(), service.ExitCode())
+			}
+		}
+	}
+}
