@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"net/netip"
 	"os"
@@ -35,11 +36,35 @@ func newVirtualAddresses(p *process) (role, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg := vip.Config{Name: p.o.Name, Addresses: list, Store: leaseStore{p.store}, Network: host, Serves: p.proxy.Serves, Log: p.log}
+	cfg := vip.Config{Name: p.o.Name, Addresses: list, Store: leaseStore{p.store}, Network: abortingHost{host, p.log}, Serves: p.proxy.Serves, Log: p.log}
 	if p.o.VIPNotify != "" {
 		cfg.Notify = p.notifyAddress
 	}
 	return virtualAddresses{vip.New(cfg), host}, nil
+}
+
+// deadConnectionDelay is how long connections at a removed address are kept. They continue if the address
+// returns to this machine meanwhile, as it does in a hot restart or after a short outage of the store.
+const deadConnectionDelay = 2 * time.Second
+
+// abortingHost is a Host that ends the connections at an address after it has removed the address.
+type abortingHost struct {
+	*vip.Host
+	log *slog.Logger
+}
+
+// Remove implements vip.Network. The timer outlives the role, because the proxy stops later and waits
+// for its connections.
+func (h abortingHost) Remove(a vip.Address) error {
+	time.AfterFunc(deadConnectionDelay, func() {
+		aborted, err := h.AbortDeadConnections(a)
+		if err != nil {
+			h.log.Warn("could not close the connections at a virtual address that has moved", "address", a, "err", err)
+		} else if aborted > 0 {
+			h.log.Info("closed the connections at a virtual address that has moved", "address", a, "connections", aborted)
+		}
+	})
+	return h.Host.Remove(a)
 }
 
 // Addrs returns nothing: proxies listen at the addresses as at all others.

@@ -12,3 +12,6 @@ func NewHost(HostConfig) (*Host, error) { return nil, errors.New("virtual addres
 
 // Close does nothing.
 func (*Host) Close() error { return nil }
+
+// AbortDeadConnections does nothing, because NewHost fails on this system.
+func (*Host) AbortDeadConnections(Address) (int, error) { return 0, nil }
