@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -530,18 +531,18 @@ func TestDirectReturnRefusesToStart(t *testing.T) {
 		d.checkClean(h1)
 	}
 
-	// InNetwork provides a thread that ends afterwards. Programs inherit the thread's filter.
-	err := h1.InNetwork(func() error {
-		if err := hideNftables(); err != nil {
-			return err
+	result := make(chan error)
+	go func() {
+		// Programs inherit the thread's filter. The thread stays locked, so it is never used again.
+		runtime.LockOSThread()
+		err := hideNftables()
+		if err == nil {
+			_, err = h1.Run(testkit.Context(t), proxy)
 		}
-		if output, err := h1.Run(testkit.Context(t), proxy); err == nil || !strings.Contains(output, "this kernel lacks the nftables support for direct return") {
-			return fmt.Errorf("without nftables: got %v", err)
-		}
-		return nil
-	})
-	if err != nil {
-		t.Error(err)
+		result <- err
+	}()
+	if err := <-result; err == nil || !strings.Contains(err.Error(), "this kernel lacks the nftables support for direct return") {
+		t.Errorf("without nftables: got %v", err)
 	}
 	d.checkClean(h1)
 }

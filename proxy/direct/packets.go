@@ -107,21 +107,24 @@ func parseNeighborReply(etherType uint16, sender macAddr, packet []byte) (ip net
 // tcpReply is a received TCP segment.
 type tcpReply struct {
 	src   netip.AddrPort
+	dst   netip.Addr
 	ack   uint32
 	flags byte
 }
 
 func parseTCPReply(etherType uint16, packet []byte) (reply tcpReply, ok bool) {
-	var src netip.Addr
+	var src, dst netip.Addr
 	var segment []byte
 	switch {
 	case etherType == etherTypeIPv4 && len(packet) >= 20 && packet[9] == protoTCP:
-		src, segment = netip.AddrFrom4([4]byte(packet[12:])), packet[min(len(packet), 4*int(packet[0]&0xf)):]
+		src, dst = netip.AddrFrom4([4]byte(packet[12:])), netip.AddrFrom4([4]byte(packet[16:]))
+		segment = packet[min(len(packet), 4*int(packet[0]&0xf)):]
 	case etherType == etherTypeIPv6 && len(packet) >= 40 && packet[6] == protoTCP:
-		src, segment = netip.AddrFrom16([16]byte(packet[8:])), packet[40:]
+		src, dst = netip.AddrFrom16([16]byte(packet[8:])), netip.AddrFrom16([16]byte(packet[24:]))
+		segment = packet[40:]
 	}
 	if len(segment) < 20 {
 		return reply, false
 	}
-	return tcpReply{netip.AddrPortFrom(src, binary.BigEndian.Uint16(segment)), binary.BigEndian.Uint32(segment[8:]), segment[13]}, true
+	return tcpReply{netip.AddrPortFrom(src, binary.BigEndian.Uint16(segment)), dst, binary.BigEndian.Uint32(segment[8:]), segment[13]}, true
 }

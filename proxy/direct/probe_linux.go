@@ -45,6 +45,10 @@ func (p *prober) open() (err error) {
 	if p.rawSocket, err = unix.Socket(family, unix.SOCK_RAW|flags, unix.IPPROTO_RAW); err != nil {
 		return err
 	}
+	// Without this, a probe would go to the holder while the address is not yet on lo.
+	if err := unix.BindToDevice(p.rawSocket, "lo"); err != nil {
+		return err
+	}
 	if p.portSocket, err = unix.Socket(family, unix.SOCK_STREAM|flags, 0); err != nil {
 		return err
 	}
@@ -130,7 +134,7 @@ func (p *prober) close() {
 func (p *prober) probe(l *link, t *target) {
 	known := t.mac != macAddr{}
 	if t.local || known {
-		p.sendSegment(l, t, t.seq, tcpSYN)
+		p.sendSYN(l, t)
 	}
 	if t.local || known && t.missed == 0 {
 		return
@@ -144,7 +148,7 @@ func (p *prober) probe(l *link, t *target) {
 	}
 }
 
-func (p *prober) sendSegment(l *link, t *target, seq uint32, flags byte) {
+func (p *prober) sendSYN(l *link, t *target) {
 	virtual := p.virtual.Addr()
 	src, ok := l.sourceFor(t.ip)
 	if !ok || src.Is4() != virtual.Is4() {
@@ -153,10 +157,14 @@ func (p *prober) sendSegment(l *link, t *target, seq uint32, flags byte) {
 	if !src.IsValid() {
 		return
 	}
-	packet := tcpPacket(netip.AddrPortFrom(src, p.port), p.virtual, seq, flags)
-	switch {
-	case !t.local:
-		p.sendFrame(l, etherTypeOf(virtual), t.mac, packet)
+	p.sendSegment(l, t.local, t.mac, tcpPacket(netip.AddrPortFrom(src, p.port), p.virtual, t.seq, tcpSYN))
+}
+
+// sendSegment sends a packet for the virtual address to this machine, or else to a MAC address.
+func (p *prober) sendSegment(l *link, local bool, mac macAddr, packet []byte) {
+	switch virtual := p.virtual.Addr(); {
+	case !local:
+		p.sendFrame(l, etherTypeOf(virtual), mac, packet)
 	case virtual.Is4():
 		_ = unix.Sendto(p.rawSocket, packet, 0, &unix.SockaddrInet4{Addr: virtual.As4()})
 	default:
@@ -193,17 +201,21 @@ func (p *prober) collect(l *link, targets map[netip.Addr]*target) map[netip.Addr
 			result.macs = append(result.macs, mac)
 			results[ip] = result
 		}
-		if reply, ok := parseTCPReply(etherType, packet); ok && reply.src == p.virtual && byAck[reply.ack] != nil {
-			t := byAck[reply.ack]
+		reply, ok := parseTCPReply(etherType, packet)
+		if !ok || reply.src != p.virtual {
+			continue
+		}
+		// Replies to earlier probes are reset too. A half-open connection that was left behind would
+		// otherwise block all probes of its backend for a minute.
+		local := frame.Ifindex == loopbackIndex
+		if reply.flags&(tcpACK|tcpRST) == tcpACK && (local || frame.Ifindex == l.index) {
+			p.sendSegment(l, local, macAddr(frame.Addr[:]), tcpPacket(netip.AddrPortFrom(reply.dst, p.port), p.virtual, reply.ack, tcpRST))
+		}
+		if t := byAck[reply.ack]; t != nil {
 			result := results[t.ip]
 			result.accepted = result.accepted || reply.flags&tcpSYN != 0
 			result.refused = result.refused || reply.flags&tcpRST != 0
 			results[t.ip] = result
-		}
-	}
-	for ip, result := range results {
-		if result.accepted {
-			p.sendSegment(l, targets[ip], targets[ip].seq+1, tcpRST)
 		}
 	}
 	return results

@@ -79,6 +79,10 @@ func (t *target) observe(result roundResult) {
 	}
 	t.missed++
 	t.unheard++
+	if t.missed == silentRounds-1 {
+		// A backend that has lost the address still retransmits its last SYN-ACK, which must not count.
+		t.seq += 1 << 30
+	}
 	if t.local || len(result.macs) > 0 {
 		t.unheard = 0
 	}

@@ -71,7 +71,7 @@ func FuzzParseReplies(f *testing.F) {
 	for _, pair := range [][2]string{{"10.0.0.1:80", "10.0.0.2:9"}, {"[fd00::1]:80", "[fd00::2]:9"}} {
 		src, dst := netip.MustParseAddrPort(pair[0]), netip.MustParseAddrPort(pair[1])
 		etherType, segment := etherTypeOf(src.Addr()), tcpPacket(src, dst, 1, tcpSYN)
-		if reply, ok := parseTCPReply(etherType, segment); !ok || reply != (tcpReply{src: src, flags: tcpSYN}) {
+		if reply, ok := parseTCPReply(etherType, segment); !ok || reply != (tcpReply{src: src, dst: dst.Addr(), flags: tcpSYN}) {
 			f.Errorf("parsed %+v from a SYN of %s", reply, src)
 		}
 		for length := range segment {
@@ -88,4 +88,16 @@ func FuzzParseReplies(f *testing.F) {
 			t.Errorf("%s is at %x", ip, mac)
 		}
 	})
+}
+
+// A retransmitted reply to an old probe must not bring a silent backend back.
+func TestSilentBackendGetsNewSequenceNumber(t *testing.T) {
+	t.Parallel()
+	backend := target{state: accepting}
+	for backend.state == accepting {
+		backend.observe(roundResult{})
+	}
+	if backend.seq == 0 {
+		t.Error("the sequence number is unchanged")
+	}
 }
