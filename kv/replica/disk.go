@@ -36,16 +36,19 @@ func (r *Replica) watchDisk(ctx context.Context) {
 			}
 			r.notifyChange()
 		}
-		r.updateRefusal()
+		// The transfer comes first, so that clients see no refusal if another node can take over. The
+		// disk is checked concurrently, so the refusal uses a state that giveWay has seen too.
+		diskLow := r.space.isLow()
+		if r.route().Self && time.Since(handed) > handOverInterval && r.giveWay(ctx) {
+			handed = time.Now()
+		}
+		r.updateRefusal(diskLow)
 		r.watchStall(time.Now())
 		if !r.underPressure() {
 			r.engine.ResetReserve()
 		}
 		if r.engine.OverLimit() {
 			r.proposer.Wake() // the limit may have been lowered
-		}
-		if r.route().Self && time.Since(handed) > handOverInterval && r.giveWay(ctx) {
-			handed = time.Now()
 		}
 	}
 }
@@ -72,9 +75,9 @@ func (w *writeClock) takes(now time.Time, busy time.Duration) time.Duration {
 // updateRefusal decides whether this node, as the leader, refuses writes that may grow
 // the data: while its own disk is nearly full, or while the voters with disk space are
 // no majority.
-func (r *Replica) updateRefusal() {
+func (r *Replica) updateRefusal(diskLow bool) {
 	why := ""
-	if r.space.isLow() {
+	if diskLow {
 		why = fmt.Sprintf("the disk of node %s has %d MiB free and keeps %d in reserve", r.cfg.Name, r.space.freeBytes()>>20, r.cfg.Reserve>>20)
 	}
 	voters, low, unfit := 0, "", 0

@@ -224,6 +224,35 @@ func TestLeaderWithFullDiskHandsOver(t *testing.T) {
 	})
 }
 
+// One full disk among three changes nothing for clients, not even while its node still leads.
+func TestNoWriteIsRefusedWhileLeaderWithFullDiskHandsOver(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		disks := withDisks(c)
+		old := c.form()
+		c.voters(3)
+		time.Sleep(time.Second) // the leader learns the state of the other disks
+		disks[old].free.Store(100 << 20)
+		var writers sync.WaitGroup
+		for i := range 20 {
+			writers.Go(func() {
+				for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+					if _, err := c.nodes[i%len(c.nodes)].do("INCR", "n"); err != nil {
+						t.Errorf("write: %v", err)
+						return
+					}
+				}
+			})
+			time.Sleep(time.Millisecond / 2)
+		}
+		writers.Wait()
+		if c.leader() == old {
+			t.Error("the node with the full disk still leads")
+		}
+	})
+}
+
 func TestWritesAreRefusedWhileDisksAreNearlyFull(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
