@@ -36,11 +36,11 @@ var checks = []func(*drill){
 	(*drill).checkServicesRun,
 }
 
-// reportOutage fails the drill, unless the host of the test stalled a surviving machine. pingd cannot
-// distinguish such a stall from a second fault, and promises nothing for two faults.
-func (d *drill) reportOutage(format string, args ...any) {
+// reportOutage fails the drill, unless the host of the test stalled a surviving machine at the given
+// time. pingd cannot distinguish such a stall from a second fault, and promises nothing for two faults.
+func (d *drill) reportOutage(when interval, format string, args ...any) {
 	d.t.Helper()
-	if d.summary.stalled > 0 && !testkit.Deep {
+	if !testkit.Deep && d.summary.stalledDuring(when) {
 		d.t.Logf("tolerated, because surviving machines were stalled: "+format, args...)
 		return
 	}
@@ -48,8 +48,10 @@ func (d *drill) reportOutage(format string, args ...any) {
 }
 
 func (d *drill) checkFailures() {
-	if d.summary.failed > 0 {
-		d.reportOutage("%d retryable requests failed", d.summary.failed)
+	for _, r := range d.requests {
+		if r.client.kind == retryable && r.err != nil {
+			d.reportOutage(interval{r.began, r.ended}, "a retryable request failed: %s", d.describe(r))
+		}
 	}
 }
 
@@ -63,7 +65,7 @@ func (d *drill) checkDurations() {
 
 func (d *drill) checkSlowRequest() {
 	if d.slowRequestErr != nil {
-		d.reportOutage("the slow request between the surviving machines was cut off: %v", d.slowRequestErr)
+		d.reportOutage(interval{d.requests[0].began, d.repaired}, "the slow request between the surviving machines was cut off: %v", d.slowRequestErr)
 	}
 }
 

@@ -15,6 +15,8 @@ const (
 	lateAfter = 250 * time.Millisecond
 	// A surviving process was stalled if its probe had no response for stallAfter.
 	stallAfter = requestInterval + lateAfter
+	// stallAftermath is how long a stall may have effects, until elections and health checks have passed.
+	stallAftermath = 3 * time.Second
 )
 
 // summary is what the clients saw in one drill.
@@ -26,6 +28,7 @@ type summary struct {
 	slowest     time.Duration // including all attempts
 	normalAfter time.Duration // from the fault to the last moment at which a request failed, became late or could not be sent
 	stalled     time.Duration // the total time for which a probe had no response; the maximum over the probes
+	stalls      []interval
 }
 
 func (d *drill) summarize() summary {
@@ -60,14 +63,18 @@ func (d *drill) summarize() summary {
 			s.normalAfter = max(s.normalAfter, blocked.Sub(from))
 		}
 	}
-	s.stalled = stalledTime(d.requests)
+	s.stalls, s.stalled = findStalls(d.requests)
 	return s
 }
 
 func (r *request) isAffected() bool { return r.err != nil || r.duration() > lateAfter }
 
-// stalledTime adds up the long gaps between the responses to each probe, and returns the largest sum.
-func stalledTime(requests []request) (longest time.Duration) {
+// interval is a span of time.
+type interval struct{ from, until time.Time }
+
+// findStalls returns the long gaps between the responses to each probe, and the largest sum of the
+// gaps of one probe.
+func findStalls(requests []request) (stalls []interval, longest time.Duration) {
 	responses := map[*client][]time.Time{}
 	for _, r := range requests {
 		if r.client.kind == probe && r.err == nil {
@@ -83,11 +90,19 @@ func stalledTime(requests []request) (longest time.Duration) {
 		for i := 1; i < len(times); i++ {
 			if gap := times[i].Sub(times[i-1]); gap > stallAfter {
 				total += gap
+				stalls = append(stalls, interval{times[i-1], times[i]})
 			}
 		}
 		longest = max(longest, total)
 	}
-	return longest
+	return stalls, longest
+}
+
+// stalledDuring reports whether a stall may have affected what happened in an interval.
+func (s summary) stalledDuring(i interval) bool {
+	return slices.ContainsFunc(s.stalls, func(stall interval) bool {
+		return stall.from.Before(i.until) && stall.until.Add(stallAftermath).After(i.from)
+	})
 }
 
 const tableHeader = `| fault | machine | requests | failed | failed POSTs | sent again | slowest | normal after |
