@@ -56,7 +56,8 @@ func (d *drill) checkFailures() {
 }
 
 func (d *drill) checkDurations() {
-	if d.summary.slowest > hangLimit+d.summary.stalled {
+	// Under random loss, TCP's backoff exceeds any limit once in a while.
+	if !d.fault.delaysPackets && d.summary.slowest > hangLimit+d.summary.stalled {
 		d.t.Errorf("a request hung for %s", d.summary.slowest)
 	}
 	testkit.CheckDuration(d.t, "slowest request", d.summary.slowest, promisedSlowest)
