@@ -70,7 +70,7 @@ func (p *process) proxyConfig(access io.Writer) (proxy.Config, error) {
 			Timeout: o.CheckTimeout, Rise: o.CheckRise, Fall: o.CheckFall,
 		},
 		Timeouts: proxy.Timeouts{
-			Connect: o.TimeoutConnect, Response: o.TimeoutResponse, Silence: foreverIfZero(o.TimeoutSilence), Body: o.TimeoutClient, Grace: o.ProxyGrace,
+			Connect: o.TimeoutConnect, Response: o.TimeoutResponse, Silence: foreverIfZero(o.TimeoutSilence), Body: o.TimeoutClient, Grace: graceWithin(o.ProxyGrace, o.ShutdownTimeout),
 		},
 		Queue:         o.TimeoutQueue,
 		Hold:          o.TimeoutRestart,
@@ -104,6 +104,12 @@ func (p *process) proxyConfig(access io.Writer) (proxy.Config, error) {
 	p.proxyTLS(&cfg)
 	p.proxyRoutes(&cfg)
 	return cfg, nil
+}
+
+// graceWithin shortens the proxy's grace time so that the proxy can close the remaining connections
+// before the whole stop times out. Otherwise one idle WebSocket would make a stop fail.
+func graceWithin(grace, shutdown time.Duration) time.Duration {
+	return min(grace, shutdown-min(time.Second, shutdown/4))
 }
 
 // proxyParsed sets what is parsed, or read from files.
