@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 
 	"pingd/proxy/exchange"
@@ -116,6 +117,18 @@ func (p *Proxy) sets() (all []*upstream.Set) {
 		all = append(all, s.Set)
 	}
 	return all
+}
+
+// SuspectHost takes the backends on a host out of the rotation until their checks pass again, in each
+// service that has another backend. It is for evidence from outside the proxy that the host has failed.
+func (p *Proxy) SuspectHost(host, why string) {
+	for _, set := range p.sets() {
+		for _, server := range set.Servers() {
+			if name, _, _ := net.SplitHostPort(server.Backend().Addr); name == host || server.Resolved().Addr().String() == host {
+				server.Suspect(why)
+			}
+		}
+	}
 }
 
 // watchServices updates the servers of all services until ctx ends. It calls fail if a

@@ -61,6 +61,14 @@ func (o *backendOwners) port(b *proxy.Backend) uint16 {
 	return owner.port
 }
 
+// host returns the host that another process advertises, or "".
+func (o *backendOwners) host(process string) string {
+	if listeners := o.listeners.Load(); listeners != nil {
+		return (*listeners)[process].host
+	}
+	return ""
+}
+
 // followOwners watches the announcements of all processes until ctx ends.
 func (p *process) followOwners(ctx context.Context) error {
 	// If the store refuses the watch, no owner is known, and only packets count.

@@ -37,6 +37,11 @@ func newVirtualAddresses(p *process) (role, error) {
 		return nil, err
 	}
 	cfg := vip.Config{Name: p.o.Name, Addresses: list, Store: leaseStore{p.store}, Network: abortingHost{host, p.log}, Serves: p.proxy.Serves, Log: p.log}
+	cfg.Abandoned = func(holder string) {
+		if host := p.owners.host(holder); host != "" {
+			p.proxy.SuspectHost(host, holder+" stopped renewing its virtual address")
+		}
+	}
 	if p.o.VIPNotify != "" {
 		cfg.Notify = p.notifyAddress
 	}

@@ -196,6 +196,38 @@ func testSilentBackend(t *testing.T, sent, received int) {
 	}
 }
 
+// The kernel repeats a lost SYN from the same port. Here that never succeeds, so only a new attempt does.
+func TestLostSYNIsReplaced(t *testing.T) {
+	t.Parallel()
+	lan := procs.NewLAN(t)
+	front, back := lan.AddMachine("h1"), lan.AddMachine("h2")
+	front.Install(pingd(t), "pingd")
+	serveAllProtocols(t, back, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Connection", "close")
+		_, _ = io.WriteString(w, "h2")
+	})
+	v := newLocalClient(t, front)
+	for i, flags := range []string{"--backend=h2:8000", "--backend=h2:8001 --proxy-loops=-1"} {
+		if _, err := front.Start(v.ctx, fmt.Sprint("proxy", i), fmt.Sprintf("pingd --role=proxy --proxy-addr=:%d %s", 80+i, flags+noOtherLimits)); err != nil {
+			t.Fatal(err)
+		}
+		testkit.Eventually(t, "the backend serves", func() bool { return v.send("GET", 80+i, "/", nil) == "h2" })
+		if _, err := back.Run(v.ctx, fmt.Sprintf(`nft -f - <<END
+table ip first%[1]d {
+	set port { type inet_service; flags dynamic; size 1; }
+	chain in { type filter hook input priority 0; tcp dport %[1]d tcp flags == syn add @port { tcp sport }; tcp dport %[1]d tcp sport @port drop; }
+}
+END`, 8000+i)); err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		if got := v.send("POST", 80+i, "/", nil); got != "h2" {
+			t.Errorf("%s: %s", flags, got)
+		}
+		testkit.CheckDuration(t, flags, time.Since(began), 500*time.Millisecond)
+	}
+}
+
 // A backend that neither accepts connections nor reads nor responds for a while is slow, not silent.
 func TestSlowBackendIsNotCutOff(t *testing.T) {
 	t.Parallel()

@@ -256,6 +256,8 @@ func (l *loop) expire(fd int32) {
 	switch s := &l.slots[fd]; {
 	case s.client != nil:
 		s.client.expired()
+	case s.server != nil && s.server.connecting:
+		s.server.redial()
 	case s.server != nil:
 		s.server.end(l) // idle for too long
 	case l.e.port(fd) == nil:

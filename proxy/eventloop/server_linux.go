@@ -20,6 +20,7 @@ type server struct {
 	at         int                  // index in pool.kept
 	since      rawconn.Instant      // kept since
 	connecting bool
+	redials    int // earlier connection attempts of the request that got no reply
 	reused     bool
 	doubtful   bool      // may still get a body that the last response must not have
 	line       *pipeline // nil: the connection carries one request at a time
@@ -200,6 +201,12 @@ func (c *client) connect() {
 			return
 		}
 	}
+	c.dial(p, 0)
+}
+
+// dial starts a connection attempt, after the given number of attempts without a reply.
+func (c *client) dial(p *pool, redials int) {
+	l, m := c.l, c.m
 	addr := c.slot.Resolved()
 	if !addr.IsValid() {
 		c.slot.ReportConnect(false)
@@ -221,7 +228,7 @@ func (c *client) connect() {
 		m.ConnectFailed()
 		return
 	}
-	s := &server{pool: p, client: c, fd: fd, watched: liveness.NewDescriptor(int(fd)), connecting: true}
+	s := &server{pool: p, client: c, fd: fd, watched: liveness.NewDescriptor(int(fd)), connecting: true, redials: redials}
 	c.slot.Track(s.watched)
 	l.add(fd, nil, s)
 	if l.interest(fd, writable, true) != nil {
@@ -230,6 +237,18 @@ func (c *client) connect() {
 		return
 	}
 	c.server = s
+	if wait := c.slot.RedialAfter(); wait > 0 && redials < upstream.MaxRedials {
+		l.limit(fd, l.env.Now.After(wait))
+	}
+}
+
+// redial replaces a connection attempt that got no reply. The request's time limit continues.
+func (s *server) redial() {
+	c := s.client
+	c.server, s.client = nil, nil
+	s.shut()
+	c.dial(s.pool, s.redials+1)
+	c.drive()
 }
 
 // drop closes the server's connection, leaves the queue and frees the slot.
@@ -288,6 +307,7 @@ func (s *server) event(mask uint32) {
 // connected handles the outcome of a connection attempt.
 func (s *server) connected() {
 	s.connecting = false
+	s.pool.l.deadlines[s.fd] = 0
 	if fault(s.fd) != nil {
 		s.unreachable()
 		s.client.m.ConnectFailed()

@@ -60,6 +60,7 @@ type Backend struct {
 	removed   atomic.Bool
 	verdict   atomic.Uint32
 	reached   atomic.Bool  // Reached has been called since the last round
+	alerted   atomic.Bool  // Alert has been called since the last round
 	roundTrip atomic.Int64 // the last measured time.Duration
 
 	mu      sync.Mutex // guards sockets and pruneAt
@@ -100,6 +101,22 @@ func (b *Backend) Wake() {
 	if b != nil && !b.awake.Load() {
 		b.watcher.wake(b)
 	}
+}
+
+// Alert has the backend probed although nothing may wait for it, because its machine is in trouble.
+func (b *Backend) Alert() {
+	if b != nil {
+		b.alerted.Store(true)
+		b.Wake()
+	}
+}
+
+// RoundTrip returns the last measured round-trip time, or 0.
+func (b *Backend) RoundTrip() time.Duration {
+	if b == nil {
+		return 0
+	}
+	return time.Duration(b.roundTrip.Load())
 }
 
 // Verdict returns the current verdict.
@@ -191,7 +208,7 @@ func (b *Backend) trySleep() bool {
 	defer w.mu.Unlock()
 	// A concurrent Wake either sees the flag cleared, or its cause is seen here.
 	b.awake.Store(false)
-	if busy, _ := b.cfg.Activity(); busy || b.reached.Load() {
+	if busy, _ := b.cfg.Activity(); busy || b.reached.Load() || b.alerted.Load() {
 		b.awake.Store(true)
 		return false
 	}

@@ -3,7 +3,6 @@ package liveness
 import (
 	"net/netip"
 	"slices"
-	"time"
 )
 
 const (
@@ -57,6 +56,9 @@ func (b *Backend) examine() bool {
 	if progressed && b.Verdict() == Alive { // otherwise, responses may end because they were reset
 		b.endEpisode()
 		return true
+	}
+	if b.alerted.Swap(false) {
+		e.alerted, e.suspected = true, true
 	}
 	reached := b.reached.Swap(false)
 	frozen := b.Verdict() == Frozen && !b.removed.Load()
@@ -119,7 +121,7 @@ func (b *Backend) isProbeAnswered() bool {
 
 // networkDelay returns the time that a reply may take in addition to one tick.
 func (b *Backend) networkDelay() ticks {
-	return ticks(3 * time.Duration(b.roundTrip.Load()) / b.watcher.tick)
+	return ticks(3 * b.RoundTrip() / b.watcher.tick)
 }
 
 // prolongSilence records a round without a packet, and asks the backend for one if that is due.

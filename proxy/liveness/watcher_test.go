@@ -232,6 +232,17 @@ func TestFrozenOwner(t *testing.T) {
 			foreign.wantVerdicts(t)
 		})
 	}
+	simulate(t, "of an idle backend after an alert", func(t *testing.T, w *world) {
+		b := w.addBackend(80)
+		w.do(func() { b.owned = true })
+		b.Alert()
+		pass(2 * time.Second)
+		b.wantVerdicts(t)
+		w.do(func() { w.frozen = true })
+		b.Alert()
+		pass(time.Second)
+		b.wantVerdicts(t, Frozen)
+	})
 	simulate(t, "of the only backend", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
 		w.do(func() { w.frozen, b.owned, b.alternative = true, true, false })

@@ -27,6 +27,7 @@ func (m *Server) checkLoop(ctx context.Context) {
 		case <-m.checkNow:
 		case <-timer.C:
 		}
+		m.awaitSuspicion(ctx)
 		m.check(ctx)
 		if ctx.Err() != nil {
 			return

@@ -5,10 +5,10 @@ package upstream
 import (
 	"context"
 	"net"
+	"syscall"
 	"testing"
 
 	"pingd/integration/testkit"
-	"pingd/proxy/liveness"
 )
 
 // TestConnectedInTime: a connection that exists when the time is over is not taken for a failed one.
@@ -22,7 +22,7 @@ func TestConnectedInTime(t *testing.T) {
 			end(context.DeadlineExceeded)
 			accepted <- c
 		}()
-		c, err := dial(ctx, ln.Addr().String(), func(liveness.RawSocket) {})
+		c, err := dial(ctx, ln.Addr().String(), func(syscall.RawConn, string) {})
 		if err != nil {
 			_ = ln.Close()
 			t.Error(err)

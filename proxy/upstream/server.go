@@ -42,6 +42,7 @@ type Server struct {
 
 	liveness        *liveness.Backend // nil: the server is not watched
 	checkConnecting atomic.Bool       // a check waits for its connection
+	checkAfter      atomic.Int64      // a rawconn.Instant before which no check starts; 0: none
 
 	stickyMarks []sticky.Mark // the first is in new cookies
 	id          uint64        // hash of the name, equal in every proxy

@@ -68,7 +68,10 @@ type Config struct {
 	// until it succeeds or the state changes. The first line of its error is published in the lease.
 	// nil: the address moves by ARP or neighbour discovery alone.
 	Notify func(ctx context.Context, a Address, held bool) error
-	Log    *slog.Logger
+	// Abandoned is called when this machine takes an address from another one that has stopped
+	// renewing its lease. It must not block. nil: nothing is called.
+	Abandoned func(holder string)
+	Log       *slog.Logger
 }
 
 // Keeper competes for the addresses.

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -23,13 +24,14 @@ type lab struct {
 	t   *testing.T
 	rng *rand.Rand
 
-	mu       sync.Mutex
-	values   map[string]string
-	watchers map[chan map[string]string]bool
-	has      map[Address]map[string]time.Time // until when the address answers, by machine
-	moves    []string
-	foreign  Claim  // of a device without pingd that answers for the address
-	cloud    string // the machine whose Notify last succeeded for "held"
+	mu        sync.Mutex
+	values    map[string]string
+	watchers  map[chan map[string]string]bool
+	has       map[Address]map[string]time.Time // until when the address answers, by machine
+	moves     []string
+	abandoned []string // the machines that were reported to Config.Abandoned
+	foreign   Claim    // of a device without pingd that answers for the address
+	cloud     string   // the machine whose Notify last succeeded for "held"
 }
 
 // machine is one of them.
@@ -220,7 +222,8 @@ func (m *machine) keeper(n int, log *slog.Logger) *Keeper {
 	for i := range n {
 		list = append(list, Address{Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(100 + i)}), 24)})
 	}
-	return New(Config{Name: m.name, Addresses: list, Store: m, Network: m, Serves: m.Serves, Log: log})
+	abandoned := func(holder string) { m.lab.change(func() { m.lab.abandoned = append(m.lab.abandoned, holder) }) }
+	return New(Config{Name: m.name, Addresses: list, Store: m, Network: m, Serves: m.Serves, Abandoned: abandoned, Log: log})
 }
 
 func (l *lab) start(ctx context.Context, name string) *machine {
@@ -293,6 +296,18 @@ func TestAddressMoves(t *testing.T) {
 				t.Errorf("%s: on another machine after %s", what, took)
 			}
 			time.Sleep(3 * time.Second)
+			var silent []string
+			set(before, func() {
+				if before.cut || before.frozen || before.linkDown != nil {
+					silent = []string{before.name}
+				}
+			})
+			l.change(func() {
+				if !slices.Equal(l.abandoned, silent) {
+					t.Errorf("%s: %q abandoned the address, want %q", what, l.abandoned, silent)
+				}
+				l.abandoned = nil
+			})
 			set(before, func() { before.cut, before.frozen, before.fails, before.linkDown = false, false, nil, nil })
 			time.Sleep(10 * time.Second)
 		}

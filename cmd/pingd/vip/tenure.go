@@ -76,6 +76,7 @@ func (k *Keeper) hold(ctx context.Context, a Address, s *seen, old string) error
 	if before.Holder != "" {
 		t.lease.Why = fmt.Sprintf("%s did not renew its lease for %.1f s", before.Holder, before.Wait().Seconds())
 	}
+	abandoned := before.Holder != "" && before.Holder != k.cfg.Name && k.cfg.Abandoned != nil
 	for {
 		began := time.Now()
 		ours, err := t.renew(ctx)
@@ -84,6 +85,10 @@ func (k *Keeper) hold(ctx context.Context, a Address, s *seen, old string) error
 				return errTaken
 			}
 			return t.end(ctx, errTaken)
+		}
+		if err == nil && abandoned {
+			abandoned = false
+			k.cfg.Abandoned(before.Holder)
 		}
 		if err == nil {
 			if err = t.use(ctx); errors.Is(err, ErrLate) {
