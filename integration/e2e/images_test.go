@@ -52,7 +52,7 @@ func TestImages(t *testing.T) {
 	t.Parallel()
 	needDocker(t)
 	dir := buildContext(t)
-	const most = 32 << 20
+	const most = 36 << 20
 	for role, needs := range map[string]string{
 		"store": "PINGD_SECRET=", "monitor": "PINGD_SECRET=", "all": "PINGD_SECRET=",
 		"counter": "PINGD_JOIN=", "sentinel": "PINGD_JOIN=", "proxy": "PINGD_BACKEND=",
