@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"sync"
 
 	"pingd/proxy/exchange"
@@ -122,11 +123,20 @@ func (p *Proxy) sets() (all []*upstream.Set) {
 // SuspectHost takes the backends on a host out of the rotation until their checks pass again, in each
 // service that has another backend. It is for evidence from outside the proxy that the host has failed.
 func (p *Proxy) SuspectHost(host, why string) {
+	var servers []*upstream.Server
 	for _, set := range p.sets() {
-		for _, server := range set.Servers() {
-			if name, _, _ := net.SplitHostPort(server.Backend().Addr); name == host || server.Resolved().Addr().String() == host {
-				server.Suspect(why)
-			}
+		servers = append(servers, set.Servers()...)
+	}
+	// Some backends may name the host, and others its IP address.
+	ip, _ := netip.ParseAddr(host)
+	for _, server := range servers {
+		if name, _, _ := net.SplitHostPort(server.Backend().Addr); name == host && server.Resolved().IsValid() {
+			ip = server.Resolved().Addr()
+		}
+	}
+	for _, server := range servers {
+		if ip.IsValid() && server.Resolved().Addr() == ip {
+			server.Suspect(why)
 		}
 	}
 }
