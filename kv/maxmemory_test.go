@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"pingd/integration/testkit"
 	"pingd/kv/engine"
@@ -50,6 +51,7 @@ func TestMaxMemory(t *testing.T) {
 		if set < 80 || set > 100 || c.info("used_memory") < 100_000 || c.info("maxmemory") != 100_000 {
 			t.Errorf("refused after %d writes, with %d bytes in use", set, c.info("used_memory"))
 		}
+		time.Sleep(time.Minute) // the keys so far become the least recently used ones
 		if got := c.ask("CONFIG SET maxmemory-policy allkeys-lru maxmemory 50000"); got != "+OK" {
 			t.Fatal(got)
 		}
@@ -64,8 +66,18 @@ func TestMaxMemory(t *testing.T) {
 		if got := c.info("evicted_keys"); got < int64(set) {
 			t.Errorf("%d keys evicted", got)
 		}
-		if got := c.ask("EXISTS /mine/a next:99 key:0"); got != ":2" {
-			t.Errorf("%s keys are left, want :2", got)
+		if got := c.ask("EXISTS /mine/a next:99"); got != ":2" {
+			t.Errorf("%s of the protected key and the newest key are left, want :2", got)
+		}
+		// Eviction compares a sample of the keys, so any single old key may survive.
+		left := 0
+		for i := range set {
+			if c.ask(fmt.Sprintf("EXISTS key:%d", i)) != ":0" {
+				left++
+			}
+		}
+		if left > 3 {
+			t.Errorf("%d of the %d old keys are left", left, set)
 		}
 	})
 }
