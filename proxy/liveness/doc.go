@@ -11,7 +11,7 @@
 // a sample of its sockets ten times per timeout. It has the kernel send keepalive probes on quiet
 // connections. If a packet stays unanswered, it opens further connections ("probes"). Any packet
 // from the backend, except a retransmission, proves that it is alive. A backend that responds costs
-// no system call, and an idle proxy runs no timer.
+// no system call, and an idle one only a single round for each health check.
 //
 // The kernel of a paused container or a hung machine still acknowledges packets, and from outside
 // its application looks like a slow one. For a backend that a pingd process has registered, the
