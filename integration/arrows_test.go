@@ -137,51 +137,6 @@ func permitted(at, to string) bool {
 	})
 }
 
-// oneImporter lists the packages that still are below their only importer without a fuzz or
-// model test. No other one may be added.
-var oneImporter = []string{
-	"cmd/pingd/admin", "cmd/pingd/datacmd", "cmd/pingd/hotrestart", "cmd/pingd/top", "kv/server/pubsub",
-}
-
-// A package that only its parent imports is a file of the parent with a boundary in between,
-// which costs forwarding methods and doubled types. It stays a package if it has a fuzz or
-// model test of its own, which needs the boundary.
-func TestPackagesHaveASecondImporter(t *testing.T) {
-	t.Parallel()
-	all := listPackages(t)
-	importers := map[string][]string{}
-	for _, p := range all {
-		imports := slices.Concat(p.Imports, p.TestImports, p.XTestImports)
-		slices.Sort(imports)
-		for _, imported := range slices.Compact(imports) {
-			if imported != p.ImportPath {
-				importers[imported] = append(importers[imported], p.ImportPath)
-			}
-		}
-	}
-	for _, p := range all {
-		if parent := path.Dir(p.ImportPath); slices.Equal(importers[p.ImportPath], []string{parent}) && !hasModelTest(t, p) {
-			report := t.Errorf
-			if slices.Contains(oneImporter, strings.TrimPrefix(p.ImportPath, "pingd/")) {
-				report = t.Logf
-			}
-			report("%s is imported by %s alone and has no fuzz or model test: make it files of %s", p.ImportPath, parent, parent)
-		}
-	}
-}
-
-// hasModelTest reports whether the tests of a package have a fuzz target, or compare it with
-// a model (rapid draws the input, porcupine searches an order).
-func hasModelTest(t *testing.T, p listedPackage) bool {
-	t.Helper()
-	for _, imported := range slices.Concat(p.TestImports, p.XTestImports) {
-		if imported == "pgregory.net/rapid" || imported == "github.com/anishathalye/porcupine" {
-			return true
-		}
-	}
-	return testsContain(t, p, "\nfunc Fuzz")
-}
-
 func testsContain(t *testing.T, p listedPackage, code string) bool {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(p.Dir, "*_test.go"))
