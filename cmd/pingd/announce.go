@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"time"
 
-	"pingd/cmd/pingd/clusterstatus"
+	"pingd/monitor/clusterstatus"
 )
 
 // announcementLease is how long the announcement of a killed process remains.

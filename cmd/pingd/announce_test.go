@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"pingd/cmd/pingd/clusterstatus"
 	"pingd/integration/testkit"
+	"pingd/monitor/clusterstatus"
 )
 
 // fakeLease fails a number of times, then holds the key until its context ends.

@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"pingd/cmd/pingd/cli/top"
 	"pingd/cmd/pingd/config"
-	"pingd/cmd/pingd/top"
 	"pingd/integration/testkit"
 	"pingd/integration/testkit/simhttp"
 	"pingd/kv/client"

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"pingd/cmd/pingd/cli/datacmd"
 	"pingd/cmd/pingd/config"
-	"pingd/cmd/pingd/datacmd"
 	"pingd/kv/client"
 	"pingd/kv/replica"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"pingd/cmd/pingd/config"
-	"pingd/cmd/pingd/translate"
+	"pingd/cmd/pingd/importer"
 )
 
 type importCmd struct {
@@ -25,7 +25,7 @@ func (c *importCmd) Run(_ context.Context, e *env) error {
 	if err != nil {
 		return err // names the file
 	}
-	result, err := translate.File(text, translate.Surroundings{Include: c.include, Env: os.Getenv})
+	result, err := importer.File(text, importer.Surroundings{Include: c.include, Env: os.Getenv})
 	if err != nil {
 		return fmt.Errorf("%s: %w\nhint: docs/migration.md has the settings of other files", c.File, err)
 	}

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"pingd/cmd/pingd/clusterstatus"
 	"pingd/cmd/pingd/config"
 	"pingd/kv/client"
 	"pingd/monitor/cluster"
+	"pingd/monitor/clusterstatus"
 )
 
 // noteAge is how long the store keeps a note: monitors that were down for less have it in their history, too.

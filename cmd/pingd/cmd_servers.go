@@ -14,9 +14,9 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"pingd/cmd/pingd/clusterstatus"
 	"pingd/cmd/pingd/config"
 	"pingd/kv/client"
+	"pingd/monitor/clusterstatus"
 	"pingd/proxy"
 )
 

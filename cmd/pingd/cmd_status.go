@@ -14,9 +14,9 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"pingd/cmd/pingd/admin"
+	"pingd/cmd/pingd/cli/top"
 	"pingd/cmd/pingd/config"
-	"pingd/cmd/pingd/top"
+	"pingd/cmd/pingd/node/admin"
 	"pingd/kv/client"
 	"pingd/kv/replica"
 	"pingd/kv/replica/consistency"

@@ -13,9 +13,9 @@ import (
 	"github.com/gdamore/tcell/v2"
 	"golang.org/x/term"
 
-	"pingd/cmd/pingd/admin"
+	"pingd/cmd/pingd/cli/top"
 	"pingd/cmd/pingd/config"
-	"pingd/cmd/pingd/top"
+	"pingd/cmd/pingd/node/admin"
 	"pingd/kv/client"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"pingd/cmd/pingd/cli/datacmd"
 	"pingd/cmd/pingd/config"
-	"pingd/cmd/pingd/datacmd"
 )
 
 func load(args ...string) config.Loaded {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pingd/cmd/pingd/config"
-	"pingd/cmd/pingd/hotrestart"
+	"pingd/cmd/pingd/node/hotrestart"
 )
 
 // servesVisitors reports whether a listener stays open while systemd restarts the service. Only those

@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"time"
 
-	"pingd/cmd/pingd/certs"
 	"pingd/cmd/pingd/config"
-	"pingd/cmd/pingd/hotrestart"
+	"pingd/cmd/pingd/node/certs"
+	"pingd/cmd/pingd/node/hotrestart"
 )
 
 // listeners are the bound ports of this process, by the flag that sets each.

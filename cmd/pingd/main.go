@@ -10,8 +10,8 @@ import (
 	"runtime/debug"
 	"syscall"
 
-	"pingd/cmd/pingd/admin"
 	"pingd/cmd/pingd/config"
+	"pingd/cmd/pingd/node/admin"
 	_ "pingd/cmd/pingd/timerslack" // begins the program anew before main, if it is to serve
 )
 

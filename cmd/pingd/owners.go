@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"pingd/cmd/pingd/clusterstatus"
+	"pingd/monitor/clusterstatus"
 	"pingd/proxy"
 )
 

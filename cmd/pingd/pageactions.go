@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"pingd/cmd/pingd/clusterstatus"
 	"pingd/cmd/pingd/config"
 	"pingd/monitor/api"
+	"pingd/monitor/clusterstatus"
 	"pingd/proxy"
 )
 

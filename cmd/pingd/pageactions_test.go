@@ -11,9 +11,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"pingd/cmd/pingd/clusterstatus"
 	"pingd/integration/testkit"
 	"pingd/integration/testkit/simhttp"
+	"pingd/monitor/clusterstatus"
 	"pingd/proxy"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"pingd/cmd/pingd/clusterstatus"
 	"pingd/kv/client"
 	"pingd/monitor/api"
+	"pingd/monitor/clusterstatus"
 )
 
 // slowOfEach is the number of slow commands that are read from each store.

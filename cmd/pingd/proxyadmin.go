@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"pingd/cmd/pingd/admin"
+	"pingd/cmd/pingd/node/admin"
 	"pingd/proxy"
 	"pingd/proxy/peers"
 	"pingd/proxy/upstream"

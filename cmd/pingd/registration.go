@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"pingd/cmd/pingd/clusterstatus"
 	"pingd/cmd/pingd/config"
 	"pingd/kv/client"
+	"pingd/monitor/clusterstatus"
 )
 
 // registryLease is after how long a server whose process was killed leaves the registry.

@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"pingd/cmd/pingd/clusterstatus"
 	"pingd/cmd/pingd/config"
 	"pingd/monitor"
 	"pingd/monitor/api"
+	"pingd/monitor/clusterstatus"
 	"pingd/monitor/notify"
 )
 

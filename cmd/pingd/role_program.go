@@ -13,8 +13,8 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"pingd/cmd/pingd/application"
 	"pingd/cmd/pingd/config"
+	"pingd/cmd/pingd/node/supervisor"
 )
 
 // newProgram returns the user's program of pingd run.
@@ -23,7 +23,7 @@ func newProgram(p *process) (role, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, err := application.New(application.Config{
+	a, err := supervisor.New(supervisor.Config{
 		Programs: programs, Name: p.o.Name, Host: p.advertise, Port: p.o.AppPorts, Env: p.programEnv(),
 		Check: p.o.AppCheck, Register: func(ctx context.Context, name, addr string) error {
 			options := ""
@@ -44,19 +44,19 @@ func newProgram(p *process) (role, error) {
 }
 
 // programsOf returns the program on the command line, or those of the Procfile.
-func programsOf(o *config.Options) ([]application.Program, error) {
+func programsOf(o *config.Options) ([]supervisor.Program, error) {
 	copies, err := o.CopiesOf()
 	if err != nil {
 		return nil, err
 	}
-	programs := []application.Program{{Name: "app", Args: o.Program, Serves: true}}
+	programs := []supervisor.Program{{Name: "app", Args: o.Program, Serves: true}}
 	if len(o.Program) == 0 {
 		text, err := config.ReadText(o.Procfile)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("no program is given, and there is no %s here\nhint: pingd run -- gunicorn app.wsgi -b '0.0.0.0:$PORT'", o.Procfile)
 		}
 		if err == nil {
-			programs, err = application.ParseProcfile(text)
+			programs, err = supervisor.ParseProcfile(text)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("--procfile=%s: %w", o.Procfile, err)
@@ -120,7 +120,7 @@ func (p *process) programEnv() []string {
 
 // program is the user's program as a role.
 type program struct {
-	*application.Application
+	*supervisor.Application
 	reloading atomic.Bool
 }
 

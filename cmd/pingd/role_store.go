@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"pingd/cmd/pingd/cli/datacmd"
 	"pingd/cmd/pingd/config"
-	"pingd/cmd/pingd/datacmd"
 	"pingd/kv"
 	"pingd/sentinel"
 )

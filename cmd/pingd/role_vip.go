@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"pingd/cmd/pingd/timerslack"
-	"pingd/cmd/pingd/vip"
 	"pingd/kv/client"
 	"pingd/kv/engine"
+	"pingd/proxy/vip"
 )
 
 // virtualAddresses competes for the addresses of --vip, as a role.

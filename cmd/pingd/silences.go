@@ -9,9 +9,9 @@ import (
 	"os"
 	"strings"
 
-	"pingd/cmd/pingd/clusterstatus"
 	"pingd/kv/client"
 	"pingd/monitor/alert"
+	"pingd/monitor/clusterstatus"
 )
 
 // alertSilences keeps the silences of alerts in the store, where all monitors see them.

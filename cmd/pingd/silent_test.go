@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"pingd/cmd/pingd/top"
+	"pingd/cmd/pingd/cli/top"
 	"pingd/integration/testkit"
 	"pingd/integration/testkit/simhttp"
 )

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"net"
 
-	"pingd/cmd/pingd/certs"
 	"pingd/cmd/pingd/config"
+	"pingd/cmd/pingd/node/certs"
 	"pingd/kv/replica/transport"
 )
 

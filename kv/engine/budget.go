@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"pingd/kv/engine/script"
+	"pingd/kv/lua"
 )
 
 // BudgetLevel is the level of the log from which on every entry has a Budget.
@@ -40,7 +40,7 @@ const (
 //
 // The zero value is no budget: the rules of entries below BudgetLevel apply.
 type Budget struct {
-	Steps int64 // of work, in the unit of script.Cost
+	Steps int64 // of work, in the unit of lua.Cost
 	Bytes int64 // that may be allocated, replies included
 
 	MaxMemory int64 // the leader's limit for the data; 0: none
@@ -113,8 +113,8 @@ type meter struct {
 func (m *meter) on() bool { return m.Steps > 0 }
 
 // left returns the part of the budget that is not used yet.
-func (m *meter) left() script.Cost {
-	return script.Cost{Steps: int(max(m.Steps-m.steps, 1)), Bytes: int(max(m.Bytes-m.bytes-m.temporary, 0))}
+func (m *meter) left() lua.Cost {
+	return lua.Cost{Steps: int(max(m.Steps-m.steps, 1)), Bytes: int(max(m.Bytes-m.bytes-m.temporary, 0))}
 }
 
 // Error replies of commands that exceed the budget.
@@ -334,9 +334,9 @@ func (c *Call) chargeCompilation(program any, size int) bool {
 	if _, ok := e.compiled[program]; ok {
 		return false
 	}
-	cost := script.CompileCost(min(size, script.MaxSource))
+	cost := lua.CompileCost(min(size, lua.MaxSource))
 	c.require(cost.Steps, cost.Bytes)
-	if len(e.compiled) >= script.MaxCompiled || e.compiledText+size > script.MaxCompiledText {
+	if len(e.compiled) >= lua.MaxCompiled || e.compiledText+size > lua.MaxCompiledText {
 		e.forgetCompiled()
 	}
 	if e.compiled == nil {

@@ -4,8 +4,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"pingd/kv/engine/keyspace"
-	"pingd/kv/engine/script"
 	"pingd/kv/engine/value"
+	"pingd/kv/lua"
 	"pingd/kv/resp"
 	"pingd/kv/spec"
 )
@@ -30,14 +30,14 @@ type Call struct {
 
 	Scratch []*keyspace.Entry // memory reused from call to call
 
-	runtime  *script.Runtime // reused from call to call; nil until a script runs
-	inScript bool            // a script runs the command
-	once     bool            // ONCE does, and keeps its reply
-	follows  bool            // it comes from keyspace.Source
-	full     bool            // the data is over its limit, see Engine.Admit
-	work     int             // of commands that look at whole values, see afford
-	rights   string          // Command.Rights
-	messages *[]Message      // published by scripts; nil if nothing receives them
+	runtime  *lua.Runtime // reused from call to call; nil until a script runs
+	inScript bool         // a script runs the command
+	once     bool         // ONCE does, and keeps its reply
+	follows  bool         // it comes from keyspace.Source
+	full     bool         // the data is over its limit, see Engine.Admit
+	work     int          // of commands that look at whole values, see afford
+	rights   string       // Command.Rights
+	messages *[]Message   // published by scripts; nil if nothing receives them
 
 	meter         meter
 	before        outputMark // of the savepoint

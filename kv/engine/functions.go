@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"pingd/kv/engine/keyspace"
-	"pingd/kv/engine/script"
 	"pingd/kv/engine/value"
+	"pingd/kv/lua"
 	"pingd/kv/rdb"
 	"pingd/kv/resp"
 )
@@ -47,12 +47,12 @@ func callFunction(c *Call, readOnly bool) {
 	outer := c.access.delegated
 	c.access.delegated = outer || lib.Delegated
 	defer func() { c.access.delegated = outer }()
-	host.runFunction(lib, i, script.Call{Sum: name, Keys: words[:n], Args: words[n:], Seed: c.Random(), Host: host})
+	host.runFunction(lib, i, lua.Call{Sum: name, Keys: words[:n], Args: words[n:], Seed: c.Random(), Host: host})
 }
 
 // register runs the code of a library, which may take most steps; not ok after replying what is
 // wrong with it.
-func (c *Call) register(lib *script.Library, most int) (steps int, ok bool) {
+func (c *Call) register(lib *lua.Library, most int) (steps int, ok bool) {
 	steps, err := c.registerWithinBudget(lib, most)
 	if err != nil {
 		c.Fail(err.Error())
@@ -82,18 +82,18 @@ func cmdFunctionLoad(c *Call) {
 }
 
 // loadLibrary installs a library in the place of the one with its name, and replies.
-func (c *Call) loadLibrary(lib *script.Library) {
-	libs, ok := c.withoutProtected([]*script.Library{lib})
+func (c *Call) loadLibrary(lib *lua.Library) {
+	libs, ok := c.withoutProtected([]*lua.Library{lib})
 	if !ok {
 		return
 	}
-	if _, ok := c.register(lib, script.MaxSteps); ok && c.addLibraries(&c.Store.Functions, libs...) {
+	if _, ok := c.register(lib, lua.MaxSteps); ok && c.addLibraries(&c.Store.Functions, libs...) {
 		c.BulkString(lib.Name)
 	}
 }
 
 // addLibraries adds libraries to others; false after replying that a function is there already.
-func (c *Call) addLibraries(to *keyspace.Functions, libs ...*script.Library) bool {
+func (c *Call) addLibraries(to *keyspace.Functions, libs ...*lua.Library) bool {
 	if taken := to.Add(libs...); taken != "" {
 		c.Fail("ERR Function " + taken + " already exists")
 		return false
@@ -162,7 +162,7 @@ func (c *Call) words(list ...string) {
 	}
 }
 
-func (c *Call) replyLibrary(lib *script.Library, withCode bool) {
+func (c *Call) replyLibrary(lib *lua.Library, withCode bool) {
 	fields := 3
 	if withCode {
 		fields++
@@ -254,7 +254,7 @@ func (c *Call) readFunctions(dump []byte) (f keyspace.Functions, ok bool) {
 		c.Fail("ERR failed loading the given functions payload")
 		return f, false
 	}
-	left := script.MaxSteps
+	left := lua.MaxSteps
 	for _, source := range sources {
 		lib, err := c.parseLibrary(source)
 		if err == nil && f.Library(lib.Name) != nil {

@@ -2,12 +2,12 @@ package engine
 
 import (
 	"pingd/kv/engine/keyspace"
-	"pingd/kv/engine/script"
+	"pingd/kv/lua"
 )
 
 // A function runs with the rights of its caller, so whoever controls its code gains the rights of
 // every caller. Libraries therefore belong either to operators or to applications
-// (script.Library.Delegated):
+// (lua.Library.Delegated):
 //
 //   - Applications cannot replace or remove a library of operators.
 //   - A function in a library of applications never has more permissions than Applications, even
@@ -18,7 +18,7 @@ import (
 
 // cmdFunctionDelegate is FUNCTION DELEGATE code: FUNCTION LOAD REPLACE on behalf of applications.
 func cmdFunctionDelegate(c *Call) {
-	lib, err := script.ParseLibrary(c.Args[2])
+	lib, err := lua.ParseLibrary(c.Args[2])
 	if err != nil {
 		c.Fail(err.Error())
 		return
@@ -27,9 +27,9 @@ func cmdFunctionDelegate(c *Call) {
 	c.loadLibrary(lib)
 }
 
-// parseLibrary is script.ParseLibrary for a library that will belong to the client.
-func (c *Call) parseLibrary(source []byte) (*script.Library, error) {
-	lib, err := script.ParseLibrary(source)
+// parseLibrary is lua.ParseLibrary for a library that will belong to the client.
+func (c *Call) parseLibrary(source []byte) (*lua.Library, error) {
+	lib, err := lua.ParseLibrary(source)
 	if err == nil {
 		lib.Delegated = !c.actsAsOperator()
 	}
@@ -37,11 +37,11 @@ func (c *Call) parseLibrary(source []byte) (*script.Library, error) {
 }
 
 // isProtected reports whether a library, which may be nil, is out of the client's reach.
-func (c *Call) isProtected(lib *script.Library) bool {
+func (c *Call) isProtected(lib *lua.Library) bool {
 	return lib != nil && !lib.Delegated && !c.actsAsOperator()
 }
 
-func (c *Call) failProtected(lib *script.Library) {
+func (c *Call) failProtected(lib *lua.Library) {
 	c.Fail("NOPERM library '" + lib.Name + "' belongs to operators, as do all libraries that pingd 0.2 loaded. " +
 		"An operator can hand it over to applications with FUNCTION DELEGATE <code>")
 }
@@ -49,7 +49,7 @@ func (c *Call) failProtected(lib *script.Library) {
 // withoutProtected returns those of libs that the client may install. It leaves out exact copies
 // of protected libraries, so that an application that loads the same code at each start keeps
 // working. It is not ok after replying that a protected library would change.
-func (c *Call) withoutProtected(libs []*script.Library) (allowed []*script.Library, ok bool) {
+func (c *Call) withoutProtected(libs []*lua.Library) (allowed []*lua.Library, ok bool) {
 	for _, lib := range libs {
 		switch old := c.Store.Functions.Library(lib.Name); {
 		case !c.isProtected(old):
@@ -64,7 +64,7 @@ func (c *Call) withoutProtected(libs []*script.Library) (allowed []*script.Libra
 
 // protectedLibraries returns the libraries that remain when the client flushes all of them.
 func (c *Call) protectedLibraries() (kept keyspace.Functions) {
-	var libs []*script.Library
+	var libs []*lua.Library
 	for _, lib := range c.Store.Functions.All() {
 		if c.isProtected(lib) {
 			libs = append(libs, lib)

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pingd/kv/engine/script"
+	"pingd/kv/lua"
 	"pingd/kv/resp"
 	"pingd/kv/spec"
 )
@@ -45,7 +45,7 @@ func eval(c *Call, bySum, readOnly bool) {
 			return
 		}
 	} else {
-		sum = script.Sum(source)
+		sum = lua.Sum(source)
 	}
 	flags, body, ok := c.load(sum, source)
 	if !ok {
@@ -59,7 +59,7 @@ func eval(c *Call, bySum, readOnly bool) {
 		return
 	}
 	words := c.Args[3:]
-	host.run(script.Call{
+	host.run(lua.Call{
 		Source: body, Sum: sum, Keys: words[:n], Args: words[n:], Seed: c.Random(), Host: host, Old: c.Level < scriptLevel,
 	}, c.runtime.Run)
 }
@@ -79,23 +79,23 @@ func (c *Call) keysFit(n int64) bool {
 }
 
 // interpreter returns what runs scripts for this call.
-func (c *Call) interpreter() *script.Runtime {
+func (c *Call) interpreter() *lua.Runtime {
 	if c.runtime == nil {
-		c.runtime = script.New()
+		c.runtime = lua.New()
 	}
 	return c.runtime
 }
 
 // host returns the host of a script or function, nil after replying why it must not run. declared
 // is set if it has flags, maybe none of them: then it says itself whether it writes.
-func (c *Call) host(flags script.Flags, declared, readOnly bool) *scriptHost {
-	if readOnly && declared && flags&script.NoWrites == 0 {
+func (c *Call) host(flags lua.Flags, declared, readOnly bool) *scriptHost {
+	if readOnly && declared && flags&lua.NoWrites == 0 {
 		c.Fail("ERR Can not execute a script with write flag using *_ro command.")
 		return nil
 	}
 	host := &c.hosted
-	*host = scriptHost{c: c, readOnly: readOnly || flags&script.NoWrites != 0, user: c.user()}
-	host.mayGrow = !c.full || flags&script.AllowOOM != 0
+	*host = scriptHost{c: c, readOnly: readOnly || flags&lua.NoWrites != 0, user: c.user()}
+	host.mayGrow = !c.full || flags&lua.AllowOOM != 0
 	if !host.mayGrow && !host.readOnly && declared {
 		c.Fail(OutOfMemory)
 		return nil
@@ -104,7 +104,7 @@ func (c *Call) host(flags script.Flags, declared, readOnly bool) *scriptHost {
 }
 
 // run runs a script or function.
-func (h *scriptHost) run(call script.Call, run func(script.Call, *resp.Writer)) {
+func (h *scriptHost) run(call lua.Call, run func(lua.Call, *resp.Writer)) {
 	c := h.c
 	spec, args, db := c.Spec, c.Args, c.DB
 	if !h.readOnly {
@@ -125,12 +125,12 @@ func (h *scriptHost) run(call script.Call, run func(script.Call, *resp.Writer)) 
 
 // load compiles a script, and returns its flags and its text without them; not ok after replying
 // what is wrong with it.
-func (c *Call) load(sum string, source []byte) (flags script.Flags, body []byte, ok bool) {
+func (c *Call) load(sum string, source []byte) (flags lua.Flags, body []byte, ok bool) {
 	flags, body, problem := shebang(source)
 	if problem == "" {
 		c.chargeCompilation(sum, len(body))
 		if err := c.interpreter().Load(sum, body, c.Level < scriptLevel); err != nil {
-			c.charge(script.CompileCost(min(len(body), script.MaxSource)).Steps) // it is not cached
+			c.charge(lua.CompileCost(min(len(body), lua.MaxSource)).Steps) // it is not cached
 			problem = err.Error()
 		}
 	}
@@ -142,7 +142,7 @@ func (c *Call) load(sum string, source []byte) (flags script.Flags, body []byte,
 
 // shebang reads the first line of a script such as #!lua flags=no-writes, and returns the
 // script with that line empty.
-func shebang(source []byte) (flags script.Flags, body []byte, problem string) {
+func shebang(source []byte) (flags lua.Flags, body []byte, problem string) {
 	if !bytes.HasPrefix(source, []byte("#!")) {
 		return 0, source, ""
 	}
@@ -161,7 +161,7 @@ func shebang(source []byte) (flags script.Flags, body []byte, problem string) {
 		default:
 			flags = 0
 			for name := range strings.SplitSeq(v, ",") {
-				flag := script.FlagNamed(name)
+				flag := lua.FlagNamed(name)
 				if flag == 0 && name != "" {
 					return 0, nil, "ERR Unexpected flag in script shebang: " + name
 				}
@@ -186,7 +186,7 @@ type scriptHost struct {
 	before struct{ steps, bytes int64 } // the meter when the script began
 }
 
-// Permits implements script.Host.
+// Permits implements lua.Host.
 func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 	cmd := spec.Find(args)
 	if cmd != nil && cmd.Level >= accessLevel && cmd.Level > h.c.Level { // 0.2 does not know the command
@@ -195,7 +195,7 @@ func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 	return cmd != nil && (h.user == nil || cmd.ArityOK(len(args)) && h.user.Check(cmd, args).Reason == Permitted), cmd != nil
 }
 
-// Stop implements script.Host. A script of the log may end on one node alone if it neither reads
+// Stop implements lua.Host. A script of the log may end on one node alone if it neither reads
 // nor changes data, nor has a reply that replicas keep.
 func (h *scriptHost) Stop(isolated bool) bool {
 	c := h.c
@@ -227,8 +227,8 @@ const scriptReplyMax = 128 << 20
 // workSteps is how many steps of a script take as long as an element that a command looks at.
 const workSteps = 10
 
-// Command implements script.Host.
-func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, cost script.Cost) {
+// Command implements lua.Host.
+func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, cost lua.Cost) {
 	c := h.c
 	outer := c.Writer // its limit is for what the client gets
 	defer func() { c.Writer = outer }()
@@ -342,7 +342,7 @@ func (h *scriptHost) own(cmd *spec.Command, args [][]byte) bool {
 
 func cmdScriptLoad(c *Call) {
 	source := c.Args[2]
-	sum := script.Sum(source)
+	sum := lua.Sum(source)
 	if _, _, ok := c.load(sum, source); ok {
 		c.Store.Scripts.Add(sum, source)
 		c.BulkString(sum)

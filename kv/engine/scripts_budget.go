@@ -3,7 +3,7 @@ package engine
 import (
 	"errors"
 
-	"pingd/kv/engine/script"
+	"pingd/kv/lua"
 	"pingd/kv/resp"
 	"pingd/kv/spec"
 )
@@ -12,10 +12,10 @@ import (
 // methods here keep the meter of the Call in step with that count.
 
 // beginCounting returns the budget of the script that is about to run; zero if there is none.
-func (h *scriptHost) beginCounting() script.Cost {
+func (h *scriptHost) beginCounting() lua.Cost {
 	m := &h.c.meter
 	if !m.on() {
-		return script.Cost{}
+		return lua.Cost{}
 	}
 	h.c.checkBudget()
 	h.before.steps, h.before.bytes = m.steps, m.bytes
@@ -45,9 +45,9 @@ func (h *scriptHost) endCounting() {
 // abortIfInterpreterExceeded aborts if the code that the interpreter ran last exceeded its budget.
 func (c *Call) abortIfInterpreterExceeded() {
 	switch err := c.runtime.Exceeded(); {
-	case errors.Is(err, script.ErrSteps):
+	case errors.Is(err, lua.ErrSteps):
 		c.abort(msgScriptSteps)
-	case errors.Is(err, script.ErrMemory):
+	case errors.Is(err, lua.ErrMemory):
 		c.abort(msgMemory)
 	}
 }
@@ -66,10 +66,10 @@ func (h *scriptHost) beginCommand() (replyLimit int) {
 const keptArguments = 1024
 
 // endCommand returns the cost of the command that the script has just run.
-func (h *scriptHost) endCommand(cmd *spec.Command, args [][]byte) script.Cost {
+func (h *scriptHost) endCommand(cmd *spec.Command, args [][]byte) lua.Cost {
 	c, m := h.c, &h.c.meter
 	if !m.on() {
-		return script.Cost{Steps: c.work * workSteps}
+		return lua.Cost{Steps: c.work * workSteps}
 	}
 	if c.TooLarge() {
 		if m.left().Bytes/replyCopies < scriptReplyMax {
@@ -82,16 +82,16 @@ func (h *scriptHost) endCommand(cmd *spec.Command, args [][]byte) script.Cost {
 	}
 	c.settleCost()
 	spent := c.runtime.Spent()
-	return script.Cost{Steps: int(m.steps-h.before.steps) - spent.Steps, Bytes: int(m.bytes-h.before.bytes) - spent.Bytes}
+	return lua.Cost{Steps: int(m.steps-h.before.steps) - spent.Steps, Bytes: int(m.bytes-h.before.bytes) - spent.Bytes}
 }
 
 // runFunction runs a function of a library, and counts what the library itself costs.
-func (h *scriptHost) runFunction(lib *script.Library, i int, call script.Call) {
+func (h *scriptHost) runFunction(lib *lua.Library, i int, call lua.Call) {
 	c := h.c
 	first := c.chargeCompilation(lib, len(lib.Source))
-	var load script.Cost
+	var load lua.Cost
 	changed := false
-	h.run(call, func(call script.Call, out *resp.Writer) {
+	h.run(call, func(call lua.Call, out *resp.Writer) {
 		load, changed = c.interpreter().RunFunction(lib, i, call, out)
 	})
 	if first || changed {
@@ -99,13 +99,13 @@ func (h *scriptHost) runFunction(lib *script.Library, i int, call script.Call) {
 	}
 }
 
-// registerWithinBudget is script.Runtime.Register. It must precede the command's first change.
-func (c *Call) registerWithinBudget(lib *script.Library, most int) (steps int, err error) {
+// registerWithinBudget is lua.Runtime.Register. It must precede the command's first change.
+func (c *Call) registerWithinBudget(lib *lua.Library, most int) (steps int, err error) {
 	if !c.meter.on() {
-		return c.interpreter().Register(lib, most, script.Cost{})
+		return c.interpreter().Register(lib, most, lua.Cost{})
 	}
 	c.chargeCompilation(lib, len(lib.Source))
-	steps, err = c.interpreter().Register(lib, most, script.Cost{Steps: most, Bytes: c.meter.left().Bytes})
+	steps, err = c.interpreter().Register(lib, most, lua.Cost{Steps: most, Bytes: c.meter.left().Bytes})
 	c.abortIfInterpreterExceeded()
 	c.require(steps, c.runtime.Spent().Bytes)
 	return steps, err

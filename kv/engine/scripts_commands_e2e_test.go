@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pingd/kv/engine/script"
+	"pingd/kv/lua"
 )
 
 // TestScriptCommandsLikeRedis compares EVAL and its relatives with a real Redis: flags, what the
@@ -15,7 +15,7 @@ import (
 func TestScriptCommandsLikeRedis(t *testing.T) {
 	server := startRedis(t)
 	const broken, good = "return 1 +", "return {KEYS[1], ARGV[1]}"
-	sum := func(source string) string { return script.Sum([]byte(source)) }
+	sum := func(source string) string { return lua.Sum([]byte(source)) }
 	e := New(Options{})
 	for _, words := range [][]string{
 		{"EVAL", "return 1", "x"},

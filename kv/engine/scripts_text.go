@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"pingd/kv/engine/script"
+	"pingd/kv/lua"
 	"pingd/kv/spec"
 )
 
@@ -21,7 +21,7 @@ var (
 // program is what a command runs.
 type program struct {
 	source   []byte // nil if it runs nothing, or what is not known
-	flags    script.Flags
+	flags    lua.Flags
 	declared bool // it has flags, maybe none of them
 }
 
@@ -60,14 +60,14 @@ func names(source []byte, flag spec.Flags) bool {
 func (e *Engine) ScriptWrites(cmd *spec.Command, args [][]byte) bool {
 	p := e.programOf(cmd, args)
 	if p.declared {
-		return p.flags&script.NoWrites == 0
+		return p.flags&lua.NoWrites == 0
 	}
 	return names(p.source, spec.Write) || unnamed.Match(p.source)
 }
 
 // grows reports whether a script may run a command that needs more memory.
 func (p program) grows() bool {
-	return p.flags&(script.NoWrites|script.AllowOOM) == 0 && (p.declared || names(p.source, spec.DenyOOM))
+	return p.flags&(lua.NoWrites|lua.AllowOOM) == 0 && (p.declared || names(p.source, spec.DenyOOM))
 }
 
 // ScriptReads reports whether the command of a client runs a script that may read data.
@@ -86,7 +86,7 @@ func (e *Engine) MayChange(cmds []Command) bool {
 		case cmd == nil || !cmd.Writes() || !cmd.ArityOK(len(c.Args)) || strings.HasPrefix(cmd.Name, "script|"):
 			return false
 		default:
-			return e.programOf(cmd, c.Args).flags&script.NoWrites == 0
+			return e.programOf(cmd, c.Args).flags&lua.NoWrites == 0
 		}
 	})
 }

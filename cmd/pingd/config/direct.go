@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"pingd/cmd/pingd/vip"
 	"pingd/proxy/direct"
 	"pingd/proxy/router"
+	"pingd/proxy/vip"
 )
 
 // DirectPorts returns the ports of a virtual address that use direct return.

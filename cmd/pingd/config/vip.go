@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"pingd/cmd/pingd/vip"
+	"pingd/proxy/vip"
 )
 
 // VirtualAddresses returns the addresses of --vip.

@@ -6,45 +6,45 @@ import (
 	"slices"
 	"strings"
 
-	"pingd/kv/engine/script"
 	"pingd/kv/engine/value"
+	"pingd/kv/lua"
 )
 
 // Functions holds libraries of functions. They are no keys, and stay when those are flushed. Its
 // zero value is empty. Its maps are never changed in place: snapshots and readers share them.
 type Functions struct {
-	libraries map[string]*script.Library
+	libraries map[string]*lua.Library
 	places    map[string]place // of functions by their names in lower case, as in Redis
 	functions int
 	bytes     int
 }
 
 type place struct {
-	lib *script.Library
+	lib *lua.Library
 	i   int // in Library.Functions
 }
 
 // Library returns a library by its name, nil if there is none.
-func (f *Functions) Library(name string) *script.Library { return f.libraries[name] }
+func (f *Functions) Library(name string) *lua.Library { return f.libraries[name] }
 
 // Find returns the library with a function, whose name may be in any case, and the place of the
 // function in it; nil if there is none.
-func (f *Functions) Find(name string) (lib *script.Library, i int) {
+func (f *Functions) Find(name string) (lib *lua.Library, i int) {
 	at := f.places[strings.ToLower(name)]
 	return at.lib, at.i
 }
 
 // All returns the libraries in the order of their names.
-func (f *Functions) All() []*script.Library {
-	return slices.SortedFunc(maps.Values(f.libraries), func(a, b *script.Library) int { return strings.Compare(a.Name, b.Name) })
+func (f *Functions) All() []*lua.Library {
+	return slices.SortedFunc(maps.Values(f.libraries), func(a, b *lua.Library) int { return strings.Compare(a.Name, b.Name) })
 }
 
 // Add adds libraries in the place of those that have their names. If another one has a function of
 // the same name, it only returns that.
-func (f *Functions) Add(libs ...*script.Library) (taken string) {
+func (f *Functions) Add(libs ...*lua.Library) (taken string) {
 	next := *f
 	if next.libraries, next.places = maps.Clone(f.libraries), maps.Clone(f.places); next.libraries == nil {
-		next.libraries, next.places = map[string]*script.Library{}, map[string]place{}
+		next.libraries, next.places = map[string]*lua.Library{}, map[string]place{}
 	}
 	for _, lib := range libs {
 		next.drop(lib.Name)
@@ -97,7 +97,7 @@ func (f *Functions) Len() (libraries, functions int) { return len(f.libraries), 
 // functionOverhead is about what a function or library costs beside its texts.
 const functionOverhead = 150
 
-func libraryBytes(lib *script.Library) int {
+func libraryBytes(lib *lua.Library) int {
 	n := functionOverhead + len(lib.Name) + len(lib.Source)
 	for _, fn := range lib.Functions {
 		n += functionOverhead + len(fn.Name) + len(fn.Description)
@@ -108,7 +108,7 @@ func libraryBytes(lib *script.Library) int {
 // Bytes returns about how much memory the libraries take.
 func (f *Functions) Bytes() int { return f.bytes }
 
-func appendLibrary(dst []byte, lib *script.Library) []byte {
+func appendLibrary(dst []byte, lib *lua.Library) []byte {
 	record := byte(recordLibrary)
 	if lib.Delegated {
 		record = recordDelegatedLibrary
@@ -127,10 +127,10 @@ func appendLibrary(dst []byte, lib *script.Library) []byte {
 	return dst
 }
 
-func decodeLibrary(d *value.Decoder, record byte) *script.Library {
-	lib := &script.Library{Name: string(d.Bytes()), Source: string(d.Bytes()), Delegated: record == recordDelegatedLibrary}
+func decodeLibrary(d *value.Decoder, record byte) *lua.Library {
+	lib := &lua.Library{Name: string(d.Bytes()), Source: string(d.Bytes()), Delegated: record == recordDelegatedLibrary}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
-		fn := script.Function{Name: string(d.Bytes()), Flags: script.Flags(d.Byte()), Described: d.Byte() != 0}
+		fn := lua.Function{Name: string(d.Bytes()), Flags: lua.Flags(d.Byte()), Described: d.Byte() != 0}
 		fn.Description = string(d.Bytes())
 		lib.Functions = append(lib.Functions, fn)
 	}

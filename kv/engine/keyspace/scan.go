@@ -5,8 +5,8 @@ import (
 	"io"
 
 	"pingd/kv/engine/dedup"
-	"pingd/kv/engine/script"
 	"pingd/kv/engine/value"
+	"pingd/kv/lua"
 )
 
 // Stored is a key as a snapshot holds it.
@@ -72,7 +72,7 @@ type scanner struct {
 	Scanned
 	sink        sink
 	db          uint8
-	libraries   []*script.Library
+	libraries   []*lua.Library
 	head, ended bool
 	err         error // of the sink
 }

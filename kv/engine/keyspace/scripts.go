@@ -3,8 +3,8 @@ package keyspace
 import (
 	"slices"
 
-	"pingd/kv/engine/script"
 	"pingd/kv/engine/value"
+	"pingd/kv/lua"
 )
 
 // The scripts that are kept for EVALSHA, at most; the oldest are dropped first. They are part
@@ -70,6 +70,6 @@ func appendScript(dst, source []byte) []byte {
 	return value.AppendBytes(append(dst, recordScript), source)
 }
 
-func (l *loader) script(source []byte) { l.Scripts.Add(script.Sum(source), source) }
+func (l *loader) script(source []byte) { l.Scripts.Add(lua.Sum(source), source) }
 
 func (w *walker) script([]byte) {}

@@ -1,0 +1,243 @@
+//go:build e2e
+
+package supervisor
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"pingd/integration/testkit"
+)
+
+// TestMain is also the program that the tests run: its first argument says what it does.
+func TestMain(m *testing.M) {
+	if len(os.Args) < 3 || os.Args[1] != "program" {
+		os.Exit(m.Run())
+	}
+	listen := "127.0.0.1:" + os.Getenv("PORT")
+	switch os.Args[2] {
+	case "fail":
+		fmt.Fprintln(os.Stderr, "no module named app")
+		os.Exit(3)
+	case "stubborn":
+		signal.Ignore(syscall.SIGTERM)
+	case "deaf":
+		select {}
+	case "fixed":
+		listen = os.Args[3]
+	case "early": // listens before it can answer
+		ln, err := net.Listen("tcp", listen)
+		if err != nil {
+			os.Exit(1)
+		}
+		time.Sleep(300 * time.Millisecond)
+		if err := os.WriteFile(os.Args[3], nil, 0o600); err != nil {
+			os.Exit(1)
+		}
+		_ = http.Serve(ln, http.NotFoundHandler())
+	}
+	fmt.Println("listening")
+	err := http.ListenAndServe(listen, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		time.Sleep(20 * time.Millisecond)
+		fmt.Fprint(w, os.Getpid())
+	}))
+	fmt.Fprintln(os.Stderr, err)
+	os.Exit(1)
+}
+
+// proxies stands for those in front of the copies.
+type proxies struct {
+	mu      sync.Mutex
+	servers map[string]string
+}
+
+func (p *proxies) register(ctx context.Context, name, addr string) error {
+	p.mu.Lock()
+	p.servers[name] = addr
+	p.mu.Unlock()
+	<-ctx.Done()
+	p.mu.Lock()
+	delete(p.servers, name)
+	p.mu.Unlock()
+	return nil
+}
+
+// request sends a request to one of the servers. It connects while the server is registered, so the
+// application must wait for the response before it stops that server.
+func (p *proxies) request(n int) error {
+	p.mu.Lock()
+	servers := slices.Sorted(maps.Values(p.servers))
+	conn, err := net.Dial("tcp", servers[n%len(servers)])
+	p.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if _, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: app\r\n\r\n"); err != nil {
+		return err
+	}
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	_, err = io.Copy(io.Discard, resp.Body)
+	return err
+}
+
+func (p *proxies) all() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Sorted(maps.Values(p.servers))
+}
+
+// started runs copies of the program of TestMain until the test ends. stop ends them earlier.
+func started(t *testing.T, copies int, stopTime time.Duration, args ...string) (a *Application, p *proxies, out *logs, stop func()) {
+	t.Helper()
+	p, out = &proxies{servers: map[string]string{}}, &logs{}
+	var err error
+	a, err = New(Config{
+		Programs: []Program{{Name: "app", Args: append([]string{os.Args[0], "program"}, args...), Copies: copies, Serves: true}},
+		Name:     "h1", Host: "127.0.0.1", Port: testkit.Ports(t, 10), Register: p.register, StartTime: 2 * testkit.Patience, StopTime: stopTime,
+		Notice: 50 * time.Millisecond, Stdout: out, Stderr: out, Log: slog.New(slog.NewTextHandler(out, nil)),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() { defer close(done); _ = a.Run(ctx) }()
+	stop = func() { cancel(); <-done }
+	t.Cleanup(func() {
+		stop()
+		if t.Failed() {
+			t.Log(out)
+		}
+	})
+	return a, p, out, stop
+}
+
+func pids(a *Application) (list []int) {
+	for _, k := range a.keepers {
+		list = append(list, k.status().PID)
+	}
+	return list
+}
+
+// No request is lost while the copies are replaced, and no process is left at the end.
+func TestCopiesAreReplacedUnderLoad(t *testing.T) {
+	t.Parallel()
+	a, p, out, stop := started(t, 2, testkit.Patience, "serve")
+	testkit.Eventually(t, "two servers", func() bool { return len(p.all()) == 2 })
+	if err := a.Ready(); err != nil {
+		t.Error(err)
+	}
+	before := pids(a)
+	loaded, end := context.WithCancel(t.Context())
+	var clients sync.WaitGroup
+	for n := range 4 {
+		clients.Go(func() {
+			for i := n; loaded.Err() == nil; i++ {
+				if err := p.request(i); err != nil {
+					t.Errorf("a request was lost: %v", err)
+					return
+				}
+			}
+		})
+	}
+	if err := a.Reload(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	end()
+	clients.Wait()
+	after := pids(a)
+	for _, pid := range before {
+		if slices.Contains(after, pid) || syscall.Kill(pid, 0) == nil {
+			t.Errorf("process %d of %v still runs; now %v", pid, before, after)
+		}
+	}
+	if err := syscall.Kill(after[0], syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "a new copy in place of one that was killed", func() bool { return len(p.all()) == 2 && pids(a)[0] != after[0] })
+	after = pids(a)
+	stop()
+	for _, pid := range after {
+		if syscall.Kill(pid, 0) == nil {
+			t.Errorf("process %d still runs", pid)
+		}
+	}
+	if len(p.all()) > 0 || !strings.Contains(out.String(), " | listening\n") {
+		t.Errorf("registered: %v\n%s", p.all(), out)
+	}
+}
+
+func TestProgramsThatDoNotBehave(t *testing.T) {
+	t.Parallel()
+	t.Run("ends at once", func(t *testing.T) {
+		t.Parallel()
+		_, p, out, _ := started(t, 1, testkit.Patience, "fail")
+		testkit.Eventually(t, "the reason", func() bool { return strings.Contains(out.String(), `result="exit status 3: no module named app"`) })
+		if len(p.all()) > 0 {
+			t.Error("it was registered")
+		}
+	})
+	t.Run("ignores SIGTERM", func(t *testing.T) {
+		t.Parallel()
+		a, p, out, stop := started(t, 1, 200*time.Millisecond, "stubborn")
+		testkit.Eventually(t, "the server", func() bool { return len(p.all()) == 1 })
+		pid := pids(a)[0]
+		stop()
+		if syscall.Kill(pid, 0) == nil || !strings.Contains(out.String(), "killing it") {
+			t.Errorf("it still runs\n%s", out)
+		}
+	})
+	t.Run("successor does not answer", func(t *testing.T) {
+		t.Parallel()
+		a, p, out, _ := started(t, 1, testkit.Patience, "serve")
+		testkit.Eventually(t, "the server", func() bool { return len(p.all()) == 1 })
+		pid := pids(a)[0]
+		a.cfg.StartTime = 200 * time.Millisecond
+		a.keepers[0].program.Args = []string{os.Args[0], "program", "deaf"}
+		if err := a.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "the old one goes on") {
+			t.Errorf("Reload returned %v", err)
+		}
+		if pids(a)[0] != pid || len(p.all()) != 1 {
+			t.Errorf("the old copy does not go on\n%s", out)
+		}
+	})
+	t.Run("listens before it is loaded", func(t *testing.T) {
+		t.Parallel()
+		loaded := filepath.Join(t.TempDir(), "loaded") // what it prints may come after its first answer
+		_, p, out, _ := started(t, 1, testkit.Patience, "early", loaded)
+		testkit.Eventually(t, "the server", func() bool { return len(p.all()) == 1 })
+		if _, err := os.Stat(loaded); err != nil {
+			t.Errorf("it got requests too early: %v\n%s", err, out)
+		}
+	})
+	t.Run("has a port of its own", func(t *testing.T) {
+		t.Parallel()
+		own := testkit.Addr(t)
+		a, p, _, _ := started(t, 1, testkit.Patience, "fixed", own)
+		testkit.Eventually(t, "the server", func() bool { return slices.Equal(p.all(), []string{own}) })
+		if err := a.Reload(t.Context()); err != nil {
+			t.Error(err)
+		}
+		testkit.Eventually(t, "its successor", func() bool { return slices.Equal(p.all(), []string{own}) })
+	})
+}

@@ -1,0 +1,191 @@
+package lua
+
+import (
+	"errors"
+	"math"
+)
+
+// Cost is an amount of work and of memory. Both are computed from what a script does, never
+// measured, so every replica arrives at the same numbers.
+//
+// A step is one operation of Lua; library functions count by their work. Bytes are the memory that
+// a script allocates and can keep: strings, tables, closures and coroutines. They are not credited
+// when they become garbage, because the moment of a collection differs between replicas. Only call
+// frames are credited, when they return.
+type Cost struct{ Steps, Bytes int }
+
+// MaxSteps is the limit of a script that has no budget: one from a log entry below level 6.
+const MaxSteps = 20_000_000
+
+// These errors end a script that exceeds its budget. The script cannot catch them.
+var (
+	ErrSteps  = errors.New("script exceeds the limit of steps: do less in one script")
+	ErrMemory = errors.New("script exceeds the limit of memory")
+)
+
+// What the parts of a script's state count, in bytes.
+const (
+	// smallString is the length up to which the result of the operator .. is not counted. Scripts
+	// build millions of short key names that are garbage at once. Such a string survives only in a
+	// slot or a cell, which therefore count room for one.
+	smallString = 48
+
+	slotBytes     = 32 + smallString // a value in a list
+	itemBytes     = 80 + 2*smallString
+	tableBytes    = 96
+	closureBytes  = 48
+	cellBytes     = 48 + smallString // a variable that a closure refers to
+	threadBytes   = 10 << 10
+	variableBytes = 32  // an argument or local variable of a running function
+	stackBytes    = 256 // of Go's stack, for each part that maxStack counts
+	scalarBytes   = 24  // a number or boolean that is encoded or sent as a reply
+
+	// codeBytes is the memory of compiled code for each byte of its text, and compileSteps the
+	// work of compiling that byte.
+	codeBytes    = 40
+	compileSteps = 10
+)
+
+// tableSteps is the work of making a table, or of adding a key to one, for a library function.
+const tableSteps = 4
+
+// begin resets what counts for one run. A budget without steps stands for the rules of log entries
+// below level 6: most steps, and no limit of memory.
+func (r *Runtime) begin(budget Cost, most int) {
+	r.steps, r.bytes, r.stack, r.top, r.thread, r.exceeded = 0, 0, 0, nil, nil, nil
+	r.budgeted, r.limit, r.byteLimit = budget.Steps > 0, most, math.MaxInt
+	if r.budgeted {
+		r.limit, r.byteLimit = budget.Steps, budget.Bytes
+	}
+	r.next, r.isolated = min(r.limit, pauseSteps), false
+}
+
+// Spent returns the cost of the script that is running, or of the last one.
+func (r *Runtime) Spent() Cost { return Cost{r.steps, r.bytes} }
+
+// Exceeded returns ErrSteps or ErrMemory if the last script ended for that reason, and otherwise nil.
+func (r *Runtime) Exceeded() error { return r.exceeded }
+
+// charge counts work, before it is done.
+func (r *Runtime) charge(n int) {
+	if n < 0 || n > r.next-r.steps {
+		r.pause(n)
+	}
+	r.steps += n
+}
+
+// chargeExtra is charge for work that log entries below level 6 did not count. Their scripts must
+// still end at the same step as when they first ran.
+func (r *Runtime) chargeExtra(n int) {
+	if r.budgeted {
+		r.charge(n)
+	}
+}
+
+// allocate counts memory, before it is allocated.
+func (r *Runtime) allocate(n int) {
+	if n > r.byteLimit-r.bytes && r.budgeted {
+		r.exceeded = ErrMemory
+		panic(ErrMemory)
+	}
+	r.bytes += n
+}
+
+// release credits the memory that was counted since the total was held. It must all be garbage.
+func (r *Runtime) release(held int) { r.bytes = held }
+
+// bytesPerStep is how many bytes may be read or written for a step.
+const bytesPerStep = 32
+
+// chargeRead counts the work of reading n bytes.
+func (r *Runtime) chargeRead(n int) { r.charge(n/bytesPerStep + 1) }
+
+// chargeBytes counts the work and the memory of n new bytes.
+func (r *Runtime) chargeBytes(n int) {
+	r.chargeRead(n)
+	r.allocate(n)
+}
+
+// chargeTraversal counts the empty places that a traversal of t has to pass.
+func (r *Runtime) chargeTraversal(t *table) { r.chargeExtra((len(t.list) + len(t.items)) / 8) }
+
+// pauseSteps is after how many steps a script looks whether it shall end: some milliseconds.
+const pauseSteps = 1 << 17
+
+// pause ends a script that would exceed its limit, or is to end.
+func (r *Runtime) pause(n int) {
+	switch {
+	case n < 0 || n > r.limit-r.steps:
+	case r.host != nil && r.host.Stop(r.isolated):
+		r.limit = 0 // it cannot go on, whatever it catches
+	default:
+		r.next = min(r.limit, r.steps+n+pauseSteps)
+		return
+	}
+	r.steps, r.next = r.limit, r.limit
+	panic(r.ending())
+}
+
+func (r *Runtime) ending() error {
+	if r.limit == 0 && r.chunk == functionChunk {
+		return errFunctionKilled
+	}
+	if r.limit == 0 {
+		return errKilled
+	}
+	r.exceeded = ErrSteps
+	return ErrSteps
+}
+
+// argumentSet is a set of the arguments of a function: bit i stands for argument i+1, and the
+// highest bit for all further ones.
+type argumentSet uint8
+
+const allArguments argumentSet = math.MaxUint8
+
+// unscanned lists the string arguments that a library function does not read from end to end, or
+// that it counts itself. Every other string argument costs its length, so a new function cannot
+// forget to count it.
+var unscanned = map[string]argumentSet{
+	"byte": 1, "find": 1, "gfind": 1, "gmatch": 1, "gsub": 1, "len": 1, "match": 1, "sub": 1,
+	"assert": 1, "rawset": 1 << 2, "tostring": 1, "type": 1,
+	"unpack": 1 << 1, "unpack_limit": 1, "unpack_one": 1,
+	"call": allArguments, "insert": allArguments, "log": allArguments, "pcall": allArguments,
+	"resume": allArguments, "select": allArguments, "yield": allArguments,
+}
+
+// chargeArguments counts the long strings that a library function is about to read.
+func (r *Runtime) chargeArguments(fn *function, args []value) {
+	if fn.unscanned == allArguments {
+		return
+	}
+	for i, arg := range args {
+		if s, ok := arg.(string); ok && len(s) > bytesPerStep && fn.unscanned&(1<<min(i, 7)) == 0 {
+			r.charge(len(s) / bytesPerStep)
+		}
+	}
+}
+
+// chargeNumber counts the conversion of v to a number.
+func (r *Runtime) chargeNumber(v value) {
+	if s, ok := v.(string); ok {
+		r.chargeExtra(4 + min(len(s), maxNumber)/2)
+	}
+}
+
+// chargeText counts the conversion of v to a string.
+func (r *Runtime) chargeText(v value) {
+	if _, ok := v.(float64); ok {
+		r.chargeExtra(2)
+	}
+}
+
+// chargeKey counts hashing a key of a table, where log entries below level 6 did not.
+func (r *Runtime) chargeKey(key value) {
+	if s, ok := key.(string); ok {
+		r.chargeExtra(len(s) / bytesPerStep)
+	}
+}
+
+// CompileCost returns the cost of compiling a script or library whose text has size bytes.
+func CompileCost(size int) Cost { return Cost{Steps: compileSteps * size, Bytes: codeBytes * size} }

@@ -1,0 +1,442 @@
+package lua
+
+import (
+	"slices"
+
+	"github.com/yuin/gopher-lua/ast"
+)
+
+// list compiles expressions whose last one may have any number of values.
+func (c *compiler) list(exprs []ast.Expr) evaluateAll {
+	n := len(exprs)
+	if n == 0 {
+		return func(_ *frame, list []value) []value { return list }
+	}
+	c.steps += n
+	last := c.many(exprs[n-1])
+	if last != nil {
+		n--
+	}
+	single := make([]evaluate, n)
+	for i := range single {
+		single[i] = c.expr(exprs[i])
+	}
+	return func(f *frame, list []value) []value {
+		for _, e := range single {
+			list = append(list, e(f))
+		}
+		if last != nil {
+			list = last(f, list)
+		}
+		return list
+	}
+}
+
+// many compiles an expression with any number of values, nil for one that always has one.
+func (c *compiler) many(e ast.Expr) evaluateAll {
+	switch e := e.(type) {
+	case *ast.FuncCallExpr:
+		if !e.AdjustRet {
+			c.enter(e)
+			_, all := c.call(e, false)
+			c.depth--
+			return func(f *frame, list []value) []value {
+				results := all(f)
+				f.r.chargeExtra(len(results) / 4)
+				return append(list, results...)
+			}
+		}
+	case *ast.Comma3Expr:
+		if !e.AdjustRet {
+			c.variadicOnly(e)
+			return func(f *frame, list []value) []value {
+				f.r.charge(len(f.varargs))
+				return append(list, f.varargs...)
+			}
+		}
+	}
+	return nil
+}
+
+func (c *compiler) variadicOnly(e ast.Expr) {
+	if !c.variadic {
+		c.fail(e, "cannot use '...' outside a vararg function near '...'")
+	}
+}
+
+// expr compiles an expression of which one value counts.
+func (c *compiler) expr(e ast.Expr) evaluate {
+	c.enter(e)
+	defer func() { c.depth-- }()
+	switch e := e.(type) {
+	case *ast.NilExpr:
+		return constant(nil)
+	case *ast.TrueExpr:
+		return constant(true)
+	case *ast.FalseExpr:
+		return constant(false)
+	case *ast.StringExpr:
+		return constant(e.Value)
+	case *ast.NumberExpr:
+		f, ok := parseNumber(e.Value)
+		if !ok {
+			c.fail(e, "malformed number near '"+e.Value+"'")
+		}
+		return constant(f)
+	case *ast.Comma3Expr:
+		c.variadicOnly(e)
+		return func(f *frame) value { return pick(f.varargs, 0) }
+	case *ast.IdentExpr:
+		return c.variable(e)
+	case *argExpr:
+		return argTable
+	case *ast.FunctionExpr:
+		return c.function(e, "")
+	case *ast.FuncCallExpr:
+		one, _ := c.call(e, false)
+		return one
+	}
+	c.steps++
+	return c.operation(e)
+}
+
+// argTable is the value of argExpr.
+func argTable(f *frame) value {
+	f.r.charge(len(f.varargs))
+	f.r.allocate(tableBytes + itemBytes + len(f.varargs)*slotBytes)
+	t := &table{list: slices.Clone(f.varargs)}
+	t.trim()
+	t.set("n", number(float64(len(f.varargs))))
+	return t
+}
+
+func constant(v value) evaluate { return func(*frame) value { return v } }
+
+func (c *compiler) variable(e *ast.IdentExpr) evaluate {
+	v, up := c.resolve(e.Value)
+	switch {
+	case v != nil:
+		slot := v.slot
+		return func(f *frame) value {
+			if v.shared {
+				return f.slots[slot].(*cell).v
+			}
+			return f.slots[slot]
+		}
+	case up >= 0:
+		return func(f *frame) value { return f.fn.up[up].v }
+	}
+	var name value = e.Value
+	line, at := e.Line(), new(hint)
+	return func(f *frame) value {
+		if x := f.r.globals.getHinted(name, at); x != nil {
+			return x
+		}
+		return f.r.index(line, f.r.globals, name, "")
+	}
+}
+
+// describe names what an expression is, for messages; "" for what has no name.
+func (c *compiler) describe(e ast.Expr) string {
+	switch e := e.(type) {
+	case *ast.IdentExpr:
+		switch v, up := c.resolve(e.Value); {
+		case v != nil:
+			return "local '" + e.Value + "'"
+		case up >= 0:
+			return "upvalue '" + e.Value + "'"
+		}
+		return "global '" + e.Value + "'"
+	case *ast.AttrGetExpr:
+		if key, ok := e.Key.(*ast.StringExpr); ok {
+			return "field '" + key.Value + "'"
+		}
+		return "field '?'"
+	}
+	return ""
+}
+
+// function compiles a function. self is an additional first parameter unless it is "".
+func (c *compiler) function(e *ast.FunctionExpr, self string) evaluate {
+	inner := &compiler{proto: &proto{variadic: e.ParList.HasVargs}, chunk: c.chunk, outer: c, depth: c.depth}
+	if self != "" {
+		inner.declare(self)
+	}
+	for _, name := range e.ParList.Names {
+		inner.declare(name)
+	}
+	params := inner.locals
+	inner.params = len(params)
+	inner.body = inner.block(e.Stmts)
+	for _, v := range params[:inner.params] {
+		if v.shared {
+			inner.shared = append(inner.shared, v.slot)
+		}
+	}
+	p := inner.proto
+	c.steps += 1 + len(p.up)
+	return func(f *frame) value {
+		f.r.allocate(closureBytes + len(p.up)*cellBytes)
+		fn := &function{proto: p, up: make([]*cell, len(p.up))}
+		for i, u := range p.up {
+			if u.local != nil {
+				fn.up[i] = f.slots[u.local.slot].(*cell)
+			} else {
+				fn.up[i] = f.fn.up[u.index]
+			}
+		}
+		return fn
+	}
+}
+
+// call compiles a call: for its first value, and for all. A statement discards the values.
+func (c *compiler) call(e *ast.FuncCallExpr, discards bool) (one evaluate, all func(f *frame) []value) {
+	prepare, at := c.prepare(e)
+	at.discards = discards
+	all = func(f *frame) []value {
+		fn, args := prepare(f)
+		return f.r.callAt(f, fn, args, at)
+	}
+	return func(f *frame) value { return pick(all(f), 0) }, all
+}
+
+// prepare compiles the function and the arguments of a call. The arguments have room for the
+// function's local variables.
+func (c *compiler) prepare(e *ast.FuncCallExpr) (prepare func(f *frame) (fn value, args []value), at *site) {
+	c.steps++
+	args := c.list(e.Args)
+	n := len(e.Args) + 1
+	if e.Func != nil {
+		fn := c.expr(e.Func)
+		at = &site{line: e.Line(), name: c.describe(e.Func)}
+		return func(f *frame) (value, []value) {
+			callee := fn(f)
+			return callee, args(f, make([]value, 0, room(callee, n)))
+		}, at
+	}
+	object, name, of, line := c.expr(e.Receiver), e.Method, c.describe(e.Receiver), e.Line()
+	at = &site{line: line, name: "method '" + name + "'"}
+	return func(f *frame) (value, []value) {
+		self := object(f)
+		callee := f.r.index(line, self, name, of)
+		return callee, args(f, append(make([]value, 0, room(callee, n)), self))
+	}, at
+}
+
+// room returns how many values the arguments of a call need room for.
+func room(callee value, args int) int {
+	if fn, ok := callee.(*function); ok && fn.proto != nil {
+		return max(args, fn.proto.slots)
+	}
+	return args
+}
+
+// operation compiles an operator, an index or a table.
+func (c *compiler) operation(e ast.Expr) evaluate {
+	switch e := e.(type) {
+	case *ast.AttrGetExpr:
+		return c.indexing(e)
+	case *ast.TableExpr:
+		return c.constructor(e)
+	case *ast.LogicalOpExpr:
+		a, b, and := c.expr(e.Lhs), c.expr(e.Rhs), e.Operator == "and"
+		return func(f *frame) value {
+			if v := a(f); truth(v) != and {
+				return v
+			}
+			return b(f)
+		}
+	case *ast.RelationalOpExpr:
+		return c.comparison(e)
+	case *ast.StringConcatOpExpr:
+		return c.concatenation(e)
+	case *ast.ArithmeticOpExpr:
+		return c.arithmetic(e)
+	case *ast.UnaryMinusOpExpr:
+		a, name, line := c.expr(e.Expr), c.describe(e.Expr), e.Line()
+		return func(f *frame) value {
+			v := a(f)
+			if x, ok := v.(float64); ok {
+				return number(-x)
+			}
+			return f.r.arithmetic(line, operators["unary -"], v, v, name, name)
+		}
+	case *ast.UnaryNotOpExpr:
+		a := c.expr(e.Expr)
+		return func(f *frame) value { return !truth(a(f)) }
+	case *ast.UnaryLenOpExpr:
+		a, name, line := c.expr(e.Expr), c.describe(e.Expr), e.Line()
+		return func(f *frame) value {
+			switch v := a(f).(type) {
+			case *table:
+				return number(float64(len(v.list)))
+			case string:
+				return number(float64(len(v)))
+			default:
+				f.r.wrongType(line, "get length of", v, name)
+				return nil
+			}
+		}
+	}
+	c.fail(e, "unexpected symbol")
+	return nil
+}
+
+// indexing compiles object[key].
+func (c *compiler) indexing(e *ast.AttrGetExpr) evaluate {
+	object, key, name, line := c.expr(e.Object), c.expr(e.Key), c.describe(e.Object), e.Line()
+	if s, ok := e.Key.(*ast.StringExpr); ok {
+		return fieldOf(object, s.Value, name, line)
+	}
+	return func(f *frame) value {
+		o, k := object(f), key(f)
+		if t, ok := o.(*table); ok {
+			if v := t.get(k); v != nil {
+				if s, ok := k.(string); ok {
+					f.r.compared(len(s))
+				}
+				return v
+			}
+		}
+		return f.r.index(line, o, k, name)
+	}
+}
+
+// fieldOf compiles object.key.
+func fieldOf(object evaluate, key, name string, line int) evaluate {
+	var k value = key
+	at := new(hint)
+	return func(f *frame) value {
+		o := object(f)
+		if t, ok := o.(*table); ok {
+			if v := t.getHinted(k, at); v != nil {
+				f.r.compared(len(key))
+				return v
+			}
+		}
+		return f.r.index(line, o, k, name)
+	}
+}
+
+// constructor compiles {...}.
+func (c *compiler) constructor(e *ast.TableExpr) evaluate {
+	var listed []ast.Expr
+	var keys, values []evaluate
+	for _, fd := range e.Fields {
+		if fd.Key == nil {
+			listed = append(listed, fd.Value)
+			continue
+		}
+		keys, values = append(keys, c.expr(fd.Key)), append(values, c.expr(fd.Value))
+	}
+	list := c.list(listed)
+	c.steps += 1 + 2*len(keys)
+	line := e.Line()
+	return func(f *frame) value {
+		t := &table{}
+		if len(listed) > 0 {
+			t.list = list(f, make([]value, 0, len(listed)))
+		}
+		f.r.allocate(tableBytes + len(t.list)*slotBytes + len(keys)*itemBytes)
+		t.trim()
+		if len(keys) > 0 {
+			t.items = make([]item, 0, len(keys))
+		}
+		for i := range keys {
+			key, v := keys[i](f), values[i](f)
+			f.r.checkKey(line, key)
+			f.r.chargeKey(key)
+			if n, ok := key.(float64); !ok || place(n, len(listed)) == 0 { // a place in the list counts
+				t.set(key, v)
+			}
+		}
+		return t
+	}
+}
+
+func (c *compiler) concatenation(e *ast.StringConcatOpExpr) evaluate {
+	var operands []evaluate
+	var names []string
+	var rest ast.Expr = e
+	for {
+		next, ok := rest.(*ast.StringConcatOpExpr)
+		if !ok {
+			break
+		}
+		operands, names = append(operands, c.expr(next.Lhs)), append(names, c.describe(next.Lhs))
+		rest = next.Rhs
+	}
+	operands, names = append(operands, c.expr(rest)), append(names, c.describe(rest))
+	c.steps += len(operands)
+	line := e.Line()
+	return func(f *frame) value {
+		list := make([]value, len(operands))
+		for i, o := range operands {
+			list[i] = o(f)
+		}
+		return f.r.concat(line, list, names)
+	}
+}
+
+// comparison compiles == ~= < <= > and >=.
+func (c *compiler) comparison(e *ast.RelationalOpExpr) evaluate {
+	a, b, line := c.expr(e.Lhs), c.expr(e.Rhs), e.Line()
+	switch e.Operator {
+	case "==":
+		return func(f *frame) value {
+			x, y := a(f), b(f)
+			return f.r.equal(x, y)
+		}
+	case "~=":
+		return func(f *frame) value {
+			x, y := a(f), b(f)
+			return !f.r.equal(x, y)
+		}
+	case "<":
+		return func(f *frame) value {
+			x, y := a(f), b(f)
+			return f.r.less(line, x, y)
+		}
+	case ">":
+		return func(f *frame) value {
+			x, y := a(f), b(f)
+			return f.r.less(line, y, x)
+		}
+	case "<=":
+		return func(f *frame) value {
+			x, y := a(f), b(f)
+			return f.r.lessEqual(line, x, y)
+		}
+	}
+	return func(f *frame) value {
+		x, y := a(f), b(f)
+		return f.r.lessEqual(line, y, x)
+	}
+}
+
+func (c *compiler) arithmetic(e *ast.ArithmeticOpExpr) evaluate {
+	a, b, line := c.expr(e.Lhs), c.expr(e.Rhs), e.Line()
+	nameA, nameB := c.describe(e.Lhs), c.describe(e.Rhs)
+	op := operators[e.Operator]
+	c.steps += op.steps
+	if e.Operator == "+" { // the most frequent one
+		return func(f *frame) value {
+			x, y := a(f), b(f)
+			if p, ok := x.(float64); ok {
+				if q, ok := y.(float64); ok {
+					return number(p + q)
+				}
+			}
+			return f.r.arithmetic(line, op, x, y, nameA, nameB)
+		}
+	}
+	return func(f *frame) value {
+		x, y := a(f), b(f)
+		if p, ok := x.(float64); ok {
+			if q, ok := y.(float64); ok {
+				return number(op.of(p, q))
+			}
+		}
+		return f.r.arithmetic(line, op, x, y, nameA, nameB)
+	}
+}

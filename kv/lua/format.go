@@ -1,0 +1,260 @@
+package lua
+
+import (
+	"math"
+	"strconv"
+	"strings"
+)
+
+// directive is a directive of string.format: C's printf without addresses and lengths.
+type directive struct {
+	minus, plus, space, alternate, zero bool
+	width, precision                    int // precision is -1 without one
+}
+
+const (
+	maxFlags  = 5
+	maxFormat = 100 // a longer string is written as it is, unless it is to be cut
+)
+
+func format(l *call) []value {
+	layout := l.text(1)
+	l.r.allocate(len(layout))
+	var b strings.Builder
+	arg := 1
+	for layout != "" {
+		text, rest, found := strings.Cut(layout, "%")
+		b.WriteString(text)
+		if layout = rest; !found {
+			break
+		}
+		if strings.HasPrefix(layout, "%") {
+			b.WriteByte('%')
+			layout = layout[1:]
+			continue
+		}
+		arg++
+		l.charge(10)
+		if l.top() < arg {
+			l.argError(arg, "no value")
+		}
+		var d directive
+		layout = d.read(l, layout)
+		verb := byte(0)
+		if layout != "" {
+			verb, layout = layout[0], layout[1:]
+		}
+		before := b.Len()
+		d.write(l, &b, verb, arg)
+		if verb != 's' && verb != 'q' || b.Len()-before <= maxFormat { // long strings are counted before they are written
+			l.r.chargeExtra(b.Len() - before)
+			l.r.allocate(b.Len() - before)
+		}
+	}
+	l.chargeRead(b.Len())
+	return push(b.String())
+}
+
+// read reads a directive up to its verb and returns what follows.
+func (d *directive) read(l *call, s string) (rest string) {
+	rest = strings.TrimLeft(s, "-+ #0")
+	flags := s[:len(s)-len(rest)]
+	if len(flags) > maxFlags {
+		l.fail("invalid format (repeated flags)")
+	}
+	d.minus, d.plus, d.space = strings.Contains(flags, "-"), strings.Contains(flags, "+"), strings.Contains(flags, " ")
+	d.alternate, d.zero = strings.Contains(flags, "#"), strings.Contains(flags, "0")
+	d.width, rest = twoDigits(rest)
+	if d.precision = -1; strings.HasPrefix(rest, ".") {
+		d.precision, rest = twoDigits(rest[1:])
+	}
+	if rest != "" && '0' <= rest[0] && rest[0] <= '9' {
+		l.fail("invalid format (width or precision too long)")
+	}
+	return rest
+}
+
+// twoDigits reads a number of up to two digits.
+func twoDigits(s string) (n int, rest string) {
+	for range 2 {
+		if s == "" || s[0] < '0' || s[0] > '9' {
+			break
+		}
+		n, s = 10*n+int(s[0]-'0'), s[1:]
+	}
+	return n, s
+}
+
+func (d *directive) write(l *call, b *strings.Builder, verb byte, arg int) {
+	switch verb {
+	case 'c':
+		n := l.integer(arg)
+		if n != int(int32(n)) {
+			n = 0
+		}
+		d.pad(b, "", cString(string([]byte{byte(n)})))
+	case 'd', 'i':
+		n := l.integer(arg)
+		sign, u := d.sign(n < 0), uint64(n)
+		if n < 0 {
+			u = -u
+		}
+		d.integer(b, sign, strconv.FormatUint(u, 10))
+	case 'u':
+		d.integer(b, "", strconv.FormatUint(toUint(l.float(arg)), 10))
+	case 'o':
+		s := strconv.FormatUint(toUint(l.float(arg)), 8)
+		if d.alternate && s != "0" {
+			s = "0" + s
+		}
+		d.integer(b, "", s)
+	case 'x', 'X':
+		s, prefix := strconv.FormatUint(toUint(l.float(arg)), 16), ""
+		if d.alternate && s != "0" {
+			prefix = "0x"
+		}
+		if verb == 'X' {
+			s, prefix = strings.ToUpper(s), strings.ToUpper(prefix)
+		}
+		d.integer(b, prefix, s)
+	case 'e', 'E', 'f', 'g', 'G':
+		d.float(b, verb, l.float(arg))
+	case 's':
+		s := l.text(arg)
+		l.chargeBytes(len(s))
+		if d.precision < 0 && len(s) >= maxFormat {
+			b.WriteString(s)
+			return
+		}
+		if s = cString(s); d.precision >= 0 {
+			s = s[:min(d.precision, len(s))]
+		}
+		d.zero = false
+		d.pad(b, "", s)
+	case 'q':
+		s := l.text(arg)
+		l.r.chargeExtra(len(s) / 4)
+		l.r.allocate(len(`\000`) * len(s))
+		quote(b, s)
+	default:
+		l.fail("invalid option '%%%s' to 'format'", cString(string([]byte{verb})))
+	}
+}
+
+// cString returns what C takes for the string: it ends before a zero.
+func cString(s string) string {
+	s, _, _ = strings.Cut(s, "\x00")
+	return s
+}
+
+// toUint converts a number as C does on the processors that most use.
+func toUint(f float64) uint64 {
+	if f >= 1<<63 {
+		return uint64(toInt(f-1<<63)) ^ 1<<63
+	}
+	return uint64(toInt(f))
+}
+
+func (d *directive) sign(negative bool) string {
+	switch {
+	case negative:
+		return "-"
+	case d.plus:
+		return "+"
+	case d.space:
+		return " "
+	}
+	return ""
+}
+
+// integer writes the digits of an integer behind its sign or prefix.
+func (d *directive) integer(b *strings.Builder, prefix, digits string) {
+	if d.precision >= 0 {
+		d.zero = false
+		if digits == "0" {
+			digits = ""
+		}
+		digits = strings.Repeat("0", max(d.precision-len(digits), 0)) + digits
+	}
+	d.pad(b, prefix, digits)
+}
+
+func (d *directive) float(b *strings.Builder, verb byte, f float64) {
+	sign := d.sign(math.Signbit(f) || math.IsNaN(f)) // see formatG
+	precision := d.precision
+	if precision < 0 {
+		precision = 6
+	}
+	var s string
+	switch f = math.Abs(f); {
+	case math.IsNaN(f):
+		s, d.zero = "nan", false
+	case math.IsInf(f, 0):
+		s, d.zero = "inf", false
+	case verb == 'g' || verb == 'G':
+		precision = max(precision, 1)
+		s = strconv.FormatFloat(f, 'g', precision, 64)
+	default:
+		s = strconv.FormatFloat(f, verb|' ', precision, 64)
+	}
+	if d.alternate && s != "nan" && s != "inf" {
+		s = withPoint(s, verb|' ' == 'g', precision)
+	}
+	if verb < 'a' {
+		s = strings.ToUpper(s)
+	}
+	d.pad(b, sign, s)
+}
+
+// withPoint adds the decimal point that the flag # asks for, and all digits if they are significant ones.
+func withPoint(s string, significant bool, precision int) string {
+	digits, exponent := s, ""
+	if i := strings.IndexByte(s, 'e'); i >= 0 {
+		digits, exponent = s[:i], s[i:]
+	}
+	if !strings.Contains(digits, ".") {
+		digits += "."
+	}
+	if significant {
+		n := len(strings.TrimLeft(strings.Replace(digits, ".", "", 1), "0"))
+		if n == 0 {
+			n = 1 // of zero
+		}
+		digits += strings.Repeat("0", max(precision-n, 0))
+	}
+	return digits + exponent
+}
+
+// pad writes text behind its sign or prefix in the width that it has.
+func (d *directive) pad(b *strings.Builder, prefix, text string) {
+	n := max(d.width-len(prefix)-len(text), 0)
+	switch {
+	case d.minus:
+		text += strings.Repeat(" ", n)
+	case d.zero:
+		text = strings.Repeat("0", n) + text
+	default:
+		prefix = strings.Repeat(" ", n) + prefix
+	}
+	b.WriteString(prefix)
+	b.WriteString(text)
+}
+
+// quote writes a string so that Lua reads it back.
+func quote(b *strings.Builder, s string) {
+	b.WriteByte('"')
+	for _, c := range []byte(s) {
+		switch c {
+		case '"', '\\', '\n':
+			b.WriteByte('\\')
+			b.WriteByte(c)
+		case '\r':
+			b.WriteString(`\r`)
+		case 0:
+			b.WriteString(`\000`)
+		default:
+			b.WriteByte(c)
+		}
+	}
+	b.WriteByte('"')
+}

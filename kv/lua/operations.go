@@ -1,0 +1,286 @@
+package lua
+
+import (
+	"math"
+	"strings"
+)
+
+// operator is an arithmetic operator.
+type operator struct {
+	event string
+	of    func(a, b float64) float64
+	steps int
+}
+
+var operators = map[string]*operator{
+	"+":       {event: "__add", of: func(a, b float64) float64 { return a + b }},
+	"-":       {event: "__sub", of: func(a, b float64) float64 { return a - b }},
+	"*":       {event: "__mul", of: func(a, b float64) float64 { return a * b }},
+	"/":       {event: "__div", of: func(a, b float64) float64 { return a / b }},
+	"%":       {event: "__mod", of: func(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) }},
+	"^":       {event: "__pow", of: power, steps: exactSteps},
+	"unary -": {event: "__unm", of: func(a, _ float64) float64 { return -a }},
+}
+
+// metafield returns a field of the metatable of a value, nil without one.
+func (r *Runtime) metafield(v value, name string) value {
+	switch v := v.(type) {
+	case *table:
+		if v.meta != nil {
+			return v.meta.get(name)
+		}
+	case string:
+		return r.stringMeta.get(name)
+	}
+	return nil
+}
+
+// wrongType raises the error that something cannot be done with a value.
+func (r *Runtime) wrongType(line int, what string, v value, name string) {
+	if name != "" {
+		r.fail(line, "attempt to "+what+" "+name+" (a "+typeName(v)+" value)")
+	}
+	r.fail(line, "attempt to "+what+" a "+typeName(v)+" value")
+}
+
+// arithmetic is what an operator does unless both operands are numbers.
+func (r *Runtime) arithmetic(line int, op *operator, a, b value, nameA, nameB string) value {
+	r.chargeNumber(a)
+	r.chargeNumber(b)
+	x, ok := toNumber(a)
+	y, ok2 := toNumber(b)
+	if ok && ok2 {
+		return number(op.of(x, y))
+	}
+	for _, v := range []value{a, b} {
+		if h := r.metafield(v, op.event); h != nil {
+			return pick(r.callFrom(line, h, []value{a, b}), 0)
+		}
+	}
+	if ok {
+		a, nameA = b, nameB
+	}
+	r.wrongType(line, "perform arithmetic on", a, nameA)
+	return nil
+}
+
+// concat is the operator .. for all its operands at once.
+func (r *Runtime) concat(line int, list []value, names []string) value {
+	size := 0
+	var few [8]string
+	parts := few[:0]
+	for _, v := range list {
+		r.chargeText(v)
+		s, ok := text(v)
+		if !ok {
+			return r.concatPairs(line, list, names)
+		}
+		size += len(s)
+		parts = append(parts, s)
+	}
+	r.chargeRead(size)
+	if size > smallString {
+		r.allocate(size)
+	}
+	return strings.Join(parts, "")
+}
+
+// concatPairs is concat where an operand is neither string nor number: from the right on, each
+// pair is joined by the metamethod __concat.
+func (r *Runtime) concatPairs(line int, list []value, names []string) value {
+	result, name := list[len(list)-1], names[len(list)-1]
+	for i := len(list) - 2; i >= 0; i-- {
+		a, ok := text(list[i])
+		b, ok2 := text(result)
+		if ok && ok2 {
+			r.chargeBytes(len(a) + len(b))
+			result, name = a+b, ""
+			continue
+		}
+		h := r.metafield(list[i], "__concat")
+		if h == nil {
+			h = r.metafield(result, "__concat")
+		}
+		if h == nil {
+			if !ok {
+				result, name = list[i], names[i]
+			}
+			r.wrongType(line, "concatenate", result, name)
+		}
+		result, name = pick(r.call(h, list[i], result), 0), ""
+	}
+	return result
+}
+
+// compared counts that strings of a length were compared or looked up.
+func (r *Runtime) compared(n int) {
+	if n > bytesPerStep {
+		r.charge(n / bytesPerStep)
+	}
+}
+
+func (r *Runtime) equal(a, b value) bool {
+	if s, ok := a.(string); ok {
+		r.compared(len(s))
+	}
+	if a == b {
+		return true
+	}
+	t, ok := a.(*table)
+	u, ok2 := b.(*table)
+	if !ok || !ok2 {
+		return false
+	}
+	h := r.metafield(t, "__eq")
+	return h != nil && h == r.metafield(u, "__eq") && truth(pick(r.call(h, a, b), 0))
+}
+
+// less reports whether a < b.
+func (r *Runtime) less(line int, a, b value) bool {
+	switch x := a.(type) {
+	case float64:
+		if y, ok := b.(float64); ok {
+			return x < y
+		}
+	case string:
+		if y, ok := b.(string); ok {
+			r.compared(min(len(x), len(y)))
+			return x < y
+		}
+	}
+	if h := r.order(a, b, "__lt"); h != nil {
+		return truth(pick(r.call(h, a, b), 0))
+	}
+	r.incomparable(line, a, b)
+	return false
+}
+
+// lessEqual reports whether a <= b.
+func (r *Runtime) lessEqual(line int, a, b value) bool {
+	switch x := a.(type) {
+	case float64:
+		if y, ok := b.(float64); ok {
+			return x <= y
+		}
+	case string:
+		if y, ok := b.(string); ok {
+			r.compared(min(len(x), len(y)))
+			return x <= y
+		}
+	}
+	if h := r.order(a, b, "__le"); h != nil {
+		return truth(pick(r.call(h, a, b), 0))
+	}
+	if h := r.order(b, a, "__lt"); h != nil {
+		return !truth(pick(r.call(h, b, a), 0))
+	}
+	r.incomparable(line, a, b)
+	return false
+}
+
+// order returns the metamethod by which two values are ordered: both must have the same.
+func (r *Runtime) order(a, b value, event string) value {
+	if h := r.metafield(a, event); h != nil && h == r.metafield(b, event) {
+		return h
+	}
+	return nil
+}
+
+func (r *Runtime) incomparable(line int, a, b value) {
+	if typeName(a) == typeName(b) {
+		r.fail(line, "attempt to compare two "+typeName(a)+" values")
+	}
+	r.fail(line, "attempt to compare "+typeName(a)+" with "+typeName(b))
+}
+
+// maxMeta is how many metatables an access may lead through.
+const maxMeta = 100
+
+// index returns object[key]. name says in messages what the object is.
+func (r *Runtime) index(line int, object, key value, name string) value {
+	for range maxMeta {
+		t, isTable := object.(*table)
+		if isTable {
+			if s, ok := key.(string); ok {
+				r.compared(len(s))
+			}
+			if v := t.get(key); v != nil || t.meta == nil {
+				return v
+			}
+		}
+		h := r.metafield(object, "__index")
+		if h == nil {
+			if !isTable {
+				r.wrongType(line, "index", object, name)
+			}
+			return nil
+		}
+		if fn, ok := h.(*function); ok {
+			return pick(r.callFrom(line, fn, []value{object, key}), 0)
+		}
+		r.charge(1)
+		object, name = h, ""
+	}
+	r.fail(line, "loop in gettable")
+	return nil
+}
+
+// setIndex is object[key] = v.
+func (r *Runtime) setIndex(line int, object, key, v value, name string) {
+	for range maxMeta {
+		t, isTable := object.(*table)
+		var h value
+		if isTable {
+			if t.meta != nil {
+				r.chargeKey(key)
+			}
+			if t.meta != nil && t.get(key) == nil {
+				h = t.meta.get("__newindex")
+			}
+			if h == nil {
+				r.rawSet(line, t, key, v)
+				return
+			}
+		} else if h = r.metafield(object, "__newindex"); h == nil {
+			r.wrongType(line, "index", object, name)
+		}
+		if fn, ok := h.(*function); ok {
+			r.callFrom(line, fn, []value{object, key, v})
+			return
+		}
+		r.charge(1)
+		object, name = h, ""
+	}
+	r.fail(line, "loop in settable")
+}
+
+func (r *Runtime) rawSet(line int, t *table, key, v value) {
+	if r.locked(t) {
+		r.fail(line, "Attempt to modify a readonly table")
+	}
+	r.checkKey(line, key)
+	if s, ok := key.(string); ok {
+		r.compared(len(s))
+	}
+	items, listed := len(t.items), len(t.list)
+	t.set(key, v)
+	if len(t.items) > items {
+		r.charge(itemSteps)
+		r.allocate(itemBytes)
+	}
+	if len(t.list) > listed {
+		r.allocate((len(t.list) - listed) * slotBytes)
+	}
+}
+
+// itemSteps is what a new key of a table counts, but for those of a list.
+const itemSteps = 10
+
+func (r *Runtime) checkKey(line int, key value) {
+	if key == nil {
+		r.fail(line, "table index is nil")
+	}
+	if f, ok := key.(float64); ok && math.IsNaN(f) {
+		r.fail(line, "table index is NaN")
+	}
+}

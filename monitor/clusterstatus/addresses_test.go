@@ -1,0 +1,57 @@
+package clusterstatus
+
+import (
+	"testing"
+	"time"
+
+	"pingd/monitor/cluster"
+	"pingd/proxy/vip"
+)
+
+// A move is complete only when --vip-notify has succeeded.
+func TestPendingMoveHasNoHolder(t *testing.T) {
+	view := func(pending bool, releaseError string) *vip.Statuses {
+		lease := vip.Lease{Holder: "h2", Pending: pending}
+		if pending {
+			lease.NotifyError = "it failed"
+		}
+		return &vip.Statuses{Addresses: []vip.Status{{Address: "10.0.0.100", Alive: true, Lease: lease, ReleaseError: releaseError}}}
+	}
+	list := addresses(addresses(nil, view(true, "")), view(true, "so did h1"))
+	if want := (cluster.Address{Name: "10.0.0.100", MovingTo: "h2", MoveError: "it failed", ReleaseError: "so did h1"}); list[0] != want {
+		t.Errorf("%+v, want %+v", list[0], want)
+	}
+	list = addresses(addresses(list, view(false, "")), view(true, ""))
+	if want := (cluster.Address{Name: "10.0.0.100", Holder: "h2", ReleaseError: "so did h1"}); list[0] != want {
+		t.Errorf("%+v, want %+v", list[0], want)
+	}
+}
+
+// The cluster's address is where a process that reaches the store sees it, whatever the clocks say.
+func TestAddressesOfCluster(t *testing.T) {
+	known := func(holder string, since int64, alive bool, rival string) *vip.Statuses {
+		return &vip.Statuses{Addresses: []vip.Status{{
+			Address: "10.0.0.100", Alive: alive, Lease: vip.Lease{Holder: holder, Since: time.Unix(since, 0), Why: "it moved", Rival: rival},
+		}}}
+	}
+	for _, c := range []struct {
+		name        string
+		all         []*vip.Statuses
+		holder, why string
+	}{
+		{"all agree", []*vip.Statuses{known("h1", 5, true, ""), known("h1", 5, true, "")}, "h1", "it moved"},
+		{"one is cut off", []*vip.Statuses{known("h1", 9, false, ""), known("h2", 5, true, "")}, "h2", "it moved"},
+		{"one has just lost it", []*vip.Statuses{known("h2", 9, true, ""), known("h1", 5, true, "")}, "h2", "it moved"},
+		{"nobody", []*vip.Statuses{known("h1", 5, false, ""), known("", 7, false, "")}, "", "it moved"},
+		{"its holder has gone", []*vip.Statuses{known("h1", 5, false, "")}, "", "h1 does not renew its lease"},
+		{"a foreign machine has it", []*vip.Statuses{known("h1", 5, false, "02:00:00:00:00:01")}, "", "another machine uses it, with the hardware address 02:00:00:00:00:01"},
+	} {
+		var list []cluster.Address
+		for _, k := range c.all {
+			list = addresses(list, k)
+		}
+		if len(list) != 1 || list[0].Holder != c.holder || list[0].Why != c.why {
+			t.Errorf("%s: %+v", c.name, list)
+		}
+	}
+}
