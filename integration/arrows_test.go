@@ -32,10 +32,11 @@ var arrows = map[string][]string{
 	"kv/client":             {"kv/client", "kv/resp", "kv/socket", "kv/spec"},
 	"kv/engine":             {"kv/engine", "kv/lua", "kv/rdb", "kv/resp", "kv/spec"},
 	"kv/lua":                {"kv/resp"},
+	"kv/migrate":            {"kv/backup", "kv/engine", "kv/replica", "kv/resp", "kv/spec"},
 	"kv/rdb":                {},
 	"kv/replica":            {"kv/engine", "kv/replica", "kv/socket", "kv/spec"},
 	"kv/resp":               {"kv/resp", "kv/socket"},
-	"kv/server":             {"kv/backup", "kv/engine", "kv/replica", "kv/resp", "kv/server", "kv/socket", "kv/spec"},
+	"kv/server":             {"kv/backup", "kv/engine", "kv/migrate", "kv/replica", "kv/resp", "kv/server", "kv/socket", "kv/spec"},
 	"kv/socket":             {},
 	"kv/spec":               {},
 }

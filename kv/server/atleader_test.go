@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"strings"
@@ -16,7 +17,7 @@ import (
 
 // asCommand returns a command of these words.
 func asCommand(words string) engine.Command {
-	return engine.Command{Proto: 2, Args: commandOf(strings.Fields(words)...)}
+	return engine.Command{Proto: 2, Args: bytes.Fields([]byte(words))}
 }
 
 // questionOf returns the question by which a command waits at the leader.

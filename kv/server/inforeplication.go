@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"pingd/kv/migrate"
 	"pingd/kv/resp"
 )
 
@@ -20,7 +21,7 @@ type replicationInfo struct {
 	masterHost, masterPort string
 	offset                 int64 // log index that this node has applied
 	slaves                 []replicaInfo
-	source                 *followView // the server that the cluster copies, if this node does it
+	source                 *migrate.Status // the server that the cluster copies, if this node does it
 }
 
 // replicaInfo is a node that is not the leader.
@@ -47,11 +48,10 @@ func newReplicationInfo(s Store) replicationInfo {
 			host: host, port: port, online: m.Alive, offset: int64(m.Applied), lag: int64(max(m.LastContactSeconds, 0)),
 		})
 	}
-	if st, ok := following(s); ok && v.master {
-		view := st.view()
-		v.source = &view
+	if st, ok := migrate.ReadStatus(s.Engine()); ok && v.master {
+		v.source = &st
 		v.master, v.linkUp, v.offset = false, st.Link, st.Offset
-		v.masterHost, v.masterPort = splitAddr(cmp.Or(st.Addr, view.Source))
+		v.masterHost, v.masterPort = splitAddr(cmp.Or(st.Addr, st.Source))
 	}
 	return v
 }
@@ -133,7 +133,7 @@ func (f *infoFacts) infoSlave(b *strings.Builder, v replicationInfo) {
 }
 
 // infoSource writes fields that Redis does not have, about the server that the cluster copies.
-func (f *infoFacts) infoSource(b *strings.Builder, v *followView) {
+func (f *infoFacts) infoSource(b *strings.Builder, v *migrate.Status) {
 	writeField(b, "copy_lag_bytes", v.Behind)
 	writeField(b, "copy_lag_seconds", strconv.FormatFloat(float64(v.BehindMS)/1000, 'f', 1, 64))
 	writeField(b, "copy_failed_commands", v.Failed)

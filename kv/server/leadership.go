@@ -19,7 +19,7 @@ func (s *Server) followLeadership(ctx context.Context) {
 			s.log.Info("closed connections after losing leadership", "clients", n)
 		}
 		if was != is {
-			s.follower.changed()
+			s.migrator.Changed()
 		}
 		was = is
 		if st.Leader != leader || st.Leader == "" {

@@ -16,6 +16,7 @@ import (
 
 	"pingd/kv/engine"
 	"pingd/kv/engine/keyspace"
+	"pingd/kv/migrate"
 	"pingd/kv/replica"
 	"pingd/kv/resp"
 	"pingd/kv/resp/session"
@@ -58,9 +59,9 @@ type Config struct {
 	Logger  *slog.Logger          // default: discarded
 	Metrics prometheus.Registerer // default: none
 
-	loops        int      // for tests: number of event loops; 0: by the number of processors; negative: none
-	settledAfter int      // for tests: see the constant; negative: 0
-	dialSource   dialFunc // for tests: connects to the Redis that is copied; nil: TCP
+	loops        int              // for tests: number of event loops; 0: by the number of processors; negative: none
+	settledAfter int              // for tests: see the constant; negative: 0
+	dialSource   migrate.DialFunc // for tests: connects to the Redis that is copied; nil: TCP
 }
 
 // Server serves the Redis protocol for one store node. Create it with New.
@@ -87,7 +88,7 @@ type Server struct {
 	streams  streamReaders
 	saves    *saves
 	replicas goodReplicas
-	follower follower
+	migrator *migrate.Migrator
 	replies  *replyMemory
 	messages messageMemory
 	input    *inputMemory
@@ -119,9 +120,6 @@ func New(cfg Config) (*Server, error) {
 	if cfg.DrainTimeout <= 0 {
 		cfg.DrainTimeout = 5 * time.Second
 	}
-	if cfg.dialSource == nil {
-		cfg.dialSource = new(net.Dialer).DialContext
-	}
 	if cfg.settledAfter == 0 {
 		cfg.settledAfter = settledAfter
 	}
@@ -146,7 +144,7 @@ func New(cfg Config) (*Server, error) {
 	s.waiters = NewWaiters(cfg.Store)
 	s.waiters.pause = &s.pause
 	s.saves = newSaves()
-	s.follower = follower{srv: s, wake: make(chan struct{}, 1)}
+	s.migrator = migrate.New(migrate.Config{Store: cfg.Store, Dir: cfg.Dir, Logger: s.log, Dial: cfg.dialSource})
 	s.configure()
 	if cfg.Metrics != nil {
 		if err := cfg.Metrics.Register(collector{s}); err != nil {
@@ -156,7 +154,7 @@ func New(cfg Config) (*Server, error) {
 	cfg.Store.Engine().OnEvents(s.applied)
 	cfg.Store.Engine().OnRestore(s.restored)
 	cfg.Store.Engine().OnUsers(s.usersChanged)
-	cfg.Store.Engine().OnSource(s.follower.changed)
+	cfg.Store.Engine().OnSource(s.migrator.Changed)
 	s.usersChanged()
 	cfg.Store.Engine().OnMessages(s.published)
 	cfg.Store.Engine().ObserveScripts(scriptObserver{s})
@@ -257,7 +255,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { s.followLeadership(runCtx); return nil })
 	g.Go(func() error { s.sample(runCtx); return nil })
 	g.Go(func() error { s.runSaves(runCtx); return nil })
-	g.Go(func() error { s.follower.run(runCtx); return nil })
+	g.Go(func() error { s.migrator.Run(runCtx); return nil })
 	g.Go(func() error {
 		defer stopRun() // the listener has failed
 		return s.accept(runCtx, late, &conns)

@@ -1,4 +1,4 @@
-package server
+package migrate
 
 import (
 	"bufio"
@@ -121,11 +121,11 @@ type sourceConn struct {
 	stop func() bool
 }
 
-// dialFunc has the signature of net.Dialer.DialContext.
-type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
+// DialFunc has the signature of net.Dialer.DialContext.
+type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
 // dial connects to the server and logs in. The end of ctx closes the connection.
-func (s source) dial(ctx context.Context, dial dialFunc) (*sourceConn, error) {
+func (s source) dial(ctx context.Context, dial DialFunc) (*sourceConn, error) {
 	if s.master == "" {
 		return s.connect(ctx, dial, s.hosts[0])
 	}
@@ -151,7 +151,7 @@ func (s source) dial(ctx context.Context, dial dialFunc) (*sourceConn, error) {
 	return nil, errors.Join(failures...)
 }
 
-func (s source) connect(ctx context.Context, dial dialFunc, addr string) (*sourceConn, error) {
+func (s source) connect(ctx context.Context, dial DialFunc, addr string) (*sourceConn, error) {
 	limited, cancel := context.WithTimeout(ctx, sourceWait)
 	defer cancel()
 	nc, err := dial(limited, "tcp", addr)

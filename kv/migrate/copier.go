@@ -1,4 +1,4 @@
-package server
+package migrate
 
 import (
 	"context"
@@ -35,116 +35,9 @@ type haltError struct{ error }
 
 func (e haltError) Unwrap() error { return e.error }
 
-// followState is the copy as the log has it: keyspace.Source.State.
-type followState struct {
-	URL    string `json:"url"`
-	Skip   bool   `json:"skip,omitempty"`   // what the store does not support
-	Switch bool   `json:"switch,omitempty"` // the other server is to take no more writes
-	Until  int64  `json:"until,omitempty"`  // the last offset before the switch
-
-	ID     string `json:"id,omitempty"`     // of the replication history; empty: nothing is copied yet
-	Offset int64  `json:"offset,omitempty"` // of the last command that is applied
-	DB     uint8  `json:"db,omitempty"`     // selected behind it
-	Parts  int    `json:"parts,omitempty"`  // of the snapshot; 0 once all are loaded
-
-	followReport
-}
-
-// followReport is what people see of it.
-type followReport struct {
-	Addr      string `json:"addr,omitempty"`   // of the server, as Sentinels named it
-	Link      bool   `json:"link"`             // there is a connection
-	Size      int64  `json:"size,omitempty"`   // of the snapshot, while it is loaded
-	Loaded    int64  `json:"loaded,omitempty"` // of these bytes
-	Behind    int64  `json:"behind"`           // bytes that have arrived and are not applied
-	BehindMS  int64  `json:"behind_ms"`        // for how long the first of them has waited
-	Contact   int64  `json:"contact"`          // Unix ms
-	Halted    bool   `json:"halted,omitempty"` // until an operator acts
-	Problem   string `json:"problem,omitempty"`
-	Failed    int    `json:"failed,omitempty"` // commands that had an error here
-	FirstFail string `json:"first_fail,omitempty"`
-	Skipped   int    `json:"skipped,omitempty"` // commands that the store does not know
-}
-
-// follower copies the data and the writes of another server while this node leads.
-type follower struct {
-	srv  *Server
-	wake chan struct{} // has room for one
-
-	mu     sync.Mutex
-	cancel context.CancelFunc // of the present attempt
-}
-
-func (f *follower) notify() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
-}
-
-// changed is called after each change of the state in the log, and of the leader.
-func (f *follower) changed() {
-	if f.srv.cfg.Store.Engine().Source().State == "" || !f.srv.cfg.Store.IsLeader() {
-		f.mu.Lock()
-		if f.cancel != nil {
-			f.cancel()
-		}
-		f.mu.Unlock()
-	}
-	f.notify()
-}
-
-// following returns the state of the copy; false if there is none.
-func (s *Server) following() (st followState, ok bool) { return following(s.cfg.Store) }
-
-func following(s Store) (st followState, ok bool) {
-	text := s.Engine().Source().State
-	if text == "" {
-		return st, false
-	}
-	if err := json.Unmarshal([]byte(text), &st); err != nil { // of a later version
-		st.Halted, st.Problem = true, err.Error()
-	}
-	return st, true
-}
-
-// run copies until ctx ends.
-func (f *follower) run(ctx context.Context) {
-	pause := time.Duration(0)
-	for ctx.Err() == nil {
-		st, ok := f.srv.following()
-		if !ok || st.Halted || !f.srv.cfg.Store.IsLeader() {
-			pause = 0
-			select {
-			case <-ctx.Done():
-			case <-f.wake:
-			}
-			continue
-		}
-		one, cancel := context.WithCancel(ctx)
-		f.mu.Lock()
-		f.cancel = cancel
-		f.mu.Unlock()
-		began := time.Now()
-		a := &copier{srv: f.srv, st: st, version: f.srv.cfg.Store.Engine().Source().Version}
-		err := a.run(one)
-		if one.Err() == nil && err != nil && !errors.Is(err, errSuperseded) {
-			a.report(one, err)
-			if pause = min(2*pause+100*time.Millisecond, followRetry); time.Since(began) > time.Minute {
-				pause = 0
-			}
-			select {
-			case <-one.Done():
-			case <-time.After(pause):
-			}
-		}
-		cancel()
-	}
-}
-
 // copier is one connection to the other server.
 type copier struct {
-	srv     *Server
+	cfg     Config
 	st      followState
 	version uint64 // of the state in the log
 	conn    *sourceConn
@@ -165,7 +58,7 @@ func (a *copier) log() interface {
 	Info(string, ...any)
 	Warn(string, ...any)
 } {
-	return a.srv.log.With("source", a.source().String())
+	return a.cfg.Logger.With("source", a.source().String())
 }
 
 func (a *copier) source() source {
@@ -179,11 +72,11 @@ func (a *copier) report(ctx context.Context, err error) {
 	if a.st.Problem != text {
 		a.log().Warn("copying the other server was interrupted", "err", text, "offset", a.st.Offset)
 	}
-	st, ok := a.srv.following()
+	st, ok := readState(a.cfg.Store.Engine())
 	if !ok {
 		return
 	}
-	a.st, a.version = st, a.srv.cfg.Store.Engine().Source().Version
+	a.st, a.version = st, a.cfg.Store.Engine().Source().Version
 	a.st.Link, a.st.Problem = false, text
 	a.st.Halted = errors.As(err, new(haltError))
 	_ = a.write(ctx, nil) // the next attempt finds the same
@@ -194,7 +87,7 @@ func (a *copier) run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	from := a.source()
-	conn, err := from.dial(ctx, a.srv.cfg.dialSource)
+	conn, err := from.dial(ctx, a.cfg.Dial)
 	if err != nil {
 		return err
 	}
@@ -213,17 +106,17 @@ func (a *copier) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if a.spool, err = newSpool(a.srv.cfg.Dir); err != nil {
+	if a.spool, err = newSpool(a.cfg.Dir); err != nil {
 		return err
 	}
 	defer a.spool.file.Close()
-	body, err := newTemp(a.srv.cfg.Dir)
+	body, err := newTemp(a.cfg.Dir)
 	if err != nil {
 		return err
 	}
 	defer body.Close()
 	a.applied, a.received = a.st.Offset, a.st.Offset
-	a.st.followReport = followReport{Addr: conn.addr, Link: true, Failed: a.st.Failed, FirstFail: a.st.FirstFail, Skipped: a.st.Skipped}
+	a.st.Progress = Progress{Addr: conn.addr, Link: true, Failed: a.st.Failed, FirstFail: a.st.FirstFail, Skipped: a.st.Skipped}
 	var done sync.WaitGroup
 	defer done.Wait()
 	defer conn.Close() // before: it ends the goroutines
@@ -385,9 +278,9 @@ func (a *copier) writeState(ctx context.Context, state string, cmds []followed) 
 	until := time.Now().Add(time.Minute)
 	for {
 		var out engine.Replies
-		err := a.srv.cfg.Store.Do(ctx, []engine.Command{{Proto: 2, Args: words}}, &out)
+		err := a.cfg.Store.Do(ctx, []engine.Command{{Proto: 2, Args: words}}, &out)
 		reply := string(out.Buf)
-		now := a.srv.cfg.Store.Engine().Source()
+		now := a.cfg.Store.Engine().Source()
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -521,7 +414,7 @@ func (a *copier) apply(ctx context.Context) error {
 	if err := p.flush(ctx); err != nil { // the link is up
 		return err
 	}
-	for a.srv.cfg.Store.Engine().Source().State != "" {
+	for a.cfg.Store.Engine().Source().State != "" {
 		if !p.commands.Buffered() && !a.spool.await(followTick) {
 			if err := p.flush(ctx); err != nil { // others see that the link is up
 				return err
@@ -613,7 +506,7 @@ func (p *applier) flush(ctx context.Context) error {
 		return err
 	}
 	for _, m := range messages {
-		_, _ = p.srv.cfg.Store.Publish(ctx, m[1], m[2]) // there may be no subscriber
+		_, _ = p.cfg.Store.Publish(ctx, m[1], m[2]) // there may be no subscriber
 	}
 	return nil
 }
@@ -628,7 +521,7 @@ func (a *copier) acknowledged() int64 {
 // obey, the copy goes on.
 func (a *copier) stopWrites(ctx context.Context) error {
 	err := func() error {
-		c, err := a.source().dial(ctx, a.srv.cfg.dialSource)
+		c, err := a.source().dial(ctx, a.cfg.Dial)
 		if err != nil {
 			return err
 		}
@@ -664,3 +557,5 @@ func commandName(words [][]byte) string {
 	}
 	return strconv.Quote(name)
 }
+
+func itoa(n int64) string { return strconv.FormatInt(n, 10) }

@@ -5,88 +5,16 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"reflect"
 	"strings"
 	"sync"
 	"testing"
-	"testing/iotest"
 
 	"pingd/integration/testkit"
 	"pingd/kv/backup"
+	"pingd/kv/migrate"
 	"pingd/kv/rdb"
 	"pingd/kv/resp"
 )
-
-func TestParseSource(t *testing.T) {
-	for text, want := range map[string]source{
-		"redis://old":                       {hosts: []string{"old:6379"}},
-		"old:7000":                          {hosts: []string{"old:7000"}},
-		"REDIS://:p:w@d/x#@old:1/0":         {hosts: []string{"old:1"}, password: "p:w@d/x#"},
-		"rediss://u:p%40s@[::1]:7000":       {hosts: []string{"[::1]:7000"}, user: "u", password: "p@s", tls: true},
-		"redis://secret@::1":                {hosts: []string{"[::1]:6379"}, password: "secret"},
-		"redis+sentinel://s1,s2:7/mymaster": {hosts: []string{"s1:26379", "s2:7"}, master: "mymaster"},
-		"redis-sentinel://pw@s1/0#mymaster": {hosts: []string{"s1:26379"}, master: "mymaster", password: "pw"},
-		"sentinel://s1;s2/?master_name=m":   {hosts: []string{"s1:26379", "s2:26379"}, master: "m"},
-	} {
-		if got, err := parseSource(text); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %+v, %v, want %+v", text, got, err, want)
-		}
-	}
-	for text, want := range map[string]string{
-		"http://old": "redis://", "redis://": "no host", "redis://old/3": "leave out /3", "redis://a,b": "name one server",
-		"redis+sentinel://s1": "name of the master", "redis://old/name": "no database",
-	} {
-		if _, err := parseSource(text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", text, err, want)
-		}
-	}
-}
-
-// The mark behind a snapshot may arrive in pieces.
-func TestMarkReader(t *testing.T) {
-	mark := strings.Repeat("m", 39) + "n"
-	for _, size := range []int{0, 1, 39, 40, 41, 200_000} {
-		body := strings.Repeat("m", size)
-		for name, r := range map[string]io.Reader{
-			"whole": strings.NewReader(body + mark), "halves": iotest.HalfReader(strings.NewReader(body + mark)),
-			"bytes": iotest.OneByteReader(strings.NewReader(body[:min(size, 100)] + mark)),
-		} {
-			want := body
-			if name == "bytes" {
-				want = body[:min(size, 100)]
-			}
-			if got, err := io.ReadAll(&markReader{r: r, mark: []byte(mark)}); err != nil || string(got) != want {
-				t.Errorf("%s, %d bytes: got %d, %v", name, size, len(got), err)
-			}
-		}
-		if _, err := io.ReadAll(&markReader{r: strings.NewReader(body + mark[:39]), mark: []byte(mark)}); err != io.ErrUnexpectedEOF {
-			t.Errorf("without a mark: %v", err)
-		}
-	}
-}
-
-func TestSpool(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
-		s, err := newSpool(t.TempDir())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer s.file.Close()
-		var want bytes.Buffer
-		go func() {
-			for i := range 500 {
-				_, _ = s.Write(bytes.Repeat([]byte{byte(i)}, i))
-			}
-			s.end(io.EOF)
-		}()
-		for i := range 500 {
-			want.Write(bytes.Repeat([]byte{byte(i)}, i))
-		}
-		if got, err := io.ReadAll(s); err != nil || !bytes.Equal(got, want.Bytes()) {
-			t.Errorf("%d bytes of %d, %v", len(got), want.Len(), err)
-		}
-	})
-}
 
 // master is a server that is copied: it plays its part in each of the connections in turn.
 func master(t *testing.T, parts ...func(c *replicaLink, psync string)) (addr string) {
@@ -188,9 +116,9 @@ func TestSwitchFromIdleMaster(t *testing.T) {
 		s := start(t, nil)
 		p := s.dial()
 		p.talk("PINGD FOLLOW redis://"+addr, "+OK\r\n")
-		testkit.Eventually(t, "the snapshot", func() bool { v := s.followView(); return v.Link && !v.Loads })
+		testkit.Eventually(t, "the snapshot", func() bool { v := s.migration(); return v.Link && !v.Loads })
 		p.talk("PINGD FOLLOW SWITCH", "+OK\r\n")
-		testkit.Eventually(t, "the switch", func() bool { return s.followView().Source == "" })
+		testkit.Eventually(t, "the switch", func() bool { return s.migration().Source == "" })
 		p.talk("INCR n", ":6\r\n")
 	})
 }
@@ -219,8 +147,8 @@ func TestFollowMasterThatGoesAway(t *testing.T) {
 		p.want("-ERR the cluster has 1 keys")
 		p = s.dial()
 		p.talk("PINGD FOLLOW redis://"+addr+" REPLACE", "+OK\r\n")
-		testkit.Eventually(t, "the unknown command", func() bool { return s.followView().Halted })
-		if got := s.followView().Problem; !strings.Contains(got, `"JSON.SET", which the store does not know`) {
+		testkit.Eventually(t, "the unknown command", func() bool { return s.migration().Halted })
+		if got := s.migration().Problem; !strings.Contains(got, `"JSON.SET", which the store does not know`) {
 			t.Error(got)
 		}
 		p.talk("GET n", "$1\r\n5\r\n")
@@ -232,4 +160,10 @@ func TestFollowMasterThatGoesAway(t *testing.T) {
 		p.talk("EXISTS old", ":0\r\n")
 		p.talk("SET n 9", "+OK\r\n")
 	})
+}
+
+// migration returns the status that PINGD FOLLOW reports.
+func (r *running) migration() migrate.Status {
+	status, _ := migrate.ReadStatus(r.store.engine)
+	return status
 }

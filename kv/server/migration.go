@@ -1,0 +1,51 @@
+package server
+
+import (
+	"net"
+	"strconv"
+	"strings"
+
+	"pingd/kv/migrate"
+	"pingd/kv/resp"
+)
+
+// replicaOf is REPLICAOF host port, and REPLICAOF NO ONE.
+func (c *conn) replicaOf(args [][]byte) {
+	host, port := string(args[1]), string(args[2])
+	if strings.EqualFold(host, "no") && strings.EqualFold(port, "one") {
+		c.done(c.srv.migrator.Stop(c.ctx))
+		return
+	}
+	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
+		c.Fail("ERR Invalid master port")
+		return
+	}
+	c.done(c.srv.migrator.Start(c.ctx, net.JoinHostPort(host, port), migrate.Options{}))
+}
+
+// pingdFollow is PINGD FOLLOW [url [REPLACE] [SKIP]] and PINGD FOLLOW SWITCH: it begins to copy another
+// server, tells how far that is, and makes the cluster take over.
+func (c *conn) pingdFollow(args [][]byte) {
+	if len(args) == 2 {
+		status, _ := migrate.ReadStatus(c.srv.cfg.Store.Engine())
+		c.json(status)
+		return
+	}
+	if len(args) == 3 && strings.EqualFold(string(args[2]), "switch") {
+		c.done(c.srv.migrator.Switch(c.ctx))
+		return
+	}
+	var opts migrate.Options
+	for _, word := range args[3:] {
+		switch strings.ToLower(string(word)) {
+		case "replace":
+			opts.Replace = true
+		case "skip":
+			opts.Skip = true
+		default:
+			c.Fail(resp.MsgSyntax)
+			return
+		}
+	}
+	c.done(c.srv.migrator.Start(c.ctx, string(args[2]), opts))
+}
