@@ -10,16 +10,13 @@
 //
 //	machine    frames, windows, settings, HPACK and limits, without I/O or a clock:
 //	           peer --bytes--> Receive --> handler; peer <--bytes-- Output
-//	translate  HTTP/2 fields to HTTP/1.1 text and back (request.go, response.go, http1reader.go).
+//	translate  HTTP/2 fields to HTTP/1.1 text and back (package httpconv).
 //	           Messages whose fields could change the meaning of the text are refused
 //	           (RFC 9113 section 10.3)
 //	conn       the connection's goroutines. One reads and feeds the machine; each stream
 //	           has a goroutine that reads and writes. All hold the connection's lock while
 //	           they use the machine. One writer at a time sends the output of all streams,
 //	           so under load many streams share a system call
-//
-// HTTP/3 (RFC 9114) shares the translation and ServerConfig: ServeHTTP3, in the files h3*.go. Its streams,
-// windows and their limits are those of github.com/quic-go/quic-go.
 //
 // HPACK is read by golang.org/x/net/http2/hpack, and written by encoder. docs/decisions/0010-http2.md compares this
 // package with golang.org/x/net/http2.

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"slices"
 	"testing"
+	"unsafe"
 
 	"golang.org/x/net/http2/hpack"
 	"pgregory.net/rapid"
@@ -37,7 +38,7 @@ func TestEncoder(t *testing.T) {
 			for range rapid.IntRange(1, 12).Draw(t, "fields") {
 				f := headerField{Name: rapid.SampledFrom(names).Draw(t, "name"), Value: value.Draw(t, "value"), Sensitive: rapid.Bool().Draw(t, "secret")}
 				own := []byte(f.Value) // the encoder must not keep it
-				e.Add(f.Name, text(own), f.Sensitive)
+				e.Add(f.Name, unsafe.String(unsafe.SliceData(own), len(own)), f.Sensitive)
 				for i := range own {
 					own[i] = '!'
 				}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pingd/proxy/http1"
+	"pingd/proxy/httpconv"
 	"pingd/proxy/rawconn"
 )
 
@@ -288,7 +289,7 @@ func (r *responseEvents) Headers(hs *streamState, fields []headerField, end, too
 		st.addTrailers(fields, end)
 		return
 	}
-	in, body, err := appendResponse(st.in, fields, end, st.head)
+	in, body, err := httpconv.AppendResponse(st.in, fields, end, st.head)
 	if err != nil || tooLong {
 		st.resetWith(codeProtocol)
 		return

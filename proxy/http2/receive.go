@@ -2,7 +2,8 @@ package http2
 
 import (
 	"encoding/binary"
-	"strconv"
+
+	"pingd/proxy/httpconv"
 )
 
 func (m *machine) headers(h header, p []byte) error {
@@ -112,7 +113,7 @@ func (m *machine) laterHeaders(s *streamState) error {
 	case s.remoteEnd:
 		m.fault(s, codeStreamClosed)
 		return nil
-	case b.self, s.gotFinal && !b.end, s.gotFinal && hasPseudo(m.fields):
+	case b.self, s.gotFinal && !b.end, s.gotFinal && httpconv.HasPseudoHeader(m.fields):
 		m.fault(s, codeProtocol)
 		return nil
 	case s.gotFinal: // trailers
@@ -143,28 +144,9 @@ func (m *machine) laterHeaders(s *streamState) error {
 // expect records the Content-Length. It returns false if there are different ones, or if
 // the message ends without the body.
 func (s *streamState) expect(fields []headerField) bool {
-	for i := range fields {
-		if fields[i].Name != "content-length" {
-			continue
-		}
-		n, err := strconv.ParseUint(fields[i].Value, 10, 62)
-		if err != nil || s.length >= 0 && s.length != int64(n) {
-			return false
-		}
-		s.length = int64(n)
-	}
-	return !s.remoteEnd || s.length <= 0
-}
-
-// hasPseudo reports whether fields contains pseudo-header fields, which trailers must not
-// (section 8.1).
-func hasPseudo(fields []headerField) bool {
-	for i := range fields {
-		if fields[i].IsPseudo() {
-			return true
-		}
-	}
-	return false
+	length, ok := httpconv.ContentLength(fields)
+	s.length = length
+	return ok && (!s.remoteEnd || s.length <= 0)
 }
 
 // interim reports whether fields are those of a 1xx response.

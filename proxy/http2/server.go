@@ -2,8 +2,6 @@ package http2
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"net"
 	"os"
@@ -12,6 +10,7 @@ import (
 	"time"
 
 	"pingd/proxy/http1"
+	"pingd/proxy/httpconv"
 	"pingd/proxy/rawconn"
 )
 
@@ -195,7 +194,7 @@ func (e *requestEvents) Headers(hs *streamState, fields []headerField, end, tooL
 	}
 	st := s.begin(hs)
 	var err error
-	st.in, st.body, err = appendRequest(st.in, fields, end, webSocketKey(fields))
+	st.in, st.body, err = httpconv.AppendRequest(st.in, fields, end, httpconv.WebSocketKey(fields))
 	if err != nil {
 		s.m.CountReset()
 		s.m.Reset(hs, codeProtocol)
@@ -256,19 +255,6 @@ func (s *clientConn) ended() bool {
 		s.busy.Store(int64(rawconn.Now()))
 	}
 	return s.live == 0 && s.m.GoneAway()
-}
-
-// webSocketKey returns a Sec-WebSocket-Key for an extended CONNECT: HTTP/2 has none, and
-// HTTP/1.1 servers require one.
-func webSocketKey(fields []headerField) string {
-	for i := range fields {
-		if fields[i].Name == ":protocol" {
-			var b [16]byte
-			_, _ = rand.Read(b[:]) // never fails
-			return base64.StdEncoding.EncodeToString(b[:])
-		}
-	}
-	return ""
 }
 
 // Data implements handler.

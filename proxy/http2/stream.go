@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pingd/proxy/http1"
+	"pingd/proxy/httpconv"
 	"pingd/proxy/rawconn"
 )
 
@@ -21,7 +22,7 @@ type stream struct {
 	in       []byte // text to read
 	off      int    // bytes of in that were read
 	unread   int    // bytes of the body in it, not returned to the window yet
-	body     bodyFraming
+	body     httpconv.BodyFraming
 	ended    bool // nothing is added to in any more
 	lost     bool // reset by the peer, or the connection ended
 	closed   bool
@@ -30,7 +31,7 @@ type stream struct {
 	writable chan struct{}
 	onGone   func()
 
-	out      http1Reader     // parses the written text
+	out      httpconv.Reader // parses the written text
 	complete bool            // the whole message has been written
 	head     bool            // the request's method is HEAD
 	sentAt   rawconn.Instant // on a client's side, when the request head was sent
@@ -193,12 +194,12 @@ func (st *stream) put(p []byte) (done int, err error) {
 		case err != nil:
 			st.resetWith(codeInternal)
 			return done, err
-		case ev == gotHead:
+		case ev == httpconv.GotHeaders:
 			st.sendHead()
-		case ev == gotData:
+		case ev == httpconv.GotData:
 			left = len(data) - st.sendData(data)
 			st.out.Unread(left)
-		case ev == gotEnd:
+		case ev == httpconv.GotEnd:
 			st.sendEnd()
 		case n == 0:
 			return len(p), nil // after the end of the message
@@ -229,9 +230,9 @@ func (st *stream) sendHead() {
 		st.hs = m.Open()
 		st.hs.Owner = st
 		st.head, st.sentAt = st.out.Request.Method == http1.HEAD, rawconn.Now()
-		eachRequestField(&st.out.Request, st.out.Buf, field)
+		httpconv.EachRequestField(&st.out.Request, st.out.Buf, field)
 	} else {
-		eachResponseField(&st.out.Response, st.out.Buf, st.out.Tunnel, field)
+		httpconv.EachResponseField(&st.out.Response, st.out.Buf, st.out.Tunnel, field)
 	}
 	m.Headers(st.hs, st.out.Ended)
 }
@@ -311,7 +312,7 @@ func (st *stream) sendEnd() {
 // addBody adds a part of the peer's body. s.mu is held.
 func (s *connState) addBody(hs *streamState, p []byte, end bool) {
 	st, ok := hs.Owner.(*stream)
-	if !ok || st.lost || st.closed || st.body == bodyNone {
+	if !ok || st.lost || st.closed || st.body == httpconv.BodyNone {
 		s.m.Discard(len(p))
 		if ok && end {
 			st.ended = true
@@ -323,10 +324,10 @@ func (s *connState) addBody(hs *streamState, p []byte, end bool) {
 	if len(st.in)+len(p) > cap(st.in) && st.off >= len(st.in)/2 { // else a body that is never read up would fill memory
 		st.in, st.off = st.in[:copy(st.in, st.in[st.off:])], 0
 	}
-	if st.body == bodyChunked {
-		st.in = appendChunk(st.in, p)
+	if st.body == httpconv.BodyChunked {
+		st.in = httpconv.AppendChunk(st.in, p)
 		if end {
-			st.in, _ = appendLastChunk(st.in, nil) // no trailers, so no error
+			st.in, _ = httpconv.AppendLastChunk(st.in, nil) // no trailers, so no error
 		}
 	} else {
 		st.in = append(st.in, p...)
@@ -340,8 +341,8 @@ func (st *stream) addTrailers(fields []headerField, end bool) {
 	if st.lost || st.closed {
 		return
 	}
-	if st.body == bodyChunked {
-		in, err := appendLastChunk(st.in, fields)
+	if st.body == httpconv.BodyChunked {
+		in, err := httpconv.AppendLastChunk(st.in, fields)
 		if err != nil {
 			st.s.m.CountReset()
 			st.resetWith(codeProtocol)

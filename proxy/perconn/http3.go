@@ -8,7 +8,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"pingd/proxy/exchange"
-	"pingd/proxy/http2"
+	"pingd/proxy/http3"
 )
 
 // errCrowded refuses a client of HTTP/3, which then uses TCP.
@@ -16,7 +16,7 @@ var errCrowded = errors.New("too many clients of HTTP/2 and HTTP/3")
 
 // QUIC returns the configuration for listeners that are given to ListenHTTP3.
 func (e *Engine) QUIC() *quic.Config {
-	return http2.QUICConfig(e.cfg.Timeouts.KeepAlive, func() error {
+	return http3.QUICConfig(e.cfg.Timeouts.KeepAlive, func() error {
 		if e.cfg.HTTP2.Full() {
 			return errCrowded
 		}
@@ -54,14 +54,14 @@ func (e *Engine) ListenHTTP3(ctx context.Context, ln QUICListener, on *exchange.
 		}
 		e.wg.Go(func() {
 			defer e.cfg.Gate.Leave()
-			e.http3(conn, on)
+			e.serveHTTP3(conn, on)
 		})
 		e.mu.Unlock()
 	}
 }
 
-// http3 serves a connection.
-func (e *Engine) http3(conn *quic.Conn, on *exchange.Listener) {
+// serveHTTP3 serves a connection.
+func (e *Engine) serveHTTP3(conn *quic.Conn, on *exchange.Listener) {
 	e.secure.handshakes.Add(1)
 	if conn.ConnectionState().TLS.DidResume {
 		e.secure.resumed.Add(1)
@@ -76,7 +76,7 @@ func (e *Engine) http3(conn *quic.Conn, on *exchange.Listener) {
 	t := &e.cfg.Timeouts
 	l, ctx := e.openLane()
 	defer e.closeLane(l)
-	http2.ServeHTTP3(ctx, conn, http2.ServerConfig{
+	http3.Serve(ctx, conn, http3.ServerConfig{
 		Handle: func(conn net.Conn) { e.serveStream(conn, l, on, nil) }, First: t.Head, Idle: t.KeepAlive, Stall: t.Body,
 	})
 }

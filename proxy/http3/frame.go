@@ -1,4 +1,4 @@
-package http2
+package http3
 
 import (
 	"errors"
@@ -7,7 +7,11 @@ import (
 	"github.com/quic-go/qpack"
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/quicvarint"
+	"golang.org/x/net/http2/hpack"
 )
+
+// headerField is a header, a trailer or a pseudo-header, in the form that package httpconv takes.
+type headerField = hpack.HeaderField
 
 // Types of frames, of unidirectional streams and of settings (RFC 9114 sections 7.2 and 6.2, RFC
 // 9204, RFC 9220).

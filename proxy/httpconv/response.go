@@ -1,4 +1,4 @@
-package http2
+package httpconv
 
 import (
 	"unsafe"
@@ -8,15 +8,15 @@ import (
 	"pingd/proxy/http1"
 )
 
-// appendResponse appends the HTTP/1.1 head of a response. If end is set, it has no body;
+// AppendResponse appends the HTTP/1.1 head of a response. If end is set, it has no body;
 // head is set for the response to a HEAD request.
-func appendResponse(dst []byte, fields []hpack.HeaderField, end, head bool) ([]byte, bodyFraming, error) {
+func AppendResponse(dst []byte, fields []hpack.HeaderField, end, head bool) ([]byte, BodyFraming, error) {
 	if len(fields) == 0 || fields[0].Name != ":status" {
-		return dst, bodyNone, errMalformed
+		return dst, BodyNone, errMalformed
 	}
 	status := fields[0].Value
 	if len(status) != 3 || status[0] < '1' || status[0] > '9' || status == "101" {
-		return dst, bodyNone, errMalformed
+		return dst, BodyNone, errMalformed
 	}
 	dst = append(dst, "HTTP/1.1 "...)
 	dst = append(append(dst, status...), ' ', '\r', '\n')
@@ -24,11 +24,11 @@ func appendResponse(dst []byte, fields []hpack.HeaderField, end, head bool) ([]b
 	for i := range fields[1:] {
 		f := &fields[1+i]
 		if !validField(f) {
-			return dst, bodyNone, errMalformed
+			return dst, BodyNone, errMalformed
 		}
 		switch f.Name {
 		case "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade":
-			return dst, bodyNone, errMalformed
+			return dst, BodyNone, errMalformed
 		case "content-length":
 			if sized || trailers {
 				continue
@@ -37,17 +37,17 @@ func appendResponse(dst []byte, fields []hpack.HeaderField, end, head bool) ([]b
 		}
 		dst = appendField(dst, f.Name, f.Value)
 	}
-	body := bodyChunked
+	body := BodyChunked
 	switch {
 	case status[0] == '1', status == "204", status == "304", head:
-		body = bodyNone
+		body = BodyNone
 	case end && !sized:
 		dst = appendField(dst, "content-length", "0")
-		body = bodyNone
+		body = BodyNone
 	case end:
-		body = bodyNone
+		body = BodyNone
 	case sized:
-		body = bodyLength
+		body = BodyLength
 	default:
 		dst = appendField(dst, "transfer-encoding", "chunked")
 	}
@@ -133,9 +133,9 @@ func statusText(status int) string {
 // text returns b as a string, which changes with b.
 func text(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// eachResponseField calls fn with the HTTP/2 fields of a response head that was parsed from
+// EachResponseField calls fn with the HTTP/2 fields of a response head that was parsed from
 // buf, :status first. The values are valid as long as buf does not change. tunnel is set for a 101 that accepts an extended CONNECT.
-func eachResponseField(r *http1.Response, buf []byte, tunnel bool, fn func(name, value string)) {
+func EachResponseField(r *http1.Response, buf []byte, tunnel bool, fn func(name, value string)) {
 	if tunnel {
 		fn(":status", "200")
 	} else {
@@ -150,9 +150,9 @@ func eachResponseField(r *http1.Response, buf []byte, tunnel bool, fn func(name,
 	})
 }
 
-// eachRequestField calls fn with the HTTP/2 fields of a request head that was parsed from
+// EachRequestField calls fn with the HTTP/2 fields of a request head that was parsed from
 // buf, pseudo-header fields first.
-func eachRequestField(r *http1.Request, buf []byte, fn func(name, value string)) {
+func EachRequestField(r *http1.Request, buf []byte, fn func(name, value string)) {
 	fn(":method", string(r.MethodBytes(buf)))
 	fn(":scheme", "http")
 	if host := r.Host(buf); len(host) > 0 {

@@ -1,4 +1,4 @@
-package http2
+package httpconv
 
 import (
 	"bytes"
@@ -11,23 +11,23 @@ import (
 // what it forwards.
 var errHTTP1 = errors.New("malformed HTTP/1.1 message")
 
-// http1Event is a result of http1Reader.Next.
-type http1Event uint8
+// Event is a result of Reader.Next.
+type Event uint8
 
 // The events, in their order.
 const (
 	// More bytes are needed.
-	needMore http1Event = iota
+	NeedMore Event = iota
 	// Request or Response holds a head. Its fields must be read before the next call.
-	gotHead
+	GotHeaders
 	// A part of the body.
-	gotData
+	GotData
 	// The message has ended, with Trailers.
-	gotEnd
+	GotEnd
 )
 
-// http1Reader parses the text of a message. Begin prepares it for the next one.
-type http1Reader struct {
+// Reader parses the text of a message. Begin prepares it for the next one.
+type Reader struct {
 	// Request or Response is the head, parsed from Buf.
 	Request  http1.Request
 	Response http1.Response
@@ -52,7 +52,7 @@ type http1Reader struct {
 }
 
 // Begin prepares r to read a request, or a response to method.
-func (r *http1Reader) Begin(request bool, method http1.Method) {
+func (r *Reader) Begin(request bool, method http1.Method) {
 	r.request, r.method = request, method
 	r.begun, r.interim, r.Final, r.Ended, r.Tunnel = false, false, false, false, false
 	r.kept, r.Trailers = r.kept[:0], r.Trailers[:0]
@@ -66,27 +66,27 @@ var noLimits = http1.Limits{Head: 1<<16 - 1}
 
 // Next parses p, which follows the bytes of the previous calls, and returns how many bytes
 // it used. data is a part of p.
-func (r *http1Reader) Next(p []byte) (n int, ev http1Event, data []byte, err error) {
+func (r *Reader) Next(p []byte) (n int, ev Event, data []byte, err error) {
 	switch {
 	case !r.begun:
 		return r.head(p)
 	case r.Tunnel:
-		return len(p), gotData, p, nil
+		return len(p), GotData, p, nil
 	case r.Ended || len(p) == 0:
-		return 0, needMore, nil, nil
+		return 0, NeedMore, nil, nil
 	case r.kind == http1.Length:
 		n = int(min(int64(len(p)), r.left))
 		r.left -= int64(n)
 		r.Ended = r.left == 0
-		return n, gotData, p[:n], nil
+		return n, GotData, p[:n], nil
 	case r.kind == http1.ChunkedBody:
 		return r.chunks(p)
 	}
-	return len(p), gotData, p, nil
+	return len(p), GotData, p, nil
 }
 
 // Unread takes back the last n bytes of the data that Next has just returned: they come again.
-func (r *http1Reader) Unread(n int) {
+func (r *Reader) Unread(n int) {
 	switch {
 	case n == 0 || r.Tunnel:
 	case r.kind == http1.Length:
@@ -98,7 +98,7 @@ func (r *http1Reader) Unread(n int) {
 }
 
 // head parses a head, directly from p if it is complete there.
-func (r *http1Reader) head(p []byte) (n int, ev http1Event, data []byte, err error) {
+func (r *Reader) head(p []byte) (n int, ev Event, data []byte, err error) {
 	before := len(r.kept)
 	r.Buf = p
 	if before > 0 {
@@ -107,19 +107,19 @@ func (r *http1Reader) head(p []byte) (n int, ev http1Event, data []byte, err err
 	}
 	size, herr := r.parse()
 	if herr != nil {
-		return 0, needMore, nil, errHTTP1
+		return 0, NeedMore, nil, errHTTP1
 	}
 	if size == 0 {
 		if before == 0 {
 			r.kept = append(r.kept, p...)
 		}
-		return len(p), needMore, nil, nil
+		return len(p), NeedMore, nil, nil
 	}
 	r.kept = r.kept[:0]
-	return size - before, gotHead, nil, nil
+	return size - before, GotHeaders, nil, nil
 }
 
-func (r *http1Reader) parse() (int, *http1.Error) {
+func (r *Reader) parse() (int, *http1.Error) {
 	if r.request {
 		n, err := r.Request.Parse(r.Buf)
 		if n > 0 {
@@ -146,32 +146,32 @@ func (r *http1Reader) parse() (int, *http1.Error) {
 	return n, err
 }
 
-func (r *http1Reader) start() {
+func (r *Reader) start() {
 	r.begun, r.Final = true, true
 	r.Ended = r.kind == http1.NoBody
 	r.chunk.Reset(!r.request)
 }
 
 // chunks parses a chunked body up to the next data, or the end.
-func (r *http1Reader) chunks(p []byte) (n int, ev http1Event, data []byte, err error) {
+func (r *Reader) chunks(p []byte) (n int, ev Event, data []byte, err error) {
 	before := r.chunk
 	n, data, herr := r.chunk.Next(p)
 	switch {
 	case herr != nil:
-		return n, needMore, nil, errHTTP1
+		return n, NeedMore, nil, errHTTP1
 	case data != nil:
-		return n, gotData, data, nil
+		return n, GotData, data, nil
 	}
 	r.Trailers = before.AppendTrailers(r.Trailers, p[:n])
 	if r.chunk.Done() {
 		r.Ended = true
-		return n, gotEnd, nil, nil
+		return n, GotEnd, nil, nil
 	}
-	return n, needMore, nil, nil
+	return n, NeedMore, nil, nil
 }
 
 // EachTrailer calls fn with each trailer, its name in lower case.
-func (r *http1Reader) EachTrailer(fn func(name, value string)) {
+func (r *Reader) EachTrailer(fn func(name, value string)) {
 	for line := range bytes.SplitSeq(r.Trailers, []byte("\r\n")) {
 		name, value, ok := bytes.Cut(line, []byte(":"))
 		if n := lowerName(name); ok && !hopByHop(n) {

@@ -1,6 +1,8 @@
-package http2
+package httpconv
 
 import (
+	"crypto/rand"
+	"encoding/base64"
 	"errors"
 	"strconv"
 	"strings"
@@ -14,28 +16,28 @@ import (
 // reset with PROTOCOL_ERROR.
 var errMalformed = errors.New("malformed HTTP/2 message")
 
-// bodyFraming is how a body is written in HTTP/1.1.
-type bodyFraming uint8
+// BodyFraming is how a body is written in HTTP/1.1.
+type BodyFraming uint8
 
 // The kinds of framing.
 const (
-	bodyNone    bodyFraming = iota // no body
-	bodyLength                     // with Content-Length
-	bodyChunked                    // chunked: appendChunk and appendLastChunk
-	bodyTunnel                     // until either side closes: an extended CONNECT
+	BodyNone    BodyFraming = iota // no body
+	BodyLength                     // with Content-Length
+	BodyChunked                    // chunked: AppendChunk and AppendLastChunk
+	BodyTunnel                     // until either side closes: an extended CONNECT
 )
 
 // requestLine holds the pseudo-header fields.
 type requestLine struct{ method, scheme, authority, path, protocol string }
 
-// appendRequest appends the HTTP/1.1 head of a request. If end is set, it has no body.
+// AppendRequest appends the HTTP/1.1 head of a request. If end is set, it has no body.
 // Method and path are unchanged, :authority becomes Host, and cookie fields are joined (RFC
 // 9113 section 8.2.3). An extended CONNECT (RFC 8441) becomes an upgrade with key as its
 // Sec-WebSocket-Key.
-func appendRequest(dst []byte, fields []hpack.HeaderField, end bool, key string) ([]byte, bodyFraming, error) {
+func AppendRequest(dst []byte, fields []hpack.HeaderField, end bool, key string) ([]byte, BodyFraming, error) {
 	p, rest, ok := splitRequest(fields)
 	if !ok {
-		return dst, bodyNone, errMalformed
+		return dst, BodyNone, errMalformed
 	}
 	connect := p.protocol != ""
 	dst = append(dst, p.method...)
@@ -50,25 +52,25 @@ func appendRequest(dst []byte, fields []hpack.HeaderField, end bool, key string)
 	dst, sized, ok := appendRequestFields(dst, rest, &p, end)
 	switch {
 	case !ok:
-		return dst, bodyNone, errMalformed
+		return dst, BodyNone, errMalformed
 	case connect:
 		dst = appendField(dst, "connection", "Upgrade")
 		dst = appendField(dst, "upgrade", p.protocol)
 		dst = appendField(dst, "sec-websocket-key", key)
-		return append(dst, '\r', '\n'), bodyTunnel, nil
-	case end && !sized && expectsBody(p.method):
+		return append(dst, '\r', '\n'), BodyTunnel, nil
+	case end && !sized && ExpectsBody(p.method):
 		dst = appendField(dst, "content-length", "0") // RFC 9110 section 8.6
 	case end:
 	case sized:
-		return append(dst, '\r', '\n'), bodyLength, nil
+		return append(dst, '\r', '\n'), BodyLength, nil
 	default:
 		dst = appendField(dst, "transfer-encoding", "chunked")
-		return append(dst, '\r', '\n'), bodyChunked, nil
+		return append(dst, '\r', '\n'), BodyChunked, nil
 	}
-	return append(dst, '\r', '\n'), bodyNone, nil
+	return append(dst, '\r', '\n'), BodyNone, nil
 }
 
-func expectsBody(method string) bool { return method == "POST" || method == "PUT" || method == "PATCH" }
+func ExpectsBody(method string) bool { return method == "POST" || method == "PUT" || method == "PATCH" }
 
 // splitRequest separates the pseudo-header fields (RFC 9113 section 8.3.1).
 func splitRequest(fields []hpack.HeaderField) (p requestLine, rest []hpack.HeaderField, ok bool) {
@@ -187,11 +189,11 @@ func appendField(dst []byte, name, value string) []byte {
 	return append(dst, '\r', '\n')
 }
 
-// chunkOverhead is the largest number of bytes that appendChunk adds.
+// chunkOverhead is the largest number of bytes that AppendChunk adds.
 const chunkOverhead = 16 + 4
 
-// appendChunk appends p as a chunk, or nothing if p is empty.
-func appendChunk(dst, p []byte) []byte {
+// AppendChunk appends p as a chunk, or nothing if p is empty.
+func AppendChunk(dst, p []byte) []byte {
 	if len(p) == 0 {
 		return dst
 	}
@@ -201,9 +203,9 @@ func appendChunk(dst, p []byte) []byte {
 	return append(dst, '\r', '\n')
 }
 
-// appendLastChunk appends the last chunk and the trailers. It returns errMalformed for
+// AppendLastChunk appends the last chunk and the trailers. It returns errMalformed for
 // invalid ones.
-func appendLastChunk(dst []byte, trailers []hpack.HeaderField) ([]byte, error) {
+func AppendLastChunk(dst []byte, trailers []hpack.HeaderField) ([]byte, error) {
 	dst = append(dst, "0\r\n"...)
 	for i := range trailers {
 		if !validField(&trailers[i]) {
@@ -212,4 +214,45 @@ func appendLastChunk(dst []byte, trailers []hpack.HeaderField) ([]byte, error) {
 		dst = appendField(dst, trailers[i].Name, trailers[i].Value)
 	}
 	return append(dst, '\r', '\n'), nil
+}
+
+// WebSocketKey returns a Sec-WebSocket-Key for an extended CONNECT: HTTP/2 has none, and
+// HTTP/1.1 servers require one.
+func WebSocketKey(fields []hpack.HeaderField) string {
+	for i := range fields {
+		if fields[i].Name == ":protocol" {
+			var b [16]byte
+			_, _ = rand.Read(b[:]) // never fails
+			return base64.StdEncoding.EncodeToString(b[:])
+		}
+	}
+	return ""
+}
+
+// HasPseudoHeader reports whether fields contains pseudo-header fields, which trailers must not
+// (section 8.1).
+func HasPseudoHeader(fields []hpack.HeaderField) bool {
+	for i := range fields {
+		if fields[i].IsPseudo() {
+			return true
+		}
+	}
+	return false
+}
+
+// ContentLength returns the value of the content-length header, or -1 if there is none. ok is false
+// if a value is not a number or if two values differ.
+func ContentLength(fields []hpack.HeaderField) (length int64, ok bool) {
+	length = -1
+	for i := range fields {
+		if fields[i].Name != "content-length" {
+			continue
+		}
+		n, err := strconv.ParseUint(fields[i].Value, 10, 62)
+		if err != nil || (length >= 0 && length != int64(n)) {
+			return length, false
+		}
+		length = int64(n)
+	}
+	return length, true
 }

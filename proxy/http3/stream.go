@@ -1,4 +1,4 @@
-package http2
+package http3
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"pingd/proxy/http1"
+	"pingd/proxy/httpconv"
 	"pingd/proxy/rawconn"
 )
 
@@ -34,19 +35,20 @@ type h3Stream struct {
 	qs h3Transport
 
 	// The request.
-	raw   []byte // received, not parsed yet
-	eof   bool   // nothing comes behind raw
-	left  uint64 // bytes of the DATA frame, or of an ignored one, that remain
-	skip  bool   // the frame is ignored
-	ahead bool   // nextFrame has already read the head of this frame, of this kind
-	kind  uint64
-	in    []byte // text to read
-	body  bodyFraming
-	size  streamState // only Content-Length and what has come
-	ended bool
+	raw    []byte // received, not parsed yet
+	eof    bool   // nothing comes behind raw
+	left   uint64 // bytes of the DATA frame, or of an ignored one, that remain
+	skip   bool   // the frame is ignored
+	ahead  bool   // nextFrame has already read the head of this frame, of this kind
+	kind   uint64
+	in     []byte // text to read
+	body   httpconv.BodyFraming
+	length int64 // Content-Length, or -1
+	got    int64
+	ended  bool
 
 	// The response.
-	out      http1Reader
+	out      httpconv.Reader
 	owed     []byte // heads of frames that are to be sent before anything else
 	frame    int    // bytes that the DATA frame under way still needs
 	complete atomic.Bool
@@ -155,6 +157,9 @@ func (st *h3Stream) discard() error {
 // send it in a packet of its own, and its server should not be told of a body.
 const finTime = 20 * time.Millisecond
 
+// errGone is returned by Read after a protocol error has ended the stream or the connection.
+var errGone = errors.New("http/3 stream ended early")
+
 // errAnswered is returned for a request that needs no handler any more.
 var errAnswered = errors.New("answered")
 
@@ -172,7 +177,7 @@ func (st *h3Stream) head() error {
 			if f.Value == "HEAD" {
 				method = http1.HEAD
 			}
-			waits = waits && !expectsBody(f.Value) && f.Value != "CONNECT"
+			waits = waits && !httpconv.ExpectsBody(f.Value) && f.Value != "CONNECT"
 		case "content-length":
 			waits = false
 		}
@@ -193,11 +198,12 @@ func (st *h3Stream) head() error {
 		_ = st.qs.Close()
 		return errAnswered
 	}
-	st.size = streamState{length: -1, remoteEnd: st.ended}
-	if !st.size.expect(list) {
+	var ok bool
+	st.length, ok = httpconv.ContentLength(list)
+	if !ok || (st.ended && st.length > 0) {
 		return h3Error{h3MessageError, false}
 	}
-	if st.in, st.body, err = appendRequest(nil, list, st.ended, webSocketKey(list)); err != nil {
+	if st.in, st.body, err = httpconv.AppendRequest(nil, list, st.ended, httpconv.WebSocketKey(list)); err != nil {
 		return h3Error{h3MessageError, false}
 	}
 	return nil
@@ -265,8 +271,8 @@ func (st *h3Stream) more(p []byte) (int, error) {
 		case kind == h3Headers:
 			return 0, st.trailers()
 		case kind == h3Data:
-			st.size.got += int64(min(st.left, 1<<62))
-			if st.size.got < 0 || st.size.length >= 0 && st.size.got > st.size.length || st.body == bodyNone && st.left > 0 {
+			st.got += int64(min(st.left, 1<<62))
+			if st.got < 0 || st.length >= 0 && st.got > st.length || st.body == httpconv.BodyNone && st.left > 0 {
 				return 0, h3Error{h3MessageError, false}
 			}
 		}
@@ -277,7 +283,7 @@ func (st *h3Stream) more(p []byte) (int, error) {
 	if st.skip {
 		return 0, st.discard()
 	}
-	if st.body != bodyChunked {
+	if st.body != httpconv.BodyChunked {
 		return st.data(p)
 	}
 	// The size of a chunk is known only behind its data.
@@ -285,7 +291,7 @@ func (st *h3Stream) more(p []byte) (int, error) {
 	if len(p) < 2*before {
 		var small [64]byte
 		n, err := st.data(small[:])
-		st.in = appendChunk(st.in, small[:n])
+		st.in = httpconv.AppendChunk(st.in, small[:n])
 		return 0, err
 	}
 	n, err := st.data(p[before:min(len(p)-2, 0xffff)])
@@ -323,7 +329,7 @@ func (st *h3Stream) trailers() error {
 	if err != nil {
 		return err
 	}
-	if tooLong || hasPseudo(list) {
+	if tooLong || httpconv.HasPseudoHeader(list) {
 		return h3Error{h3MessageError, false}
 	}
 	for {
@@ -343,12 +349,12 @@ func (st *h3Stream) trailers() error {
 
 // end ends the request.
 func (st *h3Stream) end(trailers []headerField) (err error) {
-	if st.size.length >= 0 && st.size.got != st.size.length {
+	if st.length >= 0 && st.got != st.length {
 		return h3Error{h3MessageError, false}
 	}
 	st.ended = true
-	if st.body == bodyChunked {
-		if st.in, err = appendLastChunk(st.in, trailers); err != nil {
+	if st.body == httpconv.BodyChunked {
+		if st.in, err = httpconv.AppendLastChunk(st.in, trailers); err != nil {
 			return h3Error{h3MessageError, false}
 		}
 	}
@@ -366,16 +372,16 @@ func (st *h3Stream) Write(p []byte) (done int, err error) {
 		case err != nil:
 			refuseH3(st.qs, h3InternalError)
 			return done, err
-		case ev == gotHead:
+		case ev == httpconv.GotHeaders:
 			var h h3Fields
-			eachResponseField(&st.out.Response, st.out.Buf, st.out.Tunnel, h.add)
+			httpconv.EachResponseField(&st.out.Response, st.out.Buf, st.out.Tunnel, h.add)
 			st.owed = h.appendTo(st.owed)
-		case ev == gotData:
+		case ev == httpconv.GotData:
 			var sent int
 			sent, err = st.send(data)
 			st.out.Unread(len(data) - sent)
 			n -= len(data) - sent
-		case ev == gotEnd:
+		case ev == httpconv.GotEnd:
 			var h h3Fields
 			st.out.EachTrailer(h.add)
 			if len(h.block) > 0 {
@@ -385,7 +391,7 @@ func (st *h3Stream) Write(p []byte) (done int, err error) {
 			return len(p), nil // after the end of the message
 		}
 		done += n
-		if err == nil && ev != gotData {
+		if err == nil && ev != httpconv.GotData {
 			err = st.flush()
 		}
 		if err != nil {

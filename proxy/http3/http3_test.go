@@ -1,4 +1,4 @@
-package http2
+package http3
 
 import (
 	"bytes"
@@ -21,9 +21,12 @@ import (
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/quicvarint"
 	quicsim "github.com/quic-go/quic-go/testutils/simnet"
+	"go.uber.org/goleak"
 
 	"pingd/integration/testkit"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // h3Frame returns a frame.
 func h3Frame(kind uint64, payload string) string {
@@ -81,7 +84,7 @@ func dialH3(t *testing.T) *quic.Conn {
 			if err != nil {
 				return
 			}
-			ServeHTTP3(context.Background(), conn, ServerConfig{Handle: func(c net.Conn) {
+			Serve(context.Background(), conn, ServerConfig{Handle: func(c net.Conn) {
 				head := make([]byte, 4096)
 				n, err := c.Read(head)
 				if bytes.Contains(head[:n], []byte("x-wait: ")) {

@@ -1,4 +1,4 @@
-package http2
+package httpconv
 
 import (
 	"errors"
@@ -26,26 +26,26 @@ func TestRequests(t *testing.T) {
 	for _, c := range []struct {
 		fields string
 		end    bool
-		body   bodyFraming
+		body   BodyFraming
 		want   string
 	}{
-		{textOfGet, true, bodyNone, "GET /x?y=1 HTTP/1.1|host: a.example||"},
-		{":path=/ :scheme=http :method=HEAD host=b", true, bodyNone, "HEAD / HTTP/1.1|host: b||"},
-		{textOfGet + "host=A.Example a=1 b=2_3", true, bodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|a: 1|b: 2 3||"},
-		{textOfGet + "cookie=a=1 x=y cookie=b=2 cookie=c=3", true, bodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|x: y|cookie: a=1; b=2; c=3||"},
-		{textOfGet + "te=trailers expect=100-continue", true, bodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|expect: 100-continue||"},
-		{textOfGet + "empty=", true, bodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|empty: ||"},
-		{":method=POST :scheme=http :authority=a :path=/ content-length=5 content-length=5", false, bodyLength, "POST / HTTP/1.1|host: a|content-length: 5||"},
-		{":method=POST :scheme=http :authority=a :path=/ content-length=5 trailer=x", false, bodyChunked, "POST / HTTP/1.1|host: a|trailer: x|transfer-encoding: chunked||"},
-		{":method=POST :scheme=http :authority=a :path=/", false, bodyChunked, "POST / HTTP/1.1|host: a|transfer-encoding: chunked||"},
-		{":method=POST :scheme=http :authority=a :path=/", true, bodyNone, "POST / HTTP/1.1|host: a|content-length: 0||"},
-		{":method=OPTIONS :scheme=http :authority=a :path=*", true, bodyNone, "OPTIONS * HTTP/1.1|host: a||"},
+		{textOfGet, true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example||"},
+		{":path=/ :scheme=http :method=HEAD host=b", true, BodyNone, "HEAD / HTTP/1.1|host: b||"},
+		{textOfGet + "host=A.Example a=1 b=2_3", true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|a: 1|b: 2 3||"},
+		{textOfGet + "cookie=a=1 x=y cookie=b=2 cookie=c=3", true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|x: y|cookie: a=1; b=2; c=3||"},
+		{textOfGet + "te=trailers expect=100-continue", true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|expect: 100-continue||"},
+		{textOfGet + "empty=", true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|empty: ||"},
+		{":method=POST :scheme=http :authority=a :path=/ content-length=5 content-length=5", false, BodyLength, "POST / HTTP/1.1|host: a|content-length: 5||"},
+		{":method=POST :scheme=http :authority=a :path=/ content-length=5 trailer=x", false, BodyChunked, "POST / HTTP/1.1|host: a|trailer: x|transfer-encoding: chunked||"},
+		{":method=POST :scheme=http :authority=a :path=/", false, BodyChunked, "POST / HTTP/1.1|host: a|transfer-encoding: chunked||"},
+		{":method=POST :scheme=http :authority=a :path=/", true, BodyNone, "POST / HTTP/1.1|host: a|content-length: 0||"},
+		{":method=OPTIONS :scheme=http :authority=a :path=*", true, BodyNone, "OPTIONS * HTTP/1.1|host: a||"},
 		{
-			":method=CONNECT :protocol=websocket :scheme=https :authority=a :path=/chat sec-websocket-version=13 sec-websocket-key=mine", false, bodyTunnel,
+			":method=CONNECT :protocol=websocket :scheme=https :authority=a :path=/chat sec-websocket-version=13 sec-websocket-key=mine", false, BodyTunnel,
 			"GET /chat HTTP/1.1|host: a|sec-websocket-version: 13|connection: Upgrade|upgrade: websocket|sec-websocket-key: k||",
 		},
 	} {
-		got, body, err := appendRequest([]byte("before"), list(c.fields), c.end, "k")
+		got, body, err := AppendRequest([]byte("before"), list(c.fields), c.end, "k")
 		text := strings.ReplaceAll(string(got), "\r\n", "|")
 		if err != nil || text != "before"+c.want || body != c.body {
 			t.Errorf("%s\ngot  %s %v %v\nwant %s", c.fields, text, body, err, c.want)
@@ -101,7 +101,7 @@ func TestMalformedRequests(t *testing.T) {
 		"line end in path":         {{Name: ":method", Value: "GET"}, {Name: ":scheme", Value: "http"}, {Name: ":path", Value: "/ HTTP/1.1\r\nx: y"}},
 		"line end in protocol":     {{Name: ":method", Value: "CONNECT"}, {Name: ":protocol", Value: "a\r\nb"}, {Name: ":scheme", Value: "http"}, {Name: ":path", Value: "/"}},
 	} {
-		if got, _, err := appendRequest(nil, f, true, "k"); !errors.Is(err, errMalformed) {
+		if got, _, err := AppendRequest(nil, f, true, "k"); !errors.Is(err, errMalformed) {
 			t.Errorf("%s became %q, %v", name, got, err)
 		}
 	}
@@ -111,19 +111,19 @@ func TestResponseText(t *testing.T) {
 	for _, c := range []struct {
 		fields    string
 		end, head bool
-		body      bodyFraming
+		body      BodyFraming
 		want      string
 	}{
-		{":status=200 content-length=5 x=y", false, false, bodyLength, "HTTP/1.1 200 |content-length: 5|x: y||"},
-		{":status=200 content-length=5 trailer=x", false, false, bodyChunked, "HTTP/1.1 200 |trailer: x|transfer-encoding: chunked||"},
-		{":status=200", false, false, bodyChunked, "HTTP/1.1 200 |transfer-encoding: chunked||"},
-		{":status=200 grpc-status=5", true, false, bodyNone, "HTTP/1.1 200 |grpc-status: 5|content-length: 0||"},
-		{":status=200 content-length=7", true, true, bodyNone, "HTTP/1.1 200 |content-length: 7||"},
-		{":status=304 content-length=7", true, false, bodyNone, "HTTP/1.1 304 |content-length: 7||"},
-		{":status=204", true, false, bodyNone, "HTTP/1.1 204 ||"},
-		{":status=103 link=x", false, false, bodyNone, "HTTP/1.1 103 |link: x||"},
+		{":status=200 content-length=5 x=y", false, false, BodyLength, "HTTP/1.1 200 |content-length: 5|x: y||"},
+		{":status=200 content-length=5 trailer=x", false, false, BodyChunked, "HTTP/1.1 200 |trailer: x|transfer-encoding: chunked||"},
+		{":status=200", false, false, BodyChunked, "HTTP/1.1 200 |transfer-encoding: chunked||"},
+		{":status=200 grpc-status=5", true, false, BodyNone, "HTTP/1.1 200 |grpc-status: 5|content-length: 0||"},
+		{":status=200 content-length=7", true, true, BodyNone, "HTTP/1.1 200 |content-length: 7||"},
+		{":status=304 content-length=7", true, false, BodyNone, "HTTP/1.1 304 |content-length: 7||"},
+		{":status=204", true, false, BodyNone, "HTTP/1.1 204 ||"},
+		{":status=103 link=x", false, false, BodyNone, "HTTP/1.1 103 |link: x||"},
 	} {
-		got, body, err := appendResponse(nil, list(c.fields), c.end, c.head)
+		got, body, err := AppendResponse(nil, list(c.fields), c.end, c.head)
 		if text := strings.ReplaceAll(string(got), "\r\n", "|"); err != nil || text != c.want || body != c.body {
 			t.Errorf("%s\ngot  %s %v %v\nwant %s", c.fields, text, body, err, c.want)
 		}
@@ -132,7 +132,7 @@ func TestResponseText(t *testing.T) {
 		"", "x=y", "status=200", ":status=", ":status=20", ":status=0x0", ":status=2000", ":status=101", ":status=200 connection=close",
 		":status=200 transfer-encoding=chunked", ":status=200 X=y", ":status=200 :status=200",
 	} {
-		if got, _, err := appendResponse(nil, list(bad), false, false); !errors.Is(err, errMalformed) {
+		if got, _, err := AppendResponse(nil, list(bad), false, false); !errors.Is(err, errMalformed) {
 			t.Errorf("%s became %q, %v", bad, got, err)
 		}
 	}
@@ -141,7 +141,7 @@ func TestResponseText(t *testing.T) {
 // read parses text in pieces of size bytes and returns the events as text.
 func read(t testing.TB, request bool, method http1.Method, text string, size int) string {
 	t.Helper()
-	var r http1Reader
+	var r Reader
 	r.Begin(request, method)
 	var b strings.Builder
 	field := func(name, value string) { fmt.Fprintf(&b, "%s=%s ", name, value) }
@@ -162,22 +162,22 @@ func read(t testing.TB, request bool, method http1.Method, text string, size int
 			}
 			p = p[n:]
 			switch ev {
-			case gotHead:
+			case GotHeaders:
 				if request {
-					eachRequestField(&r.Request, r.Buf, field)
+					EachRequestField(&r.Request, r.Buf, field)
 				} else {
-					eachResponseField(&r.Response, r.Buf, r.Tunnel, field)
+					EachResponseField(&r.Response, r.Buf, r.Tunnel, field)
 				}
 				if r.Final {
 					b.WriteString("final ")
 				}
-			case gotData:
+			case GotData:
 				data.Write(d)
-			case gotEnd:
+			case GotEnd:
 				flush()
 				r.EachTrailer(field)
 			}
-			if n == 0 && ev == needMore {
+			if n == 0 && ev == NeedMore {
 				flush()
 				return b.String() + fmt.Sprintf("rest %q", p)
 			}
@@ -231,7 +231,7 @@ func TestReader(t *testing.T) {
 
 // TestReaderAgain: no state of a message affects the next one.
 func TestReaderAgain(t *testing.T) {
-	var r http1Reader
+	var r Reader
 	for range 2 {
 		r.Begin(false, http1.GET)
 		p := []byte("HTTP/1.1 103 E\r\n\r\nHTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\na: b\r\n\r\n")
@@ -251,15 +251,15 @@ func TestReaderAgain(t *testing.T) {
 }
 
 func TestChunks(t *testing.T) {
-	got := appendChunk(appendChunk(nil, []byte("hello")), nil)
-	got, err := appendLastChunk(got, list("a=1 b="))
+	got := AppendChunk(AppendChunk(nil, []byte("hello")), nil)
+	got, err := AppendLastChunk(got, list("a=1 b="))
 	if err != nil || string(got) != "5\r\nhello\r\n0\r\na: 1\r\nb: \r\n\r\n" {
 		t.Errorf("%q, %v", got, err)
 	}
-	if _, err := appendLastChunk(nil, []hpack.HeaderField{{Name: "a", Value: "1\r\n\r\nGET /"}}); !errors.Is(err, errMalformed) {
+	if _, err := AppendLastChunk(nil, []hpack.HeaderField{{Name: "a", Value: "1\r\n\r\nGET /"}}); !errors.Is(err, errMalformed) {
 		t.Error("a trailer starts another message")
 	}
-	if n := len(appendChunk(nil, make([]byte, 1<<20))) - 1<<20; n > chunkOverhead {
+	if n := len(AppendChunk(nil, make([]byte, 1<<20))) - 1<<20; n > chunkOverhead {
 		t.Errorf("%d bytes of framing", n)
 	}
 }
@@ -290,7 +290,7 @@ func FuzzRequest(f *testing.F) {
 			{Name: n1, Value: v1},
 			{Name: n2, Value: v2},
 		}
-		text, body, err := appendRequest(nil, fields, end, "k")
+		text, body, err := AppendRequest(nil, fields, end, "k")
 		if err != nil {
 			return
 		}
@@ -305,7 +305,7 @@ func FuzzRequest(f *testing.F) {
 		if got := string(r.Target(text)); got != path {
 			t.Fatalf("target %q from %q", got, path)
 		}
-		if kind, _ := r.Body(); (kind == http1.ChunkedBody) != (body == bodyChunked) || end && body != bodyNone && body != bodyTunnel {
+		if kind, _ := r.Body(); (kind == http1.ChunkedBody) != (body == BodyChunked) || end && body != BodyNone && body != BodyTunnel {
 			t.Fatalf("body %v, framed as %v: %q", body, kind, text)
 		}
 	})

@@ -1,4 +1,4 @@
-package http2
+package http3
 
 import (
 	"bufio"
@@ -19,14 +19,14 @@ import (
 // forget the port of a UDP connection. QUIC asks after half the idle time if that is less.
 const h3Ping = 20 * time.Second
 
-// QUICConfig returns the configuration of QUIC for ServeHTTP3. admit is asked for each new client.
+// QUICConfig returns the configuration of QUIC for Serve. admit is asked for each new client.
 func QUICConfig(idle time.Duration, admit func() error) *quic.Config {
 	c := &quic.Config{
 		// A client that reads nothing, or whose server does not, holds no more than over HTTP/2.
 		InitialStreamReceiveWindow: streamWindow, MaxStreamReceiveWindow: streamWindow + maxGrowth,
 		InitialConnectionReceiveWindow: 2 * streamWindow, MaxConnectionReceiveWindow: connWindow,
 		MaxIncomingStreams: 100, MaxIncomingUniStreams: 8, RequireStreamCreditRelease: true,
-		// A request or a WebSocket may be silent for longer. ServeHTTP3 ends connections without any.
+		// A request or a WebSocket may be silent for longer. Serve ends connections without any.
 		HandshakeIdleTimeout: 5 * time.Second, MaxIdleTimeout: idle, KeepAlivePeriod: h3Ping,
 		// Requests in 0-RTT data could be repeated by others (RFC 8470).
 		Allow0RTT: false,
@@ -57,8 +57,8 @@ type h3Client struct {
 // been acknowledged by then is lost.
 const h3Parting = time.Second
 
-// ServeHTTP3 is Serve for a client that speaks HTTP/3 (RFC 9114).
-func ServeHTTP3(ctx context.Context, conn *quic.Conn, cfg ServerConfig) {
+// Serve serves a client that speaks HTTP/3 (RFC 9114).
+func Serve(ctx context.Context, conn *quic.Conn, cfg ServerConfig) {
 	s := &h3Client{conn: conn, cfg: cfg.withDefaults(), minute: rawconn.Now()}
 	defer s.handled.Wait()
 	defer s.close(h3NoError)
