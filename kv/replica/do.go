@@ -27,24 +27,16 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	if first < 0 {
 		return r.read(ctx, cmds, out)
 	}
-	level, err := r.awaitLevel(ctx, cmds)
+	a, err := r.admitWrite(ctx, cmds, fromDo)
 	if err != nil {
 		return err
 	}
-	all, leads := cmds, r.route().Self
-	if leads {
-		a, err := r.admit(cmds, level)
-		if err != nil {
-			return err
-		}
-		if a.Changed {
-			cmds = a.Cmds
-			if level, err = r.awaitLevel(ctx, cmds); err != nil {
-				return err
-			}
-			if first, last = writeSpan(cmds); first < 0 {
-				return r.read(ctx, cmds, out)
-			}
+	all, level := cmds, a.level
+	if a.Changed {
+		cmds = a.Cmds
+		first, last = writeSpan(cmds)
+		if first < 0 {
+			return r.read(ctx, cmds, out)
 		}
 	}
 	if first > 0 {
@@ -56,7 +48,7 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	// trip for each change between reading and writing. Reads after the last write are
 	// answered here if this node leads: the entry has just confirmed that.
 	end := last + 1
-	if !leads || len(cmds) < len(all) {
+	if !a.isLeader || len(cmds) < len(all) {
 		end = len(cmds)
 	}
 	if level > 1 {

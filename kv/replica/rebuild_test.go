@@ -136,7 +136,7 @@ func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 			r, get := bad.replica(), []engine.Command{command("GET", "balance")}
 			_, _, backupErr := r.Backup(t.Context(), true)
 			_, writeErr := bad.do("SET", "k", "v")
-			_, startErr := r.sort(&Request{Cmds: get}, false)
+			_, startErr := r.sort(t.Context(), &Request{Cmds: get}, false)
 			for i, err := range []error{backupErr, writeErr, startErr, r.Do(t.Context(), get, &engine.Replies{}), r.ReadLocal(get, &engine.Replies{})} {
 				if !errors.Is(err, ErrDiverged) {
 					t.Errorf("call %d of a diverged node returns %v", i, err)

@@ -26,7 +26,7 @@ func (r *Replica) handle(ctx context.Context, from transport.Sender, kind byte, 
 	case transport.KindPublish:
 		r.handlePublish(payload, reply)
 	case transport.KindWrite:
-		r.handleWrite(from, payload, reply)
+		r.handleWrite(ctx, from, payload, reply)
 	case transport.KindQuestion:
 		r.handleQuestion(ctx, from, payload, reply)
 	case transport.KindRead:
@@ -61,7 +61,7 @@ func (r *Replica) inBackground(ctx context.Context, reply func(byte, []byte), f 
 }
 
 // handleWrite validates a forwarded group and queues it for the log.
-func (r *Replica) handleWrite(from transport.Sender, payload []byte, reply func(byte, []byte)) {
+func (r *Replica) handleWrite(ctx context.Context, from transport.Sender, payload []byte, reply func(byte, []byte)) {
 	var d fsm.Decoder
 	g, err := d.Group(payload)
 	if err != nil || g.Origin.Node != from.Name || from.Purpose != transport.Forward || g.Origin.Oldest > g.Origin.Number {
@@ -72,21 +72,19 @@ func (r *Replica) handleWrite(from transport.Sender, payload []byte, reply func(
 		reply(proposer.StatusRetry, nil)
 		return
 	}
-	level, err := r.levelFor(g.Cmds)
+	a, err := r.admitWrite(ctx, g.Cmds, fromFollower)
 	if errors.Is(err, errLevelPending) {
 		reply(proposer.StatusRetry, nil)
 		return
 	}
+	if err == nil {
+		payload, err = encodeAdmittedGroup(g, payload, a.Admission)
+	}
 	if err != nil {
 		reply(proposer.StatusRefused, []byte(err.Error()))
 		return
 	}
-	payload, err = r.admitGroup(g, payload, level)
-	if err != nil {
-		reply(proposer.StatusRefused, []byte(err.Error()))
-		return
-	}
-	if !r.proposer.Accept(payload, level, reply, r.commandsBehind(g.Cmds)) {
+	if !r.proposer.Accept(payload, a.level, reply, r.commandsBehind(g.Cmds)) {
 		reply(proposer.StatusRetry, nil)
 	}
 }

@@ -21,7 +21,7 @@ func (r *Replica) Start(ctx context.Context, list []*Request) {
 	leads := r.route().Self
 	var writes, reads []*Request
 	for _, q := range list {
-		switch kind, err := r.sort(q, leads); {
+		switch kind, err := r.sort(ctx, q, leads); {
 		case err != nil:
 			q.Finish(err)
 		case kind == apart:
@@ -63,7 +63,7 @@ const (
 const largeRequest = 256 << 10
 
 // sort returns how to run a request, or the error of Do that is certain already.
-func (r *Replica) sort(q *Request, leads bool) (startKind, error) {
+func (r *Replica) sort(ctx context.Context, q *Request, leads bool) (startKind, error) {
 	if r.checker.Diverged() {
 		return apart, ErrDiverged
 	}
@@ -87,13 +87,11 @@ func (r *Replica) sort(q *Request, leads bool) (startKind, error) {
 	case first > 0 || leads && last < len(q.Cmds)-1:
 		return apart, nil
 	}
-	var err error
-	if q.Level, err = r.levelFor(q.Cmds); err != nil {
-		return apart, nil // Do waits for the level, or returns the error
+	a, err := r.admitWrite(ctx, q.Cmds, fromStart)
+	if err != nil {
+		return apart, nil // Do may wait for the admission, and returns its error
 	}
-	if leads && r.underPressure() {
-		return apart, nil
-	}
+	q.Level = a.level
 	return writing, nil
 }
 
