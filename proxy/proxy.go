@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"pingd/proxy/acme"
 	"pingd/proxy/compress"
 	"pingd/proxy/eventloop"
 	"pingd/proxy/exchange"
@@ -49,8 +50,8 @@ type Proxy struct {
 	limit    *ratelimit.Limiter // nil: none
 	secure   *secure            // nil: none
 	tcps     []*tcp
-	acme     *tlscert.Renewer // nil: none
-	sync     *peers.Sync      // nil: this proxy decides alone
+	acme     *acme.Renewer // nil: none
+	sync     *peers.Sync   // nil: this proxy decides alone
 
 	directPorts []directPort
 

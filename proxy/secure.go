@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"pingd/proxy/acme"
 	"pingd/proxy/exchange"
 	"pingd/proxy/tlscert"
 )
@@ -36,8 +37,8 @@ type ACME struct {
 }
 
 // newRenewer creates the ACME client.
-func (p *Proxy) newRenewer(a *ACME) (*tlscert.Renewer, error) {
-	return tlscert.NewRenewer(tlscert.RenewerConfig{
+func (p *Proxy) newRenewer(a *ACME) (*acme.Renewer, error) {
+	return acme.NewRenewer(acme.Config{
 		Names: a.Names, Directory: a.Directory, Email: a.Email, Binding: a.Binding, Challenge: a.Challenge, Store: p.cfg.Store, Proxy: p.cfg.Name, Secrets: p.cfg.Secrets,
 		Certificates: p.secure.certs, Logger: p.log,
 	})

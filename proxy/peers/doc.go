@@ -5,7 +5,7 @@
 //	                                        memory across restarts
 //	/pingd/proxy/servers/<service>/<name>   an operator's override for a server
 //	/pingd/proxy/tickets                    TLS session ticket keys, encrypted
-//	/pingd/proxy/acme/...                   see package tlscert
+//	/pingd/proxy/acme/...                   see package acme
 //	/pingd/rate/<proxy>                     request counts of busy clients
 //
 // All keys are bounded in size and expire: a state ten minutes after its proxy stopped, an

@@ -1,4 +1,4 @@
-package tlscert
+package acme
 
 import (
 	"context"
@@ -25,6 +25,7 @@ import (
 
 	"pingd/integration/testkit"
 	"pingd/integration/testkit/simhttp"
+	"pingd/proxy/tlscert"
 )
 
 // fakeStore is an in-memory Store.
@@ -93,9 +94,9 @@ func (n noRequests) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, errors.ErrUnsupported
 }
 
-func newTestRenewer(t *testing.T, store *fakeStore, change func(*RenewerConfig)) *Renewer {
+func newTestRenewer(t *testing.T, store *fakeStore, change func(*Config)) *Renewer {
 	t.Helper()
-	cfg := RenewerConfig{Names: []string{"a.example.org", "b.example.org"}, Store: store, Proxy: "p1", Secrets: Secrets{Cluster: []string{"s", "before"}}, Certificates: New()}
+	cfg := Config{Names: []string{"a.example.org", "b.example.org"}, Store: store, Proxy: "p1", Secrets: tlscert.Secrets{Cluster: []string{"s", "before"}}, Certificates: tlscert.New()}
 	cfg.HTTP = &http.Client{Transport: noRequests{t}}
 	if change != nil {
 		change(&cfg)
@@ -106,6 +107,15 @@ func newTestRenewer(t *testing.T, store *fakeStore, change func(*RenewerConfig))
 	}
 	k.settle = time.Millisecond
 	return k
+}
+
+func mustSeal(t *testing.T, box *tlscert.SecretBox, plain string) string {
+	t.Helper()
+	sealed, err := box.Seal([]byte(plain))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sealed
 }
 
 // certificate returns a certificate for name that is valid for 90 days.
@@ -177,7 +187,7 @@ func TestApplyStore(t *testing.T) {
 		t.Errorf("%d certificates", n)
 	}
 	// Encrypted with another secret, and damaged: the last ones that could be read stay.
-	put(newTestRenewer(t, store, func(c *RenewerConfig) { c.Secrets.Cluster = []string{"guess"} }), "b.example.org", now)
+	put(newTestRenewer(t, store, func(c *Config) { c.Secrets.Cluster = []string{"guess"} }), "b.example.org", now)
 	store.values[certPrefix+"a.example.org"] = "junk"
 	k.applyStore(store.values)
 	if names := k.due(now); len(names) != 1 || len(k.cfg.Certificates.List()) != 2 {
@@ -199,7 +209,7 @@ func TestAuthorityFails(t *testing.T) {
 			http.Error(w, "closed today", http.StatusForbidden)
 		}))
 		store := &fakeStore{values: map[string]string{}}
-		k := newTestRenewer(t, store, func(c *RenewerConfig) { c.Directory, c.HTTP = authority.URL, simhttp.Client(t) })
+		k := newTestRenewer(t, store, func(c *Config) { c.Directory, c.HTTP = authority.URL, simhttp.Client(t) })
 		k.applyStore(store.values)
 		store.fn = k.applyStore
 
@@ -244,7 +254,7 @@ func startRenewer(t *testing.T, store *fakeStore) *Renewer {
 func TestDamagedAccount(t *testing.T) {
 	store := &fakeStore{values: map[string]string{}}
 	k := newTestRenewer(t, store, nil)
-	elsewhere := newTestRenewer(t, store, func(c *RenewerConfig) { c.Secrets.Cluster = []string{"forgotten"} })
+	elsewhere := newTestRenewer(t, store, func(c *Config) { c.Secrets.Cluster = []string{"forgotten"} })
 	if _, err := elsewhere.accountKey(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -264,14 +274,14 @@ func TestDamagedAccount(t *testing.T) {
 func TestReseal(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := &fakeStore{values: map[string]string{}}
-		before := newTestRenewer(t, store, func(c *RenewerConfig) { c.Secrets.Cluster = []string{"before"} })
+		before := newTestRenewer(t, store, func(c *Config) { c.Secrets.Cluster = []string{"before"} })
 		if _, err := before.accountKey(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		store.values[certPrefix+"a.example.org"] = mustSeal(t, before.box, string(certificate(t, "a.example.org", time.Now())))
 		k := startRenewer(t, store)
 		k.reseal(t.Context())
-		after := newTestRenewer(t, store, func(c *RenewerConfig) { c.Secrets.Cluster = []string{"s"} })
+		after := newTestRenewer(t, store, func(c *Config) { c.Secrets.Cluster = []string{"s"} })
 		after.applyStore(store.values)
 		if !after.isFresh("a.example.org") {
 			t.Error("the certificate cannot be read with the present secret alone")
@@ -290,8 +300,8 @@ func TestReseal(t *testing.T) {
 func TestNoCertificateWithoutSecret(t *testing.T) {
 	var log strings.Builder
 	store := &fakeStore{values: map[string]string{}}
-	k := newTestRenewer(t, store, func(c *RenewerConfig) {
-		c.Secrets, c.Logger = Secrets{}, slog.New(slog.NewTextHandler(&log, nil))
+	k := newTestRenewer(t, store, func(c *Config) {
+		c.Secrets, c.Logger = tlscert.Secrets{}, slog.New(slog.NewTextHandler(&log, nil))
 	})
 	k.applyStore(store.values)
 	k.renew(t.Context(), "a.example.org")
@@ -338,7 +348,7 @@ func TestStoreIsAwayAtTheEnd(t *testing.T) {
 			stop()
 			<-r.Context().Done()
 		}))
-		k := newTestRenewer(t, nil, func(c *RenewerConfig) {
+		k := newTestRenewer(t, nil, func(c *Config) {
 			c.Store, c.Directory, c.HTTP = unreachableStore{&fakeStore{values: map[string]string{}}}, authority.URL, simhttp.Client(t)
 		})
 		began := time.Now()
@@ -398,7 +408,7 @@ func TestProofs(t *testing.T) {
 		}
 		store.values[certPrefix+"a.example.org"] = mustSeal(t, k.box, string(certificate(t, "a.example.org", time.Now())))
 		other.applyStore(store.values)
-		if c, _, err := show(ProtocolACME); err == nil {
+		if c, _, err := show(tlscert.ProtocolACME); err == nil {
 			t.Errorf("a proof without a challenge: %v", c.Leaf.DNSNames)
 		}
 		store.values[key] = value
@@ -407,17 +417,17 @@ func TestProofs(t *testing.T) {
 		isProof := func(c *tls.Certificate) bool {
 			return slices.ContainsFunc(c.Leaf.Extensions, func(e pkix.Extension) bool { return e.Id.String() == "1.3.6.1.5.5.7.1.31" })
 		}
-		if c, proto, err := show(ProtocolACME); err != nil || !isProof(c) || proto != ProtocolACME {
+		if c, proto, err := show(tlscert.ProtocolACME); err != nil || !isProof(c) || proto != tlscert.ProtocolACME {
 			t.Errorf("no proof: %v, %q", err, proto)
 		}
-		for _, protos := range [][]string{nil, {"h2"}, {"http/1.1", ProtocolACME}} {
-			if c, proto, err := show(protos...); err != nil || isProof(c) || proto == ProtocolACME {
+		for _, protos := range [][]string{nil, {"h2"}, {"http/1.1", tlscert.ProtocolACME}} {
+			if c, proto, err := show(protos...); err != nil || isProof(c) || proto == tlscert.ProtocolACME {
 				t.Errorf("%v: %v, %q", protos, err, proto)
 			}
 		}
 		delete(store.values, key)
 		other.applyStore(store.values)
-		if _, _, err := show(ProtocolACME); err == nil {
+		if _, _, err := show(tlscert.ProtocolACME); err == nil {
 			t.Error("a proof after the challenge")
 		}
 	})
@@ -448,7 +458,7 @@ func FuzzParseBinding(f *testing.F) {
 	f.Add("kid-1 zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W")
 	f.Add("[b64MacKey: zWNDZM6eQGHWpSRTPal5eA==\nkeyId: kid-1]")
 	f.Fuzz(func(t *testing.T, text string) {
-		plain, _ := Text([]byte(text))
+		plain, _ := tlscert.Text([]byte(text))
 		if b, err := parseBinding([]byte(text)); err == nil && (b.KID == "" || !strings.Contains(plain, b.KID) || len(b.Key) < 16) {
 			t.Errorf("%q: %+v", text, b)
 		}
@@ -473,7 +483,7 @@ func TestSharedFailures(t *testing.T) {
 			http.Error(w, "closed today", http.StatusForbidden)
 		}))
 		store := &fakeStore{values: map[string]string{}}
-		one := newTestRenewer(t, store, func(c *RenewerConfig) { c.Directory, c.HTTP = authority.URL, simhttp.Client(t) })
+		one := newTestRenewer(t, store, func(c *Config) { c.Directory, c.HTTP = authority.URL, simhttp.Client(t) })
 		one.applyStore(store.values)
 		one.renew(t.Context(), "a.example.org")
 		now := time.Now()
@@ -498,7 +508,7 @@ func TestSharedFailures(t *testing.T) {
 		for i := range 200 {
 			names = append(names, strconv.Itoa(i))
 		}
-		k := newTestRenewer(t, &fakeStore{}, func(c *RenewerConfig) { c.Names = names })
+		k := newTestRenewer(t, &fakeStore{}, func(c *Config) { c.Names = names })
 		k.read, k.plan = true, schedule{}
 		orders, late := 0, false
 		for minute := range 600 {

@@ -1,4 +1,4 @@
-package tlscert
+package acme
 
 import (
 	"context"
@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/acme"
+
+	"pingd/proxy/tlscert"
 )
 
 // letsEncryptURL is the default authority's directory.
@@ -48,8 +50,8 @@ type Store interface {
 	Delete(ctx context.Context, key string) error
 }
 
-// RenewerConfig configures a Renewer. Names, Store, Book and Proxy are required.
-type RenewerConfig struct {
+// Config configures a Renewer. Names, Store, Book and Proxy are required.
+type Config struct {
 	// Names are the host names, each with its own certificate.
 	Names []string
 	// Directory is the URL of the authority (default Let's Encrypt), Email the contact
@@ -59,9 +61,9 @@ type RenewerConfig struct {
 	Store Store
 	Proxy string
 	// Secrets encrypt private keys; without any no certificate is obtained.
-	Secrets Secrets
+	Secrets tlscert.Secrets
 	// Book receives the certificates.
-	Certificates *Certificates
+	Certificates *tlscert.Certificates
 	// Binding is a file for ReadBinding (empty: none).
 	Binding string
 	// Challenge is http-01 or tls-alpn-01 (empty: both in turn).
@@ -75,9 +77,9 @@ type RenewerConfig struct {
 // Renewer obtains certificates from an ACME authority and renews them. Create it with
 // NewRenewer.
 type Renewer struct {
-	cfg    RenewerConfig
+	cfg    Config
 	log    *slog.Logger
-	box    *SecretBox
+	box    *tlscert.SecretBox
 	tokens atomic.Pointer[map[string]string]
 	wake   chan struct{}
 	settle time.Duration
@@ -92,7 +94,7 @@ type Renewer struct {
 }
 
 // NewRenewer returns a Renewer that does nothing before Run.
-func NewRenewer(cfg RenewerConfig) (*Renewer, error) {
+func NewRenewer(cfg Config) (*Renewer, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -104,7 +106,7 @@ func NewRenewer(cfg RenewerConfig) (*Renewer, error) {
 			return nil, fmt.Errorf("read --proxy-acme-eab: %w", err)
 		}
 	}
-	box, err := NewSecretBox(cfg.Secrets, "acme")
+	box, err := tlscert.NewSecretBox(cfg.Secrets, "acme")
 	if err != nil {
 		return nil, err
 	}
@@ -292,7 +294,7 @@ func (k *Renewer) locked(ctx context.Context, write func(context.Context) error)
 
 // renew obtains the certificate for a name, unless another proxy is doing so.
 func (k *Renewer) renew(ctx context.Context, name string) {
-	err := ErrNoSecret
+	err := tlscert.ErrNoSecret
 	noted := false
 	if k.box.Seals() {
 		err = k.locked(ctx, func(ordering context.Context) error {

@@ -1,4 +1,4 @@
-package tlscert
+package acme
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/crypto/acme"
+
+	"pingd/proxy/tlscert"
 )
 
 // Errors of external account binding.
@@ -47,7 +49,7 @@ func ReadBinding(path string) (*acme.ExternalAccountBinding, error) {
 }
 
 func parseBinding(data []byte) (*acme.ExternalAccountBinding, error) {
-	text, err := Text(data)
+	text, err := tlscert.Text(data)
 	if err != nil {
 		return nil, err
 	}

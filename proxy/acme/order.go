@@ -1,4 +1,4 @@
-package tlscert
+package acme
 
 import (
 	"bytes"
