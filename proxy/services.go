@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"pingd/proxy/exchange"
+	"pingd/proxy/fileserver"
 	"pingd/proxy/router"
 	"pingd/proxy/upstream"
 )
@@ -53,7 +54,7 @@ type Route struct {
 }
 
 // Files is a directory; see its fields.
-type Files = router.Files
+type Files = fileserver.Config
 
 // Guard is a file of users and a rate limit; see its fields.
 type Guard = router.Guard

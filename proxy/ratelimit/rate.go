@@ -50,3 +50,6 @@ func ParseRate(text string) (r Rate, err error) {
 
 // full is the debt of a client whose bucket is empty.
 func (r Rate) full() time.Duration { return r.Every * time.Duration(r.Burst) }
+
+// RetryAfter rounds a wait up to whole seconds, for the Retry-After header.
+func RetryAfter(wait time.Duration) int { return int((wait + time.Second - 1) / time.Second) }

@@ -1,19 +1,14 @@
 package router
 
 import (
-	"cmp"
-	"context"
 	"fmt"
 	"math/rand/v2"
-	"net"
-	"net/http"
 	"net/netip"
 	"net/url"
-	"os"
-	"runtime"
 	"strings"
 	"time"
 
+	"pingd/proxy/auth"
 	"pingd/proxy/exchange"
 	"pingd/proxy/http1"
 	"pingd/proxy/ratelimit"
@@ -35,9 +30,9 @@ type Guard struct {
 func (g *Guard) set(key, v string) (known bool, err error) {
 	switch key {
 	case "auth":
-		if isURL(v) {
+		if auth.IsURL(v) {
 			g.Server = v
-			return true, checkAuthURL(v)
+			return true, auth.CheckURL(v)
 		}
 		if g.Users, err = url.PathUnescape(v); err != nil || v == "" {
 			return true, fmt.Errorf("%q is not a file; auth=/etc/pingd/users names one of htpasswd -B", v)
@@ -48,7 +43,7 @@ func (g *Guard) set(key, v string) (known bool, err error) {
 		}
 	case "auth-copy":
 		g.Copy = v
-		_, err = parseCopied(v)
+		_, err = auth.ParseHeaderCopies(v)
 	case "auth-login":
 		g.Login = v
 		_, err = parseLogin(v)
@@ -63,136 +58,66 @@ func (g *Guard) Check() error {
 	if g == nil || g.Users == "" {
 		return nil
 	}
-	_, err := openUsers(g.Users)
-	return err
+	return auth.CheckUsersFile(g.Users)
 }
 
-// guards are what the guards of a Router's routes share.
-type guards struct {
-	files map[string]*users // by path
-	asks  *http.Client      // for authServers; nil: there are none
-	slots chan struct{}     // held while a password is checked
-	// failures limits how often an address may be wrong: each time costs much more than it costs the
-	// client.
-	failures *ratelimit.Limiter
-	// dial is Config.Dial.
-	dial func(ctx context.Context, addr string) (net.Conn, error)
+// parseLogin parses the value of auth-login= into the rules of a redirect to the login page.
+func parseLogin(v string) (r *exchange.Rules, err error) {
+	r = &exchange.Rules{Redirect: true, Exact: true}
+	r.Own, r.Location, err = redirect("302:" + v)
+	return r, err
 }
 
-// checkWait is how long a request waits for its password to be checked.
-const checkWait = 5 * time.Second
-
-// failureRate lets a person try some passwords, and a program few.
-var failureRate = ratelimit.Rate{Every: 3 * time.Second, Burst: 20}
-
-// guard is a Guard at work.
-type guard struct {
-	*Guard
-	users *users             // nil: all
-	asks  *authServer        // nil: none
-	limit *ratelimit.Limiter // nil: none
-	realm string
+// activeGuard enforces the Guard of one route.
+type activeGuard struct {
+	auth  *auth.Authenticator
+	limit *ratelimit.Limiter // nil if the route has no rate limit of its own
 }
 
-// guard returns g at work.
-func (a *guards) guard(g *Guard) (made *guard, err error) {
+// activate returns an activeGuard that enforces g, or nil if g is nil.
+func (g *Guard) activate(manager *auth.Manager) (active *activeGuard, err error) {
 	if g == nil {
 		return nil, nil
 	}
-	made = &guard{Guard: g, realm: cmp.Or(g.Realm, "Restricted")}
+	cfg := auth.Config{UsersFile: g.Users, Realm: g.Realm, ServerURL: g.Server}
+	if g.Copy != "" {
+		if cfg.CopyHeaders, err = auth.ParseHeaderCopies(g.Copy); err != nil {
+			return nil, err
+		}
+	}
+	if g.Login != "" {
+		login, err := parseLogin(g.Login)
+		if err != nil {
+			return nil, err
+		}
+		cfg.RedirectToLogin = func(q *exchange.Query, p *exchange.Plan) {
+			login.Answer(p, q.Request.Path(q.Buf), bareHost(q.Request.Host(q.Buf)), q.Secure)
+		}
+	}
+	active = new(activeGuard)
+	if active.auth, err = manager.NewAuthenticator(cfg); err != nil {
+		return nil, err
+	}
 	if g.Rate != (ratelimit.Rate{}) {
-		made.limit = ratelimit.NewLimiter(g.Rate, rand.Uint64(), time.Second, 1)
+		active.limit = ratelimit.NewLimiter(g.Rate, rand.Uint64(), time.Second, 1)
 	}
-	if g.Server != "" {
-		if a.asks == nil {
-			a.asks = newAuthClient(a.dial)
-		}
-		if made.asks, err = g.authServer(a.asks); err != nil {
-			return nil, err
-		}
-	}
-	if g.Users == "" {
-		return made, nil
-	}
-	if a.files == nil {
-		a.files, a.failures = map[string]*users{}, ratelimit.NewLimiter(failureRate, rand.Uint64(), time.Second, 1)
-		a.slots = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4))
-	}
-	if a.files[g.Users] == nil {
-		if a.files[g.Users], err = openUsers(g.Users); err != nil {
-			return nil, err
-		}
-	}
-	made.users = a.files[g.Users]
-	return made, nil
+	return active, nil
 }
 
-// The answers of guards.
-var (
-	errLogin     = &http1.Error{Status: 401, Reason: "this needs a name and a password"}
-	errWrong     = &http1.Error{Status: 401, Reason: "name or password is wrong"}
-	errAttempts  = &http1.Error{Status: 429, Reason: "too many wrong passwords from this client"}
-	errLoginBusy = &http1.Error{Status: 503, Reason: "too many passwords are being checked"}
-)
-
-// admit reports whether the request may use the route. If not, p holds the answer, or hands the
-// request over to the engine that may wait for the check of a password.
-func (a *guards) admit(g *guard, q *exchange.Query, p *exchange.Plan) bool {
-	if g.asks != nil && q.Plain {
+// admit reports whether the request may use the route. If it may not, p holds the response or moves
+// the request to the engine that may block. That engine routes the request again, so the rate
+// limit is charged only after it is clear that the request stays in this engine.
+func (g *activeGuard) admit(q *exchange.Query, p *exchange.Plan) bool {
+	attempt := g.auth.Begin(q)
+	if q.Plain && attempt.MayBlock() {
 		p.HandOver = true
 		return false
 	}
-	var who *user
-	var password []byte
-	known, told := false, false
-	if g.users != nil {
-		var name []byte
-		if name, password, told = credentials(q.Request.Value(q.Buf, "authorization")); told {
-			who = g.users.find(name)
-			if known = g.users.remembers(who, password); !known && q.Plain {
-				p.HandOver = true
-				return false
-			}
-		}
-	}
-	client, now := clientOf(q), time.Duration(q.Now)
-	if g.limit != nil && tooOften(p, errTooOften, g.limit.Take(client, now)) {
+	client := clientOf(q)
+	if g.limit != nil && tooOften(p, errTooOften, g.limit.Take(client, time.Duration(q.Now))) {
 		return false
 	}
-	switch {
-	case g.users == nil:
-		return g.asks == nil || g.asks.admit(q, p)
-	case !told:
-		p.Own, p.Realm = errLogin, g.realm
-		return false
-	case !known && !a.check(g.users, who, password, client, now, p):
-		p.Realm = g.realm
-		return false
-	}
-	p.User = who.name
-	return g.asks == nil || g.asks.admit(q, p)
-}
-
-// check checks a password in its turn. If it is not right, p holds the answer.
-func (a *guards) check(u *users, who *user, password []byte, client ratelimit.Client, now time.Duration, p *exchange.Plan) bool {
-	if tooOften(p, errAttempts, a.failures.Wait(client, now)) {
-		return false
-	}
-	late := time.NewTimer(checkWait)
-	defer late.Stop()
-	select {
-	case a.slots <- struct{}{}:
-		defer func() { <-a.slots }()
-	case <-late.C:
-		p.Own = errLoginBusy
-		return false
-	}
-	if u.remembers(who, password) || u.check(who, password) {
-		return true
-	}
-	a.failures.Take(client, now)
-	p.Own = errWrong
-	return false
+	return attempt.Admit(q, p, client)
 }
 
 // tooOften makes e the answer if the client must wait.
@@ -200,7 +125,7 @@ func tooOften(p *exchange.Plan, e *http1.Error, wait time.Duration) bool {
 	if wait <= 0 {
 		return false
 	}
-	p.Own, p.RetryAfter = e, int((wait+time.Second-1)/time.Second)
+	p.Own, p.RetryAfter = e, ratelimit.RetryAfter(wait)
 	return true
 }
 
@@ -208,14 +133,4 @@ func tooOften(p *exchange.Plan, e *http1.Error, wait time.Duration) bool {
 func clientOf(q *exchange.Query) ratelimit.Client {
 	addr, _ := netip.ParseAddr(string(q.Client))
 	return ratelimit.ClientOf(addr)
-}
-
-// stamp changes with a file.
-type stamp struct{ modified, size int64 }
-
-func stampOf(file string) (s stamp) {
-	if info, err := os.Stat(file); err == nil {
-		s = stamp{info.ModTime().UnixNano(), info.Size()}
-	}
-	return s
 }

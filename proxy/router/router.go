@@ -13,7 +13,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"pingd/proxy/auth"
 	"pingd/proxy/exchange"
+	"pingd/proxy/fileserver"
 	"pingd/proxy/http1"
 	"pingd/proxy/ratelimit"
 	"pingd/proxy/sticky"
@@ -37,10 +39,10 @@ type Service struct {
 	// Errors is a directory of pages, or a page, for failures of the route (empty: the general ones).
 	Errors string
 	// Files are served before the servers are asked (nil: none).
-	Files *Files
+	Files *fileserver.Config
 
-	guard *guard
-	files *files
+	guard *activeGuard
+	files *fileserver.Server
 	pages *exchange.Pages
 }
 
@@ -67,9 +69,9 @@ type Config struct {
 type Router struct {
 	cfg    Config
 	every  *every
-	guards guards
+	auth   *auth.Manager
 	pages  map[string]*pages // by path
-	files  []*files
+	files  []*fileserver.Server
 	closed atomic.Pointer[closures]
 	// protected is set if a route protects something.
 	protected bool
@@ -84,17 +86,17 @@ func New(cfg Config) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Router{cfg: cfg, every: every, table: table, guards: guards{dial: cfg.Dial}, pages: map[string]*pages{}}
+	r := &Router{cfg: cfg, every: every, table: table, auth: auth.NewManager(cfg.Dial), pages: map[string]*pages{}}
 	for _, route := range cfg.Routes {
 		r.protected = r.protected || route.To.protects()
-		if route.To.guard, err = r.guards.guard(route.To.Guard); err != nil {
+		if route.To.guard, err = route.To.Guard.activate(r.auth); err != nil {
 			return nil, fmt.Errorf("route %s: auth: %w", route.Pattern, err)
 		}
 		if route.To.pages, err = r.Pages(route.To.Errors); err != nil {
 			return nil, fmt.Errorf("route %s: errors: %w", route.Pattern, err)
 		}
-		if f := route.To.Files.withoutScripts(cfg.Routes); f != nil {
-			if route.To.files, err = openFiles(f, len(route.Pattern.Path)); err != nil {
+		if f := withoutScripts(route.To.Files, cfg.Routes); f != nil {
+			if route.To.files, err = fileserver.Open(f, len(route.Pattern.Path)); err != nil {
 				return nil, fmt.Errorf("route %s: files: %w", route.Pattern, err)
 			}
 			r.files = append(r.files, route.To.files)
@@ -130,17 +132,13 @@ func (r *Router) Run(ctx context.Context, log *slog.Logger) {
 	tick := time.NewTicker(refresh / 2) // users are read at the second look
 	defer tick.Stop()
 	for _, f := range r.files {
-		go f.run(ctx, log)
+		go f.Run(ctx, log)
 	}
-	if r.guards.asks != nil {
-		defer r.guards.asks.CloseIdleConnections()
-	}
-	for len(r.guards.files)+len(r.pages) > 0 || r.guards.asks != nil {
+	defer r.auth.CloseIdleConnections()
+	for len(r.pages) > 0 || r.auth.InUse() {
 		select {
 		case <-tick.C:
-			for _, f := range r.guards.files {
-				f.reload(log)
-			}
+			r.auth.Reload(log)
 			for _, p := range r.pages {
 				p.reload(log)
 			}
@@ -216,11 +214,11 @@ func (r *Router) ends(s *Service, q *exchange.Query, p *exchange.Plan, path []by
 			p.HandOver = true
 			return true
 		}
-		if !r.guards.admit(s.guard, q, p) {
+		if !s.guard.admit(q, p) {
 			return true
 		}
 	}
-	if s.files != nil && s.files.serve(q, p, s.Rules.Target(path)) {
+	if s.files != nil && s.files.Serve(q, p, s.Rules.Target(path)) {
 		p.Service, p.Rules = s.Name, s.Rules
 		if !p.HandOver && r.limited(q, p) {
 			p.File.Close()

@@ -3,6 +3,8 @@ package router
 import (
 	"path/filepath"
 	"strings"
+
+	"pingd/proxy/fileserver"
 )
 
 // scriptsIn returns the options of a server that speaks FastCGI with what its route says about the directory.
@@ -38,17 +40,17 @@ func (s *Spec) linkScripts() {
 			b.Site.Base = s.Pattern.Path
 		}
 		f.Index = b.Site.Index
-		if path, _, _ := strings.Cut(f.Fallback, "?"); f.isScript(path) && b.Site.Front == "" {
+		if path, _, _ := strings.Cut(f.Fallback, "?"); f.IsScript(path) && b.Site.Front == "" {
 			b.Site.Front = f.Fallback
 		}
 	}
-	if f.isScript(f.Fallback) {
+	if f.IsScript(f.Fallback) {
 		f.Fallback = ""
 	}
 }
 
 // withoutScripts returns f so that it sends no scripts if one of the routes runs any: the directories may be the same.
-func (f *Files) withoutScripts(routes []Route[*Service]) *Files {
+func withoutScripts(f *fileserver.Config, routes []Route[*Service]) *fileserver.Config {
 	if f == nil || f.Index != "" {
 		return f
 	}
@@ -60,9 +62,4 @@ func (f *Files) withoutScripts(routes []Route[*Service]) *Files {
 		}
 	}
 	return f
-}
-
-// isScript reports whether a name may be that of a script, or of a copy of one, such as config.php.bak.
-func (f *Files) isScript(name string) bool {
-	return f.Index != "" && strings.Contains(strings.ToLower(name), strings.ToLower(filepath.Ext(f.Index)))
 }

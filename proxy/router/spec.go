@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"pingd/proxy/exchange"
+	"pingd/proxy/fileserver"
 	"pingd/proxy/upstream"
 )
 
@@ -36,7 +37,7 @@ type Spec struct {
 	// Errors are the pages for failures, as those of a Service.
 	Errors string
 	// Files are those of a Service.
-	Files *Files
+	Files *fileserver.Config
 }
 
 // Default reports whether the servers are those for requests without a route.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"pingd/proxy/exchange"
+	"pingd/proxy/fileserver"
 	"pingd/proxy/http1"
 	"pingd/proxy/ratelimit"
 	"pingd/proxy/sticky"
@@ -19,10 +20,10 @@ import (
 
 // options are those of a route's words that count only together.
 type options struct {
-	rate, burst string   // of the Guard
-	files       Files    // a directory and what stands in for files that are missing
-	conditions  []string // words that restrict the route
-	server      []string // words for the servers
+	rate, burst string            // of the Guard
+	files       fileserver.Config // a directory and what stands in for files that are missing
+	conditions  []string          // words that restrict the route
+	server      []string          // words for the servers
 }
 
 // apply sets what one word says: in s, or here until all are read.

@@ -1,4 +1,4 @@
-package router
+package fileserver
 
 import (
 	"bytes"
@@ -29,8 +29,8 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// Files serves the files of a directory. A request without a file goes to the servers of its route.
-type Files struct {
+// Config serves the files of a directory. A request without a file goes to the servers of its route.
+type Config struct {
 	// Dir is the directory.
 	Dir string
 	// Fallback is the path of the file for requests without one (empty: none), for applications
@@ -46,11 +46,11 @@ type Files struct {
 }
 
 // Check returns what is wrong with the directory.
-func (f *Files) Check() error {
+func (f *Config) Check() error {
 	if f == nil {
 		return nil
 	}
-	_, err := openFiles(f, 0)
+	_, err := Open(f, 0)
 	return err
 }
 
@@ -70,10 +70,10 @@ const (
 	unused = time.Minute
 )
 
-// files is a Files at work. Looking for a file may block, so event loops use only answers that are
+// Server is a Config at work. Looking for a file may block, so event loops use only answers that are
 // kept; run checks those that are in use once a second.
-type files struct {
-	*Files
+type Server struct {
+	*Config
 	cut  int // length of the route's path
 	root atomic.Pointer[os.Root]
 
@@ -104,12 +104,12 @@ type found struct {
 	used    atomic.Int64
 }
 
-// openFiles opens the directory of f for a route whose path has cut bytes.
-func openFiles(f *Files, cut int) (*files, error) {
+// Open opens the directory of f for a route whose path has cut bytes.
+func Open(f *Config, cut int) (*Server, error) {
 	if f.Whole {
 		cut = 0
 	}
-	w := &files{Files: f, cut: cut, kept: map[string]*found{}}
+	w := &Server{Config: f, cut: cut, kept: map[string]*found{}}
 	if err := w.open(); err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func openFiles(f *Files, cut int) (*files, error) {
 	return w, nil
 }
 
-func (f *files) open() error {
+func (f *Server) open() error {
 	root, err := os.OpenRoot(f.Dir)
 	if err != nil {
 		return fmt.Errorf("%w; files=/srv/www names a directory", err)
@@ -128,9 +128,9 @@ func (f *files) open() error {
 	return nil
 }
 
-// run keeps f up to date until ctx ends. Each has a goroutine: a file system may not answer.
-func (f *files) run(ctx context.Context, log *slog.Logger) {
-	tick := time.NewTicker(refresh)
+// Run keeps f up to date until ctx ends. Each has a goroutine: a file system may not answer.
+func (f *Server) Run(ctx context.Context, log *slog.Logger) {
+	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
 		select {
@@ -143,7 +143,7 @@ func (f *files) run(ctx context.Context, log *slog.Logger) {
 }
 
 // reload follows the directory if its name has got another one, and checks what is in use.
-func (f *files) reload(log *slog.Logger, now time.Duration) {
+func (f *Server) reload(log *slog.Logger, now time.Duration) {
 	here, err := f.root.Load().Stat(".")
 	there, err2 := os.Stat(f.Dir)
 	if err2 == nil && (err != nil || !os.SameFile(here, there)) {
@@ -179,7 +179,7 @@ func (f *files) reload(log *slog.Logger, now time.Duration) {
 }
 
 // keep replaces what is kept for a path; nil: nothing.
-func (f *files) keep(key string, e *found) {
+func (f *Server) keep(key string, e *found) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if old := f.kept[key]; old != nil {
@@ -194,7 +194,7 @@ func (f *files) keep(key string, e *found) {
 
 // name returns the file name that a path stands for, ok=false if no file may have it: outside the
 // directory, or hidden by a dot.
-func (f *files) name(path string) (name string, ok bool) {
+func (f *Server) name(path string) (name string, ok bool) {
 	name, err := url.PathUnescape(path)
 	if err != nil || strings.ContainsAny(name, "\x00\\") {
 		return "", false
@@ -208,13 +208,13 @@ func (f *files) name(path string) (name string, ok bool) {
 }
 
 // look finds the file for a path. It may block.
-func (f *files) look(path string, accepted codings) *found {
+func (f *Server) look(path string, accepted codings) *found {
 	e := &found{}
 	name, ok := f.name(path)
 	if !ok {
 		return e
 	}
-	if f.isScript(name) {
+	if f.IsScript(name) {
 		return e
 	}
 	info, err := f.stat(name)
@@ -247,14 +247,14 @@ func (f *files) look(path string, accepted codings) *found {
 	return e
 }
 
-func (f *files) stat(name string) (fs.FileInfo, error) {
+func (f *Server) stat(name string) (fs.FileInfo, error) {
 	if name == "" {
 		name = "."
 	}
 	return f.root.Load().Stat(name)
 }
 
-func (f *files) exists(name string) bool {
+func (f *Server) exists(name string) bool {
 	_, err := f.stat(name)
 	return err == nil
 }
@@ -271,7 +271,7 @@ func (e *found) same(o *found) bool {
 }
 
 // choose takes a file, or a compressed one beside it.
-func (e *found) choose(f *files, name string, info fs.FileInfo, accepted codings) {
+func (e *found) choose(f *Server, name string, info fs.FileInfo, accepted codings) {
 	e.name, e.modified, e.info = name, info.ModTime(), info
 	if e.kind, e.varies = typeOf(name); e.varies {
 		for _, c := range contentCodings {
@@ -289,7 +289,7 @@ func (e *found) choose(f *files, name string, info fs.FileInfo, accepted codings
 
 // describe reads a small file, compresses a text, and makes the fields for a response. Files in memory
 // are told apart by what they hold, because many ways to copy a site give all files the same time.
-func (e *found) describe(f *files, accepted codings) {
+func (e *found) describe(f *Server, accepted codings) {
 	version := uint64(e.info.ModTime().UnixNano())
 	packs := e.varies && e.coding == "" && accepted != 0 && e.size >= leastPacked && e.size <= mostPacked
 	if e.size <= small || packs {
@@ -311,7 +311,7 @@ func (e *found) describe(f *files, accepted codings) {
 }
 
 // describeListing makes the page for a directory. It has no time: that of the directory does not change with its files.
-func (e *found) describeListing(f *files, accepted codings) {
+func (e *found) describeListing(f *Server, accepted codings) {
 	body := f.list(e.name)
 	if body == nil {
 		e.name = ""
@@ -373,7 +373,7 @@ var errChanged = errors.New("the file has changed")
 
 // source opens the file at offset. It must still be the one that was found, unless that has happened
 // before: a log grows all the time. O_NONBLOCK is for a pipe that has taken its place.
-func (f *files) source(e *found, offset int64, again bool) (*os.File, error) {
+func (f *Server) source(e *found, offset int64, again bool) (*os.File, error) {
 	file, err := f.root.Load().OpenFile(e.name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
@@ -394,7 +394,7 @@ func (f *files) source(e *found, offset int64, again bool) (*os.File, error) {
 
 // find returns what there is for a path: for an engine that may block always, else only if it is
 // kept. With again it looks in any case.
-func (f *files) find(path []byte, accepted codings, q *exchange.Query, again bool) *found {
+func (f *Server) find(path []byte, accepted codings, q *exchange.Query, again bool) *found {
 	var memory [256]byte
 	key := append(append(memory[:0], path...), byte(accepted))
 	f.mu.RLock()
@@ -429,9 +429,9 @@ func (f *files) find(path []byte, accepted codings, q *exchange.Query, again boo
 	return made.(*found)
 }
 
-// serve answers the request if there is a file for it, or hands it over to an engine that can find
+// Serve answers the request if there is a file for it, or hands it over to an engine that can find
 // out. It returns false if the request is for a server.
-func (f *files) serve(q *exchange.Query, p *exchange.Plan, target []byte) bool {
+func (f *Server) Serve(q *exchange.Query, p *exchange.Plan, target []byte) bool {
 	if m := q.Request.Method; m != http1.GET && m != http1.HEAD || len(target) < f.cut {
 		return false
 	}
@@ -444,7 +444,7 @@ func (f *files) serve(q *exchange.Query, p *exchange.Plan, target []byte) bool {
 			p.HandOver = true
 			return true
 		case e.redirect:
-			p.Own, p.Location = moved[308], "/"+string(bytes.Trim(path, "/"))+"/"
+			p.Own, p.Location = addSlash, "/"+string(bytes.Trim(path, "/"))+"/"
 			if asked {
 				p.Location += "?" + string(query)
 			}
@@ -476,3 +476,10 @@ func (f *files) serve(q *exchange.Query, p *exchange.Plan, target []byte) bool {
 }
 
 var errUnreadable = &http1.Error{Status: 503, Reason: "the file cannot be read"}
+
+var addSlash = &http1.Error{Status: 308, Reason: "this is at another address"}
+
+// IsScript reports whether a name may be that of a script, or of a copy of one, such as config.php.bak.
+func (f *Config) IsScript(name string) bool {
+	return f.Index != "" && strings.Contains(strings.ToLower(name), strings.ToLower(urlpath.Ext(f.Index)))
+}

@@ -1,4 +1,4 @@
-package router
+package fileserver
 
 import (
 	"path/filepath"
@@ -12,7 +12,7 @@ func FuzzFileName(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, path string) {
-		name, ok := (&files{}).name(path)
+		name, ok := (&Server{}).name(path)
 		if !ok {
 			return
 		}

@@ -1,4 +1,4 @@
-package router
+package auth
 
 import (
 	"bytes"
@@ -186,4 +186,14 @@ func credentials(field []byte) (name, password []byte, ok bool) {
 		return nil, nil, false
 	}
 	return bytes.Cut(text, []byte(":"))
+}
+
+// stamp changes with a file.
+type stamp struct{ modified, size int64 }
+
+func stampOf(file string) (s stamp) {
+	if info, err := os.Stat(file); err == nil {
+		s = stamp{info.ModTime().UnixNano(), info.Size()}
+	}
+	return s
 }

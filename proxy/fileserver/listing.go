@@ -1,4 +1,4 @@
-package router
+package fileserver
 
 import (
 	"bytes"
@@ -24,7 +24,7 @@ const listingHead = `<!doctype html>
 `
 
 // list returns a page with links to what is in a directory and can be requested; nil if it cannot be read.
-func (f *files) list(dir string) []byte {
+func (f *Server) list(dir string) []byte {
 	d, err := f.root.Load().Open(dir)
 	if err != nil {
 		return nil
@@ -69,8 +69,8 @@ func (f *files) list(dir string) []byte {
 }
 
 // listed describes an entry of a directory under its own name; nil if a request for it would find nothing.
-func (f *files) listed(dir, name string) fs.FileInfo {
-	if strings.HasPrefix(name, ".") || strings.Contains(name, `\`) || f.isScript(name) {
+func (f *Server) listed(dir, name string) fs.FileInfo {
+	if strings.HasPrefix(name, ".") || strings.Contains(name, `\`) || f.IsScript(name) {
 		return nil
 	}
 	info, err := f.stat(urlpath.Join(dir, name))

@@ -1,4 +1,4 @@
-package router
+package auth
 
 import (
 	"context"
@@ -27,12 +27,12 @@ const (
 type authServer struct {
 	url    string
 	client *http.Client
-	copies []copied
-	login  *exchange.Rules // answers in place of status 401 (nil: nothing does)
+	copies []HeaderCopy
+	login  func(*exchange.Query, *exchange.Plan) // answers in place of status 401 (nil: nothing does)
 }
 
-// copied is a header of the decision that the servers of the route get.
-type copied struct{ from, to string }
+// HeaderCopy is a header of the decision that the servers of the route get.
+type HeaderCopy struct{ from, to string }
 
 // newAuthClient returns the client for all authServers of a Router.
 func newAuthClient(dial func(ctx context.Context, addr string) (net.Conn, error)) *http.Client {
@@ -47,25 +47,25 @@ func newAuthClient(dial func(ctx context.Context, addr string) (net.Conn, error)
 	}
 }
 
-// isURL reports whether auth= names a server, and no file.
-func isURL(v string) bool {
+// IsURL reports whether auth= names a server, and no file.
+func IsURL(v string) bool {
 	return strings.HasPrefix(v, "http://") || strings.HasPrefix(v, "https://")
 }
 
-// checkAuthURL returns what is wrong with the address of an authServer.
-func checkAuthURL(v string) error {
+// CheckURL returns what is wrong with the address of an authServer.
+func CheckURL(v string) error {
 	if u, err := url.Parse(v); err != nil || u.Hostname() == "" || u.Fragment != "" || strings.ContainsAny(v, "{}<>$") {
 		return fmt.Errorf("%q is not the address of a server that decides about requests, such as http://10.0.0.5:9091/api/authz/forward-auth", v)
 	}
 	return nil
 }
 
-// parseCopied parses "NAME,NAME>NEW-NAME".
-func parseCopied(v string) (all []copied, err error) {
+// ParseHeaderCopies parses "NAME,NAME>NEW-NAME".
+func ParseHeaderCopies(v string) (all []HeaderCopy, err error) {
 	for pair := range strings.SplitSeq(v, ",") {
-		c := copied{from: pair, to: pair}
+		c := HeaderCopy{from: pair, to: pair}
 		if from, to, renamed := strings.Cut(pair, ">"); renamed {
-			c = copied{from, to}
+			c = HeaderCopy{from, to}
 		}
 		if _, err := http1.SetField(c.to, ""); err != nil || !http1.IsToken(c.from) {
 			return nil, fmt.Errorf("%q is not the name of a header, such as Remote-User, or X-Auth-Request-User>X-User to rename it", pair)
@@ -73,27 +73,6 @@ func parseCopied(v string) (all []copied, err error) {
 		all = append(all, c)
 	}
 	return all, nil
-}
-
-// parseLogin parses the address at which visitors log in.
-func parseLogin(v string) (r *exchange.Rules, err error) {
-	r = &exchange.Rules{Redirect: true, Exact: true}
-	r.Own, r.Location, err = redirect("302:" + v)
-	return r, err
-}
-
-// authServer returns the server that decides about the requests of a route.
-func (g *Guard) authServer(client *http.Client) (a *authServer, err error) {
-	a = &authServer{url: g.Server, client: client}
-	if g.Copy != "" {
-		if a.copies, err = parseCopied(g.Copy); err != nil {
-			return nil, err
-		}
-	}
-	if g.Login != "" {
-		a.login, err = parseLogin(g.Login)
-	}
-	return a, err
 }
 
 var errNoDecision = &http1.Error{Status: 502, Reason: "the server that decides about visitors does not answer"}
@@ -114,7 +93,7 @@ func (a *authServer) admit(q *exchange.Query, p *exchange.Plan) bool {
 		return true
 	}
 	if a.login != nil && resp.StatusCode == http.StatusUnauthorized {
-		a.login.Answer(p, q.Request.Path(q.Buf), bareHost(q.Request.Host(q.Buf)), q.Secure)
+		a.login(q, p)
 		return false
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, longestRefusal+1))
