@@ -120,6 +120,9 @@ func TestArrowsBetweenPackages(t *testing.T) {
 			if ours && !permitted(at, to) {
 				t.Errorf("%s may not import %s: there is no arrow from %s", from, to, at)
 			}
+			if isBelow(from, "cmd/pingd/node") && isBelow(to, "cmd/pingd/cli") {
+				t.Errorf("%s may not import %s: the daemon does not depend on the command line", from, to)
+			}
 			for library, users := range libraryUsers {
 				if isBelow(imported, library) && !isBelow(from, users...) {
 					t.Errorf("%s may not import %s: only %v may", from, imported, users)

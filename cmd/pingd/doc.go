@@ -1,15 +1,13 @@
 // Command pingd is a highly available web stack in one binary: proxy, visit
 // counter, replicated Redis-compatible store, Sentinel and monitor.
 //
-//	main ─► run ─► config.Load ──► mistakes: all reported at once, status 2
-//	                    │
-//	                    ├─ a subcommand (commands.go) ─► its Run
-//	                    │
-//	                    └─ serve ───► listen ─► roles.go: build each role ─► runGroup ─► stopped
-//	                                                                          ▲
-//	                                    first signal: stop in order ──────────┘
-//	                                    second signal: stop at once, status 1
+// The packages below this directory turn a command line into a running program:
 //
-// Everything that reads flags, environment or signals, or ends the process, is in this
-// folder. roles.go lists the roles, commands.go the subcommands.
+//   - config reads and validates flags, environment variables and the configuration file.
+//   - cli runs a subcommand, such as "pingd status". Without a subcommand it calls node.
+//   - node is the daemon. It binds the listeners, starts the roles and stops them in order.
+//   - importer converts the configuration files of other programs for "pingd import".
+//   - buildinfo identifies the binary, and timerslack reduces the daemon's timer wakeups.
+//
+// Package cli may import node, but node never imports cli.
 package main

@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"pingd/cmd/pingd/importer"
+	"pingd/cmd/pingd/config/conftext"
 )
 
 // MaxFile is the largest configuration file read, in bytes.
@@ -58,7 +58,7 @@ func ParseFile(name, text string) ([]Setting, []Problem) {
 	}
 	text = strings.TrimPrefix(text, "\ufeff")
 	text = strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n") // else a comment would go on in the next line
-	text = importer.AsTyped(text)
+	text = conftext.AsTyped(text)
 	for i, line := range strings.Split(text, "\n") {
 		s, rule := parseLine(line)
 		switch {

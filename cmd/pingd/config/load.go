@@ -8,7 +8,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"pingd/cmd/pingd/importer"
+	"pingd/cmd/pingd/config/conftext"
 	"pingd/proxy/tlscert"
 )
 
@@ -105,7 +105,7 @@ func (m *model) file(name string, read func(string) ([]byte, error)) map[string]
 		return nil
 	}
 	settings, problems := ParseFile(name, plain)
-	if kind := importer.KindOf(plain); kind != "" {
+	if kind := conftext.KindOf(plain); kind != "" {
 		m.problems = append(m.problems, Problem{
 			"--config=" + quoteShell(name), "is a configuration of " + string(kind),
 			"pingd import " + quoteShell(name) + " > pingd.conf prints the same for pingd",

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"pingd/cmd/pingd/config/conftext"
 )
 
 // errNoService is returned for a compose file without anything that pingd replaces.
@@ -425,7 +427,7 @@ func (c *composeFile) proxyService(s *service) []string {
 	for _, source := range c.sources(s) {
 		files := c.with.Include(source)
 		for _, name := range slices.Sorted(maps.Keys(files)) {
-			kind := KindOf(files[name])
+			kind := conftext.KindOf(files[name])
 			if kind != HAProxy && kind != Nginx && kind != Caddy {
 				continue
 			}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"pingd/cmd/pingd/config/conftext"
 )
 
 // redisCommand returns the options in the command of a Redis as lines of redis.conf, which they are.
@@ -26,7 +28,7 @@ func (c *composeFile) redisFiles(s *service, do func(name, text string)) {
 	for _, source := range c.sources(s) {
 		files := c.with.Include(source)
 		for _, name := range slices.Sorted(maps.Keys(files)) {
-			if KindOf(files[name]) == Redis {
+			if conftext.KindOf(files[name]) == Redis {
 				do(name, files[name])
 			}
 		}

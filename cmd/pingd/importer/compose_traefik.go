@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"pingd/cmd/pingd/config/conftext"
 )
 
 // isTraefik reports whether a service is a Traefik, whose configuration is in labels of the others.
@@ -30,7 +32,7 @@ func (c *composeFile) labeled(s *service) *traefik {
 			}
 		}
 		for _, name := range slices.Sorted(maps.Keys(files)) {
-			if KindOf(files[name]) == Traefik {
+			if conftext.KindOf(files[name]) == Traefik {
 				t.read(name, files[name])
 			}
 		}

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"pingd/cmd/pingd/config/conftext"
 )
 
 // action is one of a template of confd.
@@ -194,7 +196,7 @@ func translateConfd(r *Result, text string, with Surroundings) {
 	for _, where := range []string{"../templates/", "templates/", ""} {
 		files := with.Include(where + src)
 		for _, name := range slices.Sorted(maps.Keys(files)) {
-			if KindOf(files[name]) == HAProxy && src != "" {
+			if conftext.KindOf(files[name]) == HAProxy && src != "" {
 				translateHAProxy(r, files[name], with)
 				for i := range r.missing {
 					r.missing[i].at.file = cmp.Or(r.missing[i].at.file, name)

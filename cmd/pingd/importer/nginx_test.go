@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"pingd/cmd/pingd/importer"
 )
 
 // TestNginxRoutes: locations as nginx picks them, and what they do with requests. Each text stands in a server.
@@ -42,22 +40,6 @@ func TestNginxRoutes(t *testing.T) {
 				t.Errorf("got\n%s\nwant\n%s\nmissing %v", strings.Join(got, "\n"), c.want, missing)
 			}
 		})
-	}
-}
-
-// TestAsTyped: quotes and spaces that a word processor or a web page has changed mean what was typed; text in plain
-// quotes stays.
-func TestAsTyped(t *testing.T) {
-	for text, want := range map[string]string{
-		"\u3000add_header\u00a0X “a b”;":  ` add_header X "a b";`,
-		"root = „/srv“ # it’s":            `root = "/srv" # it’s`,
-		"a ‘b c’ «d»":                     `a "b c" "d"`,
-		"\u200brespond \"“it’s” \u00a0\"": "respond \"“it’s” \u00a0\"",
-		"x 'a' “b”":                       "x 'a' “b”",
-	} {
-		if got := importer.AsTyped(text); got != want {
-			t.Errorf("%q became %q, want %q", text, got, want)
-		}
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"pingd/cmd/pingd/config/conftext"
 )
 
 // traefik translates the static and the dynamic configuration of one Traefik, wherever their parts stand.
@@ -97,7 +99,7 @@ func (t *traefik) files() {
 			}
 		}
 		for _, file := range slices.Sorted(maps.Keys(found)) {
-			if KindOf(found[file]) == Traefik && !isStatic.MatchString(found[file]) {
+			if conftext.KindOf(found[file]) == Traefik && !isStatic.MatchString(found[file]) {
 				t.read(file, found[file])
 			}
 		}
@@ -117,7 +119,7 @@ func (t *traefik) named(keys ...string) *entry {
 		for _, pattern := range []string{"*.yml", "*.yaml", "*.toml"} {
 			files := t.with.Include(pattern)
 			for _, file := range slices.Sorted(maps.Keys(files)) {
-				if KindOf(files[file]) == Traefik {
+				if conftext.KindOf(files[file]) == Traefik {
 					t.beside.merge(t.parsed(file, files[file]))
 				}
 			}

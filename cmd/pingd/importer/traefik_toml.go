@@ -3,10 +3,12 @@ package importer
 import (
 	"regexp"
 	"strings"
+
+	"pingd/cmd/pingd/config/conftext"
 )
 
 // isTOML finds a table, which YAML has not.
-var isTOML = regexp.MustCompile(`(?mi)` + tomlTraefik + `|^[ \t]*\[+[\w.-]+\]+[ \t]*(#.*)?$`)
+var isTOML = regexp.MustCompile(`(?mi)` + conftext.TraefikTOMLTable + `|^[ \t]*\[+[\w.-]+\]+[ \t]*(#.*)?$`)
 
 // readTOML reads a file in TOML as far as Traefik uses it: tables, lists of them, texts and lists.
 func readTOML(file, text string) *entry {

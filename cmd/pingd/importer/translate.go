@@ -6,57 +6,29 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
+	"pingd/cmd/pingd/config/conftext"
 	"pingd/proxy/router"
 	"pingd/proxy/upstream"
 )
 
-// Kind is whose configuration a file is.
-type Kind string
+// Kind identifies the program that a file configures.
+type Kind = conftext.Kind
 
 // The kinds that File translates.
 const (
-	HAProxy  Kind = "HAProxy"
-	Nginx    Kind = "nginx"
-	Caddy    Kind = "Caddy"
-	Traefik  Kind = "Traefik"
-	Confd    Kind = "confd"
-	Compose  Kind = "Compose"
-	Redis    Kind = "Redis"
-	Sentinel Kind = "Redis Sentinel"
+	HAProxy  = conftext.HAProxy
+	Nginx    = conftext.Nginx
+	Caddy    = conftext.Caddy
+	Traefik  = conftext.Traefik
+	Confd    = conftext.Confd
+	Compose  = conftext.Compose
+	Redis    = conftext.Redis
+	Sentinel = conftext.Sentinel
 )
-
-// kinds are told apart by lines that the others do not have.
-var kinds = []struct {
-	kind Kind
-	has  *regexp.Regexp
-}{
-	{Compose, regexp.MustCompile(`(?m)^services:[ \t]*(#.*)?\r?$`)}, // which may hold files of others
-	{Sentinel, regexp.MustCompile(`(?mi)^[ \t]*sentinel[ \t]+(monitor|announce-ip|resolve-hostnames)[ \t]`)},
-	{Nginx, regexp.MustCompile(`(?m)^[ \t]*(server|http|events|upstream[ \t]+\S+|location[ \t]+[^{};]+|stream)[ \t\r\n]*\{([^{]|$)`)},
-	{Traefik, regexp.MustCompile(`(?mi)^(entryPoints|certificatesResolvers):|^(http|tcp|udp):[ \t]*(#.*)?\n([ \t]*(#.*)?\n)*[ \t]+(routers|services|middlewares|serversTransports):|^tls:[ \t]*(#.*)?\n([ \t]*(#.*)?\n)*[ \t]+(certificates|options|stores):|` + tomlTraefik)},
-	{Confd, regexp.MustCompile(`(?m)^[ \t]*\[template\][ \t]*\r?$`)},
-	{Caddy, regexp.MustCompile(`(?m)^[ \t]*(reverse_proxy|file_server|php_fastcgi|handle|handle_path|forward_auth|respond|redir|basic_auth|encode|(proxy|fastcgi)[ \t]+/\S*|rewrite)([ \t{][^;]*)?\r?$`)},
-	{HAProxy, regexp.MustCompile(`(?m)^[ \t]*(global|defaults|(frontend|backend|listen)[ \t]+[^\s=]\S*)([ \t][^={}]*)?\r?$`)},
-	{Redis, regexp.MustCompile(`(?mi)^[ \t]*(appendonly[ \t]+(yes|no)|save[ \t]+(""|\d+[ \t]+\d+)|requirepass[ \t]+\S|protected-mode[ \t]+(yes|no)|(replicaof|slaveof)[ \t]+\S+[ \t]+\d+|maxmemory-policy[ \t]+\S|tcp-keepalive[ \t]+\d)`)},
-}
-
-// tomlTraefik is a table in a file of Traefik.
-const tomlTraefik = `^[ \t]*\[+(entryPoints|certificatesResolvers|(http|tcp|udp)\.(routers|services|middlewares|serversTransports)|tls\.(certificates|options|stores))\b`
-
-// KindOf returns whose configuration text is; empty if it is none of these.
-func KindOf(text string) Kind {
-	for _, k := range kinds {
-		if k.has.MatchString(text) {
-			return k.kind
-		}
-	}
-	return ""
-}
 
 // Setting is a setting of pingd.
 type Setting struct{ Key, Value string }
@@ -113,7 +85,7 @@ func File(text string, with Surroundings) (*Result, error) {
 	if strings.TrimSpace(text) == "" {
 		return nil, ErrEmpty
 	}
-	r := &Result{Kind: KindOf(text)}
+	r := &Result{Kind: conftext.KindOf(text)}
 	if err := r.translate(text, with); err != nil {
 		return nil, err
 	}
@@ -153,10 +125,10 @@ func (r *Result) translate(text string, with Surroundings) error {
 // unix returns a text with its lines ended as on Unix, and AsTyped. A compose file stays as it is: most of it is kept.
 func unix(text string) string {
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
-	if KindOf(text) == Compose {
+	if conftext.KindOf(text) == Compose {
 		return strings.ReplaceAll(text, "\u00a0", " ")
 	}
-	return AsTyped(text)
+	return conftext.AsTyped(text)
 }
 
 // checkSettings takes out what pingd would refuse, such as a header that the proxy sets itself.

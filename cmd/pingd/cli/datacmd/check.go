@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 
+	"pingd/cmd/pingd/node/dataowner"
 	"pingd/kv/backup"
 	"pingd/kv/replica"
 	"pingd/kv/replica/logstore"
@@ -21,9 +22,9 @@ func Check(path string, std Streams) error {
 	if !info.IsDir() {
 		return checkFile(path, std)
 	}
-	path = Resolve(path)
+	path = dataowner.Resolve(path)
 	r, err := logstore.Check(path)
-	err = errors.Join(err, KeepOwner(path))
+	err = errors.Join(err, dataowner.KeepOwner(path))
 	if r.Kind != "" {
 		fmt.Fprintf(std.Out, "%s: term %d, cluster %s\n", path, r.Term, cmp.Or(r.Cluster, "-"))
 		fmt.Fprintf(std.Out, "  log        %s, entries %d to %d\n", r.Kind, r.First, r.Last)
@@ -41,7 +42,7 @@ func Check(path string, std Streams) error {
 		return err
 	}
 	suspects, err := replica.Suspects(path, r.Kind)
-	if err := errors.Join(err, KeepOwner(path)); err != nil {
+	if err := errors.Join(err, dataowner.KeepOwner(path)); err != nil {
 		return err
 	}
 	printSuspects(std.Out, suspects)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"pingd/cmd/pingd/node/dataowner"
 	"pingd/kv/replica"
 )
 
@@ -50,8 +51,8 @@ type Recover struct {
 
 // Run prints what the recovery means, and carries it out if it is confirmed.
 func (c Recover) Run(ctx context.Context, std Streams) (err error) {
-	c.Dir = Resolve(c.Dir)
-	defer func() { err = errors.Join(err, KeepOwner(c.Dir)) }()
+	c.Dir = dataowner.Resolve(c.Dir)
+	defer func() { err = errors.Join(err, dataowner.KeepOwner(c.Dir)) }()
 	r, err := replica.OpenRecovery(c.Dir, c.Name, c.Log)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w\nhint: pingd recover --data=DIR, the directory of the stopped node", err)
@@ -61,7 +62,7 @@ func (c Recover) Run(ctx context.Context, std Streams) (err error) {
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
 	// The replay may end this process before the deferred call runs.
-	if err := KeepOwner(c.Dir); err != nil {
+	if err := dataowner.KeepOwner(c.Dir); err != nil {
 		return err
 	}
 	if r.Decided() {

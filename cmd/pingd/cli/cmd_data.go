@@ -1,0 +1,170 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"pingd/cmd/pingd/cli/datacmd"
+	"pingd/cmd/pingd/config"
+	"pingd/cmd/pingd/node"
+	"pingd/kv/client"
+	"pingd/kv/replica"
+)
+
+func (e *env) streams() datacmd.Streams { return datacmd.Streams{In: e.in, Out: e.out, Err: e.msg} }
+
+type backupCmd struct{ datacmd.Backup }
+
+// Problems implements config.Checker.
+func (c *backupCmd) Problems(config.Options) []config.Problem {
+	return config.OneOf("--format=", c.Format, datacmd.FormatPingd, datacmd.FormatRDB)
+}
+
+// Run writes a backup.
+func (c *backupCmd) Run(ctx context.Context, e *env) error {
+	std := e.streams()
+	std.Out = e.raw
+	return e.withStore(0, func(store *client.Client) error { return c.Write(ctx, store, std) })
+}
+
+type restoreCmd struct{ datacmd.Restore }
+
+// Problems implements config.Checker.
+func (c *restoreCmd) Problems(o config.Options) []config.Problem {
+	if p := c.followProblem(o.JoinAddrs()); p.Where != "" {
+		return []config.Problem{p}
+	}
+	if !c.Replace || !c.Merge {
+		return nil
+	}
+	return []config.Problem{{
+		Where: "--replace", Rule: "excludes --merge", Hint: "use one of them: --replace removes the keys of the cluster first, --merge keeps them",
+	}}
+}
+
+// followProblem returns what is wrong with the settings about a server to copy, if anything is.
+func (c *restoreCmd) followProblem(join []string) (p config.Problem) {
+	server := datacmd.IsServer(c.File)
+	if !server {
+		if c.Follow || c.Switch {
+			return config.Problem{Where: "--follow", Rule: "needs the address of a server", Hint: "pingd restore redis://HOST:6379 --follow"}
+		}
+		return p
+	}
+	address := datacmd.PlainURL(c.File)
+	_, host, _ := strings.Cut(address, "://")
+	host, _, _ = strings.Cut(host, "/")
+	switch {
+	case !c.Follow && !c.Switch:
+		return config.Problem{Where: address, Rule: "is a server, not a file", Hint: "--follow copies its data and its writes"}
+	case c.Merge:
+		return config.Problem{Where: "--merge", Rule: "excludes --follow", Hint: "--replace removes the keys of the cluster first"}
+	case c.DryRun:
+		return config.Problem{Where: "--dry-run", Rule: "excludes --follow", Hint: "redis-cli --rdb dump.rdb, then pingd restore dump.rdb --dry-run"}
+	case !c.Switch && isLoopback(host) && slices.ContainsFunc(join, func(a string) bool { return !isLoopback(a) }):
+		return config.Problem{Where: address, Rule: "is another machine for each store", Hint: "name the address at which the stores reach the server"}
+	}
+	return p
+}
+
+// isLoopback reports whether an address, with or without a port, means the machine that uses it.
+func isLoopback(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		host = strings.Trim(addr, "[]")
+	}
+	ip := net.ParseIP(host)
+	return strings.EqualFold(host, "localhost") || ip != nil && ip.IsLoopback()
+}
+
+// Run loads a backup.
+func (c *restoreCmd) Run(ctx context.Context, e *env) error {
+	c.Join = strings.Join(e.JoinAddrs(), ",")
+	return e.withStore(datacmd.LoadTry, func(store *client.Client) error { return c.Load(ctx, store, e.streams()) })
+}
+
+type recoverCmd struct {
+	Confirm string `name:"confirm" placeholder:"NAME" help:"Confirm with the name of this node, as in --name. Without it, only show the state of the node and what would be dropped."`
+
+	Until string   `name:"until" placeholder:"INDEX|TIME" help:"Drop the log entry with this index and all later entries, or all entries from this time on: 14:03, \"2026-03-01 14:03:20\" (local time), 2026-03-01T13:03:20Z, or 10m for ten minutes ago."`
+	Skip  []string `name:"skip" placeholder:"INDEX[:N]" help:"Drop the log entry with this index, or only its Nth command, and keep the later entries. Repeatable."`
+	List  bool     `name:"list" help:"Only print every command that would be dropped, with its values."`
+}
+
+// Problems implements config.Checker.
+func (c *recoverCmd) Problems(o config.Options) []config.Problem {
+	if _, problems := c.drop(); problems != nil {
+		return problems
+	}
+	name := nodeName(o)
+	if c.Confirm == "" || c.Confirm == name {
+		return nil
+	}
+	return []config.Problem{{
+		Where: "--confirm=" + c.Confirm, Rule: "is not the name of this node, " + name, Hint: "pingd recover, without --confirm, shows what to type",
+	}}
+}
+
+// drop parses --until and --skip.
+func (c *recoverCmd) drop() (drop replica.Drop, problems []config.Problem) {
+	if c.Until != "" {
+		var err error
+		if drop.Until, drop.UntilTime, err = datacmd.ParseUntil(c.Until, time.Now()); err != nil {
+			problems = append(problems, config.Problem{
+				Where: "--until=" + c.Until, Rule: err.Error(), Hint: "--until=1234, --until=14:03 or --until=2026-03-01T14:03:20+01:00",
+			})
+		}
+	}
+	for _, text := range c.Skip {
+		ref, err := datacmd.ParseSkip(text)
+		if err != nil {
+			problems = append(problems, config.Problem{
+				Where: "--skip=" + text, Rule: err.Error(), Hint: "--skip=1234 drops entry 1234, and --skip=1234:2 only its second command",
+			})
+		}
+		drop.Skip = append(drop.Skip, ref)
+	}
+	switch {
+	case c.List && c.Confirm != "":
+		problems = append(problems, config.Problem{Where: "--list", Rule: "excludes --confirm", Hint: "--confirm writes the same list to a file"})
+	case c.List && c.Until == "" && len(c.Skip) == 0:
+		problems = append(problems, config.Problem{Where: "--list", Rule: "needs --until or --skip", Hint: "pingd recover --list --until=10m lists the last ten minutes"})
+	}
+	return drop, problems
+}
+
+// nodeName returns --name, or else the name that the data directory has.
+func nodeName(o config.Options) string {
+	if _, given := o.Given["name"]; given {
+		return o.Name
+	}
+	return cmp.Or(replica.NodeName(o.Data, slog.New(slog.DiscardHandler)), o.Name)
+}
+
+// Run makes a stopped node a cluster of its own.
+func (c *recoverCmd) Run(ctx context.Context, e *env) error {
+	log, _ := node.NewLogger(e.msg, e.Options)
+	drop, _ := c.drop() // checked by Problems
+	recovery := datacmd.Recover{Dir: e.Data, Name: nodeName(e.Options), Drop: drop, List: c.List, Confirmed: c.Confirm != "", Log: log}
+	return recovery.Run(ctx, e.streams())
+}
+
+type checkCmd struct {
+	Path string `arg:"" name:"PATH"`
+}
+
+// Problems implements config.Checker.
+func (c *checkCmd) Problems(config.Options) []config.Problem {
+	if !strings.HasSuffix(c.Path, ".conf") {
+		return nil
+	}
+	return []config.Problem{{Where: "pingd check " + c.Path, Rule: "checks data and backups, not settings", Hint: "pingd --check --config=" + c.Path}}
+}
+
+// Run checks a data directory or a backup.
+func (c *checkCmd) Run(_ context.Context, e *env) error { return datacmd.Check(c.Path, e.streams()) }

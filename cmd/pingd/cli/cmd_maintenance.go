@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"pingd/cmd/pingd/config"
+	"pingd/cmd/pingd/node/proxyadmin"
+	"pingd/proxy"
+)
+
+type maintainCmd struct {
+	State  string   `arg:"" optional:"" name:"on|off"`
+	At     string   `arg:"" optional:"" name:"HOST/PATH"`
+	Except []string `name:"except" placeholder:"CIDR,..." help:"Networks for whose visitors it stays open."`
+}
+
+// maintenance returns what to send to a proxy.
+func (c *maintainCmd) maintenance() (m proxy.Maintenance, err error) {
+	m.At, m.Except, m.Open = c.At, c.Except, c.State == "off"
+	if !m.Open {
+		m.At = cmp.Or(m.At, "/")
+	}
+	if m.At != "" {
+		m.Closure, err = m.Check()
+	}
+	return m, err
+}
+
+// Problems implements config.Checker.
+func (c *maintainCmd) Problems(config.Options) []config.Problem {
+	where := strings.TrimSpace("pingd maintenance " + c.State + " " + c.At)
+	switch _, err := c.maintenance(); {
+	case c.State != "" && c.State != "on" && c.State != "off":
+		return []config.Problem{{Where: where, Rule: "is neither on nor off", Hint: "pingd maintenance on " + c.State}}
+	case err != nil:
+		return []config.Problem{{Where: where, Rule: err.Error(), Hint: "pingd maintenance on shop.example.org/ --except=10.0.0.0/8"}}
+	}
+	return nil
+}
+
+// errOpen is returned for the end of a maintenance that there is not.
+var errOpen = errors.New("is not closed")
+
+// Run changes or shows what is closed.
+func (c *maintainCmd) Run(ctx context.Context, e *env) error {
+	m, err := c.maintenance()
+	if err != nil {
+		return err
+	}
+	return e.withProxies(ctx, func(ctx context.Context, p *proxyadmin.Client) error {
+		by, closed, err := p.Closed(ctx)
+		if err != nil {
+			return err
+		}
+		if m.Open && m.At != "" && !slices.ContainsFunc(closed, func(o proxy.Closure) bool { return o.At == m.At }) {
+			return fmt.Errorf("%s %w\nhint: pingd maintenance lists what is", m.At, errOpen)
+		}
+		if c.State != "" {
+			if err := p.Do(ctx, by, http.MethodPost, "/proxy/maintenance", m, nil); err != nil {
+				return err
+			}
+		}
+		switch {
+		case m.Open:
+			fmt.Fprintln(e.out, cmp.Or(m.At, "everything"), "is open")
+			return nil
+		case c.State == "on":
+			closed = []proxy.Closure{m.Closure}
+		case len(closed) == 0:
+			fmt.Fprintln(e.out, "nothing is closed for maintenance")
+		}
+		for _, o := range closed {
+			fmt.Fprint(e.out, o.At, " is closed for maintenance")
+			if len(o.Except) > 0 {
+				fmt.Fprint(e.out, ", except for ", strings.Join(o.Except, ", "))
+			}
+			fmt.Fprintln(e.out)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,40 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"pingd/cmd/pingd/config"
+	"pingd/cmd/pingd/node"
+	"pingd/cmd/pingd/node/proxyadmin"
+)
+
+// runCmd is only the help of pingd run: the process starts like one without a command.
+type runCmd struct {
+	Program []string `arg:"" optional:"" name:"PROGRAM"`
+}
+
+// Run is never called.
+func (c *runCmd) Run(context.Context, *env) error { return nil }
+
+type reloadCmd struct{}
+
+// Run replaces the copies of the program that the process on this machine has started.
+func (c *reloadCmd) Run(ctx context.Context, e *env) error {
+	certificates, err := node.OpenCerts(e.Options, nil)
+	if err != nil {
+		return err
+	}
+	if e.AdminAddr == config.Off {
+		return errors.New("--admin-addr=off: this command needs an admin listener\nhint: kill -HUP PID does the same")
+	}
+	p := &proxyadmin.Client{Secrets: e.AdminLogins(), Dial: e.dial, DialTLS: node.AdminDialer(certificates)}
+	err = p.Do(ctx, proxyadmin.Addr{Name: "this machine's", Admin: node.LocalAddr(e.HostPort(e.AdminAddr))}, http.MethodPost, "/program/reload", nil, nil)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(e.out, "all copies are replaced")
+	return nil
+}

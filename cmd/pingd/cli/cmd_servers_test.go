@@ -1,0 +1,61 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"pingd/cmd/pingd/node/proxyadmin"
+	"pingd/proxy"
+)
+
+// A server has one line, which names the proxies that do not see it up, and fits on 80 columns while they agree.
+func TestServersHaveALineEach(t *testing.T) {
+	seen := func(states ...string) map[string]proxy.BackendStatus {
+		out := map[string]proxy.BackendStatus{}
+		for i, state := range states {
+			out["h"+string(rune('1'+i))] = proxy.BackendStatus{Name: "app", Addr: "10.0.0.1:8000", State: state, Check: "for " + state, Weight: 1, Current: 2, Requests: 10}
+		}
+		return out
+	}
+	for _, tc := range []struct {
+		name    string
+		rows    []proxyadmin.ServerRow
+		byProxy bool
+		want    string
+	}{
+		{"all agree", []proxyadmin.ServerRow{{Service: "app/servers", Name: "app", Seen: seen("UP", "UP", "UP")}}, false, `
+SERVICE      SERVER  ADDRESS        STATE  CHECK   WEIGHT  ACTIVE  REQUESTS
+app/servers  app     10.0.0.1:8000  UP     for UP  1       6       30`},
+		{"one differs", []proxyadmin.ServerRow{{Service: "s", Name: "app", Seen: seen("UP", "DOWN", "UP")}, {Service: "s", Name: "b", Seen: seen("UP")}}, false, `
+SERVICE  SERVER  ADDRESS        STATE  CHECK     WEIGHT  ACTIVE  REQUESTS  PROXY
+s        app     10.0.0.1:8000  DOWN   for DOWN  1       6       30        h2
+s        b       10.0.0.1:8000  UP     for UP    1       2       10        all`},
+		{"by proxy", []proxyadmin.ServerRow{{Service: "s", Name: "app", Seen: seen("UP", "DOWN")}}, true, `
+SERVICE  SERVER  ADDRESS        STATE  CHECK     WEIGHT  ACTIVE  REQUESTS  PROXY
+s        app     10.0.0.1:8000  UP     for UP    1       2       10        h1
+s        app     10.0.0.1:8000  DOWN   for DOWN  1       2       10        h2`},
+	} {
+		var out strings.Builder
+		if err := (&serversCmd{ByProxy: tc.byProxy}).table(&out, tc.rows); err != nil {
+			t.Fatal(err)
+		}
+		if got := "\n" + strings.TrimRight(out.String(), "\n"); got != tc.want {
+			t.Errorf("%s:%s\nwant%s", tc.name, got, tc.want)
+		}
+	}
+}
+
+func TestServerSummaryOfProxy(t *testing.T) {
+	type seen = map[string]proxy.BackendStatus
+	rows := []proxyadmin.ServerRow{
+		{Service: "a", Name: "x", Seen: seen{"p2": {Name: "x"}}},
+		{Service: "a", Name: "y", Seen: seen{"p1": {Name: "y", State: "UP"}}},
+		{Service: "b", Name: "x", Seen: seen{"p1": {Name: "x", State: "UP"}, "p2": {Name: "x", State: "DOWN", Check: "L4CON"}}},
+		{Service: "c", Name: "z", Seen: seen{"p2": {Name: "z"}}},
+	}
+	for name, want := range map[string]string{"p1": "proxy p1: 2 of 2 servers up", "p2": "proxy p2: 0 of 3 servers up; x  (-), x DOWN (refuses connections), z  (-)", "p4": "proxy p4: 0 of 0 servers up"} {
+		if got := serversOf(name, rows); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}

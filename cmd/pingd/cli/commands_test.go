@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"cmp"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"pingd/cmd/pingd/cli/datacmd"
+	"pingd/cmd/pingd/config"
+)
+
+func load(args ...string) config.Loaded {
+	return config.Load(append([]string{"--name=n1"}, args...), config.Sources{}, &commands{})
+}
+
+func TestCommandLines(t *testing.T) {
+	for line, want := range map[string]any{
+		"":                                       nil,
+		"version":                                &versionCmd{},
+		"--join h1 status --json":                &statusCmd{jsonFlag{true}},
+		"members":                                &membersCmd{},
+		"remove s1 --join=h1":                    &removeCmd{"s1"},
+		"replace s3 s4":                          &replaceCmd{"s3", "s4"},
+		"transfer":                               &transferCmd{},
+		"transfer s2":                            &transferCmd{"s2"},
+		"servers --json":                         &serversCmd{jsonFlag: jsonFlag{true}},
+		"drain a --service=b":                    &drainCmd{serverArgs{"a", "b"}},
+		"ready a":                                &readyCmd{serverArgs{Server: "a"}},
+		"weight a own":                           &weightCmd{serverArgs{Server: "a"}, "own"},
+		"explain 1 --json":                       &explainCmd{"1", jsonFlag{true}},
+		"note deployed 1.4 --join=h1":            &noteCmd{[]word{"deployed", "1.4"}},
+		"health --admin-addr=:1":                 &healthCmd{},
+		"health --ready --wait=3s":               &healthCmd{true, 3 * time.Second},
+		"top h2 --once":                          &topCmd{"h2", true},
+		"backup b":                               &backupCmd{datacmd.Backup{File: "b", Format: "pingd"}},
+		"backup - --format rdb --stale":          &backupCmd{datacmd.Backup{File: "-", Format: "rdb", Stale: true}},
+		"restore b --join=h1":                    &restoreCmd{datacmd.Restore{File: "b"}},
+		"restore --merge --dry-run -":            &restoreCmd{datacmd.Restore{File: "-", Merge: true, DryRun: true}},
+		"restore --replace --skip-unsupported b": &restoreCmd{datacmd.Restore{File: "b", Replace: true, SkipUnsupported: true}},
+		"recover":                                &recoverCmd{},
+		"recover --confirm=n1":                   &recoverCmd{Confirm: "n1"},
+		"check d":                                &checkAnyCmd{Path: "d"},
+		"completion zsh":                         &completionCmd{"zsh"},
+	} {
+		l := load(strings.Fields(line)...)
+		if len(l.Problems) > 0 || !reflect.DeepEqual(l.Command, want) {
+			t.Errorf("%q: got %+v %v, want %+v", line, l.Command, l.Problems, want)
+		}
+	}
+}
+
+func TestCommandMistakes(t *testing.T) {
+	for line, want := range map[string]string{
+		"replace s3 s3":               "pingd replace s3 s3: names the same node twice\nhint: pingd replace OLD NEW",
+		"weight app1 1000":            "pingd weight app1 1000: the weight must be a number from 0 to 256",
+		"weight app1":                 "pingd weight: needs N\nhint: pingd weight app1 10 ",
+		"restore --replace --merge x": "--replace: excludes --merge\nhint: ",
+		"backup --format=json x":      "--format=json: must be one of pingd, rdb\nhint: --format=pingd",
+		"recover --confirm=n2":        "--confirm=n2: is not the name of this node, n1\nhint: pingd recover",
+		"health --wait=2h":            "--wait=2h0m0s: must be from 0s to 1h\nhint: --wait=30s",
+		"completion fihs":             "pingd completion fihs: must be one of bash, zsh, fish\nhint: pingd completion fish",
+	} {
+		l := load(strings.Fields(line)...)
+		if len(l.Problems) != 1 || !strings.HasPrefix(l.Problems[0].Error(), want) {
+			t.Errorf("%q: got %v\nwant %s", line, l.Problems, want)
+		}
+	}
+}
+
+// Every registered command can run, has a help text of its own, and shows an example for an
+// argument that it needs.
+func TestCommandsAreComplete(t *testing.T) {
+	all := reflect.TypeFor[commands]()
+	for i := range all.NumField() {
+		f := all.Field(i)
+		name := cmp.Or(f.Tag.Get("name"), strings.ToLower(f.Name))
+		if !reflect.PointerTo(f.Type).Implements(reflect.TypeFor[command]()) {
+			t.Errorf("%s has no Run(context.Context, *env) error", f.Name)
+		}
+		for _, args := range [][]string{{name, "--help"}, {name, "-h"}, {"help", name}} {
+			if text := load(args...).Help; !strings.HasPrefix(text, "usage: pingd "+name) || f.Tag.Get("help") == "" {
+				t.Errorf("%q: got %q", args, text)
+			}
+		}
+		if p := load(name).Problems; len(p) > 0 && !strings.HasPrefix(p[0].Hint, "pingd "+name+" ") {
+			t.Errorf("%s without arguments: %v", name, p)
+		}
+	}
+}

@@ -1,0 +1,41 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"pingd/cmd/pingd/config"
+	"pingd/integration/testkit"
+)
+
+// Ctrl-C ends a command that waits, such as SUBSCRIBE or BLPOP.
+func TestRedisCLIIsInterrupted(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		_, port, _ := net.SplitHostPort(testkit.Listen(t).Addr().String()) // a server that never replies
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		time.AfterFunc(time.Hour, interrupt)
+		began := time.Now()
+		e := simulatedEnv(t, config.Options{Program: []string{"-p", port, "BLPOP", "k", "0"}}, io.Discard)
+		if err := (&redisCLICmd{}).Run(ctx, e); err != nil || time.Since(began) != time.Hour {
+			t.Errorf("got %v after %v", err, time.Since(began))
+		}
+	})
+}
+
+func FuzzReadReply(f *testing.F) {
+	f.Add([]byte("*2\r\n$1\r\na\r\n%1\r\n+a\r\n:1\r\n"))
+	f.Add([]byte("|1\r\n+a\r\n+b\r\n=5\r\ntxt:x\r\n"))
+	f.Add([]byte("*-1\r\n"))
+	f.Fuzz(func(_ *testing.T, b []byte) {
+		v, err := readReply(bufio.NewReader(bytes.NewReader(b)), 0)
+		if err == nil {
+			_, _ = v.plain(nil), v.typed(nil, "")
+		}
+	})
+}

@@ -1,0 +1,25 @@
+//go:build e2e
+
+package node
+
+import (
+	"net"
+	"testing"
+
+	"pingd/cmd/pingd/config"
+)
+
+func TestAdvertisedByRoute(t *testing.T) {
+	// Bound to every address: one of this machine, or the name if it has none.
+	o := config.Options{General: config.General{Name: "n1", Bind: "0.0.0.0"}}
+	got := advertisedHost(t.Context(), o)
+	if ip := net.ParseIP(got); got != "n1" && (ip == nil || ip.IsUnspecified() || ip.IsLoopback()) {
+		t.Errorf("got %q", got)
+	}
+	if ip := routeTo(t.Context(), "127.0.0.1:1"); !ip.IsLoopback() {
+		t.Errorf("the route to this machine begins at %v", ip)
+	}
+	if ip := routeTo(t.Context(), "not an address"); ip.IsValid() {
+		t.Errorf("got %v", ip)
+	}
+}

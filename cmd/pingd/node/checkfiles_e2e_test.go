@@ -1,0 +1,62 @@
+//go:build e2e
+
+package node
+
+import (
+	"net"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"pingd/cmd/pingd/config"
+	"pingd/integration/testkit"
+)
+
+func TestFilesThatTheServiceCannotRead(t *testing.T) {
+	testkit.NeedRoot(t) // to become another user
+	account, err := user.Lookup("nobody")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, err := os.MkdirTemp("/tmp", "pingd-files") // that of t, and often TMPDIR, are closed to other users
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	if err := os.Chmod(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	open, closed := filepath.Join(dir, "node.crt"), filepath.Join(dir, "node key")
+	for file, mode := range map[string]os.FileMode{open: 0o644, closed: 0o600} {
+		if err := os.WriteFile(file, nil, mode); err != nil {
+			t.Fatal(err)
+		}
+	}
+	missing := filepath.Join(dir, "missing")
+	if got := unreadableFor(account, []string{open, closed, missing}); !slices.Equal(got, []string{closed, missing}) {
+		t.Errorf("nobody cannot read %q", got)
+	}
+}
+
+// A check names ports that a start would not get, and leaves those alone that are free.
+func TestCheckOfPorts(t *testing.T) {
+	ln := testkit.Listen(t)
+	_, port, _ := net.SplitHostPort(ln.Addr().String())
+	for _, tt := range []struct{ bind, want string }{
+		{"127.0.0.1", "--admin-addr=127.0.0.1:" + port + ": address already in use"},
+		{"192.0.2.1", "--admin-addr=192.0.2.1:" + port + ": cannot assign requested address"},
+		{"127.0.0.2", ""},
+	} {
+		o := config.Options{General: config.General{Role: []string{config.Monitor}, Bind: tt.bind, AdminAddr: ":" + port}}
+		var all []string
+		for _, err := range checkPorts(o, TryBind) {
+			all = append(all, err.Error())
+		}
+		if got := strings.Join(all, "\n"); tt.want == "" && got != "" || !strings.HasPrefix(got, tt.want) {
+			t.Errorf("%s: %q, want %q", tt.bind, got, tt.want)
+		}
+	}
+}

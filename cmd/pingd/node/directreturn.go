@@ -1,0 +1,64 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"pingd/cmd/pingd/config"
+	"pingd/proxy"
+	"pingd/proxy/direct"
+)
+
+// directPort translates a --proxy-tcp with return=direct.
+func (p *process) directPort(l *config.TCPListener) proxy.Direct {
+	cfg := direct.Config{Addr: l.Direct, ByClient: l.Balance != proxy.Balance{}, Loopback: p.loopback}
+	virtual, _ := p.o.VirtualAddresses() // validated
+	for _, a := range virtual {
+		cfg.Virtual = append(cfg.Virtual, a.Addr())
+		if a.Addr() == l.Direct.Addr() {
+			cfg.Device = a.Device
+		}
+	}
+	return proxy.Direct{Config: cfg, Service: p.service(&l.Spec)}
+}
+
+// hasSuccessor reports whether another process has taken over in a hot restart.
+func (p *process) hasSuccessor() bool {
+	select {
+	case <-p.succeeded:
+		return true
+	default:
+		return false
+	}
+}
+
+// addBackendAddresses adds the addresses of --direct-backend to lo, or renews them.
+func (p *process) addBackendAddresses(addresses []netip.Addr) error {
+	var errs []error
+	for _, ip := range addresses {
+		if err := p.loopback.Renew(ip); err != nil {
+			errs = append(errs, fmt.Errorf("--direct-backend: %w", err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// keepBackendAddresses renews the addresses of --direct-backend until ctx ends.
+func (p *process) keepBackendAddresses(ctx context.Context) error {
+	addresses, failing := p.o.DirectBackendAddresses(), false
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(direct.RenewInterval):
+		}
+		err := p.addBackendAddresses(addresses)
+		if err != nil && !failing {
+			p.log.Error("could not renew an address for direct return, retrying", "err", err)
+		}
+		failing = err != nil
+	}
+}

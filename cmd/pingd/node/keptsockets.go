@@ -1,0 +1,109 @@
+package node
+
+import (
+	"errors"
+	"log/slog"
+	"net"
+	"strings"
+	"syscall"
+	"time"
+
+	"pingd/cmd/pingd/config"
+	"pingd/cmd/pingd/node/hotrestart"
+)
+
+// KeptDuringRestart reports whether a listener stays open while systemd restarts the service. Only those
+// of the proxy do: other nodes and the clients of the store take a refused connection as the sign to
+// use another node at once.
+func KeptDuringRestart(l config.Listener) bool { return strings.HasPrefix(l.Flag, "proxy-") }
+
+// keptSockets are the sockets that systemd has kept during a restart and that are still configured.
+type keptSockets struct {
+	restarted bool                           // systemd has passed sockets
+	listeners map[string]net.Listener        // by config.Listener.Key
+	packets   map[string]*hotrestart.Packets // by the key of their TCP listener
+	releaseBy time.Time                      // when systemd must have closed its copies of the others
+}
+
+// releaseTimeout is how long systemd may take to close a socket that was removed from its store.
+const releaseTimeout = 3 * time.Second
+
+// takeKeptSockets takes the sockets from systemd and closes those that o does not need, which may
+// occupy the port of a listener whose address has changed.
+func takeKeptSockets(o config.Options, log *slog.Logger) *keptSockets {
+	k := &keptSockets{listeners: map[string]net.Listener{}, packets: map[string]*hotrestart.Packets{}}
+	stored, err := hotrestart.TakeStored()
+	if err != nil {
+		log.Warn("could not remove the sockets from the file descriptor store", "err", err)
+	}
+	if stored == nil {
+		return k
+	}
+	defer stored.CloseUnused()
+	k.restarted, k.releaseBy = true, time.Now().Add(releaseTimeout)
+	all := o.Listeners()
+	for _, l := range all {
+		if !KeptDuringRestart(l) {
+			continue
+		}
+		if ln := stored.Listener(l.Addr, family(l, all)); ln != nil {
+			k.listeners[l.Key()] = ln
+		}
+	}
+	for _, l := range o.HTTPListeners() {
+		if ln := k.listeners[l.Key()]; ln != nil && l.Packets(&o) {
+			if conn := stored.Packets(ln.Addr().String()); conn != nil {
+				k.packets[l.Key()] = conn
+			}
+		}
+	}
+	return k
+}
+
+// takeListener returns the listener with a key, or nil. The caller closes it.
+func (k *keptSockets) takeListener(key string) net.Listener {
+	defer delete(k.listeners, key)
+	return k.listeners[key]
+}
+
+// takePackets returns the UDP socket of the listener with a key, or nil. The caller closes it.
+func (k *keptSockets) takePackets(key string) *hotrestart.Packets {
+	defer delete(k.packets, key)
+	return k.packets[key]
+}
+
+// closeUnused closes the UDP sockets that were not taken because another listener failed.
+func (k *keptSockets) closeUnused() {
+	for _, conn := range k.packets {
+		_ = conn.Close() // nothing was written
+	}
+}
+
+// retryInUse calls bind, and repeats it while the port may still be held by systemd.
+func (k *keptSockets) retryInUse(bind func() error) error {
+	for {
+		err := bind()
+		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(k.releaseBy) {
+			return err
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+// restartTunnelGrace is how long WebSockets and connections of --proxy-tcp may go on in a restart, unless
+// --proxy-grace is set. They rarely end by themselves, and new clients wait until this process has exited.
+const restartTunnelGrace = 3 * time.Second
+
+// keepSocketsForRestart lets systemd hold the proxy's sockets until the next process runs.
+func (p *process) keepSocketsForRestart() {
+	if p.listeners.keeper == nil {
+		return
+	}
+	if err := p.listeners.keeper.Store(); err != nil {
+		p.log.Warn("could not keep the ports open for the restart", "err", err)
+		return
+	}
+	if _, given := p.o.Given["proxy-grace"]; !given {
+		time.AfterFunc(restartTunnelGrace, p.proxy.CloseTunnels)
+	}
+}

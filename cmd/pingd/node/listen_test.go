@@ -1,0 +1,82 @@
+package node
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"pingd/cmd/pingd/config"
+)
+
+func TestListenErrors(t *testing.T) {
+	l := config.Listener{Flag: "proxy-addr", Addr: "127.0.0.1:80"}
+	for err, want := range map[error]string{
+		syscall.EACCES:         "or --proxy-addr=:10080",
+		syscall.EADDRNOTAVAIL:  "must be an address of this machine",
+		errors.New("whatever"): "choose another address with --proxy-addr",
+	} {
+		text := listenError(l, err).Error()
+		if !strings.HasPrefix(text, "--proxy-addr=127.0.0.1:80: ") || !strings.Contains(text, "\nhint: ") || !strings.Contains(text, want) {
+			t.Errorf("%v: got %q", err, text)
+		}
+	}
+}
+
+func TestPortsInUse(t *testing.T) {
+	taken := takenPort{config.Listener{Flag: "proxy-addr", Addr: "127.0.0.1:80"}, syscall.EADDRINUSE}
+	for _, c := range []struct {
+		owner portOwner
+		want  string
+	}{
+		{portOwner{}, "hint: see which process has it: ss -ltnp 'sport = :80'   or take another, or any free port: --proxy-addr=:0"},
+		{portOwner{pid: 7, name: "nginx"}, "hint: nginx (process 7) has it   or take another, or any free port: --proxy-addr=:0"},
+	} {
+		if got := inUseError(taken, c.owner).Error(); got != "--proxy-addr=127.0.0.1:80: address already in use\n"+c.want {
+			t.Errorf("got %s", got)
+		}
+	}
+}
+
+func TestOwnersOfPorts(t *testing.T) {
+	proc := t.TempDir()
+	write := func(name, text string) {
+		path := filepath.Join(proc, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	link := func(name, target string) {
+		path := filepath.Join(proc, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.Symlink(target, path)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("net/tcp", `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
+   0: 0100007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 501 1 0000000000000000 100 0 0 10 0
+   1: 0100007F:1F90 0100007F:A001 01 00000000:00000000 00:00000000 00000000     0        0 502 1 0000000000000000 100 0 0 10 0
+   2: broken
+   3: 0100007F:0051 00000000:0000 0A 00000000:00000000 00:00000000 00000000  `+strconv.Itoa(os.Getuid())+`   0 504 1
+`)
+	write("net/tcp6", "   0: 00000000000000000000000000000000:0050 00000000000000000000000000000000:0000 0A 0:0 0:0 0 0 0 503 1\n")
+	write("12/comm", "pingd\n")
+	link("12/fd/3", "socket:[501]")
+	link("12/fd/4", "/srv/d1/stable.db")
+	write("13/comm", "curl\n")
+	link("13/fd/3", "socket:[502]") // a client
+	write("14/comm", "nginx\n")
+	link("14/fd/6", "socket:[503]")
+	write("15/comm", "pingd\n") // of another user: its descriptors are hidden
+	write("15/cgroup", "0::/system.slice/pingd.service\n")
+	got := ownersOf(proc, []int{8080, 80, 81, 82})
+	if len(got) != 3 || got[8080] != (portOwner{pid: 12, name: "pingd", data: "/srv/d1"}) || got[80] != (portOwner{pid: 14, name: "nginx"}) ||
+		got[81] != (portOwner{pid: 15, name: "pingd", service: "pingd"}) {
+		t.Errorf("got %+v", got)
+	}
+	if got := ownersOf("/no/such/proc", []int{80}); len(got) != 0 {
+		t.Errorf("got %+v", got)
+	}
+}

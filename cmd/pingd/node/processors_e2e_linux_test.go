@@ -1,0 +1,26 @@
+//go:build e2e
+
+package node
+
+import (
+	"runtime/metrics"
+	"testing"
+	"time"
+)
+
+// What the process does, and the syncs of its log, show in its usage.
+func TestUsage(t *testing.T) {
+	var n int64
+	m := usageMeter{syncs: func() (int64, time.Duration) { return n, time.Duration(n) * time.Millisecond }, latencies: []metrics.Sample{{Name: "/sched/latencies:seconds"}}}
+	m.read()
+	n = 3
+	for began := processorTime(); processorTime()-began < 5*time.Millisecond; {
+	}
+	u := m.read()
+	if u.ran < 5*time.Millisecond || u.took <= 0 || u.sync != time.Millisecond {
+		t.Errorf("%+v", u)
+	}
+	if m.latencies[0].Value.Kind() != metrics.KindFloat64Histogram {
+		t.Error("Go does not tell how long goroutines wait")
+	}
+}

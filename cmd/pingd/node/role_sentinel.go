@@ -1,0 +1,146 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"pingd/kv/client"
+	"pingd/kv/replica"
+	"pingd/sentinel"
+)
+
+// newSentinel returns the Sentinel endpoint of a process without a store.
+func newSentinel(p *process) (role, error) {
+	s, err := p.sentinelOn(p.listeners.take("sentinel-addr"), &remoteView{store: p.store}, p.files.sentinel)
+	if err != nil {
+		return nil, err // not s: a nil *Server would be a role that is not nil
+	}
+	return s, nil
+}
+
+func (p *process) sentinelOn(ln net.Listener, c sentinel.Cluster, clients int) (*sentinel.Server, error) {
+	return sentinel.New(sentinel.Config{
+		Listener: ln, Cluster: c, MasterName: p.o.MasterName, Passwords: p.passwords(), Logger: p.log,
+		MaxClients: clients,
+	})
+}
+
+// nodeView is the cluster as the store node of this process sees it.
+type nodeView struct{ replica *replica.Replica }
+
+func (v nodeView) View() sentinel.View {
+	st := v.replica.Status()
+	view := sentinelView(st)
+	view.Self = st.Name
+	return view
+}
+
+func (v nodeView) Changes(ctx context.Context) <-chan struct{} {
+	out := make(chan struct{})
+	go func() { // ends with ctx, which closes the channel it reads
+		defer close(out)
+		for range v.replica.Changes(ctx) {
+			select {
+			case out <- struct{}{}:
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return out
+}
+
+func (v nodeView) Failover(ctx context.Context) error { return v.replica.Transfer(ctx, "") }
+
+// sentinelView converts the status of a store node. Nodes that have not announced their
+// addresses yet are left out, and there is no leader until it has: Sentinel would send
+// clients to port 0.
+func sentinelView(st replica.Status) sentinel.View {
+	v := sentinel.View{Term: st.Term, Quorum: st.Voters/2 + 1}
+	for _, m := range st.Members {
+		n := sentinel.Node{Name: m.Name, Alive: m.Alive, Voter: m.Voter, Yields: m.Yields, ReplOffset: m.Applied, Cut: m.Cut, RunID: m.RunID}
+		if n.Host, n.RedisPort = splitPort(m.Redis); n.RedisPort == 0 {
+			continue
+		}
+		_, n.SentinelPort = splitPort(m.Sentinel)
+		n.LastContact = time.Duration(max(0, m.LastContactSeconds) * float64(time.Second))
+		v.Nodes = append(v.Nodes, n)
+		if m.Name == st.Leader {
+			v.Leader = m.Name
+		}
+	}
+	return v
+}
+
+func splitPort(addr string) (host string, port int) {
+	host, p, err := net.SplitHostPort(addr)
+	if err != nil {
+		return addr, 0
+	}
+	port, _ = strconv.Atoi(p) // 0: no such listener, as for an empty address
+	return host, port
+}
+
+// remoteView is the cluster as a process without a store sees it. It polls the store every
+// remotePoll, because the store does not push its status.
+type remoteView struct {
+	store *client.Client
+	last  atomic.Pointer[sentinel.View] // nil until a node has answered
+}
+
+const remotePoll = 100 * time.Millisecond
+
+func (v *remoteView) View() sentinel.View {
+	if last := v.last.Load(); last != nil {
+		return *last
+	}
+	return sentinel.View{}
+}
+
+func (v *remoteView) Changes(ctx context.Context) <-chan struct{} {
+	out := make(chan struct{})
+	go func() { // ends with ctx
+		defer close(out)
+		tick := time.NewTicker(remotePoll)
+		defer tick.Stop()
+		for {
+			// A node that was paused or partitioned may still report an earlier term.
+			if view, err := v.ask(ctx); err == nil && view.Term >= v.View().Term {
+				v.last.Store(&view)
+				select {
+				case out <- struct{}{}:
+				case <-ctx.Done():
+				}
+			}
+			select {
+			case <-tick.C:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return out
+}
+
+// ask reads the view from the first store node that answers.
+func (v *remoteView) ask(ctx context.Context) (sentinel.View, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	raw, err := v.store.Status(ctx)
+	if err != nil {
+		return sentinel.View{}, err
+	}
+	var st replica.Status
+	if err := json.Unmarshal(raw, &st); err != nil {
+		return sentinel.View{}, fmt.Errorf("read the status of the store: %w", err)
+	}
+	view := sentinelView(st)
+	view.At = time.Now()
+	return view, nil
+}
+
+func (v *remoteView) Failover(ctx context.Context) error { return v.store.Transfer(ctx, "") }

@@ -1,0 +1,127 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"time"
+
+	"pingd/cmd/pingd/timerslack"
+	"pingd/kv/client"
+	"pingd/kv/engine"
+	"pingd/proxy/vip"
+)
+
+// virtualAddresses competes for the addresses of --vip, as a role.
+type virtualAddresses struct {
+	*vip.Keeper
+	host *vip.Host
+}
+
+func newVirtualAddresses(p *process) (role, error) {
+	list, err := p.o.VirtualAddresses()
+	if err != nil {
+		return nil, err
+	}
+	advertised, _ := netip.ParseAddr(p.advertise) // it may be a name
+	host, err := vip.NewHost(vip.HostConfig{Addresses: list, Advertised: advertised, Cloud: p.o.VIPNotify != "", DirectPorts: p.o.DirectPorts, Log: p.log})
+	if err != nil {
+		return nil, err
+	}
+	cfg := vip.Config{Name: p.o.Name, Addresses: list, Store: leaseStore{p.store}, Network: abortingHost{host, p.log}, Serves: p.proxy.Serves, Log: p.log}
+	cfg.Abandoned = func(holder string) {
+		if host := p.owners.host(holder); host != "" {
+			p.proxy.SuspectHost(host, holder+" stopped renewing its virtual address")
+		}
+	}
+	if p.o.VIPNotify != "" {
+		cfg.Notify = p.notifyAddress
+	}
+	return virtualAddresses{vip.New(cfg), host}, nil
+}
+
+// deadConnectionDelay is how long connections at a removed address are kept. They continue if the address
+// returns to this machine meanwhile, as it does in a hot restart or after a short outage of the store.
+const deadConnectionDelay = 2 * time.Second
+
+// abortingHost is a Host that ends the connections at an address after it has removed the address.
+type abortingHost struct {
+	*vip.Host
+	log *slog.Logger
+}
+
+// Remove implements vip.Network. The timer outlives the role, because the proxy stops later and waits
+// for its connections.
+func (h abortingHost) Remove(a vip.Address) error {
+	time.AfterFunc(deadConnectionDelay, func() {
+		aborted, err := h.AbortDeadConnections(a)
+		if err != nil {
+			h.log.Warn("could not close the connections at a virtual address that has moved", "address", a, "err", err)
+		} else if aborted > 0 {
+			h.log.Info("closed the connections at a virtual address that has moved", "address", a, "connections", aborted)
+		}
+	})
+	return h.Host.Remove(a)
+}
+
+// Addrs returns nothing: proxies listen at the addresses as at all others.
+func (virtualAddresses) Addrs() map[string]string { return nil }
+
+// Run implements role.
+func (v virtualAddresses) Run(ctx context.Context) error {
+	return errors.Join(v.Keeper.Run(ctx), v.host.Close())
+}
+
+// Close implements role.
+func (v virtualAddresses) Close() error { return v.host.Close() }
+
+// notifyAddress runs the command of --vip-notify once. The command's output may contain secrets, so
+// it follows the first line of the error, which alone is published.
+func (p *process) notifyAddress(ctx context.Context, a vip.Address, held bool) error {
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", p.o.VIPNotify)
+	cmd.Env = append(os.Environ(), "VIP="+a.Addr().String(), "VIP_STATE="+vip.StateName(held))
+	// Killing only the shell would leave its children to move the address later.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.WaitDelay = time.Second
+	var out []byte
+	err := timerslack.Usual(func() (err error) { out, err = cmd.CombinedOutput(); return err })
+	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // ErrWaitDelay: it succeeded, and left a background process
+		return nil
+	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	if output := strings.TrimSpace(string(out[:min(len(out), 1000)])); output != "" {
+		return fmt.Errorf("%w\noutput: %s", err, output)
+	}
+	return err
+}
+
+// leaseStore keeps the leases of virtual addresses.
+type leaseStore struct{ *client.Client }
+
+// onceTime is longer than any Swap is tried.
+const onceTime = 5 * time.Second
+
+func (s leaseStore) Swap(ctx context.Context, key, old, next string) (string, error) {
+	// Once also asks the next node when one is silent, such as a leader whose machine has just gone.
+	answer, err := s.Once(ctx, onceTime, fmt.Sprintf("vip-%x", rand.Uint64()), "EVAL", engine.SwapScript, 1, key, old, next)
+	if err != nil {
+		return "", err
+	}
+	now, ok := answer.(string)
+	if !ok {
+		return "", fmt.Errorf("swap %s: %w", key, errAnswer)
+	}
+	return now, nil
+}
+
+var errAnswer = errors.New("the store's answer is not understood")

@@ -1,0 +1,41 @@
+//go:build e2e
+
+package node
+
+import (
+	"crypto/x509"
+	"os"
+	"os/exec"
+	"testing"
+
+	"golang.org/x/crypto/x509roots/fallback/bundle"
+)
+
+// TestPublicRoots: without a list of the system, as in the images, webhooks, mail servers and
+// authorities are verified all the same. It runs in a process of its own, because a process
+// reads the system's list once.
+func TestPublicRoots(t *testing.T) {
+	const child = "PINGD_TEST_NO_ROOTS"
+	if os.Getenv(child) == "" {
+		cmd := exec.Command(os.Args[0], "-test.run=^TestPublicRoots$", "-test.count=1")
+		cmd.Env = append(os.Environ(), child+"=1", "SSL_CERT_FILE=/nowhere", "SSL_CERT_DIR="+t.TempDir())
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
+		return
+	}
+	p := &process{}
+	p.o.MonitorWebhook = "https://hooks.example/1"
+	if _, err := p.alertChannels(); err != nil {
+		t.Fatal(err)
+	}
+	for r := range bundle.Roots() {
+		c, err := x509.ParseCertificate(r.Certificate)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Verify(x509.VerifyOptions{CurrentTime: c.NotBefore.AddDate(0, 1, 0)}); err != nil {
+			t.Errorf("%s: %v", c.Subject, err)
+		}
+	}
+}

@@ -1,0 +1,32 @@
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"pingd/cmd/pingd/config"
+)
+
+// A store that is alone encrypts private keys without a secret of the cluster too, also after a
+// restart and once there is one.
+func TestSecretOfALoneStore(t *testing.T) {
+	dir := t.TempDir()
+	o := config.Options{}
+	o.Role, o.Data, o.ProxyCert = []string{config.All}, dir, []string{"x"}
+	first, err := sealSecrets(&o)
+	if err != nil || len(first.Own) < 32 {
+		t.Fatal(first, err)
+	}
+	if info, err := os.Stat(filepath.Join(dir, ownSecretFile)); err != nil || info.Mode().Perm() != 0o600 {
+		t.Error(info, err)
+	}
+	o.Secret = config.NewSecret("of the cluster")
+	if again, err := sealSecrets(&o); err != nil || again.Own != first.Own || len(again.Cluster) != 1 {
+		t.Error(again, err)
+	}
+	o.Data, o.Secret, o.Join = t.TempDir(), config.Secret{}, []string{"h1"}
+	if s, err := sealSecrets(&o); err != nil || s.Own != "" {
+		t.Errorf("the other nodes could not read what %v encrypts, %v", s, err)
+	}
+}

@@ -1,0 +1,48 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"pingd/integration/testkit"
+)
+
+func TestSignals(t *testing.T) {
+	quiet := slog.New(slog.DiscardHandler)
+	errStuck := errors.New("stuck")
+	t.Run("without a signal", func(t *testing.T) {
+		err := untilSignal(t.Context(), nil, quiet, func(context.Context) error { return errStuck })
+		if !errors.Is(err, errStuck) {
+			t.Errorf("got %v", err)
+		}
+	})
+	t.Run("first signal", func(t *testing.T) {
+		signals := make(chan os.Signal, 2)
+		signals <- syscall.SIGTERM
+		err := untilSignal(t.Context(), signals, quiet, func(ctx context.Context) error { <-ctx.Done(); return nil })
+		if err != nil {
+			t.Errorf("got %v", err)
+		}
+	})
+	// It counts only if it is no copy of the first one, as timeout(1) sends it.
+	t.Run("second signal", func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
+			signals := make(chan os.Signal, 2)
+			signals <- syscall.SIGTERM
+			signals <- syscall.SIGTERM
+			time.AfterFunc(time.Second, func() { signals <- syscall.SIGINT })
+			release := make(chan struct{})
+			defer close(release)
+			began := time.Now()
+			err := untilSignal(t.Context(), signals, quiet, func(context.Context) error { <-release; return nil })
+			if !errors.Is(err, errSecondSignal) || time.Since(began) != time.Second {
+				t.Errorf("got %v after %v", err, time.Since(began))
+			}
+		})
+	})
+}
