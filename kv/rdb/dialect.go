@@ -5,17 +5,17 @@ import (
 	"strconv"
 )
 
-// Supported versions of the format. Redis and Valkey diverged after version 11: each
-// numbers its versions and types itself, so that one number has two meanings (valkey's
-// src/rdb.h). Later versions only added types; a file without them reads like an older one.
+// Supported versions of the format. Redis and Valkey diverged after version 11. Each now numbers
+// its own versions and types, so one type number can have two meanings (see src/rdb.h of Valkey).
+// Later versions only added types, so a file without these types reads like an older file.
 const (
-	minVersion = 1
-	maxRedis   = 14
-	minValkey  = 80 // Valkey 9.0; earlier releases write files of Redis
-	maxValkey  = 81
-	sumVersion = 5  // the first with a checksum at the end
-	fullyKnown = 12 // the last of Redis whose types are all supported (Redis 7.4)
-	firstMeta  = 13 // the first with module data before a key
+	minVersion                  = 1
+	maxRedisVersion             = 14
+	minValkeyVersion            = 80 // Valkey 9.0; earlier releases write the format of Redis
+	maxValkeyVersion            = 81
+	firstVersionWithChecksum    = 5
+	lastFullySupportedVersion   = 12 // Redis 7.4
+	firstVersionWithKeyMetadata = 13
 )
 
 const (
@@ -23,20 +23,22 @@ const (
 	magicValkey = "VALKEY" // followed by three digits
 )
 
-// valkeyOwn is the first type whose number has another meaning in Valkey: a hash with
-// expiring fields.
-const valkeyOwn = 22
+// valkeyTypeHashTTL is Valkey's type number for a hash with expiring fields. It is the first number
+// that has different meanings in Redis and Valkey.
+const valkeyTypeHashTTL = 22
 
-// dialect is the program that defines a file or dump, and the version of the format.
+// dialect identifies the format of a file or dump: the version, and whether it is a version of
+// Redis or of Valkey.
 type dialect struct {
 	version int
 	valkey  bool
 }
 
-// dialectOf parses the first nine bytes of a file. ok is false if it is no RDB file.
-func dialectOf(head []byte) (d dialect, ok bool) {
+// parseHeader parses the first nine bytes of a file. ok is false if it is not an RDB file.
+func parseHeader(head []byte) (d dialect, ok bool) {
 	digits := head[len(magic):]
-	if d.valkey = string(head[:len(magicValkey)]) == magicValkey; d.valkey {
+	d.valkey = string(head[:len(magicValkey)]) == magicValkey
+	if d.valkey {
 		digits = head[len(magicValkey):]
 	} else if string(head[:len(magic)]) != magic {
 		return d, false
@@ -48,49 +50,50 @@ func dialectOf(head []byte) (d dialect, ok bool) {
 
 // dialectOfDump returns the dialect of a dump, which contains only a version.
 func dialectOfDump(version uint16) dialect {
-	return dialect{version: int(version), valkey: version >= minValkey}
+	return dialect{version: int(version), valkey: version >= minValkeyVersion}
 }
 
-// known returns ErrVersion unless the version is supported, except perhaps for some types.
-func (d dialect) known() error {
+// checkSupported returns ErrVersion unless the version is supported. A supported version may still
+// contain unsupported types.
+func (d dialect) checkSupported() error {
 	switch {
-	case d.valkey && d.version >= minValkey && d.version <= maxValkey,
-		!d.valkey && d.version >= minVersion && d.version <= maxRedis:
+	case d.valkey && d.version >= minValkeyVersion && d.version <= maxValkeyVersion,
+		!d.valkey && d.version >= minVersion && d.version <= maxRedisVersion:
 		return nil
 	}
 	return fmt.Errorf("%w: %d of %s; supported are %d to %d of Redis, %d and %d of Valkey",
-		ErrVersion, d.version, d.name(), minVersion, maxRedis, minValkey, maxValkey)
+		ErrVersion, d.version, d.programName(), minVersion, maxRedisVersion, minValkeyVersion, maxValkeyVersion)
 }
 
-func (d dialect) name() string {
+func (d dialect) programName() string {
 	if d.valkey {
 		return "Valkey"
 	}
 	return "Redis"
 }
 
-// layoutOf returns the layout of a type.
-func (w *walker) layoutOf(kind byte) (layout, error) {
+// layoutOf returns the layout that belongs to a type byte in the dialect of the file.
+func (w *parser) layoutOf(kind byte) (layout, error) {
 	f, ok := layouts[kind]
-	if w.valkey && kind >= valkeyOwn {
-		f, ok = layout{HashTTL, false, (*walker).valkeyHash}, kind == valkeyOwn
+	if w.valkey && kind >= valkeyTypeHashTTL {
+		f, ok = layout{HashTTL, false, (*parser).readValkeyHashTTL}, kind == valkeyTypeHashTTL
 	}
 	switch {
 	case ok:
 		return f, nil
-	case w.valkey || w.version > fullyKnown:
-		return f, fmt.Errorf("%w: %d of %s, with the unknown type or opcode %d before byte %d", ErrVersion, w.version, w.name(), kind, w.at())
+	case w.valkey || w.version > lastFullySupportedVersion:
+		return f, fmt.Errorf("%w: %d of %s, with the unknown type or opcode %d before byte %d", ErrVersion, w.version, w.programName(), kind, w.offset())
 	}
-	return f, w.wrong("value of unknown type %d", kind)
+	return f, w.formatError("value of unknown type %d", kind)
 }
 
-// meta skips the data that modules store with the next key (Redis 8.6).
-func (w *walker) meta() error {
+// skipKeyMetadata skips the data that modules store with the next key (Redis 8.6).
+func (w *parser) skipKeyMetadata() error {
 	w.info.Metadata++
-	classes, err := w.length()
+	classes, err := w.readLength()
 	for ; classes > 0 && err == nil; classes-- {
 		if err = w.skip(4); err == nil { // the class
-			err = w.moduleData()
+			err = w.skipModuleData()
 		}
 	}
 	return err

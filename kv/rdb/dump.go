@@ -6,31 +6,34 @@ import (
 	"fmt"
 )
 
-// dumpFoot is the size of the version and the CRC64 that follow the value in a dump.
-const dumpFoot = 2 + 8
+// dumpFooterSize is the size of the version and the CRC64 that follow the value in a dump.
+const dumpFooterSize = 2 + 8
 
-// AppendDump appends a value of n elements in the format of the Redis commands DUMP and
-// RESTORE. each calls add for every element, in the form that Visitor.Part describes.
+// AppendDump appends a value of n elements in the format of the Redis commands DUMP and RESTORE.
+// The function each must call add for every element, in the form that Visitor.Part describes.
 func AppendDump(dst []byte, k Kind, n int, each func(add func(a, b []byte))) []byte {
 	at := len(dst)
-	dst = appendCount(append(dst, written[k]), k, uint64(n))
+	dst = appendCount(append(dst, typeBytes[k]), k, uint64(n))
 	if k == Stream || k == NewerStream {
 		w := streamWriter{newer: k == NewerStream}
 		each(func(a, b []byte) { dst = w.add(dst, a, b) })
-		return appendFoot(w.end(dst), at)
+		return appendFooter(w.end(dst), at)
 	}
 	each(func(a, b []byte) { dst = appendPart(dst, k, a, b) })
-	return appendFoot(dst, at)
+	return appendFooter(dst, at)
 }
 
-func appendFoot(dst []byte, at int) []byte {
+// appendFooter appends the version and the checksum of the dump that starts at dst[at].
+func appendFooter(dst []byte, at int) []byte {
 	version := uint16(writtenVersion)
-	switch { // older servers say that they do not know the version
+	// A newer type gets a newer version, so that an older server reports an unsupported version
+	// rather than a damaged dump.
+	switch {
 	case len(dst) <= at:
 	case dst[at] == typeHashTTL:
-		version = fullyKnown
+		version = lastFullySupportedVersion
 	case dst[at] == typeStream5:
-		version = maxRedis
+		version = maxRedisVersion
 	}
 	dst = binary.LittleEndian.AppendUint16(dst, version)
 	return binary.LittleEndian.AppendUint64(dst, checksum(0, dst[at:]))
@@ -45,53 +48,53 @@ func DumpKind(dump []byte) Kind {
 	return layouts[dump[0]].kind
 }
 
-// MaxExpansion is how many times longer than its compressed form a string can be.
+// MaxExpansion is the largest ratio between the size of a string and its compressed size.
 const MaxExpansion = 88
 
-// Expander is a Visitor of ReadDump that accounts for memory.
+// Expander is an optional interface for the Visitor of ReadDump, which lets it account for memory.
 type Expander interface {
 	// Expand is called before a string of size bytes is decompressed.
 	Expand(size int)
 }
 
-// ReadDump reads a value in the format of DUMP and calls v as Read does for a key with an
-// empty name.
+// ReadDump reads a value in the format of DUMP. It calls v as Read would for a key with an empty
+// name.
 //
-// Errors: ErrChecksum, ErrVersion, ErrFormat and those of v.
+// It returns ErrChecksum, ErrVersion, ErrFormat or an error of v.
 func ReadDump(dump []byte, v Visitor) error {
 	w, err := openDump(dump, v)
 	if err != nil {
 		return err
 	}
 	w.expander, _ = v.(Expander)
-	kind, err := w.byte()
+	kind, err := w.readByte()
 	if err != nil {
 		return err
 	}
-	if err := w.value(kind, nil); err != nil {
+	if err := w.readValue(kind, nil); err != nil {
 		return err
 	}
 	if w.pos != w.end {
-		return w.wrong("bytes after the value")
+		return w.formatError("bytes after the value")
 	}
 	return nil
 }
 
-// openDump checks the foot of a dump and returns the walker of what is before it.
-func openDump(dump []byte, v Visitor) (*walker, error) {
-	if len(dump) < dumpFoot {
+// openDump verifies the footer of a dump and returns a parser for the bytes before the footer.
+func openDump(dump []byte, v Visitor) (*parser, error) {
+	if len(dump) < dumpFooterSize {
 		return nil, fmt.Errorf("%w: a dump of %d bytes is too short", ErrChecksum, len(dump))
 	}
 	sum := binary.LittleEndian.Uint64(dump[len(dump)-8:])
 	if got := checksum(0, dump[:len(dump)-8]); sum != 0 && got != sum {
 		return nil, fmt.Errorf("%w: computed %016x, stored %016x", ErrChecksum, got, sum)
 	}
-	body := dump[:len(dump)-dumpFoot]
+	body := dump[:len(dump)-dumpFooterSize]
 	d := dialectOfDump(binary.LittleEndian.Uint16(dump[len(body):]))
 	if d.version > 0 { // Redis accepts version 0
-		if err := d.known(); err != nil {
+		if err := d.checkSupported(); err != nil {
 			return nil, err
 		}
 	}
-	return &walker{dialect: d, source: &source{r: bytes.NewReader(nil), buf: bytes.Clone(body), end: len(body)}, v: v}, nil
+	return &parser{dialect: d, source: &source{r: bytes.NewReader(nil), buf: bytes.Clone(body), end: len(body)}, v: v}, nil
 }

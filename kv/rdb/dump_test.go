@@ -30,7 +30,7 @@ func TestDumpsOfOtherVersions(t *testing.T) {
 		"Redis 7.4":                 {dumpOf(12, typeHash, hash), `db0 hash "": "f"="v"`, nil},
 		"Redis 8.6":                 {dumpOf(13, typeHash, hash), `db0 hash "": "f"="v"`, nil},
 		"Valkey 9":                  {dumpOf(80, typeHash, hash), `db0 hash "": "f"="v"`, nil},
-		"Valkey 9, expiring fields": {dumpOf(80, valkeyOwn, expiring), `db0 hash with expiring fields "": "f"="\x01\x02\x03\x04\x05\x06\a\bv"`, nil},
+		"Valkey 9, expiring fields": {dumpOf(80, valkeyTypeHashTTL, expiring), `db0 hash with expiring fields "": "f"="\x01\x02\x03\x04\x05\x06\a\bv"`, nil},
 		"without a version":         {dumpOf(0, typeString, str("v")), `db0 string "": "v"`, nil},
 		"without a checksum":        {unsummed, `db0 string "": "v"`, nil},
 		"written by AppendDump":     {AppendDump(nil, String, 1, func(add func(a, b []byte)) { add([]byte("12345"), nil) }), `db0 string "": "12345"`, nil},

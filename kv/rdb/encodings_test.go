@@ -34,7 +34,7 @@ func listpack(elements ...[]byte) []byte {
 	var body []byte
 	for _, e := range elements {
 		body = append(body, e...)
-		body = append(body, make([]byte, backLength(len(e)))...) // the reader ignores the value
+		body = append(body, make([]byte, backLengthSize(len(e)))...) // the reader ignores the value
 	}
 	b := binary.LittleEndian.AppendUint32(nil, uint32(7+len(body)))
 	b = binary.LittleEndian.AppendUint16(b, uint16(len(elements)))
@@ -131,14 +131,14 @@ func TestOldAndNewEncodings(t *testing.T) {
 		{"string of Redis 8", 13, key(typeString, "k", str("v")), `db0 string "k": "v"`},
 		{"module data of a key", 14, append(append(append([]byte{opMeta, 2, 1, 2, 3, 4, 5}, append(str("x"), 0)...), 9, 9, 9, 9, 2, 7, 0), key(typeString, "k", str("v"))...), `db0 string "k": "v"`},
 		{"hash of Valkey 9", 80, key(typeHash, "k", append(append([]byte{1}, str("f")...), str("v")...)), `db0 hash "k": "f"="v"`},
-		{"hash of Valkey with expiring fields", 81, key(valkeyOwn, "k", append(append(append([]byte{2}, append(str("f"), str("v")...)...), ttl...), append(append(str("g"), str("w")...), bytes.Repeat([]byte{255}, 8)...)...)), `db0 hash with expiring fields "k": "f"="\x01\x02\x03\x04\x05\x06\a\bv" "g"="\x00\x00\x00\x00\x00\x00\x00\x00w"`},
+		{"hash of Valkey with expiring fields", 81, key(valkeyTypeHashTTL, "k", append(append(append([]byte{2}, append(str("f"), str("v")...)...), ttl...), append(append(str("g"), str("w")...), bytes.Repeat([]byte{255}, 8)...)...)), `db0 hash with expiring fields "k": "f"="\x01\x02\x03\x04\x05\x06\a\bv" "g"="\x00\x00\x00\x00\x00\x00\x00\x00w"`},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			got, info := read(t, file(c.version, c.body))
 			if len(got.lines) != 1 || got.lines[0] != c.want {
 				t.Errorf("read %q\nwant %q", got.lines, c.want)
 			}
-			if info.Version != c.version || info.Valkey != (c.version >= minValkey) {
+			if info.Version != c.version || info.Valkey != (c.version >= minValkeyVersion) {
 				t.Errorf("version %d, of Valkey: %v", info.Version, info.Valkey)
 			}
 		})

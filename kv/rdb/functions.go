@@ -5,36 +5,36 @@ import (
 	"fmt"
 )
 
-// ErrNoFunction means that a dump has something else than libraries of functions.
+// ErrNoFunction means that a dump contains something other than function libraries.
 var ErrNoFunction = errors.New("the dump has no functions")
 
-// AppendFunctionDump appends libraries in the format of the Redis commands FUNCTION DUMP and
-// FUNCTION RESTORE. Without libraries that is the foot alone.
+// AppendFunctionDump appends the source code of function libraries in the format of the Redis
+// commands FUNCTION DUMP and FUNCTION RESTORE. A dump without libraries has only the footer.
 func AppendFunctionDump(dst []byte, sources []string) []byte {
 	at := len(dst)
 	for _, source := range sources {
 		dst = appendString(append(dst, opFunction), []byte(source))
 	}
-	return appendFoot(dst, at)
+	return appendFooter(dst, at)
 }
 
-// ReadFunctionDump returns the texts of the libraries in a dump of functions.
+// ReadFunctionDump returns the source code of each library in the output of FUNCTION DUMP.
 //
-// Errors: ErrChecksum, ErrVersion, ErrFormat and ErrNoFunction.
+// It returns ErrChecksum, ErrVersion, ErrFormat or ErrNoFunction.
 func ReadFunctionDump(dump []byte) (sources [][]byte, err error) {
 	w, err := openDump(dump, nil)
 	if err != nil {
 		return nil, err
 	}
 	for w.pos < w.end {
-		op, err := w.byte()
+		op, err := w.readByte()
 		if err != nil {
 			return nil, err
 		}
 		if op != opFunction && op != opFunctionOld {
 			return nil, ErrNoFunction
 		}
-		source, err := w.library(op)
+		source, err := w.readFunctionLibrary(op)
 		if err != nil {
 			return nil, err
 		}
@@ -43,31 +43,33 @@ func ReadFunctionDump(dump []byte) (sources [][]byte, err error) {
 	return sources, nil
 }
 
-// Function writes a library of functions. It may stand between keys.
+// Function writes the source code of a function library. It may be called between two keys.
 func (f *Writer) Function(source string) {
 	f.buf = appendString(append(f.buf, opFunction), []byte(source))
-	f.flush(flushAt)
+	f.flush(flushThreshold)
 }
 
-// library reads a library. The release candidates of Redis 7.0 wrote its name and engine apart.
-func (w *walker) library(op byte) (source []byte, err error) {
+// readFunctionLibrary returns the source code of a library. The release candidates of Redis 7.0
+// stored the name and the engine separately (opFunctionOld); they are turned into the "#!" line
+// that the source has today.
+func (w *parser) readFunctionLibrary(op byte) (source []byte, err error) {
 	if op == opFunction {
-		return w.string(nil)
+		return w.readString(nil)
 	}
-	name, err := w.string(nil)
+	name, err := w.readString(nil)
 	if err != nil {
 		return nil, err
 	}
-	engine, err := w.string(nil)
+	engine, err := w.readString(nil)
 	if err != nil {
 		return nil, err
 	}
-	described, err := w.length()
+	described, err := w.readLength()
 	if err == nil && described != 0 {
 		err = w.skipString()
 	}
 	if err != nil {
 		return nil, err
 	}
-	return w.string(fmt.Appendf(nil, "#!%s name=%s\n", engine, name))
+	return w.readString(fmt.Appendf(nil, "#!%s name=%s\n", engine, name))
 }

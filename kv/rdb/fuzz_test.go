@@ -24,13 +24,13 @@ func FuzzRead(f *testing.F) {
 	f.Add(file(2, key(typeHashZipmap, "k", str("\x01\x01a\x01\x00b\xff"))))
 	f.Add(file(12, key(typeHashTTL, "k", append(make([]byte, 8), 1, 0, 1, 'f', 1, 'v'))))
 	f.Add(file(9, []byte{typeString, 1, 'k', 0xc3, 3, 5, 0, 'a', 0x20}))
-	f.Add(file(80, key(valkeyOwn, "k", append([]byte{1, 1, 'f', 1, 'v'}, make([]byte, 8)...))))
+	f.Add(file(80, key(valkeyTypeHashTTL, "k", append([]byte{1, 1, 'f', 1, 'v'}, make([]byte, 8)...))))
 	f.Add(file(14, []byte{opMeta, 1, 1, 2, 3, 4, 2, 7, 0}, key(typeString, "k", str("v"))))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		// Almost every input fails the checksum: add the same body with a valid one.
 		all := [][]byte{b}
 		if len(b) > 9+9 {
-			for _, version := range []int{10, maxRedis, maxValkey} {
+			for _, version := range []int{10, maxRedisVersion, maxValkeyVersion} {
 				all = append(all, file(version, b[9:len(b)-9]))
 			}
 		}
@@ -223,10 +223,10 @@ func TestMemoryIsBounded(t *testing.T) {
 func FuzzReadFunctionDump(f *testing.F) {
 	const source = "#!lua name=l\nredis.register_function('f', function() return 1 end)"
 	f.Add(AppendFunctionDump(nil, []string{source, "2"}))
-	f.Add(appendFoot([]byte("\xf6\x01l\x03LUA\x01\x01d\x04code"), 0))
-	f.Add(appendFoot([]byte("\x00\x01v"), 0))
+	f.Add(appendFooter([]byte("\xf6\x01l\x03LUA\x01\x01d\x04code"), 0))
+	f.Add(appendFooter([]byte("\x00\x01v"), 0))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		b = appendFoot(b[:max(0, len(b)-dumpFoot)], 0)
+		b = appendFooter(b[:max(0, len(b)-dumpFooterSize)], 0)
 		sources, err := ReadFunctionDump(b)
 		if err != nil {
 			if !errors.Is(err, ErrFormat) && !errors.Is(err, ErrNoFunction) {

@@ -60,7 +60,7 @@ func read(t *testing.T, file []byte) (*recorder, Info) {
 // file returns a file of that version with this body and a valid checksum.
 func file(version int, body ...[]byte) []byte {
 	b := fmt.Appendf(nil, "REDIS%04d", version)
-	if version >= minValkey {
+	if version >= minValkeyVersion {
 		b = fmt.Appendf(nil, "VALKEY%03d", version)
 	}
 	b = append(append(b, bytes.Join(body, nil)...), opEOF)

@@ -6,15 +6,17 @@ import (
 	"strconv"
 )
 
-// The second string of a part of a HashTTL is when the field expires, 8 bytes as AppendExpiry writes
-// them, and its value.
+// A hash with expiring fields (HashTTL) is passed to Visitor.Part one field at a time. The first
+// argument is the field's name. The second is its expiry time, as AppendExpiry encodes it, followed
+// by its value.
 
-// AppendExpiry appends when a field expires, in unix ms, 0 for never.
+// AppendExpiry appends the expiry time of a field as 8 bytes. at is in Unix milliseconds, or 0 if
+// the field does not expire.
 func AppendExpiry(dst []byte, at int64) []byte {
 	return binary.LittleEndian.AppendUint64(dst, uint64(at))
 }
 
-// Expiry splits what AppendExpiry begins.
+// Expiry splits b into the time that AppendExpiry encoded and the value that follows it.
 func Expiry(b []byte) (at int64, val []byte, ok bool) {
 	if len(b) < 8 {
 		return 0, nil, false
@@ -23,65 +25,67 @@ func Expiry(b []byte) (at int64, val []byte, ok bool) {
 	return at, b[8:], at >= 0
 }
 
-// field passes on a field of a HashTTL, whose name is in w.a.
-func (w *walker) field(at uint64, val []byte) error {
+// emitExpiringField passes one field to the visitor. The field's name is in w.a.
+func (w *parser) emitExpiringField(at uint64, val []byte) error {
 	if at > math.MaxInt64 {
-		return w.wrong("expiry of a field is out of range")
+		return w.formatError("expiry of a field is out of range")
 	}
 	w.b = append(AppendExpiry(w.b[:0], int64(at)), val...)
 	return w.v.Part(w.a, w.b)
 }
 
-// hashTTL reads a hash with expiring fields: for each its expiry, name and value. With head, the
-// first expiry precedes them, to which they are relative.
-func (w *walker) hashTTL(head bool) error {
-	first, err := w.firstExpiry(head)
+// readHashTTL reads a hash with expiring fields, each stored as expiry time, name and value. If
+// hasMinExpiry is set, the earliest expiry time comes first, and the others are relative to it.
+func (w *parser) readHashTTL(hasMinExpiry bool) error {
+	minExpiry, err := w.readMinExpiry(hasMinExpiry)
 	if err != nil {
 		return err
 	}
-	n, err := w.length()
+	n, err := w.readLength()
 	var val []byte
 	for ; n > 0 && err == nil; n-- {
-		at, err := w.length()
+		at, err := w.readLength()
 		if err != nil {
 			return err
 		}
-		if head && at > 0 {
-			at += first - 1
+		if hasMinExpiry && at > 0 {
+			at += minExpiry - 1
 		}
-		if w.a, err = w.string(w.a[:0]); err != nil {
+		if w.a, err = w.readString(w.a[:0]); err != nil {
 			return err
 		}
-		if val, err = w.string(val[:0]); err != nil {
+		if val, err = w.readString(val[:0]); err != nil {
 			return err
 		}
-		if err := w.field(at, val); err != nil {
+		if err := w.emitExpiringField(at, val); err != nil {
 			return err
 		}
 	}
 	return err
 }
 
-func (w *walker) firstExpiry(head bool) (uint64, error) {
-	if !head {
+func (w *parser) readMinExpiry(hasMinExpiry bool) (uint64, error) {
+	if !hasMinExpiry {
 		return 0, nil
 	}
-	return w.uint64()
+	return w.readUint64()
 }
 
-// hashTTLPack reads the same hash in a listpack: name, value, expiry (not relative), ...
-func (w *walker) hashTTLPack(head bool) error {
-	if _, err := w.firstExpiry(head); err != nil {
+// readHashTTLListpack reads a hash with expiring fields from a listpack, which has the name, the
+// value and the absolute expiry time of each field.
+func (w *parser) readHashTTLListpack(hasMinExpiry bool) error {
+	if _, err := w.readMinExpiry(hasMinExpiry); err != nil {
 		return err
 	}
-	list, err := w.string(nil)
+	list, err := w.readString(nil)
 	if err != nil {
 		return err
 	}
 	n := 0
 	var val []byte
 	ok, err := eachInListpack(list, func(element []byte) error {
-		switch n++; n % 3 {
+		n++
+		switch n % 3 {
 		case 1:
 			w.a = append(w.a[:0], element...)
 		case 2:
@@ -89,48 +93,50 @@ func (w *walker) hashTTLPack(head bool) error {
 		default:
 			at, err := strconv.ParseUint(string(element), 10, 63)
 			if err != nil {
-				return w.wrong("expiry %.32q of a field is not a time", element)
+				return w.formatError("expiry %.32q of a field is not a time", element)
 			}
-			return w.field(at, val)
+			return w.emitExpiringField(at, val)
 		}
 		return nil
 	})
 	if err == nil && (!ok || n%3 != 0) {
-		err = w.wrong("malformed packed value")
+		err = w.formatError("malformed packed value")
 	}
 	return err
 }
 
-// valkeyHash reads a hash of Valkey with expiring fields: name, value, expiry or -1, ...
-func (w *walker) valkeyHash(uint64) error {
-	n, err := w.length()
+// readValkeyHashTTL reads Valkey's hash with expiring fields. Each field is stored as name, value
+// and expiry time, which is -1 if the field does not expire.
+func (w *parser) readValkeyHashTTL(uint64) error {
+	n, err := w.readLength()
 	var val []byte
 	for ; n > 0 && err == nil; n-- {
-		if w.a, err = w.string(w.a[:0]); err != nil {
+		if w.a, err = w.readString(w.a[:0]); err != nil {
 			return err
 		}
-		if val, err = w.string(val[:0]); err != nil {
+		if val, err = w.readString(val[:0]); err != nil {
 			return err
 		}
-		at, err := w.uint64()
+		at, err := w.readUint64()
 		if err != nil {
 			return err
 		}
 		if int64(at) == -1 {
 			at = 0
 		}
-		if err := w.field(at, val); err != nil {
+		if err := w.emitExpiringField(at, val); err != nil {
 			return err
 		}
 	}
 	return err
 }
 
-// writtenFirstExpiry is what Writer gives as the first expiry of a hash: it does not know all fields
-// yet. Those of the fields are relative to it, less 1, so they are written as they are.
-const writtenFirstExpiry = 1
+// writtenMinExpiry is written as the earliest expiry time of every hash, because Writer has not
+// seen the fields yet at that point. A field's time is stored as time - minimum + 1, so with a
+// minimum of 1 the times are stored unchanged.
+const writtenMinExpiry = 1
 
-func appendField(dst, name, b []byte) []byte {
+func appendExpiringField(dst, name, b []byte) []byte {
 	at, val, _ := Expiry(b)
 	return appendString(appendString(appendLength(dst, uint64(at)), name), val)
 }

@@ -5,7 +5,7 @@ import "fmt"
 // Kind is the data type of a value, whatever its encoding.
 type Kind uint8
 
-// The kinds.
+// The data types.
 const (
 	String Kind = iota + 1
 	Hash
@@ -23,7 +23,7 @@ var kindNames = [...]string{
 	Module: "module value", HashTTL: "hash with expiring fields", NewerStream: "stream of Redis 8.6 or later",
 }
 
-// String returns the kind's name in words.
+// String returns the name of the data type, for messages.
 func (k Kind) String() string {
 	if int(k) < len(kindNames) && k > 0 {
 		return kindNames[k]

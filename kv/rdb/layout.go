@@ -5,69 +5,69 @@ import (
 	"strconv"
 )
 
-// layout is the layout of the values of one type byte.
+// layout describes how the values with one type byte are stored.
 type layout struct {
 	kind    Kind
 	counted bool // the value begins with the number of its elements
-	read    func(w *walker, n uint64) error
+	read    func(w *parser, n uint64) error
 }
 
 // layouts contains every type that can be parsed. Module values written before Redis 4.0 are
 // missing: only the module itself can parse them.
 var layouts = map[byte]layout{
-	typeString: {String, false, func(w *walker, _ uint64) error { return w.whole() }},
+	typeString: {String, false, func(w *parser, _ uint64) error { return w.readSingleElement() }},
 
-	typeHash:         {Hash, true, func(w *walker, n uint64) error { return w.plain(n, 2) }},
-	typeHashZipmap:   {Hash, false, packed(eachInZipmap, 2)},
-	typeHashZiplist:  {Hash, false, packed(eachInZiplist, 2)},
-	typeHashListpack: {Hash, false, packed(eachInListpack, 2)},
+	typeHash:         {Hash, true, func(w *parser, n uint64) error { return w.readElements(n, 2) }},
+	typeHashZipmap:   {Hash, false, packedReader(eachInZipmap, 2)},
+	typeHashZiplist:  {Hash, false, packedReader(eachInZiplist, 2)},
+	typeHashListpack: {Hash, false, packedReader(eachInListpack, 2)},
 
-	typeList:        {List, true, func(w *walker, n uint64) error { return w.plain(n, 1) }},
-	typeListZiplist: {List, false, packed(eachInZiplist, 1)},
-	typeQuicklist:   {List, false, (*walker).quicklist},
-	typeQuicklist2:  {List, false, (*walker).quicklist2},
+	typeList:        {List, true, func(w *parser, n uint64) error { return w.readElements(n, 1) }},
+	typeListZiplist: {List, false, packedReader(eachInZiplist, 1)},
+	typeQuicklist:   {List, false, (*parser).readQuicklist},
+	typeQuicklist2:  {List, false, (*parser).readQuicklist2},
 
-	typeSet:         {Set, true, func(w *walker, n uint64) error { return w.plain(n, 1) }},
-	typeSetIntset:   {Set, false, packed(eachInSet, 1)},
-	typeSetListpack: {Set, false, packed(eachInListpack, 1)},
+	typeSet:         {Set, true, func(w *parser, n uint64) error { return w.readElements(n, 1) }},
+	typeSetIntset:   {Set, false, packedReader(eachInIntset, 1)},
+	typeSetListpack: {Set, false, packedReader(eachInListpack, 1)},
 
-	typeZSet:         {SortedSet, true, func(w *walker, n uint64) error { return w.scored(n, (*walker).textScore) }},
-	typeZSet2:        {SortedSet, true, func(w *walker, n uint64) error { return w.scored(n, (*walker).binaryScore) }},
-	typeZSetZiplist:  {SortedSet, false, packed(eachInZiplist, 2)},
-	typeZSetListpack: {SortedSet, false, packed(eachInListpack, 2)},
+	typeZSet:         {SortedSet, true, func(w *parser, n uint64) error { return w.readScoredMembers(n, (*parser).readTextScore) }},
+	typeZSet2:        {SortedSet, true, func(w *parser, n uint64) error { return w.readScoredMembers(n, (*parser).readBinaryScore) }},
+	typeZSetZiplist:  {SortedSet, false, packedReader(eachInZiplist, 2)},
+	typeZSetListpack: {SortedSet, false, packedReader(eachInListpack, 2)},
 
-	typeStream:  {Stream, false, func(w *walker, _ uint64) error { return w.stream(1) }},
-	typeStream2: {Stream, false, func(w *walker, _ uint64) error { return w.stream(2) }},
-	typeStream3: {Stream, false, func(w *walker, _ uint64) error { return w.stream(3) }},
+	typeStream:  {Stream, false, func(w *parser, _ uint64) error { return w.readStream(1) }},
+	typeStream2: {Stream, false, func(w *parser, _ uint64) error { return w.readStream(2) }},
+	typeStream3: {Stream, false, func(w *parser, _ uint64) error { return w.readStream(3) }},
 
-	typeStream4: {NewerStream, false, func(w *walker, _ uint64) error { return w.stream(4) }},
-	typeStream5: {NewerStream, false, func(w *walker, _ uint64) error { return w.stream(5) }},
+	typeStream4: {NewerStream, false, func(w *parser, _ uint64) error { return w.readStream(4) }},
+	typeStream5: {NewerStream, false, func(w *parser, _ uint64) error { return w.readStream(5) }},
 
-	typeModule2: {Module, false, (*walker).module},
+	typeModule2: {Module, false, (*parser).skipModuleValue},
 
-	typeHashTTL:        {HashTTL, false, func(w *walker, _ uint64) error { return w.hashTTL(true) }},
-	typeHashTTLPreGA:   {HashTTL, false, func(w *walker, _ uint64) error { return w.hashTTL(false) }},
-	typeHashTTLPack:    {HashTTL, false, func(w *walker, _ uint64) error { return w.hashTTLPack(true) }},
-	typeHashTTLPackPre: {HashTTL, false, func(w *walker, _ uint64) error { return w.hashTTLPack(false) }},
+	typeHashTTL:        {HashTTL, false, func(w *parser, _ uint64) error { return w.readHashTTL(true) }},
+	typeHashTTLPreGA:   {HashTTL, false, func(w *parser, _ uint64) error { return w.readHashTTL(false) }},
+	typeHashTTLPack:    {HashTTL, false, func(w *parser, _ uint64) error { return w.readHashTTLListpack(true) }},
+	typeHashTTLPackPre: {HashTTL, false, func(w *parser, _ uint64) error { return w.readHashTTLListpack(false) }},
 }
 
-// whole reads a string as one part.
-func (w *walker) whole() (err error) {
-	if w.a, err = w.string(w.a[:0]); err != nil {
+// readSingleElement reads one string and passes it to the visitor as a part.
+func (w *parser) readSingleElement() (err error) {
+	if w.a, err = w.readString(w.a[:0]); err != nil {
 		return err
 	}
 	return w.v.Part(w.a, nil)
 }
 
-// plain reads n parts of one or two strings each.
-func (w *walker) plain(n uint64, strings int) (err error) {
+// readElements reads n parts, each of which consists of one or two strings.
+func (w *parser) readElements(n uint64, strings int) (err error) {
 	for ; n > 0; n-- {
-		if w.a, err = w.string(w.a[:0]); err != nil {
+		if w.a, err = w.readString(w.a[:0]); err != nil {
 			return err
 		}
 		b := []byte(nil)
 		if strings == 2 {
-			if w.b, err = w.string(w.b[:0]); err != nil {
+			if w.b, err = w.readString(w.b[:0]); err != nil {
 				return err
 			}
 			b = w.b
@@ -79,68 +79,70 @@ func (w *walker) plain(n uint64, strings int) (err error) {
 	return nil
 }
 
-// walk calls emit for each element of a packed value; see packed.go.
-type walk func(b []byte, emit func([]byte) error) (ok bool, err error)
+// A packedIterator calls emit for each element of a packed value; see packed.go.
+type packedIterator func(b []byte, emit func([]byte) error) (ok bool, err error)
 
-// packed returns the reader of a packed value in which each part is one or two elements.
-func packed(each walk, strings int) func(*walker, uint64) error {
-	return func(w *walker, _ uint64) error { return w.unpack(each, strings) }
+// packedReader returns a read function for a packed value in which each part consists of one or two
+// elements.
+func packedReader(each packedIterator, strings int) func(*parser, uint64) error {
+	return func(w *parser, _ uint64) error { return w.readPacked(each, strings) }
 }
 
-func (w *walker) unpack(each walk, strings int) (err error) {
-	if w.a, err = w.string(w.a[:0]); err != nil {
+func (w *parser) readPacked(each packedIterator, strings int) (err error) {
+	if w.a, err = w.readString(w.a[:0]); err != nil {
 		return err
 	}
-	half := false // w.b holds the first string of a part
+	pairOpen := false // w.b holds the first string of a part
 	ok, err := each(w.a, func(element []byte) error {
 		if strings == 1 {
 			return w.v.Part(element, nil)
 		}
-		if half = !half; half {
+		pairOpen = !pairOpen
+		if pairOpen {
 			w.b = append(w.b[:0], element...)
 			return nil
 		}
 		return w.v.Part(w.b, element)
 	})
-	if err == nil && (!ok || half) {
-		err = w.wrong("malformed packed value")
+	if err == nil && (!ok || pairOpen) {
+		err = w.formatError("malformed packed value")
 	}
 	return err
 }
 
-// quicklist reads a list of ziplists.
-func (w *walker) quicklist(uint64) error {
-	n, err := w.length()
+// readQuicklist reads a list that is stored as a sequence of ziplists.
+func (w *parser) readQuicklist(uint64) error {
+	n, err := w.readLength()
 	for ; n > 0 && err == nil; n-- {
-		err = w.unpack(eachInZiplist, 1)
+		err = w.readPacked(eachInZiplist, 1)
 	}
 	return err
 }
 
-// quicklist2 reads a list of listpacks and single large elements.
-func (w *walker) quicklist2(uint64) error {
-	n, err := w.length()
+// readQuicklist2 reads a list that is stored as a sequence of listpacks and single large elements.
+func (w *parser) readQuicklist2(uint64) error {
+	n, err := w.readLength()
 	for ; n > 0 && err == nil; n-- {
 		var container uint64
-		if container, err = w.length(); err != nil {
+		if container, err = w.readLength(); err != nil {
 			return err
 		}
 		switch container {
-		case 1:
-			err = w.whole()
-		case 2:
-			err = w.unpack(eachInListpack, 1)
+		case 1: // QUICKLIST_NODE_CONTAINER_PLAIN
+			err = w.readSingleElement()
+		case 2: // QUICKLIST_NODE_CONTAINER_PACKED
+			err = w.readPacked(eachInListpack, 1)
 		default:
-			err = w.wrong("list node of unknown container %d", container)
+			err = w.formatError("list node of unknown container %d", container)
 		}
 	}
 	return err
 }
 
-// scored reads n members, each followed by a score.
-func (w *walker) scored(n uint64, score func(*walker) (float64, error)) (err error) {
+// readScoredMembers reads n members, each followed by a score.
+func (w *parser) readScoredMembers(n uint64, score func(*parser) (float64, error)) (err error) {
 	for ; n > 0; n-- {
-		if w.a, err = w.string(w.a[:0]); err != nil {
+		if w.a, err = w.readString(w.a[:0]); err != nil {
 			return err
 		}
 		f, err := score(w)
@@ -155,15 +157,15 @@ func (w *walker) scored(n uint64, score func(*walker) (float64, error)) (err err
 	return nil
 }
 
-func (w *walker) binaryScore() (float64, error) {
-	bits, err := w.uint64()
+func (w *parser) readBinaryScore() (float64, error) {
+	bits, err := w.readUint64()
 	return math.Float64frombits(bits), err
 }
 
-// textScore reads a score in the format of Redis before 4.0: a length and decimal text, or
-// one of the lengths that mean NaN and the infinities.
-func (w *walker) textScore() (float64, error) {
-	n, err := w.byte()
+// readTextScore reads a score in the format of Redis before 4.0: a length followed by decimal text.
+// Three special lengths stand for NaN and the infinities.
+func (w *parser) readTextScore() (float64, error) {
+	n, err := w.readByte()
 	if err != nil {
 		return 0, err
 	}
@@ -175,12 +177,12 @@ func (w *walker) textScore() (float64, error) {
 	case 255:
 		return math.Inf(-1), nil
 	}
-	if w.b, err = w.append(w.b[:0], uint64(n)); err != nil {
+	if w.b, err = w.appendBytes(w.b[:0], uint64(n)); err != nil {
 		return 0, err
 	}
 	f, err := strconv.ParseFloat(string(w.b), 64)
 	if err != nil {
-		return 0, w.wrong("score %.32q is not a number", w.b)
+		return 0, w.formatError("score %.32q is not a number", w.b)
 	}
 	return f, nil
 }
@@ -195,17 +197,17 @@ const (
 	moduleString = 5
 )
 
-// module skips the value of a module: the module's ID, then its data.
-func (w *walker) module(uint64) error {
-	if err := w.lengths(1); err != nil {
+// skipModuleValue skips the value of a module: the module's ID, then its data.
+func (w *parser) skipModuleValue(uint64) error {
+	if err := w.skipLengths(1); err != nil {
 		return err
 	}
-	return w.moduleData()
+	return w.skipModuleData()
 }
 
-func (w *walker) moduleData() error {
+func (w *parser) skipModuleData() error {
 	for {
-		code, err := w.length()
+		code, err := w.readLength()
 		if err != nil {
 			return err
 		}
@@ -213,7 +215,7 @@ func (w *walker) moduleData() error {
 		case moduleEOF:
 			return nil
 		case moduleSigned, moduleNumber:
-			err = w.lengths(1)
+			err = w.skipLengths(1)
 		case moduleFloat:
 			err = w.skip(4)
 		case moduleDouble:
@@ -221,7 +223,7 @@ func (w *walker) moduleData() error {
 		case moduleString:
 			err = w.skipString()
 		default:
-			err = w.wrong("module data of unknown kind %d", code)
+			err = w.formatError("module data of unknown kind %d", code)
 		}
 		if err != nil {
 			return err

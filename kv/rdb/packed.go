@@ -5,12 +5,13 @@ import (
 	"strconv"
 )
 
-// A packed value is one string that contains all elements. Each of the functions below
-// calls emit for every element in order, and reports whether the string is well-formed. The
-// argument of emit is valid only during the call; integers are passed as decimal text.
+// A packed value is one string that contains all elements of a small collection. Each eachIn
+// function below calls emit for every element in order, and reports whether the string is
+// well-formed. The argument of emit is valid only during the call. Integers are passed as decimal
+// text.
 
-// intFrom reads an integer of 1, 2, 3, 4 or 8 bytes, little endian.
-func intFrom(b []byte) int64 {
+// littleEndianInt decodes a signed integer of 1, 2, 3, 4 or 8 bytes.
+func littleEndianInt(b []byte) int64 {
 	var n uint64
 	for i, c := range b {
 		n |= uint64(c) << (8 * i)
@@ -19,26 +20,30 @@ func intFrom(b []byte) int64 {
 	return int64(n<<shift) >> shift
 }
 
-// eachInSet walks an intset: width, count, integers.
-func eachInSet(b []byte, emit func([]byte) error) (ok bool, err error) {
+// eachInIntset iterates over an intset, which consists of the width of its integers, their count
+// and the integers.
+func eachInIntset(b []byte, emit func([]byte) error) (ok bool, err error) {
 	if len(b) < 8 {
 		return false, nil
 	}
 	width, n := binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:])
-	if b = b[8:]; width != 2 && width != 4 && width != 8 || uint64(len(b)) != uint64(width)*uint64(n) {
+	b = b[8:]
+	validWidth := width == 2 || width == 4 || width == 8
+	if !validWidth || uint64(len(b)) != uint64(width)*uint64(n) {
 		return false, nil
 	}
 	var text [20]byte
 	for ; len(b) > 0; b = b[width:] {
-		if err := emit(strconv.AppendInt(text[:0], intFrom(b[:width]), 10)); err != nil {
+		if err := emit(strconv.AppendInt(text[:0], littleEndianInt(b[:width]), 10)); err != nil {
 			return true, err
 		}
 	}
 	return true, nil
 }
 
-// eachInZipmap walks a zipmap (Redis before 2.6): count, then name, value, ..., 255.
-// Before a value there is a byte with the size of the free space after it.
+// eachInZipmap iterates over a zipmap (Redis before 2.6), which consists of a count, alternating
+// names and values, and the byte 255. Each value is preceded by a byte that gives the size of the
+// unused space after the value.
 func eachInZipmap(b []byte, emit func([]byte) error) (ok bool, err error) {
 	if len(b) < 2 {
 		return false, nil
@@ -66,7 +71,8 @@ func eachInZipmap(b []byte, emit func([]byte) error) (ok bool, err error) {
 			free = int(b[head])
 			head++
 		}
-		if b = b[head:]; size+uint64(free) > uint64(len(b)) {
+		b = b[head:]
+		if size+uint64(free) > uint64(len(b)) {
 			return false, nil
 		}
 		if err := emit(b[:size]); err != nil {
@@ -76,8 +82,8 @@ func eachInZipmap(b []byte, emit func([]byte) error) (ok bool, err error) {
 	}
 }
 
-// eachInZiplist walks a ziplist (Redis before 7.0): total bytes, offset of the last
-// element, count, elements, 255.
+// eachInZiplist iterates over a ziplist (Redis before 7.0), which consists of its total size, the
+// offset of the last element, a count, the elements and the byte 255.
 func eachInZiplist(b []byte, emit func([]byte) error) (ok bool, err error) {
 	if len(b) < 11 || binary.LittleEndian.Uint32(b) != uint32(len(b)) || b[len(b)-1] != 255 {
 		return false, nil
@@ -137,11 +143,11 @@ func ziplistInt(b []byte) (element, rest []byte, ok bool) {
 	case size == 0 || size > len(b):
 		return nil, nil, false
 	}
-	return strconv.AppendInt(nil, intFrom(b[:size]), 10), b[size:], true
+	return strconv.AppendInt(nil, littleEndianInt(b[:size]), 10), b[size:], true
 }
 
-// eachInListpack walks a listpack (Redis since 7.0): total bytes, count, elements, each
-// followed by its length, 255.
+// eachInListpack iterates over a listpack (Redis 7.0 or later), which consists of its total size, a
+// count, the elements and the byte 255. Each element is followed by its length.
 func eachInListpack(b []byte, emit func([]byte) error) (ok bool, err error) {
 	if len(b) < 7 || binary.LittleEndian.Uint32(b) != uint32(len(b)) || b[len(b)-1] != 255 {
 		return false, nil
@@ -149,7 +155,7 @@ func eachInListpack(b []byte, emit func([]byte) error) (ok bool, err error) {
 	count, seen := int(binary.LittleEndian.Uint16(b[4:])), 0
 	for b = b[6:]; len(b) > 1; seen++ {
 		element, size := listpackElement(b)
-		size += backLength(size)
+		size += backLengthSize(size)
 		if size == 0 || size >= len(b) {
 			return false, nil
 		}
@@ -161,9 +167,10 @@ func eachInListpack(b []byte, emit func([]byte) error) (ok bool, err error) {
 	return len(b) == 1 && (count == seen || count == 0xffff), nil
 }
 
-// backLength returns the size of the length that follows an element of a listpack. Redis takes
-// another byte for the greatest number that two, three or four bytes could hold.
-func backLength(size int) int {
+// backLengthSize returns the size of the length that follows a listpack element, which lets Redis
+// iterate backwards. Redis uses one byte more than necessary for the greatest number that would fit
+// in two, three or four bytes.
+func backLengthSize(size int) int {
 	switch {
 	case size == 0:
 		return 0
@@ -193,7 +200,7 @@ func listpackElement(b []byte) (element []byte, size int) {
 		if n >= len(b) {
 			return nil, 0
 		}
-		return strconv.AppendInt(nil, intFrom(b[1:1+n]), 10), 1 + n
+		return strconv.AppendInt(nil, littleEndianInt(b[1:1+n]), 10), 1 + n
 	}
 	switch {
 	case code>>7 == 0:

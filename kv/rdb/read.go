@@ -5,25 +5,25 @@ import (
 	"io"
 )
 
-// Key begins a key and its value.
+// Key describes a key. The parts of its value follow it.
 type Key struct {
 	DB       uint64 // number of the database
 	Name     []byte // valid during Visitor.Key
 	ExpireAt int64  // unix milliseconds; 0 = never
 	Kind     Kind
-	// Len is the number of elements (of a hash: fields) that the file claims, or 0 for
-	// packed values. Do not allocate by it: a damaged file may claim anything.
+	// Len is the number of elements (or hash fields) that the file claims, or 0 for packed values.
+	// Do not use it to allocate memory: a damaged file may claim any number.
 	Len uint64
 }
 
-// Visitor receives the contents of a file. Read calls Key for each key, then Part for each
-// part of its value, then End. An error ends Read, which returns it unwrapped.
+// Visitor receives the contents of a file. For each key, Read calls Key, then Part for each part of
+// the value, then End. If a method returns an error, Read stops and returns that error unwrapped.
 type Visitor interface {
 	Key(Key) error
-	// Part is called with a whole string, with name and value of a field of a hash, with
-	// an element of a list or set, with member and score of a sorted set, or with what
-	// stream.go and hashttl.go describe. It is not called for module values. Both slices are
-	// valid only during the call.
+	// Part receives a string value, a list or set element (b is nil for these), the name and value
+	// of a hash field, or the member and score of a sorted set. stream.go and hashttl.go describe
+	// the parts of their types. Part is not called for module values. Both slices are valid only
+	// during the call.
 	Part(a, b []byte) error
 	End() error
 }
@@ -31,18 +31,18 @@ type Visitor interface {
 // Info describes a file.
 type Info struct {
 	Version int
-	Valkey  bool // written by Valkey 9 or newer; earlier releases write files of Redis
+	Valkey  bool // written by Valkey 9 or later; earlier releases write the format of Redis
 	// Aux contains the auxiliary fields, such as redis-ver, up to 64 of them.
 	Aux map[string]string
-	// Functions are the texts of the libraries of functions.
+	// Functions contains the source code of each function library.
 	Functions [][]byte
 	// Metadata is the number of keys with additional module data, which is skipped.
 	Metadata int
 	// Summed is set if the file has a checksum and it matches. Redis writes none if
 	// rdbchecksum is off.
 	Summed bool
-	// AppendOnly is set if this is the first part of an append-only file, and the commands
-	// since are missing.
+	// AppendOnly is set if the file is the base of an append-only file. The commands that were
+	// logged after it are not included.
 	AppendOnly bool
 	Bytes      int64
 }
@@ -56,68 +56,70 @@ const (
 // Read parses the RDB file in r and calls v for its contents. It ignores data after the end
 // of the file, but may have read some of it from r.
 //
-// Errors: ErrFormat, ErrVersion, ErrChecksum, those of r and of v. When ErrChecksum is
-// found, v has received the whole file: a caller that must not act on damaged data reads
-// the file twice.
+// It returns ErrFormat, ErrVersion, ErrChecksum, or an error of r or v. The checksum is at the end,
+// so v has already received the complete file when Read returns ErrChecksum. A caller that must not
+// act on damaged data should read the file twice.
 func Read(r io.Reader, v Visitor) (Info, error) {
-	w := walker{source: newSource(r), v: v, info: Info{Aux: map[string]string{}}}
+	w := parser{source: newSource(r), v: v, info: Info{Aux: map[string]string{}}}
 	err := w.run()
-	w.info.Bytes = w.at()
-	// Redis 5 and 6 write the commands behind the file, Redis 7 into another one.
-	w.info.AppendOnly = err == nil && (w.info.Aux["aof-base"] == "1" || w.info.Aux["aof-preamble"] == "1" && w.more())
+	w.info.Bytes = w.offset()
+	// Redis 5 and 6 append the commands to the same file. Redis 7 writes them to another file.
+	if err == nil {
+		w.info.AppendOnly = w.info.Aux["aof-base"] == "1" || (w.info.Aux["aof-preamble"] == "1" && w.hasMore())
+	}
 	return w.info, err
 }
 
-// walker is the state of one call of Read or ReadDump.
-type walker struct {
+// parser is the state of one call of Read or ReadDump.
+type parser struct {
 	*source
 	dialect
 	v    Visitor
 	info Info
 
-	db     uint64
-	expire int64  // of the next key
-	a, b   []byte // buffers for the current part
+	db         uint64
+	nextExpiry int64  // expiry time of the next key
+	a, b       []byte // buffers for the current part
 }
 
-func (w *walker) run() error {
-	if err := w.head(); err != nil {
+func (w *parser) run() error {
+	if err := w.readHeader(); err != nil {
 		return err
 	}
 	for {
-		op, err := w.byte()
+		op, err := w.readByte()
 		if err != nil {
 			return err
 		}
 		if op == opEOF {
-			return w.finish()
+			return w.verifyChecksum()
 		}
-		if err := w.operation(op); err != nil {
+		if err := w.readOpcode(op); err != nil {
 			return err
 		}
 	}
 }
 
-func (w *walker) head() error {
-	b, err := w.small(len(magic) + 4)
+func (w *parser) readHeader() error {
+	b, err := w.readFixed(len(magic) + 4)
 	if err != nil {
 		return err
 	}
 	var ok bool
-	if w.dialect, ok = dialectOf(b); !ok {
-		return w.wrong("does not begin with %s or %s and a version", magic, magicValkey)
+	if w.dialect, ok = parseHeader(b); !ok {
+		return w.formatError("does not begin with %s or %s and a version", magic, magicValkey)
 	}
 	w.info.Version, w.info.Valkey = w.version, w.valkey
-	return w.known()
+	return w.checkSupported()
 }
 
-// finish verifies the checksum at the end.
-func (w *walker) finish() error {
-	if w.info.Version < sumVersion {
+// verifyChecksum verifies the checksum at the end.
+func (w *parser) verifyChecksum() error {
+	if w.info.Version < firstVersionWithChecksum {
 		return nil
 	}
 	got := w.checksum()
-	want, err := w.uint64()
+	want, err := w.readUint64()
 	if err != nil {
 		return err
 	}
@@ -131,55 +133,56 @@ func (w *walker) finish() error {
 	return nil
 }
 
-// operation handles one opcode. Any other byte is the type of a key, which it reads.
-func (w *walker) operation(op byte) (err error) {
+// readOpcode reads the data that follows an opcode. A byte that is not an opcode is the type of the
+// next key.
+func (w *parser) readOpcode(op byte) (err error) {
 	switch op {
 	case opSelect:
-		w.db, err = w.length()
+		w.db, err = w.readLength()
 		return err
 	case opExpireMS:
-		ms, err := w.uint64()
-		w.expire = max(int64(ms), 1) // 0 means never; a time before 1970 has passed too
+		ms, err := w.readUint64()
+		w.nextExpiry = max(int64(ms), 1) // 0 means never; a time before 1970 has passed too
 		return err
 	case opExpire:
-		b, err := w.small(4)
+		b, err := w.readFixed(4)
 		if err == nil {
-			w.expire = max(intFrom(b)*1000, 1)
+			w.nextExpiry = max(littleEndianInt(b)*1000, 1)
 		}
 		return err
 	case opResize:
-		return w.lengths(2)
+		return w.skipLengths(2)
 	case opAux:
-		return w.aux()
+		return w.readAuxField()
 	case opFreq:
 		return w.skip(1)
 	case opIdle:
-		return w.lengths(1)
+		return w.skipLengths(1)
 	case opMeta:
-		if !w.valkey && w.version >= firstMeta {
-			return w.meta()
+		if !w.valkey && w.version >= firstVersionWithKeyMetadata {
+			return w.skipKeyMetadata()
 		}
 	case opSlotInfo:
-		return w.lengths(3)
+		return w.skipLengths(3)
 	case opFunction, opFunctionOld:
-		source, err := w.library(op)
+		source, err := w.readFunctionLibrary(op)
 		w.info.Functions = append(w.info.Functions, source)
 		return err
 	case opModuleAux:
-		// Module, then "when" as an opcode and a number, then its data.
-		if err := w.lengths(3); err != nil {
+		// The module's ID, an opcode and a number that say when the data was saved, then the data.
+		if err := w.skipLengths(3); err != nil {
 			return err
 		}
-		return w.moduleData()
+		return w.skipModuleData()
 	}
-	return w.key(op)
+	return w.readKey(op)
 }
 
-func (w *walker) aux() (err error) {
-	if w.a, err = w.string(w.a[:0]); err != nil {
+func (w *parser) readAuxField() (err error) {
+	if w.a, err = w.readString(w.a[:0]); err != nil {
 		return err
 	}
-	if w.b, err = w.string(w.b[:0]); err != nil {
+	if w.b, err = w.readString(w.b[:0]); err != nil {
 		return err
 	}
 	if len(w.info.Aux) < maxAux && len(w.a)+len(w.b) <= maxAuxValue {
@@ -188,27 +191,27 @@ func (w *walker) aux() (err error) {
 	return nil
 }
 
-// key reads a key and its value.
-func (w *walker) key(kind byte) (err error) {
+// readKey reads a key and its value.
+func (w *parser) readKey(kind byte) (err error) {
 	if _, err := w.layoutOf(kind); err != nil {
 		return err
 	}
-	if w.a, err = w.string(w.a[:0]); err != nil {
+	if w.a, err = w.readString(w.a[:0]); err != nil {
 		return err
 	}
-	return w.value(kind, w.a)
+	return w.readValue(kind, w.a)
 }
 
-// value reads the value of the key with this name.
-func (w *walker) value(kind byte, name []byte) (err error) {
+// readValue reads the value of the key with this name.
+func (w *parser) readValue(kind byte, name []byte) (err error) {
 	f, err := w.layoutOf(kind)
 	if err != nil {
 		return err
 	}
-	k := Key{DB: w.db, Name: name, ExpireAt: w.expire, Kind: f.kind}
-	w.expire = 0
+	k := Key{DB: w.db, Name: name, ExpireAt: w.nextExpiry, Kind: f.kind}
+	w.nextExpiry = 0
 	if f.counted {
-		if k.Len, err = w.length(); err != nil {
+		if k.Len, err = w.readLength(); err != nil {
 			return err
 		}
 	}
@@ -219,14 +222,14 @@ func (w *walker) value(kind byte, name []byte) (err error) {
 		return err
 	}
 	// The buffers of one huge value must not stay allocated for the rest of the file.
-	if cap(w.a) > keptScratch {
+	if cap(w.a) > maxReusedBuffer {
 		w.a = nil
 	}
-	if cap(w.b) > keptScratch {
+	if cap(w.b) > maxReusedBuffer {
 		w.b = nil
 	}
 	return w.v.End()
 }
 
-// keptScratch is the largest buffer that is reused for the next value.
-const keptScratch = 1 << 20
+// maxReusedBuffer is the capacity of the largest buffer that is reused for the next value.
+const maxReusedBuffer = 1 << 20

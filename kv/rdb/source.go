@@ -5,18 +5,18 @@ import (
 	"io"
 )
 
-// source reads bytes and computes their checksum.
+// source is a buffered reader that computes the checksum of the bytes it has returned.
 type source struct {
-	expander Expander // or nil
+	expander Expander // may be nil
 
 	r   io.Reader
 	buf []byte
-	pos int // next byte
-	end int // of the data in buf
+	pos int // index in buf of the next byte
+	end int // end of the valid data in buf
 
-	sum    uint64 // checksum of everything before buf[summed]
-	summed int
-	before int64 // number of bytes before buf[0]
+	sum          uint64 // checksum of everything before buf[summed]
+	summed       int
+	bufferOffset int64 // position of buf[0] in the file
 }
 
 // bufferSize is the largest size of one read.
@@ -24,8 +24,8 @@ const bufferSize = 256 << 10
 
 func newSource(r io.Reader) *source { return &source{r: r, buf: make([]byte, bufferSize)} }
 
-// at returns the number of bytes read.
-func (s *source) at() int64 { return s.before + int64(s.pos) }
+// offset returns the number of bytes read.
+func (s *source) offset() int64 { return s.bufferOffset + int64(s.pos) }
 
 // checksum returns the checksum of all bytes read.
 func (s *source) checksum() uint64 {
@@ -37,7 +37,7 @@ func (s *source) checksum() uint64 {
 // fill makes at least one more byte available.
 func (s *source) fill() error {
 	s.checksum()
-	s.before += int64(s.pos)
+	s.bufferOffset += int64(s.pos)
 	s.end = copy(s.buf, s.buf[s.pos:s.end])
 	s.pos, s.summed = 0, 0
 	for range 100 {
@@ -53,14 +53,14 @@ func (s *source) fill() error {
 	return io.ErrNoProgress
 }
 
-// more reports whether another byte follows.
-func (s *source) more() bool { return s.pos < s.end || s.fill() == nil }
+// hasMore reports whether another byte follows.
+func (s *source) hasMore() bool { return s.pos < s.end || s.fill() == nil }
 
-// small returns the next n bytes, at most 64, valid until the next read.
-func (s *source) small(n int) ([]byte, error) {
+// readFixed returns the next n bytes, where n is at most 64. They are valid until the next read.
+func (s *source) readFixed(n int) ([]byte, error) {
 	for s.end-s.pos < n {
 		if err := s.fill(); err != nil {
-			return nil, s.cut(err)
+			return nil, s.readError(err)
 		}
 	}
 	b := s.buf[s.pos : s.pos+n]
@@ -68,21 +68,21 @@ func (s *source) small(n int) ([]byte, error) {
 	return b, nil
 }
 
-func (s *source) byte() (byte, error) {
-	b, err := s.small(1)
+func (s *source) readByte() (byte, error) {
+	b, err := s.readFixed(1)
 	if err != nil {
 		return 0, err
 	}
 	return b[0], nil
 }
 
-// append appends the next n bytes to dst, which grows only as the bytes arrive: n may be
+// appendBytes appends the next n bytes to dst. dst grows only as the bytes arrive, because n may be
 // wrong in a damaged file.
-func (s *source) append(dst []byte, n uint64) ([]byte, error) {
+func (s *source) appendBytes(dst []byte, n uint64) ([]byte, error) {
 	for n > 0 {
 		if s.pos == s.end {
 			if err := s.fill(); err != nil {
-				return dst, s.cut(err)
+				return dst, s.readError(err)
 			}
 		}
 		part := s.buf[s.pos:s.end]
@@ -101,7 +101,7 @@ func (s *source) skip(n uint64) error {
 	for n > 0 {
 		if s.pos == s.end {
 			if err := s.fill(); err != nil {
-				return s.cut(err)
+				return s.readError(err)
 			}
 		}
 		step := min(n, uint64(s.end-s.pos))
@@ -111,18 +111,18 @@ func (s *source) skip(n uint64) error {
 	return nil
 }
 
-func (s *source) uint64() (uint64, error) {
-	b, err := s.small(8)
+func (s *source) readUint64() (uint64, error) {
+	b, err := s.readFixed(8)
 	if err != nil {
 		return 0, err
 	}
 	return binary.LittleEndian.Uint64(b), nil
 }
 
-// number reads a length. If encoded is set, n is not a length but one of the special
+// readLengthOrEncoding reads a length. If encoded is set, n is not a length but one of the special
 // encodings of a string (rdb.h, RDB_ENCVAL).
-func (s *source) number() (n uint64, encoded bool, err error) {
-	first, err := s.byte()
+func (s *source) readLengthOrEncoding() (n uint64, encoded bool, err error) {
+	first, err := s.readByte()
 	if err != nil {
 		return 0, false, err
 	}
@@ -130,39 +130,39 @@ func (s *source) number() (n uint64, encoded bool, err error) {
 	case first>>6 == 0:
 		return uint64(first), false, nil
 	case first>>6 == 1:
-		second, err := s.byte()
+		second, err := s.readByte()
 		return uint64(first&0x3f)<<8 | uint64(second), false, err
 	case first>>6 == 3:
 		return uint64(first & 0x3f), true, nil
 	case first == 0x80:
-		b, err := s.small(4)
+		b, err := s.readFixed(4)
 		if err != nil {
 			return 0, false, err
 		}
 		return uint64(binary.BigEndian.Uint32(b)), false, nil
 	case first == 0x81:
-		b, err := s.small(8)
+		b, err := s.readFixed(8)
 		if err != nil {
 			return 0, false, err
 		}
 		return binary.BigEndian.Uint64(b), false, nil
 	}
-	return 0, false, s.wrong("unknown length encoding %#x", first)
+	return 0, false, s.formatError("unknown length encoding %#x", first)
 }
 
-// length reads a length, and rejects the special encodings of a string.
-func (s *source) length() (uint64, error) {
-	n, encoded, err := s.number()
+// readLength reads a length, and rejects the special encodings of a string.
+func (s *source) readLength() (uint64, error) {
+	n, encoded, err := s.readLengthOrEncoding()
 	if err == nil && encoded {
-		err = s.wrong("string encoding %d in place of a length", n)
+		err = s.formatError("string encoding %d in place of a length", n)
 	}
 	return n, err
 }
 
-// lengths skips n lengths.
-func (s *source) lengths(n int) error {
+// skipLengths skips n lengths.
+func (s *source) skipLengths(n int) error {
 	for range n {
-		if _, err := s.length(); err != nil {
+		if _, err := s.readLength(); err != nil {
 			return err
 		}
 	}

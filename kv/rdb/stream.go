@@ -7,132 +7,162 @@ import (
 	"strconv"
 )
 
-// The parts of a stream, in their order: its state, its entries, then each group followed by its
-// consumers and their pending entries. The first string begins with one of these bytes and has
-// names with their lengths before them; the second has numbers (both as in encoding/binary,
-// Uvarint). An ID is two numbers, but 16 bytes, big endian, in the first string.
+// A stream is passed to Visitor.Part(a, b) as a sequence of parts: first its state, then its
+// entries, then each consumer group, followed by the group's consumers and their pending entries.
+//
+// The first byte of a is one of the constants below, and says which kind of part it is. The rest of
+// a holds names, each preceded by its length, and b holds numbers. Lengths and numbers are encoded
+// with binary.AppendUvarint. An entry ID is two numbers in b, but 16 big-endian bytes in a.
 const (
-	StreamState    = 's' // "s"; entries, groups, last ID, greatest deleted ID, entries ever added
-	StreamEntry    = 'e' // "e" ID; names and values of the fields, each with its length
-	StreamGroup    = 'g' // "g" group; last ID delivered, entries read + 1 or 0 if that is unknown
-	StreamConsumer = 'c' // "c" group consumer; when it was seen last, unix ms
-	StreamPending  = 'p' // "p" group consumer; ID, time of the last delivery, deliveries
+	// StreamState: b has the numbers of entries and of groups, the last ID, the greatest deleted
+	// ID, and the number of entries ever added.
+	StreamState = 's'
+	// StreamEntry: a has the ID. b has the names and values of the fields, each with its length.
+	StreamEntry = 'e'
+	// StreamGroup: a has the group. b has the last delivered ID, and the number of entries read
+	// plus 1, or 0 if that number is unknown.
+	StreamGroup = 'g'
+	// StreamConsumer: a has the group and the consumer. b has the time when the consumer was last
+	// seen, in Unix milliseconds.
+	StreamConsumer = 'c'
+	// StreamPending: a has the group and the consumer. b has the ID, the time of the last
+	// delivery and the delivery count.
+	StreamPending = 'p'
 
-	// Only of a NewerStream. The last two follow the groups.
-	StreamReleased = 'r' // "r" group; ID, how many were released before, deliveries: pending for no consumer
-	StreamLimits   = 'l' // "l"; seconds for which the names of entries are remembered, names of each producer
-	StreamProduced = 'n' // "n" producer name; ID of the entry
+	// The remaining kinds occur only in a NewerStream. The last two follow the groups.
+
+	// StreamReleased is a pending entry that belongs to no consumer (XNACK). a has the group. b
+	// has the ID, the entry's position among the released entries, and the delivery count.
+	StreamReleased = 'r'
+	// StreamLimits: b has the number of seconds for which idempotency IDs (XADD IDMP) are kept,
+	// and how many are kept for each producer.
+	StreamLimits = 'l'
+	// StreamProduced: a has the producer and an idempotency ID. b has the ID of the entry.
+	StreamProduced = 'n'
 )
 
-// streamID is the size of an ID.
-const streamID = 16
+// streamIDSize is the size of an entry ID in bytes.
+const streamIDSize = 16
 
 // streamReader reads one stream.
 type streamReader struct {
-	*walker
+	*parser
 	version int
-	a, b    []byte // the part to pass on
+	a, b    []byte // the part that is being built
 
-	entries     uint64
-	first, last [2]uint64 // IDs of entries
+	// number of entries read so far
+	entries     uint64    // number of entries read so far
+	first, last [2]uint64 // IDs of the first and the last entry read so far
 }
 
-func (w *walker) stream(version int) error {
-	r := streamReader{walker: w, version: version}
-	nodes, err := w.length()
+// readStream reads a stream. version is the revision of the stream encoding, from 1 to 5.
+func (w *parser) readStream(version int) error {
+	r := streamReader{parser: w, version: version}
+	nodes, err := w.readLength()
 	for ; nodes > 0 && err == nil; nodes-- {
-		err = r.node()
+		err = r.readNode()
 	}
 	if err != nil {
 		return err
 	}
-	numbers := make([]uint64, 3, 8) // entries, last ID
-	if version >= 2 {
-		numbers = numbers[:8] // first ID, greatest deleted ID, entries ever added
-	}
-	if err := r.lengths(numbers); err != nil {
+	var length, entriesAdded uint64
+	var lastID, firstID, maxDeletedID [2]uint64
+	if length, err = r.readLength(); err != nil {
 		return err
 	}
-	groups, err := w.length()
+	if err := r.readLengths(lastID[:]); err != nil {
+		return err
+	}
+	entriesAdded = length // the best estimate for version 1, which does not store it
+	if version >= 2 {
+		if err := r.readLengths(firstID[:]); err != nil {
+			return err
+		}
+		if err := r.readLengths(maxDeletedID[:]); err != nil {
+			return err
+		}
+		if entriesAdded, err = r.readLength(); err != nil {
+			return err
+		}
+	}
+	groups, err := w.readLength()
 	if err != nil {
 		return err
 	}
-	state := []uint64{numbers[0], groups, numbers[1], numbers[2], 0, 0, numbers[0]}
-	if version >= 2 {
-		copy(state[4:], numbers[5:])
-	}
-	r.a = append(r.a[:0], StreamState)
-	if err := r.part(state...); err != nil {
+	r.beginPart(StreamState)
+	if err := r.emitPart(length, groups, lastID[0], lastID[1], maxDeletedID[0], maxDeletedID[1], entriesAdded); err != nil {
 		return err
 	}
 	for ; groups > 0 && err == nil; groups-- {
-		err = r.group()
+		err = r.readGroup()
 	}
 	if version >= 4 && err == nil {
-		err = r.producers()
+		err = r.readProducers()
 	}
 	return err
 }
 
-// producers reads the names of entries: two limits, producers, then two statistics.
-func (r *streamReader) producers() error {
+// readProducers reads the state of idempotent producers: two limits, the producers with their
+// idempotency IDs, and two statistics, which are ignored.
+func (r *streamReader) readProducers() error {
 	numbers := make([]uint64, 3)
-	if err := r.lengths(numbers); err != nil {
+	if err := r.readLengths(numbers); err != nil {
 		return err
 	}
-	r.name(StreamLimits)
-	if err := r.part(numbers[0], numbers[1]); err != nil {
+	seconds, idsPerProducer, producers := numbers[0], numbers[1], numbers[2]
+	r.beginPart(StreamLimits)
+	if err := r.emitPart(seconds, idsPerProducer); err != nil {
 		return err
 	}
-	for ; numbers[2] > 0; numbers[2]-- {
-		producer, err := r.string(nil)
+	for range producers {
+		producer, err := r.readString(nil)
 		if err != nil {
 			return err
 		}
-		names, err := r.length()
+		names, err := r.readLength()
 		for ; names > 0 && err == nil; names-- {
-			err = r.produced(producer)
+			err = r.readIdempotencyID(producer)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return r.lengths(numbers[:2])
+	return r.readLengths(numbers[:2])
 }
 
-func (r *streamReader) produced(producer []byte) error {
-	name, err := r.string(nil)
+func (r *streamReader) readIdempotencyID(producer []byte) error {
+	name, err := r.readString(nil)
 	if err != nil {
 		return err
 	}
 	id := make([]uint64, 2)
-	if err := r.lengths(id); err != nil {
+	if err := r.readLengths(id); err != nil {
 		return err
 	}
-	r.name(StreamProduced, producer, name)
-	return r.part(id...)
+	r.beginPart(StreamProduced, producer, name)
+	return r.emitPart(id...)
 }
 
-// lengths reads numbers.
-func (r *streamReader) lengths(numbers []uint64) (err error) {
+// readLengths fills numbers with length-encoded integers from the file.
+func (r *streamReader) readLengths(numbers []uint64) (err error) {
 	for i := range numbers {
-		if numbers[i], err = r.length(); err != nil {
+		if numbers[i], err = r.readLength(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// name begins a part with the names of a group and perhaps of a consumer.
-func (r *streamReader) name(kind byte, names ...[]byte) {
+// beginPart sets the first argument of the next part to its kind and the given names.
+func (r *streamReader) beginPart(kind byte, names ...[]byte) {
 	r.a = append(r.a[:0], kind)
 	for _, name := range names {
 		r.a = append(binary.AppendUvarint(r.a, uint64(len(name))), name...)
 	}
 }
 
-// part passes on a part that has numbers in its second string.
-func (r *streamReader) part(numbers ...uint64) error {
+// emitPart passes the part to the visitor, with numbers as its second argument.
+func (r *streamReader) emitPart(numbers ...uint64) error {
 	r.b = r.b[:0]
 	for _, n := range numbers {
 		r.b = binary.AppendUvarint(r.b, n)
@@ -140,37 +170,38 @@ func (r *streamReader) part(numbers ...uint64) error {
 	return r.v.Part(r.a, r.b)
 }
 
-// node reads a listpack of entries, whose IDs are relative to that before it: number of entries and
-// of deleted ones, the names that most entries have, zero; then each entry: flags, ID, its fields, how many
-// elements it has.
-func (r *streamReader) node() (err error) {
-	if r.walker.a, err = r.string(r.walker.a[:0]); err != nil {
+// readNode reads one node of a stream: a base ID and a listpack of entries, whose IDs are relative
+// to the base ID. The listpack begins with what Redis calls the master entry, which lists the field
+// names that most entries share. Each entry then consists of flags, its ID, its fields and the
+// number of its listpack elements.
+func (r *streamReader) readNode() (err error) {
+	if r.parser.a, err = r.readString(r.parser.a[:0]); err != nil {
 		return err
 	}
-	if r.walker.b, err = r.string(r.walker.b[:0]); err != nil {
+	if r.parser.b, err = r.readString(r.parser.b[:0]); err != nil {
 		return err
 	}
-	var list [][]byte // they stay valid: parts of the listpack, or numbers in memory of their own
-	ok, _ := eachInListpack(r.walker.b, func(element []byte) error {
+	var list [][]byte // The elements stay valid: each is a slice of the listpack or a newly formatted number.
+	ok, _ := eachInListpack(r.parser.b, func(element []byte) error {
 		list = append(list, element)
 		return nil
 	})
-	if !ok || len(r.walker.a) != streamID {
-		return r.wrong("malformed node of a stream")
+	if !ok || len(r.parser.a) != streamIDSize {
+		return r.formatError("malformed node of a stream")
 	}
-	n := elements{list: list}
-	n.int()
-	n.int()
-	names := n.take(n.int())
-	n.int()
-	base := [2]uint64{binary.BigEndian.Uint64(r.walker.a), binary.BigEndian.Uint64(r.walker.a[8:])}
-	for len(n.list) > 0 && !n.bad {
-		if err := r.entry(&n, base, names); err != nil {
+	cursor := listpackCursor{list: list}
+	cursor.nextInt() // number of entries
+	cursor.nextInt() // number of deleted entries
+	names := cursor.take(cursor.nextInt())
+	cursor.nextInt() // a zero ends the master entry
+	base := [2]uint64{binary.BigEndian.Uint64(r.parser.a), binary.BigEndian.Uint64(r.parser.a[8:])}
+	for len(cursor.list) > 0 && !cursor.malformed {
+		if err := r.readEntry(&cursor, base, names); err != nil {
 			return err
 		}
 	}
-	if n.bad {
-		return r.wrong("malformed node of a stream")
+	if cursor.malformed {
+		return r.formatError("malformed node of a stream")
 	}
 	return nil
 }
@@ -181,41 +212,45 @@ const (
 	streamSameNames = 2
 )
 
-func (r *streamReader) entry(n *elements, base [2]uint64, names [][]byte) error {
-	flags, ms, seq := n.int(), n.int(), n.int()
+func (r *streamReader) readEntry(cursor *listpackCursor, base [2]uint64, names [][]byte) error {
+	flags, ms, seq := cursor.nextInt(), cursor.nextInt(), cursor.nextInt()
 	r.a = binary.BigEndian.AppendUint64(append(r.a[:0], StreamEntry), base[0]+uint64(ms))
 	r.a = binary.BigEndian.AppendUint64(r.a, base[1]+uint64(seq))
 	r.b = r.b[:0]
 	count := int64(len(names))
 	if flags&streamSameNames == 0 {
-		if count = n.int(); count > math.MaxInt/2 {
-			n.bad = true
+		count = cursor.nextInt()
+		if count > math.MaxInt/2 {
+			cursor.malformed = true
 		}
 	}
 	for i := range count {
-		if n.bad {
+		if cursor.malformed {
 			return nil
 		}
 		if flags&streamSameNames == 0 {
-			r.field(n.next())
+			r.appendFieldString(cursor.next())
 		} else {
-			r.field(names[i])
+			r.appendFieldString(names[i])
 		}
-		r.field(n.next())
+		r.appendFieldString(cursor.next())
 	}
-	if n.int(); n.bad || flags&streamDeleted != 0 {
+	cursor.nextInt() // number of listpack elements
+	if cursor.malformed || flags&streamDeleted != 0 {
 		return nil
 	}
 	r.last = [2]uint64{base[0] + uint64(ms), base[1] + uint64(seq)}
-	if r.entries++; r.entries == 1 {
+	r.entries++
+	if r.entries == 1 {
 		r.first = r.last
 	}
 	return r.v.Part(r.a, r.b)
 }
 
-// readUpTo returns what version 1 does not have, the number of entries that a group has read + 1, as
-// far as its last ID tells.
-func (r *streamReader) readUpTo(id [2]uint64) uint64 {
+// estimateEntriesRead derives the number of entries that a group has read from its last delivered
+// ID, because version 1 does not store that number. It returns the number plus 1, or 0 if the ID
+// does not determine it.
+func (r *streamReader) estimateEntriesRead(id [2]uint64) uint64 {
 	switch {
 	case compareID(id, r.first) < 0 || r.entries == 0:
 		return 1
@@ -227,19 +262,20 @@ func (r *streamReader) readUpTo(id [2]uint64) uint64 {
 	return 0
 }
 
-func (r *streamReader) field(s []byte) {
+func (r *streamReader) appendFieldString(s []byte) {
 	r.b = append(binary.AppendUvarint(r.b, uint64(len(s))), s...)
 }
 
-// elements are what is left of a listpack.
-type elements struct {
-	list [][]byte
-	bad  bool
+// listpackCursor consumes the elements of a listpack. Reading past the end, or reading a
+// non-integer as an integer, sets malformed.
+type listpackCursor struct {
+	list      [][]byte
+	malformed bool
 }
 
-func (e *elements) take(n int64) [][]byte {
+func (e *listpackCursor) take(n int64) [][]byte {
 	if n < 0 || n > int64(len(e.list)) {
-		e.list, e.bad = nil, true
+		e.list, e.malformed = nil, true
 		return nil
 	}
 	taken := e.list[:n]
@@ -247,139 +283,139 @@ func (e *elements) take(n int64) [][]byte {
 	return taken
 }
 
-func (e *elements) next() []byte {
+func (e *listpackCursor) next() []byte {
 	if taken := e.take(1); taken != nil {
 		return taken[0]
 	}
 	return nil
 }
 
-func (e *elements) int() int64 {
+func (e *listpackCursor) nextInt() int64 {
 	n, err := strconv.ParseInt(string(e.next()), 10, 64)
-	e.bad = e.bad || err != nil
+	e.malformed = e.malformed || err != nil
 	return n
 }
 
-// delivery is an entry of a group that is not acknowledged.
-type delivery struct {
+// pendingEntry is an entry that a group has delivered and that has not been acknowledged.
+type pendingEntry struct {
 	id          [2]uint64
 	time, count uint64
 }
 
 func compareID(a, b [2]uint64) int { return slices.Compare(a[:], b[:]) }
 
-// id reads an ID of 16 bytes.
-func (r *streamReader) id() (id [2]uint64, err error) {
-	b, err := r.small(streamID)
+// readID reads an ID of 16 bytes.
+func (r *streamReader) readID() (id [2]uint64, err error) {
+	b, err := r.readFixed(streamIDSize)
 	if err != nil {
 		return id, err
 	}
 	return [2]uint64{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}, nil
 }
 
-func (r *streamReader) group() error {
-	name, err := r.string(nil)
+func (r *streamReader) readGroup() error {
+	name, err := r.readString(nil)
 	if err != nil {
 		return err
 	}
-	numbers := make([]uint64, 2, 3) // last ID delivered
+	numbers := make([]uint64, 2, 3) // last delivered ID
 	if r.version >= 2 {
-		numbers = numbers[:3] // entries read
+		numbers = numbers[:3] // and the number of entries read
 	}
-	if err := r.lengths(numbers); err != nil {
+	if err := r.readLengths(numbers); err != nil {
 		return err
 	}
-	read := r.readUpTo([2]uint64(numbers))
+	read := r.estimateEntriesRead([2]uint64(numbers))
 	if r.version >= 2 {
-		read = numbers[2] + 1 // -1 if unknown
+		read = numbers[2] + 1 // Redis stores -1 if the number is unknown
 	}
-	r.name(StreamGroup, name)
-	if err := r.part(numbers[0], numbers[1], read); err != nil {
+	r.beginPart(StreamGroup, name)
+	if err := r.emitPart(numbers[0], numbers[1], read); err != nil {
 		return err
 	}
-	pending, err := r.deliveries()
+	pending, err := r.readPendingEntries()
 	if err != nil {
 		return err
 	}
-	consumers, err := r.length()
+	consumers, err := r.readLength()
 	for ; consumers > 0 && err == nil; consumers-- {
-		err = r.consumer(name, pending)
+		err = r.readConsumer(name, pending)
 	}
 	if r.version >= 5 && err == nil {
-		err = r.released(name, pending)
+		err = r.readReleased(name, pending)
 	}
 	return err
 }
 
-// released reads the IDs of a group's pending entries that no consumer has.
-func (r *streamReader) released(group []byte, pending []delivery) error {
-	n, err := r.length()
+// readReleased reads the IDs of the group's pending entries that belong to no consumer.
+func (r *streamReader) readReleased(group []byte, pending []pendingEntry) error {
+	n, err := r.readLength()
 	for i := range n {
 		if err != nil {
 			break
 		}
-		var d delivery
-		if d, err = r.deliveryOf(pending); err == nil {
-			r.name(StreamReleased, group)
-			err = r.part(d.id[0], d.id[1], i, d.count)
+		var d pendingEntry
+		if d, err = r.readPendingID(pending); err == nil {
+			r.beginPart(StreamReleased, group)
+			err = r.emitPart(d.id[0], d.id[1], i, d.count)
 		}
 	}
 	return err
 }
 
-// deliveryOf reads an ID, and finds it among the pending entries.
-func (r *streamReader) deliveryOf(pending []delivery) (d delivery, err error) {
-	id, err := r.id()
+// readPendingID reads an ID and returns the entry with that ID in pending.
+func (r *streamReader) readPendingID(pending []pendingEntry) (d pendingEntry, err error) {
+	id, err := r.readID()
 	if err != nil {
 		return d, err
 	}
-	i, ok := slices.BinarySearchFunc(pending, id, func(d delivery, id [2]uint64) int { return compareID(d.id, id) })
+	i, ok := slices.BinarySearchFunc(pending, id, func(d pendingEntry, id [2]uint64) int { return compareID(d.id, id) })
 	if !ok {
-		return d, r.wrong("a consumer's pending entry is not among those of its group")
+		return d, r.formatError("a consumer's pending entry is not among those of its group")
 	}
 	return pending[i], nil
 }
 
-func (r *streamReader) deliveries() (list []delivery, err error) {
-	n, err := r.length()
+func (r *streamReader) readPendingEntries() (list []pendingEntry, err error) {
+	n, err := r.readLength()
 	for ; n > 0 && err == nil; n-- {
-		var d delivery
-		if d.id, err = r.id(); err != nil {
+		var d pendingEntry
+		if d.id, err = r.readID(); err != nil {
 			break
 		}
-		if d.time, err = r.uint64(); err != nil {
+		if d.time, err = r.readUint64(); err != nil {
 			break
 		}
-		if d.count, err = r.length(); err == nil && len(list) > 0 && compareID(list[len(list)-1].id, d.id) >= 0 {
-			err = r.wrong("pending entries of a stream are not in order")
+		if d.count, err = r.readLength(); err == nil && len(list) > 0 && compareID(list[len(list)-1].id, d.id) >= 0 {
+			err = r.formatError("pending entries of a stream are not in order")
 		}
 		list = append(list, d)
 	}
 	return list, err
 }
 
-func (r *streamReader) consumer(group []byte, pending []delivery) error {
-	name, err := r.string(nil)
+func (r *streamReader) readConsumer(group []byte, pending []pendingEntry) error {
+	name, err := r.readString(nil)
 	if err != nil {
 		return err
 	}
-	seen, err := r.uint64()
+	seen, err := r.readUint64()
 	if err == nil && r.version >= 3 {
-		_, err = r.uint64() // when it last got an entry
+		_, err = r.readUint64() // the consumer's active time, which pingd does not keep
 	}
 	if err != nil {
 		return err
 	}
-	r.name(StreamConsumer, group, name)
-	if err := r.part(seen); err != nil {
+	r.beginPart(StreamConsumer, group, name)
+	if err := r.emitPart(seen); err != nil {
 		return err
 	}
-	n, err := r.length()
+	n, err := r.readLength()
 	for ; n > 0 && err == nil; n-- {
-		var d delivery
-		if d, err = r.deliveryOf(pending); err == nil {
-			r.name(StreamPending, group, name)
-			err = r.part(d.id[0], d.id[1], d.time, d.count)
+		var d pendingEntry
+		if d, err = r.readPendingID(pending); err == nil {
+			r.beginPart(StreamPending, group, name)
+			err = r.emitPart(d.id[0], d.id[1], d.time, d.count)
 		}
 	}
 	return err

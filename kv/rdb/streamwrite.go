@@ -7,116 +7,121 @@ import (
 	"slices"
 )
 
-// streamNode is the number of entries in a node: those of Redis have as many.
-const streamNode = 100
+// entriesPerNode is the number of entries in a node of a stream, which is also Redis's default.
+const entriesPerNode = 100
 
-// streamWriter turns the parts of a stream into its stored form. Its methods append to dst what can
-// be written, and keep back the entries of a node and the group that was begun.
+// streamWriter converts the parts of a stream (see stream.go) to the RDB encoding. Its methods
+// append to dst whatever is complete. They buffer the current node and the current consumer group,
+// because both are preceded by counts.
 type streamWriter struct {
-	newer   bool     // a NewerStream
-	state   []uint64 // numbers of StreamState
-	first   [2]uint64
-	entries uint64 // written so far
+	newer   bool      // whether the stream is a NewerStream
+	state   []uint64  // the numbers of the StreamState part
+	first   [2]uint64 // ID of the first entry
+	entries uint64    // number of entries added so far
 
-	node  []byte // a listpack without its head
-	count int    // elements in it
-	base  [2]uint64
-	inIt  uint64 // entries
+	// The current node.
+	node         []byte // the listpack, without its header
+	nodeElements int
+	base         [2]uint64 // the ID that the node's entries are relative to
+	nodeEntries  uint64
 
-	group     []byte // name and state of the group
-	pending   []byte
-	delivered uint64
-	consumers []streamConsumer
-	byName    map[string]int
-	released  []release
+	// The current consumer group.
+	group         []byte // its encoded name and state, or nil
+	pending       []byte
+	pendingCount  uint64
+	consumers     []streamConsumer
+	consumerIndex map[string]int
+	released      []releasedEntry
 
-	limits    []uint64 // numbers of StreamLimits
+	limits    []uint64 // the numbers of the StreamLimits part
 	producers []streamProducer
 }
 
-// release is a pending entry without a consumer.
-type release struct {
-	number uint64
-	id     []byte
+// releasedEntry is a pending entry that belongs to no consumer.
+type releasedEntry struct {
+	position uint64
+	id       []byte
 }
 
 type streamProducer struct {
 	name    string
 	entries uint64
-	b       []byte // names and IDs
+	b       []byte // encoded idempotency IDs, each followed by its entry ID
 }
 
 type streamConsumer struct {
-	head []byte // name and time
-	ids  []byte
+	header []byte // encoded name and times
+	ids    []byte
 }
 
+// add adds the next part of the stream.
 func (w *streamWriter) add(dst, a, b []byte) []byte {
 	kind, a := a[0], a[1:]
 	if kind == StreamEntry {
-		return w.entry(dst, [2]uint64{binary.BigEndian.Uint64(a), binary.BigEndian.Uint64(a[8:])}, b)
+		return w.addEntry(dst, [2]uint64{binary.BigEndian.Uint64(a), binary.BigEndian.Uint64(a[8:])}, b)
 	}
 	var numbers []uint64
 	for len(b) > 0 {
 		n, size := binary.Uvarint(b)
 		numbers, b = append(numbers, n), b[size:]
 	}
-	group, a := lengthPrefixed(a)
+	group, a := cutLengthPrefixed(a)
 	switch kind {
 	case StreamState:
 		w.state = numbers
-		dst = appendLength(dst, (numbers[0]+streamNode-1)/streamNode)
+		dst = appendLength(dst, (numbers[0]+entriesPerNode-1)/entriesPerNode)
 		if numbers[0] == 0 {
-			dst = w.tail(dst)
+			dst = w.appendMetadata(dst)
 		}
 	case StreamGroup:
 		dst = w.endGroup(dst)
 		w.group = appendLength(appendLength(appendString(nil, group), numbers[0]), numbers[1])
 		w.group = appendLength(w.group, numbers[2]-1)
-		w.byName = map[string]int{}
+		w.consumerIndex = map[string]int{}
 	case StreamConsumer:
-		name, _ := lengthPrefixed(a)
-		w.byName[string(name)] = len(w.consumers)
+		name, _ := cutLengthPrefixed(a)
+		w.consumerIndex[string(name)] = len(w.consumers)
 		head := binary.LittleEndian.AppendUint64(appendString(nil, name), numbers[0])
-		if w.newer { // when it last got an entry
+		if w.newer { // the active time, for which the seen time stands in
 			head = binary.LittleEndian.AppendUint64(head, numbers[0])
 		}
-		w.consumers = append(w.consumers, streamConsumer{head: head})
+		w.consumers = append(w.consumers, streamConsumer{header: head})
 	case StreamPending:
-		name, _ := lengthPrefixed(a)
-		c := &w.consumers[w.byName[string(name)]]
+		name, _ := cutLengthPrefixed(a)
+		c := &w.consumers[w.consumerIndex[string(name)]]
 		c.ids = appendID(c.ids, numbers[0], numbers[1])
-		w.deliver(numbers, numbers[2])
+		w.addPending(numbers, numbers[2])
 	case StreamReleased:
-		w.released = append(w.released, release{numbers[2], appendID(nil, numbers[0], numbers[1])})
-		w.deliver(numbers, 0)
+		w.released = append(w.released, releasedEntry{numbers[2], appendID(nil, numbers[0], numbers[1])})
+		w.addPending(numbers, 0)
 	case StreamLimits:
 		w.limits = numbers
 	case StreamProduced:
-		w.produce(string(group), a, numbers)
+		w.addIdempotencyID(string(group), a, numbers)
 	}
 	return dst
 }
 
-// deliver adds a pending entry of the group.
-func (w *streamWriter) deliver(numbers []uint64, at uint64) {
+// addPending adds a pending entry to the current group. numbers is from a StreamPending or
+// StreamReleased part, and at is the time of the last delivery.
+func (w *streamWriter) addPending(numbers []uint64, at uint64) {
 	w.pending = binary.LittleEndian.AppendUint64(appendID(w.pending, numbers[0], numbers[1]), at)
 	w.pending = appendLength(w.pending, numbers[3])
-	w.delivered++
+	w.pendingCount++
 }
 
-// produce adds the name that a producer has given to an entry.
-func (w *streamWriter) produce(producer string, rest []byte, id []uint64) {
+// addIdempotencyID records the idempotency ID with which a producer added the entry id.
+func (w *streamWriter) addIdempotencyID(producer string, rest []byte, id []uint64) {
 	if n := len(w.producers); n == 0 || w.producers[n-1].name != producer {
 		w.producers = append(w.producers, streamProducer{name: producer})
 	}
 	p := &w.producers[len(w.producers)-1]
-	name, _ := lengthPrefixed(rest)
+	name, _ := cutLengthPrefixed(rest)
 	p.b = appendLength(appendLength(appendString(p.b, name), id[0]), id[1])
 	p.entries++
 }
 
-func lengthPrefixed(b []byte) (s, rest []byte) {
+func cutLengthPrefixed(b []byte) (s, rest []byte) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 {
 		return nil, nil
@@ -128,98 +133,103 @@ func appendID(dst []byte, ms, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, ms), seq)
 }
 
-// entry adds an entry to the present node.
-func (w *streamWriter) entry(dst []byte, id [2]uint64, fields []byte) []byte {
+// addEntry adds an entry to the current node, and appends the node to dst once it is complete.
+func (w *streamWriter) addEntry(dst []byte, id [2]uint64, fields []byte) []byte {
 	if w.entries == 0 {
 		w.first = id
 	}
-	if w.inIt == 0 {
-		w.base, w.node, w.count = id, w.node[:0], 0
+	if w.nodeEntries == 0 {
+		w.base, w.node, w.nodeElements = id, w.node[:0], 0
 	}
-	w.int(0) // flags: the names of the fields follow
-	w.int(int64(id[0] - w.base[0]))
-	w.int(int64(id[1] - w.base[1]))
-	begin := w.count
+	w.addInt(0) // flags: the names of the fields follow
+	w.addInt(int64(id[0] - w.base[0]))
+	w.addInt(int64(id[1] - w.base[1]))
+	begin := w.nodeElements
 	n := int64(0)
 	for rest := fields; len(rest) > 0; n++ {
-		_, rest = lengthPrefixed(rest)
+		_, rest = cutLengthPrefixed(rest)
 	}
-	w.int(n / 2)
+	w.addInt(n / 2)
 	for len(fields) > 0 {
 		var s []byte
-		s, fields = lengthPrefixed(fields)
-		w.text(s)
+		s, fields = cutLengthPrefixed(fields)
+		w.addString(s)
 	}
-	w.int(int64(w.count - begin + 3)) // elements of the entry
+	w.addInt(int64(w.nodeElements - begin + 3)) // number of listpack elements in the entry
 	w.entries++
-	if w.inIt++; w.inIt < streamNode && w.entries < w.state[0] {
+	w.nodeEntries++
+	if w.nodeEntries < entriesPerNode && w.entries < w.state[0] {
 		return dst
 	}
-	dst = append(appendLength(dst, streamID), appendID(nil, w.base[0], w.base[1])...)
-	dst = w.listpack(dst)
-	w.inIt = 0
+	dst = append(appendLength(dst, streamIDSize), appendID(nil, w.base[0], w.base[1])...)
+	dst = w.appendNode(dst)
+	w.nodeEntries = 0
 	if w.entries == w.state[0] {
-		return w.tail(dst)
+		return w.appendMetadata(dst)
 	}
 	return dst
 }
 
-// listpack appends the node as a string, with what Redis calls its master entry.
-func (w *streamWriter) listpack(dst []byte) []byte {
-	entries, count := w.node, w.count
-	w.node, w.count = nil, 0
-	w.int(int64(w.inIt))
-	w.int(0) // deleted entries
-	w.int(0) // names that all entries have
-	w.int(0)
+// appendNode appends the current node as a listpack that begins with a master entry.
+func (w *streamWriter) appendNode(dst []byte) []byte {
+	entries, count := w.node, w.nodeElements
+	w.node, w.nodeElements = nil, 0
+	w.addInt(int64(w.nodeEntries))
+	w.addInt(0) // deleted entries
+	w.addInt(0) // field names that the entries share
+	w.addInt(0) // end of the master entry
 	head := w.node
 	size := 4 + 2 + len(head) + len(entries) + 1
 	dst = appendLength(dst, uint64(size))
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(size))
-	dst = binary.LittleEndian.AppendUint16(dst, uint16(min(count+w.count, math.MaxUint16)))
+	dst = binary.LittleEndian.AppendUint16(dst, uint16(min(count+w.nodeElements, math.MaxUint16)))
 	dst = append(append(append(dst, head...), entries...), 255)
 	w.node = entries
 	return dst
 }
 
-// tail appends what follows the entries.
-func (w *streamWriter) tail(dst []byte) []byte {
-	s := w.state
-	for _, n := range []uint64{s[0], s[2], s[3], w.first[0], w.first[1], s[4], s[5], s[6], s[1]} {
+// appendMetadata appends the numbers that follow the entries of a stream.
+func (w *streamWriter) appendMetadata(dst []byte) []byte {
+	length, groups := w.state[0], w.state[1]
+	lastID, maxDeletedID := w.state[2:4], w.state[4:6]
+	entriesAdded := w.state[6]
+	for _, n := range []uint64{length, lastID[0], lastID[1], w.first[0], w.first[1], maxDeletedID[0], maxDeletedID[1], entriesAdded, groups} {
 		dst = appendLength(dst, n)
 	}
 	return dst
 }
 
-// endGroup appends the group that was begun.
+// endGroup appends the current consumer group, if there is one, and resets its state.
 func (w *streamWriter) endGroup(dst []byte) []byte {
 	if w.group == nil {
 		return dst
 	}
-	dst = append(appendLength(append(dst, w.group...), w.delivered), w.pending...)
+	dst = append(appendLength(append(dst, w.group...), w.pendingCount), w.pending...)
 	dst = appendLength(dst, uint64(len(w.consumers)))
 	for _, c := range w.consumers {
-		dst = append(appendLength(append(dst, c.head...), uint64(len(c.ids)/streamID)), c.ids...)
+		dst = append(appendLength(append(dst, c.header...), uint64(len(c.ids)/streamIDSize)), c.ids...)
 	}
 	if w.newer {
-		slices.SortFunc(w.released, func(a, b release) int { return cmp.Compare(a.number, b.number) })
+		slices.SortFunc(w.released, func(a, b releasedEntry) int { return cmp.Compare(a.position, b.position) })
 		dst = appendLength(dst, uint64(len(w.released)))
 		for _, r := range w.released {
 			dst = append(dst, r.id...)
 		}
 	}
-	w.group, w.pending, w.delivered, w.consumers, w.released = nil, w.pending[:0], 0, nil, nil
+	w.group = nil
+	w.pending, w.pendingCount = w.pending[:0], 0
+	w.consumers, w.released = nil, nil
 	return dst
 }
 
-// end appends what follows the last part.
+// end appends everything that is still buffered after the last part.
 func (w *streamWriter) end(dst []byte) []byte {
 	dst = w.endGroup(dst)
 	if !w.newer {
 		return dst
 	}
 	if w.limits == nil {
-		w.limits = []uint64{100, 100}
+		w.limits = []uint64{100, 100} // the defaults of Redis
 	}
 	dst = appendLength(appendLength(dst, w.limits[0]), w.limits[1])
 	dst = appendLength(dst, uint64(len(w.producers)))
@@ -228,11 +238,11 @@ func (w *streamWriter) end(dst []byte) []byte {
 		dst = append(appendLength(appendString(dst, []byte(p.name)), p.entries), p.b...)
 		total += p.entries
 	}
-	return appendLength(appendLength(dst, total), 0) // names ever added, entries sent again
+	return appendLength(appendLength(dst, total), 0) // statistics: IDs ever added, and duplicates
 }
 
-// int adds an integer to the listpack.
-func (w *streamWriter) int(n int64) {
+// addInt adds an integer to the listpack.
+func (w *streamWriter) addInt(n int64) {
 	begin := len(w.node)
 	switch {
 	case n >= 0 && n < 1<<7:
@@ -244,11 +254,11 @@ func (w *streamWriter) int(n int64) {
 	default:
 		w.node = binary.LittleEndian.AppendUint64(append(w.node, 0xf4), uint64(n))
 	}
-	w.backLength(len(w.node) - begin)
+	w.addBackLength(len(w.node) - begin)
 }
 
-// text adds a string to the listpack.
-func (w *streamWriter) text(s []byte) {
+// addString adds a string to the listpack.
+func (w *streamWriter) addString(s []byte) {
 	begin := len(w.node)
 	switch n := len(s); {
 	case n < 1<<6:
@@ -259,18 +269,18 @@ func (w *streamWriter) text(s []byte) {
 		w.node = binary.LittleEndian.AppendUint32(append(w.node, 0xf0), uint32(n))
 	}
 	w.node = append(w.node, s...)
-	w.backLength(len(w.node) - begin)
+	w.addBackLength(len(w.node) - begin)
 }
 
-// backLength ends an element with its size, which is read backwards: seven bits a byte, the highest
-// bit set if there are more.
-func (w *streamWriter) backLength(size int) {
-	for shift := 7 * (backLength(size) - 1); shift >= 0; shift -= 7 {
+// addBackLength ends a listpack element with its size. The size is read backwards, so it has seven
+// bits in each byte, and the highest bit is set if more bytes precede it.
+func (w *streamWriter) addBackLength(size int) {
+	for shift := 7 * (backLengthSize(size) - 1); shift >= 0; shift -= 7 {
 		b := byte(size>>shift) & 0x7f
-		if shift < 7*(backLength(size)-1) {
+		if shift < 7*(backLengthSize(size)-1) {
 			b |= 0x80
 		}
 		w.node = append(w.node, b)
 	}
-	w.count++
+	w.nodeElements++
 }

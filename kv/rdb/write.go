@@ -9,9 +9,8 @@ import (
 	"strconv"
 )
 
-// writtenVersion is the version that Writer writes. Redis since 5.0 loads it, since 7.0 if there
-// are streams or functions, since 7.4 if there are hashes with expiring fields, and since 8.8 if
-// there is a NewerStream.
+// writtenVersion is the RDB version that Writer writes. Loading the file needs Redis 5.0, or 7.0 if
+// it contains streams or functions, 7.4 for hashes with expiring fields, and 8.8 for a NewerStream.
 const writtenVersion = 9
 
 // Writer writes an RDB file. Create it with NewWriter, call Key and Part for each key, then
@@ -22,18 +21,18 @@ type Writer struct {
 	sum uint64
 	err error
 
-	db      uint64
-	started bool // a database is selected
-	kind    Kind
-	left    uint64 // elements of the current value still to be written
-	stream  *streamWriter
+	db         uint64
+	dbSelected bool
+	kind       Kind
+	partsLeft  uint64 // parts of the current value that are still to be written
+	stream     *streamWriter
 }
 
-// flushAt is the number of buffered bytes from which they are written.
-const flushAt = 64 << 10
+// flushThreshold is the buffer size at which the buffer is written.
+const flushThreshold = 64 << 10
 
-// NewWriter returns a Writer to w that begins with the auxiliary fields aux, names and
-// values in turn.
+// NewWriter returns a Writer that writes to w. aux contains the names and values of the file's
+// auxiliary fields, alternating.
 func NewWriter(w io.Writer, aux ...string) *Writer {
 	f := &Writer{w: w}
 	f.buf = fmt.Appendf(f.buf, "%s%04d", magic, writtenVersion)
@@ -44,18 +43,18 @@ func NewWriter(w io.Writer, aux ...string) *Writer {
 	return f
 }
 
-// Key begins a key. Exactly k.Len calls of Part must follow, for a string one.
+// Key begins a key. Exactly k.Len calls of Part must follow. k.Len is 1 for a string.
 func (f *Writer) Key(k Key) {
-	if f.left != 0 && f.err == nil {
+	if f.partsLeft != 0 && f.err == nil {
 		f.err = errors.New("write RDB file: the number of elements differs from the announced length")
 	}
-	kind, ok := written[k.Kind]
+	kind, ok := typeBytes[k.Kind]
 	if !ok && f.err == nil {
 		f.err = fmt.Errorf("write RDB file: unsupported type: %s", k.Kind)
 	}
-	f.key(k.DB, kind, k.Name, k.ExpireAt)
+	f.appendKeyHeader(k.DB, kind, k.Name, k.ExpireAt)
 	f.buf = appendCount(f.buf, k.Kind, k.Len)
-	f.kind, f.left = k.Kind, k.Len
+	f.kind, f.partsLeft = k.Kind, k.Len
 	f.stream = nil
 	if k.Kind == Stream || k.Kind == NewerStream {
 		f.stream = &streamWriter{newer: k.Kind == NewerStream}
@@ -64,18 +63,22 @@ func (f *Writer) Key(k Key) {
 
 // Part writes an element of the current key, in the form that Visitor.Part describes.
 func (f *Writer) Part(a, b []byte) {
-	if f.left--; f.stream == nil {
+	f.partsLeft--
+	if f.stream == nil {
 		f.buf = appendPart(f.buf, f.kind, a, b)
-	} else if f.buf = f.stream.add(f.buf, a, b); f.left == 0 {
-		f.buf = f.stream.end(f.buf)
+	} else {
+		f.buf = f.stream.add(f.buf, a, b)
+		if f.partsLeft == 0 {
+			f.buf = f.stream.end(f.buf)
+		}
 	}
-	f.flush(flushAt)
+	f.flush(flushThreshold)
 }
 
-func (f *Writer) key(db uint64, kind byte, name []byte, expireAt int64) {
-	if !f.started || db != f.db {
+func (f *Writer) appendKeyHeader(db uint64, kind byte, name []byte, expireAt int64) {
+	if !f.dbSelected || db != f.db {
 		f.buf = appendLength(append(f.buf, opSelect), db)
-		f.db, f.started = db, true
+		f.db, f.dbSelected = db, true
 	}
 	if expireAt != 0 {
 		f.buf = append(f.buf, opExpireMS)
@@ -93,7 +96,8 @@ func (f *Writer) flush(size int) {
 	if _, err := f.w.Write(f.buf); err != nil {
 		f.err = fmt.Errorf("write RDB file: %w", err)
 	}
-	if f.buf = f.buf[:0]; cap(f.buf) > keptScratch {
+	f.buf = f.buf[:0]
+	if cap(f.buf) > maxReusedBuffer {
 		f.buf = nil
 	}
 }
@@ -103,7 +107,7 @@ func (f *Writer) Err() error { return f.err }
 
 // Close ends the file; it does not close the underlying writer.
 func (f *Writer) Close() error {
-	if f.left != 0 && f.err == nil {
+	if f.partsLeft != 0 && f.err == nil {
 		f.err = errors.New("write RDB file: the number of elements differs from the announced length")
 	}
 	f.buf = append(f.buf, opEOF)
@@ -116,8 +120,8 @@ func (f *Writer) Close() error {
 	return f.err
 }
 
-// written maps each supported kind to its type byte.
-var written = map[Kind]byte{String: typeString, Hash: typeHash, List: typeList, Set: typeSet, SortedSet: typeZSet2, Stream: typeStream2, HashTTL: typeHashTTL, NewerStream: typeStream5}
+// typeBytes maps each supported kind to its type byte.
+var typeBytes = map[Kind]byte{String: typeString, Hash: typeHash, List: typeList, Set: typeSet, SortedSet: typeZSet2, Stream: typeStream2, HashTTL: typeHashTTL, NewerStream: typeStream5}
 
 // appendCount appends the number of elements, except for a string and a stream.
 func appendCount(dst []byte, k Kind, n uint64) []byte {
@@ -125,7 +129,7 @@ func appendCount(dst []byte, k Kind, n uint64) []byte {
 	case String, Stream, NewerStream:
 		return dst
 	case HashTTL:
-		dst = binary.LittleEndian.AppendUint64(dst, writtenFirstExpiry)
+		dst = binary.LittleEndian.AppendUint64(dst, writtenMinExpiry)
 	}
 	return appendLength(dst, n)
 }
@@ -133,7 +137,7 @@ func appendCount(dst []byte, k Kind, n uint64) []byte {
 // appendPart appends one element.
 func appendPart(dst []byte, k Kind, a, b []byte) []byte {
 	if k == HashTTL {
-		return appendField(dst, a, b)
+		return appendExpiringField(dst, a, b)
 	}
 	dst = appendString(dst, a)
 	switch k {
@@ -158,8 +162,8 @@ func appendLength(dst []byte, n uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(dst, 0x81), n)
 }
 
-// appendString encodes small integers as such, as Redis does, and copies other strings:
-// compression would save space in few files and cost time in all.
+// appendString appends a string. Like Redis, it stores a string that is a small integer as an
+// integer. It does not compress, which would save space in few files and cost time in all.
 func appendString(dst, s []byte) []byte {
 	if len(s) > 0 && len(s) <= 11 {
 		if n, err := strconv.ParseInt(string(s), 10, 32); err == nil && strconv.FormatInt(n, 10) == string(s) {

@@ -17,72 +17,72 @@ const (
 // 512 MiB by default and can be raised.
 const maxString = 4 << 30
 
-// string appends a string to dst, whatever its encoding.
-func (s *source) string(dst []byte) ([]byte, error) {
-	n, encoded, err := s.number()
+// readString reads a string in any encoding and appends it to dst.
+func (s *source) readString(dst []byte) ([]byte, error) {
+	n, encoded, err := s.readLengthOrEncoding()
 	switch {
 	case err != nil:
 		return dst, err
 	case !encoded && n > maxString:
-		return dst, s.wrong("string of %d bytes", n)
+		return dst, s.formatError("string of %d bytes", n)
 	case !encoded:
-		return s.append(dst, n)
+		return s.appendBytes(dst, n)
 	}
 	switch n {
 	case encInt8:
-		b, err := s.small(1)
+		b, err := s.readFixed(1)
 		if err != nil {
 			return dst, err
 		}
 		return strconv.AppendInt(dst, int64(int8(b[0])), 10), nil
 	case encInt16:
-		b, err := s.small(2)
+		b, err := s.readFixed(2)
 		if err != nil {
 			return dst, err
 		}
 		return strconv.AppendInt(dst, int64(int16(binary.LittleEndian.Uint16(b))), 10), nil
 	case encInt32:
-		b, err := s.small(4)
+		b, err := s.readFixed(4)
 		if err != nil {
 			return dst, err
 		}
 		return strconv.AppendInt(dst, int64(int32(binary.LittleEndian.Uint32(b))), 10), nil
 	case encLZF:
-		return s.compressed(dst)
+		return s.readCompressedString(dst)
 	}
-	return dst, s.wrong("string of unknown encoding %d", n)
+	return dst, s.formatError("string of unknown encoding %d", n)
 }
 
-// compressed appends an LZF string to dst.
-func (s *source) compressed(dst []byte) ([]byte, error) {
-	packed, err := s.length()
+// readCompressedString reads an LZF-compressed string and appends it to dst.
+func (s *source) readCompressedString(dst []byte) ([]byte, error) {
+	packed, err := s.readLength()
 	if err != nil {
 		return dst, err
 	}
-	size, err := s.length()
+	size, err := s.readLength()
 	if err != nil {
 		return dst, err
 	}
 	if packed > maxString || size > maxString {
-		return dst, s.wrong("string of %d bytes, compressed %d", size, packed)
+		return dst, s.formatError("string of %d bytes, compressed %d", size, packed)
 	}
-	in, err := s.append(nil, packed)
+	in, err := s.appendBytes(nil, packed)
 	if err != nil {
 		return dst, err
 	}
 	if s.expander != nil {
 		s.expander.Expand(min(int(size), MaxExpansion*len(in)))
 	}
-	out, ok := unpackLZF(dst, in, int(size))
+	out, ok := decompressLZF(dst, in, int(size))
 	if !ok {
-		return dst, s.wrong("malformed LZF data")
+		return dst, s.formatError("malformed LZF data")
 	}
 	return out, nil
 }
 
 // skipString skips a string.
 func (s *source) skipString() error {
-	n, encoded, err := s.number()
+	n, encoded, err := s.readLengthOrEncoding()
 	switch {
 	case err != nil:
 		return err
@@ -91,21 +91,21 @@ func (s *source) skipString() error {
 	case n <= encInt32:
 		return s.skip(1 << n)
 	case n == encLZF:
-		packed, err := s.length()
+		packed, err := s.readLength()
 		if err == nil {
-			err = s.lengths(1)
+			err = s.skipLengths(1)
 		}
 		if err == nil {
 			err = s.skip(packed)
 		}
 		return err
 	}
-	return s.wrong("string of unknown encoding %d", n)
+	return s.formatError("string of unknown encoding %d", n)
 }
 
-// unpackLZF decompresses in (liblzf's format) and appends the result to dst. ok is false
+// decompressLZF decompresses in (liblzf's format) and appends the result to dst. ok is false
 // unless the result has exactly size bytes.
-func unpackLZF(dst, in []byte, size int) (out []byte, ok bool) {
+func decompressLZF(dst, in []byte, size int) (out []byte, ok bool) {
 	begin, want := len(dst), len(dst)+size
 	for len(in) > 0 {
 		control := int(in[0])
