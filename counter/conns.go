@@ -2,11 +2,12 @@ package counter
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"sync"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 // Limits for slow and idle clients.
@@ -20,10 +21,6 @@ const (
 	sweepMin = 5 * time.Millisecond
 	sweepMax = 250 * time.Millisecond
 )
-
-// acceptPauseMax bounds the pause after an accept error, such as a lack of file
-// descriptors.
-const acceptPauseMax = time.Second
 
 // conns is the set of open connections.
 type conns struct {
@@ -58,33 +55,21 @@ func (s *conns) snapshot(snapshot []*conn) []*conn {
 // accept serves connections until the listener closes. It returns nil after shutdown.
 func (c *Counter) accept() error {
 	defer close(c.accepted)
-	for pause := time.Duration(0); ; {
+	for {
 		nc, err := c.listener.Accept()
-		if err == nil {
-			pause = 0
-			cn := newConn(c, nc)
-			if c.conns.add(cn) > c.cfg.MaxConns {
-				c.makeRoom()
+		if err != nil {
+			select {
+			case <-c.closing:
+				return nil
+			default:
+				return fmt.Errorf("serve %s: %w", c.listener.Addr(), err)
 			}
-			c.serving.Go(cn.serve)
-			continue
 		}
-		select {
-		case <-c.closing:
-			return nil
-		default:
+		cn := newConn(c, nc)
+		if c.conns.add(cn) > c.cfg.MaxConns {
+			c.makeRoom()
 		}
-		var passing interface{ Temporary() bool }
-		if !errors.As(err, &passing) || !passing.Temporary() {
-			return fmt.Errorf("serve %s: %w", c.listener.Addr(), err)
-		}
-		pause = min(max(5*time.Millisecond, 2*pause), acceptPauseMax)
-		c.log.Debug("could not accept a connection", "err", err, "pause", pause)
-		select {
-		case <-c.closing:
-			return nil
-		case <-time.After(pause):
-		}
+		c.serving.Go(cn.serve)
 	}
 }
 
@@ -135,7 +120,8 @@ func (c *Counter) shutdown(ctx context.Context) error {
 	_ = c.listener.Close()
 	<-c.accepted
 	silent := c.now() + c.cfg.Grace
-	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
+	delays := backoff.Exponential{Min: time.Millisecond, Max: 50 * time.Millisecond}
+	for {
 		list := c.conns.snapshot(nil)
 		if len(list) == 0 {
 			return nil
@@ -143,7 +129,7 @@ func (c *Counter) shutdown(ctx context.Context) error {
 		for _, cn := range list {
 			cn.release(c.now() >= silent)
 		}
-		if !sleep(ctx, pause) {
+		if !backoff.Sleep(ctx, delays.Next()) {
 			c.cutAll()
 			return fmt.Errorf("%d connections: %w", len(list), context.Cause(ctx))
 		}
@@ -155,18 +141,6 @@ func (c *Counter) cutAll() {
 		cn.mu.Lock()
 		cn.cut()
 		cn.mu.Unlock()
-	}
-}
-
-// sleep waits for d. It returns false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
 	}
 }
 

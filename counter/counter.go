@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"pingd/kv/socket"
 )
 
 // Counter is the visit service. Its methods may be called from any goroutine.
@@ -52,6 +54,7 @@ func New(cfg Config) (*Counter, error) {
 			return nil, fmt.Errorf("listen on %s: %w\nhint: --counter-addr=:0 takes any free port", cfg.Addr, err)
 		}
 	}
+	c.listener = socket.Retry(c.listener, c.log)
 	return c, nil
 }
 

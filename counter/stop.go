@@ -3,6 +3,8 @@ package counter
 import (
 	"context"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 // stop shuts down in an order that loses no visit:
@@ -46,7 +48,7 @@ func (c *Counter) awaitQuiet(ctx context.Context) {
 		if left <= 0 {
 			return
 		}
-		if !sleep(ctx, left) {
+		if !backoff.Sleep(ctx, left) {
 			return
 		}
 	}

@@ -28,6 +28,7 @@ var arrows = map[string][]string{
 	"monitor":               {"monitor"},
 	"monitor/clusterstatus": {"cmd/pingd", "counter", "kv", "kv/client", "kv/replica", "monitor", "proxy"},
 	"kv":                    {"kv/client", "kv/engine", "kv/replica", "kv/resp", "kv/server"},
+	"kv/backoff":            {},
 	"kv/backup":             {"kv/engine", "kv/rdb", "kv/spec"},
 	"kv/client":             {"kv/client", "kv/resp", "kv/socket", "kv/spec"},
 	"kv/engine":             {"kv/engine", "kv/lua", "kv/rdb", "kv/resp", "kv/spec"},
@@ -41,6 +42,9 @@ var arrows = map[string][]string{
 	"kv/spec":               {},
 }
 
+// sharedLeaves are small packages that every other package may import.
+var sharedLeaves = []string{"kv/backoff", "kv/socket"}
+
 // libraryUsers lists the packages that may import a library.
 var libraryUsers = map[string][]string{
 	"github.com/hashicorp/raft":  {"kv/replica"},
@@ -50,7 +54,7 @@ var libraryUsers = map[string][]string{
 	"github.com/gomodule/redigo": {"kv/client"},
 	"github.com/redis/go-redis":  {}, // tests only: its size in the binary is 8 MB
 	"github.com/tidwall/redcon":  {"kv/resp"},
-	"math/rand":                  {"proxy", "kv/replica", "kv/client", "kv/server", "counter", "monitor", "sentinel", "cmd/pingd", "integration"},
+	"math/rand":                  {"proxy", "kv/backoff", "kv/replica", "kv/client", "kv/server", "counter", "monitor", "sentinel", "cmd/pingd", "integration"},
 }
 
 // vagueNames are package names that do not say what a package does.
@@ -117,7 +121,7 @@ func TestArrowsBetweenPackages(t *testing.T) {
 		}
 		for _, imported := range p.Imports {
 			to, ours := strings.CutPrefix(imported, "pingd/")
-			if ours && !permitted(at, to) {
+			if ours && !permitted(at, to) && !slices.Contains(sharedLeaves, to) {
 				t.Errorf("%s may not import %s: there is no arrow from %s", from, to, at)
 			}
 			if isBelow(from, "cmd/pingd/node") && isBelow(to, "cmd/pingd/cli") {

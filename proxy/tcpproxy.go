@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"pingd/kv/socket"
 	"pingd/proxy/exchange"
 	"pingd/proxy/proxyproto"
 	"pingd/proxy/rawconn"
@@ -83,34 +83,24 @@ func (s *tcpProxy) Serve(ctx context.Context, ln net.Listener) error {
 }
 
 func (s *tcpProxy) accept(ctx, hard context.Context, ln net.Listener) error {
-	for {
-		if !s.enter(ctx.Done()) {
-			return nil
-		}
-		conn, err := ln.Accept()
-		if err == nil {
-			s.cfg.Gate.Accepted()
-			s.wg.Go(func() {
-				defer s.cfg.Share.Cancel()
-				defer s.cfg.Gate.Leave()
-				s.serve(hard, conn)
-			})
-			continue
-		}
-		s.cfg.Gate.Cancel()
-		s.cfg.Share.Cancel()
-		if ctx.Err() != nil {
-			return nil
-		}
-		if errors.Is(err, net.ErrClosed) {
+	for s.enter(ctx.Done()) {
+		conn, err := socket.Accept(ctx, ln, s.log)
+		if err != nil {
+			s.cfg.Gate.Cancel()
+			s.cfg.Share.Cancel()
+			if ctx.Err() != nil {
+				return nil
+			}
 			return err
 		}
-		s.log.Warn("could not accept a connection", "err", err)
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-		}
+		s.cfg.Gate.Accepted()
+		s.wg.Go(func() {
+			defer s.cfg.Share.Cancel()
+			defer s.cfg.Gate.Leave()
+			s.serve(hard, conn)
+		})
 	}
+	return nil
 }
 
 // enter waits for a slot.

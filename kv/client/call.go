@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 // Bounds of the wait before a node that failed gets a command again. An election takes a few of them.
@@ -86,8 +88,8 @@ type attempt struct {
 // schedule says when a call may try a node again.
 type schedule struct {
 	due        time.Time
-	unanswered int           // attempts in a row that had no outcome when the next one started
-	backoff    time.Duration // after the next failure
+	unanswered int                 // attempts in a row that had no outcome when the next one started
+	delays     backoff.Exponential // after failures
 }
 
 // run returns the attempt that got a final reply, and the error of the call. The attempt is nil if
@@ -256,7 +258,7 @@ func (c *call) giveUpTime() time.Time {
 func (c *call) start(ctx context.Context, n *node) {
 	s := c.tried[n]
 	if s == nil {
-		s = &schedule{backoff: backoffMin}
+		s = &schedule{delays: backoff.Exponential{Min: backoffMin, Max: backoffMax}}
 		c.tried[n] = s
 	}
 	if slices.ContainsFunc(c.pending, func(a *attempt) bool { return a.node == n }) {
@@ -331,7 +333,7 @@ func (c *call) finish(ctx context.Context, a *attempt) (*attempt, error) {
 		c.sender.Store(nil)
 	}
 	s := c.tried[a.node]
-	s.due, s.backoff = time.Now().Add(jitter(s.backoff)), min(2*s.backoff, backoffMax)
+	s.due = time.Now().Add(backoff.Jitter(s.delays.Next()))
 	return nil, nil //nolint:nilnil // undecided
 }
 

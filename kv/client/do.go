@@ -3,9 +3,10 @@ package client
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 // startTime is how long a store may take to its first answer before that is a fault: it may
@@ -122,19 +123,12 @@ func (c *Client) note(n *node, v outcome, err error) {
 	c.learnSoon(!v.final())
 }
 
-// jitter returns a time between d/2 and d. It spreads the retries of clients that failed together.
-func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2+1) }
-
-// pause waits for about d or until ctx ends.
+// pause waits for d, less some jitter. It returns the error of ctx if that is done first.
 func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(jitter(d))
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
+	if !backoff.Sleep(ctx, backoff.Jitter(d)) {
 		return ctx.Err()
-	case <-t.C:
-		return nil
 	}
+	return nil
 }
 
 // asInt reads an integer out of a reply that may be a string.

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/gomodule/redigo/redis"
+
+	"pingd/kv/backoff"
 )
 
 // keyspace begins the channels of keyspace events; the keys of all roles are in
@@ -43,7 +45,7 @@ type subscription struct {
 // run subscribes and reports until ctx ends. It returns early only with ErrAuth
 // or ErrClosed.
 func (f *subscription) run(ctx context.Context) error {
-	wait := backoffMin
+	delays := backoff.Exponential{Min: backoffMin, Max: time.Second}
 	for skip := 0; ; skip++ {
 		nodes, err := f.c.candidates(ctx)
 		if err != nil {
@@ -65,13 +67,13 @@ func (f *subscription) run(ctx context.Context) error {
 		f.report(event{disconnected: true})
 		if worked {
 			// candidates returns the best node first again.
-			skip, wait = -1, backoffMin
+			skip = -1
+			delays.Reset()
 			continue
 		}
-		if pause(ctx, wait) != nil {
+		if pause(ctx, delays.Next()) != nil {
 			return ctx.Err()
 		}
-		wait = min(2*wait, time.Second)
 	}
 }
 

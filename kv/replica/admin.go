@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pingd/kv/backoff"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/membership"
 	"pingd/kv/replica/transport"
@@ -35,7 +36,7 @@ func (r *Replica) Remove(ctx context.Context, name string) error {
 			!isRemote(err, raft.ErrLeadershipLost) || ctx.Err() != nil:
 			return err
 		}
-		pause(ctx, retryInterval) // the leader changes
+		backoff.Sleep(ctx, retryInterval) // the leader changes
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"io"
 	"time"
 
+	"pingd/kv/backoff"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/transport"
 )
@@ -61,7 +62,7 @@ func (r *Replica) catchUp(ctx context.Context) error {
 		if err == nil {
 			return r.fsm.Wait(ctx, index, 0)
 		}
-		if pause(ctx, retryInterval); ctx.Err() != nil {
+		if !backoff.Sleep(ctx, retryInterval) {
 			return ErrNoLeader
 		}
 	}

@@ -3,6 +3,8 @@ package replica
 import (
 	"context"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 // Changes yields the node's present status, and a new one after each change of leader,
@@ -92,7 +94,7 @@ func (r *Replica) WaitReplicas(ctx context.Context, n int) int {
 	// just acknowledged to a client of this node.
 	target, err := r.leaderIndex(ctx)
 	for err != nil {
-		if pause(ctx, retryInterval); ctx.Err() != nil {
+		if !backoff.Sleep(ctx, retryInterval) {
 			return have
 		}
 		target, err = r.leaderIndex(ctx)
@@ -107,6 +109,6 @@ func (r *Replica) WaitReplicas(ctx context.Context, n int) int {
 		if have = max(have, count); have >= n || ctx.Err() != nil {
 			return have
 		}
-		pause(ctx, 5*time.Millisecond)
+		backoff.Sleep(ctx, 5*time.Millisecond)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"pingd/kv/backoff"
 	"pingd/kv/engine"
 	"pingd/kv/replica/consistency"
 	"pingd/kv/replica/fsm"
@@ -104,7 +105,7 @@ func (c *Config) setDefaults() error {
 		c.Clock = boottime
 	}
 	if c.Sleep == nil {
-		c.Sleep = pause
+		c.Sleep = func(ctx context.Context, d time.Duration) { backoff.Sleep(ctx, d) }
 	}
 	if c.Now == nil {
 		c.Now = time.Now

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pingd/kv/backoff"
 	"pingd/kv/replica/transport"
 )
 
@@ -104,7 +105,7 @@ func (w *leaderWatch) run(ctx context.Context) {
 			return
 		}
 		if time.Since(last) < electionPause || !w.isRefused(ctx, l) {
-			pause(ctx, refusalTimeout) // no busy loop while connections keep ending
+			backoff.Sleep(ctx, refusalTimeout) // no busy loop while connections keep ending
 			continue
 		}
 		last = time.Now()
@@ -122,7 +123,7 @@ func (w *leaderWatch) isRefused(ctx context.Context, l followedLeader) bool {
 		if err == nil || ctx.Err() != nil || errors.Is(err, syscall.ECONNREFUSED) {
 			return errors.Is(err, syscall.ECONNREFUSED)
 		}
-		pause(ctx, again)
+		backoff.Sleep(ctx, again)
 	}
 }
 
@@ -130,7 +131,7 @@ func (w *leaderWatch) isRefused(ctx context.Context, l followedLeader) bool {
 // grow by what the leader has sent, and another node may notice its end later: it tries
 // again while this node follows the leader.
 func (w *leaderWatch) replace(ctx context.Context, l followedLeader) {
-	for began := time.Now(); time.Since(began) < replaceWithin && ctx.Err() == nil; pause(ctx, replaceAgain) {
+	for began := time.Now(); time.Since(began) < replaceWithin && ctx.Err() == nil; backoff.Sleep(ctx, replaceAgain) {
 		if now, ok := w.node.followedLeader(); !ok || now != l || w.tryReplace(ctx, l) {
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"pingd/kv/backoff"
 	"pingd/kv/engine"
 	"pingd/kv/replica/membership"
 )
@@ -73,7 +74,7 @@ func (r *Replica) awaitLevel(ctx context.Context, cmds []engine.Command) (uint8,
 			r.awaitedInVain.Store(&name)
 			return r.levelFor(cmds)
 		}
-		if pause(ctx, retryInterval); ctx.Err() != nil {
+		if !backoff.Sleep(ctx, retryInterval) {
 			return 0, ErrCanceled
 		}
 		level, err = r.levelFor(cmds)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"pingd/kv/backoff"
 	"pingd/kv/replica/membership"
 	"pingd/kv/replica/transport"
 )
@@ -115,7 +116,7 @@ func (r *Replica) leaveLossyLink(ctx context.Context) bool {
 	defer cancel()
 	if err := r.transferAsLeader(ctx, to); err != nil && r.route().Self {
 		r.log.Warn("this node loses packets to the other nodes; could not transfer the leadership", "to", to, "err", err)
-		pause(r.ctx, time.Second)
+		backoff.Sleep(r.ctx, time.Second)
 		return false
 	}
 	r.log.Warn("this node loses packets to the other nodes; transferred the leadership", "to", to)

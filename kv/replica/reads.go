@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pingd/kv/backoff"
 	"pingd/kv/engine"
 	"pingd/kv/replica/transport"
 )
@@ -75,7 +76,7 @@ func (r *Replica) awaitExpiry(ctx context.Context) (byClock bool, err error) {
 			return false, nil
 		}
 		r.proposer.Wake()
-		pause(ctx, retryInterval)
+		backoff.Sleep(ctx, retryInterval)
 		if ctx.Err() != nil {
 			return false, ctx.Err()
 		}

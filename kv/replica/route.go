@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"context"
 	"reflect"
 	"time"
 
@@ -85,16 +84,6 @@ func (r *Replica) nextExpiry() (int64, bool) {
 // lowDiskInterval is the time between entries that only let keys expire, while the disk
 // is nearly full.
 const lowDiskInterval = time.Second
-
-// pause waits for d or for the end of ctx.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
 
 // retryInterval is the time between checks of a state that is about to change.
 const retryInterval = 10 * time.Millisecond

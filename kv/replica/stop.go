@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pingd/kv/backoff"
 	"pingd/kv/replica/membership"
 )
 
@@ -26,7 +27,7 @@ func (r *Replica) HandOver(ctx context.Context) {
 		return
 	}
 	for r.route().Name == "" && r.majorityRuns() && ctx.Err() == nil { // until the next leader is known
-		pause(ctx, time.Millisecond)
+		backoff.Sleep(ctx, time.Millisecond)
 	}
 	r.log.Debug("handed leadership over")
 }
@@ -70,7 +71,7 @@ func (r *Replica) drain(ctx context.Context) {
 }
 
 func (r *Replica) awaitUnlessStranded(ctx context.Context, done func() bool) {
-	for able := time.Now(); !done() && !r.stranded.Load() && ctx.Err() == nil; pause(ctx, time.Millisecond) {
+	for able := time.Now(); !done() && !r.stranded.Load() && ctx.Err() == nil; backoff.Sleep(ctx, time.Millisecond) {
 		if r.mayCommit() {
 			able = time.Now()
 		} else if time.Since(able) >= endedAfter {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pingd/kv/backoff"
 	"pingd/kv/replica/membership"
 	"pingd/kv/replica/transport"
 )
@@ -89,7 +90,7 @@ func (r *Replica) transferTo(ctx context.Context, node *raft.Raft, to raft.Serve
 		if ctx.Err() != nil || r.prober.Disconnected(string(to.ID)) {
 			return errors.New("it was not elected in time")
 		}
-		pause(ctx, time.Millisecond)
+		backoff.Sleep(ctx, time.Millisecond)
 	}
 	return nil
 }
@@ -112,7 +113,7 @@ func (r *Replica) awaitLog(ctx context.Context, node *raft.Raft, to raft.Server,
 		if ok && s.Term == node.CurrentTerm() && s.Last+missing >= node.LastIndex() {
 			return nil
 		}
-		if pause(ctx, time.Millisecond); ctx.Err() != nil {
+		if !backoff.Sleep(ctx, time.Millisecond) {
 			return errors.New("it lacks entries of the log")
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"pingd/kv/backoff"
 	"pingd/monitor/alert"
 )
 
@@ -178,7 +179,7 @@ func (n *Notifier) serve(ctx context.Context, q *queue) {
 			return
 		case <-q.signal:
 		}
-		for q.pending() && pause(ctx, wait) {
+		for q.pending() && backoff.Sleep(ctx, wait) {
 			wait = n.attempt(ctx, q, wait)
 		}
 		wait = groupWait
@@ -196,18 +197,6 @@ func (q *queue) pending() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.waiting) > 0
-}
-
-// pause waits for d. It returns false if ctx ends before.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
 }
 
 // attempt sends the waiting changes once and returns the time to wait before the next

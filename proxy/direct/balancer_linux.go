@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 const (
@@ -120,7 +122,7 @@ func (b *Balancer) Run(ctx context.Context) {
 	for {
 		b.runRound()
 		// A ticker would shorten the round after a delay, and replies would be missed.
-		if !sleep(ctx, probeInterval) {
+		if !backoff.Sleep(ctx, probeInterval) {
 			break
 		}
 		results := b.prober.collect(b.link, b.targets)
@@ -295,14 +297,4 @@ func (b *Balancer) Status(name string) BackendStatus {
 		return BackendStatus{Problem: notProbed}
 	}
 	return BackendStatus{Problem: report.problem, Probed: report.problem != notProbed, Open: b.open[report.id], Total: b.totals[report.id]}
-}
-
-// sleep waits for d, and returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 const (
@@ -70,7 +72,7 @@ func (b *Balancer) watchOwnFlows(ctx context.Context) {
 			}
 		}
 		failing = err != nil
-		sleep(ctx, time.Duration(len(open))*urgentPausePerFlow)
+		backoff.Sleep(ctx, time.Duration(len(open))*urgentPausePerFlow)
 	}
 }
 
@@ -156,7 +158,7 @@ func (b *Balancer) watchSharedFlows(ctx context.Context) {
 			defer b.mu.Unlock()
 			b.sharedIDs = ids
 		})
-		if !sleep(ctx, time.Second) {
+		if !backoff.Sleep(ctx, time.Second) {
 			return
 		}
 	}

@@ -64,7 +64,7 @@ func (l *loop) admitUpTo(n int, p *port) {
 		fd, from, errno := accept(p.fd)
 		switch errno {
 		case 0:
-			l.pause = 0
+			l.acceptDelays.Reset()
 			gate.Accepted()
 			l.deal(fd, from, p.on)
 			continue
@@ -74,9 +74,9 @@ func (l *loop) admitUpTo(n int, p *port) {
 		case syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM:
 			// The connection stays in the backlog, and epoll would report it again and again.
 			gate.Cancel()
-			l.pause = min(max(2*l.pause, 5*time.Millisecond), time.Second)
-			l.unlisten(l.pause)
-			l.e.notice(errno, l.pause)
+			delay := l.acceptDelays.Next()
+			l.unlisten(delay)
+			l.e.notice(errno, delay)
 			return
 		}
 		gate.Cancel() // the client has closed the connection before it was accepted

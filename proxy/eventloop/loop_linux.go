@@ -11,6 +11,8 @@ import (
 	"time"
 	"unsafe"
 
+	"pingd/kv/backoff"
+	"pingd/kv/socket"
 	"pingd/proxy/exchange"
 	"pingd/proxy/rawconn"
 	"pingd/proxy/upstream"
@@ -38,21 +40,21 @@ type loop struct {
 	cipher []byte // memory for encrypted data to it
 	rec    exchange.Recorder
 
-	listening bool
-	retired   bool          // it will not listen again
-	pause     time.Duration // of the last shortage
-	pickers   map[*upstream.Set]*upstream.Picker
-	pools     map[*upstream.Server]*pool
-	unflushed []*server    // shared connections with requests to be written
-	talking   []*multiplex // clients of HTTP/2 with output
-	talked    []*multiplex // memory for talking
-	kept      int          // connections in pools
-	mayKeep   int          // what the loop has reserved of Config.Spares
-	machines  []*exchange.Machine
-	structs   []*client
-	stopping  bool
-	swept     rawconn.Instant
-	quiet     int // short waits in a row without an event
+	listening    bool
+	retired      bool                // it will not listen again
+	acceptDelays backoff.Exponential // while file descriptors or memory are short
+	pickers      map[*upstream.Set]*upstream.Picker
+	pools        map[*upstream.Server]*pool
+	unflushed    []*server    // shared connections with requests to be written
+	talking      []*multiplex // clients of HTTP/2 with output
+	talked       []*multiplex // memory for talking
+	kept         int          // connections in pools
+	mayKeep      int          // what the loop has reserved of Config.Spares
+	machines     []*exchange.Machine
+	structs      []*client
+	stopping     bool
+	swept        rawconn.Instant
+	quiet        int // short waits in a row without an event
 
 	clients atomic.Int64
 	mail    mailbox
@@ -69,7 +71,8 @@ type mailbox struct {
 
 func newLoop(e *Engine) (*loop, error) {
 	l := &loop{
-		e: e, buf: make([]byte, bodySize), pickers: map[*upstream.Set]*upstream.Picker{}, pools: map[*upstream.Server]*pool{},
+		acceptDelays: socket.AcceptBackoff(),
+		e:            e, buf: make([]byte, bodySize), pickers: map[*upstream.Set]*upstream.Picker{}, pools: map[*upstream.Server]*pool{},
 		env: exchange.Env{Config: &e.cfg.Exchange, Keys: exchange.NewKeys(), IDs: exchange.NewIDs(), Jitter: rand.Int64N},
 	}
 	l.rec = plain(e.cfg.Exchange.Record)

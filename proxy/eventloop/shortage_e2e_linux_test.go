@@ -64,7 +64,10 @@ func TestOutOfDescriptors(t *testing.T) {
 	testkit.Eventually(t, "the shortage to be logged", func() bool { return strings.Contains(log.String(), "could not accept a client") })
 	// The pause doubles with each failed accept. A loop that spins would reach a long pause at once.
 	testkit.Eventually(t, "a long pause", func() (long bool) {
-		l.onLoops(func(l *loop) { long = long || l.pause >= 320*time.Millisecond })
+		l.onLoops(func(l *loop) {
+			delays := l.acceptDelays // a copy, because Next changes it
+			long = long || delays.Next() >= 640*time.Millisecond
+		})
 		return long
 	})
 	if took := time.Since(began); took < 160*time.Millisecond {

@@ -3,7 +3,6 @@ package perconn
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -12,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pingd/kv/socket"
 	"pingd/proxy/exchange"
 	"pingd/proxy/rawconn"
 )
@@ -133,36 +133,21 @@ func (e *Engine) drain() {
 }
 
 func (e *Engine) accept(ctx context.Context, ln net.Listener, on *exchange.Listener, secure *tls.Config) error {
-	var pause time.Duration
-	for {
-		if !e.cfg.Gate.Enter(ctx.Done()) {
-			return nil
-		}
-		conn, err := ln.Accept()
-		if err == nil {
-			pause = 0
-			e.cfg.Gate.Accepted()
-			if !e.adopt(conn, nil, on, secure) {
+	for e.cfg.Gate.Enter(ctx.Done()) {
+		conn, err := socket.Accept(ctx, ln, e.log)
+		if err != nil {
+			e.cfg.Gate.Cancel()
+			if ctx.Err() != nil {
 				return nil
 			}
-			continue
-		}
-		e.cfg.Gate.Cancel()
-		if ctx.Err() != nil {
-			return nil
-		}
-		if errors.Is(err, net.ErrClosed) {
 			return err
 		}
-		// The process is out of descriptors, or the client has closed the connection
-		// already: serving continues.
-		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
-		e.log.Warn("could not accept a client", "err", err, "retry_in", pause)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		e.cfg.Gate.Accepted()
+		if !e.adopt(conn, nil, on, secure) {
+			break
 		}
 	}
+	return nil
 }
 
 // Adopt serves the client of conn, a connection to on from which early, all or a part of its first

@@ -3,6 +3,8 @@ package vip
 import (
 	"context"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 const (
@@ -48,10 +50,10 @@ func (t *tenure) findRival(ctx context.Context) string {
 		return t.lease.Rival
 	}
 	t.probe()
-	pause(ctx, probeTime)
+	backoff.Sleep(ctx, probeTime)
 	claim := t.readClaim()
 	if claim.From != "" && !claim.Verified {
-		pause(ctx, probeTime)
+		backoff.Sleep(ctx, probeTime)
 		t.readClaim()
 	}
 	if time.Since(t.verified) > 3*probeAgain { // a known rival may miss a ping or two

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 const (
@@ -109,7 +111,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 					s.set(values[key], values[key+wishSuffix])
 				}
 			})
-			pause(ctx, renewTime) // no store answers
+			backoff.Sleep(ctx, renewTime) // no store answers
 		}
 	})
 	all.Go(func() { k.balance(ctx) })
@@ -217,7 +219,7 @@ func (k *Keeper) keep(ctx context.Context, a Address, s *seen) {
 					k.cfg.Log.Warn("could not take a virtual address, retrying", "address", a, "err", err)
 				}
 				if err != nil {
-					pause(ctx, pollServing)
+					backoff.Sleep(ctx, pollServing)
 				}
 			}
 		}
@@ -274,7 +276,7 @@ func (t *trouble) tell(err error) bool {
 
 // unchanged waits, and reports whether the value is the same then.
 func (s *seen) unchanged(ctx context.Context, wait time.Duration, value string) bool {
-	pause(ctx, wait)
+	backoff.Sleep(ctx, wait)
 	now, _ := s.get()
 	return now == value && ctx.Err() == nil
 }
@@ -297,7 +299,7 @@ func (k *Keeper) counts() map[string]int {
 // balance asks other machines for the addresses that this machine should have.
 func (k *Keeper) balance(ctx context.Context) {
 	var serving time.Time
-	for ; ctx.Err() == nil; pause(ctx, time.Second) {
+	for ; ctx.Err() == nil; backoff.Sleep(ctx, time.Second) {
 		if k.cfg.Serves() != nil {
 			serving = time.Time{}
 			continue
@@ -317,7 +319,7 @@ func (k *Keeper) balance(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			_, _ = k.cfg.Store.Swap(ctx, KeyPrefix+a.Addr().String()+wishSuffix, wish, k.cfg.Name) // else again later
 			cancel()
-			pause(ctx, wishTime)
+			backoff.Sleep(ctx, wishTime)
 			break
 		}
 	}
@@ -352,18 +354,6 @@ func (k *Keeper) mark(a Address, here bool) {
 	k.mu.Unlock()
 	if n := k.notifiers[a]; n != nil {
 		n.set(here)
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
 	}
 }
 

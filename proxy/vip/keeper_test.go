@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"pingd/integration/testkit"
+	"pingd/kv/backoff"
 )
 
 // lab is a store and the neighbours of some machines, in fake time.
@@ -71,7 +72,7 @@ func (m *machine) travel(ctx context.Context) error {
 	m.mu.Lock()
 	slow := m.latency + time.Duration(m.rng.Int64N(int64(m.slow+time.Millisecond)))
 	m.mu.Unlock()
-	pause(ctx, slow)
+	backoff.Sleep(ctx, slow)
 	m.stand()
 	m.mu.Lock()
 	defer m.mu.Unlock()

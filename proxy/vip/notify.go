@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 const (
@@ -157,7 +159,7 @@ func (n *notifier) call(ctx context.Context, note *notification) error {
 	go func() {
 		select {
 		case <-note.obsolete:
-			pause(ctx, obsoleteGrace)
+			backoff.Sleep(ctx, obsoleteGrace)
 			cancel(errNotifyObsolete)
 		case <-ctx.Done():
 		}

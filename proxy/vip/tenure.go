@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 const (
@@ -102,7 +104,7 @@ func (k *Keeper) hold(ctx context.Context, a Address, s *seen, old string) error
 			_ = t.end(ctx, fmt.Errorf("the lease could not be renewed in time: %w", err))
 			return err
 		}
-		pause(ctx, renewTime-time.Since(began))
+		backoff.Sleep(ctx, renewTime-time.Since(began))
 		if ctx.Err() != nil {
 			return t.end(ctx, errors.New("pingd stops"))
 		}

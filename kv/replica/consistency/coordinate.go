@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"pingd/kv/backoff"
 	"pingd/kv/engine/keyspace"
 )
 
@@ -72,9 +73,9 @@ func (c *Checker) Compare(ctx context.Context) (*Report, error) {
 // awaitLoss returns when ctx ends, or some time after a node has stopped leading. A leader that
 // differs steps down before it returns its report.
 func (c *Checker) awaitLoss(ctx context.Context, leader string) {
-	for c.cfg.Leader() == leader && sleep(ctx, leaderPoll) {
+	for c.cfg.Leader() == leader && backoff.Sleep(ctx, leaderPoll) {
 	}
-	sleep(ctx, callTimeout)
+	backoff.Sleep(ctx, callTimeout)
 }
 
 // coordinate runs one comparison as the leader and announces its report.
@@ -245,17 +246,5 @@ func (c *Checker) announce(ctx context.Context, report *Report) {
 	c.accept(report)
 	for _, name := range uninformed {
 		c.noteRequest(name) // it still serves
-	}
-}
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

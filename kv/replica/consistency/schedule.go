@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 // DefaultInterval is the default of Config.Interval.
@@ -67,7 +69,7 @@ func (c *Checker) Run(ctx context.Context) {
 		tick = min(tick, c.cfg.Interval/2)
 	}
 	// Waking at full ticks of the clock coincides with the node's other timers.
-	for sleep(ctx, time.Until(time.Now().Truncate(tick).Add(tick))) {
+	for backoff.Sleep(ctx, time.Until(time.Now().Truncate(tick).Add(tick))) {
 		leader, members := c.cfg.Leader(), c.cfg.Members()
 		switch {
 		case leader == "":

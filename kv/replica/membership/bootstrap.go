@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"pingd/kv/backoff"
 	"pingd/kv/replica/fsm"
 )
 
@@ -156,7 +157,7 @@ func (b *Bootstrapper) Run(ctx context.Context) error {
 			logged = time.Now()
 			b.logWaiting(peers, b.diagnose(ctx, err))
 		}
-		wait(ctx, discoverInterval)
+		backoff.Sleep(ctx, discoverInterval)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

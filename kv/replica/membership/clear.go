@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pingd/kv/backoff"
 	"pingd/kv/replica/transport"
 )
 
@@ -214,7 +215,7 @@ func (m *Manager) discovered(ctx context.Context) (members []raft.Server) {
 
 // askMember asks a member about this process, until ctx ends if it is expected to answer.
 func (m *Manager) askMember(ctx context.Context, s raft.Server, expected bool) (a ClearAnswer, ok bool) {
-	for err := error(nil); ; wait(ctx, retryInterval) {
+	for err := error(nil); ; backoff.Sleep(ctx, retryInterval) {
 		asked := time.Now()
 		a, err = m.requests.askClear(ctx, m.Addr(s), m.cfg.Start)
 		if _, old := errors.AsType[transport.RemoteError](err); err == nil && !a.Starting || old { // an earlier version does not know the question

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pingd/kv/backoff"
 	"pingd/kv/replica/fsm"
 )
 
@@ -127,7 +128,7 @@ func (m *Manager) promote(ctx context.Context, s raft.Server) {
 			return
 		}
 		if st.Applied < commit || st.Term != m.cfg.Raft().CurrentTerm() {
-			wait(ctx, retryInterval)
+			backoff.Sleep(ctx, retryInterval)
 			continue
 		}
 		// AddVoter would add a member again that was removed meanwhile, or undo its

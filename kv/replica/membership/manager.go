@@ -165,12 +165,3 @@ func Await(ctx context.Context, what string, f raft.Future) error {
 	}
 	return nil
 }
-
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}

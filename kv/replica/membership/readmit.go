@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"pingd/kv/backoff"
 )
 
 // aloneAfter is how long all members have to be without a leader before a copied
@@ -59,7 +61,7 @@ func (m *Manager) Readmit(ctx context.Context, members []raft.Server) error {
 			logged = time.Now()
 			m.cfg.Logger.Warn("data directory is a copy: waiting for a leader to admit it, or for all nodes", "dir", m.cfg.Dir, "err", err)
 		}
-		wait(ctx, discoverInterval)
+		backoff.Sleep(ctx, discoverInterval)
 	}
 	return ctx.Err()
 }

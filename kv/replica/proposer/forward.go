@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"pingd/kv/backoff"
 	"pingd/kv/engine"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/transport"
@@ -73,7 +74,7 @@ func (pr *Proposer) connect(ctx context.Context, l *leaderConn, addr string) *tr
 		conn, err := pr.cfg.Bus.Connect(ctx, addr, transport.Forward)
 		if err != nil {
 			pr.cfg.Logger.Debug("could not connect to the leader", "addr", addr, "err", err)
-			pause(ctx, retryInterval) // do not retry a refused dial in a busy loop
+			backoff.Sleep(ctx, retryInterval) // do not retry a refused dial in a busy loop
 		}
 		pr.mu.Lock()
 		*l = leaderConn{conn: conn, to: addr}
@@ -206,15 +207,5 @@ func (pr *Proposer) send(conn *transport.Client, f *frame) {
 	})
 	if err != nil {
 		f.inFlight = false
-	}
-}
-
-// pause waits for d or for the end of ctx.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }

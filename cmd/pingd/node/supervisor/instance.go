@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"pingd/cmd/pingd/timerslack"
+	"pingd/kv/backoff"
 )
 
 // States of a copy.
@@ -122,7 +123,7 @@ func (i *instance) serve(ctx context.Context) {
 		for ctx.Err() == nil {
 			if err := i.app.cfg.Register(ctx, i.name, addr); err != nil && ctx.Err() == nil {
 				i.app.cfg.Log.Warn("could not register a program with the proxies, retrying", "copy", i.name, "err", err)
-				sleep(ctx, time.Second)
+				backoff.Sleep(ctx, time.Second)
 			}
 		}
 	})

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"pingd/kv/backoff"
 )
 
 // Pauses before a program that ended is started again.
@@ -27,13 +29,13 @@ type keeper struct {
 }
 
 func (k *keeper) run(ctx context.Context) {
-	pause := firstPause
+	delays := backoff.Exponential{Min: firstPause, Max: longPause}
 	for ctx.Err() == nil {
 		i, err := k.app.start(ctx, k.program, k.number)
 		if err != nil {
+			pause := delays.Next()
 			k.app.cfg.Log.Error("could not start a program", "program", k.program.Name, "err", err, "again in", pause)
-			sleep(ctx, pause)
-			pause = min(2*pause, longPause)
+			backoff.Sleep(ctx, pause)
 			continue
 		}
 		k.set(i)
@@ -45,21 +47,17 @@ func (k *keeper) run(ctx context.Context) {
 		}
 		i.end()
 		ran := time.Since(i.started)
+		var again time.Duration
 		if ran >= goodRun {
-			pause = firstPause
-		}
-		again := pause
-		if ran >= goodRun {
-			again = 0
+			delays.Reset()
+		} else {
+			again = delays.Next()
 		}
 		k.app.cfg.Log.Error("a program ended; starting it again", "copy", i.name, "result", i.result(), "ran", ran.Round(time.Millisecond), "in", again)
 		k.mu.Lock()
 		k.restarts++
 		k.mu.Unlock()
-		sleep(ctx, again)
-		if ran < goodRun {
-			pause = min(2*pause, longPause)
-		}
+		backoff.Sleep(ctx, again)
 	}
 }
 
@@ -99,7 +97,7 @@ func (k *keeper) successor(ctx context.Context, i *instance) (*instance, error) 
 	case <-next.serving:
 		k.set(next)
 		if k.program.Serves {
-			sleep(ctx, k.app.cfg.Notice)
+			backoff.Sleep(ctx, k.app.cfg.Notice)
 		}
 		i.stop()
 		return next, nil
@@ -130,13 +128,4 @@ func (k *keeper) status() CopyStatus {
 	s := i.status()
 	s.Restarts = restarts
 	return s
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
 }
