@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/zeebo/xxh3"
+
 	"pingd/kv/engine/keyspace"
 	"pingd/kv/engine/value"
 )
@@ -76,7 +78,7 @@ func (c *Call) holds(w *condition, ent *keyspace.Entry) (holds, ok bool) {
 
 const digestLength = 16
 
-func digestOf(b []byte) []byte { return fmt.Appendf(nil, "%016x", xxh3(b)) }
+func digestOf(b []byte) []byte { return fmt.Appendf(nil, "%016x", xxh3.Hash(b)) }
 
 // digest is digestOf, and counts the work.
 func (c *Call) digest(b []byte) []byte {

@@ -1,9 +1,12 @@
 package engine
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
-// The answers are those of other implementations; each length takes another way through the hash.
-func TestXXH3(t *testing.T) {
+// The expected hashes come from other implementations of XXH3. The lengths cover every branch of the algorithm.
+func TestStringDigestIsXXH3(t *testing.T) {
 	for n, want := range map[int]uint64{
 		0: 0x2d06800538d394c2, 1: 0xc44bdff4074eecdb, 2: 0x9093381c8763d62e, 3: 0xc18747dd6a92c907, 4: 0xd5edf422017ffc22,
 		5: 0xbc7ce8267f219e3d, 8: 0xfcebd701dfecbc13, 9: 0xd9760b3cede867e1, 12: 0x811da52dd804a7a9, 16: 0xe087db3d5d03ae53,
@@ -15,8 +18,8 @@ func TestXXH3(t *testing.T) {
 		for i := range b {
 			b[i] = byte(i*i*7 + i/3)
 		}
-		if got := xxh3(b); got != want {
-			t.Errorf("%d bytes: %#x, want %#x", n, got, want)
+		if got := string(digestOf(b)); got != fmt.Sprintf("%016x", want) {
+			t.Errorf("%d bytes: %s, want %016x", n, got, want)
 		}
 	}
 }
