@@ -22,7 +22,7 @@ type part struct {
 // parts passes a value to emit, split into parts if it is large.
 func parts(db uint8, name []byte, expireAt int64, v value.Value, emit func(part) error) error {
 	p := part{db: db, name: name, expireAt: expireAt, first: true}
-	return value.Parts(v, partSize, func(piece value.Value) error {
+	return value.Split(v, partSize, func(piece value.Value) error {
 		p.val = piece
 		err := emit(p)
 		p.first = false

@@ -68,14 +68,14 @@ func (c *Call) Get(key []byte) *keyspace.Entry {
 	c.guardLookup(key)
 	hash := xxhash.Sum64(key)
 	ent := c.Store.LookupHash(c.DB, hash, key)
-	if ent != nil && ent.Due(c.Now) && !c.follows {
+	if ent != nil && ent.Expired(c.Now) && !c.follows {
 		if c.Writes {
 			c.Expire(ent)
 		}
 		ent = nil
 	}
 	if ent != nil && !c.follows {
-		if h, ok := ent.Val.(*value.Hash); ok && h.Due(c.Now) {
+		if h, ok := ent.Val.(*value.Hash); ok && h.HasExpiredField(c.Now) {
 			ent = c.withoutDue(ent)
 		}
 	}
@@ -94,7 +94,7 @@ func (c *Call) Get(key []byte) *keyspace.Entry {
 
 // Expire removes an expired entry of the current database, unless a keyspace.Source says when.
 func (c *Call) Expire(ent *keyspace.Entry) {
-	if c.Store.Holds(ent) {
+	if c.Store.ExpirySuspended(ent) {
 		return
 	}
 	c.expired++
@@ -168,10 +168,10 @@ func (c *Call) Version(db uint8, key []byte) uint64 {
 	}
 	c.guardLookup(key)
 	ent := c.Store.Lookup(db, key)
-	if ent == nil || ent.Due(c.Now) {
+	if ent == nil || ent.Expired(c.Now) {
 		return 0
 	}
-	if h, ok := ent.Val.(*value.Hash); ok && h.Due(c.Now) && c.Writes && !c.follows {
+	if h, ok := ent.Val.(*value.Hash); ok && h.HasExpiredField(c.Now) && c.Writes && !c.follows {
 		c.DB, db = db, c.DB
 		ent = c.withoutDue(ent)
 		c.DB = db

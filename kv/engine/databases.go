@@ -22,7 +22,7 @@ var databaseCommands = functions{
 func cmdDBSize(c *Call) {
 	n := c.Store.Size(c.DB)
 	if c.hidesOwn() {
-		n -= c.Store.OwnKeys(c.DB)
+		n -= c.Store.SystemKeys(c.DB)
 	}
 	c.Int(int64(n))
 }
@@ -70,7 +70,7 @@ func levelWanted(cmd *spec.Command, args [][]byte) uint8 {
 func (c *Call) flush(db uint8) {
 	c.chargeDatabase(db)
 	if c.hidesOwn() {
-		c.Store.FlushUsers(db)
+		c.Store.FlushUserKeys(db)
 	} else {
 		c.Store.Flush(db)
 	}
@@ -79,7 +79,7 @@ func (c *Call) flush(db uint8) {
 // chargeDatabase counts flushing or swapping a database: pingd's own keys are moved, and WATCH
 // is told of some thousand others.
 func (c *Call) chargeDatabase(db uint8) {
-	c.charge(4*elementSteps*c.Store.OwnKeys(db) + 4*min(c.Store.Size(db), keyspace.RemovalSlots))
+	c.charge(4*elementSteps*c.Store.SystemKeys(db) + 4*min(c.Store.Size(db), keyspace.RemovalSlots))
 }
 
 // cmdSelect is SELECT within a transaction. It changes nothing: each command has its
@@ -108,7 +108,7 @@ func cmdSwapDB(c *Call) {
 	c.chargeDatabase(uint8(a))
 	c.chargeDatabase(uint8(b))
 	if c.hidesOwn() {
-		c.Store.SwapUsers(uint8(a), uint8(b))
+		c.Store.SwapUserKeys(uint8(a), uint8(b))
 	} else {
 		c.Store.Swap(uint8(a), uint8(b))
 	}
@@ -191,8 +191,8 @@ func (e *Engine) Stats() Stats {
 		FunctionMem: e.store.Functions.Bytes(),
 	}
 	for db := range uint8(Databases) {
-		s.Keys[db] = e.store.Size(db) - e.store.OwnKeys(db)
-		s.Expires[db] = e.store.Expires(db) - e.store.OwnExpires(db)
+		s.Keys[db] = e.store.Size(db) - e.store.SystemKeys(db)
+		s.Expires[db] = e.store.Expires(db) - e.store.SystemExpires(db)
 		s.Fields[db] = e.store.FieldExpires(db)
 	}
 	return s

@@ -255,14 +255,14 @@ func sweep(c *Call) {
 	budget := expirePerApply
 	for c.DB = 0; c.DB < Databases; c.DB++ {
 		for ; budget > 0; budget-- {
-			ent, ok := c.Store.FirstDue(c.DB)
-			if !ok || !ent.Due(c.Now) {
+			ent, ok := c.Store.NextExpiringKey(c.DB)
+			if !ok || !ent.Expired(c.Now) {
 				break
 			}
 			c.Expire(ent)
 		}
 		for budget > 0 {
-			ent, at, ok := c.Store.FirstFieldDue(c.DB)
+			ent, at, ok := c.Store.NextExpiringField(c.DB)
 			if !ok || at > c.Now {
 				break
 			}

@@ -150,7 +150,7 @@ func (ev *evictor) volatile() bool { return strings.HasPrefix(ev.limit.Policy, "
 
 // removable reports whether a key may be removed and is not chosen yet.
 func (ev *evictor) removable(db uint8, ent *keyspace.Entry) bool {
-	if ent.Due(ev.now) {
+	if ent.Expired(ev.now) {
 		ev.due = true
 		return false
 	}

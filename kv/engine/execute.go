@@ -158,5 +158,5 @@ func cmdRemoved(c *Call) {
 		c.Int(0)
 		return
 	}
-	c.Int(int64(c.Store.Removed(c.DB, c.Args[1])))
+	c.Int(int64(c.Store.RemovalVersion(c.DB, c.Args[1])))
 }

@@ -31,7 +31,7 @@ const fieldLevel = 4
 // returns how many it removed.
 func (c *Call) expireFields(ent *keyspace.Entry, limit int) (n int) {
 	editEntry(c, ent, ent.Name(), "hexpired", func(h *value.Hash) bool {
-		n = h.DeleteDue(c.Now, limit)
+		n = h.DeleteExpired(c.Now, limit)
 		return n > 0
 	})
 	c.expiredFields += int64(n)
@@ -42,8 +42,8 @@ func (c *Call) expireFields(ent *keyspace.Entry, limit int) (n int) {
 // withoutDue returns the entry of a hash of which fields have expired without these, nil if there are
 // no others. A write removes them.
 func (c *Call) withoutDue(ent *keyspace.Entry) *keyspace.Entry {
-	if !c.Writes || c.Store.Holds(ent) {
-		return ent.WithoutDue(c.Now)
+	if !c.Writes || c.Store.ExpirySuspended(ent) {
+		return ent.WithoutExpiredFields(c.Now)
 	}
 	c.unguarded(func() { c.expireFields(ent, math.MaxInt) })
 	if ent.Val.Elements() == 0 {

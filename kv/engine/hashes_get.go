@@ -104,7 +104,7 @@ func wholeHash(c *Call) (*value.Hash, bool) {
 
 func cmdHScan(c *Call) {
 	scanElements(c, func(h *value.Hash, cursor uint64, count int, emit func([]byte, func())) uint64 {
-		fields, next := h.Step(nil, cursor, count)
+		fields, next := h.Scan(nil, cursor, count)
 		for _, f := range fields {
 			emit(f.Name(), func() { c.Bulk(f.Value()) })
 		}

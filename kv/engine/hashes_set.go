@@ -31,7 +31,7 @@ func hset(c *Call) (added int, ok bool) {
 		// Before the first field, as in Redis: it decides the order of all of them.
 		for _, arg := range pairs {
 			if len(arg) > value.HashSmallBytes {
-				h.Widen()
+				h.MakeLarge()
 			}
 		}
 		for i := 0; i < len(pairs); i += 2 {

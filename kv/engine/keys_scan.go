@@ -20,9 +20,9 @@ func cmdScan(c *Call) {
 	if !ok {
 		return
 	}
-	keys, next := c.Store.Step(c.DB, c.Scratch[:0], pos, o.Count)
+	keys, next := c.Store.Scan(c.DB, c.Scratch[:0], pos, o.Count)
 	c.charge(2 * len(keys))
-	c.Scratch = slices.DeleteFunc(keys, func(ent *keyspace.Entry) bool { return ent.Due(c.Now) || !o.wants(c, ent) || c.hides(ent, o.Match) })
+	c.Scratch = slices.DeleteFunc(keys, func(ent *keyspace.Entry) bool { return ent.Expired(c.Now) || !o.wants(c, ent) || c.hides(ent, o.Match) })
 	c.Array(2)
 	c.BulkString(strconv.FormatUint(next, 10))
 	bulkKeys(c, c.Scratch)
@@ -46,7 +46,7 @@ func bulkKeys(c *Call, keys []*keyspace.Entry) {
 func each(c *Call, fn func(*keyspace.Entry) bool) {
 	c.Store.Each(c.DB, func(ent *keyspace.Entry) bool {
 		c.charge(2)
-		return ent.Due(c.Now) || fn(ent)
+		return ent.Expired(c.Now) || fn(ent)
 	})
 }
 
@@ -75,7 +75,7 @@ func cmdKeys(c *Call) {
 func cmdRandomKey(c *Call) {
 	var found *keyspace.Entry
 	for tries := 0; c.Store.Size(c.DB) > 0 && found == nil && tries < 100; tries++ {
-		if ent, ok := c.Store.Random(c.DB, c.Random); ok && !ent.Due(c.Now) && !c.hides(ent, nil) {
+		if ent, ok := c.Store.Random(c.DB, c.Random); ok && !ent.Expired(c.Now) && !c.hides(ent, nil) {
 			found = ent
 		}
 	}

@@ -113,7 +113,7 @@ func (e *Engine) LeaseExtensions(now int64) (cmds []Command) {
 	if slices.ContainsFunc(e.registryPrefixes(), func(prefix string) bool { return !keyspace.IsOwn([]byte(prefix)) }) {
 		e.store.EachExpiringBefore(now+maxLeaseExtension, extend) // such registrations have no index
 	} else {
-		e.store.EachOwn(extend)
+		e.store.EachSystemKey(extend)
 	}
 	return cmds
 }

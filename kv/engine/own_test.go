@@ -48,7 +48,7 @@ func TestOwnKeysAreNotTheUsers(t *testing.T) {
 		t.Error("a key that was moved kept its version")
 	}
 	// What an earlier version put into the log does what it did there.
-	if do(2, "FLUSHALL"); read("EXISTS", "/app/servers/app1") != ":0\r\n" || e.store.OwnKeys(0) != 0 {
+	if do(2, "FLUSHALL"); read("EXISTS", "/app/servers/app1") != ":0\r\n" || e.store.SystemKeys(0) != 0 {
 		t.Error("an entry of level 2 kept a key that earlier versions remove")
 	}
 	if !keyspace.IsOwn([]byte("/pingd/x")) || keyspace.IsOwn([]byte("/pingdx")) || keyspace.IsOwn(nil) {

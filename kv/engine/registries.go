@@ -33,12 +33,12 @@ type registryList struct {
 // holds the store's lock.
 func (e *Engine) registryPrefixes() []string {
 	cache := &e.reserve.registries
-	now, ownKeys := e.store.Now, min(e.store.OwnKeys(0), fewOwnKeys)
+	now, ownKeys := e.store.Now, min(e.store.SystemKeys(0), fewOwnKeys)
 	if list := cache.Load(); list != nil && list.ownKeys == ownKeys && list.readAt <= now && now < list.readAt+registriesMaxAge {
 		return list.prefixes
 	}
 	prefixes := slices.Clone(e.memory.keep)
-	e.store.EachOwn(func(ent *keyspace.Entry) {
+	e.store.EachSystemKey(func(ent *keyspace.Entry) {
 		if hasPrefix(ent.Name(), RegistriesPrefix) {
 			prefixes = slices.AppendSeq(prefixes, strings.SplitSeq(string(value.Bytes(ent.Val, nil)), "\n"))
 		}

@@ -203,7 +203,7 @@ func cmdSRandMember(c *Call) {
 
 func cmdSScan(c *Call) {
 	scanElements(c, func(s *value.Set, cursor uint64, count int, emit func([]byte, func())) uint64 {
-		return s.Step(cursor, count, func(m []byte) { emit(m, nil) })
+		return s.Scan(cursor, count, func(m []byte) { emit(m, nil) })
 	})
 }
 

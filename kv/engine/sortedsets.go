@@ -251,7 +251,7 @@ func cmdZRem(c *Call) {
 
 func cmdZScan(c *Call) {
 	scanElements(c, func(z *value.SortedSet, cursor uint64, count int, emit func([]byte, func())) uint64 {
-		return z.Step(cursor, count, func(name []byte, score float64) {
+		return z.Scan(cursor, count, func(name []byte, score float64) {
 			emit(name, func() { c.scannedScore(z, score) })
 		})
 	})

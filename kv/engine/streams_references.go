@@ -76,7 +76,7 @@ func (t *trim) applyTo(c *Call, v *value.Stream) int {
 	first, inBlock := 0, goneOfFirst(v) // first: so many of the ids are the first of the stream
 	looks := 0
 	v.Each(value.StreamID{}, func(e *value.StreamEntry) bool {
-		if t.by == trimToID && e.ID.Compare(t.minID) >= 0 || t.refs == ifAcknowledged && v.IsNew(e.ID) {
+		if t.by == trimToID && e.ID.Compare(t.minID) >= 0 || t.refs == ifAcknowledged && v.IsUnread(e.ID) {
 			return false
 		}
 		if t.limit > 0 && (looks == 0 || inBlock == 0) && int64(len(ids)+min(trimBlock-inBlock, v.Len()-looks)) > t.limit {
@@ -201,7 +201,7 @@ func (c *Call) deleteEntries(v *value.Stream, group []byte, refs references, wor
 				continue
 			}
 			changed = changed || group != nil
-			if refs == ifAcknowledged && (v.IsNew(id) || v.IsPending(id)) {
+			if refs == ifAcknowledged && (v.IsUnread(id) || v.IsPending(id)) {
 				c.Int(entryKept)
 				continue
 			}

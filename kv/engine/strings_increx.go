@@ -109,7 +109,7 @@ func (c *Call) incrIntWithin(o *increx) {
 			return
 		}
 	}
-	sum, outside := value.IntWithin(old, o.by, low, high)
+	sum, outside := value.AddIntClamped(old, o.by, low, high)
 	if outside && !o.saturate {
 		sum = old
 	}
@@ -157,13 +157,13 @@ func (c *Call) incrFloatWithin(o *increx) {
 	if !ok {
 		return
 	}
-	sum, outside := value.FloatWithin(old, o.byFloat, low, high)
+	sum, outside := value.AddFloatClamped(old, o.byFloat, low, high)
 	if outside && !o.saturate {
 		sum = old
 	}
 	added, infinite := sum, sum.IsInf()
 	if !infinite {
-		added, infinite = value.FloatWithin(sum, new(big.Float).Neg(old), least, largest)
+		added, infinite = value.AddFloatClamped(sum, new(big.Float).Neg(old), least, largest)
 	}
 	if infinite {
 		c.Fail("ERR applied increment would be Infinity")

@@ -10,19 +10,19 @@ import (
 const (
 	// DefaultMax is the default limit of the number of tokens in a Table.
 	DefaultMax = 1 << 20
-	// MaxReply is the longest reply that is stored, in bytes. For a longer one only the
-	// token is stored.
+	// MaxReply is the longest reply that is stored, in bytes. For a longer reply, only the token is
+	// stored.
 	MaxReply = 1 << 20
 	// MaxBytes is the limit of all stored replies together, in bytes.
 	MaxBytes = maxLong + shortReply*DefaultMax
 
-	// Only replies longer than shortReply count towards maxLong, so that the numbers of
-	// visits can always be stored.
+	// Only replies longer than shortReply count towards maxLong, so that the short replies of the
+	// visit counter can always be stored.
 	shortReply = 64
 	maxLong    = 192 << 20
 
 	slotMillis = 1 << 13 // tokens that expire within the same 8 s share a slot
-	chunkMax   = 1 << 12 // records in a chunk; must fit in the low bits of a place
+	chunkMax   = 1 << 12 // records in a chunk; must fit in the low bits of a location
 )
 
 // Token identifies one operation: 128 bits of a hash of the client's token and its context.
@@ -42,22 +42,22 @@ func Hash(parts ...[]byte) Token {
 	return Token(h.Sum(sum[:0])[:16])
 }
 
-// Table maps tokens to replies. Its records are in chunks that are only appended to and have
-// no pointers, so that a million of them cost the garbage collector nothing and Freeze copies
-// none. Create it with New. It is not safe for concurrent use, but a View of it is.
+// Table maps tokens to replies. Its records are in append-only chunks without pointers, so a
+// million records cost the garbage collector nothing and Freeze does not copy them. Create it with
+// New. It is not safe for concurrent use, but a View of it is.
 type Table struct {
 	max    int
-	index  map[Token]place
+	index  map[Token]location
 	chunks map[uint32]*chunk
 	lastID uint32
-	slots  slots // by the time at which all records of the slot have expired
+	slots  slots // keyed by the time at which all records of the slot have expired
 	n      int
 	bytes  int
 	long   int // bytes of replies that are longer than shortReply
 }
 
-// slots is a *btree.Map. As an interface it is compiled here alone: Go compiles all methods of a
-// generic type in each package that knows a type with such a field.
+// slots is a *btree.Map. The interface saves compile time: Go compiles all methods of a generic
+// type again in each package that uses a struct with a field of that type.
 type slots interface {
 	Get(end int64) (*slot, bool)
 	Set(end int64, s *slot) (*slot, bool)
@@ -66,8 +66,9 @@ type slots interface {
 	Scan(func(int64, *slot) bool)
 }
 
-// place is the ID of a chunk in the high 32 bits, and the index of a record in it in the low.
-type place uint64
+// location identifies a record. The high 32 bits are the ID of its chunk, and the low 32 bits are
+// its index in the chunk.
+type location uint64
 
 // slot contains the records that expire within the same slotMillis, oldest first.
 type slot struct {
@@ -84,7 +85,7 @@ type chunk struct {
 type record struct {
 	token Token
 	due   int64 // unix ms
-	end   int   // of the reply in chunk.replies, which begins at the end of the previous one
+	end   int   // end of the reply in chunk.replies; it starts where the previous reply ends
 }
 
 // New returns an empty table for up to max tokens (0: DefaultMax).
@@ -92,7 +93,7 @@ func New(max int) *Table {
 	if max <= 0 {
 		max = DefaultMax
 	}
-	return &Table{max: max, index: map[Token]place{}, chunks: map[uint32]*chunk{}, slots: &btree.Map[int64, *slot]{}}
+	return &Table{max: max, index: map[Token]location{}, chunks: map[uint32]*chunk{}, slots: &btree.Map[int64, *slot]{}}
 }
 
 // Len returns the number of records, including expired ones that were not removed yet.
@@ -116,9 +117,9 @@ func (t *Table) Get(token Token, now int64) (reply []byte, ok bool) {
 	return c.reply(i), true
 }
 
-// Put stores a copy of reply under the token until due (unix ms). If the table is full, it
-// removes the records that expire first. If there is no room for the reply, Put stores only
-// the token: the operation must not be repeated, however long its reply is.
+// Put stores a copy of reply under the token until due (unix ms). If the table is full, it removes
+// the records that expire first. If there is no room for the reply, Put stores only the token,
+// because a retry must not run the operation again.
 func (t *Table) Put(token Token, due int64, reply []byte) {
 	for t.n > 0 && t.n >= t.max {
 		t.dropFirst()
@@ -139,30 +140,29 @@ func (t *Table) Put(token Token, due int64, reply []byte) {
 		t.chunks[c.id] = c
 		s.chunks = append(s.chunks, c)
 	}
-	t.index[token] = place(c.id)<<32 | place(len(c.records))
+	t.index[token] = location(c.id)<<32 | location(len(c.records))
 	c.replies = append(c.replies, reply...)
 	c.records = append(c.records, record{token, due, len(c.replies)})
 	t.n++
-	t.count(len(reply), 1)
+	t.addReplySize(len(reply), 1)
 }
 
 // fits reports whether a reply of size bytes is stored. It depends only on the size of the
 // other long replies, so that a table is rebuilt identically in any order.
 func (t *Table) fits(size int) bool {
-	return size <= shortReply || size <= MaxReply && t.long+size <= maxLong
+	return size <= shortReply || (size <= MaxReply && t.long+size <= maxLong)
 }
 
-// count adds the size of a reply to the totals, or subtracts it if sign is -1.
-func (t *Table) count(size, sign int) {
+// addReplySize adds the size of a reply to the totals, or subtracts it if sign is -1.
+func (t *Table) addReplySize(size, sign int) {
 	t.bytes += sign * size
 	if size > shortReply {
 		t.long += sign * size
 	}
 }
 
-// Expire removes up to limit records that have expired at now (unix ms). A record is removed
-// only once its whole slot has expired, up to slotMillis later; Get does not return it
-// meanwhile.
+// Expire removes up to limit records that have expired at now (unix ms). A record is removed only
+// once its entire slot has expired, up to slotMillis later; Get does not return it meanwhile.
 func (t *Table) Expire(now int64, limit int) {
 	for ; limit > 0; limit-- {
 		if end, ok := t.NextDue(); !ok || end > now {
@@ -183,12 +183,13 @@ func (t *Table) NextDue() (due int64, ok bool) {
 func (t *Table) dropFirst() {
 	end, s, _ := t.slots.Min()
 	c, i := s.chunks[0], s.from
-	if here := place(c.id)<<32 | place(i); t.index[c.records[i].token] == here {
+	if here := location(c.id)<<32 | location(i); t.index[c.records[i].token] == here {
 		delete(t.index, c.records[i].token)
 	}
 	t.n--
-	t.count(len(c.reply(i)), -1)
-	if s.from++; s.from < len(c.records) {
+	t.addReplySize(len(c.reply(i)), -1)
+	s.from++
+	if s.from < len(c.records) {
 		return
 	}
 	delete(t.chunks, c.id)

@@ -153,7 +153,7 @@ func compare(t *rapid.T, table *Table[*keyed], want map[string]string) {
 	}
 	limit := rapid.IntRange(1, 50).Draw(t, "limit")
 	for pos, first := uint64(0), true; first || pos != 0; first = false {
-		steps, pos = table.Step(steps[:len(steps):len(steps)], pos, len(steps)+limit)
+		steps, pos = table.Scan(steps[:len(steps):len(steps)], pos, len(steps)+limit)
 	}
 	if !slices.Equal(spans, got) || !slices.Equal(steps, got) {
 		t.Fatalf("spans give %d items, steps %d, of %d", len(spans), len(steps), len(got))

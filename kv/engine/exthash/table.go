@@ -7,40 +7,36 @@ import (
 	"sort"
 )
 
-// Item is what a Table holds; its name must not change.
+// Item is an element of a Table. Its name is the lookup key and must not change.
 type Item interface {
 	Name() []byte
 }
 
-// bucketMax is how many entries a bucket takes before it splits. It bounds the
-// work of one SCAN step, of one insertion and of one hold of the lock while a
-// snapshot is written.
+// bucketMax is the number of items at which a bucket splits. It bounds the work of one SCAN step
+// and of one insertion, and the time for which a snapshot holds the lock.
 const bucketMax = 128
 
-// bucketStep is by how many entries the memory of a bucket grows.
+// bucketStep is the number of items by which the capacity of a bucket grows.
 const bucketStep = 16
 
-// Table holds items by the hash of their name. It is an extendible hash: a
-// directory indexed by the first bits of the hash leads to buckets, and a full
-// bucket splits in two without touching the others, so that no insertion ever
-// rehashes everything. The order depends on the items alone, not on how they came:
-// cursors of SCAN, replies and snapshots rely on it.
+// Table holds items in the order of the hashes of their names. The order does not depend on the
+// order of insertion; SCAN cursors, replies and snapshots rely on that.
 //
-// A nil *Table is an empty one that must not be written to. Not safe for
-// concurrent use with writing.
+// A nil *Table is an empty, read-only table. Concurrent reads are safe, but a write must not run
+// concurrently with any other call.
 type Table[T Item] struct {
-	dir   []*page[T] // by the first bits of the hash
-	depth uint8      // how many bits
-	n     int
-	owner *owner // of the buckets that no other table shares
+	dir   []*page[T] // indexed by the leading bits of the hash
+	depth uint8      // number of bits that index dir
+	n     int        // number of items
+	owner *owner     // marks the pages and buckets that no clone shares
 }
 
-// bucket is a run of the order. Hashes and items lie apart so that a search stays
-// within a few cache lines.
+// bucket holds the items of one range of hashes, sorted. Hashes and items are in separate slices so
+// that a search touches few cache lines.
 type bucket[T Item] struct {
 	hashes []uint64
 	items  []T
-	depth  uint8 // bits of the hash that all items share
+	depth  uint8 // number of leading hash bits that all items share
 	owner  *owner
 }
 
@@ -57,8 +53,8 @@ func (t *Table[T]) Len() int {
 	return t.n
 }
 
-// search returns the first place in b whose hash is at least h. Hashes are
-// spread evenly, so a guess by proportion lands next to it.
+// search returns the index of the first hash in b that is at least h. Hashes are evenly
+// distributed, so interpolation lands close to the result.
 func (b *bucket[T]) search(h uint64) int {
 	n := len(b.hashes)
 	i := int((h << b.depth >> 32) * uint64(n) >> 32)
@@ -71,12 +67,12 @@ func (b *bucket[T]) search(h uint64) int {
 	return i
 }
 
-// Get returns the item with the name, whose hash is h.
+// Get returns the item with the given name. h is the hash of the name.
 func (t *Table[T]) Get(h uint64, name []byte) (item T, ok bool) {
 	if t == nil {
 		return item, false
 	}
-	b := t.at(h)
+	b := t.bucketFor(h)
 	for i := b.search(h); i < len(b.hashes) && b.hashes[i] == h; i++ {
 		if string(b.items[i].Name()) == string(name) {
 			return b.items[i], true
@@ -85,15 +81,15 @@ func (t *Table[T]) Get(h uint64, name []byte) (item T, ok bool) {
 	return item, false
 }
 
-// Put adds an item with hash h whose name is absent.
+// Put adds an item whose name has the hash h. The name must not be in the table yet.
 func (t *Table[T]) Put(h uint64, item T) {
-	b := t.own(h)
+	b := t.ownBucket(h)
 	for len(b.hashes) >= bucketMax && t.split(b, h) {
-		b = t.at(h)
+		b = t.bucketFor(h)
 	}
 	i := b.search(h)
-	// Items with equal hashes are ordered too, or else the order would depend on
-	// what came first.
+	// Items with equal hashes are sorted by name, so that the order does not depend on which item
+	// was added first.
 	for i < len(b.hashes) && b.hashes[i] == h && bytes.Compare(b.items[i].Name(), item.Name()) < 0 {
 		i++
 	}
@@ -105,9 +101,9 @@ func (t *Table[T]) Put(h uint64, item T) {
 	t.n++
 }
 
-// Delete removes the item with the name, whose hash is h, if it is there.
+// Delete removes the item with the given name, if there is one. h is the hash of the name.
 func (t *Table[T]) Delete(h uint64, name []byte) {
-	b := t.own(h)
+	b := t.ownBucket(h)
 	for i := b.search(h); i < len(b.hashes) && b.hashes[i] == h; i++ {
 		if bytes.Equal(b.items[i].Name(), name) {
 			b.hashes = slices.Delete(b.hashes, i, i+1)
@@ -121,16 +117,16 @@ func (t *Table[T]) Delete(h uint64, name []byte) {
 	}
 }
 
-// resize moves the entries to memory for n of them.
+// resize reallocates the bucket with capacity for n items.
 func (b *bucket[T]) resize(n int) {
 	b.hashes = append(make([]uint64, 0, n), b.hashes...)
 	b.items = append(make([]T, 0, n), b.items...)
 }
 
-// split divides b, the bucket of hash h, at the middle of its range, unless the directory
-// cannot grow.
+// split divides b, the bucket of hash h, at the middle of its range. It returns false if the
+// directory cannot grow.
 func (t *Table[T]) split(b *bucket[T], h uint64) bool {
-	if !t.deepen(b, h) {
+	if !t.growDirectory(b, h) {
 		return false
 	}
 	bit := uint64(1) << (63 - b.depth)
@@ -141,7 +137,7 @@ func (t *Table[T]) split(b *bucket[T], h uint64) bool {
 	right.resize(len(right.hashes) + bucketStep)
 	b.hashes, b.items = b.hashes[:mid], b.items[:mid]
 	b.resize(mid + bucketStep)
-	t.point(right, start|bit)
+	t.setBucket(right, start|bit)
 	return true
 }
 
@@ -152,15 +148,14 @@ func (b *bucket[T]) bounds(h uint64) (first, last uint64) {
 	return h &^ rest, h | rest
 }
 
-// Span returns the items with hashes from pos to the end of pos's bucket, and
-// where the next
-// span begins; next is 0 after the last one. The slice is valid
-// until the table changes.
+// Span returns the items from hash pos to the end of the bucket that contains pos, and the hash at
+// which the next span begins. next is 0 after the last span. The slice is valid until the table
+// changes.
 func (t *Table[T]) Span(pos uint64) (items []T, next uint64) {
 	if t == nil {
 		return nil, 0
 	}
-	b := t.at(pos)
+	b := t.bucketFor(pos)
 	_, last := b.bounds(pos)
 	return b.items[b.search(pos):], last + 1
 }
@@ -182,11 +177,11 @@ func (t *Table[T]) Each(fn func(T) bool) {
 	}
 }
 
-// AppendRange appends the items with hashes from pos up to, not including, end;
-// end 0 means all the rest.
+// AppendRange appends the items whose hashes are in [pos, end) to dst. An end of 0 means the end of
+// the table.
 func (t *Table[T]) AppendRange(dst []T, pos, end uint64) []T {
 	for t != nil {
-		b := t.at(pos)
+		b := t.bucketFor(pos)
 		_, last := b.bounds(pos)
 		for i := b.search(pos); i < len(b.items); i++ {
 			if end != 0 && b.hashes[i] >= end {
@@ -194,19 +189,20 @@ func (t *Table[T]) AppendRange(dst []T, pos, end uint64) []T {
 			}
 			dst = append(dst, b.items[i])
 		}
-		if pos = last + 1; pos == 0 || end != 0 && pos >= end {
+		pos = last + 1
+		if pos == 0 || (end != 0 && pos >= end) {
 			break
 		}
 	}
 	return dst
 }
 
-// Step returns up to about limit items from pos on, for a cursor: where to go on,
-// 0 at the end. Items of one hash are never torn apart, for the cursor cannot
-// point between them.
-func (t *Table[T]) Step(dst []T, pos uint64, limit int) (items []T, next uint64) {
+// Scan appends items from hash pos on until dst has about limit items. It returns the cursor for
+// the next call, or 0 at the end of the table. Items with equal hashes are always returned
+// together, because a cursor cannot point between them.
+func (t *Table[T]) Scan(dst []T, pos uint64, limit int) (items []T, next uint64) {
 	for t != nil {
-		b := t.at(pos)
+		b := t.bucketFor(pos)
 		_, last := b.bounds(pos)
 		for i := b.search(pos); i < len(b.items); i++ {
 			if len(dst) >= limit && (i == 0 || b.hashes[i] != b.hashes[i-1]) {
@@ -214,26 +210,28 @@ func (t *Table[T]) Step(dst []T, pos uint64, limit int) (items []T, next uint64)
 			}
 			dst = append(dst, b.items[i])
 		}
-		if pos = last + 1; pos == 0 {
+		pos = last + 1
+		if pos == 0 {
 			break
 		}
 	}
 	return dst, 0
 }
 
-// randomSlots is how many items a range that Random looks at has at most, but for names
-// that are made to collide.
+// randomSlots is the most items that Random expects in one range of hashes. Only names that were
+// crafted to collide exceed it.
 const randomSlots = 128
 
-// Random returns an item, each with the same chance, or false if there is none.
-// random returns 64 random bits. The choice depends on them and on the items alone, not
-// on the buckets, which on another replica may have another history.
+// Random returns a uniformly chosen item, or false if the table is empty. random must return 64
+// random bits. The choice depends only on those bits and on the items. It must not depend on the
+// bucket layout, which may differ between replicas.
 func (t *Table[T]) Random(random func() uint64) (item T, ok bool) {
 	if t.Len() == 0 {
 		return item, false
 	}
-	// Ranges of equal width have from a quarter to half of randomSlots items on average.
-	// Each is met equally often and should be as often as it is full.
+	// Rejection sampling: divide the hashes into ranges of equal width that hold, on average,
+	// between a quarter and half of randomSlots items. Pick a range and a slot, and try again if
+	// the slot is empty. Each range then wins in proportion to its number of items.
 	depth := bits.Len(uint(t.n) / (randomSlots / 2))
 	for range 1000 {
 		rest := ^uint64(0) >> depth
@@ -243,17 +241,17 @@ func (t *Table[T]) Random(random func() uint64) (item T, ok bool) {
 			return item, true
 		}
 	}
-	items, _ := t.Step(nil, random(), 1)
+	items, _ := t.Scan(nil, random(), 1)
 	if len(items) == 0 {
-		items, _ = t.Step(nil, 0, 1)
+		items, _ = t.Scan(nil, 0, 1)
 	}
 	return items[0], true
 }
 
-// nth returns the item with n others before it among those with hashes from first to last.
+// nth returns the item at index n among the items whose hashes are in [first, last].
 func (t *Table[T]) nth(first, last uint64, n int) (item T, ok bool) {
 	for pos := first; ; {
-		b := t.at(pos)
+		b := t.bucketFor(pos)
 		_, end := b.bounds(pos)
 		if i := b.search(pos) + n; i < len(b.items) {
 			return b.items[i], b.hashes[i] <= last

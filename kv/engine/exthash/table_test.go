@@ -81,7 +81,7 @@ func TestStep(t *testing.T) {
 	seen := map[string]int{}
 	for pos, i := uint64(0), 0; ; i++ {
 		var list []*item
-		list, pos = table.Step(nil, pos, 7)
+		list, pos = table.Scan(nil, pos, 7)
 		for _, it := range list {
 			seen[it.name]++
 		}
@@ -118,7 +118,7 @@ func TestCollisions(t *testing.T) {
 	count := 0
 	for pos := uint64(0); ; {
 		var list []*item
-		list, pos = table.Step(nil, pos, 10)
+		list, pos = table.Scan(nil, pos, 10)
 		if count += len(list); pos == 0 {
 			break
 		}
@@ -184,7 +184,7 @@ func TestNil(t *testing.T) {
 	if _, ok := table.Get(1, nil); ok || table.Len() != 0 {
 		t.Error("a nil table is not empty")
 	}
-	if list, next := table.Step(nil, 5, 10); len(list) != 0 || next != 0 {
+	if list, next := table.Scan(nil, 5, 10); len(list) != 0 || next != 0 {
 		t.Error("a walk of a nil table does not end")
 	}
 	if _, ok := table.Random(func() uint64 { return 0 }); ok {

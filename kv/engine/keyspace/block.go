@@ -12,17 +12,17 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// blockWriter gathers records into checksummed blocks.
+// blockWriter groups the records of a snapshot into checksummed blocks.
 type blockWriter struct {
 	w   io.Writer
-	n   int64
-	buf []byte // head of the block, not filled in yet, and records
+	n   int64  // bytes written
+	buf []byte // space for the block header, followed by the records
 	err error
 }
 
-func (b *blockWriter) begin() { b.buf = append(b.buf[:0], make([]byte, blockHead)...) }
+func (b *blockWriter) begin() { b.buf = append(b.buf[:0], make([]byte, blockHeaderSize)...) }
 
-func (b *blockWriter) raw(p []byte) {
+func (b *blockWriter) writeRaw(p []byte) {
 	if b.err != nil {
 		return
 	}
@@ -35,20 +35,20 @@ func (b *blockWriter) raw(p []byte) {
 
 // flush writes the block if it holds at least size bytes.
 func (b *blockWriter) flush(size int) error {
-	body := b.buf[blockHead:]
+	body := b.buf[blockHeaderSize:]
 	if len(body) < size || b.err != nil {
 		return b.err
 	}
 	binary.LittleEndian.PutUint64(b.buf, uint64(len(body)))
 	binary.LittleEndian.PutUint64(b.buf[8:], xxhash.Sum64(body))
-	b.raw(b.buf)
+	b.writeRaw(b.buf)
 	b.begin()
 	return b.err
 }
 
-// large writes an entry as a block of its own. It is encoded twice, first for the length
-// and the checksum that stand before it, so that no memory of its size is needed.
-func (b *blockWriter) large(ent *Entry) error {
+// writeLargeEntry writes an entry as a block of its own without buffering it. The length and the
+// checksum precede the data, so it encodes the entry twice.
+func (b *blockWriter) writeLargeEntry(ent *Entry) error {
 	if err := b.flush(1); err != nil {
 		return err
 	}
@@ -60,41 +60,41 @@ func (b *blockWriter) large(ent *Entry) error {
 	ent.encode(&first)
 	first.Close()
 	head := binary.LittleEndian.AppendUint64(nil, uint64(size))
-	b.raw(binary.LittleEndian.AppendUint64(head, sum.Sum64()))
-	second := value.Encoder{B: first.B, Flush: b.raw}
+	b.writeRaw(binary.LittleEndian.AppendUint64(head, sum.Sum64()))
+	second := value.Encoder{B: first.B, Flush: b.writeRaw}
 	ent.encode(&second)
 	second.Close()
 	return b.err
 }
 
-// blockReader reads blocks and checks their sums.
+// blockReader reads the blocks of a snapshot and verifies their checksums.
 type blockReader struct {
-	r   io.Reader
-	buf bytes.Buffer
-	sum uint64         // of the present block, as it was written
-	now *xxhash.Digest // of what was read of a large block
+	r      io.Reader
+	buf    bytes.Buffer
+	sum    uint64         // the checksum in the header of the current block
+	digest *xxhash.Digest // hashes a large block as it is read; nil for a small block
 }
 
-// next returns the records of the next block. A small block is checked before any of
-// it is returned, a large one when it has been read, by end. A false length costs no
-// more memory than the bytes that follow.
+// next returns a decoder for the records of the next block. It verifies a small block at once. A
+// large block is decoded as it is read, and finishBlock verifies it. Memory is allocated only for
+// bytes that were read, so a corrupt length is harmless.
 func (b *blockReader) next() (*value.Decoder, error) {
-	var head [blockHead]byte
+	var head [blockHeaderSize]byte
 	if _, err := io.ReadFull(b.r, head[:]); err != nil {
-		return nil, cutShort(err)
+		return nil, wrapReadError(err)
 	}
 	size := binary.LittleEndian.Uint64(head[:])
-	b.sum, b.now = binary.LittleEndian.Uint64(head[8:]), nil
+	b.sum, b.digest = binary.LittleEndian.Uint64(head[8:]), nil
 	if size == 0 || size > 1<<40 {
 		return nil, fmt.Errorf("%w: block of %d bytes", ErrSnapshotCorrupt, size)
 	}
 	if size > largeBlock {
-		b.now = xxhash.New()
-		return value.NewDecoder(io.TeeReader(b.r, b.now), size), nil
+		b.digest = xxhash.New()
+		return value.NewDecoder(io.TeeReader(b.r, b.digest), size), nil
 	}
 	b.buf.Reset()
 	if _, err := io.CopyN(&b.buf, b.r, int64(size)); err != nil {
-		return nil, cutShort(err)
+		return nil, wrapReadError(err)
 	}
 	if xxhash.Sum64(b.buf.Bytes()) != b.sum {
 		return nil, errChecksum
@@ -102,14 +102,14 @@ func (b *blockReader) next() (*value.Decoder, error) {
 	return &value.Decoder{B: b.buf.Bytes()}, nil
 }
 
-// end checks a block whose records have been read.
-func (b *blockReader) end(d *value.Decoder) error {
+// finishBlock checks a block after its records have been read.
+func (b *blockReader) finishBlock(d *value.Decoder) error {
 	switch {
 	case d.Err() != nil:
-		return cutShort(d.Err())
+		return wrapReadError(d.Err())
 	case d.Bad:
 		return fmt.Errorf("%w: bad record", ErrSnapshotCorrupt)
-	case b.now != nil && b.now.Sum64() != b.sum:
+	case b.digest != nil && b.digest.Sum64() != b.sum:
 		return errChecksum
 	}
 	return nil
@@ -117,8 +117,8 @@ func (b *blockReader) end(d *value.Decoder) error {
 
 var errChecksum = fmt.Errorf("%w: checksum does not match", ErrSnapshotCorrupt)
 
-// cutShort tells an input that ends too early from one that cannot be read.
-func cutShort(err error) error {
+// wrapReadError distinguishes truncated input from an I/O error.
+func wrapReadError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%w: it ends too early", ErrSnapshotCorrupt)
 	}

@@ -7,19 +7,20 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// Records of a snapshot. Never renumber.
+// These tags identify the records of a snapshot, and must never change. Each comment lists the
+// fields of the record and the log format version that introduced it.
 const (
-	recordHead    = 'h' // log time, version counter
+	recordHeader  = 'h' // log time, version counter
 	recordDB      = 'd' // database of the keys that follow
 	recordKey     = 'k' // kind, key, expiry, version, value
-	recordToken   = 't' // token, end, reply
-	recordScript  = 's' // text; from level 3 of the log on
-	recordUsers   = 'u' // version, users with their rules; from level 3 of the log on
-	recordLibrary = 'f' // name, text, functions with flags and description; from level 4 on
-	recordSource  = 'r' // version, state of the copy of another server; from level 4 of the log on
-	recordEnd     = 'e' // how many keys and tokens there were
+	recordToken   = 't' // token, expiry, reply
+	recordScript  = 's' // source; since version 3
+	recordUsers   = 'u' // version, users with their rules; since version 3
+	recordLibrary = 'f' // name, source, functions with flags and description; since version 4
+	recordSource  = 'r' // version, state of the copy of a Redis server; since version 4
+	recordEnd     = 'e' // number of keys, number of tokens
 
-	recordDelegatedLibrary = 'F' // as recordLibrary, for a library of applications; from level 6 on
+	recordDelegatedLibrary = 'F' // like recordLibrary, but owned by applications; since version 6
 )
 
 func (ent *Entry) append(dst []byte) []byte {
@@ -38,8 +39,8 @@ func (ent *Entry) encode(e *value.Encoder) {
 	val.Encode(e)
 }
 
-func appendHead(dst []byte, now int64, version uint64) []byte {
-	dst = append(dst, recordHead)
+func appendHeader(dst []byte, now int64, version uint64) []byte {
+	dst = append(dst, recordHeader)
 	dst = binary.AppendVarint(dst, now)
 	return binary.AppendUvarint(dst, version)
 }

@@ -2,7 +2,7 @@ package keyspace
 
 import "pingd/kv/engine/dedup"
 
-// Discard drops the whole state of a store that is no longer used. It locks by itself.
+// Discard drops the state of a store that is no longer used. It takes the lock itself.
 func (s *Store) Discard() {
 	s.Lock()
 	defer s.Unlock()

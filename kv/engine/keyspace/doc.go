@@ -1,4 +1,23 @@
-// Package keyspace stores the databases: keys in a deterministic order, their
-// expiry, their versions, and snapshots that do not stall writes. It knows values
-// but no commands.
+// Package keyspace stores the databases of the engine: keys in a deterministic order, with their
+// values, expiry times and versions. It also holds the rest of the replicated state, such as
+// scripts and ACL users. It knows nothing about commands.
+//
+// # Snapshots
+//
+// A snapshot must capture one moment without stalling writes, and Go cannot fork as Redis does.
+// Taking a Snapshot therefore copies no keys. The snapshot reads the live tables later, a few
+// hundred entries at a time. Before a write modifies or removes an entry that the snapshot has not
+// read yet, the store saves a copy of the entry for it. Each snapshot starts a new epoch, and a
+// value from an earlier epoch is cloned before it is modified in place. This is why every
+// modification must go through Store.Touch, Store.Edit or Store.Own.
+//
+// # Savepoints
+//
+// A script or transaction that exceeds its budget must change nothing. Between Store.Savepoint and
+// Store.Commit the store keeps an undo log, which Store.Rollback replays backwards.
+//
+// # System keys
+//
+// pingd keeps backend registrations and cluster state in ordinary keys under SystemPrefixes. Each
+// database indexes these keys, so that commands such as FLUSHDB and DBSIZE can leave them out.
 package keyspace

@@ -8,24 +8,26 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// Entry is a key with its value. Its fields are read freely and changed only
-// through Store, apart from what Store.Own returns.
+// Entry is a key with its value. Callers may read its fields, but must modify them only through
+// Store. The value that Store.Own returns may be modified directly.
 type Entry struct {
 	Val      value.Value
 	ExpireAt int64  // unix ms, 0 = never
-	Version  uint64 // store-wide number of the last change
+	Version  uint64 // the store's version counter at the last change
 
-	// text.B is the value itself if that is a short string, else empty, and the key lies
-	// in the same memory behind it: between length and capacity. These bytes never
-	// change. text.Mark is the snapshot epoch since which nothing else refers to Val.
-	// text.Cloned is set if Val was cloned since the present savepoint, and text.Fresh if the key
-	// was created since.
+	// text holds the key and, to save allocations, a short string value. text.B is that inline
+	// value, or is empty. The key is in the same array, between the length and the capacity of
+	// text.B. These bytes never change.
+	//
+	// The spare fields of text hold bookkeeping. text.Mark is the snapshot epoch since which
+	// nothing else refers to Val. text.Cloned is set if Val was cloned since the current savepoint,
+	// and text.Fresh if the key was created since then.
 	text value.Text
 }
 
-// shortString is how many bytes a string has at most that lies beside its key. The memory
-// allocator rounds larger pieces up by more than a separate one costs.
-const shortString = 512
+// maxInlineString is the longest string that is stored in one allocation with its key. The
+// allocator rounds larger sizes up by more than a separate allocation costs.
+const maxInlineString = 512
 
 // Name returns the key, which must not be changed.
 func (ent *Entry) Name() []byte {
@@ -35,15 +37,15 @@ func (ent *Entry) Name() []byte {
 
 func (ent *Entry) hash() uint64 { return xxhash.Sum64(ent.Name()) }
 
-// inside reports whether the value lies beside the key.
-func (ent *Entry) inside() bool {
+// isInline reports whether the value is stored in the same allocation as the key.
+func (ent *Entry) isInline() bool {
 	t, ok := ent.Val.(*value.Text)
 	return ok && t == &ent.text
 }
 
-// put makes b and the key the entry's own bytes. It copies both.
-func (ent *Entry) put(name, b []byte) {
-	if len(b) == 0 && len(ent.text.B) == 0 && cap(ent.text.B) > 0 { // the key is there alone
+// setBytes copies the key and the inline value b, which may be empty, into the entry.
+func (ent *Entry) setBytes(name, b []byte) {
+	if len(b) == 0 && len(ent.text.B) == 0 && cap(ent.text.B) > 0 { // already holds only the key
 		return
 	}
 	buf := make([]byte, len(b)+len(name))
@@ -51,38 +53,39 @@ func (ent *Entry) put(name, b []byte) {
 	ent.text.B = buf[:len(b)]
 }
 
-// set gives the entry its key and a value that it owns from now on.
+// set sets the key and the value. The entry takes ownership of val.
 func (ent *Entry) set(name []byte, val value.Value) {
-	if t, ok := val.(*value.Text); ok && !t.Grown && len(t.B) <= shortString {
-		ent.put(name, t.B)
+	if t, ok := val.(*value.Text); ok && !t.Grown && len(t.B) <= maxInlineString {
+		ent.setBytes(name, t.B)
 		ent.Val = &ent.text
 		return
 	}
-	ent.put(name, nil)
+	ent.setBytes(name, nil)
 	ent.Val = val
 }
 
-// setString is set for the value that value.NewString makes of b, with less memory.
+// setString is equivalent to set(name, value.NewString(b)), but allocates less.
 func (ent *Entry) setString(name, b []byte) {
 	n, isNumber := value.ParseInt(b)
 	switch {
 	case isNumber:
-		ent.put(name, nil)
+		ent.setBytes(name, nil)
 		ent.Val = &value.Number{N: n}
-	case len(b) > shortString:
-		ent.put(name, nil)
+	case len(b) > maxInlineString:
+		ent.setBytes(name, nil)
 		ent.Val = &value.Text{B: bytes.Clone(b)}
 	default:
-		ent.put(name, b)
+		ent.setBytes(name, b)
 		ent.Val = &ent.text
 	}
 }
 
-// frozen returns a copy that does not change with the entry, apart from what Store.Own
-// prevents. Its value is what value returns.
-func (ent *Entry) frozen() Entry {
+// frozenCopy returns a copy of the entry for a snapshot. The copy shares the value, which Store.Own
+// protects from modification. Use the value method to read it: Val is nil for an inline value,
+// because it would point into the original entry.
+func (ent *Entry) frozenCopy() Entry {
 	c := *ent
-	if ent.inside() {
+	if ent.isInline() {
 		c.Val = nil
 	}
 	return c
@@ -96,26 +99,26 @@ func (ent *Entry) value() value.Value {
 	return ent.Val
 }
 
-// Due reports whether the entry has expired at now (unix ms).
-func (ent *Entry) Due(now int64) bool { return ent.ExpireAt != 0 && ent.ExpireAt <= now }
+// Expired reports whether the entry has expired at now (unix ms).
+func (ent *Entry) Expired(now int64) bool { return ent.ExpireAt != 0 && ent.ExpireAt <= now }
 
-// About what a key costs beside its bytes and its value: the entry and its place in the
-// table, and its place among the keys that expire.
+// entryOverhead is the approximate memory of an Entry and its slot in the table, in bytes.
+// expiryOverhead is the memory of its slot in an expiryQueue.
 const (
-	entryOverhead = 64 + 30
-	dueOverhead   = 24
+	entryOverhead  = 64 + 30
+	expiryOverhead = 24
 )
 
-// weight is Size as the budget of a log entry counts it; see value.Weight.
+// weight is like Size, but is the same on every replica. Budgets use it; see value.Weight.
 func (ent *Entry) weight() int64 {
 	return int64(entryOverhead + len(ent.Name()) + value.Weight(ent.Val))
 }
 
-// Size returns about how many bytes key and value take.
+// Size returns the approximate memory of the key and its value, in bytes.
 func (ent *Entry) Size() int64 {
 	size := int64(entryOverhead + len(ent.Name()) + ent.Val.Size())
 	if ent.ExpireAt != 0 {
-		size += dueOverhead
+		size += expiryOverhead
 	}
 	return size
 }

@@ -10,27 +10,29 @@ import (
 	"pingd/kv/lua"
 )
 
-// Functions holds libraries of functions. They are no keys, and stay when those are flushed. Its
-// zero value is empty. Its maps are never changed in place: snapshots and readers share them.
+// Functions holds the libraries of Redis functions. Libraries are not keys, so FLUSHALL keeps them.
+// The zero value is empty. The maps are never modified in place, because snapshots and readers
+// share them.
 type Functions struct {
 	libraries map[string]*lua.Library
-	places    map[string]place // of functions by their names in lower case, as in Redis
+	byName    map[string]functionRef // keyed by function name in lower case, as in Redis
 	functions int
 	bytes     int
 }
 
-type place struct {
+// functionRef identifies a function within a library.
+type functionRef struct {
 	lib *lua.Library
-	i   int // in Library.Functions
+	i   int // index in lib.Functions
 }
 
-// Library returns a library by its name, nil if there is none.
+// Library returns the library with the given name, or nil.
 func (f *Functions) Library(name string) *lua.Library { return f.libraries[name] }
 
-// Find returns the library with a function, whose name may be in any case, and the place of the
-// function in it; nil if there is none.
+// Find looks up a function by name, ignoring case. It returns the library and the index of the
+// function in it, or a nil library.
 func (f *Functions) Find(name string) (lib *lua.Library, i int) {
-	at := f.places[strings.ToLower(name)]
+	at := f.byName[strings.ToLower(name)]
 	return at.lib, at.i
 }
 
@@ -39,12 +41,13 @@ func (f *Functions) All() []*lua.Library {
 	return slices.SortedFunc(maps.Values(f.libraries), func(a, b *lua.Library) int { return strings.Compare(a.Name, b.Name) })
 }
 
-// Add adds libraries in the place of those that have their names. If another one has a function of
-// the same name, it only returns that.
+// Add adds libraries, replacing existing libraries with the same names. If a function name is
+// already used by another library, Add changes nothing and returns that name.
 func (f *Functions) Add(libs ...*lua.Library) (taken string) {
 	next := *f
-	if next.libraries, next.places = maps.Clone(f.libraries), maps.Clone(f.places); next.libraries == nil {
-		next.libraries, next.places = map[string]*lua.Library{}, map[string]place{}
+	next.libraries, next.byName = maps.Clone(f.libraries), maps.Clone(f.byName)
+	if next.libraries == nil {
+		next.libraries, next.byName = map[string]*lua.Library{}, map[string]functionRef{}
 	}
 	for _, lib := range libs {
 		next.drop(lib.Name)
@@ -52,10 +55,10 @@ func (f *Functions) Add(libs ...*lua.Library) (taken string) {
 	for _, lib := range libs {
 		for i, fn := range lib.Functions {
 			name := strings.ToLower(fn.Name)
-			switch next.places[name].lib {
+			switch next.byName[name].lib {
 			case nil:
-				next.places[name] = place{lib, i}
-			case lib: // its names differ only in their case: the first one counts
+				next.byName[name] = functionRef{lib, i}
+			case lib: // two names in one library differ only in case: the first wins
 			default:
 				return fn.Name
 			}
@@ -68,12 +71,12 @@ func (f *Functions) Add(libs ...*lua.Library) (taken string) {
 	return ""
 }
 
-// Delete removes a library; false if there is none of that name.
+// Delete removes a library and reports whether it existed.
 func (f *Functions) Delete(name string) bool {
 	if f.libraries[name] == nil {
 		return false
 	}
-	f.libraries, f.places = maps.Clone(f.libraries), maps.Clone(f.places)
+	f.libraries, f.byName = maps.Clone(f.libraries), maps.Clone(f.byName)
 	f.drop(name)
 	return true
 }
@@ -85,7 +88,7 @@ func (f *Functions) drop(name string) {
 	}
 	delete(f.libraries, name)
 	for _, fn := range lib.Functions {
-		delete(f.places, strings.ToLower(fn.Name))
+		delete(f.byName, strings.ToLower(fn.Name))
 	}
 	f.functions -= len(lib.Functions)
 	f.bytes -= libraryBytes(lib)
@@ -94,7 +97,7 @@ func (f *Functions) drop(name string) {
 // Len returns the number of libraries and of their functions.
 func (f *Functions) Len() (libraries, functions int) { return len(f.libraries), f.functions }
 
-// functionOverhead is about what a function or library costs beside its texts.
+// functionOverhead is the approximate memory of a function or library without its strings.
 const functionOverhead = 150
 
 func libraryBytes(lib *lua.Library) int {
@@ -105,7 +108,7 @@ func libraryBytes(lib *lua.Library) int {
 	return n
 }
 
-// Bytes returns about how much memory the libraries take.
+// Bytes returns the approximate memory of the libraries.
 func (f *Functions) Bytes() int { return f.bytes }
 
 func appendLibrary(dst []byte, lib *lua.Library) []byte {

@@ -41,14 +41,14 @@ func TestLargeValuesAreStoredAsOneBlock(t *testing.T) {
 			t.Fatal(err)
 		}
 		body := d.B
-		if blocks.now != nil {
+		if blocks.digest != nil {
 			body = d.Take(uint64(largeBlock)) // its record begins it
 			d.Take(uint64(len(d.B)))
 			for d.More() && !d.Bad {
 				d.Byte()
 			}
 		}
-		if err := blocks.end(d); blocks.now != nil && err != nil {
+		if err := blocks.finishBlock(d); blocks.digest != nil && err != nil {
 			t.Fatal(err)
 		}
 		whole = whole || bytes.HasPrefix(body, append([]byte{recordKey, byte(value.KindHash), 4}, "hash"...))

@@ -60,7 +60,7 @@ func look(t *rapid.T, s *Store) (f facts) {
 			t.Fatalf("database %d: counts %d keys, %d expires, %d bytes, has %d, %d, %d",
 				db, s.Size(db), s.Expires(db), s.Bytes(db), len(f[db]), expires, size)
 		}
-		if ent, ok := s.FirstDue(db); ok != (expires > 0) || ok && ent.ExpireAt != next {
+		if ent, ok := s.NextExpiringKey(db); ok != (expires > 0) || ok && ent.ExpireAt != next {
 			t.Fatalf("database %d: first due is %v, want %d", db, ent, next)
 		}
 	}
@@ -278,8 +278,8 @@ func TestOrderAndDigest(t *testing.T) {
 		t.Error("the digest depends on the order of creation")
 	}
 	for pos, first := uint64(0), true; first || pos != 0; first = false {
-		left, next := a.Step(3, nil, pos, 10)
-		right, other := b.Step(3, nil, pos, 10)
+		left, next := a.Scan(3, nil, pos, 10)
+		right, other := b.Scan(3, nil, pos, 10)
 		if next != other || len(left) != len(right) {
 			t.Fatalf("from %x: %d entries and %x, %d and %x", pos, len(left), next, len(right), other)
 		}
@@ -315,7 +315,7 @@ func TestNextDue(t *testing.T) {
 	if ms, ok := s.NextDue(); !ok || ms != 300 {
 		t.Errorf("next due %d, %v", ms, ok)
 	}
-	if ent, ok := s.FirstDue(4); !ok || ent.Due(299) || !ent.Due(300) {
+	if ent, ok := s.NextExpiringKey(4); !ok || ent.Expired(299) || !ent.Expired(300) {
 		t.Errorf("first due %v, %v", ent, ok)
 	}
 	s.Flush(4)

@@ -2,55 +2,61 @@ package keyspace
 
 import "github.com/cespare/xxhash/v2"
 
-// RemovalSlots is how many removed keys the store tells apart.
+// RemovalSlots is the size of the table that records removed keys.
 const RemovalSlots = 8192
 
-// removals records when keys were removed, as versions of the store. It is this process's own:
-// replicas need not agree on more than that a removal which both know has one version on both.
+// removals records the store version at which keys were removed. WATCH needs this to notice a key
+// that was created and removed again. The table has a fixed size, so it may report a removal that
+// did not happen, but never misses one.
+//
+// The table is local to this process. Replicas agree only on the version of a removal that both
+// have recorded.
 type removals struct {
 	slots [RemovalSlots]removal
-	all   uint64 // nothing is known of removals before it
+	all   uint64 // every key counts as removed at this version
 }
 
-// removal is the latest one of a slot, and the version of the latest before it of another key:
-// few keys are taken for one another.
+// removal is one slot of the table. hash and version describe the latest removal. others is the
+// version of the latest earlier removal of a different key, and applies to all other keys of the
+// slot. This keeps false reports rare.
 type removal struct{ hash, version, others uint64 }
 
-// place returns the slot of a key, and its hash in a database.
-func (r *removals) place(db uint8, hash uint64) (*removal, uint64) {
+// slotFor returns the slot of a key, and the key's hash combined with the database number.
+func (r *removals) slotFor(db uint8, hash uint64) (*removal, uint64) {
 	hash += uint64(db) * 0x9e3779b97f4a7c15
 	return &r.slots[hash%uint64(len(r.slots))], hash
 }
 
-func (r *removals) note(db uint8, hash, version uint64) {
-	slot, hash := r.place(db, hash)
+func (r *removals) record(db uint8, hash, version uint64) {
+	slot, hash := r.slotFor(db, hash)
 	if slot.hash != hash {
 		slot.hash, slot.others = hash, slot.version
 	}
 	slot.version = version
 }
 
-func (r *removals) noteAll(version uint64) { r.all = version }
+func (r *removals) recordAll(version uint64) { r.all = version }
 
-// noteSpace notes that all keys of a space are gone from a database, or have come to it.
-func (r *removals) noteSpace(db uint8, sp *space, version uint64) {
+// noteDatabase records a removal from database number db for every key of sp. It is used when sp is
+// flushed or swapped.
+func (r *removals) noteDatabase(db uint8, sp *database, version uint64) {
 	switch {
 	case sp == nil:
-	case sp.len() > len(r.slots): // each slot would have several
-		r.noteAll(version)
+	case sp.len() > len(r.slots): // more keys than slots
+		r.recordAll(version)
 	default:
 		sp.table.Each(func(ent *Entry) bool {
-			r.note(db, ent.hash(), version)
+			r.record(db, ent.hash(), version)
 			return true
 		})
 	}
 }
 
-// Removed returns a number that becomes another one whenever key is removed from the database,
-// and rarely without reason. That of another replica may differ
-// without reason too, but is not the same if the key was removed in between.
-func (s *Store) Removed(db uint8, key []byte) uint64 {
-	slot, hash := s.removed.place(db, xxhash.Sum64(key))
+// RemovalVersion returns a number that changes whenever key is removed from the database. It
+// occasionally changes for other reasons, and may differ between replicas. Two calls never return
+// the same number if the key was removed in between, even on different replicas.
+func (s *Store) RemovalVersion(db uint8, key []byte) uint64 {
+	slot, hash := s.removed.slotFor(db, xxhash.Sum64(key))
 	if slot.hash == hash {
 		return max(s.removed.all, slot.version)
 	}

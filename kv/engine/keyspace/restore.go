@@ -11,21 +11,20 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// Errors of Store.Restore, wrapped with what was found.
+// Store.Restore and Walk wrap these errors.
 var (
-	// ErrSnapshotFormat means that the input is no snapshot, or one of a version
-	// that this program does not know.
+	// ErrSnapshotFormat means that the input is not a snapshot, or has a format version that this
+	// program does not support.
 	ErrSnapshotFormat = errors.New("not a snapshot of a known format")
-	// ErrSnapshotCorrupt means that the input is damaged or ends too early.
+	// ErrSnapshotCorrupt means that the input is damaged or truncated.
 	ErrSnapshotCorrupt = errors.New("snapshot is corrupt")
 )
 
-// Restore replaces the whole state by the one that Snapshot.WriteTo wrote, or
-// leaves it as it is when it returns an error. Memory is allocated only for bytes
-// that were really read. It locks by
-// itself, but only for the last step.
+// Restore replaces the state with a snapshot that Snapshot.WriteTo wrote. On an error the state is
+// unchanged. Restore allocates memory only for bytes that it has read. It takes the lock itself,
+// and does not hold it while it reads.
 //
-// Errors: ErrSnapshotFormat, ErrSnapshotCorrupt, and those of r.
+// It returns ErrSnapshotFormat, ErrSnapshotCorrupt or an error from r.
 func (s *Store) Restore(r io.Reader) error {
 	s.RLock()
 	l := loader{epoch: s.epoch}
@@ -35,18 +34,21 @@ func (s *Store) Restore(r io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
-	l.Now, l.version, l.Users, l.Functions, l.Source = scanned.Now, scanned.version, scanned.Users, scanned.Functions, scanned.Source
+	l.Now, l.version = scanned.Now, scanned.version
+	l.Users = scanned.Users
+	l.Functions = scanned.Functions
+	l.Source = scanned.Source
 	if l.Source.State != "" {
-		l.hold(true)
+		l.setExpirySuspended(true)
 	}
 	s.Lock()
 	s.state = l.state
-	s.removed.noteAll(l.version)
+	s.removed.recordAll(l.version)
 	s.Unlock()
 	return nil
 }
 
-// loader builds a state from a snapshot: a sink.
+// loader is the sink that builds a state from a snapshot.
 type loader struct {
 	state
 	epoch uint32
@@ -55,12 +57,12 @@ type loader struct {
 func (l *loader) key(k Stored) error {
 	ent := &Entry{ExpireAt: k.ExpireAt, Version: k.version, text: value.Text{Mark: l.epoch}}
 	ent.set(k.Name, k.Value)
-	if l.spaces[k.DB] == nil {
-		l.spaces[k.DB] = newSpace()
+	if l.databases[k.DB] == nil {
+		l.databases[k.DB] = newDatabase()
 	}
-	sp := l.spaces[k.DB]
+	sp := l.databases[k.DB]
 	if sp.lookup(xxhash.Sum64(k.Name), k.Name) != nil {
-		return fmt.Errorf("%w: a key is there twice", ErrSnapshotCorrupt)
+		return fmt.Errorf("%w: duplicate key", ErrSnapshotCorrupt)
 	}
 	sp.insert(ent)
 	return nil

@@ -13,7 +13,7 @@ func sealed(t testing.TB, records []byte) *bytes.Buffer {
 	t.Helper()
 	var out bytes.Buffer
 	b := &blockWriter{w: &out}
-	b.raw([]byte(snapshotMagic))
+	b.writeRaw([]byte(snapshotMagic))
 	b.begin()
 	b.buf = append(b.buf, records...)
 	if err := b.flush(0); err != nil {
@@ -36,7 +36,7 @@ func keyRecord(dst []byte, key string, val value.Value, version uint64, expireAt
 
 // records returns a whole small state.
 func records() []byte {
-	buf := appendHead(nil, 1000, 9)
+	buf := appendHeader(nil, 1000, 9)
 	buf = append(buf, recordDB, 2)
 	for key, val := range map[string]value.Value{"n": &value.Number{N: -5}, "t": &value.Text{B: []byte("text"), Grown: true}} {
 		buf = keyRecord(buf, key, val, 3, 5000)
@@ -63,7 +63,7 @@ func TestRestoreRecordsRefused(t *testing.T) {
 	good := records()
 	end := good[len(good)-3:]
 	key := keyRecord(nil, "n", &value.Number{}, 3, 0)
-	head := appendHead(nil, 1000, 9)
+	head := appendHeader(nil, 1000, 9)
 	for name, list := range map[string][][]byte{
 		"no head":        {good[4:]},
 		"two heads":      {head, good},
@@ -89,7 +89,7 @@ func TestRestoreRecordsRefused(t *testing.T) {
 // FuzzRecords gives restoring arbitrary records under a valid checksum.
 func FuzzRecords(f *testing.F) {
 	f.Add(records())
-	head := appendHead(nil, 1000, 9)
+	head := appendHeader(nil, 1000, 9)
 	for _, large := range []byte{0, 1} {
 		f.Add(bytes.Join([][]byte{head, hashRecord(large, 2, 1, 'f', 1, 'v', 1, 'g', 0), {recordEnd, 1, 0}}, nil))
 	}

@@ -1,19 +1,20 @@
 package keyspace
 
-// RandomExpiring returns an entry among those that expire, chosen by the number n.
+// RandomExpiring returns one of the entries that have an expiry time. The random number n selects
+// it.
 func (s *Store) RandomExpiring(db uint8, n uint64) (ent *Entry, ok bool) {
 	if s.Expires(db) == 0 {
 		return nil, false
 	}
-	list := s.spaces[db].due
-	if held := s.spaces[db].held; held != nil && held.Len() > 0 {
+	list := s.databases[db].expiries
+	if held := s.databases[db].suspended; held != nil && held.Len() > 0 {
 		list = held
 	}
 	d, ok := list.GetAt(int(n % uint64(list.Len())))
 	return d.ent, ok
 }
 
-// LookupHash is Lookup for a key whose xxhash64 is known.
+// LookupHash is like Lookup for a key whose xxhash64 is already known.
 func (s *Store) LookupHash(db uint8, hash uint64, key []byte) *Entry {
-	return s.spaces[db].lookup(hash, key)
+	return s.databases[db].lookup(hash, key)
 }

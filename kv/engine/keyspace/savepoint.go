@@ -9,9 +9,9 @@ import (
 
 // savepoint makes the changes of one script or transaction reversible.
 //
-// A script that exceeds its budget must change nothing, but that is known only when it has
-// changed much already. Copying the data beforehand is out of the question, and an inverse for
-// each operation of each data type would double the code that replicas must agree on.
+// A script that exceeds its budget must change nothing, but by the time it exceeds the budget it
+// may have changed a lot. Copying the data beforehand is too expensive, and an inverse for each
+// operation of each data type would double the code that replicas must agree on.
 //
 // So the store keeps an undo log of keys. It records each key that is created or removed, and the
 // entry of each key before its first change. A value is cloned before its first change in place,
@@ -26,16 +26,16 @@ type savepoint struct {
 
 	// The state at the savepoint that is cheap to copy.
 	version   uint64
-	spaces    [Databases]*space
-	sizes     [Databases]spaceSize
+	databases [Databases]*database
+	sizes     [Databases]databaseSize
 	functions Functions
 	users     Users
 	source    Source
 
 	log     []undo
-	entries []Entry      // for each undoChanged in log
-	texts   []textUndo   // for each undoText in log
-	tokens  []savedToken // that Commit will store
+	entries []Entry      // one for each undoChanged in log
+	texts   []textUndo   // one for each undoText in log
+	tokens  []savedToken // stored by Commit
 	byToken map[dedup.Token][]byte
 	garbage []*Entry // created and removed since the savepoint; see DropGarbage
 
@@ -46,9 +46,9 @@ type savepoint struct {
 
 // undo is one record of the undo log.
 type undo struct {
-	kind  undoKind
-	space *space
-	entry *Entry
+	kind     undoKind
+	database *database
+	entry    *Entry
 }
 
 type undoKind uint8
@@ -63,9 +63,9 @@ const (
 // textUndo is a string before a change in place.
 type textUndo struct {
 	text   *value.Text
-	b      []byte // text.B
+	b      []byte // the previous text.B
 	grown  bool
-	offset int    // of old in b
+	offset int    // position of old in b
 	old    []byte // the bytes that are overwritten
 }
 
@@ -75,7 +75,7 @@ type savedToken struct {
 	reply []byte
 }
 
-// What the undo log adds to Store.Allocated, in bytes. These are part of the log format.
+// These are the bytes that the undo log adds to Store.Allocated. They are part of the log format.
 const (
 	undoBytes   = 48
 	changeBytes = 128
@@ -84,18 +84,18 @@ const (
 	editBytes = 8 << 10
 )
 
-// keptRecords is the most records whose memory is kept for the next savepoint.
+// keptRecords is the largest capacity that a slice of the undo log keeps for the next savepoint.
 const keptRecords = 1024
 
 // Savepoint starts to record changes, until Commit or Rollback. Savepoints do not nest. The
 // scripts that are kept for EVALSHA are a cache, and are not rolled back.
 func (s *Store) Savepoint() {
 	p := &s.savepoint
-	p.active, p.version, p.spaces = true, s.version, s.spaces
+	p.active, p.version, p.databases = true, s.version, s.databases
 	p.functions, p.users, p.source = s.Functions, s.Users, s.Source
-	for db, sp := range s.spaces {
+	for db, sp := range s.databases {
 		if sp != nil {
-			p.sizes[db] = sp.spaceSize
+			p.sizes[db] = sp.databaseSize
 		}
 	}
 }
@@ -115,8 +115,8 @@ func (s *Store) Commit() {
 	p.reset()
 }
 
-// Rollback takes back the changes since Savepoint. Keys get their former versions back, but the
-// store's counter of versions does not go back: Removed relies on that.
+// Rollback undoes the changes since Savepoint. Keys get their previous versions back, but the
+// store's version counter does not go back, because RemovalVersion relies on it.
 func (s *Store) Rollback() {
 	p := &s.savepoint
 	entries, texts := p.entries, p.texts
@@ -126,19 +126,19 @@ func (s *Store) Rollback() {
 		switch u.kind {
 		case undoCreated:
 			if !dropped {
-				u.space.delete(u.entry)
+				u.database.delete(u.entry)
 			}
 		case undoRemoved:
 			if !dropped {
-				s.reinsert(u.space, u.entry)
+				s.reinsert(u.database, u.entry)
 			}
 		case undoChanged:
 			before := entries[len(entries)-1]
 			entries = entries[:len(entries)-1]
 			if !dropped {
-				u.space.delete(u.entry)
+				u.database.delete(u.entry)
 				*u.entry = before
-				s.reinsert(u.space, u.entry)
+				s.reinsert(u.database, u.entry)
 			}
 		case undoText:
 			t := texts[len(texts)-1]
@@ -147,26 +147,26 @@ func (s *Store) Rollback() {
 			t.text.B, t.text.Grown = t.b, t.grown
 		}
 	}
-	s.spaces = p.spaces
+	s.databases = p.databases
 	s.Functions, s.Users, s.Source = p.functions, p.users, p.source
-	for db, sp := range s.spaces {
+	for db, sp := range s.databases {
 		if sp == nil {
 			continue
 		}
-		sp.spaceSize = p.sizes[db]
+		sp.databaseSize = p.sizes[db]
 		switch held := s.Source.State != ""; {
-		case held && sp.held == nil:
-			sp.hold()
-		case !held && sp.held != nil:
-			sp.release()
+		case held && sp.suspended == nil:
+			sp.suspendExpiry()
+		case !held && sp.suspended != nil:
+			sp.resumeExpiry()
 		}
 	}
 	p.reset()
 }
 
-// reinsert puts an entry back. If a running snapshot will find it in the table again, the copy
-// that was saved for the snapshot has to go.
-func (s *Store) reinsert(sp *space, ent *Entry) {
+// reinsert puts an entry back. If an open snapshot will find the entry in the table again, it drops
+// the copy that was saved for that snapshot.
+func (s *Store) reinsert(sp *database, ent *Entry) {
 	sp.insert(ent)
 	for snap := s.snap; snap != nil; snap = snap.older {
 		snap.forget(sp, ent)
@@ -175,12 +175,12 @@ func (s *Store) reinsert(sp *space, ent *Entry) {
 
 func (p *savepoint) reset() {
 	p.active, p.shared = false, 0
-	p.spaces, p.functions, p.users = [Databases]*space{}, Functions{}, Users{}
+	p.databases, p.functions, p.users = [Databases]*database{}, Functions{}, Users{}
 	p.log, p.entries, p.texts = emptied(p.log), emptied(p.entries), emptied(p.texts)
 	p.tokens, p.byToken, p.garbage = nil, nil, emptied(p.garbage)
 }
 
-// emptied returns an empty list that reuses the memory of a short one.
+// emptied returns an empty slice. It reuses the memory of list unless list is large.
 func emptied[T any](list []T) []T {
 	if cap(list) > keptRecords {
 		return nil
@@ -192,7 +192,7 @@ func emptied[T any](list []T) []T {
 // record adds a record to the undo log, if there is a savepoint.
 func (s *Store) record(kind undoKind, db uint8, ent *Entry) {
 	if p := &s.savepoint; p.active {
-		p.log = append(p.log, undo{kind, s.spaces[db], ent})
+		p.log = append(p.log, undo{kind, s.databases[db], ent})
 		s.allocated += undoBytes
 		switch {
 		case kind == undoCreated:
@@ -236,8 +236,8 @@ func (s *Store) cloneForUndo(db uint8, ent *Entry) {
 	s.allocated += int64(copied)
 }
 
-// WillOverwrite must precede each change in place of the string that OwnText returned. The
-// string may grow, and its bytes from one offset up to another may change.
+// WillOverwrite must precede each change in place of the string that OwnText returned. Afterwards
+// the caller may change the bytes in [from, to) and append to the string.
 func (s *Store) WillOverwrite(db uint8, ent *Entry, from, to int) {
 	p := &s.savepoint
 	if !p.active {
@@ -276,6 +276,7 @@ func (s *Store) PutToken(token dedup.Token, due int64, reply []byte) {
 		p.byToken = map[dedup.Token][]byte{}
 	}
 	reply = bytes.Clone(reply)
-	p.tokens, p.byToken[token] = append(p.tokens, savedToken{token, due, reply}), reply
+	p.tokens = append(p.tokens, savedToken{token, due, reply})
+	p.byToken[token] = reply
 	s.allocated += int64(2*tokenBytes + len(reply))
 }

@@ -7,17 +7,17 @@ import (
 	"pingd/kv/lua"
 )
 
-// The scripts that are kept for EVALSHA, at most; the oldest are dropped first. They are part
-// of what replicas must agree on, hence no options.
+// These limit the scripts that are kept for EVALSHA. The oldest scripts are dropped first. All
+// replicas must use the same limits, so they are not configurable.
 const (
 	maxScripts     = 10_000
 	maxScriptBytes = 64 << 20
 )
 
-// Scripts holds the texts of scripts by their SHA1. Its zero value is empty.
+// Scripts holds the source of scripts by SHA1. The zero value is empty.
 type Scripts struct {
 	bySum map[string][]byte
-	order []string // of their sums; a snapshot shares it, so that it only grows and is cut
+	order []string // SHA1 sums, oldest first
 	bytes int
 }
 
@@ -51,14 +51,15 @@ func (s *Scripts) Flush() { *s = Scripts{} }
 // Len returns the number of scripts.
 func (s *Scripts) Len() int { return len(s.order) }
 
-// scriptOverhead is about what a script costs beside its text: its sum and their places.
+// scriptOverhead is the approximate memory of a script without its source: the SHA1 and its slots
+// in the map and the slice.
 const scriptOverhead = 150
 
-// Bytes returns about how much memory the scripts take.
+// Bytes returns the approximate memory of the scripts.
 func (s *Scripts) Bytes() int { return s.bytes + len(s.order)*scriptOverhead }
 
-// texts returns the present texts, oldest first. They never change.
-func (s *Scripts) texts() [][]byte {
+// sources returns the source of each script, oldest first. The bytes are never modified.
+func (s *Scripts) sources() [][]byte {
 	list := make([][]byte, len(s.order))
 	for i, sum := range s.order {
 		list[i] = s.bySum[sum]

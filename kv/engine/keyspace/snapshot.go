@@ -17,27 +17,27 @@ import (
 // snapshot has been taken.
 var ErrSnapshotClosed = errors.New("snapshot is closed")
 
-// Level is the latest level of the log (spec.Level) from which on a snapshot may have records
-// or kinds of values that earlier programs do not know: streams that have something of Redis 8, for example.
+// Level is the newest log format version (see spec.Level) that added records or kinds of values to
+// snapshots. Programs that support only older versions may be unable to read a snapshot.
 const Level = 6
 
 const (
 	// snapshotMagic begins a snapshot; its last byte is the version of the format.
 	snapshotMagic = "PINGDKV\x01"
-	// blockSize is about how many bytes one checksum covers, and blockHead what
-	// precedes them: length and xxhash64, little endian.
-	blockSize = 64 << 10
-	blockHead = 16
-	// largeValue is how many bytes a value has that is written as it is encoded, and
-	// largeBlock those of a block that is decoded as it is read.
+	// blockSize is the approximate number of bytes that one checksum covers. Each block starts with
+	// a header of blockHeaderSize bytes: the length and the xxhash64, little endian.
+	blockSize       = 64 << 10
+	blockHeaderSize = 16
+	// A value of at least largeValue bytes is written as it is encoded, and a block of more than
+	// largeBlock bytes is decoded as it is read. Neither is buffered.
 	largeValue = 1 << 20
 	largeBlock = 4 << 20
-	// holdEntries is about how many entries are copied in one hold of the lock.
-	holdEntries = 256
+	// entriesPerLock is about how many entries a snapshot copies each time it takes the lock.
+	entriesPerLock = 256
 )
 
-// Snapshot is the state as it was when Store.Snapshot was called. It costs
-// little while there are no writes: an entry is copied only when it first changes.
+// Snapshot is the state as it was when Store.Snapshot was called. It is cheap while there are no
+// writes, because an entry is copied only when it first changes.
 type Snapshot struct {
 	store   *Store
 	purpose purpose
@@ -47,7 +47,7 @@ type Snapshot struct {
 	epoch     uint32
 	now       int64
 	version   uint64
-	spaces    [Databases]frozenSpace
+	databases [Databases]frozenDatabase
 	tokens    dedup.View
 	scripts   [][]byte
 	users     Users
@@ -56,8 +56,8 @@ type Snapshot struct {
 	scratch   []Entry
 }
 
-// purpose is what a snapshot is for. One snapshot of each purpose can be open, so that
-// hashing the state neither ends nor delays a snapshot that is written to disk.
+// purpose says what a snapshot is used for. One snapshot of each purpose can be open, so that
+// hashing the state neither closes nor delays a snapshot that is being written to disk.
 type purpose uint8
 
 const (
@@ -65,20 +65,21 @@ const (
 	forHashing
 )
 
-// frozenSpace is one database of a snapshot.
-type frozenSpace struct {
-	live *space // goes on changing; nil if the database was empty
+// frozenDatabase is one database of a snapshot.
+type frozenDatabase struct {
+	live *database // keeps changing; nil if the database was empty
 
-	// pre holds the state of entries before their first change. Entries with hashes below
-	// done have been read already, and all of them if full is set, so these are not saved.
-	pre  *exthash.Table[*Entry]
-	done uint64
-	full bool
+	// saved holds copies of entries from before their first change. Entries that the snapshot has
+	// already read need no copy. These are the entries with hashes below readUpTo, or all entries
+	// if fullyRead is set.
+	saved     *exthash.Table[*Entry]
+	readUpTo  uint64
+	fullyRead bool
 }
 
-// Snapshot freezes the present state, in time that does not depend on the number
-// of keys. The caller must Close it. One at a time: taking another ends the
-// earlier one.
+// Snapshot freezes the current state, in time that does not depend on the number of keys. It takes
+// the lock itself. The caller must Close the result. Taking another snapshot closes the earlier
+// one.
 func (s *Store) Snapshot() *Snapshot { return s.freeze(forWriting) }
 
 func (s *Store) freeze(p purpose) *Snapshot {
@@ -92,11 +93,11 @@ func (s *Store) freeze(p purpose) *Snapshot {
 	s.epoch++
 	snap := &Snapshot{
 		store: s, purpose: p, older: s.snap, epoch: s.epoch, now: s.Now, version: s.version,
-		tokens: s.Tokens.Freeze(), scripts: s.Scripts.texts(), users: s.Users, functions: s.Functions, source: s.Source,
+		tokens: s.Tokens.Freeze(), scripts: s.Scripts.sources(), users: s.Users, functions: s.Functions, source: s.Source,
 	}
-	for db, sp := range s.spaces {
+	for db, sp := range s.databases {
 		if sp != nil {
-			snap.spaces[db] = frozenSpace{live: sp, pre: exthash.New[*Entry]()}
+			snap.databases[db] = frozenDatabase{live: sp, saved: exthash.New[*Entry]()}
 		}
 	}
 	s.snap = snap
@@ -119,23 +120,23 @@ func (s *Snapshot) detach() {
 		link = &(*link).older
 	}
 	*link = s.older
-	s.spaces, s.closed = [Databases]frozenSpace{}, true
+	s.databases, s.closed = [Databases]frozenDatabase{}, true
 }
 
-// needs reports whether a key is still as it was when the snapshot was taken, value
-// included.
-func (s *Snapshot) needs(ent *Entry) bool {
+// isUnchanged reports whether an entry and its value are still as they were when the snapshot was
+// taken.
+func (s *Snapshot) isUnchanged(ent *Entry) bool {
 	return ent.Version <= s.version && ent.text.Mark < s.epoch
 }
 
-// unread returns the database of the snapshot that has yet to read an entry of sp in its present
-// state, or nil.
-func (s *Snapshot) unread(sp *space, ent *Entry) *frozenSpace {
-	if !s.needs(ent) {
+// pendingDatabase returns the snapshot's view of sp if the snapshot has yet to read the entry in
+// its current state. Otherwise it returns nil.
+func (s *Snapshot) pendingDatabase(sp *database, ent *Entry) *frozenDatabase {
+	if !s.isUnchanged(ent) {
 		return nil
 	}
-	for db := range s.spaces { // SWAPDB may have moved sp to another number
-		if frozen := &s.spaces[db]; frozen.live == sp && !frozen.full && ent.hash() >= frozen.done {
+	for db := range s.databases { // SWAPDB may have moved sp to another number
+		if frozen := &s.databases[db]; frozen.live == sp && !frozen.fullyRead && ent.hash() >= frozen.readUpTo {
 			return frozen
 		}
 	}
@@ -143,33 +144,33 @@ func (s *Snapshot) unread(sp *space, ent *Entry) *frozenSpace {
 }
 
 // save keeps an entry of sp that is about to change, if the snapshot has yet to read it.
-func (s *Snapshot) save(sp *space, ent *Entry) {
-	if frozen := s.unread(sp, ent); frozen != nil {
-		old := ent.frozen()
-		frozen.pre.Put(ent.hash(), &old)
+func (s *Snapshot) save(sp *database, ent *Entry) {
+	if frozen := s.pendingDatabase(sp, ent); frozen != nil {
+		old := ent.frozenCopy()
+		frozen.saved.Put(ent.hash(), &old)
 	}
 }
 
 // forget undoes save for an entry that is back in sp, unchanged.
-func (s *Snapshot) forget(sp *space, ent *Entry) {
-	if frozen := s.unread(sp, ent); frozen != nil {
-		frozen.pre.Delete(ent.hash(), ent.Name())
+func (s *Snapshot) forget(sp *database, ent *Entry) {
+	if frozen := s.pendingDatabase(sp, ent); frozen != nil {
+		frozen.saved.Delete(ent.hash(), ent.Name())
 	}
 }
 
-// WriteTo writes the frozen state to w and returns the number of bytes. It runs
-// beside Apply and Read, holding the read side of the lock only while it copies a
-// few hundred entries. To be called once.
+// WriteTo writes the frozen state to w and returns the number of bytes written. It may run
+// concurrently with reads and writes of the store, and holds the read lock only while it copies a
+// few hundred entries. Call it at most once.
 //
-// Errors: ErrSnapshotClosed, and those of w.
+// It returns ErrSnapshotClosed or an error from w.
 func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	b := &blockWriter{w: w}
-	b.raw([]byte(snapshotMagic))
+	b.writeRaw([]byte(snapshotMagic))
 	b.begin()
-	b.buf = appendHead(b.buf, s.now, s.version)
+	b.buf = appendHeader(b.buf, s.now, s.version)
 	keys := uint64(0)
-	for db := range s.spaces {
-		n, err := s.writeSpace(b, uint8(db))
+	for db := range s.databases {
+		n, err := s.writeDatabase(b, uint8(db))
 		if err != nil {
 			return b.n, err
 		}
@@ -201,8 +202,8 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	return b.n, err
 }
 
-// writeSpace writes the keys of one database.
-func (s *Snapshot) writeSpace(b *blockWriter, db uint8) (keys uint64, err error) {
+// writeDatabase writes the keys of one database.
+func (s *Snapshot) writeDatabase(b *blockWriter, db uint8) (keys uint64, err error) {
 	for pos, first := uint64(0), true; first || pos != 0; first = false {
 		batch, next, err := s.copySpan(db, pos)
 		if err != nil {
@@ -211,11 +212,11 @@ func (s *Snapshot) writeSpace(b *blockWriter, db uint8) (keys uint64, err error)
 		if first && (len(batch) > 0 || next != 0) {
 			b.buf = append(b.buf, recordDB, db)
 		}
-		// The values themselves need no lock: nothing changes a value in place that
-		// is older than the snapshot (Store.Own).
+		// Reading the values needs no lock: Store.Own never lets a value that is older than the
+		// snapshot be modified in place.
 		for i := range batch {
 			if batch[i].value().Size() >= largeValue {
-				err = b.large(&batch[i])
+				err = b.writeLargeEntry(&batch[i])
 			} else {
 				b.buf = batch[i].append(b.buf)
 				err = b.flush(blockSize)
@@ -230,15 +231,15 @@ func (s *Snapshot) writeSpace(b *blockWriter, db uint8) (keys uint64, err error)
 	return keys, nil
 }
 
-// copySpan returns the entries from pos on as they were, and where to go on, 0
-// at the end.
+// copySpan returns the next batch of entries from hash pos on, as they were when the snapshot was
+// taken. next is the position for the following call, or 0 at the end.
 func (s *Snapshot) copySpan(db uint8, pos uint64) (batch []Entry, next uint64, err error) {
 	s.store.RLock()
 	defer s.store.RUnlock()
 	if s.closed {
 		return nil, 0, ErrSnapshotClosed
 	}
-	sp := &s.spaces[db]
+	sp := &s.databases[db]
 	if sp.live == nil {
 		return nil, 0, nil
 	}
@@ -248,31 +249,31 @@ func (s *Snapshot) copySpan(db uint8, pos uint64) (batch []Entry, next uint64, e
 		var entries []*Entry
 		entries, next = sp.live.table.Span(next)
 		for _, ent := range entries {
-			if s.needs(ent) {
-				batch = append(batch, ent.frozen())
+			if s.isUnchanged(ent) {
+				batch = append(batch, ent.frozenCopy())
 			}
 		}
-		if next == 0 || len(batch) >= holdEntries {
+		if next == 0 || len(batch) >= entriesPerLock {
 			break
 		}
 	}
-	if saved := sp.pre.AppendRange(nil, pos, next); len(saved) > 0 {
+	if saved := sp.saved.AppendRange(nil, pos, next); len(saved) > 0 {
 		batch = merge(make([]Entry, 0, len(batch)+len(saved)), batch, saved)
 	}
-	// Only the one goroutine that writes this snapshot, and Apply with the lock
-	// held alone, look at these.
-	sp.done, sp.full = next, next == 0
+	// The read lock is enough for this update. These fields are used only by the goroutine that
+	// reads this snapshot and by writers, which hold the write lock.
+	sp.readUpTo, sp.fullyRead = next, next == 0
 	s.scratch = batch
 	return batch, next, nil
 }
 
-// merge appends two lists, each in the order of the table, to dst in that order.
+// merge appends the entries of a and b to dst in table order. Both must already be in that order.
 func merge(dst, a []Entry, b []*Entry) []Entry {
 	for _, next := range b {
 		h := next.hash()
 		for len(a) > 0 {
 			order := cmp.Compare(a[0].hash(), h)
-			if order > 0 || order == 0 && bytes.Compare(a[0].Name(), next.Name()) > 0 {
+			if order > 0 || (order == 0 && bytes.Compare(a[0].Name(), next.Name()) > 0) {
 				break
 			}
 			dst, a = append(dst, a[0]), a[1:]
@@ -282,14 +283,14 @@ func merge(dst, a []Entry, b []*Entry) []Entry {
 	return append(dst, a...)
 }
 
-// Digest returns a hash of the whole state; equal states have equal digests on
-// every replica. It locks by itself and reads every key: for tests and rare checks.
+// Digest returns a hash of the complete state. Equal states have equal digests on every replica. It
+// takes the lock itself and reads every key, so it is meant for tests and rare checks.
 func (s *Store) Digest() uint64 {
 	s.RLock()
 	defer s.RUnlock()
 	d := xxhash.New()
-	buf := appendHead(nil, s.Now, s.version)
-	for db, sp := range s.spaces {
+	buf := appendHeader(nil, s.Now, s.version)
+	for db, sp := range s.databases {
 		if sp.len() == 0 {
 			continue
 		}
@@ -307,7 +308,7 @@ func (s *Store) Digest() uint64 {
 		buf = buf[:0]
 		return nil
 	})
-	for _, source := range s.Scripts.texts() {
+	for _, source := range s.Scripts.sources() {
 		buf = appendScript(buf, source)
 	}
 	for _, lib := range s.Functions.All() {

@@ -36,7 +36,7 @@ func TestFirstWriteBesideSnapshotCopiesLittle(t *testing.T) {
 		if n := after.TotalAlloc - before.TotalAlloc; n > uint64(32<<10+members/2) {
 			t.Errorf("%s of %d members: the first write copies %d bytes", v.Type().Name, members, n)
 		}
-		if got := snap.spaces[0].pre.Len(); got != 1 || v.Elements() != members {
+		if got := snap.databases[0].saved.Len(); got != 1 || v.Elements() != members {
 			t.Errorf("%s: the snapshot keeps %d entries, and a value of %d members", v.Type().Name, got, v.Elements())
 		}
 		snap.Close()
@@ -46,7 +46,7 @@ func TestFirstWriteBesideSnapshotCopiesLittle(t *testing.T) {
 // TestStringsBesideTheirKeys changes strings of all kinds into one another, and looks
 // whether the key and the copy of a snapshot survive.
 func TestStringsBesideTheirKeys(t *testing.T) {
-	texts := []string{"", "a", "12", "text", fmt.Sprintf("%0*d", shortString, 0), fmt.Sprintf("%0*d", shortString+1, 0)}
+	texts := []string{"", "a", "12", "text", fmt.Sprintf("%0*d", maxInlineString, 0), fmt.Sprintf("%0*d", maxInlineString+1, 0)}
 	for _, from := range texts {
 		for _, to := range texts {
 			s := New(0)

@@ -6,60 +6,65 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// Source says which other server this store copies, and how far it is. It changes in the same log
-// entry as the data, so that each write of the other server is applied once. The zero value is
-// a store that copies none.
+// Source identifies the Redis server that this store is copying during a migration, and the
+// position that the copy has reached. It changes in the same log entry as the data, so that each
+// write of the Redis server is applied exactly once. The zero value means that there is no source.
 type Source struct {
 	Version uint64 // grows with each change
-	State   string // as package server encodes it; empty: there is no source
+	State   string // opaque to this package; empty if there is no source
 }
 
-// SetSource changes the state of the copy. While there is a source, the keys of users do not
-// expire by themselves: it says when, and until then its commands may count on them.
+// SetSource sets the state of the copy. While there is a source, user keys do not expire on their
+// own. The source deletes each key when it expires there, and until then its commands may rely on
+// the key.
 func (s *Store) SetSource(state string) {
-	was := s.Source.State != ""
+	hadSource, hasSource := s.Source.State != "", state != ""
 	s.Source = Source{Version: s.Source.Version + 1, State: state}
-	if is := state != ""; is != was {
-		s.hold(is)
+	if hasSource != hadSource {
+		s.setExpirySuspended(hasSource)
 	}
 }
 
-// Holds reports whether the entry stays although it has expired.
-func (s *Store) Holds(ent *Entry) bool { return s.Source.State != "" && !IsOwn(ent.Name()) }
+// ExpirySuspended reports whether the entry must be kept even if it has expired, because a Source
+// decides when to remove it.
+func (s *Store) ExpirySuspended(ent *Entry) bool { return s.Source.State != "" && !IsOwn(ent.Name()) }
 
-// hold begins or ends that the keys of users stay.
-func (s *state) hold(on bool) {
-	for _, sp := range s.spaces {
+// setExpirySuspended suspends or resumes the expiry of user keys in all databases.
+func (s *state) setExpirySuspended(on bool) {
+	for _, sp := range s.databases {
 		switch {
 		case sp == nil:
 		case on:
-			sp.hold()
+			sp.suspendExpiry()
 		default:
-			sp.release()
+			sp.resumeExpiry()
 		}
 	}
 }
 
-// hold sets the expiry of all keys aside but that of pingd's own, which processes renew.
-func (sp *space) hold() {
-	sp.held, sp.due = sp.due, newDue()
-	for ent := range sp.own {
+// suspendExpiry moves user keys to the suspended queue. System keys keep expiring, because pingd's
+// processes renew them.
+func (sp *database) suspendExpiry() {
+	sp.suspended, sp.expiries = sp.expiries, newExpiryQueue()
+	for ent := range sp.systemKeys {
 		if ent.ExpireAt != 0 {
-			sp.held.Delete(due{ent.ExpireAt, ent})
-			sp.due.Set(due{ent.ExpireAt, ent})
+			sp.suspended.Delete(expiry{ent.ExpireAt, ent})
+			sp.expiries.Set(expiry{ent.ExpireAt, ent})
 		}
 	}
 }
 
-func (sp *space) release() {
-	sp.due.Scan(func(d due) bool {
-		sp.held.Set(d)
+// resumeExpiry reverses suspendExpiry.
+func (sp *database) resumeExpiry() {
+	sp.expiries.Scan(func(d expiry) bool {
+		sp.suspended.Set(d)
 		return true
 	})
-	sp.due, sp.held = sp.held, nil
+	sp.expiries, sp.suspended = sp.suspended, nil
 }
 
-// appendSource appends the record of the source, unless there never was one.
+// appendSource appends the snapshot record of the source. It appends nothing if there never was a
+// source.
 func appendSource(dst []byte, s Source) []byte {
 	if s.Version == 0 {
 		return dst

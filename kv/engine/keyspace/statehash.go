@@ -24,31 +24,31 @@ type StateHash struct {
 // Frozen is the state as it was when Store.Freeze was called.
 type Frozen struct{ snapshot *Snapshot }
 
-// Freeze freezes the present state for Frozen.Hash, in time that does not depend on the number
-// of keys. It is independent of Store.Snapshot, but ends an earlier Frozen. The caller must
-// Close the result.
+// Freeze freezes the current state for Frozen.Hash, in time that does not depend on the number of
+// keys. It is independent of Store.Snapshot, but closes an earlier Frozen. The caller must Close
+// the result.
 func (s *Store) Freeze() *Frozen { return &Frozen{s.freeze(forHashing)} }
 
 // Close releases what f holds. It may be called more than once.
 func (f *Frozen) Close() { f.snapshot.Close() }
 
 // Hash returns the hash that replicas compare. It may run while the store changes, and can be
-// called once. After every small amount of work, also within a large value, it calls pause
-// without holding a lock, and gives up if pause returns an error.
+// called once. After every small amount of work, even within a large value, it calls pause without
+// holding a lock, and gives up if pause returns an error.
 //
-// The hash covers what decides the results of later log entries: log time, keys with their
-// values, expiry and versions (which WATCH compares), tokens, scripts, functions, users and the
-// position in a copied Redis server. Unlike Store.Digest, it ignores how a value is stored: the
-// encoding of a string and the order of the elements of a hash, set or sorted set. It also
-// ignores the replies stored with tokens, because error texts may differ between versions.
+// The hash covers everything that decides the results of later log entries: log time, keys with
+// their values, expiry and versions (which WATCH compares), tokens, scripts, functions, users and
+// the position in a copied Redis server. Unlike Store.Digest, it ignores how a value is stored: the
+// encoding of a string and the order of the elements of a hash, set or sorted set. It also ignores
+// the replies stored with tokens, because error texts may differ between versions.
 //
-// Errors: ErrSnapshotClosed, and those of pause.
+// It returns ErrSnapshotClosed or an error from pause.
 func (f *Frozen) Hash(pause func() error) (StateHash, error) {
 	s := f.snapshot
 	h := hasher{pause: pause}
 	sum := combine(uint64(s.now), s.version)
 	var keys uint64
-	for db := range s.spaces {
+	for db := range s.databases {
 		dbSum, dbKeys := h.database(s, uint8(db))
 		sum = combine(sum, dbSum)
 		keys += dbKeys
@@ -72,14 +72,14 @@ func (f *Frozen) Hash(pause func() error) (StateHash, error) {
 }
 
 const (
-	// workPerPause is how many bytes are hashed between two pauses, and itemWork is how many
-	// bytes take about as long as reaching another string in memory.
+	// workPerPause is the number of bytes that are hashed between two pauses. itemWork is added for
+	// each string, because reaching it in memory takes about as long as hashing that many bytes.
 	workPerPause = 256 << 10
 	itemWork     = 256
 )
 
-// hasher hashes parts of the state. The hashes of items without an order are added, and those of
-// ordered items are chained by combine. Once err is set, all results are meaningless.
+// hasher hashes parts of the state. It adds the hashes of unordered items, and chains the hashes of
+// ordered items with combine. Once err is set, all results are meaningless.
 type hasher struct {
 	pause  func() error
 	work   int // since the last pause
@@ -169,7 +169,7 @@ func (h *hasher) container(val value.Value) (sum uint64) {
 			sum += combine(h.bytes(member), math.Float64bits(score))
 			return h.err == nil
 		})
-	default: // the elements of a stream contain their IDs, and those of a hash their expiry
+	default: // stream elements include their IDs, and hash elements their expiry times
 		val.EachElement(func(a, b []byte) bool {
 			sum += combine(h.bytes(a), h.bytes(b))
 			return h.err == nil

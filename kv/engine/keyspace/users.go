@@ -8,26 +8,27 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// Users holds the rules of the users of ACL by their names. They are no keys, so that no
-// command, script or pattern of a client reaches them. The zero value is empty.
+// Users holds the rules of the ACL users by user name. Users are not keys, so that no command,
+// script or key pattern of a client can reach them. The zero value is empty.
 type Users struct {
 	Version uint64            // grows with each change
 	Rules   map[string]string // never changed in place: snapshots and readers share it
 }
 
-// Set changes the rules of a user, or removes it if they are empty.
+// Set sets the rules of a user. Empty rules remove the user.
 func (u *Users) Set(name, rules string) {
 	next := maps.Clone(u.Rules)
 	if next == nil {
 		next = map[string]string{}
 	}
-	if next[name] = rules; rules == "" {
+	next[name] = rules
+	if rules == "" {
 		delete(next, name)
 	}
 	*u = Users{Version: u.Version + 1, Rules: next}
 }
 
-// appendUsers appends the record of the users, unless there never was one.
+// appendUsers appends the snapshot record of the users. It appends nothing if no user was ever set.
 func appendUsers(dst []byte, u Users) []byte {
 	if u.Version == 0 {
 		return dst

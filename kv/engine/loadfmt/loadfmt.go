@@ -9,12 +9,12 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// firstVersion is the version of payloads that contain only strings and hashes. The version,
-// the first byte of a payload, is the highest value.Type.Level in it, so that an older program
-// rejects types that it does not support.
+// firstVersion is the version of payloads that contain only strings and hashes. The version is the
+// first byte of a payload. It is the highest value.Type.Level among the values, so that an older
+// program rejects types that it does not support.
 const firstVersion = 1
 
-// Level returns the lowest level of log entries that can contain the payload (see spec.Level).
+// Level returns the lowest log format version (see spec.Level) that can carry the payload.
 func Level(payload []byte) uint8 {
 	if len(payload) == 0 {
 		return firstVersion
@@ -103,13 +103,13 @@ func (p *Payload) More(db uint8, name []byte, v value.Value) {
 	p.b = value.Append(value.AppendBytes(append(p.b, byte(v.Kind())), name), v)
 }
 
-// Decode decodes a payload from a log entry of this level. It does not allocate memory for
-// lengths that the payload only claims. Its errors wrap ErrFormat.
+// Decode decodes a payload from a log entry with the given log format version. It allocates memory
+// only for data that is present, whatever lengths the payload claims. Its errors wrap ErrFormat.
 func Decode(b []byte, level uint8) ([]Record, error) {
 	d := value.Decoder{B: b}
 	version := d.Byte()
 	if d.Bad || version < firstVersion || version > level {
-		if level == 2 { // level 2 added no type: its programs support only the first version
+		if level == 2 { // version 2 added no type, so its programs support only firstVersion
 			level = firstVersion
 		}
 		return nil, fmt.Errorf("%w: version %d, known is %d", ErrFormat, version, level)
@@ -121,11 +121,12 @@ func Decode(b []byte, level uint8) ([]Record, error) {
 		r := Record{Op: Op(d.Byte()), DB: db}
 		switch r.Op {
 		case selectDB:
-			if db = d.Byte(); db >= keyspace.Databases {
+			db = d.Byte()
+			if db >= keyspace.Databases {
 				d.Fail()
 			}
 		case Flush:
-			r.Keep = keep(&d)
+			r.Keep = decodeKeptKeys(&d)
 			list = append(list, r)
 		case Key, More:
 			kind := value.Kind(d.Byte())
@@ -149,7 +150,8 @@ func Decode(b []byte, level uint8) ([]Record, error) {
 	return list, nil
 }
 
-func keep(d *value.Decoder) [][]byte {
+// decodeKeptKeys reads the keys of a Flush record.
+func decodeKeptKeys(d *value.Decoder) [][]byte {
 	var keys [][]byte
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {
 		keys = append(keys, d.Bytes())

@@ -1,4 +1,6 @@
-// Package ranktree is a B-tree whose items are found by position: the element with a
-// number, the number of an element. Lists and sorted sets are made of it. Clones share
-// nodes until one of the two changes them. It is a leaf.
+// Package ranktree implements an order-statistic B-tree. Each node counts the elements below it, so
+// the tree finds the element at a position, and the position of an element, in logarithmic time.
+// Lists, sorted sets and streams are built on it.
+//
+// Clones are copy-on-write: they share nodes until one of the trees modifies them.
 package ranktree

@@ -2,22 +2,22 @@ package ranktree
 
 import "slices"
 
-// kidOf returns the node as its parent lists it.
-func (n *node[T]) kidOf() kid[T] {
-	k := kid[T]{node: n, count: n.count}
-	if n.kids != nil {
-		k.last = n.kids[len(n.kids)-1].last
+// asChild returns the entry for n in its parent.
+func (n *node[T]) asChild() child[T] {
+	k := child[T]{node: n, count: n.count}
+	if n.children != nil {
+		k.last = n.children[len(n.children)-1].last
 	} else {
 		k.last = n.items[len(n.items)-1]
 	}
 	return k
 }
 
-// kid returns the child that holds the element at pos, the last one if pos is the
-// count, and how many elements stand before the child.
-func (n *node[T]) kid(pos int) (i, before int) {
-	for i := range n.kids {
-		if count := n.kids[i].count; pos >= before+count && i < len(n.kids)-1 {
+// findChild returns the index of the child that holds the element at pos, and the number of
+// elements before that child. If pos is n.count, it returns the last child.
+func (n *node[T]) findChild(pos int) (i, before int) {
+	for i := range n.children {
+		if count := n.children[i].count; pos >= before+count && i < len(n.children)-1 {
 			before += count
 			continue
 		}
@@ -26,9 +26,10 @@ func (n *node[T]) kid(pos int) (i, before int) {
 	return 0, 0
 }
 
-// item is kid for the items of a leaf; it returns their number for the count.
-func (n *node[T]) item(pos int) (i, before int) {
-	if n.count == len(n.items) { // each is one element
+// findItem is like findChild for the items of a leaf. If pos is n.count, it returns the number of
+// items.
+func (n *node[T]) findItem(pos int) (i, before int) {
+	if n.count == len(n.items) { // every item is a single element
 		return pos, pos
 	}
 	for i, item := range n.items {
@@ -40,27 +41,27 @@ func (n *node[T]) item(pos int) (i, before int) {
 	return len(n.items), before
 }
 
-// own returns n, or a copy of it that the owner may change.
+// own returns n if it belongs to the given owner, and otherwise a copy that does.
 func (n *node[T]) own(by *owner) *node[T] {
 	if n.owner == by {
 		return n
 	}
 	c := *n
 	c.owner = by
-	if n.kids != nil {
-		c.kids = append(make([]kid[T], 0, len(n.kids)+1), n.kids...)
+	if n.children != nil {
+		c.children = append(make([]child[T], 0, len(n.children)+1), n.children...)
 	} else {
 		c.items = append(make([]T, 0, len(n.items)+1), n.items...)
 	}
 	return &c
 }
 
-// sum counts anew what is below.
-func (n *node[T]) sum() {
+// recount recomputes n.count and n.size from the items or children.
+func (n *node[T]) recount() {
 	n.count, n.size = 0, 0
-	for i := range n.kids {
-		n.count += n.kids[i].count
-		n.size += n.kids[i].size
+	for i := range n.children {
+		n.count += n.children[i].count
+		n.size += n.children[i].size
 	}
 	for _, item := range n.items {
 		n.count += item.Count()
@@ -71,25 +72,25 @@ func (n *node[T]) sum() {
 // split moves the second half of n to a new node.
 func (n *node[T]) split(by *owner) *node[T] {
 	right := &node[T]{owner: by}
-	if n.kids != nil {
-		at := len(n.kids) / 2
-		right.kids = append(make([]kid[T], 0, maxNode+1), n.kids[at:]...)
-		clear(n.kids[at:])
-		n.kids = n.kids[:at]
+	if n.children != nil {
+		at := len(n.children) / 2
+		right.children = append(make([]child[T], 0, maxNode+1), n.children[at:]...)
+		clear(n.children[at:])
+		n.children = n.children[:at]
 	} else {
 		at := len(n.items) / 2
 		right.items = append(make([]T, 0, maxNode+1), n.items[at:]...)
 		clear(n.items[at:])
 		n.items = n.items[:at]
 	}
-	n.sum()
-	right.sum()
+	n.recount()
+	right.recount()
 	return right
 }
 
 func (n *node[T]) insert(pos int, item T, by *owner) {
-	if n.kids == nil {
-		i, _ := n.item(pos)
+	if n.children == nil {
+		i, _ := n.findItem(pos)
 		n.items = slices.Insert(n.items, i, item)
 		n.count += item.Count()
 		n.size += item.Size()
@@ -97,79 +98,80 @@ func (n *node[T]) insert(pos int, item T, by *owner) {
 	}
 	n.count += item.Count()
 	n.size += item.Size()
-	i, before := n.kid(pos)
-	k := n.kids[i].own(by)
+	i, before := n.findChild(pos)
+	k := n.children[i].own(by)
 	k.insert(pos-before, item, by)
-	if len(k.items) > maxNode || len(k.kids) > maxNode {
-		n.kids = slices.Insert(n.kids, i+1, k.split(by).kidOf())
+	if len(k.items) > maxNode || len(k.children) > maxNode {
+		n.children = slices.Insert(n.children, i+1, k.split(by).asChild())
 	}
-	n.kids[i] = k.kidOf()
+	n.children[i] = k.asChild()
 }
 
 func (n *node[T]) replace(pos int, item T, by *owner) {
-	if n.kids == nil {
-		i, _ := n.item(pos)
+	if n.children == nil {
+		i, _ := n.findItem(pos)
 		n.count += item.Count() - n.items[i].Count()
 		n.size += item.Size() - n.items[i].Size()
 		n.items[i] = item
 		return
 	}
-	i, before := n.kid(pos)
-	k := n.kids[i].own(by)
+	i, before := n.findChild(pos)
+	k := n.children[i].own(by)
 	n.count -= k.count
 	n.size -= k.size
 	k.replace(pos-before, item, by)
 	n.count += k.count
 	n.size += k.size
-	n.kids[i] = k.kidOf()
+	n.children[i] = k.asChild()
 }
 
-// delete removes the items from one position to another. Whole children go at once, so
-// that the price does not depend on how many items there are.
+// delete removes the items that hold the elements in [from, to). A child that lies completely
+// within the range is dropped in one step, so the cost does not depend on the number of items.
 func (n *node[T]) delete(from, to int, by *owner) {
-	if n.kids == nil {
-		i, _ := n.item(from)
-		j, _ := n.item(to)
+	if n.children == nil {
+		i, _ := n.findItem(from)
+		j, _ := n.findItem(to)
 		n.items = slices.Delete(n.items, i, j)
-		n.sum()
+		n.recount()
 		return
 	}
-	kept := n.kids[:0]
+	kept := n.children[:0]
 	first := 0
-	for _, k := range n.kids {
+	for _, k := range n.children {
 		count := k.count
 		switch {
-		case from <= first && first+count <= to: // all of it
+		case from <= first && first+count <= to: // the complete child
 			first += count
 			continue
 		case from < first+count && first < to:
 			own := k.own(by)
 			own.delete(max(from-first, 0), min(to-first, count), by)
-			k = own.kidOf()
+			k = own.asChild()
 		}
 		kept = append(kept, k)
 		first += count
 	}
-	clear(n.kids[len(kept):])
-	n.kids = kept
-	n.join(by)
-	n.sum()
+	clear(n.children[len(kept):])
+	n.children = kept
+	n.mergeSmallChildren(by)
+	n.recount()
 }
 
-// join unites small children with their neighbours.
-func (n *node[T]) join(by *owner) {
-	for i := 0; i+1 < len(n.kids); {
-		a, b := n.kids[i].node, n.kids[i+1].node
-		small := min(len(a.items)+len(a.kids), len(b.items)+len(b.kids)) < minNode
-		if !small || len(a.items)+len(b.items) > maxNode || len(a.kids)+len(b.kids) > maxNode {
+// mergeSmallChildren merges each child that is below minNode with a neighbour, where the result
+// fits in one node.
+func (n *node[T]) mergeSmallChildren(by *owner) {
+	for i := 0; i+1 < len(n.children); {
+		a, b := n.children[i].node, n.children[i+1].node
+		small := min(len(a.items)+len(a.children), len(b.items)+len(b.children)) < minNode
+		if !small || len(a.items)+len(b.items) > maxNode || len(a.children)+len(b.children) > maxNode {
 			i++
 			continue
 		}
 		a = a.own(by)
 		a.items = append(a.items, b.items...)
-		a.kids = append(a.kids, b.kids...)
-		a.sum()
-		n.kids[i] = a.kidOf()
-		n.kids = slices.Delete(n.kids, i+1, i+2)
+		a.children = append(a.children, b.children...)
+		a.recount()
+		n.children[i] = a.asChild()
+		n.children = slices.Delete(n.children, i+1, i+2)
 	}
 }

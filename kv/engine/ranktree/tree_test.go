@@ -81,13 +81,13 @@ func check(t *rapid.T, tree *Tree[run], want []run) {
 }
 
 func shape(t *rapid.T, n *node[run], depth int, depths map[int]bool) {
-	if len(n.items) > maxNode || len(n.kids) > maxNode || len(n.items)+len(n.kids) == 0 {
-		t.Fatalf("a node of %d items and %d children", len(n.items), len(n.kids))
+	if len(n.items) > maxNode || len(n.children) > maxNode || len(n.items)+len(n.children) == 0 {
+		t.Fatalf("a node of %d items and %d children", len(n.items), len(n.children))
 	}
-	if n.kids == nil {
+	if n.children == nil {
 		depths[depth] = true
 	}
-	for _, k := range n.kids {
+	for _, k := range n.children {
 		shape(t, k.node, depth+1, depths)
 	}
 }

@@ -6,21 +6,21 @@ import (
 	"io"
 )
 
-// chunk is how many bytes an Encoder gathers before it hands them on, and how many a
-// Decoder reads at once.
+// chunk is the number of bytes that an Encoder buffers before it flushes, and that a Decoder reads
+// at once.
 const chunk = 64 << 10
 
-// AppendBytes appends b with its length before it.
+// AppendBytes appends b, prefixed with its length.
 func AppendBytes(dst, b []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(b)))
 	return append(dst, b...)
 }
 
-// Encoder gathers the stored form of values.
+// Encoder writes the stored form of values.
 type Encoder struct {
 	B []byte
-	// Flush, unless nil, receives B whenever it has grown to a chunk, so that a large
-	// value needs no memory of its size. The bytes are valid during the call.
+	// Flush, if not nil, is called with B whenever B has grown to chunk bytes, so that a large
+	// value is never buffered completely. The bytes are valid only during the call.
 	Flush func([]byte)
 }
 
@@ -31,7 +31,7 @@ func Append(dst []byte, v Value) []byte {
 	return e.B
 }
 
-// Close flushes what is left.
+// Close flushes the remaining bytes.
 func (e *Encoder) Close() {
 	if e.Flush != nil && len(e.B) > 0 {
 		e.Flush(e.B)
@@ -48,9 +48,9 @@ func (e *Encoder) Varint(n int64) { e.B = binary.AppendVarint(e.B, n) }
 // Byte writes one byte.
 func (e *Encoder) Byte(b byte) { e.B = append(e.B, b) }
 
-// Bytes writes b with its length before it.
+// Bytes writes b, prefixed with its length.
 func (e *Encoder) Bytes(b []byte) {
-	if e.Flush != nil && len(b) >= chunk { // not copied
+	if e.Flush != nil && len(b) >= chunk { // pass b on without copying it
 		e.Uvarint(uint64(len(b)))
 		e.Close()
 		e.Flush(b)
@@ -73,21 +73,21 @@ func (e *Encoder) flush() {
 	}
 }
 
-// Decoder reads records. After a mistake every read returns zero values and Bad is set.
+// Decoder reads what an Encoder wrote. After the first error, Bad is set and every read returns a
+// zero value.
 type Decoder struct {
-	B   []byte // what is left of the input, or with a source, of what was read of it
+	B   []byte // the unread input; with src, only the buffered part of it
 	Bad bool
 
-	src  io.Reader
-	left uint64 // bytes of src still to come
-	err  error  // of src
+	src  io.Reader // nil if B is the complete input
+	left uint64    // bytes not yet read from src
+	err  error     // returned by src
 }
 
-// NewDecoder returns a decoder of the next n bytes of r, which reads them as they are
-// needed.
+// NewDecoder returns a decoder for the next n bytes of r. It reads them on demand.
 func NewDecoder(r io.Reader, n uint64) *Decoder { return &Decoder{src: r, left: n} }
 
-// Err returns the error of the source that made the input bad, if that was the cause.
+// Err returns the read error that caused Bad to be set, or nil.
 func (d *Decoder) Err() error { return d.err }
 
 // Fail marks the input as bad.
@@ -96,10 +96,10 @@ func (d *Decoder) Fail() { d.B, d.left, d.Bad = nil, 0, true }
 // More reports whether there is more to read.
 func (d *Decoder) More() bool { return len(d.B) > 0 || d.left > 0 }
 
-// need has n bytes in B, if the input has as many. What was returned before stays
-// valid: it lies in another buffer. Memory grows with the bytes that are there, not with
-// a length that the input claims.
-func (d *Decoder) need(n uint64) bool {
+// fill reads until B has n bytes, and reports whether it does. It uses a new buffer, so slices that
+// were returned earlier stay valid. Memory grows with the bytes that are read, not with a length
+// that the input claims.
+func (d *Decoder) fill(n uint64) bool {
 	if n <= uint64(len(d.B)) {
 		return true
 	}
@@ -117,16 +117,16 @@ func (d *Decoder) need(n uint64) bool {
 	return true
 }
 
-// number makes sure that B has a whole number, if the input has.
-func (d *Decoder) number() {
+// fillVarint reads until B holds a complete varint or the rest of the input.
+func (d *Decoder) fillVarint() {
 	if len(d.B) < binary.MaxVarintLen64 && d.left > 0 {
-		d.need(min(binary.MaxVarintLen64, uint64(len(d.B))+d.left))
+		d.fill(min(binary.MaxVarintLen64, uint64(len(d.B))+d.left))
 	}
 }
 
 // Uvarint reads an unsigned number.
 func (d *Decoder) Uvarint() uint64 {
-	d.number()
+	d.fillVarint()
 	n, size := binary.Uvarint(d.B)
 	if size <= 0 {
 		d.Fail()
@@ -138,7 +138,7 @@ func (d *Decoder) Uvarint() uint64 {
 
 // Varint reads a signed number.
 func (d *Decoder) Varint() int64 {
-	d.number()
+	d.fillVarint()
 	n, size := binary.Varint(d.B)
 	if size <= 0 {
 		d.Fail()
@@ -150,7 +150,7 @@ func (d *Decoder) Varint() int64 {
 
 // Take returns the next n bytes. They must not be changed.
 func (d *Decoder) Take(n uint64) []byte {
-	if !d.need(n) {
+	if !d.fill(n) {
 		d.Fail()
 		return nil
 	}
@@ -167,13 +167,13 @@ func (d *Decoder) Byte() byte {
 	return 0
 }
 
-// Bytes reads what AppendBytes wrote. They must not be changed.
+// Bytes reads a string that AppendBytes wrote. The result must not be changed.
 func (d *Decoder) Bytes() []byte { return d.Take(d.Uvarint()) }
 
-// ownBytes reads bytes into memory of their own.
+// ownBytes is like Bytes, but the caller owns the result.
 func (d *Decoder) ownBytes() []byte {
 	b := d.Bytes()
-	if d.src != nil && len(b) >= chunk { // most of a buffer that is not used again
+	if d.src != nil && len(b) >= chunk { // b fills most of a buffer that is not reused
 		return b
 	}
 	return append([]byte(nil), b...)

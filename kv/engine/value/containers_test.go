@@ -36,7 +36,7 @@ func again(t *rapid.T, v Value) Value {
 		t.Fatalf("a %s of %d elements is read from a stream as another one", v.Type().Name, v.Elements())
 	}
 	whole := v.Type().New()
-	if err := Parts(v, 300, func(part Value) error {
+	if err := Split(v, 300, func(part Value) error {
 		var ok bool
 		if whole, ok = Merge(whole, part); !ok {
 			t.Fatal("a part of another type")
@@ -216,7 +216,7 @@ func checkSet(t *rapid.T, v *Set, m map[string]bool) {
 	}
 	stepped := map[string]bool{}
 	for cursor, first := uint64(0), true; first || cursor != 0; first = false {
-		cursor = v.Step(cursor, 10, func(s []byte) { stepped[string(s)] = true })
+		cursor = v.Scan(cursor, 10, func(s []byte) { stepped[string(s)] = true })
 	}
 	if !maps.Equal(stepped, m) {
 		t.Fatalf("%d members by cursor, want %d", len(stepped), len(m))

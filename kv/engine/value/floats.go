@@ -2,25 +2,25 @@ package value
 
 import "math/big"
 
-// ParseFloat reads a number with the precision of AddFloat; not ok if it is none. It may be infinite.
+// ParseFloat parses a number with the precision of AddFloat. The result may be infinite.
 func ParseFloat(b []byte) (f *big.Float, ok bool) {
 	f, _, ok = parseFloat(b)
 	return f, ok
 }
 
-// FormatFloat writes a number as AddFloat does.
+// FormatFloat formats a number as AddFloat does.
 func FormatFloat(f *big.Float) []byte { return formatFloat(f) }
 
-// LargestFloat is the largest long double.
+// LargestFloat returns the largest finite long double.
 func LargestFloat() *big.Float {
 	one := new(big.Float).SetPrec(floatPrec).SetInt64(1)
 	below := new(big.Float).SetPrec(floatPrec).SetMantExp(one, -floatPrec)
 	return below.SetMantExp(below.Sub(one, below), maxFloatExp)
 }
 
-// FloatWithin adds finite numbers. The sum is kept between two bounds; outside reports that it had to be,
-// or is infinite.
-func FloatWithin(old, delta, low, high *big.Float) (sum *big.Float, outside bool) {
+// AddFloatClamped adds two finite numbers and clamps the sum to [low, high]. outside reports
+// whether the sum was clamped or is infinite.
+func AddFloatClamped(old, delta, low, high *big.Float) (sum *big.Float, outside bool) {
 	sum = new(big.Float).SetPrec(floatPrec).Add(old, delta)
 	if sum.MantExp(nil) > maxFloatExp {
 		sum.SetInf(sum.Signbit())
@@ -34,8 +34,8 @@ func FloatWithin(old, delta, low, high *big.Float) (sum *big.Float, outside bool
 	return sum, sum.IsInf()
 }
 
-// IntWithin is FloatWithin for integers.
-func IntWithin(old, delta, low, high int64) (sum int64, outside bool) {
+// AddIntClamped is like AddFloatClamped for integers. A sum that overflows is clamped too.
+func AddIntClamped(old, delta, low, high int64) (sum int64, outside bool) {
 	sum = old + delta
 	switch overflow := (sum > old) != (delta > 0) && delta != 0; {
 	case overflow && delta > 0, !overflow && sum > high:

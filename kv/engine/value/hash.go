@@ -10,17 +10,17 @@ import (
 	"pingd/kv/rdb"
 )
 
-// A hash is small, in the order in which its fields came, until it exceeds one of
-// these; then it is large for good, in the order of its fields' hashes. They are
-// part of what replicas must agree on, hence no options (Redis's settings
-// hash-max-listpack-entries and hash-max-listpack-value).
+// A small hash is packed, with its fields in insertion order. Once it exceeds one of these limits
+// it becomes a hash table for good. Redis has the settings hash-max-listpack-entries and
+// hash-max-listpack-value for them. Here they are fixed, because all replicas must use the same
+// limits.
 const (
-	HashSmallFields = 128 // fields
-	HashSmallBytes  = 64  // bytes of a field's name, and of its value
+	HashSmallFields = 128 // number of fields
+	HashSmallBytes  = 64  // length of a field's name or value
 )
 
-// What a hash costs beside its fields, and a field of a large one beside its name and
-// value, about, in bytes.
+// hashOverhead is the approximate memory of a hash without its fields, in bytes. fieldOverhead is
+// the memory of a field of a large hash without its name and value.
 const (
 	hashOverhead  = 48
 	fieldOverhead = 40
@@ -36,8 +36,8 @@ func (f Field) Name() []byte { return f.name }
 // Value returns the field's value.
 func (f Field) Value() []byte { return f.val }
 
-// field is a field of a large hash: the packed name, then the value. It never changes:
-// setting a field replaces it, so that clones of a hash may share it.
+// field is a field of a large hash: the packed name, followed by the value. It is immutable, so
+// that clones of a hash can share it.
 type field []byte
 
 func newField(name, val []byte) field {
@@ -54,21 +54,19 @@ func (f field) Name() []byte {
 	return name
 }
 
-func (f field) open() Field {
+func (f field) unpack() Field {
 	name, val := packedString(f)
 	return Field{name, val}
 }
 
 func (f field) size() int { return fieldOverhead + len(f) }
 
-// Hash is Redis's hash: fields with values. The order of the fields depends on the
-// commands alone, so it is the same on every replica. Create it with NewHash. Safe
-// for concurrent reading.
+// Hash is a Redis hash. Create it with NewHash. It is safe for concurrent reading.
 type Hash struct {
-	small []byte                // packed: a name, then its value; while table is nil
-	table *exthash.Table[field] // once large
-	n     int                   // of small: its fields; of table: the bytes that its fields take
-	ends  *expiries             // nil unless fields expire
+	small    []byte                // packed names and values, alternating; used while table is nil
+	table    *exthash.Table[field] // nil while the hash is small
+	n        int                   // small: the number of fields; large: the total size of the fields
+	expiries *expiries             // nil unless fields expire
 }
 
 // NewHash returns an empty hash.
@@ -76,7 +74,7 @@ func NewHash() *Hash { return &Hash{} }
 
 // Kind implements Value.
 func (v *Hash) Kind() Kind {
-	if v.expires() {
+	if v.hasExpiries() {
 		return KindExpiringHash
 	}
 	return KindHash
@@ -84,7 +82,7 @@ func (v *Hash) Kind() Kind {
 
 // Type implements Value, also for a nil *Hash.
 func (v *Hash) Type() *Type {
-	if v.expires() {
+	if v.hasExpiries() {
 		return &expiringHashType
 	}
 	return &hashType
@@ -95,7 +93,7 @@ func (v *Hash) Encoding() string {
 	switch {
 	case v.table != nil:
 		return "hashtable"
-	case v.expires():
+	case v.hasExpiries():
 		return "listpackex"
 	}
 	return "listpack"
@@ -109,13 +107,13 @@ func (v *Hash) Clone() Value {
 	if v.table != nil {
 		c.table = v.table.Clone()
 	}
-	c.ends = v.ends.clone()
+	c.expiries = v.expiries.clone()
 	return &c
 }
 
 // Size implements Value.
 func (v *Hash) Size() int {
-	size := hashOverhead + len(v.small) + v.ends.size()
+	size := hashOverhead + len(v.small) + v.expiries.size()
 	if v.table != nil {
 		size += v.n
 	}
@@ -128,11 +126,12 @@ func (v *Hash) Len() int {
 	if v.table != nil {
 		n = v.table.Len()
 	}
-	return n - v.ends.hiddenFields()
+	return n - v.expiries.hiddenFields()
 }
 
-// findSmall returns the offsets of a packed field and of its value, or the end three
-// times. The lengths of a small hash's strings are single bytes.
+// findSmall returns the offsets at which a packed field starts, its value starts, and it ends. If
+// the field is absent, all three are len(v.small). Every length prefix in a small hash is a single
+// byte.
 func (v *Hash) findSmall(name []byte) (from, val, to int) {
 	b := v.small
 	for from < len(b) {
@@ -149,7 +148,7 @@ func (v *Hash) findSmall(name []byte) (from, val, to int) {
 // Get returns the value of a field, which must not be changed and is valid until the hash
 // changes.
 func (v *Hash) Get(name []byte) (val []byte, ok bool) {
-	if v.ends.hides(name) {
+	if v.expiries.hides(name) {
 		return nil, false
 	}
 	if v.table != nil {
@@ -157,7 +156,7 @@ func (v *Hash) Get(name []byte) (val []byte, ok bool) {
 		if !ok {
 			return nil, false
 		}
-		return f.open().val, true
+		return f.unpack().val, true
 	}
 	from, at, to := v.findSmall(name)
 	if from == to {
@@ -167,19 +166,19 @@ func (v *Hash) Get(name []byte) (val []byte, ok bool) {
 	return val, true
 }
 
-// Set gives a field a value, which never expires, and reports whether the field is new. Both
-// are copied.
+// Set sets the value of a field, removes its expiry time, and reports whether the field is new. It
+// copies name and val.
 func (v *Hash) Set(name, val []byte) (added bool) {
-	if v.ends != nil {
+	if v.expiries != nil {
 		v.Expire(name, 0)
 	}
 	return v.Update(name, val)
 }
 
-// Update is Set, but a field that expires does so still.
+// Update is like Set, but keeps the field's expiry time.
 func (v *Hash) Update(name, val []byte) (added bool) {
 	if len(name) > HashSmallBytes || len(val) > HashSmallBytes {
-		v.Widen()
+		v.MakeLarge()
 	}
 	if v.table == nil {
 		from, at, to := v.findSmall(name)
@@ -192,15 +191,15 @@ func (v *Hash) Update(name, val []byte) (added bool) {
 			v.n++
 			return true
 		}
-		v.Widen()
+		v.MakeLarge()
 	}
 	return v.setLarge(name, val)
 }
 
-// replaceSmall puts val in the place of the packed value from one offset to another.
+// replaceSmall replaces the packed value at v.small[from:to] with val.
 func (v *Hash) replaceSmall(from, to int, val []byte) {
 	if size := packedSize(len(val)); size > to-from {
-		v.small = roomFor(v.small, to, size-(to-from))
+		v.small = openGap(v.small, to, size-(to-from))
 	} else if size < to-from {
 		v.small = deletePacked(v.small, from+size, to)
 	}
@@ -222,7 +221,7 @@ func (v *Hash) setLarge(name, val []byte) (added bool) {
 
 // Delete removes a field and reports whether it was there.
 func (v *Hash) Delete(name []byte) bool {
-	if v.ends != nil {
+	if v.expiries != nil {
 		v.Expire(name, 0)
 	}
 	if v.table != nil {
@@ -243,8 +242,8 @@ func (v *Hash) Delete(name []byte) bool {
 	return true
 }
 
-// Widen makes the hash large, whatever it holds.
-func (v *Hash) Widen() {
+// MakeLarge converts the hash to a hash table, regardless of its size.
+func (v *Hash) MakeLarge() {
 	if v.table != nil {
 		return
 	}
@@ -266,33 +265,34 @@ func (v *Hash) Each(fn func(Field)) {
 	})
 }
 
-// Step appends about limit fields from the cursor on; next is 0 at the end. A
-// small hash comes whole, as in Redis. The cursor means the same on every replica.
-func (v *Hash) Step(dst []Field, cursor uint64, limit int) (fields []Field, next uint64) {
+// Scan appends about limit fields to dst, starting at the cursor. It returns the next cursor, or 0
+// at the end. A small hash is returned in one call, as in Redis. A cursor is valid on every
+// replica.
+func (v *Hash) Scan(dst []Field, cursor uint64, limit int) (fields []Field, next uint64) {
 	if v.table == nil {
 		v.Each(func(f Field) { dst = append(dst, f) })
 		return dst, 0
 	}
-	list, next := v.table.Step(nil, cursor, limit)
+	list, next := v.table.Scan(nil, cursor, limit)
 	for _, f := range list {
-		if f := f.open(); !v.ends.hides(f.name) {
+		if f := f.unpack(); !v.expiries.hides(f.name) {
 			dst = append(dst, f)
 		}
 	}
 	return dst, next
 }
 
-// Random returns a field, each with the same chance. The hash must not be empty;
-// random returns 64 random bits.
+// Random returns a uniformly chosen field. The hash must not be empty. random must return 64 random
+// bits.
 func (v *Hash) Random(random func() uint64) Field {
-	if v.ends.hiddenFields() > 0 {
+	if v.expiries.hiddenFields() > 0 {
 		var fields []Field
 		v.Each(func(f Field) { fields = append(fields, f) })
 		return fields[random()%uint64(len(fields))]
 	}
 	if v.table != nil {
 		f, _ := v.table.Random(random)
-		return f.open()
+		return f.unpack()
 	}
 	rest := v.small
 	for range 2 * (random() % uint64(v.n)) {
@@ -303,8 +303,8 @@ func (v *Hash) Random(random func() uint64) Field {
 	return Field{name, val}
 }
 
-// Sample returns n different fields, each choice with the same chance, or all in
-// order if there are no more than n.
+// Sample returns n distinct, uniformly chosen fields. If the hash has no more than n fields, it
+// returns all of them in order.
 func (v *Hash) Sample(n int, random func() uint64) []Field {
 	if n > v.Len()/3 {
 		fields := make([]Field, 0, v.Len())
@@ -333,44 +333,45 @@ func (v *Hash) Elements() int { return v.Len() }
 
 // each calls fn for every field until it returns false.
 func (v *Hash) each(fn func(name, val []byte) bool) {
-	if v.ends.hiddenFields() > 0 {
+	if v.expiries.hiddenFields() > 0 {
 		visible := fn
-		fn = func(name, val []byte) bool { return v.ends.hides(name) || visible(name, val) }
+		fn = func(name, val []byte) bool { return v.expiries.hides(name) || visible(name, val) }
 	}
 	for rest := v.small; len(rest) > 0; {
 		var name, val []byte
 		name, rest = packedString(rest)
-		if val, rest = packedString(rest); !fn(name, val) {
+		val, rest = packedString(rest)
+		if !fn(name, val) {
 			return
 		}
 	}
 	v.table.Each(func(f field) bool { return fn(packedString(f)) })
 }
 
-// EachElement implements Value: a is a field's name, b its value. If fields expire, b begins
-// with the time of each, as package rdb has it.
+// EachElement implements Value: a is a field's name and b is its value. If any field expires, every
+// b starts with an expiry time in the format of rdb.AppendExpiry.
 func (v *Hash) EachElement(fn func(a, b []byte) bool) {
-	if !v.expires() {
+	if !v.hasExpiries() {
 		v.each(fn)
 		return
 	}
 	var buf []byte
 	v.each(func(name, val []byte) bool {
-		buf = append(rdb.AppendExpiry(buf[:0], v.ends.get(name)), val...)
+		buf = append(rdb.AppendExpiry(buf[:0], v.expiries.get(name)), val...)
 		return fn(name, buf)
 	})
 }
 
 // AddElement implements Value.
 func (v *Hash) AddElement(a, b []byte) bool {
-	if v.ends == nil {
+	if v.expiries == nil {
 		return v.Set(a, b)
 	}
 	at, val, ok := rdb.Expiry(b)
 	if !ok || at > MaxFieldExpiry || !v.Update(a, val) {
 		return false
 	}
-	v.ends.set(a, at)
+	v.expiries.set(a, at)
 	return true
 }
 
@@ -378,7 +379,7 @@ func (v *Hash) AddElement(a, b []byte) bool {
 func (v *Hash) merge(part *Hash) {
 	part.each(func(name, val []byte) bool {
 		v.Set(name, val)
-		v.Expire(name, part.ends.get(name))
+		v.Expire(name, part.expiries.get(name))
 		return true
 	})
 }
@@ -391,12 +392,12 @@ func (v *Hash) Encode(e *Encoder) {
 	}
 	e.Byte(large)
 	e.Uvarint(uint64(v.Len()))
-	expires := v.expires()
+	expires := v.hasExpiries()
 	v.each(func(name, val []byte) bool {
 		e.Bytes(name)
 		e.Bytes(val)
 		if expires {
-			e.Uvarint(uint64(v.ends.get(name)))
+			e.Uvarint(uint64(v.expiries.get(name)))
 		}
 		return true
 	})
@@ -411,18 +412,18 @@ func readHash(d *Decoder, v *Hash) Value {
 	switch d.Byte() {
 	case 0:
 	case 1:
-		v.Widen()
+		v.MakeLarge()
 	default:
 		d.Fail()
 	}
 	n := d.Uvarint()
 	if n == 0 {
-		d.Fail() // an empty hash is no key
+		d.Fail() // a key cannot hold an empty hash
 	}
 	for ; n > 0 && !d.Bad; n-- {
 		name, val := d.Bytes(), d.Bytes()
 		at := uint64(0)
-		if v.ends != nil {
+		if v.expiries != nil {
 			at = d.Uvarint()
 		}
 		if d.Bad || at > MaxFieldExpiry || !v.Update(name, val) {
@@ -430,9 +431,9 @@ func readHash(d *Decoder, v *Hash) Value {
 			break
 		}
 		if at != 0 {
-			v.ends.set(name, int64(at))
+			v.expiries.set(name, int64(at))
 		}
 	}
-	v.settle()
+	v.dropEmptyExpiries()
 	return v
 }

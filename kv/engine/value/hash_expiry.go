@@ -12,18 +12,19 @@ import (
 // MaxFieldExpiry is the latest time at which a field may expire, in unix ms, as in Redis.
 const MaxFieldExpiry = 1<<46 - 1
 
-// fewExpiries is how many fields of a hash expire at most while their times are a list.
+// fewExpiries is the most expiry times that a hash keeps in a sorted slice. Beyond that it uses two
+// B-trees.
 const fewExpiries = 64
 
-// What expiries cost beside the strings, and each of them, about, in bytes.
+// These are the approximate overheads of field expiry, in bytes.
 const (
-	expiriesOverhead = 160 // with the place of the hash among those to be looked at
-	expiryOverhead   = 16
-	manyOverhead     = 48 // instead, once there are two trees
+	expiriesOverhead = 160 // per hash, including its slot in the database's expiry queue
+	expiryOverhead   = 16  // per field in the slice
+	manyOverhead     = 48  // per field in the trees
 )
 
-// expiry is the time at which a field expires, 8 bytes, big endian, and the field's name. So the
-// strings are in the order of the times.
+// expiry is the expiry time of a field (8 bytes, big endian), followed by the field's name. Sorting
+// these strings sorts them by time.
 type expiry string
 
 func newExpiry(at int64, name []byte) expiry {
@@ -44,14 +45,15 @@ func (e expiry) at() int64 {
 
 func (e expiry) name() string { return string(e[8:]) }
 
-// expiries are the times at which fields of a hash expire. A nil *expiries has none.
+// expiries holds the expiry times of the fields of a hash. A nil *expiries is empty.
 type expiries struct {
-	few    []expiry // in order, while byTime is nil
+	few    []expiry // sorted; used while byTime is nil
 	byTime *btree.BTreeG[expiry]
 	byName *btree.BTreeG[expiry]
-	names  int // bytes of the strings
+	names  int // total length of the expiry strings
 
-	// Of a hash that Hash.At has returned: fields that expire until now are hidden.
+	// These are set only in a view that Hash.At returned. The view hides the fields that have
+	// expired at now, and hidden is their number.
 	now    int64
 	hidden int
 }
@@ -127,7 +129,7 @@ func (e *expiries) set(name []byte, at int64) {
 	added := newExpiry(at, name)
 	e.names += len(added)
 	if e.byTime == nil && len(e.few) == fewExpiries {
-		e.spread()
+		e.convertToTrees()
 	}
 	if e.byTime != nil {
 		e.byTime.Set(added)
@@ -138,8 +140,8 @@ func (e *expiries) set(name []byte, at int64) {
 	e.few = slices.Insert(e.few, i, added)
 }
 
-// spread moves the list to trees.
-func (e *expiries) spread() {
+// convertToTrees moves the expiry times from the slice to the trees.
+func (e *expiries) convertToTrees() {
 	options := btree.Options{NoLocks: true}
 	e.byTime = btree.NewBTreeGOptions(func(a, b expiry) bool { return a < b }, options)
 	e.byName = btree.NewBTreeGOptions(func(a, b expiry) bool { return a[8:] < b[8:] }, options)
@@ -174,66 +176,67 @@ func (e *expiries) hiddenFields() int {
 	return e.hidden
 }
 
-// newExpiringHash returns an empty hash whose elements come with their expiry, until settle.
-func newExpiringHash() *Hash { return &Hash{ends: &expiries{}} }
+// newExpiringHash returns an empty hash for which AddElement expects an expiry time with each
+// field. Call dropEmptyExpiries after the last field.
+func newExpiringHash() *Hash { return &Hash{expiries: &expiries{}} }
 
-// settle ends the building of a hash.
-func (v *Hash) settle() {
-	if !v.expires() {
-		v.ends = nil
+// dropEmptyExpiries frees v.expiries if no field expires.
+func (v *Hash) dropEmptyExpiries() {
+	if !v.hasExpiries() {
+		v.expiries = nil
 	}
 }
 
-// expires reports whether some fields expire.
-func (v *Hash) expires() bool { return v != nil && v.ends != nil && v.ends.len() > 0 }
+// hasExpiries reports whether some fields expire.
+func (v *Hash) hasExpiries() bool { return v != nil && v.expiries != nil && v.expiries.len() > 0 }
 
 // NextExpiry returns when the next field expires, in unix ms, 0 if none does.
 func (v *Hash) NextExpiry() int64 {
-	if !v.expires() {
+	if !v.hasExpiries() {
 		return 0
 	}
-	return v.ends.nth(0).at()
+	return v.expiries.nth(0).at()
 }
 
-// Due reports whether a field has expired at now (unix ms).
-func (v *Hash) Due(now int64) bool {
+// HasExpiredField reports whether a field has expired at now (unix ms).
+func (v *Hash) HasExpiredField(now int64) bool {
 	at := v.NextExpiry()
 	return at != 0 && at <= now
 }
 
 // Expiry returns when a field expires in unix ms, 0 for never.
-func (v *Hash) Expiry(name []byte) int64 { return v.ends.get(name) }
+func (v *Hash) Expiry(name []byte) int64 { return v.expiries.get(name) }
 
-// Expire changes when a field, which the hash has, expires, 0 for never.
+// Expire sets the expiry time of an existing field, or 0 for none.
 func (v *Hash) Expire(name []byte, at int64) {
-	if v.ends == nil {
+	if v.expiries == nil {
 		if at == 0 {
 			return
 		}
-		v.ends = &expiries{}
+		v.expiries = &expiries{}
 	}
-	v.ends.set(name, at)
-	v.settle()
+	v.expiries.set(name, at)
+	v.dropEmptyExpiries()
 }
 
-// DeleteDue removes up to limit fields that have expired at now and returns how many it did.
-func (v *Hash) DeleteDue(now int64, limit int) int {
+// DeleteExpired removes up to limit fields that have expired at now, and returns their number.
+func (v *Hash) DeleteExpired(now int64, limit int) int {
 	n := 0
-	for ; n < limit && v.Due(now); n++ {
-		v.Delete([]byte(v.ends.nth(0).name()))
+	for ; n < limit && v.HasExpiredField(now); n++ {
+		v.Delete([]byte(v.expiries.nth(0).name()))
 	}
 	return n
 }
 
-// At returns the hash without the fields that have expired at now, for reading alone: it shares
-// the memory of v.
+// At returns a read-only view of the hash that hides the fields that have expired at now. The view
+// shares memory with v.
 func (v *Hash) At(now int64) *Hash {
-	if !v.Due(now) {
+	if !v.HasExpiredField(now) {
 		return v
 	}
-	c, ends := *v, *v.ends
+	c, ends := *v, *v.expiries
 	ends.now = now
 	ends.hidden = sort.Search(ends.len(), func(i int) bool { return ends.nth(i).at() > now })
-	c.ends = &ends
+	c.expiries = &ends
 	return &c
 }

@@ -37,7 +37,7 @@ func checkExpiring(t *rapid.T, v *Hash, m map[string]expiring, now int64) {
 	if v.NextExpiry() != first || view.Len() != visible || (v.Kind() == KindExpiringHash) != (first != 0) {
 		t.Fatalf("next expiry %d, %d fields at %d, want %d, %d", v.NextExpiry(), view.Len(), now, first, visible)
 	}
-	fields, next := view.Step(nil, 0, 10_000)
+	fields, next := view.Scan(nil, 0, 10_000)
 	if len(fields) != visible || next != 0 || len(view.Sample(10_000, func() uint64 { return 7 })) != visible {
 		t.Fatalf("%d fields in a scan, want %d", len(fields), visible)
 	}
@@ -97,7 +97,7 @@ func TestExpiringHashAgainstModel(t *testing.T) {
 			if rapid.Bool().Draw(t, "delete what is due") {
 				n := len(m)
 				maps.DeleteFunc(m, func(_ string, f expiring) bool { return f.at != 0 && f.at <= now })
-				if got := v.DeleteDue(now, n+1); got != n-len(m) {
+				if got := v.DeleteExpired(now, n+1); got != n-len(m) {
 					t.Fatalf("%d fields were due at %d, want %d", got, now, n-len(m))
 				}
 			}

@@ -187,7 +187,7 @@ func FuzzHashDecode(f *testing.F) {
 	h := NewHash()
 	h.Set([]byte("f"), []byte("v"))
 	f.Add(Append(nil, h))
-	h.Widen()
+	h.MakeLarge()
 	f.Add(Append(nil, h))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		d := Decoder{B: data}

@@ -1,10 +1,11 @@
 package value
 
-// Match is a run of Len equal bytes, from A on in one string and from B on in the other.
+// Match is a run of Len equal bytes that starts at offset A in the first string and at offset B in
+// the second.
 type Match struct{ A, B, Len int }
 
-// LCS returns the longest common subsequence of a and b that
-// Redis picks, and its runs, the last one first. It takes 4 bytes for each pair of bytes.
+// LCS returns the longest common subsequence of a and b, and its runs from last to first. Among
+// subsequences of equal length it picks the same one as Redis. It allocates 4*len(a)*len(b) bytes.
 func LCS(a, b []byte) (common []byte, runs []Match) {
 	w := len(b) + 1
 	cells := make([]uint32, (len(a)+1)*w)
@@ -24,10 +25,13 @@ func LCS(a, b []byte) (common []byte, runs []Match) {
 			if n := len(runs); n == 0 || runs[n-1].A != i || runs[n-1].B != j {
 				runs = append(runs, Match{A: i, B: j})
 			}
-			k, i, j = k-1, i-1, j-1
+			i--
+			j--
+			k--
 			common[k] = a[i]
 			run := &runs[len(runs)-1]
-			run.A, run.B, run.Len = i, j, run.Len+1
+			run.A, run.B = i, j
+			run.Len++
 		case cells[(i-1)*w+j] > cells[i*w+j-1]:
 			i--
 		default:

@@ -7,8 +7,7 @@ import (
 	"pingd/kv/engine/ranktree"
 )
 
-// A chunk of a list holds at most so many elements, and bytes unless it is a single
-// element.
+// These limit the size of a list chunk. A chunk with a single element may exceed chunkBytes.
 const (
 	chunkElements = 128
 	chunkBytes    = 4 << 10
@@ -17,15 +16,15 @@ const (
 // listOverhead is the size of a list without its elements.
 const listOverhead = 192
 
-// owner marks the chunks that a list may change in place. It has a size, so that no two
-// have the same address.
+// owner identifies the list or stream that may modify a chunk in place. The struct is not empty
+// because pointers to empty structs may be equal.
 type owner struct{ _ byte }
 
-// listChunk is a packed run of a list's elements. The struct never changes; the bytes
-// behind it only if the list owns them.
+// listChunk is a packed run of list elements. The struct is immutable. The bytes of b may be
+// modified only by the list that owns the chunk.
 type listChunk struct {
 	b     []byte
-	n     int
+	n     int // number of elements
 	owner *owner
 }
 
@@ -36,7 +35,7 @@ func (c *listChunk) Count() int { return c.n }
 // that the size of a list does not depend on where its chunks end.
 func (c *listChunk) Size() int { return len(c.b) + c.n }
 
-// offset returns where element i begins.
+// offset returns the offset of element i in c.b.
 func (c *listChunk) offset(i int) int {
 	rest := c.b
 	for ; i > 0; i-- {
@@ -49,7 +48,8 @@ func (c *listChunk) offset(i int) int {
 func (c *listChunk) each(i int, fn func([]byte) bool) bool {
 	for rest := c.b[c.offset(i):]; len(rest) > 0; {
 		var s []byte
-		if s, rest = packedString(rest); !fn(s) {
+		s, rest = packedString(rest)
+		if !fn(s) {
 			return false
 		}
 	}
@@ -72,8 +72,9 @@ func (c *listChunk) eachBack(i int, fn func([]byte) bool) bool {
 	return true
 }
 
-// List is Redis's list: chunks of elements in a tree by position. Safe for concurrent
-// reading. Slices that it returns or passes on are valid until the list changes.
+// List is a Redis list, stored as chunks of elements in a tree that is indexed by position. It is
+// safe for concurrent reading. Slices that it returns or passes to callbacks are valid until the
+// list changes.
 type List struct {
 	chunks ranktree.Tree[*listChunk]
 	owner  *owner
@@ -103,7 +104,8 @@ func (v *List) Size() int { return listOverhead + v.chunks.Size() }
 // Len returns the number of elements.
 func (v *List) Len() int { return v.chunks.Count() }
 
-// own returns the bytes of a chunk for changing them, and the owner to note.
+// own returns the bytes of a chunk for modification, copied if a clone shares them. It also returns
+// the owner for the chunk that will replace c.
 func (v *List) own(c *listChunk) ([]byte, *owner) {
 	if v.owner == nil {
 		v.owner = new(owner)
@@ -114,7 +116,7 @@ func (v *List) own(c *listChunk) ([]byte, *owner) {
 	return slices.Clone(c.b), v.owner
 }
 
-// At returns element i, which must be there.
+// At returns element i, which must exist.
 func (v *List) At(i int) (s []byte) {
 	c, first := v.chunks.Find(i)
 	s, _ = packedString(c.b[c.offset(i-first):])
@@ -140,20 +142,20 @@ func (v *List) Index(s []byte) int {
 // Insert puts a copy of an element before element i, or at the end if i is the length.
 func (v *List) Insert(i int, s []byte) {
 	if v.Len() == 0 {
-		v.begin(0, s)
+		v.insertChunk(0, s)
 		return
 	}
 	at := min(i, v.Len()-1)
 	c, first := v.chunks.Find(at)
-	if i == first && i > 0 { // at the end of the chunk before, if there is room
-		if before, start := v.chunks.Find(i - 1); fits(before, s) {
+	if i == first && i > 0 { // prefer the end of the previous chunk, if it has room
+		if before, start := v.chunks.Find(i - 1); hasRoom(before, s) {
 			c, first = before, start
 		}
 	}
-	if !fits(c, s) {
+	if !hasRoom(c, s) {
 		switch {
 		case i == first || i == first+c.n:
-			v.begin(i, s)
+			v.insertChunk(i, s)
 			return
 		case c.n > 1:
 			v.split(first, c, i-first)
@@ -166,13 +168,13 @@ func (v *List) Insert(i int, s []byte) {
 	v.chunks.Replace(first, &listChunk{b: b, n: c.n + 1, owner: own})
 }
 
-// fits tells whether a chunk takes one more element.
-func fits(c *listChunk, s []byte) bool {
+// hasRoom reports whether s can be added to a chunk.
+func hasRoom(c *listChunk, s []byte) bool {
 	return c.n < chunkElements && len(c.b)+len(s) <= chunkBytes
 }
 
-// begin makes a chunk of one element at position i.
-func (v *List) begin(i int, s []byte) {
+// insertChunk inserts a new chunk with the single element s at position i.
+func (v *List) insertChunk(i int, s []byte) {
 	if v.owner == nil {
 		v.owner = new(owner)
 	}
@@ -187,38 +189,38 @@ func (v *List) split(first int, c *listChunk, i int) {
 	v.chunks.Insert(first+i, right)
 }
 
-// Set replaces element i, which must be there.
+// Set replaces element i, which must exist.
 func (v *List) Set(i int, s []byte) {
 	v.Delete(i, i+1)
 	v.Insert(i, s)
 }
 
-// Delete removes the elements from position from up to, not including, to.
+// Delete removes the elements in [from, to).
 func (v *List) Delete(from, to int) {
 	if from >= to {
 		return
 	}
 	c, first := v.chunks.Find(from)
-	if end := min(first+c.n, to); first < from || end < first+c.n { // part of it stays
-		v.cut(first, c, from-first, end-first)
+	if end := min(first+c.n, to); first < from || end < first+c.n { // part of the first chunk stays
+		v.deleteFromChunk(first, c, from-first, end-first)
 		to -= end - from
 	}
 	if from < to {
 		if c, first := v.chunks.Find(to - 1); first+c.n > to {
-			v.cut(first, c, 0, to-first)
+			v.deleteFromChunk(first, c, 0, to-first)
 			to = first
 		}
 		v.chunks.Delete(from, to)
 	}
-	v.join(from)
+	v.mergeAround(from)
 }
 
-// cut removes the elements i to j of the chunk that begins at position first, of which
-// some stay.
-func (v *List) cut(first int, c *listChunk, i, j int) {
+// deleteFromChunk removes the elements in [i, j) from the chunk that begins at position first. At
+// least one element must remain.
+func (v *List) deleteFromChunk(first int, c *listChunk, i, j int) {
 	b, own := v.own(c)
 	from, to := c.offset(i), c.offset(j)
-	if i == 0 { // a queue is read from its beginning: nothing moves
+	if i == 0 { // popping from the front of a queue moves no bytes
 		b = b[to:]
 	} else {
 		b = deletePacked(b, from, to)
@@ -226,9 +228,9 @@ func (v *List) cut(first int, c *listChunk, i, j int) {
 	v.chunks.Replace(first, &listChunk{b: b, n: c.n - (j - i), owner: own})
 }
 
-// join unites the chunk that holds the element at pos, or the last one, with the next or
-// the one before if they fit into one.
-func (v *List) join(pos int) {
+// mergeAround merges the chunk at pos with the next chunk, if it is at most half full and both fit
+// in one. The last chunk is merged with the previous chunk instead.
+func (v *List) mergeAround(pos int) {
 	if v.Len() == 0 {
 		return
 	}
@@ -238,15 +240,15 @@ func (v *List) join(pos int) {
 	}
 	if end := first + c.n; end < v.Len() {
 		next, _ := v.chunks.Find(end)
-		v.unite(first, c, next)
+		v.mergeChunks(first, c, next)
 	} else if first > 0 {
 		last, start := v.chunks.Find(first - 1)
-		v.unite(start, last, c)
+		v.mergeChunks(start, last, c)
 	}
 }
 
-// unite puts the chunk next, which follows c, into c if there is room.
-func (v *List) unite(first int, c, next *listChunk) {
+// mergeChunks appends the chunk next to c, the chunk before it, if there is room.
+func (v *List) mergeChunks(first int, c, next *listChunk) {
 	if c.n+next.n > chunkElements || len(c.b)+len(next.b) > chunkBytes {
 		return
 	}
@@ -266,11 +268,11 @@ func (v *List) EachBack(i int, fn func([]byte) bool) {
 	v.chunks.Descend(i, func(c *listChunk, first int) bool { return c.eachBack(min(i-first, c.n-1), fn) })
 }
 
-// DeleteValue removes up to limit elements equal to s, beginning at the end if back, and
-// returns how many.
+// DeleteValue removes up to limit elements equal to s and returns their number. If back is set, it
+// searches from the end.
 func (v *List) DeleteValue(s []byte, limit int, back bool) int {
 	var found []int
-	note := func(i int) func([]byte) bool {
+	collectFrom := func(i int) func([]byte) bool {
 		return func(e []byte) bool {
 			if bytes.Equal(e, s) {
 				found = append(found, i)
@@ -284,12 +286,12 @@ func (v *List) DeleteValue(s []byte, limit int, back bool) int {
 		}
 	}
 	if back {
-		v.EachBack(v.Len()-1, note(v.Len()-1))
+		v.EachBack(v.Len()-1, collectFrom(v.Len()-1))
 	} else {
-		v.Each(0, note(0))
+		v.Each(0, collectFrom(0))
 		slices.Reverse(found)
 	}
-	for _, i := range found { // from the end on: what is before keeps its place
+	for _, i := range found { // in descending order, so the remaining positions stay valid
 		v.Delete(i, i+1)
 	}
 	return len(found)
@@ -321,12 +323,12 @@ func (v *List) Encode(e *Encoder) {
 // decodeList reads what List.Encode wrote.
 func decodeList(d *Decoder) Value { return decodeElements(d, NewList(), 1) }
 
-// decodeElements reads a number of elements, each of one string or of two, into an empty
-// container.
+// decodeElements reads a count and that many elements into the empty container v. strings is the
+// number of strings in an element: 1 or 2.
 func decodeElements(d *Decoder, v Value, strings int) Value {
 	n := d.Uvarint()
 	if n == 0 {
-		d.Fail() // an empty container is no key
+		d.Fail() // a key cannot hold an empty container
 	}
 	for ; n > 0 && !d.Bad; n-- {
 		a, b := d.Bytes(), []byte(nil)

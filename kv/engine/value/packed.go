@@ -5,12 +5,11 @@ import (
 	"slices"
 )
 
-// A small container is packed: its strings lie one behind the other in one piece of
-// memory, each with its length before it. Searching one goes through all of it, which
-// for as few as there are is quicker than following pointers, and takes a fraction of
-// the memory.
+// A small container is packed: its strings are stored back to back in one byte slice, each prefixed
+// with its length. A lookup is a linear search. For so few strings that is faster than following
+// pointers, and it takes a fraction of the memory.
 
-// packedString returns the first string of b and what is behind it.
+// packedString returns the first string of b and the bytes after it.
 func packedString(b []byte) (s, rest []byte) {
 	n, head := uint64(b[0]), 1
 	if n >= 0x80 {
@@ -20,7 +19,7 @@ func packedString(b []byte) (s, rest []byte) {
 	return b[head:end:end], b[end:]
 }
 
-// packedSize returns how many bytes a string of n bytes takes.
+// packedSize returns the packed size of a string of n bytes.
 func packedSize(n int) int {
 	size := n + 1
 	for ; n >= 0x80; n >>= 7 {
@@ -29,13 +28,13 @@ func packedSize(n int) int {
 	return size
 }
 
-// insertPacked puts strings before the one that begins at offset at.
+// insertPacked inserts strings into b at offset at.
 func insertPacked(b []byte, at int, list ...[]byte) []byte {
 	size := 0
 	for _, s := range list {
 		size += packedSize(len(s))
 	}
-	b = roomFor(b, at, size)
+	b = openGap(b, at, size)
 	for _, s := range list {
 		at += binary.PutUvarint(b[at:], uint64(len(s)))
 		at += copy(b[at:], s)
@@ -43,9 +42,9 @@ func insertPacked(b []byte, at int, list ...[]byte) []byte {
 	return b
 }
 
-// roomFor makes room for n bytes at an offset. Memory grows by an eighth, not by half as
-// append has it: there are many small containers, and few that grow for long.
-func roomFor(b []byte, at, n int) []byte {
+// openGap inserts a gap of n bytes at an offset. The capacity grows by only an eighth, less than
+// with append, because there are many small containers and few of them keep growing.
+func openGap(b []byte, at, n int) []byte {
 	size := len(b) + n
 	if size > cap(b) {
 		grown := make([]byte, len(b), size+size/8)
@@ -57,8 +56,7 @@ func roomFor(b []byte, at, n int) []byte {
 	return b
 }
 
-// deletePacked removes the bytes from one offset to another, and gives memory back once
-// most of it is unused.
+// deletePacked removes b[from:to]. It reallocates b once most of the capacity is unused.
 func deletePacked(b []byte, from, to int) []byte {
 	b = slices.Delete(b, from, to)
 	if cap(b) > 128 && len(b) < cap(b)/4 {

@@ -7,8 +7,8 @@ import (
 	"strconv"
 )
 
-// ParseInt reads a 64-bit integer as Redis's string2ll does: no blanks, no plus
-// sign, no leading zeros, no -0.
+// ParseInt parses a 64-bit integer as Redis's string2ll does. It rejects spaces, a plus sign,
+// leading zeros and -0.
 func ParseInt(b []byte) (int64, bool) {
 	if len(b) == 0 || len(b) > 20 {
 		return 0, false
@@ -17,7 +17,7 @@ func ParseInt(b []byte) (int64, bool) {
 	if b[0] == '-' {
 		digits, neg = b[1:], true
 	}
-	if len(digits) == 0 || digits[0] == '0' && len(b) > 1 {
+	if len(digits) == 0 || (digits[0] == '0' && len(b) > 1) {
 		return 0, false
 	}
 	var n uint64
@@ -44,30 +44,29 @@ const floatPrec = 64
 // maxFloatExp is the largest binary exponent of a long double.
 const maxFloatExp = 16384
 
-// MaxFloatText is the longest text that a long double has in Redis. It also bounds the work.
+// MaxFloatText is the longest text that Redis accepts for a long double. It also bounds the work of
+// parsing.
 const MaxFloatText = 5 * 1024
 
-// parseFloat reads a number for INCRBYFLOAT. inf is reported apart, because
-// big.Float's arithmetic on infinities panics.
+// parseFloat parses a number for INCRBYFLOAT. It reports infinity separately, because big.Float
+// arithmetic on infinities can panic.
 func parseFloat(b []byte) (f *big.Float, inf, ok bool) {
 	if len(b) == 0 || len(b) > MaxFloatText {
 		return nil, false, false
 	}
 	for _, c := range b {
-		switch {
-		case c == '_' || c == 'b' || c == 'B' || c == 'o' || c == 'O' || c <= ' ':
-			if c == 'b' || c == 'B' {
-				continue // a hexadecimal digit; a binary prefix fails below
-			}
+		// Go accepts underscores and an octal prefix, but C does not. A b may be a hexadecimal
+		// digit; as a binary prefix it fails below.
+		if c == '_' || c == 'o' || c == 'O' || c <= ' ' {
 			return nil, false, false
 		}
 	}
-	if bounded := boundedExponent(b); !bounded {
+	if !hasBoundedExponent(b) {
 		return nil, false, false
 	}
-	// base 10 unless hexadecimal: Go would read 0b1 and 010 in other bases.
+	// Detect the base only for hexadecimal input. Otherwise Go would accept prefixes such as 0b.
 	base := 10
-	if hexadecimal(b) {
+	if isHexadecimal(b) {
 		base = 0
 	}
 	f, _, err := big.ParseFloat(string(b), base, floatPrec, big.ToNearestEven)
@@ -83,27 +82,28 @@ func parseFloat(b []byte) (f *big.Float, inf, ok bool) {
 	return f, false, true
 }
 
-func hexadecimal(b []byte) bool {
+func isHexadecimal(b []byte) bool {
 	if len(b) > 0 && (b[0] == '-' || b[0] == '+') {
 		b = b[1:]
 	}
 	return len(b) > 2 && b[0] == '0' && (b[1] == 'x' || b[1] == 'X')
 }
 
-// boundedExponent reports whether the exponent is short enough to compute with.
-func boundedExponent(b []byte) bool {
+// hasBoundedExponent reports whether the exponent of a number is small enough to compute with.
+func hasBoundedExponent(b []byte) bool {
 	for i := len(b) - 1; i >= 0; i-- {
 		switch b[i] {
 		case 'e', 'E', 'p', 'P':
 			n, err := strconv.Atoi(string(b[i+1:]))
-			return hexadecimal(b) && b[i]|0x20 == 'e' || err != nil || n < 10000 && n > -10000
+			isHexDigit := isHexadecimal(b) && b[i]|0x20 == 'e'
+			return isHexDigit || err != nil || (n < 10000 && n > -10000)
 		}
 	}
 	return true
 }
 
-// formatFloat writes f as Redis writes a long double for people: 17 decimals
-// without trailing zeros.
+// formatFloat formats f as Redis formats a long double in replies: with 17 decimals, and without
+// trailing zeros.
 func formatFloat(f *big.Float) []byte {
 	s := f.Append(nil, 'f', 17)
 	for s[len(s)-1] == '0' {
@@ -118,10 +118,8 @@ func formatFloat(f *big.Float) []byte {
 	return s
 }
 
-// AddFloat adds two numbers written as text, old being 0 if it is nil, and returns the
-// sum as Redis writes it.
-//
-// Errors: ErrOldNotFloat, ErrNotFloat, ErrNaN.
+// AddFloat adds two numbers in text form and returns the sum as Redis formats it. A nil old counts
+// as 0. The error is ErrOldNotFloat, ErrNotFloat or ErrNaN.
 func AddFloat(old, delta []byte) ([]byte, error) {
 	a, aInf, ok := new(big.Float).SetPrec(floatPrec), false, true
 	if old != nil {
@@ -144,9 +142,9 @@ func AddFloat(old, delta []byte) ([]byte, error) {
 	return formatFloat(sum), nil
 }
 
-// Errors of AddFloat; the texts are not for clients.
+// AddFloat returns these errors. Their texts are not sent to clients.
 var (
 	ErrOldNotFloat = errors.New("the old value is not a number")
 	ErrNotFloat    = errors.New("the increment is not a number")
-	ErrNaN         = errors.New("the sum is no number or infinite")
+	ErrNaN         = errors.New("the sum is NaN or infinite")
 )

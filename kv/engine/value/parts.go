@@ -1,8 +1,8 @@
 package value
 
-// Build returns the value for the elements added to v, an empty value of Type.New: a
-// string that reads as a number becomes one, and a container without elements is nil,
-// for a key cannot hold it.
+// Build finishes a value that was created with Type.New and filled with AddElement. It converts a
+// string that holds an integer to a Number. It returns nil for an empty container, because a key
+// cannot hold one.
 func Build(v Value) Value {
 	if t, ok := v.(*Text); ok {
 		return NewString(t.B)
@@ -11,14 +11,14 @@ func Build(v Value) Value {
 		return nil
 	}
 	if h, ok := v.(*Hash); ok {
-		h.settle()
+		h.dropEmptyExpiries()
 	}
 	return v
 }
 
-// Parts calls emit for v or, if it is larger than size bytes, for pieces of about that
-// size, which Merge puts together again. An error of emit ends it.
-func Parts(v Value, size int, emit func(Value) error) error {
+// Split calls emit with v or, if v is larger than size bytes, with parts of about that size. Merge
+// reassembles the parts. Split stops at the first error from emit.
+func Split(v Value, size int, emit func(Value) error) error {
 	if v.Size() <= size {
 		return emit(v)
 	}
@@ -35,7 +35,8 @@ func Parts(v Value, size int, emit func(Value) error) error {
 	var err error
 	part := v.Type().New()
 	v.EachElement(func(a, b []byte) bool {
-		if part.AddElement(a, b); part.Size() >= size {
+		part.AddElement(a, b)
+		if part.Size() >= size {
 			err = emit(part)
 			part = v.Type().New()
 		}
@@ -47,8 +48,8 @@ func Parts(v Value, size int, emit func(Value) error) error {
 	return err
 }
 
-// Merge adds a further part to v, which the caller owns, and returns the result: v, or
-// another value if v was a number. It is false if the two are of different types.
+// Merge adds the next part to v, which the caller must own. It returns v, or a new value if v was a
+// Number. It returns false if the types differ.
 func Merge(v, part Value) (Value, bool) {
 	if h, ok := v.(*Hash); ok { // fields may have expired since the first part
 		more, ok := part.(*Hash)
@@ -57,7 +58,7 @@ func Merge(v, part Value) (Value, bool) {
 		}
 		return v, ok
 	}
-	if v.Type().Name != part.Type().Name { // a stream may become newer by a further part
+	if v.Type().Name != part.Type().Name { // compare names, because a part may turn a stream into redis8StreamType
 		return v, false
 	}
 	if n, ok := v.(*Number); ok {
@@ -73,9 +74,9 @@ func Merge(v, part Value) (Value, bool) {
 	return v, true
 }
 
-// Estimate returns about how many bytes v takes, judged by its first elements as in Redis.
-// Unlike Size it depends on the elements alone, not on what the value went through, so it is
-// the same on every replica: never change what it returns.
+// Estimate returns the approximate size of v in bytes, extrapolated from its first elements as in
+// Redis. Unlike Size, it depends only on the elements, so it is the same on every replica. Scripts
+// can store the result, so it must never change.
 func Estimate(v Value) int {
 	const samples, overhead = 5, 16
 	n, size := 0, 0

@@ -11,36 +11,35 @@ import (
 	"pingd/kv/engine/exthash"
 )
 
-// A set of integers is kept as such up to so many, and other sets are packed until they
-// exceed one of the other two. They are part of what replicas must agree on, hence no
-// options.
+// A set of up to SetIntegers integers is stored as a sorted array. Any other set is packed until it
+// exceeds setSmall members or has a member longer than setSmallBytes. The limits are fixed, because
+// all replicas must use the same limits.
 const (
 	SetIntegers   = 512
 	setSmall      = 128
-	setSmallBytes = 64 // of a member
+	setSmallBytes = 64
 )
 
 const (
 	setOverhead    = 80
-	memberOverhead = 48 // of a member of a large set
+	memberOverhead = 48 // per member of a large set
 )
 
-// member is a member of a large set. It never changes, so that clones may share it.
+// member is a member of a large set. It is immutable, so that clones can share it.
 type member []byte
 
 // Name implements exthash.Item.
 func (m member) Name() []byte { return m }
 
-// Set is Redis's set. The order of its members depends on the commands alone, so it is
-// the same on every replica. Create it with NewSet. Safe for concurrent reading. Slices
-// that it passes on are valid until the set changes.
+// Set is a Redis set. Create it with NewSet. It is safe for concurrent reading. Slices that it
+// passes to callbacks are valid until the set changes.
 type Set struct {
-	ints  []byte // integers in order, each of width bytes, while there is nothing else
-	width int8   // 2, 4 or 8; 0: the set is not one of integers
+	ints  []byte // sorted integers of width bytes each, while all members are integers
+	width int8   // 2, 4 or 8; 0 if the set is not stored in ints
 	small []byte // packed members, while table is nil
-	n     int    // of small
+	n     int    // number of members in small
 	table *exthash.Table[member]
-	size  int // of the members in table
+	size  int // total size of the members in table
 }
 
 // NewSet returns an empty set.
@@ -84,8 +83,8 @@ func (v *Set) Len() int {
 	return v.n
 }
 
-// int returns the i-th integer.
-func (v *Set) int(i int) int64 {
+// intAt returns the integer at index i.
+func (v *Set) intAt(i int) int64 {
 	switch v.width {
 	case 2:
 		return int64(int16(binary.LittleEndian.Uint16(v.ints[2*i:])))
@@ -105,26 +104,28 @@ func (v *Set) appendInt(dst []byte, n int64) []byte {
 	return binary.LittleEndian.AppendUint64(dst, uint64(n))
 }
 
-// findInt returns where n is among the integers, or belongs.
+// findInt returns the index of n among the integers, or the index at which to insert it.
 func (v *Set) findInt(n int64) (i int, found bool) {
 	lo, hi := 0, v.Len()
 	for lo < hi {
 		mid := (lo + hi) / 2
-		if v.int(mid) < n {
+		if v.intAt(mid) < n {
 			lo = mid + 1
 		} else {
 			hi = mid
 		}
 	}
-	return lo, lo < v.Len() && v.int(lo) == n
+	return lo, lo < v.Len() && v.intAt(lo) == n
 }
 
-// findSmall returns the offsets of a packed member, or the end twice.
+// findSmall returns the start and end offsets of a packed member. If the member is absent, both are
+// len(v.small).
 func (v *Set) findSmall(m []byte) (from, to int) {
 	for rest := v.small; len(rest) > 0; {
 		at := len(v.small) - len(rest)
 		var s []byte
-		if s, rest = packedString(rest); bytes.Equal(s, m) {
+		s, rest = packedString(rest)
+		if bytes.Equal(s, m) {
 			return at, len(v.small) - len(rest)
 		}
 	}
@@ -157,7 +158,7 @@ func (v *Set) Add(m []byte) bool {
 		if v.Has(m) {
 			return false
 		}
-		v.spell()
+		v.convertToStrings()
 	}
 	if v.table == nil {
 		if from, to := v.findSmall(m); from < to {
@@ -168,7 +169,7 @@ func (v *Set) Add(m []byte) bool {
 			v.n++
 			return true
 		}
-		v.widen()
+		v.makeLarge()
 	}
 	h := xxhash.Sum64(m)
 	if _, ok := v.table.Get(h, m); ok {
@@ -191,7 +192,7 @@ func (v *Set) addInt(n int64) bool {
 		old := *v
 		v.width, v.ints = width, make([]byte, 0, (old.Len()+1)*int(width))
 		for i := range old.Len() {
-			v.ints = v.appendInt(v.ints, old.int(i))
+			v.ints = v.appendInt(v.ints, old.intAt(i))
 		}
 	}
 	i, found := v.findInt(n)
@@ -199,23 +200,23 @@ func (v *Set) addInt(n int64) bool {
 		return false
 	}
 	at := i * int(v.width)
-	v.ints = roomFor(v.ints, at, int(v.width))
+	v.ints = openGap(v.ints, at, int(v.width))
 	v.appendInt(v.ints[:at], n)
 	return true
 }
 
-// spell turns a set of integers into one of strings.
-func (v *Set) spell() {
+// convertToStrings converts a set of integers to a set of strings.
+func (v *Set) convertToStrings() {
 	old := *v
 	v.ints, v.width = nil, 0
 	if old.Len() > setSmall {
-		v.widen()
+		v.makeLarge()
 	}
 	old.Each(func(m []byte) bool { return v.Add(m) })
 }
 
-// widen makes the set large, whatever it holds.
-func (v *Set) widen() {
+// makeLarge converts a packed set to a hash table, regardless of its size.
+func (v *Set) makeLarge() {
 	small := v.small
 	v.small, v.n, v.table = nil, 0, exthash.New[member]()
 	for len(small) > 0 {
@@ -260,23 +261,24 @@ func (v *Set) Delete(m []byte) bool {
 func (v *Set) Each(fn func(m []byte) bool) {
 	var buf [20]byte
 	for i := range len(v.ints) / max(int(v.width), 1) {
-		if !fn(strconv.AppendInt(buf[:0], v.int(i), 10)) {
+		if !fn(strconv.AppendInt(buf[:0], v.intAt(i), 10)) {
 			return
 		}
 	}
 	for rest := v.small; len(rest) > 0; {
 		var m []byte
-		if m, rest = packedString(rest); !fn(m) {
+		m, rest = packedString(rest)
+		if !fn(m) {
 			return
 		}
 	}
 	v.table.Each(func(m member) bool { return fn(m) })
 }
 
-// Step calls fn for about limit members from the cursor on and returns the next cursor, 0
-// at the end. A set that is not large comes whole, as in Redis. The cursor means the same
-// on every replica.
-func (v *Set) Step(cursor uint64, limit int, fn func(m []byte)) (next uint64) {
+// Scan calls fn for about limit members, starting at the cursor. It returns the next cursor, or 0
+// at the end. A set that is not a hash table is returned in one call, as in Redis. A cursor is
+// valid on every replica.
+func (v *Set) Scan(cursor uint64, limit int, fn func(m []byte)) (next uint64) {
 	if v.table == nil {
 		v.Each(func(m []byte) bool {
 			fn(m)
@@ -284,15 +286,15 @@ func (v *Set) Step(cursor uint64, limit int, fn func(m []byte)) (next uint64) {
 		})
 		return 0
 	}
-	members, next := v.table.Step(nil, cursor, limit)
+	members, next := v.table.Scan(nil, cursor, limit)
 	for _, m := range members {
 		fn(m)
 	}
 	return next
 }
 
-// Random returns a copy of a member, each with the same chance. The set must not be empty;
-// random returns 64 random bits.
+// Random returns a copy of a uniformly chosen member. The set must not be empty. random must return
+// 64 random bits.
 func (v *Set) Random(random func() uint64) []byte {
 	if v.table != nil {
 		m, _ := v.table.Random(random)
@@ -300,7 +302,7 @@ func (v *Set) Random(random func() uint64) []byte {
 	}
 	i := int(random() % uint64(v.Len()))
 	if v.width > 0 {
-		return strconv.AppendInt(nil, v.int(i), 10)
+		return strconv.AppendInt(nil, v.intAt(i), 10)
 	}
 	rest := v.small
 	for ; i > 0; i-- {
@@ -321,7 +323,7 @@ func (v *Set) EachElement(fn func(a, b []byte) bool) {
 // AddElement implements Value.
 func (v *Set) AddElement(a, _ []byte) bool { return v.Add(a) }
 
-// The forms of a stored set.
+// The first byte of a stored set says which representation it had.
 const (
 	storedInts = iota
 	storedSmall
@@ -352,14 +354,15 @@ func decodeSet(d *Decoder) Value {
 	switch form {
 	case storedInts:
 	case storedSmall, storedLarge:
-		if v.spell(); form == storedLarge {
-			v.widen()
+		v.convertToStrings()
+		if form == storedLarge {
+			v.makeLarge()
 		}
 	default:
 		d.Fail()
 	}
 	decodeElements(d, v, 1)
-	if form == storedInts && v.width == 0 || form == storedSmall && v.table != nil {
+	if (form == storedInts && v.width == 0) || (form == storedSmall && v.table != nil) {
 		d.Fail()
 	}
 	return v

@@ -13,42 +13,43 @@ import (
 	"pingd/kv/engine/ranktree"
 )
 
-// A sorted set is packed until it exceeds one of these. They are part of what replicas
-// must agree on, hence no options (Redis's zset-max-listpack-entries and -value).
+// A sorted set is packed until it exceeds one of these limits. Redis has the settings
+// zset-max-listpack-entries and zset-max-listpack-value for them. Here they are fixed, because all
+// replicas must use the same limits.
 const (
-	SortedSetSmall      = 128
-	SortedSetSmallBytes = 64 // of a member
+	SortedSetSmall      = 128 // number of members
+	SortedSetSmallBytes = 64  // length of a member
 )
 
 const (
 	sortedSetOverhead = 80
-	scoredOverhead    = 88 // of a member of a large sorted set
+	scoredOverhead    = 88 // per member of a large sorted set
 )
 
-// scored is a member of a large sorted set. It never changes: another score is another
-// scored, so that clones may share it.
-type scored struct {
+// scoredMember is a member of a large sorted set. It is immutable, so that clones can share it.
+// Changing a score replaces the scoredMember.
+type scoredMember struct {
 	name  []byte
 	score float64
 }
 
 // Name implements exthash.Item.
-func (s *scored) Name() []byte { return s.name }
+func (s *scoredMember) Name() []byte { return s.name }
 
 // Count implements ranktree.Item.
-func (s *scored) Count() int { return 1 }
+func (s *scoredMember) Count() int { return 1 }
 
 // Size implements ranktree.Item.
-func (s *scored) Size() int { return scoredOverhead + len(s.name) }
+func (s *scoredMember) Size() int { return scoredOverhead + len(s.name) }
 
-// SortedSet is Redis's sorted set: members by score, those of equal scores by name. Create
-// it with NewSortedSet. Safe for concurrent reading. Slices that it passes on are valid
-// until the set changes.
+// SortedSet is a Redis sorted set. Members are ordered by score, and then by name. Create it with
+// NewSortedSet. It is safe for concurrent reading. Slices that it returns or passes to callbacks
+// are valid until the set changes.
 type SortedSet struct {
-	small []byte // packed: a score, then a member; while names is nil
-	n     int    // of small
-	names *exthash.Table[*scored]
-	order ranktree.Tree[*scored]
+	small []byte                        // packed scores and members, alternating; used while names is nil
+	n     int                           // number of members in small
+	names *exthash.Table[*scoredMember] // finds a member of a large set by name
+	order ranktree.Tree[*scoredMember]  // finds a member of a large set by rank or score
 }
 
 // NewSortedSet returns an empty sorted set.
@@ -88,8 +89,9 @@ func (v *SortedSet) Len() int {
 	return v.n
 }
 
-// A packed score is an integer times two, in a few bytes, or 1 and the eight bytes of the
-// float.
+// A score is packed in one of two forms. An integer is zigzag-encoded, shifted left by one bit and
+// written as a varint, so its first byte is even. Any other score is the byte 1, followed by the
+// eight bytes of the float.
 
 func appendScore(dst []byte, score float64) []byte {
 	if n := int64(score); float64(n) == score && n > -1<<50 && n < 1<<50 && (n != 0 || !math.Signbit(score)) {
@@ -111,25 +113,25 @@ func packedScore(b []byte) (score float64, rest []byte) {
 	return float64(int64(u>>1) ^ -int64(u&1)), b[n:]
 }
 
-// before reports whether a member with a score comes before another.
-func before(score float64, name []byte, score2 float64, name2 []byte) bool {
-	return score < score2 || score == score2 && bytes.Compare(name, name2) < 0
+// sortsBefore reports whether the first member sorts before the second.
+func sortsBefore(score float64, name []byte, score2 float64, name2 []byte) bool {
+	return score < score2 || (score == score2 && bytes.Compare(name, name2) < 0)
 }
 
-// findSmall returns the offsets and the score of a packed member; from is the end if it is
-// not there.
+// findSmall returns the start and end offsets and the score of a packed member. If the member is
+// absent, both offsets are len(v.small).
 func (v *SortedSet) findSmall(name []byte) (from, to int, score float64) {
 	b := v.small
 	for at := 0; at < len(b); {
-		head := at + 1
-		for b[head-1] >= 0x80 {
-			head++
+		lengthAt := at + 1
+		for b[lengthAt-1] >= 0x80 {
+			lengthAt++
 		}
 		if b[at] == 1 {
-			head += 8
+			lengthAt += 8
 		}
-		to = head + 1 + int(b[head]) // at most SortedSetSmallBytes: one byte
-		if to-head-1 == len(name) && string(b[head+1:to]) == string(name) {
+		to = lengthAt + 1 + int(b[lengthAt]) // the length of a member fits in one byte
+		if to-lengthAt-1 == len(name) && string(b[lengthAt+1:to]) == string(name) {
 			score, _ = packedScore(b[at:])
 			return at, to, score
 		}
@@ -151,22 +153,22 @@ func (v *SortedSet) Score(name []byte) (score float64, ok bool) {
 	return score, from < to
 }
 
-// Set gives a member a score, which must be a number, and reports whether it is new.
+// Set sets the score of a member and reports whether the member is new. The score must not be NaN.
 func (v *SortedSet) Set(name []byte, score float64) (added bool) {
 	return v.Update(name, func(float64, bool) (float64, bool) { return score, true })
 }
 
-// Update gives a member the score that next returns for its present one, and reports whether it
-// is new. If next returns false, nothing changes.
+// Update sets the score of a member to the result of next, which receives the current score. If
+// next returns false, nothing changes. Update reports whether it added the member.
 func (v *SortedSet) Update(name []byte, next func(old float64, has bool) (score float64, ok bool)) (added bool) {
 	if v.names == nil {
 		from, to, old := v.findSmall(name)
 		score, ok := next(old, from < to)
 		score += 0 // -0 becomes 0
-		if !ok || from < to && math.Float64bits(old) == math.Float64bits(score) {
+		if !ok || (from < to && math.Float64bits(old) == math.Float64bits(score)) {
 			return false
 		}
-		near := 0 // the member belongs there or behind
+		near := 0 // the member belongs at this offset or later
 		if from < to {
 			v.small = deletePacked(v.small, from, to)
 			v.n--
@@ -177,8 +179,8 @@ func (v *SortedSet) Update(name []byte, next func(old float64, has bool) (score 
 		if len(name) <= SortedSetSmallBytes && v.n < SortedSetSmall {
 			v.insertSmall(near, name, score)
 		} else {
-			v.widen()
-			v.put(name, score)
+			v.makeLarge()
+			v.insertLarge(name, score)
 		}
 		return from == to
 	}
@@ -190,70 +192,70 @@ func (v *SortedSet) Update(name []byte, next func(old float64, has bool) (score 
 	}
 	score, ok := next(old, has)
 	score += 0
-	if !ok || has && math.Float64bits(old) == math.Float64bits(score) {
+	if !ok || (has && math.Float64bits(old) == math.Float64bits(score)) {
 		return false
 	}
 	if !has {
-		v.put(name, score)
+		v.insertLarge(name, score)
 		return true
 	}
-	at := v.place(m)
+	at := v.rankOf(m)
 	v.order.Delete(at, at+1)
-	m = &scored{slices.Clone(name), score}
+	m = &scoredMember{slices.Clone(name), score}
 	v.names.Replace(h, m)
-	v.order.Insert(v.place(m), m)
+	v.order.Insert(v.rankOf(m), m)
 	return false
 }
 
-// put adds a new member to a large set.
-func (v *SortedSet) put(name []byte, score float64) {
-	m := &scored{slices.Clone(name), score}
+// insertLarge adds a new member to a large set.
+func (v *SortedSet) insertLarge(name []byte, score float64) {
+	m := &scoredMember{slices.Clone(name), score}
 	v.names.Put(xxhash.Sum64(name), m)
-	v.order.Insert(v.place(m), m)
+	v.order.Insert(v.rankOf(m), m)
 }
 
-// insertSmall adds a member that belongs to the offset near or behind it.
+// insertSmall adds a new member to a packed set. The search for its position starts at offset near.
 func (v *SortedSet) insertSmall(near int, name []byte, score float64) {
 	at := len(v.small)
 	for rest := v.small[near:]; len(rest) > 0; {
 		here := len(v.small) - len(rest)
-		s, behind := packedScore(rest)
-		m, behind := packedString(behind)
-		if before(score, name, s, m) {
+		s, tail := packedScore(rest)
+		m, tail := packedString(tail)
+		if sortsBefore(score, name, s, m) {
 			at = here
 			break
 		}
-		rest = behind
+		rest = tail
 	}
 	var buf [9]byte
 	packed := appendScore(buf[:0], score)
-	v.small = roomFor(v.small, at, len(packed)+packedSize(len(name)))
+	v.small = openGap(v.small, at, len(packed)+packedSize(len(name)))
 	at += copy(v.small[at:], packed)
 	at += binary.PutUvarint(v.small[at:], uint64(len(name)))
 	copy(v.small[at:], name)
 	v.n++
 }
 
-// widen makes the set large, whatever it holds.
-func (v *SortedSet) widen() {
+// makeLarge converts a packed set to a table and a tree, regardless of its size.
+func (v *SortedSet) makeLarge() {
 	if v.names != nil {
 		return
 	}
 	small := v.small
-	v.small, v.n, v.names = nil, 0, exthash.New[*scored]()
+	v.small, v.n, v.names = nil, 0, exthash.New[*scoredMember]()
 	for len(small) > 0 {
 		var score float64
 		var name []byte
 		score, small = packedScore(small)
 		name, small = packedString(small)
-		v.put(name, score)
+		v.insertLarge(name, score)
 	}
 }
 
-// place returns where a member of a large set is in the order, or belongs.
-func (v *SortedSet) place(m *scored) int {
-	return v.order.Search(func(o *scored) bool {
-		return o.score > m.score || o.score == m.score && bytes.Compare(o.name, m.name) >= 0
+// rankOf returns the rank of a member in a large set, or the rank at which to insert it.
+func (v *SortedSet) rankOf(m *scoredMember) int {
+	return v.order.Search(func(o *scoredMember) bool {
+		return o.score > m.score || (o.score == m.score && bytes.Compare(o.name, m.name) >= 0)
 	})
 }
 
@@ -271,14 +273,14 @@ func (v *SortedSet) Delete(name []byte) bool {
 	h := xxhash.Sum64(name)
 	m, ok := v.names.Get(h, name)
 	if ok {
-		at := v.place(m)
+		at := v.rankOf(m)
 		v.order.Delete(at, at+1)
 		v.names.Delete(h, name)
 	}
 	return ok
 }
 
-// DeleteRange removes the members from rank from up to, not including, to.
+// DeleteRange removes the members with ranks in [from, to).
 func (v *SortedSet) DeleteRange(from, to int) {
 	if from >= to {
 		return
@@ -288,7 +290,7 @@ func (v *SortedSet) DeleteRange(from, to int) {
 		v.n -= to - from
 		return
 	}
-	v.order.Ascend(from, func(m *scored, at int) bool {
+	v.order.Ascend(from, func(m *scoredMember, at int) bool {
 		if at >= to {
 			return false
 		}
@@ -298,7 +300,7 @@ func (v *SortedSet) DeleteRange(from, to int) {
 	v.order.Delete(from, to)
 }
 
-// offset returns where the packed member of a rank begins.
+// offset returns the offset in v.small of the member with the given rank.
 func (v *SortedSet) offset(rank int) int {
 	rest := v.small
 	for ; rank > 0; rank-- {
@@ -308,14 +310,14 @@ func (v *SortedSet) offset(rank int) int {
 	return len(v.small) - len(rest)
 }
 
-// Rank returns the number of members before one.
+// Rank returns the number of members that sort before the named member.
 func (v *SortedSet) Rank(name []byte) (rank int, ok bool) {
 	if v.names != nil {
 		m, ok := v.names.Get(xxhash.Sum64(name), name)
 		if !ok {
 			return 0, false
 		}
-		return v.place(m), true
+		return v.rankOf(m), true
 	}
 	v.Each(0, func(m []byte, _ float64) bool {
 		ok = bytes.Equal(m, name)
@@ -327,7 +329,7 @@ func (v *SortedSet) Rank(name []byte) (rank int, ok bool) {
 	return rank, ok
 }
 
-// At returns the member of a rank, which must be there.
+// At returns the member with the given rank, which must exist.
 func (v *SortedSet) At(rank int) (name []byte, score float64) {
 	if v.names != nil {
 		m, _ := v.order.Find(rank)
@@ -338,11 +340,11 @@ func (v *SortedSet) At(rank int) (name []byte, score float64) {
 	return name, score
 }
 
-// Search returns the rank of the first member for which after is true, the length if
-// there is none. after must be false for all before it and true for all behind it.
+// Search returns the rank of the first member for which after returns true, or Len if there is
+// none. As for sort.Search, after must be false for a prefix of the members and true for the rest.
 func (v *SortedSet) Search(after func(name []byte, score float64) bool) int {
 	if v.names != nil {
-		return v.order.Search(func(m *scored) bool { return after(m.name, m.score) })
+		return v.order.Search(func(m *scoredMember) bool { return after(m.name, m.score) })
 	}
 	rank := 0
 	v.Each(0, func(m []byte, score float64) bool {
@@ -358,7 +360,7 @@ func (v *SortedSet) Search(after func(name []byte, score float64) bool) int {
 // Each calls fn for the members from a rank on until it returns false.
 func (v *SortedSet) Each(rank int, fn func(name []byte, score float64) bool) {
 	if v.names != nil {
-		v.order.Ascend(rank, func(m *scored, _ int) bool { return fn(m.name, m.score) })
+		v.order.Ascend(rank, func(m *scoredMember, _ int) bool { return fn(m.name, m.score) })
 		return
 	}
 	if rank >= v.n {
@@ -368,7 +370,8 @@ func (v *SortedSet) Each(rank int, fn func(name []byte, score float64) bool) {
 		var score float64
 		var m []byte
 		score, rest = packedScore(rest)
-		if m, rest = packedString(rest); !fn(m, score) {
+		m, rest = packedString(rest)
+		if !fn(m, score) {
 			return
 		}
 	}
@@ -377,7 +380,7 @@ func (v *SortedSet) Each(rank int, fn func(name []byte, score float64) bool) {
 // EachBack calls fn for the members from a rank down to the first.
 func (v *SortedSet) EachBack(rank int, fn func(name []byte, score float64) bool) {
 	if v.names != nil {
-		v.order.Descend(rank, func(m *scored, _ int) bool { return fn(m.name, m.score) })
+		v.order.Descend(rank, func(m *scoredMember, _ int) bool { return fn(m.name, m.score) })
 		return
 	}
 	type member struct {
@@ -398,10 +401,9 @@ func (v *SortedSet) EachBack(rank int, fn func(name []byte, score float64) bool)
 	}
 }
 
-// Step calls fn for about limit members from the cursor on and returns the next cursor, 0
-// at the end. A small set comes whole, as in Redis. The cursor means the same on every
-// replica.
-func (v *SortedSet) Step(cursor uint64, limit int, fn func(name []byte, score float64)) (next uint64) {
+// Scan calls fn for about limit members, starting at the cursor. It returns the next cursor, or 0
+// at the end. A small set is returned in one call, as in Redis. A cursor is valid on every replica.
+func (v *SortedSet) Scan(cursor uint64, limit int, fn func(name []byte, score float64)) (next uint64) {
 	if v.names == nil {
 		v.Each(0, func(m []byte, score float64) bool {
 			fn(m, score)
@@ -409,7 +411,7 @@ func (v *SortedSet) Step(cursor uint64, limit int, fn func(name []byte, score fl
 		})
 		return 0
 	}
-	members, next := v.names.Step(nil, cursor, limit)
+	members, next := v.names.Scan(nil, cursor, limit)
 	for _, m := range members {
 		fn(m.name, m.score)
 	}
@@ -454,18 +456,18 @@ func decodeSortedSet(d *Decoder) Value {
 	switch d.Byte() {
 	case 0:
 	case 1:
-		v.widen()
+		v.makeLarge()
 	default:
 		d.Fail()
 	}
 	n := d.Uvarint()
 	if n == 0 {
-		d.Fail() // an empty sorted set is no key
+		d.Fail() // a key cannot hold an empty sorted set
 	}
 	for ; n > 0 && !d.Bad; n-- {
 		score := d.score()
 		name := d.Bytes()
-		if math.IsNaN(score) || !d.Bad && !v.Set(name, score) {
+		if math.IsNaN(score) || (!d.Bad && !v.Set(name, score)) {
 			d.Fail()
 		}
 	}

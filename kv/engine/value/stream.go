@@ -7,7 +7,7 @@ import (
 	"pingd/kv/engine/ranktree"
 )
 
-// A chunk of a stream holds at most so many entries, and bytes unless it is a single entry.
+// These limit the size of a stream chunk. A chunk with a single entry may exceed streamChunkBytes.
 const (
 	streamChunkEntries = 100
 	streamChunkBytes   = 4 << 10
@@ -18,20 +18,20 @@ const (
 	streamChunkOverhead = 136
 )
 
-// Stream is a stream: entries in the order of their IDs, and groups of consumers that read them.
+// Stream is a Redis stream: entries in ID order, and the consumer groups that read them.
 type Stream struct {
-	Last       StreamID // of the entry added last, or as XSETID says
+	Last       StreamID // the last ID that XADD generated or XSETID set
 	MaxDeleted StreamID // greatest ID deleted by XDEL
 	Added      uint64   // number of entries ever added
 
 	chunks      ranktree.Tree[*streamChunk]
-	owner       *owner // of the chunks that may grow in place
-	entryWeight int    // of all entries, see Weight
+	owner       *owner // marks the chunks that may grow in place
+	entryWeight int    // total weight of the entries; see Weight
 
-	groups   []*StreamGroup // by name
-	members  int            // groups, consumers and pending entries
-	size     int            // bytes of them
-	released int            // pending entries without a consumer
+	groups     []*StreamGroup // sorted by name
+	groupItems int            // number of groups, consumers and pending entries
+	groupBytes int            // their total size in bytes
+	released   int            // pending entries without a consumer
 
 	Producers Producers
 }
@@ -41,28 +41,31 @@ func NewStream() *Stream { return &Stream{owner: new(owner)} }
 
 // Kind implements Value.
 func (v *Stream) Kind() Kind {
-	if v.isNewer() {
-		return KindNewerStream
+	if v.usesRedis8() {
+		return KindRedis8Stream
 	}
 	return KindStream
 }
 
 // Type implements Value, also for a nil *Stream.
 func (v *Stream) Type() *Type {
-	if v.isNewer() {
-		return &newerStreamType
+	if v.usesRedis8() {
+		return &redis8StreamType
 	}
 	return &streamType
 }
 
-// isNewer reports whether the stream has something that streams did not have before Redis 8.
-func (v *Stream) isNewer() bool { return v != nil && (v.released > 0 || !v.Producers.isZero()) }
+// usesRedis8 reports whether the stream has state that Redis 8 introduced: released entries or
+// idempotent producers.
+func (v *Stream) usesRedis8() bool { return v != nil && (v.released > 0 || !v.Producers.isZero()) }
 
 // Encoding implements Value.
 func (v *Stream) Encoding() string { return "stream" }
 
 // Size implements Value.
-func (v *Stream) Size() int { return streamOverhead + v.chunks.Size() + v.size + v.Producers.size() }
+func (v *Stream) Size() int {
+	return streamOverhead + v.chunks.Size() + v.groupBytes + v.Producers.size()
+}
 
 // Clone implements Value.
 func (v *Stream) Clone() Value {
@@ -77,18 +80,19 @@ func (v *Stream) Clone() Value {
 	return &c
 }
 
-// streamChunk is a packed run of entries. The struct never changes; the bytes behind it are only
-// appended to, and only by the owner.
+// streamChunk is a packed run of entries. The struct is immutable. Only the stream that owns the
+// chunk may append to b.
 //
-// An entry is its ID relative to base, then its values, if it has the names that the chunk's first
-// entry had; or else the number of its fields, their names and values in turn.
+// Each entry starts with its ID, relative to base. If the entry has the same field names as the
+// chunk's first entry, only its values follow. Otherwise the lowest bit of the first varint is set,
+// and the number of fields follows, and then names and values, alternating.
 type streamChunk struct {
 	base, last StreamID
-	names      []byte // packed
+	names      []byte // packed field names of the first entry
 	fields     int    // number of names
-	b          []byte
-	n          int
-	weight     int // of the entries, see Weight
+	b          []byte // packed entries
+	n          int    // number of entries
+	weight     int    // total weight of the entries; see Weight
 	owner      *owner
 }
 
@@ -103,7 +107,7 @@ type StreamEntry struct {
 	ID     StreamID
 	Fields int
 
-	names []byte // packed; nil: each stands before its value
+	names []byte // packed field names; nil if b has each name before its value
 	b     []byte
 }
 
@@ -122,8 +126,9 @@ func (e *StreamEntry) EachField(fn func(name, value []byte)) {
 	}
 }
 
-// next reads the first entry of b, a part of the chunk's bytes, and returns what is behind it.
-func (c *streamChunk) next(b []byte) (e StreamEntry, rest []byte) {
+// decodeEntry decodes the entry at the start of b, which is a suffix of c.b. It also returns the
+// bytes after the entry.
+func (c *streamChunk) decodeEntry(b []byte) (e StreamEntry, rest []byte) {
 	ms, n := binary.Uvarint(b)
 	b = b[n:]
 	seq, n := binary.Uvarint(b)
@@ -133,7 +138,8 @@ func (c *streamChunk) next(b []byte) (e StreamEntry, rest []byte) {
 		e.ID.Seq += c.base.Seq
 	}
 	strings := c.fields
-	if e.Fields, e.names = c.fields, c.names; ms&1 != 0 {
+	e.Fields, e.names = c.fields, c.names
+	if ms&1 != 0 { // the entry has its own field names
 		fields, n := binary.Uvarint(b)
 		b = b[n:]
 		e.Fields, e.names = int(fields), nil
@@ -157,9 +163,10 @@ func (c *streamChunk) first() StreamID {
 	return StreamID{c.base.MS + ms>>1, seq}
 }
 
-// appendEntry appends an entry whose fields are names and values in turn.
+// appendEntry appends the encoding of an entry to b. fields has names and values, alternating.
 func (c *streamChunk) appendEntry(b []byte, id StreamID, fields [][]byte) []byte {
-	ms, seq, same := (id.MS-c.base.MS)<<1, id.Seq, c.hasNames(fields)
+	ms, seq := (id.MS-c.base.MS)<<1, id.Seq
+	same := c.hasNames(fields)
 	if ms == 0 {
 		seq -= c.base.Seq
 	}
@@ -178,6 +185,7 @@ func (c *streamChunk) appendEntry(b []byte, id StreamID, fields [][]byte) []byte
 	return b
 }
 
+// hasNames reports whether fields has the same names as the chunk's first entry.
 func (c *streamChunk) hasNames(fields [][]byte) bool {
 	if len(fields)/2 != c.fields {
 		return false
@@ -185,7 +193,8 @@ func (c *streamChunk) hasNames(fields [][]byte) bool {
 	names := c.names
 	for i := 0; i < len(fields); i += 2 {
 		var name []byte
-		if name, names = packedString(names); string(name) != string(fields[i]) {
+		name, names = packedString(names)
+		if string(name) != string(fields[i]) {
 			return false
 		}
 	}
@@ -209,7 +218,8 @@ func (v *Stream) First() StreamID {
 	return c.first()
 }
 
-// Top returns the ID of the last entry, 0-0 if there is none.
+// Top returns the ID of the last entry, or 0-0 if there is none. It differs from Last after that
+// entry was deleted.
 func (v *Stream) Top() StreamID {
 	if v.Len() == 0 {
 		return StreamID{}
@@ -218,8 +228,8 @@ func (v *Stream) Top() StreamID {
 	return c.last
 }
 
-// Append adds an entry behind all others; fields are names and values in turn. Its ID must be
-// greater than theirs.
+// Append adds an entry at the end. fields has names and values, alternating. id must be greater
+// than all existing IDs.
 func (v *Stream) Append(id StreamID, fields [][]byte) {
 	size := 0
 	for _, s := range fields {
@@ -231,7 +241,7 @@ func (v *Stream) Append(id StreamID, fields [][]byte) {
 	if n > 0 {
 		c, _ := v.chunks.Find(n - 1)
 		changed := *c
-		if c.owner != v.owner || !c.fits(id, size) { // what is full gives back memory
+		if c.owner != v.owner || !c.fits(id, size) { // unshare the chunk, or trim the capacity of a full one
 			changed.b, changed.owner = slices.Clip(slices.Clone(c.b)), v.owner
 		}
 		if c.fits(id, size) {
@@ -252,22 +262,23 @@ func (v *Stream) Append(id StreamID, fields [][]byte) {
 	v.chunks.Insert(n, c)
 }
 
-// chunkOf returns the position of the first element of the first chunk that ends at or after id, Len
-// if there is none.
-func (v *Stream) chunkOf(id StreamID) int {
+// findChunk returns the position of the first entry of the first chunk that ends at or after id, or
+// Len if there is no such chunk.
+func (v *Stream) findChunk(id StreamID) int {
 	return v.chunks.Search(func(c *streamChunk) bool { return c.last.Compare(id) >= 0 })
 }
 
 // Rank returns how many entries have smaller IDs.
 func (v *Stream) Rank(id StreamID) int {
-	pos := v.chunkOf(id)
+	pos := v.findChunk(id)
 	if pos == v.Len() {
 		return pos
 	}
 	c, _ := v.chunks.Find(pos)
 	for b := c.b; ; pos++ {
 		var e StreamEntry
-		if e, b = c.next(b); e.ID.Compare(id) >= 0 {
+		e, b = c.decodeEntry(b)
+		if e.ID.Compare(id) >= 0 {
 			return pos
 		}
 	}
@@ -292,10 +303,11 @@ func (v *Stream) Has(id StreamID) (has bool) {
 
 // Each calls fn for the entries from an ID on, until it returns false.
 func (v *Stream) Each(from StreamID, fn func(*StreamEntry) bool) {
-	v.chunks.Ascend(v.chunkOf(from), func(c *streamChunk, _ int) bool {
+	v.chunks.Ascend(v.findChunk(from), func(c *streamChunk, _ int) bool {
 		for b := c.b; len(b) > 0; {
 			var e StreamEntry
-			if e, b = c.next(b); e.ID.Compare(from) >= 0 && !fn(&e) {
+			e, b = c.decodeEntry(b)
+			if e.ID.Compare(from) >= 0 && !fn(&e) {
 				return false
 			}
 		}
@@ -306,11 +318,12 @@ func (v *Stream) Each(from StreamID, fn func(*StreamEntry) bool) {
 // EachBack calls fn for the entries from an ID down to the first, until it returns false.
 func (v *Stream) EachBack(from StreamID, fn func(*StreamEntry) bool) {
 	entries := make([]StreamEntry, 0, streamChunkEntries)
-	v.chunks.Descend(min(v.chunkOf(from), v.Len()-1), func(c *streamChunk, _ int) bool {
+	v.chunks.Descend(min(v.findChunk(from), v.Len()-1), func(c *streamChunk, _ int) bool {
 		entries = entries[:0]
 		for b := c.b; len(b) > 0; {
 			var e StreamEntry
-			if e, b = c.next(b); e.ID.Compare(from) > 0 {
+			e, b = c.decodeEntry(b)
+			if e.ID.Compare(from) > 0 {
 				break
 			}
 			entries = append(entries, e)
@@ -344,7 +357,7 @@ func (v *Stream) DeleteFirst(n int) {
 	rest := *c
 	for ; first < n; first++ {
 		var deleted StreamEntry
-		deleted, rest.b = c.next(rest.b)
+		deleted, rest.b = c.decodeEntry(rest.b)
 		rest.n--
 		rest.weight -= deleted.weight()
 	}
@@ -352,9 +365,9 @@ func (v *Stream) DeleteFirst(n int) {
 	v.chunks.Replace(0, &rest)
 }
 
-// Delete removes the entry with an ID, if it is there.
+// Delete removes the entry with the given ID and reports whether it existed.
 func (v *Stream) Delete(id StreamID) bool {
-	pos := v.chunkOf(id)
+	pos := v.findChunk(id)
 	if pos == v.Len() {
 		return false
 	}
@@ -362,7 +375,7 @@ func (v *Stream) Delete(id StreamID) bool {
 	left := streamChunk{base: c.base, names: c.names, fields: c.fields, owner: v.owner}
 	found := false
 	for b := c.b; len(b) > 0; {
-		e, rest := c.next(b)
+		e, rest := c.decodeEntry(b)
 		if e.ID == id {
 			found = true
 		} else {

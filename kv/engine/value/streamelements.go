@@ -6,13 +6,15 @@ import (
 	"pingd/kv/rdb"
 )
 
-// A stream's elements are those of package rdb: first its state, then its entries, then each group
-// with its consumers and their pending entries.
+// This file converts a stream to and from the elements that package rdb defines. The state comes
+// first, then the entries, then each group with its consumers and pending entries, and finally the
+// idempotent producers.
 
-// Elements implements Value. An empty stream has one: unlike other containers, a key can hold it.
+// Elements implements Value. Even an empty stream has one element, its state. Unlike other
+// containers, an empty stream can be the value of a key.
 func (v *Stream) Elements() int {
-	n := 1 + v.Len() + v.members + v.Producers.byAge.Count()
-	if v.Producers.limited() {
+	n := 1 + v.Len() + v.groupItems + v.Producers.byAge.Count()
+	if v.Producers.hasCustomLimits() {
 		n++
 	}
 	return n
@@ -28,13 +30,13 @@ func (v *Stream) EachElement(fn func(a, b []byte) bool) {
 		}
 		return fn(a, b)
 	}
-	numbers := func(list ...uint64) {
+	setNumbers := func(list ...uint64) {
 		b = b[:0]
 		for _, n := range list {
 			b = binary.AppendUvarint(b, n)
 		}
 	}
-	numbers(uint64(v.Len()), uint64(len(v.groups)), v.Last.MS, v.Last.Seq, v.MaxDeleted.MS, v.MaxDeleted.Seq, v.Added)
+	setNumbers(uint64(v.Len()), uint64(len(v.groups)), v.Last.MS, v.Last.Seq, v.MaxDeleted.MS, v.MaxDeleted.Seq, v.Added)
 	if !emit(rdb.StreamState) {
 		return
 	}
@@ -46,41 +48,41 @@ func (v *Stream) EachElement(fn func(a, b []byte) bool) {
 		return more
 	})
 	for _, g := range v.groups {
-		numbers(g.Last.MS, g.Last.Seq, uint64(g.Read+1))
+		setNumbers(g.Last.MS, g.Last.Seq, uint64(g.Read+1))
 		if !more || !emit(rdb.StreamGroup, g.Name) {
 			return
 		}
 		for _, c := range g.consumers {
-			numbers(uint64(c.Seen))
+			setNumbers(uint64(c.Seen))
 			if !emit(rdb.StreamConsumer, g.Name, *c.name) {
 				return
 			}
 		}
 		g.EachPending(StreamID{}, func(p Pending) bool {
 			if p.Released() {
-				numbers(p.ID.MS, p.ID.Seq, uint64(p.Delivered-firstRelease), p.Deliveries)
+				setNumbers(p.ID.MS, p.ID.Seq, uint64(p.Delivered-firstRelease), p.Deliveries)
 				more = emit(rdb.StreamReleased, g.Name)
 				return more
 			}
-			numbers(p.ID.MS, p.ID.Seq, uint64(p.Delivered), p.Deliveries)
+			setNumbers(p.ID.MS, p.ID.Seq, uint64(p.Delivered), p.Deliveries)
 			more = emit(rdb.StreamPending, g.Name, *p.consumer)
 			return more
 		})
 	}
-	if more && v.Producers.limited() {
-		numbers(uint64(v.Producers.Seconds), uint64(v.Producers.Most))
+	if more && v.Producers.hasCustomLimits() {
+		setNumbers(uint64(v.Producers.Seconds), uint64(v.Producers.NamesPerProducer))
 		more = emit(rdb.StreamLimits)
 	}
 	if more {
-		v.Producers.byAge.Ascend(0, func(p produced, _ int) bool {
-			numbers(p.entry.MS, p.entry.Seq)
+		v.Producers.byAge.Ascend(0, func(p namedEntry, _ int) bool {
+			setNumbers(p.entry.MS, p.entry.Seq)
 			return emit(rdb.StreamProduced, p.producer, p.name)
 		})
 	}
 }
 
-// AddElement implements Value. Of two states the greater numbers count, those of the whole stream:
-// each part of it has a state of its own.
+// AddElement implements Value. Each part of a split stream has a state element of its own. Merging
+// keeps the greater of each number, which is the number of the complete stream.
 func (v *Stream) AddElement(a, b []byte) bool {
 	if len(a) == 0 {
 		return false
@@ -89,37 +91,41 @@ func (v *Stream) AddElement(a, b []byte) bool {
 	names := Decoder{B: a[1:]}
 	switch a[0] {
 	case rdb.StreamState:
-		d.Uvarint()
-		d.Uvarint()
-		v.Last, v.MaxDeleted, v.Added = greater(v.Last, d.streamID()), greater(v.MaxDeleted, d.streamID()), max(v.Added, d.Uvarint())
+		d.Uvarint() // number of entries
+		d.Uvarint() // number of groups
+		v.Last = greaterID(v.Last, d.streamID())
+		v.MaxDeleted = greaterID(v.MaxDeleted, d.streamID())
+		v.Added = max(v.Added, d.Uvarint())
 	case rdb.StreamEntry:
 		return v.addEntry(a[1:], &d)
 	case rdb.StreamGroup:
-		g := v.groupOf(&names)
-		g.Last, g.Read = greater(g.Last, d.streamID()), max(g.Read, int64(d.Uvarint())-1)
+		g := v.ensureGroup(&names)
+		g.Last = greaterID(g.Last, d.streamID())
+		g.Read = max(g.Read, int64(d.Uvarint())-1)
 	case rdb.StreamConsumer:
-		c := v.groupOf(&names).consumerOf(&names)
+		c := v.ensureGroup(&names).ensureConsumer(&names)
 		c.Seen = max(c.Seen, int64(d.Uvarint()))
 	case rdb.StreamPending, rdb.StreamReleased:
 		return v.addPending(a[0], &names, &d)
 	case rdb.StreamLimits:
-		if !v.Producers.limit(int64(d.Uvarint()), int64(d.Uvarint())) {
+		if !v.Producers.setLimits(int64(d.Uvarint()), int64(d.Uvarint())) {
 			return false
 		}
 	case rdb.StreamProduced:
-		one := produced{string(names.Bytes()), string(names.Bytes()), d.streamID()}
-		if _, has := v.Producers.find(one); has {
+		record := namedEntry{string(names.Bytes()), string(names.Bytes()), d.streamID()}
+		if _, has := v.Producers.find(record); has {
 			return false
 		}
-		v.Producers.insert(one)
+		v.Producers.insert(record)
 	default:
 		return false
 	}
 	return !d.Bad && !names.Bad && len(d.B)+len(names.B) == 0
 }
 
-// groupOf returns the group that is named next. A part of a stream may begin in the middle of one.
-func (v *Stream) groupOf(names *Decoder) *StreamGroup {
+// ensureGroup reads a group name and returns that group. It creates the group if necessary, because
+// a part of a split stream may begin in the middle of a group.
+func (v *Stream) ensureGroup(names *Decoder) *StreamGroup {
 	name := names.Bytes()
 	if g := v.Group(name); g != nil {
 		return g
@@ -127,7 +133,8 @@ func (v *Stream) groupOf(names *Decoder) *StreamGroup {
 	return v.AddGroup(name)
 }
 
-func (g *StreamGroup) consumerOf(names *Decoder) *StreamConsumer {
+// ensureConsumer is like ensureGroup for a consumer.
+func (g *StreamGroup) ensureConsumer(names *Decoder) *StreamConsumer {
 	name := names.Bytes()
 	if c := g.Consumer(name); c != nil {
 		return c
@@ -135,7 +142,7 @@ func (g *StreamGroup) consumerOf(names *Decoder) *StreamConsumer {
 	return g.AddConsumer(name)
 }
 
-func greater(a, b StreamID) StreamID {
+func greaterID(a, b StreamID) StreamID {
 	if a.Compare(b) >= 0 {
 		return a
 	}
@@ -157,15 +164,15 @@ func (v *Stream) addEntry(id []byte, d *Decoder) bool {
 		return false
 	}
 	v.Append(at, fields)
-	v.Last = greater(v.Last, at)
+	v.Last = greaterID(v.Last, at)
 	return true
 }
 
 func (v *Stream) addPending(kind byte, names, d *Decoder) bool {
-	g := v.groupOf(names)
+	g := v.ensureGroup(names)
 	var c *StreamConsumer
 	if kind == rdb.StreamPending {
-		c = g.consumerOf(names)
+		c = g.ensureConsumer(names)
 	}
 	p := Pending{ID: d.streamID(), Delivered: int64(d.Uvarint()), Deliveries: d.Uvarint()}
 	if _, has := g.FindPending(p.ID); has || d.Bad || names.Bad {
@@ -173,10 +180,12 @@ func (v *Stream) addPending(kind byte, names, d *Decoder) bool {
 	}
 	if c != nil {
 		g.SetPending(c, p)
-	} else if p.Delivered += firstRelease; p.Delivered < 0 {
-		g.release(p)
 	} else {
-		return false
+		p.Delivered += firstRelease
+		if p.Delivered >= 0 {
+			return false
+		}
+		g.release(p)
 	}
 	return len(d.B)+len(names.B) == 0
 }

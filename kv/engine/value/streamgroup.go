@@ -7,27 +7,27 @@ import (
 	"pingd/kv/engine/ranktree"
 )
 
-// StreamGroup is a group of consumers that share the entries of a stream. Its methods keep the
-// size of the stream right.
+// StreamGroup is a consumer group. Its methods keep the size of its stream up to date.
 type StreamGroup struct {
 	Name string
-	Last StreamID // delivered last
-	Read int64    // number of entries read; UnknownRead: not known
+	Last StreamID // the last ID delivered to the group
+	Read int64    // number of entries read, or UnknownRead
 
-	stream    *Stream
-	pending   ranktree.Tree[Pending]
-	oldest    *ranktree.Tree[delivery] // the pending ones by age; built when the oldest are first read
-	consumers []*StreamConsumer        // by name
+	stream     *Stream
+	pending    ranktree.Tree[Pending]
+	byDelivery *ranktree.Tree[delivery] // see deliveryIndex; nil until first used
+	consumers  []*StreamConsumer        // sorted by name
 }
 
-// UnknownRead is a group's number of entries read after its position was set by hand.
+// UnknownRead is the value of StreamGroup.Read when the number is unknown, for example after XGROUP
+// SETID.
 const UnknownRead = -1
 
 // StreamConsumer is a consumer of a group.
 type StreamConsumer struct {
 	Seen int64 // time of its last command, unix ms
 
-	name    *string // shared by clones, and by its pending entries
+	name    *string // shared with clones and with the consumer's pending entries
 	pending ranktree.Tree[StreamID]
 }
 
@@ -40,7 +40,7 @@ type Pending struct {
 	Delivered  int64 // time of the last delivery, unix ms
 	Deliveries uint64
 
-	consumer *string // nil: none, see Release
+	consumer *string // nil if the entry was released
 }
 
 // Consumer returns the name of the consumer, "" if the entry was released.
@@ -73,9 +73,9 @@ const (
 func (g *StreamGroup) clone(of *Stream) *StreamGroup {
 	c := *g
 	c.stream, c.pending = of, g.pending.Clone()
-	if g.oldest != nil {
-		oldest := g.oldest.Clone()
-		c.oldest = &oldest
+	if g.byDelivery != nil {
+		oldest := g.byDelivery.Clone()
+		c.byDelivery = &oldest
 	}
 	c.consumers = make([]*StreamConsumer, len(g.consumers))
 	for i, consumer := range g.consumers {
@@ -84,10 +84,11 @@ func (g *StreamGroup) clone(of *Stream) *StreamGroup {
 	return &c
 }
 
-// counted notes that so many members came or went, with so many bytes.
-func (v *Stream) counted(members, size int) {
-	v.members += members
-	v.size += members * size
+// accountGroupItems records that groups, consumers or pending entries of the given size each were
+// added. members is negative for a removal.
+func (v *Stream) accountGroupItems(members, size int) {
+	v.groupItems += members
+	v.groupBytes += members * size
 }
 
 // Groups returns the groups in the order of their names. The slice must not be changed.
@@ -105,7 +106,7 @@ func (v *Stream) Group(name []byte) *StreamGroup {
 	return nil
 }
 
-// AddGroup adds a group, or returns nil if there is one with the name.
+// AddGroup adds a group. It returns nil if the name is taken.
 func (v *Stream) AddGroup(name []byte) *StreamGroup {
 	i, ok := v.findGroup(string(name))
 	if ok {
@@ -113,23 +114,23 @@ func (v *Stream) AddGroup(name []byte) *StreamGroup {
 	}
 	g := &StreamGroup{Name: string(name), Read: UnknownRead, stream: v}
 	v.groups = slices.Insert(v.groups, i, g)
-	v.counted(1, groupOverhead+len(name))
+	v.accountGroupItems(1, groupOverhead+len(name))
 	return g
 }
 
-// DeleteGroup removes a group, if it is there.
+// DeleteGroup removes a group and reports whether it existed.
 func (v *Stream) DeleteGroup(name []byte) bool {
 	i, ok := v.findGroup(string(name))
 	if !ok {
 		return false
 	}
 	g := v.groups[i]
-	v.counted(-g.pending.Count(), pendingOverhead)
+	v.accountGroupItems(-g.pending.Count(), pendingOverhead)
 	v.released -= g.Released()
 	for _, c := range g.consumers {
-		v.counted(-1, consumerOverhead+len(*c.name))
+		v.accountGroupItems(-1, consumerOverhead+len(*c.name))
 	}
-	v.counted(-1, groupOverhead+len(name))
+	v.accountGroupItems(-1, groupOverhead+len(name))
 	v.groups = slices.Delete(v.groups, i, i+1)
 	return true
 }
@@ -149,7 +150,7 @@ func (g *StreamGroup) Consumer(name []byte) *StreamConsumer {
 	return nil
 }
 
-// AddConsumer adds a consumer, or returns nil if there is one with the name.
+// AddConsumer adds a consumer. It returns nil if the name is taken.
 func (g *StreamGroup) AddConsumer(name []byte) *StreamConsumer {
 	i, ok := g.findConsumer(string(name))
 	if ok {
@@ -158,12 +159,12 @@ func (g *StreamGroup) AddConsumer(name []byte) *StreamConsumer {
 	text := string(name)
 	c := &StreamConsumer{name: &text}
 	g.consumers = slices.Insert(g.consumers, i, c)
-	g.stream.counted(1, consumerOverhead+len(name))
+	g.stream.accountGroupItems(1, consumerOverhead+len(name))
 	return c
 }
 
-// DeleteConsumer removes a consumer with its pending entries, and returns how many they were; not ok
-// if there is none with the name.
+// DeleteConsumer removes a consumer and its pending entries, and returns the number of those
+// entries. ok is false if the consumer does not exist.
 func (g *StreamGroup) DeleteConsumer(name []byte) (pending int, ok bool) {
 	i, ok := g.findConsumer(string(name))
 	if !ok {
@@ -171,20 +172,20 @@ func (g *StreamGroup) DeleteConsumer(name []byte) (pending int, ok bool) {
 	}
 	c := g.consumers[i]
 	c.EachPending(StreamID{}, func(id StreamID) bool {
-		pos, _ := seek(&g.pending, id)
-		g.aged(pos, nil)
+		pos, _ := seekID(&g.pending, id)
+		g.updateDeliveryIndex(pos, nil)
 		g.pending.Delete(pos, pos+1)
 		return true
 	})
-	g.stream.counted(-c.Pending(), pendingOverhead)
-	g.stream.counted(-1, consumerOverhead+len(name))
+	g.stream.accountGroupItems(-c.Pending(), pendingOverhead)
+	g.stream.accountGroupItems(-1, consumerOverhead+len(name))
 	g.consumers = slices.Delete(g.consumers, i, i+1)
 	return c.Pending(), true
 }
 
-// seek returns the position of the first item that has an ID or a greater one, and whether it has
-// that very ID.
-func seek[T interface {
+// seekID returns the position of the first item whose ID is at least id, and whether that item has
+// exactly this ID.
+func seekID[T interface {
 	ranktree.Item
 	id() StreamID
 }](t *ranktree.Tree[T], id StreamID) (pos int, has bool) {
@@ -199,9 +200,9 @@ func seek[T interface {
 // Pending returns the number of entries that are not acknowledged.
 func (g *StreamGroup) Pending() int { return g.pending.Count() }
 
-// FindPending returns a pending entry; not ok if the ID is not pending.
+// FindPending returns the pending entry with the given ID, if there is one.
 func (g *StreamGroup) FindPending(id StreamID) (p Pending, ok bool) {
-	pos, ok := seek(&g.pending, id)
+	pos, ok := seekID(&g.pending, id)
 	if ok {
 		p, _ = g.pending.Find(pos)
 	}
@@ -210,7 +211,7 @@ func (g *StreamGroup) FindPending(id StreamID) (p Pending, ok bool) {
 
 // EachPending calls fn for the pending entries from an ID on, until it returns false.
 func (g *StreamGroup) EachPending(from StreamID, fn func(Pending) bool) {
-	pos, _ := seek(&g.pending, from)
+	pos, _ := seekID(&g.pending, from)
 	g.pending.Ascend(pos, func(p Pending, _ int) bool { return fn(p) })
 }
 
@@ -220,53 +221,53 @@ func (g *StreamGroup) LastPending() StreamID {
 	return p.ID
 }
 
-// SetPending makes an entry pending for a consumer of the group, or changes it if it is: it may have
-// been another one's.
+// SetPending adds or updates a pending entry and assigns it to consumer c. The entry may have
+// belonged to another consumer.
 func (g *StreamGroup) SetPending(c *StreamConsumer, p Pending) {
 	p.consumer = c.name
-	if g.put(p) {
-		pos, _ := seek(&c.pending, p.ID)
+	if g.putPending(p) {
+		pos, _ := seekID(&c.pending, p.ID)
 		c.pending.Insert(pos, p.ID)
 	}
 }
 
-// put adds or replaces a pending entry, and reports whether it is new to its consumer.
-func (g *StreamGroup) put(p Pending) bool {
-	pos, has := seek(&g.pending, p.ID)
+// putPending adds or replaces a pending entry, and reports whether it is new to its consumer.
+func (g *StreamGroup) putPending(p Pending) bool {
+	pos, has := seekID(&g.pending, p.ID)
 	if !has {
-		g.aged(-1, &p)
+		g.updateDeliveryIndex(-1, &p)
 		g.pending.Insert(pos, p)
-		g.stream.counted(1, pendingOverhead)
+		g.stream.accountGroupItems(1, pendingOverhead)
 		return true
 	}
 	old, _ := g.pending.Find(pos)
-	g.aged(pos, &p)
+	g.updateDeliveryIndex(pos, &p)
 	g.pending.Replace(pos, p)
 	if old.consumer == p.consumer {
 		return false
 	}
-	g.leave(old)
+	g.unassign(old)
 	return true
 }
 
-// leave takes a pending entry from its consumer.
-func (g *StreamGroup) leave(p Pending) {
+// unassign removes a pending entry from its consumer, or from the count of released entries.
+func (g *StreamGroup) unassign(p Pending) {
 	if p.consumer == nil {
 		g.stream.released--
 	} else {
-		g.Consumer([]byte(*p.consumer)).forget(p.ID)
+		g.Consumer([]byte(*p.consumer)).removePending(p.ID)
 	}
 }
 
-// Acknowledge removes a pending entry, if it is there.
+// Acknowledge removes a pending entry and reports whether it existed.
 func (g *StreamGroup) Acknowledge(id StreamID) bool {
-	pos, has := seek(&g.pending, id)
+	pos, has := seekID(&g.pending, id)
 	if has {
 		p, _ := g.pending.Find(pos)
-		g.aged(pos, nil)
+		g.updateDeliveryIndex(pos, nil)
 		g.pending.Delete(pos, pos+1)
-		g.leave(p)
-		g.stream.counted(-1, pendingOverhead)
+		g.unassign(p)
+		g.stream.accountGroupItems(-1, pendingOverhead)
 	}
 	return has
 }
@@ -274,24 +275,23 @@ func (g *StreamGroup) Acknowledge(id StreamID) bool {
 // Pending returns the number of entries that the consumer has not acknowledged.
 func (c *StreamConsumer) Pending() int { return c.pending.Count() }
 
-// EachPending calls fn for the IDs of the consumer's pending entries from one on, until it returns
-// false.
+// EachPending calls fn for the consumer's pending IDs, starting at from, until fn returns false.
 func (c *StreamConsumer) EachPending(from StreamID, fn func(StreamID) bool) {
-	pos, _ := seek(&c.pending, from)
+	pos, _ := seekID(&c.pending, from)
 	c.pending.Ascend(pos, func(id StreamID, _ int) bool { return fn(id) })
 }
 
-func (c *StreamConsumer) forget(id StreamID) {
-	pos, _ := seek(&c.pending, id)
+func (c *StreamConsumer) removePending(id StreamID) {
+	pos, _ := seekID(&c.pending, id)
 	c.pending.Delete(pos, pos+1)
 }
 
-// IsNew reports whether a group has yet to read an entry.
-func (v *Stream) IsNew(id StreamID) bool {
+// IsUnread reports whether any group has yet to read the entry.
+func (v *Stream) IsUnread(id StreamID) bool {
 	return slices.ContainsFunc(v.groups, func(g *StreamGroup) bool { return id.Compare(g.Last) > 0 })
 }
 
-// IsPending reports whether a group has yet to acknowledge an entry.
+// IsPending reports whether any group has yet to acknowledge the entry.
 func (v *Stream) IsPending(id StreamID) bool {
 	return slices.ContainsFunc(v.groups, func(g *StreamGroup) bool {
 		_, has := g.FindPending(id)
@@ -299,7 +299,8 @@ func (v *Stream) IsPending(id StreamID) bool {
 	})
 }
 
-// Acknowledge is StreamGroup.Acknowledge for all groups. It reports whether there was one with the entry.
+// Acknowledge acknowledges an entry in all groups, and reports whether it was pending in any of
+// them.
 func (v *Stream) Acknowledge(id StreamID) (found bool) {
 	for _, g := range v.groups {
 		found = g.Acknowledge(id) || found

@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// StreamID names an entry of a stream: a time in milliseconds and a number within it.
+// StreamID identifies a stream entry by a time in milliseconds and a sequence number.
 type StreamID struct{ MS, Seq uint64 }
 
 // MaxStreamID is the greatest ID.
@@ -24,18 +24,20 @@ func (id StreamID) Compare(other StreamID) int {
 // IsZero reports whether the ID is 0-0, which no entry has.
 func (id StreamID) IsZero() bool { return id == StreamID{} }
 
-// Next returns the ID after id; not ok if id is the greatest.
+// Next returns the ID after id. ok is false if id is MaxStreamID.
 func (id StreamID) Next() (next StreamID, ok bool) {
-	if id.Seq++; id.Seq == 0 {
+	id.Seq++
+	if id.Seq == 0 {
 		id.MS++
 	}
 	return id, !id.IsZero()
 }
 
-// Previous returns the ID before id; not ok if id is 0-0.
+// Previous returns the ID before id. ok is false if id is 0-0.
 func (id StreamID) Previous() (previous StreamID, ok bool) {
 	ok = !id.IsZero()
-	if id.Seq--; id.Seq == math.MaxUint64 {
+	id.Seq--
+	if id.Seq == math.MaxUint64 {
 		id.MS--
 	}
 	return id, ok
@@ -51,14 +53,14 @@ func (id StreamID) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, id.MS), id.Seq)
 }
 
-// streamIDSize is the size of an ID in elements.
+// streamIDSize is the size of an ID in binary form.
 const streamIDSize = 16
 
 func streamIDOf(b []byte) StreamID {
 	return StreamID{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}
 }
 
-// Count implements ranktree.Item: a consumer has a tree of the IDs that it is to acknowledge.
+// Count implements ranktree.Item. A consumer keeps its pending IDs in a tree.
 func (id StreamID) Count() int { return 1 }
 
 // Size implements ranktree.Item.

@@ -6,59 +6,61 @@ import (
 	"pingd/kv/engine/ranktree"
 )
 
-// Producers are what a stream remembers of those that name their entries, so that an entry that is sent again is not
-// added again. The zero value is empty, and has the limits of Redis.
+// Producers is the state of XADD's IDMP and IDMPAUTO options. A producer gives each entry a name
+// (the idempotent ID), and the stream remembers recent names, so that a retried XADD does not add
+// the entry twice. The zero value is empty and uses Redis's default limits.
 type Producers struct {
-	Seconds int64 // how long a name is remembered
-	Most    int64 // names of each producer
+	Seconds          int64 // how long a name is remembered; 0 if both limits are the defaults
+	NamesPerProducer int64 // how many names are remembered per producer; 0 as for Seconds
 
-	byName, byAge ranktree.Tree[produced]
+	byName, byAge ranktree.Tree[namedEntry] // both are sorted by producer first
 }
 
-// The limits of Redis, and how far they can be changed.
+// These are Redis's defaults and maximums for Seconds and NamesPerProducer.
 const (
 	defaultSeconds, MaxSeconds = 100, 86_400
-	defaultMost, MaxNames      = 100, 10_000
+	defaultNames, MaxNames     = 100, 10_000
 )
 
-// limited reports whether the limits are others than those of Redis.
-func (p *Producers) limited() bool { return p.Seconds != 0 }
+// hasCustomLimits reports whether the limits differ from the defaults.
+func (p *Producers) hasCustomLimits() bool { return p.Seconds != 0 }
 
-// limit sets the limits, unless they are out of range.
-func (p *Producers) limit(seconds, most int64) bool {
+// setLimits sets the limits. It returns false if they are out of range.
+func (p *Producers) setLimits(seconds, most int64) bool {
 	if seconds < 1 || seconds > MaxSeconds || most < 1 || most > MaxNames {
 		return false
 	}
-	if p.Seconds, p.Most = seconds, most; seconds == defaultSeconds && most == defaultMost {
-		p.Seconds, p.Most = 0, 0
+	p.Seconds, p.NamesPerProducer = seconds, most
+	if seconds == defaultSeconds && most == defaultNames {
+		p.Seconds, p.NamesPerProducer = 0, 0
 	}
 	return true
 }
 
-// produced is the entry that has a name.
-type produced struct {
+// namedEntry records the name that a producer gave to an entry.
+type namedEntry struct {
 	producer, name string
 	entry          StreamID
 }
 
 // Count implements ranktree.Item.
-func (p produced) Count() int { return 1 }
+func (p namedEntry) Count() int { return 1 }
 
 // Size implements ranktree.Item.
-func (p produced) Size() int { return producedOverhead + len(p.producer) + len(p.name) }
+func (p namedEntry) Size() int { return namedEntryOverhead + len(p.producer) + len(p.name) }
 
-const producedOverhead = 48
+const namedEntryOverhead = 48
 
-func (p produced) compareNames(other produced) int {
+func (p namedEntry) compareNames(other namedEntry) int {
 	return cmp.Or(cmp.Compare(p.producer, other.producer), cmp.Compare(p.name, other.name))
 }
 
-func (p produced) compareAges(other produced) int {
+func (p namedEntry) compareAges(other namedEntry) int {
 	return cmp.Or(cmp.Compare(p.producer, other.producer), p.entry.Compare(other.entry))
 }
 
-func seekProduced(t *ranktree.Tree[produced], p produced, compare func(a, b produced) int) int {
-	return t.Search(func(other produced) bool { return compare(other, p) >= 0 })
+func seekNamedEntry(t *ranktree.Tree[namedEntry], p namedEntry, compare func(a, b namedEntry) int) int {
+	return t.Search(func(other namedEntry) bool { return compare(other, p) >= 0 })
 }
 
 func (p *Producers) clone() Producers {
@@ -67,7 +69,7 @@ func (p *Producers) clone() Producers {
 	return c
 }
 
-func (p *Producers) isZero() bool { return !p.limited() && p.byName.Count() == 0 }
+func (p *Producers) isZero() bool { return !p.hasCustomLimits() && p.byName.Count() == 0 }
 
 // size is the approximate size in bytes.
 func (p *Producers) size() int { return 2 * p.byName.Size() }
@@ -76,55 +78,57 @@ func (p *Producers) expired(entry StreamID, now int64) bool {
 	return int64(entry.MS)+1000*cmp.Or(p.Seconds, defaultSeconds) <= now
 }
 
-// Find returns the entry to which a producer has given a name; not ok if that is not known at a time, in unix ms.
+// Find returns the ID of the entry that a producer added under a name. ok is false if the name is
+// unknown or has expired at now (unix ms).
 func (p *Producers) Find(producer, name []byte, now int64) (entry StreamID, ok bool) {
-	found, ok := p.find(produced{producer: string(producer), name: string(name)})
+	found, ok := p.find(namedEntry{producer: string(producer), name: string(name)})
 	return found.entry, ok && !p.expired(found.entry, now)
 }
 
-func (p *Producers) find(one produced) (found produced, ok bool) {
-	if at := seekProduced(&p.byName, one, produced.compareNames); at < p.byName.Count() {
+func (p *Producers) find(record namedEntry) (found namedEntry, ok bool) {
+	if at := seekNamedEntry(&p.byName, record, namedEntry.compareNames); at < p.byName.Count() {
 		found, _ = p.byName.Find(at)
-		ok = found.compareNames(one) == 0
+		ok = found.compareNames(record) == 0
 	}
 	return found, ok
 }
 
-// Add stores the name of a new entry, and removes older ones of the producer, and of the next one: so all are
-// forgotten some day, little by little.
+// Add records the name of a new entry and prunes the producer's old names. It also prunes the next
+// producer in the tree, so that the names of idle producers are eventually removed.
 func (p *Producers) Add(producer, name []byte, entry StreamID, now int64) {
-	one := produced{string(producer), string(name), entry}
-	if old, has := p.find(one); has {
+	record := namedEntry{string(producer), string(name), entry}
+	if old, has := p.find(record); has {
 		p.remove(old)
 	}
-	p.insert(one)
-	next := p.forget(one.producer, now)
+	p.insert(record)
+	next := p.prune(record.producer, now)
 	if next == p.byAge.Count() {
 		next = 0
 	}
 	other, _ := p.byAge.Find(next)
-	p.forget(other.producer, now)
+	p.prune(other.producer, now)
 }
 
-func (p *Producers) insert(one produced) {
-	p.byName.Insert(seekProduced(&p.byName, one, produced.compareNames), one)
-	p.byAge.Insert(seekProduced(&p.byAge, one, produced.compareAges), one)
+func (p *Producers) insert(record namedEntry) {
+	p.byName.Insert(seekNamedEntry(&p.byName, record, namedEntry.compareNames), record)
+	p.byAge.Insert(seekNamedEntry(&p.byAge, record, namedEntry.compareAges), record)
 }
 
-func (p *Producers) remove(one produced) {
-	at := seekProduced(&p.byName, one, produced.compareNames)
+func (p *Producers) remove(record namedEntry) {
+	at := seekNamedEntry(&p.byName, record, namedEntry.compareNames)
 	p.byName.Delete(at, at+1)
-	at = seekProduced(&p.byAge, one, produced.compareAges)
+	at = seekNamedEntry(&p.byAge, record, namedEntry.compareAges)
 	p.byAge.Delete(at, at+1)
 }
 
-// forget removes the names of a producer that are too old or too many. It returns the position behind the others.
-func (p *Producers) forget(producer string, now int64) (next int) {
-	first := seekProduced(&p.byAge, produced{producer: producer}, produced.compareAges)
-	next = seekProduced(&p.byAge, produced{producer: producer, entry: MaxStreamID}, produced.compareAges)
+// prune removes the names of a producer that have expired or exceed the limit. It returns the
+// position in byAge after the producer's remaining names.
+func (p *Producers) prune(producer string, now int64) (next int) {
+	first := seekNamedEntry(&p.byAge, namedEntry{producer: producer}, namedEntry.compareAges)
+	next = seekNamedEntry(&p.byAge, namedEntry{producer: producer, entry: MaxStreamID}, namedEntry.compareAges)
 	for ; first < next; next-- {
 		oldest, _ := p.byAge.Find(first)
-		if int64(next-first) <= cmp.Or(p.Most, defaultMost) && !p.expired(oldest.entry, now) {
+		if int64(next-first) <= cmp.Or(p.NamesPerProducer, defaultNames) && !p.expired(oldest.entry, now) {
 			break
 		}
 		p.remove(oldest)
@@ -132,11 +136,12 @@ func (p *Producers) forget(producer string, now int64) (next int) {
 	return next
 }
 
-// Configure changes the limits that are not 0. If one is another than before, everything is forgotten.
+// Configure sets the limits. An argument of 0 keeps that limit. If a limit changes, all names are
+// forgotten.
 func (p *Producers) Configure(seconds, most int64) {
 	old := *p
-	p.limit(cmp.Or(seconds, p.Seconds, defaultSeconds), cmp.Or(most, p.Most, defaultMost))
-	if p.Seconds != old.Seconds || p.Most != old.Most {
-		*p = Producers{Seconds: p.Seconds, Most: p.Most}
+	p.setLimits(cmp.Or(seconds, p.Seconds, defaultSeconds), cmp.Or(most, p.NamesPerProducer, defaultNames))
+	if p.Seconds != old.Seconds || p.NamesPerProducer != old.NamesPerProducer {
+		*p = Producers{Seconds: p.Seconds, NamesPerProducer: p.NamesPerProducer}
 	}
 }

@@ -12,15 +12,15 @@ import (
 func TestProducersAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		v := NewStream()
-		var model []produced // oldest first
+		var model []namedEntry // oldest first
 		p := &v.Producers
 		p.Configure(2, 3)
 		now := int64(10_000)
 		for step := range rapid.IntRange(1, 60).Draw(t, "steps") {
 			now += rapid.Int64Range(0, 900).Draw(t, "passed")
-			one := produced{rapid.SampledFrom([]string{"p", "q", "pq"}).Draw(t, "producer"), rapid.SampledFrom([]string{"a", "b", "c", "d", ""}).Draw(t, "name"), StreamID{uint64(now), uint64(step)}}
-			model = slices.DeleteFunc(model, func(m produced) bool { return int64(m.entry.MS)+2000 <= now })
-			at := slices.IndexFunc(model, func(m produced) bool { return m.producer == one.producer && m.name == one.name })
+			one := namedEntry{rapid.SampledFrom([]string{"p", "q", "pq"}).Draw(t, "producer"), rapid.SampledFrom([]string{"a", "b", "c", "d", ""}).Draw(t, "name"), StreamID{uint64(now), uint64(step)}}
+			model = slices.DeleteFunc(model, func(m namedEntry) bool { return int64(m.entry.MS)+2000 <= now })
+			at := slices.IndexFunc(model, func(m namedEntry) bool { return m.producer == one.producer && m.name == one.name })
 			id, has := p.Find([]byte(one.producer), []byte(one.name), now)
 			if has != (at >= 0) || has && id != model[at].entry {
 				t.Fatalf("%v: %v, %v; want one of %v", one, id, has, model)
@@ -30,7 +30,7 @@ func TestProducersAgainstModel(t *testing.T) {
 			}
 			p.Add([]byte(one.producer), []byte(one.name), one.entry, now)
 			model = append(model, one)
-			same := func(m produced) bool { return m.producer == one.producer }
+			same := func(m namedEntry) bool { return m.producer == one.producer }
 			if n := len(model) - len(slices.DeleteFunc(slices.Clone(model), same)); n > 3 {
 				first := slices.IndexFunc(model, same)
 				model = slices.Delete(model, first, first+1)

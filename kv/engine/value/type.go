@@ -2,12 +2,11 @@ package value
 
 import "pingd/kv/rdb"
 
-// Type is a data type as a user knows it. A new one is a line in types and in kinds,
-// and an implementation of Value.
+// Type is a data type as users see it. To add one, implement Value and add it to types and kinds.
 type Type struct {
-	Name  string   // as Redis's TYPE says
-	RDB   rdb.Kind // in RDB files and dumps
-	Level uint8    // of the first log entries that may create it: older programs do not know it
+	Name  string   // the reply of TYPE
+	RDB   rdb.Kind // the kind in RDB files and dumps
+	Level uint8    // the first log format version that may create it
 	New   func() Value
 }
 
@@ -24,19 +23,20 @@ var (
 	// A hash is of this type while some of its fields expire.
 	expiringHashType = Type{"hash", rdb.HashTTL, 4, func() Value { return newExpiringHash() }}
 
-	// A stream is of this type while it has something that came with Redis 8.
-	newerStreamType = Type{"stream", rdb.NewerStream, 5, func() Value { return NewStream() }}
+	// A stream is of this type while it has state that Redis 8 introduced.
+	redis8StreamType = Type{"stream", rdb.NewerStream, 5, func() Value { return NewStream() }}
 )
 
-var types = []*Type{&stringType, &hashType, &listType, &setType, &sortedSetType, &streamType, &expiringHashType, &newerStreamType}
+var types = []*Type{&stringType, &hashType, &listType, &setType, &sortedSetType, &streamType, &expiringHashType, &redis8StreamType}
 
-// Kind is the type byte of a value in snapshots, backups and the log: never renumber.
+// Kind is the type byte of a value in snapshots, backups and the log. The numbers must never
+// change.
 type Kind uint8
 
 // The kinds.
 const (
 	KindText   Kind = 1 // string
-	KindGrown  Kind = 2 // string once changed in place: Redis's raw encoding
+	KindGrown  Kind = 2 // string that was modified in place: Redis's raw encoding
 	KindNumber Kind = 3 // string that is a 64-bit integer
 	KindHash   Kind = 4
 
@@ -48,10 +48,10 @@ const (
 
 	KindExpiringHash Kind = 9 // hash with fields that expire
 
-	KindNewerStream Kind = 10 // stream with released entries, or names of entries
+	KindRedis8Stream Kind = 10 // stream with released entries or idempotent producers
 )
 
-// kinds holds what each kind is and how it is read.
+// kinds holds the type and the decoder of each kind.
 var kinds = map[Kind]struct {
 	of     *Type
 	decode func(*Decoder) Value
@@ -69,10 +69,10 @@ var kinds = map[Kind]struct {
 
 	KindExpiringHash: {&expiringHashType, decodeExpiringHash},
 
-	KindNewerStream: {&newerStreamType, decodeStream},
+	KindRedis8Stream: {&redis8StreamType, decodeStream},
 }
 
-// Type returns the type of a kind, or nil for a byte that is none.
+// Type returns the type of a kind, or nil if the kind is unknown.
 func (k Kind) Type() *Type { return kinds[k].of }
 
 // TypeOfRDB returns the type that holds values of an RDB file's kind, or nil.
@@ -85,7 +85,7 @@ func TypeOfRDB(k rdb.Kind) *Type {
 	return nil
 }
 
-// Value reads a value of the kind; nil with Bad set if the input holds none.
+// Value reads a value of the given kind. It sets Bad if the input is malformed.
 func (d *Decoder) Value(k Kind) Value {
 	kind, ok := kinds[k]
 	if !ok {

@@ -5,29 +5,28 @@ import (
 	"strconv"
 )
 
-// Value is what a key holds. Values are changed in place, but only by their owner:
-// a running snapshot still reads older ones, which must be cloned first
-// (keyspace.Store.Own).
+// Value is the value of a key. Only its owner may modify it in place. A value that a snapshot may
+// still read must be cloned first; see keyspace.Store.Own.
 type Value interface {
 	Kind() Kind
 	Type() *Type
-	Encoding() string // as Redis's OBJECT ENCODING says
-	// Clone returns a value that does not change with this one. It must be quick for
-	// a value of any size: large ones share their parts until one of the two changes.
+	Encoding() string // the reply of OBJECT ENCODING
+	// Clone returns an independent copy. It must be fast for a container of any size, so large
+	// containers share their parts until one of the copies is modified.
 	Clone() Value
 	Size() int         // approximate bytes
 	Encode(e *Encoder) // the stored form, without the kind
 
-	// A value is a sequence of elements, as in RDB files: a string is one, a hash has
-	// its fields with their values. Dumps, backups and parts of large values are made
-	// of them.
+	// Every value can be viewed as a sequence of elements, as in RDB files. An element is a pair of
+	// byte strings, such as a hash field and its value. A string is a single element. Dumps,
+	// backups and the parts of large values use this view.
 
 	Elements() int
 	EachElement(fn func(a, b []byte) bool) // until fn returns false
-	AddElement(a, b []byte) bool           // false if it is malformed or there already
+	AddElement(a, b []byte) bool           // false if the element is malformed or a duplicate
 }
 
-// Number is a string that reads as an integer: INCR changes it in place.
+// Number is a string that holds an integer. INCR modifies it in place.
 type Number struct{ N int64 }
 
 // Kind implements Value.
@@ -54,16 +53,17 @@ func (v *Number) Elements() int { return 1 }
 // EachElement implements Value.
 func (v *Number) EachElement(fn func(a, b []byte) bool) { fn(strconv.AppendInt(nil, v.N, 10), nil) }
 
-// AddElement implements Value: a number is whole.
+// AddElement implements Value. It always fails, because a number cannot be extended.
 func (v *Number) AddElement(_, _ []byte) bool { return false }
 
-// Text is any other string. What lies in memory behind B may belong to something else: only
-// the owner of the value may append.
+// Text is any other string. The spare capacity of B may hold other data, so only the owner of the
+// value may append to it.
 type Text struct {
 	B     []byte
-	Grown bool // APPEND or SETRANGE made it
+	Grown bool // modified in place, for example by APPEND or SETRANGE
 
-	// These are free for the use of what holds the value.
+	// Package keyspace keeps the bookkeeping of an entry in these fields. This package ignores
+	// them.
 	Cloned, Fresh bool
 	Mark          uint32
 }
@@ -81,7 +81,7 @@ func (v *Text) Type() *Type { return &stringType }
 
 // Encoding implements Value.
 func (v *Text) Encoding() string {
-	// 44 bytes is what fits in one allocation of Redis beside its headers.
+	// 44 bytes is the longest string that Redis embeds in its object header.
 	if v.Grown || len(v.B) > 44 {
 		return "raw"
 	}
@@ -109,7 +109,7 @@ func (v *Text) AddElement(a, _ []byte) bool {
 	return true
 }
 
-// NewString returns the value for a string, which is copied.
+// NewString returns a Number or a Text that holds a copy of b.
 func NewString(b []byte) Value {
 	if n, ok := ParseInt(b); ok {
 		return &Number{n}
@@ -129,9 +129,9 @@ func Len(v Value) int {
 	return 0
 }
 
-// Bytes returns the bytes of a string value: its own, or those of a number
-// written to buf. They are nil only if v is no string: whether an empty one has memory
-// differs between replicas.
+// Bytes returns the bytes of a string value. A Number is formatted into buf. The result is nil only
+// if v is not a string. An empty string never yields nil, because whether its B is nil differs
+// between replicas.
 func Bytes(v Value, buf []byte) []byte {
 	switch v := v.(type) {
 	case *Number:

@@ -3,16 +3,16 @@ package value
 // Weight returns the approximate size of v in bytes, as the budget of a log entry counts it.
 //
 // Size follows the layout in memory, which may depend on how a value was built: a replica that
-// loaded the value from a snapshot can report another size than one that applied the commands.
-// Weight depends only on the contents, so all replicas stop a command at the same point.
+// loaded the value from a snapshot can report a different size than a replica that applied the
+// commands. Weight depends only on the contents, so all replicas stop a command at the same point.
 //
-// The results are part of the log format. Changing one needs a new level.
+// The results are part of the log format. Changing them requires a new log format version.
 func Weight(v Value) int {
 	switch v := v.(type) {
 	case *Hash:
-		weight := v.Size() - v.ends.size()
-		if v.ends != nil {
-			weight += v.ends.names + manyOverhead*v.ends.len()
+		weight := v.Size() - v.expiries.size()
+		if v.expiries != nil {
+			weight += v.expiries.names + manyOverhead*v.expiries.len()
 		}
 		return weight
 	case *Set:
@@ -25,8 +25,8 @@ func Weight(v Value) int {
 	return v.Size()
 }
 
-// CloneWeight returns about how many bytes Clone allocates for v at once, beside the parts
-// that are copied when they change. Like Weight, it is the same on every replica.
+// CloneWeight returns about how many bytes Clone allocates for v immediately, not counting the
+// parts that are copied later when they change. Like Weight, it is the same on every replica.
 func CloneWeight(v Value) int {
 	weight := Weight(v) / 4096 // the directory of a large table
 	if stream, ok := v.(*Stream); ok {

@@ -9,7 +9,7 @@ import (
 	"pingd/kv/lua"
 )
 
-// Stored is a key as a snapshot holds it.
+// Stored is a key that was read from a snapshot.
 type Stored struct {
 	DB       uint8
 	Name     []byte // valid until the next key
@@ -19,10 +19,10 @@ type Stored struct {
 	version uint64
 }
 
-// Scanned is what a snapshot says of itself.
+// Scanned is the contents of a snapshot other than its keys, tokens and scripts.
 type Scanned struct {
 	Now          int64  // log time, unix ms
-	Keys, Tokens uint64 // how many there were
+	Keys, Tokens uint64 // counts
 	Users        Users
 	Functions    Functions
 	Source       Source
@@ -30,11 +30,11 @@ type Scanned struct {
 	version uint64
 }
 
-// Walk reads a snapshot that Snapshot.WriteTo wrote, to its end, and calls fn for
-// each key, database by database, without holding more than a block of them and the
-// largest value. An error of fn ends it.
+// Walk reads a snapshot that Snapshot.WriteTo wrote and calls fn for each key, database by
+// database. It keeps only one block or one large value in memory. It stops at the first error from
+// fn.
 //
-// Errors: ErrSnapshotFormat, ErrSnapshotCorrupt, and those of r and of fn.
+// It returns ErrSnapshotFormat, ErrSnapshotCorrupt or an error from r or fn.
 func Walk(r io.Reader, fn func(Stored) error) (Scanned, error) {
 	w := walker{fn: fn}
 	s, err := scan(r, &w)
@@ -50,7 +50,7 @@ func Walk(r io.Reader, fn func(Stored) error) (Scanned, error) {
 // walker is a sink for Walk.
 type walker struct {
 	fn  func(Stored) error
-	err error // of fn
+	err error // returned by fn
 }
 
 func (w *walker) key(k Stored) error {
@@ -60,24 +60,24 @@ func (w *walker) key(k Stored) error {
 
 func (w *walker) token(dedup.Token, int64, []byte) {}
 
-// sink takes what a snapshot holds.
+// sink receives the keys, tokens and scripts of a snapshot.
 type sink interface {
 	key(Stored) error
 	token(token dedup.Token, due int64, reply []byte)
 	script(source []byte)
 }
 
-// scanner reads the records of a snapshot and checks that they make one.
+// scanner reads the records of a snapshot and validates their order and counts.
 type scanner struct {
 	Scanned
-	sink        sink
-	db          uint8
-	libraries   []*lua.Library
-	head, ended bool
-	err         error // of the sink
+	sink             sink
+	db               uint8
+	libraries        []*lua.Library
+	sawHeader, ended bool
+	err              error // returned by the sink
 }
 
-// scan reads a whole snapshot.
+// scan reads a complete snapshot into a sink.
 func scan(r io.Reader, to sink) (Scanned, error) {
 	s := scanner{sink: to}
 	magic := make([]byte, len(snapshotMagic))
@@ -99,7 +99,7 @@ func scan(r io.Reader, to sink) (Scanned, error) {
 		if s.err != nil {
 			return s.Scanned, s.err
 		}
-		if err := blocks.end(d); err != nil {
+		if err := blocks.finishBlock(d); err != nil {
 			return s.Scanned, err
 		}
 	}
@@ -108,15 +108,18 @@ func scan(r io.Reader, to sink) (Scanned, error) {
 
 func (s *scanner) record(d *value.Decoder) {
 	tag := d.Byte()
-	if s.ended || s.head == (tag == recordHead) {
-		d.Fail() // the head comes first and once, nothing after the end
+	if s.ended || s.sawHeader == (tag == recordHeader) {
+		d.Fail() // the header must come first and only once, and nothing may follow the end
 		return
 	}
 	switch tag {
-	case recordHead:
-		s.head, s.Now, s.version = true, d.Varint(), d.Uvarint()
+	case recordHeader:
+		s.sawHeader = true
+		s.Now = d.Varint()
+		s.version = d.Uvarint()
 	case recordDB:
-		if s.db = d.Byte(); s.db >= Databases {
+		s.db = d.Byte()
+		if s.db >= Databases {
 			d.Fail()
 		}
 	case recordKey:
@@ -163,7 +166,8 @@ func (s *scanner) key(d *value.Decoder) {
 		return
 	}
 	s.Keys++
-	if s.err = s.sink.key(k); s.err != nil {
+	s.err = s.sink.key(k)
+	if s.err != nil {
 		d.Fail()
 	}
 }

@@ -1,0 +1,145 @@
+package keyspace
+
+import (
+	"bytes"
+
+	"github.com/tidwall/btree"
+
+	"pingd/kv/engine/exthash"
+)
+
+// database is one numbered database. A nil *database is empty and read-only.
+type database struct {
+	databaseSize
+
+	table      *exthash.Table[*Entry]
+	expiries   expiryQueue         // keys that expire, ordered by time
+	systemKeys map[*Entry]struct{} // index of the system keys
+	suspended  expiryQueue         // replaces expiries for user keys while there is a Source; otherwise nil
+
+	// fieldExpiries orders the hashes that have expiring fields by their earliest expiry time.
+	// fieldExpiryOf holds the time under which each hash is listed there. Both are nil until the
+	// first field gets an expiry time.
+	fieldExpiries expiryQueue
+	fieldExpiryOf map[*Entry]int64
+}
+
+// databaseSize is the approximate memory of a database, in bytes.
+type databaseSize struct {
+	bytes  int64 // sum of Entry.Size
+	weight int64 // sum of Entry.weight, which is the same on every replica
+}
+
+// expiry is an item of an expiryQueue. at is in unix ms.
+type expiry struct {
+	at  int64
+	ent *Entry
+}
+
+// expiryQueue is a *btree.BTreeG[expiry]. The interface saves compile time: Go compiles all methods
+// of a generic type again in each package that uses a struct with a field of that type.
+type expiryQueue interface {
+	Set(expiry) (expiry, bool)
+	Delete(expiry) (expiry, bool)
+	Min() (expiry, bool)
+	GetAt(i int) (expiry, bool)
+	Scan(func(expiry) bool)
+	Len() int
+}
+
+func newDatabase() *database {
+	return &database{table: exthash.New[*Entry](), expiries: newExpiryQueue()}
+}
+
+func newExpiryQueue() expiryQueue {
+	less := func(a, b expiry) bool {
+		if a.at != b.at {
+			return a.at < b.at
+		}
+		return bytes.Compare(a.ent.Name(), b.ent.Name()) < 0
+	}
+	return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
+}
+
+// queueFor returns the queue in which the expiry of an entry belongs.
+func (sp *database) queueFor(ent *Entry) expiryQueue {
+	if sp.suspended != nil && !IsOwn(ent.Name()) {
+		return sp.suspended
+	}
+	return sp.expiries
+}
+
+func (sp *database) nextKeyExpiry() (expiry, bool) {
+	if sp == nil {
+		return expiry{}, false
+	}
+	return sp.expiries.Min()
+}
+
+func (sp *database) lookup(h uint64, key []byte) *Entry {
+	if sp == nil {
+		return nil
+	}
+	ent, _ := sp.table.Get(h, key)
+	return ent
+}
+
+func (sp *database) len() int {
+	if sp == nil {
+		return 0
+	}
+	return sp.table.Len()
+}
+
+// saveForSnapshots saves the current state of an entry for snap and for all older open snapshots
+// that still need it.
+func (sp *database) saveForSnapshots(ent *Entry, snap *Snapshot) {
+	for ; snap != nil; snap = snap.older {
+		snap.save(sp, ent)
+	}
+}
+
+// insert adds an entry whose key does not exist yet.
+func (sp *database) insert(ent *Entry) {
+	if IsOwn(ent.Name()) {
+		if sp.systemKeys == nil {
+			sp.systemKeys = map[*Entry]struct{}{}
+		}
+		sp.systemKeys[ent] = struct{}{}
+	}
+	sp.table.Put(ent.hash(), ent)
+	sp.bytes += ent.Size()
+	sp.weight += ent.weight()
+	if ent.ExpireAt != 0 {
+		sp.queueFor(ent).Set(expiry{ent.ExpireAt, ent})
+	}
+	sp.updateFieldExpiry(ent, false)
+}
+
+// delete removes an entry. The caller must have called saveForSnapshots.
+func (sp *database) delete(ent *Entry) {
+	delete(sp.systemKeys, ent)
+	sp.updateFieldExpiry(ent, true)
+	if ent.ExpireAt != 0 {
+		sp.queueFor(ent).Delete(expiry{ent.ExpireAt, ent})
+	}
+	sp.bytes -= ent.Size()
+	sp.weight -= ent.weight()
+	sp.table.Delete(ent.hash(), ent.Name())
+}
+
+// setExpire sets the expiry time of an entry. The caller must have called saveForSnapshots.
+func (sp *database) setExpire(ent *Entry, at int64) {
+	if ent.ExpireAt == at {
+		return
+	}
+	if ent.ExpireAt != 0 {
+		sp.queueFor(ent).Delete(expiry{ent.ExpireAt, ent})
+		sp.bytes -= expiryOverhead
+	}
+	ent.ExpireAt = at
+	if at != 0 {
+		sp.queueFor(ent).Set(expiry{at, ent})
+		sp.bytes += expiryOverhead
+	}
+}
