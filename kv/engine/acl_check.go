@@ -76,10 +76,10 @@ func (u *User) All() bool {
 // PINGD.FULL need the permissions of the command that they run too.
 func (u *User) Check(cmd *spec.Command, args [][]byte) Denial {
 	for {
-		if d := u.checkSelectors(cmd, args); d.Reason != Permitted || u.legacy && cmd.Name != "once" {
+		if d := u.checkSelectors(cmd, args); d.Reason != Permitted || u.legacy && !cmd.Is(spec.TakesToken) {
 			return d
 		}
-		args = wrappedCommand(cmd, args)
+		args = cmd.Unwrap(args)
 		if args == nil {
 			return Denial{}
 		}
@@ -104,13 +104,15 @@ func (u *User) checkSelectors(cmd *spec.Command, args [][]byte) Denial {
 	return worst
 }
 
+var followCommand = spec.Named("pingd.follow")
+
 // check returns why the selector does not permit a command. For legacy see User.
 func (s *selector) check(cmd *spec.Command, args [][]byte, legacy bool) (d Denial) {
 	if !s.allCommands && !cmd.Is(spec.NoAuth) && !s.permits(cmd, args) {
 		return Denial{Reason: DeniedCommand, Object: cmd.Name}
 	}
 	if !s.allKeys {
-		if cmd.Name == "pingd.load" || cmd.Name == "pingd.follow" && !legacy { // its keys are in the payload
+		if cmd.Is(spec.KeysInPayload) && (!legacy || cmd != followCommand) { // its keys are in the payload
 			return Denial{DeniedKey, "*", 1}
 		}
 		n := 0
@@ -128,7 +130,7 @@ func (s *selector) check(cmd *spec.Command, args [][]byte, legacy bool) (d Denia
 	if d.Reason != Permitted || s.allChannels {
 		return d
 	}
-	names, pattern := channelsOf(cmd, args)
+	names, pattern := cmd.ChannelsOf(args), cmd.Channels == spec.ChannelPatterns
 	for i, name := range names {
 		if !s.permitsChannel(name, pattern) {
 			return Denial{DeniedChannel, string(name), i + 1}
@@ -163,19 +165,6 @@ func (s *selector) permitsChannel(name []byte, pattern bool) bool {
 	})
 }
 
-// channelsOf returns the channels that a command publishes or subscribes to.
-func channelsOf(cmd *spec.Command, args [][]byte) (names [][]byte, pattern bool) {
-	switch cmd.Name {
-	case "publish", "spublish":
-		return args[1:2], false
-	case "subscribe", "ssubscribe":
-		return args[1:], false
-	case "psubscribe":
-		return args[1:], true
-	}
-	return nil, false
-}
-
 // PermitsChannel reports whether the user may stay subscribed to a channel, or to a pattern.
 func (u *User) PermitsChannel(name string, pattern bool) bool {
 	return slices.ContainsFunc(u.selectors, func(s selector) bool { return s.allChannels || s.permitsChannel([]byte(name), pattern) })
@@ -185,11 +174,12 @@ func (u *User) PermitsChannel(name string, pattern bool) bool {
 // in the command, which needs the permission to read all keys; "" if there is none.
 func (u *User) CheckSort(cmd *spec.Command, args [][]byte) string {
 	if !u.legacy {
-		cmd, args = innermostCommand(cmd, args)
-	} else if cmd.Name == "once" {
-		cmd, args = spec.Find(args[3:]), args[3:]
+		cmd, args = spec.Innermost(cmd, args)
+	} else if cmd.Is(spec.TakesToken) {
+		args = cmd.Unwrap(args)
+		cmd = spec.Find(args)
 	}
-	if cmd == nil || len(args) < 2 || cmd.Name != "sort" && cmd.Name != "sort_ro" {
+	if cmd == nil || len(args) < 2 || !cmd.Is(spec.KeysFromPatterns) {
 		return ""
 	}
 	readsAll := slices.ContainsFunc(u.selectors, func(s selector) bool {

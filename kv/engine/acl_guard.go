@@ -67,7 +67,7 @@ func (c *Call) runCommand(run func(*Call)) {
 }
 
 func (c *Call) runGuarded(run func(*Call)) {
-	if wrappedCommand(c.Spec, c.Args) != nil {
+	if c.Spec.Unwrap(c.Args) != nil {
 		// The inner command is checked when it runs. ONCE itself needs no permission here, because
 		// nodes add it to the blocking commands of their clients.
 		run(c)

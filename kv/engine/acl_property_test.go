@@ -249,7 +249,7 @@ func TestCommandsTouchOnlyPermittedKeys(t *testing.T) {
 				call = append([]string{"ONCE", "token", "1000"}, call...)
 			}
 			outer := spec.Find(args(call...))
-			inner, innerArgs := innermostCommand(outer, args(call...))
+			inner, innerArgs := spec.Innermost(outer, args(call...))
 			if inner != cmd || !cmd.ArityOK(len(innerArgs)) {
 				continue
 			}

@@ -31,32 +31,8 @@ func UserRights(name string) string { return userRightsPrefix + name }
 // NeedsCompleteRules reports whether a call runs a script or function, so that its Command.Rights
 // must not be a reference.
 func NeedsCompleteRules(cmd *spec.Command, args [][]byte) bool {
-	cmd, _ = innermostCommand(cmd, args)
-	return cmd != nil && cmd.Group == "scripting" && cmd.HasKeys()
-}
-
-// wrappedCommand returns the words of the command that ONCE or PINGD.FULL runs, or nil if cmd is
-// another command.
-func wrappedCommand(cmd *spec.Command, args [][]byte) [][]byte {
-	switch {
-	case cmd.Name == "once" && len(args) > 3:
-		return args[3:]
-	case cmd.Name == "pingd.full" && len(args) > 1:
-		return args[1:]
-	}
-	return nil
-}
-
-// innermostCommand returns the command that remains without any ONCE and PINGD.FULL before it.
-func innermostCommand(cmd *spec.Command, args [][]byte) (*spec.Command, [][]byte) {
-	for cmd != nil {
-		inner := wrappedCommand(cmd, args)
-		if inner == nil {
-			break
-		}
-		cmd, args = spec.Find(inner), inner
-	}
-	return cmd, args
+	cmd, _ = spec.Innermost(cmd, args)
+	return cmd != nil && cmd.Is(spec.RunsScript)
 }
 
 // accessLevelWanted returns accessLevel if the entry of a restricted client's command should have
@@ -67,13 +43,12 @@ func accessLevelWanted(c *Command) uint8 {
 	if c.Rights == "" {
 		return 0
 	}
-	cmd, _ := innermostCommand(c.Resolve(), c.Args)
+	cmd, _ := spec.Innermost(c.Resolve(), c.Args)
 	if cmd == nil {
 		return 0
 	}
-	listsKeys := cmd.Name == "keys" || cmd.Name == "scan" || cmd.Name == "randomkey"
 	mayOutliveRules := cmd.Is(spec.Blocking) && c.Rights != ApplicationRights
-	if cmd.Is(spec.MovableKeys) || cmd.Group == "scripting" || listsKeys || mayOutliveRules {
+	if cmd.Is(spec.MovableKeys|spec.ListsKeys) || cmd.Group == spec.GroupScripting || mayOutliveRules {
 		return accessLevel
 	}
 	return 0

@@ -70,9 +70,6 @@ type gate struct {
 	memoryFull bool
 }
 
-// removesKeys has the commands with which clients make room in a full store.
-var removesKeys = map[string]bool{"del": true, "unlink": true, "flushdb": true, "flushall": true}
-
 // ruling is the decision about one command.
 type ruling uint8
 
@@ -89,7 +86,8 @@ func (g *gate) admit(cmds []Command, mayPostpone bool) Admission {
 	frees := false // an admitted command removes keys
 	a := Admission{Cmds: slices.Clone(cmds)}
 	refuse := func(c *Command, text string) {
-		c.Args, c.Spec, c.Txn, c.Literal = nil, nil, nil, []byte("-"+text+"\r\n")
+		c.SetArgs(nil, nil)
+		c.Txn, c.Literal = nil, []byte("-"+text+"\r\n")
 		a.Changed = true
 		a.Refused++
 	}
@@ -108,11 +106,12 @@ func (g *gate) admit(cmds []Command, mayPostpone bool) Admission {
 			continue
 		}
 		cmd := c.Resolve()
-		switch g.rule(c.DB, cmd, c.Args) {
+		switch g.rule(c) {
 		case admitted:
-			frees = frees || cmd != nil && removesKeys[cmd.Name]
+			frees = frees || (cmd != nil && cmd.Is(spec.DeletesKeys|spec.Flushes))
 		case admittedAsFull:
-			c.Args, c.Spec, a.Changed = append([][]byte{fullWord}, c.Args...), nil, true
+			c.SetArgs(fullCommand, append([][]byte{fullWord}, c.Args...))
+			a.Changed = true
 		case lacksMemory:
 			if frees && mayPostpone {
 				a.Cmds, a.Postponed, a.Changed = a.Cmds[:i], len(cmds)-i, true
@@ -127,41 +126,43 @@ func (g *gate) admit(cmds []Command, mayPostpone bool) Admission {
 	return a
 }
 
-func (g *gate) rule(db uint8, cmd *spec.Command, args [][]byte) ruling {
-	if cmd == nil || !cmd.ArityOK(len(args)) || !cmd.Writes() {
+func (g *gate) rule(c *Command) ruling {
+	cmd := c.Resolve()
+	if cmd == nil || !cmd.ArityOK(len(c.Args)) || !cmd.Writes() {
 		return admitted
 	}
-	if g.e.chargeReserve(db, cmd, args, g.disk.Policy != AllWrites) {
+	if g.e.chargeReserve(c, g.disk.Policy != AllWrites) {
 		return admitted
 	}
 	switch {
-	case !g.diskAllows(db, cmd, args):
+	case !g.diskAllows(c):
 		return lacksDisk
-	case !g.memoryFull || !g.e.needsMemory(db, cmd, args):
+	case !g.memoryFull || !g.e.needsMemory(c):
 		return admitted
-	case g.level >= scriptLevel && runsScript(cmd, args) && assignedPairs(db, cmd, args) == nil:
+	case g.level >= scriptLevel && runsWritingScript(c.WithoutOnce()) && assignedPairs(c) == nil:
 		return admittedAsFull
 	}
 	return lacksMemory
 }
 
 // diskAllows applies the disk policy to a write that does not use the reserve.
-func (g *gate) diskAllows(db uint8, cmd *spec.Command, args [][]byte) bool {
+func (g *gate) diskAllows(c *Command) bool {
+	cmd, once := c.Resolve(), c.ResolveOnce()
 	switch {
-	case g.disk.Policy == AllWrites, cmd.Name == "flushdb", cmd.Name == "flushall":
+	case g.disk.Policy == AllWrites, cmd.Is(spec.Flushes):
 		return true
-	case cmd.Name == "once":
+	case once != nil:
 		// ONCE stores the reply of any command, which may be large. Followers send blocking pops
 		// with ONCE, and their replies are no larger than what they remove.
-		inner := spec.Find(args[3:])
+		inner := once.Inner.Spec
 		isPop := inner != nil && inner.Is(spec.Blocking) && inner.Writes() && !inner.Is(spec.DenyOOM)
-		return isPop && g.disk.Policy == NoGrowth || g.e.knowsToken(dedup.Hash(onceSpace, args[1]))
+		return (isPop && g.disk.Policy == NoGrowth) || g.e.knowsToken(dedup.Hash(onceSpace, once.Token))
 	case g.disk.Policy == NoGrowth:
-		return !cmd.Is(spec.DenyOOM) && assignedPairs(db, cmd, args) == nil && !g.e.leavesReserve(db, cmd, args)
-	case g.disk.Policy == OnlyDeletes && (cmd.Name == "del" || cmd.Name == "unlink"):
+		return !cmd.Is(spec.DenyOOM) && assignedPairs(c) == nil && !g.e.leavesReserve(c.DB, cmd, c.Args)
+	case g.disk.Policy == OnlyDeletes && cmd.Is(spec.DeletesKeys):
 		return true
 	}
-	return g.e.keepsReservedKey(db, cmd, args)
+	return g.e.keepsReservedKey(c.DB, cmd, c.Args)
 }
 
 // RefusesCommand reports whether a full memory makes Admit refuse a command, however much of the
@@ -172,7 +173,7 @@ func (e *Engine) RefusesCommand(db uint8, cmd *spec.Command, args [][]byte) bool
 	}
 	e.store.RLock()
 	defer e.store.RUnlock()
-	return e.reservePairs(db, cmd, args) == nil
+	return e.reservePairs(&Command{DB: db, Spec: cmd, Args: args}) == nil
 }
 
 // MemoryUsage returns the size of the data and its limit in bytes. The size is valid only if there is
@@ -194,26 +195,24 @@ func cmdFull(c *Call) {
 	c.full = false
 }
 
-// runners are the commands whose script or function says whether it needs memory.
-var runners = map[string]bool{"eval": true, "evalsha": true, "fcall": true}
-
-// runsScript reports whether a command runs a script or function; ONCE may precede it.
-func runsScript(cmd *spec.Command, args [][]byte) bool {
-	if cmd.Name == "once" {
-		cmd = spec.Find(args[3:])
-	}
-	return runners[cmd.Name]
+// runsWritingScript reports whether a command is EVAL, EVALSHA or FCALL. Whether such a command
+// needs memory depends on its script or function.
+func runsWritingScript(c *Command) bool {
+	cmd := c.Resolve()
+	return cmd != nil && cmd.Is(spec.RunsScript) && cmd.Writes()
 }
 
 // needsMemory reports whether a command may need more memory.
-func (e *Engine) needsMemory(db uint8, cmd *spec.Command, args [][]byte) bool {
+func (e *Engine) needsMemory(c *Command) bool {
+	cmd, args := c.Resolve(), c.Args
 	if cmd == nil || !cmd.ArityOK(len(args)) {
 		return false
 	}
-	switch cmd.Name {
-	case "once": // a token that is known gets its reply again
-		return !e.knowsToken(dedup.Hash(onceSpace, args[1])) && e.needsMemory(db, spec.Find(args[3:]), args[3:])
-	case "onceincr":
+	if once := c.ResolveOnce(); once != nil {
+		// A call with a known token only returns the stored reply.
+		return !e.knowsToken(dedup.Hash(onceSpace, once.Token)) && e.needsMemory(&once.Inner)
+	}
+	if cmd == onceIncrCommand {
 		for _, token := range args[3:] {
 			if !e.knowsToken(dedup.Hash(onceIncrSpace, args[1], token)) {
 				return true
@@ -221,10 +220,10 @@ func (e *Engine) needsMemory(db uint8, cmd *spec.Command, args [][]byte) bool {
 		}
 		return false
 	}
-	if runners[cmd.Name] {
+	if runsWritingScript(c) {
 		return e.programOf(cmd, args).grows()
 	}
-	return cmd.Is(spec.DenyOOM) || e.leavesReserve(db, cmd, args)
+	return cmd.Is(spec.DenyOOM) || e.leavesReserve(c.DB, cmd, args)
 }
 
 func (e *Engine) knowsToken(token dedup.Token) bool {

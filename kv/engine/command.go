@@ -35,6 +35,10 @@ type Command struct {
 
 	Spec *spec.Command // the command that Args call, if it was looked up before; see Resolve
 
+	// Once is the parsed form of Args if they are ONCE token ms command [arg ...]. Like Spec, it is
+	// derived from Args and is not stored in the log. SetArgs sets it; read it with ResolveOnce.
+	Once *Once
+
 	Txn *Txn // MULTI ... EXEC
 
 	// Literal is an encoded reply, appended as it is. It keeps the place of a command that
@@ -57,6 +61,45 @@ func (c *Command) Resolve() *spec.Command {
 		return spec.Find(c.Args)
 	}
 	return c.Spec
+}
+
+// SetArgs sets Args and the fields that are derived from them. cmd must be spec.Find(args).
+func (c *Command) SetArgs(cmd *spec.Command, args [][]byte) {
+	c.Args, c.Spec, c.Once = args, cmd, nil
+	c.Once = c.ResolveOnce()
+}
+
+// Once is a parsed call of ONCE, which runs a command at most once per token.
+type Once struct {
+	Token []byte
+	TTL   []byte // milliseconds for which the reply is kept; validated when the command runs
+
+	// Inner is the command to run. It has the database, protocol, client and rights of the call.
+	Inner Command
+}
+
+// ResolveOnce returns the parsed call if the command is ONCE with a valid number of arguments, and
+// nil otherwise. It parses Args unless Once is set.
+func (c *Command) ResolveOnce() *Once {
+	if c.Once != nil {
+		return c.Once
+	}
+	cmd := c.Resolve()
+	if cmd == nil || !cmd.Is(spec.TakesToken) || !cmd.ArityOK(len(c.Args)) {
+		return nil
+	}
+	once := &Once{Token: c.Args[1], TTL: c.Args[2], Inner: *c}
+	once.Inner.Args = cmd.Unwrap(c.Args)
+	once.Inner.Spec = spec.Find(once.Inner.Args)
+	return once
+}
+
+// WithoutOnce returns the command that ONCE runs, or c itself if it is any other command.
+func (c *Command) WithoutOnce() *Command {
+	if once := c.ResolveOnce(); once != nil {
+		return &once.Inner
+	}
+	return c
 }
 
 // Txn is a MULTI ... EXEC block. Its reply is one array with a reply for each

@@ -83,17 +83,18 @@ var commandCosts = func() []commandCost {
 }()
 
 var (
-	onceCommand = spec.Named("once")
-	setCommand  = spec.Named("set")
-	xaddCommand = spec.Named("xadd")
+	evalCommand     = spec.Named("eval")
+	fullCommand     = spec.Named("pingd.full")
+	onceIncrCommand = spec.Named("onceincr")
+	setCommand      = spec.Named("set")
+	xaddCommand     = spec.Named("xadd")
 )
 
 // isBounded reports whether a call is one of boundedCommands, without an option that makes it
 // depend on the data. A call that is only answered with an error is bounded too.
-func isBounded(cmd *spec.Command, args [][]byte) bool {
-	if cmd == onceCommand && cmd.ArityOK(len(args)) {
-		cmd, args = spec.Find(args[3:]), args[3:]
-	}
+func isBounded(c *Command) bool {
+	c = c.WithoutOnce()
+	cmd, args := c.Resolve(), c.Args
 	switch {
 	case cmd == nil || !cmd.ArityOK(len(args)):
 		return true
@@ -110,13 +111,13 @@ func IsBounded(cmd *Command) bool {
 	if cmd.Txn != nil {
 		return allBounded(cmd.Txn.Cmds)
 	}
-	return isBounded(cmd.Resolve(), cmd.Args)
+	return isBounded(cmd)
 }
 
 // allBounded reports whether isBounded holds for all commands of a transaction.
 func allBounded(cmds []Command) bool {
 	for i := range cmds {
-		if cmd := &cmds[i]; cmd.Args != nil && !isBounded(cmd.Resolve(), cmd.Args) {
+		if cmd := &cmds[i]; cmd.Args != nil && !isBounded(cmd) {
 			return false
 		}
 	}

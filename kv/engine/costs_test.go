@@ -210,7 +210,7 @@ func TestEveryCommandChargesForItsWork(t *testing.T) {
 			t.Errorf("%v: %.100q", sample.words, reply)
 		case sample.grows && many < 4*few:
 			t.Errorf("%v: %d steps, and %d for ten times the data", sample.words, few, many)
-		case sample.grows && isBounded(cmd, args(sample.words...)):
+		case sample.grows && isBounded(&Command{Spec: cmd, Args: args(sample.words...)}):
 			t.Errorf("%v counts as bounded, but its work grows with the data", sample.words)
 		case allocated > many*bytesPerStep+slack && cmd.Name != "append": // it moves a string once in many calls
 			t.Errorf("%v: allocates %d bytes for %d steps", sample.words, allocated, many)

@@ -42,26 +42,27 @@ func LevelWanted(cmds []Command) (level uint8) {
 		if c := &cmds[i]; c.Txn != nil {
 			level = max(level, LevelWanted(c.Txn.Cmds))
 		} else {
-			level = max(level, levelWanted(c.Resolve(), c.Args), accessLevelWanted(c))
+			level = max(level, levelWanted(c), accessLevelWanted(c))
 		}
 	}
 	return level
 }
 
-func levelWanted(cmd *spec.Command, args [][]byte) uint8 {
+func levelWanted(c *Command) uint8 {
+	cmd, args := c.Resolve(), c.Args
 	switch {
 	case cmd == nil || !Runs(cmd):
-	case cmd.Group == "scripting" && cmd.Writes():
+	case cmd.Group == spec.GroupScripting && cmd.Writes():
 		return spec.Level
 	case cmd == setCommand && len(args) == 6 && isWord(args[3], "PX") && isWord(args[5], "GET"):
 		// Every node renews its registration in this way, which must not end the way back to 0.2.
 		// The reply is a value that the command frees.
-	case !isBounded(cmd, args):
+	case !isBounded(c):
 		return BudgetLevel
 	case len(args) > 5 && (cmd.Name == "set" || cmd.Name == "getex") && repeatsExpiry(args):
 		return repeatLevel
-	case cmd.Name == "once" && cmd.ArityOK(len(args)):
-		return levelWanted(spec.Find(args[3:]), args[3:])
+	case c.ResolveOnce() != nil:
+		return levelWanted(c.WithoutOnce())
 	}
 	return 0
 }

@@ -100,11 +100,7 @@ func (c *Call) leavesToSource(cmd *spec.Command, args [][]byte) bool {
 	if c.follows || c.Store.Source.State == "" || !cmd.Writes() {
 		return false
 	}
-	switch cmd.Name {
-	case "once", "pingd.full", "pingd.user", "pingd.follow": // what they run is checked then
-		return false
-	}
-	if cmd.Group == "scripting" {
+	if cmd.Is(spec.AllowWhileMigrating) || cmd.Group == spec.GroupScripting {
 		return false
 	}
 	keys, own := 0, true

@@ -56,12 +56,13 @@ func LevelOf(cmds []Command) uint8 {
 			level = max(level, LevelOf(c.Txn.Cmds))
 			continue
 		}
-		level = max(level, levelOf(c.Resolve(), c.Args))
+		level = max(level, levelOf(c))
 	}
 	return level
 }
 
-func levelOf(cmd *spec.Command, args [][]byte) uint8 {
+func levelOf(c *Command) uint8 {
+	cmd, args := c.Resolve(), c.Args
 	if cmd == nil || !Runs(cmd) {
 		return 1
 	}
@@ -69,8 +70,8 @@ func levelOf(cmd *spec.Command, args [][]byte) uint8 {
 	level := uint8(1)
 	switch {
 	case !cmd.ArityOK(len(args)):
-	case cmd.Name == "once":
-		level = levelOf(spec.Find(args[3:]), args[3:])
+	case cmd.Is(spec.TakesToken):
+		level = levelOf(c.WithoutOnce())
 	case newOptions[cmd.Index] != nil && newOptions[cmd.Index](cmd, args):
 		level = redis8Level
 	case cmd.Name == "restore":
@@ -78,7 +79,9 @@ func levelOf(cmd *spec.Command, args [][]byte) uint8 {
 			level = t.Level
 		}
 	case cmd.Name == "pingd.follow":
-		eachFollowed(args, func(_ uint8, words [][]byte) { level = max(level, levelOf(spec.Find(words), words)) })
+		eachFollowed(args, func(_ uint8, words [][]byte) {
+			level = max(level, levelOf(&Command{Spec: spec.Find(words), Args: words}))
+		})
 	case cmd.Name == "pingd.load":
 		level = loadfmt.Level(args[1])
 	}

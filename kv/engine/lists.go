@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"pingd/kv/engine/value"
+	"pingd/kv/spec"
 )
 
 var listCommands = functions{
@@ -219,7 +220,7 @@ func popMany(c *Call, i int, pop func(c *Call, key, where []byte, count int64) (
 
 // validEnd reports whether an argument names an end of the command's type.
 func validEnd(c *Call, where []byte) bool {
-	if c.Spec.Group == "list" {
+	if c.Spec.Group == spec.GroupList {
 		return isWord(where, "LEFT") || isWord(where, "RIGHT")
 	}
 	return isWord(where, "MIN") || isWord(where, "MAX")

@@ -44,18 +44,19 @@ func cmdOnce(c *Call) {
 	if !ok {
 		return
 	}
-	inner := c.Args[3:]
+	inner := c.Spec.Unwrap(c.Args)
+	cmd := spec.Find(inner)
 	for _, name := range []string{"ONCE", "ONCEINCR", "PINGD.USER"} {
 		if isWord(inner[0], name) {
 			c.Fail("ERR ONCE cannot run " + name)
 			return
 		}
 	}
-	if cmd := spec.Find(inner); c.function(cmd) != nil && cmd.Name == "pingd.full" {
+	if c.function(cmd) != nil && cmd == fullCommand {
 		c.Fail("ERR ONCE cannot run PINGD.FULL")
 		return
 	}
-	if cmd := spec.Find(inner); c.inScript && c.Level >= accessLevel && cmd != nil && cmd.Is(spec.NoScript) && !cmd.Is(spec.Blocking) {
+	if c.inScript && c.Level >= accessLevel && cmd != nil && cmd.Is(spec.NoScript) && !cmd.Is(spec.Blocking) {
 		c.Fail(msgNotFromScript)
 		return
 	}
@@ -76,7 +77,7 @@ func cmdOnce(c *Call) {
 		return
 	}
 	reply := c.Out[start:]
-	if cmd := spec.Find(inner); c.function(cmd) != nil && cmd.Is(spec.Blocking) && (reply[0] == '-' || resp.IsNull(reply)) {
+	if c.function(cmd) != nil && cmd.Is(spec.Blocking) && (reply[0] == '-' || resp.IsNull(reply)) {
 		return
 	}
 	if c.TooLarge() {

@@ -22,9 +22,15 @@ return ARGV[2]`
 // nothing but set keys to strings among its arguments. It returns nil for every other command.
 // APPEND, SETRANGE and the commands of collections are excluded because the size of their result
 // depends on the stored value.
-func assignedPairs(db uint8, cmd *spec.Command, args [][]byte) [][]byte {
-	if db != 0 || cmd == nil || !cmd.ArityOK(len(args)) {
+func assignedPairs(c *Command) [][]byte {
+	cmd, args := c.Resolve(), c.Args
+	if c.DB != 0 || cmd == nil || !cmd.ArityOK(len(args)) {
 		return nil
+	}
+	// ONCE stores the reply as well, so it is accepted only with SwapScript, pingd's one use of it.
+	if swap := c.WithoutOnce(); isSwap(swap.Resolve(), swap.Args) {
+		key, newValue := swap.Args[3], swap.Args[5]
+		return [][]byte{key, newValue}
 	}
 	switch cmd.Name {
 	case "set", "setnx", "getset":
@@ -35,21 +41,12 @@ func assignedPairs(db uint8, cmd *spec.Command, args [][]byte) [][]byte {
 		if len(args)%2 == 1 {
 			return args[1:]
 		}
-	case "eval":
-		if isSwap(cmd, args) {
-			return [][]byte{args[3], args[5]}
-		}
-	case "once":
-		// ONCE stores the reply as well, so it is limited to the one use that pingd has for it.
-		if inner := spec.Find(args[3:]); isSwap(inner, args[3:]) {
-			return assignedPairs(db, inner, args[3:])
-		}
 	}
 	return nil
 }
 
 // isSwap reports whether a command is EVAL SwapScript 1 key old new, for a key that only pingd may write.
 func isSwap(cmd *spec.Command, args [][]byte) bool {
-	return cmd != nil && cmd.Name == "eval" && len(args) == 6 &&
+	return cmd == evalCommand && len(args) == 6 &&
 		string(args[1]) == SwapScript && string(args[2]) == "1" && bytes.HasPrefix(args[3], []byte(keyspace.StatePrefix))
 }

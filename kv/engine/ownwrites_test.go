@@ -40,7 +40,7 @@ func TestAssignedPairsOfOwnKeys(t *testing.T) {
 		{0, []string{"NOSUCH", backend, "x"}, false},
 	} {
 		words := args(tt.words...)
-		pairs := assignedPairs(tt.db, spec.Find(words), words)
+		pairs := assignedPairs(&Command{DB: tt.db, Spec: spec.Find(words), Args: words})
 		got := len(pairs) > 0
 		for i := 0; i < len(pairs); i += 2 {
 			got = got && keyspace.IsOwn(pairs[i])

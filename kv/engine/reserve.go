@@ -151,13 +151,13 @@ func (r *reserve) countRenewal(now int64, key []byte) bool {
 
 // reservePairs returns the keys and values, alternating, of a command that may use the reserve, or
 // nil. The caller holds the store's lock.
-func (e *Engine) reservePairs(db uint8, cmd *spec.Command, args [][]byte) [][]byte {
-	pairs := assignedPairs(db, cmd, args)
+func (e *Engine) reservePairs(c *Command) [][]byte {
+	pairs := assignedPairs(c)
 	if pairs == nil {
 		return nil
 	}
-	if cmd.Name == "once" {
-		if life, err := strconv.Atoi(string(args[2])); err != nil || life > maxSwapTokenLife {
+	if once := c.ResolveOnce(); once != nil {
+		if life, err := strconv.Atoi(string(once.TTL)); err != nil || life > maxSwapTokenLife {
 			return nil
 		}
 	}
@@ -172,13 +172,13 @@ func (e *Engine) reservePairs(db uint8, cmd *spec.Command, args [][]byte) [][]by
 
 // chargeReserve reports whether a command may use the reserve and fits into it, and charges it if
 // so. With limitRate, each registration is also held to maxRenewalsPerSecond.
-func (e *Engine) chargeReserve(db uint8, cmd *spec.Command, args [][]byte, limitRate bool) bool {
-	if assignedPairs(db, cmd, args) == nil {
+func (e *Engine) chargeReserve(c *Command, limitRate bool) bool {
+	if assignedPairs(c) == nil {
 		return false // without waiting for the lock
 	}
 	e.store.RLock()
 	defer e.store.RUnlock()
-	pairs := e.reservePairs(db, cmd, args)
+	pairs := e.reservePairs(c)
 	if pairs == nil {
 		return false
 	}
@@ -204,13 +204,8 @@ func (e *Engine) chargeReserve(db uint8, cmd *spec.Command, args [][]byte, limit
 // keepsReservedKey reports whether a command prolongs or deletes one key of the reserve and does
 // nothing else. A registration must exist, and is held to maxRenewalsPerSecond.
 func (e *Engine) keepsReservedKey(db uint8, cmd *spec.Command, args [][]byte) bool {
-	switch cmd.Name {
-	case "expire", "pexpire", "expireat", "pexpireat", "getex":
-	case "del", "unlink":
-		if len(args) != 2 {
-			return false
-		}
-	default:
+	deletesOneKey := cmd.Is(spec.DeletesKeys) && len(args) == 2
+	if !cmd.Is(spec.SetsExpiry) && !deletesOneKey {
 		return false
 	}
 	key := args[1]
@@ -233,7 +228,7 @@ func (e *Engine) keepsReservedKey(db uint8, cmd *spec.Command, args [][]byte) bo
 // leavesReserve reports whether a command gives a key of the reserve another name or database. The
 // key would be refunded although it still takes space.
 func (e *Engine) leavesReserve(db uint8, cmd *spec.Command, args [][]byte) bool {
-	if db != 0 || cmd.Name != "rename" && cmd.Name != "renamenx" && cmd.Name != "move" {
+	if db != 0 || !cmd.Is(spec.MovesKey) {
 		return false
 	}
 	e.store.RLock()

@@ -83,7 +83,7 @@ func (e *Engine) MayChange(cmds []Command) bool {
 		switch cmd := c.Resolve(); {
 		case c.Txn != nil:
 			return e.MayChange(c.Txn.Cmds)
-		case cmd == nil || !cmd.Writes() || !cmd.ArityOK(len(c.Args)) || strings.HasPrefix(cmd.Name, "script|"):
+		case cmd == nil || !cmd.Writes() || !cmd.ArityOK(len(c.Args)) || cmd.Is(spec.ScriptCache):
 			return false
 		default:
 			return e.programOf(cmd, c.Args).flags&lua.NoWrites == 0

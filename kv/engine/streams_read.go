@@ -43,7 +43,7 @@ type WaitingRead struct {
 
 // ParseWaitingRead takes a command apart; nil if it does not wait, or is wrong.
 func ParseWaitingRead(cmd *spec.Command, args [][]byte) *WaitingRead {
-	if !cmd.Is(spec.Blocking) || cmd.Group != "stream" { // of each command that a client sends
+	if !cmd.Is(spec.Blocking) || cmd.Group != spec.GroupStream { // of each command that a client sends
 		return nil
 	}
 	c := Call{Spec: cmd, Args: args, Level: spec.Level}

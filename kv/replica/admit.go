@@ -131,12 +131,8 @@ func blocksWithToken(c engine.Command) bool {
 	if c.Txn != nil {
 		return slices.ContainsFunc(c.Txn.Cmds, blocksWithToken)
 	}
-	cmd := c.Resolve()
-	if cmd == nil || cmd.Name != "once" || !cmd.ArityOK(len(c.Args)) {
-		return false
-	}
-	inner := spec.Find(c.Args[3:])
-	return inner != nil && inner.Is(spec.Blocking)
+	once := c.ResolveOnce()
+	return once != nil && once.Inner.Spec != nil && once.Inner.Spec.Is(spec.Blocking)
 }
 
 // encodeAdmittedGroup returns the encoding of a forwarded group after its admission. encoded is the group as

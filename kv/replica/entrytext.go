@@ -102,7 +102,8 @@ func commandName(c *engine.Command) string {
 	case c.Args == nil:
 		return "(no effect)"
 	}
-	return specName(spec.Find(c.Args[wrapperWords(c.Args):]))
+	cmd, _ := spec.Innermost(c.Resolve(), c.Args)
+	return specName(cmd)
 }
 
 func specName(cmd *spec.Command) string {
@@ -110,20 +111,6 @@ func specName(cmd *spec.Command) string {
 		return "(unknown command)"
 	}
 	return strings.ToUpper(strings.ReplaceAll(cmd.Name, "|", " "))
-}
-
-// wrapperWords returns how many words of args precede the command that ONCE or PINGD.FULL runs.
-func wrapperWords(args [][]byte) int {
-	words := 0
-	for _, wrapper := range []struct {
-		name  string
-		words int
-	}{{"once", 3}, {"pingd.full", 1}} {
-		if rest := args[words:]; len(rest) > wrapper.words && strings.EqualFold(string(rest[0]), wrapper.name) {
-			words += wrapper.words
-		}
-	}
-	return words
 }
 
 // summarizeCommand describes a command or a transaction.
@@ -153,8 +140,7 @@ func summarizeCommand(c *engine.Command) string {
 }
 
 func summarizeArgs(args [][]byte) string {
-	args = args[wrapperWords(args):]
-	cmd := spec.Find(args)
+	cmd, args := spec.Innermost(spec.Find(args), args)
 	name := specName(cmd)
 	if cmd == nil || !cmd.ArityOK(len(args)) {
 		return name

@@ -143,7 +143,7 @@ func writeDocs(w *resp.Writer, list []*spec.Command) {
 		if c.Since != "" {
 			fields = append(fields, field{"since", c.Since})
 		}
-		fields = append(fields, field{"group", c.Group})
+		fields = append(fields, field{"group", string(c.Group)})
 		subs := c.ShownSubs()
 		w.Map(len(fields) + min(len(subs), 1))
 		for _, f := range fields {

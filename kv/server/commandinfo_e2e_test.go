@@ -141,7 +141,7 @@ func TestCommandDocsAreThoseOfRedis(t *testing.T) {
 	read(v)
 	for _, c := range ofRedis() {
 		theirs := docs[c.Name]
-		if group := theirs["group"]; c.Summary != theirs["summary"] || c.Since != theirs["since"] || c.Group != group && !strings.Contains(c.Name, "|") {
+		if group := theirs["group"]; c.Summary != theirs["summary"] || c.Since != theirs["since"] || string(c.Group) != group && !strings.Contains(c.Name, "|") {
 			t.Errorf("%s: group %s, since %s: %s\nRedis says %v", c.Name, c.Group, c.Since, c.Summary, theirs)
 		}
 	}

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -41,9 +40,6 @@ type handlers map[string]handler
 
 // isData reports whether the engine runs the command.
 func (cmd *command) isData() bool { return cmd.run == nil }
-
-// keepsCaching reports whether the choice of CLIENT CACHING outlasts the command.
-func (cmd *command) keepsCaching() bool { return strings.HasPrefix(cmd.Name, "client|") }
 
 // ran counts a call and its time.
 func (cmd *command) ran(took time.Duration) {

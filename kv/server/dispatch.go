@@ -68,7 +68,7 @@ func (c *conn) route(cmd *command, args [][]byte) {
 		c.block(cmd, args)
 	case reading != nil:
 		c.awaitStream(cmd, args, reading)
-	case cmd.Group == "scripting" && noFunctions[cmd.Name] != "" && c.srv.cfg.Store.Lacks(cmd.Level):
+	case cmd.Group == spec.GroupScripting && noFunctions[cmd.Name] != "" && c.srv.cfg.Store.Lacks(cmd.Level):
 		c.atOnce(func() { c.Out = append(c.Out, noFunctions[cmd.Name]...) })
 	case cmd.isData():
 		c.addData(cmd, args)
@@ -80,7 +80,7 @@ func (c *conn) route(cmd *command, args [][]byte) {
 		c.flush()
 		c.execute(cmd, args)
 	}
-	if !c.multi.open && !cmd.keepsCaching() {
+	if !c.multi.open && !cmd.Is(spec.KeepsCaching) {
 		c.tracker.EndCaching()
 	}
 }
@@ -114,7 +114,14 @@ func (c *conn) addData(cmd *command, args [][]byte) {
 	if c.tracker.Tracks() && c.readsKeys(cmd, args) {
 		c.trackKeys(cmd, args)
 	}
-	c.addToBatch(cmd, engine.Command{DB: c.DB, Proto: c.Proto, Args: args, Spec: cmd.Command, Client: c.tracker.NoLoop(), Rights: c.commandRights(cmd.Command, args)}, cmd.Writes())
+	c.addToBatch(cmd, c.engineCommand(cmd, args), cmd.Writes())
+}
+
+// engineCommand returns a command of this client in the form that the store runs.
+func (c *conn) engineCommand(cmd *command, args [][]byte) engine.Command {
+	call := engine.Command{DB: c.DB, Proto: c.Proto, Client: c.tracker.NoLoop(), Rights: c.commandRights(cmd.Command, args)}
+	call.SetArgs(cmd.Command, args)
+	return call
 }
 
 // addToBatch adds a command to a batch that is not full. Reads before the first write run
@@ -129,7 +136,7 @@ func (c *conn) addToBatch(call *command, cmd engine.Command, writes bool) {
 // readsKeys reports whether the values of a command's keys may be in its reply and be cached by
 // the client. All keys of a script count if it reads anything.
 func (c *conn) readsKeys(cmd *command, args [][]byte) bool {
-	if cmd.Group == "scripting" {
+	if cmd.Group == spec.GroupScripting {
 		return c.srv.cfg.Store.Engine().ScriptReads(cmd.Command, args)
 	}
 	return cmd.Is(spec.ReadOnly)
@@ -190,7 +197,7 @@ func (c *conn) check(cmd *command, args [][]byte) string {
 	case c.Proto < 3 && cmd.mode&whileSubscribed == 0 && c.subs.Total() > 0:
 		return "ERR Can't execute '" + cmd.Name + "': only (P|S)SUBSCRIBE / " +
 			"(P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
-	case c.srv.scripts.since.Load() != 0 && !cmd.Is(spec.AllowBusy) && c.srv.busy() && !strings.HasPrefix(cmd.Name, "pingd|"):
+	case c.srv.scripts.since.Load() != 0 && !cmd.Is(spec.AllowBusy|spec.ClusterControl) && c.srv.busy():
 		return c.srv.scripts.busyText()
 	}
 	return ""
@@ -199,7 +206,7 @@ func (c *conn) check(cmd *command, args [][]byte) string {
 // unknown returns the error reply to an unknown command or subcommand.
 func (c *conn) unknown(args [][]byte) string {
 	if container := spec.Container(args); container != nil {
-		if container.Name == "pingd" { // it has no HELP
+		if container.Is(spec.ClusterControl) { // it has no HELP
 			return "ERR unknown subcommand '" + resp.Quote(args[1]) + "'. Try PEER, MEMBERS, STATUS, COMPARE, TRANSFER [name], REMOVE name, BACKUP [STALE], FOLLOW [url|SWITCH]."
 		}
 		return resp.MsgUnknownSubcommand(container.Name, args[1])

@@ -97,7 +97,7 @@ func (ws *Waiters) handOver(cmds []engine.Command) (all []engine.Command, list [
 }
 
 // addsElements are the groups of commands that may add an element to a list or a sorted set.
-var addsElements = map[string]bool{"list": true, "sorted-set": true, "generic": true, "scripting": true}
+var addsElements = map[spec.Group]bool{"list": true, "sorted-set": true, "generic": true, "scripting": true}
 
 // eachSupply calls fn with the keys to which a command may add elements, and with how many, as
 // far as its arguments tell. What they do not tell, such as what a script does, is handed over

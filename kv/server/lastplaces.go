@@ -50,9 +50,8 @@ func (s *Server) serveLast(c *conn, conns *sync.WaitGroup) bool {
 
 // forOperators reports whether a connection with one of the last places may run the command.
 func forOperators(cmd *command) bool {
-	switch cmd.Name {
-	case "ping", "echo", "select":
+	if cmd.Is(spec.ApplicationTraffic) {
 		return false
 	}
-	return cmd.Group == "server" || cmd.Group == "connection" || cmd.Is(spec.Admin)
+	return cmd.Group == spec.GroupServer || cmd.Group == spec.GroupConnection || cmd.Is(spec.Admin)
 }

@@ -2,9 +2,10 @@ package server
 
 import (
 	"context"
-	"strings"
 	"sync/atomic"
 	"time"
+
+	"pingd/kv/spec"
 )
 
 // followLeadership closes all connections when this node loses leadership: some clients
@@ -95,7 +96,7 @@ const countEvery = 100 * time.Millisecond
 func (s *Server) lacksReplicas(c *conn, cmd *command, args [][]byte) bool {
 	g := &s.replicas
 	rule := g.rule.Load()
-	if rule.least == 0 || rule.maxLag == 0 || !c.writes(cmd) || strings.HasPrefix(cmd.Name, "script|") {
+	if rule.least == 0 || rule.maxLag == 0 || !c.writes(cmd) || cmd.Is(spec.ScriptCache) {
 		return false
 	}
 	if now := time.Now().UnixNano(); now-g.checked.Load() > int64(countEvery) {
@@ -108,5 +109,5 @@ func (s *Server) lacksReplicas(c *conn, cmd *command, args [][]byte) bool {
 		g.enough.Store(good >= rule.least)
 		g.checked.Store(now)
 	}
-	return !g.enough.Load() && (cmd.Group != "scripting" || s.cfg.Store.Engine().ScriptWrites(cmd.Command, args))
+	return !g.enough.Load() && (cmd.Group != spec.GroupScripting || s.cfg.Store.Engine().ScriptWrites(cmd.Command, args))
 }

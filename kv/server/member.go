@@ -47,9 +47,9 @@ const (
 // ordinary reports whether a loop may run a command: it never waits for anything but the store.
 func ordinary(cmd *command) bool {
 	if cmd.isData() {
-		return !cmd.Is(spec.Blocking) && cmd.Group != "scripting" && cmd.Name != "once"
+		return !cmd.Is(spec.Blocking|spec.TakesToken) && cmd.Group != spec.GroupScripting
 	}
-	return cmd.Name == "ping" || cmd.Name == "echo"
+	return cmd.mode&atOnce != 0 && cmd.Is(spec.ApplicationTraffic) // PING and ECHO
 }
 
 // joinLoop gives the connection to a loop, if it has one and the client needs nothing that only a

@@ -214,7 +214,9 @@ func (c *conn) cmdExec([][]byte) {
 			if c.tracker.Tracks() && c.readsKeys(q.cmd, q.args) {
 				c.trackKeys(q.cmd, q.args)
 			}
-			txn.Cmds = append(txn.Cmds, engine.Command{DB: db, Proto: c.Proto, Args: q.args, Spec: q.cmd.Command, Rights: c.commandRights(q.cmd.Command, q.args)})
+			call := engine.Command{DB: db, Proto: c.Proto, Rights: c.commandRights(q.cmd.Command, q.args)}
+			call.SetArgs(q.cmd.Command, q.args)
+			txn.Cmds = append(txn.Cmds, call)
 			q.cmd.ran(0) // the time counts for EXEC
 		default:
 			plain = false

@@ -26,17 +26,24 @@ type Command struct {
 	// NonBlocking is the command that does the same as a blocking one, but never waits.
 	NonBlocking string
 
+	// InnerAt is set for the wrappers ONCE and PINGD.FULL, which run another command. It is the
+	// position of that command's name among the words of a call. See Unwrap.
+	InnerAt int
+
+	// Channels says which arguments are the channels that the command publishes or subscribes to.
+	Channels ChannelArgs
+
 	Subs []Command // of a container command
 
 	// Lines leave these out.
-	Group string // as in Redis's documentation: string, connection ...
-	Index int    // position in All, for slices with an element for each command
+	Group Group // as in Redis's documentation: string, connection ...
+	Index int   // position in All, for slices with an element for each command
 
 	isSub bool
 }
 
 // Flags are properties of a command.
-type Flags uint32
+type Flags uint64
 
 // The flags that COMMAND INFO shows, in its order.
 const (
@@ -68,8 +75,92 @@ const (
 	// so: a script may change the data.
 	MayWrite
 
+	// RunsScript marks the commands that run a Lua script or function.
+	RunsScript
+	// ScriptCache marks the subcommands of SCRIPT. They manage scripts and never change a key.
+	ScriptCache
+	// TakesToken marks ONCE, whose first arguments are a token and the time for which the store
+	// keeps the reply under that token.
+	TakesToken
+	// ListsKeys marks the commands that reply with the names of keys that the client did not name.
+	ListsKeys
+	// DeletesKeys marks the commands that do nothing but delete the keys in their arguments.
+	DeletesKeys
+	// Flushes marks the commands that empty one database or all databases.
+	Flushes
+	// MovesKey marks the commands that give their first key another name or another database.
+	MovesKey
+	// SetsExpiry marks the commands that change nothing but the expiry time of one key.
+	SetsExpiry
+	// KeysFromPatterns marks SORT and SORT_RO, which read further keys through BY and GET patterns.
+	KeysFromPatterns
+	// KeysInPayload marks the commands whose keys are encoded inside their arguments, so that no
+	// key specification finds them.
+	KeysInPayload
+	// AllowWhileMigrating marks writes that are accepted while the store copies a Redis server.
+	// They either change no keys, or run other commands that are checked individually.
+	AllowWhileMigrating
+	// KeepsCaching marks the subcommands of CLIENT, which do not use up a preceding CLIENT CACHING.
+	KeepsCaching
+	// ClusterControl marks the subcommands of PINGD, which must work even while a script is busy.
+	ClusterControl
+	// ApplicationTraffic marks the connection commands that applications send routinely. Unlike
+	// the rest of their group, they are refused on the connections that are reserved for operators.
+	ApplicationTraffic
+
+	// shown is the set of flags that COMMAND INFO shows.
 	shown = Hidden - 1
+	// inherited is the set of flags that subcommands take over from their container command.
+	inherited = Hidden | Repeatable | ScriptCache | KeepsCaching | ClusterControl
 )
+
+// ChannelArgs says which arguments of a command are Pub/Sub channels that need a permission.
+type ChannelArgs uint8
+
+const (
+	// NoChannels means that the command neither publishes nor subscribes.
+	NoChannels ChannelArgs = iota
+	// OneChannel means that the first argument is the channel to publish to.
+	OneChannel
+	// ChannelNames means that all arguments are channels to subscribe to.
+	ChannelNames
+	// ChannelPatterns means that all arguments are patterns to subscribe to.
+	ChannelPatterns
+)
+
+// ChannelsOf returns the channels or patterns that a call publishes or subscribes to. The call must
+// have a valid number of words.
+func (c *Command) ChannelsOf(args [][]byte) [][]byte {
+	switch c.Channels {
+	case OneChannel:
+		return args[1:2]
+	case ChannelNames, ChannelPatterns:
+		return args[1:]
+	}
+	return nil
+}
+
+// Unwrap returns the words of the command that a wrapper runs. It returns nil if c is not a wrapper
+// or the call ends before the inner command.
+func (c *Command) Unwrap(args [][]byte) [][]byte {
+	if c.InnerAt == 0 || len(args) <= c.InnerAt {
+		return nil
+	}
+	return args[c.InnerAt:]
+}
+
+// Innermost removes all wrappers from a call and returns the command that remains, with its words.
+// The command is nil if it is unknown.
+func Innermost(cmd *Command, args [][]byte) (*Command, [][]byte) {
+	for cmd != nil {
+		inner := cmd.Unwrap(args)
+		if inner == nil {
+			break
+		}
+		cmd, args = Find(inner), inner
+	}
+	return cmd, args
+}
 
 var flagNames = []string{
 	"write", "readonly", "denyoom", "admin", "pubsub", "noscript", "blocking", "loading", "stale", "skip_monitor",
@@ -107,10 +198,10 @@ var Categories = []string{
 }
 
 // groupCategories are the categories of groups whose commands have one in common.
-var groupCategories = map[string]string{
-	"generic": "keyspace", "string": "string", "hash": "hash", "list": "list", "set": "set", "sorted-set": "sortedset",
-	"stream": "stream", "bitmap": "bitmap", "hyperloglog": "hyperloglog", "geo": "geo", "connection": "connection",
-	"transactions": "transaction", "scripting": "scripting",
+var groupCategories = map[Group]string{
+	GroupGeneric: "keyspace", GroupString: "string", GroupHash: "hash", GroupList: "list", GroupSet: "set", GroupSortedSet: "sortedset",
+	GroupStream: "stream", GroupBitmap: "bitmap", GroupHyperLogLog: "hyperloglog", GroupGeo: "geo", GroupConnection: "connection",
+	GroupTransactions: "transaction", GroupScripting: "scripting",
 }
 
 // HasCategory reports whether the command is in an ACL category.
@@ -119,7 +210,7 @@ func (c *Command) HasCategory(name string) bool {
 	case "write":
 		return c.Is(Write)
 	case "read":
-		return c.Is(ReadOnly) && c.Group != "scripting"
+		return c.Is(ReadOnly) && c.Group != GroupScripting
 	case "pubsub":
 		return c.Is(PubSub)
 	case "blocking":

@@ -2,7 +2,7 @@ package spec
 
 var connectionCommands = []Command{
 	{Name: "auth", Arity: -2, Flags: NoScript | Loading | Stale | Fast | NoAuth | AllowBusy, Since: "1.0.0", Summary: "Authenticate to the server"},
-	{Name: "client", Arity: -2, Since: "2.4.0", Summary: "A container for client connection commands", Subs: []Command{
+	{Name: "client", Arity: -2, Flags: KeepsCaching, Since: "2.4.0", Summary: "A container for client connection commands", Subs: []Command{
 		{Name: "caching", Arity: 3, Flags: NoScript | Loading | Stale, Since: "6.0.0", Summary: "Instruct the server about tracking or not keys in the next request"},
 		{Name: "capa", Arity: -3, Flags: NoScript | Loading | Stale, Since: "8.0.0", Summary: "Tell the server what the client is capable of"},
 		{Name: "getname", Arity: 2, Flags: NoScript | Loading | Stale, Since: "2.6.9", Summary: "Get the current connection name"},
@@ -23,10 +23,10 @@ var connectionCommands = []Command{
 		{Name: "unblock", Arity: -3, Flags: Admin | NoScript | Loading | Stale, Since: "5.0.0", Summary: "Unblock a client blocked in a blocking command from a different connection"},
 		{Name: "unpause", Arity: 2, Flags: Admin | NoScript | Loading | Stale, Since: "6.2.0", Summary: "Resume processing of clients that were paused"},
 	}},
-	{Name: "echo", Arity: 2, Flags: Loading | Stale | Fast | Repeatable, Since: "1.0.0", Summary: "Echo the given string"},
+	{Name: "echo", Arity: 2, Flags: Loading | Stale | Fast | Repeatable | ApplicationTraffic, Since: "1.0.0", Summary: "Echo the given string"},
 	{Name: "hello", Arity: -1, Flags: NoScript | Loading | Stale | Fast | NoAuth | AllowBusy, Since: "6.0.0", Summary: "Handshake with Redis"},
-	{Name: "ping", Arity: -1, Flags: Fast | Repeatable, Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "1.0.0", Summary: "Ping the server"},
+	{Name: "ping", Arity: -1, Flags: Fast | Repeatable | ApplicationTraffic, Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "1.0.0", Summary: "Ping the server"},
 	{Name: "quit", Arity: -1, Flags: NoScript | Loading | Stale | Fast | NoAuth | AllowBusy, Since: "1.0.0", Summary: "Close the connection"},
 	{Name: "reset", Arity: 1, Flags: NoScript | Loading | Stale | Fast | NoAuth | AllowBusy, Since: "6.2.0", Summary: "Reset the connection"},
-	{Name: "select", Arity: 2, Flags: Loading | Stale | Fast, Since: "1.0.0", Summary: "Change the selected database for the current connection"},
+	{Name: "select", Arity: 2, Flags: Loading | Stale | Fast | ApplicationTraffic, Since: "1.0.0", Summary: "Change the selected database for the current connection"},
 }

@@ -1,12 +1,12 @@
 package spec
 
 var scriptingCommands = []Command{
-	{Name: "eval", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite, Keys: counted(2, RW|Access|Update), Since: "2.6.0", Summary: "Execute a Lua script server side", Level: 3},
-	{Name: "eval_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys, Keys: counted(2, RO|Access), Since: "7.0.0", Summary: "Execute a read-only Lua script server side", Level: 3},
-	{Name: "evalsha", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite, Keys: counted(2, RW|Access|Update), Since: "2.6.0", Summary: "Execute a Lua script server side", Level: 3},
-	{Name: "evalsha_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys, Keys: counted(2, RO|Access), Since: "7.0.0", Summary: "Execute a read-only Lua script server side", Level: 3},
-	{Name: "fcall", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite, Keys: counted(2, RW|Access|Update), Since: "7.0.0", Summary: "Invoke a function", Level: 4},
-	{Name: "fcall_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys, Keys: counted(2, RO|Access), Since: "7.0.0", Summary: "Invoke a read-only function", Level: 4},
+	{Name: "eval", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite | RunsScript, Keys: counted(2, RW|Access|Update), Since: "2.6.0", Summary: "Execute a Lua script server side", Level: 3},
+	{Name: "eval_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys | RunsScript, Keys: counted(2, RO|Access), Since: "7.0.0", Summary: "Execute a read-only Lua script server side", Level: 3},
+	{Name: "evalsha", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite | RunsScript, Keys: counted(2, RW|Access|Update), Since: "2.6.0", Summary: "Execute a Lua script server side", Level: 3},
+	{Name: "evalsha_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys | RunsScript, Keys: counted(2, RO|Access), Since: "7.0.0", Summary: "Execute a read-only Lua script server side", Level: 3},
+	{Name: "fcall", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite | RunsScript, Keys: counted(2, RW|Access|Update), Since: "7.0.0", Summary: "Invoke a function", Level: 4},
+	{Name: "fcall_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys | RunsScript, Keys: counted(2, RO|Access), Since: "7.0.0", Summary: "Invoke a read-only function", Level: 4},
 	{Name: "function", Arity: -2, Since: "7.0.0", Summary: "A container for function commands", Subs: []Command{
 		{Name: "delegate", Arity: 3, Flags: Write | DenyOOM | NoScript | Hidden, Summary: "Load or replace a library on behalf of applications", Level: 6},
 		{Name: "delete", Arity: 3, Flags: Write | NoScript, Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "7.0.0", Summary: "Delete a function by name", Level: 4},
@@ -19,7 +19,7 @@ var scriptingCommands = []Command{
 		{Name: "restore", Arity: -3, Flags: Write | DenyOOM | NoScript, Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "7.0.0", Summary: "Restore all the functions on the given payload", Level: 4},
 		{Name: "stats", Arity: 2, Flags: NoScript | AllowBusy, Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Since: "7.0.0", Summary: "Return information about the function currently running (name, description, duration)"},
 	}},
-	{Name: "script", Arity: -2, Since: "2.6.0", Summary: "A container for Lua scripts management commands", Subs: []Command{
+	{Name: "script", Arity: -2, Flags: ScriptCache, Since: "2.6.0", Summary: "A container for Lua scripts management commands", Subs: []Command{
 		{Name: "debug", Arity: 3, Flags: NoScript, Since: "3.2.0", Summary: "Set the debug mode for executed scripts."},
 		{Name: "exists", Arity: -3, Flags: NoScript, Tips: "request_policy:all_shards response_policy:agg_logical_and", Since: "2.6.0", Summary: "Check existence of scripts in the script cache."},
 		{Name: "flush", Arity: -2, Flags: NoScript | MayWrite, Tips: "request_policy:all_nodes response_policy:all_succeeded", Since: "2.6.0", Summary: "Remove all the scripts from the script cache.", Level: 3},

@@ -43,8 +43,8 @@ var serverCommands = []Command{
 	{Name: "dbsize", Arity: 1, Flags: ReadOnly | Fast, ACL: "keyspace", Tips: "request_policy:all_shards response_policy:agg_sum", Since: "1.0.0", Summary: "Return the number of keys in the selected database"},
 	{Name: "debug", Arity: -2, Flags: Admin | NoScript | Loading | Stale, Since: "1.0.0", Summary: "A container for debugging commands"},
 	{Name: "failover", Arity: -1, Flags: Admin | NoScript | Stale | Hidden, Since: "6.2.0", Summary: "Start a coordinated failover between this server and one of its replicas."},
-	{Name: "flushall", Arity: -1, Flags: Write, ACL: "keyspace dangerous", Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "1.0.0", Summary: "Remove all keys from all databases"},
-	{Name: "flushdb", Arity: -1, Flags: Write, ACL: "keyspace dangerous", Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "1.0.0", Summary: "Remove all keys from the current database"},
+	{Name: "flushall", Arity: -1, Flags: Write | Flushes, ACL: "keyspace dangerous", Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "1.0.0", Summary: "Remove all keys from all databases"},
+	{Name: "flushdb", Arity: -1, Flags: Write | Flushes, ACL: "keyspace dangerous", Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "1.0.0", Summary: "Remove all keys from the current database"},
 	{Name: "info", Arity: -1, Flags: Loading | Stale | Repeatable, ACL: "dangerous", Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Since: "1.0.0", Summary: "Get information and statistics about the server"},
 	{Name: "lastsave", Arity: 1, Flags: Loading | Stale | Fast, ACL: "dangerous admin", Tips: "nondeterministic_output", Since: "1.0.0", Summary: "Get the UNIX time stamp of the last successful save to disk"},
 	{Name: "latency", Arity: -2, Since: "2.8.13", Summary: "A container for latency diagnostics commands", Subs: []Command{
@@ -91,7 +91,7 @@ var serverCommands = []Command{
 	{Name: "time", Arity: 1, Flags: Loading | Stale | Fast | Repeatable, Tips: "nondeterministic_output", Since: "2.6.0", Summary: "Return the current server time"},
 
 	// pingd's own.
-	{Name: "pingd", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Hidden, Summary: "Cluster of this store", Subs: []Command{
+	{Name: "pingd", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Hidden | ClusterControl, Summary: "Cluster of this store", Subs: []Command{
 		{Name: "backup", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Send a backup of all data"},
 		{Name: "compare", Arity: 2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Repeatable, Summary: "Compare the data of all nodes"},
 		{Name: "follow", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Copy another server and its writes"},
@@ -101,13 +101,13 @@ var serverCommands = []Command{
 		{Name: "status", Arity: 2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Repeatable, Summary: "Return the state of this node"},
 		{Name: "transfer", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Hand leadership over to another node"},
 	}},
-	{Name: "pingd.follow", Arity: -3, Flags: Write | DenyOOM | Admin | NoScript | Hidden, Summary: "Run commands of the server that this store copies", Level: 4},
-	{Name: "pingd.load", Arity: 2, Flags: Write | DenyOOM | Hidden, ACL: "keyspace dangerous", Summary: "Set many keys that were encoded before"},
+	{Name: "pingd.follow", Arity: -3, Flags: Write | DenyOOM | Admin | NoScript | Hidden | KeysInPayload | AllowWhileMigrating, Summary: "Run commands of the server that this store copies", Level: 4},
+	{Name: "pingd.load", Arity: 2, Flags: Write | DenyOOM | Hidden | KeysInPayload, ACL: "keyspace dangerous", Summary: "Set many keys that were encoded before"},
 	{Name: "pingd.removed", Arity: 2, Flags: ReadOnly | Fast | Hidden, Keys: key(1, RO), ACL: "keyspace", Summary: "Return a number that changes when a key is removed", Level: 2},
 	{Name: "pingd.sizes", Arity: 1, Flags: ReadOnly | Fast | Hidden, ACL: "keyspace", Summary: "Return the number of keys in each database"},
-	{Name: "pingd.full", Arity: -2, Flags: MayWrite | Admin | NoScript | Hidden, Summary: "Run a script while the data is over its limit", Level: 4},
+	{Name: "pingd.full", Arity: -2, Flags: MayWrite | Admin | NoScript | Hidden | AllowWhileMigrating, InnerAt: 1, Summary: "Run a script while the data is over its limit", Level: 4},
 	{Name: "pingd.stream", Arity: -2, Flags: ReadOnly | Fast | Hidden, Keys: key(1, RO), ACL: "keyspace", Summary: "Return the last ID of a stream, or whether a group has entries to read", Level: 4},
-	{Name: "pingd.user", Arity: 4, Flags: Write | Admin | NoScript | Hidden, Summary: "Change the rules of a user", Level: 3},
+	{Name: "pingd.user", Arity: 4, Flags: Write | Admin | NoScript | Hidden | AllowWhileMigrating, Summary: "Change the rules of a user", Level: 3},
 	{Name: "pingd.users", Arity: 1, Flags: ReadOnly | Admin | NoScript | Fast | Hidden, Summary: "Return the version of the users", Level: 3},
 	{Name: "pingd.version", Arity: 2, Flags: ReadOnly | Fast | Hidden, Keys: key(1, RO), ACL: "keyspace", Summary: "Return the version of a key that WATCH compares"},
 }

@@ -9,7 +9,7 @@ var stringCommands = []Command{
 	{Name: "digest", Arity: 2, Flags: ReadOnly | Fast, Keys: key(1, RO|Access), Since: "8.4.0", Summary: "Get the XXH3 hash of a string value", Level: 5},
 	{Name: "get", Arity: 2, Flags: ReadOnly | Fast, Keys: key(1, RO|Access), Since: "1.0.0", Summary: "Get the value of a key"},
 	{Name: "getdel", Arity: 2, Flags: Write | Fast, Keys: key(1, RW|Access|Delete), Since: "6.2.0", Summary: "Get the value of a key and delete the key"},
-	{Name: "getex", Arity: -2, Flags: Write | Fast, Keys: key(1, RW|Access|Update), Since: "6.2.0", Summary: "Get the value of a key and optionally set its expiration"},
+	{Name: "getex", Arity: -2, Flags: Write | Fast | SetsExpiry, Keys: key(1, RW|Access|Update), Since: "6.2.0", Summary: "Get the value of a key and optionally set its expiration"},
 	{Name: "getrange", Arity: 4, Flags: ReadOnly, Keys: key(1, RO|Access), Since: "2.4.0", Summary: "Get a substring of the string stored at a key"},
 	{Name: "getset", Arity: 3, Flags: Write | DenyOOM | Fast, Keys: key(1, RW|Access|Update), Since: "1.0.0", Summary: "Set the string value of a key and return its old value"},
 	{Name: "incr", Arity: 2, Flags: Write | DenyOOM | Fast, Keys: key(1, RW|Access|Update), Since: "1.0.0", Summary: "Increment the integer value of a key by one"},

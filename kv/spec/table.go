@@ -6,24 +6,47 @@ import (
 	"strings"
 )
 
+// Group is the section of Redis's documentation that a command belongs to.
+type Group string
+
+// The groups, with the names that COMMAND DOCS shows.
+const (
+	GroupBitmap       Group = "bitmap"
+	GroupCluster      Group = "cluster"
+	GroupConnection   Group = "connection"
+	GroupGeneric      Group = "generic"
+	GroupGeo          Group = "geo"
+	GroupHash         Group = "hash"
+	GroupHyperLogLog  Group = "hyperloglog"
+	GroupList         Group = "list"
+	GroupPubSub       Group = "pubsub"
+	GroupScripting    Group = "scripting"
+	GroupServer       Group = "server"
+	GroupSet          Group = "set"
+	GroupSortedSet    Group = "sorted-set"
+	GroupStream       Group = "stream"
+	GroupString       Group = "string"
+	GroupTransactions Group = "transactions"
+)
+
 // groups has the commands of each group, as Redis's documentation names it.
-var groups = map[string][]Command{
-	"bitmap":       bitmapCommands,
-	"cluster":      clusterCommands,
-	"connection":   connectionCommands,
-	"generic":      genericCommands,
-	"geo":          geoCommands,
-	"hash":         hashCommands,
-	"hyperloglog":  hyperloglogCommands,
-	"list":         listCommands,
-	"pubsub":       pubsubCommands,
-	"scripting":    scriptingCommands,
-	"server":       serverCommands,
-	"set":          setCommands,
-	"sorted-set":   sortedSetCommands,
-	"stream":       streamCommands,
-	"string":       stringCommands,
-	"transactions": transactionCommands,
+var groups = map[Group][]Command{
+	GroupBitmap:       bitmapCommands,
+	GroupCluster:      clusterCommands,
+	GroupConnection:   connectionCommands,
+	GroupGeneric:      genericCommands,
+	GroupGeo:          geoCommands,
+	GroupHash:         hashCommands,
+	GroupHyperLogLog:  hyperloglogCommands,
+	GroupList:         listCommands,
+	GroupPubSub:       pubsubCommands,
+	GroupScripting:    scriptingCommands,
+	GroupServer:       serverCommands,
+	GroupSet:          setCommands,
+	GroupSortedSet:    sortedSetCommands,
+	GroupStream:       streamCommands,
+	GroupString:       stringCommands,
+	GroupTransactions: transactionCommands,
 }
 
 var table = build(groups)
@@ -34,7 +57,7 @@ type commands struct {
 	all    []*Command          // sorted by name
 }
 
-func build(groups map[string][]Command) *commands {
+func build(groups map[Group][]Command) *commands {
 	t := &commands{byName: map[string]*Command{}}
 	for group, list := range groups {
 		for i := range list {
@@ -48,12 +71,12 @@ func build(groups map[string][]Command) *commands {
 	return t
 }
 
-func (t *commands) add(c, container *Command, group string) {
+func (t *commands) add(c, container *Command, group Group) {
 	c.Group, c.Level = group, max(c.Level, 1)
 	if container != nil {
 		c.Name, c.isSub = container.Name+"|"+c.Name, true
 		c.Level = max(c.Level, container.Level)
-		c.Flags |= container.Flags & (Hidden | Repeatable)
+		c.Flags |= container.Flags & inherited
 	}
 	if _, _, _, movable := c.keyRange(); movable {
 		c.Flags |= MovableKeys

@@ -165,8 +165,8 @@ func (d *Decoder) command(c *engine.Command, depth int) {
 	}
 	switch shape &^ (withClient | withRights) {
 	case shapeArgs:
-		c.Args = d.argList()
-		c.Spec = spec.Find(c.Args)
+		args := d.argList()
+		c.SetArgs(spec.Find(args), args)
 	case shapeLiteral:
 		c.Literal = d.bytes()
 	case shapeTxn:
