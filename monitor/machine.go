@@ -50,7 +50,7 @@ func (m *Monitor) readMachine(ctx context.Context) {
 		machine.Inventory.Host = m.cfg.Name // the kernel's answer is the container's own name
 	}
 	problem := ""
-	spaces, err := m.roots.Spaces()
+	spaces, err := m.readSpaces(ctx)
 	if err != nil {
 		problem = "disk space of the host is unknown: mount its root with -v /:/host/root:ro (" + err.Error() + ")"
 	}

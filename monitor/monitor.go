@@ -32,9 +32,11 @@ type Monitor struct {
 	roots   host.Roots
 	engine  *host.ContainerEngine // nil when disabled
 
+	readSpaces func(context.Context) ([]host.Space, error)
+
 	// The fields below belong to the sampling goroutine.
-	sampler   *host.Sampler
-	processes *host.ProcessTable
+	sampler   host.SampleReader
+	processes host.ProcessReader
 	rec       series.Recorder
 	alerts    *alert.Engine
 	prev      *host.Sample
@@ -69,14 +71,17 @@ func New(cfg Config) (*Monitor, error) {
 	if err != nil {
 		return nil, err
 	}
+	roots := host.Roots{Proc: cfg.HostProc, Sys: cfg.HostSys, Root: cfg.HostRoot}
+	readers := host.NewReaders(roots)
 	m := &Monitor{
-		cfg:       cfg,
-		roots:     host.Roots{Proc: cfg.HostProc, Sys: cfg.HostSys, Root: cfg.HostRoot},
-		sampler:   host.NewSampler(cfg.HostProc, cfg.HostSys),
-		processes: host.NewProcessTable(cfg.HostProc),
-		alerts:    alert.New(cfg.Rules),
-		notify:    notify.New(cfg.Name, cfg.Page, cfg.Logger, cfg.Channels...),
-		sample:    &host.Sample{}, prev: &host.Sample{}, spare: &host.Sample{},
+		cfg:        cfg,
+		roots:      roots,
+		readSpaces: readers.Spaces,
+		sampler:    readers.Sampler,
+		processes:  readers.Processes,
+		alerts:     alert.New(cfg.Rules),
+		notify:     notify.New(cfg.Name, cfg.Page, cfg.Logger, cfg.Channels...),
+		sample:     &host.Sample{}, prev: &host.Sample{}, spare: &host.Sample{},
 		unnamed: make(chan struct{}, 1), silences: map[string]alert.Silence{},
 	}
 	if cfg.Engine != "off" {

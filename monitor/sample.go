@@ -105,10 +105,12 @@ func (m *Monitor) record(now time.Time) {
 		m.rec.Put(share, "requests.of_usual")
 	}
 	host.Record(&m.rec, m.prev, m.sample)
-	m.rec.Put(float64(m.processes.Count()), "procs.count")
+	if count := m.processes.Count(); count > 0 {
+		m.rec.Put(float64(count), "procs.count")
+	}
 	host.RecordSpaces(&m.rec, machine.Spaces, hours)
 	host.RecordTemperatures(&m.rec, machine.Temperatures)
-	m.self.record(&m.rec, now)
+	m.self.record(&m.rec, m.processes, now)
 	switch every := lookEvery(&state); {
 	case state.Time != m.recorded:
 		m.rec.Keep(func() { cluster.Record(&m.rec, &before, &state) })
@@ -287,19 +289,20 @@ type selfUsage struct {
 // selfEvery is the time between two measurements.
 const selfEvery = 5 * time.Second
 
-func (s *selfUsage) record(r *series.Recorder, now time.Time) {
+func (s *selfUsage) record(r *series.Recorder, processes host.ProcessReader, now time.Time) {
 	span := now.Sub(s.at)
 	if span < selfEvery && !s.at.IsZero() {
 		r.Put(s.rate, "self.cpu")
 		r.Put(s.last.Memory, "self.memory")
 		return
 	}
-	usage, ok := host.OwnUsage()
+	usage, ok := processes.OwnUsage(float64(now.UnixNano()) / 1e9)
 	if !ok {
 		return
 	}
-	if !s.at.IsZero() && usage.CPUSeconds >= s.last.CPUSeconds {
-		s.rate = 100 * (usage.CPUSeconds - s.last.CPUSeconds) / span.Seconds()
+	elapsed := usage.ReadAt - s.last.ReadAt
+	if !s.at.IsZero() && elapsed > 0 && usage.CPUSeconds >= s.last.CPUSeconds {
+		s.rate = 100 * (usage.CPUSeconds - s.last.CPUSeconds) / elapsed
 	}
 	s.last, s.at = usage, now
 	r.Put(s.rate, "self.cpu")

@@ -161,6 +161,9 @@ func deadSince(seen, now time.Time) string {
 	return "DEAD " + Ago(now.Sub(seen))
 }
 
+// gapsAsDashes replaces the formatted values that were not measured.
+var gapsAsDashes = strings.NewReplacer("NaN %", "–", "NaN PiB", "–", "NaN", "–")
+
 func (s *Server) textHosts(out io.Writer) {
 	d := s.state.Details()
 	fmt.Fprintf(out, "\nHOST\tCPU\tIOWAIT\tSTEAL\tLOAD\tMEMORY\tPSI c/m/i\tDISK\tNET in/out\n")
@@ -169,9 +172,11 @@ func (s *Server) textHosts(out io.Writer) {
 			fmt.Fprintf(out, "%s\tdead\n", Plain(h.Name))
 			return
 		}
-		fmt.Fprintf(out, "%s\t%.0f %%\t%.0f %%\t%.0f %%\t%.2f\t%s of %s\t%.0f/%.0f/%.0f %%\t%.0f %%\t%s/%s /s\n",
-			Plain(h.Name), 100*h.CPU, 100*h.Iowait, 100*h.Steal, h.Load1, Size(float64(h.Memory)), Size(float64(h.MemoryMax)),
-			100*h.PSICPU, 100*h.PSIMemory, 100*h.PSIIO, 100*h.DiskUtil, Size(h.Rx), Size(h.Tx))
+		m := h.WithGaps()
+		numbers := fmt.Sprintf("%.0f %%\t%.0f %%\t%.0f %%\t%.2f\t%s of %s\t%.0f/%.0f/%.0f %%\t%.0f %%\t%s/%s /s",
+			100*m.CPU, 100*m.Iowait, 100*m.Steal, m.Load1, Size(float64(m.Memory)), Size(float64(m.MemoryMax)),
+			100*m.PSICPU, 100*m.PSIMemory, 100*m.PSIIO, 100*m.DiskUtil, Size(m.Rx), Size(m.Tx))
+		fmt.Fprintf(out, "%s\t%s\n", Plain(h.Name), gapsAsDashes.Replace(numbers))
 	}
 	own := s.state.Host()
 	line(&own)

@@ -136,7 +136,7 @@ func recordStores(r *series.Recorder, old, now *State) {
 
 func recordHosts(r *series.Recorder, now *State) {
 	for i := range now.Hosts {
-		h := &now.Hosts[i]
+		h := now.Hosts[i].WithGaps() // the history ignores NaN
 		if !h.Alive {
 			continue
 		}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -241,6 +242,25 @@ type Host struct {
 	Rx        float64   `json:"rx"`         // bytes a second, without internal interfaces
 	Tx        float64   `json:"tx"`
 	Retrans   float64   `json:"retrans"` // share of TCP segments
+
+	// Missing holds the JSON names of the fields that were not measured and are therefore zero.
+	Missing []string `json:"missing,omitempty"`
+}
+
+// WithGaps returns a copy of h in which the floating-point fields that were not measured are NaN.
+// The copy is for display and for recording; it cannot be encoded as JSON.
+func (h Host) WithGaps() Host {
+	fields := map[string]*float64{
+		"cpu": &h.CPU, "iowait": &h.Iowait, "steal": &h.Steal, "load1": &h.Load1,
+		"psi_cpu": &h.PSICPU, "psi_memory": &h.PSIMemory, "psi_io": &h.PSIIO,
+		"disk_util": &h.DiskUtil, "disk_await": &h.DiskAwait, "rx": &h.Rx, "tx": &h.Tx, "retrans": &h.Retrans,
+	}
+	for _, name := range h.Missing {
+		if field := fields[name]; field != nil {
+			*field = math.NaN()
+		}
+	}
+	return h
 }
 
 // Alert is an alert that a monitor has raised.

@@ -70,10 +70,13 @@ var netColumns = []column[host.Net]{
 	col(netCounter("receive_bytes", "Network device statistic receive_bytes."), func(n *host.Net) float64 { return float64(n.RxBytes) }),
 	col(netCounter("receive_packets", "Network device statistic receive_packets."), func(n *host.Net) float64 { return float64(n.RxPackets) }),
 	col(netCounter("receive_errs", "Network device statistic receive_errs."), func(n *host.Net) float64 { return float64(n.RxErrors) }),
-	col(netCounter("receive_drop", "Network device statistic receive_drop."), func(n *host.Net) float64 { return float64(n.RxDrops) }),
 	col(netCounter("transmit_bytes", "Network device statistic transmit_bytes."), func(n *host.Net) float64 { return float64(n.TxBytes) }),
 	col(netCounter("transmit_packets", "Network device statistic transmit_packets."), func(n *host.Net) float64 { return float64(n.TxPackets) }),
 	col(netCounter("transmit_errs", "Network device statistic transmit_errs."), func(n *host.Net) float64 { return float64(n.TxErrors) }),
+}
+
+var netDropColumns = []column[host.Net]{
+	col(netCounter("receive_drop", "Network device statistic receive_drop."), func(n *host.Net) float64 { return float64(n.RxDrops) }),
 	col(netCounter("transmit_drop", "Network device statistic transmit_drop."), func(n *host.Net) float64 { return float64(n.TxDrops) }),
 }
 
@@ -118,7 +121,15 @@ func collectNets(ch chan<- prometheus.Metric, s *host.Sample) {
 		for _, c := range netColumns {
 			c.emit(ch, c.of(&s.Nets[i]), s.Nets[i].Name)
 		}
+		if s.Has(host.LinuxParts) {
+			for _, c := range netDropColumns {
+				c.emit(ch, c.of(&s.Nets[i]), s.Nets[i].Name)
+			}
+		}
 	}
+}
+
+func collectTCP(ch chan<- prometheus.Metric, s *host.Sample) {
 	for _, c := range tcpColumns {
 		c.emit(ch, c.of(&s.TCP))
 	}

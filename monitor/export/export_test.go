@@ -148,6 +148,24 @@ func TestEveryMetric(t *testing.T) {
 	}
 }
 
+// Parts that the portable sampler has not measured are left out rather than exported as zero.
+func TestMissingPartsAreNotExported(t *testing.T) {
+	c := full()
+	c.sample.Missing = host.LinuxParts | host.SwapPart
+	all := gather(t, c)
+	for name, want := range map[string]bool{
+		"node_load1": true, "node_memory_MemTotal_bytes": true,
+		"node_memory_SwapTotal_bytes": false, "node_memory_Cached_bytes": false, "node_forks_total": false,
+		"node_filefd_allocated": false, "node_netstat_Tcp_CurrEstab": false,
+		"node_network_receive_bytes_total{device=" + c.sample.Nets[0].Name + "}": true,
+		"node_network_receive_drop_total{device=" + c.sample.Nets[0].Name + "}":  false,
+	} {
+		if _, got := all[name]; got != want {
+			t.Errorf("%s exported: %v", name, got)
+		}
+	}
+}
+
 // TestEveryFamily: every family of series of the host has metrics, too.
 func TestEveryFamily(t *testing.T) {
 	all := gather(t, full())

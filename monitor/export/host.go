@@ -1,6 +1,7 @@
 package export
 
 import (
+	"runtime"
 	"strconv"
 	"strings"
 
@@ -95,29 +96,30 @@ var (
 // memoryMetric is a field of /proc/meminfo.
 type memoryMetric struct {
 	metric
-	of func(*host.Memory) uint64
+	part host.Parts
+	of   func(*host.Memory) uint64
 }
 
-func memoryOf(field string, of func(*host.Memory) uint64) memoryMetric {
-	return memoryMetric{gaugeOf("node_memory_"+field+"_bytes", "Memory information field "+field+"_bytes."), of}
+func memoryOf(field string, part host.Parts, of func(*host.Memory) uint64) memoryMetric {
+	return memoryMetric{gaugeOf("node_memory_"+field+"_bytes", "Memory information field "+field+"_bytes."), part, of}
 }
 
 var memoryMetrics = []memoryMetric{
-	memoryOf("MemTotal", func(m *host.Memory) uint64 { return m.Total }),
-	memoryOf("MemFree", func(m *host.Memory) uint64 { return m.Free }),
-	memoryOf("MemAvailable", func(m *host.Memory) uint64 { return m.Available }),
-	memoryOf("Buffers", func(m *host.Memory) uint64 { return m.Buffers }),
-	memoryOf("Cached", func(m *host.Memory) uint64 { return m.Cached }),
-	memoryOf("Slab", func(m *host.Memory) uint64 { return m.Slab }),
-	memoryOf("SReclaimable", func(m *host.Memory) uint64 { return m.Reclaimable }),
-	memoryOf("Dirty", func(m *host.Memory) uint64 { return m.Dirty }),
-	memoryOf("Writeback", func(m *host.Memory) uint64 { return m.Writeback }),
-	memoryOf("AnonPages", func(m *host.Memory) uint64 { return m.AnonPages }),
-	memoryOf("Shmem", func(m *host.Memory) uint64 { return m.Shmem }),
-	memoryOf("SwapTotal", func(m *host.Memory) uint64 { return m.SwapTotal }),
-	memoryOf("SwapFree", func(m *host.Memory) uint64 { return m.SwapFree }),
-	memoryOf("SwapCached", func(m *host.Memory) uint64 { return m.SwapCached }),
-	memoryOf("Committed_AS", func(m *host.Memory) uint64 { return m.Committed }),
+	memoryOf("MemTotal", host.MemoryPart, func(m *host.Memory) uint64 { return m.Total }),
+	memoryOf("MemFree", host.MemoryPart, func(m *host.Memory) uint64 { return m.Free }),
+	memoryOf("MemAvailable", host.MemoryPart, func(m *host.Memory) uint64 { return m.Available }),
+	memoryOf("Buffers", host.LinuxParts, func(m *host.Memory) uint64 { return m.Buffers }),
+	memoryOf("Cached", host.LinuxParts, func(m *host.Memory) uint64 { return m.Cached }),
+	memoryOf("Slab", host.LinuxParts, func(m *host.Memory) uint64 { return m.Slab }),
+	memoryOf("SReclaimable", host.LinuxParts, func(m *host.Memory) uint64 { return m.Reclaimable }),
+	memoryOf("Dirty", host.LinuxParts, func(m *host.Memory) uint64 { return m.Dirty }),
+	memoryOf("Writeback", host.LinuxParts, func(m *host.Memory) uint64 { return m.Writeback }),
+	memoryOf("AnonPages", host.LinuxParts, func(m *host.Memory) uint64 { return m.AnonPages }),
+	memoryOf("Shmem", host.LinuxParts, func(m *host.Memory) uint64 { return m.Shmem }),
+	memoryOf("SwapTotal", host.SwapPart, func(m *host.Memory) uint64 { return m.SwapTotal }),
+	memoryOf("SwapFree", host.SwapPart, func(m *host.Memory) uint64 { return m.SwapFree }),
+	memoryOf("SwapCached", host.LinuxParts, func(m *host.Memory) uint64 { return m.SwapCached }),
+	memoryOf("Committed_AS", host.LinuxParts, func(m *host.Memory) uint64 { return m.Committed }),
 }
 
 // Collect sends the metrics of a sample and of slow. name returns the name and image of a
@@ -127,26 +129,35 @@ func Collect(ch chan<- prometheus.Metric, s *host.Sample, slow Slow, name func(i
 		return
 	}
 	collectCPU(ch, s)
-	for _, f := range memoryMetrics {
-		f.emit(ch, float64(f.of(&s.Memory)))
+	if s.Has(host.LoadPart) {
+		load1.emit(ch, s.Load.One)
+		load5.emit(ch, s.Load.Five)
+		load15.emit(ch, s.Load.Fifteen)
 	}
-	vmSwapIn.emit(ch, float64(s.VM.SwapIn))
-	vmSwapOut.emit(ch, float64(s.VM.SwapOut))
-	vmFault.emit(ch, float64(s.VM.Faults))
-	vmMajor.emit(ch, float64(s.VM.MajorFaults))
-	vmOOM.emit(ch, float64(s.VM.OOMKills))
-	collectLimits(ch, s)
+	for _, f := range memoryMetrics {
+		if s.Has(f.part) {
+			f.emit(ch, float64(f.of(&s.Memory)))
+		}
+	}
+	if s.Has(host.LinuxParts) {
+		collectKernelCounters(ch, s)
+		collectLimits(ch, s)
+		collectTCP(ch, s)
+	}
 	collectPressure(ch, &s.Pressure)
 	collectDisks(ch, s.Disks)
 	collectSpaces(ch, slow.Spaces)
 	collectNets(ch, s)
 	if i := &slow.Inventory; i.Kernel != "" {
-		uname.emit(ch, 1, "(none)", i.Arch, i.Host, i.Kernel, "Linux", i.Version)
+		uname.emit(ch, 1, "(none)", i.Arch, i.Host, i.Kernel, systemName(), i.Version)
 	}
 	collectInterfaces(ch, slow.Interfaces)
 	collectTemperatures(ch, slow.Temperatures)
 	collectContainers(ch, s.Containers, name)
 }
+
+// systemName returns the name of the operating system as uname prints it.
+func systemName() string { return strings.ToUpper(runtime.GOOS[:1]) + runtime.GOOS[1:] }
 
 // Slow is what is read less often than every second.
 type Slow struct {
@@ -203,9 +214,14 @@ func collectCPU(ch chan<- prometheus.Metric, s *host.Sample) {
 		cpuGuest.emit(ch, float64(c.Guest)/host.UserHZ, cpu, "user")
 		cpuGuest.emit(ch, float64(c.GuestNice)/host.UserHZ, cpu, "nice")
 	}
-	load1.emit(ch, s.Load.One)
-	load5.emit(ch, s.Load.Five)
-	load15.emit(ch, s.Load.Fifteen)
+}
+
+func collectKernelCounters(ch chan<- prometheus.Metric, s *host.Sample) {
+	vmSwapIn.emit(ch, float64(s.VM.SwapIn))
+	vmSwapOut.emit(ch, float64(s.VM.SwapOut))
+	vmFault.emit(ch, float64(s.VM.Faults))
+	vmMajor.emit(ch, float64(s.VM.MajorFaults))
+	vmOOM.emit(ch, float64(s.VM.OOMKills))
 	running.emit(ch, float64(s.Stat.Running))
 	blocked.emit(ch, float64(s.Stat.Blocked))
 	switches.emit(ch, float64(s.Stat.Context))

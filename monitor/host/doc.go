@@ -1,6 +1,7 @@
-// Package host reads the metrics of a Linux machine from /proc and /sys: CPU, pressure,
-// memory, disks, network, TCP, kernel limits, containers (by their cgroup files) and
-// processes.
+// Package host reads the metrics of a machine. On Linux it reads /proc and /sys: CPU, pressure,
+// memory, disks, network, TCP, kernel limits, containers (from their cgroup files) and processes.
+// Systems without /proc, such as macOS, get portable readers that are built on gopsutil and
+// provide fewer metrics. NewReaders chooses between the two.
 //
 // Each kind of metric has a file with its type, the parser of the kernel's file and the
 // function that records its series. Parsers take the bytes of a file, accept any input and

@@ -11,8 +11,6 @@ import (
 	"github.com/shirou/gopsutil/v3/host"
 )
 
-// Only this file uses gopsutil: it is too slow for every second.
-
 // Inventory describes the machine and its operating system.
 type Inventory struct {
 	Host           string    `json:"host"`

@@ -11,6 +11,10 @@ type Memory struct {
 	Slab, Reclaimable, Dirty, Writeback, AnonPages uint64
 	Shmem, SwapTotal, SwapFree, SwapCached         uint64
 	Committed, HugeTotal, HugeFree                 uint64 // the last two in pages
+
+	// SwapGrows is set if the system adds swap space on demand. Nearly full swap space is then
+	// normal, so the used percentage is not recorded and raises no alert.
+	SwapGrows bool
 }
 
 // Used returns the memory that cannot be freed without swapping.
@@ -114,23 +118,31 @@ func ParseVM(b []byte, v *VM) {
 	}
 }
 
-func recordMemory(r *series.Recorder, old, now *Sample, dt float64) {
-	m := &now.Memory
+func recordMemory(r *series.Recorder, m *Memory) {
 	r.Put(float64(m.Total), "mem.total")
 	r.Put(float64(m.Used()), "mem.used")
 	r.Put(float64(m.Available), "mem.available")
 	r.Put(float64(m.Free), "mem.free")
+	r.Put(series.Percent(float64(m.Available), float64(m.Total)), "mem.available_share")
+}
+
+func recordSwap(r *series.Recorder, m *Memory) {
+	used := float64(m.SwapTotal - min(m.SwapFree, m.SwapTotal))
+	r.Put(float64(m.SwapTotal), "swap.total")
+	r.Put(used, "swap.used")
+	if m.SwapTotal > 0 && !m.SwapGrows {
+		r.Put(series.Percent(used, float64(m.SwapTotal)), "swap.used_share")
+	}
+}
+
+// recordKernelMemory records the memory metrics that only Linux provides.
+func recordKernelMemory(r *series.Recorder, old, now *Sample, dt float64) {
+	m := &now.Memory
 	r.Put(float64(m.Buffers), "mem.buffers")
 	r.Put(float64(m.Cached), "mem.cached")
 	r.Put(float64(m.Slab), "mem.slab")
 	r.Put(float64(m.Dirty), "mem.dirty")
 	r.Put(float64(m.AnonPages), "mem.anon")
-	r.Put(series.Percent(float64(m.Available), float64(m.Total)), "mem.available_share")
-	r.Put(float64(m.SwapTotal), "swap.total")
-	if m.SwapTotal > 0 {
-		r.Put(series.Percent(float64(m.SwapTotal-min(m.SwapFree, m.SwapTotal)), float64(m.SwapTotal)), "swap.used_share")
-	}
-	r.Put(float64(m.SwapTotal-min(m.SwapFree, m.SwapTotal)), "swap.used")
 	r.Put(float64(pageSize)*series.Rate(old.VM.SwapIn, now.VM.SwapIn, dt), "swap.in")
 	r.Put(float64(pageSize)*series.Rate(old.VM.SwapOut, now.VM.SwapOut, dt), "swap.out")
 	r.Put(series.Rate(old.VM.MajorFaults, now.VM.MajorFaults, dt), "mem.major_faults")

@@ -45,6 +45,7 @@ type mount struct {
 var onDisk = map[string]bool{
 	"ext2": true, "ext3": true, "ext4": true, "xfs": true, "btrfs": true, "zfs": true, "f2fs": true, "jfs": true,
 	"reiserfs": true, "bcachefs": true, "vfat": true, "exfat": true, "ntfs": true, "ntfs3": true, "hfsplus": true, "apfs": true,
+	"hfs": true, "msdos": true, "ufs": true,
 }
 
 // internalMounts are managed by the kernel, and what is below engineMounts by container engines. A disk
@@ -79,6 +80,12 @@ func parseMounts(text string) []mount {
 			len(tail) > 2 && slices.Contains(strings.Split(tail[2], ","), "ro")
 		all = append(all, m)
 	}
+	return oneMountPerDevice(all)
+}
+
+// oneMountPerDevice keeps the mount with the shortest path for each device, and sorts the result
+// by mount point.
+func oneMountPerDevice(all []mount) []mount {
 	slices.SortStableFunc(all, func(a, b mount) int { return cmp.Compare(len(a.point), len(b.point)) })
 	seen := map[string]bool{}
 	all = slices.DeleteFunc(all, func(m mount) bool {

@@ -71,16 +71,21 @@ func recordNetwork(r *series.Recorder, old, now *Sample, dt float64) {
 		r.Put(series.Rate(o.RxPackets, n.RxPackets, dt), "net", n.Name, "rx_packets")
 		r.Put(series.Rate(o.TxPackets, n.TxPackets, dt), "net", n.Name, "tx_packets")
 		r.Put(series.Rate(o.RxErrors+o.TxErrors, n.RxErrors+n.TxErrors, dt), "net", n.Name, "errors")
-		drops := series.Rate(o.RxDrops+o.TxDrops, n.RxDrops+n.TxDrops, dt)
-		packets := series.Rate(o.RxPackets+o.TxPackets, n.RxPackets+n.TxPackets, dt)
-		r.Put(drops, "net", n.Name, "drops")
-		r.Put(series.Percent(drops, drops+packets), "net", n.Name, "drop_share")
+		if now.Has(LinuxParts) {
+			drops := series.Rate(o.RxDrops+o.TxDrops, n.RxDrops+n.TxDrops, dt)
+			packets := series.Rate(o.RxPackets+o.TxPackets, n.RxPackets+n.TxPackets, dt)
+			r.Put(drops, "net", n.Name, "drops")
+			r.Put(series.Percent(drops, drops+packets), "net", n.Name, "drop_share")
+		}
 		if n.layer == physical || !wired && !n.Local() {
 			rx, tx = rx+in, tx+out
 		}
 	}
 	r.Put(rx, "net.rx")
 	r.Put(tx, "net.tx")
+}
+
+func recordTCP(r *series.Recorder, old, now *Sample, dt float64) {
 	o, n := &old.TCP, &now.TCP
 	r.Put(float64(n.Established), "tcp.established")
 	r.Put(series.Rate(o.ActiveOpens, n.ActiveOpens, dt), "tcp.active_opens")

@@ -24,6 +24,8 @@ type Process struct {
 	Write   float64 `json:"write"`
 	Command string  `json:"command,omitempty"` // set by Top
 	Own     bool    `json:"own,omitempty"`     // it is a pingd
+	// Partial is set if Threads, Read, Write and Command were not measured.
+	Partial bool `json:"partial,omitempty"`
 
 	ticks, start uint64
 	seen         float64 // time at which ticks was read, in seconds

@@ -31,7 +31,30 @@ type Sample struct {
 	Limits     Limits
 	Clock      Clock
 	Containers []Container
+
+	// Missing lists the parts that the portable sampler has not measured. Their fields are zero,
+	// and they are neither recorded nor exported.
+	Missing Parts
+	// CoreCount is the number of cores on systems that have no per-core times in Stat.
+	CoreCount int
 }
+
+// Parts is a set of the parts of a Sample.
+type Parts uint8
+
+// The parts of a Sample.
+const (
+	CPUPart     Parts = 1 << iota // user, system and idle time
+	LoadPart                      // the load averages
+	MemoryPart                    // total, free and available memory
+	SwapPart                      // total and free swap space
+	DiskPart                      // the I/O counters of disks
+	NetworkPart                   // bytes, packets and errors of network interfaces
+	LinuxParts                    // everything else, which only /proc provides
+)
+
+// Has reports whether all the given parts were measured.
+func (s *Sample) Has(parts Parts) bool { return s.Missing&parts == 0 }
 
 // Sampler reads samples. Create it with NewSampler. Not for concurrent use.
 type Sampler struct {
@@ -181,10 +204,30 @@ func Record(r *series.Recorder, old, now *Sample) {
 	if dt <= 0 {
 		return
 	}
-	recordCPU(r, old, now, dt)
-	recordMemory(r, old, now, dt)
-	recordDisks(r, old, now, dt)
-	recordNetwork(r, old, now, dt)
-	recordContainers(r, old, now, dt)
-	recordLimits(r, now)
+	// A rate needs its counter in both samples.
+	if old.Has(CPUPart) && now.Has(CPUPart) {
+		recordCPU(r, old, now)
+	}
+	if now.Has(LoadPart) {
+		recordLoad(r, now)
+	}
+	if now.Has(MemoryPart) {
+		recordMemory(r, &now.Memory)
+	}
+	if now.Has(SwapPart) {
+		recordSwap(r, &now.Memory)
+	}
+	if old.Has(DiskPart) && now.Has(DiskPart) {
+		recordDisks(r, old, now, dt)
+	}
+	if old.Has(NetworkPart) && now.Has(NetworkPart) {
+		recordNetwork(r, old, now, dt)
+	}
+	if now.Has(LinuxParts) {
+		recordScheduler(r, old, now, dt)
+		recordKernelMemory(r, old, now, dt)
+		recordTCP(r, old, now, dt)
+		recordContainers(r, old, now, dt)
+		recordLimits(r, now)
+	}
 }

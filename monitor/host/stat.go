@@ -114,7 +114,7 @@ func ParseLoad(b []byte) (l Load) {
 	return l
 }
 
-func recordCPU(r *series.Recorder, old, now *Sample, dt float64) {
+func recordCPU(r *series.Recorder, old, now *Sample) {
 	o, n := &old.Stat.Total, &now.Stat.Total
 	total := series.Rate(o.Total(), n.Total(), 1)
 	pct := func(o, n uint64) float64 { return series.Percent(series.Rate(o, n, 1), total) }
@@ -122,22 +122,31 @@ func recordCPU(r *series.Recorder, old, now *Sample, dt float64) {
 	system, irq := pct(o.System, n.System), pct(o.IRQ+o.SoftIRQ, n.IRQ+n.SoftIRQ)
 	steal := pct(o.Steal, n.Steal)
 	r.Put(user, "cpu.user")
-	r.Put(nice, "cpu.nice")
 	r.Put(system, "cpu.system")
-	r.Put(irq, "cpu.irq")
-	r.Put(pct(o.Iowait, n.Iowait), "cpu.iowait")
-	r.Put(steal, "cpu.steal")
+	if now.Has(LinuxParts) {
+		r.Put(nice, "cpu.nice")
+		r.Put(irq, "cpu.irq")
+		r.Put(pct(o.Iowait, n.Iowait), "cpu.iowait")
+		r.Put(steal, "cpu.steal")
+	}
 	r.Put(user+nice+system+irq+steal, "cpu.busy")
-	online := 0
 	for i := range min(len(old.Stat.Cores), len(now.Stat.Cores)) {
 		o, n := &old.Stat.Cores[i], &now.Stat.Cores[i]
 		if n.Total() == 0 {
 			continue // offline
 		}
-		online++
 		all := series.Rate(o.Total(), n.Total(), 1)
 		idle := series.Rate(o.Idle+o.Iowait, n.Idle+n.Iowait, 1)
 		r.Put(series.Percent(all-idle, all), "cpu.core", coreName(i))
+	}
+}
+
+func recordLoad(r *series.Recorder, now *Sample) {
+	online := now.CoreCount
+	for _, core := range now.Stat.Cores {
+		if core.Total() > 0 {
+			online++
+		}
 	}
 	r.Put(now.Load.One, "load.1")
 	r.Put(now.Load.Five, "load.5")
@@ -145,6 +154,9 @@ func recordCPU(r *series.Recorder, old, now *Sample, dt float64) {
 	if online > 0 {
 		r.Put(100*now.Load.Fifteen/float64(online), "load.15_share")
 	}
+}
+
+func recordScheduler(r *series.Recorder, old, now *Sample, dt float64) {
 	r.Put(float64(now.Stat.Running), "procs.running")
 	r.Put(float64(now.Stat.Blocked), "procs.blocked")
 	r.Put(series.Rate(old.Stat.Context, now.Stat.Context, dt), "procs.switches")

@@ -14,26 +14,8 @@ const maxCommand = 160
 // Top returns the n processes that use most CPU, the n with most memory, the n with most
 // I/O and every pingd, busiest first, with their command lines.
 func (t *ProcessTable) Top(n int) []Process {
-	picked := make([]*processRow, 0, 3*n)
-	pick := func(r *processRow) {
-		if !slices.Contains(picked, r) {
-			picked = append(picked, r)
-		}
-	}
 	t.rank = slices.DeleteFunc(t.rank, func(r *processRow) bool { return t.all[r.PID] != r })
-	for _, order := range [...]func(a, b *processRow) int{byCPU, byMemory, byIO} {
-		slices.SortFunc(t.rank, order)
-		for _, r := range t.rank[:min(n, len(t.rank))] {
-			pick(r)
-		}
-	}
-	for _, r := range t.rank {
-		if r.Name == "pingd" {
-			r.Own = true
-			pick(r)
-		}
-	}
-	slices.SortFunc(picked, byCPU)
+	picked := selectTop(t.rank, n, byCPU, byMemory, byIO)
 	out := make([]Process, len(picked))
 	for i, r := range picked {
 		if !r.hasCommand {
@@ -44,6 +26,31 @@ func (t *ProcessTable) Top(n int) []Process {
 		out[i].Command = r.command
 	}
 	return out
+}
+
+// selectTop returns the first n rows in each of the given orders, and every pingd, busiest first.
+// It reorders rows.
+func selectTop(rows []*processRow, n int, orders ...func(a, b *processRow) int) []*processRow {
+	picked := make([]*processRow, 0, len(orders)*n)
+	pick := func(r *processRow) {
+		if !slices.Contains(picked, r) {
+			picked = append(picked, r)
+		}
+	}
+	for _, order := range orders {
+		slices.SortFunc(rows, order)
+		for _, r := range rows[:min(n, len(rows))] {
+			pick(r)
+		}
+	}
+	for _, r := range rows {
+		if r.Name == "pingd" {
+			r.Own = true
+			pick(r)
+		}
+	}
+	slices.SortFunc(picked, byCPU)
+	return picked
 }
 
 // commandOf returns the command line of a process, nothing for threads of the kernel.

@@ -7,19 +7,37 @@ import (
 	"pingd/monitor/cluster"
 )
 
-// Host summarizes this machine, from the newest second, for other monitors.
+// Host summarizes the newest second of this machine for other monitors.
 func (st *State) Host() cluster.Host {
-	v := func(name string) float64 { f, _ := st.History.Value(name); return f }
+	var missing []string
+	value := func(field, series string) float64 {
+		v, ok := st.History.Value(series)
+		if !ok {
+			missing = append(missing, field)
+		}
+		return v
+	}
 	_, newest := st.History.Bounds()
 	m := st.Machine()
 	h := cluster.Host{
 		Name: st.Name, Time: time.Unix(newest, 0).UTC(), Alive: true, Cores: m.Inventory.Cores,
-		CPU: v("cpu.busy") / 100, Iowait: v("cpu.iowait") / 100, Steal: v("cpu.steal") / 100, Load1: v("load.1"),
-		Memory: uint64(v("mem.used")), MemoryMax: uint64(v("mem.total")), Swap: uint64(v("swap.used")),
-		PSICPU: v("psi.cpu") / 100, PSIMemory: v("psi.memory") / 100, PSIIO: v("psi.io") / 100,
-		DiskUtil: v("disk.util") / 100, DiskAwait: v("disk.await"),
-		Rx: v("net.rx"), Tx: v("net.tx"), Retrans: v("tcp.retrans") / 100,
+		CPU:       value("cpu", "cpu.busy") / 100,
+		Iowait:    value("iowait", "cpu.iowait") / 100,
+		Steal:     value("steal", "cpu.steal") / 100,
+		Load1:     value("load1", "load.1"),
+		Memory:    uint64(value("memory", "mem.used")),
+		MemoryMax: uint64(value("memory_max", "mem.total")),
+		Swap:      uint64(value("swap", "swap.used")),
+		PSICPU:    value("psi_cpu", "psi.cpu") / 100,
+		PSIMemory: value("psi_memory", "psi.memory") / 100,
+		PSIIO:     value("psi_io", "psi.io") / 100,
+		DiskUtil:  value("disk_util", "disk.util") / 100,
+		DiskAwait: value("disk_await", "disk.await"),
+		Rx:        value("rx", "net.rx"),
+		Tx:        value("tx", "net.tx"),
+		Retrans:   value("retrans", "tcp.retrans") / 100,
 	}
+	h.Missing = missing
 	for i := range m.Spaces {
 		if s := &m.Spaces[i]; !strings.HasPrefix(s.Mount, "/boot") {
 			h.Space = max(h.Space, s.Used())

@@ -291,8 +291,8 @@ func hosts(s *Snapshot) *table {
 	t := &table{head: []string{"HOST ", "CPU", "IOWAIT", "STEAL", "LOAD", "MEMORY", "PSI C/M/I", "DISK", "SPACE", "IN", "OUT"}}
 	v := s.value
 	add := func(host string, cpu, iowait, steal, load, mem, pc, pm, pi, disk, space, rx, tx float64) {
-		t.add(name(host), Span{percent(cpu), level(cpu, 85, 95)}, text(percent(iowait)), text(percent(steal)), text(fmt.Sprintf("%.2f", load)), text(size(mem)),
-			text(fmt.Sprintf("%.0f/%.0f/%.0f", pc, pm, pi)), text(percent(disk)), Span{percent(space), level(space, 90, 98)}, text(size(rx)+"/s"), text(size(tx)+"/s"))
+		t.add(name(host), Span{percent(cpu), level(cpu, 85, 95)}, text(percent(iowait)), text(percent(steal)), text(gapsAsDashes("%.2f", load)), text(size(mem)),
+			text(gapsAsDashes("%.0f/%.0f/%.0f", pc, pm, pi)), text(percent(disk)), Span{percent(space), level(space, 90, 98)}, text(size(rx)+"/s"), text(size(tx)+"/s"))
 	}
 	space := 0.0
 	for i := range s.Details.Spaces {
@@ -305,6 +305,7 @@ func hosts(s *Snapshot) *table {
 		case !h.Alive:
 			t.add(name(h.Name), Span{"✕ dead", Bad})
 		default:
+			h := h.WithGaps()
 			add(h.Name, 100*h.CPU, 100*h.Iowait, 100*h.Steal, h.Load1, float64(h.Memory), 100*h.PSICPU, 100*h.PSIMemory, 100*h.PSIIO, 100*h.DiskUtil, 100*h.Space, h.Rx, h.Tx)
 		}
 	}
@@ -321,8 +322,12 @@ func processes(s *Snapshot) *table {
 		if p.Own {
 			style = Good
 		}
-		t.add(Span{api.Plain(p.Name), style}, plain(p.PID), text(percent(100*p.CPU)), text(size(float64(p.RSS))), text(size(p.Read)+"/s"), text(size(p.Write)+"/s"),
-			plain(p.Threads), Span{api.Plain(p.Command), Dim})
+		read, write, threads := text(size(p.Read)+"/s"), text(size(p.Write)+"/s"), plain(p.Threads)
+		if p.Partial {
+			read, write, threads = text("–"), text("–"), text("–")
+		}
+		t.add(Span{api.Plain(p.Name), style}, plain(p.PID), text(percent(100*p.CPU)), text(size(float64(p.RSS))), read, write,
+			threads, Span{api.Plain(p.Command), Dim})
 	}
 	return t
 }
@@ -378,6 +383,11 @@ func rate(v float64) string {
 		return short(v/1e3) + "k"
 	}
 	return short(v)
+}
+
+// gapsAsDashes formats numbers and shows a dash for each number that was not measured.
+func gapsAsDashes(format string, numbers ...any) string {
+	return strings.ReplaceAll(fmt.Sprintf(format, numbers...), "NaN", "–")
 }
 
 func percent(v float64) string {

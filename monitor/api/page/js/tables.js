@@ -35,7 +35,7 @@ const sheets = [
       bar(u, fmt(u, "pct")), fmt(now(`space.${s.mount}.inodes`), "pct"), isNum(h) ? st(h < 48 ? "warn" : "", span(h * 3600)) : "–"]; }) },
   { id: "processes", title: "Processes", half: true, head: ["process", "pid", "cpu", "memory", "read", "write", "threads", "state", "command"], left: [0, 8],
     rows: () => (state.details?.processes || []).slice(0, 16).map((p) => [p.own ? { t: p.name, c: "own" } : p.name, dim(p.pid), bar(p.cpu * 100 / (state.details.inventory.cores || 1), fmt(p.cpu * 100, "pct")), fmt(p.rss, "bytes"),
-      fmt(p.read, "flow"), fmt(p.write, "flow"), p.threads, dim(p.state), { t: p.command || "", c: "dim cut l", title: p.command }]) },
+      ...(p.partial ? ["–", "–", "–"] : [fmt(p.read, "flow"), fmt(p.write, "flow"), p.threads]), dim(p.state), { t: p.command || "", c: "dim cut l", title: p.command }]) },
 ];
 
 // Servers are a row each, or one for each proxy. Those that are ticked are drained together.
@@ -125,7 +125,8 @@ function hostRows() {
   const own = { name: me, alive: true, cpu: now("cpu.busy") / 100, iowait: now("cpu.iowait") / 100, steal: now("cpu.steal") / 100, load1: now("load.1"),
     memory: now("mem.used"), memory_max: now("mem.total"), swap: now("swap.used"), psi_cpu: now("psi.cpu") / 100, psi_memory: now("psi.memory") / 100, psi_io: now("psi.io") / 100,
     disk_util: now("disk.util") / 100, disk_await: now("disk.await"), space: Math.max(0, ...(state.details?.spaces || []).map((s) => now(`space.${s.mount}.used`) / 100).filter(isNum)), rx: now("net.rx"), tx: now("net.tx"), retrans: now("tcp.retrans") / 100 };
-  const others = (state.cluster?.hosts || []).filter((h) => h.name !== own.name);
+  const others = (state.cluster?.hosts || []).filter((h) => h.name !== own.name)
+    .map((h) => ({ ...h, ...Object.fromEntries((h.missing || []).map((field) => [field, NaN])) }));
   const p = (v) => fmt(v * 100, "pct");
   return [own, ...others].sort((a, b) => byName(a.name, b.name)).map((h) => {
     const name = hasCluster() ? { t: "", acts: [[h.name, () => showNode(h.name), h.name === me ? "on" : ""]] } : h.name;
