@@ -26,7 +26,7 @@ var arrows = map[string][]string{
 	"counter":               {"proxy/http1"},
 	"sentinel":              {"kv/resp", "kv/socket"},
 	"monitor":               {"monitor"},
-	"monitor/clusterstatus": {"cmd/pingd", "counter", "kv", "kv/client", "kv/replica", "monitor", "proxy"},
+	"monitor/clusterstatus": {"counter", "kv", "kv/client", "kv/replica", "monitor", "proxy"},
 	"kv":                    {"kv/client", "kv/engine", "kv/replica", "kv/resp", "kv/server"},
 	"kv/backoff":            {},
 	"kv/backup":             {"kv/engine", "kv/rdb", "kv/spec"},

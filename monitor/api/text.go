@@ -12,6 +12,7 @@ import (
 	"pingd/monitor/alert"
 	"pingd/monitor/cluster"
 	"pingd/monitor/host"
+	"pingd/monitor/termtext"
 )
 
 // wantsText reports whether the client prefers plain text: it asks for it, or is a command
@@ -45,7 +46,7 @@ func (s *Server) WriteText(w io.Writer, now time.Time) {
 	if st.HasCluster {
 		what = "cluster"
 	}
-	fmt.Fprintf(out, "pingd %s  %s %s: %s\n  %s\n", st.Version, what, v.Word, Headline(&v, now), Plain(v.Why))
+	fmt.Fprintf(out, "pingd %s  %s %s: %s\n  %s\n", st.Version, what, v.Word, Headline(&v, now), termtext.Sanitize(v.Why))
 	textProblems(out, st.Problems(now), now)
 	if st.HasCluster {
 		textCluster(out, st.Cluster(), now)
@@ -57,13 +58,13 @@ func (s *Server) WriteText(w io.Writer, now time.Time) {
 		fmt.Fprintf(out, "\nEVENTS (UTC)\n")
 	}
 	for _, e := range events {
-		fmt.Fprintf(out, "  %s\t%s\t%s\n", e.Time.UTC().Format(time.TimeOnly), severityMark(e.Severity), Plain(e.Text))
+		fmt.Fprintf(out, "  %s\t%s\t%s\n", e.Time.UTC().Format(time.TimeOnly), severityMark(e.Severity), termtext.Sanitize(e.Text))
 	}
 }
 
 // Headline returns the verdict's headline with its duration, as every text for a terminal has it.
 func Headline(v *cluster.Verdict, now time.Time) string {
-	text := Plain(v.Title())
+	text := termtext.Sanitize(v.Title())
 	if v.Word != cluster.OK && !v.Since.IsZero() {
 		text += ", for " + Ago(now.Sub(v.Since))
 	}
@@ -90,9 +91,9 @@ func textProblems(out io.Writer, all []cluster.Problem, now time.Time) {
 	fmt.Fprintf(out, "\nALERT\tSINCE\tNODE\t\n")
 	for i := range all {
 		p := &all[i]
-		fmt.Fprintf(out, "%s\t%s\t%s\t%s\n", Label(p), Ago(now.Sub(time.Unix(p.Since, 0))), Plain(p.Node), Plain(p.Title))
+		fmt.Fprintf(out, "%s\t%s\t%s\t%s\n", Label(p), Ago(now.Sub(time.Unix(p.Since, 0))), termtext.Sanitize(p.Node), termtext.Sanitize(p.Title))
 		if p.Do != "" && !p.Quiet && !p.Silenced {
-			fmt.Fprintf(out, "\t\t\tdo: %s\n", Plain(p.Do))
+			fmt.Fprintf(out, "\t\t\tdo: %s\n", termtext.Sanitize(p.Do))
 		}
 	}
 }
@@ -112,7 +113,7 @@ func Label(p *cluster.Problem) string {
 
 func textCluster(out io.Writer, c cluster.State, now time.Time) {
 	if c.Error != "" {
-		fmt.Fprintf(out, "  ! old data: %s\n", Plain(c.Error))
+		fmt.Fprintf(out, "  ! old data: %s\n", termtext.Sanitize(c.Error))
 	}
 	fmt.Fprintf(out, "\nSTORE\tSTATE\tTERM\tCOMMIT\tAPPLIED\tLAG\tCONTACT\n")
 	for i := range c.Stores {
@@ -124,7 +125,7 @@ func textCluster(out io.Writer, c cluster.State, now time.Time) {
 		case n.Name == c.Leader:
 			state = "★ leader"
 		}
-		fmt.Fprintf(out, "%s\t%s\t%d\t%d\t%d\t%d\t%.0f ms\n", Plain(n.Name), Plain(state), n.Term, n.Commit, n.Applied, n.Lag, n.LastContactMS)
+		fmt.Fprintf(out, "%s\t%s\t%d\t%d\t%d\t%d\t%.0f ms\n", termtext.Sanitize(n.Name), termtext.Sanitize(state), n.Term, n.Commit, n.Applied, n.Lag, n.LastContactMS)
 	}
 	if len(c.Counters) > 0 {
 		fmt.Fprintf(out, "\nCOUNTER\tSTATE\tVISITS\tADDRESS\n")
@@ -135,7 +136,7 @@ func textCluster(out io.Writer, c cluster.State, now time.Time) {
 		if !n.Alive {
 			state = deadSince(n.LastSeen, now)
 		}
-		fmt.Fprintf(out, "%s\t%s\t%d\t%s\n", Plain(n.Name), state, n.Visits, Plain(n.Addr))
+		fmt.Fprintf(out, "%s\t%s\t%d\t%s\n", termtext.Sanitize(n.Name), state, n.Visits, termtext.Sanitize(n.Addr))
 	}
 	for i := range c.Proxies {
 		textProxy(out, &c.Proxies[i], now)
@@ -147,10 +148,10 @@ func textProxy(out io.Writer, p *cluster.Proxy, now time.Time) {
 	if !p.Alive {
 		state = deadSince(p.LastSeen, now)
 	}
-	fmt.Fprintf(out, "\nPROXY %s\t%s\t%d requests\t%d errors\t%d connections\n", Plain(p.Name), state, p.Requests, p.Errors, p.Connections)
+	fmt.Fprintf(out, "\nPROXY %s\t%s\t%d requests\t%d errors\t%d connections\n", termtext.Sanitize(p.Name), state, p.Requests, p.Errors, p.Connections)
 	for j := range p.Backends {
 		b := &p.Backends[j]
-		fmt.Fprintf(out, "  %s\t%s\t%s\t%d requests\t%s\n", Plain(b.Name), Plain(b.State), Plain(b.Addr), b.Requests, Plain(b.Check))
+		fmt.Fprintf(out, "  %s\t%s\t%s\t%d requests\t%s\n", termtext.Sanitize(b.Name), termtext.Sanitize(b.State), termtext.Sanitize(b.Addr), b.Requests, termtext.Sanitize(b.Check))
 	}
 }
 
@@ -169,14 +170,14 @@ func (s *Server) textHosts(out io.Writer) {
 	fmt.Fprintf(out, "\nHOST\tCPU\tIOWAIT\tSTEAL\tLOAD\tMEMORY\tPSI c/m/i\tDISK\tNET in/out\n")
 	line := func(h *cluster.Host) {
 		if !h.Alive {
-			fmt.Fprintf(out, "%s\tdead\n", Plain(h.Name))
+			fmt.Fprintf(out, "%s\tdead\n", termtext.Sanitize(h.Name))
 			return
 		}
 		m := h.WithGaps()
 		numbers := fmt.Sprintf("%.0f %%\t%.0f %%\t%.0f %%\t%.2f\t%s of %s\t%.0f/%.0f/%.0f %%\t%.0f %%\t%s/%s /s",
 			100*m.CPU, 100*m.Iowait, 100*m.Steal, m.Load1, Size(float64(m.Memory)), Size(float64(m.MemoryMax)),
 			100*m.PSICPU, 100*m.PSIMemory, 100*m.PSIIO, 100*m.DiskUtil, Size(m.Rx), Size(m.Tx))
-		fmt.Fprintf(out, "%s\t%s\n", Plain(h.Name), gapsAsDashes.Replace(numbers))
+		fmt.Fprintf(out, "%s\t%s\n", termtext.Sanitize(h.Name), gapsAsDashes.Replace(numbers))
 	}
 	own := s.state.Host()
 	line(&own)
@@ -188,25 +189,15 @@ func (s *Server) textHosts(out io.Writer) {
 	}
 	textSpaces(out, d.Spaces)
 	for _, warning := range d.Warnings {
-		fmt.Fprintf(out, "  ! %s\n", Plain(warning))
+		fmt.Fprintf(out, "  ! %s\n", termtext.Sanitize(warning))
 	}
 }
 
 func textSpaces(out io.Writer, spaces []host.Space) {
 	for i := range spaces {
 		s := &spaces[i]
-		fmt.Fprintf(out, "  %s\t%.0f %% of %s used\n", Plain(s.Mount), 100*s.Used(), Size(float64(s.Size)))
+		fmt.Fprintf(out, "  %s\t%.0f %% of %s used\n", termtext.Sanitize(s.Mount), 100*s.Used(), Size(float64(s.Size)))
 	}
-}
-
-// Plain replaces control characters by dots, so that names cannot control a terminal.
-func Plain(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r >= 0x7f && r < 0xa0 || r == '\u2028' || r == '\u2029' || r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 {
-			return '.'
-		}
-		return r
-	}, s)
 }
 
 // Size formats bytes with a binary unit and three digits.

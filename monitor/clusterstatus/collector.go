@@ -16,10 +16,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"pingd/cmd/pingd/node/admin"
 	"pingd/counter"
 	"pingd/kv"
 	"pingd/monitor"
+	"pingd/monitor/adminclient"
 	"pingd/monitor/api"
 	"pingd/monitor/cluster"
 	"pingd/proxy"
@@ -87,7 +87,7 @@ func New(store Watcher, secrets []string, dialTLS func(ctx context.Context, netw
 	transport := &http.Transport{MaxIdleConnsPerHost: 2, DialTLSContext: dialTLS}
 	c := &Collector{
 		store: store, secrets: secrets, log: log, scheme: "http", listed: make(chan struct{}), silent: newSilentProcesses(),
-		transport: transport, http: http.Client{Transport: admin.LoggedIn(transport, secrets)},
+		transport: transport, http: http.Client{Transport: adminclient.LoggedIn(transport, secrets)},
 	}
 	if dialTLS != nil {
 		c.scheme = "https"
@@ -300,7 +300,7 @@ func (c *Collector) Peer(node string) (api.Peer, bool) {
 		if n.Name == node && n.Admin != "" && slices.Contains(n.Roles, "monitor") {
 			p := api.Peer{Base: c.scheme + "://" + n.Admin, Header: http.Header{}}
 			if len(c.secrets) > 0 {
-				admin.Authorize(p.Header, c.secrets[0])
+				adminclient.Authorize(p.Header, c.secrets[0])
 			}
 			return p, true
 		}

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"pingd/cmd/pingd/node/admin"
+	"pingd/monitor/adminclient"
 	"pingd/monitor/api"
 	"pingd/monitor/cluster"
 )
@@ -48,7 +48,7 @@ func (c *Collector) Troubles(ctx context.Context) ([]cluster.Event, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	found := make([]admin.LastLines, len(nodes))
+	found := make([]adminclient.LastLines, len(nodes))
 	errs := make([]error, len(nodes))
 	each(len(nodes), func(i int) {
 		if c.silent.lastTimeout(nodes[i].Admin) != nil {
@@ -98,7 +98,7 @@ func (c *Collector) LogLines(ctx context.Context, name string) (api.LogLines, er
 			}
 			path += "?of=" + url.QueryEscape(name)
 		}
-		var last admin.LastLines
+		var last adminclient.LastLines
 		if err = c.get(ctx, n.Admin, path, func(r io.Reader) error {
 			if err := json.NewDecoder(io.LimitReader(r, limit)).Decode(&last); err != nil {
 				return fmt.Errorf("read the log of %s: %w", n.Name, err)

@@ -17,11 +17,11 @@ import (
 	"pingd/cmd/pingd/cli/top"
 	"pingd/cmd/pingd/config"
 	"pingd/cmd/pingd/node"
-	"pingd/cmd/pingd/node/admin"
 	"pingd/cmd/pingd/node/proxyadmin"
 	"pingd/kv/client"
 	"pingd/kv/replica"
 	"pingd/kv/replica/consistency"
+	"pingd/monitor/adminclient"
 	"pingd/monitor/cluster"
 )
 
@@ -132,7 +132,7 @@ func (e *env) showVerdict(ctx context.Context, cluster clusterAdmin) {
 		go func() {
 			var lines []top.Line
 			if m.Admin != "" && m.Alive {
-				c := &top.Client{Base: scheme + m.Admin, HTTP: http.Client{Transport: admin.LoggedIn(transport, e.AdminLogins())}}
+				c := &top.Client{Base: scheme + m.Admin, HTTP: http.Client{Transport: adminclient.LoggedIn(transport, e.AdminLogins())}}
 				if awaitLossesNoticed(ctx, c, members) {
 					lines, _ = c.Summary(ctx, time.Now()) // one without a monitor answers 404
 				}

@@ -10,13 +10,14 @@ import (
 	"os"
 	"time"
 
+	"pingd/monitor/adminclient"
+
 	"github.com/gdamore/tcell/v2"
 	"golang.org/x/term"
 
 	"pingd/cmd/pingd/cli/top"
 	"pingd/cmd/pingd/config"
 	"pingd/cmd/pingd/node"
-	"pingd/cmd/pingd/node/admin"
 	"pingd/kv/client"
 )
 
@@ -70,7 +71,7 @@ func (c *topCmd) monitor(ctx context.Context, e *env) (*top.Client, error) {
 	}
 	if !typed("join") || typed("admin-addr") {
 		transport, base, err := e.adminTransport()
-		m.Base, m.HTTP.Transport = base, admin.LoggedIn(transport, e.AdminLogins())
+		m.Base, m.HTTP.Transport = base, adminclient.LoggedIn(transport, e.AdminLogins())
 		return m, err
 	}
 	certificates, err := node.OpenCerts(e.Options, nil)
@@ -81,7 +82,7 @@ func (c *topCmd) monitor(ctx context.Context, e *env) (*top.Client, error) {
 	if certificates != nil {
 		scheme = "https://"
 	}
-	m.HTTP.Transport = admin.LoggedIn(transport, e.AdminLogins())
+	m.HTTP.Transport = adminclient.LoggedIn(transport, e.AdminLogins())
 	return m, e.withStore(0, func(store *client.Client) error {
 		if err := storeAnswers(ctx, store); err != nil || ofMember(ctx, m, scheme, store) {
 			return err

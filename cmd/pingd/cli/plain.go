@@ -4,7 +4,7 @@ import (
 	"io"
 	"strings"
 
-	"pingd/monitor/api"
+	"pingd/monitor/termtext"
 )
 
 // plain replaces control characters in what it writes: names from other machines must not
@@ -22,7 +22,7 @@ func (p plain) Write(b []byte) (int, error) {
 func plainLines(text string) string {
 	lines := strings.Split(text, "\n")
 	for i := range lines {
-		lines[i] = api.Plain(lines[i])
+		lines[i] = termtext.Sanitize(lines[i])
 	}
 	return strings.Join(lines, "\n")
 }

@@ -15,6 +15,7 @@ import (
 	"pingd/monitor/api"
 	"pingd/monitor/cluster"
 	"pingd/monitor/state"
+	"pingd/monitor/termtext"
 )
 
 // Snapshot is the state that a monitor reports at one moment.
@@ -134,10 +135,10 @@ func (c *Client) get(ctx context.Context, path, query string, to any) error {
 	case resp.StatusCode == http.StatusNotFound && c.Node == "":
 		return fmt.Errorf("%s has no monitor\nhint: --admin-addr=HOST:PORT of a process with role monitor", c.Base)
 	case resp.StatusCode == http.StatusNotFound:
-		return fmt.Errorf("node %s has no monitor\nhint: pingd top --once, without a name, lists the hosts", api.Plain(c.Node))
+		return fmt.Errorf("node %s has no monitor\nhint: pingd top --once, without a name, lists the hosts", termtext.Sanitize(c.Node))
 	case resp.StatusCode != http.StatusOK:
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // an incomplete text is enough
-		return &refusal{fmt.Sprintf("ask %s: %s: ", c.Base, resp.Status), api.Plain(strings.TrimSpace(string(text)))}
+		return &refusal{fmt.Sprintf("ask %s: %s: ", c.Base, resp.Status), termtext.Sanitize(strings.TrimSpace(string(text)))}
 	}
 	if err := json.NewDecoder(body).Decode(to); err != nil {
 		return fmt.Errorf("read the answer of %s: %w", c.Base, err)

@@ -12,6 +12,7 @@ import (
 	"pingd/monitor/api"
 	"pingd/monitor/cluster"
 	"pingd/monitor/host"
+	"pingd/monitor/termtext"
 )
 
 // Lines returns a snapshot as text for a screen of the given width: first the health, the leader
@@ -27,7 +28,7 @@ func overview(s *Snapshot, l layout) []Line {
 	now := l.now
 	if e := newest(s.Events); e != nil {
 		mark, style := sign(e.Severity)
-		out = append(out, Line{{"  just happened  ", Dim}, {mark + " ", style}, {api.Plain(e.Text), Normal}, {"  " + api.Ago(now.Sub(e.Time)) + " ago", Dim}})
+		out = append(out, Line{{"  just happened  ", Dim}, {mark + " ", style}, {termtext.Sanitize(e.Text), Normal}, {"  " + api.Ago(now.Sub(e.Time)) + " ago", Dim}})
 	}
 	out = append(out, alerts(s, now, false)...)
 	out = append(append(out, Line{}), numbers(s, l.screen)...)
@@ -50,24 +51,24 @@ func verdict(s *Snapshot, now time.Time) []Line {
 	first := Line{{s.Verdict.Sign() + " " + api.Headline(&s.Verdict, now), style}}
 	switch {
 	case s.Cluster.Leader != "":
-		first = append(first, Span{"  ★ " + api.Plain(s.Cluster.Leader) + " leads", Normal})
+		first = append(first, Span{"  ★ " + termtext.Sanitize(s.Cluster.Leader) + " leads", Normal})
 	case len(s.Cluster.Stores) > 0:
 		first = append(first, Span{"  no leader", Bad})
 	}
 	if s.Cluster.Error != "" {
-		first = append(first, Span{"  out of date: " + api.Plain(s.Cluster.Error), Warn})
+		first = append(first, Span{"  out of date: " + termtext.Sanitize(s.Cluster.Error), Warn})
 	}
-	return []Line{first, {{"  " + api.Plain(s.Verdict.Why), Normal}}}
+	return []Line{first, {{"  " + termtext.Sanitize(s.Verdict.Why), Normal}}}
 }
 
 // lost returns what takes the place of the verdict when the monitor does not answer: since when,
 // and which others to ask.
 func lost(s *Snapshot, since time.Time) []Line {
-	others := Line{{"  " + api.Plain(s.Details.Name) + " does not answer", Normal}}
+	others := Line{{"  " + termtext.Sanitize(s.Details.Name) + " does not answer", Normal}}
 	const most = 3
 	for _, n := range s.Cluster.Monitors() {
 		if n.Name != s.Details.Name && len(others) <= most {
-			others = append(others, Span{". Look from there: pingd top --admin-addr=" + api.Plain(n.Admin), Normal})
+			others = append(others, Span{". Look from there: pingd top --admin-addr=" + termtext.Sanitize(n.Admin), Normal})
 		}
 	}
 	return []Line{{{"… No news since " + since.Format(time.TimeOnly), Warn}}, others}
@@ -123,12 +124,12 @@ func alerts(s *Snapshot, now time.Time, all bool) []Line {
 		case p.Severity == alert.Crit:
 			word = Span{"✕ ", Bad}
 		}
-		out = append(out, Line{{"  ", Normal}, word, {api.Plain(p.Title), Normal}, {strings.TrimRight("  "+api.Plain(p.Node), " ") + "  for " + api.Ago(now.Sub(time.Unix(p.Since, 0))), Dim}})
+		out = append(out, Line{{"  ", Normal}, word, {termtext.Sanitize(p.Title), Normal}, {strings.TrimRight("  "+termtext.Sanitize(p.Node), " ") + "  for " + api.Ago(now.Sub(time.Unix(p.Since, 0))), Dim}})
 		if all && p.Works != "" && !p.Quiet {
-			out = append(out, Line{{"    " + api.Plain(p.Works), Dim}})
+			out = append(out, Line{{"    " + termtext.Sanitize(p.Works), Dim}})
 		}
 		if p.Do != "" && !p.Silenced {
-			out = append(out, Line{{"    do: " + api.Plain(p.Do), Normal}})
+			out = append(out, Line{{"    do: " + termtext.Sanitize(p.Do), Normal}})
 		}
 	}
 	if more > 0 {
@@ -201,7 +202,7 @@ func nodes(s *Snapshot, now time.Time) *table {
 		store := text("–")
 		for j := range s.Cluster.Stores {
 			if st := &s.Cluster.Stores[j]; st.Name == n.Name && st.Alive {
-				if store = text(api.Plain(st.State)); st.Name == s.Cluster.Leader {
+				if store = text(termtext.Sanitize(st.State)); st.Name == s.Cluster.Leader {
 					store = Span{"★ leader", Good}
 				}
 			}
@@ -230,14 +231,14 @@ func stores(s *Snapshot, now time.Time) *table {
 	t := &table{head: []string{"STORE ", "STATE ", "TERM", "COMMIT", "APPLIED", "LAG", "CONTACT", "SYNC P99", "CMD/S", "KEYS", "DATA"}}
 	for i := range s.Cluster.Stores {
 		n := &s.Cluster.Stores[i]
-		state := Span{"● " + api.Plain(n.State), Info}
+		state := Span{"● " + termtext.Sanitize(n.State), Info}
 		switch {
 		case !n.Alive:
 			state = Span{dead(n.LastSeen, now), Bad}
 		case n.Name == s.Cluster.Leader:
 			state = Span{"★ leader", Good}
 		case !n.Voter:
-			state = Span{"○ " + api.Plain(n.State), Warn}
+			state = Span{"○ " + termtext.Sanitize(n.State), Warn}
 		}
 		t.add(name(n.Name), state, plain(n.Term), plain(n.Commit), plain(n.Applied), Span{fmt.Sprint(n.Lag), level(float64(n.Lag), 1000, 10000)},
 			text(millis(n.LastContactMS)), text(millis(s.value("store."+n.Name+".p99"))), text(rate(s.value("store."+n.Name+".commands"))),
@@ -277,10 +278,10 @@ func servers(s *Snapshot, now time.Time) *table {
 		case "DOWN":
 			state = Span{"✕ DOWN", Bad}
 		default:
-			state = Span{"◐ " + api.Plain(b.State), Warn}
+			state = Span{"◐ " + termtext.Sanitize(b.State), Warn}
 		}
 		series := "backend." + b.Name + "."
-		t.add(name(b.Name), Span{api.Plain(b.Addr), Dim}, state, Span{api.Plain(cluster.CheckText(b.Check)), Dim}, plain(b.Weight), text(rate(s.value(series+"requests"))), plain(b.Current), plain(b.Queue),
+		t.add(name(b.Name), Span{termtext.Sanitize(b.Addr), Dim}, state, Span{termtext.Sanitize(cluster.CheckText(b.Check)), Dim}, plain(b.Weight), text(rate(s.value(series+"requests"))), plain(b.Current), plain(b.Queue),
 			Span{fmt.Sprint(b.ConnErrors + b.RespErrors), level(float64(b.ConnErrors+b.RespErrors), 0, math.Inf(1))}, plain(b.Retries),
 			text(millis(s.value(series+"p50"))), text(millis(s.value(series+"p99"))), text(api.Ago(now.Sub(b.LastChange))))
 	}
@@ -326,8 +327,8 @@ func processes(s *Snapshot) *table {
 		if p.Partial {
 			read, write, threads = text("–"), text("–"), text("–")
 		}
-		t.add(Span{api.Plain(p.Name), style}, plain(p.PID), text(percent(100*p.CPU)), text(size(float64(p.RSS))), read, write,
-			threads, Span{api.Plain(p.Command), Dim})
+		t.add(Span{termtext.Sanitize(p.Name), style}, plain(p.PID), text(percent(100*p.CPU)), text(size(float64(p.RSS))), read, write,
+			threads, Span{termtext.Sanitize(p.Command), Dim})
 	}
 	return t
 }

@@ -10,6 +10,7 @@ import (
 
 	"pingd/monitor/api"
 	"pingd/monitor/cluster"
+	"pingd/monitor/termtext"
 )
 
 // layout is what the lines of a tab depend on besides the state.
@@ -120,7 +121,7 @@ func (s *Snapshot) missing(tab, none string) []Line {
 	case s.lists.of != tab:
 		return []Line{{{"…", Dim}}}
 	case s.lists.refused != "":
-		return []Line{{{api.Plain(s.lists.refused), Warn}}}
+		return []Line{{{termtext.Sanitize(s.lists.refused), Warn}}}
 	}
 	return []Line{{{none, Dim}}}
 }
@@ -144,7 +145,7 @@ func failedRequests(s *Snapshot, l layout) []Line {
 		if q.Status >= 500 || q.Status == 0 {
 			style = Bad
 		}
-		t.add(Span{at(q.Time, l.now), Dim}, Span{fmt.Sprint(q.Status), style}, text(millis(q.MS)), name(q.Server), name(q.Why), Span{api.Plain(q.Method + " " + q.Path), Normal})
+		t.add(Span{at(q.Time, l.now), Dim}, Span{fmt.Sprint(q.Status), style}, text(millis(q.MS)), name(q.Server), name(q.Why), Span{termtext.Sanitize(q.Method + " " + q.Path), Normal})
 	}
 	rows := t.lines(l.screen)
 	if !l.open {
@@ -152,9 +153,9 @@ func failedRequests(s *Snapshot, l layout) []Line {
 	}
 	out := rows[:1:1]
 	for i := range list {
-		out = append(out, rows[i+1], Line{{"    pingd explain " + api.Plain(list[i].ID), Dim}})
+		out = append(out, rows[i+1], Line{{"    pingd explain " + termtext.Sanitize(list[i].ID), Dim}})
 		for _, step := range list[i].Steps {
-			out = append(out, Line{{"    " + api.Plain(step), Normal}})
+			out = append(out, Line{{"    " + termtext.Sanitize(step), Normal}})
 		}
 	}
 	return out
@@ -179,7 +180,7 @@ func spaces(s *Snapshot) *table {
 	for i := range s.Details.Spaces {
 		f := &s.Details.Spaces[i]
 		used := 100 * f.Used()
-		t.add(name(f.Mount), Span{percent(used), level(used, 90, 98)}, text(size(float64(f.Avail))), text(size(float64(f.Size))), Span{api.Plain(f.Device), Dim})
+		t.add(name(f.Mount), Span{percent(used), level(used, 90, 98)}, text(size(float64(f.Avail))), text(size(float64(f.Size))), Span{termtext.Sanitize(f.Device), Dim})
 	}
 	return t
 }
@@ -199,7 +200,7 @@ func allEvents(s *Snapshot, l layout) []Line {
 		out = append(out, Line{{stamp + strings.Repeat(" ", max(1, 9-len(stamp))), Dim}, {mark + " ", style}, name(e.Text)})
 	}
 	if s.lists.refused != "" {
-		out = append(out, Line{{"without the logs: " + api.Plain(s.lists.refused), Dim}})
+		out = append(out, Line{{"without the logs: " + termtext.Sanitize(s.lists.refused), Dim}})
 	}
 	return out
 }

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rivo/uniseg"
+	"pingd/monitor/termtext"
 
-	"pingd/monitor/api"
+	"github.com/rivo/uniseg"
 )
 
 // Style is the meaning of a piece of text. Colour is never the only sign of it.
@@ -45,7 +45,7 @@ func (l Line) String() string {
 }
 
 // width returns the number of cells that s takes on the screen. Control characters must have been
-// replaced by api.Plain.
+// replaced by termtext.Sanitize.
 func width(s string) int { return uniseg.StringWidth(s) }
 
 // cut shortens a text to n cells and marks it with ….
@@ -102,7 +102,7 @@ func (l Line) fold(n int) []Line {
 }
 
 // name returns a text from another machine, without control characters.
-func name(s string) Span { return Span{api.Plain(s), Normal} }
+func name(s string) Span { return Span{termtext.Sanitize(s), Normal} }
 
 // table has rows of cells under a head. Columns whose head ends in a blank are aligned left, the
 // others right.

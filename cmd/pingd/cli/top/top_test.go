@@ -14,11 +14,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"pingd/monitor/adminclient"
+
 	"github.com/gdamore/tcell/v2"
 	"github.com/rogpeppe/go-internal/txtar"
 	"go.uber.org/goleak"
 
-	"pingd/cmd/pingd/node/admin"
 	"pingd/integration/testkit"
 	"pingd/integration/testkit/simhttp"
 	"pingd/monitor"
@@ -253,7 +254,7 @@ func TestRefusals(t *testing.T) {
 			_, _ = w.Write([]byte("x"))
 		}))
 		c := &Client{Base: srv.URL, HTTP: *simhttp.Client(t)}
-		c.HTTP.Transport = admin.LoggedIn(c.HTTP.Transport, []string{"hush"})
+		c.HTTP.Transport = adminclient.LoggedIn(c.HTTP.Transport, []string{"hush"})
 		for _, tc := range []struct {
 			status int
 			want   string

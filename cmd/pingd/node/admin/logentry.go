@@ -9,21 +9,16 @@ import (
 	"strconv"
 	"strings"
 	"time"
-)
 
-// LogEntry is a warning or an error of a process's log.
-type LogEntry struct {
-	Time  time.Time  `json:"time"`
-	Level slog.Level `json:"level"`
-	Text  string     `json:"text"` // the message and its values
-}
+	"pingd/monitor/adminclient"
+)
 
 // component begins the value that names a part of the program. It says nothing to an operator.
 const component = "component="
 
 // parseEntry reads a line of the log, which slog wrote as text or JSON. ok is false for lines that are neither
 // warnings nor errors.
-func parseEntry(line string) (e LogEntry, ok bool) {
+func parseEntry(line string) (e adminclient.LogEntry, ok bool) {
 	if strings.HasPrefix(line, "{") {
 		return parseJSONEntry(line)
 	}
@@ -54,12 +49,12 @@ func parseEntry(line string) (e LogEntry, ok bool) {
 	return e, true
 }
 
-func parseJSONEntry(line string) (e LogEntry, ok bool) {
+func parseJSONEntry(line string) (e adminclient.LogEntry, ok bool) {
 	if !strings.Contains(line, `"level":"WARN`) && !strings.Contains(line, `"level":"ERROR`) {
 		return e, false // most lines
 	}
 	var head struct {
-		LogEntry
+		adminclient.LogEntry
 		Msg string
 	}
 	var values map[string]any

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"pingd/monitor/adminclient"
 )
 
 // Bounds of Output.
@@ -22,8 +24,8 @@ const (
 type Output struct {
 	mu       sync.Mutex
 	log      lastLines
-	troubles []LogEntry            // the last warnings and errors, which others do not push out
-	of       map[string]*lastLines // by program
+	troubles []adminclient.LogEntry // the last warnings and errors, which others do not push out
+	of       map[string]*lastLines  // by program
 }
 
 // lastLines is a ring.
@@ -62,7 +64,7 @@ func (o *Output) Write(p []byte) (int, error) {
 }
 
 // Troubles returns the last warnings and errors of the log, oldest first.
-func (o *Output) Troubles() []LogEntry {
+func (o *Output) Troubles() []adminclient.LogEntry {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Clone(o.troubles)
@@ -93,23 +95,14 @@ func (o *Output) Add(program, line string) {
 	l.add(line)
 }
 
-// LastLines is the answer of /log.
-type LastLines struct {
-	Of       string   `json:"of"`
-	Lines    []string `json:"lines"`              // oldest first
-	Programs []string `json:"programs,omitempty"` // whose lines ?of= returns
-	// Troubles are the last warnings and errors, instead of the lines, with ?troubles=1.
-	Troubles []LogEntry `json:"troubles,omitempty"`
-}
-
 // ErrNoOutput is returned for a program that is not known.
 var ErrNoOutput = errors.New("this process has started no program of that name")
 
 // Last returns the last lines of a program, or of the log if program is empty.
-func (o *Output) Last(program string) (LastLines, error) {
+func (o *Output) Last(program string) (adminclient.LastLines, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	out := LastLines{Of: program}
+	out := adminclient.LastLines{Of: program}
 	for name := range o.of {
 		out.Programs = append(out.Programs, name)
 	}
@@ -134,7 +127,7 @@ func (s *Server) serveOutput(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusForbidden, "log lines are shown to operators only", "start pingd with --secret-file=FILE, or ask from its own machine")
 		return
 	}
-	var out LastLines
+	var out adminclient.LastLines
 	var err error
 	if r.URL.Query().Has("troubles") {
 		out.Troubles = s.cfg.Output.Troubles()

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"pingd/integration/testkit"
+	"pingd/monitor/adminclient"
 )
 
 // Operators read the last lines of the log and of the programs, and nobody else does.
@@ -17,7 +18,7 @@ func TestLastLines(t *testing.T) {
 		out := new(Output)
 		s := newServer(t, func(c *Config) { c.Output = out })
 		local := func(r *http.Request) { r.RemoteAddr = "127.0.0.1:5000" }
-		get := func(path string) (l LastLines) {
+		get := func(path string) (l adminclient.LastLines) {
 			t.Helper()
 			w := ask(s, http.MethodGet, path, local)
 			if err := json.Unmarshal(w.Body.Bytes(), &l); err != nil || w.Code != http.StatusOK {

@@ -18,7 +18,7 @@ import (
 	"sync"
 	"time"
 
-	"pingd/cmd/pingd/node/admin"
+	"pingd/monitor/adminclient"
 	"pingd/proxy"
 	"pingd/proxy/peers"
 	"pingd/proxy/upstream"
@@ -228,7 +228,7 @@ func (p *Client) Do(ctx context.Context, to Addr, method, path string, in, out a
 		return fmt.Errorf("ask %s: %w", to.Admin, err)
 	}
 	req.Header.Set("Content-Type", "application/json")
-	resp, err := admin.LoggedIn(transport, p.Secrets).RoundTrip(req)
+	resp, err := adminclient.LoggedIn(transport, p.Secrets).RoundTrip(req)
 	if err != nil {
 		return fmt.Errorf("ask %s: %w", to.Admin, err)
 	}

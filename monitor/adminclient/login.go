@@ -1,11 +1,13 @@
-package admin
+// Package adminclient holds what the clients of a node's admin listener need: the login with a
+// secret, and the format of the log endpoint. The monitor and the command line both use it.
+package adminclient
 
 import (
 	"net/http"
 )
 
-// LoggedIn returns a transport that sends a secret to admin listeners. If one does not accept the
-// first, because secrets are being changed, it gets the next.
+// LoggedIn returns a transport that sends a secret with every request. If the listener rejects
+// the secret, which happens while secrets are being rotated, the transport tries the next secret.
 func LoggedIn(next http.RoundTripper, secrets []string) http.RoundTripper {
 	if len(secrets) == 0 {
 		return next
@@ -36,15 +38,15 @@ func (l loggedIn) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		_ = resp.Body.Close()
 	}
-	return nil, http.ErrNotSupported // there is at least one secret
+	return nil, http.ErrNotSupported // not reached: there is at least one secret
 }
 
-// CloseIdleConnections closes those of the transport below.
+// CloseIdleConnections closes the idle connections of the underlying transport.
 func (l loggedIn) CloseIdleConnections() {
 	if c, ok := l.RoundTripper.(interface{ CloseIdleConnections() }); ok {
 		c.CloseIdleConnections()
 	}
 }
 
-// Authorize adds a secret to the header of a request.
+// Authorize adds a secret to the headers of a request.
 func Authorize(h http.Header, secret string) { h.Set("Authorization", "Bearer "+secret) }
