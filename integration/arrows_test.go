@@ -19,7 +19,7 @@ import (
 // arrows lists the imports between packages of this module that are permitted. A folder
 // stands for itself and all folders below it, except those with a line of their own.
 var arrows = map[string][]string{
-	"cmd/pingd":             {"cmd/pingd", "proxy", "kv", "kv/backup", "kv/engine", "kv/replica", "kv/client", "kv/resp", "kv/socket", "counter", "sentinel", "monitor", "monitor/clusterstatus"},
+	"cmd/pingd":             {"cmd/pingd", "proxy", "kv", "kv/acl", "kv/backup", "kv/engine", "kv/replica", "kv/client", "kv/resp", "kv/socket", "counter", "sentinel", "monitor", "monitor/clusterstatus"},
 	"integration":           {"integration", "kv", "kv/client", "monitor"},
 	"proxy":                 {"proxy"},
 	"proxy/http1":           {},
@@ -29,15 +29,16 @@ var arrows = map[string][]string{
 	"monitor/clusterstatus": {"counter", "kv", "kv/client", "kv/replica", "monitor", "proxy"},
 	"kv":                    {"kv/client", "kv/engine", "kv/replica", "kv/resp", "kv/server"},
 	"kv/backoff":            {},
+	"kv/acl":                {"kv/resp", "kv/spec"},
 	"kv/backup":             {"kv/engine", "kv/rdb", "kv/spec"},
 	"kv/client":             {"kv/client", "kv/resp", "kv/socket", "kv/spec"},
-	"kv/engine":             {"kv/engine", "kv/lua", "kv/rdb", "kv/resp", "kv/spec"},
+	"kv/engine":             {"kv/acl", "kv/engine", "kv/lua", "kv/rdb", "kv/resp", "kv/spec"},
 	"kv/lua":                {"kv/resp"},
 	"kv/migrate":            {"kv/backup", "kv/engine", "kv/replica", "kv/resp", "kv/spec"},
 	"kv/rdb":                {},
 	"kv/replica":            {"kv/engine", "kv/replica", "kv/socket", "kv/spec"},
 	"kv/resp":               {"kv/resp", "kv/socket"},
-	"kv/server":             {"kv/backup", "kv/engine", "kv/migrate", "kv/replica", "kv/resp", "kv/server", "kv/socket", "kv/spec"},
+	"kv/server":             {"kv/acl", "kv/backup", "kv/engine", "kv/migrate", "kv/replica", "kv/resp", "kv/server", "kv/socket", "kv/spec"},
 	"kv/socket":             {},
 	"kv/spec":               {},
 }

@@ -23,7 +23,7 @@ type Report struct {
 	Ignored   int               // keys that are not among Keys, see Ignore
 	ByType    map[string]int    // Keys by the name of their type
 	Databases int               // number of databases with Keys
-	Users     map[string]string // rules of ACL by the names of their users, see engine.User
+	Users     map[string]string // rules of ACL by the names of their users, see acl.User
 	Libraries []string          // texts of the libraries of functions
 	Delegated map[string]bool   // the texts among Libraries that belong to applications
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/kv/acl"
 	"pingd/kv/spec"
 )
 
@@ -45,7 +46,7 @@ func TestOldEntriesKeepTheirPermissionChecks(t *testing.T) {
 		"ONCEINCR " + key + " 1000 t",
 	} {
 		t.Run(call, func(t *testing.T) {
-			rights := applications.Encode()
+			rights := acl.Applications().Encode()
 			for level, want := range map[uint8]string{5: ":1", 6: ":0"} {
 				e := New(Options{})
 				apply(e, 1, 2, 0, "GEOADD", "g", "1", "1", "a")
@@ -55,8 +56,8 @@ func TestOldEntriesKeepTheirPermissionChecks(t *testing.T) {
 		})
 	}
 	e := New(Options{})
-	wantReply(t, applyAs(e, 5, ApplicationRights, "SET", key, "1"), "+OK")
-	wantReply(t, applyAs(e, 6, ApplicationRights, "SET", key, "1"), "-NOPERM")
+	wantReply(t, applyAs(e, 5, acl.ApplicationRights, "SET", key, "1"), "+OK")
+	wantReply(t, applyAs(e, 6, acl.ApplicationRights, "SET", key, "1"), "-NOPERM")
 }
 
 func TestOnceDoesNotOpenForbiddenCommandsToScripts(t *testing.T) {
@@ -70,7 +71,7 @@ func TestOnceDoesNotOpenForbiddenCommandsToScripts(t *testing.T) {
 
 func TestUserRightsAreThoseAtTheTimeOfTheEntry(t *testing.T) {
 	e := New(Options{})
-	shop := UserRights("shop")
+	shop := acl.UserRights("shop")
 	const before, after = "+@all\n~a\n~b", "+@all\n~a"
 	apply(e, 1, 2, 0, "PINGD.USER", "shop", before, "")
 	wantReply(t, applyAs(e, 6, shop, "MSET", "a", "1", "b", "1"), "+OK")
@@ -113,12 +114,12 @@ func TestOnlyCommandsThatNeedItRaiseTheLevel(t *testing.T) {
 		want         uint8
 	}{
 		{"", "MSETEX 1 k v", 0},
-		{ApplicationRights, "SET k v", 0},
-		{ApplicationRights, "MSETEX 1 k v", accessLevel},
-		{UserRights("shop"), "ONCE t 1 BLPOP k 0", accessLevel},
-		{ApplicationRights, "GEORADIUS g 1 1 1 km", accessLevel},
-		{ApplicationRights, "ONCE t 1 KEYS *", accessLevel},
-		{ApplicationRights, "FUNCTION FLUSH", spec.Level},
+		{acl.ApplicationRights, "SET k v", 0},
+		{acl.ApplicationRights, "MSETEX 1 k v", accessLevel},
+		{acl.UserRights("shop"), "ONCE t 1 BLPOP k 0", accessLevel},
+		{acl.ApplicationRights, "GEORADIUS g 1 1 1 km", accessLevel},
+		{acl.ApplicationRights, "ONCE t 1 KEYS *", accessLevel},
+		{acl.ApplicationRights, "FUNCTION FLUSH", spec.Level},
 	} {
 		if got := LevelWanted([]Command{{Args: args(strings.Fields(tc.call)...), Rights: tc.rights}}); got != tc.want {
 			t.Errorf("%s with rights %q: level %d, want %d", tc.call, tc.rights, got, tc.want)
@@ -127,7 +128,7 @@ func TestOnlyCommandsThatNeedItRaiseTheLevel(t *testing.T) {
 }
 
 func BenchmarkRights(b *testing.B) {
-	for name, rights := range map[string]string{"unrestricted": "", "application": ApplicationRights, "user": UserRights("shop")} {
+	for name, rights := range map[string]string{"unrestricted": "", "application": acl.ApplicationRights, "user": acl.UserRights("shop")} {
 		b.Run(name, func(b *testing.B) {
 			e := New(Options{})
 			apply(e, 1, 2, 0, "PINGD.USER", "shop", "+@all\n~shop:*", "")

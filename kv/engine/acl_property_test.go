@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"pingd/integration/testkit"
+	"pingd/kv/acl"
 	"pingd/kv/spec"
 )
 
@@ -209,13 +210,13 @@ func (f *accessFixture) run(t *testing.T, call []string) string {
 //     only the keyGuard protects them.
 func TestCommandsTouchOnlyPermittedKeys(t *testing.T) {
 	skipIfShort(t)
-	user := DecodeUser(propertyRules)
+	user := acl.DecodeUser(propertyRules)
 	complete, withoutForbidden := newAccessFixture(t, keyPrefixes), newAccessFixture(t, keyPrefixes[:3])
 	guardOnly, guardOnlyWithoutForbidden := newAccessFixture(t, keyPrefixes), newAccessFixture(t, keyPrefixes[:3])
-	misled := DecodeUser(propertyRules)
-	misled.legacy = true
 	for _, f := range []*accessFixture{guardOnly, guardOnlyWithoutForbidden} {
-		f.write.(*Call).access.users = map[userCacheKey]*User{{rules: propertyRules}: misled}
+		// Replace the cached user by the one for old log entries, which predicts keys as 0.2 does.
+		cache := &f.write.(*Call).access.users
+		*cache.Resolve(propertyRules, accessLevel, nil) = *cache.Resolve(propertyRules, accessLevel-1, nil)
 	}
 
 	for _, cmd := range spec.All() {
@@ -258,7 +259,7 @@ func TestCommandsTouchOnlyPermittedKeys(t *testing.T) {
 				g.succeeded = append(g.succeeded, template)
 			}
 			refused := strings.HasPrefix(reply, "-NOPERM")
-			predicted := user.Check(outer, args(call...)).Reason != Permitted
+			predicted := user.Check(outer, args(call...)).Reason != acl.Permitted
 			if refused != predicted && (predicted || user.CheckSort(outer, args(call...)) == "") {
 				t.Errorf("%q: the node refuses it: %v, but the engine replies %q", call, predicted, reply)
 			}

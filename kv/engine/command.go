@@ -50,7 +50,7 @@ type Command struct {
 	Client uint64
 
 	// Rights limit the command, and the commands of its script, to what a user may do. Empty:
-	// no limit. ApplicationRights describes the forms.
+	// no limit. acl.ApplicationRights describes the forms.
 	Rights string
 }
 

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+
+	"pingd/kv/acl"
 )
 
 // forwardingLibrary returns a library whose one function, of the same name, runs the command in its arguments.
@@ -34,13 +36,13 @@ func TestApplicationsCannotChangeLibrariesOfOperators(t *testing.T) {
 	for name, load := range map[string]func(*Engine){
 		"loaded by an operator":            func(e *Engine) { applyAs(e, 6, "", "FUNCTION", "LOAD", original) },
 		"loaded by an administrative user": func(e *Engine) { applyAs(e, 6, "+@all\n~*", "FUNCTION", "LOAD", original) },
-		"loaded under 0.2":                 func(e *Engine) { applyAs(e, 5, applications.Encode(), "FUNCTION", "LOAD", original) },
+		"loaded under 0.2":                 func(e *Engine) { applyAs(e, 5, acl.Applications().Encode(), "FUNCTION", "LOAD", original) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := New(Options{})
 			load(e)
 			e = restoredCopy(t, e)
-			for _, rights := range []string{ApplicationRights, "+@all\n-@admin\n~*"} {
+			for _, rights := range []string{acl.ApplicationRights, "+@all\n-@admin\n~*"} {
 				for _, step := range []struct {
 					reply string
 					call  []string
@@ -65,19 +67,19 @@ func TestApplicationsCannotChangeLibrariesOfOperators(t *testing.T) {
 				}
 			}
 			wantReply(t, applyAs(e, 6, "", "FUNCTION", "DELEGATE", original), "$3\r\nops")
-			wantReply(t, applyAs(e, 6, ApplicationRights, "FUNCTION", "LOAD", "REPLACE", changed), "$3\r\nops")
+			wantReply(t, applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "LOAD", "REPLACE", changed), "$3\r\nops")
 		})
 	}
 }
 
 func TestApplicationsManageTheirOwnLibraries(t *testing.T) {
 	e := New(Options{})
-	wantReply(t, applyAs(e, 6, ApplicationRights, "FUNCTION", "RESTORE", dumpOfLibraries(forwardingLibrary("a", "1"), forwardingLibrary("b", "1"))), "+OK")
+	wantReply(t, applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "RESTORE", dumpOfLibraries(forwardingLibrary("a", "1"), forwardingLibrary("b", "1"))), "+OK")
 	e = restoredCopy(t, e)
-	wantReply(t, applyAs(e, 6, ApplicationRights, "FUNCTION", "LOAD", "REPLACE", forwardingLibrary("a", "2")), "$1\r\na")
-	wantReply(t, applyAs(e, 6, applications.Encode(), "FCALL", "a", "0", "SET", "k", "v"), "+OK")
-	wantReply(t, applyAs(e, 6, ApplicationRights, "FUNCTION", "DELETE", "a"), "+OK")
-	wantReply(t, applyAs(e, 6, ApplicationRights, "FUNCTION", "FLUSH"), "+OK")
+	wantReply(t, applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "LOAD", "REPLACE", forwardingLibrary("a", "2")), "$1\r\na")
+	wantReply(t, applyAs(e, 6, acl.Applications().Encode(), "FCALL", "a", "0", "SET", "k", "v"), "+OK")
+	wantReply(t, applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "DELETE", "a"), "+OK")
+	wantReply(t, applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "FLUSH"), "+OK")
 	wantReply(t, apply(e, 1, 2, 0, "FUNCTION", "LIST"), "*0")
 }
 
@@ -86,7 +88,7 @@ func TestFunctionsOfApplicationsNeverGetTheRightsOfOperators(t *testing.T) {
 	apply(e, 1, 2, 0, "SET", "/pingd/secret", "value")
 	apply(e, 1, 2, 0, "RPUSH", "l", "secret")
 	apply(e, 1, 2, 0, "FUNCTION", "LOAD", forwardingLibrary("ops", "1"))
-	applyAs(e, 6, ApplicationRights, "FUNCTION", "LOAD", forwardingLibrary("app", "1"))
+	applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "LOAD", forwardingLibrary("app", "1"))
 	e = restoredCopy(t, e)
 	for _, caller := range []string{"", "+@all\n~*"} {
 		for call, want := range map[string]string{

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"pingd/kv/acl"
 	"pingd/kv/lua"
 	"pingd/kv/resp"
 	"pingd/kv/spec"
@@ -176,12 +177,12 @@ func shebang(source []byte) (flags lua.Flags, body []byte, problem string) {
 type scriptHost struct {
 	c        *Call
 	readOnly bool
-	mayGrow  bool     // although the data is over its limit
-	user     *User    // of the client; nil = all rights
-	args     [][]byte // of the command that runs it
-	failure  string   // the latest error of a command, not reported yet
-	works    bool     // the observer knows that the script runs
-	function string   // that runs, "" for a script
+	mayGrow  bool      // although the data is over its limit
+	user     *acl.User // of the client; nil = all rights
+	args     [][]byte  // of the command that runs it
+	failure  string    // the latest error of a command, not reported yet
+	works    bool      // the observer knows that the script runs
+	function string    // that runs, "" for a script
 
 	before struct{ steps, bytes int64 } // the meter when the script began
 }
@@ -192,7 +193,7 @@ func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 	if cmd != nil && cmd.Level >= accessLevel && cmd.Level > h.c.Level { // 0.2 does not know the command
 		return false, false
 	}
-	return cmd != nil && (h.user == nil || cmd.ArityOK(len(args)) && h.user.Check(cmd, args).Reason == Permitted), cmd != nil
+	return cmd != nil && (h.user == nil || cmd.ArityOK(len(args)) && h.user.Check(cmd, args).Reason == acl.Permitted), cmd != nil
 }
 
 // Stop implements lua.Host. A script of the log may end on one node alone if it neither reads
@@ -279,8 +280,8 @@ func (h *scriptHost) refuse(cmd *spec.Command, args [][]byte) string {
 		return "ERR Wrong number of args calling Redis command from script"
 	case cmd.Is(spec.NoScript) && !(h.c.Level >= scriptLevel && isExample(cmd, args)):
 		return msgNotFromScript
-	case h.user != nil && h.user.Check(cmd, args).Reason != Permitted:
-		return h.user.Check(cmd, args).inScript()
+	case h.user != nil && h.user.Check(cmd, args).Reason != acl.Permitted:
+		return h.user.Check(cmd, args).InScript()
 	case h.readOnly && (cmd.Writes() || cmd.Name == "publish" && (!h.c.Writes || h.c.Level >= scriptLevel)):
 		return "ERR Write commands are not allowed from read-only scripts."
 	case !Runs(cmd) && !ownCommands[cmd.Name] && !isExample(cmd, args):

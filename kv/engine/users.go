@@ -7,21 +7,23 @@ var userCommands = functions{
 	"pingd.users": func(c *Call) { c.Int(int64(c.Store.Users.Version)) },
 }
 
-// cmdUser is PINGD.USER name rules before: it gives a user these rules (User.Encode), or
-// removes it if they are empty. If the rules before are others, it only replies with them. The
-// node of the client has made the new rules, so that nodes of later versions, which know more
-// commands, keep the same.
+// cmdUser implements PINGD.USER name rules before, a compare-and-swap. If the user's current rules
+// equal before, it stores rules (see acl.User.Encode), or deletes the user if rules is empty, and
+// replies with the new version of the users. Otherwise it replies with the current rules.
+//
+// The client's node computes the new rules. Replicas only store the text, so that they all keep the
+// same rules even if their versions know different commands.
 func cmdUser(c *Call) {
 	name := string(c.Args[1])
-	if now := c.Store.Users.Rules[name]; now != string(c.Args[3]) {
-		c.BulkString(now)
+	if current := c.Store.Users.Rules[name]; current != string(c.Args[3]) {
+		c.BulkString(current)
 		return
 	}
 	c.Store.Users.Set(name, string(c.Args[2]))
 	c.Int(int64(c.Store.Users.Version))
 }
 
-// Users returns the users of ACL. The map must not be changed.
+// Users returns the stored ACL users. The map must not be changed.
 func (e *Engine) Users() keyspace.Users {
 	e.store.RLock()
 	defer e.store.RUnlock()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pingd/integration/testkit"
+	"pingd/kv/acl"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
 	"pingd/kv/resp/session"
@@ -176,7 +177,7 @@ func TestNobodyIsLockedOut(t *testing.T) {
 			p.talk("RESET", "+RESET\r\n")
 			p.talk("GET k", "-NOAUTH Authentication required.\r\n")
 		}
-		operator.talk("ACL LIST", "*1\r\n"+bulk("user default off #"+hiddenHash+" resetchannels -@all"))
+		operator.talk("ACL LIST", "*1\r\n"+bulk("user default off #"+strings.Repeat("0", 64)+" resetchannels -@all"))
 
 		// A further password has the rights of the rules.
 		operator.talk("ACL SETUSER default on >app ~* +get", "+OK\r\n")
@@ -253,19 +254,19 @@ func TestACLLog(t *testing.T) {
 		}
 		p.talk("MULTI", "+OK\r\n")
 		p.talk("GET secret", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
-		var got []aclEntry
-		for _, e := range r.aclLog.entries {
-			e.at = time.Time{}
-			if !strings.Contains(e.client, " user=") {
-				t.Errorf("client-info is %q", e.client)
+		var got []acl.LogEntry
+		for _, e := range r.aclLog.Latest(100) {
+			e.Time = time.Time{}
+			if !strings.Contains(e.Client, " user=") {
+				t.Errorf("client-info is %q", e.Client)
 			}
-			e.client = ""
+			e.Client = ""
 			got = append(got, e)
 		}
-		want := []aclEntry{
-			{aclRefusal: aclRefusal{"key", "multi", "secret", "al"}, count: 1},
-			{aclRefusal: aclRefusal{"command", "toplevel", "del", "al"}, count: 3},
-			{aclRefusal: aclRefusal{"auth", "toplevel", "AUTH", "al"}, count: 1},
+		want := []acl.LogEntry{
+			{Refusal: acl.Refusal{Reason: "key", Context: "multi", Object: "secret", User: "al"}, Count: 1},
+			{Refusal: acl.Refusal{Reason: "command", Context: "toplevel", Object: "del", User: "al"}, Count: 3},
+			{Refusal: acl.Refusal{Reason: "auth", Context: "toplevel", Object: "AUTH", User: "al"}, Count: 1},
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("got  %+v\nwant %+v", got, want)

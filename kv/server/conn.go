@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pingd/kv/acl"
 	"pingd/kv/resp"
 	"pingd/kv/resp/session"
 	"pingd/kv/server/pubsub"
@@ -50,8 +51,8 @@ type conn struct {
 	rdbOnly    bool // REPLCONF rdb-only 1
 	subs       pubsub.Session
 	tracker    *tracking.Tracker
-	leadership leadership              // of this node, as of this pass
-	account    atomic.Pointer[account] // of the client's user; nil: it may do everything
+	leadership leadership                  // of this node, as of this pass
+	account    atomic.Pointer[acl.Account] // of the client's user; nil: it may do everything
 
 	settled  int // above 0: how often the client has sent ordinary commands only, see joinLoop
 	toSettle int

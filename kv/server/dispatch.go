@@ -184,7 +184,7 @@ func (c *conn) check(cmd *command, args [][]byte) string {
 	case c.multi.open && (cmd.Is(spec.NoMulti) || cmd.mode&notInMulti != 0):
 		return "ERR Command not allowed inside a transaction"
 	}
-	if text := c.denied(cmd, args); text != "" {
+	if text := c.checkPermission(cmd, args); text != "" {
 		return text
 	}
 	switch {

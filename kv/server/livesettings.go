@@ -108,7 +108,7 @@ var appliers = map[string]func(*Server){
 		who := s.settings.Get("enable-debug-command")
 		s.live.debug.Store(&who)
 	},
-	"acllog-max-len": func(s *Server) { s.aclLog.resize(int(s.settings.Int("acllog-max-len"))) },
+	"acllog-max-len": func(s *Server) { s.aclLog.SetMaxLen(int(s.settings.Int("acllog-max-len"))) },
 	"save": func(s *Server) {
 		points, _ := settings.SavePoints(s.settings.Get("save"))
 		s.live.savePoints.Store(&points)

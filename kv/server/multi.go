@@ -206,7 +206,7 @@ func (c *conn) cmdExec([][]byte) {
 	db, plain := c.DB, true
 	for i := range m.queue {
 		q := &m.queue[i]
-		q.denied = c.deniedAtExec(q.cmd, q.args)
+		q.denied = c.checkPermissionAtExec(q.cmd, q.args)
 		switch {
 		case q.denied != "" && q.cmd.isData():
 			txn.Cmds = append(txn.Cmds, engine.Command{Literal: resp.AppendError(nil, q.denied)})

@@ -28,3 +28,8 @@ func refusedCommands() handlers {
 func refuse(text string) handler {
 	return handler{run: func(c *conn, _ [][]byte) { c.Fail(text) }}
 }
+
+// notSupported returns the error reply of a command that pingd does not support.
+func notSupported(what, why string) string {
+	return "ERR " + what + " is not supported: " + why
+}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/kv/acl"
 	"pingd/kv/engine"
 	"pingd/kv/resp"
 	"pingd/kv/spec"
@@ -38,11 +39,11 @@ func TestAdminReplies(t *testing.T) {
 		fn           func(*resp.Writer, [][]byte)
 		resp2, resp3 string
 	}{
-		{"ACL CAT nope", aclCat, "-ERR Unknown category 'nope'\r\n", ""},
-		{"ACL CAT hash x", aclCat, bad + "CAT'. Try ACL HELP.\r\n", ""},
-		{"ACL GENPASS x", aclGenPass, "-" + resp.MsgNotInteger + "\r\n", ""},
-		{"ACL GENPASS 99999999999999999999", aclGenPass, "-" + resp.MsgNotInteger + "\r\n", ""},
-		{"ACL GENPASS 5 5", aclGenPass, bad + "GENPASS'. Try ACL HELP.\r\n", ""},
+		{"ACL CAT nope", acl.Cat, "-ERR Unknown category 'nope'\r\n", ""},
+		{"ACL CAT hash x", acl.Cat, bad + "CAT'. Try ACL HELP.\r\n", ""},
+		{"ACL GENPASS x", acl.GenPass, "-" + resp.MsgNotInteger + "\r\n", ""},
+		{"ACL GENPASS 99999999999999999999", acl.GenPass, "-" + resp.MsgNotInteger + "\r\n", ""},
+		{"ACL GENPASS 5 5", acl.GenPass, bad + "GENPASS'. Try ACL HELP.\r\n", ""},
 
 		{"SCRIPT debug yes", scriptRefuse, "-ERR SCRIPT DEBUG is not supported: scripts cannot be debugged on a replicated store\r\n", ""},
 
@@ -63,19 +64,19 @@ func TestAdminReplies(t *testing.T) {
 }
 
 func TestACLCat(t *testing.T) {
-	if got := answer(2, "ACL CAT", aclCat); !strings.HasPrefix(got, "*21\r\n") {
+	if got := answer(2, "ACL CAT", acl.Cat); !strings.HasPrefix(got, "*21\r\n") {
 		t.Errorf("categories: %q", got)
 	}
 	all := 0
 	for _, c := range spec.Categories {
-		got := answer(2, "ACL CAT "+strings.ToUpper(c), aclCat)
+		got := answer(2, "ACL CAT "+strings.ToUpper(c), acl.Cat)
 		n, err := strconv.Atoi(strings.TrimPrefix(strings.SplitN(got, "\r\n", 2)[0], "*"))
 		if err != nil || resp.Skip([]byte(got)) != len(got) {
 			t.Errorf("%s: %q", c, got)
 		}
 		all += n
 	}
-	if hashes := answer(2, "ACL CAT hash", aclCat); !strings.Contains(hashes, "\r\nhget\r\n") || strings.Contains(hashes, "\r\nget\r\n") || all < spec.Len() {
+	if hashes := answer(2, "ACL CAT hash", acl.Cat); !strings.Contains(hashes, "\r\nhget\r\n") || strings.Contains(hashes, "\r\nget\r\n") || all < spec.Len() {
 		t.Errorf("%d names in all categories, of hash %q", all, hashes)
 	}
 }
@@ -83,7 +84,7 @@ func TestACLCat(t *testing.T) {
 func TestACLGenPass(t *testing.T) {
 	seen := map[string]bool{}
 	for bits, digits := range map[string]int{"": 64, "1": 1, "4": 1, "5": 2, "8": 2, "255": 64, "256": 64, "4096": 1024} {
-		got := answer(2, "ACL GENPASS "+bits, aclGenPass)
+		got := answer(2, "ACL GENPASS "+bits, acl.GenPass)
 		_, text, _ := strings.Cut(strings.TrimSuffix(got, "\r\n"), "\r\n")
 		if padded := text + "0"; len(text) != digits || len(got) != resp.Skip([]byte(got)) {
 			t.Errorf("%s bits: %q", bits, got)
@@ -96,7 +97,7 @@ func TestACLGenPass(t *testing.T) {
 		seen[text] = true
 	}
 	for _, bits := range []string{"0", "-1", "4097", "9223372036854775807"} {
-		if got := answer(2, "ACL GENPASS "+bits, aclGenPass); !strings.HasPrefix(got, "-ERR ACL GENPASS argument must be") {
+		if got := answer(2, "ACL GENPASS "+bits, acl.GenPass); !strings.HasPrefix(got, "-ERR ACL GENPASS argument must be") {
 			t.Errorf("%s bits: %q", bits, got)
 		}
 	}
@@ -122,7 +123,7 @@ func TestMemoryStats(t *testing.T) {
 // HELP replies with an array of simple strings that begins as in Redis.
 func TestHelpReplies(t *testing.T) {
 	for command, fn := range map[string]func(*resp.Writer){
-		"ACL": aclHelp, "CLIENT": clientHelp, "FUNCTION": functionHelp, "SCRIPT": scriptHelp, "MEMORY": memoryHelp, "MODULE": moduleHelp,
+		"ACL": acl.Help, "CLIENT": clientHelp, "FUNCTION": functionHelp, "SCRIPT": scriptHelp, "MEMORY": memoryHelp, "MODULE": moduleHelp,
 	} {
 		got := answer(2, "HELP", noArgs(fn))
 		lines := strings.Split(strings.TrimSuffix(got, "\r\n"), "\r\n")

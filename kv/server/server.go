@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"pingd/kv/acl"
 	"pingd/kv/engine"
 	"pingd/kv/engine/keyspace"
 	"pingd/kv/migrate"
@@ -66,38 +67,39 @@ type Config struct {
 
 // Server serves the Redis protocol for one store node. Create it with New.
 type Server struct {
-	cfg      Config
-	log      *slog.Logger
-	started  time.Time
-	session  *session.Server
-	table    commandTable
-	settings *settings.Table
-	hub      *pubsub.Hub
-	events   *pubsub.Events
-	clients  *session.Registry
-	last     socket.Limiter // see lastPlaces
-	accounts accounts
-	aclLog   aclLog
-	tracking *tracking.Table
-	monitors monitorClients
-	slow     *slowLog
-	latency  latencyMonitor
-	pause    pause
-	scripts  longScripts
-	waiters  *Waiters
-	streams  streamReaders
-	saves    *saves
-	replicas goodReplicas
-	migrator *migrate.Migrator
-	replies  *replyMemory
-	messages messageMemory
-	input    *inputMemory
-	rates    rates
-	stats    stats
-	live     liveSettings
-	loops    []*loop
-	running  atomic.Int64 // clients whose commands the store runs
-	logLimit session.LogLimiter
+	cfg          Config
+	log          *slog.Logger
+	started      time.Time
+	session      *session.Server
+	table        commandTable
+	settings     *settings.Table
+	hub          *pubsub.Hub
+	events       *pubsub.Events
+	clients      *session.Registry
+	last         socket.Limiter // see lastPlaces
+	accounts     acl.Accounts
+	usersRefresh shared
+	aclLog       acl.Log
+	tracking     *tracking.Table
+	monitors     monitorClients
+	slow         *slowLog
+	latency      latencyMonitor
+	pause        pause
+	scripts      longScripts
+	waiters      *Waiters
+	streams      streamReaders
+	saves        *saves
+	replicas     goodReplicas
+	migrator     *migrate.Migrator
+	replies      *replyMemory
+	messages     messageMemory
+	input        *inputMemory
+	rates        rates
+	stats        stats
+	live         liveSettings
+	loops        []*loop
+	running      atomic.Int64 // clients whose commands the store runs
+	logLimit     session.LogLimiter
 }
 
 // New validates cfg and connects the server to its store. Run starts it.
@@ -136,7 +138,8 @@ func New(cfg Config) (*Server, error) {
 		input:   newInputMemory(),
 	}
 	s.messages.limit = &s.replies.limit
-	s.clients.KnownUser = func(name string) bool { return s.accounts.get(name) != nil }
+	s.accounts.Secrets = configuredSecrets(cfg.Passwords)
+	s.clients.KnownUser = func(name string) bool { return s.accounts.Get(name) != nil }
 	s.cfg.Listener = socket.Retry(cfg.Listener, s.log)
 	s.session = session.NewServer(cfg.Passwords, s.log, "standalone", s.role)
 	s.tracking = tracking.NewTable(s.trackingClient)

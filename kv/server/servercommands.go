@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"pingd/kv/resp"
-	"pingd/kv/resp/session"
 	"pingd/kv/server/settings"
 )
 
@@ -82,24 +81,6 @@ func adminCommands() handlers {
 		"module|loadex":       {run: replyOnly(moduleRefuse)},
 		"module|unload":       {run: replyOnly(moduleRefuse)},
 		"debug":               {run: (*conn).debug, mode: immediate},
-	}
-}
-
-func aclCommands() handlers {
-	return handlers{
-		"acl|cat":     {run: argsOnly(aclCat)},
-		"acl|deluser": {run: (*conn).aclDelUser},
-		"acl|dryrun":  {run: (*conn).aclDryRun},
-		"acl|genpass": {run: argsOnly(aclGenPass)},
-		"acl|getuser": {run: (*conn).aclGetUser},
-		"acl|help":    {run: replyOnly(aclHelp)},
-		"acl|list":    {run: (*conn).aclList},
-		"acl|load":    {run: replyOnly(aclFile)},
-		"acl|log":     {run: (*conn).aclLogCommand},
-		"acl|save":    {run: replyOnly(aclFile)},
-		"acl|setuser": {run: (*conn).aclSetUser},
-		"acl|users":   {run: (*conn).aclUsers},
-		"acl|whoami":  {run: onSession((*session.Session).ACLWhoAmI)},
 	}
 }
 

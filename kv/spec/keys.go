@@ -274,3 +274,7 @@ func (k *KeySpec) end() int {
 	}
 	return k.Index + k.Last
 }
+
+// StatePrefix begins the keys that pingd's nodes share with each other. They are hidden from
+// clients that have no permission for them.
+const StatePrefix = "/pingd/"

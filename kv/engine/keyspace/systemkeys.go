@@ -3,6 +3,8 @@ package keyspace
 import (
 	"bytes"
 	"slices"
+
+	"pingd/kv/spec"
 )
 
 const (
@@ -10,7 +12,7 @@ const (
 	// another. Applications may write these keys.
 	RegistryPrefix = "/app/servers/"
 	// StatePrefix is the prefix of the keys that nodes share with each other.
-	StatePrefix = "/pingd/"
+	StatePrefix = spec.StatePrefix
 )
 
 // SystemPrefixes are the prefixes of system keys, which pingd itself uses. System keys live in the

@@ -16,9 +16,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"pingd/kv/acl"
 	"pingd/kv/backup"
 	"pingd/kv/client"
-	"pingd/kv/engine"
 	"pingd/kv/engine/loadfmt"
 )
 
@@ -164,7 +164,7 @@ func restoreUsers(ctx context.Context, c *client.Client, users map[string]string
 	defer cancel()
 	for _, name := range slices.Sorted(maps.Keys(users)) {
 		words := []any{"ACL", "SETUSER", name, "reset"}
-		for _, rule := range engine.DecodeUser(users[name]).Rules() {
+		for _, rule := range acl.DecodeUser(users[name]).Rules() {
 			words = append(words, rule)
 		}
 		if _, err := c.Do(ctx, words...); err != nil {

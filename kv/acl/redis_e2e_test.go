@@ -1,17 +1,22 @@
 //go:build e2e
 
-package engine
+package acl
 
 import (
+	"context"
 	"math/rand"
+	"net"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 
+	"pingd/integration/testkit"
+	"pingd/integration/testkit/respclient"
 	"pingd/kv/spec"
 )
 
-var aclCalls = strings.Split(strings.TrimSpace(`
+var sampleCalls = strings.Split(strings.TrimSpace(`
 get a1
 GET b
 set a1 x
@@ -86,13 +91,13 @@ func TestUsersLikeRedis(t *testing.T) {
 	for range 500 {
 		var rules []string
 		for range 1 + rnd.Intn(4) {
-			rules = append(rules, strings.ReplaceAll(aclRules[rnd.Intn(len(aclRules))], "_", " "))
+			rules = append(rules, strings.ReplaceAll(sampleRules[rnd.Intn(len(sampleRules))], "_", " "))
 		}
-		want := server.do(t, append([]string{"ACL", "SETUSER", "u"}, rules...)...)
+		want := server.do(t, append([]string{"ACL", "SETUSER", "u"}, rules...)...).Text
 		next, err := u.With(rules)
-		got := "+OK\r\n"
+		got := "OK"
 		if err != nil {
-			got = "-ERR " + err.Error() + "\r\n"
+			got = "ERR " + err.Error()
 		}
 		if got != want {
 			t.Fatalf("%q after %s:\n got %q\nwant %q", rules, u, got, want)
@@ -121,11 +126,11 @@ func TestUsersLikeRedis(t *testing.T) {
 func compareUser(t *testing.T, server *redis, u *User, rules []string) {
 	t.Helper()
 	words := append([]string{"ACL", "SETUSER", "copy", "reset"}, u.Rules()...)
-	if got := server.do(t, words...); got != "+OK\r\n" {
+	if got := server.do(t, words...).Text; got != "OK" {
 		t.Fatalf("%q: Redis refuses %q: %s", rules, words, got)
 	}
-	list := strings.Split(server.do(t, "ACL", "LIST"), "\r\n")
-	theirs, ofCopy := list[6], list[2]
+	list := server.do(t, "ACL", "LIST").Items // copy, default, u
+	theirs, ofCopy := list[2].Text, list[0].Text
 	sorted := func(line string) []string { return slices.Sorted(strings.FieldsSeq(line)) } // first arguments are in any order
 	if !slices.Equal(sorted(strings.TrimPrefix(theirs, "user u ")), sorted(strings.TrimPrefix(ofCopy, "user copy "))) {
 		t.Fatalf("%q: the rules %s are not those of Redis:\n got %s\nwant %s", rules, u, ofCopy, theirs)
@@ -133,7 +138,7 @@ func compareUser(t *testing.T, server *redis, u *User, rules []string) {
 	if got, want := withoutCommands(u.String()), withoutCommands(strings.TrimPrefix(theirs, "user u ")); got != want {
 		t.Fatalf("%q: ACL LIST\n got %s\nwant %s", rules, got, want)
 	}
-	for _, line := range aclCalls {
+	for _, line := range sampleCalls {
 		call := strings.Fields(line)
 		if call[0] == "eval" || call[0] == "eval_ro" {
 			call = slices.Insert(call, 2, "1")[:len(call)+1]
@@ -142,14 +147,11 @@ func compareUser(t *testing.T, server *redis, u *User, rules []string) {
 		if cmd == nil || !cmd.ArityOK(len(call)) {
 			continue
 		}
-		got := "+OK\r\n"
+		got := "OK"
 		if d := u.Check(cmd, args(call...)); d.Reason != Permitted {
 			got = d.DryRun()
 		}
-		want := server.do(t, append([]string{"ACL", "DRYRUN", "u"}, call...)...)
-		if strings.HasPrefix(want, "$") {
-			want = strings.Split(want, "\r\n")[1]
-		}
+		want := server.do(t, append([]string{"ACL", "DRYRUN", "u"}, call...)...).Text
 		if got != want {
 			t.Fatalf("user %s, %s:\n got %s\nwant %s", u, line, got, want)
 		}
@@ -159,4 +161,38 @@ func compareUser(t *testing.T, server *redis, u *User, rules []string) {
 // withoutCommands leaves the rules for commands out, which are last in each selector.
 func withoutCommands(rules string) string {
 	return strings.Join(slices.DeleteFunc(strings.Fields(rules), func(w string) bool { return w[0] == '+' || w[0] == '-' }), " ")
+}
+
+// redis is a connection to a real redis-server that the test started.
+type redis struct{ conn *respclient.Conn }
+
+func startRedis(t *testing.T) *redis {
+	t.Helper()
+	addr := testkit.Addr(t)
+	host, port, _ := net.SplitHostPort(addr)
+	cmd := exec.Command(testkit.Need(t, "redis-server", "redis-server"), "--bind", host, "--port", port, "--save", "", "--dir", t.TempDir())
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	var conn net.Conn
+	testkit.Await(t, func(ctx context.Context) (err error) {
+		conn, err = testkit.Dialer(t)(ctx, addr)
+		return err
+	})
+	t.Cleanup(func() { conn.Close() })
+	return &redis{respclient.NewConn(conn)}
+}
+
+// do sends a command and returns its reply, which may be an error reply.
+func (r *redis) do(t *testing.T, words ...string) respclient.Reply {
+	t.Helper()
+	if err := r.conn.Send(respclient.AppendCommand(nil, words...)); err != nil {
+		t.Fatal(err)
+	}
+	reply, err := r.conn.Read()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return reply
 }

@@ -1,6 +1,7 @@
-package engine
+package acl
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -58,8 +59,8 @@ func (d Denial) AtExec() string {
 	}[d.Reason]
 }
 
-// inScript returns the error of redis.call.
-func (d Denial) inScript() string {
+// InScript returns the error of redis.call.
+func (d Denial) InScript() string {
 	return "ERR The user executing the script " + [...]string{
 		"", "can't run this command or subcommand",
 		"can't access at least one of the keys mentioned in the command arguments",
@@ -67,8 +68,8 @@ func (d Denial) inScript() string {
 	}[d.Reason]
 }
 
-// All reports whether the user may do everything.
-func (u *User) All() bool {
+// Unrestricted reports whether the user may do everything.
+func (u *User) Unrestricted() bool {
 	return slices.ContainsFunc(u.selectors, func(s selector) bool { return s.allCommands && s.allKeys && s.allChannels })
 }
 
@@ -83,7 +84,7 @@ func (u *User) Check(cmd *spec.Command, args [][]byte) Denial {
 		if args == nil {
 			return Denial{}
 		}
-		if cmd = spec.Find(args); cmd == nil || !cmd.ArityOK(len(args)) || u.legacy && cmd.Level >= accessLevel {
+		if cmd = spec.Find(args); cmd == nil || !cmd.ArityOK(len(args)) || u.legacy && cmd.Level >= Level {
 			return Denial{}
 		}
 	}
@@ -188,17 +189,22 @@ func (u *User) CheckSort(cmd *spec.Command, args [][]byte) string {
 	})
 	for i := 2; i+1 < len(args) && !readsAll; i++ {
 		switch {
-		case isWord(args[i], "LIMIT"):
+		case isOption(args[i], "LIMIT"):
 			i += 2
-		case isWord(args[i], "STORE"):
+		case isOption(args[i], "STORE"):
 			i++
-		case isWord(args[i], "GET"):
+		case isOption(args[i], "GET"):
 			return "ERR GET option of SORT denied due to insufficient ACL permissions."
-		case isWord(args[i], "BY"):
+		case isOption(args[i], "BY"):
 			if i++; strings.Contains(string(args[i]), "*") {
 				return "ERR BY option of SORT denied due to insufficient ACL permissions."
 			}
 		}
 	}
 	return ""
+}
+
+// isOption reports whether an argument is the given option, ignoring ASCII case only, as SORT does.
+func isOption(arg []byte, option string) bool {
+	return len(arg) == len(option) && bytes.EqualFold(arg, []byte(option))
 }

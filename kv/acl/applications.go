@@ -1,10 +1,8 @@
-package engine
+package acl
 
 import (
-	"bytes"
 	"slices"
 
-	"pingd/kv/engine/keyspace"
 	"pingd/kv/spec"
 )
 
@@ -25,7 +23,7 @@ func newApplications() *User {
 		"+client|list", "+config|get", "+lastsave", "+module|list", "+role",
 		"%R~/pingd/options/*", // the options of registered servers
 	}
-	for _, pattern := range patternsWithout(keyspace.StatePrefix) {
+	for _, pattern := range patternsWithout(spec.StatePrefix) {
 		rules = append(rules, "~"+pattern)
 	}
 	u, err := NewUser().With(rules)
@@ -45,15 +43,6 @@ func patternsWithout(prefix string) (patterns []string) {
 		patterns = append(patterns, prefix[:i])
 	}
 	return patterns
-}
-
-// Sees reports whether the user may learn that a key exists. As in Redis that is true of ordinary
-// keys whatever the user's patterns are. A key under /pingd/ has to match one of them.
-func (u *User) Sees(key []byte) bool {
-	if !bytes.HasPrefix(key, []byte(keyspace.StatePrefix)) {
-		return true
-	}
-	return slices.ContainsFunc(u.selectors, func(s selector) bool { return s.allKeys || s.permitsKey(key, 0) })
 }
 
 var setUserCommand = spec.Named("acl|setuser")

@@ -1,4 +1,4 @@
-package engine
+package acl
 
 import (
 	"slices"
@@ -39,7 +39,7 @@ func (s *selector) clone() selector {
 func (s *selector) set(rule string) error {
 	switch strings.ToLower(rule) {
 	case "":
-		return errACLSyntax
+		return errSyntax
 	case "allkeys", "~*":
 		s.allKeys, s.keys = true, nil
 		return nil
@@ -65,25 +65,25 @@ func (s *selector) set(rule string) error {
 	case '+', '-':
 		return s.addCommands(rule[0], rule[1:])
 	}
-	return errACLSyntax
+	return errSyntax
 }
 
 // addKeys adds a pattern: ~x, %R~x, %W~x or %RW~x.
 func (s *selector) addKeys(rule string) error {
 	if s.allKeys {
-		return errACLKeys
+		return errAfterAllKeys
 	}
 	p := keyPattern{pattern: rule[1:], read: true, write: true}
 	if rule[0] == '%' {
 		how, pattern, ok := strings.Cut(rule[1:], "~")
 		how = strings.ToUpper(how)
 		if !ok || !slices.Contains([]string{"R", "W", "RW", "WR"}, how) {
-			return errACLSyntax
+			return errSyntax
 		}
 		p = keyPattern{pattern: pattern, read: strings.Contains(how, "R"), write: strings.Contains(how, "W")}
 	}
-	if strings.ContainsAny(p.pattern, aclSpaces) {
-		return errACLSyntax
+	if strings.ContainsAny(p.pattern, separators) {
+		return errSyntax
 	}
 	for i := range s.keys {
 		if k := &s.keys[i]; k.pattern == p.pattern {
@@ -98,9 +98,9 @@ func (s *selector) addKeys(rule string) error {
 func (s *selector) addChannels(pattern string) error {
 	switch {
 	case s.allChannels:
-		return errACLChannels
-	case strings.ContainsAny(pattern, aclSpaces):
-		return errACLSyntax
+		return errAfterAllChannels
+	case strings.ContainsAny(pattern, separators):
+		return errSyntax
 	case !slices.Contains(s.channels, pattern):
 		s.channels = append(s.channels, pattern)
 	}
@@ -113,22 +113,22 @@ func (s *selector) addCommands(how byte, name string) error {
 	name = strings.ToLower(name)
 	if category, ok := strings.CutPrefix(name, "@"); ok {
 		if category != "all" && !slices.Contains(spec.Categories, category) {
-			return errACLName
+			return errUnknownName
 		}
 	} else if at := strings.LastIndexByte(name, '|'); how == '+' && at >= 0 {
 		cmd := spec.Named(name[:at])
 		switch {
 		case cmd == nil:
-			return errACLName
+			return errUnknownName
 		case strings.Contains(cmd.Name, "|"):
-			return errACLFirstArg
+			return errFirstArg
 		case at == len(name)-1:
-			return errACLSyntax
+			return errSyntax
 		case len(cmd.Subs) > 0 && spec.Named(name) == nil:
-			return errACLName
+			return errUnknownName
 		}
 	} else if spec.Named(name) == nil {
-		return errACLName
+		return errUnknownName
 	}
 	s.commands = slices.DeleteFunc(s.commands, func(earlier string) bool {
 		earlier = earlier[1:]

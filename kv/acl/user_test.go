@@ -1,4 +1,4 @@
-package engine
+package acl
 
 import (
 	"strings"
@@ -7,9 +7,9 @@ import (
 	"pingd/kv/spec"
 )
 
-// aclRules are what random users are made of; _ stands for a space. The real Redis has commands that the store does not
+// sampleRules are what random users are made of; _ stands for a space. The real Redis has commands that the store does not
 // have, so that rules for single commands name those of both.
-var aclRules = strings.Fields(`on off nopass resetpass >a >b >c <a <b !x #x
+var sampleRules = strings.Fields(`on off nopass resetpass >a >b >c <a <b !x #x
 	#ca978112ca1bbdcafac231b39a23dc4da786eff8147c4e72b9807785afee48bb
 	!ca978112ca1bbdcafac231b39a23dc4da786eff8147c4e72b9807785afee48bb skip-sanitize-payload sanitize-payload
 	~* ~a* ~b %R~a* %W~a* %RW~c? %wr~d %R~* %X~a %Ra %rr~a ~A* allkeys AllKeys resetkeys
@@ -22,7 +22,7 @@ var aclRules = strings.Fields(`on off nopass resetpass >a >b >c <a <b !x #x
 	clearselectors clearselectors reset`)
 
 func FuzzUserRules(f *testing.F) {
-	for _, rule := range aclRules {
+	for _, rule := range sampleRules {
 		f.Add(strings.ReplaceAll(rule, "_", " "), "get a")
 	}
 	f.Fuzz(func(t *testing.T, rules, call string) {
@@ -42,4 +42,12 @@ func FuzzUserRules(f *testing.F) {
 			t.Fatalf("%q: another answer to %q after Encode and DecodeUser", rules, call)
 		}
 	})
+}
+
+func args(words ...string) [][]byte {
+	list := make([][]byte, len(words))
+	for i, w := range words {
+		list[i] = []byte(w)
+	}
+	return list
 }

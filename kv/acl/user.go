@@ -1,4 +1,4 @@
-package engine
+package acl
 
 import (
 	"crypto/sha256"
@@ -19,19 +19,12 @@ type User struct {
 	sanitize  string // the last of two rules that have no effect, or ""
 	selectors []selector
 
-	// legacy makes Check work as in 0.2, for the scripts in log entries below accessLevel.
+	// legacy makes Check work as in 0.2, for the scripts in log entries below Level.
 	legacy bool
 }
 
 // NewUser returns a user as it is after its creation: it may neither log in nor do anything.
 func NewUser() *User { return &User{selectors: make([]selector, 1)} }
-
-// DefaultUser returns the user default as it is before ACL SETUSER. The cluster's secret is not
-// among its passwords.
-func DefaultUser() *User {
-	u, _ := NewUser().With([]string{"on", "~*", "&*", "+@all"})
-	return u
-}
 
 // ruleError is an error of a rule, with the text of Redis.
 type ruleError string
@@ -39,14 +32,14 @@ type ruleError string
 func (e ruleError) Error() string { return string(e) }
 
 const (
-	errACLSyntax     = ruleError("Syntax error")
-	errACLName       = ruleError("Unknown command or category name in ACL")
-	errACLNoPassword = ruleError("The password you are trying to remove from the user does not exist")
-	errACLHash       = ruleError("The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters")
-	errACLFirstArg   = ruleError("Allowing first-arg of a subcommand is not supported")
-	errACLKeys       = ruleError("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any " +
+	errSyntax       = ruleError("Syntax error")
+	errUnknownName  = ruleError("Unknown command or category name in ACL")
+	errNoPassword   = ruleError("The password you are trying to remove from the user does not exist")
+	errBadHash      = ruleError("The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters")
+	errFirstArg     = ruleError("Allowing first-arg of a subcommand is not supported")
+	errAfterAllKeys = ruleError("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any " +
 		"effect. Try 'resetkeys' to start with an empty list of patterns")
-	errACLChannels = ruleError("Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any " +
+	errAfterAllChannels = ruleError("Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any " +
 		"effect. Try 'resetchannels' to start with an empty list of channels")
 )
 
@@ -129,8 +122,8 @@ func (u *User) set(rule string) error {
 	return u.selectors[0].set(rule)
 }
 
-// HashPassword returns the SHA-256 of a password as ACL shows it.
-func HashPassword(password []byte) string {
+// hashPassword returns the SHA-256 of a password as ACL shows it.
+func hashPassword(password []byte) string {
 	sum := sha256.Sum256(password)
 	return hex.EncodeToString(sum[:])
 }
@@ -141,9 +134,9 @@ func isHash(s string) bool {
 
 func (u *User) setPassword(how byte, password string) error {
 	if how == '>' || how == '<' {
-		password = HashPassword([]byte(password))
+		password = hashPassword([]byte(password))
 	} else if !isHash(password) {
-		return errACLHash
+		return errBadHash
 	}
 	at := slices.Index(u.Passwords, password)
 	switch {
@@ -153,7 +146,7 @@ func (u *User) setPassword(how byte, password string) error {
 			u.Passwords = append(u.Passwords, password)
 		}
 	case at < 0:
-		return errACLNoPassword
+		return errNoPassword
 	default:
 		u.Passwords = slices.Delete(u.Passwords, at, at+1)
 	}
@@ -174,15 +167,12 @@ func (u *User) addSelector(rules string) error {
 
 // Accepts reports whether the user may log in with a password.
 func (u *User) Accepts(password []byte) bool {
-	hash, right := []byte(HashPassword(password)), 0
+	hash, right := []byte(hashPassword(password)), 0
 	for _, p := range u.Passwords {
 		right |= subtle.ConstantTimeCompare(hash, []byte(p))
 	}
 	return u.On && (u.NoPass || right == 1)
 }
 
-// ValidUserName reports whether a user may have a name.
-func ValidUserName(name string) bool { return !strings.ContainsAny(name, aclSpaces) }
-
-// aclSpaces are the bytes that names and patterns cannot have.
-const aclSpaces = " \t\n\v\f\r\x00"
+// separators are the bytes that names and patterns cannot have.
+const separators = " \t\n\v\f\r\x00"
