@@ -16,12 +16,13 @@ import (
 	"pingd/kv/engine"
 )
 
-// manifestEnd ends the name of the file in which Redis 7 and newer list the parts of an append-only file.
-const manifestEnd = ".manifest"
+// manifestSuffix ends the name of the file in which Redis 7 and later list the parts of an
+// append-only file.
+const manifestSuffix = ".manifest"
 
-// AppendOnlyParts returns the files that make up an append-only file, in their order: path is the file
-// itself, or for Redis 7 and newer its directory, its manifest, or the directory above. Errors: those of the
-// system, and ErrFormat.
+// AppendOnlyParts returns the files that make up a Redis append-only file, in replay order. path is
+// the file itself. For Redis 7 and later it may also be one of the parts, the manifest, their
+// directory, or the parent of that directory. It returns ErrFormat or an error of the file system.
 func AppendOnlyParts(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -29,22 +30,22 @@ func AppendOnlyParts(path string) ([]string, error) {
 	}
 	name := filepath.Base(path)
 	isPart := !info.IsDir() && (strings.Contains(name, ".base.") || strings.Contains(name, ".incr."))
-	if !info.IsDir() && !isPart && !strings.HasSuffix(name, manifestEnd) {
+	if !info.IsDir() && !isPart && !strings.HasSuffix(name, manifestSuffix) {
 		return []string{path}, nil
 	}
-	if isPart { // the others are needed too
+	if isPart { // the other parts are needed too
 		path = filepath.Dir(path)
 	}
 	if isPart || info.IsDir() {
-		found, _ := filepath.Glob(filepath.Join(path, "*"+manifestEnd)) // the pattern is right
+		found, _ := filepath.Glob(filepath.Join(path, "*"+manifestSuffix)) // an error would mean a malformed pattern
 		if len(found) == 0 {
-			found, _ = filepath.Glob(filepath.Join(path, "*", "*"+manifestEnd))
+			found, _ = filepath.Glob(filepath.Join(path, "*", "*"+manifestSuffix))
 		}
 		if len(found) == 0 && !isPart {
-			return []string{path}, nil // no append-only file
+			return []string{path}, nil // not an append-only file
 		}
 		if len(found) != 1 {
-			return nil, fmt.Errorf("%w: there are %d files *%s, which list the parts of an append-only file; one is needed", ErrFormat, len(found), manifestEnd)
+			return nil, fmt.Errorf("%w: expected one append-only manifest (*%[3]s), found %[2]d", ErrFormat, len(found), manifestSuffix)
 		}
 		path = found[0]
 	}
@@ -57,7 +58,7 @@ func AppendOnlyParts(path string) ([]string, error) {
 
 // parseManifest reads lines such as: file appendonly.aof.1.base.rdb seq 1 type b.
 func parseManifest(dir, text string) ([]string, error) {
-	var base, since []string
+	var base, incremental []string
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
@@ -77,39 +78,43 @@ func parseManifest(dir, text string) ([]string, error) {
 		}
 		name := values["file"]
 		if name == "" || name != filepath.Base(name) {
-			return nil, fmt.Errorf("%w: the manifest has the line %.80q", ErrFormat, line)
+			return nil, fmt.Errorf("%w: invalid line in the manifest: %.80q", ErrFormat, line)
 		}
-		switch name = filepath.Join(dir, name); values["type"] {
+		name = filepath.Join(dir, name)
+		switch values["type"] {
 		case "b":
 			base = append(base, name)
 		case "i":
-			since = append(since, name)
-		case "h": // replaced, and not deleted yet
+			incremental = append(incremental, name)
+		case "h": // history: superseded, but not deleted yet
 		default:
-			return nil, fmt.Errorf("%w: the manifest has the line %.80q", ErrFormat, line)
+			return nil, fmt.Errorf("%w: invalid line in the manifest: %.80q", ErrFormat, line)
 		}
 	}
-	return append(base, since...), nil
+	return append(base, incremental...), nil
 }
 
 // Replayed describes what FromAppendOnly read.
 type Replayed struct {
 	Commands int
-	Failed   int      // of them, as they may have at the server that wrote them
+	Failed   int      // commands that returned an error, as they may also have done on the original server
 	Skipped  []string // names of commands that the store does not know
-	CutOff   int64    // bytes at the end that are no whole command or transaction, as after a power cut
+	CutOff   int64    // bytes of an incomplete command or transaction at the end, as after a power cut
 }
 
-// FromAppendOnly runs what an append-only file has, in memory, and writes the data that result as a backup
-// to w. With skip it leaves out what the store does not support. Errors: ErrFormat, ErrCommands, ErrUnsupported, those of rdb.Read, of the system and of w.
+// FromAppendOnly replays an append-only file in memory, and writes the resulting data to w as a
+// backup. If skip is set, it leaves out the commands and keys that the store does not support.
+//
+// It returns ErrFormat, ErrCommands, ErrUnsupported, or an error of rdb.Read, of the file system or
+// of w.
 func FromAppendOnly(w io.Writer, parts []*os.File, skip bool) (Replayed, error) {
-	p := player{engine: engine.New(engine.Options{}), skip: skip, now: time.Now()}
+	p := replayer{engine: engine.New(engine.Options{}), skip: skip, now: time.Now()}
 	for i, f := range parts {
-		if err := p.play(f, i == len(parts)-1); err != nil {
+		if err := p.replayFile(f, i == len(parts)-1); err != nil {
 			return p.Replayed, fmt.Errorf("%s: %w", filepath.Base(f.Name()), err)
 		}
 	}
-	p.run("", nil)
+	p.apply("", nil) // leave replica mode, so that keys expire again
 	snap := p.engine.Snapshot()
 	defer snap.Close()
 	from, to := io.Pipe()
@@ -121,11 +126,11 @@ func FromAppendOnly(w io.Writer, parts []*os.File, skip bool) (Replayed, error) 
 	return p.Replayed, Write(w, Head{Created: p.now, Node: "an append-only file of Redis", Level: Version}, from)
 }
 
-// ErrUnsupported means that a file has what the store does not support.
-var ErrUnsupported = errors.New("it has what the store does not support")
+// ErrUnsupported means that a file contains commands or keys that the store does not support.
+var ErrUnsupported = errors.New("it contains data that the store does not support")
 
-// player runs commands as a replica does: keys expire when the file says so.
-type player struct {
+// replayer runs commands as a Redis replica does: a key expires only when the file deletes it.
+type replayer struct {
 	Replayed
 	engine  *engine.Engine
 	skip    bool
@@ -134,8 +139,10 @@ type player struct {
 	db      uint8
 }
 
-// run applies commands with their databases and numbers of words before them, see PINGD.FOLLOW.
-func (p *player) run(state string, words [][]byte) {
+// apply runs commands through the engine's internal command PINGD.FOLLOW. In words, each command is
+// preceded by its database and its number of arguments. state is "r" during the replay, and empty
+// at the end.
+func (p *replayer) apply(state string, words [][]byte) {
 	args := append([][]byte{[]byte("PINGD.FOLLOW"), strconv.AppendUint(nil, p.version, 10), []byte(state)}, words...)
 	var out engine.Replies
 	p.engine.Apply(engine.Stamp{UnixMilli: p.now.UnixMilli(), Seed: p.version}, []engine.Command{{Proto: 2, Args: args}}, &out)
@@ -146,8 +153,9 @@ func (p *player) run(state string, words [][]byte) {
 	}
 }
 
-// play runs one file: an RDB file, commands, or one behind the other.
-func (p *player) play(f *os.File, last bool) error {
+// replayFile replays one part, which is an RDB file, a sequence of commands, or an RDB file
+// followed by commands.
+func (p *replayer) replayFile(f *os.File, last bool) error {
 	head := make([]byte, len("VALKEY"))
 	n, err := f.ReadAt(head, 0)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -159,33 +167,34 @@ func (p *player) play(f *os.File, last bool) error {
 	start := int64(0)
 	if bytes.HasPrefix(head[:n], []byte("REDIS")) || string(head[:n]) == "VALKEY" {
 		report := newReport(p.now)
-		report.parts = true
-		err := load(f, report, nil, report.refuse, func(payload []byte, _ bool) error {
-			p.run("r", [][]byte{[]byte("0"), []byte("2"), []byte("PINGD.LOAD"), payload})
+		report.allowAppendOnly = true
+		err := load(f, report, nil, report.recordUnsupported, func(payload []byte, _ bool) error {
+			p.apply("r", [][]byte{[]byte("0"), []byte("2"), []byte("PINGD.LOAD"), payload})
 			return nil
 		})
 		if err != nil {
 			return err
 		}
 		if list := report.UnsupportedList(); len(list) > 0 && !p.skip {
-			return fmt.Errorf("%w: %s\nhint: --skip-unsupported leaves that out", ErrUnsupported, strings.Join(list, ", "))
+			return fmt.Errorf("%w: %s\nhint: --skip-unsupported leaves it out", ErrUnsupported, strings.Join(list, ", "))
 		}
 		for _, source := range report.Libraries {
-			p.run("r", [][]byte{[]byte("0"), []byte("4"), []byte("FUNCTION"), []byte("LOAD"), []byte("REPLACE"), []byte(source)})
+			p.apply("r", [][]byte{[]byte("0"), []byte("4"), []byte("FUNCTION"), []byte("LOAD"), []byte("REPLACE"), []byte(source)})
 		}
 		start = report.RDB.Bytes
 	}
 	if _, err := f.Seek(start, io.SeekStart); err != nil {
 		return err
 	}
-	return p.commands(f, start, last)
+	return p.replayCommands(f, start, last)
 }
 
-// commands runs the commands from start on. An incomplete one at the end is left out, as by Redis.
-func (p *player) commands(f *os.File, start int64, last bool) error {
+// replayCommands replays the commands in f from the offset start. Like Redis, it ignores an
+// incomplete command at the end of the last part.
+func (p *replayer) replayCommands(f *os.File, start int64, last bool) error {
 	in := NewCommands(bufio.NewReader(f), maxWord+1<<20)
-	g := group{p: p}
-	for whole := int64(0); ; { // bytes up to the end of the last command or transaction
+	g := commandBatch{p: p}
+	for completeBytes := int64(0); ; { // bytes up to the end of the last command or transaction
 		words, err := in.Next()
 		if errors.Is(err, io.EOF) && !g.inMulti {
 			g.flush()
@@ -194,20 +203,20 @@ func (p *player) commands(f *os.File, start int64, last bool) error {
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			end, err := f.Seek(0, io.SeekEnd)
 			if err == nil && !last {
-				err = fmt.Errorf("%w: it ends within a command, and others follow", ErrFormat)
+				err = fmt.Errorf("%w: this part ends within a command, but is not the last part", ErrFormat)
 			}
-			p.CutOff = end - start - whole
+			p.CutOff = end - start - completeBytes
 			g.flush()
 			return err
 		}
 		if err != nil {
-			return fmt.Errorf("%w\nhint: redis-check-aof --fix cuts the file off there", err)
+			return fmt.Errorf("%w\nhint: redis-check-aof --fix truncates the file at that point", err)
 		}
 		if err := g.add(words, start+in.Offset()); err != nil {
 			return err
 		}
 		if !g.inMulti {
-			whole = in.Offset()
+			completeBytes = in.Offset()
 			if g.size > partSize || len(g.ready) > 10_000 {
 				g.flush()
 			}
@@ -215,17 +224,17 @@ func (p *player) commands(f *os.File, start int64, last bool) error {
 	}
 }
 
-// group collects commands that run together.
-type group struct {
-	p       *player
-	ready   [][]byte
-	size    int // bytes of ready and open
-	inMulti bool
-	open    [][]byte // the commands of a transaction that has not ended
+// commandBatch collects commands so that the engine can apply many in one call.
+type commandBatch struct {
+	p           *replayer
+	ready       [][]byte // complete commands and transactions
+	size        int      // bytes in ready and transaction
+	inMulti     bool
+	transaction [][]byte // the commands of a transaction that has not ended
 }
 
-// add takes the next command, which ends before byte at.
-func (g *group) add(words [][]byte, at int64) error {
+// add adds the next command. at is the offset of its end, for error messages.
+func (g *commandBatch) add(words [][]byte, at int64) error {
 	p, name := g.p, strings.ToLower(string(words[0]))
 	switch {
 	case name == "select":
@@ -238,7 +247,7 @@ func (g *group) add(words [][]byte, at int64) error {
 		g.inMulti = true
 	case name == "exec":
 		g.inMulti = false
-		g.ready, g.open = append(g.ready, g.open...), nil
+		g.ready, g.transaction = append(g.ready, g.transaction...), nil
 	case !engine.Follows(words):
 		if !p.skip {
 			return fmt.Errorf("%w: the command %q, before byte %d\nhint: --skip-unsupported leaves it out", ErrUnsupported, name, at)
@@ -250,7 +259,7 @@ func (g *group) add(words [][]byte, at int64) error {
 		p.Commands++
 		call := append([][]byte{strconv.AppendUint(nil, uint64(p.db), 10), strconv.AppendInt(nil, int64(len(words)), 10)}, words...)
 		if g.inMulti {
-			g.open = append(g.open, call...)
+			g.transaction = append(g.transaction, call...)
 		} else {
 			g.ready = append(g.ready, call...)
 		}
@@ -262,9 +271,9 @@ func (g *group) add(words [][]byte, at int64) error {
 }
 
 // flush runs the commands that are ready.
-func (g *group) flush() {
+func (g *commandBatch) flush() {
 	if len(g.ready) > 0 {
-		g.p.run("r", g.ready)
+		g.p.apply("r", g.ready)
 	}
 	g.ready, g.size = nil, 0
 }

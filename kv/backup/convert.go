@@ -8,13 +8,14 @@ import (
 	"pingd/kv/rdb"
 )
 
-// ToRDB converts the backup in r to an RDB file, which Redis 5.0 and newer load, writes it to
-// w, and returns the number of keys, without those for which ignore returns true; nil ignores
-// none. The file has these too, and expired keys, which Redis skips when it loads the file.
-// Errors: those of Read and of w.
+// ToRDB converts the backup in r to an RDB file, which Redis 5.0 and later can load, and writes it
+// to w. It writes all keys, including expired ones, which Redis skips when it loads the file.
+//
+// It returns the number of keys for which ignore, which may be nil, returns false. An error comes
+// from Read or from w.
 func ToRDB(w io.Writer, r io.Reader, ignore Ignore) (keys int, err error) {
 	if ignore == nil {
-		ignore = none
+		ignore = ignoreNothing
 	}
 	out := rdb.NewWriter(w, "redis-ver", "7.0.15", "redis-bits", strconv.Itoa(strconv.IntSize))
 	_, scanned, err := Read(r, func(k keyspace.Stored) error {

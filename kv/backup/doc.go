@@ -7,11 +7,12 @@
 //	                              │ │ RDB of Redis
 //	                        ToRDB ▼ ┘
 //
-// A backup consists of a head that describes its origin, the engine's snapshot at one log
-// index, in blocks with a checksum each, and a checksum of the whole file:
+// A backup consists of a header that describes its origin, the engine's snapshot at one log index
+// (in blocks that each have a checksum), and a checksum of the complete file:
 //
-//	magic, version | length | head as JSON | xxhash64 | engine snapshot | magic | xxhash64 of all before
+//	magic, version | length | header as JSON | xxhash64 | engine snapshot | magic | xxhash64 of all before
 //
-// Everything streams: memory grows with the largest value, not with the file. The only I/O
-// is that of the readers and writers that the caller passes.
+// Backups and RDB files are streamed, so memory grows with the largest value and not with the file.
+// The package can also read a Redis append-only file, by replaying its commands in a temporary
+// engine; that needs memory for all the data.
 package backup

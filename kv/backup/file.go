@@ -18,23 +18,24 @@ import (
 const (
 	magic    = "PINGDBAK"
 	endMagic = "PINGDEND"
-	// Version is the latest version of the format: 1, or from 3 on the level of the log from
-	// which on the engine's snapshot may have more in it. Read accepts all up to it.
-	Version = keyspace.Level
-	maxHead = 1 << 20
+	// Version is the latest version of the backup format. A backup has version 1, or, from log
+	// format version 3 on, the log format version that its data needs. Read accepts all versions up
+	// to this one.
+	Version       = keyspace.Level
+	maxHeaderSize = 1 << 20
 )
 
-// Head describes the origin of a backup.
+// Head is the header of a backup, which describes its origin.
 type Head struct {
 	Created time.Time `json:"created"`
 	Cluster string    `json:"cluster"`
 	Node    string    `json:"node"`
 	Program string    `json:"program"` // version of pingd
-	// Index and Term are those of the last log entry that the backup includes.
+	// Index and Term identify the last log entry that the backup includes.
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
-	// Level is the highest level of the log entries behind the data. The version has it, so that
-	// programs that do not know all of the data say so.
+	// Level is the highest log format version among the entries that produced the data. It is
+	// stored as the backup's version, so that an older pingd refuses data it would not understand.
 	Level uint8 `json:"-"`
 }
 
@@ -57,7 +58,7 @@ var (
 func Write(w io.Writer, h Head, r io.Reader) error {
 	body, err := json.Marshal(h)
 	if err != nil {
-		return fmt.Errorf("encode head of backup: %w", err)
+		return fmt.Errorf("encode backup header: %w", err)
 	}
 	sum := xxhash.New()
 	both := io.MultiWriter(w, sum)
@@ -82,15 +83,15 @@ func Write(w io.Writer, h Head, r io.Reader) error {
 // onlyReader hides a WriteTo method, so that io.CopyBuffer uses its buffer.
 type onlyReader struct{ io.Reader }
 
-// Read reads a backup to its end and calls fn for each key. An error of fn ends it.
+// Read reads a complete backup and calls fn for each key. It stops if fn returns an error.
 //
-// Errors: ErrFormat, ErrVersion, and those of r and fn. Damage may be found after fn was
-// called: a caller that must not act on damaged data reads the backup twice.
+// It returns ErrFormat, ErrVersion, or an error of r or fn. Damage may be found after fn has been
+// called, so a caller that must not act on damaged data should read the backup twice.
 func Read(r io.Reader, fn func(keyspace.Stored) error) (Head, keyspace.Scanned, error) {
 	sum := xxhash.New()
 	in := bufio.NewReaderSize(r, 256<<10)
 	summed := io.TeeReader(in, sum)
-	h, err := readHead(summed)
+	h, err := readHeader(summed)
 	if err != nil {
 		return h, keyspace.Scanned{}, err
 	}
@@ -103,11 +104,11 @@ func Read(r io.Reader, fn func(keyspace.Stored) error) (Head, keyspace.Scanned, 
 	}
 	end := make([]byte, len(endMagic)+8)
 	if _, err := io.ReadFull(summed, end[:len(endMagic)]); err != nil {
-		return h, scanned, cut(err)
+		return h, scanned, readError(err)
 	}
 	want := sum.Sum64()
 	if _, err := io.ReadFull(in, end[len(endMagic):]); err != nil {
-		return h, scanned, cut(err)
+		return h, scanned, readError(err)
 	}
 	if string(end[:len(endMagic)]) != endMagic || binary.LittleEndian.Uint64(end[len(endMagic):]) != want {
 		return h, scanned, fmt.Errorf("%w: checksum does not match", ErrFormat)
@@ -115,30 +116,30 @@ func Read(r io.Reader, fn func(keyspace.Stored) error) (Head, keyspace.Scanned, 
 	return h, scanned, nil
 }
 
-func readHead(r io.Reader) (h Head, err error) {
+func readHeader(r io.Reader) (h Head, err error) {
 	head := make([]byte, len(magic)+1+4)
 	if _, err := io.ReadFull(r, head); err != nil {
-		return h, cut(err)
+		return h, readError(err)
 	}
 	size := binary.LittleEndian.Uint32(head[len(magic)+1:])
 	switch {
 	case string(head[:len(magic)]) != magic:
 		return h, fmt.Errorf("%w: begins with %q", ErrFormat, head[:len(magic)])
 	case head[len(magic)] == 0 || head[len(magic)] > Version:
-		return h, fmt.Errorf("%w (%d, known is %d)", ErrVersion, head[len(magic)], Version)
-	case size > maxHead:
-		return h, fmt.Errorf("%w: head of %d bytes", ErrFormat, size)
+		return h, fmt.Errorf("%w (%d, this pingd supports up to %d)", ErrVersion, head[len(magic)], Version)
+	case size > maxHeaderSize:
+		return h, fmt.Errorf("%w: header of %d bytes", ErrFormat, size)
 	}
 	buf := bytes.NewBuffer(head)
 	if _, err := io.CopyN(buf, r, int64(size)); err != nil {
-		return h, cut(err)
+		return h, readError(err)
 	}
 	var sum [8]byte
 	if _, err := io.ReadFull(r, sum[:]); err != nil {
-		return h, cut(err)
+		return h, readError(err)
 	}
 	if binary.LittleEndian.Uint64(sum[:]) != xxhash.Sum64(buf.Bytes()) {
-		return h, fmt.Errorf("%w: checksum of the head does not match", ErrFormat)
+		return h, fmt.Errorf("%w: checksum of the header does not match", ErrFormat)
 	}
 	if err := json.Unmarshal(buf.Bytes()[len(magic)+5:], &h); err != nil {
 		return h, fmt.Errorf("%w: %w", ErrFormat, err)
@@ -147,7 +148,7 @@ func readHead(r io.Reader) (h Head, err error) {
 	return h, nil
 }
 
-func cut(err error) error {
+func readError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%w: unexpected end", ErrFormat)
 	}

@@ -13,46 +13,46 @@ import (
 	"pingd/kv/rdb"
 )
 
-// Ignore reports whether a key of the file is ignored: neither counted nor loaded.
+// Ignore reports whether a key in the file should be neither counted nor loaded.
 type Ignore func(db uint8, name []byte, expireAt int64) bool
 
-// none ignores no key.
-func none(uint8, []byte, int64) bool { return false }
+// ignoreNothing ignores no key.
+func ignoreNothing(uint8, []byte, int64) bool { return false }
 
-// Verify reads a backup or an RDB file to its end and returns a report of its contents,
-// without the keys for which ignore returns true; nil ignores none. Errors: those of Read
-// and rdb.Read.
+// Verify reads a complete backup or RDB file and returns a report of its contents. The report
+// leaves out the keys for which ignore, which may be nil, returns true. An error comes from Read or
+// rdb.Read.
 func Verify(r io.Reader, ignore Ignore) (*Report, error) {
 	report := newReport(time.Now())
-	counted := &counter{r: r}
-	err := walk(counted, report, ignore, report.count, report.refuse)
+	counted := &countingReader{r: r}
+	err := readParts(counted, report, ignore, report.recordPart, report.recordUnsupported)
 	report.Bytes = counted.n
 	report.finish()
 	return report, err
 }
 
-// counter counts the bytes read.
-type counter struct {
+// countingReader counts the bytes read.
+type countingReader struct {
 	r io.Reader
 	n int64
 }
 
-func (c *counter) Read(p []byte) (int, error) {
+func (c *countingReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
 	c.n += int64(n)
 	return n, err
 }
 
-// ErrAppendOnly means that the input is the append-only file of Redis, or a part of one. What it has in
-// the format of an RDB file is old: the commands since follow. FromAppendOnly reads both.
-var ErrAppendOnly = errors.New("this is a part of Redis's append-only file: its commands are to be run too" +
+// ErrAppendOnly means that the input is a Redis append-only file, or a part of one. Its RDB section
+// alone would be out of date, because later commands follow it. FromAppendOnly reads both.
+var ErrAppendOnly = errors.New("this is part of a Redis append-only file, whose commands must be replayed too" +
 	"\nhint: pingd restore appendonly.aof, or appendonlydir for Redis 7 and newer")
 
-// walk reads a file of either format, passes its parts to to, and the keys that the store
-// does not support to skip.
-func walk(r io.Reader, report *Report, ignore Ignore, to func(part) error, skip func(rdb.Key) error) error {
+// readParts reads a backup or an RDB file. It passes each part of each value to the function to,
+// and each key that the store does not support to skip.
+func readParts(r io.Reader, report *Report, ignore Ignore, to func(part) error, skip func(rdb.Key) error) error {
 	if ignore == nil {
-		ignore = none
+		ignore = ignoreNothing
 	}
 	emit := func(p part) error {
 		if ignore(p.db, p.name, p.expireAt) {
@@ -69,11 +69,11 @@ func walk(r io.Reader, report *Report, ignore Ignore, to func(part) error, skip 
 	case err != nil && !errors.Is(err, io.EOF):
 		return fmt.Errorf("read backup: %w", err)
 	case bytes.HasPrefix(first, []byte("REDIS")), bytes.HasPrefix(first, []byte("VALKEY")):
-		report.RDB, err = rdb.Read(in, &builder{emit: emit, skip: skip})
+		report.RDB, err = rdb.Read(in, &partBuilder{emit: emit, skip: skip})
 		for _, source := range report.RDB.Functions {
 			report.Libraries = append(report.Libraries, string(source))
 		}
-		if err == nil && report.RDB.AppendOnly && !report.parts {
+		if err == nil && report.RDB.AppendOnly && !report.allowAppendOnly {
 			err = ErrAppendOnly
 		}
 		return err
@@ -85,7 +85,7 @@ func walk(r io.Reader, report *Report, ignore Ignore, to func(part) error, skip 
 	report.Backup = true
 	var scanned keyspace.Scanned
 	report.Head, scanned, err = Read(in, func(k keyspace.Stored) error {
-		return parts(k.DB, k.Name, k.ExpireAt, k.Value, emit)
+		return splitValue(k.DB, k.Name, k.ExpireAt, k.Value, emit)
 	})
 	report.Users = scanned.Users.Rules
 	for _, lib := range scanned.Functions.All() {
@@ -101,22 +101,26 @@ func walk(r io.Reader, report *Report, ignore Ignore, to func(part) error, skip 
 // payload because it had expired.
 var ErrExpired = errors.New("the value has expired")
 
-// Load reads a file that Verify found intact and passes its keys to send as payloads of
-// PINGD.LOAD (package loadfmt), each of about 1 MiB. An ordered payload continues a value of
-// an earlier one, or begins a value with an expiry that later ones may continue: it must be
-// applied after all payloads before it. send may keep the payload.
+// Load reads a file that Verify has found intact, and passes its keys to send as payloads of the
+// internal command PINGD.LOAD (see package loadfmt), each of about 1 MiB. send may keep the
+// payload.
 //
-// A large value with an expiry begins with an ordered payload of its own. If send returns
-// ErrExpired for it, Load skips the rest of the value, which would otherwise be added to the
-// store's present value of that key.
+// Most payloads can be applied in any order, and so concurrently. A payload is marked as ordered if
+// it continues a value from an earlier payload, or begins a large value that has an expiry time. It
+// must be applied after all earlier payloads.
+//
+// The first part of a large value with an expiry time gets a payload of its own. If send returns
+// ErrExpired for that payload, Load skips the rest of the value. Otherwise the rest would be added
+// to whatever the store already has under that key.
 func Load(r io.Reader, ignore Ignore, send func(payload []byte, ordered bool) error) error {
 	return load(r, newReport(time.Time{}), ignore, func(rdb.Key) error { return nil }, send)
 }
 
-// load is Load with a report for walk, and skip for keys that the store does not support.
+// load implements Load. It records what it reads in report, and calls skip for each key that the
+// store does not support.
 func load(r io.Reader, report *Report, ignore Ignore, skip func(rdb.Key) error, send func(payload []byte, ordered bool) error) error {
 	var p loadfmt.Payload
-	ordered, late := false, false
+	ordered, valueExpired := false, false
 	deliver := func() error {
 		if p.Len() == 0 {
 			return nil
@@ -132,25 +136,26 @@ func load(r io.Reader, report *Report, ignore Ignore, skip func(rdb.Key) error, 
 		}
 		return nil
 	}
-	begin := func(v part) error { // a value with an expiry that may have further parts
+	sendFirstPartAlone := func(v part) error { // a value with an expiry that may have further parts
 		if err := flush(); err != nil {
 			return err
 		}
 		p.Key(v.db, v.name, v.expireAt, v.val)
 		ordered = true
 		err := deliver()
-		if late = errors.Is(err, ErrExpired); late {
+		valueExpired = errors.Is(err, ErrExpired)
+		if valueExpired {
 			return nil
 		}
 		return err
 	}
 	add := func(v part) error {
 		if v.first {
-			late = false
+			valueExpired = false
 			if v.expireAt != 0 && v.val.Size() >= partSize {
-				return begin(v)
+				return sendFirstPartAlone(v)
 			}
-		} else if late {
+		} else if valueExpired {
 			return nil
 		}
 		if p.Len()+v.val.Size() > 2*partSize { // a large element gets its own payload
@@ -169,7 +174,7 @@ func load(r io.Reader, report *Report, ignore Ignore, skip func(rdb.Key) error, 
 		}
 		return nil
 	}
-	if err := walk(r, report, ignore, add, skip); err != nil {
+	if err := readParts(r, report, ignore, add, skip); err != nil {
 		return err
 	}
 	return flush()

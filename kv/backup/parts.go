@@ -6,8 +6,8 @@ import (
 	"pingd/kv/rdb"
 )
 
-// partSize is the approximate size in bytes from which a value is split and a payload is
-// sent: larger log entries are not faster, and delay those after them.
+// partSize is the approximate size in bytes at which a value is split and a payload is sent. Larger
+// log entries are no faster, and they delay the entries after them.
 const partSize = 1 << 20
 
 // part is a value, or a part of one that is too large for one payload.
@@ -19,8 +19,8 @@ type part struct {
 	first    bool // the first part of the key
 }
 
-// parts passes a value to emit, split into parts if it is large.
-func parts(db uint8, name []byte, expireAt int64, v value.Value, emit func(part) error) error {
+// splitValue passes a value to emit, split into parts if it is large.
+func splitValue(db uint8, name []byte, expireAt int64, v value.Value, emit func(part) error) error {
 	p := part{db: db, name: name, expireAt: expireAt, first: true}
 	return value.Split(v, partSize, func(piece value.Value) error {
 		p.val = piece
@@ -30,50 +30,51 @@ func parts(db uint8, name []byte, expireAt int64, v value.Value, emit func(part)
 	})
 }
 
-// builder is an rdb.Visitor that builds parts from the elements in an RDB file.
-type builder struct {
+// partBuilder is an rdb.Visitor that builds parts from the elements in an RDB file.
+type partBuilder struct {
 	emit func(part) error
-	// skip receives each key that the store does not support. Its error ends reading.
+	// skip receives each key that the store does not support. If it returns an error, reading
+	// stops.
 	skip func(rdb.Key) error
 
-	cur  part        // the current key, with the elements since the last part
-	kind *value.Type // nil: the key is skipped
+	current part        // the current key, with the elements since the last part
+	kind    *value.Type // nil: the key is skipped
 }
 
-func (b *builder) Key(k rdb.Key) error {
+func (b *partBuilder) Key(k rdb.Key) error {
 	b.kind = value.TypeOfRDB(k.Kind)
 	if b.kind == nil || k.DB >= keyspace.Databases {
 		b.kind = nil
 		return b.skip(k)
 	}
-	b.cur = part{db: uint8(k.DB), name: append(b.cur.name[:0], k.Name...), expireAt: k.ExpireAt, first: true, val: b.kind.New()}
+	b.current = part{db: uint8(k.DB), name: append(b.current.name[:0], k.Name...), expireAt: k.ExpireAt, first: true, val: b.kind.New()}
 	return nil
 }
 
-func (b *builder) Part(x, y []byte) error {
+func (b *partBuilder) Part(x, y []byte) error {
 	if b.kind == nil {
 		return nil
 	}
 	if b.kind.RDB == rdb.String { // x is the whole string, of any size
-		return parts(b.cur.db, b.cur.name, b.cur.expireAt, value.NewString(x), b.emit)
+		return splitValue(b.current.db, b.current.name, b.current.expireAt, value.NewString(x), b.emit)
 	}
-	b.cur.val.AddElement(x, y)
-	if b.cur.val.Size() >= partSize {
+	b.current.val.AddElement(x, y)
+	if b.current.val.Size() >= partSize {
 		return b.send()
 	}
 	return nil
 }
 
-func (b *builder) End() error {
-	if b.kind == nil || b.kind.RDB == rdb.String || b.cur.val.Elements() == 0 {
+func (b *partBuilder) End() error {
+	if b.kind == nil || b.kind.RDB == rdb.String || b.current.val.Elements() == 0 {
 		return nil
 	}
 	return b.send()
 }
 
 // send emits the collected elements.
-func (b *builder) send() error {
-	err := b.emit(b.cur)
-	b.cur.first, b.cur.val = false, b.kind.New()
+func (b *partBuilder) send() error {
+	err := b.emit(b.current)
+	b.current.first, b.current.val = false, b.kind.New()
 	return err
 }

@@ -13,19 +13,19 @@ import (
 
 // Report describes the contents of a file.
 type Report struct {
-	Backup bool // a backup of pingd, otherwise an RDB file
-	Head   Head // of a backup
-	RDB    rdb.Info
+	Backup bool     // a backup of pingd, otherwise an RDB file
+	Head   Head     // set for a backup
+	RDB    rdb.Info // set for an RDB file
 
 	Bytes     int64
 	Keys      int               // keys that the store supports
-	Expired   int               // Keys that had expired when the file was read
-	Ignored   int               // keys that are not among Keys, see Ignore
-	ByType    map[string]int    // Keys by the name of their type
-	Databases int               // number of databases with Keys
-	Users     map[string]string // rules of ACL by the names of their users, see acl.User
-	Libraries []string          // texts of the libraries of functions
-	Delegated map[string]bool   // the texts among Libraries that belong to applications
+	Expired   int               // how many of Keys had expired when the file was read
+	Ignored   int               // keys that are not counted in Keys; see Ignore
+	ByType    map[string]int    // number of keys for each data type
+	Databases int               // number of databases that have keys
+	Users     map[string]string // ACL rules by user name; see acl.User
+	Libraries []string          // source code of the function libraries
+	Delegated map[string]bool   // the Libraries that were loaded by an application rather than an administrator
 
 	// Unsupported counts the keys that the store does not support, by reason.
 	Unsupported map[string]int
@@ -33,22 +33,22 @@ type Report struct {
 	// command. It is empty if there is none.
 	TooLarge string
 
-	dbs     [keyspace.Databases]bool
-	parts   bool // commands behind an RDB file are read by others
-	started time.Time
+	dbs             [keyspace.Databases]bool
+	allowAppendOnly bool // the caller replays the commands that follow an RDB section
+	started         time.Time
 }
 
 func newReport(now time.Time) *Report {
 	return &Report{Delegated: map[string]bool{}, ByType: map[string]int{}, Unsupported: map[string]int{}, started: now}
 }
 
-// maxElement is the largest single element of a value, in bytes. Commands in the log have a
-// limit (kv/replica, Config.MaxCommand); a string can be split into parts, a field of a hash
-// cannot.
+// maxElement is the size in bytes of the largest element that can be loaded. A command in the log
+// has a size limit (Config.MaxCommand in kv/replica). A string can be split across commands, but an
+// element such as a hash field cannot.
 const maxElement = 15 << 20
 
-// count records one part of a value.
-func (r *Report) count(p part) error {
+// recordPart records one part of a value.
+func (r *Report) recordPart(p part) error {
 	if len(p.name)+p.val.Size() > maxElement && r.TooLarge == "" {
 		r.TooLarge = fmt.Sprintf("%.100q of database %d", p.name, p.db)
 	}
@@ -64,8 +64,8 @@ func (r *Report) count(p part) error {
 	return nil
 }
 
-// refuse records a key that the store does not support.
-func (r *Report) refuse(k rdb.Key) error {
+// recordUnsupported records a key that the store does not support.
+func (r *Report) recordUnsupported(k rdb.Key) error {
 	if k.DB >= keyspace.Databases {
 		r.Unsupported[fmt.Sprintf("in database %d; the store has 0 to %d", k.DB, keyspace.Databases-1)]++
 		return nil
@@ -133,14 +133,14 @@ func (r *Report) UnsupportedList() []string {
 	return lines
 }
 
-// plural returns n with the noun what, in the plural unless n is 1.
-func plural(n int, what string) string {
+// plural returns n followed by the noun, which is in the plural unless n is 1.
+func plural(n int, noun string) string {
 	switch {
 	case n == 1:
-	case strings.HasSuffix(what, "y") && !strings.HasSuffix(what, "ey"):
-		what = strings.TrimSuffix(what, "y") + "ies"
+	case strings.HasSuffix(noun, "y") && !strings.HasSuffix(noun, "ey"):
+		noun = strings.TrimSuffix(noun, "y") + "ies"
 	default:
-		what += "s"
+		noun += "s"
 	}
-	return fmt.Sprintf("%d %s", n, what)
+	return fmt.Sprintf("%d %s", n, noun)
 }

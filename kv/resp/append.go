@@ -31,7 +31,7 @@ func appendStatus(dst []byte, s string) []byte { return redcon.AppendString(dst,
 // ...); CR and LF in it become spaces.
 func AppendError(dst []byte, msg string) []byte { return redcon.AppendError(dst, msg) }
 
-// AppendArray appends the head of an array of n replies.
+// AppendArray appends the header of an array of n replies.
 func AppendArray(dst []byte, n int) []byte { return redcon.AppendArray(dst, n) }
 
 // AppendNull appends the null reply: a null bulk string in RESP2, _ in RESP3.
@@ -50,24 +50,24 @@ func appendNullArray(dst []byte, proto uint8) []byte {
 	return append(dst, "*-1\r\n"...)
 }
 
-// appendMap appends the head of a map of n pairs: an array of 2n in RESP2.
+// appendMap appends the header of a map of n pairs. In RESP2 a map is an array of 2n elements.
 func appendMap(dst []byte, proto uint8, n int) []byte {
 	if proto >= RESP3 {
-		return appendHead(dst, '%', n)
+		return appendHeader(dst, '%', n)
 	}
-	return appendHead(dst, '*', 2*n)
+	return appendHeader(dst, '*', 2*n)
 }
 
-// AppendPush appends the head of an out-of-band message of n elements: an array
-// in RESP2.
+// AppendPush appends the header of an out-of-band message of n elements. In RESP2 such a message is
+// an array.
 func AppendPush(dst []byte, proto uint8, n int) []byte {
 	if proto >= RESP3 {
-		return appendHead(dst, '>', n)
+		return appendHeader(dst, '>', n)
 	}
-	return appendHead(dst, '*', n)
+	return appendHeader(dst, '*', n)
 }
 
-func appendHead(dst []byte, kind byte, n int) []byte {
+func appendHeader(dst []byte, kind byte, n int) []byte {
 	dst = append(dst, kind)
 	dst = strconv.AppendInt(dst, int64(n), 10)
 	return append(dst, '\r', '\n')

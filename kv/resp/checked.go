@@ -7,9 +7,9 @@ import (
 	"net"
 )
 
-// A client library may reserve the memory that a reply only claims to need, or recurse
-// as deep as arrays are nested. CheckedConn ends the connection before the library
-// reads such a reply: any program may listen at an address.
+// A client library may allocate all the memory that a reply claims to need, or recurse as deeply as
+// the reply nests arrays. Any program may be listening at an address, so CheckedConn fails the
+// connection before the library sees such a reply.
 
 // Limits of one reply.
 const (
@@ -19,20 +19,18 @@ const (
 	maxReplyLine  = 1 << 20          // bytes of a line: a status, an error or a length
 )
 
-// ErrBadReply is in the chain of the error for a reply that exceeds the limits, or
-// whose length is not a number.
-var ErrBadReply = errors.New("the other side is no Redis server, or its reply is too large")
+// ErrBadReply is wrapped by the error for a reply that is malformed or exceeds the limits.
+var ErrBadReply = errors.New("the other side is not a Redis server, or its reply is too large")
 
-// CheckedConn is the client's side of a connection that checks replies while they are
-// read. After a reply beyond the limits every Read returns ErrBadReply.
+// CheckedConn is a client connection that checks replies as they are read. Once a reply has
+// exceeded the limits, every Read returns ErrBadReply.
 type CheckedConn struct {
 	net.Conn
 	checker replyChecker
 	err     error
 }
 
-// CheckReplies returns conn with its replies checked. The next byte of conn must be the
-// first of a reply.
+// CheckReplies wraps conn in a CheckedConn. The next byte of conn must be the start of a reply.
 func CheckReplies(conn net.Conn) *CheckedConn { return &CheckedConn{Conn: conn} }
 
 // Read reads from the connection and checks what it read.
@@ -47,25 +45,26 @@ func (c *CheckedConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// replyChecker follows a stream of RESP2 replies in pieces of any size. The zero value
-// is at the start of a reply.
+// replyChecker tracks the structure of a stream of RESP2 replies, which may arrive in pieces of any
+// size. The zero value expects the start of a reply.
 type replyChecker struct {
 	skip     int64                // bytes of the current string, with its line end, still to come
 	line     [16]byte             // beginning of the current line
 	kept     int                  // bytes in line
 	length   int                  // bytes of the current line so far
-	elements [maxReplyDepth]int64 // of each open array, how many elements are still to come
+	elements [maxReplyDepth]int64 // for each open array, the number of elements still to come
 	depth    int                  // open arrays
 }
 
-// check follows the bytes of p, which continue those of the last call. After an error,
-// which wraps ErrBadReply, the checker cannot be used any further.
+// check processes p, the next bytes of the stream. After an error, which wraps ErrBadReply, the
+// checker cannot be used again.
 func (r *replyChecker) check(p []byte) error {
 	for len(p) > 0 {
 		if r.skip > 0 {
 			n := min(r.skip, int64(len(p)))
 			p = p[n:]
-			if r.skip -= n; r.skip == 0 {
+			r.skip -= n
+			if r.skip == 0 {
 				r.endReply()
 			}
 			continue
@@ -76,7 +75,8 @@ func (r *replyChecker) check(p []byte) error {
 			part = p[:end]
 		}
 		r.kept += copy(r.line[r.kept:], part)
-		if r.length += len(part); r.length > maxReplyLine {
+		r.length += len(part)
+		if r.length > maxReplyLine {
 			return fmt.Errorf("reply %q...: %w", r.line[:r.kept], ErrBadReply)
 		}
 		if end < 0 {
@@ -92,16 +92,17 @@ func (r *replyChecker) check(p []byte) error {
 	return nil
 }
 
-// checkLine checks the first line of a reply, of which line may be the beginning only.
+// checkLine checks the first line of a reply. A long line has been truncated.
 func (r *replyChecker) checkLine(line []byte) error {
-	if len(line) == 0 || line[0] != '$' && line[0] != '*' {
+	if len(line) == 0 || (line[0] != '$' && line[0] != '*') {
 		r.endReply()
 		return nil
 	}
 	n, ok := replyLength(bytes.TrimSuffix(line[1:], []byte("\r")))
 	array := line[0] == '*'
+	tooDeep := n > 0 && r.depth == maxReplyDepth
 	switch {
-	case !ok, n > maxReplyBulk, array && (n > maxReplyArray || n > 0 && r.depth == maxReplyDepth):
+	case !ok, n > maxReplyBulk, array && (n > maxReplyArray || tooDeep):
 		return fmt.Errorf("reply %q: %w", line, ErrBadReply)
 	case array && n > 0:
 		r.elements[r.depth] = n
@@ -114,10 +115,11 @@ func (r *replyChecker) checkLine(line []byte) error {
 	return nil
 }
 
-// endReply counts a complete reply, and the arrays that are complete with it.
+// endReply records that a reply is complete, and closes every array that this reply completes.
 func (r *replyChecker) endReply() {
 	for r.depth > 0 {
-		if r.elements[r.depth-1]--; r.elements[r.depth-1] > 0 {
+		r.elements[r.depth-1]--
+		if r.elements[r.depth-1] > 0 {
 			return
 		}
 		r.depth--

@@ -8,10 +8,10 @@ const (
 	MsgNotInteger = "ERR value is not an integer or out of range"
 )
 
-// maxQuoted is how many bytes of a client's arguments an error reply repeats.
+// maxQuoted is the number of bytes of a client's arguments that an error reply quotes.
 const maxQuoted = 128
 
-// Quote returns b for an error reply to repeat: at most 128 bytes.
+// Quote returns the first 128 bytes of b, for use in an error reply.
 func Quote(b []byte) string { return string(b[:min(len(b), maxQuoted)]) }
 
 // MsgWrongArity is the error reply to a call of the command name with the wrong number
@@ -25,8 +25,8 @@ func MsgUnknownSubcommand(container string, sub []byte) string {
 	return "ERR unknown subcommand '" + Quote(sub) + "'. Try " + strings.ToUpper(container) + " HELP."
 }
 
-// MsgBadSubcommand is the error reply of subcommands whose number of arguments Redis
-// checks after the lookup.
+// MsgBadSubcommand is the error reply for a subcommand whose number of arguments Redis checks only
+// after it has looked up the subcommand.
 func MsgBadSubcommand(container string, sub []byte) string {
 	return "ERR unknown subcommand or wrong number of arguments for '" + Quote(sub) + "'. Try " +
 		strings.ToUpper(container) + " HELP."

@@ -2,7 +2,8 @@ package resp
 
 import "strings"
 
-// Example appends an example of a type of reply, for those who write clients (DEBUG PROTOCOL).
+// Example appends a sample reply of the named type. It implements DEBUG PROTOCOL, with which
+// authors of client libraries test their parsers.
 func (w *Writer) Example(kind string) {
 	numbers := func(add func(i int)) {
 		for i := range 3 {

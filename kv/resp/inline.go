@@ -26,7 +26,7 @@ func splitInline(line []byte, offset int, dst []span) ([]span, error) {
 	}
 }
 
-// SplitWords splits a line as an inline command; not ok if its quotes are unbalanced.
+// SplitWords splits a line like an inline command. ok is false if its quotes are unbalanced.
 func SplitWords(line string) (words []string, ok bool) {
 	b := []byte(line)
 	spans, err := splitInline(b, 0, nil)
@@ -58,6 +58,8 @@ func unquoteWord(line []byte, i int) (next, to int, ok bool) {
 	return i, to, true
 }
 
+// unquoteString resolves the quoted string whose content begins at line[i], and writes it to
+// line[to:]. It returns the position after the closing quote, and the end of the written bytes.
 func unquoteString(line []byte, i, to int, quote byte) (next, end int, ok bool) {
 	for i < len(line) {
 		c := line[i]

@@ -10,19 +10,20 @@ type Limits struct {
 	MaxInline int // bytes of one inline command or length line; default 64 KiB
 	MaxTotal  int // bytes of one incomplete command (client-query-buffer-limit); default 1 GiB
 
-	// MaxLogged is the number of bytes of a command for which Logged returns true (0: no limit).
-	// A larger one is refused at its announced length; see Reader.Refused.
+	// MaxLogged limits the size of the commands that go into the Raft log, which are those whose
+	// name Logged returns true for. 0 means no limit. A larger command is refused as soon as its
+	// length is announced; see Reader.Refused.
 	MaxLogged int
 	Logged    func(name []byte) bool
 
-	// Unauthenticated selects the errors for MaxArgs and MaxBulk that Redis has before
-	// AUTH.
+	// Unauthenticated selects the error texts that Redis uses before AUTH for exceeding MaxArgs and
+	// MaxBulk.
 	Unauthenticated bool
 }
 
-// BeforeAuth returns the limits before a client has authenticated: 10 arguments of 16 KiB,
-// as in Redis since CVE-2021-32675, and in total a name and a password of that length,
-// because there may be many such connections.
+// BeforeAuth returns the limits for a client that has not authenticated: 10 arguments of 16 KiB
+// each, as in Redis since CVE-2021-32675. There may be many such connections, so the total is only
+// enough for a user name and a password of that length.
 func BeforeAuth() Limits {
 	return Limits{MaxBulk: 16 << 10, MaxArgs: 10, MaxInline: 16 << 10, MaxTotal: 40 << 10, Unauthenticated: true}
 }
@@ -46,23 +47,23 @@ func setDefault(p *int, v int) {
 	}
 }
 
-// pick returns the error for a length that is valid but beyond the limit.
-func (l Limits) pick(normal, before *ProtocolError) *ProtocolError {
+// lengthError chooses the error for a length that is valid but exceeds the limit.
+func (l Limits) lengthError(normal, beforeAuth *ProtocolError) *ProtocolError {
 	if l.Unauthenticated {
-		return before
+		return beforeAuth
 	}
 	return normal
 }
 
-// ProtocolError says that a client has violated the protocol or a limit. The connection
-// cannot be used any further: reply with "ERR " and the text, then close it.
+// ProtocolError reports that a client has violated the protocol or a limit. The connection cannot
+// be used any further: reply with "ERR " and the text, then close it.
 type ProtocolError struct{ text string }
 
 // Error returns Redis's text, such as "Protocol error: invalid bulk length".
 func (e *ProtocolError) Error() string { return e.text }
 
-// ErrTLS says that the client began a TLS handshake on a port without TLS. Redis would wait
-// for the end of a line.
+// ErrTLS reports that the client began a TLS handshake on a port without TLS. Redis would keep
+// waiting for the end of a line.
 var ErrTLS = &ProtocolError{"Protocol error: this port does not speak TLS"}
 
 var (

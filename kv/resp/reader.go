@@ -13,33 +13,35 @@ import (
 // the bytes received, not with the lengths that a client announces. It is not safe for
 // concurrent use.
 type Reader struct {
-	src io.Reader
-	lim Limits
+	src    io.Reader
+	limits Limits
 
-	// buf[start:end] are the received bytes of the command being parsed and of those
-	// after it. The bytes before start belong to returned commands.
-	buf   []byte
-	start int
-	pos   int // next byte to parse
-	scan  int // bytes before it hold no line end
-	end   int
+	// buf[start:end] holds the command that is being parsed, and any bytes received after it. The
+	// bytes before start belong to commands that have been returned.
+	buf     []byte
+	start   int
+	pos     int // next byte to parse
+	scanned int // the search for the end of a line resumes here
+	end     int
 
-	left  int    // bulk strings of the array still missing; 0 = before its header
-	bulk  int    // announced size of the current bulk string; noBulk before its header
-	spans []span // arguments found so far, as offsets from start
-	size  int    // bytes of the arguments, with the current one
-	drop  int    // above 0: bytes of the current argument of a refused command still to discard
-	skips bool   // the rest of the current command is discarded
+	// The command that is being parsed.
+	argsLeft    int    // arguments still missing; 0 before the array's header
+	bulkLen     int    // announced length of the current argument; noBulk before its header
+	spans       []span // arguments found so far, as offsets from start
+	commandSize int    // total length of the arguments, including the current one
+	discardLeft int    // bytes of the current argument that are still to be discarded
+	discarding  bool   // the command was refused, so its remaining arguments are discarded
 
-	args  [][]byte // arguments returned since Release, command after command
-	ready int      // arguments at the end of args that make the next command
-	large bool     // the next command is refused
-	last  bool     // the last command that was returned is refused
-	full  bool     // the last read filled buf: a busy pipeline
-	held  bool     // args points into buf, whose bytes must not be moved
-	err   error    // sticky
+	args         [][]byte // the arguments of all commands parsed since Release
+	readyArgs    int      // number of arguments at the end of args that form the next command
+	nextRefused  bool     // the next command exceeds MaxLogged
+	lastRefused  bool     // the command returned last exceeded MaxLogged
+	bufferFilled bool     // the last read filled buf, which suggests a busy pipeline
+	argsInUse    bool     // args points into buf, whose bytes must not be moved
+	err          error    // a protocol error or ErrTooLarge; returned by all further calls
 }
 
+// span is the position of an argument in the buffer.
 type span struct{ from, to int }
 
 const (
@@ -56,59 +58,60 @@ var ErrTooLarge = errors.New("resp: command exceeds the query buffer limit")
 
 // NewReader returns a Reader on r. Fields of l that are zero take their defaults.
 func NewReader(r io.Reader, l Limits) *Reader {
-	return &Reader{src: r, lim: l.withDefaults(), bulk: noBulk}
+	return &Reader{src: r, limits: l.withDefaults(), bulkLen: noBulk}
 }
 
 // SetLimits replaces the limits for every header that has not been parsed yet.
-func (r *Reader) SetLimits(l Limits) { r.lim = l.withDefaults() }
+func (r *Reader) SetLimits(l Limits) { r.limits = l.withDefaults() }
 
-// ReadCommand blocks until one command is complete and returns its arguments, at
-// least one. They stay valid until Release. Empty commands (*0, *-1, a blank
-// line) are skipped. The error is a *ProtocolError with the text to reply before
-// closing, ErrTooLarge, io.EOF between two commands, io.ErrUnexpectedEOF within one, or
-// that of the underlying reader. Protocol errors and ErrTooLarge are final; after a read
-// error such as a timeout parsing continues where it stopped.
+// ReadCommand blocks until a command is complete and returns its arguments, of which there is at
+// least one. They stay valid until Release. Empty commands (*0, *-1, a blank line) are skipped.
+//
+// The error is a *ProtocolError with the text to reply before closing, ErrTooLarge, io.EOF between
+// two commands, io.ErrUnexpectedEOF within a command, or an error of the underlying reader. The
+// first two are final. After a read error such as a timeout, parsing continues where it stopped.
 func (r *Reader) ReadCommand() ([][]byte, error) {
 	for !r.Buffered() {
 		if err := r.fill(); err != nil {
 			return nil, err
 		}
 	}
-	if r.ready == 0 {
+	if r.readyArgs == 0 {
 		return nil, r.err
 	}
 	n := len(r.args)
-	args := r.args[n-r.ready : n : n]
-	r.ready = 0
-	r.last, r.large = r.large, false
+	args := r.args[n-r.readyArgs : n : n]
+	r.readyArgs = 0
+	r.lastRefused, r.nextRefused = r.nextRefused, false
 	return args, nil
 }
 
-// Peek returns the command that ReadCommand would return without reading, or nil if there is none,
-// or if that would be an error or a command that is refused.
+// Peek returns the next command if it is already buffered. It returns nil if there is none, or if
+// ReadCommand would return an error or a refused command.
 func (r *Reader) Peek() [][]byte {
-	if !r.Buffered() || r.ready == 0 || r.large {
+	if !r.Buffered() || r.readyArgs == 0 || r.nextRefused {
 		return nil
 	}
 	n := len(r.args)
-	return r.args[n-r.ready : n : n]
+	return r.args[n-r.readyArgs : n : n]
 }
 
-// Fill reads once, for callers that must not wait: see Buffered.
+// Fill reads from the connection once. An event loop, which must not block, alternates between Fill
+// and Buffered.
 func (r *Reader) Fill() error { return r.fill() }
 
-// Refused reports whether the command that ReadCommand returned last exceeds Limits.MaxLogged.
-// Only its name was returned. The next calls discard its arguments as they arrive: the client
-// may be unable to read the reply before it has sent all of them.
-func (r *Reader) Refused() bool { return r.last }
+// Refused reports whether the command that ReadCommand returned last exceeds Limits.MaxLogged. In
+// that case only its name was returned. Further calls discard its arguments as they arrive, because
+// the client may not read the reply until it has sent them all.
+func (r *Reader) Refused() bool { return r.lastRefused }
 
 // Discards reports whether the next bytes belong to a refused command.
-func (r *Reader) Discards() bool { return r.skips }
+func (r *Reader) Discards() bool { return r.discarding }
 
-// Buffered reports whether ReadCommand would return without reading: a whole
-// further command, or a protocol error, is already in memory.
+// Buffered reports whether ReadCommand would return without reading, because a complete command or
+// a protocol error is already in the buffer.
 func (r *Reader) Buffered() bool {
-	if r.ready > 0 || r.err != nil {
+	if r.readyArgs > 0 || r.err != nil {
 		return true
 	}
 	done, err := r.parse()
@@ -122,14 +125,14 @@ func (r *Reader) Buffered() bool {
 // Release invalidates the arguments returned so far, so that their memory can be reused.
 // A command that Buffered has found stays valid.
 func (r *Reader) Release() {
-	if r.ready > 0 {
+	if r.readyArgs > 0 {
 		// The next command already points into buf: release the older arguments only.
-		n := copy(r.args, r.args[len(r.args)-r.ready:])
+		n := copy(r.args, r.args[len(r.args)-r.readyArgs:])
 		clear(r.args[n:])
 		r.args = r.args[:n]
 		return
 	}
-	r.held = false
+	r.argsInUse = false
 	if cap(r.args) > keptArgs {
 		r.args = nil
 	} else {
@@ -137,16 +140,16 @@ func (r *Reader) Release() {
 		r.args = r.args[:0]
 	}
 	if r.start == r.end {
-		r.start, r.pos, r.scan, r.end = 0, 0, 0, 0
+		r.start, r.pos, r.scanned, r.end = 0, 0, 0, 0
 	}
 	if len(r.buf) > largeBuffer && r.end-r.start <= smallBuffer {
-		r.move(make([]byte, 2*smallBuffer))
+		r.moveTo(make([]byte, 2*smallBuffer))
 	}
 }
 
 // fill reads once into buf, making room for it first.
 func (r *Reader) fill() error {
-	if r.end-r.start > r.lim.MaxTotal {
+	if r.end-r.start > r.limits.MaxTotal {
 		r.err = ErrTooLarge
 		return r.err
 	}
@@ -156,8 +159,8 @@ func (r *Reader) fill() error {
 		r.end += n
 		switch {
 		case n > 0:
-			r.full = r.end == len(r.buf)
-			return nil // the next Read returns a permanent error again
+			r.bufferFilled = r.end == len(r.buf)
+			return nil // if err is permanent, the next Read returns it again
 		case err == io.EOF && r.end > r.start:
 			return io.ErrUnexpectedEOF
 		case err != nil:
@@ -172,34 +175,34 @@ func (r *Reader) fill() error {
 // received.
 func (r *Reader) makeRoom() {
 	used := r.end - r.start
-	if used == 0 && !r.held && len(r.buf) < busyBuffer && r.full {
-		r.full = false
-		r.move(make([]byte, busyBuffer))
+	if used == 0 && !r.argsInUse && len(r.buf) < busyBuffer && r.bufferFilled {
+		r.bufferFilled = false
+		r.moveTo(make([]byte, busyBuffer))
 	}
 	if len(r.buf)-r.end > 0 {
 		return
 	}
-	if !r.held && used <= len(r.buf)/2 && len(r.buf) > 0 {
-		r.move(r.buf)
+	if !r.argsInUse && used <= len(r.buf)/2 && len(r.buf) > 0 {
+		r.moveTo(r.buf)
 		return
 	}
 	size := max(2*used, smallBuffer)
-	if need := r.pos - r.start + r.bulk + len(crlf); r.bulk != noBulk && need > size {
+	if need := r.pos - r.start + r.bulkLen + len(crlf); r.bulkLen != noBulk && need > size {
 		// Grow to the announced size, up to a bound.
 		size = max(size, min(need, largeBuffer))
 	}
-	r.move(make([]byte, size))
+	r.moveTo(make([]byte, size))
 }
 
-// move puts the unconsumed bytes at the front of dst, which becomes the buffer.
-func (r *Reader) move(dst []byte) {
+// moveTo puts the unconsumed bytes at the front of dst, which becomes the buffer.
+func (r *Reader) moveTo(dst []byte) {
 	copy(dst, r.buf[r.start:r.end])
 	r.buf = dst
 	r.pos -= r.start
-	r.scan -= r.start
+	r.scanned -= r.start
 	r.end -= r.start
 	r.start = 0
-	r.held = false
+	r.argsInUse = false
 }
 
 // parse advances over buffered bytes until one command is complete (true) or the
@@ -209,34 +212,34 @@ func (r *Reader) parse() (bool, error) {
 		var done bool
 		var err error
 		switch {
-		case r.left > 0:
+		case r.argsLeft > 0:
 			done, err = r.parseBulks()
 		case r.buf[r.pos] == '*':
-			done, err = r.parseArrayHead()
+			done, err = r.parseArrayHeader()
 		default:
 			done, err = r.parseInline()
 		}
 		if err != nil || !done {
 			return false, err
 		}
-		if r.ready > 0 {
+		if r.readyArgs > 0 {
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
-// line consumes the next line and returns it without its end; ok is false while its end has
-// not arrived. It searches new bytes only.
-func (r *Reader) line(eol byte, tooLong *ProtocolError) (line []byte, ok bool, err error) {
-	from := max(r.scan, r.pos)
+// readLine consumes the next line and returns it without its line ending. ok is false if the end of
+// the line has not arrived yet. Each byte is searched only once.
+func (r *Reader) readLine(eol byte, tooLong *ProtocolError) (line []byte, ok bool, err error) {
+	from := max(r.scanned, r.pos)
 	i := bytes.IndexByte(r.buf[from:r.end], eol)
 	if i < 0 || (eol == '\r' && from+i+1 == r.end) {
-		r.scan = r.end
+		r.scanned = r.end
 		if i >= 0 {
-			r.scan = from + i // the \n after this \r has not arrived
+			r.scanned = from + i // the \n after this \r has not arrived
 		}
-		if r.end-r.pos > r.lim.MaxInline {
+		if r.end-r.pos > r.limits.MaxInline {
 			return nil, false, tooLong
 		}
 		return nil, false, nil
@@ -246,104 +249,108 @@ func (r *Reader) line(eol byte, tooLong *ProtocolError) (line []byte, ok bool, e
 	if eol == '\r' {
 		r.pos++ // like Redis, without checking that it is \n
 	}
-	r.scan = r.pos
+	r.scanned = r.pos
 	return line, true, nil
 }
 
-func (r *Reader) parseArrayHead() (bool, error) {
-	line, ok, err := r.line('\r', errBigCount)
+func (r *Reader) parseArrayHeader() (bool, error) {
+	line, ok, err := r.readLine('\r', errBigCount)
 	if !ok {
 		return false, err
 	}
 	n, ok := parseInt(line[1:])
 	switch {
-	case !ok || n > max(defaultMaxArgs, int64(r.lim.MaxArgs)):
+	case !ok || n > max(defaultMaxArgs, int64(r.limits.MaxArgs)):
 		return false, errMultibulkLength
-	case n > int64(r.lim.MaxArgs):
-		return false, r.lim.pick(errMultibulkLength, errUnauthMultibulk)
+	case n > int64(r.limits.MaxArgs):
+		return false, r.limits.lengthError(errMultibulkLength, errUnauthMultibulk)
 	case n <= 0:
 		r.start = r.pos
 		return true, nil
 	}
-	r.left, r.bulk, r.size = int(n), noBulk, 0
+	r.argsLeft, r.bulkLen, r.commandSize = int(n), noBulk, 0
 	return true, nil
 }
 
 func (r *Reader) parseBulks() (bool, error) {
-	for r.left > 0 {
-		if r.bulk == noBulk {
-			if ok, err := r.parseBulkHead(); !ok {
+	for r.argsLeft > 0 {
+		if r.bulkLen == noBulk {
+			if ok, err := r.parseBulkHeader(); !ok {
 				return false, err
 			}
-			if r.refuse() {
+			if r.refuseIfTooLarge() {
 				return true, nil
 			}
 		}
-		if r.skips {
-			if !r.discard() {
+		if r.discarding {
+			if !r.discardArgument() {
 				return false, nil
 			}
 			continue
 		}
-		if r.end-r.pos < r.bulk+len(crlf) {
+		if r.end-r.pos < r.bulkLen+len(crlf) {
 			return false, nil
 		}
 		from := r.pos - r.start
-		r.spans = append(r.spans, span{from, from + r.bulk})
+		r.spans = append(r.spans, span{from, from + r.bulkLen})
 		// Like Redis, do not check the two bytes after the string.
-		r.pos += r.bulk + len(crlf)
-		r.scan = r.pos
-		r.bulk = noBulk
-		r.left--
+		r.pos += r.bulkLen + len(crlf)
+		r.scanned = r.pos
+		r.bulkLen = noBulk
+		r.argsLeft--
 	}
-	if r.skips {
-		r.skips = false
+	if r.discarding {
+		r.discarding = false
 		return true, nil
 	}
 	r.finishCommand()
 	return true, nil
 }
 
-// refuse ends a command that has become too large with its name.
-func (r *Reader) refuse() bool {
-	r.size += r.bulk
-	if r.skips {
-		r.drop = r.bulk + len(crlf)
+// refuseIfTooLarge is called after the header of each argument. If the command now exceeds
+// MaxLogged, it returns true, completes the command with only its name, and starts discarding the
+// rest.
+func (r *Reader) refuseIfTooLarge() bool {
+	r.commandSize += r.bulkLen
+	if r.discarding {
+		r.discardLeft = r.bulkLen + len(crlf)
 		return false
 	}
-	if r.lim.MaxLogged == 0 || r.size <= r.lim.MaxLogged || len(r.spans) == 0 {
+	if r.limits.MaxLogged == 0 || r.commandSize <= r.limits.MaxLogged || len(r.spans) == 0 {
 		return false
 	}
 	name := r.buf[r.start+r.spans[0].from : r.start+r.spans[0].to]
-	if !r.lim.Logged(name) {
-		r.size = math.MinInt // do not ask again
+	if !r.limits.Logged(name) {
+		r.commandSize = math.MinInt // so that Logged is not called again for this command
 		return false
 	}
 	r.spans = r.spans[:1]
 	r.finishCommand()
-	r.large, r.skips, r.drop = true, true, r.bulk+len(crlf)
+	r.nextRefused, r.discarding = true, true
+	r.discardLeft = r.bulkLen + len(crlf)
 	return true
 }
 
-// discard discards bytes of an argument and reports whether these were all.
-func (r *Reader) discard() bool {
-	n := min(r.drop, r.end-r.pos)
-	r.drop -= n
+// discardArgument discards the buffered bytes of the current argument, and reports whether it has
+// reached the argument's end.
+func (r *Reader) discardArgument() bool {
+	n := min(r.discardLeft, r.end-r.pos)
+	r.discardLeft -= n
 	r.pos += n
-	r.scan, r.start = r.pos, r.pos
-	if r.drop > 0 {
+	r.scanned, r.start = r.pos, r.pos
+	if r.discardLeft > 0 {
 		return false
 	}
-	r.bulk = noBulk
-	r.left--
+	r.bulkLen = noBulk
+	r.argsLeft--
 	return true
 }
 
-func (r *Reader) parseBulkHead() (bool, error) {
+func (r *Reader) parseBulkHeader() (bool, error) {
 	if r.pos == r.end {
 		return false, nil
 	}
-	line, ok, err := r.line('\r', errBigBulkCount)
+	line, ok, err := r.readLine('\r', errBigBulkCount)
 	if !ok {
 		return false, err
 	}
@@ -356,20 +363,21 @@ func (r *Reader) parseBulkHead() (bool, error) {
 	}
 	n, ok := parseInt(line[1:])
 	switch {
-	case !ok || n < 0 || n > max(defaultMaxBulk, int64(r.lim.MaxBulk)):
+	case !ok || n < 0 || n > max(defaultMaxBulk, int64(r.limits.MaxBulk)):
 		return false, errBulkLength
-	case n > int64(r.lim.MaxBulk):
-		return false, r.lim.pick(errBulkLength, errUnauthBulk)
+	case n > int64(r.limits.MaxBulk):
+		return false, r.limits.lengthError(errBulkLength, errUnauthBulk)
 	}
-	r.bulk = int(n)
+	r.bulkLen = int(n)
 	return true, nil
 }
 
 func (r *Reader) parseInline() (bool, error) {
-	if r.end-r.pos > 1 && r.buf[r.pos] == 0x16 && r.buf[r.pos+1] == 3 { // RFC 8446, section 5.1
+	// a TLS handshake record (RFC 8446, section 5.1)
+	if r.end-r.pos > 1 && r.buf[r.pos] == 0x16 && r.buf[r.pos+1] == 3 {
 		return false, ErrTLS
 	}
-	line, ok, err := r.line('\n', errBigInline)
+	line, ok, err := r.readLine('\n', errBigInline)
 	if !ok {
 		return false, err
 	}
@@ -381,14 +389,14 @@ func (r *Reader) parseInline() (bool, error) {
 	return true, nil
 }
 
-// finishCommand makes arguments of the spans.
+// finishCommand turns the spans into the arguments of the next command.
 func (r *Reader) finishCommand() {
 	for _, s := range r.spans {
 		from, to := r.start+s.from, r.start+s.to
 		r.args = append(r.args, r.buf[from:to:to])
 	}
-	r.ready = len(r.spans)
-	r.held = r.held || r.ready > 0
+	r.readyArgs = len(r.spans)
+	r.argsInUse = r.argsInUse || r.readyArgs > 0
 	if cap(r.spans) > keptArgs {
 		r.spans = nil
 	} else {

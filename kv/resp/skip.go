@@ -6,42 +6,23 @@ import "bytes"
 // begin with a complete reply. It supports the types of RESP2 and RESP3, and reads each byte
 // once and without recursion.
 func Skip(b []byte) int {
-	at := 0
+	rest := b
 	for pending := 1; pending > 0; pending-- {
-		head := bytes.IndexByte(b[at:], '\n')
-		if head < 2 {
+		e, after, ok := CutElement(rest)
+		if !ok {
 			return 0
 		}
-		line := b[at : at+head-1]
-		at += head + 1
-		switch line[0] {
-		case '$', '=', '!':
-			n, ok := parseInt(line[1:])
-			if !ok || n >= 0 && n > int64(len(b)-at-len(crlf)) {
-				return 0
-			}
-			if n >= 0 { // else null, which has no second line
-				at += int(n) + len(crlf)
-			}
-		case '*', '~', '>', '%', '|':
-			n, ok := parseInt(line[1:])
-			if !ok || n > int64(len(b)) {
-				return 0
-			}
-			if line[0] == '%' || line[0] == '|' {
-				n *= 2
-			}
-			if line[0] == '|' {
-				n++ // the reply that the attribute belongs to follows
-			}
-			pending += max(int(n), 0)
+		rest = after
+		pending += e.children()
+		if e.Kind == '|' {
+			pending++ // the reply that the attribute describes
 		}
 	}
-	return at
+	return len(b) - len(rest)
 }
 
-// ArrayBody returns the elements of the array reply b, one after another; ok is
-// false for a null array and any other reply.
+// ArrayBody returns the encoded elements of the array reply b, without the array's header. ok is
+// false for a null array and for any other reply.
 func ArrayBody(b []byte) (elements []byte, ok bool) {
 	head := bytes.IndexByte(b, '\n')
 	if head < 2 || b[0] != '*' || b[1] == '-' {
@@ -50,7 +31,7 @@ func ArrayBody(b []byte) (elements []byte, ok bool) {
 	return b[head+1:], true
 }
 
-// IsNull reports whether the reply b is null: a bulk string, an array, or that of RESP3.
+// IsNull reports whether the reply b is a null bulk string, a null array or the null of RESP3.
 func IsNull(b []byte) bool {
 	switch string(b) {
 	case "$-1\r\n", "*-1\r\n", "_\r\n":
@@ -68,7 +49,8 @@ func ParseIntReply(b []byte) (n int64, ok bool) {
 	return parseInt(b[1 : len(b)-len(crlf)])
 }
 
-// ParseBulkReply returns the bytes of a string reply.
+// ParseBulkReply returns the content of the bulk string reply b. ok is false for a null and for any
+// other reply.
 func ParseBulkReply(b []byte) (value []byte, ok bool) {
 	head := bytes.IndexByte(b, '\n') + 1
 	if head == 0 || b[0] != '$' || b[1] == '-' || len(b) < head+2 {

@@ -8,11 +8,10 @@ import (
 	"strconv"
 )
 
-// A streamed string of RESP3 is a string whose length is not known at its start:
+// A streamed string in RESP3 is a string whose length is not known at its start. pingd sends
+// backups this way. The string is a sequence of chunks, in which every item is followed by CRLF:
 //
 //	$?  ;<n> n bytes  ;<n> n bytes  ...  ;0
-//
-// each of these followed by \r\n.
 
 const (
 	streamChunk    = 64 << 10 // bytes that StreamWriter collects for one chunk
@@ -54,8 +53,8 @@ func (w *StreamWriter) flush() error {
 	return err
 }
 
-// Close sends the remaining bytes and the end. Without it the other side knows that the
-// string is incomplete.
+// Close sends the remaining bytes and the final empty chunk. If that chunk is missing, the receiver
+// knows that the string is incomplete.
 func (w *StreamWriter) Close() error {
 	if err := w.flush(); err != nil {
 		return err
@@ -121,7 +120,7 @@ func readLine(r *bufio.Reader) (string, error) {
 	return string(line[:len(line)-2]), nil
 }
 
-// Read returns content.
+// Read reads the content of the string.
 func (s *StreamReader) Read(p []byte) (int, error) {
 	for s.left == 0 {
 		if s.done {
@@ -158,7 +157,8 @@ func (s *StreamReader) next() error {
 	if !ok || n < 0 || n > streamMaxChunk {
 		return errBadChunk
 	}
-	s.left, s.open, s.done = int(n), n > 0, n == 0
+	s.left = int(n)
+	s.open, s.done = n > 0, n == 0
 	return nil
 }
 

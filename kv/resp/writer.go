@@ -5,9 +5,9 @@ import (
 	"strconv"
 )
 
-// Writer appends replies to Out, in the protocol version of one connection: what
-// only RESP3 has becomes its RESP2 substitute. It allocates nothing but the growth
-// of Out. One goroutine at a time may use it.
+// Writer appends replies to Out in the protocol version of one connection. In RESP2, each type that
+// exists only in RESP3 is replaced by its usual substitute. Writer allocates only when Out grows.
+// It is not safe for concurrent use.
 type Writer struct {
 	Out   []byte
 	Proto uint8 // RESP2 or RESP3
@@ -22,16 +22,16 @@ type Writer struct {
 // minReply is how many bytes a reply may always have, however long Out is already.
 const minReply = 64 << 10
 
-// Begin starts a reply that may make Out as long as limit. Strings that do not fit
-// are left out, and Finish then removes the reply. Without Begin there is no limit.
+// Begin starts a reply that may grow Out to limit bytes. Strings that do not fit are left out, and
+// Finish then removes the entire reply. Without Begin there is no limit.
 func (w *Writer) Begin(limit int) { w.begin, w.limit, w.tooLarge = len(w.Out), limit, false }
 
 // TooLarge reports whether the reply has exceeded the limit of Begin: writing more of
 // it is pointless.
 func (w *Writer) TooLarge() bool { return w.tooLarge }
 
-// Finish ends the reply of Begin. If that was too large, Finish removes it and
-// returns false: the caller replies with an error instead.
+// Finish ends the reply that Begin started. If the reply was too large, Finish removes it and
+// returns false, and the caller should reply with an error instead.
 func (w *Writer) Finish() bool {
 	if w.tooLarge {
 		w.Out, w.tooLarge = w.Out[:w.begin], false
@@ -83,14 +83,14 @@ func (w *Writer) BulkString(s string) {
 // Verbatim appends text for people to read: a bulk string in RESP2.
 func (w *Writer) Verbatim(text string) { w.VerbatimAs("txt", text) }
 
-// VerbatimAs is Verbatim for text of a format, which has three characters.
+// VerbatimAs is like Verbatim, but takes the three-character name of the text's format.
 func (w *Writer) VerbatimAs(format, text string) {
 	if w.Proto < RESP3 {
 		w.BulkString(text)
 		return
 	}
 	if w.fits(len(text)) {
-		w.Out = appendHead(w.Out, '=', len("txt:")+len(text))
+		w.Out = appendHeader(w.Out, '=', len("txt:")+len(text))
 		w.Out = append(append(append(w.Out, (format + "   ")[:3]...), ':'), text...)
 		w.Out = append(w.Out, crlf...)
 	}
@@ -125,17 +125,17 @@ func (w *Writer) Double(f float64) {
 	default:
 		text = strconv.AppendFloat(text, f, 'g', 17, 64)
 	}
-	w.number(',', text)
+	w.appendNumber(',', text)
 }
 
 // Decimal appends a floating point number given as text: a bulk string in RESP2.
-func (w *Writer) Decimal(text []byte) { w.number(',', text) }
+func (w *Writer) Decimal(text []byte) { w.appendNumber(',', text) }
 
 // BigNumber appends an integer of any size, given in decimal digits: a bulk string in
 // RESP2.
-func (w *Writer) BigNumber(digits []byte) { w.number('(', digits) }
+func (w *Writer) BigNumber(digits []byte) { w.appendNumber('(', digits) }
 
-func (w *Writer) number(kind byte, text []byte) {
+func (w *Writer) appendNumber(kind byte, text []byte) {
 	if w.Proto < RESP3 {
 		w.Out = AppendBulk(w.Out, text)
 		return
@@ -149,30 +149,29 @@ func (w *Writer) Null() { w.Out = AppendNull(w.Out, w.Proto) }
 // NullArray appends the null in place of an array: *-1 in RESP2.
 func (w *Writer) NullArray() { w.Out = appendNullArray(w.Out, w.Proto) }
 
-// Array appends the head of an array: the next n replies are its elements.
-func (w *Writer) Array(n int) { w.Out = appendHead(w.Out, '*', n) }
+// Array appends the header of an array. The next n replies are its elements.
+func (w *Writer) Array(n int) { w.Out = appendHeader(w.Out, '*', n) }
 
-// ArrayFrom makes an array of the n replies appended since Out was start bytes long,
-// for a caller that counts them while it writes them.
-func (w *Writer) ArrayFrom(start, n int) { w.insertHead(start, '*', n) }
+// ArrayFrom wraps the n replies in Out[start:] in an array. It is for callers that learn the number
+// of elements only by writing them.
+func (w *Writer) ArrayFrom(start, n int) { w.insertHeader(start, '*', n) }
 
-// Map appends the head of a map: the next 2n replies are its keys and values. It is
-// an array in RESP2.
+// Map appends the header of a map, or of an array in RESP2. The next 2n replies are its keys and
+// values.
 func (w *Writer) Map(n int) { w.Out = appendMap(w.Out, w.Proto, n) }
 
-// Set appends the head of a set: the next n replies are its members. It is an array
-// in RESP2.
-func (w *Writer) Set(n int) { w.Out = appendHead(w.Out, w.setKind(), n) }
+// Set appends the header of a set, or of an array in RESP2. The next n replies are its members.
+func (w *Writer) Set(n int) { w.Out = appendHeader(w.Out, w.setKind(), n) }
 
 // SetFrom is ArrayFrom for a set.
-func (w *Writer) SetFrom(start, n int) { w.insertHead(start, w.setKind(), n) }
+func (w *Writer) SetFrom(start, n int) { w.insertHeader(start, w.setKind(), n) }
 
 // MapFrom is ArrayFrom for a map of n keys and their values. It is an array in RESP2.
 func (w *Writer) MapFrom(start, n int) {
 	if w.Proto >= RESP3 {
-		w.insertHead(start, '%', n)
+		w.insertHeader(start, '%', n)
 	} else {
-		w.insertHead(start, '*', 2*n)
+		w.insertHeader(start, '*', 2*n)
 	}
 }
 
@@ -183,17 +182,17 @@ func (w *Writer) setKind() byte {
 	return '*'
 }
 
-// insertHead puts the head of n replies before those that begin at start.
-func (w *Writer) insertHead(start int, kind byte, n int) {
+// insertHeader inserts the header of an aggregate of length n at Out[start].
+func (w *Writer) insertHeader(start int, kind byte, n int) {
 	var buf [24]byte
-	head := appendHead(buf[:0], kind, n)
+	head := appendHeader(buf[:0], kind, n)
 	end := len(w.Out)
 	w.Out = append(w.Out, head...)
 	copy(w.Out[start+len(head):], w.Out[start:end])
 	copy(w.Out[start:], head)
 }
 
-// Push appends the head of an out-of-band message of n elements: an array in RESP2.
+// Push appends the header of an out-of-band message of n elements, or of an array in RESP2.
 func (w *Writer) Push(n int) { w.Out = AppendPush(w.Out, w.Proto, n) }
 
 // Strings appends an array of bulk strings.

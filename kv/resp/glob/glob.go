@@ -5,18 +5,20 @@ import "math"
 // maxSteps bounds the time of one Match to about a tenth of a second.
 const maxSteps = 1 << 24
 
-// Match reports whether s matches pattern, with the syntax of KEYS, SCAN and PSUBSCRIBE: *
-// matches any bytes, ? one byte, [abc] [a-z] [^a] a byte of a class, \x the byte x. It
-// backtracks to the last * only, because an earlier one never needs to match more. The
-// cost is therefore at most len(pattern) x len(s). Beyond maxSteps Match returns false, on
-// every replica alike. Unlike in Redis, several * match the empty string too.
+// Match reports whether s matches pattern, in the syntax of KEYS, SCAN and PSUBSCRIBE: * matches
+// any bytes, ? matches one byte, [abc], [a-z] and [^a] match one byte of a class, and \x matches
+// the byte x. Unlike in Redis, several consecutive * also match the empty string.
+//
+// Match backtracks only to the last *, because an earlier * never needs to match more. The cost is
+// therefore at most len(pattern) x len(s). After maxSteps, Match returns false, which is the same
+// on every replica.
 func Match(pattern, s []byte) bool {
 	matched, _ := MatchWithin(pattern, s, math.MaxInt)
 	return matched
 }
 
-// MatchWithin is Match that also returns how many bytes of the pattern it compared. It gives up,
-// and returns false, once these are more than limit.
+// MatchWithin is like Match, but also returns how many bytes of the pattern it compared. It gives
+// up and returns false when that number exceeds limit.
 func MatchWithin(pattern, s []byte, limit int) (matched bool, compared int) {
 	p, i := 0, 0
 	star, resume := -1, 0 // where the pattern continues after the last *, and where in s
@@ -35,7 +37,7 @@ func MatchWithin(pattern, s []byte, limit int) (matched bool, compared int) {
 			star, resume = p, i
 			continue
 		}
-		next, ok := one(pattern, p, s[i])
+		next, ok := matchElement(pattern, p, s[i])
 		compared += max(next-p, 1)
 		if ok {
 			p, i = next, i+1
@@ -54,9 +56,9 @@ func MatchWithin(pattern, s []byte, limit int) (matched bool, compared int) {
 	return i == len(s) && p == len(pattern), compared
 }
 
-// one matches a single byte against the pattern element at p, which is not *, and returns
+// matchElement matches a single byte against the pattern element at p, which is not *, and returns
 // the start of the next element.
-func one(pattern []byte, p int, c byte) (next int, ok bool) {
+func matchElement(pattern []byte, p int, c byte) (next int, ok bool) {
 	if p >= len(pattern) {
 		return p, false
 	}
@@ -64,7 +66,7 @@ func one(pattern []byte, p int, c byte) (next int, ok bool) {
 	case '?':
 		return p + 1, true
 	case '[':
-		return class(pattern, p+1, c)
+		return matchClass(pattern, p+1, c)
 	case '\\':
 		if p+1 < len(pattern) {
 			p++
@@ -73,26 +75,26 @@ func one(pattern []byte, p int, c byte) (next int, ok bool) {
 	return p + 1, pattern[p] == c
 }
 
-// class matches c against the class whose [ is before p. As in Redis, a class without ]
+// matchClass matches c against the class whose [ is before p. As in Redis, a class without ]
 // ends with the pattern, and the bounds of a range may be in any order.
-func class(pattern []byte, p int, c byte) (next int, ok bool) {
-	not := p < len(pattern) && pattern[p] == '^'
-	if not {
+func matchClass(pattern []byte, p int, c byte) (next int, ok bool) {
+	negated := p < len(pattern) && pattern[p] == '^'
+	if negated {
 		p++
 	}
 	match := false
 	for ; ; p++ {
 		switch {
 		case p >= len(pattern):
-			return p, match != not
+			return p, match != negated
 		case pattern[p] == '\\' && p+1 < len(pattern):
 			p++
 			match = match || pattern[p] == c
 		case pattern[p] == ']':
-			return p + 1, match != not
+			return p + 1, match != negated
 		case p+2 < len(pattern) && pattern[p+1] == '-':
 			lo, hi := min(pattern[p], pattern[p+2]), max(pattern[p], pattern[p+2])
-			match = match || lo <= c && c <= hi
+			match = match || (lo <= c && c <= hi)
 			p += 2
 		default:
 			match = match || pattern[p] == c
@@ -100,8 +102,8 @@ func class(pattern []byte, p int, c byte) (next int, ok bool) {
 	}
 }
 
-// Prefix returns the longest literal prefix of the pattern: all that it matches begins with
-// these bytes.
+// Prefix returns the longest literal prefix of the pattern. Every string that the pattern matches
+// begins with it.
 func Prefix(pattern []byte) []byte {
 	for i, c := range pattern {
 		switch c {

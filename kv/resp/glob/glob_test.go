@@ -88,7 +88,7 @@ func recursive(p, s []byte) bool {
 	if len(s) == 0 {
 		return false
 	}
-	next, ok := one(p, 0, s[0])
+	next, ok := matchElement(p, 0, s[0])
 	return ok && recursive(p[next:], s[1:])
 }
 

@@ -7,19 +7,20 @@ import (
 	"pingd/kv/resp"
 )
 
-// There is one user, default, with all permissions. Its password is that of the server, of
-// which the subcommands of ACL show neither the text nor the hash.
+// This file implements the ACL command for a server whose only user is "default", with all
+// permissions. That user's password is the server's secret, so the replies reveal neither the
+// password nor its hash.
 
-// hiddenHash stands for the hash of the password.
+// hiddenHash is shown in place of the password's hash.
 var hiddenHash = strings.Repeat("0", 64)
 
-// ACLWhoAmI is ACL WHOAMI.
+// ACLWhoAmI implements ACL WHOAMI.
 func (s *Session) ACLWhoAmI([][]byte) { s.BulkString(s.User) }
 
-// ACLUsers is ACL USERS.
+// ACLUsers implements ACL USERS.
 func (s *Session) ACLUsers([][]byte) { s.Strings([]string{"default"}) }
 
-// ACLList is ACL LIST.
+// ACLList implements ACL LIST.
 func (s *Session) ACLList([][]byte) {
 	password := "nopass"
 	if !s.srv.passwords.None() {
@@ -28,7 +29,7 @@ func (s *Session) ACLList([][]byte) {
 	s.Strings([]string{"user default on " + password + " ~* &* +@all"})
 }
 
-// ACLGetUser is ACL GETUSER name.
+// ACLGetUser implements ACL GETUSER name.
 func (s *Session) ACLGetUser(args [][]byte) {
 	if string(args[2]) != "default" {
 		s.Null()
@@ -53,7 +54,7 @@ func (s *Session) ACLGetUser(args [][]byte) {
 	s.Array(0)
 }
 
-// ACLLog is ACL LOG [count|RESET]. No rule rejects a command, so the log is always empty.
+// ACLLog implements ACL LOG [count|RESET]. No rule rejects a command, so the log is always empty.
 func (s *Session) ACLLog(args [][]byte) {
 	switch {
 	case len(args) > 3:
@@ -72,12 +73,12 @@ func isInteger(b []byte) bool {
 	return err == nil
 }
 
-// ACLFile is ACL LOAD and SAVE, which are always an error.
+// ACLFile implements ACL LOAD and ACL SAVE, which always fail.
 func (s *Session) ACLFile([][]byte) {
 	s.Fail("ERR This Redis instance is not configured to use an ACL file. The only user is default.")
 }
 
-// ACLChange is ACL SETUSER and DELUSER, which are always an error.
+// ACLChange implements ACL SETUSER and ACL DELUSER, which always fail.
 func (s *Session) ACLChange([][]byte) {
 	s.Fail("ERR users cannot be changed: the only user is default, with the cluster's secret as its password")
 }

@@ -20,7 +20,7 @@ func validName(name []byte) bool {
 	return len(name) <= maxName
 }
 
-// GetName is CLIENT GETNAME.
+// GetName implements CLIENT GETNAME.
 func (s *Session) GetName([][]byte) {
 	if s.Name == "" {
 		s.Null()
@@ -29,7 +29,7 @@ func (s *Session) GetName([][]byte) {
 	s.BulkString(s.Name)
 }
 
-// SetName is CLIENT SETNAME name.
+// SetName implements CLIENT SETNAME name.
 func (s *Session) SetName(args [][]byte) {
 	if !validName(args[2]) {
 		s.Fail(errBadName)
@@ -39,7 +39,7 @@ func (s *Session) SetName(args [][]byte) {
 	s.OK()
 }
 
-// SetInfo is CLIENT SETINFO LIB-NAME|LIB-VER value (Redis 7.2).
+// SetInfo implements CLIENT SETINFO LIB-NAME|LIB-VER value (Redis 7.2).
 func (s *Session) SetInfo(args [][]byte) {
 	at, ok := map[string]int{"LIB-NAME": 0, "LIB-VER": 1}[strings.ToUpper(string(args[2]))]
 	switch {
@@ -53,15 +53,15 @@ func (s *Session) SetInfo(args [][]byte) {
 	}
 }
 
-// SetNoEvict is CLIENT NO-EVICT on|off: the client stays connected though it does not read large
-// replies while others need the memory.
-func (s *Session) SetNoEvict(args [][]byte) { s.onOff(args[2], &s.NoEvict) }
+// SetNoEvict implements CLIENT NO-EVICT on|off. With it, a client that is slow to read large
+// replies is not disconnected when the server needs the memory.
+func (s *Session) SetNoEvict(args [][]byte) { s.parseOnOff(args[2], &s.NoEvict) }
 
-// SetNoTouch is CLIENT NO-TOUCH on|off. CLIENT LIST shows the mode; it has no other effect,
+// SetNoTouch implements CLIENT NO-TOUCH on|off. CLIENT LIST shows the mode. It has no other effect,
 // because keys have no access time.
-func (s *Session) SetNoTouch(args [][]byte) { s.onOff(args[2], &s.NoTouch) }
+func (s *Session) SetNoTouch(args [][]byte) { s.parseOnOff(args[2], &s.NoTouch) }
 
-func (s *Session) onOff(arg []byte, set *bool) {
+func (s *Session) parseOnOff(arg []byte, set *bool) {
 	switch strings.ToUpper(string(arg)) {
 	case "ON":
 		*set = true
@@ -74,7 +74,7 @@ func (s *Session) onOff(arg []byte, set *bool) {
 	s.OK()
 }
 
-// SetReply is CLIENT REPLY ON|OFF|SKIP.
+// SetReply implements CLIENT REPLY ON|OFF|SKIP.
 func (s *Session) SetReply(args [][]byte) {
 	switch strings.ToUpper(string(args[2])) {
 	case "ON":

@@ -14,12 +14,12 @@ func ClientLine(c Conn) string {
 	return info.line(time.Now())
 }
 
-// ClientInfo is CLIENT INFO of the connection c.
+// ClientInfo implements CLIENT INFO for the connection c.
 func ClientInfo(w *resp.Writer, c Conn) {
 	w.Verbatim(ClientLine(c) + "\n")
 }
 
-// ClientList is CLIENT LIST [TYPE type | ID id ...].
+// ClientList implements CLIENT LIST [TYPE type | ID id ...].
 func (r *Registry) ClientList(w *resp.Writer, args [][]byte) {
 	var selected filter
 	if errText := selected.parseList(args[2:]); errText != "" {
@@ -36,9 +36,10 @@ func (r *Registry) ClientList(w *resp.Writer, args [][]byte) {
 	w.Verbatim(b.String())
 }
 
-// ClientKill is CLIENT KILL addr and CLIENT KILL filter value ... It ends the selected
-// connections but that of the caller: if self is true the caller has to end it.
-func (r *Registry) ClientKill(w *resp.Writer, caller Conn, args [][]byte) (self bool) {
+// ClientKill implements both forms of CLIENT KILL: with an address, and with filters. It closes the
+// selected connections, except for the caller's own. If that is selected too, ClientKill returns
+// true, and the caller must close it after sending the reply.
+func (r *Registry) ClientKill(w *resp.Writer, caller Conn, args [][]byte) (killsCaller bool) {
 	selected := filter{SkipMe: true}
 	oldForm := len(args) == 3
 	if oldForm {
@@ -49,12 +50,13 @@ func (r *Registry) ClientKill(w *resp.Writer, caller Conn, args [][]byte) (self 
 	}
 	killed := int64(0)
 	for _, c := range r.All() {
-		if info := c.Info(); info.Closing || !selected.matches(&info) || (c == caller && selected.SkipMe) {
+		info := c.Info()
+		if info.Closing || !selected.matches(&info) || (c == caller && selected.SkipMe) {
 			continue
 		}
 		killed++
 		if c == caller {
-			self = true
+			killsCaller = true
 			continue
 		}
 		c.End()
@@ -67,10 +69,10 @@ func (r *Registry) ClientKill(w *resp.Writer, caller Conn, args [][]byte) (self 
 	default:
 		w.OK()
 	}
-	return self
+	return killsCaller
 }
 
-// ClientUnblock is CLIENT UNBLOCK id [TIMEOUT|ERROR].
+// ClientUnblock implements CLIENT UNBLOCK id [TIMEOUT|ERROR].
 func (r *Registry) ClientUnblock(w *resp.Writer, args [][]byte) {
 	fail := false
 	if len(args) > 3 {

@@ -11,13 +11,13 @@ import (
 
 // filter selects clients for CLIENT LIST and CLIENT KILL. A zero field matches all.
 type filter struct {
-	IDs         map[int64]bool // of CLIENT LIST
-	ID          int64          // of CLIENT KILL
+	IDs         map[int64]bool // used by CLIENT LIST
+	ID          int64          // used by CLIENT KILL
 	Addr, LAddr string
 	None        bool // matches no client: an address in the command is empty
 	Type, User  string
 	OlderThan   time.Duration
-	SkipMe      bool // leave out the caller; Kill applies it
+	SkipMe      bool // leave out the caller; checked by ClientKill, not by matches
 }
 
 // matches reports whether the client is selected.
@@ -37,7 +37,8 @@ func (f *filter) parseList(args [][]byte) (errText string) {
 	switch {
 	case len(args) == 0:
 	case len(args) == 2 && strings.EqualFold(string(args[0]), "TYPE"):
-		if f.Type = strings.ToLower(string(args[1])); !validType(f.Type) {
+		f.Type = strings.ToLower(string(args[1]))
+		if !validType(f.Type) {
 			return "ERR Unknown client type '" + resp.Quote(args[1]) + "'"
 		}
 	case len(args) > 1 && strings.EqualFold(string(args[0]), "ID"):
@@ -55,7 +56,8 @@ func (f *filter) parseList(args [][]byte) (errText string) {
 	return ""
 }
 
-// parseKill parses the filters of CLIENT KILL, whose users known has beside default. It returns an error reply, or "".
+// parseKill parses the filters of CLIENT KILL. known, which may be nil, reports whether a user
+// other than "default" exists. It returns an error reply, or "".
 func (f *filter) parseKill(args [][]byte, known func(user string) bool) (errText string) {
 	if len(args)%2 != 0 {
 		return resp.MsgSyntax
@@ -83,11 +85,13 @@ func (f *filter) parseKill(args [][]byte, known func(user string) bool) (errText
 		case "LADDR":
 			f.LAddr, f.None = value, f.None || value == ""
 		case "USER":
-			if f.User = value; value != "default" && (known == nil || !known(value)) {
+			f.User = value
+			if value != "default" && (known == nil || !known(value)) {
 				return "ERR No such user '" + resp.Quote(args[i+1]) + "'"
 			}
 		case "TYPE":
-			if f.Type = strings.ToLower(value); !validType(f.Type) {
+			f.Type = strings.ToLower(value)
+			if !validType(f.Type) {
 				return "ERR Unknown client type '" + resp.Quote(args[i+1]) + "'"
 			}
 		case "SKIPME":

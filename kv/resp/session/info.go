@@ -9,7 +9,7 @@ import (
 // Info describes a connection in CLIENT LIST.
 type Info struct {
 	ID          int64
-	Addr, LAddr string // of the client and of the server, host:port
+	Addr, LAddr string // host:port of the client and of the server
 	Name        string
 	User        string
 	Lib         [2]string // name and version (CLIENT SETINFO)
@@ -20,7 +20,7 @@ type Info struct {
 	Shards      int
 	Queued      int // commands in MULTI; -1 = no transaction
 	MultiMem    int // bytes of their arguments
-	Arrived     int // bytes of commands that have arrived and are not done
+	Arrived     int // bytes of commands that have arrived and not yet finished
 	ReadOnly    bool
 	NoEvict     bool
 	NoTouch     bool
@@ -29,15 +29,15 @@ type Info struct {
 	Blocked     bool
 	Tracking    bool // CLIENT TRACKING
 	BCast       bool
-	Broken      bool  // the connection that it redirects to has ended
-	Redirect    int64 // -1 = tracking is off
+	Broken      bool  // the connection that receives its invalidation messages has closed
+	Redirect    int64 // ID of that connection; -1 if tracking is off
 	Created     time.Time
-	Active      time.Time // end of its last commands
+	Active      time.Time // when its last command finished
 	Last        string    // name of its last command
 	Unread      int       // bytes of replies not yet sent
 }
 
-// line returns the line of CLIENT LIST at now.
+// line formats the connection's line in CLIENT LIST.
 func (c *Info) line(now time.Time) string {
 	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=0 name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d "+
 		"multi=%d qbuf=%d qbuf-free=0 argv-mem=0 multi-mem=%d rbs=0 rbp=0 obl=0 oll=0 omem=%d tot-mem=%d events=r "+
@@ -75,14 +75,14 @@ func (c *Info) flags() string {
 	return flags
 }
 
-// isType reports whether the client is of a type. All are normal or pubsub: nodes do not
-// replicate over Redis connections.
+// isType reports whether the client has the type kind. Every client is either normal or pubsub,
+// because nodes do not replicate over Redis connections.
 func (c *Info) isType(kind string) bool {
 	pubsub := c.Subscribed()
-	return kind == "normal" && !pubsub || kind == "pubsub" && pubsub
+	return (kind == "normal" && !pubsub) || (kind == "pubsub" && pubsub)
 }
 
-// validType reports whether Redis has a type of client.
+// validType reports whether kind is one of Redis's client types.
 func validType(kind string) bool {
 	switch kind {
 	case "normal", "master", "replica", "slave", "pubsub":

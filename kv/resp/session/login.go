@@ -16,7 +16,7 @@ const (
 		"RESP protocol version at the same time"
 )
 
-// Auth is AUTH [user] password.
+// Auth implements AUTH [user] password.
 func (s *Session) Auth(args [][]byte) {
 	switch {
 	case len(args) > 3:
@@ -32,28 +32,28 @@ func (s *Session) Auth(args [][]byte) {
 	}
 }
 
-// login checks name and password. The server's passwords are always right for the user default,
-// whatever else Users knows of it.
+// login authenticates the connection if the user name and password are valid. The server's own
+// passwords are always valid for the default user, whatever ACL rules that user has.
 func (s *Session) login(user, password []byte) bool {
 	isDefault := string(user) == "default"
 	switch p := &s.srv.passwords; {
 	case isDefault && p.None():
-		s.asDefault(s.certified)
+		s.becomeDefaultUser(s.limitedByCertificate)
 	case isDefault && Matches(password, p.Full):
-		s.asDefault(false)
+		s.becomeDefaultUser(false)
 	case isDefault && Matches(password, p.Apps):
-		s.asDefault(true)
+		s.becomeDefaultUser(true)
 	case s.Users != nil && s.Users.Login(string(user), password):
 		s.User, s.Limited = string(user), false
 	default:
-		s.srv.wrongPassword(s)
+		s.srv.recordFailedLogin(s)
 		return false
 	}
 	s.setAuthed(true)
 	return true
 }
 
-// Hello is HELLO [version [AUTH user password] [SETNAME name]].
+// Hello implements HELLO [version [AUTH user password] [SETNAME name]].
 func (s *Session) Hello(args [][]byte) {
 	proto := s.Proto
 	if len(args) > 1 {
@@ -95,11 +95,11 @@ func (s *Session) Hello(args [][]byte) {
 			s.Name = string(name)
 		}
 		s.Proto = proto
-		s.hello()
+		s.writeHelloReply()
 	}
 }
 
-func (s *Session) hello() {
+func (s *Session) writeHelloReply() {
 	fields := 6
 	if s.srv.role != nil {
 		fields++
@@ -123,7 +123,8 @@ func (s *Session) hello() {
 	s.Array(0)
 }
 
-// Redact returns the arguments of a command, including its name, without passwords.
+// Redact returns the arguments of a command with all passwords replaced, so that they can be shown
+// or logged. name is the command's name in lower case, as in "acl|setuser".
 func Redact(name string, args [][]byte) [][]byte {
 	var hide func(i int) bool
 	switch name {
@@ -131,11 +132,11 @@ func Redact(name string, args [][]byte) [][]byte {
 		hide = func(i int) bool { return i > 0 }
 	case "hello":
 		hide = func(i int) bool {
-			return i > 1 && strings.EqualFold(string(args[i-1]), "AUTH") || i > 2 && strings.EqualFold(string(args[i-2]), "AUTH")
+			return (i > 1 && strings.EqualFold(string(args[i-1]), "AUTH")) || (i > 2 && strings.EqualFold(string(args[i-2]), "AUTH"))
 		}
 	case "acl|setuser":
 		hide = func(i int) bool { return i > 1 }
-	case "pingd|follow": // the address of a server, with its password
+	case "pingd|follow": // the URL of a Redis server may contain a password
 		hide = func(i int) bool { return i == 2 && strings.Contains(string(args[i]), "@") }
 	case "config|set":
 		hide = func(i int) bool {
@@ -147,7 +148,8 @@ func Redact(name string, args [][]byte) [][]byte {
 	}
 	shown := make([][]byte, len(args))
 	for i, a := range args {
-		if shown[i] = a; hide(i) {
+		shown[i] = a
+		if hide(i) {
 			shown[i] = []byte("(redacted)")
 		}
 	}

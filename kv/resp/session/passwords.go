@@ -6,34 +6,34 @@ import (
 	"net"
 )
 
-// Passwords are those of the user default. Several are right at the same time while they are being
-// changed.
+// Passwords holds the passwords of the default user. While a secret is being rotated, the old and
+// the new one are both valid.
 type Passwords struct {
-	Full []string // give all permissions
-	Apps []string // give the permissions of applications
+	Full []string // passwords that grant all permissions
+	Apps []string // passwords that grant the restricted permissions of an application
 
-	// Limited reports whether a client that needs no password has the permissions of applications,
-	// by its certificate; nil: none has.
+	// Limited reports whether the client's TLS certificate restricts it to the permissions of an
+	// application. It is used only if there are no passwords, and may be nil.
 	Limited func(net.Conn) bool
 }
 
-// None reports whether there is no password: all connections are logged in.
+// None reports whether there are no passwords, in which case every connection is authenticated.
 func (p *Passwords) None() bool { return len(p.Full)+len(p.Apps) == 0 }
 
-// Identify gives the client the permissions that its certificate has, if there are no passwords. Call
-// it after the TLS handshake.
+// Identify sets the client's permissions from its certificate, if there are no passwords. Call it
+// after the TLS handshake.
 func (s *Session) Identify(conn net.Conn) {
 	if p := &s.srv.passwords; p.None() && p.Limited != nil && p.Limited(conn) {
-		s.certified = true
-		s.asDefault(true)
+		s.limitedByCertificate = true
+		s.becomeDefaultUser(true)
 	}
 }
 
-// Matches reports whether password is one of the right ones. It compares digests in constant time,
-// so that the time depends on neither text nor length.
-func Matches(password []byte, right []string) bool {
+// Matches reports whether password is one of the valid passwords. It compares digests in constant
+// time, so that its duration reveals neither their content nor their length.
+func Matches(password []byte, valid []string) bool {
 	got, found := sha256.Sum256(password), 0
-	for _, r := range right {
+	for _, r := range valid {
 		want := sha256.Sum256([]byte(r))
 		found |= subtle.ConstantTimeCompare(got[:], want[:])
 	}

@@ -9,22 +9,28 @@ import (
 	"pingd/kv/socket"
 )
 
-// Conn is what other connections may do with one. Its methods are safe for concurrent
-// use.
+// Conn is the interface through which one connection inspects or closes another. Its methods are
+// safe for concurrent use.
 type Conn interface {
-	Info() Info             // describes it
-	End()                   // ends it after the current command
-	Cut(reason string)      // closes it at once and logs the reason
-	Drop()                  // closes it at once, without a log line; must not block
-	Unblock(fail bool) bool // ends a command that waits, as if by its timeout or with an error; false if none waits
+	// Info describes the connection.
+	Info() Info
+	// End closes the connection after its current command.
+	End()
+	// Cut closes the connection at once and logs the reason.
+	Cut(reason string)
+	// Drop closes the connection at once without logging. It must not block.
+	Drop()
+	// Unblock ends a blocked command, either as if it had timed out or, if fail is set, with an
+	// error. It returns false if no command is blocked.
+	Unblock(fail bool) bool
 }
 
-// Registry has the connections of one server. Create it with NewRegistry; it is safe for
+// Registry tracks the connections of one server. Create it with NewRegistry. It is safe for
 // concurrent use.
 type Registry struct {
-	KnownUser func(name string) bool // unless nil, reports whether there is a user beside default
+	KnownUser func(name string) bool // reports whether a user other than "default" exists; may be nil
 
-	next    atomic.Int64
+	lastID  atomic.Int64
 	limiter socket.Limiter
 
 	mu     sync.Mutex
@@ -40,23 +46,25 @@ type entry struct {
 // NewRegistry returns an empty Registry.
 func NewRegistry() *Registry {
 	r := &Registry{conns: map[int64]entry{}}
-	r.limiter.Replaceable = mostStrangers(debug.SetMemoryLimit(-1))
+	r.limiter.Replaceable = maxUnauthenticated(debug.SetMemoryLimit(-1))
 	return r
 }
 
-// perStranger is the memory that a client may take before AUTH: see resp.BeforeAuth.
-const perStranger = 48 << 10
+// memoryPerUnauthenticated is the memory that a client may use before AUTH; see resp.BeforeAuth.
+const memoryPerUnauthenticated = 48 << 10
 
-// mostStrangers returns how many clients may be connected before AUTH, so that they take an eighth of
-// memory at most.
-func mostStrangers(memory int64) int { return int(min(max(memory/8/perStranger, 64), 1<<30)) }
+// maxUnauthenticated returns how many unauthenticated clients may be connected, so that together
+// they use at most an eighth of memory.
+func maxUnauthenticated(memory int64) int {
+	return int(min(max(memory/8/memoryPerUnauthenticated, 64), 1<<30))
+}
 
 // NextID returns the ID of a new connection.
-func (r *Registry) NextID() int64 { return r.next.Add(1) }
+func (r *Registry) NextID() int64 { return r.lastID.Add(1) }
 
-// Add registers a connection unless there are limit already, or Close was called. A
-// replaceable connection, which has not authenticated, is dropped when a new one needs
-// its place; displaced reports that this has happened.
+// Add registers a connection, unless the limit has been reached or Close was called. A replaceable
+// connection is one that has not authenticated yet. It is dropped when a new connection needs its
+// slot, and displaced reports whether that has happened for this call.
 func (r *Registry) Add(id int64, c Conn, limit int64, replaceable bool) (added, displaced bool) {
 	r.mu.Lock()
 	closed := r.closed
@@ -81,7 +89,7 @@ func (r *Registry) Add(id int64, c Conn, limit int64, replaceable bool) (added, 
 	return true, displaced
 }
 
-// Keep makes a replaceable connection one that keeps its place.
+// Keep marks a connection as no longer replaceable.
 func (r *Registry) Keep(id int64) {
 	r.mu.Lock()
 	e, ok := r.conns[id]
@@ -132,8 +140,7 @@ func (r *Registry) Count() int {
 	return len(r.conns)
 }
 
-// EndAll asks all connections to end after their current command and returns how many
-// there are.
+// EndAll asks all connections to close after their current command, and returns their number.
 func (r *Registry) EndAll() int {
 	list := r.All()
 	for _, c := range list {

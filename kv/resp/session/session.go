@@ -8,19 +8,19 @@ import (
 	"pingd/kv/resp"
 )
 
-// Server has what the sessions of one server share.
+// Server holds the state that all sessions of one server share.
 type Server struct {
 	passwords Passwords
 	log       *slog.Logger
 	mode      string
 	role      func() string
 
-	wrong    atomic.Int64 // see WrongPasswords
-	logLimit LogLimiter
+	failedLogins atomic.Int64
+	logLimit     LogLimiter
 }
 
 // WrongPasswords returns the number of failed logins.
-func (s *Server) WrongPasswords() int64 { return s.wrong.Load() }
+func (s *Server) WrongPasswords() int64 { return s.failedLogins.Load() }
 
 // LogLimiter limits log lines that clients can cause, so that they cannot fill the log. The
 // zero value is ready. It is safe for concurrent use.
@@ -35,28 +35,28 @@ func (l *LogLimiter) Allow() bool {
 	return now-last >= int64(logInterval) && l.last.CompareAndSwap(last, now)
 }
 
-// wrongPassword counts a failed login and logs it, at most one each logInterval.
-func (s *Server) wrongPassword(from *Session) {
-	if n := s.wrong.Add(1); s.logLimit.Allow() {
+// recordFailedLogin counts a failed login, and logs at most one line in each logInterval.
+func (s *Server) recordFailedLogin(from *Session) {
+	n := s.failedLogins.Add(1)
+	if s.logLimit.Allow() {
 		s.log.Warn("wrong password", "client", from.ID, "addr", from.Addr, "wrong_so_far", n)
 	}
 }
 
-// NewServer returns a Server. passwords are those of the user default. mode (standalone,
-// sentinel) and the result of role (master, replica), unless it is nil, appear in the reply to
-// HELLO.
+// NewServer returns a Server whose default user has the given passwords. HELLO reports mode
+// ("standalone" or "sentinel") and, unless role is nil, its result ("master" or "replica").
 func NewServer(passwords Passwords, log *slog.Logger, mode string, role func() string) *Server {
 	return &Server{passwords: passwords, log: log, mode: mode, role: role}
 }
 
-// Session is the state of one connection, with its replies not yet sent. Only the goroutine
-// that serves the connection uses it. Create it with New.
+// Session is the state of one connection, including the replies that have not been sent yet. Only
+// the goroutine that serves the connection may use it. Create it with New.
 type Session struct {
 	resp.Writer
 	srv *Server
 
 	ID   int64
-	Addr string // of the client, host:port
+	Addr string // the client's host:port
 
 	DB       uint8
 	Authed   bool
@@ -67,22 +67,22 @@ type Session struct {
 	Name     string
 	Lib      [2]string // name and version (CLIENT SETINFO)
 	User     string
-	Limited  bool // the client has the permissions of applications: see Passwords
+	Limited  bool // the client has only the permissions of an application; see Passwords
 
-	certified bool // by its certificate
+	limitedByCertificate bool // see Identify
 
-	// Users, unless nil, has users beside the one who knows the secret.
+	// Users authenticates ACL users. If it is nil, there is only the default user.
 	Users Users
 	// OnAuth, unless nil, is called after a change of Authed.
 	OnAuth func(authed bool)
 }
 
-// Users logs users of a server in.
+// Users switches a connection between the ACL users of a server.
 type Users interface {
-	// Login gives the connection to a user, if the password is right.
+	// Login switches the connection to the named user, if the password is valid.
 	Login(name string, password []byte) bool
-	// Default gives it back to the user default, with all permissions or with those of
-	// applications.
+	// Default switches the connection back to the default user. If limited is set, it has only the
+	// permissions of an application.
 	Default(limited bool)
 }
 
@@ -99,12 +99,13 @@ func (s *Session) Reset() {
 	s.Mode, s.ReadOnly, s.DB, s.Name = ReplyOn, false, 0, ""
 	s.NoEvict, s.NoTouch = false, false
 	s.Proto = resp.RESP2
-	s.asDefault(s.certified)
+	s.becomeDefaultUser(s.limitedByCertificate)
 	s.setAuthed(s.srv.passwords.None())
 }
 
-func (s *Session) asDefault(limited bool) {
-	if s.User, s.Limited = "default", limited; s.Users != nil {
+func (s *Session) becomeDefaultUser(limited bool) {
+	s.User, s.Limited = "default", limited
+	if s.Users != nil {
 		s.Users.Default(limited)
 	}
 }
@@ -116,7 +117,7 @@ func (s *Session) setAuthed(yes bool) {
 	}
 }
 
-// SetReadOnly is READONLY and READWRITE.
+// SetReadOnly implements READONLY and READWRITE.
 func (s *Session) SetReadOnly(yes bool) {
 	s.ReadOnly = yes
 	s.OK()
@@ -125,7 +126,7 @@ func (s *Session) SetReadOnly(yes bool) {
 // ReplyMode is the mode of CLIENT REPLY.
 type ReplyMode uint8
 
-// The modes.
+// The reply modes.
 const (
 	ReplyOn ReplyMode = iota
 	ReplyOff
