@@ -1,85 +1,72 @@
 package lua
 
 import (
-	"bytes"
 	"math"
 	"strconv"
+
+	"pingd/kv/resp"
 )
 
-// replyReader turns the reply of a command into values. The reply is well formed: the store
-// wrote it.
+// replyReader converts the reply of a Redis command to Lua values, by the same rules as Redis. It
+// charges the script for each element. The store wrote the reply, so it is well-formed.
 type replyReader struct {
 	r *Runtime
-	b []byte
+	b []byte // the part of the reply that has not been converted yet
 }
 
-// line returns the next line without its end.
-func (p *replyReader) line() string {
-	line, rest, _ := bytes.Cut(p.b, []byte("\r\n"))
-	p.b = rest
-	return string(line)
-}
-
-func (p *replyReader) take(n int) string {
-	s := string(p.b[:n])
-	p.b = p.b[n+2:]
-	return s
-}
-
+// value converts the next element, including its children.
 func (p *replyReader) value() value {
 	p.r.charge(1)
-	if len(p.b) > 0 && p.b[0] == ':' { // the most frequent one
-		line, rest, _ := bytes.Cut(p.b[1:], []byte("\r\n"))
-		p.b = rest
-		i, _ := strconv.ParseInt(string(line), 10, 64)
-		return number(float64(i))
-	}
-	line := p.line()
-	if line == "" {
+	e, rest, ok := resp.CutElement(p.b)
+	if !ok {
 		return nil
 	}
-	kind, rest := line[0], line[1:]
-	n, _ := strconv.Atoi(rest)
-	if kind != '$' && kind != '_' && kind != '#' && kind != '*' {
-		p.r.allocate(fieldBytes)
-	}
-	switch kind {
-	case '+':
-		return field("ok", string(rest))
-	case '-':
-		t := field("err", rest)
-		t.set("ignore_error_stats_update", true)
-		return t
-	case '$', '*':
-		if n < 0 {
-			return false
-		}
-		if kind == '$' {
-			return p.take(n)
-		}
-		return p.list(n)
+	p.b = rest
+	switch e.Kind {
+	case ':':
+		i, _ := strconv.ParseInt(string(e.Text), 10, 64)
+		return number(float64(i))
 	case '_':
 		return nil
 	case '#':
-		return bool(rest == "t")
+		return string(e.Text) == "t"
+	case '$', '*':
+		if e.Len < 0 {
+			return false
+		}
+		if e.Kind == '$' {
+			return string(e.Text)
+		}
+		return p.list(e.Len)
+	}
+
+	// All other kinds become a table with one field, whose name says which kind it is.
+	p.r.allocate(fieldBytes)
+	text := string(e.Text)
+	switch e.Kind {
+	case '+':
+		return field("ok", text)
+	case '-':
+		t := field("err", text)
+		t.set("ignore_error_stats_update", true)
+		return t
 	case ',':
-		f, _ := strconv.ParseFloat(rest, 64)
-		return field("double", float64(f))
+		f, _ := strconv.ParseFloat(text, 64)
+		return field("double", f)
 	case '(':
-		return field("big_number", string(rest))
-	case '=':
-		s := string(p.take(n))
+		return field("big_number", text)
+	case '=': // as in "txt:content"
 		t := &table{}
-		t.set("format", string(s[:3]))
-		t.set("string", string(s[4:]))
+		t.set("format", text[:3])
+		t.set("string", text[4:])
 		return field("verbatim_string", t)
 	case '%', '~':
-		return p.keyed(kind, n)
-	case '|': // attributes of the value behind them
-		p.keyed('%', n)
+		return p.keyed(e.Kind, e.Len)
+	case '|': // an attribute, which precedes the reply and is skipped
+		p.keyed('%', e.Len)
 		return p.value()
-	case '>': // a message before the reply
-		p.list(n)
+	case '>': // a push message, which precedes the reply and is skipped
+		p.list(e.Len)
 		return p.value()
 	}
 	return nil

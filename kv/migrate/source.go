@@ -216,42 +216,33 @@ func (c *sourceConn) ask(words ...string) ([]string, error) {
 	if err := c.SetReadDeadline(time.Now().Add(sourceWait)); err != nil {
 		return nil, err
 	}
-	left := sourceMaxText
-	return c.reply(nil, &left, 0)
-}
-
-func (c *sourceConn) reply(list []string, left *int, depth int) ([]string, error) {
-	line, err := c.line()
+	reply, err := resp.ReadReply(c.in, sourceMaxText)
+	if errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%s closed the connection", c.addr)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if line == "" {
-		return nil, errors.New("it is no Redis server: an empty line is its reply")
-	}
-	switch line[0] {
-	case '+', ':':
-		return append(list, line[1:]), nil
+	return appendScalars(nil, reply)
+}
+
+// appendScalars appends the strings and numbers in reply to list, flattening arrays and leaving out
+// nulls. It stops at an error reply.
+func appendScalars(list []string, reply resp.Reply) (_ []string, err error) {
+	switch reply.Kind {
 	case '-':
-		return nil, errors.New(line[1:])
-	}
-	n, err := strconv.Atoi(line[1:])
-	if *left -= max(n, 0) + 1; err != nil || line[0] != '*' && line[0] != '$' || *left < 0 || depth > 8 {
-		return nil, fmt.Errorf("it is no Redis server: its reply is %.40q", line)
-	}
-	if line[0] == '*' {
-		for ; n > 0 && err == nil; n-- {
-			list, err = c.reply(list, left, depth+1)
+		return nil, resp.ReplyError(reply.Text)
+	case '_':
+		return list, nil
+	case '*':
+		for _, child := range reply.List {
+			if list, err = appendScalars(list, child); err != nil {
+				return nil, err
+			}
 		}
-		return list, err
-	}
-	if n < 0 {
 		return list, nil
 	}
-	body := make([]byte, n+2)
-	if _, err := io.ReadFull(c.in, body); err != nil {
-		return nil, err
-	}
-	return append(list, string(body[:n])), nil
+	return append(list, reply.Text), nil
 }
 
 // line reads a line without its end.

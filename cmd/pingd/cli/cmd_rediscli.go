@@ -175,7 +175,7 @@ type redisSession struct {
 	in    *bufio.Reader
 	addr  string
 	typed bool
-	last  reply
+	last  resp.Reply
 }
 
 // redisSession connects, and logs in with the password of the arguments or else the settings.
@@ -296,24 +296,24 @@ func (s *redisSession) do(out io.Writer, command []string) error {
 	follows := map[string]bool{"SUBSCRIBE": true, "PSUBSCRIBE": true, "SSUBSCRIBE": true, "MONITOR": true}[strings.ToUpper(command[0])]
 	for {
 		var err error
-		if s.last, err = readReply(s.in, 0); err != nil {
+		if s.last, err = resp.ReadReply(s.in, maxReplyBytes); err != nil {
 			return fmt.Errorf("read from %s: %w", s.addr, err)
 		}
 		var text []byte
 		switch {
 		case isText(command): // it ends its own lines
-			text = s.last.plain(nil)
+			text = appendRaw(nil, s.last)
 		case s.typed:
-			text = append(s.last.typed(nil, ""), '\n')
-		case s.last.kind == '-': // as redis-cli does
-			text = append(s.last.plain(nil), "\n\n"...)
+			text = append(appendFormatted(nil, s.last, ""), '\n')
+		case s.last.Kind == '-': // as redis-cli does
+			text = append(appendRaw(nil, s.last), "\n\n"...)
 		default:
-			text = append(s.last.plain(nil), '\n')
+			text = append(appendRaw(nil, s.last), '\n')
 		}
 		if _, err := out.Write(text); err != nil {
 			return err
 		}
-		if s.last.kind == '-' && !s.typed {
+		if s.last.Kind == '-' && !s.typed {
 			return fmt.Errorf("%s: %w", command[0], errReply)
 		}
 		if !follows {

@@ -11,6 +11,7 @@ import (
 
 	"pingd/cmd/pingd/config"
 	"pingd/integration/testkit"
+	"pingd/kv/resp"
 )
 
 // Ctrl-C ends a command that waits, such as SUBSCRIBE or BLPOP.
@@ -33,9 +34,9 @@ func FuzzReadReply(f *testing.F) {
 	f.Add([]byte("|1\r\n+a\r\n+b\r\n=5\r\ntxt:x\r\n"))
 	f.Add([]byte("*-1\r\n"))
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		v, err := readReply(bufio.NewReader(bytes.NewReader(b)), 0)
+		v, err := resp.ReadReply(bufio.NewReader(bytes.NewReader(b)), maxReplyBytes)
 		if err == nil {
-			_, _ = v.plain(nil), v.typed(nil, "")
+			_, _ = appendRaw(nil, v), appendFormatted(nil, v, "")
 		}
 	})
 }
