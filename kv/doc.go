@@ -1,12 +1,13 @@
-// Package kv is a store node: the Redis server (kv/server), the replica (kv/replica)
-// and, through it, the keyspace (kv/engine). It only decides the order in which they
-// stop.
+// Package kv assembles a store node from the Redis server (kv/server) and the replica (kv/replica),
+// which owns the data (kv/engine). Apart from tuning the garbage collector, it only decides the
+// order in which the two stop:
 //
-//	         ctx ends
+//	      ctx is done
 //	            │
-//	replica ────┴─ hands leadership over ─┐                              ┌─ stops
-//	server  ──────────────────────────────┴─ answers commands in flight ─┘
+//	replica ────┴─ transfers leadership ─┐                               ┌─ stops
+//	server  ─────────────────────────────┴─ finishes commands in flight ─┘
 //
-// Another node leads before the port closes, so that clients find it at once. The server stops
-// before the replica, while the node can still commit or forward, so that commands in flight are answered.
+// Leadership is transferred before the port closes, so that clients find the new leader at once.
+// The server stops before the replica, so that commands in flight can still be committed or
+// forwarded, and their clients get replies.
 package kv

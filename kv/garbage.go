@@ -8,25 +8,25 @@ import (
 	"time"
 )
 
-// By default Go lets the heap grow to twice the live data before it collects garbage. That
-// is cheap for a small heap, but a store may hold most of a machine's memory. So garbage
-// may take freeGarbage and a share of the data, up to Go's default.
+// By default, Go lets the heap grow to twice the size of the live data before it collects garbage.
+// That is cheap for a small heap, but a store may hold most of a machine's memory. So garbage is
+// limited to baseGarbageBytes plus garbagePercent of the live data, and never exceeds Go's default.
 const (
-	freeGarbage    = 32 << 20
-	garbagePercent = 25
+	baseGarbageBytes = 32 << 20
+	garbagePercent   = 25
 
 	defaultGCPercent = 100
-	// gcInterval is how often the setting follows the size of the data.
+	// gcInterval is how often GOGC is adjusted to the size of the data.
 	gcInterval = time.Second
 )
 
-// gcPercent returns the setting GOGC for so many live bytes.
+// gcPercent returns the value of GOGC for the given number of live bytes.
 func gcPercent(live uint64) int {
-	return int(min(garbagePercent+freeGarbage*100/max(live, 1), defaultGCPercent))
+	return int(min(garbagePercent+baseGarbageBytes*100/max(live, 1), defaultGCPercent))
 }
 
-// limitGarbage adapts the garbage collector to the size of the data until ctx ends. What
-// the user sets with GOGC stays.
+// limitGarbage adjusts the garbage collector to the size of the data until ctx is done. It does
+// nothing if the user has set GOGC.
 func limitGarbage(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
@@ -35,17 +35,17 @@ func limitGarbage(ctx context.Context) {
 	tick := time.NewTicker(gcInterval)
 	defer tick.Stop()
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	for present := defaultGCPercent; ; {
+	for current := defaultGCPercent; ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
 		metrics.Read(live)
-		// Each change stops the process for a moment.
-		if want := gcPercent(live[0].Value.Uint64()); want > present+2 || want < present-2 {
+		// Small differences are ignored, because each change briefly stops the process.
+		if want := gcPercent(live[0].Value.Uint64()); want > current+2 || want < current-2 {
 			debug.SetGCPercent(want)
-			present = want
+			current = want
 		}
 	}
 }

@@ -28,51 +28,51 @@ import (
 // required.
 type Config struct {
 	Name string // unique in the cluster
-	Dir  string // of all durable state; only one process may use it
+	Dir  string // holds all durable state; only one process may use it
 
 	Redis net.Listener // for Redis clients; the node closes it
 	Raft  net.Listener // for the other nodes; the node closes it
 
-	// Advertised are the addresses, host:port, at which others reach this node. Host
-	// names are resolved at each dial. Sentinel and Admin are only announced to others,
-	// and may be empty.
+	// Advertised holds the addresses (host:port) at which other nodes and clients reach this node.
+	// Host names are resolved at each dial. Sentinel and Admin are only announced to the other
+	// nodes, and may be empty.
 	Advertised Addresses
 
-	Join   []string // Redis addresses of nodes to join; empty: form a cluster of one
-	Expect int      // with Join: form a cluster once that many nodes have found each other
+	Join   []string // Redis addresses of nodes to join; if empty, the node forms a cluster of one
+	Expect int      // with Join: form a cluster once this many nodes have found each other
 
-	// Dial opens connections to the Redis addresses of other nodes (see client.Config),
-	// and DialBus to their bus. Set them if the listeners use TLS. Default: TCP.
+	// Dial connects to the Redis address of another node (see client.Config), and DialBus to its
+	// Raft address. Set them if the listeners use TLS. The default is plain TCP.
 	Dial    func(ctx context.Context, addr, name string) (net.Conn, error)
 	DialBus func(ctx context.Context, addr string) (net.Conn, error)
 
-	Secrets   []string          // of the cluster: the first is used, all are accepted; none: no authentication
+	Secrets   []string          // cluster secrets: the first is sent, all are accepted; empty turns authentication off
 	Passwords session.Passwords // of Redis clients
 
 	LogStore        string        // "wal" (default) or "bolt"
 	ElectionTimeout time.Duration // default 150 ms
-	LeaseReads      bool          // answer reads on a lease, without asking the other nodes
+	LeaseReads      bool          // serve reads under a leader lease, without asking the other nodes
 	StaleBound      time.Duration // maximum age of READONLY reads; default 5 s
-	Reserve         int64         // free bytes below which writes are refused; default 192 MiB, negative: never
-	RemoveDead      time.Duration // remove members that do not answer for longer; 0: never
+	Reserve         int64         // free disk bytes below which writes are refused; default 192 MiB, negative: never
+	RemoveDead      time.Duration // remove members that are unreachable for longer than this; 0: never
 	CompareInterval time.Duration // between comparisons of the nodes' data; default 5 min, negative: only on demand
-	MostClients     int           // that CONFIG SET maxclients may allow; default: any number
-	Memory          int64         // bytes that the process may use; default: enough for everything
-	HardMemory      int64         // bytes beyond which the process is killed; 0: not known
+	MostClients     int           // highest value that CONFIG SET maxclients accepts; default: unlimited
+	Memory          int64         // bytes that the process may use; default: unlimited
+	HardMemory      int64         // bytes beyond which the process is killed; 0: unknown
 	MaxClients      int           // default 10000
-	MaxMemory       engine.Limit  // of the data and of one command; zero: shares of HardMemory
-	KeepPrefix      string        // of keys that are never evicted, beside pingd's own
+	MaxMemory       engine.Limit  // memory limits for the data and for one command; zero: derived from HardMemory
+	KeepPrefix      string        // keys with this prefix are never evicted, in addition to pingd's own keys
 
-	// FollowerWrites says how a follower answers a client's write: "forward" (default)
-	// sends it to the leader, "readonly" refuses it like a Redis replica, and "moved"
-	// redirects the client to the leader.
+	// FollowerWrites says how a follower handles a client's write: "forward" (the default) sends it
+	// to the leader, "readonly" refuses it like a Redis replica, and "moved" redirects the client
+	// to the leader.
 	FollowerWrites string
 
 	// Clock replaces the kernel's monotonic clock, for tests in fake time. See replica.Config.
 	Clock func() time.Duration
 
-	Logger   *slog.Logger          // default: discards
-	LogLevel *slog.LevelVar        // of Logger, which CONFIG SET loglevel changes; default: none
+	Logger   *slog.Logger          // default: discard
+	LogLevel *slog.LevelVar        // the level of Logger, which CONFIG SET loglevel changes; optional
 	Metrics  prometheus.Registerer // default: none
 }
 
@@ -97,7 +97,8 @@ func New(cfg Config) (*Node, error) {
 		err = n.openServer(cfg)
 	}
 	if err != nil {
-		// The part that failed may have closed them.
+		// The errors are ignored, because the component that failed may have closed the listeners
+		// already.
 		_, _ = cfg.Redis.Close(), cfg.Raft.Close()
 		return nil, err
 	}
@@ -144,9 +145,9 @@ func (n *Node) openReplica(cfg Config) (err error) {
 	return err
 }
 
-// openServer makes the server of the replica, which it closes if it fails.
+// openServer creates the Redis server for the replica. If it fails, it closes the replica.
 func (n *Node) openServer(cfg Config) error {
-	dir, err := filepath.Abs(cfg.Dir) // CONFIG GET dir is for scripts that run elsewhere
+	dir, err := filepath.Abs(cfg.Dir) // scripts that use CONFIG GET dir have another working directory
 	if err != nil {
 		dir = cfg.Dir
 	}
@@ -188,22 +189,22 @@ type Status struct {
 	Data  engine.Stats   `json:"data"`
 }
 
-// Status returns the present status, a value of type Status.
+// Status returns the current status, a value of type Status.
 func (n *Node) Status() any {
 	redis, _ := n.server.Status().(server.Status)
 	return Status{Raft: n.replica.Status(), Redis: redis, Data: n.replica.Engine().RecentStats()}
 }
 
-// Errors of Ready.
+// Errors that Ready returns.
 var (
 	ErrNoLeader = errors.New("no leader known")
 	ErrApplying = errors.New("the log is still being applied")
 	ErrDiverged = errors.New("this node's data differs from the majority's")
 )
 
-// Ready returns nil when the node can serve commands, itself or through the leader, and
-// knows the other members. Otherwise its error is a *replica.StuckEntry, ErrDiverged, ErrApplying, or
-// ErrNoLeader with the nodes that do not answer.
+// Ready returns nil when the node can serve commands, by itself or through the leader, and knows
+// the other members. Otherwise it returns a *replica.StuckEntry, ErrDiverged, an address conflict,
+// ErrNoLeader or ErrApplying.
 func (n *Node) Ready() error {
 	switch st := n.replica.Status(); {
 	case st.Stuck != nil:
@@ -213,34 +214,38 @@ func (n *Node) Ready() error {
 	case st.AddressConflict != "":
 		return errors.New(st.AddressConflict)
 	case st.Leader == "":
-		return noLeader(st)
+		return noLeaderError(st)
 	case !st.Ready:
 		return ErrApplying
 	}
 	return nil
 }
 
-func noLeader(st replica.Status) error {
-	var silent []string
+// noLeaderError returns ErrNoLeader. If too few voters are reachable for a majority, the error
+// names the unreachable voters.
+func noLeaderError(st replica.Status) error {
+	var unreachable []string
 	for _, m := range st.Members {
 		if m.Voter && !m.Alive {
-			silent = append(silent, m.Name)
+			unreachable = append(unreachable, m.Name)
 		}
 	}
 	need := st.Voters/2 + 1
-	if st.Voters == 0 || len(silent) <= st.Voters-need { // 0: it belongs to no cluster yet
+	// there are no voters until the node has joined a cluster
+	if st.Voters == 0 || len(unreachable) <= st.Voters-need {
 		return ErrNoLeader
 	}
-	return fmt.Errorf("%w: %s not reached, and %d of %d stores are needed", ErrNoLeader, strings.Join(silent, ", "), need, st.Voters)
+	return fmt.Errorf("%w: %s not reached, and %d of %d stores are needed", ErrNoLeader, strings.Join(unreachable, ", "), need, st.Voters)
 }
 
-// Run serves until ctx ends; the package comment shows the order in which it stops.
-// It returns nil after an orderly stop.
+// Run serves until ctx is done, and then stops in the order that the package comment describes. It
+// returns nil after an orderly stop.
 func (n *Node) Run(ctx context.Context) error {
-	// The replica outlives ctx until the server has answered commands in flight, or these cannot be committed.
+	// The replica outlives ctx until the server has finished the commands in flight, or until they
+	// can no longer be committed.
 	replicaCtx, stopReplica := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopReplica()
-	// The server outlives it until another node leads.
+	// The server outlives ctx until another node is the leader.
 	serverCtx, stopServer := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServer()
 	var g errgroup.Group
@@ -260,7 +265,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return nil
 	})
 	g.Go(func() error {
-		defer stopServer() // it cannot serve without the replica
+		defer stopServer() // the server is useless without the replica
 		return n.replica.Run(replicaCtx)
 	})
 	g.Go(func() error {
@@ -270,26 +275,27 @@ func (n *Node) Run(ctx context.Context) error {
 	return n.waitUnlessStuck(ctx, g.Wait)
 }
 
-// Close releases what New opened, for a node that never ran.
+// Close releases the resources of a node whose Run was never called.
 func (n *Node) Close() error {
 	return errors.Join(n.server.Close(), n.replica.Close())
 }
 
-// discoverer asks a Redis address for the nodes behind it.
+// discoverer asks a Redis address which nodes it leads to. A host name may resolve to several
+// nodes.
 type discoverer struct{ client.Config }
 
 func (d *discoverer) peers(ctx context.Context, addr string) ([]membership.Peer, error) {
 	cfg := d.Config
 	cfg.Addrs = []string{addr}
-	answers, err := client.Peers(ctx, cfg)
+	replies, err := client.Peers(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	peers := make([]membership.Peer, 0, len(answers))
-	for _, a := range answers {
+	peers := make([]membership.Peer, 0, len(replies))
+	for _, a := range replies {
 		var p membership.Peer
 		if err := json.Unmarshal(a, &p); err != nil {
-			return nil, fmt.Errorf("read the answer of %s: %w", addr, err)
+			return nil, fmt.Errorf("decode the reply of %s: %w", addr, err)
 		}
 		peers = append(peers, p)
 	}

@@ -6,29 +6,29 @@ import (
 	"pingd/kv/spec"
 )
 
-// Applications returns the user of clients with the password of applications. It may do what an
-// application does with its own data and may register servers. It may neither touch pingd's state
-// nor operate the server or other connections.
+// Applications returns the user of the clients that log in with the application secret. It may work
+// with application data and register backends. It may not touch pingd's own state, operate the node
+// or control other connections.
 func Applications() *User { return applications }
 
-// applications is part of the log format, because ApplicationRights refers to it: a change of its
-// rules needs a new format version. They are ordinary rules, because scripts carry them to nodes
-// of 0.2.
+// applications is part of the log format, because ApplicationRights refers to it: changing its
+// rules needs a new log format version. It consists of ordinary rules, because the log entries of
+// scripts carry them to nodes that run 0.2.
 var applications = newApplications()
 
 func newApplications() *User {
 	rules := []string{
 		"on", "allchannels", "+@all", "-@admin", "-pingd.load", "-pingd.sizes",
-		// Libraries and queues use these, and they change nothing.
+		// Client libraries and job queues use these administrative commands, which change nothing.
 		"+client|list", "+config|get", "+lastsave", "+module|list", "+role",
-		"%R~/pingd/options/*", // the options of registered servers
+		"%R~/pingd/options/*", // the options of registered backends
 	}
 	for _, pattern := range patternsWithout(spec.StatePrefix) {
 		rules = append(rules, "~"+pattern)
 	}
 	u, err := NewUser().With(rules)
 	if err != nil {
-		panic(err) // a mistake in the rules above, which any test finds
+		panic(err) // the rules above are invalid
 	}
 	return u
 }
@@ -49,5 +49,5 @@ var setUserCommand = spec.Named("acl|setuser")
 
 // isOperator reports whether the user may run ACL SETUSER, and so can give itself every permission.
 func (u *User) isOperator() bool {
-	return slices.ContainsFunc(u.selectors, func(s selector) bool { return s.allCommands || s.permits(setUserCommand, nil) })
+	return slices.ContainsFunc(u.selectors, func(s selector) bool { return s.allCommands || s.permitsCommand(setUserCommand, nil) })
 }

@@ -9,18 +9,19 @@ import (
 	"pingd/kv/spec"
 )
 
-// Denial is why a user may not run a command; the zero value is that it may.
+// Denial says why a user may not run a command. The zero value means that the command is permitted.
 type Denial struct {
 	Reason DenialReason
-	Object string // the command, key or channel
+	Object string // the command, key or channel that is not permitted
 
-	at int // which of the keys or channels
+	position int // of Object among the keys or channels of the call, counted from 1
 }
 
 // DenialReason is the kind of a Denial.
 type DenialReason uint8
 
-// The reasons, in the order in which Redis prefers one.
+// The reasons, in ascending priority. If selectors refuse a command for different reasons, Redis
+// reports the reason with the highest priority.
 const (
 	Permitted DenialReason = iota
 	DeniedCommand
@@ -28,10 +29,10 @@ const (
 	DeniedChannel
 )
 
-// String returns the word in ACL LOG.
+// String returns the name of the reason in ACL LOG.
 func (r DenialReason) String() string { return [...]string{"", "command", "key", "channel"}[r] }
 
-// NoPerm returns the error reply to the command.
+// NoPerm returns the error reply for a client that sent the command.
 func (d Denial) NoPerm() string {
 	switch d.Reason {
 	case DeniedKey:
@@ -50,7 +51,8 @@ func (d Denial) DryRun() string {
 	return "This user has no permissions to access the '" + d.Object + "' " + d.Reason.String()
 }
 
-// AtExec returns the error reply to a command that was permitted when MULTI queued it.
+// AtExec returns the error reply for a command that was permitted when MULTI queued it, but is no
+// longer permitted at EXEC.
 func (d Denial) AtExec() string {
 	return "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. " +
 		"This command is no longer allowed for the following reason: " + [...]string{
@@ -59,7 +61,7 @@ func (d Denial) AtExec() string {
 	}[d.Reason]
 }
 
-// InScript returns the error of redis.call.
+// InScript returns the error that redis.call raises in a script.
 func (d Denial) InScript() string {
 	return "ERR The user executing the script " + [...]string{
 		"", "can't run this command or subcommand",
@@ -73,24 +75,27 @@ func (u *User) Unrestricted() bool {
 	return slices.ContainsFunc(u.selectors, func(s selector) bool { return s.allCommands && s.allKeys && s.allChannels })
 }
 
-// Check returns why the user may not run a command, whose number of words is right. ONCE and
-// PINGD.FULL need the permissions of the command that they run too.
+// Check checks whether the user may run a command, which must have a valid number of words. For
+// ONCE and PINGD.FULL it also checks the command that they run.
 func (u *User) Check(cmd *spec.Command, args [][]byte) Denial {
 	for {
-		if d := u.checkSelectors(cmd, args); d.Reason != Permitted || u.legacy && !cmd.Is(spec.TakesToken) {
+		if d := u.checkSelectors(cmd, args); d.Reason != Permitted {
 			return d
 		}
 		args = cmd.Unwrap(args)
-		if args == nil {
+		if args == nil || (u.legacy && !cmd.Is(spec.TakesToken)) { // 0.2 looks inside ONCE only
 			return Denial{}
 		}
-		if cmd = spec.Find(args); cmd == nil || !cmd.ArityOK(len(args)) || u.legacy && cmd.Level >= Level {
-			return Denial{}
+		cmd = spec.Find(args)
+		unknown := cmd == nil || (u.legacy && cmd.Level >= Level)
+		if unknown || !cmd.ArityOK(len(args)) {
+			return Denial{} // the inner command fails when it runs
 		}
 	}
 }
 
-// checkSelectors returns the denial that Redis reports if no selector permits a command.
+// checkSelectors checks a command against each selector. If none permits the command, it returns
+// the denial that Redis would report.
 func (u *User) checkSelectors(cmd *spec.Command, args [][]byte) Denial {
 	worst := Denial{Reason: DeniedCommand, Object: cmd.Name}
 	for i := range u.selectors {
@@ -98,7 +103,7 @@ func (u *User) checkSelectors(cmd *spec.Command, args [][]byte) Denial {
 		if d.Reason == Permitted {
 			return d
 		}
-		if d.Reason > worst.Reason || d.Reason == worst.Reason && d.at > worst.at {
+		if d.Reason > worst.Reason || (d.Reason == worst.Reason && d.position > worst.position) {
 			worst = d
 		}
 	}
@@ -107,19 +112,23 @@ func (u *User) checkSelectors(cmd *spec.Command, args [][]byte) Denial {
 
 var followCommand = spec.Named("pingd.follow")
 
-// check returns why the selector does not permit a command. For legacy see User.
+// check checks a command with its keys and channels against the selector. See User.legacy for the
+// last argument.
 func (s *selector) check(cmd *spec.Command, args [][]byte, legacy bool) (d Denial) {
-	if !s.allCommands && !cmd.Is(spec.NoAuth) && !s.permits(cmd, args) {
+	if !s.allCommands && !cmd.Is(spec.NoAuth) && !s.permitsCommand(cmd, args) {
 		return Denial{Reason: DeniedCommand, Object: cmd.Name}
 	}
 	if !s.allKeys {
-		if cmd.Is(spec.KeysInPayload) && (!legacy || cmd != followCommand) { // its keys are in the payload
-			return Denial{DeniedKey, "*", 1}
+		// Keys inside a payload cannot be checked, so the command needs all keys. 0.2 does not apply
+		// this rule to PINGD.FOLLOW.
+		if cmd.Is(spec.KeysInPayload) && (!legacy || cmd != followCommand) {
+			return Denial{Reason: DeniedKey, Object: "*", position: 1}
 		}
 		n := 0
 		checkKey := func(key []byte, f spec.KeyFlags) {
-			if n++; d.Reason == Permitted && !s.permitsKey(key, f) {
-				d = Denial{DeniedKey, string(key), n}
+			n++
+			if d.Reason == Permitted && !s.permitsKey(key, f) {
+				d = Denial{Reason: DeniedKey, Object: string(key), position: n}
 			}
 		}
 		if legacy {
@@ -134,35 +143,42 @@ func (s *selector) check(cmd *spec.Command, args [][]byte, legacy bool) (d Denia
 	names, pattern := cmd.ChannelsOf(args), cmd.Channels == spec.ChannelPatterns
 	for i, name := range names {
 		if !s.permitsChannel(name, pattern) {
-			return Denial{DeniedChannel, string(name), i + 1}
+			return Denial{Reason: DeniedChannel, Object: string(name), position: i + 1}
 		}
 	}
 	return Denial{}
 }
 
-func (s *selector) permits(cmd *spec.Command, args [][]byte) bool {
+// permitsCommand reports whether the selector permits a command, regardless of its keys and
+// channels.
+func (s *selector) permitsCommand(cmd *spec.Command, args [][]byte) bool {
 	if s.permitted[cmd.Index/64]&(1<<(cmd.Index%64)) != 0 {
 		return true
 	}
 	return len(args) > 1 && slices.ContainsFunc(s.firstArgs[cmd], func(arg string) bool { return strings.EqualFold(arg, string(args[1])) })
 }
 
-// permitsKey reports whether a command may do with a key what its flags say. A command that
-// shows nothing of the value, such as EXISTS, needs any pattern that matches.
+// permitsKey reports whether the selector permits the use of a key that f describes. For a command
+// that neither reveals nor changes the value, such as EXISTS, any matching pattern is enough.
 func (s *selector) permitsKey(key []byte, f spec.KeyFlags) bool {
 	return slices.ContainsFunc(s.keys, func(p keyPattern) bool {
 		return p.covers(f) && glob.Match([]byte(p.pattern), key)
 	})
 }
 
+// covers reports whether the pattern grants the read or write access that f needs.
 func (p *keyPattern) covers(f spec.KeyFlags) bool {
 	return (p.read || f&spec.Access == 0) && (p.write || f&(spec.Insert|spec.Delete|spec.Update) == 0)
 }
 
-// permitsChannel takes the pattern of PSUBSCRIBE only if it is one of the user's.
+// permitsChannel reports whether the selector permits a channel, or a pattern of PSUBSCRIBE. A
+// pattern must be literally equal to one of the selector's patterns.
 func (s *selector) permitsChannel(name []byte, pattern bool) bool {
 	return slices.ContainsFunc(s.channels, func(p string) bool {
-		return pattern && p == string(name) || !pattern && glob.Match([]byte(p), name)
+		if pattern {
+			return p == string(name)
+		}
+		return glob.Match([]byte(p), name)
 	})
 }
 
@@ -171,8 +187,9 @@ func (u *User) PermitsChannel(name string, pattern bool) bool {
 	return slices.ContainsFunc(u.selectors, func(s selector) bool { return s.allChannels || s.permitsChannel([]byte(name), pattern) })
 }
 
-// CheckSort returns the error reply to SORT with patterns that lead to other keys than those
-// in the command, which needs the permission to read all keys; "" if there is none.
+// CheckSort checks the BY and GET patterns of SORT. They lead to keys that are not among the
+// arguments, so they need the permission to read all keys. CheckSort returns the error reply, or ""
+// if the call is permitted or is not SORT.
 func (u *User) CheckSort(cmd *spec.Command, args [][]byte) string {
 	if !u.legacy {
 		cmd, args = spec.Innermost(cmd, args)
@@ -196,7 +213,8 @@ func (u *User) CheckSort(cmd *spec.Command, args [][]byte) string {
 		case isOption(args[i], "GET"):
 			return "ERR GET option of SORT denied due to insufficient ACL permissions."
 		case isOption(args[i], "BY"):
-			if i++; strings.Contains(string(args[i]), "*") {
+			i++
+			if strings.Contains(string(args[i]), "*") {
 				return "ERR BY option of SORT denied due to insufficient ACL permissions."
 			}
 		}

@@ -132,13 +132,13 @@ func GenPass(w *resp.Writer, args [][]byte) {
 // Help implements ACL HELP.
 func Help(w *resp.Writer) {
 	w.Help("ACL",
-		"CAT [<category>]", "    Return all categories, or the commands of one.",
+		"CAT [<category>]", "    Return all categories, or the commands in one category.",
 		"DELUSER <username> [<username> ...]", "    Delete users, and close their connections.",
 		"DRYRUN <username> <command> [<arg> ...]", "    Check whether a user may run a command.",
 		"GENPASS [<bits>]", "    Return a random password.",
 		"GETUSER <username>", "    Return the rules of a user.",
 		"LIST", "    Return the rules of all users.",
-		"LOG [<count> | RESET]", "    Return what was refused on this node, or forget it.",
+		"LOG [<count> | RESET]", "    Return or clear the commands and logins that this node refused.",
 		"SETUSER <username> [<rule> ...]", "    Create or change a user, on all nodes.",
 		"USERS", "    Return the names of all users.",
 		"WHOAMI", "    Return the user of the connection.")

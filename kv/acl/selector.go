@@ -7,23 +7,25 @@ import (
 	"pingd/kv/spec"
 )
 
-// selector is a set of permissions. A user may run what one of its selectors permits; the
-// first one is that of the rules outside parentheses.
+// selector is a set of permissions. A user may run a command if any one of its selectors permits
+// the command with all its keys and channels. The first selector of a user, the root selector,
+// holds the rules that are outside parentheses.
 type selector struct {
 	allKeys, allChannels bool
 	keys                 []keyPattern
 	channels             []string
 
-	// commands are the rules for commands in their order, without those that a later one
-	// replaces. Nothing is permitted before the first.
+	// commands holds the + and - rules in their order, without the rules that a later rule
+	// overrides. Before the first rule, no command is permitted.
 	commands []string
 
-	allCommands bool                       // no command needs a look at the others
-	permitted   []uint64                   // a bit for each command, by spec.Command.Index
-	firstArgs   map[*spec.Command][]string // permitted first arguments of commands that are not
+	// User.compile derives the following fields from commands.
+	allCommands bool                       // every command is permitted
+	permitted   []uint64                   // one bit per command, at its spec.Command.Index
+	firstArgs   map[*spec.Command][]string // for rules such as +select|0: the permitted first arguments
 }
 
-// keyPattern is a pattern of keys that may be read, written or both.
+// keyPattern is a glob pattern for keys that may be read, written or both.
 type keyPattern struct {
 	pattern     string
 	read, write bool
@@ -31,12 +33,14 @@ type keyPattern struct {
 
 func (s *selector) clone() selector {
 	c := *s
-	c.keys, c.channels, c.commands = slices.Clone(s.keys), slices.Clone(s.channels), slices.Clone(s.commands)
+	c.keys = slices.Clone(s.keys)
+	c.channels = slices.Clone(s.channels)
+	c.commands = slices.Clone(s.commands)
 	return c
 }
 
-// set applies a rule for keys, channels or commands.
-func (s *selector) set(rule string) error {
+// applyRule applies a rule for keys, channels or commands.
+func (s *selector) applyRule(rule string) error {
 	switch strings.ToLower(rule) {
 	case "":
 		return errSyntax
@@ -68,19 +72,19 @@ func (s *selector) set(rule string) error {
 	return errSyntax
 }
 
-// addKeys adds a pattern: ~x, %R~x, %W~x or %RW~x.
+// addKeys adds a key pattern in one of the forms ~x, %R~x, %W~x and %RW~x.
 func (s *selector) addKeys(rule string) error {
 	if s.allKeys {
 		return errAfterAllKeys
 	}
 	p := keyPattern{pattern: rule[1:], read: true, write: true}
 	if rule[0] == '%' {
-		how, pattern, ok := strings.Cut(rule[1:], "~")
-		how = strings.ToUpper(how)
-		if !ok || !slices.Contains([]string{"R", "W", "RW", "WR"}, how) {
+		access, pattern, ok := strings.Cut(rule[1:], "~")
+		access = strings.ToUpper(access)
+		if !ok || !slices.Contains([]string{"R", "W", "RW", "WR"}, access) {
 			return errSyntax
 		}
-		p = keyPattern{pattern: pattern, read: strings.Contains(how, "R"), write: strings.Contains(how, "W")}
+		p = keyPattern{pattern: pattern, read: strings.Contains(access, "R"), write: strings.Contains(access, "W")}
 	}
 	if strings.ContainsAny(p.pattern, separators) {
 		return errSyntax
@@ -108,14 +112,14 @@ func (s *selector) addChannels(pattern string) error {
 }
 
 // addCommands adds a rule for a category, a command, a subcommand, or the first argument of a
-// command that has no subcommands.
-func (s *selector) addCommands(how byte, name string) error {
+// command that has no subcommands. sign is '+' or '-'.
+func (s *selector) addCommands(sign byte, name string) error {
 	name = strings.ToLower(name)
 	if category, ok := strings.CutPrefix(name, "@"); ok {
 		if category != "all" && !slices.Contains(spec.Categories, category) {
 			return errUnknownName
 		}
-	} else if at := strings.LastIndexByte(name, '|'); how == '+' && at >= 0 {
+	} else if at := strings.LastIndexByte(name, '|'); sign == '+' && at >= 0 {
 		cmd := spec.Named(name[:at])
 		switch {
 		case cmd == nil:
@@ -134,37 +138,39 @@ func (s *selector) addCommands(how byte, name string) error {
 		earlier = earlier[1:]
 		return name == "@all" || earlier == name || strings.HasPrefix(earlier, name+"|")
 	})
-	if how == '+' || name != "@all" {
-		s.commands = append(s.commands, string(how)+name)
+	if sign == '+' || name != "@all" {
+		s.commands = append(s.commands, string(sign)+name)
 	}
 	return nil
 }
 
-// compile prepares the checks. It leaves out rules for commands that this program does not
-// have: a later version may have made them.
+// compile turns the command rules of all selectors into the form that the checks use. It ignores
+// rules for unknown commands, because a later version of pingd may have stored them.
 func (u *User) compile() {
 	for i := range u.selectors {
 		s := &u.selectors[i]
-		s.allCommands, s.permitted, s.firstArgs = false, make([]uint64, spec.Len()/64+1), nil
+		s.allCommands, s.firstArgs = false, nil
+		s.permitted = make([]uint64, spec.Len()/64+1)
 		for _, rule := range s.commands {
-			s.compile(rule[0] == '+', rule[1:])
+			s.compileRule(rule[0] == '+', rule[1:])
 		}
 	}
 }
 
-func (s *selector) compile(permit bool, name string) {
+// compileRule compiles one command rule. name is the rule without its sign.
+func (s *selector) compileRule(permit bool, name string) {
 	if category, ok := strings.CutPrefix(name, "@"); ok {
-		s.allCommands = s.allCommands || permit && category == "all"
+		s.allCommands = s.allCommands || (permit && category == "all")
 		for _, c := range spec.All() {
 			if category == "all" || c.HasCategory(category) {
-				s.permit(c, permit)
+				s.setPermitted(c, permit)
 			}
 		}
 		return
 	}
 	cmd := spec.Named(name)
 	if cmd != nil {
-		s.permit(cmd, permit)
+		s.setPermitted(cmd, permit)
 		return
 	}
 	if container, arg, ok := strings.Cut(name, "|"); ok && permit {
@@ -177,8 +183,8 @@ func (s *selector) compile(permit bool, name string) {
 	}
 }
 
-// permit permits a command with its subcommands, or forbids them.
-func (s *selector) permit(c *spec.Command, yes bool) {
+// setPermitted permits or forbids a command and all its subcommands.
+func (s *selector) setPermitted(c *spec.Command, yes bool) {
 	s.allCommands = s.allCommands && yes
 	delete(s.firstArgs, c)
 	if yes {
@@ -187,6 +193,6 @@ func (s *selector) permit(c *spec.Command, yes bool) {
 		s.permitted[c.Index/64] &^= 1 << (c.Index % 64)
 	}
 	for i := range c.Subs {
-		s.permit(&c.Subs[i], yes)
+		s.setPermitted(&c.Subs[i], yes)
 	}
 }

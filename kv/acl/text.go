@@ -1,8 +1,11 @@
 package acl
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
-// Flags returns the flags in ACL GETUSER.
+// Flags returns the flags that ACL GETUSER shows.
 func (u *User) Flags() []string {
 	flags := []string{"off"}
 	if u.On {
@@ -17,10 +20,10 @@ func (u *User) Flags() []string {
 	return flags
 }
 
-// Permissions are the texts of a selector in ACL GETUSER.
+// Permissions is a selector as ACL GETUSER shows it.
 type Permissions struct{ Commands, Keys, Channels string }
 
-// Permissions returns the texts of all selectors, first that of the rules outside parentheses.
+// Permissions describes all selectors of the user, starting with the root selector.
 func (u *User) Permissions() []Permissions {
 	list := make([]Permissions, len(u.selectors))
 	for i := range u.selectors {
@@ -36,11 +39,11 @@ func (u *User) Permissions() []Permissions {
 // String returns the rules as ACL LIST shows them.
 func (u *User) String() string { return strings.Join(u.Rules(), " ") }
 
-// Rules returns the rules that ACL SETUSER makes a user without any into this one by. The hashes of
-// secrets are further passwords.
-func (u *User) Rules(secrets ...string) []string {
+// Rules returns the arguments of ACL SETUSER that turn a new user into u. extraHashes are listed as
+// additional passwords.
+func (u *User) Rules(extraHashes ...string) []string {
 	words := u.Flags()
-	for _, hash := range append(secrets, u.Passwords...) {
+	for _, hash := range append(extraHashes, u.Passwords...) {
 		words = append(words, "#"+hash)
 	}
 	for i := range u.selectors {
@@ -49,7 +52,8 @@ func (u *User) Rules(secrets ...string) []string {
 		if !s.allChannels {
 			list = append(list, "resetchannels")
 		}
-		list = append(append(list, s.channelRules()...), s.commandRules()...)
+		list = slices.Concat(list, s.channelRules(), s.commandRules())
+		// Every selector except the root selector is one argument in parentheses.
 		if i > 0 {
 			for at, rule := range list {
 				if strings.ContainsAny(rule, `"'\`) {
@@ -99,8 +103,8 @@ func (s *selector) commandRules() []string {
 	return append([]string{"-@all"}, s.commands...)
 }
 
-// Encode returns the form in which the store keeps the user: one rule a line, with the lines
-// "(" and ")" around those of a selector. No rule contains a newline.
+// Encode returns the form in which the store keeps the user. It has one rule per line, and the
+// lines "(" and ")" enclose each selector except the root selector. No rule contains a newline.
 func (u *User) Encode() string {
 	lines := u.Flags()
 	for _, hash := range u.Passwords {
@@ -111,7 +115,7 @@ func (u *User) Encode() string {
 		if i > 0 {
 			lines = append(lines, "(")
 		}
-		lines = append(append(append(lines, s.keyRules()...), s.channelRules()...), s.commands...)
+		lines = slices.Concat(lines, s.keyRules(), s.channelRules(), s.commands)
 		if i > 0 {
 			lines = append(lines, ")")
 		}
@@ -119,23 +123,25 @@ func (u *User) Encode() string {
 	return strings.Join(lines, "\n")
 }
 
-// DecodeUser is the inverse of Encode. What this program does not know in it permits nothing.
+// DecodeUser is the inverse of Encode. A rule that this version does not understand grants nothing.
 func DecodeUser(text string) *User {
 	u := NewUser()
-	at := 0
+	current := 0
 	for line := range strings.SplitSeq(text, "\n") {
 		switch {
 		case line == "(":
 			u.selectors = append(u.selectors, selector{})
-			at = len(u.selectors) - 1
+			current = len(u.selectors) - 1
 		case line == ")":
-			at = 0
-		case strings.HasPrefix(line, "+"), strings.HasPrefix(line, "-"): // a name may be that of a later version
-			u.selectors[at].commands = append(u.selectors[at].commands, line)
-		case at > 0:
-			_ = u.selectors[at].set(line)
+			current = 0
+		// Command rules are kept without validation, because they may name a command of a later
+		// version.
+		case strings.HasPrefix(line, "+"), strings.HasPrefix(line, "-"):
+			u.selectors[current].commands = append(u.selectors[current].commands, line)
+		case current > 0:
+			_ = u.selectors[current].applyRule(line)
 		default:
-			_ = u.set(line)
+			_ = u.applyRule(line)
 		}
 	}
 	u.compile()

@@ -10,23 +10,27 @@ import (
 	"pingd/kv/resp"
 )
 
-// User is what ACL SETUSER sets: who may log in, and what that client may do. It never changes.
+// User holds the rules of ACL SETUSER: how a client may log in as the user, and what it may do
+// then. A User is immutable; With returns a changed copy.
 type User struct {
 	On        bool
-	NoPass    bool     // every password is right
-	Passwords []string // their SHA-256 in hexadecimal
+	NoPass    bool     // any password is accepted
+	Passwords []string // SHA-256 hashes in hexadecimal
 
-	sanitize  string // the last of two rules that have no effect, or ""
+	// sanitize is the later of the rules sanitize-payload and skip-sanitize-payload, or "". They
+	// have no effect, and are kept only to be shown.
+	sanitize  string
 	selectors []selector
 
-	// legacy makes Check work as in 0.2, for the scripts in log entries below Level.
+	// legacy makes the checks behave as in 0.2. It is set for the scripts in log entries below
+	// Level.
 	legacy bool
 }
 
-// NewUser returns a user as it is after its creation: it may neither log in nor do anything.
+// NewUser returns a user without any rules, which can neither log in nor run a command.
 func NewUser() *User { return &User{selectors: make([]selector, 1)} }
 
-// ruleError is an error of a rule, with the text of Redis.
+// ruleError is an invalid rule. The texts are the same as in Redis.
 type ruleError string
 
 func (e ruleError) Error() string { return string(e) }
@@ -43,8 +47,8 @@ const (
 		"effect. Try 'resetchannels' to start with an empty list of channels")
 )
 
-// With returns the user after the rules of ACL SETUSER. The text of an error is that of Redis,
-// without its code.
+// With returns a copy of the user with the rules of ACL SETUSER applied. Errors have Redis's texts,
+// without the error code.
 func (u *User) With(rules []string) (*User, error) {
 	rules, err := joinSelectors(rules)
 	if err != nil {
@@ -57,7 +61,7 @@ func (u *User) With(rules []string) (*User, error) {
 		next.selectors[i] = u.selectors[i].clone()
 	}
 	for _, rule := range rules {
-		if err := next.set(rule); err != nil {
+		if err := next.applyRule(rule); err != nil {
 			return nil, ruleError("Error in ACL SETUSER modifier '" + rule + "': " + err.Error())
 		}
 	}
@@ -65,7 +69,8 @@ func (u *User) With(rules []string) (*User, error) {
 	return &next, nil
 }
 
-// joinSelectors joins the words of each selector that is spread over several: (~a* +get).
+// joinSelectors turns each selector that spans several arguments, such as "(~a*" and "+get)", into
+// a single rule.
 func joinSelectors(rules []string) (joined []string, err error) {
 	open := -1
 	for i, rule := range rules {
@@ -85,8 +90,8 @@ func joinSelectors(rules []string) (joined []string, err error) {
 	return joined, nil
 }
 
-// set applies one rule.
-func (u *User) set(rule string) error {
+// applyRule applies one rule. Rules for keys, channels and commands go to the root selector.
+func (u *User) applyRule(rule string) error {
 	switch strings.ToLower(rule) {
 	case "":
 		return nil
@@ -119,28 +124,30 @@ func (u *User) set(rule string) error {
 	case rule[0] == '(' && rule[len(rule)-1] == ')':
 		return u.addSelector(rule[1 : len(rule)-1])
 	}
-	return u.selectors[0].set(rule)
+	return u.selectors[0].applyRule(rule)
 }
 
-// hashPassword returns the SHA-256 of a password as ACL shows it.
+// hashPassword returns the SHA-256 hash of a password in hexadecimal.
 func hashPassword(password []byte) string {
 	sum := sha256.Sum256(password)
 	return hex.EncodeToString(sum[:])
 }
 
-func isHash(s string) bool {
+func isPasswordHash(s string) bool {
 	return len(s) == 2*sha256.Size && strings.Trim(s, "0123456789abcdef") == ""
 }
 
-func (u *User) setPassword(how byte, password string) error {
-	if how == '>' || how == '<' {
+// setPassword applies a password rule. The operators > and < add and remove a password; # and ! add
+// and remove the hash of a password.
+func (u *User) setPassword(op byte, password string) error {
+	if op == '>' || op == '<' {
 		password = hashPassword([]byte(password))
-	} else if !isHash(password) {
+	} else if !isPasswordHash(password) {
 		return errBadHash
 	}
 	at := slices.Index(u.Passwords, password)
 	switch {
-	case how == '>' || how == '#':
+	case op == '>' || op == '#':
 		u.NoPass = false
 		if at < 0 {
 			u.Passwords = append(u.Passwords, password)
@@ -153,11 +160,12 @@ func (u *User) setPassword(how byte, password string) error {
 	return nil
 }
 
+// addSelector adds a selector. rules is the text between its parentheses.
 func (u *User) addSelector(rules string) error {
 	var s selector
-	words, _ := resp.SplitWords(rules) // with unbalanced quotes none, as in Redis
+	words, _ := resp.SplitWords(rules) // unbalanced quotes give an empty selector, as in Redis
 	for _, rule := range words {
-		if err := s.set(rule); err != nil {
+		if err := s.applyRule(rule); err != nil {
 			return err
 		}
 	}
@@ -165,14 +173,14 @@ func (u *User) addSelector(rules string) error {
 	return nil
 }
 
-// Accepts reports whether the user may log in with a password.
+// Accepts reports whether the user may log in with the password.
 func (u *User) Accepts(password []byte) bool {
-	hash, right := []byte(hashPassword(password)), 0
+	hash, matched := []byte(hashPassword(password)), 0
 	for _, p := range u.Passwords {
-		right |= subtle.ConstantTimeCompare(hash, []byte(p))
+		matched |= subtle.ConstantTimeCompare(hash, []byte(p))
 	}
-	return u.On && (u.NoPass || right == 1)
+	return u.On && (u.NoPass || matched == 1)
 }
 
-// separators are the bytes that names and patterns cannot have.
+// separators are the bytes that user names and patterns must not contain.
 const separators = " \t\n\v\f\r\x00"

@@ -4,26 +4,26 @@ import "strings"
 
 // Command describes a command, or a subcommand of a container command such as CLIENT.
 type Command struct {
-	// Name is in lower case. The line of a subcommand has its own name, such as "list";
-	// Find and the other functions return it as "client|list".
+	// Name is in lower case. The entry of a subcommand is written with its own name, such as
+	// "list", which is expanded to "client|list" when the table is built.
 	Name  string
-	Arity int // number of words with the name; negative: at least that many
+	Arity int // number of words including the name; -n means at least n
 	Flags Flags
 	Keys  KeySpecs
 
-	// ACL lists the command's ACL categories, without those that follow from the flags. Empty:
-	// the category of its group.
+	// ACL lists the command's ACL categories, except for the categories that follow from its flags.
+	// If it is empty, the command has the category of its group.
 	ACL  string
 	Tips string // Redis's command tips, separated by spaces
 
-	Since   string // version of Redis; empty for pingd's own commands
+	Since   string // the Redis version that introduced the command; empty for pingd's own commands
 	Summary string
 
-	// Level is the first level of log entries that may hold the command; 0 is 1. See the
-	// variable Level.
+	// Level is the first log format version whose entries may contain the command. Entries that
+	// omit it get 1. See the constant Level.
 	Level uint8
 
-	// NonBlocking is the command that does the same as a blocking one, but never waits.
+	// NonBlocking is set for blocking commands. It names the equivalent command that never waits.
 	NonBlocking string
 
 	// InnerAt is set for the wrappers ONCE and PINGD.FULL, which run another command. It is the
@@ -33,11 +33,11 @@ type Command struct {
 	// Channels says which arguments are the channels that the command publishes or subscribes to.
 	Channels ChannelArgs
 
-	Subs []Command // of a container command
+	Subs []Command // the subcommands of a container command
 
-	// Lines leave these out.
-	Group Group // as in Redis's documentation: string, connection ...
-	Index int   // position in All, for slices with an element for each command
+	// The remaining fields are filled in when the table is built.
+	Group Group
+	Index int // position in All; use it to index slices that have one element per command
 
 	isSub bool
 }
@@ -45,7 +45,8 @@ type Command struct {
 // Flags are properties of a command.
 type Flags uint64
 
-// The flags that COMMAND INFO shows, in its order.
+// The flags up to MovableKeys are Redis's, in the order in which COMMAND INFO shows them. The flags
+// from Hidden on are pingd's own.
 const (
 	Write Flags = 1 << iota // changes data, and so goes through the log
 	ReadOnly
@@ -64,15 +65,15 @@ const (
 	NoAsyncLoading
 	NoMulti // refused within MULTI
 	AllowBusy
-	MovableKeys // Range does not have all keys; lines leave it out
+	MovableKeys // some keys are outside Range; set when the table is built
 
 	// Hidden commands are not shown by COMMAND.
 	Hidden
-	// Repeatable commands may be sent again if the reply was lost. ReadOnly ones may too,
-	// without this flag.
+	// Repeatable commands are safe to retry if the reply was lost. ReadOnly commands are safe to
+	// retry without this flag.
 	Repeatable
-	// MayWrite commands go through the log as those with Write do, but COMMAND does not say
-	// so: a script may change the data.
+	// MayWrite commands go through the log like Write commands, but COMMAND does not show them as
+	// writes. An example is EVAL, whose script may change data.
 	MayWrite
 
 	// RunsScript marks the commands that run a Lua script or function.
@@ -108,10 +109,10 @@ const (
 	// the rest of their group, they are refused on the connections that are reserved for operators.
 	ApplicationTraffic
 
-	// shown is the set of flags that COMMAND INFO shows.
-	shown = Hidden - 1
-	// inherited is the set of flags that subcommands take over from their container command.
-	inherited = Hidden | Repeatable | ScriptCache | KeepsCaching | ClusterControl
+	// shownFlags are the flags that COMMAND INFO shows.
+	shownFlags = Hidden - 1
+	// inheritedFlags are the flags that subcommands take over from their container command.
+	inheritedFlags = Hidden | Repeatable | ScriptCache | KeepsCaching | ClusterControl
 )
 
 // ChannelArgs says which arguments of a command are Pub/Sub channels that need a permission.
@@ -168,9 +169,10 @@ var flagNames = []string{
 }
 
 // Names returns the names of the flags, as COMMAND INFO shows them.
-func (f Flags) Names() []string { return names(uint32(f&shown), flagNames) }
+func (f Flags) Names() []string { return namesOfBits(uint32(f&shownFlags), flagNames) }
 
-func names(bits uint32, all []string) []string {
+// namesOfBits returns all[i] for each bit i that is set.
+func namesOfBits(bits uint32, all []string) []string {
 	var list []string
 	for i, name := range all {
 		if bits&(1<<i) != 0 {
@@ -186,9 +188,9 @@ func (c *Command) Is(f Flags) bool { return c.Flags&f != 0 }
 // Writes reports whether calls of the command go through the log.
 func (c *Command) Writes() bool { return c.Is(Write | MayWrite) }
 
-// ArityOK reports whether a call of that many words, the name included, can be right.
+// ArityOK reports whether a call may have this number of words, including the name.
 func (c *Command) ArityOK(words int) bool {
-	return words == c.Arity || c.Arity < 0 && words >= -c.Arity
+	return words == c.Arity || (c.Arity < 0 && words >= -c.Arity)
 }
 
 // Categories are the names of all ACL categories, in the order of ACL CAT.
@@ -197,7 +199,7 @@ var Categories = []string{
 	"pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting",
 }
 
-// groupCategories are the categories of groups whose commands have one in common.
+// groupCategories maps a group to the ACL category that its commands have by default.
 var groupCategories = map[Group]string{
 	GroupGeneric: "keyspace", GroupString: "string", GroupHash: "hash", GroupList: "list", GroupSet: "set", GroupSortedSet: "sortedset",
 	GroupStream: "stream", GroupBitmap: "bitmap", GroupHyperLogLog: "hyperloglog", GroupGeo: "geo", GroupConnection: "connection",

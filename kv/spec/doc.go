@@ -1,6 +1,12 @@
-// Package spec is the table of commands: the one place that describes each of them, data
-// commands and the server's own. A command is a line in the file of its group.
+// Package spec is the table of all commands that pingd knows, both the data commands that the
+// engine runs and the commands that the server handles itself. Each command is one entry in the
+// file of its group, such as string.go.
 //
-// The facts are those that Redis 7.0.15 answers to COMMAND INFO and COMMAND DOCS; a test
-// compares them.
+// An entry has the command's arity, flags, key positions and documentation as Redis 7.0.15 reports
+// them in COMMAND INFO and COMMAND DOCS; a test compares the two. It also has properties that only
+// pingd needs, such as the first log format version that may contain the command. Other packages
+// test these properties instead of comparing command names.
+//
+// A call is a command as a client sent it. Its words are the command's name and the arguments, so
+// the name is word 0.
 package spec

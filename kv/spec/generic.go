@@ -34,9 +34,9 @@ var genericCommands = []Command{
 	{Name: "wait", Arity: 3, Flags: NoScript, ACL: "connection", Tips: "request_policy:all_shards response_policy:agg_min", Since: "3.0.0", Summary: "Wait for the synchronous replication of all the write commands sent in the context of the current connection"},
 	{Name: "waitaof", Arity: 4, Flags: NoScript, ACL: "connection", Tips: "request_policy:all_shards response_policy:agg_min", Since: "7.2.0", Summary: "Wait until the write commands of the current connection are on disk, here and on replicas"},
 
-	// pingd's own.
-	{Name: "once", Arity: -4, Flags: Write | TakesToken | AllowWhileMigrating, InnerAt: 3, Summary: "Run a command once per token and repeat its reply"},
-	{Name: "onceincr", Arity: -4, Flags: Write | DenyOOM, Keys: key(1, RW), Summary: "Increment a key once per token and repeat the numbers"},
-	{Name: "sort", Arity: -2, Flags: Write | DenyOOM | KeysFromPatterns, Keys: key(1, RO|Access).and(unknown(RO | Access)).and(unshown("STORE", 2, OW|Update)), ACL: "set sortedset list dangerous", Since: "1.0.0", Summary: "Sort the elements in a list, set or sorted set", Level: 3},
-	{Name: "sort_ro", Arity: -2, Flags: ReadOnly | KeysFromPatterns, Keys: key(1, RO|Access).and(unknown(RO | Access)), ACL: "set sortedset list dangerous", Since: "7.0.0", Summary: "Sort the elements in a list, set or sorted set. Read-only variant of SORT.", Level: 3},
+	// The following commands exist only in pingd.
+	{Name: "once", Arity: -4, Flags: Write | TakesToken | AllowWhileMigrating, InnerAt: 3, Summary: "Run a command once per token; a retry gets the same reply"},
+	{Name: "onceincr", Arity: -4, Flags: Write | DenyOOM, Keys: key(1, RW), Summary: "Increment a key once per token; a retry gets the same numbers"},
+	{Name: "sort", Arity: -2, Flags: Write | DenyOOM | KeysFromPatterns, Keys: key(1, RO|Access).and(unknownKeys(RO | Access)).and(hiddenKeyAfter("STORE", 2, OW|Update)), ACL: "set sortedset list dangerous", Since: "1.0.0", Summary: "Sort the elements in a list, set or sorted set", Level: 3},
+	{Name: "sort_ro", Arity: -2, Flags: ReadOnly | KeysFromPatterns, Keys: key(1, RO|Access).and(unknownKeys(RO | Access)), ACL: "set sortedset list dangerous", Since: "7.0.0", Summary: "Sort the elements in a list, set or sorted set. Read-only variant of SORT.", Level: 3},
 }

@@ -10,45 +10,47 @@ import (
 // KeySpecs say where the keys are among the words of a call.
 type KeySpecs []KeySpec
 
-// KeySpec is one of Redis's key specifications: where some of the keys begin, and how many
-// there are.
+// KeySpec is one of Redis's key specifications. It says where a run of keys begins in a call, and
+// how far the run extends.
 type KeySpec struct {
 	Flags KeyFlags
 
-	// The keys begin at word Index, or after Keyword. The search for it begins at word From;
-	// a negative From counts from the end, and the search goes backwards.
+	// The keys begin at word Index or, if Keyword is set, after that keyword. The search for the
+	// keyword starts at word From. A negative From counts from the end, and makes the search go
+	// backwards.
 	Index   int
 	Keyword string
 	From    int
 
-	// Last is the last key, counted from the first; if negative, from the end. With a Limit
-	// of n only the first n-th part of the remaining words are keys.
+	// Last is the position of the last key relative to the first key or, if negative, to the end of
+	// the call. Step is the distance between keys. If Limit is n, only the first 1/n of the
+	// remaining words are keys, as in XREAD, where the second half are IDs.
 	Last, Step, Limit int
 
-	// Counted keys follow their number.
+	// Counted means that the run begins with the number of keys, as in EVAL.
 	Counted bool
 
-	// COMMAND shows an Unknown specification without a position. It has none unless Keyword
-	// is set.
+	// Unknown means that COMMAND shows the specification without a position. Unless Keyword is set,
+	// the specification then finds no keys.
 	Unknown bool
 }
 
-// KeyFlags are what a command does with a key.
+// KeyFlags describe what a command does with a key.
 type KeyFlags uint16
 
-// The flags, in the order of COMMAND INFO. The first four exclude each other.
+// The flags, in the order of COMMAND INFO. The first four are mutually exclusive.
 const (
 	RO     KeyFlags = 1 << iota // reads the value
-	RW                          // reads and changes it
-	OW                          // overwrites it
+	RW                          // reads and changes the value
+	OW                          // overwrites the value
 	RM                          // removes the key
-	Access                      // replies or copies what is in the value
+	Access                      // returns or copies the contents of the value
 	Update
 	Insert
 	Delete
-	NotKey // a channel, which has a slot in a cluster like a key
+	NotKey // a shard channel, which Redis Cluster routes like a key
 	Incomplete
-	VariableFlags // depend on the other arguments, see Command.EachKeyFlags
+	VariableFlags // the flags depend on the other arguments, see Command.EachKeyFlags
 )
 
 var keyFlagNames = []string{
@@ -56,13 +58,13 @@ var keyFlagNames = []string{
 }
 
 // Names returns the names of the flags, as COMMAND INFO shows them.
-func (f KeyFlags) Names() []string { return names(uint32(f), keyFlagNames) }
+func (f KeyFlags) Names() []string { return namesOfBits(uint32(f), keyFlagNames) }
 
-// key is one key at a word.
+// key specifies a single key at a fixed position.
 func key(word int, f KeyFlags) KeySpecs { return keys(word, word, 1, f) }
 
-// keys are the keys from one word to another, by step. A negative last counts from the end:
-// -1 is the last word.
+// keys specifies every step-th word from first to last. A negative last counts from the end, so -1
+// is the last word.
 func keys(first, last, step int, f KeyFlags) KeySpecs {
 	if last > 0 {
 		last -= first
@@ -70,41 +72,42 @@ func keys(first, last, step int, f KeyFlags) KeySpecs {
 	return KeySpecs{{Index: first, Last: last, Step: step, Flags: f}}
 }
 
-// counted are keys that follow their number.
-func counted(word int, f KeyFlags) KeySpecs {
+// countedKeys specifies keys that are preceded by their number, which is at the given word.
+func countedKeys(word int, f KeyFlags) KeySpecs {
 	return KeySpecs{{Index: word, Step: 1, Counted: true, Flags: f}}
 }
 
-// pairs are keys that follow the number of pairs: each has its value behind it.
-func pairs(word int, f KeyFlags) KeySpecs {
+// countedPairs specifies key-value pairs that are preceded by the number of pairs.
+func countedPairs(word int, f KeyFlags) KeySpecs {
 	return KeySpecs{{Index: word, Step: 2, Counted: true, Flags: f}}
 }
 
-// after are keys that follow a keyword.
-func after(keyword string, from, last, limit int, f KeyFlags) KeySpecs {
+// keysAfter specifies keys that follow a keyword.
+func keysAfter(keyword string, from, last, limit int, f KeyFlags) KeySpecs {
 	return KeySpecs{{Keyword: keyword, From: from, Last: last, Step: 1, Limit: limit, Flags: f}}
 }
 
-// unknown are keys whose names are not among the words.
-func unknown(f KeyFlags) KeySpecs { return KeySpecs{{Unknown: true, Flags: f}} }
+// unknownKeys specifies keys whose names are not among the words of the call.
+func unknownKeys(f KeyFlags) KeySpecs { return KeySpecs{{Unknown: true, Flags: f}} }
 
-// unshown is a key after a keyword that COMMAND does not show: the destination of SORT.
-func unshown(keyword string, from int, f KeyFlags) KeySpecs {
+// hiddenKeyAfter specifies a key after a keyword, without a position in COMMAND. It is used for the
+// destination of SORT.
+func hiddenKeyAfter(keyword string, from int, f KeyFlags) KeySpecs {
 	return KeySpecs{{Keyword: keyword, From: from, Step: 1, Unknown: true, Flags: f}}
 }
 
 func (s KeySpecs) and(more KeySpecs) KeySpecs { return append(s, more...) }
 
-// IsRange reports whether the keys are those from a fixed word on.
+// IsRange reports whether the keys are a range of words that begins at a fixed position.
 func (k *KeySpec) IsRange() bool { return !k.Unknown && !k.Counted && k.Keyword == "" }
 
-// begin returns the word where the keys begin, 0 if there are none.
-func (k *KeySpec) begin(args [][]byte) int {
+// findStart returns the position at which the keys begin in a call, or 0 if there are none.
+func (k *KeySpec) findStart(args [][]byte) int {
 	switch {
 	case k.Keyword == "":
 		return k.Index
 	case k.Unknown:
-		return k.beginInSort(args)
+		return k.findSortStart(args)
 	}
 	i, step := k.From, 1
 	if i < 0 {
@@ -118,9 +121,9 @@ func (k *KeySpec) begin(args [][]byte) int {
 	return 0
 }
 
-// beginInSort returns the word after the last STORE of SORT. As in Redis, that may follow
-// another STORE, but is no operand of the other options.
-func (k *KeySpec) beginInSort(args [][]byte) (begin int) {
+// findSortStart returns the position after the last STORE of SORT. As in Redis, it skips the
+// operands of the other options, but not the operand of an earlier STORE.
+func (k *KeySpec) findSortStart(args [][]byte) (begin int) {
 	for i := k.From; i < len(args)-1; i++ {
 		switch arg := args[i]; {
 		case equalFold(arg, k.Keyword):
@@ -134,15 +137,16 @@ func (k *KeySpec) beginInSort(args [][]byte) (begin int) {
 	return begin
 }
 
-// equalFold compares an argument with a word in upper case.
+// equalFold reports whether an argument equals a keyword, ignoring case.
 func equalFold(b []byte, word string) bool {
 	return len(b) == len(word) && bytes.EqualFold(b, []byte(word))
 }
 
-// span returns the words of the first and of the last key, which may lie beyond the end; not
-// ok if their number makes no sense. Without a key first is beyond the end.
-func (k *KeySpec) span(args [][]byte) (first, last int, ok bool) {
-	first = k.begin(args)
+// findRange returns the positions of the first and the last key in a call. The last position may
+// lie beyond the end of the call, and so does the first if there are no keys. ok is false if the
+// call has an invalid count of keys.
+func (k *KeySpec) findRange(args [][]byte) (first, last int, ok bool) {
+	first = k.findStart(args)
 	if first <= 0 || first >= len(args) {
 		return len(args), 0, !k.Counted
 	}
@@ -168,13 +172,14 @@ func (c *Command) HasKeys() bool {
 	return slices.ContainsFunc(c.Keys, func(k KeySpec) bool { return k.Flags&NotKey == 0 })
 }
 
-// EachKey calls fn with each key of a call; args begin with the command's name. There are none
-// if the call has a wrong number of keys.
+// EachKey calls fn with each key of a call. args begin with the command's name. It finds no keys if
+// the call has an invalid count of keys.
 func (c *Command) EachKey(args [][]byte, fn func(key []byte)) {
 	c.eachKey(args, func(key []byte, _ *KeySpec) { fn(key) })
 }
 
-// EachKeyFlags is EachKey with what the call does to each key.
+// EachKeyFlags is like EachKey, but also passes flags that describe what the call does with each
+// key.
 func (c *Command) EachKeyFlags(args [][]byte, fn func(key []byte, f KeyFlags)) {
 	c.eachKey(args, func(key []byte, k *KeySpec) {
 		if k.Flags&VariableFlags != 0 {
@@ -187,7 +192,7 @@ func (c *Command) EachKeyFlags(args [][]byte, fn func(key []byte, f KeyFlags)) {
 
 func (c *Command) eachKey(args [][]byte, fn func(key []byte, k *KeySpec)) {
 	for i := range c.Keys {
-		if _, _, ok := c.Keys[i].span(args); !ok {
+		if _, _, ok := c.Keys[i].findRange(args); !ok {
 			return
 		}
 	}
@@ -196,7 +201,7 @@ func (c *Command) eachKey(args [][]byte, fn func(key []byte, k *KeySpec)) {
 		if k.Flags&NotKey != 0 {
 			continue
 		}
-		first, last, _ := k.span(args)
+		first, last, _ := k.findRange(args)
 		for at := first; at <= last && at < len(args); at += k.Step {
 			fn(args[at], k)
 		}
@@ -228,38 +233,43 @@ func variableFlags(c *Command, args [][]byte) KeyFlags {
 	return RW | Access | Update
 }
 
-// Compares reports whether the options of SET have one that compares the old value.
+// Compares reports whether the options of SET include a condition on the old value, such as IFEQ.
 func Compares(options [][]byte) bool {
 	return slices.ContainsFunc(options, func(arg []byte) bool {
+		// The length and the first letter rule out the common options cheaply.
 		return len(arg) > 3 && arg[0]|0x20 == 'i' &&
 			(equalFold(arg, "IFEQ") || equalFold(arg, "IFNE") || equalFold(arg, "IFDEQ") || equalFold(arg, "IFDNE"))
 	})
 }
 
-// Range returns the positions of the first and the last key and the step between keys, as
-// COMMAND INFO shows them; all 0 if no key has a fixed position.
+// Range returns the positions of the first and the last key and the step between keys, as COMMAND
+// INFO shows them. All three are 0 if no key has a fixed position.
 func (c *Command) Range() (first, last, step int) {
 	first, last, step, _ = c.keyRange()
 	return first, last, step
 }
 
-// keyRange is Range, and reports whether some keys are outside the range.
+// keyRange computes Range by merging adjacent key specifications. It also reports whether some keys
+// lie outside the range.
 func (c *Command) keyRange() (first, last, step int, movable bool) {
 	if len(c.Keys) == 1 && c.Keys[0].IsRange() {
 		k := &c.Keys[0]
-		return k.Index, k.end(), k.Step, k.Flags&Incomplete != 0
+		return k.Index, k.rangeEnd(), k.Step, k.Flags&Incomplete != 0
 	}
 	first = math.MaxInt
-	before := 0
+	previousEnd := 0
 	for i := range c.Keys {
 		k := &c.Keys[i]
 		movable = movable || k.Flags&Incomplete != 0
-		if !k.IsRange() || k.Step != 1 || before != 0 && before != k.Index-1 {
+		adjacent := previousEnd == 0 || previousEnd == k.Index-1
+		if !k.IsRange() || k.Step != 1 || !adjacent {
 			movable = true
 			continue
 		}
-		before = k.end()
-		first, last, step = min(first, k.Index), int(max(uint(last), uint(before))), 1
+		previousEnd = k.rangeEnd()
+		first = min(first, k.Index)
+		last = int(max(uint(last), uint(previousEnd))) // unsigned, because negative positions are the latest
+		step = 1
 	}
 	if step == 0 {
 		first = 0
@@ -267,8 +277,8 @@ func (c *Command) keyRange() (first, last, step int, movable bool) {
 	return first, last, step, movable
 }
 
-// end returns the last word of a range, as COMMAND INFO shows it.
-func (k *KeySpec) end() int {
+// rangeEnd returns the position of the last key of a range, as COMMAND INFO shows it.
+func (k *KeySpec) rangeEnd() int {
 	if k.Last < 0 {
 		return k.Last
 	}

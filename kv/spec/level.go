@@ -1,9 +1,12 @@
 package spec
 
-// Level is the newest log format version that this program knows. All nodes must do the same with
-// every log entry, so a command that an older version does not know may be in the log only after no
-// node runs that version. Each entry has a level, and does not find commands above it.
+// Level is the newest log format version that this program supports. The code calls a log format
+// version a level.
 //
-// Commands added after a release are of the next level, and so is a changed effect on the data.
-// Types of values have levels too: value.Type.Level.
+// All nodes must apply every log entry in the same way, so a new command may enter the log only
+// once every node supports it. Each entry therefore records its level, and commands of a higher
+// level are treated as unknown while the entry is applied.
+//
+// A command that is added after a release gets the next level, and so does any change to the effect
+// that an existing command has on the data. Value types have levels too; see value.Type.Level.
 const Level uint8 = 6

@@ -2,7 +2,7 @@ package spec
 
 var listCommands = []Command{
 	{Name: "blmove", Arity: 6, Flags: Write | DenyOOM | NoScript | Blocking, Keys: key(1, RW|Access|Delete).and(key(2, RW|Insert)), NonBlocking: "lmove", Since: "6.2.0", Summary: "Pop an element from a list, push it to another list and return it; or block until one is available", Level: 3},
-	{Name: "blmpop", Arity: -5, Flags: Write | Blocking, Keys: counted(2, RW|Access|Delete), NonBlocking: "lmpop", Since: "7.0.0", Summary: "Pop elements from a list, or block until one is available", Level: 3},
+	{Name: "blmpop", Arity: -5, Flags: Write | Blocking, Keys: countedKeys(2, RW|Access|Delete), NonBlocking: "lmpop", Since: "7.0.0", Summary: "Pop elements from a list, or block until one is available", Level: 3},
 	{Name: "blpop", Arity: -3, Flags: Write | NoScript | Blocking, Keys: keys(1, -2, 1, RW|Access|Delete), NonBlocking: "lpop", Since: "2.0.0", Summary: "Remove and get the first element in a list, or block until one is available", Level: 3},
 	{Name: "brpop", Arity: -3, Flags: Write | NoScript | Blocking, Keys: keys(1, -2, 1, RW|Access|Delete), NonBlocking: "rpop", Since: "2.0.0", Summary: "Remove and get the last element in a list, or block until one is available", Level: 3},
 	{Name: "brpoplpush", Arity: 4, Flags: Write | DenyOOM | NoScript | Blocking, Keys: key(1, RW|Access|Delete).and(key(2, RW|Insert)), NonBlocking: "rpoplpush", Since: "2.2.0", Summary: "Pop an element from a list, push it to another list and return it; or block until one is available", Level: 3},
@@ -10,7 +10,7 @@ var listCommands = []Command{
 	{Name: "linsert", Arity: 5, Flags: Write | DenyOOM, Keys: key(1, RW|Insert), Since: "2.2.0", Summary: "Insert an element before or after another element in a list", Level: 3},
 	{Name: "llen", Arity: 2, Flags: ReadOnly | Fast, Keys: key(1, RO), Since: "1.0.0", Summary: "Get the length of a list", Level: 3},
 	{Name: "lmove", Arity: 5, Flags: Write | DenyOOM, Keys: key(1, RW|Access|Delete).and(key(2, RW|Insert)), Since: "6.2.0", Summary: "Pop an element from a list, push it to another list and return it", Level: 3},
-	{Name: "lmpop", Arity: -4, Flags: Write, Keys: counted(1, RW|Access|Delete), Since: "7.0.0", Summary: "Pop elements from a list", Level: 3},
+	{Name: "lmpop", Arity: -4, Flags: Write, Keys: countedKeys(1, RW|Access|Delete), Since: "7.0.0", Summary: "Pop elements from a list", Level: 3},
 	{Name: "lpop", Arity: -2, Flags: Write | Fast, Keys: key(1, RW|Access|Delete), Since: "1.0.0", Summary: "Remove and get the first elements in a list", Level: 3},
 	{Name: "lpos", Arity: -3, Flags: ReadOnly, Keys: key(1, RO|Access), Since: "6.0.6", Summary: "Return the index of matching elements on a list", Level: 3},
 	{Name: "lpush", Arity: -3, Flags: Write | DenyOOM | Fast, Keys: key(1, RW|Insert), Since: "1.0.0", Summary: "Prepend one or multiple elements to a list", Level: 3},

@@ -1,12 +1,12 @@
 package spec
 
 var scriptingCommands = []Command{
-	{Name: "eval", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite | RunsScript, Keys: counted(2, RW|Access|Update), Since: "2.6.0", Summary: "Execute a Lua script server side", Level: 3},
-	{Name: "eval_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys | RunsScript, Keys: counted(2, RO|Access), Since: "7.0.0", Summary: "Execute a read-only Lua script server side", Level: 3},
-	{Name: "evalsha", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite | RunsScript, Keys: counted(2, RW|Access|Update), Since: "2.6.0", Summary: "Execute a Lua script server side", Level: 3},
-	{Name: "evalsha_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys | RunsScript, Keys: counted(2, RO|Access), Since: "7.0.0", Summary: "Execute a read-only Lua script server side", Level: 3},
-	{Name: "fcall", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite | RunsScript, Keys: counted(2, RW|Access|Update), Since: "7.0.0", Summary: "Invoke a function", Level: 4},
-	{Name: "fcall_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys | RunsScript, Keys: counted(2, RO|Access), Since: "7.0.0", Summary: "Invoke a read-only function", Level: 4},
+	{Name: "eval", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite | RunsScript, Keys: countedKeys(2, RW|Access|Update), Since: "2.6.0", Summary: "Execute a Lua script server side", Level: 3},
+	{Name: "eval_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys | RunsScript, Keys: countedKeys(2, RO|Access), Since: "7.0.0", Summary: "Execute a read-only Lua script server side", Level: 3},
+	{Name: "evalsha", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite | RunsScript, Keys: countedKeys(2, RW|Access|Update), Since: "2.6.0", Summary: "Execute a Lua script server side", Level: 3},
+	{Name: "evalsha_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys | RunsScript, Keys: countedKeys(2, RO|Access), Since: "7.0.0", Summary: "Execute a read-only Lua script server side", Level: 3},
+	{Name: "fcall", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite | RunsScript, Keys: countedKeys(2, RW|Access|Update), Since: "7.0.0", Summary: "Invoke a function", Level: 4},
+	{Name: "fcall_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys | RunsScript, Keys: countedKeys(2, RO|Access), Since: "7.0.0", Summary: "Invoke a read-only function", Level: 4},
 	{Name: "function", Arity: -2, Since: "7.0.0", Summary: "A container for function commands", Subs: []Command{
 		{Name: "delegate", Arity: 3, Flags: Write | DenyOOM | NoScript | Hidden, Summary: "Load or replace a library on behalf of applications", Level: 6},
 		{Name: "delete", Arity: 3, Flags: Write | NoScript, Tips: "request_policy:all_shards response_policy:all_succeeded", Since: "7.0.0", Summary: "Delete a function by name", Level: 4},

@@ -90,19 +90,19 @@ var serverCommands = []Command{
 	{Name: "sync", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading | NoMulti | Hidden, Since: "1.0.0", Summary: "Internal command used for replication"},
 	{Name: "time", Arity: 1, Flags: Loading | Stale | Fast | Repeatable, Tips: "nondeterministic_output", Since: "2.6.0", Summary: "Return the current server time"},
 
-	// pingd's own.
-	{Name: "pingd", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Hidden | ClusterControl, Summary: "Cluster of this store", Subs: []Command{
+	// The following commands exist only in pingd.
+	{Name: "pingd", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Hidden | ClusterControl, Summary: "A container for commands that manage the pingd cluster", Subs: []Command{
 		{Name: "backup", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Send a backup of all data"},
 		{Name: "compare", Arity: 2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Repeatable, Summary: "Compare the data of all nodes"},
-		{Name: "follow", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Copy another server and its writes"},
+		{Name: "follow", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Migrate from a running Redis server"},
 		{Name: "members", Arity: 2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Repeatable, Summary: "Return the nodes of the cluster"},
-		{Name: "peer", Arity: 2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Repeatable, Summary: "Return what other nodes have to know of this one"},
+		{Name: "peer", Arity: 2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Repeatable, Summary: "Return the details that other nodes need to find this node"},
 		{Name: "remove", Arity: 3, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Remove a node from the cluster"},
 		{Name: "status", Arity: 2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Repeatable, Summary: "Return the state of this node"},
-		{Name: "transfer", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Hand leadership over to another node"},
+		{Name: "transfer", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Transfer leadership to another node"},
 	}},
-	{Name: "pingd.follow", Arity: -3, Flags: Write | DenyOOM | Admin | NoScript | Hidden | KeysInPayload | AllowWhileMigrating, Summary: "Run commands of the server that this store copies", Level: 4},
-	{Name: "pingd.load", Arity: 2, Flags: Write | DenyOOM | Hidden | KeysInPayload, ACL: "keyspace dangerous", Summary: "Set many keys that were encoded before"},
+	{Name: "pingd.follow", Arity: -3, Flags: Write | DenyOOM | Admin | NoScript | Hidden | KeysInPayload | AllowWhileMigrating, Summary: "Apply commands from the Redis server that is being migrated", Level: 4},
+	{Name: "pingd.load", Arity: 2, Flags: Write | DenyOOM | Hidden | KeysInPayload, ACL: "keyspace dangerous", Summary: "Set many keys from an encoded payload"},
 	{Name: "pingd.removed", Arity: 2, Flags: ReadOnly | Fast | Hidden, Keys: key(1, RO), ACL: "keyspace", Summary: "Return a number that changes when a key is removed", Level: 2},
 	{Name: "pingd.sizes", Arity: 1, Flags: ReadOnly | Fast | Hidden, ACL: "keyspace", Summary: "Return the number of keys in each database"},
 	{Name: "pingd.full", Arity: -2, Flags: MayWrite | Admin | NoScript | Hidden | AllowWhileMigrating, InnerAt: 1, Summary: "Run a script while the data is over its limit", Level: 4},

@@ -6,7 +6,7 @@ var setCommands = []Command{
 	{Name: "sdiff", Arity: -2, Flags: ReadOnly, Keys: keys(1, -1, 1, RO|Access), Tips: "nondeterministic_output_order", Since: "1.0.0", Summary: "Subtract multiple sets", Level: 3},
 	{Name: "sdiffstore", Arity: -3, Flags: Write | DenyOOM, Keys: key(1, OW|Update).and(keys(2, -1, 1, RO|Access)), Since: "1.0.0", Summary: "Subtract multiple sets and store the resulting set in a key", Level: 3},
 	{Name: "sinter", Arity: -2, Flags: ReadOnly, Keys: keys(1, -1, 1, RO|Access), Tips: "nondeterministic_output_order", Since: "1.0.0", Summary: "Intersect multiple sets", Level: 3},
-	{Name: "sintercard", Arity: -3, Flags: ReadOnly, Keys: counted(1, RO|Access), Since: "7.0.0", Summary: "Intersect multiple sets and return the cardinality of the result", Level: 3},
+	{Name: "sintercard", Arity: -3, Flags: ReadOnly, Keys: countedKeys(1, RO|Access), Since: "7.0.0", Summary: "Intersect multiple sets and return the cardinality of the result", Level: 3},
 	{Name: "sinterstore", Arity: -3, Flags: Write | DenyOOM, Keys: key(1, RW|Update).and(keys(2, -1, 1, RO|Access)), Since: "1.0.0", Summary: "Intersect multiple sets and store the resulting set in a key", Level: 3},
 	{Name: "sismember", Arity: 3, Flags: ReadOnly | Fast, Keys: key(1, RO), Since: "1.0.0", Summary: "Determine if a given value is a member of a set", Level: 3},
 	{Name: "smembers", Arity: 2, Flags: ReadOnly, Keys: key(1, RO|Access), Tips: "nondeterministic_output_order", Since: "1.0.0", Summary: "Get all the members in a set", Level: 3},

@@ -86,9 +86,9 @@ func TestArity(t *testing.T) {
 
 // TestKeys has the specifications of commands that need each form.
 func TestKeys(t *testing.T) {
-	xread := after("STREAMS", 1, -1, 2, RO|Access)
-	zunionstore := key(1, OW|Update).and(counted(2, RO|Access))
-	migrate := key(3, RW).and(after("KEYS", -2, -1, 0, RW|Incomplete))
+	xread := keysAfter("STREAMS", 1, -1, 2, RO|Access)
+	zunionstore := key(1, OW|Update).and(countedKeys(2, RO|Access))
+	migrate := key(3, RW).and(keysAfter("KEYS", -2, -1, 0, RW|Incomplete))
 	for _, test := range []struct {
 		call, want string
 		keys       KeySpecs
@@ -97,22 +97,22 @@ func TestKeys(t *testing.T) {
 		{"MSET a 1 b 2", "a b", keys(1, -1, 2, OW)},
 		{"BLPOP a b 0", "a b", keys(1, -2, 1, RW)},
 		{"LCS a b LEN", "a b", keys(1, 2, 1, RO)},
-		{"LMPOP 2 a b LEFT", "a b", counted(1, RW)},
-		{"LMPOP 3 a b", "", counted(1, RW)},
-		{"LMPOP 0 a b", "", counted(1, RW)},
-		{"LMPOP -1 a b", "", counted(1, RW)},
-		{"LMPOP 9223372036854775807 a b", "", counted(1, RW)},
-		{"LMPOP x a b", "", counted(1, RW)},
-		{"EVAL code 1 a b", "a", counted(2, RW)},
-		{"EVAL code 0", "", counted(2, RW)},
-		{"EVAL code", "", counted(2, RW)},
+		{"LMPOP 2 a b LEFT", "a b", countedKeys(1, RW)},
+		{"LMPOP 3 a b", "", countedKeys(1, RW)},
+		{"LMPOP 0 a b", "", countedKeys(1, RW)},
+		{"LMPOP -1 a b", "", countedKeys(1, RW)},
+		{"LMPOP 9223372036854775807 a b", "", countedKeys(1, RW)},
+		{"LMPOP x a b", "", countedKeys(1, RW)},
+		{"EVAL code 1 a b", "a", countedKeys(2, RW)},
+		{"EVAL code 0", "", countedKeys(2, RW)},
+		{"EVAL code", "", countedKeys(2, RW)},
 		{"ZUNIONSTORE to 2 a b WEIGHTS 1 2", "to a b", zunionstore},
 		{"XREAD COUNT 2 streams a b 0 0", "a b", xread},
 		{"XREAD STREAMS", "", xread},
 		{"XREAD a 0", "", xread},
-		{"SORT a GET x STORE to", "a to", key(1, RO).and(unknown(RO)).and(unshown("STORE", 2, OW))},
-		{"SORT a BY store LIMIT 0 1 STORE b STORE to", "a to", key(1, RO).and(unknown(RO)).and(unshown("STORE", 2, OW))},
-		{"GEORADIUS a 1 2 3 km STORE to", "a to", key(1, RO).and(after("STORE", 6, 0, 0, OW))},
+		{"SORT a GET x STORE to", "a to", key(1, RO).and(unknownKeys(RO)).and(hiddenKeyAfter("STORE", 2, OW))},
+		{"SORT a BY store LIMIT 0 1 STORE b STORE to", "a to", key(1, RO).and(unknownKeys(RO)).and(hiddenKeyAfter("STORE", 2, OW))},
+		{"GEORADIUS a 1 2 3 km STORE to", "a to", key(1, RO).and(keysAfter("STORE", 6, 0, 0, OW))},
 		{"MIGRATE h 1 k 0 5 KEYS a b", "k a b", migrate},
 		{"MIGRATE h 1 k 0 5", "k", migrate},
 		{"SPUBLISH c m", "", key(1, NotKey)},
@@ -182,9 +182,9 @@ func TestRange(t *testing.T) {
 		{keys(1, -1, 2, OW), 1, -1, 2, false},
 		{key(1, RW).and(key(2, OW)), 1, 2, 1, false},
 		{key(2, RW).and(keys(3, -1, 1, RO)), 2, -1, 1, false},
-		{counted(1, RW), 0, 0, 0, true},
-		{key(1, OW).and(counted(2, RO)), 1, 1, 1, true},
-		{after("STREAMS", 1, -1, 2, RO), 0, 0, 0, true},
+		{countedKeys(1, RW), 0, 0, 0, true},
+		{key(1, OW).and(countedKeys(2, RO)), 1, 1, 1, true},
+		{keysAfter("STREAMS", 1, -1, 2, RO), 0, 0, 0, true},
 	} {
 		c := &Command{Keys: test.keys}
 		first, last, step, movable := c.keyRange()

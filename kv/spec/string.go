@@ -19,7 +19,7 @@ var stringCommands = []Command{
 	{Name: "lcs", Arity: -3, Flags: ReadOnly, Keys: keys(1, 2, 1, RO|Access), Since: "7.0.0", Summary: "Find longest common substring"},
 	{Name: "mget", Arity: -2, Flags: ReadOnly | Fast, Keys: keys(1, -1, 1, RO|Access), Tips: "request_policy:multi_shard", Since: "1.0.0", Summary: "Get the values of all the given keys"},
 	{Name: "mset", Arity: -3, Flags: Write | DenyOOM, Keys: keys(1, -1, 2, OW|Update), Tips: "request_policy:multi_shard response_policy:all_succeeded", Since: "1.0.1", Summary: "Set multiple keys to multiple values"},
-	{Name: "msetex", Arity: -4, Flags: Write | DenyOOM, Keys: pairs(1, OW|Update), Tips: "request_policy:multi_shard response_policy:all_succeeded", Since: "8.4.0", Summary: "Set multiple keys to multiple values and their common expiration", Level: 5},
+	{Name: "msetex", Arity: -4, Flags: Write | DenyOOM, Keys: countedPairs(1, OW|Update), Tips: "request_policy:multi_shard response_policy:all_succeeded", Since: "8.4.0", Summary: "Set multiple keys to multiple values and their common expiration", Level: 5},
 	{Name: "msetnx", Arity: -3, Flags: Write | DenyOOM, Keys: keys(1, -1, 2, OW|Insert), Tips: "request_policy:multi_shard response_policy:agg_min", Since: "1.0.1", Summary: "Set multiple keys to multiple values, only if none of the keys exist"},
 	{Name: "psetex", Arity: 4, Flags: Write | DenyOOM, Keys: key(1, OW|Update), Since: "2.6.0", Summary: "Set the value and expiration in milliseconds of a key"},
 	{Name: "set", Arity: -3, Flags: Write | DenyOOM, Keys: key(1, RW|Access|Update|VariableFlags), Since: "1.0.0", Summary: "Set the string value of a key"},

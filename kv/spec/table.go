@@ -29,7 +29,7 @@ const (
 	GroupTransactions Group = "transactions"
 )
 
-// groups has the commands of each group, as Redis's documentation names it.
+// groups holds the entries of each group.
 var groups = map[Group][]Command{
 	GroupBitmap:       bitmapCommands,
 	GroupCluster:      clusterCommands,
@@ -49,16 +49,16 @@ var groups = map[Group][]Command{
 	GroupTransactions: transactionCommands,
 }
 
-var table = build(groups)
+var table = buildTable(groups)
 
-// commands is the complete table.
-type commands struct {
-	byName map[string]*Command // subcommands too
-	all    []*Command          // sorted by name
+// commandTable indexes all commands and subcommands.
+type commandTable struct {
+	byName map[string]*Command
+	all    []*Command // sorted by name
 }
 
-func build(groups map[Group][]Command) *commands {
-	t := &commands{byName: map[string]*Command{}}
+func buildTable(groups map[Group][]Command) *commandTable {
+	t := &commandTable{byName: map[string]*Command{}}
 	for group, list := range groups {
 		for i := range list {
 			t.add(&list[i], nil, group)
@@ -71,18 +71,20 @@ func build(groups map[Group][]Command) *commands {
 	return t
 }
 
-func (t *commands) add(c, container *Command, group Group) {
+// add completes the entry of a command and adds it with its subcommands. container is nil unless c
+// is a subcommand.
+func (t *commandTable) add(c, container *Command, group Group) {
 	c.Group, c.Level = group, max(c.Level, 1)
 	if container != nil {
 		c.Name, c.isSub = container.Name+"|"+c.Name, true
 		c.Level = max(c.Level, container.Level)
-		c.Flags |= container.Flags & inherited
+		c.Flags |= container.Flags & inheritedFlags
 	}
 	if _, _, _, movable := c.keyRange(); movable {
 		c.Flags |= MovableKeys
 	}
-	if t.byName[c.Name] != nil || len(c.Name) > maxName {
-		panic(fmt.Sprintf("command %s is there twice, or its name is too long", c.Name))
+	if t.byName[c.Name] != nil || len(c.Name) > maxNameLen {
+		panic(fmt.Sprintf("command %s is defined twice, or its name is too long", c.Name))
 	}
 	t.byName[c.Name] = c
 	t.all = append(t.all, c)
@@ -91,12 +93,13 @@ func (t *commands) add(c, container *Command, group Group) {
 	}
 }
 
-// maxName is the length of the longest name, in bytes.
-const maxName = 32
+// maxNameLen limits the length of a command's name, in bytes.
+const maxNameLen = 32
 
-// lower writes name in lower case into buf; not ok if it is longer than any command's.
-func lower(buf *[maxName]byte, name []byte) (lower []byte, ok bool) {
-	if len(name) > maxName {
+// lowerName returns name in lower case, using buf to avoid an allocation. It returns false if name
+// is too long to be a command.
+func lowerName(buf *[maxNameLen]byte, name []byte) (lower []byte, ok bool) {
+	if len(name) > maxNameLen {
 		return nil, false
 	}
 	for i, b := range name {
@@ -108,15 +111,15 @@ func lower(buf *[maxName]byte, name []byte) (lower []byte, ok bool) {
 	return buf[:len(name)], true
 }
 
-// Find returns the command that args call, or nil if it is unknown. For a container command
-// with arguments that is the subcommand. Names match in any case. The result must not be
+// Find returns the command that args call, or nil if it is unknown. For a container command with
+// arguments, it returns the subcommand. Names are not case-sensitive. The result must not be
 // changed.
 func Find(args [][]byte) *Command {
 	if len(args) == 0 {
 		return nil
 	}
-	var buf [maxName]byte
-	name, ok := lower(&buf, args[0])
+	var buf [maxNameLen]byte
+	name, ok := lowerName(&buf, args[0])
 	if !ok {
 		return nil
 	}
@@ -127,13 +130,13 @@ func Find(args [][]byte) *Command {
 	if len(c.Subs) == 0 || len(args) == 1 {
 		return c
 	}
-	return c.sub(args[1])
+	return c.findSub(args[1])
 }
 
-// sub returns the subcommand with the name, nil if there is none.
-func (c *Command) sub(name []byte) *Command {
-	var buf [maxName]byte
-	word, ok := lower(&buf, name)
+// findSub returns the subcommand with the given name, or nil.
+func (c *Command) findSub(name []byte) *Command {
+	var buf [maxNameLen]byte
+	word, ok := lowerName(&buf, name)
 	for i := range c.Subs {
 		if sub := &c.Subs[i]; ok && sub.Name[len(c.Name)+1:] == string(word) {
 			return sub
@@ -142,7 +145,8 @@ func (c *Command) sub(name []byte) *Command {
 	return nil
 }
 
-// Container returns the container command that args begin with, nil if it is another command.
+// Container returns the container command that args begin with, or nil if they begin with any other
+// command.
 func Container(args [][]byte) *Command {
 	if c := Find(args[:min(len(args), 1)]); c != nil && len(c.Subs) > 0 {
 		return c
@@ -150,7 +154,8 @@ func Container(args [][]byte) *Command {
 	return nil
 }
 
-// Named returns the command with a name such as "get" or "client|list", in any case, or nil.
+// Named returns the command with a name such as "get" or "client|list", or nil. The name is not
+// case-sensitive.
 func Named(name string) *Command { return table.byName[strings.ToLower(name)] }
 
 // Len returns the number of commands, subcommands included.
@@ -176,8 +181,8 @@ func (c *Command) ShownSubs() []*Command {
 	return subs
 }
 
-// ShownNames returns the names of the commands and subcommands that COMMAND shows and keep
-// picks, sorted.
+// ShownNames returns the sorted names of the commands and subcommands that COMMAND shows and for
+// which keep returns true.
 func ShownNames(keep func(*Command) bool) []string {
 	var list []string
 	for _, c := range table.all {
