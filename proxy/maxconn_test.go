@@ -361,7 +361,7 @@ func TestRequestsOfHTTP2Count(t *testing.T) {
 					switch {
 					case resp.StatusCode == 200 && string(text) == "hello":
 						served.Add(1)
-					case resp.StatusCode == 503 && strings.Contains(string(text), "as many requests as it may"):
+					case resp.StatusCode == 503 && strings.Contains(string(text), "limit of concurrent requests"):
 						refused.Add(1)
 					default:
 						t.Errorf("%d %q", resp.StatusCode, text)

@@ -37,7 +37,7 @@ func TestFind(t *testing.T) {
 		g.Add(testRecord(fmt.Sprint("id", i)))
 	}
 	bad := testRecord("bad")
-	bad.Status, bad.End = 502, "the backend closed the connection without an answer"
+	bad.Status, bad.End = 502, "the backend closed the connection without a response"
 	g.Add(bad)
 	for i := range 3 * recentCapacity {
 		g.Add(testRecord(fmt.Sprint("more", i)))

@@ -34,8 +34,8 @@ func testHalfClosedClient(t *testing.T, k engine) {
 		{"between chunks", chunked + "3\r\none\r\n", "3\r\ntwo\r\n0\r\n\r\n", "200 onetwo"},
 		{"within a chunk", chunked + "3\r\non", "e\r\n0\r\n\r\n", "200 one"},
 		{"before the last chunk", chunked, "0\r\n\r\n", "200 "},
-		{"no HTTP", "", "rubbish", "502 502 Bad Gateway: the backend's answer was not a valid response\n"},
-		{"bad chunks", "", chunked + "x", "502 502 Bad Gateway: the backend's answer was not a valid response\n"},
+		{"no HTTP", "", "rubbish", "502 502 Bad Gateway: the backend sent an invalid response\n"},
+		{"bad chunks", "", chunked + "x", "502 502 Bad Gateway: the backend sent an invalid response\n"},
 	} {
 		runCase(t, c.name, func(t *testing.T) {
 			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {

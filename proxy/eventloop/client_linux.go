@@ -126,7 +126,7 @@ func (c *client) read() {
 	case n == 0:
 		c.m.ClientEnded()
 	default:
-		c.m.Client(p)
+		c.m.ClientData(p)
 	}
 	c.drive()
 }
@@ -142,7 +142,7 @@ func (c *client) begin() {
 
 // write writes what the machine has for the client. It returns false if that fails.
 func (c *client) write() bool {
-	a, b := c.m.Outgoing(false)
+	a, b := c.m.ClientOutput()
 	if len(a)+len(b) == 0 {
 		return true
 	}
@@ -164,14 +164,14 @@ func (c *client) write() bool {
 // drive carries out the machine's actions until there are none.
 func (c *client) drive() {
 	m := c.m
-	for o := m.Take(); o != 0; o = m.Take() {
-		if o&exchange.SendServer != 0 {
+	for o := m.TakeActions(); o != 0; o = m.TakeActions() {
+		if o&exchange.SendBackend != 0 {
 			c.server.send(c)
 		}
 		if o&exchange.SendClient != 0 && !c.write() {
-			o &= exchange.KeepServer | exchange.DropServer
+			o &= exchange.KeepBackend | exchange.DropBackend
 		}
-		if o&exchange.KeepServer != 0 {
+		if o&exchange.KeepBackend != 0 {
 			s := c.server
 			c.server = nil
 			if s.line == nil {
@@ -180,7 +180,7 @@ func (c *client) drive() {
 			}
 			c.free()
 		}
-		if o&exchange.DropServer != 0 {
+		if o&exchange.DropBackend != 0 {
 			c.drop()
 		}
 		if o&exchange.Finish != 0 {
@@ -267,16 +267,16 @@ func (l *loop) makeRoom() {
 		case c == nil:
 		case c.multiplex() != nil: // its Lane ends it
 			for _, r := range c.tls.streams.live {
-				if r.m.Dawdles() {
+				if r.m.ClientTooSlow() {
 					all = append(all, dawdler{r, r.m.Record.Start})
 				}
 			}
 		case c.m != nil:
-			if c.m.Dawdles() {
+			if c.m.ClientTooSlow() {
 				all = append(all, dawdler{c, c.m.Record.Start})
 			}
 		default:
-			if since := c.idleSince(); l.env.Now.Sub(since) > exchange.Patience {
+			if since := c.idleSince(); l.env.Now.Sub(since) > exchange.CrowdedIdleTimeout {
 				all = append(all, dawdler{c, since})
 			}
 		}
@@ -296,7 +296,7 @@ func (c *client) want(unwanted bool) {
 	if c.m.WantClient() {
 		mask = readable
 	}
-	if a, b := c.m.Outgoing(false); len(a)+len(b) > 0 {
+	if a, b := c.m.ClientOutput(); len(a)+len(b) > 0 {
 		mask |= writable
 	}
 	armed := c.l.slots[c.fd].armed

@@ -139,7 +139,7 @@ func (e *Engine) Serve(ctx context.Context) error {
 		wg.Go(l.run)
 	}
 	go func() { wg.Wait(); close(ended) }()
-	wg.Go(func() { e.cfg.Exchange.Gate.Ease(ctx, func() { e.each((*loop).makeRoom) }) })
+	wg.Go(func() { e.cfg.Exchange.Gate.RunEvictions(ctx, func() { e.each((*loop).makeRoom) }) })
 	e.watch(ctx)
 	e.stop()
 	e.part()

@@ -24,7 +24,7 @@ func New(Config, ...Port) (*Engine, error) { panic("loops are not supported") }
 func (*Engine) Serve(context.Context) error { return nil }
 
 // Admit accepts no client.
-func (*Engine) Admit(*tls.Conn, *rawconn.Carrier, netip.Addr, *exchange.Listener, exchange.Lane) bool {
+func (*Engine) Admit(*tls.Conn, *rawconn.Carrier, netip.Addr, *exchange.Listener, exchange.StreamSlots) bool {
 	return false
 }
 

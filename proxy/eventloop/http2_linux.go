@@ -17,7 +17,7 @@ import (
 type multiplex struct {
 	*http2.Session
 	c      *client // the connection
-	lane   exchange.Lane
+	lane   exchange.StreamSlots
 	live   []*client       // requests that this loop serves
 	queued bool            // in the loop's talking
 	closed bool            // the connection has been closed
@@ -47,12 +47,12 @@ const parting = 500 * time.Millisecond
 const mostUrgent = 1
 
 // multiplex returns the state of a new connection of HTTP/2.
-func (l *loop) multiplex(s *session, lane exchange.Lane) *multiplex {
+func (l *loop) multiplex(s *session, lane exchange.StreamSlots) *multiplex {
 	t := &l.e.cfg.Exchange.Timeouts
 	x := &multiplex{lane: lane}
 	tell := func() { l.post(func(*loop) { x.talk() }) }
 	x.Session = http2.NewSession(s.conn, http2.ServerConfig{First: t.Head, Idle: t.KeepAlive, Stall: t.Body}, tell)
-	lane.OnLeave(func() { l.post(func(*loop) { x.leave() }) })
+	lane.OnEvict(func() { l.post(func(*loop) { x.leave() }) })
 	if l.env.Stopping {
 		x.GoAway(false)
 	}
@@ -151,7 +151,7 @@ func (c *client) resume() {
 		c.drive()
 		return
 	}
-	if a, b := c.m.Outgoing(false); len(a)+len(b) > 0 {
+	if a, b := c.m.ClientOutput(); len(a)+len(b) > 0 {
 		c.write()
 		c.drive()
 		return
@@ -176,7 +176,7 @@ func (c *client) pull() {
 		}
 		text = text[:min(len(text), most)]
 		p.given = len(text)
-		c.m.Client(text)
+		c.m.ClientData(text)
 		c.drive()
 		if c.part != p {
 			return // the request has ended
@@ -326,7 +326,7 @@ func (x *multiplex) taking() bool {
 	}
 	patience := cfg.Timeouts.Body
 	if cfg.Gate.Crowded() { // others wait for its slot
-		patience = exchange.Patience
+		patience = exchange.CrowdedIdleTimeout
 	}
 	return n > 0 && now.Sub(x.took) < patience
 }

@@ -73,7 +73,7 @@ func newLoop(e *Engine) (*loop, error) {
 	l := &loop{
 		acceptDelays: socket.AcceptBackoff(),
 		e:            e, buf: make([]byte, bodySize), pickers: map[*upstream.Set]*upstream.Picker{}, pools: map[*upstream.Server]*pool{},
-		env: exchange.Env{Config: &e.cfg.Exchange, Keys: exchange.NewKeys(), IDs: exchange.NewIDs(), Jitter: rand.Int64N},
+		env: exchange.Env{Config: &e.cfg.Exchange, Keys: exchange.NewKeyGenerator(), IDs: exchange.NewIDs(), Jitter: rand.Int64N},
 	}
 	l.rec = plain(e.cfg.Exchange.Record)
 	if e.cfg.Recorder != nil {
@@ -291,7 +291,7 @@ func (l *loop) machine() *exchange.Machine {
 
 func (l *loop) giveBack(m *exchange.Machine) {
 	if len(l.machines) < spares {
-		m.Trim()
+		m.Reset()
 		l.machines = append(l.machines, m)
 	}
 }

@@ -40,7 +40,7 @@ type pipeline struct {
 // pipelined reports whether the client's request may share a connection.
 func (c *client) pipelined() bool {
 	m := c.m
-	if m.Fresh() || !m.Repeatable() || !m.Uploaded() {
+	if m.NeedsNewConn() || !m.Replayable() || !m.Uploaded() {
 		return false
 	}
 	req, buf := m.Request()
@@ -82,13 +82,13 @@ func (s *server) send(c *client) {
 		s.write()
 		return
 	}
-	a, b := c.m.Outgoing(true)
+	a, b := c.m.BackendOutput()
 	line.out = append(append(line.out, a...), b...)
 	if !line.queued {
 		line.queued = true
 		s.pool.l.unflushed = append(s.pool.l.unflushed, s)
 	}
-	c.m.ServerSent(len(a) + len(b))
+	c.m.BackendSent(len(a) + len(b))
 }
 
 // flush writes what this turn has brought for shared connections and for clients of HTTP/2.
@@ -160,7 +160,7 @@ func (s *server) receive() {
 		line.waiting = line.waiting[:copy(line.waiting, line.waiting[1:])]
 		if c != nil {
 			line.live--
-			c.m.Server(p[:size:size])
+			c.m.BackendData(p[:size:size])
 			c.drive()
 		}
 		p = p[size:]
@@ -233,7 +233,7 @@ func (s *server) fail() {
 	for _, c := range waiting {
 		if c != nil {
 			c.server = nil
-			c.m.ServerFailed()
+			c.m.BackendFailed()
 			c.drive()
 		}
 	}

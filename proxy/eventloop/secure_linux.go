@@ -72,7 +72,7 @@ func (p *pipe) Write(b []byte) (int, error) {
 // Admit takes over the client at from, which has connected to on over TLS: conn, on the connection by. It speaks
 // HTTP/1 or, with a lane, HTTP/2. Admit returns false and changes nothing if the loops are about to stop. The connection has
 // a slot of the Gate, which is freed at its end.
-func (e *Engine) Admit(conn *tls.Conn, by *rawconn.Carrier, from netip.Addr, on *exchange.Listener, lane exchange.Lane) bool {
+func (e *Engine) Admit(conn *tls.Conn, by *rawconn.Carrier, from netip.Addr, on *exchange.Listener, lane exchange.StreamSlots) bool {
 	e.admitting.RLock()
 	defer e.admitting.RUnlock()
 	tcp, ok := by.NetConn().(*net.TCPConn)
@@ -113,7 +113,7 @@ func duplicate(conn syscall.Conn) (int32, error) {
 }
 
 // admitSecure starts to serve the client of a session.
-func (l *loop) admitSecure(fd int32, from netip.Addr, on *exchange.Listener, s *session, lane exchange.Lane) {
+func (l *loop) admitSecure(fd int32, from netip.Addr, on *exchange.Listener, s *session, lane exchange.StreamSlots) {
 	if l.plain == nil {
 		l.plain = make([]byte, plainSize)
 	}
@@ -167,7 +167,7 @@ func (c *client) decrypt(p []byte, ended bool) {
 	}
 	if n > 0 {
 		c.begin()
-		c.m.Client(l.plain[:n])
+		c.m.ClientData(l.plain[:n])
 	}
 	_, more := err.(again) //nolint:errorlint // never wrapped, and checked for each read
 	switch {

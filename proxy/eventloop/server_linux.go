@@ -163,7 +163,7 @@ func (c *client) pick() {
 		c.queue = w
 		m.Queued(wait)
 	default:
-		m.NoServer()
+		m.NoBackend()
 	}
 }
 
@@ -178,7 +178,7 @@ func (c *client) got(w *upstream.Waiter, srv *upstream.Server) {
 	c.queue = nil
 	c.m.Want.Why = w.Want.Why
 	if srv == nil {
-		c.m.NoServer()
+		c.m.NoBackend()
 	} else {
 		c.slot = srv
 		c.m.Picked(srv)
@@ -193,8 +193,8 @@ func (c *client) connect() {
 	if c.join(p) {
 		return
 	}
-	if !m.Fresh() {
-		if s := p.take(!m.Repeatable()); s != nil {
+	if !m.NeedsNewConn() {
+		if s := p.take(!m.Replayable()); s != nil {
 			s.client, c.server = c, s
 			l.deadlines[s.fd] = 0
 			m.Connected(s.reused)
@@ -295,7 +295,7 @@ func (s *server) event(mask uint32) {
 		s.connected()
 	case mask&writable != 0:
 		s.write()
-	case !c.m.WantServer():
+	case !c.m.WantBackend():
 		s.want(true)
 		return
 	default:
@@ -327,26 +327,26 @@ func (s *server) read() {
 	switch {
 	case errno == syscall.EAGAIN:
 	case errno != 0:
-		m.ServerFailed()
+		m.BackendFailed()
 	case n == 0:
-		m.ServerEnded()
+		m.BackendEnded()
 	default:
-		m.Server(l.buf[:n])
+		m.BackendData(l.buf[:n])
 	}
 }
 
 // write writes what the machine has for the server.
 func (s *server) write() {
 	m := s.client.m
-	a, b := m.Outgoing(true)
+	a, b := m.BackendOutput()
 	if len(a)+len(b) == 0 {
 		return
 	}
 	n, errno := write(s.fd, a, b)
 	if errno != 0 {
-		m.ServerSendFailed()
+		m.BackendSendFailed()
 	} else {
-		m.ServerSent(n)
+		m.BackendSent(n)
 	}
 }
 
@@ -354,10 +354,10 @@ func (s *server) write() {
 func (s *server) want(unwanted bool) {
 	m := s.client.m
 	var mask uint32
-	if m.WantServer() {
+	if m.WantBackend() {
 		mask = readable
 	}
-	if a, b := m.Outgoing(true); len(a)+len(b) > 0 {
+	if a, b := m.BackendOutput(); len(a)+len(b) > 0 {
 		mask |= writable
 	}
 	l := s.pool.l

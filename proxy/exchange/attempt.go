@@ -4,48 +4,49 @@ import (
 	"time"
 
 	"pingd/proxy/http1"
-	"pingd/proxy/rawconn"
 	"pingd/proxy/upstream"
 )
 
-// choose orders a server to be picked.
-func (m *Machine) choose() {
-	m.stage, m.limit = choosing, 0
+// requestPick asks the engine to pick a backend.
+func (m *Machine) requestPick() {
+	m.stage, m.deadline = stagePicking, 0
 	m.actions |= Pick
 }
 
-// Queued reports that the request waits for a free slot, for at most wait.
+// Queued reports that the request waits for a backend with a free slot, for at most wait.
 func (m *Machine) Queued(wait time.Duration) {
-	m.stage, m.limit = queued, m.env.Now.After(wait)
+	m.stage, m.deadline = stageQueued, m.env.Now.After(wait)
 }
 
-// NoServer reports that no server is available, or none that has not failed already.
-func (m *Machine) NoServer() {
-	if m.tries.any() {
-		m.page(Failed(m.tries.failure))
+// NoBackend reports that no backend is available, or that the request has already failed on all
+// that are.
+func (m *Machine) NoBackend() {
+	if m.attempts.retried() {
+		m.respondError(responseForFailure(m.attempts.failure))
 		return
 	}
-	m.page(ErrNoServer)
+	m.respondError(ErrNoBackend)
 }
 
-// yield hands over the request, with the body parts that were sent to servers that
-// failed.
-func (m *Machine) yield() {
-	sent := m.head + m.inBody
-	if len(m.body.held) > 0 {
+// handOverWithBody passes the request to the other engine. The parts of the body that were sent in
+// failed attempts are put back into the input first.
+func (m *Machine) handOverWithBody() {
+	sent := m.headerSize + m.bodyInBuffer
+	if len(m.body.saved) > 0 {
 		rest := append([]byte(nil), m.in[sent:]...)
-		m.in = append(append(m.in[:sent], m.body.held...), rest...)
+		m.in = append(append(m.in[:sent], m.body.saved...), rest...)
 	}
-	m.end(HandOver)
+	m.stop(HandOver)
 }
 
-// Picked reports that the request holds a slot of s.
+// Picked reports that the request now holds a slot of the backend s.
 func (m *Machine) Picked(s *upstream.Server) {
 	r := &m.Record
-	if m.env.Now < m.tries.rest && m.Want.Tried.Has(s) {
-		// There is no other server, and this one is probably ending or starting.
-		m.actions |= DropServer
-		m.stage, m.limit = pausing, m.tries.rest
+	if m.env.Now < m.attempts.pauseUntil && m.Want.Tried.Has(s) {
+		// The request has just failed on this backend and there is no other. The backend is
+		// probably stopping or starting, so wait before trying it again.
+		m.actions |= DropBackend
+		m.stage, m.deadline = stageRetryPause, m.attempts.pauseUntil
 		return
 	}
 	if r.Server != nil && r.Server != s {
@@ -53,52 +54,54 @@ func (m *Machine) Picked(s *upstream.Server) {
 		r.Server.Redispatches.Add(1)
 	}
 	b := s.Backend()
-	if b.Special() && !m.env.Full { // added while the request waited
-		m.actions |= DropServer
-		if m.tries.seen() && len(m.key) > 0 && len(m.req.IdempotencyKey(m.in)) == 0 {
-			// The proxy made the key, and the other engine would make another: a server
-			// would count the request twice.
-			m.page(Failed(m.tries.failure))
+	if b.Special() && !m.env.AllFeatures { // The backend was added after routing, and this engine cannot connect to it.
+		m.actions |= DropBackend
+		if m.attempts.reachedBackend() && len(m.idempotencyKey) > 0 && len(m.req.IdempotencyKey(m.in)) == 0 {
+			// The proxy generated the Idempotency-Key, and the other engine would generate a
+			// different one. A backend could then count the request twice.
+			m.respondError(responseForFailure(m.attempts.failure))
 			return
 		}
-		m.yield()
+		m.handOverWithBody()
 		return
 	}
 	r.Server, r.Picked, r.Why = s, m.env.Now, m.Want.Why
-	m.body.hold = m.env.Config.Retry.repeats(m.req.Method, b.Keyed, b.ConnectOnly)
-	m.stage = connecting
-	m.limit = m.env.Now.After(m.env.Config.Timeouts.Connect)
+	m.body.replayable = m.env.Config.Retry.allowsReplay(m.req.Method, b.Keyed, b.ConnectOnly)
+	m.stage = stageConnecting
+	m.deadline = m.env.Now.After(m.env.Config.Timeouts.Connect)
 	m.actions |= Connect
 }
 
-// ConnectFailed reports that no connection could be made.
-func (m *Machine) ConnectFailed() { m.fail(FailedConnect) }
+// ConnectFailed reports that the connection to the backend could not be established.
+func (m *Machine) ConnectFailed() { m.failAttempt(FailedConnect) }
 
-// ConnectImpossible reports that this process lacks what any new connection needs.
+// ConnectImpossible reports that this process has run out of descriptors, ports or memory. The
+// backend is not at fault, and a retry would fail too.
 func (m *Machine) ConnectImpossible() {
-	m.actions |= DropServer
-	m.page(ErrExhausted)
+	m.actions |= DropBackend
+	m.respondError(ErrExhausted)
 }
 
-// Connected reports that the connection to the server is ready; reused is set if it has
-// carried requests before.
+// Connected reports that the connection to the backend is ready. reused is true if the connection
+// has carried a request before.
 func (m *Machine) Connected(reused bool) {
 	r := &m.Record
 	r.Connected, r.Reused = m.env.Now, reused
 	r.Server.Requests.Add(1)
-	m.stage, m.moved = working, m.env.Now
-	m.spoke, m.unsent, m.answers, m.held = false, false, false, 0
-	m.up = m.up[:0]
+	m.stage, m.progressAt = stageForwarding, m.env.Now
+	m.response, m.uploadAborted = responseNone, false
+	m.respBuf = m.respBuf[:0]
 	m.resp.Reset(http1.Limits{})
-	m.send(r.Server.Backend())
-	m.arm()
+	m.sendRequest(r.Server.Backend())
+	m.updateDeadline()
 }
 
-// send orders the request for b to be written: the head and the body as far as it is held.
-func (m *Machine) send(b *upstream.Backend) {
+// sendRequest queues the request for the backend b: the headers, and as much of the body as has
+// been read from the client.
+func (m *Machine) sendRequest(b *upstream.Backend) {
 	e := m.env
 	e.fwd = http1.Forward{ClientIP: m.ip, Proto: "http", Trusted: m.trusted, Secure: b.TLS.On, Via: e.Config.Via, Scripts: b.FastCGI}
-	m.Plan.Forward(&e.fwd)
+	m.Plan.fillForward(&e.fwd)
 	switch {
 	case m.HTTP3:
 		e.fwd.Version = "3.0"
@@ -109,14 +112,14 @@ func (m *Machine) send(b *upstream.Backend) {
 		e.fwd.DefaultHost = []byte(b.Host())
 	}
 	if b.Keyed {
-		if len(m.key) == 0 {
+		if len(m.idempotencyKey) == 0 {
 			if own := m.req.IdempotencyKey(m.in); len(own) > 0 {
-				m.key = append(m.key, own...)
+				m.idempotencyKey = append(m.idempotencyKey, own...)
 			} else {
-				m.key = e.Keys.Append(m.key)
+				m.idempotencyKey = e.Keys.Append(m.idempotencyKey)
 			}
 		}
-		e.fwd.IdempotencyKey = m.key
+		e.fwd.IdempotencyKey = m.idempotencyKey
 	}
 	if r := m.Rules; r != nil {
 		e.fwd.Cut, e.fwd.Path = r.Cut, r.Path
@@ -124,87 +127,90 @@ func (m *Machine) send(b *upstream.Backend) {
 			e.fwd.Target = r.Target(m.req.Path(m.in))
 		}
 	}
-	m.toS.open(e.toServer)
-	before := len(m.toS.a)
-	m.toS.a = m.req.Append(m.toS.a, m.in, &e.fwd)
+	m.toBackend.prepare(e.toBackend)
+	before := len(m.toBackend.buf)
+	m.toBackend.buf = m.req.Append(m.toBackend.buf, m.in, &e.fwd)
 	m.editRequest(before)
-	m.toS.a = append(m.toS.a, m.in[m.head:m.head+m.inBody]...)
-	m.toS.a = append(m.toS.a, m.body.held...)
-	e.toServer = m.toS.a // it may have grown
-	m.actions |= SendServer
+	m.toBackend.buf = append(m.toBackend.buf, m.in[m.headerSize:m.headerSize+m.bodyInBuffer]...)
+	m.toBackend.buf = append(m.toBackend.buf, m.body.saved...)
+	e.toBackend = m.toBackend.buf // keep the buffer if it has grown
+	m.actions |= SendBackend
 }
 
-// ServerSent reports that n bytes were written to the server.
-func (m *Machine) ServerSent(n int) {
+// BackendSent reports that n bytes were written to the backend.
+func (m *Machine) BackendSent(n int) {
 	switch m.stage {
-	case tunneling: // the rest of the body goes through the tunnel
-		m.toS.sent(n)
+	case stageTunneling: // the rest of the body goes through the tunnel
+		m.toBackend.advance(n)
 		return
-	case working:
+	case stageForwarding:
 	default:
 		return
 	}
-	m.toS.sent(n)
+	m.toBackend.advance(n)
 	if n > 0 {
-		m.moved = m.env.Now
+		m.progressAt = m.env.Now
 	}
-	if m.toS.size() == 0 && m.body.done {
-		m.whole = m.env.Now
+	if m.toBackend.size() == 0 && m.body.done {
+		m.requestSentAt = m.env.Now
 	}
-	m.arm()
+	m.updateDeadline()
 }
 
-// ServerSendFailed reports that a write to the server failed. A response may still come:
-// a server may refuse a large body and close.
-func (m *Machine) ServerSendFailed() {
-	if m.stage != working {
+// BackendSendFailed reports that a write to the backend failed. A response may still arrive,
+// because a backend may reject a large body and then close the connection.
+func (m *Machine) BackendSendFailed() {
+	if m.stage != stageForwarding {
 		return
 	}
-	m.toS.clear()
-	m.unsent, m.whole = true, m.env.Now
-	m.arm()
+	m.toBackend.clear()
+	m.uploadAborted, m.requestSentAt = true, m.env.Now
+	m.updateDeadline()
 }
 
-// ServerEnded reports that the server has closed its sending side.
-func (m *Machine) ServerEnded() {
+// BackendEnded reports that the backend has closed its sending side.
+func (m *Machine) BackendEnded() {
 	switch {
-	case m.stage != working:
-	case m.answers && m.reply.kind == http1.UntilClose:
-		m.reply.close(m)
-		m.answered()
+	case m.stage != stageForwarding:
+	case m.response == responseForwarding && m.respBody.kind == http1.UntilClose:
+		m.respBody.queueEnd(m)
+		m.completeResponse()
 	default:
-		m.unanswered(FailedDied)
+		m.backendConnLost(FailedDied)
 	}
 }
 
-// ServerFailed reports that the server's connection has failed.
-func (m *Machine) ServerFailed() { m.unanswered(FailedReset) }
+// BackendFailed reports that the connection to the backend has failed.
+func (m *Machine) BackendFailed() { m.backendConnLost(FailedReset) }
 
-// unanswered handles the end of the server's connection. f is what it means before a response.
-func (m *Machine) unanswered(f Failure) {
-	switch {
-	case m.stage != working:
-	case m.answers:
-		m.broken(EndTruncated)
-	case m.held > 0:
-		m.fail(FailedCut)
-	case m.spoke:
-		m.fail(FailedInvalid)
-	default:
-		m.fail(f)
+// backendConnLost handles the loss of the backend connection. f is the failure to record if the
+// backend had sent nothing yet.
+func (m *Machine) backendConnLost(f Failure) {
+	if m.stage != stageForwarding {
+		return
+	}
+	switch m.response {
+	case responseNone:
+		m.failAttempt(f)
+	case responseStarted:
+		m.failAttempt(FailedInvalid)
+	case responseHeldBack:
+		m.failAttempt(FailedCut)
+	case responseForwarding:
+		m.truncateResponse(EndTruncated)
 	}
 }
 
-// fail ends an attempt before any part of its response was sent to the client, and starts
-// another one or answers the request.
-func (m *Machine) fail(f Failure) {
+// failAttempt ends an attempt of which the client has received no final response. It then either
+// starts another attempt or responds with an error.
+func (m *Machine) failAttempt(f Failure) {
 	s := m.Record.Server
-	again := m.again(s, f) || m.holds(f)
+	retry := m.spendRetry(s, f) || m.waitsForRestart(f)
 	switch f {
 	case FailedCut:
-		if !again { // the client gets what has come
-			m.release()
-			m.broken(EndTruncated)
+		if !retry { // the client gets the part that has arrived
+			m.releaseHeldBack()
+			m.truncateResponse(EndTruncated)
 			return
 		}
 		s.Truncated.Add(1)
@@ -217,34 +223,39 @@ func (m *Machine) fail(f Failure) {
 		s.Invalid.Add(1)
 	}
 	m.Record.Fail(f, m.env.Now)
-	m.toS.clear()
-	m.actions |= DropServer
-	if !again {
-		m.page(Failed(f))
+	m.toBackend.clear()
+	m.actions |= DropBackend
+	if !retry {
+		m.respondError(responseForFailure(f))
 		return
 	}
 	m.Want.Tried.Add(s)
-	if f == FailedConnect || f == FailedCut || !m.Record.Reused { // else the server may only have closed an idle connection
-		m.tries.rest = m.env.Now.After(m.env.Config.Timeouts.Pause(m.env.Jitter))
+	// If a reused connection fails, the backend may merely have closed it as idle, and there is no
+	// reason to pause before trying the same backend again.
+	if f == FailedConnect || f == FailedCut || !m.Record.Reused {
+		m.attempts.pauseUntil = m.env.Now.After(m.env.Config.Timeouts.Pause(m.env.Jitter))
 	}
-	m.choose()
+	m.requestPick()
 }
 
-// holds reports whether the request waits although it has no attempt left: the last server refuses
-// connections, and is probably being restarted. Its state will tell so at the next attempt.
-func (m *Machine) holds(f Failure) bool {
-	return f == FailedConnect && m.tries.whole && m.env.Now.Sub(m.Record.Start) < m.Set.Hold()
+// waitsForRestart reports whether the request gets another attempt although it has used up its
+// retries. That is the case for a limited time if the backend refuses connections, because it is
+// probably being restarted. By the next attempt its health state will say so.
+func (m *Machine) waitsForRestart(f Failure) bool {
+	return f == FailedConnect && m.attempts.bodyAvailable && m.env.Now.Sub(m.Record.Start) < m.Set.Hold()
 }
 
-// again decides whether the request is sent once more.
-func (m *Machine) again(s *upstream.Server, f Failure) bool {
-	t, b, c := &m.tries, s.Backend(), m.env.Config
-	t.failure, t.whole = f, !m.body.over
-	if !c.Retry.again(t, m.req.Method, b.Keyed, b.ConnectOnly) {
+// spendRetry decides whether the request is retried after the failure f on the backend s, and
+// counts the retry if so.
+func (m *Machine) spendRetry(s *upstream.Server, f Failure) bool {
+	t, b, c := &m.attempts, s.Backend(), m.env.Config
+	t.failure, t.bodyAvailable = f, !m.body.dropped
+	if !c.Retry.allowsRetry(t, m.req.Method, b.Keyed, b.ConnectOnly) {
 		return false
 	}
-	// The budget protects overloaded servers. All requests of a silent server fail at the same moment,
-	// and none of them has added to the load of the others yet.
+	// The budget protects overloaded backends, so it does not apply to a backend that has gone
+	// silent. All requests to such a backend fail at the same moment, and none of them has added
+	// load to the other backends yet.
 	if c.Budget != nil && !s.Silent() && !c.Budget.Spend(m.env.Now.Sub(0)) {
 		return false
 	}
@@ -259,136 +270,141 @@ func (m *Machine) again(s *upstream.Server, f Failure) bool {
 	default:
 		t.replays++
 	}
-	// What one server may have counted under a key must not go to a server that ignores
-	// keys.
+	// If this backend may have processed the request under an Idempotency-Key, the retry must not
+	// go to a backend that ignores the key.
 	m.Want.Keyed = b.Keyed
 	return true
 }
 
 // Expired reports that Deadline has passed.
 func (m *Machine) Expired() {
-	m.limit = 0
+	m.deadline = 0
 	switch m.stage {
-	case reading:
-		m.refuse(ErrSlow)
-	case queued:
-		m.actions |= DropServer
+	case stageReadingHeaders:
+		m.rejectRequest(ErrSlowHeaders)
+	case stageQueued:
+		m.actions |= DropBackend
 		switch {
-		case m.tries.any():
-			m.page(Failed(m.tries.failure))
+		case m.attempts.retried():
+			m.respondError(responseForFailure(m.attempts.failure))
 		case m.Set.Out(), m.Set.Empty():
-			m.page(ErrNoServer)
+			m.respondError(ErrNoBackend)
 		default:
-			m.page(ErrQueue)
+			m.respondError(ErrQueue)
 		}
-	case connecting:
-		m.fail(FailedConnect)
-	case pausing:
-		m.choose()
-	case working:
-		m.stalled()
-	case ending, filing:
-		m.lost(EndClientStall, Abort)
-	case lingering:
-		m.end(Close)
+	case stageConnecting:
+		m.failAttempt(FailedConnect)
+	case stageRetryPause:
+		m.requestPick()
+	case stageForwarding:
+		m.expireForwarding()
+	case stageFlushing, stageSendingFile:
+		m.dropClient(EndClientStall, Abort)
+	case stageLingering:
+		m.stop(Close)
 	}
 }
 
-// stalled ends a request under way, depending on which side it waits for.
-func (m *Machine) stalled() {
+// expireForwarding handles the deadline of the forwarding stage. The outcome depends on the side
+// for which the request was waiting.
+func (m *Machine) expireForwarding() {
 	switch {
-	case m.toC.size() > 0:
-		m.lost(EndClientStall, Abort)
-	case m.answers:
-		m.broken(EndStalled)
-	case m.held > 0:
-		m.release()
-	case m.toS.size() == 0 && !m.body.done && !m.unsent:
-		m.refuse(ErrSlowBody)
+	case m.toClient.size() > 0:
+		m.dropClient(EndClientStall, Abort)
+	case m.response == responseForwarding:
+		m.truncateResponse(EndStalled)
+	case m.response == responseHeldBack:
+		m.releaseHeldBack()
+	case m.toBackend.size() == 0 && !m.body.done && !m.uploadAborted:
+		m.rejectRequest(ErrSlowBody)
 	default:
-		m.fail(FailedTimeout)
+		m.failAttempt(FailedTimeout)
 	}
 }
 
-// arm sets the time limit of a request under way.
-func (m *Machine) arm() {
+// updateDeadline sets the deadline of the forwarding and flushing stages according to what the
+// request is waiting for.
+func (m *Machine) updateDeadline() {
 	t := &m.env.Config.Timeouts
 	switch {
-	case m.stage == ending:
-		m.limit = m.moved.After(t.Body)
-	case m.stage != working:
-	case m.toC.size() > 0, m.toS.size() > 0:
-		m.limit = m.moved.After(t.Body)
-	case m.held > 0:
-		m.limit = m.Record.Answered.After(heldFor)
-	case m.stream:
-		m.limit = m.moved.After(Forever)
-	case !m.body.done && !m.unsent:
-		m.limit = m.moved.After(t.Body)
-	case m.answers:
+	case m.stage == stageFlushing:
+		m.deadline = m.progressAt.After(t.Body)
+	case m.stage != stageForwarding:
+	case m.toClient.size() > 0, m.toBackend.size() > 0:
+		m.deadline = m.progressAt.After(t.Body)
+	case m.response == responseHeldBack:
+		m.deadline = m.Record.Answered.After(maxHoldBackTime)
+	case m.streaming:
+		m.deadline = m.progressAt.After(Forever)
+	case !m.body.done && !m.uploadAborted:
+		m.deadline = m.progressAt.After(t.Body)
+	case m.response == responseForwarding:
 		_, silence := m.timeouts()
-		m.limit = m.moved.After(silence)
-	default: // the server's time begins when it has the whole request
+		m.deadline = m.progressAt.After(silence)
+	default: // the response timeout starts when the backend has the complete request
 		response, _ := m.timeouts()
-		m.limit = rawconn.Instant(m.whole).After(response)
+		m.deadline = m.requestSentAt.After(response)
 	}
 }
 
-// refuse answers an invalid request and ends the connection: it is not known where the
-// next request begins.
-func (m *Machine) refuse(e *http1.Error) {
-	if m.stage == working {
-		m.actions |= DropServer
-		if m.answers { // a response is under way already
-			m.lost(EndRefused+e.Reason, Close)
+// rejectRequest responds to an invalid or stalled request with e. It closes the connection, because
+// the start of the next request cannot be found.
+func (m *Machine) rejectRequest(e *http1.Error) {
+	if m.stage == stageForwarding {
+		m.actions |= DropBackend
+		if m.response == responseForwarding { // too late for an own response
+			m.dropClient(EndRefused+e.Reason, Close)
 			return
 		}
 	}
-	m.respond(e, true)
+	m.sendOwnResponse(e, true)
 	m.Record.End = EndRefused + e.Reason
 }
 
-// page answers a request that could not be served. The connection is kept if all of the
-// request has been read.
-func (m *Machine) page(e *http1.Error) {
-	m.respond(e, !m.body.done || !m.req.KeepAlive() || m.env.Stopping)
+// respondError responds with e to a valid request that is not forwarded. The connection can be kept
+// if the request has been read completely.
+func (m *Machine) respondError(e *http1.Error) {
+	m.sendOwnResponse(e, !m.body.done || !m.req.KeepAlive() || m.env.Stopping)
 	m.Record.End = e.Reason
 }
 
-// notKept is the edit that keeps caches from storing a response.
-var notKept = func() []http1.Edit {
+// noStore is the header edit that keeps caches from storing a response.
+var noStore = func() []http1.Edit {
 	e, _ := http1.SetField("Cache-Control", "no-store")
 	return []http1.Edit{e}
 }()
 
-// respond orders the proxy's own answer to be sent.
-func (m *Machine) respond(e *http1.Error, closing bool) {
+// sendOwnResponse queues the proxy's own response e. If closing is true, the connection ends after
+// it.
+func (m *Machine) sendOwnResponse(e *http1.Error, closing bool) {
 	env := m.env
-	env.Config.Gate.Refused(e.Status)
-	m.closing, m.linger = closing, true
+	env.Config.Gate.CountOwnResponse(e.Status)
+	m.afterResponse = lingerIf(closing)
 	m.Record.Status = e.Status
-	a := Answer{
-		Status: e.Status, Reason: e.Reason, Date: env.clock.At(env.Now),
+	a := OwnResponse{
+		Status: e.Status, Reason: e.Reason, Date: env.dates.At(env.Now),
 		Close: closing, Minor: m.req.Minor(), Head: m.req.Method == http1.HEAD,
 	}
-	if m.Plan.Annotate(&a, e); a.Text == "" {
+	m.Plan.annotate(&a, e)
+	if a.Text == "" {
 		a.Page = m.pageFor(e)
 	}
-	m.toS.clear()
-	m.toC.open(env.toClient)
-	before := len(m.toC.a)
-	m.toC.a = a.AppendHead(m.toC.a)
+	m.toBackend.clear()
+	m.toClient.prepare(env.toClient)
+	before := len(m.toClient.buf)
+	m.toClient.buf = a.AppendHeaders(m.toClient.buf)
 	m.editResponse(before)
-	if r := m.Rules; r != nil && len(r.Response) > 0 && e.Status >= 400 && e != r.Own { // how long the content may be kept says nothing about a failure
-		m.toC.a = http1.Apply(m.toC.a, before, notKept, nil)
+	// The route's rules may have set Cache-Control for its content. That must not apply to an error.
+	if r := m.Rules; r != nil && len(r.Response) > 0 && e.Status >= 400 && e != r.Own {
+		m.toClient.buf = http1.Apply(m.toClient.buf, before, noStore, nil)
 	}
-	m.headAt(before)
+	m.trimSentPrefix(before)
 	if a.Page != nil && !a.Head {
-		m.emit(a.Page.Body)
+		m.queueBody(a.Page.Body)
 	} else {
-		m.toC.a = a.AppendBody(m.toC.a)
+		m.toClient.buf = a.AppendBody(m.toClient.buf)
 	}
-	m.stage, m.moved = ending, env.Now
+	m.stage, m.progressAt = stageFlushing, env.Now
 	m.actions |= SendClient
-	m.arm()
+	m.updateDeadline()
 }

@@ -16,31 +16,31 @@ func BenchmarkGet(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		m.Begin(w.env, ip, false)
-		m.Client(buf[:copy(buf, request)])
-		for o := m.Take(); o != 0; o = m.Take() {
+		m.ClientData(buf[:copy(buf, request)])
+		for o := m.TakeActions(); o != 0; o = m.TakeActions() {
 			switch {
 			case o&Pick != 0:
 				m.Picked(server)
 			case o&Connect != 0:
 				m.Connected(true)
-			case o&SendServer != 0:
-				a, c := m.Outgoing(true)
-				m.ServerSent(len(a) + len(c))
+			case o&SendBackend != 0:
+				a, c := m.BackendOutput()
+				m.BackendSent(len(a) + len(c))
 			}
 		}
-		m.Server(buf[:copy(buf, answer)])
-		for o := m.Take(); o != 0; o = m.Take() {
+		m.BackendData(buf[:copy(buf, answer)])
+		for o := m.TakeActions(); o != 0; o = m.TakeActions() {
 			if o&SendClient != 0 {
-				a, c := m.Outgoing(false)
+				a, c := m.ClientOutput()
 				m.ClientSent(len(a) + len(c))
 			}
 			if o&Finish != 0 {
 				m.Finished()
 			}
 		}
-		if m.stage != idle {
+		if m.stage != stageIdle {
 			b.Fatalf("in stage %d", m.stage)
 		}
-		m.Trim()
+		m.Reset()
 	}
 }

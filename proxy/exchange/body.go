@@ -2,31 +2,33 @@ package exchange
 
 import "pingd/proxy/http1"
 
-// heldSize is the largest part of a request body that is kept for another attempt.
-const heldSize = 64 << 10
+// maxReplayBody is how much of a request body is saved for a retry, in addition to the part that
+// arrived with the headers.
+const maxReplayBody = 64 << 10
 
-// body is the state of a request body that is forwarded to a server.
-type body struct {
-	kind    http1.BodyKind
-	left    int64
-	chunked http1.Chunked
-	done    bool   // its end has been read from the client
-	hold    bool   // the request may be sent again to its server, so its body is kept
-	over    bool   // a part has been forwarded that is not held
-	held    []byte // the parts that came after the head
+// requestBody is the state of a request body that is being forwarded to a backend.
+type requestBody struct {
+	kind       http1.BodyKind
+	left       int64 // bytes that remain of a body with a Content-Length
+	chunked    http1.Chunked
+	done       bool   // the end of the body has been read from the client
+	replayable bool   // the request may be retried, so the body is saved
+	dropped    bool   // a part was forwarded without being saved, so no retry is possible
+	saved      []byte // the parts that arrived after the read that completed the headers
 }
 
-func (b *body) begin(req *http1.Request) {
+func (b *requestBody) begin(req *http1.Request) {
 	b.kind, b.left = req.Body()
-	b.done, b.over, b.hold = b.kind == http1.NoBody, false, false
-	b.held = b.held[:0]
+	b.done = b.kind == http1.NoBody
+	b.dropped, b.replayable = false, false
+	b.saved = b.saved[:0]
 	if b.kind == http1.ChunkedBody {
 		b.chunked.Reset(false)
 	}
 }
 
-// take returns how many bytes of p belong to the body.
-func (b *body) take(p []byte) (int, *http1.Error) {
+// consume advances over p and returns how many of its bytes belong to the body.
+func (b *requestBody) consume(p []byte) (int, *http1.Error) {
 	switch {
 	case b.done:
 		return 0, nil
@@ -41,11 +43,11 @@ func (b *body) take(p []byte) (int, *http1.Error) {
 	return n, err
 }
 
-// passed records that p is forwarded, and keeps a copy if another attempt may need it.
-func (b *body) passed(p []byte) {
-	if !b.hold || b.over || len(b.held)+len(p) > heldSize {
-		b.over, b.held = true, b.held[:0]
+// save records that p is being forwarded, and keeps a copy if a retry may need it.
+func (b *requestBody) save(p []byte) {
+	if !b.replayable || b.dropped || len(b.saved)+len(p) > maxReplayBody {
+		b.dropped, b.saved = true, b.saved[:0]
 		return
 	}
-	b.held = append(b.held, p...)
+	b.saved = append(b.saved, p...)
 }

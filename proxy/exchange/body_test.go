@@ -9,7 +9,7 @@ import (
 )
 
 // begun returns the body state of a request with these fields.
-func begun(t *testing.T, fields string) *body {
+func begun(t *testing.T, fields string) *requestBody {
 	t.Helper()
 	var req http1.Request
 	head := []byte("POST / HTTP/1.1\r\nHost: h\r\n" + fields + "\r\n")
@@ -17,7 +17,7 @@ func begun(t *testing.T, fields string) *body {
 	if n, err := req.Parse(head); n != len(head) || err != nil {
 		t.Fatalf("%q: %d, %v", fields, n, err)
 	}
-	b := &body{}
+	b := &requestBody{}
 	b.begin(&req)
 	return b
 }
@@ -37,7 +37,7 @@ func TestTake(t *testing.T) {
 			rest, took := []byte(test.body+next), 0
 			for len(rest) > 0 && !b.done {
 				piece := rest[:min(n, len(rest))]
-				used, err := b.take(piece)
+				used, err := b.consume(piece)
 				if err != nil || used > len(piece) {
 					t.Fatalf("%q in pieces of %d: %d of %d, %v", test.body, n, used, len(piece), err)
 				}
@@ -50,7 +50,7 @@ func TestTake(t *testing.T) {
 			if took != len(test.body) || !b.done || string(rest) != next {
 				t.Errorf("%q in pieces of %d: took %d, done %v, left %q", test.body, n, took, b.done, rest)
 			}
-			if used, err := b.take([]byte(next)); used != 0 || err != nil {
+			if used, err := b.consume([]byte(next)); used != 0 || err != nil {
 				t.Errorf("%q: after its end it took %d, %v", test.body, used, err)
 			}
 		}
@@ -60,40 +60,40 @@ func TestTake(t *testing.T) {
 func TestTakeRefuses(t *testing.T) {
 	for _, text := range []string{"x\r\n", "-1\r\n", "5\nhello", "5\r\nhelloX\r\n", "FFFFFFFFFFFFFFFFF\r\n", "0\r\nbad trailer\r\n\r\n"} {
 		b := begun(t, "Transfer-Encoding: chunked\r\n")
-		if n, err := b.take([]byte(text)); err == nil || err.Status != 400 {
+		if n, err := b.consume([]byte(text)); err == nil || err.Status != 400 {
 			t.Errorf("%q: took %d, %v", text, n, err)
 		}
 	}
 }
 
-// TestHoldBody keeps up to heldSize bytes of a body, and nothing of a larger one: a part
+// TestHoldBody keeps up to maxReplayBody bytes of a body, and nothing of a larger one: a part
 // would be taken for the whole.
 func TestHoldBody(t *testing.T) {
 	b := begun(t, "Content-Length: 1000000\r\n")
-	b.hold = true
-	part := bytes.Repeat([]byte("x"), heldSize/2)
-	b.passed(part)
-	b.passed(part)
-	if b.over || len(b.held) != heldSize {
-		t.Errorf("to the last byte: over %v, %d held", b.over, len(b.held))
+	b.replayable = true
+	part := bytes.Repeat([]byte("x"), maxReplayBody/2)
+	b.save(part)
+	b.save(part)
+	if b.dropped || len(b.saved) != maxReplayBody {
+		t.Errorf("to the last byte: over %v, %d held", b.dropped, len(b.saved))
 	}
-	b.passed(part[:1])
-	if !b.over || len(b.held) != 0 {
-		t.Errorf("one more: over %v, %d held", b.over, len(b.held))
+	b.save(part[:1])
+	if !b.dropped || len(b.saved) != 0 {
+		t.Errorf("one more: over %v, %d held", b.dropped, len(b.saved))
 	}
-	b.passed(part[:1])
-	if !b.over || len(b.held) != 0 {
-		t.Errorf("and another: over %v, %d held", b.over, len(b.held))
+	b.save(part[:1])
+	if !b.dropped || len(b.saved) != 0 {
+		t.Errorf("and another: over %v, %d held", b.dropped, len(b.saved))
 	}
 	used := begun(t, "Content-Length: 1\r\n")
-	used.held, used.over, used.hold = []byte(strings.Repeat("old", 9)), true, true
+	used.saved, used.dropped, used.replayable = []byte(strings.Repeat("old", 9)), true, true
 	var req http1.Request
 	req.Reset(http1.Limits{})
 	if _, err := req.Parse([]byte("GET / HTTP/1.1\r\nHost: h\r\n\r\n")); err != nil {
 		t.Fatal(err)
 	}
 	used.begin(&req)
-	if used.over || len(used.held) > 0 || used.hold || !used.done {
+	if used.dropped || len(used.saved) > 0 || used.replayable || !used.done {
 		t.Errorf("the next request finds %+v", used)
 	}
 }
@@ -108,27 +108,27 @@ func TestScan(t *testing.T) {
 			want = data
 		}
 		for n := 1; n <= len(text); n++ {
-			r := &relay{raw: raw, kind: http1.ChunkedBody}
+			r := &responseBody{unframed: raw, kind: http1.ChunkedBody}
 			r.chunked.Reset(true)
 			var got []byte
 			for rest := []byte(text); len(rest) > 0; {
 				piece := bytes.Clone(rest[:min(n, len(rest))])
 				rest = rest[len(piece):]
-				part, err := r.scan(piece)
+				part, err := r.scanChunks(piece)
 				if err != nil {
 					t.Fatalf("raw %v, pieces of %d: %v", raw, n, err)
 				}
 				got = append(got, part...)
 			}
-			if string(got) != want || !r.chunked.Done() || !r.clean {
-				t.Errorf("raw %v, pieces of %d: %q, done %v, clean %v", raw, n, got, r.chunked.Done(), r.clean)
+			if string(got) != want || !r.chunked.Done() || !r.noExcess {
+				t.Errorf("raw %v, pieces of %d: %q, done %v, clean %v", raw, n, got, r.chunked.Done(), r.noExcess)
 			}
 		}
 		// After surplus data the server's connection must not be kept.
-		r := &relay{raw: raw, kind: http1.ChunkedBody}
+		r := &responseBody{unframed: raw, kind: http1.ChunkedBody}
 		r.chunked.Reset(true)
-		if got, err := r.scan([]byte("0\r\n\r\nHTTP/1.1 200")); err != nil || r.clean || len(got) > len("0\r\n\r\n") {
-			t.Errorf("raw %v, surplus: %q, %v, clean %v", raw, got, err, r.clean)
+		if got, err := r.scanChunks([]byte("0\r\n\r\nHTTP/1.1 200")); err != nil || r.noExcess || len(got) > len("0\r\n\r\n") {
+			t.Errorf("raw %v, surplus: %q, %v, clean %v", raw, got, err, r.noExcess)
 		}
 	}
 }

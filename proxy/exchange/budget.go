@@ -5,46 +5,46 @@ import (
 	"time"
 )
 
-// RetryBudget limits retries, so that they do not multiply the load on servers that
-// already fail: in the last ten to twenty seconds to a share of the requests, and a few
-// more for a proxy with little traffic. Make it with NewRetryBudget; safe for concurrent
-// use.
+// RetryBudget limits retries so that they do not multiply the load on backends that are already
+// failing. Over the last ten to twenty seconds, it allows retries for a percentage of the requests,
+// plus a fixed number so that a proxy with little traffic can retry too. Create it with
+// NewRetryBudget. It is safe for concurrent use.
 type RetryBudget struct {
-	share    int64 // percent
+	percent  int64
 	floor    int64
-	epoch    atomic.Int64
+	epoch    atomic.Int64 // number of the current window; its lowest bit indexes the counters
 	requests [2]atomic.Int64
 	retries  [2]atomic.Int64
 }
 
-const window = 10 * time.Second
+const budgetWindow = 10 * time.Second
 
-// NewRetryBudget allows retries for percent of the requests and floor more per
-// window of 10 s (Linkerd's default is 20 % and 10 per second, which is what
-// the proxy uses).
+// NewRetryBudget returns a budget that allows retries for percent of the requests, plus floor
+// retries. The proxy uses Linkerd's default of 20 % and 10 per second.
 func NewRetryBudget(percent, floor int) *RetryBudget {
-	return &RetryBudget{share: int64(percent), floor: int64(floor)}
+	return &RetryBudget{percent: int64(percent), floor: int64(floor)}
 }
 
-// Request counts a request that arrived at now, a time since any fixed start.
-func (b *RetryBudget) Request(now time.Duration) { b.requests[b.slot(now)].Add(1) }
+// Request counts a request that arrived at now, which is measured from any fixed point in time.
+func (b *RetryBudget) Request(now time.Duration) { b.requests[b.currentWindow(now)].Add(1) }
 
-// Spend takes one retry from the budget and reports whether there was one.
+// Spend takes one retry from the budget. It returns false if none is left.
 func (b *RetryBudget) Spend(now time.Duration) bool {
-	i := b.slot(now)
+	i := b.currentWindow(now)
 	requests := b.requests[0].Load() + b.requests[1].Load()
 	retries := b.retries[0].Load() + b.retries[1].Load()
-	if retries >= b.floor+requests*b.share/100 {
+	if retries >= b.floor+requests*b.percent/100 {
 		return false
 	}
 	b.retries[i].Add(1)
 	return true
 }
 
-// slot returns the index of the current window's counters, and clears those that are too
-// old. At the border of two windows a count may be lost; the budget need not be exact.
-func (b *RetryBudget) slot(now time.Duration) int {
-	epoch := int64(now / window)
+// currentWindow returns the index of the counters for now, and clears counters that are too old. A
+// count may be lost when the window changes, which is acceptable because the budget need not be
+// exact.
+func (b *RetryBudget) currentWindow(now time.Duration) int {
+	epoch := int64(now / budgetWindow)
 	last := b.epoch.Load()
 	if epoch > last && b.epoch.CompareAndSwap(last, epoch) {
 		b.clear(epoch)

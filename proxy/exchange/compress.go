@@ -4,17 +4,18 @@ import (
 	"pingd/proxy/http1"
 )
 
-// encodedPart is how much of a compressed body is collected before it is sent, as long as
-// more of the body can be read at once.
-const encodedPart = 8 << 10
+// compressedChunkSize is how much compressed data is collected before it is sent, as long as more
+// of the body can be read without waiting.
+const compressedChunkSize = 8 << 10
 
-// compress decides whether the response whose head is buf gets compressed, and changes
-// the head for the client accordingly.
-func (m *Machine) compress(buf []byte) {
+// startCompression decides whether to compress the response whose headers are in buf, and adjusts
+// the headers for the client.
+func (m *Machine) startCompression(buf []byte) {
 	e, c := m.env, m.env.Config.Compress
 	v := c.Decide(&m.req, m.in, &m.resp, buf)
 	if v.Coding != 0 {
-		if m.reply.encoder = c.Writer(v.Coding); m.reply.encoder == nil {
+		m.respBody.encoder = c.Writer(v.Coding)
+		if m.respBody.encoder == nil {
 			v.Weak = false
 		}
 	}
@@ -23,69 +24,70 @@ func (m *Machine) compress(buf []byte) {
 		e.reply.Extra = e.extra
 	}
 	e.reply.Weak = v.Weak
-	if m.reply.encoder != nil {
-		e.reply.Coding, e.reply.Chunk = v.Coding.String(), m.reply.kind != http1.ChunkedBody
-		m.reply.trailer = m.reply.trailer[:0]
+	if m.respBody.encoder != nil {
+		e.reply.Coding, e.reply.Chunk = v.Coding.String(), m.respBody.kind != http1.ChunkedBody
+		m.respBody.trailer = m.respBody.trailer[:0]
 	}
 }
 
-// encode compresses p, a part of the body, into chunks. Nothing is held back while the
-// server is silent, so that streams of events work. A truncated body lacks the end of the
-// chunks and that of the compressed data.
-func (m *Machine) encode(p []byte) (whole bool, err *http1.Error) {
-	w := &m.reply
-	data, whole, err := w.unframe(p)
+// compressBody compresses p, a part of the response body, and queues the result as chunks. It
+// reports whether the body is complete. The compressor is flushed whenever the backend has nothing
+// more to read, so that event streams are not delayed.
+func (m *Machine) compressBody(p []byte) (complete bool, err *http1.Error) {
+	w := &m.respBody
+	data, complete, err := w.stripFraming(p)
 	if err != nil {
 		return false, err
 	}
 	if len(data) > 0 {
 		w.encoder.Write(data)
 	}
-	if whole {
-		m.encodeEnd()
+	if complete {
+		m.finishCompression()
 		return true, nil
 	}
-	more := m.env.More()
+	more := m.env.BackendHasMore()
 	if !more && len(data) > 0 {
 		w.encoder.Flush()
 	}
-	if !more || w.encoder.Size() >= encodedPart {
+	if !more || w.encoder.Size() >= compressedChunkSize {
 		if part := w.encoder.Take(); len(part) > 0 {
-			m.toC.a = appendChunk(m.toC.a, part)
+			m.toClient.buf = appendChunk(m.toClient.buf, part)
 		}
 	}
 	return false, nil
 }
 
-// encodeRest sends what has been compressed of a truncated body.
-func (m *Machine) encodeRest() {
-	if w := &m.reply; w.encoder != nil && w.encoder.Size() > 0 {
-		m.toC.open(m.env.toClient)
-		m.toC.a = appendChunk(m.toC.a, w.encoder.Take())
+// flushCompressed queues the data that has been compressed of a truncated body. It adds neither the
+// end of the compressed stream nor the last chunk, so the client can detect the truncation.
+func (m *Machine) flushCompressed() {
+	if w := &m.respBody; w.encoder != nil && w.encoder.Size() > 0 {
+		m.toClient.prepare(m.env.toClient)
+		m.toClient.buf = appendChunk(m.toClient.buf, w.encoder.Take())
 		m.actions |= SendClient
 	}
 }
 
-// encodeEnd adds the end of the compressed body and the trailers behind it.
-func (m *Machine) encodeEnd() {
-	w := &m.reply
+// finishCompression queues the end of the compressed stream, the last chunk and the trailers.
+func (m *Machine) finishCompression() {
+	w := &m.respBody
 	w.encoder.Close()
-	m.toC.a = appendChunk(m.toC.a, w.encoder.Take())
-	m.toC.a = append(m.toC.a, "0\r\n"...)
+	m.toClient.buf = appendChunk(m.toClient.buf, w.encoder.Take())
+	m.toClient.buf = append(m.toClient.buf, "0\r\n"...)
 	if len(w.trailer) == 0 {
 		w.trailer = append(w.trailer, '\r', '\n')
 	}
-	m.toC.a = append(m.toC.a, w.trailer...)
+	m.toClient.buf = append(m.toClient.buf, w.trailer...)
 }
 
-// unframe returns the data in p without framing, moved to the front of p, and whether the
-// body ends there. If the body is compressed it keeps the trailers.
-func (w *relay) unframe(p []byte) (data []byte, whole bool, err *http1.Error) {
+// stripFraming removes the chunk framing from p in place. It returns the body data and whether the
+// body is complete. If the body is being compressed, it saves the trailers.
+func (w *responseBody) stripFraming(p []byte) (data []byte, complete bool, err *http1.Error) {
 	switch w.kind {
 	case http1.Length:
 		n := min(int64(len(p)), w.left)
 		w.left -= n
-		w.clean = n == int64(len(p))
+		w.noExcess = n == int64(len(p))
 		return p[:n], w.left == 0, nil
 	case http1.UntilClose:
 		return p, false, nil
@@ -103,6 +105,6 @@ func (w *relay) unframe(p []byte) (data []byte, whole bool, err *http1.Error) {
 		out += copy(p[out:], data)
 		rest = rest[n:]
 	}
-	w.clean = len(rest) == 0
+	w.noExcess = len(rest) == 0
 	return p[:out], w.chunked.Done(), nil
 }

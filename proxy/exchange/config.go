@@ -10,37 +10,36 @@ import (
 	"pingd/proxy/http1"
 )
 
-// Timeouts limit every wait. Zero fields take their defaults: no wait is unlimited.
+// Timeouts limit every wait of the proxy. A zero field takes its default, so no wait is unlimited
+// by accident.
 type Timeouts struct {
-	// Connect is how long one connection to a server may take (default 5s;
-	// HAProxy "timeout connect").
+	// Connect limits one attempt to connect to a backend (default 5s; HAProxy's "timeout connect").
 	Connect time.Duration
-	// Head is how long a client may take from the first byte of a request to
-	// the end of its head (default 10s; HAProxy "timeout http-request").
-	// Afterwards it gets 408.
+	// Head limits the time from the first byte of a request to the end of its headers (default 10s;
+	// HAProxy's "timeout http-request"). A slower client gets 408.
 	Head time.Duration
-	// Body is how long a client may send nothing of its request's body, and either side may
-	// take nothing of what is sent to it (default 30s; HAProxy "timeout client").
+	// Body limits how long a client may pause while it sends a request body, and how long a write
+	// to either side may make no progress (default 30s; HAProxy's "timeout client").
 	Body time.Duration
-	// Response is how long a server may take to begin its response once it has
-	// the request (default 30s). Afterwards the client gets 504.
+	// Response limits how long a backend may take to begin its response once it has the complete
+	// request (default 30s). After that the client gets 504.
 	Response time.Duration
-	// Silence is how long a server may send nothing of a response that has begun (default
-	// 1h, Forever for no limit; nginx "proxy_read_timeout"). Event streams have no limit.
+	// Silence limits how long a backend may pause in the middle of a response (default 1h, Forever
+	// for no limit; nginx's "proxy_read_timeout"). It does not apply to event streams.
 	Silence time.Duration
 	// KeepAlive is how long a client may keep a connection without a request
 	// (default 60s; HAProxy "timeout http-keep-alive").
 	KeepAlive time.Duration
-	// Tunnel is how long a connection in TCP mode may be silent both ways (default 1h;
-	// HAProxy "timeout tunnel"). Upgraded connections have no limit.
+	// Tunnel limits how long a connection in TCP mode may be silent in both directions (default 1h;
+	// HAProxy's "timeout tunnel"). It does not apply to upgraded HTTP connections.
 	Tunnel time.Duration
 	// Grace is how long requests in flight may continue once the proxy shuts down
 	// (default 30s; HAProxy "hard-stop-after").
 	Grace time.Duration
 }
 
-// Forever is longer than any process runs. Who waits that long finds out by other means that the
-// other side has gone: from the end of its connection, or from TCP's keepalive.
+// Forever is a timeout that never expires in practice. A wait with this timeout still ends when the
+// peer closes its connection, or when TCP keepalive finds that the peer has gone.
 const Forever = 100 * 365 * 24 * time.Hour
 
 // WithDefaults returns t with its zero fields filled in.
@@ -61,57 +60,56 @@ func (t Timeouts) WithDefaults() Timeouts {
 	return t
 }
 
-// Pause returns how long to wait before another attempt on the same server, which is
-// probably ending or starting. jitter returns a random number below its argument.
+// Pause returns how long to wait before retrying on the backend that has just failed, which is
+// probably stopping or starting. jitter must return a random number below its argument.
 func (t *Timeouts) Pause(jitter func(int64) int64) time.Duration {
 	d := min(t.Connect, 250*time.Millisecond)
 	return d/2 + time.Duration(jitter(int64(d/2)+1))
 }
 
-// Parting is how long clients that are idle when the proxy shuts down may send one more
-// request: it may have been sent already, and would find a closed connection.
+// Parting is how long idle clients may still send a request after the proxy begins to shut down.
+// The request may already be on its way, and would otherwise hit a closed connection.
 const Parting = 500 * time.Millisecond
 
 // Config is the configuration of both engines. Router is required.
 type Config struct {
-	// Router is where requests go.
+	// Router decides where requests go.
 	Router Router
-	// Limits bounds request heads (zero: the defaults of package http1).
+	// Limits restricts the size of request headers (zero: the defaults of package http1).
 	Limits http1.Limits
 	// Timeouts limit every wait.
 	Timeouts Timeouts
-	// Gate limits how many requests are under way at once (nil: 10,000); more connections
-	// wait to be accepted, as with HAProxy's global "maxconn".
+	// Gate limits the number of concurrent requests (nil: 10,000). Further connections wait to be
+	// accepted, as with HAProxy's global "maxconn".
 	Gate *Gate
-	// HTTP2 limits the connections of HTTP/2 and their further requests, which take much more
-	// memory than others (nil: no other limit than that of Gate).
+	// HTTP2 is a second limit for HTTP/2 and HTTP/3 connections and their additional concurrent
+	// requests, which need much more memory than HTTP/1 connections (nil: only Gate applies).
 	HTTP2 *Gate
-	// Queue is how long a further request of an HTTP/2 connection waits for a slot of the
-	// Gate (default 5s). Afterwards it gets 503.
+	// Queue is how long an additional concurrent request on an HTTP/2 or HTTP/3 connection waits
+	// for a slot of the Gate (default 5s). After that the client gets 503.
 	Queue time.Duration
-	// Retry is how often a request is sent again.
+	// Retry limits the retries of each request.
 	Retry RetryPolicy
 	// Budget limits the retries of all requests together (nil: no limit).
 	Budget *RetryBudget
-	// Trusted are the networks of proxies whose Forwarded and X-Forwarded-* fields are
-	// kept; those of other clients are dropped.
+	// Trusted lists the networks of proxies whose Forwarded and X-Forwarded-* headers are kept.
+	// These headers are removed from the requests of all other clients.
 	Trusted []netip.Prefix
 	// NoRequestID disables request IDs. Otherwise each request and its response carry
 	// one in X-Request-Id: the ID that a trusted proxy sent, or a new one.
 	NoRequestID bool
-	// Announced are the networks of proxies whose connections begin with a PROXY
-	// protocol header.
+	// Announced lists the networks of proxies whose connections begin with a PROXY protocol header.
 	Announced []netip.Prefix
-	// Via is the name in the Via field sent to servers; empty sends none.
+	// Via is the name in the Via header that is sent to backends (empty: no such header).
 	Via string
-	// Pages replace the texts of the proxy's own answers (nil: nothing does).
+	// Pages replaces the bodies of the proxy's own responses (nil: the default texts).
 	Pages *Pages
 	// Compress compresses responses (nil: none). Setting it disables the event loops.
 	Compress *compress.Compressor
-	// Record is called with the record of each request that has ended (nil: not called).
-	// Workers call it concurrently; it must not block.
+	// Record is called for each request that has ended, unless it is nil. It is called concurrently
+	// and must not block.
 	Record func(*Record)
-	// Logger gets faults of the proxy itself (nil: none).
+	// Logger receives errors of the proxy itself (nil: they are discarded).
 	Logger *slog.Logger
 }
 

@@ -4,133 +4,143 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// ClientEnded reports that the client has closed its sending side. It may still read.
+// ClientEnded reports that the client has closed its sending side. The client may still read the
+// response.
 func (m *Machine) ClientEnded() {
-	m.ended = true
+	m.clientEOF = true
 	switch m.stage {
-	case reading, lingering, idle:
-		m.end(Close)
-	case working:
+	case stageReadingHeaders, stageLingering, stageIdle:
+		m.stop(Close)
+	case stageForwarding:
 		switch {
 		case m.body.done:
-		case m.answers: // it stopped sending because of the response, and may read the rest
-			m.unsent = true
-			m.toS.clear()
-			m.arm()
+		case m.response == responseForwarding:
+			// The client stopped sending because the response had begun. It may still read the rest.
+			m.uploadAborted = true
+			m.toBackend.clear()
+			m.updateDeadline()
 		default:
 			m.ClientFailed() // the body is incomplete
 		}
 	}
 }
 
-// ClientFailed reports that the client's connection has failed.
-func (m *Machine) ClientFailed() { m.lost(EndClientGone, Close) }
+// ClientFailed reports that the connection to the client has failed.
+func (m *Machine) ClientFailed() { m.dropClient(EndClientGone, Close) }
 
-// Cut ends the request and the connection at once: the proxy's grace time is over.
-func (m *Machine) Cut() { m.lost(EndStopped, Abort) }
+// Cut aborts the request and the connection. The engine calls it when the grace period of a
+// shutdown is over.
+func (m *Machine) Cut() { m.dropClient(EndStopped, Abort) }
 
-// lost ends a connection without sending anything more.
-func (m *Machine) lost(end string, how Actions) {
+// dropClient ends the connection without sending anything more. end becomes Record.End, and how is
+// Close or Abort.
+func (m *Machine) dropClient(end string, how Actions) {
 	switch m.stage {
-	case idle, reading, lingering:
-		m.end(how)
+	case stageIdle, stageReadingHeaders, stageLingering:
+		m.stop(how)
 		return
-	case over:
+	case stageDone:
 		return
-	case ending:
+	case stageFlushing:
 		if m.actions&Finish != 0 {
-			return // finished already
+			return // the request has already finished
 		}
 	default:
-		m.actions = DropServer
-		if m.answers {
+		m.actions = DropBackend
+		if m.response == responseForwarding {
 			m.Record.Status = m.resp.Status
-		}
-		if m.answers && m.stage == working { // a tunnel has been counted
-			m.Record.Server.Responses[m.resp.Status/100%6].Add(1)
+			if m.stage == stageForwarding { // startTunnel has counted a 101 already
+				m.Record.Server.Responses[m.resp.Status/100%6].Add(1)
+			}
 		}
 	}
-	// What the client did not get does not count. The body is behind the head.
-	m.Record.Out -= min(m.Record.Out, int64(m.toC.size()))
-	m.toS.clear()
-	m.toC.clear()
+	// Body bytes that the client never received do not count. The unsent output may also contain
+	// headers, which Out does not include.
+	m.Record.Out -= min(m.Record.Out, int64(m.toClient.size()))
+	m.toBackend.clear()
+	m.toClient.clear()
 	m.Record.End = end
-	m.closing, m.linger, m.reset = true, false, how == Abort
-	m.stage = ending
+	m.afterResponse = thenClose
+	if how == Abort {
+		m.afterResponse = thenAbort
+	}
+	m.stage = stageFlushing
 	m.finish()
 }
 
 // ClientSent reports that n bytes were written to the client.
 func (m *Machine) ClientSent(n int) {
-	m.toC.sent(n)
-	m.moved = m.env.Now
-	if m.toC.size() == 0 && m.stage == ending {
+	m.toClient.advance(n)
+	m.progressAt = m.env.Now
+	if m.toClient.size() == 0 && m.stage == stageFlushing {
 		m.finish()
 		return
 	}
-	m.arm()
+	m.updateDeadline()
 }
 
-// finish completes the record and orders it to be stored.
+// finish completes the record and asks the engine to store it.
 func (m *Machine) finish() {
 	r := &m.Record
 	r.Done = m.env.Now
-	m.File.close()
-	if m.reply.encoder != nil {
-		m.reply.encoder.Release()
-		m.reply.encoder = nil
+	m.File.closeSource()
+	if m.respBody.encoder != nil {
+		m.respBody.encoder.Release()
+		m.respBody.encoder = nil
 	}
 	if s := r.Server; s != nil {
 		s.BytesIn.Add(r.In)
 		s.BytesOut.Add(r.Out)
 	}
-	if m.head > 0 {
+	if m.headerSize > 0 {
 		r.Method, r.Target, r.Host = m.req.MethodBytes(m.in), m.req.Target(m.in), m.req.Host(m.in)
 	}
-	m.limit = 0
+	m.deadline = 0
 	m.actions |= Finish
 }
 
-// Finished continues after the record has been stored: with the next request, or with the
-// end of the connection.
+// Finished reports that the engine has stored the record. The machine continues with the next
+// request or ends the connection.
 func (m *Machine) Finished() {
-	rest := m.in[m.head+m.inBody:]
+	rest := m.in[m.headerSize+m.bodyInBuffer:]
 	switch {
-	case m.reset:
-		m.end(Abort)
-	case m.closing && m.linger && !m.ended:
-		m.stage, m.left = lingering, lingerBytes
-		m.limit = m.env.Now.After(lingerTime)
+	case m.afterResponse == thenAbort:
+		m.stop(Abort)
+	case m.afterResponse == thenLinger && !m.clientEOF:
+		m.stage, m.lingerBudget = stageLingering, lingerBytes
+		m.deadline = m.env.Now.After(lingerTime)
 		m.actions |= HalfClose
-	case m.closing, m.ended && len(rest) == 0:
-		m.end(Close)
+	case m.afterResponse != thenKeepAlive, m.clientEOF && len(rest) == 0:
+		m.stop(Close)
 	case len(rest) == 0:
-		m.stage = idle
+		m.stage = stageIdle
 		m.in = m.in[:0]
 		m.actions |= Idle
 	default:
 		m.in = m.in[:copy(m.in, rest)]
-		m.begin()
+		m.beginRequest()
 		m.parse()
 	}
 }
 
-// end ends the machine's work with an action.
-func (m *Machine) end(how Actions) {
-	m.stage, m.limit = over, 0
+// stop ends the machine's work with the final action how.
+func (m *Machine) stop(how Actions) {
+	m.stage, m.deadline = stageDone, 0
 	m.actions |= how
 }
 
-// Trim frees what the last request needed. Call it before reusing m for another client.
-func (m *Machine) Trim() {
-	const usual = 16 << 10
-	for _, b := range []*[]byte{&m.in, &m.up, &m.body.held, &m.toS.kept, &m.toC.kept} {
-		if cap(*b) > usual {
+// Reset prepares m for use with another client, and frees buffers that have grown unusually large.
+func (m *Machine) Reset() {
+	const maxKeptBuffer = 16 << 10
+	for _, b := range []*[]byte{&m.in, &m.respBuf, &m.body.saved, &m.toBackend.private, &m.toClient.private} {
+		if cap(*b) > maxKeptBuffer {
 			*b = nil
 		}
 	}
-	m.toS.clear()
-	m.toC.clear()
+	m.toBackend.clear()
+	m.toClient.clear()
 	m.Record, m.Set, m.Want = Record{}, nil, upstream.Want{}
-	m.stage, m.actions, m.Secure, m.HTTP2, m.HTTP3, m.Listener = idle, 0, false, false, false, nil
+	m.stage, m.actions = stageIdle, 0
+	m.Secure, m.HTTP2, m.HTTP3 = false, false, false
+	m.Listener = nil
 }

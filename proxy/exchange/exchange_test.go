@@ -22,19 +22,19 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // TestAnswers: net/http can read the proxy's own answers.
 func TestAnswers(t *testing.T) {
 	for _, c := range []struct {
-		a      Answer
+		a      OwnResponse
 		body   string
 		fields map[string]string
 	}{
 		{
-			Answer{Status: 503, Reason: "no backend is available", Date: []byte("d"), Minor: 1},
+			OwnResponse{Status: 503, Reason: "no backend is available", Date: []byte("d"), Minor: 1},
 			"503 Service Unavailable: no backend is available\n",
 			map[string]string{"Retry-After": "1", "Date": "d", "Cache-Control": "no-store", "Content-Type": "text/plain; charset=utf-8"},
 		},
-		{Answer{Status: 400, Reason: "x", Close: true, Minor: 1}, "400 Bad Request: x\n", map[string]string{"Connection": "close"}},
-		{Answer{Status: 502, Reason: "x", Minor: 0}, "502 Bad Gateway: x\n", map[string]string{"Connection": "keep-alive"}},
-		{Answer{Status: 405, Reason: "x", Minor: 1}, "405 Method Not Allowed: x\n", map[string]string{"Allow": "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS, TRACE"}},
-		{Answer{Status: 404, Reason: "x", Minor: 1, Head: true}, "", nil},
+		{OwnResponse{Status: 400, Reason: "x", Close: true, Minor: 1}, "400 Bad Request: x\n", map[string]string{"Connection": "close"}},
+		{OwnResponse{Status: 502, Reason: "x", Minor: 0}, "502 Bad Gateway: x\n", map[string]string{"Connection": "keep-alive"}},
+		{OwnResponse{Status: 405, Reason: "x", Minor: 1}, "405 Method Not Allowed: x\n", map[string]string{"Allow": "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS, TRACE"}},
+		{OwnResponse{Status: 404, Reason: "x", Minor: 1, Head: true}, "", nil},
 	} {
 		raw := string(c.a.Append(nil))
 		method := "GET"
@@ -64,17 +64,17 @@ func TestAnswers(t *testing.T) {
 
 func TestReasons(t *testing.T) {
 	for f, status := range map[Failure]int{FailedConnect: 503, FailedDied: 502, FailedTimeout: 504, FailedInvalid: 502} {
-		if e := Failed(f); e.Status != status || e.Reason == "" {
+		if e := responseForFailure(f); e.Status != status || e.Reason == "" {
 			t.Errorf("failure %d: %+v", f, e)
 		}
 	}
-	if Last(http1.OPTIONS).Status != 200 || Last(http1.TRACE).Status != 501 {
+	if maxForwardsResponse(http1.OPTIONS).Status != 200 || maxForwardsResponse(http1.TRACE).Status != 501 {
 		t.Error("wrong answers to Max-Forwards: 0")
 	}
 }
 
 func TestClock(t *testing.T) {
-	var k Clock
+	var k DateCache
 	now := rawconn.Now()
 	for _, at := range []rawconn.Instant{now, now.After(time.Millisecond), now.After(3 * time.Second)} {
 		if got, want := string(k.At(at)), at.Time().UTC().Format(http.TimeFormat); got != want {
@@ -84,10 +84,10 @@ func TestClock(t *testing.T) {
 }
 
 func TestKeys(t *testing.T) {
-	a, b := NewKeys(), NewKeys()
+	a, b := NewKeyGenerator(), NewKeyGenerator()
 	seen := map[string]bool{}
 	for range 100 {
-		for _, k := range []*Keys{a, b} {
+		for _, k := range []*KeyGenerator{a, b} {
 			key := string(k.Append(nil))
 			if seen[key] || len(key) < 26 {
 				t.Fatalf("key %q", key)
@@ -140,8 +140,8 @@ func TestGate(t *testing.T) {
 		if !g.TryEnter() {
 			t.Error("no room after Cancel")
 		}
-		g.Refused(404)
-		g.Refused(799)
+		g.CountOwnResponse(404)
+		g.CountOwnResponse(799)
 		if s := g.Stats(); s.Own[4] != 1 || s.Own[5] != 1 {
 			t.Errorf("%+v", s.Own)
 		}

@@ -8,49 +8,51 @@ import (
 	"pingd/proxy/http1"
 )
 
-// File is a response that the proxy makes of a file. The zero value is none.
+// File is a response that the proxy serves from a static file. The zero value means that there is
+// no such response.
 type File struct {
 	Status int
-	// Fields are whole field lines that describe the file.
+	// Fields holds complete header lines that describe the file.
 	Fields []byte
-	// Offset and Size are the part that is sent, of a file of All bytes.
+	// Offset and Size give the range that is sent. All is the size of the complete file.
 	Offset, Size, All int64
-	// Body is the part itself, in memory that does not change, or Source is open at Offset, for an
-	// engine that is Full. The machine closes it.
+	// Either Body or Source provides the content. Body holds the range in memory that never
+	// changes. Source is the open file, positioned at Offset; it requires an engine with
+	// Env.AllFeatures, and the machine closes it.
 	Body   []byte
 	Source *os.File
 }
 
-// serve sends the plan's file.
-func (m *Machine) serve() {
+// serveFile responds with the file that the Router has put into the plan.
+func (m *Machine) serveFile() {
 	env, f := m.env, &m.File
-	env.Config.Gate.Refused(f.Status)
-	m.closing = !m.body.done || !m.req.KeepAlive() || env.Stopping || env.Config.Gate.Crowded()
-	m.linger = true
+	env.Config.Gate.CountOwnResponse(f.Status)
+	closing := !m.body.done || !m.req.KeepAlive() || env.Stopping || env.Config.Gate.Crowded()
+	m.afterResponse = lingerIf(closing)
 	m.Record.Status, m.Record.End = f.Status, EndOK
-	m.toC.open(env.toClient)
-	before := len(m.toC.a)
-	m.toC.a = f.appendHead(m.toC.a, env.clock.At(env.Now), m.id, m.closing, m.req.Minor())
+	m.toClient.prepare(env.toClient)
+	before := len(m.toClient.buf)
+	m.toClient.buf = f.appendHeaders(m.toClient.buf, env.dates.At(env.Now), m.id, closing, m.req.Minor())
 	m.editResponse(before)
-	m.headAt(before)
-	m.stage, m.moved = ending, env.Now
+	m.trimSentPrefix(before)
+	m.stage, m.progressAt = stageFlushing, env.Now
 	m.actions |= SendClient
 	switch {
 	case m.req.Method == http1.HEAD || f.Size == 0:
-		f.close()
+		f.closeSource()
 	case f.Source != nil:
-		m.stage = filing
+		m.stage = stageSendingFile
 		m.actions |= SendFile
 	default:
 		m.Record.Out = f.Size
-		m.emit(f.Body)
+		m.queueBody(f.Body)
 	}
-	env.lend(&m.toC)
-	m.arm()
+	env.keepGrownBuffer(&m.toClient)
+	m.updateDeadline()
 }
 
-// appendHead appends the head of the response.
-func (f *File) appendHead(b, date, id []byte, closing bool, minor int) []byte {
+// appendHeaders appends the status line and the headers of the response.
+func (f *File) appendHeaders(b, date, id []byte, closing bool, minor int) []byte {
 	b = append(b, "HTTP/1.1 "...)
 	b = strconv.AppendInt(b, int64(f.Status), 10)
 	b = append(b, ' ')
@@ -91,13 +93,13 @@ func (f *File) appendHead(b, date, id []byte, closing bool, minor int) []byte {
 	return append(b, "\r\n\r\n"...)
 }
 
-// Close takes the response back.
+// Close discards the response and closes its file.
 func (f *File) Close() {
-	f.close()
+	f.closeSource()
 	*f = File{}
 }
 
-func (f *File) close() {
+func (f *File) closeSource() {
 	if f.Source != nil {
 		_ = f.Source.Close() // it was only read
 		f.Source = nil
@@ -107,8 +109,8 @@ func (f *File) close() {
 // FileSent reports that n bytes of the plan's file were written to the client.
 func (m *Machine) FileSent(n int64) {
 	m.Record.Out += n
-	if m.stage == filing && m.Record.Out == m.File.Size {
-		m.stage = ending
+	if m.stage == stageSendingFile && m.Record.Out == m.File.Size {
+		m.stage = stageFlushing
 		m.finish()
 	}
 }

@@ -44,9 +44,9 @@ func FuzzMachine(f *testing.F) {
 		}
 		w := newWorld(t, elaborate, "10.0.0.1:1", "10.0.0.2:1 idempotency=key", "10.0.0.3:1 retry=connect")
 		p := player{world: w, in: client, out: server}
-		if w.env.Full = len(program)%2 == 1; w.env.Full {
+		if w.env.AllFeatures = len(program)%2 == 1; w.env.AllFeatures {
 			w.env.Config.Compress = gzip
-			w.env.More = func() bool { return len(p.out) > 0 }
+			w.env.BackendHasMore = func() bool { return len(p.out) > 0 }
 		}
 		for _, step := range program {
 			if w.ended != 0 && w.ended != Idle {
@@ -122,7 +122,7 @@ func (p *player) step(b byte) {
 			w.send(part)
 		}
 	case 1, 9: // the server sends
-		if n = min(n*n+1, len(p.out)); n > 0 && w.cur != nil && m.WantServer() {
+		if n = min(n*n+1, len(p.out)); n > 0 && w.cur != nil && m.WantBackend() {
 			part := string(p.out[:n])
 			p.out = p.out[n:]
 			w.serve(part)
@@ -130,24 +130,24 @@ func (p *player) step(b byte) {
 	case 2:
 		w.clientRoom = n - 1
 	case 3:
-		if m.toC.size() > 0 && !idle {
+		if m.toClient.size() > 0 && !idle {
 			w.clientRoom = 3 * n
 			w.do(func() { w.writeClient() })
 		}
 	case 4:
 		w.serverRoom = n - 1
 	case 5:
-		if m.toS.size() > 0 && w.cur != nil {
+		if m.toBackend.size() > 0 && w.cur != nil {
 			w.serverRoom = 3 * n
 			w.do(func() { w.writeServer() })
 		}
 	case 6:
-		if w.cur != nil && m.WantServer() {
-			w.do(m.ServerEnded)
+		if w.cur != nil && m.WantBackend() {
+			w.do(m.BackendEnded)
 		}
 	case 7:
 		if w.cur != nil {
-			w.do(m.ServerFailed)
+			w.do(m.BackendFailed)
 		}
 	case 10:
 		w.later(time.Duration(n) * 4 * time.Second)
@@ -177,10 +177,10 @@ func (p *player) wait(n int) {
 	w := p.world
 	w.queue, w.pending, w.none = n&1 != 0, n&2 != 0, n&4 != 0
 	switch {
-	case w.m.stage == queued && n&8 != 0:
+	case w.m.stage == stageQueued && n&8 != 0:
 		w.queue = false
 		w.do(w.give)
-	case w.m.stage == connecting && n&8 != 0:
+	case w.m.stage == stageConnecting && n&8 != 0:
 		w.do(func() { w.connected(w.m.Record.Server) })
 	}
 }
@@ -208,9 +208,9 @@ func (p *player) requests(t *testing.T) {
 			if stdErr == nil && std.Header.Get("X-Forwarded-For") != "192.0.2.1" {
 				t.Fatalf("X-Forwarded-For %q", std.Header["X-Forwarded-For"])
 			}
-			var b body
+			var b requestBody
 			b.begin(&req)
-			used, err := b.take(raw[n:])
+			used, err := b.consume(raw[n:])
 			if err != nil || !b.done && c.kept {
 				t.Fatalf("kept: %v, body %v in %q", c.kept, err, raw)
 			}

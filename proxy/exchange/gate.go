@@ -8,26 +8,34 @@ import (
 	"time"
 )
 
-// Gate limits how many requests may be under way at once, over all engines and listeners. A
-// connection has a slot for its whole life, because it may have a request at any time; one of
-// HTTP/2 takes another slot for each further request that it has at once. When the Gate is
-// full, free slots go to those who wait in the order in which they asked, so that a busy
-// listener cannot starve the others. Make it with NewGate; safe for concurrent use.
+// Gate limits the number of concurrent requests across all engines and listeners. A connection
+// holds one slot for its entire life, because it may send a request at any time. An HTTP/2 or
+// HTTP/3 connection takes another slot for each additional concurrent request.
+//
+// When the Gate is full, freed slots go to the waiters in order of arrival, so a busy listener
+// cannot starve the others. A goroutine waits with Enter or Queue. An event loop cannot block, so
+// it uses TryEnter and is called back through Notify.
+//
+// After taking a slot, the caller either calls Accepted or CountRequest and later Leave, or returns
+// the unused slot with Cancel.
+//
+// Create a Gate with NewGate. It is safe for concurrent use.
 type Gate struct {
-	limit    int
-	open     atomic.Int64
-	peak     atomic.Int64
-	accepted atomic.Int64
-	refused  [6]atomic.Int64
-	waiting  atomic.Int64 // length of queue
-	freed    func()
+	limit          int
+	open           atomic.Int64 // slots in use by a connection or a request
+	peak           atomic.Int64
+	accepted       atomic.Int64
+	ownResponses   [6]atomic.Int64 // by status class
+	waiting        atomic.Int64    // length of queue
+	onSlotReserved func()
 
-	mu      sync.Mutex
-	easing  []chan struct{} // told when a queue begins
-	taken   int
-	queue   []Turn // nil: callers of TryEnter
-	asked   bool   // callers of TryEnter are in the queue
-	granted bool   // a slot is reserved for them
+	// mu guards the fields below.
+	mu               sync.Mutex
+	evictors         []chan struct{} // wake the calls of RunEvictions when a waiter arrives
+	taken            int             // slots in use or reserved
+	queue            []Turn          // waiters; one nil entry stands for all callers of TryEnter
+	tryEnterQueued   bool            // queue contains the nil entry
+	tryEnterReserved bool            // a slot is reserved for the next TryEnter
 }
 
 // NewGate returns a Gate with limit slots.
@@ -35,9 +43,9 @@ func NewGate(limit int) *Gate { return &Gate{limit: limit} }
 
 // Notify sets the function that is called once a slot is free after TryEnter returned
 // false. It must not block. Call Notify before the Gate is used.
-func (g *Gate) Notify(freed func()) { g.freed = freed }
+func (g *Gate) Notify(freed func()) { g.onSlotReserved = freed }
 
-// Crowded reports whether requests wait for a slot: closing a connection makes room.
+// Crowded reports whether anything is waiting for a slot, so that closing a connection would help.
 func (g *Gate) Crowded() bool { return g.waiting.Load() > 0 }
 
 // Full reports whether all slots are taken.
@@ -57,7 +65,7 @@ func (g *Gate) Enter(done <-chan struct{}) bool {
 	case <-turn:
 		return true
 	case <-done:
-		g.Quit(turn)
+		g.LeaveQueue(turn)
 		return false
 	}
 }
@@ -66,26 +74,29 @@ func (g *Gate) Enter(done <-chan struct{}) bool {
 func (g *Gate) TryTake() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.take()
+	return g.takeLocked()
 }
 
-// Turn is a place in the line for a slot. It is closed when the slot is there.
+// Turn is a place in the queue for a slot. The channel is closed when the waiter has been given a
+// slot.
 type Turn chan struct{}
 
-// Queue takes a slot and returns nil, or a place in the line.
+// Queue takes a free slot and returns nil. If there is no free slot, it returns a place in the
+// queue.
 func (g *Gate) Queue() Turn {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.take() {
+	if g.takeLocked() {
 		return nil
 	}
 	turn := make(Turn)
-	g.push(turn)
+	g.enqueueLocked(turn)
 	return turn
 }
 
-// Quit gives up a place in the line, or the slot that was given at the same moment.
-func (g *Gate) Quit(turn Turn) {
+// LeaveQueue gives up a place in the queue. If the waiter has just been given a slot, it frees that
+// slot.
+func (g *Gate) LeaveQueue(turn Turn) {
 	g.mu.Lock()
 	i := slices.Index(g.queue, turn)
 	if i >= 0 {
@@ -104,21 +115,21 @@ func (g *Gate) TryEnter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
-	case g.granted:
-		g.granted = false
+	case g.tryEnterReserved:
+		g.tryEnterReserved = false
 		return true
-	case g.take():
+	case g.takeLocked():
 		return true
 	}
-	if !g.asked {
-		g.asked = true
-		g.push(nil)
+	if !g.tryEnterQueued {
+		g.tryEnterQueued = true
+		g.enqueueLocked(nil)
 	}
 	return false
 }
 
-// take takes a slot unless none is free, or others wait for one. The caller holds mu.
-func (g *Gate) take() bool {
+// takeLocked takes a slot if one is free and the queue is empty. The caller must hold mu.
+func (g *Gate) takeLocked() bool {
 	if g.taken >= g.limit || len(g.queue) > 0 {
 		return false
 	}
@@ -126,46 +137,48 @@ func (g *Gate) take() bool {
 	return true
 }
 
-func (g *Gate) push(turn Turn) {
+func (g *Gate) enqueueLocked(turn Turn) {
 	g.queue = append(g.queue, turn)
 	g.waiting.Add(1)
-	for _, told := range g.easing {
+	for _, wake := range g.evictors {
 		select {
-		case told <- struct{}{}:
+		case wake <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// easeEvery is the time between two calls of Ease's function. The others are how many of them a
-// client may be idle, and take to read what was written at once.
+// evictionInterval is the time between two rounds of RunEvictions. An engine that does not track
+// time for each client counts rounds instead: a client is evicted after it has been idle for
+// IdleEvictionRounds, or has blocked a single write for WriteEvictionRounds.
 const (
-	easeEvery  = 100 * time.Millisecond
-	IdleRounds = int(Patience / easeEvery)
-	TakeRounds = int(5 * bodyPatience / easeEvery)
+	evictionInterval    = 100 * time.Millisecond
+	IdleEvictionRounds  = int(CrowdedIdleTimeout / evictionInterval)
+	WriteEvictionRounds = int(5 * crowdedBodyGrace / evictionInterval)
 )
 
-// Ease calls makeRoom again and again while the Gate is Crowded, until ctx ends: it closes
-// connections that do nothing, of which a single visitor can have as many as there are slots.
-func (g *Gate) Ease(ctx context.Context, makeRoom func()) {
-	told := make(chan struct{}, 1)
+// RunEvictions calls evict repeatedly whenever the Gate is crowded, until ctx ends. evict should
+// close idle and very slow connections, because a single client could otherwise occupy all slots
+// with them.
+func (g *Gate) RunEvictions(ctx context.Context, evict func()) {
+	wake := make(chan struct{}, 1)
 	g.mu.Lock()
-	g.easing = append(g.easing, told)
-	if len(g.queue) > 0 { // since before this call
-		told <- struct{}{}
+	g.evictors = append(g.evictors, wake)
+	if len(g.queue) > 0 { // the Gate was already crowded
+		wake <- struct{}{}
 	}
 	g.mu.Unlock()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-told:
+		case <-wake:
 		}
 		for g.Crowded() && ctx.Err() == nil {
-			makeRoom()
+			evict()
 			select {
 			case <-ctx.Done():
-			case <-time.After(easeEvery):
+			case <-time.After(evictionInterval):
 			}
 		}
 	}
@@ -174,11 +187,12 @@ func (g *Gate) Ease(ctx context.Context, makeRoom func()) {
 // Accepted counts a connection that has been accepted into a slot.
 func (g *Gate) Accepted() {
 	g.accepted.Add(1)
-	g.Begin()
+	g.CountRequest()
 }
 
-// Begin counts a further request of a connection, which has taken a slot.
-func (g *Gate) Begin() {
+// CountRequest counts an additional concurrent request of a connection. The request must have taken
+// a slot.
+func (g *Gate) CountRequest() {
 	open := g.open.Add(1)
 	for {
 		peak := g.peak.Load()
@@ -188,14 +202,14 @@ func (g *Gate) Begin() {
 	}
 }
 
-// Leave frees the slot of a connection, or of a further request, that has ended.
+// Leave frees the slot of a connection or of an additional request that has ended.
 func (g *Gate) Leave() {
 	g.open.Add(-1)
 	g.Cancel()
 }
 
-// Cancel frees a slot into which no connection was accepted. It goes to the listener that
-// has waited longest.
+// Cancel frees a slot that was taken but not counted with Accepted or CountRequest. The slot goes
+// to the first waiter, if there is one.
 func (g *Gate) Cancel() {
 	g.mu.Lock()
 	if len(g.queue) == 0 {
@@ -209,31 +223,31 @@ func (g *Gate) Cancel() {
 	if next != nil {
 		close(next)
 	} else {
-		g.asked, g.granted = false, true
+		g.tryEnterQueued, g.tryEnterReserved = false, true
 	}
 	g.mu.Unlock()
-	if next == nil && g.freed != nil {
-		g.freed()
+	if next == nil && g.onSlotReserved != nil {
+		g.onSlotReserved()
 	}
 }
 
-// Refused counts a response that the proxy made itself.
-func (g *Gate) Refused(status int) { g.refused[min(status/100, 5)].Add(1) }
+// CountOwnResponse counts a response that the proxy generated itself.
+func (g *Gate) CountOwnResponse(status int) { g.ownResponses[min(status/100, 5)].Add(1) }
 
-// Stats are sums over all clients.
+// Stats holds the counters of a Gate.
 type Stats struct {
-	Connections int64    // open now, with the further requests of those of HTTP/2
-	Peak        int64    // most at once
-	Limit       int64    // how many there may be at once
-	Accepted    int64    // ever
+	Connections int64    // open connections, plus additional requests over HTTP/2 and HTTP/3
+	Peak        int64    // the highest value of Connections
+	Limit       int64    // the number of slots
+	Accepted    int64    // connections accepted since the start
 	Own         [6]int64 // responses made by the proxy itself, by class: Own[4] counts 4xx
 }
 
-// Stats returns the current sums.
+// Stats returns the current counters.
 func (g *Gate) Stats() Stats {
 	s := Stats{Connections: g.open.Load(), Peak: g.peak.Load(), Limit: int64(g.limit), Accepted: g.accepted.Load()}
 	for i := range s.Own {
-		s.Own[i] = g.refused[i].Load()
+		s.Own[i] = g.ownResponses[i].Load()
 	}
 	return s
 }

@@ -87,7 +87,7 @@ func TestGateEasesAnOldQueue(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		eased := 0
-		go g.Ease(ctx, func() { eased++; g.Cancel() })
+		go g.RunEvictions(ctx, func() { eased++; g.Cancel() })
 		synctest.Wait()
 		if eased != 1 || !g.TryEnter() {
 			t.Errorf("made room %d times", eased)

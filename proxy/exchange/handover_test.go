@@ -34,7 +34,7 @@ func TestHandOverIsComplete(t *testing.T) {
 				w.send(p)
 			}
 			if len(c.backends) > 1 {
-				w.do(w.m.ServerEnded)
+				w.do(w.m.BackendEnded)
 			}
 			if w.ended != HandOver || string(w.m.Unread()) != strings.Join(c.pieces, "") {
 				t.Errorf("ended %d with %q", w.ended, w.m.Unread())
@@ -63,7 +63,7 @@ func TestKeyPreventsHandOver(t *testing.T) {
 			if !strings.Contains(w.asked(0), "Idempotency-Key: ") {
 				t.Fatalf("asked %q", w.asked(0))
 			}
-			w.do(w.m.ServerEnded)
+			w.do(w.m.BackendEnded)
 			if got := w.ended == HandOver; got != c.handedOver {
 				t.Errorf("handed over: %v, the client got %q", got, w.received())
 			}

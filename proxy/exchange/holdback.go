@@ -2,48 +2,54 @@ package exchange
 
 import "time"
 
-// If a server's process ends within a response, the client has a part of it. Many servers write head and body
-// apart, so a short response is held back until it is whole: if the connection ends before, the request is sent to
-// another server.
+// Many backends write the headers and the body of a response separately. If such a backend dies
+// between the two writes and the proxy has already forwarded the headers, the client gets a
+// truncated response. The proxy therefore holds a short response back until it is complete. If the
+// connection ends first, the request can be retried on another backend.
 const (
-	// heldBack is the largest response with its head that is held back.
-	heldBack = 16 << 10
-	// heldFor is for how long. What takes longer may be a stream, whose beginning must reach the client.
-	heldFor = 50 * time.Millisecond
+	// maxHeldBackSize is the size of the largest response that is held back, including its headers.
+	maxHeldBackSize = 16 << 10
+	// maxHoldBackTime limits the delay. A slower response may be a stream whose beginning must
+	// reach the client.
+	maxHoldBackTime = 50 * time.Millisecond
 )
 
-// final handles a final response, whose head is buf[:n]. buf is all that has come of it.
-func (m *Machine) final(buf []byte, n int) {
-	w := &m.reply
+// handleFinalResponse holds back or forwards a final (not 1xx) response. buf contains all that has
+// arrived, and buf[:n] are the headers.
+func (m *Machine) handleFinalResponse(buf []byte, n int) {
+	w := &m.respBody
 	w.kind, w.left = m.resp.Body(m.req.Method)
-	if w.left > int64(len(buf)-n) && m.holdsBack(buf, n) {
-		m.interim()
+	if w.left > int64(len(buf)-n) && m.holdBack(buf, n) {
+		m.sendInterim()
 		return
 	}
-	m.answer(buf, n)
+	m.startResponse(buf, n)
 }
 
-// holdsBack reports whether an incomplete response waits for its rest.
-func (m *Machine) holdsBack(buf []byte, n int) bool {
+// holdBack reports whether an incomplete response should wait for its remainder, and saves the
+// response if so. Waiting is useful only if the request could be retried.
+func (m *Machine) holdBack(buf []byte, n int) bool {
 	r := &m.Record
-	if m.held > 0 {
-		return m.env.Now < r.Answered.After(heldFor)
+	if m.response == responseHeldBack {
+		return m.env.Now < r.Answered.After(maxHoldBackTime)
 	}
-	if int64(n)+m.reply.left > heldBack || !m.body.done || m.unsent || m.toS.size() > 0 || m.resp.Streams(buf) {
+	requestSent := m.body.done && !m.uploadAborted && m.toBackend.size() == 0
+	if int64(n)+m.respBody.left > maxHeldBackSize || !requestSent || m.resp.Streams(buf) {
 		return false
 	}
-	t, b := m.tries, r.Server.Backend()
-	t.failure, t.whole = FailedCut, !m.body.over
-	if !m.env.Config.Retry.again(&t, m.req.Method, b.Keyed, b.ConnectOnly) {
+	t, b := m.attempts, r.Server.Backend()
+	t.failure, t.bodyAvailable = FailedCut, !m.body.dropped
+	if !m.env.Config.Retry.allowsRetry(&t, m.req.Method, b.Keyed, b.ConnectOnly) {
 		return false
 	}
-	m.up = append(m.up[:0], buf...)
-	m.held, r.Answered = n, m.env.Now
+	m.respBuf = append(m.respBuf[:0], buf...)
+	m.response, m.heldHeaderSize = responseHeldBack, n
+	r.Answered = m.env.Now
 	return true
 }
 
-// release sends what has come of a response that was held back.
-func (m *Machine) release() {
-	m.toC.open(m.env.toClient)
-	m.answer(m.up, m.held)
+// releaseHeldBack starts to forward a response that has been held back, although it is incomplete.
+func (m *Machine) releaseHeldBack() {
+	m.toClient.prepare(m.env.toClient)
+	m.startResponse(m.respBuf, m.heldHeaderSize)
 }

@@ -28,7 +28,7 @@ func TestShortResponseIsHeldBack(t *testing.T) {
 		if got := w.received(); got != hints {
 			t.Errorf("%s: the client has got %q", name, got)
 		}
-		w.do(w.m.ServerEnded)
+		w.do(w.m.BackendEnded)
 		w.serve(hello)
 		r := w.last()
 		if got := w.received(); got != hello || r.End != EndOK || r.Retries != 1 || r.FailedCount != 1 || r.Failed[0].Failure != FailedCut {
@@ -44,26 +44,26 @@ func TestShortResponseIsHeldBack(t *testing.T) {
 // TestHeldBackResponseIsPassedOn: the client gets it once it is whole, after a short time, or if no other
 // server can answer.
 func TestHeldBackResponseIsPassedOn(t *testing.T) {
-	w := newWorld(t, nil).send(get).serve(unfinished).later(heldFor - time.Millisecond)
+	w := newWorld(t, nil).send(get).serve(unfinished).later(maxHoldBackTime - time.Millisecond)
 	if got := w.received(); got != "" {
 		t.Errorf("early: %q", got)
 	}
 	if got := w.serve("o").received(); got != hello || w.ended != Idle || !w.conns[0].kept {
 		t.Errorf("whole: %q", got)
 	}
-	w = newWorld(t, nil).send(get).serve(unfinished).later(heldFor)
+	w = newWorld(t, nil).send(get).serve(unfinished).later(maxHoldBackTime)
 	if got := w.received(); got != unfinished {
 		t.Errorf("late: %q", got)
 	}
-	if got := w.serve("o").received(); got != "o" || w.ended != Idle || w.last().Done.Sub(w.last().Answered) != heldFor {
+	if got := w.serve("o").received(); got != "o" || w.ended != Idle || w.last().Done.Sub(w.last().Answered) != maxHoldBackTime {
 		t.Errorf("its rest: %q, %+v", got, w.last())
 	}
 	for name, budget := range map[string]*RetryBudget{"no budget": NewRetryBudget(0, 0), "died again": nil} {
 		w := newWorld(t, func(c *Config) { c.Budget = budget }).send(get).serve(unfinished)
-		w.do(w.m.ServerFailed)
+		w.do(w.m.BackendFailed)
 		if budget == nil {
 			w.serve(unfinished)
-			w.do(w.m.ServerFailed)
+			w.do(w.m.BackendFailed)
 		}
 		if got := w.received(); got != unfinished || w.ended != Close || w.last().End != EndTruncated {
 			t.Errorf("%s: %q, %+v", name, got, w.last())
@@ -76,7 +76,7 @@ func TestHeldBackResponseIsPassedOn(t *testing.T) {
 func TestResponseIsNotHeldBack(t *testing.T) {
 	const ok = "HTTP/1.1 200 OK\r\nDate: d\r\n"
 	for _, c := range []struct{ name, request, response string }{
-		{"long", get, fmt.Sprintf("%sContent-Length: %d\r\n\r\nabc", ok, heldBack)},
+		{"long", get, fmt.Sprintf("%sContent-Length: %d\r\n\r\nabc", ok, maxHeldBackSize)},
 		{"POST", post, ok + "Content-Length: 9\r\n\r\nabc"},
 		{"chunked", get, ok + "Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n"},
 		{"until the end of the connection", get, ok + "\r\nabc"},

@@ -25,7 +25,7 @@ var moments = []struct {
 	{"half a response head", func(w *world) { w.send(get).serve(hello[:20]) }},
 	{"after a 103", func(w *world) { w.send(get).serve("HTTP/1.1 103 E\r\n\r\n") }},
 	{"response held back", func(w *world) { w.send(get).serve(unfinished) }},
-	{"response body", func(w *world) { w.send(get).serve(unfinished).later(heldFor) }},
+	{"response body", func(w *world) { w.send(get).serve(unfinished).later(maxHoldBackTime) }},
 	{"chunked response", func(w *world) {
 		w.send(get).serve("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhel")
 	}},
@@ -34,7 +34,7 @@ var moments = []struct {
 		w.send("GET / HTTP/1.0\r\n\r\n").serve("HTTP/1.1 200 OK\r\n\r\nhel")
 	}},
 	{"early response body", func(w *world) { w.send(post[:len(post)-1]).serve(unfinished) }},
-	{"response body to a slow client", func(w *world) { w.send(get); w.clientRoom = 20; w.serve(unfinished).later(heldFor) }},
+	{"response body to a slow client", func(w *world) { w.send(get); w.clientRoom = 20; w.serve(unfinished).later(maxHoldBackTime) }},
 	{"whole response to a slow client", func(w *world) { w.send(get); w.clientRoom = 20; w.serve(hello) }},
 	{"lingering", func(w *world) { w.send("bad\r\n\r\n") }},
 }
@@ -48,24 +48,24 @@ var interruptions = []struct {
 	{"client gone", func(w *world) { w.do(w.m.ClientFailed) }},
 	{"server ends", func(w *world) {
 		if w.cur != nil {
-			w.do(w.m.ServerEnded)
+			w.do(w.m.BackendEnded)
 		}
 	}},
 	{"server gone", func(w *world) {
 		if w.cur != nil {
-			w.do(w.m.ServerFailed)
+			w.do(w.m.BackendFailed)
 		}
 	}},
 	{"server gone, then client", func(w *world) {
 		w.pending = true // a second attempt gets no connection
 		if w.cur != nil {
-			w.do(w.m.ServerFailed)
+			w.do(w.m.BackendFailed)
 		}
 		w.do(w.m.ClientFailed)
 	}},
 	{"client gone, then server", func(w *world) {
 		w.do(w.m.ClientFailed)
-		w.do(w.m.ServerFailed) // must have no effect
+		w.do(w.m.BackendFailed) // must have no effect
 	}},
 	{"time is over", func(w *world) { w.later(w.m.Deadline().Sub(w.env.Now)) }},
 	{"cut", func(w *world) { w.do(w.m.Cut) }},
@@ -163,7 +163,7 @@ func TestAnswerAfterFailedWrite(t *testing.T) {
 			w.serve(c.answer)
 		}
 		if w.cur != nil {
-			w.do(w.m.ServerFailed)
+			w.do(w.m.BackendFailed)
 		}
 		got := w.received()
 		if statusOf(got) != c.status || !strings.Contains(got, "Connection: close\r\n") || !w.halfClosed {
@@ -207,17 +207,17 @@ func TestLingering(t *testing.T) {
 // TestDawdles: which clients lose their slot while others wait for one, after which time.
 func TestDawdles(t *testing.T) {
 	want := map[string]time.Duration{
-		"reading": Patience, "lingering": Patience, "uploading": bodyPatience, "response body to a slow client": bodyPatience,
-		"whole response to a slow client": bodyPatience,
+		"reading": CrowdedIdleTimeout, "lingering": CrowdedIdleTimeout, "uploading": crowdedBodyGrace, "response body to a slow client": crowdedBodyGrace,
+		"whole response to a slow client": crowdedBodyGrace,
 	}
 	for _, moment := range moments {
 		w := newWorld(t, nil)
 		moment.reach(w)
-		for _, d := range []time.Duration{0, Patience, 100 * time.Millisecond, bodyPatience, time.Second} {
+		for _, d := range []time.Duration{0, CrowdedIdleTimeout, 100 * time.Millisecond, crowdedBodyGrace, time.Second} {
 			w.env.Now = w.env.Now.After(d)
 			after := w.env.Now.Sub(w.m.Record.Start)
 			limit, some := want[moment.name]
-			if got := w.m.Dawdles(); w.ended == 0 && got != (some && after > limit) {
+			if got := w.m.ClientTooSlow(); w.ended == 0 && got != (some && after > limit) {
 				t.Errorf("%s: %v after %v", moment.name, got, after)
 			}
 		}
@@ -226,7 +226,7 @@ func TestDawdles(t *testing.T) {
 	// A slow line is none of them.
 	w := newWorld(t, nil).send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 100000\r\n\r\n")
 	for range 20 {
-		if w.later(time.Second).send(strings.Repeat("x", 1000)); w.m.Dawdles() {
+		if w.later(time.Second).send(strings.Repeat("x", 1000)); w.m.ClientTooSlow() {
 			t.Fatal("a slow upload counts as none")
 		}
 	}
@@ -237,7 +237,7 @@ func TestDawdles(t *testing.T) {
 func TestTimeLimits(t *testing.T) {
 	for name, want := range map[string]time.Duration{
 		"reading": 10 * time.Second, "queued": 5 * time.Second, "connecting": 5 * time.Second, "pausing": 125 * time.Millisecond,
-		"uploading": 30 * time.Second, "waiting": 30 * time.Second, "response held back": heldFor, "response body": time.Hour, "response body to a slow client": 30 * time.Second,
+		"uploading": 30 * time.Second, "waiting": 30 * time.Second, "response held back": maxHoldBackTime, "response body": time.Hour, "response body to a slow client": 30 * time.Second,
 		"early response body": 30 * time.Second, "lingering": lingerTime,
 	} {
 		for _, moment := range moments {
@@ -281,7 +281,7 @@ func TestTimeLimitsOfARoute(t *testing.T) {
 	if got := w.m.Deadline().Sub(w.env.Now); got != time.Minute {
 		t.Errorf("waiting: %v", got)
 	}
-	w.serve(unfinished).later(heldFor)
+	w.serve(unfinished).later(maxHoldBackTime)
 	if got := w.m.Deadline().Sub(w.env.Now); got != 2*time.Minute {
 		t.Errorf("response body: %v", got)
 	}

@@ -6,22 +6,22 @@ import (
 	"strconv"
 )
 
-// Keys generates Idempotency-Keys: 96 random bits and the number of the request. Make it
-// with NewKeys; not safe for concurrent use.
-type Keys struct {
+// KeyGenerator generates values for the Idempotency-Key header: 96 random bits followed by a
+// counter. Create it with NewKeyGenerator. It is not safe for concurrent use.
+type KeyGenerator struct {
 	prefix string
 	next   uint64
 }
 
-// NewKeys returns a generator whose keys no other one repeats.
-func NewKeys() *Keys {
+// NewKeyGenerator returns a generator whose keys differ from the keys of every other generator.
+func NewKeyGenerator() *KeyGenerator {
 	var b [12]byte
-	_, _ = rand.Read(b[:]) // never fails: crypto/rand ends the process instead
-	return &Keys{prefix: hex.EncodeToString(b[:]) + "-"}
+	_, _ = rand.Read(b[:]) // crypto/rand crashes the process rather than return an error
+	return &KeyGenerator{prefix: hex.EncodeToString(b[:]) + "-"}
 }
 
 // Append appends the next key.
-func (k *Keys) Append(dst []byte) []byte {
+func (k *KeyGenerator) Append(dst []byte) []byte {
 	k.next++
 	dst = append(dst, k.prefix...)
 	return strconv.AppendUint(dst, k.next, 36)

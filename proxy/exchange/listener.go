@@ -5,19 +5,20 @@ import (
 	"slices"
 )
 
-// Listener tells where a client has connected. Engines pass it on with each client; nil is one
-// without a name.
+// Listener describes the listener to which a client has connected. The engines pass it along with
+// each client. A nil *Listener is an unnamed listener with default settings.
 type Listener struct {
-	// Name is the configured one (empty: none), Port the port, or the path of a Unix socket.
+	// Name is the configured name and may be empty. Port is the port number, or the path of a Unix
+	// socket.
 	Name, Port string
-	// Announced are the networks of proxies whose connections begin with a PROXY protocol header
-	// (nil: those of Config; empty: none).
+	// Announced lists the networks of proxies whose connections begin with a PROXY protocol header.
+	// If it is nil, Config.Announced applies; an empty list means none.
 	Announced []netip.Prefix
-	// Extra are field lines that are added to responses, such as Alt-Svc (empty: none).
+	// Extra holds complete header lines that are added to responses, such as Alt-Svc.
 	Extra string
 }
 
-// Is reports whether l has this name or port.
+// Is reports whether text is the name or the port of l.
 func (l *Listener) Is(text string) bool {
 	return l != nil && text != "" && (text == l.Name || text == l.Port)
 }

@@ -8,336 +8,387 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// Actions are what the engine must do, in the order of the constants.
+// Actions is a set of things that the engine must do. The engine performs them in the order of the
+// constants.
 type Actions uint16
 
 const (
-	// SendServer: write Outgoing(true) and call ServerSent or ServerFailed.
-	SendServer Actions = 1 << iota
-	// SendClient: write Outgoing(false) and call ClientSent or ClientFailed.
+	// SendBackend: write BackendOutput, then call BackendSent or BackendSendFailed.
+	SendBackend Actions = 1 << iota
+	// SendClient: write ClientOutput, then call ClientSent or ClientFailed.
 	SendClient
-	// KeepServer: the server's connection is free for the next request; give
-	// the slot back.
-	KeepServer
-	// DropServer: close the server's connection or stop making it, leave the
-	// queue and give the slot back, as far as the request has any of them.
-	DropServer
+	// KeepBackend: keep the backend connection for another request, and release the backend's slot.
+	KeepBackend
+	// DropBackend: close the backend connection or stop connecting, leave the queue, and release
+	// the backend's slot, whichever applies.
+	DropBackend
 	// Finish: store Record, then call Finished.
 	Finish
-	// Pick: pick one of Set's servers and call Picked, Queued or NoServer.
+	// Pick: pick a backend from Set, then call Picked, Queued or NoBackend.
 	Pick
-	// Connect: take a kept connection to the server, a new one if Fresh, and
-	// call Connected, ConnectFailed or ConnectImpossible.
+	// Connect: take an idle connection to the backend, or open a new one if there is none or if
+	// NeedsNewConn is true. Then call Connected, ConnectFailed or ConnectImpossible.
 	Connect
-	// Tunnel: pass bytes both ways between the client, beginning with Outgoing(true) and
-	// Behind, and the server until both have ended, and call TunnelEnded.
+	// Tunnel: write BackendOutput and AfterRequest to the backend, copy bytes in both directions
+	// until both have ended, then call TunnelEnded.
 	Tunnel
-	// SendFile: write the plan's File to the client, and call FileSent.
+	// SendFile: write the plan's File to the client, then call FileSent.
 	SendFile
-	// HandOver: give the connection and Unread to an engine that can serve the
-	// request. The machine is done.
+	// HandOver: pass the connection and Unread to the code that can serve the request, which is
+	// package perconn or its HTTP/2 server. The machine is done.
 	HandOver
-	// Idle: nothing is under way; the machine is not needed before the next
-	// bytes, and is to be begun again then.
+	// Idle: the connection is between requests. The engine may use the machine for another client,
+	// and must call Begin when the next bytes arrive.
 	Idle
-	// HalfClose: shut the sending side of the client's connection down.
+	// HalfClose: shut down the sending side of the client connection.
 	HalfClose
-	// Close: close the client's connection. The machine is done.
+	// Close: close the client connection. The machine is done.
 	Close
-	// Abort: close the client's connection with a reset: a truncated body that ends
-	// with the connection must not look complete.
+	// Abort: close the client connection with a reset. Without it, a truncated body that is
+	// delimited by the end of the connection would look complete. The machine is done.
 	Abort
 )
 
-// Env is what the machines of one worker share. The worker sets Now before each event.
+// Env holds what the machines of one worker share. A worker is an event loop or a goroutine of
+// package perconn. It must set Now before each event.
 type Env struct {
-	// Config is what was configured, defaults filled in.
+	// Config is the configuration, with defaults filled in.
 	Config *Config
 	// Now is the time of the event.
 	Now rawconn.Instant
-	// Stopping is set once the proxy shuts down: responses announce the end of their
-	// connection.
+	// Stopping is true once the proxy is shutting down. Responses then carry Connection: close.
 	Stopping bool
-	// Full is set for an engine that can do more than HTTP/1.1 over TCP: it makes
-	// tunnels and connections to servers that are Special. Without it such requests
-	// are handed over.
-	Full bool
-	// More reports whether the server has sent more than the machine got so far.
-	// It is called only if responses are compressed.
-	More func() bool
-	// Keys makes Idempotency-Keys, IDs the ids of requests.
-	Keys *Keys
+	// AllFeatures is true for an engine that supports tunnels, open files, and backends that need
+	// more than HTTP/1.1 over TCP (see upstream.Backend.Special). Without it, the machine asks for
+	// such requests to be handed over.
+	AllFeatures bool
+	// BackendHasMore reports whether more data from the backend can be read without waiting. It is
+	// called only if responses are compressed.
+	BackendHasMore func() bool
+	// Keys generates Idempotency-Key values, and IDs generates request IDs.
+	Keys *KeyGenerator
 	IDs  IDs
 	// Jitter returns a random number below its argument, to spread retries over time.
 	Jitter func(int64) int64
 
-	clock    Clock
-	toServer []byte // shared memory of output
-	toClient []byte
-	fwd      http1.Forward
-	query    Query
-	reply    http1.Reply
-	extra    []byte // of a response's head
+	dates DateCache
+
+	// The remaining fields are scratch space, which is valid during one event only. Sharing it
+	// avoids allocations and keeps each Machine small.
+	toBackend []byte
+	toClient  []byte
+	fwd       http1.Forward
+	query     Query
+	reply     http1.Reply
+	extra     []byte // header lines to add to a response
 }
 
+// stage is the step that a request has reached. The package comment has the transitions.
 type stage uint8
 
 const (
-	idle stage = iota
-	reading
-	choosing
-	queued
-	connecting
-	pausing
-	working
-	tunneling
-	filing
-	ending
-	lingering
-	over
+	stageIdle           stage = iota // between requests
+	stageReadingHeaders              // reading the request line and the headers
+	stagePicking                     // the engine is picking a backend
+	stageQueued                      // waiting for a backend with a free slot
+	stageConnecting                  // the engine is connecting to the backend
+	stageRetryPause                  // waiting before a retry on the backend that has just failed
+	stageForwarding                  // passing the request and the response
+	stageTunneling                   // the engine is copying bytes after a 101 response
+	stageSendingFile                 // the engine is sending a static file
+	stageFlushing                    // writing the rest of the response, then storing the record
+	stageLingering                   // discarding the client's input before the connection is closed
+	stageDone                        // the connection has been closed or handed over
 )
 
-// Machine decides for one client connection, which has at most one request under way. The
-// zero value is ready for Begin.
+// responseState is the progress of the backend's response in the current attempt.
+type responseState uint8
+
+const (
+	// responseNone means that the backend has sent nothing.
+	responseNone responseState = iota
+	// responseStarted means that bytes have arrived, but not yet the complete headers of a final
+	// response.
+	responseStarted
+	// responseHeldBack means that respBuf holds the beginning of a short response, which is
+	// waiting for its remainder.
+	responseHeldBack
+	// responseForwarding means that the final response is being sent to the client. A retry is no
+	// longer possible.
+	responseForwarding
+)
+
+// afterResponse says what happens to the client connection when the response has been written.
+type afterResponse uint8
+
+const (
+	thenKeepAlive afterResponse = iota // wait for the next request
+	thenClose                          // close the connection
+	thenLinger                         // discard what the client still sends, then close
+	thenAbort                          // close the connection with a reset
+)
+
+// lingerIf returns thenLinger if closing is true, and thenKeepAlive otherwise.
+func lingerIf(closing bool) afterResponse {
+	if closing {
+		return thenLinger
+	}
+	return thenKeepAlive
+}
+
+// Machine makes the decisions for one client connection, or for one stream of HTTP/2 or HTTP/3. It
+// handles one request at a time. The zero value is ready for Begin.
 type Machine struct {
-	// Record is complete when Finish is ordered.
+	// Record is complete when TakeActions returns Finish.
 	Record Record
-	// Plan is valid once Pick is ordered.
+	// Plan is valid once TakeActions has returned Pick.
 	Plan
-	// Secure is set for requests over TLS, HTTP2 for those in HTTP/2 and HTTP/3, HTTP3 for the latter. Set them before
-	// Begin; Trim clears them.
+	// Secure is true for requests over TLS. HTTP2 is true for both HTTP/2 and HTTP/3, and HTTP3
+	// only for HTTP/3. The engine sets these fields before Begin, and Reset clears them.
 	Secure, HTTP2, HTTP3 bool
-	// Listener is where the client has connected; set and cleared like Secure.
+	// Listener is the listener to which the client has connected. It is set and cleared like
+	// Secure.
 	Listener *Listener
 
 	env     *Env
-	ip      []byte // of the client
-	trusted bool
+	ip      []byte // the client's address as text
+	trusted bool   // the client is a trusted proxy
 
-	stage   stage
-	actions Actions
-	limit   rawconn.Instant
-	moved   rawconn.Instant // last progress of the bodies
-	whole   rawconn.Instant // when all of the request had been sent
-	ended   bool            // the client sends nothing more
-	unsent  bool            // a write to the server failed, perhaps after a part
-	closing bool            // the client's connection ends with this answer
-	linger  bool            // ... after what the client still sends has been read
-	reset   bool            // ... with a reset
-	answers bool            // a part of the final response has been sent to the client
-	early   bool            // the client has got the beginning of the next head
-	cut     bool            // the last head was sent without its beginning
-	spoke   bool            // the server has sent something
-	held    int             // size of the head of a response that is held back in up; 0: none is
-	upgrade bool            // the client asks for another protocol
-	stream  bool            // both sides may be silent for as long as they like
-	left    int             // bytes to discard while lingering
+	stage         stage
+	response      responseState
+	afterResponse afterResponse
+	statusPrefix  statusPrefixState
 
-	in     []byte // from the client: head, the body that came with it, the next requests
-	head   int    // size of the head in it
-	inBody int    // size of the body in it
+	// These conditions are independent of each other and of the states above.
+	clientEOF     bool // the client has closed its sending side
+	uploadAborted bool // the rest of the request will not be sent to the backend
+	wantsUpgrade  bool // the request asks to switch protocols
+	streaming     bool // both sides may be silent for any length of time
 
-	req   http1.Request
-	resp  http1.Response
-	body  body
-	reply relay
-	up    []byte // incomplete head of a response, or one that is held back
-	key   []byte // Idempotency-Key for servers that need one
-	tries tries
-	toS   output
-	toC   output
+	actions       Actions         // not yet taken by the engine
+	deadline      rawconn.Instant // 0 for none
+	progressAt    rawconn.Instant // when data last moved in either direction
+	requestSentAt rawconn.Instant // when the backend had been sent the complete request
+	lingerBudget  int             // bytes that may still be discarded while lingering
+
+	// in holds input from the client: headerSize bytes of request headers, bodyInBuffer bytes of
+	// the body that arrived with them, and then any pipelined requests.
+	in           []byte
+	headerSize   int
+	bodyInBuffer int
+
+	req            http1.Request
+	body           requestBody
+	idempotencyKey []byte // for backends that deduplicate requests; the same in every attempt
+	attempts       attempts
+
+	resp           http1.Response
+	respBody       responseBody
+	respBuf        []byte // incomplete response headers, or a response that is held back
+	heldHeaderSize int    // size of the headers in respBuf, in the state responseHeldBack
+
+	toBackend output
+	toClient  output
 }
 
-// lingerBytes and lingerTime limit what is read from a client after the last response on
-// its connection: closing with unread bytes resets the connection, and the reset can
-// overtake the response (RFC 9112 section 9.6).
+// lingerBytes and lingerTime limit how much is read and discarded after the last response on a
+// connection. Closing a socket with unread input sends a reset, which can destroy the response
+// before the client has read it (RFC 9112 section 9.6).
 const (
 	lingerBytes = 1 << 20
 	lingerTime  = 2 * time.Second
 )
 
-// Begin prepares m for the first bytes of a request from the client at ip, which must
-// not change until the request has ended.
+// Begin prepares m for the first bytes of a request. ip is the client's address as text, and must
+// not change until the request has ended. trusted says whether the client is a trusted proxy.
 func (m *Machine) Begin(env *Env, ip []byte, trusted bool) {
 	m.env, m.ip, m.trusted = env, ip, trusted
-	m.in, m.ended, m.actions = m.in[:0], false, 0
-	m.begin()
-}
-
-func (m *Machine) begin() {
-	m.stage = reading
-	m.Record = Record{Client: m.ip, Start: m.env.Now, HTTP2: m.HTTP2, HTTP3: m.HTTP3}
-	m.limit = m.env.Now.After(m.env.Config.Timeouts.Head)
-	m.head, m.inBody = 0, 0
-	m.unsent, m.closing, m.linger, m.reset, m.answers, m.early = false, false, false, false, false, false
-	m.req.Reset(m.env.Config.Limits)
-	m.Plan.Forget()
-}
-
-// Take returns the actions that are due, and clears them.
-func (m *Machine) Take() Actions {
-	o := m.actions
+	m.in = m.in[:0]
+	m.clientEOF = false
 	m.actions = 0
-	return o
+	m.beginRequest()
 }
 
-// Deadline is when Expired is to be called, 0 for never.
-func (m *Machine) Deadline() rawconn.Instant { return m.limit }
-
-// Outgoing returns what is to be written to the server or the client: a, then b.
-func (m *Machine) Outgoing(server bool) (a, b []byte) {
-	if server {
-		return m.toS.a, m.toS.b
-	}
-	return m.toC.a, m.toC.b
+func (m *Machine) beginRequest() {
+	m.stage = stageReadingHeaders
+	m.Record = Record{Client: m.ip, Start: m.env.Now, HTTP2: m.HTTP2, HTTP3: m.HTTP3}
+	m.deadline = m.env.Now.After(m.env.Config.Timeouts.Head)
+	m.headerSize, m.bodyInBuffer = 0, 0
+	m.uploadAborted = false
+	m.response = responseNone
+	m.afterResponse = thenKeepAlive
+	m.statusPrefix = prefixNotSent
+	m.req.Reset(m.env.Config.Limits)
+	m.Plan.clearForNextRequest()
 }
 
-// Fresh reports whether the request needs a new connection: it already failed on a kept
-// one, and the server has probably closed the others too.
-func (m *Machine) Fresh() bool { return m.tries.seen() }
+// TakeActions returns the pending actions and clears them.
+func (m *Machine) TakeActions() Actions {
+	actions := m.actions
+	m.actions = 0
+	return actions
+}
 
-// Repeatable reports whether the request may be sent again if the connection to its
-// server ends without an answer. If not, a kept connection is worth a second look.
-func (m *Machine) Repeatable() bool { return m.body.hold }
+// Deadline returns the time at which the engine must call Expired, or 0 for never.
+func (m *Machine) Deadline() rawconn.Instant { return m.deadline }
 
-// Bodiless reports whether the response had no body only because HTTP forbids one. Faulty
-// servers send it all the same, so a kept connection is worth a second look.
+// BackendOutput returns the bytes to write to the backend: a, followed by b.
+func (m *Machine) BackendOutput() (a, b []byte) { return m.toBackend.buf, m.toBackend.tail }
+
+// ClientOutput returns the bytes to write to the client: a, followed by b.
+func (m *Machine) ClientOutput() (a, b []byte) { return m.toClient.buf, m.toClient.tail }
+
+// NeedsNewConn reports whether the request must not use an idle connection. That is the case after
+// it has failed on an established connection, because the backend has probably closed the others
+// too.
+func (m *Machine) NeedsNewConn() bool { return m.attempts.reachedBackend() }
+
+// Replayable reports whether the request may be retried if the backend connection ends without a
+// response. If not, the engine should check that an idle connection is still open before using it.
+func (m *Machine) Replayable() bool { return m.body.replayable }
+
+// Bodiless reports whether the response had no body only because HTTP forbids one. Faulty backends
+// send a body anyway, so the engine should check the connection for stray data before reusing it.
 func (m *Machine) Bodiless() bool { return m.resp.Bodiless(m.req.Method) }
 
-// Request returns the request's head and the bytes that it was parsed from.
+// Request returns the parsed request headers and the buffer from which they were parsed.
 func (m *Machine) Request() (*http1.Request, []byte) { return &m.req, m.in }
 
-// Unread returns all bytes of a request that is handed over, and what came behind it.
+// Unread returns all input for a request that is handed over, including any bytes after the
+// request.
 func (m *Machine) Unread() []byte { return m.in }
 
-// Behind returns the bytes that the client sent behind its request.
-func (m *Machine) Behind() []byte { return m.in[m.head+m.inBody:] }
+// AfterRequest returns the bytes that the client has sent after its request.
+func (m *Machine) AfterRequest() []byte { return m.in[m.headerSize+m.bodyInBuffer:] }
 
-// Uploaded reports whether the whole request body has been read from the client.
+// Uploaded reports whether the complete request body has been read from the client.
 func (m *Machine) Uploaded() bool { return m.body.done }
 
-// WantClient reports whether the client is to be read.
+// WantClient reports whether the engine should read from the client.
 func (m *Machine) WantClient() bool {
 	switch m.stage {
-	case reading, lingering:
+	case stageReadingHeaders, stageLingering:
 		return true
-	case working:
-		return !m.body.done && !m.unsent && m.toS.size() == 0
+	case stageForwarding:
+		return !m.body.done && !m.uploadAborted && m.toBackend.size() == 0
 	}
 	return false
 }
 
-// WantServer reports whether the server is to be read.
-func (m *Machine) WantServer() bool { return m.stage == working && m.toC.size() == 0 }
+// WantBackend reports whether the engine should read from the backend.
+func (m *Machine) WantBackend() bool { return m.stage == stageForwarding && m.toClient.size() == 0 }
 
-// Client handles bytes from the client. The caller may overwrite p afterwards.
-func (m *Machine) Client(p []byte) {
+// ClientData handles bytes from the client. The caller may overwrite p once it has performed the
+// resulting actions.
+func (m *Machine) ClientData(p []byte) {
 	switch m.stage {
-	case reading:
+	case stageReadingHeaders:
 		m.in = append(m.in, p...)
 		m.parse()
-	case lingering:
-		if m.left -= len(p); m.left < 0 {
-			m.end(Close)
+	case stageLingering:
+		m.lingerBudget -= len(p)
+		if m.lingerBudget < 0 {
+			m.stop(Close)
 		}
-	case working:
-		m.upload(p)
-	default: // unwanted at this stage: kept for the next request
+	case stageForwarding:
+		m.forwardRequestBody(p)
+	default: // not wanted in this stage; keep it for the next request
 		m.in = append(m.in, p...)
 	}
 }
 
-// preface is the first line from clients that speak HTTP/2 with prior knowledge (RFC 9113
+// http2Preface is the first line from a client that speaks HTTP/2 with prior knowledge (RFC 9113
 // section 3.3).
-const preface = "PRI * HTTP/2.0\r\n"
+const http2Preface = "PRI * HTTP/2.0\r\n"
 
-// parse continues with the head of a request, and starts the request once it is complete.
+// parse continues to parse the request headers, and routes the request once they are complete.
 func (m *Machine) parse() {
 	n, err := m.req.Parse(m.in)
 	switch {
-	case err != nil && bytes.HasPrefix(m.in, []byte(preface)):
-		m.end(HandOver)
+	case err != nil && bytes.HasPrefix(m.in, []byte(http2Preface)):
+		m.stop(HandOver)
 		return
 	case err != nil:
-		m.refuse(err)
+		m.rejectRequest(err)
 		return
 	case n == 0:
-		if m.ended {
-			m.end(Close) // the client left within the head
+		if m.clientEOF {
+			m.stop(Close) // the client left in the middle of the headers
 		}
 		return
 	}
-	m.head = n
-	m.upgrade = m.req.Upgrade(m.in) != nil
-	if m.upgrade && !m.env.Stopping && !m.env.Full {
-		m.end(HandOver)
+	m.headerSize = n
+	m.wantsUpgrade = m.req.Upgrade(m.in) != nil
+	if m.wantsUpgrade && !m.env.Stopping && !m.env.AllFeatures {
+		m.stop(HandOver)
 		return
 	}
 	c := m.env.Config
 	m.body.begin(&m.req)
-	if m.inBody, err = m.body.take(m.in[n:]); err != nil {
-		m.refuse(err)
+	m.bodyInBuffer, err = m.body.consume(m.in[n:])
+	if err != nil {
+		m.rejectRequest(err)
 		return
 	}
-	m.Record.In = int64(m.inBody)
+	m.Record.In = int64(m.bodyInBuffer)
 	if c.Budget != nil {
 		c.Budget.Request(m.env.Now.Sub(0))
 	}
-	m.key = m.key[:0]
-	m.tries = tries{}
-	// gRPC has time limits of its own, and its streams may begin with silence.
-	m.stream = m.HTTP2 && m.req.Method == http1.POST && m.req.Streams(m.in)
-	if m.upgrade && m.env.Stopping {
-		m.page(ErrStopping)
+	m.idempotencyKey = m.idempotencyKey[:0]
+	m.attempts = attempts{}
+	// gRPC has its own deadlines, and its streams may begin with silence.
+	m.streaming = m.HTTP2 && m.req.Method == http1.POST && m.req.Streams(m.in)
+	if m.wantsUpgrade && m.env.Stopping {
+		m.respondError(ErrStopping)
 		return
 	}
 	if m.req.Last() {
-		m.page(Last(m.req.Method))
+		m.respondError(maxForwardsResponse(m.req.Method))
 		return
 	}
 	m.route()
 }
 
-// route asks the Router where the request goes.
+// route asks the Router where the request goes, and acts on the plan.
 func (m *Machine) route() {
 	e := m.env
-	e.query = Query{Request: &m.req, Buf: m.in, Client: m.ip, Trusted: m.trusted, Secure: m.Secure, Listener: m.Listener, Plain: !e.Full, Now: e.Now}
+	e.query = Query{Request: &m.req, Buf: m.in, Client: m.ip, Trusted: m.trusted, Secure: m.Secure, Listener: m.Listener, Plain: !e.AllFeatures, Now: e.Now}
 	m.Plan.Make(e.Config, &e.IDs, &e.query, &m.Record)
 	switch {
 	case m.HandOver:
-		m.end(HandOver)
+		m.stop(HandOver)
 	case m.File.Status != 0:
-		m.serve()
+		m.serveFile()
 	case m.Set == nil:
-		m.page(m.Own)
+		m.respondError(m.Own)
 	case m.tooLarge():
-		m.page(ErrTooLarge)
+		m.respondError(ErrTooLarge)
 	default:
-		m.choose()
+		m.requestPick()
 	}
 }
 
-// upload forwards a part of the request body.
-func (m *Machine) upload(p []byte) {
-	used, err := m.body.take(p)
+// forwardRequestBody queues p, a part of the request body, for the backend.
+func (m *Machine) forwardRequestBody(p []byte) {
+	used, err := m.body.consume(p)
 	if err == nil && m.tooLarge() {
 		err = ErrTooLarge
 	}
 	if err != nil {
-		m.refuse(err)
+		m.rejectRequest(err)
 		return
 	}
 	if m.body.done {
-		m.in = append(m.in[:m.head+m.inBody], p[used:]...)
+		m.in = append(m.in[:m.headerSize+m.bodyInBuffer], p[used:]...)
 	}
-	m.body.passed(p[:used])
+	m.body.save(p[:used])
 	m.Record.In += int64(used)
-	m.moved = m.env.Now
-	m.toS.open(m.env.toServer)
-	m.toS.b = p[:used]
-	if m.toS.own {
-		m.toS.keep()
+	m.progressAt = m.env.Now
+	m.toBackend.prepare(m.env.toBackend)
+	m.toBackend.tail = p[:used]
+	if m.toBackend.isPrivate {
+		m.toBackend.makePrivate()
 	}
-	m.actions |= SendServer
-	m.arm()
+	m.actions |= SendBackend
+	m.updateDeadline()
 }

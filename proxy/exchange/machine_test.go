@@ -60,7 +60,7 @@ func TestSlowClient(t *testing.T) {
 		w.send(get)
 		w.clientRoom = 0
 		for rest := response; rest != ""; {
-			if w.m.WantServer() {
+			if w.m.WantBackend() {
 				n := min(len(rest), 50_000)
 				part := rest[:n]
 				rest = rest[n:]
@@ -96,7 +96,7 @@ func TestSlowServer(t *testing.T) {
 		}
 		w.serverRoom = 3_000
 		w.do(func() { w.writeServer() })
-		if rest == "" && w.m.toS.size() == 0 {
+		if rest == "" && w.m.toBackend.size() == 0 {
 			break
 		}
 	}
@@ -161,7 +161,7 @@ func TestRetries(t *testing.T) {
 			w.refuse = c.refuse
 			w.send(c.request)
 			if c.die {
-				w.do(w.m.ServerEnded)
+				w.do(w.m.BackendEnded)
 			}
 			if w.cur != nil {
 				w.serve(hello)
@@ -186,7 +186,7 @@ func TestReplayOfABody(t *testing.T) {
 		w := newWorld(t, nil)
 		w.send("PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n")
 		w.send("f0000\r\n").send(strings.Repeat("x", c.size))
-		w.do(w.m.ServerFailed)
+		w.do(w.m.BackendFailed)
 		if c.status == "200" {
 			if got := w.asked(1); strings.Count(got, "x") < c.size || got[:3] != "PUT" {
 				t.Errorf("sent again as %.80q", got)
@@ -204,7 +204,7 @@ func TestReplayOfABody(t *testing.T) {
 func TestKeyedReplay(t *testing.T) {
 	w := newWorld(t, nil, "10.0.0.1:1 idempotency=key", "10.0.0.2:1", "10.0.0.3:1 idempotency=key")
 	w.send(get)
-	w.do(w.m.ServerEnded)
+	w.do(w.m.BackendEnded)
 	w.serve(hello)
 	key := func(i int) string {
 		_, after, _ := strings.Cut(w.asked(i), "Idempotency-Key: ")
@@ -230,26 +230,26 @@ func TestSameServerAfterAPause(t *testing.T) {
 		pauses int
 	}{
 		{"refused", func(w *world) { w.refuse = 2; w.send(get) }, 2},
-		{"ended", func(w *world) { w.send(get).do(w.m.ServerEnded) }, 1},
+		{"ended", func(w *world) { w.send(get).do(w.m.BackendEnded) }, 1},
 		{"ended, then reset", func(w *world) {
-			w.send(get).do(w.m.ServerEnded)
-			w.later(pause).do(w.m.ServerFailed)
+			w.send(get).do(w.m.BackendEnded)
+			w.later(pause).do(w.m.BackendFailed)
 		}, 1},
 		{"ended, then reset twice", func(w *world) {
-			w.send(get).do(w.m.ServerEnded)
-			w.later(pause).do(w.m.ServerFailed)
-			w.later(pause).do(w.m.ServerFailed)
+			w.send(get).do(w.m.BackendEnded)
+			w.later(pause).do(w.m.BackendFailed)
+			w.later(pause).do(w.m.BackendFailed)
 		}, 1},
 		{"a kept connection ended", func(w *world) {
 			w.send(get).serve(hello).received()
-			w.send(get).do(w.m.ServerEnded)
+			w.send(get).do(w.m.BackendEnded)
 		}, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t, nil, "10.0.0.1:1")
 			c.fail(w)
 			for range c.pauses {
-				if w.m.stage != pausing || w.slot {
+				if w.m.stage != stageRetryPause || w.slot {
 					t.Fatalf("stage %d, a slot held: %v", w.m.stage, w.slot)
 				}
 				tried := len(w.conns)
@@ -276,8 +276,8 @@ func TestServersEndOneAfterTheOther(t *testing.T) {
 		ends   []func(*Machine)
 		status string
 	}{
-		{"unread", []func(*Machine){(*Machine).ServerEnded, (*Machine).ServerFailed}, "200"},
-		{"read", []func(*Machine){(*Machine).ServerEnded, (*Machine).ServerEnded}, "502"},
+		{"unread", []func(*Machine){(*Machine).BackendEnded, (*Machine).BackendFailed}, "200"},
+		{"read", []func(*Machine){(*Machine).BackendEnded, (*Machine).BackendEnded}, "502"},
 	} {
 		w := newWorld(t, nil).send(get)
 		for _, end := range c.ends {
@@ -296,7 +296,7 @@ func TestBudget(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.Budget = NewRetryBudget(0, 1) })
 	for _, want := range []string{"200", "502"} {
 		w.send(get)
-		w.do(w.m.ServerEnded)
+		w.do(w.m.BackendEnded)
 		if w.cur != nil {
 			w.serve(hello)
 		}
@@ -328,22 +328,22 @@ func TestUpgrade(t *testing.T) {
 		t.Errorf("ended with %b, unread %q", w.ended, w.m.Unread())
 	}
 	w = newWorld(t, nil)
-	w.env.Full = true
+	w.env.AllFeatures = true
 	w.send(request + "early").serve(switched + "first")
-	if got := w.received(); got != switched+"first" || !w.tunnel || string(w.m.Behind()) != "early" {
-		t.Fatalf("got %q, tunnel %v, behind %q", got, w.tunnel, w.m.Behind())
+	if got := w.received(); got != switched+"first" || !w.tunnel || string(w.m.AfterRequest()) != "early" {
+		t.Fatalf("got %q, tunnel %v, behind %q", got, w.tunnel, w.m.AfterRequest())
 	}
 	w.do(func() { w.m.TunnelEnded(7, 8) })
 	if r := w.last(); r.Status != 101 || r.End != EndTunnel || r.In != 7 || r.Out != 8 || w.ended != Close || w.conns[0].kept {
 		t.Errorf("%+v, ended with %b", r, w.ended)
 	}
 	w = newWorld(t, nil)
-	w.env.Full, w.env.Stopping = true, true
+	w.env.AllFeatures, w.env.Stopping = true, true
 	if got := w.send(request).received(); statusOf(got) != "503" {
 		t.Errorf("while the proxy stops: %q", got)
 	}
 	w = newWorld(t, nil)
-	w.env.Full = true
+	w.env.AllFeatures = true
 	if got := w.send(request).serve(hello).received(); got != hello || w.ended != Idle {
 		t.Errorf("refused by the server: %q, ended with %b", got, w.ended)
 	}
@@ -359,7 +359,7 @@ func TestOutCountsWhatWasSent(t *testing.T) {
 		w := newWorld(t, nil)
 		w.send(get)
 		w.clientRoom = c.room
-		w.serve(head + "12345").later(heldFor)
+		w.serve(head + "12345").later(maxHoldBackTime)
 		w.do(w.m.ClientFailed)
 		if r := w.last(); r.Out != c.out || r.End != EndClientGone {
 			t.Errorf("%d bytes taken: recorded %d, %s", c.room, r.Out, r.End)
@@ -371,7 +371,7 @@ func TestOutCountsWhatWasSent(t *testing.T) {
 func TestUnfinishedResponseCounts(t *testing.T) {
 	for name, leave := range map[string]func(*Machine){"client gone": (*Machine).ClientFailed, "cut": (*Machine).Cut} {
 		w := newWorld(t, nil, "10.0.0.1:80")
-		w.send(get).serve("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n12345").later(heldFor)
+		w.send(get).serve("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n12345").later(maxHoldBackTime)
 		w.do(func() { leave(w.m) })
 		if n := w.servers[0].Responses[2].Load(); n != 1 {
 			t.Errorf("%s: counted %d times", name, n)

@@ -36,19 +36,19 @@ pausing                          time is over              -    goes on  -
 pausing                          cut                       -    reset    0 the proxy stopped
 uploading                        client ends               -    closed   0 the client went away
 uploading                        client gone               -    closed   0 the client went away
-uploading                        server ends               502  lingers  502 the backend closed the connection without an answer
-uploading                        server gone               502  lingers  502 the backend closed the connection without an answer
-uploading                        server gone, then client  502  closed   502 the backend closed the connection without an answer
+uploading                        server ends               502  lingers  502 the backend closed the connection without a response
+uploading                        server gone               502  lingers  502 the backend closed the connection without a response
+uploading                        server gone, then client  502  closed   502 the backend closed the connection without a response
 uploading                        client gone, then server  -    closed   0 the client went away
 uploading                        time is over              408  lingers  408 request refused: the request body did not arrive in time
 uploading                        cut                       -    reset    0 the proxy stopped
 uploading to a slow server       client ends               -    closed   0 the client went away
 uploading to a slow server       client gone               -    closed   0 the client went away
-uploading to a slow server       server ends               502  lingers  502 the backend closed the connection without an answer
-uploading to a slow server       server gone               502  lingers  502 the backend closed the connection without an answer
-uploading to a slow server       server gone, then client  502  closed   502 the backend closed the connection without an answer
+uploading to a slow server       server ends               502  lingers  502 the backend closed the connection without a response
+uploading to a slow server       server gone               502  lingers  502 the backend closed the connection without a response
+uploading to a slow server       server gone, then client  502  closed   502 the backend closed the connection without a response
 uploading to a slow server       client gone, then server  -    closed   0 the client went away
-uploading to a slow server       time is over              504  lingers  504 the backend did not answer in time
+uploading to a slow server       time is over              504  lingers  504 the backend did not respond in time
 uploading to a slow server       cut                       -    reset    0 the proxy stopped
 waiting                          client ends               -    goes on  -
 waiting                          client gone               -    closed   0 the client went away
@@ -56,31 +56,31 @@ waiting                          server ends               -    goes on  -
 waiting                          server gone               -    goes on  -
 waiting                          server gone, then client  -    closed   0 the client went away
 waiting                          client gone, then server  -    closed   0 the client went away
-waiting                          time is over              504  kept     504 the backend did not answer in time
+waiting                          time is over              504  kept     504 the backend did not respond in time
 waiting                          cut                       -    reset    0 the proxy stopped
 waiting with a POST              client ends               -    goes on  -
 waiting with a POST              client gone               -    closed   0 the client went away
-waiting with a POST              server ends               502  kept     502 the backend closed the connection without an answer
-waiting with a POST              server gone               502  kept     502 the backend closed the connection without an answer
-waiting with a POST              server gone, then client  502  closed   502 the backend closed the connection without an answer
+waiting with a POST              server ends               502  kept     502 the backend closed the connection without a response
+waiting with a POST              server gone               502  kept     502 the backend closed the connection without a response
+waiting with a POST              server gone, then client  502  closed   502 the backend closed the connection without a response
 waiting with a POST              client gone, then server  -    closed   0 the client went away
-waiting with a POST              time is over              504  kept     504 the backend did not answer in time
+waiting with a POST              time is over              504  kept     504 the backend did not respond in time
 waiting with a POST              cut                       -    reset    0 the proxy stopped
 half a response head             client ends               -    goes on  -
 half a response head             client gone               -    closed   0 the client went away
-half a response head             server ends               502  kept     502 the backend's answer was not a valid response
-half a response head             server gone               502  kept     502 the backend's answer was not a valid response
-half a response head             server gone, then client  502  closed   502 the backend's answer was not a valid response
+half a response head             server ends               502  kept     502 the backend sent an invalid response
+half a response head             server gone               502  kept     502 the backend sent an invalid response
+half a response head             server gone, then client  502  closed   502 the backend sent an invalid response
 half a response head             client gone, then server  -    closed   0 the client went away
-half a response head             time is over              504  kept     504 the backend did not answer in time
+half a response head             time is over              504  kept     504 the backend did not respond in time
 half a response head             cut                       -    reset    0 the proxy stopped
 after a 103                      client ends               103  goes on  -
 after a 103                      client gone               103  closed   0 the client went away
-after a 103                      server ends               502  kept     502 the backend's answer was not a valid response
-after a 103                      server gone               502  kept     502 the backend's answer was not a valid response
-after a 103                      server gone, then client  502  closed   502 the backend's answer was not a valid response
+after a 103                      server ends               502  kept     502 the backend sent an invalid response
+after a 103                      server gone               502  kept     502 the backend sent an invalid response
+after a 103                      server gone, then client  502  closed   502 the backend sent an invalid response
 after a 103                      client gone, then server  103  closed   0 the client went away
-after a 103                      time is over              504  kept     504 the backend did not answer in time
+after a 103                      time is over              504  kept     504 the backend did not respond in time
 after a 103                      cut                       103  reset    0 the proxy stopped
 response held back               client ends               -    goes on  -
 response held back               client gone               -    closed   0 the client went away

@@ -1,49 +1,52 @@
 package exchange
 
-// output is what must be written to one side: a, then b. Until the first write a is in
-// memory that all machines of a worker share, and b in the engine's read buffer; only the
-// rest that the write leaves is copied.
+// output holds the bytes to write to one side: buf, followed by tail.
+//
+// Most output is written completely by the first write, so it is not copied. Until that write, buf
+// is in a buffer that all machines of a worker share, and tail points into the engine's read
+// buffer. Only the bytes that the write leaves over are copied to the machine's private buffer.
 type output struct {
-	a, b []byte
-	kept []byte // memory of this machine
-	own  bool   // a is in kept
+	buf, tail []byte
+	private   []byte // the machine's own buffer
+	isPrivate bool   // buf is in private memory, not in the shared buffer
 }
 
-func (o *output) size() int { return len(o.a) + len(o.b) }
+func (o *output) size() int { return len(o.buf) + len(o.tail) }
 
-// open prepares a for appending: behind the unwritten rest if there is one, else in shared.
-func (o *output) open(shared []byte) {
+// prepare makes buf ready for appending. New bytes go after the unwritten output if there is any,
+// and into the shared buffer otherwise.
+func (o *output) prepare(shared []byte) {
 	if o.size() == 0 {
-		o.a, o.b, o.own = shared[:0], nil, false
+		o.buf, o.tail, o.isPrivate = shared[:0], nil, false
 		return
 	}
-	o.keep()
+	o.makePrivate()
 }
 
-// sent removes the first n bytes and copies the rest.
-func (o *output) sent(n int) {
-	if n < len(o.a) {
-		o.a = o.a[n:]
+// advance removes the first n bytes, which have been written, and saves the rest.
+func (o *output) advance(n int) {
+	if n < len(o.buf) {
+		o.buf = o.buf[n:]
 	} else {
-		n -= len(o.a)
-		o.a = o.a[len(o.a):]
-		o.b = o.b[n:]
+		n -= len(o.buf)
+		o.buf = o.buf[len(o.buf):]
+		o.tail = o.tail[n:]
 	}
-	o.keep()
+	o.makePrivate()
 }
 
-// keep copies what is left into the machine's own memory.
-func (o *output) keep() {
+// makePrivate copies the remaining output into the private buffer.
+func (o *output) makePrivate() {
 	switch {
 	case o.size() == 0:
 		o.clear()
-	case !o.own:
-		o.kept = append(append(o.kept[:0], o.a...), o.b...)
-		o.a, o.b, o.own = o.kept, nil, true
-	case len(o.b) > 0:
-		o.a = append(o.a, o.b...)
-		o.b = nil
+	case !o.isPrivate:
+		o.private = append(append(o.private[:0], o.buf...), o.tail...)
+		o.buf, o.tail, o.isPrivate = o.private, nil, true
+	case len(o.tail) > 0:
+		o.buf = append(o.buf, o.tail...)
+		o.tail = nil
 	}
 }
 
-func (o *output) clear() { o.a, o.b, o.own = nil, nil, false }
+func (o *output) clear() { o.buf, o.tail, o.isPrivate = nil, nil, false }

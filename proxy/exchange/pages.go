@@ -8,25 +8,27 @@ import (
 	"pingd/proxy/http1"
 )
 
-// Page is a body for the proxy's own answers. It never changes.
+// Page is a custom body for the proxy's own responses. It never changes.
 type Page struct {
-	Type string // of its content
+	Type string // Content-Type
 	Body []byte
 }
 
-// Pages replace the texts of the proxy's own answers. The zero value has none. It is safe for
-// concurrent use.
+// Pages is a set of custom error pages. The zero value is an empty set. It is safe for concurrent
+// use.
 type Pages struct {
 	set atomic.Pointer[map[string]Variants]
 }
 
-// Variants are the pages for one occasion (nil: none): for people, and for programs that ask for JSON.
+// Variants holds the pages for one status: Text for people, and JSON for programs that ask for it.
+// Either may be nil.
 type Variants struct{ Text, JSON *Page }
 
-// Replace sets all pages, by status ("503"), by class ("5xx"), or "maintenance".
+// Replace replaces all pages. A key is a status ("503"), a class ("5xx") or "maintenance".
 func (p *Pages) Replace(all map[string]Variants) { p.set.Store(&all) }
 
-// For returns the page for e, nil if there is none. accept is the request's Accept field.
+// For returns the most specific page for e, or nil if there is none. accept is the request's Accept
+// header.
 func (p *Pages) For(e *http1.Error, accept []byte) *Page {
 	if p == nil || e.Status < 400 {
 		return nil
@@ -43,26 +45,27 @@ func (p *Pages) For(e *http1.Error, accept []byte) *Page {
 	}
 	for _, name := range from {
 		v, ok := (*set)[name]
-		switch {
-		case !ok:
-		case v.Text == nil, v.JSON != nil && bytes.Contains(accept, []byte("json")) && !bytes.Contains(accept, []byte("html")):
-			return v.JSON
-		default:
-			return v.Text
+		if !ok {
+			continue
 		}
+		wantsJSON := bytes.Contains(accept, []byte("json")) && !bytes.Contains(accept, []byte("html"))
+		if v.Text == nil || (v.JSON != nil && wantsJSON) {
+			return v.JSON
+		}
+		return v.Text
 	}
 	return nil
 }
 
-// pageFor returns the operator's page for the proxy's own answer e: that of the route, or the general
-// one.
+// pageFor returns the custom page for the own response e, or nil. The route's pages take precedence
+// over the global pages.
 func (m *Machine) pageFor(e *http1.Error) *Page {
 	general := m.env.Config.Pages
 	if m.Pages == nil && general == nil {
 		return nil
 	}
 	var accept []byte
-	if m.head > 0 {
+	if m.headerSize > 0 {
 		accept = m.req.Value(m.in, "accept")
 	}
 	if page := m.Pages.For(e, accept); page != nil {

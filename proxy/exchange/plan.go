@@ -12,98 +12,110 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// Router decides where a request goes. All workers call Route concurrently. If the Query is Plain
-// it must not block: an event loop serves thousands of clients.
+// Router decides where a request goes. All workers call Route concurrently. If Query.Plain is true,
+// Route must not block, because it runs on an event loop that serves thousands of clients.
 type Router interface {
 	Route(q *Query, p *Plan)
 }
 
-// Query is the request that a Router decides about.
+// Query describes a request to the Router.
 type Query struct {
-	// Request is the request's head, which was parsed from Buf.
+	// Request holds the request headers, which were parsed from Buf.
 	Request *http1.Request
 	Buf     []byte
-	// Client is the address as text from which the connection comes; Trusted is set if it is a
-	// trusted proxy. A Router gets the visitor's address instead, as far as proxies tell it.
+	// Client is the client's address as text. Trusted is true if the connection comes from a
+	// trusted proxy. In that case Plan.Make replaces Client with the address of the original
+	// client, if the forwarding headers give one, before the Router sees it.
 	Client  []byte
 	Trusted bool
-	// Secure is set if the request came over TLS, or from a trusted proxy to which it did.
+	// Secure is true if the request came over TLS, or if a trusted proxy says that it received the
+	// request over TLS.
 	Secure bool
-	// Listener is where the client has connected.
+	// Listener is the listener to which the client has connected.
 	Listener *Listener
-	// Plain is set if the engine speaks only HTTP/1.1 over TCP to servers: for others the
-	// plan must be HandOver.
+	// Plain is true if the engine is an event loop, which speaks only HTTP/1.1 over TCP to
+	// backends. For a request that needs more, the Router must set Plan.HandOver.
 	Plain bool
-	// Now is the time.
+	// Now is the current time.
 	Now rawconn.Instant
 }
 
-// Plan is where one request goes and what it carries. It must not be copied between Make
-// and the end of the request.
+// Plan is the Router's decision about one request: where it goes and how it is modified. A Plan
+// must not be copied between Make and the end of the request.
 type Plan struct {
-	// Set are the servers for the request; nil means that Own is the answer.
+	// Set holds the backends for the request. If it is nil, the response is File or Own.
 	Set *upstream.Set
 	// Service names the Set in the log.
 	Service string
-	// Want is how the server is picked.
+	// Want holds the criteria for picking a backend.
 	Want upstream.Want
 	// File is the response if its Status is not 0.
 	File File
-	// Own is the proxy's own answer, with these additions.
+	// Own is the proxy's own response. The next four fields add to it; see OwnResponse.
 	Own        *http1.Error
-	Location   string // of a redirect
-	RetryAfter int    // seconds; 0: as usual for the status
-	Text       string // in place of the reason
-	Realm      string // for which a password is needed
-	// User is the name with which the visitor has logged in (nil: none).
+	Location   string
+	RetryAfter int
+	Text       string
+	Realm      string
+	// User is the name with which the client has authenticated, or nil.
 	User []byte
-	// HandOver gives the request to the engine that can serve all requests.
+	// HandOver passes the request to package perconn, which can serve every request.
 	HandOver bool
 	// Cookie is the name of the sticky cookie (empty: none).
 	Cookie string
-	// Rules change the messages, Pages the proxy's own answers (nil: nothing does).
+	// Rules holds the route's changes to requests and responses, and Pages its error pages. Either
+	// may be nil.
 	Rules *Rules
 	Pages *Pages
-	// Request and Response change the heads of this request alone, after those of Rules.
+	// Request and Response are header edits for this request only. They are applied after the edits
+	// in Rules.
 	Request, Response []http1.Edit
-	// OldCookie is set if the visitor's was made with an earlier secret.
+	// OldCookie is true if the client's sticky cookie was made with an earlier secret, and should
+	// be replaced.
 	OldCookie bool
 
-	id      []byte // of the request; in made unless a trusted proxy sent it
-	made    [idLen]byte
-	visitor []byte   // address that a trusted proxy told; nil: none
-	memory  [48]byte // of visitor
-	secure  bool     // the visitor uses TLS
-	extra   string   // of the listener
+	id              []byte // the request ID; points to generatedID unless a trusted proxy sent one
+	generatedID     [idLen]byte
+	forwardedFor    []byte   // the original client's address according to a trusted proxy, or nil
+	forwardedForBuf [48]byte // storage for forwardedFor
+	secure          bool     // the original client uses TLS
+	listenerHeaders string   // Listener.Extra
 }
 
 // To returns a Router that sends every request to one set.
-func To(s *upstream.Set) Router { return only{s} }
+func To(s *upstream.Set) Router { return singleSetRouter{s} }
 
-type only struct{ set *upstream.Set }
+type singleSetRouter struct{ set *upstream.Set }
 
 // Route implements Router.
-func (o only) Route(q *Query, p *Plan) {
+func (o singleSetRouter) Route(q *Query, p *Plan) {
 	p.Set = o.set
 	p.HandOver = q.Plain && o.set.Special()
 }
 
-// Make asks the Router about the request of q, and starts its record.
+// Make resets p, asks the Router about the request q, and fills in the routing fields of the record
+// r.
 func (p *Plan) Make(c *Config, ids *IDs, q *Query, r *Record) {
-	p.Set, p.Service, p.Want, p.Own, p.Location, p.RetryAfter, p.Text = nil, "", upstream.Want{}, nil, "", 0, ""
-	p.Rules, p.Pages, p.Realm, p.User, p.File = nil, nil, "", nil, File{}
+	p.Set, p.Service, p.Want = nil, "", upstream.Want{}
+	p.File = File{}
+	p.Own, p.RetryAfter = nil, 0
+	p.Location, p.Text, p.Realm = "", "", ""
+	p.Rules, p.Pages = nil, nil
 	p.Request, p.Response = nil, nil
-	p.HandOver, p.Cookie, p.OldCookie, p.id, p.visitor, r.Secure = false, "", false, nil, nil, q.Secure
+	p.Cookie, p.OldCookie = "", false
+	p.User, p.id, p.forwardedFor = nil, nil, nil
+	p.HandOver = false
+	r.Secure = q.Secure
 	if q.Trusted {
-		p.origin(c, q)
+		p.resolveForwarded(c, q)
 		r.Client = q.Client
 	}
-	p.secure, p.extra = q.Secure, ""
+	p.secure, p.listenerHeaders = q.Secure, ""
 	if q.Listener != nil {
-		p.extra = q.Listener.Extra
+		p.listenerHeaders = q.Listener.Extra
 	}
 	if !c.NoRequestID {
-		p.name(ids, q)
+		p.assignID(ids, q)
 	}
 	c.Router.Route(q, p)
 	if p.Set == nil && p.Own == nil && p.File.Status == 0 && !p.HandOver {
@@ -112,82 +124,86 @@ func (p *Plan) Make(c *Config, ids *IDs, q *Query, r *Record) {
 	r.Service, r.ID = p.Service, p.id
 }
 
-// origin replaces the address and scheme of a trusted proxy's connection by the visitor's: the
-// last address in the proxies' list that does not belong to a trusted one.
-func (p *Plan) origin(c *Config, q *Query) {
+// resolveForwarded replaces the address and the scheme of a trusted proxy's connection with the
+// original client's. The original client is the last forwarded address that does not belong to a
+// trusted proxy.
+func (p *Plan) resolveForwarded(c *Config, q *Query) {
 	var from netip.Addr
 	q.Request.EachForwardedFor(q.Buf, func(a netip.Addr) bool {
 		from = a
 		return c.Trusts(a)
 	})
 	if from.IsValid() {
-		p.visitor = from.AppendTo(p.memory[:0])
-		q.Client = p.visitor
+		p.forwardedFor = from.AppendTo(p.forwardedForBuf[:0])
+		q.Client = p.forwardedFor
 	}
 	q.Secure = q.Secure || q.Request.ForwardedSecure(q.Buf)
 }
 
-// maxID is the longest request ID that is accepted from a trusted proxy.
-const maxID = 128
+// maxIDLen is the length of the longest request ID that is accepted from a trusted proxy.
+const maxIDLen = 128
 
-// name sets the request's ID: the one that a trusted proxy sent, or a new one.
-func (p *Plan) name(ids *IDs, q *Query) {
+// assignID keeps a valid request ID from a trusted proxy, or generates a new one.
+func (p *Plan) assignID(ids *IDs, q *Query) {
 	if q.Trusted {
-		if id := q.Request.RequestID(q.Buf); len(id) <= maxID && http1.IsURI(id) {
+		if id := q.Request.RequestID(q.Buf); len(id) <= maxIDLen && http1.IsURI(id) {
 			p.id = id
 			return
 		}
 	}
-	p.made = ids.next()
-	p.id = p.made[:]
+	p.generatedID = ids.next()
+	p.id = p.generatedID[:]
 }
 
-// Forward sets the fields that are added to the request for the server.
-func (p *Plan) Forward(f *http1.Forward) {
+// fillForward puts the plan's additions to the request headers into f.
+func (p *Plan) fillForward(f *http1.Forward) {
 	f.RequestID = p.id
-	f.Visitor = p.visitor
+	f.Visitor = p.forwardedFor
 	if p.secure {
 		f.Proto = "https"
 	}
 }
 
-// Reply sets the fields that are added to a response from r's server; extra is memory for
-// them, which may grow.
-func (p *Plan) Reply(o *http1.Reply, r *Record, extra []byte) []byte {
+// fillReply puts the plan's additions to the response headers into o. It builds header lines in the
+// buffer extra, and returns that buffer because it may have grown.
+func (p *Plan) fillReply(o *http1.Reply, r *Record, extra []byte) []byte {
 	o.RequestID = p.id
-	sends := p.Cookie != "" && (r.Server != p.Want.Prefer || p.OldCookie)
-	if !sends && p.extra == "" {
+	setCookie := p.Cookie != "" && (r.Server != p.Want.Prefer || p.OldCookie)
+	if !setCookie && p.listenerHeaders == "" {
 		return extra
 	}
-	extra = append(extra[:0], p.extra...)
-	if sends {
+	extra = append(extra[:0], p.listenerHeaders...)
+	if setCookie {
 		extra = sticky.AppendField(extra, p.Cookie, r.Server.Mark(), p.secure)
 	}
 	o.Extra = extra
 	return extra
 }
 
-// Annotate sets the fields that are added to the proxy's own answer e.
-func (p *Plan) Annotate(a *Answer, e *http1.Error) {
+// annotate puts the plan's additions to the own response e into a.
+func (p *Plan) annotate(a *OwnResponse, e *http1.Error) {
 	a.RequestID = p.id
 	if e == p.Own {
 		a.Location, a.RetryAfter, a.Text, a.Realm = p.Location, p.RetryAfter, p.Text, p.Realm
 	}
 }
 
-// Forget clears the request ID and the proxy's own answer.
-func (p *Plan) Forget() { p.id, p.Own, p.Rules, p.Pages, p.Response = nil, nil, nil, nil, nil }
+// clearForNextRequest clears the fields that would otherwise affect the response to a request that
+// is rejected before routing.
+func (p *Plan) clearForNextRequest() {
+	p.id, p.Own, p.Rules, p.Pages, p.Response = nil, nil, nil, nil, nil
+}
 
 const idLen = 16
 
-// IDs generates request IDs, which are unique and do not reveal how many there were. Make
-// it with NewIDs; not safe for concurrent use.
+// IDs generates request IDs that are unique and do not reveal the number of requests. Create it
+// with NewIDs. It is not safe for concurrent use.
 type IDs struct{ seed, n uint64 }
 
-// NewIDs returns a generator whose IDs no other one repeats.
+// NewIDs returns a generator with a random seed.
 func NewIDs() IDs {
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails: crypto/rand ends the process instead
+	_, _ = rand.Read(b[:]) // crypto/rand crashes the process rather than return an error
 	return IDs{binary.BigEndian.Uint64(b[:]), binary.BigEndian.Uint64(b[8:])}
 }
 

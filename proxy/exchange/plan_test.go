@@ -42,8 +42,8 @@ func TestRequestID(t *testing.T) {
 		{name: "none given"},
 		{name: "from an untrusted client", fields: "X-Request-Id: abc\r\n"},
 		{name: "of a proxy of ours", fields: "X-Request-Id: abc\r\n", trusted: true, want: "abc"},
-		{name: "as long as may be", fields: "X-Request-Id: " + strings.Repeat("a", maxID) + "\r\n", trusted: true, want: strings.Repeat("a", maxID)},
-		{name: "too long", fields: "X-Request-Id: " + strings.Repeat("a", maxID+1) + "\r\n", trusted: true},
+		{name: "as long as may be", fields: "X-Request-Id: " + strings.Repeat("a", maxIDLen) + "\r\n", trusted: true, want: strings.Repeat("a", maxIDLen)},
+		{name: "too long", fields: "X-Request-Id: " + strings.Repeat("a", maxIDLen+1) + "\r\n", trusted: true},
 		{name: "with a space", fields: "X-Request-Id: a b\r\n", trusted: true},
 		{name: "with a quote", fields: "X-Request-Id: a\"b\r\n", trusted: true},
 		{name: "empty", fields: "X-Request-Id:\r\n", trusted: true},
@@ -63,13 +63,13 @@ func TestRequestID(t *testing.T) {
 				t.Errorf("id %q", got)
 			}
 			var f http1.Forward
-			p.Forward(&f)
+			p.fillForward(&f)
 			if string(f.RequestID) != got || f.Proto != "" {
 				t.Errorf("forwarded %q with proto %q", f.RequestID, f.Proto)
 			}
-			p.Forget()
-			a := Answer{}
-			p.Annotate(&a, ErrNoService)
+			p.clearForNextRequest()
+			a := OwnResponse{}
+			p.annotate(&a, ErrNoService)
 			if len(a.RequestID) > 0 {
 				t.Errorf("an answer to no request carries %q", a.RequestID)
 			}
@@ -103,7 +103,7 @@ func TestVisitor(t *testing.T) {
 				t.Errorf("routed as %s, secure %v, logged as %s", seen.Client, seen.Secure, rec.Client)
 			}
 			var f http1.Forward
-			if p.Forward(&f); string(f.Visitor) != c.prefix || (f.Proto == "https") != c.secure {
+			if p.fillForward(&f); string(f.Visitor) != c.prefix || (f.Proto == "https") != c.secure {
 				t.Errorf("forwarded %q with proto %q", f.Visitor, f.Proto)
 			}
 		})
@@ -140,7 +140,7 @@ func TestMakeForgets(t *testing.T) {
 	cfg := Config{Router: full}.WithDefaults()
 	p.Make(&cfg, &ids, &Query{Request: r, Buf: raw, Secure: true}, &rec)
 	var f http1.Forward
-	p.Forward(&f)
+	p.fillForward(&f)
 	if p.Set != set || rec.Service != "shop" || f.Proto != "https" {
 		t.Errorf("%+v, proto %q", p, f.Proto)
 	}
@@ -153,7 +153,7 @@ func TestMakeForgets(t *testing.T) {
 		t.Errorf("a request without a service is answered with %v", p.Own)
 	}
 	f = http1.Forward{}
-	if p.Forward(&f); f.Proto != "" {
+	if p.fillForward(&f); f.Proto != "" {
 		t.Errorf("proto %q", f.Proto)
 	}
 }
@@ -202,7 +202,7 @@ func TestCookieOfReply(t *testing.T) {
 			p.Want.Prefer = c.prefers
 			var reply http1.Reply
 			memory := make([]byte, 0, 200)
-			memory = p.Reply(&reply, &Record{Server: server}, memory)
+			memory = p.fillReply(&reply, &Record{Server: server}, memory)
 			want := ""
 			if c.want {
 				want = string(sticky.AppendField(nil, c.cookie, server.Mark(), c.secure))
@@ -221,9 +221,9 @@ func TestCookieOfReply(t *testing.T) {
 func TestAnnotatedAnswers(t *testing.T) {
 	own := &http1.Error{Status: 308, Reason: "elsewhere"}
 	p := Plan{Own: own, Location: "https://h/", RetryAfter: 9, Text: "token", id: []byte("id1")}
-	for _, e := range []*http1.Error{own, ErrNoServer} {
-		a := Answer{Status: e.Status, Reason: e.Reason, Date: []byte("d"), Minor: 1}
-		p.Annotate(&a, e)
+	for _, e := range []*http1.Error{own, ErrNoBackend} {
+		a := OwnResponse{Status: e.Status, Reason: e.Reason, Date: []byte("d"), Minor: 1}
+		p.annotate(&a, e)
 		text := string(a.Append(nil))
 		if mine := e == own; strings.Contains(text, "Location: https://h/\r\n") != mine || strings.HasSuffix(text, "\r\n\r\ntoken") != mine ||
 			strings.Contains(text, "Retry-After: 9\r\n") != mine || !strings.Contains(text, "X-Request-Id: id1\r\n") {

@@ -7,221 +7,231 @@ import (
 	"pingd/proxy/http1"
 )
 
-// joined is the largest part of a body that is copied behind the head, so that both leave
-// in one write.
-const joined = 8 << 10
+// maxCopiedBody is the largest part of a body that is copied into the output buffer, so that it
+// leaves in one write with the headers. A larger part is written from the read buffer.
+const maxCopiedBody = 8 << 10
 
-// relay is the state of a response body that is forwarded to the client.
-type relay struct {
-	kind    http1.BodyKind
-	left    int64
-	raw     bool // the client gets the body without framing
-	chunked http1.Chunked
-	clean   bool // the server sent nothing behind the response
+// responseBody is the state of a response body that is being forwarded to the client.
+type responseBody struct {
+	kind     http1.BodyKind
+	left     int64 // bytes that remain of a body with a Content-Length
+	unframed bool  // the client speaks HTTP/1.0, and only the end of the connection ends the body
+	chunked  http1.Chunked
+	noExcess bool // the backend sent nothing after the end of the response
 
-	encoder *compress.Writer // nil: the body passes as it is
-	trailer []byte           // of a body that is compressed
+	encoder *compress.Writer // nil if the body is not being compressed
+	trailer []byte           // the trailers of a body that is being compressed
 }
 
-// Server handles bytes from the server. It changes p, and the caller may overwrite it once
-// what Outgoing returns has been written.
-func (m *Machine) Server(p []byte) {
-	if m.stage != working {
+// BackendData handles bytes from the backend. It may modify p. The caller may overwrite p once it
+// has performed the resulting actions.
+func (m *Machine) BackendData(p []byte) {
+	if m.stage != stageForwarding {
 		return
 	}
-	spoke := m.spoke
-	m.spoke = true
-	if m.answers {
-		m.moved = m.env.Now
-		m.toC.open(m.env.toClient)
-		m.pass(p, 0)
+	firstBytes := m.response == responseNone
+	if firstBytes {
+		m.response = responseStarted
+	}
+	if m.response == responseForwarding {
+		m.progressAt = m.env.Now
+		m.toClient.prepare(m.env.toClient)
+		m.forwardResponseBody(p, 0)
 		return
 	}
-	m.toC.open(m.env.toClient)
-	if m.held > 0 {
-		m.up = append(m.up, p...)
-		m.final(m.up, m.held)
+	m.toClient.prepare(m.env.toClient)
+	if m.response == responseHeldBack {
+		m.respBuf = append(m.respBuf, p...)
+		m.handleFinalResponse(m.respBuf, m.heldHeaderSize)
 		return
 	}
 	buf := p
-	if len(m.up) > 0 {
-		m.up = append(m.up, p...)
-		buf = m.up
+	if len(m.respBuf) > 0 {
+		m.respBuf = append(m.respBuf, p...)
+		buf = m.respBuf
 	}
 	for {
 		n, err := m.resp.Parse(buf)
 		switch {
-		case err != nil && m.Record.Reused && !spoke: // it belongs to the response before
-			m.fail(FailedDied)
+		case err != nil && m.Record.Reused && firstBytes: // stray bytes after the previous response
+			m.failAttempt(FailedDied)
 			return
-		case err != nil, m.resp.Status == 101 && !m.upgrade: // the client did not ask to switch
-			m.interim()
-			m.fail(FailedInvalid)
+		case err != nil, m.resp.Status == 101 && !m.wantsUpgrade: // a 101 is invalid unless the client asked for it
+			m.sendInterim()
+			m.failAttempt(FailedInvalid)
 			return
 		case n == 0:
-			m.up = append(m.up[:0], buf...)
-			m.interim()
+			m.respBuf = append(m.respBuf[:0], buf...)
+			m.sendInterim()
 			return
 		case m.resp.Status == 101:
-			m.tunnel(buf, n)
+			m.startTunnel(buf, n)
 			return
 		case m.resp.Status >= 200:
-			m.final(buf, n)
+			m.handleFinalResponse(buf, n)
 			return
 		}
 		// HTTP/1.0 has no interim responses (RFC 9110 section 15.2).
 		if m.req.Minor() > 0 {
-			before := len(m.toC.a)
-			m.toC.a = m.resp.Append(m.toC.a, buf, &http1.Reply{Method: m.req.Method, Minor: 1})
-			m.headAt(before)
+			before := len(m.toClient.buf)
+			m.toClient.buf = m.resp.Append(m.toClient.buf, buf, &http1.Reply{Method: m.req.Method, Minor: 1})
+			m.trimSentPrefix(before)
 		}
 		buf = buf[n:]
 		m.resp.Reset(http1.Limits{})
 	}
 }
 
-// interim sends the interim responses so far.
-func (m *Machine) interim() {
-	if m.toC.size() > 0 {
-		m.moved = m.env.Now
+// sendInterim sends the interim (1xx) responses that have been queued so far.
+func (m *Machine) sendInterim() {
+	if m.toClient.size() > 0 {
+		m.progressAt = m.env.Now
 		m.actions |= SendClient
 	}
-	m.arm()
+	m.updateDeadline()
 }
 
-// answer starts the final response, whose head is buf[:n], and whose kind and size are in reply. Once it
-// has been sent there is no other attempt.
-func (m *Machine) answer(buf []byte, n int) {
+// startResponse starts to forward the final response, after which no retry is possible. buf[:n] are
+// its headers, and the caller has set the kind and the size of m.respBody.
+func (m *Machine) startResponse(buf []byte, n int) {
 	env, req, resp, r := m.env, &m.req, &m.resp, &m.Record
-	if m.held == 0 {
+	if m.response != responseHeldBack {
 		r.Answered = env.Now
 	}
-	m.held = 0
 	r.Server.Answer.Observe(r.Answered.Sub(r.Connected))
-	w := &m.reply
-	w.clean = false
+	w := &m.respBody
+	w.noExcess = false
 	if w.kind == http1.ChunkedBody {
 		w.chunked.Reset(true)
 	}
-	old := req.Minor() == 0
-	w.raw = old && (w.kind == http1.UntilClose || w.kind == http1.ChunkedBody)
-	// If the client still has a part of this request to send, the proxy would take it
-	// for the next request: the connection ends.
-	early := m.unsent || !m.body.done
-	m.closing = !req.KeepAlive() || w.raw || early || env.Stopping || env.Config.Gate.Crowded()
-	before := len(m.toC.a)
+	http10 := req.Minor() == 0
+	w.unframed = http10 && (w.kind == http1.UntilClose || w.kind == http1.ChunkedBody)
+	// If the client still has a part of this request to send, the connection must be closed,
+	// because that part would be mistaken for the next request.
+	requestIncomplete := m.uploadAborted || !m.body.done
+	closing := !req.KeepAlive() || w.unframed || requestIncomplete || env.Stopping || env.Config.Gate.Crowded()
+	m.afterResponse = thenKeepAlive
+	if closing {
+		m.afterResponse = thenClose
+	}
+	before := len(m.toClient.buf)
 	env.reply = http1.Reply{
-		Method: req.Method, Minor: req.Minor(), Close: m.closing,
-		Chunk: w.kind == http1.UntilClose && !old, Date: env.clock.At(env.Now),
+		Method: req.Method, Minor: req.Minor(), Close: closing,
+		Chunk: w.kind == http1.UntilClose && !http10, Date: env.dates.At(env.Now),
 	}
-	env.extra = m.Plan.Reply(&env.reply, r, env.extra)
+	env.extra = m.Plan.fillReply(&env.reply, r, env.extra)
 	if env.Config.Compress != nil {
-		m.compress(buf[:n])
+		m.startCompression(buf[:n])
 	}
-	m.toC.a = resp.Append(m.toC.a, buf[:n], &env.reply)
+	m.toClient.buf = resp.Append(m.toClient.buf, buf[:n], &env.reply)
 	m.editResponse(before)
-	m.headAt(before)
-	m.answers, m.moved = true, env.Now
-	head := len(m.toC.a) - before
-	if m.pass(buf[n:], head); m.stage == working {
-		m.stream = m.stream || resp.Streams(buf)
-		m.arm()
+	m.trimSentPrefix(before)
+	m.response, m.progressAt = responseForwarding, env.Now
+	headerSize := len(m.toClient.buf) - before
+	m.forwardResponseBody(buf[n:], headerSize)
+	if m.stage == stageForwarding {
+		m.streaming = m.streaming || resp.Streams(buf)
+		m.updateDeadline()
 	}
 }
 
-// pass sends a part of the body. head is the size of the response's head if it is sent
-// with this part, else 0.
-func (m *Machine) pass(p []byte, head int) {
-	w := &m.reply
-	before := m.toC.size()
-	whole := false
+// forwardResponseBody queues p, a part of the response body, for the client. headerSize is the size
+// of the response headers if they were queued in the same event, and 0 otherwise.
+func (m *Machine) forwardResponseBody(p []byte, headerSize int) {
+	w := &m.respBody
+	before := m.toClient.size()
+	complete := false
 	switch {
 	case w.encoder != nil:
 		var err *http1.Error
-		if whole, err = m.encode(p); err != nil {
-			m.badChunk(head)
+		if complete, err = m.compressBody(p); err != nil {
+			m.handleBadChunk(headerSize)
 			return
 		}
 	case w.kind == http1.NoBody:
-		whole, w.clean = true, len(p) == 0
+		complete, w.noExcess = true, len(p) == 0
 	case w.kind == http1.Length:
 		n := min(int64(len(p)), w.left)
 		w.left -= n
-		whole, w.clean = w.left == 0, n == int64(len(p))
-		m.emit(p[:n])
+		complete, w.noExcess = w.left == 0, n == int64(len(p))
+		m.queueBody(p[:n])
 	case w.kind == http1.ChunkedBody:
-		data, err := w.scan(p)
+		data, err := w.scanChunks(p)
 		if err != nil {
-			m.badChunk(head)
+			m.handleBadChunk(headerSize)
 			return
 		}
-		whole = w.chunked.Done()
-		m.emit(data)
+		complete = w.chunked.Done()
+		m.queueBody(data)
 	default:
-		w.part(m, p)
+		w.queueUntilClose(m, p)
 	}
-	m.Record.Out += int64(m.toC.size() - before)
-	if m.toC.size() > 0 {
+	m.Record.Out += int64(m.toClient.size() - before)
+	if m.toClient.size() > 0 {
 		m.actions |= SendClient
-		m.env.lend(&m.toC)
+		m.env.keepGrownBuffer(&m.toClient)
 	}
-	if whole {
-		m.answered()
+	if complete {
+		m.completeResponse()
 		return
 	}
-	m.arm()
+	m.updateDeadline()
 }
 
-// lend keeps the shared memory of o if it has grown.
-func (e *Env) lend(o *output) {
-	if !o.own && cap(o.a) > cap(e.toClient) {
-		e.toClient = o.a[:0]
+// keepGrownBuffer makes the buffer of o the shared buffer for client output, if appending has
+// enlarged it.
+func (e *Env) keepGrownBuffer(o *output) {
+	if !o.isPrivate && cap(o.buf) > cap(e.toClient) {
+		e.toClient = o.buf[:0]
 	}
 }
 
-// emit adds p to what is sent to the client.
-func (m *Machine) emit(p []byte) {
-	if len(p) <= joined || m.toC.own {
-		m.toC.a = append(m.toC.a, p...)
+// queueBody adds p to the client's output.
+func (m *Machine) queueBody(p []byte) {
+	if len(p) <= maxCopiedBody || m.toClient.isPrivate {
+		m.toClient.buf = append(m.toClient.buf, p...)
 	} else {
-		m.toC.b = p
+		m.toClient.tail = p
 	}
 }
 
-// badChunk ends a response with invalid chunks: with a 502 as long as its head has not been
-// sent, else by truncating it.
-func (m *Machine) badChunk(head int) {
-	if head == 0 {
-		m.broken(EndTruncated)
+// handleBadChunk ends a response whose chunked encoding is invalid. If the headers have not been
+// written yet, they are withdrawn and the client gets 502. Otherwise the response is truncated.
+func (m *Machine) handleBadChunk(headerSize int) {
+	if headerSize == 0 {
+		m.truncateResponse(EndTruncated)
 		return
 	}
-	m.toC.a = m.toC.a[:len(m.toC.a)-head]
-	m.answers, m.early = false, m.cut
-	m.interim()
-	m.fail(FailedInvalid)
+	m.toClient.buf = m.toClient.buf[:len(m.toClient.buf)-headerSize]
+	m.response = responseStarted
+	if m.statusPrefix == prefixOmitted {
+		m.statusPrefix = prefixSent
+	}
+	m.sendInterim()
+	m.failAttempt(FailedInvalid)
 }
 
-// scan checks the chunks in p and returns what the client gets: p as it is, or for
-// HTTP/1.0 the data alone, moved to the front of p.
-func (w *relay) scan(p []byte) ([]byte, *http1.Error) {
-	if !w.raw {
+// scanChunks validates the chunks in p and returns the bytes for the client. An HTTP/1.1 client
+// gets the chunks unchanged. For an HTTP/1.0 client the framing is removed in place.
+func (w *responseBody) scanChunks(p []byte) ([]byte, *http1.Error) {
+	if !w.unframed {
 		n, _, err := w.chunked.Scan(p)
-		w.clean = n == len(p)
+		w.noExcess = n == len(p)
 		return p[:n], err
 	}
-	data, _, err := w.unframe(p)
+	data, _, err := w.stripFraming(p)
 	return data, err
 }
 
-// part sends a part of a body that ends with the server's connection. For HTTP/1.1 clients
-// it becomes chunked: they can tell whether it is complete, and keep their connection.
-func (w *relay) part(m *Machine, p []byte) {
-	if w.raw {
-		m.emit(p)
+// queueUntilClose queues a part of a body that ends when the backend closes the connection. An
+// HTTP/1.1 client gets the body chunked, so that it can detect truncation and keep its connection.
+func (w *responseBody) queueUntilClose(m *Machine, p []byte) {
+	if w.unframed {
+		m.queueBody(p)
 		return
 	}
 	if len(p) > 0 {
-		m.toC.a = appendChunk(m.toC.a, p)
+		m.toClient.buf = appendChunk(m.toClient.buf, p)
 	}
 }
 
@@ -232,65 +242,71 @@ func appendChunk(dst, p []byte) []byte {
 	return append(dst, '\r', '\n')
 }
 
-// close sends the end of such a body.
-func (w *relay) close(m *Machine) {
-	if w.raw {
+// queueEnd queues the end of a body that the backend has ended by closing the connection.
+func (w *responseBody) queueEnd(m *Machine) {
+	if w.unframed {
 		return
 	}
-	m.toC.open(m.env.toClient)
-	before := m.toC.size()
+	m.toClient.prepare(m.env.toClient)
+	before := m.toClient.size()
 	if w.encoder != nil {
-		m.encodeEnd()
+		m.finishCompression()
 	} else {
-		m.toC.a = append(m.toC.a, "0\r\n\r\n"...)
+		m.toClient.buf = append(m.toClient.buf, "0\r\n\r\n"...)
 	}
-	m.Record.Out += int64(m.toC.size() - before)
+	m.Record.Out += int64(m.toClient.size() - before)
 	m.actions |= SendClient
 }
 
-// answered ends a response that is complete, and decides which connections are kept.
-func (m *Machine) answered() {
+// completeResponse ends a response that has been received completely, and decides which connections
+// are kept.
+func (m *Machine) completeResponse() {
 	r := &m.Record
 	r.Server.Responses[m.resp.Status/100%6].Add(1)
 	r.Status, r.End = m.resp.Status, EndOK
-	// After an incomplete request the server would take the next request for the rest of
-	// this one.
-	sent := m.body.done && !m.unsent && m.toS.size() == 0
-	if sent && m.reply.clean && m.resp.KeepAlive() && !(m.Bodiless() && m.resp.Announced(m.req.Method)) {
-		m.actions |= KeepServer
+	// If the request was not sent completely, the backend would mistake the next request on the
+	// connection for the rest of this one.
+	sent := m.body.done && !m.uploadAborted && m.toBackend.size() == 0
+	strayBodyLikely := m.Bodiless() && m.resp.Announced(m.req.Method)
+	if sent && m.respBody.noExcess && m.resp.KeepAlive() && !strayBodyLikely {
+		m.actions |= KeepBackend
 	} else {
-		m.actions |= DropServer
+		m.actions |= DropBackend
 	}
-	m.toS.clear()
-	if !m.body.done || m.unsent {
+	m.toBackend.clear()
+	clientMaySendMore := m.req.KeepAlive() || len(m.in) > m.headerSize+m.bodyInBuffer
+	if !m.body.done || m.uploadAborted {
 		r.End = EndEarly
-		m.closing, m.linger = true, true
-	} else {
-		m.linger = m.req.KeepAlive() || len(m.in) > m.head+m.inBody
+		m.afterResponse = thenLinger
+	} else if m.afterResponse == thenClose && clientMaySendMore {
+		m.afterResponse = thenLinger
 	}
-	m.flush()
+	m.flushAndFinish()
 }
 
-// broken ends a truncated response. The client gets the part that came, and its connection
-// ends without the proper end of the body.
-func (m *Machine) broken(end string) {
+// truncateResponse ends an incomplete response. The client gets the part that has arrived, and then
+// its connection is closed without a proper end of the body.
+func (m *Machine) truncateResponse(end string) {
 	r := &m.Record
 	r.Server.Truncated.Add(1)
 	r.Server.Responses[m.resp.Status/100%6].Add(1)
 	r.Status, r.End = m.resp.Status, end
-	m.actions |= DropServer
-	m.toS.clear()
-	m.encodeRest()
-	m.closing, m.linger, m.reset = true, false, m.reply.raw
-	m.flush()
+	m.actions |= DropBackend
+	m.toBackend.clear()
+	m.flushCompressed()
+	m.afterResponse = thenClose
+	if m.respBody.unframed {
+		m.afterResponse = thenAbort
+	}
+	m.flushAndFinish()
 }
 
-// flush finishes the request once everything has been written to the client.
-func (m *Machine) flush() {
-	m.stage, m.moved = ending, m.env.Now
-	if m.toC.size() == 0 {
+// flushAndFinish finishes the request as soon as all output has been written to the client.
+func (m *Machine) flushAndFinish() {
+	m.stage, m.progressAt = stageFlushing, m.env.Now
+	if m.toClient.size() == 0 {
 		m.finish()
 		return
 	}
-	m.arm()
+	m.updateDeadline()
 }

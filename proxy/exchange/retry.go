@@ -5,74 +5,75 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// Failure is what went wrong with one attempt to get a response from a server.
+// Failure is the way in which one attempt to get a response from a backend failed.
 type Failure uint8
 
 const (
-	// FailedConnect means that no connection was made: the server cannot have seen
-	// the request.
+	// FailedConnect means that no connection was established, so the backend cannot have seen the
+	// request.
 	FailedConnect Failure = iota
-	// FailedDied means that the connection ended before the first byte of a response.
-	// The server may have seen the request or a part of it.
+	// FailedDied means that the connection ended before the first byte of a response. The backend
+	// may have seen some or all of the request.
 	FailedDied
 	// FailedTimeout means that no response came in time.
 	FailedTimeout
-	// FailedInvalid means that what came was not a response.
+	// FailedInvalid means that the backend sent something other than a valid response.
 	FailedInvalid
-	// FailedReset means that the connection was reset before the first byte of a response. Mostly the
-	// server never read the request: the system resets what a process that is killed has not read.
+	// FailedReset means that the connection was reset before the first byte of a response. Usually
+	// the backend never read the request: when a process is killed, the kernel resets its
+	// connections that have unread data.
 	FailedReset
-	// FailedCut means that the connection ended within a response that was held back.
+	// FailedCut means that the connection ended in the middle of a response that was being held
+	// back.
 	FailedCut
 )
 
-// RetryPolicy is how often a request is sent again. Zero is never.
+// RetryPolicy limits the retries of one request. The zero value allows none.
 type RetryPolicy struct {
-	// Connects is how many failed connections a request survives, and also how many that are reset.
+	// Connects is the number of retries after failed connection attempts. The same number is
+	// allowed, separately, after resets.
 	Connects int
-	// Replays is how many times a request is sent again that a server has probably read. Few, because
-	// the request may be what ended the server.
+	// Replays is the number of retries of a request that a backend has probably read. It should be
+	// small, because the request may be what crashed the backend.
 	Replays int
 }
 
-// tries is what is known about the attempts of one request when the last one has failed.
-type tries struct {
-	// connects, resets and replays count what was already spent on the request.
+// attempts is the history of the failed attempts of one request.
+type attempts struct {
+	// connects, resets and replays count the retries of each kind.
 	connects, resets, replays int
-	// failure is that of the last attempt.
+	// failure is how the last attempt failed.
 	failure Failure
-	// whole is set when every byte of the request sent so far is still held.
-	whole bool
-	// rest is when a server that has failed the request may get it again.
-	rest rawconn.Instant
+	// bodyAvailable is true if the machine still has every byte of the request that it has sent.
+	bodyAvailable bool
+	// pauseUntil is the earliest time for a retry on a backend on which the request has failed.
+	pauseUntil rawconn.Instant
 }
 
-// seen reports whether a server may have seen the request.
-func (t *tries) seen() bool { return t.resets+t.replays > 0 }
+// reachedBackend reports whether a backend may have seen the request in an earlier attempt.
+func (t *attempts) reachedBackend() bool { return t.resets+t.replays > 0 }
 
-// any reports whether the request was sent more than once, or to no avail.
-func (t *tries) any() bool { return t.connects > 0 || t.seen() }
+// retried reports whether the request has been granted at least one retry.
+func (t *attempts) retried() bool { return t.connects > 0 || t.reachedBackend() }
 
-// again reports whether a request with this method is sent once more after t. A request
-// whose connection failed may go to another server whatever its method. A response that
-// is late or invalid is never answered by sending the request again: the server did work
-// on it.
-func (p RetryPolicy) again(t *tries, m http1.Method, keyed, connectOnly bool) bool {
+// allowsRetry reports whether a request with the method m may be retried after the attempts t.
+// After a failed connection attempt, any method may be retried. A request whose response was late
+// or invalid is never retried, because the backend has worked on it.
+func (p RetryPolicy) allowsRetry(t *attempts, m http1.Method, keyed, connectOnly bool) bool {
 	switch t.failure {
 	case FailedConnect:
-		return t.whole && t.connects < p.Connects
+		return t.bodyAvailable && t.connects < p.Connects
 	case FailedDied, FailedCut:
-		return t.whole && t.replays < p.Replays && p.repeats(m, keyed, connectOnly)
+		return t.bodyAvailable && t.replays < p.Replays && p.allowsReplay(m, keyed, connectOnly)
 	case FailedReset:
-		return t.whole && t.resets < p.Connects && p.repeats(m, keyed, connectOnly)
+		return t.bodyAvailable && t.resets < p.Connects && p.allowsReplay(m, keyed, connectOnly)
 	}
 	return false
 }
 
-// repeats reports whether a request that a server may have seen may be sent again: only
-// if its method is idempotent (RFC 9110 section 9.2.2), or the server recognises a
-// repeated Idempotency-Key (keyed), and the server takes repeated requests at all (not
-// connectOnly).
-func (p RetryPolicy) repeats(m http1.Method, keyed, connectOnly bool) bool {
+// allowsReplay reports whether a request may be retried although a backend may have seen it. The
+// method must be idempotent (RFC 9110 section 9.2.2), or the backend must deduplicate requests by
+// Idempotency-Key (keyed). connectOnly marks a backend that forbids such retries altogether.
+func (p RetryPolicy) allowsReplay(m http1.Method, keyed, connectOnly bool) bool {
 	return p.Replays > 0 && (m.Idempotent() || keyed) && !connectOnly
 }

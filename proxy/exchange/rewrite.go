@@ -10,25 +10,25 @@ import (
 	"pingd/proxy/http1"
 )
 
-// Rewrite replaces the paths that match a regular expression. Make it with ParseRewrite.
+// Rewrite replaces paths that match a regular expression. Create it with ParseRewrite.
 type Rewrite struct {
-	match *regexp.Regexp
-	to    []piece
-	// asks is set if the new path has a query, alone if that of the request is left out.
-	asks, alone bool
+	match      *regexp.Regexp
+	to         []replacementPart
+	hasQuery   bool // the replacement contains a query
+	dropsQuery bool // the query of the request is not appended
 }
 
-// piece is a text, or what a group of the expression has matched.
-type piece struct {
+// replacementPart is a part of the new path: either literal text or a reference to a capture group.
+type replacementPart struct {
 	text  string
-	group int // -1: none
+	group int // -1 for literal text
 }
 
-// groups are the references to groups in a new path: $1, or ${1} before a digit.
-var groups = regexp.MustCompile(`\$(?:(\d)|\{(\d+)\})`)
+// groupReference matches a reference to a capture group: $1, or ${1} if a digit follows.
+var groupReference = regexp.MustCompile(`\$(?:(\d)|\{(\d+)\})`)
 
-// ParseRewrite parses "REGEXP:/NEW": in the new path $1 is what the first group has matched. The query of the
-// request follows, unless the new path ends in a question mark.
+// ParseRewrite parses "REGEXP:/NEW". In the new path, $1 stands for the first capture group. The
+// query of the request is appended, unless the new path ends in a question mark.
 func ParseRewrite(text string) (r Rewrite, err error) {
 	at := strings.LastIndex(text, ":/")
 	if at < 1 {
@@ -36,47 +36,54 @@ func ParseRewrite(text string) (r Rewrite, err error) {
 	}
 	expr, to := text[:at], text[at+1:]
 	if r.match, err = regexp.Compile(expr); err != nil {
-		return r, fmt.Errorf("%w; lookaheads and references back are not supported", err)
+		return r, fmt.Errorf("%w; lookaheads and backreferences are not supported", err)
 	}
-	if to, r.alone = strings.CutSuffix(to, "?"); !http1.IsURI(to) {
+	to, r.dropsQuery = strings.CutSuffix(to, "?")
+	if !http1.IsURI(to) {
 		return r, fmt.Errorf("%q is not a path, such as /new/$1", to)
 	}
-	r.asks = strings.Contains(to, "?")
+	r.hasQuery = strings.Contains(to, "?")
 	end := 0
-	for _, m := range groups.FindAllStringSubmatchIndex(to, -1) {
+	for _, m := range groupReference.FindAllStringSubmatchIndex(to, -1) {
 		n, err := strconv.Atoi(strings.Trim(to[m[0]:m[1]], "${}"))
 		if err != nil || n > r.match.NumSubexp() {
 			return r, fmt.Errorf("%s: the expression %s has no such group", to[m[0]:m[1]], expr)
 		}
-		r.to = append(r.to, piece{to[end:m[0]], -1}, piece{"", n})
+		r.to = append(r.to, replacementPart{to[end:m[0]], -1}, replacementPart{"", n})
 		end = m[1]
 	}
-	r.to = append(r.to, piece{to[end:], -1})
+	r.to = append(r.to, replacementPart{to[end:], -1})
 	return r, nil
 }
 
 // rewrite returns the new path and query for target; ok is false if the expression does not match.
-func (r *Rewrite) rewrite(target []byte) (made []byte, ok bool) {
-	path, query, asked := bytes.Cut(target, []byte("?"))
+func (r *Rewrite) rewrite(target []byte) (result []byte, ok bool) {
+	path, query, requestHasQuery := bytes.Cut(target, []byte("?"))
 	m := r.match.FindSubmatchIndex(path)
 	if m == nil {
 		return nil, false
 	}
 	for _, p := range r.to {
-		if made = append(made, p.text...); p.group >= 0 && m[2*p.group] >= 0 {
-			made = append(made, path[m[2*p.group]:m[2*p.group+1]]...)
+		result = append(result, p.text...)
+		if p.group >= 0 && m[2*p.group] >= 0 {
+			result = append(result, path[m[2*p.group]:m[2*p.group+1]]...)
 		}
 	}
-	if asked && !r.alone {
-		made = append(append(made, map[bool]byte{true: '&', false: '?'}[r.asks]), query...)
+	if requestHasQuery && !r.dropsQuery {
+		separator := byte('?')
+		if r.hasQuery {
+			separator = '&'
+		}
+		result = append(append(result, separator), query...)
 	}
-	return made, true
+	return result, true
 }
 
-// Matches returns the expression.
+// Matches returns the regular expression.
 func (r *Rewrite) Matches() *regexp.Regexp { return r.match }
 
-// Target returns the path and query that count for the route in place of those of a request.
+// Target applies the first matching Rewrite to the received path and query. If none matches, or if
+// r is nil, it returns them unchanged.
 func (r *Rules) Target(received []byte) []byte {
 	if r == nil || len(received) == 0 || received[0] != '/' {
 		return received

@@ -9,30 +9,34 @@ import (
 	"pingd/proxy/http1"
 )
 
-// Rules change the messages of a route. The zero value changes nothing.
+// Rules holds a route's changes to requests and responses. The zero value changes nothing.
 type Rules struct {
-	// Cut is the length of the path prefix that Path replaces in requests; both are empty if
-	// the path stays.
+	// Path replaces the first Cut bytes of the request path. If both are zero, the path is
+	// unchanged.
 	Cut  int
 	Path string
-	// Rewrite replaces paths; the first that matches counts.
+	// Rewrite replaces paths by regular expression. The first match is used.
 	Rewrite []Rewrite
-	// Request and Response change the heads for the server and for the client.
+	// Request and Response edit the headers that are sent to the backend and to the client.
 	Request, Response []http1.Edit
-	// Own answers the requests in place of a server (nil: it does not), with Text as body, or with
-	// a Redirect to Location, behind which the path without its first Cut bytes follows.
-	Own            *http1.Error
-	Redirect       bool
-	Exact          bool // nothing follows Location, in which {host}, {proto} and {uri} stand for those of the request
+	// Own, if not nil, is the response to all requests, and no backend is used. Text is its body.
+	Own *http1.Error
+	// Redirect makes Own a redirect to Location, followed by the request path without its first
+	// Cut bytes.
+	Redirect bool
+	// Exact means that nothing is appended to Location. Instead, {host}, {proto} and {uri} in
+	// Location are replaced with the values from the request.
+	Exact          bool
 	Text, Location string
-	// ResponseTimeout and SilenceTimeout replace Timeouts.Response and Timeouts.Silence (0: they
-	// do not).
+	// ResponseTimeout and SilenceTimeout override Timeouts.Response and Timeouts.Silence, unless
+	// they are 0.
 	ResponseTimeout, SilenceTimeout time.Duration
-	// MaxBody is how many bytes the body of a request may have (0: no limit).
+	// MaxBody is the largest allowed request body in bytes (0: no limit).
 	MaxBody int64
 }
 
-// Over returns r, which may be nil, with what only common says.
+// Over returns r with the header edits, timeouts and body limit of common as defaults. r may be
+// nil.
 func (r *Rules) Over(common *Rules) *Rules {
 	if r == nil {
 		return common
@@ -45,14 +49,14 @@ func (r *Rules) Over(common *Rules) *Rules {
 	return &all
 }
 
-// Answer makes p the answer to a request for path. host is without port.
+// Answer puts the route's own response to a request for path into p. host must not include a port.
 func (r *Rules) Answer(p *Plan, path []byte, host string, secure bool) {
 	p.Own, p.Text = r.Own, r.Text
 	switch {
 	case !r.Redirect:
 		return
 	case r.Exact:
-		p.Location = r.address(path, host, secure)
+		p.Location = r.expandLocation(path, host, secure)
 		return
 	}
 	cut := r.Cut
@@ -63,14 +67,14 @@ func (r *Rules) Answer(p *Plan, path []byte, host string, secure bool) {
 	if len(path) >= cut && !bytes.HasPrefix(path, []byte("*")) {
 		rest = string(path[cut:])
 	}
-	if r.Location == "" { // two slashes would begin the name of another host
+	if r.Location == "" { // a Location that starts with two slashes would name another host
 		rest = "/" + strings.TrimLeft(rest, "/")
 	}
 	p.Location = r.Location + rest
 }
 
-// address returns Location with its variables.
-func (r *Rules) address(path []byte, host string, secure bool) string {
+// expandLocation returns Location with its variables replaced.
+func (r *Rules) expandLocation(path []byte, host string, secure bool) string {
 	if !strings.Contains(r.Location, "{") {
 		return r.Location
 	}
@@ -82,7 +86,7 @@ func (r *Rules) address(path []byte, host string, secure bool) string {
 	return strings.NewReplacer("{host}", host, "{proto}", proto, "{uri}", uri).Replace(r.Location)
 }
 
-// timeouts returns the time limits of the request under way for the server.
+// timeouts returns the backend timeouts for the current request, which its route may override.
 func (m *Machine) timeouts() (response, silence time.Duration) {
 	t := &m.env.Config.Timeouts
 	response, silence = t.Response, t.Silence
@@ -97,8 +101,8 @@ func (m *Machine) timeouts() (response, silence time.Duration) {
 	return response, silence
 }
 
-// tooLarge reports whether the request's body has more bytes than it may: as announced, or as far as
-// it has come.
+// tooLarge reports whether the request body exceeds the route's limit, judging by its
+// Content-Length or by the chunks received so far.
 func (m *Machine) tooLarge() bool {
 	r := m.Rules
 	if r == nil || r.MaxBody == 0 {
@@ -111,27 +115,31 @@ func (m *Machine) tooLarge() bool {
 	return size > r.MaxBody
 }
 
-// editRequest applies the rules to the head at the end of toS.a.
+// editRequest applies the header edits to the request that starts at offset at of the backend's
+// output.
 func (m *Machine) editRequest(at int) {
 	if r := m.Rules; r != nil && len(r.Request) > 0 {
-		m.toS.a = http1.Apply(m.toS.a, at, r.Request, m.values())
+		m.toBackend.buf = http1.Apply(m.toBackend.buf, at, r.Request, m.editValues())
 	}
 	if len(m.Plan.Request) > 0 {
-		m.toS.a = http1.Apply(m.toS.a, at, m.Plan.Request, nil)
+		m.toBackend.buf = http1.Apply(m.toBackend.buf, at, m.Plan.Request, nil)
 	}
 }
 
-// editResponse applies the rules to the head at the end of toC.a.
+// editResponse applies the header edits to the response that starts at offset at of the client's
+// output.
 func (m *Machine) editResponse(at int) {
 	if r := m.Rules; r != nil && len(r.Response) > 0 {
-		m.toC.a = http1.Apply(m.toC.a, at, r.Response, m.values())
+		m.toClient.buf = http1.Apply(m.toClient.buf, at, r.Response, m.editValues())
 	}
 	if len(m.Plan.Response) > 0 {
-		m.toC.a = http1.Apply(m.toC.a, at, m.Plan.Response, nil)
+		m.toClient.buf = http1.Apply(m.toClient.buf, at, m.Plan.Response, nil)
 	}
 }
 
-func (m *Machine) values() *http1.Values {
+// editValues returns the values of the variables that header edits may contain, in the order that
+// http1.Values defines.
+func (m *Machine) editValues() *http1.Values {
 	scheme := "http"
 	if m.secure {
 		scheme = "https"

@@ -70,7 +70,7 @@ func newWorld(t testing.TB, change func(*Config), backends ...string) *world {
 		change(&cfg)
 	}
 	cfg = cfg.WithDefaults()
-	w.env = &Env{Config: &cfg, Now: rawconn.Instant(time.Hour), Keys: NewKeys(), Jitter: func(int64) int64 { return 0 }}
+	w.env = &Env{Config: &cfg, Now: rawconn.Instant(time.Hour), Keys: NewKeyGenerator(), Jitter: func(int64) int64 { return 0 }}
 	w.m = new(Machine)
 	w.m.Begin(w.env, []byte("192.0.2.1"), false)
 	return w
@@ -79,7 +79,7 @@ func newWorld(t testing.TB, change func(*Config), backends ...string) *world {
 // do runs event and carries out the actions that follow.
 func (w *world) do(event func()) {
 	event()
-	for o := w.m.Take(); o != 0; o = w.m.Take() {
+	for o := w.m.TakeActions(); o != 0; o = w.m.TakeActions() {
 		w.carryOut(o)
 	}
 	w.check()
@@ -89,14 +89,14 @@ func (w *world) carryOut(o Actions) {
 	if w.ended&^Idle != 0 {
 		w.t.Fatalf("actions %b after the end", o)
 	}
-	if o&SendServer != 0 {
+	if o&SendBackend != 0 {
 		w.writeServer()
 	}
 	if o&SendClient != 0 && !w.writeClient() {
-		o &= KeepServer | DropServer
+		o &= KeepBackend | DropBackend
 	}
-	if o&(KeepServer|DropServer) != 0 {
-		w.detach(o&KeepServer != 0)
+	if o&(KeepBackend|DropBackend) != 0 {
+		w.detach(o&KeepBackend != 0)
 	}
 	if o&Finish != 0 {
 		if w.slot {
@@ -141,13 +141,13 @@ func (w *world) check() {
 	if m.Deadline() == 0 {
 		w.t.Fatalf("waits without a deadline in stage %d", m.stage)
 	}
-	if m.toC.size() > 0 && m.WantServer() {
+	if m.toClient.size() > 0 && m.WantBackend() {
 		w.t.Fatal("reads from the server while the client takes nothing")
 	}
-	if m.toS.size() > 0 && m.WantClient() {
+	if m.toBackend.size() > 0 && m.WantClient() {
 		w.t.Fatal("reads from the client while the server takes nothing")
 	}
-	if m.toC.size() > 0 && !m.toC.own || m.toS.size() > 0 && !m.toS.own {
+	if m.toClient.size() > 0 && !m.toClient.isPrivate || m.toBackend.size() > 0 && !m.toBackend.isPrivate {
 		w.t.Fatal("what waits lies in shared memory")
 	}
 	if (w.cur != nil) && !w.slot {
@@ -160,10 +160,10 @@ func (w *world) writeServer() {
 		w.t.Fatal("nothing to write to")
 	}
 	if w.broken {
-		w.m.ServerSendFailed()
+		w.m.BackendSendFailed()
 		return
 	}
-	a, b := w.m.Outgoing(true)
+	a, b := w.m.BackendOutput()
 	all := append(bytes.Clone(a), b...)
 	n := len(all)
 	if w.serverRoom >= 0 {
@@ -171,7 +171,7 @@ func (w *world) writeServer() {
 		w.serverRoom -= n
 	}
 	w.cur.got.Write(all[:n])
-	w.m.ServerSent(n)
+	w.m.BackendSent(n)
 }
 
 func (w *world) writeClient() bool {
@@ -179,7 +179,7 @@ func (w *world) writeClient() bool {
 		w.m.ClientFailed()
 		return false
 	}
-	a, b := w.m.Outgoing(false)
+	a, b := w.m.ClientOutput()
 	all := append(bytes.Clone(a), b...)
 	if len(all) == 0 {
 		w.t.Fatal("nothing to write")
@@ -209,7 +209,7 @@ func (w *world) pick() {
 	case w.slot:
 		w.t.Fatal("two slots")
 	case w.none:
-		w.m.NoServer()
+		w.m.NoBackend()
 	case w.queue:
 		w.m.Queued(5 * time.Second)
 	default:
@@ -244,7 +244,7 @@ func (w *world) connect() {
 }
 
 func (w *world) connected(s *upstream.Server) {
-	if !w.m.Fresh() {
+	if !w.m.NeedsNewConn() {
 		for _, c := range w.conns {
 			if c.kept && !c.closed && c.server == s {
 				c.kept, c.uses = false, c.uses+1
@@ -266,12 +266,12 @@ func (w *world) send(s string) *world {
 		w.ended = 0
 		w.m.Begin(w.env, []byte("192.0.2.1"), false)
 	}
-	w.do(func() { w.m.Client([]byte(s)) })
+	w.do(func() { w.m.ClientData([]byte(s)) })
 	return w
 }
 
 func (w *world) serve(s string) *world {
-	w.do(func() { w.m.Server([]byte(s)) })
+	w.do(func() { w.m.BackendData([]byte(s)) })
 	return w
 }
 

@@ -42,7 +42,7 @@ type Engine struct {
 
 // Admit offers another engine the client at from, which has connected to on over TLS: conn, on the connection
 // by. It speaks HTTP/1 or, with a lane, HTTP/2. Admit returns true if that engine has taken it over.
-type Admit func(conn *tls.Conn, by *rawconn.Carrier, from netip.Addr, on *exchange.Listener, lane exchange.Lane) bool
+type Admit func(conn *tls.Conn, by *rawconn.Carrier, from netip.Addr, on *exchange.Listener, lane exchange.StreamSlots) bool
 
 // New returns an Engine for cfg.
 func New(cfg exchange.Config) *Engine {
@@ -67,7 +67,7 @@ func (e *Engine) Serve(ctx context.Context, ln net.Listener) error {
 	defer e.cutAll()
 	accepting, end := context.WithCancel(ctx)
 	var easing sync.WaitGroup
-	easing.Go(func() { e.cfg.Gate.Ease(accepting, e.makeRoom) })
+	easing.Go(func() { e.cfg.Gate.RunEvictions(accepting, e.makeRoom) })
 	defer func() { end(); easing.Wait() }()
 	var err error
 	if ln != nil {

@@ -91,7 +91,7 @@ func (c *client) offloaded() bool {
 	if !ok {
 		return false
 	}
-	var lane exchange.Lane
+	var lane exchange.StreamSlots
 	if c.speaksHTTP2() {
 		l := e.lend(c.on)
 		if l == nil {

@@ -40,8 +40,8 @@ func (l *loopLane) takeBack() {
 	l.e.cfg.HTTP2.Cancel()
 }
 
-// OnLeave implements exchange.Lane.
-func (l *loopLane) OnLeave(do func()) {
+// OnEvict implements exchange.Lane.
+func (l *loopLane) OnEvict(do func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.leave = do

@@ -11,7 +11,7 @@ import (
 func TestBusyLaneStays(t *testing.T) {
 	l, leave := New(exchange.Config{Gate: exchange.NewGate(4), HTTP2: exchange.NewGate(4)}).openLane()
 	rounds := func() {
-		for range exchange.IdleRounds + 1 {
+		for range exchange.IdleEvictionRounds + 1 {
 			l.makeRoom()
 		}
 	}

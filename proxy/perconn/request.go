@@ -33,7 +33,7 @@ type work struct {
 }
 
 var works = sync.Pool{New: func() any {
-	return &work{env: exchange.Env{Keys: exchange.NewKeys(), IDs: exchange.NewIDs(), Jitter: rand.Int64N, Full: true}}
+	return &work{env: exchange.Env{Keys: exchange.NewKeyGenerator(), IDs: exchange.NewIDs(), Jitter: rand.Int64N, AllFeatures: true}}
 }}
 
 // requests serves the request that begins with p, and those that came with it. It
@@ -43,14 +43,14 @@ func (c *client) requests(p []byte) (on bool) {
 	w, m := c.work, &c.work.m
 	w.env.Config = &c.e.cfg
 	if c.e.cfg.Compress != nil {
-		w.env.More = c.more
+		w.env.BackendHasMore = c.more
 	}
 	w.state.Lock()
 	c.now()
 	m.Secure, m.HTTP2, m.Listener = c.secure, c.stream, c.on
 	m.HTTP3 = c.stream && overHTTP3(c.conn.Conn)
 	m.Begin(&w.env, c.ip, c.trusted)
-	m.Client(p)
+	m.ClientData(p)
 	end := c.drive()
 	for end == 0 {
 		c.wait()
@@ -61,8 +61,8 @@ func (c *client) requests(p []byte) (on bool) {
 		early = append(early, m.Unread()...)
 	}
 	w.state.Unlock()
-	m.Trim()
-	w.env.Config, w.env.More = nil, nil
+	m.Reset()
+	w.env.Config, w.env.BackendHasMore = nil, nil
 	c.work = nil
 	works.Put(w)
 	c.buf.Return()
@@ -88,19 +88,19 @@ func (c *client) more() bool { return c.server.More() }
 func (c *client) drive() exchange.Actions {
 	m := &c.m
 	for {
-		o := m.Take() | c.actions
+		o := m.TakeActions() | c.actions
 		c.actions = 0
 		if o == 0 {
 			return 0
 		}
-		if o&exchange.SendServer != 0 {
+		if o&exchange.SendBackend != 0 {
 			c.writeServer()
 		}
 		if o&exchange.SendClient != 0 && !c.writeClient() {
-			o &= exchange.KeepServer | exchange.DropServer
+			o &= exchange.KeepBackend | exchange.DropBackend
 		}
-		if o&(exchange.KeepServer|exchange.DropServer) != 0 {
-			c.release(o&exchange.KeepServer != 0)
+		if o&(exchange.KeepBackend|exchange.DropBackend) != 0 {
+			c.release(o&exchange.KeepBackend != 0)
 		}
 		switch {
 		case o&exchange.Finish != 0:
@@ -127,8 +127,8 @@ func (c *client) drive() exchange.Actions {
 // wait waits for the next event and passes it to the machine.
 func (c *client) wait() {
 	switch {
-	case c.m.WantServer():
-		if a, b := c.m.Outgoing(true); c.upload == nil && (c.m.WantClient() || len(a)+len(b) > 0) {
+	case c.m.WantBackend():
+		if a, b := c.m.BackendOutput(); c.upload == nil && (c.m.WantClient() || len(a)+len(b) > 0) {
 			c.startUpload()
 		}
 		c.readServer()
@@ -158,7 +158,7 @@ func (c *client) wait() {
 func (c *client) received(n int, err error) {
 	switch {
 	case err == nil:
-		c.m.Client(c.buf.b[:n])
+		c.m.ClientData(c.buf.b[:n])
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.m.Expired()
 	case errors.Is(err, rawconn.ErrInterrupted): // by makeRoom
@@ -217,37 +217,37 @@ func (c *client) readServer() {
 	}
 	switch {
 	case err == nil:
-		c.m.Server(c.buf.b[:n])
+		c.m.BackendData(c.buf.b[:n])
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		if c.env.Now >= c.m.Deadline() { // else the last write has made progress
 			c.m.Expired()
 		}
 	case errors.Is(err, io.EOF):
-		c.m.ServerEnded()
+		c.m.BackendEnded()
 	default:
-		c.lost(c.m.ServerFailed)
+		c.lost(c.m.BackendFailed)
 	}
 }
 
 // writeServer writes the head of the request and the body as far as it is held.
 func (c *client) writeServer() {
-	a, b := c.m.Outgoing(true)
+	a, b := c.m.BackendOutput()
 	p := c.joined(a, b)
 	err := c.server.Write(p, c.e.cfg.Timeouts.Body)
 	c.now()
 	switch {
 	case err == nil:
-		c.m.ServerSent(len(p))
+		c.m.BackendSent(len(p))
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.m.Expired()
 	default:
-		c.lost(c.m.ServerSendFailed)
+		c.lost(c.m.BackendSendFailed)
 	}
 }
 
 // writeClient writes what the machine has for the client. It returns false if that fails.
 func (c *client) writeClient() bool {
-	a, b := c.m.Outgoing(false)
+	a, b := c.m.ClientOutput()
 	p := c.joined(a, b)
 	if len(p) == 0 {
 		return true
@@ -258,7 +258,7 @@ func (c *client) writeClient() bool {
 	c.awaits(nothing)
 	c.state.Lock()
 	c.now()
-	if a, b := c.m.Outgoing(false); len(a)+len(b) == 0 {
+	if a, b := c.m.ClientOutput(); len(a)+len(b) == 0 {
 		return true // the upload has ended the exchange meanwhile
 	}
 	switch {
@@ -310,7 +310,7 @@ func (c *client) pick() {
 		c.m.Queued(0)
 		c.m.Expired()
 	default:
-		c.m.NoServer()
+		c.m.NoBackend()
 	}
 }
 
@@ -318,8 +318,8 @@ func (c *client) pick() {
 func (c *client) connect() {
 	c.buf.Return()
 	var s *upstream.Conn
-	if !c.m.Fresh() {
-		s = c.slot.Idle(!c.m.Repeatable())
+	if !c.m.NeedsNewConn() {
+		s = c.slot.Idle(!c.m.Replayable())
 	}
 	if s == nil {
 		ctx, done := c.patience()
@@ -398,8 +398,8 @@ func (c *client) release(keep bool) {
 func (c *client) tunnel() (in, out int64) {
 	t := &c.e.cfg.Timeouts
 	c.stopUpload() // the server may switch before it has the whole request body
-	a, b := c.m.Outgoing(true)
-	for _, early := range [][]byte{a, b, c.m.Behind()} {
+	a, b := c.m.BackendOutput()
+	for _, early := range [][]byte{a, b, c.m.AfterRequest()} {
 		if len(early) > 0 && c.server.Write(early, t.Body) != nil {
 			return 0, 0
 		}

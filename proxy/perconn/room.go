@@ -46,7 +46,7 @@ func (l *lane) makeRoom() {
 		l.dawdled = 0
 		return
 	}
-	if l.dawdled++; l.dawdled > exchange.IdleRounds {
+	if l.dawdled++; l.dawdled > exchange.IdleEvictionRounds {
 		l.mu.Lock()
 		leave := l.leave
 		l.mu.Unlock()
@@ -64,7 +64,7 @@ func (c *client) makeRoom() {
 	if c.awaited == more { // the upload waits, without the lock, and cannot end before c.mu is free
 		if c.state.TryLock() {
 			c.now()
-			slow := c.m.Dawdles()
+			slow := c.m.ClientTooSlow()
 			c.state.Unlock()
 			if slow {
 				c.conn.Abort()
@@ -72,9 +72,9 @@ func (c *client) makeRoom() {
 		}
 		return
 	}
-	limit := exchange.IdleRounds
+	limit := exchange.IdleEvictionRounds
 	if c.awaited == taking {
-		limit = exchange.TakeRounds
+		limit = exchange.WriteEvictionRounds
 	}
 	if c.dawdled++; c.dawdled <= limit {
 		return

@@ -156,7 +156,7 @@ func (l *lane) Take() (leave func()) {
 	}
 	if cfg := &l.e.cfg; cfg.HTTP2.TryTake() {
 		if cfg.Gate.TryTake() {
-			cfg.Gate.Begin()
+			cfg.Gate.CountRequest()
 			l.under.Add(1)
 			return l.less
 		}
@@ -206,13 +206,13 @@ func (l *lane) await(conn net.Conn) (leave func(), refused *http1.Error) {
 		case <-late.C:
 			refused = exchange.ErrCrowded
 		}
-		g.Quit(turn)
+		g.LeaveQueue(turn)
 		if g == gate {
 			l.e.cfg.HTTP2.Cancel()
 		}
 		return leave, refused
 	}
-	gate.Begin()
+	gate.CountRequest()
 	return l.less, nil
 }
 
@@ -227,7 +227,7 @@ func (e *Engine) refuseStream(conn net.Conn, began rawconn.Instant, refused *htt
 	}
 	if refused != nil {
 		r.Status, r.End = refused.Status, refused.Reason
-		e.cfg.Gate.Refused(r.Status)
+		e.cfg.Gate.CountOwnResponse(r.Status)
 		_ = conn.SetDeadline(time.Now())
 		var head lease
 		defer head.Return()
@@ -238,7 +238,7 @@ func (e *Engine) refuseStream(conn net.Conn, began rawconn.Instant, refused *htt
 		if size, err := req.Parse(p); size > 0 && err == nil {
 			r.Method, r.Target, r.Host = req.MethodBytes(p), req.Target(p), req.Host(p)
 		}
-		a := exchange.Answer{Status: r.Status, Reason: r.End, Date: new(exchange.Clock).At(now), Minor: 1, Head: req.Method == http1.HEAD, Page: e.cfg.Pages.For(refused, nil)}
+		a := exchange.OwnResponse{Status: r.Status, Reason: r.End, Date: new(exchange.DateCache).At(now), Minor: 1, Head: req.Method == http1.HEAD, Page: e.cfg.Pages.For(refused, nil)}
 		_, _ = conn.Write(a.Append(nil))
 	}
 	if e.cfg.Record != nil {

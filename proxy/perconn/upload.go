@@ -51,7 +51,7 @@ func (c *client) startWatch() {
 		}
 		c.now()
 		event()
-		if c.actions |= c.m.Take(); c.actions != 0 {
+		if c.actions |= c.m.TakeActions(); c.actions != 0 {
 			c.server.Interrupt()
 		}
 	}
@@ -94,7 +94,7 @@ func (c *client) passBody() {
 	buf := buffers.Get().(*[bufSize]byte)
 	defer buffers.Put(buf)
 	for c.sendBody() && c.m.WantClient() {
-		if !c.m.Streams() {
+		if !c.m.IsStreaming() {
 			c.awaits(more)
 		}
 		c.state.Unlock()
@@ -103,10 +103,10 @@ func (c *client) passBody() {
 		c.state.Lock()
 		c.now()
 		switch {
-		case err == nil && c.e.cfg.Gate.Crowded() && c.m.Dawdles():
+		case err == nil && c.e.cfg.Gate.Crowded() && c.m.ClientTooSlow():
 			c.m.Expired()
 		case err == nil:
-			c.m.Client(buf[:n])
+			c.m.ClientData(buf[:n])
 		case errors.Is(err, rawconn.ErrInterrupted):
 			return
 		case errors.Is(err, io.EOF):
@@ -114,7 +114,7 @@ func (c *client) passBody() {
 		default:
 			c.lost(c.m.ClientFailed)
 		}
-		if o := c.m.Take() &^ exchange.SendServer; o != 0 {
+		if o := c.m.TakeActions() &^ exchange.SendBackend; o != 0 {
 			c.actions |= o
 			return
 		}
@@ -124,7 +124,7 @@ func (c *client) passBody() {
 // sendBody writes what the machine has for the server. It returns false if it was interrupted.
 func (c *client) sendBody() bool {
 	for {
-		a, b := c.m.Outgoing(true)
+		a, b := c.m.BackendOutput()
 		if len(a) == 0 {
 			a = b
 		}
@@ -135,16 +135,16 @@ func (c *client) sendBody() bool {
 		n, err := c.server.WriteSome(a)
 		c.state.Lock()
 		c.now()
-		if a, b := c.m.Outgoing(true); len(a)+len(b) == 0 {
+		if a, b := c.m.BackendOutput(); len(a)+len(b) == 0 {
 			return true // the exchange has ended meanwhile
 		}
-		c.m.ServerSent(n)
+		c.m.BackendSent(n)
 		switch {
 		case err == nil:
 		case errors.Is(err, rawconn.ErrInterrupted):
 			return false
 		default:
-			c.m.ServerSendFailed()
+			c.m.BackendSendFailed()
 		}
 	}
 }

@@ -192,9 +192,9 @@ func TestLimit(t *testing.T) {
 	if p.Own != errTooOften || p.RetryAfter != 10 {
 		t.Errorf("%v, retry after %d", p.Own, p.RetryAfter)
 	}
-	var a exchange.Answer
+	var a exchange.OwnResponse
 	a.Status, a.Reason = p.Own.Status, p.Own.Reason
-	p.Annotate(&a, p.Own)
+	p.annotate(&a, p.Own)
 	if text := string(a.Append(nil)); !strings.HasPrefix(text, "HTTP/1.1 429 Too Many Requests\r\n") || !strings.Contains(text, "\r\nRetry-After: 10\r\n") || !strings.Contains(text, "\r\nX-Request-Id: ") {
 		t.Errorf("%q", text)
 	}
@@ -263,8 +263,8 @@ func TestRedirect(t *testing.T) {
 		t.Error("a request that reached a trusted proxy over TLS is redirected because of Forwarded")
 	}
 	p := plan(t, r, asked{text: "GET /.well-known/acme-challenge/tok-1 HTTP/1.1|Host: x||"})
-	a := exchange.Answer{Status: p.Own.Status}
-	p.Annotate(&a, p.Own)
+	a := exchange.OwnResponse{Status: p.Own.Status}
+	p.annotate(&a, p.Own)
 	if text := string(a.Append(nil)); !strings.HasPrefix(text, "HTTP/1.1 200 OK\r\n") || !strings.HasSuffix(text, "\r\n\r\ntok-1.print") || !strings.Contains(text, "Content-Length: 11\r\n") {
 		t.Errorf("%q", text)
 	}
@@ -310,21 +310,21 @@ func TestCookie(t *testing.T) {
 	}
 	rec := exchange.Record{Server: b}
 	var reply http1.Reply
-	if p.Reply(&reply, &rec, nil); len(reply.Extra) > 0 {
+	if p.fillReply(&reply, &rec, nil); len(reply.Extra) > 0 {
 		t.Errorf("a valid cookie is set again: %q", reply.Extra)
 	}
 	p = plan(t, r, get("Cookie: srv=0123456789abcdef"))
 	if p.Want.Prefer != nil {
 		t.Error("an unknown cookie value selects a server")
 	}
-	p.Reply(&reply, &rec, nil)
+	p.fillReply(&reply, &rec, nil)
 	if !strings.HasPrefix(string(reply.Extra), "Set-Cookie: srv="+string(b.Mark()[:])+"; ") || strings.Contains(string(reply.Extra), "Secure") {
 		t.Errorf("%q", reply.Extra)
 	}
 	a := get()
 	a.secure = true
 	p = plan(t, r, a)
-	if p.Reply(&reply, &rec, nil); !strings.Contains(string(reply.Extra), "; Secure") {
+	if p.fillReply(&reply, &rec, nil); !strings.Contains(string(reply.Extra), "; Secure") {
 		t.Errorf("%q", reply.Extra)
 	}
 }
