@@ -97,7 +97,7 @@ func TestRunExitStatus(t *testing.T) {
 		{
 			"--role=store --bind=0.0.0.0", 2, nothing,
 			`^pingd: --bind=0.0.0.0: without a secret, anyone who can reach 0.0.0.0:19999, 0.0.0.0:6379, 0.0.0.0:16379, 0.0.0.0:26379 .*\n` +
-				`hint: --secret-file=pingd.secret, made by .* or --insecure in a closed network$`,
+				`hint: --secret-file=pingd.secret, created with .* or --insecure in a closed network$`,
 		},
 		{"--role=store --bind=0.0.0.0 --insecure --check", 0, `^configuration ok$`, ""},
 

@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// Off is the address of a listener that is disabled.
+// Off is the address that disables a listener.
 const Off = "off"
 
-// DefaultRedisPort is the port of Redis, and of --join if it names none.
+// DefaultRedisPort is the standard Redis port. It is assumed for a --join address without a port.
 const DefaultRedisPort = "6379"
 
-// DefaultSentinelPort is the port of Sentinel.
+// DefaultSentinelPort is the standard Sentinel port.
 const DefaultSentinelPort = "26379"
 
-// HostPort completes addr, "host:port" or ":port", with the host of --bind.
+// HostPort returns addr as "host:port". If addr is only ":port", the host comes from --bind.
 func (o *Options) HostPort(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -28,17 +28,17 @@ func (o *Options) HostPort(addr string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// JoinAddrs returns the addresses of --join, with the port of Redis if they have none.
+// JoinAddrs returns the --join addresses as "host:port".
 func (o *Options) JoinAddrs() []string {
 	addrs := make([]string, 0, len(o.Join))
 	for _, a := range o.Join {
-		addrs = append(addrs, withPort(a))
+		addrs = append(addrs, withRedisPort(a))
 	}
 	return addrs
 }
 
-// withPort adds the port of Redis to a host that has none.
-func withPort(a string) string {
+// withRedisPort removes a redis:// or rediss:// scheme and adds the default port if a has no port.
+func withRedisPort(a string) string {
 	a = strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(a, "redis://"), "rediss://"), "/")
 	if _, _, err := net.SplitHostPort(a); err == nil {
 		return a
@@ -46,11 +46,11 @@ func withPort(a string) string {
 	return net.JoinHostPort(strings.Trim(a, "[]"), DefaultRedisPort)
 }
 
-// checkAddr returns the rule that a listener's address breaks, or "".
+// checkAddr returns what is wrong with a listen address, or "" if it is valid.
 func checkAddr(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return "must be host:port, or :port for the host of --bind"
+		return "must be host:port, or :port to use the host from --bind"
 	}
 	if rule := checkHost(host); host != "" && rule != "" {
 		return rule
@@ -58,8 +58,8 @@ func checkAddr(addr string) string {
 	return checkPort(port, 0)
 }
 
-// checkRemote returns the rule that the address of another machine breaks, or "".
-func checkRemote(addr string) string {
+// checkRemoteAddr returns what is wrong with the address of another machine, or "" if it is valid.
+func checkRemoteAddr(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return "must be host:port"
@@ -70,15 +70,15 @@ func checkRemote(addr string) string {
 	return checkPort(port, 1)
 }
 
-func checkPort(port string, least int) string {
+func checkPort(port string, lowest int) string {
 	n, err := strconv.Atoi(port)
-	if err != nil || n < least || n > 65535 || port != strconv.Itoa(n) {
-		return "port must be a number from " + strconv.Itoa(least) + " to 65535"
+	if err != nil || n < lowest || n > 65535 || port != strconv.Itoa(n) {
+		return "port must be a number from " + strconv.Itoa(lowest) + " to 65535"
 	}
 	return ""
 }
 
-// checkHost returns the rule that a host name or IP address breaks, or "".
+// checkHost returns what is wrong with a host name or IP address, or "" if it is valid.
 func checkHost(host string) string {
 	if host == "" {
 		return "must name a host"
@@ -91,13 +91,14 @@ func checkHost(host string) string {
 	}
 	for i := range len(host) {
 		c := host[i]
-		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '.' || c == '_') {
+		if !isAlphanumeric(rune(c)) && c != '-' && c != '.' && c != '_' {
 			return "host is neither a name nor an IP address"
 		}
 	}
 	if len(host) > 253 || host[0] == '-' || host[0] == '.' || strings.Contains(host, "..") {
 		return "host is neither a name nor an IP address"
 	}
+	// A name whose last label is a number can only be an IPv4 address.
 	if last := host[strings.LastIndexByte(host, '.')+1:]; last != "" && strings.Trim(last, "0123456789") == "" {
 		if _, err := netip.ParseAddr(host); err != nil {
 			return "host is neither a name nor an IP address"
@@ -106,9 +107,14 @@ func checkHost(host string) string {
 	return ""
 }
 
-// loopback reports whether addr can only be reached from this machine. A name other than
-// localhost counts as reachable: the answer of DNS could change.
-func loopback(hostport string) bool {
+// isAlphanumeric reports whether r is an ASCII letter or digit.
+func isAlphanumeric(r rune) bool {
+	return ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9')
+}
+
+// isLoopback reports whether an address can be reached only from this machine. Any name other than
+// localhost counts as reachable from elsewhere, because its DNS record could change.
+func isLoopback(hostport string) bool {
 	host, _, err := net.SplitHostPort(hostport)
 	if err != nil {
 		return false

@@ -6,33 +6,33 @@ import (
 	"strings"
 )
 
-// Advertised is what --advertise says: the host at which others reach this node, and the address of
-// single listeners that they reach by another one than that, such as behind a published port of
-// Docker or NAT.
+// Advertised is the parsed value of --advertise: the host at which other machines reach this node,
+// and overrides for individual listeners, such as those behind NAT or a port published by Docker.
 type Advertised struct {
-	Host string // without brackets; empty: it follows from --bind
-	// Addrs has a port, or host:port, by the name of a listener: that of its flag without "-addr".
+	Host string // without brackets; empty means derived from --bind
+	// Addrs maps a listener's name (its flag without "-addr") to a port or to host:port.
 	Addrs map[string]string
 }
 
-// advertisable are the listeners that a process announces to others.
+// advertisable lists the listeners whose addresses a node announces.
 var advertisable = []string{"redis", "raft", "sentinel", "admin", "counter", "proxy", "proxy-tls"}
 
-// Advertised returns the parts of --advertise.
+// Advertised returns the parsed value of --advertise.
 func (o *Options) Advertised() Advertised {
 	a, _, _ := parseAdvertise(o.Advertise)
 	return a
 }
 
-// parseAdvertise reads a host and any number of listener=port or listener=host:port, separated by
-// commas or spaces. It returns the rule that text breaks, or "", and a valid value like it.
+// parseAdvertise parses a host and any number of listener=port or listener=host:port items,
+// separated by commas or spaces. If text is invalid, it returns what is wrong and a similar valid
+// value.
 func parseAdvertise(text string) (a Advertised, rule, example string) {
 	a.Addrs = map[string]string{}
 	for _, part := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' || r == '\t' }) {
 		name, addr, named := strings.Cut(part, "=")
 		if !named {
 			if host, port, err := net.SplitHostPort(part); err == nil && checkHost(host) == "" && checkPort(port, 1) == "" {
-				return a, "a port needs the name of its listener: any of " + strings.Join(advertisable, ", "), host + ",redis=" + port
+				return a, "a port needs the name of its listener, one of " + strings.Join(advertisable, ", "), host + ",redis=" + port
 			}
 			host := strings.Trim(part, "[]")
 			switch rule := checkHost(host); {
@@ -40,7 +40,7 @@ func parseAdvertise(text string) (a Advertised, rule, example string) {
 				return a, rule, "10.0.0.1"
 			case a.Host != "":
 				return a, "names two hosts", a.Host
-			case unspecified(host):
+			case isUnspecifiedIP(host):
 				return a, "no other machine can reach this address", "10.0.0.1"
 			}
 			a.Host = host
@@ -48,16 +48,16 @@ func parseAdvertise(text string) (a Advertised, rule, example string) {
 		}
 		name = strings.TrimSuffix(strings.ToLower(name), "-addr")
 		if !slices.Contains(advertisable, name) {
-			return a, name + " is no listener that others use; must be any of " + strings.Join(advertisable, ", "), orFirst(nearest(name, advertisable), advertisable) + "=" + addr
+			return a, name + " is not an advertised listener; must be one of " + strings.Join(advertisable, ", "), orFirst(closestMatch(name, advertisable), advertisable) + "=" + addr
 		}
 		addr = strings.TrimPrefix(addr, ":")
 		host, _, err := net.SplitHostPort(addr)
 		switch {
 		case err != nil && checkPort(addr, 1) != "":
 			return a, checkPort(addr, 1), name + "=7001"
-		case err == nil && checkRemote(addr) != "":
-			return a, checkRemote(addr), name + "=10.0.0.1:7001"
-		case err == nil && unspecified(host):
+		case err == nil && checkRemoteAddr(addr) != "":
+			return a, checkRemoteAddr(addr), name + "=10.0.0.1:7001"
+		case err == nil && isUnspecifiedIP(host):
 			return a, "no other machine can reach this address", name + "=10.0.0.1:7001"
 		}
 		a.Addrs[name] = addr
@@ -65,7 +65,7 @@ func parseAdvertise(text string) (a Advertised, rule, example string) {
 	return a, "", ""
 }
 
-func unspecified(host string) bool {
+func isUnspecifiedIP(host string) bool {
 	ip := net.ParseIP(host)
 	return ip != nil && ip.IsUnspecified()
 }

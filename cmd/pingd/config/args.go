@@ -7,90 +7,95 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// line is a command line that was checked before kong parses it: kong stops at the first
-// mistake, and users want to see all of them.
-type line struct {
-	clean    []string // valid arguments for the parser, each value joined to its flag
-	help     bool
-	command  *kong.Node // the subcommand, nil without one
-	config   string     // the last --config
-	problems []Problem
-	warnings []string
-	last     *kong.Flag // the argument before, if it was a flag with a value
-	value    string     // of last
+// commandLine is the result of checking the arguments before kong parses them. Kong stops at the
+// first error, but users want to see all errors.
+type commandLine struct {
+	validArgs []string // the arguments to pass to kong, with flags in the form --name=value
+	help      bool
+	command   *kong.Node // the subcommand, nil without one
+	config    string     // the last --config
+	problems  []Problem
+	warnings  []string
+	lastFlag  *kong.Flag // the most recent flag; nil if it was invalid
+	lastValue string     // the value of lastFlag
 
-	incomplete bool // an argument of the subcommand is missing
+	incomplete bool // a required argument of the subcommand is missing
 
-	run     bool     // pingd run
-	program []string // the arguments of pingd run and pingd redis-cli that are not pingd's
+	isRun   bool     // the subcommand is "run"
+	program []string // the arguments that "run" or "redis-cli" passes on unparsed
 }
 
-// runCommand is the command whose arguments are a program to start.
+// runCommand is the subcommand whose arguments are a program to start.
 const runCommand = "run"
 
-// redisCLICommand is the command whose arguments are those of redis-cli.
+// redisCLICommand is the subcommand that takes the arguments of redis-cli.
 const redisCLICommand = "redis-cli"
 
-// otherTools maps the commands that other tools have for a service to what does the same here.
-var otherTools = map[string]string{
-	"start":   "pingd, without a command, starts; systemctl start pingd where it is a service",
-	"serve":   "pingd, without a command, starts",
-	"server":  "pingd, without a command, starts; pingd servers shows those behind the proxies",
-	"agent":   "pingd, without a command, starts",
-	"stop":    "systemctl stop pingd, or Ctrl-C in the terminal of the process",
+// foreignCommandHints maps subcommands that users know from other programs to a hint about pingd's
+// equivalent.
+var foreignCommandHints = map[string]string{
+	"start":   "run pingd without a command, or systemctl start pingd if it is installed as a service",
+	"serve":   "run pingd without a command",
+	"server":  "run pingd without a command; pingd servers lists the backends",
+	"agent":   "run pingd without a command",
+	"stop":    "systemctl stop pingd, or Ctrl-C in the terminal where pingd runs",
 	"restart": "systemctl restart pingd, or Ctrl-C and the same command again",
-	"logs":    "journalctl -u pingd, or what the process writes to standard error",
+	"logs":    "journalctl -u pingd; pingd logs to standard error",
 }
 
-// checkArgs splits args by the model m, and collects the mistakes.
-func checkArgs(m *model, args []string) line {
-	l := line{}
+// checkArgs sorts args into flags, subcommand and arguments according to m, and collects the
+// errors.
+func checkArgs(m *model, args []string) commandLine {
+	l := commandLine{}
 	node := m.Model.Node
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
 		switch {
 		case node.Name == redisCLICommand && node.Parent != nil && arg != "--help" && (arg != "-h" || i+1 < len(args)):
+			// To redis-cli, -h followed by a value is the host.
 			l.program = args[i:]
 			return l
-		case l.run && (arg == "--" || !strings.HasPrefix(arg, "-")):
-			if l.program = args[i:]; arg == "--" {
+		case l.isRun && (arg == "--" || !strings.HasPrefix(arg, "-")):
+			l.program = args[i:]
+			if arg == "--" {
 				l.program = args[i+1:]
 			}
 			return l
 		case arg == "-h" || arg == "--help" || (arg == "help" && len(node.Positional) == 0):
 			l.help = true
 		case slices.Contains(versionFlags, arg) && node.Parent == nil && findCommand(node, "version") != nil:
-			node = l.word(node, "version")
+			node = l.readWord(node, "version")
 		case strings.HasPrefix(arg, "-") && arg != "-":
-			joined, used := l.flag(m, node, arg, args[i+1:])
+			joined, used := l.readFlag(m, node, arg, args[i+1:])
 			i += used
 			if joined != "" {
-				l.clean = append(l.clean, joined)
+				l.validArgs = append(l.validArgs, joined)
 			}
 		default:
-			if n := l.strayWords(node, args[i:]); n > 0 {
-				l.problems = append(l.problems, spaced(l.last, l.value, args[i:i+n]))
+			if n := l.countStrayWords(node, args[i:]); n > 0 {
+				l.problems = append(l.problems, unquotedValueProblem(l.lastFlag, l.lastValue, args[i:i+n]))
 				i += n - 1
 				continue
 			}
-			node = l.word(node, arg)
+			node = l.readWord(node, arg)
 		}
 	}
-	l.missing(node)
+	l.reportMissingArgs(node)
 	return l
 }
 
-// versionFlags are what people type for the version.
+// versionFlags are accepted in place of the subcommand "version".
 var versionFlags = []string{"--version", "-version", "-v", "-V"}
 
-// strayWords returns how many arguments at the beginning of rest belong to the value of the flag before
-// them: a shell separated them at a space.
-func (l *line) strayWords(node *kong.Node, rest []string) (n int) {
-	if node.Parent != nil || l.last == nil || !l.last.IsSlice() && !l.last.IsBool() {
+// countStrayWords returns how many leading arguments of rest were probably meant as part of the
+// previous flag's value, which the shell split at a space.
+func (l *commandLine) countStrayWords(node *kong.Node, rest []string) (n int) {
+	if node.Parent != nil || l.lastFlag == nil || (!l.lastFlag.IsSlice() && !l.lastFlag.IsBool()) {
 		return 0
 	}
 	for _, arg := range rest {
-		if strings.HasPrefix(arg, "-") || findCommand(node, arg) != nil || otherTools[arg] != "" || l.last.IsBool() && !isSwitch(arg) {
+		isCommand := findCommand(node, arg) != nil || foreignCommandHints[arg] != ""
+		if strings.HasPrefix(arg, "-") || isCommand || (l.lastFlag.IsBool() && !isBoolWord(arg)) {
 			break
 		}
 		n++
@@ -98,20 +103,21 @@ func (l *line) strayWords(node *kong.Node, rest []string) (n int) {
 	return n
 }
 
-func isSwitch(s string) bool {
+func isBoolWord(s string) bool {
 	return slices.Contains([]string{"true", "false", "yes", "no", "on", "off", "1", "0"}, strings.ToLower(s))
 }
 
-// spaced is the mistake of a value that ended at a space; words are the rest of it.
-func spaced(f *kong.Flag, value string, words []string) Problem {
+// unquotedValueProblem describes a flag value that the shell split at a space. words are the parts
+// after the first.
+func unquotedValueProblem(f *kong.Flag, value string, words []string) Problem {
 	flag, rest := "--"+f.Name+"=", strings.Join(words, " ")
-	p := Problem{Where: flag + quoteShell(value) + " " + quoteShell(rest), Rule: "is one value: quote it", Hint: flag + quoteShell(value+" "+rest)}
+	p := Problem{Where: flag + quoteShell(value) + " " + quoteShell(rest), Rule: "is a single value and must be quoted", Hint: flag + quoteShell(value+" "+rest)}
 	switch {
 	case f.IsBool():
 		p = Problem{"--" + f.Name + " " + quoteShell(words[0]), "needs = before its value", flag + quoteShell(words[0])}
 	case listSep(f.Value) == ",":
 		all := strings.FieldsFunc(value+","+rest, func(r rune) bool { return r == ',' || r == ' ' })
-		p.Rule, p.Hint = "a list has commas, and no spaces", flag+quoteShell(strings.Join(all, ","))
+		p.Rule, p.Hint = "a list is separated by commas, without spaces", flag+quoteShell(strings.Join(all, ","))
 	case !strings.Contains(rest, "="):
 		p.Rule, p.Hint = "needs the flag before each value", flag+quoteShell(value)
 		for _, w := range words {
@@ -121,28 +127,28 @@ func spaced(f *kong.Flag, value string, words []string) Problem {
 	return p
 }
 
-// flag reads one flag. Its value may be the next argument, the first of rest: used is the
-// number of arguments that belong to it.
-func (l *line) flag(m *model, node *kong.Node, arg string, rest []string) (joined string, used int) {
+// readFlag reads the flag arg and returns it in the form --name=value, or "" if it is invalid. The
+// value may be the first argument of rest; used is the number of arguments consumed from rest.
+func (l *commandLine) readFlag(m *model, node *kong.Node, arg string, rest []string) (joined string, used int) {
 	name, value, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
 	f := findFlag(node, name)
-	if f == nil { // in capitals, or with the underlines of a variable
+	if f == nil { // also accept upper case and underscores, as in an environment variable
 		if f = findFlag(node, strings.ReplaceAll(strings.ToLower(name), "_", "-")); f != nil {
 			name = f.Name
 		}
 	}
-	l.last = nil
+	l.lastFlag = nil
 	if f == nil || !strings.HasPrefix(arg, "--") {
 		if !hasValue && len(rest) > 0 && !strings.HasPrefix(rest[0], "-") && findCommand(m.Model.Node, rest[0]) == nil {
 			value, used = rest[0], 1 // most likely the value of the unknown flag
 		}
-		l.problems = append(l.problems, unknownFlag(node, arg, name, value))
+		l.problems = append(l.problems, unknownFlagProblem(node, arg, name, value))
 		return "", used
 	}
 	switch {
 	case hasValue:
 	case f.IsBool():
-		l.last = f
+		l.lastFlag = f
 		return "--" + name, 0
 	case len(rest) > 0 && !strings.HasPrefix(rest[0], "--"):
 		value, used = rest[0], 1
@@ -159,34 +165,38 @@ func (l *line) flag(m *model, node *kong.Node, arg string, rest []string) (joine
 	}
 	if name == "config" {
 		if l.config != "" && l.config != value {
-			l.warnings = append(l.warnings, "--config="+l.config+" is not read, because another --config follows")
+			l.warnings = append(l.warnings, "--config="+l.config+" is ignored, because a later --config overrides it")
 		}
 		l.config = value
 	}
-	l.last, l.value = f, value
+	l.lastFlag, l.lastValue = f, value
 	return "--" + name + "=" + value, used
 }
 
-// word reads an argument that is not a flag: a subcommand, or one of its arguments.
-func (l *line) word(node *kong.Node, arg string) *kong.Node {
+// readWord reads an argument that is not a flag: a subcommand, or an argument of the subcommand. It
+// returns the grammar node that applies to the following arguments.
+func (l *commandLine) readWord(node *kong.Node, arg string) *kong.Node {
 	if node.Parent != nil { // within a subcommand
-		if n := len(node.Positional); len(l.clean) > 0 && n > 0 && (n > l.words(node) || node.Positional[n-1].IsCumulative()) {
-			l.clean = append(l.clean, arg)
+		n := len(node.Positional)
+		acceptsMore := n > 0 && (n > l.countPositional(node) || node.Positional[n-1].IsCumulative())
+		if len(l.validArgs) > 0 && acceptsMore {
+			l.validArgs = append(l.validArgs, arg)
 			return node
 		}
 		p := Problem{quoteShell(arg), "unexpected argument of pingd " + node.Name, "pingd " + node.Name + " --help"}
 		if slices.Contains(settingsOf(node), "join") && len(node.Positional) == 0 {
-			p.Hint = "pingd " + node.Name + " --join=" + quoteShell(arg) // the word is most likely a node
+			p.Hint = "pingd " + node.Name + " --join=" + quoteShell(arg) // the word is probably a node's address
 		}
 		l.problems = append(l.problems, p)
 		return node
 	}
 	if c := findCommand(node, strings.ToLower(arg)); c != nil {
-		if l.command = c; c.Name == runCommand {
-			l.run = true
-			return c // it starts the roles as well: for the parser there is no command
+		l.command = c
+		if c.Name == runCommand {
+			l.isRun = true
+			return c // "run" starts the roles, so kong must see no subcommand
 		}
-		l.clean = append(l.clean, c.Name)
+		l.validArgs = append(l.validArgs, c.Name)
 		return c
 	}
 	p := Problem{quoteShell(arg), "unknown command", "pingd --help lists the commands"}
@@ -196,14 +206,14 @@ func (l *line) word(node *kong.Node, arg string) *kong.Node {
 			names = append(names, c.Name)
 		}
 	}
-	if hint := otherTools[strings.ToLower(arg)]; hint != "" {
+	if hint := foreignCommandHints[strings.ToLower(arg)]; hint != "" {
 		p.Hint = hint
 	} else if strings.HasSuffix(arg, ".conf") {
 		p.Hint = "--config=" + quoteShell(arg)
-		if slices.Contains(l.clean, "--check") {
+		if slices.Contains(l.validArgs, "--check") {
 			p.Hint = "pingd --check " + p.Hint
 		}
-	} else if n := nearest(arg, names); n != "" {
+	} else if n := closestMatch(arg, names); n != "" {
 		p.Hint = "pingd " + n
 	} else if slices.Contains(append(Roles(), All), arg) {
 		p.Hint = "pingd --role=" + arg
@@ -212,11 +222,11 @@ func (l *line) word(node *kong.Node, arg string) *kong.Node {
 	return node
 }
 
-// words returns the number of arguments read for the subcommand node.
-func (l *line) words(node *kong.Node) int {
-	i := slices.Index(l.clean, node.Name)
+// countPositional returns the number of positional arguments read so far for the subcommand node.
+func (l *commandLine) countPositional(node *kong.Node) int {
+	i := slices.Index(l.validArgs, node.Name)
 	n := 0
-	for _, a := range l.clean[i+1:] {
+	for _, a := range l.validArgs[i+1:] {
 		if !strings.HasPrefix(a, "--") {
 			n++
 		}
@@ -224,31 +234,32 @@ func (l *line) words(node *kong.Node) int {
 	return n
 }
 
-// missing records the arguments that the subcommand needs and did not get.
-func (l *line) missing(node *kong.Node) {
+// reportMissingArgs records a problem for each required argument that the subcommand did not get.
+func (l *commandLine) reportMissingArgs(node *kong.Node) {
 	if node.Parent == nil || l.help {
 		return
 	}
 	for i, p := range node.Positional {
-		if p.Required && i >= l.words(node) {
+		if p.Required && i >= l.countPositional(node) {
 			l.problems = append(l.problems, Problem{"pingd " + node.Name, "needs " + p.Name, node.Tag.Get("example")})
 			l.incomplete = true
-			l.clean = append(l.clean, p.Name) // the parser must not report it again
+			l.validArgs = append(l.validArgs, p.Name) // a placeholder, so that kong does not report it again
 		}
 	}
 }
 
-func unknownFlag(node *kong.Node, arg, name, value string) Problem {
+// unknownFlagProblem describes an unknown flag and suggests the flag that was probably meant.
+func unknownFlagProblem(node *kong.Node, arg, name, value string) Problem {
 	p := Problem{quoteShell(arg), "unknown flag", "pingd --help lists the flags"}
 	var names []string
 	for _, f := range flagsAt(node) {
 		names = append(names, f.Name)
 	}
-	if hint := otherFlag(node, name, value); hint != "" {
+	if hint := foreignFlagHint(node, name, value); hint != "" {
 		p.Hint = hint
 		return p
 	}
-	if n := nearest(strings.ToLower(strings.ReplaceAll(name, "_", "-")), names); n != "" {
+	if n := closestMatch(strings.ToLower(strings.ReplaceAll(name, "_", "-")), names); n != "" {
 		p.Hint = "--" + n
 		if value != "" {
 			p.Hint += "=" + quoteShell(value)
@@ -257,8 +268,8 @@ func unknownFlag(node *kong.Node, arg, name, value string) Problem {
 	return p
 }
 
-// otherFlag returns what to type for flags that other programs have, or "".
-func otherFlag(node *kong.Node, name, value string) string {
+// foreignFlagHint returns pingd's equivalent of a flag that users know from other programs, or "".
+func foreignFlagHint(node *kong.Node, name, value string) string {
 	if on, ok := strings.CutPrefix(name, "no-"); ok {
 		if f := findFlag(node, on); f != nil && f.IsBool() {
 			return "--" + on + "=false"
@@ -269,7 +280,7 @@ func otherFlag(node *kong.Node, name, value string) string {
 	}
 	switch listener, ok := strings.CutSuffix(name, "-port"); {
 	case name == "port" || name == "p":
-		return "--redis-addr=:" + value + " for Redis clients, --proxy-addr=:" + value + " for visitors"
+		return "--redis-addr=:" + value + " for Redis clients, --proxy-addr=:" + value + " for HTTP clients"
 	case name == "secret" || name == "password" || name == "requirepass":
 		return "--secret-file=FILE, with the secret in that file, or the variable PINGD_SECRET"
 	case ok && findFlag(node, listener+"-addr") != nil:
@@ -278,7 +289,7 @@ func otherFlag(node *kong.Node, name, value string) string {
 	return ""
 }
 
-// flagsAt returns the flags that may follow node: its own and those of its parents.
+// flagsAt returns the flags that are valid after node: its own flags and its parents' flags.
 func flagsAt(node *kong.Node) []*kong.Flag {
 	var flags []*kong.Flag
 	for n := node; n != nil; n = n.Parent {

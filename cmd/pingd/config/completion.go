@@ -12,10 +12,11 @@ import (
 // Shells returns the names that Completion accepts.
 func Shells() []string { return []string{"bash", "zsh", "fish"} }
 
-// Completion returns the completion script of a shell, made from the same grammar as the
-// help; empty for a shell that is not one of Shells. commands is that of Load.
+// Completion returns the completion script for a shell, or "" if the shell is not in Shells. The
+// script is generated from the same grammar as the help. commands has the same meaning as for Load.
 //
-// The tag complete of a flag names its values: words separated by commas, "file" or "dir".
+// A flag's "complete" tag lists its values, separated by commas. The special tags "file", "dir" and
+// "balance" stand for file names, directory names and balancing algorithms.
 func Completion(shell string, commands any) string {
 	m := newModel(newGrammar(commands))
 	c := completion{settings: m.settings()}
@@ -27,18 +28,18 @@ func Completion(shell string, commands any) string {
 	return c.script(shell)
 }
 
-// completion is what may be typed after the program's name.
+// completion holds everything that a completion script can offer.
 type completion struct {
-	settings []*kong.Flag // flags without a subcommand
+	settings []*kong.Flag // the flags that are valid without a subcommand
 	commands []completedCommand
 }
 
 type completedCommand struct {
 	*kong.Node
-	allowed []*kong.Flag // flags that may follow it
+	allowed []*kong.Flag // the flags that are valid for this subcommand
 }
 
-// flagsFor returns the flags that may follow a subcommand: its own and the settings that it
+// flagsFor returns the flags that are valid for a subcommand: its own flags and the settings it
 // uses.
 func flagsFor(m *model, c *kong.Node) []*kong.Flag {
 	flags := slices.Clone(c.Flags)
@@ -54,17 +55,17 @@ func (c completion) script(shell string) string {
 	var b strings.Builder
 	switch shell {
 	case "bash":
-		c.bash(&b)
+		c.writeBash(&b)
 	case "zsh":
-		c.zsh(&b)
+		c.writeZsh(&b)
 	case "fish":
-		c.fish(&b)
+		c.writeFish(&b)
 	}
 	return b.String()
 }
 
-// completedValues returns how the value of a flag is completed: by words, or by the names
-// of files or directories.
+// completedValues reports how a flag's value is completed: from a list of words, or with file or
+// directory names.
 func completedValues(f *kong.Flag) (words []string, files, dirs bool) {
 	switch tag := f.Tag.Get("complete"); tag {
 	case "":

@@ -10,7 +10,8 @@ import (
 	"pingd/proxy/vip"
 )
 
-// DirectPorts returns the ports of a virtual address that use direct return.
+// DirectPorts returns the ports of a virtual IP address that use direct server return, in which
+// backends reply to clients without going through the proxy.
 func (o *Options) DirectPorts(ip netip.Addr) (ports []uint16) {
 	for _, l := range o.TCPListeners() {
 		if l.Direct.Addr() == ip {
@@ -30,20 +31,20 @@ func (o *Options) DirectBackendAddresses() (list []netip.Addr) {
 	return list
 }
 
-// parseDirectBackend also accepts an address with its network, as --vip has it.
+// parseDirectBackend parses an IP address. Like --vip, it accepts a prefix length.
 func parseDirectBackend(text string) (netip.Addr, bool) {
 	a, err := vip.ParseAddress(text)
 	return a.Addr(), err == nil && !a.Addr().Is4In6()
 }
 
-// directReturn checks the ports with direct return and --direct-backend.
-func (v *validator) directReturn() {
+// checkDirectReturn validates --direct-backend and the --proxy-tcp listeners with return=direct.
+func (v *validator) checkDirectReturn() {
 	o := v.o
 	for _, text := range o.DirectBackend {
 		if ip, ok := parseDirectBackend(text); !ok {
 			v.invalid("direct-backend", strings.Join(o.DirectBackend, ","), "must be a virtual address, without a port", "10.0.0.100")
 		} else if o.Starts(Proxy) && len(o.DirectPorts(ip)) > 0 {
-			v.report(v.spell("direct-backend", text), "is not needed: a proxy with return=direct sets its own machine up when that is a backend", "leave it out")
+			v.report(v.format("direct-backend", text), "is not needed: a proxy with return=direct configures its own machine if that machine is a backend", "leave it out")
 		}
 	}
 	virtual, err := o.VirtualAddresses()
@@ -55,9 +56,9 @@ func (v *validator) directReturn() {
 		if err != nil || !spec.Direct.IsValid() {
 			continue
 		}
-		where, ip := v.spell("proxy-tcp", text), spec.Direct.Addr()
+		where, ip := v.format("proxy-tcp", text), spec.Direct.Addr()
 		if !slices.ContainsFunc(virtual, func(a vip.Address) bool { return a.Addr() == ip }) {
-			v.report(where, "direct return needs a virtual address, and --vip does not name "+ip.String(), v.inNotationOf("proxy-tcp", "vip", ip.String()))
+			v.report(where, "direct return needs a virtual address, and --vip does not name "+ip.String(), v.formatLike("proxy-tcp", "vip", ip.String()))
 		}
 		for j := range spec.Servers {
 			if err := direct.CheckBackend(&spec.Servers[j], spec.Direct.Port()); err != nil {

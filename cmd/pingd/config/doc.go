@@ -1,11 +1,20 @@
-// Package config reads the settings of pingd from the command line, the environment and a
-// file, and checks them.
+// Package config reads pingd's settings from the command line, the environment and a configuration
+// file, and validates them.
 //
 //	command line ─┐
 //	environment ──┼─► Load ─► Options ─► Validate ─► []Problem
-//	--config file ┘   (all I/O through Sources) (pure)
+//	--config file ┘   (all I/O through Sources)
 //
-// The command line overrides the environment (PINGD_<FLAG>), the environment the file, and
-// the file the defaults. All mistakes are reported at once, each with what to type instead.
-// The subcommands belong to the program, which passes them to Load.
+// Each setting is a field of [Options], and its struct tags are its only definition: the library
+// kong derives the flag from them, and this package derives the environment variable
+// (PINGD_<FLAG>), the file key, the help, the manual page and the shell completions. The command
+// line overrides the environment, the environment overrides the file, and the file overrides the
+// defaults. The subcommands are defined by the caller, which passes them to [Load].
+//
+// All errors are reported at once, each with a hint that shows what to type instead. Because kong
+// stops at its first error, the arguments are checked before kong sees them (args.go), and the
+// value decoders record errors instead of returning them (model.go).
+//
+// Many functions here return a "rule": the text that says what is wrong with a value, such as "must
+// be host:port", or the empty string if the value is valid. A rule becomes part of a [Problem].
 package config

@@ -5,17 +5,19 @@ import (
 	"strings"
 )
 
-// injected matches the variables that Kubernetes sets for a Service (and Docker for a link)
+// injectedVariable matches the variables that Kubernetes sets for a Service (and Docker for a link)
 // whose name begins with pingd. They are not settings.
-var injected = regexp.MustCompile(`^PINGD_(.*_)?(SERVICE_HOST|SERVICE_PORT(_.*)?|PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?|ENV_.*)$`)
+var injectedVariable = regexp.MustCompile(`^PINGD_(.*_)?(SERVICE_HOST|SERVICE_PORT(_.*)?|PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?|ENV_.*)$`)
 
-// monitorVariables are set by convention in containers that monitor their host.
+// monitorVariables maps variables that containers conventionally use to monitor their host to the
+// equivalent flags.
 var monitorVariables = map[string]string{"HOST_PROC": "monitor-proc", "HOST_SYS": "monitor-sys", "HOST_ROOT": "monitor-root"}
 
-// environment returns the settings in environ ("KEY=value" lines) by flag, and a warning for
-// each unknown variable. Secrets are by the flag of their file. An empty variable counts as
-// absent, because a compose file passes an unset one on as empty.
-func (m *model) environment(environ []string) (values, secrets map[string]string, warnings []string) {
+// readEnvironment returns the settings in environ ("KEY=value" lines), keyed by flag name, and a
+// warning for each unknown variable. A secret such as PINGD_SECRET is keyed by the flag for its
+// file, such as secret-file. An empty variable counts as unset, because Docker Compose passes an
+// unset variable as an empty one.
+func (m *model) readEnvironment(environ []string) (values, secrets map[string]string, warnings []string) {
 	values, secrets = map[string]string{}, map[string]string{}
 	byVariable, secretOf := map[string]string{}, map[string]string{}
 	var variables []string
@@ -43,11 +45,11 @@ func (m *model) environment(environ []string) (values, secrets map[string]string
 			values[flag] = value
 			m.given[flag] = Source{Kind: FromEnv, Name: variable}
 		case variable == "PINGD_PORT" && checkPort(value, 1) == "": // Kubernetes sets it to a URL
-			warnings = append(warnings, "environment variable PINGD_PORT is not a setting of pingd; the port for visitors: PINGD_PROXY_ADDR=:"+value)
-		case injected.MatchString(variable) || strings.HasPrefix(variable, "PINGD_TEST_"):
+			warnings = append(warnings, "environment variable PINGD_PORT is not a setting of pingd; to set the HTTP port, use PINGD_PROXY_ADDR=:"+value)
+		case injectedVariable.MatchString(variable) || strings.HasPrefix(variable, "PINGD_TEST_"):
 		default:
 			w := "environment variable " + variable + " is not a setting of pingd"
-			if n := nearest(variable, variables); n != "" {
+			if n := closestMatch(variable, variables); n != "" {
 				w += "; did you mean " + n + "?"
 			}
 			warnings = append(warnings, w)

@@ -11,13 +11,13 @@ import (
 	"pingd/cmd/pingd/config/conftext"
 )
 
-// MaxFile is the largest configuration file read, in bytes.
+// MaxFile is the maximum size of a configuration file, in bytes.
 const MaxFile = 1 << 20
 
-var errLarge = fmt.Errorf("is larger than %d bytes", MaxFile)
+var errFileTooLarge = fmt.Errorf("is larger than %d bytes", MaxFile)
 
-// ReadFile returns the text of a file with settings or a secret. Of a larger one, or a device, it
-// reads no more than MaxFile.
+// ReadFile reads a configuration or secret file. It returns an error as soon as the file exceeds
+// MaxFile, so it is safe to use on a device.
 func ReadFile(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -26,7 +26,7 @@ func ReadFile(name string) ([]byte, error) {
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, MaxFile+1))
 	if err == nil && len(text) > MaxFile {
-		return nil, errLarge
+		return nil, errFileTooLarge
 	}
 	return text, err
 }
@@ -34,7 +34,7 @@ func ReadFile(name string) ([]byte, error) {
 // Setting is one line of a configuration file.
 type Setting struct {
 	Key, Value string
-	Line       int // from 1
+	Line       int // starting at 1
 }
 
 // ParseFile reads the text of a configuration file. Each line is empty, a comment
@@ -46,25 +46,24 @@ type Setting struct {
 //	backend = 127.0.0.1:9002            # a list grows with each line
 //	prefix  = " spaces # kept "
 //
-// A key is a flag's name without its dashes. A # starts a comment at the beginning of a line
-// or after white space; a value in double quotes is taken literally. Invalid lines are
-// returned as problems, beside the settings of the others. name is that of the file, for the
-// problems.
+// A key is a flag's name without the leading dashes. A # starts a comment at the beginning of a
+// line or after white space. A value in double quotes is taken literally. ParseFile returns the
+// valid settings and a problem for each invalid line; name is the file name used in problems.
 func ParseFile(name, text string) ([]Setting, []Problem) {
 	var settings []Setting
 	var problems []Problem
 	if len(text) > MaxFile {
-		return nil, []Problem{{Where: name, Rule: errLarge.Error(), Hint: "--config takes a file of lines such as: role = proxy"}}
+		return nil, []Problem{{Where: name, Rule: errFileTooLarge.Error(), Hint: "--config takes a file of lines such as: role = proxy"}}
 	}
 	text = strings.TrimPrefix(text, "\ufeff")
-	text = strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n") // else a comment would go on in the next line
-	text = conftext.AsTyped(text)
+	text = strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n") // a lone CR must end a comment too
+	text = conftext.NormalizeTypography(text)
 	for i, line := range strings.Split(text, "\n") {
 		s, rule := parseLine(line)
 		switch {
 		case rule != "":
-			hint := `write a flag's name, = and a value, such as: role = proxy`
-			if rule == hasSection {
+			hint := `write NAME = VALUE with the name of a flag, such as: role = proxy`
+			if rule == ruleNoSections {
 				hint = "delete this line"
 			}
 			problems = append(problems, Problem{Where: fmt.Sprintf("%s:%d", name, i+1), Rule: rule, Hint: hint})
@@ -76,8 +75,8 @@ func ParseFile(name, text string) ([]Setting, []Problem) {
 	return settings, problems
 }
 
-// parseLine returns the setting in a line, without a key for an empty line or a comment, or
-// the rule that the line breaks.
+// parseLine parses one line. The setting's key is empty for a blank line or a comment. If the line
+// is invalid, rule says why.
 func parseLine(line string) (s Setting, rule string) {
 	line = strings.TrimSpace(line)
 	if line == "" || line[0] == '#' || line[0] == ';' {
@@ -87,7 +86,7 @@ func parseLine(line string) (s Setting, rule string) {
 		return Setting{}, "is not UTF-8 text"
 	}
 	if line[0] == '[' {
-		return Setting{}, hasSection
+		return Setting{}, ruleNoSections
 	}
 	key, value, ok := cutKey(line)
 	if !ok {
@@ -100,26 +99,27 @@ func parseLine(line string) (s Setting, rule string) {
 	return Setting{Key: key, Value: value}, rule
 }
 
-const hasSection = "is a section: this file has none"
+const ruleNoSections = "is a section header, but this file has no sections"
 
-// cutKey splits a line into key and value. The key may be written as other programs have it: like a
-// variable, PINGD_LOG_LEVEL, or followed by a colon.
+// cutKey splits a line into key and value. It tolerates the notations of other programs: a key
+// written like an environment variable (PINGD_LOG_LEVEL), and a colon instead of the equals sign.
 func cutKey(line string) (key, value string, ok bool) {
 	for _, separator := range []string{"=", ":"} {
 		key, value, found := strings.Cut(line, separator)
 		key = strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(key), "export "))
 		key = strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(key, "--")), "_", "-")
-		if key = strings.TrimPrefix(key, "pingd-"); found && isKey(key) {
+		key = strings.TrimPrefix(key, "pingd-")
+		if found && isKey(key) {
 			return key, value, true
 		}
 	}
 	return "", "", false
 }
 
-// unquoteList turns a list as TOML and YAML have it, ["h1", "h2"], into h1,h2. An address of IPv6 has
-// no quote behind its bracket.
+// unquoteList converts a TOML or YAML list, ["h1", "h2"], to h1,h2. It requires a quote after the
+// bracket, which distinguishes a list from an IPv6 address.
 func unquoteList(v string) (list string, ok bool) {
-	if len(v) < 4 || v[0] != '[' || v[1] != '"' && v[1] != '\'' || v[len(v)-1] != ']' {
+	if len(v) < 4 || v[0] != '[' || (v[1] != '"' && v[1] != '\'') || v[len(v)-1] != ']' {
 		return "", false
 	}
 	parts := strings.Split(v[1:len(v)-1], ",")
@@ -129,7 +129,8 @@ func unquoteList(v string) (list string, ok bool) {
 	return strings.Join(parts, ","), true
 }
 
-// parseValue removes quotes and a comment from a value without white space around it.
+// parseValue removes quotes and a trailing comment from v, which must not have surrounding white
+// space.
 func parseValue(v string) (value, rule string) {
 	if list, ok := unquoteList(v); ok {
 		return list, ""
@@ -158,17 +159,19 @@ func parseValue(v string) (value, rule string) {
 func isKey(s string) bool {
 	for i := range len(s) {
 		c := s[i]
-		if !(c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '-') {
+		isLowerOrDigit := ('a' <= c && c <= 'z') || ('0' <= c && c <= '9')
+		if !isLowerOrDigit && c != '-' {
 			return false
 		}
 	}
 	return s != ""
 }
 
-// quoteFile writes a value so that ParseFile reads it back. This does not work for a double
-// quote in a value that needs quotes; no setting needs one.
-func quoteFile(v string) string {
-	if v != "" && strings.ContainsRune(`"'[`, rune(v[0])) || strings.ContainsAny(v, "#") || v != strings.TrimSpace(v) || v == "" {
+// quoteForFile quotes a value if ParseFile would otherwise not read it back unchanged. It cannot
+// represent a value that needs quotes and also contains a double quote; no setting has such a
+// value.
+func quoteForFile(v string) string {
+	if v == "" || strings.ContainsRune(`"'[`, rune(v[0])) || strings.Contains(v, "#") || v != strings.TrimSpace(v) {
 		return `"` + v + `"`
 	}
 	return v

@@ -66,9 +66,9 @@ func FuzzParseFile(f *testing.F) {
 				t.Errorf("setting %+v", s)
 			}
 			if strings.Contains(s.Value, `"`) {
-				continue // quoteFile cannot write every one
+				continue // quoteForFile cannot write every one
 			}
-			again, problems := ParseFile("f", s.Key+" = "+quoteFile(s.Value)+" # comment")
+			again, problems := ParseFile("f", s.Key+" = "+quoteForFile(s.Value)+" # comment")
 			if len(problems) > 0 || len(again) != 1 || again[0].Key != s.Key || again[0].Value != s.Value {
 				t.Errorf("%+v written and read again: %+v %v", s, again, problems)
 			}
@@ -77,11 +77,11 @@ func FuzzParseFile(f *testing.F) {
 }
 
 func TestReadFileReadsNoMoreThanAllowed(t *testing.T) {
-	if _, err := ReadFile("/dev/zero"); !errors.Is(err, errLarge) {
+	if _, err := ReadFile("/dev/zero"); !errors.Is(err, errFileTooLarge) {
 		t.Errorf("an endless file: %v", err)
 	}
 	name := filepath.Join(t.TempDir(), "pingd.conf")
-	for size, want := range map[int]error{0: nil, MaxFile: nil, MaxFile + 1: errLarge} {
+	for size, want := range map[int]error{0: nil, MaxFile: nil, MaxFile + 1: errFileTooLarge} {
 		if err := os.WriteFile(name, make([]byte, size), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -10,47 +10,48 @@ import (
 
 // The layout of the help, in columns.
 const (
-	helpWidth = 96
-	helpFlags = 34 // column where the explanation of a flag begins
+	helpWidth      = 96
+	helpTextColumn = 34 // the column where a description begins
 )
 
-const helpHead = `pingd: a highly available web stack in one binary: proxy, visit counter, replicated Redis-compatible
+const helpIntro = `pingd: a highly available web stack in one binary: proxy, visit counter, replicated Redis-compatible
 store, Sentinel and monitor
 
 usage:
-  pingd [flags]              start the roles given by --role; without any flag, the whole stack here
+  pingd [flags]              start the roles given by --role; by default, the whole stack
   pingd run [flags] -- PROGRAM ...
                              the same for your own application, in place of the visit counter
   pingd COMMAND [flags]      show or change a cluster; --join names a node (default: 127.0.0.1:6379)
 `
 
-const helpTail = `
+const helpFooter = `
 Every flag can also be set by an environment variable, such as PINGD_PROXY_ADDR for --proxy-addr, or
-by a line in the file given by --config, such as: proxy-addr = :80. The command line overrides the
-variables, and these the file. Times need a unit: 150ms, 2s, 1m. Port 0 means any free port. The
-exit status is 0 after a graceful stop, 1 after a failure and 2 after a mistake on the command line.
+by a line in the --config file, such as: proxy-addr = :80. Flags override variables, and variables
+override the file. Durations need a unit: 150ms, 2s, 1m. Port 0 means any free port. The exit status
+is 0 after a graceful stop, 1 after a failure and 2 if the settings are invalid.
 
 examples:
-  The whole stack on this machine, with the monitor's page on http://127.0.0.1:19999/
+  The whole stack on this machine, with the monitor page on http://127.0.0.1:19999/
     pingd
     curl localhost:8080
 
-  A cluster that survives the loss of a machine: the same command on each of three
+  A cluster that survives the loss of a machine: run the same command on three machines
     pingd --bind=0.0.0.0 --secret-file=/etc/pingd.secret --join=h1,h2,h3 --expect=3
 
-  A proxy for two servers, without a store
+  A proxy for two backends, without a store
     pingd --role=proxy --backend=127.0.0.1:9001 --backend='127.0.0.1:9002 weight=3 check=/healthz'
 
   A second store on this machine
     pingd --role=store --name=s2 --data=d2 --join=127.0.0.1:6379 \
       --redis-addr=:6380 --raft-addr=:16380 --sentinel-addr=:26380 --admin-addr=:19998
 
-  Show the cluster, and transfer the leadership before maintenance
+  Show the cluster, and transfer leadership before maintenance
     pingd status --join=h1
     pingd transfer --join=h1
 `
 
-// sections of the help: a title, and the value of the tag roles of its flags.
+// sections lists the sections of the help. A section holds the flags whose "roles" tag equals
+// roles.
 var sections = []struct{ title, roles string }{
 	{"every process", ""},
 	{"role store", "store"},
@@ -62,54 +63,55 @@ var sections = []struct{ title, roles string }{
 	{"pingd run", "run"},
 }
 
-// helpText returns the help of a subcommand, or the whole help if command is nil.
+// helpText returns the help for a subcommand, or the complete help if command is nil.
 func helpText(m *model, command *kong.Node) string {
 	var b strings.Builder
 	if command != nil {
-		commandHelp(&b, m, command)
+		writeCommandHelp(&b, m, command)
 		return b.String()
 	}
-	b.WriteString(helpHead)
+	b.WriteString(helpIntro)
 	b.WriteString("\ncommands:\n")
 	for _, c := range m.Model.Children {
 		if !c.Hidden {
-			entry(&b, usage(c), c.Help)
+			writeHelpEntry(&b, commandUsage(c), c.Help)
 		}
 	}
 	for _, s := range sections {
 		fmt.Fprintf(&b, "\n%s:\n", s.title)
 		for _, f := range m.settings() {
 			if f.Tag.Get("roles") == s.roles {
-				flagHelp(&b, f)
+				writeFlagHelp(&b, f)
 			}
 		}
 	}
-	b.WriteString(helpTail)
+	b.WriteString(helpFooter)
 	return b.String()
 }
 
-func commandHelp(b *strings.Builder, m *model, c *kong.Node) {
+func writeCommandHelp(b *strings.Builder, m *model, c *kong.Node) {
 	used := settingsOf(c)
 	if len(c.Flags) == 0 && used[0] == "" {
-		fmt.Fprintf(b, "usage: pingd %s\n\n%s\n", usage(c), c.Help)
+		fmt.Fprintf(b, "usage: pingd %s\n\n%s\n", commandUsage(c), c.Help)
 		return
 	}
-	how := usage(c) + " [flags]"
+	synopsis := commandUsage(c) + " [flags]"
 	if c.Name == runCommand {
-		how = "run [flags] -- PROGRAM [ARGUMENTS]"
+		synopsis = "run [flags] -- PROGRAM [ARGUMENTS]"
 	}
-	fmt.Fprintf(b, "usage: pingd %s\n\n%s\n\nflags:\n", how, c.Help)
+	fmt.Fprintf(b, "usage: pingd %s\n\n%s\n\nflags:\n", synopsis, c.Help)
 	for _, f := range c.Flags {
-		flagHelp(b, f)
+		writeFlagHelp(b, f)
 	}
 	for _, f := range m.settings() {
 		if slices.Contains(used, f.Name) {
-			flagHelp(b, f)
+			writeFlagHelp(b, f)
 		}
 	}
 }
 
-// settingsOf returns the names of the settings that a subcommand reads, from its tag uses.
+// settingsOf returns the names of the settings that a subcommand reads, according to its "uses"
+// tag.
 func settingsOf(c *kong.Node) []string {
 	var names []string
 	for name := range strings.SplitSeq(c.Tag.Get("uses"), ",") {
@@ -125,8 +127,8 @@ func settingsOf(c *kong.Node) []string {
 	return names
 }
 
-// usage returns a subcommand with its arguments.
-func usage(c *kong.Node) string {
+// commandUsage returns a subcommand's name followed by its arguments.
+func commandUsage(c *kong.Node) string {
 	s := c.Name
 	for _, p := range c.Positional {
 		if p.Required {
@@ -138,9 +140,9 @@ func usage(c *kong.Node) string {
 	return s
 }
 
-func flagHelp(b *strings.Builder, f *kong.Flag) { entry(b, flagUsage(f), f.Help) }
+func writeFlagHelp(b *strings.Builder, f *kong.Flag) { writeHelpEntry(b, flagUsage(f), f.Help) }
 
-// flagUsage returns a flag with its default, or with what its value is.
+// flagUsage returns a flag with its default value, or with a placeholder if it has no default.
 func flagUsage(f *kong.Flag) string {
 	switch {
 	case f.IsBool():
@@ -151,19 +153,19 @@ func flagUsage(f *kong.Flag) string {
 	return "--" + f.Name + "=" + f.PlaceHolder
 }
 
-// entry writes a name and its explanation, wrapped and aligned at a fixed column.
-func entry(b *strings.Builder, name, text string) {
+// writeHelpEntry writes a name and its description, which is wrapped and aligned at helpTextColumn.
+func writeHelpEntry(b *strings.Builder, name, text string) {
 	line := "  " + name
-	if len(line) >= helpFlags-1 {
+	if len(line) >= helpTextColumn-1 {
 		b.WriteString(line + "\n")
 		line = ""
 	}
-	line += strings.Repeat(" ", helpFlags-len(line))
+	line += strings.Repeat(" ", helpTextColumn-len(line))
 	empty := true
 	for word := range strings.FieldsSeq(text) {
 		if !empty && len(line)+1+len(word) > helpWidth {
 			b.WriteString(line + "\n")
-			line, empty = strings.Repeat(" ", helpFlags), true
+			line, empty = strings.Repeat(" ", helpTextColumn), true
 		}
 		if !empty {
 			line += " "

@@ -9,14 +9,14 @@ import (
 // A container that runs with only the variables of its image must name the variables that are
 // missing, not flags.
 func TestImagesNameMissingVariables(t *testing.T) {
-	const secret = "hint: PINGD_SECRET=..., as of: head -c 24 /dev/urandom | base64; or PINGD_INSECURE=true in a closed network"
+	const secret = "hint: PINGD_SECRET=..., generated with: head -c 24 /dev/urandom | base64; or PINGD_INSECURE=true in a closed network"
 	for role, wants := range map[string][]string{
 		Store:    {secret},
 		Monitor:  {secret},
 		All:      {secret},
 		Counter:  {"hint: PINGD_JOIN=store:6379, or PINGD_ROLE=counter,store", secret},
 		Sentinel: {"hint: PINGD_JOIN=store:6379", secret},
-		Proxy:    {"hint: PINGD_BACKEND=app:8000, or PINGD_JOIN=store:6379 for those that register", secret},
+		Proxy:    {"hint: PINGD_BACKEND=app:8000, or PINGD_JOIN=store:6379 for backends that register in the store", secret},
 	} {
 		env := []string{"PINGD_ROLE=" + role, "PINGD_BIND=0.0.0.0", "PINGD_DATA=/data"}
 		problems := Load([]string{"--name=n"}, Sources{Environ: env}, nil).Problems

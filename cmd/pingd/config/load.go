@@ -12,9 +12,9 @@ import (
 	"pingd/proxy/tlscert"
 )
 
-// Sources is everything that Load reads besides the command line.
+// Sources provides everything that Load reads besides the command line.
 type Sources struct {
-	Environ  []string // "KEY=value" lines, as of os.Environ
+	Environ  []string // "KEY=value" lines, as returned by os.Environ
 	ReadFile func(name string) ([]byte, error)
 	Stat     func(name string) (fs.FileInfo, error)
 	HostName func() (string, error)
@@ -23,17 +23,18 @@ type Sources struct {
 // Loaded is the result of Load.
 type Loaded struct {
 	Options  Options
-	Command  any       // pointer to the struct of the subcommand, filled; nil to start the roles
-	Problems []Problem // every mistake; if there is one, nothing may be started
-	Warnings []string  // likely mistakes that do no harm
-	Help     string    // the text for --help; the other fields are empty then
+	Command  any       // pointer to the subcommand's parsed struct; nil means start the roles
+	Problems []Problem // all errors; nothing may be started unless this is empty
+	Warnings []string  // probable mistakes that do not prevent a start
+	Help     string    // the text for --help; if set, the other fields are empty
 }
 
-// Load reads the settings of one process from args (without the program's name)
-// and src, and validates them. It returns everything that is wrong at once. commands
-// points to a struct whose fields are the subcommands, with the tags of kong and these:
-// uses names the settings that a subcommand reads, example is shown when an argument is
-// missing. It may be nil.
+// Load reads the settings from args (without the program name) and src, validates them, and returns
+// all problems at once.
+//
+// commands is nil or points to a struct whose fields are the subcommands. Besides kong's tags, a
+// field may have the tag "uses", which lists the settings that the subcommand reads, and the tag
+// "example", which is shown when an argument is missing.
 func Load(args []string, src Sources, commands any) Loaded {
 	g := newGrammar(commands)
 	m := newModel(g)
@@ -41,32 +42,33 @@ func Load(args []string, src Sources, commands any) Loaded {
 	if l.help {
 		return Loaded{Help: helpText(m, l.command)}
 	}
-	env, secrets, warnings := m.environment(src.Environ)
+	env, secrets, warnings := m.readEnvironment(src.Environ)
 	if l.config == "" {
 		l.config = env["config"]
 	}
 	m.problems = l.problems
-	file := m.file(l.config, src.ReadFile)
-	if err := m.parse(l.clean, env, file); err != nil {
+	file := m.readConfigFile(l.config, src.ReadFile)
+	if err := m.parse(l.validArgs, env, file); err != nil {
 		m.problems = append(m.problems, Problem{Rule: err.Error(), Hint: "pingd --help"})
 	}
-	m.anyCase()
+	m.normalizeCase()
 	o := &g.Options
 	o.Given = m.given
 	out := Loaded{Warnings: append(l.warnings, warnings...)}
 	if strings.HasPrefix(o.Data, "~/") {
-		out.Warnings = append(out.Warnings, "--data="+o.Data+" is a directory named ~ here: a shell replaces it only where a word begins; write --data=$HOME"+o.Data[1:])
+		out.Warnings = append(out.Warnings, "--data="+o.Data+" refers to a directory named ~, because the shell expands ~ only at the start of a word; write --data=$HOME"+o.Data[1:])
 	}
-	o.Run, o.Program = l.run, l.program
+	o.Run, o.Program = l.isRun, l.program
 	if _, given := o.Given["role"]; o.Run && !given && len(o.Join) > 0 {
-		o.Role = nil // the cluster has them
+		o.Role = nil // the cluster being joined already runs the other roles
 	}
-	if l.command != nil && !l.run {
+	if l.command != nil && !l.isRun {
 		o.Command, out.Command = l.command.Name, l.command.Target.Addr().Interface()
 	}
 	if o.Name == "" && src.HostName != nil {
-		o.Name, _ = src.HostName() // without a host name Validate asks for --name
+		o.Name, _ = src.HostName() // if this fails, Validate asks for --name
 	}
+	// A default must not exceed a limit that the user has lowered.
 	if _, ok := o.Given["check-timeout"]; !ok {
 		o.CheckTimeout = min(o.CheckTimeout, o.CheckInterval)
 	}
@@ -89,26 +91,27 @@ func Load(args []string, src Sources, commands any) Loaded {
 	return out
 }
 
-// file reads the configuration file, and returns the values of each key in their order.
-func (m *model) file(name string, read func(string) ([]byte, error)) map[string][]string {
+// readConfigFile reads the configuration file and returns each key's values in the order of the
+// file.
+func (m *model) readConfigFile(name string, read func(string) ([]byte, error)) map[string][]string {
 	if name == "" {
 		return nil
 	}
 	text, err := read(name)
 	if err != nil {
-		m.problems = append(m.problems, unreadable("config", name, err))
+		m.problems = append(m.problems, unreadableFileProblem("config", name, err))
 		return nil
 	}
 	plain, err := tlscert.Text(text)
 	if err != nil {
-		m.problems = append(m.problems, unreadable("config", name, err))
+		m.problems = append(m.problems, unreadableFileProblem("config", name, err))
 		return nil
 	}
 	settings, problems := ParseFile(name, plain)
 	if kind := conftext.KindOf(plain); kind != "" {
 		m.problems = append(m.problems, Problem{
-			"--config=" + quoteShell(name), "is a configuration of " + string(kind),
-			"pingd import " + quoteShell(name) + " > pingd.conf prints the same for pingd",
+			"--config=" + quoteShell(name), "is a configuration file for " + string(kind),
+			"pingd import " + quoteShell(name) + " > pingd.conf converts it",
 		})
 		return nil
 	}
@@ -118,11 +121,11 @@ func (m *model) file(name string, read func(string) ([]byte, error)) map[string]
 		at := Source{Kind: FromFile, Name: name, Line: s.Line}
 		f, ok := m.setting(s.Key)
 		if !ok || s.Key == "config" || s.Key == "check" {
-			m.problems = append(m.problems, unknownKey(m, at, s))
+			m.problems = append(m.problems, unknownKeyProblem(m, at, s))
 			continue
 		}
 		if prev := values[s.Key]; len(prev) > 0 && !f.IsSlice() {
-			m.problems = append(m.problems, Problem{at.spell(s.Key, s.Value), "is set twice in this file", "keep one of the two lines"})
+			m.problems = append(m.problems, Problem{at.format(s.Key, s.Value), "is set twice in this file", "keep one of the two lines"})
 			continue
 		}
 		values[s.Key] = append(values[s.Key], s.Value)
@@ -133,10 +136,10 @@ func (m *model) file(name string, read func(string) ([]byte, error)) map[string]
 	return values
 }
 
-func unknownKey(m *model, at Source, s Setting) Problem {
-	p := Problem{at.spell(s.Key, s.Value), "unknown setting", "pingd --help lists the settings"}
-	if n := nearest(s.Key, m.names()); n != "" {
-		p.Hint = n + " = " + quoteFile(s.Value)
+func unknownKeyProblem(m *model, at Source, s Setting) Problem {
+	p := Problem{at.format(s.Key, s.Value), "unknown setting", "pingd --help lists the settings"}
+	if n := closestMatch(s.Key, m.names()); n != "" {
+		p.Hint = n + " = " + quoteForFile(s.Value)
 	}
 	if s.Key == "config" || s.Key == "check" {
 		p.Rule, p.Hint = "cannot be set in a file", "pingd --"+s.Key
@@ -144,7 +147,8 @@ func unknownKey(m *model, at Source, s Setting) Problem {
 	return p
 }
 
-// parse fills the grammar. Flags in args override env, and env overrides file.
+// parse runs kong, which stores the values in the grammar. Flags in args override env, and env
+// overrides file.
 func (m *model) parse(args []string, env map[string]string, file map[string][]string) error {
 	for _, arg := range args {
 		if name, ok := strings.CutPrefix(arg, "--"); ok {
@@ -154,6 +158,7 @@ func (m *model) parse(args []string, env map[string]string, file map[string][]st
 	}
 	resolve := func(_ *kong.Context, _ *kong.Path, f *kong.Flag) (any, error) {
 		if v, ok := env[f.Name]; ok {
+			// sep:"none"; see listSep
 			if f.Tag.Sep == -1 {
 				v = strings.ReplaceAll(v, ",", "\n")
 			}
@@ -171,11 +176,14 @@ func (m *model) parse(args []string, env map[string]string, file map[string][]st
 	return err
 }
 
-// readSecret sets a secret in o from its variable or its file.
+// readSecret loads one secret into o from its file, from its environment variable (whose value is
+// variable) or from a systemd credential. A file named by a flag overrides the variable, and the
+// variable overrides a file named in the configuration file.
 func (m *model) readSecret(o *Options, s *secretSetting, variable string, src Sources, out *Loaded) {
-	at, file, secret := m.given[s.flag], s.file(o), s.text(o)
+	at := m.given[s.flag]
+	file, secret := s.file(o), s.text(o)
 	if variable == "" && (*file == "" || at.Kind == FromFile) {
-		if passed := s.credential(o, src); passed != "" {
+		if passed := s.credentialFile(o, src); passed != "" {
 			*file, at = passed, Source{}
 		}
 	}
@@ -194,37 +202,37 @@ func (m *model) readSecret(o *Options, s *secretSetting, variable string, src So
 	}
 	text, err := src.ReadFile(*file)
 	if err != nil {
-		m.problems = append(m.problems, unreadable(s.flag, *file, err))
+		m.problems = append(m.problems, unreadableFileProblem(s.flag, *file, err))
 		return
 	}
-	where := at.spell(s.flag, *file)
+	where := at.format(s.flag, *file)
 	*secret, err = parseSecret(text)
 	switch {
 	case err != nil:
-		m.problems = append(m.problems, Problem{where, err.Error(), "--" + s.flag + "=pingd.secret, made by " + makeSecret("pingd.secret")})
+		m.problems = append(m.problems, Problem{where, err.Error(), "--" + s.flag + "=pingd.secret, created with " + createSecretCommand("pingd.secret")})
 	case !secret.Set():
-		m.problems = append(m.problems, Problem{where, "the file is empty", makeSecret(*file)})
+		m.problems = append(m.problems, Problem{where, "the file is empty", createSecretCommand(*file)})
 	}
 	if info, err := src.Stat(*file); err == nil && info.Mode().Perm()&0o004 != 0 {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("secret file %s is readable by all users of this machine; chmod o-r %[1]s", *file))
 	}
 }
 
-// makeSecret returns the shell command that creates a secret in file.
-func makeSecret(file string) string {
-	return "(umask 077; " + newSecret + " > " + quoteShell(file) + ")"
+// createSecretCommand returns a shell command that writes a new secret to file.
+func createSecretCommand(file string) string {
+	return "(umask 077; " + printSecretCommand + " > " + quoteShell(file) + ")"
 }
 
-func unreadable(flag, name string, err error) Problem {
+func unreadableFileProblem(flag, name string, err error) Problem {
 	p := Problem{Where: "--" + flag + "=" + quoteShell(name), Rule: err.Error(), Hint: "ls -l " + quoteShell(name)}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		p.Rule = "there is no such file"
 		if strings.HasSuffix(flag, "secret-file") {
-			p.Hint = makeSecret(name)
+			p.Hint = createSecretCommand(name)
 		}
 	case errors.Is(err, fs.ErrPermission):
-		p.Rule = "this user may not read it"
+		p.Rule = "permission denied"
 	}
 	return p
 }

@@ -104,7 +104,7 @@ func TestLoadMistakes(t *testing.T) {
 		{"replaced by itself", []string{"replace", "s3", "s3"}, nil, nil, []string{"pingd replace: names one node twice to host1\nhint: pingd replace s3 s4"}},
 		{"flag of a command", []string{"--json", "status"}, nil, nil, []string{"--json: unknown flag"}},
 		{"role's flag with a command", []string{"status", "--proxy-addr=:1"}, nil, nil, []string{"--proxy-addr: is not used by pingd status"}},
-		{"duration", []string{"--check-interval=2"}, nil, nil, []string{"--check-interval=2: must be a time with a unit, such as 150ms, 2s or 1m30s\nhint: --check-interval=2s"}},
+		{"duration", []string{"--check-interval=2"}, nil, nil, []string{"--check-interval=2: must be a duration with a unit, such as 150ms, 2s or 1m30s\nhint: --check-interval=2s"}},
 		{"number", nil, []string{"PINGD_CHECK_RISE=two"}, nil, []string{"PINGD_CHECK_RISE=two: must be a whole number\nhint: PINGD_CHECK_RISE=2"}},
 		{"bool", []string{"--insecure=perhaps"}, nil, nil, []string{"--insecure=perhaps: must be true or false"}},
 		{"no file", []string{"--config=none"}, nil, nil, []string{"--config=none: there is no such file"}},
@@ -138,7 +138,7 @@ func TestUnreadableFile(t *testing.T) {
 		err  error
 		want string
 	}{
-		{&fs.PathError{Op: "open", Path: "f", Err: fs.ErrPermission}, "this user may not read it"},
+		{&fs.PathError{Op: "open", Path: "f", Err: fs.ErrPermission}, "permission denied"},
 		{errors.New("is a directory"), "is a directory"},
 	} {
 		src := from(nil)
@@ -177,7 +177,7 @@ func TestEnvironment(t *testing.T) {
 
 func TestNoFlagHasAnInjectedName(t *testing.T) {
 	for _, name := range allSettings().names() {
-		if injected.MatchString(envName(name)) {
+		if injectedVariable.MatchString(envName(name)) {
 			t.Errorf("--%s: Kubernetes may set %s", name, envName(name))
 		}
 	}

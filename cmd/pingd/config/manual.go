@@ -7,23 +7,23 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Manual returns the manual page, pingd(1), in the language of man, made from the same grammar as
-// the help. commands is that of Load.
+// Manual returns the manual page pingd(1) in roff format. It is generated from the same grammar as
+// the help. commands has the same meaning as for Load.
 func Manual(version string, commands any) string {
 	m := newModel(newGrammar(commands))
 	b := &strings.Builder{}
-	fmt.Fprintf(b, ".TH PINGD 1 \"\" %q\n.SH NAME\npingd \\- highly available web stack in one binary\n", roff("pingd "+version))
+	fmt.Fprintf(b, ".TH PINGD 1 \"\" %q\n.SH NAME\npingd \\- highly available web stack in one binary\n", escapeRoff("pingd "+version))
 	b.WriteString(".SH SYNOPSIS\n.B pingd\n.RI [ flags ]\n.br\n.B pingd run\n.RI [ flags ]\n.B \\-\\-\n.I PROGRAM ...\n.br\n.B pingd\n.I COMMAND\n.RI [ flags ]\n")
-	about, examples, _ := strings.Cut(helpTail, "\nexamples:\n")
+	about, examples, _ := strings.Cut(helpFooter, "\nexamples:\n")
 	b.WriteString(".SH DESCRIPTION\nHTTP proxy, visit counter, Redis-compatible store replicated by Raft, Sentinel and monitor. Without a command it starts the roles given by\n.BR \\-\\-role .\n.PP\n")
-	b.WriteString(roff(strings.TrimSpace(about)) + "\n")
+	b.WriteString(escapeRoff(strings.TrimSpace(about)) + "\n")
 	b.WriteString(".SH COMMANDS\n")
 	for _, c := range m.Model.Children {
 		if !c.Hidden {
-			manualEntry(b, usage(c), c.Help)
+			writeManualEntry(b, commandUsage(c), c.Help)
 			for _, f := range c.Flags {
 				b.WriteString(".RS\n")
-				manualFlag(b, f)
+				writeManualFlag(b, f)
 				b.WriteString(".RE\n")
 			}
 		}
@@ -33,28 +33,28 @@ func Manual(version string, commands any) string {
 		fmt.Fprintf(b, ".SS %s\n", s.title)
 		for _, f := range m.settings() {
 			if f.Tag.Get("roles") == s.roles {
-				manualFlag(b, f)
+				writeManualFlag(b, f)
 			}
 		}
 	}
-	b.WriteString(".SH EXAMPLES\n.nf\n" + roff(strings.Trim(examples, "\n")) + "\n.fi\n")
+	b.WriteString(".SH EXAMPLES\n.nf\n" + escapeRoff(strings.Trim(examples, "\n")) + "\n.fi\n")
 	b.WriteString(".SH FILES\n")
-	manualEntry(b, "/etc/pingd.conf", "Settings of the service.")
-	manualEntry(b, "/etc/pingd.secret", "Password of the cluster; the service gets a copy from systemd.")
-	manualEntry(b, "/var/lib/pingd", "Data of the service.")
+	writeManualEntry(b, "/etc/pingd.conf", "Settings of the service.")
+	writeManualEntry(b, "/etc/pingd.secret", "The cluster secret. systemd passes a copy to the service.")
+	writeManualEntry(b, "/var/lib/pingd", "Data of the service.")
 	return b.String()
 }
 
-func manualFlag(b *strings.Builder, f *kong.Flag) {
-	manualEntry(b, flagUsage(f), f.Help)
+func writeManualFlag(b *strings.Builder, f *kong.Flag) {
+	writeManualEntry(b, flagUsage(f), f.Help)
 }
 
-func manualEntry(b *strings.Builder, name, text string) {
-	fmt.Fprintf(b, ".TP\n.B %s\n%s\n", roff(name), roff(text))
+func writeManualEntry(b *strings.Builder, name, text string) {
+	fmt.Fprintf(b, ".TP\n.B %s\n%s\n", escapeRoff(name), escapeRoff(text))
 }
 
-// roff writes text so that the formatter prints it as it is.
-func roff(text string) string {
+// escapeRoff escapes text so that roff prints it literally.
+func escapeRoff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", "\\(ga", "^", `\(ha`, "~", `\(ti`).Replace(text)
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {

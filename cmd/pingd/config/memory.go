@@ -7,11 +7,11 @@ import (
 	"pingd/kv/engine"
 )
 
-// leastMemory is the smallest limit of a store: less would refuse every write.
-const leastMemory = 1 << 20
+// minMemoryLimit is the smallest valid memory limit. With less, the store would refuse every write.
+const minMemoryLimit = 1 << 20
 
-// MemoryLimit returns the limits that --store-maxmemory, --store-maxmemory-policy and the budget
-// set. Sizes that are not valid count as 0.
+// MemoryLimit returns the limits set by --store-maxmemory, --store-maxmemory-policy and the
+// --store-budget flags. An invalid size counts as 0.
 func (o *StoreOptions) MemoryLimit() engine.Limit {
 	limit := engine.Limit{Policy: strings.ToLower(strings.TrimSpace(o.StoreMaxmemoryPolicy)), BudgetSteps: int64(o.StoreBudgetSteps)}
 	limit.Bytes, _ = parseSize(o.StoreMaxmemory)
@@ -19,8 +19,8 @@ func (o *StoreOptions) MemoryLimit() engine.Limit {
 	return limit
 }
 
-// parseSize parses a size with the units of Redis, in any case, also after a space, and written as
-// KiB, MiB and GiB.
+// parseSize parses a size with Redis's units, ignoring case. It also accepts a space before the
+// unit, and the units KiB, MiB and GiB.
 func parseSize(text string) (bytes int64, ok bool) {
 	size := strings.ToLower(strings.TrimSpace(text))
 	if number, unit, ok := strings.Cut(size, " "); ok && !strings.ContainsAny(unit, "0123456789") {
@@ -32,18 +32,18 @@ func parseSize(text string) (bytes int64, ok bool) {
 	return engine.ParseBytes(size)
 }
 
-// memorySize checks a setting that is a size of memory, or 0 for the default.
-func (v *validator) memorySize(name, text string) {
+// checkMemorySize validates a setting that is a memory size, or 0 for the default.
+func (v *validator) checkMemorySize(name, text string) {
 	switch bytes, ok := parseSize(text); {
 	case !ok:
 		v.invalid(name, text, "must be a whole number with a unit: kb, mb or gb", "2gb")
-	case bytes > 0 && bytes < leastMemory:
-		v.invalid(name, text, "is "+strconv.FormatInt(bytes, 10)+" bytes; must be at least 1mb, or 0 for a share of the machine's memory", withUnit(text))
+	case bytes > 0 && bytes < minMemoryLimit:
+		v.invalid(name, text, "is "+strconv.FormatInt(bytes, 10)+" bytes; must be at least 1mb, or 0 for a share of the machine's memory", suggestSize(text))
 	}
 }
 
-// withUnit returns what was most likely meant by a size that is too small.
-func withUnit(size string) string {
+// suggestSize returns the value that was probably meant by a size that is too small.
+func suggestSize(size string) string {
 	if strings.Trim(size, "0123456789") == "" && len(size) <= 5 {
 		return size + "mb"
 	}

@@ -14,8 +14,8 @@ import (
 	"pingd/proxy/router"
 )
 
-// grammar is the command line as kong reads it: the settings, and the subcommands that the
-// program registers.
+// grammar describes the command line to kong: the settings, and the subcommands that the caller of
+// Load registers.
 type grammar struct {
 	Options `embed:""`
 
@@ -23,8 +23,8 @@ type grammar struct {
 	kong.Plugins
 }
 
-// newGrammar returns a grammar with the subcommands in a struct that commands points to;
-// nil: none.
+// newGrammar returns a grammar with the subcommands in the struct that commands points to. commands
+// may be nil.
 func newGrammar(commands any) *grammar {
 	g := &grammar{}
 	if commands != nil {
@@ -33,27 +33,27 @@ func newGrammar(commands any) *grammar {
 	return g
 }
 
-// Checker is implemented by subcommands with rules for their arguments.
+// Checker is implemented by subcommands that validate their own arguments.
 type Checker interface {
-	// Problems returns every rule that the arguments break.
+	// Problems returns all problems with the subcommand's arguments.
 	Problems(Options) []Problem
 }
 
-// model is the parser for one grammar. It collects all mistakes in values; kong alone would
+// model is the parser for a grammar. It collects the errors in all values, whereas kong alone would
 // stop at the first.
 type model struct {
 	*kong.Kong
 	grammar  *grammar
-	given    map[string]Source // place of each setting found so far, by flag
+	given    map[string]Source // where each setting found so far was set, by flag name
 	problems []Problem
 }
 
-// newModel builds the parser for g. The grammar is fixed at compile time, so that
-// an error here is a mistake in it, which any test finds.
+// newModel builds the parser for g. The grammar is fixed at compile time, so an error is a bug that
+// any test finds, and newModel panics.
 func newModel(g *grammar) *model {
 	m := &model{grammar: g, given: map[string]Source{}}
-	decode := func(wanted func(flag, text string, target reflect.Value) (rule, example string)) kong.MapperFunc {
-		return func(ctx *kong.DecodeContext, target reflect.Value) error { return m.decode(ctx, target, wanted) }
+	decode := func(decodeValue func(flag, text string, target reflect.Value) (rule, example string)) kong.MapperFunc {
+		return func(ctx *kong.DecodeContext, target reflect.Value) error { return m.decode(ctx, target, decodeValue) }
 	}
 	k, err := kong.New(g,
 		kong.Name("pingd"), kong.NoDefaultHelp(), kong.Vars{"balance": router.BalanceHelp()},
@@ -69,12 +69,13 @@ func newModel(g *grammar) *model {
 	return m
 }
 
-// allSettings is the model without subcommands, for what the tags of the settings say.
+// allSettings returns a model without subcommands, which is used to look up the tags of settings.
 var allSettings = sync.OnceValue(func() *model { return newModel(&grammar{}) })
 
-// decode reads one value. An invalid one is recorded and replaced by the default, so that no
-// rule reports it a second time.
-func (m *model) decode(ctx *kong.DecodeContext, target reflect.Value, into func(string, string, reflect.Value) (string, string)) error {
+// decode reads one flag value into target. It splits lists itself and calls decodeValue for other
+// types. An invalid value is recorded as a problem and replaced by the default, so that validation
+// does not report it a second time.
+func (m *model) decode(ctx *kong.DecodeContext, target reflect.Value, decodeValue func(string, string, reflect.Value) (string, string)) error {
 	flag, text := ctx.Value.Name, "true"
 	if t := ctx.Scan.Peek(); target.Kind() != reflect.Bool || t.Type == kong.FlagValueToken {
 		text = ctx.Scan.Pop().String()
@@ -91,12 +92,12 @@ func (m *model) decode(ctx *kong.DecodeContext, target reflect.Value, into func(
 		}
 		return nil
 	}
-	rule, example := into(flag, text, target)
+	rule, example := decodeValue(flag, text, target)
 	if rule == "" {
 		return nil
 	}
 	if ctx.Value.HasDefault {
-		into(flag, ctx.Value.Default, target)
+		decodeValue(flag, ctx.Value.Default, target)
 		if example == "" {
 			example = ctx.Value.Default
 		}
@@ -105,7 +106,7 @@ func (m *model) decode(ctx *kong.DecodeContext, target reflect.Value, into func(
 		example = given
 	}
 	at := m.given[flag]
-	m.problems = append(m.problems, Problem{at.spell(flag, text), rule, at.spell(flag, example)})
+	m.problems = append(m.problems, Problem{at.format(flag, text), rule, at.format(flag, example)})
 	return nil
 }
 
@@ -115,7 +116,7 @@ func decodeDuration(_, text string, target reflect.Value) (rule, example string)
 		if n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 32); err == nil {
 			example = fmt.Sprintf("%ds", n)
 		}
-		return "must be a time with a unit, such as 150ms, 2s or 1m30s", example
+		return "must be a duration with a unit, such as 150ms, 2s or 1m30s", example
 	}
 	target.SetInt(int64(d))
 	return "", ""
@@ -147,9 +148,9 @@ func decodeBool(_, text string, target reflect.Value) (rule, example string) {
 	return "", ""
 }
 
-// listSep returns the separator between the values of a list: a comma, or the end of a line
-// if values may contain commas. Those are repeated on the command line and in a file; in a
-// variable they are separated by commas all the same.
+// listSep returns the separator between the values of a list flag: a comma, or a newline if the
+// values may contain commas (the tag sep:"none"). A flag of the second kind is repeated on the
+// command line and in a file. In an environment variable its values are still separated by commas.
 func listSep(v *kong.Value) string {
 	if v.Tag.Sep == -1 {
 		return "\n"
@@ -157,8 +158,9 @@ func listSep(v *kong.Value) string {
 	return ","
 }
 
-// anyCase gives the settings that are one of a few words the case that these have.
-func (m *model) anyCase() {
+// normalizeCase converts the value of an enumerated setting to lower case, so that case does not
+// matter.
+func (m *model) normalizeCase() {
 	for _, f := range m.settings() {
 		words := strings.Split(f.Tag.Get("complete"), ",")
 		fix := func(v reflect.Value) {
@@ -180,7 +182,7 @@ func (m *model) anyCase() {
 // settings returns the flags that can also be set in the environment and in a file.
 func (m *model) settings() []*kong.Flag { return m.Model.Flags }
 
-// setting returns the flag of that name.
+// setting returns the flag with the given name.
 func (m *model) setting(name string) (*kong.Flag, bool) {
 	i := slices.IndexFunc(m.Model.Flags, func(f *kong.Flag) bool { return f.Name == name })
 	if i < 0 {
@@ -198,7 +200,7 @@ func (m *model) names() []string {
 	return names
 }
 
-// rolesOf returns the roles that a flag belongs to; none: every process.
+// rolesOf returns the roles that a flag belongs to, or nil if it applies to every process.
 func rolesOf(f *kong.Flag) []string {
 	if s := f.Tag.Get("roles"); s != "" {
 		return strings.Split(s, ",")

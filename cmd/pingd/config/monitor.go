@@ -12,45 +12,45 @@ import (
 	"pingd/monitor/notify"
 )
 
-// MonitorOptions holds the settings of role monitor.
+// MonitorOptions holds the settings of the monitor role.
 type MonitorOptions struct {
 	MonitorProc    string        `default:"/proc" placeholder:"DIR" roles:"monitor" complete:"dir" help:"Where the host's /proc is mounted in a container; also $HOST_PROC."`
 	MonitorSys     string        `default:"/sys" placeholder:"DIR" roles:"monitor" complete:"dir" help:"Where the host's /sys is mounted in a container; also $HOST_SYS."`
 	MonitorRoot    string        `placeholder:"DIR" roles:"monitor" complete:"dir" help:"Where the host's / is mounted in a container, to measure its disks; also $HOST_ROOT."`
-	MonitorDocker  string        `default:"/var/run/docker.sock" placeholder:"SOCKET" roles:"monitor" complete:"file" help:"Socket of the container engine, for the names of containers; off for none."`
-	MonitorHistory time.Duration `default:"720h" placeholder:"TIME" roles:"monitor" help:"How long history is kept on disk, below --data; 0s keeps only the last hour, in memory."`
+	MonitorDocker  string        `default:"/var/run/docker.sock" placeholder:"SOCKET" roles:"monitor" complete:"file" help:"Socket of the container engine, used to look up container names; off disables it."`
+	MonitorHistory time.Duration `default:"720h" placeholder:"TIME" roles:"monitor" help:"How long history is kept on disk, under --data; 0s keeps only the last hour, in memory."`
 	MonitorAlert   []string      `sep:"none" placeholder:"RULE" roles:"monitor" help:"An alert rule, repeatable; \"oom_kill: off\" disables a built-in one. docs/monitoring.md has the syntax."`
 
-	MonitorWebhook   string   `placeholder:"URL" roles:"monitor" secret:"url" help:"URL to post alerts to, in the format of Prometheus's Alertmanager."`
-	MonitorSlack     string   `placeholder:"URL" roles:"monitor" secret:"url" help:"Incoming webhook of Slack, Mattermost or the like to post alerts to."`
-	MonitorPost      []string `sep:"none" placeholder:"URL [BODY]" roles:"monitor" secret:"url" help:"URL to post each alert to, and a template of the body; repeatable. docs/monitoring.md has those for ntfy, Telegram, PagerDuty and Discord."`
-	MonitorHeartbeat string   `placeholder:"URL" roles:"monitor" secret:"url" help:"URL to call each minute while visitors are served. A service such as healthchecks.io tells you when the calls stay away."`
-	MonitorMailTo    []string `placeholder:"ADDRESS,..." roles:"monitor" help:"Addresses to mail alerts to; needs --monitor-smtp."`
-	MonitorMailFrom  string   `placeholder:"ADDRESS" roles:"monitor" help:"Sender of the mail (default: --monitor-smtp-user if it is an address, else pingd@NAME)."`
-	MonitorSMTP      string   `name:"monitor-smtp" placeholder:"HOST:PORT" roles:"monitor" help:"Mail server. Port 465 uses TLS from the start, others when the server offers it."`
-	MonitorSMTPUser  string   `name:"monitor-smtp-user" placeholder:"NAME" roles:"monitor" help:"User name for the mail server; needs --monitor-smtp-file."`
+	MonitorWebhook   string   `placeholder:"URL" roles:"monitor" secret:"url" help:"URL to post alerts to, in Prometheus Alertmanager's format."`
+	MonitorSlack     string   `placeholder:"URL" roles:"monitor" secret:"url" help:"Incoming webhook of Slack, Mattermost or a compatible service to post alerts to."`
+	MonitorPost      []string `sep:"none" placeholder:"URL [BODY]" roles:"monitor" secret:"url" help:"URL to post each alert to, with an optional body template; repeatable. docs/monitoring.md has templates for ntfy, Telegram, PagerDuty and Discord."`
+	MonitorHeartbeat string   `placeholder:"URL" roles:"monitor" secret:"url" help:"URL to call every minute while clients are being served. A service such as healthchecks.io notifies you when the calls stop."`
+	MonitorMailTo    []string `placeholder:"ADDRESS,..." roles:"monitor" help:"Email addresses to send alerts to; requires --monitor-smtp."`
+	MonitorMailFrom  string   `placeholder:"ADDRESS" roles:"monitor" help:"Sender of alert emails (default: --monitor-smtp-user if it is an email address, otherwise pingd@NAME)."`
+	MonitorSMTP      string   `name:"monitor-smtp" placeholder:"HOST:PORT" roles:"monitor" help:"Mail server. Port 465 uses implicit TLS; other ports use STARTTLS if the server offers it."`
+	MonitorSMTPUser  string   `name:"monitor-smtp-user" placeholder:"NAME" roles:"monitor" help:"User name for the mail server; requires --monitor-smtp-file."`
 	MonitorSMTPFile  string   `name:"monitor-smtp-file" placeholder:"FILE" roles:"monitor" complete:"file" help:"File with the password for the mail server."`
-	MonitorURL       string   `name:"monitor-url" placeholder:"URL" roles:"monitor" help:"Address of the monitor's page, for links in messages (default: from --admin-addr)."`
-	MonitorActions   bool     `roles:"monitor" help:"Let users who know the secret change things on the monitor's page, such as silence alerts or drain servers. It is read-only otherwise."`
+	MonitorURL       string   `name:"monitor-url" placeholder:"URL" roles:"monitor" help:"URL of the monitor page, for links in alerts (default: derived from --admin-addr)."`
+	MonitorActions   bool     `roles:"monitor" help:"Allow users who know the secret to make changes on the monitor page, such as silencing alerts or draining backends. Otherwise the page is read-only."`
 }
 
 const maxHistory = 400 * 24 * time.Hour
 
-// monitor checks the settings of role monitor.
-func (v *validator) monitor() {
+// checkMonitor validates the settings of the monitor role.
+func (v *validator) checkMonitor() {
 	o := v.o
 	if !o.Starts(Monitor) {
 		return
 	}
-	v.duration("monitor-history", o.MonitorHistory, 0, maxHistory, "720h")
+	v.checkDuration("monitor-history", o.MonitorHistory, 0, maxHistory, "720h")
 	if o.MonitorHistory > 0 && o.MonitorHistory < 24*time.Hour {
-		v.invalid("monitor-history", o.MonitorHistory, "must be a day or more, or 0s for none", "24h")
+		v.invalid("monitor-history", o.MonitorHistory, "must be at least 24h, or 0s to keep no history on disk", "24h")
 	}
 	for _, line := range o.MonitorAlert {
-		var wrong *alert.ParseError
-		if _, err := alert.Parse(line); errors.As(err, &wrong) {
+		var parseErr *alert.ParseError
+		if _, err := alert.Parse(line); errors.As(err, &parseErr) {
 			at := o.Given["monitor-alert"]
-			v.report(at.spell("monitor-alert", line), wrong.Rule, wrong.Hint)
+			v.report(at.format("monitor-alert", line), parseErr.Rule, parseErr.Hint)
 		}
 	}
 	for _, a := range [...]struct{ flag, address string }{
@@ -59,38 +59,38 @@ func (v *validator) monitor() {
 		{"monitor-heartbeat", o.MonitorHeartbeat},
 		{"monitor-url", o.MonitorURL},
 	} {
-		if a.address != "" && !isWeb(a.address) {
-			v.invalid(a.flag, a.address, "must be an address that begins with http:// or https://", "https://alerts.example.org/hook")
+		if a.address != "" && !isHTTPURL(a.address) {
+			v.invalid(a.flag, a.address, "must be a URL that begins with http:// or https://", "https://alerts.example.org/hook")
 		}
 	}
 	for _, line := range o.MonitorPost {
 		address, body := SplitPost(line)
 		at := o.Given["monitor-post"]
-		if !isWeb(address) {
-			v.report(at.spell("monitor-post", line), "must begin with an address with http:// or https://", "--monitor-post=https://ntfy.sh/TOPIC")
+		if !isHTTPURL(address) {
+			v.report(at.format("monitor-post", line), "must begin with an http:// or https:// URL", "--monitor-post=https://ntfy.sh/TOPIC")
 		} else if err := notify.CheckTemplate(body); err != nil {
-			v.report(at.spell("monitor-post", line), "the body "+err.Error(), `--monitor-post='https://h/hook {"text": "{text}"}'`)
+			v.report(at.format("monitor-post", line), "the body "+err.Error(), `--monitor-post='https://h/hook {"text": "{text}"}'`)
 		}
 	}
-	v.mail()
-	if o.MonitorActions && len(o.Operators()) == 0 {
-		v.report(v.spell("monitor-actions", true), "without a secret, anyone who can reach the page could change things", "--secret-file=pingd.secret, made by "+makeSecret("pingd.secret"))
+	v.checkMail()
+	if o.MonitorActions && len(o.OperatorPasswords()) == 0 {
+		v.report(v.format("monitor-actions", true), "without a secret, anyone who can reach the page could change things", "--secret-file=pingd.secret, created with "+createSecretCommand("pingd.secret"))
 	}
 }
 
-func isWeb(address string) bool {
+func isHTTPURL(address string) bool {
 	u, err := url.Parse(address)
 	return err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
 }
 
-// SplitPost returns the address and the template of a value of --monitor-post.
+// SplitPost splits a value of --monitor-post into the URL and the body template.
 func SplitPost(line string) (address, body string) {
 	address, body, _ = strings.Cut(strings.TrimSpace(line), " ")
 	return address, strings.TrimSpace(body)
 }
 
-// mail checks the settings of mail.
-func (v *validator) mail() {
+// checkMail validates the settings for alert emails.
+func (v *validator) checkMail() {
 	o := v.o
 	for _, to := range o.MonitorMailTo {
 		if _, err := mail.ParseAddress(to); err != nil {
@@ -110,17 +110,17 @@ func (v *validator) mail() {
 	}
 	switch {
 	case len(o.MonitorMailTo) > 0 && o.MonitorSMTP == "":
-		v.report(v.spell("monitor-mail-to", strings.Join(o.MonitorMailTo, ",")), "needs a mail server", "--monitor-smtp=mail.example.org:587")
+		v.report(v.format("monitor-mail-to", strings.Join(o.MonitorMailTo, ",")), "needs a mail server", "--monitor-smtp=mail.example.org:587")
 	case len(o.MonitorMailTo) == 0 && o.MonitorSMTP != "":
-		v.report(v.spell("monitor-smtp", o.MonitorSMTP), "needs a recipient", "--monitor-mail-to=ops@example.org")
+		v.report(v.format("monitor-smtp", o.MonitorSMTP), "needs a recipient", "--monitor-mail-to=ops@example.org")
 	}
 	if (o.MonitorSMTPUser == "") != (o.MonitorSMTPFile == "") {
 		v.report("--monitor-smtp-user and --monitor-smtp-file", "must be set together", "--monitor-smtp-user=pingd --monitor-smtp-file=mail.secret")
 	}
 }
 
-// AlertRules returns the built-in rules as changed and extended by --monitor-alert. The
-// options must be valid.
+// AlertRules returns the built-in alert rules with the changes and additions of --monitor-alert.
+// The options must be valid.
 func (o *Options) AlertRules() []alert.Rule {
 	var own []alert.Rule
 	for _, line := range o.MonitorAlert {

@@ -13,12 +13,12 @@ func TestMonitorMistakes(t *testing.T) {
 		{"--monitor-alert=a:nonsense.x|warn|>|1", `there is no series "nonsense.x"`, "they begin with"},
 		{"--monitor-alert=a:diks.util|warn|>|1", `there is no series "diks.util"`, "disk.util"},
 		{"--monitor-alert=a:cpu.busy|warn|>|80|clear|90", "clear 90 is beyond", "clear 80"},
-		{"--monitor-webhook=hooks.example.org", "must be an address that begins with http", "--monitor-webhook=https://"},
-		{"--monitor-post=ntfy.sh/x", "must begin with an address", "--monitor-post=https://"},
-		{"--monitor-heartbeat=hc-ping.com/x", "must be an address", "--monitor-heartbeat=https://"},
+		{"--monitor-webhook=hooks.example.org", "must be a URL that begins with http", "--monitor-webhook=https://"},
+		{"--monitor-post=ntfy.sh/x", "must begin with an http:// or https:// URL", "--monitor-post=https://"},
+		{"--monitor-heartbeat=hc-ping.com/x", "must be a URL", "--monitor-heartbeat=https://"},
 		{"--monitor-slack=ftp://x/y", "--monitor-slack=ftp://x/y", "--monitor-slack=https://"},
 		{"--monitor-url=/page", "--monitor-url=/page", "--monitor-url=https://"},
-		{"--monitor-history=1h", "must be a day or more, or 0s for none", "--monitor-history=24h"},
+		{"--monitor-history=1h", "must be at least 24h, or 0s to keep no history on disk", "--monitor-history=24h"},
 		{"--monitor-history=-1s", "must be from 0s to", "--monitor-history=720h"},
 		{"--monitor-mail-to=ops@example.org", "needs a mail server", "--monitor-smtp="},
 		{"--monitor-smtp=mail:25", "needs a recipient", "--monitor-mail-to="},
@@ -97,8 +97,8 @@ func TestHooksAreSecrets(t *testing.T) {
 		!strings.Contains(text.String(), "monitor-post = https://a.example.org/*** ***") || !strings.Contains(text.String(), "monitor-post = https://b.example.org/***") {
 		t.Errorf("got\n%s", &text)
 	}
-	if masked("://") != "***" {
-		t.Error(masked("://"))
+	if maskURL("://") != "***" {
+		t.Error(maskURL("://"))
 	}
 }
 

@@ -19,7 +19,7 @@ func TestHTTPListeners(t *testing.T) {
 	} {
 		var got []string
 		for _, h := range l.Options.HTTPListeners() {
-			got = append(got, fmt.Sprint(h.Addr, " ", h.Name, " ", h.Announced, " ", h.Announced == nil))
+			got = append(got, fmt.Sprint(h.Addr, " ", h.Name, " ", h.ProxyProtocolFrom, " ", h.ProxyProtocolFrom == nil))
 		}
 		if fmt.Sprint(got) != want {
 			t.Errorf("%s: %v", name, got)
@@ -32,13 +32,13 @@ func TestHTTPListeners(t *testing.T) {
 
 func TestInvalidHTTPListeners(t *testing.T) {
 	for _, c := range []struct{ args, want, hint string }{
-		{"--proxy-addr=:80,:80", "is the same address as that of --proxy-addr", ""},
+		{"--proxy-addr=:80,:80", "is the same address as --proxy-addr", ""},
 		{"--proxy-addr=unix:/s,unix:/s", "is the same address", ""},
-		{"--proxy-addr=:80 nam=x", `"nam=x" is no option of a listener`, "--proxy-addr=':80 name=internal'"},
-		{"--proxy-addr=:80 name=81", "name=81: is a port", ""},
+		{"--proxy-addr=:80 nam=x", `"nam=x" is not a listener option`, "--proxy-addr=':80 name=internal'"},
+		{"--proxy-addr=:80 name=81", "name=81: must not be a number", ""},
 		{"--proxy-addr=:80 name=ü", "must be letters", ""},
 		{"--proxy-addr=:80 proxy-protocol=x", "neither a network nor on or off", ""},
-		{"--proxy-addr=:80 proxy-protocol=10.0.0.0/8,10.1.0.0/16", "is repeated, as in", ""},
+		{"--proxy-addr=:80 proxy-protocol=10.0.0.0/8,10.1.0.0/16", "repeat the option, as in", ""},
 		{"--proxy-addr=unix:/run/", "must name a file", ""},
 		{"--proxy-addr=unix:/" + strings.Repeat("x", 108), "at most 100 bytes", ""},
 		{"--proxy-addr=,", "must be host:port", "--proxy-addr=:8080"},

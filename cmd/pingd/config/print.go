@@ -10,8 +10,8 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Print writes the settings as lines of a configuration file, each with the place it came
-// from. It leaves out those of roles that are not started, and never writes the secret.
+// Print writes the settings in the format of a configuration file, each with a comment that says
+// where it was set. It omits the settings of roles that are not started, and never writes a secret.
 func Print(w io.Writer, o Options) {
 	g := &grammar{Options: o}
 	for _, f := range newModel(g).settings() {
@@ -36,8 +36,8 @@ func Print(w io.Writer, o Options) {
 		secret Secret
 		better string
 	}{
-		{"operators", o.AdminSecret, "--admin-secret-file=FILE gives them one that neither joins the cluster nor opens private keys"},
-		{"applications", o.AppSecret, "--app-secret-file=FILE gives them one that neither operates pingd nor shows what is its own"},
+		{"operators", o.AdminSecret, "--admin-secret-file=FILE gives them a password that cannot join the cluster or decrypt private keys"},
+		{"applications", o.AppSecret, "--app-secret-file=FILE gives them a password that cannot administer pingd or read its internal data"},
 	} {
 		switch {
 		case s.secret.Set():
@@ -59,40 +59,42 @@ func (o *Options) uses(f *kong.Flag) bool {
 	return len(roles) == 0
 }
 
-// valuesOf returns the values of a flag as in a file: one, or one for each line of a list
-// whose values may contain commas.
+// valuesOf returns a flag's values as they are written in a file. There is one value, except for a
+// list whose items may contain commas, which takes a line per item.
 func valuesOf(f *kong.Flag) []string {
 	switch v := f.Target.Interface().(type) {
 	case time.Duration:
-		return []string{short(v)}
+		return []string{formatDuration(v)}
 	case []string:
 		if len(v) == 0 || listSep(f.Value) == "," {
-			return []string{quoteFile(strings.Join(v, ","))}
+			return []string{quoteForFile(strings.Join(v, ","))}
 		}
 		quoted := make([]string, len(v))
 		for i := range v {
 			text := v[i]
 			if f.Tag.Get("secret") == "url" {
 				address, body := SplitPost(text)
-				if text = masked(address); body != "" {
+				text = maskURL(address)
+				if body != "" {
 					text += " ***"
 				}
 			}
-			quoted[i] = quoteFile(text)
+			quoted[i] = quoteForFile(text)
 		}
 		return quoted
 	case string:
 		if f.Tag.Get("secret") == "url" && v != "" {
-			return []string{quoteFile(masked(v))}
+			return []string{quoteForFile(maskURL(v))}
 		}
-		return []string{quoteFile(v)}
+		return []string{quoteForFile(v)}
 	default:
-		return []string{quoteFile(fmt.Sprint(v))}
+		return []string{quoteForFile(fmt.Sprint(v))}
 	}
 }
 
-// masked returns a URL with its scheme and host only: the rest may contain a password.
-func masked(address string) string {
+// maskURL hides everything in a URL except its scheme and host, because the rest may contain a
+// password.
+func maskURL(address string) string {
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" {
 		return "***"

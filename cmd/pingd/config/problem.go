@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// Problem is one mistake in the configuration, as shown to the user.
+// Problem is one error in the configuration, as shown to the user.
 type Problem struct {
 	Where string // the flag, variable or line, with its value: "--check-rise=0"
-	Rule  string // the rule that it breaks: "must be 1 or more"
+	Rule  string // what is wrong: "must be 1 or more"
 	Hint  string // what to type or do instead; one line
 }
 
@@ -32,14 +32,14 @@ func Report(w io.Writer, problems []Problem) {
 		fmt.Fprintf(w, "pingd: %v\n", p)
 	}
 	if len(problems) > 1 {
-		fmt.Fprintf(w, "pingd: %d mistakes; nothing was started\n", len(problems))
+		fmt.Fprintf(w, "pingd: %d errors; nothing was started\n", len(problems))
 	}
 }
 
-// Kind is the place a setting was read from.
+// Kind is the kind of source that a setting was read from.
 type Kind int
 
-// The places a setting is read from. An earlier one overrides the later ones.
+// The kinds of sources, in order of precedence.
 const (
 	FromFlag Kind = iota
 	FromEnv
@@ -50,11 +50,11 @@ const (
 // Source is the place where a setting was set. The zero value is the command line.
 type Source struct {
 	Kind Kind
-	Name string // variable, for FromEnv; file, for FromFile
-	Line int    // for FromFile, from 1
+	Name string // the variable's name for FromEnv, the file's name for FromFile
+	Line int    // for FromFile, starting at 1
 }
 
-// String names the place in a few words.
+// String returns a short description of the source.
 func (s Source) String() string {
 	switch s.Kind {
 	case FromFlag:
@@ -68,9 +68,8 @@ func (s Source) String() string {
 	}
 }
 
-// spell writes a setting in the notation of the place it came from, so that a hint can be
-// pasted there.
-func (s Source) spell(flag, value string) string {
+// format returns a setting in the notation of its source, so that the user can paste a hint there.
+func (s Source) format(flag, value string) string {
 	switch s.Kind {
 	case FromEnv:
 		return s.Name + "=" + quoteShell(value)
@@ -81,8 +80,8 @@ func (s Source) spell(flag, value string) string {
 	}
 }
 
-// quoteShell quotes s for a POSIX shell if needed, and makes control characters visible: a
-// value from outside must not control the terminal.
+// quoteShell quotes s for a POSIX shell if necessary. It escapes control characters, so that an
+// untrusted value cannot control the terminal.
 func quoteShell(s string) string {
 	if s == "" {
 		return "''"
@@ -91,7 +90,7 @@ func quoteShell(s string) string {
 		return fmt.Sprintf("%q", s)
 	}
 	plain := func(r rune) bool {
-		return r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || strings.ContainsRune("-_./:,@%+=[]", r)
+		return isAlphanumeric(r) || strings.ContainsRune("-_./:,@%+=[]", r)
 	}
 	if strings.ContainsFunc(s, func(r rune) bool { return !plain(r) }) {
 		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"

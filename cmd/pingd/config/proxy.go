@@ -18,58 +18,58 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// ProxyOptions holds the settings of role proxy.
+// ProxyOptions holds the settings of the proxy role.
 type ProxyOptions struct {
-	ProxyAddr          []string `default:":8080" placeholder:"[HOST]:PORT,..." roles:"proxy" help:"Addresses for HTTP clients, or unix:FILE: \"[HOST]:PORT [name=NAME] [proxy-protocol=NETWORK]\". A route can be for one of them: if-listener=NAME or PORT."`
-	ProxyTLSAddr       []string `name:"proxy-tls-addr" default:":8443" placeholder:"[HOST]:PORT,..." roles:"proxy" help:"The same for HTTPS clients, HTTP/2 or HTTP/1; needs --proxy-cert or --proxy-acme."`
-	ProxyHTTP3         string   `name:"proxy-http3" default:"off" placeholder:"off|on|PORT" roles:"proxy" complete:"off,on" help:"Serve HTTP/3 at the UDP ports of --proxy-tls-addr as well: on, or the port at which visitors reach it."`
-	ProxyCert          []string `placeholder:"FILE,..." roles:"proxy" help:"Certificates with their keys: PEM files or directories of them, reloaded when they change; \"FILE key=FILE\" for a key that is elsewhere. Host names are read from each certificate. self-signed: one that this process makes, for localhost, tests, or behind a proxy that accepts any."`
-	ProxyACME          []string `name:"proxy-acme" placeholder:"HOST,..." roles:"proxy" help:"Host names to get certificates for, and to renew them. The authority must reach port 80 or 443. All proxies share the certificates in the store. This accepts the authority's terms."`
-	ProxyACMEEmail     string   `name:"proxy-acme-email" placeholder:"ADDRESS" roles:"proxy" help:"Contact address for the authority."`
-	ProxyACMEDirectory string   `name:"proxy-acme-directory" default:"https://acme-v02.api.letsencrypt.org/directory" placeholder:"URL" roles:"proxy" help:"Directory URL of the authority (ACME, RFC 8555)."`
-	ProxyACMEEAB       string   `name:"proxy-acme-eab" placeholder:"FILE" roles:"proxy" help:"File with the key ID and the HMAC key of external account binding, which some authorities (ZeroSSL, Google) give for your account there."`
-	ProxyACMEChallenge string   `name:"proxy-acme-challenge" default:"any" placeholder:"KIND" roles:"proxy" complete:"any,http-01,tls-alpn-01" help:"How the authority verifies a host name: http-01 (port 80), tls-alpn-01 (port 443), or any, which tries both in turn."`
-	RedirectHTTPS      int      `name:"redirect-https" default:"0" example:"443" placeholder:"PORT" roles:"proxy" help:"Redirect plain HTTP to https on this port, usually 443; 0: no redirect."`
+	ProxyAddr          []string `default:":8080" placeholder:"[HOST]:PORT,..." roles:"proxy" help:"Addresses for HTTP clients: \"[HOST]:PORT [name=NAME] [proxy-protocol=NETWORK]\", or unix:FILE. A route can be limited to one listener with if-listener=NAME or PORT."`
+	ProxyTLSAddr       []string `name:"proxy-tls-addr" default:":8443" placeholder:"[HOST]:PORT,..." roles:"proxy" help:"Addresses for HTTPS clients (HTTP/2 or HTTP/1), written like --proxy-addr; requires --proxy-cert or --proxy-acme."`
+	ProxyHTTP3         string   `name:"proxy-http3" default:"off" placeholder:"off|on|PORT" roles:"proxy" complete:"off,on" help:"Also serve HTTP/3 on the UDP ports of --proxy-tls-addr: on, or the public port to advertise to clients."`
+	ProxyCert          []string `placeholder:"FILE,..." roles:"proxy" help:"Certificates with their keys: PEM files or directories, reloaded when they change; use \"FILE key=FILE\" for a separate key. Host names are read from each certificate. The value self-signed generates a certificate for localhost, tests, or use behind a proxy that does not verify it."`
+	ProxyACME          []string `name:"proxy-acme" placeholder:"HOST,..." roles:"proxy" help:"Host names for which to obtain and renew certificates by ACME. The CA must be able to reach port 80 or 443. All proxies share the certificates through the store. Using this flag accepts the CA's terms of service."`
+	ProxyACMEEmail     string   `name:"proxy-acme-email" placeholder:"ADDRESS" roles:"proxy" help:"Contact email address for the ACME CA."`
+	ProxyACMEDirectory string   `name:"proxy-acme-directory" default:"https://acme-v02.api.letsencrypt.org/directory" placeholder:"URL" roles:"proxy" help:"Directory URL of the ACME CA (RFC 8555)."`
+	ProxyACMEEAB       string   `name:"proxy-acme-eab" placeholder:"FILE" roles:"proxy" help:"File with the key ID and HMAC key for external account binding, which some CAs (ZeroSSL, Google) issue for your account."`
+	ProxyACMEChallenge string   `name:"proxy-acme-challenge" default:"any" placeholder:"KIND" roles:"proxy" complete:"any,http-01,tls-alpn-01" help:"How the CA verifies a host name: http-01 (port 80), tls-alpn-01 (port 443), or any, which tries both in turn."`
+	RedirectHTTPS      int      `name:"redirect-https" default:"0" example:"443" placeholder:"PORT" roles:"proxy" help:"Redirect plain HTTP to HTTPS on this port, usually 443; 0 disables the redirect."`
 	ProxyProtocol      []string `placeholder:"CIDR,..." roles:"proxy" help:"Networks of proxies whose connections begin with a PROXY protocol header, version 1 or 2."`
-	Backend            []string `sep:"none" placeholder:"SERVER" roles:"proxy" help:"A static server, repeatable: \"host:port [weight=N] [check=/path]\". https://host:port is a server with TLS, unix:FILE one at a socket."`
-	Route              []string `sep:"none" placeholder:"ROUTE" roles:"proxy" help:"Servers of their own for a host and path, repeatable: \"shop.example.org/cart=/app/cart/ [balance=HOW] [sticky=COOKIE] [RULE ...]\" for those that register under /app/cart/, or \"/=host:port,...\". docs/proxy.md has the rules, for paths, headers, passwords, limits and more. *.example.org matches all names below it, no host matches any. Requests without a route go to --backend and --prefix."`
-	ProxyTCP           []string `name:"proxy-tcp" sep:"none" placeholder:"LISTENER" roles:"proxy" help:"A port whose TCP connections are forwarded, repeatable: \":5432=/db/servers/ [balance=HOW]\", or \":5432=host:port,...\". On a virtual address, return=direct lets the backends reply straight to the clients."`
-	ErrorPages         string   `placeholder:"PATH" roles:"proxy" complete:"file" help:"Pages in place of the proxy's own error texts: a directory with 503.html, 4xx.html, maintenance.html ..., or one page for all failures."`
-	Balance            string   `default:"roundrobin" placeholder:"HOW" roles:"proxy" complete:"balance" help:"How a server is picked: ${balance}."`
-	Sticky             string   `placeholder:"COOKIE" roles:"proxy" help:"Name of a cookie that keeps each client with the server of its first request."`
-	RateLimit          string   `placeholder:"RATE" roles:"proxy" help:"Requests allowed from one address, over all proxies: \"100/s [burst=200]\", 6000/m, 5/h."`
+	Backend            []string `sep:"none" placeholder:"SERVER" roles:"proxy" help:"A static backend, repeatable: \"host:port [weight=N] [check=/path]\". Use https://host:port for TLS and unix:FILE for a Unix socket."`
+	Route              []string `sep:"none" placeholder:"ROUTE" roles:"proxy" help:"Send a host and path to their own backends, repeatable: \"shop.example.org/cart=/app/cart/ [balance=HOW] [sticky=COOKIE] [RULE ...]\" for the backends that register under /app/cart/, or \"/=host:port,...\". docs/proxy.md describes the rules for paths, headers, passwords, limits and more. *.example.org matches all subdomains, and a route without a host matches any host. Requests that match no route go to --backend and --prefix."`
+	ProxyTCP           []string `name:"proxy-tcp" sep:"none" placeholder:"LISTENER" roles:"proxy" help:"Forward the TCP connections of a port, repeatable: \":5432=/db/servers/ [balance=HOW]\", or \":5432=host:port,...\". On a virtual address, return=direct lets the backends reply directly to the clients."`
+	ErrorPages         string   `placeholder:"PATH" roles:"proxy" complete:"file" help:"Custom error pages: a directory with 503.html, 4xx.html, maintenance.html ..., or one page for all errors."`
+	Balance            string   `default:"roundrobin" placeholder:"HOW" roles:"proxy" complete:"balance" help:"Load balancing algorithm: ${balance}."`
+	Sticky             string   `placeholder:"COOKIE" roles:"proxy" help:"Name of a cookie that keeps each client on the backend that served its first request."`
+	RateLimit          string   `placeholder:"RATE" roles:"proxy" help:"Request rate allowed per client address, across all proxies: \"100/s [burst=200]\", 6000/m, 5/h."`
 	ProxyCompress      string   `default:"off" placeholder:"HOW" roles:"proxy" complete:"off,gzip,br gzip,zstd gzip" help:"Compress responses for clients that accept it: \"[br] [zstd] [gzip] [min=1024] [types=text/*,application/json] [level=5] [streams=256]\", or off. Compression disables the event loops."`
-	ProxyTrusted       []string `placeholder:"CIDR,..." roles:"proxy" help:"Networks of proxies in front, whose X-Forwarded-* and X-Request-Id headers are trusted."`
+	ProxyTrusted       []string `placeholder:"CIDR,..." roles:"proxy" help:"Networks of proxies in front of this proxy whose X-Forwarded-* and X-Request-Id headers are trusted."`
 
-	ProxyRegisteredFiles []string `placeholder:"FILE,..." roles:"proxy" complete:"file" help:"Files that servers registered in the store may name in tls-ca, tls-cert and tls-key. Every application that may register a server can use them."`
+	ProxyRegisteredFiles []string `placeholder:"FILE,..." roles:"proxy" complete:"file" help:"Files that backends registered in the store may name in tls-ca, tls-cert and tls-key. Any application that can register a backend can use these files."`
 
-	ProxyMaxconn int           `default:"10000" placeholder:"N" roles:"proxy" help:"Maximum number of requests at once, however they come."`
-	ProxyLoops   int           `default:"0" placeholder:"N" roles:"proxy" help:"Event loops for HTTP/1, with a thread each; 0: by the number of processors and the roles; -1: none, a goroutine per client."`
-	ProxyRetries int           `default:"2" placeholder:"N" roles:"proxy" help:"Number of other servers to try when one cannot be reached."`
-	ProxyGrace   time.Duration `default:"30s" placeholder:"TIME" roles:"proxy" help:"Time for requests under way to finish when the process stops."`
+	ProxyMaxconn int           `default:"10000" placeholder:"N" roles:"proxy" help:"Maximum number of concurrent requests, across all listeners and protocols."`
+	ProxyLoops   int           `default:"0" placeholder:"N" roles:"proxy" help:"Number of HTTP/1 event loops, each with its own thread; 0 chooses by CPU count and roles; -1 uses a goroutine per client instead."`
+	ProxyRetries int           `default:"2" placeholder:"N" roles:"proxy" help:"Number of other backends to try when a backend cannot be reached."`
+	ProxyGrace   time.Duration `default:"30s" placeholder:"TIME" roles:"proxy" help:"How long requests in progress may take to finish when the process stops."`
 
-	ProxyHandover string `placeholder:"FILE" roles:"proxy" help:"Unix socket for a restart that loses no connection: a process started with the same flags takes over the listeners, and this one stops. Only for a process whose only role is proxy."`
+	ProxyHandover string `placeholder:"FILE" roles:"proxy" help:"Unix socket for a hot restart, which loses no connections: a new process with the same flags takes over the listeners, and the old process stops. Requires proxy to be the only role."`
 
-	CheckInterval     time.Duration `default:"2s" placeholder:"TIME" roles:"proxy" help:"Time between two health checks of a server."`
-	CheckFastInterval time.Duration `default:"500ms" placeholder:"TIME" roles:"proxy" help:"The same while the state of a server is about to change."`
-	CheckDownInterval time.Duration `default:"0s" placeholder:"TIME" roles:"proxy" help:"The same while a server is down; 0s: as --check-interval."`
-	CheckRise         int           `default:"2" placeholder:"N" roles:"proxy" help:"Successful checks in a row until a server is up."`
-	CheckFall         int           `default:"5" placeholder:"N" roles:"proxy" help:"Failed checks in a row until a server is down."`
-	CheckTimeout      time.Duration `default:"2s" placeholder:"TIME" roles:"proxy" help:"Time limit of a health check; at most --check-interval."`
-	Slowstart         time.Duration `default:"0s" placeholder:"TIME" roles:"proxy" help:"Time in which a server that came up reaches its full share of the requests."`
+	CheckInterval     time.Duration `default:"2s" placeholder:"TIME" roles:"proxy" help:"Interval between health checks of a backend."`
+	CheckFastInterval time.Duration `default:"500ms" placeholder:"TIME" roles:"proxy" help:"Health check interval while a backend's state is about to change."`
+	CheckDownInterval time.Duration `default:"0s" placeholder:"TIME" roles:"proxy" help:"Health check interval while a backend is down; 0s means --check-interval."`
+	CheckRise         int           `default:"2" placeholder:"N" roles:"proxy" help:"Consecutive successful checks after which a backend is up."`
+	CheckFall         int           `default:"5" placeholder:"N" roles:"proxy" help:"Consecutive failed checks after which a backend is down."`
+	CheckTimeout      time.Duration `default:"2s" placeholder:"TIME" roles:"proxy" help:"Timeout for a health check; at most --check-interval."`
+	Slowstart         time.Duration `default:"0s" placeholder:"TIME" roles:"proxy" help:"Time over which a backend that has come up ramps up to its full share of requests."`
 
-	TimeoutConnect  time.Duration `default:"5s" placeholder:"TIME" roles:"proxy" help:"Time limit for connecting to a server."`
-	TimeoutLost     time.Duration `default:"1s" placeholder:"TIME" roles:"proxy" help:"Time without any packet from a backend, despite probes, after which its requests move to another backend or fail; 0s: never. A slow backend is not affected."`
-	TimeoutQueue    time.Duration `default:"5s" placeholder:"TIME" roles:"proxy" help:"Time that a request waits while every server has its maxconn."`
-	TimeoutRestart  time.Duration `default:"5s" placeholder:"TIME" roles:"proxy" help:"Time that requests wait for a server to come back after the last one of a service went down; 0s: none, they get 503 at once."`
-	TimeoutResponse time.Duration `default:"30s" placeholder:"TIME" roles:"proxy" help:"Time limit for a server to begin its response."`
-	TimeoutSilence  time.Duration `default:"1h" placeholder:"TIME" roles:"proxy" help:"Time that a server may be silent within a response; 0s: no limit. Event streams, gRPC and upgraded connections never have one."`
-	TimeoutClient   time.Duration `default:"30s" placeholder:"TIME" roles:"proxy" help:"Close a connection when a client sends or takes nothing of a body for this long."`
+	TimeoutConnect  time.Duration `default:"5s" placeholder:"TIME" roles:"proxy" help:"Timeout for connecting to a backend."`
+	TimeoutLost     time.Duration `default:"1s" placeholder:"TIME" roles:"proxy" help:"Time without any packet from a backend, despite probes, after which its requests move to another backend or fail; 0s means never. A slow backend is not affected."`
+	TimeoutQueue    time.Duration `default:"5s" placeholder:"TIME" roles:"proxy" help:"How long a request waits while every backend is at its maxconn."`
+	TimeoutRestart  time.Duration `default:"5s" placeholder:"TIME" roles:"proxy" help:"How long requests wait for a backend to come back after the last backend of a service went down; with 0s they get 503 at once."`
+	TimeoutResponse time.Duration `default:"30s" placeholder:"TIME" roles:"proxy" help:"Timeout for a backend to begin its response."`
+	TimeoutSilence  time.Duration `default:"1h" placeholder:"TIME" roles:"proxy" help:"How long a backend may be silent in the middle of a response; 0s means no limit. Does not apply to event streams, gRPC or upgraded connections."`
+	TimeoutClient   time.Duration `default:"30s" placeholder:"TIME" roles:"proxy" help:"Close a connection when the client neither sends nor reads any part of a body for this long."`
 
-	AccessLog       string `default:"off" placeholder:"FILE" roles:"proxy" complete:"file" help:"Write a line for each request to a file, to standard output (-), or off."`
+	AccessLog       string `default:"off" placeholder:"FILE" roles:"proxy" complete:"file" help:"Access log: a file, - for standard output, or off."`
 	AccessLogFormat string `default:"text" placeholder:"FORMAT" roles:"proxy" complete:"text,json" help:"Format of the access log: text, like HAProxy's, or json."`
-	RequestID       bool   `name:"request-id" default:"true" roles:"proxy" help:"Send an id for each request in X-Request-Id, to the server and to the client; =false for none."`
-	ProxyVia        bool   `default:"true" roles:"proxy" help:"Send Via to servers; =false for none, for example because nginx does not compress then."`
+	RequestID       bool   `name:"request-id" default:"true" roles:"proxy" help:"Send an ID for each request to the backend and the client in X-Request-Id; =false disables it."`
+	ProxyVia        bool   `default:"true" roles:"proxy" help:"Send a Via header to backends; =false disables it, for example because nginx does not compress responses to requests with Via."`
 }
 
 // Routes returns the valid values of --route.
@@ -84,19 +84,20 @@ func (o *Options) Routes() (specs []router.Spec) {
 
 // TCPListener is one value of --proxy-tcp.
 type TCPListener struct {
-	Addr string // as in the flag
+	Addr string // as written in the flag
 	router.Spec
 }
 
 // TCPListeners returns the valid values of --proxy-tcp.
 func (o *Options) TCPListeners() (all []TCPListener) {
-	named := map[string]string{} // their addresses, by the name of the service
+	named := map[string]string{} // the listen address of each service name
 	for _, text := range o.ProxyTCP {
 		addr, s, err := router.ParseTCP(text)
 		if err != nil {
 			continue
 		}
-		if other, again := named[s.Name]; again && other != addr && s.Prefix == "" { // one port at several addresses
+		// Listeners with the same port on different hosts need distinct service names.
+		if other, seen := named[s.Name]; seen && other != addr && s.Prefix == "" {
 			s.Name = "tcp:" + addr[:strings.LastIndexByte(addr, ':')] + strings.TrimPrefix(s.Name, "tcp")
 		}
 		named[s.Name] = addr
@@ -108,22 +109,23 @@ func (o *Options) TCPListeners() (all []TCPListener) {
 // ServesTLS reports whether the proxy serves TLS.
 func (o *Options) ServesTLS() bool { return o.Starts(Proxy) && len(o.ProxyCert)+len(o.ProxyACME) > 0 }
 
-// AnnouncedProxies returns --proxy-protocol as networks.
-func (o *Options) AnnouncedProxies() []netip.Prefix { return prefixes(o.ProxyProtocol) }
+// ProxyProtocolSources returns the networks of --proxy-protocol.
+func (o *Options) ProxyProtocolSources() []netip.Prefix { return parseNetworks(o.ProxyProtocol) }
 
-// TrustedProxies returns --proxy-trusted; a single address is a network of one.
-func (o *Options) TrustedProxies() []netip.Prefix { return prefixes(o.ProxyTrusted) }
+// TrustedProxies returns the networks of --proxy-trusted.
+func (o *Options) TrustedProxies() []netip.Prefix { return parseNetworks(o.ProxyTrusted) }
 
-func prefixes(texts []string) (all []netip.Prefix) {
+func parseNetworks(texts []string) (all []netip.Prefix) {
 	for _, text := range texts {
-		if p, ok := network(text); ok {
+		if p, ok := parseNetwork(text); ok {
 			all = append(all, p)
 		}
 	}
 	return all
 }
 
-func network(text string) (netip.Prefix, bool) {
+// parseNetwork parses a network in CIDR notation, or a single IP address.
+func parseNetwork(text string) (netip.Prefix, bool) {
 	if a, err := netip.ParseAddr(text); err == nil {
 		return netip.PrefixFrom(a.Unmap(), a.Unmap().BitLen()), true
 	}
@@ -131,66 +133,66 @@ func network(text string) (netip.Prefix, bool) {
 	return p.Masked(), err == nil
 }
 
-func (v *validator) proxy() {
+func (v *validator) checkProxy() {
 	o := v.o
 	if !o.Starts(Proxy) {
 		return
 	}
 	for _, b := range o.Backend {
-		var wrong *upstream.ParseError
+		var parseErr *upstream.ParseError
 		server, err := upstream.Parse("", b)
-		if all := strings.Split(b, ","); errors.As(err, &wrong) && len(all) > 1 && !strings.Contains(b, "=") {
+		if all := strings.Split(b, ","); errors.As(err, &parseErr) && len(all) > 1 && !strings.Contains(b, "=") {
 			for i := range all {
-				all[i] = v.spell("backend", all[i])
+				all[i] = v.format("backend", all[i])
 			}
-			v.report(v.spell("backend", b), "names one server; repeat it for each", strings.Join(all, " "))
+			v.report(v.format("backend", b), "takes one backend; repeat the flag for each", strings.Join(all, " "))
 			continue
 		}
-		if errors.As(err, &wrong) {
-			v.invalid("backend", b, wrong.Rule, cmp.Or(wrong.Instead, "127.0.0.1:8000 weight=1 check=/healthz"))
+		if errors.As(err, &parseErr) {
+			v.invalid("backend", b, parseErr.Rule, cmp.Or(parseErr.Instead, "127.0.0.1:8000 weight=1 check=/healthz"))
 			continue
 		}
-		v.serverFiles("backend", b, server)
+		v.checkBackendFiles("backend", b, server)
 	}
-	v.services()
-	v.registeredFiles()
+	v.checkServices()
+	v.checkRegisteredFiles()
 	if err := router.CheckPages(o.ErrorPages); err != nil {
 		v.invalid("error-pages", o.ErrorPages, err.Error(), "/etc/pingd/errors")
 	}
-	v.networks("proxy-trusted", o.ProxyTrusted)
-	v.networks("proxy-protocol", o.ProxyProtocol)
-	v.proxyTLS()
-	v.httpPorts()
-	v.http3()
-	v.checks()
-	v.compress()
-	v.count("proxy-maxconn", o.ProxyMaxconn, 1, 10_000_000, "10000")
-	v.count("proxy-loops", o.ProxyLoops, -1, 256, "0")
-	v.count("proxy-retries", o.ProxyRetries, 0, 100, "2")
-	v.duration("proxy-grace", o.ProxyGrace, 0, time.Hour, "30s")
-	v.duration("timeout-connect", o.TimeoutConnect, time.Millisecond, time.Hour, "5s")
+	v.checkNetworks("proxy-trusted", o.ProxyTrusted)
+	v.checkNetworks("proxy-protocol", o.ProxyProtocol)
+	v.checkProxyTLS()
+	v.checkHTTPListeners()
+	v.checkHTTP3()
+	v.checkHealthChecks()
+	v.checkCompression()
+	v.checkRange("proxy-maxconn", o.ProxyMaxconn, 1, 10_000_000, "10000")
+	v.checkRange("proxy-loops", o.ProxyLoops, -1, 256, "0")
+	v.checkRange("proxy-retries", o.ProxyRetries, 0, 100, "2")
+	v.checkDuration("proxy-grace", o.ProxyGrace, 0, time.Hour, "30s")
+	v.checkDuration("timeout-connect", o.TimeoutConnect, time.Millisecond, time.Hour, "5s")
 	if o.TimeoutLost != 0 {
-		v.duration("timeout-lost", o.TimeoutLost, 500*time.Millisecond, time.Hour, "1s")
+		v.checkDuration("timeout-lost", o.TimeoutLost, 500*time.Millisecond, time.Hour, "1s")
 	}
-	v.duration("timeout-queue", o.TimeoutQueue, time.Millisecond, time.Hour, "5s")
-	v.duration("timeout-restart", o.TimeoutRestart, 0, time.Hour, "5s")
-	v.duration("timeout-response", o.TimeoutResponse, time.Millisecond, 24*time.Hour, "30s")
-	v.duration("timeout-silence", o.TimeoutSilence, 0, 24*time.Hour, "1h")
-	v.duration("timeout-client", o.TimeoutClient, time.Millisecond, 24*time.Hour, "30s")
+	v.checkDuration("timeout-queue", o.TimeoutQueue, time.Millisecond, time.Hour, "5s")
+	v.checkDuration("timeout-restart", o.TimeoutRestart, 0, time.Hour, "5s")
+	v.checkDuration("timeout-response", o.TimeoutResponse, time.Millisecond, 24*time.Hour, "30s")
+	v.checkDuration("timeout-silence", o.TimeoutSilence, 0, 24*time.Hour, "1h")
+	v.checkDuration("timeout-client", o.TimeoutClient, time.Millisecond, 24*time.Hour, "30s")
 	if o.ProxyGrace > o.ShutdownTimeout && o.ShutdownTimeout >= time.Second {
-		v.report(v.spell("proxy-grace", o.ProxyGrace), "is longer than the time limit of the whole stop, --shutdown-timeout="+short(o.ShutdownTimeout), "--shutdown-timeout="+short(o.ProxyGrace+10*time.Second))
+		v.report(v.format("proxy-grace", o.ProxyGrace), "is longer than the timeout for the whole stop, --shutdown-timeout="+formatDuration(o.ShutdownTimeout), "--shutdown-timeout="+formatDuration(o.ProxyGrace+10*time.Second))
 	}
 	if o.ProxyHandover != "" && len(o.Started()) > 1 {
-		v.report(v.spell("proxy-handover", o.ProxyHandover), "the other roles of this process cannot run in two processes at once", "--role=proxy, and the others in a process of their own")
+		v.report(v.format("proxy-handover", o.ProxyHandover), "the other roles of this process cannot run in two processes at once", "use --role=proxy, and run the other roles in a separate process")
 	}
 	if o.AccessLog == "" {
 		v.invalid("access-log", "", "must name a file", "-")
 	}
-	v.oneOf("access-log-format", o.AccessLogFormat, "text", "json")
+	v.checkOneOf("access-log-format", o.AccessLogFormat, "text", "json")
 }
 
-// serverFiles checks the files that the description of a server names.
-func (v *validator) serverFiles(flag, text string, servers ...upstream.Backend) {
+// checkBackendFiles validates the TLS files named in the options of the backends.
+func (v *validator) checkBackendFiles(flag, text string, servers ...upstream.Backend) {
 	for _, b := range servers {
 		if err := b.TLS.Check(); err != nil {
 			v.invalid(flag, text, err.Error(), "https://"+b.Addr+" tls-ca=/etc/ssl/certs/ca-certificates.crt")
@@ -199,8 +201,8 @@ func (v *validator) serverFiles(flag, text string, servers ...upstream.Backend) 
 	}
 }
 
-// registeredFiles checks that the files of --proxy-registered-files can be read.
-func (v *validator) registeredFiles() {
+// checkRegisteredFiles checks that the files of --proxy-registered-files are readable.
+func (v *validator) checkRegisteredFiles() {
 	for _, file := range v.o.ProxyRegisteredFiles {
 		if _, err := os.ReadFile(file); err != nil {
 			v.invalid("proxy-registered-files", file, err.Error(), "/etc/pingd/backend-ca.crt")
@@ -208,45 +210,45 @@ func (v *validator) registeredFiles() {
 	}
 }
 
-// networks checks a list of networks.
-func (v *validator) networks(flag string, list []string) {
+// checkNetworks validates a list of networks.
+func (v *validator) checkNetworks(flag string, list []string) {
 	for _, n := range list {
-		if _, ok := network(n); !ok {
+		if _, ok := parseNetwork(n); !ok {
 			v.invalid(flag, strings.Join(list, ","), strconv.Quote(n)+" is neither a network nor an address", "10.0.0.0/8,192.168.1.7")
 		}
 	}
 }
 
-// proxyTLS checks the settings of TLS.
-func (v *validator) proxyTLS() {
+// checkProxyTLS validates the proxy's certificate, ACME and redirect settings.
+func (v *validator) checkProxyTLS() {
 	o := v.o
-	v.count("redirect-https", o.RedirectHTTPS, 0, 65535, "443")
+	v.checkRange("redirect-https", o.RedirectHTTPS, 0, 65535, "443")
 	for _, name := range o.ProxyACME {
-		if !hostName(name) {
+		if !isPublicHostName(name) {
 			v.invalid("proxy-acme", strings.Join(o.ProxyACME, ","), strconv.Quote(name)+" is not a public host name", "shop.example.org,www.example.org")
 		}
 	}
 	if u, err := url.Parse(o.ProxyACMEDirectory); err != nil || u.Scheme != "https" || u.Host == "" {
 		v.invalid("proxy-acme-directory", o.ProxyACMEDirectory, "must be an https URL", "https://acme-v02.api.letsencrypt.org/directory")
 	}
-	v.oneOf("proxy-acme-challenge", o.ProxyACMEChallenge, "any", "http-01", "tls-alpn-01")
+	v.checkOneOf("proxy-acme-challenge", o.ProxyACMEChallenge, "any", "http-01", "tls-alpn-01")
 	if len(o.ProxyACME) > 0 && !o.Starts(Store) && len(o.Join) == 0 {
-		v.report(v.spell("proxy-acme", strings.Join(o.ProxyACME, ",")), "needs a store to keep the certificates in", "--join=127.0.0.1:"+DefaultRedisPort)
+		v.report(v.format("proxy-acme", strings.Join(o.ProxyACME, ",")), "needs a store to keep the certificates in", "--join=127.0.0.1:"+DefaultRedisPort)
 	}
 	if o.ServesTLS() {
 		return
 	}
 	if addr := strings.Join(o.ProxyTLSAddr, ","); addr != defaultOf("proxy-tls-addr") {
-		v.report(v.spell("proxy-tls-addr", addr), "needs a certificate", "--proxy-cert=/etc/ssl/shop.pem")
+		v.report(v.format("proxy-tls-addr", addr), "needs a certificate", "--proxy-cert=/etc/ssl/shop.pem")
 	}
 	if o.RedirectHTTPS > 0 {
-		v.report(v.spell("redirect-https", o.RedirectHTTPS), "needs a certificate: this proxy does not serve TLS", "--proxy-cert=/etc/ssl/shop.pem")
+		v.report(v.format("redirect-https", o.RedirectHTTPS), "needs a certificate: this proxy does not serve TLS", "--proxy-cert=/etc/ssl/shop.pem")
 	}
 }
 
-// hostName reports whether name is a DNS name with a dot and without a wildcard, as the
-// challenges http-01 and tls-alpn-01 need it.
-func hostName(name string) bool {
+// isPublicHostName reports whether name is a DNS name with a dot and without a wildcard, as the
+// http-01 and tls-alpn-01 challenges require.
+func isPublicHostName(name string) bool {
 	if !strings.Contains(name, ".") || len(name) > 253 {
 		return false
 	}
@@ -262,7 +264,7 @@ func hostName(name string) bool {
 	return true
 }
 
-// Compression returns the options of --proxy-compress; on is false for off.
+// Compression returns the options of --proxy-compress, and whether compression is enabled.
 func (o *Options) Compression() (c compress.Options, on bool) {
 	if o.ProxyCompress == "off" {
 		return c, false
@@ -271,8 +273,8 @@ func (o *Options) Compression() (c compress.Options, on bool) {
 	return c, err == nil
 }
 
-// compress checks --proxy-compress.
-func (v *validator) compress() {
+// checkCompression validates --proxy-compress.
+func (v *validator) checkCompression() {
 	o := v.o
 	if o.ProxyCompress == "off" {
 		return
@@ -282,27 +284,27 @@ func (v *validator) compress() {
 		return
 	}
 	if o.ProxyLoops > 0 {
-		v.report(v.spell("proxy-loops", o.ProxyLoops), "event loops do not compress, "+v.spell("proxy-compress", o.ProxyCompress), v.spell("proxy-loops", -1))
+		v.report(v.format("proxy-loops", o.ProxyLoops), "event loops do not compress, "+v.format("proxy-compress", o.ProxyCompress), v.format("proxy-loops", -1))
 	}
 }
 
-// checks checks the settings of health checks.
-func (v *validator) checks() {
+// checkHealthChecks validates the health check settings.
+func (v *validator) checkHealthChecks() {
 	o := v.o
-	v.duration("check-interval", o.CheckInterval, 10*time.Millisecond, time.Hour, "2s")
-	v.duration("check-fast-interval", o.CheckFastInterval, 10*time.Millisecond, time.Hour, "500ms")
-	v.duration("check-down-interval", o.CheckDownInterval, 0, time.Hour, "2s")
-	v.count("check-rise", o.CheckRise, 1, 1000, "2")
-	v.count("check-fall", o.CheckFall, 1, 1000, "5")
-	v.duration("check-timeout", o.CheckTimeout, time.Millisecond, time.Hour, "2s")
-	v.duration("slowstart", o.Slowstart, 0, time.Hour, "30s")
+	v.checkDuration("check-interval", o.CheckInterval, 10*time.Millisecond, time.Hour, "2s")
+	v.checkDuration("check-fast-interval", o.CheckFastInterval, 10*time.Millisecond, time.Hour, "500ms")
+	v.checkDuration("check-down-interval", o.CheckDownInterval, 0, time.Hour, "2s")
+	v.checkRange("check-rise", o.CheckRise, 1, 1000, "2")
+	v.checkRange("check-fall", o.CheckFall, 1, 1000, "5")
+	v.checkDuration("check-timeout", o.CheckTimeout, time.Millisecond, time.Hour, "2s")
+	v.checkDuration("slowstart", o.Slowstart, 0, time.Hour, "30s")
 	if o.CheckTimeout > o.CheckInterval {
-		v.report(v.spell("check-timeout", o.CheckTimeout), "is longer than the time between two checks, --check-interval="+short(o.CheckInterval), v.spell("check-timeout", short(o.CheckInterval)))
+		v.report(v.format("check-timeout", o.CheckTimeout), "is longer than the time between two checks, --check-interval="+formatDuration(o.CheckInterval), v.format("check-timeout", formatDuration(o.CheckInterval)))
 	}
 }
 
-// services checks the routes and everything else that selects servers.
-func (v *validator) services() {
+// checkServices validates the routes and the other settings that select a backend.
+func (v *validator) checkServices() {
 	o := v.o
 	if _, err := router.ParseBalance(o.Balance); err != nil {
 		v.invalid("balance", o.Balance, router.BalanceRule(), "roundrobin")
@@ -321,46 +323,47 @@ func (v *validator) services() {
 		case err != nil:
 			v.invalid("proxy-tcp", text, err.Error(), ":5432=10.0.0.5:5432,10.0.0.6:5432")
 		case s.Prefix != "" && !o.Starts(Store) && len(o.Join) == 0:
-			v.report(v.spell("proxy-tcp", text), "needs a store for the servers to register in", "--join=127.0.0.1:"+DefaultRedisPort)
+			v.report(v.format("proxy-tcp", text), "needs a store for the backends to register in", "--join=127.0.0.1:"+DefaultRedisPort)
 		}
 	}
-	v.routes()
+	v.checkRoutes()
 }
 
-// routes checks each route, and that no two contradict each other.
-func (v *validator) routes() {
+// checkRoutes validates each route and checks that no two routes conflict.
+func (v *validator) checkRoutes() {
 	o := v.o
 	seen := map[string]router.Spec{}
-	patterns := map[string]bool{}
+	// the patterns that have a route without a condition
+	unconditional := map[string]bool{}
 	for _, text := range o.Route {
 		s, err := router.ParseSpec(text)
-		var wrong *upstream.ParseError
-		var option *router.OptionError
-		switch first, again := seen[s.Name]; {
-		case errors.As(err, &wrong):
-			right := "shop.example.org/=10.0.0.5:8000"
-			if wrong.Instead != "" { // the proxy serves the files beside the scripts
-				right = s.Pattern.String() + "=" + strings.Replace(wrong.Instead, "fastcgi-root=", "files=", 1)
+		var backendErr *upstream.ParseError
+		var optionErr *router.OptionError
+		switch first, sameService := seen[s.Name]; {
+		case errors.As(err, &backendErr):
+			example := "shop.example.org/=10.0.0.5:8000"
+			if backendErr.Instead != "" { // in a route, files= serves both the static files and the scripts
+				example = s.Pattern.String() + "=" + strings.Replace(backendErr.Instead, "fastcgi-root=", "files=", 1)
 			}
-			v.invalid("route", text, wrong.Rule, right)
+			v.invalid("route", text, backendErr.Rule, example)
 			continue
-		case errors.As(err, &option):
-			v.invalid("route", text, err.Error(), option.Instead(strings.TrimSpace(text)))
+		case errors.As(err, &optionErr):
+			v.invalid("route", text, err.Error(), optionErr.Instead(strings.TrimSpace(text)))
 			continue
 		case err != nil:
 			v.invalid("route", text, err.Error(), "shop.example.org/=/app/shop/")
 			continue
-		case s.If == nil && patterns[s.Pattern.String()]:
+		case s.If == nil && unconditional[s.Pattern.String()]:
 			v.invalid("route", text, "another route is for "+s.Pattern.String()+" as well, and neither has a condition", strings.TrimSpace(text)+" if-client=10.0.0.0/8")
-		case again && !first.Same(&s):
-			v.invalid("route", text, "another route to "+s.Prefix+" has other options, and both are one service", s.Pattern.String()+"="+s.Prefix)
+		case sameService && !first.Same(&s):
+			v.invalid("route", text, "another route to "+s.Prefix+" has different options, but both routes are the same service", s.Pattern.String()+"="+s.Prefix)
 		case s.Prefix != "" && s.Prefix == o.Prefix:
-			v.invalid("route", text, "these are the servers of --prefix, which get all requests without a route", s.Pattern.String()+"=/app/other/")
+			v.invalid("route", text, "these are the backends of --prefix, which receive all requests that match no route", s.Pattern.String()+"=/app/other/")
 		case s.Prefix != "" && !o.Starts(Store) && len(o.Join) == 0:
-			v.report(v.spell("route", text), "needs a store for the servers to register in", "--join=127.0.0.1:"+DefaultRedisPort+", or "+s.Pattern.String()+"=host:port")
+			v.report(v.format("route", text), "needs a store for the backends to register in", "--join=127.0.0.1:"+DefaultRedisPort+", or "+s.Pattern.String()+"=host:port")
 		}
-		v.routeListeners(text, &s)
-		v.serverFiles("route", text, s.Servers...)
+		v.checkRouteListeners(text, &s)
+		v.checkBackendFiles("route", text, s.Servers...)
 		if err := s.Guard.Check(); err != nil {
 			v.invalid("route", text, err.Error(), s.Pattern.String()+" auth=/etc/pingd/users")
 		}
@@ -371,12 +374,12 @@ func (v *validator) routes() {
 			v.invalid("route", text, err.Error(), s.Pattern.String()+" errors=/etc/pingd/errors")
 		}
 		seen[s.Name] = s
-		patterns[s.Pattern.String()] = patterns[s.Pattern.String()] || s.If == nil
+		unconditional[s.Pattern.String()] = unconditional[s.Pattern.String()] || s.If == nil
 	}
 }
 
-// routeListeners checks that the listeners a route names exist.
-func (v *validator) routeListeners(text string, s *router.Spec) {
+// checkRouteListeners checks that the listeners named by a route exist.
+func (v *validator) checkRouteListeners(text string, s *router.Spec) {
 	for _, name := range s.If.Listeners() {
 		if v.o.hasListener(name) {
 			continue
@@ -385,7 +388,7 @@ func (v *validator) routeListeners(text string, s *router.Spec) {
 		if checkPort(name, 1) == "" {
 			missing = ":" + name
 		}
-		v.report(v.spell("route", text), "if-listener="+name+": no listener has this name or port",
-			v.inNotationOf("route", "proxy-addr", strings.Join(append(slices.Clip(v.o.ProxyAddr), missing), ",")))
+		v.report(v.format("route", text), "if-listener="+name+": no listener has this name or port",
+			v.formatLike("route", "proxy-addr", strings.Join(append(slices.Clip(v.o.ProxyAddr), missing), ",")))
 	}
 }

@@ -10,12 +10,12 @@ import (
 	"pingd/proxy/tlscert"
 )
 
-// Secret is a password, or several while it is being changed: the first is used, all are
-// accepted. Printed, logged or encoded it shows only whether it is set; Lines returns the
+// Secret holds a password, or several during a rotation: the first is sent, and all are accepted.
+// When it is printed, logged or encoded, it shows only whether it is set. Lines returns the
 // passwords.
 type Secret struct{ lines []string }
 
-// NewSecret returns the passwords in text, one a line; without any it is "no secret".
+// NewSecret returns the passwords in text, one per line. If there are none, the secret is unset.
 func NewSecret(text string) Secret {
 	var s Secret
 	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
@@ -26,20 +26,22 @@ func NewSecret(text string) Secret {
 	return s
 }
 
-// bom is the mark with which Windows begins a file of UTF-8.
-const bom = "\ufeff"
+// byteOrderMark is what Windows programs put at the start of a UTF-8 file.
+const byteOrderMark = "\ufeff"
 
-// parseSecret reads the content of a file of passwords, in UTF-8 or UTF-16.
+// parseSecret parses the contents of a secret file, which may be in UTF-8 or UTF-16.
 func parseSecret(text []byte) (Secret, error) {
 	plain, err := tlscert.Text(text)
 	s := NewSecret(plain)
-	if strings.HasPrefix(string(text), bom) && s.Set() {
-		s.lines = append(s.lines, bom+s.lines[0]) // what nodes of 25a7ce5 read in this file
+	if strings.HasPrefix(string(text), byteOrderMark) && s.Set() {
+		// Older nodes read the mark as part of the password, so accept that form too.
+		s.lines = append(s.lines, byteOrderMark+s.lines[0])
 	}
 	return s, err
 }
 
-// Lines returns the passwords, the one to use first; none when there is no secret.
+// Lines returns the passwords, starting with the one to send. The result is empty if the secret is
+// unset.
 func (s Secret) Lines() []string { return slices.Clone(s.lines) }
 
 // Set reports whether there is a password.
@@ -53,16 +55,17 @@ func (s Secret) String() string {
 	return "unset"
 }
 
-// GoString is String, for %#v.
+// GoString hides the passwords from %#v.
 func (s Secret) GoString() string { return s.String() }
 
-// LogValue is String, for log/slog.
+// LogValue hides the passwords from log/slog.
 func (s Secret) LogValue() slog.Value { return slog.StringValue(s.String()) }
 
-// MarshalText is String, for encoders.
+// MarshalText hides the passwords from encoders.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// secretSetting is a setting for a secret: a file, or a variable with the secret itself.
+// secretSetting describes one of the three secrets. Each can come from a file, or from an
+// environment variable that holds the secret itself.
 type secretSetting struct {
 	flag string
 	file func(*Options) *string
@@ -75,20 +78,23 @@ var secretSettings = []secretSetting{
 	{"app-secret-file", func(o *Options) *string { return &o.AppSecretFile }, func(o *Options) *Secret { return &o.AppSecret }},
 }
 
-// variable returns the variable with the secret itself: PINGD_SECRET for --secret-file.
+// variable returns the name of the environment variable that holds the secret itself, such as
+// PINGD_SECRET for --secret-file.
 func (s *secretSetting) variable() string { return strings.TrimSuffix(envName(s.flag), "_FILE") }
 
-// The files of the service that the packages install: its settings, and the secret that its unit passes.
+// The configuration file and the secret file of the systemd service that the packages install.
 const (
 	ServiceConfig = "/etc/pingd.conf"
 	ServiceSecret = "/etc/pingd.secret"
 )
 
-// credential returns the file in which systemd passes the secret to a service, "" without one. A unit
-// names it by LoadCredential=secret:FILE, admin-secret:FILE or app-secret:FILE. White space alone, the
-// default in a unit for a missing file, is no secret. A check of the service's settings takes the file that
-// the service would get, and so does a subcommand that talks to the service.
-func (s *secretSetting) credential(o *Options, src Sources) string {
+// credentialFile returns the file in which systemd passes the secret to the service, or "" if there
+// is none. A unit passes it with LoadCredential=secret:FILE, admin-secret:FILE or app-secret:FILE.
+// A file with only white space, which is the unit's fallback for a missing file, does not count.
+//
+// Outside the service, ServiceSecret is used by --check of the service's configuration and by
+// subcommands that talk to the service.
+func (s *secretSetting) credentialFile(o *Options, src Sources) string {
 	const variable = "CREDENTIALS_DIRECTORY="
 	i := slices.IndexFunc(src.Environ, func(kv string) bool { return strings.HasPrefix(kv, variable) })
 	file := ""
@@ -108,87 +114,92 @@ func (s *secretSetting) credential(o *Options, src Sources) string {
 	return file
 }
 
-// Operators returns the passwords that this process accepts from operators.
-func (o *Options) Operators() []string { return append(o.AdminSecret.Lines(), o.Secret.Lines()...) }
+// OperatorPasswords returns the passwords that this process accepts from operators.
+func (o *Options) OperatorPasswords() []string {
+	return append(o.AdminSecret.Lines(), o.Secret.Lines()...)
+}
 
-// AdminLogins returns those by which it logs in to admin listeners. The cluster's secret comes
-// first: all nodes know it.
+// AdminLogins returns the passwords that this process tries at admin listeners. The cluster secret
+// comes first, because all nodes know it.
 func (o *Options) AdminLogins() []string {
 	return append(o.Secret.Lines(), o.AdminSecret.Lines()...)
 }
 
-// StoreLogins returns those by which it logs in to the store, that with the most rights first.
+// StoreLogins returns the passwords that this process tries at the store, in order of decreasing
+// rights.
 func (o *Options) StoreLogins() []string { return append(o.AdminLogins(), o.AppSecret.Lines()...) }
 
-// Limited reports whether this process has only the rights of an application at the store.
-func (o *Options) Limited() bool { return len(o.AdminLogins()) == 0 && o.AppSecret.Set() }
+// HasOnlyAppRights reports whether this process can log in to the store only as an application.
+func (o *Options) HasOnlyAppRights() bool { return len(o.AdminLogins()) == 0 && o.AppSecret.Set() }
 
-// leastSecret is the length from which on a password may be used beyond loopback. The cluster's
-// own may be shorter, with a warning: a cluster of an earlier version must start.
-const leastSecret = 16
+// minSecretLength is the minimum length of a password on a listener that other machines can reach.
+// A shorter cluster secret causes only a warning, because clusters set up with an earlier version
+// must still start.
+const minSecretLength = 16
 
-// secrets checks the passwords.
-func (v *validator) secrets() {
+// checkSecrets validates the passwords.
+func (v *validator) checkSecrets() {
 	o := v.o
-	_, reachable := v.reachable()
+	_, reachable := v.exposedListeners()
 	for i := range secretSettings {
 		s := &secretSettings[i]
 		lines, where := s.text(o).lines, s.variable()
 		if file := *s.file(o); file != "" {
-			where = v.spell(s.flag, file)
+			where = v.format(s.flag, file)
 		}
 		for _, line := range lines {
 			switch {
 			case strings.ContainsFunc(line, func(r rune) bool { return r < ' ' || r == 0x7f }):
-				v.report(where, "a secret must be a line of text without control characters", newSecret)
+				v.report(where, "a secret must be a line of text without control characters", printSecretCommand)
 			case s.flag != "secret-file" && slices.Contains(o.Secret.lines, line):
-				v.report(where, "is the same as the cluster's secret, which gives all rights", newSecret)
+				v.report(where, "is the same as the cluster's secret, which gives all rights", printSecretCommand)
 			case s.flag == "app-secret-file" && slices.Contains(o.AdminSecret.lines, line):
-				v.report(where, "is the same as the operators' secret, which gives all rights", newSecret)
-			case s.flag != "secret-file" && len(line) < leastSecret && len(reachable) > 0 && !o.Insecure:
-				v.report(where, "a secret of less than 16 characters can be guessed by who reaches "+strings.Join(reachable, ", "), newSecret)
+				v.report(where, "is the same as the operators' secret, which gives all rights", printSecretCommand)
+			case s.flag != "secret-file" && len(line) < minSecretLength && len(reachable) > 0 && !o.Insecure:
+				v.report(where, "a secret of fewer than 16 characters can be guessed by anyone who can reach "+strings.Join(reachable, ", "), printSecretCommand)
 			}
 		}
 		if s.flag != "secret-file" && len(lines) > 0 && !o.Secret.Set() && o.Command == "" && o.Starts(Store) {
-			v.report(where, "needs a secret of the cluster too, for the stores themselves", "--secret-file=pingd.secret, made by "+makeSecret("pingd.secret"))
+			v.report(where, "also needs a cluster secret, which the stores use among themselves", "--secret-file=pingd.secret, created with "+createSecretCommand("pingd.secret"))
 		}
 	}
 }
 
-// OneForAll reports whether applications elsewhere log in to this store by the cluster's secret.
-func (o *Options) OneForAll() bool {
+// AppsUseClusterSecret reports whether applications on other machines have to log in to this store
+// with the cluster secret, because there is no application secret.
+func (o *Options) AppsUseClusterSecret() bool {
 	v := validator{o: o}
-	_, reachable := v.reachable()
+	_, reachable := v.exposedListeners()
 	return o.Starts(Store) && o.Secret.Set() && !o.AppSecret.Set() && len(reachable) > 0
 }
 
-// ownRights reports roles that need more than the rights of an application.
-func (v *validator) ownRights() {
-	if !v.o.Limited() || v.o.Command != "" || v.o.Starts(Store) {
+// checkRoleRights reports roles that cannot work with only the rights of an application.
+func (v *validator) checkRoleRights() {
+	if !v.o.HasOnlyAppRights() || v.o.Command != "" || v.o.Starts(Store) {
 		return
 	}
 	for _, role := range []string{Sentinel, Monitor} {
 		if v.o.Starts(role) {
-			v.report(v.spell("role", strings.Join(v.o.Role, ",")), "the secret of applications does not show the "+role+" the cluster", "--admin-secret-file=FILE with that of operators")
+			v.report(v.format("role", strings.Join(v.o.Role, ",")), "the application secret does not allow the "+role+" to read the cluster's state", "--admin-secret-file=FILE with the operators' secret")
 		}
 	}
 }
 
-// newSecret is the shell command that prints a secret.
-const newSecret = "head -c 24 /dev/urandom | base64"
+// printSecretCommand is a shell command that prints a new secret.
+const printSecretCommand = "head -c 24 /dev/urandom | base64"
 
-// secretWarnings returns likely mistakes about the cluster's secret that do not prevent the start.
+// secretWarnings returns the problems with the cluster secret that do not prevent a start.
 func (o *Options) secretWarnings() (warnings []string) {
 	v := validator{o: o}
-	_, reachable := v.reachable()
-	short := slices.ContainsFunc(o.Secret.lines, func(s string) bool { return len(s) < leastSecret })
+	_, reachable := v.exposedListeners()
+	short := slices.ContainsFunc(o.Secret.lines, func(s string) bool { return len(s) < minSecretLength })
 	if short && len(reachable) > 0 && !o.Insecure {
-		warnings = append(warnings, "the cluster's secret has less than 16 characters and can be guessed by who reaches "+strings.Join(reachable, ", ")+
-			"; make a better one: "+newSecret+", and change it without a gap: docs/security.md, Change a secret")
+		warnings = append(warnings, "the cluster's secret has fewer than 16 characters and can be guessed by anyone who can reach "+strings.Join(reachable, ", ")+
+			"; generate a better one with: "+printSecretCommand+", and rotate it without downtime: docs/security.md, Change a secret")
 	}
 	if len(o.ProxyACME) > 0 && o.Command == "" && o.Starts(Proxy) && !o.Secret.Set() && len(o.Join) > 0 {
-		warnings = append(warnings, "without a secret no certificate is obtained or renewed, because its private key would lie in the store in the clear"+
-			"; start all processes with --secret-file=pingd.secret, made by "+makeSecret("pingd.secret"))
+		warnings = append(warnings, "without a secret no certificate is obtained or renewed, because its private key would be stored unencrypted"+
+			"; start all processes with --secret-file=pingd.secret, created with "+createSecretCommand("pingd.secret"))
 	}
 	return warnings
 }

@@ -7,9 +7,10 @@ import (
 	"strings"
 )
 
-// mayUseServiceSecret reports whether a subcommand without a secret of its own logs in with
-// ServiceSecret, so that root needs no flag on a machine that runs the service. A login reveals the
-// secret, so every address of the command must be this machine or be named in ServiceConfig.
+// mayUseServiceSecret reports whether a subcommand that was given no secret may log in with
+// ServiceSecret, so that root needs no flag on a machine that runs the service. Logging in reveals
+// the secret, so every address that the subcommand uses must be on this machine or be listed in
+// ServiceConfig.
 func (o *Options) mayUseServiceSecret(src Sources) bool {
 	_, hasAdminFile := o.Given["admin-secret-file"]
 	_, hasAppFile := o.Given["app-secret-file"]
@@ -26,7 +27,10 @@ func (o *Options) mayUseServiceSecret(src Sources) bool {
 	serviceNodes := serviceJoinAddrs(src)
 	belongsToService := func(addr, defaultPort string) bool {
 		host, port, _ := net.SplitHostPort(addr)
-		return slices.Contains(serviceNodes, addr) || port == defaultPort && (isThisMachine(host, src) || slices.Contains(serviceNodes, withPort(host)))
+		if slices.Contains(serviceNodes, addr) {
+			return true
+		}
+		return port == defaultPort && (isThisMachine(host, src) || slices.Contains(serviceNodes, withRedisPort(host)))
 	}
 	for _, addr := range o.JoinAddrs() {
 		if !belongsToService(addr, DefaultRedisPort) {
@@ -37,19 +41,19 @@ func (o *Options) mayUseServiceSecret(src Sources) bool {
 	return belongsToService(o.HostPort(o.AdminAddr), adminPort)
 }
 
-// serviceJoinAddrs returns the addresses that the setting join of ServiceConfig names.
+// serviceJoinAddrs returns the addresses in the "join" setting of ServiceConfig.
 func serviceJoinAddrs(src Sources) (addrs []string) {
 	text, err := src.ReadFile(ServiceConfig)
 	if err != nil {
 		return nil
 	}
-	settings, _ := ParseFile(ServiceConfig, string(text)) // the service reports mistakes
+	settings, _ := ParseFile(ServiceConfig, string(text)) // errors in the file are for the service to report
 	for _, s := range settings {
 		if s.Key != "join" {
 			continue
 		}
 		for node := range strings.SplitSeq(s.Value, ",") {
-			addrs = append(addrs, withPort(strings.TrimSpace(node)))
+			addrs = append(addrs, withRedisPort(strings.TrimSpace(node)))
 		}
 	}
 	return addrs

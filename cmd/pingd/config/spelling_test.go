@@ -22,7 +22,7 @@ func TestFlagsOfOtherPrograms(t *testing.T) {
 	for arg, want := range map[string]string{
 		"--no-insecure":     "--insecure=false",
 		"--proxy-port=8080": "--proxy-addr=:8080",
-		"--port=80":         "--redis-addr=:80 for Redis clients, --proxy-addr=:80 for visitors",
+		"--port=80":         "--redis-addr=:80 for Redis clients, --proxy-addr=:80 for HTTP clients",
 		"--requirepass=x":   "--secret-file=FILE, with the secret in that file, or the variable PINGD_SECRET",
 		"--join=::1:6379":   "--join=[::1]:6379",
 	} {

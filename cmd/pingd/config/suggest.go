@@ -2,29 +2,30 @@ package config
 
 import "strings"
 
-// nearest returns the candidate that is most similar to name, or "" if none is close: at most
-// a third of the letters differ, or one is the beginning of the other.
-func nearest(name string, candidates []string) string {
-	best, least := "", len(name)/3+1
+// closestMatch returns the candidate that is most similar to name, or "" if none is close. A
+// candidate is close if at most a third of the letters differ, if one of the two is a prefix of the
+// other, or if name is the candidate's last part after a dash.
+func closestMatch(name string, candidates []string) string {
+	best, bestDistance := "", len(name)/3+1
 	for _, c := range candidates {
-		if d := distance(name, c); d < least {
-			best, least = c, d
+		if d := editDistance(name, c); d < bestDistance {
+			best, bestDistance = c, d
 		}
 	}
 	if best != "" || len(name) < 3 {
 		return best
 	}
 	for _, c := range candidates {
-		if strings.HasPrefix(c, name) || strings.HasSuffix(c, "-"+name) || len(c) > 3 && strings.HasPrefix(name, c) {
+		if strings.HasPrefix(c, name) || strings.HasSuffix(c, "-"+name) || (len(c) > 3 && strings.HasPrefix(name, c)) {
 			return c
 		}
 	}
 	return ""
 }
 
-// distance returns the number of letters to insert, delete, replace or swap with their
-// neighbour to turn a into b (optimal string alignment).
-func distance(a, b string) int {
+// editDistance returns the number of insertions, deletions, replacements and swaps of adjacent
+// letters that turn a into b (the optimal string alignment distance).
+func editDistance(a, b string) int {
 	before, row, next := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

@@ -25,7 +25,7 @@ func TestNearest(t *testing.T) {
 		"":               "",
 		"p":              "",
 	} {
-		if got := nearest(name, names); got != want {
+		if got := closestMatch(name, names); got != want {
 			t.Errorf("%q: got %q, want %q", name, got, want)
 		}
 	}
@@ -36,7 +36,7 @@ func TestDistance(t *testing.T) {
 		a, b string
 		want int
 	}{{"", "", 0}, {"a", "", 1}, {"", "ab", 2}, {"ab", "ba", 1}, {"abc", "abd", 1}, {"kitten", "sitting", 3}} {
-		if got := distance(tt.a, tt.b); got != tt.want {
+		if got := editDistance(tt.a, tt.b); got != tt.want {
 			t.Errorf("%q to %q: got %d, want %d", tt.a, tt.b, got, tt.want)
 		}
 	}
@@ -64,11 +64,11 @@ func TestShort(t *testing.T) {
 		0: "0s", 150 * time.Millisecond: "150ms", 2 * time.Second: "2s", time.Minute: "1m", 90 * time.Second: "1m30s",
 		time.Hour: "1h", time.Hour + time.Second: "1h0m1s", 24 * time.Hour: "24h",
 	} {
-		if got := short(d); got != want {
+		if got := formatDuration(d); got != want {
 			t.Errorf("%d: got %s, want %s", d, got, want)
 		}
-		if back, err := time.ParseDuration(short(d)); err != nil || back != d {
-			t.Errorf("%s reads as %v %v", short(d), back, err)
+		if back, err := time.ParseDuration(formatDuration(d)); err != nil || back != d {
+			t.Errorf("%s reads as %v %v", formatDuration(d), back, err)
 		}
 	}
 }

@@ -2,77 +2,82 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
 
-// Validate returns every rule that o breaks. It is a pure function of o.
+// Validate returns all problems in o. It changes nothing, but it reads some of the files that the
+// proxy settings name.
 func Validate(o Options) []Problem {
 	v := &validator{o: &o}
-	v.general()
-	if v.role() {
-		v.foreign()
-		v.needs()
-		v.exposure()
-		v.secrets()
-		v.ownRights()
+	v.checkGeneral()
+	if v.checkRole() {
+		v.checkUnusedFlags()
+		v.checkDependencies()
+		v.checkExposure()
+		v.checkSecrets()
+		v.checkRoleRights()
 	}
-	v.tls()
-	v.listeners()
-	v.store()
-	v.proxy()
-	v.counter()
-	v.monitor()
-	v.run()
-	v.addresses()
-	v.directReturn()
+	v.checkTLS()
+	v.checkListeners()
+	v.checkStore()
+	v.checkProxy()
+	v.checkCounter()
+	v.checkMonitor()
+	v.checkRun()
+	v.checkVirtualAddresses()
+	v.checkDirectReturn()
 	return v.problems
 }
 
+// validator collects the problems in a set of options. It has a check method for each group of
+// settings.
 type validator struct {
 	o        *Options
 	problems []Problem
 }
 
-// invalid records that the value of a flag breaks a rule; example is a valid value.
+// invalid records that a flag's value is invalid. rule says why, and example is a valid value.
 func (v *validator) invalid(flag string, value any, rule, example string) {
 	at := v.o.Given[flag]
-	v.problems = append(v.problems, Problem{at.spell(flag, fmt.Sprint(value)), rule, at.spell(flag, example)})
+	v.problems = append(v.problems, Problem{at.format(flag, fmt.Sprint(value)), rule, at.format(flag, example)})
 }
 
-// report records a problem that another value of the same flag does not solve.
+// report records a problem with a free-form hint, for cases that another value of the same flag
+// would not fix.
 func (v *validator) report(where, rule, hint string) {
 	v.problems = append(v.problems, Problem{where, rule, hint})
 }
 
-// spell writes a setting in the notation of the place where it was set.
-func (v *validator) spell(flag string, value any) string {
-	return v.o.Given[flag].spell(flag, fmt.Sprint(value))
+// format returns a setting in the notation of the source that set it.
+func (v *validator) format(flag string, value any) string {
+	return v.o.Given[flag].format(flag, fmt.Sprint(value))
 }
 
-// inNotationOf writes a setting of flag in the notation of another one: as a variable if that was
-// set by a variable.
-func (v *validator) inNotationOf(other, flag, value string) string {
+// formatLike returns a setting of flag as an environment variable if the flag other was set by a
+// variable, and otherwise as a command-line flag.
+func (v *validator) formatLike(other, flag, value string) string {
 	if v.o.Given[other].Kind == FromEnv {
 		return envName(flag) + "=" + quoteShell(value)
 	}
 	return "--" + flag + "=" + quoteShell(value)
 }
 
-func (v *validator) oneOf(flag, value string, allowed ...string) {
-	if contains(allowed, value) {
+func (v *validator) checkOneOf(flag, value string, allowed ...string) {
+	if slices.Contains(allowed, value) {
 		return
 	}
-	v.invalid(flag, value, "must be one of "+strings.Join(allowed, ", "), orFirst(nearest(strings.ToLower(value), allowed), allowed))
+	v.invalid(flag, value, "must be one of "+strings.Join(allowed, ", "), orFirst(closestMatch(strings.ToLower(value), allowed), allowed))
 }
 
-// OneOf returns a problem if an argument of a subcommand is not one of the allowed values.
-// prefix is what stands before it on the command line, such as "--format=".
+// OneOf returns a problem if an argument of a subcommand is not one of the allowed values. prefix
+// is the text that precedes the value on the command line, such as "--format=".
 func OneOf(prefix, value string, allowed ...string) []Problem {
-	if contains(allowed, value) {
+	if slices.Contains(allowed, value) {
 		return nil
 	}
-	return []Problem{{prefix + quoteShell(value), "must be one of " + strings.Join(allowed, ", "), prefix + orFirst(nearest(strings.ToLower(value), allowed), allowed)}}
+	return []Problem{{prefix + quoteShell(value), "must be one of " + strings.Join(allowed, ", "), prefix + orFirst(closestMatch(strings.ToLower(value), allowed), allowed)}}
 }
 
 func orFirst(s string, all []string) string {
@@ -82,20 +87,20 @@ func orFirst(s string, all []string) string {
 	return s
 }
 
-func (v *validator) count(flag string, value, least, most int, example string) {
-	if value < least || value > most {
-		v.invalid(flag, value, fmt.Sprintf("must be from %d to %d", least, most), example)
+func (v *validator) checkRange(flag string, value, lowest, highest int, example string) {
+	if value < lowest || value > highest {
+		v.invalid(flag, value, fmt.Sprintf("must be from %d to %d", lowest, highest), example)
 	}
 }
 
-func (v *validator) duration(flag string, value, least, most time.Duration, example string) {
-	if value < least || value > most {
-		v.invalid(flag, value, fmt.Sprintf("must be from %s to %s", short(least), short(most)), example)
+func (v *validator) checkDuration(flag string, value, lowest, highest time.Duration, example string) {
+	if value < lowest || value > highest {
+		v.invalid(flag, value, fmt.Sprintf("must be from %s to %s", formatDuration(lowest), formatDuration(highest)), example)
 	}
 }
 
-// short writes a duration without its zero parts: 1m, not 1m0s.
-func short(d time.Duration) string {
+// formatDuration formats a duration without trailing zero units: 1m, not 1m0s.
+func formatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
 		s = strings.TrimSuffix(s, "0s")
@@ -106,34 +111,26 @@ func short(d time.Duration) string {
 	return s
 }
 
-// role checks --role, and reports whether the rules that depend on it can be checked.
-func (v *validator) role() bool {
+// checkRole validates --role and reports whether it is valid, which the checks that depend on the
+// roles require.
+func (v *validator) checkRole() bool {
 	ok := len(v.o.Role) > 0 || v.o.Run
 	if !ok {
 		v.invalid("role", "", "must name a role", All)
 	}
 	roles := append(Roles(), All)
 	for _, r := range v.o.Role {
-		if !contains(roles, r) {
+		if !slices.Contains(roles, r) {
 			ok = false
-			v.invalid("role", strings.Join(v.o.Role, ","), fmt.Sprintf("%q is not a role; must be any of %s, separated by commas", r, strings.Join(roles, ", ")), orFirst(nearest(strings.ToLower(r), roles), []string{All}))
+			v.invalid("role", strings.Join(v.o.Role, ","), fmt.Sprintf("%q is not a role; must be any of %s, separated by commas", r, strings.Join(roles, ", ")), orFirst(closestMatch(strings.ToLower(r), roles), []string{All}))
 		}
 	}
 	return ok
 }
 
-func contains(all []string, s string) bool {
-	for _, a := range all {
-		if a == s {
-			return true
-		}
-	}
-	return false
-}
-
-// foreign reports flags on the command line of a role that is not started. Such settings in
-// the environment or a file are fine, because several processes often share these.
-func (v *validator) foreign() {
+// checkUnusedFlags reports command-line flags that belong to a role that is not started. The same
+// settings are allowed in the environment or a file, because several processes often share those.
+func (v *validator) checkUnusedFlags() {
 	for _, f := range allSettings().settings() {
 		at, given := v.o.Given[f.Name]
 		roles := rolesOf(f)
@@ -161,29 +158,29 @@ func (v *validator) foreign() {
 	}
 }
 
-// needs reports roles that lack a store or servers.
-func (v *validator) needs() {
+// checkDependencies reports roles that lack a store or backends.
+func (v *validator) checkDependencies() {
 	o := v.o
 	if o.Command != "" || o.Starts(Store) || len(o.Join) > 0 {
 		return
 	}
 	roles := strings.Join(o.Role, ",")
-	where := v.spell("role", roles)
-	join, backend := v.inNotationOf("role", "join", "127.0.0.1:"+DefaultRedisPort), v.inNotationOf("role", "backend", "127.0.0.1:8000")
-	if o.Given["role"].Kind == FromEnv { // set by a container image: the others run on other hosts
-		join, backend = v.inNotationOf("role", "join", "store:"+DefaultRedisPort), v.inNotationOf("role", "backend", "app:8000")
+	where := v.format("role", roles)
+	join, backend := v.formatLike("role", "join", "127.0.0.1:"+DefaultRedisPort), v.formatLike("role", "backend", "127.0.0.1:8000")
+	if o.Given["role"].Kind == FromEnv { // probably a container image, so the other roles run on other hosts
+		join, backend = v.formatLike("role", "join", "store:"+DefaultRedisPort), v.formatLike("role", "backend", "app:8000")
 	}
 	if o.Run {
-		v.report(where, "the program needs a store to register in", join+", or "+v.inNotationOf("role", "role", roles+",store"))
+		v.report(where, "the program needs a store to register in", join+", or "+v.formatLike("role", "role", roles+",store"))
 		return
 	}
 	if o.Starts(Counter) {
-		v.report(where, "a counter needs a store", join+", or "+v.inNotationOf("role", "role", roles+",store"))
+		v.report(where, "a counter needs a store", join+", or "+v.formatLike("role", "role", roles+",store"))
 	}
 	if o.Starts(Sentinel) {
 		v.report(where, "a sentinel needs a store, here or at --join", join)
 	}
 	if o.Starts(Proxy) && len(o.Backend)+len(o.Route)+len(o.ProxyTCP) == 0 {
-		v.report(where, "the proxy has no server to forward to", backend+", or "+join+" for those that register")
+		v.report(where, "the proxy has no backend to forward to", backend+", or "+join+" for backends that register in the store")
 	}
 }

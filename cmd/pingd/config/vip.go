@@ -25,27 +25,29 @@ func (o *Options) VirtualAddresses() (list []vip.Address, err error) {
 	return list, nil
 }
 
-// everywhere reports whether a listener has all addresses of its machine, also those to come.
-func everywhere(l HTTPListener) bool {
+// listensOnAllAddresses reports whether a listener is bound to the wildcard address, which also
+// covers addresses that the machine gets later.
+func listensOnAllAddresses(l HTTPListener) bool {
 	host, _, err := net.SplitHostPort(l.Addr)
-	ip, wrong := netip.ParseAddr(host)
-	return err == nil && (host == "" || wrong == nil && ip.IsUnspecified())
+	ip, parseErr := netip.ParseAddr(host)
+	isWildcard := host == "" || (parseErr == nil && ip.IsUnspecified())
+	return err == nil && isWildcard
 }
 
-// addresses checks the settings of virtual addresses.
-func (v *validator) addresses() {
+// checkVirtualAddresses validates --vip and --vip-notify.
+func (v *validator) checkVirtualAddresses() {
 	o := v.o
 	if _, err := o.VirtualAddresses(); err != nil {
 		v.invalid("vip", strings.Join(o.VIP, ","), err.Error(), "10.0.0.100/24")
 	} else if len(o.VIP) > 0 && !o.Starts(Store) && len(o.Join) == 0 {
-		v.report(v.spell("vip", strings.Join(o.VIP, ",")), "needs a store in which the machines agree who has it", "--join=127.0.0.1:"+DefaultRedisPort)
+		v.report(v.format("vip", strings.Join(o.VIP, ",")), "needs a store, through which the machines agree on who holds the address", "--join=127.0.0.1:"+DefaultRedisPort)
 	}
-	if len(o.VIP) > 0 && o.Starts(Proxy) && len(o.ProxyTCP) == 0 && !slices.ContainsFunc(o.HTTPListeners(), everywhere) {
+	if len(o.VIP) > 0 && o.Starts(Proxy) && len(o.ProxyTCP) == 0 && !slices.ContainsFunc(o.HTTPListeners(), listensOnAllAddresses) {
 		at := o.HTTPListeners()[0]
 		_, port, _ := net.SplitHostPort(at.Addr)
-		v.report(v.spell("vip", strings.Join(o.VIP, ",")), "the proxy would not serve it, because it listens at "+at.Addr+" only", v.inNotationOf("vip", at.Flag, "0.0.0.0:"+port))
+		v.report(v.format("vip", strings.Join(o.VIP, ",")), "the proxy would not serve it, because it listens at "+at.Addr+" only", v.formatLike("vip", at.Flag, "0.0.0.0:"+port))
 	}
 	if o.VIPNotify != "" && len(o.VIP) == 0 {
-		v.report(v.spell("vip-notify", o.VIPNotify), "is for a virtual address", "--vip=10.0.0.100/24")
+		v.report(v.format("vip-notify", o.VIPNotify), "needs a virtual address", "--vip=10.0.0.100/24")
 	}
 }

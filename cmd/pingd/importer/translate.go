@@ -128,7 +128,7 @@ func unix(text string) string {
 	if conftext.KindOf(text) == Compose {
 		return strings.ReplaceAll(text, "\u00a0", " ")
 	}
-	return conftext.AsTyped(text)
+	return conftext.NormalizeTypography(text)
 }
 
 // checkSettings takes out what pingd would refuse, such as a header that the proxy sets itself.

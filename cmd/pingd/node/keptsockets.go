@@ -51,7 +51,7 @@ func takeKeptSockets(o config.Options, log *slog.Logger) *keptSockets {
 		}
 	}
 	for _, l := range o.HTTPListeners() {
-		if ln := k.listeners[l.Key()]; ln != nil && l.Packets(&o) {
+		if ln := k.listeners[l.Key()]; ln != nil && l.ServesHTTP3(&o) {
 			if conn := stored.Packets(ln.Addr().String()); conn != nil {
 				k.packets[l.Key()] = conn
 			}

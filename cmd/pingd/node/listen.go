@@ -169,7 +169,7 @@ func (l *listeners) awaitSuccessor(ctx context.Context, path string, log *slog.L
 // listenHTTP3 binds the UDP ports beside those of TCP.
 func (l *listeners) listenHTTP3(ctx context.Context, o config.Options, kept *keptSockets) (errs []error) {
 	for _, h := range o.HTTPListeners() {
-		if !h.Packets(&o) {
+		if !h.ServesHTTP3(&o) {
 			continue
 		}
 		addr := l.addrs[h.Key()]

@@ -153,7 +153,7 @@ func (p *process) components(leave func()) ([]component, error) {
 	}
 	components = append(first, components...)
 	components = append(components, component{name: "readiness", run: readinessLog{notifier.reasons, p.log}.run})
-	if p.store != nil && !p.o.Limited() {
+	if p.store != nil && !p.o.HasOnlyAppRights() {
 		a := &announcer{store: p.store, announcement: announcement, log: p.log}
 		components = append(components, component{name: "announcement", run: a.run})
 		if p.o.Starts(config.Proxy) {
@@ -171,7 +171,7 @@ func (p *process) logStart(a *clusterstatus.Announcement) {
 	if pages := p.pages(); pages != "" {
 		p.log.Info("open " + pages)
 	}
-	if p.o.OneForAll() {
+	if p.o.AppsUseClusterSecret() {
 		p.log.Info("applications log in by the cluster's secret, which gives all rights", "better", "--app-secret-file=FILE, see docs/security.md")
 	}
 }
@@ -260,12 +260,12 @@ func (p *process) buildRoles() (components []component, started []role, err erro
 // adminConfig translates the settings of the admin listener.
 func (p *process) adminConfig(ln net.Listener) admin.Config {
 	cfg := admin.Config{
-		Listener: ln, Name: p.o.Name, Version: p.build.Short(), Secrets: p.o.Operators(),
+		Listener: ln, Name: p.o.Name, Version: p.build.Short(), Secrets: p.o.OperatorPasswords(),
 		Hosts:    p.adminHosts(),
 		Registry: p.metrics, Logger: p.log, Output: p.output,
 		Remember: p.store != nil, Actions: p.o.MonitorActions && p.o.Starts(config.Monitor),
 	}
-	if p.store != nil && !p.o.Limited() {
+	if p.store != nil && !p.o.HasOnlyAppRights() {
 		cfg.Shared = SharedState{p.store}
 	}
 	if p.certs != nil && p.o.TLSCert != "" {
@@ -303,7 +303,7 @@ func newServiceNotifier(started []role, log *slog.Logger) *serviceNotifier {
 
 // passwords returns those of the Redis and Sentinel listeners.
 func (p *process) passwords() session.Passwords {
-	all := session.Passwords{Full: p.o.Operators(), Apps: p.o.AppSecret.Lines()}
+	all := session.Passwords{Full: p.o.OperatorPasswords(), Apps: p.o.AppSecret.Lines()}
 	if p.o.TLSLimitClients {
 		all.Limited = certs.IsApplication
 	}

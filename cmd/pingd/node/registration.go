@@ -27,7 +27,7 @@ func (r registration) Register(ctx context.Context) error {
 
 // registration returns that of a server of this process.
 func (p *process) registration(name, addr, options string) registration {
-	if p.o.Limited() {
+	if p.o.HasOnlyAppRights() {
 		p.proxies.set(true) // it may neither read which proxies there are, nor write options
 	}
 	return registration{p.store, client.Registration{Key: p.o.Prefix + name, Addr: addr, Options: options, Whole: p.proxies.needWhole}}
@@ -64,7 +64,7 @@ func (v *proxyVersions) set(whole bool) {
 
 // followProxies watches the announcements of proxies until ctx ends.
 func (p *process) followProxies(ctx context.Context) error {
-	if !p.o.Limited() {
+	if !p.o.HasOnlyAppRights() {
 		_ = p.store.Watch(ctx, clusterstatus.Prefix, func(values map[string]string) { p.proxies.set(anyNeedsWhole(values)) })
 	}
 	if ctx.Err() == nil {

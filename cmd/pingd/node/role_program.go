@@ -45,7 +45,7 @@ func newProgram(p *process) (role, error) {
 
 // programsOf returns the program on the command line, or those of the Procfile.
 func programsOf(o *config.Options) ([]supervisor.Program, error) {
-	copies, err := o.CopiesOf()
+	copies, err := o.InstanceCounts()
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func programsOf(o *config.Options) ([]supervisor.Program, error) {
 			p.Copies = 1
 		}
 	}
-	if unknown := config.Unknown(copies, names); len(unknown) > 0 {
+	if unknown := config.UnknownPrograms(copies, names); len(unknown) > 0 {
 		return nil, fmt.Errorf("--copies=%s: there is no program %s\nhint: the programs are %s", o.Copies, strings.Join(unknown, ", "), strings.Join(names, ", "))
 	}
 	return programs, nil

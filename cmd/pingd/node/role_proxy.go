@@ -58,7 +58,7 @@ func (p *process) proxyConfig(access io.Writer) (proxy.Config, error) {
 		Cookie:      o.Sticky,
 		SlowStart:   o.Slowstart,
 		Trusted:     o.TrustedProxies(),
-		Announced:   o.AnnouncedProxies(),
+		Announced:   o.ProxyProtocolSources(),
 		NoRequestID: !o.RequestID,
 		NoVia:       !o.ProxyVia,
 		Errors:      o.ErrorPages,
@@ -85,7 +85,7 @@ func (p *process) proxyConfig(access io.Writer) (proxy.Config, error) {
 		AccessLogJSON: o.AccessLogFormat == "json",
 		Logger:        p.log, Metrics: p.metrics,
 	}
-	if p.store != nil && !o.Limited() {
+	if p.store != nil && !o.HasOnlyAppRights() {
 		cfg.Name, cfg.Store = o.Name, awaitedState{SharedState{p.store}, &p.awaited}
 	}
 	if p.listeners.inherited != nil || p.listeners.restarted {
@@ -152,7 +152,7 @@ func (p *process) proxyRoutes(cfg *proxy.Config) {
 // httpListeners returns the listeners for HTTP, with and without TLS.
 func (p *process) httpListeners() (all []proxy.Listener) {
 	for _, l := range p.o.HTTPListeners() {
-		all = append(all, proxy.Listener{Listener: p.listeners.take(l.Key()), Packets: p.listeners.takePackets(l.Key()), TLS: l.TLS, Name: l.Name, Announced: l.Announced})
+		all = append(all, proxy.Listener{Listener: p.listeners.take(l.Key()), Packets: p.listeners.takePackets(l.Key()), TLS: l.TLS, Name: l.Name, Announced: l.ProxyProtocolFrom})
 	}
 	return all
 }

@@ -4,10 +4,10 @@ package conftext
 
 import "regexp"
 
-// Kind is whose configuration a file is.
+// Kind identifies the program that a file configures.
 type Kind string
 
-// The kinds that File translates.
+// The kinds of files that "pingd import" converts.
 const (
 	HAProxy  Kind = "HAProxy"
 	Nginx    Kind = "nginx"
@@ -19,12 +19,14 @@ const (
 	Sentinel Kind = "Redis Sentinel"
 )
 
-// kinds are told apart by lines that the others do not have.
-var kinds = []struct {
-	kind Kind
-	has  *regexp.Regexp
+// signatures recognizes each kind by a line that the kinds after it do not have. The first match
+// wins.
+var signatures = []struct {
+	kind    Kind
+	pattern *regexp.Regexp
 }{
-	{Compose, regexp.MustCompile(`(?m)^services:[ \t]*(#.*)?\r?$`)}, // which may hold files of others
+	// first, because a compose file may embed files of the other kinds
+	{Compose, regexp.MustCompile(`(?m)^services:[ \t]*(#.*)?\r?$`)},
 	{Sentinel, regexp.MustCompile(`(?mi)^[ \t]*sentinel[ \t]+(monitor|announce-ip|resolve-hostnames)[ \t]`)},
 	{Nginx, regexp.MustCompile(`(?m)^[ \t]*(server|http|events|upstream[ \t]+\S+|location[ \t]+[^{};]+|stream)[ \t\r\n]*\{([^{]|$)`)},
 	{Traefik, regexp.MustCompile(`(?mi)^(entryPoints|certificatesResolvers):|^(http|tcp|udp):[ \t]*(#.*)?\n([ \t]*(#.*)?\n)*[ \t]+(routers|services|middlewares|serversTransports):|^tls:[ \t]*(#.*)?\n([ \t]*(#.*)?\n)*[ \t]+(certificates|options|stores):|` + TraefikTOMLTable)},
@@ -34,13 +36,13 @@ var kinds = []struct {
 	{Redis, regexp.MustCompile(`(?mi)^[ \t]*(appendonly[ \t]+(yes|no)|save[ \t]+(""|\d+[ \t]+\d+)|requirepass[ \t]+\S|protected-mode[ \t]+(yes|no)|(replicaof|slaveof)[ \t]+\S+[ \t]+\d+|maxmemory-policy[ \t]+\S|tcp-keepalive[ \t]+\d)`)},
 }
 
-// TraefikTOMLTable is a table in a file of Traefik.
+// TraefikTOMLTable is a regular expression that matches a table header in Traefik's TOML format.
 const TraefikTOMLTable = `^[ \t]*\[+(entryPoints|certificatesResolvers|(http|tcp|udp)\.(routers|services|middlewares|serversTransports)|tls\.(certificates|options|stores))\b`
 
-// KindOf returns whose configuration text is; empty if it is none of these.
+// KindOf returns the kind of a configuration file, or "" if the text matches no known kind.
 func KindOf(text string) Kind {
-	for _, k := range kinds {
-		if k.has.MatchString(text) {
+	for _, k := range signatures {
+		if k.pattern.MatchString(text) {
 			return k.kind
 		}
 	}

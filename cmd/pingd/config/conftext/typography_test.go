@@ -12,7 +12,7 @@ func TestAsTyped(t *testing.T) {
 		"\u200brespond \"“it’s” \u00a0\"": "respond \"“it’s” \u00a0\"",
 		"x 'a' “b”":                       "x 'a' “b”",
 	} {
-		if got := AsTyped(text); got != want {
+		if got := NormalizeTypography(text); got != want {
 			t.Errorf("%q became %q, want %q", text, got, want)
 		}
 	}
