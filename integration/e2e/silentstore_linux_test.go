@@ -117,7 +117,7 @@ func TestStoreWithSilentMachine(t *testing.T) {
 			pingdAt := func(subcommand string) (string, error) {
 				return survivor.Run(testkit.Context(t), "pingd --secret-file=/etc/pingd.secret --join="+lost+",h1,h2,h3 "+subcommand+" 2>&1")
 			}
-			testkit.Eventually(t, "three proxies", func() bool { out, _ := pingdAt("status"); return strings.Count(out, "servers up") == 3 })
+			testkit.Eventually(t, "three proxies", func() bool { out, _ := pingdAt("status"); return strings.Count(out, "backends up") == 3 })
 			s.must(fault.begin(victim))
 			testkit.CheckDuration(t, "the first write", s.write(survivor), time.Second)
 

@@ -17,18 +17,19 @@ import (
 	"pingd/kv/replica/consistency"
 )
 
-// checkAnyCmd is "pingd check", of files or of a running cluster.
-type checkAnyCmd struct {
+// checkCmd is "pingd check". It checks files (see checkFilesCmd) or, with --cluster, a running
+// cluster.
+type checkCmd struct {
 	Path    string `arg:"" optional:"" name:"PATH"`
 	Cluster bool   `name:"cluster" help:"Compare the data of all stores of a running cluster. The exit status is 0 only if all were compared and are equal."`
 	JSON    bool   `name:"json" help:"With --cluster: print JSON."`
 }
 
 // Problems implements config.Checker.
-func (c *checkAnyCmd) Problems(o config.Options) []config.Problem {
+func (c *checkCmd) Problems(o config.Options) []config.Problem {
 	switch {
 	case c.Cluster && c.Path != "":
-		return []config.Problem{{Where: "--cluster", Rule: "excludes PATH", Hint: "pingd check --cluster --join=HOST:PORT"}}
+		return []config.Problem{{Where: "--cluster", Rule: "excludes PATH", Hint: "cannot be combined with PATH"}}
 	case c.Cluster:
 		return nil
 	case c.JSON:
@@ -36,16 +37,16 @@ func (c *checkAnyCmd) Problems(o config.Options) []config.Problem {
 	case c.Path == "":
 		return []config.Problem{{Where: "pingd check", Rule: "needs PATH or --cluster", Hint: "pingd check pingd-data   (the directory given by --data), or a backup"}}
 	}
-	return (&checkCmd{Path: c.Path}).Problems(o)
+	return (&checkFilesCmd{Path: c.Path}).Problems(o)
 }
 
 // compareTimeout is how long a comparison may take. Hashing takes a few seconds for each GB.
 const compareTimeout = 30 * time.Minute
 
 // Run checks files, or compares the stores.
-func (c *checkAnyCmd) Run(ctx context.Context, e *env) error {
+func (c *checkCmd) Run(ctx context.Context, e *env) error {
 	if !c.Cluster {
-		return (&checkCmd{Path: c.Path}).Run(ctx, e)
+		return (&checkFilesCmd{Path: c.Path}).Run(ctx, e)
 	}
 	report, err := compareStores(ctx, e)
 	if err != nil {
@@ -59,11 +60,12 @@ func (c *checkAnyCmd) Run(ctx context.Context, e *env) error {
 	return errors.Join(err, comparisonError(report))
 }
 
-// compareStores has the cluster compare its data. A comparison may take minutes, so it first finds
-// a store that answers quickly: waiting as long for a store that hangs would compare nothing.
+// compareStores asks the cluster to compare the data of its stores. A comparison may take minutes,
+// so compareStores first looks for a store that responds quickly, instead of waiting that long for
+// a store that hangs.
 func compareStores(ctx context.Context, e *env) (*consistency.Report, error) {
 	var members []client.Member
-	err := e.askCluster(ctx, askTimeout, func(ctx context.Context, _ *env, cluster clusterAdmin) (err error) {
+	err := e.withClusterAdmin(ctx, queryTimeout, func(ctx context.Context, _ *env, cluster clusterAdmin) (err error) {
 		members, err = awaitLeader(ctx, cluster, "")
 		return err
 	})
@@ -72,13 +74,14 @@ func compareStores(ctx context.Context, e *env) (*consistency.Report, error) {
 	}
 	leader := slices.IndexFunc(members, func(m client.Member) bool { return m.Leader && m.Alive })
 	if leader < 0 {
-		return nil, fmt.Errorf("nothing was compared: %w", noLeader(members))
+		return nil, fmt.Errorf("nothing was compared: %w", noLeaderError(members))
 	}
 	var report *consistency.Report
 	// The leader's advertised address may not be reachable from here.
 	for _, addr := range append([]string{members[leader].Redis}, e.storeAddrs()...) {
-		var answers bool
-		if report, answers, err = compareThrough(ctx, *e, addr); answers {
+		var responded bool
+		report, responded, err = compareThrough(ctx, *e, addr)
+		if responded {
 			break
 		}
 	}
@@ -91,16 +94,17 @@ func compareStores(ctx context.Context, e *env) (*consistency.Report, error) {
 	return nil, fmt.Errorf("compare the stores: %w", err)
 }
 
-// compareThrough sends PINGD COMPARE to one store, if that store answers a quick question first.
-func compareThrough(ctx context.Context, e env, addr string) (report *consistency.Report, answers bool, err error) {
+// compareThrough sends PINGD COMPARE to the store at addr, provided that the store first responds
+// to a status request.
+func compareThrough(ctx context.Context, e env, addr string) (report *consistency.Report, responded bool, err error) {
 	e.Join = []string{addr}
 	err = e.withStore(compareTimeout, func(store *client.Client) error {
-		quick, cancel := context.WithTimeout(ctx, askTimeout)
+		quick, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		if _, err := store.Status(quick); err != nil {
 			return err
 		}
-		answers = true
+		responded = true
 		slow, cancel := context.WithTimeout(ctx, compareTimeout)
 		defer cancel()
 		reply, err := store.Do(slow, "PINGD", "COMPARE")
@@ -111,7 +115,7 @@ func compareThrough(ctx context.Context, e env, addr string) (report *consistenc
 		report = new(consistency.Report)
 		return json.Unmarshal([]byte(text), report)
 	})
-	return report, answers, err
+	return report, responded, err
 }
 
 func printComparison(w io.Writer, report *consistency.Report) error {
@@ -142,8 +146,8 @@ func printComparison(w io.Writer, report *consistency.Report) error {
 	return nil
 }
 
-// comparisonError returns nil if all stores were compared and are equal. Otherwise it says what
-// is wrong and what to do.
+// comparisonError returns nil if all stores were compared and are equal. Otherwise the error says
+// what is wrong and what to do.
 func comparisonError(report *consistency.Report) error {
 	names := func(f consistency.Finding) string { return strings.Join(report.Names(f), ", ") }
 	missing := names(consistency.NotCompared)
@@ -152,7 +156,7 @@ func comparisonError(report *consistency.Report) error {
 		return nil
 	case report.Outcome == consistency.MinorityDiffers:
 		return fmt.Errorf("the data of %s differs from the majority's at log index %d\n"+
-			"hint: such a store stops serving, keeps its data aside and rebuilds itself; pingd status shows its progress", names(consistency.Differs), report.Index)
+			"hint: such a store stops serving, sets its data aside and rebuilds itself; pingd status shows its progress", names(consistency.Differs), report.Index)
 	case report.Outcome == consistency.NoMajority:
 		first := ""
 		if missing != "" {
@@ -181,8 +185,9 @@ func printRebuilds(w io.Writer, nodes []consistency.NodeResult, now time.Time) {
 	}
 }
 
-// printConsistency prints what "pingd status" says about the data of the stores, from the status
-// of the store that answered. It prints nothing while no comparison has found a problem.
+// printConsistency prints the warnings of "pingd status" about diverged data. status comes from the
+// store named self, which responded to the request. Nothing is printed unless a comparison has
+// found a problem.
 func printConsistency(w io.Writer, self string, status consistency.Status, now time.Time) {
 	nodes := []consistency.NodeResult{{Name: self}}
 	if status.Last != nil {
@@ -192,7 +197,8 @@ func printConsistency(w io.Writer, self string, status consistency.Status, now t
 	for i := range nodes {
 		n := &nodes[i]
 		if n.Name == self { // its own status is newer than the report
-			n.Status, n.Finding = status.NodeStatus, ""
+			n.Status = status.NodeStatus
+			n.Finding = ""
 		}
 		state := n.Status.State
 		switch {

@@ -29,13 +29,13 @@ func TestReplaceWaitsForTheNewNode(t *testing.T) {
 		var out bytes.Buffer
 		done := make(chan error, 1)
 		e := newEnv(config.Options{}, nil, &out, &out)
-		go func() { done <- (&replaceCmd{"s3", "s4"}).ask(t.Context(), e, c) }()
+		go func() { done <- (&replaceCmd{"s3", "s4"}).runWith(t.Context(), e, c) }()
 		for _, step := range []struct {
 			with func()
 			want string
 		}{
 			{func() {}, "it has not joined yet"},
-			{func() { c.members = []client.Member{old, by} }, "it does not answer"},
+			{func() { c.members = []client.Member{old, by} }, "it does not respond"},
 			{func() { by.Alive = true; c.members = []client.Member{old, by} }, "it is still receiving the data"},
 			{func() { c.err = client.ErrUnavailable }, "no store node"},
 		} {
@@ -56,7 +56,7 @@ func TestReplaceWaitsForTheNewNode(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := (&replaceCmd{"s3", "s5"}).ask(ctx, e, c); !errors.Is(err, errNotReady) || !strings.Contains(err.Error(), "hint") && !strings.Contains(err.Error(), "--join") {
+		if err := (&replaceCmd{"s3", "s5"}).runWith(ctx, e, c); !errors.Is(err, errNotReady) || !strings.Contains(err.Error(), "hint") && !strings.Contains(err.Error(), "--join") {
 			t.Fatal(err)
 		}
 	})
@@ -67,7 +67,7 @@ func TestReplaceNamesAnAddressConflict(t *testing.T) {
 		c := &fakeCluster{status: `{"refused_nodes": {"s4": "s4 advertises the address of s1"}}`, members: []client.Member{{Name: "s3"}}}
 		ctx, cancel := context.WithTimeout(t.Context(), replaceTimeout)
 		defer cancel()
-		err := (&replaceCmd{"s3", "s4"}).ask(ctx, newEnv(config.Options{}, nil, io.Discard, io.Discard), c)
+		err := (&replaceCmd{"s3", "s4"}).runWith(ctx, newEnv(config.Options{}, nil, io.Discard, io.Discard), c)
 		if err == nil || !strings.Contains(err.Error(), "s4 advertises the address of s1") || ctx.Err() != nil || c.did != "" {
 			t.Errorf("error %v, context %v, did %q", err, ctx.Err(), c.did)
 		}
@@ -123,7 +123,7 @@ func TestTransferWhoseAnswerIsLost(t *testing.T) {
 	for _, tt := range []struct{ to, next, err string }{
 		{"", "s2", ""},
 		{"s2", "s2", ""},
-		{"s2", "s3", "s3 leads: connection lost"},
+		{"s2", "s3", "s3 is the leader: connection lost"},
 		{"s9", "s2", "connection lost"},
 		{"", "", "transfer leadership: the cluster has no leader"},
 	} {
@@ -132,7 +132,7 @@ func TestTransferWhoseAnswerIsLost(t *testing.T) {
 				{Name: "s1", Voter: true, Alive: true, Leader: true}, {Name: "s2", Voter: true, Alive: true}, {Name: "s3", Voter: true, Alive: true},
 			}}}
 			var out bytes.Buffer
-			err := (&transferCmd{tt.to}).ask(t.Context(), newEnv(config.Options{}, nil, &out, &out), c)
+			err := (&transferCmd{tt.to}).runWith(t.Context(), newEnv(config.Options{}, nil, &out, &out), c)
 			if tt.err == "" && (err != nil || out.String() != "leadership transferred\n") || tt.err != "" && (err == nil || !strings.HasPrefix(err.Error(), tt.err)) {
 				t.Errorf("to %q while %q becomes the leader: %v, output %q", tt.to, tt.next, err, &out)
 			}
@@ -166,8 +166,8 @@ func TestCommandsEndWithoutStores(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), changeTimeout)
 			defer cancel()
 			start := time.Now()
-			err := cmd.ask(ctx, newEnv(config.Options{}, nil, io.Discard, io.Discard), &silentCluster{})
-			if took := time.Since(start); !errors.Is(err, errSilent) || took > askTimeout {
+			err := cmd.runWith(ctx, newEnv(config.Options{}, nil, io.Discard, io.Discard), &silentCluster{})
+			if took := time.Since(start); !errors.Is(err, errSilent) || took > queryTimeout {
 				t.Errorf("%T: %v after %s", cmd, err, took)
 			}
 		})
@@ -205,7 +205,7 @@ const threeNodes = `{"leader":"s1","term":7,"members":[
 
 // clusterCommand is a command that a store node answers.
 type clusterCommand interface {
-	ask(ctx context.Context, e *env, cluster clusterAdmin) error
+	runWith(ctx context.Context, e *env, cluster clusterAdmin) error
 }
 
 func TestClusterCommands(t *testing.T) {
@@ -225,10 +225,10 @@ func TestClusterCommands(t *testing.T) {
 			"s3     learner    dead    -         0     never\n",
 		}},
 		{name: "status with a full disk", cluster: fakeCluster{status: `{"name":"s2","refuses_writes":"MISCONF the disk is full",` + threeNodes[1:]}, cmd: &statusCmd{}, want: []string{
-			"s2 answers writes with an error: MISCONF the disk is full\n",
+			"s2 refuses writes: MISCONF the disk is full\n",
 		}},
 		{name: "status of a busy machine", cluster: fakeCluster{status: `{"name":"s2","machine_busy":true,"election_timeout_seconds":0.41,` + threeNodes[1:]}, cmd: &statusCmd{}, want: []string{
-			"s2 runs on a busy machine: a silent leader is replaced after 0.4s\n",
+			"s2 runs on a busy machine: an unresponsive leader is replaced after 0.4s\n",
 		}},
 		{
 			name: "status as JSON", cluster: fakeCluster{status: threeNodes}, cmd: &statusCmd{jsonFlag{true}},
@@ -240,15 +240,15 @@ func TestClusterCommands(t *testing.T) {
 		},
 		{
 			name: "status of two that vote", cluster: fakeCluster{status: `{"leader":"s1","members":[{"name":"s1","voter":true,"alive":true},{"name":"s2","voter":true,"alive":true}]}`},
-			cmd: &statusCmd{}, want: []string{"warning: two stores vote", "--join=127.0.0.1:6379", "pingd recover"},
+			cmd: &statusCmd{}, want: []string{"warning: the cluster has two voting stores", "--join=127.0.0.1:6379", "pingd recover"},
 		},
 		{
 			name: "status of one of two", cluster: fakeCluster{status: `{"members":[{"name":"s1","voter":true,"alive":true},{"name":"s2","voter":true}]}`},
-			cmd: &statusCmd{}, err: "s2 does not answer\nhint: start it again: nothing is lost. If its disk is lost for good, stop s1",
+			cmd: &statusCmd{}, err: "s2 does not respond\nhint: start it again, and nothing is lost. If its disk is lost for good, stop s1",
 		},
 		{
 			name: "remove the third", cluster: fakeCluster{members: []client.Member{{Name: "s1", Voter: true, Leader: true, Alive: true}, {Name: "s2", Voter: true, Alive: true}}},
-			cmd: &removeCmd{"s3"}, did: "remove s3", want: []string{"s3 is no longer a member", "warning: two stores vote"},
+			cmd: &removeCmd{"s3"}, did: "remove s3", want: []string{"s3 is no longer a member", "warning: the cluster has two voting stores"},
 		},
 		{name: "invalid status", cluster: fakeCluster{status: `[]`}, cmd: &statusCmd{}, err: "read the status of the store"},
 		{name: "status without a store", cluster: fakeCluster{err: client.ErrUnavailable}, cmd: &statusCmd{}, err: "no store node"},
@@ -273,7 +273,7 @@ func TestClusterCommands(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			var out bytes.Buffer
-			err := tt.cmd.ask(t.Context(), newEnv(config.Options{}, nil, &out, &out), &tt.cluster)
+			err := tt.cmd.runWith(t.Context(), newEnv(config.Options{}, nil, &out, &out), &tt.cluster)
 			if (err == nil) != (tt.err == "") || err != nil && !strings.Contains(err.Error(), tt.err) {
 				t.Errorf("error %v, want %q", err, tt.err)
 			}
@@ -311,7 +311,7 @@ func TestStatusBeginsWithTheVerdict(t *testing.T) {
 		}
 		// pingd top asks the same one, also while the cluster has no leader.
 		m := &top.Client{HTTP: *simhttp.Client(t)}
-		if !ofMember(t.Context(), m, "http://", &fakeCluster{members: []client.Member{member(without), member(with)}}) || m.Base != with.URL {
+		if !chooseMemberMonitor(t.Context(), m, "http://", &fakeCluster{members: []client.Member{member(without), member(with)}}) || m.Base != with.URL {
 			t.Errorf("pingd top asks %s, want %s", m.Base, with.URL)
 		}
 		out.Reset()

@@ -18,6 +18,8 @@ import (
 
 func (e *env) streams() datacmd.Streams { return datacmd.Streams{In: e.in, Out: e.out, Err: e.msg} }
 
+// backupCmd is "pingd backup". Package datacmd implements the commands in this file; here their
+// arguments are validated.
 type backupCmd struct{ datacmd.Backup }
 
 // Problems implements config.Checker.
@@ -32,6 +34,7 @@ func (c *backupCmd) Run(ctx context.Context, e *env) error {
 	return e.withStore(0, func(store *client.Client) error { return c.Write(ctx, store, std) })
 }
 
+// restoreCmd is "pingd restore".
 type restoreCmd struct{ datacmd.Restore }
 
 // Problems implements config.Checker.
@@ -43,11 +46,12 @@ func (c *restoreCmd) Problems(o config.Options) []config.Problem {
 		return nil
 	}
 	return []config.Problem{{
-		Where: "--replace", Rule: "excludes --merge", Hint: "use one of them: --replace removes the keys of the cluster first, --merge keeps them",
+		Where: "--replace", Rule: "cannot be combined with --merge", Hint: "use one of them: --replace removes the cluster's keys first, --merge keeps them",
 	}}
 }
 
-// followProblem returns what is wrong with the settings about a server to copy, if anything is.
+// followProblem validates the flags for copying from a running Redis server. It returns the zero
+// Problem if they are valid.
 func (c *restoreCmd) followProblem(join []string) (p config.Problem) {
 	server := datacmd.IsServer(c.File)
 	if !server {
@@ -63,23 +67,23 @@ func (c *restoreCmd) followProblem(join []string) (p config.Problem) {
 	case !c.Follow && !c.Switch:
 		return config.Problem{Where: address, Rule: "is a server, not a file", Hint: "--follow copies its data and its writes"}
 	case c.Merge:
-		return config.Problem{Where: "--merge", Rule: "excludes --follow", Hint: "--replace removes the keys of the cluster first"}
+		return config.Problem{Where: "--merge", Rule: "cannot be combined with --follow", Hint: "--replace removes the cluster's keys first"}
 	case c.DryRun:
-		return config.Problem{Where: "--dry-run", Rule: "excludes --follow", Hint: "redis-cli --rdb dump.rdb, then pingd restore dump.rdb --dry-run"}
+		return config.Problem{Where: "--dry-run", Rule: "cannot be combined with --follow", Hint: "redis-cli --rdb dump.rdb, then pingd restore dump.rdb --dry-run"}
 	case !c.Switch && isLoopback(host) && slices.ContainsFunc(join, func(a string) bool { return !isLoopback(a) }):
-		return config.Problem{Where: address, Rule: "is another machine for each store", Hint: "name the address at which the stores reach the server"}
+		return config.Problem{Where: address, Rule: "is a loopback address, which means a different machine to each store", Hint: "use the address at which the stores can reach the server"}
 	}
 	return p
 }
 
-// isLoopback reports whether an address, with or without a port, means the machine that uses it.
+// isLoopback reports whether an address, with or without a port, is a loopback address.
 func isLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		host = strings.Trim(addr, "[]")
 	}
 	ip := net.ParseIP(host)
-	return strings.EqualFold(host, "localhost") || ip != nil && ip.IsLoopback()
+	return strings.EqualFold(host, "localhost") || (ip != nil && ip.IsLoopback())
 }
 
 // Run loads a backup.
@@ -88,6 +92,7 @@ func (c *restoreCmd) Run(ctx context.Context, e *env) error {
 	return e.withStore(datacmd.LoadTry, func(store *client.Client) error { return c.Load(ctx, store, e.streams()) })
 }
 
+// recoverCmd is "pingd recover".
 type recoverCmd struct {
 	Confirm string `name:"confirm" placeholder:"NAME" help:"Confirm with the name of this node, as in --name. Without it, only show the state of the node and what would be dropped."`
 
@@ -98,7 +103,7 @@ type recoverCmd struct {
 
 // Problems implements config.Checker.
 func (c *recoverCmd) Problems(o config.Options) []config.Problem {
-	if _, problems := c.drop(); problems != nil {
+	if _, problems := c.parseDrop(); problems != nil {
 		return problems
 	}
 	name := nodeName(o)
@@ -110,11 +115,12 @@ func (c *recoverCmd) Problems(o config.Options) []config.Problem {
 	}}
 }
 
-// drop parses --until and --skip.
-func (c *recoverCmd) drop() (drop replica.Drop, problems []config.Problem) {
+// parseDrop parses --until and --skip, and validates --list.
+func (c *recoverCmd) parseDrop() (drop replica.Drop, problems []config.Problem) {
 	if c.Until != "" {
 		var err error
-		if drop.Until, drop.UntilTime, err = datacmd.ParseUntil(c.Until, time.Now()); err != nil {
+		drop.Until, drop.UntilTime, err = datacmd.ParseUntil(c.Until, time.Now())
+		if err != nil {
 			problems = append(problems, config.Problem{
 				Where: "--until=" + c.Until, Rule: err.Error(), Hint: "--until=1234, --until=14:03 or --until=2026-03-01T14:03:20+01:00",
 			})
@@ -131,14 +137,14 @@ func (c *recoverCmd) drop() (drop replica.Drop, problems []config.Problem) {
 	}
 	switch {
 	case c.List && c.Confirm != "":
-		problems = append(problems, config.Problem{Where: "--list", Rule: "excludes --confirm", Hint: "--confirm writes the same list to a file"})
+		problems = append(problems, config.Problem{Where: "--list", Rule: "cannot be combined with --confirm", Hint: "--confirm writes the same list to a file"})
 	case c.List && c.Until == "" && len(c.Skip) == 0:
 		problems = append(problems, config.Problem{Where: "--list", Rule: "needs --until or --skip", Hint: "pingd recover --list --until=10m lists the last ten minutes"})
 	}
 	return drop, problems
 }
 
-// nodeName returns --name, or else the name that the data directory has.
+// nodeName returns --name if it is set, and otherwise the name recorded in the data directory.
 func nodeName(o config.Options) string {
 	if _, given := o.Given["name"]; given {
 		return o.Name
@@ -146,20 +152,21 @@ func nodeName(o config.Options) string {
 	return cmp.Or(replica.NodeName(o.Data, slog.New(slog.DiscardHandler)), o.Name)
 }
 
-// Run makes a stopped node a cluster of its own.
+// Run turns a stopped node into a single-node cluster.
 func (c *recoverCmd) Run(ctx context.Context, e *env) error {
 	log, _ := node.NewLogger(e.msg, e.Options)
-	drop, _ := c.drop() // checked by Problems
+	drop, _ := c.parseDrop() // checked by Problems
 	recovery := datacmd.Recover{Dir: e.Data, Name: nodeName(e.Options), Drop: drop, List: c.List, Confirmed: c.Confirm != "", Log: log}
 	return recovery.Run(ctx, e.streams())
 }
 
-type checkCmd struct {
+// checkFilesCmd is "pingd check PATH".
+type checkFilesCmd struct {
 	Path string `arg:"" name:"PATH"`
 }
 
 // Problems implements config.Checker.
-func (c *checkCmd) Problems(config.Options) []config.Problem {
+func (c *checkFilesCmd) Problems(config.Options) []config.Problem {
 	if !strings.HasSuffix(c.Path, ".conf") {
 		return nil
 	}
@@ -167,4 +174,6 @@ func (c *checkCmd) Problems(config.Options) []config.Problem {
 }
 
 // Run checks a data directory or a backup.
-func (c *checkCmd) Run(_ context.Context, e *env) error { return datacmd.Check(c.Path, e.streams()) }
+func (c *checkFilesCmd) Run(_ context.Context, e *env) error {
+	return datacmd.Check(c.Path, e.streams())
+}

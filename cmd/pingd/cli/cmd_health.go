@@ -12,13 +12,14 @@ import (
 )
 
 const (
-	healthTimeout = 2 * time.Second        // for one answer
-	healthPoll    = 100 * time.Millisecond // between two requests, with --wait
+	healthTimeout = 2 * time.Second        // for one request
+	healthPoll    = 100 * time.Millisecond // between requests, with --wait
 	maxHealthWait = time.Hour
 )
 
+// healthCmd is "pingd health".
 type healthCmd struct {
-	Ready bool          `name:"ready" help:"Check whether the process can serve, not only whether it lives."`
+	Ready bool          `name:"ready" help:"Check whether the process is ready to serve, not only whether it is alive."`
 	Wait  time.Duration `name:"wait" default:"0s" placeholder:"TIME" help:"Retry for this long until the process is healthy."`
 }
 
@@ -42,14 +43,14 @@ func (c *healthCmd) Run(ctx context.Context, e *env) error {
 	if c.Ready {
 		url = base + "/readyz"
 	}
-	until := time.Now().Add(c.Wait)
+	deadline := time.Now().Add(c.Wait)
 	for {
-		err := askHealth(ctx, transport, url)
+		err := checkHealth(ctx, transport, url)
 		if err == nil {
 			fmt.Fprintln(e.out, "ok")
 			return nil
 		}
-		if ctx.Err() != nil || !time.Now().Before(until) {
+		if ctx.Err() != nil || !time.Now().Before(deadline) {
 			return err
 		}
 		select {
@@ -59,28 +60,29 @@ func (c *healthCmd) Run(ctx context.Context, e *env) error {
 	}
 }
 
-// askHealth returns nil for status 200, else an error with the reasons in the answer.
-func askHealth(ctx context.Context, transport http.RoundTripper, url string) error {
+// checkHealth requests url. It returns nil for status 200, and otherwise an error with the reasons
+// from the response body.
+func checkHealth(ctx context.Context, transport http.RoundTripper, url string) error {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return fmt.Errorf("ask %s: %w", url, err)
+		return fmt.Errorf("query %s: %w", url, err)
 	}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return fmt.Errorf("ask %s: %w\nhint: this asks the process on this machine; --admin-addr=HOST:PORT asks another one", url, err)
+		return fmt.Errorf("query %s: %w\nhint: this checks the process on this machine; use --admin-addr=HOST:PORT for another process", url, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusOK {
 		return nil
 	}
 	if resp.StatusCode == http.StatusBadRequest && strings.HasPrefix(url, "http:") {
-		return fmt.Errorf("ask %s: %s\nhint: if the process uses TLS, add its --tls-ca, --tls-cert and --tls-key", url, resp.Status)
+		return fmt.Errorf("query %s: %s\nhint: if the process uses TLS, add its --tls-ca, --tls-cert and --tls-key", url, resp.Status)
 	}
 	reason, err := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
 	if err != nil {
-		return fmt.Errorf("ask %s: %w", url, err)
+		return fmt.Errorf("query %s: %w", url, err)
 	}
-	return fmt.Errorf("ask %s: %s: %s", url, resp.Status, strings.ReplaceAll(strings.TrimSpace(string(reason)), "\n", "; "))
+	return fmt.Errorf("query %s: %s: %s", url, resp.Status, strings.ReplaceAll(strings.TrimSpace(string(reason)), "\n", "; "))
 }

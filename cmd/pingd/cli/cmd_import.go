@@ -12,22 +12,23 @@ import (
 	"pingd/cmd/pingd/importer"
 )
 
+// importCmd is "pingd import".
 type importCmd struct {
 	File string `arg:"" name:"FILE" complete:"file"`
 }
 
-// errIncomplete is the result of an import with parts that have no counterpart.
-var errIncomplete = errors.New("not everything has a counterpart: the comments at the end say what and why")
+// errIncomplete is returned if parts of the file have no equivalent in pingd.
+var errIncomplete = errors.New("some parts have no equivalent in pingd; the comments at the end of the output list them")
 
-// Run prints the settings that a configuration of another program becomes.
+// Run converts another program's configuration file and prints the result.
 func (c *importCmd) Run(_ context.Context, e *env) error {
 	text, err := config.ReadText(c.File)
 	if err != nil {
-		return err // names the file
+		return err // already names the file
 	}
-	result, err := importer.File(text, importer.Surroundings{Include: c.include, Env: os.Getenv})
+	result, err := importer.File(text, importer.Surroundings{Include: c.readIncludes, Env: os.Getenv})
 	if err != nil {
-		return fmt.Errorf("%s: %w\nhint: docs/migration.md has the settings of other files", c.File, err)
+		return fmt.Errorf("%s: %w\nhint: docs/migration.md lists the equivalent settings for other programs", c.File, err)
 	}
 	if result.Text == "" {
 		fmt.Fprintf(e.out, "# Settings of pingd for this configuration of %s. Use them with --config=FILE.\n", result.Kind)
@@ -41,23 +42,25 @@ func (c *importCmd) Run(_ context.Context, e *env) error {
 	return nil
 }
 
-// include returns the files that a pattern in FILE means. nginx and HAProxy have them in /etc;
-// a copy of that directory will do.
-func (c *importCmd) include(pattern string) map[string]string {
+// readIncludes returns the contents of the files that an include pattern refers to, by file name.
+// FILE may be in a copy of the configuration directory, so a path under /etc/nginx or /etc/haproxy
+// is first looked up relative to FILE.
+func (c *importCmd) readIncludes(pattern string) map[string]string {
 	dir := filepath.Dir(c.File)
-	above := filepath.Join(dir, "..") // of sites-available/shop.conf, whose includes begin in the directory of nginx.conf
-	places := []string{pattern}
+	// Includes in sites-available/shop.conf are relative to the directory of nginx.conf.
+	parent := filepath.Join(dir, "..")
+	candidates := []string{pattern}
 	if !filepath.IsAbs(pattern) {
-		places = []string{filepath.Join(dir, pattern), filepath.Join(above, pattern)}
+		candidates = []string{filepath.Join(dir, pattern), filepath.Join(parent, pattern)}
 	}
-	for _, usual := range []string{"/etc/nginx/", "/etc/haproxy/", "/usr/local/etc/haproxy/"} {
-		if rest, ok := strings.CutPrefix(pattern, usual); ok {
-			places = []string{filepath.Join(dir, rest), filepath.Join(above, rest), pattern}
+	for _, configDir := range []string{"/etc/nginx/", "/etc/haproxy/", "/usr/local/etc/haproxy/"} {
+		if rest, ok := strings.CutPrefix(pattern, configDir); ok {
+			candidates = []string{filepath.Join(dir, rest), filepath.Join(parent, rest), pattern}
 		}
 	}
-	for _, place := range places {
+	for _, candidate := range candidates {
 		found := map[string]string{}
-		names, _ := filepath.Glob(place)
+		names, _ := filepath.Glob(candidate)
 		for _, name := range names {
 			if text, err := config.ReadText(name); err == nil {
 				found[name] = text

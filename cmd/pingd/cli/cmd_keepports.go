@@ -11,6 +11,8 @@ import (
 	"pingd/cmd/pingd/node/hotrestart"
 )
 
+// keepPortsCmd is "pingd keep-ports". Version 0.2 cannot hand its sockets to systemd, so the
+// upgrade runs this command to do that for it, and no connection is refused during the restart.
 type keepPortsCmd struct {
 	PID string `arg:"" name:"PID"`
 }
@@ -25,7 +27,7 @@ func (c *keepPortsCmd) Problems(config.Options) []config.Problem {
 	}}
 }
 
-// Run puts the proxy's sockets of a process of version 0.2 or earlier into systemd's file descriptor store.
+// Run puts the proxy sockets of the process into systemd's file descriptor store.
 func (c *keepPortsCmd) Run(_ context.Context, e *env) error {
 	pid, _ := strconv.Atoi(c.PID) // checked by Problems
 	var addrs []string
@@ -36,7 +38,7 @@ func (c *keepPortsCmd) Run(_ context.Context, e *env) error {
 	}
 	stored, err := hotrestart.StoreSocketsOf(pid, addrs)
 	if err == nil && stored == 0 && len(addrs) > 0 {
-		err = fmt.Errorf("process %d does not listen on %s\nhint: --config names the settings of the service", pid, strings.Join(addrs, ", "))
+		err = fmt.Errorf("process %d does not listen on %s\nhint: pass the service's configuration file with --config", pid, strings.Join(addrs, ", "))
 	}
 	return err
 }

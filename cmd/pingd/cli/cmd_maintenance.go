@@ -14,15 +14,18 @@ import (
 	"pingd/proxy"
 )
 
-type maintainCmd struct {
+// maintenanceCmd is "pingd maintenance". A host and path that is closed for maintenance gets status
+// 503 from all proxies.
+type maintenanceCmd struct {
 	State  string   `arg:"" optional:"" name:"on|off"`
 	At     string   `arg:"" optional:"" name:"HOST/PATH"`
-	Except []string `name:"except" placeholder:"CIDR,..." help:"Networks for whose visitors it stays open."`
+	Except []string `name:"except" placeholder:"CIDR,..." help:"Networks whose clients are still served."`
 }
 
-// maintenance returns what to send to a proxy.
-func (c *maintainCmd) maintenance() (m proxy.Maintenance, err error) {
-	m.At, m.Except, m.Open = c.At, c.Except, c.State == "off"
+// request returns the request to send to a proxy.
+func (c *maintenanceCmd) request() (m proxy.Maintenance, err error) {
+	m.Closure = proxy.Closure{At: c.At, Except: c.Except}
+	m.Open = c.State == "off"
 	if !m.Open {
 		m.At = cmp.Or(m.At, "/")
 	}
@@ -33,9 +36,9 @@ func (c *maintainCmd) maintenance() (m proxy.Maintenance, err error) {
 }
 
 // Problems implements config.Checker.
-func (c *maintainCmd) Problems(config.Options) []config.Problem {
+func (c *maintenanceCmd) Problems(config.Options) []config.Problem {
 	where := strings.TrimSpace("pingd maintenance " + c.State + " " + c.At)
-	switch _, err := c.maintenance(); {
+	switch _, err := c.request(); {
 	case c.State != "" && c.State != "on" && c.State != "off":
 		return []config.Problem{{Where: where, Rule: "is neither on nor off", Hint: "pingd maintenance on " + c.State}}
 	case err != nil:
@@ -44,25 +47,25 @@ func (c *maintainCmd) Problems(config.Options) []config.Problem {
 	return nil
 }
 
-// errOpen is returned for the end of a maintenance that there is not.
-var errOpen = errors.New("is not closed")
+// errNotClosed is returned for an attempt to end maintenance on a path that is not in maintenance.
+var errNotClosed = errors.New("is not closed")
 
-// Run changes or shows what is closed.
-func (c *maintainCmd) Run(ctx context.Context, e *env) error {
-	m, err := c.maintenance()
+// Run starts or ends maintenance, or lists what is closed.
+func (c *maintenanceCmd) Run(ctx context.Context, e *env) error {
+	m, err := c.request()
 	if err != nil {
 		return err
 	}
 	return e.withProxies(ctx, func(ctx context.Context, p *proxyadmin.Client) error {
-		by, closed, err := p.Closed(ctx)
+		target, closed, err := p.Closed(ctx)
 		if err != nil {
 			return err
 		}
 		if m.Open && m.At != "" && !slices.ContainsFunc(closed, func(o proxy.Closure) bool { return o.At == m.At }) {
-			return fmt.Errorf("%s %w\nhint: pingd maintenance lists what is", m.At, errOpen)
+			return fmt.Errorf("%s %w\nhint: pingd maintenance lists what is closed", m.At, errNotClosed)
 		}
 		if c.State != "" {
-			if err := p.Do(ctx, by, http.MethodPost, "/proxy/maintenance", m, nil); err != nil {
+			if err := p.Do(ctx, target, http.MethodPost, "/proxy/maintenance", m, nil); err != nil {
 				return err
 			}
 		}

@@ -13,54 +13,56 @@ import (
 	"pingd/kv/replica/membership"
 )
 
-// hintMembers adds to a refusal of the store how to find the names of its nodes.
-func (e *env) hintMembers(err error) error {
+// withMembersHint adds a hint on how to list the node names if err is an error reply from the
+// store.
+func (e *env) withMembersHint(err error) error {
 	if _, ok := errors.AsType[*client.ReplyError](err); ok {
 		return fmt.Errorf("%w\nhint: pingd members --join=%s lists the names", err, e.storeAddrs()[0])
 	}
 	return err
 }
 
+// removeCmd is "pingd remove".
 type removeCmd struct {
 	Name string `arg:"" name:"NAME"`
 }
 
 // Run removes a store node from the cluster.
 func (c *removeCmd) Run(ctx context.Context, e *env) error {
-	return e.askCluster(ctx, changeTimeout, c.ask)
+	return e.withClusterAdmin(ctx, changeTimeout, c.runWith)
 }
 
-func (c *removeCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) error {
-	if _, err := membersNow(ctx, cluster); errors.Is(err, client.ErrUnavailable) {
+func (c *removeCmd) runWith(ctx context.Context, e *env, cluster clusterAdmin) error {
+	if _, err := currentMembers(ctx, cluster); errors.Is(err, client.ErrUnavailable) {
 		return err
 	}
 	err := cluster.Remove(ctx, c.Name)
-	members, unknown := membersNow(ctx, cluster)
+	members, membersErr := currentMembers(ctx, cluster)
 	switch {
 	case err == nil:
-	case unknown == nil && len(members) > 0 && leaderOf(members) == "":
+	case membersErr == nil && len(members) > 0 && leaderOf(members) == "":
 		if errors.Is(err, client.ErrUncertain) {
-			return fmt.Errorf("remove %s: %w: %w", c.Name, client.ErrUncertain, noLeader(members))
+			return fmt.Errorf("remove %s: %w: %w", c.Name, client.ErrUncertain, noLeaderError(members))
 		}
-		return fmt.Errorf("remove %s: %w", c.Name, noLeader(members))
+		return fmt.Errorf("remove %s: %w", c.Name, noLeaderError(members))
 	default:
-		return e.hintMembers(err)
+		return e.withMembersHint(err)
 	}
 	fmt.Fprintf(e.out, "%s is no longer a member\n", c.Name)
-	if unknown == nil {
-		e.warnOfTwo(members)
+	if membersErr == nil {
+		e.warnIfTwoVoters(members)
 	}
 	return nil
 }
 
-// membersNow returns the members, also if a change has used up the time of ctx.
-func membersNow(ctx context.Context, cluster clusterAdmin) ([]client.Member, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
+// currentMembers returns the members, even if ctx has expired while waiting for a change.
+func currentMembers(ctx context.Context, cluster clusterAdmin) ([]client.Member, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
 	defer cancel()
 	return cluster.Members(ctx)
 }
 
-// leaderOf returns the name of the leader, or "" if there is none that answers.
+// leaderOf returns the name of the leader, or "" if no leader is alive.
 func leaderOf(members []client.Member) string {
 	for _, m := range members {
 		if m.Leader && m.Alive {
@@ -70,23 +72,25 @@ func leaderOf(members []client.Member) string {
 	return ""
 }
 
+// transferCmd is "pingd transfer".
 type transferCmd struct {
 	Name string `arg:"" optional:"" name:"NAME"`
 }
 
-// Run transfers the leadership.
+// Run transfers leadership.
 func (c *transferCmd) Run(ctx context.Context, e *env) error {
-	return e.askCluster(ctx, changeTimeout, c.ask)
+	return e.withClusterAdmin(ctx, changeTimeout, c.runWith)
 }
 
-func (c *transferCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) error {
-	members, err := membersNow(ctx, cluster) // without them, an answer that is lost stays an error
+func (c *transferCmd) runWith(ctx context.Context, e *env, cluster clusterAdmin) error {
+	// The old leader's name is needed to tell whether a transfer without a reply succeeded.
+	members, err := currentMembers(ctx, cluster)
 	if errors.Is(err, client.ErrUnavailable) {
 		return err
 	}
 	before := leaderOf(members)
 	if err := cluster.Transfer(ctx, c.Name); err != nil {
-		if err = c.outcome(ctx, e, cluster, before, err); err != nil {
+		if err = c.checkFailedTransfer(ctx, e, cluster, before, err); err != nil {
 			return err
 		}
 	}
@@ -94,52 +98,56 @@ func (c *transferCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) err
 	return nil
 }
 
-// outcome returns nil if another store leads although the transfer failed, as when the old leader
-// ended before it could answer; otherwise an error that says who leads.
-func (c *transferCmd) outcome(ctx context.Context, e *env, cluster clusterAdmin, before string, failed error) error {
+// checkFailedTransfer finds out what became of a transfer that returned the error failed. It
+// returns nil if leadership moved anyway, as happens when the old leader, named before, exits
+// without replying. Otherwise it returns an error that explains the state of the cluster.
+func (c *transferCmd) checkFailedTransfer(ctx context.Context, e *env, cluster clusterAdmin, before string, failed error) error {
 	members, err := awaitLeader(ctx, cluster, before)
 	if err != nil || len(members) == 0 {
 		return failed
 	}
-	follows := func(m client.Member) bool { return m.Voter && m.Alive && !m.Leader }
-	named := func(m client.Member) bool { return m.Name == c.Name }
+	isLiveFollower := func(m client.Member) bool { return m.Voter && m.Alive && !m.Leader }
+	isTarget := func(m client.Member) bool { return m.Name == c.Name }
 	switch leader := leaderOf(members); {
 	case leader == "":
-		return fmt.Errorf("transfer leadership: %w", noLeader(members))
+		return fmt.Errorf("transfer leadership: %w", noLeaderError(members))
 	case leader == c.Name, c.Name == "" && before != "" && leader != before:
 		return nil
-	case c.Name == "" && !slices.ContainsFunc(members, follows):
-		return errors.New("transfer leadership: no other store that votes is alive\nhint: pingd members shows them")
-	case c.Name != "" && !slices.ContainsFunc(members, named):
-		return e.hintMembers(failed)
+	case c.Name == "" && !slices.ContainsFunc(members, isLiveFollower):
+		return errors.New("transfer leadership: no other voting store is alive\nhint: pingd members lists the stores")
+	case c.Name != "" && !slices.ContainsFunc(members, isTarget):
+		return e.withMembersHint(failed)
 	default:
-		return fmt.Errorf("%s leads: %w", leader, failed)
+		return fmt.Errorf("%s is the leader: %w", leader, failed)
 	}
 }
 
-// awaitLeader returns the members once one of them leads, or after the time of an election. The others
-// may not have noticed yet that the one before has ended.
+// awaitLeader polls the members until one is the leader or an election should have ended. It
+// accepts the previous leader, named before, only after leaderLossDetection, because the other
+// nodes may not have noticed yet that it is gone.
 func awaitLeader(ctx context.Context, cluster clusterAdmin, before string) ([]client.Member, error) {
 	for start := time.Now(); ; <-time.After(leaderPoll) {
-		members, err := membersNow(ctx, cluster)
+		members, err := currentMembers(ctx, cluster)
 		leader, waited := leaderOf(members), time.Since(start)
-		if err != nil || waited > askTimeout || leader != "" && (leader != before || waited > endNoticed) {
+		settled := leader != "" && (leader != before || waited > leaderLossDetection)
+		if err != nil || settled || waited > queryTimeout {
 			return members, err
 		}
 	}
 }
 
 const (
-	leaderPoll = 50 * time.Millisecond
-	endNoticed = 500 * time.Millisecond // by which the end of a leader has been noticed
+	leaderPoll          = 50 * time.Millisecond
+	leaderLossDetection = 500 * time.Millisecond // how long followers need to notice that the leader is gone
 )
 
 const (
 	replaceTimeout  = time.Hour              // the new node has to receive all data first
-	replacePoll     = 300 * time.Millisecond // between looks at the members
-	replaceProgress = 5 * time.Second        // between lines that say what the command waits for
+	replacePoll     = 300 * time.Millisecond // between queries of the members
+	replaceProgress = 5 * time.Second        // between progress messages
 )
 
+// replaceCmd is "pingd replace".
 type replaceCmd struct {
 	Old string `arg:"" name:"OLD"`
 	New string `arg:"" name:"NEW"`
@@ -156,19 +164,19 @@ func (c *replaceCmd) Problems(config.Options) []config.Problem {
 	}}
 }
 
-// Run removes a store node once another one can take its place.
+// Run removes a store node once another node can take its place.
 func (c *replaceCmd) Run(ctx context.Context, e *env) error {
-	return e.askCluster(ctx, replaceTimeout, c.ask)
+	return e.withClusterAdmin(ctx, replaceTimeout, c.runWith)
 }
 
-// ask removes the old node as soon as the new one votes, so that the cluster never has fewer
-// voters than before.
-func (c *replaceCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) error {
-	var reported, refusedSince time.Time
+// runWith removes the old node as soon as the new node is a voter, so that the cluster never has
+// fewer voters than before.
+func (c *replaceCmd) runWith(ctx context.Context, e *env, cluster clusterAdmin) error {
+	var lastProgress, refusedSince time.Time
 	for {
 		members, err := cluster.Members(ctx)
 		if err == nil {
-			err = c.ready(members)
+			err = c.checkReady(members)
 		}
 		if err == nil {
 			break
@@ -176,20 +184,22 @@ func (c *replaceCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) erro
 		if !errors.Is(err, errNotReady) && !errors.Is(err, client.ErrUnavailable) {
 			return err
 		}
-		reason := refusalOf(ctx, cluster, c.New)
+		reason := joinRefusal(ctx, cluster, c.New)
 		switch {
 		case reason == "":
 			refusedSince = time.Time{}
 		case refusedSince.IsZero():
-			refusedSince, reported = time.Now(), time.Time{}
-		case time.Since(refusedSince) > 2*membership.RefusalMemory: // longer than a corrected mistake is remembered
+			refusedSince = time.Now()
+			lastProgress = time.Time{} // report the refusal at once
+		case time.Since(refusedSince) > 2*membership.RefusalMemory:
+			// The leader would have forgotten an old refusal by now, so the cause persists.
 			return fmt.Errorf("replace %s: %s\nhint: then restart pingd on %s and run this command again", c.Old, reason, c.New)
 		}
 		if reason != "" {
 			err = fmt.Errorf("%s %w: %s", c.New, errNotReady, reason)
 		}
-		if time.Since(reported) > replaceProgress {
-			reported = time.Now()
+		if time.Since(lastProgress) > replaceProgress {
+			lastProgress = time.Now()
 			fmt.Fprintf(e.out, "waiting: %v\n", err)
 		}
 		select {
@@ -198,18 +208,18 @@ func (c *replaceCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) erro
 			return fmt.Errorf("replace %s: %w", c.Old, err)
 		}
 	}
-	try, cancel := context.WithTimeout(ctx, changeTimeout)
+	removeCtx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	if err := cluster.Remove(try, c.Old); err != nil {
-		return e.hintMembers(err)
+	if err := cluster.Remove(removeCtx, c.Old); err != nil {
+		return e.withMembersHint(err)
 	}
 	fmt.Fprintf(e.out, "%s has replaced %s\n", c.New, c.Old)
 	return nil
 }
 
-// refusalOf returns why the leader refuses to admit a node, or the empty string.
-func refusalOf(ctx context.Context, cluster clusterAdmin, name string) string {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// joinRefusal returns the reason why the leader refuses to admit a node, or "".
+func joinRefusal(ctx context.Context, cluster clusterAdmin, name string) string {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	var status clusterStatus
 	if raw, err := cluster.Status(ctx); err != nil || json.Unmarshal(raw, &status) != nil {
@@ -218,12 +228,12 @@ func refusalOf(ctx context.Context, cluster clusterAdmin, name string) string {
 	return status.Refused[name]
 }
 
-// errNotReady is wrapped in the reason why the new node cannot replace the old one yet.
+// errNotReady is wrapped by errors that say why the new node cannot replace the old node yet.
 var errNotReady = errors.New("is not ready")
 
-// ready returns nil when the old node may be removed, and errNotReady while the new one is
-// not a voter that answers.
-func (c *replaceCmd) ready(members []client.Member) error {
+// checkReady returns nil if the old node may be removed. It returns errNotReady until the new node
+// is a live voter.
+func (c *replaceCmd) checkReady(members []client.Member) error {
 	find := func(name string) int {
 		return slices.IndexFunc(members, func(m client.Member) bool { return m.Name == name })
 	}
@@ -235,7 +245,7 @@ func (c *replaceCmd) ready(members []client.Member) error {
 	case i < 0:
 		return fmt.Errorf("%s %w: it has not joined yet; start it on its machine with --name=%s and --join", c.New, errNotReady, c.New)
 	case !members[i].Alive:
-		return fmt.Errorf("%s %w: it does not answer at %s; check its --advertise and the firewall", c.New, errNotReady, members[i].Raft)
+		return fmt.Errorf("%s %w: it does not respond at %s; check its --advertise and the firewall", c.New, errNotReady, members[i].Raft)
 	case !members[i].Voter:
 		return fmt.Errorf("%s %w: it is still receiving the data", c.New, errNotReady)
 	}

@@ -12,13 +12,16 @@ import (
 	"pingd/monitor/cluster"
 )
 
-// word is an argument of which there may be several.
+// word is one word of a note. It is a separate type because package config splits a []string at
+// commas.
 type word string
 
+// noteCmd is "pingd note".
 type noteCmd struct {
 	Text []word `arg:"" name:"TEXT"`
 }
 
+// text joins the arguments and validates the result.
 func (c *noteCmd) text() (string, error) {
 	var all strings.Builder
 	for _, w := range c.Text {

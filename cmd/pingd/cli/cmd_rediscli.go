@@ -212,7 +212,7 @@ func (e *env) redisSession(ctx context.Context, c *redisCLI) (*redisSession, err
 		})
 	}
 	if err == nil {
-		limited, cancel := context.WithTimeout(ctx, askTimeout)
+		limited, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		s.conn, err = dial(limited, s.addr, "")
 	}

@@ -11,7 +11,8 @@ import (
 	"pingd/cmd/pingd/node/proxyadmin"
 )
 
-// runCmd is only the help of pingd run: the process starts like one without a command.
+// runCmd only provides the help for "pingd run", which starts the daemon just like pingd without a
+// subcommand.
 type runCmd struct {
 	Program []string `arg:"" optional:"" name:"PROGRAM"`
 }
@@ -19,9 +20,10 @@ type runCmd struct {
 // Run is never called.
 func (c *runCmd) Run(context.Context, *env) error { return nil }
 
+// reloadCmd is "pingd reload".
 type reloadCmd struct{}
 
-// Run replaces the copies of the program that the process on this machine has started.
+// Run asks the process on this machine to replace the instances of its program.
 func (c *reloadCmd) Run(ctx context.Context, e *env) error {
 	certificates, err := node.OpenCerts(e.Options, nil)
 	if err != nil {
@@ -35,6 +37,6 @@ func (c *reloadCmd) Run(ctx context.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(e.out, "all copies are replaced")
+	fmt.Fprintln(e.out, "all instances have been replaced")
 	return nil
 }

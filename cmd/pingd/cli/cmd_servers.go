@@ -22,8 +22,8 @@ import (
 	"pingd/proxy"
 )
 
-// withProxies calls do with the proxies: without --join that of the process on this
-// machine if it has one, else all proxies of the cluster.
+// withProxies calls do with a client for the proxies. Without --join, that is the proxy on this
+// machine if it responds. Otherwise it is all proxies that are announced in the store.
 func (e *env) withProxies(ctx context.Context, do func(context.Context, *proxyadmin.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -44,29 +44,29 @@ func (e *env) withProxies(ctx context.Context, do func(context.Context, *proxyad
 	}
 	defer c.Close() //nolint:errcheck // nothing is written through it after do
 	p.Store = node.SharedState{Client: c}
-	// Unlike the watch, this returns the reason if no store node answers.
-	if err = storeAnswers(ctx, c); err == nil {
-		p.Proxies, err = announced(ctx, c, config.Proxy)
+	// Unlike the watch in announcedNodes, pingStore reports why no store node responds.
+	if err = pingStore(ctx, c); err == nil {
+		p.Proxies, err = announcedNodes(ctx, c, config.Proxy)
 	}
 	if err != nil {
 		if errors.Is(err, client.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
-			err = fmt.Errorf("%w\nhint: --join=HOST:PORT names a store node that runs, --admin-addr=HOST:PORT a proxy without a store", err)
+			err = fmt.Errorf("%w\nhint: use --join=HOST:PORT for a running store node, or --admin-addr=HOST:PORT for a proxy without a store", err)
 		}
 		return err
 	}
 	return do(ctx, p)
 }
 
-func storeAnswers(ctx context.Context, c *client.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func pingStore(ctx context.Context, c *client.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	_, err := c.Status(ctx)
-	return withoutCommand(err)
+	return stripCommandName(err)
 }
 
-// anyProxyResponds reports whether any of the proxies answers.
+// anyProxyResponds reports whether at least one of the proxies responds.
 func anyProxyResponds(ctx context.Context, p *proxyadmin.Client) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	_, _, err := p.Servers(ctx)
 	return err == nil
@@ -74,9 +74,10 @@ func anyProxyResponds(ctx context.Context, p *proxyadmin.Client) bool {
 
 var errNotAnnounced = errors.New("no process")
 
-// announced returns the processes with this role that are announced in the store.
-func announced(ctx context.Context, c clusterstatus.Watcher, role string) (list []proxyadmin.Addr, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// announcedNodes returns the admin addresses of the processes that have announced this role in the
+// store, sorted by name.
+func announcedNodes(ctx context.Context, c clusterstatus.Watcher, role string) (list []proxyadmin.Addr, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	seen := false
 	err = c.Watch(ctx, clusterstatus.Prefix, func(values map[string]string) {
@@ -99,56 +100,61 @@ func announced(ctx context.Context, c clusterstatus.Watcher, role string) (list 
 	return list, nil
 }
 
-// reportSilent prints the proxies that did not answer.
-func (e *env) reportSilent(silent map[string]error) {
+// reportUnreachable prints the errors of the proxies that did not respond.
+func (e *env) reportUnreachable(silent map[string]error) {
 	for _, name := range slices.Sorted(maps.Keys(silent)) {
-		fmt.Fprintf(e.msg, "pingd: proxy %s does not answer: %v\n", name, silent[name])
+		fmt.Fprintf(e.msg, "pingd: proxy %s does not respond: %v\n", name, silent[name])
 	}
 }
 
+// serversCmd is "pingd servers".
 type serversCmd struct {
 	jsonFlag
-	ByProxy bool `name:"by-proxy" help:"A line for each proxy, as it sees the server."`
+	ByProxy bool `name:"by-proxy" help:"Show each proxy's view of a backend on a separate line."`
 }
 
-// Run shows the servers behind the proxies.
+// Run lists the backends of the proxies.
 func (c *serversCmd) Run(ctx context.Context, e *env) error {
 	return e.withProxies(ctx, func(ctx context.Context, p *proxyadmin.Client) error {
 		rows, silent, err := p.Servers(ctx)
 		if err != nil {
 			return err
 		}
-		e.reportSilent(silent)
+		e.reportUnreachable(silent)
 		if c.JSON {
 			if rows == nil {
 				rows = []proxyadmin.ServerRow{} // JSON: [], not null
 			}
 			return e.writeJSON(rows)
 		}
-		return c.table(e.out, rows)
+		return c.writeTable(e.out, rows)
 	})
 }
 
-func (c *serversCmd) table(w io.Writer, rows []proxyadmin.ServerRow) error {
+// writeTable prints a line per backend, or with --by-proxy a line per backend and proxy.
+func (c *serversCmd) writeTable(w io.Writer, rows []proxyadmin.ServerRow) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	differ := slices.ContainsFunc(rows, func(r proxyadmin.ServerRow) bool { _, by := combinedStatus(&r); return by != "" })
-	last := ""
+	differ := slices.ContainsFunc(rows, func(r proxyadmin.ServerRow) bool {
+		_, dissenters := combinedStatus(&r)
+		return dissenters != ""
+	})
+	proxyColumn := ""
 	if c.ByProxy || differ {
-		last = "\tPROXY"
+		proxyColumn = "\tPROXY"
 	}
-	fmt.Fprintln(t, "SERVICE\tSERVER\tADDRESS\tSTATE\tCHECK\tWEIGHT\tACTIVE\tREQUESTS"+last)
-	line := func(r *proxyadmin.ServerRow, b *proxy.BackendStatus, by string) {
+	fmt.Fprintln(t, "SERVICE\tSERVER\tADDRESS\tSTATE\tCHECK\tWEIGHT\tACTIVE\tREQUESTS"+proxyColumn)
+	line := func(r *proxyadmin.ServerRow, b *proxy.BackendStatus, proxies string) {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d", r.Service, r.Name, b.Addr, b.State, orDash(b.Check), b.Weight, b.Current, b.Requests)
-		if last != "" {
-			fmt.Fprint(t, "\t"+by)
+		if proxyColumn != "" {
+			fmt.Fprint(t, "\t"+proxies)
 		}
 		fmt.Fprintln(t)
 	}
 	for i := range rows {
 		r := &rows[i]
 		if !c.ByProxy {
-			b, by := combinedStatus(r)
-			line(r, &b, cmp.Or(by, "all"))
+			b, dissenters := combinedStatus(r)
+			line(r, &b, cmp.Or(dissenters, "all"))
 			continue
 		}
 		for _, name := range slices.Sorted(maps.Keys(r.Seen)) {
@@ -159,35 +165,38 @@ func (c *serversCmd) table(w io.Writer, rows []proxyadmin.ServerRow) error {
 	return t.Flush()
 }
 
-// combinedStatus returns the server as all proxies together see it: with the sums of their numbers, and the state at those
-// that do not see it up, which by names if others do.
-func combinedStatus(r *proxyadmin.ServerRow) (sum proxy.BackendStatus, by string) {
-	var odd []string
+// combinedStatus merges the views of all proxies on one backend. The request counts are summed. If
+// any proxy does not see the backend as up, the result has the state at the first such proxy. If
+// the proxies disagree, dissenters names those that do not see it as up.
+func combinedStatus(r *proxyadmin.ServerRow) (sum proxy.BackendStatus, dissenters string) {
+	var notUp []string
 	var current, requests int64
 	for _, name := range slices.Sorted(maps.Keys(r.Seen)) {
 		b := r.Seen[name]
-		current, requests = current+b.Current, requests+b.Requests
+		current += b.Current
+		requests += b.Requests
 		up := b.State == "UP"
 		if !up {
-			odd = append(odd, name)
+			notUp = append(notUp, name)
 		}
-		if sum.Name == "" || !up && len(odd) == 1 {
+		if sum.Name == "" || (!up && len(notUp) == 1) {
 			sum = b
 		}
 	}
 	sum.Current, sum.Requests = current, requests
-	if len(odd) > 0 && len(odd) < len(r.Seen) {
-		by = strings.Join(odd, " ")
+	if len(notUp) > 0 && len(notUp) < len(r.Seen) {
+		dissenters = strings.Join(notUp, " ")
 	}
-	return sum, by
+	return sum, dissenters
 }
 
+// explainCmd is "pingd explain".
 type explainCmd struct {
 	ID string `arg:"" optional:"" name:"ID"`
 	jsonFlag
 }
 
-// errNoRequest is returned for an id that no proxy has recorded.
+// errNoRequest is returned for an ID that no proxy has recorded.
 var errNoRequest = errors.New("no proxy remembers a request with this id\nhint: a proxy remembers the last thousand requests of each of its threads, and 512 that failed or were retried")
 
 // Run shows what happened to a request.
@@ -197,9 +206,9 @@ func (c *explainCmd) Run(ctx context.Context, e *env) error {
 		if err != nil {
 			return err
 		}
-		e.reportSilent(silent)
+		e.reportUnreachable(silent)
 		if c.ID == "" && !c.JSON {
-			return e.listTroubled(found)
+			return e.listFailedRequests(found)
 		}
 		if len(found) == 0 && c.ID != "" {
 			return fmt.Errorf("request %q: %w", c.ID, errNoRequest)
@@ -214,35 +223,36 @@ func (c *explainCmd) Run(ctx context.Context, e *env) error {
 	})
 }
 
-// listTroubled prints a line for each request that went wrong lately.
-func (e *env) listTroubled(found []proxy.Request) error {
+// listFailedRequests prints a line for each recent request that failed or was slow.
+func (e *env) listFailedRequests(found []proxy.Request) error {
 	if len(found) == 0 {
-		fmt.Fprintln(e.out, "no request went wrong lately")
+		fmt.Fprintln(e.out, "no recent request failed or was slow")
 		return nil
 	}
 	t := tabwriter.NewWriter(e.out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(t, "TIME\tSTATUS\tTOOK\tREQUEST\tWHY\tID")
 	for i := range found {
 		q := &found[i]
-		fmt.Fprintf(t, "%s\t%d\t%.0f ms\t%s %s\t%s\t%s\n", q.Time.Local().Format(time.TimeOnly), q.Status, q.Took(), q.Method, cutText(q.Target, 60), q.Trouble(), q.ID)
+		fmt.Fprintf(t, "%s\t%d\t%.0f ms\t%s %s\t%s\t%s\n", q.Time.Local().Format(time.TimeOnly), q.Status, q.Took(), q.Method, truncate(q.Target, 60), q.Trouble(), q.ID)
 	}
 	return t.Flush()
 }
 
-func cutText(s string, most int) string {
-	if r := []rune(s); len(r) > most {
-		return string(r[:most-1]) + "…"
+// truncate shortens s to at most limit characters, ending in an ellipsis.
+func truncate(s string, limit int) string {
+	if r := []rune(s); len(r) > limit {
+		return string(r[:limit-1]) + "…"
 	}
 	return s
 }
 
-// serverArgs name a server.
+// serverArgs holds the arguments that select a backend for "pingd drain", "ready" and "weight".
 type serverArgs struct {
 	Server  string `arg:"" name:"SERVER"`
-	Service string `name:"service" placeholder:"NAME" help:"The server's service, if several services have a server of this name."`
+	Service string `name:"service" placeholder:"NAME" help:"The backend's service, if several services have a backend with this name."`
 }
 
-// change applies a to the server and prints the result.
+// change applies a to the backend at all proxies and prints result.
 func (s *serverArgs) change(ctx context.Context, e *env, a proxy.Action, result string) error {
 	return e.withProxies(ctx, func(ctx context.Context, p *proxyadmin.Client) error {
 		a.Service, a.Server = s.Service, s.Server
@@ -262,14 +272,14 @@ func (s *serverArgs) change(ctx context.Context, e *env, a proxy.Action, result 
 
 type drainCmd struct{ serverArgs }
 
-// Run stops sending new requests to a server.
+// Run stops sending new requests to a backend.
 func (c *drainCmd) Run(ctx context.Context, e *env) error {
 	return c.change(ctx, e, proxy.Action{Do: "drain"}, "gets no new requests")
 }
 
 type readyCmd struct{ serverArgs }
 
-// Run sends requests to a drained server again.
+// Run resumes sending requests to a drained backend.
 func (c *readyCmd) Run(ctx context.Context, e *env) error {
 	return c.change(ctx, e, proxy.Action{Do: "ready"}, "gets requests again")
 }
@@ -279,10 +289,10 @@ type weightCmd struct {
 	Weight string `arg:"" name:"N"`
 }
 
-// ownWeight is the weight that a server registered with.
+// ownWeight stands for the weight that a backend registered with.
 const ownWeight = -1
 
-// weight returns the argument as a number, ownWeight for "own".
+// weight returns the argument as a number, or ownWeight for "own".
 func (c *weightCmd) weight() (n int, ok bool) {
 	if c.Weight == "own" {
 		return ownWeight, true
@@ -298,11 +308,11 @@ func (c *weightCmd) Problems(config.Options) []config.Problem {
 	}
 	return []config.Problem{{
 		Where: "pingd weight " + c.Server + " " + c.Weight, Rule: `the weight must be a number from 0 to 256, or "own"`,
-		Hint: "pingd weight " + c.Server + ` 10; 0 drains the server, "own" restores the weight it registered with`,
+		Hint: "pingd weight " + c.Server + ` 10; 0 drains the backend, "own" restores the weight it registered with`,
 	}}
 }
 
-// Run sets a server's weight.
+// Run sets a backend's weight.
 func (c *weightCmd) Run(ctx context.Context, e *env) error {
 	n, _ := c.weight()
 	result := fmt.Sprintf("has weight %d", n)

@@ -36,7 +36,7 @@ s        app     10.0.0.1:8000  UP     for UP    1       2       10        h1
 s        app     10.0.0.1:8000  DOWN   for DOWN  1       2       10        h2`},
 	} {
 		var out strings.Builder
-		if err := (&serversCmd{ByProxy: tc.byProxy}).table(&out, tc.rows); err != nil {
+		if err := (&serversCmd{ByProxy: tc.byProxy}).writeTable(&out, tc.rows); err != nil {
 			t.Fatal(err)
 		}
 		if got := "\n" + strings.TrimRight(out.String(), "\n"); got != tc.want {
@@ -53,8 +53,8 @@ func TestServerSummaryOfProxy(t *testing.T) {
 		{Service: "b", Name: "x", Seen: seen{"p1": {Name: "x", State: "UP"}, "p2": {Name: "x", State: "DOWN", Check: "L4CON"}}},
 		{Service: "c", Name: "z", Seen: seen{"p2": {Name: "z"}}},
 	}
-	for name, want := range map[string]string{"p1": "proxy p1: 2 of 2 servers up", "p2": "proxy p2: 0 of 3 servers up; x  (-), x DOWN (refuses connections), z  (-)", "p4": "proxy p4: 0 of 0 servers up"} {
-		if got := serversOf(name, rows); got != want {
+	for name, want := range map[string]string{"p1": "proxy p1: 2 of 2 backends up", "p2": "proxy p2: 0 of 3 backends up; x  (-), x DOWN (refuses connections), z  (-)", "p4": "proxy p4: 0 of 0 backends up"} {
+		if got := summarizeBackends(name, rows); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

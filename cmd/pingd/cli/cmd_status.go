@@ -25,11 +25,12 @@ import (
 	"pingd/monitor/cluster"
 )
 
-// errNoLeader gives "pingd status" the exit status 1, for scripts.
+// errNoLeader makes "pingd status" exit with status 1, which scripts rely on.
 var errNoLeader = errors.New("the cluster has no leader: writes and reads wait for a majority of the members")
 
-// noLeader returns errNoLeader with the way out, if dead members are the cause.
-func noLeader(members []client.Member) error {
+// noLeaderError returns errNoLeader with a hint. If too many voters are dead, the hint says how to
+// recover.
+func noLeaderError(members []client.Member) error {
 	var dead, alive []string
 	for _, m := range members {
 		switch {
@@ -46,71 +47,75 @@ func noLeader(members []client.Member) error {
 	if len(dead) > 1 {
 		verb = "do"
 	}
-	return fmt.Errorf("%w, and %s %s not answer\nhint: start it again: nothing is lost. If its disk is lost for good, stop %s and see what it can continue with alone: pingd recover --data=DIR",
+	return fmt.Errorf("%w, and %s %s not respond\nhint: start it again, and nothing is lost. If its disk is lost for good, stop %s and see what it could continue with alone: pingd recover --data=DIR",
 		errNoLeader, strings.Join(dead, ", "), verb, alive[0])
 }
 
-// warnOfTwo warns if two members vote: that is no safer than one, and stops more often.
-func (e *env) warnOfTwo(members []client.Member) {
+// warnIfTwoVoters warns about a cluster of two voters, which tolerates no more failures than one
+// voter and is down more often.
+func (e *env) warnIfTwoVoters(members []client.Member) {
 	voters := slices.DeleteFunc(slices.Clone(members), func(m client.Member) bool { return !m.Voter })
 	if len(voters) != 2 || len(members) != 2 {
-		return // another one is on its way to vote
+		return // with two voters, a third member is about to become a voter
 	}
-	fmt.Fprintf(e.msg, "warning: two stores vote: without either of them nothing is served\n"+
-		"hint: a third one keeps the rest up: pingd --role=store --name=NAME --join=%s; if one is lost for good: pingd recover, with the other one stopped\n", e.storeAddrs()[0])
+	fmt.Fprintf(e.msg, "warning: the cluster has two voting stores, so it stops serving if either fails\n"+
+		"hint: add a third store: pingd --role=store --name=NAME --join=%s; if one is lost for good, stop the other and run pingd recover\n", e.storeAddrs()[0])
 }
 
-// member is a store node as the answering node sees it.
-type member struct {
+// memberStatus is a store node as seen by the node that was queried.
+type memberStatus struct {
 	client.Member
 	Lag         uint64  `json:"lag_entries"`          // entries not applied yet
-	LastContact float64 `json:"last_contact_seconds"` // since its last answer; -1 = never
+	LastContact float64 `json:"last_contact_seconds"` // seconds since its last response; -1 means never
 }
 
-// clusterStatus is the part of a node's PINGD STATUS that the table shows, and the output
-// of "pingd status --json".
+// clusterStatus is the part of the reply to PINGD STATUS that the table shows. It is also the
+// output of "pingd status --json".
 type clusterStatus struct {
-	Leader  string   `json:"leader"`
-	Term    uint64   `json:"term"`
-	Members []member `json:"members"`
+	Leader  string         `json:"leader"`
+	Term    uint64         `json:"term"`
+	Members []memberStatus `json:"members"`
 
-	Stuck *replica.StuckEntry `json:"stuck,omitempty"` // of the answering node
+	Stuck *replica.StuckEntry `json:"stuck,omitempty"` // an entry that the queried node cannot apply
 
 	Refused map[string]string `json:"refused_nodes,omitempty"` // why nodes cannot join, by name
 
-	Node json.RawMessage `json:"node"` // the whole status of the answering node
+	Node json.RawMessage `json:"node"` // the complete status of the queried node
 }
 
+// statusCmd is "pingd status".
 type statusCmd struct{ jsonFlag }
 
-// Run shows the cluster.
+// Run prints the monitor's verdict, the store nodes, the proxies and the virtual addresses.
 func (c *statusCmd) Run(ctx context.Context, e *env) error {
 	return e.withStore(0, func(store *client.Client) error {
-		asked, cancel := context.WithTimeout(ctx, askTimeout)
+		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		if c.JSON {
-			return c.ask(asked, e, store)
+			return c.runWith(queryCtx, e, store)
 		}
+		// The verdict comes first in the output, but is requested only if a store responds.
 		var table bytes.Buffer
-		after := *e
-		after.out = &table
-		err := c.ask(asked, &after, store)
-		if table.Len() > 0 { // a store answers
+		buffered := *e
+		buffered.out = &table
+		err := c.runWith(queryCtx, &buffered, store)
+		if table.Len() > 0 {
 			e.showVerdict(ctx, store)
 		}
-		if _, failed := table.WriteTo(e.out); err != nil || failed != nil {
-			return errors.Join(err, failed)
+		if _, writeErr := table.WriteTo(e.out); err != nil || writeErr != nil {
+			return errors.Join(err, writeErr)
 		}
 		err = e.showProxies(ctx, store)
-		e.showAddresses(ctx, store)
+		e.showVirtualAddresses(ctx, store)
 		return err
 	})
 }
 
-// verdictTimeout is the time for the monitors to answer: their part is left out rather than waited for.
+// verdictTimeout is how long to wait for a monitor. After that, the verdict is omitted.
 const verdictTimeout = time.Second
 
-// showVerdict prints what the page of a monitor says first. It prints nothing if none answers.
+// showVerdict prints the summary from the top of the monitor page. It asks the monitors on all
+// store nodes and uses the first response. If none responds, it prints nothing.
 func (e *env) showVerdict(ctx context.Context, cluster clusterAdmin) {
 	ctx, cancel := context.WithTimeout(ctx, verdictTimeout)
 	defer cancel()
@@ -127,26 +132,26 @@ func (e *env) showVerdict(ctx context.Context, cluster clusterAdmin) {
 		scheme = "https://"
 	}
 	defer transport.CloseIdleConnections()
-	answers := make(chan []top.Line, len(members))
+	summaries := make(chan []top.Line, len(members))
 	for _, m := range members {
 		go func() {
 			var lines []top.Line
 			if m.Admin != "" && m.Alive {
 				c := &top.Client{Base: scheme + m.Admin, HTTP: http.Client{Transport: adminclient.LoggedIn(transport, e.AdminLogins())}}
 				if awaitLossesNoticed(ctx, c, members) {
-					lines, _ = c.Summary(ctx, time.Now()) // one without a monitor answers 404
+					lines, _ = c.Summary(ctx, time.Now()) // a node without a monitor responds with 404
 				}
 			}
-			answers <- lines
+			summaries <- lines
 		}()
 	}
-	said := false
+	printed := false
 	for range members {
-		lines := <-answers
-		if lines == nil || said {
+		lines := <-summaries
+		if lines == nil || printed {
 			continue
 		}
-		said = true
+		printed = true
 		cancel()
 		for _, l := range lines {
 			fmt.Fprintln(e.out, l)
@@ -155,9 +160,9 @@ func (e *env) showVerdict(ctx context.Context, cluster clusterAdmin) {
 	}
 }
 
-// awaitLossesNoticed waits until a monitor counts no more voters than are alive among the members, and
-// reports whether it does. A monitor polls once a second; until then its verdict would promise a spare
-// store that the table of members does not show.
+// awaitLossesNoticed waits until the monitor counts no more responding voters than members shows as
+// alive, and reports whether that happened. A monitor polls once a second, so right after a failure
+// its verdict would contradict the table of members.
 func awaitLossesNoticed(ctx context.Context, monitor *top.Client, members []client.Member) bool {
 	voters := slices.DeleteFunc(slices.Clone(members), func(m client.Member) bool { return !m.Voter })
 	alive := slices.DeleteFunc(slices.Clone(voters), func(m client.Member) bool { return !m.Alive })
@@ -177,55 +182,57 @@ func awaitLossesNoticed(ctx context.Context, monitor *top.Client, members []clie
 	}
 }
 
-// showProxies prints how many servers each proxy of the cluster has, and which are not up.
+// showProxies prints, for each proxy, how many backends are up and which are not.
 func (e *env) showProxies(ctx context.Context, store *client.Client) error {
 	certificates, err := node.OpenCerts(e.Options, nil)
 	if err != nil {
 		return err
 	}
 	p := &proxyadmin.Client{Secrets: e.AdminLogins(), Dial: e.dial, DialTLS: node.AdminDialer(certificates)}
-	if p.Proxies, err = announced(ctx, store, config.Proxy); err != nil {
-		return nil // there are none, or the list is not there yet: the stores were shown
+	if p.Proxies, err = announcedNodes(ctx, store, config.Proxy); err != nil {
+		return nil // no proxies, or no list yet; the stores have been shown
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	rows, silent, _ := p.Servers(ctx)
 	fmt.Fprintln(e.out)
 	for _, to := range p.Proxies {
 		if err := silent[to.Name]; err != nil {
-			fmt.Fprintf(e.out, "proxy %s does not answer: %v\n", to.Name, err)
+			fmt.Fprintf(e.out, "proxy %s does not respond: %v\n", to.Name, err)
 			continue
 		}
-		fmt.Fprintln(e.out, serversOf(to.Name, rows))
+		fmt.Fprintln(e.out, summarizeBackends(to.Name, rows))
 	}
 	return nil
 }
 
-// serversOf describes the servers of a proxy in a line.
-func serversOf(name string, rows []proxyadmin.ServerRow) string {
-	const most = 5
-	all := 0
-	var others []string
+// summarizeBackends describes the backends of one proxy in a line.
+func summarizeBackends(name string, rows []proxyadmin.ServerRow) string {
+	const maxListed = 5
+	total := 0
+	var notUp []string
 	for _, r := range rows {
 		b, has := r.Seen[name]
 		if !has {
 			continue
 		}
-		if all++; b.State != "UP" {
-			others = append(others, fmt.Sprintf("%s %s (%s)", r.Name, b.State, orDash(cluster.CheckText(b.Check))))
+		total++
+		if b.State != "UP" {
+			notUp = append(notUp, fmt.Sprintf("%s %s (%s)", r.Name, b.State, orDash(cluster.CheckText(b.Check))))
 		}
 	}
-	line := fmt.Sprintf("proxy %s: %d of %d servers up", name, all-len(others), all)
-	if len(others) > most {
-		others = append(others[:most], fmt.Sprintf("%d more: pingd servers", len(others)-most))
+	line := fmt.Sprintf("proxy %s: %d of %d backends up", name, total-len(notUp), total)
+	if len(notUp) > maxListed {
+		notUp = append(notUp[:maxListed], fmt.Sprintf("%d more: pingd servers", len(notUp)-maxListed))
 	}
-	if len(others) > 0 {
-		line += "; " + strings.Join(others, ", ")
+	if len(notUp) > 0 {
+		line += "; " + strings.Join(notUp, ", ")
 	}
 	return line
 }
 
-func (c *statusCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) error {
+// runWith prints the status of the store, and returns an error if the store cannot serve.
+func (c *statusCmd) runWith(ctx context.Context, e *env, cluster clusterAdmin) error {
 	raw, err := cluster.Status(ctx)
 	if err != nil {
 		return err
@@ -238,7 +245,7 @@ func (c *statusCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) error
 	if c.JSON {
 		err = e.writeJSON(st)
 	} else {
-		err = st.table(e.out)
+		err = st.writeTable(e.out)
 	}
 	members := make([]client.Member, len(st.Members))
 	for i, m := range st.Members {
@@ -248,15 +255,15 @@ func (c *statusCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) error
 	case err != nil:
 		return err
 	case st.Stuck != nil:
-		return fmt.Errorf("the node that answered is %w\nhint: its log shows the commands of the entry, and how to get past it", st.Stuck)
+		return fmt.Errorf("the queried node is %w\nhint: its log shows the commands of the entry, and how to get past it", st.Stuck)
 	case st.Leader == "":
-		return noLeader(members)
+		return noLeaderError(members)
 	}
-	e.warnOfTwo(members)
+	e.warnIfTwoVoters(members)
 	return nil
 }
 
-func (st clusterStatus) table(w io.Writer) error {
+func (st clusterStatus) writeTable(w io.Writer) error {
 	alive := 0
 	for _, m := range st.Members {
 		if m.Alive {
@@ -277,13 +284,13 @@ func (st clusterStatus) table(w io.Writer) error {
 		Consistency consistency.Status
 	}
 	if json.Unmarshal(st.Node, &node) == nil && node.Busy {
-		fmt.Fprintf(w, "%s runs on a busy machine: a silent leader is replaced after %.1fs\n", node.Name, node.Timeout)
+		fmt.Fprintf(w, "%s runs on a busy machine: an unresponsive leader is replaced after %.1fs\n", node.Name, node.Timeout)
 	}
 	if st.Stuck != nil {
 		fmt.Fprintf(w, "%s is %v\n", node.Name, st.Stuck)
 	}
 	if node.Refuses != "" {
-		fmt.Fprintf(w, "%s answers writes with an error: %s\n", node.Name, node.Refuses)
+		fmt.Fprintf(w, "%s refuses writes: %s\n", node.Name, node.Refuses)
 	}
 	for _, name := range slices.Sorted(maps.Keys(st.Refused)) {
 		fmt.Fprintln(w, st.Refused[name])
@@ -293,13 +300,13 @@ func (st clusterStatus) table(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(t, "NAME\tROLE\tSTATE\tREDIS\tLAG\tLAST CONTACT")
 	for _, m := range st.Members {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\n", m.Name, memberRole(m.Member), memberState(m.Member), orDash(m.Redis), m.Lag, m.contact())
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\n", m.Name, memberRole(m.Member), memberState(m.Member), orDash(m.Redis), m.Lag, m.lastContactText())
 	}
 	return t.Flush()
 }
 
-// contact returns the time since the member's last answer.
-func (m member) contact() string {
+// lastContactText returns the time since the member's last response.
+func (m memberStatus) lastContactText() string {
 	switch {
 	case m.Leader:
 		return "-"
@@ -310,14 +317,15 @@ func (m member) contact() string {
 	}
 }
 
+// membersCmd is "pingd members".
 type membersCmd struct{ jsonFlag }
 
 // Run lists the store nodes.
 func (c *membersCmd) Run(ctx context.Context, e *env) error {
-	return e.askCluster(ctx, askTimeout, c.ask)
+	return e.withClusterAdmin(ctx, queryTimeout, c.runWith)
 }
 
-func (c *membersCmd) ask(ctx context.Context, e *env, cluster clusterAdmin) error {
+func (c *membersCmd) runWith(ctx context.Context, e *env, cluster clusterAdmin) error {
 	members, err := cluster.Members(ctx)
 	if err != nil {
 		return err

@@ -11,10 +11,13 @@ import (
 	"pingd/proxy/vip"
 )
 
-// showAddresses prints who has the virtual addresses, since when and why. A lease that is not renewed
-// shows only after a while.
-func (e *env) showAddresses(ctx context.Context, store *client.Client) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// showVirtualAddresses prints which machine holds each virtual IP address, since when and why.
+//
+// A lease stays in the store when its holder dies, so the lease alone does not show that the
+// address is held. This function therefore watches the leases until each has been renewed or its
+// renewal is overdue.
+func (e *env) showVirtualAddresses(ctx context.Context, store *client.Client) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	var first, last map[string]vip.Lease
 	_ = store.Watch(ctx, vip.KeyPrefix, func(values map[string]string) {
@@ -44,7 +47,8 @@ func (e *env) showAddresses(ctx context.Context, store *client.Client) {
 	}
 }
 
-// describeAddress returns the line of "pingd status" for a virtual address, and a hint if needed.
+// describeAddress returns the line that "pingd status" prints for a virtual address, with a hint if
+// there is a problem. renewed says whether the lease was seen to be renewed.
 func describeAddress(ip string, l *vip.Lease, renewed bool) string {
 	const journalHint = "\nhint: journalctl -u pingd -g 'virtual address', on the proxies"
 	line, why := "virtual address "+ip+": ", ""
@@ -53,9 +57,9 @@ func describeAddress(ip string, l *vip.Lease, renewed bool) string {
 	}
 	switch {
 	case l.Rival != "":
-		return line + "no machine of the cluster, because another one uses it, with the hardware address " + l.Rival + "\nhint: give that machine another address"
+		return line + "not held by the cluster, because another machine uses it, with the MAC address " + l.Rival + "\nhint: give that machine another address"
 	case l.Holder == "" || !renewed:
-		return line + "nobody has it" + why + journalHint + "; if it is no longer used: pingd redis-cli DEL " + vip.KeyPrefix + ip
+		return line + "not held by any machine" + why + journalHint + "; if it is no longer used: pingd redis-cli DEL " + vip.KeyPrefix + ip
 	case l.Pending && l.NotifyError != "":
 		return line + "moving to " + l.Holder + ", not complete: " + l.NotifyError + "; retrying" + why + journalHint
 	case l.Pending:

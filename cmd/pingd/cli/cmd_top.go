@@ -21,8 +21,8 @@ import (
 	"pingd/kv/client"
 )
 
-// adminTransport returns a transport to the admin listener of --admin-addr, and the URL of
-// that. It ignores HTTP_PROXY: the listener is on this machine.
+// adminTransport returns a transport for the admin listener at --admin-addr, and that listener's
+// base URL. It ignores HTTP_PROXY, because the listener is usually on this machine.
 func (e *env) adminTransport() (t *http.Transport, base string, err error) {
 	if e.AdminAddr == config.Off {
 		return nil, "", errors.New("--admin-addr=off: this command needs an admin listener\nhint: --admin-addr=:19999")
@@ -40,6 +40,7 @@ func (e *env) adminTransport() (t *http.Transport, base string, err error) {
 	return t, scheme + "://" + node.LocalAddr(e.HostPort(e.AdminAddr)), nil
 }
 
+// topCmd is "pingd top".
 type topCmd struct {
 	Name string `arg:"" optional:"" name:"NAME"`
 	Once bool   `name:"once" help:"Print the state once, as text. This is the default if the output is not a terminal."`
@@ -47,7 +48,7 @@ type topCmd struct {
 
 // Run shows the state that a monitor reports, in the terminal or once as text.
 func (c *topCmd) Run(ctx context.Context, e *env) error {
-	m, err := c.monitor(ctx, e)
+	m, err := c.monitorClient(ctx, e)
 	if err != nil {
 		return err
 	}
@@ -62,14 +63,16 @@ func (c *topCmd) Run(ctx context.Context, e *env) error {
 	return top.Follow(ctx, m, screen)
 }
 
-// monitor returns a client of the monitor at --admin-addr, or of one in the cluster at --join.
-func (c *topCmd) monitor(ctx context.Context, e *env) (*top.Client, error) {
+// monitorClient returns a client for the monitor at --admin-addr or, if only --join is on the
+// command line, for a monitor of that cluster.
+func (c *topCmd) monitorClient(ctx context.Context, e *env) (*top.Client, error) {
 	m := &top.Client{Node: c.Name}
-	typed := func(flag string) bool { // not in a variable or file, which nodes and commands share
+	// Variables and files do not count, because subcommands share them with the daemon.
+	onCommandLine := func(flag string) bool {
 		at, given := e.Given[flag]
 		return given && at.Kind == config.FromFlag
 	}
-	if !typed("join") || typed("admin-addr") {
+	if !onCommandLine("join") || onCommandLine("admin-addr") {
 		transport, base, err := e.adminTransport()
 		m.Base, m.HTTP.Transport = base, adminclient.LoggedIn(transport, e.AdminLogins())
 		return m, err
@@ -84,15 +87,15 @@ func (c *topCmd) monitor(ctx context.Context, e *env) (*top.Client, error) {
 	}
 	m.HTTP.Transport = adminclient.LoggedIn(transport, e.AdminLogins())
 	return m, e.withStore(0, func(store *client.Client) error {
-		if err := storeAnswers(ctx, store); err != nil || ofMember(ctx, m, scheme, store) {
+		if err := pingStore(ctx, store); err != nil || chooseMemberMonitor(ctx, m, scheme, store) {
 			return err
 		}
-		monitors, err := announced(ctx, store, config.Monitor)
+		monitors, err := announcedNodes(ctx, store, config.Monitor)
 		if err != nil {
 			return err
 		}
 		var bases []string
-		for _, a := range monitors { // one that has just died is still announced
+		for _, a := range monitors { // a monitor that has just died is still announced
 			if a.Admin != "" {
 				bases = append(bases, scheme+a.Admin)
 			}
@@ -101,9 +104,9 @@ func (c *topCmd) monitor(ctx context.Context, e *env) (*top.Client, error) {
 	})
 }
 
-// ofMember lets m ask the monitor of a store node, and reports whether one answers. The list of members can be
-// read without a leader, unlike that of all processes.
-func ofMember(ctx context.Context, m *top.Client, scheme string, cluster clusterAdmin) bool {
+// chooseMemberMonitor points m at the monitor of a store node, and reports whether one responds.
+// Unlike the list of all processes, the list of members can be read without a leader.
+func chooseMemberMonitor(ctx context.Context, m *top.Client, scheme string, cluster clusterAdmin) bool {
 	members, err := cluster.Members(ctx)
 	if err != nil {
 		return false

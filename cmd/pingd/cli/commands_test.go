@@ -41,7 +41,7 @@ func TestCommandLines(t *testing.T) {
 		"restore --replace --skip-unsupported b": &restoreCmd{datacmd.Restore{File: "b", Replace: true, SkipUnsupported: true}},
 		"recover":                                &recoverCmd{},
 		"recover --confirm=n1":                   &recoverCmd{Confirm: "n1"},
-		"check d":                                &checkAnyCmd{Path: "d"},
+		"check d":                                &checkCmd{Path: "d"},
 		"completion zsh":                         &completionCmd{"zsh"},
 	} {
 		l := load(strings.Fields(line)...)
@@ -56,7 +56,7 @@ func TestCommandMistakes(t *testing.T) {
 		"replace s3 s3":               "pingd replace s3 s3: names the same node twice\nhint: pingd replace OLD NEW",
 		"weight app1 1000":            "pingd weight app1 1000: the weight must be a number from 0 to 256",
 		"weight app1":                 "pingd weight: needs N\nhint: pingd weight app1 10 ",
-		"restore --replace --merge x": "--replace: excludes --merge\nhint: ",
+		"restore --replace --merge x": "--replace: cannot be combined with --merge\nhint: ",
 		"backup --format=json x":      "--format=json: must be one of pingd, rdb\nhint: --format=pingd",
 		"recover --confirm=n2":        "--confirm=n2: is not the name of this node, n1\nhint: pingd recover",
 		"health --wait=2h":            "--wait=2h0m0s: must be from 0s to 1h\nhint: --wait=30s",

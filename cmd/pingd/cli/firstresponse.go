@@ -15,7 +15,7 @@ func firstToRespond(ctx context.Context, addrs []string, ask func(ctx context.Co
 		addr string
 		err  error
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout+headStart*time.Duration(len(addrs)))
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout+headStart*time.Duration(len(addrs)))
 	defer cancel()
 	results := make(chan result, len(addrs))
 	var last result

@@ -23,15 +23,14 @@ const (
 // Main runs pingd with the arguments and the environment of this process, and returns the exit status.
 func Main() int {
 	args := os.Args[1:]
-	if filepath.Base(os.Args[0]) == "redis-cli" { // a link, for scripts that use it
+	if filepath.Base(os.Args[0]) == "redis-cli" { // invoked through a symlink
 		args = append([]string{"redis-cli"}, args...)
 	}
 	return run(context.Background(), args, os.Environ(), node.TryBind, os.Stdout, os.Stderr)
 }
 
-// run is the whole program. args are without the program's name, environ is that of
-// os.Environ, and tryBind is how --check finds out whether a port is free. It returns the exit
-// status: 0 done, 1 failed, 2 a mistake in args, environ or the configuration file.
+// run is the whole program, and returns its exit status. args excludes the program name, environ
+// has the form of os.Environ, and tryBind is what --check calls to find out whether a port is free.
 func run(ctx context.Context, args, environ []string, tryBind func(addr string) error, stdout, stderr io.Writer) int {
 	loaded := config.Load(args, config.Sources{Environ: environ, ReadFile: config.ReadFile, Stat: os.Stat, HostName: os.Hostname}, &commands{})
 	if loaded.Help != "" {
@@ -39,9 +38,7 @@ func run(ctx context.Context, args, environ []string, tryBind func(addr string) 
 		return statusOK
 	}
 	o := loaded.Options
-	for _, w := range loaded.Warnings {
-		fmt.Fprintln(stderr, "pingd: warning:", w)
-	}
+	printWarnings(stderr, loaded.Warnings)
 	if len(loaded.Problems) > 0 {
 		config.Report(stderr, loaded.Problems)
 		return statusUsage
@@ -51,25 +48,7 @@ func run(ctx context.Context, args, environ []string, tryBind func(addr string) 
 		return statusUsage
 	}
 	if o.Check {
-		certificates, err := node.OpenCerts(o, nil)
-		if err != nil {
-			return report(stderr, err)
-		}
-		if certificates != nil {
-			for _, w := range certificates.Warnings() {
-				fmt.Fprintln(stderr, "pingd: warning:", w)
-			}
-		}
-		warnings, err := node.CheckStart(o, tryBind)
-		for _, w := range warnings {
-			fmt.Fprintln(stderr, "pingd: warning:", w)
-		}
-		if err != nil {
-			return report(stderr, err)
-		}
-		fmt.Fprintln(stdout, "configuration ok")
-		config.Print(stdout, o)
-		return statusOK
+		return report(stderr, checkSettings(o, tryBind, stdout, stderr))
 	}
 	if loaded.Command != nil {
 		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
@@ -79,10 +58,36 @@ func run(ctx context.Context, args, environ []string, tryBind func(addr string) 
 	return report(stderr, node.Serve(ctx, o, stdout, stderr))
 }
 
-// report prints an error and returns the exit status.
+// checkSettings implements --check for valid settings: it tests the certificates, files and ports
+// that a start would use, and prints the settings.
+func checkSettings(o config.Options, tryBind func(addr string) error, stdout, stderr io.Writer) error {
+	certificates, err := node.OpenCerts(o, nil)
+	if err != nil {
+		return err
+	}
+	if certificates != nil {
+		printWarnings(stderr, certificates.Warnings())
+	}
+	warnings, err := node.CheckStart(o, tryBind)
+	printWarnings(stderr, warnings)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(stdout, "configuration ok")
+	config.Print(stdout, o)
+	return nil
+}
+
+func printWarnings(stderr io.Writer, warnings []string) {
+	for _, w := range warnings {
+		fmt.Fprintln(stderr, "pingd: warning:", w)
+	}
+}
+
+// report prints err, if it is not nil, and returns the corresponding exit status.
 func report(stderr io.Writer, err error) int {
 	if err != nil {
-		fmt.Fprintln(stderr, "pingd:", plainLines(err.Error()))
+		fmt.Fprintln(stderr, "pingd:", sanitizeLines(err.Error()))
 		return statusFailed
 	}
 	return statusOK

@@ -209,7 +209,7 @@ func TestCommandsWithoutAdminListener(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr := "--admin-addr=" + testkit.Addr(t)
 		for line, want := range map[string]string{
-			"health":     `connection refused\nhint: this asks the process on this machine; --admin-addr=HOST:PORT asks another one$`,
+			"health":     `connection refused\nhint: this checks the process on this machine; use --admin-addr=HOST:PORT for another process$`,
 			"top --once": `^hint: --admin-addr=HOST:PORT names the admin listener of a process with role monitor$`,
 		} {
 			if status, out := runCommand(t, append(strings.Fields(line), addr)...); status != statusFailed || !matches(out, want) {

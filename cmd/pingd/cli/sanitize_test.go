@@ -48,7 +48,7 @@ func TestControlCharactersAreReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		if err := (&checkCmd{file}).Run(t.Context(), newEnv(config.Options{}, nil, &out, &out)); err != nil || !strings.Contains(out.String(), "Redis 7.[2J.") {
+		if err := (&checkFilesCmd{file}).Run(t.Context(), newEnv(config.Options{}, nil, &out, &out)); err != nil || !strings.Contains(out.String(), "Redis 7.[2J.") {
 			t.Errorf("a file: %q, %v", &out, err)
 		}
 		var msg bytes.Buffer
