@@ -49,7 +49,7 @@ func (p *Proxy) Maintain(ctx context.Context, m Maintenance) error {
 	if !m.Open {
 		now = append(now, m.Closure)
 	}
-	return errors.Join(p.router.Close(now)...)
+	return errors.Join(p.router.SetClosures(now)...)
 }
 
 // maintainAll is Maintain for all proxies that share the store.

@@ -32,9 +32,9 @@ type Config struct {
 // The responses to requests that fail basic authentication.
 var (
 	// ErrNoCredentials is the response to a request without a user name and password.
-	ErrNoCredentials = &http1.Error{Status: 401, Reason: "this needs a name and a password"}
+	ErrNoCredentials = &http1.Error{Status: 401, Reason: "a user name and password are required"}
 	// ErrWrongPassword is the response to an unknown user or a wrong password.
-	ErrWrongPassword = &http1.Error{Status: 401, Reason: "name or password is wrong"}
+	ErrWrongPassword = &http1.Error{Status: 401, Reason: "wrong user name or password"}
 	// ErrTooManyFailures is the response to a client that has exceeded failureRate.
 	ErrTooManyFailures = &http1.Error{Status: 429, Reason: "too many wrong passwords from this client"}
 	// ErrBusy is the response to a request that waited too long for its turn to run bcrypt.
@@ -54,9 +54,9 @@ type Manager struct {
 	dial   func(ctx context.Context, addr string) (net.Conn, error)
 	client *http.Client // for all auth servers
 
-	files       map[string]*users  // htpasswd files by path
-	bcryptSlots chan struct{}      // semaphore, held while bcrypt runs
-	failures    *ratelimit.Limiter // counts wrong passwords per client
+	files       map[string]*userFile // htpasswd files by path
+	bcryptSlots chan struct{}        // semaphore, held while bcrypt runs
+	failures    *ratelimit.Limiter   // counts wrong passwords per client
 }
 
 // NewManager returns a Manager that connects to auth servers with dial, or over TCP if dial is nil.
@@ -72,18 +72,18 @@ func (m *Manager) NewAuthenticator(cfg Config) (*Authenticator, error) {
 		if m.client == nil {
 			m.client = newAuthClient(m.dial)
 		}
-		a.server = &authServer{url: cfg.ServerURL, client: m.client, copies: cfg.CopyHeaders, login: cfg.RedirectToLogin}
+		a.server = &authServer{url: cfg.ServerURL, client: m.client, copies: cfg.CopyHeaders, redirectToLogin: cfg.RedirectToLogin}
 	}
 	if cfg.UsersFile == "" {
 		return a, nil
 	}
 	if m.files == nil {
-		m.files = map[string]*users{}
+		m.files = map[string]*userFile{}
 		m.failures = ratelimit.NewLimiter(failureRate, rand.Uint64(), time.Second, 1)
 		m.bcryptSlots = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4))
 	}
 	if m.files[cfg.UsersFile] == nil {
-		file, err := openUsers(cfg.UsersFile)
+		file, err := openUserFile(cfg.UsersFile)
 		if err != nil {
 			return nil, err
 		}
@@ -113,7 +113,7 @@ func (m *Manager) CloseIdleConnections() {
 
 // CheckUsersFile reads an htpasswd file and returns an error that describes its problems, if any.
 func CheckUsersFile(path string) error {
-	_, err := openUsers(path)
+	_, err := openUserFile(path)
 	return err
 }
 
@@ -121,7 +121,7 @@ func CheckUsersFile(path string) error {
 type Authenticator struct {
 	manager *Manager
 	realm   string
-	users   *users      // nil without basic authentication
+	users   *userFile   // nil without basic authentication
 	server  *authServer // nil without forward authentication
 }
 
@@ -138,12 +138,12 @@ func (a *Authenticator) Begin(q *exchange.Query) Attempt {
 	if a.users == nil {
 		return Attempt{auth: a}
 	}
-	name, password, ok := credentials(q.Request.Value(q.Buf, "authorization"))
+	name, password, ok := parseBasicAuth(q.Request.Value(q.Buf, "authorization"))
 	if !ok {
 		return Attempt{auth: a}
 	}
 	user := a.users.find(name)
-	return Attempt{auth: a, user: user, password: password, cached: a.users.remembers(user, password)}
+	return Attempt{auth: a, user: user, password: password, cached: a.users.matchesCache(user, password)}
 }
 
 // MayBlock reports whether Admit may have to run bcrypt or call an auth server.
@@ -186,7 +186,7 @@ func (t *Attempt) verifyPassword(p *exchange.Plan, client ratelimit.Client, now 
 		return false
 	}
 	// Another request may have cached the same password while this request waited.
-	if users.remembers(t.user, t.password) || users.check(t.user, t.password) {
+	if users.matchesCache(t.user, t.password) || users.checkBcrypt(t.user, t.password) {
 		return true
 	}
 	m.failures.Take(client, now)

@@ -16,51 +16,53 @@ import (
 )
 
 const (
-	// authWait is how long a request waits for the decision about it.
-	authWait = 10 * time.Second
-	// longestRefusal bounds the page that the visitor gets in place of the route.
-	longestRefusal = 1 << 20
+	// authTimeout limits a request to the auth server.
+	authTimeout = 10 * time.Second
+	// maxResponseBody limits the body of the auth server's response.
+	maxResponseBody = 1 << 20
 )
 
-// authServer is a program that decides about each request of a route, such as Authelia or oauth2-proxy: status 2xx
-// admits it, and the visitor gets every other response.
+// authServer implements forward authentication for one route.
 type authServer struct {
-	url    string
-	client *http.Client
-	copies []HeaderCopy
-	login  func(*exchange.Query, *exchange.Plan) // answers in place of status 401 (nil: nothing does)
+	url             string
+	client          *http.Client
+	copies          []HeaderCopy
+	redirectToLogin func(*exchange.Query, *exchange.Plan) // replaces a 401 response; may be nil
 }
 
-// HeaderCopy is a header of the decision that the servers of the route get.
+// HeaderCopy names a header of the auth server's response, and the request header in which the
+// backend receives its value.
 type HeaderCopy struct{ from, to string }
 
-// newAuthClient returns the client for all authServers of a Router.
+// newAuthClient returns the HTTP client that all authServers of a Manager share.
 func newAuthClient(dial func(ctx context.Context, addr string) (net.Conn, error)) *http.Client {
 	transport := &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second}
 	if dial != nil {
 		transport.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) }
 	}
 	return &http.Client{
-		Timeout:       authWait,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // they are for the visitor
+		Timeout: authTimeout,
+		// redirects are passed to the client
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport:     transport,
 	}
 }
 
-// IsURL reports whether auth= names a server, and no file.
+// IsURL reports whether the value of auth= is the URL of an auth server rather than a file name.
 func IsURL(v string) bool {
 	return strings.HasPrefix(v, "http://") || strings.HasPrefix(v, "https://")
 }
 
-// CheckURL returns what is wrong with the address of an authServer.
+// CheckURL returns an error if v is not a valid URL for an auth server.
 func CheckURL(v string) error {
 	if u, err := url.Parse(v); err != nil || u.Hostname() == "" || u.Fragment != "" || strings.ContainsAny(v, "{}<>$") {
-		return fmt.Errorf("%q is not the address of a server that decides about requests, such as http://10.0.0.5:9091/api/authz/forward-auth", v)
+		return fmt.Errorf("%q is not the URL of an auth server, such as http://10.0.0.5:9091/api/authz/forward-auth", v)
 	}
 	return nil
 }
 
-// ParseHeaderCopies parses "NAME,NAME>NEW-NAME".
+// ParseHeaderCopies parses the value of auth-copy=, a comma-separated list of NAME or
+// NAME>NEW-NAME.
 func ParseHeaderCopies(v string) (all []HeaderCopy, err error) {
 	for pair := range strings.SplitSeq(v, ",") {
 		c := HeaderCopy{from: pair, to: pair}
@@ -68,45 +70,48 @@ func ParseHeaderCopies(v string) (all []HeaderCopy, err error) {
 			c = HeaderCopy{from, to}
 		}
 		if _, err := http1.SetField(c.to, ""); err != nil || !http1.IsToken(c.from) {
-			return nil, fmt.Errorf("%q is not the name of a header, such as Remote-User, or X-Auth-Request-User>X-User to rename it", pair)
+			return nil, fmt.Errorf("%q is not a header name, such as Remote-User, or X-Auth-Request-User>X-User to rename it", pair)
 		}
 		all = append(all, c)
 	}
 	return all, nil
 }
 
-var errNoDecision = &http1.Error{Status: 502, Reason: "the server that decides about visitors does not answer"}
+var errAuthServer = &http1.Error{Status: 502, Reason: "no valid response from the auth server"}
 
-// admit reports whether the server admits the request. If not, p holds the answer.
+// admit asks the auth server whether the request may proceed. If it may not, p holds the response.
 func (a *authServer) admit(q *exchange.Query, p *exchange.Plan) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), authWait)
+	ctx, cancel := context.WithTimeout(context.Background(), authTimeout)
 	defer cancel()
-	resp, err := a.client.Do(a.question(ctx, q))
+	resp, err := a.client.Do(a.newSubrequest(ctx, q))
 	if err != nil {
-		p.Own = errNoDecision
+		p.Own = errAuthServer
 		return false
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode >= 200 && resp.StatusCode < 300 {
-		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, longestRefusal)) // so that the connection can be used again
-		a.told(resp.Header, p)
+		// drain the body so that the connection can be reused
+		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxResponseBody))
+		a.copyHeaders(resp.Header, p)
 		return true
 	}
-	if a.login != nil && resp.StatusCode == http.StatusUnauthorized {
-		a.login(q, p)
+	if a.redirectToLogin != nil && resp.StatusCode == http.StatusUnauthorized {
+		a.redirectToLogin(q, p)
 		return false
 	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, longestRefusal+1))
-	if err != nil || len(body) > longestRefusal || resp.StatusCode < 300 || http.StatusText(resp.StatusCode) == "" {
-		p.Own = errNoDecision
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBody+1))
+	if err != nil || len(body) > maxResponseBody || resp.StatusCode < 300 || http.StatusText(resp.StatusCode) == "" {
+		p.Own = errAuthServer
 		return false
 	}
-	p.File = exchange.File{Status: resp.StatusCode, Fields: fieldLines(resp.Header), Body: body, Size: int64(len(body)), All: int64(len(body))}
+	p.File = exchange.File{Status: resp.StatusCode, Fields: formatHeaders(resp.Header), Body: body, Size: int64(len(body)), All: int64(len(body))}
 	return false
 }
 
-// told passes on what a decision says about the visitor. The visitor's own headers of these names never count.
-func (a *authServer) told(h http.Header, p *exchange.Plan) {
+// copyHeaders adds the configured headers of the auth server's response h to the request, and
+// passes its cookies to the client. It always overwrites the client's own headers of the same
+// names, so that a client cannot forge an identity.
+func (a *authServer) copyHeaders(h http.Header, p *exchange.Plan) {
 	for _, c := range a.copies {
 		e, err := http1.SetField(c.to, strings.Join(h.Values(c.from), ","))
 		if err != nil {
@@ -121,19 +126,21 @@ func (a *authServer) told(h http.Header, p *exchange.Plan) {
 	}
 }
 
-// ofThisHop are fields that belong to a message or a connection, and those that the proxy writes itself.
-var ofThisHop = []string{
+// unforwardedHeaders are copied neither to the auth server nor from it to the client. They describe
+// one message or connection, or the proxy sets them itself.
+var unforwardedHeaders = []string{
 	"Connection", "Keep-Alive", "Proxy-Connection", "Te", "Trailer", "Transfer-Encoding", "Upgrade", "Content-Length", "Expect", "Host",
 	"Date", "X-Request-Id", "Accept-Ranges", "Range", "Http2-Settings",
 }
 
-// question returns the request about the request of q: with its headers, and without its body.
-func (a *authServer) question(ctx context.Context, q *exchange.Query) *http.Request {
-	req, _ := http.NewRequestWithContext(ctx, http.MethodGet, a.url, nil) // the address was checked
+// newSubrequest returns the request to the auth server. It carries the client's headers and
+// describes the original request in X-Forwarded-* and X-Original-* headers. It has no body.
+func (a *authServer) newSubrequest(ctx context.Context, q *exchange.Query) *http.Request {
+	req, _ := http.NewRequestWithContext(ctx, http.MethodGet, a.url, nil) // CheckURL has validated the URL
 	req.Host = string(q.Request.Host(q.Buf))
 	q.Request.Each(q.Buf, func(name, value []byte) bool {
 		key := http.CanonicalHeaderKey(string(name))
-		if !slices.Contains(ofThisHop, key) && !strings.HasPrefix(key, "X-Forwarded-") && !strings.HasPrefix(key, "X-Original-") && !strings.HasPrefix(key, "If-") {
+		if !slices.Contains(unforwardedHeaders, key) && !strings.HasPrefix(key, "X-Forwarded-") && !strings.HasPrefix(key, "X-Original-") && !strings.HasPrefix(key, "If-") {
 			req.Header.Add(key, string(value))
 		}
 		return true
@@ -153,10 +160,10 @@ func (a *authServer) question(ctx context.Context, q *exchange.Query) *http.Requ
 	return req
 }
 
-// fieldLines returns the headers of a refusal for the visitor.
-func fieldLines(h http.Header) (lines []byte) {
+// formatHeaders formats the headers of the auth server's response as header lines for the client.
+func formatHeaders(h http.Header) (lines []byte) {
 	for name, values := range h {
-		if slices.Contains(ofThisHop, name) || !http1.IsToken(name) {
+		if slices.Contains(unforwardedHeaders, name) || !http1.IsToken(name) {
 			continue
 		}
 		for _, v := range values {

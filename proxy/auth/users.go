@@ -19,128 +19,135 @@ import (
 	"pingd/proxy/tlscert"
 )
 
-// users are those who may use a route, as a file of htpasswd lists them. A check of a password
-// is slow on purpose, so the last right one of each user is remembered as a keyed hash.
-type users struct {
-	path  string
-	stamp stamp // of what was read
-	seen  stamp // at the last look
-	key   [sha256.Size]byte
-	list  atomic.Pointer[map[string]*user]
+// userFile holds the users of an htpasswd file. Only one goroutine may call reload. The other
+// methods are safe for concurrent use.
+type userFile struct {
+	path     string
+	loaded   fileStamp         // the version of the file that was loaded
+	lastSeen fileStamp         // the version that the previous call of reload saw
+	cacheKey [sha256.Size]byte // random key for cacheHash
+	byName   atomic.Pointer[map[string]*user]
 }
 
 // user is one line of the file.
 type user struct {
-	name  []byte
-	hash  []byte // bcrypt
-	right atomic.Pointer[[sha256.Size]byte]
+	name           []byte
+	hash           []byte                            // bcrypt
+	cachedPassword atomic.Pointer[[sha256.Size]byte] // cacheHash of the last correct password
 }
 
-// costliest is the highest cost that htpasswd offers: each step doubles the time of a check.
-const costliest = 17
+// maxBcryptCost is the highest cost that htpasswd offers. Each step doubles the time of a check.
+const maxBcryptCost = 17
 
-// openUsers reads the file at path. An error says what to type.
-func openUsers(path string) (*users, error) {
-	u := &users{path: path, stamp: stampOf(path)}
-	_, _ = rand.Read(u.key[:]) // never fails: crypto/rand ends the process instead
+// openUserFile loads the htpasswd file at path. It fails if the file has an invalid line or no
+// users.
+func openUserFile(path string) (*userFile, error) {
+	u := &userFile{path: path, loaded: stampOf(path)}
+	_, _ = rand.Read(u.cacheKey[:]) // never returns an error
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("%w; htpasswd -B -c %s NAME makes such a file", err, path)
+		return nil, fmt.Errorf("%w; create the file with: htpasswd -B -c %s NAME", err, path)
 	}
-	list, wrong := parseUsers(path, text)
-	if len(wrong) == 0 && len(list) == 0 {
-		wrong = []error{fmt.Errorf("%s has no users; htpasswd -B %[1]s NAME adds one", path)}
+	list, errs := parseUsers(path, text)
+	if len(errs) == 0 && len(list) == 0 {
+		errs = []error{fmt.Errorf("%s has no users; add one with: htpasswd -B %[1]s NAME", path)}
 	}
-	u.list.Store(&list)
-	return u, errors.Join(wrong...)
+	u.byName.Store(&list)
+	return u, errors.Join(errs...)
 }
 
-// lineEnds replaces those of other systems.
-var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+// newlineNormalizer converts Windows and classic Mac line endings.
+var newlineNormalizer = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// parseUsers returns the users of a file, and what is wrong with the other lines.
-func parseUsers(path string, text []byte) (list map[string]*user, wrong []error) {
+// parseUsers returns the valid users in the text of an htpasswd file, and an error for each invalid
+// line.
+func parseUsers(path string, text []byte) (list map[string]*user, errs []error) {
 	list = map[string]*user{}
 	plain, err := tlscert.Text(text)
 	if err != nil {
 		return list, []error{fmt.Errorf("%s: %w", path, err)}
 	}
 	n := 0
-	for line := range strings.Lines(lineEnds.Replace(plain)) {
+	for line := range strings.Lines(newlineNormalizer.Replace(plain)) {
 		n++
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		name, hash, ok := strings.Cut(line, ":")
 		hash, _, _ = strings.Cut(hash, ":") // a comment may follow
 		if !ok || name == "" || !http1.IsValue(name) {
-			wrong = append(wrong, fmt.Errorf("%s, line %d is not NAME:PASSWORD; htpasswd -B %[1]s NAME adds a user", path, n))
+			errs = append(errs, fmt.Errorf("%s, line %d is not NAME:PASSWORD; add users with: htpasswd -B %[1]s NAME", path, n))
 			continue
 		}
 		if err := checkHash(hash); err != nil {
-			wrong = append(wrong, fmt.Errorf("%s, line %d: the password of %s %w; htpasswd -B %[1]s %[3]s sets it anew", path, n, name, err))
+			errs = append(errs, fmt.Errorf("%s, line %d: the password of %s %w; set it again with: htpasswd -B %[1]s %[3]s", path, n, name, err))
 			continue
 		}
-		if list[name] == nil { // as for Apache and nginx, the first line of a name counts
+		if list[name] == nil { // as in Apache and nginx, the first line for a name wins
 			list[name] = &user{name: []byte(name), hash: []byte(hash)}
 		}
 	}
-	return list, wrong
+	return list, errs
 }
 
 var (
-	errNotBcrypt = errors.New("is not hashed with bcrypt")
-	errCostly    = fmt.Errorf("has a cost over %d, a check would take minutes", costliest)
+	errNotBcrypt   = errors.New("is not hashed with bcrypt")
+	errCostTooHigh = fmt.Errorf("has a cost over %d, so a check would take minutes", maxBcryptCost)
 )
 
 func checkHash(hash string) error {
-	if !strings.HasPrefix(hash, "$2a$") && !strings.HasPrefix(hash, "$2b$") && !strings.HasPrefix(hash, "$2y$") || len(hash) != 60 {
+	const bcryptHashLen = 60
+	hasBcryptPrefix := strings.HasPrefix(hash, "$2a$") || strings.HasPrefix(hash, "$2b$") || strings.HasPrefix(hash, "$2y$")
+	if !hasBcryptPrefix || len(hash) != bcryptHashLen {
 		return errNotBcrypt
 	}
 	switch cost, err := bcrypt.Cost([]byte(hash)); {
 	case err != nil:
 		return errNotBcrypt
-	case cost > costliest:
-		return errCostly
+	case cost > maxBcryptCost:
+		return errCostTooHigh
 	}
 	return nil
 }
 
-// reload reads the file again if it has changed, and is the same as at the last look: a program that is writing it
-// has emptied it first. Lines that cannot be used are logged; a file that cannot be read changes nothing.
-func (u *users) reload(log *slog.Logger) {
+// reload rereads the file if it has changed and has been stable since the previous call. The wait
+// is needed because programs truncate the file before they write it. Invalid lines are logged and
+// skipped. If the file cannot be read, the previous users stay valid.
+func (u *userFile) reload(log *slog.Logger) {
 	now := stampOf(u.path)
-	still := now == u.seen
-	u.seen = now
-	if now == u.stamp || !still {
+	stable := now == u.lastSeen
+	u.lastSeen = now
+	if now == u.loaded || !stable {
 		return
 	}
 	text, err := os.ReadFile(u.path)
 	if stampOf(u.path) != now {
 		return
 	}
-	u.stamp = now
+	u.loaded = now
 	if err != nil {
-		log.Error("could not read the users of a route; the previous ones stay", "err", err)
+		log.Error("could not reload the htpasswd file; keeping the previous users", "err", err)
 		return
 	}
-	list, wrong := parseUsers(u.path, text)
-	for _, err := range wrong {
-		log.Error("ignored a user of a route", "err", err)
+	list, errs := parseUsers(u.path, text)
+	for _, err := range errs {
+		log.Error("ignored an invalid line in the htpasswd file", "err", err)
 	}
-	for name, old := range *u.list.Load() {
+	// Keep the cached passwords of the users whose hashes are unchanged.
+	for name, old := range *u.byName.Load() {
 		if same := list[name]; same != nil && bytes.Equal(same.hash, old.hash) {
 			list[name] = old
 		}
 	}
-	u.list.Store(&list)
-	log.Info("read the users of a route", "file", u.path, "users", len(list))
+	u.byName.Store(&list)
+	log.Info("reloaded the htpasswd file", "file", u.path, "users", len(list))
 }
 
-// find returns the user of a name. For an unknown one it returns a nameless user whose password costs
-// as much to check, so that the time does not tell which names exist.
-func (u *users) find(name []byte) *user {
-	list := *u.list.Load()
+// find returns the user with the given name. For an unknown name it returns a nameless user whose
+// password takes as long to check, so that response times do not reveal which names exist.
+func (u *userFile) find(name []byte) *user {
+	list := *u.byName.Load()
 	if found := list[string(name)]; found != nil {
 		return found
 	}
@@ -150,34 +157,37 @@ func (u *users) find(name []byte) *user {
 	return new(user)
 }
 
-// remembers reports whether password was the user's when it was checked last.
-func (u *users) remembers(who *user, password []byte) bool {
-	right := who.right.Load()
-	if right == nil {
+// matchesCache reports whether password is the last password that checkBcrypt accepted for the
+// user.
+func (u *userFile) matchesCache(who *user, password []byte) bool {
+	cached := who.cachedPassword.Load()
+	if cached == nil {
 		return false
 	}
-	sum := u.sum(password)
-	return subtle.ConstantTimeCompare(sum[:], right[:]) == 1
+	sum := u.cacheHash(password)
+	return subtle.ConstantTimeCompare(sum[:], cached[:]) == 1
 }
 
-func (u *users) sum(password []byte) [sha256.Size]byte {
-	return sha256.Sum256(append(append(make([]byte, 0, 128), u.key[:]...), password...))
+// cacheHash returns a fast keyed hash of password, so that the cache holds no passwords in the
+// clear.
+func (u *userFile) cacheHash(password []byte) [sha256.Size]byte {
+	return sha256.Sum256(append(append(make([]byte, 0, 128), u.cacheKey[:]...), password...))
 }
 
-// check compares password with the user's. It takes long.
-func (u *users) check(who *user, password []byte) bool {
+// checkBcrypt reports whether password is correct, and caches it if so. It is slow.
+func (u *userFile) checkBcrypt(who *user, password []byte) bool {
 	if bcrypt.CompareHashAndPassword(who.hash, password) != nil || who.name == nil {
 		return false
 	}
-	sum := u.sum(password)
-	who.right.Store(&sum)
+	sum := u.cacheHash(password)
+	who.cachedPassword.Store(&sum)
 	return true
 }
 
-// credentials returns name and password of an Authorization field, ok=false if it has none of the
-// basic scheme (RFC 7617).
-func credentials(field []byte) (name, password []byte, ok bool) {
-	scheme, rest, _ := bytes.Cut(field, []byte(" "))
+// parseBasicAuth returns the user name and password in an Authorization header. ok is false if the
+// header is not valid for the Basic scheme (RFC 7617).
+func parseBasicAuth(header []byte) (name, password []byte, ok bool) {
+	scheme, rest, _ := bytes.Cut(header, []byte(" "))
 	if !bytes.EqualFold(scheme, []byte("basic")) {
 		return nil, nil, false
 	}
@@ -188,12 +198,12 @@ func credentials(field []byte) (name, password []byte, ok bool) {
 	return bytes.Cut(text, []byte(":"))
 }
 
-// stamp changes with a file.
-type stamp struct{ modified, size int64 }
+// fileStamp identifies a version of a file. It is zero if the file does not exist.
+type fileStamp struct{ modified, size int64 }
 
-func stampOf(file string) (s stamp) {
+func stampOf(file string) (s fileStamp) {
 	if info, err := os.Stat(file); err == nil {
-		s = stamp{info.ModTime().UnixNano(), info.Size()}
+		s = fileStamp{info.ModTime().UnixNano(), info.Size()}
 	}
 	return s
 }

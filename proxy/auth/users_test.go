@@ -30,7 +30,7 @@ func TestParseUsers(t *testing.T) {
 		t.Errorf("%v, %v", list, wrong)
 	}
 	for text, want := range map[string]string{
-		"anna:$apr1$abc$def":        "f, line 1: the password of anna is not hashed with bcrypt; htpasswd -B f anna sets it anew",
+		"anna:$apr1$abc$def":        "f, line 1: the password of anna is not hashed with bcrypt; set it again with: htpasswd -B f anna",
 		"\nbob:secret":              "line 2: the password of bob",
 		"bob:{SHA}W6ph5Mm5Pz8=":     "not hashed with bcrypt",
 		"bob:$2y$05$short":          "not hashed with bcrypt",
@@ -60,14 +60,14 @@ func TestHalfWrittenUsers(t *testing.T) {
 		}
 	}
 	write("anna")
-	u, err := openUsers(file)
+	u, err := openUserFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	look := func(want ...string) {
 		t.Helper()
 		u.reload(slog.New(slog.DiscardHandler))
-		if got := slices.Sorted(maps.Keys(*u.list.Load())); !slices.Equal(got, want) {
+		if got := slices.Sorted(maps.Keys(*u.byName.Load())); !slices.Equal(got, want) {
 			t.Errorf("users %q, want %q", got, want)
 		}
 	}
@@ -84,10 +84,10 @@ func TestHalfWrittenUsers(t *testing.T) {
 func FuzzCredentials(f *testing.F) {
 	f.Add("Basic YW5uYTp4", "anna:$2y$05$abc")
 	f.Fuzz(func(t *testing.T, field, file string) {
-		name, password, ok := credentials([]byte(field))
+		name, password, ok := parseBasicAuth([]byte(field))
 		if ok {
 			again := "Basic " + base64.StdEncoding.EncodeToString([]byte(string(name)+":"+string(password)))
-			if n, p, _ := credentials([]byte(again)); string(n) != string(name) || string(p) != string(password) || strings.Contains(string(name), ":") {
+			if n, p, _ := parseBasicAuth([]byte(again)); string(n) != string(name) || string(p) != string(password) || strings.Contains(string(name), ":") {
 				t.Fatalf("%q: %q, %q", field, name, password)
 			}
 		}

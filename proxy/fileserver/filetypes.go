@@ -9,8 +9,8 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// fileTypes are the content types of common files by extension. Those with a + before the extension
-// are worth compressing.
+// fileTypes maps common file extensions, without the dot, to their content types. In the table
+// below, a + marks the extensions of files that are worth compressing.
 var fileTypes = map[string]fileType{}
 
 type fileType struct {
@@ -19,7 +19,7 @@ type fileType struct {
 }
 
 func init() {
-	for kind, list := range map[string]string{
+	for contentType, extensions := range map[string]string{
 		"text/html; charset=utf-8":       "+html +htm",
 		"text/css; charset=utf-8":        "+css",
 		"text/javascript; charset=utf-8": "+js +mjs",
@@ -72,54 +72,62 @@ func init() {
 		"application/vnd.openxmlformats-officedocument.spreadsheetml.sheet":         "xlsx",
 		"application/vnd.openxmlformats-officedocument.presentationml.presentation": "pptx",
 	} {
-		for ext := range strings.FieldsSeq(list) {
+		for ext := range strings.FieldsSeq(extensions) {
 			bare, compressible := strings.CutPrefix(ext, "+")
-			fileTypes[bare] = fileType{kind, compressible}
+			fileTypes[bare] = fileType{contentType, compressible}
 		}
 	}
 }
 
-// typeOf returns the content type of a file, and whether it is worth compressing. Unknown types are
-// those of the system.
-func typeOf(name string) (kind string, compressible bool) {
+// contentTypeOf returns the content type of a file and whether the file is worth compressing. For
+// extensions that are not in fileTypes, it consults the system's MIME table.
+func contentTypeOf(name string) (contentType string, compressible bool) {
 	ext := strings.ToLower(name[strings.LastIndexByte(name, '.')+1:])
 	if t, ok := fileTypes[ext]; ok {
 		return t.name, t.compressible
 	}
-	if kind = mime.TypeByExtension("." + ext); kind == "" {
-		kind = "application/octet-stream"
+	contentType = mime.TypeByExtension("." + ext)
+	if contentType == "" {
+		contentType = "application/octet-stream"
 	}
-	return kind, strings.HasPrefix(kind, "text/")
+	return contentType, strings.HasPrefix(contentType, "text/")
 }
 
-// isAsset reports whether a path looks like a part of a page: a missing one must not become a page.
+// isAsset reports whether name has a known extension other than HTML, such as .js or .png. A
+// missing asset must not be replaced by the fallback page.
 func isAsset(name string) bool {
 	dot := strings.LastIndexByte(name, '.')
 	t, known := fileTypes[strings.ToLower(name[dot+1:])]
 	return dot > strings.LastIndexByte(name, '/') && known && !strings.HasPrefix(t.name, "text/html")
 }
 
-// codings is a set of content codings.
-type codings uint8
+// codingSet is a bit set of content codings.
+type codingSet uint8
 
-// contentCodings are the codings of files beside others, the best first.
+// contentCodings lists the supported content codings, with the best compression first.
 var contentCodings = []struct {
-	name, end string
-	bit       codings
+	name      string // in Accept-Encoding and Content-Encoding
+	extension string // of a precompressed file
+	bit       codingSet
 	coding    compress.Coding
-}{{"br", ".br", 1, compress.Brotli}, {"zstd", ".zst", 2, compress.Zstd}, {"gzip", ".gz", 4, compress.Gzip}}
+}{
+	{name: "br", extension: ".br", bit: 1 << 0, coding: compress.Brotli},
+	{name: "zstd", extension: ".zst", bit: 1 << 1, coding: compress.Zstd},
+	{name: "gzip", extension: ".gz", bit: 1 << 2, coding: compress.Gzip},
+}
 
-// acceptedCodings returns the codings that the client accepts for path.
-func acceptedCodings(q *exchange.Query, path []byte) (all codings) {
+// acceptedCodings returns the codings that the client accepts. It returns the empty set for file
+// types that are never compressed, so that such files have only one cache entry.
+func acceptedCodings(q *exchange.Query, path []byte) (all codingSet) {
 	last := path[bytes.LastIndexByte(path, '/')+1:]
 	if t, known := fileTypes[string(last[bytes.LastIndexByte(last, '.')+1:])]; known && !t.compressible {
 		return 0
 	}
 	rest := q.Request.Value(q.Buf, "accept-encoding")
 	for more := len(rest) > 0; more; {
-		var one []byte
-		one, rest, more = bytes.Cut(rest, []byte(","))
-		name, weight, _ := bytes.Cut(one, []byte(";"))
+		var item []byte
+		item, rest, more = bytes.Cut(rest, []byte(","))
+		name, weight, _ := bytes.Cut(item, []byte(";"))
 		weight = bytes.TrimSpace(weight)
 		if bytes.HasPrefix(weight, []byte("q=0")) && len(bytes.Trim(weight[3:], ".0")) == 0 {
 			continue

@@ -14,8 +14,8 @@ import (
 	"strings"
 )
 
-// mostListed bounds the entries of a directory that its page names.
-const mostListed = 10_000
+// maxListedEntries limits the number of entries in a directory listing.
+const maxListedEntries = 10_000
 
 const listingHead = `<!doctype html>
 <html><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>Files</title>
@@ -23,32 +23,36 @@ const listingHead = `<!doctype html>
 <body><table>
 `
 
-// list returns a page with links to what is in a directory and can be requested; nil if it cannot be read.
-func (f *Server) list(dir string) []byte {
-	d, err := f.root.Load().Open(dir)
+// renderListing returns an HTML page that links to the entries of dir that clients may request,
+// with directories first. It returns nil if dir cannot be read.
+func (s *Server) renderListing(dir string) []byte {
+	d, err := s.root.Load().Open(dir)
 	if err != nil {
 		return nil
 	}
-	entries, err := d.ReadDir(mostListed + 1)
+	entries, err := d.ReadDir(maxListedEntries + 1)
 	_ = d.Close()
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil
 	}
-	more := len(entries) > mostListed
+	truncated := len(entries) > maxListedEntries
 	var all []fs.FileInfo
-	for _, e := range entries[:min(len(entries), mostListed)] {
-		if info := f.listed(dir, e.Name()); info != nil {
+	for _, e := range entries[:min(len(entries), maxListedEntries)] {
+		if info := s.statIfServable(dir, e.Name()); info != nil {
 			all = append(all, info)
 		}
 	}
 	slices.SortFunc(all, func(a, b fs.FileInfo) int {
 		if a.IsDir() != b.IsDir() {
-			return map[bool]int{true: -1, false: 1}[a.IsDir()]
+			if a.IsDir() {
+				return -1
+			}
+			return 1
 		}
 		return cmp.Or(strings.Compare(strings.ToLower(a.Name()), strings.ToLower(b.Name())), strings.Compare(a.Name(), b.Name()))
 	})
 	b := bytes.NewBufferString(listingHead)
-	if dir != "." || f.cut > 0 {
+	if dir != "." || s.prefixLen > 0 {
 		b.WriteString("<tr><td><a href=\"../\">../</a></td></tr>\n")
 	}
 	for _, info := range all {
@@ -61,20 +65,21 @@ func (f *Server) list(dir string) []byte {
 			html.EscapeString(strings.ToValidUTF8(name, "?")), size, info.ModTime().UTC().Format("2006-01-02 15:04"))
 	}
 	b.WriteString("</table>\n")
-	if more {
-		fmt.Fprintf(b, "<p>There are more than these %d.</p>\n", mostListed)
+	if truncated {
+		fmt.Fprintf(b, "<p>Only %d entries are shown.</p>\n", maxListedEntries)
 	}
 	b.WriteString("</body></html>\n")
 	return b.Bytes()
 }
 
-// listed describes an entry of a directory under its own name; nil if a request for it would find nothing.
-func (f *Server) listed(dir, name string) fs.FileInfo {
-	if strings.HasPrefix(name, ".") || strings.Contains(name, `\`) || f.IsScript(name) {
+// statIfServable returns information about an entry of dir, or nil if the Server would refuse to
+// serve the entry.
+func (s *Server) statIfServable(dir, name string) fs.FileInfo {
+	if strings.HasPrefix(name, ".") || strings.Contains(name, `\`) || s.IsScript(name) {
 		return nil
 	}
-	info, err := f.stat(urlpath.Join(dir, name))
-	if err != nil || !info.IsDir() && !info.Mode().IsRegular() {
+	info, err := s.stat(urlpath.Join(dir, name))
+	if err != nil || (!info.IsDir() && !info.Mode().IsRegular()) {
 		return nil
 	}
 	return info

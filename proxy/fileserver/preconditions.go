@@ -10,40 +10,40 @@ import (
 	"pingd/proxy/http1"
 )
 
-// answer sets what the request gets of a file: all of it, a part, or nothing because the client has
-// it (RFC 9110 sections 13 and 14).
-func (e *found) answer(q *exchange.Query, r *exchange.File) {
-	*r = exchange.File{Status: http.StatusOK, Fields: e.fields, Size: e.size, All: e.size}
-	field := func(name string) string { return string(q.Request.Value(q.Buf, name)) }
-	if tags := field("if-match"); tags != "" {
-		if !matches(tags, e.tag, false) {
+// prepareResponse evaluates the conditional and Range headers of the request (RFC 9110 sections 13
+// and 14). It sets the status and headers in r, and the part of the file to send.
+func (e *entry) prepareResponse(q *exchange.Query, r *exchange.File) {
+	*r = exchange.File{Status: http.StatusOK, Fields: e.headers, Size: e.size, All: e.size}
+	header := func(name string) string { return string(q.Request.Value(q.Buf, name)) }
+	if tags := header("if-match"); tags != "" {
+		if !matchesETag(tags, e.etag, false) {
 			r.Status, r.Size = http.StatusPreconditionFailed, 0
 			return
 		}
-	} else if t, err := http.ParseTime(field("if-unmodified-since")); err == nil && e.changedSince(t) {
+	} else if t, err := http.ParseTime(header("if-unmodified-since")); err == nil && e.changedSince(t) {
 		r.Status, r.Size = http.StatusPreconditionFailed, 0
 		return
 	}
-	if tags := field("if-none-match"); tags != "" {
-		if matches(tags, e.tag, true) {
+	if tags := header("if-none-match"); tags != "" {
+		if matchesETag(tags, e.etag, true) {
 			r.Status, r.Size = http.StatusNotModified, 0
 			return
 		}
-	} else if since := field("if-modified-since"); since != "" {
-		if t, err := http.ParseTime(since); since == e.since || err == nil && !e.changedSince(t) {
+	} else if since := header("if-modified-since"); since != "" {
+		if t, err := http.ParseTime(since); since == e.lastModified || (err == nil && !e.changedSince(t)) {
 			r.Status, r.Size = http.StatusNotModified, 0
 			return
 		}
 	}
-	wanted := field("range")
-	if wanted == "" || q.Request.Method != http1.GET {
+	rangeHeader := header("range")
+	if rangeHeader == "" || q.Request.Method != http1.GET {
 		return
 	}
-	if still := field("if-range"); still != "" && still != e.tag && still != e.since {
+	if ifRange := header("if-range"); ifRange != "" && ifRange != e.etag && ifRange != e.lastModified {
 		return
 	}
-	switch from, to, ok := part(wanted, e.size); {
-	case !ok:
+	switch from, to, ok := parseRange(rangeHeader, e.size); {
+	case !ok: // ignore the header and send the entire file
 	case from >= e.size:
 		r.Status, r.Size = http.StatusRequestedRangeNotSatisfiable, 0
 	default:
@@ -51,31 +51,34 @@ func (e *found) answer(q *exchange.Query, r *exchange.File) {
 	}
 }
 
-// changedSince compares with the precision of HTTP.
-func (e *found) changedSince(t time.Time) bool {
+// changedSince reports whether the file was modified after t. HTTP dates have a precision of one
+// second.
+func (e *entry) changedSince(t time.Time) bool {
 	return e.modified.Truncate(time.Second).After(t)
 }
 
-// matches reports whether a list of entity tags has tag, or is "*".
-func matches(list, tag string, weak bool) bool {
+// matchesETag reports whether a list of entity tags contains tag or is "*". If weak is true, weak
+// tags match as well.
+func matchesETag(list, tag string, weak bool) bool {
 	if strings.TrimSpace(list) == "*" {
 		return true
 	}
-	for one := range strings.SplitSeq(list, ",") {
-		one = strings.TrimSpace(one)
+	for candidate := range strings.SplitSeq(list, ",") {
+		candidate = strings.TrimSpace(candidate)
 		if weak {
-			one = strings.TrimPrefix(one, "W/")
+			candidate = strings.TrimPrefix(candidate, "W/")
 		}
-		if one == tag {
+		if candidate == tag {
 			return true
 		}
 	}
 	return false
 }
 
-// part parses a Range of one part: bytes from up to to. A from of at least size cannot be satisfied.
-// ok is false for anything else, such as several parts, which gets the whole file.
-func part(text string, size int64) (from, to int64, ok bool) {
+// parseRange parses a Range header with a single byte range, for a file of the given size. It
+// returns the half-open interval [from, to). If from >= size, the range is not satisfiable. ok is
+// false for any other header, including one with several ranges.
+func parseRange(text string, size int64) (from, to int64, ok bool) {
 	text, ok = strings.CutPrefix(text, "bytes=")
 	first, last, dash := strings.Cut(strings.TrimSpace(text), "-")
 	if !ok || !dash || first+last == "" || strings.Trim(first+last, "0123456789") != "" {
@@ -88,7 +91,7 @@ func part(text string, size int64) (from, to int64, ok bool) {
 		}
 		return n
 	}
-	if first == "" { // the last bytes
+	if first == "" { // a suffix range, such as bytes=-500
 		n := min(number(last), size)
 		if n == 0 {
 			return size, size, true

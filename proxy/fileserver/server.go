@@ -29,23 +29,25 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// Config serves the files of a directory. A request without a file goes to the servers of its route.
+// Config configures the static files of a route.
 type Config struct {
-	// Dir is the directory.
+	// Dir is the directory to serve.
 	Dir string
-	// Fallback is the path of the file for requests without one (empty: none), for applications
-	// whose pages are made in the browser.
+	// Fallback, if not empty, is the path of the file that is sent when the requested file does not
+	// exist. Single-page applications use /index.html.
 	Fallback string
-	// Whole looks for the whole path in Dir, not for what follows that of the route.
-	Whole bool
-	// Listing shows what is in directories without a page.
+	// FullPath looks up the entire request path in Dir, like nginx's root. Otherwise the route's
+	// path prefix is removed first, like nginx's alias.
+	FullPath bool
+	// Listing enables listings of directories that have no index.html.
 	Listing bool
-	// Index is the script that a directory may have in place of a page, such as index.php (empty: there are no
-	// scripts). The servers of the route run it, and no file with its extension is sent.
-	Index string
+	// IndexScript, if not empty, is the name of a directory's default script, such as index.php.
+	// Requests for such a directory, and for any file with the same extension, are left to the
+	// route's backends.
+	IndexScript string
 }
 
-// Check returns what is wrong with the directory.
+// Check returns an error if the directory or the fallback file cannot be opened. f may be nil.
 func (f *Config) Check() error {
 	if f == nil {
 		return nil
@@ -55,146 +57,156 @@ func (f *Config) Check() error {
 }
 
 const (
-	// index is the file for a directory.
-	index = "index.html"
-	// small is the largest file that is kept in memory, so that event loops can send it.
-	small = 64 << 10
-	// mostKept bounds the answers that are kept for one route, mostBytes their files.
-	mostKept  = 4096
-	mostBytes = 16 << 20
-	// Texts of leastPacked to mostPacked bytes are compressed for clients that accept it.
-	leastPacked, mostPacked = 1 << 10, 2 << 20
-	// fresh is how long a kept answer counts after its last check, unused how long it is kept
-	// without a request.
-	fresh  = 3 * time.Second
-	unused = time.Minute
+	// indexPage is the file that is sent for a directory.
+	indexPage = "index.html"
+	// maxInlineSize is the size of the largest uncompressed file whose contents are cached.
+	maxInlineSize = 64 << 10
+	// maxCacheEntries and maxCacheBytes limit the cache of one Server.
+	maxCacheEntries = 4096
+	maxCacheBytes   = 16 << 20
+	// Files from minCompressSize to maxCompressSize bytes are compressed if their type is suitable.
+	minCompressSize, maxCompressSize = 1 << 10, 2 << 20
+	// validFor is how long a cache entry may be used after it was last validated. idleExpiry is how
+	// long an entry stays in the cache without being used.
+	validFor   = 3 * time.Second
+	idleExpiry = time.Minute
 )
 
-// Server is a Config at work. Looking for a file may block, so event loops use only answers that are
-// kept; run checks those that are in use once a second.
+// Server serves the static files of one route. It is safe for concurrent use.
 type Server struct {
 	*Config
-	cut  int // length of the route's path
-	root atomic.Pointer[os.Root]
+	prefixLen int // number of bytes to remove from the front of request paths
+	root      atomic.Pointer[os.Root]
 
-	mu    sync.RWMutex
-	kept  map[string]*found // by path as received, and accepted codings
-	bytes int64             // of files in kept
-	looks singleflight.Group
+	mu sync.RWMutex // protects cache and cachedBytes
+	// The key of cache is the undecoded path followed by one byte, the client's codingSet.
+	cache       map[string]*entry
+	cachedBytes int64 // total size of the bodies in cache
+
+	lookups singleflight.Group // merges concurrent lookups of one key
 }
 
-// found is what there is for a path.
-type found struct {
-	name     string      // of the file; empty: there is none
-	redirect bool        // it is a directory whose path needs a slash at its end
-	modified time.Time   // of the file without coding
-	info     fs.FileInfo // of the file that is sent
-	kind     string      // its content type
-	coding   string      // its content coding (empty: none)
-	varies   bool        // other clients may get another coding
-	size     int64
-	tag      string
-	since    string // Last-Modified
-	fields   []byte
-	body     []byte // nil: too large, or not read
-	rushed   bool   // it was not compressed because too much was at the same time
-	listing  bool   // name is a directory, whose entries are the answer
+// entry is the result of looking up a path for a client with a given set of codings. Once it is in
+// the cache, only its atomic fields change.
+type entry struct {
+	name     string // file to send, relative to the root; empty if there is none
+	redirect bool   // the path names a directory but lacks the trailing slash
+	listing  bool   // name is a directory, and body is its listing
 
-	checked atomic.Int64 // exchange.Query.Now
-	used    atomic.Int64
+	info               fs.FileInfo // describes name, which may be a precompressed file
+	modified           time.Time   // modification time of the uncompressed file
+	contentType        string
+	coding             string // value of Content-Encoding, or empty
+	compressible       bool   // other clients may receive another coding
+	compressionSkipped bool   // body is uncompressed only because all compressors were busy
+
+	size         int64  // length of the response body
+	body         []byte // nil if the file must be read for each request
+	etag         string
+	lastModified string // value of Last-Modified; empty for a listing
+	headers      []byte // response header lines
+
+	// These times are on the clock of exchange.Query.Now.
+	validatedAt atomic.Int64
+	usedAt      atomic.Int64
 }
 
-// Open opens the directory of f for a route whose path has cut bytes.
-func Open(f *Config, cut int) (*Server, error) {
-	if f.Whole {
-		cut = 0
+// Open returns a Server for a route whose path prefix is prefixLen bytes long.
+func Open(cfg *Config, prefixLen int) (*Server, error) {
+	if cfg.FullPath {
+		prefixLen = 0
 	}
-	w := &Server{Config: f, cut: cut, kept: map[string]*found{}}
-	if err := w.open(); err != nil {
+	server := &Server{Config: cfg, prefixLen: prefixLen, cache: map[string]*entry{}}
+	if err := server.openRoot(); err != nil {
 		return nil, err
 	}
-	if f.Fallback != "" && w.look(f.Fallback, 0).name == "" {
-		return nil, fmt.Errorf("%s has no file %s", f.Dir, f.Fallback)
+	if cfg.Fallback != "" && server.lookup(cfg.Fallback, 0).name == "" {
+		return nil, fmt.Errorf("%s does not contain the fallback file %s", cfg.Dir, cfg.Fallback)
 	}
-	return w, nil
+	return server, nil
 }
 
-func (f *Server) open() error {
-	root, err := os.OpenRoot(f.Dir)
+func (s *Server) openRoot() error {
+	root, err := os.OpenRoot(s.Dir)
 	if err != nil {
-		return fmt.Errorf("%w; files=/srv/www names a directory", err)
+		return fmt.Errorf("%w; specify a directory, such as files=/srv/www", err)
 	}
-	f.root.Store(root) // the previous one is closed once it is unused
+	s.root.Store(root) // the garbage collector closes the previous root
 	return nil
 }
 
-// Run keeps f up to date until ctx ends. Each has a goroutine: a file system may not answer.
-func (f *Server) Run(ctx context.Context, log *slog.Logger) {
+// Run revalidates the cache once a second until ctx is done. Run each Server in its own goroutine,
+// so that a hung file system does not affect other routes.
+func (s *Server) Run(ctx context.Context, log *slog.Logger) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			f.reload(log, time.Duration(rawconn.Now()))
+			s.revalidate(log, time.Duration(rawconn.Now()))
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// reload follows the directory if its name has got another one, and checks what is in use.
-func (f *Server) reload(log *slog.Logger, now time.Duration) {
-	here, err := f.root.Load().Stat(".")
-	there, err2 := os.Stat(f.Dir)
-	if err2 == nil && (err != nil || !os.SameFile(here, there)) {
-		if err := f.open(); err != nil {
-			log.Error("could not open the files of a route; the previous ones stay", "err", err)
+// revalidate reopens the root if Dir now names another directory, as it does after a deployment
+// switches a symbolic link. It then evicts idle entries, and compares the entries that were used
+// since their last validation with the file system.
+func (s *Server) revalidate(log *slog.Logger, now time.Duration) {
+	opened, err := s.root.Load().Stat(".")
+	current, err2 := os.Stat(s.Dir)
+	if err2 == nil && (err != nil || !os.SameFile(opened, current)) {
+		if err := s.openRoot(); err != nil {
+			log.Error("could not reopen the directory of a route; serving the previous directory", "err", err)
 		}
 	}
-	f.mu.RLock()
-	keys := make([]string, 0, len(f.kept))
-	for key := range f.kept {
+	s.mu.RLock()
+	keys := make([]string, 0, len(s.cache))
+	for key := range s.cache {
 		keys = append(keys, key)
 	}
-	f.mu.RUnlock()
+	s.mu.RUnlock()
 	for _, key := range keys {
-		f.mu.RLock()
-		old := f.kept[key]
-		f.mu.RUnlock()
+		s.mu.RLock()
+		old := s.cache[key]
+		s.mu.RUnlock()
 		if old == nil {
 			continue
 		}
-		switch used := time.Duration(old.used.Load()); {
-		case now-used > unused:
-			f.keep(key, nil)
-		case used > time.Duration(old.checked.Load()):
-			again := f.look(key[:len(key)-1], codings(key[len(key)-1]))
-			if again.redirect == old.redirect && again.same(old) && !old.rushed && !old.listing {
-				old.checked.Store(int64(now))
+		switch used := time.Duration(old.usedAt.Load()); {
+		case now-used > idleExpiry:
+			s.setCached(key, nil)
+		case used > time.Duration(old.validatedAt.Load()):
+			fresh := s.lookup(key[:len(key)-1], codingSet(key[len(key)-1]))
+			if fresh.redirect == old.redirect && fresh.sameFile(old) && !old.compressionSkipped && !old.listing {
+				old.validatedAt.Store(int64(now))
 				continue
 			}
-			f.keep(key, nil)
+			s.setCached(key, nil)
 		}
 	}
 }
 
-// keep replaces what is kept for a path; nil: nothing.
-func (f *Server) keep(key string, e *found) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if old := f.kept[key]; old != nil {
-		f.bytes -= int64(len(old.body))
-		delete(f.kept, key)
+// setCached replaces the cache entry for key with e. If e is nil or the cache is full, it only
+// removes the old entry.
+func (s *Server) setCached(key string, e *entry) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if old := s.cache[key]; old != nil {
+		s.cachedBytes -= int64(len(old.body))
+		delete(s.cache, key)
 	}
-	if e != nil && len(f.kept) < mostKept && f.bytes+int64(len(e.body)) <= mostBytes {
-		f.kept[key] = e
-		f.bytes += int64(len(e.body))
+	if e != nil && len(s.cache) < maxCacheEntries && s.cachedBytes+int64(len(e.body)) <= maxCacheBytes {
+		s.cache[key] = e
+		s.cachedBytes += int64(len(e.body))
 	}
 }
 
-// name returns the file name that a path stands for, ok=false if no file may have it: outside the
-// directory, or hidden by a dot.
-func (f *Server) name(path string) (name string, ok bool) {
+// fileName converts a request path to a file name relative to the root. ok is false if the path is
+// malformed or has a segment that begins with a dot. That excludes both ".." and hidden files. A
+// leading .well-known is allowed.
+func (s *Server) fileName(path string) (name string, ok bool) {
 	name, err := url.PathUnescape(path)
 	if err != nil || strings.ContainsAny(name, "\x00\\") {
 		return "", false
@@ -207,162 +219,169 @@ func (f *Server) name(path string) (name string, ok bool) {
 	return strings.Trim(urlpath.Clean(name), "/"), true
 }
 
-// look finds the file for a path. It may block.
-func (f *Server) look(path string, accepted codings) *found {
-	e := &found{}
-	name, ok := f.name(path)
+// lookup determines what to send for a path, without reading any file. It may block.
+func (s *Server) lookup(path string, accepted codingSet) *entry {
+	e := &entry{}
+	name, ok := s.fileName(path)
 	if !ok {
 		return e
 	}
-	if f.IsScript(name) {
+	if s.IsScript(name) {
 		return e
 	}
-	info, err := f.stat(name)
-	scripted := err == nil && info.IsDir() && f.Index != "" && f.exists(urlpath.Join(name, f.Index))
+	info, err := s.stat(name)
+	hasIndexScript := err == nil && info.IsDir() && s.IndexScript != "" && s.exists(urlpath.Join(name, s.IndexScript))
 	switch {
-	case err == nil && info.IsDir() && f.cut+len(path) > 0 && !strings.HasSuffix(path, "/"):
-		e.redirect = scripted || f.Listing || f.exists(urlpath.Join(name, index))
+	case err == nil && info.IsDir() && s.prefixLen+len(path) > 0 && !strings.HasSuffix(path, "/"):
+		e.redirect = hasIndexScript || s.Listing || s.exists(urlpath.Join(name, indexPage))
 		if e.redirect {
 			return e
 		}
-	case scripted:
+	case hasIndexScript:
 		return e
-	case err == nil && info.IsDir() && f.Listing && !f.exists(urlpath.Join(name, index)):
+	case err == nil && info.IsDir() && s.Listing && !s.exists(urlpath.Join(name, indexPage)):
 		e.name, e.info, e.listing = cmp.Or(name, "."), info, true
 		return e
 	case err == nil && info.IsDir():
-		name = urlpath.Join(name, index)
-		info, err = f.stat(name)
+		name = urlpath.Join(name, indexPage)
+		info, err = s.stat(name)
 	case err == nil && strings.HasSuffix(path, "/"):
 		err = fs.ErrNotExist
 	}
-	if (err != nil || !info.Mode().IsRegular()) && f.Fallback != "" && !isAsset(name) {
-		name = strings.Trim(f.Fallback, "/")
-		info, err = f.stat(name)
+	if (err != nil || !info.Mode().IsRegular()) && s.Fallback != "" && !isAsset(name) {
+		name = strings.Trim(s.Fallback, "/")
+		info, err = s.stat(name)
 	}
 	if err != nil || !info.Mode().IsRegular() {
 		return e
 	}
-	e.choose(f, name, info, accepted)
+	e.selectVariant(s, name, info, accepted)
 	return e
 }
 
-func (f *Server) stat(name string) (fs.FileInfo, error) {
+func (s *Server) stat(name string) (fs.FileInfo, error) {
 	if name == "" {
 		name = "."
 	}
-	return f.root.Load().Stat(name)
+	return s.root.Load().Stat(name)
 }
 
-func (f *Server) exists(name string) bool {
-	_, err := f.stat(name)
+func (s *Server) exists(name string) bool {
+	_, err := s.stat(name)
 	return err == nil
 }
 
-// older is how much older than its file a compressed one may be: copying sets times anew.
-const older = 10 * time.Second
+// precompressedSlack is how much older than the original a precompressed file may be before it
+// counts as outdated. Copying a site gives the files new times in arbitrary order.
+const precompressedSlack = 10 * time.Second
 
-// same reports whether both stand for the same unchanged file, or for none.
-func (e *found) same(o *found) bool {
+// sameFile reports whether e and o refer to the same unchanged file, or both to no file.
+func (e *entry) sameFile(o *entry) bool {
 	if e.info == nil || o.info == nil {
 		return e.info == o.info
 	}
 	return os.SameFile(e.info, o.info) && e.info.ModTime().Equal(o.info.ModTime()) && e.info.Size() == o.info.Size()
 }
 
-// choose takes a file, or a compressed one beside it.
-func (e *found) choose(f *Server, name string, info fs.FileInfo, accepted codings) {
+// selectVariant points e to the best precompressed version of the file that the client accepts, or
+// else to the file itself.
+func (e *entry) selectVariant(s *Server, name string, info fs.FileInfo, accepted codingSet) {
 	e.name, e.modified, e.info = name, info.ModTime(), info
-	if e.kind, e.varies = typeOf(name); e.varies {
-		for _, c := range contentCodings {
-			if accepted&c.bit == 0 {
-				continue
-			}
-			if beside, err := f.stat(name + c.end); err == nil && beside.Mode().IsRegular() && beside.ModTime().After(info.ModTime().Add(-older)) {
-				e.name, e.info, e.coding = name+c.end, beside, c.name
-				break
-			}
+	e.contentType, e.compressible = contentTypeOf(name)
+	for _, c := range contentCodings {
+		if !e.compressible || accepted&c.bit == 0 {
+			continue
+		}
+		variant, err := s.stat(name + c.extension)
+		if err == nil && variant.Mode().IsRegular() && variant.ModTime().After(info.ModTime().Add(-precompressedSlack)) {
+			e.name, e.info, e.coding = name+c.extension, variant, c.name
+			break
 		}
 	}
 	e.size = e.info.Size()
 }
 
-// describe reads a small file, compresses a text, and makes the fields for a response. Files in memory
-// are told apart by what they hold, because many ways to copy a site give all files the same time.
-func (e *found) describe(f *Server, accepted codings) {
+// loadFile reads the file if it is small or can be compressed, and builds the response headers. The
+// ETag of a file in memory is a hash of its contents, because many deployment tools give all files
+// the same modification time.
+func (e *entry) loadFile(s *Server, accepted codingSet) {
 	version := uint64(e.info.ModTime().UnixNano())
-	packs := e.varies && e.coding == "" && accepted != 0 && e.size >= leastPacked && e.size <= mostPacked
-	if e.size <= small || packs {
-		if file, err := f.source(e, 0, false); err == nil {
+	shouldCompress := e.compressible && e.coding == "" && accepted != 0 && e.size >= minCompressSize && e.size <= maxCompressSize
+	if e.size <= maxInlineSize || shouldCompress {
+		if file, err := s.openFile(e, 0, false); err == nil {
 			body := make([]byte, e.size)
 			if _, err := io.ReadFull(file, body); err == nil {
-				if packs {
-					body = e.pack(body, accepted)
+				if shouldCompress {
+					body = e.compressBody(body, accepted)
 				}
-				if len(body) <= small || e.coding != "" {
-					e.body, e.size, version = body, int64(len(body)), xxhash.Sum64(body)
+				if len(body) <= maxInlineSize || e.coding != "" {
+					e.body, e.size = body, int64(len(body))
+					version = xxhash.Sum64(body)
 				}
 			}
 			_ = file.Close()
 		}
 	}
-	e.since = e.modified.UTC().Format(http.TimeFormat)
-	e.addFields(version)
+	e.lastModified = e.modified.UTC().Format(http.TimeFormat)
+	e.buildHeaders(version)
 }
 
-// describeListing makes the page for a directory. It has no time: that of the directory does not change with its files.
-func (e *found) describeListing(f *Server, accepted codings) {
-	body := f.list(e.name)
+// loadListing renders the listing of a directory. The response has no Last-Modified header, because
+// the modification time of a directory does not change when a file in it does.
+func (e *entry) loadListing(s *Server, accepted codingSet) {
+	body := s.renderListing(e.name)
 	if body == nil {
 		e.name = ""
 		return
 	}
-	e.kind, e.varies = typeOf(index)
-	if accepted != 0 && len(body) >= leastPacked && len(body) <= mostPacked {
-		body = e.pack(body, accepted)
+	e.contentType, e.compressible = contentTypeOf(indexPage)
+	if accepted != 0 && len(body) >= minCompressSize && len(body) <= maxCompressSize {
+		body = e.compressBody(body, accepted)
 	}
-	e.body, e.size, e.modified = body, int64(len(body)), time.Now()
-	e.addFields(xxhash.Sum64(body))
+	e.body, e.size = body, int64(len(body))
+	e.modified = time.Now()
+	e.buildHeaders(xxhash.Sum64(body))
 }
 
-// addFields makes the fields for a response.
-func (e *found) addFields(version uint64) {
-	e.tag = `"` + strconv.FormatUint(version, 36) + "-" + strconv.FormatInt(e.size, 36) + e.coding + `"`
-	add := func(name, value string) { e.fields = append(e.fields, name+": "+value+"\r\n"...) }
-	add("Content-Type", e.kind)
-	if e.varies {
+// buildHeaders sets e.etag and e.headers. version is a number that changes with the contents.
+func (e *entry) buildHeaders(version uint64) {
+	e.etag = `"` + strconv.FormatUint(version, 36) + "-" + strconv.FormatInt(e.size, 36) + e.coding + `"`
+	add := func(name, value string) { e.headers = append(e.headers, name+": "+value+"\r\n"...) }
+	add("Content-Type", e.contentType)
+	if e.compressible {
 		add("Vary", "Accept-Encoding")
 	}
 	if e.coding != "" {
 		add("Content-Encoding", e.coding)
 	}
 	add("Accept-Ranges", "bytes")
-	add("ETag", e.tag)
-	if e.since != "" {
-		add("Last-Modified", e.since)
+	add("ETag", e.etag)
+	if e.lastModified != "" {
+		add("Last-Modified", e.lastModified)
 	}
 }
 
-// packer compresses texts that are kept.
-var packer, _ = compress.New(compress.Options{Codings: []compress.Coding{compress.Brotli, compress.Zstd, compress.Gzip}, Streams: 16}) // no error: these are valid
+// compressor compresses files for the caches of all Servers. New cannot fail with these options.
+var compressor, _ = compress.New(compress.Options{Codings: []compress.Coding{compress.Brotli, compress.Zstd, compress.Gzip}, Streams: 16})
 
-// pack returns body in the best coding that the client accepts, or as it is if that is no smaller.
-func (e *found) pack(body []byte, accepted codings) []byte {
+// compressBody returns body in the best coding that the client accepts, and sets e.coding. It
+// returns body unchanged if compression does not shrink it or no compressor is free.
+func (e *entry) compressBody(body []byte, accepted codingSet) []byte {
 	for _, c := range contentCodings {
 		if accepted&c.bit == 0 {
 			continue
 		}
-		w := packer.Writer(c.coding)
+		w := compressor.Writer(c.coding)
 		if w == nil {
-			e.rushed = true
+			e.compressionSkipped = true
 			return body
 		}
 		defer w.Release()
 		w.Write(body)
 		w.Close()
-		if packed := w.Take(); len(packed) < len(body) {
+		if compressed := w.Take(); len(compressed) < len(body) {
 			e.coding = c.name
-			return bytes.Clone(packed)
+			return bytes.Clone(compressed)
 		}
 		return body
 	}
@@ -371,16 +390,21 @@ func (e *found) pack(body []byte, accepted codings) []byte {
 
 var errChanged = errors.New("the file has changed")
 
-// source opens the file at offset. It must still be the one that was found, unless that has happened
-// before: a log grows all the time. O_NONBLOCK is for a pipe that has taken its place.
-func (f *Server) source(e *found, offset int64, again bool) (*os.File, error) {
-	file, err := f.root.Load().OpenFile(e.name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+// openFile opens the file of e and seeks to offset. It returns errChanged if the file no longer
+// matches e. With allowModified, a changed modification time is accepted, so that a file that grows
+// constantly, such as a log, can be served. O_NONBLOCK avoids hanging if the file was replaced by a
+// named pipe.
+func (s *Server) openFile(e *entry, offset int64, allowModified bool) (*os.File, error) {
+	file, err := s.root.Load().OpenFile(e.name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
 	}
 	info, err := file.Stat()
-	if err == nil && (!info.Mode().IsRegular() || info.Size() < e.size || !again && !info.ModTime().Equal(e.info.ModTime())) {
-		err = errChanged
+	if err == nil {
+		modified := !info.ModTime().Equal(e.info.ModTime())
+		if !info.Mode().IsRegular() || info.Size() < e.size || (modified && !allowModified) {
+			err = errChanged
+		}
 	}
 	if err == nil && offset > 0 {
 		_, err = file.Seek(offset, io.SeekStart)
@@ -392,18 +416,19 @@ func (f *Server) source(e *found, offset int64, again bool) (*os.File, error) {
 	return file, nil
 }
 
-// find returns what there is for a path: for an engine that may block always, else only if it is
-// kept. With again it looks in any case.
-func (f *Server) find(path []byte, accepted codings, q *exchange.Query, again bool) *found {
-	var memory [256]byte
-	key := append(append(memory[:0], path...), byte(accepted))
-	f.mu.RLock()
-	e := f.kept[string(key)]
-	f.mu.RUnlock()
+// getEntry returns the entry for a path, from the cache if it has a valid entry and bypassCache is
+// false. Otherwise it looks the path up and caches the result, unless the caller is an event loop,
+// which must not block and gets nil.
+func (s *Server) getEntry(path []byte, accepted codingSet, q *exchange.Query, bypassCache bool) *entry {
+	var keyBuf [256]byte
+	key := append(append(keyBuf[:0], path...), byte(accepted))
+	s.mu.RLock()
+	e := s.cache[string(key)]
+	s.mu.RUnlock()
 	now := int64(q.Now)
 	if e != nil {
-		e.used.Store(now)
-		if !again && now-e.checked.Load() < int64(fresh) {
+		e.usedAt.Store(now)
+		if !bypassCache && now-e.validatedAt.Load() < int64(validFor) {
 			return e
 		}
 	}
@@ -411,48 +436,51 @@ func (f *Server) find(path []byte, accepted codings, q *exchange.Query, again bo
 		return nil
 	}
 	name := string(key)
-	made, _, _ := f.looks.Do(name, func() (any, error) { // many may ask for a file that has just changed
-		e := f.look(name[:len(name)-1], accepted)
+	// many clients may miss at once when a popular file changes
+	result, _, _ := s.lookups.Do(name, func() (any, error) {
+		e := s.lookup(name[:len(name)-1], accepted)
 		switch {
 		case e.listing:
-			e.describeListing(f, accepted)
+			e.loadListing(s, accepted)
 		case e.name != "":
-			e.describe(f, accepted)
+			e.loadFile(s, accepted)
 		}
-		e.checked.Store(now)
-		e.used.Store(now)
-		if len(name) <= len(memory) {
-			f.keep(name, e)
+		e.validatedAt.Store(now)
+		e.usedAt.Store(now)
+		if len(name) <= len(keyBuf) {
+			s.setCached(name, e)
 		}
 		return e, nil
 	})
-	return made.(*found)
+	return result.(*entry)
 }
 
-// Serve answers the request if there is a file for it, or hands it over to an engine that can find
-// out. It returns false if the request is for a server.
-func (f *Server) Serve(q *exchange.Query, p *exchange.Plan, target []byte) bool {
-	if m := q.Request.Method; m != http1.GET && m != http1.HEAD || len(target) < f.cut {
+// Serve responds to a GET or HEAD request for target with a file, or moves the request to the
+// engine that may block. It returns false if there is no file, in which case the request is for the
+// route's backends.
+func (s *Server) Serve(q *exchange.Query, p *exchange.Plan, target []byte) bool {
+	if m := q.Request.Method; (m != http1.GET && m != http1.HEAD) || len(target) < s.prefixLen {
 		return false
 	}
-	path, query, asked := bytes.Cut(target, []byte("?"))
-	rest, accepted := path[f.cut:], acceptedCodings(q, path)
-	for again := false; ; again = true {
-		e := f.find(rest, accepted, q, again)
+	path, query, hasQuery := bytes.Cut(target, []byte("?"))
+	rest, accepted := path[s.prefixLen:], acceptedCodings(q, path)
+	// If the file changes between the lookup and opening it, retry once with a new lookup.
+	for retry := false; ; retry = true {
+		e := s.getEntry(rest, accepted, q, retry)
 		switch {
 		case e == nil:
 			p.HandOver = true
 			return true
 		case e.redirect:
-			p.Own, p.Location = addSlash, "/"+string(bytes.Trim(path, "/"))+"/"
-			if asked {
+			p.Own, p.Location = redirectToDirectory, "/"+string(bytes.Trim(path, "/"))+"/"
+			if hasQuery {
 				p.Location += "?" + string(query)
 			}
 			return true
 		case e.name == "":
 			return false
 		}
-		e.answer(q, &p.File)
+		e.prepareResponse(q, &p.File)
 		r := &p.File
 		switch {
 		case e.body != nil:
@@ -465,10 +493,11 @@ func (f *Server) Serve(q *exchange.Query, p *exchange.Plan, target []byte) bool 
 			return true
 		}
 		var err error
-		if r.Source, err = f.source(e, r.Offset, again); err == nil {
+		if r.Source, err = s.openFile(e, r.Offset, retry); err == nil {
 			return true
 		}
-		if p.File = (exchange.File{}); again {
+		p.File = exchange.File{}
+		if retry {
 			p.Own = errUnreadable
 			return true
 		}
@@ -477,9 +506,9 @@ func (f *Server) Serve(q *exchange.Query, p *exchange.Plan, target []byte) bool 
 
 var errUnreadable = &http1.Error{Status: 503, Reason: "the file cannot be read"}
 
-var addSlash = &http1.Error{Status: 308, Reason: "this is at another address"}
+var redirectToDirectory = &http1.Error{Status: 308, Reason: "redirecting to another URL"}
 
-// IsScript reports whether a name may be that of a script, or of a copy of one, such as config.php.bak.
+// IsScript reports whether name may be a script or a copy of one, such as config.php.bak.
 func (f *Config) IsScript(name string) bool {
-	return f.Index != "" && strings.Contains(strings.ToLower(name), strings.ToLower(urlpath.Ext(f.Index)))
+	return f.IndexScript != "" && strings.Contains(strings.ToLower(name), strings.ToLower(urlpath.Ext(f.IndexScript)))
 }

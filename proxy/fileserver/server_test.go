@@ -12,7 +12,7 @@ func FuzzFileName(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, path string) {
-		name, ok := (&Server{}).name(path)
+		name, ok := (&Server{}).fileName(path)
 		if !ok {
 			return
 		}
@@ -29,7 +29,7 @@ func FuzzRange(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string, size int64) {
 		size = max(size, -size, 0)
-		from, to, ok := part(text, size)
+		from, to, ok := parseRange(text, size)
 		if ok && from < size && (from < 0 || to <= from || to > size) || ok && from > size && !strings.Contains(text, "-") {
 			t.Fatalf("%q of %d: %d to %d", text, size, from, to)
 		}

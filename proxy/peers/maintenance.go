@@ -42,7 +42,7 @@ func (s *Sync) applyClosures(values map[string]string) {
 		c.At = at
 		list = append(list, c)
 	}
-	for _, err := range s.cfg.Router.Close(list) {
+	for _, err := range s.cfg.Router.SetClosures(list) {
 		s.log.Warn("ignored an invalid key of maintenance", "err", err)
 	}
 }

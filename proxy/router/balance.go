@@ -17,29 +17,29 @@ type (
 	balancer = balance.Balancer[*server]
 )
 
-// algorithm is one way to balance requests among the servers of a service.
+// algorithm describes one load balancing algorithm.
 type algorithm struct {
-	name string // the value of --balance; at its end NAME stands for a parameter
+	name string // the value of --balance; a trailing NAME stands for a parameter
 	help string // appended to name in the flag's help
-	// new returns a balancer. load returns how many requests a server has in flight.
+	// new returns a balancer. load returns the number of requests in flight at a backend.
 	new func(load func(*server) int64) balancer
-	// key returns the part of a request to hash, nil to hash the client's address.
-	// Algorithms that do not hash have no key.
+	// key returns the part of a request to hash. An empty result hashes the client's address. key
+	// is nil for algorithms that do not hash.
 	key func(q *exchange.Query, param string) []byte
-	// fold makes the parameter independent of its case.
-	fold bool
+	// ignoreCase makes the parameter case-insensitive.
+	ignoreCase bool
 }
 
-// algorithms are all values of --balance, the default first. Parsing, help and error
-// texts follow from this table.
+// algorithms lists all values of --balance, with the default first. The parser, the help text and
+// the error messages are all derived from this table.
 var algorithms = []algorithm{
 	{name: "roundrobin", new: func(func(*server) int64) balancer { return &balance.RoundRobin[*server]{} }},
 	{name: "leastconn", new: func(load func(*server) int64) balancer { return balance.NewLeastLoad(load) }},
 	{name: "random", help: "the better of two", new: func(load func(*server) int64) balancer { return balance.NewTwoChoices(load, rand.IntN) }},
 	{name: "hash:client", new: newHash, key: func(*exchange.Query, string) []byte { return nil }},
 	{name: "hash:path", new: newHash, key: pathWithoutQuery},
-	{name: "hash:header:NAME", new: newHash, key: func(q *exchange.Query, name string) []byte { return q.Request.Value(q.Buf, name) }, fold: true},
-	{name: "hash:cookie:NAME", new: newHash, key: cookie},
+	{name: "hash:header:NAME", new: newHash, key: func(q *exchange.Query, name string) []byte { return q.Request.Value(q.Buf, name) }, ignoreCase: true},
+	{name: "hash:cookie:NAME", new: newHash, key: cookieValue},
 }
 
 func newHash(func(*server) int64) balancer { return balance.NewHash((*server).ID) }
@@ -52,13 +52,13 @@ func pathWithoutQuery(q *exchange.Query, _ string) []byte {
 // Balance is a parsed value of --balance. The zero value is the default algorithm.
 type Balance struct {
 	index int    // in algorithms
-	param string // of a header field, in lower case, or of a cookie
+	param string // a header name in lower case, or a cookie name
 }
 
 func (b Balance) algorithm() *algorithm { return &algorithms[b.index] }
 
-// ParseBalance reads the name of an algorithm, with its parameter if it has one. Empty
-// text means the default. The error lists the algorithms.
+// ParseBalance parses the name of an algorithm, including its parameter if it takes one. The empty
+// string selects the default. The error lists the valid algorithms.
 func ParseBalance(text string) (Balance, error) {
 	if text == "" {
 		return Balance{}, nil
@@ -66,10 +66,10 @@ func ParseBalance(text string) (Balance, error) {
 	for i, a := range algorithms {
 		prefix, hasParam := strings.CutSuffix(a.name, "NAME")
 		param, ok := strings.CutPrefix(text, prefix)
-		if !ok || hasParam != (param != "") || hasParam && !http1.IsToken(param) {
+		if !ok || hasParam != (param != "") || (hasParam && !http1.IsToken(param)) {
 			continue
 		}
-		if a.fold {
+		if a.ignoreCase {
 			param = strings.ToLower(param)
 		}
 		return Balance{i, param}, nil
@@ -77,14 +77,14 @@ func ParseBalance(text string) (Balance, error) {
 	return Balance{}, fmt.Errorf("%q: %s", text, BalanceRule())
 }
 
-// BalanceRule returns what is wrong with a value that ParseBalance refuses.
+// BalanceRule returns the explanation for a value that ParseBalance rejects.
 func BalanceRule() string {
-	return "is none of " + list(" and ", func(a algorithm) string { return a.name })
+	return "must be one of " + joinAlgorithms(" or ", func(a algorithm) string { return a.name })
 }
 
 // BalanceHelp lists the algorithms for the help of a flag.
 func BalanceHelp() string {
-	return list(" or ", func(a algorithm) string {
+	return joinAlgorithms(" or ", func(a algorithm) string {
 		if a.help != "" {
 			return a.name + " (" + a.help + ")"
 		}
@@ -102,8 +102,8 @@ func BalanceNames() (names []string) {
 	return names
 }
 
-// list joins the texts of all algorithms, the last one with last.
-func list(last string, text func(algorithm) string) string {
+// joinAlgorithms joins the texts of all algorithms with commas, and puts last before the final one.
+func joinAlgorithms(last string, text func(algorithm) string) string {
 	all := make([]string, len(algorithms))
 	for i, a := range algorithms {
 		all[i] = text(a)
@@ -112,12 +112,12 @@ func list(last string, text func(algorithm) string) string {
 	return strings.Join(all[:end], ", ") + last + all[end]
 }
 
-// String returns the value as ParseBalance reads it.
+// String returns b in the form that ParseBalance accepts.
 func (b Balance) String() string {
 	return strings.TrimSuffix(b.algorithm().name, "NAME") + b.param
 }
 
-// New returns a balancer, for upstream.Config.
+// New returns a new balancer for the algorithm. It has the signature that upstream.Config expects.
 func (b Balance) New(load func(*upstream.Server) int64) balance.Balancer[*upstream.Server] {
 	return b.algorithm().new(load)
 }

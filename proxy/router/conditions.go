@@ -14,30 +14,35 @@ import (
 	"pingd/proxy/http1"
 )
 
-// Conditions restrict a route to some of the requests for its host and path. All must hold.
+// Conditions restrict a route to some of the requests for its host and path. They come from the
+// route's if-* options. A request must satisfy every kind of condition that is present.
 type Conditions struct {
-	methods []string       // any of them; empty: all
-	clients []netip.Prefix // networks of visitors; empty: all
-	headers []header       // each must be there
-	paths   []glob         // any of them, or of exprs; both empty: all
-	exprs   []*regexp.Regexp
-	moved   []*regexp.Regexp // any of them; those of rewrite= beside redirect=
-	ports   []string         // any of these names and ports of listeners; empty: all
+	methods   []string          // the method must be one of these
+	clients   []netip.Prefix    // the client must be in one of these networks
+	headers   []headerCondition // all of these must match
+	listeners []string          // the listener must have one of these names or ports
+
+	// The path must match one of paths or one of pathRegexps.
+	paths       []glob
+	pathRegexps []*regexp.Regexp
+	// The path must also match one of rewriteRegexps, which are the patterns of rewrite= in a
+	// route that redirects.
+	rewriteRegexps []*regexp.Regexp
 }
 
-// header is a field that a request must have, with this value.
-type header struct {
+// headerCondition requires a request header with a matching value.
+type headerCondition struct {
 	name  string
 	value glob
-	expr  *regexp.Regexp // in place of value, if not nil
+	expr  *regexp.Regexp // used instead of value if not nil
 }
 
-// parseHeader reads NAME, NAME:VALUE or NAME~EXPRESSION.
-func parseHeader(v string) (h header, err error) {
+// parseHeaderCondition parses NAME, NAME:VALUE or NAME~REGEXP.
+func parseHeaderCondition(v string) (h headerCondition, err error) {
 	end := strings.IndexAny(v+":", ":~")
 	h.name = strings.ToLower(v[:end])
 	if !http1.IsToken(h.name) {
-		return h, fmt.Errorf("%q is not the name of a header; X-Canary:1 demands a value, X-Canary any", v[:end])
+		return h, fmt.Errorf("%q is not a valid header name; use X-Canary:1 to require a value, or X-Canary to accept any value", v[:end])
 	}
 	if expr, ok := strings.CutPrefix(v[end:], "~"); ok {
 		if expr, err = url.PathUnescape(expr); err == nil {
@@ -47,22 +52,23 @@ func parseHeader(v string) (h header, err error) {
 	}
 	value := cmp.Or(strings.TrimPrefix(v[end:], ":"), "*")
 	h.value = strings.Split(value, "*")
-	for i := range h.value { // afterwards, so that %2A is a star
+	for i := range h.value { // decode after splitting, so that %2A is a literal *
 		if h.value[i], err = url.PathUnescape(h.value[i]); err != nil {
-			return h, fmt.Errorf("%q cannot be the value of a header; %%20 is a space, %%25 a %%", value)
+			return h, fmt.Errorf("%q is not a valid header value; write %%20 for a space and %%25 for %%", value)
 		}
 	}
 	return h, nil
 }
 
-func (h *header) match(value []byte) bool {
+func (h *headerCondition) match(value []byte) bool {
 	if h.expr != nil {
 		return h.expr.Match(value)
 	}
 	return h.value.match(value)
 }
 
-// glob is a text in which each * stands for any characters: the parts between the stars.
+// glob is a pattern in which * matches any sequence of characters. It is stored as the literal
+// parts between the asterisks.
 type glob []string
 
 func (g glob) match(text []byte) bool {
@@ -79,13 +85,13 @@ func (g glob) match(text []byte) bool {
 	return ok && bytes.HasSuffix(text, []byte(g[last]))
 }
 
-// set applies an option; known is false if there is no such condition.
-func (c *Conditions) set(key, v string) (known bool, err error) {
+// setOption applies one option of a route. known is false if key is not a condition.
+func (c *Conditions) setOption(key, v string) (known bool, err error) {
 	switch key {
 	case "if-method":
 		for m := range strings.SplitSeq(v, ",") {
 			if !http1.IsToken(m) {
-				return true, fmt.Errorf("%q is not a method, such as POST", m)
+				return true, fmt.Errorf("%q is not an HTTP method, such as POST", m)
 			}
 			c.methods = append(c.methods, m)
 		}
@@ -96,12 +102,12 @@ func (c *Conditions) set(key, v string) (known bool, err error) {
 				p, err = netip.PrefixFrom(a.Unmap(), a.Unmap().BitLen()), nil
 			}
 			if err != nil {
-				return true, fmt.Errorf("%q is neither a network nor an address, such as 10.0.0.0/8", text)
+				return true, fmt.Errorf("%q is not an IP address or a network, such as 10.0.0.0/8", text)
 			}
 			c.clients = append(c.clients, p.Masked())
 		}
 	case "if-header":
-		h, err := parseHeader(v)
+		h, err := parseHeaderCondition(v)
 		if err != nil {
 			return true, err
 		}
@@ -110,23 +116,25 @@ func (c *Conditions) set(key, v string) (known bool, err error) {
 		if expr, ok := strings.CutPrefix(v, "~"); ok {
 			re, err := regexp.Compile(expr)
 			if err != nil {
-				return true, fmt.Errorf("%w; lookaheads and references back are not supported", err)
+				return true, fmt.Errorf("%w; lookaheads and backreferences are not supported", err)
 			}
-			c.exprs = append(c.exprs, re)
+			c.pathRegexps = append(c.pathRegexps, re)
 			return true, nil
 		}
 		for text := range strings.SplitSeq(v, ",") {
-			if !strings.HasPrefix(text, "/") && !strings.HasPrefix(text, "*") || !http1.IsURI(text) {
-				return true, fmt.Errorf("%q is not a path, in which * stands for anything: *.css,*.js or /feed", text)
+			validStart := strings.HasPrefix(text, "/") || strings.HasPrefix(text, "*")
+			if !validStart || !http1.IsURI(text) {
+				return true, fmt.Errorf("%q is not a path pattern, such as /feed or *.css,*.js", text)
 			}
 			c.paths = append(c.paths, strings.Split(text, "*"))
 		}
 	case "if-listener":
 		for text := range strings.SplitSeq(v, ",") {
-			if text = strings.TrimPrefix(text, ":"); text == "" {
-				return true, fmt.Errorf("names no listener; 8081 is the one at that port")
+			text = strings.TrimPrefix(text, ":")
+			if text == "" {
+				return true, fmt.Errorf("needs the port or name of a listener, such as 8081")
 			}
-			c.ports = append(c.ports, text)
+			c.listeners = append(c.listeners, text)
 		}
 	default:
 		return false, nil
@@ -134,30 +142,31 @@ func (c *Conditions) set(key, v string) (known bool, err error) {
 	return true, nil
 }
 
-// Listeners returns the names and ports of listeners that the conditions are for.
+// Listeners returns the listener names and ports given with if-listener.
 func (c *Conditions) Listeners() []string {
 	if c == nil {
 		return nil
 	}
-	return c.ports
+	return c.listeners
 }
 
-// hold reports whether the request, for this path, meets the conditions.
-func (c *Conditions) hold(q *exchange.Query, path []byte) bool {
-	if len(c.paths)+len(c.exprs) > 0 && !slices.ContainsFunc(c.paths, func(g glob) bool { return g.match(path) }) &&
-		!slices.ContainsFunc(c.exprs, func(re *regexp.Regexp) bool { return re.Match(path) }) {
+// match reports whether a request satisfies the conditions. path is the request's path without the
+// query.
+func (c *Conditions) match(q *exchange.Query, path []byte) bool {
+	if len(c.paths)+len(c.pathRegexps) > 0 && !slices.ContainsFunc(c.paths, func(g glob) bool { return g.match(path) }) &&
+		!slices.ContainsFunc(c.pathRegexps, func(re *regexp.Regexp) bool { return re.Match(path) }) {
 		return false
 	}
-	if len(c.moved) > 0 && !slices.ContainsFunc(c.moved, func(re *regexp.Regexp) bool { return re.Match(path) }) {
+	if len(c.rewriteRegexps) > 0 && !slices.ContainsFunc(c.rewriteRegexps, func(re *regexp.Regexp) bool { return re.Match(path) }) {
 		return false
 	}
 	if len(c.methods) > 0 && !slices.Contains(c.methods, string(q.Request.MethodBytes(q.Buf))) {
 		return false
 	}
-	if len(c.ports) > 0 && !slices.ContainsFunc(c.ports, q.Listener.Is) {
+	if len(c.listeners) > 0 && !slices.ContainsFunc(c.listeners, q.Listener.Is) {
 		return false
 	}
-	if len(c.clients) > 0 && !within(c.clients, q.Client) {
+	if len(c.clients) > 0 && !inNetworks(c.clients, q.Client) {
 		return false
 	}
 	for _, h := range c.headers {

@@ -14,32 +14,39 @@ import (
 	"pingd/proxy/ratelimit"
 )
 
-// Guard restricts who may use a route, and how often.
+// Guard holds the options that restrict who may use a route, and how often. Package auth
+// describes the two kinds of authentication.
 type Guard struct {
-	// Users is a file of htpasswd with the users who may (empty: all), Realm what browsers
-	// show when they ask for a password.
-	Users, Realm string
-	// Server is the address of a program that decides about each request (empty: none). Copy names the headers of its
-	// decision that servers get, Login is where it sends visitors with status 401.
-	Server, Copy, Login string
-	// Rate limits the requests of each client (zero: it does not).
+	// Users is the path of an htpasswd file (auth=FILE). If it is empty, no password is required.
+	Users string
+	// Realm is the text that browsers show when they ask for a password (auth-realm=).
+	Realm string
+	// Server is the URL of an auth server (auth=URL), or empty.
+	Server string
+	// Copy lists the headers of the auth server's response that are passed to the backend (auth-copy=).
+	Copy string
+	// Login is where clients are redirected when the auth server responds with 401 (auth-login=).
+	Login string
+	// Rate limits the requests of each client to this route. The zero value is no limit.
 	Rate ratelimit.Rate
 }
 
-// set applies an option; known is false if it is not one of a Guard.
-func (g *Guard) set(key, v string) (known bool, err error) {
+// setOption applies one option of a route. known is false if key is not an authentication option.
+func (g *Guard) setOption(key, v string) (known bool, err error) {
 	switch key {
 	case "auth":
 		if auth.IsURL(v) {
 			g.Server = v
 			return true, auth.CheckURL(v)
 		}
-		if g.Users, err = url.PathUnescape(v); err != nil || v == "" {
-			return true, fmt.Errorf("%q is not a file; auth=/etc/pingd/users names one of htpasswd -B", v)
+		g.Users, err = url.PathUnescape(v)
+		if err != nil || v == "" {
+			return true, fmt.Errorf("%q is not a file name; use a file created by htpasswd -B, such as auth=/etc/pingd/users", v)
 		}
 	case "auth-realm":
-		if g.Realm, err = url.PathUnescape(v); err != nil || v == "" || !http1.IsValue(g.Realm) || strings.ContainsAny(g.Realm, `"\`) {
-			return true, fmt.Errorf("%q is not a text without quotes and backslashes; %%20 is a space: auth-realm=Staff%%20only", v)
+		g.Realm, err = url.PathUnescape(v)
+		if err != nil || v == "" || !http1.IsValue(g.Realm) || strings.ContainsAny(g.Realm, `"\`) {
+			return true, fmt.Errorf("%q must be text without quotes or backslashes; write %%20 for a space: auth-realm=Staff%%20only", v)
 		}
 	case "auth-copy":
 		g.Copy = v
@@ -53,7 +60,8 @@ func (g *Guard) set(key, v string) (known bool, err error) {
 	return true, err
 }
 
-// Check reads the file of users and returns what is wrong with it.
+// Check reads the htpasswd file, if there is one, and returns an error if it is invalid. g may be
+// nil.
 func (g *Guard) Check() error {
 	if g == nil || g.Users == "" {
 		return nil
@@ -64,7 +72,7 @@ func (g *Guard) Check() error {
 // parseLogin parses the value of auth-login= into the rules of a redirect to the login page.
 func parseLogin(v string) (r *exchange.Rules, err error) {
 	r = &exchange.Rules{Redirect: true, Exact: true}
-	r.Own, r.Location, err = redirect("302:" + v)
+	r.Own, r.Location, err = parseRedirect("302:" + v)
 	return r, err
 }
 
@@ -114,22 +122,23 @@ func (g *activeGuard) admit(q *exchange.Query, p *exchange.Plan) bool {
 		return false
 	}
 	client := clientOf(q)
-	if g.limit != nil && tooOften(p, errTooOften, g.limit.Take(client, time.Duration(q.Now))) {
+	if g.limit != nil && rejectIfWaiting(p, g.limit.Take(client, time.Duration(q.Now))) {
 		return false
 	}
 	return attempt.Admit(q, p, client)
 }
 
-// tooOften makes e the answer if the client must wait.
-func tooOften(p *exchange.Plan, e *http1.Error, wait time.Duration) bool {
+// rejectIfWaiting sets a 429 response and returns true if a rate limiter has asked the client to wait.
+func rejectIfWaiting(p *exchange.Plan, wait time.Duration) bool {
 	if wait <= 0 {
 		return false
 	}
-	p.Own, p.RetryAfter = e, ratelimit.RetryAfter(wait)
+	p.Own, p.RetryAfter = errRateLimited, ratelimit.RetryAfter(wait)
 	return true
 }
 
-// clientOf returns the client to count a request for. Those with an unparsable address are one.
+// clientOf returns the client that a request counts against. All unparsable addresses count as one
+// client.
 func clientOf(q *exchange.Query) ratelimit.Client {
 	addr, _ := netip.ParseAddr(string(q.Client))
 	return ratelimit.ClientOf(addr)

@@ -11,34 +11,36 @@ import (
 
 // Closure is a part of the sites that is closed for maintenance.
 type Closure struct {
-	// At is the host and path, as of a route: "shop.example.org/", or "/" for everything.
+	// At is a host and path in the syntax of a route, such as "shop.example.org/", or "/" for
+	// everything.
 	At string `json:"at"`
 	// Except lists client addresses and networks that are still served.
 	Except []string `json:"except,omitempty"`
 }
 
-// closures are what is closed at the moment.
-type closures struct {
+// closureSet holds the closures in effect. Its table maps each closed host and path to the client
+// networks that are exempt.
+type closureSet struct {
 	list  []Closure
 	table *table[[]netip.Prefix]
 }
 
-// route returns c as ParsePattern and Conditions read it.
-func (c *Closure) route() (r Route[[]netip.Prefix], err error) {
+// parse converts c to an entry of a closureSet's table.
+func (c *Closure) parse() (r Route[[]netip.Prefix], err error) {
 	if r.Pattern, err = ParsePattern(c.At); err != nil {
 		return r, err
 	}
-	var open Conditions
+	var exempt Conditions
 	if len(c.Except) > 0 {
-		_, err = open.set("if-client", strings.Join(c.Except, ","))
+		_, err = exempt.setOption("if-client", strings.Join(c.Except, ","))
 	}
-	r.To = open.clients
+	r.To = exempt.clients
 	return r, err
 }
 
-// Check returns c in its usual spelling, and what is wrong with it.
+// Check validates c and returns it with At in canonical form.
 func (c Closure) Check() (Closure, error) {
-	r, err := c.route()
+	r, err := c.parse()
 	if err != nil {
 		return c, err
 	}
@@ -46,47 +48,49 @@ func (c Closure) Check() (Closure, error) {
 	return c, nil
 }
 
-// Close closes exactly these parts for maintenance. It leaves out those that are not valid, and
-// returns what is wrong with them.
-func (r *Router) Close(list []Closure) (wrong []error) {
-	now := &closures{}
+// SetClosures replaces the parts of the sites that are closed for maintenance. It skips invalid
+// closures and returns an error for each of them.
+func (r *Router) SetClosures(list []Closure) (errs []error) {
+	set := &closureSet{}
 	var entries []Route[[]netip.Prefix]
 	for _, c := range list {
-		e, err := c.route()
+		e, err := c.parse()
 		if err == nil && slices.ContainsFunc(entries, func(o Route[[]netip.Prefix]) bool { return o.Pattern == e.Pattern }) {
 			err = ErrDuplicateRoute
 		}
 		if err != nil {
-			wrong = append(wrong, fmt.Errorf("%q: %w", c.At, err))
+			errs = append(errs, fmt.Errorf("%q: %w", c.At, err))
 			continue
 		}
-		now.list, entries = append(now.list, c), append(entries, e)
+		set.list = append(set.list, c)
+		entries = append(entries, e)
 	}
 	if len(entries) == 0 {
 		r.closed.Store(nil)
-		return wrong
+		return errs
 	}
-	now.table, _ = newTable(entries) // no two are the same
-	r.closed.Store(now)
-	return wrong
+	set.table, _ = newTable(entries) // cannot fail: duplicates were skipped above
+	r.closed.Store(set)
+	return errs
 }
 
-// Closed returns what is closed for maintenance.
+// Closed returns the closures in effect. The result is never nil.
 func (r *Router) Closed() []Closure {
-	if now := r.closed.Load(); now != nil {
-		return now.list
+	if set := r.closed.Load(); set != nil {
+		return set.list
 	}
 	return []Closure{}
 }
 
-// shut reports whether the request meets a part that is closed for its visitor.
-func (c *closures) shut(q *exchange.Query, path []byte) bool {
-	open, ok := c.table.Match(q.Request.Host(q.Buf), path, q)
-	return ok && !within(open, q.Client)
+// blocks reports whether the request is for a closed part of the sites and its client is not
+// exempt.
+func (c *closureSet) blocks(q *exchange.Query, path []byte) bool {
+	exempt, ok := c.table.Match(q.Request.Host(q.Buf), path, q)
+	return ok && !inNetworks(exempt, q.Client)
 }
 
-// within reports whether client, an address as text, is in one of the networks.
-func within(networks []netip.Prefix, client []byte) bool {
+// inNetworks reports whether client, an IP address as text, is in one of the networks.
+func inNetworks(networks []netip.Prefix, client []byte) bool {
 	addr, err := netip.ParseAddr(string(client))
 	return err == nil && slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Contains(addr) })
 }

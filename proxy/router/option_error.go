@@ -2,16 +2,16 @@ package router
 
 import "strings"
 
-// An OptionError says that a word of a route has a wrong value.
+// An OptionError reports that an option of a route has an invalid value.
 type OptionError struct {
-	Word string
+	Word string // the option as written: key=value
 	err  error
 }
 
-// Error begins with the name of the option.
+// Error returns the name of the option, followed by the problem.
 func (e *OptionError) Error() string { return e.option() + ": " + e.err.Error() }
 
-// Unwrap returns what is wrong with the value.
+// Unwrap returns the problem with the value.
 func (e *OptionError) Unwrap() error { return e.err }
 
 func (e *OptionError) option() string {
@@ -19,8 +19,8 @@ func (e *OptionError) option() string {
 	return key
 }
 
-// valid has a value for each option, for Instead.
-var valid = map[string]string{
+// exampleValues holds a valid value for each option.
+var exampleValues = map[string]string{
 	"answer":           "403",
 	"auth":             "/etc/pingd/users",
 	"auth-copy":        "Remote-User",
@@ -49,8 +49,9 @@ var valid = map[string]string{
 	"timeout-silence":  "1h",
 }
 
-// Instead returns the route with a valid value in place of the wrong one.
+// Instead returns the text of the route with the invalid value replaced by an example, for use in a
+// hint.
 func (e *OptionError) Instead(route string) string {
 	key := e.option()
-	return strings.Replace(route, e.Word, key+"="+valid[key], 1)
+	return strings.Replace(route, e.Word, key+"="+exampleValues[key], 1)
 }

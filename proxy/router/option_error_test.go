@@ -11,7 +11,7 @@ func TestWrongOptions(t *testing.T) {
 		"answer": "/a", "redirect": "/a", "location": "/a", "fallback": "/a files=/srv", "listing": "/a files=/srv",
 		"auth-copy": "/a auth=http://10.0.0.5/", "auth-login": "/a auth=http://10.0.0.5/",
 	}
-	for key := range valid {
+	for key := range exampleValues {
 		route := "/a=/app/shop/"
 		if w, ok := with[key]; ok {
 			route = w

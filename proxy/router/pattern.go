@@ -5,41 +5,43 @@ import (
 	"strings"
 )
 
-// Pattern says which requests a route matches. The zero value matches all.
+// Pattern selects requests by host and path. The zero value matches every request.
 type Pattern struct {
-	// Host is a host name in lower case, "*.example.org" for all names below
-	// example.org, or empty for any.
+	// Host is a host name in lower case, a wildcard such as "*.example.org" for all subdomains, or
+	// empty for any host.
 	Host string
-	// Path is a prefix of the path, in whole segments and without a final slash; empty
-	// for any.
+	// Path is a prefix that consists of complete path segments and has no trailing slash. It is
+	// empty for any path.
 	Path string
 }
 
-// Every is the Pattern of a route whose Rules are for all others too, and for requests without one.
+// Every is the pattern of the special route "*". Its Rules apply to every request, in addition to
+// the rules of the route that matches.
 var Every = Pattern{Host: "*"}
 
-// ParsePattern parses "host/path": "shop.example.org/", "/api", "*.example.org/static",
-// "[::1]/". An error says how to write it correctly.
+// ParsePattern parses "host/path", for example "shop.example.org/", "/api", "*.example.org/static"
+// or "[::1]/".
 func ParsePattern(text string) (p Pattern, err error) {
 	host, path, slash := strings.Cut(text, "/")
 	if !slash {
-		return p, fmt.Errorf("%q has no path; %s/ is for all of a host, / for everything", text, text)
+		return p, fmt.Errorf("%q has no path; use %s/ to match the entire host, or / to match everything", text, text)
 	}
 	p.Host = strings.ToLower(strings.TrimSuffix(host, "."))
-	if rule := hostRule(p.Host); rule != "" {
-		return Pattern{}, fmt.Errorf("%q: %s", host, rule)
+	if problem := hostProblem(p.Host); problem != "" {
+		return Pattern{}, fmt.Errorf("%q: %s", host, problem)
 	}
 	if i := strings.IndexFunc(path, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == '?' || r == '#' }); i >= 0 {
-		return Pattern{}, fmt.Errorf("path %q holds %q, which no path has; query and fragment are not looked at", "/"+path, path[i])
+		return Pattern{}, fmt.Errorf("path %q contains the invalid character %q; routes do not match the query or fragment", "/"+path, path[i])
 	}
-	if path = strings.TrimRight(path, "/"); path != "" {
+	path = strings.TrimRight(path, "/")
+	if path != "" {
 		p.Path = "/" + path
 	}
 	return p, nil
 }
 
-// hostRule returns the rule that host breaks, or "".
-func hostRule(host string) string {
+// hostProblem explains why host is invalid in a pattern. It returns "" for a valid host.
+func hostProblem(host string) string {
 	name, wild := strings.CutPrefix(host, "*.")
 	switch {
 	case host == "":
@@ -47,20 +49,21 @@ func hostRule(host string) string {
 	case strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]"):
 		return "" // an IPv6 address
 	case strings.Contains(name, ":"):
-		return "a route has no port; all ports are meant"
+		return "a route cannot have a port; it matches on all ports"
 	case strings.Contains(name, "*"):
-		return "a wildcard stands for whole labels at the front: *.example.org"
+		return "a wildcard must be the entire first label, as in *.example.org"
 	case wild && !strings.Contains(name, "."):
-		return "a wildcard needs a domain of two labels at least: *.example.org"
+		return "a wildcard needs a domain with at least two labels, as in *.example.org"
 	}
 	for i := range len(name) {
 		c := name[i]
-		if !(c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '-' || c == '.' || c == '_') {
-			return fmt.Sprintf("%q does not belong in a host name", c)
+		alphanumeric := ('a' <= c && c <= 'z') || ('0' <= c && c <= '9')
+		if !alphanumeric && c != '-' && c != '.' && c != '_' {
+			return fmt.Sprintf("%q is not allowed in a host name", c)
 		}
 	}
 	return ""
 }
 
-// String returns the pattern as ParsePattern reads it.
+// String returns p in the form that ParsePattern accepts.
 func (p Pattern) String() string { return p.Host + p.Path + "/" }

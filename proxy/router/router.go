@@ -22,73 +22,75 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// Service is a group of interchangeable servers.
+// Service is a group of interchangeable backends, together with the options of the route that leads
+// to them.
 type Service struct {
-	// Name identifies the service in status, metrics and log.
+	// Name identifies the service in the status, in metrics and in the log.
 	Name string
-	// Set holds the servers.
+	// Set holds the backends.
 	Set *upstream.Set
 	// Balance is the load balancing algorithm.
 	Balance Balance
-	// Cookie is the name of the sticky session cookie (empty: none).
+	// Cookie is the name of the sticky session cookie, or empty.
 	Cookie string
-	// Rules change the messages (nil: nothing does).
+	// Rules modify requests and responses, or replace the backends with a redirect or a fixed
+	// response. Rules may be nil.
 	Rules *exchange.Rules
-	// Guard restricts who may use the route (nil: nothing does).
+	// Guard, if not nil, restricts who may use the route.
 	Guard *Guard
-	// Errors is a directory of pages, or a page, for failures of the route (empty: the general ones).
+	// Errors is the path of the route's error pages. If it is empty, the proxy-wide pages are used.
 	Errors string
-	// Files are served before the servers are asked (nil: none).
+	// Files, if not nil, configures static files, which take precedence over the backends.
 	Files *fileserver.Config
 
+	// New creates these from Guard, Files and Errors.
 	guard *activeGuard
 	files *fileserver.Server
 	pages *exchange.Pages
 }
 
-// Config of a Router.
+// Config configures a Router.
 type Config struct {
 	// Routes map hosts and paths to services.
 	Routes []Route[*Service]
-	// Default serves requests that match no route (nil: they get 404). If there are
-	// routes, a Default without servers counts as nil.
+	// Default serves the requests that match no route. They get status 404 if Default is nil, or if
+	// there are routes and Default has no backends.
 	Default *Service
-	// Limit is the rate limit for each client (nil: none).
+	// Limit, if not nil, limits the request rate of each client across all routes.
 	Limit *ratelimit.Limiter
-	// RedirectPort redirects requests without TLS to https on that port (0: they are
-	// served).
+	// RedirectPort, if not 0, is the HTTPS port to which requests without TLS are redirected.
 	RedirectPort int
-	// Challenge returns the response to an ACME http-01 challenge (RFC 8555 section
-	// 8.3; nil: there are none).
+	// Challenge, if not nil, returns the response to an ACME http-01 challenge (RFC 8555 section
+	// 8.3).
 	Challenge func(token string) (answer string, ok bool)
-	// Dial connects to auth servers (nil: TCP).
+	// Dial connects to auth servers. If it is nil, TCP is used.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 // Router routes requests. Create it with New. It is safe for concurrent use.
 type Router struct {
 	cfg    Config
-	every  *every
+	global *globalRules
 	auth   *auth.Manager
-	pages  map[string]*pages // by path
+	pages  map[string]*errorPages // by path
 	files  []*fileserver.Server
-	closed atomic.Pointer[closures]
-	// protected is set if a route protects something.
-	protected bool
-	table     *table[*Service]
-	https     string // ":port" behind a host, empty for the usual one
+	closed atomic.Pointer[closureSet] // nil unless something is closed for maintenance
+	// hasProtectedRoute is true if isProtected holds for any route.
+	hasProtectedRoute bool
+	table             *table[*Service]
+	httpsPortSuffix   string // ":port" for redirects to HTTPS; empty for port 443
 }
 
 // New returns a Router. It fails if two routes have the same host and path.
 func New(cfg Config) (*Router, error) {
-	every := cfg.spread()
+	global := cfg.extractGlobalRules()
 	table, err := newTable(cfg.Routes)
 	if err != nil {
 		return nil, err
 	}
-	r := &Router{cfg: cfg, every: every, table: table, auth: auth.NewManager(cfg.Dial), pages: map[string]*pages{}}
+	r := &Router{cfg: cfg, global: global, table: table, auth: auth.NewManager(cfg.Dial), pages: map[string]*errorPages{}}
 	for _, route := range cfg.Routes {
-		r.protected = r.protected || route.To.protects()
+		r.hasProtectedRoute = r.hasProtectedRoute || route.To.isProtected()
 		if route.To.guard, err = route.To.Guard.activate(r.auth); err != nil {
 			return nil, fmt.Errorf("route %s: auth: %w", route.Pattern, err)
 		}
@@ -103,13 +105,13 @@ func New(cfg Config) (*Router, error) {
 		}
 	}
 	if cfg.RedirectPort != 0 && cfg.RedirectPort != 443 {
-		r.https = ":" + strconv.Itoa(cfg.RedirectPort)
+		r.httpsPortSuffix = ":" + strconv.Itoa(cfg.RedirectPort)
 	}
 	return r, nil
 }
 
-// Pages returns the pages at path, which Run keeps up to date; nil for an empty path. Call it before
-// Run.
+// Pages loads the error pages at path, which Run then keeps up to date. It returns nil for an empty
+// path. Pages must be called before Run.
 func (r *Router) Pages(path string) (*exchange.Pages, error) {
 	if path == "" {
 		return nil, nil
@@ -124,12 +126,14 @@ func (r *Router) Pages(path string) (*exchange.Pages, error) {
 	return &r.pages[path].Pages, nil
 }
 
-// refresh is how often files are looked at.
-const refresh = time.Second
+// reloadInterval is how often error pages and htpasswd files are checked for changes. A changed
+// htpasswd file is loaded on the second check, so a change takes effect within a second.
+const reloadInterval = 500 * time.Millisecond
 
-// Run reads changed files until ctx ends.
+// Run reloads changed error pages and htpasswd files and starts the goroutines of the file servers,
+// which all stop when ctx is done. It returns at once if there is nothing for it to reload.
 func (r *Router) Run(ctx context.Context, log *slog.Logger) {
-	tick := time.NewTicker(refresh / 2) // users are read at the second look
+	tick := time.NewTicker(reloadInterval)
 	defer tick.Stop()
 	for _, f := range r.files {
 		go f.Run(ctx, log)
@@ -148,12 +152,12 @@ func (r *Router) Run(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// The proxy's own answers.
+// Responses that the router generates itself. An http1.Error can carry any status.
 var (
-	errTooOften = &http1.Error{Status: 429, Reason: "too many requests from this client"}
-	errNoName   = &http1.Error{Status: 400, Reason: "a redirect to https needs a Host"}
-	toHTTPS     = &http1.Error{Status: 308, Reason: "this site requires https"}
-	challenged  = &http1.Error{Status: 200, Reason: "ACME challenge"}
+	errRateLimited    = &http1.Error{Status: 429, Reason: "too many requests from this client"}
+	errNoHost         = &http1.Error{Status: 400, Reason: "a Host header is required for the redirect to https"}
+	redirectToHTTPS   = &http1.Error{Status: 308, Reason: "this site requires https"}
+	challengeResponse = &http1.Error{Status: 200, Reason: "ACME challenge"}
 )
 
 // challengePath is the path of http-01 challenges (RFC 8555 section 8.3).
@@ -162,37 +166,40 @@ const challengePath = "/.well-known/acme-challenge/"
 // Route implements exchange.Router.
 func (r *Router) Route(q *exchange.Query, p *exchange.Plan) {
 	r.route(q, p)
-	if r.every.some != nil {
-		p.Rules = r.every.add(p.Rules, q, q.Request.Path(q.Buf))
+	if r.global.conditional != nil {
+		p.Rules = r.global.addConditional(p.Rules, q, q.Request.Path(q.Buf))
 	}
 }
 
+// route performs the steps listed in the package comment.
 func (r *Router) route(q *exchange.Query, p *exchange.Plan) {
-	p.Rules = r.every.common
+	p.Rules = r.global.unconditional
 	path := q.Request.Path(q.Buf)
-	if r.answer(q, p, path) {
+	if r.respondBeforeRouting(q, p, path) {
 		return
 	}
 	s, ok := r.table.Match(q.Request.Host(q.Buf), path, q)
 	if ok {
 		p.Rules, p.Pages = s.Rules, s.pages
 	}
-	if c := r.closed.Load(); c != nil && c.shut(q, path) {
+	if c := r.closed.Load(); c != nil && c.blocks(q, path) {
 		p.Own, p.RetryAfter = exchange.ErrMaintenance, 60
 		return
 	}
-	if r.hides(s, path, q) {
-		p.Own = errSpelling
+	if r.disguisesProtectedRoute(s, path, q) {
+		p.Own = errDisguisedPath
 		return
 	}
-	if ok && r.ends(s, q, p, path) {
+	if ok && r.respondLocally(s, q, p, path) {
 		return
 	}
-	rest := r.cfg.Default
+	fallback := r.cfg.Default
 	if !ok {
-		s = rest
+		s = fallback
 	}
-	if s == nil || rest != nil && s.Set == rest.Set && len(r.cfg.Routes) > 0 && s.Set.Empty() {
+	// With routes configured, default backends are optional. If there are none, the request is for an unknown site.
+	usesDefault := s != nil && fallback != nil && s.Set == fallback.Set
+	if s == nil || (usesDefault && len(r.cfg.Routes) > 0 && s.Set.Empty()) {
 		p.Own = exchange.ErrNoService
 		return
 	}
@@ -201,16 +208,18 @@ func (r *Router) route(q *exchange.Query, p *exchange.Plan) {
 		p.HandOver = true
 		return
 	}
-	if !r.limited(q, p) {
-		choose(s, q, p)
+	if !r.rejectOverLimit(q, p) {
+		selectBackends(s, q, p)
 	}
 }
 
-// ends reports whether a request for route s ends here: its visitor may not use the route, a file
-// answers, or the route itself does.
-func (r *Router) ends(s *Service, q *exchange.Query, p *exchange.Plan, path []byte) bool {
+// respondLocally applies the parts of a route that come before its backends: the guard, static
+// files, and a redirect or fixed response. It returns true if p is complete.
+func (r *Router) respondLocally(s *Service, q *exchange.Query, p *exchange.Plan, path []byte) bool {
 	if s.guard != nil {
-		if p.Rules = s.Rules; q.Plain && s.Set.Special() {
+		p.Rules = s.Rules
+		// Switch engines before the guard charges the rate limit, or the request would count twice.
+		if q.Plain && s.Set.Special() {
 			p.HandOver = true
 			return true
 		}
@@ -220,7 +229,7 @@ func (r *Router) ends(s *Service, q *exchange.Query, p *exchange.Plan, path []by
 	}
 	if s.files != nil && s.files.Serve(q, p, s.Rules.Target(path)) {
 		p.Service, p.Rules = s.Name, s.Rules
-		if !p.HandOver && r.limited(q, p) {
+		if !p.HandOver && r.rejectOverLimit(q, p) {
 			p.File.Close()
 		}
 		return true
@@ -233,32 +242,35 @@ func (r *Router) ends(s *Service, q *exchange.Query, p *exchange.Plan, path []by
 	return false
 }
 
-// choose sets which servers may have the request, and which of them it should get.
-func choose(s *Service, q *exchange.Query, p *exchange.Plan) {
+// selectBackends directs the request to the backends of s, and records the hash key and the sticky
+// backend that the balancer needs to pick one of them.
+func selectBackends(s *Service, q *exchange.Query, p *exchange.Plan) {
 	p.Set = s.Set
 	if a := s.Balance.algorithm(); a.key != nil {
 		p.Want.Key = hashKey(q, a.key(q, s.Balance.param))
 	}
 	if s.Cookie != "" {
 		p.Cookie = s.Cookie
-		mark := cookie(q, s.Cookie)
-		if p.Want.Prefer = s.Set.ServerByMark(mark); p.Want.Prefer != nil {
+		mark := cookieValue(q, s.Cookie)
+		p.Want.Prefer = s.Set.ServerByMark(mark)
+		if p.Want.Prefer != nil {
 			p.OldCookie = string(p.Want.Prefer.Mark()[:]) != string(mark)
 		}
 	}
 }
 
-// limited reports whether the client must wait.
-func (r *Router) limited(q *exchange.Query, p *exchange.Plan) bool {
-	return r.cfg.Limit != nil && tooOften(p, errTooOften, r.cfg.Limit.Take(clientOf(q), time.Duration(q.Now)))
+// rejectOverLimit counts the request against the proxy-wide rate limit. If the client is over the
+// limit, it sets a 429 response and returns true.
+func (r *Router) rejectOverLimit(q *exchange.Query, p *exchange.Plan) bool {
+	return r.cfg.Limit != nil && rejectIfWaiting(p, r.cfg.Limit.Take(clientOf(q), time.Duration(q.Now)))
 }
 
-// answer handles ACME challenges and redirections to https. It reports whether p holds the
-// answer.
-func (r *Router) answer(q *exchange.Query, p *exchange.Plan, path []byte) bool {
+// respondBeforeRouting handles ACME challenges and redirects to HTTPS. It returns true if it has
+// set a response in p.
+func (r *Router) respondBeforeRouting(q *exchange.Query, p *exchange.Plan, path []byte) bool {
 	if r.cfg.Challenge != nil && bytes.HasPrefix(path, []byte(challengePath)) {
 		if text, ok := r.cfg.Challenge(string(path[len(challengePath):])); ok {
-			p.Own, p.Text = challenged, text
+			p.Own, p.Text = challengeResponse, text
 			return true
 		}
 	}
@@ -267,18 +279,19 @@ func (r *Router) answer(q *exchange.Query, p *exchange.Plan, path []byte) bool {
 	}
 	host := bareHost(q.Request.Host(q.Buf))
 	if host == "" {
-		p.Own = errNoName
+		p.Own = errNoHost
 		return true
 	}
 	target := string(path)
 	if !strings.HasPrefix(target, "/") {
 		target = "/" + strings.TrimPrefix(target, "*")
 	}
-	p.Own, p.Location = toHTTPS, "https://"+host+r.https+target
+	p.Own, p.Location = redirectToHTTPS, "https://"+host+r.httpsPortSuffix+target
 	return true
 }
 
-// bareHost removes the port and the final dot from a valid host: no certificate has the dot.
+// bareHost removes the port and a trailing dot from a valid Host header. The dot would not match
+// any certificate after a redirect to HTTPS.
 func bareHost(host []byte) string {
 	if i := bytes.LastIndexByte(host, ':'); i > 0 && bytes.IndexByte(host[i:], ']') < 0 {
 		host = host[:i]
@@ -294,8 +307,8 @@ func hashKey(q *exchange.Query, value []byte) uint64 {
 	return xxhash.Sum64(q.Client)
 }
 
-// cookie returns the value of a cookie, nil if the request has none of that name.
-func cookie(q *exchange.Query, name string) (value []byte) {
+// cookieValue returns the value of the named cookie, or nil if the request has no such cookie.
+func cookieValue(q *exchange.Query, name string) (value []byte) {
 	q.Request.Each(q.Buf, func(n, v []byte) bool {
 		if len(n) == len("cookie") && bytes.EqualFold(n, []byte("cookie")) {
 			value = sticky.Find(v, name)

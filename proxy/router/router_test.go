@@ -164,7 +164,7 @@ func TestHandOver(t *testing.T) {
 	a := get()
 	a.plain = true
 	for range 3 {
-		if p := plan(t, r, a); !p.HandOver || p.Own == errTooOften {
+		if p := plan(t, r, a); !p.HandOver || p.Own == errRateLimited {
 			t.Fatal("not handed over, or rate-limited before")
 		}
 	}
@@ -189,7 +189,7 @@ func TestLimit(t *testing.T) {
 		t.Error(p.Own)
 	}
 	p := plan(t, r, from("192.0.2.1", false))
-	if p.Own != errTooOften || p.RetryAfter != 10 {
+	if p.Own != errRateLimited || p.RetryAfter != 10 {
 		t.Errorf("%v, retry after %d", p.Own, p.RetryAfter)
 	}
 	var a exchange.OwnResponse
@@ -215,7 +215,7 @@ func TestLimit(t *testing.T) {
 	} {
 		r := fresh()
 		plan(t, r, c.a)
-		if got := plan(t, r, c.b).Own == errTooOften; got != c.same {
+		if got := plan(t, r, c.b).Own == errRateLimited; got != c.same {
 			t.Errorf("%s: one client %v, want %v", c.name, got, c.same)
 		}
 	}
@@ -243,17 +243,17 @@ func TestRedirect(t *testing.T) {
 		{r, "OPTIONS * HTTP/1.1|Host: x||", "https://x/"},
 	} {
 		p := plan(t, c.r, asked{text: c.text})
-		if p.Own != toHTTPS || p.Location != c.want {
+		if p.Own != redirectToHTTPS || p.Location != c.want {
 			t.Errorf("%s: %v to %q, want %q", c.text, p.Own, p.Location, c.want)
 		}
 	}
-	if p := plan(t, r, asked{text: "GET / HTTP/1.0||"}); p.Own != errNoName {
+	if p := plan(t, r, asked{text: "GET / HTTP/1.0||"}); p.Own != errNoHost {
 		t.Error(p.Own)
 	}
 	if p := plan(t, r, asked{text: "GET / HTTP/1.1|Host: x||", secure: true}); p.Set != s.Set {
 		t.Error("a request over TLS is redirected:", p.Own)
 	}
-	if p := plan(t, r, asked{text: "GET / HTTP/1.1|Host: x|X-Forwarded-Proto: https||"}); p.Own != toHTTPS {
+	if p := plan(t, r, asked{text: "GET / HTTP/1.1|Host: x|X-Forwarded-Proto: https||"}); p.Own != redirectToHTTPS {
 		t.Error("X-Forwarded-Proto of an untrusted client is used")
 	}
 	if p := plan(t, r, asked{text: "GET / HTTP/1.1|Host: x|X-Forwarded-Proto: HTTPS||", trusted: true}); p.Set != s.Set {
@@ -268,7 +268,7 @@ func TestRedirect(t *testing.T) {
 	if text := string(a.Append(nil)); !strings.HasPrefix(text, "HTTP/1.1 200 OK\r\n") || !strings.HasSuffix(text, "\r\n\r\ntok-1.print") || !strings.Contains(text, "Content-Length: 11\r\n") {
 		t.Errorf("%q", text)
 	}
-	if p := plan(t, r, asked{text: "GET /.well-known/acme-challenge/tok-2 HTTP/1.1|Host: x||"}); p.Own != toHTTPS {
+	if p := plan(t, r, asked{text: "GET /.well-known/acme-challenge/tok-2 HTTP/1.1|Host: x||"}); p.Own != redirectToHTTPS {
 		t.Error("an unknown token:", p.Own)
 	}
 }

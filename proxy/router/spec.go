@@ -12,47 +12,55 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// Spec is a parsed --route; see ParseSpec.
+// Spec is a parsed route or TCP listener; see ParseSpec and ParseTCP.
 type Spec struct {
 	// Pattern is the host and path that the route matches.
 	Pattern Pattern
-	// Prefix is the prefix of the registry keys of the service's servers, with a slash
-	// at its end; empty if Servers lists them.
+	// Prefix is the prefix of the keys under which the backends register in the store, with a
+	// trailing slash. It is empty if the backends are listed in Servers.
 	Prefix string
-	// Servers are the service's servers if they do not register.
+	// Servers are the backends that the route lists by address.
 	Servers []upstream.Backend
-	// Name is the name of the service: the prefix, or host and path.
+	// Name is the name of the service. It is derived from Prefix if that is set, and otherwise from
+	// the pattern and conditions.
 	Name string
-	// Balance, Cookie and Rules are those of Service.
+	// Balance, Cookie and Rules correspond to the fields of Service.
 	Balance Balance
 	Cookie  string
 	Rules   *exchange.Rules
-	// ServerNames are the names in TLS for which a TCP listener has the servers (nil: for all).
+	// ServerNames restricts a TCP listener's backends to TLS connections with one of these SNI
+	// names. If it is nil, the backends receive all connections.
 	ServerNames []string
-	// Direct is the address of a TCP listener with direct return (invalid: connections are proxied).
+	// Direct is the address of a TCP listener with direct server return. It is the zero value if
+	// connections are proxied.
 	Direct netip.AddrPort
-	// If and Guard restrict the route (nil: they do not).
+	// If and Guard restrict the route. Both may be nil.
 	If    *Conditions
 	Guard *Guard
-	// Errors are the pages for failures, as those of a Service.
+	// Errors corresponds to Service.Errors.
 	Errors string
-	// Files are those of a Service.
+	// Files corresponds to Service.Files.
 	Files *fileserver.Config
 }
 
-// Default reports whether the servers are those for requests without a route.
+// Default reports whether the route has no backends of its own and uses the default service.
 func (s *Spec) Default() bool { return s.Prefix == "" && s.Servers == nil }
 
-// ParseSpec reads "host/path=TARGET [balance=HOW] [sticky=COOKIE] [RULE ...]": TARGET is a
-// prefix of registry keys, or servers "host:port,host:port" followed by server options.
-// "host/path RULE ..." has the servers for requests without a route. Errors contain a valid example.
+// ParseSpec parses the value of --route, which has one of two forms:
+//
+//	host/path=TARGET [OPTION ...]
+//	host/path OPTION ...
+//
+// TARGET is a key prefix in the store such as /app/shop/, a list of backends such as
+// host:port,host:port, or "default". The second form uses the default service. Options that the
+// router does not know are passed to the listed backends. Error messages include a valid example.
 func ParseSpec(text string) (s Spec, err error) {
-	words := split(text)
-	target, err := s.head(words)
+	words := splitWords(text)
+	target, err := s.parseFirstWord(words)
 	if err != nil {
 		return Spec{}, err
 	}
-	var o options
+	var o optionParser
 	for _, w := range words[1:] {
 		if err := o.apply(&s, w); err != nil {
 			return Spec{}, &OptionError{w, err}
@@ -61,32 +69,33 @@ func ParseSpec(text string) (s Spec, err error) {
 	if err := o.finish(&s); err != nil {
 		return Spec{}, err
 	}
-	rest := strings.Join(o.server, " ")
+	backendOptions := strings.Join(o.backendOptions, " ")
 	switch {
-	case s.Pattern == Every && s.restricted():
-		return Spec{}, errEvery
-	case target == "default" && rest == "" && s.Balance == (Balance{}) && s.Cookie == "":
+	case s.Pattern == Every && s.invalidAsGlobal():
+		return Spec{}, errGlobalRoute
+	case target == "default" && backendOptions == "" && s.Balance == (Balance{}) && s.Cookie == "":
 		return s, nil
 	case target == "":
-		return s, s.checkDefault(rest)
+		return s, s.checkWithoutTarget(backendOptions)
 	case s.Rules != nil && s.Rules.Own != nil:
-		return s, fmt.Errorf("redirect and answer need no target: %s %s", s.Pattern, strings.Join(words[1:], " "))
+		return s, fmt.Errorf("a route with redirect or answer cannot have a target; write: %s %s", s.Pattern, strings.Join(words[1:], " "))
 	}
-	return s, s.parseTarget(target, rest)
+	return s, s.parseTarget(target, backendOptions)
 }
 
-// head reads the first word, "PATTERN=TARGET", or "PATTERN" if options follow.
-func (s *Spec) head(words []string) (target string, err error) {
+// parseFirstWord parses "PATTERN=TARGET", sets s.Pattern and returns the target. The target may be
+// omitted if options follow.
+func (s *Spec) parseFirstWord(words []string) (target string, err error) {
 	if len(words) == 0 {
-		return "", fmt.Errorf("is empty; shop.example.org/=/app/shop/ is a route")
+		return "", errors.New("is empty; a route looks like shop.example.org/=/app/shop/")
 	}
 	pattern, target, ok := strings.Cut(words[0], "=")
-	bare := !ok && len(words) > 1 && (strings.Contains(pattern, "/") || pattern == "*")
-	if !bare && target == "" {
+	optionsOnly := !ok && len(words) > 1 && (strings.Contains(pattern, "/") || pattern == "*")
+	if !optionsOnly && target == "" {
 		if !strings.Contains(pattern, "/") {
 			pattern += "/"
 		}
-		return "", fmt.Errorf("%q has no target; %s=/app/shop/ names keys of the registry, %[2]s=10.0.0.5:8000 a server", words[0], pattern)
+		return "", fmt.Errorf("%q has no target; use %s=/app/shop/ for backends that register in the store, or %[2]s=10.0.0.5:8000 for a fixed backend", words[0], pattern)
 	}
 	if words[0] == "*" {
 		s.Pattern = Every
@@ -96,14 +105,15 @@ func (s *Spec) head(words []string) (target string, err error) {
 	return target, err
 }
 
-// restricted reports whether the route has what one for all requests must not have.
-func (s *Spec) restricted() bool {
+// invalidAsGlobal reports whether s is unsuitable for the pattern "*", which must have rules, and
+// only rules that can be added to any other route.
+func (s *Spec) invalidAsGlobal() bool {
 	r := s.Rules
 	return r == nil || r.Own != nil || r.Cut+len(r.Path)+len(r.Rewrite) > 0 || s.Guard != nil || s.Files != nil || s.Errors != ""
 }
 
-// split returns the words of a route. One that begins with a quote ends at a quote, and may have spaces.
-func split(text string) (words []string) {
+// splitWords splits a route at white space. A word in double quotes may contain spaces.
+func splitWords(text string) (words []string) {
 	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
 		end := strings.IndexFunc(text, unicode.IsSpace)
 		if quoted, ok := strings.CutPrefix(text, `"`); ok {
@@ -120,49 +130,51 @@ func split(text string) (words []string) {
 	return words
 }
 
-var errEvery = errors.New("* adds headers, max-body and time limits to all routes: * response-header=X-Frame-Options:DENY, also with conditions such as if-path=*.css; / is for everything without another route")
+var errGlobalRoute = errors.New("the route * can only add headers, max-body and timeouts to all routes, as in * response-header=X-Frame-Options:DENY, optionally with conditions such as if-path=*.css; use / for requests that match no other route")
 
-// checkDefault checks a route without a target, which changes nothing about the servers.
-func (s *Spec) checkDefault(rest string) error {
+// checkWithoutTarget validates a route that has no target. Such a route shares the default
+// service, so it cannot have options for backends or for balancing.
+func (s *Spec) checkWithoutTarget(backendOptions string) error {
+	hasEffect := s.Rules != nil || s.Guard != nil || s.Errors != "" || s.Files != nil
 	switch {
-	case rest != "":
-		return fmt.Errorf("%q is not a rule for messages, and there is no target; %s=10.0.0.5:8000 is a server", rest, s.Pattern)
-	case s.Rules == nil && s.Guard == nil && s.Errors == "" && s.Files == nil, s.Balance != Balance{}, s.Cookie != "":
+	case backendOptions != "":
+		return fmt.Errorf("%q is not a route option, and backend options need a target, such as %s=10.0.0.5:8000", backendOptions, s.Pattern)
+	case !hasEffect || s.Balance != (Balance{}) || s.Cookie != "":
 		return fmt.Errorf("balance and sticky need a target: %s=10.0.0.5:8000,10.0.0.6:8000", s.Pattern)
 	}
 	return nil
 }
 
-// parseTarget reads the target. rest holds the options of its servers; one of them may have more behind
-// its address: 10.0.0.5:8000;weight=3;backup.
-func (s *Spec) parseTarget(target, rest string) error {
+// parseTarget sets s.Prefix or s.Servers. backendOptions apply to all listed backends. A backend
+// may have further options after its address, as in 10.0.0.5:8000;weight=3;backup.
+func (s *Spec) parseTarget(target, backendOptions string) error {
 	if strings.HasPrefix(target, "/") {
-		if err := upstream.CheckSocket(append([]string{target}, strings.Fields(rest)...)); err != nil {
+		if err := upstream.CheckSocket(append([]string{target}, strings.Fields(backendOptions)...)); err != nil {
 			return err
 		}
-		if rest != "" {
-			return fmt.Errorf("%q: servers that register under %s bring their own options; a route takes balance, sticky and rules for messages", rest, target)
+		if backendOptions != "" {
+			return fmt.Errorf("%q: backends that register under %s set their own options; the route accepts only route options, such as balance and sticky", backendOptions, target)
 		}
 		s.Prefix = strings.TrimRight(target, "/") + "/"
 		s.Name = strings.Trim(target, "/")
 		if s.Name == "" {
-			return fmt.Errorf("%q would use every key of the store as a server", target)
+			return fmt.Errorf("%q would use every key in the store as a backend", target)
 		}
 		return nil
 	}
 	for addr := range strings.SplitSeq(target, ",") {
-		addr, own, _ := strings.Cut(addr, ";")
-		b, err := upstream.Parse("", addr+" "+s.scriptsIn(rest+" "+strings.ReplaceAll(own, ";", " ")))
+		addr, ownOptions, _ := strings.Cut(addr, ";")
+		b, err := upstream.Parse("", addr+" "+s.withFastCGIRoot(backendOptions+" "+strings.ReplaceAll(ownOptions, ";", " ")))
 		if err != nil {
 			return err
 		}
 		s.Servers = append(s.Servers, b)
 	}
-	s.linkScripts()
+	s.linkFastCGI()
 	return nil
 }
 
-// Same reports whether two specs of the same name define the same service.
+// Same reports whether two specs with the same Name define the same service.
 func (s *Spec) Same(o *Spec) bool {
 	return s.Prefix == o.Prefix && s.Balance == o.Balance && s.Cookie == o.Cookie
 }

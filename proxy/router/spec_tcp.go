@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// ParseTCP reads "[HOST]:PORT=TARGET [balance=HOW] [if-sni=HOST,...] [return=direct]", a TCP listener.
-// TARGET is the same as for ParseSpec.
+// ParseTCP parses a TCP listener, "[HOST]:PORT=TARGET [balance=ALGORITHM] [if-sni=HOST,...]
+// [return=direct]". TARGET has the same syntax as in ParseSpec.
 func ParseTCP(text string) (addr string, s Spec, err error) {
 	addr, target, ok := strings.Cut(strings.TrimSpace(text), "=")
 	if !ok || !strings.Contains(addr, ":") || strings.ContainsAny(addr, " /") {
@@ -20,7 +20,7 @@ func ParseTCP(text string) (addr string, s Spec, err error) {
 	for _, w := range words {
 		if list, ok := strings.CutPrefix(w, "if-sni="); ok {
 			for name := range strings.SplitSeq(strings.ToLower(list), ",") {
-				if rule := hostRule(name); rule != "" || name == "" {
+				if name == "" || hostProblem(name) != "" {
 					return "", s, fmt.Errorf("if-sni: %q is not a host name, such as shop.example.org or *.example.org", name)
 				}
 				names = append(names, name)
@@ -37,13 +37,13 @@ func ParseTCP(text string) (addr string, s Spec, err error) {
 	}
 	s.ServerNames, s.Direct = names, directAddr
 	if s.Rules != nil || s.If != nil || s.Guard != nil || s.Errors != "" || s.Files != nil || s.Default() {
-		return "", s, fmt.Errorf("rules and conditions are for HTTP; %s=10.0.0.5:5432 is a TCP listener", addr)
+		return "", s, fmt.Errorf("rules and conditions apply only to HTTP routes; a TCP listener looks like %s=10.0.0.5:5432", addr)
 	}
 	if s.Cookie != "" {
-		return "", s, fmt.Errorf("sticky is for HTTP; balance=hash:client keeps a client with its server")
+		return "", s, errors.New("sticky applies only to HTTP routes; use balance=hash:client to keep a client on one backend")
 	}
 	if b := s.Balance; b.algorithm().key != nil && b.String() != "hash:client" {
-		return "", s, fmt.Errorf("balance: TCP connections can only be hashed by client, hash:client")
+		return "", s, errors.New("balance: the only hash for TCP connections is hash:client")
 	}
 	if s.Prefix == "" {
 		s.Name = "tcp" + addr[strings.LastIndexByte(addr, ':'):]

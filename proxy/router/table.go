@@ -10,51 +10,51 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// table finds the T of a request by its host and path, as HAProxy's "use_backend ... if
-// { hdr(host) -i ... } { path_beg ... }" and nginx's server_name and location do. Make it
-// with newTable; afterwards it never changes, and any number of goroutines may use it.
+// table maps the host and path of a request to a value of type T, like nginx's server_name and
+// location. It is immutable after newTable, and therefore safe for concurrent use.
 //
-// The host counts before the path: first the routes of exactly this host, then those of
-// wildcards, the longest first, then those of any host; among the routes of one host the
-// longest path that the request's path begins with. A path ends at a segment: /api is for
-// /api and /api/x, not for /apix.
+// The host takes precedence over the path. The table first tries the routes for the exact host,
+// then the routes for wildcards from the longest to the shortest, and then the routes for any host.
+// Among the routes of one host, the longest matching path prefix wins. A prefix matches only
+// complete segments: /api matches /api and /api/x, but not /apix.
 //
-// Paths are compared byte for byte as received: nothing is decoded or cleaned up. See
-// Router.hides for what that leaves to do.
+// Paths are compared byte for byte as received, without decoding or normalization.
+// Router.disguisesProtectedRoute keeps clients from exploiting this.
 type table[T any] struct {
-	exact map[string][]path[T]
-	wild  []suffix[T] // longest first
-	any   []path[T]
+	exact     map[string][]pathRoute[T]
+	wildcards []wildcardHost[T] // longest first
+	anyHost   []pathRoute[T]
 }
 
-// path is a path prefix of a host and its target.
-type path[T any] struct {
+// pathRoute is one route within the routes of a host.
+type pathRoute[T any] struct {
 	prefix string
-	when   *Conditions // nil: always
+	when   *Conditions // nil if the route has no conditions
 	to     T
 }
 
-type suffix[T any] struct {
-	end   string // begins with the dot
-	paths []path[T]
+// wildcardHost holds the routes of a host pattern such as *.example.org.
+type wildcardHost[T any] struct {
+	suffix string // the pattern without the *, such as .example.org
+	paths  []pathRoute[T]
 }
 
 // Route sends the requests that match Pattern to To.
 type Route[T any] struct {
 	Pattern Pattern
 	To      T
-	// If restricts the route (nil: it holds for all). Of several routes with one Pattern the first
-	// whose conditions hold counts, and then the one without conditions.
+	// If, when not nil, restricts the route. Routes with the same Pattern are tried in order,
+	// except that the route without conditions comes last.
 	If *Conditions
 }
 
-// ErrDuplicateRoute is returned for two routes with one pattern.
-var ErrDuplicateRoute = errors.New("two routes are for the same host and path")
+// ErrDuplicateRoute is returned if two routes without conditions have the same pattern.
+var ErrDuplicateRoute = errors.New("two routes have the same host and path")
 
-// newTable returns a table of entries.
+// newTable returns a table with the given routes.
 func newTable[T any](entries []Route[T]) (*table[T], error) {
-	t := &table[T]{exact: map[string][]path[T]{}}
-	wild := map[string][]path[T]{}
+	t := &table[T]{exact: map[string][]pathRoute[T]{}}
+	wild := map[string][]pathRoute[T]{}
 	seen := map[Pattern]bool{}
 	for _, e := range entries {
 		if e.If == nil {
@@ -63,30 +63,32 @@ func newTable[T any](entries []Route[T]) (*table[T], error) {
 			}
 			seen[e.Pattern] = true
 		}
-		p := path[T]{e.Pattern.Path, e.If, e.To}
+		p := pathRoute[T]{e.Pattern.Path, e.If, e.To}
 		switch end, isWild := strings.CutPrefix(e.Pattern.Host, "*"); {
 		case isWild:
 			wild[end] = append(wild[end], p)
 		case e.Pattern.Host == "":
-			t.any = append(t.any, p)
+			t.anyHost = append(t.anyHost, p)
 		default:
 			t.exact[e.Pattern.Host] = append(t.exact[e.Pattern.Host], p)
 		}
 	}
 	for _, paths := range t.exact {
-		longestFirst(paths)
+		sortByPrecedence(paths)
 	}
-	longestFirst(t.any)
+	sortByPrecedence(t.anyHost)
 	for end, paths := range wild {
-		longestFirst(paths)
-		t.wild = append(t.wild, suffix[T]{end, paths})
+		sortByPrecedence(paths)
+		t.wildcards = append(t.wildcards, wildcardHost[T]{end, paths})
 	}
-	slices.SortFunc(t.wild, func(a, b suffix[T]) int { return cmp.Compare(len(b.end), len(a.end)) })
+	slices.SortFunc(t.wildcards, func(a, b wildcardHost[T]) int { return cmp.Compare(len(b.suffix), len(a.suffix)) })
 	return t, nil
 }
 
-func longestFirst[T any](paths []path[T]) {
-	slices.SortStableFunc(paths, func(a, b path[T]) int {
+// sortByPrecedence sorts the routes of one host by decreasing prefix length. Among equal prefixes,
+// it moves the route without conditions to the end.
+func sortByPrecedence[T any](paths []pathRoute[T]) {
+	slices.SortStableFunc(paths, func(a, b pathRoute[T]) int {
 		if a.prefix == b.prefix && (a.when == nil) != (b.when == nil) {
 			if a.when == nil {
 				return 1
@@ -97,47 +99,50 @@ func longestFirst[T any](paths []path[T]) {
 	})
 }
 
-// maxHost is the longest host name (RFC 1035 section 2.3.4) with a port.
+// maxHost is the length of the longest host name (RFC 1035 section 2.3.4) with a port.
 const maxHost = 253 + 6
 
-// Match returns the target of the route for host, as in the Host field, and the request target;
-// ok is false if there is none. q is the request for conditions. It does not allocate.
+// Match returns the value of the route that matches host (the Host header) and the request target.
+// ok is false if no route matches. q is used to evaluate conditions. Match does not allocate.
 func (t *table[T]) Match(host, target []byte, q *exchange.Query) (to T, ok bool) {
 	if i := slices.IndexFunc(target, func(c byte) bool { return c == '?' }); i >= 0 {
 		target = target[:i]
 	}
 	var buf [maxHost]byte
-	if name := plain(buf[:0], host); len(name) > 0 {
-		if to, ok := match(t.exact[string(name)], target, q); ok {
+	if name := appendCanonicalHost(buf[:0], host); len(name) > 0 {
+		if to, ok := matchPath(t.exact[string(name)], target, q); ok {
 			return to, true
 		}
-		for i := range t.wild {
-			if w := &t.wild[i]; len(name) > len(w.end) && string(name[len(name)-len(w.end):]) == w.end {
-				if to, ok := match(w.paths, target, q); ok {
+		for i := range t.wildcards {
+			if w := &t.wildcards[i]; len(name) > len(w.suffix) && string(name[len(name)-len(w.suffix):]) == w.suffix {
+				if to, ok := matchPath(w.paths, target, q); ok {
 					return to, true
 				}
 			}
 		}
 	}
-	return match(t.any, target, q)
+	return matchPath(t.anyHost, target, q)
 }
 
-func match[T any](paths []path[T], target []byte, q *exchange.Query) (to T, ok bool) {
+// matchPath returns the value of the first route in paths that matches the request.
+func matchPath[T any](paths []pathRoute[T], target []byte, q *exchange.Query) (to T, ok bool) {
 	for i := range paths {
 		p := &paths[i]
 		n := len(p.prefix)
-		if n != 0 && (len(target) < n || string(target[:n]) != p.prefix || len(target) > n && target[n] != '/') {
+		hasPrefix := len(target) >= n && string(target[:n]) == p.prefix
+		if n != 0 && (!hasPrefix || (len(target) > n && target[n] != '/')) {
 			continue
 		}
-		if p.when == nil || p.when.hold(q, target) {
+		if p.when == nil || p.when.match(q, target) {
 			return p.to, true
 		}
 	}
 	return to, false
 }
 
-// plain returns host in lower case, without port and final dot, or nothing if it is too long.
-func plain(dst, host []byte) []byte {
+// appendCanonicalHost appends host to dst in lower case, without the port and a trailing dot. It
+// returns nil if host is too long.
+func appendCanonicalHost(dst, host []byte) []byte {
 	if len(host) > maxHost {
 		return nil
 	}

@@ -190,7 +190,7 @@ func TestHiddenFromAll(t *testing.T) {
 	all, open := service(t, "all", "", "a:1"), service(t, "open", "", "a:1")
 	all.Guard = &Guard{Rate: ratelimit.Rate{Every: time.Second, Burst: 1}}
 	r := router(t, Config{Routes: routes(t, map[string]*Service{"/": all, "/open": open})})
-	for target, want := range map[string]*http1.Error{"/open/x": nil, "/open/../x": errSpelling, "/open/%2e%2e/x": errSpelling, "/open/..": errSpelling} {
+	for target, want := range map[string]*http1.Error{"/open/x": nil, "/open/../x": errDisguisedPath, "/open/%2e%2e/x": errDisguisedPath, "/open/..": errDisguisedPath} {
 		if p := plan(t, r, asked{text: "GET " + target + " HTTP/1.1|Host: h||"}); p.Own != want {
 			t.Errorf("%s: %v, want %v", target, p.Own, want)
 		}
@@ -204,8 +204,8 @@ func TestHiddenRoutes(t *testing.T) {
 	r := router(t, Config{Routes: routes(t, map[string]*Service{"/": all, "/admin": admin, "/shop": shop})})
 	for target, want := range map[string]*http1.Error{
 		"/admin/x": admin.Rules.Own, "/admin/%78": admin.Rules.Own,
-		"/%61dmin": errSpelling, "//admin": errSpelling, "/x/../admin/y?z": errSpelling, "/./admin": errSpelling, "/admin;a=b/x": errSpelling,
-		"/admin%2fx": errSpelling, "/%5cadmin": errSpelling, "/shop/..%2fadmin": errSpelling, "/shop/%2e%2e/admin": errSpelling,
+		"/%61dmin": errDisguisedPath, "//admin": errDisguisedPath, "/x/../admin/y?z": errDisguisedPath, "/./admin": errDisguisedPath, "/admin;a=b/x": errDisguisedPath,
+		"/admin%2fx": errDisguisedPath, "/%5cadmin": errDisguisedPath, "/shop/..%2fadmin": errDisguisedPath, "/shop/%2e%2e/admin": errDisguisedPath,
 		"/%73hop": nil, "//shop": nil, "/caf%C3%A9": nil, "/x?/../admin": nil, "/x;admin": nil, "/%zz/../x": nil, "/.well-known/admin": nil,
 	} {
 		if p := plan(t, r, asked{text: "GET " + target + " HTTP/1.1|Host: h||"}); p.Own != want {
