@@ -56,12 +56,12 @@ func (p *Proxy) Maintain(ctx context.Context, m Maintenance) error {
 func (p *Proxy) maintainAll(ctx context.Context, m Maintenance) error {
 	switch {
 	case !m.Open:
-		return p.sync.Close(ctx, m.Closure)
+		return p.sync.CloseSite(ctx, m.Closure)
 	case m.At != "":
-		return p.sync.Open(ctx, m.At)
+		return p.sync.OpenSite(ctx, m.At)
 	}
 	for _, c := range p.router.Closed() {
-		if err := p.sync.Open(ctx, c.At); err != nil {
+		if err := p.sync.OpenSite(ctx, c.At); err != nil {
 			return err
 		}
 	}

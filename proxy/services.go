@@ -73,7 +73,7 @@ func (p *Proxy) makeServices() (*router.Router, error) {
 	cfg := &p.cfg
 	dc := router.Config{Limit: p.limit, RedirectPort: cfg.RedirectPort, Dial: cfg.Dial}
 	if cfg.ACME != nil {
-		dc.Challenge = func(token string) (string, bool) { return p.acme.Answer(token) }
+		dc.Challenge = func(token string) (string, bool) { return p.acme.ChallengeResponse(token) }
 	}
 	dc.Default = p.service(cfg.service())
 	for _, r := range cfg.Routes {

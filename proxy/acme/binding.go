@@ -17,21 +17,22 @@ import (
 
 // Errors of external account binding.
 var (
-	errNoBinding  = errors.New("the file has no key ID and HMAC key, as the authority gives them for external account binding (EAB)")
-	errHMACKey    = errors.New("the HMAC key is not in base64; the file has the key ID first, then the HMAC key")
-	errBindingDue = errors.New("the authority asks for external account binding: --proxy-acme-eab=FILE, a file with the key ID and HMAC key from its web site")
+	errNoBinding       = errors.New("the file must contain the key ID and HMAC key that the CA issued for external account binding (EAB)")
+	errHMACKey         = errors.New("the HMAC key is not valid base64; the file must contain the key ID first, then the HMAC key")
+	errBindingRequired = errors.New("the CA requires external account binding; save the key ID and HMAC key from its website in a file and pass --proxy-acme-eab=FILE")
 )
 
-// What authorities print: "keyId: x", "EAB HMAC Key: y", {"eab_kid":"x","eab_hmac_key":"y"}.
+// These patterns match the labels that CAs print, such as "keyId: x", "EAB HMAC Key: y" and
+// {"eab_kid":"x","eab_hmac_key":"y"}.
 var (
 	keyIDLine = regexp.MustCompile(`(?i)(?:key[-_ ]?id|kid)["']?[\s:=]+["']?([^\s"',\]}]+)`)
 	macLine   = regexp.MustCompile(`(?i)h?mac(?:[-_ ]?key)?["']?[\s:=]+["']?([^\s"',\]}]+)`)
 )
 
-// ReadBinding reads a file with the key ID and the HMAC key that bind an ACME account to one at
-// the authority (RFC 8555 section 7.3.4), in this order or with the labels that authorities
-// print.
-func ReadBinding(path string) (*acme.ExternalAccountBinding, error) {
+// readBinding reads the key ID and HMAC key for external account binding, which links an ACME
+// account to a customer account at the CA (RFC 8555 section 7.3.4). The file contains either just
+// the two values in this order, or the labelled values as the CA printed them.
+func readBinding(path string) (*acme.ExternalAccountBinding, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -68,24 +69,24 @@ func parseBinding(data []byte) (*acme.ExternalAccountBinding, error) {
 	return &acme.ExternalAccountBinding{KID: words[0], Key: key}, nil
 }
 
-// register makes sure that the authority has an account for the client's key.
-func (k *Renewer) register(ctx context.Context, client *acme.Client) error {
+// register creates an account at the CA for the client's key, unless the account exists.
+func (r *Renewer) register(ctx context.Context, client *acme.Client) error {
 	account := &acme.Account{}
-	if k.cfg.Email != "" {
-		account.Contact = []string{"mailto:" + k.cfg.Email}
+	if r.cfg.Email != "" {
+		account.Contact = []string{"mailto:" + r.cfg.Email}
 	}
-	if k.cfg.Binding != "" {
-		// Some authorities accept a binding once only.
+	if r.cfg.Binding != "" {
+		// Some CAs accept a binding only once, so look for an existing account first.
 		if known, err := client.GetReg(ctx, ""); err == nil {
 			client.KID = acme.KeyID(known.URI)
 			return nil
 		}
 		var err error
-		if account.ExternalAccountBinding, err = ReadBinding(k.cfg.Binding); err != nil {
+		if account.ExternalAccountBinding, err = readBinding(r.cfg.Binding); err != nil {
 			return err
 		}
 	} else if dir, err := client.Discover(ctx); err == nil && dir.ExternalAccountRequired {
-		return errBindingDue
+		return errBindingRequired
 	}
 	_, err := client.Register(ctx, account, acme.AcceptTOS)
 	if errors.Is(err, acme.ErrAccountAlreadyExists) {

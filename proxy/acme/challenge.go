@@ -21,25 +21,27 @@ const (
 
 var errChallengeKey = errors.New("unexpected type of the challenge's key")
 
-// kinds returns the challenges to use for a name, in order of preference. Without a
-// configured one they take turns, because the authority may reach only one of the ports.
-func (k *Renewer) kinds(name string) []string {
-	if k.cfg.Challenge != "" {
-		return []string{k.cfg.Challenge}
+// challengeTypes returns the challenge types to try for a name, in order of preference. Unless one
+// type is configured, the order alternates after each failure, because the CA may be able to reach
+// only one of the two ports.
+func (r *Renewer) challengeTypes(name string) []string {
+	if r.cfg.Challenge != "" {
+		return []string{r.cfg.Challenge}
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.plan[name].Failed%2 == 1 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.schedule[name].Failed%2 == 1 {
 		return []string{challengeTLSALPN01, challengeHTTP01}
 	}
 	return []string{challengeHTTP01, challengeTLSALPN01}
 }
 
-// authorize completes an authorization.
-func (k *Renewer) authorize(ctx context.Context, client *acme.Client, url string, kinds []string) error {
+// authorize proves control of a name to the CA, with the first of the given challenge types that
+// the CA offers. url identifies the authorization.
+func (r *Renewer) authorize(ctx context.Context, client *acme.Client, url string, kinds []string) error {
 	a, err := client.GetAuthorization(ctx, url)
 	if err != nil {
-		return fmt.Errorf("ask for the challenges: %w", err)
+		return fmt.Errorf("fetch the challenges: %w", err)
 	}
 	if a.Status == acme.StatusValid {
 		return nil
@@ -49,33 +51,33 @@ func (k *Renewer) authorize(ctx context.Context, client *acme.Client, url string
 		if i < 0 {
 			continue
 		}
-		return k.answer(ctx, client, url, a.Identifier.Value, a.Challenges[i])
+		return r.completeChallenge(ctx, client, url, a.Identifier.Value, a.Challenges[i])
 	}
 	return fmt.Errorf("%w: %v", errNoChallenge, kinds)
 }
 
-// answer completes a challenge and waits for its validation.
-func (k *Renewer) answer(ctx context.Context, client *acme.Client, url, name string, c *acme.Challenge) error {
-	key, value, asks, err := k.proof(client, name, c)
+// completeChallenge publishes the response to a challenge and waits for the CA to validate it.
+func (r *Renewer) completeChallenge(ctx context.Context, client *acme.Client, url, name string, c *acme.Challenge) error {
+	key, value, target, err := r.challengeResponse(client, name, c)
 	if err != nil {
-		return fmt.Errorf("answer the challenge %s: %w", c.Type, err)
+		return fmt.Errorf("prepare the response to challenge %s: %w", c.Type, err)
 	}
-	if err := k.publish(ctx, key, value); err != nil {
+	if err := r.publishResponse(ctx, key, value); err != nil {
 		return err
 	}
-	defer func() { _ = k.remove(ctx, key) }() // otherwise it expires
+	defer func() { _ = r.deleteKey(ctx, key) }() // if this fails, the key expires
 	if _, err := client.Accept(ctx, c); err != nil {
 		return fmt.Errorf("accept the challenge %s: %w", c.Type, err)
 	}
 	if _, err := client.WaitAuthorization(ctx, url); err != nil {
-		return fmt.Errorf("the authority asks %s: %w", asks, err)
+		return fmt.Errorf("the CA could not validate %s: %w", target, err)
 	}
 	return nil
 }
 
-// proof returns the key and value of a challenge response in the store, and the address
-// that the authority connects to.
-func (k *Renewer) proof(client *acme.Client, name string, c *acme.Challenge) (key, value, asks string, err error) {
+// challengeResponse returns the key and value under which the response to a challenge is stored,
+// and the address to which the CA will connect.
+func (r *Renewer) challengeResponse(client *acme.Client, name string, c *acme.Challenge) (key, value, target string, err error) {
 	if c.Type == challengeHTTP01 {
 		value, err = client.HTTP01ChallengeResponse(c.Token)
 		return tokenPrefix + c.Token, value, "http://" + name + "/.well-known/acme-challenge/", err
@@ -92,36 +94,36 @@ func (k *Renewer) proof(client *acme.Client, name string, c *acme.Challenge) (ke
 	if err != nil {
 		return "", "", "", err
 	}
-	value, err = k.box.Seal(text)
+	value, err = r.box.Seal(text)
 	return proofPrefix + name, value, name + ":443", err
 }
 
-// publish stores a challenge response and waits until this proxy has received it from the
-// store, and a little longer for the others.
-func (k *Renewer) publish(ctx context.Context, key, value string) error {
+// publishResponse writes a challenge response to the store. It waits until the response arrives
+// through this proxy's own watch, and then a little longer so that the other proxies have it too.
+func (r *Renewer) publishResponse(ctx context.Context, key, value string) error {
 	seen := make(chan struct{})
-	k.mu.Lock()
-	k.seen[key] = seen
-	k.mu.Unlock()
+	r.mu.Lock()
+	r.awaited[key] = seen
+	r.mu.Unlock()
 	defer func() {
-		k.mu.Lock()
-		delete(k.seen, key)
-		k.mu.Unlock()
+		r.mu.Lock()
+		delete(r.awaited, key)
+		r.mu.Unlock()
 	}()
-	if err := k.cfg.Store.Set(ctx, key, value, tokenTTL); err != nil {
-		return fmt.Errorf("publish the answer: %w", err)
+	if err := r.cfg.Store.Set(ctx, key, value, tokenTTL); err != nil {
+		return fmt.Errorf("publish the challenge response: %w", err)
 	}
 	select {
 	case <-seen:
 	case <-ctx.Done():
-		return fmt.Errorf("publish the answer: %w", ctx.Err())
+		return fmt.Errorf("publish the challenge response: %w", ctx.Err())
 	}
-	others := time.NewTimer(k.settle)
+	others := time.NewTimer(r.propagationDelay)
 	defer others.Stop()
 	select {
 	case <-others.C:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("publish the answer: %w", ctx.Err())
+		return fmt.Errorf("publish the challenge response: %w", ctx.Err())
 	}
 }

@@ -18,48 +18,47 @@ import (
 	"golang.org/x/crypto/acme"
 )
 
-// Errors of orders.
 var (
-	// errNoChallenge is returned if the authority offers none of the allowed challenges.
-	errNoChallenge = errors.New("the authority offers none of the allowed challenges")
+	errNoChallenge = errors.New("the CA offers none of the allowed challenges")
 	errAccountKey  = errors.New("unexpected type of the account's key")
 )
 
-// obtain orders the certificate for a name and stores it.
-func (k *Renewer) obtain(ctx context.Context, name string) error {
-	if k.isFresh(name) {
+// obtainCertificate orders the certificate for a name and writes it to the store. The caller holds
+// the lock in the store.
+func (r *Renewer) obtainCertificate(ctx context.Context, name string) error {
+	if r.isFresh(name) {
 		return nil
 	}
-	client, err := k.client(ctx)
+	client, err := r.newClient(ctx)
 	if err != nil {
 		return err
 	}
-	order, err := k.order(ctx, client, name)
+	order, err := r.placeOrder(ctx, client, name)
 	if err != nil {
 		return fmt.Errorf("order a certificate: %w", err)
 	}
 	for _, url := range order.AuthzURLs {
-		if err := k.authorize(ctx, client, url, k.kinds(name)); err != nil {
+		if err := r.authorize(ctx, client, url, r.challengeTypes(name)); err != nil {
 			return err
 		}
 	}
-	at := order.URI // later responses may lack the URI
-	if order, err = client.WaitOrder(ctx, at); err != nil {
+	orderURL := order.URI // later responses may lack the URI
+	if order, err = client.WaitOrder(ctx, orderURL); err != nil {
 		return fmt.Errorf("wait for the order: %w", err)
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return fmt.Errorf("make a key: %w", err)
+		return fmt.Errorf("generate a private key: %w", err)
 	}
 	request, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}}, key)
 	if err != nil {
-		return fmt.Errorf("make a request: %w", err)
+		return fmt.Errorf("create the certificate signing request: %w", err)
 	}
 	chain, _, err := client.CreateOrderCert(ctx, order.FinalizeURL, request, true)
 	if err != nil {
 		// x/crypto/acme expects the order's URL in the response, which RFC 8555 section 7.4
 		// does not require.
-		if done, err2 := client.WaitOrder(ctx, at); err2 == nil && done.CertURL != "" {
+		if done, err2 := client.WaitOrder(ctx, orderURL); err2 == nil && done.CertURL != "" {
 			chain, err = client.FetchCert(ctx, done.CertURL, true)
 		}
 	}
@@ -70,77 +69,77 @@ func (k *Renewer) obtain(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	value, err := k.box.Seal(text)
+	value, err := r.box.Seal(text)
 	if err != nil {
 		return err
 	}
-	if _, err := k.decode(value); err != nil {
-		return fmt.Errorf("invalid certificate from the authority: %w", err)
+	if _, err := r.decryptCertificate(value); err != nil {
+		return fmt.Errorf("invalid certificate from the CA: %w", err)
 	}
-	if err := k.cfg.Store.Set(ctx, certPrefix+name, value, 0); err != nil {
+	if err := r.cfg.Store.Set(ctx, certPrefix+name, value, 0); err != nil {
 		return fmt.Errorf("store the certificate: %w", err)
 	}
 	return nil
 }
 
-// pause is the delay before a request to the authority is repeated. One that is refused because
-// there were too many is not.
-func pause(n int, _ *http.Request, res *http.Response) time.Duration {
+// requestBackoff returns the delay before the nth retry of a request to the CA. It returns 0, which
+// means no retry, if the CA reports a rate limit.
+func requestBackoff(n int, _ *http.Request, res *http.Response) time.Duration {
 	if res.StatusCode == http.StatusTooManyRequests {
 		return 0
 	}
 	return min(time.Second<<min(n-1, 10), 10*time.Second)
 }
 
-// client returns a client with the account that the proxies share.
-func (k *Renewer) client(ctx context.Context) (*acme.Client, error) {
-	key, err := k.accountKey(ctx)
+// newClient returns an ACME client for the account that the proxies share.
+func (r *Renewer) newClient(ctx context.Context) (*acme.Client, error) {
+	key, err := r.loadAccountKey(ctx)
 	if err != nil {
 		return nil, err
 	}
-	client := &acme.Client{Key: key, DirectoryURL: k.cfg.Directory, HTTPClient: k.cfg.HTTP, UserAgent: userAgent, RetryBackoff: pause}
-	if err := k.register(ctx, client); err != nil {
-		return nil, fmt.Errorf("register with %s: %w", k.cfg.Directory, err)
+	client := &acme.Client{Key: key, DirectoryURL: r.cfg.Directory, HTTPClient: r.cfg.HTTP, UserAgent: userAgent, RetryBackoff: requestBackoff}
+	if err := r.register(ctx, client); err != nil {
+		return nil, fmt.Errorf("register with %s: %w", r.cfg.Directory, err)
 	}
 	return client, nil
 }
 
-// accountKey returns the account key in the store. The proxy that holds the lock creates
-// it. One that cannot be read, because the secret before was forgotten, is replaced: an account
-// costs nothing (RFC 8555 section 7.3).
-func (k *Renewer) accountKey(ctx context.Context) (crypto.Signer, error) {
-	k.mu.Lock()
-	text := k.account
-	k.mu.Unlock()
+// loadAccountKey returns the account key from the store, or creates and stores a new key. The
+// caller holds the lock in the store. A key that cannot be decrypted, for example because the
+// secret has changed, is replaced, since a new account costs nothing (RFC 8555 section 7.3).
+func (r *Renewer) loadAccountKey(ctx context.Context) (crypto.Signer, error) {
+	r.mu.Lock()
+	text := r.sealedAccountKey
+	r.mu.Unlock()
 	if text != "" {
-		key, err := k.readAccountKey(text)
+		key, err := r.decryptAccountKey(text)
 		if err == nil {
 			return key, nil
 		}
-		k.log.Warn("could not read the key of the account, registering another", "authority", k.cfg.Directory, "err", err)
+		r.log.Warn("could not read the ACME account key; registering a new account", "authority", r.cfg.Directory, "err", err)
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make the account's key: %w", err)
+		return nil, fmt.Errorf("generate the account key: %w", err)
 	}
 	plain, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return nil, fmt.Errorf("encode the account's key: %w", err)
+		return nil, fmt.Errorf("encode the account key: %w", err)
 	}
-	if text, err = k.box.Seal(plain); err != nil {
+	if text, err = r.box.Seal(plain); err != nil {
 		return nil, err
 	}
-	if err := k.cfg.Store.Set(ctx, accountKey, text, 0); err != nil {
-		return nil, fmt.Errorf("keep the account's key: %w", err)
+	if err := r.cfg.Store.Set(ctx, accountKey, text, 0); err != nil {
+		return nil, fmt.Errorf("store the account key: %w", err)
 	}
-	k.mu.Lock()
-	k.account = text
-	k.mu.Unlock()
+	r.mu.Lock()
+	r.sealedAccountKey = text
+	r.mu.Unlock()
 	return key, nil
 }
 
-func (k *Renewer) readAccountKey(text string) (*ecdsa.PrivateKey, error) {
-	plain, err := k.box.OpenAny(text)
+func (r *Renewer) decryptAccountKey(text string) (*ecdsa.PrivateKey, error) {
+	plain, err := r.box.OpenAny(text)
 	if err != nil {
 		return nil, err
 	}

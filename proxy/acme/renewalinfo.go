@@ -21,91 +21,93 @@ import (
 	"golang.org/x/crypto/acme"
 )
 
-// Authorities suggest when to renew each certificate (RFC 9773), to spread the load and to have
-// those replaced in time that they must revoke.
+// This file implements ACME Renewal Information (RFC 9773). The CA suggests a time window for
+// renewing each certificate, to spread its load and to get certificates replaced before it has to
+// revoke them.
 
 const (
 	userAgent = "pingd"
-	// askAgain is how long a suggestion counts if the authority does not say so (RFC 9773
-	// section 4.3.2 suggests 6 hours).
-	askAgain    = 6 * time.Hour
-	maxResponse = 1 << 20
+	// defaultRecheckInterval is the time until the CA is asked again if it sends no Retry-After
+	// header (RFC 9773 section 4.3.2).
+	defaultRecheckInterval = 6 * time.Hour
+	maxResponse            = 1 << 20
 )
 
 var errNoRenewalTime = errors.New("no valid renewal time")
 
-// identifier returns what names a certificate to its authority (RFC 9773 section 4.1), empty if
-// it does not name its issuer's key.
-func identifier(c *x509.Certificate) string {
+// certificateID returns the identifier by which the CA knows a certificate (RFC 9773 section 4.1).
+// It returns "" if the certificate has no authority key identifier.
+func certificateID(c *x509.Certificate) string {
 	if len(c.AuthorityKeyId) == 0 || c.SerialNumber == nil {
 		return ""
 	}
 	serial := c.SerialNumber.Bytes()
 	if len(serial) == 0 || serial[0]&0x80 != 0 {
-		serial = append([]byte{0}, serial...) // as in DER
+		serial = append([]byte{0}, serial...) // DER encodes a positive integer with a clear top bit
 	}
 	return base64.RawURLEncoding.EncodeToString(c.AuthorityKeyId) + "." + base64.RawURLEncoding.EncodeToString(serial)
 }
 
-// askTimes asks the authority when to renew certificates, for all proxies.
-func (k *Renewer) askTimes(ctx context.Context, now time.Time) {
-	k.mu.Lock()
-	plan := k.plan.clone()
+// updateRenewalTimes asks the CA when to renew the certificates that are new or due for a recheck,
+// and records the results in the shared schedule.
+func (r *Renewer) updateRenewalTimes(ctx context.Context, now time.Time) {
+	r.mu.Lock()
+	plan := r.schedule.clone()
 	ids := map[string]string{}
-	for _, name := range k.cfg.Names {
-		c := k.certs[name]
-		if c == nil || !k.box.Seals() {
+	for _, name := range r.cfg.Names {
+		c := r.certs[name]
+		if c == nil || !r.box.HasSecret() {
 			continue
 		}
-		id := identifier(c.Leaf)
+		id := certificateID(c.Leaf)
 		if e := plan[name]; id != "" && (e.Certificate != id || now.Unix() >= e.Ask) {
 			ids[name] = id
 		}
 	}
-	k.mu.Unlock()
+	r.mu.Unlock()
 	if len(ids) == 0 {
 		return
 	}
-	err := k.locked(ctx, func(ctx context.Context) error {
-		url, err := k.renewalURL(ctx)
+	err := r.withStoreLock(ctx, func(ctx context.Context) error {
+		url, err := r.renewalInfoURL(ctx)
 		for name, id := range ids {
 			e := plan[name]
 			if e.Certificate != id {
 				e.Certificate, e.Renew = id, 0
 			}
-			e.Ask = now.Add(askAgain).Unix()
+			e.Ask = now.Add(defaultRecheckInterval).Unix()
 			if err == nil && url != "" {
-				if err := k.suggestion(ctx, url+"/"+id, &e, now); err != nil {
-					k.log.Debug("the authority suggests no time of renewal", "name", name, "err", err)
+				if err := r.fetchRenewalTime(ctx, url+"/"+id, &e, now); err != nil {
+					r.log.Debug("the CA did not suggest a renewal time", "name", name, "err", err)
 				}
 			}
 			plan[name] = e
 		}
-		k.keep(ctx, plan, true)
+		r.setSchedule(ctx, plan, true)
 		return err
 	})
 	if err != nil && !errors.Is(err, errLocked) {
-		k.log.Debug("could not ask when to renew certificates", "authority", k.cfg.Directory, "err", err)
+		r.log.Debug("could not ask when to renew certificates", "authority", r.cfg.Directory, "err", err)
 	}
 }
 
-// renewalURL returns where the authority answers questions about renewal, or "".
-func (k *Renewer) renewalURL(ctx context.Context) (string, error) {
+// renewalInfoURL returns the CA's renewalInfo endpoint, or "" if it has none.
+func (r *Renewer) renewalInfoURL(ctx context.Context) (string, error) {
 	var directory struct {
 		RenewalInfo string `json:"renewalInfo"`
 	}
-	_, err := k.get(ctx, k.cfg.Directory, &directory)
+	_, err := r.getJSON(ctx, r.cfg.Directory, &directory)
 	return strings.TrimSuffix(directory.RenewalInfo, "/"), err
 }
 
-// suggestion asks for the time of a certificate and notes a random one within the suggested
-// window, unless the one before still is.
-func (k *Renewer) suggestion(ctx context.Context, url string, e *entry, now time.Time) error {
+// fetchRenewalTime fetches the suggested renewal window of a certificate and sets e.Renew to a
+// random time in it. It keeps the previous time if that is still in the window.
+func (r *Renewer) fetchRenewalTime(ctx context.Context, url string, e *scheduleEntry, now time.Time) error {
 	var info struct {
 		SuggestedWindow struct{ Start, End time.Time } `json:"suggestedWindow"`
 		ExplanationURL  string                         `json:"explanationURL"`
 	}
-	head, err := k.get(ctx, url, &info)
+	header, err := r.getJSON(ctx, url, &info)
 	if err != nil {
 		return err
 	}
@@ -113,7 +115,7 @@ func (k *Renewer) suggestion(ctx context.Context, url string, e *entry, now time
 	if info.SuggestedWindow.Start.IsZero() || to <= from {
 		return errNoRenewalTime
 	}
-	if seconds, err := strconv.Atoi(head.Get("Retry-After")); err == nil {
+	if seconds, err := strconv.Atoi(header.Get("Retry-After")); err == nil {
 		e.Ask = now.Add(min(max(time.Duration(seconds)*time.Second, time.Minute), 24*time.Hour)).Unix()
 	}
 	if e.Renew >= from && e.Renew < to {
@@ -121,19 +123,19 @@ func (k *Renewer) suggestion(ctx context.Context, url string, e *entry, now time
 	}
 	e.Renew = from + mathrand.Int64N(to-from) //nolint:gosec // spreads load, no secret
 	if info.ExplanationURL != "" {
-		k.log.Warn("the authority has a reason to replace a certificate", "read", info.ExplanationURL, "renewal", time.Unix(e.Renew, 0).UTC())
+		r.log.Warn("the CA suggests a new renewal time for a certificate and has published an explanation", "read", info.ExplanationURL, "renewal", time.Unix(e.Renew, 0).UTC())
 	}
 	return nil
 }
 
-// get reads a JSON resource.
-func (k *Renewer) get(ctx context.Context, url string, into any) (http.Header, error) {
+// getJSON fetches url and decodes the JSON response.
+func (r *Renewer) getJSON(ctx context.Context, url string, into any) (http.Header, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("User-Agent", userAgent)
-	resp, err := k.http().Do(req)
+	resp, err := r.httpClient().Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -148,71 +150,77 @@ func (k *Renewer) get(ctx context.Context, url string, into any) (http.Header, e
 	return resp.Header, err
 }
 
-func (k *Renewer) http() *http.Client {
-	if k.cfg.HTTP != nil {
-		return k.cfg.HTTP
+func (r *Renewer) httpClient() *http.Client {
+	if r.cfg.HTTP != nil {
+		return r.cfg.HTTP
 	}
 	return http.DefaultClient
 }
 
-// order orders the certificate for a name. If the authority knows the present one, the order
-// says that it replaces that: then limits do not count it (RFC 9773 section 5).
-func (k *Renewer) order(ctx context.Context, client *acme.Client, name string) (*acme.Order, error) {
-	k.mu.Lock()
-	e, c := k.plan[name], k.certs[name]
-	k.mu.Unlock()
+// placeOrder creates an order for a name. If the CA has suggested a renewal time for the current
+// certificate, the order declares that it replaces that certificate, which exempts it from rate
+// limits (RFC 9773 section 5).
+func (r *Renewer) placeOrder(ctx context.Context, client *acme.Client, name string) (*acme.Order, error) {
+	r.mu.Lock()
+	e, c := r.schedule[name], r.certs[name]
+	r.mu.Unlock()
 	key, ok := client.Key.(*ecdsa.PrivateKey)
-	if !ok || c == nil || e.Renew == 0 || e.Certificate != identifier(c.Leaf) {
+	if !ok || c == nil || e.Renew == 0 || e.Certificate != certificateID(c.Leaf) {
 		return client.AuthorizeOrder(ctx, acme.DomainIDs(name))
 	}
 	dir, err := client.Discover(ctx)
 	if err != nil {
 		return nil, err
 	}
-	plain := k.http()
-	changed := *plain
-	changed.Transport = &replacing{next: plain.Transport, key: key, orders: dir.OrderURL, id: e.Certificate}
-	client.HTTPClient = &changed
+	original := r.httpClient()
+	wrapped := *original
+	wrapped.Transport = &replacesTransport{next: original.Transport, key: key, orderURL: dir.OrderURL, certID: e.Certificate}
+	client.HTTPClient = &wrapped
 	order, err := client.AuthorizeOrder(ctx, acme.DomainIDs(name))
-	client.HTTPClient = plain
+	client.HTTPClient = original
 	var refused *acme.Error
-	if errors.As(err, &refused) && refused.StatusCode != http.StatusTooManyRequests { // replaced already, for example
+	// for example, the certificate was already replaced
+	if errors.As(err, &refused) && refused.StatusCode != http.StatusTooManyRequests {
 		return client.AuthorizeOrder(ctx, acme.DomainIDs(name))
 	}
 	return order, err
 }
 
-// replacing adds "replaces" to new orders, which the package acme cannot do, and signs them again.
-type replacing struct {
-	next       http.RoundTripper // nil: http.DefaultTransport
-	key        *ecdsa.PrivateKey // P-256
-	orders, id string
+// replacesTransport adds the field "replaces" to new orders and signs them again, because
+// golang.org/x/crypto/acme cannot set that field.
+type replacesTransport struct {
+	next             http.RoundTripper // nil means http.DefaultTransport
+	key              *ecdsa.PrivateKey // P-256
+	orderURL, certID string
 }
 
 // RoundTrip implements http.RoundTripper.
-func (r *replacing) RoundTrip(req *http.Request) (*http.Response, error) {
+func (r *replacesTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	next := r.next
 	if next == nil {
 		next = http.DefaultTransport
 	}
-	if req.Method != http.MethodPost || req.URL.String() != r.orders {
+	if req.Method != http.MethodPost || req.URL.String() != r.orderURL {
 		return next.RoundTrip(req)
 	}
 	text, err := io.ReadAll(req.Body)
 	_ = req.Body.Close()
 	if err == nil {
-		text, err = r.sign(text)
+		text, err = r.addReplaces(text)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("add what the order replaces: %w", err)
+		return nil, fmt.Errorf("add \"replaces\" to the order: %w", err)
 	}
 	changed := req.Clone(req.Context())
-	changed.Body, changed.ContentLength, changed.GetBody = io.NopCloser(bytes.NewReader(text)), int64(len(text)), nil
+	changed.Body = io.NopCloser(bytes.NewReader(text))
+	changed.ContentLength = int64(len(text))
+	changed.GetBody = nil
 	return next.RoundTrip(changed)
 }
 
-// sign returns a signed order (RFC 7515 section 7.2.2) with "replaces".
-func (r *replacing) sign(text []byte) ([]byte, error) {
+// addReplaces adds "replaces" to the payload of a signed order (a JWS, RFC 7515 section 7.2.2) and
+// returns the order with a new signature.
+func (r *replacesTransport) addReplaces(text []byte) ([]byte, error) {
 	var signed struct {
 		Protected string `json:"protected"`
 		Payload   string `json:"payload"`
@@ -229,7 +237,7 @@ func (r *replacing) sign(text []byte) ([]byte, error) {
 	if err := json.Unmarshal(payload, &order); err != nil {
 		return nil, err
 	}
-	order["replaces"] = r.id
+	order["replaces"] = r.certID
 	if payload, err = json.Marshal(order); err != nil {
 		return nil, err
 	}

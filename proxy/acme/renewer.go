@@ -18,7 +18,7 @@ import (
 	"pingd/proxy/tlscert"
 )
 
-// letsEncryptURL is the default authority's directory.
+// letsEncryptURL is the directory URL of the default CA.
 const letsEncryptURL = acme.LetsEncryptURL
 
 const (
@@ -30,19 +30,20 @@ const (
 	proofPrefix = acmePrefix + "proof/"
 
 	tokenTTL = 10 * time.Minute
-	// The lock is held for one certificate, so it must last longer than obtaining one.
+	// lockTTL must exceed obtainTimeout, because the lock is held while one certificate is
+	// obtained.
 	lockTTL           = 3 * time.Minute
 	obtainTimeout     = 2 * time.Minute
 	renewPollInterval = time.Minute
 
-	// cleanupTimeout bounds the deletion of a key that is no longer needed.
+	// cleanupTimeout limits the writes to the store that follow an order.
 	cleanupTimeout = 2 * time.Second
 
-	// propagationDelay is the time for other proxies to receive a challenge response.
+	// propagationDelay is the time allowed for other proxies to receive a challenge response.
 	propagationDelay = 2 * time.Second
 )
 
-// Store is the shared store; see package peers.
+// Store is the store that the proxies share. Its methods are documented at peers.Store.
 type Store interface {
 	Watch(ctx context.Context, prefix string, fn func(map[string]string)) error
 	Set(ctx context.Context, key, value string, life time.Duration) error
@@ -50,50 +51,50 @@ type Store interface {
 	Delete(ctx context.Context, key string) error
 }
 
-// Config configures a Renewer. Names, Store, Book and Proxy are required.
+// Config configures a Renewer. Names, Store, Certificates and Proxy are required.
 type Config struct {
-	// Names are the host names, each with its own certificate.
+	// Names are the host names. Each gets its own certificate.
 	Names []string
-	// Directory is the URL of the authority (default Let's Encrypt), Email the contact
-	// address.
+	// Directory is the CA's directory URL, by default that of Let's Encrypt. Email is the account's
+	// contact address.
 	Directory, Email string
-	// Store is the shared store, Proxy the unique name of this proxy.
+	// Store is the shared store, and Proxy is the unique name of this proxy.
 	Store Store
 	Proxy string
-	// Secrets encrypt private keys; without any no certificate is obtained.
+	// Secrets encrypt the private keys in the store. Without a secret, no certificate is ordered.
 	Secrets tlscert.Secrets
-	// Book receives the certificates.
+	// Certificates receives the certificates.
 	Certificates *tlscert.Certificates
-	// Binding is a file for ReadBinding (empty: none).
+	// Binding is the path of a file with the credentials for external account binding, or empty.
 	Binding string
-	// Challenge is http-01 or tls-alpn-01 (empty: both in turn).
+	// Challenge is "http-01" or "tls-alpn-01". If it is empty, both are tried in turn.
 	Challenge string
-	// HTTP is the client for the authority (nil: http.DefaultClient).
+	// HTTP is the client for requests to the CA. The default is http.DefaultClient.
 	HTTP *http.Client
-	// Logger receives successes and failures (nil: none).
+	// Logger may be nil.
 	Logger *slog.Logger
 }
 
-// Renewer obtains certificates from an ACME authority and renews them. Create it with
-// NewRenewer.
+// Renewer obtains and renews certificates. Create it with NewRenewer.
 type Renewer struct {
-	cfg    Config
-	log    *slog.Logger
-	box    *tlscert.SecretBox
-	tokens atomic.Pointer[map[string]string]
-	wake   chan struct{}
-	settle time.Duration
+	cfg              Config
+	log              *slog.Logger
+	box              *tlscert.SecretBox
+	tokens           atomic.Pointer[map[string]string] // http-01 responses by token
+	wake             chan struct{}                     // wakes Run when the store has first been read
+	propagationDelay time.Duration                     // the constant, except in tests
 
-	mu      sync.Mutex
-	read    bool // the store has been read
-	account string
-	sealed  map[string]string           // private keys as they are in the store
-	certs   map[string]*tls.Certificate // by name
-	plan    schedule
-	seen    map[string]chan struct{} // closed when the key is in the store
+	// mu protects the fields below, which mostly mirror the store.
+	mu               sync.Mutex
+	storeLoaded      bool // the watch has delivered the keys at least once
+	sealedAccountKey string
+	sealed           map[string]string           // the encrypted account key and certificates, by key in the store
+	certs            map[string]*tls.Certificate // by host name
+	schedule         schedule
+	awaited          map[string]chan struct{} // each channel is closed when its key appears in the store
 }
 
-// NewRenewer returns a Renewer that does nothing before Run.
+// NewRenewer returns a Renewer. It does nothing until Run is called.
 func NewRenewer(cfg Config) (*Renewer, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -102,7 +103,7 @@ func NewRenewer(cfg Config) (*Renewer, error) {
 		cfg.Directory = letsEncryptURL
 	}
 	if cfg.Binding != "" {
-		if _, err := ReadBinding(cfg.Binding); err != nil {
+		if _, err := readBinding(cfg.Binding); err != nil {
 			return nil, fmt.Errorf("read --proxy-acme-eab: %w", err)
 		}
 	}
@@ -111,26 +112,27 @@ func NewRenewer(cfg Config) (*Renewer, error) {
 		return nil, err
 	}
 	return &Renewer{
-		cfg: cfg, log: cfg.Logger, box: box, wake: make(chan struct{}, 1), settle: propagationDelay,
-		certs: map[string]*tls.Certificate{}, seen: map[string]chan struct{}{},
+		cfg: cfg, log: cfg.Logger, box: box, wake: make(chan struct{}, 1), propagationDelay: propagationDelay,
+		certs: map[string]*tls.Certificate{}, awaited: map[string]chan struct{}{},
 	}, nil
 }
 
-// Answer returns the response to an http-01 challenge, if its token is known.
-func (k *Renewer) Answer(token string) (answer string, ok bool) {
-	if tokens := k.tokens.Load(); tokens != nil {
-		answer, ok = (*tokens)[token]
+// ChallengeResponse returns the response to the http-01 challenge with the given token, if any
+// proxy has published one.
+func (r *Renewer) ChallengeResponse(token string) (response string, ok bool) {
+	if tokens := r.tokens.Load(); tokens != nil {
+		response, ok = (*tokens)[token]
 	}
-	return answer, ok
+	return response, ok
 }
 
-// Run renews certificates until ctx ends.
-func (k *Renewer) Run(ctx context.Context) {
+// Run watches the store, and obtains and renews certificates, until ctx is done.
+func (r *Renewer) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
-		if err := k.cfg.Store.Watch(ctx, acmePrefix, k.applyStore); err != nil && ctx.Err() == nil {
-			k.log.Error("certificate renewal stopped: lost the watch on the store", "err", err)
+		if err := r.cfg.Store.Watch(ctx, acmePrefix, r.applyStore); err != nil && ctx.Err() == nil {
+			r.log.Error("certificate renewal stopped: lost the watch on the store", "err", err)
 		}
 	})
 	tick := time.NewTicker(renewPollInterval)
@@ -138,146 +140,151 @@ func (k *Renewer) Run(ctx context.Context) {
 	for {
 		select {
 		case <-tick.C:
-		case <-k.wake:
+		case <-r.wake:
 		case <-ctx.Done():
 			return
 		}
-		k.reseal(ctx)
-		for _, name := range k.due(time.Now()) {
-			if k.mayOrder(time.Now()) {
-				k.renew(ctx, name)
+		r.reencryptKeys(ctx)
+		for _, name := range r.dueNames(time.Now()) {
+			if r.mayOrder(time.Now()) {
+				r.renew(ctx, name)
 			}
 		}
-		k.askTimes(ctx, time.Now())
+		r.updateRenewalTimes(ctx, time.Now())
 	}
 }
 
-// applyStore applies the certificates and challenge responses in the store.
-func (k *Renewer) applyStore(values map[string]string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+// applyStore is called by the watch with all ACME keys in the store. It installs the certificates
+// and challenge responses.
+func (r *Renewer) applyStore(values map[string]string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	tokens := map[string]string{}
 	certs, proofs := map[string]*tls.Certificate{}, map[string]*tls.Certificate{}
 	for key, value := range values {
 		if token, ok := strings.CutPrefix(key, tokenPrefix); ok {
 			tokens[token] = value
 		}
-		for from, to := range map[string]map[string]*tls.Certificate{certPrefix: certs, proofPrefix: proofs} {
-			name, ok := strings.CutPrefix(key, from)
-			if !ok || !slices.Contains(k.cfg.Names, name) {
+		for prefix, byName := range map[string]map[string]*tls.Certificate{certPrefix: certs, proofPrefix: proofs} {
+			name, ok := strings.CutPrefix(key, prefix)
+			if !ok || !slices.Contains(r.cfg.Names, name) {
 				continue
 			}
-			c, err := k.decode(value)
+			c, err := r.decryptCertificate(value)
 			if err != nil {
-				k.log.Warn("could not read a certificate from the store", "name", name, "err", err)
-				if from == certPrefix && k.certs[name] != nil {
-					certs[name] = k.certs[name] // the last one that could be read
+				r.log.Warn("could not read a certificate from the store", "name", name, "err", err)
+				if prefix == certPrefix && r.certs[name] != nil {
+					certs[name] = r.certs[name] // keep the last readable certificate
 				}
 				continue
 			}
-			to[name] = c
+			byName[name] = c
 		}
 	}
-	k.tokens.Store(&tokens)
-	k.cfg.Certificates.PutProofs(proofs)
-	for key, c := range k.seen {
-		if _, there := values[key]; there {
+	r.tokens.Store(&tokens)
+	r.cfg.Certificates.SetChallengeCerts(proofs)
+	for key, c := range r.awaited {
+		if _, present := values[key]; present {
 			close(c)
-			delete(k.seen, key)
+			delete(r.awaited, key)
 		}
 	}
 	if text := values[scheduleKey]; text != "" {
-		k.plan = parseSchedule(text)
+		r.schedule = parseSchedule(text)
 	}
-	k.account, k.certs, k.sealed = values[accountKey], certs, map[string]string{}
+	r.sealedAccountKey = values[accountKey]
+	r.certs = certs
+	r.sealed = map[string]string{}
 	for key, value := range values {
 		if key == accountKey || strings.HasPrefix(key, certPrefix) {
-			k.sealed[key] = value
+			r.sealed[key] = value
 		}
 	}
 	var list []*tls.Certificate
-	for _, name := range k.cfg.Names { // the first is the default for clients without a server name
+	for _, name := range r.cfg.Names { // the first is the default for clients without a server name
 		if c := certs[name]; c != nil {
 			list = append(list, c)
 		}
 	}
-	k.cfg.Certificates.Replace("acme", list)
-	if !k.read {
-		k.read = true
+	r.cfg.Certificates.Replace("acme", list)
+	if !r.storeLoaded {
+		r.storeLoaded = true
 		select {
-		case k.wake <- struct{}{}:
+		case r.wake <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// reseal encrypts what is in the store with the present secret, so that the one before can be
-// forgotten.
-func (k *Renewer) reseal(ctx context.Context) {
+// reencryptKeys rewrites the private keys in the store that are not encrypted with the current
+// secret, so that an old secret can be retired.
+func (r *Renewer) reencryptKeys(ctx context.Context) {
 	stale := map[string]string{}
-	k.mu.Lock()
-	for key, text := range k.sealed {
-		if renewed, ok := k.box.Renew(text); ok {
+	r.mu.Lock()
+	for key, text := range r.sealed {
+		if renewed, ok := r.box.Reseal(text); ok {
 			stale[key] = renewed
 		}
 	}
-	k.mu.Unlock()
+	r.mu.Unlock()
 	if len(stale) == 0 {
 		return
 	}
-	err := k.locked(ctx, func(ctx context.Context) error {
+	err := r.withStoreLock(ctx, func(ctx context.Context) error {
 		for key, text := range stale {
-			if err := k.cfg.Store.Set(ctx, key, text, 0); err != nil {
+			if err := r.cfg.Store.Set(ctx, key, text, 0); err != nil {
 				return err
 			}
 		}
-		k.log.Info("private keys are encrypted with the present secret", "keys", len(stale))
+		r.log.Info("re-encrypted private keys with the current secret", "keys", len(stale))
 		return nil
 	})
 	if err != nil {
-		k.log.Warn("could not encrypt private keys with the present secret, retrying", "err", err)
+		r.log.Warn("could not re-encrypt private keys with the current secret; will retry", "err", err)
 	}
 }
 
-// due returns the names whose certificates must be obtained now, those that failed often last.
-func (k *Renewer) due(now time.Time) (names []string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if !k.read {
+// dueNames returns the names whose certificates should be ordered now, sorted by their number of
+// consecutive failures.
+func (r *Renewer) dueNames(now time.Time) (names []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.storeLoaded {
 		return nil
 	}
-	for _, name := range k.cfg.Names {
-		if k.plan.renews(name, k.certs[name], now) && now.Unix() >= k.plan[name].Next {
+	for _, name := range r.cfg.Names {
+		if r.schedule.isDue(name, r.certs[name], now) && now.Unix() >= r.schedule[name].Next {
 			names = append(names, name)
 		}
 	}
-	slices.SortStableFunc(names, func(a, b string) int { return k.plan[a].Failed - k.plan[b].Failed })
+	slices.SortStableFunc(names, func(a, b string) int { return r.schedule[a].Failed - r.schedule[b].Failed })
 	return names
 }
 
-// mayOrder reports whether few enough orders have failed for another one.
-func (k *Renewer) mayOrder(now time.Time) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.plan.failing(now) < maxFailing
+// mayOrder reports whether few enough names have failed recently to allow another order.
+func (r *Renewer) mayOrder(now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.schedule.recentFailures(now) < maxFailing
 }
 
 // needsRenewal reports whether at most a third of a certificate's lifetime is left.
-func needsRenewal(begins, ends, now time.Time) bool {
-	return now.After(ends.Add(-ends.Sub(begins) / 3))
+func needsRenewal(notBefore, notAfter, now time.Time) bool {
+	return now.After(notAfter.Add(-notAfter.Sub(notBefore) / 3))
 }
 
 // retryDelay returns the delay after a number of consecutive failures.
 func retryDelay(failed int) time.Duration { return min(time.Minute<<min(failed-1, 10), time.Hour) }
 
-// errLocked is the result of locked while another proxy writes.
+// errLocked is returned by withStoreLock if another proxy holds the lock.
 var errLocked = errors.New("another proxy has the lock")
 
-// locked calls write while no other proxy writes private keys.
-func (k *Renewer) locked(ctx context.Context, write func(context.Context) error) error {
+// withStoreLock calls write while holding the cluster-wide lock in the store. It does not wait for
+// the lock.
+func (r *Renewer) withStoreLock(ctx context.Context, write func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, obtainTimeout)
 	defer cancel()
-	locked, err := k.cfg.Store.Add(ctx, lockKey, k.cfg.Proxy, lockTTL)
+	locked, err := r.cfg.Store.Add(ctx, lockKey, r.cfg.Proxy, lockTTL)
 	if err != nil {
 		return err
 	}
@@ -285,85 +292,88 @@ func (k *Renewer) locked(ctx context.Context, write func(context.Context) error)
 		return errLocked
 	}
 	defer func() {
-		if err := k.remove(ctx, lockKey); err != nil {
-			k.log.Debug("could not release the lock, it will expire", "err", err)
+		if err := r.deleteKey(ctx, lockKey); err != nil {
+			r.log.Debug("could not release the lock; it will expire", "err", err)
 		}
 	}()
 	return write(ctx)
 }
 
-// renew obtains the certificate for a name, unless another proxy is doing so.
-func (k *Renewer) renew(ctx context.Context, name string) {
+// renew obtains the certificate for a name and records the result, unless another proxy holds the
+// lock.
+func (r *Renewer) renew(ctx context.Context, name string) {
 	err := tlscert.ErrNoSecret
-	noted := false
-	if k.box.Seals() {
-		err = k.locked(ctx, func(ordering context.Context) error {
-			err := k.obtain(ordering, name)
+	recorded := false
+	if r.box.HasSecret() {
+		err = r.withStoreLock(ctx, func(ordering context.Context) error {
+			err := r.obtainCertificate(ordering, name)
 			if ctx.Err() == nil {
-				k.note(ctx, name, err, true)
+				r.recordResult(ctx, name, err, true)
 			}
-			noted = true
+			recorded = true
 			return err
 		})
 	}
 	switch {
 	case errors.Is(err, errLocked), ctx.Err() != nil:
-		return // checked again in a minute
-	case !noted:
-		k.note(ctx, name, err, false)
+		return // Run tries again in a minute
+	case !recorded:
+		r.recordResult(ctx, name, err, false)
 	}
 }
 
-// note records the outcome of an order, for all proxies if shared is set. Those must know that a
-// name fails: an authority refuses an account whose orders fail too often.
-func (k *Renewer) note(ctx context.Context, name string, err error, shared bool) {
-	k.mu.Lock()
-	plan := k.plan.clone()
+// recordResult logs the result of an order and updates the schedule. share publishes the schedule,
+// which requires the lock in the store. The other proxies need to know of failures, because the CA
+// blocks an account whose orders fail too often.
+func (r *Renewer) recordResult(ctx context.Context, name string, err error, share bool) {
+	r.mu.Lock()
+	plan := r.schedule.clone()
 	if err == nil {
 		delete(plan, name)
-		k.log.Info("certificate obtained", "name", name, "authority", k.cfg.Directory)
+		r.log.Info("certificate obtained", "name", name, "authority", r.cfg.Directory)
 	} else {
-		wait := plan.fail(name, time.Now(), err)
-		k.log.Error("certificate not obtained", "name", name, "authority", k.cfg.Directory, "err", err, "again_in", wait)
+		wait := plan.recordFailure(name, time.Now(), err)
+		r.log.Error("could not obtain a certificate", "name", name, "authority", r.cfg.Directory, "err", err, "again_in", wait)
 	}
-	k.mu.Unlock()
-	k.keep(ctx, plan, shared)
+	r.mu.Unlock()
+	r.setSchedule(ctx, plan, share)
 }
 
-// keep makes plan the present schedule, and that of all proxies if shared is set.
-func (k *Renewer) keep(ctx context.Context, plan schedule, shared bool) {
-	k.mu.Lock()
-	k.plan = plan
-	k.mu.Unlock()
-	if !shared {
+// setSchedule replaces this proxy's schedule. If share is true, it also writes the schedule to the
+// store.
+func (r *Renewer) setSchedule(ctx context.Context, plan schedule, share bool) {
+	r.mu.Lock()
+	r.schedule = plan
+	r.mu.Unlock()
+	if !share {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	if err := k.cfg.Store.Set(ctx, scheduleKey, plan.String(), 0); err != nil {
-		k.log.Warn("could not tell other proxies when to order certificates", "err", err)
+	if err := r.cfg.Store.Set(ctx, scheduleKey, plan.String(), 0); err != nil {
+		r.log.Warn("could not share the certificate renewal schedule with other proxies", "err", err)
 	}
 }
 
-// remove deletes a key even if ctx has ended, but does not wait long for the store: the
-// keys expire.
-func (k *Renewer) remove(ctx context.Context, key string) error {
+// deleteKey deletes a key even if ctx is done. It waits only briefly for the store, because the key
+// expires anyway.
+func (r *Renewer) deleteKey(ctx context.Context, key string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	return k.cfg.Store.Delete(ctx, key)
+	return r.cfg.Store.Delete(ctx, key)
 }
 
-// isFresh reports whether there is a certificate that need not be renewed: another proxy
-// may have just obtained it.
-func (k *Renewer) isFresh(name string) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return !k.plan.renews(name, k.certs[name], time.Now())
+// isFresh reports whether the name has a certificate that needs no renewal. Another proxy may have
+// obtained one just before this proxy got the lock.
+func (r *Renewer) isFresh(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.schedule.isDue(name, r.certs[name], time.Now())
 }
 
-// decode decrypts a certificate with its key.
-func (k *Renewer) decode(text string) (*tls.Certificate, error) {
-	plain, err := k.box.OpenAny(text)
+// decryptCertificate decodes a certificate chain and private key from their form in the store.
+func (r *Renewer) decryptCertificate(text string) (*tls.Certificate, error) {
+	plain, err := r.box.OpenAny(text)
 	if err != nil {
 		return nil, err
 	}

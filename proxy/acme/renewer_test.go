@@ -105,7 +105,7 @@ func newTestRenewer(t *testing.T, store *fakeStore, change func(*Config)) *Renew
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.settle = time.Millisecond
+	k.propagationDelay = time.Millisecond
 	return k
 }
 
@@ -157,7 +157,7 @@ func TestApplyStore(t *testing.T) {
 	store := &fakeStore{values: map[string]string{}}
 	k := newTestRenewer(t, store, nil)
 	now := time.Now()
-	if names := k.due(now); names != nil {
+	if names := k.dueNames(now); names != nil {
 		t.Errorf("%v are due before the store has been read", names)
 	}
 	put := func(k *Renewer, name string, from time.Time) {
@@ -168,13 +168,13 @@ func TestApplyStore(t *testing.T) {
 	put(k, "c.example.org", now) // no longer configured
 	store.values[tokenPrefix+"tok"] = "tok.answer"
 	k.applyStore(store.values)
-	if names := k.due(now); len(names) != 1 || names[0] != "a.example.org" || k.isFresh("a.example.org") || !k.isFresh("b.example.org") {
+	if names := k.dueNames(now); len(names) != 1 || names[0] != "a.example.org" || k.isFresh("a.example.org") || !k.isFresh("b.example.org") {
 		t.Errorf("%v are due", names)
 	}
-	if a, ok := k.Answer("tok"); a != "tok.answer" || !ok {
+	if a, ok := k.ChallengeResponse("tok"); a != "tok.answer" || !ok {
 		t.Errorf("answer %q", a)
 	}
-	if _, ok := k.Answer("other"); ok {
+	if _, ok := k.ChallengeResponse("other"); ok {
 		t.Error("a response for an unknown token")
 	}
 	for _, name := range []string{"a.example.org", "b.example.org"} {
@@ -190,11 +190,11 @@ func TestApplyStore(t *testing.T) {
 	put(newTestRenewer(t, store, func(c *Config) { c.Secrets.Cluster = []string{"guess"} }), "b.example.org", now)
 	store.values[certPrefix+"a.example.org"] = "junk"
 	k.applyStore(store.values)
-	if names := k.due(now); len(names) != 1 || len(k.cfg.Certificates.List()) != 2 {
+	if names := k.dueNames(now); len(names) != 1 || len(k.cfg.Certificates.List()) != 2 {
 		t.Errorf("%v are due", names)
 	}
 	fresh := startRenewer(t, store)
-	if names := fresh.due(now); len(names) != 2 || len(fresh.cfg.Certificates.List()) != 0 {
+	if names := fresh.dueNames(now); len(names) != 2 || len(fresh.cfg.Certificates.List()) != 0 {
 		t.Errorf("%v are due after a restart", names)
 	}
 }
@@ -215,29 +215,29 @@ func TestAuthorityFails(t *testing.T) {
 
 		store.values[lockKey] = "p2"
 		k.renew(t.Context(), "a.example.org")
-		if asked != 0 || len(k.due(time.Now())) != 2 {
+		if asked != 0 || len(k.dueNames(time.Now())) != 2 {
 			t.Error("ordered while another proxy holds the lock")
 		}
 		delete(store.values, lockKey)
 		k.renew(t.Context(), "a.example.org")
-		if names := k.due(time.Now()); asked == 0 || len(names) != 1 || names[0] != "b.example.org" {
+		if names := k.dueNames(time.Now()); asked == 0 || len(names) != 1 || names[0] != "b.example.org" {
 			t.Errorf("asked %d times, %v are due", asked, names)
 		}
-		if names := k.due(time.Now().Add(time.Minute + time.Second)); len(names) != 2 {
+		if names := k.dueNames(time.Now().Add(time.Minute + time.Second)); len(names) != 2 {
 			t.Errorf("%v are due a minute later", names)
 		}
 		if _, locked := store.values[lockKey]; locked || store.values[accountKey] == "" {
 			t.Errorf("%v", store.values)
 		}
 		// The account stays the same.
-		first, err := k.accountKey(t.Context())
-		again, err2 := startRenewer(t, store).accountKey(t.Context())
+		first, err := k.loadAccountKey(t.Context())
+		again, err2 := startRenewer(t, store).loadAccountKey(t.Context())
 		if err != nil || err2 != nil || !first.Public().(*ecdsa.PublicKey).Equal(again.Public()) {
 			t.Errorf("another account: %v, %v", err, err2)
 		}
 		store.lost = true
 		k.renew(t.Context(), "b.example.org")
-		if len(k.due(time.Now())) != 0 {
+		if len(k.dueNames(time.Now())) != 0 {
 			t.Error("an unavailable store is asked again at once")
 		}
 	})
@@ -255,16 +255,16 @@ func TestDamagedAccount(t *testing.T) {
 	store := &fakeStore{values: map[string]string{}}
 	k := newTestRenewer(t, store, nil)
 	elsewhere := newTestRenewer(t, store, func(c *Config) { c.Secrets.Cluster = []string{"forgotten"} })
-	if _, err := elsewhere.accountKey(t.Context()); err != nil {
+	if _, err := elsewhere.loadAccountKey(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"junk", mustSeal(t, k.box, "junk"), store.values[accountKey]} {
-		k.account = text
-		key, err := k.accountKey(t.Context())
+		k.sealedAccountKey = text
+		key, err := k.loadAccountKey(t.Context())
 		if err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
-		if again, err := k.accountKey(t.Context()); err != nil || !key.Public().(*ecdsa.PublicKey).Equal(again.Public()) || store.values[accountKey] != k.account {
+		if again, err := k.loadAccountKey(t.Context()); err != nil || !key.Public().(*ecdsa.PublicKey).Equal(again.Public()) || store.values[accountKey] != k.sealedAccountKey {
 			t.Errorf("the new key is not kept: %v", err)
 		}
 	}
@@ -275,18 +275,18 @@ func TestReseal(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := &fakeStore{values: map[string]string{}}
 		before := newTestRenewer(t, store, func(c *Config) { c.Secrets.Cluster = []string{"before"} })
-		if _, err := before.accountKey(t.Context()); err != nil {
+		if _, err := before.loadAccountKey(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		store.values[certPrefix+"a.example.org"] = mustSeal(t, before.box, string(certificate(t, "a.example.org", time.Now())))
 		k := startRenewer(t, store)
-		k.reseal(t.Context())
+		k.reencryptKeys(t.Context())
 		after := newTestRenewer(t, store, func(c *Config) { c.Secrets.Cluster = []string{"s"} })
 		after.applyStore(store.values)
 		if !after.isFresh("a.example.org") {
 			t.Error("the certificate cannot be read with the present secret alone")
 		}
-		if _, err := after.readAccountKey(store.values[accountKey]); err != nil {
+		if _, err := after.decryptAccountKey(store.values[accountKey]); err != nil {
 			t.Error(err)
 		}
 		if _, held := store.values[lockKey]; held {
@@ -318,14 +318,14 @@ func TestPublishWaits(t *testing.T) {
 		k := newTestRenewer(t, store, nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := k.publish(ctx, tokenPrefix+"t", "a"); !errors.Is(err, context.Canceled) {
+		if err := k.publishResponse(ctx, tokenPrefix+"t", "a"); !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
 		store.fn = k.applyStore
-		if err := k.publish(t.Context(), tokenPrefix+"t2", "a2"); err != nil {
+		if err := k.publishResponse(t.Context(), tokenPrefix+"t2", "a2"); err != nil {
 			t.Error(err)
 		}
-		if a, _ := k.Answer("t2"); a != "a2" {
+		if a, _ := k.ChallengeResponse("t2"); a != "a2" {
 			t.Errorf("%q", a)
 		}
 	})
@@ -363,14 +363,14 @@ func TestStoreIsAwayAtTheEnd(t *testing.T) {
 func TestKinds(t *testing.T) {
 	k := newTestRenewer(t, &fakeStore{values: map[string]string{}}, nil)
 	for failed, want := range []string{challengeHTTP01, challengeTLSALPN01, challengeHTTP01, challengeTLSALPN01} {
-		k.plan = schedule{"a.example.org": {Failed: failed}}
-		if got := k.kinds("a.example.org"); len(got) != 2 || got[0] != want {
+		k.schedule = schedule{"a.example.org": {Failed: failed}}
+		if got := k.challengeTypes("a.example.org"); len(got) != 2 || got[0] != want {
 			t.Errorf("after %d failures: %v", failed, got)
 		}
 	}
 	for _, kind := range []string{challengeHTTP01, challengeTLSALPN01} {
 		k.cfg.Challenge = kind
-		if got := k.kinds("a.example.org"); len(got) != 1 || got[0] != kind {
+		if got := k.challengeTypes("a.example.org"); len(got) != 1 || got[0] != kind {
 			t.Errorf("%s: %v", kind, got)
 		}
 	}
@@ -386,7 +386,7 @@ func TestProofs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		key, value, asks, err := k.proof(&acme.Client{Key: account}, "a.example.org", &acme.Challenge{Type: challengeTLSALPN01, Token: "tok"})
+		key, value, asks, err := k.challengeResponse(&acme.Client{Key: account}, "a.example.org", &acme.Challenge{Type: challengeTLSALPN01, Token: "tok"})
 		if err != nil || !strings.HasPrefix(value, "sealed:") || asks != "a.example.org:443" {
 			t.Fatalf("%q, %q, %v", value, asks, err)
 		}
@@ -488,18 +488,18 @@ func TestSharedFailures(t *testing.T) {
 		one.renew(t.Context(), "a.example.org")
 		now := time.Now()
 		other := startRenewer(t, store)
-		if names := other.due(now); len(names) != 1 || names[0] != "b.example.org" {
+		if names := other.dueNames(now); len(names) != 1 || names[0] != "b.example.org" {
 			t.Errorf("%v are due at another proxy", names)
 		}
 		other.cfg.Directory, other.cfg.HTTP = authority.URL, simhttp.Client(t)
-		if other.renew(t.Context(), "a.example.org"); other.plan["a.example.org"].Failed != 2 {
-			t.Errorf("%+v after two failures", other.plan)
+		if other.renew(t.Context(), "a.example.org"); other.schedule["a.example.org"].Failed != 2 {
+			t.Errorf("%+v after two failures", other.schedule)
 		}
 		other.cfg.Directory = authority.URL + "/limited"
-		if other.renew(t.Context(), "b.example.org"); other.plan["b.example.org"].Next < now.Add(time.Hour).Unix() {
-			t.Errorf("%+v after too many requests", other.plan)
+		if other.renew(t.Context(), "b.example.org"); other.schedule["b.example.org"].Next < now.Add(time.Hour).Unix() {
+			t.Errorf("%+v after too many requests", other.schedule)
 		}
-		if n := len(startRenewer(t, store).due(now.Add(59 * time.Minute))); n != 1 {
+		if n := len(startRenewer(t, store).dueNames(now.Add(59 * time.Minute))); n != 1 {
 			t.Errorf("%d are due in an hour", n)
 		}
 
@@ -509,17 +509,17 @@ func TestSharedFailures(t *testing.T) {
 			names = append(names, strconv.Itoa(i))
 		}
 		k := newTestRenewer(t, &fakeStore{}, func(c *Config) { c.Names = names })
-		k.read, k.plan = true, schedule{}
+		k.storeLoaded, k.schedule = true, schedule{}
 		orders, late := 0, false
 		for minute := range 600 {
 			at := now.Add(time.Duration(minute) * time.Minute)
-			for _, name := range k.due(at) {
+			for _, name := range k.dueNames(at) {
 				switch {
 				case !k.mayOrder(at):
 				case name == names[199]:
 					late = true
 				default:
-					k.plan.fail(name, at, errStoreDown)
+					k.schedule.recordFailure(name, at, errStoreDown)
 					orders++
 				}
 			}
@@ -539,7 +539,7 @@ func TestRenewalTime(t *testing.T) {
 	begins := time.Now().Truncate(time.Second)
 	leaf := &x509.Certificate{SerialNumber: big.NewInt(0x87654321), AuthorityKeyId: []byte{1, 2}, NotBefore: begins, NotAfter: begins.Add(100 * time.Hour)}
 	c := &tls.Certificate{Leaf: leaf}
-	if id := identifier(leaf); id != "AQI.AIdlQyE" {
+	if id := certificateID(leaf); id != "AQI.AIdlQyE" {
 		t.Errorf("identifier %s", id)
 	}
 	for _, k := range []struct {
@@ -549,19 +549,19 @@ func TestRenewalTime(t *testing.T) {
 	}{
 		{0, 60, "", false},
 		{0, 67, "", true},
-		{10, 9, identifier(leaf), false},
-		{10, 10, identifier(leaf), true},
+		{10, 9, certificateID(leaf), false},
+		{10, 10, certificateID(leaf), true},
 		{10, 11, "AQI.another", false},
-		{80, 70, identifier(leaf), false},
-		{80, 81, identifier(leaf), true},
-		{200, 89, identifier(leaf), false},
-		{200, 91, identifier(leaf), true},
+		{80, 70, certificateID(leaf), false},
+		{80, 81, certificateID(leaf), true},
+		{200, 89, certificateID(leaf), false},
+		{200, 91, certificateID(leaf), true},
 	} {
 		plan := schedule{"a": {Certificate: k.id, Renew: begins.Add(time.Duration(k.renew) * time.Hour).Unix()}}
 		if k.renew == 0 {
 			plan = nil
 		}
-		if got := plan.renews("a", c, begins.Add(time.Duration(k.at)*time.Hour)); got != k.want {
+		if got := plan.isDue("a", c, begins.Add(time.Duration(k.at)*time.Hour)); got != k.want {
 			t.Errorf("%+v: %v", k, got)
 		}
 	}

@@ -10,26 +10,26 @@ import (
 	"golang.org/x/crypto/acme"
 )
 
-// scheduleKey has what all proxies together know about the next orders, as a schedule in JSON.
-// Versions before it count the failures of each proxy.
+// scheduleKey is the key of the shared schedule. Older versions ignore it and count failures per
+// proxy.
 const scheduleKey = acmePrefix + "schedule"
 
-// schedule has an entry for each name that failed or whose authority suggests a time.
-type schedule map[string]entry
+// schedule has an entry for each host name whose last order failed or for which the CA was asked
+// for a renewal time.
+type schedule map[string]scheduleEntry
 
-// entry is what is planned for a name. Times are Unix seconds.
-type entry struct {
+// scheduleEntry records when to order the certificate for one name. Times are in Unix seconds.
+type scheduleEntry struct {
 	Failed int   `json:"failed,omitempty"` // consecutive failures
-	At     int64 `json:"at,omitempty"`     // time of the last one
-	Next   int64 `json:"next,omitempty"`   // no order before
-	// Certificate is the identifier of the one that the following are for (RFC 9773 section
-	// 4.1).
+	At     int64 `json:"at,omitempty"`     // time of the last failure
+	Next   int64 `json:"next,omitempty"`   // earliest time of the next order
+	// Certificate is the certificateID of the certificate to which Renew and Ask refer.
 	Certificate string `json:"certificate,omitempty"`
-	Renew       int64  `json:"renew,omitempty"` // time suggested by the authority, 0: none
-	Ask         int64  `json:"ask,omitempty"`   // when to ask it again
+	Renew       int64  `json:"renew,omitempty"` // renewal time suggested by the CA, or 0
+	Ask         int64  `json:"ask,omitempty"`   // when to ask the CA again
 }
 
-// parseSchedule reads a schedule from the store. A damaged one is empty.
+// parseSchedule parses a schedule from the store. It returns an empty schedule for invalid text.
 func parseSchedule(text string) schedule {
 	s := schedule{}
 	if json.Unmarshal([]byte(text), &s) != nil {
@@ -39,29 +39,30 @@ func parseSchedule(text string) schedule {
 }
 
 func (s schedule) String() string {
-	text, _ := json.Marshal(s) // strings and numbers: does not fail
+	text, _ := json.Marshal(s) // cannot fail for strings and numbers
 	return string(text)
 }
 
-// renews reports whether the certificate for a name must be obtained now.
-func (s schedule) renews(name string, c *tls.Certificate, now time.Time) bool {
+// isDue reports whether a name needs a new certificate. c is its current certificate, or nil.
+func (s schedule) isDue(name string, c *tls.Certificate, now time.Time) bool {
 	if c == nil {
 		return true
 	}
-	begins, ends := c.Leaf.NotBefore, c.Leaf.NotAfter
-	if e := s[name]; e.Renew > 0 && e.Certificate == identifier(c.Leaf) {
-		// Never in the last tenth of its lifetime, whatever the authority says.
-		return now.Unix() >= e.Renew || now.After(ends.Add(-ends.Sub(begins)/10))
+	notBefore, notAfter := c.Leaf.NotBefore, c.Leaf.NotAfter
+	if e := s[name]; e.Renew > 0 && e.Certificate == certificateID(c.Leaf) {
+		// Renew when a tenth of the lifetime is left at the latest, even if the CA suggests a later
+		// time.
+		return now.Unix() >= e.Renew || now.After(notAfter.Add(-notAfter.Sub(notBefore)/10))
 	}
-	return needsRenewal(begins, ends, now)
+	return needsRenewal(notBefore, notAfter, now)
 }
 
-// maxFailing is the number of names whose orders may fail within an hour. Let's Encrypt allows an
-// account 300 orders in three hours.
+// maxFailing is the number of names that may fail within an hour before orders pause. Let's Encrypt
+// allows an account 300 orders in three hours.
 const maxFailing = 50
 
-// failing returns how many names failed within the last hour.
-func (s schedule) failing(now time.Time) (n int) {
+// recentFailures returns the number of names whose orders failed within the last hour.
+func (s schedule) recentFailures(now time.Time) (n int) {
 	for _, e := range s {
 		if e.Failed > 0 && e.At > now.Add(-time.Hour).Unix() {
 			n++
@@ -70,18 +71,19 @@ func (s schedule) failing(now time.Time) (n int) {
 	return n
 }
 
-// fail records a failed order. The more names fail, the longer each waits, so that others get
-// their turn within maxFailing.
-func (s schedule) fail(name string, now time.Time, err error) (wait time.Duration) {
+// recordFailure records a failed order and returns the delay before the next attempt. The more
+// names are failing, the longer each waits, so that they leave room under maxFailing for other
+// names.
+func (s schedule) recordFailure(name string, now time.Time, err error) (wait time.Duration) {
 	e := s[name]
 	e.Failed++
 	e.At = now.Unix()
 	s[name] = e
-	wait = max(retryDelay(e.Failed), time.Duration(s.failing(now)-1)*2*time.Minute)
+	wait = max(retryDelay(e.Failed), time.Duration(s.recentFailures(now)-1)*2*time.Minute)
 	var refused *acme.Error
 	if errors.As(err, &refused) {
-		if asked, limited := acme.RateLimit(refused); limited {
-			wait = max(wait, time.Hour, asked)
+		if retryAfter, limited := acme.RateLimit(refused); limited {
+			wait = max(wait, time.Hour, retryAfter)
 		}
 	}
 	e.Next = now.Add(wait).Unix()

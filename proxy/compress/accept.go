@@ -6,36 +6,43 @@ import (
 	"pingd/proxy/http1"
 )
 
-// preference is a parsed Accept-Encoding (RFC 9110 section 12.5.3): a weight in thousandths
-// for each relevant coding.
-type preference struct {
-	codings       [len(codings)]weight
-	identity, any weight
-	malformed     bool
+// acceptEncoding holds the weights in a client's Accept-Encoding headers (RFC 9110 section 12.5.3).
+type acceptEncoding struct {
+	codings            [len(codings)]weight
+	identity, wildcard weight
+	malformed          bool
 }
 
-// weight is a qvalue in thousandths plus 1; 0 means none.
+// weight is a quality value in thousandths, plus 1. The zero value means that the client did not
+// list the coding.
 type weight int16
 
-// note sets w to q if that is lower or the first: of contradictory weights the lower one
-// counts.
-func (w *weight) note(q weight) {
+const (
+	minAcceptableWeight weight = 2    // q=0.001
+	defaultWeight       weight = 1001 // q=1
+)
+
+// lowerTo sets w to q unless w already holds a lower weight. If a client lists a coding twice, the
+// lower weight wins.
+func (w *weight) lowerTo(q weight) {
 	if *w == 0 || q < *w {
 		*w = q
 	}
 }
 
-// add parses a field line. A client that sends a malformed one gets uncompressed responses.
-func (p *preference) add(list []byte) {
+// parse adds the value of one Accept-Encoding header. A client that sends a malformed header gets
+// uncompressed responses.
+func (p *acceptEncoding) parse(list []byte) {
 	for more := true; more; {
 		var item []byte
 		item, list, more = bytes.Cut(list, []byte(","))
-		if item = trim(item); len(item) == 0 {
+		item = trimSpace(item)
+		if len(item) == 0 {
 			continue // RFC 9110 section 5.6.1.2
 		}
 		coding, param, weighted := bytes.Cut(item, []byte(";"))
 		coding = bytes.TrimRight(coding, " \t")
-		q, ok := weight(1001), true
+		q, ok := defaultWeight, true
 		if weighted {
 			q, ok = parseWeight(bytes.TrimLeft(param, " \t"))
 		}
@@ -44,41 +51,41 @@ func (p *preference) add(list []byte) {
 			return
 		}
 		if c := codingOf(coding); c != 0 {
-			p.codings[c].note(q)
+			p.codings[c].lowerTo(q)
 		} else if foldEqual(coding, "identity") {
-			p.identity.note(q)
+			p.identity.lowerTo(q)
 		} else if string(coding) == "*" {
-			p.any.note(q)
+			p.wildcard.lowerTo(q)
 		}
 	}
 }
 
-// best returns the most welcome coding of a list, of equally welcome ones the first. It is 0 if
-// none is acceptable, or none as welcome as no compression.
-func (p *preference) best(offered []Coding) (best Coding) {
+// best returns the offered coding with the highest weight, or the first of them if there is a tie.
+// It returns 0 if the client accepts none of them or prefers no compression.
+func (p *acceptEncoding) best(offered []Coding) (best Coding) {
 	if p.malformed {
 		return 0
 	}
-	least := max(p.or(p.identity), 2)
+	threshold := max(p.orWildcard(p.identity), minAcceptableWeight)
 	for _, c := range offered {
-		if q := p.or(p.codings[c]); q >= least {
-			best, least = c, q+1
+		if q := p.orWildcard(p.codings[c]); q >= threshold {
+			best, threshold = c, q+1
 		}
 	}
 	return best
 }
 
-// or returns w, or the weight of "*" if there is none.
-func (p *preference) or(w weight) weight {
+// orWildcard returns w, or the weight of "*" if w is not set.
+func (p *acceptEncoding) orWildcard(w weight) weight {
 	if w == 0 {
-		return p.any
+		return p.wildcard
 	}
 	return w
 }
 
-// parseWeight parses "q=" qvalue (RFC 9110 section 12.4.2).
+// parseWeight parses a parameter such as "q=0.5" (RFC 9110 section 12.4.2).
 func parseWeight(b []byte) (weight, bool) {
-	if len(b) < 3 || len(b) > 7 || b[0]|0x20 != 'q' || b[1] != '=' || b[2] != '0' && b[2] != '1' {
+	if len(b) < len("q=0") || len(b) > len("q=0.000") || b[0]|0x20 != 'q' || b[1] != '=' || (b[2] != '0' && b[2] != '1') {
 		return 0, false
 	}
 	q, unit := weight(b[2]-'0')*1000, weight(100)
@@ -95,9 +102,9 @@ func parseWeight(b []byte) (weight, bool) {
 	return q + 1, q <= 1000
 }
 
-func trim(b []byte) []byte { return bytes.Trim(b, " \t") }
+func trimSpace(b []byte) []byte { return bytes.Trim(b, " \t") }
 
-// foldEqual reports whether b equals s, which is in lower case, ignoring case.
+// foldEqual reports whether b equals s, ignoring case. s must be in lower case.
 func foldEqual(b []byte, s string) bool {
 	return len(b) == len(s) && bytes.EqualFold(b, []byte(s))
 }

@@ -61,9 +61,9 @@ func TestAcceptEncoding(t *testing.T) {
 		{"\"gzip\"", false},
 		{";q=1, gzip", false},
 	} {
-		var p preference
+		var p acceptEncoding
 		for line := range strings.SplitSeq(c.lines, "|") {
-			p.add([]byte(line))
+			p.parse([]byte(line))
 		}
 		if got := p.best([]Coding{Gzip}) == Gzip; got != c.want {
 			t.Errorf("%q: %v", c.lines, got)
@@ -88,8 +88,8 @@ func TestBestCoding(t *testing.T) {
 		{"deflate, compress", [3]Coding{}},
 		{"brotli", [3]Coding{}},
 	} {
-		var p preference
-		p.add([]byte(c.accept))
+		var p acceptEncoding
+		p.parse([]byte(c.accept))
 		got := [3]Coding{p.best([]Coding{Brotli, Zstd, Gzip}), p.best([]Coding{Gzip, Brotli}), p.best([]Coding{Brotli})}
 		if got != c.want {
 			t.Errorf("%q: %v, want %v", c.accept, got, c.want)

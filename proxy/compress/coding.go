@@ -18,21 +18,21 @@ const (
 	Zstd                     // RFC 8878
 )
 
-// String returns the name in Content-Encoding.
+// String returns the name of the coding in Content-Encoding.
 func (c Coding) String() string { return codings[c].name }
 
-// encoder is what the packages of all codings offer.
+// encoder is the interface that the compression libraries have in common.
 type encoder interface {
 	io.WriteCloser
 	Flush() error
 	Reset(w io.Writer)
 }
 
-// codings have the same cost in mind: at most the processor time per byte of gzip in Go's
-// standard library at level 4. Memory is in units of that of gzip, 1.1 MiB.
+// codings describes each Coding. The settings are chosen so that no coding needs more CPU time per
+// byte than the standard library's gzip at level 4.
 var codings = [...]struct {
 	name   string
-	memory int64
+	memory int64 // of one encoder, in multiples of a gzip encoder's 1.1 MiB
 	start  func(w io.Writer, level int) (encoder, error)
 }{
 	Gzip: {"gzip", 1, func(w io.Writer, level int) (encoder, error) { return gzip.NewWriterLevel(w, level) }},
@@ -40,13 +40,13 @@ var codings = [...]struct {
 		return brotli.NewWriterOptions(w, brotli.WriterOptions{Quality: 4, LGWin: 18}), nil
 	}},
 	Zstd: {"zstd", 2, func(w io.Writer, _ int) (encoder, error) {
-		// Zero frames: an empty body is encoded too. Without concurrency there are no goroutines.
+		// WithZeroFrames encodes an empty body as well. A concurrency of 1 avoids goroutines.
 		return zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedDefault), zstd.WithWindowSize(128<<10), zstd.WithZeroFrames(true),
 			zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true))
 	}},
 }
 
-// codingOf returns the coding with a name, or 0.
+// codingOf returns the coding with the given name, or 0.
 func codingOf(name []byte) Coding {
 	for c := Gzip; int(c) < len(codings); c++ {
 		if foldEqual(name, codings[c].name) {

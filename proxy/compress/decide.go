@@ -7,114 +7,117 @@ import (
 	"pingd/proxy/http1"
 )
 
-// Decision is the treatment of a response.
+// Decision says how to treat one response.
 type Decision struct {
-	// Coding compresses the body (0: it is not compressed).
+	// Coding is the coding to compress the body with, or 0 for none.
 	Coding Coding
-	// Vary adds "Vary: Accept-Encoding", which the response lacks although its form depends
-	// on that field (RFC 9110 section 12.5.5).
+	// Vary means that "Vary: Accept-Encoding" must be added, because the response depends on that
+	// header and does not say so yet (RFC 9110 section 12.5.5).
 	Vary bool
-	// Weak makes a strong entity tag weak, because it was for the uncompressed bytes (RFC
-	// 9110 section 8.8.3.3).
+	// Weak means that the strong ETag must be made weak, because it describes the uncompressed
+	// bytes (RFC 9110 section 8.8.3.3).
 	Weak bool
 }
 
-// responseTraits are the relevant fields of a response head.
+// responseTraits summarizes the response headers that affect compression.
 type responseTraits struct {
-	types  int    // Content-Type lines
-	media  []byte // type in the last of them
-	etag   []byte
-	fixed  bool // it must not be changed
-	varies bool // it has a suitable Vary
+	contentTypes int    // number of Content-Type headers
+	mediaType    []byte // from the last Content-Type header
+	etag         []byte
+	noTransform  bool // the body must not be changed
+	hasVary      bool // a Vary header covers Accept-Encoding
 }
 
-// Decide returns the treatment of the response in respBuf to the request in reqBuf.
+// Decide returns how to treat a response. req was parsed from reqBuf, and resp from respBuf.
 func (c *Compressor) Decide(req *http1.Request, reqBuf []byte, resp *http1.Response, respBuf []byte) Decision {
 	var t responseTraits
-	resp.Each(respBuf, func(name, value []byte) bool { t.note(name, value); return true })
+	resp.Each(respBuf, func(name, value []byte) bool { t.addHeader(name, value); return true })
 	if resp.Status == 304 {
-		// It refers to the response in the client's cache, which was compressed if its tag
-		// is one that was made weak (RFC 9110 section 15.4.5).
-		had := req.Value(reqBuf, "if-none-match")
-		return Decision{Vary: !t.varies, Weak: strong(t.etag) && bytes.Contains(had, append([]byte("W/"), t.etag...))}
+		// A 304 refers to the response in the client's cache. That response was compressed if the
+		// client sent the weak form of this ETag (RFC 9110 section 15.4.5).
+		clientTags := req.Value(reqBuf, "if-none-match")
+		return Decision{Vary: !t.hasVary, Weak: isStrongETag(t.etag) && bytes.Contains(clientTags, append([]byte("W/"), t.etag...))}
 	}
 	kind, size := resp.Body(req.Method)
 	switch {
 	case resp.Status < 200, resp.Status == 204, resp.Status == 205, resp.Status == 206:
 		return Decision{}
-	case kind == http1.Length && size < c.o.MinSize, kind == http1.NoBody && req.Method != http1.HEAD:
+	case kind == http1.Length && size < c.options.MinSize, kind == http1.NoBody && req.Method != http1.HEAD:
 		return Decision{}
-	case t.fixed || t.types != 1 || !c.compresses(t.media):
+	case t.noTransform || t.contentTypes != 1 || !c.isCompressible(t.mediaType):
 		return Decision{}
 	}
-	v := Decision{Vary: !t.varies}
-	// HTTP/1.0 has no chunks: the end of a body of unknown length would look like a lost
-	// connection.
+	v := Decision{Vary: !t.hasVary}
+	// HTTP/1.0 has no chunked encoding, so the client could not distinguish the end of a compressed
+	// body from a lost connection.
 	if req.Method != http1.HEAD && req.Minor() > 0 {
-		v.Coding = c.accepted(req, reqBuf)
-		v.Weak = v.Coding != 0 && strong(t.etag)
+		v.Coding = c.chooseCoding(req, reqBuf)
+		v.Weak = v.Coding != 0 && isStrongETag(t.etag)
 	}
 	return v
 }
 
-// note records a field of a response.
-func (t *responseTraits) note(name, value []byte) {
+// addHeader records one response header. The switch on the length of the name avoids most
+// comparisons.
+func (t *responseTraits) addHeader(name, value []byte) {
 	switch len(name) {
-	case 4:
+	case len("vary"):
 		switch {
 		case foldEqual(name, "vary"):
-			t.varies = t.varies || lists(value, "accept-encoding") || lists(value, "*")
+			t.hasVary = t.hasVary || listContains(value, "accept-encoding") || listContains(value, "*")
 		case foldEqual(name, "etag"):
 			t.etag = value
 		}
-	case 6:
-		t.fixed = t.fixed || foldEqual(name, "digest")
-	case 7:
-		// A digest in the trailers is for the uncompressed body.
-		t.fixed = t.fixed || foldEqual(name, "trailer") && contains(value, "digest")
-	case 11:
-		t.fixed = t.fixed || foldEqual(name, "content-md5") || foldEqual(name, "repr-digest")
-	case 12:
+	case len("digest"):
+		t.noTransform = t.noTransform || foldEqual(name, "digest")
+	case len("trailer"):
+		// A digest in the trailers describes the uncompressed body.
+		t.noTransform = t.noTransform || (foldEqual(name, "trailer") && containsFold(value, "digest"))
+	case len("content-md5"):
+		t.noTransform = t.noTransform || foldEqual(name, "content-md5") || foldEqual(name, "repr-digest")
+	case len("content-type"):
 		if foldEqual(name, "content-type") {
 			media, _, _ := bytes.Cut(value, []byte(";"))
-			t.types, t.media = t.types+1, trim(media)
+			t.contentTypes++
+			t.mediaType = trimSpace(media)
 		}
-	case 13:
-		t.fixed = t.fixed || foldEqual(name, "content-range") || foldEqual(name, "cache-control") && contains(value, "no-transform")
-	case 14:
-		t.fixed = t.fixed || foldEqual(name, "content-digest")
-	case 16:
-		t.fixed = t.fixed || foldEqual(name, "content-encoding")
+	case len("content-range"):
+		t.noTransform = t.noTransform || foldEqual(name, "content-range") || (foldEqual(name, "cache-control") && containsFold(value, "no-transform"))
+	case len("content-digest"):
+		t.noTransform = t.noTransform || foldEqual(name, "content-digest")
+	case len("content-encoding"):
+		t.noTransform = t.noTransform || foldEqual(name, "content-encoding")
 	}
 }
 
-// accepted returns the coding for the client of a request.
-func (c *Compressor) accepted(req *http1.Request, buf []byte) Coding {
-	var p preference
-	whole := true
+// chooseCoding returns the best coding that the client accepts. It returns 0 for a range request
+// and for a request with Cache-Control: no-transform.
+func (c *Compressor) chooseCoding(req *http1.Request, buf []byte) Coding {
+	var p acceptEncoding
+	allowed := true
 	req.Each(buf, func(name, value []byte) bool {
 		switch {
 		case foldEqual(name, "accept-encoding"):
-			p.add(value)
-		case foldEqual(name, "range"), foldEqual(name, "cache-control") && contains(value, "no-transform"):
-			whole = false
+			p.parse(value)
+		case foldEqual(name, "range"), foldEqual(name, "cache-control") && containsFold(value, "no-transform"):
+			allowed = false
 		}
-		return whole
+		return allowed
 	})
-	if !whole {
+	if !allowed {
 		return 0
 	}
-	return p.best(c.o.Codings)
+	return p.best(c.options.Codings)
 }
 
-// compresses reports whether bodies of a media type are compressed.
-func (c *Compressor) compresses(media []byte) bool {
-	for _, t := range c.o.Types {
-		kind, all := strings.CutSuffix(t, "*")
+// isCompressible reports whether Options.Types includes a media type.
+func (c *Compressor) isCompressible(media []byte) bool {
+	for _, t := range c.options.Types {
+		prefix, wildcard := strings.CutSuffix(t, "*")
 		switch {
 		case foldEqual(media, t):
 			return true
-		case all && len(media) > len(kind) && foldEqual(media[:len(kind)], kind) && !foldEqual(media, "text/event-stream"):
+		case wildcard && len(media) > len(prefix) && foldEqual(media[:len(prefix)], prefix) && !foldEqual(media, "text/event-stream"):
 			return true
 		}
 	}
@@ -127,22 +130,24 @@ func validType(t string) bool {
 	return ok && http1.IsToken(kind) && kind != "*" && http1.IsToken(sub)
 }
 
-// strong reports whether an entity tag is strong.
-func strong(etag []byte) bool { return len(etag) > 1 && etag[0] == '"' }
+// isStrongETag reports whether etag is a strong entity tag.
+func isStrongETag(etag []byte) bool { return len(etag) > 1 && etag[0] == '"' }
 
-// lists reports whether a list contains item, which is in lower case.
-func lists(list []byte, item string) bool {
+// listContains reports whether a comma-separated list contains item, ignoring case. item must be in
+// lower case.
+func listContains(list []byte, item string) bool {
 	for more := true; more; {
-		var one []byte
-		if one, list, more = bytes.Cut(list, []byte(",")); foldEqual(trim(one), item) {
+		var element []byte
+		element, list, more = bytes.Cut(list, []byte(","))
+		if foldEqual(trimSpace(element), item) {
 			return true
 		}
 	}
 	return false
 }
 
-// contains reports whether b contains s, which is in lower case, ignoring case.
-func contains(b []byte, s string) bool {
+// containsFold reports whether b contains s, ignoring case. s must be in lower case.
+func containsFold(b []byte, s string) bool {
 	for i := range len(b) - len(s) + 1 {
 		if foldEqual(b[i:i+len(s)], s) {
 			return true

@@ -1,9 +1,10 @@
-// Package compress decides which responses to compress, and compresses them (RFC 9110
-// sections 8.4 and 12.5.3; HAProxy keyword "compression"):
+// Package compress decides which HTTP responses to compress, and compresses them with gzip, Brotli
+// or Zstandard (RFC 9110 sections 8.4 and 12.5.3).
 //
-//	request + response head ── Decide ──▶ Decision: Coding, Vary, Weak
-//	body ── Writer: Write, Flush, Close ──▶ Take: gzip, br or zstd
+// Compressor.Decide looks only at the request headers and the response headers, and returns a
+// Decision. If the Decision names a coding, the caller gets a Writer, feeds it the body with Write,
+// Flush and Close, and collects the output with Take.
 //
-// Decide is a pure function of two heads. A Writer compresses one response. The number of
-// concurrent Writers, and so their memory, is limited; further responses are not compressed.
+// An encoder needs a megabyte or more, so the number of concurrent Writers is limited. Responses
+// beyond the limit are sent uncompressed.
 package compress

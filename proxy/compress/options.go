@@ -10,18 +10,18 @@ import (
 
 // Options configure a Compressor. Zero fields take their defaults.
 type Options struct {
-	// Codings are offered to clients; of equally welcome ones the first is used (default
-	// gzip).
+	// Codings are the codings on offer, in order of preference (default gzip).
 	Codings []Coding
 	// MinSize is the smallest Content-Length that is compressed (default 1024 bytes).
 	MinSize int64
-	// Types are the media types to compress, in lower case: type/subtype, or type/* for all
-	// of a type except text/event-stream (default: text and similar types).
+	// Types are the media types to compress, in lower case (default: text and similar types). An
+	// entry is type/subtype, or type/* for all subtypes. text/* does not include text/event-stream.
 	Types []string
 	// Level is the compression level of gzip, 1 to 9 (default 5).
 	Level int
-	// Streams is the number of responses that are compressed concurrently with gzip (default
-	// 256). Other codings count for more, as they need more memory.
+	// Streams is the number of responses that may be compressed concurrently with gzip (default
+	// 256). A response with another coding counts as several, because its encoder needs more
+	// memory.
 	Streams int
 }
 
@@ -31,7 +31,7 @@ const (
 	defaultStreams = 256
 )
 
-// defaultTypes are text and types with similar content.
+// defaultTypes are the text types and other types that compress well.
 var defaultTypes = []string{
 	"text/*",
 	"application/javascript", "application/json", "application/ld+json", "application/manifest+json", "application/problem+json",
@@ -47,7 +47,7 @@ func Parse(text string) (o Options, err error) {
 		for name := range strings.SplitSeq(strings.TrimSuffix(words[0], ","), ",") {
 			c := codingOf([]byte(name))
 			if c == 0 {
-				return Options{}, fmt.Errorf("%q is none of gzip, br and zstd", name)
+				return Options{}, fmt.Errorf("%q is not gzip, br or zstd", name)
 			}
 			if slices.Contains(o.Codings, c) {
 				return Options{}, fmt.Errorf("%s is given twice", c)
@@ -57,7 +57,7 @@ func Parse(text string) (o Options, err error) {
 		words = words[1:]
 	}
 	if len(o.Codings) == 0 {
-		return Options{}, fmt.Errorf("%q is neither off nor begins with gzip, br or zstd, optionally followed by min=BYTES, types=TYPE,..., level=N or streams=N", text)
+		return Options{}, fmt.Errorf("%q must be off, or a list of gzip, br or zstd, optionally followed by min=BYTES, types=TYPE,..., level=N or streams=N", text)
 	}
 	seen := map[string]bool{}
 	for _, w := range words {
@@ -71,16 +71,16 @@ func Parse(text string) (o Options, err error) {
 		}
 	}
 	if seen["level"] && !slices.Contains(o.Codings, Gzip) {
-		return Options{}, errors.New("level= is for gzip, which is not listed")
+		return Options{}, errors.New("level= applies only to gzip, which is not listed")
 	}
 	return o.withDefaults(), nil
 }
 
 func (o *Options) set(key, value string) error {
-	number := func(most int) (int, error) {
+	number := func(limit int) (int, error) {
 		n, err := strconv.Atoi(value)
-		if err != nil || n < 1 || n > most {
-			return 0, fmt.Errorf("%s=%s is not a number from 1 to %d", key, value, most)
+		if err != nil || n < 1 || n > limit {
+			return 0, fmt.Errorf("%s=%s is not a number from 1 to %d", key, value, limit)
 		}
 		return n, nil
 	}
@@ -98,12 +98,12 @@ func (o *Options) set(key, value string) error {
 		for t := range strings.SplitSeq(value, ",") {
 			t = strings.ToLower(t)
 			if !validType(t) {
-				return fmt.Errorf("%q in types= is not a media type such as text/html, or text/* for all of a kind", t)
+				return fmt.Errorf("%q in types= is not a media type such as text/html, or text/* for all subtypes", t)
 			}
 			o.Types = append(o.Types, t)
 		}
 	default:
-		return fmt.Errorf("%q is none of min=BYTES, types=TYPE,..., level=N and streams=N", key)
+		return fmt.Errorf("%q is not an option; use min=BYTES, types=TYPE,..., level=N or streams=N", key)
 	}
 	return err
 }

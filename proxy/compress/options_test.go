@@ -25,13 +25,13 @@ func TestParse(t *testing.T) {
 		}
 	}
 	for text, rule := range map[string]string{
-		"":                         "neither off nor begins with gzip",
-		"min=5":                    "neither off nor begins with gzip",
-		"deflate":                  "none of gzip, br and zstd",
-		"gzip,,br":                 "none of gzip, br and zstd",
+		"":                         "must be off, or a list of gzip",
+		"min=5":                    "must be off, or a list of gzip",
+		"deflate":                  "not gzip, br or zstd",
+		"gzip,,br":                 "not gzip, br or zstd",
 		"gzip br gzip":             "gzip is given twice",
-		"br level=5":               "level= is for gzip",
-		"gzip min":                 "none of gzip, br and zstd",
+		"br level=5":               "level= applies only to gzip",
+		"gzip min":                 "not gzip, br or zstd",
 		"gzip min=":                "min= is not a number",
 		"gzip min=0":               "from 1 to",
 		"gzip min=1K":              "from 1 to",
@@ -44,7 +44,7 @@ func TestParse(t *testing.T) {
 		"gzip types=*/*":           "not a media type",
 		"gzip types=text/html,":    "not a media type",
 		"gzip types=text/a/b":      "not a media type",
-		"gzip speed=1":             "none of min=",
+		"gzip speed=1":             "not an option; use min=",
 		"gzip level=1 level=2":     "twice",
 	} {
 		if o, err := Parse(text); err == nil || !strings.Contains(err.Error(), rule) || o.Level != 0 {

@@ -8,28 +8,29 @@ import (
 
 // Compressor compresses responses. Create it with New. It is safe for concurrent use.
 type Compressor struct {
-	o    Options
-	free [len(codings)]sync.Pool
-	used atomic.Int64 // of Options.Streams
-	sums sums
+	options      Options
+	free         [len(codings)]sync.Pool // idle Writers, by coding
+	streamsInUse atomic.Int64            // counted against Options.Streams
+	counters     counters
 }
 
-type sums struct{ responses, in, out, passed, busy atomic.Int64 }
+// counters holds the values of Stats.
+type counters struct{ responses, in, out, passed, busy atomic.Int64 }
 
 // Stats are totals over all responses.
 type Stats struct {
-	Responses int64 // compressed
-	In, Out   int64 // bytes of their bodies before and after
-	Passed    int64 // not compressed because Streams were in use
-	Busy      int64 // being compressed now
+	Responses int64 // responses that were compressed
+	In, Out   int64 // their body bytes before and after compression
+	Passed    int64 // responses left uncompressed because Options.Streams was reached
+	Busy      int64 // responses being compressed now
 }
 
 // New returns a Compressor.
 func New(o Options) (*Compressor, error) {
-	c := &Compressor{o: o.withDefaults()}
-	for _, coding := range c.o.Codings {
-		if _, err := codings[coding].start(nil, c.o.Level); err != nil {
-			return nil, fmt.Errorf("compress with %s at level %d: %w", coding, c.o.Level, err)
+	c := &Compressor{options: o.withDefaults()}
+	for _, coding := range c.options.Codings {
+		if _, err := codings[coding].start(nil, c.options.Level); err != nil {
+			return nil, fmt.Errorf("compress with %s at level %d: %w", coding, c.options.Level, err)
 		}
 	}
 	return c, nil
@@ -37,20 +38,21 @@ func New(o Options) (*Compressor, error) {
 
 // Stats returns the current totals.
 func (c *Compressor) Stats() Stats {
-	s := &c.sums
-	return Stats{s.responses.Load(), s.in.Load(), s.out.Load(), s.passed.Load(), s.busy.Load()}
+	s := &c.counters
+	return Stats{Responses: s.responses.Load(), In: s.in.Load(), Out: s.out.Load(), Passed: s.passed.Load(), Busy: s.busy.Load()}
 }
 
-// Writer compresses a body. Its output is returned by Take, and it must be released. It is
-// not safe for concurrent use.
+// Writer compresses one body. The caller collects the output with Take and must call Release when
+// done. A Writer is not safe for concurrent use.
 type Writer struct {
-	c      *Compressor
-	coding Coding
-	z      encoder
-	out    output
-	in     int64
+	c       *Compressor
+	coding  Coding
+	encoder encoder
+	out     output
+	in      int64
 }
 
+// output buffers the compressed bytes until Take is called.
 type output []byte
 
 // Write implements io.Writer.
@@ -59,19 +61,20 @@ func (o *output) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Writer returns a Writer for a coding of Options.Codings, or nil if Options.Streams are in use.
+// Writer returns a Writer for one of Options.Codings, or nil if the limit Options.Streams has been
+// reached.
 func (c *Compressor) Writer(coding Coding) *Writer {
 	memory := codings[coding].memory
-	if c.used.Add(memory) > max(int64(c.o.Streams), memory) {
-		c.used.Add(-memory)
-		c.sums.passed.Add(1)
+	if c.streamsInUse.Add(memory) > max(int64(c.options.Streams), memory) {
+		c.streamsInUse.Add(-memory)
+		c.counters.passed.Add(1)
 		return nil
 	}
-	c.sums.busy.Add(1)
+	c.counters.busy.Add(1)
 	w, ok := c.free[coding].Get().(*Writer)
 	if !ok {
 		w = &Writer{c: c, coding: coding}
-		w.z, _ = codings[coding].start(&w.out, c.o.Level) // no error: New has tried it
+		w.encoder, _ = codings[coding].start(&w.out, c.options.Level) // cannot fail: New has checked the level
 	}
 	return w
 }
@@ -79,14 +82,14 @@ func (c *Compressor) Writer(coding Coding) *Writer {
 // Write compresses p, a part of the body.
 func (w *Writer) Write(p []byte) {
 	w.in += int64(len(p))
-	_, _ = w.z.Write(p) // output.Write does not fail
+	_, _ = w.encoder.Write(p) // output.Write does not fail
 }
 
 // Flush makes Take return everything written so far.
-func (w *Writer) Flush() { _ = w.z.Flush() }
+func (w *Writer) Flush() { _ = w.encoder.Flush() }
 
 // Close ends the body.
-func (w *Writer) Close() { _ = w.z.Close() }
+func (w *Writer) Close() { _ = w.encoder.Close() }
 
 // Size returns the number of bytes that Take would return.
 func (w *Writer) Size() int { return len(w.out) }
@@ -95,18 +98,18 @@ func (w *Writer) Size() int { return len(w.out) }
 func (w *Writer) Take() []byte {
 	p := w.out
 	w.out = w.out[:0]
-	w.c.sums.out.Add(int64(len(p)))
+	w.c.counters.out.Add(int64(len(p)))
 	return p
 }
 
 // Release returns the Writer for reuse. The body need not be complete.
 func (w *Writer) Release() {
 	c := w.c
-	c.sums.responses.Add(1)
-	c.sums.in.Add(w.in)
+	c.counters.responses.Add(1)
+	c.counters.in.Add(w.in)
 	w.in, w.out = 0, w.out[:0]
-	w.z.Reset(&w.out)
+	w.encoder.Reset(&w.out)
 	c.free[w.coding].Put(w)
-	c.sums.busy.Add(-1)
-	c.used.Add(-codings[w.coding].memory)
+	c.counters.busy.Add(-1)
+	c.streamsInUse.Add(-codings[w.coding].memory)
 }

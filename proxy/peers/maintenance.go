@@ -8,41 +8,41 @@ import (
 	"pingd/proxy/router"
 )
 
-// maintenancePrefix is followed by the host and path that are closed.
+// maintenancePrefix is followed by the host and path that are closed for maintenance.
 const maintenancePrefix = prefix + "maintenance/"
 
-// Close closes a part of the sites for maintenance, at all proxies, until Open is called.
-func (s *Sync) Close(ctx context.Context, c router.Closure) error {
+// CloseSite closes a host and path for maintenance on all proxies, until OpenSite is called.
+func (s *Sync) CloseSite(ctx context.Context, c router.Closure) error {
 	key := maintenancePrefix + c.At
-	c.At = ""
+	c.At = ""                  // it is part of the key
 	text, _ := json.Marshal(c) // cannot fail for this type
 	if err := s.cfg.Store.Set(ctx, key, string(text), 0); err != nil {
-		return fmt.Errorf("store what is closed for maintenance: %w", err)
+		return fmt.Errorf("store the start of the maintenance: %w", err)
 	}
 	return nil
 }
 
-// Open ends the maintenance of a part that was given to Close.
-func (s *Sync) Open(ctx context.Context, at string) error {
+// OpenSite ends the maintenance that CloseSite started.
+func (s *Sync) OpenSite(ctx context.Context, at string) error {
 	if err := s.cfg.Store.Delete(ctx, maintenancePrefix+at); err != nil {
 		return fmt.Errorf("store the end of the maintenance: %w", err)
 	}
 	return nil
 }
 
-// applyClosures closes what the store says.
+// applyClosures passes the closures in the store to the router.
 func (s *Sync) applyClosures(values map[string]string) {
 	list := make([]router.Closure, 0, len(values))
 	for at, text := range values {
 		var c router.Closure
 		if err := json.Unmarshal([]byte(text), &c); err != nil {
-			s.log.Warn("ignored an invalid key of maintenance", "key", maintenancePrefix+at, "err", err)
+			s.log.Warn("ignored an invalid maintenance key", "key", maintenancePrefix+at, "err", err)
 			continue
 		}
 		c.At = at
 		list = append(list, c)
 	}
 	for _, err := range s.cfg.Router.SetClosures(list) {
-		s.log.Warn("ignored an invalid key of maintenance", "err", err)
+		s.log.Warn("ignored an invalid maintenance key", "err", err)
 	}
 }

@@ -32,7 +32,7 @@ func TestMaintenance(t *testing.T) {
 		all := router.Closure{At: "/"}
 		shop := router.Closure{At: "shop.example/x/", Except: []string{"10.0.0.0/8"}}
 		for _, c := range []router.Closure{all, shop} {
-			if err := a.Close(t.Context(), c); err != nil {
+			if err := a.CloseSite(t.Context(), c); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -44,7 +44,7 @@ func TestMaintenance(t *testing.T) {
 				t.Errorf("%+v", got)
 			}
 		}
-		if err := a.Open(t.Context(), "/"); err != nil {
+		if err := a.OpenSite(t.Context(), "/"); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()

@@ -10,19 +10,20 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// overrideTTL is the lifetime of an override. Proxies that have the server renew it.
+// overrideTTL is the lifetime of an override in the store. Every proxy that still has the backend
+// renews it daily.
 const overrideTTL = 30 * 24 * time.Hour
 
 // errOverride is returned for an invalid override.
-var errOverride = errors.New("invalid override of a server")
+var errOverride = errors.New("invalid backend override")
 
-// overrideJSON is an Override in the store.
+// overrideJSON is the stored form of an upstream.Override.
 type overrideJSON struct {
 	Drain  bool `json:"drain,omitempty"`
 	Weight *int `json:"weight,omitempty"`
 }
 
-// encodeOverride returns o as parseOverride reads it.
+// encodeOverride returns o in the form that parseOverride accepts.
 func encodeOverride(o upstream.Override) string {
 	d := overrideJSON{Drain: o.Drain}
 	if o.Weighted {
@@ -40,53 +41,55 @@ func parseOverride(text string) (o upstream.Override, err error) {
 	o.Drain = d.Drain
 	if d.Weight != nil {
 		if *d.Weight < 0 || *d.Weight > 256 {
-			return o, fmt.Errorf("%w: weight %d is not from 0 to 256", errOverride, *d.Weight)
+			return o, fmt.Errorf("%w: weight %d is not between 0 and 256", errOverride, *d.Weight)
 		}
 		o.Weight, o.Weighted = *d.Weight, true
 	}
 	return o, nil
 }
 
-// parseOverrides returns the overrides by service and server, and the errors of invalid
-// ones by key.
-func parseOverrides(values map[string]string) (by map[string]map[string]upstream.Override, wrong map[string]error) {
-	by, wrong = map[string]map[string]upstream.Override{}, map[string]error{}
+// parseOverrides returns the valid overrides by service and backend, and an error for each invalid
+// key.
+func parseOverrides(values map[string]string) (overrides map[string]map[string]upstream.Override, errs map[string]error) {
+	overrides, errs = map[string]map[string]upstream.Override{}, map[string]error{}
 	for rest, text := range values {
 		service, server, ok := splitServerKey(rest)
 		o, err := parseOverride(text)
 		if !ok || err != nil {
-			wrong[serversPrefix+rest] = errors.Join(err, errOverride)
+			errs[serversPrefix+rest] = errors.Join(err, errOverride)
 			continue
 		}
-		if by[service] == nil {
-			by[service] = map[string]upstream.Override{}
+		if overrides[service] == nil {
+			overrides[service] = map[string]upstream.Override{}
 		}
-		by[service][server] = o
+		overrides[service][server] = o
 	}
-	return by, wrong
+	return overrides, errs
 }
 
-// UpdateOverride changes the override of a server for all proxies that share store, and
-// returns change's error. Of two concurrent changes the later one counts.
+// UpdateOverride reads the override of a backend, applies change to it, and stores the result for
+// all proxies. If change returns an error, nothing is stored. The update is not atomic: of two
+// concurrent updates, the later write wins.
 func UpdateOverride(ctx context.Context, store Store, service, server string, change func(upstream.Override) (upstream.Override, error)) error {
 	key := serverKey(service, server)
-	var now upstream.Override
-	looking, seen := context.WithCancel(ctx)
-	defer seen()
-	err := store.Watch(looking, key, func(values map[string]string) {
-		now, _ = parseOverride(values[key]) // an invalid override is replaced
-		seen()
+	var current upstream.Override
+	// Store has no Get, so read the key with a watch that ends after its first result.
+	watchCtx, stopWatch := context.WithCancel(ctx)
+	defer stopWatch()
+	err := store.Watch(watchCtx, key, func(values map[string]string) {
+		current, _ = parseOverride(values[key]) // an invalid override is replaced
+		stopWatch()
 	})
-	if err != nil && (ctx.Err() != nil || looking.Err() == nil) {
-		return fmt.Errorf("read the override of server %s: %w", server, err)
+	if err != nil && (ctx.Err() != nil || watchCtx.Err() == nil) {
+		return fmt.Errorf("read the override of backend %s: %w", server, err)
 	}
-	if now, err = change(now); err != nil {
+	if current, err = change(current); err != nil {
 		return err
 	}
-	return storeOverride(ctx, store, service, server, now)
+	return storeOverride(ctx, store, service, server, current)
 }
 
-// storeOverride writes an override; the zero value deletes it.
+// storeOverride writes an override, or deletes the key if o is the zero value.
 func storeOverride(ctx context.Context, store Store, service, server string, o upstream.Override) error {
 	key := serverKey(service, server)
 	var err error
@@ -96,7 +99,7 @@ func storeOverride(ctx context.Context, store Store, service, server string, o u
 		err = store.Set(ctx, key, encodeOverride(o), overrideTTL)
 	}
 	if err != nil {
-		return fmt.Errorf("store the override of server %s: %w", server, err)
+		return fmt.Errorf("store the override of backend %s: %w", server, err)
 	}
 	return nil
 }

@@ -22,28 +22,28 @@ const (
 const (
 	// stateTTL is how long a state outlives its proxy.
 	stateTTL = 10 * time.Minute
-	// renewEvery is the interval at which a proxy renews its state, voteTTL how long its
-	// vote counts.
+	// renewEvery is how often a proxy rewrites its state. voteTTL is how long its vote counts after
+	// the last change.
 	renewEvery = 3 * time.Second
 	voteTTL    = 3*renewEvery + time.Second
 
-	// maxDown bounds the servers in a state. If more are down at once, the fault is
-	// probably the proxy's own.
+	// maxDown limits the number of backends in a state. If more are down at once, the fault is
+	// probably with the proxy.
 	maxDown = 1000
 )
 
 // proxyState is the state that a proxy publishes.
 type proxyState struct {
-	// Services are the services whose servers the proxy checks. It has a vote for each
-	// server of these. A stopped proxy has none.
+	// Services are the services whose backends the proxy checks and votes on. The list is empty
+	// once the proxy has stopped.
 	Services []string `json:"services"`
-	// Down lists the servers that it found down, by service.
+	// Down lists the backends that the proxy found down, by service.
 	Down map[string][]string `json:"down,omitempty"`
-	// Beat differs in each published state.
+	// Beat is a counter that makes each published state differ from the previous one.
 	Beat int64 `json:"beat"`
 }
 
-// Encode returns s as parseState reads it.
+// Encode returns s in the form that parseState accepts, with at most maxDown backends.
 func (s proxyState) Encode() string {
 	left := maxDown
 	for service, names := range s.Down {
@@ -54,7 +54,7 @@ func (s proxyState) Encode() string {
 	return string(text)
 }
 
-// parseState reads what Encode wrote.
+// parseState parses the result of Encode.
 func parseState(text string) (s proxyState, err error) {
 	if err := json.Unmarshal([]byte(text), &s); err != nil {
 		return proxyState{}, fmt.Errorf("read a proxy's state: %w", err)
@@ -62,15 +62,15 @@ func parseState(text string) (s proxyState, err error) {
 	return s, nil
 }
 
-// tally holds the votes of other proxies.
-type tally struct {
-	voters map[string]int            // by service
-	down   map[string]map[string]int // by service and server
+// voteTally holds the votes of the other proxies.
+type voteTally struct {
+	voters map[string]int            // number of proxies that check each service
+	down   map[string]map[string]int // number of "down" votes by service and backend
 }
 
 // countVotes returns the votes in the states of live proxies.
-func countVotes(states []proxyState) tally {
-	t := tally{voters: map[string]int{}, down: map[string]map[string]int{}}
+func countVotes(states []proxyState) voteTally {
+	t := voteTally{voters: map[string]int{}, down: map[string]map[string]int{}}
 	for _, s := range states {
 		for _, service := range s.Services {
 			t.voters[service]++
@@ -85,55 +85,54 @@ func countVotes(states []proxyState) tally {
 	return t
 }
 
-// Votes returns the votes for a server of a service.
-func (t tally) Votes(service, server string) health.Votes {
+// Votes returns the votes on one backend of a service.
+func (t voteTally) Votes(service, server string) health.Votes {
 	return health.Votes{Others: t.voters[service], Down: t.down[service][server]}
 }
 
-// proxyTable holds the states of the other proxies. It is pure: the caller passes the time.
-type proxyTable struct {
-	self  string
-	seen  map[string]report
-	first bool // nothing has been read yet
+// peerTable tracks the states of the other proxies. It reads no clock; the caller passes the time.
+type peerTable struct {
+	self  string               // name of this proxy
+	peers map[string]peerState // by proxy name; nil before the first update
 }
 
-type report struct {
-	text string
-	at   time.Duration
-	old  bool // it existed before this proxy started, and may belong to a stopped one
+// peerState is the latest state of another proxy.
+type peerState struct {
+	text      string        // an encoded proxyState
+	changedAt time.Duration // when this proxy first saw text
 }
 
-// read updates the table with the states in the store. The first call returns the state
-// that this proxy published before its restart.
-func (r *proxyTable) read(values map[string]string, now time.Duration) (own proxyState) {
-	if r.seen == nil {
-		r.seen, r.first = map[string]report{}, true
+// update records the states in the store, which are keyed by proxy name. The first call also
+// returns the state that this proxy published before its restart.
+func (r *peerTable) update(values map[string]string, now time.Duration) (own proxyState) {
+	firstUpdate := r.peers == nil
+	if firstUpdate {
+		r.peers = map[string]peerState{}
 	}
-	for name := range r.seen {
-		if _, there := values[name]; !there {
-			delete(r.seen, name)
+	for name := range r.peers {
+		if _, present := values[name]; !present {
+			delete(r.peers, name)
 		}
 	}
 	for name, text := range values {
-		if s, known := r.seen[name]; known && s.text == text {
+		if s, known := r.peers[name]; known && s.text == text {
 			continue
 		}
 		if name == r.self {
-			if r.first {
-				own, _ = parseState(text) // a state of another version is ignored
+			if firstUpdate {
+				own, _ = parseState(text) // an unreadable state is ignored
 			}
 			continue
 		}
-		r.seen[name] = report{text, now, r.first}
+		r.peers[name] = peerState{text: text, changedAt: now}
 	}
-	r.first = false
 	return own
 }
 
-// alive returns the states of the proxies whose votes count at now.
-func (r *proxyTable) alive(now time.Duration) (states []proxyState) {
-	for _, s := range r.seen {
-		if now-s.at > voteTTL {
+// liveStates returns the states of the proxies whose votes still count at now.
+func (r *peerTable) liveStates(now time.Duration) (states []proxyState) {
+	for _, s := range r.peers {
+		if now-s.changedAt > voteTTL {
 			continue
 		}
 		if state, err := parseState(s.text); err == nil {
@@ -143,13 +142,13 @@ func (r *proxyTable) alive(now time.Duration) (states []proxyState) {
 	return states
 }
 
-// serverKey returns the key of a server's override. The name of a service may contain
-// slashes; that of the server is the part after the last one.
+// serverKey returns the key of a backend's override. A service name may contain slashes, so slashes
+// in the backend name are escaped.
 func serverKey(service, server string) string {
 	return serversPrefix + service + "/" + strings.ReplaceAll(server, "/", "%2f")
 }
 
-// splitServerKey returns the parts of a key without its prefix.
+// splitServerKey is the inverse of serverKey, for a key without serversPrefix.
 func splitServerKey(rest string) (service, server string, ok bool) {
 	i := strings.LastIndexByte(rest, '/')
 	if i < 0 {
@@ -158,6 +157,7 @@ func splitServerKey(rest string) (service, server string, ok bool) {
 	return rest[:i], strings.ReplaceAll(rest[i+1:], "%2f", "/"), true
 }
 
+// sorted sorts names in place and returns them.
 func sorted(names []string) []string {
 	slices.Sort(names)
 	return names

@@ -53,27 +53,27 @@ func TestStateIsBounded(t *testing.T) {
 
 // TestProxyTable: whose votes count, and for how long.
 func TestProxyTable(t *testing.T) {
-	r := proxyTable{self: "me"}
+	r := peerTable{self: "me"}
 	text := func(beat int64, down ...string) string {
 		return proxyState{Services: []string{"s"}, Down: map[string][]string{"s": down}, Beat: beat}.Encode()
 	}
-	voters := func(now time.Duration) int { return countVotes(r.alive(now)).voters["s"] }
-	own := r.read(map[string]string{"me": text(7, "x"), "old": text(1), "junk": "{"}, time.Hour)
+	voters := func(now time.Duration) int { return countVotes(r.liveStates(now)).voters["s"] }
+	own := r.update(map[string]string{"me": text(7, "x"), "old": text(1), "junk": "{"}, time.Hour)
 	if len(own.Down["s"]) != 1 || voters(time.Hour) != 1 {
 		t.Errorf("own %+v, %d voters", own, voters(time.Hour))
 	}
 	if n := voters(time.Hour + voteTTL + 1); n != 0 {
 		t.Error("a proxy that has stopped publishing still votes")
 	}
-	if own := r.read(map[string]string{"me": text(8, "y"), "old": text(2)}, 2*time.Hour); own.Down != nil || voters(2*time.Hour) != 1 {
+	if own := r.update(map[string]string{"me": text(8, "y"), "old": text(2)}, 2*time.Hour); own.Down != nil || voters(2*time.Hour) != 1 {
 		t.Errorf("wrong state from before the restart: %+v, %d voters", own, voters(2*time.Hour))
 	}
-	r.read(map[string]string{"old": text(2)}, 3*time.Hour) // nothing new
+	r.update(map[string]string{"old": text(2)}, 3*time.Hour) // nothing new
 	if voters(3*time.Hour) != 0 {
 		t.Error("an unchanged state renews a vote")
 	}
-	r.read(map[string]string{}, 3*time.Hour)
-	if len(r.seen) != 0 {
+	r.update(map[string]string{}, 3*time.Hour)
+	if len(r.peers) != 0 {
 		t.Error("removed proxies are remembered")
 	}
 }

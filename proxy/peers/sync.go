@@ -15,14 +15,14 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// Store is the shared store. Its methods may be called by any goroutine.
+// Store is the store that the proxies share. Implementations must be safe for concurrent use.
 type Store interface {
-	// Watch calls fn with all keys that begin with prefix, at first and after each change,
-	// until ctx ends. fn is not called while the store is unavailable.
+	// Watch calls fn with all keys that begin with prefix, once at the start and again after each
+	// change, until ctx is done. fn is not called while the store is unavailable.
 	Watch(ctx context.Context, prefix string, fn func(map[string]string)) error
 	// Set sets a key that expires after life; 0 means never.
 	Set(ctx context.Context, key, value string, life time.Duration) error
-	// Add is Set for a key that does not exist, and reports whether it set it.
+	// Add is like Set, but only if the key does not exist. It reports whether it set the key.
 	Add(ctx context.Context, key, value string, life time.Duration) (added bool, err error)
 	// Delete removes a key.
 	Delete(ctx context.Context, key string) error
@@ -34,44 +34,43 @@ type Config struct {
 	Name string
 	// Store is the shared store.
 	Store Store
-	// Sets holds the servers of each service, by name.
+	// Sets holds the backends of each service, by service name.
 	Sets map[string]*upstream.Set
-	// Router closes what operators close for maintenance (nil: none does).
+	// Router, if not nil, receives the closures for maintenance.
 	Router *router.Router
-	// Limit is the rate limiter (nil: none), Every the interval of its reports.
+	// Limit, if not nil, is the rate limiter to share. Every is the interval between its reports.
 	Limit *ratelimit.Limiter
 	Every time.Duration
-	// Tickets receives the TLS session ticket keys, at first and when they change (nil: not
-	// needed).
+	// Tickets, if not nil, is called with the TLS session ticket keys whenever they change.
 	Tickets func(tlscert.TicketKeys)
-	// Secrets encrypt the ticket keys; without any each proxy has its own.
+	// Secrets encrypt the ticket keys in the store. Without a secret, each proxy keeps its own
+	// keys.
 	Secrets tlscert.Secrets
-	// Now returns the time since any fixed start, the same as for Limit (nil: the monotonic
-	// clock of this process).
+	// Now returns the time on the clock that the callers of Limit use. The default is the monotonic
+	// clock of this process.
 	Now func() time.Duration
-	// Logger receives errors (nil: none).
+	// Logger may be nil.
 	Logger *slog.Logger
 }
 
 // Sync synchronizes this proxy with its peers. Create it with New.
 type Sync struct {
-	cfg      Config
-	log      *slog.Logger
-	box      *tlscert.SecretBox
-	changed  chan struct{} // signals a change of this proxy's check results
-	restored chan struct{} // closed when the state from before a restart has been read
-	once     sync.Once
+	cfg          Config
+	log          *slog.Logger
+	box          *tlscert.SecretBox
+	changed      chan struct{} // signals a change of this proxy's check results
+	restored     chan struct{} // closed when the state from before a restart has been read
+	restoredOnce sync.Once
 
-	mu   sync.Mutex
-	roll proxyTable
-	beat int64
-	keys tlscert.TicketKeys
-	old  bool // they are encrypted with an earlier secret
-
-	overrides map[string]string // by service and server
+	mu              sync.Mutex // protects the fields below
+	peers           peerTable
+	beat            int64 // the last proxyState.Beat
+	ticketKeys      tlscert.TicketKeys
+	ticketKeysStale bool              // the stored keys are encrypted with an old secret
+	overrides       map[string]string // as in the store, without serversPrefix
 }
 
-// New returns a Sync that does nothing before Run.
+// New returns a Sync. It does nothing until Run is called.
 func New(cfg Config) (*Sync, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -84,11 +83,11 @@ func New(cfg Config) (*Sync, error) {
 		return nil, err
 	}
 	s := &Sync{cfg: cfg, log: cfg.Logger, box: box, changed: make(chan struct{}, 1), restored: make(chan struct{})}
-	s.roll.self = cfg.Name
+	s.peers.self = cfg.Name
 	return s, nil
 }
 
-// Publish schedules publishing this proxy's check results. It does not block.
+// Publish asks Run to publish this proxy's health check results now. It does not block.
 func (s *Sync) Publish() {
 	select {
 	case s.changed <- struct{}{}:
@@ -96,7 +95,8 @@ func (s *Sync) Publish() {
 	}
 }
 
-// Run synchronizes until ctx ends, and then withdraws this proxy's votes.
+// Run exchanges state with the other proxies until ctx is done, and then withdraws this proxy's
+// votes.
 func (s *Sync) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.watch(ctx, statePrefix, s.applyStates) })
@@ -107,11 +107,11 @@ func (s *Sync) Run(ctx context.Context) {
 	}
 	if s.cfg.Tickets != nil {
 		wg.Go(func() { s.watch(ctx, ticketsKey, s.applyTickets) })
-		wg.Go(func() { s.rotate(ctx) })
+		wg.Go(func() { s.rotateTicketKeys(ctx) })
 	}
 	if s.cfg.Limit != nil {
-		last := map[string]int64{}
-		wg.Go(func() { s.watch(ctx, ratePrefix, func(v map[string]string) { s.applyUsage(v, last) }) })
+		lastReport := map[string]int64{}
+		wg.Go(func() { s.watch(ctx, ratePrefix, func(v map[string]string) { s.applyUsage(v, lastReport) }) })
 		wg.Go(func() { s.publishUsage(ctx) })
 	}
 	wg.Wait()
@@ -120,21 +120,22 @@ func (s *Sync) Run(ctx context.Context) {
 // watch calls fn with the keys below prefix, without the prefix.
 func (s *Sync) watch(ctx context.Context, prefix string, fn func(map[string]string)) {
 	err := s.cfg.Store.Watch(ctx, prefix, func(values map[string]string) {
-		cut := make(map[string]string, len(values))
+		trimmed := make(map[string]string, len(values))
 		for key, value := range values {
-			cut[strings.TrimPrefix(key, prefix)] = value
+			trimmed[strings.TrimPrefix(key, prefix)] = value
 		}
-		fn(cut)
+		fn(trimmed)
 	})
 	if err != nil && ctx.Err() == nil {
 		s.log.Error("lost the watch on shared proxy state", "prefix", prefix, "err", err)
 	}
 }
 
-// writeTimeout bounds a write. A proxy serves without the store as well.
+// writeTimeout limits each write to the store.
 const writeTimeout = 2 * time.Second
 
-func (s *Sync) set(ctx context.Context, key, value string, life time.Duration) {
+// trySet writes a key and only logs a failure, because a proxy keeps serving without the store.
+func (s *Sync) trySet(ctx context.Context, key, value string, life time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	if err := s.cfg.Store.Set(ctx, key, value, life); err != nil {
@@ -142,8 +143,8 @@ func (s *Sync) set(ctx context.Context, key, value string, life time.Duration) {
 	}
 }
 
-// publishState publishes this proxy's state, at once when it changes. It first waits for
-// the state from before a restart.
+// publishState writes this proxy's state periodically and whenever it changes. It first waits until
+// the state from before a restart has been read, which it would otherwise overwrite.
 func (s *Sync) publishState(ctx context.Context) {
 	select {
 	case <-s.restored:
@@ -155,22 +156,22 @@ func (s *Sync) publishState(ctx context.Context) {
 	daily := time.NewTicker(24 * time.Hour)
 	defer daily.Stop()
 	for {
-		s.set(ctx, statePrefix+s.cfg.Name, s.state(true).Encode(), stateTTL)
-		s.applyVotes() // votes expire
+		s.trySet(ctx, statePrefix+s.cfg.Name, s.currentState(true).Encode(), stateTTL)
+		s.applyVotes() // drop the votes that have expired
 		select {
 		case <-renew.C:
 		case <-s.changed:
 		case <-daily.C:
 			s.renewOverrides(ctx)
 		case <-ctx.Done():
-			s.set(context.WithoutCancel(ctx), statePrefix+s.cfg.Name, s.state(false).Encode(), stateTTL)
+			s.trySet(context.WithoutCancel(ctx), statePrefix+s.cfg.Name, s.currentState(false).Encode(), stateTTL)
 			return
 		}
 	}
 }
 
-// state returns the state to publish; serving is false when the proxy stops.
-func (s *Sync) state(serving bool) proxyState {
+// currentState returns the state to publish. serving is false when the proxy is stopping.
+func (s *Sync) currentState(serving bool) proxyState {
 	s.mu.Lock()
 	s.beat++
 	st := proxyState{Beat: s.beat, Down: map[string][]string{}}
@@ -187,10 +188,11 @@ func (s *Sync) state(serving bool) proxyState {
 	return st
 }
 
-// applyStates applies the states of all proxies.
+// applyStates is called with the states of all proxies. The first call restores this proxy's own
+// health check results.
 func (s *Sync) applyStates(values map[string]string) {
 	s.mu.Lock()
-	own := s.roll.read(values, s.cfg.Now())
+	own := s.peers.update(values, s.cfg.Now())
 	s.mu.Unlock()
 	for service, names := range own.Down {
 		if set := s.cfg.Sets[service]; set != nil {
@@ -201,14 +203,15 @@ func (s *Sync) applyStates(values map[string]string) {
 			set.Restore(down)
 		}
 	}
-	s.once.Do(func() { close(s.restored) })
+	s.restoredOnce.Do(func() { close(s.restored) })
 	s.applyVotes()
 }
 
-// applyVotes applies the votes of the other proxies.
+// applyVotes passes the current votes of the other proxies to the backends, and the number of
+// proxies to the rate limiter.
 func (s *Sync) applyVotes() {
 	s.mu.Lock()
-	states := s.roll.alive(s.cfg.Now())
+	states := s.peers.liveStates(s.cfg.Now())
 	s.mu.Unlock()
 	tally, alive := countVotes(states), len(states)
 	for service, set := range s.cfg.Sets {
@@ -224,24 +227,24 @@ func (s *Sync) applyOverrides(values map[string]string) {
 	s.mu.Lock()
 	s.overrides = values
 	s.mu.Unlock()
-	by, wrong := parseOverrides(values)
-	for key, err := range wrong {
-		s.log.Warn("ignored an invalid override of a server", "key", key, "err", err)
+	overrides, errs := parseOverrides(values)
+	for key, err := range errs {
+		s.log.Warn("ignored an invalid backend override", "key", key, "err", err)
 	}
 	for service, set := range s.cfg.Sets {
-		set.Override(by[service])
+		set.Override(overrides[service])
 	}
 }
 
-// renewOverrides extends the lifetime of overrides whose servers exist.
+// renewOverrides extends the lifetime of the overrides whose backends still exist.
 func (s *Sync) renewOverrides(ctx context.Context) {
 	s.mu.Lock()
-	decided := s.overrides
+	overrides := s.overrides
 	s.mu.Unlock()
-	for rest, text := range decided {
+	for rest, text := range overrides {
 		service, server, ok := splitServerKey(rest)
 		if set := s.cfg.Sets[service]; ok && set != nil && set.Has(server) {
-			s.set(ctx, serversPrefix+rest, text, overrideTTL)
+			s.trySet(ctx, serversPrefix+rest, text, overrideTTL)
 		}
 	}
 }
@@ -253,8 +256,8 @@ func (s *Sync) Override(ctx context.Context, service, server string, o upstream.
 
 // applyTickets applies new session ticket keys.
 func (s *Sync) applyTickets(values map[string]string) {
-	text, there := values[""]
-	if !there {
+	text, ok := values[""] // watch has removed the prefix, which is the entire key
+	if !ok {
 		return
 	}
 	plain, err := s.box.Open(text)
@@ -266,21 +269,21 @@ func (s *Sync) applyTickets(values map[string]string) {
 		s.log.Warn("could not read the shared TLS ticket keys", "err", err)
 		return
 	}
-	_, old := s.box.Renew(text)
+	_, stale := s.box.Reseal(text)
 	s.mu.Lock()
-	s.keys, s.old = keys, old
+	s.ticketKeys, s.ticketKeysStale = keys, stale
 	s.mu.Unlock()
 	if len(keys) > 0 {
 		s.cfg.Tickets(keys)
 	}
 }
 
-// rotate replaces the newest key when it is too old. If two proxies do so at once, the
-// later write counts for both.
-func (s *Sync) rotate(ctx context.Context) {
+// rotateTicketKeys adds a new ticket key when the newest is too old. If two proxies rotate at once,
+// both adopt the later write.
+func (s *Sync) rotateTicketKeys(ctx context.Context) {
 	tick := time.NewTicker(time.Minute)
 	defer tick.Stop()
-	settle := time.NewTimer(time.Second) // waits for existing keys
+	settle := time.NewTimer(time.Second) // gives the watch time to deliver existing keys
 	defer settle.Stop()
 	for {
 		select {
@@ -290,16 +293,16 @@ func (s *Sync) rotate(ctx context.Context) {
 			return
 		}
 		s.mu.Lock()
-		keys, changed := s.keys.Rotate(time.Now())
-		changed = changed || s.old
-		if changed && !s.box.Seals() {
-			s.keys = keys
+		keys, changed := s.ticketKeys.Rotate(time.Now())
+		changed = changed || s.ticketKeysStale
+		if changed && !s.box.HasSecret() {
+			s.ticketKeys = keys
 		}
 		s.mu.Unlock()
 		switch {
 		case !changed:
 			continue
-		case !s.box.Seals(): // in the store anyone with access to it could read them
+		case !s.box.HasSecret(): // without encryption, the keys must stay out of the store
 			s.cfg.Tickets(keys)
 			continue
 		}
@@ -307,7 +310,7 @@ func (s *Sync) rotate(ctx context.Context) {
 		if err == nil {
 			var sealed string
 			if sealed, err = s.box.Seal(text); err == nil {
-				s.set(ctx, ticketsKey, sealed, 2*24*time.Hour)
+				s.trySet(ctx, ticketsKey, sealed, 2*24*time.Hour)
 			}
 		}
 		if err != nil {
@@ -327,26 +330,26 @@ func (s *Sync) publishUsage(ctx context.Context) {
 			return
 		}
 		if uses := s.cfg.Limit.Drain(); len(uses) > 0 {
-			s.set(ctx, ratePrefix+s.cfg.Name, encodeUses(number, uses), rateTTL*time.Second)
+			s.trySet(ctx, ratePrefix+s.cfg.Name, encodeUses(number, uses), rateTTL)
 		}
 	}
 }
 
-// applyUsage applies the request counts of other proxies. last holds the number of the
-// latest report of each proxy.
-func (s *Sync) applyUsage(values map[string]string, last map[string]int64) {
-	for proxy := range last {
-		if _, there := values[proxy]; !there {
-			delete(last, proxy)
+// applyUsage charges the rate limiter with the requests that other proxies admitted. lastReport
+// holds the sequence number of each proxy's latest report, so that no report is counted twice.
+func (s *Sync) applyUsage(values map[string]string, lastReport map[string]int64) {
+	for proxy := range lastReport {
+		if _, present := values[proxy]; !present {
+			delete(lastReport, proxy)
 		}
 	}
 	now := s.cfg.Now()
 	for proxy, text := range values {
 		number, uses, err := parseUses(text)
-		if err != nil || proxy == s.cfg.Name || last[proxy] == number {
+		if err != nil || proxy == s.cfg.Name || lastReport[proxy] == number {
 			continue
 		}
-		last[proxy] = number
+		lastReport[proxy] = number
 		for _, u := range uses {
 			s.cfg.Limit.Charge(u.Client, int(u.Count), now)
 		}

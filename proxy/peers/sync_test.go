@@ -285,7 +285,7 @@ func TestRateOverProxies(t *testing.T) {
 		if got < 900 || got > 2000 {
 			t.Errorf("%d of 10,000 requests let through in 10 s, 1,100 are allowed", got)
 		}
-		later(rateTTL*time.Second + 5*time.Second)
+		later(rateTTL + 5*time.Second)
 		if left := store.now(ratePrefix); len(left) != 0 {
 			t.Errorf("reports remain in the store: %v", left)
 		}

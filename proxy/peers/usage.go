@@ -5,18 +5,19 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"pingd/proxy/ratelimit"
 )
 
-// rateTTL is the lifetime of a report.
-const rateTTL = 3 // seconds
+// rateTTL is the lifetime of a report of busy clients in the store.
+const rateTTL = 3 * time.Second
 
 // errReport is returned for an invalid report.
 var errReport = errors.New("invalid report of busy clients")
 
-// encodeUses returns a report: a number that differs from the previous one, and the clients
-// with their counts.
+// encodeUses formats a report of busy clients as "NUMBER CLIENT:COUNT ...", with all numbers in
+// base 36. number must differ from that of the previous report.
 func encodeUses(number int64, uses []ratelimit.Use) string {
 	var b strings.Builder
 	b.WriteString(strconv.FormatInt(number, 36))

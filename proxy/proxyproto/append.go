@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// Version is a version of the header.
+// Version is a version of the PROXY protocol.
 type Version uint8
 
 // The versions. Off writes nothing.
@@ -36,22 +36,23 @@ func (v Version) String() string { return [...]string{"", "v1", "v2"}[min(v, V2)
 func (v Version) Append(b []byte, src, dst netip.AddrPort) []byte {
 	known := src.IsValid() && dst.IsValid()
 	s, d := src.Addr().Unmap().WithZone(""), dst.Addr().Unmap().WithZone("")
-	four := known && s.Is4() && d.Is4()
+	isIPv4 := known && s.Is4() && d.Is4()
 	switch {
 	case v == V1 && !known:
 		return append(b, "PROXY UNKNOWN\r\n"...)
 	case v == V1:
-		return appendText(b, s, d, src.Port(), dst.Port(), four)
+		return appendText(b, s, d, src.Port(), dst.Port(), isIPv4)
 	case v == V2 && !known:
-		return append(append(b, magic...), 0x20, 0, 0, 0)
+		const noAddresses = 0 // the high and low byte of the length
+		return append(append(b, v2Signature...), commandLocal, familyUnspecified, noAddresses, noAddresses)
 	case v == V2:
-		return appendBinary(b, s, d, src.Port(), dst.Port(), four)
+		return appendBinary(b, s, d, src.Port(), dst.Port(), isIPv4)
 	}
 	return b
 }
 
-func appendText(b []byte, s, d netip.Addr, sport, dport uint16, four bool) []byte {
-	if four {
+func appendText(b []byte, s, d netip.Addr, sport, dport uint16, isIPv4 bool) []byte {
+	if isIPv4 {
 		b = append(b, "PROXY TCP4 "...)
 	} else {
 		b = append(b, "PROXY TCP6 "...)
@@ -65,14 +66,14 @@ func appendText(b []byte, s, d netip.Addr, sport, dport uint16, four bool) []byt
 	return append(b, '\r', '\n')
 }
 
-func appendBinary(b []byte, s, d netip.Addr, sport, dport uint16, four bool) []byte {
-	b = append(b, magic...)
-	if four {
-		b = append(b, 0x21, 0x11, 0, 12)
+func appendBinary(b []byte, s, d netip.Addr, sport, dport uint16, isIPv4 bool) []byte {
+	b = append(b, v2Signature...)
+	if isIPv4 {
+		b = append(b, commandProxy, familyTCP4, 0, tcp4AddressesLen)
 		b = append(append(b, s.AsSlice()...), d.AsSlice()...)
 	} else {
 		s16, d16 := s.As16(), d.As16()
-		b = append(b, 0x21, 0x21, 0, 36)
+		b = append(b, commandProxy, familyTCP6, 0, tcp6AddressesLen)
 		b = append(append(b, s16[:]...), d16[:]...)
 	}
 	b = binary.BigEndian.AppendUint16(b, sport)

@@ -6,17 +6,18 @@ import (
 	"time"
 )
 
-// Conn is a connection after its header. Its addresses are those in the header.
+// Conn is a connection whose PROXY protocol header has been read. It reports the addresses from the
+// header as its own.
 type Conn struct {
 	net.Conn
 	Header
-	rest []byte // read along with the header
+	buffered []byte // data that was read together with the header
 }
 
-// Accept reads the header at the start of conn, until limit at the latest. It returns
-// ErrMalformed if there is none.
-func Accept(conn net.Conn, limit time.Time) (*Conn, error) {
-	if err := conn.SetReadDeadline(limit); err != nil {
+// Accept reads the header at the start of conn, and waits for it until deadline. It returns
+// ErrMalformed if there is no valid header.
+func Accept(conn net.Conn, deadline time.Time) (*Conn, error) {
+	if err := conn.SetReadDeadline(deadline); err != nil {
 		return nil, err
 	}
 	var buf []byte
@@ -29,7 +30,7 @@ func Accept(conn net.Conn, limit time.Time) (*Conn, error) {
 		case perr != nil:
 			return nil, perr
 		case size > 0:
-			_ = conn.SetReadDeadline(time.Time{}) // fails only on a closed connection, as will the next call
+			_ = conn.SetReadDeadline(time.Time{}) // fails only if conn is closed, which the next call reports
 			return &Conn{conn, h, buf[size:]}, nil
 		case err != nil:
 			return nil, errors.Join(ErrMalformed, err)
@@ -39,9 +40,9 @@ func Accept(conn net.Conn, limit time.Time) (*Conn, error) {
 
 // Read reads the data after the header.
 func (c *Conn) Read(p []byte) (int, error) {
-	if len(c.rest) > 0 {
-		n := copy(p, c.rest)
-		c.rest = c.rest[n:]
+	if len(c.buffered) > 0 {
+		n := copy(p, c.buffered)
+		c.buffered = c.buffered[n:]
 		return n, nil
 	}
 	return c.Conn.Read(p)

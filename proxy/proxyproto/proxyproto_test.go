@@ -32,14 +32,14 @@ var good = []struct {
 	{"PROXY TCP6 ::ffff:192.0.2.1 ::ffff:192.0.2.2 1 2\r\n", ports("192.0.2.1:1", "192.0.2.2:2")},
 	{"PROXY UNKNOWN\r\n", Header{}},
 	{"PROXY UNKNOWN ffff:f...f:ffff what ever 1 2\r\n", Header{}},
-	{magic + four, ports("192.0.2.1:56324", "192.0.2.2:443")},
-	{magic + "\x21\x11\x00\x12" + four[4:] + "\x04\x00\x03abc", ports("192.0.2.1:56324", "192.0.2.2:443")}, // with an extension
-	{magic + six, ports("[2001:db8::1]:56324", "[2001:db8::1]:443")},
-	{magic + "\x20\x00\x00\x00", Header{}},                            // LOCAL
-	{magic + "\x20\x11\x00\x0c" + four[4:], Header{}},                 // LOCAL: the addresses are ignored
-	{magic + "\x21\x00\x00\x00", Header{}},                            // UNSPEC
-	{magic + "\x21\x12\x00\x0c" + four[4:], Header{}},                 // UDP
-	{magic + "\x21\x31\x00\xd8" + strings.Repeat("x", 216), Header{}}, // UNIX
+	{v2Signature + four, ports("192.0.2.1:56324", "192.0.2.2:443")},
+	{v2Signature + "\x21\x11\x00\x12" + four[4:] + "\x04\x00\x03abc", ports("192.0.2.1:56324", "192.0.2.2:443")}, // with an extension
+	{v2Signature + six, ports("[2001:db8::1]:56324", "[2001:db8::1]:443")},
+	{v2Signature + "\x20\x00\x00\x00", Header{}},                            // LOCAL
+	{v2Signature + "\x20\x11\x00\x0c" + four[4:], Header{}},                 // LOCAL: the addresses are ignored
+	{v2Signature + "\x21\x00\x00\x00", Header{}},                            // UNSPEC
+	{v2Signature + "\x21\x12\x00\x0c" + four[4:], Header{}},                 // UDP
+	{v2Signature + "\x21\x31\x00\xd8" + strings.Repeat("x", 216), Header{}}, // UNIX
 }
 
 func TestParse(t *testing.T) {
@@ -63,9 +63,9 @@ func TestMalformed(t *testing.T) {
 		"PROXY TCP4 192.0.2.1 192.0.2.2 1 65536\r\n", "PROXY TCP4 192.0.2.1 192.0.2.2 01 2\r\n", "PROXY TCP4 192.0.2.1 192.0.2.2 -1 2\r\n",
 		"PROXY TCP4 2001:db8::1 2001:db8::2 1 2\r\n", "PROXY TCP6 192.0.2.1 192.0.2.2 1 2\r\n", "PROXY TCP6 fe80::1%eth0 fe80::2 1 2\r\n",
 		"PROXY TCP5 192.0.2.1 192.0.2.2 1 2\r\n", "PROXY tcp4 192.0.2.1 192.0.2.2 1 2\r\n", "PROXY TCP4 192.0.2.256 192.0.2.2 1 2\r\n",
-		"PROXY UNKNOWN" + strings.Repeat("x", 200), "\r\n\r\nGET", magic + "\x11\x11\x00\x0c" + four[4:], magic + "\x22\x11\x00\x0c",
-		magic + "\x21\x11\x00\x04abcd", magic + "\x21\x21\x00\x0c" + four[4:], magic + "\x21\x41\x00\x00", magic + "\x21\x13\x00\x00",
-		magic + "\x21\x11\xff\xff",
+		"PROXY UNKNOWN" + strings.Repeat("x", 200), "\r\n\r\nGET", v2Signature + "\x11\x11\x00\x0c" + four[4:], v2Signature + "\x22\x11\x00\x0c",
+		v2Signature + "\x21\x11\x00\x04abcd", v2Signature + "\x21\x21\x00\x0c" + four[4:], v2Signature + "\x21\x41\x00\x00", v2Signature + "\x21\x13\x00\x00",
+		v2Signature + "\x21\x11\xff\xff",
 	} {
 		got, n, err := Parse([]byte(s))
 		if !errors.Is(err, ErrMalformed) || n != 0 || got != (Header{}) {
@@ -85,9 +85,9 @@ func TestAppend(t *testing.T) {
 		{V1, "[2001:db8::1]:56324", "192.0.2.2:443", "PROXY TCP6 2001:db8::1 ::ffff:192.0.2.2 56324 443\r\n"},
 		{V1, "[fe80::1%eth0]:1", "[fe80::2]:2", "PROXY TCP6 fe80::1 fe80::2 1 2\r\n"},
 		{V1, "", "192.0.2.2:443", "PROXY UNKNOWN\r\n"},
-		{V2, "192.0.2.1:56324", "192.0.2.2:443", magic + four},
-		{V2, "[2001:db8::1]:56324", "[2001:db8::1]:443", magic + six},
-		{V2, "192.0.2.1:56324", "", magic + "\x20\x00\x00\x00"},
+		{V2, "192.0.2.1:56324", "192.0.2.2:443", v2Signature + four},
+		{V2, "[2001:db8::1]:56324", "[2001:db8::1]:443", v2Signature + six},
+		{V2, "192.0.2.1:56324", "", v2Signature + "\x20\x00\x00\x00"},
 		{Off, "192.0.2.1:56324", "192.0.2.2:443", ""},
 	} {
 		src, _ := netip.ParseAddrPort(c.src)

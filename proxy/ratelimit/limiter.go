@@ -15,20 +15,22 @@ type Client uint64
 
 // ClientOf returns the client at addr.
 func ClientOf(addr netip.Addr) Client {
-	if addr = addr.Unmap(); addr.Is4() {
+	addr = addr.Unmap()
+	if addr.Is4() {
 		b := addr.As4()
-		return Client(binary.BigEndian.Uint32(b[:])) // the range of ::/64, which has no clients
+		return Client(binary.BigEndian.Uint32(b[:])) // no real IPv6 network has 32 leading zero bits
 	}
 	b := addr.As16()
 	return Client(binary.BigEndian.Uint64(b[:8]))
 }
 
 const (
-	ways = 8
-	sets = 1 << 13
+	entriesPerSet = 8
+	numSets       = 1 << 13
 
-	// reportLimit bounds the debt from reports of other proxies, in buckets.
-	reportLimit = 10
+	// maxDebtInBuckets limits the debt that reports from other proxies can cause, as a multiple of
+	// the burst.
+	maxDebtInBuckets = 10
 
 	// MaxReported is the largest number of clients that Drain returns.
 	MaxReported = 512
@@ -37,27 +39,28 @@ const (
 // Limiter holds the clients whose buckets are not full. Create it with NewLimiter. It is
 // safe for concurrent use.
 type Limiter struct {
-	rate       Rate
-	seed       uint64
-	sets       []set
-	period     atomic.Uint32 // number of calls of Drain
-	reportFrom atomic.Uint32 // requests per period that make a client worth reporting
+	rate            Rate
+	seed            uint64
+	sets            []set
+	period          atomic.Uint32 // number of calls to Drain
+	reportThreshold atomic.Uint32 // requests per period at which a client is reported
 
 	mu   sync.Mutex
-	busy []Client // clients that reached notable in this period
+	busy []Client // clients that reached reportThreshold in this period; protected by mu
 }
 
-// set holds the entries that a client can use.
+// set holds the entries of the clients that hash to it.
 type set struct {
-	mu sync.Mutex
-	at [ways]entry
+	mu      sync.Mutex
+	entries [entriesPerSet]entry
 }
 
+// entry is the token bucket of one client.
 type entry struct {
 	key    Client
-	fullAt time.Duration // when the bucket will be full again; 0: unused entry
-	period uint32
-	used   uint32 // requests in that period
+	fullAt time.Duration // when the bucket will be full again; 0 if the entry is unused
+	period uint32        // the value of Limiter.period at the last request
+	used   uint32        // requests in that period
 }
 
 // NewLimiter returns an empty Limiter. A random seed makes it unpredictable which clients
@@ -65,35 +68,36 @@ type entry struct {
 // that share the limit: a client is reported if it uses more than half of this proxy's
 // share.
 func NewLimiter(rate Rate, seed uint64, every time.Duration, proxies int) *Limiter {
-	t := &Limiter{rate: rate, seed: seed, sets: make([]set, sets)}
+	t := &Limiter{rate: rate, seed: seed, sets: make([]set, numSets)}
 	t.Share(every, proxies)
 	return t
 }
 
 // Share changes the threshold for reporting a client; see NewLimiter.
 func (t *Limiter) Share(every time.Duration, proxies int) {
-	t.reportFrom.Store(uint32(max(1, every/(t.rate.Every*time.Duration(2*max(proxies, 1))))))
+	t.reportThreshold.Store(uint32(max(1, every/(t.rate.Every*time.Duration(2*max(proxies, 1))))))
 }
 
 // Take counts a request of client at now, the time since any fixed start. It returns 0 if
 // the request is allowed, otherwise the time until one would be.
 func (t *Limiter) Take(client Client, now time.Duration) (wait time.Duration) {
-	s := t.set(client)
+	s := t.setFor(client)
 	s.mu.Lock()
-	e := s.find(client)
-	owes := max(e.fullAt, now) + t.rate.Every
-	if wait = owes - now - t.rate.full(); wait > 0 {
+	e := s.findOrInsert(client)
+	fullAt := max(e.fullAt, now) + t.rate.Every
+	wait = fullAt - now - t.rate.maxDebt()
+	if wait > 0 {
 		s.mu.Unlock()
 		return wait
 	}
-	e.fullAt = owes
+	e.fullAt = fullAt
 	if p := t.period.Load(); e.period != p {
 		e.period, e.used = p, 0
 	}
 	e.used++
-	tell := e.used == t.reportFrom.Load()
+	becameBusy := e.used == t.reportThreshold.Load()
 	s.mu.Unlock()
-	if tell {
+	if becameBusy {
 		t.mu.Lock()
 		if len(t.busy) < MaxReported {
 			t.busy = append(t.busy, client)
@@ -103,32 +107,32 @@ func (t *Limiter) Take(client Client, now time.Duration) (wait time.Duration) {
 	return 0
 }
 
-// Wait returns what Take would, and counts nothing.
+// Wait returns the same delay as Take, but does not count a request.
 func (t *Limiter) Wait(client Client, now time.Duration) (wait time.Duration) {
-	s := t.set(client)
+	s := t.setFor(client)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := range s.at {
-		if e := &s.at[i]; e.key == client {
-			return max(0, max(e.fullAt, now)+t.rate.Every-now-t.rate.full())
+	for i := range s.entries {
+		if e := &s.entries[i]; e.key == client {
+			return max(0, max(e.fullAt, now)+t.rate.Every-now-t.rate.maxDebt())
 		}
 	}
 	return 0
 }
 
-// Charge subtracts n requests that another proxy let through.
+// Charge counts n requests that another proxy admitted.
 func (t *Limiter) Charge(client Client, n int, now time.Duration) {
-	s := t.set(client)
+	s := t.setFor(client)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.find(client)
-	// Debts may exceed an empty bucket: the requests of all proxies count. The bound
-	// protects against impossible reports.
-	n = min(n, reportLimit*t.rate.Burst)
-	e.fullAt = min(max(e.fullAt, now)+t.rate.Every*time.Duration(n), now+reportLimit*t.rate.full())
+	e := s.findOrInsert(client)
+	// The debt may exceed that of an empty bucket, because the requests at all proxies count. The
+	// limit protects against absurd reports.
+	n = min(n, maxDebtInBuckets*t.rate.Burst)
+	e.fullAt = min(max(e.fullAt, now)+t.rate.Every*time.Duration(n), now+maxDebtInBuckets*t.rate.maxDebt())
 }
 
-// Use is the number of requests of a client that were let through.
+// Use is the number of admitted requests of one client.
 type Use struct {
 	Client Client
 	Count  uint32
@@ -143,9 +147,9 @@ func (t *Limiter) Drain() []Use {
 	uses := make([]Use, 0, len(busy))
 	period := t.period.Add(1) - 1
 	for _, client := range busy {
-		s := t.set(client)
+		s := t.setFor(client)
 		s.mu.Lock()
-		if e := s.find(client); e.period == period && e.used > 0 {
+		if e := s.findOrInsert(client); e.period == period && e.used > 0 {
 			uses = append(uses, Use{client, e.used})
 			e.used = 0
 		}
@@ -154,16 +158,16 @@ func (t *Limiter) Drain() []Use {
 	return uses
 }
 
-func (t *Limiter) set(client Client) *set {
-	return &t.sets[balance.Mix(uint64(client)^t.seed)%sets]
+func (t *Limiter) setFor(client Client) *set {
+	return &t.sets[balance.Mix(uint64(client)^t.seed)%numSets]
 }
 
-// find returns the entry of client, and evicts the client with the least debt if it has
-// none.
-func (s *set) find(client Client) *entry {
-	least := &s.at[0]
-	for i := range s.at {
-		e := &s.at[i]
+// findOrInsert returns the entry of client. If there is none, it replaces the entry with the least
+// debt.
+func (s *set) findOrInsert(client Client) *entry {
+	least := &s.entries[0]
+	for i := range s.entries {
+		e := &s.entries[i]
 		if e.key == client && e.fullAt > 0 {
 			return e
 		}

@@ -53,7 +53,7 @@ func FuzzParseRate(f *testing.F) {
 			}
 			return
 		}
-		if r.Every <= 0 || r.Burst < 1 || r.full() <= 0 || r.full() > maxRefill {
+		if r.Every <= 0 || r.Burst < 1 || r.maxDebt() <= 0 || r.maxDebt() > maxRefill {
 			t.Fatalf("%q: %+v", text, r)
 		}
 		tab := NewLimiter(r, 1, time.Second, 1)
@@ -113,11 +113,11 @@ func TestAgainstTokens(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := Rate{time.Duration(rapid.IntRange(1, 1000).Draw(t, "every")) * time.Millisecond, rapid.IntRange(1, 20).Draw(t, "burst")}
 		tab := NewLimiter(rate, rapid.Uint64().Draw(t, "seed"), every, 1)
-		now, tokens := time.Hour, rate.full()
+		now, tokens := time.Hour, rate.maxDebt()
 		for range rapid.IntRange(1, 100).Draw(t, "requests") {
 			gap := time.Duration(rapid.IntRange(0, 500).Draw(t, "gap")) * time.Millisecond
 			now += gap
-			tokens = min(tokens+gap, rate.full())
+			tokens = min(tokens+gap, rate.maxDebt())
 			wait := tab.Take(7, now)
 			if (wait == 0) != (tokens >= rate.Every) || wait != max(0, rate.Every-tokens) {
 				t.Fatalf("wait %v with %v of tokens at %+v", wait, tokens, rate)

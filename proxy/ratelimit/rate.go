@@ -9,14 +9,14 @@ import (
 
 // Rate is a limit of requests per client. The zero value is no limit.
 type Rate struct {
-	// Every is the time in which one request is refilled.
+	// Every is the time it takes to refill the bucket by one request.
 	Every time.Duration
 	// Burst is the number of requests that may come at once.
 	Burst int
 }
 
-// maxRefill bounds the time to refill an empty bucket. Debts are counted in nanoseconds,
-// and those of a few buckets must not overflow.
+// maxRefill limits the time to refill an empty bucket, so that maxDebtInBuckets times as many
+// nanoseconds do not overflow.
 const maxRefill = 365 * 24 * time.Hour
 
 // ParseRate reads "100/s", "6000/m" or "5/h", optionally followed by " burst=200". The
@@ -38,7 +38,8 @@ func ParseRate(text string) (r Rate, err error) {
 	r = Rate{Every: per / time.Duration(n), Burst: max(1, int(time.Second/(per/time.Duration(n))))}
 	if len(words) == 2 {
 		burst, ok := strings.CutPrefix(words[1], "burst=")
-		if r.Burst, err = strconv.Atoi(burst); !ok || err != nil || r.Burst < 1 || r.Burst > 1_000_000 {
+		r.Burst, err = strconv.Atoi(burst)
+		if !ok || err != nil || r.Burst < 1 || r.Burst > 1_000_000 {
 			return fail()
 		}
 	}
@@ -48,8 +49,8 @@ func ParseRate(text string) (r Rate, err error) {
 	return r, nil
 }
 
-// full is the debt of a client whose bucket is empty.
-func (r Rate) full() time.Duration { return r.Every * time.Duration(r.Burst) }
+// maxDebt returns the debt of a client whose bucket is empty.
+func (r Rate) maxDebt() time.Duration { return r.Every * time.Duration(r.Burst) }
 
 // RetryAfter rounds a wait up to whole seconds, for the Retry-After header.
 func RetryAfter(wait time.Duration) int { return int((wait + time.Second - 1) / time.Second) }

@@ -16,24 +16,24 @@ var errNoCertificate = errors.New("there is no certificate")
 // Certificates holds the certificates of a listener. Create it with New. It is safe for
 // concurrent use.
 type Certificates struct {
-	now    atomic.Pointer[index]
-	proofs atomic.Pointer[map[string]*tls.Certificate]
+	current        atomic.Pointer[nameIndex]                   // read by handshakes without a lock
+	challengeCerts atomic.Pointer[map[string]*tls.Certificate] // for tls-alpn-01, by name
 
-	mu      sync.Mutex
-	order   []string // of sources
-	sources map[string][]*tls.Certificate
+	mu          sync.Mutex                    // protects the fields below
+	sourceOrder []string                      // keys of sources, in the order in which they were added
+	sources     map[string][]*tls.Certificate // by path, or "acme"
 }
 
-// index maps names to certificates. It is immutable.
-type index struct {
-	names map[string][]*tls.Certificate // a wildcard as *.example.org
-	first []*tls.Certificate
+// nameIndex maps names to certificates. It is immutable.
+type nameIndex struct {
+	names map[string][]*tls.Certificate // a wildcard is stored as *.example.org
+	all   []*tls.Certificate            // in order of precedence
 }
 
-// New returns a Certificates without any.
+// New returns an empty set of certificates.
 func New() *Certificates {
 	b := &Certificates{sources: map[string][]*tls.Certificate{}}
-	b.now.Store(&index{})
+	b.current.Store(&nameIndex{})
 	return b
 }
 
@@ -44,19 +44,19 @@ func (b *Certificates) Replace(source string, certs []*tls.Certificate) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if _, known := b.sources[source]; !known {
-		b.order = append(b.order, source)
+		b.sourceOrder = append(b.sourceOrder, source)
 	}
 	b.sources[source] = certs
-	x := &index{names: map[string][]*tls.Certificate{}}
-	for _, s := range b.order {
+	x := &nameIndex{names: map[string][]*tls.Certificate{}}
+	for _, s := range b.sourceOrder {
 		for _, c := range b.sources[s] {
-			x.first = append(x.first, c)
+			x.all = append(x.all, c)
 			for _, n := range namesOf(c.Leaf) {
 				x.names[n] = append(x.names[n], c)
 			}
 		}
 	}
-	b.now.Store(x)
+	b.current.Store(x)
 }
 
 // namesOf returns the names in a certificate, in lower case.
@@ -73,29 +73,30 @@ func namesOf(leaf *x509.Certificate) (names []string) {
 	return names
 }
 
-// Get implements tls.Config.GetCertificate. It prefers a certificate for the requested
-// name, then one for its wildcard, whose kind of key the client supports. If there is none,
-// it returns the first certificate.
+// Get implements tls.Config.GetCertificate. It looks for a certificate for the requested name, then
+// for a matching wildcard, and then falls back to the first certificate. In each step it prefers a
+// key type that the client supports.
 func (b *Certificates) Get(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	x := b.now.Load()
+	x := b.current.Load()
 	name := strings.ToLower(strings.TrimSuffix(hello.ServerName, "."))
-	if c := supported(hello, x.names[name]); c != nil {
+	if c := firstSupported(hello, x.names[name]); c != nil {
 		return c, nil
 	}
-	if _, above, ok := strings.Cut(name, "."); ok {
-		if c := supported(hello, x.names["*."+above]); c != nil {
+	if _, parent, ok := strings.Cut(name, "."); ok {
+		if c := firstSupported(hello, x.names["*."+parent]); c != nil {
 			return c, nil
 		}
 	}
-	if c := supported(hello, x.first); c != nil {
+	if c := firstSupported(hello, x.all); c != nil {
 		return c, nil
 	}
 	return nil, errNoCertificate
 }
 
-// supported returns the first certificate whose kind of key the client supports, or else
-// the first of all, so that the handshake reports the reason.
-func supported(hello *tls.ClientHelloInfo, certs []*tls.Certificate) *tls.Certificate {
+// firstSupported returns the first of certs that the client supports. If the client supports none,
+// it returns the first anyway, so that the handshake fails with a precise error. It returns nil if
+// certs is empty.
+func firstSupported(hello *tls.ClientHelloInfo, certs []*tls.Certificate) *tls.Certificate {
 	for _, c := range certs {
 		if len(certs) == 1 || hello.SupportsCertificate(c) == nil {
 			return c
@@ -120,9 +121,9 @@ func (b *Certificates) List() []Info {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	infos := []Info{}
-	for _, s := range b.order {
+	for _, s := range b.sourceOrder {
 		for _, c := range b.sources[s] {
-			infos = append(infos, Info{namesOf(c.Leaf), s, c.Leaf.Issuer.String(), c.Leaf.NotAfter})
+			infos = append(infos, Info{Names: namesOf(c.Leaf), Source: s, Issuer: c.Leaf.Issuer.String(), Ends: c.Leaf.NotAfter})
 		}
 	}
 	return infos

@@ -5,9 +5,8 @@ import (
 	"strings"
 )
 
-// suites are the cipher suites of TLS 1.2 with forward secrecy and authenticated
-// encryption.
-var suites = []uint16{
+// cipherSuites are the TLS 1.2 cipher suites with forward secrecy and authenticated encryption.
+var cipherSuites = []uint16{
 	tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
 	tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
 	tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
@@ -17,33 +16,37 @@ var suites = []uint16{
 // the handshake.
 const ProtocolACME = "acme-tls/1"
 
-// Config returns the TLS configuration: TLS 1.2 or 1.3, HTTP/2 or HTTP/1.1, with the
-// certificates of b. Handshakes for ProtocolACME get those of PutProofs.
+// Config returns a server configuration for TLS 1.2 and 1.3 that offers HTTP/2 and HTTP/1.1 and
+// uses the certificates in b. A handshake for ProtocolACME gets a certificate from
+// SetChallengeCerts instead.
 func (b *Certificates) Config() *tls.Config {
-	proofs := &tls.Config{
-		MinVersion: tls.VersionTLS12, CipherSuites: suites, GetCertificate: b.proof,
+	challengeConfig := &tls.Config{
+		MinVersion: tls.VersionTLS12, CipherSuites: cipherSuites, GetCertificate: b.getChallengeCert,
 		NextProtos: []string{ProtocolACME}, SessionTicketsDisabled: true,
 	}
 	return &tls.Config{
-		MinVersion: tls.VersionTLS12, CipherSuites: suites, GetCertificate: b.Get,
+		MinVersion: tls.VersionTLS12, CipherSuites: cipherSuites, GetCertificate: b.Get,
 		NextProtos: []string{"h2", "http/1.1"},
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			if len(hello.SupportedProtos) == 1 && hello.SupportedProtos[0] == ProtocolACME {
-				return proofs, nil
+				return challengeConfig, nil
 			}
 			return nil, nil
 		},
 	}
 }
 
-// PutProofs replaces the certificates for tls-alpn-01 challenges, by name.
-func (b *Certificates) PutProofs(proofs map[string]*tls.Certificate) { b.proofs.Store(&proofs) }
+// SetChallengeCerts replaces the certificates for tls-alpn-01 challenges. The keys of the map are
+// host names.
+func (b *Certificates) SetChallengeCerts(certs map[string]*tls.Certificate) {
+	b.challengeCerts.Store(&certs)
+}
 
-// proof returns the certificate for a tls-alpn-01 challenge. Without one the handshake
-// fails, since another certificate would prove nothing.
-func (b *Certificates) proof(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	if proofs := b.proofs.Load(); proofs != nil {
-		if c := (*proofs)[strings.ToLower(hello.ServerName)]; c != nil {
+// getChallengeCert returns the certificate for a tls-alpn-01 challenge. If no challenge is pending,
+// the handshake fails, because no other certificate would satisfy the CA.
+func (b *Certificates) getChallengeCert(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	if certs := b.challengeCerts.Load(); certs != nil {
+		if c := (*certs)[strings.ToLower(hello.ServerName)]; c != nil {
 			return c, nil
 		}
 	}

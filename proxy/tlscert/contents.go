@@ -13,30 +13,30 @@ import (
 	"strings"
 )
 
-// maxFile is the largest file that is read: a chain takes some kilobytes.
-const maxFile = 1 << 20
+// maxFileSize limits the files that are read. A real chain has a few kilobytes.
+const maxFileSize = 1 << 20
 
-// Errors of single files.
+// Errors about a single file.
 var (
-	errNotRegular = errors.New("not a regular file")
-	errTooLarge   = errors.New("too large for a certificate")
-	errEmpty      = errors.New("the file is empty")
-	errCutOff     = errors.New("the file is cut off or damaged: a part that begins does not end")
-	errRequest    = errors.New("this is the request for a certificate, not the certificate that the authority made of it")
-	errOtherForm  = errors.New("neither PEM nor DER")
+	errNotRegular     = errors.New("not a regular file")
+	errTooLarge       = errors.New("too large for a certificate")
+	errEmpty          = errors.New("the file is empty")
+	errTruncated      = errors.New("the file is truncated or damaged: a PEM block is incomplete")
+	errSigningRequest = errors.New("this is a certificate signing request, not the certificate that the CA issued for it")
+	errUnknownFormat  = errors.New("neither PEM nor DER")
 )
 
-// contents is what a file of certificates and keys holds.
+// contents holds the certificates and private keys of one file.
 type contents struct {
-	certs  []*x509.Certificate
-	keys   []crypto.Signer
-	locked bool // a key is encrypted with a passphrase
+	certs           []*x509.Certificate
+	keys            []crypto.Signer
+	hasEncryptedKey bool // the file has a key that needs a passphrase
 }
 
-// readContents reads a file as authorities, Windows and editors save it: PEM with any text
-// around it, or DER. It fails if a part of it is damaged.
+// readContents reads a file in DER, or in PEM with any text around the blocks. It fails if any part
+// of the file is damaged.
 func readContents(file string) (c contents, err error) {
-	info, err := os.Stat(file) // before it is opened, which waits for the other end of a pipe
+	info, err := os.Stat(file) // check first, because opening a named pipe would block
 	switch {
 	case err != nil:
 		return c, err
@@ -48,17 +48,18 @@ func readContents(file string) (c contents, err error) {
 		return c, err
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	data, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
 	if err != nil {
 		return c, err
 	}
-	if len(data) > maxFile {
+	if len(data) > maxFileSize {
 		return c, errTooLarge
 	}
 	return parseContents(file, data)
 }
 
-// parseContents parses the bytes of a file, whose name is for commands in errors.
+// parseContents parses the data of a file. The file name is used only to suggest commands in error
+// messages.
 func parseContents(file string, data []byte) (c contents, err error) {
 	switch {
 	case len(bytes.TrimSpace(data)) == 0:
@@ -66,46 +67,47 @@ func parseContents(file string, data []byte) (c contents, err error) {
 	case data[0] == 0x30: // an ASN.1 sequence
 		return parseDER(file, data)
 	}
-	text := plainPEM(data)
-	parts, request := 0, false
+	text := normalizePEM(data)
+	blocks, hasSigningRequest := 0, false
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		parts++
+		blocks++
 		switch {
 		case block.Type == "CERTIFICATE" || block.Type == "X509 CERTIFICATE":
 			cert, err := x509.ParseCertificate(block.Bytes)
 			if err != nil {
-				return c, fmt.Errorf("certificate %d in it is damaged: %w", len(c.certs)+1, err)
+				return c, fmt.Errorf("certificate %d in the file is damaged: %w", len(c.certs)+1, err)
 			}
 			c.certs = append(c.certs, cert)
 		case strings.HasSuffix(block.Type, "CERTIFICATE REQUEST"):
-			request = true
+			hasSigningRequest = true
 		case block.Type == "PKCS7":
 			return c, errPKCS7(file, "")
 		case block.Type == "ENCRYPTED PRIVATE KEY" || block.Headers["DEK-Info"] != "":
-			c.locked = true
+			c.hasEncryptedKey = true
 		case strings.HasSuffix(block.Type, "PRIVATE KEY"):
 			key, err := parseKey(block.Bytes)
 			if err != nil {
-				return c, fmt.Errorf("the private key in it cannot be used: %w", err)
+				return c, fmt.Errorf("the private key in the file cannot be used: %w", err)
 			}
 			c.keys = append(c.keys, key)
 		}
 	}
 	switch {
-	case parts < bytes.Count(text, []byte("-----BEGIN ")):
-		return c, errCutOff
-	case parts == 0:
-		return c, errOtherForm
-	case request && len(c.certs) == 0:
-		return c, errRequest
+	case blocks < bytes.Count(text, []byte("-----BEGIN ")):
+		return c, errTruncated
+	case blocks == 0:
+		return c, errUnknownFormat
+	case hasSigningRequest && len(c.certs) == 0:
+		return c, errSigningRequest
 	}
 	return c, nil
 }
 
-// plainPEM returns PEM as UTF-8 without byte order mark, indentation and line ends of other
-// systems. Files from JSON or variables have \n written out.
-func plainPEM(data []byte) []byte {
-	text, _ := Text(data) // half a character in the end does no harm
+// normalizePEM converts PEM text to what encoding/pem accepts. It decodes UTF-16 and removes a byte
+// order mark, indentation and Windows line endings. It also removes quotes and expands literal \n,
+// which appear in text copied from JSON or from an environment variable.
+func normalizePEM(data []byte) []byte {
+	text, _ := Text(data) // a truncated last character does not matter here
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n", `\r\n`, "\n", `\n`, "\n", `"`, "").Replace(text)
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
@@ -114,12 +116,15 @@ func plainPEM(data []byte) []byte {
 	return []byte(strings.Join(lines, "\n") + "\n")
 }
 
-// oidSignedData is the start of a PKCS #7 file, pfxVersion that of a PKCS #12 file.
+// oidSignedData appears near the start of a PKCS #7 file, and pfxVersion near the start of a PKCS
+// #12 file.
 var (
 	oidSignedData = []byte{0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x07, 0x02}
 	pfxVersion    = []byte{0x02, 0x01, 0x03}
 )
 
+// parseDER parses certificates or one private key in DER. For container formats that it cannot
+// read, the error explains how to convert the file.
 func parseDER(file string, data []byte) (c contents, err error) {
 	if c.certs, err = x509.ParseCertificates(data); err == nil {
 		return c, nil
@@ -132,13 +137,13 @@ func parseDER(file string, data []byte) (c contents, err error) {
 	case bytes.Contains(head, oidSignedData):
 		return contents{}, errPKCS7(file, " -inform DER")
 	case bytes.Contains(head, pfxVersion):
-		return contents{}, fmt.Errorf("certificate and key are in a PKCS #12 file: openssl pkcs12 -in %s -nodes -out %s", quote(file), quote(withExtension(file, ".pem")))
+		return contents{}, fmt.Errorf("certificate and key are in a PKCS #12 file; convert it with: openssl pkcs12 -in %s -nodes -out %s", shellQuote(file), shellQuote(withExtension(file, ".pem")))
 	}
-	return contents{}, fmt.Errorf("cut off or damaged: %w", err)
+	return contents{}, fmt.Errorf("truncated or damaged: %w", err)
 }
 
 func errPKCS7(file, form string) error {
-	return fmt.Errorf("the certificate is in a PKCS #7 file: openssl pkcs7 -print_certs%s -in %s -out %s", form, quote(file), quote(withExtension(file, ".crt")))
+	return fmt.Errorf("the certificate is in a PKCS #7 file; convert it with: openssl pkcs7 -print_certs%s -in %s -out %s", form, shellQuote(file), shellQuote(withExtension(file, ".crt")))
 }
 
 // parseKey parses a private key in any of its usual forms.
@@ -155,7 +160,7 @@ func parseKey(der []byte) (crypto.Signer, error) {
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, fmt.Errorf("a key of type %T makes no signatures", key)
+		return nil, fmt.Errorf("a key of type %T cannot sign", key)
 	}
 	return signer, nil
 }
@@ -165,8 +170,8 @@ func withExtension(file, ext string) string {
 	return strings.TrimSuffix(file, filepath.Ext(file)) + ext
 }
 
-// quote quotes a file name for a shell where it needs that.
-func quote(file string) string {
+// shellQuote quotes a file name for the shell if necessary.
+func shellQuote(file string) string {
 	if !strings.ContainsFunc(file, func(r rune) bool {
 		return !strings.ContainsRune("/._-+@%", r) && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
 	}) {

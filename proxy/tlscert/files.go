@@ -13,128 +13,130 @@ import (
 )
 
 const (
-	// filesPollInterval is the interval at which files are checked for changes. Where looking
-	// at all of them takes long, that is done less often, so that it costs at most 1/pollShare
-	// of a core. Files that come, go or are replaced by others change the time of their
-	// directory, which is looked at each time.
+	// filesPollInterval is how often files are checked for changes.
 	filesPollInterval = 2 * time.Second
-	pollShare         = 200
-	// maxTold bounds the log lines about one path.
-	maxTold = 20
+	// With thousands of files, checking each of them is expensive. After a full check, the next one
+	// waits pollCostRatio times as long as the check took, which limits the cost to 0.5 % of a core.
+	// The configured paths themselves are checked at every interval, so a file that is added to a
+	// directory, removed from it or renamed into it is still noticed quickly.
+	pollCostRatio = 200
+	// maxReportedErrors limits how many unusable files are reported at once.
+	maxReportedErrors = 20
 )
 
 // Files loads certificates from files and keeps them up to date. Create it with NewFiles.
 type Files struct {
 	certs *Certificates
-	paths []*folder
+	paths []*watchedPath
 	log   *slog.Logger
 }
 
-// folder is a file or directory with the certificates that were loaded from it.
-type folder struct {
-	path    string
-	key     string // of the certificate in the file path, if it is not found beside it
-	self    stamp
-	pairs   map[string]*pair // by file
-	problem string           // of the path itself, as told
+// watchedPath is a configured file or directory, with the certificates that were loaded from it.
+type watchedPath struct {
+	path      string
+	keyFile   string                 // set by key=; if empty, the key is found by its conventional name
+	stamp     fileStamp              // of path itself
+	pairs     map[string]*loadedPair // by certificate file
+	lastError string                 // the last error reported for path itself
 }
 
-// pair is a certificate with its key.
-type pair struct {
-	cert, key stamp
-	good      *tls.Certificate // the last one that could be loaded
-	problem   string           // with the present files, as told; empty: none
+// loadedPair is the state of one certificate file and its key file.
+type loadedPair struct {
+	certStamp, keyStamp fileStamp
+	lastGood            *tls.Certificate // the last version that loaded successfully, or nil
+	lastError           string           // the error reported for the current files, or empty
 }
 
-// stamp changes with a file.
-type stamp struct{ modified, size int64 }
+// fileStamp identifies a version of a file. It is zero if the file does not exist.
+type fileStamp struct{ modified, size int64 }
 
-func stampOf(file string) (s stamp) {
+func stampOf(file string) (s fileStamp) {
 	if info, err := os.Stat(file); err == nil {
-		s = stamp{info.ModTime().UnixNano(), info.Size()}
+		s = fileStamp{info.ModTime().UnixNano(), info.Size()}
 	}
 	return s
 }
 
-// trouble is a file that cannot be used, and why.
-type trouble struct {
-	file string
-	err  error
-	old  bool // its previous certificate stays in use
+// loadFailure describes a file that cannot be used.
+type loadFailure struct {
+	file        string
+	err         error
+	hasPrevious bool // the file's previous certificate stays in use
 }
 
-// Named takes apart "PATH key=FILE": a certificate, and where its key is. Most paths have no key behind them.
+// Named splits a value of --proxy-cert, "PATH [key=FILE]", into the certificate's path and the
+// optional key file.
 func Named(text string) (path, key string) {
 	path, key, _ = strings.Cut(text, " key=")
 	return strings.TrimSpace(path), strings.TrimSpace(key)
 }
 
-// NewFiles loads the certificates in paths, each as for Named. Files that cannot be used are logged; it fails if
-// there is no other one.
-func NewFiles(book *Certificates, paths []string, log *slog.Logger) (*Files, error) {
-	f := &Files{certs: book, log: log}
-	var all []trouble
-	good := 0
+// NewFiles loads the certificates at paths into set. Each path has the syntax that Named accepts.
+// Unusable files are logged. NewFiles fails only if no certificate at all can be loaded.
+func NewFiles(set *Certificates, paths []string, log *slog.Logger) (*Files, error) {
+	f := &Files{certs: set, log: log}
+	var failures []loadFailure
+	loaded := 0
 	for _, text := range paths {
 		path, key := Named(text)
 		if IsSelfSigned(path) {
-			c, err := selfSigned(time.Now())
+			c, err := newSelfSigned(time.Now())
 			if err != nil {
-				return nil, fmt.Errorf("make a certificate: %w", err)
+				return nil, fmt.Errorf("create a self-signed certificate: %w", err)
 			}
-			good++
-			book.Replace(path, []*tls.Certificate{c})
+			loaded++
+			set.Replace(path, []*tls.Certificate{c})
 			continue
 		}
-		d := &folder{path: path, key: key, pairs: map[string]*pair{}}
+		d := &watchedPath{path: path, keyFile: key, pairs: map[string]*loadedPair{}}
 		f.paths = append(f.paths, d)
 		certs, _, bad := d.load()
-		good += len(certs)
-		all = append(all, bad...)
-		book.Replace(path, certs)
+		loaded += len(certs)
+		failures = append(failures, bad...)
+		set.Replace(path, certs)
 	}
-	if good == 0 && len(paths) > 0 {
+	if loaded == 0 && len(paths) > 0 {
 		var errs []error
-		for _, t := range all[:min(len(all), maxTold)] {
+		for _, t := range failures[:min(len(failures), maxReportedErrors)] {
 			errs = append(errs, fmt.Errorf("load certificate %s: %w", t.file, t.err))
 		}
 		return nil, errors.Join(errs...)
 	}
-	f.tell(all)
+	f.logFailures(failures)
 	return f, nil
 }
 
-// Run reloads changed files until ctx ends. The previous certificate of a file that cannot be
-// used stays in use.
+// Run reloads changed files until ctx is done.
 func (f *Files) Run(ctx context.Context) {
 	tick := time.NewTicker(filesPollInterval)
 	defer tick.Stop()
-	var next time.Time // when to look at all files again
+	var next time.Time // earliest time of the next full check
 	for {
 		select {
 		case now := <-tick.C:
-			if now.Before(next) && !f.touched() {
+			if now.Before(next) && !f.anyPathChanged() {
 				continue
 			}
 			started := time.Now()
 			f.reload()
-			next = started.Add(pollShare * time.Since(started))
+			next = started.Add(pollCostRatio * time.Since(started))
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// touched reports whether one of the paths itself has changed since it was loaded.
-func (f *Files) touched() bool {
-	return slices.ContainsFunc(f.paths, func(d *folder) bool { return stampOf(d.path) != d.self })
+// anyPathChanged reports whether a configured file or directory has changed since it was loaded. It
+// does not check the files inside a directory.
+func (f *Files) anyPathChanged() bool {
+	return slices.ContainsFunc(f.paths, func(d *watchedPath) bool { return stampOf(d.path) != d.stamp })
 }
 
-// reload loads what has changed.
+// reload loads the files that have changed.
 func (f *Files) reload() {
 	for _, d := range f.paths {
 		certs, changed, bad := d.load()
-		f.tell(bad)
+		f.logFailures(bad)
 		if changed {
 			f.certs.Replace(d.path, certs)
 			f.log.Info("certificates replaced", "path", d.path, "count", len(certs))
@@ -142,70 +144,74 @@ func (f *Files) reload() {
 	}
 }
 
-// tell logs files that cannot be used.
-func (f *Files) tell(all []trouble) {
-	for i, t := range all {
-		if i == maxTold {
-			f.log.Warn("further certificates cannot be used", "count", len(all)-i)
+// logFailures logs the files that cannot be used.
+func (f *Files) logFailures(failures []loadFailure) {
+	for i, t := range failures {
+		if i == maxReportedErrors {
+			f.log.Warn("further certificates cannot be used", "count", len(failures)-i)
 			return
 		}
-		instead := "visitors of its names get another certificate"
-		if t.old {
-			instead = "the previous one stays in use"
+		consequence := "clients that ask for its names get another certificate"
+		if t.hasPrevious {
+			consequence = "the previous one stays in use"
 		}
-		f.log.Warn("a certificate cannot be used: "+instead, "file", t.file, "err", t.err)
+		f.log.Warn("a certificate cannot be used: "+consequence, "file", t.file, "err", t.err)
 	}
 }
 
-// load reads the files that have changed since the last call and returns all certificates,
-// whether they changed, and the new problems.
-func (d *folder) load() (certs []*tls.Certificate, changed bool, bad []trouble) {
-	d.self = stampOf(d.path)
-	files, err := find(d.path)
+// load reads the files that have changed since the last call. It returns all certificates of the
+// path, whether they have changed, and the failures that have not been reported before.
+func (d *watchedPath) load() (certs []*tls.Certificate, changed bool, failures []loadFailure) {
+	d.stamp = stampOf(d.path)
+	files, err := findFilePairs(d.path)
 	single := len(files) == 1 && files[0].cert == d.path
 	switch {
-	case d.key == "" || err != nil:
+	case d.keyFile == "" || err != nil:
 	case single:
-		files[0].key = d.key
+		files[0].key = d.keyFile
 	default:
-		files, err = nil, errKeyOfMany
+		files, err = nil, errKeyForDirectory
 	}
-	next := make(map[string]*pair, len(files))
+	next := make(map[string]*loadedPair, len(files))
 	for _, s := range files {
-		now := pair{cert: stampOf(s.cert)} // before reading, so that a concurrent change is noticed later
+		current := loadedPair{certStamp: stampOf(s.cert)} // before reading, so that a concurrent change is noticed later
 		if s.key != "" {
-			now.key = stampOf(s.key)
+			current.keyStamp = stampOf(s.key)
 		}
 		p := d.pairs[s.cert]
 		if p == nil {
-			p = &pair{}
+			p = &loadedPair{}
 		}
-		// What failed is tried each time: new permissions do not change the time of a file.
-		if p.cert != now.cert || p.key != now.key || p.problem != "" {
+		// Always retry a failed file, because fixing its permissions does not change its stamp.
+		if p.certStamp != current.certStamp || p.keyStamp != current.keyStamp || p.lastError != "" {
 			c, err := s.load()
 			switch {
 			case err == nil:
-				now.good, changed = c, true
-			case !single && p.good == nil && notServers(s, err):
+				current.lastGood, changed = c, true
+			case !single && p.lastGood == nil && isAuxiliaryFile(s, err): // ignore it silently
 			default:
-				now.good, now.problem = p.good, err.Error()
-				if now.problem != p.problem {
-					bad = append(bad, trouble{s.cert, err, p.good != nil})
+				current.lastGood = p.lastGood
+				current.lastError = err.Error()
+				if current.lastError != p.lastError {
+					failures = append(failures, loadFailure{file: s.cert, err: err, hasPrevious: p.lastGood != nil})
 				}
 			}
-			p = &now
+			p = &current
 		}
 		next[s.cert] = p
-		if p.good != nil {
-			certs = append(certs, p.good)
+		if p.lastGood != nil {
+			certs = append(certs, p.lastGood)
 		}
 	}
-	if err == nil && len(certs) == 0 && len(bad) == 0 {
+	if err == nil && len(certs) == 0 && len(failures) == 0 {
 		err = errNoCertificateFile
 	}
+	// If no certificate is left, keep the previous state: the directory may be in the middle of
+	// being replaced.
 	if len(certs) > 0 || len(d.pairs) == 0 {
 		for file, p := range d.pairs {
-			changed = changed || p.good != nil && next[file] == nil
+			removed := p.lastGood != nil && next[file] == nil
+			changed = changed || removed
 		}
 		d.pairs = next
 	}
@@ -213,17 +219,17 @@ func (d *folder) load() (certs []*tls.Certificate, changed bool, bad []trouble) 
 	if err != nil && len(certs) == 0 {
 		problem = err.Error()
 	}
-	if problem != "" && problem != d.problem {
-		bad = append(bad, trouble{d.path, err, len(d.pairs) > 0})
+	if problem != "" && problem != d.lastError {
+		failures = append(failures, loadFailure{file: d.path, err: err, hasPrevious: len(d.pairs) > 0})
 	}
-	d.problem = problem
-	return certs, changed && len(certs) > 0, bad
+	d.lastError = problem
+	return certs, changed && len(certs) > 0, failures
 }
 
-// notServers reports whether a file without a usable certificate is there for something else:
-// an authority's certificate, a separate key, parameters.
-func notServers(s source, err error) bool {
-	if s.key != "" || !errors.Is(err, errNoKey) && !errors.Is(err, errNoCertificateFile) {
+// isAuxiliaryFile reports whether a file that failed to load with err is not meant to be a server
+// certificate, but is, for example, a CA certificate, a separate key or Diffie-Hellman parameters.
+func isAuxiliaryFile(s filePair, err error) bool {
+	if s.key != "" || (!errors.Is(err, errNoKey) && !errors.Is(err, errNoCertificateFile)) {
 		return false
 	}
 	c, err := readContents(s.cert)

@@ -96,13 +96,13 @@ func TestUnchangedFilesAreNotRead(t *testing.T) {
 	if err := os.Chtimes(file, time.Time{}, info.ModTime()); err != nil {
 		t.Fatal(err)
 	}
-	if f.reload(); log.Len() > 0 || f.touched() {
+	if f.reload(); log.Len() > 0 || f.anyPathChanged() {
 		t.Errorf("it was read: %s", log)
 	}
 	if err := os.Rename(write(t, filepath.Join(t.TempDir(), "b.pem"), c, k), filepath.Join(dir, "b.pem")); err != nil {
 		t.Fatal(err)
 	}
-	if !f.touched() {
+	if !f.anyPathChanged() {
 		t.Error("a new file is not noticed at once")
 	}
 }
@@ -235,8 +235,8 @@ func TestFilesThatNeedConversion(t *testing.T) {
 		{map[string][]byte{"a.pfx": {0x30, 0x82, 1, 0, 2, 1, 3}}, "openssl pkcs12 -in DIR/a.pfx -nodes -out DIR/a.pem"},
 		{map[string][]byte{"a.p7b": pkcs7}, "openssl pkcs7 -print_certs -inform DER -in DIR/a.p7b -out DIR/a.crt"},
 		{map[string][]byte{"a.p7b": pem.EncodeToMemory(&pem.Block{Type: "PKCS7", Bytes: pkcs7})}, "openssl pkcs7 -print_certs -in DIR/a.p7b -out DIR/a.crt"},
-		{map[string][]byte{"a.pem": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: pkcs7})}, errRequest.Error()},
-		{map[string][]byte{"a.pem": []byte("hello")}, errOtherForm.Error()},
+		{map[string][]byte{"a.pem": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: pkcs7})}, errSigningRequest.Error()},
+		{map[string][]byte{"a.pem": []byte("hello")}, errUnknownFormat.Error()},
 	} {
 		dir := t.TempDir()
 		for file, text := range c.files {
@@ -266,7 +266,7 @@ func FuzzContents(f *testing.F) {
 		if err != nil || len(c.certs) == 0 || len(c.keys) == 0 {
 			return
 		}
-		pair, err := join(c.certs, c.keys)
+		pair, err := buildChain(c.certs, c.keys)
 		if err == nil && (pair.Leaf == nil || len(pair.Certificate) > len(c.certs)) {
 			t.Errorf("%d certificates of %d", len(pair.Certificate), len(c.certs))
 		}
@@ -310,7 +310,7 @@ func TestKeyElsewhere(t *testing.T) {
 	if got := handshakeCert(t, b, "a.example", nil); got != "renewed h2" {
 		t.Error(got)
 	}
-	if _, err := NewFiles(New(), []string{dir + " key=" + key}, slog.New(slog.DiscardHandler)); !errors.Is(err, errKeyOfMany) {
+	if _, err := NewFiles(New(), []string{dir + " key=" + key}, slog.New(slog.DiscardHandler)); !errors.Is(err, errKeyForDirectory) {
 		t.Error(err)
 	}
 }

@@ -13,26 +13,25 @@ import (
 	"strings"
 )
 
-// Errors of loading.
 var (
 	// errNoCertificateFile is returned for a path without certificates.
 	errNoCertificateFile = errors.New("no certificate found")
 	// errNoKey is returned for a certificate without a private key.
-	errNoKey = errors.New("no private key in the file or beside it")
-	// errKeyOfMany is returned for a key beside a directory.
-	errKeyOfMany = errors.New("key= goes with the file of one certificate, and this is a directory")
-	// errOtherKey is returned for a private key of another certificate.
-	errOtherKey = errors.New("the private key belongs to another certificate")
+	errNoKey = errors.New("no private key in the file or in a matching key file")
+	// errKeyForDirectory is returned if key= is given for a directory.
+	errKeyForDirectory = errors.New("key= needs a single certificate file, but this is a directory")
+	// errKeyMismatch is returned if the private key matches none of the certificates.
+	errKeyMismatch = errors.New("the private key belongs to another certificate")
 )
 
-// source is a file that may hold a certificate, with the file of its key beside it.
-type source struct {
+// filePair names a file that may hold a certificate, and its separate key file.
+type filePair struct {
 	cert string
-	key  string // empty: none
+	key  string // empty if there is no separate key file
 }
 
-// find returns the files of a path that may hold certificates, sorted by name.
-func find(path string) ([]source, error) {
+// findFilePairs returns the files at path that may hold certificates, sorted by name.
+func findFilePairs(path string) ([]filePair, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -40,10 +39,10 @@ func find(path string) ([]source, error) {
 	if !info.IsDir() {
 		for _, key := range keyNames(path) {
 			if _, err := os.Stat(key); !errors.Is(err, fs.ErrNotExist) {
-				return []source{{path, key}}, nil
+				return []filePair{{path, key}}, nil
 			}
 		}
-		return []source{{cert: path}}, nil
+		return []filePair{{cert: path}}, nil
 	}
 	entries, err := os.ReadDir(path)
 	if err != nil {
@@ -53,15 +52,15 @@ func find(path string) ([]source, error) {
 	for _, e := range entries {
 		names[filepath.Join(path, e.Name())] = true
 	}
-	var found []source
+	var found []filePair
 	for _, e := range entries {
-		file, linked := filepath.Join(path, e.Name()), e.Type()&fs.ModeSymlink != 0
+		file, isSymlink := filepath.Join(path, e.Name()), e.Type()&fs.ModeSymlink != 0
 		switch {
-		case strings.HasPrefix(e.Name(), ".."): // where Kubernetes keeps what the names point to
-		case mayHoldCertificate(file, names) && (linked || e.Type().IsRegular()):
-			found = append(found, source{file, first(keyNames(file), names)})
-		case linked || e.IsDir(): // may be one of certbot's
-			s := source{filepath.Join(file, "fullchain.pem"), filepath.Join(file, "privkey.pem")}
+		case strings.HasPrefix(e.Name(), ".."): // skip the hidden directories of a Kubernetes secret volume
+		case mayHoldCertificate(file, names) && (isSymlink || e.Type().IsRegular()):
+			found = append(found, filePair{file, firstExisting(keyNames(file), names)})
+		case isSymlink || e.IsDir(): // certbot has a subdirectory for each certificate
+			s := filePair{filepath.Join(file, "fullchain.pem"), filepath.Join(file, "privkey.pem")}
 			if _, err := os.Stat(s.cert); err != nil {
 				continue
 			}
@@ -71,28 +70,30 @@ func find(path string) ([]source, error) {
 			found = append(found, s)
 		}
 	}
-	slices.SortFunc(found, func(a, b source) int { return strings.Compare(a.cert, b.cert) })
+	slices.SortFunc(found, func(a, b filePair) int { return strings.Compare(a.cert, b.cert) })
 	return found, nil
 }
 
-// mayHoldCertificate reports whether a file in a directory with these names is one to load.
+// mayHoldCertificate reports whether file should be loaded. names holds the paths of all files in
+// its directory.
 func mayHoldCertificate(file string, names map[string]bool) bool {
 	switch filepath.Base(file) {
 	case "chain.pem", "privkey.pem", "key.pem":
 		return false
 	case "cert.pem":
-		return !names[filepath.Join(filepath.Dir(file), "fullchain.pem")] // certbot's, without the chain
+		return !names[filepath.Join(filepath.Dir(file), "fullchain.pem")] // certbot's cert.pem lacks the chain
 	}
 	switch strings.ToLower(filepath.Ext(file)) {
 	case ".pem", ".crt", ".cer", ".der":
 		return !strings.HasSuffix(file, "-key.pem")
-	case ".pfx", ".p12", ".p7b": // to say how to convert them, unless that has been done
+	case ".pfx", ".p12", ".p7b": // load these only to report how to convert them, unless they have been converted
 		return !names[withExtension(file, ".pem")] && !names[withExtension(file, ".crt")]
 	}
 	return false
 }
 
-// keyNames returns the names under which the key for the certificate in file may be saved.
+// keyNames returns the conventional names of the key file for a certificate file, in order of
+// preference.
 func keyNames(file string) []string {
 	names := []string{file + ".key", withExtension(file, ".key"), withExtension(file, ".KEY"), withExtension(file, "-key.pem")}
 	dir, base := filepath.Split(file)
@@ -110,13 +111,14 @@ func keyNames(file string) []string {
 			break
 		}
 	}
-	if parent, ok := strings.CutSuffix(dir, "/certs/"); ok { // where Debian has them
+	if parent, ok := strings.CutSuffix(dir, "/certs/"); ok { // Debian's layout: /etc/ssl/certs and /etc/ssl/private
 		names = append(names, parent+"/private/"+withExtension(base, ".key"))
 	}
 	return names
 }
 
-func first(wanted []string, names map[string]bool) string {
+// firstExisting returns the first of wanted that is in names, or "".
+func firstExisting(wanted []string, names map[string]bool) string {
 	for _, w := range wanted {
 		if names[w] {
 			return w
@@ -126,7 +128,7 @@ func first(wanted []string, names map[string]bool) string {
 }
 
 // load loads a certificate with its key.
-func (s source) load() (*tls.Certificate, error) {
+func (s filePair) load() (*tls.Certificate, error) {
 	c, err := readContents(s.cert)
 	if err != nil {
 		return nil, err
@@ -134,32 +136,33 @@ func (s source) load() (*tls.Certificate, error) {
 	if len(c.certs) == 0 {
 		return nil, errNoCertificateFile
 	}
-	keys, locked := c.keys, ""
-	if c.locked {
-		locked = s.cert
+	keys, encryptedKeyFile := c.keys, ""
+	if c.hasEncryptedKey {
+		encryptedKeyFile = s.cert
 	}
 	if len(keys) == 0 && s.key != "" {
-		beside, err := readContents(s.key)
+		keyFile, err := readContents(s.key)
 		if err != nil {
-			return nil, fmt.Errorf("its key %s: %w", s.key, err)
+			return nil, fmt.Errorf("key file %s: %w", s.key, err)
 		}
-		if keys = beside.keys; beside.locked {
-			locked = s.key
+		keys = keyFile.keys
+		if keyFile.hasEncryptedKey {
+			encryptedKeyFile = s.key
 		}
 	}
 	switch {
 	case len(keys) > 0:
-		return join(c.certs, keys)
-	case locked != "":
-		return nil, fmt.Errorf("its private key needs a passphrase; to save it without one: openssl pkey -in %s -out %s", quote(locked), quote(s.cert+".key"))
+		return buildChain(c.certs, keys)
+	case encryptedKeyFile != "":
+		return nil, fmt.Errorf("its private key needs a passphrase; to save it without one: openssl pkey -in %s -out %s", shellQuote(encryptedKeyFile), shellQuote(s.cert+".key"))
 	}
 	return nil, fmt.Errorf("%w (%s)", errNoKey, strings.Join(keyNames(s.cert)[:2], ", "))
 }
 
-// join returns the first certificate that belongs to one of keys, with its chain in the order
-// of the handshake: each followed by its issuer. Of several for the same key it is the one
-// that ends last.
-func join(certs []*x509.Certificate, keys []crypto.Signer) (*tls.Certificate, error) {
+// buildChain finds the first certificate that matches one of keys, and returns it with the other
+// certificates in handshake order, where each is followed by its issuer. If several certificates
+// match the same key, the one that expires last is used.
+func buildChain(certs []*x509.Certificate, keys []crypto.Signer) (*tls.Certificate, error) {
 	var leaf *x509.Certificate
 	var private crypto.Signer
 	rest := make([]*x509.Certificate, 0, len(certs))
@@ -178,7 +181,7 @@ func join(certs []*x509.Certificate, keys []crypto.Signer) (*tls.Certificate, er
 		}
 	}
 	if leaf == nil {
-		return nil, errOtherKey
+		return nil, errKeyMismatch
 	}
 	out := &tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: private, Leaf: leaf}
 	for last := leaf; len(rest) > 0; {

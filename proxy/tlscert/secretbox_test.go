@@ -74,7 +74,7 @@ func TestNothingPrivateInTheClear(t *testing.T) {
 	if got, err := own.Open(mustSeal(t, own, "private")); err != nil || string(got) != "private" {
 		t.Errorf("%q, %v", got, err)
 	}
-	if text, stale := own.Renew(bare); stale {
+	if text, stale := own.Reseal(bare); stale {
 		t.Errorf("%q cannot be read by 25a7ce5 without a secret", text)
 	}
 }
@@ -83,15 +83,15 @@ func TestNothingPrivateInTheClear(t *testing.T) {
 func TestRenew(t *testing.T) {
 	old, both, next := newTestBox(t, "x", "old"), newTestBox(t, "x", "new", "old"), newTestBox(t, "x", "new")
 	for _, text := range []string{mustSeal(t, old, "private"), bare} {
-		renewed, stale := both.Renew(text)
+		renewed, stale := both.Reseal(text)
 		if got, err := next.Open(renewed); !stale || err != nil || string(got) != "private" {
 			t.Errorf("%s: %v, %q, %v", text, stale, got, err)
 		}
 	}
-	if text, stale := both.Renew(mustSeal(t, next, "private")); stale {
+	if text, stale := both.Reseal(mustSeal(t, next, "private")); stale {
 		t.Errorf("%q", text)
 	}
-	if text, stale := next.Renew(mustSeal(t, old, "private")); stale {
+	if text, stale := next.Reseal(mustSeal(t, old, "private")); stale {
 		t.Errorf("renewed without its secret: %q", text)
 	}
 }

@@ -29,7 +29,7 @@ func TestSelfSigned(t *testing.T) {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
-	if other, err := selfSigned(c.Leaf.NotBefore); err != nil || other.Leaf.SerialNumber.Cmp(c.Leaf.SerialNumber) == 0 {
+	if other, err := newSelfSigned(c.Leaf.NotBefore); err != nil || other.Leaf.SerialNumber.Cmp(c.Leaf.SerialNumber) == 0 {
 		t.Errorf("two certificates have one number: %v", err)
 	}
 	cert, key := testPair(t, false, "file.example")

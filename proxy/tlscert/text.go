@@ -7,13 +7,14 @@ import (
 	"unicode/utf16"
 )
 
-// ErrHalfCharacter is returned for a text in UTF-16 that was cut off.
-var ErrHalfCharacter = errors.New("the file ends within a character of UTF-16; save it as UTF-8")
+// ErrHalfCharacter is returned for UTF-16 text with an odd number of bytes.
+var ErrHalfCharacter = errors.New("the file ends in the middle of a UTF-16 character; save it as UTF-8")
 
-// Text returns a file of text as people save it in UTF-8, without the mark that Windows begins it with. Everything
-// that reads certificates, users or settings uses it.
+// Text decodes the contents of a text file to UTF-8. It removes a byte order mark and converts
+// UTF-16, both of which Windows tools produce. All code that reads certificates, htpasswd files or
+// settings uses it.
 func Text(data []byte) (string, error) {
-	order := wide(data)
+	order := detectUTF16(data)
 	if order == nil {
 		return strings.TrimPrefix(string(data), "\ufeff"), nil
 	}
@@ -28,10 +29,11 @@ func Text(data []byte) (string, error) {
 	return text, nil
 }
 
-// wide returns the order of the bytes of a text in UTF-16, nil for any other. Without a mark every second byte of
-// most characters is zero, and texts in UTF-8 have no such byte.
-func wide(data []byte) binary.ByteOrder {
-	const enough = 4096
+// detectUTF16 returns the byte order of data if it is UTF-16, and nil otherwise. Without a byte
+// order mark, it relies on zero bytes: every second byte of ASCII text in UTF-16 is zero, while
+// UTF-8 text has none.
+func detectUTF16(data []byte) binary.ByteOrder {
+	const sampleSize = 4096
 	if len(data) < 2 {
 		return nil
 	}
@@ -41,17 +43,17 @@ func wide(data []byte) binary.ByteOrder {
 	case 0xfeff:
 		return binary.BigEndian
 	}
-	var zeros [2]int
-	some := data[:min(len(data), enough)]
-	for i, c := range some {
+	var zeros [2]int // at even and odd offsets
+	sample := data[:min(len(data), sampleSize)]
+	for i, c := range sample {
 		if c == 0 {
 			zeros[i%2]++
 		}
 	}
-	switch most := len(some) / 3; {
-	case zeros[0] == 0 && zeros[1] > most:
+	switch threshold := len(sample) / 3; {
+	case zeros[0] == 0 && zeros[1] > threshold:
 		return binary.LittleEndian
-	case zeros[1] == 0 && zeros[0] > most:
+	case zeros[1] == 0 && zeros[0] > threshold:
 		return binary.BigEndian
 	}
 	return nil

@@ -16,10 +16,10 @@ import (
 const (
 	// RotateEvery is the age at which the newest key is replaced.
 	RotateEvery = 4 * time.Hour
-	// keyLife is how long a key decrypts tickets.
-	keyLife = 24 * time.Hour
-	maxKeys = int(keyLife/RotateEvery) + 2
-	keySize = 32
+	// keyLifetime is how long a key decrypts tickets.
+	keyLifetime = 24 * time.Hour
+	maxKeys     = int(keyLifetime/RotateEvery) + 2
+	keySize     = 32
 )
 
 // errTicketKeys is returned for an invalid list of keys.
@@ -34,12 +34,12 @@ type TicketKey struct {
 // TicketKeys are the keys of a cluster, the newest first.
 type TicketKeys []TicketKey
 
-// Rotate returns the keys to use at now, and whether they differ from k. It adds a key if
-// the newest is too old, and drops expired ones. A key from the future, made by a wrong
-// clock, counts as new.
+// Rotate returns the keys to use at now, and whether they differ from k. It adds a key if the
+// newest is too old, and drops expired keys. A key that is dated in the future because of a wrong
+// clock counts as new.
 func (k TicketKeys) Rotate(now time.Time) (TicketKeys, bool) {
 	kept := slices.Clone(k)
-	kept = slices.DeleteFunc(kept, func(t TicketKey) bool { return now.Sub(t.Made) >= keyLife })
+	kept = slices.DeleteFunc(kept, func(t TicketKey) bool { return now.Sub(t.Made) >= keyLifetime })
 	kept = kept[:min(len(kept), maxKeys)]
 	if len(kept) > 0 && now.Sub(kept[0].Made) < RotateEvery {
 		return kept, len(kept) != len(k)
@@ -59,7 +59,7 @@ func (k TicketKeys) Secrets() [][keySize]byte {
 	return all
 }
 
-// Encode returns the keys as ParseTicketKeys reads them.
+// Encode returns the keys in the form that ParseTicketKeys accepts.
 func (k TicketKeys) Encode() ([]byte, error) {
 	text, err := json.Marshal(k)
 	if err != nil {

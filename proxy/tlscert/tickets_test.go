@@ -26,7 +26,7 @@ func TestRotate(t *testing.T) {
 	if !changed || len(next) != 2 || string(next[1].Secret) != string(k[0].Secret) || string(next[0].Secret) == string(k[0].Secret) {
 		t.Error(next)
 	}
-	if last, changed := next.Rotate(now.Add(keyLife)); !changed || len(last) != 2 {
+	if last, changed := next.Rotate(now.Add(keyLifetime)); !changed || len(last) != 2 {
 		t.Errorf("%d keys: the first has expired, and a new one is due", len(last))
 	}
 	if ahead, changed := (TicketKeys{{Made: now.Add(time.Hour), Secret: make([]byte, keySize)}}).Rotate(now); changed || len(ahead) != 1 {
@@ -43,7 +43,7 @@ func TestRotation(t *testing.T) {
 		for range rapid.IntRange(1, 60).Draw(t, "looks") {
 			now = now.Add(time.Duration(rapid.IntRange(1, 600).Draw(t, "minutes")) * time.Minute)
 			k, _ = k.Rotate(now)
-			if len(k) == 0 || len(k) > maxKeys || now.Sub(k[0].Made) >= RotateEvery || now.Sub(k[len(k)-1].Made) >= keyLife {
+			if len(k) == 0 || len(k) > maxKeys || now.Sub(k[0].Made) >= RotateEvery || now.Sub(k[len(k)-1].Made) >= keyLifetime {
 				t.Fatalf("%d keys from %v to %v at %v", len(k), k[0].Made, k[len(k)-1].Made, now)
 			}
 			text, err := k.Encode()
