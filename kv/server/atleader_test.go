@@ -280,3 +280,24 @@ func TestTokenIsSettledTwice(t *testing.T) {
 		})
 	}
 }
+
+// The leader drops the waiters of a node that no longer responds. A command that names a key twice
+// is dropped once, and the next client gets the element.
+func TestRepeatedKeyOfALostNode(t *testing.T) {
+	ws := NewWaiters(newLoneStore())
+	var responses []string
+	ask := func(node, words string, alive bool) {
+		ws.asked(replica.Question{
+			Node: node, Body: questionOf(words), Ctx: t.Context(), Alive: func() bool { return alive }, Probe: func() {},
+			Answer: func(reply []byte) { responses = append(responses, node+":"+string(reply)) },
+		})
+	}
+	ask("lost", "ONCE t 60000 BLPOP k k 0", false)
+	ask("alive", "ONCE u 60000 BLPOP k 0", true)
+	if err := ws.Do(t.Context(), []engine.Command{asCommand("RPUSH k a")}, &engine.Replies{}); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := strings.Join(responses, " "), "lost: alive:*2\r\n$1\r\nk\r\n$1\r\na\r\n"; got != want {
+		t.Errorf("responses %q, want %q", got, want)
+	}
+}

@@ -144,6 +144,9 @@ func (ws *Waiters) insert(w *waiter) {
 		for before != nil && w.precedes(before.Value.(*waiter)) {
 			before = before.Prev()
 		}
+		if before != nil && before.Value == w { // the command names the key twice
+			continue
+		}
 		p := position{queue: q}
 		if before == nil {
 			p.at = q.clients.PushFront(w)
@@ -259,7 +262,7 @@ func (ws *Waiters) found(w *waiter, i, n int) {
 	if w.gone {
 		return
 	}
-	q := w.places[i].queue
+	q := ws.queues[waitKey{w.db, w.sorted, string(w.keys[i])}]
 	q.atLeast = max(q.atLeast, n)
 	ws.setReady(q)
 	ws.tryFirst(w)
