@@ -31,6 +31,7 @@ var arrows = map[string][]string{
 	"kv/backoff":            {},
 	"kv/acl":                {"kv/resp", "kv/spec"},
 	"kv/backup":             {"kv/engine", "kv/rdb", "kv/spec"},
+	"kv/blocking":           {"kv/engine", "kv/replica", "kv/resp", "kv/spec"},
 	"kv/client":             {"kv/client", "kv/resp", "kv/socket", "kv/spec"},
 	"kv/engine":             {"kv/acl", "kv/engine", "kv/lua", "kv/rdb", "kv/resp", "kv/spec"},
 	"kv/lua":                {"kv/resp"},
@@ -38,7 +39,7 @@ var arrows = map[string][]string{
 	"kv/rdb":                {},
 	"kv/replica":            {"kv/engine", "kv/replica", "kv/socket", "kv/spec"},
 	"kv/resp":               {"kv/resp", "kv/socket"},
-	"kv/server":             {"kv/acl", "kv/backup", "kv/engine", "kv/migrate", "kv/replica", "kv/resp", "kv/server", "kv/socket", "kv/spec"},
+	"kv/server":             {"kv/acl", "kv/backup", "kv/blocking", "kv/engine", "kv/migrate", "kv/replica", "kv/resp", "kv/server", "kv/socket", "kv/spec"},
 	"kv/socket":             {},
 	"kv/spec":               {},
 }

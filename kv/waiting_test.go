@@ -39,7 +39,7 @@ func (d *connection) begin(line string, leader *Node, waiting int) {
 	if _, err := io.WriteString(d, line+"\r\n"); err != nil {
 		d.t.Fatal(err)
 	}
-	testkit.Eventually(d.t, fmt.Sprintf("%d waiting clients", waiting), func() bool { return leader.server.Waiting() == waiting })
+	testkit.Eventually(d.t, fmt.Sprintf("%d waiting clients", waiting), func() bool { return leader.server.BlockedPops() == waiting })
 }
 
 // element returns the element in the reply to BLPOP.
@@ -97,7 +97,7 @@ func TestOneQueueForAllNodes(t *testing.T) {
 					leader = n
 				}
 			}
-			return leader != nil && leader.server.Waiting() == 2
+			return leader != nil && leader.server.BlockedPops() == 2
 		})
 		p := dial(t, nodes[1])
 		if got := p.ask("RPUSH k last last"); got != ":2" {

@@ -75,7 +75,7 @@ func TestBlockedClientLosesItsPermission(t *testing.T) {
 			call   string
 		}{{pops, "BLPOP jobs 0"}, {moves, "BLMOVE jobs done LEFT LEFT 0"}, {other, "BLPOP jobs 0"}} {
 			wish.client.send(wish.call + "\r\n")
-			testkit.Eventually(t, "a blocked client", func() bool { return r.Waiting() == i+1 })
+			testkit.Eventually(t, "a blocked client", func() bool { return r.BlockedPops() == i+1 })
 		}
 		reads.send("XREAD BLOCK 0 STREAMS events 0\r\n") // refused whether or not it blocks in time
 		operator.talk("ACL SETUSER shop resetkeys", "+OK\r\n")

@@ -20,7 +20,7 @@ func (c *conn) backup(stale bool) {
 	}
 	point, state, err := c.srv.cfg.Store.Backup(c.ctx, stale)
 	if err != nil {
-		c.Fail(errorText(err))
+		c.Fail(resp.ErrorText(err))
 		return
 	}
 	defer state.Close()

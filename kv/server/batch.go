@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -98,7 +99,7 @@ func (c *conn) flush() {
 		err := c.runCommands(b.cmds, &b.replies)
 		took = time.Since(start)
 		if err != nil {
-			c.failBatch(errorText(err))
+			c.failBatch(resp.ErrorText(err))
 		}
 	}
 	c.finishBatch(start, took)
@@ -127,7 +128,7 @@ func (c *conn) runCommands(cmds []engine.Command, out *engine.Replies) error {
 	if c.ReadOnly && !c.batch.writes {
 		err = c.srv.cfg.Store.ReadLocal(cmds, out)
 	} else {
-		err = c.srv.waiters.Do(c.ctx, cmds, out)
+		err = c.srv.runInStore(c.ctx, cmds, out)
 	}
 	if err == nil && out.Len()-before != len(cmds) {
 		err = errFewReplies
@@ -145,19 +146,13 @@ func (c *conn) failBatch(text string) {
 	}
 }
 
-// errorText returns the error reply for err: its text, after ERR unless it begins with an
-// error code.
-func errorText(err error) string {
-	text := err.Error()
-	for i, b := range []byte(text) {
-		switch {
-		case b == ' ' && i > 0:
-			return text
-		case b < 'A' || b > 'Z':
-			return "ERR " + text
-		}
+// runInStore runs commands in the store. If a command adds an element that a blocked client is waiting
+// for, that client is served in the same log entry.
+func (s *Server) runInStore(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
+	if s.blocking.BlockedPops() == 0 {
+		return s.cfg.Store.Do(ctx, cmds, out)
 	}
-	return "ERR " + text
+	return s.blocking.DoAndServe(ctx, cmds, out)
 }
 
 // countReplies counts calls, errors and times. The commands of a batch run together, so each

@@ -159,7 +159,7 @@ func (c *conn) publish(args [][]byte, shard bool) {
 	c.awaitPause(true)
 	n, err := c.srv.cfg.Store.Publish(c.ctx, pubsub.Envelope(args[1], shard), args[2])
 	if err != nil {
-		c.Fail(errorText(err))
+		c.Fail(resp.ErrorText(err))
 		return
 	}
 	c.Int(n)

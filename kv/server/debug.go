@@ -76,7 +76,7 @@ func debugHelp(w *resp.Writer) {
 func (c *conn) debugDigest(name string) {
 	point, state, err := c.srv.cfg.Store.Backup(c.ctx, false)
 	if err != nil {
-		c.Fail(errorText(err))
+		c.Fail(resp.ErrorText(err))
 		return
 	}
 	defer state.Close()
@@ -113,7 +113,7 @@ func (c *conn) dataOf(key []byte, lines ...string) (*engine.Replies, bool) {
 	}
 	var out engine.Replies
 	if err := c.srv.cfg.Store.Do(c.ctx, cmds, &out); err != nil {
-		c.Fail(errorText(err))
+		c.Fail(resp.ErrorText(err))
 		return nil, false
 	}
 	return &out, true

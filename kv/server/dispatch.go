@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"pingd/kv/blocking"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
 	"pingd/kv/resp"
@@ -51,10 +52,9 @@ func (c *conn) reject(cmd *command, text string) {
 
 // route queues a valid command, adds it to the batch or runs it.
 func (c *conn) route(cmd *command, args [][]byte) {
-	blocking, _, _ := blockingPart(cmd.Command, args)
-	reading := engine.ParseWaitingRead(cmd.Command, args)
+	mayBlock := blocking.MayBlock(cmd.Command, args)
 	if c.srv.monitors.on() {
-		if (blocking != nil || reading != nil) && !c.multi.open {
+		if mayBlock && !c.multi.open {
 			c.showToMonitors(cmd, args) // not after the wait
 		} else {
 			defer c.showToMonitors(cmd, args)
@@ -64,10 +64,8 @@ func (c *conn) route(cmd *command, args [][]byte) {
 	case c.multi.open && cmd.mode&immediate == 0:
 		c.enqueue(cmd, args)
 		return
-	case blocking != nil:
-		c.block(cmd, args)
-	case reading != nil:
-		c.awaitStream(cmd, args, reading)
+	case mayBlock:
+		c.runBlocking(cmd, args)
 	case cmd.Group == spec.GroupScripting && noFunctions[cmd.Name] != "" && c.srv.cfg.Store.Lacks(cmd.Level):
 		c.atOnce(func() { c.Out = append(c.Out, noFunctions[cmd.Name]...) })
 	case cmd.isData():

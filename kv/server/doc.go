@@ -7,7 +7,7 @@
 //	client <── one write ─────────┴─ replies in the order of the commands
 //
 //	Store: events of each applied entry, PUBLISH ──> pubsub.Hub ──> output buffer of each subscriber
-//	                  └──> Waiters: the blocking commands that found nothing ──> Store.Do again
+//	                  └──> blocking.Manager: blocked commands ──> Store.Do again
 //
 // One goroutine serves one connection. A second one writes messages for a connection with
 // subscriptions, tracking or MONITOR, or notices the end of one with WAIT. On Linux an event

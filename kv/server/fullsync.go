@@ -54,7 +54,7 @@ func (c *conn) sendRDB([][]byte) {
 	}), 64<<10)
 	err := c.srv.writeRDB(c.ctx, w, false)
 	if err != nil && !begun {
-		c.Fail(errorText(err))
+		c.Fail(resp.ErrorText(err))
 		return
 	}
 	if err == nil {

@@ -25,7 +25,7 @@ func (s *Server) followLeadership(ctx context.Context) {
 		was = is
 		if st.Leader != leader || st.Leader == "" {
 			leader = st.Leader
-			s.waiters.LeaderChanged()
+			s.blocking.LeaderChanged()
 			s.tracking.Flush()
 		}
 	}

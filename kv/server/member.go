@@ -8,8 +8,10 @@ import (
 	"syscall"
 	"time"
 
+	"pingd/kv/blocking"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
+	"pingd/kv/resp"
 	"pingd/kv/resp/session"
 	"pingd/kv/spec"
 )
@@ -181,7 +183,7 @@ func (m *member) serve() {
 func (m *member) run() {
 	b := &m.batch
 	paused, _ := m.srv.pause.left(b.writes)
-	if paused > 0 || b.writes && m.srv.waiters.count.Load() > 0 && b.supplies() || !b.writes && m.readsLong() {
+	if paused > 0 || b.writes && m.srv.blocking.BlockedPops() > 0 && b.supplies() || !b.writes && m.readsLong() {
 		m.leave(nil)
 		return
 	}
@@ -218,9 +220,9 @@ func (m *member) answered() {
 		if p := (*replica.PanicError)(nil); errors.As(err, &p) {
 			panic(p)
 		}
-		m.failBatch(errorText(err))
+		m.failBatch(resp.ErrorText(err))
 	} else if b.replies.Len() != len(b.cmds) {
-		m.failBatch(errorText(errFewReplies))
+		m.failBatch(resp.ErrorText(errFewReplies))
 	}
 	if b.replies.Cut && b.last < len(b.cmds) {
 		start := m.start
@@ -271,7 +273,7 @@ func (m *member) reply() {
 
 // supplies reports whether a command may add elements that a client waits for.
 func (b *batch) supplies() bool {
-	return slices.ContainsFunc(b.calls, func(cmd *command) bool { return addsElements[cmd.Group] })
+	return slices.ContainsFunc(b.calls, func(cmd *command) bool { return blocking.MayAddElements(cmd.Command) })
 }
 
 // readsLong reports whether the replies of a batch of reads may be large. On a node that does not

@@ -119,7 +119,7 @@ func (c *conn) cmdWatch(args [][]byte) {
 	}
 	var out engine.Replies
 	if err := c.srv.cfg.Store.Do(c.ctx, reads, &out); err != nil {
-		c.Fail(errorText(err))
+		c.Fail(resp.ErrorText(err))
 		return
 	}
 	for i, key := range args[1:] {
@@ -193,7 +193,7 @@ func (c *conn) cmdExec([][]byte) {
 	}
 	c.multi.reset()
 	if changed, err := c.changed(m.watched); err != nil {
-		c.Fail(errorText(err))
+		c.Fail(resp.ErrorText(err))
 		return
 	} else if changed {
 		c.NullArray()
@@ -245,8 +245,8 @@ func (c *conn) execMixed(m *multi, whole *engine.Command) {
 		c.awaitPauseOf([]engine.Command{*whole}, m.writes)
 		c.tracker.Begin(c.batch.tracked)
 		c.batch.tracked = c.batch.tracked[:0]
-		if err := c.srv.waiters.Do(c.ctx, []engine.Command{*whole}, &out); err != nil {
-			c.Fail(errorText(err))
+		if err := c.srv.runInStore(c.ctx, []engine.Command{*whole}, &out); err != nil {
+			c.Fail(resp.ErrorText(err))
 			return
 		}
 		elements, ok := resp.ArrayBody(out.Buf)

@@ -68,7 +68,7 @@ func (c *conn) json(v any) {
 // done replies with OK or the error.
 func (c *conn) done(err error) {
 	if err != nil {
-		c.Fail(errorText(err))
+		c.Fail(resp.ErrorText(err))
 		return
 	}
 	c.OK()

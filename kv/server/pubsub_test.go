@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net"
@@ -131,7 +132,7 @@ func TestSlowSubscriberIsDisconnected(t *testing.T) {
 func TestClientThatNeverReadsIsDisconnected(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, func(c *Config) { c.WriteTimeout = 100 * time.Millisecond })
-		if err := r.store.Do(t.Context(), []engine.Command{asCommand("SETRANGE big 4000000 x")}, &engine.Replies{}); err != nil {
+		if err := r.store.Do(t.Context(), []engine.Command{{Proto: 2, Args: bytes.Fields([]byte("SETRANGE big 4000000 x"))}}, &engine.Replies{}); err != nil {
 			t.Fatal(err)
 		}
 		// The replies are far more than a socket holds, and the commands are more than one batch.

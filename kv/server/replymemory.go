@@ -129,7 +129,7 @@ func (c *conn) readLarge() (took time.Duration) {
 			err = c.runCommands(b.cmds[i:i+1], &reply)
 		}
 		if err != nil {
-			reply.Buf = resp.AppendError(nil, errorText(err))
+			reply.Buf = resp.AppendError(nil, resp.ErrorText(err))
 		}
 		c.countUnread(len(reply.Buf))
 		if end != nil {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"pingd/kv/acl"
+	"pingd/kv/blocking"
 	"pingd/kv/engine"
 	"pingd/kv/engine/keyspace"
 	"pingd/kv/migrate"
@@ -86,8 +87,7 @@ type Server struct {
 	latency      latencyMonitor
 	pause        pause
 	scripts      longScripts
-	waiters      *Waiters
-	streams      streamReaders
+	blocking     *blocking.Manager
 	saves        *saves
 	replicas     goodReplicas
 	migrator     *migrate.Migrator
@@ -144,8 +144,7 @@ func New(cfg Config) (*Server, error) {
 	s.session = session.NewServer(cfg.Passwords, s.log, "standalone", s.role)
 	s.tracking = tracking.NewTable(s.trackingClient)
 	s.events = pubsub.NewEvents(s.hub)
-	s.waiters = NewWaiters(cfg.Store)
-	s.waiters.pause = &s.pause
+	s.blocking = blocking.NewManager(cfg.Store, func(ctx context.Context) { s.pause.wait(ctx, true) })
 	s.saves = newSaves()
 	s.migrator = migrate.New(migrate.Config{Store: cfg.Store, Dir: cfg.Dir, Logger: s.log, Dial: cfg.dialSource})
 	s.configure()
@@ -169,13 +168,12 @@ func New(cfg Config) (*Server, error) {
 func (s *Server) applied(events []engine.Event) {
 	s.tracking.Changed(events)
 	s.events.Add(events)
-	s.waiters.Changed(events)
+	s.blocking.KeysChanged(events)
 	for i := range events {
 		if !keyspace.IsOwn(events[i].Key) {
 			s.saves.changes.Add(1)
 		}
 	}
-	s.streams.changed(events)
 }
 
 // published delivers the messages of scripts. Every node runs the scripts, and so serves its
@@ -189,8 +187,7 @@ func (s *Server) published(messages []engine.Message) {
 // restored is called after a snapshot has replaced all data: the changed keys are unknown.
 func (s *Server) restored() {
 	s.tracking.Flush()
-	s.waiters.Restored()
-	s.streams.restored()
+	s.blocking.Restored()
 	s.hub.CutAll("keyspace events were lost: a snapshot replaced all data")
 }
 
@@ -254,7 +251,7 @@ func (s *Server) Run(ctx context.Context) error {
 		g.Go(func() error { l.run(); return nil })
 	}
 	g.Go(func() error { s.events.Run(late); return nil })
-	g.Go(func() error { s.waiters.Run(late); return nil })
+	g.Go(func() error { s.blocking.Run(late); return nil })
 	g.Go(func() error { s.followLeadership(runCtx); return nil })
 	g.Go(func() error { s.sample(runCtx); return nil })
 	g.Go(func() error { s.runSaves(runCtx); return nil })

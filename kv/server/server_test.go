@@ -17,6 +17,7 @@ import (
 	"pingd/integration/testkit"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
+	"pingd/kv/resp"
 )
 
 var _ Store = (*replica.Replica)(nil)
@@ -180,7 +181,7 @@ func TestStoreErrors(t *testing.T) {
 			errors.New("Capital is no code"):   "ERR Capital is no code",
 			errors.New("CODE\nhint: and more"): "ERR CODE\nhint: and more",
 		} {
-			if got := errorText(err); got != want {
+			if got := resp.ErrorText(err); got != want {
 				t.Errorf("%q becomes %q", err, got)
 			}
 		}

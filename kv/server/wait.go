@@ -127,68 +127,6 @@ func (c *conn) Unblock(fail bool) bool {
 	return c.endWait(nil)
 }
 
-// blockedClient is the Sleeper of one command. The connection's read deadline ends the wait in
-// all cases, so that a client that waits needs neither a timer nor a goroutine more.
-type blockedClient struct{ *conn }
-
-// errServed ends the wait of a command that has its reply.
-var errServed = errors.New("there is a reply")
-
-// Wake ends the wait of this command.
-func (b *blockedClient) Wake() {
-	b.waiting.Lock()
-	defer b.waiting.Unlock()
-	if b.waiting.client == b {
-		b.waiting.end(errServed)
-	}
-}
-
-// Number implements Sleeper.
-func (b *blockedClient) Number() int64 { return b.ID }
-
-// Sleep implements Sleeper.
-func (b *blockedClient) Sleep(limit time.Duration, over func() bool) (gone bool, err error) {
-	c := b.conn
-	if c.write() != nil { // earlier replies must not wait too
-		c.quit = true
-		return true, nil
-	}
-	c.tracker.End()
-	c.updateInfo()
-	changed := limit > 0 || c.limited // the setting timeout is for idle clients
-	c.limited = false
-	if changed {
-		var until time.Time
-		if limit > 0 {
-			until = time.Now().Add(limit)
-		}
-		c.setReadDeadline(until)
-	}
-	c.waiting.Lock()
-	c.waiting.client = b
-	c.waiting.end = func(cause error) {
-		err, changed = cause, true
-		c.waiting.client, c.waiting.end = nil, nil
-		c.nc.SetReadDeadline(longAgo) //nolint:errcheck // closed already
-	}
-	c.waiting.Unlock()
-	c.srv.stats.blocked.Add(1)
-	if !over() && !c.closing.Load() {
-		gone = socket.AwaitEnd(socket.BelowTLS(c.nc))
-	}
-	c.srv.stats.blocked.Add(-1)
-	c.waiting.Lock()
-	c.waiting.client, c.waiting.end = nil, nil
-	c.waiting.Unlock()
-	if changed {
-		c.setReadDeadline(time.Time{})
-	}
-	if c.quit = gone || c.closing.Load(); c.quit {
-		return true, nil
-	}
-	return false, err
-}
-
 // onDisconnect calls ended once the client has disconnected, for a command that waits and does
 // not read from the connection meanwhile. stop ends the check and waits for that.
 func (c *conn) onDisconnect(ended func()) (stop func()) {

@@ -101,7 +101,7 @@ var mutants = []mutant{
 		{"kv/engine/once.go", "c.Store.PutToken(token, due, c.Out[mark:])", "c.Store.PutToken(token, min(c.Now, due), c.Out[mark:])"},
 	}},
 	{"a waiting command whose answer was lost forgets its token", []edit{
-		{"kv/server/atleader.go", "	case unknown:\n		ws.askAgain(w)\n", "	case unknown:\n		w.once, w.ownToken = nil, false\n		ws.waitOn(w)\n		ws.goLater()\n"},
+		{"kv/blocking/follower.go", "		m.resolveUnknownOutcome(w)\n", "		w.pop.once, w.pop.token = nil, noToken\n		m.keepWaiting(w)\n		m.sendToLeaderLater()\n"},
 	}},
 	{"EXEC ignores watched keys", []edit{
 		{"kv/engine/execute.go", "c.Version(w.DB, w.Key) != w.Version {", "c.Version(w.DB, w.Key) < 0*w.Version {"},

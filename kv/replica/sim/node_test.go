@@ -13,10 +13,10 @@ import (
 
 	"pingd/integration/testkit"
 	"pingd/integration/testkit/simnet"
+	"pingd/kv/blocking"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
 	"pingd/kv/replica/fsm"
-	"pingd/kv/server"
 )
 
 // node is one machine. Its disk outlives its processes.
@@ -38,7 +38,7 @@ type process struct {
 	host     *simnet.Host
 	mount    *mount
 	r        *replica.Replica
-	waiters  *server.Waiters // clients that wait for elements
+	waiters  *blocking.Manager // clients that wait for elements
 	stop     context.CancelFunc
 	stopping bool          // an orderly stop has begun
 	gone     chan struct{} // closed when the process has no more effect outside
@@ -71,8 +71,8 @@ func (n *node) start() {
 		p.mount.Kill()
 		return
 	}
-	p.r, p.waiters = r, server.NewWaiters(r)
-	r.Engine().OnEvents(p.waiters.Changed)
+	p.r, p.waiters = r, blocking.NewManager(r, nil)
+	r.Engine().OnEvents(p.waiters.KeysChanged)
 	r.Engine().OnRestore(p.waiters.Restored)
 	ctx, stop := context.WithCancel(context.Background())
 	p.stop = stop
@@ -196,7 +196,7 @@ func (p *process) do(cmds []engine.Command, limit time.Duration) (replies []stri
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()
 		res := &result{}
-		res.err = p.waiters.Do(ctx, cmds, &res.out)
+		res.err = p.waiters.DoAndServe(ctx, cmds, &res.out)
 		ch <- res
 	})
 	select {

@@ -36,7 +36,7 @@ func (c *client) pop(p *process) {
 		ctx, cancel := context.WithTimeout(context.Background(), limit+5*time.Second)
 		defer cancel()
 		seconds := strconv.FormatFloat(limit.Seconds(), 'f', -1, 64)
-		got, _ := p.waiters.Pop(ctx, command("BLPOP", key, seconds), time.Now(), wait)
+		got, _ := p.waiters.Wait(ctx, command("BLPOP", key, seconds), time.Now(), wait)
 		reply <- string(got)
 	})
 	select {
@@ -62,13 +62,13 @@ type sleeper struct {
 	leaves <-chan time.Time
 }
 
-// Wake implements server.Sleeper.
+// Wake implements blocking.Client.
 func (s *sleeper) Wake() { s.wake <- struct{}{} }
 
-// Number implements server.Sleeper.
-func (s *sleeper) Number() int64 { return 0 }
+// ID implements blocking.Client.
+func (s *sleeper) ID() int64 { return 0 }
 
-// Sleep implements server.Sleeper.
+// Sleep implements blocking.Client.
 func (s *sleeper) Sleep(limit time.Duration, _ func() bool) (gone bool, err error) {
 	t := time.NewTimer(limit)
 	defer t.Stop()
