@@ -11,7 +11,7 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// argPositive reads argument i as a count that is not negative.
+// argNonNegative parses argument i as a count that must not be negative.
 func (c *Call) argPositive(i int) (int64, bool) {
 	n, ok := value.ParseInt(c.Args[i])
 	if !ok || n < 0 {
@@ -21,13 +21,13 @@ func (c *Call) argPositive(i int) (int64, bool) {
 	return n, true
 }
 
-// maxWork is how many elements a command may look at, or kilobytes of strings: every node stands
-// still meanwhile, for about half a second with a million.
+// maxWork is the most elements, or kilobytes of strings, that one command may process. Every node
+// is blocked meanwhile, for about half a second per million.
 const maxWork = 10_000_000
 
-// afford counts work, before it is done; it is not ok after replying that it is too much. Commands
-// use it whose work neither their arguments nor their replies bound. Like require, it must precede
-// the command's first change.
+// requireWork accounts for n units of work before they are done. If n exceeds maxWork, it replies
+// with an error and returns false. It is for commands whose work is bounded by neither their
+// arguments nor their reply. Like require, it must precede the command's first change.
 func (c *Call) afford(n int) bool {
 	if n < 0 || n > maxWork {
 		c.tooMuch()
@@ -38,13 +38,14 @@ func (c *Call) afford(n int) bool {
 	return true
 }
 
-// tooMuch replies that a command would take too long.
+// failTooMuchWork replies that the command would take too long.
 func (c *Call) tooMuch() {
 	c.Fail("ERR '" + c.Spec.Name + "' would hold up all other commands for seconds: do less at once")
 }
 
-// affordSets is afford for an operation on sets, of which absent ones are nil: a union takes all members, a
-// difference looks up those of the first set in the others, an intersection those of the smallest.
+// requireSetWork is requireWork for a union, difference or intersection. Absent sets are nil. A
+// union visits all members. A difference looks up each member of the first set in the other sets,
+// and an intersection does the same for the smallest set.
 func (c *Call) affordSets(sets []value.Value) bool {
 	sizes, weights := make([]int, len(sets)), make([]int, len(sets))
 	for i, set := range sets {
@@ -71,11 +72,11 @@ func (c *Call) affordSets(sets []value.Value) bool {
 	return true
 }
 
-// kilobytes is the work of reading or writing n bytes.
+// kilobytes returns the units of work for reading or writing n bytes.
 func kilobytes(n int) int { return n >> 10 }
 
-// argIndex reads argument 2 as a position among n elements, which may count from the end; -1 is
-// outside.
+// argIndex parses argument 2 as an index into n elements. A negative index counts from the end. The
+// result is -1 if the index is out of range.
 func (c *Call) argIndex(n int) (i int, ok bool) {
 	at, ok := c.ArgInt(2)
 	if at < 0 {
@@ -87,20 +88,20 @@ func (c *Call) argIndex(n int) (i int, ok bool) {
 	return int(at), ok
 }
 
-// argOptional reads the only further argument of a pop, its count: -1 without one. extra is the
-// error for more arguments.
-func (c *Call) argOptional(extra func()) (int64, bool) {
+// argPopCount parses the optional count of LPOP, RPOP or SPOP. It returns -1 if there is no count.
+// If there are too many arguments, it calls failExtra to reply.
+func (c *Call) argOptional(failExtra func()) (int64, bool) {
 	switch len(c.Args) {
 	case 2:
 		return -1, true
 	case 3:
 		return c.argPositive(2)
 	}
-	extra()
+	failExtra()
 	return 0, false
 }
 
-// argBounds reads arguments i and i+1, the first and the last position of a range.
+// argBounds parses arguments i and i+1 as the first and the last position of a range.
 func (c *Call) argBounds(i int) (start, stop int64, ok bool) {
 	if start, ok = c.ArgInt(i); ok {
 		stop, ok = c.ArgInt(i + 1)
@@ -108,15 +109,16 @@ func (c *Call) argBounds(i int) (start, stop int64, ok bool) {
 	return start, stop, ok
 }
 
-// argCount reads count [WITHVALUES] from argument 2 on, for a command that replies with random
-// elements: with is set if the word is there. The count may be negative.
+// argRandomCount parses "count [word]" from argument 2 on, for HRANDFIELD and similar commands.
+// word is WITHVALUES or WITHSCORES, and with reports whether it was given. The count may be
+// negative.
 func (c *Call) argCount(word string) (n int64, with, ok bool) {
 	n, ok = c.ArgInt(2)
 	switch {
 	case !ok:
 	case n == math.MinInt64:
 		c.Fail("ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807")
-	case len(c.Args) > 4 || len(c.Args) == 4 && !isWord(c.Args[3], word):
+	case len(c.Args) > 4 || (len(c.Args) == 4 && !isWord(c.Args[3], word)):
 		c.Fail(msgSyntax)
 	case len(c.Args) == 4 && (n > math.MaxInt64/2 || n < -(math.MaxInt64/2)):
 		c.Fail("ERR value is out of range")
@@ -126,7 +128,7 @@ func (c *Call) argCount(word string) (n int64, with, ok bool) {
 	return 0, false, false
 }
 
-// argTimeout checks the timeout of a blocking command in argument i. The engine itself never
+// argTimeout validates the timeout of a blocking command in argument i. The engine itself never
 // waits.
 func (c *Call) argTimeout(i int) bool {
 	_, errText := ParseTimeout(c.Args[i])
@@ -136,7 +138,7 @@ func (c *Call) argTimeout(i int) bool {
 	return errText == ""
 }
 
-// maxTimeout is what longer timeouts of blocking commands become.
+// maxTimeout caps the timeout of a blocking command.
 const maxTimeout = 100 * 365 * 24 * time.Hour
 
 // ParseTimeout parses the timeout of a blocking command, in seconds. It rounds up to
@@ -167,9 +169,8 @@ func parseMilliseconds(arg []byte) (limit time.Duration, errText string) {
 	return time.Duration(min(n, maxTimeout.Milliseconds())) * time.Millisecond, ""
 }
 
-// argRange converts the first and last position of a range in n elements, which may count
-// from the end, to half-open positions: from up to, but not including, to. They are equal if
-// the range is empty.
+// clampRange converts an inclusive range over n elements to the half-open range [from, to).
+// Negative positions count from the end. from equals to if the range is empty.
 func argRange(start, stop int64, n int) (from, to int) {
 	length := int64(n)
 	if start < 0 {
@@ -185,7 +186,7 @@ func argRange(start, stop int64, n int) (from, to int) {
 	return int(start), int(stop) + 1
 }
 
-// flag replies with 1 or 0.
+// replyBool replies with 1 or 0.
 func (c *Call) flag(v bool) {
 	if v {
 		c.Int(1)
@@ -194,10 +195,11 @@ func (c *Call) flag(v bool) {
 	}
 }
 
-// scanElements is HSCAN, SSCAN and ZSCAN key cursor [MATCH pattern] [COUNT n]. The cursor is a
-// position in the order of the names' hashes, so it is valid on every node; small values are
-// returned whole. step calls emit with the elements from the cursor on, of which emit appends
-// those that match: their name, and what add appends.
+// scanElements implements HSCAN, SSCAN and ZSCAN key cursor [MATCH pattern] [COUNT n]. The cursor
+// is a position in the order of the names' hashes, so it is valid on every node.
+//
+// step must call emit for each element from the cursor on. If the name matches the pattern, emit
+// replies with it and then calls add, if not nil, to reply with the element's value or score.
 func scanElements[V value.Value](c *Call, step func(v V, cursor uint64, count int, emit func(name []byte, add func())) (next uint64)) {
 	cursor, ok := c.ArgCursor(2)
 	if !ok {
@@ -219,7 +221,8 @@ func scanElements[V value.Value](c *Call, step func(v V, cursor uint64, count in
 				return
 			}
 			c.Bulk(name)
-			if n++; add != nil && !o.NoValues {
+			n++
+			if add != nil && !o.NoValues {
 				add()
 				n++
 			}
@@ -233,8 +236,9 @@ func scanElements[V value.Value](c *Call, step func(v V, cursor uint64, count in
 	c.Out = append(c.Out, elements...)
 }
 
-// sample returns k different ones of n elements, all in their order if k is n. all returns every
-// element, one a random one, and id tells them apart.
+// sampleDistinct returns k distinct random elements out of n. If k is n, it returns all elements in
+// order. all lists the elements, one picks a random element, and id returns a key that identifies
+// an element.
 func sample[T any, K int | string](c *Call, n, k int, all func() []T, one func() T, id func(T) K) []T {
 	if k > n/3 {
 		list := all()
@@ -257,11 +261,12 @@ func sample[T any, K int | string](c *Call, n, k int, all func() []T, one func()
 	return list
 }
 
-// repeatMax is the largest reply with elements that may repeat, in bytes: with a large count Redis
-// runs out of memory.
+// maxRepeatedReply limits, in bytes, a reply whose random elements may repeat. Redis has no such
+// limit, and runs out of memory with a large count.
 const repeatMax = 64 << 20
 
-// repeat calls add n times, which appends an element to the reply that begins at start.
+// replyRepeated calls add n times. Each call must append an element to the reply that begins at
+// offset start. A reply that exceeds maxRepeatedReply is replaced by an error.
 func (c *Call) repeat(start int, n int64, add func()) {
 	for range n {
 		c.work++
@@ -278,8 +283,8 @@ func (c *Call) repeat(start int, n int64, add func()) {
 	}
 }
 
-// storeResult replaces whatever a key held by the result of an operation, and replies with
-// its length. An empty result removes the key.
+// storeResult stores the result of an operation in key, replacing any value, and replies with its
+// length. An empty result removes the key.
 func storeResult(c *Call, key []byte, result value.Value, event string) {
 	n := result.Elements()
 	if n > 0 {

@@ -6,7 +6,7 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// overflow is what an addition does if its result does not fit.
+// overflowMode says what BITFIELD does with a result that does not fit in its field.
 type overflow uint8
 
 const (
@@ -15,17 +15,26 @@ const (
 	fail
 )
 
-// fieldOp is one operation of BITFIELD on an integer.
+// bitfieldOpKind is a subcommand of BITFIELD.
+type bitfieldOpKind uint8
+
+const (
+	bitfieldGet bitfieldOpKind = iota
+	bitfieldSet
+	bitfieldIncrBy
+)
+
+// bitfieldOp is one operation of BITFIELD on an integer within a string.
 type fieldOp struct {
-	kind     byte // 'g', 's' or 'i': GET, SET, INCRBY
+	kind     bitfieldOpKind
 	signed   bool
-	width    int64
-	at       int64
+	width    int64 // in bits
+	at       int64 // offset of the first bit
 	operand  int64
 	overflow overflow
 }
 
-// cmdBitField is BITFIELD key [GET encoding offset | [OVERFLOW WRAP|SAT|FAIL] SET encoding
+// cmdBitField implements BITFIELD key [GET encoding offset | [OVERFLOW WRAP|SAT|FAIL] SET encoding
 // offset value | INCRBY encoding offset increment ...].
 func cmdBitField(c *Call, readOnly bool) {
 	ops, writes, ok := parseFieldOps(c, readOnly)
@@ -45,14 +54,14 @@ func cmdBitField(c *Call, readOnly bool) {
 	}
 	var written []byteRange
 	for i := range ops {
-		if op := &ops[i]; op.kind != 'g' {
+		if op := &ops[i]; op.kind != bitfieldGet {
 			written = append(written, byteRange{int(op.at / 8), int((op.at + op.width + 7) / 8)})
 		}
 	}
 	editString(c, c.Get(c.Args[1]), c.Args[1], "setbit", func(b []byte) {
 		for i := range ops {
 			old := ops[i].get(b)
-			if ops[i].kind == 'g' {
+			if ops[i].kind == bitfieldGet {
 				c.Int(old)
 				continue
 			}
@@ -62,7 +71,7 @@ func cmdBitField(c *Call, readOnly bool) {
 				continue
 			}
 			ops[i].set(b, result)
-			if ops[i].kind == 's' {
+			if ops[i].kind == bitfieldSet {
 				result = old
 			}
 			c.Int(result)
@@ -70,28 +79,28 @@ func cmdBitField(c *Call, readOnly bool) {
 	}, written...)
 }
 
-// parseFieldOps reads the operations. writes is the number of bits that the string needs for
-// them, 0 if they only read.
+// parseBitfieldOps parses the operations of BITFIELD. writes is the length in bits that the string
+// needs for the writing operations, or 0 if there are none.
 func parseFieldOps(c *Call, readOnly bool) (ops []fieldOp, writes int64, ok bool) {
-	on := wrap
+	mode := wrap
 	for i := 2; i < len(c.Args); {
 		left, arg := len(c.Args)-i-1, c.Args[i]
-		op := fieldOp{overflow: on}
+		op := fieldOp{overflow: mode}
 		switch {
 		case isWord(arg, "GET") && left >= 2:
-			op.kind = 'g'
+			op.kind = bitfieldGet
 		case isWord(arg, "SET") && left >= 3:
-			op.kind = 's'
+			op.kind = bitfieldSet
 		case isWord(arg, "INCRBY") && left >= 3:
-			op.kind = 'i'
+			op.kind = bitfieldIncrBy
 		case isWord(arg, "OVERFLOW") && left >= 1:
-			switch mode := c.Args[i+1]; {
-			case isWord(mode, "WRAP"):
-				on = wrap
-			case isWord(mode, "SAT"):
-				on = saturate
-			case isWord(mode, "FAIL"):
-				on = fail
+			switch word := c.Args[i+1]; {
+			case isWord(word, "WRAP"):
+				mode = wrap
+			case isWord(word, "SAT"):
+				mode = saturate
+			case isWord(word, "FAIL"):
+				mode = fail
 			default:
 				c.Fail("ERR Invalid OVERFLOW type specified")
 				return nil, 0, false
@@ -110,7 +119,7 @@ func parseFieldOps(c *Call, readOnly bool) (ops []fieldOp, writes int64, ok bool
 			return nil, 0, false
 		}
 		i += 3
-		if op.kind != 'g' {
+		if op.kind != bitfieldGet {
 			writes = max(writes, op.at+op.width)
 			if op.operand, ok = c.ArgInt(i); !ok {
 				return nil, 0, false
@@ -126,18 +135,18 @@ func parseFieldOps(c *Call, readOnly bool) (ops []fieldOp, writes int64, ok bool
 	return ops, writes, true
 }
 
-// encoding reads a type such as i16 or u8.
+// parseEncoding parses a type such as i16 or u8.
 func (op *fieldOp) encoding(b []byte) bool {
-	if len(b) < 2 || b[0] != 'i' && b[0] != 'u' {
+	if len(b) < 2 || (b[0] != 'i' && b[0] != 'u') {
 		return false
 	}
 	op.signed = b[0] == 'i'
 	n, ok := value.ParseInt(b[1:])
 	op.width = n
-	return ok && n >= 1 && (n <= 63 || n == 64 && op.signed)
+	return ok && n >= 1 && (n <= 63 || (n == 64 && op.signed))
 }
 
-// get reads the integer. Bits beyond the end are 0.
+// get reads the integer from b. Bits beyond the end of b are 0.
 func (op *fieldOp) get(b []byte) int64 {
 	n := uint64(0)
 	for i := range op.width {
@@ -160,7 +169,7 @@ func (op *fieldOp) set(b []byte, n int64) {
 	}
 }
 
-// limits returns the least and the largest integer of the encoding.
+// limits returns the smallest and the largest integer that the field can hold.
 func (op *fieldOp) limits() (least, most int64) {
 	if op.signed {
 		return math.MinInt64 >> (64 - op.width), math.MaxInt64 >> (64 - op.width)
@@ -168,18 +177,19 @@ func (op *fieldOp) limits() (least, most int64) {
 	return 0, int64(1)<<op.width - 1
 }
 
-// result returns the new integer of SET or INCRBY; false if it overflows with OVERFLOW FAIL.
+// result returns the integer that SET or INCRBY stores. fits is false if it overflows under
+// OVERFLOW FAIL.
 func (op *fieldOp) result(old int64) (n int64, fits bool) {
 	least, most := op.limits()
 	n = op.operand
 	above, below := n > most, n < least
-	if !op.signed && n < 0 { // a large unsigned number for Redis
+	if !op.signed && n < 0 { // Redis reads it as a large unsigned number
 		above, below = true, false
 	}
-	if op.kind == 'i' {
+	if op.kind == bitfieldIncrBy {
 		n = old + op.operand // modulo 2^64
 		above = op.operand > 0 && old > most-op.operand
-		below = op.operand < 0 && (old < least-op.operand || op.operand == math.MinInt64 && !op.signed)
+		below = op.operand < 0 && (old < least-op.operand || (op.operand == math.MinInt64 && !op.signed))
 	}
 	if !above && !below {
 		return n, true
@@ -193,7 +203,7 @@ func (op *fieldOp) result(old int64) (n int64, fits bool) {
 	case fail:
 		return 0, false
 	}
-	if op.signed { // the lowest bits
+	if op.signed { // wrap around: keep the lowest bits
 		return n << (64 - op.width) >> (64 - op.width), true
 	}
 	return int64(uint64(n) & uint64(most)), true

@@ -18,7 +18,7 @@ var bitmapCommands = functions{
 	"setbit":      cmdSetBit,
 }
 
-// argBit reads an argument as the number of a bit. If width is not 0, #n is the first bit of
+// argBitOffset parses a bit offset. If width is not 0, it also accepts #n, which is the offset of
 // the n-th field of that width.
 func argBit(c *Call, arg []byte, width int64) (int64, bool) {
 	factor := int64(1)
@@ -33,14 +33,14 @@ func argBit(c *Call, arg []byte, width int64) (int64, bool) {
 	return n * factor, true
 }
 
-// bytesOf returns the bytes of a string key for reading, nil if it is absent.
+// viewBytes returns the bytes of a string key for reading, or nil if the key is absent.
 func bytesOf(c *Call, key []byte) (b []byte, ok bool) {
 	ent, ok := c.GetString(key)
 	if ent == nil {
 		return nil, ok
 	}
 	if b = value.Bytes(ent.Val, make([]byte, 0, 20)); b == nil {
-		b = []byte{} // an empty string is not an absent one
+		b = []byte{} // nil would mean that the key is absent
 	}
 	return b, true
 }
@@ -86,8 +86,8 @@ func cmdSetBit(c *Call) {
 	c.Int(old)
 }
 
-// bitRange reads [start [end [BYTE|BIT]]] from argument i on and returns the bits as
-// half-open positions, which are equal if the range is empty.
+// argBitRange parses [start [end [BYTE|BIT]]] from argument i on. It returns the bit range [from,
+// to) within b; from equals to if the range is empty.
 func bitRange(c *Call, i int, b []byte) (from, to int64, ok bool) {
 	size, unit := int64(len(b))*8, int64(8)
 	if i >= len(c.Args) {
@@ -104,7 +104,7 @@ func bitRange(c *Call, i int, b []byte) (from, to int64, ok bool) {
 		}
 	}
 	if c.Spec.Name == "bitcount" && start < 0 && stop < 0 && start > stop {
-		return 0, 0, true // in any unit
+		return 0, 0, true // empty in either unit
 	}
 	if i+2 < len(c.Args) {
 		switch {
@@ -120,9 +120,10 @@ func bitRange(c *Call, i int, b []byte) (from, to int64, ok bool) {
 		start = max(start+size, 0)
 	}
 	if stop < 0 {
-		stop = max(stop+size, 0) // unlike in a list, a position before the first is the first
+		stop = max(stop+size, 0) // unlike in LRANGE, a stop before the start is clamped to 0
 	}
-	if stop = min(stop, size-1); start > stop {
+	stop = min(stop, size-1)
+	if start > stop {
 		return 0, 0, true
 	}
 	return start * unit, (stop + 1) * unit, true
@@ -166,7 +167,7 @@ func countBits(b []byte, from, to int64) int64 {
 	return n
 }
 
-// cmdBitPos is BITPOS key bit [start [end [BYTE|BIT]]].
+// cmdBitPos implements BITPOS key bit [start [end [BYTE|BIT]]].
 func cmdBitPos(c *Call) {
 	bit, ok := c.ArgInt(2)
 	if !ok {
@@ -194,11 +195,12 @@ func cmdBitPos(c *Call) {
 	}
 	at := findBit(b, from, to, bit)
 	if at < 0 && bit == 0 && from < to && len(c.Args) < 5 {
-		at = int64(len(b)) * 8 // without an end, zeros follow the string
+		at = int64(len(b)) * 8 // without an explicit end, the string counts as padded with zeros
 	}
 	c.Int(at)
 }
 
+// findBit returns the offset of the first bit in [from, to) that equals bit, or -1.
 func findBit(b []byte, from, to, bit int64) int64 {
 	skip := ^uint64(0) * uint64(1-bit) // eight bytes that have only the other bit
 	for from < to {
@@ -216,9 +218,9 @@ func findBit(b []byte, from, to, bit int64) int64 {
 
 // bitOperation is an operation of BITOP.
 type bitOperation struct {
-	join  func(a, b uint64) uint64        // of all sources, or of those behind the first
-	first func(first, rest uint64) uint64 // joins the first one with the others, unless nil
-	new   bool                            // of Redis 8.2
+	join  func(a, b uint64) uint64        // folds all sources or, if first is set, all but the first
+	first func(first, rest uint64) uint64 // if not nil, combines the first source with the folded rest
+	new   bool                            // introduced by Redis 8.2
 }
 
 func bitOr(a, b uint64) uint64 { return a | b }
@@ -231,15 +233,15 @@ var bitOperations = map[string]bitOperation{
 	"diff":  {join: bitOr, first: func(first, rest uint64) uint64 { return first &^ rest }, new: true},
 	"diff1": {join: bitOr, first: func(first, rest uint64) uint64 { return rest &^ first }, new: true},
 	"andor": {join: bitOr, first: func(first, rest uint64) uint64 { return first & rest }, new: true},
-	"one":   {new: true}, // the bits that one source alone has
+	"one":   {new: true}, // the bits that are set in exactly one source
 }
 
-// cmdBitOp is BITOP AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE destination key [key ...].
+// cmdBitOp implements BITOP AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE destination key [key ...].
 func cmdBitOp(c *Call) {
 	name := string(lowerBytes(c.Args[1]))
 	op, known := bitOperations[name]
 	switch {
-	case !known || op.new && c.Level < redis8Level:
+	case !known || (op.new && c.Level < redis8Level):
 		c.Fail(msgSyntax)
 		return
 	case name == "not" && len(c.Args) != 4:
@@ -249,7 +251,8 @@ func cmdBitOp(c *Call) {
 		c.Fail("ERR BITOP " + strings.ToUpper(name) + " must be called with at least two source keys.")
 		return
 	}
-	sources, size, total := make([][]byte, 0, len(c.Args)-3), 0, 0
+	sources := make([][]byte, 0, len(c.Args)-3)
+	size, total := 0, 0
 	for _, key := range c.Args[3:] {
 		b, ok := bytesOf(c, key)
 		if !ok {
@@ -278,7 +281,7 @@ func cmdBitOp(c *Call) {
 	c.Int(int64(size))
 }
 
-// apply returns the result, which has the size of the longest source.
+// apply computes the operation. size is the length of the longest source and of the result.
 func (op *bitOperation) apply(name string, sources [][]byte, size int) []byte {
 	result, rest := make([]byte, size), sources[1:]
 	if op.first != nil {
@@ -310,7 +313,8 @@ func (op *bitOperation) apply(name string, sources [][]byte, size int) []byte {
 	return result
 }
 
-// joinBytes joins each byte of b with that of other, which has zeros behind its end.
+// combineBytes sets each byte of b to the result of join for that byte and the corresponding byte
+// of other. If other is shorter, it is padded with zeros.
 func joinBytes(b, other []byte, join func(a, b uint64) uint64) {
 	i := 0
 	for ; i+8 <= min(len(b), len(other)); i += 8 {

@@ -8,14 +8,14 @@ import (
 	"pingd/kv/lua"
 )
 
-// BudgetLevel is the level of the log from which on every entry has a Budget.
+// BudgetLevel is the first log format version in which every entry has a Budget.
 const BudgetLevel = 6
 
 // DefaultSteps is the work that one command, script or transaction may do unless the operator
 // sets another budget: a few seconds of CPU.
 const DefaultSteps = 120_000_000
 
-// MinSteps and MaxSteps are the range of budgets that the operator may set. With less, ordinary
+// MinSteps and MaxSteps bound the budgets that the operator may set. Below MinSteps, ordinary
 // commands would fail.
 const (
 	MinSteps = 1_000_000
@@ -40,10 +40,10 @@ const (
 //
 // The zero value is no budget: the rules of entries below BudgetLevel apply.
 type Budget struct {
-	Steps int64 // of work, in the unit of lua.Cost
-	Bytes int64 // that may be allocated, replies included
+	Steps int64 // work, in the unit of lua.Cost
+	Bytes int64 // memory that may be allocated, including replies
 
-	MaxMemory int64 // the leader's limit for the data; 0: none
+	MaxMemory int64 // the leader's limit for the data, or 0 for none
 	Used      int64 // the size of the leader's data before the entry
 }
 
@@ -54,7 +54,7 @@ const (
 )
 
 // minOvershoot is how far a script or transaction may always take the data beyond MaxMemory. As in
-// Redis, one that has begun to write is not refused at the limit itself.
+// Redis, a script that has begun to write is not refused at the limit itself.
 const minOvershoot = 16 << 20
 
 // room returns by how much the data may grow before it is over its limit.
@@ -62,15 +62,15 @@ func (b *Budget) room() int64 { return max(b.MaxMemory-b.Used, 0) }
 
 // entryMeter counts what the commands of one log entry have used.
 type entryMeter struct {
-	started      bool
+	started      bool // weight has been set
 	steps, bytes int64
-	peak         int64 // the most bytes that one command has used, temporary ones included
-	weight       int64 // of the data before the entry
+	peak         int64 // the most bytes that one command has used, including temporary bytes
+	weight       int64 // the weight of the store before the entry
 	full         bool  // the remaining commands are postponed
 
-	// compiled has the scripts and libraries whose compilation was charged. Whether a replica
-	// really compiles one depends on its cache, so the charge follows this model of a cache that
-	// is empty when the entry begins.
+	// compiled holds the scripts and libraries whose compilation was charged. Whether a replica
+	// really compiles a script depends on its own cache, which must not affect the cost. So the
+	// charge follows this model of a cache, which is empty when the entry begins.
 	compiled     map[any]struct{}
 	compiledText int
 
@@ -82,11 +82,13 @@ func (e *entryMeter) reset() {
 	*e = entryMeter{compiled: e.compiled, progress: e.progress}
 }
 
-// longScriptSteps is after how many steps a script counts as long: some tenths of a second.
+// longScriptSteps is the number of steps after which a script counts as long. They take a few
+// tenths of a second.
 const longScriptSteps = 10_000_000
 
-// ScriptProgress returns a counter that keeps growing while a long script of the log runs. Such a
-// script has a budget and will end, so its client may wait for it. It does not wait for Apply.
+// ScriptProgress returns a counter that keeps growing while Apply runs a long script. Such a script
+// has a budget and will finish, so its client may keep waiting. ScriptProgress does not wait for
+// Apply.
 func (e *Engine) ScriptProgress() uint64 { return e.progress.Load() }
 
 func (e *entryMeter) forgetCompiled() {
@@ -103,21 +105,21 @@ type meter struct {
 
 	steps, bytes int64
 	temporary    int64  // bytes that are garbage once the innermost command ends
-	allocated    int64  // keyspace.Store.Allocated, as far as bytes includes it
+	allocated    int64  // the value of keyspace.Store.Allocated that bytes already includes
 	exceeded     string // the error reply, once the budget is exceeded
 
 	readTurn readTurn
 }
 
-// on reports whether there is a budget.
+// hasBudget reports whether there is a budget.
 func (m *meter) on() bool { return m.Steps > 0 }
 
-// left returns the part of the budget that is not used yet.
+// remaining returns the part of the budget that is not used yet.
 func (m *meter) left() lua.Cost {
 	return lua.Cost{Steps: int(max(m.Steps-m.steps, 1)), Bytes: int(max(m.Bytes-m.bytes-m.temporary, 0))}
 }
 
-// Error replies of commands that exceed the budget.
+// These are the error replies of commands that exceed the budget.
 const (
 	msgSteps       = "ERR command exceeds the limit of steps: do less at once, or raise --store-budget-steps. Nothing was changed"
 	msgScriptSteps = "ERR script exceeds the limit of steps: do less in one script, or raise --store-budget-steps. Nothing was changed"
@@ -135,11 +137,12 @@ func (c *Call) abort(text string) {
 	panic(budgetExceeded{})
 }
 
-// charge counts work that the data or the arguments bound. It never ends the command, so it may
-// follow a change. A script or transaction that it takes over the budget ends after the command.
+// charge counts work that is bounded by the data or the arguments. It never aborts the command, so
+// it may follow a change. If it takes a script or transaction over the budget, that is aborted
+// after the current command.
 func (c *Call) charge(steps int) { c.meter.steps += int64(steps) }
 
-// require counts work and temporary memory before they are spent, and ends the command if they
+// require counts work and temporary memory before they are spent, and aborts the command if they
 // exceed the budget. It must precede the command's first change.
 func (c *Call) require(steps, bytes int) {
 	m := &c.meter
@@ -151,7 +154,7 @@ func (c *Call) require(steps, bytes int) {
 	c.checkBudget()
 }
 
-// checkBudget ends the command if it has exceeded the budget.
+// checkBudget aborts the command if it has exceeded the budget.
 func (c *Call) checkBudget() {
 	c.settleCost()
 	m := &c.meter
@@ -168,7 +171,8 @@ func (c *Call) checkBudget() {
 	m.readTurn.takeIfLarge(bytes)
 }
 
-// settleCost adds to the meter what is counted elsewhere: Call.work, and allocations of the store.
+// settleCost adds the costs that are counted elsewhere to the meter: Call.work and the allocations
+// of the store.
 func (c *Call) settleCost() {
 	m := &c.meter
 	allocated := c.Store.Allocated() - m.allocated
@@ -181,8 +185,8 @@ func (c *Call) settleCost() {
 // growth returns by how much the data has grown since the entry began.
 func (c *Call) growth() int64 { return c.Store.Weight() - c.meter.entry.weight }
 
-// checkOvershoot ends a script or transaction that has taken the data far beyond its limit, before
-// a command that may need more memory.
+// checkOvershoot aborts a script or transaction that has taken the data far beyond its limit. It
+// runs before each command that may need more memory.
 func (c *Call) checkOvershoot() {
 	if m := &c.meter; m.MaxMemory > 0 && c.growth() > m.room()+max(m.MaxMemory, minOvershoot) {
 		c.abort(OutOfMemory)
@@ -204,13 +208,14 @@ func (c *Call) beginAtomic() {
 	}
 }
 
-// outputMark is how much a Call had reported when a savepoint began.
+// outputMark records how many events, messages and expirations a Call had produced when a savepoint
+// began.
 type outputMark struct {
 	events, messages       int
 	expired, expiredFields int64
 }
 
-// rollback takes back all changes since beginAtomic, with their events and messages.
+// rollback undoes all changes since beginAtomic, and drops their events and messages.
 func (c *Call) rollback() {
 	c.Store.Rollback()
 	c.expired, c.expiredFields = c.before.expired, c.before.expiredFields
@@ -226,14 +231,17 @@ func (c *Call) rollback() {
 // copied for the client or for another node.
 const replyCopies = 3
 
-// serveWithBudget is serve for a call that has a budget.
+// serveWithBudget is like serve for a call that has a budget. It commits or rolls back the
+// savepoint, if the command created one. A postponed command gets an empty reply.
 func (c *Call) serveWithBudget(cmd *Command, out *Replies, limit int) {
 	m, start := &c.meter, len(c.Out)
 	if m.entry.full {
 		out.End()
 		return
 	}
-	m.steps, m.bytes, m.temporary, m.allocated, m.exceeded = 0, 0, 0, c.Store.Allocated(), ""
+	m.steps, m.bytes, m.temporary = 0, 0, 0
+	m.allocated = c.Store.Allocated()
+	m.exceeded = ""
 	budgetLimitsReply := m.Bytes/replyCopies < int64(limit-start)
 	if budgetLimitsReply {
 		limit = start + int(m.Bytes/replyCopies)
@@ -270,7 +278,8 @@ func (c *Call) serveWithBudget(cmd *Command, out *Replies, limit int) {
 	}
 }
 
-// runUntilExceeded is run, but returns when the budget is exceeded.
+// runUntilExceeded is like run, but recovers from the panic of abort and resets the state of the
+// commands that the panic unwound.
 func (c *Call) runUntilExceeded(cmd *Command) {
 	defer func() {
 		if c.meter.exceeded == "" {
@@ -279,12 +288,16 @@ func (c *Call) runUntilExceeded(cmd *Command) {
 		if p := recover(); p != nil && p != (budgetExceeded{}) {
 			panic(p)
 		}
-		c.nesting, c.inScript, c.inTransaction, c.once, c.follows, c.full = 0, false, false, false, false, false
+		c.nesting = 0
+		c.inScript, c.inTransaction = false, false
+		c.once = false
+		c.follows = false
+		c.full = false
 	}()
 	c.run(cmd)
 }
 
-// replaceReply replaces the reply that begins at start by the error of the exceeded budget.
+// replaceReply replaces the reply that begins at start with the error for the exceeded budget.
 func (c *Call) replaceReply(cmd *Command, start int) {
 	c.Out, c.Proto = c.Out[:start], cmd.Proto
 	c.Begin(0)
@@ -301,8 +314,8 @@ func (c *Call) chargeReply(n int) {
 	c.meter.bytes += int64(n) * replyCopies
 }
 
-// checkPartialReply is checkBudget for a transaction whose reply begins at start and is not
-// counted yet.
+// checkPartialReply is like checkBudget, but also counts the unfinished reply of a transaction,
+// which begins at start.
 func (c *Call) checkPartialReply(start int) {
 	if c.TooLarge() {
 		c.abort(msgMemory)
@@ -321,11 +334,11 @@ func (c *Call) addToEntry() {
 	e.full = e.full || m.exceeded != "" ||
 		e.steps >= m.Steps/entryStepsDivisor ||
 		e.bytes >= m.Bytes/entryBytesDivisor ||
-		m.MaxMemory > 0 && e.bytes > m.room() && c.growth() > m.room()
+		(m.MaxMemory > 0 && e.bytes > m.room() && c.growth() > m.room())
 }
 
-// chargeCompilation charges for compiling a script or library, unless the entry has done so.
-// It reports whether it charged.
+// chargeCompilation charges for compiling a script or library, unless that was already charged in
+// this log entry. It reports whether it charged.
 func (c *Call) chargeCompilation(program any, size int) bool {
 	e := c.meter.entry
 	if !c.meter.on() {

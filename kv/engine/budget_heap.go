@@ -5,13 +5,13 @@ import (
 	"sync"
 )
 
-// A budget limits one command. The code here keeps several commands from adding up in the heap of
-// this node. None of it affects the result of a command.
+// A budget limits one command. This file keeps the memory of several commands from adding up in the
+// heap of this node. Nothing here affects the result of a command.
 
-// largeRead is the memory from which a read waits until no other large read runs.
+// largeRead is the number of bytes at which a read must wait until no other large read is running.
 const largeRead = 4 << 20
 
-// readTurn lets one large read run at a time. Reads run side by side, and each may use a complete
+// readTurn lets one large read run at a time. Reads run concurrently, and each may use a complete
 // budget. Apply needs no turn, because it excludes all reads.
 type readTurn struct {
 	turn *sync.Mutex // nil for Apply
@@ -33,11 +33,13 @@ func (t *readTurn) release() {
 	}
 }
 
-// collectDivisor is the fraction of the capacity from which the garbage of a call is collected at once.
+// Garbage is collected immediately after a call that allocated more than 1/collectDivisor of the
+// node's capacity.
 const collectDivisor = 16
 
-// collectAfter collects garbage if a call has allocated much. Go's collector runs in the background
-// and does not hold up a large allocation, so the next command could allocate its budget on top.
+// collectAfter runs the garbage collector if a call has allocated a lot. Go's collector runs in the
+// background and does not delay a large allocation, so otherwise the next command could allocate
+// its own budget on top of the garbage.
 func (e *Engine) collectAfter(allocated int64) {
 	if capacity := e.memory.capacity.Load(); capacity > 0 && allocated > capacity/collectDivisor {
 		runtime.GC()

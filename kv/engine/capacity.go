@@ -5,29 +5,31 @@ import (
 	"math"
 )
 
-// The limit for the data and the budget of a log entry follow from the memory of the nodes, unless
-// the operator sets them in Limit.
+// The limit for the data and the budget of a log entry are derived from the memory of the nodes,
+// unless the operator sets them in Limit.
 const (
 	// processBytes is the memory of a node without data: code, buffers and queues.
 	processBytes = 64 << 20
 	// dataPercent is the share of the remaining memory that the data may take. The rest is for
 	// garbage, for changes during a snapshot, and for the budget.
 	dataPercent = 60
-	// freeDivisor leaves room for what a budget does not count: the garbage of a command, and the
-	// former copy of a growing buffer.
+	// The budget is 1/freeDivisor of the free memory. That leaves room for memory that a budget
+	// does not count: the garbage of a command, and the previous copy of a growing buffer.
 	freeDivisor = 3
-	// ampleBytes is the largest budget that is derived, unless the data is larger. It keeps a script
-	// that has run wild from filling a large machine before it ends.
+	// ampleBytes is the largest derived budget, unless the data is larger. It keeps a runaway
+	// script from filling a large machine before it is aborted.
 	ampleBytes = 2 << 30
 	// minDerived is the smallest limit or budget that is derived.
 	minDerived = 16 << 20
-	// minBudgetBytes is the smallest budget, whatever is set: pingd's own scripts must run.
+	// minBudgetBytes is the smallest budget, regardless of the settings, because pingd's own
+	// scripts must be able to run.
 	minBudgetBytes = 1 << 20
-	// noLimitBytes is more than any machine has, and small enough to add to.
+	// noLimitBytes is more than any machine has, but small enough that adding to it cannot
+	// overflow.
 	noLimitBytes = math.MaxInt64 / 4
 )
 
-// derivedLimit returns the limit for the data of a node with the given capacity; 0: none.
+// derivedLimit returns the limit for the data of a node with the given capacity, or 0 for none.
 func derivedLimit(capacity int64) int64 {
 	if capacity == 0 {
 		return 0
@@ -44,8 +46,8 @@ func derivedBytes(capacity, used int64) int64 {
 	return max(min(free/freeDivisor, max(used, ampleBytes)), minDerived)
 }
 
-// SetCapacity sets how many bytes the process of the smallest node may use; 0: not known. It does
-// not wait for Apply.
+// SetCapacity sets how many bytes the process of the smallest node may use, or 0 if that is
+// unknown. It does not wait for Apply.
 func (e *Engine) SetCapacity(bytes int64) {
 	m := &e.memory
 	m.mu.Lock()
@@ -68,8 +70,8 @@ func (e *Engine) Budget() Budget {
 	return b
 }
 
-// readBudget returns the budget of each read. An engine that got neither a limit nor a capacity
-// serves no clients, and its reads have none.
+// readBudget returns the budget of each read. An engine with neither a limit nor a capacity serves
+// no clients, and its reads have no budget.
 func (e *Engine) readBudget() Budget {
 	if e.memory.limit.Load() == nil {
 		return Budget{}
@@ -77,7 +79,8 @@ func (e *Engine) readBudget() Budget {
 	return e.Budget()
 }
 
-// entryGrowthFactor is how many times more memory than its length an entry of bounded commands may need.
+// An entry of bounded commands grows the data by at most entryGrowthFactor times the entry's
+// length.
 const entryGrowthFactor = 32
 
 // MayFill reports whether an entry with size bytes of bounded commands may take the data over its limit.

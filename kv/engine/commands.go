@@ -6,18 +6,18 @@ import (
 	"pingd/kv/spec"
 )
 
-// functions has the implementation of commands by their names in package spec.
+// commandFuncs maps the names of commands in package spec to their implementations.
 type functions map[string]func(*Call)
 
-// implementations has the function of each data command at its spec.Command.Index; nil for
-// commands that the server runs. Functions use Call.functions instead: some run other
-// commands, and must not refer to the variable that refers to them.
+// implementations holds the function of each data command at its spec.Command.Index, and nil for
+// commands that package server runs. Commands that run other commands must use Call.implementations
+// instead, because referring to this variable would be an initialization cycle.
 var implementations = implement(dataCommands())
 
 func implement(all functions) []func(*Call) {
 	list := make([]func(*Call), spec.Len())
 	for name, run := range all {
-		if cmd := spec.Named(name); cmd != nil { // a test finds names that package spec does not have
+		if cmd := spec.Named(name); cmd != nil { // a test checks that package spec knows every name
 			list[cmd.Index] = run
 		}
 	}

@@ -12,21 +12,21 @@ import (
 	"pingd/kv/rdb"
 )
 
-// Digest is a checksum of keys that does not depend on the order of what has none: the same as that of
-// Redis's DEBUG DIGEST for the same data. The zero value is that of no data.
+// Digest is a checksum of keys that ignores the order of unordered data. It equals the reply of
+// Redis's DEBUG DIGEST for the same data. The zero value is the digest of no data.
 type Digest [sha1.Size]byte
 
 // String returns the digest as Redis shows it.
 func (d Digest) String() string { return hex.EncodeToString(d[:]) }
 
-// xor adds data in any order.
+// xor adds data whose order does not matter.
 func (d *Digest) xor(b []byte) {
 	for i, x := range sha1.Sum(b) {
 		d[i] ^= x
 	}
 }
 
-// mix adds data that has an order.
+// mix adds data whose order matters.
 func (d *Digest) mix(b []byte) {
 	d.xor(b)
 	*d = sha1.Sum(d[:])
@@ -78,7 +78,8 @@ func digestScore(score float64) []byte {
 	return strconv.AppendFloat(nil, score, 'g', 17, 64)
 }
 
-// mixEntry adds an entry of a stream, as package rdb describes it.
+// mixStreamEntry adds an element of a stream, in the format of package rdb, if the element is an
+// entry.
 func (d *Digest) mixEntry(a, b []byte) {
 	if a[0] != rdb.StreamEntry {
 		return
@@ -90,17 +91,17 @@ func (d *Digest) mixEntry(a, b []byte) {
 	}
 }
 
-// DatasetDigest adds up the Digest of a whole dataset.
+// DatasetDigest accumulates the Digest of a complete dataset.
 type DatasetDigest struct {
 	Digest
 	db    uint8
 	begun bool
 }
 
-// Add adds a key; those of lower databases come first. It leaves out pingd's own, and those that have
-// expired at now (unix ms).
+// Add adds a key. Keys must arrive in the order of their databases. Add skips system keys and keys
+// that have expired at now (unix ms).
 func (d *DatasetDigest) Add(k keyspace.Stored, now int64) {
-	if keyspace.IsOwn(k.Name) || k.ExpireAt != 0 && k.ExpireAt <= now {
+	if keyspace.IsOwn(k.Name) || (k.ExpireAt != 0 && k.ExpireAt <= now) {
 		return
 	}
 	if !d.begun || k.DB != d.db {

@@ -2,21 +2,23 @@ package engine
 
 import "pingd/kv/engine/value"
 
-// EncodingLimits are Redis's settings for small values: up to which size OBJECT ENCODING tells of
-// their compact form. What a value really takes here does not depend on them, for replicas must agree.
+// EncodingLimits holds Redis's settings for the largest values that have a compact encoding. They
+// affect only the reply of OBJECT ENCODING. The real representation uses fixed limits, because all
+// replicas must agree on it.
 type EncodingLimits struct {
 	HashEntries, HashBytes           int64 // hash-max-listpack-entries, -value
 	SortedSetEntries, SortedSetBytes int64 // zset-max-listpack-entries, -value
 	IntSetEntries                    int64 // set-max-intset-entries
 }
 
-// SetEncodingLimits sets what reads of OBJECT ENCODING go by. Without it that is the real form.
+// SetEncodingLimits sets the limits that OBJECT ENCODING uses in reads. Without them it reports the
+// real encoding.
 func (e *Engine) SetEncodingLimits(l EncodingLimits) { e.encodings.Store(&l) }
 
-// maxCounted is up to how many elements OBJECT ENCODING looks at.
+// maxInspected is the most elements that OBJECT ENCODING inspects.
 const maxCounted = 1 << 16
 
-// of returns the encoding that Redis would have, as far as the present elements tell.
+// encodingOf returns the encoding that Redis would use, judging by the current elements of v.
 func (l *EncodingLimits) of(v value.Value) string {
 	switch t := v.(type) {
 	case *value.Hash:
@@ -31,8 +33,9 @@ func (l *EncodingLimits) of(v value.Value) string {
 	return v.Encoding()
 }
 
-// packed is of for a type that has a compact form here, up to count elements of size bytes, and in
-// Redis, up to entries of bytes. large is the name of the other form.
+// packedEncodingOf is encodingOf for a hash or sorted set. count and size are this store's limits
+// for the packed form, and entries and bytes are the configured limits. large is the name of the
+// other encoding.
 func (l *EncodingLimits) packed(v value.Value, count, size int, entries, bytes int64, large string) string {
 	n := v.Elements()
 	if int64(n) > min(entries, maxCounted) {
@@ -51,7 +54,7 @@ func (l *EncodingLimits) packed(v value.Value, count, size int, entries, bytes i
 			return true
 		})
 	}
-	shrunk := v.Encoding() == large && n <= count && longest <= size // what was large once stays so
+	shrunk := v.Encoding() == large && n <= count && longest <= size // a value that was large once stays large
 	if shrunk || int64(longest) > bytes {
 		return large
 	}

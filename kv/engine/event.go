@@ -2,11 +2,12 @@ package engine
 
 import "pingd/kv/spec"
 
-// EventClass is a class of keyspace events: a letter of Redis's setting
+// EventClass is a class of keyspace events. Its value is a letter of Redis's setting
 // notify-keyspace-events.
 type EventClass uint8
 
-// The classes. Key misses (m) are not reported, new keys only after ReportNewKeys.
+// These are the event classes. Key misses (m) are never reported, and new keys only after
+// ReportNewKeys.
 const (
 	ClassGeneric EventClass = 'g' // del, expire, rename_from ...
 	ClassString  EventClass = '$'
@@ -19,7 +20,7 @@ const (
 	ClassEvicted EventClass = 'e'
 	ClassNew     EventClass = 'n'
 
-	// Not published to subscribers: it unblocks clients that wait.
+	// ClassSilent events are not published to subscribers. They only wake blocked clients.
 	ClassSilent EventClass = 0
 )
 
@@ -36,12 +37,12 @@ type Event struct {
 	Client uint64
 }
 
-// Notify adds an event of the current database.
+// Notify records an event in the current database.
 func (c *Call) Notify(class EventClass, name string, key []byte) {
 	c.NotifyIn(c.DB, class, name, key)
 }
 
-// NotifyIn adds an event.
+// NotifyIn records an event in the given database.
 func (c *Call) NotifyIn(db uint8, class EventClass, name string, key []byte) {
 	if class != ClassNew { // whether these are reported differs between replicas
 		c.meter.bytes += int64(eventBytes + len(key))
@@ -51,7 +52,8 @@ func (c *Call) NotifyIn(db uint8, class EventClass, name string, key []byte) {
 	}
 }
 
-// created reports a new key, before the event of the command that made it.
+// noteCreated checks that the client may create the key, and records the "new" event. It must
+// precede the event of the command that creates the key.
 func (c *Call) created(db uint8, key []byte) {
 	c.guardCreate(key)
 	if c.newKeys {
@@ -59,7 +61,7 @@ func (c *Call) created(db uint8, key []byte) {
 	}
 }
 
-// ReportNewKeys sets whether each new key has an event of its own.
+// ReportNewKeys sets whether creating a key causes a "new" event.
 func (e *Engine) ReportNewKeys(on bool) { e.newKeys.Store(on) }
 
 // OnEvents sets a function that is called with the events of each Apply that has any, in the
@@ -71,12 +73,11 @@ func (e *Engine) OnEvents(fn func([]Event)) { e.onEvents = fn }
 // before the first Restore.
 func (e *Engine) OnRestore(fn func()) { e.onRestore = fn }
 
-// Message is what a script has published.
+// Message is a Pub/Sub message that a script has published.
 type Message struct{ Channel, Payload []byte }
 
-// OnMessages sets a function that is called with the messages that the scripts of an Apply
-// have published, if any, in their order. It may keep them. Call OnMessages before the first
-// Apply.
+// OnMessages sets a function that is called with the messages that the scripts of an Apply have
+// published, if any, in order. The function may keep them. Call OnMessages before the first Apply.
 func (e *Engine) OnMessages(fn func([]Message)) { e.onMessages = fn }
 
 // ScriptCall is a command that a script has called.
@@ -89,23 +90,24 @@ type ScriptCall struct {
 	Failed  bool // its reply is an error
 }
 
-// ScriptRun is a script or function that has run for some milliseconds.
+// ScriptRun describes a script or function that has been running for a few milliseconds.
 type ScriptRun struct {
-	Function string   // its name, "" for a script
-	Args     [][]byte // of the command that runs it; valid during the call
+	Function string   // the function's name, or "" for a script
+	Args     [][]byte // the EVAL or FCALL command; valid during the call
 }
 
-// ScriptObserver is called with what scripts do on this node. Its methods must not block, and are called
-// by several goroutines.
+// ScriptObserver is notified of the activity of scripts on this node. Its methods must not block,
+// and may be called from several goroutines.
 type ScriptObserver interface {
 	// Called reports a command after it has run.
 	Called(ScriptCall)
-	// Working is called every some milliseconds while a script runs, and reports whether it
-	// shall end. It does only if it may: otherwise replicas would differ. started is set in the
-	// first call for each run, for which Ended is called later.
+	// Working is called every few milliseconds while a script runs, and returns true to kill the
+	// script. The script is killed only if mayEnd is set, because otherwise replicas would diverge.
+	// started is not nil in the first call for each run.
 	Working(started *ScriptRun, mayEnd bool) (end bool)
+	// Ended is called when a run that was reported to Working finishes.
 	Ended()
-	// Caught reports an error of a command that is not the reply of the whole script.
+	// Caught reports a command's error that did not become the reply of the script.
 	Caught(text string)
 }
 

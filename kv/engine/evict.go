@@ -11,16 +11,17 @@ import (
 )
 
 const (
-	// maxEvictions is how many keys one call of Evictions removes: commands of clients
-	// wait meanwhile.
+	// maxEvictions is the most keys that one call of Evictions selects. Client commands wait
+	// meanwhile.
 	maxEvictions = 8192
 	// maxCandidates is how many of the sampled keys are remembered for later evictions, as
 	// in Redis.
 	maxCandidates = 16
-	// evictionTries is how many samples in a row may have no key that can be removed.
+	// evictionTries is the number of consecutive samples without a removable key after which
+	// eviction gives up.
 	evictionTries = 64
-	// maxHeadroom is how many bytes remain free below the limit, or a twentieth of it if that
-	// is less: an entry of the log may need more memory than its length.
+	// Eviction keeps maxHeadroom bytes free below the limit, or a twentieth of the limit if that is
+	// less, because a log entry may need more memory than its length.
 	maxHeadroom = 8 << 20
 )
 
@@ -31,10 +32,10 @@ type candidate struct {
 	score int64
 }
 
-// Evictions returns the commands that make room for a log entry with more bytes of commands;
-// none if there is enough room. They may be too few: call it again after they were applied.
-// Not safe for concurrent use with itself. now is the wall clock in unix milliseconds, and seed chooses
-// the samples.
+// Evictions returns the commands that make room for a log entry with more bytes of commands. It
+// returns none if there is enough room. The commands may not free enough, so call it again after
+// they were applied. now is the wall clock in unix milliseconds, and seed selects the samples.
+// Calls must not run concurrently with each other.
 func (e *Engine) Evictions(now int64, more int, seed uint64) []Command {
 	l := e.memory.limit.Load()
 	if l == nil || l.Bytes == 0 || !l.evicts() {
@@ -68,8 +69,8 @@ type evictor struct {
 	now    int64
 	seed   uint64
 	chosen map[*keyspace.Entry]bool
-	db     uint8 // sampled last
-	due    bool  // met an expired key, which the next entries remove
+	db     uint8 // the database that was sampled last
+	due    bool  // an expired key was sampled; the next log entries will remove it
 }
 
 func (ev *evictor) random() uint64 {
@@ -77,7 +78,7 @@ func (ev *evictor) random() uint64 {
 	return mix(ev.seed)
 }
 
-// next returns the next key to remove, nil if none was found.
+// next returns the next key to remove, or nil if it found none.
 func (ev *evictor) next() (db uint8, ent *keyspace.Entry) {
 	for range evictionTries {
 		if strings.HasSuffix(ev.limit.Policy, "-random") {
@@ -94,7 +95,8 @@ func (ev *evictor) next() (db uint8, ent *keyspace.Entry) {
 	return 0, nil
 }
 
-// compare samples keys and records those that should be removed first.
+// collectCandidates samples keys and keeps the best of them in memoryLimit.candidates, which is
+// sorted by ascending score.
 func (ev *evictor) compare() {
 	m := &ev.e.memory
 	for range max(1, min(ev.limit.Samples, 64)) {
@@ -103,8 +105,9 @@ func (ev *evictor) compare() {
 			continue
 		}
 		score := ev.score(db, ent)
-		if len(m.best) == maxCandidates && score <= m.best[0].score ||
-			slices.ContainsFunc(m.best, func(c candidate) bool { return c.db == db && bytes.Equal(c.name, ent.Name()) }) {
+		tooLow := len(m.best) == maxCandidates && score <= m.best[0].score
+		isSame := func(c candidate) bool { return c.db == db && bytes.Equal(c.name, ent.Name()) }
+		if tooLow || slices.ContainsFunc(m.best, isSame) {
 			continue
 		}
 		if len(m.best) == maxCandidates {
@@ -115,8 +118,8 @@ func (ev *evictor) compare() {
 	}
 }
 
-// best takes the candidate with the highest score that can be removed and was not used since
-// it was sampled.
+// takeBest removes and returns the candidate with the highest score that can be evicted and was not
+// used since it was sampled.
 func (ev *evictor) best() (db uint8, ent *keyspace.Entry) {
 	m := &ev.e.memory
 	for len(m.best) > 0 {
@@ -154,12 +157,13 @@ func (ev *evictor) removable(db uint8, ent *keyspace.Entry) bool {
 		ev.due = true
 		return false
 	}
-	if ev.chosen[ent] || ev.volatile() && ent.ExpireAt == 0 {
+	if ev.chosen[ent] || (ev.volatile() && ent.ExpireAt == 0) {
 		return false
 	}
-	return db != 0 || !isState(ent.Name()) && !ev.e.isRegistration(ent.Name())
+	return db != 0 || (!isState(ent.Name()) && !ev.e.isRegistration(ent.Name()))
 }
 
+// score rates a key under the eviction policy. Keys with higher scores are evicted first.
 func (ev *evictor) score(db uint8, ent *keyspace.Entry) int64 {
 	switch {
 	case ev.limit.Policy == "volatile-ttl":

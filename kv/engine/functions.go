@@ -22,7 +22,8 @@ var functionCommands = functions{
 	"function|restore":  cmdFunctionRestore,
 }
 
-// callFunction is FCALL function numkeys [key ...] [arg ...]. The order of its errors is Redis's.
+// callFunction implements FCALL and FCALL_RO function numkeys [key ...] [arg ...]. It checks for
+// errors in the same order as Redis.
 func callFunction(c *Call, readOnly bool) {
 	name := string(c.Args[1])
 	lib, i := c.Store.Functions.Find(name)
@@ -50,17 +51,17 @@ func callFunction(c *Call, readOnly bool) {
 	host.runFunction(lib, i, lua.Call{Sum: name, Keys: words[:n], Args: words[n:], Seed: c.Random(), Host: host})
 }
 
-// register runs the code of a library, which may take most steps; not ok after replying what is
-// wrong with it.
-func (c *Call) register(lib *lua.Library, most int) (steps int, ok bool) {
-	steps, err := c.registerWithinBudget(lib, most)
+// registerLibrary runs the top-level code of a library, which registers its functions. The code may
+// take up to maxSteps. On failure it replies with the error.
+func (c *Call) register(lib *lua.Library, maxSteps int) (steps int, ok bool) {
+	steps, err := c.registerWithinBudget(lib, maxSteps)
 	if err != nil {
 		c.Fail(err.Error())
 	}
 	return steps, err == nil
 }
 
-// cmdFunctionLoad is FUNCTION LOAD [REPLACE] code.
+// cmdFunctionLoad implements FUNCTION LOAD [REPLACE] code.
 func cmdFunctionLoad(c *Call) {
 	last := len(c.Args) - 1
 	for _, arg := range c.Args[2:last] {
@@ -81,7 +82,7 @@ func cmdFunctionLoad(c *Call) {
 	c.loadLibrary(lib)
 }
 
-// loadLibrary installs a library in the place of the one with its name, and replies.
+// loadLibrary installs a library, replacing any library with the same name, and replies.
 func (c *Call) loadLibrary(lib *lua.Library) {
 	libs, ok := c.withoutProtected([]*lua.Library{lib})
 	if !ok {
@@ -92,7 +93,8 @@ func (c *Call) loadLibrary(lib *lua.Library) {
 	}
 }
 
-// addLibraries adds libraries to others; false after replying that a function is there already.
+// addLibraries adds libs to a set of libraries. If a function name is already taken, it replies
+// with an error and returns false.
 func (c *Call) addLibraries(to *keyspace.Functions, libs ...*lua.Library) bool {
 	if taken := to.Add(libs...); taken != "" {
 		c.Fail("ERR Function " + taken + " already exists")
@@ -113,7 +115,7 @@ func cmdFunctionDelete(c *Call) {
 	c.OK()
 }
 
-// cmdFunctionFlush is FUNCTION FLUSH [ASYNC|SYNC].
+// cmdFunctionFlush implements FUNCTION FLUSH [ASYNC|SYNC].
 func cmdFunctionFlush(c *Call) {
 	switch {
 	case len(c.Args) > 3:
@@ -126,7 +128,7 @@ func cmdFunctionFlush(c *Call) {
 	}
 }
 
-// cmdFunctionList is FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE].
+// cmdFunctionList implements FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE].
 func cmdFunctionList(c *Call) {
 	var withCode, named bool
 	var pattern []byte
@@ -135,7 +137,8 @@ func cmdFunctionList(c *Call) {
 		case !withCode && isWord(arg, "WITHCODE"):
 			withCode = true
 		case !named && isWord(arg, "LIBRARYNAME"):
-			if i++; i == len(c.Args) {
+			i++
+			if i == len(c.Args) {
 				c.Fail("ERR library name argument was not given")
 				return
 			}
@@ -155,7 +158,7 @@ func cmdFunctionList(c *Call) {
 	c.ArrayFrom(start, n)
 }
 
-// words writes strings without a head.
+// replyStrings appends bulk strings to the reply, without an array header.
 func (c *Call) words(list ...string) {
 	for _, s := range list {
 		c.BulkString(s)
@@ -199,7 +202,7 @@ func cmdFunctionDump(c *Call) {
 	c.Bulk(rdb.AppendFunctionDump(nil, sources))
 }
 
-// cmdFunctionRestore is FUNCTION RESTORE dump [FLUSH|APPEND|REPLACE].
+// cmdFunctionRestore implements FUNCTION RESTORE dump [FLUSH|APPEND|REPLACE].
 func cmdFunctionRestore(c *Call) {
 	policy := []byte("APPEND")
 	if len(c.Args) == 4 {
@@ -238,8 +241,8 @@ func cmdFunctionRestore(c *Call) {
 	}
 }
 
-// readFunctions returns the libraries in a dump; not ok after replying what is wrong with it. All
-// together may take as many steps as a script.
+// readFunctionDump loads the libraries in a dump. Together they may take as many steps as one
+// script. On failure it replies with the error.
 func (c *Call) readFunctions(dump []byte) (f keyspace.Functions, ok bool) {
 	c.require(len(dump), rdb.MaxExpansion*len(dump))
 	sources, err := rdb.ReadFunctionDump(dump)
@@ -265,21 +268,24 @@ func (c *Call) readFunctions(dump []byte) (f keyspace.Functions, ok bool) {
 			return f, false
 		}
 		steps, ok := c.register(lib, left)
-		if left = max(left-steps, 1); !ok || !c.addLibraries(&f, lib) {
+		left = max(left-steps, 1)
+		if !ok || !c.addLibraries(&f, lib) {
 			return f, false
 		}
 	}
 	return f, true
 }
 
-// Functions returns the number of libraries and of their functions. It needs no lock, so that it
-// returns also while a function runs.
+// Functions returns the number of libraries and of their functions. It takes no lock, so it does
+// not wait for a running function.
 func (e *Engine) Functions() (libraries, functions int64) {
 	return e.libraries.Load(), e.libraryFunctions.Load()
 }
 
+// countFunctions updates the numbers that Functions returns. The caller holds the store's lock.
 func (e *Engine) countFunctions() {
-	if libraries, functions := e.store.Functions.Len(); int64(libraries) != e.libraries.Load() || int64(functions) != e.libraryFunctions.Load() {
+	libraries, functions := e.store.Functions.Len()
+	if int64(libraries) != e.libraries.Load() || int64(functions) != e.libraryFunctions.Load() {
 		e.libraries.Store(int64(libraries))
 		e.libraryFunctions.Store(int64(functions))
 	}

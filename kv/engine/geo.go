@@ -24,7 +24,7 @@ var geoCommands = functions{
 	"geosearchstore":       func(c *Call) { searchGeo(c, 2) },
 }
 
-// argPlace reads arguments i and i+1, longitude and latitude.
+// argPoint parses arguments i and i+1 as longitude and latitude.
 func (c *Call) argPlace(i int) (p place, ok bool) {
 	if p.longitude, ok = parseScore(c.Args[i]); ok {
 		p.latitude, ok = parseScore(c.Args[i+1])
@@ -40,7 +40,7 @@ func (c *Call) argPlace(i int) (p place, ok bool) {
 	return p, true
 }
 
-// argUnit reads argument i as a unit of length, in metres.
+// argUnit parses argument i as a unit of length, and returns the length of the unit in metres.
 func (c *Call) argUnit(i int) (metres float64, ok bool) {
 	metres, ok = map[string]float64{"m": 1, "km": 1000, "ft": 0.3048, "mi": 1609.34}[strings.ToLower(string(c.Args[i]))]
 	if !ok {
@@ -49,7 +49,7 @@ func (c *Call) argUnit(i int) (metres float64, ok bool) {
 	return metres, ok
 }
 
-// cmdGeoAdd is GEOADD key [NX|XX] [CH] longitude latitude member [...].
+// cmdGeoAdd implements GEOADD key [NX|XX] [CH] longitude latitude member [...].
 func cmdGeoAdd(c *Call) {
 	var o addOptions
 	i := 2
@@ -64,7 +64,7 @@ func cmdGeoAdd(c *Call) {
 			break
 		}
 	}
-	if rest := len(c.Args) - i; rest == 0 || rest%3 != 0 || o.absent && o.present {
+	if rest := len(c.Args) - i; rest == 0 || rest%3 != 0 || (o.absent && o.present) {
 		c.Fail(msgSyntax)
 		return
 	}
@@ -80,7 +80,8 @@ func cmdGeoAdd(c *Call) {
 	addScored(c, pairs, o)
 }
 
-// eachPlace replies to GEOPOS and GEOHASH: for each member what reply writes, or else missing.
+// replyForEachPoint implements GEOPOS and GEOHASH. For each member it calls reply with the member's
+// position, or missing if the member does not exist.
 func eachPlace(c *Call, missing func(), reply func(place)) {
 	z, ok := view[*value.SortedSet](c, c.Args[1])
 	if !ok {
@@ -100,7 +101,7 @@ func eachPlace(c *Call, missing func(), reply func(place)) {
 
 func cmdGeoPos(c *Call) { eachPlace(c, c.NullArray, c.place) }
 
-// place replies with longitude and latitude.
+// replyPoint replies with longitude and latitude.
 func (c *Call) place(p place) {
 	c.Array(2)
 	for _, f := range []float64{p.longitude, p.latitude} {
@@ -114,7 +115,8 @@ func (c *Call) place(p place) {
 	}
 }
 
-// cmdGeoHash replies with the standard geohash, whose grid reaches the poles.
+// cmdGeoHash implements GEOHASH. It replies with the standard geohash, whose grid, unlike the
+// stored grid, reaches the poles.
 func cmdGeoHash(c *Call) {
 	eachPlace(c, c.Null, func(p place) {
 		const alphabet = "0123456789bcdefghjkmnpqrstuvwxyz"
@@ -123,11 +125,11 @@ func cmdGeoHash(c *Call) {
 		for shift := 47; shift > 0; shift -= 5 {
 			text = append(text, alphabet[bits>>shift&31])
 		}
-		c.Bulk(append(text, '0')) // there are bits for ten letters
+		c.Bulk(append(text, '0')) // 52 bits are enough for only ten letters
 	})
 }
 
-// cmdGeoDist is GEODIST key member member [unit].
+// cmdGeoDist implements GEODIST key member member [unit].
 func cmdGeoDist(c *Call) {
 	unit := 1.0
 	if len(c.Args) > 5 {
@@ -146,8 +148,8 @@ func cmdGeoDist(c *Call) {
 	}
 	if z != nil {
 		a, has := z.Score(c.Args[2])
-		b, both := z.Score(c.Args[3])
-		if has && both {
+		b, hasOther := z.Score(c.Args[3])
+		if has && hasOther {
 			c.length(placeOf(a).distance(placeOf(b)) / unit)
 			return
 		}
@@ -155,31 +157,32 @@ func cmdGeoDist(c *Call) {
 	c.Null()
 }
 
-// length replies with a distance.
+// replyDistance replies with a distance.
 func (c *Call) length(d float64) { c.Bulk(strconv.AppendFloat(nil, d, 'f', 4, 64)) }
 
-// geoSearch is a call of GEOSEARCH or an older command.
+// geoSearch holds the parsed arguments of GEOSEARCH, GEORADIUS and their variants.
 type geoSearch struct {
 	area
-	unit             float64 // metres
+	unit             float64 // length of the unit in metres
 	hasCentre        bool    // FROMLONLAT or FROMMEMBER
 	byMember         bool
-	hasShape         bool
-	distance, places bool // WITHDIST, WITHCOORD
-	hashes           bool // WITHHASH
-	count            int64
-	any              bool
-	order            int // 1 nearest first, -1 farthest first
-	store            []byte
-	storeDistance    bool
+	hasShape         bool   // BYRADIUS, BYBOX or BYPOLYGON
+	distance, places bool   // WITHDIST, WITHCOORD
+	hashes           bool   // WITHHASH
+	count            int64  // COUNT, or 0 for no limit
+	any              bool   // ANY
+	order            int    // 1: nearest first; -1: farthest first; 0: unsorted
+	store            []byte // destination key, or nil
+	storeDistance    bool   // STOREDIST
 }
 
-// found is a member in the area.
+// geoMatch is a member that lies in the search area.
 type found struct {
 	name            []byte
 	score, distance float64
 }
 
+// centreOnMember centres the search on a member of z, which may be nil.
 func (s *geoSearch) fromMember(c *Call, z *value.SortedSet, name []byte) bool {
 	s.hasCentre, s.byMember = true, true
 	if z == nil {
@@ -194,7 +197,7 @@ func (s *geoSearch) fromMember(c *Call, z *value.SortedSet, name []byte) bool {
 	return true
 }
 
-// number reads argument i as a length that is not negative.
+// argGeoLength parses argument i as a length. what names the length in the error reply.
 func (c *Call) geoLength(i int, what string) (f float64, ok bool) {
 	if f, ok = parseScore(c.Args[i]); !ok {
 		c.Fail("ERR need numeric " + what)
@@ -202,7 +205,7 @@ func (c *Call) geoLength(i int, what string) (f float64, ok bool) {
 	return f, ok
 }
 
-// circle reads a radius and its unit.
+// parseCircle parses a radius and its unit from argument i on.
 func (s *geoSearch) circle(c *Call, i int) (ok bool) {
 	if s.radius, ok = c.geoLength(i, "radius"); !ok {
 		return false
@@ -217,7 +220,7 @@ func (s *geoSearch) circle(c *Call, i int) (ok bool) {
 	return ok
 }
 
-// rectangle reads width, height and their unit.
+// parseBox parses a width, a height and their unit from argument i on.
 func (s *geoSearch) rectangle(c *Call, i int) (ok bool) {
 	if s.width, ok = c.geoLength(i, "width"); !ok {
 		return false
@@ -236,7 +239,7 @@ func (s *geoSearch) rectangle(c *Call, i int) (ok bool) {
 	return ok
 }
 
-// cmdGeoRadius is GEORADIUS key longitude latitude radius unit [options].
+// cmdGeoRadius implements GEORADIUS key longitude latitude radius unit [options].
 func cmdGeoRadius(c *Call) {
 	z, ok := view[*value.SortedSet](c, c.Args[1])
 	if !ok {
@@ -248,7 +251,7 @@ func cmdGeoRadius(c *Call) {
 	}
 }
 
-// cmdGeoRadiusByMember is GEORADIUSBYMEMBER key member radius unit [options].
+// cmdGeoRadiusByMember implements GEORADIUSBYMEMBER key member radius unit [options].
 func cmdGeoRadiusByMember(c *Call) {
 	z, ok := view[*value.SortedSet](c, c.Args[1])
 	if !ok {
@@ -260,9 +263,10 @@ func cmdGeoRadiusByMember(c *Call) {
 	}
 }
 
-// searchGeo is GEOSEARCH key and GEOSEARCHSTORE destination key, each with FROMMEMBER member or
-// FROMLONLAT longitude latitude, BYRADIUS radius unit or BYBOX width height unit, and options. BYPOLYGON vertices
-// longitude latitude [longitude latitude ...] stands for both.
+// searchGeo implements GEOSEARCH key and GEOSEARCHSTORE destination key. key is the index of the
+// source key. The centre is FROMMEMBER member or FROMLONLAT longitude latitude, and the shape is
+// BYRADIUS radius unit or BYBOX width height unit. BYPOLYGON count longitude latitude [...] gives
+// both.
 func searchGeo(c *Call, key int) {
 	z, ok := view[*value.SortedSet](c, c.Args[key])
 	if !ok {
@@ -286,6 +290,7 @@ func searchGeo(c *Call, key int) {
 	}
 }
 
+// parseOptions parses the options from argument i on.
 func (s *geoSearch) options(c *Call, z *value.SortedSet, i int) (ok bool) {
 	search := strings.HasPrefix(c.Spec.Name, "geosearch")
 	stores := c.Spec.Name == "georadius" || c.Spec.Name == "georadiusbymember"
@@ -332,15 +337,15 @@ func (s *geoSearch) options(c *Call, z *value.SortedSet, i int) (ok bool) {
 	return s.checkOptions(c)
 }
 
-// shape reads the options of GEOSEARCH that say where to search, and returns how many arguments
-// follow the word.
+// parseArea parses one option of GEOSEARCH that gives the centre or the shape. The option is
+// argument i, and more arguments follow it. parseArea returns how many of them it consumed.
 func (s *geoSearch) shape(c *Call, z *value.SortedSet, i, more int) (n int, ok bool) {
 	switch arg := c.Args[i]; {
 	case isWord(arg, "FROMMEMBER") && more > 0 && (!s.hasCentre || s.byMember):
 		return 1, s.fromMember(c, z, c.Args[i+1])
 	case isWord(arg, "BYPOLYGON") && more > 0 && !s.hasCentre && !s.hasShape && c.Level >= redis8Level:
 		return s.inPolygon(c, i+1)
-	case s.polygon != nil:
+	case s.polygon != nil: // a polygon excludes the other options
 	case isWord(arg, "FROMLONLAT") && more > 1 && !s.byMember:
 		s.hasCentre = true
 		s.centre, ok = c.argPlace(i + 1)
@@ -402,7 +407,7 @@ func (s *geoSearch) run(c *Call, z *value.SortedSet) {
 	}
 }
 
-// members returns the members in the area, not more than needed with ANY.
+// findMatches returns the members in the area. With ANY it stops after COUNT members.
 func (s *geoSearch) members(c *Call, z *value.SortedSet) (list []found, ok bool) {
 	for _, cell := range s.cells() {
 		from, to := cell.scores()

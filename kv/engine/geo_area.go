@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// area is what a search covers: a circle, a box whose sides point north, or a polygon.
+// geoArea is the area of a search: a circle, a box that is aligned with north, or a polygon.
 type area struct {
 	centre        place
-	radius        float64 // in metres, of a circle; of one around a polygon
-	width, height float64 // in metres, of a box
+	radius        float64 // in metres; for a polygon, the radius of a circle around it
+	width, height float64 // of a box, in metres
 	box           bool
 	polygon       []place
 }
 
-// contains returns the distance of a place from the centre, if it is in the area.
+// contains reports whether a point is in the area, and if so its distance from the centre.
 func (a *area) contains(p place) (distance float64, ok bool) {
 	if a.polygon != nil {
 		if !hasIn(a.polygon, p) {
@@ -33,7 +33,7 @@ func (a *area) contains(p place) (distance float64, ok bool) {
 	return a.centre.distance(p), true
 }
 
-// bounds returns the corners of a box around the area.
+// bounds returns the south-western and north-eastern corners of a box around the area.
 func (a *area) bounds() (low, high place) {
 	width, height := a.radius, a.radius
 	if a.box {
@@ -49,7 +49,8 @@ func (a *area) bounds() (low, high place) {
 	return place{c.longitude - side, c.latitude - up}, place{c.longitude + side, c.latitude + up}
 }
 
-// steps returns how fine a grid may be so that a cell and its neighbours cover the area.
+// gridSteps returns the precision of the finest grid in which a cell and its eight neighbours cover
+// the area.
 func (a *area) steps() int {
 	const half = 20037726.37 // metres from the equator to the edge of the map
 	reach := a.radius
@@ -84,10 +85,11 @@ func (a *area) cells() []cell {
 	var list []cell
 	for _, m := range [][2]int{{0, 0}, {0, 1}, {0, -1}, {1, 0}, {-1, 0}, {1, 1}, {-1, 1}, {1, -1}, {-1, -1}} { // Redis's order
 		columns, rows := m[0], m[1]
-		needless := columns < 0 && from.longitude < low.longitude || columns > 0 && to.longitude > high.longitude ||
-			rows < 0 && from.latitude < low.latitude || rows > 0 && to.latitude > high.latitude
+		outsideColumn := (columns < 0 && from.longitude < low.longitude) || (columns > 0 && to.longitude > high.longitude)
+		outsideRow := (rows < 0 && from.latitude < low.latitude) || (rows > 0 && to.latitude > high.latitude)
+		needless := steps >= 2 && (outsideColumn || outsideRow)
 		next := c.moved(columns, rows)
-		if steps >= 2 && needless || slices.Contains(list, next) {
+		if needless || slices.Contains(list, next) {
 			continue
 		}
 		list = append(list, next)
@@ -95,7 +97,7 @@ func (a *area) cells() []cell {
 	return list
 }
 
-// reaches reports whether the neighbours of a cell reach as far as the corners.
+// neighboursCover reports whether a cell and its neighbours cover the box from low to high.
 func reaches(c cell, low, high place) bool {
 	_, north := c.moved(0, 1).corners()
 	south, _ := c.moved(0, -1).corners()

@@ -2,29 +2,31 @@ package engine
 
 import "math"
 
-// A place is stored as the score of a sorted set: its cell in a grid of the earth, 2^26 columns by as
-// many rows, the bits of the two in turn. So the cells of a coarser grid are ranges of scores.
+// A point is stored as a score in a sorted set. The earth is divided into a grid of 2^26 columns
+// and 2^26 rows, and the score interleaves the bits of the point's column and row. Each cell of a
+// coarser grid is therefore a contiguous range of scores.
 //
-// Products are converted to float64 where something is added to them: Go may otherwise leave out
-// their rounding, depending on the processor, and replicas would store different numbers.
+// Products are explicitly converted to float64 before something is added to them. Otherwise Go may
+// fuse the two operations on some CPUs, and replicas would store different numbers.
 
 const (
 	maxLongitude = 180
-	maxLatitude  = 85.05112878 // of the projection of web maps
+	maxLatitude  = 85.05112878 // the limit of the Web Mercator projection
 	geoSteps     = 26          // bits of a column or row
 
 	earthRadius = 6372797.560856 // metres
 )
 
-// place is a position in degrees.
+// geoPoint is a position in degrees.
 type place struct{ longitude, latitude float64 }
 
-// cell is a cell of a grid of 2^steps columns and rows.
+// geoCell is a cell in a grid of 2^steps columns and 2^steps rows.
 type cell struct {
 	column, row uint32
 	steps       int
 }
 
+// cellOf returns the cell that contains p, in a grid that covers latitudes up to the given limit.
 func cellOf(p place, steps int, latitudes float64) cell {
 	size := float64(uint64(1) << steps)
 	return cell{
@@ -34,10 +36,10 @@ func cellOf(p place, steps int, latitudes float64) cell {
 	}
 }
 
-// bits returns the number of the cell in its grid.
+// bits returns the interleaved bits of the cell's row and column.
 func (c cell) bits() uint64 { return spread(c.row) | spread(c.column)<<1 }
 
-// scores returns the first score of the cell and that after its last.
+// scores returns the range of scores [from, to) of the points in the cell.
 func (c cell) scores() (from, to float64) {
 	shift := 2 * (geoSteps - c.steps)
 	return float64(c.bits() << shift), float64((c.bits() + 1) << shift)
@@ -54,13 +56,13 @@ func (c cell) corners() (low, high place) {
 	return low, high
 }
 
-// moved returns another cell of the grid; beyond an edge it goes on at the opposite one.
+// neighbour returns the cell at the given offset. It wraps around at the edges of the grid.
 func (c cell) moved(columns, rows int) cell {
 	mask := uint32(1)<<c.steps - 1
 	return cell{(c.column + uint32(columns)) & mask, (c.row + uint32(rows)) & mask, c.steps}
 }
 
-// placeOf returns the middle of the cell that a score stands for.
+// pointOf returns the centre of the cell that a score encodes.
 func placeOf(score float64) place {
 	bits := uint64(score)
 	low, high := cell{gather(bits >> 1), gather(bits), geoSteps}.corners()
@@ -68,7 +70,7 @@ func placeOf(score float64) place {
 	return place{middle(low.longitude, high.longitude, maxLongitude), middle(low.latitude, high.latitude, maxLatitude)}
 }
 
-// spread puts a zero before each bit.
+// spreadBits inserts a zero before each bit of n.
 func spread(n uint32) uint64 {
 	b := uint64(n)
 	b = (b | b<<16) & 0x0000ffff0000ffff
@@ -78,7 +80,7 @@ func spread(n uint32) uint64 {
 	return (b | b<<1) & 0x5555555555555555
 }
 
-// gather is the opposite of spread: it takes every second bit.
+// gatherBits is the inverse of spreadBits: it keeps every second bit.
 func gather(b uint64) uint32 {
 	b &= 0x5555555555555555
 	b = (b | b>>1) & 0x3333333333333333
@@ -91,7 +93,7 @@ func gather(b uint64) uint32 {
 func radians(degrees float64) float64 { return float64(degrees * (math.Pi / 180)) }
 func degrees(radians float64) float64 { return radians / (math.Pi / 180) }
 
-// distance returns the length in metres of the shortest way over the earth, taken as a sphere.
+// distance returns the great-circle distance between two points, in metres.
 func (p place) distance(q place) float64 {
 	v := sine(radians(q.longitude-p.longitude) / 2)
 	if v == 0 {
@@ -102,7 +104,8 @@ func (p place) distance(q place) float64 {
 	return 2 * earthRadius * arcSine(math.Sqrt(min(a, 1)))
 }
 
-// sine returns the sine of an angle of at most half a turn, the same on every processor.
+// sine returns the sine of an angle in [-π, π]. Unlike math.Sin, it gives the same result on every
+// CPU.
 func sine(x float64) float64 {
 	if math.Abs(x) > math.Pi/2 {
 		x = math.Copysign(math.Pi, x) - x
@@ -115,12 +118,12 @@ func sine(x float64) float64 {
 	return sum
 }
 
-// cosine returns the cosine of an angle of at most half a turn.
+// cosine returns the cosine of an angle in [-π, π].
 func cosine(x float64) float64 { return sine(math.Pi/2 - math.Abs(x)) }
 
-// arcSine is the opposite of sine, for numbers from 0 to 1.
+// arcSine is the inverse of sine, for x in [0, 1].
 func arcSine(x float64) float64 {
-	if x > 0.5 { // there the series takes long
+	if x > 0.5 { // the series converges slowly there
 		return math.Pi/2 - 2*arcSine(math.Sqrt((1-x)/2))
 	}
 	sum, term := x, x

@@ -7,7 +7,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// byPolygon reports whether a call of GEOSEARCH has BYPOLYGON, perhaps as the name of a member.
+// hasPolygonOption reports whether a call of GEOSEARCH contains the word BYPOLYGON. A member of
+// that name is a harmless false positive.
 func byPolygon(_ *spec.Command, args [][]byte) bool {
 	for _, arg := range args[2:] {
 		if isWord(arg, "BYPOLYGON") {
@@ -17,8 +18,9 @@ func byPolygon(_ *spec.Command, args [][]byte) bool {
 	return false
 }
 
-// inPolygon reads the number of vertices and their places from argument i on, and returns how many arguments these
-// are. Distances are those from the middle of the vertices, in metres.
+// parsePolygon parses the number of vertices and their positions from argument i on, and returns
+// how many arguments it consumed. The search then measures distances in metres from the centroid of
+// the vertices.
 func (s *geoSearch) inPolygon(c *Call, i int) (words int, ok bool) {
 	n, ok := value.ParseInt(c.Args[i])
 	if !ok {
@@ -43,7 +45,7 @@ func (s *geoSearch) inPolygon(c *Call, i int) (words int, ok bool) {
 	return int(1 + 2*n), true
 }
 
-// middle returns the place below the mean of places, taken as points in space.
+// centroid averages points as vectors in space, and projects the result onto the earth's surface.
 func middle(places []place) place {
 	var x, y, z float64
 	for _, p := range places {
@@ -53,18 +55,19 @@ func middle(places []place) place {
 		z += sine(latitude)
 	}
 	flat := math.Sqrt(float64(x*x) + float64(y*y))
-	whole := math.Sqrt(float64(flat*flat) + float64(z*z))
-	if flat == 0 || whole == 0 {
+	length := math.Sqrt(float64(flat*flat) + float64(z*z))
+	if flat == 0 || length == 0 {
 		return places[0]
 	}
 	longitude := arcSine(min(math.Abs(y)/flat, 1))
 	if x < 0 {
 		longitude = math.Pi - longitude
 	}
-	return place{degrees(math.Copysign(longitude, y)), degrees(math.Copysign(arcSine(min(math.Abs(z)/whole, 1)), z))}
+	return place{degrees(math.Copysign(longitude, y)), degrees(math.Copysign(arcSine(min(math.Abs(z)/length, 1)), z))}
 }
 
-// hasIn reports whether a place is within a polygon: a line from it to the east leaves it an odd number of times.
+// polygonContains reports whether a point is inside a polygon. That is so if a ray from the point
+// to the east crosses an odd number of edges.
 func hasIn(polygon []place, p place) (in bool) {
 	last := polygon[len(polygon)-1]
 	for _, next := range polygon {

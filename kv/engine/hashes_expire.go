@@ -24,11 +24,11 @@ var hashExpireCommands = functions{
 	"httl":   func(c *Call) { httl(c, expireUnit{}) },
 }
 
-// fieldLevel is the level of the log from which on fields expire, and HSCAN has NOVALUES.
+// fieldExpiryLevel is the first log format version with expiring hash fields and HSCAN's NOVALUES.
 const fieldLevel = 4
 
-// expireFields removes up to limit expired fields of a hash, and the key if none is left. It
-// returns how many it removed.
+// expireFields removes up to limit expired fields from a hash, and the key if no field is left. It
+// returns the number of removed fields.
 func (c *Call) expireFields(ent *keyspace.Entry, limit int) (n int) {
 	editEntry(c, ent, ent.Name(), "hexpired", func(h *value.Hash) bool {
 		n = h.DeleteExpired(c.Now, limit)
@@ -39,8 +39,8 @@ func (c *Call) expireFields(ent *keyspace.Entry, limit int) (n int) {
 	return n
 }
 
-// withoutDue returns the entry of a hash of which fields have expired without these, nil if there are
-// no others. A write removes them.
+// withoutExpiredFields returns a hash entry without its expired fields, or nil if all of them have
+// expired. A write removes the fields, whereas a read only hides them.
 func (c *Call) withoutDue(ent *keyspace.Entry) *keyspace.Entry {
 	if !c.Writes || c.Store.ExpirySuspended(ent) {
 		return ent.WithoutExpiredFields(c.Now)
@@ -52,18 +52,18 @@ func (c *Call) withoutDue(ent *keyspace.Entry) *keyspace.Entry {
 	return ent
 }
 
-// fieldOptions are the arguments of the commands that set when fields expire. As in Redis 8 they may
-// have any order.
+// fieldOptions holds the arguments of the commands that set the expiry times of fields. As in Redis
+// 8, the options may come in any order.
 type fieldOptions struct {
-	fields [][]byte // for HSETEX each with its value
+	fields [][]byte // for HSETEX, names and values alternate
 
-	when    expireWhen // for HSETEX whether the key exists
+	when    expireWhen // for HSETEX, NX and XX refer to the existence of the key
 	hasTime bool       // at is set
-	at      int64
+	at      int64      // unix ms
 	keepTTL bool
 	persist bool
 	fnx     bool // only if no field exists
-	fxx     bool // only if all do
+	fxx     bool // only if all fields exist
 }
 
 const (
@@ -73,8 +73,9 @@ const (
 	msgFieldExpiry   = "ERR invalid expire time, must be >= 0"
 )
 
-// parseFields reads FIELDS numfields field ..., of which each has step words, from argument i on, and
-// returns the place behind them.
+// parseFields parses FIELDS numfields field ... from argument i on, and returns the index of the
+// next argument. Each field takes step arguments. errCount is the error reply for an invalid
+// numfields.
 func (o *fieldOptions) parseFields(c *Call, i, step int, errCount string) (next int, ok bool) {
 	if o.fields != nil {
 		c.Fail(msgFieldsTwice)
@@ -90,7 +91,8 @@ func (o *fieldOptions) parseFields(c *Call, i, step int, errCount string) (next 
 		return 0, false
 	}
 	first := i + 2
-	if next = first + int(n)*step; next > len(c.Args) {
+	next = first + int(n)*step
+	if next > len(c.Args) {
 		c.Fail("ERR wrong number of arguments")
 		return 0, false
 	}
@@ -98,7 +100,8 @@ func (o *fieldOptions) parseFields(c *Call, i, step int, errCount string) (next 
 	return next, true
 }
 
-// fieldTime returns the time n as unix ms.
+// fieldExpiryTime converts the time argument n to unix ms. It replies with an error if n is out of
+// range.
 func fieldTime(c *Call, n int64, unit expireUnit) (at int64, ok bool) {
 	if n < 0 {
 		c.Fail(msgFieldExpiry)
@@ -124,7 +127,8 @@ func fieldTime(c *Call, n int64, unit expireUnit) (at int64, ok bool) {
 	return n, true
 }
 
-// hexpire is HEXPIRE key time [NX|XX|GT|LT] FIELDS numfields field [field ...] and its variants.
+// hexpire implements HEXPIRE key time [NX|XX|GT|LT] FIELDS numfields field [field ...] and its
+// variants.
 func hexpire(c *Call, unit expireUnit) {
 	if _, ok := view[*value.Hash](c, c.Args[1]); !ok {
 		return
@@ -152,7 +156,7 @@ func hexpire(c *Call, unit expireUnit) {
 	}
 }
 
-// parseConditions reads the arguments of HEXPIRE behind the time.
+// parseConditions parses the arguments of HEXPIRE that follow the time.
 func (o *fieldOptions) parseConditions(c *Call) (ok bool) {
 	conditions := []struct {
 		word string
@@ -186,15 +190,16 @@ next:
 	return o.fields != nil
 }
 
-// The replies of HEXPIRE and similar for a field.
+// HEXPIRE and similar commands reply with one of these codes for each field.
 const (
 	fieldAbsent  = -2
-	fieldForever = -1 // it does not expire
+	fieldForever = -1 // the field has no expiry time
 	fieldRefused = 0  // the condition is not met
-	fieldExpires = 1  // or, for HPERSIST, does so no longer
-	fieldDeleted = 2  // the time has passed
+	fieldExpires = 1  // the expiry time was set or, for HPERSIST, removed
+	fieldDeleted = 2  // the time has already passed
 )
 
+// expireField sets the expiry time of one field and returns the code for the reply.
 func expireField(c *Call, h *value.Hash, name []byte, at int64, when expireWhen) int64 {
 	if _, has := h.Get(name); !has {
 		return fieldAbsent
@@ -210,8 +215,8 @@ func expireField(c *Call, h *value.Hash, name []byte, at int64, when expireWhen)
 	return fieldExpires
 }
 
-// expireNamed calls change for every field, and absent instead if there is no key. It adds the events for
-// fields that expire, and for deleted ones.
+// editFieldExpiries calls change for every field in fields, or absent if the key does not exist. It
+// records the hexpire and hdel events that the results of change call for.
 func expireNamed(c *Call, fields [][]byte, step int, change func(h *value.Hash, i int, name []byte) (changed, deleted bool), absent func(i int)) {
 	key := c.Args[1]
 	found := false
@@ -235,7 +240,8 @@ func expireNamed(c *Call, fields [][]byte, step int, change func(h *value.Hash, 
 	}
 }
 
-// plainFields reads FIELDS numfields field [field ...] from argument 2 on, for commands without options.
+// argFields parses FIELDS numfields field [field ...] from argument 2 on, for commands without
+// options.
 func plainFields(c *Call) ([][]byte, bool) {
 	if !isWord(c.Args[2], "FIELDS") {
 		c.Fail("ERR Mandatory argument FIELDS is missing or not at the right position")
@@ -253,7 +259,8 @@ func plainFields(c *Call) ([][]byte, bool) {
 	return c.Args[4:], true
 }
 
-// httl is HTTL key FIELDS numfields field [field ...] and its variants. Seconds are rounded up.
+// httl implements HTTL key FIELDS numfields field [field ...] and its variants. Seconds are rounded
+// up.
 func httl(c *Call, unit expireUnit) {
 	h, ok := view[*value.Hash](c, c.Args[1])
 	if !ok {
@@ -320,7 +327,7 @@ func cmdHPersist(c *Call) {
 	})
 }
 
-// bulkFields replies with the values of fields.
+// replyFieldValues replies with the values of fields. h may be nil.
 func bulkFields(c *Call, h *value.Hash, fields [][]byte) {
 	c.Array(len(fields))
 	for _, name := range fields {
@@ -366,28 +373,30 @@ func cmdHGetDel(c *Call) {
 	})
 }
 
-// parseTimes reads the options of HGETEX and HSETEX from argument 2 on; last is the one that excludes
-// the times.
-func (o *fieldOptions) parseTimes(c *Call, step int, last string, lastSet *bool) (ok bool) {
+// parseTimeOptions parses the options of HGETEX and HSETEX from argument 2 on. step is as for
+// parseFields. alternative is the option that excludes an expiry time (PERSIST or KEEPTTL), and
+// alternativeSet records whether it was given.
+func (o *fieldOptions) parseTimes(c *Call, step int, alternative string, alternativeSet *bool) (ok bool) {
 	for i := 2; i < len(c.Args); {
 		arg := c.Args[i]
-		unit, isTime := timeOption(arg)
+		unit, isTime := expiryWord(arg)
 		switch {
 		case isWord(arg, "FIELDS"):
 			if i, ok = o.parseFields(c, i, step, "ERR invalid number of fields"); !ok {
 				return false
 			}
 			continue
-		case isTime || isWord(arg, last):
-			if o.hasTime || *lastSet {
-				c.Fail("ERR Only one of EX, PX, EXAT, PXAT or " + last + " arguments can be specified")
+		case isTime || isWord(arg, alternative):
+			if o.hasTime || *alternativeSet {
+				c.Fail("ERR Only one of EX, PX, EXAT, PXAT or " + alternative + " arguments can be specified")
 				return false
 			}
 			if !isTime {
-				*lastSet = true
+				*alternativeSet = true
 				break
 			}
-			if i++; i == len(c.Args) {
+			i++
+			if i == len(c.Args) {
 				c.Fail("ERR missing expire time")
 				return false
 			}
@@ -421,25 +430,11 @@ func (o *fieldOptions) parseTimes(c *Call, step int, last string, lastSet *bool)
 	return o.fields != nil
 }
 
-// ofKey reports whether an argument is NX or XX, with which HSETEX of Valkey asks whether the key exists.
+// isKeyCondition reports whether an argument is NX or XX, which Valkey's HSETEX accepts as
+// conditions on the existence of the key.
 func ofKey(arg []byte) bool { return isWord(arg, "NX") || isWord(arg, "XX") }
 
-func timeOption(arg []byte) (unit expireUnit, ok bool) {
-	switch {
-	case isWord(arg, "EX"):
-	case isWord(arg, "PX"):
-		unit.millis = true
-	case isWord(arg, "EXAT"):
-		unit.absolute = true
-	case isWord(arg, "PXAT"):
-		unit = expireUnit{millis: true, absolute: true}
-	default:
-		return unit, false
-	}
-	return unit, true
-}
-
-// cmdHGetEx is HGETEX key [EX|PX|EXAT|PXAT time|PERSIST] FIELDS numfields field [field ...].
+// cmdHGetEx implements HGETEX key [EX|PX|EXAT|PXAT time|PERSIST] FIELDS numfields field [field ...].
 func cmdHGetEx(c *Call) {
 	h, ok := view[*value.Hash](c, c.Args[1])
 	if !ok {
@@ -466,7 +461,7 @@ func cmdHGetEx(c *Call) {
 	}
 }
 
-// expire lets the fields expire that exist, of which each has step words.
+// applyExpiry sets the expiry time of those fields that exist. step is as for parseFields.
 func (o *fieldOptions) expire(c *Call, step int) {
 	expireNamed(c, o.fields, step, func(h *value.Hash, _ int, name []byte) (changed, deleted bool) {
 		code := expireField(c, h, name, o.at, expireWhen{})
@@ -474,8 +469,9 @@ func (o *fieldOptions) expire(c *Call, step int) {
 	}, func(int) {})
 }
 
-// cmdHSetEx is HSETEX key [FNX|FXX] [EX|PX|EXAT|PXAT time|KEEPTTL] FIELDS numfields field value
-// [field value ...]. It replies with 1 if it has set all fields, else 0.
+// cmdHSetEx implements HSETEX key [FNX|FXX] [EX|PX|EXAT|PXAT time|KEEPTTL] FIELDS numfields field
+// value [field value ...]. It replies with 1 if it set the fields, and with 0 if a condition
+// failed.
 func cmdHSetEx(c *Call) {
 	var o fieldOptions
 	if !o.parseTimes(c, 2, "KEEPTTL", &o.keepTTL) {
@@ -485,7 +481,7 @@ func cmdHSetEx(c *Call) {
 	if !ok {
 		return
 	}
-	if o.when.nx && h != nil || o.when.xx && h == nil {
+	if (o.when.nx && h != nil) || (o.when.xx && h == nil) {
 		c.Int(0)
 		return
 	}

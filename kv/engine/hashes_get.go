@@ -4,8 +4,8 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// field returns the value of the field that argument 2 names; not ok after replying that the
-// key holds another type.
+// viewField returns the value of the field that argument 2 names. If the key holds another type, it
+// replies with an error and ok is false.
 func field(c *Call) (val []byte, has, ok bool) {
 	h, ok := view[*value.Hash](c, c.Args[1])
 	if h != nil {
@@ -93,7 +93,7 @@ func cmdHVals(c *Call) {
 	}
 }
 
-// wholeHash returns the hash of the first key, an empty one if the key is absent.
+// viewHashOrEmpty returns the hash of the first key, or an empty hash if the key is absent.
 func wholeHash(c *Call) (*value.Hash, bool) {
 	h, ok := view[*value.Hash](c, c.Args[1])
 	if h == nil {
@@ -112,8 +112,8 @@ func cmdHScan(c *Call) {
 	})
 }
 
-// cmdHRandField is HRANDFIELD key [count [WITHVALUES]]. A positive count asks for different
-// fields, a negative one for exactly that many, perhaps repeated.
+// cmdHRandField implements HRANDFIELD key [count [WITHVALUES]]. A positive count asks for distinct
+// fields. A negative count asks for exactly that many fields, which may repeat.
 func cmdHRandField(c *Call) {
 	if len(c.Args) == 2 {
 		h, ok := view[*value.Hash](c, c.Args[1])
@@ -149,7 +149,7 @@ func cmdHRandField(c *Call) {
 	}
 }
 
-// randFieldHead begins a list of n fields. Fields with values are nested in RESP3 only.
+// beginRandomFields begins a reply of n fields. Only RESP3 nests each field with its value.
 func randFieldHead(c *Call, n int, withValues bool) {
 	if withValues && c.Proto < 3 {
 		n *= 2

@@ -20,7 +20,7 @@ func cmdHMSet(c *Call) {
 	}
 }
 
-// hset sets the fields in the arguments, or replies why it cannot.
+// hset sets the fields of HSET or HMSET. On failure it replies with the error.
 func hset(c *Call) (added int, ok bool) {
 	pairs := c.Args[2:]
 	if len(pairs)%2 != 0 {
@@ -28,7 +28,8 @@ func hset(c *Call) (added int, ok bool) {
 		return 0, false
 	}
 	ok = editOrCreate(c, c.Args[1], "hset", func(h *value.Hash) bool {
-		// Before the first field, as in Redis: it decides the order of all of them.
+		// Convert the hash before setting the first field, as Redis does, because the
+		// representation determines the order of all fields.
 		for _, arg := range pairs {
 			if len(arg) > value.HashSmallBytes {
 				h.MakeLarge()
@@ -85,7 +86,7 @@ func cmdHIncrBy(c *Call) {
 				return false
 			}
 		}
-		if delta > 0 && old > math.MaxInt64-delta || delta < 0 && old < math.MinInt64-delta {
+		if (delta > 0 && old > math.MaxInt64-delta) || (delta < 0 && old < math.MinInt64-delta) {
 			c.Fail(msgOverflow)
 			return false
 		}
@@ -98,7 +99,7 @@ func cmdHIncrBy(c *Call) {
 
 func cmdHIncrByFloat(c *Call) {
 	delta := c.Args[3]
-	// The increment is checked first, whatever the key holds.
+	// Redis validates the increment before it looks at the key.
 	if _, err := value.AddFloat(nil, delta); errors.Is(err, value.ErrNaN) {
 		c.Fail("ERR value is NaN or Infinity")
 		return

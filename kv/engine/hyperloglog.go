@@ -19,13 +19,15 @@ var hyperloglogCommands = functions{
 
 const msgCorruptHLL = "INVALIDOBJ Corrupted HLL object detected"
 
-// hyperloglog returns the HyperLogLog of a key, nil if it is absent.
+// viewHyperLogLog returns the HyperLogLog string of a key, or nil if the key is absent. If the key
+// holds something else, it replies with an error and ok is false.
 func (c *Call) hyperloglog(key []byte) (b []byte, ok bool) {
 	ent, ok := c.GetString(key)
 	if ent == nil {
 		return nil, ok
 	}
-	if b = value.Bytes(ent.Val, nil); !isHLL(b) {
+	b = value.Bytes(ent.Val, nil)
+	if !isHLL(b) {
 		c.Fail("WRONGTYPE Key is not a valid HyperLogLog string value.")
 		return nil, false
 	}
@@ -40,7 +42,7 @@ func (c *Call) putHyperloglog(key, b []byte) {
 	putString(c, c.Get(key), key, &value.Text{B: b, Grown: true}, "pfadd")
 }
 
-// cmdPFAdd is PFADD key [element ...].
+// cmdPFAdd implements PFADD key [element ...].
 func cmdPFAdd(c *Call) {
 	b, ok := c.hyperloglog(c.Args[1])
 	if !ok {
@@ -51,7 +53,7 @@ func cmdPFAdd(c *Call) {
 		b = hllEmpty()
 	}
 	for _, element := range c.Args[2:] {
-		if b[4] != hllDense { // each element rewrites the sparse form
+		if b[hllEncodingAt] != hllDense { // each element rewrites the sparse form
 			c.require(len(b)/2, 0)
 		}
 		register, v := hllElement(element)
@@ -70,7 +72,7 @@ func cmdPFAdd(c *Call) {
 	c.flag(changed)
 }
 
-// cmdPFCount is PFCOUNT key [key ...]: of the union.
+// cmdPFCount implements PFCOUNT key [key ...]. With several keys it counts their union.
 func cmdPFCount(c *Call) {
 	var h histogram
 	if len(c.Args) == 2 {
@@ -95,7 +97,8 @@ func cmdPFCount(c *Call) {
 	}
 }
 
-// mergeAll merges the HyperLogLogs of all arguments; dense is set if one is.
+// mergeHyperLogLogs merges the HyperLogLogs of all arguments into r. dense reports whether any of
+// them has the dense encoding.
 func (c *Call) mergeAll(r *registers) (dense, ok bool) {
 	if !c.afford(len(c.Args) * kilobytes(hllRegisters)) {
 		return false, false
@@ -109,7 +112,7 @@ func (c *Call) mergeAll(r *registers) (dense, ok bool) {
 		if b == nil {
 			continue
 		}
-		dense = dense || b[4] == hllDense
+		dense = dense || b[hllEncodingAt] == hllDense
 		if !r.merge(b) {
 			c.Fail(msgCorruptHLL)
 			return false, false
@@ -118,7 +121,7 @@ func (c *Call) mergeAll(r *registers) (dense, ok bool) {
 	return dense, true
 }
 
-// cmdPFMerge is PFMERGE destination [key ...]: the destination is merged too.
+// cmdPFMerge implements PFMERGE destination [key ...]. The destination is one of the sources.
 func cmdPFMerge(c *Call) {
 	var r registers
 	dense, ok := c.mergeAll(&r)
@@ -133,7 +136,7 @@ func cmdPFMerge(c *Call) {
 	c.OK()
 }
 
-// cmdPFDebug is PFDEBUG GETREG|DECODE|ENCODING|TODENSE key, for tests.
+// cmdPFDebug implements PFDEBUG GETREG|DECODE|ENCODING|TODENSE key, which Redis's tests use.
 func cmdPFDebug(c *Call) {
 	b, ok := c.hyperloglog(c.Args[2])
 	if !ok {
@@ -145,8 +148,8 @@ func cmdPFDebug(c *Call) {
 	}
 	switch arg := c.Args[1]; {
 	case isWord(arg, "ENCODING"):
-		c.Status(map[byte]string{hllDense: "dense", hllSparse: "sparse"}[b[4]])
-	case isWord(arg, "DECODE") && b[4] == hllDense:
+		c.Status(map[byte]string{hllDense: "dense", hllSparse: "sparse"}[b[hllEncodingAt]])
+	case isWord(arg, "DECODE") && b[hllEncodingAt] == hllDense:
 		c.Fail("ERR HLL encoding is not sparse")
 	case isWord(arg, "DECODE"):
 		var runs []string
@@ -167,11 +170,11 @@ func cmdPFDebug(c *Call) {
 			c.Fail(msgCorruptHLL)
 			return
 		}
-		if b[4] == hllSparse {
+		if b[hllEncodingAt] == hllSparse {
 			c.putHyperloglog(c.Args[2], r.dense())
 		}
 		if isWord(arg, "TODENSE") {
-			c.flag(b[4] == hllSparse)
+			c.flag(b[hllEncodingAt] == hllSparse)
 			return
 		}
 		c.Array(len(r))
@@ -183,8 +186,8 @@ func cmdPFDebug(c *Call) {
 	}
 }
 
-// cmdPFSelfTest is PFSELFTEST: it counts different elements in both forms and compares the results with
-// the truth.
+// cmdPFSelfTest implements PFSELFTEST. It adds distinct elements to plain registers and to an
+// encoded HyperLogLog, and checks that both agree and that the estimate is close to the true count.
 func cmdPFSelfTest(c *Call) {
 	const elements, worst = 100_000, 0.05 // six times the standard error
 	if !c.afford(elements) {

@@ -6,24 +6,27 @@ import (
 	"math/bits"
 )
 
-// A HyperLogLog is a string in the form of Redis: "HYLL", the encoding, three zeros, the cached
-// cardinality, which here is never valid, and the registers. Those are dense, 6 bits each, or sparse,
-// runs of registers with the same value:
+// A HyperLogLog is a string in Redis's format. The header is "HYLL", the encoding, three zeros and
+// a cached cardinality, which this store always marks as invalid. The registers follow. The dense
+// encoding has 6 bits for each register. The sparse encoding has runs of registers with the same
+// value:
 //
-//	00nnnnnn             n + 1 zeros
-//	01nnnnnn nnnnnnnn    n + 1 zeros
-//	1vvvvvnn             n + 1 registers with the value v + 1
+//	00nnnnnn           n + 1 zeros
+//	01nnnnnn nnnnnnnn  n + 1 zeros
+//	1vvvvvnn           n + 1 registers with the value v + 1
 const (
-	hllRegisters = 1 << 14
-	hllHead      = 16
-	hllDense     = 0
-	hllSparse    = 1
-	hllDenseSize = hllHead + hllRegisters*6/8
+	hllRegisters  = 1 << 14
+	hllHead       = 16
+	hllEncodingAt = 4 // offset of the encoding in the header
+	hllDense      = 0
+	hllSparse     = 1
+	hllDenseSize  = hllHead + hllRegisters*6/8
 
-	hllSparseMax      = 3000 // bytes; larger ones become dense (hll-sparse-max-bytes)
+	hllSparseMax      = 3000 // in bytes; a larger string becomes dense (hll-sparse-max-bytes)
 	hllSparseMaxValue = 32
 )
 
+// hllRegisterArray holds the decoded registers of a HyperLogLog.
 type registers [hllRegisters]uint8
 
 func hllNew(encoding byte) []byte {
@@ -37,12 +40,16 @@ func hllEmpty() []byte {
 	return w.end()
 }
 
-// isHLL reports whether a string looks like one.
+// isHLL reports whether a string has a valid HyperLogLog header and length.
 func isHLL(b []byte) bool {
-	return len(b) >= hllHead && string(b[:4]) == "HYLL" && (b[4] == hllSparse || b[4] == hllDense && len(b) == hllDenseSize)
+	if len(b) < hllHead || string(b[:hllEncodingAt]) != "HYLL" {
+		return false
+	}
+	encoding := b[hllEncodingAt]
+	return encoding == hllSparse || (encoding == hllDense && len(b) == hllDenseSize)
 }
 
-// hllElement returns the register of an element and the value that it is at least to have.
+// hllElement hashes an element. Adding the element raises the returned register to at least v.
 func hllElement(element []byte) (register int, v uint8) {
 	hash := murmur(element, 0xadc83b19)
 	return int(hash % hllRegisters), uint8(bits.TrailingZeros64(hash/hllRegisters|1<<50) + 1)
@@ -65,15 +72,17 @@ func murmur(b []byte, seed uint64) uint64 {
 	return h ^ h>>47
 }
 
-// eachRun calls fn for the runs of registers, and reports whether they are as many as there must be.
+// eachHLLRun calls fn for each run of n registers with the value v. It reports whether the string
+// has the correct number of registers.
 func eachRun(b []byte, fn func(v uint8, n int)) (ok bool) {
 	left := hllRegisters
 	run := func(v uint8, n int) {
-		if left -= n; left >= 0 {
+		left -= n
+		if left >= 0 {
 			fn(v, n)
 		}
 	}
-	if b[4] == hllDense {
+	if b[hllEncodingAt] == hllDense {
 		for i := range hllRegisters {
 			run(denseAt(b, i), 1)
 		}
@@ -112,11 +121,11 @@ func setDense(b []byte, i int, v uint8) {
 	}
 }
 
-// runWriter writes sparse registers.
+// hllRunWriter writes registers in the sparse encoding.
 type runWriter struct {
 	b []byte
-	v uint8
-	n int
+	v uint8 // value of the pending run
+	n int   // length of the pending run
 }
 
 func (w *runWriter) add(v uint8, n int) {
@@ -127,6 +136,7 @@ func (w *runWriter) add(v uint8, n int) {
 	w.n += n
 }
 
+// flush writes the pending run and returns the string so far.
 func (w *runWriter) end() []byte {
 	for w.n > 0 {
 		n := min(w.n, hllRegisters)
@@ -144,10 +154,11 @@ func (w *runWriter) end() []byte {
 	return w.b
 }
 
-// hllSet returns b with a register that has at least a value, nil if it had. b itself stays as it is
-// unless the caller owns it.
+// hllSet raises a register of b to at least v, and returns the resulting string. It returns nil if
+// the register was already that high. It modifies b in place only if owned is set. ok is false if b
+// is corrupt.
 func hllSet(b []byte, register int, v uint8, owned bool) (changed []byte, ok bool) {
-	if b[4] == hllDense {
+	if b[hllEncodingAt] == hllDense {
 		if denseAt(b, register) >= v {
 			return nil, true
 		}
@@ -210,11 +221,12 @@ func (r *registers) dense() []byte {
 	return b
 }
 
-// encode returns the sparse form if it is small enough.
+// encode returns the sparse encoding if the registers fit in it, and otherwise the dense encoding.
 func (r *registers) encode() []byte {
 	w := runWriter{b: hllNew(hllSparse)}
 	for _, v := range r {
-		if w.add(v, 1); v > hllSparseMaxValue {
+		w.add(v, 1)
+		if v > hllSparseMaxValue {
 			return r.dense()
 		}
 	}
@@ -224,7 +236,7 @@ func (r *registers) encode() []byte {
 	return r.dense()
 }
 
-// histogram counts the registers with each value.
+// hllHistogram counts how many registers have each value.
 type histogram [64]int
 
 // estimate returns the number of different elements by the improved estimator of Otmar Ertl, "New
@@ -240,6 +252,7 @@ func (h *histogram) estimate() int64 {
 	return int64(math.Round(0.721347520444481703680 * m * m / z))
 }
 
+// hllSigma and hllTau are the functions σ and τ of Ertl's paper.
 func sigma(x float64) float64 {
 	if x == 1 {
 		return math.Inf(1)

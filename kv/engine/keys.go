@@ -42,7 +42,8 @@ var keyCommands = functions{
 	"unlink":          cmdDel,
 }
 
-// cmdDel is DEL and UNLINK. They are the same here: the garbage collector frees memory.
+// cmdDel implements DEL and UNLINK. They are the same here, because the garbage collector frees the
+// memory in the background.
 func cmdDel(c *Call) {
 	n := 0
 	for _, key := range c.Args[1:] {
@@ -55,7 +56,7 @@ func cmdDel(c *Call) {
 	c.Int(int64(n))
 }
 
-// cmdExists is EXISTS and TOUCH. A key named twice counts twice.
+// cmdExists implements EXISTS and TOUCH. A key that is named twice counts twice.
 func cmdExists(c *Call) {
 	n := 0
 	for _, key := range c.Args[1:] {
@@ -86,7 +87,8 @@ func cmdRenameNX(c *Call) {
 	}
 }
 
-// rename moves the value and the expiry. It returns false after replying.
+// rename moves the value and the expiry time to the new key. If it returns false, it has already
+// replied.
 func rename(c *Call, nx bool) bool {
 	from, to := c.Args[1], c.Args[2]
 	ent := c.Get(from)
@@ -115,7 +117,7 @@ func rename(c *Call, nx bool) bool {
 	return true
 }
 
-// argDB reads argument i as the number of a database.
+// argDB parses argument i as a database number.
 func argDB(c *Call, i int) (uint8, bool) {
 	n, ok := value.ParseInt(c.Args[i])
 	if !ok {
@@ -129,9 +131,10 @@ func argDB(c *Call, i int) (uint8, bool) {
 	return uint8(n), true
 }
 
-// cmdCopy is COPY source destination [DB n] [REPLACE].
+// cmdCopy implements COPY source destination [DB n] [REPLACE].
 func cmdCopy(c *Call) {
-	from, to, db, replace := c.Args[1], c.Args[2], c.DB, false
+	from, to := c.Args[1], c.Args[2]
+	db, replace := c.DB, false
 	for i := 3; i < len(c.Args); i++ {
 		switch {
 		case isWord(c.Args[i], "REPLACE"):
@@ -156,15 +159,16 @@ func cmdCopy(c *Call) {
 		c.Int(0)
 		return
 	}
-	here := c.DB
+	sourceDB := c.DB
 	c.DB = db
 	old := c.Get(to)
 	if old != nil && !replace {
-		c.DB = here
+		c.DB = sourceDB
 		c.Int(0)
 		return
 	}
-	// A large value shares its parts with the copy at first, but not after a restart.
+	// A large value shares its parts with the copy at first, but not after a restart, so the copy
+	// is charged in full.
 	c.require(0, value.Weight(ent.Val))
 	if old != nil {
 		c.Remove(old)
@@ -172,7 +176,7 @@ func cmdCopy(c *Call) {
 	made := c.Create(to, ent.Val.Clone())
 	c.SetExpire(made, ent.ExpireAt)
 	c.Notify(ClassGeneric, "copy_to", to)
-	c.DB = here
+	c.DB = sourceDB
 	c.Int(1)
 }
 
@@ -185,7 +189,7 @@ func cmdMove(c *Call) {
 		c.Fail(msgSameObject)
 		return
 	}
-	key, here := c.Args[1], c.DB
+	key, sourceDB := c.Args[1], c.DB
 	ent := c.Get(key)
 	if ent == nil {
 		c.Int(0)
@@ -193,7 +197,7 @@ func cmdMove(c *Call) {
 	}
 	c.DB = db
 	taken := c.Get(key) != nil
-	c.DB = here
+	c.DB = sourceDB
 	if taken {
 		c.Int(0)
 		return
@@ -206,11 +210,11 @@ func cmdMove(c *Call) {
 	c.Int(1)
 }
 
-// cmdUnknownSubcommand is OBJECT or MEMORY with an unknown subcommand.
+// cmdUnknownSubcommand replies to OBJECT or MEMORY with an unknown subcommand.
 func cmdUnknownSubcommand(c *Call) { c.Fail(resp.MsgUnknownSubcommand(c.Spec.Name, c.Args[1])) }
 
-// inspect returns the entry of the key of a subcommand of OBJECT; not ok after replying with
-// the null.
+// lookupObject returns the entry that a subcommand of OBJECT refers to. If the key is absent, it
+// replies with null and ok is false.
 func inspect(c *Call) (ent *keyspace.Entry, ok bool) {
 	if ent = c.Get(c.Args[2]); ent == nil {
 		c.Null()
@@ -237,8 +241,9 @@ func cmdObjectRefCount(c *Call) {
 
 const msgAdjust = " Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust."
 
-// cmdObjectIdleTime replies 0 within writes: replicas, which keep the reply, have different
-// times. For the same reason cmdObjectFreq replies with an error then.
+// cmdObjectIdleTime implements OBJECT IDLETIME. Within a log entry it replies with 0, because the
+// reply may be stored and each replica has its own access times. For the same reason, cmdObjectFreq
+// replies with an error there.
 func cmdObjectIdleTime(c *Call) {
 	switch ent, ok := inspect(c); {
 	case !ok:
@@ -268,7 +273,7 @@ func cmdObjectHelp(c *Call) {
 	}
 }
 
-// refCount returns what Redis replies, where small integers are shared objects.
+// refCount imitates Redis's reference count, in which small integers are shared objects.
 func refCount(ent *keyspace.Entry) int64 {
 	if n, ok := ent.Val.(*value.Number); ok && n.N >= 0 && n.N < 10000 {
 		return 1<<31 - 1

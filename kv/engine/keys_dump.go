@@ -8,7 +8,8 @@ import (
 	"pingd/kv/rdb"
 )
 
-// cmdDump is DUMP key: the value in the format of RDB files, as Redis's RESTORE reads it.
+// cmdDump implements DUMP key. It replies with the value in RDB format, which Redis's RESTORE
+// accepts.
 func cmdDump(c *Call) {
 	ent := c.Get(c.Args[1])
 	if ent == nil {
@@ -25,7 +26,7 @@ func cmdDump(c *Call) {
 	}))
 }
 
-// restored is an rdb.Visitor that builds the value of a dump.
+// dumpLoader is an rdb.Visitor that builds the value of a dump.
 type restored struct {
 	c    *Call
 	val  value.Value
@@ -47,7 +48,8 @@ func (r *restored) Key(k rdb.Key) error {
 // Part implements rdb.Visitor.
 func (r *restored) Part(a, b []byte) error {
 	r.c.require(2*elementSteps+(len(a)+len(b))/encodedPerStep, elementBytes/2+len(a)+len(b))
-	if r.size += len(a) + len(b); r.size > maxString || !r.val.AddElement(a, b) {
+	r.size += len(a) + len(b)
+	if r.size > maxString || !r.val.AddElement(a, b) {
 		return rdb.ErrFormat
 	}
 	return nil
@@ -62,8 +64,8 @@ func (r *restored) End() error {
 	return nil
 }
 
-// cmdRestore is RESTORE key ttl dump [REPLACE] [ABSTTL] [IDLETIME s] [FREQ n]. The
-// order of its errors is Redis's.
+// cmdRestore implements RESTORE key ttl dump [REPLACE] [ABSTTL] [IDLETIME s] [FREQ n]. It checks
+// for errors in the same order as Redis.
 func cmdRestore(c *Call) {
 	o, ok := restoreOptions(c)
 	if !ok {
@@ -111,9 +113,10 @@ func cmdRestore(c *Call) {
 	c.OK()
 }
 
+// restoreOptions holds the options of RESTORE.
 type restoreFlags struct {
 	replace, absolute bool
-	used              func(u *usage, db uint8, key []byte, now int64) // sets when or how often the key was used; nil: now
+	used              func(u *usage, db uint8, key []byte, now int64) // applies IDLETIME or FREQ; nil without them
 }
 
 func restoreOptions(c *Call) (o restoreFlags, ok bool) {
@@ -131,11 +134,13 @@ func restoreOptions(c *Call) (o restoreFlags, ok bool) {
 			if !ok {
 				return o, false
 			}
-			if idle = isWord(arg, "IDLETIME"); idle && n < 0 {
+			idle = isWord(arg, "IDLETIME")
+			freq = !idle
+			if idle && n < 0 {
 				c.Fail("ERR Invalid IDLETIME value, must be >= 0")
 				return o, false
 			}
-			if freq = !idle; freq && (n < 0 || n > 255) {
+			if freq && (n < 0 || n > 255) {
 				c.Fail("ERR Invalid FREQ value, must be >= 0 and <= 255")
 				return o, false
 			}
@@ -152,7 +157,7 @@ func restoreOptions(c *Call) (o restoreFlags, ok bool) {
 	return o, true
 }
 
-// readDump returns the value of a dump.
+// readDump decodes the value of a dump. On failure it replies with the error.
 func readDump(c *Call, dump []byte) (value.Value, bool) {
 	r := restored{c: c}
 	err := rdb.ReadDump(dump, &r)
@@ -169,7 +174,7 @@ func readDump(c *Call, dump []byte) (value.Value, bool) {
 	return nil, false
 }
 
-// cmdMemoryUsage is MEMORY USAGE key [SAMPLES n].
+// cmdMemoryUsage implements MEMORY USAGE key [SAMPLES n].
 func cmdMemoryUsage(c *Call) {
 	for i := 3; i < len(c.Args); i += 2 {
 		if !isWord(c.Args[i], "SAMPLES") || i+1 == len(c.Args) {

@@ -10,14 +10,14 @@ type expireUnit struct {
 	absolute bool // since 1970, not from now
 }
 
-// deadline reads argument i, the time of an option such as EX, and returns it in unix ms. It
-// must be positive.
+// argExpiry parses argument i, the time of an option such as EX, and returns it in unix ms. The
+// argument must be positive.
 func deadline(c *Call, i int, unit expireUnit) (int64, bool) {
 	n, ok := c.ArgInt(i)
 	if !ok {
 		return 0, false
 	}
-	if n <= 0 || !unit.millis && n > math.MaxInt64/1000 {
+	if n <= 0 || (!unit.millis && n > math.MaxInt64/1000) {
 		c.BadExpire()
 		return 0, false
 	}
@@ -39,7 +39,7 @@ func cmdPExpire(c *Call)   { expireGeneric(c, expireUnit{millis: true}) }
 func cmdExpireAt(c *Call)  { expireGeneric(c, expireUnit{absolute: true}) }
 func cmdPExpireAt(c *Call) { expireGeneric(c, expireUnit{millis: true, absolute: true}) }
 
-// expireWhen has the conditions of EXPIRE.
+// expireCondition holds the options NX, XX, GT and LT of EXPIRE.
 type expireWhen struct{ nx, xx, gt, lt bool }
 
 func expireOptions(c *Call) (w expireWhen, ok bool) {
@@ -69,7 +69,7 @@ func expireOptions(c *Call) (w expireWhen, ok bool) {
 	return w, true
 }
 
-// allows reports whether an expiry may change from old (0: none) to at.
+// allows reports whether an expiry time may change from old to at. An old time of 0 means none.
 func (w expireWhen) allows(old, at int64) bool {
 	switch {
 	case w.nx && old != 0, w.xx && old == 0:
@@ -80,6 +80,7 @@ func (w expireWhen) allows(old, at int64) bool {
 	return true
 }
 
+// expireGeneric implements EXPIRE key time [NX|XX|GT|LT] and its variants.
 func expireGeneric(c *Call, unit expireUnit) {
 	w, ok := expireOptions(c)
 	if !ok {
@@ -113,7 +114,7 @@ func expireGeneric(c *Call, unit expireUnit) {
 		c.Notify(ClassGeneric, "del", c.Args[1])
 	} else {
 		c.Touch(ent)
-		c.SetExpire(ent, max(at, 1)) // 0 is for never
+		c.SetExpire(ent, max(at, 1)) // 0 would mean that the key never expires
 		c.Notify(ClassGeneric, "expire", c.Args[1])
 	}
 	c.Int(1)
@@ -124,7 +125,8 @@ func cmdPTTL(c *Call)        { ttl(c, expireUnit{millis: true}) }
 func cmdExpireTime(c *Call)  { ttl(c, expireUnit{absolute: true}) }
 func cmdPExpireTime(c *Call) { ttl(c, expireUnit{millis: true, absolute: true}) }
 
-// ttl replies -2 for no key, -1 for no expiry. Seconds are rounded to the nearest.
+// replyTTL implements TTL and its variants. It replies with -2 if the key is absent and -1 if it
+// has no expiry time. It rounds to the nearest second.
 func ttl(c *Call, unit expireUnit) {
 	ent := c.Get(c.Args[1])
 	switch {

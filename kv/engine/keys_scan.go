@@ -8,9 +8,9 @@ import (
 	"pingd/kv/engine/keyspace"
 )
 
-// cmdScan is SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]. The cursor is a position in
-// the order of the keys' hashes, so it is valid on every node and after a restart, and a
-// key that exists during the whole scan is returned exactly once.
+// cmdScan implements SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]. The cursor is a position in
+// the order of the keys' hashes, so it is valid on every node and after a restart. A key that
+// exists during the entire scan is returned exactly once.
 func cmdScan(c *Call) {
 	pos, ok := c.ArgCursor(1)
 	if !ok {
@@ -28,10 +28,13 @@ func cmdScan(c *Call) {
 	bulkKeys(c, c.Scratch)
 }
 
-// hides reports whether a key is one of pingd's own, which are listed only for a pattern that
-// begins as they do, and only to clients that may see them.
+// omitsKey reports whether SCAN, KEYS and RANDOMKEY leave out a key. System keys are listed only
+// for a pattern that begins with a slash, and only to clients that may see them.
 func (c *Call) hides(ent *keyspace.Entry, pattern []byte) bool {
-	return c.conceals(ent.Name()) || c.hidesOwn() && !bytes.HasPrefix(pattern, []byte("/")) && keyspace.IsOwn(ent.Name())
+	if c.conceals(ent.Name()) {
+		return true
+	}
+	return c.hidesOwn() && !bytes.HasPrefix(pattern, []byte("/")) && keyspace.IsOwn(ent.Name())
 }
 
 func bulkKeys(c *Call, keys []*keyspace.Entry) {
@@ -42,7 +45,8 @@ func bulkKeys(c *Call, keys []*keyspace.Entry) {
 	clear(keys)
 }
 
-// each calls fn for every key of the current database that has not expired.
+// eachLiveKey calls fn for every key of the current database that has not expired, until fn returns
+// false.
 func each(c *Call, fn func(*keyspace.Entry) bool) {
 	c.Store.Each(c.DB, func(ent *keyspace.Entry) bool {
 		c.charge(2)
@@ -50,7 +54,7 @@ func each(c *Call, fn func(*keyspace.Entry) bool) {
 	})
 }
 
-// keysWork is how many names KEYS looks at in the time that afford counts for one element.
+// keysPerWork is the number of keys that KEYS examines per unit of Call.work.
 const keysWork = 8
 
 func cmdKeys(c *Call) {
@@ -70,8 +74,8 @@ func cmdKeys(c *Call) {
 	bulkKeys(c, keys)
 }
 
-// cmdRandomKey tries random keys until one has not expired, and after many tries takes the
-// first such key.
+// cmdRandomKey implements RANDOMKEY. It picks random keys until it finds one that is neither
+// expired nor hidden. After 100 tries it takes the first such key in table order.
 func cmdRandomKey(c *Call) {
 	var found *keyspace.Entry
 	for tries := 0; c.Store.Size(c.DB) > 0 && found == nil && tries < 100; tries++ {

@@ -10,10 +10,10 @@ import (
 	"pingd/kv/spec"
 )
 
-// A lease is a key that expires unless its owner keeps renewing it: a registration, or a key under
-// one of leasePrefixes. While the log cannot be written no lease can be renewed, so the expiry of a
-// lease says nothing about its owner. This file lets time stand still for leases during that period.
-// Other keys under /pingd/, such as login sessions and silences, expire as usual.
+// A lease is a key that expires unless its owner keeps renewing it: a backend's registration, or a
+// key under one of leasePrefixes. While the log cannot be written (a stall), no lease can be
+// renewed, so the expiry of a lease says nothing about its owner. This file freezes time for leases
+// during a stall. Other keys under /pingd/, such as login sessions and silences, expire as usual.
 var leasePrefixes = []string{keyspace.StatePrefix + "options", keyspace.StatePrefix + "nodes/", RegistriesPrefix}
 
 // After a stall, a lease gets the time that it had left when the stall began, within these bounds
@@ -28,7 +28,7 @@ func (e *Engine) isLease(key []byte) bool {
 	return slices.ContainsFunc(leasePrefixes, func(prefix string) bool { return hasPrefix(key, prefix) }) || e.isRegistration(key)
 }
 
-// ReadStalled is Read while the log cannot be written. Commands that read leases see them as
+// ReadStalled replaces Read while the log cannot be written. Commands that read leases see them as
 // they were at log time.
 func (e *Engine) ReadStalled(now int64, cmds []Command, out *Replies) {
 	for i := range cmds {

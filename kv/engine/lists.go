@@ -33,7 +33,7 @@ var listCommands = functions{
 	"rpushx":     func(c *Call) { pushList(c, right, false) },
 }
 
-// side is an end of a list.
+// listEnd is the left or right end of a list.
 type side bool
 
 const (
@@ -63,7 +63,7 @@ func (s side) push(l *value.List, element []byte) {
 	}
 }
 
-// argSide reads argument i as LEFT or RIGHT.
+// argListEnd parses argument i as LEFT or RIGHT.
 func (c *Call) argSide(i int) (s side, ok bool) {
 	switch {
 	case isWord(c.Args[i], "LEFT"):
@@ -75,6 +75,7 @@ func (c *Call) argSide(i int) (s side, ok bool) {
 	return left, false
 }
 
+// pushList implements LPUSH and RPUSH or, if create is false, LPUSHX and RPUSHX.
 func pushList(c *Call, s side, create bool) {
 	length := 0
 	push := func(l *value.List) bool {
@@ -93,7 +94,7 @@ func pushList(c *Call, s side, create bool) {
 	}
 }
 
-// popList is LPOP key [count].
+// popList implements LPOP and RPOP key [count].
 func popList(c *Call, s side) {
 	count, ok := c.argOptional(c.WrongArity)
 	if !ok {
@@ -160,8 +161,8 @@ func popElements(c *Call, key []byte, s side, count int64) {
 	})
 }
 
-// popFirstList is BLPOP key [key ...] timeout without waiting: it takes an element from the
-// first list that exists.
+// popFirstList implements BLPOP and BRPOP key [key ...] timeout, without blocking. It pops an
+// element from the first list that exists.
 func popFirstList(c *Call, s side) {
 	if !c.argTimeout(len(c.Args) - 1) {
 		return
@@ -181,8 +182,9 @@ func popFirstList(c *Call, s side) {
 	c.NullArray()
 }
 
-// popMany is LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count], and ZMPOP with MIN|MAX.
-// numkeys is argument i. pop returns found = false if the key is absent.
+// popMany implements LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count], ZMPOP with MIN|MAX, and
+// their blocking variants. i is the index of numkeys, which is 2 if a timeout precedes it. popMany
+// calls pop for each key until one is found or pop fails.
 func popMany(c *Call, i int, pop func(c *Call, key, where []byte, count int64) (found, ok bool)) {
 	if i == 2 {
 		if !c.argTimeout(1) {
@@ -226,6 +228,7 @@ func validEnd(c *Call, where []byte) bool {
 	return isWord(where, "MIN") || isWord(where, "MAX")
 }
 
+// popListKey is the step of LMPOP for one key.
 func popListKey(c *Call, key, where []byte, count int64) (found, ok bool) {
 	l, ok := view[*value.List](c, key)
 	if l == nil {
@@ -381,16 +384,17 @@ func cmdLSet(c *Call) {
 	c.OK()
 }
 
-// listWork is how many elements of a list are compared in the time that afford counts for one.
+// listElementsPerWork is the number of list elements that are compared per unit of Call.work.
 const listWork = 16
 
-// chargeSearch counts comparing all elements of a list with one. Only those of its length are read.
+// chargeListSearch charges for comparing element with every element of a list. Only elements of the
+// same length are read.
 func (c *Call) chargeSearch(l *value.List, element []byte) {
 	c.work += l.Len() / listWork
 	c.charge(min(l.Len()*len(element), value.Weight(l)) / (4 * scannedPerStep))
 }
 
-// cmdLInsert is LINSERT key BEFORE|AFTER pivot element.
+// cmdLInsert implements LINSERT key BEFORE|AFTER pivot element.
 func cmdLInsert(c *Call) {
 	after := 0
 	switch {
@@ -451,9 +455,9 @@ func cmdLTrim(c *Call) {
 	}
 }
 
-// cmdLPos is LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len].
+// cmdLPos implements LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len].
 func cmdLPos(c *Call) {
-	rank, count, most := int64(1), int64(-1), int64(0)
+	rank, count, maxLen := int64(1), int64(-1), int64(0)
 	for i := 3; i < len(c.Args); i += 2 {
 		if i+1 == len(c.Args) {
 			c.Fail(msgSyntax)
@@ -470,7 +474,8 @@ func cmdLPos(c *Call) {
 				c.Fail("ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list")
 				return
 			}
-			if rank = n; n == math.MinInt64 { // -n overflows in Redis too
+			rank = n
+			if n == math.MinInt64 { // -n overflows in Redis too
 				rank = -1
 			}
 		case isWord(c.Args[i], "COUNT"):
@@ -484,7 +489,7 @@ func cmdLPos(c *Call) {
 				c.Fail("ERR MAXLEN can't be negative")
 				return
 			}
-			most = n
+			maxLen = n
 		default:
 			c.Fail(msgSyntax)
 			return
@@ -494,16 +499,18 @@ func cmdLPos(c *Call) {
 	if !ok {
 		return
 	}
-	replyPositions(c, l, rank, count, most)
+	replyPositions(c, l, rank, count, maxLen)
 }
 
-// replyPositions replies with the positions of an element, from the match of that rank on. It
-// compares at most most elements; 0 is no limit.
-func replyPositions(c *Call, l *value.List, rank, count, most int64) {
+// replyPositions replies with the positions of an element in l, which may be nil. It starts at the
+// match with the given rank and compares at most maxLen elements, where 0 means no limit. count is
+// 0 for all matches, and -1 if COUNT was not given.
+func replyPositions(c *Call, l *value.List, rank, count, maxLen int64) {
 	var found []int64
 	if l != nil {
 		c.chargeSearch(l, c.Args[2])
-		at, step, skip, seen := 0, 1, rank-1, int64(0)
+		at, step := 0, 1
+		skip, seen := rank-1, int64(0)
 		walk := func(element []byte) bool {
 			if bytes.Equal(element, c.Args[2]) {
 				if skip > 0 {
@@ -514,12 +521,13 @@ func replyPositions(c *Call, l *value.List, rank, count, most int64) {
 			}
 			at += step
 			seen++
-			return (most == 0 || seen < most) && (count == 0 || int64(len(found)) < max(count, 1))
+			return (maxLen == 0 || seen < maxLen) && (count == 0 || int64(len(found)) < max(count, 1))
 		}
 		if rank > 0 {
 			l.Each(0, walk)
 		} else {
-			at, step, skip = l.Len()-1, -1, -rank-1
+			at, step = l.Len()-1, -1
+			skip = -rank - 1
 			l.EachBack(at, walk)
 		}
 	}

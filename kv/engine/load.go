@@ -6,9 +6,9 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// cmdLoad is PINGD.LOAD payload: it sets the keys that package loadfmt has encoded; none if
-// the payload is malformed. It replies with the number of keys set, of keys left out because
-// they have expired, and of further parts of large values whose key does not exist.
+// cmdLoad implements PINGD.LOAD payload. It sets the keys that package loadfmt has encoded, or none
+// if the payload is malformed. The reply has three numbers: the keys that were set, the keys that
+// were skipped because they have expired, and the parts of large values whose key does not exist.
 func cmdLoad(c *Call) {
 	records, err := loadfmt.Decode(c.Args[1], c.Level)
 	if err != nil {
@@ -16,7 +16,7 @@ func cmdLoad(c *Call) {
 		return
 	}
 	c.charge(len(c.Args[1]) / 2) // an element may be as short as a few bytes
-	set, late, orphans := 0, 0, 0
+	set, expired, orphans := 0, 0, 0
 	for i := range records {
 		r := &records[i]
 		c.DB = r.DB
@@ -31,7 +31,7 @@ func cmdLoad(c *Call) {
 			}
 			c.Notify(ClassGeneric, "restore", r.Name)
 		case r.ExpireAt != 0 && c.passed(r.ExpireAt):
-			late++
+			expired++
 		default:
 			loadKey(c, r)
 			set++
@@ -39,17 +39,18 @@ func cmdLoad(c *Call) {
 	}
 	c.Array(3)
 	c.Int(int64(set))
-	c.Int(int64(late))
+	c.Int(int64(expired))
 	c.Int(int64(orphans))
 }
 
-// loadKey replaces whatever a key held.
+// loadKey sets a key, replacing any value.
 func loadKey(c *Call, r *loadfmt.Record) {
 	c.SetExpire(c.SetKey(r.Name, r.Value, false), r.ExpireAt)
 	c.Notify(ClassGeneric, "restore", r.Name)
 }
 
-// extend adds a further part to the value of a key.
+// appendLoadedPart adds the next part to the value of an existing key. If the types differ, it
+// replies with an error and returns false.
 func extend(c *Call, r *loadfmt.Record) bool {
 	ent := c.Get(r.Name)
 	if ent.Val.Type().Name != r.Value.Type().Name {
@@ -67,8 +68,8 @@ func extend(c *Call, r *loadfmt.Record) bool {
 	return true
 }
 
-// flushBut removes all keys of all databases except keep, which are in database 0: the
-// registrations of running processes.
+// flushExcept empties all databases, except for the keys of database 0 that are listed in keep.
+// These are the registrations of running processes.
 func flushBut(c *Call, keep [][]byte) {
 	c.DB = 0
 	var kept []*keyspace.Entry
@@ -82,13 +83,13 @@ func flushBut(c *Call, keep [][]byte) {
 	}
 	c.Notify(ClassGeneric, "flushall", nil)
 	for _, ent := range kept {
-		if c.Get(ent.Name()) == nil { // named once
+		if c.Get(ent.Name()) == nil { // keep may list a key twice
 			c.Store.Move(ent, 0, ent.Name())
 		}
 	}
 }
 
-// cmdSizes is PINGD.SIZES: the number of keys in each database.
+// cmdSizes implements PINGD.SIZES, which replies with the number of keys in each database.
 func cmdSizes(c *Call) {
 	c.Array(Databases)
 	for db := range uint8(Databases) {

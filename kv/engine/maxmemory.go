@@ -10,13 +10,14 @@ import (
 	"sync/atomic"
 )
 
-// Limit says how much memory the data may take, and what is removed to keep it so: Redis's
-// settings maxmemory, maxmemory-policy and maxmemory-samples. The leader's limit counts; the
-// log has what it removes, so that all replicas remove the same.
+// Limit says how much memory the data may take, and which keys are evicted to stay within that. It
+// corresponds to Redis's settings maxmemory, maxmemory-policy and maxmemory-samples. Only the
+// leader's limit matters: the leader writes its evictions to the log, so that all replicas remove
+// the same keys.
 type Limit struct {
-	Bytes   int64  // as in Stats.Bytes; 0: a share of the capacity, see SetCapacity
-	Policy  string // one of Policies; empty: noeviction
-	Samples int    // keys that are compared for each one that is removed
+	Bytes   int64  // as in Stats.Bytes; 0 means a share of the capacity (see SetCapacity)
+	Policy  string // one of Policies; empty means noeviction
+	Samples int    // keys that are sampled for each eviction
 
 	BudgetSteps int64 // Budget.Steps; 0: DefaultSteps
 	BudgetBytes int64 // Budget.Bytes; 0: a share of the memory that is free
@@ -29,22 +30,22 @@ var Policies = []string{
 
 func (l *Limit) evicts() bool { return l.Policy != "" && l.Policy != Policies[0] }
 
-// memoryLimit is the engine's limit and how much memory the data takes.
+// memoryLimit holds the engine's limit and the current size of the data.
 type memoryLimit struct {
-	limit   atomic.Pointer[Limit] // in effect
-	used    atomic.Int64          // after the latest Apply
+	limit   atomic.Pointer[Limit] // the limit in effect
+	used    atomic.Int64          // Stats.Bytes after the latest Apply
 	nothing atomic.Bool           // Evictions has found no key to remove
 	keep    []string              // prefixes of keys in database 0 that are never removed
-	best    []candidate           // of earlier samples, for Evictions
+	best    []candidate           // the best keys from earlier samples, for Evictions
 
 	capacity atomic.Int64 // see SetCapacity
 
 	mu         sync.Mutex // held while limit changes
-	configured Limit      // by SetLimit
+	configured Limit      // the argument of SetLimit
 }
 
-// SetLimit changes the limit at once. Uses of keys are counted anew if the policy changes
-// from LRU to LFU or back.
+// SetLimit changes the limit immediately. If the policy changes between LRU and LFU, the usage
+// statistics of all keys are reset.
 func (e *Engine) SetLimit(l Limit) {
 	e.store.Lock()
 	defer e.store.Unlock()
@@ -67,7 +68,8 @@ func (m *memoryLimit) updateLimit() {
 	m.nothing.Store(false)
 }
 
-// countMemory updates figures after a change of the data. The caller holds the store's lock.
+// countMemory updates the size of the data and grows the usage table after a change. The caller
+// holds the store's lock.
 func (e *Engine) countMemory() {
 	e.usage.grow(e.store)
 	e.memory.used.Store(e.bytes())
@@ -84,8 +86,8 @@ func (e *Engine) RefusesGrowth() bool {
 	return e.OverLimit() && (e.memory.nothing.Load() || !e.memory.limit.Load().evicts())
 }
 
-// ParseBytes parses a size as in the configuration of Redis (memtoull): a whole number with
-// an optional unit b, k, kb, m, mb, g or gb; k is 1000, kb is 1024.
+// ParseBytes parses a size as Redis's configuration does (memtoull): an integer with an optional
+// unit b, k, kb, m, mb, g or gb. k is 1000, and kb is 1024.
 func ParseBytes(v string) (int64, bool) {
 	digits := strings.TrimRight(v, "bBkKmMgG")
 	unit, ok := map[string]int64{
@@ -98,15 +100,15 @@ func ParseBytes(v string) (int64, bool) {
 	return n * unit, true
 }
 
-// evictedMark is the first reply of a transaction that removes a key to make room. Clients
-// cannot make such a transaction. Older versions run it as any other: the key goes, with the
-// event del.
+// evictedMark is the literal reply that marks a transaction as an eviction. Clients cannot create
+// such a transaction. A program that does not know the mark runs it as an ordinary transaction,
+// which also removes the key but with the event "del".
 var (
 	evictedMark = []byte("+evicted\r\n")
 	delWord     = []byte("DEL")
 )
 
-// eviction returns the transaction that removes a key unless it has changed.
+// evictionCommand returns the transaction that evicts a key unless its version has changed.
 func eviction(db uint8, name []byte, version uint64) Command {
 	return Command{DB: db, Proto: 2, Txn: &Txn{
 		Watch: []Watch{{DB: db, Key: name, Version: version}},
@@ -118,8 +120,8 @@ func isEviction(txn *Txn) bool {
 	return len(txn.Cmds) == 2 && len(txn.Watch) == 1 && bytes.Equal(txn.Cmds[0].Literal, evictedMark)
 }
 
-// evict runs the transaction of eviction, whose key exists. Its reply is that of older
-// versions: replicas keep replies.
+// evict runs a transaction from evictionCommand, whose key is known to exist. It replies exactly as
+// the ordinary transaction would, so that all replicas agree on the reply.
 func (c *Call) evict(txn *Txn) {
 	c.Array(2)
 	c.Out = append(c.Out, evictedMark...)

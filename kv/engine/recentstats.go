@@ -17,13 +17,12 @@ type statsCache struct {
 
 // statsRead is one call of Stats on behalf of RecentStats.
 type statsRead struct {
-	deadline time.Time     // after which nobody waits for it
+	deadline time.Time     // callers stop waiting for the result at this time
 	done     chan struct{} // closed when statsCache.last has its result
 }
 
-// RecentStats is Stats for status pages and metrics, which must answer while a long entry
-// keeps the store locked. If the lock is not free within statsWait, it returns the figures
-// that it read last.
+// RecentStats is like Stats for status pages and metrics, which must respond while a long entry
+// keeps the store locked. If the lock is not free within statsWait, it returns the previous result.
 func (e *Engine) RecentStats() Stats { return e.recent.get(e.Stats) }
 
 // get returns the result of readStats, or the last result if that takes longer than statsWait.

@@ -8,7 +8,7 @@ import (
 	"pingd/kv/resp"
 )
 
-// Texts of error replies, those of Redis 7.0.
+// These are error replies, with the texts of Redis 7.0.
 const (
 	msgWrongType   = "WRONGTYPE Operation against a key holding the wrong kind of value"
 	msgNotInteger  = "ERR value is not an integer or out of range"
@@ -24,7 +24,7 @@ const (
 	msgDBIndex     = "ERR DB index is out of range"
 	msgCursor      = "ERR invalid cursor"
 
-	// Not of Redis: the caller of Apply or Read has made a mistake.
+	// These are not from Redis. They mean that the caller of Apply or Read made a mistake.
 	msgNoCommand = "ERR no command"
 	msgReadOnly  = "ERR a command that writes cannot be answered by a read"
 )
@@ -35,15 +35,15 @@ func (c *Call) String(v value.Value) {
 	c.Bulk(value.Bytes(v, buf[:]))
 }
 
-// The methods below that read an argument or a key return false after replying with an
-// error.
+// The methods below that parse an argument or look up a key reply with an error themselves, and
+// then return false.
 
 // WrongArity replies that the number of arguments is wrong.
 func (c *Call) WrongArity() {
 	c.Fail(resp.MsgWrongArity(c.Spec.Name))
 }
 
-// ArgInt reads argument i as an integer.
+// ArgInt parses argument i as an integer.
 func (c *Call) ArgInt(i int) (int64, bool) {
 	n, ok := value.ParseInt(c.Args[i])
 	if !ok {
@@ -52,7 +52,7 @@ func (c *Call) ArgInt(i int) (int64, bool) {
 	return n, ok
 }
 
-// GetString returns the entry of a string key, nil if it is absent.
+// GetString returns the entry of a string key, or nil if the key is absent.
 func (c *Call) GetString(key []byte) (ent *keyspace.Entry, ok bool) {
 	ent = c.Get(key)
 	if ent == nil {
@@ -66,7 +66,7 @@ func (c *Call) GetString(key []byte) (ent *keyspace.Entry, ok bool) {
 	return nil, false
 }
 
-// isWord compares an argument, in any case, with a word in upper case.
+// isWord reports whether an argument equals word, ignoring case. word must be in upper case.
 func isWord(b []byte, word string) bool {
 	if len(b) != len(word) {
 		return false
@@ -87,8 +87,8 @@ func (c *Call) BadExpire() {
 	c.Fail("ERR invalid expire time in '" + c.Spec.Name + "' command")
 }
 
-// AddFloat adds two decimal numbers; an old one of nil is 0. errOld is the error if old is
-// no number.
+// AddFloat adds two decimal numbers. A nil old counts as 0. errOld is the error reply if old is not
+// a number.
 func (c *Call) AddFloat(old, delta []byte, errOld string) ([]byte, bool) {
 	sum, err := value.AddFloat(old, delta)
 	c.chargeFloat(old)

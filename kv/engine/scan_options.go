@@ -11,23 +11,24 @@ import (
 // scanOptions are the options of SCAN, HSCAN, SSCAN and ZSCAN.
 type scanOptions struct {
 	Count int
-	Match []byte // nil: all
-	Type  []byte // nil: all
+	Match []byte // nil matches all names
+	Type  []byte // nil matches all types
 
-	NoValues bool // names of fields alone, or members without their scores
+	NoValues bool // NOVALUES of HSCAN or NOSCORES of ZSCAN
 }
 
-// isNoScores reports whether an argument is the option of ZSCAN that Valkey has.
+// isNoScores reports whether an argument is NOSCORES, an option of Valkey's ZSCAN.
 func isNoScores(arg []byte) bool { return isWord(arg, "NOSCORES") }
 
-// parseScan reads the options from argument i on.
+// parseScan parses the options from argument i on. Only SCAN, which sets withType, accepts TYPE.
 func (c *Call) parseScan(i int, withType bool) (o scanOptions, ok bool) {
 	o.Count = 10
 	for ; i < len(c.Args); i += 2 {
-		if isWord(c.Args[i], "NOVALUES") && c.Spec.Name == "hscan" && (!c.Writes || c.Level >= fieldLevel) ||
-			isNoScores(c.Args[i]) && c.Spec.Name == "zscan" && c.Level >= redis8Level {
+		noValues := isWord(c.Args[i], "NOVALUES") && c.Spec.Name == "hscan" && (!c.Writes || c.Level >= fieldLevel)
+		noScores := isNoScores(c.Args[i]) && c.Spec.Name == "zscan" && c.Level >= redis8Level
+		if noValues || noScores {
 			o.NoValues = true
-			i--
+			i-- // this option has no value
 			continue
 		}
 		last := i+1 == len(c.Args)
@@ -67,11 +68,12 @@ func lowerBytes(b []byte) []byte {
 	return b
 }
 
-// ArgCursor reads argument i as a cursor. As in Redis it may have a sign, and nothing is 0.
+// ArgCursor parses argument i as a cursor. As in Redis, it may have a sign, and the empty string is
+// 0. Log entries before scriptLevel reject both.
 func (c *Call) ArgCursor(i int) (uint64, bool) {
 	text := string(c.Args[i])
-	old := c.Writes && c.Level < scriptLevel
-	if text == "" && !old {
+	strict := c.Writes && c.Level < scriptLevel
+	if text == "" && !strict {
 		return 0, true
 	}
 	digits := strings.TrimPrefix(text, "-")
@@ -79,7 +81,7 @@ func (c *Call) ArgCursor(i int) (uint64, bool) {
 		digits = strings.TrimPrefix(text, "+")
 	}
 	n, err := strconv.ParseUint(digits, 10, 64)
-	if err != nil || old && digits != text {
+	if err != nil || (strict && digits != text) {
 		c.Fail(msgCursor)
 		return 0, false
 	}
@@ -89,7 +91,7 @@ func (c *Call) ArgCursor(i int) (uint64, bool) {
 	return n, true
 }
 
-// wants reports whether the options select a key.
+// selects reports whether a key passes MATCH and TYPE.
 func (o *scanOptions) wants(c *Call, ent *keyspace.Entry) bool {
 	return (o.Match == nil || c.matches(o.Match, ent.Name())) &&
 		(o.Type == nil || string(o.Type) == ent.Val.Type().Name)

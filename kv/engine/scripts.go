@@ -22,7 +22,8 @@ var scriptCommands = functions{
 	"script|load":   cmdScriptLoad,
 }
 
-// scriptLevel is the level of the log from which on scripts are closer to those of Redis.
+// scriptLevel is the log format version that made scripts follow Redis more closely. Older entries
+// must be replayed with the previous behaviour.
 const scriptLevel = 4
 
 const (
@@ -30,9 +31,9 @@ const (
 	msgNotFromScript = "ERR This Redis command is not allowed from script"
 )
 
-// eval is EVAL script numkeys [key ...] [arg ...], and its relatives that take the SHA1 of a
-// script that ran before, or only read. The script itself goes through the log: every replica
-// runs it, and gets the same.
+// eval implements EVAL script numkeys [key ...] [arg ...], EVALSHA (bySum) and their read-only
+// variants. The log holds the script and not its effects, so every replica runs the script and must
+// get the same result.
 func eval(c *Call, bySum, readOnly bool) {
 	n, ok := c.ArgInt(2)
 	if !ok || !c.keysFit(n) {
@@ -65,8 +66,8 @@ func eval(c *Call, bySum, readOnly bool) {
 	}, c.runtime.Run)
 }
 
-// keysFit checks the number of keys that a script or function gets; false after replying what is
-// wrong with it.
+// checkNumKeys validates the numkeys argument of a script or function. On failure it replies with
+// the error and returns false.
 func (c *Call) keysFit(n int64) bool {
 	switch {
 	case n > int64(len(c.Args)-3):
@@ -79,7 +80,7 @@ func (c *Call) keysFit(n int64) bool {
 	return false
 }
 
-// interpreter returns what runs scripts for this call.
+// interpreter returns the Lua runtime of this call, creating it on first use.
 func (c *Call) interpreter() *lua.Runtime {
 	if c.runtime == nil {
 		c.runtime = lua.New()
@@ -87,8 +88,9 @@ func (c *Call) interpreter() *lua.Runtime {
 	return c.runtime
 }
 
-// host returns the host of a script or function, nil after replying why it must not run. declared
-// is set if it has flags, maybe none of them: then it says itself whether it writes.
+// newScriptHost returns the host for a script or function. If the script must not run, it replies
+// with an error and returns nil. declared is set if the script declares its flags, even an empty
+// list; the flags then say whether it writes.
 func (c *Call) host(flags lua.Flags, declared, readOnly bool) *scriptHost {
 	if readOnly && declared && flags&lua.NoWrites == 0 {
 		c.Fail("ERR Can not execute a script with write flag using *_ro command.")
@@ -124,14 +126,14 @@ func (h *scriptHost) run(call lua.Call, run func(lua.Call, *resp.Writer)) {
 	h.endCounting()
 }
 
-// load compiles a script, and returns its flags and its text without them; not ok after replying
-// what is wrong with it.
+// compileScript compiles a script, and returns its flags and its source without the shebang line.
+// On failure it replies with the error.
 func (c *Call) load(sum string, source []byte) (flags lua.Flags, body []byte, ok bool) {
 	flags, body, problem := shebang(source)
 	if problem == "" {
 		c.chargeCompilation(sum, len(body))
 		if err := c.interpreter().Load(sum, body, c.Level < scriptLevel); err != nil {
-			c.charge(lua.CompileCost(min(len(body), lua.MaxSource)).Steps) // it is not cached
+			c.charge(lua.CompileCost(min(len(body), lua.MaxSource)).Steps) // failures are not cached
 			problem = err.Error()
 		}
 	}
@@ -141,8 +143,8 @@ func (c *Call) load(sum string, source []byte) (flags lua.Flags, body []byte, ok
 	return flags, body, problem == ""
 }
 
-// shebang reads the first line of a script such as #!lua flags=no-writes, and returns the
-// script with that line empty.
+// parseShebang parses a first line such as "#!lua flags=no-writes". body is the script with that
+// line emptied, so that line numbers stay the same. problem is the error reply, or "".
 func shebang(source []byte) (flags lua.Flags, body []byte, problem string) {
 	if !bytes.HasPrefix(source, []byte("#!")) {
 		return 0, source, ""
@@ -173,16 +175,17 @@ func shebang(source []byte) (flags lua.Flags, body []byte, problem string) {
 	return flags, source[len(line):], ""
 }
 
-// scriptHost runs the commands of a script within the call of EVAL.
+// scriptHost implements lua.Host. It runs the commands of a script within the Call of EVAL or
+// FCALL.
 type scriptHost struct {
 	c        *Call
 	readOnly bool
-	mayGrow  bool      // although the data is over its limit
-	user     *acl.User // of the client; nil = all rights
-	args     [][]byte  // of the command that runs it
-	failure  string    // the latest error of a command, not reported yet
-	works    bool      // the observer knows that the script runs
-	function string    // that runs, "" for a script
+	mayGrow  bool      // the script may add data: the store is not full, or the script is exempt
+	user     *acl.User // the client's user; nil means all permissions
+	args     [][]byte  // the EVAL or FCALL command
+	failure  string    // the latest error of a command, if not yet reported
+	works    bool      // ScriptObserver.Working has been called for this run
+	function string    // the function's name, or "" for a script
 
 	before struct{ steps, bytes int64 } // the meter when the script began
 }
@@ -193,17 +196,23 @@ func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 	if cmd != nil && cmd.Level >= accessLevel && cmd.Level > h.c.Level { // 0.2 does not know the command
 		return false, false
 	}
-	return cmd != nil && (h.user == nil || cmd.ArityOK(len(args)) && h.user.Check(cmd, args).Reason == acl.Permitted), cmd != nil
+	if cmd == nil {
+		return false, false
+	}
+	if h.user == nil {
+		return true, true
+	}
+	return cmd.ArityOK(len(args)) && h.user.Check(cmd, args).Reason == acl.Permitted, true
 }
 
-// Stop implements lua.Host. A script of the log may end on one node alone if it neither reads
-// nor changes data, nor has a reply that replicas keep.
+// Stop implements lua.Host. A script in a log entry may be killed on one node alone only if it
+// neither reads nor changes data (isolated), and its reply is not stored by ONCE.
 func (h *scriptHost) Stop(isolated bool) bool {
 	c := h.c
-	c.meter.readTurn.takeIfLarge(largeRead) // a script allocates much only in many steps
-	mayEnd := !c.Writes || isolated && !c.once
+	c.meter.readTurn.takeIfLarge(largeRead) // a script that has run this long may allocate a lot
+	mayEnd := !c.Writes || (isolated && !c.once)
 	if c.Writes && c.meter.on() {
-		// What a killed script has used differs between replicas. So nothing may depend on it:
+		// The cost of a killed script differs between replicas, so nothing may depend on it:
 		// neither the rest of a transaction, nor further commands of the entry.
 		mayEnd = mayEnd && !c.inTransaction && !c.follows
 		c.meter.entry.full = c.meter.entry.full || mayEnd
@@ -225,13 +234,13 @@ func (h *scriptHost) Stop(isolated bool) bool {
 // scriptReplyMax is the largest reply that a script gets from a command, in bytes.
 const scriptReplyMax = 128 << 20
 
-// workSteps is how many steps of a script take as long as an element that a command looks at.
+// workSteps is the number of steps that correspond to one unit of Call.work.
 const workSteps = 10
 
 // Command implements lua.Host.
 func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, cost lua.Cost) {
 	c := h.c
-	outer := c.Writer // its limit is for what the client gets
+	outer := c.Writer // its size limit applies to the client's reply
 	defer func() { c.Writer = outer }()
 	c.Writer, c.work = resp.Writer{Out: outer.Out[len(outer.Out):], Proto: proto}, 0
 	c.Begin(h.beginCommand())
@@ -253,7 +262,7 @@ func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, cost lua
 	return reply, cost
 }
 
-// report tells the observer of a command and its reply.
+// report passes a command and its outcome to the observer.
 func (h *scriptHost) report(cmd *spec.Command, args [][]byte, refused bool, reply []byte) {
 	call := ScriptCall{DB: h.c.DB, Spec: cmd, Args: args, Refused: refused, Failed: reply[0] == '-'}
 	h.c.scripts.Called(call)
@@ -263,7 +272,8 @@ func (h *scriptHost) report(cmd *spec.Command, args [][]byte, refused bool, repl
 	}
 }
 
-// end reports the latest error of a command, unless it is the reply to the script's caller.
+// reportCaughtError reports the latest error of a command to the observer, unless the error has
+// become the script's reply.
 func (h *scriptHost) end(reply []byte) {
 	if h.failure != "" && !bytes.HasPrefix(reply, []byte("-"+h.failure)) {
 		h.c.scripts.Caught(h.failure)
@@ -271,10 +281,10 @@ func (h *scriptHost) end(reply []byte) {
 	h.failure = ""
 }
 
-// refuse returns why a script cannot run a command, "" if it can.
+// checkCommand returns the error reply if the script may not run a command, and otherwise "".
 func (h *scriptHost) refuse(cmd *spec.Command, args [][]byte) string {
 	switch {
-	case cmd == nil || cmd.Level > h.c.Level: // as for a version that does not have it
+	case cmd == nil || cmd.Level > h.c.Level: // reply as an older program would
 		return "ERR Unknown Redis command called from script"
 	case !h.c.arityOK(cmd, args):
 		return "ERR Wrong number of args calling Redis command from script"
@@ -282,38 +292,39 @@ func (h *scriptHost) refuse(cmd *spec.Command, args [][]byte) string {
 		return msgNotFromScript
 	case h.user != nil && h.user.Check(cmd, args).Reason != acl.Permitted:
 		return h.user.Check(cmd, args).InScript()
-	case h.readOnly && (cmd.Writes() || cmd.Name == "publish" && (!h.c.Writes || h.c.Level >= scriptLevel)):
+	case h.readOnly && (cmd.Writes() || (cmd.Name == "publish" && (!h.c.Writes || h.c.Level >= scriptLevel))):
 		return "ERR Write commands are not allowed from read-only scripts."
 	case !Runs(cmd) && !ownCommands[cmd.Name] && !isExample(cmd, args):
 		return msgNotFromScript
 	case !h.mayGrow && cmd.Is(spec.DenyOOM):
 		return OutOfMemory
 	}
-	h.mayGrow = h.mayGrow || cmd.Is(spec.Write) // it must not stop in the middle
+	h.mayGrow = h.mayGrow || cmd.Is(spec.Write) // a script that has written must not fail halfway
 	if h.user != nil {
 		return h.user.CheckSort(cmd, args)
 	}
 	return ""
 }
 
-// ownCommands are those that the server runs for clients, and scripts use too.
+// emulatedCommands are run by package server for clients, and by runEmulated for scripts.
 var ownCommands = map[string]bool{"time": true, "publish": true, "ping": true, "echo": true}
 
-// isExample reports whether a command is DEBUG PROTOCOL type, with which authors of clients test
-// what becomes of replies in scripts.
+// isDebugProtocol reports whether a command is DEBUG PROTOCOL type, which the tests of client
+// libraries use to check how scripts convert replies.
 func isExample(cmd *spec.Command, args [][]byte) bool {
 	return cmd.Name == "debug" && len(args) == 3 && isWord(args[1], "PROTOCOL")
 }
 
-// own runs a command that is another one within scripts; false if it is not.
+// runEmulated runs a command that has a separate implementation for scripts. It returns false for
+// all other commands.
 func (h *scriptHost) own(cmd *spec.Command, args [][]byte) bool {
 	c := h.c
 	switch cmd.Name {
-	case "time": // that of the log, the same on every replica
+	case "time": // log time, which is the same on every replica
 		c.Array(2)
 		c.BulkString(strconv.FormatInt(c.Now/1000, 10))
 		c.BulkString(strconv.FormatInt(c.Now%1000*1000, 10))
-	case "publish": // how many receive it differs between replicas
+	case "publish": // replies with 0, because the number of receivers differs between replicas
 		c.meter.bytes += int64(eventBytes + len(args[1]) + len(args[2]))
 		if c.messages != nil {
 			*c.messages = append(*c.messages, Message{bytes.Clone(args[1]), bytes.Clone(args[2])})
@@ -358,7 +369,7 @@ func cmdScriptExists(c *Call) {
 	}
 }
 
-// cmdScriptShow is SCRIPT SHOW sha1, of Valkey.
+// cmdScriptShow implements Valkey's SCRIPT SHOW sha1.
 func cmdScriptShow(c *Call) {
 	if source, ok := c.Store.Scripts.Get(strings.ToLower(string(c.Args[2]))); ok {
 		c.Bulk(source)
@@ -367,9 +378,9 @@ func cmdScriptShow(c *Call) {
 	}
 }
 
-// cmdScriptFlush is SCRIPT FLUSH [ASYNC|SYNC].
+// cmdScriptFlush implements SCRIPT FLUSH [ASYNC|SYNC].
 func cmdScriptFlush(c *Call) {
-	if len(c.Args) > 3 || len(c.Args) == 3 && !isWord(c.Args[2], "ASYNC") && !isWord(c.Args[2], "SYNC") {
+	if len(c.Args) > 3 || (len(c.Args) == 3 && !isWord(c.Args[2], "ASYNC") && !isWord(c.Args[2], "SYNC")) {
 		c.Fail("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 		return
 	}

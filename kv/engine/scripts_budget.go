@@ -8,10 +8,11 @@ import (
 	"pingd/kv/spec"
 )
 
-// While a script runs, the interpreter counts its cost, that of its commands included. The
-// methods here keep the meter of the Call in step with that count.
+// While a script runs, the interpreter counts its cost, including the cost of its commands. The
+// methods in this file keep the meter of the Call in step with that count.
 
-// beginCounting returns the budget of the script that is about to run; zero if there is none.
+// beginCounting returns the budget of the script that is about to run, or the zero Cost if there is
+// no budget.
 func (h *scriptHost) beginCounting() lua.Cost {
 	m := &h.c.meter
 	if !m.on() {
@@ -22,20 +23,20 @@ func (h *scriptHost) beginCounting() lua.Cost {
 	return m.left()
 }
 
-// updateMeter sets the meter to what the interpreter has counted.
+// updateMeter sets the meter to the interpreter's count.
 func (h *scriptHost) updateMeter() {
 	spent := h.c.runtime.Spent()
 	h.c.meter.steps = h.before.steps + int64(spent.Steps)
 	h.c.meter.bytes = h.before.bytes + int64(spent.Bytes)
 }
 
-// endCounting counts the script that has ended, and aborts if it has exceeded the budget.
+// endCounting charges for the finished script, and aborts if it has exceeded the budget.
 func (h *scriptHost) endCounting() {
 	c := h.c
 	if !c.meter.on() {
 		return
 	}
-	if c.meter.exceeded != "" { // by one of its commands
+	if c.meter.exceeded != "" { // exceeded by one of the script's commands
 		c.abort(c.meter.exceeded)
 	}
 	h.updateMeter()
@@ -52,7 +53,7 @@ func (c *Call) abortIfInterpreterExceeded() {
 	}
 }
 
-// beginCommand precedes a command of the script, and returns the size that its reply may have.
+// beginCommand must precede each command of the script. It returns the size limit for the reply.
 func (h *scriptHost) beginCommand() (replyLimit int) {
 	if !h.c.meter.on() {
 		return scriptReplyMax
@@ -61,8 +62,8 @@ func (h *scriptHost) beginCommand() (replyLimit int) {
 	return min(scriptReplyMax, h.c.meter.left().Bytes/replyCopies+1)
 }
 
-// keptArguments is how many bytes of a command's arguments its events may keep in memory: the
-// interpreter allocates short arguments side by side.
+// keptArguments is how many bytes of a command's arguments its events may keep in memory. The
+// interpreter puts short arguments in one allocation, which a single key keeps alive.
 const keptArguments = 1024
 
 // endCommand returns the cost of the command that the script has just run.
@@ -85,7 +86,8 @@ func (h *scriptHost) endCommand(cmd *spec.Command, args [][]byte) lua.Cost {
 	return lua.Cost{Steps: int(m.steps-h.before.steps) - spent.Steps, Bytes: int(m.bytes-h.before.bytes) - spent.Bytes}
 }
 
-// runFunction runs a function of a library, and counts what the library itself costs.
+// runFunction runs function i of a library. It also charges for loading the library, unless this
+// log entry has already paid for that.
 func (h *scriptHost) runFunction(lib *lua.Library, i int, call lua.Call) {
 	c := h.c
 	first := c.chargeCompilation(lib, len(lib.Source))
@@ -99,13 +101,14 @@ func (h *scriptHost) runFunction(lib *lua.Library, i int, call lua.Call) {
 	}
 }
 
-// registerWithinBudget is lua.Runtime.Register. It must precede the command's first change.
-func (c *Call) registerWithinBudget(lib *lua.Library, most int) (steps int, err error) {
+// registerWithinBudget calls lua.Runtime.Register and charges for it. It must precede the command's
+// first change.
+func (c *Call) registerWithinBudget(lib *lua.Library, maxSteps int) (steps int, err error) {
 	if !c.meter.on() {
-		return c.interpreter().Register(lib, most, lua.Cost{})
+		return c.interpreter().Register(lib, maxSteps, lua.Cost{})
 	}
 	c.chargeCompilation(lib, len(lib.Source))
-	steps, err = c.interpreter().Register(lib, most, lua.Cost{Steps: most, Bytes: c.meter.left().Bytes})
+	steps, err = c.interpreter().Register(lib, maxSteps, lua.Cost{Steps: maxSteps, Bytes: c.meter.left().Bytes})
 	c.abortIfInterpreterExceeded()
 	c.require(steps, c.runtime.Spent().Bytes)
 	return steps, err

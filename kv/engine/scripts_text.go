@@ -9,20 +9,20 @@ import (
 	"pingd/kv/spec"
 )
 
-// What a script may do is known from its text before it runs: from its flags, and from the
-// commands that it names.
+// This file predicts what a script may do before it runs, from its flags and from the command names
+// that appear in its source.
 
 var (
 	quotedWord = regexp.MustCompile(`['"][a-zA-Z]+['"]`)
-	// unnamed finds a call of a command whose name does not stand there.
+	// computedCall matches a redis.call or redis.pcall whose command name is not a string literal.
 	unnamed = regexp.MustCompile(`call\s*\(\s*[^'"\s]`)
 )
 
-// program is what a command runs.
+// scriptProgram is the script or function that a command runs.
 type program struct {
-	source   []byte // nil if it runs nothing, or what is not known
+	source   []byte // nil if the command runs no script, or the script is unknown
 	flags    lua.Flags
-	declared bool // it has flags, maybe none of them
+	declared bool // it declares its flags, even an empty list
 }
 
 // programOf returns the script or the library of functions that a command runs.
@@ -47,7 +47,7 @@ func (e *Engine) programOf(cmd *spec.Command, args [][]byte) (p program) {
 	return p
 }
 
-// names reports whether a script has the name of a command with a flag.
+// mentionsCommand reports whether a script contains the quoted name of a command that has the flag.
 func names(source []byte, flag spec.Flags) bool {
 	return slices.ContainsFunc(quotedWord.FindAll(source, -1), func(word []byte) bool {
 		cmd := spec.Named(string(word[1 : len(word)-1]))
@@ -55,8 +55,9 @@ func names(source []byte, flag spec.Flags) bool {
 	})
 }
 
-// ScriptWrites reports whether the command of a client runs a script or function that Redis lets
-// write, or that has the name of a command that does.
+// ScriptWrites reports whether a client's command runs a script or function that may write.
+// Declared flags decide that. Without them, a script may write if it mentions a writing command or
+// computes a command name.
 func (e *Engine) ScriptWrites(cmd *spec.Command, args [][]byte) bool {
 	p := e.programOf(cmd, args)
 	if p.declared {
@@ -65,7 +66,7 @@ func (e *Engine) ScriptWrites(cmd *spec.Command, args [][]byte) bool {
 	return names(p.source, spec.Write) || unnamed.Match(p.source)
 }
 
-// grows reports whether a script may run a command that needs more memory.
+// mayGrow reports whether a script may run a command that needs more memory.
 func (p program) grows() bool {
 	return p.flags&(lua.NoWrites|lua.AllowOOM) == 0 && (p.declared || names(p.source, spec.DenyOOM))
 }

@@ -118,7 +118,7 @@ func cmdSMove(c *Call) {
 	c.Int(1)
 }
 
-// cmdSPop is SPOP key [count].
+// cmdSPop implements SPOP key [count].
 func cmdSPop(c *Call) {
 	count, ok := c.argOptional(func() { c.Fail(msgSyntax) })
 	if !ok {
@@ -151,7 +151,7 @@ func cmdSPop(c *Call) {
 	}
 }
 
-// sampleSet returns copies of up to n different random members.
+// sampleSet returns copies of up to n distinct random members.
 func sampleSet(c *Call, s *value.Set, n int64) [][]byte {
 	return sample(c, s.Len(), int(min(n, int64(s.Len()))), func() [][]byte {
 		all := make([][]byte, 0, s.Len())
@@ -163,7 +163,7 @@ func sampleSet(c *Call, s *value.Set, n int64) [][]byte {
 	}, func() []byte { return s.Random(c.Random) }, func(m []byte) string { return string(m) })
 }
 
-// cmdSRandMember is SRANDMEMBER key [count]. With a negative count members may repeat.
+// cmdSRandMember implements SRANDMEMBER key [count]. With a negative count members may repeat.
 func cmdSRandMember(c *Call) {
 	if len(c.Args) > 3 {
 		c.Fail(msgSyntax)
@@ -207,10 +207,11 @@ func cmdSScan(c *Call) {
 	})
 }
 
-// operand is a set that an operation combines, nil for an absent key.
+// setOperand is an input of SUNION, SINTER or SDIFF. It is nil for an absent key.
 type operand = *value.Set
 
-// setsOf returns the sets of the keys, unless combining them takes too long.
+// viewSetOperands returns the sets of the keys. It replies with an error if a key has the wrong
+// type or if combining the sets would take too long.
 func setsOf(c *Call, keys [][]byte) ([]operand, bool) {
 	sets, values := make([]operand, len(keys)), make([]value.Value, len(keys))
 	for i, key := range keys {
@@ -225,6 +226,8 @@ func setsOf(c *Call, keys [][]byte) ([]operand, bool) {
 	return sets, c.affordSets(values)
 }
 
+// unionOf, differenceOf and intersectionOf call emit for each member of the result until emit
+// returns false.
 func unionOf(sets []operand, emit func(m []byte) bool) {
 	seen := value.NewSet()
 	for _, s := range sets {
@@ -254,6 +257,7 @@ func intersectionOf(sets []operand, emit func(m []byte) bool) {
 	})
 }
 
+// replyMembers implements SUNION, SINTER and SDIFF.
 func replyMembers(c *Call, combine func([]operand, func([]byte) bool)) {
 	sets, ok := setsOf(c, c.Args[1:])
 	if !ok {
@@ -269,6 +273,7 @@ func replyMembers(c *Call, combine func([]operand, func([]byte) bool)) {
 	c.SetFrom(start, n)
 }
 
+// storeMembers implements SUNIONSTORE, SINTERSTORE and SDIFFSTORE.
 func storeMembers(c *Call, combine func([]operand, func([]byte) bool), event string) {
 	sets, ok := setsOf(c, c.Args[2:])
 	if !ok {
@@ -277,14 +282,14 @@ func storeMembers(c *Call, combine func([]operand, func([]byte) bool), event str
 	result := value.NewSet()
 	combine(sets, func(m []byte) bool {
 		c.requireElement(m)
-		c.require(0, len(m)) // a union remembers its members beside the result
+		c.require(0, len(m)) // a union keeps its own copy of each member
 		result.Add(m)
 		return true
 	})
 	storeResult(c, c.Args[1], result, event)
 }
 
-// cmdSInterCard is SINTERCARD numkeys key [key ...] [LIMIT limit].
+// cmdSInterCard implements SINTERCARD numkeys key [key ...] [LIMIT limit].
 func cmdSInterCard(c *Call) {
 	keys, limit, ok := cardinalityArgs(c)
 	if !ok {
@@ -302,7 +307,7 @@ func cmdSInterCard(c *Call) {
 	c.Int(n)
 }
 
-// cardinalityArgs reads numkeys key [key ...] [LIMIT limit]. 0 is no limit.
+// parseInterCard parses numkeys key [key ...] [LIMIT limit]. A limit of 0 means no limit.
 func cardinalityArgs(c *Call) (keys [][]byte, limit int64, ok bool) {
 	n, ok := value.ParseInt(c.Args[1])
 	if !ok || n <= 0 {
@@ -318,7 +323,7 @@ func cardinalityArgs(c *Call) (keys [][]byte, limit int64, ok bool) {
 	return c.Args[2:end], limit, ok
 }
 
-// argLimit reads [LIMIT limit] from argument i on. 0 is no limit.
+// argCardinalityLimit parses [LIMIT limit] from argument i on. A limit of 0 means no limit.
 func argLimit(c *Call, i int) (limit int64, ok bool) {
 	for ; i < len(c.Args); i += 2 {
 		if !isWord(c.Args[i], "LIMIT") || i+1 == len(c.Args) {

@@ -21,7 +21,7 @@ type sortOptions struct {
 	store         []byte
 }
 
-// cmdSort is SORT key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]]
+// cmdSort implements SORT key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]]
 // [ASC|DESC] [ALPHA] [STORE destination].
 func cmdSort(c *Call, readOnly bool) {
 	o, ok := parseSort(c, readOnly)
@@ -94,7 +94,7 @@ func parseSort(c *Call, readOnly bool) (o sortOptions, ok bool) {
 
 // sortItem is an element with its sort key.
 type sortItem struct {
-	place   int // before sorting, for items that are equal otherwise
+	place   int // the index before sorting, which breaks ties
 	element []byte
 	score   float64
 	text    []byte // nil if absent, which sorts first
@@ -121,8 +121,11 @@ func sortedElements(c *Call, o *sortOptions) ([][]byte, bool) {
 		})
 	}
 	if _, isSet := valueOf(ent).(*value.Set); isSet && o.unsorted && (o.store != nil || c.inScript) {
-		// As in Redis: what is stored, or a script gets, must not depend on the order of a set.
-		o.unsorted, o.by, o.alphabetic = false, nil, true
+		// As in Redis, a result that is stored or passed to a script must not depend on the
+		// internal order of a set.
+		o.unsorted = false
+		o.by = nil
+		o.alphabetic = true
 	}
 	if o.unsorted {
 		if _, isSorted := valueOf(ent).(*value.SortedSet); isSorted && o.descending {
@@ -182,8 +185,8 @@ func (o *sortOptions) limit(list [][]byte) [][]byte {
 	return list
 }
 
-// emit calls add for each element, or for what its GET patterns refer to, nil if that is
-// absent.
+// emit calls add with each element or, if there are GET patterns, with the value that each pattern
+// refers to. A missing value is nil.
 func (o *sortOptions) emit(c *Call, list [][]byte, add func([]byte)) {
 	for _, element := range list {
 		if len(o.gets) == 0 {
@@ -198,8 +201,9 @@ func (o *sortOptions) emit(c *Call, list [][]byte, add func([]byte)) {
 	}
 }
 
-// lookupPattern returns the string that a pattern refers to: the key with the element in
-// place of the first *, or with ->field a field of that hash. # is the element itself.
+// lookupPattern returns the string that a BY or GET pattern refers to, or nil. The first * in the
+// pattern is replaced by the element to form a key. A suffix ->field selects a field of that hash.
+// The pattern # is the element itself.
 func lookupPattern(c *Call, pattern, element []byte) []byte {
 	if string(pattern) == "#" {
 		return element
@@ -232,13 +236,13 @@ func lookupPattern(c *Call, pattern, element []byte) []byte {
 // sortedPerStep is how many bytes SORT copies, parses and compares in a step.
 const sortedPerStep = 8
 
-// copyForSort returns a copy of a value that a pattern refers to, which is not nil.
+// copyForSort returns a copy of a value that a pattern refers to. The copy is never nil.
 func (c *Call) copyForSort(b []byte) []byte {
 	c.require(len(b)/sortedPerStep, len(b))
 	return append([]byte{}, b...)
 }
 
-// valueOf returns the value of an entry, nil without one.
+// valueOf returns the value of an entry, or nil if ent is nil.
 func valueOf(ent *keyspace.Entry) value.Value {
 	if ent == nil {
 		return nil

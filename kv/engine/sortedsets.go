@@ -38,7 +38,7 @@ type addOptions struct {
 	changed, incr   bool // CH, INCR
 }
 
-// cmdZAdd is ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...].
+// cmdZAdd implements ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...].
 func cmdZAdd(c *Call) {
 	var o addOptions
 	i := 2
@@ -67,7 +67,7 @@ options:
 		c.Fail(msgSyntax)
 	case o.absent && o.present:
 		c.Fail("ERR XX and NX options at the same time are not compatible")
-	case o.greater && o.less || o.absent && (o.greater || o.less):
+	case (o.greater && o.less) || (o.absent && (o.greater || o.less)):
 		c.Fail("ERR GT, LT, and/or NX options at the same time are not compatible")
 	case o.incr && len(pairs) > 2:
 		c.Fail("ERR INCR option supports a single increment-element pair")
@@ -76,7 +76,8 @@ options:
 	}
 }
 
-// addScored is ZADD and ZINCRBY after their options.
+// addScored implements ZADD, ZINCRBY and GEOADD once their options are parsed. pairs has scores and
+// members, alternating.
 func addScored(c *Call, pairs [][]byte, o addOptions) {
 	scores := make([]float64, len(pairs)/2)
 	for i := range scores {
@@ -86,8 +87,10 @@ func addScored(c *Call, pairs [][]byte, o addOptions) {
 			return
 		}
 	}
-	added, updated, kept := 0, 0, false
-	result, failed := 0.0, false
+	added, updated := 0, 0
+	result := 0.0    // the new score, for INCR
+	skipped := false // a condition was not met
+	failed := false  // INCR produced NaN
 	event := "zadd"
 	if o.incr {
 		event = "zincr"
@@ -96,13 +99,18 @@ func addScored(c *Call, pairs [][]byte, o addOptions) {
 		for i, score := range scores {
 			if z.Update(pairs[2*i+1], func(old float64, has bool) (float64, bool) {
 				if o.incr && has {
-					if score += old; math.IsNaN(score) {
+					score += old
+					if math.IsNaN(score) {
 						failed = true
 						return 0, false
 					}
 				}
-				if has && (o.absent || o.greater && score <= old || o.less && score >= old) || !has && o.present {
-					kept = true
+				allowed := !o.present
+				if has {
+					allowed = !o.absent && (!o.greater || score > old) && (!o.less || score < old)
+				}
+				if !allowed {
+					skipped = true
 					return 0, false
 				}
 				result = score
@@ -120,7 +128,7 @@ func addScored(c *Call, pairs [][]byte, o addOptions) {
 	case !editOrCreate(c, c.Args[1], event, change):
 	case failed:
 		c.Fail(msgScoreNaN)
-	case o.incr && kept:
+	case o.incr && skipped:
 		c.Null()
 	case o.incr:
 		c.Double(result)
@@ -131,7 +139,7 @@ func addScored(c *Call, pairs [][]byte, o addOptions) {
 	}
 }
 
-// parseScore reads a score as Redis does: by C's strtod, except that leading blanks, NaN and
+// parseScore parses a score as Redis does: like C's strtod, except that leading spaces, NaN and
 // numbers out of range are errors.
 func parseScore(b []byte) (float64, bool) {
 	if len(b) == 0 || b[0] <= ' ' {
@@ -141,7 +149,8 @@ func parseScore(b []byte) (float64, bool) {
 	return f, ok && inRange && !math.IsNaN(f)
 }
 
-// strtod reads a number as C does, and reports whether it is in the range of float64.
+// strtod parses a number as C's strtod does. inRange is false if it overflows or underflows a
+// float64.
 func strtod(b []byte) (f float64, inRange, ok bool) {
 	s := strings.ToLower(strings.TrimLeft(string(b), " \t\n\v\f\r"))
 	digits := strings.TrimLeft(s, "+-")
@@ -159,7 +168,7 @@ func strtod(b []byte) (f float64, inRange, ok bool) {
 	return f, f != 0 || !strings.ContainsAny(mantissa, "123456789"), err == nil
 }
 
-// cmdZIncrBy is ZINCRBY key increment member.
+// cmdZIncrBy implements ZINCRBY key increment member.
 func cmdZIncrBy(c *Call) { addScored(c, c.Args[2:], addOptions{incr: true}) }
 
 func cmdZCard(c *Call) {
@@ -197,7 +206,7 @@ func replyScore(c *Call, z *value.SortedSet, name []byte) {
 	c.Null()
 }
 
-// replyRank is ZRANK and ZREVRANK key member [WITHSCORE].
+// replyRank implements ZRANK and, if back is set, ZREVRANK key member [WITHSCORE].
 func replyRank(c *Call, back bool) {
 	scores := len(c.Args) == 4
 	switch {
@@ -257,7 +266,7 @@ func cmdZScan(c *Call) {
 	})
 }
 
-// cmdZRandMember is ZRANDMEMBER key [count [WITHSCORES]]. With a negative count members may
+// cmdZRandMember implements ZRANDMEMBER key [count [WITHSCORES]]. With a negative count members may
 // repeat.
 func cmdZRandMember(c *Call) {
 	count, scores := int64(1), false
@@ -301,8 +310,8 @@ func cmdZRandMember(c *Call) {
 
 func randomRank(c *Call, z *value.SortedSet) int { return int(c.Random() % uint64(z.Len())) }
 
-// scannedScore replies with a score as text, also in RESP3. Redis writes all digits of an
-// integer if the set is small.
+// replyScannedScore replies with a score for ZSCAN, which is a string even in RESP3. Like Redis, it
+// writes all digits of an integer if the set is small.
 func (c *Call) scannedScore(z *value.SortedSet, score float64) {
 	if n := int64(score); z.Encoding() == "listpack" && float64(n) == score && n > -1<<62 && n < 1<<62 {
 		c.Bulk(strconv.AppendInt(nil, n, 10))
@@ -314,14 +323,14 @@ func (c *Call) scannedScore(z *value.SortedSet, score float64) {
 	c.Proto = proto
 }
 
-// pairs replies with members, and if requested with their scores: flat in RESP2, each pair in
-// an array in RESP3.
+// memberWriter replies with members and, if scores is set, their scores. RESP2 has a flat array,
+// and RESP3 has an array for each pair.
 type pairs struct {
 	c      *Call
 	scores bool
 }
 
-// beginPairs begins a reply of n members.
+// beginMembers begins a reply of n members.
 func beginPairs(c *Call, n int, scores bool) pairs {
 	if scores && c.Proto < resp.RESP3 {
 		n *= 2

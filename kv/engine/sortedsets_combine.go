@@ -17,16 +17,17 @@ var sortedSetCombineCommands = functions{
 	"zunionstore": func(c *Call) { combineCommand(c, unionOfScored, 2) },
 }
 
-// source is a sorted set, or a set whose members have the score 1, that an operation combines
-// with others. Both are nil for an absent key.
+// zsetOperand is an input of ZUNION, ZINTER or ZDIFF. It is a sorted set, or a plain set whose
+// members have the score 1. Both fields are nil for an absent key.
 type source struct {
 	sorted *value.SortedSet
 	plain  *value.Set
 	weight float64
-	counts bool // each member has the score 1
+	counts bool // AGGREGATE COUNT: each member has the score 1
 }
 
-// sourcesOf returns the sources of the keys, unless combining them takes too long.
+// viewZSetOperands returns the operands for the keys. It replies with an error if a key has the
+// wrong type or if combining the sets would take too long.
 func sourcesOf(c *Call, keys [][]byte) ([]source, bool) {
 	list, values := make([]source, len(keys)), make([]value.Value, len(keys))
 	for i, key := range keys {
@@ -49,8 +50,8 @@ func sourcesOf(c *Call, keys [][]byte) ([]source, bool) {
 	return list, c.affordSets(values)
 }
 
-// countedSources reads numkeys key [key ...] from argument i on, and returns the sources and
-// the argument after them.
+// argZSetOperands parses numkeys key [key ...] from argument i on. It returns the operands and the
+// index of the next argument.
 func countedSources(c *Call, i int) (list []source, rest int, ok bool) {
 	n, ok := c.ArgInt(i)
 	switch {
@@ -78,20 +79,21 @@ func (s *source) len() int {
 	return 0
 }
 
-// weighted returns a score times the weight, 0 if that is not a number.
+// weighted returns a score times the weight, or 0 if the product is NaN.
 func (s *source) weighted(score float64) float64 {
 	if s.counts {
 		return s.weight
 	}
-	if score *= s.weight; math.IsNaN(score) {
+	score *= s.weight
+	if math.IsNaN(score) {
 		return 0
 	}
 	return score
 }
 
-// score returns the score of a member times the weight, which may be NaN. The conversion
-// prevents the compiler from fusing the multiplication with a later addition, which would
-// round differently on some processors.
+// score returns the score of a member times the weight, which may be NaN. The conversion prevents
+// the compiler from fusing the multiplication with a later addition, which would round differently
+// on some CPUs.
 func (s *source) score(name []byte) (float64, bool) {
 	switch {
 	case s.sorted != nil:
@@ -115,14 +117,14 @@ func (s *source) each(fn func(name []byte, score float64) bool) {
 	}
 }
 
-// aggregate makes one score of two.
+// aggregate combines two scores of a member, as the AGGREGATE option selects.
 type aggregate func(a, b float64) float64
 
 func sum(a, b float64) float64 {
 	if s := a + b; !math.IsNaN(s) {
 		return s
 	}
-	return 0 // of +inf and -inf
+	return 0 // the sum of +inf and -inf
 }
 
 func least(a, b float64) float64 {
@@ -141,7 +143,7 @@ func most(a, b float64) float64 {
 
 // setScore sets a member of a result that is being built, within the budget.
 func (c *Call) setScore(result *value.SortedSet, name []byte, score float64) {
-	c.charge(elementSteps) // for the order
+	c.charge(elementSteps) // for inserting into the tree
 	if result.Set(name, score) {
 		c.requireElement(name)
 	}
@@ -161,7 +163,7 @@ func unionOfScored(c *Call, list []source, join aggregate) *value.SortedSet {
 	return result
 }
 
-// smallest returns the source with the fewest members.
+// smallestOperand returns the operand with the fewest members.
 func smallest(list []source) *source {
 	s := &list[0]
 	for i := range list {
@@ -172,12 +174,12 @@ func smallest(list []source) *source {
 	return s
 }
 
-// eachCommon calls fn with the members that all sources have, and their joined scores.
+// eachCommonMember calls fn with each member that all operands have, and its aggregated score.
 func eachCommon(list []source, join aggregate, fn func(name []byte, score float64) bool) {
-	few := smallest(list)
-	few.each(func(name []byte, score float64) bool {
+	driver := smallest(list)
+	driver.each(func(name []byte, score float64) bool {
 		for i := range list {
-			if s := &list[i]; s != few {
+			if s := &list[i]; s != driver {
 				other, has := s.score(name)
 				if !has {
 					return true
@@ -212,9 +214,9 @@ func differenceOfScored(c *Call, list []source, _ aggregate) *value.SortedSet {
 	return result
 }
 
-// combineCommand is ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]]
-// [AGGREGATE SUM|MIN|MAX|COUNT] [WITHSCORES], and ZINTER, ZDIFF and their STORE forms. numkeys is
-// argument i: 2 after a destination, else 1.
+// combineCommand implements ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE
+// SUM|MIN|MAX|COUNT] [WITHSCORES], as well as ZINTER, ZDIFF and the STORE variants. i is the index
+// of numkeys, which is 2 if a destination precedes it.
 func combineCommand(c *Call, combine func(*Call, []source, aggregate) *value.SortedSet, i int) {
 	list, rest, ok := countedSources(c, i)
 	if !ok {
@@ -236,7 +238,8 @@ func combineCommand(c *Call, combine func(*Call, []source, aggregate) *value.Sor
 	})
 }
 
-// countsSources reports whether a call has AGGREGATE COUNT, or keys of these names.
+// hasAggregateCount reports whether a call contains the words AGGREGATE COUNT. Keys with these
+// names are a harmless false positive.
 func countsSources(_ *spec.Command, args [][]byte) bool {
 	for i, arg := range args[1:] {
 		if isWord(arg, "COUNT") && isWord(args[i], "AGGREGATE") {
@@ -246,7 +249,7 @@ func countsSources(_ *spec.Command, args [][]byte) bool {
 	return false
 }
 
-// combineOptions reads the options from argument i on and sets the sources' weights.
+// parseCombineOptions parses the options from argument i on and sets the weights of the operands.
 func combineOptions(c *Call, list []source, i int, store bool) (join aggregate, scores, ok bool) {
 	join = sum
 	difference := c.Spec.Name == "zdiff" || c.Spec.Name == "zdiffstore"
@@ -288,7 +291,7 @@ func combineOptions(c *Call, list []source, i int, store bool) (join aggregate, 
 	return join, scores, true
 }
 
-// cmdZInterCard is ZINTERCARD numkeys key [key ...] [LIMIT limit].
+// cmdZInterCard implements ZINTERCARD numkeys key [key ...] [LIMIT limit].
 func cmdZInterCard(c *Call) {
 	list, rest, ok := countedSources(c, 1)
 	if !ok {

@@ -4,7 +4,7 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// end is an end of a sorted set.
+// zsetEnd is the end of a sorted set with the lowest or the highest scores.
 type end bool
 
 const (
@@ -19,7 +19,7 @@ func (e end) event() string {
 	return "zpopmin"
 }
 
-// take removes count members from an end and calls reply with each.
+// pop removes count members from this end of z and calls reply with each.
 func (e end) take(z *value.SortedSet, count int, reply func(name []byte, score float64)) {
 	left := count
 	step := func(name []byte, score float64) bool {
@@ -36,13 +36,14 @@ func (e end) take(z *value.SortedSet, count int, reply func(name []byte, score f
 	}
 }
 
-// requireRemoval is require for popping up to count members of a sorted set.
+// requireRemoval charges for popping up to count members of a sorted set. It must precede the
+// command's first change.
 func (c *Call) requireRemoval(z *value.SortedSet, count int64) {
 	c.requireElements(z, count)
 	c.charge(elementSteps * int(min(count, int64(z.Len()))))
 }
 
-// popScored is ZPOPMIN key [count].
+// popScored implements ZPOPMIN and ZPOPMAX key [count].
 func popScored(c *Call, e end) {
 	if len(c.Args) > 3 {
 		c.Fail(msgSyntax)
@@ -78,8 +79,8 @@ func popScored(c *Call, e end) {
 	}
 }
 
-// popFirstSorted is BZPOPMIN key [key ...] timeout without waiting: it takes a member from the
-// first sorted set that exists.
+// popFirstSorted implements BZPOPMIN and BZPOPMAX key [key ...] timeout, without blocking. It pops
+// a member from the first sorted set that exists.
 func popFirstSorted(c *Call, e end) {
 	if !c.argTimeout(len(c.Args) - 1) {
 		return
@@ -105,7 +106,7 @@ func popFirstSorted(c *Call, e end) {
 	c.NullArray()
 }
 
-// popScoredKey is what ZMPOP does with one key.
+// popScoredKey is the step of ZMPOP for one key.
 func popScoredKey(c *Call, key, where []byte, count int64) (found, ok bool) {
 	z, ok := view[*value.SortedSet](c, key)
 	if z == nil {

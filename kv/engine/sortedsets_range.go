@@ -22,13 +22,13 @@ var sortedSetRangeCommands = functions{
 	"zrevrangebyscore": func(c *Call) { rangeCommand(c, rangeArgs{by: byScore, back: true}, 1) },
 }
 
-// Error texts of ranges.
+// These are the error replies for invalid bounds.
 const (
 	msgScoreRange = "ERR min or max is not a float"
 	msgLexRange   = "ERR min or max not valid string range item"
 )
 
-// order is the kind of the bounds of a range.
+// rangeKind says whether the bounds of a range are ranks, scores or member names.
 type order uint8
 
 const (
@@ -37,10 +37,10 @@ const (
 	byLex
 )
 
-// bounds returns the ranks of a range in a sorted set: from up to, but not including, to.
+// rankRangeFunc resolves parsed bounds to the ranks [from, to) in a sorted set.
 type bounds func(z *value.SortedSet) (from, to int)
 
-// parseBounds reads the bounds of a range.
+// parseBounds parses the bounds of a range.
 func parseBounds(c *Call, by order, low, high []byte) (bounds, bool) {
 	switch by {
 	case byScore:
@@ -67,7 +67,7 @@ func parseScoreBound(b []byte) (s scoreBound, ok bool) {
 	if len(b) > 0 && b[0] == '(' {
 		s.exclusive, b = true, b[1:]
 	}
-	if len(b) == 0 { // 0 for C's strtod
+	if len(b) == 0 { // C's strtod parses the empty string as 0
 		return s, true
 	}
 	s.score, _, ok = strtod(b)
@@ -83,10 +83,10 @@ func scoreBounds(c *Call, low, high []byte) (bounds, bool) {
 	}
 	return func(z *value.SortedSet) (from, to int) {
 		from = z.Search(func(_ []byte, score float64) bool {
-			return score > least.score || score == least.score && !least.exclusive
+			return score > least.score || (score == least.score && !least.exclusive)
 		})
 		to = z.Search(func(_ []byte, score float64) bool {
-			return score > most.score || score == most.score && most.exclusive
+			return score > most.score || (score == most.score && most.exclusive)
 		})
 		return from, max(from, to)
 	}, true
@@ -129,18 +129,19 @@ func lexBounds(c *Call, low, high []byte) (bounds, bool) {
 	return func(z *value.SortedSet) (from, to int) {
 		from = z.Search(func(name []byte, _ float64) bool {
 			n := least.compare(name)
-			return n > 0 || n == 0 && !least.exclusive
+			return n > 0 || (n == 0 && !least.exclusive)
 		})
 		to = z.Search(func(name []byte, _ float64) bool {
 			n := most.compare(name)
-			return n > 0 || n == 0 && most.exclusive
+			return n > 0 || (n == 0 && most.exclusive)
 		})
 		return from, max(from, to)
 	}, true
 }
 
+// countRange implements ZCOUNT and ZLEXCOUNT.
 func countRange(c *Call, by order) {
-	in, ok := parseBounds(c, by, c.Args[2], c.Args[3])
+	resolve, ok := parseBounds(c, by, c.Args[2], c.Args[3])
 	if !ok {
 		return
 	}
@@ -150,20 +151,21 @@ func countRange(c *Call, by order) {
 	}
 	n := 0
 	if z != nil {
-		from, to := in(z)
+		from, to := resolve(z)
 		n = to - from
 	}
 	c.Int(int64(n))
 }
 
+// removeRange implements ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX.
 func removeRange(c *Call, by order, event string) {
-	in, ok := parseBounds(c, by, c.Args[2], c.Args[3])
+	resolve, ok := parseBounds(c, by, c.Args[2], c.Args[3])
 	if !ok {
 		return
 	}
 	removed := 0
 	if edit(c, c.Args[1], event, func(z *value.SortedSet) bool {
-		from, to := in(z)
+		from, to := resolve(z)
 		removed = to - from
 		before := value.Weight(z)
 		z.DeleteRange(from, to)
@@ -178,15 +180,15 @@ func removeRange(c *Call, by order, event string) {
 type rangeArgs struct {
 	by      order
 	back    bool // from the highest to the lowest
-	chooses bool // options may change by and back
-	store   bool
+	chooses bool // the options BYSCORE, BYLEX and REV are allowed
+	store   bool // ZRANGESTORE
 
-	scores        bool
-	limited       bool
-	offset, count int64 // of LIMIT
+	scores        bool  // WITHSCORES
+	limited       bool  // LIMIT was given
+	offset, count int64 // the arguments of LIMIT
 }
 
-// parse reads the options from argument i on.
+// parse parses the options from argument i on.
 func (r *rangeArgs) parse(c *Call, i int) bool {
 	for ; i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
@@ -224,10 +226,10 @@ func (r *rangeArgs) parse(c *Call, i int) bool {
 	return false
 }
 
-// ranks returns the first rank of the range, counted from the end where the range begins, and
-// the number of its members, both after applying LIMIT.
-func (r *rangeArgs) ranks(z *value.SortedSet, in bounds) (from, n int) {
-	from, to := in(z)
+// ranks applies LIMIT to the range, and returns its first rank and its number of members. For a
+// reversed range, the rank counts from the highest score.
+func (r *rangeArgs) ranks(z *value.SortedSet, resolve bounds) (from, n int) {
+	from, to := resolve(z)
 	if r.back && r.by != byRank {
 		from, to = z.Len()-to, z.Len()-from
 	}
@@ -262,7 +264,8 @@ func (r *rangeArgs) each(z *value.SortedSet, from, n int, fn func(name []byte, s
 	}
 }
 
-// rangeCommand is ZRANGE and similar commands. The key is argument key, and the bounds follow.
+// rangeCommand implements ZRANGE and similar commands. key is the index of the source key, which
+// the bounds follow.
 func rangeCommand(c *Call, r rangeArgs, key int) {
 	if !r.parse(c, key+3) {
 		return
@@ -271,7 +274,7 @@ func rangeCommand(c *Call, r rangeArgs, key int) {
 	if r.back && r.by != byRank {
 		low, high = high, low
 	}
-	in, ok := parseBounds(c, r.by, low, high)
+	resolve, ok := parseBounds(c, r.by, low, high)
 	if !ok {
 		return
 	}
@@ -281,7 +284,7 @@ func rangeCommand(c *Call, r rangeArgs, key int) {
 	}
 	from, n := 0, 0
 	if z != nil {
-		from, n = r.ranks(z, in)
+		from, n = r.ranks(z, resolve)
 	}
 	if r.store {
 		result := value.NewSortedSet()

@@ -29,27 +29,28 @@ func (c *Call) StreamID(id value.StreamID) {
 	c.Bulk(id.AppendText(buf[:0]))
 }
 
-// parseStreamID reads ms-seq, or ms with seq as the number within that time.
+// parseStreamID parses an ID of the form ms-seq. If the argument has only the ms part, the sequence
+// number is seq.
 func parseStreamID(arg []byte, seq uint64) (id value.StreamID, ok bool) {
 	if string(arg) == "-" || string(arg) == "+" {
 		return id, false
 	}
-	ms, within, has := bytes.Cut(arg, []byte("-"))
+	ms, seqText, has := bytes.Cut(arg, []byte("-"))
 	if id.MS, ok = parseUint(ms); !ok || !has {
 		id.Seq = seq
 		return id, ok
 	}
-	id.Seq, ok = parseUint(within)
+	id.Seq, ok = parseUint(seqText)
 	return id, ok
 }
 
-// parseUint reads half of an ID.
+// parseUint parses one of the two numbers of an ID.
 func parseUint(b []byte) (uint64, bool) {
 	n, err := strconv.ParseUint(strings.TrimPrefix(string(b), "+"), 10, 64)
 	return n, err == nil
 }
 
-// argStreamID reads argument i as an ID.
+// argStreamID parses argument i as an ID.
 func (c *Call) argStreamID(i int) (id value.StreamID, ok bool) {
 	if id, ok = parseStreamID(c.Args[i], 0); !ok {
 		c.Fail(msgStreamID)
@@ -57,7 +58,7 @@ func (c *Call) argStreamID(i int) (id value.StreamID, ok bool) {
 	return id, ok
 }
 
-// argStreamIDs reads the arguments from i on as IDs.
+// argStreamIDs parses the arguments from i on as IDs.
 func (c *Call) argStreamIDs(i int) (ids []value.StreamID, ok bool) {
 	ids = make([]value.StreamID, len(c.Args)-i)
 	for j := range ids {
@@ -68,7 +69,8 @@ func (c *Call) argStreamIDs(i int) (ids []value.StreamID, ok bool) {
 	return ids, true
 }
 
-// parseRange reads the IDs of a range; "(" before one excludes it.
+// parseIDRange parses the bounds of a range of IDs and returns them as inclusive bounds. A bound
+// that starts with "(" is exclusive.
 func (c *Call) parseRange(from, to []byte) (start, end value.StreamID, ok bool) {
 	if start, ok = c.parseBound(from, "start", 0, value.StreamID.Next); ok {
 		end, ok = c.parseBound(to, "end", value.MaxStreamID.Seq, value.StreamID.Previous)
@@ -76,6 +78,8 @@ func (c *Call) parseRange(from, to []byte) (start, end value.StreamID, ok bool) 
 	return start, end, ok
 }
 
+// parseIDBound parses one bound. which names it in the error reply, seq is its default sequence
+// number, and inside moves an exclusive bound one ID into the range.
 func (c *Call) parseBound(arg []byte, which string, seq uint64, inside func(value.StreamID) (value.StreamID, bool)) (id value.StreamID, ok bool) {
 	exclusive := len(arg) > 1 && arg[0] == '('
 	switch {
@@ -100,16 +104,17 @@ func (c *Call) parseBound(arg []byte, which string, seq uint64, inside func(valu
 	return id, ok
 }
 
-// trim says how much of a stream to remove, as the options of XADD and XTRIM do.
+// streamTrim holds the trimming options of XADD and XTRIM.
 type trim struct {
 	by     trimBy
 	maxLen int64
 	minID  value.StreamID
-	about  bool // only whole blocks of entries, which costs less in Redis
-	limit  int64
+	about  bool  // the ~ option: remove only complete blocks of entries, as Redis does
+	limit  int64 // LIMIT; -1 until checkTrim sets the default
 	refs   references
 }
 
+// trimStrategy is MAXLEN, MINID or neither.
 type trimBy uint8
 
 const (
@@ -118,16 +123,20 @@ const (
 	trimToID
 )
 
-// trimBlock is the number of entries that a trim with ~ removes at once: those of a node of Redis.
-// Replicas must remove the same ones, so it does not depend on how the entries lie in memory.
+// trimBlock is the number of entries that an approximate trim removes at once. It is the size of a
+// stream node in Redis. All replicas must remove the same entries, so blocks are independent of the
+// chunks in memory.
 const trimBlock = 100
 
 // defaultTrimLimit is the limit of a trim with ~, as in Redis.
 const defaultTrimLimit = 100 * trimBlock
 
-// parseTrim reads the options of XADD and XTRIM from argument 2 on, up to the one that other does not
-// accept: it returns how many words an option has, 0 if it is none, less after replying with an error.
-// parseTrim returns the argument after them.
+// parseTrim parses the options of XADD and XTRIM from argument 2 on, and returns the index of the
+// first argument that is not an option.
+//
+// It calls other for each argument that is not a trimming option. other returns the number of
+// arguments that it consumed, 0 if the options end there, or a negative number after replying with
+// an error.
 func (c *Call) parseTrim(other func(i int) (words int)) (t trim, next int, ok bool) {
 	t.limit = -1
 	i := 2
@@ -144,7 +153,8 @@ options:
 			if isWord(arg, "MINID") {
 				t.by = trimToID
 			}
-			if i++; more > 1 && (string(c.Args[i]) == "~" || string(c.Args[i]) == "=") {
+			i++
+			if more > 1 && (string(c.Args[i]) == "~" || string(c.Args[i]) == "=") {
 				t.about = c.Args[i][0] == '~'
 				i++
 			}
@@ -187,7 +197,7 @@ func (c *Call) parseTrimTo(t *trim, i int) (ok bool) {
 	return ok
 }
 
-// checkTrim checks the options together.
+// checkTrim validates the combination of options and sets the default limit.
 func (c *Call) checkTrim(t *trim) bool {
 	switch {
 	case t.limit > 0 && t.by == trimNot:
@@ -229,26 +239,26 @@ func (t *trim) apply(c *Call, v *value.Stream) int {
 	return n
 }
 
-// wholeBlocks returns how many of the first n entries fill whole blocks, and are within the limit. The
-// first block may have lost entries to an exact trim.
+// roundToBlocks rounds n, a number of entries at the start of the stream, down to complete blocks
+// within the limit. The first block may have lost entries to an exact trim.
 func (t *trim) wholeBlocks(v *value.Stream, n int) int {
 	gone := goneOfFirst(v)
-	whole := func(n int) int { return max((gone+n)/trimBlock*trimBlock-gone, 0) }
+	roundDown := func(n int) int { return max((gone+n)/trimBlock*trimBlock-gone, 0) }
 	if n < v.Len() {
-		n = whole(n)
+		n = roundDown(n)
 	}
 	if t.limit > 0 && int64(n) > t.limit {
-		n = whole(int(t.limit))
+		n = roundDown(int(t.limit))
 	}
 	return n
 }
 
-// goneOfFirst returns how many entries the first block has lost.
+// missingFromFirstBlock returns how many entries have been removed from the first block.
 func goneOfFirst(v *value.Stream) int {
 	return (int(v.Added%trimBlock) - v.Len()%trimBlock + trimBlock) % trimBlock
 }
 
-// cmdXAdd is XADD key [NOMKSTREAM] [KEEPREF|DELREF|ACKED] [IDMPAUTO producer|IDMP producer name]
+// cmdXAdd implements XADD key [NOMKSTREAM] [KEEPREF|DELREF|ACKED] [IDMPAUTO producer|IDMP producer name]
 // [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value [field value ...].
 func cmdXAdd(c *Call) {
 	a, ok := c.parseXAdd()
@@ -297,18 +307,18 @@ func cmdXAdd(c *Call) {
 	}
 }
 
-// xadd is the arguments of XADD.
+// xaddArgs holds the parsed arguments of XADD.
 type xadd struct {
-	noCreate bool
+	noCreate bool // NOMKSTREAM
 	trim     trim
 	next     newID
 	fields   [][]byte
 
-	producer, name []byte // of the entry, with IDMP
-	named          bool   // by its fields: IDMPAUTO
+	producer, name []byte // the producer ID and the idempotent ID of IDMP
+	named          bool   // IDMPAUTO: name is derived from the fields
 }
 
-// parseXAdd parses them; false after it has replied with an error.
+// parseXAdd parses the arguments of XADD. On failure it replies with the error.
 func (c *Call) parseXAdd() (a xadd, ok bool) {
 	t, at, ok := c.parseTrim(func(i int) int {
 		if isWord(c.Args[i], "NOMKSTREAM") {
@@ -348,11 +358,11 @@ func (c *Call) parseXAdd() (a xadd, ok bool) {
 	return a, true
 }
 
-// newID is the ID that XADD asks for.
+// requestedID is the ID argument of XADD. If neither flag is set, it is *.
 type newID struct {
 	id    value.StreamID
-	given bool // whole
-	time  bool // only its time is given
+	given bool // ms-seq
+	time  bool // ms-*
 }
 
 func (c *Call) parseNewID(arg []byte) (n newID, ok bool) {
@@ -372,7 +382,8 @@ func (c *Call) parseNewID(arg []byte) (n newID, ok bool) {
 	return n, ok
 }
 
-// after returns the ID for an entry after the last one; it is not greater if there is none.
+// after returns the ID for the entry that follows last. If no such ID matches the request, the
+// result is not greater than last.
 func (n *newID) after(last value.StreamID, now int64) value.StreamID {
 	switch {
 	case n.given:
@@ -389,7 +400,7 @@ func (n *newID) after(last value.StreamID, now int64) value.StreamID {
 	return next
 }
 
-// cmdXTrim is XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count] [KEEPREF|DELREF|ACKED].
+// cmdXTrim implements XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count] [KEEPREF|DELREF|ACKED].
 func cmdXTrim(c *Call) {
 	t, at, ok := c.parseTrim(func(int) int { return 0 })
 	if !ok {
@@ -452,7 +463,7 @@ func cmdXDel(c *Call) {
 	c.Int(int64(n))
 }
 
-// cmdXSetID is XSETID key last-id [ENTRIESADDED n] [MAXDELETEDID id].
+// cmdXSetID implements XSETID key last-id [ENTRIESADDED n] [MAXDELETEDID id].
 func cmdXSetID(c *Call) {
 	last, ok := c.argStreamID(2)
 	if !ok {
@@ -509,7 +520,7 @@ func cmdXSetID(c *Call) {
 	}
 }
 
-// replyRange is XRANGE and XREVRANGE key from to [COUNT n].
+// replyRange implements XRANGE and, if back is set, XREVRANGE key from to [COUNT n].
 func replyRange(c *Call, from, to []byte, back bool) {
 	start, end, ok := c.parseRange(from, to)
 	if !ok {
@@ -538,7 +549,8 @@ func replyRange(c *Call, from, to []byte, back bool) {
 	}
 }
 
-// entries replies with the entries from one ID to another, at most count unless that is negative.
+// replyEntries replies with the entries from start to end, inclusive. A count that is not negative
+// limits their number.
 func (c *Call) entries(v *value.Stream, start, end value.StreamID, count int64, back bool) {
 	n := int64(max(v.RankAfter(end)-v.Rank(start), 0))
 	if count >= 0 {
@@ -565,7 +577,7 @@ func (c *Call) entry(e *value.StreamEntry) {
 	c.entryParts(e)
 }
 
-// entryParts replies with an ID and the fields.
+// replyIDAndFields replies with the ID and the fields of an entry, without an enclosing array.
 func (c *Call) entryParts(e *value.StreamEntry) {
 	c.StreamID(e.ID)
 	c.Array(2 * e.Fields)

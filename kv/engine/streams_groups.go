@@ -21,7 +21,7 @@ var streamGroupCommands = functions{
 	"xpending":              cmdXPending,
 }
 
-// parseGroup reads the options of XGROUP CREATE and SETID from argument 5 on.
+// parseGroupOptions parses the options of XGROUP CREATE and SETID from argument 5 on.
 func (c *Call) parseGroup() (read int64, create, ok bool) {
 	read = value.UnknownRead
 	for i := 5; i < len(c.Args); i++ {
@@ -45,7 +45,8 @@ func (c *Call) parseGroup() (read int64, create, ok bool) {
 	return read, create, true
 }
 
-// argGroupID reads argument 4, from where a group is to read: $ is the last entry.
+// argGroupID parses argument 4, the ID after which a group starts reading. $ is the stream's last
+// ID. v may be nil.
 func (c *Call) argGroupID(v *value.Stream) (id value.StreamID, ok bool) {
 	switch arg := string(c.Args[4]); {
 	case arg == "$" && v != nil:
@@ -58,7 +59,8 @@ func (c *Call) argGroupID(v *value.Stream) (id value.StreamID, ok bool) {
 	return c.argStreamID(4)
 }
 
-// groupStream returns the stream of an XGROUP subcommand.
+// requireGroupStream returns the stream of an XGROUP subcommand. It replies with an error if there
+// is none.
 func (c *Call) groupStream() (v *value.Stream, ok bool) {
 	v, ok = view[*value.Stream](c, c.Args[2])
 	if ok && v == nil {
@@ -68,7 +70,8 @@ func (c *Call) groupStream() (v *value.Stream, ok bool) {
 	return v, v != nil
 }
 
-// hasGroup is groupStream for subcommands that need the group, too.
+// requireGroup reports whether the stream and the group of an XGROUP subcommand exist. It replies
+// with an error if not.
 func (c *Call) hasGroup() bool {
 	v, ok := c.groupStream()
 	if ok && v.Group(c.Args[3]) == nil {
@@ -82,7 +85,7 @@ func (c *Call) noGroup(key, group []byte) {
 	c.Fail("NOGROUP No such consumer group '" + string(group) + "' for key name '" + string(key) + "'")
 }
 
-// cmdXGroupCreate is XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD n].
+// cmdXGroupCreate implements XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD n].
 func cmdXGroupCreate(c *Call) {
 	read, create, ok := c.parseGroup()
 	if !ok {
@@ -93,7 +96,7 @@ func cmdXGroupCreate(c *Call) {
 		return
 	}
 	if v == nil && !create {
-		c.groupStream()
+		c.groupStream() // replies with the error
 		return
 	}
 	id, ok := c.argGroupID(v)
@@ -113,7 +116,7 @@ func cmdXGroupCreate(c *Call) {
 	})
 }
 
-// cmdXGroupSetID is XGROUP SETID key group id|$ [ENTRIESREAD n].
+// cmdXGroupSetID implements XGROUP SETID key group id|$ [ENTRIESREAD n].
 func cmdXGroupSetID(c *Call) {
 	read, _, ok := c.parseGroup()
 	if !ok || !c.hasGroup() {
@@ -169,7 +172,7 @@ func cmdXGroupDelConsumer(c *Call) {
 	}
 }
 
-// cmdXAck is XACK key group id [id ...].
+// cmdXAck implements XACK key group id [id ...].
 func cmdXAck(c *Call) {
 	v, ok := view[*value.Stream](c, c.Args[1])
 	if groupOf(v, c.Args[2]) == nil {
@@ -195,7 +198,8 @@ func cmdXAck(c *Call) {
 	c.Int(int64(n))
 }
 
-// claimed returns the group of XCLAIM, XAUTOCLAIM and XPENDING; nil after replying with an error.
+// viewGroup returns the group that XCLAIM, XAUTOCLAIM, XPENDING or XNACK names. If there is none,
+// it replies with an error and returns nil.
 func (c *Call) claimed() *value.StreamGroup {
 	v, ok := view[*value.Stream](c, c.Args[1])
 	g := groupOf(v, c.Args[2])
@@ -205,7 +209,7 @@ func (c *Call) claimed() *value.StreamGroup {
 	return g
 }
 
-// argNumber reads argument i as a number, with an error text of its own.
+// argIntOrFail is like ArgInt with a custom error reply.
 func (c *Call) argNumber(i int, errText string) (int64, bool) {
 	n, ok := value.ParseInt(c.Args[i])
 	if !ok {
@@ -214,17 +218,17 @@ func (c *Call) argNumber(i int, errText string) (int64, bool) {
 	return n, ok
 }
 
-// claim is a call of XCLAIM or XAUTOCLAIM.
+// claimOptions holds the options of XCLAIM or XAUTOCLAIM.
 type claim struct {
-	idle      int64 // least time since the last delivery
-	delivered int64 // the new time
-	count     int64 // the new number of deliveries, -1: one more
-	force     bool  // entries that are not pending too
+	idle      int64 // minimum time since the last delivery, in milliseconds
+	delivered int64 // the new delivery time
+	count     int64 // the new delivery count, or -1 to increment it
+	force     bool  // also claim entries that are not pending
 	justID    bool
-	last      value.StreamID
+	last      value.StreamID // LASTID
 }
 
-// cmdXClaim is XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-ms]
+// cmdXClaim implements XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-ms]
 // [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID id].
 func cmdXClaim(c *Call) {
 	if c.claimed() == nil {
@@ -255,7 +259,7 @@ func cmdXClaim(c *Call) {
 			id, _ := parseStreamID(arg, 0)
 			if p, pending := g.FindPending(id); !v.Has(id) {
 				g.Acknowledge(id)
-			} else if pending && c.idle(p, o.idle) || !pending && o.force {
+			} else if (pending && c.idle(p, o.idle)) || (!pending && o.force) {
 				c.claim(v, g, id, &o)
 				n++
 			}
@@ -265,9 +269,9 @@ func cmdXClaim(c *Call) {
 	})
 }
 
-// idle reports whether an entry was delivered at least so many milliseconds ago.
-func (c *Call) idle(p value.Pending, least int64) bool {
-	return least <= 0 || c.Now-p.Delivered >= least
+// isIdle reports whether an entry was last delivered at least minIdle milliseconds ago.
+func (c *Call) idle(p value.Pending, minIdle int64) bool {
+	return minIdle <= 0 || c.Now-p.Delivered >= minIdle
 }
 
 func (c *Call) parseClaim(o *claim, i int) (ok bool) {
@@ -310,7 +314,7 @@ func (c *Call) parseClaim(o *claim, i int) (ok bool) {
 	return true
 }
 
-// claim gives an entry to the consumer of the call, and replies with it.
+// claimEntry assigns an entry to the consumer that the command names, and replies with the entry.
 func (c *Call) claim(v *value.Stream, g *value.StreamGroup, id value.StreamID, o *claim) {
 	c.charge(pendingSteps)
 	consumer := c.seenConsumer(c.Args[1], g, c.Args[3])
@@ -333,7 +337,7 @@ func (c *Call) claim(v *value.Stream, g *value.StreamGroup, id value.StreamID, o
 	}
 }
 
-// cmdXAutoClaim is XAUTOCLAIM key group consumer min-idle-time start [COUNT n] [JUSTID].
+// cmdXAutoClaim implements XAUTOCLAIM key group consumer min-idle-time start [COUNT n] [JUSTID].
 func cmdXAutoClaim(c *Call) {
 	o := claim{delivered: c.Now, count: -1}
 	var ok bool
@@ -369,18 +373,18 @@ func cmdXAutoClaim(c *Call) {
 	})
 }
 
-// autoClaim claims up to count entries, and looks at ten times as many.
+// autoClaim claims up to count entries. Like Redis, it examines at most ten times that many.
 func (c *Call) autoClaim(v *value.Stream, start value.StreamID, count int64, o *claim) {
 	g := v.Group(c.Args[2])
-	left, looks := count, count*10
+	left, attempts := count, count*10
 	var found, deleted []value.StreamID
 	next := value.StreamID{}
 	g.EachPending(start, func(p value.Pending) bool {
-		if looks == 0 || left == 0 {
+		if attempts == 0 || left == 0 {
 			next = p.ID
 			return false
 		}
-		looks--
+		attempts--
 		c.work++
 		c.charge(4 * elementSteps)
 		switch {
@@ -406,7 +410,7 @@ func (c *Call) autoClaim(v *value.Stream, start value.StreamID, count int64, o *
 	}
 }
 
-// cmdXPending is XPENDING key group [[IDLE ms] start end count [consumer]].
+// cmdXPending implements XPENDING key group [[IDLE ms] start end count [consumer]].
 func cmdXPending(c *Call) {
 	if n := len(c.Args); n != 3 && (n < 6 || n > 9) {
 		c.Fail(msgSyntax)
@@ -419,6 +423,7 @@ func cmdXPending(c *Call) {
 	}
 }
 
+// replyPendingSummary implements XPENDING without a range.
 func replyPendingSummary(c *Call, g *value.StreamGroup) {
 	c.Array(4)
 	c.Int(int64(g.Pending()))
@@ -443,6 +448,7 @@ func replyPendingSummary(c *Call, g *value.StreamGroup) {
 	}
 }
 
+// replyPending implements XPENDING with a range.
 func replyPending(c *Call) {
 	at, idle, ok := 3, int64(0), true
 	if isWord(c.Args[3], "IDLE") {

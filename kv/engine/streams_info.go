@@ -35,7 +35,8 @@ var infoHelp = []string{
 	"    Show a stream, with FULL its entries, groups and consumers too.",
 }
 
-// infoStream returns the stream of an XINFO subcommand; nil after replying with an error.
+// viewInfoStream returns the stream of an XINFO subcommand. If there is none, it replies with an
+// error and returns nil.
 func (c *Call) infoStream() *value.Stream {
 	v, ok := view[*value.Stream](c, c.Args[2])
 	if ok && v == nil {
@@ -44,7 +45,7 @@ func (c *Call) infoStream() *value.Stream {
 	return v
 }
 
-// field replies with the name of a number, and the number.
+// replyNamedInt replies with a name and a number, as one pair of a map.
 func (c *Call) field(name string, n int64) {
 	c.BulkString(name)
 	c.Int(n)
@@ -55,7 +56,7 @@ func (c *Call) fieldID(name string, id value.StreamID) {
 	c.StreamID(id)
 }
 
-// fieldKnown is field for a number that may be unknown.
+// replyNamedIntOrNull is like replyNamedInt, but replies with null if the number is not known.
 func (c *Call) fieldKnown(name string, n int64, known bool) {
 	c.BulkString(name)
 	if known {
@@ -102,13 +103,14 @@ func cmdXInfoGroups(c *Call) {
 	}
 }
 
+// replyGroupProgress replies with the pairs entries-read and lag.
 func (c *Call) progress(v *value.Stream, g *value.StreamGroup) {
 	c.fieldKnown("entries-read", g.Read, g.Read != value.UnknownRead)
 	n, known := lag(v, g)
 	c.fieldKnown("lag", n, known)
 }
 
-// cmdXInfoStream is XINFO STREAM key [FULL [COUNT n]].
+// cmdXInfoStream implements XINFO STREAM key [FULL [COUNT n]].
 func cmdXInfoStream(c *Call) {
 	v := c.infoStream()
 	if v == nil {
@@ -116,7 +118,8 @@ func cmdXInfoStream(c *Call) {
 	}
 	full, count := len(c.Args) > 3, int64(10)
 	if full {
-		if !isWord(c.Args[3], "FULL") || len(c.Args) != 4 && (len(c.Args) != 6 || !isWord(c.Args[4], "COUNT")) {
+		validLength := len(c.Args) == 4 || (len(c.Args) == 6 && isWord(c.Args[4], "COUNT"))
+		if !isWord(c.Args[3], "FULL") || !validLength {
 			c.Fail(resp.MsgBadSubcommand("xinfo", c.Args[1]))
 			return
 		}
@@ -139,7 +142,7 @@ func cmdXInfoStream(c *Call) {
 		c.Map(10)
 	}
 	c.field("length", int64(v.Len()))
-	// Those of Redis, whose nodes have as many entries.
+	// There is no radix tree here. Report about the numbers that Redis would have.
 	nodes := (int64(v.Len()) + trimBlock - 1) / trimBlock
 	c.field("radix-tree-keys", nodes)
 	c.field("radix-tree-nodes", nodes+1)
@@ -169,6 +172,8 @@ func (c *Call) fieldEntry(name string, v *value.Stream, id value.StreamID) {
 	}
 }
 
+// replyFullGroup replies with one group of XINFO STREAM FULL. count limits each list of pending
+// entries.
 func (c *Call) fullGroup(v *value.Stream, g *value.StreamGroup, count int64) {
 	c.Map(7)
 	c.BulkString("name")
@@ -180,7 +185,8 @@ func (c *Call) fullGroup(v *value.Stream, g *value.StreamGroup, count int64) {
 	n := min(count, int64(g.Pending()))
 	c.Array(int(n))
 	g.EachPending(value.StreamID{}, func(p value.Pending) bool {
-		if n--; n < 0 {
+		n--
+		if n < 0 {
 			return false
 		}
 		c.Array(4)
@@ -202,7 +208,8 @@ func (c *Call) fullGroup(v *value.Stream, g *value.StreamGroup, count int64) {
 		n := min(count, int64(consumer.Pending()))
 		c.Array(int(n))
 		consumer.EachPending(value.StreamID{}, func(id value.StreamID) bool {
-			if n--; n < 0 {
+			n--
+			if n < 0 {
 				return false
 			}
 			p, _ := g.FindPending(id)

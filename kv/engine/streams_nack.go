@@ -6,15 +6,16 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// nack is a call of XNACK.
+// nackArgs holds the parsed arguments of XNACK.
 type nack struct {
-	count func(deliveries uint64) uint64 // the new number of deliveries
+	count func(deliveries uint64) uint64 // returns the new delivery count
 	ids   [][]byte
-	force bool // entries that are not pending too
+	force bool // also release entries that are not pending
 }
 
-// cmdXNack is XNACK key group SILENT|FAIL|FATAL IDS numids id [id ...] [RETRYCOUNT n] [FORCE]: the entries stay
-// pending, but without a consumer, and are the next that XREADGROUP gives away with CLAIM.
+// cmdXNack implements XNACK key group SILENT|FAIL|FATAL IDS numids id [id ...] [RETRYCOUNT n]
+// [FORCE]. The entries stay pending but lose their consumer, and XREADGROUP with CLAIM delivers
+// them first.
 func cmdXNack(c *Call) {
 	if c.claimed() == nil {
 		return
@@ -34,7 +35,7 @@ func cmdXNack(c *Call) {
 	edit(c, c.Args[1], "", func(v *value.Stream) bool {
 		g := v.Group(c.Args[2])
 		for _, id := range ids {
-			if p, pending := g.FindPending(id); pending || o.force && v.Has(id) {
+			if p, pending := g.FindPending(id); pending || (o.force && v.Has(id)) {
 				g.Release(id, o.count(p.Deliveries))
 				n++
 			}

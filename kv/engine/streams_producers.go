@@ -9,7 +9,8 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// parseProducer reads an option IDMPAUTO or IDMP in argument i, and returns how many words it has: see parseTrim.
+// parseProducer parses the option IDMPAUTO or IDMP at argument i. It returns the number of
+// arguments that it consumed, as parseTrim expects of its callback.
 func (c *Call) parseProducer(a *xadd, i int) (words int) {
 	option, more := "IDMPAUTO", len(c.Args)-1-i
 	switch arg := c.Args[i]; {
@@ -41,7 +42,8 @@ func (c *Call) parseProducer(a *xadd, i int) (words int) {
 	return words
 }
 
-// nameOf returns the name that IDMPAUTO gives to an entry: the same for the same fields in any order.
+// autoEntryName returns the idempotent ID that IDMPAUTO gives to an entry. It does not depend on
+// the order of the fields.
 func nameOf(fields [][]byte) []byte {
 	pairs := make([][]byte, 0, len(fields)/2)
 	for i := 0; i < len(fields); i += 2 {
@@ -52,7 +54,7 @@ func nameOf(fields [][]byte) []byte {
 	return sum[:16]
 }
 
-// cmdXCfgSet is XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE names].
+// cmdXCfgSet implements XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE names].
 func cmdXCfgSet(c *Call) {
 	v, ok := view[*value.Stream](c, c.Args[1])
 	if !ok {
@@ -88,7 +90,7 @@ func cmdXCfgSet(c *Call) {
 	c.OK()
 }
 
-// argLimit reads the number that follows option i.
+// argProducerLimit parses the number that follows option i of XCFGSET, and stores it in to.
 func (c *Call) argLimit(i int, to *int64, most int64, unit string) bool {
 	option := string(bytes.ToUpper(c.Args[i]))
 	if *to != 0 {

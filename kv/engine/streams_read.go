@@ -17,31 +17,32 @@ var streamReadCommands = functions{
 	"xreadgroup":   cmdXReadGroup,
 }
 
-// streamRead is a call of XREAD or XREADGROUP.
+// streamRead holds the parsed arguments of XREAD or XREADGROUP.
 type streamRead struct {
 	group, consumer []byte
 	count           int64 // -1: no limit
 	noAck           bool
-	claims          bool  // pending entries of any consumer too, before new ones
-	idle            int64 // those delivered at least so many milliseconds ago
+	claims          bool  // CLAIM: deliver pending entries of any consumer before new entries
+	idle            int64 // the minimum idle time of CLAIM, in milliseconds
 	keys, ids       [][]byte
 
-	waits bool // has BLOCK
-	limit time.Duration
+	waits bool          // BLOCK was given
+	limit time.Duration // the timeout of BLOCK
 }
 
-// WaitingRead is a call of XREAD or XREADGROUP that waits for entries.
+// WaitingRead describes a call of XREAD or XREADGROUP that has the BLOCK option.
 type WaitingRead struct {
-	Keys, IDs [][]byte      // IDs is a part of the call's arguments
+	Keys, IDs [][]byte      // IDs is a subslice of the call's arguments
 	Group     []byte        // nil for XREAD
-	Limit     time.Duration // 0: none
+	Limit     time.Duration // the timeout, or 0 for none
 
-	// With CLAIM it takes pending entries too, once they are idle for so long.
+	// If Claims is set, the call also takes pending entries that have been idle for Idle.
 	Claims bool
 	Idle   time.Duration
 }
 
-// ParseWaitingRead takes a command apart; nil if it does not wait, or is wrong.
+// ParseWaitingRead parses a command. It returns nil unless the command is a valid XREAD or
+// XREADGROUP with BLOCK. It is cheap for all other commands.
 func ParseWaitingRead(cmd *spec.Command, args [][]byte) *WaitingRead {
 	if !cmd.Is(spec.Blocking) || cmd.Group != spec.GroupStream { // of each command that a client sends
 		return nil
@@ -51,14 +52,21 @@ func ParseWaitingRead(cmd *spec.Command, args [][]byte) *WaitingRead {
 	if !ok || !r.waits {
 		return nil
 	}
-	return &WaitingRead{r.keys, r.ids, r.group, r.limit, r.claims, time.Duration(min(r.idle, maxTimeout.Milliseconds())) * time.Millisecond}
+	return &WaitingRead{
+		Keys:   r.keys,
+		IDs:    r.ids,
+		Group:  r.group,
+		Limit:  r.limit,
+		Claims: r.claims,
+		Idle:   time.Duration(min(r.idle, maxTimeout.Milliseconds())) * time.Millisecond,
+	}
 }
 
-// readsAsNewer reports whether a call of XREAD or XREADGROUP has what came with Redis 8: CLAIM, or +
-// for the last entry.
+// hasRedis8ReadOption reports whether a call of XREAD or XREADGROUP uses a feature of Redis 8:
+// CLAIM, or the ID + for the last entry.
 func readsAsNewer(cmd *spec.Command, args [][]byte) bool {
 	isLast := func(id []byte) bool { return string(id) == "+" }
-	if !slices.ContainsFunc(args[3:], func(arg []byte) bool { return isLast(arg) || isWord(arg, "CLAIM") }) { // perhaps as a name
+	if !slices.ContainsFunc(args[3:], func(arg []byte) bool { return isLast(arg) || isWord(arg, "CLAIM") }) { // a quick test that may also match a key
 		return false
 	}
 	c := Call{Spec: cmd, Args: args, Level: redis8Level}
@@ -66,10 +74,9 @@ func readsAsNewer(cmd *spec.Command, args [][]byte) bool {
 	return ok && (r.claims || slices.ContainsFunc(r.ids, isLast))
 }
 
-// cmdStream is PINGD.STREAM key [group [idle]], with which a node serves clients that wait: it replies with
-// the last ID of a stream, or with whether there are entries that are new to a group, or pending for so many
-// milliseconds. If some will be, the reply is in how many milliseconds, negated. Its errors are those that end the
-// wait of XREADGROUP.
+// cmdStream implements PINGD.STREAM key [group [idle]], which a node uses to poll a stream for
+// blocked clients. Without a group, it replies with the stream's last ID. With a group, it replies
+// as replyGroupReadiness does, or with an error that unblocks XREADGROUP.
 func cmdStream(c *Call) {
 	ent := c.Get(c.Args[1])
 	if len(c.Args) == 2 {
@@ -95,6 +102,9 @@ func cmdStream(c *Call) {
 	c.Fail("UNBLOCKED the stream key no longer exists")
 }
 
+// replyGroupReadiness replies with 1 if the group has unread entries, or a pending entry that has
+// been idle for the milliseconds in argument 3. If a pending entry will be that idle in n
+// milliseconds, it replies with -n. Otherwise it replies with 0.
 func (c *Call) replyWaiting(v *value.Stream, g *value.StreamGroup) {
 	if len(c.Args) > 3 && v.Top().Compare(g.Last) <= 0 {
 		idle, ok := c.ArgInt(3)
@@ -113,8 +123,8 @@ func (c *Call) replyWaiting(v *value.Stream, g *value.StreamGroup) {
 	c.flag(v.Top().Compare(g.Last) > 0)
 }
 
-// parseRead reads the arguments of XREAD and XREADGROUP: [GROUP group consumer] [COUNT n] [BLOCK ms]
-// [NOACK] STREAMS key [key ...] id [id ...]. The engine itself never waits.
+// parseStreamRead parses the arguments of XREAD and XREADGROUP: [GROUP group consumer] [COUNT n]
+// [BLOCK ms] [NOACK] [CLAIM ms] STREAMS key [key ...] id [id ...]. The engine itself never blocks.
 func (c *Call) parseRead() (r streamRead, ok bool) {
 	r.count = -1
 	grouped := c.Spec.Name == "xreadgroup"
@@ -158,9 +168,10 @@ func (c *Call) parseRead() (r streamRead, ok bool) {
 			r.group, r.consumer = c.Args[i+1], c.Args[i+2]
 			i += 2
 		case isWord(arg, "NOACK"):
-			if r.noAck = c.isGrouped("NOACK"); !r.noAck {
+			if !c.isGrouped("NOACK") {
 				return r, false
 			}
+			r.noAck = true
 		case c.Level >= redis8Level && isWord(arg, "CLAIM"):
 			i++
 			if !c.isGrouped("CLAIM") || !c.parseIdle(&r, i) {
@@ -175,7 +186,8 @@ func (c *Call) parseRead() (r streamRead, ok bool) {
 	return r, false
 }
 
-// isGrouped reports whether the command is XREADGROUP, which has an option that XREAD has not.
+// checkGroupOption reports whether the command is XREADGROUP. If not, it replies that XREAD does
+// not support the option.
 func (c *Call) isGrouped(option string) bool {
 	grouped := c.Spec.Name == "xreadgroup"
 	if !grouped {
@@ -184,7 +196,7 @@ func (c *Call) isGrouped(option string) bool {
 	return grouped
 }
 
-// parseIdle reads argument i, that of CLAIM.
+// parseClaimIdle parses argument i, the minimum idle time of CLAIM.
 func (c *Call) parseIdle(r *streamRead, i int) bool {
 	n, ok := value.ParseInt(c.Args[min(i, len(c.Args)-1)])
 	switch {
@@ -199,7 +211,7 @@ func (c *Call) parseIdle(r *streamRead, i int) bool {
 	return false
 }
 
-// streamsFrom ends the reply with n streams that begins at start.
+// finishStreamsReply inserts the header for n streams at offset start of the reply.
 func (c *Call) streamsFrom(start, n int) {
 	switch {
 	case n == 0:
@@ -211,7 +223,7 @@ func (c *Call) streamsFrom(start, n int) {
 	}
 }
 
-// replyStream begins the reply of one stream.
+// beginStreamReply begins the reply for one stream.
 func (c *Call) replyStream(key []byte) {
 	if c.Proto < resp.RESP3 {
 		c.Array(2)
@@ -232,12 +244,13 @@ func cmdXRead(c *Call) {
 		}
 		switch id := string(r.ids[i]); {
 		case id == "$":
-			continue // only what is added later
+			continue // only entries that are added later
 		case id == ">":
 			c.Fail("ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.")
 			return
 		case id == "+" && c.Level >= redis8Level:
-			if streams[i] = v; v != nil { // only the last entry
+			streams[i] = v
+			if v != nil { // only the last entry
 				after[i], _ = v.Top().Previous()
 			}
 			continue
@@ -261,14 +274,14 @@ func cmdXRead(c *Call) {
 	c.streamsFrom(begin, n)
 }
 
-// cmdXReadGroup is XREADGROUP. With > it delivers entries that the group has not read yet; with an ID
-// those after it that the consumer has not acknowledged.
+// cmdXReadGroup implements XREADGROUP. With the ID > it delivers entries that the group has not
+// read yet. With any other ID it delivers the consumer's pending entries after that ID.
 func cmdXReadGroup(c *Call) {
 	r, ok := c.parseRead()
 	if !ok {
 		return
 	}
-	after := make([]value.StreamID, len(r.keys)) // the greatest: what is new to the group
+	after := make([]value.StreamID, len(r.keys)) // MaxStreamID stands for >
 	for i, key := range r.keys {
 		v, ok := view[*value.Stream](c, key)
 		if !ok {
@@ -320,8 +333,8 @@ func cmdXReadGroup(c *Call) {
 	c.streamsFrom(begin, n)
 }
 
-// requireDelivery is require for what XREADGROUP delivers from one stream: new entries, or those
-// that the consumer has not acknowledged.
+// requireDelivery charges in advance for the entries that XREADGROUP delivers from one stream:
+// unread entries if isNew is set, and otherwise the consumer's pending entries.
 func (c *Call) requireDelivery(v *value.Stream, g *value.StreamGroup, r *streamRead, isNew bool) {
 	if !c.meter.on() {
 		return
@@ -335,7 +348,7 @@ func (c *Call) requireDelivery(v *value.Stream, g *value.StreamGroup, r *streamR
 	if isNew && r.claims {
 		n += g.Pending()
 	} else if isNew {
-		steps = 2 * elementSteps // they are appended
+		steps = 2 * elementSteps // appending to the pending trees is cheaper than moving
 	}
 	if r.count > 0 {
 		n = int(min(r.count, int64(n)))
@@ -344,6 +357,7 @@ func (c *Call) requireDelivery(v *value.Stream, g *value.StreamGroup, r *streamR
 	c.require(n*steps, n*2*elementBytes)
 }
 
+// groupOf returns the named group of v, or nil. v may be nil.
 func groupOf(v *value.Stream, name []byte) *value.StreamGroup {
 	if v == nil {
 		return nil
@@ -351,7 +365,8 @@ func groupOf(v *value.Stream, name []byte) *value.StreamGroup {
 	return v.Group(name)
 }
 
-// seenConsumer returns the consumer of a command, which is created if it is absent.
+// touchConsumer returns the named consumer and updates its seen time. It creates the consumer if
+// necessary.
 func (c *Call) seenConsumer(key []byte, g *value.StreamGroup, name []byte) *value.StreamConsumer {
 	consumer := g.Consumer(name)
 	if consumer == nil {
@@ -375,8 +390,8 @@ func (c *Call) idleEntries(v *value.Stream, g *value.StreamGroup, r *streamRead)
 	})
 }
 
-// deliver replies with old entries, which the consumer takes over, and behind them with those that are new
-// to the group.
+// deliver replies with the claimed entries in old, which the consumer takes over, followed by
+// entries that the group has not read yet.
 func (c *Call) deliver(v *value.Stream, g *value.StreamGroup, consumer *value.StreamConsumer, r *streamRead, old []value.Pending) {
 	start, _ := g.Last.Next()
 	n := int64(v.Len() - v.RankAfter(g.Last))
@@ -418,7 +433,7 @@ func (c *Call) deliver(v *value.Stream, g *value.StreamGroup, consumer *value.St
 	})
 }
 
-// delivered replies with an entry, with how long ago it was delivered before, and how often.
+// replyClaimedEntry replies with an entry, its idle time and its number of earlier deliveries.
 func (c *Call) delivered(e *value.StreamEntry, idle, deliveries int64) {
 	c.Array(4)
 	c.entryParts(e)
@@ -426,7 +441,7 @@ func (c *Call) delivered(e *value.StreamEntry, idle, deliveries int64) {
 	c.Int(deliveries)
 }
 
-// deliverAgain replies with entries after an ID that the consumer has not acknowledged.
+// deliverAgain replies with the consumer's pending entries after the given ID.
 func (c *Call) deliverAgain(v *value.Stream, g *value.StreamGroup, consumer *value.StreamConsumer, after value.StreamID, count int64) {
 	var ids []value.StreamID
 	if start, ok := after.Next(); ok {
@@ -451,10 +466,12 @@ func (c *Call) deliverAgain(v *value.Stream, g *value.StreamGroup, consumer *val
 	}
 }
 
-// entryOf replies with the entry that has an ID, if it is there.
+// replyEntryByID replies with the entry that has the given ID. If there is none, it replies with
+// nothing and returns false.
 func (c *Call) entryOf(v *value.Stream, id value.StreamID) (found bool) {
 	v.Each(id, func(e *value.StreamEntry) bool {
-		if found = e.ID == id; found {
+		found = e.ID == id
+		if found {
 			c.entry(e)
 		}
 		return false
@@ -462,14 +479,14 @@ func (c *Call) entryOf(v *value.Stream, id value.StreamID) (found bool) {
 	return found
 }
 
-// hasGapsFrom reports whether an entry from an ID on was deleted: then the number of entries read
-// cannot be had by counting.
+// hasGapsFrom reports whether an entry at or after id may have been deleted. A group's number of
+// entries read then cannot be found by counting.
 func hasGapsFrom(v *value.Stream, id value.StreamID) bool {
 	return v.Len() > 0 && !v.MaxDeleted.IsZero() && v.First().Compare(v.MaxDeleted) <= 0 && id.Compare(v.MaxDeleted) <= 0
 }
 
-// readUpTo returns how many entries were ever added up to an ID, UnknownRead where deleted entries
-// hide it.
+// entriesAddedUpTo returns how many entries were ever added up to and including id. It returns
+// value.UnknownRead if that cannot be determined, for example because of deleted entries.
 func readUpTo(v *value.Stream, id value.StreamID) int64 {
 	last := id.Compare(v.Last)
 	switch {
@@ -491,14 +508,15 @@ func readUpTo(v *value.Stream, id value.StreamID) int64 {
 	return value.UnknownRead
 }
 
-// lag returns how many entries a group has yet to read; not ok if that is unknown.
+// groupLag returns how many entries a group has yet to read. ok is false if that is unknown.
 func lag(v *value.Stream, g *value.StreamGroup) (n int64, ok bool) {
 	read := g.Read
 	switch {
 	case v.Added == 0:
 		return 0, true
 	case read == value.UnknownRead || hasGapsFrom(v, g.Last):
-		if read = readUpTo(v, g.Last); read == value.UnknownRead {
+		read = readUpTo(v, g.Last)
+		if read == value.UnknownRead {
 			return 0, false
 		}
 	}

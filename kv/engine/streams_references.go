@@ -7,18 +7,19 @@ import (
 	"pingd/kv/spec"
 )
 
-// references is what a command that deletes entries of a stream does with those that groups have yet to
-// read or to acknowledge.
+// referencePolicy says how a command that deletes stream entries treats entries that consumer
+// groups have yet to read or acknowledge.
 type references uint8
 
 const (
-	unsaid         references = iota // as keepReferences
-	keepReferences                   // an entry stays pending without its fields
-	dropReferences                   // it is pending no more
-	ifAcknowledged                   // only what all groups have acknowledged is deleted
+	unsaid         references = iota // no option was given; same as keepReferences
+	keepReferences                   // KEEPREF: the ID of a deleted entry stays pending
+	dropReferences                   // DELREF: the ID is removed from all groups
+	ifAcknowledged                   // ACKED: only entries that all groups have acknowledged are deleted
 )
 
-// parse takes an option; false if it is none, or there was one already.
+// parse sets the policy from an option. It returns false if arg is not such an option, or if the
+// policy was already set.
 func (r *references) parse(arg []byte) bool {
 	if *r != unsaid {
 		return false
@@ -34,11 +35,12 @@ func (r *references) parse(arg []byte) bool {
 	return *r != unsaid
 }
 
-// hasNewTrim reports whether a call of XTRIM has one of the options, and one of XADD these or IDMP.
+// hasRedis8TrimOption reports whether a call of XTRIM or XADD has a referencePolicy or, for XADD,
+// IDMP or IDMPAUTO.
 func hasNewTrim(cmd *spec.Command, args [][]byte) bool {
-	for _, arg := range args[2:min(len(args), 12)] { // the other options have fewer words
+	for _, arg := range args[2:min(len(args), 12)] { // all other options together have fewer words
 		r := unsaid
-		if r.parse(arg) || isWord(arg, "IDMP") || isWord(arg, "IDMPAUTO") { // which may be the name of a field
+		if r.parse(arg) || isWord(arg, "IDMP") || isWord(arg, "IDMPAUTO") { // the word may also be a field name, so parse the call
 			c := Call{Spec: cmd, Args: args, Level: redis8Level, follows: true}
 			var a xadd
 			t, _, ok := c.parseTrim(func(i int) int {
@@ -56,42 +58,48 @@ func hasNewTrim(cmd *spec.Command, args [][]byte) bool {
 // fewGroups is the number of groups up to which a trim costs as much as one pass over the stream.
 const fewGroups = 16
 
-// requireTrim is require for a trim that may look for each entry in each of many groups.
+// requireTrim charges in advance for a trim that may look up each entry in each of many groups.
 func (c *Call) requireTrim(v *value.Stream, t *trim) {
 	if groups := len(v.Groups()); groups > fewGroups && t.by != trimNot && (t.refs == dropReferences || t.refs == ifAcknowledged) {
 		c.require(v.Len()*groups/4, 0)
 	}
 }
 
-// applyTo is apply where it matters who has read the entries. ~ limits by whole blocks then, but trims exactly.
+// applyWithReferences is like apply for DELREF and ACKED, which must examine each entry. With ~,
+// the limit still counts complete blocks, but the trim itself is exact.
 func (t *trim) applyTo(c *Call, v *value.Stream) int {
-	most := math.MaxInt
+	excess := math.MaxInt
 	if t.by == trimToLen {
-		most = int(max(int64(v.Len())-t.maxLen, 0))
+		excess = int(max(int64(v.Len())-t.maxLen, 0))
 	}
-	if t.by == trimNot || most == 0 {
+	if t.by == trimNot || excess == 0 {
 		return 0
 	}
 	var ids []value.StreamID
-	first, inBlock := 0, goneOfFirst(v) // first: so many of the ids are the first of the stream
-	looks := 0
+	first := 0                // ids[:first] are the first entries of the stream, without gaps
+	inBlock := goneOfFirst(v) // position of the current entry within its block
+	examined := 0
 	v.Each(value.StreamID{}, func(e *value.StreamEntry) bool {
-		if t.by == trimToID && e.ID.Compare(t.minID) >= 0 || t.refs == ifAcknowledged && v.IsUnread(e.ID) {
+		pastMinID := t.by == trimToID && e.ID.Compare(t.minID) >= 0
+		if pastMinID || (t.refs == ifAcknowledged && v.IsUnread(e.ID)) {
 			return false
 		}
-		if t.limit > 0 && (looks == 0 || inBlock == 0) && int64(len(ids)+min(trimBlock-inBlock, v.Len()-looks)) > t.limit {
+		atBlockStart := examined == 0 || inBlock == 0
+		restOfBlock := min(trimBlock-inBlock, v.Len()-examined)
+		if t.limit > 0 && atBlockStart && int64(len(ids)+restOfBlock) > t.limit {
 			return false
 		}
 		inBlock = (inBlock + 1) % trimBlock
 		if t.refs == dropReferences || !v.IsPending(e.ID) {
-			if ids = append(ids, e.ID); looks == first {
+			ids = append(ids, e.ID)
+			if examined == first {
 				first++
 			}
 		}
-		looks++
-		return len(ids) < most
+		examined++
+		return len(ids) < excess
 	})
-	c.charge(looks*elementSteps*(1+len(v.Groups())) + (len(ids)-first)*slowArguments["xdel"])
+	c.charge(examined*elementSteps*(1+len(v.Groups())) + (len(ids)-first)*slowArguments["xdel"])
 	v.DeleteFirst(first)
 	for i, id := range ids {
 		if t.refs == dropReferences {
@@ -104,7 +112,7 @@ func (t *trim) applyTo(c *Call, v *value.Stream) int {
 	return len(ids)
 }
 
-// parseDelete reads [KEEPREF|DELREF|ACKED] IDS numids id [id ...] from argument i on.
+// parseDeleteOptions parses [KEEPREF|DELREF|ACKED] IDS numids id [id ...] from argument i on.
 func (c *Call) parseDelete(i int) (refs references, ids [][]byte, ok bool) {
 	for ; i < len(c.Args); i++ {
 		switch {
@@ -122,28 +130,29 @@ func (c *Call) parseDelete(i int) (refs references, ids [][]byte, ok bool) {
 	return refs, ids, true
 }
 
-// argIDs returns the words of IDs that follow their number, argument i.
+// argCountedIDs parses argument i as numids, and returns that many of the following arguments.
 func (c *Call) argIDs(i int) (ids [][]byte, ok bool) {
 	n, ok := value.ParseInt(c.Args[i])
 	if !ok || n <= 0 {
 		c.Fail("ERR Number of IDs must be a positive integer")
 		return nil, false
 	}
-	if ids = c.Args[i+1:]; n > int64(len(ids)) {
+	ids = c.Args[i+1:]
+	if n > int64(len(ids)) {
 		c.Fail("ERR The `numids` parameter must match the number of arguments")
 		return nil, false
 	}
 	return ids[:n], true
 }
 
-// What became of an entry.
+// XDELEX and XACKDEL reply with one of these codes for each entry.
 const (
 	entryAbsent  = -1
 	entryDeleted = 1
 	entryKept    = 2 // a group refers to it
 )
 
-// cmdXDelEX is XDELEX key [KEEPREF|DELREF|ACKED] IDS numids id [id ...].
+// cmdXDelEX implements XDELEX key [KEEPREF|DELREF|ACKED] IDS numids id [id ...].
 func cmdXDelEX(c *Call) {
 	v, ok := view[*value.Stream](c, c.Args[1])
 	if !ok {
@@ -154,7 +163,7 @@ func cmdXDelEX(c *Call) {
 	}
 }
 
-// cmdXAckDel is XACKDEL key group [KEEPREF|DELREF|ACKED] IDS numids id [id ...].
+// cmdXAckDel implements XACKDEL key group [KEEPREF|DELREF|ACKED] IDS numids id [id ...].
 func cmdXAckDel(c *Call) {
 	v, ok := view[*value.Stream](c, c.Args[1])
 	if !ok {
@@ -168,8 +177,8 @@ func cmdXAckDel(c *Call) {
 	}
 }
 
-// deleteEntries deletes entries, with a group only those that it acknowledges, and replies with what became
-// of each. A stream of nil has none.
+// deleteEntries deletes entries and replies with a code for each. If group is not nil, it first
+// acknowledges each entry in that group, and skips entries that were not pending. v may be nil.
 func (c *Call) deleteEntries(v *value.Stream, group []byte, refs references, words [][]byte) {
 	start := len(c.Out)
 	c.Array(len(words))

@@ -17,7 +17,7 @@ func cmdGet(c *Call) {
 	}
 }
 
-// cmdGetEX is GETEX key [EX|PX|EXAT|PXAT time|PERSIST].
+// cmdGetEX implements GETEX key [EX|PX|EXAT|PXAT time|PERSIST].
 func cmdGetEX(c *Call) {
 	o, ok := parseSet(c, 2, ofGetEX)
 	if !ok {
@@ -88,7 +88,7 @@ func cmdStrLen(c *Call) {
 	}
 }
 
-// cmdGetRange is GETRANGE key start end, and SUBSTR. Negative positions count from the end.
+// cmdGetRange implements GETRANGE and SUBSTR key start end. Negative positions count from the end.
 func cmdGetRange(c *Call) {
 	start, end, ok := c.argBounds(2)
 	if !ok {
@@ -98,7 +98,7 @@ func cmdGetRange(c *Call) {
 	if !ok {
 		return
 	}
-	if ent == nil || start < 0 && end < 0 && start > end {
+	if ent == nil || (start < 0 && end < 0 && start > end) {
 		c.Bulk(nil)
 		return
 	}
@@ -119,16 +119,16 @@ func cmdGetRange(c *Call) {
 	c.Bulk(b[start : end+1])
 }
 
-// lcsMax is the largest table of LCS, in cells of 4 bytes.
+// lcsMax is the largest table that LCS may build, in cells of 4 bytes.
 const lcsMax = 64 << 20
 
-// lcsWork is how many cells are filled in the time that afford counts for one element.
+// lcsCellsPerWork is the number of cells that LCS fills per unit of Call.work.
 const lcsWork = 64
 
 // lcsOptions are the options of LCS.
 type lcsOptions struct {
-	length, runs, runLength bool
-	shortest                int64 // run that is shown
+	length, runs, runLength bool  // LEN, IDX, WITHMATCHLEN
+	shortest                int64 // MINMATCHLEN
 }
 
 func (c *Call) lcsOptions(from int) (o lcsOptions, ok bool) {
@@ -157,8 +157,8 @@ func (c *Call) lcsOptions(from int) (o lcsOptions, ok bool) {
 	return o, true
 }
 
-// cmdLCS is LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]: the longest common
-// subsequence, or where its parts are.
+// cmdLCS implements LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]. It replies with
+// the longest common subsequence, its length, or the positions of its runs.
 func cmdLCS(c *Call) {
 	var bufs [2][20]byte
 	var strs [2][]byte

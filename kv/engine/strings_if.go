@@ -10,7 +10,8 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// condition compares a string with an argument, or the digest of the string.
+// stringCondition is the option IFEQ, IFNE, IFDEQ or IFDNE. It compares a string value, or its
+// digest, with an argument.
 type condition struct {
 	is  comparison
 	arg []byte
@@ -40,18 +41,19 @@ func comparisonOf(word []byte) comparison {
 	return always
 }
 
-// parse takes an option with its argument; false if it is none, or another one than before.
+// parse sets the condition from an option and its argument. It returns false if word is not a
+// comparison, or conflicts with an earlier comparison.
 func (w *condition) parse(word, arg []byte) bool {
 	is := comparisonOf(word)
-	if is == always || w.is != always && w.is != is {
+	if is == always || (w.is != always && w.is != is) {
 		return false
 	}
 	w.is, w.arg = is, arg
 	return true
 }
 
-// holds reports whether the condition holds for the entry of a key, nil if that is absent. It is not ok
-// after replying with an error.
+// checkCondition reports whether the condition holds for an entry, which is nil for an absent key.
+// If ok is false, it has replied with an error.
 func (c *Call) holds(w *condition, ent *keyspace.Entry) (holds, ok bool) {
 	negated := w.is == ifNotEqual || w.is == ifDigestNotEqual
 	switch {
@@ -80,13 +82,13 @@ const digestLength = 16
 
 func digestOf(b []byte) []byte { return fmt.Appendf(nil, "%016x", xxh3.Hash(b)) }
 
-// digest is digestOf, and counts the work.
+// digest is like digestOf, but also charges for the work.
 func (c *Call) digest(b []byte) []byte {
 	c.charge(len(b) / (scannedPerStep / 2))
 	return digestOf(b)
 }
 
-// cmdDigest is DIGEST key.
+// cmdDigest implements DIGEST key.
 func cmdDigest(c *Call) {
 	ent, ok := c.GetString(c.Args[1])
 	switch {
@@ -99,7 +101,7 @@ func cmdDigest(c *Call) {
 	}
 }
 
-// cmdDelEX is DELEX key [IFEQ|IFNE|IFDEQ|IFDNE value].
+// cmdDelEX implements DELEX key [IFEQ|IFNE|IFDEQ|IFDNE value].
 func cmdDelEX(c *Call) {
 	if len(c.Args) != 2 && len(c.Args) != 4 {
 		c.WrongArity()
@@ -119,19 +121,20 @@ func cmdDelEX(c *Call) {
 	c.removeIf(ent, &w)
 }
 
-// cmdDelIfEq is DELIFEQ key value, of Valkey.
+// cmdDelIfEq implements Valkey's DELIFEQ key value.
 func cmdDelIfEq(c *Call) {
 	c.removeIf(c.Get(c.Args[1]), &condition{ifEqual, c.Args[2]})
 }
 
-// removeIf removes a key unless it is absent or the condition does not hold, and replies with the number of
+// removeIf removes a key if it exists and the condition holds. It replies with the number of
 // removed keys.
 func (c *Call) removeIf(ent *keyspace.Entry, w *condition) {
 	holds, ok := c.holds(w, ent)
 	if !ok {
 		return
 	}
-	if holds = holds && ent != nil; holds {
+	holds = holds && ent != nil
+	if holds {
 		c.Remove(ent)
 		c.Notify(ClassGeneric, "del", c.Args[1])
 	}

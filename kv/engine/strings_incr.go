@@ -34,7 +34,8 @@ func incr(c *Call, delta int64) {
 	}
 }
 
-// add adds delta to the number of a key and returns the sum.
+// addToKey adds delta to the integer in a key and returns the sum. On failure it replies with the
+// error.
 func add(c *Call, key []byte, delta int64) (sum int64, ok bool) {
 	ent, ok := c.GetString(key)
 	if !ok {

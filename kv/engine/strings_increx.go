@@ -8,23 +8,24 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// increx is a call of INCREX. Arguments are 0 where the option is missing.
+// increxArgs holds the parsed arguments of INCREX.
 type increx struct {
-	given     bool // the increment
+	given     bool // BYINT or BYFLOAT was given
 	by        int64
-	byFloat   *big.Float // instead of by
-	low, high int
-	saturate  bool // go as far as the bounds allow
+	byFloat   *big.Float // if not nil, replaces by
+	low, high int        // argument indexes of the bounds, or 0 if absent
+	saturate  bool       // clamp the sum to the bounds instead of leaving the value unchanged
 
-	expiry  int
+	expiry  int // argument index of the expiry time, or 0 if absent
 	unit    expireUnit
-	enx     bool // only if the key does not expire yet
+	enx     bool // set the expiry time only if the key has none
 	persist bool
-	at      int64
+	at      int64 // the parsed expiry time in unix ms, or 0
 }
 
-// cmdIncrEX is INCREX key [BYFLOAT|BYINT increment] [SATURATE] [LBOUND n] [UBOUND n]
-// [EX|PX|EXAT|PXAT time|PERSIST] [ENX]. It replies with the new value and what was added.
+// cmdIncrEX implements INCREX key [BYFLOAT|BYINT increment] [SATURATE] [LBOUND n] [UBOUND n]
+// [EX|PX|EXAT|PXAT time|PERSIST] [ENX]. It replies with the new value and the increment that was
+// applied.
 func cmdIncrEX(c *Call) {
 	o, ok := c.parseIncrEX()
 	if !ok {
@@ -81,10 +82,11 @@ func (c *Call) parseIncrEX() (o increx, ok bool) {
 	return o, true
 }
 
-// optionalInt reads the integer of an option, if it is there.
-func (c *Call) optionalInt(i int, without int64, name string) (n int64, ok bool) {
+// optionalInt parses argument i as an integer. If i is 0, it returns fallback. name is for the
+// error reply.
+func (c *Call) optionalInt(i int, fallback int64, name string) (n int64, ok bool) {
 	if i == 0 {
-		return without, true
+		return fallback, true
 	}
 	return c.argNumber(i, "ERR "+name+" is not an integer or out of range")
 }
@@ -126,10 +128,10 @@ func (c *Call) incrIntWithin(o *increx) {
 	c.Int(added)
 }
 
-// optionalFloat reads the number of an option, if it is there.
-func (c *Call) optionalFloat(i int, without *big.Float, name string) (f *big.Float, ok bool) {
+// optionalFloat is like optionalInt for a float.
+func (c *Call) optionalFloat(i int, fallback *big.Float, name string) (f *big.Float, ok bool) {
 	if i == 0 {
-		return without, true
+		return fallback, true
 	}
 	c.chargeFloat(c.Args[i])
 	if f, ok = value.ParseFloat(c.Args[i]); !ok {
@@ -171,7 +173,7 @@ func (c *Call) incrFloatWithin(o *increx) {
 	}
 	text := value.FormatFloat(sum)
 	c.chargeFloat(text)
-	c.chargeFloat(text) // for what was added
+	c.chargeFloat(text) // for formatting the applied increment
 	if !outside || o.saturate {
 		c.incremented(o, ent, &value.Text{B: text}, "incrbyfloat")
 	}
@@ -180,7 +182,7 @@ func (c *Call) incrFloatWithin(o *increx) {
 	c.Decimal(value.FormatFloat(added))
 }
 
-// floatOf returns the number that a string key holds, 0 if it is absent.
+// floatOf returns the number that a string entry holds, or 0 if ent is nil.
 func (c *Call) floatOf(ent *keyspace.Entry) (f *big.Float, ok bool) {
 	if ent == nil {
 		return new(big.Float), true
@@ -196,7 +198,8 @@ func (c *Call) floatOf(ent *keyspace.Entry) (f *big.Float, ok bool) {
 	return f, ok
 }
 
-// incrementable checks the bounds and the expiry, and returns the entry of the key.
+// prepareIncrement validates the options, parses the expiry time, and returns the entry of the key.
+// crossed is set if the lower bound exceeds the upper bound.
 func (c *Call) incrementable(o *increx, crossed bool) (ent *keyspace.Entry, ok bool) {
 	if crossed {
 		c.Fail("ERR LBOUND can't be greater than UBOUND")
@@ -214,7 +217,7 @@ func (c *Call) incrementable(o *increx, crossed bool) (ent *keyspace.Entry, ok b
 	return c.GetString(c.Args[1])
 }
 
-// incremented stores the sum and sets the expiry.
+// storeIncrement stores the sum and updates the expiry time.
 func (c *Call) incremented(o *increx, ent *keyspace.Entry, sum value.Value, event string) {
 	key := c.Args[1]
 	ent = putString(c, ent, key, sum, event)

@@ -11,11 +11,12 @@ import (
 type setOptions struct {
 	nx, xx, get, keepTTL, persist bool
 	when                          condition
-	expiry                        int // the argument with the time, 0: none
+	expiry                        int // argument index of the expiry time, or 0 if absent
 	unit                          expireUnit
 }
 
-// expiryWord returns the unit of an option that sets an expiry; not ok for other options.
+// parseExpiryUnit returns the unit of the option EX, PX, EXAT or PXAT. ok is false for any other
+// argument.
 func expiryWord(arg []byte) (unit expireUnit, ok bool) {
 	switch {
 	case isWord(arg, "EX"):
@@ -30,11 +31,11 @@ func expiryWord(arg []byte) (unit expireUnit, ok bool) {
 	return unit, false
 }
 
-// repeatLevel is the level of the log from which on SET takes an expiry that is repeated in the
-// same unit. The last one counts.
+// repeatedExpiryLevel is the first log format version in which SET accepts the same expiry option
+// more than once. The last occurrence wins.
 const repeatLevel = 4
 
-// repeatsExpiry reports whether a call of SET or GETEX has more than one.
+// repeatsExpiry reports whether a call of SET or GETEX has more than one expiry option.
 func repeatsExpiry(args [][]byte) bool {
 	n := 0
 	for _, arg := range args[2:] {
@@ -45,7 +46,7 @@ func repeatsExpiry(args [][]byte) bool {
 	return n > 1
 }
 
-// optionsOf is whose options parseSet reads.
+// setSyntax identifies the command whose options parseSet parses.
 type optionsOf uint8
 
 const (
@@ -54,17 +55,19 @@ const (
 	ofGetEX
 )
 
-// parseSet reads the options of a command from an argument on.
+// parseSet parses the options of SET, MSETEX or GETEX, starting at argument from.
 func parseSet(c *Call, from int, of optionsOf) (o setOptions, ok bool) {
 	sets := of != ofGetEX
 	for i := from; i < len(c.Args); i++ {
 		arg := c.Args[i]
 		u, isExpiry := expiryWord(arg)
+		hasValue := i+1 < len(c.Args)
+		expiryAllowed := o.expiry == 0 || (u == o.unit && c.Level >= repeatLevel)
 		switch {
-		case isExpiry && i+1 < len(c.Args) && (o.expiry == 0 || u == o.unit && c.Level >= repeatLevel) && !o.keepTTL && !o.persist:
+		case isExpiry && hasValue && expiryAllowed && !o.keepTTL && !o.persist:
 			i++
 			o.unit, o.expiry = u, i
-		case of == ofSet && !o.nx && !o.xx && c.Level >= redis8Level && i+1 < len(c.Args) && o.when.parse(arg, c.Args[i+1]):
+		case of == ofSet && !o.nx && !o.xx && c.Level >= redis8Level && hasValue && o.when.parse(arg, c.Args[i+1]):
 			i++
 		case sets && !o.xx && isWord(arg, "NX"):
 			o.nx = true
@@ -84,7 +87,7 @@ func parseSet(c *Call, from int, of optionsOf) (o setOptions, ok bool) {
 	return o, true
 }
 
-// expireAt returns the expiry that the options set, 0 for none.
+// expireAt returns the expiry time that the options set, or 0 for none.
 func expireAt(c *Call, o setOptions) (at int64, ok bool) {
 	if o.expiry == 0 {
 		return 0, true
@@ -92,7 +95,7 @@ func expireAt(c *Call, o setOptions) (at int64, ok bool) {
 	return deadline(c, o.expiry, o.unit)
 }
 
-// cmdSet is SET key value [NX|XX|IFEQ|IFNE|IFDEQ|IFDNE value] [GET] [EX|PX|EXAT|PXAT time|KEEPTTL].
+// cmdSet implements SET key value [NX|XX|IFEQ|IFNE|IFDEQ|IFDNE value] [GET] [EX|PX|EXAT|PXAT time|KEEPTTL].
 func cmdSet(c *Call) {
 	o, ok := parseSet(c, 3, ofSet)
 	if !ok {
@@ -112,7 +115,7 @@ func cmdSet(c *Call) {
 	if !ok {
 		return
 	}
-	changes := !(o.nx && ent != nil || o.xx && ent == nil)
+	changes := (!o.nx || ent == nil) && (!o.xx || ent != nil)
 	if changes {
 		if changes, ok = c.holds(&o.when, ent); !ok {
 			return
@@ -208,7 +211,7 @@ func msetAll(c *Call) {
 	}
 }
 
-// cmdMSetEX is MSETEX numkeys key value [key value ...] [NX|XX] [EX|PX|EXAT|PXAT time|KEEPTTL].
+// cmdMSetEX implements MSETEX numkeys key value [key value ...] [NX|XX] [EX|PX|EXAT|PXAT time|KEEPTTL].
 func cmdMSetEX(c *Call) {
 	n, ok := value.ParseInt(c.Args[1])
 	if !ok || n <= 0 || n > math.MaxInt32 {

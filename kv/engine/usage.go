@@ -10,49 +10,50 @@ import (
 	"pingd/kv/spec"
 )
 
-// usage records when each key was last used, or how often, for evictions and OBJECT. It is
-// this node's own knowledge: replicas need not agree on it.
+// usageTable records when each key was last used (LRU), or how often it is used (LFU), for eviction
+// and OBJECT. It is local to this node, so replicas need not agree on it.
 //
-// A key has the slot that its hash points at, four bytes, and may share it with another. Then
-// both count as used when one of them is: a key that is in use is not evicted for that, only
-// an unused one may stay longer.
+// The hash of a key selects a slot of four bytes. Two keys may share a slot, and then both count as
+// used when either is. That never evicts a key that is in use; it only lets an unused key stay
+// longer.
 //
-// Readers hold the read side of the store's lock and change slots without another lock: an
-// update that is lost because two came at once does not matter. Everything else is changed
-// with the store's lock held.
+// Readers update slots atomically while they hold the store's read lock. Losing one of two
+// concurrent updates does not matter. All other fields are changed under the write lock.
 type usage struct {
-	// pages has the slots by the first bits of a hash. A table that grows splits its pages one
-	// after the other, so that no entry of the log waits for all: from place split on, two
-	// places have one page together. A slot is 0 if it was not used since the time reset.
+	// pages holds the slots, indexed by the leading bits of the hash. When the table doubles, its
+	// pages are split a few at a time, so that no log entry waits for all of them. From index split
+	// on, each pair of indexes still shares one page. A slot is 0 if it has not been used since the
+	// time in reset.
 	pages []*[pageSlots]uint32
 	split int
-	shift uint8 // leaves the bits of a hash that choose the page
+	shift uint8 // a hash shifted right by this many bits is an index of pages
 
 	frequent bool  // slots count uses (LFU) instead of the time of the last one (LRU)
 	reset    int64 // unix ms
-	absent   int   // keys that a write has looked for in vain, most of which it then created
+	absent   int   // upper estimate of the number of keys: each failed lookup of a write adds one
 }
 
 const (
 	pageBits  = 10
 	pageSlots = 1 << pageBits
 	minPages  = 2
-	// splitsPerApply is how many pages are split with each entry. One for each 1024 new keys
-	// would do.
+	// splitsPerApply is the number of pages that each log entry splits. One split per 1024 new keys
+	// would be enough.
 	splitsPerApply = 1
 
-	// usageUnit is the resolution of the time of the last use, as a power of two in
-	// milliseconds. With it the 32 bits of a slot tell ages of up to a year.
+	// The time of the last use has a resolution of 1<<usageUnit milliseconds, so the 32 bits of a
+	// slot can represent ages of up to a year.
 	usageUnit = 4
 
-	// The counters of LFU are those of Redis: they grow with the logarithm of the uses and
-	// fall by one for each minute without any.
+	// The LFU counters work as in Redis: they grow with the logarithm of the number of uses, and
+	// fall by one for each minute without a use.
 	newFrequency    = 5
 	maxFrequency    = 255
 	frequencyFactor = 10 // lfu-log-factor
 )
 
-// unobserved are the commands that do not count as a use of the key, as in Redis.
+// ignoredByUsage marks the commands that do not count as a use of their key, as in Redis. It is
+// indexed by spec.Command.Index.
 var unobserved = func() []bool {
 	list := make([]bool, spec.Len())
 	for _, name := range []string{
@@ -64,8 +65,11 @@ var unobserved = func() []bool {
 	return list
 }()
 
+// usageTime converts unix ms to the value of an LRU slot, which is never 0.
 func usageTime(ms int64) uint32 { return max(1, uint32(ms>>usageUnit)) }
 
+// usageMinutes converts unix ms to the upper 24 bits of an LFU slot. The lower 8 bits are the
+// counter.
 func minutes(ms int64) uint32 { return uint32(ms/60_000) & (1<<24 - 1) }
 
 func (u *usage) slot(db uint8, hash uint64) *uint32 {
@@ -77,7 +81,7 @@ func (u *usage) slot(db uint8, hash uint64) *uint32 {
 	return &u.pages[i][hash>>(shift&63)%pageSlots]
 }
 
-// noteUse records that the command uses a key, which exists or which it may create.
+// noteUse records that the command uses a key that exists, or that the command may create.
 func (c *Call) noteUse(hash uint64, exists bool) {
 	u := c.usage
 	if !exists {
@@ -97,8 +101,8 @@ func (c *Call) noteUse(hash uint64, exists bool) {
 	}
 }
 
-// countUse returns the value of a slot after another use. Its random number comes from no
-// generator that replicas share.
+// countUse returns the value of an LFU slot after another use. It must not call c.Random, because
+// it would advance the generator on only some replicas.
 func (c *Call) countUse(was uint32, exists bool) uint32 {
 	n := uint64(c.usage.decayed(was, c.Now))
 	if !exists {
@@ -114,7 +118,7 @@ func (c *Call) countUse(was uint32, exists bool) uint32 {
 	return minutes(c.Now)<<8 | uint32(n)
 }
 
-// decayed returns the counter of a slot at a time.
+// decayed returns the counter of an LFU slot, reduced by the minutes since its last use.
 func (u *usage) decayed(slot uint32, now int64) uint32 {
 	if slot == 0 {
 		slot = minutes(u.reset)<<8 | newFrequency
@@ -126,7 +130,7 @@ func (u *usage) decayed(slot uint32, now int64) uint32 {
 	return slot&0xff - min(slot&0xff, passed)
 }
 
-// frequency returns the counter of a key.
+// frequency returns the LFU counter of a key.
 func (u *usage) frequency(db uint8, key []byte, now int64) uint32 {
 	return u.decayed(atomic.LoadUint32(u.slot(db, xxhash.Sum64(key))), now)
 }
@@ -140,14 +144,14 @@ func (u *usage) idle(db uint8, key []byte, now int64) int64 {
 	return max(0, int64(int32(usageTime(now)-slot))) << usageUnit
 }
 
-// setIdle notes that a key was used last so many seconds ago.
+// setIdle records that a key was last used the given number of seconds ago.
 func (u *usage) setIdle(db uint8, key []byte, now, seconds int64) {
 	if !u.frequent {
 		atomic.StoreUint32(u.slot(db, xxhash.Sum64(key)), usageTime(max(now-min(seconds, now/1000)*1000, 0)))
 	}
 }
 
-// setFrequency gives a key its counter, up to 255.
+// setFrequency sets the LFU counter of a key. n must be at most 255.
 func (u *usage) setFrequency(db uint8, key []byte, now int64, n uint32) {
 	if u.frequent {
 		atomic.StoreUint32(u.slot(db, xxhash.Sum64(key)), minutes(now)<<8|n)
@@ -161,7 +165,8 @@ func (u *usage) size() int { return len(u.pages) * pageSlots }
 func (u *usage) clear(s *keyspace.Store) {
 	*u = usage{frequent: u.frequent, reset: s.Now}
 	n := minPages
-	for u.count(s); n*pageSlots < u.absent; {
+	u.count(s)
+	for n*pageSlots < u.absent {
 		n *= 2
 	}
 	u.pages = make([]*[pageSlots]uint32, n)
@@ -171,7 +176,7 @@ func (u *usage) clear(s *keyspace.Store) {
 	u.resized(n)
 }
 
-// count starts absent from the number of keys.
+// countKeys sets keyEstimate to the exact number of keys.
 func (u *usage) count(s *keyspace.Store) {
 	u.absent = 0
 	for db := range uint8(Databases) {
@@ -188,7 +193,7 @@ func (u *usage) grow(s *keyspace.Store) {
 	if u.absent > u.size() {
 		u.count(s)
 		for u.absent > u.size() {
-			u.splitPages(len(u.pages)) // of the growth before
+			u.splitPages(len(u.pages)) // finish the previous doubling
 			pages := make([]*[pageSlots]uint32, 2*len(u.pages))
 			for i, p := range u.pages {
 				pages[2*i], pages[2*i+1] = p, p
@@ -200,7 +205,7 @@ func (u *usage) grow(s *keyspace.Store) {
 	u.splitPages(splitsPerApply)
 }
 
-// splitPages gives up to n pages that two places share a successor for each.
+// splitPages replaces up to n shared pages with two separate pages each.
 func (u *usage) splitPages(n int) {
 	for ; n > 0 && u.split < len(u.pages); n-- {
 		old := u.pages[u.split]
