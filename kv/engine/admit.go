@@ -49,11 +49,11 @@ func (e *Engine) Admit(cmds []Command, level uint8) Admission {
 
 // AdmitWithDisk decides on the leader which commands may enter the log, and replaces each of the
 // others by an error reply. It refuses the commands that disk.Policy excludes and, while
-// RefusesGrowth is true, the commands that may need more memory. Writes of pingd's own state are
-// charged to the reserve instead, so call it once for each command.
+// RefusesGrowth is true, the commands that may need more memory. Writes of system keys are charged
+// to the reserve instead, so call it only once for each command.
 //
-// A script is only told that memory is full, so that it can still remove data. Before level 4 of the
-// log, a script is refused if it names a command that needs memory.
+// A script is not refused, but runs with the knowledge that memory is full, so that it can still
+// remove data. Only before scriptLevel is a script refused if it names a command that needs memory.
 func (e *Engine) AdmitWithDisk(cmds []Command, level uint8, disk Disk) Admission {
 	g := gate{e: e, level: level, disk: disk, memoryFull: e.RefusesGrowth()}
 	if !g.memoryFull && disk.Policy == AllWrites {
@@ -75,19 +75,20 @@ type ruling uint8
 
 const (
 	admitted       ruling = iota
-	admittedAsFull        // it runs behind PINGD.FULL
+	admittedAsFull        // the command is wrapped in PINGD.FULL
 	lacksMemory
 	lacksDisk
 )
 
-// admit examines a pipeline or the commands of a transaction. Only a pipeline can be postponed, and
-// only if all nodes know how.
+// admit examines a pipeline or the commands of a transaction. mayPostpone is set only for a
+// pipeline, and only if the log format version supports postponed commands.
 func (g *gate) admit(cmds []Command, mayPostpone bool) Admission {
 	frees := false // an admitted command removes keys
 	a := Admission{Cmds: slices.Clone(cmds)}
 	refuse := func(c *Command, text string) {
 		c.SetArgs(nil, nil)
-		c.Txn, c.Literal = nil, []byte("-"+text+"\r\n")
+		c.Txn = nil
+		c.Literal = []byte("-" + text + "\r\n")
 		a.Changed = true
 		a.Refused++
 	}
@@ -101,7 +102,8 @@ func (g *gate) admit(cmds []Command, mayPostpone bool) Admission {
 			case inner.Refused > 0:
 				refuse(c, "EXECABORT Transaction discarded because of: "+OutOfMemory)
 			case inner.Changed:
-				c.Txn, a.Changed = &Txn{Watch: c.Txn.Watch, Cmds: inner.Cmds}, true
+				c.Txn = &Txn{Watch: c.Txn.Watch, Cmds: inner.Cmds}
+				a.Changed = true
 			}
 			continue
 		}
@@ -114,7 +116,9 @@ func (g *gate) admit(cmds []Command, mayPostpone bool) Admission {
 			a.Changed = true
 		case lacksMemory:
 			if frees && mayPostpone {
-				a.Cmds, a.Postponed, a.Changed = a.Cmds[:i], len(cmds)-i, true
+				a.Cmds = a.Cmds[:i]
+				a.Postponed = len(cmds) - i
+				a.Changed = true
 				return a
 			}
 			refuse(c, OutOfMemory)
@@ -126,6 +130,7 @@ func (g *gate) admit(cmds []Command, mayPostpone bool) Admission {
 	return a
 }
 
+// decide rules on one command. If the command uses the reserve, decide charges it.
 func (g *gate) rule(c *Command) ruling {
 	cmd := c.Resolve()
 	if cmd == nil || !cmd.ArityOK(len(c.Args)) || !cmd.Writes() {
@@ -187,7 +192,7 @@ func (e *Engine) MemoryUsage() (used, limit int64) {
 
 var fullWord = []byte("PINGD.FULL")
 
-// cmdFull is PINGD.FULL command [arg ...]. It runs a script that the leader has admitted although
+// cmdFull implements PINGD.FULL command [arg ...]. It runs a script that the leader has admitted although
 // the data is over its limit.
 func cmdFull(c *Call) {
 	c.full = true

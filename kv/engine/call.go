@@ -10,60 +10,61 @@ import (
 	"pingd/kv/spec"
 )
 
-// Call is what the function of a command works with: the arguments, the keyspace at one
-// moment of log time, the reply. It is valid while the function runs.
+// Call is the context in which a command runs: its arguments, the keyspace at one moment, and the
+// reply. One Call serves all commands of an Apply or a Read in turn, so a command must not retain
+// it.
 type Call struct {
 	resp.Writer // the reply
 
 	Store  *keyspace.Store
-	Now    int64  // unix ms: log time, or for a read the wall clock if that is later
-	Writes bool   // the keyspace may be changed
-	Level  uint8  // of the log entry: commands of a higher one are unknown
-	Seed   uint64 // state of Random
+	Now    int64  // unix ms: log time or, for a read, the wall clock if that is later
+	Writes bool   // the call belongs to Apply and may change the keyspace
+	Level  uint8  // the log format version of the entry; newer commands are unknown
+	Seed   uint64 // the state of Random
 
 	DB     uint8
 	Client uint64 // Command.Client
 	Spec   *spec.Command
 	Args   [][]byte
 
-	encodings *EncodingLimits // of a read; nil: the real encodings
+	encodings *EncodingLimits // set only for reads; nil means the real encodings
 
 	Scratch []*keyspace.Entry // memory reused from call to call
 
 	runtime  *lua.Runtime // reused from call to call; nil until a script runs
-	inScript bool         // a script runs the command
-	once     bool         // ONCE does, and keeps its reply
-	follows  bool         // it comes from keyspace.Source
-	full     bool         // the data is over its limit, see Engine.Admit
-	work     int          // of commands that look at whole values, see afford
+	inScript bool         // a script is running the command
+	once     bool         // ONCE is running the command and will store its reply
+	follows  bool         // the command was copied from the keyspace.Source
+	full     bool         // the data is over its limit; see Engine.Admit
+	work     int          // units of work that the meter has yet to count; see requireWork
 	rights   string       // Command.Rights
-	messages *[]Message   // published by scripts; nil if nothing receives them
+	messages *[]Message   // collects the messages that scripts publish; nil if nothing receives them
 
 	meter         meter
-	before        outputMark // of the savepoint
-	readMeter     entryMeter // meter.entry of a read
-	nesting       int        // of Execute
+	before        outputMark // the output at the start of the savepoint
+	readMeter     entryMeter // meter.entry points here during a read
+	nesting       int        // the depth of Execute calls
 	inTransaction bool
 
-	hosted scriptHost // of the script that runs
+	hosted scriptHost // the host of the running script
 
 	access accessControl // permissions of the running command
 
 	Events  *[]Event // collects keyspace events unless nil
-	newKeys bool     // with one for each new key
+	newKeys bool     // also record an event for each new key
 	scripts ScriptObserver
 
-	functions             []func(*Call) // implementations
+	functions             []func(*Call) // the package's variable of the same name
 	hits, misses, expired int64
 	expiredFields         int64
 
-	usage   *usage // nil: uses of keys are not recorded
-	uses    uint64 // recorded by this call
+	usage   *usage // nil if uses of keys are not recorded
+	uses    uint64 // uses recorded so far; varies the random number of countUse
 	evicted int64
 }
 
-// Get returns the entry of key in the current database, or nil. What has expired, the key or
-// fields of a hash, is not there; a write removes it.
+// Get returns the entry of key in the current database, or nil. An expired key counts as absent,
+// and expired hash fields are hidden. During a write, Get also removes them.
 func (c *Call) Get(key []byte) *keyspace.Entry {
 	c.guardLookup(key)
 	hash := xxhash.Sum64(key)
@@ -92,7 +93,8 @@ func (c *Call) Get(key []byte) *keyspace.Entry {
 	return ent
 }
 
-// Expire removes an expired entry of the current database, unless a keyspace.Source says when.
+// Expire removes an expired entry from the current database, unless a keyspace.Source decides when
+// the entry is removed.
 func (c *Call) Expire(ent *keyspace.Entry) {
 	if c.Store.ExpirySuspended(ent) {
 		return
@@ -102,19 +104,19 @@ func (c *Call) Expire(ent *keyspace.Entry) {
 	c.Notify(ClassExpired, "expired", ent.Name())
 }
 
-// Create adds an absent key to the current database (keyspace.Store.Create).
+// Create adds a key to the current database. The key must not exist.
 func (c *Call) Create(key []byte, val value.Value) *keyspace.Entry {
 	c.created(c.DB, key)
 	return c.Store.Create(c.DB, key, val)
 }
 
-// Touch must precede every change of an entry (keyspace.Store.Touch).
+// Touch must precede every change of an entry; see keyspace.Store.Touch.
 func (c *Call) Touch(ent *keyspace.Entry) {
 	c.guardChange(ent)
 	c.Store.Touch(c.DB, ent)
 }
 
-// Replace gives a touched entry another value (keyspace.Store.Replace).
+// Replace sets the value of an entry. Call Touch first.
 func (c *Call) Replace(ent *keyspace.Entry, val value.Value) { c.Store.Replace(c.DB, ent, val) }
 
 // Remove deletes an entry of the current database.
@@ -123,11 +125,11 @@ func (c *Call) Remove(ent *keyspace.Entry) {
 	c.Store.Remove(c.DB, ent)
 }
 
-// SetExpire changes when a touched entry expires (unix ms), 0 for never.
+// SetExpire sets the expiry time of an entry in unix ms, or 0 for none. Call Touch first.
 func (c *Call) SetExpire(ent *keyspace.Entry, at int64) { c.Store.SetExpire(c.DB, ent, at) }
 
-// SetKey gives a key a value as SET does: whatever it held is replaced, and its expiry
-// removed unless keepTTL is set.
+// SetKey sets the value of a key as SET does. It replaces any previous value, and removes the
+// expiry time unless keepTTL is set.
 func (c *Call) SetKey(key []byte, val value.Value, keepTTL bool) *keyspace.Entry {
 	ent := c.Get(key)
 	if ent == nil {
@@ -141,7 +143,7 @@ func (c *Call) SetKey(key []byte, val value.Value, keepTTL bool) *keyspace.Entry
 	return ent
 }
 
-// SetString is SetKey for a string, which is copied.
+// SetString is like SetKey for a string value. It copies b.
 func (c *Call) SetString(key, b []byte, keepTTL bool) *keyspace.Entry {
 	ent := c.Get(key)
 	if ent == nil {
@@ -155,13 +157,13 @@ func (c *Call) SetString(key, b []byte, keepTTL bool) *keyspace.Entry {
 	return ent
 }
 
-// createString is Create for a string, which is copied.
+// createString is like Create for a string value. It copies b.
 func (c *Call) createString(key, b []byte) *keyspace.Entry {
 	c.created(c.DB, key)
 	return c.Store.CreateString(c.DB, key, b)
 }
 
-// Version returns the version of a key, 0 if it is absent.
+// Version returns the version of a key, or 0 if the key is absent.
 func (c *Call) Version(db uint8, key []byte) uint64 {
 	if db >= keyspace.Databases {
 		return 0
@@ -172,9 +174,10 @@ func (c *Call) Version(db uint8, key []byte) uint64 {
 		return 0
 	}
 	if h, ok := ent.Val.(*value.Hash); ok && h.HasExpiredField(c.Now) && c.Writes && !c.follows {
-		c.DB, db = db, c.DB
-		ent = c.withoutDue(ent)
+		currentDB := c.DB
 		c.DB = db
+		ent = c.withoutDue(ent)
+		c.DB = currentDB
 		if ent == nil {
 			return 0
 		}
@@ -182,15 +185,15 @@ func (c *Call) Version(db uint8, key []byte) uint64 {
 	return ent.Version
 }
 
-// Random returns the next number of the generator (SplitMix64), the same on
-// every replica within Apply.
+// Random returns the next number of a SplitMix64 generator. Within Apply, the sequence is the same
+// on every replica.
 func (c *Call) Random() uint64 {
 	c.charge(1) // choosing from a sparse table takes many tries
 	c.Seed += 0x9e3779b97f4a7c15
 	return mix(c.Seed)
 }
 
-// mix is the second half of SplitMix64.
+// mixBits is the output function of SplitMix64.
 func mix(z uint64) uint64 {
 	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
 	z = (z ^ z>>27) * 0x94d049bb133111eb

@@ -9,14 +9,13 @@ import (
 // Databases is the number of databases, as in Redis's default configuration.
 const Databases = keyspace.Databases
 
-// Stamp is what the leader attaches to a batch of commands, so that every
-// replica computes the same result from it: the engine reads no clock and no
-// other source of randomness.
+// Stamp is the context that the leader attaches to a batch of commands, so that every replica
+// computes the same result. The engine reads no clock and has no other source of randomness.
 type Stamp struct {
-	UnixMilli int64  // log time in milliseconds since 1970; never goes back (see Engine.Now)
+	UnixMilli int64  // the leader's clock; log time never goes back (see Engine.Now)
 	Seed      uint64 // for commands that choose at random
-	Level     uint8  // of the entry, see spec.Level; 0 = the newest
-	Budget    Budget // from BudgetLevel on
+	Level     uint8  // the log format version of the entry (see spec.Level); 0 means the newest
+	Budget    Budget // ignored before BudgetLevel
 }
 
 func (s *Stamp) level() uint8 {
@@ -33,7 +32,7 @@ type Command struct {
 	Proto uint8    // protocol version of the reply: 2 or 3
 	Args  [][]byte // name and arguments as the client sent them; not retained by the engine
 
-	Spec *spec.Command // the command that Args call, if it was looked up before; see Resolve
+	Spec *spec.Command // the command that Args name, if already looked up; see Resolve
 
 	// Once is the parsed form of Args if they are ONCE token ms command [arg ...]. Like Spec, it is
 	// derived from Args and is not stored in the log. SetArgs sets it; read it with ResolveOnce.
@@ -41,21 +40,21 @@ type Command struct {
 
 	Txn *Txn // MULTI ... EXEC
 
-	// Literal is an encoded reply, appended as it is. It keeps the place of a command that
-	// the server runs (CLIENT, CONFIG ...) within a Txn.
+	// Literal is an encoded reply, which is appended as it is. Within a Txn it stands in for a
+	// command that package server has run, such as CLIENT or CONFIG.
 	Literal []byte
 
-	// Client is copied to the events of the command (Event.Client) and has no other
-	// effect. 0 = unknown.
+	// Client is copied to the events of the command (Event.Client) and has no other effect. 0 means
+	// unknown.
 	Client uint64
 
-	// Rights limit the command, and the commands of its script, to what a user may do. Empty:
-	// no limit. acl.ApplicationRights describes the forms.
+	// Rights restricts the command, and the commands of its script, to the permissions of a user.
+	// Empty means unrestricted. acl.ApplicationRights describes the forms.
 	Rights string
 }
 
-// Resolve returns the command that Args call, nil if it is unknown. It looks it up unless
-// Spec is set.
+// Resolve returns the command that Args name, or nil if it is unknown. It looks the command up
+// unless Spec is set.
 func (c *Command) Resolve() *spec.Command {
 	if c.Spec == nil {
 		return spec.Find(c.Args)
@@ -117,9 +116,9 @@ type Watch struct {
 	Version uint64
 }
 
-// maxReply is the largest reply to a command in bytes: the longest string and its head. All
-// commands of one Apply share this limit: every node makes their replies, and one that ran
-// out of memory would do so again whenever it reads its log.
+// maxReply is the largest reply in bytes: the longest string plus its header. All commands of one
+// Apply share this limit, because every node builds their replies, and a node that ran out of
+// memory would do so again each time it replayed its log.
 const maxReply = 512<<20 + 64<<10
 
 // Replies collects encoded replies one after another: reply i is
@@ -128,10 +127,10 @@ type Replies struct {
 	Buf  []byte
 	Ends []int
 
-	// Limit is the largest length of Buf. 0: each Apply, and each command of Read, may
-	// add maxReply.
+	// Limit is the maximum length of Buf. If it is 0, each Apply and each command of a Read may add
+	// maxReply bytes.
 	Limit int
-	// ReadLimit is a lower Limit for the replies of Read; 0 = none.
+	// ReadLimit, if not 0, is a lower Limit for the replies of Read.
 	ReadLimit int
 	// Cut is set if a reply exceeded the limit and was replaced by an error.
 	Cut bool
@@ -156,8 +155,8 @@ func (r *Replies) limit() int {
 	return len(r.Buf) + maxReply
 }
 
-// Applied returns how many replies from reply i on are those of commands that ran. The others
-// are empty: their commands were postponed (see Budget).
+// Applied returns how many of the replies from index i on belong to commands that ran. The
+// remaining replies are empty, because their commands were postponed (see Budget).
 func (r *Replies) Applied(i int) int {
 	end := r.Len()
 	for end > i && len(r.At(end-1)) == 0 {

@@ -10,12 +10,13 @@ import (
 	"pingd/kv/spec"
 )
 
-// This file has what commands cost. The numbers decide where a command of the log ends, so they
-// are part of the log format: changing one needs a new level. BenchmarkStep shows how long a step
-// of each command takes.
+// This file defines the costs of commands. The numbers decide where a command in the log is
+// aborted, so they are part of the log format, and changing one requires a new log format version.
+// BenchmarkStep shows how long a step of each command takes.
 
-// Every command costs commandSteps, its arguments, its reply, and what the store allocates for it.
-// A command whose work is not in proportion to these adds the rest by Call.charge or Call.require.
+// Every command is charged commandSteps, plus the cost of its arguments, its reply and the store's
+// allocations. A command whose work is not proportional to these adds the rest with Call.charge or
+// Call.require.
 const (
 	commandSteps  = 8
 	argumentSteps = 4
@@ -23,16 +24,16 @@ const (
 	copiedPerStep  = 64 // bytes that are allocated and copied
 	scannedPerStep = 64 // bytes that are hashed or compared
 	encodedPerStep = 16 // bytes that are encoded or decoded one by one
-	replySteps     = 4  // for each string or score in a reply, beside its bytes
+	replySteps     = 4  // for each string or score in a reply, in addition to its bytes
 
 	elementSteps = 12  // to find, add or remove an element of a large value
 	pendingSteps = 200 // to move a pending entry of a stream, which is in three trees
-	elementBytes = 96  // of an element in a result, without its name
+	elementBytes = 96  // the memory of an element in a result, without its name
 
-	eventBytes = 160 // of a keyspace event, without its key
+	eventBytes = 160 // the memory of a keyspace event, without its key
 )
 
-// slowArguments has the steps for each argument of commands that need more than argumentSteps.
+// slowArguments holds the steps per argument of the commands that need more than argumentSteps.
 var slowArguments = map[string]int{
 	"del": 8, "unlink": 8, "mset": 8, "msetex": 8, "msetnx": 8, "onceincr": 32,
 	"hdel": 12, "hmget": 12, "hmset": 8, "hset": 8, "hgetdel": 16, "hgetex": 32, "hsetex": 24, "hpersist": 24,
@@ -48,8 +49,8 @@ var slowArguments = map[string]int{
 
 // boundedCommands need work and memory only in proportion to their arguments, and have short
 // replies. The size of a log entry limits them, so they never exceed a budget. They need no
-// savepoint in a transaction, and do not raise the level of the log: a cluster that only runs
-// them can go back to 0.2. A command that is missing here is merely treated with more care.
+// savepoint in a transaction, and do not raise the log format version, so a cluster that runs only
+// these commands can be downgraded to 0.2. Omitting a command from this list is safe.
 var boundedCommands = []string{
 	"dbsize", "del", "exists", "expire", "expireat", "expiretime", "move", "persist", "pexpire", "pexpireat", "pexpiretime",
 	"pttl", "rename", "renamenx", "select", "touch", "ttl", "type", "unlink",
@@ -62,14 +63,14 @@ var boundedCommands = []string{
 	"pingd.load", "pingd.removed", "pingd.sizes", "pingd.user", "pingd.users", "pingd.version",
 }
 
-// commandCost is what is known of a command's cost before it runs.
+// commandCost holds the parts of a command's cost that are known before it runs.
 type commandCost struct {
 	argumentSteps  int
 	bounded        bool
 	listsFunctions bool // it copies or sorts the list of all functions
 }
 
-// commandCosts has the cost of each command at its spec.Command.Index.
+// commandCosts is indexed by spec.Command.Index.
 var commandCosts = func() []commandCost {
 	list := make([]commandCost, spec.Len())
 	for _, cmd := range spec.All() {
@@ -90,8 +91,8 @@ var (
 	xaddCommand     = spec.Named("xadd")
 )
 
-// isBounded reports whether a call is one of boundedCommands, without an option that makes it
-// depend on the data. A call that is only answered with an error is bounded too.
+// isBounded reports whether a call is one of boundedCommands, without an option that makes its cost
+// depend on the data. A call that can only get an error reply is bounded too.
 func isBounded(c *Command) bool {
 	c = c.WithoutOnce()
 	cmd, args := c.Resolve(), c.Args
@@ -99,7 +100,11 @@ func isBounded(c *Command) bool {
 	case cmd == nil || !cmd.ArityOK(len(args)):
 		return true
 	case cmd == setCommand:
-		return len(args) == 3 || !spec.Compares(args[3:]) && !slices.ContainsFunc(args[3:], func(arg []byte) bool { return isWord(arg, "GET") })
+		if len(args) == 3 {
+			return true
+		}
+		options := args[3:]
+		return !spec.Compares(options) && !slices.ContainsFunc(options, func(arg []byte) bool { return isWord(arg, "GET") })
 	case cmd == xaddCommand:
 		return !hasNewTrim(cmd, args)
 	}
@@ -124,7 +129,7 @@ func allBounded(cmds []Command) bool {
 	return true
 }
 
-// chargeCall counts a command and its arguments.
+// chargeCall charges for a command and its arguments.
 func (c *Call) chargeCall(cmd *spec.Command, args [][]byte) {
 	c.charge(commandSteps + len(args)*commandCosts[cmd.Index].argumentSteps + sizeOfArguments(args)/scannedPerStep)
 	if commandCosts[cmd.Index].listsFunctions {
@@ -140,24 +145,25 @@ func sizeOfArguments(args [][]byte) (size int) {
 	return size
 }
 
-// Bulk replies with a string, and counts it.
+// Bulk replies with a string, and charges for it.
 func (c *Call) Bulk(b []byte) {
 	c.charge(replySteps)
 	c.Writer.Bulk(b)
 }
 
-// Double replies with a score, and counts it.
+// Double replies with a score, and charges for it.
 func (c *Call) Double(f float64) {
 	c.charge(replySteps)
 	c.Writer.Double(f)
 }
 
-// requireElement is require for adding an element to a result that is being built.
+// requireElement calls require for one element that is added to a result.
 func (c *Call) requireElement(name []byte) {
 	c.require(elementSteps+len(name)/scannedPerStep, elementBytes+len(name))
 }
 
-// requireElements is require for copying up to count elements of v, of average size.
+// requireElements calls require for a copy of up to count elements of v, assuming that they have
+// the average size.
 func (c *Call) requireElements(v value.Value, count int64) {
 	if all := v.Elements(); c.meter.on() && count > 0 && all > 0 {
 		n := int(min(count, int64(all)))
@@ -165,11 +171,11 @@ func (c *Call) requireElements(v value.Value, count int64) {
 	}
 }
 
-// requireSample is require for choosing up to count different elements of v at random.
+// requireSample calls require for choosing up to count distinct random elements of v.
 func (c *Call) requireSample(v value.Value, count int64) {
 	all := v.Elements()
 	n := int(min(count, int64(all)))
-	if n > all/3 { // all are listed first
+	if n > all/3 { // a large sample is drawn from a list of all elements
 		n = all
 	}
 	c.requireElements(v, int64(n))
@@ -179,7 +185,7 @@ func (c *Call) requireSample(v value.Value, count int64) {
 // patternBytesPerStep is how many bytes of a glob pattern are compared in a step.
 const patternBytesPerStep = 8
 
-// matches is glob.Match within the budget. It must precede the command's first change.
+// matchPattern is glob.Match, limited by the budget. It must precede the command's first change.
 func (c *Call) matches(pattern, name []byte) bool {
 	if !c.meter.on() {
 		return glob.Match(pattern, name)
@@ -189,8 +195,8 @@ func (c *Call) matches(pattern, name []byte) bool {
 	return matched
 }
 
-// chargeFloat counts reading or writing a number of INCRBYFLOAT. With a large exponent a short
-// text stands for thousands of digits.
+// chargeFloat charges for parsing or formatting a number of INCRBYFLOAT. With a large exponent, a
+// short text stands for thousands of digits.
 func (c *Call) chargeFloat(text []byte) {
 	digits := min(len(text), value.MaxFloatText)
 	c.charge(40 + digits + digits*digits/1024)

@@ -27,16 +27,17 @@ func cmdDBSize(c *Call) {
 	c.Int(int64(n))
 }
 
-// hidesOwn reports whether commands that list, count or flush keys leave out pingd's own.
-// Versions that know only level 2 of the log do not: their entries must do what they did.
+// hidesSystemKeys reports whether commands that list, count or flush keys leave out the system
+// keys. Entries before flushLevel did not, and must be replayed unchanged.
 func (c *Call) hidesOwn() bool { return !c.Writes || c.Level >= flushLevel }
 
-// flushLevel is the level of the log from which on a flush keeps pingd's own keys.
+// flushLevel is the first log format version in which a flush keeps the system keys.
 const flushLevel = 3
 
-// LevelWanted returns the level that an entry with cmds should have, or the highest below it that
-// every node knows: then the entry has a budget, a flush keeps pingd's own keys, and scripts find
-// the commands of newer levels. 0: its own level will do.
+// LevelWanted returns the log format version that an entry with cmds should preferably have, or 0
+// if the version from LevelOf is enough. If some node does not support the result, the leader uses
+// the highest version that all nodes support. A higher version gives the entry a budget, makes a
+// flush keep the system keys, and lets scripts call newer commands.
 func LevelWanted(cmds []Command) (level uint8) {
 	for i := range cmds {
 		if c := &cmds[i]; c.Txn != nil {
@@ -55,8 +56,8 @@ func levelWanted(c *Command) uint8 {
 	case cmd.Group == spec.GroupScripting && cmd.Writes():
 		return spec.Level
 	case cmd == setCommand && len(args) == 6 && isWord(args[3], "PX") && isWord(args[5], "GET"):
-		// Every node renews its registration in this way, which must not end the way back to 0.2.
-		// The reply is a value that the command frees.
+		// Every node renews its registration with this command, so it must not prevent a downgrade
+		// to 0.2. It needs no budget, because its reply is a value that the command frees.
 	case !isBounded(c):
 		return BudgetLevel
 	case len(args) > 5 && (cmd.Name == "set" || cmd.Name == "getex") && repeatsExpiry(args):
@@ -67,7 +68,7 @@ func levelWanted(c *Command) uint8 {
 	return 0
 }
 
-// flush empties a database for a user.
+// flush empties a database on behalf of a client.
 func (c *Call) flush(db uint8) {
 	c.chargeDatabase(db)
 	if c.hidesOwn() {
@@ -77,14 +78,14 @@ func (c *Call) flush(db uint8) {
 	}
 }
 
-// chargeDatabase counts flushing or swapping a database: pingd's own keys are moved, and WATCH
-// is told of some thousand others.
+// chargeDatabase charges for flushing or swapping a database. That moves the system keys, and
+// records the removal of up to a few thousand other keys for WATCH.
 func (c *Call) chargeDatabase(db uint8) {
 	c.charge(4*elementSteps*c.Store.SystemKeys(db) + 4*min(c.Store.Size(db), keyspace.RemovalSlots))
 }
 
-// cmdSelect is SELECT within a transaction. It changes nothing: each command has its
-// database already.
+// cmdSelect implements SELECT within a transaction. It only validates its argument, because each
+// command already carries its database.
 func cmdSelect(c *Call) {
 	if _, ok := argDB(c, 1); ok {
 		c.OK()
@@ -113,16 +114,16 @@ func cmdSwapDB(c *Call) {
 	} else {
 		c.Store.Swap(uint8(a), uint8(b))
 	}
-	// All keys of both may have changed: clients must drop what they have cached.
+	// Any key of either database may have changed, so clients must drop their caches.
 	for _, db := range []int64{a, b} {
 		c.NotifyIn(uint8(db), ClassGeneric, "flushdb", nil)
 	}
 	c.OK()
 }
 
-// flushMode checks [ASYNC|SYNC], which make no difference here.
+// checkFlushMode validates the option [ASYNC|SYNC], which makes no difference here.
 func flushMode(c *Call) bool {
-	if len(c.Args) > 2 || len(c.Args) == 2 && !isWord(c.Args[1], "ASYNC") && !isWord(c.Args[1], "SYNC") {
+	if len(c.Args) > 2 || (len(c.Args) == 2 && !isWord(c.Args[1], "ASYNC") && !isWord(c.Args[1], "SYNC")) {
 		c.Fail(msgSyntax)
 		return false
 	}
@@ -147,22 +148,22 @@ func cmdFlushAll(c *Call) {
 	}
 }
 
-// Stats are figures about an engine.
+// Stats describes the data of an engine.
 type Stats struct {
-	Keys        [Databases]int `json:"keys"`    // of users, per database, due keys not yet removed included
-	Expires     [Databases]int `json:"expires"` // those with an expiry
-	Fields      [Databases]int `json:"fields"`  // hashes with fields that expire
-	Bytes       int64          `json:"bytes"`   // approximate memory of keys, values, tokens, scripts and functions
-	Tokens      int            `json:"tokens"`  // remembered by ONCE and ONCEINCR
-	Scripts     int            `json:"scripts"` // known to EVALSHA
-	ScriptMem   int            `json:"script_bytes"`
-	Libraries   int            `json:"libraries"` // of functions
+	Keys        [Databases]int `json:"keys"`         // user keys, including expired keys that are not removed yet
+	Expires     [Databases]int `json:"expires"`      // user keys with an expiry time
+	Fields      [Databases]int `json:"fields"`       // hashes with fields that expire
+	Bytes       int64          `json:"bytes"`        // approximate memory of keys, values, tokens, scripts and functions
+	Tokens      int            `json:"tokens"`       // remembered by ONCE and ONCEINCR
+	Scripts     int            `json:"scripts"`      // known to EVALSHA
+	ScriptMem   int            `json:"script_bytes"` // approximate memory of the scripts
+	Libraries   int            `json:"libraries"`    // libraries of functions
 	Functions   int            `json:"functions"`
 	FunctionMem int            `json:"function_bytes"`
 	UnixMilli   int64          `json:"unix_ms"` // log time
 }
 
-// Counters are figures of this process since it started. They are not replicated.
+// Counters counts events in this process since it started. The counts are not replicated.
 type Counters struct {
 	Expired      int64 // keys that expired
 	ExpiredField int64 // fields of hashes that expired
@@ -170,7 +171,7 @@ type Counters struct {
 	Hits, Misses int64 // keys found and not found by read-only commands
 }
 
-// Counters returns the current figures.
+// Counters returns the current counts.
 func (e *Engine) Counters() Counters {
 	return Counters{
 		Expired: e.expired.Load(), ExpiredField: e.expiredFields.Load(), Evicted: e.evicted.Load(), Hits: e.hits.Load(), Misses: e.misses.Load(),
@@ -180,7 +181,7 @@ func (e *Engine) Counters() Counters {
 // tokenOverhead is the approximate memory of a token without its reply.
 const tokenOverhead = 72
 
-// Stats returns the current figures.
+// Stats returns the current statistics.
 func (e *Engine) Stats() Stats {
 	e.store.RLock()
 	defer e.store.RUnlock()
@@ -199,7 +200,7 @@ func (e *Engine) Stats() Stats {
 	return s
 }
 
-// bytes returns Stats.Bytes. The caller holds the store's lock.
+// usedBytes returns Stats.Bytes. The caller holds the store's lock.
 func (e *Engine) bytes() int64 {
 	tokens := e.store.Tokens
 	n := int64(tokens.Len()*tokenOverhead + tokens.Bytes() + e.store.Scripts.Bytes() + e.store.Functions.Bytes())

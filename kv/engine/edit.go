@@ -5,9 +5,9 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// lookup returns the entry of key and its value for reading, both nil if the key is absent;
-// not ok after replying that it holds a value of another type. V is a pointer to a value
-// type such as *value.Hash.
+// lookup returns the entry of key and its value for reading. Both are nil if the key is absent. If
+// the key holds another type, lookup replies with an error and ok is false. V is a pointer to a
+// value type, such as *value.Hash.
 func lookup[V value.Value](c *Call, key []byte) (ent *keyspace.Entry, v V, ok bool) {
 	if ent = c.Get(key); ent == nil {
 		return nil, v, true
@@ -19,19 +19,19 @@ func lookup[V value.Value](c *Call, key []byte) (ent *keyspace.Entry, v V, ok bo
 	return ent, v, true
 }
 
-// view is lookup for commands that need the value alone.
+// view is like lookup for commands that need only the value.
 func view[V value.Value](c *Call, key []byte) (v V, ok bool) {
 	_, v, ok = lookup[V](c, key)
 	return v, ok
 }
 
-// edit runs change on the value of key, unless the key is absent. Every command that changes
-// a list, set, hash or the like in place does it here or in editOrCreate: they see to
-// expiry, to snapshots that still read the value, to the key's version, the memory in use
-// and the keyspace event, and remove a key whose value has become empty.
+// edit calls change with the value of key, unless the key is absent. Every command that modifies a
+// container in place does so through edit or editOrCreate. They take care of expiry, of snapshots
+// that still read the value, of the key's version, the memory in use and the keyspace event, and
+// they remove a key whose value has become empty.
 //
-// change reports whether it changed the value; if not, all stays as it was. It may reply.
-// edit is not ok after replying that the key holds a value of another type.
+// change reports whether it changed the value; if not, the key stays as it was. change may reply.
+// If the key holds another type, edit replies with an error and returns false.
 func edit[V value.Value](c *Call, key []byte, event string, change func(V) bool) (ok bool) {
 	ent, _, ok := lookup[V](c, key)
 	if ent != nil {
@@ -40,8 +40,8 @@ func edit[V value.Value](c *Call, key []byte, event string, change func(V) bool)
 	return ok
 }
 
-// editOrCreate is edit, but change gets an empty value for an absent key, which is created
-// with what change puts into it.
+// editOrCreate is like edit, but passes an empty value to change if the key is absent. It creates
+// the key if change adds elements.
 func editOrCreate[V value.Value](c *Call, key []byte, event string, change func(V) bool) (ok bool) {
 	ent, v, ok := lookup[V](c, key)
 	switch {
@@ -76,8 +76,8 @@ func editEntry[V value.Value](c *Call, ent *keyspace.Entry, key []byte, event st
 	}
 }
 
-// putString gives a string key, whose entry is ent or nil if it is absent, another value and
-// keeps its expiry. It returns the entry.
+// putString sets the value of a string key, keeps its expiry time, and returns its entry. ent is
+// the key's current entry, or nil if the key is absent.
 func putString(c *Call, ent *keyspace.Entry, key []byte, val value.Value, event string) *keyspace.Entry {
 	if ent == nil {
 		ent = c.Create(key, val)
@@ -89,12 +89,12 @@ func putString(c *Call, ent *keyspace.Entry, key []byte, val value.Value, event 
 	return ent
 }
 
-// byteRange is the bytes of a string from one offset up to, but not including, another.
+// byteRange is the range [from, to) of the bytes of a string.
 type byteRange struct{ from, to int }
 
-// editString runs change on the bytes of a string key, whose entry is ent or nil if it is
-// absent: it is created then. change may write to the given ranges. Zeros make the string long
-// enough for them before. It returns the new length.
+// editString calls change with the bytes of a string key, and returns the new length. ent is the
+// key's current entry, or nil to create the key. change may write only to the given ranges. The
+// string is first padded with zeros so that it covers them.
 func editString(c *Call, ent *keyspace.Entry, key []byte, event string, change func(b []byte), ranges ...byteRange) int {
 	size := 0
 	for _, r := range ranges {

@@ -12,8 +12,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// These limit how many expired keys and fields, and tokens, one Apply removes. All replicas must have the
-// same, so they are not options.
+// These limit how many expired keys and hash fields, and how many expired tokens, one Apply
+// removes. All replicas must use the same limits, so they are not configurable.
 const (
 	expirePerApply = 512
 	tokensPerApply = 8192
@@ -21,20 +21,19 @@ const (
 
 // Options are the engine's settings. The zero value means the defaults.
 type Options struct {
-	// MaxTokens is how many tokens of ONCE and ONCEINCR are kept, by default 1,048,576.
-	// Beyond it those that end soonest are dropped. All replicas must have the same
-	// value.
+	// MaxTokens is how many tokens of ONCE and ONCEINCR are kept, by default 1,048,576. Beyond
+	// that, the tokens that expire first are dropped. All replicas must use the same value.
 	MaxTokens int
-	// Keep lists prefixes of keys in database 0 that are never evicted, beside pingd's own.
-	// It may differ between replicas.
+	// Keep lists prefixes of keys in database 0 that are never evicted, in addition to the system
+	// keys. It may differ between replicas.
 	Keep []string
 }
 
-// Engine is the keyspace. Create it with New. Apply and Restore must not run at the same
-// time; everything else is safe for concurrent use.
+// Engine holds the data of the store and runs commands on it. Create it with New. Apply and Restore
+// must not run concurrently; everything else is safe for concurrent use.
 //
-// None of its fields and methods has the type Call, whose methods know every type of value: Go
-// would compile their trees again in each package that uses an Engine.
+// No field or method of Engine mentions the type Call. Call refers to every value type, and Go
+// would compile their generic trees again in each package that uses an Engine.
 type Engine struct {
 	onEvents   func([]Event)
 	onMessages func([]Message)
@@ -43,12 +42,12 @@ type Engine struct {
 	onSource   func()
 	scripts    ScriptObserver
 	newKeys    atomic.Bool // see ReportNewKeys
-	reads      sync.Pool   // of *Call
+	reads      sync.Pool   // a pool of *Call
 	largeReads sync.Mutex  // see readTurn
 	encodings  atomic.Pointer[EncodingLimits]
-	readSeed   atomic.Uint64 // reads need not choose the same on every node
+	readSeed   atomic.Uint64 // seeds the random choices of reads, which may differ between nodes
 
-	hits, misses, expired, expiredFields, evicted atomic.Int64 // of this process
+	hits, misses, expired, expiredFields, evicted atomic.Int64 // see Counters
 
 	libraries, libraryFunctions atomic.Int64 // see Functions
 
@@ -56,12 +55,12 @@ type Engine struct {
 	waitsForRead atomic.Bool   // see WaitsForRead
 	progress     atomic.Uint64 // see ScriptProgress
 
-	entry entryMeter // of the current Apply
+	entry entryMeter // the cost of the current log entry
 	write any        // *Call, reused by Apply
-	fired []Event    // of the current Apply; reused
-	sent  []Message  // by scripts of the current Apply
+	fired []Event    // the events of the current Apply; the memory is reused
+	sent  []Message  // the messages that scripts published in the current Apply
 
-	usage  usage // of keys; the store's lock guards it
+	usage  usage // guarded by the store's lock
 	memory memoryLimit
 
 	reserve reserve
@@ -79,28 +78,33 @@ func New(opts Options) *Engine {
 	return e
 }
 
-// Apply runs cmds in order as one atomic step and appends one reply for each to out. Before,
-// log time moves to stamp.UnixMilli unless it is later already, and some expired keys and
-// tokens are removed. The replies may have 512 MB together; an error replaces each that does
-// not fit, and commands that stamp.Budget postpones get an empty one. Only one goroutine may call Apply at a time. It does not retain cmds.
+// Apply runs cmds in order as one atomic step, and appends one reply for each command to out. First
+// it advances log time to stamp.UnixMilli, unless log time is already later, and removes some
+// expired keys and tokens.
+//
+// The replies may total 512 MB; a reply that does not fit is replaced by an error. A command that
+// stamp.Budget postpones gets an empty reply. Only one goroutine may call Apply at a time. Apply
+// does not retain cmds.
 func (e *Engine) Apply(stamp Stamp, cmds []Command, out *Replies) {
 	before := e.begin()
 	e.apply(stamp, cmds, out)
 	e.end(before)
 }
 
-// ApplyTogether runs f, which may call apply several times: as Apply, but no reader sees what is
-// between the calls, and the events of all follow the last.
+// ApplyTogether calls f with a function that works like Apply and may be called several times.
+// Readers see none of the intermediate states, and the events of all calls are reported after f
+// returns.
 func (e *Engine) ApplyTogether(f func(apply func(Stamp, []Command, *Replies))) {
 	before := e.begin()
 	f(e.apply)
 	e.end(before)
 }
 
-// counts tell whether the users and the source of a copy have changed.
+// hookVersions holds the versions of the state whose changes are reported through OnUsers and
+// OnSource.
 type counts struct{ users, source uint64 }
 
-// begin locks the store for apply.
+// beginApply locks the store for applyLocked.
 func (e *Engine) begin() counts {
 	e.waitsForRead.Store(true)
 	e.store.Lock()
@@ -109,7 +113,7 @@ func (e *Engine) begin() counts {
 	return counts{e.store.Users.Version, e.store.Source.Version}
 }
 
-// end unlocks the store, and reports what has changed since begin.
+// endApply unlocks the store, and calls the hooks for the changes since beginApply.
 func (e *Engine) end(before counts) {
 	fired, sent := e.fired, e.sent
 	e.sent = nil
@@ -133,14 +137,26 @@ func (e *Engine) end(before counts) {
 	}
 }
 
-// apply is Apply for a store that is locked, without the events.
+// applyLocked is the part of Apply between beginApply and endApply.
 func (e *Engine) apply(stamp Stamp, cmds []Command, out *Replies) {
 	e.store.Now = max(e.store.Now, stamp.UnixMilli)
 	c := e.write.(*Call)
 	*c = Call{
-		Store: e.store, Now: e.store.Now, Writes: true, Seed: stamp.Seed, Scratch: c.Scratch[:0], runtime: c.runtime,
-		Writer: resp.Writer{Out: out.Buf}, functions: implementations, usage: &e.usage,
-		Level: stamp.level(), access: c.access.reuse(), scripts: e.scripts, newKeys: e.newKeys.Load(),
+		Writer:    resp.Writer{Out: out.Buf},
+		Store:     e.store,
+		Now:       e.store.Now,
+		Writes:    true,
+		Level:     stamp.level(),
+		Seed:      stamp.Seed,
+		functions: implementations,
+		usage:     &e.usage,
+		scripts:   e.scripts,
+		newKeys:   e.newKeys.Load(),
+
+		// Keep the buffers and caches of the previous call.
+		Scratch: c.Scratch[:0],
+		runtime: c.runtime,
+		access:  c.access.reuse(),
 	}
 	if e.onEvents != nil {
 		c.Events = &e.fired
@@ -165,18 +181,17 @@ func (e *Engine) apply(stamp Stamp, cmds []Command, out *Replies) {
 	e.countFunctions()
 }
 
-// Read runs read-only commands, and transactions of such, on one consistent state. The reply
-// to a command that writes is an error. now is the wall clock in unix milliseconds: a key is
-// absent if it expires at or before the later of now and log time.
+// Read runs read-only commands and transactions on one consistent state. A command that writes gets
+// an error reply. now is the wall clock in unix milliseconds. A key counts as absent if it expires
+// at or before the later of now and log time.
 func (e *Engine) Read(now int64, cmds []Command, out *Replies) { e.read(now, cmds, out, false) }
 
-// ReadSettled is Read for nodes whose clocks differ: a key exists until log time reaches its
-// expiry. So a key that has expired on one node does not exist again on another whose clock
-// is behind.
+// ReadSettled is like Read, but a key stays visible until the log has removed it. With Read, a key
+// that has expired on one node could reappear on a node whose clock is slower.
 func (e *Engine) ReadSettled(now int64, cmds []Command, out *Replies) { e.read(now, cmds, out, true) }
 
-// Overdue returns the longest time for which a key has existed beyond its expiry by the wall
-// clock now.
+// Overdue returns how long ago, by the wall clock now, the oldest key or field that has not been
+// removed yet expired.
 func (e *Engine) Overdue(now int64) time.Duration {
 	e.store.RLock()
 	defer e.store.RUnlock()
@@ -189,16 +204,28 @@ func (e *Engine) Overdue(now int64) time.Duration {
 
 func (e *Engine) read(now int64, cmds []Command, out *Replies, settled bool) {
 	c := e.reads.Get().(*Call)
-	seed := mix(e.readSeed.Add(1)) ^ uint64(now) // mixed: both grow alike, and would cancel each other out
+	seed := mix(e.readSeed.Add(1)) ^ uint64(now) // the counter and the clock grow alike, so a plain XOR could cancel out
 	e.store.RLock()
 	if settled {
 		now = e.store.Settled(now)
 	}
 	*c = Call{
-		Store: e.store, Now: max(e.store.Now, now), Seed: seed, Scratch: c.Scratch[:0], runtime: c.runtime,
-		Writer: resp.Writer{Out: out.Buf}, functions: implementations, usage: &e.usage,
-		Level: spec.Level, access: c.access.reuse(), scripts: e.scripts, encodings: e.encodings.Load(),
-		meter: meter{Budget: e.readBudget(), entry: &c.readMeter, readTurn: readTurn{turn: &e.largeReads}}, readMeter: c.readMeter,
+		Writer:    resp.Writer{Out: out.Buf},
+		Store:     e.store,
+		Now:       max(e.store.Now, now),
+		Level:     spec.Level,
+		Seed:      seed,
+		functions: implementations,
+		usage:     &e.usage,
+		scripts:   e.scripts,
+		encodings: e.encodings.Load(),
+		meter:     meter{Budget: e.readBudget(), entry: &c.readMeter, readTurn: readTurn{turn: &e.largeReads}},
+
+		// Keep the buffers and caches of the previous call.
+		Scratch:   c.Scratch[:0],
+		runtime:   c.runtime,
+		access:    c.access.reuse(),
+		readMeter: c.readMeter,
 	}
 	c.readMeter.reset()
 	for i := range cmds {
@@ -215,7 +242,8 @@ func (e *Engine) read(now int64, cmds []Command, out *Replies, settled bool) {
 	e.reads.Put(c)
 }
 
-// finish releases the memory of the caller and adds its figures to the engine's.
+// finish drops the references to the caller's buffers, and adds the counters of the call to the
+// engine's counters.
 func (c *Call) finish(e *Engine) {
 	c.Args, c.Out = nil, nil
 	e.hits.Add(c.hits)
@@ -232,8 +260,8 @@ func (e *Engine) Now() int64 {
 	return e.store.Now
 }
 
-// Version returns the version of a key that WATCH compares: 0 if the key is absent at log
-// time, else a number that differs after every change of the key.
+// Version returns the version of a key, which WATCH compares. It is 0 if the key is absent at log
+// time, and otherwise a number that changes with every change of the key.
 func (e *Engine) Version(db uint8, key []byte) uint64 {
 	e.store.RLock()
 	defer e.store.RUnlock()
@@ -241,15 +269,15 @@ func (e *Engine) Version(db uint8, key []byte) uint64 {
 	return c.Version(db, key)
 }
 
-// NextDue returns when the next key, field or token expires, in unix milliseconds; false if none
-// does. An Apply at that time removes it, even without commands.
+// NextDue returns the earliest expiry time of any key, hash field or token, in unix milliseconds.
+// ok is false if nothing expires. An Apply at that time removes the item, even without commands.
 func (e *Engine) NextDue() (ms int64, ok bool) {
 	e.store.RLock()
 	defer e.store.RUnlock()
 	return e.store.NextDue()
 }
 
-// sweep removes some of the keys and tokens that have expired.
+// removeExpired removes a bounded number of expired keys, hash fields and tokens.
 func sweep(c *Call) {
 	c.Store.Tokens.Expire(c.Now, tokensPerApply)
 	budget := expirePerApply
@@ -271,14 +299,14 @@ func sweep(c *Call) {
 	}
 }
 
-// Snapshot returns the current state, in constant time. Its WriteTo may run at the same time
-// as Apply and Read; see keyspace.Store.Snapshot.
+// Snapshot returns the current state, in constant time. The snapshot's WriteTo may run concurrently
+// with Apply and Read; see keyspace.Store.Snapshot.
 func (e *Engine) Snapshot() *Snapshot { return e.store.Snapshot() }
 
-// Restore replaces the whole state by one that Snapshot.WriteTo wrote. On an error nothing
-// changes. It must not run at the same time as Apply.
+// Restore replaces the state with a snapshot that Snapshot.WriteTo wrote. On an error nothing
+// changes. It must not run concurrently with Apply.
 //
-// Errors: ErrSnapshotFormat, ErrSnapshotCorrupt, and those of r.
+// It returns ErrSnapshotFormat, ErrSnapshotCorrupt or an error from r.
 func (e *Engine) Restore(r io.Reader) error {
 	if err := e.store.Restore(r); err != nil {
 		return err
@@ -300,13 +328,14 @@ func (e *Engine) Restore(r io.Reader) error {
 	return nil
 }
 
-// Digest returns a hash of the whole state. It reads every key: for tests and rare checks.
+// Digest returns a hash of the complete state. It reads every key, so it is meant for tests and
+// rare checks.
 func (e *Engine) Digest() uint64 { return e.store.Digest() }
 
 // Snapshot is the state as it was when Engine.Snapshot was called.
 type Snapshot = keyspace.Snapshot
 
-// Errors of Restore and of Snapshot.WriteTo.
+// Restore and Snapshot.WriteTo return these errors.
 var (
 	ErrSnapshotFormat  = keyspace.ErrSnapshotFormat
 	ErrSnapshotCorrupt = keyspace.ErrSnapshotCorrupt

@@ -5,7 +5,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// serve runs one command of a client and ends its reply, which may extend out to limit.
+// serve runs one client command and adds its reply to out. The reply may grow out.Buf to at most
+// limit bytes.
 func (c *Call) serve(cmd *Command, out *Replies, limit int) {
 	if c.meter.on() {
 		c.serveWithBudget(cmd, out, limit)
@@ -45,8 +46,8 @@ func (c *Call) run(cmd *Command) {
 	}
 }
 
-// Execute runs another command within this one, in the current database, and appends its
-// reply.
+// Execute runs another command from within the current command, in the current database, and
+// appends its reply.
 func (c *Call) Execute(args [][]byte) {
 	if c.meter.on() && c.nesting == maxNesting {
 		c.Fail("ERR commands are nested too deeply")
@@ -105,8 +106,8 @@ func (c *Call) runCounted(run func(*Call)) {
 	c.meter.temporary = temporary
 }
 
-// function returns the implementation of the command, nil if there is none at the level of
-// the log entry.
+// implementationOf returns the function of a command. It returns nil if the engine does not run the
+// command, or if the command is newer than the log entry.
 func (c *Call) function(cmd *spec.Command) func(*Call) {
 	if cmd == nil || cmd.Level > c.Level {
 		return nil
@@ -114,7 +115,7 @@ func (c *Call) function(cmd *spec.Command) func(*Call) {
 	return c.functions[cmd.Index]
 }
 
-// transaction runs a MULTI ... EXEC block, unless a watched key has changed.
+// runTransaction runs a MULTI ... EXEC block, unless a watched key has changed.
 func (c *Call) transaction(txn *Txn) {
 	for _, w := range txn.Watch {
 		if c.Version(w.DB, w.Key) != w.Version {
@@ -146,13 +147,14 @@ func (c *Call) transaction(txn *Txn) {
 	c.inTransaction = false
 }
 
-// cmdVersion is PINGD.VERSION key: the version that WATCH compares. Followers ask the
-// leader for it.
+// cmdVersion implements PINGD.VERSION key. It replies with the version that WATCH compares.
+// Followers use it to get the version from the leader.
 func cmdVersion(c *Call) { c.Int(int64(c.Version(c.DB, c.Args[1]))) }
 
-// cmdRemoved is PINGD.REMOVED key: a number that changes when the key is removed. An absent
-// key's version is always 0, so WATCH needs it to notice a key that came and went. Replicas
-// have different numbers, so replies that the log keeps have 0.
+// cmdRemoved implements PINGD.REMOVED key. It replies with a number that changes when the key is
+// removed. The version of an absent key is always 0, so WATCH needs this number to notice a key
+// that was created and removed again. The number differs between replicas, so within a log entry
+// the reply is 0.
 func cmdRemoved(c *Call) {
 	if c.Writes {
 		c.Int(0)

@@ -10,19 +10,20 @@ import (
 
 var followCommands = functions{"pingd.follow": cmdFollow}
 
-// Errors of PINGD.FOLLOW that a caller has to tell apart.
+// These are the errors of PINGD.FOLLOW that a caller must distinguish.
 const (
 	FollowOutdated = "OUTDATED the position of the copy has changed"
 	followUnknown  = "UNKNOWN "
 )
 
-// msgFollowing is the error for writes of clients while the store copies another server.
+// msgFollowing is the error for client writes while the store is copying a Redis server.
 const msgFollowing = "READONLY The data is being copied from another server, which takes the writes until the switch. REPLICAOF NO ONE ends that, INFO replication shows it"
 
-// cmdFollow is PINGD.FOLLOW version state [db words word ...] ...: it runs commands of the server
-// that this store copies, and stores the position behind them, or, if the state is empty, ends
-// the copy. If the version is not the present one, or a command is unknown, nothing changes. It
-// replies with how many commands failed, and the first error.
+// cmdFollow implements PINGD.FOLLOW version state [db count word ...] ..., which applies a batch of
+// commands from the Redis server that this store is copying. It also stores state, the position of
+// the copy after these commands; an empty state ends the copy. Nothing changes if version is not
+// the current keyspace.Source.Version or if a command is unknown. The reply is the number of
+// commands that failed, and the first error.
 func cmdFollow(c *Call) {
 	if string(c.Args[1]) != strconv.FormatUint(c.Store.Source.Version, 10) {
 		c.Fail(FollowOutdated)
@@ -43,16 +44,18 @@ func cmdFollow(c *Call) {
 		return
 	}
 	c.beginAtomic()
-	if string(args[2]) != "" { // it may begin with the commands
+	if string(args[2]) != "" { // set it first, because this batch may start the copy
 		c.Store.SetSource(string(args[2]))
 	}
-	start, failed, first := len(c.Out), 0, ""
+	start := len(c.Out)
+	failed, first := 0, ""
 	c.follows = true
 	eachFollowed(args, func(db uint8, words [][]byte) {
 		c.DB = db
 		c.Execute(words)
 		if c.Out[start] == '-' {
-			if failed++; failed == 1 {
+			failed++
+			if failed == 1 {
 				first = string(words[0]) + ": " + string(c.Out[start+1:len(c.Out)-2])
 			}
 		}
@@ -74,7 +77,8 @@ func Follows(words [][]byte) bool {
 	return cmd != nil && Runs(cmd) && cmd.ArityOK(len(words))
 }
 
-// eachFollowed calls fn for the commands that PINGD.FOLLOW has; false if it is malformed.
+// eachFollowedCommand calls fn for each command in the arguments of PINGD.FOLLOW. It returns false
+// if the arguments are malformed.
 func eachFollowed(args [][]byte, fn func(db uint8, words [][]byte)) bool {
 	for rest := args[3:]; len(rest) > 0; {
 		if len(rest) < 3 {
@@ -91,11 +95,12 @@ func eachFollowed(args [][]byte, fn func(db uint8, words [][]byte)) bool {
 	return true
 }
 
-// passed reports whether a command has to treat what expires at that time as expired.
+// hasPassed reports whether an expiry time is in the past. For a copied command it never is,
+// because the source decides when keys expire.
 func (c *Call) passed(at int64) bool { return at <= c.Now && !c.follows }
 
-// leavesToSource reports whether a command would change data that the store copies from another
-// server. Pingd's own keys, users and scripts are not part of that.
+// conflictsWithSource reports whether a client's command would change data that the store is
+// copying from a Redis server. System keys, ACL users and scripts are not part of that data.
 func (c *Call) leavesToSource(cmd *spec.Command, args [][]byte) bool {
 	if c.follows || c.Store.Source.State == "" || !cmd.Writes() {
 		return false
@@ -103,20 +108,20 @@ func (c *Call) leavesToSource(cmd *spec.Command, args [][]byte) bool {
 	if cmd.Is(spec.AllowWhileMigrating) || cmd.Group == spec.GroupScripting {
 		return false
 	}
-	keys, own := 0, true
-	note := func(key []byte, _ spec.KeyFlags) {
+	keys, allSystemKeys := 0, true
+	countKey := func(key []byte, _ spec.KeyFlags) {
 		keys++
-		own = own && c.DB == 0 && keyspace.IsOwn(key)
+		allSystemKeys = allSystemKeys && c.DB == 0 && keyspace.IsOwn(key)
 	}
 	if c.Level < accessLevel {
-		cmd.EachKeyFlags(args, note)
+		cmd.EachKeyFlags(args, countKey)
 	} else {
-		cmd.EachUsedKey(args, note)
+		cmd.EachUsedKey(args, countKey)
 	}
-	return keys == 0 || !own
+	return keys == 0 || !allSystemKeys
 }
 
-// Source returns the state of the copy of another server.
+// Source returns the state of the copy of a Redis server.
 func (e *Engine) Source() keyspace.Source {
 	e.store.RLock()
 	defer e.store.RUnlock()

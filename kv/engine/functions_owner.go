@@ -16,7 +16,7 @@ import (
 // A library belongs to operators unless it is known that an application loaded it. Entries below
 // accessLevel, snapshots of 0.2 and Redis's formats do not record that.
 
-// cmdFunctionDelegate is FUNCTION DELEGATE code: FUNCTION LOAD REPLACE on behalf of applications.
+// cmdFunctionDelegate implements FUNCTION DELEGATE code: FUNCTION LOAD REPLACE on behalf of applications.
 func cmdFunctionDelegate(c *Call) {
 	lib, err := lua.ParseLibrary(c.Args[2])
 	if err != nil {

@@ -9,10 +9,12 @@ import (
 	"pingd/kv/spec"
 )
 
-// redis8Level is the level of the log from which on older commands have the options that came with Redis 8.
+// redis8Level is the first log format version in which existing commands accept the options that
+// Redis 8 added.
 const redis8Level = 5
 
-// newOptions tells of the command at a spec.Command.Index whether a call has such an option.
+// usesRedis8Option holds, at the spec.Command.Index of each such command, a function that reports
+// whether a call uses one of these options.
 var newOptions = func() []func(cmd *spec.Command, args [][]byte) bool {
 	list := make([]func(*spec.Command, [][]byte) bool, spec.Len())
 	for name, has := range map[string]func(*spec.Command, [][]byte) bool{
@@ -38,16 +40,24 @@ var newOptions = func() []func(cmd *spec.Command, args [][]byte) bool {
 	return list
 }()
 
-// hasMoreWords reports whether a call has more words than the command took before redis8Level.
+// hasExtraArgs reports whether a call has more arguments than the command accepted before
+// redis8Level.
 func hasMoreWords(cmd *spec.Command, args [][]byte) bool { return len(args) > -cmd.Arity }
 
-// arityOK is spec.Command.ArityOK at the level of the log entry.
+// arityOK is like spec.Command.ArityOK, but applies the arity that the command had in the entry's
+// log format version.
 func (c *Call) arityOK(cmd *spec.Command, args [][]byte) bool {
-	return cmd.ArityOK(len(args)) && (c.Level >= redis8Level || cmd.Name != "zrank" && cmd.Name != "zrevrank" || !hasMoreWords(cmd, args))
+	if !cmd.ArityOK(len(args)) {
+		return false
+	}
+	if c.Level < redis8Level && (cmd.Name == "zrank" || cmd.Name == "zrevrank") {
+		return !hasMoreWords(cmd, args)
+	}
+	return true
 }
 
-// LevelOf returns the level that an entry with cmds must have: the highest of their own
-// (see spec.Level). Unknown commands are of level 1: every version rejects them.
+// LevelOf returns the lowest log format version (see spec.Level) that can carry all of cmds.
+// Unknown commands need only version 1, because every program rejects them.
 func LevelOf(cmds []Command) uint8 {
 	level := uint8(1)
 	for i := range cmds {
@@ -85,7 +95,7 @@ func levelOf(c *Command) uint8 {
 	case cmd.Name == "pingd.load":
 		level = loadfmt.Level(args[1])
 	}
-	if level > spec.Level { // no program knows it: all refuse it alike
+	if level > spec.Level { // no program supports it, so all reject it in the same way
 		level = 1
 	}
 	return max(cmd.Level, level)

@@ -13,16 +13,19 @@ var onceCommands = functions{
 	"onceincr": cmdOnceIncr,
 }
 
-// Namespaces of tokens: one token may be used with both commands.
+// These namespaces keep the tokens of ONCE and ONCEINCR apart, so that a client may use the same
+// token with both.
 var (
 	onceSpace     = []byte("once")
 	onceIncrSpace = []byte("onceincr")
 )
 
-// msgReplyGone is the error for a token whose command ran, with a reply too long to keep.
+// msgReplyGone is the error for a retry whose command has already run, but whose reply was too long
+// to store.
 const msgReplyGone = "ERR ONCE ran this command before, and its reply was too long to keep: it is not run again"
 
-// tokenEnd reads for how long to keep a token, and returns when it ends.
+// argTokenExpiry parses argument i, the lifetime of a token in milliseconds, and returns the
+// token's expiry time.
 func tokenEnd(c *Call, i int) (due int64, ok bool) {
 	ms, ok := c.ArgInt(i)
 	if !ok {
@@ -35,10 +38,10 @@ func tokenEnd(c *Call, i int) (due int64, ok bool) {
 	return c.Now + ms, true
 }
 
-// cmdOnce is ONCE token ms command [arg ...]: it runs the command and keeps the reply,
-// errors included, for ms of log time. A further call with the token gets that reply, and
-// the command does not run again. A blocking command that found nothing, or failed, does not
-// use its token up: it may run again.
+// cmdOnce implements ONCE token ms command [arg ...], which makes a command safe to retry. It runs
+// the command and stores the reply, even an error, for ms milliseconds of log time. Another call
+// with the same token gets the stored reply without running the command. A blocking command that
+// found nothing or failed does not use up its token, so it may run again.
 func cmdOnce(c *Call) {
 	due, ok := tokenEnd(c, 2)
 	if !ok {
@@ -86,10 +89,10 @@ func cmdOnce(c *Call) {
 	c.Store.PutToken(token, due, reply)
 }
 
-// cmdOnceIncr is ONCEINCR key ms token [token ...]: it increments the key once for each new
-// token, keeps the number under the token for ms of log time, and replies with the numbers
-// of all tokens. If an increment fails, its error is the reply, and later tokens are not
-// used.
+// cmdOnceIncr implements ONCEINCR key ms token [token ...]. It increments the key once for each new
+// token, and stores the resulting number under the token for ms milliseconds of log time. It
+// replies with the number of each token. If an increment fails, the reply is its error, and the
+// remaining tokens stay unused.
 func cmdOnceIncr(c *Call) {
 	due, ok := tokenEnd(c, 2)
 	if !ok {

@@ -39,7 +39,7 @@ const (
 //
 // When memory or disk is full, the leader refuses writes that may grow the data. Registrations,
 // leases and certificates live in the same store, so refusing them would take down sites that never
-// use it. Exempting their keys altogether is no answer either, because applications may write
+// use it. Exempting their keys altogether does not work either, because applications may write
 // registrations and could then fill the machine. A limit on the total size of those keys would fail
 // in a large cluster that was above the limit before the store became full.
 //
