@@ -41,11 +41,11 @@ func TestVisitSurvivesKill(t *testing.T) {
 	visit := func(want string) {
 		t.Helper()
 		url := "http://" + addrs["proxy"] + "/"
-		if err := pingd.WaitReady(ctx, procs.Answers("http://"+addrs["admin"]+"/readyz")); err != nil {
+		if err := pingd.WaitReady(ctx, procs.RespondsOK("http://"+addrs["admin"]+"/readyz")); err != nil {
 			t.Fatal(err)
 		}
 		// HEAD passes through the proxy to the counter, and counts no visit.
-		if err := pingd.WaitReady(ctx, procs.AnswersHead(url)); err != nil {
+		if err := pingd.WaitReady(ctx, procs.RespondsToHead(url)); err != nil {
 			t.Fatal(err)
 		}
 		client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: testkit.Patience}

@@ -63,7 +63,7 @@ func clientsPingd(cluster *procs.Cluster) *clientsSystem {
 		s.target.Sentinels = append(s.target.Sentinels, n.Sentinel)
 	}
 	s.whole = func(ctx context.Context) error {
-		_, err := cluster.WaitWhole(ctx)
+		_, err := cluster.WaitHealthy(ctx)
 		return err
 	}
 	s.leader = func(ctx context.Context) (string, *procs.Process, error) {
@@ -77,7 +77,7 @@ func clientsPingd(cluster *procs.Cluster) *clientsSystem {
 }
 
 func clientsRedis(group *thirdparty.RedisGroup) *clientsSystem {
-	s := &clientsSystem{name: clientsSystems[1], target: libraries.Target{Master: thirdparty.MasterName}, whole: group.WaitCalm}
+	s := &clientsSystem{name: clientsSystems[1], target: libraries.Target{Master: thirdparty.MasterName}, whole: group.WaitHealthy}
 	for _, n := range group.Sentinels {
 		s.target.Sentinels = append(s.target.Sentinels, n.Addr)
 	}

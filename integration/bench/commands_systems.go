@@ -68,7 +68,7 @@ func startCommandPingd(ctx context.Context, lab *procs.Lab, name, binary string,
 	if err != nil {
 		return s, fmt.Errorf("start %s: %w", name, err)
 	}
-	if _, err := cluster.WaitWhole(ctx); err != nil {
+	if _, err := cluster.WaitHealthy(ctx); err != nil {
 		return s, err
 	}
 	s = commandSystem{name: name, leader: func(ctx context.Context) (string, error) {

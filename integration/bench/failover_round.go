@@ -78,7 +78,7 @@ func (c *failoverCommand) round(ctx context.Context, g leaderGroup, f string) (*
 	}
 	failed, _ := rec.Errors()
 	return &failoverOutcome{
-		target: target.Name(), gap: rec.LongestWithin(at, rec.Since()).Long, restore: restore,
+		target: target.Name(), gap: rec.LongestWithin(at, rec.Since()).Length, restore: restore,
 		account: rec.Account(final), errors: failed, switches: switches(),
 	}, nil
 }

@@ -66,7 +66,7 @@ func pingdGroup(cluster *procs.Cluster) leaderGroup {
 			return n.Process, nil
 		},
 		whole: func(ctx context.Context) error {
-			_, err := cluster.WaitWhole(ctx)
+			_, err := cluster.WaitHealthy(ctx)
 			return err
 		},
 		// Every node accepts writes, so a client need not locate the leader.
@@ -88,7 +88,7 @@ func redisGroup(g *thirdparty.RedisGroup) leaderGroup {
 			}
 			return r.Process, nil
 		},
-		whole:  g.WaitCalm,
+		whole:  g.WaitHealthy,
 		locate: func(ctx context.Context, _ string) (string, error) { return g.Master(ctx) },
 		follow: g.Follow,
 	}

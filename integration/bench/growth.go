@@ -131,7 +131,7 @@ func (r *growthRun) start(ctx context.Context, name string, args ...string) (*pr
 		return nil, "", err
 	}
 	r.ends = append(r.ends, func() { _ = p.Kill() })
-	return p, admin, p.WaitReady(ctx, procs.Answers("http://"+admin+"/healthz"))
+	return p, admin, p.WaitReady(ctx, procs.RespondsOK("http://"+admin+"/healthz"))
 }
 
 // listeners serves h on n addresses of this machine.

@@ -182,7 +182,7 @@ func startIdleStores(ctx context.Context, env *session, lab *procs.Lab) (all []*
 	for _, n := range cluster.Stores {
 		all = append(all, n.Process)
 	}
-	return all, within(ctx, startWithin, func(ctx context.Context) error { _, err := cluster.WaitWhole(ctx); return err })
+	return all, within(ctx, startWithin, func(ctx context.Context) error { _, err := cluster.WaitHealthy(ctx); return err })
 }
 
 func startIdleStack(ctx context.Context, env *session, lab *procs.Lab) ([]*procs.Process, error) {
@@ -206,7 +206,7 @@ func startIdleStack(ctx context.Context, env *session, lab *procs.Lab) ([]*procs
 	if err != nil {
 		return nil, err
 	}
-	return []*procs.Process{p}, within(ctx, startWithin, func(ctx context.Context) error { return p.WaitReady(ctx, procs.Answers("http://"+site+"/")) })
+	return []*procs.Process{p}, within(ctx, startWithin, func(ctx context.Context) error { return p.WaitReady(ctx, procs.RespondsOK("http://"+site+"/")) })
 }
 
 func startIdleEtcd(ctx context.Context, _ *session, lab *procs.Lab) ([]*procs.Process, error) {

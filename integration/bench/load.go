@@ -130,7 +130,7 @@ func (c *loadCommand) measure(ctx context.Context, env *session, lab *procs.Lab)
 	errs, kinds := rec.Errors()
 	return &loadReport{
 		Clients: c.Clients, Seconds: during.Seconds(), Account: account, Verified: c.Verify,
-		Errors: errs, ErrorKinds: kinds, LongestGap: loadgen.Millis(rec.Longest().Long),
+		Errors: errs, ErrorKinds: kinds, LongestGap: loadgen.Millis(rec.Longest().Length),
 		Result: loadgen.NewResult(h, during), Faults: faults.reports(), CPU: perVisit,
 	}, nil
 }

@@ -163,7 +163,7 @@ func (in *faultInjector) reports() []loadFaultReport {
 			end = in.done[i+1].at
 		}
 		gap := in.rec.LongestWithin(d.at, end)
-		reports = append(reports, loadFaultReport{d.fault, d.target, d.at.Seconds(), loadgen.Millis(gap.Long)})
+		reports = append(reports, loadFaultReport{d.fault, d.target, d.at.Seconds(), loadgen.Millis(gap.Length)})
 	}
 	return reports
 }

@@ -27,7 +27,7 @@ func (w *hostMonitor) awaitData(ctx context.Context, began time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
 	home := "http://" + w.Addr + "/"
-	if err := w.WaitReady(ctx, procs.Answers(home)); err != nil {
+	if err := w.WaitReady(ctx, procs.RespondsOK(home)); err != nil {
 		return err
 	}
 	w.StartMS = loadgen.Millis(time.Since(began))

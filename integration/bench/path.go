@@ -123,7 +123,7 @@ func (c *pathCommand) start(ctx context.Context, env *session, lab *procs.Lab) (
 		return nil, nil, err
 	}
 	constants = &pathSystem{addr: proxy.Addr, processes: []*procs.Process{app.Process, proxy.Process}}
-	return visits, constants, proxy.WaitReady(ctx, procs.Answers("http://"+proxy.Addr+"/"))
+	return visits, constants, proxy.WaitReady(ctx, procs.RespondsOK("http://"+proxy.Addr+"/"))
 }
 
 // measure adds a round.

@@ -98,7 +98,7 @@ func (c *proxyCommand) startBefore(ctx context.Context, env *session, lab *procs
 		if err != nil {
 			return nil, fmt.Errorf("start %s: %w", contender.name, err)
 		}
-		if err := p.WaitReady(ctx, procs.Answers("http://"+p.Addr+"/")); err != nil {
+		if err := p.WaitReady(ctx, procs.RespondsOK("http://"+p.Addr+"/")); err != nil {
 			return nil, err
 		}
 		proxies = append(proxies, p)

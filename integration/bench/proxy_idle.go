@@ -46,7 +46,7 @@ func (m *measureProxy) idle(ctx context.Context, p *thirdparty.Proxy) (*measured
 		return nil, err
 	}
 	// New clients are still served.
-	if err := procs.Answers("http://" + p.Addr + "/")(ctx); err != nil {
+	if err := procs.RespondsOK("http://" + p.Addr + "/")(ctx); err != nil {
 		return nil, fmt.Errorf("beside %d idle clients: %w", len(conns), err)
 	}
 	return &measuredRound{

@@ -132,7 +132,7 @@ func (c *soakCommand) roll(ctx context.Context, env *session, cluster *procs.Clu
 		if err != nil {
 			return fmt.Errorf("%s at %.0f s: %w", fault, held.At, err)
 		}
-		gap := rec.LongestWithin(at, rec.Since()).Long.Seconds()
+		gap := rec.LongestWithin(at, rec.Since()).Length.Seconds()
 		report.Faults[fault]++
 		report.Gaps[fault] = max(report.Gaps[fault], gap)
 		env.Log.Info("soak", "at_s", int(held.At), "fault", fault, "gap_s", gap, "memory_mib", int(held.Memory),

@@ -48,7 +48,7 @@ func tutorialStack(t *thirdparty.Tutorial) *stack {
 	return &stack{
 		Name: "tutorial", url: url, own: url + "own", processes: t.Processes, leader: t.Master,
 		app:   func() *procs.Process { return t.Apps[0] },
-		whole: t.Redis.WaitCalm, Calm: sentinelTilt,
+		whole: t.Redis.WaitHealthy, Calm: sentinelTilt,
 		addApp: func(ctx context.Context) (time.Time, func(context.Context) error, error) {
 			name, at, err := t.AddApp(ctx)
 			return at, func(ctx context.Context) error {
@@ -82,7 +82,7 @@ func pingdStack(c *procs.Cluster) *stack {
 		},
 		app: func() *procs.Process { return c.Counters[0].Process },
 		whole: func(ctx context.Context) error {
-			_, err := c.WaitWhole(ctx)
+			_, err := c.WaitHealthy(ctx)
 			return err
 		},
 		addApp: func(ctx context.Context) (at time.Time, answered func(context.Context) error, err error) {

@@ -61,7 +61,7 @@ func (s *stack) InjectFault(ctx context.Context, fault string) (f stackFault, er
 	a := rec.Account(final - 1)
 	f.Acked, f.Lost, f.Duplicates = a.Acked, a.Lost, a.Duplicates
 	f.Errors, _ = rec.Errors()
-	f.Gap = rec.LongestWithin(at, rec.Since()).Long.Seconds()
+	f.Gap = rec.LongestWithin(at, rec.Since()).Length.Seconds()
 	return f, nil
 }
 

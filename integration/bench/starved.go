@@ -99,7 +99,7 @@ func (c *starvedCommand) starved(ctx context.Context, env *session, lab *procs.L
 	if err != nil {
 		return err
 	}
-	if _, err := busy.WaitWhole(starting); err != nil {
+	if _, err := busy.WaitHealthy(starting); err != nil {
 		return err
 	}
 	groups := []starvedGroup{pingdTerms("pingd, idle", idle), pingdTerms(fmt.Sprintf("pingd, %d clients write", starvedWriters), busy), etcdTerms("etcd, idle", etcd)}

@@ -109,7 +109,7 @@ func startStores(ctx context.Context, lab *procs.Lab, name, binary, log string) 
 	if err != nil {
 		return storeSystem{}, err
 	}
-	leader, err := cluster.WaitWhole(ctx)
+	leader, err := cluster.WaitHealthy(ctx)
 	if err != nil {
 		return storeSystem{}, err
 	}

@@ -25,12 +25,12 @@ import (
 	"pingd/integration/testkit"
 )
 
-// Browser is a running Chromium with one tab. It ends with the test that started it, and is
-// not safe for concurrent use.
+// Browser is a running Chromium with one tab. It is killed when the test that started it ends. It
+// is not safe for concurrent use.
 type Browser struct {
 	t        testing.TB
 	conn     *websocket.Conn
-	next     int
+	lastID   int
 	console  []string
 	requests []string
 }
@@ -59,7 +59,7 @@ func Start(t testing.TB, width, height int) *Browser {
 		_ = os.RemoveAll(dir)
 	})
 	b := &Browser{t: t}
-	b.dial(portOf(t, bufio.NewScanner(out)))
+	b.dial(readDevToolsPort(t, bufio.NewScanner(out)))
 	for _, m := range []string{"Runtime.enable", "Log.enable", "Page.enable", "Network.enable"} {
 		b.Call(m, nil, nil)
 	}
@@ -68,8 +68,8 @@ func Start(t testing.TB, width, height int) *Browser {
 
 var devtools = regexp.MustCompile(`ws://127\.0\.0\.1:(\d+)/`)
 
-// portOf reads the port of the protocol from the browser's output.
-func portOf(t testing.TB, lines *bufio.Scanner) string {
+// readDevToolsPort reads the port of the DevTools server from the browser's output.
+func readDevToolsPort(t testing.TB, lines *bufio.Scanner) string {
 	t.Helper()
 	for lines.Scan() {
 		if m := devtools.FindStringSubmatch(lines.Text()); m != nil {
@@ -103,12 +103,12 @@ func (b *Browser) dial(port string) {
 	})
 }
 
-// Call calls a method of the protocol; result may be nil.
+// Call calls a method of the DevTools protocol. result may be nil.
 func (b *Browser) Call(method string, params map[string]any, result any) {
 	b.t.Helper()
-	b.next++
+	b.lastID++
 	_ = b.conn.SetDeadline(time.Now().Add(testkit.Patience))
-	if err := websocket.JSON.Send(b.conn, map[string]any{"id": b.next, "method": method, "params": params}); err != nil {
+	if err := websocket.JSON.Send(b.conn, map[string]any{"id": b.lastID, "method": method, "params": params}); err != nil {
 		b.t.Fatal(err)
 	}
 	for {
@@ -116,7 +116,7 @@ func (b *Browser) Call(method string, params map[string]any, result any) {
 		if err := websocket.JSON.Receive(b.conn, &m); err != nil {
 			b.t.Fatalf("%s: %v", method, err)
 		}
-		if m.ID != b.next {
+		if m.ID != b.lastID {
 			b.record(m)
 			continue
 		}
@@ -142,7 +142,7 @@ type message struct {
 func (b *Browser) record(m message) {
 	switch m.Method {
 	case "Runtime.exceptionThrown", "Log.entryAdded", "Runtime.consoleAPICalled":
-		// The browser asks for an icon on its own where a test opens something that is no page.
+		// The browser requests a favicon by itself when a test opens something other than the page.
 		if text := string(m.Params); !strings.Contains(text, "/favicon.ico") {
 			b.console = append(b.console, text)
 		}
@@ -208,7 +208,7 @@ func (b *Browser) Size(width, height int) {
 	b.Call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
 }
 
-// Shot saves a picture of the window as an artifact of the test (go test -artifacts).
+// Shot saves a screenshot as an artifact of the test (go test -artifacts).
 func (b *Browser) Shot(name string) {
 	b.t.Helper()
 	var r struct{ Data string }
@@ -236,7 +236,7 @@ func (b *Browser) Requests() []string {
 	return out
 }
 
-// Foreign returns the requests to other hosts than that of address.
+// Foreign returns the requests that went to any host other than the host of address.
 func (b *Browser) Foreign(address string) []string {
 	home, err := url.Parse(address)
 	if err != nil {
@@ -244,7 +244,8 @@ func (b *Browser) Foreign(address string) []string {
 	}
 	var out []string
 	for _, r := range b.Requests() {
-		if u, err := url.Parse(r); err != nil || u.Host != home.Host && r != "about:blank" {
+		u, err := url.Parse(r)
+		if err != nil || (u.Host != home.Host && r != "about:blank") {
 			out = append(out, r)
 		}
 	}

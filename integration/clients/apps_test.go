@@ -48,7 +48,7 @@ func TestApplications(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := cluster.WaitWhole(ctx); err != nil {
+	if _, err := cluster.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
 	t.Run("all", func(t *testing.T) {
@@ -70,7 +70,7 @@ func TestApplications(t *testing.T) {
 // included.
 func applicationTime(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), npmWait)
+	ctx, cancel := context.WithTimeout(t.Context(), npmTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }

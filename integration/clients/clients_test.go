@@ -42,7 +42,7 @@ const secret = "correct horse"
 // find prepares a library. If it is missing the test fails.
 func find(t *testing.T, dir, name string) *Library {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), npmWait) // the first time needs a download
+	ctx, cancel := context.WithTimeout(t.Context(), npmTimeout) // the first time needs a download
 	defer cancel()
 	l, err := Find(ctx, dir, name)
 	if err != nil {
@@ -70,7 +70,7 @@ func stores(t *testing.T, n int, password string, args ...string) *procs.Cluster
 func start(t *testing.T, args ...string) (*procs.Cluster, Target) {
 	t.Helper()
 	cluster := stores(t, 3, secret, args...)
-	if _, err := cluster.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	to := Target{Master: "master", Password: secret}
@@ -239,7 +239,7 @@ func count(t *testing.T, cluster *procs.Cluster, to Target, libraries []*Library
 // injectFault injects one fault while all clients write, and returns how long writes were refused.
 func injectFault(t *testing.T, cluster *procs.Cluster, counters []*counting, name string, fault func(*testing.T, *procs.Node)) time.Duration {
 	t.Helper()
-	leader, err := cluster.WaitWhole(testkit.Context(t))
+	leader, err := cluster.WaitHealthy(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -264,10 +264,10 @@ func injectFault(t *testing.T, cluster *procs.Cluster, counters []*counting, nam
 	progress(t, counters)
 	var gaps []string
 	for i, c := range counters {
-		gaps = append(gaps, fmt.Sprintf("%s %v", c.name, c.rec.LongestWithin(at[i], c.rec.Since()).Long.Round(time.Millisecond)))
+		gaps = append(gaps, fmt.Sprintf("%s %v", c.name, c.rec.LongestWithin(at[i], c.rec.Since()).Length.Round(time.Millisecond)))
 	}
 	t.Logf("%s: longest time without an acknowledged write: %s", name, strings.Join(gaps, ", "))
-	return counters[0].rec.LongestWithin(at[0], counters[0].rec.Since()).Long
+	return counters[0].rec.LongestWithin(at[0], counters[0].rec.Since()).Length
 }
 
 // progress waits until every client has a write acknowledged.

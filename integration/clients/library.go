@@ -35,19 +35,19 @@ func (l *Library) Version() string {
 type Target struct {
 	Sentinels []string // host:port
 	Master    string   // Sentinel's name for the group
-	Password  string   // of Sentinels and servers; empty = none
+	Password  string   // password of the Sentinels and the servers; empty for none
 }
 
 // ErrMissing means that this machine cannot run a library; the text says what to install.
 var ErrMissing = errors.New("not installed")
 
-// Names returns the libraries in the order of tables. Find also accepts ioredis-5 and
-// node-redis-5, the previous versions.
+// Names returns the names of the libraries, in the order in which reports list them. Find also
+// accepts ioredis-5 and node-redis-5, which are the previous major versions.
 func Names() []string {
 	return []string{"go-redis", "rueidis", "redigo", "redis-py", "ioredis", "node-redis"}
 }
 
-// DebianPython is the interpreter that finds the packages of Debian.
+// DebianPython is the interpreter that can import Debian's Python packages.
 const DebianPython = "/usr/bin/python3"
 
 // Find prepares a library; it builds programs below dir. The error wraps ErrMissing if something
@@ -87,7 +87,7 @@ func findNode(ctx context.Context, folder, name string) (*Library, error) {
 	if err != nil {
 		return nil, err
 	}
-	if old, err := older(ctx, node); err != nil {
+	if old, err := isOldNode(ctx, node); err != nil {
 		return nil, err
 	} else if old && !strings.HasSuffix(example.module, "5") {
 		example.module += "5" // the latest versions need a newer Node.js
@@ -98,7 +98,7 @@ func findNode(ctx context.Context, folder, name string) (*Library, error) {
 	}, nil
 }
 
-// command returns the library's program in a mode.
+// command returns the command that runs the library's program in the given mode.
 func (l *Library) command(ctx context.Context, mode string, to Target, key string) *exec.Cmd {
 	args := append([]string{}, l.args...)
 	args = append(args, mode, join(to.Sentinels), to.Master, to.Password, key)

@@ -15,11 +15,11 @@ import (
 	"time"
 )
 
-// npmWait bounds the installation, so that an unreachable registry cannot block a test.
-const npmWait = 5 * time.Minute
+// npmTimeout bounds the installation, so that an unreachable registry cannot block a test.
+const npmTimeout = 5 * time.Minute
 
-// NPM returns the path of node and a folder with the libraries of the lock file in folder. They
-// are installed once, in the user's cache.
+// NPM installs the libraries of the lock file in folder. It returns the path of node and the
+// directory that has the libraries. They are installed only once, in the user's cache directory.
 func NPM(ctx context.Context, folder string) (node, libraries string, err error) {
 	for _, program := range []string{"node", "npm"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -53,14 +53,14 @@ func NPM(ctx context.Context, folder string) (node, libraries string, err error)
 	if _, err := os.Stat(done); err == nil {
 		return node, libraries, nil
 	}
-	if err := install(ctx, folder, libraries); err != nil {
+	if err := runNPMInstall(ctx, folder, libraries); err != nil {
 		return "", "", err
 	}
 	return node, libraries, os.WriteFile(done, nil, 0o600)
 }
 
-// older reports whether Node.js is too old for the latest versions of the libraries.
-func older(ctx context.Context, node string) (bool, error) {
+// isOldNode reports whether Node.js is too old for the latest versions of the libraries.
+func isOldNode(ctx context.Context, node string) (bool, error) {
 	out, err := exec.CommandContext(ctx, node, "--version").Output()
 	if err != nil {
 		return false, fmt.Errorf("ask Node.js for its version: %w", err)
@@ -72,7 +72,7 @@ func older(ctx context.Context, node string) (bool, error) {
 	return major < 20, nil
 }
 
-func install(ctx context.Context, folder, libraries string) error {
+func runNPMInstall(ctx context.Context, folder, libraries string) error {
 	for _, name := range []string{"package.json", "package-lock.json"} {
 		b, err := os.ReadFile(filepath.Join(folder, name))
 		if err == nil {
@@ -82,7 +82,7 @@ func install(ctx context.Context, folder, libraries string) error {
 			return fmt.Errorf("install libraries of Node.js: %w", err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, npmWait)
+	ctx, cancel := context.WithTimeout(ctx, npmTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error")
 	cmd.Dir = libraries

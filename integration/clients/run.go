@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// killWait is how long a killed program may take to end.
+// killWait is how long a killed program may take to exit.
 const killWait = 5 * time.Second
 
 func join(list []string) string { return strings.Join(list, ",") }
@@ -66,12 +66,12 @@ type Counter interface {
 	Fail(kind string)
 }
 
-// Count increments key every 20 ms until ctx ends or counter returns an error.
+// Count increments key every 20 ms until ctx is done or counter returns an error.
 func (l *Library) Count(ctx context.Context, to Target, key string, counter Counter) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	cmd := l.command(ctx, "count", to, key)
-	var stderr tail
+	var stderr tailWriter
 	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -121,12 +121,12 @@ func (l *Library) readCounts(r io.Reader, counter Counter) error {
 	}
 }
 
-// tail is a writer that keeps the last bytes.
-type tail struct{ b []byte }
+// tailWriter is a writer that keeps the last bytes.
+type tailWriter struct{ b []byte }
 
 const tailSize = 4 << 10
 
-func (t *tail) Write(p []byte) (int, error) {
+func (t *tailWriter) Write(p []byte) (int, error) {
 	t.b = append(t.b, p...)
 	if over := len(t.b) - tailSize; over > 0 {
 		t.b = append([]byte(nil), t.b[over:]...)
@@ -134,4 +134,4 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (t *tail) String() string { return string(t.b) }
+func (t *tailWriter) String() string { return string(t.b) }

@@ -165,7 +165,7 @@ func TestBackupAndRestoreOfACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	join := "--join=" + strings.Join(c.RedisAddrs(), ",")
-	leader, err := c.WaitWhole(testkit.Context(t))
+	leader, err := c.WaitHealthy(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,7 +195,7 @@ func TestBackupAndRestoreOfACluster(t *testing.T) {
 	agree(t, c.Stores, want)
 
 	// Each node takes a backup while clients write.
-	if _, err := c.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := c.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	writes, stop := context.WithCancel(t.Context())
@@ -223,7 +223,7 @@ func TestBackupAndRestoreOfACluster(t *testing.T) {
 	wg.Wait()
 
 	one := startSingle(t, lab, "fresh", "store")
-	testkit.Await(t, procs.Answers("http://"+one.Admin+"/readyz"))
+	testkit.Await(t, procs.RespondsOK("http://"+one.Admin+"/readyz"))
 	// After a restore that was killed, the next one refuses to mix its data with what is
 	// there.
 	killed, kill := context.WithCancel(testkit.Context(t))

@@ -122,7 +122,7 @@ func TestNoCommandExhaustsTheMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := cluster.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	allRun := func(after any) {
@@ -161,7 +161,7 @@ func TestNoCommandExhaustsTheMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	_, err = cluster.WaitWhole(testkit.Context(t))
+	_, err = cluster.WaitHealthy(testkit.Context(t))
 	allRun("a restart")
 	if err != nil {
 		t.Fatal(err)

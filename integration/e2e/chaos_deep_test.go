@@ -64,7 +64,7 @@ func runChaos(t *testing.T, seed uint64, length time.Duration) {
 	}
 	n := &nemesis{t: t, cluster: cluster, net: net, lab: lab, rng: rng}
 	n.run(length)
-	if _, err := cluster.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	n.whole(c)
@@ -246,7 +246,7 @@ func (n *nemesis) wipe() {
 	n.endFaults()
 	ctx, cancel := context.WithTimeout(n.t.Context(), 10*time.Second)
 	defer cancel()
-	if _, err := n.cluster.WaitWhole(ctx); err != nil {
+	if _, err := n.cluster.WaitHealthy(ctx); err != nil {
 		return // a store was stopping
 	}
 	v := n.cluster.Stores[n.victim()]
@@ -258,7 +258,7 @@ func (n *nemesis) wipe() {
 	_, err = n.lab.Dir(v.Name())
 	n.try(err)
 	n.try(v.Restart(n.t.Context()))
-	if _, err := n.cluster.WaitWhole(testkit.Context(n.t)); err != nil {
+	if _, err := n.cluster.WaitHealthy(testkit.Context(n.t)); err != nil {
 		n.t.Fatalf("after %v: %v", n.log, err)
 	}
 }
@@ -280,7 +280,7 @@ func (n *nemesis) whole(c *chaos) {
 		_, err := n.cluster.Leader(ctx)
 		return err
 	})
-	if _, err := n.cluster.WaitWhole(testkit.Context(n.t)); err != nil {
+	if _, err := n.cluster.WaitHealthy(testkit.Context(n.t)); err != nil {
 		n.t.Fatal(err)
 	}
 }

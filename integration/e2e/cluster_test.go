@@ -91,7 +91,7 @@ func (v *visiting) check(t *testing.T) {
 	}
 	a := v.rec.Account(final - 1)
 	failed, kinds := v.rec.Errors()
-	t.Logf("acked %d, duplicates %d, lost %d, errors %d %v, longest gap %s", a.Acked, a.Duplicates, a.Lost, failed, kinds, v.rec.Longest().Long)
+	t.Logf("acked %d, duplicates %d, lost %d, errors %d %v, longest gap %s", a.Acked, a.Duplicates, a.Lost, failed, kinds, v.rec.Longest().Length)
 	if a.Acked == 0 || a.Lost != 0 || a.Duplicates != 0 {
 		t.Errorf("visits were lost or counted twice: %+v", a)
 	}
@@ -106,7 +106,7 @@ func TestVisitsSurviveFaults(t *testing.T) {
 	v := visit(t, c, 50)
 	fault := func(name string, do func(leader *procs.Node) error) {
 		t.Run(name, func(t *testing.T) {
-			leader, err := c.WaitWhole(testkit.Context(t))
+			leader, err := c.WaitHealthy(testkit.Context(t))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -115,7 +115,7 @@ func TestVisitsSurviveFaults(t *testing.T) {
 				t.Fatal(err)
 			}
 			v.acked(t, v.rec.Since())
-			testkit.CheckDuration(t, "longest time without a response", v.rec.LongestWithin(at, v.rec.Since()).Long, maxGap)
+			testkit.CheckDuration(t, "longest time without a response", v.rec.LongestWithin(at, v.rec.Since()).Length, maxGap)
 			failed, kinds := v.rec.Errors()
 			if failed > 0 {
 				t.Errorf("clients saw %d errors: %v", failed, kinds)
@@ -158,7 +158,7 @@ func TestNewCounterServesAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testkit.Await(t, procs.Answers("http://"+n.HTTP+"/healthz"))
+	testkit.Await(t, procs.RespondsOK("http://"+n.HTTP+"/healthz"))
 	healthy := time.Now()
 	testkit.Await(t, func(ctx context.Context) error {
 		var s counter.Status
@@ -221,7 +221,7 @@ func TestSentinelClientFailsOver(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	leader, err := c.WaitWhole(ctx)
+	leader, err := c.WaitHealthy(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -247,7 +247,7 @@ func TestMonitorAndCommandsKnowTheLeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leader, err := c.WaitWhole(testkit.Context(t))
+	leader, err := c.WaitHealthy(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -275,7 +275,7 @@ func TestMonitorAndCommandsKnowTheLeader(t *testing.T) {
 		next = c.Stores[1]
 	}
 	command(t, 0, "transfer", next.Name(), "--join="+c.Stores[2].Redis)
-	if now, err := c.WaitWhole(testkit.Context(t)); err != nil || now != next {
+	if now, err := c.WaitHealthy(testkit.Context(t)); err != nil || now != next {
 		t.Errorf("%s does not lead after the transfer: %v", next.Name(), err)
 	}
 	if out := command(t, 0, "health", "--admin-addr="+c.Counters[0].Admin); out != "ok" {

@@ -63,7 +63,7 @@ func (l *load) during(what string, do func()) {
 	began, at := time.Now(), l.rec.Since()
 	do()
 	l.goesOn()
-	l.t.Logf("%-44s longest gap %s, done in %.1f s", what, l.rec.LongestWithin(at, l.rec.Since()).Long.Round(time.Millisecond), time.Since(began).Seconds())
+	l.t.Logf("%-44s longest gap %s, done in %.1f s", what, l.rec.LongestWithin(at, l.rec.Since()).Length.Round(time.Millisecond), time.Since(began).Seconds())
 }
 
 // account ends the load and fails the test if a visit was lost or counted twice.

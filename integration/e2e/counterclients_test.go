@@ -160,7 +160,7 @@ func TestFormerLeadersAnswerNothingStale(t *testing.T) {
 			defer c.end()
 			for i := range 5 {
 				c.more(t, 200)
-				leader, err := cluster.WaitWhole(testkit.Context(t))
+				leader, err := cluster.WaitHealthy(testkit.Context(t))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -176,7 +176,7 @@ func TestFormerLeadersAnswerNothingStale(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if _, err := cluster.WaitWhole(testkit.Context(t)); err != nil {
+			if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 				t.Fatal(err)
 			}
 			c.check(t, cluster.Stores[0])

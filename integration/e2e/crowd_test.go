@@ -43,7 +43,7 @@ func TestCrowdsLeaveDescriptorsToTheStore(t *testing.T) {
 	nofile := strconv.Itoa(limit)
 	p := startUnder(t, lab, []string{prlimit, "--nofile=" + nofile + ":" + nofile}, "one", "store,counter,proxy", "--secret-file="+secret,
 		"--backend="+app.Addr().String(), "--proxy-tcp="+tcp+"="+app.Addr().String())
-	testkit.Await(t, procs.Answers("http://"+p.Admin+"/readyz"))
+	testkit.Await(t, procs.RespondsOK("http://"+p.Admin+"/readyz"))
 
 	ctx, leave := context.WithCancel(t.Context())
 	var crowd sync.WaitGroup

@@ -61,7 +61,7 @@ func startOnDisks(t *testing.T) *onDisks {
 
 func (c *onDisks) whole(t *testing.T) *procs.Node {
 	t.Helper()
-	leader, err := c.WaitWhole(testkit.Context(t))
+	leader, err := c.WaitHealthy(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}

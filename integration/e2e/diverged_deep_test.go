@@ -45,7 +45,7 @@ func TestUpgradeFindsDivergedStore(t *testing.T) {
 	}
 	restart := func(n *procs.Node, program string, whileDown func()) {
 		t.Helper()
-		if _, err := cluster.WaitWhole(testkit.Context(t)); err != nil {
+		if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 			t.Fatal(err)
 		}
 		if err := n.Terminate(testkit.Context(t)); err != nil {

@@ -219,7 +219,7 @@ func checkDirectory(t *testing.T, by release, log string) {
 	lab := procs.ForTest(t)
 	by.unpack(t, "store-"+log, dirOf(t, lab, "old1"))
 	p := startSingle(t, lab, "old1", "store", "--log-store="+log)
-	testkit.Await(t, procs.Answers("http://"+p.Admin+"/readyz"))
+	testkit.Await(t, procs.RespondsOK("http://"+p.Admin+"/readyz"))
 	by.check(t, p.Redis)
 	for command, want := range map[string]int64{
 		"ONCE order-7 1000 INCR stock":                 42, // the remembered answer
@@ -282,7 +282,7 @@ func TestReleasedBackupsAreRestored(t *testing.T) {
 		for _, name := range []string{"store.backup", "store.rdb"} {
 			file := by.gunzip(t, name, t.TempDir())
 			p := startSingle(t, lab, string(by)+strings.ReplaceAll(name, ".", "-"), "store")
-			testkit.Await(t, procs.Answers("http://"+p.Admin+"/readyz"))
+			testkit.Await(t, procs.RespondsOK("http://"+p.Admin+"/readyz"))
 			mustRun(t, "restore", "--join="+p.Redis, file)
 			by.check(t, p.Redis)
 			mustRun(t, "check", file)

@@ -45,7 +45,7 @@ func TestPartitions(t *testing.T) {
 	}
 	for range faultRounds() {
 		for _, cut := range cuts {
-			leader, err := cluster.WaitWhole(testkit.Context(t))
+			leader, err := cluster.WaitHealthy(testkit.Context(t))
 			if err != nil {
 				t.Fatalf("before %s: %v", cut.name, err)
 			}
@@ -59,7 +59,7 @@ func TestPartitions(t *testing.T) {
 			}
 		}
 	}
-	if _, err := cluster.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	c.more(t, 60)

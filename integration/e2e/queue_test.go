@@ -153,7 +153,7 @@ func TestWaitingClientsAndKilledLeaders(t *testing.T) {
 			}
 			return nil
 		})
-		leader, err := cluster.WaitWhole(testkit.Context(t))
+		leader, err := cluster.WaitHealthy(testkit.Context(t))
 		if err == nil {
 			err = errors.Join(leader.Kill(), leader.Restart(testkit.Context(t)))
 		}

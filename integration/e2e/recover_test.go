@@ -82,7 +82,7 @@ func (s poisoned) rescue(t *testing.T) {
 	if err := s.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Await(t, procs.Answers("http://"+s.admin+"/readyz"))
+	testkit.Await(t, procs.RespondsOK("http://"+s.admin+"/readyz"))
 	if got := redisCLI(t, s.redis, "GET", "precious"); strings.TrimSpace(got) != "1" {
 		t.Errorf("precious is %q", got)
 	}
@@ -128,7 +128,7 @@ func TestEntryThatHangsIsNamedAndSkipped(t *testing.T) {
 	})
 	manager.awaitLine("WATCHDOG=1")
 	for _, path := range []string{"/healthz", "/status", "/metrics"} {
-		testkit.Await(t, procs.Answers("http://"+s.admin+path))
+		testkit.Await(t, procs.RespondsOK("http://"+s.admin+path))
 	}
 	if out, _, err := run(testkit.Context(t), t, "status", "--join="+s.redis); err == nil || !stuck.MatchString(out) {
 		t.Errorf("pingd status: %v\n%s", err, out)
@@ -153,7 +153,7 @@ func TestMistakeIsDroppedFromThreeStores(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	chosen, err := c.WaitWhole(testkit.Context(t))
+	chosen, err := c.WaitHealthy(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +179,7 @@ func TestMistakeIsDroppedFromThreeStores(t *testing.T) {
 	wipe(t, dirOf(t, lab, repaired.Name()))
 	for _, n := range []*procs.Node{chosen, repaired} {
 		startAgain(t, n)
-		testkit.Await(t, procs.Answers("http://"+n.Admin+"/readyz"))
+		testkit.Await(t, procs.RespondsOK("http://"+n.Admin+"/readyz"))
 	}
 	startAgain(t, forgotten)
 	testkit.Await(t, func(context.Context) error {
@@ -193,7 +193,7 @@ func TestMistakeIsDroppedFromThreeStores(t *testing.T) {
 	}
 	wipe(t, dirOf(t, lab, forgotten.Name()))
 	startAgain(t, forgotten)
-	if _, err := c.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := c.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	agree(t, c.Stores, want)

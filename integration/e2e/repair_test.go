@@ -28,7 +28,7 @@ func TestRecoverAfterLostMajority(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := c.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	left, lost, late := c.Stores[0], c.Stores[1], c.Stores[2]
@@ -73,7 +73,7 @@ func TestRecoverAfterLostMajority(t *testing.T) {
 	}
 	t.Log(mustRun(t, append(recovery, "--confirm="+left.Name())...))
 	startAgain(t, left)
-	testkit.Await(t, procs.Answers("http://"+left.Admin+"/readyz"))
+	testkit.Await(t, procs.RespondsOK("http://"+left.Admin+"/readyz"))
 	agree(t, c.Stores[:1], want)
 	redisCLI(t, left.Redis, "SET", "after", "recovery")
 	want = contents(t, left)
@@ -95,7 +95,7 @@ func TestRecoverAfterLostMajority(t *testing.T) {
 	wipe(t, dirs[late])
 	startAgain(t, lost)
 	startAgain(t, late)
-	if _, err := c.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := c.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	agree(t, c.Stores, want)
@@ -121,7 +121,7 @@ func TestRecoverAfterLostMajority(t *testing.T) {
 	}
 	wipe(t, dirs[late])
 	startAgain(t, late)
-	if _, err := c.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := c.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	agree(t, c.Stores, want)

@@ -22,7 +22,7 @@ func TestReplaceLostMachine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leader, err := cluster.WaitWhole(testkit.Context(t))
+	leader, err := cluster.WaitHealthy(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestReplaceLostMachine(t *testing.T) {
 			cluster.Stores[i] = fresh
 		}
 	}
-	if _, err := cluster.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range cluster.Stores {

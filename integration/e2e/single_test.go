@@ -60,7 +60,7 @@ func TestServerRegistersByKey(t *testing.T) {
 	})}
 	go func() { _ = app.Serve(ln) }()
 	t.Cleanup(func() { _ = app.Close() })
-	testkit.Await(t, procs.Answers("http://"+p.Admin+"/readyz"))
+	testkit.Await(t, procs.RespondsOK("http://"+p.Admin+"/readyz"))
 
 	if got := redisCLI(t, p.Redis, "SET", "/app/servers/app9", ln.Addr().String()); got != "OK" {
 		t.Fatalf("SET: %q", got)

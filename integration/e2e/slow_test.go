@@ -124,7 +124,7 @@ func TestFewDescriptors(t *testing.T) {
 	for _, c := range conns {
 		_ = c.Close()
 	}
-	testkit.Await(t, procs.Answers("http://"+p.Proxy+"/"))
+	testkit.Await(t, procs.RespondsOK("http://"+p.Proxy+"/"))
 	if !strings.Contains(p.Tail(100), "maxconn reduced to the limit of open files") {
 		t.Error("the log does not say why fewer clients are served")
 	}

@@ -77,7 +77,7 @@ func TestClusterWithTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	v := visit(t, c, 20)
-	leader, err := c.WaitWhole(testkit.Context(t))
+	leader, err := c.WaitHealthy(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func TestClusterWithTLS(t *testing.T) {
 	if err := leader.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := c.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -172,7 +172,7 @@ func TestClusterWithTLS(t *testing.T) {
 			if err := n.Restart(testkit.Context(t)); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := c.WaitWhole(testkit.Context(t)); err != nil {
+			if _, err := c.WaitHealthy(testkit.Context(t)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -71,7 +71,7 @@ func TestRollingUpgrade(t *testing.T) {
 	defer c.end()
 	whole := func() *procs.Node {
 		t.Helper()
-		leader, err := cluster.WaitWhole(testkit.Context(t))
+		leader, err := cluster.WaitHealthy(testkit.Context(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -236,14 +236,14 @@ func TestNodeOfReleasedVersionComesBack(t *testing.T) {
 	if err := last.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := cluster.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	push("node " + last.Name() + " runs an older version")
 	ask("node "+last.Name()+" runs an older version", "ACL", "SETUSER", "shop", "on") // an old node would not ask for a password
 	restart(last, binary)
 	push("<nil>")
-	if _, err := cluster.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -261,7 +261,7 @@ func TestNodeOfReleasedVersionComesBack(t *testing.T) {
 	if err := last.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := cluster.WaitWhole(testkit.Context(t)); err != nil {
+	if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -67,7 +67,7 @@ func TestUsersOfACluster(t *testing.T) {
 			t.Errorf("%s does not know at once what %s has acknowledged: %v", c.Stores[(i+1)%3].Name(), n.Name(), err)
 		}
 	}
-	leader, err := c.WaitWhole(testkit.Context(t))
+	leader, err := c.WaitHealthy(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,18 +15,18 @@ type CounterOp struct {
 	Call, Done time.Duration
 }
 
-// Counter is the history of a key that only INCR changes. Check is much faster than a search
-// for an order. It reports an answer that is smaller than an earlier one, a number that is
-// given twice, and an answer above the number of INCRs sent until then.
+// Counter is the history of a key that only INCR changes. Checking it is much faster than searching
+// for a valid order. Check reports a reply that is smaller than an earlier one, a number that is
+// issued twice, and a reply above the number of INCRs sent by then.
 type Counter struct {
 	start time.Time
 
-	mu      sync.Mutex
-	events  []CounterOp
-	local   []CounterOp     // reads that may be stale
-	begun   []time.Duration // of each INCR, whatever its outcome
-	unknown int
-	refused int
+	mu         sync.Mutex
+	events     []CounterOp
+	staleReads []CounterOp
+	incrStarts []time.Duration // start time of each INCR, whatever its outcome
+	unknown    int
+	refused    int
 }
 
 // NewCounter returns an empty history whose times count from start.
@@ -37,7 +37,7 @@ func (h *Counter) Begin(incr bool) CounterOp {
 	c := CounterOp{Incr: incr, Call: sinceStart(h.start)}
 	if incr {
 		h.mu.Lock()
-		h.begun = append(h.begun, c.Call)
+		h.incrStarts = append(h.incrStarts, c.Call)
 		h.mu.Unlock()
 	}
 	return c
@@ -51,7 +51,7 @@ func (h *Counter) End(c CounterOp, o Outcome, value int64) {
 	switch {
 	case o == Answered:
 		h.events = append(h.events, c)
-	case !c.Incr: // a read without an answer has no effect
+	case !c.Incr: // a read without a reply has no effect
 	case o == Refused:
 		h.refused++
 	default:
@@ -59,13 +59,12 @@ func (h *Counter) End(c CounterOp, o Outcome, value int64) {
 	}
 }
 
-// EndLocal records the answer to a read that may be stale, within the bound given to
-// Check.
+// EndLocal records the reply to a read that may be stale, by at most the bound passed to Check.
 func (h *Counter) EndLocal(c CounterOp, value int64) {
 	c.Value, c.Done = value, sinceStart(h.start)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.local = append(h.local, c)
+	h.staleReads = append(h.staleReads, c)
 }
 
 // Answers returns how many operations were answered.
@@ -88,7 +87,7 @@ func (h *Counter) Gap(from, to time.Duration) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	last, longest := from, time.Duration(0)
-	for _, e := range h.events { // in the order of their answers
+	for _, e := range h.events { // in the order of their replies
 		if e.Incr && e.Done > from && e.Done < to {
 			longest, last = max(longest, e.Done-last), e.Done
 		}
@@ -96,18 +95,19 @@ func (h *Counter) Gap(from, to time.Duration) time.Duration {
 	return max(longest, to-last)
 }
 
-// floors returns, for rising times, the largest number that was answered before.
-type floors struct {
-	byDone []CounterOp
-	floor  int64
+// lowerBound computes the highest value that any client had received before a given time. A later
+// operation must not return less. The times passed to at must not decrease.
+type lowerBound struct {
+	byDone  []CounterOp
+	highest int64
 }
 
-func (f *floors) at(t time.Duration) int64 {
+func (f *lowerBound) at(t time.Duration) int64 {
 	for len(f.byDone) > 0 && f.byDone[0].Done < t {
-		f.floor = max(f.floor, f.byDone[0].Value)
+		f.highest = max(f.highest, f.byDone[0].Value)
 		f.byDone = f.byDone[1:]
 	}
-	return f.floor
+	return f.highest
 }
 
 // Check lists the violations, given the final value of the counter. Reads recorded with
@@ -121,9 +121,10 @@ func (h *Counter) Check(final int64, bound time.Duration) error {
 		slices.SortFunc(list, func(a, b CounterOp) int { return int(a.Call - b.Call) })
 		return list
 	}
-	seen, before := map[int64]bool{}, floors{byDone: byDone}
+	seen, before := map[int64]bool{}, lowerBound{byDone: byDone}
 	for _, e := range byCall(h.events) {
-		if floor := before.at(e.Call); e.Value < floor || e.Incr && e.Value == floor {
+		floor := before.at(e.Call)
+		if e.Value < floor || (e.Incr && e.Value == floor) {
 			bad.add("%+v came after an answer of %d", e, floor)
 		}
 		if e.Incr && seen[e.Value] {
@@ -131,16 +132,16 @@ func (h *Counter) Check(final int64, bound time.Duration) error {
 		}
 		seen[e.Value] = seen[e.Value] || e.Incr
 	}
-	before = floors{byDone: byDone}
-	for _, e := range byCall(h.local) {
+	before = lowerBound{byDone: byDone}
+	for _, e := range byCall(h.staleReads) {
 		if floor := before.at(e.Call - bound); e.Value < floor {
 			bad.add("%+v is older than %s: %d had been answered by then", e, bound, floor)
 		}
 	}
-	slices.Sort(h.begun)
+	slices.Sort(h.incrStarts)
 	acked := int64(0)
-	for _, e := range slices.Concat(byDone, h.local) {
-		if n, _ := slices.BinarySearch(h.begun, e.Done+1); e.Value > int64(n) {
+	for _, e := range slices.Concat(byDone, h.staleReads) {
+		if n, _ := slices.BinarySearch(h.incrStarts, e.Done+1); e.Value > int64(n) {
 			bad.add("%+v was answered when %d had been sent", e, n)
 		}
 		if e.Incr {

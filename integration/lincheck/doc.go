@@ -1,10 +1,10 @@
-// Package lincheck checks whether a store is linearizable, from what its clients sent and
-// received and when. It has histories of registers (searched for an order that explains all
-// answers), counters, lists and keys that expire, and does not depend on the store.
+// Package lincheck checks whether a store is linearizable, from what its clients sent and received
+// and when. It knows nothing about the store. Each type is the history of one key: a Register, a
+// Counter, a List or an ExpiringKey.
 //
-//	client: op := h.Begin(...)   sends a command, waits   h.End(op, outcome, answer)
-//	at the end: h.Check(...) lists the violations
+//	each client:  op := h.Begin(...); send the command and wait; h.End(op, outcome, reply)
+//	at the end:   h.Check(...) lists the violations
 //
-// Times are read before a command is sent and after its answer has arrived. Clients may
-// record concurrently, but not during Check.
+// Begin and End take the time, so call them before a command is sent and after its reply has
+// arrived. Clients may record concurrently, but not during Check.
 package lincheck

@@ -10,13 +10,13 @@ import (
 // keyRead is a read of an ExpiringKey.
 type keyRead struct {
 	call, done time.Duration
-	there      bool
+	exists     bool
 }
 
-// ExpiringKey is the history of a key that is set once with a time to live. It must exist from
-// the end of its SET until the time to live has passed since the begin of the SET; it must be
-// gone when that time has passed since the end of the SET, and never come back. The store's
-// clock must run as fast as the clients'.
+// ExpiringKey is the history of a key that is set once with a time to live (TTL). The key must
+// exist from the end of the SET until one TTL after the start of the SET. It must be gone one TTL
+// after the end of the SET, and must never come back. The store's clock must run as fast as the
+// clients' clock.
 type ExpiringKey struct {
 	TTL   time.Duration
 	start time.Time
@@ -42,7 +42,7 @@ func (h *ExpiringKey) End(o Outcome) {
 // BeginRead returns the time at which a read begins.
 func (h *ExpiringKey) BeginRead() time.Duration { return sinceStart(h.start) }
 
-// EndRead records the answer to a read that began at call.
+// EndRead records the result of a read that began at the time call.
 func (h *ExpiringKey) EndRead(call time.Duration, there bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -56,35 +56,35 @@ func (h *ExpiringKey) Finished() bool {
 	return h.done > 0 && sinceStart(h.start) > h.done+2*h.TTL
 }
 
-// Check lists the violations. Clocks may differ by slack, and the store may expire a key late
-// by up to late.
+// Check lists the violations. The clocks may differ by slack, and the store may take up to late to
+// remove an expired key.
 func (h *ExpiringKey) Check(slack, late time.Duration) error {
 	var bad violations
 	byCall := slices.Clone(h.reads)
 	slices.SortFunc(byCall, func(a, b keyRead) int { return int(a.call - b.call) })
-	seen, gone := time.Duration(-1), time.Duration(-1) // when that was known first
-	for _, l := range h.reads {
-		if l.there && (seen < 0 || l.done < seen) {
-			seen = l.done
+	seen, gone := time.Duration(-1), time.Duration(-1) // when a client first saw the key, and first saw it gone
+	for _, read := range h.reads {
+		if read.exists && (seen < 0 || read.done < seen) {
+			seen = read.done
 		}
 	}
-	for _, l := range h.reads {
-		// Not there, and it was: it has ended.
-		was := h.outcome == Answered && l.call > h.done || seen >= 0 && l.call > seen
-		if !l.there && was && (gone < 0 || l.done < gone) {
-			gone = l.done
+	for _, read := range h.reads {
+		// A missing key has expired only if it is known to have existed earlier.
+		existedBefore := (h.outcome == Answered && read.call > h.done) || (seen >= 0 && read.call > seen)
+		if !read.exists && existedBefore && (gone < 0 || read.done < gone) {
+			gone = read.done
 		}
 	}
-	for _, l := range byCall {
+	for _, read := range byCall {
 		switch {
-		case l.there && h.outcome == Refused:
-			bad.add("%+v: there, although its set was refused", l)
-		case l.there && h.outcome == Answered && l.call > h.done+h.TTL+slack+late:
-			bad.add("%+v: there, and was set between %s and %s for %s", l, h.call, h.done, h.TTL)
-		case l.there && gone >= 0 && l.call > gone:
-			bad.add("%+v: there again, and was gone by %s", l, gone)
-		case !l.there && h.outcome == Answered && l.call > h.done && l.done < h.call+h.TTL-slack:
-			bad.add("%+v: not there, and was set between %s and %s for %s", l, h.call, h.done, h.TTL)
+		case read.exists && h.outcome == Refused:
+			bad.add("%+v: the key exists, although its SET was refused", read)
+		case read.exists && h.outcome == Answered && read.call > h.done+h.TTL+slack+late:
+			bad.add("%+v: the key still exists, although it was set between %s and %s for %s", read, h.call, h.done, h.TTL)
+		case read.exists && gone >= 0 && read.call > gone:
+			bad.add("%+v: the key is back, although it was gone by %s", read, gone)
+		case !read.exists && h.outcome == Answered && read.call > h.done && read.done < h.call+h.TTL-slack:
+			bad.add("%+v: the key is missing, although it was set between %s and %s for %s", read, h.call, h.done, h.TTL)
 		}
 	}
 	return errors.Join(bad.list...)

@@ -34,10 +34,10 @@ func TestCounterViolations(t *testing.T) {
 		"local future":      {nil, []CounterOp{{false, 3, 5, 6}}, 3, "had been sent"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := &Counter{events: append(append([]CounterOp(nil), good...), c.more...), local: c.local}
+			h := &Counter{events: append(append([]CounterOp(nil), good...), c.more...), staleReads: c.local}
 			for _, e := range h.events {
 				if e.Incr {
-					h.begun = append(h.begun, e.Call)
+					h.incrStarts = append(h.incrStarts, e.Call)
 				}
 			}
 			expectError(t, h.Check(c.final, 3), c.bad)

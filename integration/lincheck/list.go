@@ -37,12 +37,13 @@ func (h *List) End(value string, o Outcome) {
 	p.outcome, p.done = o, sinceStart(h.start)
 }
 
-// Check compares the history with the final list: it must hold every acknowledged value
-// once, no refused one, and no value before one whose push had ended when its own began.
+// Check compares the history with the final list. The list must contain every acknowledged value
+// exactly once, and no refused value. If one push finished before another began, its value must
+// come first.
 func (h *List) Check(final []string) error {
 	var bad violations
 	at := map[string]int{}
-	latest := time.Duration(0) // begin among those so far
+	latest := time.Duration(0) // latest start time of the pushes seen so far
 	for i, v := range final {
 		p := h.pushes[v]
 		if p == nil {

@@ -43,7 +43,7 @@ func TestCounterReportsOnlyViolations(t *testing.T) {
 				Call: time.Duration(call), Done: time.Duration(call + rapid.IntRange(1, 9).Draw(t, "takes")),
 			}
 			if op.Incr {
-				h.begun = append(h.begun, op.Call)
+				h.incrStarts = append(h.incrStarts, op.Call)
 			}
 			if op.Incr && rapid.IntRange(0, 3).Draw(t, "lost") == 0 {
 				h.unknown++

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// Outcome is what a client knows about an operation after its answer or time-out.
+// Outcome is what a client knows about an operation after its reply or timeout.
 type Outcome int
 
-// The outcomes. The zero value is Unknown, as before an answer.
+// The outcomes. The zero value is Unknown, which is also the state before a reply.
 const (
-	Unknown  Outcome = iota // it happens at any time after its begin, or never
-	Answered                // it happened between its begin and its end
-	Refused                 // it never happens
+	Unknown  Outcome = iota // it takes effect at any time after it began, or never
+	Answered                // it took effect between Begin and End
+	Refused                 // it never takes effect
 )
 
 // String returns the name of the outcome.
@@ -23,7 +23,7 @@ func (o Outcome) String() string {
 // sinceStart is the time since start, which all histories of a test share.
 func sinceStart(start time.Time) time.Duration { return time.Since(start) }
 
-// maxViolations bounds how many complaints one history makes.
+// maxViolations is the number of violations that one check reports at most.
 const maxViolations = 10
 
 // violations collects the errors of one check.

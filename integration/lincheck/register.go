@@ -14,10 +14,10 @@ type Kind string
 
 // The kinds.
 const (
-	Get  Kind = "get"  // answers the value, "" if there is none
-	Set  Kind = "set"  // any answer is correct
-	Del  Kind = "del"  // answers "1" if there was a value, else "0"
-	Swap Kind = "swap" // sets if the value is Old; answers "1" if it did, else "0"
+	Get  Kind = "get"  // returns the value, or "" if there is none
+	Set  Kind = "set"  // any reply is correct
+	Del  Kind = "del"  // returns "1" if there was a value, otherwise "0"
+	Swap Kind = "swap" // compare-and-set: returns "1" if the value was Old and has been set, otherwise "0"
 )
 
 // RegisterOp is one operation on a Register.
@@ -61,9 +61,10 @@ func (h *Register) End(a RegisterOp, o Outcome, answer string) {
 	h.ops = append(h.ops, a)
 }
 
-// step applies one operation to a value. An operation with an unknown outcome that is ordered
-// after all others has not happened.
-func step(state, in, _ any) (bool, any) {
+// applyRegisterOp is the model of a register for the porcupine checker. It reports whether the
+// operation's reply is possible in the given state, and returns the next state. An operation with
+// an unknown outcome may be ordered last, which is the same as never having happened.
+func applyRegisterOp(state, in, _ any) (bool, any) {
 	a, value := in.(RegisterOp), state.(string)
 	known := a.outcome == Answered
 	switch a.Kind {
@@ -75,7 +76,7 @@ func step(state, in, _ any) (bool, any) {
 		return !known || (a.answer == "1") == (value != ""), ""
 	case Swap:
 		if known && a.answer != "1" {
-			return true, value // the store may abort without need
+			return true, value // the store may abort a transaction spuriously
 		}
 		if value != a.Old {
 			return !known, value
@@ -85,10 +86,10 @@ func step(state, in, _ any) (bool, any) {
 	return false, value
 }
 
-// Check searches for an order of all operations that explains every answer, for at most
-// patience. ok is false if there is none; decided is false if the time was too short.
+// Check searches for an order of all operations that explains every reply. ok is false if there is
+// no such order. decided is false if the search took longer than patience.
 func (h *Register) Check(patience time.Duration) (ok, decided bool) {
-	model := porcupine.Model{Init: func() any { return "" }, Step: step}
+	model := porcupine.Model{Init: func() any { return "" }, Step: applyRegisterOp}
 	var ops []porcupine.Operation
 	for _, a := range h.ops {
 		op := porcupine.Operation{ClientId: a.client, Input: a, Call: int64(a.call), Return: int64(a.done)}

@@ -1,11 +1,11 @@
-// Package loadgen generates load for tests and benchmarks and accounts for the answers:
-// visits over HTTP, rounds of Redis commands, and one writer that retries through a
-// fail-over.
+// Package loadgen generates load for tests and benchmarks, and checks the responses. There are
+// three kinds of load. Visits sends HTTP requests to the visit counter, Round sends Redis commands
+// for a fixed time, and Writer is a single client that keeps incrementing a key through a failover.
 //
-//	Visits, Round, Writer ── answers ──> Recorder ──> Histogram   latency
-//	                                             ──> Gaps        time without an answer
-//	                                             ──> Ledger      numbers lost or given twice
+//	Visits, Round, Writer ── responses ──> Recorder ──> Histogram   latency
+//	                                                ──> Gaps        periods without a response
+//	                                                ──> Ledger      lost or duplicate increments
 //
-// It is lean, because it shares the machine with what it measures, and it retries nothing
-// by itself: an error that a client would see is counted.
+// The generators use little CPU, because they share the machine with the system under test. They
+// never retry a request, so every error that a real client would see is counted.
 package loadgen

@@ -64,10 +64,10 @@ func TestHistogramAgainstSort(t *testing.T) {
 
 func TestBucketsTile(t *testing.T) {
 	for i := range 40 * subBuckets {
-		if got := bucket(top(i)); got != i {
+		if got := bucketOf(bucketMax(i)); got != i {
 			t.Fatalf("top of bucket %d falls in bucket %d", i, got)
 		}
-		if got := bucket(top(i) + 1); got != i+1 {
+		if got := bucketOf(bucketMax(i) + 1); got != i+1 {
 			t.Fatalf("after the top of bucket %d comes bucket %d", i, got)
 		}
 	}
@@ -103,10 +103,10 @@ func TestMedianRatioSpread(t *testing.T) {
 func TestGaps(t *testing.T) {
 	g := NewGaps(100)
 	for _, at := range []time.Duration{50, 60, 300, 290, 310, 900} {
-		g.Answer(at)
+		g.Record(at)
 	}
 	g.End(950)
-	if got, want := g.Longest(), (Gap{Start: 310, Long: 590}); got != want {
+	if got, want := g.Longest(), (Gap{Start: 310, Length: 590}); got != want {
 		t.Errorf("longest is %v, want %v", got, want)
 	}
 	for _, tt := range []struct {
@@ -126,7 +126,7 @@ func TestGaps(t *testing.T) {
 	}
 	silent := NewGaps(100)
 	silent.End(500)
-	if got := silent.Longest().Long; got != 500 {
+	if got := silent.Longest().Length; got != 500 {
 		t.Errorf("a run without an answer has the gap %v, want 500ns", got)
 	}
 }

@@ -2,57 +2,57 @@ package loadgen
 
 import "time"
 
-// Gap is a time without any answer.
+// Gap is a period without any response.
 type Gap struct {
-	Start time.Duration // since the beginning of the run
-	Long  time.Duration
+	Start  time.Duration // since the beginning of the run
+	Length time.Duration
 }
 
-// Gaps records the times between consecutive answers. Create it with NewGaps. It is not
-// safe for concurrent use.
+// Gaps records the periods between consecutive responses. Create it with NewGaps. It is not safe
+// for concurrent use.
 type Gaps struct {
-	floor   time.Duration
-	last    time.Duration
-	noted   []Gap
-	longest Gap
+	floor    time.Duration
+	last     time.Duration
+	recorded []Gap
+	longest  Gap
 }
 
-// NewGaps returns Gaps that keep every gap of at least floor, and the longest one in any
-// case. The first gap begins at time 0.
+// NewGaps returns a Gaps that keeps every gap of at least floor, and always the longest gap. The
+// first gap begins at time 0.
 func NewGaps(floor time.Duration) *Gaps { return &Gaps{floor: floor} }
 
-// Answer records an answer at a time since the beginning. One that is earlier than the
-// last, because clients report concurrently, ends no gap.
-func (g *Gaps) Answer(at time.Duration) {
-	long := at - g.last
-	if long <= 0 {
+// Record records a response at the given time since the start. Clients report concurrently, so the
+// time may be earlier than the previous one; such a response is ignored.
+func (g *Gaps) Record(at time.Duration) {
+	length := at - g.last
+	if length <= 0 {
 		return
 	}
-	gap := Gap{Start: g.last, Long: long}
-	if long > g.longest.Long {
+	gap := Gap{Start: g.last, Length: length}
+	if length > g.longest.Length {
 		g.longest = gap
 	}
-	if long >= g.floor {
-		g.noted = append(g.noted, gap)
+	if length >= g.floor {
+		g.recorded = append(g.recorded, gap)
 	}
 	g.last = at
 }
 
-// Last returns the time of the last answer, 0 before the first.
+// Last returns the time of the latest response, or 0 if there has been none.
 func (g *Gaps) Last() time.Duration { return g.last }
 
-// End ends the run: the time since the last answer is a gap too.
-func (g *Gaps) End(at time.Duration) { g.Answer(at) }
+// End ends the run. The time since the last response counts as a gap.
+func (g *Gaps) End(at time.Duration) { g.Record(at) }
 
 // Longest returns the longest gap of the run.
 func (g *Gaps) Longest() Gap { return g.longest }
 
-// LongestWithin returns the longest recorded gap that overlaps the time from start to end,
-// in its full length; the zero Gap if none was as long as the floor.
+// LongestWithin returns the longest recorded gap that overlaps the period from start to end, with
+// its full length. It returns the zero Gap if no gap reached the floor.
 func (g *Gaps) LongestWithin(start, end time.Duration) Gap {
 	var longest Gap
-	for _, gap := range g.noted {
-		if gap.Start < end && gap.Start+gap.Long > start && gap.Long > longest.Long {
+	for _, gap := range g.recorded {
+		if gap.Start < end && gap.Start+gap.Length > start && gap.Length > longest.Length {
 			longest = gap
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// subBuckets is the number of buckets per power of two: an answer is at most
-// 1/64 (1.6 %) above the truth, well below the noise of any machine.
+// subBuckets is the number of buckets per power of two. A quantile is therefore at most 1/64 (1.6
+// %) too high, which is well below the noise of any machine.
 const (
 	subBits    = 6
 	subBuckets = 1 << subBits
@@ -21,8 +21,8 @@ type Histogram struct {
 	max    time.Duration
 }
 
-// bucket returns where a value of v nanoseconds is counted.
-func bucket(v uint64) int {
+// bucketOf returns the index of the bucket that counts v nanoseconds.
+func bucketOf(v uint64) int {
 	if v < subBuckets {
 		return int(v)
 	}
@@ -30,8 +30,8 @@ func bucket(v uint64) int {
 	return shift*subBuckets + int(v>>shift)
 }
 
-// top returns the largest value that bucket i counts.
-func top(i int) uint64 {
+// bucketMax returns the largest value that bucket i counts.
+func bucketMax(i int) uint64 {
 	if i < 2*subBuckets {
 		return uint64(i)
 	}
@@ -40,13 +40,13 @@ func top(i int) uint64 {
 	return low + 1<<shift - 1
 }
 
-// Record counts d; a negative one (a clock set back) as 0.
+// Record counts d. A negative duration, from a clock that was set back, counts as 0.
 func (h *Histogram) Record(d time.Duration) { h.RecordN(d, 1) }
 
-// RecordN counts n operations that each took d, as those of one pipeline do.
+// RecordN counts n operations that each took d, such as the commands of one pipeline.
 func (h *Histogram) RecordN(d time.Duration, n uint64) {
 	d = max(d, 0)
-	h.counts[bucket(uint64(d))] += n
+	h.counts[bucketOf(uint64(d))] += n
 	h.n += n
 	h.max = max(h.max, d)
 }
@@ -63,11 +63,11 @@ func (h *Histogram) Merge(o *Histogram) {
 // Count returns how many durations were recorded.
 func (h *Histogram) Count() uint64 { return h.n }
 
-// Max returns the longest, exactly.
+// Max returns the longest recorded duration, without rounding.
 func (h *Histogram) Max() time.Duration { return h.max }
 
-// Quantile returns the duration that a share q (0 to 1) of all does not exceed, at most
-// 1.6 % too long; 0 if nothing was recorded.
+// Quantile returns the q-quantile, where q is between 0 and 1. It returns 0 if nothing was
+// recorded.
 func (h *Histogram) Quantile(q float64) time.Duration {
 	if h.n == 0 {
 		return 0
@@ -76,8 +76,9 @@ func (h *Histogram) Quantile(q float64) time.Duration {
 	rank = min(max(rank, 1), h.n)
 	var seen uint64
 	for i, n := range h.counts {
-		if seen += n; seen >= rank {
-			return min(time.Duration(top(i)), h.max)
+		seen += n
+		if seen >= rank {
+			return min(time.Duration(bucketMax(i)), h.max)
 		}
 	}
 	return h.max

@@ -12,10 +12,9 @@ const maxSpan = 1 << 28
 // ErrSpan means that a number is too far above the base of a Ledger.
 var ErrSpan = errors.New("number outside the ledger")
 
-// Ledger holds the numbers that a counter acknowledged. A correct counter gives each
-// acknowledged increment a number of its own, above the base and not above the final value:
-// anything else is a write that was acknowledged and then lost. It is not safe for
-// concurrent use.
+// Ledger records the numbers that a counter has acknowledged. A correct counter gives each
+// increment a distinct number, above the base and not above the final value. Any other number means
+// that an acknowledged write was lost. A Ledger is not safe for concurrent use.
 type Ledger struct {
 	base       int64
 	seen       []uint64 // one bit per number after base
@@ -28,9 +27,9 @@ type Ledger struct {
 // the run.
 func NewLedger(base int64) *Ledger { return &Ledger{base: base, highest: base} }
 
-// Ack records an acknowledged number and reports whether it is new. A number not above the
-// base was given before the run and counts as a duplicate. The error is ErrSpan if the
-// number is more than 2^28 above the base.
+// Ack records an acknowledged number and reports whether it is new. A number at or below the base
+// was issued before the run, so it counts as a duplicate. The error is ErrSpan if the number is
+// more than 2^28 above the base.
 func (l *Ledger) Ack(number int64) (isNew bool, err error) {
 	at := number - l.base - 1
 	if at >= maxSpan {
@@ -57,22 +56,24 @@ func (l *Ledger) Ack(number int64) (isNew bool, err error) {
 // Account is the result of a Ledger.
 type Account struct {
 	Acked      int64 `json:"acked"`      // acknowledged increments
-	Duplicates int64 `json:"duplicates"` // of those, with a number that another one has
-	Beyond     int64 `json:"beyond"`     // of those, above the counter's final value: it went back
-	// Lost is Duplicates + Beyond: acknowledged, and not in the final value.
+	Duplicates int64 `json:"duplicates"` // acknowledged with a number that had already been issued
+	Beyond     int64 `json:"beyond"`     // acknowledged with a number above the final value, so the counter went back
+	// Lost is Duplicates + Beyond: increments that were acknowledged but are not in the final
+	// value.
 	Lost int64 `json:"lost"`
-	// Unclaimed numbers were counted and not received: errors with an unknown outcome, or
-	// other users of the same counter. They are no fault unless no client saw an error.
+	// Unclaimed counts the numbers that were issued but that no client received. They come from
+	// requests with an unknown outcome, or from other users of the counter, and are a fault only if
+	// no client saw an error.
 	Unclaimed int64 `json:"unclaimed"`
 	Final     int64 `json:"final"`
 }
 
-// Close compares with the counter's final value.
+// Close compares the acknowledged numbers with the counter's final value.
 func (l *Ledger) Close(final int64) Account {
 	a := Account{Acked: l.acked, Duplicates: l.duplicates, Final: final}
 	var within int64
 	for word, set := range l.seen {
-		above := final - l.base - int64(word)*64 // how many bits of this word the value covers
+		above := final - l.base - int64(word)*64 // number of bits in this word that the final value covers
 		covered := set
 		switch {
 		case above <= 0:

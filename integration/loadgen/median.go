@@ -5,8 +5,7 @@ import (
 	"slices"
 )
 
-// Median returns the middle of values, the mean of the two middle ones when
-// their number is even, and 0 of none. values stay as they are.
+// Median returns the median of values, or 0 if there are none. It does not modify values.
 func Median[T ~int64 | ~float64](values []T) T {
 	if len(values) == 0 {
 		return 0
@@ -20,9 +19,9 @@ func Median[T ~int64 | ~float64](values []T) T {
 	return (sorted[mid-1] + sorted[mid]) / 2
 }
 
-// Ratio returns the median of a[i]/b[i]. Both values of a round met the same noise, so it
-// varies less than the ratio of two medians. Rounds where b is 0 or missing are left out;
-// it is 0 if none is left.
+// Ratio returns the median of a[i]/b[i]. Both measurements of a round are affected by the same
+// noise, so this varies less than the ratio of two medians. It ignores rounds in which b is 0 or
+// missing, and returns 0 if no round is left.
 func Ratio(a, b []float64) float64 {
 	var ratios []float64
 	for i := range min(len(a), len(b)) {
@@ -33,8 +32,7 @@ func Ratio(a, b []float64) float64 {
 	return Median(ratios)
 }
 
-// Spread returns how far rounds lie apart: (largest - smallest) / median, 0 for
-// fewer than two.
+// Spread returns (largest - smallest) / median, or 0 for fewer than two values.
 func Spread(values []float64) float64 {
 	mid := Median(values)
 	if len(values) < 2 || mid == 0 {

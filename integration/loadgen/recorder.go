@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// gapFloor is the shortest time without an answer that is recorded.
+// gapFloor is the shortest gap between responses that is recorded.
 const gapFloor = 2 * time.Millisecond
 
-// Recorder records the answers and errors of all clients of one run. It is safe for
-// concurrent use.
+// Recorder records the responses and errors of all clients in one run. It is safe for concurrent
+// use.
 type Recorder struct {
 	start time.Time
 
@@ -32,18 +32,18 @@ func NewRecorder(base int64) *Recorder {
 	}
 }
 
-// Ack records an acknowledged number. An error means that the number cannot be
-// one of this counter.
+// Ack records an acknowledged number. An error means that the number cannot have come from this
+// counter.
 func (r *Recorder) Ack(number int64) error {
 	at := time.Since(r.start)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.gaps.Answer(at)
+	r.gaps.Record(at)
 	_, err := r.ledger.Ack(number)
 	return err
 }
 
-// maxKinds bounds the kinds of errors kept apart.
+// maxKinds is the number of distinct error texts that are counted separately.
 const maxKinds = 20
 
 // Fail records an error that a client saw.
@@ -68,7 +68,7 @@ func (r *Recorder) End() {
 	r.gaps.End(at)
 }
 
-// Longest returns the longest time without an answer.
+// Longest returns the longest period without a response.
 func (r *Recorder) Longest() Gap {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -96,15 +96,14 @@ func (r *Recorder) Account(final int64) Account {
 	return r.ledger.Close(final)
 }
 
-// errSilent is what AckedSince reports if no answer arrives.
-var errSilent = errors.New("no acknowledged write")
+// errNoAck is reported by AckedSince if no response arrives.
+var errNoAck = errors.New("no acknowledged write")
 
-// inFlight is how long after a fault an answer from before it may still arrive from a
-// socket's buffer.
+// inFlight is how long after a fault an earlier response may still arrive from a socket buffer.
 const inFlight = 20 * time.Millisecond
 
-// AckedSince returns a function that waits for an answer that was sent after a given time
-// of the run.
+// AckedSince returns a function that waits for a response that was sent after the given time in the
+// run.
 func (r *Recorder) AckedSince(at time.Duration) func(ctx context.Context) error {
 	return func(ctx context.Context) error {
 		tick := time.NewTicker(5 * time.Millisecond)
@@ -119,7 +118,7 @@ func (r *Recorder) AckedSince(at time.Duration) func(ctx context.Context) error 
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
-				return fmt.Errorf("%w: %w", ctx.Err(), errSilent)
+				return fmt.Errorf("%w: %w", ctx.Err(), errNoAck)
 			}
 		}
 	}

@@ -12,16 +12,15 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// Round is one round of commands to a server that speaks the Redis protocol, each client on a
-// connection of its own.
+// Round is one timed run of Redis commands. Each client has its own connection.
 type Round struct {
 	Addr     string
 	Clients  int
-	Commands func(client int) [][]string // which a client sends in turn (nil: INCR of a key of its own)
-	Pipeline int                         // commands sent at once, one write (1: none)
-	Replicas int                         // WAIT for so many after each write (0: no WAIT)
-	Warm     time.Duration               // before anything is measured
-	For      time.Duration               // measured
+	Commands func(client int) [][]string // the commands that a client cycles through; nil means INCR of its own key
+	Pipeline int                         // number of commands in one write; 1 means no pipelining
+	Replicas int                         // if above 0, each write is followed by WAIT for this many replicas
+	Warm     time.Duration               // warm-up time, which is not measured
+	For      time.Duration               // measured time
 }
 
 // Result summarizes a round.
@@ -31,10 +30,10 @@ type Result struct {
 	P99     float64 `json:"p99_ms"`
 	Max     float64 `json:"max_ms"`
 	Samples uint64  `json:"samples"`
-	All     uint64  `json:"-"` // operations of the whole round, of which Samples ended in the measured time
+	All     uint64  `json:"-"` // all operations, including the warm-up; Samples counts only the measured ones
 }
 
-// NewResult summarizes operations recorded during a time.
+// NewResult summarizes the operations that h recorded over the given time.
 func NewResult(h *Histogram, during time.Duration) Result {
 	return Result{
 		Ops: float64(h.Count()) / during.Seconds(),
@@ -43,7 +42,7 @@ func NewResult(h *Histogram, during time.Duration) Result {
 	}
 }
 
-// Millis is a duration as a number of milliseconds.
+// Millis converts a duration to milliseconds.
 func Millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // ErrReplicas means that WAIT reported fewer replicas than requested.
@@ -76,7 +75,7 @@ func (r Round) Run(ctx context.Context) (Result, error) {
 	var wg sync.WaitGroup
 	for i, c := range conns {
 		wg.Go(func() {
-			h, err := r.client(ctx, c, r.encode(i), &ops, from, until)
+			h, err := r.runClient(ctx, c, r.encodeBatches(i), &ops, from, until)
 			mu.Lock()
 			defer mu.Unlock()
 			all.Merge(h)
@@ -89,13 +88,13 @@ func (r Round) Run(ctx context.Context) (Result, error) {
 	return result, errors.Join(errs...)
 }
 
-// answerTime bounds an answer that is pending at the end of a round, so that a server that
-// never answers cannot block the benchmark.
-const answerTime = 10 * time.Second
+// replyTimeout limits the wait for a reply that is pending at the end of a round, so that a hung
+// server cannot block the benchmark.
+const replyTimeout = 10 * time.Second
 
-func (r Round) client(ctx context.Context, c *respclient.Conn, batches [][]byte, ops *atomic.Uint64, from, until time.Time) (*Histogram, error) {
+func (r Round) runClient(ctx context.Context, c *respclient.Conn, batches [][]byte, ops *atomic.Uint64, from, until time.Time) (*Histogram, error) {
 	h := new(Histogram)
-	if err := c.SetDeadline(until.Add(answerTime)); err != nil {
+	if err := c.SetDeadline(until.Add(replyTimeout)); err != nil {
 		return h, err
 	}
 	for i := 0; ctx.Err() == nil; i++ {
@@ -118,8 +117,8 @@ func (r Round) client(ctx context.Context, c *respclient.Conn, batches [][]byte,
 	return h, ctx.Err()
 }
 
-// encode returns what a client sends, until it begins with its first command again.
-func (r Round) encode(client int) (batches [][]byte) {
+// encodeBatches returns the pipelined batches that a client cycles through.
+func (r Round) encodeBatches(client int) (batches [][]byte) {
 	commands := [][]string{{"INCR", "bench:" + strconv.Itoa(client)}}
 	if r.Commands != nil {
 		commands = r.Commands(client)

@@ -14,11 +14,11 @@ import (
 	"time"
 )
 
-// ErrAnswer means that the answer to a visit is not a number.
-var ErrAnswer = errors.New("answer is not a number")
+// ErrNotNumber means that the response to a visit is not a number.
+var ErrNotNumber = errors.New("response is not a number")
 
-// visitor is one keep-alive client. It does not use http.Client, which repeats a GET when a
-// kept connection breaks: such a visit may count twice.
+// visitor is one keep-alive client. It does not use http.Client, because that retries a GET when a
+// reused connection breaks, and the visit might then be counted twice.
 type visitor struct {
 	host    string // host:port
 	request []byte
@@ -50,7 +50,7 @@ func newVisitor(target string, timeout time.Duration) (*visitor, error) {
 // visit makes one visit and returns its number. After an error the next visit opens a new
 // connection.
 func (v *visitor) visit(ctx context.Context) (int64, error) {
-	number, keep, err := v.try(ctx)
+	number, keep, err := v.roundTrip(ctx)
 	if (err != nil || !keep) && v.conn != nil {
 		v.close()
 	}
@@ -64,7 +64,7 @@ func (v *visitor) close() {
 	}
 }
 
-func (v *visitor) try(ctx context.Context) (number int64, keep bool, err error) {
+func (v *visitor) roundTrip(ctx context.Context) (number int64, keep bool, err error) {
 	deadline := time.Now().Add(v.timeout)
 	if v.conn == nil {
 		d := net.Dialer{Deadline: deadline}
@@ -81,14 +81,14 @@ func (v *visitor) try(ctx context.Context) (number int64, keep bool, err error) 
 	}
 	if _, err := v.in.Peek(1); err == nil { // the next read returns the error again
 		buf, _ := v.in.Peek(v.in.Buffered())
-		if number, size, ok := plainAnswer(buf); ok {
+		if number, size, ok := parseSimpleResponse(buf); ok {
 			_, _ = v.in.Discard(size)
 			return number, true, nil
 		}
 	}
 	res, err := http.ReadResponse(v.in, nil)
 	if err != nil {
-		return 0, false, fmt.Errorf("read answer: %w", err)
+		return 0, false, fmt.Errorf("read response: %w", err)
 	}
 	defer res.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(res.Body, 64<<10))
@@ -101,14 +101,14 @@ func (v *visitor) try(ctx context.Context) (number int64, keep bool, err error) 
 	}
 	number, err = strconv.ParseInt(strings.TrimSpace(string(body)), 10, 64)
 	if err != nil {
-		return 0, !res.Close, fmt.Errorf("%w: %.60q", ErrAnswer, body)
+		return 0, !res.Close, fmt.Errorf("%w: %.60q", ErrNotNumber, body)
 	}
 	return number, !res.Close, nil
 }
 
-// kind returns an error's text without addresses, so that equal errors of several clients
+// errorKind returns an error's text without addresses, so that equal errors of several clients
 // count as one kind.
-func kind(err error) string {
+func errorKind(err error) string {
 	text := err.Error()
 	var op *net.OpError
 	if errors.As(err, &op) {

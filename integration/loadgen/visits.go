@@ -10,17 +10,17 @@ import (
 	"pingd/integration/testkit"
 )
 
-// Visits is a load of HTTP visits: every answer is the number of the visit.
+// Visits is a load of HTTP requests to the visit counter. Each response is the number of the visit.
 type Visits struct {
-	URLs    []string      // each client keeps to one of them, in turn
+	URLs    []string      // assigned to the clients round-robin
 	Clients int           // concurrent keep-alive clients
-	For     time.Duration // how long
-	Pause   time.Duration // of a client after each answer (0: none)
-	Timeout time.Duration // of one visit; one that takes longer is an error
+	For     time.Duration // duration of the run
+	Pause   time.Duration // how long a client waits after each response
+	Timeout time.Duration // a visit that takes longer is an error
 }
 
-// Run makes the visits and records them in rec. It returns how long the answered visits
-// took. It stops with an error at a number that the counter cannot have given.
+// Run makes the visits, records them in rec, and returns the latencies of the successful ones. It
+// stops with an error if it receives a number that the counter cannot have issued.
 func (v Visits) Run(ctx context.Context, rec *Recorder) (*Histogram, error) {
 	ctx, cancel := context.WithTimeout(ctx, v.For)
 	defer cancel()
@@ -37,7 +37,7 @@ func (v Visits) Run(ctx context.Context, rec *Recorder) (*Histogram, error) {
 	var wg sync.WaitGroup
 	for _, client := range visitors {
 		wg.Go(func() {
-			h, err := v.client(ctx, client, rec)
+			h, err := v.runClient(ctx, client, rec)
 			mu.Lock()
 			defer mu.Unlock()
 			all.Merge(h)
@@ -49,23 +49,23 @@ func (v Visits) Run(ctx context.Context, rec *Recorder) (*Histogram, error) {
 	return &all, errors.Join(errs...)
 }
 
-// afterError is how long a client waits after an error, so that refused connections do not
+// pauseAfterError is how long a client waits after an error, so that refused connections do not
 // become a busy loop.
-const afterError = 5 * time.Millisecond
+const pauseAfterError = 5 * time.Millisecond
 
-func (v Visits) client(ctx context.Context, c *visitor, rec *Recorder) (*Histogram, error) {
+func (v Visits) runClient(ctx context.Context, c *visitor, rec *Recorder) (*Histogram, error) {
 	defer c.close()
 	h := new(Histogram)
 	for ctx.Err() == nil {
-		// A pending visit is awaited when the time is over: it may have been
-		// counted, and its number would look unclaimed.
+		// Wait for a pending visit even when the run is over. It may have been counted, and its
+		// number would otherwise look unclaimed.
 		start := time.Now()
 		number, err := c.visit(context.WithoutCancel(ctx))
 		pause := v.Pause
 		switch {
 		case err != nil:
-			rec.Fail(kind(err))
-			pause = max(pause, afterError)
+			rec.Fail(errorKind(err))
+			pause = max(pause, pauseAfterError)
 		default:
 			h.Record(time.Since(start))
 			if err := rec.Ack(number); err != nil {
@@ -97,9 +97,9 @@ func VisitOnce(ctx context.Context, url string, timeout time.Duration) (number i
 		if last == nil || ctx.Err() == nil { // An attempt that ctx cancelled has no meaningful error.
 			last = err
 		}
-		testkit.Sleep(ctx, afterError)
+		testkit.Sleep(ctx, pauseAfterError)
 		if ctx.Err() != nil {
-			return 0, failed, fmt.Errorf("visit %s: %w: last answer: %w", url, ctx.Err(), last)
+			return 0, failed, fmt.Errorf("visit %s: %w: last error: %w", url, ctx.Err(), last)
 		}
 	}
 }

@@ -219,10 +219,10 @@ func TestKindDropsAddresses(t *testing.T) {
 		_, err := respclient.Dial(t.Context(), testkit.Addr(t))
 		return fmt.Errorf("connect: %w", err)
 	}
-	if a, b := kind(refused()), kind(refused()); a != b || !strings.Contains(a, "refused") {
+	if a, b := errorKind(refused()), errorKind(refused()); a != b || !strings.Contains(a, "refused") {
 		t.Errorf("kinds %q and %q, want the same", a, b)
 	}
-	if got := kind(errors.New(strings.Repeat("x", 1000))); len(got) > 200 {
+	if got := errorKind(errors.New(strings.Repeat("x", 1000))); len(got) > 200 {
 		t.Errorf("a kind of %d bytes", len(got))
 	}
 }

@@ -43,7 +43,7 @@ func TestAckedSince(t *testing.T) {
 		rec := NewRecorder(0)
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 		defer cancel()
-		if err := rec.AckedSince(0)(ctx); !errors.Is(err, errSilent) {
+		if err := rec.AckedSince(0)(ctx); !errors.Is(err, errNoAck) {
 			t.Errorf("without an answer: %v, want errSilent", err)
 		}
 		if err := rec.Ack(1); err != nil {

@@ -9,27 +9,26 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// Writer is one client that increments one key, like an application that knows several
-// nodes: after an error or a time-out it calls Locate and connects again. A write with an
-// unknown outcome is not repeated; if it happened, its number remains unclaimed.
+// Writer is one client that increments one key, like an application that knows several nodes. After
+// an error or a timeout it calls Locate and reconnects. It does not retry a write with an unknown
+// outcome; if that write was applied, its number remains unclaimed.
 type Writer struct {
 	Key   string
-	Every time.Duration // between the starts of two writes (0: at once)
-	Try   time.Duration // time-out of one write
+	Every time.Duration // interval between the starts of two writes; 0 means no pause
+	Try   time.Duration // timeout of one write
 	// Password is sent first by every connection, unless empty.
 	Password string
-	// Locate returns the next address to try after last ("" at first) failed.
+	// Locate returns the address to try after last has failed. last is "" on the first call.
 	Locate func(ctx context.Context, last string) (string, error)
-	// Moved, if not nil, signals that another node leads, as Sentinel announces to its
-	// clients: the writer calls Locate before its next write.
+	// Moved, if not nil, signals a new leader, as Sentinel announces it to its clients. The writer
+	// then calls Locate before its next write.
 	Moved <-chan struct{}
 }
 
-// betweenTries is the pause after an error, which prevents a busy loop. It is part of every
-// measured gap, for every system.
-const betweenTries = 2 * time.Millisecond
+// pauseAfterFailure prevents a busy loop. It is part of every measured gap, for every system.
+const pauseAfterFailure = 2 * time.Millisecond
 
-// Run writes until ctx ends and records the answers in rec.
+// Run writes until ctx is done and records the replies in rec.
 func (w Writer) Run(ctx context.Context, rec *Recorder) error {
 	var conn *respclient.Conn
 	defer func() {
@@ -45,10 +44,10 @@ func (w Writer) Run(ctx context.Context, rec *Recorder) error {
 			conn.Close()
 			conn = nil
 		}
-		number, err := w.try(ctx, &conn, &addr, command)
+		number, err := w.writeOnce(ctx, &conn, &addr, command)
 		if err != nil {
-			rec.Fail(kind(err))
-			testkit.Sleep(ctx, betweenTries)
+			rec.Fail(errorKind(err))
+			testkit.Sleep(ctx, pauseAfterFailure)
 			continue
 		}
 		if err := rec.Ack(number); err != nil {
@@ -71,9 +70,9 @@ func received(moved <-chan struct{}) bool {
 	}
 }
 
-// try sends one write; after an error conn is closed and nil.
-func (w Writer) try(ctx context.Context, conn **respclient.Conn, addr *string, command []byte) (int64, error) {
-	// The end of the run does not cancel it: a pending answer still counts.
+// writeOnce sends one write; after an error conn is closed and nil.
+func (w Writer) writeOnce(ctx context.Context, conn **respclient.Conn, addr *string, command []byte) (int64, error) {
+	// The end of the run does not cancel the write, because a pending reply still counts.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.Try)
 	defer cancel()
 	if *conn == nil {
@@ -122,7 +121,7 @@ func increment(c *respclient.Conn, command []byte, deadline time.Time) (int64, e
 	}
 	number, err := c.ReadInt()
 	if err != nil {
-		return 0, fmt.Errorf("read answer: %w", err)
+		return 0, fmt.Errorf("read reply: %w", err)
 	}
 	return number, nil
 }

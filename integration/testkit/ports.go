@@ -10,9 +10,9 @@ import (
 	"syscall"
 )
 
-// reservation is a TCP socket that is bound to a port of 127.0.0.1 and does not listen. So
-// connections are refused, and the kernel gives the port to no one who asks for a free one or
-// connects from one. A server that sets SO_REUSEADDR, as nearly all do, can listen there.
+// reservation is a TCP socket that is bound to a port of 127.0.0.1 but does not listen. Connections
+// to the port are refused, and the kernel does not hand it out as a free or an ephemeral port. A
+// server that sets SO_REUSEADDR, as nearly all do, can still listen on it.
 type reservation struct{ fd, port int }
 
 // reserve reserves port, or a free one if it is 0.
@@ -31,7 +31,7 @@ func reserve(port int) (r reservation, err error) {
 		at.Addr = [4]byte{}
 	}
 	err = os.NewSyscallError("bind", syscall.Bind(fd, at))
-	if err == nil { // not before: two reservations would share the port
+	if err == nil { // only after bind, or two reservations could share the port
 		err = os.NewSyscallError("setsockopt", syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1))
 	}
 	if err == nil {
@@ -51,17 +51,18 @@ type PortSet struct {
 	held []reservation
 }
 
-// Systems choose the ports of clients above these.
+// The range in which consecutive ports are sought. Operating systems choose ephemeral ports above
+// it.
 const lowest, highest = 10_000, 32_000
 
-// Reserve reserves n free ports in a row, and returns the first.
+// Reserve reserves n consecutive free ports and returns the first.
 func (p *PortSet) Reserve(n int) (first int, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for range 1000 {
 		row := make([]reservation, 0, n)
 		port := 0
-		if n > 1 { // of the others, clients' connections may hold any
+		if n > 1 { // next to an ephemeral port, any port may be held by a client connection
 			port = lowest + rand.IntN(highest-lowest)
 		}
 		for err = nil; err == nil && len(row) < n; port++ {

@@ -9,10 +9,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// AtEnd runs a shell script with arguments when the test or its process ends, even by a
-// panic, a time limit or kill -9. It removes what a test creates outside of processes and
-// directories. Scripts run in the reverse order of their calls; a script that fails fails
-// the test.
+// AtEnd runs a shell script with arguments when the test ends, or when its process exits because of
+// a panic, a timeout or kill -9. Use it to remove things that outlive a process, such as mounts and
+// namespaces. Scripts run in the reverse order of the calls. If a script fails, the test fails.
 func AtEnd(t testkit.TB, script string, args ...string) {
 	t.Helper()
 	// The shell blocks on a pipe that only this process can write to.

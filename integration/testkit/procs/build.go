@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// ErrNoModule means that the working directory is in no Go module.
+// ErrNoModule means that the working directory is not in a Go module.
 var ErrNoModule = errors.New("not in a Go module")
 
-// Build compiles the main package at path, a folder below this module's root such as
-// "cmd/pingd", with build tags, into dir and returns the path of the binary. A folder with
-// a go.mod is built as its own module.
+// Build compiles a main package with the given build tags into dir, and returns the path of the
+// binary. path is relative to this module's root, such as "cmd/pingd". A folder with a go.mod is
+// built as its own module.
 func Build(ctx context.Context, dir, path string, tags ...string) (string, error) {
 	root, err := ModuleRoot(ctx)
 	if err != nil {
@@ -29,8 +29,8 @@ func build(ctx context.Context, folder, binary string, tags ...string) (string, 
 	if err != nil {
 		return "", fmt.Errorf("build %s: %w", folder, err)
 	}
-	// Go keeps the programs that `go run` links, but not those of `go build`. With cp in the
-	// program's place, it copies the kept one.
+	// Go caches the binaries that `go run` links, but not the output of `go build`. With -exec cp,
+	// `go run` copies the cached binary instead of running it, which saves the link step.
 	cmd := exec.CommandContext(ctx, "go", "run", "-tags", strings.Join(tags, ","), "-exec", "cp", ".", binary)
 	cmd.Dir = folder
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -84,7 +84,7 @@ func sourceAt(ctx context.Context, root, commit string) (string, error) {
 		return "", fmt.Errorf("unpack source of %s: %w\n%s", commit, err, out)
 	}
 	if err := os.Rename(unpacked, source); err != nil {
-		if _, there := os.Stat(source); there != nil { // no other test was quicker
+		if _, statErr := os.Stat(source); statErr != nil { // otherwise another test has just unpacked it
 			return "", fmt.Errorf("unpack source of %s: %w", commit, err)
 		}
 	}

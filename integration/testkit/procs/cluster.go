@@ -13,41 +13,41 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// ClusterConfig says what to start. Every process has one role, so that each can be killed,
-// paused and measured alone.
+// ClusterConfig describes the processes to start. Each process has a single role, so that it can be
+// killed, paused and measured on its own.
 type ClusterConfig struct {
 	Binary   string // path of pingd; required
 	Stores   int    // voters of one cluster, formed by --expect
-	Counters int    // need a store
+	Counters int    // requires at least one store
 	Proxies  int
 	Monitor  bool
 	// StoreArgs, CounterArgs, ProxyArgs and MonitorArgs are added to the flags
 	// of each process of the role.
 	StoreArgs, CounterArgs, ProxyArgs, MonitorArgs []string
-	// TLS is the client configuration for stores and admin listeners, if the Args above
-	// give the processes certificates; nil = no TLS.
+	// TLS is the client configuration for connecting to stores and admin listeners, if the
+	// arguments above give the processes certificates. nil means no TLS.
 	TLS *tls.Config
 	// Secret is the password of the cluster (PINGD_SECRET); empty = none.
 	Secret string
-	// Hosts are the hosts of the stores, in order; none = all on loopback.
+	// Hosts has the host of each store. If it is empty, all stores run on loopback.
 	Hosts []Host
 	// Prefix precedes the names (store1, counter1, ...), for several clusters in one
 	// Lab.
 	Prefix string
 }
 
-// CalmElections is a flag for stores in tests that cannot bear an unplanned election. With the default
-// timeout, a leader that waits 150 ms for a CPU is replaced.
+// CalmElections is a flag for stores in tests that an unplanned election would break. With the
+// default timeout, a leader that waits 150 ms for a CPU is replaced.
 const CalmElections = "--election-timeout=3s"
 
 // Host is a network host that runs processes.
 type Host struct {
 	IP    string
-	Under []string // command and arguments that precede a program to run it there
+	Under []string // a command prefix that runs a program on this host
 }
 
-// Node is one pingd process and its addresses; those of roles that it does not have are
-// "".
+// Node is one pingd process and its addresses. An address is empty if the process does not have the
+// role that uses it.
 type Node struct {
 	*Process
 	Redis, Raft, Sentinel, Admin string
@@ -65,9 +65,9 @@ type Cluster struct {
 	config ClusterConfig
 }
 
-// StartCluster starts all processes at once, like a user with one command per machine, and
-// returns once the stores have a leader and every process is ready. After an error the
-// started processes end with the Lab.
+// StartCluster starts all processes at once, as a user would with one command per machine. It
+// returns when the stores have a leader and every process is ready. After an error, the processes
+// that were started run until the Lab is closed.
 func StartCluster(ctx context.Context, lab *Lab, config ClusterConfig) (*Cluster, error) {
 	c := &Cluster{lab: lab, config: config}
 	for i := range config.Stores {
@@ -75,7 +75,7 @@ func StartCluster(ctx context.Context, lab *Lab, config ClusterConfig) (*Cluster
 		if len(config.Hosts) > 0 {
 			host = config.Hosts[i]
 		}
-		n, err := c.planAt(host, fmt.Sprintf("%sstore%d", config.Prefix, i+1), "store")
+		n, err := c.planNodeOn(host, fmt.Sprintf("%sstore%d", config.Prefix, i+1), "store")
 		if err != nil {
 			return nil, err
 		}
@@ -97,7 +97,7 @@ func StartCluster(ctx context.Context, lab *Lab, config ClusterConfig) (*Cluster
 		}
 	}
 	if config.Monitor {
-		n, err := c.add(ctx, config.Prefix+"monitor", "monitor", config.MonitorArgs)
+		n, err := c.startNode(ctx, config.Prefix+"monitor", "monitor", config.MonitorArgs)
 		if err != nil {
 			return nil, err
 		}
@@ -106,10 +106,10 @@ func StartCluster(ctx context.Context, lab *Lab, config ClusterConfig) (*Cluster
 	return c, c.WaitReady(ctx)
 }
 
-// plan chooses the addresses of a node.
-func (c *Cluster) plan(name, role string) (*Node, error) { return c.planAt(Host{}, name, role) }
+// planNode chooses the addresses of a node.
+func (c *Cluster) planNode(name, role string) (*Node, error) { return c.planNodeOn(Host{}, name, role) }
 
-func (c *Cluster) planAt(host Host, name, role string) (*Node, error) {
+func (c *Cluster) planNodeOn(host Host, name, role string) (*Node, error) {
 	n := &Node{host: host}
 	addrs := []*string{&n.Admin}
 	switch role {
@@ -164,8 +164,8 @@ func (c *Cluster) launch(ctx context.Context, n *Node, role string, args []strin
 	return nil
 }
 
-func (c *Cluster) add(ctx context.Context, name, role string, args []string) (*Node, error) {
-	n, err := c.plan(name, role)
+func (c *Cluster) startNode(ctx context.Context, name, role string, args []string) (*Node, error) {
+	n, err := c.planNode(name, role)
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +187,7 @@ func (c *Cluster) storeArgs(n *Node, more ...string) []string {
 // AddStore starts a store that joins the others, under a new name, and returns without
 // waiting for it. It is not added to Stores.
 func (c *Cluster) AddStore(ctx context.Context, name string) (*Node, error) {
-	n, err := c.plan(name, "store")
+	n, err := c.planNode(name, "store")
 	if err != nil {
 		return nil, err
 	}
@@ -196,7 +196,7 @@ func (c *Cluster) AddStore(ctx context.Context, name string) (*Node, error) {
 
 // AddCounter starts one more counter and returns without waiting for it.
 func (c *Cluster) AddCounter(ctx context.Context) (*Node, error) {
-	n, err := c.add(ctx, fmt.Sprintf("%scounter%d", c.config.Prefix, len(c.Counters)+1), "counter", c.config.CounterArgs)
+	n, err := c.startNode(ctx, fmt.Sprintf("%scounter%d", c.config.Prefix, len(c.Counters)+1), "counter", c.config.CounterArgs)
 	if err != nil {
 		return nil, err
 	}
@@ -206,7 +206,7 @@ func (c *Cluster) AddCounter(ctx context.Context) (*Node, error) {
 
 // AddProxy starts one more proxy and returns without waiting for it.
 func (c *Cluster) AddProxy(ctx context.Context) (*Node, error) {
-	n, err := c.add(ctx, fmt.Sprintf("%sproxy%d", c.config.Prefix, len(c.Proxies)+1), "proxy", c.config.ProxyArgs)
+	n, err := c.startNode(ctx, fmt.Sprintf("%sproxy%d", c.config.Prefix, len(c.Proxies)+1), "proxy", c.config.ProxyArgs)
 	if err != nil {
 		return nil, err
 	}
@@ -232,8 +232,8 @@ func (c *Cluster) Nodes() []*Node {
 	return nodes
 }
 
-// WaitReady waits until the stores agree on a leader, every process answers /readyz with
-// 200, and every proxy reaches a counter.
+// WaitReady waits until the stores agree on a leader, /readyz of every process returns 200, and
+// every proxy reaches a counter.
 func (c *Cluster) WaitReady(ctx context.Context) error {
 	if len(c.Stores) > 0 {
 		if _, err := c.WaitLeader(ctx); err != nil {
@@ -245,7 +245,7 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 		scheme = "https"
 	}
 	for _, n := range c.Nodes() {
-		if err := n.WaitReady(respclient.WithTLS(ctx, c.config.TLS), Answers(scheme+"://"+n.Admin+"/readyz")); err != nil {
+		if err := n.WaitReady(respclient.WithTLS(ctx, c.config.TLS), RespondsOK(scheme+"://"+n.Admin+"/readyz")); err != nil {
 			return err
 		}
 	}
@@ -254,7 +254,7 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 	}
 	for _, n := range c.Proxies {
 		// HEAD reaches a counter through the proxy and counts no visit.
-		if err := n.WaitReady(ctx, AnswersHead("http://"+n.HTTP+"/")); err != nil {
+		if err := n.WaitReady(ctx, RespondsToHead("http://"+n.HTTP+"/")); err != nil {
 			return err
 		}
 	}
@@ -264,8 +264,9 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 // errNotYet means that the expected state is not reached.
 var errNotYet = errors.New("not ready")
 
-// AnswersHead returns a condition for testkit.Poll: a HEAD request for url answers 200.
-func AnswersHead(url string) func(context.Context) error {
+// RespondsToHead returns a condition for testkit.Poll that holds when a HEAD request for url
+// returns 200.
+func RespondsToHead(url string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodHead, url, nil)
 		if err != nil {

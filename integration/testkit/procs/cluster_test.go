@@ -29,7 +29,7 @@ func TestCluster(t *testing.T) {
 	if n := len(c.Nodes()); n != 6 {
 		t.Errorf("%d processes, want 6", n)
 	}
-	old, err := c.WaitWhole(ctx)
+	old, err := c.WaitHealthy(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,13 +43,13 @@ func TestCluster(t *testing.T) {
 	if now == old {
 		t.Errorf("%s is reported as leader after it was killed", old.Name())
 	}
-	if err := testkit.Poll(ctx, Answers("http://"+c.Proxies[0].HTTP+"/")); err != nil {
+	if err := testkit.Poll(ctx, RespondsOK("http://"+c.Proxies[0].HTTP+"/")); err != nil {
 		t.Errorf("a visit after the kill: %v", err)
 	}
 	if err := old.Restart(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.WaitWhole(ctx); err != nil {
+	if _, err := c.WaitHealthy(ctx); err != nil {
 		t.Error(err)
 	}
 	for _, n := range slices.Backward(c.Nodes()) { // those first that use the store

@@ -4,7 +4,7 @@ package procs
 
 import "time"
 
-// CPUTime returns the processor time of the process since its start.
+// CPUTime returns the CPU time that the process has used.
 func (p *Process) CPUTime() (time.Duration, error) {
 	u, err := p.Usage()
 	return u.CPU(), err

@@ -22,13 +22,13 @@ const (
 	noLogFlush   = 2 // EXT4_GOING_FLAGS_NOLOGFLUSH: the journal is not written either
 )
 
-// Disk is a file system of its own that can lose power, hang, fail and fill up: ext4 in a
-// file that is mounted through a loop device. It needs root, and is removed when the test
-// ends. It is not safe for concurrent use.
+// Disk is a separate file system that can lose power, hang, fail and fill up. It is ext4 in a file
+// that is mounted through a loop device. It needs root, and is removed when the test ends. It is
+// not safe for concurrent use.
 type Disk struct {
 	Dir    string // where it is mounted
 	image  string
-	frozen *os.File // nil while it is not
+	frozen *os.File // nil unless the disk is frozen
 }
 
 // removeDisk unmounts disk $1 and deletes its image $2, whatever state it is in.
@@ -39,22 +39,22 @@ while mountpoint -q "$1"; do
 done
 rm -f "$2" "$2.new"`
 
-// NewDisk creates dir and mounts a new file system of so many MiB there. The test is
-// skipped if that is not permitted.
+// NewDisk creates dir and mounts a new file system of the given size there. The test fails if that
+// is not permitted.
 func NewDisk(t testkit.TB, dir string, mib int64) *Disk {
 	t.Helper()
 	mkfs := testkit.Need(t, "mkfs.ext4", "e2fsprogs")
 	testkit.NeedRoot(t)
 	d := &Disk{Dir: dir}
 	var err error
-	if d.image, err = imageFor(dir, mib<<20); err != nil {
+	if d.image, err = createImage(dir, mib<<20); err != nil {
 		t.Fatalf("make a disk: %v", err)
 	}
 	AtEnd(t, removeDisk, d.Dir, d.image)
-	if err := errors.Join(os.MkdirAll(dir, 0o750), d.make(mkfs)); err != nil {
+	if err := errors.Join(os.MkdirAll(dir, 0o750), d.format(mkfs)); err != nil {
 		t.Fatalf("make a disk: %v", err)
 	}
-	if err := d.try(); err != nil {
+	if err := d.mountAndCheckFaults(); err != nil {
 		t.Fatalf("no disk that can be frozen and cut off is permitted here: %v", err)
 	}
 	t.Cleanup(func() {
@@ -65,9 +65,9 @@ func NewDisk(t testkit.TB, dir string, mib int64) *Disk {
 	return d
 }
 
-// try mounts the disk and checks, while it is empty, that every fault is permitted.
-func (d *Disk) try() error {
-	for _, step := range []func() error{d.share, d.mount, d.Freeze, d.Thaw, d.Fail, d.Remount} {
+// mountAndCheckFaults mounts the disk and checks, while it is empty, that every fault is permitted.
+func (d *Disk) mountAndCheckFaults() error {
+	for _, step := range []func() error{d.makeMountShared, d.mount, d.Freeze, d.Thaw, d.Fail, d.Remount} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -75,16 +75,16 @@ func (d *Disk) try() error {
 	return nil
 }
 
-// inMemory holds the images if there is room: a loop device on a real disk waits for the
+// memoryDir holds the disk images if it has room. A loop device on a real disk waits for the
 // journals of both file systems, which takes seconds on a busy machine.
-const inMemory = "/dev/shm"
+const memoryDir = "/dev/shm"
 
-// imageFor makes an empty file for a disk's content.
-func imageFor(dir string, size int64) (path string, err error) {
+// createImage makes an empty file for a disk's content.
+func createImage(dir string, size int64) (path string, err error) {
 	parent := filepath.Dir(dir)
 	var fs unix.Statfs_t
-	if unix.Statfs(inMemory, &fs) == nil && fs.Type == unix.TMPFS_MAGIC && int64(fs.Bavail)*fs.Bsize > size {
-		parent = inMemory
+	if unix.Statfs(memoryDir, &fs) == nil && fs.Type == unix.TMPFS_MAGIC && int64(fs.Bavail)*fs.Bsize > size {
+		parent = memoryDir
 	}
 	f, err := os.CreateTemp(parent, "pingd-disk-*.img")
 	if err != nil {
@@ -93,14 +93,14 @@ func imageFor(dir string, size int64) (path string, err error) {
 	return f.Name(), errors.Join(f.Truncate(size), f.Close())
 }
 
-func (d *Disk) make(mkfs string) error {
+func (d *Disk) format(mkfs string) error {
 	return runProgram(mkfs, "-q", "-F", "-m", "0", "-E", "lazy_itable_init=1,lazy_journal_init=1,nodiscard", d.image)
 }
 
-// share makes an unmount here take effect in all mount namespaces. A process that creates
-// one, as "ip netns exec" does, gets a copy of all mounts, and a file system that is still
-// mounted anywhere would not be read anew by the next mount.
-func (d *Disk) share() error {
+// makeMountShared makes an unmount in this process take effect in all mount namespaces. A process
+// that creates a namespace, as "ip netns exec" does, gets a copy of all mounts. If the file system
+// stayed mounted there, the next mount would reuse it instead of reading the image again.
+func (d *Disk) makeMountShared() error {
 	if err := runProgram("mount", "--bind", d.Dir, d.Dir); err != nil {
 		return err
 	}
@@ -125,12 +125,12 @@ func ioctl(f *os.File, request uint, arg uint32) error {
 	return nil
 }
 
-// Fail makes every operation fail, like a disk that was pulled out. What was not synced is
-// lost. Only Remount ends it.
+// Fail makes every operation fail until Remount, as if the disk had been pulled out. Data that was
+// not synced is lost.
 func (d *Disk) Fail() error { return d.ioctl(ext4Shutdown, noLogFlush) }
 
-// Remount mounts the disk again after Fail, with what was synced. The processes that used
-// it must have ended.
+// Remount mounts the disk again after Fail, with the data that was synced. The processes that used
+// the disk must have exited.
 func (d *Disk) Remount() error {
 	if err := runProgram("umount", d.Dir); err != nil {
 		return err
@@ -156,7 +156,7 @@ func (d *Disk) Freeze() error {
 	return nil
 }
 
-// Thaw ends Freeze.
+// Thaw undoes Freeze.
 func (d *Disk) Thaw() error {
 	f := d.frozen
 	if f == nil {
@@ -166,9 +166,10 @@ func (d *Disk) Thaw() error {
 	return errors.Join(ioctl(f, fiThaw, 0), f.Close())
 }
 
+// ballast is the name of the file that takes up the space of a filled disk.
 const ballast = "ballast"
 
-// Fill allocates space until only so many MiB are free.
+// Fill allocates space until only the given number of MiB is free.
 func (d *Disk) Fill(free int64) error {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(d.Dir, &fs); err != nil {

@@ -1,9 +1,9 @@
-// Package procs runs real processes for tests and benchmarks: the pingd binary in any
-// number of roles, and (in package thirdparty) the systems that it is compared with. Disk and
-// Network give them disks and networks that fail. A LAN has complete Machines, which can lose power.
+// Package procs runs real processes for tests and benchmarks: the pingd binary in any number of
+// roles, and (in package thirdparty) the systems that it is compared with. Disk and Network give
+// them disks and networks that can fail. A LAN has complete Machines, which can lose power.
 //
-// A Lab owns a directory, a block of ports, and the processes. They end with Lab.Close, and
-// also when the caller panics or is killed, so that a broken test leaves nothing behind.
+// A Lab owns a directory, a set of ports and the processes. The processes are killed by Lab.Close,
+// and also when the caller panics or is killed, so that a broken test leaves nothing behind.
 //
 //	lab, err := procs.NewLab(dir, logger)
 //	defer lab.Close()

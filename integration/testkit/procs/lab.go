@@ -32,8 +32,8 @@ type Lab struct {
 	closed bool
 }
 
-// NewLab returns a Lab whose processes keep their files below dir, which must exist and is
-// not removed by Close. A nil logger discards.
+// NewLab returns a Lab whose processes keep their files below dir. The directory must exist, and
+// Close does not remove it. log may be nil.
 func NewLab(dir string, log *slog.Logger) (*Lab, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -49,14 +49,14 @@ func NewLab(dir string, log *slog.Logger) (*Lab, error) {
 		dir: dir, log: log.With("component", "lab"),
 		starts: make(chan func()), stop: make(chan struct{}), done: make(chan struct{}),
 	}
-	go l.launch()
+	go l.runLauncher()
 	return l, nil
 }
 
-// launch starts every process from one thread, which lives until the Lab is closed or the
-// caller dies. The kernel sends a child its parent-death signal when the thread that created
-// it ends, and the Go runtime ends threads at any time.
-func (l *Lab) launch() {
+// runLauncher starts every process from one thread, which lives until the Lab is closed or the
+// caller dies. This is necessary because the kernel sends a child its parent-death signal when the
+// thread that created it exits, and the Go runtime may end other threads at any time.
+func (l *Lab) runLauncher() {
 	runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
 	defer close(l.done)
 	for {
@@ -149,7 +149,7 @@ func (l *Lab) Close() error {
 	procs := slices.Clone(l.procs)
 	l.mu.Unlock()
 
-	// The launcher first, so that no process starts after the kills.
+	// Stop the launcher first, so that no process can start after the others have been killed.
 	close(l.stop)
 	<-l.done
 	var errs []error

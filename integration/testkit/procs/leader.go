@@ -14,14 +14,15 @@ import (
 // ErrNoLeader means that no majority of the stores agrees on a leader.
 var ErrNoLeader = errors.New("no majority agrees on a leader")
 
-// askTime bounds one command to one store: a paused one accepts connections and never
-// answers.
-const askTime = 300 * time.Millisecond
+// commandTimeout limits one command to one store. A paused store accepts connections but never
+// replies.
+const commandTimeout = 300 * time.Millisecond
 
-// Leader returns the store that a majority of all stores, itself included, reports as the
-// leader (PINGD MEMBERS). A majority alone is not enough, because the others report a killed
-// leader until their election timeout; nor is the store itself, which may have been paused.
-// It returns ErrNoLeader if there is none.
+// Leader returns the store that claims to be the leader, and that a majority of all stores report
+// as the leader (PINGD MEMBERS). It returns ErrNoLeader if there is none.
+//
+// Both conditions are needed. A majority keeps reporting a killed leader until its election
+// timeout, and a leader that was paused still claims to lead.
 func (c *Cluster) Leader(ctx context.Context) (*Node, error) {
 	type answer struct {
 		from, name string
@@ -67,9 +68,9 @@ func (c *Cluster) WaitLeader(ctx context.Context) (*Node, error) {
 	return leader, nil
 }
 
-// WaitWhole waits until every store reports the same leader and all stores as alive voters,
-// so that the cluster has recovered before the next fault.
-func (c *Cluster) WaitWhole(ctx context.Context) (*Node, error) {
+// WaitHealthy waits until every store reports the same leader and sees all stores as live voters.
+// Use it to let the cluster recover before the next fault.
+func (c *Cluster) WaitHealthy(ctx context.Context) (*Node, error) {
 	var leader *Node
 	err := testkit.Poll(ctx, func(ctx context.Context) (err error) {
 		if leader, err = c.Leader(ctx); err != nil {
@@ -80,14 +81,14 @@ func (c *Cluster) WaitWhole(ctx context.Context) (*Node, error) {
 			if err != nil {
 				return err
 			}
-			if whole := countWhole(members, leader.Name()); whole != len(c.Stores) {
-				return fmt.Errorf("%w: %s sees %d of %d stores as alive voters", errNotYet, n.Name(), whole, len(c.Stores))
+			if healthy := countHealthyVoters(members, leader.Name()); healthy != len(c.Stores) {
+				return fmt.Errorf("%w: %s sees %d of %d stores as alive voters", errNotYet, n.Name(), healthy, len(c.Stores))
 			}
 		}
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("wait for a whole cluster: %w\n%s", err, c.storeTails(8))
+		return nil, fmt.Errorf("wait for a healthy cluster: %w\n%s", err, c.storeTails(8))
 	}
 	return leader, nil
 }
@@ -100,29 +101,30 @@ func (c *Cluster) storeTails(lines int) string {
 	return text
 }
 
-// member is an entry of PINGD MEMBERS, as far as it is used.
+// member has the fields of an entry of PINGD MEMBERS that this package uses.
 type member struct {
 	Name                 string
 	Voter, Leader, Alive bool
 }
 
-// countWhole counts members that are alive voters; 0 unless leader leads.
-func countWhole(members []member, leader string) int {
-	whole, leads := 0, false
+// countHealthyVoters counts the members that are live voters. It returns 0 unless the member named
+// leader is marked as the leader.
+func countHealthyVoters(members []member, leader string) int {
+	healthy, leads := 0, false
 	for _, m := range members {
 		if m.Voter && m.Alive {
-			whole++
+			healthy++
 		}
-		leads = leads || m.Leader && m.Name == leader
+		leads = leads || (m.Leader && m.Name == leader)
 	}
 	if !leads {
 		return 0
 	}
-	return whole
+	return healthy
 }
 
 func askMembers(ctx context.Context, addr, secret string) ([]member, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	reply, err := respclient.AskAs(ctx, addr, secret, "PINGD", "MEMBERS")
 	if err != nil {

@@ -13,14 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Neighbours asks all machines of some networks who has an IPv4 address. It belongs to the network
-// namespace of the thread that opened it, and is not safe for concurrent use.
+// Neighbours sends ARP requests to find out which machines claim an IPv4 address. It belongs to the
+// network namespace of the thread that opened it, and is not safe for concurrent use.
 type Neighbours struct {
-	ports []port
-	asked byte
+	sockets  []arpSocket
+	requests byte
 }
 
-type port struct {
+type arpSocket struct {
 	socket, index int
 	mac           net.HardwareAddr
 }
@@ -37,7 +37,7 @@ func OpenNeighbours(devices ...string) (*Neighbours, error) {
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("listen on %s: %w", name, err), n.Close())
 		}
-		n.ports = append(n.ports, port{s, d.Index, d.HardwareAddr})
+		n.sockets = append(n.sockets, arpSocket{s, d.Index, d.HardwareAddr})
 		if err := unix.Bind(s, &unix.SockaddrLinklayer{Protocol: binary.NativeEndian.Uint16([]byte{0x08, 0x06}), Ifindex: d.Index}); err != nil {
 			return nil, errors.Join(fmt.Errorf("listen on %s: %w", name, err), n.Close())
 		}
@@ -45,28 +45,32 @@ func OpenNeighbours(devices ...string) (*Neighbours, error) {
 	return n, nil
 }
 
-// Close ends it.
+// Close closes the sockets.
 func (n *Neighbours) Close() error {
 	var errs []error
-	for _, p := range n.ports {
+	for _, p := range n.sockets {
 		errs = append(errs, unix.Close(p.socket))
 	}
 	return errors.Join(errs...)
 }
 
-// Ask returns the hardware addresses of all who answer one question within d.
+// Ask sends one ARP request for ip on each interface, and returns the hardware addresses of all
+// machines that reply within d.
 func (n *Neighbours) Ask(ip netip.Addr, d time.Duration) (all []string) {
 	end := time.Now().Add(d)
-	// One of 16 senders, which the answers name: a late one does not count for the next question.
-	n.asked++
-	sender := append(ip.AsSlice()[:3], 200+n.asked%16)
-	poll := make([]unix.PollFd, len(n.ports))
-	for i, p := range n.ports {
+	// Each request uses the next of 16 sender addresses, which a reply repeats. A late reply is
+	// therefore not mistaken for a reply to the next request.
+	n.requests++
+	sender := append(ip.AsSlice()[:3], 200+n.requests%16)
+	poll := make([]unix.PollFd, len(n.sockets))
+	for i, p := range n.sockets {
 		poll[i] = unix.PollFd{Fd: int32(p.socket), Events: unix.POLLIN}
+		// An Ethernet broadcast frame with an ARP request (RFC 826).
 		f := append([]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, p.mac...)
 		f = append(append(f, 0x08, 0x06, 0, 1, 0x08, 0, 6, 4, 0, 1), p.mac...)
 		f = append(append(append(f, sender...), 0, 0, 0, 0, 0, 0), ip.AsSlice()...)
-		_ = unix.Sendto(p.socket, f, 0, &unix.SockaddrLinklayer{Ifindex: p.index, Halen: 6}) // no answer then
+		// a failed send shows as a missing reply
+		_ = unix.Sendto(p.socket, f, 0, &unix.SockaddrLinklayer{Ifindex: p.index, Halen: 6})
 	}
 	frame := make([]byte, 128)
 	for {
@@ -77,9 +81,13 @@ func (n *Neighbours) Ask(ip netip.Addr, d time.Duration) (all []string) {
 		if ready, err := unix.Poll(poll, int(left/time.Millisecond)+1); err != nil || ready == 0 {
 			continue
 		}
-		for _, p := range n.ports {
+		for _, p := range n.sockets {
 			size, _, err := unix.Recvfrom(p.socket, frame, unix.MSG_DONTWAIT)
-			if err != nil || size < 42 || frame[21] != 2 || !bytes.Equal(frame[28:32], ip.AsSlice()) || !bytes.Equal(frame[38:42], sender) {
+			if err != nil || size < 42 {
+				continue
+			}
+			isReply, senderIP, targetIP := frame[21] == 2, frame[28:32], frame[38:42]
+			if !isReply || !bytes.Equal(senderIP, ip.AsSlice()) || !bytes.Equal(targetIP, sender) {
 				continue
 			}
 			if mac := net.HardwareAddr(frame[6:12]).String(); !slices.Contains(all, mac) {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Neighbours needs Linux.
+// Neighbours sends ARP requests on Linux. It is not available on this system.
 type Neighbours struct{}
 
 // OpenNeighbours returns an error.

@@ -22,15 +22,15 @@ import (
 //
 // It needs root, and is removed when the test ends. It is not safe for concurrent use.
 type Network struct {
-	Hosts  []Host
-	Device string // this process's interface
-	name   string
-	cut    []dropRule
+	Hosts     []Host
+	Device    string // this process's interface
+	name      string
+	dropRules []dropRule
 }
 
 type dropRule struct{ ns, from string }
 
-// NewNetwork creates a network of n hosts. The test is skipped if that is not permitted.
+// NewNetwork creates a network of n hosts. The test fails if that is not permitted.
 func NewNetwork(t testkit.TB, n int) *Network {
 	t.Helper()
 	testkit.Need(t, "ip", "iproute2")
@@ -42,7 +42,7 @@ func NewNetwork(t testkit.TB, n int) *Network {
 	// Deleting the namespaces deletes their interfaces.
 	AtEnd(t, `for ns in /run/netns/"$1"-*; do [ ! -e "$ns" ] || ip netns del "${ns##*/}" || exit 1; done`, nt.name)
 	// 198.18.0.0/15 is reserved for network tests (RFC 2544).
-	if err := nt.make(n, fmt.Sprintf("198.18.%d.", id%256)); err != nil {
+	if err := nt.create(n, fmt.Sprintf("198.18.%d.", id%256)); err != nil {
 		t.Fatalf("network namespaces are not permitted here: %v", err)
 	}
 	if err := errors.Join(nt.Cut(0, n-1), nt.Heal()); err != nil {
@@ -51,9 +51,9 @@ func NewNetwork(t testkit.TB, n int) *Network {
 	return nt
 }
 
-func (nt *Network) make(n int, prefix string) error {
+func (nt *Network) create(n int, prefix string) error {
 	bridge := nt.name + "-b"
-	if err := nt.namespace(bridge); err != nil {
+	if err := nt.addNamespace(bridge); err != nil {
 		return err
 	}
 	if err := ip("-n", bridge, "link", "add", "br0", "type", "bridge"); err != nil {
@@ -64,27 +64,27 @@ func (nt *Network) make(n int, prefix string) error {
 	}
 	for i := range n {
 		host, addr := fmt.Sprintf("%s-%d", nt.name, i+1), fmt.Sprintf("%s%d", prefix, i+1)
-		if err := nt.namespace(host); err != nil {
+		if err := nt.addNamespace(host); err != nil {
 			return err
 		}
-		if err := nt.join(bridge, fmt.Sprintf("p%d", i+1), "eth0", host, addr); err != nil {
+		if err := nt.connectToBridge(bridge, fmt.Sprintf("p%d", i+1), "eth0", host, addr); err != nil {
 			return err
 		}
 		nt.Hosts = append(nt.Hosts, Host{IP: addr, Under: []string{"ip", "netns", "exec", host}})
 	}
-	return nt.join(bridge, "p0", nt.name, "", prefix+"254")
+	return nt.connectToBridge(bridge, "p0", nt.name, "", prefix+"254")
 }
 
-func (nt *Network) namespace(name string) error {
+func (nt *Network) addNamespace(name string) error {
 	if err := ip("netns", "add", name); err != nil {
 		return err
 	}
 	return ip("-n", name, "link", "set", "lo", "up")
 }
 
-// join connects a host to the bridge by a pair of interfaces; host "" is the one of this
-// process.
-func (nt *Network) join(bridge, port, dev, host, addr string) error {
+// connectToBridge connects a host to the bridge with a veth pair. An empty host stands for the
+// namespace of this process.
+func (nt *Network) connectToBridge(bridge, port, dev, host, addr string) error {
 	add := []string{"-n", bridge, "link", "add", port, "type", "veth", "peer", "name", dev}
 	in := []string{}
 	if host != "" {
@@ -111,8 +111,8 @@ func (nt *Network) join(bridge, port, dev, host, addr string) error {
 // direction stays open.
 func (nt *Network) Cut(from, to int) error {
 	r := dropRule{ns: nt.Hosts[to].Under[3], from: nt.Hosts[from].IP}
-	nt.cut = append(nt.cut, r)
-	return r.set("-I")
+	nt.dropRules = append(nt.dropRules, r)
+	return r.runIptables("-I")
 }
 
 // Isolate cuts a host off from all others in both directions. This process still reaches
@@ -130,15 +130,15 @@ func (nt *Network) Isolate(host int) error {
 // Heal ends all cuts.
 func (nt *Network) Heal() error {
 	var errs []error
-	for _, r := range nt.cut {
-		errs = append(errs, r.set("-D"))
+	for _, r := range nt.dropRules {
+		errs = append(errs, r.runIptables("-D"))
 	}
-	nt.cut = nil
+	nt.dropRules = nil
 	return errors.Join(errs...)
 }
 
-func (r dropRule) set(how string) error {
-	return runProgram("ip", "netns", "exec", r.ns, "iptables", "-w", how, "INPUT", "-s", r.from, "-j", "DROP")
+func (r dropRule) runIptables(action string) error {
+	return runProgram("ip", "netns", "exec", r.ns, "iptables", "-w", action, "INPUT", "-s", r.from, "-j", "DROP")
 }
 
 func ip(args ...string) error { return runProgram("ip", args...) }

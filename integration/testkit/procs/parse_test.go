@@ -52,7 +52,7 @@ func TestMembers(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v", tt.name, err)
 		}
-		if got := countWhole(members, tt.leader); got != tt.want {
+		if got := countHealthyVoters(members, tt.leader); got != tt.want {
 			t.Errorf("%s: %d whole, want %d", tt.name, got, tt.want)
 		}
 	}

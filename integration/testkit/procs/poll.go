@@ -13,22 +13,22 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// errEnded ends the wait for a process that has ended.
-var errEnded = errors.New("process ended")
+// errExited cancels the wait for a process that has exited.
+var errExited = errors.New("process ended")
 
-// WaitReady is testkit.Poll, but returns at once if the process ends. The error includes the end of
-// the process's output.
-func (p *Process) WaitReady(ctx context.Context, ask func(context.Context) error) error {
+// WaitReady is like testkit.Poll, but returns at once if the process exits. The error includes the
+// last lines of the process's output.
+func (p *Process) WaitReady(ctx context.Context, check func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	done := p.Done()
 	err := testkit.Poll(ctx, func(ctx context.Context) error {
 		select {
 		case <-done:
-			cancel(errEnded)
+			cancel(errExited)
 		default:
 		}
-		return ask(ctx)
+		return check(ctx)
 	})
 	if err != nil {
 		return fmt.Errorf("wait for %s (%s): %w\n%s", p.Name(), p.state(), err, p.Tail(20))
@@ -48,9 +48,9 @@ func Listens(addr string) func(context.Context) error {
 	}
 }
 
-// Answers returns a condition for testkit.Poll: a GET of url answers 200. For https the context
-// needs a configuration (respclient.WithTLS).
-func Answers(url string) func(context.Context) error {
+// RespondsOK returns a condition for testkit.Poll that holds when a GET of url returns 200. For
+// https, the context needs a TLS configuration (respclient.WithTLS).
+func RespondsOK(url string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
@@ -58,7 +58,7 @@ func Answers(url string) func(context.Context) error {
 		if err != nil {
 			return fmt.Errorf("ask %s: %w", url, err)
 		}
-		// No kept connections, so that tests find no goroutines left over.
+		// Do not keep the connection, or tests would find leaked goroutines.
 		req.Close = true
 		client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: respclient.TLSOf(ctx)}}
 		res, err := client.Do(req)

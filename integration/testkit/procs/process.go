@@ -13,8 +13,8 @@ import (
 	"syscall"
 )
 
-// ErrRunning is returned if a process to start is running, ErrNotRunning by methods that
-// need a running process.
+// Errors about the state of a process: it is already running when it should be started, or it is
+// not running when it should be signalled or measured.
 var (
 	ErrRunning    = errors.New("already running")
 	ErrNotRunning = errors.New("not running")
@@ -41,9 +41,9 @@ type Process struct {
 	logPath string
 
 	mu    sync.Mutex
-	cmd   *exec.Cmd     // of the present or last run
+	cmd   *exec.Cmd     // the current or the last run
 	guard *exec.Cmd     // nil unless Spec.Workers
-	done  chan struct{} // closed when the present run has ended
+	done  chan struct{} // closed when the current run has exited
 }
 
 func newProcess(l *Lab, spec Spec) (*Process, error) {
@@ -79,9 +79,9 @@ func (p *Process) start() error {
 	cmd := exec.Command(p.spec.Path, p.spec.Args...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = p.spec.Dir, out, out
 	cmd.Env = append(baseEnv(), p.spec.Env...)
-	// In a group of its own a Ctrl-C reaches only the caller, which stops the processes in
-	// order, and workers can be killed with their master.
-	cmd.SysProcAttr = bound()
+	// With its own process group, the child does not get a Ctrl-C, so the caller can stop the
+	// processes in order. Its workers can also be killed together with it.
+	cmd.SysProcAttr = childProcessAttr()
 	if err := p.lab.onLauncher(cmd.Start); err != nil {
 		return fmt.Errorf("start %s: %w", p.spec.Name, err)
 	}
@@ -101,8 +101,8 @@ func (p *Process) start() error {
 	return p.startGuard(cmd.Process.Pid)
 }
 
-// startGuard starts a shell that waits for the end of a pipe from the caller and then kills
-// the whole group, workers included.
+// startGuard starts a shell that waits until its pipe from the caller closes, and then kills the
+// process group, including the workers.
 func (p *Process) startGuard(group int) error {
 	guard := exec.Command("/bin/sh", "-c", `read -r _; kill -9 "-$0"`, strconv.Itoa(group))
 	guard.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -141,7 +141,7 @@ func (p *Process) running() bool {
 	}
 }
 
-// Running reports whether the process exists; a paused one does.
+// Running reports whether the process exists. A paused process counts as running.
 func (p *Process) Running() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -158,14 +158,15 @@ func (p *Process) PID() int {
 	return p.cmd.Process.Pid
 }
 
-// Done returns a channel that is closed when the present run ends.
+// Done returns a channel that is closed when the current run exits.
 func (p *Process) Done() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.done
 }
 
-// Signal sends sig to the process alone. ErrNotRunning if it has ended.
+// Signal sends sig to the process, but not to its workers. It returns ErrNotRunning if the process
+// has exited.
 func (p *Process) Signal(sig syscall.Signal) error {
 	return p.signal(sig, false)
 }
@@ -190,15 +191,15 @@ func (p *Process) signal(sig syscall.Signal, group bool) error {
 	return nil
 }
 
-// Pause stops the process and its workers with SIGSTOP: connections stay open, and nothing
-// answers.
+// Pause stops the process and its workers with SIGSTOP. Their connections stay open, but get no
+// replies.
 func (p *Process) Pause() error { return p.signal(syscall.SIGSTOP, true) }
 
 // Resume continues a paused process.
 func (p *Process) Resume() error { return p.signal(syscall.SIGCONT, true) }
 
-// Kill ends the process and its workers with SIGKILL and waits for their end. It returns nil
-// if the process has already ended.
+// Kill sends SIGKILL to the process and its workers, and waits for the process to exit. It returns
+// nil if the process has already exited.
 func (p *Process) Kill() error {
 	err := p.signal(syscall.SIGKILL, true)
 	if err != nil && !errors.Is(err, ErrNotRunning) {
@@ -211,8 +212,8 @@ func (p *Process) Kill() error {
 	return nil
 }
 
-// Terminate sends SIGTERM and waits for the end. It returns an error if the exit status is
-// not 0, or if ctx ends first; the process then still runs.
+// Terminate sends SIGTERM and waits for the process to exit. It returns an error if the exit status
+// is not 0, or if ctx is done first, in which case the process keeps running.
 func (p *Process) Terminate(ctx context.Context) error {
 	if err := p.BeginTerminate(); err != nil {
 		return err
@@ -223,7 +224,7 @@ func (p *Process) Terminate(ctx context.Context) error {
 // BeginTerminate sends SIGTERM and returns at once.
 func (p *Process) BeginTerminate() error { return p.Signal(syscall.SIGTERM) }
 
-// Terminated waits for the end after BeginTerminate.
+// Terminated waits for the process to exit after BeginTerminate.
 func (p *Process) Terminated(ctx context.Context) error {
 	select {
 	case <-p.Done():

@@ -15,7 +15,7 @@ import (
 // architecture that Go runs on.
 const clockTick = time.Second / 100
 
-// Usage is what a process and its direct children have used.
+// Usage is the CPU time and memory of a process and its direct children.
 type Usage struct {
 	User, System time.Duration // CPU time since the start, steps of 10 ms
 	RSS          int64         // resident memory, bytes
@@ -24,8 +24,8 @@ type Usage struct {
 // CPU returns the user and system time together.
 func (u Usage) CPU() time.Duration { return u.User + u.System }
 
-// Usage returns the use of the process and its direct children, such as nginx's workers. It
-// returns ErrNotRunning if the process has ended.
+// Usage returns the resource usage of the process and its direct children, such as nginx's workers.
+// It returns ErrNotRunning if the process has exited.
 func (p *Process) Usage() (Usage, error) {
 	if !p.Running() {
 		return Usage{}, fmt.Errorf("usage of %s: %w", p.Name(), ErrNotRunning)

@@ -21,8 +21,8 @@ type Error string
 // Error returns the reply's text.
 func (e Error) Error() string { return string(e) }
 
-// Reply is one reply. Nil bulks, arrays and RESP3's null have Nil set. A map's Items
-// are its keys and values in turn.
+// Reply is one reply. Nil is set for every kind of null. In the Items of a map, keys and values
+// alternate.
 type Reply struct {
 	Kind  byte // the first byte of the reply: '+', '-', ':', '$', '*', and those of RESP3
 	Text  string
@@ -59,7 +59,7 @@ type Conn struct {
 	in  *bufio.Reader
 }
 
-type secured struct{} // key of a *tls.Config in a context
+type tlsConfigKey struct{} // context key for a *tls.Config
 
 // WithTLS returns a context with which Dial and Ask use TLS, so that callers in between need
 // no parameter for it. A nil cfg changes nothing.
@@ -67,12 +67,12 @@ func WithTLS(ctx context.Context, cfg *tls.Config) context.Context {
 	if cfg == nil {
 		return ctx
 	}
-	return context.WithValue(ctx, secured{}, cfg)
+	return context.WithValue(ctx, tlsConfigKey{}, cfg)
 }
 
 // TLSOf returns the configuration of WithTLS, nil without one.
 func TLSOf(ctx context.Context) *tls.Config {
-	cfg, _ := ctx.Value(secured{}).(*tls.Config)
+	cfg, _ := ctx.Value(tlsConfigKey{}).(*tls.Config)
 	return cfg
 }
 
@@ -99,7 +99,7 @@ func NewConn(conn net.Conn) *Conn {
 // Close closes the connection.
 func (c *Conn) Close() error { return c.net.Close() }
 
-// SetDeadline bounds everything that follows; the zero time removes the bound.
+// SetDeadline sets the deadline for all further reads and writes. The zero time removes it.
 func (c *Conn) SetDeadline(t time.Time) error { return c.net.SetDeadline(t) }
 
 // Send writes encoded commands.
@@ -111,7 +111,7 @@ func (c *Conn) Send(encoded []byte) error {
 // ReadInt reads an integer reply without an allocation. For an error reply it returns an
 // Error, and the connection remains usable.
 func (c *Conn) ReadInt() (int64, error) {
-	line, err := c.line()
+	line, err := c.readLine()
 	if err != nil {
 		return 0, err
 	}
@@ -125,8 +125,8 @@ func (c *Conn) ReadInt() (int64, error) {
 	}
 }
 
-// line reads a line and returns it without its CRLF. It has at least one byte.
-func (c *Conn) line() ([]byte, error) {
+// readLine reads a line and returns it without its CRLF. It has at least one byte.
+func (c *Conn) readLine() ([]byte, error) {
 	line, err := c.in.ReadSlice('\n')
 	if err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func parseInt(digits []byte) (int64, error) {
 func (c *Conn) Read() (Reply, error) { return c.read(0) }
 
 func (c *Conn) read(depth int) (Reply, error) {
-	line, err := c.line()
+	line, err := c.readLine()
 	if err != nil {
 		return Reply{}, err
 	}
@@ -170,14 +170,14 @@ func (c *Conn) read(depth int) (Reply, error) {
 		if err != nil {
 			return Reply{}, err
 		}
-		return c.body(r, n, depth)
+		return c.readBody(r, n, depth)
 	default:
 		return Reply{}, fmt.Errorf("read reply: %w: %.40q", ErrProtocol, line)
 	}
 }
 
-// body reads what follows a length of n.
-func (c *Conn) body(r Reply, n int64, depth int) (Reply, error) {
+// readBody reads the content of a string or aggregate whose header announced the length n.
+func (c *Conn) readBody(r Reply, n int64, depth int) (Reply, error) {
 	bulk := r.Kind == '$' || r.Kind == '='
 	switch {
 	case n == -1:

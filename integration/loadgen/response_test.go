@@ -24,7 +24,7 @@ func TestPlainAnswer(t *testing.T) {
 		{"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\n17", 0, 0, false},
 		{"", 0, 0, false},
 	} {
-		number, size, ok := plainAnswer([]byte(tc.answer))
+		number, size, ok := parseSimpleResponse([]byte(tc.answer))
 		if ok != tc.ok || ok && (number != tc.number || size != len(tc.answer)-tc.rest) {
 			t.Errorf("%q: number %d, %d bytes, %v", tc.answer, number, size, ok)
 		}

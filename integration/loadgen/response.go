@@ -5,19 +5,19 @@ import (
 	"strconv"
 )
 
-// plainAnswer parses the common case of an answer at the start of buf: complete, status
-// 200, a Content-Length, no Connection or Transfer-Encoding, a number as its body. It
-// returns the number and the size of the answer. If ok is false net/http has to parse it,
-// which costs about 2 us more on the processors that are measured.
-func plainAnswer(buf []byte) (number int64, size int, ok bool) {
-	head, rest, whole := bytes.Cut(buf, []byte("\r\n\r\n"))
-	if !whole || !bytes.HasPrefix(head, []byte("HTTP/1.1 200 ")) {
+// parseSimpleResponse is a fast path for the usual HTTP response at the start of buf: it is
+// complete, has status 200, a Content-Length and a number as its body, and has no Connection or
+// Transfer-Encoding header. It returns that number and the size of the response. If ok is false,
+// the caller falls back to net/http, which costs about 2 µs more.
+func parseSimpleResponse(buf []byte) (number int64, size int, ok bool) {
+	header, rest, complete := bytes.Cut(buf, []byte("\r\n\r\n"))
+	if !complete || !bytes.HasPrefix(header, []byte("HTTP/1.1 200 ")) {
 		return 0, 0, false
 	}
 	length := -1
 	for more := true; more; {
 		var line []byte
-		line, head, more = bytes.Cut(head, []byte("\r\n"))
+		line, header, more = bytes.Cut(header, []byte("\r\n"))
 		name, value, _ := bytes.Cut(line, []byte{':'})
 		switch {
 		case bytes.EqualFold(name, []byte("Content-Length")):
