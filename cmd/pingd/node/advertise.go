@@ -10,13 +10,13 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
-// anyRemote is an address reserved for documentation. Nothing is sent to it; it only selects
-// a route, and with it this machine's address.
-const anyRemote = "192.0.2.1:9"
+// defaultRouteProbe is an address reserved for documentation. Nothing is sent to it. It is only
+// used to look up the default route, and with it this machine's address.
+const defaultRouteProbe = "192.0.2.1:9"
 
-// advertisedHost returns the host that others reach this node at: --advertise, else --bind.
-// If that is every address of this machine, it is the one on the route to the other nodes,
-// or the node's name if there is no route.
+// advertisedHost returns the host at which other machines reach this node: --advertise if it is
+// set, and otherwise --bind. If --bind is the wildcard address, it returns the local address of the
+// route to the other nodes, or the node's name if there is no route.
 func advertisedHost(ctx context.Context, o config.Options) string {
 	if host := o.Advertised().Host; host != "" {
 		return host
@@ -25,17 +25,17 @@ func advertisedHost(ctx context.Context, o config.Options) string {
 	if ip, err := netip.ParseAddr(bind); err != nil || !ip.IsUnspecified() {
 		return bind
 	}
-	for _, to := range append(o.JoinAddrs(), anyRemote) {
-		if ip := routeTo(ctx, to); ip.IsValid() && !ip.IsLoopback() && !ip.IsUnspecified() {
+	for _, to := range append(o.JoinAddrs(), defaultRouteProbe) {
+		if ip := sourceAddrFor(ctx, to); ip.IsValid() && !ip.IsLoopback() && !ip.IsUnspecified() {
 			return ip.String()
 		}
 	}
 	return o.Name
 }
 
-// routeTo returns this machine's address on the route to addr. Connecting a UDP socket
-// sends nothing.
-func routeTo(ctx context.Context, addr string) netip.Addr {
+// sourceAddrFor returns the local address that the kernel would use to reach addr. Connecting a UDP
+// socket sends no packet.
+func sourceAddrFor(ctx context.Context, addr string) netip.Addr {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "udp", addr)
 	if err != nil {
 		return netip.Addr{} // an unknown name, or no network
@@ -48,11 +48,11 @@ func routeTo(ctx context.Context, addr string) netip.Addr {
 	return local.AddrPort().Addr().Unmap()
 }
 
-// reach returns the address of a listener as others reach it. name is that of its flag without
-// "-addr".
-func (p *process) reach(name, bound string) string {
-	addr := reachable(bound, p.o.Bind, p.advertise)
-	given, ok := p.o.Advertised().Addrs[name]
+// advertisedAddr returns the address at which other machines reach the listener that is bound to
+// bound. name is the listener's flag without "-addr".
+func (p *process) advertisedAddr(name, bound string) string {
+	addr := withAdvertisedHost(bound, p.opts.Bind, p.advertise)
+	given, ok := p.opts.Advertised().Addrs[name]
 	if !ok {
 		return addr
 	}
@@ -63,17 +63,17 @@ func (p *process) reach(name, bound string) string {
 	return net.JoinHostPort(host, given)
 }
 
-// CheckStoreReachable returns a problem if --join names other machines and the store listens on this one
-// only, so that the others wait for it in vain: --bind was forgotten. A name of --join that is not known
-// yet counts as none.
+// CheckStoreReachable detects a forgotten --bind. It returns a problem if --join names other
+// machines while the store listens only on loopback, where those machines could never reach it.
+// Names in --join that do not resolve yet are ignored.
 func CheckStoreReachable(ctx context.Context, o config.Options) []config.Problem {
 	ip, err := netip.ParseAddr(strings.Trim(o.Bind, "[]"))
-	here := strings.EqualFold(o.Bind, "localhost") || err == nil && ip.IsLoopback()
-	if !here || !o.Starts(config.Store) || o.Command != "" || o.Advertise != "" {
+	loopbackOnly := strings.EqualFold(o.Bind, "localhost") || (err == nil && ip.IsLoopback())
+	if !loopbackOnly || !o.Starts(config.Store) || o.Command != "" || o.Advertise != "" {
 		return nil
 	}
 	if host, _, err := net.SplitHostPort(o.RaftAddr); err != nil || host != "" {
-		return nil // it has a host of its own
+		return nil // --raft-addr has its own host, so --bind does not apply
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -97,8 +97,8 @@ func CheckStoreReachable(ctx context.Context, o config.Options) []config.Problem
 	}}
 }
 
-// onOtherMachine reports whether addr is known not to be one of this machine. Connecting a UDP socket
-// sends nothing.
+// onOtherMachine reports whether addr is known to belong to another machine. Connecting a UDP
+// socket sends no packet.
 func onOtherMachine(ctx context.Context, addr string) bool {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "udp", addr)
 	if err != nil {
@@ -110,21 +110,22 @@ func onOtherMachine(ctx context.Context, addr string) bool {
 	return ok1 && ok2 && !to.IP.IsLoopback() && !to.IP.Equal(from.IP)
 }
 
-// reachable converts a bound address to the one that others use: the advertised host
-// replaces that of --bind.
-func reachable(bound, bind, advertise string) string {
+// withAdvertisedHost replaces the host of a bound address with the advertised host, if the address
+// is the wildcard or has the host from --bind.
+func withAdvertisedHost(bound, bind, advertise string) string {
 	host, port, err := net.SplitHostPort(bound)
 	if err != nil {
 		return bound
 	}
 	ip, err := netip.ParseAddr(host)
-	if err == nil && ip.IsUnspecified() || strings.EqualFold(host, strings.Trim(bind, "[]")) {
+	if (err == nil && ip.IsUnspecified()) || strings.EqualFold(host, strings.Trim(bind, "[]")) {
 		host = advertise
 	}
 	return net.JoinHostPort(host, port)
 }
 
-// LocalAddr converts a bound address to one that works on this machine.
+// LocalAddr converts a bound address, which may be the wildcard address, to an address that can be
+// dialed from this machine.
 func LocalAddr(bound string) string {
 	host, port, err := net.SplitHostPort(bound)
 	if err != nil {
@@ -133,7 +134,7 @@ func LocalAddr(bound string) string {
 	if ip, err := netip.ParseAddr(host); err == nil && ip.IsUnspecified() {
 		host = "127.0.0.1"
 		if ip.Is6() && !ip.Is4In6() {
-			host = "localhost" // "[::]" may or may not take IPv4 as well
+			host = "localhost" // "[::]" may or may not accept IPv4 as well
 		}
 	}
 	return net.JoinHostPort(host, port)

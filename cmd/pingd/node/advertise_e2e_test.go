@@ -16,10 +16,10 @@ func TestAdvertisedByRoute(t *testing.T) {
 	if ip := net.ParseIP(got); got != "n1" && (ip == nil || ip.IsUnspecified() || ip.IsLoopback()) {
 		t.Errorf("got %q", got)
 	}
-	if ip := routeTo(t.Context(), "127.0.0.1:1"); !ip.IsLoopback() {
+	if ip := sourceAddrFor(t.Context(), "127.0.0.1:1"); !ip.IsLoopback() {
 		t.Errorf("the route to this machine begins at %v", ip)
 	}
-	if ip := routeTo(t.Context(), "not an address"); ip.IsValid() {
+	if ip := sourceAddrFor(t.Context(), "not an address"); ip.IsValid() {
 		t.Errorf("got %v", ip)
 	}
 }

@@ -16,7 +16,7 @@ func TestReachable(t *testing.T) {
 		{"[::1]:80", "[::1]", "::1", "[::1]:80"},
 		{"nonsense", "h", "h", "nonsense"},
 	} {
-		if got := reachable(tt.bound, tt.bind, tt.advertise); got != tt.want {
+		if got := withAdvertisedHost(tt.bound, tt.bind, tt.advertise); got != tt.want {
 			t.Errorf("%s with bind %s: got %s, want %s", tt.bound, tt.bind, got, tt.want)
 		}
 	}
@@ -24,9 +24,9 @@ func TestReachable(t *testing.T) {
 
 // Behind published ports of Docker or NAT, others use other ports than those that are bound.
 func TestReachOfListeners(t *testing.T) {
-	p := &process{advertise: "203.0.113.5", o: config.Options{General: config.General{Bind: "0.0.0.0", Advertise: "203.0.113.5,redis=7001,raft=gw:17001"}}}
+	p := &process{advertise: "203.0.113.5", opts: config.Options{General: config.General{Bind: "0.0.0.0", Advertise: "203.0.113.5,redis=7001,raft=gw:17001"}}}
 	for name, want := range map[string]string{"redis": "203.0.113.5:7001", "raft": "gw:17001", "admin": "203.0.113.5:80"} {
-		if got := p.reach(name, "0.0.0.0:80"); got != want {
+		if got := p.advertisedAddr(name, "0.0.0.0:80"); got != want {
 			t.Errorf("%s: got %s, want %s", name, got, want)
 		}
 	}

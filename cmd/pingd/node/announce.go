@@ -10,24 +10,25 @@ import (
 	"pingd/monitor/clusterstatus"
 )
 
-// announcementLease is how long the announcement of a killed process remains.
+// announcementLease is how long an announcement outlives a process that was killed.
 const announcementLease = 10 * time.Second
 
-// leaser holds a key with a time to live until ctx ends, and then removes it. It is the
-// part of kv/client's Client that an announcer uses.
+// leaser is the part of the store client that an announcer uses. Lease keeps renewing a key with a
+// time to live until ctx ends, and then deletes the key.
 type leaser interface {
 	Lease(ctx context.Context, key, value string, ttl time.Duration) error
 }
 
-// announcer keeps the announcement of this process in the store.
+// announcer keeps this process's announcement in the store. The announcement lists the name, roles
+// and addresses of the process, so that monitors and subcommands can find it.
 type announcer struct {
 	store        leaser
 	announcement clusterstatus.Announcement
 	log          *slog.Logger
 }
 
-// run holds the announcement until ctx ends. It retries when the store fails: the process
-// serves all the same, only the monitor does not show it.
+// run keeps the announcement until ctx ends. It retries after store errors instead of failing,
+// because the process can serve without being announced.
 func (a *announcer) run(ctx context.Context) error {
 	value, err := json.Marshal(a.announcement)
 	if err != nil {

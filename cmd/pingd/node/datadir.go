@@ -14,23 +14,23 @@ import (
 	"pingd/kv/replica"
 )
 
-// keepName returns the settings with the name that the data directory has, unless --name
-// gives one: the cluster knows the data under that name, whatever the host is called now.
-func keepName(o config.Options, log *slog.Logger) config.Options {
+// withStoredName returns o with the node name that is recorded in the data directory, unless --name
+// is set. The cluster knows the node by that name even if the host has been renamed since.
+func withStoredName(o config.Options, log *slog.Logger) config.Options {
 	if _, given := o.Given["name"]; given || o.DataSlots || !o.Starts(config.Store) {
 		return o
 	}
 	if name := replica.NodeName(o.Data, log); name != "" && name != o.Name {
-		log.Info("the data directory keeps the name of its node", "name", name, "host", o.Name, "data", o.Data)
-		o.AdminHost = append(o.AdminHost[:len(o.AdminHost):len(o.AdminHost)], o.Name) // browsers know the host
+		log.Info("using the node name recorded in the data directory", "name", name, "host", o.Name, "data", o.Data)
+		o.AdminHost = append(o.AdminHost[:len(o.AdminHost):len(o.AdminHost)], o.Name) // browsers use the host name
 		o.Name = name
 	}
 	return o
 }
 
-// With --data-slots several store nodes share one directory, as the copies of a compose
-// service share a volume. Each locks a numbered directory in it, its slot, and releases it
-// when its process ends:
+// With --data-slots, several store nodes share one directory, for example the replicas of a compose
+// service that share a volume. Each node locks a numbered subdirectory, its slot, until its process
+// exits:
 //
 //	/data/slots.lock        held for a moment while a slot is chosen
 //	/data/store-1/          data of node store-1, the founder: it starts the cluster
@@ -38,17 +38,17 @@ func keepName(o config.Options, log *slog.Logger) config.Options {
 //	/data/store-2/ ...
 //	/data/store-3.removed/  data of a node that the cluster removed
 //
-// A container that replaces another takes the lowest free slot. So when as many containers
-// run as before, every node has its data again.
+// A new container takes the lowest free slot. Once as many containers run as before, all nodes are
+// back with their data.
 
-// slotLimit is the highest number of a slot: more nodes than any cluster has.
-const slotLimit = 99
+// maxSlots is the highest slot number. No cluster has that many nodes.
+const maxSlots = 99
 
-// slotPrefix begins the names of slots, which are the names of the nodes in them.
+// slotPrefix is the prefix of slot names. A node is named after its slot.
 const slotPrefix = "store-"
 
-// founderMark is a file in the slot of the node that starts the cluster.
-const founderMark = "founder"
+// founderMarkerFile marks the slot of the node that starts the cluster.
+const founderMarkerFile = "founder"
 
 // errSlotsFull means that every slot is taken.
 var errSlotsFull = errors.New("every slot is taken")
@@ -57,15 +57,15 @@ var errSlotsFull = errors.New("every slot is taken")
 type dataSlot struct {
 	name string // store-N, also the name of the node
 	dir  string
-	// founder is set if this node starts the cluster and the others join it. At most one
-	// slot has the mark, and keeps it as long as its directory exists.
+	// founder is set if this node starts the cluster and the other nodes join it. At most one slot
+	// has the marker file, and it keeps the file as long as its directory exists.
 	founder bool
 
 	lock *os.File
 }
 
-// useSlot claims a slot of the data directory and returns the settings of the node in it.
-// Call done with the result of the node.
+// useSlot claims a slot in the data directory and returns the settings for the node in that slot.
+// When the node has stopped, the caller must call done with the node's error.
 func useSlot(o config.Options, log *slog.Logger) (_ config.Options, done func(error) error, err error) {
 	s, err := claimSlot(o.Data)
 	if err != nil {
@@ -73,15 +73,15 @@ func useSlot(o config.Options, log *slog.Logger) (_ config.Options, done func(er
 	}
 	o.Name, o.Data = s.name, s.dir
 	if s.founder {
-		o.Expect = 1 // this node alone; used only if --join finds no cluster
+		o.Expect = 1 // form a cluster alone, unless --join finds an existing one
 	}
 	log.Info("claimed a data slot", "slot", s.name, "founder", s.founder)
-	done = func(ended error) error {
-		if !errors.Is(ended, replica.ErrRemoved) {
+	done = func(nodeErr error) error {
+		if !errors.Is(nodeErr, replica.ErrRemoved) {
 			return s.release()
 		}
-		// With the old data every next process in this slot would fail with the same
-		// error; without it the process joins as a new node.
+		// With the old data, every later process in this slot would fail with the same error.
+		// Without it, the next process joins as a new node.
 		log.Warn("the cluster removed this node; its data is set aside", "slot", s.name)
 		return errors.Join(s.setAside(), s.release())
 	}
@@ -99,7 +99,7 @@ func claimSlot(dir string) (*dataSlot, error) {
 		return nil, err
 	}
 	defer choosing.Close()
-	for n := 1; n <= slotLimit; n++ {
+	for n := 1; n <= maxSlots; n++ {
 		name := slotPrefix + strconv.Itoa(n)
 		held, err := lockFile(filepath.Join(dir, name+".lock"), syscall.LOCK_NB)
 		if errors.Is(err, syscall.EWOULDBLOCK) {
@@ -117,8 +117,8 @@ func claimSlot(dir string) (*dataSlot, error) {
 	return nil, fmt.Errorf("claim a slot below %s: %w", dir, errSlotsFull)
 }
 
-// prepare creates the directory of the slot, and marks its node as the founder if no slot
-// in dir was ever used.
+// prepare creates the slot's directory, and marks its node as the founder if no slot in dir has
+// ever been used.
 func (s *dataSlot) prepare(dir string) error {
 	first, err := s.isFirst(dir)
 	if err != nil {
@@ -127,7 +127,7 @@ func (s *dataSlot) prepare(dir string) error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return fmt.Errorf("make slot: %w", err)
 	}
-	mark := filepath.Join(s.dir, founderMark)
+	mark := filepath.Join(s.dir, founderMarkerFile)
 	if first {
 		if err := os.WriteFile(mark, nil, 0o600); err != nil {
 			return fmt.Errorf("mark founder: %w", err)
@@ -141,8 +141,8 @@ func (s *dataSlot) prepare(dir string) error {
 	return nil
 }
 
-// isFirst reports whether dir has no other slot, and this slot is empty. An empty directory
-// may exist: the process that created it was killed before it wrote the founder's mark.
+// isFirst reports whether dir has no other slot and this slot is missing or empty. The slot is
+// empty if the process that created it was killed before it wrote the marker file.
 func (s *dataSlot) isFirst(dir string) (bool, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -153,15 +153,15 @@ func (s *dataSlot) isFirst(dir string) (bool, error) {
 			return false, nil
 		}
 	}
-	held, err := os.ReadDir(s.dir)
+	files, err := os.ReadDir(s.dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return false, fmt.Errorf("list files of slot: %w", err)
 	}
-	return len(held) == 0, nil
+	return len(files) == 0, nil
 }
 
-// setAside renames the directory of the slot, replacing what was set aside before, so that
-// the next process in the slot starts as a new node.
+// setAside renames the slot's directory, so that the next process in the slot starts as a new node.
+// It replaces any directory that was set aside earlier.
 func (s *dataSlot) setAside() error {
 	old := s.dir + ".removed"
 	if err := os.RemoveAll(old); err != nil {
@@ -173,7 +173,7 @@ func (s *dataSlot) setAside() error {
 	return nil
 }
 
-// release unlocks the slot, as the end of the process does too.
+// release unlocks the slot. The lock is also released when the process exits.
 func (s *dataSlot) release() error {
 	if err := s.lock.Close(); err != nil {
 		return fmt.Errorf("release slot %s: %w", s.name, err)

@@ -140,7 +140,7 @@ func TestSlotsClaimedAtOnce(t *testing.T) {
 
 func TestSlotsFull(t *testing.T) {
 	dir := t.TempDir()
-	for range slotLimit {
+	for range maxSlots {
 		claim(t, dir)
 	}
 	if _, err := claimSlot(dir); !errors.Is(err, errSlotsFull) {

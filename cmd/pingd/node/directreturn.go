@@ -12,10 +12,10 @@ import (
 	"pingd/proxy/direct"
 )
 
-// directPort translates a --proxy-tcp with return=direct.
+// directPort returns the proxy configuration for a --proxy-tcp listener with return=direct.
 func (p *process) directPort(l *config.TCPListener) proxy.Direct {
 	cfg := direct.Config{Addr: l.Direct, ByClient: l.Balance != proxy.Balance{}, Loopback: p.loopback}
-	virtual, _ := p.o.VirtualAddresses() // validated
+	virtual, _ := p.opts.VirtualAddresses() // validated
 	for _, a := range virtual {
 		cfg.Virtual = append(cfg.Virtual, a.Addr())
 		if a.Addr() == l.Direct.Addr() {
@@ -28,14 +28,15 @@ func (p *process) directPort(l *config.TCPListener) proxy.Direct {
 // hasSuccessor reports whether another process has taken over in a hot restart.
 func (p *process) hasSuccessor() bool {
 	select {
-	case <-p.succeeded:
+	case <-p.takenOver:
 		return true
 	default:
 		return false
 	}
 }
 
-// addBackendAddresses adds the addresses of --direct-backend to lo, or renews them.
+// addBackendAddresses adds the --direct-backend addresses to the loopback interface, or renews
+// them.
 func (p *process) addBackendAddresses(addresses []netip.Addr) error {
 	var errs []error
 	for _, ip := range addresses {
@@ -48,7 +49,7 @@ func (p *process) addBackendAddresses(addresses []netip.Addr) error {
 
 // keepBackendAddresses renews the addresses of --direct-backend until ctx ends.
 func (p *process) keepBackendAddresses(ctx context.Context) error {
-	addresses, failing := p.o.DirectBackendAddresses(), false
+	addresses, failing := p.opts.DirectBackendAddresses(), false
 	for {
 		select {
 		case <-ctx.Done():

@@ -12,24 +12,24 @@ import (
 	"pingd/cmd/pingd/node/hotrestart"
 )
 
-// KeptDuringRestart reports whether a listener stays open while systemd restarts the service. Only those
-// of the proxy do: other nodes and the clients of the store take a refused connection as the sign to
-// use another node at once.
+// KeptDuringRestart reports whether a listener stays open while systemd restarts the service. Only
+// the proxy's listeners do. For other nodes and for store clients a refused connection is better,
+// because it makes them try another node at once.
 func KeptDuringRestart(l config.Listener) bool { return strings.HasPrefix(l.Flag, "proxy-") }
 
 // keptSockets are the sockets that systemd has kept during a restart and that are still configured.
 type keptSockets struct {
-	restarted bool                           // systemd has passed sockets
-	listeners map[string]net.Listener        // by config.Listener.Key
-	packets   map[string]*hotrestart.Packets // by the key of their TCP listener
-	releaseBy time.Time                      // when systemd must have closed its copies of the others
+	restarted       bool                           // systemd has passed sockets
+	listeners       map[string]net.Listener        // by config.Listener.Key
+	packets         map[string]*hotrestart.Packets // by the key of their TCP listener
+	releaseDeadline time.Time                      // by then systemd should have closed the unneeded sockets
 }
 
 // releaseTimeout is how long systemd may take to close a socket that was removed from its store.
 const releaseTimeout = 3 * time.Second
 
-// takeKeptSockets takes the sockets from systemd and closes those that o does not need, which may
-// occupy the port of a listener whose address has changed.
+// takeKeptSockets takes the sockets from systemd's file descriptor store. It closes the sockets
+// that o does not need, because they could occupy the port of a listener whose address has changed.
 func takeKeptSockets(o config.Options, log *slog.Logger) *keptSockets {
 	k := &keptSockets{listeners: map[string]net.Listener{}, packets: map[string]*hotrestart.Packets{}}
 	stored, err := hotrestart.TakeStored()
@@ -40,13 +40,13 @@ func takeKeptSockets(o config.Options, log *slog.Logger) *keptSockets {
 		return k
 	}
 	defer stored.CloseUnused()
-	k.restarted, k.releaseBy = true, time.Now().Add(releaseTimeout)
+	k.restarted, k.releaseDeadline = true, time.Now().Add(releaseTimeout)
 	all := o.Listeners()
 	for _, l := range all {
 		if !KeptDuringRestart(l) {
 			continue
 		}
-		if ln := stored.Listener(l.Addr, family(l, all)); ln != nil {
+		if ln := stored.Listener(l.Addr, ipVersion(l, all)); ln != nil {
 			k.listeners[l.Key()] = ln
 		}
 	}
@@ -60,13 +60,14 @@ func takeKeptSockets(o config.Options, log *slog.Logger) *keptSockets {
 	return k
 }
 
-// takeListener returns the listener with a key, or nil. The caller closes it.
+// takeListener returns the listener with the given key, or nil. The caller must close it.
 func (k *keptSockets) takeListener(key string) net.Listener {
 	defer delete(k.listeners, key)
 	return k.listeners[key]
 }
 
-// takePackets returns the UDP socket of the listener with a key, or nil. The caller closes it.
+// takePackets returns the UDP socket of the listener with the given key, or nil. The caller must
+// close it.
 func (k *keptSockets) takePackets(key string) *hotrestart.Packets {
 	defer delete(k.packets, key)
 	return k.packets[key]
@@ -79,19 +80,20 @@ func (k *keptSockets) closeUnused() {
 	}
 }
 
-// retryInUse calls bind, and repeats it while the port may still be held by systemd.
+// retryInUse calls bind, and retries while the port may still be held by systemd.
 func (k *keptSockets) retryInUse(bind func() error) error {
 	for {
 		err := bind()
-		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(k.releaseBy) {
+		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(k.releaseDeadline) {
 			return err
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
 }
 
-// restartTunnelGrace is how long WebSockets and connections of --proxy-tcp may go on in a restart, unless
-// --proxy-grace is set. They rarely end by themselves, and new clients wait until this process has exited.
+// restartTunnelGrace is how long WebSockets and --proxy-tcp connections may continue during a
+// restart, unless --proxy-grace is set. It is short because these connections rarely end by
+// themselves, and new clients wait until this process has exited.
 const restartTunnelGrace = 3 * time.Second
 
 // keepSocketsForRestart lets systemd hold the proxy's sockets until the next process runs.
@@ -103,7 +105,7 @@ func (p *process) keepSocketsForRestart() {
 		p.log.Warn("could not keep the ports open for the restart", "err", err)
 		return
 	}
-	if _, given := p.o.Given["proxy-grace"]; !given {
+	if _, given := p.opts.Given["proxy-grace"]; !given {
 		time.AfterFunc(restartTunnelGrace, p.proxy.CloseTunnels)
 	}
 }

@@ -19,24 +19,27 @@ import (
 	"pingd/cmd/pingd/node/hotrestart"
 )
 
-// listeners are the bound ports of this process, by the flag that sets each.
+// listeners holds the bound sockets of this process until the roles take them. The maps are keyed
+// by config.Listener.Key, which is usually the name of the flag.
 type listeners struct {
-	open  map[string]net.Listener        // not taken yet
-	udp   map[string]*hotrestart.Packets // the same, for HTTP/3
-	addrs map[string]string              // bound addresses, also of those taken
+	untaken map[string]net.Listener        // stream listeners that no role has taken yet
+	udp     map[string]*hotrestart.Packets // HTTP/3 sockets that no role has taken yet
+	addrs   map[string]string              // the bound addresses of all listeners, taken or not
 
-	offer     *hotrestart.Offer       // to the next process; nil without --proxy-handover
-	inherited *hotrestart.Inheritance // from the previous process; nil: none
+	offer     *hotrestart.Offer       // for the next process in a hot restart; nil without --proxy-handover
+	inherited *hotrestart.Inheritance // from the previous process in a hot restart, or nil
 
-	keeper    *hotrestart.Keeper // of the proxy's sockets, for a restart; nil without systemd
+	keeper    *hotrestart.Keeper // passes the proxy's sockets to systemd for a restart; nil without systemd
 	restarted bool               // systemd has kept sockets, on which clients are waiting
 }
 
-// listen binds every port of o, and returns an error for each that it cannot bind. It runs
-// first, so that a port in use is found before a log is opened or a cluster joined. With
-// certificates the ports of the cluster use TLS.
+// listen binds every listener of o, and returns an error for each address that it cannot bind. It
+// reuses sockets kept by systemd or inherited from the previous process. It runs first, so that a
+// busy port is found before the Raft log is opened or a cluster is joined. If certificates is not
+// nil, the cluster's ports use TLS.
 func listen(ctx context.Context, o config.Options, certificates *certs.Reloader, log *slog.Logger) (*listeners, error) {
-	bound := &listeners{open: map[string]net.Listener{}, udp: map[string]*hotrestart.Packets{}, addrs: map[string]string{}}
+	bound := &listeners{untaken: map[string]net.Listener{}, udp: map[string]*hotrestart.Packets{}, addrs: map[string]string{}}
+	// without TLS, to be passed to the next process
 	raw := map[string]net.Listener{}
 	var errs []error
 	var taken []takenPort
@@ -50,7 +53,7 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader,
 	kept := takeKeptSockets(o, log)
 	defer kept.closeUnused()
 	bound.restarted = kept.restarted
-	var ofProxy []net.Listener
+	var proxyListeners []net.Listener
 	for _, l := range all {
 		var err error
 		ln := kept.takeListener(l.Key())
@@ -58,7 +61,10 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader,
 			ln = bound.inherited.Listener(l.Flag, l.Addr)
 		}
 		if ln == nil {
-			err = kept.retryInUse(func() (err error) { ln, err = open(ctx, l, all); return err })
+			err = kept.retryInUse(func() (err error) {
+				ln, err = bindListener(ctx, l, all)
+				return err
+			})
 		}
 		if errors.Is(err, syscall.EADDRINUSE) {
 			taken = append(taken, takenPort{l, err})
@@ -70,23 +76,25 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader,
 		}
 		raw[l.Key()] = ln
 		if KeptDuringRestart(l) {
-			ofProxy = append(ofProxy, ln)
+			proxyListeners = append(proxyListeners, ln)
 		}
-		bound.open[l.Key()], bound.addrs[l.Key()] = withTLS(ln, l.Flag, o, certificates), ln.Addr().String()
+		bound.untaken[l.Key()] = withTLS(ln, l.Flag, o, certificates)
+		bound.addrs[l.Key()] = ln.Addr().String()
 	}
-	errs = append(errs, takenErrors(taken)...)
+	errs = append(errs, takenPortErrors(taken)...)
 	if errs == nil {
 		errs = bound.listenHTTP3(ctx, o, kept)
 	}
 	if errs == nil {
 		var err error
-		if bound.keeper, err = hotrestart.NewKeeper(ofProxy, bound.udp); err != nil {
+		if bound.keeper, err = hotrestart.NewKeeper(proxyListeners, bound.udp); err != nil {
 			errs = append(errs, err)
 		}
 	}
 	if errs == nil && o.ProxyHandover != "" {
 		var err error
-		if bound.offer, err = hotrestart.NewOffer(raw, bound.udp); err == nil && bound.inherited == nil {
+		bound.offer, err = hotrestart.NewOffer(raw, bound.udp)
+		if err == nil && bound.inherited == nil { // otherwise the previous process still listens on the path
 			err = bound.offer.Listen(o.ProxyHandover)
 		}
 		if err != nil {
@@ -100,17 +108,18 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader,
 	return bound, nil
 }
 
-// open binds one of all listeners.
-func open(ctx context.Context, l config.Listener, all []config.Listener) (net.Listener, error) {
+// bindListener binds l. all lists every listener of the process; see ipVersion.
+func bindListener(ctx context.Context, l config.Listener, all []config.Listener) (net.Listener, error) {
 	if path, ok := l.UnixPath(); ok {
-		return openUnix(ctx, path)
+		return bindUnixSocket(ctx, path)
 	}
-	return (&net.ListenConfig{}).Listen(ctx, "tcp"+family(l, all), l.Addr)
+	return (&net.ListenConfig{}).Listen(ctx, "tcp"+ipVersion(l, all), l.Addr)
 }
 
-// family returns the version of IP of a listener at all addresses if another one is for the other
-// version, else "": it is for both.
-func family(l config.Listener, all []config.Listener) string {
+// ipVersion returns "4" or "6" if l listens on a wildcard address and another listener has the same
+// port on the wildcard address of the other IP version. Otherwise it returns "", and a wildcard
+// listener accepts both versions.
+func ipVersion(l config.Listener, all []config.Listener) string {
 	host, port, _ := net.SplitHostPort(l.Addr)
 	version, other := "4", "::"
 	if host == "::" {
@@ -124,21 +133,22 @@ func family(l config.Listener, all []config.Listener) string {
 	return ""
 }
 
-// openUnix binds a Unix socket. Its directory decides who may connect.
-func openUnix(ctx context.Context, path string) (net.Listener, error) {
+// bindUnixSocket binds a Unix socket that every user may connect to. Access is controlled by the
+// permissions of its directory.
+func bindUnixSocket(ctx context.Context, path string) (net.Listener, error) {
 	if conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "unix", path); err == nil {
 		_ = conn.Close()
 		return nil, syscall.EADDRINUSE
 	} else if errors.Is(err, syscall.ECONNREFUSED) {
 		if info, err := os.Lstat(path); err == nil && info.Mode().Type() == os.ModeSocket {
-			_ = os.Remove(path) // of a process that has ended
+			_ = os.Remove(path) // left by a process that has exited
 		}
 	}
 	ln, err := (&net.ListenConfig{}).Listen(ctx, "unix", path)
 	if err != nil {
 		return nil, err
 	}
-	// The next process may have the socket by then.
+	// After a restart, the next process uses the same socket file.
 	ln.(*net.UnixListener).SetUnlinkOnClose(false)
 	if err := os.Chmod(path, 0o666); err != nil {
 		_ = ln.Close()
@@ -151,7 +161,9 @@ func handoverError(path string, err error) error {
 	return fmt.Errorf("--proxy-handover=%s: %w\nhint: a path in a directory that this user may write to, used by nothing else: --proxy-handover=/run/pingd/proxy.sock", path, err)
 }
 
-// awaitSuccessor stops the previous process, and returns true when the next one serves.
+// awaitSuccessor tells the previous process, if there is one, to stop, and then offers the
+// listeners to the next process. It returns true once the next process serves, and false if ctx
+// ends or the offer fails.
 func (l *listeners) awaitSuccessor(ctx context.Context, path string, log *slog.Logger) bool {
 	if l.inherited != nil {
 		if err := l.inherited.Done(); err != nil {
@@ -166,19 +178,23 @@ func (l *listeners) awaitSuccessor(ctx context.Context, path string, log *slog.L
 	return l.offer.Run(ctx)
 }
 
-// listenHTTP3 binds the UDP ports beside those of TCP.
+// listenHTTP3 binds a UDP socket for each HTTPS listener that serves HTTP/3.
 func (l *listeners) listenHTTP3(ctx context.Context, o config.Options, kept *keptSockets) (errs []error) {
 	for _, h := range o.HTTPListeners() {
 		if !h.ServesHTTP3(&o) {
 			continue
 		}
 		addr := l.addrs[h.Key()]
-		conn, err := l.inherited.Packets(addr), error(nil)
+		var err error
+		conn := l.inherited.Packets(addr)
 		if conn == nil {
 			conn = kept.takePackets(h.Key())
 		}
 		if conn == nil {
-			err = kept.retryInUse(func() (err error) { conn, err = hotrestart.ListenPackets(ctx, addr); return err })
+			err = kept.retryInUse(func() (err error) {
+				conn, err = hotrestart.ListenPackets(ctx, addr)
+				return err
+			})
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("--proxy-http3=%s: %w\nhint: see which process has it: ss -lunp 'sport = :%s'   or --proxy-http3=off", o.ProxyHTTP3, err, addr[strings.LastIndexByte(addr, ':')+1:]))
@@ -189,28 +205,28 @@ func (l *listeners) listenHTTP3(ctx context.Context, o config.Options, kept *kep
 	return errs
 }
 
-// takePackets returns the UDP socket beside a listener, nil if there is none. The caller closes it.
+// takePackets returns the UDP socket that belongs to a listener, or nil. The caller must close it.
 func (l *listeners) takePackets(flag string) net.PacketConn {
 	conn := l.udp[flag]
 	if conn == nil {
-		return nil // not a nil *Packets, which would be a socket
+		return nil // a nil *Packets would be a non-nil interface value
 	}
 	delete(l.udp, flag)
 	return conn
 }
 
-// take returns the listener of a flag, nil when it is off. The caller closes it.
+// take returns the listener of a flag, or nil if it is off. The caller must close it.
 func (l *listeners) take(flag string) net.Listener {
-	ln := l.open[flag]
-	delete(l.open, flag)
+	ln := l.untaken[flag]
+	delete(l.untaken, flag)
 	return ln
 }
 
 // close closes the listeners that were not taken.
 func (l *listeners) close() {
 	l.inherited.Close()
-	l.endOffer()
-	for _, ln := range l.open {
+	l.closeSocketCopies()
+	for _, ln := range l.untaken {
 		_ = ln.Close() // it has no connections yet
 	}
 	for _, conn := range l.udp {
@@ -218,15 +234,15 @@ func (l *listeners) close() {
 	}
 }
 
-// endOffer closes the copies of the sockets that are kept for the next process.
-func (l *listeners) endOffer() {
+// closeSocketCopies closes the duplicates of the sockets that are kept for the next process.
+func (l *listeners) closeSocketCopies() {
 	l.keeper.Close()
 	if l.offer != nil {
 		l.offer.Close()
 	}
 }
 
-// takenPort is a listener whose port another process has.
+// takenPort is a listener whose port is in use.
 type takenPort struct {
 	config.Listener
 	err error
@@ -238,12 +254,12 @@ func (t takenPort) port() int {
 	return n
 }
 
-// secondStore is a command that starts a store beside one with the default ports.
-const secondStore = "pingd --role=store --name=s2 --data=d2 --redis-addr=:7002 --raft-addr=:7102 --sentinel-addr=:7202 --admin-addr=:7302"
+// secondStoreCommand starts a store on a machine where the default ports are in use.
+const secondStoreCommand = "pingd --role=store --name=s2 --data=d2 --redis-addr=:7002 --raft-addr=:7102 --sentinel-addr=:7202 --admin-addr=:7302"
 
-// takenErrors returns the errors for ports that are in use: a single one if another pingd has all
-// of them, as when it was started twice.
-func takenErrors(taken []takenPort) (errs []error) {
+// takenPortErrors returns an error for each port that is in use. If another pingd process holds all
+// of them, as when pingd is started twice, it returns a single error that says so.
+func takenPortErrors(taken []takenPort) (errs []error) {
 	if taken == nil {
 		return nil
 	}
@@ -251,15 +267,15 @@ func takenErrors(taken []takenPort) (errs []error) {
 	for _, t := range taken {
 		ports = append(ports, t.port())
 	}
-	owners := ownersOf("/proc", ports)
+	owners := findPortOwners("/proc", ports)
 	first := owners[ports[0]]
 	self, _ := os.ReadFile("/proc/self/comm")
-	same := first.name != "" && first.name == strings.TrimSpace(string(self)) && first.pid != os.Getpid()
+	alreadyRunning := first.name != "" && first.name == strings.TrimSpace(string(self)) && first.pid != os.Getpid()
 	for _, t := range taken {
-		same = same && owners[t.port()].pid == first.pid
+		alreadyRunning = alreadyRunning && owners[t.port()].pid == first.pid
 		errs = append(errs, inUseError(t, owners[t.port()]))
 	}
-	if !same {
+	if !alreadyRunning {
 		return errs
 	}
 	where := ""
@@ -270,26 +286,27 @@ func takenErrors(taken []takenPort) (errs []error) {
 	if first.service != "" {
 		stop = "systemctl stop " + first.service
 	}
-	return []error{fmt.Errorf("already running: process %d%s, which has --%s=%s\nhint: stop it: %s   or start a store beside it: %s",
-		first.pid, where, taken[0].Flag, taken[0].Addr, stop, secondStore)}
+	return []error{fmt.Errorf("already running: process %d%s, which has --%s=%s\nhint: stop it: %s   or start a second store: %s",
+		first.pid, where, taken[0].Flag, taken[0].Addr, stop, secondStoreCommand)}
 }
 
+// inUseError describes a port that is in use, and names its owner if that is known.
 func inUseError(t takenPort, owner portOwner) error {
 	if path, ok := t.UnixPath(); ok {
-		return fmt.Errorf("--%s=%s: %w\nhint: see which process has it: ss -lxp src %s   or take another", t.Flag, t.Addr, t.err, path)
+		return fmt.Errorf("--%s=%s: %w\nhint: see which process has it: ss -lxp src %s   or choose another path", t.Flag, t.Addr, t.err, path)
 	}
 	hint := fmt.Sprintf("see which process has it: ss -ltnp 'sport = :%d'", t.port())
 	switch owner.pid {
 	case 0:
 	case os.Getpid():
-		hint = "another listener of this process has the port at all addresses"
+		hint = "another listener of this process uses the port on all addresses"
 	default:
 		hint = fmt.Sprintf("%s (process %d) has it", owner.name, owner.pid)
 	}
-	return fmt.Errorf("--%s=%s: %w\nhint: %s   or take another, or any free port: --%[1]s=:0", t.Flag, t.Addr, t.err, hint)
+	return fmt.Errorf("--%s=%s: %w\nhint: %s   or choose another port, or any free port: --%[1]s=:0", t.Flag, t.Addr, t.err, hint)
 }
 
-// listenError names the setting and what to do.
+// listenError adds the flag and a hint to an error from binding a listener.
 func listenError(l config.Listener, err error) error {
 	_, port, _ := net.SplitHostPort(l.Addr)
 	hint := "choose another address with --" + l.Flag
@@ -298,7 +315,7 @@ func listenError(l config.Listener, err error) error {
 	case socket:
 		hint = "a path in a directory that exists and that this user may write to: ls -ld " + filepath.Dir(path)
 	case errors.Is(err, syscall.EACCES):
-		hint = fmt.Sprintf("ports below 1024 are for root; allow pingd with: setcap cap_net_bind_service=+ep $(command -v pingd)   or --%s=:1%s", l.Flag, fmt.Sprintf("%04s", port))
+		hint = fmt.Sprintf("ports below 1024 require root; allow pingd with: setcap cap_net_bind_service=+ep $(command -v pingd)   or --%s=:1%s", l.Flag, fmt.Sprintf("%04s", port))
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		hint = "the host must be an address of this machine (ip -brief addr lists them): --bind, or --" + l.Flag
 	}

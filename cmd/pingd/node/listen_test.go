@@ -32,8 +32,8 @@ func TestPortsInUse(t *testing.T) {
 		owner portOwner
 		want  string
 	}{
-		{portOwner{}, "hint: see which process has it: ss -ltnp 'sport = :80'   or take another, or any free port: --proxy-addr=:0"},
-		{portOwner{pid: 7, name: "nginx"}, "hint: nginx (process 7) has it   or take another, or any free port: --proxy-addr=:0"},
+		{portOwner{}, "hint: see which process has it: ss -ltnp 'sport = :80'   or choose another port, or any free port: --proxy-addr=:0"},
+		{portOwner{pid: 7, name: "nginx"}, "hint: nginx (process 7) has it   or choose another port, or any free port: --proxy-addr=:0"},
 	} {
 		if got := inUseError(taken, c.owner).Error(); got != "--proxy-addr=127.0.0.1:80: address already in use\n"+c.want {
 			t.Errorf("got %s", got)
@@ -71,12 +71,12 @@ func TestOwnersOfPorts(t *testing.T) {
 	link("14/fd/6", "socket:[503]")
 	write("15/comm", "pingd\n") // of another user: its descriptors are hidden
 	write("15/cgroup", "0::/system.slice/pingd.service\n")
-	got := ownersOf(proc, []int{8080, 80, 81, 82})
+	got := findPortOwners(proc, []int{8080, 80, 81, 82})
 	if len(got) != 3 || got[8080] != (portOwner{pid: 12, name: "pingd", data: "/srv/d1"}) || got[80] != (portOwner{pid: 14, name: "nginx"}) ||
 		got[81] != (portOwner{pid: 15, name: "pingd", service: "pingd"}) {
 		t.Errorf("got %+v", got)
 	}
-	if got := ownersOf("/no/such/proc", []int{80}); len(got) != 0 {
+	if got := findPortOwners("/no/such/proc", []int{80}); len(got) != 0 {
 		t.Errorf("got %+v", got)
 	}
 }

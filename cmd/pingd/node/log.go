@@ -9,8 +9,8 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
-// NewLogger returns a logger that writes to w with the level and format of o, and its level, which
-// may be changed.
+// NewLogger returns a logger that writes to w with the level and format set in o. It also returns
+// the level variable, through which the level can be changed later.
 func NewLogger(w io.Writer, o config.Options) (*slog.Logger, *slog.LevelVar) {
 	level := new(slog.LevelVar) // info
 	_ = level.UnmarshalText([]byte(o.LogLevel))
@@ -22,9 +22,11 @@ func NewLogger(w io.Writer, o config.Options) (*slog.Logger, *slog.LevelVar) {
 	return slog.New(h), level
 }
 
-// logFile is a file that log rotation renames: it is opened again by its name on a signal.
+// logFile is a log file that supports rotation: after the file has been renamed, reopen switches to
+// a new file at the original path.
 type logFile struct {
 	path string
+	// guards the pointer file
 	mu   sync.RWMutex
 	file *os.File
 }
@@ -48,7 +50,7 @@ func (l *logFile) Write(b []byte) (int, error) {
 	return l.file.Write(b)
 }
 
-// reopen opens the file of the same name. After an error the old one stays in use.
+// reopen opens the path again. If that fails, the old file stays in use.
 func (l *logFile) reopen() error {
 	f, err := openForAppending(l.path)
 	if err != nil {

@@ -10,36 +10,38 @@ import (
 )
 
 const (
-	// defaultClients is Redis's default of maxclients.
+	// defaultClients is Redis's default for maxclients.
 	defaultClients = 10_000
-	// fewClients are less than many applications need.
+	// fewClients is the limit below which a warning is logged, because many applications need more.
 	fewClients = 1000
-	// reservedFiles remain for the log, the Raft port, the admin listener and outgoing
-	// connections: without them a node with many clients would drop out of its cluster.
-	// About 500 of them are for unauthenticated connections to the Raft and admin ports. A
-	// process without a store needs reservedWithout.
-	reservedFiles, reservedWithout = 640, 288
-	// enoughFiles allow every port its usual number of clients, enoughForStore those of a store.
-	enoughFiles    = 65_536
+	// reservedFiles descriptors are kept for the Raft log, the Raft port, the admin listener and
+	// outgoing connections. Without them, a node with many clients would drop out of its cluster.
+	// About 500 are for unauthenticated connections to the Raft and admin ports.
+	reservedFiles = 640
+	// reservedWithoutStore is the reserve of a process without a store.
+	reservedWithoutStore = 288
+	// enoughFiles is a limit that gives every port its usual number of clients.
+	enoughFiles = 65_536
+	// enoughForStore does the same for a process without a proxy or counter.
 	enoughForStore = 2*defaultClients + reservedFiles
 )
 
-// files is how the limit of open files is divided between the connections of the process: each
-// port has its part, so that a crowd at one of them takes nothing from the others, and none takes
-// what is reserved.
-type files struct {
-	redis, sentinel, counter int // clients
-	proxy                    int // connections of visitors and to servers
-	mostRedis                int // clients that CONFIG SET maxclients may allow
+// fileBudget divides the limit on open files among the ports of the process. Each port has its own
+// share, so that a flood of connections to one port cannot starve the other ports or use up the
+// reserve.
+type fileBudget struct {
+	redis, sentinel, counter int // maximum numbers of clients
+	proxy                    int // connections from clients and to backends
+	maxRedis                 int // the highest value that CONFIG SET maxclients accepts
 }
 
-// divideOpenFiles divides the limit of open files between the started roles, as Redis adapts
-// maxclients to it. Go has already raised the soft limit to the hard one.
-func divideOpenFiles(o *config.Options, log *slog.Logger) files {
+// divideOpenFiles divides the limit on open files among the started roles, much as Redis adapts
+// maxclients to that limit. The Go runtime has already raised the soft limit to the hard limit.
+func divideOpenFiles(o *config.Options, log *slog.Logger) fileBudget {
 	limit := syscall.Rlimit{Cur: 1 << 30}
-	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) // without a limit if it cannot be read
+	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) // on error, assume no limit
 	f := divideFiles(uint64(limit.Cur), o.Starts)
-	f.mostRedis = max(f.redis, (int(min(limit.Cur, 1<<30))-reservedFiles)/2)
+	f.maxRedis = max(f.redis, (int(min(limit.Cur, 1<<30))-reservedFiles)/2)
 	if o.Starts(config.Store) && f.redis < defaultClients {
 		enough := enoughForStore
 		if o.Starts(config.Proxy) || o.Starts(config.Counter) {
@@ -55,42 +57,45 @@ func divideOpenFiles(o *config.Options, log *slog.Logger) files {
 	return f
 }
 
-// divideFiles gives each port that has clients a part of the files that are not reserved. What a
-// port does not need goes to the others.
-func divideFiles(limit uint64, starts func(role string) bool) (f files) {
+// divideFiles divides the unreserved files among the ports that are in use, in proportion to fixed
+// weights. A port gets no more than it needs, and the surplus goes to the other ports.
+func divideFiles(limit uint64, starts func(role string) bool) (f fileBudget) {
 	all := int(min(limit, 1<<30))
-	reserved := reservedWithout
+	reserved := reservedWithoutStore
 	if starts(config.Store) {
 		reserved = reservedFiles
 	}
 	left := max(all-reserved, all/8, 4)
 	ports := []struct {
-		used        bool
-		files       *int
-		parts, most int
+		used           bool
+		files          *int
+		weight, needed int
 	}{
 		{starts(config.Store), &f.redis, 6, defaultClients},
 		{starts(config.Store) || starts(config.Sentinel), &f.sentinel, 2, defaultClients},
 		{starts(config.Counter), &f.counter, 1, defaultClients},
 		{starts(config.Proxy), &f.proxy, 3, 1 << 30},
 	}
-	for full := -1; full != 0; { // once more without the ports that have all that they need
-		parts, share := 0, left
+	for {
+		totalWeight := 0
 		for _, p := range ports {
-			if p.used && *p.files < p.most {
-				parts += p.parts
+			if p.used && *p.files < p.needed {
+				totalWeight += p.weight
 			}
 		}
-		full = 0
+		available := left
 		for _, p := range ports {
-			if p.used && *p.files < p.most {
-				if *p.files = max(1, share*p.parts/parts); *p.files >= p.most {
-					*p.files = p.most
-					left -= p.most
-					full++
-				}
+			if !p.used || *p.files >= p.needed {
+				continue
 			}
+			*p.files = min(max(1, available*p.weight/totalWeight), p.needed)
+			if *p.files == p.needed {
+				left -= p.needed
+			}
+		}
+		// If a port got all it needs, divide the rest again among the other ports.
+		if left == available {
+			return f
 		}
 	}
-	return f
 }

@@ -10,28 +10,28 @@ import (
 	"syscall"
 )
 
-// softPercent is how much of its memory limit the process may use before garbage is collected
-// more often.
-const softPercent = 90
+// softLimitPercent is the share of its memory limit that the process may use before garbage is
+// collected more often.
+const softLimitPercent = 90
 
-// memoryLimits are how many bytes the process may use.
+// memoryLimits holds how many bytes the process may use.
 type memoryLimits struct {
-	hard int64 // beyond it the process is killed; 0: not known
+	hard int64 // the process is killed above this limit; 0 if unknown
 	soft int64 // buffers are sized by it, and the garbage collector tries to stay below it
 }
 
-// limitMemory finds the limits of the process, from the machine, the cgroup and ulimit -d. It tells
-// the garbage collector of them, unless the user has set GOMEMLIMIT.
+// limitMemory determines the memory limits from the installed memory, the cgroup and ulimit -d. It
+// also sets the garbage collector's limit, unless the user has set GOMEMLIMIT.
 func limitMemory() memoryLimits {
 	limit := lowestLimit(cgroupMemory("/proc/self/cgroup", "/sys/fs/cgroup"), dataSegmentLimit())
 	if limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(limit / 100 * softPercent)
+		debug.SetMemoryLimit(limit / 100 * softLimitPercent)
 	}
 	machine := installedMemory()
 	return memoryLimits{hard: lowestLimit(limit, machine), soft: lowestLimit(debug.SetMemoryLimit(-1), machine)}
 }
 
-// lowestLimit returns the lower of two limits, of which 0 is none.
+// lowestLimit returns the lower of two limits, where 0 means no limit.
 func lowestLimit(a, b int64) int64 {
 	if a == 0 || b == 0 {
 		return max(a, b)
@@ -39,9 +39,9 @@ func lowestLimit(a, b int64) int64 {
 	return min(a, b)
 }
 
-// dataSegmentLimit returns what ulimit -d, or LimitDATA= of systemd, leaves for the heap; 0 if
-// there is no limit. It counts address space, which Go maps in large pieces and never returns, so half
-// is set aside for fragmentation.
+// dataSegmentLimit returns how much heap ulimit -d (LimitDATA= in systemd) allows, or 0 if there is
+// no limit. That limit counts address space, which Go maps in large chunks and never unmaps, so
+// half of it is set aside for fragmentation.
 func dataSegmentLimit() int64 {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_DATA, &limit); err != nil || limit.Cur >= noLimit {
@@ -50,9 +50,9 @@ func dataSegmentLimit() int64 {
 	return int64(limit.Cur) / 2
 }
 
-// cgroupMemory returns the lowest memory limit of the process's control groups (version 1 or
-// 2) and those above them, 0 if there is none. file is /proc/self/cgroup, root where the groups
-// are mounted. A container finds its own group at the root.
+// cgroupMemory returns the lowest memory limit of the process's cgroups (v1 or v2) and their
+// ancestors, or 0 if there is none. file is /proc/self/cgroup, and root is where the cgroups are
+// mounted. In a container, the process's own cgroup is at the root.
 func cgroupMemory(file, root string) int64 {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -60,6 +60,7 @@ func cgroupMemory(file, root string) int64 {
 	}
 	lowest := int64(0)
 	for line := range strings.Lines(string(text)) {
+		// A line is "ID:CONTROLLERS:PATH". In cgroup v2, CONTROLLERS is empty.
 		_, line, _ = strings.Cut(strings.TrimSpace(line), ":")
 		controllers, group, ok := strings.Cut(line, ":")
 		mount, name := root, "memory.max"
@@ -73,8 +74,8 @@ func cgroupMemory(file, root string) int64 {
 		}
 		for dir := filepath.Clean("/" + group); ; dir = filepath.Dir(dir) {
 			limit, err := os.ReadFile(filepath.Join(mount, dir, name))
-			n, bad := strconv.ParseInt(strings.TrimSpace(string(limit)), 10, 64)
-			if err == nil && bad == nil && n < noLimit && (lowest == 0 || n < lowest) {
+			n, parseErr := strconv.ParseInt(strings.TrimSpace(string(limit)), 10, 64)
+			if err == nil && parseErr == nil && n < noLimit && (lowest == 0 || n < lowest) {
 				lowest = n
 			}
 			if dir == "/" {
@@ -85,5 +86,6 @@ func cgroupMemory(file, root string) int64 {
 	return lowest
 }
 
-// noLimit is less than what version 1 has in the place of no limit.
+// noLimit is the value from which a limit counts as absent. cgroup v1 reports "no limit" as a
+// larger number.
 const noLimit = 1 << 60

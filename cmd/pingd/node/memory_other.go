@@ -7,11 +7,11 @@ import (
 	"os"
 )
 
-// installedMemory returns the memory of the machine in bytes, 0 if it is not known.
+// installedMemory returns the machine's memory in bytes, or 0 if it is unknown.
 func installedMemory() int64 {
 	text, err := os.ReadFile("/proc/meminfo")
 	var kib int64
-	if _, bad := fmt.Sscanf(string(text), "MemTotal: %d kB", &kib); err != nil || bad != nil {
+	if _, scanErr := fmt.Sscanf(string(text), "MemTotal: %d kB", &kib); err != nil || scanErr != nil {
 		return 0
 	}
 	return kib << 10

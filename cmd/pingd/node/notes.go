@@ -13,36 +13,40 @@ import (
 	"pingd/monitor/clusterstatus"
 )
 
-// noteAge is how long the store keeps a note: monitors that were down for less have it in their history, too.
-const noteAge = 24 * time.Hour
+// noteTTL is how long the store keeps a note. A monitor that was down for a shorter time still adds
+// the note to its history.
+const noteTTL = 24 * time.Hour
 
-// NoteStore keeps the notes of users in the store, where all monitors see them.
+// NoteStore keeps users' timeline notes in the store, where all monitors see them.
 type NoteStore struct {
 	Store *client.Client
-	log   *slog.Logger
+	// used only by Watch
+	log *slog.Logger
 }
 
+// Watch calls fn with all notes, initially and after each change, until ctx ends.
 func (s NoteStore) Watch(ctx context.Context, fn func([]cluster.Note)) error {
 	return s.Store.Watch(ctx, clusterstatus.Notes, func(values map[string]string) {
 		all := make([]cluster.Note, 0, len(values))
 		for key, value := range values {
-			var one cluster.Note
-			if err := json.Unmarshal([]byte(value), &one); err != nil {
+			var note cluster.Note
+			if err := json.Unmarshal([]byte(value), &note); err != nil {
 				s.log.Warn("ignored an invalid note", "key", key, "err", err)
 				continue
 			}
-			all = append(all, one)
+			all = append(all, note)
 		}
 		fn(all)
 	})
 }
 
+// Put adds a note.
 func (s NoteStore) Put(ctx context.Context, n cluster.Note) error {
 	text, err := json.Marshal(n)
 	if err != nil {
 		return fmt.Errorf("encode note: %w", err)
 	}
 	key := clusterstatus.Notes + strconv.FormatInt(n.Time.UnixNano(), 36)
-	_, err = s.Store.Do(ctx, "SET", key, string(text), "PX", noteAge.Milliseconds())
+	_, err = s.Store.Do(ctx, "SET", key, string(text), "PX", noteTTL.Milliseconds())
 	return err
 }

@@ -12,10 +12,11 @@ import (
 	"pingd/proxy"
 )
 
-// backendOwners knows where the pingd process that has registered a backend can be probed. The proxy
-// uses that to tell a frozen machine from a slow application. The zero value knows no process.
+// backendOwners knows, for each pingd process that may register a backend, a port on which that
+// process can be probed. The proxy probes it to tell a frozen machine from a slow application. The
+// zero value is ready to use.
 type backendOwners struct {
-	listeners atomic.Pointer[map[string]hostPort] // by the name of the process
+	listeners atomic.Pointer[map[string]hostPort] // by process name
 }
 
 type hostPort struct {
@@ -23,7 +24,7 @@ type hostPort struct {
 	port uint16
 }
 
-// update replaces the known processes with those in announcements, except this one.
+// update replaces the known processes with the announced processes other than self.
 func (o *backendOwners) update(announcements map[string]string, self string) {
 	listeners := make(map[string]hostPort, len(announcements))
 	for _, value := range announcements {
@@ -43,8 +44,9 @@ func (o *backendOwners) update(announcements map[string]string, self string) {
 	o.listeners.Store(&listeners)
 }
 
-// port returns a port of the process that has registered b, or 0. A counter has the name of its
-// process, and an instance of a program has that name followed by "-" and its port.
+// port returns the probe port of the process that registered b, or 0 if it is unknown. The process
+// is found by the backend's name: a counter is named after its process, and a program instance is
+// named PROCESS-PORT.
 func (o *backendOwners) port(b *proxy.Backend) uint16 {
 	listeners := o.listeners.Load()
 	if listeners == nil || b.Local {
@@ -71,8 +73,9 @@ func (o *backendOwners) host(process string) string {
 
 // followOwners watches the announcements of all processes until ctx ends.
 func (p *process) followOwners(ctx context.Context) error {
-	// If the store refuses the watch, no owner is known, and only packets count.
-	_ = p.store.Watch(ctx, clusterstatus.Prefix, func(values map[string]string) { p.owners.update(values, p.o.Name) })
+	// If the store refuses the watch, no owner is known, and the proxy judges backends by their own
+	// packets alone.
+	_ = p.store.Watch(ctx, clusterstatus.Prefix, func(values map[string]string) { p.owners.update(values, p.opts.Name) })
 	<-ctx.Done()
 	return nil
 }

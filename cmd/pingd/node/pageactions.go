@@ -15,16 +15,16 @@ import (
 	"pingd/proxy"
 )
 
-// pageActions lets the monitor page drain servers and set weights, as pingd drain, ready and
-// weight do.
+// pageActions lets the monitor page drain backends and set weights, like the subcommands drain,
+// ready and weight. It also looks up failed requests for the page.
 type pageActions struct {
 	cluster *clusterstatus.Collector
-	proxies proxyadmin.Client // without its list of proxies, which cluster has
+	proxies proxyadmin.Client // a template; allProxies fills in Proxies
 }
 
-// proxyClient returns a client of proxies, whose list the caller sets.
+// proxyClient returns a client for proxies. The caller sets its list of proxies.
 func (p *process) proxyClient() proxyadmin.Client {
-	a := proxyadmin.Client{Secrets: p.o.AdminLogins(), DialTLS: AdminDialer(p.certs)}
+	a := proxyadmin.Client{Secrets: p.opts.AdminLogins(), DialTLS: AdminDialer(p.certs)}
 	if p.store != nil {
 		a.Store = SharedState{p.store}
 	}
@@ -34,7 +34,7 @@ func (p *process) proxyClient() proxyadmin.Client {
 // Can reports which actions the page offers.
 func (pageActions) Can() (drain, weight bool) { return true, true }
 
-// Drain stops sending new requests to a server, or ends that.
+// Drain stops sending new requests to a backend or, if drain is false, resumes.
 func (a pageActions) Drain(ctx context.Context, backend string, drain bool) error {
 	action := proxy.Action{Do: "ready"}
 	if drain {
@@ -43,14 +43,14 @@ func (a pageActions) Drain(ctx context.Context, backend string, drain bool) erro
 	return a.act(ctx, backend, action)
 }
 
-// SetWeight sets a server's weight, 0 to 256; a negative one restores the weight that it
-// registered with.
+// SetWeight sets a backend's weight, from 0 to 256. A negative weight restores the weight that the
+// backend registered with.
 func (a pageActions) SetWeight(ctx context.Context, backend string, weight int) error {
 	return a.act(ctx, backend, proxy.Action{Do: "weight", Weight: weight})
 }
 
-// all returns a client of all proxies of the cluster.
-func (a pageActions) all() (proxyadmin.Client, error) {
+// allProxies returns a client for all proxies of the cluster.
+func (a pageActions) allProxies() (proxyadmin.Client, error) {
 	nodes, err := a.cluster.Nodes()
 	if err != nil {
 		return proxyadmin.Client{}, err
@@ -67,18 +67,18 @@ func (a pageActions) all() (proxyadmin.Client, error) {
 	return p, nil
 }
 
-// act applies action to a server. If there are several services, backend is
-// "SERVICE/SERVER".
+// act applies action to a backend. If there are several services, backend has the form
+// "SERVICE/NAME".
 func (a pageActions) act(ctx context.Context, backend string, action proxy.Action) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	p, err := a.all()
+	p, err := a.allProxies()
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", action.Do, backend, err)
 	}
 	action.Server = backend
 	_, err = p.Act(ctx, action)
-	for i, c := range backend { // a service's name may contain the separator, so try each one
+	for i, c := range backend { // A service's name may contain the separator, so try splitting at each occurrence.
 		if !errors.Is(err, proxyadmin.ErrNoServer) {
 			break
 		}
@@ -90,11 +90,11 @@ func (a pageActions) act(ctx context.Context, backend string, action proxy.Actio
 	return err
 }
 
-// troubled returns the newest requests that went wrong at any proxy.
-func (a pageActions) troubled(ctx context.Context) ([]api.Request, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// failedRequests returns the most recent requests that failed or were slow at any proxy.
+func (a pageActions) failedRequests(ctx context.Context) ([]api.Request, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	p, err := a.all()
+	p, err := a.allProxies()
 	if err != nil {
 		return nil, err
 	}
@@ -103,16 +103,16 @@ func (a pageActions) troubled(ctx context.Context) ([]api.Request, error) {
 		return nil, err
 	}
 	out := []api.Request{}
-	for i := range found[:min(len(found), mostTroubled)] {
+	for i := range found[:min(len(found), maxFailedRequests)] {
 		out = append(out, pageRequest(&found[i]))
 	}
 	return out, nil
 }
 
-const mostTroubled = 50
+const maxFailedRequests = 50
 
-// pageRequest returns what the page shows of a request: neither its query nor the client, as the page may be
-// open to more people than the log.
+// pageRequest converts a request for display on the monitor page. It removes the query string and
+// the client address, because more people may see the page than the access log.
 func pageRequest(q *proxy.Request) api.Request {
 	q.Target, _, _ = strings.Cut(q.Target, "?")
 	q.Client = "a client"
@@ -127,6 +127,6 @@ func pageRequest(q *proxy.Request) api.Request {
 
 // Timeouts for requests to the store and to other nodes.
 const (
-	askTimeout    = 2 * time.Second // long enough for a failover
+	queryTimeout  = 2 * time.Second // long enough for a failover
 	changeTimeout = 10 * time.Second
 )

@@ -13,28 +13,33 @@ import (
 // portOwner is a process that listens on a port of this machine.
 type portOwner struct {
 	pid  int
-	name string // of its program
-	data string // data directory of a pingd that runs a store
+	name string // the name of its program
+	data string // the data directory, if it is a pingd that runs a store
 
-	service string // systemd's name for it; empty: started by hand
+	service string // its systemd service, or empty if it was started by hand
 }
 
-// ofService finds the name of a system's service in the control groups of a process.
-var ofService = regexp.MustCompile(`(?m):/system\.slice/([^/]+)\.service$`)
+// systemdServicePattern finds the name of a systemd service in /proc/PID/cgroup.
+var systemdServicePattern = regexp.MustCompile(`(?m):/system\.slice/([^/]+)\.service$`)
 
-// ownersOf returns the processes that listen on the given ports, as far as this user may know. The sockets of
-// other users' processes are hidden, but a port of a user who runs one pingd is taken for that one's. proc is /proc; where there is none, the result is empty.
-func ownersOf(proc string, ports []int) map[int]portOwner {
-	sockets := map[string]int{} // ports by the link of a descriptor
-	users := map[int]string{}   // who has each port
+// findPortOwners returns the processes that listen on the given ports, for use in error messages.
+// proc is the mount point of /proc; without it the result is empty.
+//
+// The file descriptors of other users' processes cannot be read, but the user who owns a socket is
+// known. If that user runs exactly one pingd process, that process is assumed to own the port.
+func findPortOwners(proc string, ports []int) map[int]portOwner {
+	sockets := map[string]int{} // port by the target of a link in /proc/PID/fd
+	users := map[int]string{}   // user ID by port
+	// pingd processes with unreadable descriptors, by user ID
 	hidden := map[string][]portOwner{}
 	for _, table := range []string{"net/tcp", "net/tcp6"} {
 		text, _ := os.ReadFile(filepath.Join(proc, table))
 		for line := range bytes.Lines(text) {
-			port, inode, uid, ok := listening(string(line))
+			port, inode, uid, ok := parseListeningSocket(string(line))
 			for _, p := range ports {
 				if ok && p == port {
-					sockets["socket:["+inode+"]"], users[port] = port, uid
+					sockets["socket:["+inode+"]"] = port
+					users[port] = uid
 				}
 			}
 		}
@@ -47,7 +52,7 @@ func ownersOf(proc string, ports []int) map[int]portOwner {
 	for _, dir := range dirs {
 		owner := portOwner{}
 		var held []int
-		files, secret := os.ReadDir(filepath.Join(dir, "fd"))
+		files, readErr := os.ReadDir(filepath.Join(dir, "fd"))
 		for _, f := range files {
 			target, _ := os.Readlink(filepath.Join(dir, "fd", f.Name()))
 			if port, ok := sockets[target]; ok {
@@ -57,14 +62,14 @@ func ownersOf(proc string, ports []int) map[int]portOwner {
 				owner.data = filepath.Dir(target)
 			}
 		}
-		if held == nil && secret == nil {
+		if held == nil && readErr == nil {
 			continue
 		}
 		owner.pid, _ = strconv.Atoi(filepath.Base(dir))
 		name, _ := os.ReadFile(filepath.Join(dir, "comm"))
 		owner.name = strings.TrimSpace(string(name))
 		groups, _ := os.ReadFile(filepath.Join(dir, "cgroup"))
-		if s := ofService.FindSubmatch(groups); s != nil {
+		if s := systemdServicePattern.FindSubmatch(groups); s != nil {
 			owner.service = string(s[1])
 		}
 		if info, err := os.Stat(dir); held == nil && err == nil && owner.name == "pingd" {
@@ -85,14 +90,20 @@ func ownersOf(proc string, ports []int) map[int]portOwner {
 	return owners
 }
 
-// listening reads a line of /proc/net/tcp; ok is false for sockets that do not listen.
-func listening(line string) (port int, inode, uid string, ok bool) {
+// parseListeningSocket parses a line of /proc/net/tcp. ok is false unless the socket is listening.
+func parseListeningSocket(line string) (port int, inode, uid string, ok bool) {
+	const (
+		localAddrField = 1
+		stateField     = 3
+		uidField       = 7
+		inodeField     = 9
+		stateListen    = "0A"
+	)
 	f := strings.Fields(line)
-	const listens = "0A"
-	if len(f) < 10 || f[3] != listens {
+	if len(f) <= inodeField || f[stateField] != stateListen {
 		return 0, "", "", false
 	}
-	_, hex, _ := strings.Cut(f[1], ":")
+	_, hex, _ := strings.Cut(f[localAddrField], ":")
 	n, err := strconv.ParseUint(hex, 16, 16)
-	return int(n), f[9], f[7], err == nil
+	return int(n), f[inodeField], f[uidField], err == nil
 }

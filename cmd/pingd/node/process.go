@@ -28,56 +28,58 @@ import (
 	"pingd/proxy/direct"
 )
 
-// surroundings are what a process has before it starts a role.
-type surroundings struct {
+// processIO holds the logging and output facilities, which exist before any role is started.
+type processIO struct {
 	log      *slog.Logger
-	logLevel *slog.LevelVar // of log
+	logLevel *slog.LevelVar // the level of log
 	stdout   io.Writer
-	output   *admin.Output    // the last lines of log, and of the programs
-	reopen   <-chan os.Signal // each means that log files have been renamed
+	output   *admin.Output    // keeps the last lines of the log and of the user's programs
+	reopen   <-chan os.Signal // signals that log files have been rotated
 }
 
-// process holds what the roles are built from.
+// process holds the settings and the shared resources from which the roles are built.
 type process struct {
-	surroundings
-	o         config.Options
+	processIO
+	opts      config.Options
 	metrics   *prometheus.Registry
 	build     buildinfo.Info
-	advertise string // host that others reach this node at
+	advertise string // the host at which other machines reach this node
 	listeners *listeners
-	files     files
+	files     fileBudget
 	memory    memoryLimits
-	certs     *certs.Reloader // nil: no TLS
-	store     *client.Client  // client of the cluster for the other roles; nil without --join and role store
-	admin     *admin.Server   // nil when it is off
+	certs     *certs.Reloader // nil without TLS
+	store     *client.Client  // the roles' client of the cluster; nil without --join and without a store
+	admin     *admin.Server   // nil if the admin listener is off
 
-	accessFile *logFile // nil without a file
-	program    *program // nil without pingd run
-	proxy      *proxy.Proxy
-	loopback   *direct.Loopback // the addresses for which this machine is a backend with direct return
-	proxies    *proxyVersions   // of the whole cluster
-	owners     backendOwners
-	awaited    firstValues // what the proxy has yet to read from the store
+	accessFile     *logFile // nil unless the access log is a file
+	program        *program // nil without pingd run
+	proxy          *proxy.Proxy
+	loopback       *direct.Loopback // the addresses for which this machine is a backend with direct return
+	proxyVersions  *proxyVersions   // whether the cluster has a proxy of an older version
+	owners         backendOwners
+	pendingWatches pendingWatches // what the proxy has yet to read from the store
 
 	announced atomic.Pointer[clusterstatus.Announcement] // set when all roles are built
-	succeeded chan struct{}                              // closed when another process has taken over the listeners
+	takenOver chan struct{}                              // closed when another process has taken over the listeners
 }
 
-// addr returns the address of a listener as others reach it, empty when it is off.
-func (p *process) addr(flag string) string {
+// listenerAddr returns the address at which other machines reach the listener of a flag, or "" if
+// the listener is off.
+func (p *process) listenerAddr(flag string) string {
 	bound, ok := p.listeners.addrs[flag]
 	if !ok {
 		return ""
 	}
-	return p.reach(strings.TrimSuffix(flag, "-addr"), bound)
+	return p.advertisedAddr(strings.TrimSuffix(flag, "-addr"), bound)
 }
 
-// serve starts the roles of o and blocks until all have stopped.
-func serve(ctx context.Context, o config.Options, with surroundings) (err error) {
-	log := with.log
+// runProcess starts the roles of o and blocks until all have stopped.
+func runProcess(ctx context.Context, o config.Options, pio processIO) (err error) {
+	log := pio.log
 	if o.DataSlots {
 		var done func(error) error
-		if o, done, err = useSlot(o, log); err != nil {
+		o, done, err = useSlot(o, log)
+		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, done(err)) }()
@@ -92,10 +94,10 @@ func serve(ctx context.Context, o config.Options, with surroundings) (err error)
 	}
 	defer bound.close()
 	advertise := advertisedHost(ctx, o)
-	o = keepName(o, log)
+	o = withStoredName(o, log)
 	p := &process{
-		surroundings: with, o: o, build: buildinfo.Current(), metrics: prometheus.NewRegistry(), advertise: advertise,
-		listeners: bound, certs: certificates, succeeded: make(chan struct{}), proxies: newProxyVersions(),
+		processIO: pio, opts: o, build: buildinfo.Current(), metrics: prometheus.NewRegistry(), advertise: advertise,
+		listeners: bound, certs: certificates, takenOver: make(chan struct{}), proxyVersions: newProxyVersions(),
 	}
 	if err := p.registerMetrics(); err != nil {
 		return err
@@ -112,51 +114,51 @@ func serve(ctx context.Context, o config.Options, with surroundings) (err error)
 	if err := p.addBackendAddresses(o.DirectBackendAddresses()); err != nil {
 		return err
 	}
-	ctx, leave := context.WithCancel(ctx)
-	defer leave()
-	components, err := p.components(leave)
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	components, err := p.buildComponents(stop)
 	if err != nil {
 		return err
 	}
 	if o.Starts(config.Store) {
 		defer func() { err = errors.Join(err, dataowner.KeepOwner(o.Data)) }()
 	}
-	err = runGroup(ctx, groupConfig{timeout: o.ShutdownTimeout, stopping: func() { p.stopping(context.Cause(ctx)) }, log: log}, components...)
+	err = runGroup(ctx, groupConfig{timeout: o.ShutdownTimeout, stopping: func() { p.beginStop(context.Cause(ctx)) }, log: log}, components...)
 	if err == nil {
 		log.Info("pingd has stopped")
 	}
 	return err
 }
 
-// components returns everything that runs in this process, in the order in which it starts. leave is called
-// when another process has taken over from this one.
-func (p *process) components(leave func()) ([]component, error) {
+// buildComponents returns the roles and background tasks of this process, in the order in which
+// they start. stop is called when another process has taken over in a hot restart.
+func (p *process) buildComponents(stop func()) ([]component, error) {
 	components, started, err := p.buildRoles()
 	if err != nil {
 		return nil, err
 	}
 	if p.listeners.offer != nil {
-		components = append(components, component{name: "handover", run: func(ctx context.Context) error { return p.handOver(ctx, started, leave) }})
+		components = append(components, component{name: "handover", run: func(ctx context.Context) error { return p.runHotRestart(ctx, started, stop) }})
 	}
 	components = append(components, component{name: "signals", run: p.reopenOnSignal})
 	announcement := p.announcement(started)
 	p.announced.Store(&announcement)
-	// The notifier starts first and stops last, so that systemd's watchdog is fed while the
-	// others stop.
+	// The notifier starts first and stops last, so that systemd's watchdog is fed while the other
+	// components stop.
 	notifier := newServiceNotifier(started, p.log)
 	first := []component{{name: "supervisor", run: notifier.run}}
-	if p.store != nil && (p.o.Starts(config.Counter) || p.program != nil) {
+	if p.store != nil && (p.opts.Starts(config.Counter) || p.program != nil) {
 		first = append(first, component{name: "registry", run: p.followProxies})
 	}
-	if len(p.o.DirectBackend) > 0 {
+	if len(p.opts.DirectBackend) > 0 {
 		first = append(first, component{name: "direct-backend", run: p.keepBackendAddresses})
 	}
 	components = append(first, components...)
 	components = append(components, component{name: "readiness", run: readinessLog{notifier.reasons, p.log}.run})
-	if p.store != nil && !p.o.HasOnlyAppRights() {
+	if p.store != nil && !p.opts.HasOnlyAppRights() {
 		a := &announcer{store: p.store, announcement: announcement, log: p.log}
 		components = append(components, component{name: "announcement", run: a.run})
-		if p.o.Starts(config.Proxy) {
+		if p.opts.Starts(config.Proxy) {
 			components = append(components, component{name: "owners", run: p.followOwners})
 		}
 		components = append(components, component{name: "registries", run: p.declareRegistries})
@@ -167,24 +169,24 @@ func (p *process) components(leave func()) ([]component, error) {
 
 // logStart writes the first lines of the log.
 func (p *process) logStart(a *clusterstatus.Announcement) {
-	p.log.Info("pingd starts", "name", p.o.Name, "version", p.build.Short(), "roles", p.o.Started(), "addrs", a.Addrs, "admin", a.Admin)
-	if pages := p.pages(); pages != "" {
+	p.log.Info("pingd starts", "name", p.opts.Name, "version", p.build.Short(), "roles", p.opts.Started(), "addrs", a.Addrs, "admin", a.Admin)
+	if pages := p.describeURLs(); pages != "" {
 		p.log.Info("open " + pages)
 	}
-	if p.o.AppsUseClusterSecret() {
-		p.log.Info("applications log in by the cluster's secret, which gives all rights", "better", "--app-secret-file=FILE, see docs/security.md")
+	if p.opts.AppsUseClusterSecret() {
+		p.log.Info("applications log in with the cluster's secret, which gives all rights", "better", "--app-secret-file=FILE, see docs/security.md")
 	}
 }
 
-// pages returns the addresses to open in a browser, in words.
-func (p *process) pages() string {
+// describeURLs returns a phrase with the URLs of the site and the monitor page, for the log.
+func (p *process) describeURLs() string {
 	var pages []string
-	if addr := p.addr("proxy-addr"); addr != "" && !strings.Contains(addr, "/") { // not a Unix socket
+	if addr := p.listenerAddr("proxy-addr"); addr != "" && !strings.Contains(addr, "/") { // not a Unix socket
 		pages = append(pages, "http://"+addr+"/ for the site")
 	}
-	if addr := p.addr("admin-addr"); addr != "" && p.o.Starts(config.Monitor) {
+	if addr := p.listenerAddr("admin-addr"); addr != "" && p.opts.Starts(config.Monitor) {
 		scheme := "http://"
-		if p.certs != nil && p.o.TLSCert != "" {
+		if p.certs != nil && p.opts.TLSCert != "" {
 			scheme = "https://"
 		}
 		pages = append(pages, scheme+addr+"/ for the monitor")
@@ -192,22 +194,22 @@ func (p *process) pages() string {
 	return strings.Join(pages, ", ")
 }
 
-// announcement describes this process to the others once its roles are built.
+// announcement describes this process to the rest of the cluster. The roles must have been built.
 func (p *process) announcement(started []role) clusterstatus.Announcement {
 	a := clusterstatus.Announcement{
-		Name: p.o.Name, Roles: p.o.Started(), Admin: p.addr("admin-addr"), Addrs: map[string]string{}, Container: host.OwnContainerID("/proc/self"),
-		ServerOptions: p.o.Starts(config.Proxy),
+		Name: p.opts.Name, Roles: p.opts.Started(), Admin: p.listenerAddr("admin-addr"), Addrs: map[string]string{}, Container: host.OwnContainerID("/proc/self"),
+		ServerOptions: p.opts.Starts(config.Proxy),
 	}
 	for _, r := range started {
 		for name, addr := range r.Addrs() {
-			a.Addrs[name] = p.reach(name, addr)
+			a.Addrs[name] = p.advertisedAddr(name, addr)
 		}
 	}
 	return a
 }
 
-// buildRoles builds the admin listener and every role, in the order of their start. If one
-// of them fails, it closes the others.
+// buildRoles builds the admin server and every role, in start order. If building one fails, it
+// closes those already built.
 func (p *process) buildRoles() (components []component, started []role, err error) {
 	defer func() {
 		if err != nil {
@@ -226,24 +228,25 @@ func (p *process) buildRoles() (components []component, started []role, err erro
 		}
 		components = append(components, component{name: "admin", run: p.runAdmin})
 	}
-	p.files, p.memory = divideOpenFiles(&p.o, p.log), limitMemory()
-	for _, m := range roles {
-		if !p.o.Starts(m.name) {
+	p.files = divideOpenFiles(&p.opts, p.log)
+	p.memory = limitMemory()
+	for _, def := range roles {
+		if !p.opts.Starts(def.name) {
 			continue
 		}
-		r, err := m.make(p)
+		r, err := def.make(p)
 		if err != nil {
-			return nil, started, fmt.Errorf("%s: %w", m.name, err)
+			return nil, started, fmt.Errorf("%s: %w", def.name, err)
 		}
 		if r, ok := r.(*proxy.Proxy); ok {
 			p.proxy = r
 		}
 		started = append(started, r)
-		components = append(components, component{name: m.name, run: r.Run})
+		components = append(components, component{name: def.name, run: r.Run})
 		if p.admin == nil {
 			continue
 		}
-		p.admin.Add(m.name, r)
+		p.admin.Add(def.name, r)
 		if page, ok := r.(interface{ Handler() http.Handler }); ok {
 			p.admin.Mount(page.Handler())
 		}
@@ -257,20 +260,21 @@ func (p *process) buildRoles() (components []component, started []role, err erro
 	return components, started, nil
 }
 
-// adminConfig translates the settings of the admin listener.
+// adminConfig returns the configuration of the admin server.
 func (p *process) adminConfig(ln net.Listener) admin.Config {
 	cfg := admin.Config{
-		Listener: ln, Name: p.o.Name, Version: p.build.Short(), Secrets: p.o.OperatorPasswords(),
+		Listener: ln, Name: p.opts.Name, Version: p.build.Short(), Secrets: p.opts.OperatorPasswords(),
 		Hosts:    p.adminHosts(),
 		Registry: p.metrics, Logger: p.log, Output: p.output,
-		Remember: p.store != nil, Actions: p.o.MonitorActions && p.o.Starts(config.Monitor),
+		Remember: p.store != nil, Actions: p.opts.MonitorActions && p.opts.Starts(config.Monitor),
 	}
-	if p.store != nil && !p.o.HasOnlyAppRights() {
+	if p.store != nil && !p.opts.HasOnlyAppRights() {
 		cfg.Shared = SharedState{p.store}
 	}
-	if p.certs != nil && p.o.TLSCert != "" {
-		cfg.TLS, cfg.ClientCerts = p.certs.Server(adminClientAuth(p.o)), p.o.AuthClients() == config.AuthYes
-		cfg.NodeCerts = p.o.TLSLimitClients
+	if p.certs != nil && p.opts.TLSCert != "" {
+		cfg.TLS = p.certs.Server(adminClientAuth(p.opts))
+		cfg.ClientCerts = p.opts.AuthClients() == config.AuthYes
+		cfg.NodeCerts = p.opts.TLSLimitClients
 	}
 	return cfg
 }
@@ -290,6 +294,7 @@ func newServiceNotifier(started []role, log *slog.Logger) *serviceNotifier {
 		},
 		check: func() (err error) {
 			for _, r := range started {
+				// blocks if the role is deadlocked
 				r.Status()
 				if r, ok := r.(interface{ Live() error }); ok {
 					err = errors.Join(err, r.Live())
@@ -301,10 +306,10 @@ func newServiceNotifier(started []role, log *slog.Logger) *serviceNotifier {
 	}
 }
 
-// passwords returns those of the Redis and Sentinel listeners.
+// passwords returns the passwords that the Redis and Sentinel listeners accept.
 func (p *process) passwords() session.Passwords {
-	all := session.Passwords{Full: p.o.OperatorPasswords(), Apps: p.o.AppSecret.Lines()}
-	if p.o.TLSLimitClients {
+	all := session.Passwords{Full: p.opts.OperatorPasswords(), Apps: p.opts.AppSecret.Lines()}
+	if p.opts.TLSLimitClients {
 		all.Limited = certs.IsApplication
 	}
 	return all
@@ -313,15 +318,16 @@ func (p *process) passwords() session.Passwords {
 // adminHosts returns the host names that the admin listener accepts, besides IP addresses
 // and localhost.
 func (p *process) adminHosts() []string {
-	hosts := append([]string{p.o.Bind, p.advertise, p.o.Name}, p.o.AdminHost...)
-	if p.o.TLSName != "" {
-		hosts = append(hosts, p.o.TLSName)
+	hosts := append([]string{p.opts.Bind, p.advertise, p.opts.Name}, p.opts.AdminHost...)
+	if p.opts.TLSName != "" {
+		hosts = append(hosts, p.opts.TLSName)
 	}
 	return hosts
 }
 
-// stopping is called once when the stop begins. cause is nil if a component has failed.
-func (p *process) stopping(cause error) {
+// beginStop is called once, before the first component is stopped. cause is nil if a component has
+// failed.
+func (p *process) beginStop(cause error) {
 	notifyStopping()
 	if p.admin != nil {
 		p.admin.Stopping()
@@ -329,12 +335,12 @@ func (p *process) stopping(cause error) {
 	if errors.Is(cause, errRestart) {
 		p.keepSocketsForRestart()
 	}
-	p.listeners.endOffer()
+	p.listeners.closeSocketCopies()
 }
 
-// storeAddrs returns the Redis addresses of the cluster, that of this process first.
+// storeAddrs returns the Redis addresses of the cluster, starting with this process's own store.
 func (p *process) storeAddrs() []string {
-	addrs := p.o.JoinAddrs()
+	addrs := p.opts.JoinAddrs()
 	if bound, ok := p.listeners.addrs["redis-addr"]; ok {
 		addrs = append([]string{LocalAddr(bound)}, addrs...)
 	}

@@ -2,62 +2,73 @@ package node
 
 import "time"
 
-// processors decides whether a process that is a store alone has one of Go's processors or as many
-// as Go chooses. With several, Go wakes a thread for nearly every goroutine that becomes ready, which
-// costs a store a third of its processor time. With one, everything waits while its thread does.
+// procsTuner decides whether a process that runs only a store uses GOMAXPROCS=1 or Go's default.
 //
-//	all ── calm for patience ──▶ one ── not enough ──▶ all, and the next try later
+// With several processors (Ps), the Go scheduler wakes a thread for nearly every goroutine that
+// becomes runnable, which costs a store a third of its CPU time. With a single P that cost
+// disappears, but the process is limited to one core, and all goroutines stall whenever its thread
+// does.
 //
-// How much one would have to do cannot be told while there are several, so it is tried.
-type processors struct {
-	one      bool
-	lasted   time.Duration // since the last change, or since one was surely not enough
-	patience time.Duration // how long one must seem enough before it is tried
+// Whether a single P is enough cannot be measured while several are in use, so the tuner tries it.
+// It switches to one P after the load has been light for probeDelay, and switches back as soon as
+// the P is saturated or goroutines run late. Each failed attempt doubles probeDelay.
+type procsTuner struct {
+	// GOMAXPROCS is 1
+	single     bool
+	elapsed    time.Duration // since the last switch, or since the load was last too high for one P
+	probeDelay time.Duration // how long the load must be light before one P is tried
 }
 
-// usage is what a process did for a while.
-type usage struct {
-	took   time.Duration // the while
-	ran    time.Duration // its threads ran, together
-	waited time.Duration // its threads were ready and waited for the machine's processors
-	late   bool          // a goroutine was ready for lateAfter before it ran
-	sync   time.Duration // mean duration of its syncs of the log; 0: none
+// cpuUsage describes how the process ran during an interval.
+type cpuUsage struct {
+	interval time.Duration // the length of the interval
+	ran      time.Duration // CPU time of all threads
+	waited   time.Duration // time that threads were runnable but waited for a CPU
+	late     bool          // a goroutine was runnable for at least lateAfter before it ran
+	sync     time.Duration // mean duration of a sync of the Raft log; 0 if there was none
 }
 
 const (
-	minPatience = time.Second
-	maxPatience = time.Minute
-	// A stall after one processor was enough for provenAfter is taken for the machine's: it does not
-	// postpone the next try.
+	minProbeDelay = time.Second
+	maxProbeDelay = time.Minute
+	// If one P has been enough for provenAfter, a stall is blamed on the machine and does not delay
+	// the next attempt.
 	provenAfter = 2 * time.Second
-	// lateAfter is less than the 10 ms for which Go lets a goroutine run before others.
+	// lateAfter is less than the 10 ms after which Go preempts a goroutine.
 	lateAfter = 8 * time.Millisecond
-	// slowSync is how long a system call may block a processor: Go takes it back after up to
-	// 10 ms, so that a slow disk would stop all goroutines for that long.
+	// slowSync is the sync duration from which one P is not used. Go takes up to 10 ms to take a P
+	// back from a blocking system call, so a slow disk would stall all goroutines for that long.
 	slowSync = 5 * time.Millisecond
 )
 
-// next takes what happened since the last call, and reports whether the process shall have one
-// processor from now on.
-func (p *processors) next(u usage) (one bool) {
-	p.patience = max(p.patience, minPatience)
-	p.lasted += u.took
-	starved := u.waited > u.took/2 && u.waited > 2*u.ran // others keep the machine busy
-	enough := !starved && !u.late && u.sync < slowSync
-	saturated := u.ran >= u.took*9/10
+// next takes the usage since the previous call, and reports whether the process should use a single
+// P from now on.
+func (p *procsTuner) next(u cpuUsage) (single bool) {
+	p.probeDelay = max(p.probeDelay, minProbeDelay)
+	p.elapsed += u.interval
+	starved := u.waited > u.interval/2 && u.waited > 2*u.ran // other processes keep the machine busy
+	smooth := !starved && !u.late && u.sync < slowSync
+	saturated := u.ran >= u.interval*9/10
 	switch {
-	case p.one && enough && !saturated:
-		if p.lasted >= maxPatience {
-			p.patience = minPatience
+	case p.single && smooth && !saturated:
+		if p.elapsed >= maxProbeDelay {
+			p.probeDelay = minProbeDelay
 		}
-	case p.one && !saturated && p.lasted >= provenAfter:
-		p.one, p.lasted, p.patience = false, 0, minPatience
-	case p.one:
-		p.one, p.lasted, p.patience = false, 0, min(2*p.patience, maxPatience)
-	case !enough || u.ran > u.took*3/2:
-		p.lasted = 0
-	case p.lasted >= p.patience:
-		p.one, p.lasted = true, 0
+	case p.single && !saturated && p.elapsed >= provenAfter:
+		p.switchTo(false)
+		p.probeDelay = minProbeDelay
+	case p.single:
+		p.switchTo(false)
+		p.probeDelay = min(2*p.probeDelay, maxProbeDelay)
+	case !smooth || u.ran > u.interval*3/2:
+		p.elapsed = 0
+	case p.elapsed >= p.probeDelay:
+		p.switchTo(true)
 	}
-	return p.one
+	return p.single
+}
+
+func (p *procsTuner) switchTo(single bool) {
+	p.single = single
+	p.elapsed = 0
 }

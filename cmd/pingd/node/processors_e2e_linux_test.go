@@ -14,10 +14,10 @@ func TestUsage(t *testing.T) {
 	m := usageMeter{syncs: func() (int64, time.Duration) { return n, time.Duration(n) * time.Millisecond }, latencies: []metrics.Sample{{Name: "/sched/latencies:seconds"}}}
 	m.read()
 	n = 3
-	for began := processorTime(); processorTime()-began < 5*time.Millisecond; {
+	for began := cpuTime(); cpuTime()-began < 5*time.Millisecond; {
 	}
 	u := m.read()
-	if u.ran < 5*time.Millisecond || u.took <= 0 || u.sync != time.Millisecond {
+	if u.ran < 5*time.Millisecond || u.interval <= 0 || u.sync != time.Millisecond {
 		t.Errorf("%+v", u)
 	}
 	if m.latencies[0].Value.Kind() != metrics.KindFloat64Histogram {

@@ -14,69 +14,78 @@ import (
 )
 
 const (
-	// usageInterval is the time between two looks: a command that takes long shares one processor
-	// with all others until the next.
+	// usageInterval is the time between measurements. It bounds how long a slow command shares a
+	// single P with all other work.
 	usageInterval = 100 * time.Millisecond
-	// An idle process only looks at its processor time, and at the rest after idleInterval.
+	// While the process has used less than idleUsage of CPU time, the full measurement is made only
+	// every idleInterval.
 	idleInterval = time.Second
 	idleUsage    = 5 * time.Millisecond
 )
 
-// adaptProcessors sets the number of Go's processors until ctx ends, unless the user has. syncs
-// returns the number of syncs of the log since the start, and their duration.
-func adaptProcessors(ctx context.Context, syncs func() (n int64, took time.Duration)) {
+// tuneGOMAXPROCS switches GOMAXPROCS between 1 and the default until ctx ends; see procsTuner. It
+// does nothing if the user has set GOMAXPROCS. syncs returns the total number and duration of the
+// syncs of the Raft log.
+func tuneGOMAXPROCS(ctx context.Context, syncs func() (n int64, took time.Duration)) {
 	if os.Getenv("GOMAXPROCS") != "" || runtime.GOMAXPROCS(0) == 1 {
 		return
 	}
 	defer runtime.SetDefaultGOMAXPROCS()
 	meter := usageMeter{syncs: syncs, latencies: []metrics.Sample{{Name: "/sched/latencies:seconds"}}}
 	meter.read()
-	for p := (processors{}); ; {
+	var tuner procsTuner
+	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(time.Until(time.Now().Truncate(usageInterval).Add(usageInterval))): // with other timers
+		// aligned, so that it shares a wakeup with other timers
+		case <-time.After(time.Until(time.Now().Truncate(usageInterval).Add(usageInterval))):
 		}
-		if time.Since(meter.at) < idleInterval && processorTime()-meter.ran < idleUsage {
+		if time.Since(meter.at) < idleInterval && cpuTime()-meter.ran < idleUsage {
 			continue
 		}
-		before := p.one
-		switch one := p.next(meter.read()); {
-		case one && !before:
+		wasSingle := tuner.single
+		single := tuner.next(meter.read())
+		switch {
+		case single && !wasSingle:
 			runtime.GOMAXPROCS(1)
-		case before && !one:
-			runtime.SetDefaultGOMAXPROCS() // follows the limits of the control group from then on
+		case wasSingle && !single:
+			runtime.SetDefaultGOMAXPROCS() // follows the cgroup's CPU limit again
 		}
 	}
 }
 
-// usageMeter measures the usage of this process.
+// usageMeter measures the cpuUsage of this process.
 type usageMeter struct {
 	syncs     func() (n int64, took time.Duration)
 	latencies []metrics.Sample
 
-	at     time.Time
-	ran    time.Duration
-	waited time.Duration
-	late   uint64
-	synced int64
-	sync   time.Duration
+	// The time of the previous call to read, and the running totals at that time.
+	at        time.Time
+	ran       time.Duration
+	waited    time.Duration
+	late      uint64
+	syncCount int64
+	syncTime  time.Duration
 }
 
 // read returns the usage since the last call.
-func (m *usageMeter) read() (u usage) {
+func (m *usageMeter) read() (u cpuUsage) {
 	before := *m
-	m.at, m.ran, m.waited, m.late = time.Now(), processorTime(), waitedForProcessor("/proc/self/task"), m.lateGoroutines()
-	m.synced, m.sync = m.syncs()
-	u = usage{took: m.at.Sub(before.at), ran: m.ran - before.ran, waited: max(0, m.waited-before.waited), late: m.late > before.late}
-	if n := m.synced - before.synced; n > 0 {
-		u.sync = (m.sync - before.sync) / time.Duration(n)
+	m.at = time.Now()
+	m.ran = cpuTime()
+	m.waited = runQueueWait("/proc/self/task")
+	m.late = m.lateGoroutines()
+	m.syncCount, m.syncTime = m.syncs()
+	u = cpuUsage{interval: m.at.Sub(before.at), ran: m.ran - before.ran, waited: max(0, m.waited-before.waited), late: m.late > before.late}
+	if n := m.syncCount - before.syncCount; n > 0 {
+		u.sync = (m.syncTime - before.syncTime) / time.Duration(n)
 	}
 	return u
 }
 
-// processorTime returns how long the threads of this process have run.
-func processorTime() time.Duration {
+// cpuTime returns the total CPU time of this process.
+func cpuTime() time.Duration {
 	var r unix.Rusage
 	if unix.Getrusage(unix.RUSAGE_SELF, &r) != nil {
 		return 0 // cannot happen
@@ -84,9 +93,9 @@ func processorTime() time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-// waitedForProcessor returns how long the threads in a folder of /proc have been ready and did not
-// run. It is 0 if the kernel does not tell.
-func waitedForProcessor(threads string) (sum time.Duration) {
+// runQueueWait returns how long the threads in a /proc/PID/task directory have been runnable
+// without running, in total. It returns 0 if the kernel does not report this.
+func runQueueWait(threads string) (sum time.Duration) {
 	dir, err := os.Open(threads)
 	if err != nil {
 		return 0
@@ -98,20 +107,20 @@ func waitedForProcessor(threads string) (sum time.Duration) {
 		// os.ReadFile would take three times as long.
 		fd, err := unix.Open(threads+"/"+name+"/schedstat", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		if err != nil {
-			continue // the thread has ended
+			continue // the thread has exited
 		}
 		n, _ := unix.Read(fd, text[:])
 		_ = unix.Close(fd)
-		if fields := bytes.Fields(text[:max(n, 0)]); len(fields) > 1 { // ran, waited, turns
-			waited, _ := strconv.ParseInt(string(fields[1]), 10, 64) // the kernel's own number
+		if fields := bytes.Fields(text[:max(n, 0)]); len(fields) > 1 { // run time, wait time, number of time slices
+			waited, _ := strconv.ParseInt(string(fields[1]), 10, 64) // the kernel writes a valid number
 			sum += time.Duration(waited)
 		}
 	}
 	return sum
 }
 
-// lateGoroutines returns how many goroutines were ready for lateAfter before they ran, of those that
-// Go has looked at.
+// lateGoroutines returns how many times a goroutine was runnable for at least lateAfter before it
+// ran. The runtime only samples these latencies.
 func (m *usageMeter) lateGoroutines() (n uint64) {
 	metrics.Read(m.latencies)
 	if m.latencies[0].Value.Kind() != metrics.KindFloat64Histogram {

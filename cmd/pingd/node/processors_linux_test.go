@@ -16,10 +16,10 @@ func TestWaitedForProcessor(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if waited := waitedForProcessor(dir); waited != 1020 {
+	if waited := runQueueWait(dir); waited != 1020 {
 		t.Errorf("waited %d ns", waited)
 	}
-	if waited := waitedForProcessor(filepath.Join(dir, "missing")); waited != 0 {
+	if waited := runQueueWait(filepath.Join(dir, "missing")); waited != 0 {
 		t.Errorf("without the files: %d ns", waited)
 	}
 }

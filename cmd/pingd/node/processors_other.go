@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// adaptProcessors leaves it to Go: what one processor has to do is measured on Linux only.
-func adaptProcessors(context.Context, func() (n int64, took time.Duration)) {}
+// tuneGOMAXPROCS does nothing, because the measurements that it needs exist only on Linux.
+func tuneGOMAXPROCS(context.Context, func() (n int64, took time.Duration)) {}

@@ -8,44 +8,44 @@ import (
 // A store has one processor while that is enough, and tries again after an ever longer time.
 func TestProcessors(t *testing.T) {
 	const step = 100 * time.Millisecond
-	usual := usage{took: step, ran: step / 2, waited: step / 4, sync: time.Millisecond}
-	with := func(change func(*usage)) usage {
+	usual := cpuUsage{interval: step, ran: step / 2, waited: step / 4, sync: time.Millisecond}
+	with := func(change func(*cpuUsage)) cpuUsage {
 		u := usual
 		change(&u)
 		return u
 	}
 	type while struct {
 		lasts time.Duration
-		does  usage
+		does  cpuUsage
 		one   bool // at its end
 	}
 	for name, whiles := range map[string][]while{
 		"calm": {{900 * time.Millisecond, usual, false}, {step, usual, true}, {time.Hour, usual, true}},
-		"idle": {{time.Second, usage{took: step, waited: step / 50}, true}},
+		"idle": {{time.Second, cpuUsage{interval: step, waited: step / 50}, true}},
 		"one command takes long": {
 			{time.Second, usual, true},
-			{step, with(func(u *usage) { u.ran = step }), false},
+			{step, with(func(u *cpuUsage) { u.ran = step }), false},
 			{1900 * time.Millisecond, usual, false},
 			{step, usual, true},
 		},
 		"needs two all the time": {
 			{time.Second, usual, true},
-			{time.Minute, with(func(u *usage) { u.ran = 2 * step }), false},
+			{time.Minute, with(func(u *cpuUsage) { u.ran = 2 * step }), false},
 		},
 		"others keep the machine busy": {
 			{time.Second, usual, true},
-			{step, with(func(u *usage) { u.waited = 2 * step }), false},
-			{time.Hour, with(func(u *usage) { u.waited = 2 * step }), false},
+			{step, with(func(u *cpuUsage) { u.waited = 2 * step }), false},
+			{time.Hour, with(func(u *cpuUsage) { u.waited = 2 * step }), false},
 			{2 * time.Second, usual, true},
 		},
-		"goroutines wait":  {{time.Second, usual, true}, {step, with(func(u *usage) { u.late = true }), false}},
-		"the disk is slow": {{time.Second, usual, true}, {step, with(func(u *usage) { u.sync = 5 * time.Millisecond }), false}},
+		"goroutines wait":  {{time.Second, usual, true}, {step, with(func(u *cpuUsage) { u.late = true }), false}},
+		"the disk is slow": {{time.Second, usual, true}, {step, with(func(u *cpuUsage) { u.sync = 5 * time.Millisecond }), false}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var p processors
+			var p procsTuner
 			for i, w := range whiles {
 				one := false
-				for range w.lasts / w.does.took {
+				for range w.lasts / w.does.interval {
 					one = p.next(w.does)
 				}
 				if one != w.one {
@@ -59,10 +59,10 @@ func TestProcessors(t *testing.T) {
 // A load that one processor cannot carry is tried with one for a small part of the time.
 func TestProcessorsTryRarely(t *testing.T) {
 	const step = 100 * time.Millisecond
-	var p processors
+	var p procsTuner
 	with := 0
 	for range time.Hour / step {
-		if p.next(usage{took: step, ran: step}) {
+		if p.next(cpuUsage{interval: step, ran: step}) {
 			with++
 		}
 	}
@@ -74,10 +74,10 @@ func TestProcessorsTryRarely(t *testing.T) {
 // A machine that stalls for a moment now and then, as virtual ones do, is no reason to keep several processors.
 func TestProcessorsAfterRareStalls(t *testing.T) {
 	const step, steps = 100 * time.Millisecond, 36_000
-	var p processors
+	var p procsTuner
 	with := 0
 	for i := range steps {
-		if p.next(usage{took: step, ran: step / 2, late: i%100 == 99}) {
+		if p.next(cpuUsage{interval: step, ran: step / 2, late: i%100 == 99}) {
 			with++
 		}
 	}

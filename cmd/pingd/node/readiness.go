@@ -7,44 +7,47 @@ import (
 	"time"
 )
 
-// readinessLog logs when the process can serve, and what it waits for if that takes long.
+// readinessLog logs when the process becomes ready and, if that takes long, what it is waiting for.
 type readinessLog struct {
-	reasons func() []string // why the process cannot serve; none when it can
+	reasons func() []string // why the process cannot serve; empty if it can
 	log     *slog.Logger
 }
 
 const (
-	readinessPoll     = 250 * time.Millisecond // until it is ready
-	readinessWatch    = time.Second            // from then on
-	readinessPatience = 5 * time.Second        // an election and most starts take less
-	readinessRepeat   = time.Minute
+	readinessPoll      = 250 * time.Millisecond // polling interval while not ready
+	readinessWatch     = time.Second            // polling interval while ready
+	readinessWarnAfter = 5 * time.Second        // an election and most starts take less
+	// between repeated warnings
+	readinessRepeat = time.Minute
 )
 
 // run logs until ctx ends. It returns nil.
 func (l readinessLog) run(ctx context.Context) error {
 	tick := time.NewTicker(readinessPoll)
 	defer tick.Stop()
-	ready, unready := false, time.Now() // since when it is not ready
-	told := true                        // the log has to say when it is ready
-	var logged time.Time                // when it last had the reasons
+	ready := false
+	unreadySince := time.Now()
+	logReady := true // "ready" is logged at the start and after a warning, not after a brief outage
+	var lastWarning time.Time
 	for {
 		reasons := l.reasons()
 		now := time.Now()
 		switch {
 		case len(reasons) == 0:
-			if told {
+			if logReady {
 				l.log.Info("ready")
 			}
 			if !ready {
 				tick.Reset(readinessWatch)
 			}
-			ready, told, logged = true, false, time.Time{}
+			ready, logReady = true, false
+			lastWarning = time.Time{}
 		case ready:
-			ready, unready = false, now
+			ready, unreadySince = false, now
 			tick.Reset(readinessPoll)
-		case now.Sub(unready) >= readinessPatience && now.Sub(logged) >= readinessRepeat:
-			told, logged = true, now
-			l.log.Warn("cannot serve", "cause", strings.Join(reasons, "; "), "for", now.Sub(unready).Round(time.Second))
+		case now.Sub(unreadySince) >= readinessWarnAfter && now.Sub(lastWarning) >= readinessRepeat:
+			logReady, lastWarning = true, now
+			l.log.Warn("cannot serve", "cause", strings.Join(reasons, "; "), "for", now.Sub(unreadySince).Round(time.Second))
 		}
 		select {
 		case <-ctx.Done():

@@ -12,73 +12,78 @@ import (
 	"pingd/monitor/clusterstatus"
 )
 
-// registryLease is after how long a server whose process was killed leaves the registry.
+// registryLease is how long a backend stays registered after its process was killed.
 const registryLease = 10 * time.Second
 
-// registration holds the key that registers a server with the proxies.
+// registration registers one backend in the store, where the proxies find it.
 type registration struct {
 	store *client.Client
 	client.Registration
 }
 
+// Register keeps the backend registered until ctx ends.
 func (r registration) Register(ctx context.Context) error {
 	return r.store.Register(ctx, r.Registration, registryLease)
 }
 
-// registration returns that of a server of this process.
+// registration returns the registration for a backend of this process.
 func (p *process) registration(name, addr, options string) registration {
-	if p.o.HasOnlyAppRights() {
-		p.proxies.set(true) // it may neither read which proxies there are, nor write options
+	if p.opts.HasOnlyAppRights() {
+		// An application may neither list the proxies nor write the separate key for options.
+		p.proxyVersions.set(true)
 	}
-	return registration{p.store, client.Registration{Key: p.o.Prefix + name, Addr: addr, Options: options, Whole: p.proxies.needWhole}}
+	return registration{p.store, client.Registration{Key: p.opts.Prefix + name, Addr: addr, Options: options, Whole: p.proxyVersions.needInlineOptions}}
 }
 
-// proxyVersions knows whether a proxy needs the options of servers in their own keys. One that
-// does is served so from its announcement on.
+// proxyVersions tracks whether the cluster has a proxy of an older version. Current proxies read a
+// backend's options from a separate key. Older proxies need the options inline, in the value that
+// holds the address, so backends register in that form while such a proxy is announced.
 type proxyVersions struct {
-	mu      sync.Mutex
-	whole   bool
+	mu            sync.Mutex
+	inlineOptions bool
+	// inlineOptions has been set
 	known   bool
 	changed chan struct{} // closed at the next change
 }
 
 func newProxyVersions() *proxyVersions { return &proxyVersions{changed: make(chan struct{})} }
 
-// needWhole is for client.Registration.
-func (v *proxyVersions) needWhole() (whole, known bool, changed <-chan struct{}) {
+// needInlineOptions returns the current state and a channel that is closed when it changes.
+// client.Registration calls it.
+func (v *proxyVersions) needInlineOptions() (inline, known bool, changed <-chan struct{}) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.whole, v.known, v.changed
+	return v.inlineOptions, v.known, v.changed
 }
 
-func (v *proxyVersions) set(whole bool) {
+func (v *proxyVersions) set(inline bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.known && v.whole == whole {
+	if v.known && v.inlineOptions == inline {
 		return
 	}
-	v.whole, v.known = whole, true
+	v.inlineOptions, v.known = inline, true
 	close(v.changed)
 	v.changed = make(chan struct{})
 }
 
 // followProxies watches the announcements of proxies until ctx ends.
 func (p *process) followProxies(ctx context.Context) error {
-	if !p.o.HasOnlyAppRights() {
-		_ = p.store.Watch(ctx, clusterstatus.Prefix, func(values map[string]string) { p.proxies.set(anyNeedsWhole(values)) })
+	if !p.opts.HasOnlyAppRights() {
+		_ = p.store.Watch(ctx, clusterstatus.Prefix, func(values map[string]string) { p.proxyVersions.set(hasOldProxy(values)) })
 	}
 	if ctx.Err() == nil {
-		p.proxies.set(true) // if the store refused the watch, it tells so to the registration too
+		p.proxyVersions.set(true) // the watch was refused; do not leave the registration waiting
 		<-ctx.Done()
 	}
 	return nil
 }
 
-// anyNeedsWhole reports whether a proxy of an earlier version is among those announced.
-func anyNeedsWhole(announced map[string]string) bool {
+// hasOldProxy reports whether any announced proxy is of a version that needs inline options.
+func hasOldProxy(announced map[string]string) bool {
 	for _, value := range announced {
 		var a clusterstatus.Announcement
-		_ = json.Unmarshal([]byte(value), &a) // the monitor reports an invalid one
+		_ = json.Unmarshal([]byte(value), &a) // the monitor reports invalid announcements
 		if slices.Contains(a.Roles, config.Proxy) && !a.ServerOptions {
 			return true
 		}

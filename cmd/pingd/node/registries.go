@@ -29,8 +29,8 @@ func customRegistries(o *config.Options) []string {
 // declareRegistries tells the store about the custom prefixes of this process until ctx ends, so
 // that a full store keeps accepting registrations under them.
 func (p *process) declareRegistries(ctx context.Context) error {
-	if prefixes := customRegistries(&p.o); len(prefixes) > 0 {
-		err := p.store.Lease(ctx, engine.RegistriesPrefix+p.o.Name, strings.Join(prefixes, "\n"), announcementLease)
+	if prefixes := customRegistries(&p.opts); len(prefixes) > 0 {
+		err := p.store.Lease(ctx, engine.RegistriesPrefix+p.opts.Name, strings.Join(prefixes, "\n"), announcementLease)
 		if ctx.Err() == nil {
 			p.log.Warn("could not declare the prefixes of registrations, so a full store will refuse them", "err", err)
 		}

@@ -7,13 +7,14 @@ import (
 	"pingd/proxy"
 )
 
-// settleTimeout is how long a proxy that takes over may wait for its list of servers and
-// their health checks.
+// settleTimeout is how long a proxy that takes over after a restart may wait for its list of
+// backends and their health checks.
 const settleTimeout = 10 * time.Second
 
-// handOver stops the previous process once the proxy of this one serves, and calls leave
-// when another process has taken over from this one.
-func (p *process) handOver(ctx context.Context, started []role, leave func()) error {
+// runHotRestart plays both parts of a hot restart. As the new process, it stops the previous
+// process once this process's proxy serves. It then waits as the old process, and calls stop when a
+// successor has taken over.
+func (p *process) runHotRestart(ctx context.Context, started []role, stop func()) error {
 	for _, r := range started {
 		if r, ok := r.(*proxy.Proxy); ok {
 			select {
@@ -22,10 +23,10 @@ func (p *process) handOver(ctx context.Context, started []role, leave func()) er
 			}
 		}
 	}
-	if ctx.Err() == nil && p.listeners.awaitSuccessor(ctx, p.o.ProxyHandover, p.log) {
-		p.log.Info("another process has taken over, this one stops")
-		close(p.succeeded)
-		leave()
+	if ctx.Err() == nil && p.listeners.awaitSuccessor(ctx, p.opts.ProxyHandover, p.log) {
+		p.log.Info("another process has taken over; stopping")
+		close(p.takenOver)
+		stop()
 	}
 	<-ctx.Done()
 	return nil
@@ -38,7 +39,7 @@ func (p *process) runAdmin(ctx context.Context) error {
 	defer stop()
 	go func() {
 		select {
-		case <-p.succeeded:
+		case <-p.takenOver:
 			stop()
 		case <-serving.Done():
 		}

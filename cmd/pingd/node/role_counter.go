@@ -9,23 +9,23 @@ import (
 )
 
 const (
-	tokenTTL       = time.Minute // how long a repeated visit is recognised by its token
+	tokenTTL       = time.Minute // how long a retried visit is recognized by its token
 	counterOptions = "idempotency=key check=/healthz"
 )
 
-// newCounter returns the visit service on the store.
+// newCounter builds the counter role, which counts visits in the store.
 func newCounter(p *process) (role, error) {
 	c, err := counter.New(counter.Config{
 		Listener:     p.listeners.take("counter-addr"),
-		Key:          p.o.CounterKey,
+		Key:          p.opts.CounterKey,
 		Store:        counterStore{p.store},
-		Registrar:    p.registration(p.o.Name, p.addr("counter-addr"), counterOptions),
-		VisitTimeout: p.o.CounterTimeout,
+		Registrar:    p.registration(p.opts.Name, p.listenerAddr("counter-addr"), counterOptions),
+		VisitTimeout: p.opts.CounterTimeout,
 		MaxConns:     p.files.counter,
 		Logger:       p.log, Metrics: p.metrics,
 	})
 	if err != nil {
-		return nil, err // not c: a nil *Counter would be a role that is not nil
+		return nil, err // a nil *Counter would be a non-nil role
 	}
 	return c, nil
 }

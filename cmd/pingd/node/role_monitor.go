@@ -16,7 +16,7 @@ import (
 	"pingd/monitor/notify"
 )
 
-// monitorRole is the monitor with its source of the cluster's state.
+// monitorRole is the monitor together with the collectors that supply the cluster's state.
 type monitorRole struct {
 	*monitor.Monitor
 	cluster *clusterstatus.Collector // nil if it monitors only this host
@@ -37,46 +37,52 @@ func (m monitorRole) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// newMonitor returns the monitor. The admin listener serves its page.
+// newMonitor builds the monitor role. The admin listener serves its page.
 func newMonitor(p *process) (role, error) {
 	channels, err := p.alertChannels()
 	if err != nil {
 		return nil, err
 	}
 	cfg := monitor.Config{
-		Name: p.o.Name, Version: p.build.Short(),
-		HostProc: p.o.MonitorProc, HostSys: p.o.MonitorSys, HostRoot: p.o.MonitorRoot, Engine: p.o.MonitorDocker,
-		Keep: p.o.MonitorHistory, Rules: p.o.AlertRules(), Channels: channels, Page: p.pageURL(), Heartbeat: p.o.MonitorHeartbeat, Actions: p.o.MonitorActions,
+		Name: p.opts.Name, Version: p.build.Short(),
+		HostProc: p.opts.MonitorProc, HostSys: p.opts.MonitorSys, HostRoot: p.opts.MonitorRoot, Engine: p.opts.MonitorDocker,
+		Keep: p.opts.MonitorHistory, Rules: p.opts.AlertRules(), Channels: channels, Page: p.pageURL(), Heartbeat: p.opts.MonitorHeartbeat, Actions: p.opts.MonitorActions,
 		Hosts: p.adminHosts(), DialTLS: AdminDialer(p.certs), Logger: p.log, Metrics: p.metrics,
 	}
-	if p.o.MonitorHistory > 0 {
-		cfg.Dir = filepath.Join(p.o.Data, "monitor")
+	if p.opts.MonitorHistory > 0 {
+		cfg.Dir = filepath.Join(p.opts.Data, "monitor")
 	}
 	var c *clusterstatus.Collector
 	switch {
 	case p.store != nil:
-		c = clusterstatus.New(p.store, p.o.AdminLogins(), AdminDialer(p.certs), p.log)
-		cfg.Silences, cfg.Notes = alertSilences{p.store, p.log}, NoteStore{p.store, p.log}
-	case len(p.o.Started()) > 1: // without a store the cluster is this process
-		c = clusterstatus.New(clusterstatus.Self(&p.announced), p.o.AdminLogins(), AdminDialer(p.certs), p.log)
+		c = clusterstatus.New(p.store, p.opts.AdminLogins(), AdminDialer(p.certs), p.log)
+		cfg.Silences = alertSilences{p.store, p.log}
+		cfg.Notes = NoteStore{p.store, p.log}
+	case len(p.opts.Started()) > 1: // without a store, the cluster is just this process
+		c = clusterstatus.New(clusterstatus.Self(&p.announced), p.opts.AdminLogins(), AdminDialer(p.certs), p.log)
 	}
 	if c != nil {
 		actions := pageActions{c, p.proxyClient()}
-		cfg.Cluster, cfg.Past, cfg.Peer, cfg.Operator = c.State, c.History, c.Peer, actions
-		cfg.Inspect.Requests, cfg.Inspect.Log, cfg.Inspect.Troubles = actions.troubled, c.LogLines, c.Troubles
+		cfg.Cluster = c.State
+		cfg.Past = c.History
+		cfg.Peer = c.Peer
+		cfg.Operator = actions
+		cfg.Inspect.Requests = actions.failedRequests
+		cfg.Inspect.Log = c.LogLines
+		cfg.Inspect.Troubles = c.Troubles
 	}
 	var keys *clusterstatus.KeySizes
 	if p.store != nil {
 		keys = clusterstatus.NewKeySizes(p.store)
 		cfg.Inspect.Keys = keys.Get
-		cfg.Inspect.Slow = func(ctx context.Context) ([]api.SlowCommand, error) { return slowCommands(ctx, p.store, p.o.Prefix) }
+		cfg.Inspect.Slow = func(ctx context.Context) ([]api.SlowCommand, error) { return slowCommands(ctx, p.store, p.opts.Prefix) }
 	}
 	if p.admin != nil {
 		cfg.Inspect.Trusts = p.admin.Trusts
 	}
 	m, err := monitor.New(cfg)
 	if err != nil {
-		return nil, fmt.Errorf("%w\nhint: --data=DIR names another directory, --monitor-history=0s keeps history in memory only", err)
+		return nil, fmt.Errorf("%w\nhint: choose another directory with --data=DIR, or keep history only in memory with --monitor-history=0s", err)
 	}
 	return monitorRole{m, c, keys}, nil
 }
@@ -84,54 +90,55 @@ func newMonitor(p *process) (role, error) {
 // alertChannels returns the channels that alerts are sent to.
 func (p *process) alertChannels() ([]notify.Channel, error) {
 	var all []notify.Channel
-	if p.o.MonitorWebhook != "" {
-		all = append(all, notify.Webhook(p.o.MonitorWebhook))
+	if p.opts.MonitorWebhook != "" {
+		all = append(all, notify.Webhook(p.opts.MonitorWebhook))
 	}
-	if p.o.MonitorSlack != "" {
-		all = append(all, notify.Slack(p.o.MonitorSlack))
+	if p.opts.MonitorSlack != "" {
+		all = append(all, notify.Slack(p.opts.MonitorSlack))
 	}
-	if len(p.o.MonitorMailTo) > 0 {
-		password, err := readPassword(p.o.MonitorSMTPFile)
+	if len(p.opts.MonitorMailTo) > 0 {
+		password, err := readPassword(p.opts.MonitorSMTPFile)
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, notify.Mail(notify.MailConfig{
-			Server: p.o.MonitorSMTP, From: p.mailSender(), To: p.o.MonitorMailTo, User: p.o.MonitorSMTPUser, Password: password,
+			Server: p.opts.MonitorSMTP, From: p.mailSender(), To: p.opts.MonitorMailTo, User: p.opts.MonitorSMTPUser, Password: password,
 		})...)
 	}
-	for _, line := range p.o.MonitorPost {
+	for _, line := range p.opts.MonitorPost {
 		all = append(all, notify.Post(config.SplitPost(line)))
 	}
-	if len(all) > 0 || p.o.MonitorHeartbeat != "" {
+	if len(all) > 0 || p.opts.MonitorHeartbeat != "" {
 		trustPublicRoots()
 	}
 	return all, nil
 }
 
-// mailSender returns the sender of mail. Most servers refuse one without a full domain.
+// mailSender returns the sender address for alert emails. It prefers a fully qualified domain,
+// because most mail servers refuse other senders.
 func (p *process) mailSender() string {
-	switch user := p.o.MonitorSMTPUser; {
-	case p.o.MonitorMailFrom != "":
-		return p.o.MonitorMailFrom
+	switch user := p.opts.MonitorSMTPUser; {
+	case p.opts.MonitorMailFrom != "":
+		return p.opts.MonitorMailFrom
 	case strings.Contains(user, "@"):
 		return user
-	case strings.Contains(p.o.Name, "."):
-		return "pingd@" + p.o.Name
+	case strings.Contains(p.opts.Name, "."):
+		return "pingd@" + p.opts.Name
 	}
 	if host, err := os.Hostname(); err == nil && strings.Contains(host, ".") {
 		return "pingd@" + host
 	}
-	p.log.Warn("many mail servers refuse a sender without a domain; --monitor-mail-from sets one", "component", "monitor", "sender", "pingd@"+p.o.Name)
-	return "pingd@" + p.o.Name
+	p.log.Warn("many mail servers refuse a sender without a domain; --monitor-mail-from sets one", "component", "monitor", "sender", "pingd@"+p.opts.Name)
+	return "pingd@" + p.opts.Name
 }
 
-// pageURL returns the address of the monitor's page, for links in messages.
+// pageURL returns the URL of the monitor page, for links in alerts.
 func (p *process) pageURL() string {
-	if p.o.MonitorURL != "" {
-		return p.o.MonitorURL
+	if p.opts.MonitorURL != "" {
+		return p.opts.MonitorURL
 	}
 	if p.certs != nil {
-		return "https://" + p.addr("admin-addr") + "/"
+		return "https://" + p.listenerAddr("admin-addr") + "/"
 	}
-	return "http://" + p.addr("admin-addr") + "/"
+	return "http://" + p.listenerAddr("admin-addr") + "/"
 }

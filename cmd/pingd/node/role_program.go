@@ -17,22 +17,22 @@ import (
 	"pingd/cmd/pingd/node/supervisor"
 )
 
-// newProgram returns the user's program of pingd run.
+// newProgram builds the role that supervises the user's programs under "pingd run".
 func newProgram(p *process) (role, error) {
-	programs, err := programsOf(&p.o)
+	programs, err := programsOf(&p.opts)
 	if err != nil {
 		return nil, err
 	}
 	a, err := supervisor.New(supervisor.Config{
-		Programs: programs, Name: p.o.Name, Host: p.advertise, Port: p.o.AppPorts, Env: p.programEnv(),
-		Check: p.o.AppCheck, Register: func(ctx context.Context, name, addr string) error {
+		Programs: programs, Name: p.opts.Name, Host: p.advertise, Port: p.opts.AppPorts, Env: p.programEnv(),
+		Check: p.opts.AppCheck, Register: func(ctx context.Context, name, addr string) error {
 			options := ""
-			if p.o.AppCheck != "" {
-				options = "check=" + p.o.AppCheck
+			if p.opts.AppCheck != "" {
+				options = "check=" + p.opts.AppCheck
 			}
 			return p.registration(name, addr, options).Register(ctx)
 		},
-		StartTime: p.o.AppStartTimeout, StopTime: p.o.AppStopTimeout,
+		StartTime: p.opts.AppStartTimeout, StopTime: p.opts.AppStopTimeout,
 		Stdout: p.stdout, Stderr: os.Stderr, Keep: p.output.Add, Log: p.log,
 	})
 	if err != nil {
@@ -43,7 +43,8 @@ func newProgram(p *process) (role, error) {
 	return r, nil
 }
 
-// programsOf returns the program on the command line, or those of the Procfile.
+// programsOf returns the program from the command line, or the programs in the Procfile, with their
+// numbers of instances.
 func programsOf(o *config.Options) ([]supervisor.Program, error) {
 	copies, err := o.InstanceCounts()
 	if err != nil {
@@ -66,9 +67,9 @@ func programsOf(o *config.Options) ([]supervisor.Program, error) {
 	for i := range programs {
 		p := &programs[i]
 		names = append(names, p.Name)
-		n, own := copies[p.Name]
+		n, explicit := copies[p.Name]
 		switch {
-		case own:
+		case explicit:
 			p.Copies = n
 		case p.Serves:
 			p.Copies = copies[""]
@@ -82,12 +83,12 @@ func programsOf(o *config.Options) ([]supervisor.Program, error) {
 	return programs, nil
 }
 
-// programEnv returns the variables that lead a program to the store, as far as it has none of
-// its own.
+// programEnv returns the environment variables that tell a program how to reach the store. It omits
+// variables that the user has already set.
 func (p *process) programEnv() []string {
 	var env []string
 	set := func(name, value string) {
-		if _, own := os.LookupEnv(name); !own && value != "" {
+		if _, exists := os.LookupEnv(name); !exists && value != "" {
 			env = append(env, name+"="+value)
 		}
 	}
@@ -98,15 +99,15 @@ func (p *process) programEnv() []string {
 	if addrs := p.storeAddrs(); len(addrs) > 0 {
 		u.Host = addrs[0]
 	}
-	if lines := append(p.o.AppSecret.Lines(), p.o.Secret.Lines()...); len(lines) > 0 {
+	if lines := append(p.opts.AppSecret.Lines(), p.opts.Secret.Lines()...); len(lines) > 0 {
 		u.User = url.UserPassword("", lines[0])
 	}
 	set("REDIS_URL", u.String())
 	var sentinels []string
-	if addr := p.addr("sentinel-addr"); addr != "" {
+	if addr := p.listenerAddr("sentinel-addr"); addr != "" {
 		sentinels = append(sentinels, addr)
 	}
-	for _, addr := range p.o.JoinAddrs() {
+	for _, addr := range p.opts.JoinAddrs() {
 		host, _, err := net.SplitHostPort(addr)
 		if err != nil {
 			host = addr
@@ -114,7 +115,7 @@ func (p *process) programEnv() []string {
 		sentinels = append(sentinels, net.JoinHostPort(host, config.DefaultSentinelPort))
 	}
 	set("REDIS_SENTINELS", strings.Join(sentinels, ","))
-	set("REDIS_MASTER_NAME", cmp.Or(p.o.MasterName, "master"))
+	set("REDIS_MASTER_NAME", cmp.Or(p.opts.MasterName, "master"))
 	return env
 }
 
@@ -124,9 +125,9 @@ type program struct {
 	reloading atomic.Bool
 }
 
-var errReloading = errors.New("the copies are being replaced already")
+var errReloading = errors.New("a reload is already in progress")
 
-// Reload replaces all copies.
+// Reload replaces all instances. It fails if another reload is in progress.
 func (r *program) Reload(ctx context.Context) error {
 	if !r.reloading.CompareAndSwap(false, true) {
 		return errReloading
@@ -135,10 +136,10 @@ func (r *program) Reload(ctx context.Context) error {
 	return r.Application.Reload(ctx)
 }
 
-// ServeHTTP replaces all copies, and answers when that is done.
+// ServeHTTP replaces all instances and responds when that is done.
 func (r *program) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if req.Method != http.MethodPost || req.URL.Path != "/program/reload" {
-		http.Error(w, "POST /program/reload replaces the copies", http.StatusNotFound)
+		http.Error(w, "POST /program/reload replaces the instances", http.StatusNotFound)
 		return
 	}
 	if err := r.Reload(req.Context()); err != nil {
@@ -148,11 +149,11 @@ func (r *program) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	_, _ = fmt.Fprintln(w, "replaced")
 }
 
-// reloadProgram replaces the copies after a signal.
+// reloadProgram replaces the instances in response to a signal, and logs the result.
 func (p *process) reloadProgram(ctx context.Context) {
 	if err := p.program.Reload(ctx); err != nil {
 		p.log.Error("could not replace the program", "err", err)
 		return
 	}
-	p.log.Info("all copies of the program are replaced")
+	p.log.Info("all instances of the program have been replaced")
 }

@@ -16,9 +16,9 @@ import (
 	"pingd/proxy/router"
 )
 
-// newProxy returns the proxy.
+// newProxy builds the proxy role.
 func newProxy(p *process) (role, error) {
-	access, err := p.accessLog()
+	access, err := p.openAccessLog()
 	if err != nil {
 		return nil, err
 	}
@@ -28,30 +28,30 @@ func newProxy(p *process) (role, error) {
 	}
 	r, err := proxy.New(cfg)
 	if err != nil {
-		return nil, err // not r: a nil *Proxy would be a role that is not nil
+		return nil, err // a nil *Proxy would be a non-nil role
 	}
 	return r, nil
 }
 
-// accessLog opens the access log; nil when it is off.
-func (p *process) accessLog() (io.Writer, error) {
-	switch p.o.AccessLog {
+// openAccessLog opens the access log. It returns nil if the access log is off.
+func (p *process) openAccessLog() (io.Writer, error) {
+	switch p.opts.AccessLog {
 	case config.Off:
 		return nil, nil
 	case "-":
 		return p.stdout, nil
 	}
-	f, err := openLogFile(p.o.AccessLog)
+	f, err := openLogFile(p.opts.AccessLog)
 	if err != nil {
-		return nil, fmt.Errorf("--access-log=%s: %w\nhint: --access-log=-", p.o.AccessLog, err)
+		return nil, fmt.Errorf("--access-log=%s: %w\nhint: --access-log=-", p.opts.AccessLog, err)
 	}
 	p.accessFile = f
-	return f, nil // open for the life of the process
+	return f, nil // stays open until the process exits
 }
 
-// proxyConfig translates the settings of role proxy.
+// proxyConfig converts the settings to the proxy's configuration.
 func (p *process) proxyConfig(access io.Writer) (proxy.Config, error) {
-	o := &p.o
+	o := &p.opts
 	cfg := proxy.Config{
 		Listeners:   p.httpListeners(),
 		ServiceName: strings.Trim(o.Prefix, "/"),
@@ -86,11 +86,13 @@ func (p *process) proxyConfig(access io.Writer) (proxy.Config, error) {
 		Logger:        p.log, Metrics: p.metrics,
 	}
 	if p.store != nil && !o.HasOnlyAppRights() {
-		cfg.Name, cfg.Store = o.Name, awaitedState{SharedState{p.store}, &p.awaited}
+		cfg.Name = o.Name
+		cfg.Store = trackedState{SharedState{p.store}, &p.pendingWatches}
 	}
 	if p.listeners.inherited != nil || p.listeners.restarted {
-		// Until then the previous process serves, or the kernel queues the connections.
-		cfg.Settle, cfg.AwaitsBackends = settleTimeout, p.awaited.incomplete
+		// After a restart, the proxy delays serving until it knows its backends. Meanwhile the
+		// previous process serves, or the kernel queues the connections.
+		cfg.Settle, cfg.AwaitsBackends = settleTimeout, p.pendingWatches.incomplete
 		if o.Run {
 			cfg.Settle = max(cfg.Settle, o.AppStartTimeout)
 		}
@@ -98,11 +100,11 @@ func (p *process) proxyConfig(access io.Writer) (proxy.Config, error) {
 	if c, on := o.Compression(); on {
 		cfg.Compress = &c
 	}
-	if err := p.proxyParsed(&cfg); err != nil {
+	if err := p.setParsedProxySettings(&cfg); err != nil {
 		return cfg, err
 	}
-	p.proxyTLS(&cfg)
-	p.proxyRoutes(&cfg)
+	p.setProxyTLS(&cfg)
+	p.addProxyRoutes(&cfg)
 	return cfg, nil
 }
 
@@ -112,16 +114,17 @@ func graceWithin(grace, shutdown time.Duration) time.Duration {
 	return min(grace, shutdown-min(time.Second, shutdown/4))
 }
 
-// proxyParsed sets what is parsed, or read from files.
-func (p *process) proxyParsed(cfg *proxy.Config) (err error) {
-	if cfg.Secrets, err = sealSecrets(&p.o); err != nil {
+// setParsedProxySettings sets the parts of cfg that must be parsed or read from files, and so may
+// fail.
+func (p *process) setParsedProxySettings(cfg *proxy.Config) (err error) {
+	if cfg.Secrets, err = sealSecrets(&p.opts); err != nil {
 		return err
 	}
-	if cfg.Balance, err = proxy.ParseBalance(p.o.Balance); err != nil {
+	if cfg.Balance, err = proxy.ParseBalance(p.opts.Balance); err != nil {
 		return err
 	}
-	if p.o.RateLimit != "" {
-		if cfg.RateLimit, err = proxy.ParseRate(p.o.RateLimit); err != nil {
+	if p.opts.RateLimit != "" {
+		if cfg.RateLimit, err = proxy.ParseRate(p.opts.RateLimit); err != nil {
 			return err
 		}
 	}
@@ -129,37 +132,37 @@ func (p *process) proxyParsed(cfg *proxy.Config) (err error) {
 	return err
 }
 
-// proxyRoutes adds the routes and the listeners of the TCP mode.
-func (p *process) proxyRoutes(cfg *proxy.Config) {
-	for _, s := range p.o.Routes() {
+// addProxyRoutes adds the HTTP routes and the TCP listeners to cfg.
+func (p *process) addProxyRoutes(cfg *proxy.Config) {
+	for _, s := range p.opts.Routes() {
 		r := proxy.Route{Pattern: s.Pattern, Rules: s.Rules, If: s.If, Guard: s.Guard, Errors: s.Errors, Files: s.Files}
 		if !s.Default() {
 			r.Service = p.service(&s)
 		}
 		cfg.Routes = append(cfg.Routes, r)
 	}
-	for _, l := range p.o.TCPListeners() {
+	for _, l := range p.opts.TCPListeners() {
 		if l.Direct.IsValid() {
 			cfg.Direct = append(cfg.Direct, p.directPort(&l))
 			continue
 		}
-		addr := p.o.HostPort(l.Addr)
+		addr := p.opts.HostPort(l.Addr)
 		key := config.Listener{Flag: "proxy-tcp", Addr: addr}.Key()
 		cfg.TCP = append(cfg.TCP, proxy.TCP{Listener: p.listeners.take(key), Addr: addr, Service: p.service(&l.Spec), Names: l.ServerNames})
 	}
 }
 
-// httpListeners returns the listeners for HTTP, with and without TLS.
+// httpListeners takes the HTTP and HTTPS listeners for the proxy.
 func (p *process) httpListeners() (all []proxy.Listener) {
-	for _, l := range p.o.HTTPListeners() {
+	for _, l := range p.opts.HTTPListeners() {
 		all = append(all, proxy.Listener{Listener: p.listeners.take(l.Key()), Packets: p.listeners.takePackets(l.Key()), TLS: l.TLS, Name: l.Name, Announced: l.ProxyProtocolFrom})
 	}
 	return all
 }
 
-// proxyTLS adds the settings of TLS and ACME.
-func (p *process) proxyTLS(cfg *proxy.Config) {
-	o := &p.o
+// setProxyTLS sets the TLS and ACME parts of cfg.
+func (p *process) setProxyTLS(cfg *proxy.Config) {
+	o := &p.opts
 	if o.ServesTLS() {
 		cfg.TLS = &proxy.TLS{Certificates: o.ProxyCert}
 		cfg.TLS.Advertised, _ = o.HTTP3()
@@ -174,57 +177,59 @@ func (p *process) proxyTLS(cfg *proxy.Config) {
 	}
 }
 
-// service returns the service of a route.
+// service returns the service of a route: its backends and how they are balanced.
 func (p *process) service(s *router.Spec) proxy.Service {
 	service := proxy.Service{Name: s.Name, Balance: s.Balance, Cookie: s.Cookie, Source: proxy.Static(s.Servers)}
 	if s.Prefix != "" {
-		service.Source = p.registeredServers(s.Prefix)
+		service.Source = p.registeredBackends(s.Prefix)
 	}
 	return service
 }
 
-// defaultSource returns the servers for requests that match no route: those of --backend,
-// and those registered in the store if there is one.
+// defaultSource returns the backends for requests that match no route: the --backend values and, if
+// there is a store, the backends registered under --prefix.
 func (p *process) defaultSource() (proxy.Source, error) {
-	var own []proxy.Backend
-	for _, value := range p.o.Backend {
+	var static []proxy.Backend
+	for _, value := range p.opts.Backend {
 		b, err := proxy.ParseBackend("", value)
 		if err != nil {
 			return nil, err
 		}
-		own = append(own, b)
+		static = append(static, b)
 	}
-	sources := []proxy.Source{proxy.Static(own)}
+	sources := []proxy.Source{proxy.Static(static)}
 	if p.store != nil {
-		sources = append(sources, p.registeredServers(p.o.Prefix))
+		sources = append(sources, p.registeredBackends(p.opts.Prefix))
 	}
 	return proxy.Merge(sources...), nil
 }
 
-// proxyLoops returns the number of event loops, and raises GOMAXPROCS by it. A loop keeps
-// its thread while it works. With a thread for each loop besides those for goroutines, the
-// kernel schedules both, and neither a Raft heartbeat nor a request waits for the other's
-// time slice. A process that also runs a store or a counter has a loop for half of the
-// processors, and the other half for these.
+// proxyLoops returns the number of event loops, and raises GOMAXPROCS by that number.
+//
+// A loop occupies its thread while it works. With a thread per loop in addition to the threads for
+// goroutines, the kernel schedules both kinds of work, and neither a Raft heartbeat nor a request
+// has to wait for the other's Go time slice. By default there is a loop per CPU, or half as many if
+// the process also runs a store or a counter.
 func (p *process) proxyLoops() int {
-	n := p.o.ProxyLoops
-	if _, on := p.o.Compression(); on {
+	n := p.opts.ProxyLoops
+	if _, on := p.opts.Compression(); on {
 		return -1 // compression would block all clients of a loop
 	}
-	processors := runtime.GOMAXPROCS(0)
+	cpus := runtime.GOMAXPROCS(0)
 	switch {
 	case n < 0:
 		return n
-	case n == 0 && (p.o.Starts(config.Store) || p.o.Starts(config.Counter)):
-		n = max(1, processors/2)
+	case n == 0 && (p.opts.Starts(config.Store) || p.opts.Starts(config.Counter)):
+		n = max(1, cpus/2)
 	case n == 0:
-		n = processors
+		n = cpus
 	}
-	runtime.GOMAXPROCS(processors + n)
+	runtime.GOMAXPROCS(cpus + n)
 	return n
 }
 
-// noneIfZero converts a 0 that means none to -1, because 0 selects the default of a role.
+// noneIfZero converts a setting's 0, which means none, to -1, because in the proxy's configuration
+// 0 selects the default.
 func noneIfZero(n int) int {
 	if n == 0 {
 		return -1
@@ -232,7 +237,7 @@ func noneIfZero(n int) int {
 	return n
 }
 
-// foreverIfZero converts a 0 that means no limit.
+// foreverIfZero converts a setting's 0, which means no timeout, to the proxy's value for that.
 func foreverIfZero(d time.Duration) time.Duration {
 	if d == 0 {
 		return exchange.Forever
@@ -240,38 +245,40 @@ func foreverIfZero(d time.Duration) time.Duration {
 	return d
 }
 
-// registeredServers is the list of servers that are registered in the store.
-type registeredServers struct {
+// registeredBackends is a proxy.Source of the backends that are registered under a prefix in the
+// store.
+type registeredBackends struct {
 	store  *client.Client
 	prefix string
-	files  []string // that registrations may name
+	files  []string // the files that a registration may name
 	log    *slog.Logger
 
-	hasOwn  bool   // this process registers a server under the prefix
-	arrived func() // reports that the list is complete, see firstValues
+	registersHere bool   // this process registers a backend under the prefix
+	arrived       func() // reports that the initial list is complete; see pendingWatches
 }
 
-func (p *process) registeredServers(prefix string) registeredServers {
-	return registeredServers{
-		store: p.store, prefix: prefix, files: p.o.ProxyRegisteredFiles, log: p.log, arrived: p.awaited.expectList(prefix),
-		hasOwn: prefix == p.o.Prefix && (p.o.Starts(config.Counter) || p.program != nil),
+func (p *process) registeredBackends(prefix string) registeredBackends {
+	return registeredBackends{
+		store: p.store, prefix: prefix, files: p.opts.ProxyRegisteredFiles, log: p.log, arrived: p.pendingWatches.expectList(prefix),
+		registersHere: prefix == p.opts.Prefix && (p.opts.Starts(config.Counter) || p.program != nil),
 	}
 }
 
-func (r registeredServers) Watch(ctx context.Context, fn func([]proxy.Backend)) error {
+func (r registeredBackends) Watch(ctx context.Context, fn func([]proxy.Backend)) error {
 	return r.store.WatchServers(ctx, r.prefix, func(values map[string]string) {
 		list := make([]proxy.Backend, 0, len(values))
 		for key, value := range values {
 			b, err := proxy.ParseRegistered(strings.TrimPrefix(key, r.prefix), value, r.files)
 			if err != nil {
-				// One mistyped key must not affect the other servers.
-				r.log.Warn("ignored an invalid server registration", "key", key, "err", err)
+				// One mistyped key must not affect the other backends.
+				r.log.Warn("ignored an invalid backend registration", "key", key, "err", err)
 				continue
 			}
 			list = append(list, b)
 		}
 		fn(list)
-		if len(list) > 0 || !r.hasOwn {
+		// If this process registers a backend, an empty list is not complete yet.
+		if len(list) > 0 || !r.registersHere {
 			r.arrived()
 		}
 	})

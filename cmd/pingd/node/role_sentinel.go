@@ -14,23 +14,23 @@ import (
 	"pingd/sentinel"
 )
 
-// newSentinel returns the Sentinel endpoint of a process without a store.
+// newSentinel builds the sentinel role: a Sentinel endpoint in a process without a store.
 func newSentinel(p *process) (role, error) {
-	s, err := p.sentinelOn(p.listeners.take("sentinel-addr"), &remoteView{store: p.store}, p.files.sentinel)
+	s, err := p.newSentinelServer(p.listeners.take("sentinel-addr"), &remoteView{store: p.store}, p.files.sentinel)
 	if err != nil {
-		return nil, err // not s: a nil *Server would be a role that is not nil
+		return nil, err // a nil *Server would be a non-nil role
 	}
 	return s, nil
 }
 
-func (p *process) sentinelOn(ln net.Listener, c sentinel.Cluster, clients int) (*sentinel.Server, error) {
+func (p *process) newSentinelServer(ln net.Listener, c sentinel.Cluster, clients int) (*sentinel.Server, error) {
 	return sentinel.New(sentinel.Config{
-		Listener: ln, Cluster: c, MasterName: p.o.MasterName, Passwords: p.passwords(), Logger: p.log,
+		Listener: ln, Cluster: c, MasterName: p.opts.MasterName, Passwords: p.passwords(), Logger: p.log,
 		MaxClients: clients,
 	})
 }
 
-// nodeView is the cluster as the store node of this process sees it.
+// nodeView implements sentinel.Cluster with the store node of this process.
 type nodeView struct{ replica *replica.Replica }
 
 func (v nodeView) View() sentinel.View {
@@ -42,7 +42,7 @@ func (v nodeView) View() sentinel.View {
 
 func (v nodeView) Changes(ctx context.Context) <-chan struct{} {
 	out := make(chan struct{})
-	go func() { // ends with ctx, which closes the channel it reads
+	go func() { // exits when ctx ends, which closes the channel that it reads
 		defer close(out)
 		for range v.replica.Changes(ctx) {
 			select {
@@ -56,14 +56,14 @@ func (v nodeView) Changes(ctx context.Context) <-chan struct{} {
 
 func (v nodeView) Failover(ctx context.Context) error { return v.replica.Transfer(ctx, "") }
 
-// sentinelView converts the status of a store node. Nodes that have not announced their
-// addresses yet are left out, and there is no leader until it has: Sentinel would send
-// clients to port 0.
+// sentinelView converts the status of a store node to Sentinel's view. It omits nodes that have not
+// announced their addresses yet, even the leader, because Sentinel would send clients to port 0.
 func sentinelView(st replica.Status) sentinel.View {
 	v := sentinel.View{Term: st.Term, Quorum: st.Voters/2 + 1}
 	for _, m := range st.Members {
 		n := sentinel.Node{Name: m.Name, Alive: m.Alive, Voter: m.Voter, Yields: m.Yields, ReplOffset: m.Applied, Cut: m.Cut, RunID: m.RunID}
-		if n.Host, n.RedisPort = splitPort(m.Redis); n.RedisPort == 0 {
+		n.Host, n.RedisPort = splitPort(m.Redis)
+		if n.RedisPort == 0 {
 			continue
 		}
 		_, n.SentinelPort = splitPort(m.Sentinel)
@@ -81,15 +81,15 @@ func splitPort(addr string) (host string, port int) {
 	if err != nil {
 		return addr, 0
 	}
-	port, _ = strconv.Atoi(p) // 0: no such listener, as for an empty address
+	port, _ = strconv.Atoi(p) // 0 means no listener, as for an empty address
 	return host, port
 }
 
-// remoteView is the cluster as a process without a store sees it. It polls the store every
+// remoteView implements sentinel.Cluster in a process without a store. It polls the store every
 // remotePoll, because the store does not push its status.
 type remoteView struct {
 	store *client.Client
-	last  atomic.Pointer[sentinel.View] // nil until a node has answered
+	last  atomic.Pointer[sentinel.View] // nil until a node has responded
 }
 
 const remotePoll = 100 * time.Millisecond
@@ -103,13 +103,13 @@ func (v *remoteView) View() sentinel.View {
 
 func (v *remoteView) Changes(ctx context.Context) <-chan struct{} {
 	out := make(chan struct{})
-	go func() { // ends with ctx
+	go func() { // exits when ctx ends
 		defer close(out)
 		tick := time.NewTicker(remotePoll)
 		defer tick.Stop()
 		for {
 			// A node that was paused or partitioned may still report an earlier term.
-			if view, err := v.ask(ctx); err == nil && view.Term >= v.View().Term {
+			if view, err := v.fetch(ctx); err == nil && view.Term >= v.View().Term {
 				v.last.Store(&view)
 				select {
 				case out <- struct{}{}:
@@ -126,8 +126,8 @@ func (v *remoteView) Changes(ctx context.Context) <-chan struct{} {
 	return out
 }
 
-// ask reads the view from the first store node that answers.
-func (v *remoteView) ask(ctx context.Context) (sentinel.View, error) {
+// fetch reads the view from the first store node that responds.
+func (v *remoteView) fetch(ctx context.Context) (sentinel.View, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	raw, err := v.store.Status(ctx)

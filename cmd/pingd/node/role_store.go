@@ -17,56 +17,58 @@ import (
 // storeRole is a store node with its Sentinel endpoint.
 type storeRole struct {
 	*kv.Node
-	sentinel *sentinel.Server // nil when it is off
-	adapts   bool             // the number of Go's processors follows the load
+	sentinel  *sentinel.Server // nil if it is off
+	tuneProcs bool             // the store is the only role, so GOMAXPROCS follows its load
 }
 
-// newStore returns the store node, with its Sentinel endpoint unless that is off.
+// newStore builds the store node and, unless it is off, its Sentinel endpoint.
 func newStore(p *process, bound *listeners) (*storeRole, error) {
 	node, err := kv.New(kv.Config{
-		Name:  p.o.Name,
-		Dir:   dataowner.Resolve(p.o.Data),
+		Name:  p.opts.Name,
+		Dir:   dataowner.Resolve(p.opts.Data),
 		Redis: bound.take("redis-addr"),
 		Raft:  bound.take("raft-addr"),
 		Advertised: kv.Addresses{
-			Redis: p.addr("redis-addr"), Raft: p.addr("raft-addr"),
-			Sentinel: p.addr("sentinel-addr"), Admin: p.addr("admin-addr"),
+			Redis: p.listenerAddr("redis-addr"), Raft: p.listenerAddr("raft-addr"),
+			Sentinel: p.listenerAddr("sentinel-addr"), Admin: p.listenerAddr("admin-addr"),
 		},
 		Dial:            StoreDialer(p.certs),
 		DialBus:         raftDialer(p.certs),
-		Join:            p.o.JoinAddrs(),
-		Expect:          p.o.Expect,
-		Secrets:         p.o.Secret.Lines(),
+		Join:            p.opts.JoinAddrs(),
+		Expect:          p.opts.Expect,
+		Secrets:         p.opts.Secret.Lines(),
 		Passwords:       p.passwords(),
-		LogStore:        p.o.LogStore,
-		FollowerWrites:  p.o.FollowerWrites,
-		ElectionTimeout: p.o.ElectionTimeout,
-		LeaseReads:      p.o.StoreLeaseReads,
-		StaleBound:      p.o.StoreStaleBound,
-		Reserve:         reserveBytes(p.o.StoreReserve),
-		RemoveDead:      p.o.StoreRemoveDead,
-		CompareInterval: cmp.Or(p.o.StoreCompareInterval, -1), // its 0 means never
+		LogStore:        p.opts.LogStore,
+		FollowerWrites:  p.opts.FollowerWrites,
+		ElectionTimeout: p.opts.ElectionTimeout,
+		LeaseReads:      p.opts.StoreLeaseReads,
+		StaleBound:      p.opts.StoreStaleBound,
+		Reserve:         reserveBytes(p.opts.StoreReserve),
+		RemoveDead:      p.opts.StoreRemoveDead,
+		CompareInterval: cmp.Or(p.opts.StoreCompareInterval, -1), // the flag's 0 means never
 		MaxClients:      p.files.redis,
-		MostClients:     p.files.mostRedis,
+		MostClients:     p.files.maxRedis,
 		Memory:          p.memory.soft,
 		HardMemory:      p.memory.hard,
-		MaxMemory:       p.o.MemoryLimit(),
-		KeepPrefix:      p.o.Prefix,
+		MaxMemory:       p.opts.MemoryLimit(),
+		KeepPrefix:      p.opts.Prefix,
 		Logger:          p.log, LogLevel: p.logLevel, Metrics: p.metrics,
 	})
 	if err != nil {
 		return nil, err
 	}
-	r := &storeRole{Node: node, adapts: slices.Equal(p.o.Started(), []string{config.Store})}
+	r := &storeRole{Node: node, tuneProcs: slices.Equal(p.opts.Started(), []string{config.Store})}
 	if ln := bound.take("sentinel-addr"); ln != nil {
-		if r.sentinel, err = p.sentinelOn(ln, nodeView{node.Replica()}, p.files.sentinel); err != nil {
+		r.sentinel, err = p.newSentinelServer(ln, nodeView{node.Replica()}, p.files.sentinel)
+		if err != nil {
 			return nil, errors.Join(err, node.Close())
 		}
 	}
 	return r, nil
 }
 
-// reserveBytes converts --store-reserve from MiB. Its 0 means none, which is -1 for the store.
+// reserveBytes converts --store-reserve from MiB to bytes. The flag's 0 means no reserve, which is
+// -1 in the store's configuration.
 func reserveBytes(mib int) int64 {
 	if mib == 0 {
 		return -1
@@ -74,15 +76,15 @@ func reserveBytes(mib int) int64 {
 	return int64(mib) << 20
 }
 
-// Run serves both until ctx ends; if one fails, both end.
+// Run serves the store and its Sentinel endpoint until ctx ends. If either fails, both stop.
 func (s storeRole) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.Node.Run(ctx) })
 	if s.sentinel != nil {
 		g.Go(func() error { return s.sentinel.Run(ctx) })
 	}
-	if s.adapts {
-		g.Go(func() error { adaptProcessors(ctx, s.Replica().Syncs); return nil })
+	if s.tuneProcs {
+		g.Go(func() error { tuneGOMAXPROCS(ctx, s.Replica().Syncs); return nil })
 	}
 	return g.Wait()
 }

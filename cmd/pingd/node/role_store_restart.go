@@ -12,8 +12,9 @@ import (
 	"pingd/kv/replica"
 )
 
-// restartingStore is the store role. It starts its node again when the node ends to rebuild
-// diverged data, so that no service manager is needed and the other roles of the process go on.
+// restartingStore is the store role. A store node whose data has diverged stops in order to rebuild
+// that data. restartingStore then starts a new node in the same process, so that no service manager
+// is needed and the other roles keep running.
 type restartingStore struct {
 	p       *process
 	current atomic.Pointer[storeRole]
@@ -53,11 +54,12 @@ func (s *restartingStore) Run(ctx context.Context) error {
 	}
 }
 
-// reopen creates the next node at the addresses of the previous node, which has closed its listeners.
+// reopen creates the next node on the addresses of the previous node, which has closed its
+// listeners.
 func (s *restartingStore) reopen(ctx context.Context) error {
-	bound := &listeners{open: map[string]net.Listener{}}
+	bound := &listeners{untaken: map[string]net.Listener{}}
 	defer bound.close()
-	all := s.p.o.Listeners()
+	all := s.p.opts.Listeners()
 	for _, l := range all {
 		if !slices.Contains([]string{"redis-addr", "raft-addr", "sentinel-addr"}, l.Flag) {
 			continue
@@ -66,11 +68,11 @@ func (s *restartingStore) reopen(ctx context.Context) error {
 			_, port, _ = net.SplitHostPort(s.p.listeners.addrs[l.Flag])
 			l.Addr = net.JoinHostPort(host, port)
 		}
-		ln, err := open(context.WithoutCancel(ctx), l, all)
+		ln, err := bindListener(context.WithoutCancel(ctx), l, all)
 		if err != nil {
 			return listenError(l, err)
 		}
-		bound.open[l.Flag] = withTLS(ln, l.Flag, s.p.o, s.p.certs)
+		bound.untaken[l.Flag] = withTLS(ln, l.Flag, s.p.opts, s.p.certs)
 	}
 	return s.open(bound)
 }

@@ -19,29 +19,29 @@ import (
 	"pingd/proxy/vip"
 )
 
-// virtualAddresses competes for the addresses of --vip, as a role.
+// virtualAddresses is the role that competes with the other proxies for the --vip addresses.
 type virtualAddresses struct {
 	*vip.Keeper
 	host *vip.Host
 }
 
 func newVirtualAddresses(p *process) (role, error) {
-	list, err := p.o.VirtualAddresses()
+	list, err := p.opts.VirtualAddresses()
 	if err != nil {
 		return nil, err
 	}
 	advertised, _ := netip.ParseAddr(p.advertise) // it may be a name
-	host, err := vip.NewHost(vip.HostConfig{Addresses: list, Advertised: advertised, Cloud: p.o.VIPNotify != "", DirectPorts: p.o.DirectPorts, Log: p.log})
+	host, err := vip.NewHost(vip.HostConfig{Addresses: list, Advertised: advertised, Cloud: p.opts.VIPNotify != "", DirectPorts: p.opts.DirectPorts, Log: p.log})
 	if err != nil {
 		return nil, err
 	}
-	cfg := vip.Config{Name: p.o.Name, Addresses: list, Store: leaseStore{p.store}, Network: abortingHost{host, p.log}, Serves: p.proxy.Serves, Log: p.log}
+	cfg := vip.Config{Name: p.opts.Name, Addresses: list, Store: leaseStore{p.store}, Network: abortingHost{host, p.log}, Serves: p.proxy.Serves, Log: p.log}
 	cfg.Abandoned = func(holder string) {
 		if host := p.owners.host(holder); host != "" {
 			p.proxy.SuspectHost(host, holder+" stopped renewing its virtual address")
 		}
 	}
-	if p.o.VIPNotify != "" {
+	if p.opts.VIPNotify != "" {
 		cfg.Notify = p.notifyAddress
 	}
 	return virtualAddresses{vip.New(cfg), host}, nil
@@ -51,7 +51,8 @@ func newVirtualAddresses(p *process) (role, error) {
 // returns to this machine meanwhile, as it does in a hot restart or after a short outage of the store.
 const deadConnectionDelay = 2 * time.Second
 
-// abortingHost is a Host that ends the connections at an address after it has removed the address.
+// abortingHost is a vip.Host that closes the connections to an address after it has removed the
+// address.
 type abortingHost struct {
 	*vip.Host
 	log *slog.Logger
@@ -71,7 +72,8 @@ func (h abortingHost) Remove(a vip.Address) error {
 	return h.Host.Remove(a)
 }
 
-// Addrs returns nothing: proxies listen at the addresses as at all others.
+// Addrs returns nil, because this role has no listeners. The proxy's listeners serve the virtual
+// addresses.
 func (virtualAddresses) Addrs() map[string]string { return nil }
 
 // Run implements role.
@@ -82,10 +84,10 @@ func (v virtualAddresses) Run(ctx context.Context) error {
 // Close implements role.
 func (v virtualAddresses) Close() error { return v.host.Close() }
 
-// notifyAddress runs the command of --vip-notify once. The command's output may contain secrets, so
-// it follows the first line of the error, which alone is published.
+// notifyAddress runs the --vip-notify command once. Only the first line of the error is published
+// in the store, so the command's output, which may contain secrets, is put on a later line.
 func (p *process) notifyAddress(ctx context.Context, a vip.Address, held bool) error {
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", p.o.VIPNotify)
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", p.opts.VIPNotify)
 	cmd.Env = append(os.Environ(), "VIP="+a.Addr().String(), "VIP_STATE="+vip.StateName(held))
 	// Killing only the shell would leave its children to move the address later.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -105,23 +107,26 @@ func (p *process) notifyAddress(ctx context.Context, a vip.Address, held bool) e
 	return err
 }
 
-// leaseStore keeps the leases of virtual addresses.
+// leaseStore keeps the leases of virtual addresses in the store.
 type leaseStore struct{ *client.Client }
 
-// onceTime is longer than any Swap is tried.
-const onceTime = 5 * time.Second
+// swapTokenTTL is how long the store remembers a Swap in order to recognize a retry. No Swap is
+// retried for that long.
+const swapTokenTTL = 5 * time.Second
 
+// Swap sets key to next if its value is old, and returns the resulting value.
 func (s leaseStore) Swap(ctx context.Context, key, old, next string) (string, error) {
-	// Once also asks the next node when one is silent, such as a leader whose machine has just gone.
-	answer, err := s.Once(ctx, onceTime, fmt.Sprintf("vip-%x", rand.Uint64()), "EVAL", engine.SwapScript, 1, key, old, next)
+	// Once can safely retry on another node when a node is unresponsive, such as a leader whose
+	// machine has just failed.
+	reply, err := s.Once(ctx, swapTokenTTL, fmt.Sprintf("vip-%x", rand.Uint64()), "EVAL", engine.SwapScript, 1, key, old, next)
 	if err != nil {
 		return "", err
 	}
-	now, ok := answer.(string)
+	value, ok := reply.(string)
 	if !ok {
-		return "", fmt.Errorf("swap %s: %w", key, errAnswer)
+		return "", fmt.Errorf("swap %s: %w", key, errUnexpectedReply)
 	}
-	return now, nil
+	return value, nil
 }
 
-var errAnswer = errors.New("the store's answer is not understood")
+var errUnexpectedReply = errors.New("unexpected reply from the store")

@@ -6,9 +6,9 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
-// role is a part of the process with listeners of its own, which its constructor has bound.
-// Run serves until ctx ends, releases what it holds and returns nil. Close is for a role
-// that was never run.
+// A role is a part of the process that can be started independently, such as the store or the
+// proxy. Its constructor takes the listeners that it needs. Run serves until ctx ends, releases the
+// role's resources and returns nil. Close releases a role that was never run.
 type role interface {
 	Run(ctx context.Context) error
 	Close() error
@@ -16,9 +16,9 @@ type role interface {
 	Addrs() map[string]string
 }
 
-// roles holds the constructor of each role, in the order of their start. They stop in
-// reverse: the proxy before the servers, so that it forwards nothing to one that is gone,
-// and the store last, because all others use it.
+// roles lists the constructor of each role, in start order. The roles stop in reverse order: the
+// proxy before its backends, so that it forwards no request to a stopped backend, and the store
+// last, because all other roles use it.
 var roles = []struct {
 	name string
 	make func(*process) (role, error)

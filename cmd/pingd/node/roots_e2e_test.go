@@ -25,7 +25,7 @@ func TestPublicRoots(t *testing.T) {
 		return
 	}
 	p := &process{}
-	p.o.MonitorWebhook = "https://hooks.example/1"
+	p.opts.MonitorWebhook = "https://hooks.example/1"
 	if _, err := p.alertChannels(); err != nil {
 		t.Fatal(err)
 	}

@@ -13,41 +13,41 @@ import (
 type component struct {
 	name string
 
-	// run serves until its context ends, releases its resources and returns nil.
-	// Returning earlier is a failure, with or without an error.
+	// run serves until its context ends, releases its resources and returns nil. Returning earlier
+	// is a failure, even without an error.
 	run func(ctx context.Context) error
 }
 
-// groupConfig says how runGroup stops.
+// groupConfig configures how runGroup stops the components.
 type groupConfig struct {
-	// timeout bounds the whole graceful stop (default 30s). A small part of it is
-	// reserved for each component, so that one that hangs does not take the time of
-	// those that stop after it.
+	// timeout bounds the complete graceful stop (default 30s). A small part of it is reserved for
+	// each component, so that a component that hangs cannot use up the time of the components that
+	// stop after it.
 	timeout time.Duration
 
 	// stopping, if set, is called once when the stop begins, before any component is
 	// stopped.
 	stopping func()
 
-	log *slog.Logger // nil: silent
+	log *slog.Logger // nil disables logging
 }
 
-// defaultStopTimeout is the value of a zero groupConfig.timeout.
+// defaultStopTimeout is used if groupConfig.timeout is zero.
 const defaultStopTimeout = 30 * time.Second
 
-// stopReserve is the least part of the timeout that remains for each component,
-// however long those stopped before it take.
+// stopReserve is the part of the timeout that is reserved for each component. It is reduced if the
+// timeout is short.
 const stopReserve = 2 * time.Second
 
 // errStopTimeout is wrapped in the error of runGroup when components did not stop in time.
 var errStopTimeout = errors.New("did not stop in time")
 
-// runGroup starts the components in order and blocks until all have stopped. They stop in
-// reverse order, one after the other, when ctx ends (runGroup returns nil then) or when
-// one of them fails (runGroup returns its error with its name).
+// runGroup starts the components in order and blocks until all have stopped. They are stopped one
+// at a time, in reverse order, when ctx ends or a component fails. A failure is returned with the
+// component's name.
 //
-// Components that still run when the time is up are left behind and named in the error,
-// which wraps errStopTimeout.
+// Components that are still running when the timeout expires are abandoned. They are named in an
+// error that wraps errStopTimeout.
 func runGroup(ctx context.Context, cfg groupConfig, all ...component) error {
 	if cfg.timeout <= 0 {
 		cfg.timeout = defaultStopTimeout
@@ -55,7 +55,7 @@ func runGroup(ctx context.Context, cfg groupConfig, all ...component) error {
 	if cfg.log == nil {
 		cfg.log = slog.New(slog.DiscardHandler)
 	}
-	g := &group{cfg: cfg, ended: make(chan *running, len(all))}
+	g := &group{cfg: cfg, exited: make(chan *runningComponent, len(all))}
 	for _, c := range all {
 		g.start(ctx, c)
 	}
@@ -66,7 +66,7 @@ func runGroup(ctx context.Context, cfg groupConfig, all ...component) error {
 	}
 	select {
 	case <-ctx.Done():
-	case r := <-g.ended:
+	case r := <-g.exited:
 		cause = r.failure()
 		cfg.log.Error("a component failed, stopping the others", "component", r.name, "err", cause)
 	}
@@ -77,12 +77,12 @@ func runGroup(ctx context.Context, cfg groupConfig, all ...component) error {
 }
 
 type group struct {
-	cfg   groupConfig
-	all   []*running
-	ended chan *running // has room for all: sending never blocks
+	cfg    groupConfig
+	all    []*runningComponent
+	exited chan *runningComponent // buffered for all components, so sending never blocks
 }
 
-type running struct {
+type runningComponent struct {
 	name   string
 	cancel context.CancelFunc
 	done   chan struct{} // closed when run has returned
@@ -90,23 +90,23 @@ type running struct {
 }
 
 // failure returns the error of a component that returned before it was stopped.
-func (r *running) failure() error {
+func (r *runningComponent) failure() error {
 	if r.err == nil {
-		return fmt.Errorf("%s: ended by itself", r.name)
+		return fmt.Errorf("%s: stopped unexpectedly", r.name)
 	}
 	return fmt.Errorf("%s: %w", r.name, r.err)
 }
 
-// start runs c with a context of its own: if all shared ctx, they would stop at the same
-// time and not in order.
+// start runs c with its own context. If all components shared ctx, they would stop at the same time
+// instead of in order.
 func (g *group) start(ctx context.Context, c component) {
 	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	r := &running{name: c.name, cancel: cancel, done: make(chan struct{})}
+	r := &runningComponent{name: c.name, cancel: cancel, done: make(chan struct{})}
 	g.all = append(g.all, r)
-	go func() { // ends with run; stop waits for done
+	go func() { // stop waits for r.done
 		r.err = c.run(own)
 		close(r.done)
-		g.ended <- r
+		g.exited <- r
 	}()
 }
 
@@ -114,11 +114,11 @@ func (g *group) start(ctx context.Context, c component) {
 func (g *group) stop(cause error) error {
 	began := time.Now()
 	errs := []error{cause}
-	share := min(stopReserve, g.cfg.timeout/time.Duration(2*len(g.all)))
+	reserve := min(stopReserve, g.cfg.timeout/time.Duration(2*len(g.all)))
 	for i := len(g.all) - 1; i >= 0; i-- {
 		r := g.all[i]
 		r.cancel()
-		left := g.cfg.timeout - time.Since(began) - share*time.Duration(i)
+		left := g.cfg.timeout - time.Since(began) - reserve*time.Duration(i)
 		if !r.wait(left) {
 			g.cfg.log.Warn("a component is slow to stop, stopping the next one", "component", r.name, "took", time.Since(began))
 			continue
@@ -140,8 +140,8 @@ func (g *group) stop(cause error) error {
 	return errors.Join(errs...)
 }
 
-// wait reports whether the component ends within limit.
-func (r *running) wait(limit time.Duration) bool {
+// wait reports whether the component returns within limit.
+func (r *runningComponent) wait(limit time.Duration) bool {
 	select {
 	case <-r.done:
 		return true

@@ -110,7 +110,7 @@ func TestFirstFailureStopsTheGroup(t *testing.T) {
 func TestComponentThatEndsByItselfIsAFailure(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		err := runGroup(t.Context(), groupConfig{}, newJournal().component("a", 0, nil), component{name: "b", run: func(context.Context) error { return nil }})
-		if err == nil || err.Error() != "b: ended by itself" {
+		if err == nil || err.Error() != "b: stopped unexpectedly" {
 			t.Errorf("got %v", err)
 		}
 	})

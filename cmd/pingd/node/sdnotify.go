@@ -14,17 +14,17 @@ import (
 // manager that sets NOTIFY_SOCKET (see sd_notify(3)):
 //
 //	READY=1       once every role can serve, or after readyWait at the latest: the
-//	              first of three stores is not ready before a second one runs
-//	STATUS=...    in words, whenever it changes; "systemctl status" shows it
+//	              first of three stores is not ready until a second store runs
+//	STATUS=...    a description, whenever it changes; "systemctl status" shows it
 //	WATCHDOG=1    at half of WATCHDOG_USEC, as long as the status check succeeds
 //	STOPPING=1    when the stop begins
 //
 // Without these variables it does nothing.
 type serviceNotifier struct {
-	// reasons returns why the process cannot serve yet; none when it can.
+	// reasons returns why the process cannot serve, or nothing if it can.
 	reasons func() []string
-	// check returns once every role has answered a request for its status. It may block
-	// for as long as a role hangs, and returns an error if a role needs a restart.
+	// check asks every role for its status. It blocks as long as a role hangs, and returns an error
+	// if a role needs a restart.
 	check     func() error
 	readyWait time.Duration // longest time before READY=1 (default 15s)
 	log       *slog.Logger
@@ -93,7 +93,8 @@ func (s *serviceNotifier) reportStatus(ctx context.Context) {
 		}
 		state := ""
 		if !ready && (len(reasons) == 0 || time.Since(began) >= s.readyWait) {
-			ready, state = true, daemon.SdNotifyReady+"\n"
+			ready = true
+			state = daemon.SdNotifyReady + "\n"
 			tick.Reset(readyPollSlow)
 		}
 		if status != sent || state != "" {
@@ -120,10 +121,10 @@ func (s *serviceNotifier) feedWatchdog(ctx context.Context) {
 	}
 	tick := time.NewTicker(limit / 2)
 	defer tick.Stop()
-	// The check of a role that hangs never returns: its goroutine is left behind, and
-	// the service manager kills the process.
-	answers := make(chan error, 1)
-	check := func() { answers <- s.check() }
+	// If a role hangs, the check never returns. Its goroutine is abandoned, and the service manager
+	// kills the process.
+	results := make(chan error, 1)
+	check := func() { results <- s.check() }
 	go check()
 	for {
 		select {
@@ -132,7 +133,7 @@ func (s *serviceNotifier) feedWatchdog(ctx context.Context) {
 		case <-tick.C:
 		}
 		select {
-		case err := <-answers:
+		case err := <-results:
 			if err == nil {
 				s.notify(daemon.SdNotifyWatchdog)
 			} else {

@@ -12,11 +12,13 @@ import (
 	"pingd/proxy/tlscert"
 )
 
-// ownSecretFile has the secret that encrypts private keys of a store that is alone and has no
-// secret of a cluster.
+// ownSecretFile is a file in the data directory. It holds the secret that encrypts private keys in
+// a standalone store, which has no cluster secret.
 const ownSecretFile = "seal-secret"
 
-// sealSecrets returns what the proxy encrypts private keys in the store with.
+// sealSecrets returns the secrets with which the proxy encrypts the private keys that it keeps in
+// the store. For a standalone store it creates ownSecretFile. An existing file is always read, so
+// that keys stay readable after a cluster secret is added.
 func sealSecrets(o *config.Options) (tlscert.Secrets, error) {
 	s := tlscert.Secrets{Cluster: o.Secret.Lines()}
 	if !o.Starts(config.Store) || !o.ServesTLS() {

@@ -13,17 +13,18 @@ import (
 // Serve runs the roles of o until ctx ends or a signal stops them. The log goes to stderr.
 func Serve(ctx context.Context, o config.Options, stdout, stderr io.Writer) error {
 	if os.Getenv("NOTIFY_SOCKET") != "" {
-		// A crash ends by a signal then. Go's own status for it is 2, after which the unit starts nothing
-		// again, because it stands for a mistake in the settings.
+		// Under systemd, make a crash end with a signal. Go's exit status for a panic is 2, which
+		// pingd also uses for invalid settings, and the unit does not restart the service after
+		// that status.
 		debug.SetTraceback("crash")
 	}
 	reopen, ignore := onSignals(reopenSignals, 1)
 	defer ignore()
-	signals, ignoreStop := onSignals(stopSignals, 2) // one to stop, one to stop at once
+	signals, ignoreStop := onSignals(stopSignals, 2) // the first stops gracefully, the second at once
 	defer ignoreStop()
 	output := new(admin.Output)
 	log, level := NewLogger(io.MultiWriter(output, stderr), o)
-	return untilSignal(ctx, signals, log, func(ctx context.Context) error {
-		return serve(ctx, o, surroundings{log: log, logLevel: level, stdout: stdout, output: output, reopen: reopen})
+	return runUntilSignal(ctx, signals, log, func(ctx context.Context) error {
+		return runProcess(ctx, o, processIO{log: log, logLevel: level, stdout: stdout, output: output, reopen: reopen})
 	})
 }

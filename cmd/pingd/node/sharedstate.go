@@ -7,27 +7,31 @@ import (
 	"pingd/kv/client"
 )
 
-// SharedState gives proxies the keys of the store that hold their shared state.
+// SharedState adapts the store client to the key-value interface through which proxies and admin
+// listeners share state across the cluster.
 type SharedState struct{ *client.Client }
 
-func (s SharedState) Set(ctx context.Context, key, value string, life time.Duration) error {
+// Set sets key to value. If ttl is positive, the key expires after that time.
+func (s SharedState) Set(ctx context.Context, key, value string, ttl time.Duration) error {
 	args := []any{"SET", key, value}
-	if life > 0 {
-		args = append(args, "PX", life.Milliseconds())
+	if ttl > 0 {
+		args = append(args, "PX", ttl.Milliseconds())
 	}
 	_, err := s.Do(ctx, args...)
 	return err
 }
 
-func (s SharedState) Add(ctx context.Context, key, value string, life time.Duration) (added bool, err error) {
+// Add is like Set, but only if key does not exist. It reports whether the key was added.
+func (s SharedState) Add(ctx context.Context, key, value string, ttl time.Duration) (added bool, err error) {
 	args := []any{"SET", key, value, "NX"}
-	if life > 0 {
-		args = append(args, "PX", life.Milliseconds())
+	if ttl > 0 {
+		args = append(args, "PX", ttl.Milliseconds())
 	}
-	answer, err := s.Do(ctx, args...)
-	return answer != nil, err
+	reply, err := s.Do(ctx, args...)
+	return reply != nil, err
 }
 
+// Delete deletes key.
 func (s SharedState) Delete(ctx context.Context, key string) error {
 	_, err := s.Do(ctx, "DEL", key)
 	return err

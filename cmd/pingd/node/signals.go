@@ -10,24 +10,25 @@ import (
 	"time"
 )
 
-// The signals that a process which runs roles handles. SIGABRT still ends it with the stacks of all
-// goroutines.
+// The signals that the daemon handles. SIGABRT is not among them, so it still ends the process with
+// a dump of all goroutines.
 var (
-	// stopSignals begin a graceful stop: Ctrl-C, systemd and Docker, nginx's QUIT and Ctrl-\.
+	// stopSignals begin a graceful stop. They come from Ctrl-C, systemd or Docker. SIGQUIT is
+	// included because it is nginx's signal for a graceful stop.
 	stopSignals = []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT}
-	// reopenSignals are what log rotation sends to nginx and HAProxy, and what a terminal sends when
-	// it is closed. They end nothing.
+	// reopenSignals make the process reopen its files and keep running. Log rotation sends them to
+	// nginx and HAProxy, and a terminal sends SIGHUP when it is closed.
 	reopenSignals = []os.Signal{syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2}
 )
 
 // onSignals returns a channel that receives signals until stop is called.
-func onSignals(signals []os.Signal, room int) (received chan os.Signal, stop func()) {
-	received = make(chan os.Signal, room)
+func onSignals(signals []os.Signal, buffer int) (received chan os.Signal, stop func()) {
+	received = make(chan os.Signal, buffer)
 	signal.Notify(received, signals...)
 	return received, func() { signal.Stop(received) }
 }
 
-// restartSignal is the RestartKillSignal of the systemd unit: it announces that another process will
+// restartSignal is the systemd unit's RestartKillSignal, which means that another process will
 // follow. Without systemd it is an ordinary stop.
 const restartSignal = syscall.SIGINT
 
@@ -35,15 +36,15 @@ const restartSignal = syscall.SIGINT
 var errRestart = errors.New("restart")
 
 // errSecondSignal is the result of a second signal.
-var errSecondSignal = errors.New("stopped at once on a second signal; requests under way are lost")
+var errSecondSignal = errors.New("stopped at once on a second signal; requests in progress are lost")
 
-// sameStop is how long after the first signal another one is its copy: timeout(1), supervisors and
-// terminals send each to the process and again to its group.
-const sameStop = 200 * time.Millisecond
+// duplicateSignalWindow is how long after the first signal another signal counts as a duplicate.
+// timeout(1), supervisors and terminals send a signal both to the process and to its process group.
+const duplicateSignalWindow = 200 * time.Millisecond
 
-// untilSignal runs serve until it returns. The first signal ends its context; after a second
-// one untilSignal returns at once, and serve ends with the process.
-func untilSignal(ctx context.Context, signals <-chan os.Signal, log *slog.Logger, serve func(context.Context) error) error {
+// runUntilSignal runs serve and returns its result. The first signal cancels serve's context. After
+// a second signal, runUntilSignal returns at once and leaves serve running until the process exits.
+func runUntilSignal(ctx context.Context, signals <-chan os.Signal, log *slog.Logger, serve func(context.Context) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	done := make(chan error, 1)
@@ -55,7 +56,7 @@ func untilSignal(ctx context.Context, signals <-chan os.Signal, log *slog.Logger
 			return err
 		case s := <-signals:
 			if !first.IsZero() {
-				if time.Since(first) < sameStop {
+				if time.Since(first) < duplicateSignalWindow {
 					continue
 				}
 				return errSecondSignal
@@ -70,8 +71,8 @@ func untilSignal(ctx context.Context, signals <-chan os.Signal, log *slog.Logger
 	}
 }
 
-// reopenOnSignal opens the access log again, and looks at the certificate files, for each signal of
-// reopenSignals until ctx ends.
+// reopenOnSignal handles reopenSignals until ctx ends. Each signal reopens the access log and
+// checks the certificate files for changes. SIGHUP also reloads the user's program.
 func (p *process) reopenOnSignal(ctx context.Context) error {
 	for {
 		select {
@@ -96,7 +97,7 @@ func (p *process) reopenFiles(s os.Signal) {
 		return
 	}
 	if err := p.accessFile.reopen(); err != nil {
-		log.Error("could not reopen the access log, writing on to the old file", "err", err)
+		log.Error("could not reopen the access log, still writing to the old file", "err", err)
 		return
 	}
 	log.Info("reopened the access log", "file", p.accessFile.path)

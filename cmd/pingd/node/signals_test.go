@@ -16,7 +16,7 @@ func TestSignals(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	errStuck := errors.New("stuck")
 	t.Run("without a signal", func(t *testing.T) {
-		err := untilSignal(t.Context(), nil, quiet, func(context.Context) error { return errStuck })
+		err := runUntilSignal(t.Context(), nil, quiet, func(context.Context) error { return errStuck })
 		if !errors.Is(err, errStuck) {
 			t.Errorf("got %v", err)
 		}
@@ -24,7 +24,7 @@ func TestSignals(t *testing.T) {
 	t.Run("first signal", func(t *testing.T) {
 		signals := make(chan os.Signal, 2)
 		signals <- syscall.SIGTERM
-		err := untilSignal(t.Context(), signals, quiet, func(ctx context.Context) error { <-ctx.Done(); return nil })
+		err := runUntilSignal(t.Context(), signals, quiet, func(ctx context.Context) error { <-ctx.Done(); return nil })
 		if err != nil {
 			t.Errorf("got %v", err)
 		}
@@ -39,7 +39,7 @@ func TestSignals(t *testing.T) {
 			release := make(chan struct{})
 			defer close(release)
 			began := time.Now()
-			err := untilSignal(t.Context(), signals, quiet, func(context.Context) error { <-release; return nil })
+			err := runUntilSignal(t.Context(), signals, quiet, func(context.Context) error { <-release; return nil })
 			if !errors.Is(err, errSecondSignal) || time.Since(began) != time.Second {
 				t.Errorf("got %v after %v", err, time.Since(began))
 			}

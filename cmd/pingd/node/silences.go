@@ -14,7 +14,8 @@ import (
 	"pingd/monitor/clusterstatus"
 )
 
-// alertSilences keeps the silences of alerts in the store, where all monitors see them.
+// alertSilences keeps alert silences in the store, where all monitors see them. A silence's key
+// expires when the silence ends.
 type alertSilences struct {
 	store *client.Client
 	log   *slog.Logger
@@ -26,23 +27,23 @@ func (s alertSilences) Watch(ctx context.Context, fn func([]alert.Silence)) erro
 	return s.store.Watch(ctx, clusterstatus.Silences, func(values map[string]string) {
 		all := make([]alert.Silence, 0, len(values))
 		for key, value := range values {
-			var one alert.Silence
-			if err := json.Unmarshal([]byte(value), &one); err != nil {
+			var silence alert.Silence
+			if err := json.Unmarshal([]byte(value), &silence); err != nil {
 				s.log.Warn("ignored an invalid silence", "key", key, "err", err)
 				continue
 			}
-			all = append(all, one)
+			all = append(all, silence)
 		}
 		fn(all)
 	})
 }
 
-func (s alertSilences) Put(ctx context.Context, one alert.Silence) error {
-	text, err := json.Marshal(one)
+func (s alertSilences) Put(ctx context.Context, silence alert.Silence) error {
+	text, err := json.Marshal(silence)
 	if err != nil {
 		return fmt.Errorf("encode silence: %w", err)
 	}
-	_, err = s.store.Do(ctx, "SET", silenceKey(one.ID()), string(text), "PXAT", one.Until.UnixMilli())
+	_, err = s.store.Do(ctx, "SET", silenceKey(silence.ID()), string(text), "PXAT", silence.Until.UnixMilli())
 	return err
 }
 
@@ -51,7 +52,7 @@ func (s alertSilences) Delete(ctx context.Context, id string) error {
 	return err
 }
 
-// readPassword returns the first line of a file, or "" if file is empty.
+// readPassword returns the first line of the SMTP password file, or "" if no file is named.
 func readPassword(file string) (string, error) {
 	if file == "" {
 		return "", nil

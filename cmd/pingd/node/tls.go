@@ -13,7 +13,8 @@ import (
 // tlsRequired is the reply to a Redis or Sentinel client without TLS.
 const tlsRequired = "-ERR this port speaks TLS only: redis-cli --tls --cacert FILE, rediss://, or pingd with --tls-ca\r\n"
 
-// OpenCerts reads the certificates of o; nil if it names none. log may be nil.
+// OpenCerts loads the cluster certificates named in o. It returns nil if o does not use TLS. log
+// may be nil.
 func OpenCerts(o config.Options, log *slog.Logger) (*certs.Reloader, error) {
 	if !o.TLS() {
 		return nil, nil
@@ -21,7 +22,7 @@ func OpenCerts(o config.Options, log *slog.Logger) (*certs.Reloader, error) {
 	if o.TLSCa == "" {
 		trustPublicRoots()
 	}
-	k, err := certs.Open(certs.Config{
+	reloader, err := certs.Open(certs.Config{
 		Files: certs.Files{Cert: o.TLSCert, Key: o.TLSKey, CA: o.TLSCa},
 		Name:  o.TLSName, Serves: o.Command == "", Logger: log,
 	})
@@ -29,14 +30,14 @@ func OpenCerts(o config.Options, log *slog.Logger) (*certs.Reloader, error) {
 		return nil, err
 	}
 	if log != nil {
-		for _, w := range k.Warnings() {
+		for _, w := range reloader.Warnings() {
 			log.Warn(w)
 		}
 	}
-	return k, nil
+	return reloader, nil
 }
 
-// clientAuth returns which clients the Redis and Sentinel ports accept.
+// clientAuth returns the client certificate policy of the Redis and Sentinel ports.
 func clientAuth(o config.Options) certs.ClientAuth {
 	switch o.AuthClients() {
 	case config.AuthYes:
@@ -47,14 +48,14 @@ func clientAuth(o config.Options) certs.ClientAuth {
 	return certs.NoCert
 }
 
-// adminClientAuth returns the same for the admin port. It never requires a certificate in the
-// handshake, because /healthz and /readyz need none.
+// adminClientAuth returns the client certificate policy of the admin port. It never requires a
+// certificate in the handshake, because /healthz and /readyz need none.
 func adminClientAuth(o config.Options) certs.ClientAuth {
 	return min(clientAuth(o), certs.OptionalCert)
 }
 
-// withTLS adds TLS to the listener of a flag if it is a port of the cluster. The admin server
-// and the proxy add TLS themselves.
+// withTLS wraps the Redis, Sentinel and Raft listeners in TLS and returns other listeners
+// unchanged. The admin server and the proxy handle TLS themselves.
 func withTLS(ln net.Listener, flag string, o config.Options, certificates *certs.Reloader) net.Listener {
 	if certificates == nil {
 		return ln
@@ -68,7 +69,7 @@ func withTLS(ln net.Listener, flag string, o config.Options, certificates *certs
 	return ln
 }
 
-// StoreDialer returns the function that dials Redis addresses; nil without TLS.
+// StoreDialer returns the function that dials Redis addresses with TLS, or nil without TLS.
 func StoreDialer(certificates *certs.Reloader) func(ctx context.Context, addr, name string) (net.Conn, error) {
 	if certificates == nil {
 		return nil
@@ -76,7 +77,7 @@ func StoreDialer(certificates *certs.Reloader) func(ctx context.Context, addr, n
 	return certificates.Dial
 }
 
-// AdminDialer returns the function that dials admin listeners; nil without TLS.
+// AdminDialer returns the function that dials admin listeners with TLS, or nil without TLS.
 func AdminDialer(certificates *certs.Reloader) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	if certificates == nil {
 		return nil
@@ -84,7 +85,7 @@ func AdminDialer(certificates *certs.Reloader) func(ctx context.Context, network
 	return func(ctx context.Context, _, addr string) (net.Conn, error) { return certificates.Dial(ctx, addr, "") }
 }
 
-// raftDialer returns the function that dials the Raft ports of other nodes; nil without TLS.
+// raftDialer returns the function that dials other nodes' Raft ports with TLS, or nil without TLS.
 func raftDialer(certificates *certs.Reloader) func(ctx context.Context, addr string) (net.Conn, error) {
 	if certificates == nil {
 		return nil

@@ -1,15 +1,16 @@
-// Package timerslack lets the timers of a process that serves be a millisecond late, so that the
-// kernel wakes its threads less often.
+// Package timerslack raises the daemon's timer slack to one millisecond on Linux. The kernel may
+// then fire timers that much later, and wakes the threads less often.
 //
-// Go's monitor thread sleeps 20 us at a time while anything runs, which takes up to a quarter of the
-// processor time of a store. How late its sleeps may end is a property of each thread that only the
-// thread itself sets, and others inherit; this one exists before any code of a package runs. So the
-// program sets its first thread and executes itself once more: same process ID, files, arguments.
+// The Go runtime's sysmon thread sleeps for 20 µs at a time while the process is busy, and these
+// wakeups take up to a quarter of a store's CPU time. Timer slack is a per-thread property: a
+// thread sets its own, and new threads inherit it. But sysmon starts before any package code runs.
+// So the program sets the slack of its main thread and then executes itself again, with the same
+// process ID, files and arguments.
 //
-// That happens when this package is initialized, which comes early in the order of the language as
-// long as it imports nothing but os, runtime and syscall: it takes two milliseconds. From main the
-// whole initialization of the program, tens of milliseconds, would run twice.
+// This happens in the package's init function and takes two milliseconds. Go initializes the
+// package early as long as it imports only os, runtime and syscall. Doing it in main would run the
+// whole program's initialization, tens of milliseconds, twice.
 //
-// A process that started with another timer slack than the kernel's keeps it, such as by
-// TimerSlackNSec= in a systemd unit.
+// A process that starts with a non-default timer slack, for example from TimerSlackNSec= in a
+// systemd unit, keeps it.
 package timerslack

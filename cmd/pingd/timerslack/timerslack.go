@@ -1,11 +1,12 @@
 package timerslack
 
-// serves reports whether args, with the program's name, most likely start roles: a subcommand does
-// not, except run. A wrong answer costs a few milliseconds, or processor time, and nothing else.
-func serves(args []string) bool {
-	const cli = "redis-cli" // a link to pingd, which is a command
+// startsDaemon guesses whether args, which include the program name, start the daemon rather than a
+// subcommand. A wrong guess only costs a few milliseconds or some CPU time. It does not use package
+// strings, because that import would delay the initialization of this package.
+func startsDaemon(args []string) bool {
+	const cli = "redis-cli" // pingd invoked through a symlink with this name is a subcommand
 	switch {
-	case len(args) == 0 || len(args[0]) >= len(cli) && args[0][len(args[0])-len(cli):] == cli:
+	case len(args) == 0 || (len(args[0]) >= len(cli) && args[0][len(args[0])-len(cli):] == cli):
 		return false
 	case len(args) == 1:
 		return true
@@ -16,6 +17,6 @@ func serves(args []string) bool {
 	case "", "-h", "--help", "--version", "--check":
 		return false
 	default:
-		return first[0] == '-' && (len(first) < 6 || first[:6] != "-test.") // of a test's binary
+		return first[0] == '-' && (len(first) < 6 || first[:6] != "-test.") // not a test binary's flag
 	}
 }

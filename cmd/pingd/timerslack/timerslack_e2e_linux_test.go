@@ -46,7 +46,7 @@ func TestProgram(t *testing.T) {
 	testkit.NeedRoot(t) // to read the timer slack of other threads
 	// The program inherits the timer slack of this thread, which ends with the test.
 	runtime.LockOSThread()
-	if !set(usual) {
+	if !setSlack(defaultSlack) {
 		t.Fatal("could not set the timer slack")
 	}
 	cmd := exec.Command(os.Args[0], "--role=store", "", "a b")

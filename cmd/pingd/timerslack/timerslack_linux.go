@@ -6,35 +6,36 @@ import (
 	"syscall"
 )
 
-// In nanoseconds.
+// Timer slack values, in nanoseconds.
 const (
-	usual = 50_000 // the kernel's
-	calm  = 1_000_000
+	defaultSlack = 50_000 // the kernel's default
+	daemonSlack  = 1_000_000
 )
 
 func init() {
-	if !serves(os.Args) || get() != usual || !set(calm) {
+	if !startsDaemon(os.Args) || getSlack() != defaultSlack || !setSlack(daemonSlack) {
 		return
 	}
 	path, err := os.Executable()
 	if err != nil { // without /proc
 		return
 	}
-	_ = syscall.Exec(path, os.Args, os.Environ()) // returns only an error: then the process goes on as it is
+	_ = syscall.Exec(path, os.Args, os.Environ()) // if this fails, the process just continues
 }
 
-// Usual runs f, which starts another program, so that this one has the usual timer slack.
+// Usual runs f with the default timer slack, so that a program that f starts does not inherit the
+// daemon's slack.
 func Usual(f func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if get() == calm && set(usual) {
-		defer set(calm)
+	if getSlack() == daemonSlack && setSlack(defaultSlack) {
+		defer setSlack(daemonSlack)
 	}
 	return f()
 }
 
-// get returns the timer slack of this thread, 0 if the kernel does not tell.
-func get() uintptr {
+// getSlack returns this thread's timer slack, or 0 if it cannot be read.
+func getSlack() uintptr {
 	slack, _, errno := syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_GET_TIMERSLACK, 0, 0)
 	if errno != 0 {
 		return 0
@@ -42,7 +43,7 @@ func get() uintptr {
 	return slack
 }
 
-func set(slack uintptr) bool {
+func setSlack(slack uintptr) bool {
 	_, _, errno := syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, slack, 0)
 	return errno == 0
 }

@@ -2,5 +2,5 @@
 
 package timerslack
 
-// Usual runs f: other systems have no timer slack to set.
+// Usual runs f. Only Linux has timer slack.
 func Usual(f func() error) error { return f() }

@@ -17,7 +17,7 @@ func TestServes(t *testing.T) {
 		{[]string{"redis-cli"}, false},
 		{[]string{"timerslack.test", "-test.run=TestServes"}, false},
 	} {
-		if got := serves(tt.args); got != tt.want {
+		if got := startsDaemon(tt.args); got != tt.want {
 			t.Errorf("%q: %t", tt.args, got)
 		}
 	}

@@ -13,8 +13,9 @@ import (
 	"pingd/kv/replica"
 )
 
-// Resolve returns the directory behind a symbolic link, such as systemd makes for a service with
-// DynamicUser, or else dir: messages have it in commands like cp and mv, which would take the link.
+// Resolve returns the target of dir if dir is a symbolic link, as it is for a systemd service with
+// DynamicUser, and otherwise dir. Error messages put the directory into commands such as cp and mv,
+// which would otherwise act on the link.
 func Resolve(dir string) string {
 	if info, err := os.Lstat(filepath.Clean(dir)); err != nil || info.Mode()&fs.ModeSymlink == 0 {
 		return dir
@@ -25,14 +26,15 @@ func Resolve(dir string) string {
 	return dir
 }
 
-// ownFiles are what pingd makes in its data directory, which may hold other files too.
-var ownFiles = []string{
+// dataFiles lists the entries that pingd creates in its data directory. The directory may hold
+// other files too.
+var dataFiles = []string{
 	"lock", "stable.db", "log.db", "wal", "snapshots", "monitor", "dump.rdb",
 	replica.NodeMarkerFile, replica.RecoverMarkerFile, replica.DivergenceFile, replica.DivergedDir,
 }
 
-// KeepOwner gives the files that root has made in dir to the owner of dir, so that the service can
-// read them. For other users it does nothing.
+// KeepOwner changes the owner of pingd's files in dir to the owner of dir, so that the service can
+// use the files that root created. It does nothing unless the process runs as root.
 func KeepOwner(dir string) error {
 	info, err := os.Stat(dir)
 	if err != nil || os.Geteuid() != 0 {
@@ -43,7 +45,7 @@ func KeepOwner(dir string) error {
 		return nil
 	}
 	saved, _ := fs.Glob(os.DirFS(dir), replica.SavedPrefix+"*") // fails only for a malformed pattern
-	for _, name := range slices.Concat(ownFiles, saved) {
+	for _, name := range slices.Concat(dataFiles, saved) {
 		err := filepath.WalkDir(filepath.Join(dir, name), func(path string, _ fs.DirEntry, err error) error {
 			if errors.Is(err, fs.ErrNotExist) {
 				return nil

@@ -24,64 +24,65 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// maxProxyAnswer bounds the size of one answer of a proxy, in bytes.
-const maxProxyAnswer = 16 << 20
+// maxResponseSize is the maximum size of a proxy's response, in bytes.
+const maxResponseSize = 16 << 20
 
+// Errors that the methods of Client wrap.
 var (
-	ErrNoProxy     = errors.New("no proxy answers")
-	ErrNoServer    = errors.New("no proxy has such a server")
-	ErrWhichServer = errors.New("several services have a server of that name")
+	ErrNoProxy     = errors.New("no proxy responds")
+	ErrNoServer    = errors.New("no proxy has such a backend")
+	ErrWhichServer = errors.New("several services have a backend with that name")
 )
 
 // Addr is the admin listener of one proxy.
 type Addr struct {
 	Name  string
-	Admin string // host:port; empty: it has none
+	Admin string // host:port, or empty if the proxy has no admin listener
 }
 
-// Client reads the state of all proxies of a cluster, and changes their servers:
+// Client reads the state of all proxies of a cluster and changes their backends:
 //
 //	pingd servers ──▶ admin listeners of the proxies, all at once
 //	pingd drain   ──▶ /pingd/proxy/servers/* in the store, which every proxy watches
 //
-// Without a store there is one proxy, and its admin listener takes the changes. The
-// methods are safe for concurrent use once the fields are set.
+// Without a store there is only one proxy, and changes go to its admin listener. The methods are
+// safe for concurrent use once the fields are set.
 type Client struct {
 	Proxies []Addr
-	Secrets []string // passwords of operators; none: the admin listeners have none
-	// Dial opens connections to admin listeners without TLS; nil: the default of net/http.
+	Secrets []string // operator passwords to try; empty if none is needed
+	// Dial opens connections without TLS. If it is nil, net/http's default is used.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// DialTLS opens TLS connections to admin listeners; nil: they do not use TLS.
+	// DialTLS opens TLS connections. If it is nil, TLS is not used.
 	DialTLS func(ctx context.Context, network, addr string) (net.Conn, error)
-	// Store holds the state that proxies share; nil: changes go to the only proxy.
+	// Store holds the state that the proxies share. If it is nil, changes go to the first proxy.
 	Store peers.Store
 }
 
-// ServerRow is a server as the proxies see it.
+// ServerRow holds the status of one backend at each proxy.
 type ServerRow struct {
 	Service string                         `json:"service"`
 	Name    string                         `json:"name"`
-	Seen    map[string]proxy.BackendStatus `json:"seen"` // by proxy
+	Seen    map[string]proxy.BackendStatus `json:"seen"` // by proxy name
 }
 
-// Servers returns the servers of all services, sorted, and the errors of proxies that did
-// not answer, by name. It fails if no proxy answers.
-func (p *Client) Servers(ctx context.Context) (rows []ServerRow, silent map[string]error, err error) {
-	answers := make([][]proxy.BackendStatus, len(p.Proxies))
-	silent, err = p.each(ctx, func(ctx context.Context, i int, to Addr) error {
-		return p.Do(ctx, to, http.MethodGet, "/proxy/servers", nil, &answers[i])
+// Servers returns the backends of all services, sorted, and the errors of the proxies that did not
+// respond, by name. It fails only if no proxy responds.
+func (p *Client) Servers(ctx context.Context) (rows []ServerRow, failed map[string]error, err error) {
+	responses := make([][]proxy.BackendStatus, len(p.Proxies))
+	failed, err = p.queryAll(ctx, func(ctx context.Context, i int, to Addr) error {
+		return p.Do(ctx, to, http.MethodGet, "/proxy/servers", nil, &responses[i])
 	})
 	if err != nil {
-		return nil, silent, err
+		return nil, failed, err
 	}
-	at := map[[2]string]int{}
-	for i, list := range answers {
+	rowIndex := map[[2]string]int{}
+	for i, list := range responses {
 		for _, b := range list {
 			key := [2]string{b.Service, b.Name}
-			n, known := at[key]
+			n, known := rowIndex[key]
 			if !known {
 				n = len(rows)
-				at[key] = n
+				rowIndex[key] = n
 				rows = append(rows, ServerRow{b.Service, b.Name, map[string]proxy.BackendStatus{}})
 			}
 			rows[n].Seen[p.Proxies[i].Name] = b
@@ -90,26 +91,27 @@ func (p *Client) Servers(ctx context.Context) (rows []ServerRow, silent map[stri
 	slices.SortFunc(rows, func(a, b ServerRow) int {
 		return cmp.Or(strings.Compare(a.Service, b.Service), strings.Compare(a.Name, b.Name))
 	})
-	return rows, silent, nil
+	return rows, failed, nil
 }
 
-// Explain returns the recorded requests with an id, the latest first.
-func (p *Client) Explain(ctx context.Context, id string) (found []proxy.Request, silent map[string]error, err error) {
-	answers := make([][]proxy.Request, len(p.Proxies))
-	silent, err = p.each(ctx, func(ctx context.Context, i int, to Addr) error {
-		return p.Do(ctx, to, http.MethodGet, "/proxy/explain?id="+url.QueryEscape(id), nil, &answers[i])
+// Explain returns the recorded requests with the given ID, newest first. If id is empty, it returns
+// the recent requests that failed or were slow.
+func (p *Client) Explain(ctx context.Context, id string) (found []proxy.Request, failed map[string]error, err error) {
+	responses := make([][]proxy.Request, len(p.Proxies))
+	failed, err = p.queryAll(ctx, func(ctx context.Context, i int, to Addr) error {
+		return p.Do(ctx, to, http.MethodGet, "/proxy/explain?id="+url.QueryEscape(id), nil, &responses[i])
 	})
-	for i, list := range answers {
+	for i, list := range responses {
 		for _, r := range list {
 			r.Proxy = cmp.Or(r.Proxy, p.Proxies[i].Name)
 			found = append(found, r)
 		}
 	}
 	slices.SortFunc(found, func(a, b proxy.Request) int { return b.Time.Compare(a.Time) })
-	return found, silent, err
+	return found, failed, err
 }
 
-// Act applies a at all proxies, and returns the service of the server.
+// Act applies a at all proxies, and returns the name of the backend's service.
 func (p *Client) Act(ctx context.Context, a proxy.Action) (service string, err error) {
 	rows, _, err := p.Servers(ctx)
 	if err != nil {
@@ -124,27 +126,28 @@ func (p *Client) Act(ctx context.Context, a proxy.Action) (service string, err e
 	return a.Service, peers.UpdateOverride(ctx, p.Store, a.Service, a.Server, func(o upstream.Override) (upstream.Override, error) { return a.Apply(o) })
 }
 
-// serviceOf returns the service that has the server; service may be empty if only one has
-// a server of that name.
+// serviceOf returns the service that has the named backend. service may be empty if only one
+// service has a backend with that name.
 func serviceOf(rows []ServerRow, service, server string) (found string, err error) {
 	for _, r := range rows {
-		if r.Name != server || service != "" && r.Service != service {
+		if r.Name != server || (service != "" && r.Service != service) {
 			continue
 		}
 		if found != "" {
-			return "", fmt.Errorf("server %q: %w: %s, %s", server, ErrWhichServer, found, r.Service)
+			return "", fmt.Errorf("backend %q: %w: %s, %s", server, ErrWhichServer, found, r.Service)
 		}
 		found = r.Service
 	}
 	if found == "" {
-		return "", fmt.Errorf("server %q: %w", server, ErrNoServer)
+		return "", fmt.Errorf("backend %q: %w", server, ErrNoServer)
 	}
 	return found, nil
 }
 
-// each calls ask for all proxies at once. It fails if every call does. Once a proxy has responded, each
-// waits for the others only as long as they show that they are alive.
-func (p *Client) each(ctx context.Context, ask func(ctx context.Context, i int, to Addr) error) (silent map[string]error, err error) {
+// queryAll calls query for all proxies concurrently, and returns the errors by proxy name. It fails
+// only if every call fails. Once one proxy has responded, queryAll waits for the others only while
+// they pass health checks, so a frozen proxy causes little delay and a slow proxy is not cut off.
+func (p *Client) queryAll(ctx context.Context, query func(ctx context.Context, i int, to Addr) error) (failed map[string]error, err error) {
 	errs := make([]error, len(p.Proxies))
 	responded := make(chan struct{})
 	noteResponse := sync.OnceFunc(func() { close(responded) })
@@ -153,44 +156,45 @@ func (p *Client) each(ctx context.Context, ask func(ctx context.Context, i int, 
 		ctx, cancel := context.WithCancelCause(ctx)
 		wg.Go(func() {
 			defer cancel(nil)
-			errs[i] = ask(ctx, i, to)
+			errs[i] = query(ctx, i, to)
 			if errs[i] == nil {
 				noteResponse()
-			} else if errors.Is(context.Cause(ctx), errSilentProxy) {
-				errs[i] = fmt.Errorf("ask %s: %w", to.Admin, errSilentProxy)
+			} else if errors.Is(context.Cause(ctx), errUnresponsive) {
+				errs[i] = fmt.Errorf("query %s: %w", to.Admin, errUnresponsive)
 			}
 		})
 		wg.Go(func() {
 			select {
 			case <-responded:
-				cancel(p.awaitSilence(ctx, to))
+				cancel(p.watchLiveness(ctx, to))
 			case <-ctx.Done():
 			}
 		})
 	}
 	wg.Wait()
-	silent = map[string]error{}
+	failed = map[string]error{}
 	for i, to := range p.Proxies {
 		if errs[i] != nil {
-			silent[to.Name] = errs[i]
+			failed[to.Name] = errs[i]
 		}
 	}
-	if len(silent) == len(p.Proxies) {
-		return silent, errors.Join(append([]error{ErrNoProxy}, errs...)...)
+	if len(failed) == len(p.Proxies) {
+		return failed, errors.Join(append([]error{ErrNoProxy}, errs...)...)
 	}
-	return silent, nil
+	return failed, nil
 }
 
-// Times of the health checks of a proxy whose response is late.
+// The interval and timeout of the health checks for a proxy whose response is late.
 const (
 	livenessInterval = 100 * time.Millisecond
 	livenessTimeout  = 800 * time.Millisecond
 )
 
-var errSilentProxy = fmt.Errorf("no response to a health check within %s", livenessTimeout)
+var errUnresponsive = fmt.Errorf("no response to a health check within %s", livenessTimeout)
 
-// awaitSilence returns errSilentProxy when a health check of a proxy times out, or nil when ctx ends.
-func (p *Client) awaitSilence(ctx context.Context, to Addr) error {
+// watchLiveness checks a proxy's health repeatedly. It returns errUnresponsive when a check times
+// out, or nil when ctx ends.
+func (p *Client) watchLiveness(ctx context.Context, to Addr) error {
 	for {
 		select {
 		case <-time.After(livenessInterval):
@@ -201,12 +205,13 @@ func (p *Client) awaitSilence(ctx context.Context, to Addr) error {
 		err := p.Do(check, to, http.MethodGet, "/healthz", nil, nil)
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-			return errSilentProxy
+			return errUnresponsive
 		}
 	}
 }
 
-// Do sends a request to a proxy; in is sent and out received as JSON unless nil.
+// Do sends a request to an admin listener. Unless they are nil, in is sent as the JSON body and the
+// JSON response is decoded into out.
 func (p *Client) Do(ctx context.Context, to Addr, method, path string, in, out any) error {
 	if to.Admin == "" {
 		return fmt.Errorf("proxy %s has no admin listener", to.Name)
@@ -225,38 +230,39 @@ func (p *Client) Do(ctx context.Context, to Addr, method, path string, in, out a
 	}
 	req, err := http.NewRequestWithContext(ctx, method, scheme+"://"+to.Admin+path, &body)
 	if err != nil {
-		return fmt.Errorf("ask %s: %w", to.Admin, err)
+		return fmt.Errorf("query %s: %w", to.Admin, err)
 	}
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := adminclient.LoggedIn(transport, p.Secrets).RoundTrip(req)
 	if err != nil {
-		return fmt.Errorf("ask %s: %w", to.Admin, err)
+		return fmt.Errorf("query %s: %w", to.Admin, err)
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxProxyAnswer))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize))
 	switch {
 	case err != nil:
-		return fmt.Errorf("read answer of %s: %w", to.Admin, err)
+		return fmt.Errorf("read response from %s: %w", to.Admin, err)
 	case resp.StatusCode >= 300:
-		return fmt.Errorf("ask %s: %s: %s", to.Admin, resp.Status, strings.TrimSpace(string(text)))
+		return fmt.Errorf("query %s: %s: %s", to.Admin, resp.Status, strings.TrimSpace(string(text)))
 	case out == nil:
 		return nil
 	}
 	if err := json.Unmarshal(text, out); err != nil {
-		return fmt.Errorf("read answer of %s: %w", to.Admin, err)
+		return fmt.Errorf("read response from %s: %w", to.Admin, err)
 	}
 	return nil
 }
 
-// Closed returns what is closed for maintenance, and the proxy that says so.
-func (p *Client) Closed(ctx context.Context) (by Addr, list []proxy.Closure, err error) {
-	answers := make([][]proxy.Closure, len(p.Proxies))
-	silent, err := p.each(ctx, func(ctx context.Context, i int, to Addr) error {
-		return p.Do(ctx, to, http.MethodGet, "/proxy/maintenance", nil, &answers[i])
+// Closed returns the hosts and paths that are closed for maintenance, as reported by the first
+// proxy that responds, and that proxy's address.
+func (p *Client) Closed(ctx context.Context) (source Addr, list []proxy.Closure, err error) {
+	responses := make([][]proxy.Closure, len(p.Proxies))
+	failed, err := p.queryAll(ctx, func(ctx context.Context, i int, to Addr) error {
+		return p.Do(ctx, to, http.MethodGet, "/proxy/maintenance", nil, &responses[i])
 	})
 	if err != nil {
-		return by, nil, err
+		return source, nil, err
 	}
-	i := slices.IndexFunc(p.Proxies, func(a Addr) bool { return silent[a.Name] == nil })
-	return p.Proxies[i], answers[i], nil
+	i := slices.IndexFunc(p.Proxies, func(a Addr) bool { return failed[a.Name] == nil })
+	return p.Proxies[i], responses[i], nil
 }

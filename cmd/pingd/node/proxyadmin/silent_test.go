@@ -33,7 +33,7 @@ func TestServersWaitsOnlyForLiveProxies(t *testing.T) {
 				}}
 				began := time.Now()
 				_, silent, err := p.Servers(testkit.Context(t))
-				if err != nil || len(silent) != 1 || !errors.Is(silent["frozen"], errSilentProxy) {
+				if err != nil || len(silent) != 1 || !errors.Is(silent["frozen"], errUnresponsive) {
 					t.Errorf("silent proxies %v, error %v", silent, err)
 				}
 				if took, want := time.Since(began), max(delay, livenessInterval+livenessTimeout); took != want {

@@ -20,19 +20,22 @@ import (
 	"pingd/proxy/tlscert"
 )
 
-// serviceUser is the user of the service that the packages install.
+// serviceUser is the user that the packaged systemd service runs as.
 const serviceUser = "pingd"
 
-// CheckStart looks at the files and ports that a start would use, and changes nothing. Certificates that
-// would end the start are an error. What this user cannot write to or bind is a warning: the service often
-// has another user, or another machine. Root who checks the service's own file learns what its user cannot
-// read, as an error.
+// CheckStart tests the files and ports that a start would use, without changing anything. It
+// implements --check.
+//
+// An unusable certificate is an error. A path that this user cannot write or a port that it cannot
+// bind is only a warning, because the service often runs as another user or on another machine.
+// When root checks the service's own configuration, each file that the service's user cannot read
+// is an error.
 func CheckStart(o config.Options, tryBind func(addr string) error) (warnings []string, err error) {
 	if o.Command != "" {
 		return nil, nil
 	}
 	warn := func(flag, path string, parents bool) {
-		if err := writable(path, parents); err != nil {
+		if err := checkWritable(path, parents); err != nil {
 			warnings = append(warnings, fmt.Sprintf("--%s=%s: %v for this user", flag, path, err))
 		}
 	}
@@ -50,19 +53,20 @@ func CheckStart(o config.Options, tryBind func(addr string) error) (warnings []s
 	for _, busy := range checkPorts(o, tryBind) {
 		warnings = append(warnings, strings.ReplaceAll(busy.Error(), "\nhint: ", "; "))
 	}
-	if account, lookup := user.Lookup(serviceUser); lookup == nil && os.Geteuid() == 0 && o.Config == config.ServiceConfig {
+	if account, lookupErr := user.Lookup(serviceUser); lookupErr == nil && os.Geteuid() == 0 && o.Config == config.ServiceConfig {
 		if log := filepath.Clean(o.AccessLog); filepath.IsAbs(log) && !strings.HasPrefix(log, "/var/log/pingd/") {
 			warnings = append(warnings, "--access-log="+log+": the service may write to /var/log/pingd/ only, unless its unit has ReadWritePaths="+filepath.Dir(log))
 		}
-		for _, file := range unreadableFor(account, readFiles(o)) {
-			err = errors.Join(err, fmt.Errorf("%s: the user %s, as whom the service runs, may not read it\nhint: chgrp %[2]s %[1]s && chmod g+r %[1]s   (and g+x for its directories)", file, serviceUser))
+		for _, file := range unreadableFor(account, filesReadAtStart(o)) {
+			err = errors.Join(err, fmt.Errorf("%s: the service's user %s cannot read this file\nhint: chgrp %[2]s %[1]s && chmod g+r %[1]s   (and g+x for its directories)", file, serviceUser))
 		}
 	}
 	return warnings, err
 }
 
-// readFiles returns the files that the process itself reads. systemd passes ServiceSecret to it.
-func readFiles(o config.Options) []string {
+// filesReadAtStart returns the files that the process must be able to read. ServiceSecret is not
+// among them, because systemd passes a copy of it.
+func filesReadAtStart(o config.Options) []string {
 	files := []string{o.Config, o.TLSCert, o.TLSKey, o.TLSCa, o.ErrorPages, o.MonitorSMTPFile}
 	for _, text := range o.ProxyCert {
 		if cert, key := tlscert.Named(text); !tlscert.IsSelfSigned(cert) {
@@ -81,8 +85,8 @@ func readFiles(o config.Options) []string {
 	return named
 }
 
-// unreadableFor returns the files that a user may not read. A process of that user asks the kernel, since
-// the mode alone does not tell.
+// unreadableFor returns the files that a user cannot read. It runs a shell as that user to find
+// out, because a file's mode alone is not conclusive.
 func unreadableFor(account *user.User, files []string) []string {
 	uid, err1 := strconv.ParseUint(account.Uid, 10, 32)
 	gid, err2 := strconv.ParseUint(account.Gid, 10, 32)
@@ -90,15 +94,15 @@ func unreadableFor(account *user.User, files []string) []string {
 	if errors.Join(err1, err2, err3) != nil {
 		return nil
 	}
-	as := &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
+	credential := &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 	for _, id := range ids {
 		if n, err := strconv.ParseUint(id, 10, 32); err == nil {
-			as.Groups = append(as.Groups, uint32(n))
+			credential.Groups = append(credential.Groups, uint32(n))
 		}
 	}
-	const ask = `for file; do [ -r "$file" ] || printf '%s\0' "$file"; done`
-	cmd := exec.Command("/bin/sh", append([]string{"-c", ask, "sh"}, files...)...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: as}
+	const script = `for file; do [ -r "$file" ] || printf '%s\0' "$file"; done`
+	cmd := exec.Command("/bin/sh", append([]string{"-c", script, "sh"}, files...)...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: credential}
 	out, err := cmd.Output()
 	if err != nil {
 		return nil
@@ -106,8 +110,8 @@ func unreadableFor(account *user.User, files []string) []string {
 	return strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 })
 }
 
-// checkPorts returns an error for each address that cannot be bound. Ports of a pingd that runs are fine:
-// its next start has them again.
+// checkPorts returns an error for each address that cannot be bound. A port held by a running pingd
+// is not an error, because it becomes free when that pingd restarts.
 func checkPorts(o config.Options, tryBind func(addr string) error) (errs []error) {
 	for _, l := range o.Listeners() {
 		if _, socket := l.UnixPath(); socket {
@@ -116,7 +120,7 @@ func checkPorts(o config.Options, tryBind func(addr string) error) (errs []error
 		err := tryBind(l.Addr)
 		if errors.Is(err, syscall.EADDRINUSE) {
 			taken := takenPort{l, err}
-			if owner := ownersOf("/proc", []int{taken.port()})[taken.port()]; owner.name != "pingd" {
+			if owner := findPortOwners("/proc", []int{taken.port()})[taken.port()]; owner.name != "pingd" {
 				errs = append(errs, inUseError(taken, owner))
 			}
 		} else if err != nil {
@@ -126,7 +130,7 @@ func checkPorts(o config.Options, tryBind func(addr string) error) (errs []error
 	return errs
 }
 
-// TryBind binds an address for a moment, without accepting connections.
+// TryBind binds an address and releases it again. It does not listen, so no client can connect.
 func TryBind(addr string) error {
 	a, err := net.ResolveTCPAddr("tcp", addr)
 	if err != nil {
@@ -150,13 +154,13 @@ func TryBind(addr string) error {
 	return unix.Bind(socket, to)
 }
 
-// writable returns why path cannot be written, or made if it does not exist: with its parents, or only
-// in a directory that exists.
-func writable(path string, parents bool) error {
+// checkWritable returns an error if path can be neither written nor created. If parents is true,
+// missing parent directories may be created too.
+func checkWritable(path string, parents bool) error {
 	path = filepath.Clean(path)
 	for first := true; ; first = false {
 		_, err := os.Stat(path)
-		if !errors.Is(err, fs.ErrNotExist) || !first && !parents {
+		if !errors.Is(err, fs.ErrNotExist) || (!first && !parents) {
 			break
 		}
 		path = filepath.Dir(path)
