@@ -15,25 +15,26 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// Transfer makes the named node the leader, or, if name is empty, the follower with the
-// longest log. It works on every node. Errors: ErrUnknown, ErrNoLeader, or Raft's.
+// Transfer makes the named node the leader. If name is empty, it chooses the most suitable
+// follower. It can be called on any node. It returns ErrUnknown, ErrNoLeader or an error of Raft.
 func (r *Replica) Transfer(ctx context.Context, name string) error {
-	return r.atLeader(ctx, transport.KindTransfer, name, r.transferAsLeader)
+	return r.runOnLeader(ctx, transport.KindTransfer, name, r.transferAsLeader)
 }
 
-// Remove removes the named node from the cluster. It works on every node; a leader
-// hands its leadership over before it is removed. Errors: ErrUnknown, ErrLast,
-// ErrNoLeader, or Raft's.
+// Remove removes the named node from the cluster. It can be called on any node. If the named node
+// is the leader, it first transfers its leadership. Remove returns ErrUnknown, ErrLast, ErrNoLeader
+// or an error of Raft.
 func (r *Replica) Remove(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, removeWait)
 	defer cancel()
-	for tried := false; ; tried = true {
-		err := r.atLeader(ctx, transport.KindRemove, name, r.removeAsLeader)
-		switch {
-		case tried && isRemote(err, ErrUnknown):
-			return nil // the earlier try has removed it
-		case !isRemote(err, errHandOver) && !isRemote(err, ErrNoLeader) && !isRemote(err, raft.ErrNotLeader) &&
-			!isRemote(err, raft.ErrLeadershipLost) || ctx.Err() != nil:
+	for retrying := false; ; retrying = true {
+		err := r.runOnLeader(ctx, transport.KindRemove, name, r.removeAsLeader)
+		if retrying && isLocalOrRemote(err, ErrUnknown) {
+			return nil // an earlier attempt has removed the node
+		}
+		leaderChanging := isLocalOrRemote(err, errLeaderTransferring) || isLocalOrRemote(err, ErrNoLeader) ||
+			isLocalOrRemote(err, raft.ErrNotLeader) || isLocalOrRemote(err, raft.ErrLeadershipLost)
+		if !leaderChanging || ctx.Err() != nil {
 			return err
 		}
 		backoff.Sleep(ctx, retryInterval) // the leader changes
@@ -42,20 +43,21 @@ func (r *Replica) Remove(ctx context.Context, name string) error {
 
 const removeWait = 10 * time.Second
 
-// errHandOver is the answer of a leader that was asked to remove itself: it has handed
-// its leadership over, or tried to, and the next leader can be asked. Earlier versions
-// compare the text.
-var errHandOver = errors.New("the leader hands its leadership over before it is removed")
+// errLeaderTransferring is the response of a leader that was asked to remove itself. It has tried
+// to transfer its leadership, and the next leader has to be asked. Older versions match the text,
+// so it must not change.
+var errLeaderTransferring = errors.New("the leader hands its leadership over before it is removed")
 
-// isRemote reports whether err is target, or another node's error with the text of
-// target.
-func isRemote(err, target error) bool {
+// isLocalOrRemote reports whether err is target, or an error from another node that contains the
+// text of target.
+func isLocalOrRemote(err, target error) bool {
 	var remote transport.RemoteError
-	return errors.Is(err, target) || errors.As(err, &remote) && strings.Contains(string(remote), target.Error())
+	return errors.Is(err, target) || (errors.As(err, &remote) && strings.Contains(string(remote), target.Error()))
 }
 
-// atLeader calls f if this node leads, or sends the leader a request that does.
-func (r *Replica) atLeader(ctx context.Context, kind byte, name string, f func(context.Context, string) error) error {
+// runOnLeader calls f if this node is the leader. Otherwise it sends the leader a request of the
+// given kind, which makes the leader call f.
+func (r *Replica) runOnLeader(ctx context.Context, kind byte, name string, f func(context.Context, string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*membership.ChangeWait)
 	defer cancel()
 	to := r.route()
@@ -83,10 +85,10 @@ func (r *Replica) removeAsLeader(ctx context.Context, name string) error {
 		return fmt.Errorf("remove %q: %w", name, ErrUnknown)
 	}
 	if name == r.cfg.Name {
-		if r.voters() < 2 {
+		if r.voterCount() < 2 {
 			return fmt.Errorf("remove %q: %w", name, ErrLast)
 		}
-		return errors.Join(errHandOver, r.transferAsLeader(ctx, ""))
+		return errors.Join(errLeaderTransferring, r.transferAsLeader(ctx, ""))
 	}
 	if ok {
 		if err := membership.Await(ctx, "remove member", r.raftNode().RemoveServer(s.ID, 0, membership.ChangeWait)); err != nil {

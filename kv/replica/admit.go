@@ -79,7 +79,9 @@ func (r *Replica) admitWrite(ctx context.Context, cmds []engine.Command, source 
 }
 
 // underPressure reports whether disk space or memory is so short that the leader has to examine each write.
-func (r *Replica) underPressure() bool { return r.refusal.Load() != nil || r.engine.RefusesGrowth() }
+func (r *Replica) underPressure() bool {
+	return r.diskRefusal.Load() != nil || r.engine.RefusesGrowth()
+}
 
 // deleteRoom is the space left in the last log segment below which a full disk refuses DEL too. The rest is kept
 // for pingd's own writes, such as lease renewals, which an application that keeps deleting keys would crowd out.
@@ -88,7 +90,7 @@ const deleteRoom = 8 << 20
 // checkDiskAndMemory is the leader's part of admitWrite. level is the log format version of cmds.
 func (r *Replica) checkDiskAndMemory(cmds []engine.Command, level uint8) (engine.Admission, error) {
 	level = max(level, r.fsm.Level()) // an entry never has a lower version than the log
-	why := r.refusal.Load()
+	why := r.diskRefusal.Load()
 	if why == nil {
 		return r.engine.Admit(cmds, level), nil
 	}

@@ -21,10 +21,10 @@ const (
 	RecoverMarkerFile = "applying-recover"
 )
 
-// Interruption describes the attempts to apply a log entry that ended with the process.
+// Interruption describes the attempts to apply a log entry during which the process exited.
 type Interruption struct {
-	Index, Term uint64        // of the entry; Index is 0 if there was no interruption
-	Attempts    int           // consecutive processes that ended in this entry
+	Index, Term uint64        // position of the entry; Index is 0 if there was no interruption
+	Attempts    int           // number of consecutive processes that exited in this entry
 	Longest     time.Duration // longest attempt, in whole seconds
 	Crashed     bool          // an attempt ended with a panic or a fatal error of the Go runtime
 }
@@ -43,19 +43,19 @@ const (
 	recordBytes   = 40
 
 	currentRecord = len(markerMagic)            // the entry that this process is applying
-	earlierRecord = currentRecord + recordBytes // the entry in which earlier processes ended
+	earlierRecord = currentRecord + recordBytes // the entry in which earlier processes exited
 	markerBytes   = earlierRecord + recordBytes
 )
 
 // applyMarker records in a file which log entry is being applied, so that the next
-// process can name the entry in which this one ended.
+// process can name the entry in which this one exited.
 //
 // A process that runs out of memory or receives SIGKILL runs no more code, so the record
 // must be written before each entry. A system call for each entry would slow down all
 // writes. The file is therefore mapped into memory: an update is a store to a page of the
 // kernel's cache, and that page outlives the process.
 //
-// The record alone does not tell a crash from a kill. So the file is also the runtime's crash
+// The record alone cannot distinguish a crash from a kill. So the file is also the runtime's crash
 // output, whose first stack trace shows whether the process crashed in the entry. A process
 // has only one crash output: it belongs to the marker that was opened last.
 //

@@ -22,7 +22,7 @@ const (
 	stuckAfter = 10 * time.Second
 	// stuckLogInterval is the time between log lines about the same entry.
 	stuckLogInterval = time.Minute
-	// applySampleInterval is the time between two looks at the entry that is being applied.
+	// applySampleInterval is the time between two samples of the entry that is being applied.
 	applySampleInterval = time.Second
 )
 
@@ -111,8 +111,8 @@ func (w *applyWatch) run(ctx context.Context) {
 	}
 }
 
-// watchApply logs the entry in which the last process ended, if there is one, and returns
-// m wrapped in a running applyWatch. Call it before Raft starts to apply entries.
+// watchApply logs the entry in which the last process exited, if there is one, and returns m
+// wrapped in a running applyWatch. Call it before Raft starts to apply entries.
 func (r *Replica) watchApply(m fsm.StateMachine) *applyWatch {
 	path := filepath.Join(r.cfg.Dir, NodeMarkerFile)
 	var earlier Interruption

@@ -14,20 +14,21 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// Point is the point of the log that a backup was taken at.
+// Point is the position in the log at which a backup was taken.
 type Point struct {
 	Cluster, Node string
-	Index, Term   uint64 // of the last entry that it includes
-	Level         uint8  // the highest of these entries (spec.Level)
+	Index, Term   uint64 // the last entry that the backup includes
+	Level         uint8  // the highest log format version among the included entries
 	Taken         time.Time
 }
 
-// Backup returns the engine's snapshot at one point of the log. It includes everything
-// acknowledged before the call, or, if stale, what this node has applied, which needs
-// no leader. It is read from a file, so a slow reader delays no writes and takes no
-// memory. The caller closes it.
+// Backup returns a snapshot of the engine, which the caller must close. The snapshot includes
+// everything that was acknowledged before the call. If stale is set, it includes only what this
+// node has applied, and no leader is needed. The snapshot is read from a file, so a slow reader
+// neither delays writes nor uses memory.
 //
-// Errors: ErrNoLeader, ErrDiverged, those of ctx, and those of taking and opening a snapshot.
+// Backup returns ErrNoLeader, ErrDiverged, the error of ctx, or an error from taking or opening the
+// snapshot.
 func (r *Replica) Backup(ctx context.Context, stale bool) (Point, io.ReadCloser, error) {
 	if r.raftNode() == nil {
 		return Point{}, nil, ErrNoLeader
@@ -36,7 +37,7 @@ func (r *Replica) Backup(ctx context.Context, stale bool) (Point, io.ReadCloser,
 		return Point{}, nil, ErrDiverged
 	}
 	if !stale {
-		if err := r.catchUp(ctx); err != nil {
+		if err := r.catchUpWithLeader(ctx); err != nil {
 			return Point{}, nil, err
 		}
 	}
@@ -52,9 +53,9 @@ func (r *Replica) Backup(ctx context.Context, stale bool) (Point, io.ReadCloser,
 
 var errSuperseded = errors.New("snapshots are replaced faster than one can be opened")
 
-// catchUp waits until this node has applied everything that any node acknowledged
-// before the call.
-func (r *Replica) catchUp(ctx context.Context) error {
+// catchUpWithLeader waits until this node has applied everything that any node acknowledged before
+// the call.
+func (r *Replica) catchUpWithLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.RouteWait)
 	defer cancel()
 	for {
@@ -68,8 +69,7 @@ func (r *Replica) catchUp(ctx context.Context) error {
 	}
 }
 
-// leaderIndex returns a log index from the leader that is at or after everything
-// acknowledged before the call.
+// leaderIndex asks the leader for a log index that covers everything acknowledged before the call.
 func (r *Replica) leaderIndex(ctx context.Context) (uint64, error) {
 	to := r.route()
 	switch {
@@ -90,13 +90,13 @@ func (r *Replica) leaderIndex(ctx context.Context) (uint64, error) {
 	}
 	index, n := binary.Uvarint(b)
 	if n <= 0 {
-		return 0, errors.New("the leader's answer is malformed")
+		return 0, errors.New("the leader's response is malformed")
 	}
 	return index, nil
 }
 
-// confirmedIndex is leaderIndex on the leader itself. It waits for an entry of the
-// leader's term: until one is applied, the commit index may lag behind what earlier
+// confirmedIndex implements leaderIndex on the leader itself. It waits until an entry of the
+// leader's term is applied, because until then the commit index may be lower than what earlier
 // leaders acknowledged.
 func (r *Replica) confirmedIndex(ctx context.Context) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.RouteWait)
@@ -112,7 +112,7 @@ func (r *Replica) confirmedIndex(ctx context.Context) (uint64, error) {
 	return applied, nil
 }
 
-// handleIndex answers transport.KindIndex.
+// handleIndex handles transport.KindIndex.
 func (r *Replica) handleIndex(ctx context.Context) ([]byte, error) {
 	index, err := r.confirmedIndex(ctx)
 	if err != nil {
@@ -121,17 +121,17 @@ func (r *Replica) handleIndex(ctx context.Context) ([]byte, error) {
 	return binary.AppendUvarint(nil, index), nil
 }
 
-// keepWholeLog is the number of trailing entries for the snapshot of a backup. Frequent
-// backups must not shorten the log that nodes need after a restart.
-const keepWholeLog = 1 << 62
+// keepAllEntries is the number of trailing entries that a backup's snapshot leaves in the log.
+// Frequent backups must not shorten the log, from which other nodes catch up after a restart.
+const keepAllEntries = 1 << 62
 
-// openSnapshot opens a snapshot of everything applied now. It takes one unless the
-// newest will do.
+// openSnapshot opens a snapshot of everything that has been applied. It takes a new snapshot unless
+// the newest one is recent enough.
 func (r *Replica) openSnapshot(ctx context.Context) (Point, io.ReadCloser, error) {
 	applied, _ := r.fsm.Applied()
 	if index, _, _ := r.lastSnapshot(); index < applied {
 		done := make(chan error, 1)
-		if !r.spawn(func() { done <- r.takeSnapshot(keepWholeLog) }) {
+		if !r.spawn(func() { done <- r.takeSnapshot(keepAllEntries) }) {
 			return Point{}, nil, ErrClosed
 		}
 		select {
@@ -158,7 +158,7 @@ func (r *Replica) openSnapshot(ctx context.Context) (Point, io.ReadCloser, error
 		}
 		return Point{}, nil, fmt.Errorf("open snapshot: %w", err)
 	}
-	body, level, err := fsm.SkipHead(rc)
+	body, level, err := fsm.SkipHeader(rc)
 	if err != nil {
 		return Point{}, nil, errors.Join(err, rc.Close())
 	}

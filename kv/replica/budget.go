@@ -12,10 +12,10 @@ import (
 // capacityInterval is how often a leader looks for the member with the least memory.
 const capacityInterval = time.Second
 
-// entryBudget returns the budget of the next entry, which has size bytes of commands. required
-// reports that the entry needs the budget even if none of its commands does, because
-// memory has to be checked before each of them. Only the proposer's
-// goroutine calls it.
+// entryBudget returns the execution budget of the next entry, which has size bytes of commands.
+// required is set if the entry may fill the memory. It then needs a budget even if none of its
+// commands does, because memory has to be checked before each command. Only the proposer's
+// goroutine calls entryBudget.
 func (r *Replica) entryBudget(size int) (budget engine.Budget, required bool) {
 	if now := r.cfg.Clock(); now >= r.capacityDue {
 		r.capacityDue = now + capacityInterval
@@ -25,8 +25,8 @@ func (r *Replica) entryBudget(size int) (budget engine.Budget, required bool) {
 	return budget, budget.MayFill(size) && !r.engine.Evicts() && r.Knows(engine.BudgetLevel)
 }
 
-// updateCapacity tells the engine what the cluster can afford. Every member applies every entry, so
-// the member with the least memory decides.
+// updateCapacity sets the memory capacity from which the engine derives budgets. Every member
+// applies every entry, so the member with the least memory decides.
 func (r *Replica) updateCapacity() {
 	capacity := r.cfg.Memory
 	for _, s := range r.members.Others() {
@@ -38,9 +38,9 @@ func (r *Replica) updateCapacity() {
 	r.engine.SetCapacity(capacity)
 }
 
-// doPostponed runs the commands from the given one on, which were postponed, and appends their replies
-// to out. If earlier commands were applied, an error cannot stand for all commands. It becomes the
-// reply of each remaining one, unless their outcome is unknown.
+// doPostponed runs cmds[from:], which were postponed, and appends their replies to out. If earlier
+// commands have been applied, it cannot return an error for all commands. The error then becomes
+// the reply to each remaining command, unless their outcome is unknown.
 func (r *Replica) doPostponed(ctx context.Context, cmds []engine.Command, from int, out *engine.Replies) error {
 	rest := cmds[from:]
 	err := r.Do(ctx, rest, out)
@@ -56,8 +56,8 @@ func (r *Replica) doPostponed(ctx context.Context, cmds []engine.Command, from i
 	return nil
 }
 
-// resume finishes a request of Start whose commands from the given one on were postponed.
-func (r *Replica) resume(ctx context.Context, q *Request, from int) {
+// resumePostponed finishes a request from Start after q.Cmds[from:] were postponed.
+func (r *Replica) resumePostponed(ctx context.Context, q *Request, from int) {
 	if !r.spawn(func() { q.Run(func() error { return r.doPostponed(ctx, q.Cmds, from, &q.Replies) }) }) {
 		q.Finish(ErrUncertain)
 	}

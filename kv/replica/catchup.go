@@ -2,16 +2,18 @@ package replica
 
 import "github.com/hashicorp/raft"
 
-// Raft limits a request by the number of its entries, which has to be low because an entry may have a MiB. A
-// follower syncs once for each request: with a slow disk it would fall ever further behind small entries.
+// Raft limits an AppendEntries request by the number of its entries, and that limit has to be low
+// because one entry may be a MiB. But a follower syncs once per request, so with small entries and
+// a slow disk it would lag further and further. fillRequest therefore extends requests up to a
+// limit in bytes.
 const (
-	requestEntries = 64      // that Raft puts into a request at most
-	requestBytes   = 2 << 20 // up to which further ones are added
-	entryOverhead  = 128     // bytes that an entry counts for beside its data
+	requestEntries = 64      // the most entries that Raft puts into a request
+	requestBytes   = 2 << 20 // the size up to which fillRequest adds entries
+	entryOverhead  = 128     // bytes that an entry counts for in addition to its data
 )
 
-// fillRequest adds further entries to a request for the named node, if Raft's limit has cut it short. Raft
-// takes from the request what it has sent.
+// fillRequest adds entries to a request for the named node if the request has reached Raft's limit.
+// This works because Raft reads from the request afterwards what it has sent.
 func (r *Replica) fillRequest(name string, req *raft.AppendEntriesRequest) {
 	node := r.raftNode()
 	if len(req.Entries) < requestEntries || node == nil {
@@ -23,18 +25,19 @@ func (r *Replica) fillRequest(name string, req *raft.AppendEntriesRequest) {
 	}
 	for next, last := entries[len(entries)-1].Index+1, node.LastIndex(); next <= last && size < requestBytes; next++ {
 		e := new(raft.Log)
-		// A snapshot may have removed the entry. In place of its last one the log then returns a no-op.
+		// A snapshot may have removed the entry. For the last entry of a snapshot, the log returns
+		// a no-op as a substitute.
 		if r.store.Logs.GetLog(next, e) != nil || e.Type == raft.LogNoop {
 			break
 		}
 		entries, size = append(entries, e), size+len(e.Data)+entryOverhead
 	}
-	if r.replicates(name, req.Term) { // else these may be entries of the next leader
+	if r.replicates(name, req.Term) { // otherwise the added entries may be the next leader's
 		req.Entries = entries
 	}
 }
 
-// reportsLowDisk reports whether the last state of another node says that its disk is nearly full.
+// reportsLowDisk reports whether another node's last state says that its disk is nearly full.
 func (r *Replica) reportsLowDisk(name string) bool {
 	seen, _ := r.prober.LastSeen(name)
 	return seen.State.LowDisk

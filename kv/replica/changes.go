@@ -7,15 +7,15 @@ import (
 	"pingd/kv/backoff"
 )
 
-// Changes yields the node's present status, and a new one after each change of leader,
-// term, members, or which of them are alive. It is closed when ctx ends. A slow reader
-// gets only the newest status.
+// Changes returns a channel that delivers the node's current status, and a new status whenever the
+// leader, the term, the members or their liveness changes. A slow reader gets only the newest
+// status. The channel is closed when ctx is done.
 func (r *Replica) Changes(ctx context.Context) <-chan Status {
 	out := make(chan Status)
 	c := r.changes.listen()
-	go func() { // ends with ctx
+	go func() { // exits when ctx is done
 		defer close(out)
-		defer r.changes.leave(c)
+		defer r.changes.unlisten(c)
 		s := r.Status()
 		send := out
 		var last string
@@ -25,7 +25,8 @@ func (r *Replica) Changes(ctx context.Context) <-chan Status {
 				last, send = s.fingerprint(), nil
 			case <-c:
 				s = r.Status()
-				if send = nil; s.fingerprint() != last {
+				send = nil // disables the first case
+				if s.fingerprint() != last {
 					send = out
 				}
 			case <-ctx.Done():
@@ -36,12 +37,13 @@ func (r *Replica) Changes(ctx context.Context) <-chan Status {
 	return out
 }
 
-// whileLeaderIs returns a context that ends with the cause ErrNoLeader when this node no longer follows the
-// named leader. A request to a silent leader then ends as soon as Raft has given that leader up.
+// whileLeaderIs returns a context that is canceled with the cause ErrNoLeader when this node no
+// longer follows the named leader. A request to an unresponsive leader then fails as soon as Raft
+// has given up on that leader.
 func (r *Replica) whileLeaderIs(ctx context.Context, name string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	changes := r.leaderChanges(ctx)
-	go func() { // ends with ctx
+	go func() { // exits when ctx is done
 		for r.route().Name == name {
 			select {
 			case <-changes:
@@ -54,8 +56,8 @@ func (r *Replica) whileLeaderIs(ctx context.Context, name string) (context.Conte
 	return ctx, func() { cancel(nil) }
 }
 
-// logLeader logs each change of leader, and measures the time without one. That time
-// begins with the last contact to the old leader: its clients have waited since then.
+// logLeader logs each change of leader and measures the time without a leader. That time starts at
+// the last contact with the old leader, because clients have been waiting since then.
 func (r *Replica) logLeader(ctx context.Context) {
 	last := ""
 	var lost time.Time
@@ -63,8 +65,9 @@ func (r *Replica) logLeader(ctx context.Context) {
 		if s.Leader == last {
 			continue
 		}
-		r.questions.Close() // the former leader cannot answer them any more
-		if last = s.Leader; last == "" {
+		r.questions.Close() // the former leader can no longer respond to pending questions
+		last = s.Leader
+		if last == "" {
 			lost = time.Now().Add(-time.Duration(s.LastHeard * float64(time.Second)))
 			r.log.Warn("lost the leader", "term", s.Term)
 			continue
@@ -81,17 +84,17 @@ func (r *Replica) logLeader(ctx context.Context) {
 	}
 }
 
-// WaitReplicas waits until n other nodes have applied everything committed before the
-// call, or until ctx ends, and returns how many have (Redis command WAIT). Everything
-// that Do acknowledged is on the disks of a majority, so the other nodes of a majority
-// always count.
+// WaitReplicas implements the Redis command WAIT. It waits until n other nodes have applied
+// everything that was committed before the call, or until ctx is done, and returns how many have.
+// Everything that Do has acknowledged is on the disks of a majority, so the other nodes of a
+// majority always count.
 func (r *Replica) WaitReplicas(ctx context.Context, n int) int {
-	have := max(0, r.voters()/2)
+	have := max(0, r.voterCount()/2)
 	if n <= have {
 		return have
 	}
-	// This node's own commit index does not do: it may be behind what the leader has
-	// just acknowledged to a client of this node.
+	// This node's own commit index may be lower than what the leader has just acknowledged to a
+	// client of this node.
 	target, err := r.leaderIndex(ctx)
 	for err != nil {
 		if !backoff.Sleep(ctx, retryInterval) {
@@ -106,7 +109,8 @@ func (r *Replica) WaitReplicas(ctx context.Context, n int) int {
 				count++
 			}
 		}
-		if have = max(have, count); have >= n || ctx.Err() != nil {
+		have = max(have, count)
+		if have >= n || ctx.Err() != nil {
 			return have
 		}
 		backoff.Sleep(ctx, 5*time.Millisecond)

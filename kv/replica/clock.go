@@ -7,18 +7,18 @@ import (
 	"pingd/kv/replica/membership"
 )
 
-// clockTolerance is how far a clock may be off before the others' time is used in its
-// place. Less does no harm that lasts: keys expire a little early or late.
+// clockTolerance is how far this node's clock may be off before the time of the other members is
+// used instead. A smaller error does no lasting harm: keys expire a little early or late.
 const clockTolerance = time.Minute
 
-// now returns the wall-clock time. If this node's clock is far from those of most
-// members, it is theirs: as leader it would let all keys expire at once, or none for as
-// long as its clock was ahead.
+// now returns the wall-clock time. If this node's clock is far from the clocks of most members, it
+// returns their time instead. A leader whose clock is far ahead would otherwise expire all keys at
+// once, and then no key until real time has caught up with log time.
 func (r *Replica) now() time.Time { return r.cfg.Now().Add(time.Duration(r.clockError.Load())) }
 
 const clockHint = "timedatectl set-ntp true   (without systemd: chronyd -q)"
 
-// compareClocks updates what now adds to this node's clock.
+// compareClocks updates the correction that now adds to this node's clock.
 func (r *Replica) compareClocks() {
 	off := r.prober.ClockError()
 	if off.Abs() < clockTolerance {
@@ -33,16 +33,17 @@ func (r *Replica) compareClocks() {
 	}
 }
 
-// watchClock compares the clock with those of the other members until ctx ends.
+// watchClock compares this node's clock with the clocks of the other members and with log time,
+// until ctx is done.
 func (r *Replica) watchClock(ctx context.Context) {
-	told := false // that the newest write is in the future
+	warned := false // the log has said that the newest write is in the future
 	for membership.Tick(ctx, membership.ProbeInterval) {
 		r.compareClocks()
 		late := time.Duration(r.engine.Now()-r.now().UnixMilli()) * time.Millisecond
-		if wrong := late > clockTolerance; wrong != told {
-			if told = wrong; wrong {
-				r.log.Error("the clock is behind the newest write: no key expires until it has caught up", "behind", late.Round(time.Second), "hint", clockHint)
-			}
+		wrong := late > clockTolerance
+		if wrong && !warned {
+			r.log.Error("the clock is behind the newest write: no key expires until it has caught up", "behind", late.Round(time.Second), "hint", clockHint)
 		}
+		warned = wrong
 	}
 }

@@ -4,7 +4,7 @@ package replica
 
 import "time"
 
-// boottime is a clock that never goes back.
+// boottime reads a monotonic clock.
 func boottime() time.Duration { return time.Since(processStart) }
 
 var processStart = time.Now()

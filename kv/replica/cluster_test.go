@@ -205,7 +205,7 @@ func (c *cluster) transferTo(nd *node) {
 func (c *cluster) voters(n int) {
 	c.t.Helper()
 	testkit.Eventually(c.t, fmt.Sprintf("%d voters", n), func() bool {
-		return !slices.ContainsFunc(c.reachable(), func(nd *node) bool { return nd.replica().voters() != n })
+		return !slices.ContainsFunc(c.reachable(), func(nd *node) bool { return nd.replica().voterCount() != n })
 	})
 }
 
@@ -282,7 +282,7 @@ func (nd *node) simulate(cfg *Config) (err error) {
 	cfg.Storage = func(l hclog.Logger) (*logstore.Store, error) {
 		s, err := open(l)
 		if err == nil && !nd.c.realPlaces {
-			s.Place = fmt.Sprint(cfg.Dir, " ", nd.c.copies[cfg.Dir])
+			s.DirIdentity = fmt.Sprint(cfg.Dir, " ", nd.c.copies[cfg.Dir])
 		}
 		return s, err
 	}

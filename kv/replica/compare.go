@@ -14,7 +14,7 @@ import (
 var ErrDiverged = errors.New("CLUSTERDOWN this node's data differs from the other nodes' data: the command was not applied, use another node")
 
 // Compare compares the data of all members at one log index and returns the report. A node that
-// differs from the majority then rebuilds itself. It works on every node.
+// differs from the majority then rebuilds itself. Compare can be called on any node.
 func (r *Replica) Compare(ctx context.Context) (*consistency.Report, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -40,29 +40,29 @@ func (r *Replica) newChecker() *consistency.Checker {
 	})
 }
 
-// membersToCompare returns the members. They include a node that is being admitted again, and is
-// missing from Raft's configuration for a moment.
+// membersToCompare returns the members for a comparison. They include a node that is being
+// readmitted and is briefly missing from Raft's configuration.
 func (r *Replica) membersToCompare() []consistency.Member {
 	if len(r.members.Servers()) == 0 {
 		return nil
 	}
 	var list []consistency.Member
 	for _, m := range r.Members() {
-		list = append(list, consistency.Member{Name: m.Name, Voter: m.Voter, Alive: m.Name == r.cfg.Name || r.answers(m.Name)})
+		list = append(list, consistency.Member{Name: m.Name, Voter: m.Voter, Alive: m.Name == r.cfg.Name || r.isReachable(m.Name)})
 	}
 	return list
 }
 
-// answers reports whether another member is connected and has answered lately.
-func (r *Replica) answers(name string) bool {
+// isReachable reports whether another member is connected and has responded recently.
+func (r *Replica) isReachable(name string) bool {
 	return r.prober.SilentFor(name) == 0 && !r.prober.Disconnected(name)
 }
 
 func (r *Replica) appendMarker(ctx context.Context, round uint64) error {
 	switch {
 	case !r.route().Self:
-		return errors.New("this node no longer leads")
-	case r.space.isFull() || r.refusal.Load() != nil:
+		return errors.New("this node is no longer the leader")
+	case r.space.isFull() || r.diskRefusal.Load() != nil:
 		return errors.New("disks are nearly full")
 	}
 	return r.proposer.ProposeMarker(ctx, round)
@@ -78,7 +78,7 @@ func (r *Replica) callChecker(ctx context.Context, name string, request []byte) 
 		return nil, err
 	}
 	response, err := conn.Call(ctx, transport.KindCompare, request)
-	if isRemote(err, fmt.Errorf("request of unknown kind %d", transport.KindCompare)) { // the text of 0.2
+	if isLocalOrRemote(err, fmt.Errorf("request of unknown kind %d", transport.KindCompare)) { // the text of 0.2
 		return nil, consistency.ErrUnsupported
 	}
 	return response, err

@@ -13,59 +13,63 @@ import (
 	"pingd/kv/replica/membership"
 )
 
-// instanceFact is where a data directory has its logstore.Store.Instance.
-const instanceFact = "instance"
-
-// placeFact is where a data directory has its logstore.Store.Place. Successor is the
-// instance of a copy until the log has it.
+// A copy of a data directory must not vote as the original, because the original may have
+// acknowledged more entries since. A node recognizes a copy by the directory's identity
+// (logstore.Store.DirIdentity), and gives the copy a new instance. These facts hold the state for
+// that.
 const (
-	placeFact     = "place"
-	successorFact = "successor"
+	instanceFact        = "instance"  // the directory's instance
+	dirIdentityFact     = "place"     // the directory's identity when the instance was stored
+	pendingInstanceFact = "successor" // a pendingInstance
 )
 
-type successor struct {
-	Place    string `json:"place"`
+// pendingInstance is the new instance of a copied directory, until the log has it.
+type pendingInstance struct {
+	Place    string `json:"place"` // the identity of the copy
 	Instance string `json:"instance"`
 }
 
-// identify returns the instance of the data directory. A copy of one has another
-// instance, and r.former is that of the original (see membership.Manager.Readmit).
-func (r *Replica) identify() (string, error) {
+// loadInstance returns the instance of the data directory. If the directory is a copy, it returns a
+// new instance and sets r.formerInstance to the instance of the original (see
+// membership.Manager.Readmit).
+func (r *Replica) loadInstance() (string, error) {
 	var instance string
 	found, err := r.store.Fact(instanceFact, &instance)
-	if r.newDirectory = !found; err == nil && !found {
+	r.newDirectory = !found
+	if err == nil && !found {
 		instance, err = r.store.Instance()
 	}
 	if err != nil {
 		return "", err
 	}
-	var place string
-	if _, err := r.store.Fact(placeFact, &place); err != nil || r.store.Place == place || r.store.Place == "" {
+	var storedIdentity string
+	if _, err := r.store.Fact(dirIdentityFact, &storedIdentity); err != nil || r.store.DirIdentity == storedIdentity || r.store.DirIdentity == "" {
 		return instance, err
 	}
-	if r.last, err = lastMembers(r.store); err != nil {
+	r.formerMembers, err = lastMembers(r.store)
+	if err != nil {
 		return "", err
 	}
-	if place == "" || len(r.last) < 2 { // of an earlier version, or alone
-		return instance, r.store.SetFact(placeFact, r.store.Place)
+	if storedIdentity == "" || len(r.formerMembers) < 2 { // written by an older version, or by a cluster of one
+		return instance, r.store.SetFact(dirIdentityFact, r.store.DirIdentity)
 	}
-	var next successor
-	if _, err := r.store.Fact(successorFact, &next); err != nil {
+	var next pendingInstance
+	if _, err := r.store.Fact(pendingInstanceFact, &next); err != nil {
 		return "", err
 	}
-	if next.Place != r.store.Place {
-		next = successor{r.store.Place, logstore.NewInstance()}
-		if err := r.store.SetFact(successorFact, next); err != nil {
+	if next.Place != r.store.DirIdentity {
+		next = pendingInstance{Place: r.store.DirIdentity, Instance: logstore.NewInstance()}
+		if err := r.store.SetFact(pendingInstanceFact, next); err != nil {
 			return "", err
 		}
 	}
-	r.former = instance
+	r.formerInstance = instance
 	return next.Instance, nil
 }
 
-// settle makes the instance of a copied directory permanent.
-func (r *Replica) settle() error {
-	return errors.Join(r.store.SetFact(instanceFact, r.cfg.Self.Instance), r.store.SetFact(placeFact, r.store.Place))
+// saveInstance makes the new instance of a copied directory permanent.
+func (r *Replica) saveInstance() error {
+	return errors.Join(r.store.SetFact(instanceFact, r.cfg.Self.Instance), r.store.SetFact(dirIdentityFact, r.store.DirIdentity))
 }
 
 // lastMembers returns the members of the last configuration in the log.
@@ -78,7 +82,7 @@ func lastMembers(s *logstore.Store) ([]raft.Server, error) {
 	if len(list) > 0 {
 		c = list[0].Configuration
 	}
-	logs := s.Logs.LogStore // what is read here does not count as growth of the log
+	logs := s.Logs.LogStore // bypasses the wrapper, which would count these reads as growth of the log
 	first, err1 := logs.FirstIndex()
 	last, err2 := logs.LastIndex()
 	if err := errors.Join(err1, err2); err != nil {
@@ -96,39 +100,39 @@ func lastMembers(s *logstore.Store) ([]raft.Server, error) {
 	return c.Servers, nil
 }
 
-// livesFact is where a node keeps how far it has seen the others: the image of a disk may
-// be restored after this node has restarted.
+// historiesFact stores how far this node has seen the other members get. It has to survive a
+// restart of this node, because another node's disk image may be restored at any later time.
 const (
-	livesFact     = "lives"
-	livesInterval = 30 * time.Second
+	historiesFact     = "lives"
+	historiesInterval = 30 * time.Second
 )
 
-// keepLives stores how far the other members are, until ctx ends, and then once more.
-func (r *Replica) keepLives(ctx context.Context) {
-	t := time.NewTicker(livesInterval)
+// saveHistories stores the prober's histories periodically, and a last time when ctx is done.
+func (r *Replica) saveHistories(ctx context.Context) {
+	t := time.NewTicker(historiesInterval)
 	defer t.Stop()
-	var stored map[string]membership.Lives
-	for ended := false; !ended; {
+	var stored map[string]membership.InstanceHistory
+	for stopped := false; !stopped; {
 		select {
 		case <-t.C:
 		case <-ctx.Done():
-			ended = true
+			stopped = true
 		}
-		now := r.prober.Lives()
+		now := r.prober.Histories()
 		if maps.Equal(now, stored) || r.space.isFull() {
 			continue
 		}
-		if err := r.store.SetFact(livesFact, now); err != nil {
-			r.log.Debug("could not store how far the other nodes are", "err", err)
+		if err := r.store.SetFact(historiesFact, now); err != nil {
+			r.log.Debug("could not store the progress of the other nodes", "err", err)
 			continue
 		}
 		stored = now
 	}
 }
 
-// startOf describes this process to members that may have seen the node before.
-func (r *Replica) startOf() (q membership.ClearQuestion, err error) {
-	q = membership.ClearQuestion{Name: r.cfg.Name, Instance: r.cfg.Self.Instance, Former: r.former, Incarnation: r.incarnation}
+// clearanceRequest describes this process to the members that may have seen the node before.
+func (r *Replica) clearanceRequest() (q membership.ClearanceRequest, err error) {
+	q = membership.ClearanceRequest{Name: r.cfg.Name, Instance: r.cfg.Self.Instance, Former: r.formerInstance, Incarnation: r.incarnation}
 	if q.Term, err = r.store.Stable().GetUint64([]byte("CurrentTerm")); err != nil && err.Error() != "not found" { // Raft's own key
 		return q, fmt.Errorf("read term: %w", err)
 	}
@@ -144,7 +148,7 @@ func (r *Replica) startOf() (q membership.ClearQuestion, err error) {
 		return q, nil
 	}
 	var last raft.Log
-	if r.store.Logs.LogStore.GetLog(q.Last, &last) == nil { // else Raft's start reports it
+	if r.store.Logs.LogStore.GetLog(q.Last, &last) == nil { // Raft reports an error when it starts
 		q.LastTerm = last.Term
 	}
 	return q, nil

@@ -40,7 +40,7 @@ func forgetLives(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(s.SetFact(livesFact, map[string]membership.Lives{}), s.Close()); err != nil {
+	if err := errors.Join(s.SetFact(historiesFact, map[string]membership.InstanceHistory{}), s.Close()); err != nil {
 		t.Fatal(err)
 	}
 }

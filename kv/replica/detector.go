@@ -6,72 +6,78 @@ import (
 	"time"
 )
 
-// detector decides when another node that says nothing counts as gone.
+// failureDetector decides when a silent peer counts as failed.
 //
-// The time-out is shortest while everything is on time. When something regular is late, a
-// heartbeat, this node's own timer or its disk, the machines are busy: the time-out is three
-// times that delay while such delays go on, and then returns slowly.
+// A fixed timeout would be either slow on a calm machine or cause needless elections on a busy one.
+// So the timeout is minTimeout while everything is on time. When a heartbeat, this node's own timer
+// or its disk is late, the machines are busy. The timeout then becomes three times that delay, and
+// decays slowly once the delays stop.
 //
-// Silence counts only while this node is awake. If its own timer is late it has not run
-// either, and has yet to read what was sent meanwhile:
+// Silence counts only while this node is running. If its own timer is late, it has not been
+// scheduled, and it has not yet read what the peer sent in the meantime:
 //
 //	heartbeats  │ │ │ │ │ │ │ │ │ │ │ │ │ │ │
 //	this node   ──────────╳ not scheduled ╳──────
 //	silence               0              0 ─▶│ 0
-type detector struct {
-	shortest, longest time.Duration // time-outs
-	delay, longer     time.Duration // the two longest delays lately
-	spread            time.Duration // added to the time-out, so that two nodes do not start elections at once
-	seen              time.Duration // silence at the last look
-	awake             time.Duration // the part of it in which this node was awake
+type failureDetector struct {
+	minTimeout, maxTimeout time.Duration // bounds of the timeout
+	delay, longestDelay    time.Duration // the second longest and the longest recent delay
+	jitter                 time.Duration // added to the timeout, so that two nodes do not start elections at once
+	lastSilence            time.Duration // the silence at the last check
+	awakeSilence           time.Duration // the part of that silence in which this node was running
 }
 
 const (
-	delayFactor  = 3
-	delayHalves  = 10 * time.Second // until half of a delay is forgotten
-	looksPerTime = 6                // looks in a time-out, once there is silence
-	lookLate     = time.Millisecond // so that the last of them is not just before its end
+	delayFactor      = 3                // the timeout as a multiple of the delay
+	delayHalfLife    = 10 * time.Second // time after which a delay counts half
+	checksPerTimeout = 6                // checks per timeout, once the peer is silent
+	checkSlack       = time.Millisecond // keeps the last check from coming just before the timeout
 )
 
-// timeout returns how long a silence may last now.
-func (d *detector) timeout() time.Duration {
-	return min(max(d.shortest, delayFactor*d.delay), d.longest)
+// timeout returns how long the peer may currently be silent.
+func (d *failureDetector) timeout() time.Duration {
+	return min(max(d.minTimeout, delayFactor*d.delay), d.maxTimeout)
 }
 
-// late records a delay. It counts from the second one of its length: a single one, as while a
-// virtual machine moves, says nothing about the next, nor does one longer than any time-out.
-func (d *detector) late(by time.Duration) {
-	if by <= d.longest {
-		d.delay, d.longer = max(d.delay, min(by, d.longer)), max(d.longer, by)
+// recordDelay records a delay. It raises the timeout only when a second delay of that length
+// occurs. A single delay, as during the migration of a virtual machine, predicts nothing, and
+// neither does a delay longer than any timeout.
+func (d *failureDetector) recordDelay(by time.Duration) {
+	if by <= d.maxTimeout {
+		d.delay = max(d.delay, min(by, d.longestDelay))
+		d.longestDelay = max(d.longestDelay, by)
 	}
 }
 
-// look is called after each wait, with the time since the last look, the part of it in which
-// this node could not run, and the time since the other node was last heard. It reports
-// whether the other node counts as gone.
-func (d *detector) look(since, asleep, silence time.Duration) (gone bool) {
-	usual := max(d.timeout()/delayFactor, min(d.longer, d.longest/2))
-	fade := math.Exp2(-since.Seconds() / delayHalves.Seconds())
-	d.delay, d.longer = time.Duration(float64(d.delay)*fade), time.Duration(float64(d.longer)*fade)
-	d.late(asleep)
-	if silence < d.seen && d.awake > d.shortest*2/5 { // less is usual: see beatsPerTimeout
-		d.late(d.awake)
+// check is called after each wait, and reports whether the peer counts as failed. since is the time
+// since the last check, asleep is the part of it in which this node could not run, and silence is
+// the time since the peer was last heard.
+func (d *failureDetector) check(since, asleep, silence time.Duration) (gone bool) {
+	tolerated := max(d.timeout()/delayFactor, min(d.longestDelay, d.maxTimeout/2))
+	decay := math.Exp2(-since.Seconds() / delayHalfLife.Seconds())
+	d.delay, d.longestDelay = time.Duration(float64(d.delay)*decay), time.Duration(float64(d.longestDelay)*decay)
+	d.recordDelay(asleep)
+	// the peer was heard late; shorter gaps are normal, see heartbeatsPerTimeout
+	if silence < d.lastSilence && d.awakeSilence > d.minTimeout*2/5 {
+		d.recordDelay(d.awakeSilence)
 	}
-	d.seen = silence
-	if asleep > usual {
-		d.awake = 0
+	d.lastSilence = silence
+	if asleep > tolerated {
+		d.awakeSilence = 0
 		return false
 	}
-	d.awake = min(silence, d.awake+since)
-	return d.awake >= d.timeout()+d.spread
+	d.awakeSilence = min(silence, d.awakeSilence+since)
+	return d.awakeSilence >= d.timeout()+d.jitter
 }
 
-// turn begins anew with another node.
-func (d *detector) turn() {
-	d.seen, d.awake, d.spread = 0, 0, rand.N(d.shortest/3)
+// reset prepares the detector for watching a different peer.
+func (d *failureDetector) reset() {
+	d.lastSilence, d.awakeSilence = 0, 0
+	d.jitter = rand.N(d.minTimeout / 3)
 }
 
-// pause returns how long to wait until the next look: it looks rarely while all is well.
-func (d *detector) pause() time.Duration {
-	return max(d.shortest/looksPerTime+lookLate, d.shortest*2/3-d.seen)
+// nextCheckIn returns how long to wait until the next check. Checks are rare while the peer is on
+// time.
+func (d *failureDetector) nextCheckIn() time.Duration {
+	return max(d.minTimeout/checksPerTimeout+checkSlack, d.minTimeout*2/3-d.lastSilence)
 }

@@ -10,7 +10,7 @@ const ms = time.Millisecond
 
 // watchedPeer runs a detector beside a peer that speaks every 15 to 55 ms until it dies.
 type watchedPeer struct {
-	d     detector
+	d     failureDetector
 	rng   *rand.Rand
 	now   time.Duration
 	heard time.Duration
@@ -20,21 +20,21 @@ type watchedPeer struct {
 }
 
 func newWatchedPeer(seed uint64) *watchedPeer {
-	p := &watchedPeer{d: detector{shortest: 150 * ms, longest: 1500 * ms}, rng: rand.New(rand.NewPCG(seed, 1))}
+	p := &watchedPeer{d: failureDetector{minTimeout: 150 * ms, maxTimeout: 1500 * ms}, rng: rand.New(rand.NewPCG(seed, 1))}
 	p.turn()
 	return p
 }
 
 // turn begins anew with another peer.
 func (p *watchedPeer) turn() {
-	p.d.turn()
-	p.d.spread = time.Duration(p.rng.Int64N(int64(p.d.shortest / 3))) // the same in each run
+	p.d.reset()
+	p.d.jitter = time.Duration(p.rng.Int64N(int64(p.d.minTimeout / 3))) // the same in each run
 	p.heard = p.now
 }
 
 // look lets the detector wait, sleep for longer than it wanted, and look.
 func (p *watchedPeer) look(asleep time.Duration) (gone bool) {
-	since := p.d.pause() + asleep
+	since := p.d.nextCheckIn() + asleep
 	p.now += since
 	// What arrives while this node sleeps is read only at its next look.
 	for p.next <= p.now-asleep && (p.dies == 0 || p.next < p.dies) {
@@ -44,7 +44,7 @@ func (p *watchedPeer) look(asleep time.Duration) (gone bool) {
 			p.next += time.Duration(p.rng.Int64N(int64(p.jam)))
 		}
 	}
-	return p.d.look(since, asleep, p.now-p.heard)
+	return p.d.check(since, asleep, p.now-p.heard)
 }
 
 // run looks until the peer counts as gone or for that long.
@@ -141,7 +141,7 @@ func TestDetectorOnStarvedMachine(t *testing.T) {
 func TestBeatsFallTogether(t *testing.T) {
 	full := time.Unix(1000, 0)
 	for _, tt := range []struct{ after, wait time.Duration }{{0, 50 * ms}, {ms, 49 * ms}, {37 * ms, 13 * ms}, {38 * ms, 62 * ms}, {49 * ms, 51 * ms}} {
-		if wait := untilBeat(full.Add(tt.after), 50*ms); wait != tt.wait {
+		if wait := untilNextHeartbeat(full.Add(tt.after), 50*ms); wait != tt.wait {
 			t.Errorf("%s after a beat: %s until the next", tt.after, wait)
 		}
 	}

@@ -11,19 +11,20 @@ import (
 	"pingd/kv/replica/membership"
 )
 
-// diskFloor is how much must be free for the log to grow: it allocates its next segment
-// as a whole.
+// diskFloor is the free space that the log needs in order to grow, because it allocates its next
+// segment at once.
 const diskFloor = logstore.SegmentBytes + 16<<20
 
-// watchDisk watches the disk until ctx ends. While a write to the log hangs this node
-// cannot lead, so it sends no heartbeats (hashicorp/raft#503). If one hangs for too
-// long, the node ends. A leader whose disk is nearly full or slow hands its leadership
-// over to a node with a better one.
+// watchDisk watches the disk until ctx is done.
+//
+// While a write to the log hangs, this node cannot act as the leader, so it stops sending
+// heartbeats (hashicorp/raft#503). If the write hangs for too long, the node exits. A leader whose
+// disk is nearly full or slow transfers its leadership to a node with a better disk.
 func (r *Replica) watchDisk(ctx context.Context) {
-	var handed time.Time
-	var write writeClock
+	var lastTransfer time.Time
+	var write writeTimer
 	for membership.Tick(ctx, watchInterval) {
-		busy := write.takes(time.Now(), r.store.Busy())
+		busy := write.elapsed(time.Now(), r.store.WriteDuration())
 		if busy > r.cfg.DiskStall {
 			r.fail(fmt.Errorf("%w for %s", ErrStalled, busy.Round(time.Millisecond)))
 			return
@@ -36,13 +37,14 @@ func (r *Replica) watchDisk(ctx context.Context) {
 			}
 			r.notifyChange()
 		}
-		// The transfer comes first, so that clients see no refusal if another node can take over. The
-		// disk is checked concurrently, so the refusal uses a state that giveWay has seen too.
+		// The transfer comes first, so that clients see no refusal if another node can take over.
+		// The free space is updated concurrently, so it is read before the transfer. That way the
+		// refusal is based on a state that transferIfUnfit has seen too.
 		diskLow := r.space.isLow()
-		if r.route().Self && time.Since(handed) > handOverInterval && r.giveWay(ctx) {
-			handed = time.Now()
+		if r.route().Self && time.Since(lastTransfer) > transferRetryInterval && r.transferIfUnfit(ctx) {
+			lastTransfer = time.Now()
 		}
-		r.updateRefusal(diskLow)
+		r.updateDiskRefusal(diskLow)
 		r.watchStall(time.Now())
 		if !r.underPressure() {
 			r.engine.ResetReserve()
@@ -53,34 +55,37 @@ func (r *Replica) watchDisk(ctx context.Context) {
 	}
 }
 
-// writeClock measures how long a write takes, without the time in which this process was paused or had no processor:
-// then the disk may have been done at once.
-type writeClock struct {
-	looked       time.Time
-	busy, absent time.Duration // of the present write
+// writeTimer measures how long a write takes, excluding the time in which this process was paused
+// or not scheduled. The disk may have finished at the very start of such a time.
+type writeTimer struct {
+	lastCheck         time.Time
+	busy, descheduled time.Duration // duration of the current write, and the part that is excluded
 }
 
-// takes returns for how long the present write has taken. busy includes absences.
-func (w *writeClock) takes(now time.Time, busy time.Duration) time.Duration {
-	if busy < w.busy { // another write
-		w.absent = 0
+// elapsed returns how long the current write has taken. busy is its duration including the excluded
+// time.
+func (w *writeTimer) elapsed(now time.Time, busy time.Duration) time.Duration {
+	if busy < w.busy { // a new write has begun
+		w.descheduled = 0
 	}
-	if late := now.Sub(w.looked) - 2*watchInterval; late > 0 && !w.looked.IsZero() {
-		w.absent += late
+	if late := now.Sub(w.lastCheck) - 2*watchInterval; late > 0 && !w.lastCheck.IsZero() {
+		w.descheduled += late
 	}
-	w.looked, w.busy = now, busy
-	return max(0, busy-w.absent)
+	w.lastCheck, w.busy = now, busy
+	return max(0, busy-w.descheduled)
 }
 
-// updateRefusal decides whether this node, as the leader, refuses writes that may grow
-// the data: while its own disk is nearly full, or while the voters with disk space are
-// no majority.
-func (r *Replica) updateRefusal(diskLow bool) {
+// updateDiskRefusal decides whether this node, as the leader, refuses writes that may grow the
+// data. It does so while its own disk is nearly full, and while the voters with free disk space are
+// not a majority.
+func (r *Replica) updateDiskRefusal(diskLow bool) {
 	why := ""
 	if diskLow {
 		why = fmt.Sprintf("the disk of node %s has %d MiB free and keeps %d in reserve", r.cfg.Name, r.space.freeBytes()>>20, r.cfg.Reserve>>20)
 	}
-	voters, low, unfit := 0, "", 0
+	voters := 0
+	unfit := 0 // voters that are silent or have a nearly full disk
+	low := ""  // names of the latter
 	for _, s := range r.members.Servers() {
 		if s.Suffrage != raft.Voter {
 			continue
@@ -102,16 +107,16 @@ func (r *Replica) updateRefusal(diskLow bool) {
 	if low != "" && voters-unfit < voters/2+1 && why == "" {
 		why = "the disks of too many nodes are nearly full:" + low
 	}
-	before := r.refusal.Load()
+	before := r.diskRefusal.Load()
 	if why == "" {
 		if before != nil {
-			r.refusal.Store(nil)
+			r.diskRefusal.Store(nil)
 			r.log.Info("disk space is available again: accepting all writes")
 		}
 		return
 	}
 	text := ErrNoSpace.Error() + ": " + why + "; make room there, or lower --store-reserve"
-	r.refusal.Store(&text)
+	r.diskRefusal.Store(&text)
 	if before == nil && r.route().Self {
 		r.log.Error("disk is nearly full: refusing writes that may grow the data", "reason", why)
 	}

@@ -147,7 +147,7 @@ func TestLeaderWithHungAndFullDiskIsReplaced(t *testing.T) {
 			defer close(done)
 			_, _ = old.do("INCR", "n") // waits, then may be applied by the next leader
 		}()
-		testkit.Eventually(t, "the write to hang", func() bool { return old.replica().store.Busy() > 0 })
+		testkit.Eventually(t, "the write to hang", func() bool { return old.replica().store.WriteDuration() > 0 })
 		disks[old].free.Store(150 << 20)
 		next := c.leaderBut(old)
 		next.must("SET", "k", "after")
@@ -356,12 +356,12 @@ func TestExpiredKeyStaysGoneAfterAFullDisk(t *testing.T) {
 
 // A write that was interrupted together with the process says nothing about the disk.
 func TestWriteClock(t *testing.T) {
-	var w writeClock
+	var w writeTimer
 	now := time.Now()
 	began := now
 	after := func(d time.Duration) time.Duration {
 		now = now.Add(d)
-		return w.takes(now, now.Sub(began))
+		return w.elapsed(now, now.Sub(began))
 	}
 	after(0)
 	for range 100 { // the disk hangs

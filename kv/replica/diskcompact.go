@@ -7,8 +7,8 @@ import "time"
 // that does not fit would fill the disk completely.
 type lowDiskCompactor struct {
 	r         *Replica
-	notBefore time.Time // of the next attempt
-	warned    bool      // that a snapshot does not fit
+	notBefore time.Time // earliest time of the next attempt
+	warned    bool      // the log has said that a snapshot does not fit
 }
 
 const (
@@ -27,7 +27,7 @@ func (c *lowDiskCompactor) compact() {
 	if time.Now().Before(c.notBefore) {
 		return
 	}
-	grown, entries := r.store.Logs.Grown()
+	grown, entries := r.store.Logs.Growth()
 	snapshotIndex, snapshotBytes, _ := r.lastSnapshot()
 	applied, _ := r.fsm.Applied()
 	if applied <= snapshotIndex {
@@ -36,14 +36,15 @@ func (c *lowDiskCompactor) compact() {
 	dataBytes := r.engine.Stats().Bytes
 	trailing := max(uint64(entries), r.cfg.MinTrailing)
 
-	// Only whole segments are freed, so the entries of the last segment are kept for other nodes.
+	// Only complete segments are freed, so the entries of the last segment are kept for other
+	// nodes.
 	segment := r.store.Logs.LastSegment()
 	freesSegments := segment.Earlier > 0 && applied >= segment.First+r.cfg.MinTrailing
 	if freesSegments {
 		trailing = applied - segment.First
 	}
 	shrunk := dataBytes < snapshotBytes/2 && snapshotBytes-dataBytes > minShrinkage
-	if !freesSegments && !shrunk && !r.shorten.Load() && r.replayCost(grown, entries) < r.snapshotAfter() {
+	if !freesSegments && !shrunk && !r.snapshotRequested.Load() && r.replayCost(grown, entries) < r.snapshotThreshold() {
 		return
 	}
 
@@ -59,13 +60,13 @@ func (c *lowDiskCompactor) compact() {
 		return
 	}
 	c.warned = false
-	r.shorten.Store(false)
+	r.snapshotRequested.Store(false)
 	if err := c.snapshot(trailing, needed > free, shrunk); err != nil {
 		c.notBefore = time.Now().Add(snapshotRetry)
 		r.log.Warn("could not take a snapshot", "err", err)
 		return
 	}
-	r.store.Logs.Trimmed(grown, entries)
+	r.store.Logs.SubtractGrowth(grown, entries)
 	c.notBefore = time.Now().Add(2 * diskSpaceInterval) // until freeBytes is current again
 }
 
@@ -83,7 +84,7 @@ func (c *lowDiskCompactor) snapshot(trailing uint64, dropBefore, dropAfter bool)
 }
 
 func (c *lowDiskCompactor) dropOlderSnapshots() error {
-	c.r.snapshots.Lock()
-	defer c.r.snapshots.Unlock()
+	c.r.snapshotMu.Lock()
+	defer c.r.snapshotMu.Unlock()
 	return c.r.store.DropOlderSnapshots()
 }

@@ -60,7 +60,7 @@ func TestRegistrationsOutlastAnUnwritableLog(t *testing.T) {
 				for _, nd := range c.others(leader) {
 					fill(nd)
 				}
-				testkit.Eventually(t, "the leader to know", func() bool { return leader.replica().refusal.Load() != nil })
+				testkit.Eventually(t, "the leader to know", func() bool { return leader.replica().diskRefusal.Load() != nil })
 				if leaderIsFull {
 					fill(leader)
 				} else {

@@ -12,10 +12,10 @@ import (
 type diskSpaceConfig struct {
 	reserve int64 // free bytes below which the disk counts as nearly full; negative: never
 	floor   int64 // free bytes below which it counts as full
-	// free returns the number of free bytes. It may hang with the disk.
+	// free returns the number of free bytes. It may block if the disk hangs.
 	free func() (int64, error)
 	// room returns the number of bytes that the log can take without allocating disk space. It may
-	// hang with the disk. Nil means none.
+	// block if the disk hangs. If it is nil, there is no such room.
 	room func() int64
 	// onChange is called when isLow, isFull or blocksLog changes. It must not block.
 	onChange func()
@@ -32,13 +32,23 @@ type diskSpaceConfig struct {
 // A full disk blocks the log once the last segment is used up as well, and the node then falls
 // behind. All states end when there is space again.
 type diskSpace struct {
-	cfg  diskSpaceConfig
-	free atomic.Int64
-	low  atomic.Bool
-	full atomic.Bool
-
-	room atomic.Int64 // in the last segment; valid while full is set
+	cfg   diskSpaceConfig
+	free  atomic.Int64
+	state atomic.Int32 // a diskState; only check changes it
+	room  atomic.Int64 // bytes left in the last segment; valid in state diskFull
 }
+
+// diskState says how short of space the disk is. The states are in order of severity.
+type diskState int32
+
+const (
+	// diskHealthy means that at least the reserve is free.
+	diskHealthy diskState = iota
+	// diskLow means that less than the reserve is free. A leader refuses writes that may grow the data.
+	diskLow
+	// diskFull means that less than the floor is free too, so the log cannot allocate another segment.
+	diskFull
+)
 
 const (
 	// minRoom is the room in the last segment below which a full disk blocks the log. It is enough
@@ -51,7 +61,8 @@ const (
 // diskSpaceInterval is the time between two checks.
 const diskSpaceInterval = 250 * time.Millisecond
 
-// newDiskSpace checks the disk once; run does so regularly.
+// newDiskSpace returns a diskSpace that has checked the disk once. Its run method repeats the
+// check.
 func newDiskSpace(cfg diskSpaceConfig) *diskSpace {
 	w := &diskSpace{cfg: cfg}
 	w.free.Store(-1)
@@ -59,21 +70,21 @@ func newDiskSpace(cfg diskSpaceConfig) *diskSpace {
 	return w
 }
 
-// run checks the disk until ctx ends. It may hang with the disk.
+// run checks the disk periodically until ctx is done. It may block if the disk hangs.
 func (w *diskSpace) run(ctx context.Context) {
 	for membership.Tick(ctx, diskSpaceInterval) {
 		w.check()
 	}
 }
 
-// freeBytes returns the number of free bytes at the last check; -1 if it is unknown.
+// freeBytes returns the number of free bytes at the last check, or -1 if it is unknown.
 func (w *diskSpace) freeBytes() int64 { return w.free.Load() }
 
 // isLow reports whether less than the reserve is free.
-func (w *diskSpace) isLow() bool { return w.low.Load() }
+func (w *diskSpace) isLow() bool { return diskState(w.state.Load()) >= diskLow }
 
 // isFull reports whether less than the floor is free.
-func (w *diskSpace) isFull() bool { return w.full.Load() }
+func (w *diskSpace) isFull() bool { return diskState(w.state.Load()) == diskFull }
 
 // blocksLog reports whether the disk is full and the last segment of the log is used up.
 func (w *diskSpace) blocksLog() bool { return w.isFull() && w.room.Load() < minRoom }
@@ -81,8 +92,8 @@ func (w *diskSpace) blocksLog() bool { return w.isFull() && w.room.Load() < minR
 // preventsLeading reports whether the log has no room even for the first entries of a new leader.
 func (w *diskSpace) preventsLeading() bool { return w.isFull() && w.room.Load() < electionRoom }
 
-// measureRoom returns the present room in the last segment, and updates blocksLog. Writes can use
-// up the room between two checks.
+// measureRoom returns the current room in the last segment, and updates blocksLog. Admission calls
+// it too, because writes can use up the room between two checks.
 func (w *diskSpace) measureRoom() int64 {
 	var room int64
 	if w.cfg.room != nil {
@@ -103,18 +114,24 @@ func (w *diskSpace) check() {
 	if free < w.cfg.floor || w.isFull() {
 		w.measureRoom()
 	}
-	a := setFlag(&w.low, free, w.cfg.reserve)
-	b := setFlag(&w.full, free, min(w.cfg.floor, w.cfg.reserve))
-	if a || b || blocked != w.blocksLog() {
+	state := diskHealthy
+	switch {
+	case isBelow(free, min(w.cfg.floor, w.cfg.reserve), w.isFull()):
+		state = diskFull
+	case isBelow(free, w.cfg.reserve, w.isLow()):
+		state = diskLow
+	}
+	previous := diskState(w.state.Swap(int32(state)))
+	if state != previous || blocked != w.blocksLog() {
 		w.cfg.onChange()
 	}
 }
 
-// setFlag updates flag and reports whether it changed. A set flag is cleared at a
-// slightly higher limit, so that it does not flicker.
-func setFlag(flag *atomic.Bool, free, limit int64) bool {
-	if flag.Load() {
+// isBelow reports whether free is below limit. If it was below at the last check, the limit is slightly
+// higher, so that the state does not flap.
+func isBelow(free, limit int64, wasBelow bool) bool {
+	if wasBelow {
 		limit += limit / 16
 	}
-	return flag.Swap(free < limit) != (free < limit)
+	return free < limit
 }

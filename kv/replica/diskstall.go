@@ -11,11 +11,11 @@ import (
 
 // logStall tracks periods in which full disks keep the cluster from writing its log.
 //
-// Nobody can renew a registration during a stall. If the first entry after the stall moved log time
-// to the present, all registrations would expire at once, and the proxies would have no backends
-// until the next renewals. So every node notes a stall, and the node that leads when the stall ends
-// first commits an entry that extends all leases. That entry carries the old log time and ordinary
-// commands, so nodes of every version apply it alike.
+// No backend can renew its registration during a stall. If the first entry after the stall moved
+// log time to the present, all registrations would expire at once, and the proxies would have no
+// backends until the next renewals. So every node notes a stall, and the node that is the leader
+// when the stall ends first commits an entry that extends all leases. That entry carries the old
+// log time and ordinary commands, so nodes of every version apply it alike.
 type logStall struct {
 	commitStuck     atomic.Bool // entries have waited for stallAfter while disks are nearly full
 	extensionNeeded atomic.Bool // there was a stall, and leases have not been extended since
@@ -38,14 +38,14 @@ const (
 // logStalled reports whether this node knows that the log cannot be written now.
 func (r *Replica) logStalled() bool { return r.space.blocksLog() || r.stall.commitStuck.Load() }
 
-// watchStall updates r.stall. watchDisk calls it after updateRefusal.
+// watchStall updates r.stall. watchDisk calls it after updateDiskRefusal.
 func (r *Replica) watchStall(now time.Time) {
 	node := r.raftNode()
 	if node == nil {
 		return
 	}
 	s := &r.stall
-	disksLow := r.refusal.Load() != nil
+	disksLow := r.diskRefusal.Load() != nil
 	commit := r.commitIndex()
 	switch waiting := disksLow && node.LastIndex() > commit; {
 	case !waiting:
@@ -79,14 +79,14 @@ func (r *Replica) applyEntry(data []byte) (any, error) {
 			return nil, err
 		}
 	}
-	return r.apply(data)
+	return r.commitEntry(data)
 }
 
 // extendLeases commits the entries that extend all leases, without advancing log time.
 func (r *Replica) extendLeases() error {
 	stamp := engine.Stamp{UnixMilli: r.engine.Now(), Level: 1}
 	if r.newTerm() { // the engine may lack entries of earlier terms
-		if _, err := r.apply(fsm.AppendBatch(nil, stamp, 0)); err != nil {
+		if _, err := r.commitEntry(fsm.AppendBatch(nil, stamp, 0)); err != nil {
 			return err
 		}
 		stamp.UnixMilli = r.engine.Now()
@@ -100,7 +100,7 @@ func (r *Replica) extendLeases() error {
 		for i := range part {
 			data = fsm.AppendCommand(data, &part[i])
 		}
-		if _, err := r.apply(data); err != nil {
+		if _, err := r.commitEntry(data); err != nil {
 			return err
 		}
 	}

@@ -20,8 +20,8 @@ const (
 	DivergedDir    = "diverged"        // one data directory for each rebuild, named by its time
 )
 
-// rebuildStep is how far a node has come in replacing its diverged data. Each step is on the disk
-// before the node acts on it, so the next process continues after a crash at any point.
+// rebuildStep is how far a node has come in replacing its diverged data. Each step is on disk
+// before the node acts on it, so the next process can continue after a crash at any point.
 //
 //	step     │ ends when                                      │ next step
 //	─────────┼────────────────────────────────────────────────┼──────────
@@ -50,10 +50,10 @@ type divergence struct {
 	Step     rebuildStep `json:"step,omitempty"`
 	Name     string      `json:"name"`
 	Cluster  string      `json:"cluster"`
-	Instance string      `json:"instance"` // of the diverged data
+	Instance string      `json:"instance"` // instance of the diverged data
 
 	Peers    []string    `json:"peers,omitempty"`    // bus addresses of the other members
-	Rebuilds []time.Time `json:"rebuilds,omitempty"` // the latest, oldest first
+	Rebuilds []time.Time `json:"rebuilds,omitempty"` // times of the latest rebuilds, oldest first
 	Kept     string      `json:"kept,omitempty"`     // the directory in DivergedDir that has the last diverged data
 	// DropSnapshots are older snapshots of the diverged data, which are deleted to make room.
 	DropSnapshots []string `json:"drop_snapshots,omitempty"`
@@ -137,8 +137,8 @@ func (d *divergence) finishMove(dir string) error {
 	return d.write(dir)
 }
 
-// deleteKept deletes the diverged data of all rebuilds but the newest keep, and returns the paths
-// that it has deleted. It leaves alone what it has not named itself.
+// deleteKept deletes the diverged data of all rebuilds except the newest keep, and returns the
+// deleted paths. It ignores directories whose names it has not chosen itself.
 func deleteKept(dir string, keep int) (deleted []string, err error) {
 	entries, err := os.ReadDir(filepath.Join(dir, DivergedDir))
 	if err != nil {

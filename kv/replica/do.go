@@ -6,10 +6,11 @@ import (
 	"pingd/kv/engine"
 )
 
-// Do runs one client's pipeline group in order and appends one reply for each command
-// to out, which is unchanged after an error. See the errors of this package for what
-// each of them guarantees. What a successful Do wrote is on the disks of a majority,
-// and what it read is no older than the call. Safe for concurrent use.
+// Do runs one client's pipelined commands in order and appends one reply per command to out. After
+// an error, out is unchanged; errors.go says what each error guarantees.
+//
+// When Do succeeds, its writes are on the disks of a majority, and its reads reflect every write
+// that was acknowledged before the call. Do is safe for concurrent use.
 func (r *Replica) Do(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
 	if r.checker.Diverged() {
 		return ErrDiverged
@@ -22,6 +23,9 @@ func (r *Replica) Do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	return err
 }
 
+// do implements Do, but may leave partial replies in out. It splits cmds into up to three parts:
+// the reads before the first write, the commands that go through the log, and the reads after the
+// last write.
 func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
 	first, last := writeSpan(cmds)
 	if first < 0 {
@@ -44,9 +48,10 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 			return err
 		}
 	}
-	// Reads between writes go through the log with them: one entry in place of a round
-	// trip for each change between reading and writing. Reads after the last write are
-	// answered here if this node leads: the entry has just confirmed that.
+	// Reads between two writes go through the log with them. That takes one entry instead of a
+	// round trip for each change between reading and writing. On the leader, reads after the last
+	// write stay out of the log and run locally, because committing the entry has just confirmed
+	// the leadership.
 	end := last + 1
 	if !a.isLeader || len(cmds) < len(all) {
 		end = len(cmds)
@@ -60,7 +65,7 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 		return err
 	}
 	switch next := first + out.Len() - before; {
-	case next < end || len(cmds) < len(all): // postponed by the entry, or by the admission
+	case next < end || len(cmds) < len(all): // the entry's budget or the admission has postponed commands
 		return r.doPostponed(ctx, all, next, out)
 	case end == len(cmds):
 		return nil
@@ -75,12 +80,12 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	return nil
 }
 
-// writeSpan returns the first and the last command that has to go through the log; -1
-// if there is none.
+// writeSpan returns the indexes of the first and the last command that has to go through the log,
+// or -1 for both if there is none.
 func writeSpan(cmds []engine.Command) (first, last int) {
 	first, last = -1, -1
 	for i := range cmds {
-		if writes(&cmds[i]) {
+		if isWrite(&cmds[i]) {
 			if first < 0 {
 				first = i
 			}
@@ -90,9 +95,9 @@ func writeSpan(cmds []engine.Command) (first, last int) {
 	return first, last
 }
 
-// writes reports whether c has to go through the log. Unknown commands do not: the
-// engine answers them with an error.
-func writes(c *engine.Command) bool {
+// isWrite reports whether c has to go through the log. An unknown command does not, because the
+// engine only replies with an error.
+func isWrite(c *engine.Command) bool {
 	if c.Txn != nil {
 		first, _ := writeSpan(c.Txn.Cmds)
 		return first >= 0
@@ -104,7 +109,8 @@ func writes(c *engine.Command) bool {
 	return cmd != nil && cmd.Writes()
 }
 
-// read answers read-only commands: here if this node leads, else through the leader.
+// read runs read-only commands. It runs them locally if this node is the leader, and forwards them
+// otherwise.
 func (r *Replica) read(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
 	if r.route().Self {
 		err := r.readAsLeader(ctx, cmds, out)

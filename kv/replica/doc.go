@@ -1,26 +1,60 @@
-// Package replica is one node of the replicated store: Raft (by hashicorp/raft) around
-// the engine, with batching, forwarding to the leader, linearizable reads, membership
-// and snapshots.
+// Package replica is one node of the replicated store. It runs the engine under Raft
+// (hashicorp/raft), and adds batching, forwarding to the leader, linearizable reads, membership,
+// snapshots and recovery.
 //
-//	Do ──▶ proposer ──▶ this node leads? ─ yes ─▶ one log entry for all waiting commands
-//	          │                                     │ raft.Apply (the only call)
-//	          │                                     ▼
-//	          │                                  fsm.Apply ─▶ engine ─▶ replies
-//	          └── no ─▶ frame to the proposer of the leader
+// # Writes
 //
-// The commands that arrive while an entry is being committed become the next entry: one
-// is in flight, and nothing waits for a timer. A frame carries its origin (node,
-// process, number), and the state machine stores the replies to recent frames. So a
-// frame whose outcome is unknown is sent again, to the present leader, and applied
-// once.
+//	Do, Start ─▶ admitWrite ─▶ proposer ─┬─ on the leader ─▶ one log entry for all waiting commands
+//	                                     │                      │ raft.Apply
+//	                                     │                      ▼
+//	                                     │                   fsm.Apply ─▶ engine ─▶ replies
+//	                                     └─ on a follower ─▶ the leader's admitWrite and proposer
 //
-// Reads are linearizable on every node: the leader reads its commit index, asks the
-// voters whether they are still in its term, and answers from the engine once that
-// index is applied. All waiting reads share one such round (readindex.go).
+// Admission checks the log format version, disk space and memory. The commands that arrive while an
+// entry is being committed become the next entry, so nothing waits for a timer. The commands that
+// one node submits together are a group. Each group is numbered, and the state machine remembers
+// the replies to recent groups, so a group whose outcome is unknown can be sent again and is
+// applied only once.
 //
-// The packages below: proposer gets commands into the log; fsm applies them and defines
-// the format of entries; membership forms clusters and maintains their members;
-// consistency compares the data of the nodes;
-// transport connects nodes; logstore keeps log, term, vote and snapshots on disk; sim
-// tests all of it on simulated networks, disks and clocks.
+// # Reads
+//
+// Reads are linearizable on every node. A follower forwards them to the leader. The leader notes
+// its commit index, confirms with a majority that it is still the leader, and reads from the engine
+// once that index is applied. All waiting reads share one confirmation (see readIndex).
+//
+// # Failover
+//
+// hashicorp/raft replaces a leader only after a fixed timeout. This package adds faster and more
+// tolerant detection around it. peerWatch adapts the election timeout to the load of the machine,
+// and leaderWatch starts an election at once when the leader's process has exited. A leader
+// transfers its leadership when its disk is slow or nearly full, when it loses packets, and before
+// it stops.
+//
+// # Repair
+//
+// The nodes compare their data periodically, and a node that differs from the majority rebuilds
+// itself from the leader (see rebuilder). Recovery turns a stopped node into a new cluster,
+// optionally without some log entries. applyMarker records which entry was being applied when a
+// process crashed.
+//
+// # Terms
+//
+//   - The level of a command, an entry or a node is a log format version (see spec.Level and
+//     level.go).
+//   - The instance of a node is a random ID of its data directory, and its incarnation is a random
+//     ID of its current process.
+//   - A fact is a small named value that is stored in the data directory.
+//   - The bus is the listener and the connections through which nodes talk to each other.
+//   - Log time is the timestamp of the last applied entry. Keys expire by log time, so that they
+//     expire at the same entry on every node.
+//
+// # Subpackages
+//
+//   - proposer gets commands into the log.
+//   - fsm applies the log, and defines the format of entries and snapshots.
+//   - membership forms clusters and maintains their members.
+//   - consistency compares the data of the nodes.
+//   - transport implements the bus.
+//   - logstore keeps the log, term, vote and snapshots on disk.
+//   - sim tests all of this on simulated networks, disks and clocks.
 package replica

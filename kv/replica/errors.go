@@ -8,10 +8,10 @@ import (
 	"pingd/kv/replica/proposer"
 )
 
-// Errors of Do. Their text is that of a Redis error reply. Those other than
-// ErrUncertain guarantee that no command of the group was, or will be, applied.
+// Errors of Do. Their text is sent to the client as a Redis error reply. Every error except
+// ErrUncertain guarantees that none of the commands was applied or will be applied.
 var (
-	// ErrUncertain: the commands may have been applied, or may be later.
+	// ErrUncertain means that the commands may have been applied, or may be applied later.
 	ErrUncertain  = proposer.ErrUncertain
 	ErrNoLeader   = proposer.ErrNoLeader
 	ErrTooLarge   = proposer.ErrTooLarge
@@ -19,11 +19,11 @@ var (
 	ErrOverload   = proposer.ErrOverload
 	ErrClosed     = proposer.ErrClosed
 	ErrCanceled   = proposer.ErrCanceled
-	// ErrRefused: the leader refused the commands, and the text says why. ErrNoSpace is
-	// such an error.
+	// ErrRefused means that the leader has refused forwarded commands. The text of the error gives
+	// the reason, for example the text of ErrNoSpace.
 	ErrRefused = proposer.ErrRefused
 	ErrNoSpace = errors.New("MISCONF writes that may grow the data are refused")
-	// ErrLevel: a command needs a newer version of the program on every node.
+	// ErrLevel means that a command needs a newer version of pingd on every node.
 	ErrLevel = errors.New("ERR command is not known to every node of the cluster yet")
 	// ErrLargeMessage is an error of Publish.
 	ErrLargeMessage = errors.New("ERR message is too large to be passed on to other nodes: it was not published")
@@ -43,7 +43,7 @@ var (
 	ErrRemoved      = membership.ErrRemoved
 	ErrOutdated     = membership.ErrOutdated
 	ErrCopy         = membership.ErrCopy
-	ErrUnknown      = errors.New("no such member") // earlier versions compare the text
+	ErrUnknown      = errors.New("no such member") // older versions match the text
 	ErrLast         = errors.New("cannot remove the last voter")
 	ErrStalled      = errors.New("disk stalled: a write to the log has not returned")
 )

@@ -18,42 +18,42 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// leaderWatch notices when the leader's process has ended, and starts an election at
-// once instead of after an election timeout.
+// leaderWatch notices when the leader's process has exited, and starts an election at once instead
+// of after an election timeout.
 //
-// When a process ends, its machine closes its connections and refuses new ones. That
-// shows within a millisecond what missing heartbeats show after one or two election
-// timeouts.
+// When a process exits, its kernel closes its connections and refuses new ones. That reveals within
+// a millisecond what missing heartbeats reveal only after one or two election timeouts.
 //
-//	follower: its connection to the leader ends ──▶ dials again: refused?
+//	follower: its connection to the leader closes ──▶ dials again: refused?
 //	   │ asks the other voters whether the leader refuses them too
 //	   ▼
-//	it refuses a majority: the one of them with the longest log starts an election, as
-//	if leadership had been transferred to it (raft.TimeoutNow)
+//	if the leader refuses a majority, the one of them with the longest log starts an
+//	election, as if the leadership had been transferred to it (raft.TimeoutNow)
 //
-// A wrong guess, as behind a firewall that refuses connections, costs one election and
-// no data: elections are always safe. A leader that answers reads on a lease is left to
-// its election timeout, because the lease relies on it, and so is a machine that went
-// down without closing connections.
+// A wrong guess, for example because a firewall refuses connections, costs one election and no
+// data, because elections are always safe. Two cases are left to the election timeout: a machine
+// that went down without closing its connections, and a leader that serves reads on a lease,
+// because the lease relies on that timeout.
 type leaderWatch struct {
 	node watchingNode
-	name string // of the node
+	name string // this node's name
 	log  *slog.Logger
 }
 
 // watchingNode is the part of a Replica that a leaderWatch needs; tests replace it.
 type watchingNode interface {
-	// followedLeader returns the leader that the node follows as a voter, if that
-	// leader has reported, in this term, that it leads and answers no reads on a lease.
+	// followedLeader returns the leader that the node follows as a voter. It returns false unless
+	// that leader has reported in this term that it is the leader and uses no lease for reads.
 	followedLeader() (followedLeader, bool)
-	// connToLeader returns a channel that is closed when the connection to l ends.
+	// connToLeader returns a channel that is closed when the connection to l closes.
 	connToLeader(ctx context.Context, l followedLeader) (<-chan struct{}, error)
 	// dialLeader opens and closes a new connection to l.
 	dialLeader(ctx context.Context, l followedLeader) error
-	// votersBut returns the number of voters, and the names of those other than this
+	// otherVoters returns the total number of voters, and the names of the voters other than this
 	// node and l.
-	votersBut(l followedLeader) (all int, others []string)
-	// askLeaderRefuses sends a question that leaderWatch.answer answers.
+	otherVoters(l followedLeader) (all int, others []string)
+	// askLeaderRefuses sends a query to another node, which handles it with
+	// leaderWatch.confirmRefusal.
 	askLeaderRefuses(ctx context.Context, name string, question []byte) ([]byte, error)
 	logEnd() logEnd
 	// startElection starts an election if the node still follows l.
@@ -74,24 +74,24 @@ type logEnd struct {
 }
 
 const (
-	refusalTimeout  = 200 * time.Millisecond // for a connection to be refused
-	questionTimeout = 300 * time.Millisecond // for the answer of a voter, which dials too
-	electionPause   = 2 * time.Second        // between two elections that this node starts
-	replaceWithin   = 150 * time.Millisecond // the election timeout starts one after that
-	replaceAgain    = 10 * time.Millisecond
+	refusalTimeout  = 200 * time.Millisecond // how long to wait for a connection to be refused
+	questionTimeout = 300 * time.Millisecond // how long to wait for a voter, which has to dial too
+	electionPause   = 2 * time.Second        // minimum time between two elections that this node starts
+	replaceWithin   = 150 * time.Millisecond // after this time, the election timeout takes over
+	replaceRetry    = 10 * time.Millisecond
 )
 
-// run watches the leader until ctx ends.
+// run watches the leader until ctx is done.
 func (w *leaderWatch) run(ctx context.Context) {
 	changes := w.node.leaderChanges(ctx)
-	var last time.Time
+	var lastElection time.Time
 	for ctx.Err() == nil {
 		l, ok := w.node.followedLeader()
-		var ended <-chan struct{} // nil: no leader to watch
+		var ended <-chan struct{} // nil if there is no leader to watch
 		if ok {
 			var err error
 			if ended, err = w.node.connToLeader(ctx, l); err != nil {
-				// It may have ended before this node was connected to it again.
+				// The leader may have exited before this node could connect to it.
 				now := make(chan struct{})
 				close(now)
 				ended = now
@@ -104,60 +104,64 @@ func (w *leaderWatch) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if time.Since(last) < electionPause || !w.isRefused(ctx, l) {
+		if time.Since(lastElection) < electionPause || !w.isRefused(ctx, l) {
 			backoff.Sleep(ctx, refusalTimeout) // no busy loop while connections keep ending
 			continue
 		}
-		last = time.Now()
-		w.replace(ctx, l)
+		lastElection = time.Now()
+		w.replaceLeader(ctx, l)
 	}
 }
 
-// isRefused reports whether the leader's machine is up but refuses connections to the
-// leader. A process that is ending may still accept one after it has closed others.
+// isRefused reports whether the leader's machine is up but refuses connections to the leader. It
+// retries after other errors, because an exiting process may still accept a connection after it has
+// closed others.
 func (w *leaderWatch) isRefused(ctx context.Context, l followedLeader) bool {
 	ctx, cancel := context.WithTimeout(ctx, refusalTimeout)
 	defer cancel()
-	for again := time.Millisecond; ; again *= 2 {
+	for delay := time.Millisecond; ; delay *= 2 {
 		err := w.node.dialLeader(ctx, l)
 		if err == nil || ctx.Err() != nil || errors.Is(err, syscall.ECONNREFUSED) {
 			return errors.Is(err, syscall.ECONNREFUSED)
 		}
-		backoff.Sleep(ctx, again)
+		backoff.Sleep(ctx, delay)
 	}
 }
 
-// replace starts an election unless another node does. The logs of the nodes may still
-// grow by what the leader has sent, and another node may notice its end later: it tries
-// again while this node follows the leader.
-func (w *leaderWatch) replace(ctx context.Context, l followedLeader) {
-	for began := time.Now(); time.Since(began) < replaceWithin && ctx.Err() == nil; backoff.Sleep(ctx, replaceAgain) {
-		if now, ok := w.node.followedLeader(); !ok || now != l || w.tryReplace(ctx, l) {
+// replaceLeader starts an election unless another node does. It retries for a while, as long as
+// this node still follows l, because the logs may still grow by entries that the leader has sent,
+// and other nodes may notice the exit later.
+func (w *leaderWatch) replaceLeader(ctx context.Context, l followedLeader) {
+	for began := time.Now(); time.Since(began) < replaceWithin && ctx.Err() == nil; backoff.Sleep(ctx, replaceRetry) {
+		if current, ok := w.node.followedLeader(); !ok || current != l {
+			return
+		}
+		if w.tryElection(ctx, l) {
 			return
 		}
 	}
 }
 
-// tryReplace starts an election if the leader refuses a majority, and this node has the
-// longest log among them. It reports whether it did.
-func (w *leaderWatch) tryReplace(ctx context.Context, l followedLeader) bool {
-	all, others := w.node.votersBut(l)
+// tryElection starts an election if the leader refuses connections from a majority and this node
+// has the longest log among them. It reports whether both conditions hold.
+func (w *leaderWatch) tryElection(ctx context.Context, l followedLeader) bool {
+	all, others := w.node.otherVoters(l)
 	logs := []logEnd{w.node.logEnd()}
-	answers := make(chan *logEnd, len(others))
+	results := make(chan *logEnd, len(others))
 	ctx, cancel := context.WithTimeout(ctx, questionTimeout)
 	defer cancel()
-	question := appendQuestion(nil, l)
+	question := appendRefusalQuery(nil, l)
 	for _, name := range others {
-		go func() { // ends with ctx
+		go func() { // exits when ctx is done
 			var end *logEnd
 			if b, err := w.node.askLeaderRefuses(ctx, name, question); err == nil {
 				end = parseLogEnd(name, b)
 			}
-			answers <- end
+			results <- end
 		}()
 	}
 	for range others {
-		if end := <-answers; end != nil {
+		if end := <-results; end != nil {
 			logs = append(logs, *end)
 		}
 	}
@@ -176,19 +180,19 @@ func (w *leaderWatch) tryReplace(ctx context.Context, l followedLeader) bool {
 	return true
 }
 
-// longestLog returns the longest log; of equal ones, that of the first node by name.
+// longestLog returns the longest log. Among equal logs it chooses the node with the lowest name.
 func longestLog(logs []logEnd) logEnd {
 	return slices.MaxFunc(logs, func(a, b logEnd) int {
 		return cmp.Or(cmp.Compare(a.term, b.term), cmp.Compare(a.index, b.index), -cmp.Compare(a.node, b.node))
 	})
 }
 
-// answer returns the end of this node's log if it follows the same leader in the same
-// term, and that leader refuses its connections too.
-func (w *leaderWatch) answer(ctx context.Context, question []byte) ([]byte, error) {
-	asked, ok := parseQuestion(question)
+// confirmRefusal handles a query from another node's leaderWatch. If this node follows the same
+// leader in the same term and is refused by it too, it returns the end of this node's log.
+func (w *leaderWatch) confirmRefusal(ctx context.Context, question []byte) ([]byte, error) {
+	asked, ok := parseRefusalQuery(question)
 	if !ok {
-		return nil, errQuestion
+		return nil, errMalformedQuery
 	}
 	l, ok := w.node.followedLeader()
 	if !ok || l.name != asked.name || l.term != asked.term {
@@ -202,16 +206,16 @@ func (w *leaderWatch) answer(ctx context.Context, question []byte) ([]byte, erro
 }
 
 var (
-	errQuestion    = errors.New("question is malformed")
-	errOtherLeader = errors.New("this node follows another leader")
-	errLeaderAlive = errors.New("the leader does not refuse this node")
+	errMalformedQuery = errors.New("question is malformed")
+	errOtherLeader    = errors.New("this node follows another leader")
+	errLeaderAlive    = errors.New("the leader does not refuse this node")
 )
 
-func appendQuestion(dst []byte, l followedLeader) []byte {
+func appendRefusalQuery(dst []byte, l followedLeader) []byte {
 	return append(binary.AppendUvarint(dst, l.term), l.name...)
 }
 
-func parseQuestion(b []byte) (l followedLeader, ok bool) {
+func parseRefusalQuery(b []byte) (l followedLeader, ok bool) {
 	term, n := binary.Uvarint(b)
 	if n <= 0 {
 		return l, false
@@ -231,6 +235,7 @@ func parseLogEnd(name string, b []byte) *logEnd {
 	return &logEnd{node: name, term: term, index: index}
 }
 
+// The methods below implement watchingNode.
 func (r *Replica) followedLeader() (followedLeader, bool) {
 	node, to := r.raftNode(), r.route()
 	if node == nil || to.Self || to.Addr == "" || node.State() != raft.Follower {
@@ -239,7 +244,9 @@ func (r *Replica) followedLeader() (followedLeader, bool) {
 	l := followedLeader{name: to.Name, addr: to.Addr, term: node.CurrentTerm()}
 	seen, ok := r.prober.LastSeen(l.name)
 	self, member := r.members.Server(r.cfg.Name)
-	return l, ok && seen.State.Leader == l.name && seen.State.Term == l.term && !seen.State.LeaseReads && member && self.Suffrage == raft.Voter
+	confirmed := ok && seen.State.Leader == l.name && seen.State.Term == l.term
+	isVoter := member && self.Suffrage == raft.Voter
+	return l, confirmed && !seen.State.LeaseReads && isVoter
 }
 
 func (r *Replica) connToLeader(ctx context.Context, l followedLeader) (<-chan struct{}, error) {
@@ -260,7 +267,7 @@ func (r *Replica) dialLeader(ctx context.Context, l followedLeader) error {
 	return err
 }
 
-func (r *Replica) votersBut(l followedLeader) (all int, others []string) {
+func (r *Replica) otherVoters(l followedLeader) (all int, others []string) {
 	for _, s := range r.members.Servers() {
 		if s.Suffrage != raft.Voter {
 			continue
@@ -287,7 +294,7 @@ func (r *Replica) askLeaderRefuses(ctx context.Context, name string, question []
 
 func (r *Replica) leaderChanges(ctx context.Context) <-chan struct{} {
 	c := r.changes.listen()
-	context.AfterFunc(ctx, func() { r.changes.leave(c) })
+	context.AfterFunc(ctx, func() { r.changes.unlisten(c) })
 	return c
 }
 
@@ -303,11 +310,11 @@ func (r *Replica) logEnd() logEnd {
 
 var errNotFollowing = errors.New("this node follows another leader, or its disk does not let it lead")
 
-// startElection makes Raft on this node start an election at once. Raft has no method
-// for that. It does so only on the request that a leader sends to its successor,
-// TimeoutNow, so the node sends itself that request over the bus.
+// startElection makes Raft on this node start an election at once. Raft has no method for that, but
+// does it when it receives TimeoutNow, the request that a leader sends to its successor. So the
+// node sends that request to itself over the bus.
 func (r *Replica) startElection(l followedLeader) error {
-	if now, ok := r.followedLeader(); !ok || now != l || r.diskHangs.Load() || r.standsBack(false) {
+	if now, ok := r.followedLeader(); !ok || now != l || r.diskHangs.Load() || r.avoidsElection(false) {
 		return errNotFollowing
 	}
 	self := transport.Target(r.cfg.Name, r.cfg.Self.Raft)

@@ -93,7 +93,7 @@ func (f *testFollower) dialLeader(context.Context, followedLeader) error {
 	return nil
 }
 
-func (f *testFollower) votersBut(followedLeader) (int, []string) {
+func (f *testFollower) otherVoters(followedLeader) (int, []string) {
 	return f.c.voters, slices.DeleteFunc(slices.Clone(f.c.followers), func(n string) bool { return n == f.name })
 }
 
@@ -109,7 +109,7 @@ func (f *testFollower) askLeaderRefuses(ctx context.Context, to string, question
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	return f.c.watch[to].answer(ctx, question)
+	return f.c.watch[to].confirmRefusal(ctx, question)
 }
 
 func (f *testFollower) logEnd() logEnd {
@@ -254,19 +254,19 @@ func TestNextLeaderIsWatched(t *testing.T) {
 func TestLeaderQuestion(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := followedLeader{name: rapid.String().Draw(t, "name"), term: rapid.Uint64().Draw(t, "term")}
-		if got, ok := parseQuestion(appendQuestion(nil, l)); !ok || got != l {
+		if got, ok := parseRefusalQuery(appendRefusalQuery(nil, l)); !ok || got != l {
 			t.Fatalf("%+v, %v", got, ok)
 		}
 	})
 	for _, b := range [][]byte{nil, {0x80}} {
-		if _, ok := parseQuestion(b); ok {
+		if _, ok := parseRefusalQuery(b); ok {
 			t.Errorf("%v is a question", b)
 		}
 		if parseLogEnd("a", b) != nil || parseLogEnd("a", append([]byte{1}, b...)) != nil {
 			t.Errorf("%v is an answer", b)
 		}
 	}
-	if _, err := (&leaderWatch{}).answer(t.Context(), nil); !errors.Is(err, errQuestion) {
+	if _, err := (&leaderWatch{}).confirmRefusal(t.Context(), nil); !errors.Is(err, errMalformedQuery) {
 		t.Error(err)
 	}
 }

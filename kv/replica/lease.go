@@ -6,16 +6,17 @@ import (
 	"time"
 )
 
-// heartbeats holds when the last heartbeat that each voter accepted was sent.
-type heartbeats struct {
-	mu      sync.Mutex
-	term    uint64
-	sent    map[string]time.Duration // by voter
-	noLease uint64                   // the last term whose lease has ended
+// heartbeatTimes records, for each voter, when the leader sent the last heartbeat that the voter
+// accepted.
+type heartbeatTimes struct {
+	mu             sync.Mutex
+	term           uint64
+	sent           map[string]time.Duration // by voter name
+	leaseEndedTerm uint64                   // the last term in which the lease was ended
 }
 
-// heartbeatAccepted records that a voter accepted a heartbeat of term, sent at that
-// time of the clock.
+// heartbeatAccepted records that a voter has accepted a heartbeat of the given term. sent is the
+// value of r.clock when the heartbeat was sent.
 func (r *readIndex) heartbeatAccepted(id string, term uint64, sent time.Duration) {
 	h := &r.heartbeats
 	h.mu.Lock()
@@ -29,27 +30,27 @@ func (r *readIndex) heartbeatAccepted(id string, term uint64, sent time.Duration
 	h.sent[id] = max(sent, h.sent[id])
 }
 
-// endLease ends the lease for the rest of a term. It must be called before leadership
-// is handed over: another leader may be elected at any time from then on.
+// endLease ends the lease for the rest of a term. It must be called before a leadership transfer,
+// because from then on another leader may be elected at any time.
 func (r *readIndex) endLease(term uint64) {
 	r.heartbeats.mu.Lock()
 	defer r.heartbeats.mu.Unlock()
-	r.heartbeats.noLease = max(r.heartbeats.noLease, term)
+	r.heartbeats.leaseEndedTerm = max(r.heartbeats.leaseEndedTerm, term)
 }
 
-// quorumAge returns the time since this node surely led: since the sending of the
-// oldest heartbeat that a majority needs. It is zero if this node is a majority by
-// itself, and not ok before a majority has accepted heartbeats.
+// quorumAge returns how long ago this node was certainly the leader. That is the age of the oldest
+// heartbeat that is needed for a majority, or zero if this node is a majority by itself. ok is
+// false until a majority has accepted heartbeats.
 func (r *readIndex) quorumAge() (age time.Duration, ok bool) {
 	s := r.node.leaderState()
-	return r.age(&s)
+	return r.quorumAgeOf(&s)
 }
 
-func (r *readIndex) age(s *leaderState) (time.Duration, bool) {
+func (r *readIndex) quorumAgeOf(s *leaderState) (time.Duration, bool) {
 	if !s.isLeader {
 		return 0, false
 	}
-	needed := s.needed()
+	needed := s.votesNeeded()
 	if needed <= 0 {
 		return 0, true
 	}
@@ -72,15 +73,15 @@ func (r *readIndex) age(s *leaderState) (time.Duration, bool) {
 	return r.clock() - all[len(all)-needed], true
 }
 
-// leased returns the result of get if the lease covers this moment. It reads the commit
-// index before the clock: what another leader acknowledges comes after the lease, and
-// so after the call.
-func (r *readIndex) leased() (index, term uint64, ok bool) {
+// indexFromLease returns the result of get if the lease is valid. It reads the commit index before
+// the clock. Anything that another leader acknowledges comes after the lease has run out, and
+// therefore after this call.
+func (r *readIndex) indexFromLease() (index, term uint64, ok bool) {
 	if r.lease <= 0 {
 		return 0, 0, false
 	}
 	s := r.node.leaderState()
-	age, ok := r.age(&s)
+	age, ok := r.quorumAgeOf(&s)
 	if !ok || age >= r.lease || r.leaseEnded(s.term) {
 		return 0, 0, false
 	}
@@ -90,5 +91,5 @@ func (r *readIndex) leased() (index, term uint64, ok bool) {
 func (r *readIndex) leaseEnded(term uint64) bool {
 	r.heartbeats.mu.Lock()
 	defer r.heartbeats.mu.Unlock()
-	return r.heartbeats.noLease >= term
+	return r.heartbeats.leaseEndedTerm >= term
 }

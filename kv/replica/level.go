@@ -12,22 +12,26 @@ import (
 	"pingd/kv/replica/membership"
 )
 
-// A level is a version of the log format (see spec.Level). An entry may have a level only if every member knows
-// it. This node learns the levels of the members from these sources:
+// A level is a version of the log format (see spec.Level). An entry may use a level only if every
+// member supports it, because an older member could not apply the entry. This node learns the
+// levels of the members from these sources:
 //
-//   - The log. Once it has an entry of a level, no older node is admitted or can run.
-//   - The state that a running member reports to the prober. Nodes of 0.2 report no level there.
-//   - The record that a member has announced in the log. It counts only after this node has caught up, because
-//     the member may have changed its version since an old record.
+//   - The log. Once it has an entry of some level, no older node is admitted or can run.
+//   - The state that a running member reports to the prober. Nodes that run 0.2 report no level
+//     there.
+//   - The record that a member has announced in the log. It counts only after this node has caught
+//     up, because the member may have changed its version since an old record.
 //   - The leader, which reports what it has found out.
 //
-// A member about which no source says anything is not taken for an old one. Commands wait for it. If it
-// stays absent, those that do not need the level run at the highest level that is certain.
+// A member about which no source says anything is not assumed to be old. Commands wait for it. If
+// it stays absent, commands that can do without the higher level run at the highest level that is
+// certain.
 
 // lastUnreportedLevel is the level of 0.2, the last version whose state does not include its level.
 const lastUnreportedLevel = 5
 
-// errLevelPending: it is not known yet whether every member knows a level. The command may be sent again.
+// errLevelPending means that it is not known yet whether every member supports a level. The command
+// may be retried.
 var errLevelPending = errors.New("CLUSTERDOWN the versions of the nodes are not known yet")
 
 // levelRange holds what is known about the level of a node, or about the lowest level among the members.
@@ -37,13 +41,14 @@ type levelRange struct {
 	olderNode       string // the member that limits atMost
 }
 
-// wantedLevel returns the level that an entry with cmds has if every member knows it.
+// wantedLevel returns the level that an entry with cmds should have if every member supports it.
 func (r *Replica) wantedLevel(cmds []engine.Command) uint8 {
 	return max(r.cfg.levelOf(cmds), min(engine.LevelWanted(cmds), r.cfg.level))
 }
 
-// levelFor returns the level of the entry for cmds: wantedLevel, or a lower one if a member is known to be older.
-// Its error is ErrLevel if that member does not know the commands, and errLevelPending if it is too early to tell.
+// levelFor returns the level of the entry for cmds. That is wantedLevel, or a lower level if a
+// member is known to be older. It returns ErrLevel if that member does not support the commands,
+// and errLevelPending if a member's level is not known yet.
 func (r *Replica) levelFor(cmds []engine.Command) (uint8, error) {
 	wanted := r.wantedLevel(cmds)
 	if wanted <= r.fsm.Level() {
@@ -62,7 +67,8 @@ func (r *Replica) levelFor(cmds []engine.Command) (uint8, error) {
 	return level, nil
 }
 
-// awaitLevel is levelFor, but waits for an answer as long as a command waits for a leader.
+// awaitLevel is like levelFor, but waits up to Config.RouteWait while a member's level is not
+// known.
 func (r *Replica) awaitLevel(ctx context.Context, cmds []engine.Command) (uint8, error) {
 	level, err := r.levelFor(cmds)
 	for waited := time.Duration(0); errors.Is(err, errLevelPending); waited += retryInterval {
@@ -71,7 +77,7 @@ func (r *Replica) awaitLevel(ctx context.Context, cmds []engine.Command) (uint8,
 				return 0, ErrNoLeader
 			}
 			name := r.commonLevel().unknownNode
-			r.awaitedInVain.Store(&name)
+			r.timedOutMember.Store(&name)
 			return r.levelFor(cmds)
 		}
 		if !backoff.Sleep(ctx, retryInterval) {
@@ -82,27 +88,28 @@ func (r *Replica) awaitLevel(ctx context.Context, cmds []engine.Command) (uint8,
 	return level, err
 }
 
-// stoppedWaitingFor reports whether a command has waited in vain for the level of a member that is still absent.
+// stoppedWaitingFor reports whether a command has already timed out waiting for the level of a
+// member that is still absent.
 func (r *Replica) stoppedWaitingFor(name string) bool {
-	if awaited := r.awaitedInVain.Load(); awaited == nil || *awaited != name {
+	if awaited := r.timedOutMember.Load(); awaited == nil || *awaited != name {
 		return false
 	}
 	_, running := r.runningState(name)
 	return !running && r.hasCurrentRecords()
 }
 
-// Knows reports whether it is certain that every member knows a level.
+// Knows reports whether it is certain that every member supports a log format version.
 func (r *Replica) Knows(level uint8) bool {
 	return level <= r.fsm.Level() || level <= r.commonLevel().atLeast
 }
 
-// Lacks reports whether it is certain that a member does not know a level. While this node cannot tell, both
-// Knows and Lacks are false.
+// Lacks reports whether it is certain that some member does not support a log format version. While
+// this node is unsure, both Knows and Lacks return false.
 func (r *Replica) Lacks(level uint8) bool {
 	return level > r.fsm.Level() && level > r.commonLevel().atMost
 }
 
-// commonLevel returns the highest level that every member knows.
+// commonLevel returns what is known about the highest level that every member supports.
 func (r *Replica) commonLevel() levelRange {
 	common := levelRange{atLeast: r.cfg.level, atMost: r.cfg.level, unknownNode: r.cfg.Name, olderNode: r.cfg.Name}
 	servers := r.members.Servers()
@@ -131,7 +138,7 @@ func (r *Replica) commonLevel() levelRange {
 	return common
 }
 
-// memberLevel returns the level of another member.
+// memberLevel returns what is known about the level of another member.
 func (r *Replica) memberLevel(name string, useRecord bool) levelRange {
 	var recorded uint8
 	if useRecord {
@@ -153,7 +160,8 @@ func (r *Replica) memberLevel(name string, useRecord bool) levelRange {
 	return levelRange{atLeast: recorded, atMost: recorded}
 }
 
-// recordedLevel returns the level that a member has announced; 0 if it has announced nothing.
+// recordedLevel returns the level that a member has announced in the log, or 0 if it has announced
+// nothing.
 func (r *Replica) recordedLevel(name string) uint8 {
 	record, _ := r.fsm.Member(name)
 	switch {

@@ -2,7 +2,7 @@ package replica
 
 import "github.com/hashicorp/raft"
 
-// currentTerm returns Raft's current term; 0 before Raft has started.
+// currentTerm returns Raft's current term, or 0 before Raft has started.
 func (r *Replica) currentTerm() uint64 {
 	if node := r.raftNode(); node != nil {
 		return node.CurrentTerm()
@@ -51,7 +51,7 @@ func (l localRaft) Superseded(name string) bool {
 }
 
 func (l localRaft) ElectionRequested(by string) {
-	if by != l.r.cfg.Name { // else the leader was lost, see startElection
+	if by != l.r.cfg.Name { // a request from this node itself is a failover; see startElection
 		l.r.transferTerm.Store(l.r.currentTerm() + 1)
 	}
 }

@@ -16,8 +16,8 @@ import (
 // leadership. Loss to a single follower needs no action, because the other followers make the majority.
 
 const (
-	lossWindow  = 12 // samples, one each watchInterval, that are considered
-	lossSamples = 3  // of them must have a loss, so that a single burst does not count
+	lossWindow  = 12 // number of samples that are considered, one per watchInterval
+	lossSamples = 3  // how many of them must have a loss, so that a single burst does not count
 	// lossPercent of the segments must be lost. TCP loses some on any link that it fills.
 	lossPercent = 2
 
@@ -48,17 +48,19 @@ func (h *lossHistory) isLossy() bool {
 	return samplesWithLoss >= lossSamples && 100*lost >= lossPercent*sent
 }
 
-// lossWatch decides when a leader gives way because it loses packets. One goroutine uses it.
+// lossWatch decides when a leader transfers its leadership because it loses packets. Only one
+// goroutine uses it.
 type lossWatch struct {
-	byNode       map[string]*lossHistory // nil while the node does not lead
+	byNode       map[string]*lossHistory // nil while the node is not the leader
 	lastTransfer time.Time
-	hold         time.Duration // after lastTransfer
+	hold         time.Duration // minimum time from lastTransfer to the next transfer
 }
 
-// observe adds a sample, and reports whether to transfer the leadership now. live are the other voters that
-// respond; a node that is down loses all segments, and says nothing about this one. voters counts all of them.
+// observe adds a sample, and reports whether to transfer the leadership now. voters is the total
+// number of voters. live lists the other voters that respond. Only they count, because all segments
+// to a node that is down are lost, which says nothing about this node's link.
 func (w *lossWatch) observe(segments map[string]transport.Segments, live []string, voters int) (transfer bool) {
-	if w.byNode == nil { // the first sample includes the time before this node led
+	if w.byNode == nil { // the first sample includes the time before this node was the leader
 		w.byNode = map[string]*lossHistory{}
 		return false
 	}
@@ -96,17 +98,17 @@ func (r *Replica) watchPacketLoss(ctx context.Context) {
 		}
 		var live []string
 		for _, voter := range state.others {
-			if r.answers(string(voter.ID)) {
+			if r.isReachable(string(voter.ID)) {
 				live = append(live, string(voter.ID))
 			}
 		}
 		if watch.observe(r.bus.TakeSegments(), live, state.voters) && !r.leaveLossyLink(ctx) {
-			watch.hold = 0 // lost packets may have made it fail
+			watch.hold = 0 // lost packets may have made the transfer fail
 		}
 	}
 }
 
-// leaveLossyLink reports whether another node leads afterwards.
+// leaveLossyLink transfers the leadership, and reports whether this node is no longer the leader.
 func (r *Replica) leaveLossyLink(ctx context.Context) bool {
 	to, ok := r.fitVoter()
 	if !ok {

@@ -14,8 +14,8 @@ import (
 	"pingd/kv/replica/membership"
 )
 
-// Member is a member of the cluster as this node sees it. Addresses are host:port as
-// advertised, empty if the node has no such listener.
+// Member is a member of the cluster as this node sees it. Addresses are the advertised host:port,
+// or empty if the member has no such listener.
 type Member struct {
 	Name     string `json:"name"`
 	Raft     string `json:"raft"`
@@ -25,35 +25,36 @@ type Member struct {
 
 	Voter  bool `json:"voter"`
 	Leader bool `json:"leader"`
-	Alive  bool `json:"alive"` // it answered this node within the last second
+	Alive  bool `json:"alive"` // it has responded to this node within the last second
 	// Applied is the last log index that the node is known to have applied.
 	Applied uint64 `json:"applied_index"`
-	// LagEntries is how far Applied is behind this node's commit index.
+	// LagEntries is the difference between this node's commit index and Applied.
 	LagEntries uint64 `json:"lag_entries"`
-	// LowDisk: the node's disk is nearly full.
+	// LowDisk is set if the node's disk is nearly full.
 	LowDisk bool `json:"low_disk,omitempty"`
-	// Yields: the node leaves the leadership to others, see Replica.Yield.
+	// Yields is set if the node prefers not to be the leader (see Replica.Yield).
 	Yields bool `json:"yields,omitempty"`
-	// LastContactSeconds is the time since the node's last answer; -1: none yet.
+	// LastContactSeconds is the time since the node's last response, or -1 if there was none.
 	LastContactSeconds float64 `json:"last_contact_seconds"`
-	// Cut: the connection to the node has ended and is not restored yet.
+	// Cut is set if the connection to the node has closed and has not been restored yet.
 	Cut bool `json:"cut,omitempty"`
-	// RunID is 40 hexadecimal digits that change with each start of the node's process
-	// (Redis's run_id); empty before the node's first answer.
+	// RunID corresponds to Redis's run_id: 40 hexadecimal digits that change with each start of the
+	// node's process. It is empty until the node has responded.
 	RunID string `json:"run_id,omitempty"`
 }
 
-// Peer returns this node's answer to nodes that look for a cluster, as JSON (Redis
-// command PINGD PEER).
+// Peer describes this node, as JSON, to nodes that are looking for a cluster. It implements the
+// command PINGD PEER.
 func (r *Replica) Peer() []byte {
 	self := &r.cfg.Self
 	p := struct {
 		membership.Peer
 		Leader  string   `json:"leader,omitempty"` // name of the leader, if known
 		Members []Member `json:"members,omitempty"`
-	}{Peer: membership.Peer{Name: self.Name, Instance: self.Instance, Bus: self.Raft, Former: r.former, Level: self.Level}, Leader: r.route().Name}
+	}{Peer: membership.Peer{Name: self.Name, Instance: self.Instance, Bus: self.Raft, Former: r.formerInstance, Level: self.Level}, Leader: r.route().Name}
 	if cluster := r.bootstrapper.Cluster(); cluster != "" && r.raftNode() != nil {
-		p.Cluster, p.Formed, p.Members = cluster, true, r.Members()
+		p.Cluster, p.Formed = cluster, true
+		p.Members = r.Members()
 	}
 	b, err := json.Marshal(p)
 	if err != nil {
@@ -62,7 +63,7 @@ func (r *Replica) Peer() []byte {
 	return b
 }
 
-// Members returns the members of the cluster by name.
+// Members returns the members of the cluster, sorted by name.
 func (r *Replica) Members() []Member {
 	byName := map[string]*Member{}
 	for _, m := range r.fsm.Members() {
@@ -81,7 +82,10 @@ func (r *Replica) Members() []Member {
 	for _, m := range byName {
 		m.Leader = m.Name == leader
 		if m.Name == r.cfg.Name {
-			m.Alive, m.LowDisk, m.Yields, m.RunID = true, r.space.isLow(), r.yields.Load(), r.RunID()
+			m.Alive = true
+			m.LowDisk = r.space.isLow()
+			m.Yields = r.yields.Load()
+			m.RunID = r.RunID()
 			m.Applied, _ = r.fsm.Applied()
 		} else {
 			seen, ok := r.prober.LastSeen(m.Name)
@@ -90,7 +94,8 @@ func (r *Replica) Members() []Member {
 				since := time.Since(seen.At)
 				m.Alive = since < membership.AliveFor
 				m.LastContactSeconds = since.Seconds()
-				m.Applied, m.LowDisk, m.Yields = seen.State.Applied, seen.State.LowDisk, seen.State.Yields
+				m.Applied = seen.State.Applied
+				m.LowDisk, m.Yields = seen.State.LowDisk, seen.State.Yields
 				m.RunID = runID(m.Name, seen.State.Incarnation)
 			}
 		}
@@ -125,7 +130,7 @@ func (r *Replica) Leader() (Member, bool) {
 // IsLeader reports whether this node is the leader, as far as it knows.
 func (r *Replica) IsLeader() bool { return r.route().Self }
 
-func (r *Replica) voters() int {
+func (r *Replica) voterCount() int {
 	n := 0
 	for _, s := range r.members.Servers() {
 		if s.Suffrage == raft.Voter {
@@ -135,8 +140,9 @@ func (r *Replica) voters() int {
 	return n
 }
 
-// commitIndex returns the commit index as far as this node's disk has it. Beyond that,
-// Raft counts this leader too early, and nothing is acknowledged.
+// commitIndex returns the commit index, limited to the entries that are on this node's disk. Raft
+// counts a leader toward the majority before its sync has finished, so later entries may not really
+// be committed yet (see logstore.Log.OnDisk).
 func (r *Replica) commitIndex() uint64 {
 	if node := r.raftNode(); node != nil {
 		return r.store.Logs.OnDisk(node.CommitIndex())

@@ -16,7 +16,7 @@ func (r *Replica) evict(size int) []engine.Command {
 // whyWritesAreRefused returns the error code that clients get and its cause, or "" if this node would
 // accept all writes as the leader.
 func (r *Replica) whyWritesAreRefused() string {
-	if why := r.refusal.Load(); why != nil {
+	if why := r.diskRefusal.Load(); why != nil {
 		return *why
 	}
 	if !r.engine.RefusesGrowth() {

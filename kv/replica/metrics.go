@@ -14,16 +14,17 @@ import (
 
 // metrics holds the pingd_raft_* metrics of a node. It is safe for concurrent use.
 type metrics struct {
-	registry prometheus.Registerer // nil: none
+	registry prometheus.Registerer // may be nil
 	status   func() Status
 	fsync    prometheus.Histogram
 
 	leaderChanges atomic.Uint64
 	failovers     atomic.Uint64
 	leaderGap     atomic.Int64 // nanoseconds
-	buckets       [len(syncBounds) + 1]atomic.Uint64
-	count         atomic.Int64
-	sum, max      atomic.Int64 // nanoseconds
+	// The histogram of durable writes, for Status. It duplicates fsync, which cannot be read back.
+	buckets  [len(syncBounds) + 1]atomic.Uint64
+	count    atomic.Int64
+	sum, max atomic.Int64 // nanoseconds
 }
 
 // syncBounds are the upper bounds of the histogram of durable writes, in seconds.
@@ -41,15 +42,15 @@ var (
 	appliedDesc = desc("applied_index", "Last log index applied to the store.")
 	contactDesc = desc("last_contact_seconds", "Time since a follower heard from its leader.")
 	lagDesc     = desc("peer_lag_entries", "Entries that a peer has not applied.", "peer")
-	aliveDesc   = desc("peer_alive", "Whether a peer answers.", "peer")
+	aliveDesc   = desc("peer_alive", "Whether a peer responds.", "peer")
 	votersDesc  = desc("voters", "Members that vote.")
-	gapDesc     = desc("leader_gap_seconds", "How long the change to the present leader left this node without one.")
+	gapDesc     = desc("leader_gap_seconds", "How long this node had no leader before the current one.")
 	timeoutDesc = desc("election_timeout_seconds", "How long a leader may be silent now; longer than configured while the machine is busy.")
 	logDesc     = desc("log_bytes", "Log bytes since the last snapshot.")
 	snapDesc    = desc("snapshot_size_bytes", "Size of the last snapshot.")
 	freeDesc    = desc("disk_free_bytes", "Free space on the disk of the data; -1 if unknown.")
 	refusesDesc = desc("refuses_writes", "Whether this node, as leader, refuses writes because memory or disk is full.")
-	hangsDesc   = desc("disk_hangs", "Whether a write to the log does not return.")
+	hangsDesc   = desc("disk_hangs", "Whether a write to the log is hanging.")
 	stuckDesc   = desc("apply_stuck_seconds", "How long this node has been applying one log entry; 0 below 10 seconds.")
 	snapAtDesc  = desc("snapshot_index", "Log index of the last snapshot.")
 	dataDesc    = desc("consistency", "1 for what the last comparison found about this node's data.", "state")
@@ -89,21 +90,25 @@ func (m *metrics) observeSync(d time.Duration) {
 	m.buckets[i].Add(1)
 	m.count.Add(1)
 	m.sum.Add(int64(d))
-	for old := m.max.Load(); int64(d) > old && !m.max.CompareAndSwap(old, int64(d)); old = m.max.Load() {
+	for {
+		longest := m.max.Load()
+		if int64(d) <= longest || m.max.CompareAndSwap(longest, int64(d)) {
+			return
+		}
 	}
 }
 
-// leaderChanged counts a change of leader and records the time without one.
+// leaderChanged counts a change of leader, and records the time without a leader.
 func (m *metrics) leaderChanged(gap time.Duration) {
 	m.leaderChanges.Add(1)
 	m.leaderGap.Store(int64(gap))
 }
 
-// gap returns the time without a leader before the present one, in seconds.
+// gap returns the time without a leader before the current one, in seconds.
 func (m *metrics) gap() float64 { return time.Duration(m.leaderGap.Load()).Seconds() }
 
-// syncTimes returns the distribution of durable writes since the start. Each count
-// excludes those of lower bounds.
+// syncTimes returns the distribution of durable writes since the start. The counts are not
+// cumulative.
 func (m *metrics) syncTimes() Times {
 	t := Times{Bounds: syncBounds[:], Counts: make([]uint64, len(m.buckets))}
 	for i := range m.buckets {
@@ -127,7 +132,7 @@ func (m *metrics) syncStats() (mean, longest float64) {
 	return mean, time.Duration(m.max.Load()).Seconds()
 }
 
-// Syncs returns the number of durable writes since the start, and how long they took together.
+// Syncs returns the number of durable writes since the start, and their total duration.
 func (r *Replica) Syncs() (n int64, took time.Duration) {
 	return r.metrics.count.Load(), time.Duration(r.metrics.sum.Load())
 }

@@ -16,14 +16,14 @@ import (
 	"pingd/kv/replica/membership"
 )
 
-// ErrOtherName: a data directory belongs to a node of another name.
+// ErrOtherName means that a data directory belongs to a node with a different name.
 var ErrOtherName = errors.New("it belongs to another node")
 
-// nameFact is where a data directory has the name of its node.
+// nameFact is the fact that holds the name of the data directory's node.
 const nameFact = "name"
 
-// NodeName returns the name of the node that a data directory belongs to. It is empty if
-// no node has used the directory, or if it cannot be read: New then says why.
+// NodeName returns the name of the node that a data directory belongs to. It returns "" if no node
+// has used the directory, or if the directory cannot be read, in which case New reports the reason.
 func NodeName(dir string, log *slog.Logger) string {
 	if d, _ := readDivergence(dir); d.Step == stepMoving || d.Step == stepJoining {
 		return d.Name
@@ -41,22 +41,22 @@ func NodeName(dir string, log *slog.Logger) string {
 		return ""
 	}
 	defer store.Close()
-	if name, err = knownAs(store); err != nil {
+	if name, err = inferName(store); err != nil {
 		return ""
 	}
 	return name
 }
 
-// keepName records the node's name in its data directory. A directory of another node is
-// refused: the cluster knows its data under that name alone.
-func (r *Replica) keepName() error {
+// checkAndSaveName records the node's name in its data directory. It refuses a directory that
+// belongs to another node, because the cluster knows that data only under the other name.
+func (r *Replica) checkAndSaveName() error {
 	var name string
 	if _, err := r.store.Fact(nameFact, &name); err != nil || name == r.cfg.Name {
 		return err
 	}
 	if name == "" {
 		var err error
-		if name, err = knownAs(r.store); err != nil {
+		if name, err = inferName(r.store); err != nil {
 			return err
 		}
 	}
@@ -65,16 +65,16 @@ func (r *Replica) keepName() error {
 		return err
 	}
 	if cluster.ID != "" && name != "" && name != r.cfg.Name {
-		return fmt.Errorf("open data directory %q as node %s: %w, %s\nhint: --name=%[4]s, or no --name, goes on with its data; a new node needs an empty directory: --name=%[2]s --data=%[1]s-%[2]s",
+		return fmt.Errorf("open data directory %q as node %s: %w, %s\nhint: --name=%[4]s, or no --name, continues with its data; a new node needs an empty directory: --name=%[2]s --data=%[1]s-%[2]s",
 			r.cfg.Dir, r.cfg.Name, ErrOtherName, name)
 	}
 	return r.store.SetFact(nameFact, r.cfg.Name)
 }
 
-// knownAs returns the name of a directory that an earlier version wrote, which did not
-// record it: the one that the members' records have for its instance. It is empty if the
-// directory has none.
-func knownAs(s *logstore.Store) (name string, err error) {
+// inferName returns the node name of a directory that was written by an older version, which did
+// not store the name. It searches the founders, the newest snapshot and the log for a member with
+// the directory's instance, and returns "" if there is none.
+func inferName(s *logstore.Store) (name string, err error) {
 	var instance string
 	if found, err := s.Fact(instanceFact, &instance); err != nil || !found {
 		return "", err
@@ -113,9 +113,9 @@ func knownAs(s *logstore.Store) (name string, err error) {
 	return nameInLog(s, instance)
 }
 
-// nameInLog returns the name that a member's record in the log has for instance.
+// nameInLog returns the name in the first member record in the log that has the given instance.
 func nameInLog(s *logstore.Store, instance string) (string, error) {
-	logs := s.Logs.LogStore // what is read here does not count as growth of the log
+	logs := s.Logs.LogStore // bypasses the wrapper, which would count these reads as growth of the log
 	first, err1 := logs.FirstIndex()
 	last, err2 := logs.LastIndex()
 	if err := errors.Join(err1, err2); err != nil {

@@ -33,8 +33,8 @@ func (h *notifier) listen() chan struct{} {
 	return c
 }
 
-// leave removes a channel that listen returned.
-func (h *notifier) leave(c chan struct{}) {
+// unlisten removes a channel that listen has returned.
+func (h *notifier) unlisten(c chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.listeners, c)

@@ -34,8 +34,8 @@ func TestNotifier(t *testing.T) {
 		t.Error("only one listener was signaled")
 	}
 	h.notify()
-	h.leave(b)
-	h.leave(b) // a second time has no effect
+	h.unlisten(b)
+	h.unlisten(b) // a second time has no effect
 	if !notified(b) {
 		t.Error("a signal from before leave is lost")
 	}
@@ -43,7 +43,7 @@ func TestNotifier(t *testing.T) {
 	if notified(b) || !notified(a) {
 		t.Error("signaled after leave, or the other one was not")
 	}
-	h.leave(make(chan struct{})) // never listened
+	h.unlisten(make(chan struct{})) // never listened
 }
 
 // TestNotifierSignalsLastChange: each listener gets a signal after the last change,
@@ -58,7 +58,7 @@ func TestNotifierSignalsLastChange(t *testing.T) {
 		for range listeners {
 			done.Go(func() {
 				c := h.listen()
-				defer h.leave(c)
+				defer h.unlisten(c)
 				ready <- struct{}{}
 				for range c {
 					mu.Lock()

@@ -8,22 +8,21 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// OnPublish sets the function that delivers messages to the subscribers of this node.
-// It returns how many there were, and must not block. Call OnPublish before Run.
-func (r *Replica) OnPublish(f func(channel, payload []byte) int64) { r.publish.Store(&f) }
+// OnPublish sets the function that delivers a message to this node's subscribers and returns their
+// number. The function must not block. Call OnPublish before Run.
+func (r *Replica) OnPublish(f func(channel, payload []byte) int64) { r.onPublish.Store(&f) }
 
-func (r *Replica) publishHere(channel, payload []byte) int64 {
-	if f := r.publish.Load(); f != nil {
+func (r *Replica) publishLocally(channel, payload []byte) int64 {
+	if f := r.onPublish.Load(); f != nil {
 		return (*f)(channel, payload)
 	}
 	return 0
 }
 
-// Publish delivers a message to the subscribers of every node and returns how many
-// there were on the nodes that answered. Messages do not go through the log: a node
-// that is down misses them, as in Redis (PUBLISH). A silent node is sent the message, but
-// is not waited for (see overdueAfter). After ErrLargeMessage no subscriber
-// got the message.
+// Publish delivers a message to the subscribers on every node, and returns the number of
+// subscribers on the nodes that responded. Messages do not go through the log, so a node that is
+// down misses them, as in Redis. An unresponsive node is sent the message but is not waited for
+// (see overdueAfter). After ErrLargeMessage, no subscriber has received the message.
 func (r *Replica) Publish(ctx context.Context, channel, payload []byte) (int64, error) {
 	msg := binary.AppendUvarint(make([]byte, 0, len(channel)+len(payload)+8), uint64(len(channel)))
 	msg = append(append(msg, channel...), payload...)
@@ -48,13 +47,14 @@ func (r *Replica) Publish(ctx context.Context, channel, payload []byte) (int64, 
 			}
 			subscribers <- int64(n)
 		})
-		if wait := patience(conn); err == nil && wait > 0 {
+		if wait := remainingWait(conn); err == nil && wait > 0 {
 			deliveries = append(deliveries, delivery{subscribers, time.Now().Add(wait)})
 		}
 	}
-	total := r.publishHere(channel, payload)
+	total := r.publishLocally(channel, payload)
 	for _, d := range deliveries {
-		if len(d.subscribers) > 0 { // also if the wait for another node has used up the time
+		// a response that has arrived counts even if the wait for another node used up the time
+		if len(d.subscribers) > 0 {
 			total += <-d.subscribers
 			continue
 		}
@@ -76,6 +76,6 @@ func (r *Replica) handlePublish(payload []byte, reply func(byte, []byte)) {
 		return
 	}
 	rest := payload[n:]
-	got := r.publishHere(rest[:size:size], rest[size:])
+	got := r.publishLocally(rest[:size:size], rest[size:])
 	reply(transport.StatusOK, binary.AppendUvarint(nil, uint64(got)))
 }

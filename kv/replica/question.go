@@ -9,34 +9,37 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// ServerHooks are functions of a node's Redis server that the leader calls for the other nodes.
-// Asked must not block, and Behind only in Question.Probe.
+// ServerHooks are the functions of a node's Redis server that the leader calls on behalf of other
+// nodes. They serve clients that are blocked on those nodes. Asked must not block, and Behind may
+// block only in Question.Probe.
 type ServerHooks struct {
-	// Asked answers a question of another node's server.
+	// Asked handles a question from another node's Redis server.
 	Asked func(Question)
-	// Behind returns commands that run directly behind those of another node, in the same entry
-	// of the log, and a function for their replies; none if cmds is empty.
+	// Behind returns commands that run directly after a forwarded group, in the same log entry, and
+	// a function that receives their replies. If cmds is empty, nothing is added.
 	Behind func(forwarded []engine.Command) (cmds []engine.Command, done func(out *engine.Replies, err error))
 }
 
-// Question is a question of another node's Redis server.
+// Question is a request that another node's Redis server has sent with AskLeader.
 type Question struct {
 	Body   []byte
-	Answer func([]byte) // to be called once
+	Answer func([]byte) // sends the response; must be called once
 
 	Node  string          // name of the other node
-	Ctx   context.Context // ends with the connection to the other node
-	Alive func() bool     // whether the other node has responded lately; it does not block
-	Probe func()          // brings Alive up to date; it takes a round trip, or at most 300 ms
+	Ctx   context.Context // canceled when the connection to the other node closes
+	Alive func() bool     // reports without blocking whether the other node has responded recently
+	Probe func()          // updates Alive; takes a round trip, but at most 300 ms
 }
 
 // SetServer sets the functions of the node's Redis server. Call it before Run.
-func (r *Replica) SetServer(h ServerHooks) { r.server.Store(&h) }
+func (r *Replica) SetServer(h ServerHooks) { r.serverHooks.Store(&h) }
 
-// AskLeader sends a question to the Redis server of the leader. then is called once, and must not
-// block; its error is ErrUncertain if the leader may have got the question, and ErrLevel if its
-// version cannot answer any. After an error of AskLeader the question was not sent, and then is
-// not called; a later try may succeed.
+// AskLeader sends a question to the leader's Redis server. The callback then is called once and
+// must not block. Its error is ErrUncertain if the leader may have received the question, and
+// ErrLevel if the leader's version does not support questions.
+//
+// If AskLeader itself returns an error, the question was not sent and the callback is not called. A
+// retry may succeed.
 func (r *Replica) AskLeader(question []byte, then func(answer []byte, err error)) error {
 	to := r.route()
 	if to.Addr == "" {
@@ -50,7 +53,7 @@ func (r *Replica) AskLeader(question []byte, then func(answer []byte, err error)
 		switch {
 		case err != nil:
 			then(nil, errors.Join(ErrUncertain, err))
-		case status == transport.StatusBusy: // there is an answer, but it has not come
+		case status == transport.StatusBusy: // the leader has dropped its response
 			then(nil, ErrUncertain)
 		case status != transport.StatusOK:
 			then(nil, ErrLevel)
@@ -61,7 +64,7 @@ func (r *Replica) AskLeader(question []byte, then func(answer []byte, err error)
 }
 
 func (r *Replica) handleQuestion(ctx context.Context, from transport.Sender, payload []byte, reply func(byte, []byte)) {
-	h := r.server.Load()
+	h := r.serverHooks.Load()
 	if h == nil || from.Purpose != transport.Forward {
 		reply(transport.StatusError, nil)
 		return
@@ -72,9 +75,10 @@ func (r *Replica) handleQuestion(ctx context.Context, from transport.Sender, pay
 	})
 }
 
-// commandsBehind returns what the node's Redis server adds to a group of another node.
-func (r *Replica) commandsBehind(forwarded []engine.Command) *proposer.Behind {
-	h := r.server.Load()
+// followUpFor returns the commands that this node's Redis server adds after a forwarded group, or
+// nil.
+func (r *Replica) followUpFor(forwarded []engine.Command) *proposer.FollowUp {
+	h := r.serverHooks.Load()
 	if h == nil {
 		return nil
 	}
@@ -87,7 +91,7 @@ func (r *Replica) commandsBehind(forwarded []engine.Command) *proposer.Behind {
 		done(nil, err)
 		return nil
 	}
-	return &proposer.Behind{Cmds: cmds, Level: level, Done: func(out *engine.Replies, err error) {
+	return &proposer.FollowUp{Cmds: cmds, Level: level, Done: func(out *engine.Replies, err error) {
 		if err == nil && out.Len() < len(cmds) {
 			err = r.doPostponed(r.ctx, cmds, out.Len(), out)
 		}

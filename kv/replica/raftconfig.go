@@ -10,89 +10,94 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// restFactor is how many times longer than any election timeout Raft's own failure detection
-// waits while peerWatch does its work.
-const restFactor = 4
+// backstopFactor sets the timeouts of Raft's own failure detection, as a multiple of the longest
+// election timeout. peerWatch detects failures, so Raft's detection is only a backstop.
+const backstopFactor = 4
 
-// Raft times heartbeats for each follower apart, and looks for a new commit index to send to it all
-// the time. In place of that:
+// Raft uses a separate heartbeat timer for each follower, and constantly checks for a new commit
+// index to send. These constants replace that with fewer wakeups.
 const (
-	// The leader's peerWatch sends the heartbeats to all followers at once, so many in an election
-	// timeout. Raft's own, each tenth to fifth of its heartbeat timeout, remain for when that is
-	// late, as behind a write to a slow disk.
-	beatsPerTimeout = 3
-	ownFactor       = 4 // Raft's heartbeat timeout on a leader, in election timeouts
-	// An idle leader tells its followers the commit index this often.
+	// heartbeatsPerTimeout is the number of heartbeats per election timeout that the leader's
+	// peerWatch sends to all followers at once. Raft still sends its own heartbeats, every tenth to
+	// fifth of its heartbeat timeout, which cover the times when peerWatch is held up by a slow
+	// disk.
+	heartbeatsPerTimeout  = 3
+	leaderHeartbeatFactor = 4 // Raft's heartbeat timeout on a leader, in election timeouts
+	// idleCommitTimeout is how often an idle leader sends the commit index to its followers.
 	idleCommitTimeout = 100 * time.Millisecond
 )
 
-// tuneRaft gives Raft the time-outs for its present state. A follower leaves its leader to
-// peerWatch, and without a leader Raft starts elections by itself.
-func (r *Replica) tuneRaft() {
+// updateRaftTimeouts sets Raft's timeouts for its current state. While a follower has a live
+// leader, the timeouts are long, and peerWatch watches the leader. Otherwise they are short, so
+// that Raft starts elections by itself.
+func (r *Replica) updateRaftTimeouts() {
 	err := r.reloadRaft(func(c *raft.ReloadableConfig) {
 		node := r.raftNode()
 		_, leader := node.LeaderWithID()
-		if node.State() == raft.Follower && leader != "" && node.CurrentTerm() != r.peerWatch.gone.Load() {
-			c.HeartbeatTimeout = restFactor * r.peerWatch.detector.longest
+		if node.State() == raft.Follower && leader != "" && node.CurrentTerm() != r.peerWatch.silentTerm.Load() {
+			c.HeartbeatTimeout = backstopFactor * r.peerWatch.detector.maxTimeout
 			c.ElectionTimeout = c.HeartbeatTimeout
 			return
 		}
 		shortest := r.cfg.ElectionTimeout
 		c.HeartbeatTimeout = shortest
-		present := time.Duration(r.peerWatch.timeout.Load())
-		c.ElectionTimeout = (present + shortest - 1) / shortest * shortest // rounded up: it changes rarely
+		current := time.Duration(r.peerWatch.timeout.Load())
+		c.ElectionTimeout = (current + shortest - 1) / shortest * shortest // rounded up, so that it changes rarely
 	})
 	if err != nil {
-		r.log.Error("could not change the time-outs of Raft", "err", err)
+		r.log.Error("could not change Raft's timeouts", "err", err)
 	}
 }
 
-// reloaded is what reloadRaft has set.
-type reloaded struct {
+// appliedRaftConfig is the configuration that reloadRaft has last set.
+type appliedRaftConfig struct {
 	raft.ReloadableConfig
-	leads bool
+	isLeader bool
 }
 
-// reloadRaft changes the configuration of Raft while it runs.
+// reloadRaft changes Raft's configuration while Raft is running.
 func (r *Replica) reloadRaft(change func(*raft.ReloadableConfig)) error {
-	r.reloading.Lock()
-	defer r.reloading.Unlock()
+	r.reloadMu.Lock()
+	defer r.reloadMu.Unlock()
 	node := r.raftNode()
-	if r.reloaded == (reloaded{}) {
-		r.reloaded.ReloadableConfig = node.ReloadableConfig()
+	if r.raftConfig == (appliedRaftConfig{}) {
+		r.raftConfig.ReloadableConfig = node.ReloadableConfig()
 	}
-	after := reloaded{r.reloaded.ReloadableConfig, node.State() == raft.Leader}
+	after := appliedRaftConfig{r.raftConfig.ReloadableConfig, node.State() == raft.Leader}
 	change(&after.ReloadableConfig)
-	if after == r.reloaded {
+	if after == r.raftConfig {
 		return nil
 	}
-	// Raft accepts no heartbeat timeout that is shorter than the lease.
+	// Raft rejects a heartbeat timeout that is shorter than its leader lease, so the lease is
+	// shortened for the reload and then restored.
 	lease := func(c *raft.Config) { c.LeaderLeaseTimeout = r.cfg.ElectionTimeout }
-	err := errors.Join(changeConfig(node, lease), node.ReloadConfig(after.ReloadableConfig), r.rest(node, after.leads))
+	err := errors.Join(changeConfig(node, lease), node.ReloadConfig(after.ReloadableConfig), r.relaxRaftTimeouts(node, after.isLeader))
 	if err == nil {
-		r.reloaded = after
+		r.raftConfig = after
 	}
 	return err
 }
 
-// rest leaves it to peerWatch when this node stops leading, and as the leader most heartbeats.
+// relaxRaftTimeouts lengthens Raft's leader lease, so that peerWatch decides when the leader steps
+// down. On the leader it also lengthens the heartbeat timeout, because peerWatch sends most
+// heartbeats.
 //
-// The lease cannot remain short: a leader that was not scheduled checks it before it reads the
-// answers, and gives up.
-func (r *Replica) rest(node *raft.Raft, leads bool) error {
+// With a short lease, a leader that was not scheduled for a moment would check the lease before
+// reading the waiting responses, and would step down.
+func (r *Replica) relaxRaftTimeouts(node *raft.Raft, isLeader bool) error {
 	return changeConfig(node, func(c *raft.Config) {
-		c.LeaderLeaseTimeout = restFactor * r.peerWatch.detector.longest
-		if leads {
-			c.HeartbeatTimeout = ownFactor * r.cfg.ElectionTimeout
+		c.LeaderLeaseTimeout = backstopFactor * r.peerWatch.detector.maxTimeout
+		if isLeader {
+			c.HeartbeatTimeout = leaderHeartbeatFactor * r.cfg.ElectionTimeout
 		}
 	})
 }
 
-// paceCommits is called when this node, as the leader, begins or ends to have nothing new for its
-// followers.
-func (r *Replica) paceCommits(idle bool) {
-	r.reloading.Lock()
-	defer r.reloading.Unlock()
+// setCommitInterval sets how often this leader sends its commit index. It is called when the leader
+// becomes idle or active.
+func (r *Replica) setCommitInterval(idle bool) {
+	r.reloadMu.Lock()
+	defer r.reloadMu.Unlock()
 	node := r.raftNode()
 	if node == nil {
 		return
@@ -107,8 +112,8 @@ func (r *Replica) paceCommits(idle bool) {
 	}
 }
 
-// changeConfig changes what Raft reads each time that it needs it, but has no method to change.
-// r.reloading is held.
+// changeConfig changes settings that Raft reads on every use but has no method to change. The
+// caller holds r.reloadMu.
 func changeConfig(node *raft.Raft, change func(*raft.Config)) error {
 	stored := raftField[atomic.Value](node, "conf")
 	if stored == nil {
@@ -125,21 +130,24 @@ func changeConfig(node *raft.Raft, change func(*raft.Config)) error {
 
 var errConfig = errors.New("this version of hashicorp/raft keeps its configuration in another place")
 
-// raftField returns a field of Raft that it has no method for; nil if it is not there or has another type.
+// raftField returns a pointer to an unexported field of Raft, or nil if the field does not exist or
+// has a different type.
 func raftField[T any](node *raft.Raft, name string) *T {
 	return fieldPointer[T](reflect.ValueOf(node), name)
 }
 
-// fieldByName returns a field of a struct or of a pointer to a struct; the zero Value if there is none.
+// fieldByName returns a field of a struct or of a pointer to a struct, or the zero Value if there
+// is none.
 func fieldByName(owner reflect.Value, name string) reflect.Value {
-	if owner = reflect.Indirect(owner); owner.Kind() != reflect.Struct {
+	owner = reflect.Indirect(owner)
+	if owner.Kind() != reflect.Struct {
 		return reflect.Value{}
 	}
 	return owner.FieldByName(name)
 }
 
-// fieldPointer returns the address of a field, which may be unexported; nil if the field is not there or
-// has another type.
+// fieldPointer returns the address of a field, which may be unexported. It returns nil if the field
+// does not exist or has a different type.
 func fieldPointer[T any](owner reflect.Value, name string) *T {
 	field := fieldByName(owner, name)
 	if !field.CanAddr() || field.Type() != reflect.TypeFor[T]() {
@@ -148,13 +156,14 @@ func fieldPointer[T any](owner reflect.Value, name string) *T {
 	return (*T)(unsafe.Pointer(field.UnsafeAddr()))
 }
 
-// followWinner lets this node, as a candidate that has asked for votes, follow another one that wins the
-// same election. After TimeoutNow Raft would take entries from that one and remain a candidate: if the winner
-// ended, this node would refuse its vote to all others, because it has a leader.
+// followWinner lets this node, as a candidate, become a follower of another node that wins the same
+// election. After TimeoutNow, Raft would accept entries from the winner but remain a candidate. If
+// the winner then failed, this node would refuse its vote to all others, because it believes that
+// it has a leader.
 func (r *Replica) followWinner() {
 	if node := r.raftNode(); node != nil && node.State() == raft.Candidate {
-		if handed := raftField[atomic.Bool](node, "candidateFromLeadershipTransfer"); handed != nil {
-			handed.Store(false)
+		if fromTransfer := raftField[atomic.Bool](node, "candidateFromLeadershipTransfer"); fromTransfer != nil {
+			fromTransfer.Store(false)
 		}
 	}
 }

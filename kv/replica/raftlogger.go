@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// newRaftLogger returns a logger for hashicorp/raft and its log stores that writes to
-// l. Raft logs an error for each failed heartbeat, and this package logs what an
-// operator needs to know. So above the debug level only errors that are not routine
-// while a node is down are logged, as warnings.
+// newRaftLogger returns a logger for hashicorp/raft and its log stores that writes to l. Raft logs
+// an error for each failed heartbeat, and this package already logs what an operator needs to know.
+// Raft's messages therefore become debug messages, except for unusual errors, which become
+// warnings.
 func newRaftLogger(l *slog.Logger) hclog.Logger {
 	level := hclog.Debug
 	if !l.Enabled(context.TODO(), slog.LevelDebug) {

@@ -9,80 +9,81 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errNotLeader says that another node may lead.
+// errNotLeader means that this node could not confirm that it is the leader.
 var errNotLeader = errors.New("not the leader")
 
-// leaderState is the state of a node that may lead.
+// leaderState is the part of Raft's state that is needed to confirm the leadership.
 type leaderState struct {
 	isLeader     bool
 	term, commit uint64
-	voters       int           // all voters
-	others       []raft.Server // those of them that are other nodes
+	voters       int           // number of voters
+	others       []raft.Server // the voters other than this node
 }
 
-// quorum is the part of a Replica that a readIndex needs; tests replace it.
-type quorum interface {
+// readIndexNode is the part of a Replica that a readIndex needs. Tests replace it.
+type readIndexNode interface {
 	leaderState() leaderState
-	// askTerm asks a voter whether it is still in term, and calls vote once, at the
-	// latest when ctx ends.
+	// askTerm asks a voter whether it is still in term. It calls vote once, at the latest when ctx
+	// is done.
 	askTerm(ctx context.Context, voter raft.Server, term uint64, vote func(yes bool))
 	spawn(f func()) bool
 }
 
-// readIndex confirms that its node still leads, so that it may answer reads without an
-// entry in the log (Raft dissertation, section 6.4). It is safe for concurrent use.
+// readIndex confirms that its node is still the leader, so that the node may serve reads without
+// writing a log entry (Raft dissertation, section 6.4). It is safe for concurrent use.
 //
-// By default it asks every voter whether it is still in the leader's term. If a
-// majority says yes, no other leader had been elected when they answered. That needs no
-// clock. (raft.VerifyLeader does not prove it: it may count the answer to a heartbeat
-// that was sent before the question.) All waiting reads share one round of questions.
+// By default it asks every voter whether it is still in the leader's term. If a majority confirms,
+// no other leader had been elected when they responded. This needs no clock. All waiting reads
+// share one such round. raft.VerifyLeader would not be enough, because it may count the response to
+// a heartbeat that was sent before the read arrived.
 //
-// With a lease it relies on heartbeats: a voter that accepted one votes for no other
-// node before it has missed heartbeats for one election timeout. So the heartbeats of a
-// majority cover the reads of a part of that time, counted from when they were sent.
+// With a lease it relies on heartbeats instead. A voter that has accepted a heartbeat votes for no
+// other node until it has missed heartbeats for an election timeout. The heartbeats of a majority
+// therefore cover reads for a part of that time, counted from when they were sent:
 //
 //	heartbeat sent ──▶ accepted by a voter ───────────── votes again, at the earliest
 //	     │◀──────── lease: 3/4 of the election timeout ──▶│◀─ margin ─▶│
 //
-// The argument does not hold once the leader begins to hand its leadership over,
-// because the next leader is elected without waiting: endLease ends the lease for the
-// rest of the term. Nor does it hold for a voter that restarts and has forgotten its
-// leader: see Replica.voteDelay. The clock does not stop while the machine sleeps.
+// This argument has three gaps. In a leadership transfer the next leader is elected without
+// waiting, so endLease ends the lease for the rest of the term. A voter that restarts has forgotten
+// its leader, so it delays its vote (see Replica.voteDelay). And a suspended machine must notice
+// that time has passed, so the clock keeps running during suspension.
 type readIndex struct {
-	node       quorum
+	node       readIndexNode
 	clock      func() time.Duration
-	lease      time.Duration // 0: each read needs a round of questions
-	heartbeats heartbeats
+	lease      time.Duration // 0 if every read needs a round
+	heartbeats heartbeatTimes
 
 	mu      sync.Mutex
-	next    *round // not started; nil if no read waits
+	next    *confirmationRound // the round that has not started yet; nil if no read is waiting
 	running bool
 }
 
-func newReadIndex(node quorum, clock func() time.Duration, lease time.Duration) *readIndex {
+func newReadIndex(node readIndexNode, clock func() time.Duration, lease time.Duration) *readIndex {
 	return &readIndex{node: node, clock: clock, lease: lease}
 }
 
-// round is one question to all voters, shared by all reads that wait when it starts.
-type round struct {
+// confirmationRound is one poll of all voters. It is shared by all reads that are waiting when it
+// starts.
+type confirmationRound struct {
 	done        chan struct{}
 	index, term uint64
 	err         error
 }
 
-// roundWait bounds a round.
+// roundWait is the timeout for one round.
 const roundWait = time.Second
 
-// get returns the leader's commit index, read at or after the call, and its term. The
-// caller may answer reads once the entry at that index and one of that term are
-// applied. Errors: errNotLeader and that of ctx.
+// get returns the leader's commit index, read at or after the call, and its term. The caller may
+// serve reads once the entry at that index and an entry of that term have been applied. get returns
+// errNotLeader or the error of ctx.
 func (r *readIndex) get(ctx context.Context) (index, term uint64, err error) {
-	if index, term, ok := r.atOnce(); ok {
+	if index, term, ok := r.indexWithoutRound(); ok {
 		return index, term, nil
 	}
 	r.mu.Lock()
 	if r.next == nil {
-		r.next = &round{done: make(chan struct{})}
+		r.next = &confirmationRound{done: make(chan struct{})}
 	}
 	mine := r.next
 	if !r.running {
@@ -101,54 +102,54 @@ func (r *readIndex) get(ctx context.Context) (index, term uint64, err error) {
 	}
 }
 
-// atOnce returns the result of get if no other node has to be asked: the lease covers this moment, or
-// this node is a majority by itself.
-func (r *readIndex) atOnce() (index, term uint64, ok bool) {
+// indexWithoutRound returns the result of get if no other node has to be asked, because the lease
+// is valid or this node is a majority by itself.
+func (r *readIndex) indexWithoutRound() (index, term uint64, ok bool) {
 	if r.lease > 0 {
-		return r.leased()
+		return r.indexFromLease()
 	}
 	s := r.node.leaderState()
-	return s.commit, s.term, s.isLeader && s.voters > 0 && s.needed() <= 0
+	return s.commit, s.term, s.isLeader && s.voters > 0 && s.votesNeeded() <= 0
 }
 
-// run does one round after the other while reads wait.
+// run performs one round after another while reads are waiting.
 func (r *readIndex) run() {
 	for {
 		r.mu.Lock()
-		now := r.next
+		current := r.next
 		r.next = nil
-		if now == nil {
+		if current == nil {
 			r.running = false
 			r.mu.Unlock()
 			return
 		}
 		r.mu.Unlock()
-		now.index, now.term, now.err = r.round()
-		close(now.done)
+		current.index, current.term, current.err = r.confirmLeadership()
+		close(current.done)
 	}
 }
 
-func (r *readIndex) round() (index, term uint64, err error) {
+func (r *readIndex) confirmLeadership() (index, term uint64, err error) {
 	s := r.node.leaderState()
 	if !s.isLeader {
 		return 0, 0, errNotLeader
 	}
-	if needed := s.needed(); needed > 0 && !r.poll(s.others, s.term, needed) {
+	if needed := s.votesNeeded(); needed > 0 && !r.pollVoters(s.others, s.term, needed) {
 		return 0, 0, errNotLeader
 	}
-	if now := r.node.leaderState(); !now.isLeader || now.term != s.term {
+	if after := r.node.leaderState(); !after.isLeader || after.term != s.term {
 		return 0, 0, errNotLeader
 	}
 	return s.commit, s.term, nil
 }
 
-// needed returns how many other voters make a majority together with this node, if it
-// votes.
-func (s *leaderState) needed() int { return s.voters/2 + 1 - (s.voters - len(s.others)) }
+// votesNeeded returns how many other voters are needed for a majority. This node counts toward the
+// majority only if it is a voter.
+func (s *leaderState) votesNeeded() int { return s.voters/2 + 1 - (s.voters - len(s.others)) }
 
-// poll asks voters whether they are still in term. It returns as soon as needed of them
-// said yes, or no longer can.
-func (r *readIndex) poll(voters []raft.Server, term uint64, needed int) bool {
+// pollVoters asks voters whether they are still in term. It returns as soon as needed of them have
+// confirmed, or that has become impossible.
+func (r *readIndex) pollVoters(voters []raft.Server, term uint64, needed int) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), roundWait)
 	defer cancel()
 	votes := make(chan bool, len(voters))

@@ -12,9 +12,9 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// readAsLeader answers reads from this node's engine after it has confirmed that the
-// node leads and has applied everything acknowledged before the call. After an error
-// another node may lead.
+// readAsLeader serves reads from this node's engine. It first confirms that this node is the leader
+// and has applied everything that was acknowledged before the call. After an error, another node
+// may be the leader.
 func (r *Replica) readAsLeader(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
 	read, err := r.confirmRead(ctx)
 	if err != nil {
@@ -24,7 +24,8 @@ func (r *Replica) readAsLeader(ctx context.Context, cmds []engine.Command, out *
 	return nil
 }
 
-// confirmRead does what readAsLeader does before it reads, and returns the function that reads.
+// confirmRead performs the checks of readAsLeader and returns the function that reads. Several
+// requests can then share one confirmation.
 func (r *Replica) confirmRead(ctx context.Context) (read func([]engine.Command, *engine.Replies), err error) {
 	if r.checker.Diverged() {
 		return nil, errNotLeader
@@ -42,11 +43,11 @@ func (r *Replica) confirmRead(ctx context.Context) (read func([]engine.Command, 
 	if err != nil {
 		return nil, errNotLeader
 	}
-	return r.reader(byClock), nil
+	return r.readFunc(byClock), nil
 }
 
-// reader returns the function that reads after a confirmation.
-func (r *Replica) reader(byClock bool) func([]engine.Command, *engine.Replies) {
+// readFunc returns the function that reads after a confirmation. byClock comes from awaitExpiry.
+func (r *Replica) readFunc(byClock bool) func([]engine.Command, *engine.Replies) {
 	now := r.now()
 	if byClock {
 		return func(cmds []engine.Command, out *engine.Replies) {
@@ -56,23 +57,24 @@ func (r *Replica) reader(byClock bool) func([]engine.Command, *engine.Replies) {
 	return func(cmds []engine.Command, out *engine.Replies) { r.engine.ReadSettled(now.UnixMilli(), cmds, out) }
 }
 
-// expiryGrace is how late a key may expire. Keys expire by an entry of the log, which
-// takes as long as a write.
+// expiryGrace is how late a key may expire. A key expires by a log entry, which takes as long as a
+// write.
 const expiryGrace = 50 * time.Millisecond
 
-// fullDiskGrace is how late a key may expire while the disk of the leader is full: no
-// entry can be written for it then, so that readers go by the leader's clock. Once a
-// disk has space again, the log decides, which may be late by 2*lowDiskInterval, and by
-// the clock of another leader. What a reader has seen expire must not return, so that
-// the clock decides later than that.
+// fullDiskGrace is how late a key may expire while the leader's disk is full. No entry can be
+// written then, so reads hide expired keys by the leader's clock. Once there is space again, the
+// log decides again. The log may be late by 2*lowDiskInterval, and may follow the clock of another
+// leader. A key that a reader has seen expire must not come back, so the clock has to decide later
+// than the log would.
 const fullDiskGrace = 2*lowDiskInterval + time.Second
 
-// awaitExpiry waits until no key exists that should have expired long ago. byClock
-// reports that the clock has to decide, because the disk is full.
+// awaitExpiry waits until the log has removed all keys that are overdue by more than the grace
+// period. byClock reports that the log cannot be written, so the clock has to decide which keys
+// have expired.
 func (r *Replica) awaitExpiry(ctx context.Context) (byClock bool, err error) {
 	for !r.logStalled() {
 		late := r.engine.Overdue(r.now().UnixMilli())
-		if late <= expiryGrace || late <= 2*lowDiskInterval && r.space.isLow() {
+		if late <= expiryGrace || (late <= 2*lowDiskInterval && r.space.isLow()) {
 			return false, nil
 		}
 		r.proposer.Wake()
@@ -84,14 +86,13 @@ func (r *Replica) awaitExpiry(ctx context.Context) (byClock bool, err error) {
 	return true, nil
 }
 
-// ReadLocal answers read-only commands from this node's own data, which may be older
-// than the leader's by at most Config.StaleBound. It returns ErrStale if that is not
-// certain.
+// ReadLocal serves read-only commands from this node's own data, which is at most Config.StaleBound
+// older than the leader's. It returns ErrStale if that is not certain.
 func (r *Replica) ReadLocal(cmds []engine.Command, out *engine.Replies) error {
 	if r.checker.Diverged() {
 		return ErrDiverged
 	}
-	age, ok := r.readIndex.quorumAge() // if this node leads
+	age, ok := r.readIndex.quorumAge() // ok only on the leader
 	if !ok || !r.hasAppliedOwnTerm() {
 		age, ok = r.prober.Staleness()
 	}
@@ -106,7 +107,7 @@ func (r *Replica) ReadLocal(cmds []engine.Command, out *engine.Replies) error {
 	return nil
 }
 
-// hasAppliedOwnTerm reports whether an entry of the present term is applied. Before, a
+// hasAppliedOwnTerm reports whether an entry of the current term has been applied. Until then, a
 // new leader may lack writes that earlier leaders acknowledged.
 func (r *Replica) hasAppliedOwnTerm() bool {
 	_, term := r.fsm.Applied()
@@ -116,7 +117,7 @@ func (r *Replica) hasAppliedOwnTerm() bool {
 
 func (r *Replica) leaderState() leaderState {
 	node := r.raftNode()
-	if node == nil { // another node takes this one for the leader, from before its restart
+	if node == nil { // a node may still take this one for the leader that it was before a restart
 		return leaderState{}
 	}
 	s := leaderState{isLeader: node.State() == raft.Leader, term: node.CurrentTerm(), commit: r.commitIndex()}
@@ -133,8 +134,7 @@ func (r *Replica) leaderState() leaderState {
 	return s
 }
 
-// askTerm asks a voter whether it is still in term, and calls vote once. It never
-// waits.
+// askTerm asks a voter whether it is still in term, and calls vote once. It never blocks.
 func (r *Replica) askTerm(ctx context.Context, voter raft.Server, term uint64, vote func(bool)) {
 	name, addr := string(voter.ID), string(voter.Address)
 	question := binary.AppendUvarint(nil, term)
@@ -155,10 +155,11 @@ func (r *Replica) askTerm(ctx context.Context, voter raft.Server, term uint64, v
 	}
 }
 
+// handleTerm handles transport.KindTerm, the request of askTerm.
 func (r *Replica) handleTerm(payload []byte, reply func(byte, []byte)) {
 	term, n := binary.Uvarint(payload)
 	node := r.raftNode()
-	if n <= 0 || node == nil || node.CurrentTerm() != term || !r.members.Cleared() {
+	if n <= 0 || node == nil || node.CurrentTerm() != term || !r.members.HasClearance() {
 		reply(transport.StatusError, nil)
 		return
 	}

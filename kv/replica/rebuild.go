@@ -36,20 +36,20 @@ const (
 // rebuilder acts on the result of comparisons: it takes a diverged node out of service and has it
 // start again with an empty log. The steps are described at rebuildStep.
 //
-// Replacing only the data in memory would be quicker, but the fault may as well be in the node's
-// snapshots or in its log, from where it would return at the next start or spread to other nodes.
-// A node that forgets its log also forgets what it has promised, so it must not come back as the
-// same voter. It comes back as a node that has lost its disk does: its new files have a new
-// instance, for which the leader removes the old member and adds a member without a vote. The node
-// runs no Raft before that, and is promoted once it has caught up.
+// Replacing only the data in memory would be quicker, but the fault may also be in the node's
+// snapshots or log, from where it would return at the next start or spread to other nodes. A node
+// that forgets its log also forgets what it has promised, so it must not come back as the same
+// voter. It comes back like a node that has lost its disk. Its new files have a new instance, so
+// the leader removes the old member and adds a non-voter. The node does not run Raft before that,
+// and is promoted once it has caught up.
 type rebuilder struct {
-	r     *Replica
-	woken chan struct{} // of capacity 1
+	r      *Replica
+	wakeup chan struct{} // has capacity 1
 
 	// mu guards the fields below. Only the goroutine of run changes them.
 	mu      sync.Mutex
 	record  divergence
-	waiting string // the present obstacle
+	waiting string // the current obstacle
 }
 
 // newRebuilder reads the record of the data directory and finishes moving diverged files. It must
@@ -69,14 +69,14 @@ func newRebuilder(r *Replica) (*rebuilder, error) {
 		}
 		r.log.Warn("set this node's diverged data aside: getting the data from the leader", "kept_in", record.keptPath(r.cfg.Dir))
 	}
-	return &rebuilder{r: r, woken: make(chan struct{}, 1), record: record}, nil
+	return &rebuilder{r: r, wakeup: make(chan struct{}, 1), record: record}, nil
 }
 
 // initialState returns the state in which the node starts.
 func (b *rebuilder) initialState() consistency.State {
 	// After "pingd recover", or after an operator has replaced the files, the record is about other data.
 	sameData := b.record.Cluster == b.r.bootstrapper.Cluster() &&
-		(b.record.Instance == b.r.cfg.Self.Instance || b.record.Instance == b.r.former)
+		(b.record.Instance == b.r.cfg.Self.Instance || b.record.Instance == b.r.formerInstance)
 	switch {
 	case b.record.Step == stepWaiting && sameData:
 		return consistency.Diverged
@@ -86,8 +86,9 @@ func (b *rebuilder) initialState() consistency.State {
 	return consistency.Unverified
 }
 
-// rejoin changes how a node finds its cluster while it is being rebuilt. The flags do not do: the
-// node that founded the cluster may have no join addresses, and would form a new cluster.
+// rejoin changes how a node finds its cluster while it is being rebuilt. Its flags are not enough,
+// because the node that founded the cluster may have no join addresses and would form a new
+// cluster.
 func (b *rebuilder) rejoin(cfg *membership.BootstrapConfig) {
 	if b.record.Step != stepJoining {
 		return
@@ -123,15 +124,15 @@ func (b *rebuilder) status() consistency.NodeStatus {
 	return s
 }
 
-// wake makes run look at the state. It does not block.
+// wake makes run check the state again. It does not block.
 func (b *rebuilder) wake() {
 	select {
-	case b.woken <- struct{}{}:
+	case b.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// run acts on the node's state until ctx ends or the node ends with ErrRebuild.
+// run acts on the node's state until ctx is done or the node stops with ErrRebuild.
 func (b *rebuilder) run(ctx context.Context) {
 	var divergedAt time.Time
 	for {
@@ -149,13 +150,13 @@ func (b *rebuilder) run(ctx context.Context) {
 			again = time.After(watchInterval)
 		} else {
 			divergedAt = time.Time{}
-			b.settle(state)
+			b.finishRebuild(state)
 			if b.record.Kept != "" {
 				again = time.After(keptDataInterval)
 			}
 		}
 		select {
-		case <-b.woken:
+		case <-b.wakeup:
 		case <-again:
 		case <-ctx.Done():
 			return
@@ -163,7 +164,7 @@ func (b *rebuilder) run(ctx context.Context) {
 	}
 }
 
-// save makes a record durable, and then the present record.
+// save writes a record durably, and then makes it the current record.
 func (b *rebuilder) save(record divergence) error {
 	if err := record.write(b.r.cfg.Dir); err != nil {
 		return fmt.Errorf("write %s: %w", DivergenceFile, err)
@@ -174,8 +175,8 @@ func (b *rebuilder) save(record divergence) error {
 	return nil
 }
 
-// at returns the record for this node's present data at a step.
-func (b *rebuilder) at(step rebuildStep) divergence {
+// recordAt returns the record for this node's current data at the given step.
+func (b *rebuilder) recordAt(step rebuildStep) divergence {
 	record := b.record
 	record.Step, record.Name = step, b.r.cfg.Name
 	record.Cluster, record.Instance = b.r.bootstrapper.Cluster(), b.r.cfg.Self.Instance
@@ -184,15 +185,15 @@ func (b *rebuilder) at(step rebuildStep) divergence {
 
 // quarantine keeps the node out of service across restarts.
 func (b *rebuilder) quarantine() {
-	if err := b.save(b.at(stepWaiting)); err != nil {
+	if err := b.save(b.recordAt(stepWaiting)); err != nil {
 		b.r.log.Error("could not record that this node's data has diverged; after a restart it serves until the next comparison", "err", err)
 	}
 }
 
-// stepDown ends this node's leadership. Replica.standsBack keeps it from being elected again.
+// stepDown ends this node's leadership. Replica.avoidsElection keeps it from being elected again.
 func (b *rebuilder) stepDown(ctx context.Context) {
 	r := b.r
-	if !r.route().Self || r.voters() < 2 {
+	if !r.route().Self || r.voterCount() < 2 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferWait)
@@ -203,15 +204,15 @@ func (b *rebuilder) stepDown(ctx context.Context) {
 		r.log.Warn("could not transfer the leadership: resigning", "err", err)
 		r.readIndex.endLease(term)
 		r.raftTransport.Resign(term)
-		node.VerifyLeader() // Raft gives up when the transport denies it
+		node.VerifyLeader() // fails after Resign, so Raft steps down
 	}
 }
 
-// tryRebuild ends the node with ErrRebuild, unless something is in the way.
+// tryRebuild stops the node with ErrRebuild, unless there is an obstacle.
 func (b *rebuilder) tryRebuild() bool {
 	// Raft does not stop while it writes a snapshot, and that may take longer than Run waits.
-	b.r.snapshots.Lock()
-	defer b.r.snapshots.Unlock()
+	b.r.snapshotMu.Lock()
+	defer b.r.snapshotMu.Unlock()
 	_, verdict := b.r.checker.State()
 	err := b.recordRebuild(verdict)
 	b.setWaiting(err)
@@ -223,12 +224,12 @@ func (b *rebuilder) tryRebuild() bool {
 	return true
 }
 
-// recordRebuild makes the decision to rebuild durable, or returns what is in the way.
+// recordRebuild makes the decision to rebuild durable, or returns the obstacle.
 func (b *rebuilder) recordRebuild(verdict *consistency.Report) (err error) {
 	if err := b.obstacle(verdict); err != nil {
 		return err
 	}
-	record := b.at(stepMoving)
+	record := b.recordAt(stepMoving)
 	if record.DropSnapshots, err = b.makeRoom(); err != nil {
 		return err
 	}
@@ -263,22 +264,22 @@ func (b *rebuilder) obstacle(verdict *consistency.Report) error {
 		return errors.New("a comparison has to confirm that a majority agrees; pingd check --cluster starts one")
 	}
 	if to := r.route(); to.Self || to.Name == "" {
-		return errors.New("no other node leads")
+		return errors.New("no other node is the leader")
 	}
 	agreeing := verdict.Names(consistency.Agrees)
 	present := 0
 	for _, s := range r.members.Others() {
 		name := string(s.ID)
 		switch {
-		case !r.answers(name):
+		case !r.isReachable(name):
 		case s.Suffrage != raft.Voter:
-			return fmt.Errorf("node %s is catching up, and too few nodes would vote meanwhile", name)
+			return fmt.Errorf("node %s is catching up, so too few voters would remain", name)
 		case slices.Contains(agreeing, name):
 			present++
 		}
 	}
-	if present <= r.voters()/2 {
-		return errors.New("the nodes with the majority's data that answer are no majority; start the nodes that are down")
+	if present <= r.voterCount()/2 {
+		return errors.New("too few nodes with the majority's data are reachable; start the nodes that are down")
 	}
 	if past := b.record.Rebuilds; len(past) >= maxRebuilds {
 		next := past[len(past)-maxRebuilds].Add(rebuildWindow)
@@ -298,7 +299,7 @@ func (b *rebuilder) makeRoom() (dropSnapshots []string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("list snapshots: %w", err)
 	}
-	logBytes, _ := r.store.Logs.Grown()
+	logBytes, _ := r.store.Logs.Growth()
 	needed := logBytes + logstore.SegmentBytes + diskFloor
 	if len(snapshots) > 0 {
 		needed += snapshots[0].Size
@@ -335,9 +336,10 @@ func (b *rebuilder) deleteKept(keep int) {
 	}
 }
 
-// settle updates the record of a node that serves. Once the new data is verified, the diverged data
-// gives way if the disk is nearly full: the node would otherwise fall behind because of it.
-func (b *rebuilder) settle(state consistency.State) {
+// finishRebuild updates the record of a node that is serving. Once the new data has been verified,
+// it deletes the diverged data if the disk is nearly full, because the node would otherwise fall
+// behind.
+func (b *rebuilder) finishRebuild(state consistency.State) {
 	b.setWaiting(nil)
 	if state == consistency.Rebuilding {
 		return

@@ -27,7 +27,7 @@ func onDemand(c *Config) { c.CompareInterval = -1 }
 func (nd *node) diverge(words ...string) {
 	nd.c.t.Helper()
 	r := nd.replica()
-	if err := r.catchUp(nd.c.t.Context()); err != nil {
+	if err := r.catchUpWithLeader(nd.c.t.Context()); err != nil {
 		nd.c.t.Fatal(err)
 	}
 	r.engine.Apply(engine.Stamp{}, []engine.Command{command(words...)}, &engine.Replies{})
@@ -136,13 +136,13 @@ func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 			r, get := bad.replica(), []engine.Command{command("GET", "balance")}
 			_, _, backupErr := r.Backup(t.Context(), true)
 			_, writeErr := bad.do("SET", "k", "v")
-			_, startErr := r.sort(t.Context(), &Request{Cmds: get}, false)
+			_, startErr := r.classifyRequest(t.Context(), &Request{Cmds: get}, false)
 			for i, err := range []error{backupErr, writeErr, startErr, r.Do(t.Context(), get, &engine.Replies{}), r.ReadLocal(get, &engine.Replies{})} {
 				if !errors.Is(err, ErrDiverged) {
 					t.Errorf("call %d of a diverged node returns %v", i, err)
 				}
 			}
-			if r.Status().Ready || !r.standsBack(true) || good.replica().Transfer(t.Context(), bad.name) == nil {
+			if r.Status().Ready || !r.avoidsElection(true) || good.replica().Transfer(t.Context(), bad.name) == nil {
 				t.Error("a diverged node is ready, or may lead")
 			}
 		}
@@ -205,7 +205,7 @@ func TestObstaclesToRebuild(t *testing.T) {
 		gone.stop()
 		testkit.Eventually(t, "an obstacle", func() bool {
 			err := (&rebuilder{r: nd.replica()}).obstacle(verdict)
-			return err != nil && !nd.replica().answers(gone.name)
+			return err != nil && !nd.replica().isReachable(gone.name)
 		})
 	})
 }
@@ -223,7 +223,7 @@ func TestRebuildContinuesAfterCrash(t *testing.T) {
 			nd := c.form()
 			nd.must("SET", "k", "v")
 			dir := nd.config().Dir
-			record := nd.replica().rebuilder.at(stepMoving)
+			record := nd.replica().rebuilder.recordAt(stepMoving)
 			record.Kept, record.Peers = "20260101T000000.000Z", []string{"nowhere:7000"}
 			kept, history := record.keptPath(dir), filepath.Join(dir, "monitor")
 			err := errors.Join(nd.shut(), record.write(dir), os.MkdirAll(kept, 0o700), os.Mkdir(history, 0o700))

@@ -15,18 +15,18 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// ErrNotMember: the data directory belongs to a cluster without a member of that name.
+// ErrNotMember means that the cluster in the data directory has no member with the given name.
 var ErrNotMember = errors.New("no member of the cluster has that name")
 
 // Survivor describes the data directory of a stopped node.
 type Survivor struct {
-	Cluster  string    // name of its cluster
-	Index    uint64    // of the last entry
-	Term     uint64    // of the last entry
+	Cluster  string    // ID of its cluster
+	Index    uint64    // index of the last entry
+	Term     uint64    // term of the last entry
 	Written  time.Time // when the last command was written; zero if unknown
 	Oldest   time.Time // when the first command in the log was written; zero if unknown
-	Members  []string  // names, by the last configuration
-	Suspects []Suspect // entries in which the node or an earlier Recovery has ended
+	Members  []string  // names of the members in the last configuration
+	Suspects []Suspect // entries in which the node or an earlier Recovery has exited
 }
 
 // Recovery makes a stopped node a new cluster of one. It is for a cluster that has lost its
@@ -38,7 +38,7 @@ type Survivor struct {
 // cluster gets a new ID, so nodes of the old cluster cannot connect and bring an entry back.
 // They join with empty directories and receive the snapshot.
 //
-// The data may include entries that were never acknowledged, and lacks those that only other
+// The data may include entries that were never acknowledged, and lacks the entries that only other
 // nodes have.
 //
 // The steps are OpenRecovery, Plan, Replay, Commit and Close. Only Commit changes the data.
@@ -56,9 +56,9 @@ type Recovery struct {
 	pending     pendingRecovery      // left by an interrupted Commit; zero if there is none
 
 	// Set by Plan.
-	drop    Drop               // with a time resolved to an index
-	base    *raft.SnapshotMeta // the snapshot that the replay starts from; nil: no data
-	repeats map[groupRef]bool  // groups that were sent again, and that an earlier entry holds
+	drop       Drop               // with a time resolved to an index
+	base       *raft.SnapshotMeta // the snapshot that the replay starts from; nil starts with no data
+	duplicates map[groupRef]bool  // groups that an earlier entry holds too
 
 	// Set by Replay.
 	state   *fsm.FSM
@@ -81,7 +81,7 @@ func OpenRecovery(dir, name string, log *slog.Logger) (*Recovery, error) {
 		return nil, err
 	}
 	r := &Recovery{Survivor: Survivor{Cluster: found.Cluster}, dir: dir, log: log, store: store}
-	if err := r.read(name); err != nil {
+	if err := r.readDirectory(name); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
 	r.Suspects = findSuspects(store, dir)
@@ -91,8 +91,9 @@ func OpenRecovery(dir, name string, log *slog.Logger) (*Recovery, error) {
 // Close unlocks the data directory.
 func (r *Recovery) Close() error { return r.store.Close() }
 
-// read finds the last entry, the last configuration, and the server of that name in it.
-func (r *Recovery) read(name string) (err error) {
+// readDirectory finds the last entry, the last configuration, and the named member in that
+// configuration.
+func (r *Recovery) readDirectory(name string) (err error) {
 	if _, err := r.store.Fact(recoveryFact, &r.pending); err != nil {
 		return err
 	}
@@ -132,7 +133,7 @@ func (r *Recovery) read(name string) (err error) {
 	}
 	i := slices.Index(r.Members, name)
 	if i < 0 {
-		return fmt.Errorf("%w: %q is not one of %q\nhint: --name must be that of the node whose data this is", ErrNotMember, name, r.Members)
+		return fmt.Errorf("%w: %q is not one of %q\nhint: --name must be the name of the node that this directory belongs to", ErrNotMember, name, r.Members)
 	}
 	r.self = members.Servers[i]
 	return nil

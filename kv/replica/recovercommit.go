@@ -12,7 +12,8 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// ErrRecoveryInterrupted: a Recovery has begun to change the data directory, and has not finished.
+// ErrRecoveryInterrupted means that a Recovery has begun to change the data directory and has not
+// finished.
 var ErrRecoveryInterrupted = errors.New("pingd recover was interrupted")
 
 // recoveryFact holds a pendingRecovery while Commit changes the data directory.

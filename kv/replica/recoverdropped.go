@@ -21,10 +21,10 @@ type LoggedCommand struct {
 	// It is empty for dropped commands.
 	Failure string
 
-	entry *raft.Log
-	cmd   *engine.Command // nil if the entry has no commands
-	group int             // position of its group in the entry
-	place int             // its position in the group
+	entry    *raft.Log
+	cmd      *engine.Command // nil if the entry has no commands
+	group    int             // position of its group in the entry
+	position int             // its position in the group
 }
 
 // Name returns the name of the command in upper case.
@@ -50,8 +50,8 @@ func (r *Recovery) commandsOf(l *raft.Log, e *fsm.Entry) iter.Seq[*LoggedCommand
 		for group, g := range e.Groups {
 			for place := range g.Cmds {
 				c.Ref.Number++
-				c.cmd, c.group, c.place = &g.Cmds[place], group, place
-				if !r.repeats[groupRef{l.Index, group}] && !yield(&c) {
+				c.cmd, c.group, c.position = &g.Cmds[place], group, place
+				if !r.duplicates[groupRef{l.Index, group}] && !yield(&c) {
 					return
 				}
 			}

@@ -100,7 +100,7 @@ func (r *Recovery) Select(drop Drop) (_ Drop, err error) {
 	if !drop.Any() {
 		return drop, nil
 	}
-	if err := r.findRepeats(); err != nil {
+	if err := r.findDuplicates(); err != nil {
 		return drop, err
 	}
 	for _, s := range drop.Skip {
@@ -129,10 +129,10 @@ func (r *Recovery) indexAt(t time.Time) (index uint64, err error) {
 		r.Written.In(t.Location()).Format(EntryTimeLayout))
 }
 
-// findRepeats finds the groups that an earlier entry holds too. A node sends a group again
-// after a change of leader, and the state machine applies only the first copy.
-func (r *Recovery) findRepeats() error {
-	r.repeats = map[groupRef]bool{}
+// findDuplicates finds the groups that an earlier entry holds too. A node sends a group again after
+// a change of leader, and the state machine applies only the first copy.
+func (r *Recovery) findDuplicates() error {
+	r.duplicates = map[groupRef]bool{}
 	seen := map[fsm.Origin]bool{}
 	return r.eachEntry(r.first, func(l *raft.Log, e *fsm.Entry) error {
 		if e == nil {
@@ -141,7 +141,7 @@ func (r *Recovery) findRepeats() error {
 		for i, g := range e.Groups {
 			id := fsm.Origin{Node: g.Origin.Node, Incarnation: g.Origin.Incarnation, Number: g.Origin.Number}
 			if seen[id] {
-				r.repeats[groupRef{l.Index, i}] = true
+				r.duplicates[groupRef{l.Index, i}] = true
 			}
 			seen[id] = true
 		}
@@ -206,7 +206,7 @@ func (r *Recovery) chooseBase() error {
 	firstDropped := r.drop.firstIndex()
 	usable := func(index uint64) bool {
 		before := firstDropped == 0 || index < firstDropped
-		return before && (index == end || r.logFollows(index) && r.last >= end)
+		return before && (index == end || (r.logFollows(index) && r.last >= end))
 	}
 	for _, s := range r.snapshots {
 		if usable(s.Index) {

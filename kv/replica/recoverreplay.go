@@ -171,7 +171,8 @@ func (r *Recovery) withoutDropped(l *raft.Log, e *fsm.Entry) *raft.Log {
 		for _, g := range e.Groups {
 			kept.Data = fsm.AppendGroup(kept.Data, g.Origin, len(g.Cmds))
 			for _, c := range g.Cmds {
-				if ref.Number++; r.drop.covers(ref) {
+				ref.Number++
+				if r.drop.covers(ref) {
 					c = engine.Command{DB: c.DB, Proto: c.Proto, Literal: droppedReply}
 				}
 				kept.Data = fsm.AppendCommand(kept.Data, &c)
@@ -193,11 +194,11 @@ func (r *Recovery) noteFailures(l *raft.Log, e *fsm.Entry, outcomes []fsm.Outcom
 			r.skipped = true
 			continue
 		}
-		if !r.skipped || replies == nil || c.place >= replies.Len() || c.cmd.Literal != nil {
+		if !r.skipped || replies == nil || c.position >= replies.Len() || c.cmd.Literal != nil {
 			continue
 		}
 		r.later++
-		reply := replies.At(c.place)
+		reply := replies.At(c.position)
 		switch {
 		case len(reply) == 0:
 			r.failing[c.Ref] = "its entry has used up its budget; a later entry may repeat it"

@@ -20,66 +20,65 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// Replica is one node of the replicated store. New opens it, and Run serves until its
-// context ends; a Replica that never runs must be closed. The other methods are safe
-// for concurrent use.
+// Replica is one node of the replicated store. New opens it, and Run serves until its context is
+// done. A Replica that never runs must be closed. The other methods are safe for concurrent use.
 type Replica struct {
-	cfg          Config
-	log          *slog.Logger
-	raftLog      hclog.Logger
-	store        *logstore.Store
-	engine       *engine.Engine
-	fsm          *fsm.FSM
-	bus          *transport.Bus
-	control      *transport.Pool
-	questions    *transport.Pool // for KindQuestion, to leaders
-	bootstrapper *membership.Bootstrapper
-	prober       *membership.Prober
-	members      *membership.Manager
-	proposer     *proposer.Proposer
-	readIndex    *readIndex
-	leaderWatch  *leaderWatch
-	peerWatch    *peerWatch
-	checker      *consistency.Checker
-	rebuilder    *rebuilder
-	space        *diskSpace
-	stall        logStall
-	metrics      *metrics
-	changes      notifier // of leader, term and members
-	incarnation  uint64
-	newDirectory bool          // this process made the data directory's instance
-	former       string        // instance of the directory that this one is a copy of
-	last         []raft.Server // the members by its log, if former is set
-	background   chan struct{} // holds one for each request that is handled in the background
-	failed       chan error    // why the node has to end; of capacity 1
-	publish      atomic.Pointer[func(channel, payload []byte) int64]
-	server       atomic.Pointer[ServerHooks]
-	syncs        syncWindow
-	snapshots    sync.Mutex    // held while one is taken
-	reloading    sync.Mutex    // held while Raft's configuration changes
-	transfers    chan struct{} // holds one while this node hands its leadership over
-	reloaded     reloaded      // by it
-	capacityDue  time.Duration // see entryBudget
+	cfg             Config
+	log             *slog.Logger
+	raftLog         hclog.Logger
+	store           *logstore.Store
+	engine          *engine.Engine
+	fsm             *fsm.FSM
+	bus             *transport.Bus
+	control         *transport.Pool
+	questions       *transport.Pool // connections to the leader for AskLeader
+	bootstrapper    *membership.Bootstrapper
+	prober          *membership.Prober
+	members         *membership.Manager
+	proposer        *proposer.Proposer
+	readIndex       *readIndex
+	leaderWatch     *leaderWatch
+	peerWatch       *peerWatch
+	checker         *consistency.Checker
+	rebuilder       *rebuilder
+	space           *diskSpace
+	stall           logStall
+	metrics         *metrics
+	changes         notifier // signals changes of the leader, the term and the members
+	incarnation     uint64
+	newDirectory    bool          // this process has created the data directory's instance
+	formerInstance  string        // if the directory is a copy, the instance of the original
+	formerMembers   []raft.Server // if the directory is a copy, the last configuration in its log
+	backgroundSlots chan struct{} // semaphore for the requests that are handled in the background
+	failed          chan error    // why the node has to exit; has capacity 1
+	onPublish       atomic.Pointer[func(channel, payload []byte) int64]
+	serverHooks     atomic.Pointer[ServerHooks]
+	syncs           syncWindow
+	snapshotMu      sync.Mutex    // held while a snapshot is taken
+	reloadMu        sync.Mutex    // held while Raft's configuration changes; guards raftConfig
+	transferring    chan struct{} // semaphore, held during a leadership transfer
+	raftConfig      appliedRaftConfig
+	capacityDue     time.Duration // see entryBudget
 
 	raft          atomic.Pointer[raft.Raft] // nil before the node belongs to a cluster
 	raftTransport *transport.RaftTransport  // set before raft
 	applyWatch    *applyWatch               // set before raft
 	raftEnded     chan struct{}             // closed when Raft has stopped
 
-	refusal    atomic.Pointer[string] // why writes that may grow the data are refused; nil: they are not
-	clockError atomic.Int64           // what to add to this node's clock, in nanoseconds
-	diskHangs  atomic.Bool            // a write to this node's disk does not return
-	yields     atomic.Bool            // see Yield
-	stops      atomic.Bool            // see HandOver
-	stranded   atomic.Bool            // see AwaitStranded
-	shorten    atomic.Bool            // see ShortenLog
-	retainLog  atomic.Bool            // see retainingLog
+	diskRefusal       atomic.Pointer[string] // why writes that may grow the data are refused; nil if they are not
+	clockError        atomic.Int64           // correction for this node's clock, in nanoseconds
+	diskHangs         atomic.Bool            // a write to this node's disk is hanging
+	yields            atomic.Bool            // see Yield
+	stopping          atomic.Bool            // see HandOver
+	stranded          atomic.Bool            // see AwaitStranded
+	snapshotRequested atomic.Bool            // see ShortenLog
+	retainLog         atomic.Bool            // see retainingLog
 
-	transferTerm  atomic.Uint64          // see Status.TransferTerm
-	awaitedInVain atomic.Pointer[string] // see stoppedWaitingFor
+	transferTerm   atomic.Uint64          // see Status.TransferTerm
+	timedOutMember atomic.Pointer[string] // see stoppedWaitingFor
 
-	// Set by Run: ctx ends when the node stops working. That is after Run's own context
-	// has ended, because the node first hands its leadership over.
+	// Set by Run. ctx is canceled when the node stops working. That is later than Run's own
+	// context, because the node first transfers its leadership.
 	ctx    context.Context
 	cancel context.CancelFunc
 
@@ -88,20 +87,20 @@ type Replica struct {
 	wg      sync.WaitGroup
 }
 
-// New checks cfg and opens the data directory. Its errors wrap ErrInUse, ErrNotADir or
-// ErrNoAccess if one of these is the cause. After an error the caller has to close the
+// New validates cfg and opens the data directory. Its errors wrap ErrInUse, ErrNotADir or
+// ErrNoAccess where one of these is the cause. After an error, the caller has to close the
 // listener.
 func New(cfg Config) (*Replica, error) {
 	if err := cfg.setDefaults(); err != nil {
 		return nil, err
 	}
 	r := &Replica{
-		cfg:        cfg,
-		log:        cfg.Logger.With("component", "replica", "node", cfg.Name),
-		background: make(chan struct{}, maxBackground),
-		transfers:  make(chan struct{}, 1),
-		failed:     make(chan error, 1),
-		raftEnded:  make(chan struct{}),
+		cfg:             cfg,
+		log:             cfg.Logger.With("component", "replica", "node", cfg.Name),
+		backgroundSlots: make(chan struct{}, maxBackground),
+		transferring:    make(chan struct{}, 1),
+		failed:          make(chan error, 1),
+		raftEnded:       make(chan struct{}),
 	}
 	r.raftLog = newRaftLogger(cfg.Logger)
 	var err error
@@ -117,7 +116,7 @@ func New(cfg Config) (*Replica, error) {
 	return r, nil
 }
 
-// assemble creates the parts of the node over its store.
+// assemble creates and connects the components of the node, once its store is open.
 func (r *Replica) assemble() (err error) {
 	cfg := &r.cfg
 	r.space = newDiskSpace(diskSpaceConfig{
@@ -125,13 +124,13 @@ func (r *Replica) assemble() (err error) {
 		room: func() int64 { return r.store.Logs.LastSegment().Room },
 	})
 	r.store.Logs.Full = r.space.isFull
-	if cfg.Self.Instance, err = r.identify(); err != nil {
+	if cfg.Self.Instance, err = r.loadInstance(); err != nil {
 		return err
 	}
-	if err := r.keepName(); err != nil {
+	if err := r.checkAndSaveName(); err != nil {
 		return err
 	}
-	r.incarnation = r.store.Incarnation()
+	r.incarnation = r.store.NewIncarnation()
 	r.engine = engine.New(cfg.Engine)
 	r.engine.SetCapacity(cfg.Memory)
 	r.fsm = fsm.New(fsm.Config{
@@ -142,18 +141,18 @@ func (r *Replica) assemble() (err error) {
 	r.bus = transport.New(transport.Config{
 		Listener: cfg.Listener, Secrets: cfg.Secrets, Self: r.identity,
 		Logger: r.log, Dial: cfg.Dial, Handler: r.handle,
-		Clear: func(ctx context.Context, peer string) bool { return r.members.Clear(ctx, peer) },
+		Clear: func(ctx context.Context, peer string) bool { return r.members.ObtainClearance(ctx, peer) },
 	})
 	r.control = r.bus.NewPool(transport.Control)
 	r.questions = r.bus.NewPool(transport.Forward)
 	r.proposer = proposer.New(proposer.Config{
 		Name: cfg.Name, Incarnation: r.incarnation,
-		RouteWait: cfg.RouteWait, AnswerWait: answerWait + cfg.RouteWait, MaxCommand: cfg.MaxCommand,
+		RouteWait: cfg.RouteWait, ResponseWait: responseWait + cfg.RouteWait, MaxCommand: cfg.MaxCommand,
 		Now: r.now, Logger: r.log, Engine: r.engine, Bus: r.bus,
 		Route: r.route, Read: r.readEncoded, Spawn: r.spawn,
 		Apply: r.applyEntry, NewTerm: r.newTerm, NextExpiry: r.nextExpiry, Evict: r.evict, Level: r.fsm.Level, Budget: r.entryBudget,
 	})
-	r.readIndex = newReadIndex(r, cfg.Clock, cfg.lease())
+	r.readIndex = newReadIndex(r, cfg.Clock, cfg.leaseDuration())
 	r.leaderWatch = &leaderWatch{node: r, name: cfg.Name, log: r.log}
 	r.peerWatch = newPeerWatch(r)
 	if err := r.assembleMembership(); err != nil {
@@ -184,23 +183,23 @@ func (r *Replica) assembleMembership() (err error) {
 	r.prober = membership.NewProber(membership.ProberConfig{
 		Now: cfg.Now, Pool: r.control, Servers: func() []raft.Server { return r.members.Others() }, Self: r.state, OnChange: r.notifyChange,
 	})
-	var lives map[string]membership.Lives
-	if _, err := r.store.Fact(livesFact, &lives); err != nil {
+	var lives map[string]membership.InstanceHistory
+	if _, err := r.store.Fact(historiesFact, &lives); err != nil {
 		return err
 	}
-	r.prober.SetLives(lives)
-	start, err := r.startOf()
+	r.prober.SetHistories(lives)
+	start, err := r.clearanceRequest()
 	if err != nil {
 		return err
 	}
 	r.members = membership.New(membership.Config{
-		Start: start, New: r.newDirectory, Settle: r.settle, OnClock: r.compareClocks, OnReplaced: func() { r.raftTransport.CloseStreams() },
+		Start: start, New: r.newDirectory, Settle: r.saveInstance, OnClock: r.compareClocks, OnReplaced: func() { r.raftTransport.CloseStreams() },
 		Self: cfg.Self, Dir: cfg.Dir, Join: cfg.Join, RemoveDead: cfg.RemoveDead, MaxLag: nearlyCaughtUp, Logger: r.log,
 		FSM: r.fsm, Client: client, Bootstrapper: r.bootstrapper, Prober: r.prober,
 		Raft: r.raftNode, Route: r.route, CatchUp: r.catchUpAsLeader,
 		ProposeMeta: r.proposer.ProposeMeta, Remove: r.removeAsLeader, Fail: r.fail,
 	})
-	r.store.Logs.Note = r.members.Note
+	r.store.Logs.OnEntry = r.members.ObserveEntry
 	return nil
 }
 
@@ -209,8 +208,8 @@ func (r *Replica) identity() transport.Identity {
 	return transport.Identity{Cluster: r.bootstrapper.Cluster(), Name: r.cfg.Name, Instance: r.cfg.Self.Instance}
 }
 
-// catchUpAsLeader waits until everything committed before the call is applied here. It
-// fails on a node that does not lead.
+// catchUpAsLeader waits until this node has applied everything that was committed before the call.
+// It fails unless this node is the leader.
 func (r *Replica) catchUpAsLeader(ctx context.Context) error {
 	index, term, err := r.readIndex.get(ctx)
 	if err != nil {
@@ -222,17 +221,17 @@ func (r *Replica) catchUpAsLeader(ctx context.Context) error {
 // Close releases what New opened, for a Replica that never ran.
 func (r *Replica) Close() error {
 	r.metrics.unregister()
-	r.bus.Shut()
+	r.bus.Shutdown()
 	return r.store.Close()
 }
 
-// Engine returns the engine, for its statistics, and for OnEvents before Run.
+// Engine returns the engine, for reading its statistics and for calling OnEvents before Run.
 func (r *Replica) Engine() *engine.Engine { return r.engine }
 
-// raftNode returns Raft; nil before the node belongs to a cluster.
+// raftNode returns Raft, or nil before the node belongs to a cluster.
 func (r *Replica) raftNode() *raft.Raft { return r.raft.Load() }
 
-// spawn runs f on a goroutine that Run waits for; false while the node stops.
+// spawn runs f on a goroutine that Run waits for. It returns false if the node is stopping.
 func (r *Replica) spawn(f func()) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -253,7 +252,7 @@ func (r *Replica) fail(err error) {
 
 // notifyChange reports that the leader, the term or the members may have changed.
 func (r *Replica) notifyChange() {
-	if r.proposer != nil { // nil while New creates the parts before it
+	if r.proposer != nil { // nil while New is still creating the components
 		r.proposer.Wake()
 	}
 	r.changes.notify()

@@ -14,10 +14,10 @@ import (
 // a node that has fallen silent, all waiting ends within overdueAfter of the first request.
 const overdueAfter = 300 * time.Millisecond
 
-// patience returns how much longer a response on conn is worth waiting for.
-func patience(conn *transport.Client) time.Duration { return overdueAfter - conn.UnansweredFor() }
+// remainingWait returns how much longer a response on conn is worth waiting for.
+func remainingWait(conn *transport.Client) time.Duration { return overdueAfter - conn.UnansweredFor() }
 
-// controlConn returns the control connection to a member; nil if there is none at the moment.
+// controlConn returns the control connection to a member, or nil if there is none at the moment.
 func (r *Replica) controlConn(name string) *transport.Client {
 	server, ok := r.members.Server(name)
 	if !ok {
@@ -26,26 +26,26 @@ func (r *Replica) controlConn(name string) *transport.Client {
 	return r.control.TryGet(r.ctx, name, r.members.Addr(server))
 }
 
-// isResponsive reports whether a member has responded lately, and no request to it is overdue.
+// isResponsive reports whether a member has responded recently and no request to it is overdue.
 func (r *Replica) isResponsive(name string) bool {
-	if !r.answers(name) {
+	if !r.isReachable(name) {
 		return false
 	}
 	conn := r.controlConn(name)
-	return conn == nil || patience(conn) > 0
+	return conn == nil || remainingWait(conn) > 0
 }
 
 // probe sends a request to a member, and waits until the response arrives or is overdue.
 func (r *Replica) probe(name string) {
 	conn := r.controlConn(name)
-	if conn == nil || patience(conn) <= 0 {
+	if conn == nil || remainingWait(conn) <= 0 {
 		return
 	}
 	responded := make(chan struct{})
 	if conn.Start(transport.KindState, nil, func(byte, []byte, error) { close(responded) }) != nil {
 		return
 	}
-	overdue := time.NewTimer(patience(conn))
+	overdue := time.NewTimer(remainingWait(conn))
 	defer overdue.Stop()
 	select {
 	case <-responded:

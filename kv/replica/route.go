@@ -10,15 +10,16 @@ import (
 	"pingd/kv/replica/proposer"
 )
 
-// route returns the node that commands go to.
+// route returns the leader, to which commands are sent. The result is empty if there is no known
+// leader.
 func (r *Replica) route() proposer.Route {
 	node := r.raftNode()
 	if node == nil {
 		return proposer.Route{}
 	}
 	if r.diskHangs.Load() {
-		// Raft waits for the disk and receives nothing. The other nodes know the present
-		// leader.
+		// Raft is blocked on the disk and receives nothing, so ask the other nodes which leader
+		// they follow.
 		name, addr, ok := r.prober.NewerLeader(node.CurrentTerm())
 		if !ok || name == r.cfg.Name {
 			return proposer.Route{}
@@ -38,11 +39,11 @@ func (r *Replica) route() proposer.Route {
 // applyWait is how long Raft may take to accept an entry.
 const applyWait = time.Second
 
-// apply commits one entry and returns the result of the state machine. THIS IS THE ONLY
-// CALL OF raft.Apply.
-func (r *Replica) apply(data []byte) (any, error) {
+// commitEntry commits one entry and returns the result of the state machine. It is the only caller
+// of raft.Apply.
+func (r *Replica) commitEntry(data []byte) (any, error) {
 	future := r.raftNode().Apply(data, applyWait)
-	failAfter(future, r.raftEnded)
+	failOnShutdown(future, r.raftEnded)
 	if err := future.Error(); err != nil {
 		return nil, err
 	}
@@ -52,9 +53,9 @@ func (r *Replica) apply(data []byte) (any, error) {
 	return nil, fsm.ErrStopped
 }
 
-// failAfter makes future fail once ended is closed. Raft itself never answers an entry that is committed
-// and not applied when it stops.
-func failAfter(future raft.ApplyFuture, ended chan struct{}) {
+// failOnShutdown makes future fail once ended is closed. If Raft stops after committing an entry
+// but before applying it, Raft itself never completes the future.
+func failOnShutdown(future raft.ApplyFuture, ended chan struct{}) {
 	if v := reflect.ValueOf(future); v.Kind() == reflect.Pointer {
 		if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() && field.Type() == reflect.TypeOf(ended) {
 			field.Set(reflect.ValueOf(ended))
@@ -62,14 +63,13 @@ func failAfter(future raft.ApplyFuture, ended chan struct{}) {
 	}
 }
 
-// newTerm reports whether no entry of the present term is applied yet.
+// newTerm reports whether no entry of the current term has been applied yet.
 func (r *Replica) newTerm() bool {
 	_, term := r.fsm.Applied()
 	return term != r.raftNode().CurrentTerm()
 }
 
-// nextExpiry returns when the next entry is needed to let keys expire, in Unix
-// milliseconds.
+// nextExpiry returns when the next entry is needed to expire keys, in Unix milliseconds.
 func (r *Replica) nextExpiry() (int64, bool) {
 	due, ok := r.engine.NextDue()
 	switch {
@@ -81,8 +81,8 @@ func (r *Replica) nextExpiry() (int64, bool) {
 	return due, ok
 }
 
-// lowDiskInterval is the time between entries that only let keys expire, while the disk
-// is nearly full.
+// lowDiskInterval is the minimum time between entries that only expire keys, while the disk is
+// nearly full.
 const lowDiskInterval = time.Second
 
 // retryInterval is the time between checks of a state that is about to change.

@@ -14,24 +14,25 @@ import (
 
 const (
 	maxDuration   = time.Duration(math.MaxInt64 / 4)
-	raftTimeout   = 2 * time.Second // for one request of Raft
-	answerWait    = 7 * time.Second // for the answer of a leader
-	transferWait  = 2 * time.Second // for a leadership transfer, with a second try
-	drainWait     = 2 * time.Second // for commands in flight when the node stops
-	shutdownWait  = 5 * time.Second // for Raft to stop
+	raftTimeout   = 2 * time.Second // timeout for one Raft request
+	responseWait  = 7 * time.Second // timeout for the leader's response to a command
+	transferWait  = 2 * time.Second // timeout for a leadership transfer, including one retry
+	drainWait     = 2 * time.Second // how long a stopping node waits for commands in flight
+	shutdownWait  = 5 * time.Second // how long it waits for Raft to stop
 	watchInterval = 250 * time.Millisecond
 )
 
-// Run forms, joins or rejoins the cluster and serves until ctx ends. Then it hands its
-// leadership over, waits for commands in flight, and returns nil. It returns an error
-// when the node must not continue: a write to its disk failed or stalled (ErrStalled),
-// its name is taken (ErrNameTaken), it was removed (ErrRemoved), or this program cannot
-// read the log. After ErrRebuild the caller should start the node again.
+// Run forms, joins or rejoins the cluster, and serves until ctx is done. It then transfers its
+// leadership, waits for the commands in flight, and returns nil.
+//
+// Run returns an error when the node must not continue: a write to its disk has failed or stalled
+// (ErrStalled), its name is taken (ErrNameTaken), it was removed (ErrRemoved), or this program
+// cannot read the log. After ErrRebuild, the caller should start the node again.
 func (r *Replica) Run(ctx context.Context) error {
 	defer r.metrics.unregister()
 	r.ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	busDone := make(chan struct{})
-	// The bus outlives ctx: handing leadership over needs it.
+	// The bus outlives ctx, because the leadership transfer needs it.
 	busCtx, stopBus := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopBus()
 	go func() {
@@ -51,8 +52,8 @@ func (r *Replica) Run(ctx context.Context) error {
 	return errors.Join(err, r.stop(ctx, func() { stopBus(); <-busDone }, err != nil))
 }
 
-// serve joins the cluster and waits until ctx ends, then returns nil, or until the node
-// fails.
+// serve joins the cluster and then waits. It returns nil when ctx is done, or an error when the
+// node fails.
 func (r *Replica) serve(ctx context.Context, busDone <-chan struct{}) error {
 	formed := make(chan error, 1)
 	ended := make(chan struct{})
@@ -93,8 +94,8 @@ func (r *Replica) joinCluster(ctx context.Context) error {
 	if err := r.bootstrapper.Run(ctx); err != nil {
 		return err
 	}
-	if r.former != "" {
-		if err := r.members.Readmit(ctx, r.last); err != nil {
+	if r.formerInstance != "" {
+		if err := r.members.Readmit(ctx, r.formerMembers); err != nil {
 			return err
 		}
 	}
@@ -102,15 +103,18 @@ func (r *Replica) joinCluster(ctx context.Context) error {
 		return err
 	}
 	r.log.Info("started in cluster", "cluster", r.bootstrapper.Cluster(), "raft", r.cfg.Self.Raft)
-	for _, f := range []func(context.Context){r.members.KeepAnnounced, r.members.Maintain, r.leaderWatch.run, r.peerWatch.run, r.keepSnapshots, r.logLeader, r.watchClock, r.watchPacketLoss, r.keepLives, r.checker.Run, r.rebuilder.run} {
+	tasks := []func(context.Context){
+		r.members.KeepAnnounced, r.members.Maintain, r.leaderWatch.run, r.peerWatch.run, r.keepSnapshots, r.logLeader,
+		r.watchClock, r.watchPacketLoss, r.saveHistories, r.checker.Run, r.rebuilder.run,
+	}
+	for _, f := range tasks {
 		r.spawn(func() { f(r.ctx) })
 	}
 	return nil
 }
 
-// keepSnapshots takes a snapshot whenever the log has grown by Config.SnapshotBytes. It
-// leaves about as much log behind it, so that a node that restarts catches up from the
-// log.
+// keepSnapshots takes a snapshot whenever the log has grown by Config.SnapshotBytes. It keeps about
+// that much log from before the snapshot, so that a node that restarts can catch up from the log.
 func (r *Replica) keepSnapshots(ctx context.Context) {
 	lowDisk := lowDiskCompactor{r: r}
 	for membership.Tick(ctx, watchInterval) {
@@ -118,28 +122,30 @@ func (r *Replica) keepSnapshots(ctx context.Context) {
 			lowDisk.compact()
 			continue
 		}
-		grown, entries := r.store.Logs.Grown()
-		after := r.snapshotAfter()
-		asked := r.shorten.Load() && after <= r.cfg.SnapshotBytes // else another node catches up
-		if r.replayCost(grown, entries) < after && !asked {
+		grown, entries := r.store.Logs.Growth()
+		threshold := r.snapshotThreshold()
+		// a higher threshold means that another node is catching up
+		requested := r.snapshotRequested.Load() && threshold <= r.cfg.SnapshotBytes
+		if r.replayCost(grown, entries) < threshold && !requested {
 			continue
 		}
-		r.shorten.Store(false)
-		if err := r.snapshot(grown, entries); err != nil {
+		r.snapshotRequested.Store(false)
+		if err := r.snapshotAndCompact(grown, entries); err != nil {
 			r.log.Warn("could not take a snapshot", "err", err)
 		}
 	}
 }
 
-// ShortenLog has this node take a snapshot soon, however short its log is.
-func (r *Replica) ShortenLog() { r.shorten.Store(true) }
+// ShortenLog makes this node take a snapshot soon, however short its log is.
+func (r *Replica) ShortenLog() { r.snapshotRequested.Store(true) }
 
-// entryCost is how many bytes of log take as long to replay as any entry does, be it small.
+// entryCost is the fixed cost of replaying an entry, expressed in bytes of log that take as long.
 const entryCost = 2 << 10
 
-// replayCost returns how many bytes of log the entries since the last snapshot count for. While a
-// node that has started replays them it does not vote, so there must not be too many. With more
-// data than log a snapshot would take longer to write and to read than they do.
+// replayCost returns the cost of replaying the entries since the last snapshot, in bytes of log. A
+// node does not vote while it replays its log after a start, so many small entries should trigger a
+// snapshot too. That does not apply if there is more data than log, because a snapshot would then
+// take longer to write and read than the entries.
 func (r *Replica) replayCost(grown, entries int64) int64 {
 	if cost := entries * entryCost; cost > grown && r.engine.Stats().Bytes < grown {
 		return cost
@@ -147,50 +153,52 @@ func (r *Replica) replayCost(grown, entries int64) int64 {
 	return grown
 }
 
-// catchUpFactor is how many times longer the log may become while another node catches
-// up. If the entries that it still needs were removed, it would need another snapshot,
-// again and again.
+// catchUpFactor is how many times longer the log may grow while another node is catching up. If the
+// entries that the node still needs were removed, it would need one snapshot after another.
 const catchUpFactor = 8
 
-// snapshotAfter returns how many bytes of log there may be before the next snapshot.
-func (r *Replica) snapshotAfter() int64 {
-	after := r.cfg.SnapshotBytes
+// snapshotThreshold returns how many bytes the log may grow before the next snapshot.
+func (r *Replica) snapshotThreshold() int64 {
+	threshold := r.cfg.SnapshotBytes
 	if r.space.isLow() {
-		return after / catchUpFactor // the space of old entries is freed with their segments
+		return threshold / catchUpFactor // snapshot early, so that old segments are freed
 	}
 	if !r.route().Self {
-		return after
+		return threshold
 	}
 	if r.raftTransport.SnapshotsInFlight() > 0 {
-		return after * catchUpFactor
+		return threshold * catchUpFactor
 	}
 	last := r.raftNode().LastIndex()
-	_, entries := r.store.Logs.Grown()
+	_, entries := r.store.Logs.Growth()
 	for _, s := range r.members.Others() {
 		seen, ok := r.prober.LastSeen(string(s.ID))
 		if ok && r.prober.SilentFor(string(s.ID)) == 0 && seen.State.Applied+uint64(entries) < last {
-			return after * catchUpFactor // it is alive, and needs entries from before the last snapshot
+			return threshold * catchUpFactor // the node is alive and needs entries from before the last snapshot
 		}
 	}
-	return after
+	return threshold
 }
 
-func (r *Replica) snapshot(grown, entries int64) error {
+// snapshotAndCompact takes a regular snapshot. grown and entries are the growth of the log since
+// the last snapshot.
+func (r *Replica) snapshotAndCompact(grown, entries int64) error {
 	began := time.Now()
 	r.retainLog.Store(true)
 	defer r.retainLog.Store(false)
 	if err := r.takeSnapshot(max(uint64(entries), r.cfg.MinTrailing)); err != nil {
 		return err
 	}
-	r.store.Logs.Trimmed(grown, entries)
+	r.store.Logs.SubtractGrowth(grown, entries)
 	r.log.Debug("took snapshot", "duration", time.Since(began), "log_bytes", grown, "entries", entries)
 	return nil
 }
 
-// takeSnapshot takes a snapshot and removes all but trailing of the entries before it.
+// takeSnapshot takes a snapshot, and removes the entries before it except for the last trailing
+// ones.
 func (r *Replica) takeSnapshot(trailing uint64) error {
-	r.snapshots.Lock() // backups take snapshots too
-	defer r.snapshots.Unlock()
+	r.snapshotMu.Lock() // backups take snapshots too
+	defer r.snapshotMu.Unlock()
 	if err := r.reloadRaft(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing }); err != nil {
 		return fmt.Errorf("set trailing logs: %w", err)
 	}
@@ -201,10 +209,9 @@ func (r *Replica) takeSnapshot(trailing uint64) error {
 }
 
 const (
-	// minTrailing is how many entries always remain behind a snapshot. It is small
-	// because entries may be large: the log is measured in bytes.
+	// minTrailing is the number of entries before a snapshot that always remain. It is small
+	// because entries may be large, and the log is measured in bytes.
 	minTrailing = 16
-	// nearlyCaughtUp is how many entries a node may have yet to apply and count as up
-	// to date.
+	// nearlyCaughtUp is how many entries a node may lag behind and still count as up to date.
 	nearlyCaughtUp = 1024
 )

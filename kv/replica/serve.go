@@ -12,10 +12,11 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// maxBackground bounds the requests of other nodes that are handled in the background.
+// maxBackground limits the requests from other nodes that are handled concurrently in the
+// background.
 const maxBackground = 256
 
-// handle answers requests of other nodes: it is the bus's transport.Handler.
+// handle dispatches the requests of other nodes. It is the bus's transport.Handler.
 func (r *Replica) handle(ctx context.Context, from transport.Sender, kind byte, payload []byte, reply func(byte, []byte)) {
 	switch kind {
 	case transport.KindTerm:
@@ -33,34 +34,35 @@ func (r *Replica) handle(ctx context.Context, from transport.Sender, kind byte, 
 		r.inBackground(ctx, reply, func() { r.handleRead(ctx, payload, reply) })
 	default:
 		r.inBackground(ctx, reply, func() {
-			answer, err := r.handleControl(ctx, kind, payload)
+			response, err := r.handleControl(ctx, kind, payload)
 			if err != nil {
 				reply(transport.StatusError, []byte(err.Error()))
 				return
 			}
-			reply(transport.StatusOK, answer)
+			reply(transport.StatusOK, response)
 		})
 	}
 }
 
-// inBackground runs f on a goroutine. If too many run already it waits, and so does the
-// connection that the request came on.
+// inBackground runs f on a new goroutine. If too many are running, it waits, which also pauses the
+// connection that the request arrived on.
 func (r *Replica) inBackground(ctx context.Context, reply func(byte, []byte), f func()) {
 	select {
-	case r.background <- struct{}{}:
+	case r.backgroundSlots <- struct{}{}:
 	case <-ctx.Done():
 		return
 	}
 	if !r.spawn(func() {
-		defer func() { <-r.background }()
+		defer func() { <-r.backgroundSlots }()
 		f()
 	}) {
-		<-r.background
+		<-r.backgroundSlots
 		reply(proposer.StatusRetry, nil)
 	}
 }
 
-// handleWrite validates a forwarded group and queues it for the log.
+// handleWrite validates and admits a group that a follower has forwarded, and queues it for the
+// log.
 func (r *Replica) handleWrite(ctx context.Context, from transport.Sender, payload []byte, reply func(byte, []byte)) {
 	var d fsm.Decoder
 	g, err := d.Group(payload)
@@ -84,12 +86,12 @@ func (r *Replica) handleWrite(ctx context.Context, from transport.Sender, payloa
 		reply(proposer.StatusRefused, []byte(err.Error()))
 		return
 	}
-	if !r.proposer.Accept(payload, a.level, reply, r.commandsBehind(g.Cmds)) {
+	if !r.proposer.Accept(payload, a.level, reply, r.followUpFor(g.Cmds)) {
 		reply(proposer.StatusRetry, nil)
 	}
 }
 
-// handleRead answers forwarded reads.
+// handleRead serves the reads that a follower has forwarded.
 func (r *Replica) handleRead(ctx context.Context, payload []byte, reply func(byte, []byte)) {
 	replies, err := r.readEncoded(ctx, payload)
 	switch {
@@ -104,25 +106,25 @@ func (r *Replica) handleRead(ctx context.Context, payload []byte, reply func(byt
 	}
 }
 
-// handleControl answers requests about the cluster.
+// handleControl handles the requests that manage the cluster.
 func (r *Replica) handleControl(ctx context.Context, kind byte, payload []byte) ([]byte, error) {
 	switch kind {
 	case transport.KindPeer:
 		return r.Peer(), nil
 	case transport.KindJoin:
-		return answerJSON(ctx, payload, r.members.Admit)
+		return handleJSON(ctx, payload, r.members.Admit)
 	case transport.KindClear:
-		return answerJSON(ctx, payload, r.members.AnswerClear)
+		return handleJSON(ctx, payload, r.members.HandleClearance)
 	case transport.KindPromise:
-		return answerJSON(ctx, payload, r.bootstrapper.Promise)
+		return handleJSON(ctx, payload, r.bootstrapper.Promise)
 	case transport.KindAttemptStands:
-		return answerJSON(ctx, payload, r.bootstrapper.AttemptStands)
+		return handleJSON(ctx, payload, r.bootstrapper.AttemptStands)
 	case transport.KindTransfer:
 		return nil, r.transferAsLeader(ctx, string(payload))
 	case transport.KindRemove:
 		return nil, r.removeAsLeader(ctx, string(payload))
 	case transport.KindLeaderRefuses:
-		return r.leaderWatch.answer(ctx, payload)
+		return r.leaderWatch.confirmRefusal(ctx, payload)
 	case transport.KindCompare:
 		return r.checker.Handle(ctx, payload)
 	case transport.KindIndex:
@@ -131,8 +133,8 @@ func (r *Replica) handleControl(ctx context.Context, kind byte, payload []byte) 
 	return nil, fmt.Errorf("request of unknown kind %d", kind)
 }
 
-// answerJSON calls f with the question in payload and returns its answer, both as JSON.
-func answerJSON[Q, A any](ctx context.Context, payload []byte, f func(context.Context, Q) (A, error)) ([]byte, error) {
+// handleJSON decodes the request in payload, calls f and encodes its response. Both are JSON.
+func handleJSON[Q, A any](ctx context.Context, payload []byte, f func(context.Context, Q) (A, error)) ([]byte, error) {
 	var q Q
 	if err := json.Unmarshal(payload, &q); err != nil {
 		return nil, fmt.Errorf("read request: %w", err)
@@ -144,7 +146,7 @@ func answerJSON[Q, A any](ctx context.Context, payload []byte, f func(context.Co
 	return json.Marshal(a)
 }
 
-// readEncoded answers encoded reads while this node leads.
+// readEncoded serves encoded reads. It fails unless this node is the leader.
 func (r *Replica) readEncoded(ctx context.Context, body []byte) (*engine.Replies, error) {
 	var d fsm.Decoder
 	cmds, err := d.Commands(body)

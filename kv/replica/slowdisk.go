@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// Every write waits for the disk of the leader, but only for the faster half of the followers. So a leader
-// with a slow disk hands its leadership over.
+// Every write waits for the leader's disk, but only for the faster half of the followers. A leader
+// with a slow disk therefore transfers its leadership.
 const (
-	slowSync     = 100 * time.Millisecond // a disk whose usual sync takes this long is slow ...
-	slowPatience = time.Second            // ... once further syncs have taken this long together
-	// fasterFactor is how much faster other disks have to be. A busy machine makes syncs seem slow on
-	// all its nodes, and not on all alike.
+	slowSync     = 100 * time.Millisecond // a disk is slow if its median sync takes this long
+	slowPatience = time.Second            // and further syncs have taken this long in total
+	// fasterFactor is how much faster the other disks have to be. The margin is large because a
+	// busy machine makes syncs seem slow on all its nodes, and by different amounts.
 	fasterFactor = 10
 )
 
@@ -21,7 +21,7 @@ type syncWindow struct {
 	mu      sync.Mutex
 	last    [5]time.Duration // the newest first
 	median  time.Duration
-	slowFor time.Duration // spent in syncs since the median has been slowSync or more
+	slowFor time.Duration // total time in syncs since the median has reached slowSync
 }
 
 func (w *syncWindow) observe(took time.Duration) {
@@ -31,31 +31,34 @@ func (w *syncWindow) observe(took time.Duration) {
 		w.slowFor += took
 	}
 	copy(w.last[1:], w.last[:])
-	w.last[0] = max(took, 1) // 0 is a place without one
+	w.last[0] = max(took, 1) // 0 marks an unused slot
 	sorted := w.last
 	slices.Sort(sorted[:])
-	if w.median = sorted[len(sorted)/2]; w.median < slowSync {
+	w.median = sorted[len(sorted)/2]
+	if w.median < slowSync {
 		w.slowFor = 0
 	}
 }
 
-// usual returns how long a sync takes now, 0 if there were too few, and whether the disk counts as slow.
-func (w *syncWindow) usual() (took time.Duration, slow bool) {
+// typical returns the median duration of the last syncs, which is 0 if there were too few, and
+// whether the disk counts as slow.
+func (w *syncWindow) typical() (took time.Duration, slow bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.median, w.slowFor >= slowPatience
 }
 
-// fasterVoter returns a voter that may lead, if a majority have far faster disks than one whose syncs take own.
+// fasterVoter returns a voter that is fit to be the leader, provided that a majority of the voters
+// sync much faster than own.
 func (r *Replica) fasterVoter(own time.Duration) (name string, ok bool) {
 	faster := 0
 	for _, s := range r.members.Others() {
 		if state, live := r.liveVoter(s); live && !state.LowDisk && state.Sync > 0 && state.Sync <= own/fasterFactor {
 			faster++
-			if r.mayLead(state) {
+			if r.isFitToLead(state) {
 				name = string(s.ID)
 			}
 		}
 	}
-	return name, name != "" && faster > r.voters()/2
+	return name, name != "" && faster > r.voterCount()/2
 }

@@ -8,32 +8,33 @@ import (
 	"pingd/kv/spec"
 )
 
-// Request is the commands of one client for Start.
+// Request holds the commands of one client for Start.
 type Request = proposer.Request
 
-// PanicError is a panic while a request ran.
+// PanicError is the error of a request that panicked.
 type PanicError = proposer.PanicError
 
-// Start is Do for several clients, without waiting for their replies: it calls Done of each request
-// once, before it returns or later. The requests become one group of writes and one of reads. Start
-// itself does not touch the data, which a script may lock for seconds.
+// Start is an asynchronous Do for several clients at once. It calls each request's Done once,
+// either before it returns or later. Simple requests are combined into one batch of writes and one
+// of reads, and the others run through Do. Start never touches the data itself, because a script
+// may keep it locked for seconds.
 func (r *Replica) Start(ctx context.Context, list []*Request) {
-	leads := r.route().Self
+	isLeader := r.route().Self
 	var writes, reads []*Request
 	for _, q := range list {
-		switch kind, err := r.sort(ctx, q, leads); {
+		switch kind, err := r.classifyRequest(ctx, q, isLeader); {
 		case err != nil:
 			q.Finish(err)
-		case kind == apart:
-			r.startApart(ctx, q)
-		case kind == writing:
+		case kind == separately:
+			r.startSeparately(ctx, q)
+		case kind == batchedWrite:
 			writes = append(writes, q)
 		default:
 			reads = append(reads, q)
 		}
 	}
 	if len(writes) > 0 {
-		resume := func(q *Request, from int) { r.resume(ctx, q, from) }
+		resume := func(q *Request, from int) { r.resumePostponed(ctx, q, from) }
 		for _, q := range writes {
 			q.Resume = resume
 		}
@@ -41,9 +42,9 @@ func (r *Replica) Start(ctx context.Context, list []*Request) {
 	}
 	switch {
 	case len(reads) == 0:
-	case !leads:
+	case !isLeader:
 		r.proposer.Start(reads, true)
-	case !r.spawn(func() { r.readTogether(ctx, reads) }):
+	case !r.spawn(func() { r.readBatch(ctx, reads) }):
 		for _, q := range reads {
 			q.Finish(ErrClosed)
 		}
@@ -54,25 +55,26 @@ func (r *Replica) Start(ctx context.Context, list []*Request) {
 type startKind uint8
 
 const (
-	reading startKind = iota
-	writing
-	apart // by Do: it may take long, or has several steps
+	batchedRead  startKind = iota // together with the other reads
+	batchedWrite                  // together with the other writes
+	separately                    // by Do on its own goroutine, because it may take long or has several steps
 )
 
-// largeRequest is how many bytes of commands run apart from others.
+// largeRequest is the size in bytes above which a request runs separately.
 const largeRequest = 256 << 10
 
-// sort returns how to run a request, or the error of Do that is certain already.
-func (r *Replica) sort(ctx context.Context, q *Request, leads bool) (startKind, error) {
+// classifyRequest decides how to run a request. It returns an error if Do would certainly fail.
+func (r *Replica) classifyRequest(ctx context.Context, q *Request, isLeader bool) (startKind, error) {
 	if r.checker.Diverged() {
-		return apart, ErrDiverged
+		return separately, ErrDiverged
 	}
 	first, last := writeSpan(q.Cmds)
 	size := 0
 	for i := range q.Cmds {
 		c := &q.Cmds[i]
-		if c.Txn != nil || first < 0 && leads && !isFast(c) {
-			return apart, nil
+		slowLocalRead := first < 0 && isLeader && !isFast(c)
+		if c.Txn != nil || slowLocalRead {
+			return separately, nil
 		}
 		for _, a := range c.Args {
 			size += len(a)
@@ -80,40 +82,41 @@ func (r *Replica) sort(ctx context.Context, q *Request, leads bool) (startKind, 
 	}
 	switch {
 	case size > largeRequest:
-		return apart, nil
+		return separately, nil
 	case first < 0:
 		q.Level = 1
-		return reading, nil
-	case first > 0 || leads && last < len(q.Cmds)-1:
-		return apart, nil
+		return batchedRead, nil
+	case first > 0 || (isLeader && last < len(q.Cmds)-1): // some reads stay out of the log; see Replica.do
+		return separately, nil
 	}
 	a, err := r.admitWrite(ctx, q.Cmds, fromStart)
 	if err != nil {
-		return apart, nil // Do may wait for the admission, and returns its error
+		return separately, nil // Do may wait for the admission, and returns its error
 	}
 	q.Level = a.level
-	return writing, nil
+	return batchedWrite, nil
 }
 
-// isFast reports whether the time of a command does not depend on the size of its value.
+// isFast reports whether the duration of a command is independent of the size of its value.
 func isFast(c *engine.Command) bool {
 	cmd := c.Resolve()
 	return cmd != nil && cmd.Is(spec.Fast)
 }
 
-// startApart runs a request by Do.
-func (r *Replica) startApart(ctx context.Context, q *Request) {
+// startSeparately runs a request through Do on a new goroutine.
+func (r *Replica) startSeparately(ctx context.Context, q *Request) {
 	if !r.spawn(func() { q.Run(func() error { return r.Do(ctx, q.Cmds, &q.Replies) }) }) {
 		q.Finish(ErrClosed)
 	}
 }
 
-// readTogether answers reads while this node leads, and passes them on if it no longer does.
-func (r *Replica) readTogether(ctx context.Context, list []*Request) {
+// readBatch serves reads with one confirmation of the leadership. If that fails, each request runs
+// through Do.
+func (r *Replica) readBatch(ctx context.Context, list []*Request) {
 	read, err := r.confirmRead(ctx)
 	if err != nil {
 		for _, q := range list {
-			r.startApart(ctx, q)
+			r.startSeparately(ctx, q)
 		}
 		return
 	}

@@ -11,8 +11,8 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// recentEntries is how many of the newest log entries stay in memory, so that they are
-// not read back from the disk to be sent to followers. An entry may have a MiB.
+// recentEntries is the number of newest log entries that stay in memory, so that they need not be
+// read back from disk to be sent to followers. It is small because an entry may be a MiB.
 const recentEntries = 16
 
 // startRaft starts Raft in the cluster that the bootstrapper found or formed.
@@ -42,15 +42,15 @@ func (r *Replica) startRaft() error {
 	trans := transport.NewRaftTransport(transport.RaftConfig{
 		Network: r.bus.Network(r.cfg.Self.Raft, delay, raftTimeout, localRaft{r}, r.raftLog),
 		Ctx:     r.ctx, OnCandidate: r.followWinner, OnHeartbeat: r.readIndex.heartbeatAccepted, Replicates: r.replicates,
-		DiskHangs: r.diskHangs.Load, StandsBack: r.standsBack, Clock: r.cfg.Clock, Resolve: r.members.Resolve, Spawn: r.spawn,
-		OnDisk: r.store.Logs.OnDisk, OnIdle: r.paceCommits, Fill: r.fillRequest, Term: r.currentTerm, LowDisk: r.reportsLowDisk,
+		DiskHangs: r.diskHangs.Load, AvoidsElection: r.avoidsElection, Clock: r.cfg.Clock, Resolve: r.members.Resolve, Spawn: r.spawn,
+		OnDisk: r.store.Logs.OnDisk, OnIdle: r.setCommitInterval, Fill: r.fillRequest, Term: r.currentTerm, LowDisk: r.reportsLowDisk,
 		SilentFor: r.prober.SilentFor, Disconnect: r.bus.CloseRaftTo,
 	})
 	r.raftTransport = trans
 	if err := r.bootstrap(conf, trans); err != nil {
 		return errors.Join(err, trans.Close())
 	}
-	r.store.Logs.Overlap = r.syncsBesideOthers
+	r.store.Logs.SyncInBackground = r.syncsWhileReplicating
 	recent, err := raft.NewLogCache(recentEntries, retainingLog{r.store.Logs, r.store.Snapshots, &r.retainLog})
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
@@ -60,29 +60,30 @@ func (r *Replica) startRaft() error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
-	r.store.Logs.Started()
+	r.store.Logs.MarkStarted()
 	r.engine.RecentStats() // if the replay hangs, the status shows the data of the snapshot
 	events := make(chan raft.Observation, 64)
 	node.RegisterObserver(raft.NewObserver(events, false, nil))
-	if err := r.rest(node, false); err != nil {
+	if err := r.relaxRaftTimeouts(node, false); err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), node.Shutdown().Error(), trans.Close())
 	}
 	r.raft.Store(node)
-	r.spawn(func() { r.followRaft(events) })
+	r.spawn(func() { r.watchRaftEvents(events) })
 	r.notifyChange()
 	return nil
 }
 
-// followRaft adapts Raft's time-outs to each change of its state, and reports the change.
-func (r *Replica) followRaft(events <-chan raft.Observation) {
+// watchRaftEvents adapts Raft's timeouts to each change of its state, and reports the change.
+func (r *Replica) watchRaftEvents(events <-chan raft.Observation) {
 	for {
 		select {
 		case e := <-events:
 			if l, ok := e.Data.(raft.LeaderObservation); ok && l.LeaderID != "" {
-				r.prober.Ask(r.ctx, string(l.LeaderID)) // until it has answered, its end is noticed late
-				r.followWinner()                        // TimeoutNow may have arrived twice
+				// leaderWatch needs the new leader's state to notice its exit
+				r.prober.ProbeNow(r.ctx, string(l.LeaderID))
+				r.followWinner() // TimeoutNow may have arrived twice
 			}
-			r.tuneRaft()
+			r.updateRaftTimeouts()
 			r.notifyChange()
 		case <-r.ctx.Done():
 			return
@@ -90,17 +91,17 @@ func (r *Replica) followRaft(events <-chan raft.Observation) {
 	}
 }
 
-// syncsBesideOthers reports whether this node syncs its log while it sends the entries. It has to
-// lead others that vote.
-func (r *Replica) syncsBesideOthers() bool {
+// syncsWhileReplicating reports whether this node syncs its log while it sends the entries to its
+// followers. That requires it to be the leader, with at least one other voter.
+func (r *Replica) syncsWhileReplicating() bool {
 	node := r.raftNode()
-	return node != nil && node.State() == raft.Leader && r.voters() > 1
+	return node != nil && node.State() == raft.Leader && r.voterCount() > 1
 }
 
-// voteDelay returns how long this node refuses all requests of Raft after its start:
-// one election timeout if it has voted before. It has forgotten which leader it
-// followed, and a vote for another one could break the lease that its heartbeats gave
-// (see readIndex).
+// voteDelay returns how long this node refuses all Raft requests after its start. That is one
+// election timeout if it has taken part in Raft before. The node has forgotten which leader it
+// followed, and a vote for another node could break the lease that this leader holds (see
+// readIndex).
 func (r *Replica) voteDelay() (time.Duration, error) {
 	term, err := r.store.Stable().GetUint64([]byte("CurrentTerm")) // Raft's own key
 	if err != nil && err.Error() != "not found" {
@@ -137,9 +138,9 @@ func (r *Replica) bootstrap(conf *raft.Config, trans raft.Transport) error {
 	return nil
 }
 
-// undoHalfBootstrap resets the term if a bootstrap was interrupted. Raft writes the
-// first term before the first entry. With a term and no entry this node would never
-// start an election, nor would the other founders, which wait for it.
+// undoHalfBootstrap resets the term if a bootstrap was interrupted. Raft writes the first term
+// before the first entry. With a term but no entry, this node would never start an election, and
+// the other founders would wait for it forever.
 func (r *Replica) undoHalfBootstrap() error {
 	stable := r.store.Stable()
 	term, err := stable.GetUint64([]byte("CurrentTerm")) // Raft's own keys
@@ -159,7 +160,7 @@ func (r *Replica) undoHalfBootstrap() error {
 	return stable.SetUint64([]byte("CurrentTerm"), 0)
 }
 
-// replicates reports whether this node leads in a term, and the named node is a member.
+// replicates reports whether this node is the leader in term and the named node is a member.
 func (r *Replica) replicates(name string, term uint64) bool {
 	node := r.raftNode()
 	_, member := r.members.Server(name)

@@ -19,7 +19,7 @@ type Status struct {
 	Cluster    string   `json:"cluster,omitempty"`
 	State      string   `json:"state"` // leader, follower, candidate, forming, shutdown
 	Term       uint64   `json:"term"`
-	Leader     string   `json:"leader,omitempty"` // name
+	Leader     string   `json:"leader,omitempty"` // the leader's name
 	LastIndex  uint64   `json:"last_index"`
 	Commit     uint64   `json:"commit_index"`
 	Applied    uint64   `json:"applied_index"`
@@ -32,32 +32,34 @@ type Status struct {
 	FsyncMean  float64  `json:"fsync_seconds_mean"` // since the start
 	FsyncMax   float64  `json:"fsync_seconds_max"`
 	Fsync      Times    `json:"fsync"`
-	Timeout    float64  `json:"election_timeout_seconds"` // how long a leader may be silent now
-	Busy       bool     `json:"machine_busy,omitempty"`   // why that is longer than configured
-	LeaderGap  float64  `json:"leader_gap_seconds"`       // without a leader, before the present one; 0: none noticed
+	Timeout    float64  `json:"election_timeout_seconds"` // how long a leader may currently be silent
+	Busy       bool     `json:"machine_busy,omitempty"`   // Timeout is longer than configured
+	LeaderGap  float64  `json:"leader_gap_seconds"`       // time without a leader before the current one
 	LogBytes   int64    `json:"log_bytes_since_snapshot"`
 	SnapIndex  uint64   `json:"snapshot_index"`
 	SnapBytes  int64    `json:"snapshot_bytes"`
 	SnapshotID string   `json:"snapshot_id,omitempty"`
-	DiskFree   int64    `json:"disk_free_bytes"` // -1: unknown
+	DiskFree   int64    `json:"disk_free_bytes"` // -1 if unknown
 	DiskHangs  bool     `json:"disk_hangs,omitempty"`
-	Refuses    string   `json:"refuses_writes,omitempty"` // why, if this node leads and refuses writes, or if its full disk leaves it without a leader
+	// why writes are refused; set on a leader, or if a full disk prevents an election
+	Refuses string `json:"refuses_writes,omitempty"`
 
-	// TransferTerm is the term that began with the last leadership transfer from or to this node; 0: none.
+	// TransferTerm is the term that began with the last leadership transfer from or to this node,
+	// or 0.
 	TransferTerm uint64 `json:"transfer_term,omitempty"`
-	// AddressConflict says which other node responds at the address that this node advertises; empty: none.
+	// AddressConflict names the other node that responds at this node's advertised address, if
+	// there is one.
 	AddressConflict string `json:"address_conflict,omitempty"`
 	// Refused holds, by name, why this leader refuses the addresses of nodes that are asking to join.
 	Refused map[string]string `json:"refused_nodes,omitempty"`
 
-	Stuck *StuckEntry `json:"stuck,omitempty"` // the log entry that takes too long; nil: none
+	Stuck *StuckEntry `json:"stuck,omitempty"` // the log entry that is taking too long, if any
 
 	Consistency consistency.Status `json:"consistency"` // whether the node's data equals the other nodes' data
 }
 
-// Times is a distribution of durations. Bounds are upper bounds in seconds, ascending.
-// Counts holds the number of durations up to each of them, and at the end that of
-// longer ones.
+// Times is a histogram of durations. Bounds are the upper bounds of the buckets in seconds, in
+// ascending order. Counts has one element per bound, and a last element for longer durations.
 type Times struct {
 	Bounds []float64 `json:"bounds,omitempty"`
 	Counts []uint64  `json:"counts,omitempty"`
@@ -66,11 +68,10 @@ type Times struct {
 // Forming is the Status.State of a node that belongs to no cluster yet.
 const Forming = "forming"
 
-// stateName returns Raft's name of a state as Status.State has it.
+// stateName converts Raft's name of a state to the form in Status.State.
 func stateName(raft string) string { return strings.ToLower(raft) }
 
-// fingerprint is equal for statuses between which nothing has changed that Changes
-// reports.
+// fingerprint returns a string that changes exactly when Changes has to report a new status.
 func (s *Status) fingerprint() string {
 	var b strings.Builder
 	b.WriteString(s.State + "|" + s.Leader + "|" + strconv.FormatUint(s.Term, 10))
@@ -80,7 +81,7 @@ func (s *Status) fingerprint() string {
 	return b.String()
 }
 
-// Status returns the node's present status.
+// Status returns the node's current status.
 func (r *Replica) Status() Status {
 	s := Status{Name: r.cfg.Name, Cluster: r.bootstrapper.Cluster(), State: Forming, LogStore: r.cfg.LogStore, Consistency: r.checker.Status()}
 	node := r.raftNode()
@@ -90,15 +91,20 @@ func (r *Replica) Status() Status {
 	}
 	st, to := r.state(), r.route()
 	s.State = stateName(node.State().String())
-	s.Term, s.LastIndex, s.Commit, s.Applied = st.Term, st.Last, st.Commit, st.Applied
-	s.Leader, s.Ready = to.Name, (to.Self || to.Addr != "") && r.caughtUp() && !r.checker.Diverged()
-	if s.Stuck = r.Stuck(); s.Stuck != nil || s.Applied < r.applyWatch.suspect {
+	s.Term = st.Term
+	s.LastIndex, s.Commit, s.Applied = st.Last, st.Commit, st.Applied
+	s.Leader = to.Name
+	s.Ready = (to.Self || to.Addr != "") && r.caughtUp() && !r.checker.Diverged()
+	s.Stuck = r.Stuck()
+	if s.Stuck != nil || s.Applied < r.applyWatch.suspect {
 		s.Ready = false
 	}
 	s.TransferTerm, s.Refused = r.transferTerm.Load(), r.members.Refused()
-	s.Members, s.Voters = r.Members(), r.voters()
+	s.Members, s.Voters = r.Members(), r.voterCount()
 	for _, m := range s.Members {
-		s.Voter = s.Voter || m.Name == s.Name && m.Voter
+		if m.Name == s.Name && m.Voter {
+			s.Voter = true
+		}
 	}
 	if last := node.LastContact(); !to.Self && !last.IsZero() {
 		s.LastHeard = time.Since(last).Seconds()
@@ -106,17 +112,18 @@ func (r *Replica) Status() Status {
 	s.FsyncMean, s.FsyncMax = r.metrics.syncStats()
 	s.Fsync, s.LeaderGap = r.metrics.syncTimes(), r.metrics.gap()
 	s.Timeout, s.Busy = time.Duration(r.peerWatch.timeout.Load()).Seconds(), r.peerWatch.busy.Load()
-	s.LogBytes, _ = r.store.Logs.Grown()
+	s.LogBytes, _ = r.store.Logs.Growth()
 	s.SnapIndex, s.SnapBytes, s.SnapshotID = r.lastSnapshot()
 	s.DiskFree, s.DiskHangs = r.space.freeBytes(), r.diskHangs.Load()
-	if to.Self || to.Name == "" && r.space.preventsLeading() {
+	if to.Self || (to.Name == "" && r.space.preventsLeading()) {
 		s.Refuses = r.whyWritesAreRefused()
 	}
 	return s
 }
 
-// caughtUp reports whether a follower has replayed its log, before which it does not vote, and a
-// leader so much of it that it can tell others where the members are.
+// caughtUp reports whether this node has replayed enough of its log. A follower must have caught up
+// with a leader once; it does not vote while it replays. A leader must have the records of all
+// members, so that it can tell clients where they are.
 func (r *Replica) caughtUp() bool {
 	if _, caughtUp := r.prober.Staleness(); caughtUp || !r.route().Self {
 		return caughtUp
@@ -128,26 +135,27 @@ func (r *Replica) caughtUp() bool {
 	})
 }
 
-// state returns what this node reports to the others.
+// state returns what this node reports to the probers of the other nodes.
 func (r *Replica) state() membership.NodeState {
 	node := r.raftNode()
 	if node == nil {
 		return membership.NodeState{Incarnation: r.incarnation, Clock: r.cfg.Now().UnixMilli()}
 	}
-	applied, of := r.fsm.Applied()
+	applied, appliedTerm := r.fsm.Applied()
 	s := membership.NodeState{
 		Term: node.CurrentTerm(), Last: node.LastIndex(), Commit: r.commitIndex(), Applied: applied,
-		LowDisk: r.space.isLow(), Incarnation: r.incarnation, LeaseReads: r.cfg.LeaseReads, Yields: r.yields.Load(), Stops: r.stops.Load(),
+		LowDisk: r.space.isLow(), Incarnation: r.incarnation, LeaseReads: r.cfg.LeaseReads, Yields: r.yields.Load(), Stops: r.stopping.Load(),
 		Clock: r.cfg.Now().UnixMilli(), Memory: r.cfg.Memory,
 	}
 	if r.checker.Diverged() {
-		s.Yields, s.Stops = true, true // no leader, not even of 0.2, transfers its leadership to such a node
+		s.Yields, s.Stops = true, true // keeps every leader, including 0.2, from transferring to this node
 	}
-	s.Sync, _ = r.syncs.usual()
+	s.Sync, _ = r.syncs.typical()
 	if to := r.route(); to.Self {
-		// Before an entry of its term is applied, a leader's commit index may lag
-		// behind what earlier leaders acknowledged.
-		s.IsLeader, s.Leader, s.Addr = of == s.Term, r.cfg.Name, r.cfg.Self.Raft
+		// Until an entry of its term is applied, a leader's commit index may be lower than what
+		// earlier leaders acknowledged.
+		s.IsLeader = appliedTerm == s.Term
+		s.Leader, s.Addr = r.cfg.Name, r.cfg.Self.Raft
 	} else {
 		s.Leader, s.Addr = to.Name, to.Addr
 	}

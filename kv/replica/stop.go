@@ -13,26 +13,26 @@ import (
 	"pingd/kv/replica/membership"
 )
 
-// HandOver prepares the node's stop, even if ctx has ended: if it leads, it hands its leadership over. It
-// serves meanwhile, and after that: it forwards what it can no longer propose. Only the first call does
-// anything.
+// HandOver prepares the node to stop, even if ctx is already done. If the node is the leader, it
+// transfers its leadership. The node keeps serving during and after the transfer, by forwarding
+// commands to the new leader. Only the first call has an effect.
 func (r *Replica) HandOver(ctx context.Context) {
-	if r.stops.Swap(true) || !r.route().Self || r.voters() < 2 || !r.majorityRuns() {
+	if r.stopping.Swap(true) || !r.route().Self || r.voterCount() < 2 || !r.majorityRuns() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), transferWait)
 	defer cancel()
 	if err := r.transferAsLeader(ctx, ""); err != nil {
-		r.log.Debug("could not hand leadership over", "err", err)
+		r.log.Debug("could not transfer the leadership", "err", err)
 		return
 	}
 	for r.route().Name == "" && r.majorityRuns() && ctx.Err() == nil { // until the next leader is known
 		backoff.Sleep(ctx, time.Millisecond)
 	}
-	r.log.Debug("handed leadership over")
+	r.log.Debug("transferred the leadership")
 }
 
-// majorityRuns reports whether enough processes of voters run to elect a leader and to commit.
+// majorityRuns reports whether enough voters are still running to elect a leader and to commit.
 func (r *Replica) majorityRuns() bool {
 	gone := 0
 	for _, s := range r.members.Others() {
@@ -40,12 +40,12 @@ func (r *Replica) majorityRuns() bool {
 			gone++
 		}
 	}
-	n := r.voters()
+	n := r.voterCount()
 	return n-gone > n/2
 }
 
-// mayCommit reports whether commands may yet be committed while this node stops: a majority runs, and
-// one of it leads or may be elected.
+// mayCommit reports whether commands can still be committed while this node stops. That requires a
+// running majority, in which some node is the leader or may become the leader.
 func (r *Replica) mayCommit() bool {
 	return r.majorityRuns() && (r.route().Self || slices.ContainsFunc(r.members.Others(), func(s raft.Server) bool {
 		seen, _ := r.prober.LastSeen(string(s.ID))
@@ -53,12 +53,13 @@ func (r *Replica) mayCommit() bool {
 	}))
 }
 
-// endedAfter is how long the connections to other nodes have to be lost before these count as ended:
-// a broken connection is replaced sooner.
-const endedAfter = 2 * membership.ProbeInterval
+// exitedAfter is how long the connections to other nodes must be lost before those nodes count as
+// exited. A connection that has merely broken is replaced sooner.
+const exitedAfter = 2 * membership.ProbeInterval
 
-// AwaitStranded waits, after HandOver, until ctx ends or no command can be committed any more, as when the
-// whole cluster is stopped.
+// AwaitStranded is called after HandOver. It waits until ctx is done or this node is stranded,
+// which means that no command can be committed any more, as when the complete cluster is being
+// stopped.
 func (r *Replica) AwaitStranded(ctx context.Context) {
 	r.awaitUnlessStranded(ctx, func() bool { return false })
 }
@@ -70,18 +71,19 @@ func (r *Replica) drain(ctx context.Context) {
 	r.awaitUnlessStranded(ctx, r.proposer.Idle)
 }
 
+// awaitUnlessStranded polls until done returns true, this node is stranded or ctx is done.
 func (r *Replica) awaitUnlessStranded(ctx context.Context, done func() bool) {
-	for able := time.Now(); !done() && !r.stranded.Load() && ctx.Err() == nil; backoff.Sleep(ctx, time.Millisecond) {
+	for lastAble := time.Now(); !done() && !r.stranded.Load() && ctx.Err() == nil; backoff.Sleep(ctx, time.Millisecond) {
 		if r.mayCommit() {
-			able = time.Now()
-		} else if time.Since(able) >= endedAfter {
+			lastAble = time.Now()
+		} else if time.Since(lastAble) >= exitedAfter {
 			r.stranded.Store(true)
 		}
 	}
 }
 
-// stop stops all parts of the node. It waits for Raft only for a while, because Raft
-// may hang in a write to a failed disk.
+// stop stops all components of the node. It waits for Raft only for a limited time, because Raft
+// may be stuck in a write to a failed disk.
 func (r *Replica) stop(ctx context.Context, stopBus func(), failed bool) error {
 	r.cancel()
 	node := r.raftNode()
@@ -95,12 +97,12 @@ func (r *Replica) stop(ctx context.Context, stopBus func(), failed bool) error {
 		// Followers must not get more heartbeats (hashicorp/raft#503).
 		stopBus()
 	}
-	wait := shutdownWait / 5 // Raft may wait for other nodes
+	wait := shutdownWait / 5 // Raft may be waiting for other nodes; closing the bus releases it
 	if !r.majorityRuns() {
 		wait = 0
 	}
-	late := time.AfterFunc(wait, stopBus)
-	defer late.Stop()
+	forceBusStop := time.AfterFunc(wait, stopBus)
+	defer forceBusStop.Stop()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownWait)
 	defer cancel()
 	select {

@@ -12,7 +12,7 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// Suspect is a log entry that was being applied when a process ended.
+// Suspect is a log entry that was being applied when a process exited.
 type Suspect struct {
 	Interruption
 	Entry EntrySummary
@@ -80,8 +80,8 @@ func findSuspects(store *logstore.Store, dir string) []Suspect {
 	return suspects
 }
 
-// Suspects returns the entries in which the stopped node with data directory dir, or a
-// Recovery of it, has ended. kind is the kind of its log.
+// Suspects returns the entries in which the stopped node with data directory dir, or a Recovery of
+// it, has exited. kind is the kind of its log store.
 func Suspects(dir, kind string) ([]Suspect, error) {
 	named := func(file string) bool { return readInterruption(filepath.Join(dir, file)).Index != 0 }
 	if !named(NodeMarkerFile) && !named(RecoverMarkerFile) {

@@ -15,21 +15,25 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// transferTry bounds one try to hand leadership over.
-const transferTry = time.Second
+// transferAttemptWait is the timeout for one attempt to transfer the leadership.
+const transferAttemptWait = time.Second
 
-// transferAsLeader hands leadership over to the named node, with a second try, or to any other one.
+// transferAsLeader transfers the leadership to the named node, with one retry. If name is empty, it
+// tries each of the other voters.
 //
-// It does not use Raft's own transfer. If the leader is deposed during one, that may never end, and the
-// node can commit nothing when it leads again (hashicorp/raft#696). And entries that follow the last one
-// that the next leader has make it lose the election (hashicorp/raft#581).
+// It does not use Raft's own transfer, which has two bugs. If the leader is deposed during the
+// transfer, the transfer may never finish, and the node can commit nothing when it is the leader
+// again (hashicorp/raft#696). And entries that are appended during the transfer make the successor
+// lose the election (hashicorp/raft#581). The steps are:
 //
-//	wait until the next leader has nearly all entries
-//	hold new ones back ──▶ it has all ──▶ raft.TimeoutNow: it starts an election ──▶ this node follows
+//	wait until the successor has nearly all entries
+//	hold new entries back, and wait until it has all of them
+//	send raft.TimeoutNow, which makes it start an election
+//	wait until this node has become a follower
 func (r *Replica) transferAsLeader(ctx context.Context, name string) error {
 	select {
-	case r.transfers <- struct{}{}:
-		defer func() { <-r.transfers }()
+	case r.transferring <- struct{}{}:
+		defer func() { <-r.transferring }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -59,7 +63,7 @@ func (r *Replica) tryTransfer(ctx context.Context, name string) error {
 	if !known || to.Suffrage != raft.Voter {
 		return fmt.Errorf("transfer leadership to %q: %w that votes", name, ErrUnknown)
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferTry)
+	ctx, cancel := context.WithTimeout(ctx, transferAttemptWait)
 	defer cancel()
 	if err := r.transferTo(ctx, node, to); err != nil {
 		return fmt.Errorf("transfer leadership to %s: %w", name, err)
@@ -68,20 +72,21 @@ func (r *Replica) tryTransfer(ctx context.Context, name string) error {
 }
 
 func (r *Replica) transferTo(ctx context.Context, node *raft.Raft, to raft.Server) error {
-	if err := r.awaitLog(ctx, node, to, nearlyCaughtUp); err != nil {
+	if err := r.awaitFollowerLog(ctx, node, to, nearlyCaughtUp); err != nil {
 		return err
 	}
-	// An entry that takes longer waits for this node's disk. It has been sent, and the next leader commits it.
-	appended, cancel := context.WithTimeout(ctx, transferTry/2)
+	// An entry that takes longer than this is waiting for this node's disk. It has already been
+	// sent, and the next leader will commit it.
+	appended, cancel := context.WithTimeout(ctx, transferAttemptWait/2)
 	defer cancel()
 	release := r.proposer.Hold(appended)
 	defer release()
 	defer context.AfterFunc(ctx, release)() // TimeoutNow may take longer
-	if err := r.awaitLog(ctx, node, to, 0); err != nil {
+	if err := r.awaitFollowerLog(ctx, node, to, 0); err != nil {
 		return err
 	}
 	term := node.CurrentTerm()
-	r.readIndex.endLease(term) // the next leader is elected without regard to it
+	r.readIndex.endLease(term) // the successor is elected without waiting for the lease
 	if err := r.raftTransport.TimeoutNow(to.ID, to.Address, r.timeoutNow(), &raft.TimeoutNowResponse{}); err != nil {
 		return fmt.Errorf("ask it to start an election: %w", err)
 	}
@@ -95,8 +100,8 @@ func (r *Replica) transferTo(ctx context.Context, node *raft.Raft, to raft.Serve
 	return nil
 }
 
-// awaitLog waits until a follower has all but missing entries of this leader's log.
-func (r *Replica) awaitLog(ctx context.Context, node *raft.Raft, to raft.Server, missing uint64) error {
+// awaitFollowerLog waits until a follower lacks at most missing entries of this leader's log.
+func (r *Replica) awaitFollowerLog(ctx context.Context, node *raft.Raft, to raft.Server, missing uint64) error {
 	conn, err := r.control.Get(ctx, string(to.ID), r.members.Addr(to))
 	if err != nil {
 		return err
@@ -108,7 +113,7 @@ func (r *Replica) awaitLog(ctx context.Context, node *raft.Raft, to raft.Server,
 		}
 		s, ok := membership.ParseNodeState(b)
 		if s.Stops {
-			return errors.New("it is about to end, or its data has diverged")
+			return errors.New("it is about to exit, or its data has diverged")
 		}
 		if ok && s.Term == node.CurrentTerm() && s.Last+missing >= node.LastIndex() {
 			return nil
@@ -126,12 +131,13 @@ func (r *Replica) timeoutNow() *raft.TimeoutNowRequest {
 	}}
 }
 
-// successors returns the other voters in the order in which a transfer that names none tries them: first
-// those that answer, have disk space, and neither yield nor stop, each with the longest log first.
+// successors returns the other voters in the order in which a transfer without a named target tries
+// them. Reachable nodes come first. Among them, nodes that have disk space and are neither yielding
+// nor stopping come first, and then the longest log decides.
 func (r *Replica) successors() []string {
 	type candidate struct {
 		name      string
-		answers   bool
+		reachable bool
 		mayLead   bool
 		lastEntry uint64
 	}
@@ -143,12 +149,12 @@ func (r *Replica) successors() []string {
 		name := string(s.ID)
 		seen, known := r.prober.LastSeen(name)
 		all = append(all, candidate{
-			name: name, answers: known && r.prober.SilentFor(name) == 0 && !r.prober.Disconnected(name),
+			name: name, reachable: known && r.prober.SilentFor(name) == 0 && !r.prober.Disconnected(name),
 			mayLead: !seen.State.LowDisk && !seen.State.Yields && !seen.State.Stops, lastEntry: seen.State.Last,
 		})
 	}
 	slices.SortFunc(all, func(a, b candidate) int {
-		return cmp.Or(compareBool(b.answers, a.answers), compareBool(b.mayLead, a.mayLead), cmp.Compare(b.lastEntry, a.lastEntry))
+		return cmp.Or(compareBool(b.reachable, a.reachable), compareBool(b.mayLead, a.mayLead), cmp.Compare(b.lastEntry, a.lastEntry))
 	})
 	names := make([]string, len(all))
 	for i, c := range all {

@@ -10,34 +10,37 @@ import (
 	"pingd/kv/replica/membership"
 )
 
-// Yield says whether this node leaves the leadership to others (Redis setting replica-priority 0).
-// It then leads only while no other node can: if a leader that fails leaves it with the longest log, an
-// election without it could never end. It starts none for a while, unless the leader hands over to it,
-// and hands over what it wins.
+// Yield sets whether this node prefers not to be the leader (the Redis setting replica-priority 0).
+// Such a node starts no election for a while, unless the leader transfers its leadership to it. If
+// it wins an election, it transfers the leadership to another node.
+//
+// It cannot refuse the leadership entirely. If a failed leader leaves it with the longest log, no
+// election could succeed without it.
 func (r *Replica) Yield(yields bool) { r.yields.Store(yields) }
 
-// yieldElections is for how many election timeouts a node that yields lets others stand.
+// yieldElections is the number of election timeouts for which a yielding node leaves elections to
+// the others.
 const yieldElections = 10
 
-// standsBack reports whether this node must ask for no votes now. handed: the leader hands its
-// leadership to this node.
-func (r *Replica) standsBack(handed bool) bool {
-	if r.space.preventsLeading() || r.stops.Load() || r.checker.Diverged() {
+// avoidsElection reports whether this node must not ask for votes now. isTransfer is set if the
+// leader is transferring its leadership to this node.
+func (r *Replica) avoidsElection(isTransfer bool) bool {
+	if r.space.preventsLeading() || r.stopping.Load() || r.checker.Diverged() {
 		return true
 	}
 	node := r.raftNode()
-	return r.yields.Load() && !handed && node != nil && time.Since(node.LastContact()) < yieldElections*r.cfg.ElectionTimeout
+	return r.yields.Load() && !isTransfer && node != nil && time.Since(node.LastContact()) < yieldElections*r.cfg.ElectionTimeout
 }
 
-// handOverInterval is the time between two tries of giveWay.
-const handOverInterval = 5 * time.Second
+// transferRetryInterval is the time between two attempts of transferIfUnfit.
+const transferRetryInterval = 5 * time.Second
 
-// giveWay tries to hand the leadership over if this node's disk is nearly full or slow, or this node yields,
-// and another one is fit to lead.
-func (r *Replica) giveWay(ctx context.Context) (tried bool) {
+// transferIfUnfit tries to transfer the leadership if this node's disk is nearly full or slow, or
+// if this node yields. It does nothing unless another node is fit to be the leader.
+func (r *Replica) transferIfUnfit(ctx context.Context) (tried bool) {
 	var to, why string
 	level := slog.LevelWarn
-	sync, slow := r.syncs.usual()
+	sync, slow := r.syncs.typical()
 	switch {
 	case r.space.isLow():
 		to, tried = r.fitVoter()
@@ -52,33 +55,33 @@ func (r *Replica) giveWay(ctx context.Context) (tried bool) {
 	if !tried {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferWait) // Raft does not answer while the disk hangs
+	ctx, cancel := context.WithTimeout(ctx, transferWait) // Raft does not respond while the disk hangs
 	defer cancel()
 	log := r.log.With("to", to, "free_bytes", r.space.freeBytes(), "write_takes", sync.Round(100*time.Microsecond))
 	if err := r.transferAsLeader(ctx, to); err != nil {
-		log.Warn(why+"; could not hand leadership over", "err", err)
+		log.Warn(why+"; could not transfer the leadership", "err", err)
 	} else {
-		log.Log(ctx, level, why+"; handed leadership over")
+		log.Log(ctx, level, why+"; transferred the leadership")
 	}
 	return true
 }
 
-// fitVoter returns a live voter that may lead.
+// fitVoter returns a live voter that is fit to be the leader.
 func (r *Replica) fitVoter() (name string, ok bool) {
 	for _, s := range r.members.Others() {
-		if state, live := r.liveVoter(s); live && r.mayLead(state) {
+		if state, live := r.liveVoter(s); live && r.isFitToLead(state) {
 			return string(s.ID), true
 		}
 	}
 	return "", false
 }
 
-// mayLead reports whether a voter has disk space, does not yield and has nearly caught up.
-func (r *Replica) mayLead(s membership.NodeState) bool {
+// isFitToLead reports whether a voter has disk space, does not yield and has nearly caught up.
+func (r *Replica) isFitToLead(s membership.NodeState) bool {
 	return !s.LowDisk && !s.Yields && s.Applied+nearlyCaughtUp > r.commitIndex()
 }
 
-// liveVoter returns the state of another member, and whether it votes and answers.
+// liveVoter returns the state of another member, and whether that member is a voter that responds.
 func (r *Replica) liveVoter(s raft.Server) (membership.NodeState, bool) {
 	seen, known := r.prober.LastSeen(string(s.ID))
 	return seen.State, known && s.Suffrage == raft.Voter && r.prober.SilentFor(string(s.ID)) == 0

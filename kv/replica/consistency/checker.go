@@ -25,20 +25,20 @@ var ErrUnsupported = errors.New("runs pingd 0.2, which cannot compare data")
 type Config struct {
 	Name    string
 	Initial State // Unverified, or the state that the data directory records
-	// Interval is the least time between periodic comparisons. If it is negative, this node
+	// Interval is the minimum time between periodic comparisons. If it is negative, this node
 	// starts comparisons only when Compare is called.
 	Interval time.Duration
 	Logger   *slog.Logger
 	Now      func() time.Time // the wall clock
 
 	Members func() []Member // sorted by name; empty before Raft has started
-	Leader  func() string   // its name; empty if none is known
+	Leader  func() string   // the leader's name; empty if none is known
 	Applied func() uint64   // the last applied index
 	// CaughtUp reports whether this node has replayed its log and received what it missed.
 	CaughtUp func() bool
-	// Freeze returns the data as it is now.
+	// Freeze returns an immutable view of the current data.
 	Freeze func() *keyspace.Frozen
-	// Mark appends a marker to the log. It fails on a node that does not lead.
+	// Mark appends a marker to the log. It fails unless this node is the leader.
 	Mark func(ctx context.Context, round uint64) error
 	// Call sends a request to Handle of another member and returns the response.
 	Call func(ctx context.Context, name string, request []byte) ([]byte, error)
@@ -46,31 +46,31 @@ type Config struct {
 	Describe func() NodeStatus
 	// OnChange is called when the state may have changed. It must not block.
 	OnChange func()
-	// Spawn runs f on a goroutine of the node. It returns false while the node stops.
+	// Spawn runs f on a goroutine of the node. It returns false if the node is stopping.
 	Spawn func(f func()) bool
 }
 
 // Checker is one node's part in the comparisons. It is safe for concurrent use.
 type Checker struct {
-	cfg      Config
-	diverged atomic.Bool   // state is Diverged; every command reads it
-	turn     chan struct{} // holds one while this node coordinates a comparison
-	prepares chan struct{} // holds one while a round replaces the previous round
+	cfg          Config
+	diverged     atomic.Bool   // state is Diverged; every command reads it
+	coordinating chan struct{} // semaphore, held while this node coordinates a comparison
+	preparing    chan struct{} // semaphore, held while a new round replaces the previous one
 
 	// mu guards the fields below. No function of Config is called with it held.
 	mu         sync.Mutex
 	state      State
-	round      *round // the latest round that this node has prepared; nil: none
+	round      *round // the latest round that this node has prepared, or nil
 	last       *Report
 	verdict    *Report // the report in which this process was last found to differ
 	verifiedAt time.Time
 	schedule   schedule
 }
 
-// New returns a Checker. Run makes it compare.
+// New returns a Checker. Run starts it.
 func New(cfg Config) *Checker {
 	c := &Checker{
-		cfg: cfg, state: cfg.Initial, turn: make(chan struct{}, 1), prepares: make(chan struct{}, 1),
+		cfg: cfg, state: cfg.Initial, coordinating: make(chan struct{}, 1), preparing: make(chan struct{}, 1),
 		schedule: newSchedule(),
 	}
 	c.diverged.Store(cfg.Initial == Diverged)
@@ -109,7 +109,7 @@ func (c *Checker) Restored() {
 	c.transition(installedSnapshot)
 }
 
-// transition changes the state. c.mu is held.
+// transition applies an event to the state. The caller holds c.mu.
 func (c *Checker) transition(e event) {
 	c.state = c.state.after(e)
 	c.diverged.Store(c.state == Diverged)
@@ -118,8 +118,9 @@ func (c *Checker) transition(e event) {
 	}
 }
 
-// accept records a report, and changes the state if the report is about this node's present data.
-func (c *Checker) accept(report *Report) {
+// acceptReport records a report, and changes the state if the report is about this node's current
+// data.
+func (c *Checker) acceptReport(report *Report) {
 	finding := NotCompared
 	for _, n := range report.Nodes {
 		if n.Name == c.cfg.Name {
@@ -129,9 +130,9 @@ func (c *Checker) accept(report *Report) {
 	now := c.cfg.Now()
 	c.mu.Lock()
 	before := c.state
-	if c.last == nil || report.Index == 0 || report.Index >= c.last.Index { // else it is late
+	if c.last == nil || report.Index == 0 || report.Index >= c.last.Index { // otherwise the report is outdated
 		c.last = report
-		c.schedule.compared(report)
+		c.schedule.recordReport(report)
 	}
 	if r := c.round; r != nil && r.number == report.Round && r.phase == hashed && finding != NotCompared {
 		c.schedule.needed = false
@@ -153,10 +154,11 @@ func (c *Checker) accept(report *Report) {
 	c.cfg.OnChange()
 }
 
-// sendStatus tells the leader how the repair of this node goes, because "pingd status" asks the leader.
+// sendStatus reports the progress of this node's rebuild to the leader, because "pingd status" asks
+// the leader.
 func (c *Checker) sendStatus(ctx context.Context, leader string) {
 	if state, _ := c.State(); state == Diverged || state == Rebuilding {
-		c.ask(ctx, leader, request{Op: opUpdate, Status: c.Status().NodeStatus}) // the next tick repeats it
+		c.askMember(ctx, leader, request{Op: opUpdate, Status: c.Status().NodeStatus}) // the next tick retries
 	}
 }
 

@@ -157,7 +157,7 @@ func TestComparesPeriodicallyUnlessIdle(t *testing.T) {
 func TestLargeDataIsComparedLessOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := started(t, 3)
-		c.nodes[0].accept(&Report{Index: 100, Nodes: []NodeResult{{WorkSeconds: 1}, {WorkSeconds: 18}}})
+		c.nodes[0].acceptReport(&Report{Index: 100, Nodes: []NodeResult{{WorkSeconds: 1}, {WorkSeconds: 18}}})
 		c.after(59*time.Minute, 0)
 		c.after(2*time.Minute, 1) // 18 s are 0.5 % of an hour
 	})
@@ -288,7 +288,7 @@ func TestReportNamesNodesThatWereNotCompared(t *testing.T) {
 		if report.Outcome != Incomplete || report.Nodes[3].Reason != reasonSilent || report.Nodes[4].Reason != ErrUnsupported.Error() {
 			t.Errorf("%+v", report)
 		}
-		a := c.nodes[1].answer(t.Context(), request{Op: opPrepare, Round: 1, HashVersion: keyspace.HashVersion + 1})
+		a := c.nodes[1].handleRequest(t.Context(), request{Op: opPrepare, Round: 1, HashVersion: keyspace.HashVersion + 1})
 		if !strings.Contains(a.Refusal, "hash version") {
 			t.Errorf("a node takes part with another algorithm: %+v", a)
 		}

@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	callTimeout = 2*time.Second + collectWait // for one request
-	markTimeout = 5 * time.Second             // for the marker to be committed
-	reachWait   = 30 * time.Second            // for a member to apply the marker
-	leaderPoll  = 250 * time.Millisecond      // while Compare waits for another node
+	callTimeout = 2*time.Second + collectWait // timeout for one request
+	markTimeout = 5 * time.Second             // timeout for committing the marker
+	reachWait   = 30 * time.Second            // timeout for a member to apply the marker
+	leaderPoll  = 250 * time.Millisecond      // how often Compare checks for a new leader
 
 	// maxRounds limits the rounds of one comparison. A mismatch counts only if two rounds in a
 	// row show it.
 	maxRounds = 4
 )
 
-// Reasons for which the leader has no hash of a node.
+// Reasons why the leader has no hash from a node.
 const (
 	reasonSilent = "does not answer"
 	reasonAlone  = "is the only node"
@@ -40,8 +40,8 @@ var (
 	errUnconfirmed = errors.New("the hashes differ, but no two rounds in a row had the same result")
 )
 
-// Compare has the leader compare the data of all members now, and returns the report. It takes as
-// long as the slowest node needs to hash its data, and twice as long if hashes differ.
+// Compare asks the leader to compare the data of all members now, and returns the report. It takes
+// as long as the slowest node needs to hash its data, and twice as long if the hashes differ.
 func (c *Checker) Compare(ctx context.Context) (*Report, error) {
 	leader := c.cfg.Leader()
 	switch leader {
@@ -55,7 +55,7 @@ func (c *Checker) Compare(ctx context.Context) (*Report, error) {
 	defer watcher.Wait()
 	defer cancel()
 	watcher.Go(func() {
-		c.awaitLoss(ctx, leader)
+		c.awaitLeaderChange(ctx, leader)
 		cancel()
 	})
 	a, err := c.call(ctx, leader, request{Op: opCompare})
@@ -70,9 +70,10 @@ func (c *Checker) Compare(ctx context.Context) (*Report, error) {
 	return a.Report, nil
 }
 
-// awaitLoss returns when ctx ends, or some time after a node has stopped leading. A leader that
-// differs steps down before it returns its report.
-func (c *Checker) awaitLoss(ctx context.Context, leader string) {
+// awaitLeaderChange returns when ctx is done, or callTimeout after the named node has stopped being
+// the leader. The delay is needed because a leader whose own data differs steps down before it
+// returns its report.
+func (c *Checker) awaitLeaderChange(ctx context.Context, leader string) {
 	for c.cfg.Leader() == leader && backoff.Sleep(ctx, leaderPoll) {
 	}
 	backoff.Sleep(ctx, callTimeout)
@@ -81,8 +82,8 @@ func (c *Checker) awaitLoss(ctx context.Context, leader string) {
 // coordinate runs one comparison as the leader and announces its report.
 func (c *Checker) coordinate(ctx context.Context) (*Report, error) {
 	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+	case c.coordinating <- struct{}{}:
+		defer func() { <-c.coordinating }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -96,7 +97,7 @@ func (c *Checker) coordinate(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	if report.Outcome == MinorityDiffers {
-		c.cfg.Logger.Error("nodes hold other data than the majority", "nodes", report.Names(Differs), "majority", report.Names(Agrees), "index", report.Index)
+		c.cfg.Logger.Error("the data of some nodes differs from the majority's", "nodes", report.Names(Differs), "majority", report.Names(Agrees), "index", report.Index)
 	}
 	c.announce(ctx, report)
 	return report, nil
@@ -113,7 +114,8 @@ func (c *Checker) confirmedReport(ctx context.Context, members []Member) (*Repor
 			}
 			return nil, err
 		}
-		if !report.Mismatch() || previous != nil && report.confirms(previous) {
+		confirmed := previous != nil && report.confirms(previous)
+		if !report.Mismatch() || confirmed {
 			return report, nil
 		}
 		c.cfg.Logger.Warn(MismatchMessage, "index", report.Index, "hashes", hashesOf(report))
@@ -146,12 +148,12 @@ func (c *Checker) runRound(ctx context.Context, members []Member) (*Report, erro
 		}
 	}
 	prepare := request{Op: opPrepare, Round: report.Round, HashVersion: keyspace.HashVersion, Applied: c.cfg.Applied()}
-	taking := eachParticipant(report, func(n *NodeResult) {
+	participants := eachParticipant(report, func(n *NodeResult) {
 		var a response
-		a, n.Reason = c.ask(ctx, n.Name, prepare)
+		a, n.Reason = c.askMember(ctx, n.Name, prepare)
 		n.Status = a.Status
 	})
-	if taking < 2 {
+	if participants < 2 {
 		eachParticipant(report, func(n *NodeResult) { n.Reason = reasonTooFew })
 		report.judge()
 		return report, ctx.Err()
@@ -164,20 +166,21 @@ func (c *Checker) runRound(ctx context.Context, members []Member) (*Report, erro
 	var mu sync.Mutex
 	eachParticipant(report, func(n *NodeResult) {
 		var a response
-		if a, n.Reason = c.awaitHash(ctx, n.Name, report.Round); n.Reason != "" {
+		a, n.Reason = c.awaitHash(ctx, n.Name, report.Round)
+		if n.Reason != "" {
 			return
 		}
 		n.Hash, n.Keys, n.WorkSeconds = a.Hash, a.Keys, a.WorkSeconds
 		mu.Lock()
 		defer mu.Unlock()
-		report.Index = a.Index // the same for all: the log has this marker once
+		report.Index = a.Index // the same on every node, because the marker is in the log only once
 	})
 	report.judge()
 	return report, ctx.Err()
 }
 
-// eachParticipant calls f concurrently for the nodes without a Reason, and returns how many
-// still have none.
+// eachParticipant calls f concurrently for each node that still takes part in the round, which
+// means that it has no Reason. It returns how many nodes take part afterwards.
 func eachParticipant(report *Report, f func(*NodeResult)) (remaining int) {
 	var all sync.WaitGroup
 	for i := range report.Nodes {
@@ -194,8 +197,8 @@ func eachParticipant(report *Report, f func(*NodeResult)) (remaining int) {
 	return remaining
 }
 
-// ask sends a request to a member. reason is empty if the member has carried it out.
-func (c *Checker) ask(ctx context.Context, name string, q request) (a response, reason string) {
+// askMember sends a request to a member. If the member did not carry it out, reason says why.
+func (c *Checker) askMember(ctx context.Context, name string, q request) (a response, reason string) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	a, err := c.call(ctx, name, q)
@@ -203,7 +206,7 @@ func (c *Checker) ask(ctx context.Context, name string, q request) (a response, 
 	case errors.Is(err, ErrUnsupported):
 		return a, ErrUnsupported.Error()
 	case err != nil:
-		c.cfg.Logger.Debug("a node did not answer a request of a comparison", "peer", name, "request", q.Op, "err", err)
+		c.cfg.Logger.Debug("a node did not respond to a comparison request", "peer", name, "request", q.Op, "err", err)
 		return a, reasonSilent
 	}
 	return a, a.Refusal
@@ -212,7 +215,7 @@ func (c *Checker) ask(ctx context.Context, name string, q request) (a response, 
 // awaitHash waits for a member's hash, for as long as the member reports that it is hashing.
 func (c *Checker) awaitHash(ctx context.Context, name string, round uint64) (a response, reason string) {
 	for began := time.Now(); ctx.Err() == nil; {
-		a, reason = c.ask(ctx, name, request{Op: opCollect, Round: round})
+		a, reason = c.askMember(ctx, name, request{Op: opCollect, Round: round})
 		switch {
 		case reason != "" || a.Phase == hashed:
 			return a, reason
@@ -223,8 +226,8 @@ func (c *Checker) awaitHash(ctx context.Context, name string, round uint64) (a r
 	return a, reasonSilent
 }
 
-// announce sends the report to the members that answer. This node accepts it last, because it
-// steps down if it differs.
+// announce sends the report to the members that respond. This node accepts the report last, because
+// it steps down if its own data differs.
 func (c *Checker) announce(ctx context.Context, report *Report) {
 	var all sync.WaitGroup
 	var mu sync.Mutex
@@ -234,7 +237,7 @@ func (c *Checker) announce(ctx context.Context, report *Report) {
 			continue
 		}
 		all.Go(func() {
-			_, reason := c.ask(ctx, n.Name, request{Op: opAnnounce, Report: report})
+			_, reason := c.askMember(ctx, n.Name, request{Op: opAnnounce, Report: report})
 			if reason != "" && n.Finding == Differs {
 				mu.Lock()
 				defer mu.Unlock()
@@ -243,8 +246,8 @@ func (c *Checker) announce(ctx context.Context, report *Report) {
 		})
 	}
 	all.Wait()
-	c.accept(report)
+	c.acceptReport(report)
 	for _, name := range uninformed {
-		c.noteRequest(name) // it still serves
+		c.noteRequest(name) // the node is still serving diverged data
 	}
 }

@@ -1,9 +1,9 @@
 // Package consistency checks that all nodes of a cluster hold the same data.
 //
-// Raft promises that nodes apply the same entries, and the engine that the same entries give the
-// same data. A bug in either, or faulty memory, breaks these promises silently, so the nodes
-// compare hashes of their data. Hashes are comparable only at the same log index, and the nodes
-// apply entries at different times. The leader therefore marks an index in the log:
+// Raft guarantees that all nodes apply the same entries, and the engine guarantees that the same
+// entries produce the same data. A bug in either, or faulty memory, would break this silently, so
+// the nodes compare hashes of their data. Hashes are comparable only at the same log index, but the
+// nodes apply entries at different times. The leader therefore marks an index in the log:
 //
 //	leader                                   every member, the leader included
 //	  │ prepare(round) ────────────────────▶ waits for the marker

@@ -45,16 +45,16 @@ type response struct {
 	WorkSeconds float64 `json:"work_seconds,omitempty"`
 }
 
-// Handle answers a request that another node has sent with Config.Call.
+// Handle responds to a request that another node has sent with Config.Call.
 func (c *Checker) Handle(ctx context.Context, payload []byte) ([]byte, error) {
 	var q request
 	if err := json.Unmarshal(payload, &q); err != nil {
 		return nil, fmt.Errorf("read request: %w", err)
 	}
-	return json.Marshal(c.answer(ctx, q))
+	return json.Marshal(c.handleRequest(ctx, q))
 }
 
-func (c *Checker) answer(ctx context.Context, q request) response {
+func (c *Checker) handleRequest(ctx context.Context, q request) response {
 	switch {
 	case q.Op == opPrepare:
 		a := response{Status: c.Status().NodeStatus}
@@ -65,7 +65,7 @@ func (c *Checker) answer(ctx context.Context, q request) response {
 	case q.Op == opCollect:
 		return c.collect(ctx, q.Round)
 	case q.Op == opAnnounce && q.Report != nil:
-		c.accept(q.Report)
+		c.acceptReport(q.Report)
 		return response{}
 	case q.Op == opRequest:
 		c.noteRequest(q.From)
@@ -87,7 +87,7 @@ func (c *Checker) answer(ctx context.Context, q request) response {
 func (c *Checker) call(ctx context.Context, name string, q request) (response, error) {
 	q.From = c.cfg.Name
 	if name == c.cfg.Name {
-		return c.answer(ctx, q), nil
+		return c.handleRequest(ctx, q), nil
 	}
 	payload, err := json.Marshal(q)
 	if err != nil {

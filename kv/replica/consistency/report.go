@@ -25,7 +25,7 @@ type Finding string
 const (
 	// Agrees means that the node has the hash of the majority.
 	Agrees Finding = "agrees"
-	// Differs means that the node has another hash than the majority.
+	// Differs means that the node's hash differs from the majority's.
 	Differs Finding = "differs"
 	// Undecided means that the hashes differ and that no hash has a majority.
 	Undecided Finding = "undecided"
@@ -37,7 +37,7 @@ const (
 type Report struct {
 	Round   uint64       `json:"round,string"` // random, never 0
 	Time    time.Time    `json:"time"`
-	Index   uint64       `json:"index"` // of the marker; 0 if no node has hashed its data
+	Index   uint64       `json:"index"` // log index of the marker; 0 if no node has hashed its data
 	Outcome Outcome      `json:"outcome"`
 	Nodes   []NodeResult `json:"nodes"` // all members
 }
@@ -58,7 +58,7 @@ type NodeResult struct {
 	Status NodeStatus `json:"status,omitzero"`
 }
 
-// Names returns the nodes with a finding.
+// Names returns the names of the nodes that have the given finding.
 func (r *Report) Names(f Finding) []string {
 	var names []string
 	for _, n := range r.Nodes {
@@ -77,8 +77,8 @@ func (r *Report) confirms(earlier *Report) bool {
 	return slices.Equal(r.Names(Differs), earlier.Names(Differs)) && slices.Equal(r.Names(Undecided), earlier.Names(Undecided))
 }
 
-// work returns the longest time that a node hashed.
-func (r *Report) work() time.Duration {
+// longestHashTime returns the longest time that any node spent hashing.
+func (r *Report) longestHashTime() time.Duration {
 	longest := 0.0
 	for _, n := range r.Nodes {
 		longest = max(longest, n.WorkSeconds)
@@ -93,7 +93,7 @@ func (r *Report) work() time.Duration {
 // of the leader's.
 func (r *Report) judge() {
 	voters, hashed := 0, 0
-	votes := map[string]int{} // has every hash, also those without a vote
+	votes := map[string]int{} // voters per hash; a hash that only non-voters have maps to 0
 	for _, n := range r.Nodes {
 		vote := 0
 		if n.Voter {
@@ -108,7 +108,9 @@ func (r *Report) judge() {
 	complete := hashed == len(r.Nodes) && hashed > 1
 	majority := ""
 	for hash, n := range votes {
-		if n > voters/2 && n >= 2 || complete && len(votes) == 1 {
+		hasMajority := n > voters/2 && n >= 2
+		unanimous := complete && len(votes) == 1
+		if hasMajority || unanimous {
 			majority = hash
 		}
 	}

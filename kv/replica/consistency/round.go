@@ -51,8 +51,8 @@ func (r *round) abandon(reason error) {
 	r.stop.Store(true)
 }
 
-// maxLag is how many entries a node may be behind the leader and still take part. The leader
-// would wait too long for a node that is further behind.
+// maxLag is how many entries a node may lag behind the leader and still take part. The leader would
+// have to wait too long for a node that lags more.
 const maxLag = 10_000
 
 // prepare makes this node hash its data at the marker of a round.
@@ -66,8 +66,8 @@ func (c *Checker) prepare(ctx context.Context, q request) error {
 		return errBehind
 	}
 	select {
-	case c.prepares <- struct{}{}:
-		defer func() { <-c.prepares }()
+	case c.preparing <- struct{}{}:
+		defer func() { <-c.preparing }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -78,7 +78,8 @@ func (c *Checker) prepare(ctx context.Context, q request) error {
 	}
 	c.mu.Unlock()
 	if previous != nil {
-		// Freezing the data again would end the frozen data that the previous round still reads.
+		// Freezing the data again would invalidate the frozen view that the previous round is still
+		// reading.
 		select {
 		case <-previous.idle:
 		case <-ctx.Done():
@@ -105,13 +106,14 @@ func (c *Checker) EmptyBatch(index, seed uint64) {
 		return
 	}
 	data := c.cfg.Freeze()
-	if !c.cfg.Spawn(func() { c.hash(r, data) }) {
+	if !c.cfg.Spawn(func() { c.hashData(r, data) }) {
 		r.stop.Store(true)
-		c.hash(r, data) // returns at its first pause
+		c.hashData(r, data) // returns at its first pause
 	}
 }
 
-func (c *Checker) hash(r *round, data *keyspace.Frozen) {
+// hashData computes the hash of the frozen data for round r, and releases the data.
+func (c *Checker) hashData(r *round, data *keyspace.Frozen) {
 	defer close(r.idle)
 	pace := pacer{resumed: time.Now()}
 	hash, err := data.Hash(func() error {
@@ -159,7 +161,7 @@ func (p *pacer) pause() {
 // collectWait is how long collect waits for the hash before it reports the phase instead.
 const collectWait = time.Second
 
-// collect returns the hash of a round, or how far the round is.
+// collect returns the hash of a round or, if there is none yet, the round's phase.
 func (c *Checker) collect(ctx context.Context, number uint64) response {
 	c.mu.Lock()
 	r := c.round
@@ -185,7 +187,7 @@ func (c *Checker) collect(ctx context.Context, number uint64) response {
 	}
 }
 
-// stop ends hashing.
+// stop abandons the current round.
 func (c *Checker) stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

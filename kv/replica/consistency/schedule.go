@@ -12,34 +12,34 @@ import (
 const DefaultInterval = 5 * time.Minute
 
 const (
-	// periodicFactor is the least time between periodic comparisons, as a multiple of the time that
-	// hashing took. It keeps them below 0.5 % of a CPU for data of any size.
+	// periodicFactor is the minimum time between periodic comparisons, as a multiple of the time
+	// that hashing took. It keeps their cost below 0.5 % of a CPU for data of any size.
 	periodicFactor = 200
 	// requestedFactor is the same for comparisons that nodes request. It limits the cost of a node
 	// that restarts again and again.
 	requestedFactor = 10
 
-	// A node that needs a comparison asks one leader at most maxRequests times, and doubles the
-	// wait each time. After that the periodic comparisons remain.
+	// A node that needs a comparison asks the same leader at most maxRequests times, and doubles
+	// the wait each time. After that it relies on the periodic comparisons.
 	maxRequests = 8
 	longestTick = time.Second
 )
 
 // schedule decides when comparisons happen. Checker.mu guards it.
 type schedule struct {
-	// Every node keeps these, so that a new leader continues the period.
-	lastAt time.Time     // when the last comparison ended, or this process began
-	index  uint64        // of its marker
-	work   time.Duration // of its slowest node
+	// Every node tracks the last comparison, so that a new leader continues the period.
+	lastAt time.Time     // when the comparison ended, or when this process started
+	index  uint64        // log index of its marker
+	work   time.Duration // hashing time of its slowest node
 
-	// The leader's part.
-	answering []string        // the members that were alive when it last began a comparison
-	requested map[string]bool // the members that wait for a comparison
+	// These fields are used on the leader.
+	aliveAtLast []string        // the members that were alive when the last comparison began
+	requested   map[string]bool // the members that have requested a comparison
 
-	// The part of a node whose data has not been compared.
+	// These fields are used on a node whose data has not been compared yet.
 	needed      bool
-	asked       string // the leader that it has asked
-	requests    int    // how often
+	askedLeader string // the leader that this node has asked
+	requests    int    // how often it has asked that leader
 	nextRequest time.Time
 }
 
@@ -47,12 +47,12 @@ func newSchedule() schedule {
 	return schedule{lastAt: time.Now(), requested: map[string]bool{}, needed: true}
 }
 
-func (s *schedule) needComparison() { s.needed, s.asked = true, "" }
+func (s *schedule) needComparison() { s.needed, s.askedLeader = true, "" }
 
-func (s *schedule) compared(report *Report) {
+func (s *schedule) recordReport(report *Report) {
 	s.lastAt, s.index = time.Now(), report.Index
 	if report.Index != 0 {
-		s.work = report.work()
+		s.work = report.longestHashTime()
 	}
 	for _, n := range report.Nodes {
 		if n.Finding != NotCompared {
@@ -61,31 +61,34 @@ func (s *schedule) compared(report *Report) {
 	}
 }
 
-// Run starts and requests comparisons until ctx ends.
+// Run starts and requests comparisons until ctx is done.
 func (c *Checker) Run(ctx context.Context) {
 	defer c.stop()
 	tick := longestTick
 	if c.cfg.Interval > 0 {
 		tick = min(tick, c.cfg.Interval/2)
 	}
-	// Waking at full ticks of the clock coincides with the node's other timers.
+	// Ticks are aligned to the clock, so that they coincide with the node's other timers and an
+	// idle process wakes only once.
 	for backoff.Sleep(ctx, time.Until(time.Now().Truncate(tick).Add(tick))) {
 		leader, members := c.cfg.Leader(), c.cfg.Members()
 		switch {
 		case leader == "":
 		case len(members) == 1 && leader == c.cfg.Name:
-			c.standAlone()
+			c.resetAsOnlyMember()
 		default:
 			c.sendStatus(ctx, leader)
 			c.requestIfNeeded(ctx, leader, tick)
-			if leader == c.cfg.Name && c.due(members) {
+			if leader == c.cfg.Name && c.comparisonDue(members) {
 				c.compareOnSchedule(ctx)
 			}
 		}
 	}
 }
 
-func (c *Checker) standAlone() {
+// resetAsOnlyMember forgets earlier findings, because the only member of a cluster has nothing to
+// differ from.
+func (c *Checker) resetAsOnlyMember() {
 	c.mu.Lock()
 	changes := c.state != Unverified
 	c.transition(becameOnlyMember)
@@ -101,15 +104,15 @@ func (c *Checker) standAlone() {
 func (c *Checker) requestIfNeeded(ctx context.Context, leader string, tick time.Duration) {
 	c.mu.Lock()
 	s := &c.schedule
-	if s.asked != leader {
-		s.asked, s.requests, s.nextRequest = leader, 0, time.Time{}
+	if s.askedLeader != leader {
+		s.askedLeader, s.requests, s.nextRequest = leader, 0, time.Time{}
 	}
 	due := s.needed && s.requests < maxRequests && !time.Now().Before(s.nextRequest)
 	c.mu.Unlock()
 	if !due || !c.cfg.CaughtUp() {
 		return
 	}
-	c.ask(ctx, leader, request{Op: opRequest}) // a lost request is repeated
+	c.askMember(ctx, leader, request{Op: opRequest}) // a lost request is retried
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.nextRequest = time.Now().Add(tick << s.requests)
@@ -125,16 +128,16 @@ func (c *Checker) noteRequest(name string) {
 	c.schedule.requested[name] = true
 }
 
-// due reports whether this node, as the leader, should start a comparison.
-func (c *Checker) due(members []Member) bool {
-	if c.cfg.Interval < 0 || len(c.turn) > 0 {
+// comparisonDue reports whether this node, as the leader, should start a comparison.
+func (c *Checker) comparisonDue(members []Member) bool {
+	if c.cfg.Interval < 0 || len(c.coordinating) > 0 {
 		return false
 	}
 	applied := c.cfg.Applied()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := &c.schedule
-	returned := slices.ContainsFunc(members, func(m Member) bool { return m.Alive && !slices.Contains(s.answering, m.Name) })
+	returned := slices.ContainsFunc(members, func(m Member) bool { return m.Alive && !slices.Contains(s.aliveAtLast, m.Name) })
 	// A node that returns may complete a majority, and a removal changes what a majority is.
 	mayDecide := c.last != nil && c.last.Outcome == NoMajority && (returned || len(members) != len(c.last.Nodes))
 	since := time.Since(s.lastAt)
@@ -152,10 +155,10 @@ func (c *Checker) beginComparison(members []Member) {
 	s := &c.schedule
 	s.lastAt = time.Now() // also if it fails
 	clear(s.requested)
-	s.answering = s.answering[:0]
+	s.aliveAtLast = s.aliveAtLast[:0]
 	for _, m := range members {
 		if m.Alive {
-			s.answering = append(s.answering, m.Name)
+			s.aliveAtLast = append(s.aliveAtLast, m.Name)
 		}
 	}
 }

@@ -61,11 +61,11 @@ type NodeStatus struct {
 	KeptIn    string    `json:"kept_in,omitempty"`
 }
 
-// rebuildNotice is how long operators are told about a rebuild. The rebuild itself may take
-// less time than a monitor needs to notice it.
+// rebuildNotice is how long a rebuild is reported to operators. The rebuild itself may be over
+// before a monitor notices it.
 const rebuildNotice = 24 * time.Hour
 
-// RebuiltRecently reports whether operators should still be told about the last rebuild.
+// RebuiltRecently reports whether the last rebuild should still be reported to operators.
 func (s NodeStatus) RebuiltRecently(now time.Time) bool {
 	return !s.RebuiltAt.IsZero() && now.Sub(s.RebuiltAt) < rebuildNotice
 }

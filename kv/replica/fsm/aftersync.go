@@ -6,14 +6,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrStopped: the state machine of this node applies no more entries, and the node has
-// to end. Others may apply the entry.
+// ErrStopped means that this node's state machine applies no more entries and the node has to exit.
+// Other nodes may still apply the entry.
 var ErrStopped = errors.New("this node applies no more entries")
 
-// AfterSync returns a state machine that passes entries on to m once they are on this
-// node's disk, so that no reply, read or snapshot contains one that is not. await waits
-// for the entry at index, and returns an error if it will never be there. After that
-// nothing is passed on any more: the node has to end.
+// AfterSync wraps m so that it receives each entry only after the entry is on this node's disk. No
+// reply, read or snapshot can then contain an entry that a power cut would lose.
+//
+// await waits until the entry at index is on the disk, and returns an error if it never will be.
+// After such an error m receives no more entries, and the node has to exit.
 func AfterSync(m StateMachine, await func(index uint64) error) StateMachine {
 	return &afterSync{StateMachine: m, await: await}
 }
@@ -21,30 +22,31 @@ func AfterSync(m StateMachine, await func(index uint64) error) StateMachine {
 type afterSync struct {
 	StateMachine
 	await  func(index uint64) error
-	failed bool // only the goroutine that applies entries uses it
+	failed bool // used only by the goroutine that applies entries
 }
 
-func (a *afterSync) reached(index uint64) bool {
+// waitForDisk waits until the entry at index is on the disk, and reports whether it may be applied.
+func (a *afterSync) waitForDisk(index uint64) bool {
 	a.failed = a.failed || a.await(index) != nil
 	return !a.failed
 }
 
-// Apply applies one entry, or returns nil.
+// Apply applies one entry. It returns nil if the entry could not be written to the disk.
 func (a *afterSync) Apply(l *raft.Log) any {
-	if !a.reached(l.Index) {
+	if !a.waitForDisk(l.Index) {
 		return nil
 	}
 	return a.StateMachine.Apply(l)
 }
 
 func (a *afterSync) StoreConfiguration(index uint64, c raft.Configuration) {
-	if a.reached(index) {
+	if a.waitForDisk(index) {
 		a.StateMachine.StoreConfiguration(index, c)
 	}
 }
 
-// Snapshot captures the state. Raft would give it the index of the last entry that it
-// passed to Apply.
+// Snapshot captures the state. It fails after an entry was withheld, because Raft would label the
+// snapshot with the index of the last entry that it passed to Apply.
 func (a *afterSync) Snapshot() (raft.FSMSnapshot, error) {
 	if a.failed {
 		return nil, ErrStopped

@@ -7,22 +7,22 @@ import (
 	"pingd/kv/spec"
 )
 
-// Decoder decodes entries and command lists. Its results share memory with the input
-// and are valid until the next call: it copies nothing and, after the first calls,
-// allocates nothing. Its zero value is ready for use. It is not safe for concurrent
-// use.
+// Decoder decodes log entries and lists of commands. Its results share memory with the input and
+// are valid only until the next call. In exchange it copies nothing and, once its buffers have
+// grown, allocates almost nothing. The zero value is ready for use. A Decoder is not safe for
+// concurrent use.
 type Decoder struct {
 	groups []Group
 	cmds   []engine.Command
 	args   [][]byte
 
 	rest    []byte // the rest of the input
-	problem string // the first error; everything read after it is zero
+	problem string // the first error; all later reads return zero values
 }
 
 // Entry decodes one log entry. Its errors wrap ErrFormat or ErrVersion.
 func (d *Decoder) Entry(b []byte) (Entry, error) {
-	d.start(b)
+	d.reset(b)
 	version := d.byte()
 	if version == 0 || version > Version {
 		return Entry{}, ErrVersion
@@ -38,11 +38,11 @@ func (d *Decoder) Entry(b []byte) (Entry, error) {
 		e.Payload = d.rest
 	case KindBatch:
 		if version >= engine.BudgetLevel {
-			e.Stamp.Budget = engine.Budget{Steps: d.amount(), Bytes: d.amount(), MaxMemory: d.amount(), Used: d.amount()}
+			e.Stamp.Budget = engine.Budget{Steps: d.readBudgetField(), Bytes: d.readBudgetField(), MaxMemory: d.readBudgetField(), Used: d.readBudgetField()}
 		}
-		n := d.count(MaxGroups)
+		n := d.readCount(MaxGroups)
 		for range n {
-			d.groups = append(d.groups, d.group())
+			d.groups = append(d.groups, d.readGroup())
 		}
 		e.Groups = d.groups
 		if d.problem == "" && len(d.rest) > 0 {
@@ -59,27 +59,27 @@ func (d *Decoder) Entry(b []byte) (Entry, error) {
 
 // Group decodes one group, as nodes send it to the leader. Its errors wrap ErrFormat.
 func (d *Decoder) Group(b []byte) (Group, error) {
-	d.start(b)
-	g := d.group()
-	return g, d.end()
+	d.reset(b)
+	g := d.readGroup()
+	return g, d.finish()
 }
 
 // Commands decodes the result of AppendCommands. Its errors wrap ErrFormat.
 func (d *Decoder) Commands(b []byte) ([]engine.Command, error) {
-	d.start(b)
-	cmds := d.commands(0)
-	return cmds, d.end()
+	d.reset(b)
+	cmds := d.readCommands(0)
+	return cmds, d.finish()
 }
 
-// ParseReplies decodes the result of AppendReplies, which it shares memory with. Its
-// errors wrap ErrFormat.
+// ParseReplies decodes the result of AppendReplies. The replies share memory with b. Errors wrap
+// ErrFormat.
 func ParseReplies(b []byte) (*engine.Replies, error) {
 	d := Decoder{rest: b}
-	n := d.count(len(b))
+	n := d.readCount(len(b))
 	out := &engine.Replies{Ends: make([]int, 0, n)}
 	end := 0
 	for range n {
-		end += d.count(len(b))
+		end += d.readCount(len(b))
 		out.Ends = append(out.Ends, end)
 	}
 	if d.problem == "" && end != len(d.rest) {
@@ -92,7 +92,7 @@ func ParseReplies(b []byte) (*engine.Replies, error) {
 	return out, nil
 }
 
-func (d *Decoder) start(b []byte) {
+func (d *Decoder) reset(b []byte) {
 	// Old references would keep a large entry in memory.
 	clear(d.groups)
 	clear(d.cmds)
@@ -101,7 +101,7 @@ func (d *Decoder) start(b []byte) {
 	d.rest, d.problem = b, ""
 }
 
-func (d *Decoder) end() error {
+func (d *Decoder) finish() error {
 	if d.problem == "" && len(d.rest) > 0 {
 		d.fail("bytes after the end")
 	}
@@ -111,28 +111,28 @@ func (d *Decoder) end() error {
 	return nil
 }
 
-func (d *Decoder) group() Group {
+func (d *Decoder) readGroup() Group {
 	var g Group
 	name := d.bytes()
 	if len(name) > MaxName {
 		d.fail("node name too long")
 	}
 	g.Origin = Origin{Node: string(name), Incarnation: d.uvarint(), Number: d.uvarint(), Oldest: d.uvarint()}
-	g.Cmds = d.commands(0)
+	g.Cmds = d.readCommands(0)
 	return g
 }
 
-// commands reads a list into d.cmds. The commands of transactions are appended behind
-// the list, so it is allocated as a whole first.
-func (d *Decoder) commands(depth int) []engine.Command {
-	n := d.count(len(d.rest) / minCommand)
+// readCommands reads a list of commands into d.cmds. depth is 1 inside a transaction. The commands
+// of transactions are appended to d.cmds too, so the space for the complete list is reserved first.
+func (d *Decoder) readCommands(depth int) []engine.Command {
+	n := d.readCount(len(d.rest) / minCommandBytes)
 	from := len(d.cmds)
 	for range n {
 		d.cmds = append(d.cmds, engine.Command{})
 	}
 	list := d.cmds[from : from+n : from+n]
 	for i := range list {
-		d.command(&list[i], depth)
+		d.readCommand(&list[i], depth)
 		if d.problem != "" {
 			return nil
 		}
@@ -140,11 +140,11 @@ func (d *Decoder) commands(depth int) []engine.Command {
 	return list
 }
 
-// minCommand is the length of the shortest command: shape, database, protocol and a
-// count.
-const minCommand = 4
+// minCommandBytes is the size of the shortest command: one byte each for shape, database, protocol
+// and a count.
+const minCommandBytes = 4
 
-func (d *Decoder) command(c *engine.Command, depth int) {
+func (d *Decoder) readCommand(c *engine.Command, depth int) {
 	shape := d.byte()
 	c.DB, c.Proto = d.byte(), d.byte()
 	if c.DB >= engine.Databases {
@@ -152,20 +152,22 @@ func (d *Decoder) command(c *engine.Command, depth int) {
 		return
 	}
 	if shape&withClient != 0 {
-		if c.Client = d.uvarint(); c.Client == 0 {
+		c.Client = d.uvarint()
+		if c.Client == 0 {
 			d.fail("client number is missing")
 			return
 		}
 	}
 	if shape&withRights != 0 {
-		if c.Rights = string(d.bytes()); c.Rights == "" {
+		c.Rights = string(d.bytes())
+		if c.Rights == "" {
 			d.fail("rights are missing")
 			return
 		}
 	}
 	switch shape &^ (withClient | withRights) {
 	case shapeArgs:
-		args := d.argList()
+		args := d.readArgs()
 		c.SetArgs(spec.Find(args), args)
 	case shapeLiteral:
 		c.Literal = d.bytes()
@@ -174,14 +176,14 @@ func (d *Decoder) command(c *engine.Command, depth int) {
 			d.fail("transaction within a transaction")
 			return
 		}
-		c.Txn = d.txn(depth)
+		c.Txn = d.readTxn(depth)
 	default:
 		d.fail("unknown shape of a command")
 	}
 }
 
-func (d *Decoder) argList() [][]byte {
-	n := d.count(len(d.rest))
+func (d *Decoder) readArgs() [][]byte {
+	n := d.readCount(len(d.rest))
 	from := len(d.args)
 	for range n {
 		a := d.bytes()
@@ -193,9 +195,10 @@ func (d *Decoder) argList() [][]byte {
 	return d.args[from:len(d.args):len(d.args)]
 }
 
-func (d *Decoder) txn(depth int) *engine.Txn {
+func (d *Decoder) readTxn(depth int) *engine.Txn {
 	t := &engine.Txn{}
-	if n := d.count(len(d.rest) / 3); n > 0 {
+	const minWatchBytes = 3 // database, version and key length
+	if n := d.readCount(len(d.rest) / minWatchBytes); n > 0 {
 		t.Watch = make([]engine.Watch, n)
 	}
 	for i := range t.Watch {
@@ -208,7 +211,7 @@ func (d *Decoder) txn(depth int) *engine.Txn {
 			return nil
 		}
 	}
-	t.Cmds = d.commands(depth + 1)
+	t.Cmds = d.readCommands(depth + 1)
 	return t
 }
 
@@ -255,8 +258,8 @@ func (d *Decoder) varint() int64 {
 	return v
 }
 
-// amount reads a number of steps or bytes.
-func (d *Decoder) amount() int64 {
+// readBudgetField reads a number of steps or bytes, which must not be negative.
+func (d *Decoder) readBudgetField() int64 {
 	v := d.varint()
 	if v < 0 {
 		d.fail("negative budget")
@@ -265,9 +268,9 @@ func (d *Decoder) amount() int64 {
 	return v
 }
 
-// count reads the number of items that follow. Each takes at least one byte, so a count
-// above limit is wrong.
-func (d *Decoder) count(limit int) int {
+// readCount reads the number of items that follow. Callers derive limit from the remaining input,
+// so that a corrupt count cannot cause a large allocation.
+func (d *Decoder) readCount(limit int) int {
 	v := d.uvarint()
 	if v > uint64(limit) {
 		d.fail("count too large")
@@ -276,4 +279,4 @@ func (d *Decoder) count(limit int) int {
 	return int(v)
 }
 
-func (d *Decoder) bytes() []byte { return d.take(d.count(len(d.rest))) }
+func (d *Decoder) bytes() []byte { return d.take(d.readCount(len(d.rest))) }

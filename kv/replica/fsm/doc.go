@@ -1,13 +1,19 @@
-// Package fsm is the replicated state machine that Raft drives, and the format of its
-// log entries.
+// Package fsm is the replicated state machine that Raft drives. It also defines the format of log
+// entries and snapshots.
 //
-// One log entry is one batch: a stamp for all of it, then groups, one for each node
-// whose commands were waiting. A group carries its origin (node, process, number). The
-// state machine decodes entries, applies their commands to the engine, keeps the table
-// of members and stores the replies to recent groups, so a group that was sent twice
-// is applied once (Raft dissertation, section 6.3).
+// Most log entries are batches. A batch has one stamp (a timestamp and a random seed) and a list of
+// groups. A group holds commands that one node has submitted together. The state machine decodes
+// the entries, applies their commands to the engine and maintains the records of the cluster's
+// members.
 //
-// The state follows from the log alone. Apply, StoreConfiguration, Snapshot and Restore
-// are called by one goroutine of Raft's; the other methods are safe for concurrent use.
-// Encoding and decoding do no I/O.
+// # Applying a group only once
+//
+// A node that loses contact with the leader cannot know whether its group was committed, so it
+// sends the group again, and the log may contain it twice. Each group therefore carries an Origin:
+// the node, the process and a sequence number. For each process the state machine keeps a session
+// with the replies to recent groups, and returns the stored replies instead of applying a duplicate
+// (Raft dissertation, section 6.3). Sessions are part of the replicated state and of snapshots.
+//
+// The state depends only on the log. One goroutine of Raft calls Apply, StoreConfiguration,
+// Snapshot and Restore. The other methods are safe for concurrent use.
 package fsm

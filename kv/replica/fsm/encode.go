@@ -6,8 +6,8 @@ import (
 	"pingd/kv/engine"
 )
 
-// AppendBatch appends the head of a batch entry of n groups, which have to follow.
-// stamp.Level must be at least the level of every command.
+// AppendBatch appends the header of a batch entry. The caller then appends n groups. stamp.Level
+// must be at least the log format version that any of the commands needs.
 func AppendBatch(dst []byte, stamp engine.Stamp, n int) []byte {
 	dst = append(dst, max(1, stamp.Level), byte(KindBatch))
 	dst = appendStamp(dst, stamp)
@@ -19,14 +19,14 @@ func AppendBatch(dst []byte, stamp engine.Stamp, n int) []byte {
 	return binary.AppendUvarint(dst, uint64(n))
 }
 
-// AppendPayload appends a whole entry of a kind other than KindBatch.
+// AppendPayload appends a complete entry whose payload is already encoded.
 func AppendPayload(dst []byte, kind Kind, stamp engine.Stamp, payload []byte) []byte {
 	dst = append(dst, 1, byte(kind))
 	dst = appendStamp(dst, stamp)
 	return append(dst, payload...)
 }
 
-// AppendGroup appends the head of a group of n commands, which have to follow.
+// AppendGroup appends the header of a group. The caller then appends n commands.
 func AppendGroup(dst []byte, o Origin, n int) []byte {
 	dst = appendBytes(dst, o.Node)
 	dst = binary.AppendUvarint(dst, o.Incarnation)
@@ -39,7 +39,7 @@ func AppendGroup(dst []byte, o Origin, n int) []byte {
 func AppendCommand(dst []byte, c *engine.Command) []byte {
 	switch {
 	case c.Txn != nil:
-		dst = appendHead(dst, shapeTxn, c)
+		dst = appendCommandHeader(dst, shapeTxn, c)
 		dst = binary.AppendUvarint(dst, uint64(len(c.Txn.Watch)))
 		for i := range c.Txn.Watch {
 			w := &c.Txn.Watch[i]
@@ -52,10 +52,10 @@ func AppendCommand(dst []byte, c *engine.Command) []byte {
 			dst = AppendCommand(dst, &c.Txn.Cmds[i])
 		}
 	case c.Args == nil:
-		dst = appendHead(dst, shapeLiteral, c)
+		dst = appendCommandHeader(dst, shapeLiteral, c)
 		dst = appendBytes(dst, c.Literal)
 	default:
-		dst = appendHead(dst, shapeArgs, c)
+		dst = appendCommandHeader(dst, shapeArgs, c)
 		dst = binary.AppendUvarint(dst, uint64(len(c.Args)))
 		for _, a := range c.Args {
 			dst = appendBytes(dst, a)
@@ -64,8 +64,8 @@ func AppendCommand(dst []byte, c *engine.Command) []byte {
 	return dst
 }
 
-// appendHead appends the fields that every command begins with.
-func appendHead(dst []byte, shape byte, c *engine.Command) []byte {
+// appendCommandHeader appends the fields that every command begins with.
+func appendCommandHeader(dst []byte, shape byte, c *engine.Command) []byte {
 	if c.Client != 0 {
 		shape |= withClient
 	}
@@ -82,7 +82,7 @@ func appendHead(dst []byte, shape byte, c *engine.Command) []byte {
 	return dst
 }
 
-// AppendCount appends the head of a list of n commands, which have to follow.
+// AppendCount appends the header of a list of commands. The caller then appends n commands.
 func AppendCount(dst []byte, n int) []byte { return binary.AppendUvarint(dst, uint64(n)) }
 
 // AppendCommands appends a list of commands for Decoder.Commands.
@@ -105,16 +105,15 @@ func AppendReplies(dst []byte, r *engine.Replies) []byte {
 	return append(dst, r.Buf...)
 }
 
-// Shapes of a command, its first byte.
+// The first byte of an encoded command is its shape, combined with flags for optional fields.
 const (
-	shapeArgs    = 0
-	shapeTxn     = 1
-	shapeLiteral = 2
+	shapeArgs    = 0 // a command with arguments
+	shapeTxn     = 1 // a transaction
+	shapeLiteral = 2 // a fixed reply in place of a command
 
-	// withClient is added to the shape of a command with a Client, which then follows
-	// database and protocol.
+	// withClient means that Command.Client follows the database and protocol bytes.
 	withClient = 0x80
-	// withRights is added to that of a command with Rights, which follow next.
+	// withRights means that Command.Rights follows as the last field of the header.
 	withRights = 0x40
 )
 

@@ -9,11 +9,13 @@ import (
 	"pingd/kv/spec"
 )
 
-// Version is the newest version of entries. All versions have the same format, except that a batch
-// has a budget from engine.BudgetLevel on. The version is the level of the entry's commands (see spec.Level), so that a program that
-// does not know them refuses the entry instead of applying it differently. Decoder
-// accepts every version from 1. Entries are written with the lowest possible one, so
-// that earlier programs can read them.
+// Version is the newest log format version that this program supports. Decoder accepts every
+// version from 1 to Version.
+//
+// All versions have the same encoding, except that batches include a budget from engine.BudgetLevel
+// on. The version says which commands and which behavior an entry relies on (see spec.Level). An
+// older program therefore refuses the entry instead of applying it differently. Entries are written
+// with the lowest possible version, so that older programs can read them.
 var Version = spec.Level
 
 // Kind is the kind of an entry.
@@ -38,19 +40,19 @@ var (
 	ErrVersion = errors.New("log entry of an unknown version")
 )
 
-// Origin identifies a group: the node that made it, the process of that node, and the
-// number that the process gave it.
+// Origin identifies a group by the node that created it, the process of that node, and a sequence
+// number within that process.
 type Origin struct {
 	Node        string
 	Incarnation uint64
 	Number      uint64
 
-	// Oldest is the smallest number whose outcome the node does not know yet. Groups
-	// with lower numbers are never sent again, so their replies can be dropped.
+	// Oldest is the lowest number for which the node is still waiting. Groups with lower numbers
+	// are never sent again, so their stored replies can be dropped.
 	Oldest uint64
 }
 
-// Group is commands of one origin that are applied in order, as one step.
+// Group is a list of commands from one origin. They are applied in order, as one step.
 type Group struct {
 	Origin Origin
 	Cmds   []engine.Command
@@ -58,15 +60,15 @@ type Group struct {
 
 // Entry is one decoded log entry. Payload is set unless Kind is KindBatch.
 type Entry struct {
-	Version uint8 // also Stamp.Level
+	Version uint8 // the log format version; equal to Stamp.Level
 	Kind    Kind
 	Stamp   engine.Stamp
 	Groups  []Group
 	Payload []byte
 }
 
-// MemberIn returns the record of a member if data is an entry with one.
-func MemberIn(data []byte) (n NodeInfo, ok bool) {
+// ParseMemberRecord returns the member record in an encoded entry. ok is false for any other entry.
+func ParseMemberRecord(data []byte) (n NodeInfo, ok bool) {
 	if len(data) < 2 || Kind(data[1]) != KindMember { // all versions begin with version and kind
 		return n, false
 	}

@@ -16,36 +16,36 @@ import (
 	"pingd/kv/engine"
 )
 
-// ErrRepliesGone is the outcome of a group that was applied before and whose replies
-// were too long, or are too old, to be kept.
+// ErrRepliesGone is the outcome of a duplicate group whose replies were too large or too old to be
+// kept.
 var ErrRepliesGone = errors.New("group was applied before and its replies are gone")
 
-// ErrSnapshotLoop: the leader sends the same snapshot repeatedly, because Raft on this
-// node has a wrong view of its log (hashicorp/raft#697). A restart, which reads the log
-// again, cures it.
+// ErrSnapshotLoop means that the leader keeps sending the same snapshot, because Raft on this node
+// has a wrong view of its own log (hashicorp/raft#697). A restart reads the log again and fixes
+// that.
 var ErrSnapshotLoop = errors.New("received the same snapshot several times, and no entry after it")
 
-// maxRepeats is how often one snapshot may be restored in a row.
-const maxRepeats = 3
+// maxRepeatedRestores is the number of consecutive restores of one snapshot that causes
+// ErrSnapshotLoop.
+const maxRepeatedRestores = 3
 
 // NodeInfo is the record of a member in the log.
 type NodeInfo struct {
 	Name     string `json:"name"`
-	Instance string `json:"instance"` // random, made once for each data directory
-	Raft     string `json:"raft"`     // addresses, host:port as advertised
+	Instance string `json:"instance"` // random ID of the node's data directory
+	Raft     string `json:"raft"`     // this and the next fields are advertised host:port addresses
 	Redis    string `json:"redis,omitempty"`
 	Sentinel string `json:"sentinel,omitempty"`
 	Admin    string `json:"admin,omitempty"`
-	// Level is the highest level of commands that the node knows (see spec.Level); 0
-	// means 1.
+	// Level is the highest log format version that the node supports (see spec.Level). 0 means 1.
 	Level uint8 `json:"level,omitempty"`
 }
 
-// Outcome is the result of one group of a batch. Its replies do not change any more, so
-// any goroutine may read them.
+// Outcome is the result of one group of a batch. The replies are immutable, so any goroutine may
+// read them.
 type Outcome struct {
 	Replies *engine.Replies
-	Err     error // ErrRepliesGone
+	Err     error // nil or ErrRepliesGone
 }
 
 // Config configures an FSM.
@@ -53,7 +53,7 @@ type Config struct {
 	Engine *engine.Engine
 	Logger *slog.Logger
 
-	// Name and Incarnation are those of this node, as in the origin of its groups.
+	// Name and Incarnation identify this node and its process, as in Origin.
 	Name        string
 	Incarnation uint64
 
@@ -61,8 +61,8 @@ type Config struct {
 	// block.
 	OnChange func()
 
-	// OnFailure is called once if an entry cannot be applied: a newer version wrote it,
-	// or it is damaged. No further entry is applied.
+	// OnFailure is called once if an entry cannot be applied, because it is damaged or a newer
+	// version of pingd wrote it. No further entry is applied.
 	OnFailure func(error)
 
 	// OnEmptyBatch is called after a batch without commands was applied, and OnRestore after a
@@ -83,21 +83,21 @@ type FSM struct {
 	cfg      Config
 	progress progress
 
-	// Of the goroutine that applies entries:
+	// Only the goroutine that applies entries uses these fields.
 	dec          Decoder
 	sessions     sessions
-	removed      map[string]int64 // removed nodes whose sessions are kept, and the log time of their removal
-	broken       bool
-	lastRestored uint64 // index of the last restored snapshot; 0 once an entry was applied after it
-	repeats      int    // how often it was restored in a row
+	removed      map[string]int64 // log time of the removal of each node whose sessions are still kept
+	broken       bool             // an entry could not be decoded, so no further entry is applied
+	lastRestored uint64           // index of the last restored snapshot; 0 once an entry was applied after it
+	restoreCount int              // consecutive restores of that snapshot
 
 	mu      sync.Mutex
 	members map[string]NodeInfo
 
-	level atomic.Uint32 // highest level of the applied entries
+	level atomic.Uint32 // highest log format version among the applied entries
 }
 
-// New returns an FSM without members over cfg.Engine.
+// New returns an FSM that applies commands to cfg.Engine and has no members yet.
 func New(cfg Config) *FSM {
 	return &FSM{cfg: cfg, sessions: sessions{}, removed: map[string]int64{}, members: map[string]NodeInfo{}}
 }
@@ -107,7 +107,7 @@ func (f *FSM) Apply(l *raft.Log) any {
 	if f.broken {
 		return nil
 	}
-	f.lastRestored, f.repeats = 0, 0
+	f.lastRestored, f.restoreCount = 0, 0
 	e, err := f.dec.Entry(l.Data)
 	if err != nil {
 		f.broken = true
@@ -118,7 +118,7 @@ func (f *FSM) Apply(l *raft.Log) any {
 	var out []Outcome
 	switch e.Kind {
 	case KindBatch:
-		out = f.batch(&e)
+		out = f.applyBatch(&e)
 		if len(e.Groups) == 0 && f.cfg.OnEmptyBatch != nil {
 			f.cfg.OnEmptyBatch(l.Index, e.Stamp.Seed)
 		}
@@ -133,32 +133,34 @@ func (f *FSM) Apply(l *raft.Log) any {
 	return out
 }
 
-// raiseLevel records that an entry of that level was applied.
+// raiseLevel records that an entry of the given log format version was applied.
 func (f *FSM) raiseLevel(level uint8) {
 	if uint32(level) > f.level.Load() {
 		f.level.Store(uint32(level)) // only Apply and Restore write it
 	}
 }
 
-// Level returns the highest level of the applied entries. Programs that do not know it
-// cannot apply this log.
+// Level returns the highest log format version among the applied entries. A program that does not
+// support it cannot apply this log.
 func (f *FSM) Level() uint8 { return uint8(max(1, f.level.Load())) }
 
-func (f *FSM) batch(e *Entry) []Outcome {
+func (f *FSM) applyBatch(e *Entry) []Outcome {
 	if len(e.Groups) == 0 {
 		f.cfg.Engine.Apply(e.Stamp, nil, &engine.Replies{})
 		return nil
 	}
 	out := make([]Outcome, len(e.Groups))
-	// Elements that clients wait for are popped by a group of the same entry: no other command may see them.
+	// The groups are applied under one lock. An element that a blocked client waits for is pushed
+	// by one group and popped by a later one, and no reader may see it in between.
 	f.cfg.Engine.ApplyTogether(func(apply func(engine.Stamp, []engine.Command, *engine.Replies)) {
-		f.groups(e, out, apply)
+		f.applyGroups(e, out, apply)
 	})
 	return out
 }
 
-// groups applies the groups of a batch, unless they were applied before.
-func (f *FSM) groups(e *Entry, out []Outcome, apply func(engine.Stamp, []engine.Command, *engine.Replies)) {
+// applyGroups applies the groups of a batch and stores their outcomes in out. A duplicate group
+// gets its stored outcome.
+func (f *FSM) applyGroups(e *Entry, out []Outcome, apply func(engine.Stamp, []engine.Command, *engine.Replies)) {
 	for i := range e.Groups {
 		g := &e.Groups[i]
 		s := f.sessions.find(g.Origin)
@@ -168,7 +170,7 @@ func (f *FSM) groups(e *Entry, out []Outcome, apply func(engine.Stamp, []engine.
 		}
 		r := &engine.Replies{Ends: make([]int, 0, len(g.Cmds)), Buf: make([]byte, 0, 16*len(g.Cmds))}
 		f.clearClientIDs(g)
-		stamp := e.Stamp // with another seed: no two groups may draw the same random numbers
+		stamp := e.Stamp // each group gets its own seed, so that groups draw different random numbers
 		stamp.Seed += uint64(i) * 0x9e3779b97f4a7c15
 		apply(stamp, g.Cmds, r)
 		out[i] = Outcome{Replies: r}
@@ -176,7 +178,7 @@ func (f *FSM) groups(e *Entry, out []Outcome, apply func(engine.Stamp, []engine.
 	}
 }
 
-// clearClientIDs drops client IDs that another process assigned: they are unique only
+// clearClientIDs removes the client IDs that another process assigned, because IDs are unique only
 // within a process.
 func (f *FSM) clearClientIDs(g *Group) {
 	if g.Origin.Node == f.cfg.Name && g.Origin.Incarnation == f.cfg.Incarnation {
@@ -214,12 +216,12 @@ func (f *FSM) removeMember(name string, now int64) {
 	f.cfg.OnChange()
 }
 
-// sessionTTL is how long, in log time, the sessions of a removed node are kept: one of
-// its groups may still be sent for the second time.
+// sessionTTL is how long, in log time, the sessions of a removed node are kept. The node may still
+// retry one of its groups after its removal.
 const sessionTTL = time.Hour
 
-// KeepOnly removes every member but one, for a node that continues without the others.
-// It must not be called while Raft runs.
+// KeepOnly removes all members except the named one, for a node that continues without the others.
+// It must not be called while Raft is running.
 func (f *FSM) KeepOnly(name string) {
 	for _, n := range f.Members() {
 		if n.Name != name {

@@ -303,12 +303,12 @@ func TestSnapshotLoop(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for range 3 * maxRepeats { // entries between the snapshots: no loop
+	for range 3 * maxRepeatedRestores { // entries between the snapshots: no loop
 		restore()
 		r.apply(AppendBatch(nil, engine.Stamp{}, 0))
 		image = takeSnapshot(t, r.FSM)
 	}
-	for i := 1; i < maxRepeats; i++ {
+	for i := 1; i < maxRepeatedRestores; i++ {
 		restore()
 	}
 	if r.failed != nil {

@@ -7,17 +7,18 @@ import (
 	"sync/atomic"
 )
 
-// progress is the last applied entry. Raft's own AppliedIndex does not do: it is that
-// of the last entry passed to the state machine.
+// progress tracks the last applied entry. Raft's AppliedIndex cannot be used for this, because it
+// already advances when an entry is queued for the state machine.
 type progress struct {
 	index atomic.Uint64
 	term  atomic.Uint64
 
 	mu      sync.Mutex
-	waiting []waiter
+	waiting []indexWaiter
 }
 
-type waiter struct {
+// indexWaiter is a blocked call to FSM.Wait.
+type indexWaiter struct {
 	index, term uint64
 	done        chan struct{}
 }
@@ -26,7 +27,7 @@ func (p *progress) reached(index, term uint64) bool {
 	return p.index.Load() >= index && p.term.Load() >= term
 }
 
-// advance records that the entry at index is applied. Term 0 leaves the term as it is.
+// advance records that the entry at index has been applied. A term of 0 leaves the term unchanged.
 func (p *progress) advance(index, term uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -37,7 +38,7 @@ func (p *progress) advance(index, term uint64) {
 	if len(p.waiting) == 0 {
 		return
 	}
-	p.waiting = slices.DeleteFunc(p.waiting, func(w waiter) bool {
+	p.waiting = slices.DeleteFunc(p.waiting, func(w indexWaiter) bool {
 		ok := p.reached(w.index, w.term)
 		if ok {
 			close(w.done)
@@ -46,19 +47,19 @@ func (p *progress) advance(index, term uint64) {
 	})
 }
 
-// Applied returns index and term of the last applied entry.
+// Applied returns the index and term of the last applied entry.
 func (f *FSM) Applied() (index, term uint64) {
 	return f.progress.index.Load(), f.progress.term.Load()
 }
 
-// Wait waits until the entry at index, and one of term or a later term, are applied, or
-// until ctx ends.
+// Wait blocks until the entry at index and an entry of at least the given term have been applied,
+// or until ctx is done.
 func (f *FSM) Wait(ctx context.Context, index, term uint64) error {
 	p := &f.progress
 	if p.reached(index, term) {
 		return nil
 	}
-	w := waiter{index: index, term: term, done: make(chan struct{})}
+	w := indexWaiter{index: index, term: term, done: make(chan struct{})}
 	p.mu.Lock()
 	if p.reached(index, term) {
 		p.mu.Unlock()
@@ -71,7 +72,7 @@ func (f *FSM) Wait(ctx context.Context, index, term uint64) error {
 		return nil
 	case <-ctx.Done():
 		p.mu.Lock()
-		p.waiting = slices.DeleteFunc(p.waiting, func(o waiter) bool { return o.done == w.done })
+		p.waiting = slices.DeleteFunc(p.waiting, func(o indexWaiter) bool { return o.done == w.done })
 		p.mu.Unlock()
 		return ctx.Err()
 	}

@@ -7,27 +7,27 @@ import (
 	"pingd/kv/engine"
 )
 
-// Limits of the stored replies. They are rarely reached: a node has few groups in
-// flight, and reports with each which earlier ones have an outcome.
+// Limits on the stored replies. They are rarely reached, because a node has few groups in flight,
+// and each group reports which earlier replies can be dropped.
 const (
-	maxSessions   = 4       // processes of one node
-	maxRemembered = 256     // groups of one process
-	maxReplyBytes = 1 << 20 // bytes of the replies to one group
+	maxSessions   = 4       // processes per node
+	maxRemembered = 256     // groups per process
+	maxReplyBytes = 1 << 20 // bytes of replies per group
 )
 
-// sessions holds the sessions of the last processes of each node, by name, the last
-// used at the end.
+// sessions maps a node's name to the sessions of its latest processes. The most recently used
+// session is last.
 type sessions map[string][]*session
 
 // session holds the replies to the recent groups of one process.
 type session struct {
 	incarnation uint64
-	floor       uint64 // groups with lower numbers have an outcome, or are too old
-	groups      map[uint64]*engine.Replies
+	floor       uint64                     // groups with lower numbers count as applied, and their replies are gone
+	groups      map[uint64]*engine.Replies // by number; nil if the replies were too large
 }
 
-// find returns the session of o. It replaces the least recently used one if there are
-// too many.
+// find returns the session of o, and creates it if necessary. If the node then has too many
+// sessions, the least recently used one is dropped.
 func (s sessions) find(o Origin) *session {
 	list := s[o.Node]
 	i := slices.IndexFunc(list, func(r *session) bool { return r.incarnation == o.Incarnation })
@@ -61,8 +61,7 @@ func (r *session) outcome(number uint64) (Outcome, bool) {
 	return Outcome{Replies: replies}, true
 }
 
-// remember stores the replies to a group, and drops those of groups whose outcome the
-// origin knows.
+// remember stores the replies to a group, and drops the replies that the origin no longer needs.
 func (r *session) remember(o Origin, replies *engine.Replies) {
 	if len(replies.Buf) > maxReplyBytes {
 		replies = nil

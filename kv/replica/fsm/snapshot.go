@@ -17,30 +17,32 @@ import (
 	"pingd/kv/engine"
 )
 
-// A snapshot consists of a head, the state outside the engine as JSON, and the engine's
-// snapshot, which has a checksum of its own:
+// A snapshot has two parts. The header holds the state outside the engine as JSON. It is followed
+// by the engine's snapshot, which has its own checksum.
 //
-//	magic (8) | version (1) | length (4) | JSON | xxhash64 of all before (8) | engine
+//	magic (8) | version (1) | length (4) | JSON | xxhash64 of the preceding bytes (8) | engine
 //
-// The version is the highest level of the commands behind the state, at least 1: a
-// program that does not know them refuses the snapshot.
+// The version is the highest log format version among the applied entries, and at least 1. A
+// program that does not support it refuses the snapshot.
 const (
 	snapshotMagic = "PINGDSNP"
 	maxMeta       = 1 << 30
+	// fixedHeaderBytes is the size of magic, version and length.
+	fixedHeaderBytes = len(snapshotMagic) + 1 + 4
 )
 
-// ErrSnapshot is wrapped by errors of Restore that are caused by the snapshot.
+// ErrSnapshot is wrapped by the errors of Restore that are caused by the contents of the snapshot.
 var ErrSnapshot = errors.New("snapshot is damaged or of an unknown version")
 
 // snapshotMeta is the part of a snapshot outside the engine.
 type snapshotMeta struct {
-	level    uint8          // the version
+	level    uint8          // the version byte of the header
 	Index    uint64         `json:"index"`
 	Term     uint64         `json:"term"`
 	Members  []NodeInfo     `json:"members"`
 	Sessions []savedSession `json:"sessions"`
 
-	// Removed is the log time of the removal of nodes whose sessions are kept.
+	// Removed holds FSM.removed.
 	Removed map[string]int64 `json:"left,omitempty"`
 }
 
@@ -61,17 +63,17 @@ type savedGroup struct {
 // Snapshot captures the state. It may be written while further entries are applied.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	var head bytes.Buffer
-	if err := f.writeHead(&head); err != nil {
+	if err := f.writeHeader(&head); err != nil {
 		return nil, err
 	}
-	return &snapshot{head: head.Bytes(), engine: f.cfg.Engine.Snapshot()}, nil
+	return &snapshot{header: head.Bytes(), engine: f.cfg.Engine.Snapshot()}, nil
 }
 
-func (f *FSM) writeHead(w *bytes.Buffer) error {
+func (f *FSM) writeHeader(w *bytes.Buffer) error {
 	index, term := f.Applied()
 	body, err := json.Marshal(snapshotMeta{Index: index, Term: term, Members: f.Members(), Sessions: f.sessions.save(), Removed: f.removed})
 	if err != nil {
-		return fmt.Errorf("encode snapshot head: %w", err)
+		return fmt.Errorf("encode snapshot header: %w", err)
 	}
 	w.WriteString(snapshotMagic)
 	w.WriteByte(f.Level())
@@ -83,14 +85,14 @@ func (f *FSM) writeHead(w *bytes.Buffer) error {
 
 // snapshot implements raft.FSMSnapshot.
 type snapshot struct {
-	head   []byte
+	header []byte
 	engine *engine.Snapshot
 }
 
 // Persist writes the snapshot to sink and closes sink.
 func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	w := bufio.NewWriterSize(sink, 256<<10)
-	_, err := w.Write(s.head)
+	_, err := w.Write(s.header)
 	if err == nil {
 		_, err = s.engine.WriteTo(w)
 	}
@@ -106,15 +108,15 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 // Release frees the engine's snapshot.
 func (s *snapshot) Release() { s.engine.Close() }
 
-// ErrOldSnapshot is the error of Restore for a snapshot of an earlier state than the
-// present one, which arrives late. Raft itself would install it and go back in time.
+// ErrOldSnapshot is returned by Restore for a delayed snapshot that is older than the current
+// state. Raft itself would install it and lose applied entries.
 var ErrOldSnapshot = errors.New("snapshot is older than the applied entries")
 
-// Restore replaces the whole state. After an error, ErrOldSnapshot or ErrSnapshot, the
-// state is unchanged.
+// Restore replaces the complete state by a snapshot. After ErrOldSnapshot or ErrSnapshot, the state
+// is unchanged.
 func (f *FSM) Restore(rc io.ReadCloser) error {
 	r := bufio.NewReaderSize(rc, 256<<10)
-	head, err := readHead(r)
+	head, err := readHeader(r)
 	if err != nil {
 		return err
 	}
@@ -143,39 +145,40 @@ func (f *FSM) Restore(rc io.ReadCloser) error {
 	return nil
 }
 
-// SkipHead returns the engine's part of the snapshot in r, and the level of the log behind
-// it. Its error is ErrSnapshot if the head is damaged.
-func SkipHead(r io.Reader) (body io.Reader, level uint8, err error) {
+// SkipHeader returns the engine's part of the snapshot in r, and the snapshot's log format version.
+// It returns ErrSnapshot if the header is damaged.
+func SkipHeader(r io.Reader) (body io.Reader, level uint8, err error) {
 	in := bufio.NewReaderSize(r, 256<<10)
-	head, err := readHead(in)
+	head, err := readHeader(in)
 	if err != nil {
 		return nil, 0, err
 	}
 	return in, head.level, nil
 }
 
-// SnapshotMembers returns the members that the snapshot in r has. Its error is ErrSnapshot
-// if the head is damaged.
+// SnapshotMembers returns the member records of the snapshot in r. It returns ErrSnapshot if the
+// header is damaged.
 func SnapshotMembers(r io.Reader) ([]NodeInfo, error) {
-	head, err := readHead(r)
+	head, err := readHeader(r)
 	if err != nil {
 		return nil, err
 	}
 	return head.Members, nil
 }
 
-// countRestore ends the node if the same snapshot is restored too often.
+// countRestore stops the node if it restores the same snapshot too often in a row.
 func (f *FSM) countRestore(index uint64) {
 	if index != f.lastRestored {
-		f.lastRestored, f.repeats = index, 0
+		f.lastRestored, f.restoreCount = index, 0
 	}
-	if f.repeats++; f.repeats == maxRepeats {
+	f.restoreCount++
+	if f.restoreCount == maxRepeatedRestores {
 		f.cfg.OnFailure(fmt.Errorf("install snapshot of entry %d: %w\nhint: restart this node", index, ErrSnapshotLoop))
 	}
 }
 
-func readHead(r io.Reader) (*snapshotMeta, error) {
-	head := make([]byte, len(snapshotMagic)+5)
+func readHeader(r io.Reader) (*snapshotMeta, error) {
+	head := make([]byte, fixedHeaderBytes)
 	if _, err := io.ReadFull(r, head); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
@@ -188,8 +191,7 @@ func readHead(r io.Reader) (*snapshotMeta, error) {
 		return nil, fmt.Errorf("%w: version %d, this program knows %d\nhint: run the newest version of pingd on every node", ErrSnapshot, version, Version)
 	}
 	buf := bytes.NewBuffer(head)
-	// CopyN allocates memory for the data that is there, not for the length that the
-	// head claims.
+	// CopyN allocates memory only for the bytes that exist, even if the length field is corrupt.
 	if _, err := io.CopyN(buf, r, int64(size)); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
@@ -198,17 +200,17 @@ func readHead(r io.Reader) (*snapshotMeta, error) {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
 	if binary.LittleEndian.Uint64(sum[:]) != xxhash.Sum64(buf.Bytes()) {
-		return nil, fmt.Errorf("%w: checksum of the head", ErrSnapshot)
+		return nil, fmt.Errorf("%w: wrong header checksum", ErrSnapshot)
 	}
 	m := &snapshotMeta{level: version}
-	if err := json.Unmarshal(buf.Bytes()[len(snapshotMagic)+5:], m); err != nil {
+	if err := json.Unmarshal(buf.Bytes()[fixedHeaderBytes:], m); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
 	return m, nil
 }
 
-// save returns the sessions in the order of each node's list, which decides which is
-// dropped next.
+// save returns the sessions in their stored form. It keeps the order of each node's sessions,
+// because that order decides which session is dropped next.
 func (s sessions) save() []savedSession {
 	var list []savedSession
 	for _, node := range slices.Sorted(maps.Keys(s)) {

@@ -21,36 +21,37 @@ import (
 	"pingd/kv/replica/logstore/walfile"
 )
 
-// ErrDamaged is wrapped by errors about files whose contents are not what was written
-// to them. No data of such a directory is used.
+// ErrDamaged is wrapped by errors about files whose contents differ from what was written. No data
+// from such a directory is used.
 var ErrDamaged = errors.New("data directory is damaged")
 
 const (
 	stableFile   = "stable.db"
-	boltLog      = "log.db"
+	boltLogFile  = "log.db"
 	walDir       = "wal"
 	snapshotsDir = "snapshots"
-	// asideSuffix is appended to the name of a damaged snapshot that is not needed.
-	// Raft ignores directories with that ending.
+	// asideSuffix is appended to the name of a damaged snapshot that is not needed. Raft ignores
+	// directories whose name ends in ".tmp".
 	asideSuffix = ".damaged.tmp"
 )
 
-// damageError names the damaged file of dir, and says how to replace the node.
+// damageError returns an ErrDamaged that names the damaged file in dir and explains how to replace
+// the node.
 func damageError(dir, file string, err error) error {
 	return fmt.Errorf("%w: %s: %w\nhint: replace this node: mv %s %s.damaged, then start it with the same flags and --join to another node; "+
-		"it gets everything from there. Without another node: start it empty, then pingd restore the last backup",
+		"it gets all data from that node. Without another node: start it empty, then pingd restore the last backup",
 		ErrDamaged, filepath.Join(dir, file), err, dir, dir)
 }
 
-// contents describes the contents of a data directory.
-type contents struct {
-	fresh bool              // no node has stored anything
-	kind  string            // of the log; empty while fresh
-	facts map[string][]byte // in the stable store, without checksums
-	old   []string          // keys of facts that had no checksum
+// dirContents is what inspect finds in a data directory.
+type dirContents struct {
+	fresh         bool              // no node has stored anything yet
+	kind          string            // the kind of log store; empty if fresh
+	facts         map[string][]byte // all values of the stable store, with their checksums removed
+	unchecksummed []string          // keys of the values that had no checksum
 
-	first, last uint64 // entries of the log; both 0 if it is empty
-	rest        bool   // see Report
+	first, last uint64 // first and last log index; both 0 if the log is empty
+	tornWrite   bool   // see Report
 	segments    int
 
 	snapshots []Snapshot // newest first
@@ -61,24 +62,23 @@ type Snapshot struct {
 	ID          string
 	Index, Term uint64
 	Bytes       int64
-	Err         error // why it is damaged; nil: it is intact
+	Err         error // why the snapshot is damaged; nil if it is intact
 }
 
-// inspect reads the contents of dir and changes nothing. It reads snapshots up to the
-// first intact one, or all. Its errors wrap ErrDamaged if the directory must not be
-// used.
-func inspect(dir string, logger hclog.Logger, all bool) (*contents, error) {
-	c := &contents{facts: map[string][]byte{}}
-	if err := c.stable(dir); err != nil {
+// inspect reads and verifies dir without changing it. Unless all is set, it reads snapshots only up
+// to the first intact one. Its error wraps ErrDamaged if the directory must not be used.
+func inspect(dir string, logger hclog.Logger, all bool) (*dirContents, error) {
+	c := &dirContents{facts: map[string][]byte{}}
+	if err := c.readStable(dir); err != nil {
 		return nil, err
 	}
-	if err := c.log(dir); err != nil {
+	if err := c.checkLog(dir); err != nil {
 		return nil, err
 	}
 	if err := c.listSnapshots(dir, logger, all); err != nil {
 		return nil, err
 	}
-	return c, c.complete(dir)
+	return c, c.checkComplete(dir)
 }
 
 // walkBolt reads a bbolt file, which may contain only the named buckets.
@@ -108,14 +108,14 @@ func walkBolt(dir, file string, buckets []string, visit boltfile.Visit) error {
 // values.
 const factPrefix = "pingd/"
 
-func (c *contents) stable(dir string) error {
+func (c *dirContents) readStable(dir string) error {
 	err := walkBolt(dir, stableFile, []string{"conf"}, func(_, key, sealed []byte) error {
 		value, old, err := openValue(key, sealed)
 		if err != nil {
 			return fmt.Errorf("%w: %w", boltfile.ErrDamaged, err)
 		}
 		if old {
-			c.old = append(c.old, string(key))
+			c.unchecksummed = append(c.unchecksummed, string(key))
 		}
 		c.facts[string(key)] = bytes.Clone(value)
 		return nil
@@ -133,11 +133,11 @@ func (c *contents) stable(dir string) error {
 	return nil
 }
 
-// ReadFact reads what SetFact stored under name in a directory that is not open, and the
-// kind of its log. Both remain empty if there is none.
+// ReadFact reads a fact from a directory that is not open, and returns the kind of its log store.
+// If there is no such fact, v is left unchanged.
 func ReadFact(dir, name string, v any) (kind string, err error) {
-	c := &contents{facts: map[string][]byte{}}
-	if err := c.stable(dir); err != nil {
+	c := &dirContents{facts: map[string][]byte{}}
+	if err := c.readStable(dir); err != nil {
 		return "", err
 	}
 	if b, ok := c.facts[factPrefix+name]; ok {
@@ -148,26 +148,26 @@ func ReadFact(dir, name string, v any) (kind string, err error) {
 	return c.kind, nil
 }
 
-func (c *contents) log(dir string) error {
-	var missing error
+func (c *dirContents) checkLog(dir string) error {
+	var err error
 	switch c.kind {
 	case Bolt:
-		missing = c.boltLog(dir)
+		err = c.checkBoltLog(dir)
 	case WAL:
-		missing = c.walLog(dir)
+		err = c.checkWAL(dir)
 	}
-	if !errors.Is(missing, fs.ErrNotExist) {
-		return missing
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
 	// A node that has a term has a log.
 	if _, voted := c.facts["CurrentTerm"]; voted {
-		return damageError(dir, "the log", missing)
+		return damageError(dir, "the log", err)
 	}
 	return nil
 }
 
-func (c *contents) boltLog(dir string) error {
-	return walkBolt(dir, boltLog, []string{"logs", "conf"}, func(_, key, _ []byte) error {
+func (c *dirContents) checkBoltLog(dir string) error {
+	return walkBolt(dir, boltLogFile, []string{"logs", "conf"}, func(_, key, _ []byte) error {
 		if len(key) != 8 {
 			return fmt.Errorf("%w: an entry is named %.40q", boltfile.ErrDamaged, key)
 		}
@@ -182,7 +182,7 @@ func (c *contents) boltLog(dir string) error {
 	})
 }
 
-func (c *contents) walLog(dir string) error {
+func (c *dirContents) checkWAL(dir string) error {
 	path := filepath.Join(dir, walDir)
 	files, err := filepath.Glob(filepath.Join(path, "*.wal"))
 	if err != nil {
@@ -197,7 +197,7 @@ func (c *contents) walLog(dir string) error {
 		return err
 	}
 	for i, s := range state.Segments {
-		if err := c.segment(dir, s, i == len(state.Segments)-1); err != nil {
+		if err := c.checkSegment(dir, s, i == len(state.Segments)-1); err != nil {
 			return err
 		}
 		if s.ID >= state.NextSegmentID {
@@ -210,7 +210,7 @@ func (c *contents) walLog(dir string) error {
 	return nil
 }
 
-// readWALIndex reads which segments the log has.
+// readWALIndex reads the index of the write-ahead log, which lists its segments.
 func readWALIndex(dir string) (state types.PersistentState, err error) {
 	file := filepath.Join(walDir, metadb.FileName)
 	err = walkBolt(dir, file, []string{metadb.MetaBucket, metadb.StableBucket}, func(_, key, value []byte) error {
@@ -227,8 +227,9 @@ func readWALIndex(dir string) (state types.PersistentState, err error) {
 	return state, err
 }
 
-// segment checks one segment, and that it begins where the previous one ends.
-func (c *contents) segment(dir string, s types.SegmentInfo, tail bool) error {
+// checkSegment verifies one segment, and checks that it begins where the previous segment ends.
+// tail is set for the last segment.
+func (c *dirContents) checkSegment(dir string, s types.SegmentInfo, tail bool) error {
 	index := filepath.Join(walDir, metadb.FileName)
 	file := filepath.Join(walDir, segment.FileName(s))
 	want := s.BaseIndex
@@ -245,7 +246,7 @@ func (c *contents) segment(dir string, s types.SegmentInfo, tail bool) error {
 	}
 	f, err := os.Open(filepath.Join(dir, file))
 	if errors.Is(err, fs.ErrNotExist) && tail {
-		return nil // a crash came between the index and the file: the segment has no entries
+		return nil // the node crashed after updating the index and before creating the file
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return damageError(dir, file, errors.New("it is missing"))
@@ -258,16 +259,16 @@ func (c *contents) segment(dir string, s types.SegmentInfo, tail bool) error {
 	if err != nil {
 		return err
 	}
-	what := walfile.Segment{ID: s.ID, Base: s.BaseIndex, Codec: s.Codec, Max: s.MaxIndex, IndexStart: s.IndexStart}
+	described := walfile.Segment{ID: s.ID, Base: s.BaseIndex, Codec: s.Codec, Max: s.MaxIndex, IndexStart: s.IndexStart}
 	if !tail {
 		c.last = s.MaxIndex
-		err = walfile.Sealed(f, size, what)
+		err = walfile.VerifySealed(f, size, described)
 	} else {
 		var end walfile.End
-		end, err = walfile.Tail(f, size, what)
-		c.rest = end.Rest
+		end, err = walfile.VerifyTail(f, size, described)
+		c.tornWrite = end.TornWrite
 		if err == nil {
-			err = wholeFile(f, end, s.SizeLimit)
+			err = checkNotTruncated(f, end, s.SizeLimit)
 		}
 		c.last = max(end.Last, s.MinIndex-1)
 	}
@@ -277,15 +278,15 @@ func (c *contents) segment(dir string, s types.SegmentInfo, tail bool) error {
 	return err
 }
 
-// wholeFile returns an ErrDamaged if the file of the last segment ends within its entries.
-// Files are allocated in full, so that a crash does not leave such a file, but a copy that
-// was interrupted does.
-func wholeFile(f *os.File, end walfile.End, allocated uint32) error {
+// checkNotTruncated returns ErrDamaged if the file of the last segment ends in the middle of its
+// entries. Segment files are allocated at their full size, so a crash cannot cause this, but an
+// interrupted copy can.
+func checkNotTruncated(f *os.File, end walfile.End, allocated uint32) error {
 	info, err := f.Stat()
 	if err != nil {
 		return err
 	}
-	if size := info.Size(); size > 0 && size < int64(allocated) && (end.Rest || end.At >= size-8) {
+	if size := info.Size(); size > 0 && size < int64(allocated) && (end.TornWrite || end.At >= size-8) {
 		return fmt.Errorf("%w: it has %d of %d bytes; was it copied in part?", walfile.ErrDamaged, size, allocated)
 	}
 	return nil

@@ -10,50 +10,50 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Neither log store verifies a checksum when an entry is read. So each entry has its
-// own, from the leader that made it to every disk and back, in raft.Log.Extensions,
-// which are meant for such data.
+// Neither log store verifies a checksum when it reads an entry. Each entry therefore carries its
+// own checksum, from the leader that created it to every disk and back. The checksum is stored in
+// raft.Log.Extensions, which is meant for such data:
 //
 //	mark (1) | xxhash64 of index, term, type and data (8)
 //
-// Entries without a checksum were written by an earlier version, and are accepted.
+// Entries without a checksum were written by an older version and are accepted.
 const (
-	sumMark   = 1
-	sumLength = 9
+	checksumMark   = 1
+	checksumLength = 9
 )
 
-// errSum: an entry is not what was written.
-var errSum = errors.New("checksum of the entry does not match")
+// errChecksum means that an entry differs from what was written.
+var errChecksum = errors.New("checksum of the entry does not match")
 
-func entrySum(e *raft.Log) uint64 {
-	var head [17]byte
-	binary.LittleEndian.PutUint64(head[:], e.Index)
-	binary.LittleEndian.PutUint64(head[8:], e.Term)
-	head[16] = byte(e.Type)
+func entryChecksum(e *raft.Log) uint64 {
+	var header [17]byte
+	binary.LittleEndian.PutUint64(header[:], e.Index)
+	binary.LittleEndian.PutUint64(header[8:], e.Term)
+	header[16] = byte(e.Type)
 	var d xxhash.Digest
 	d.Reset()
-	_, _ = d.Write(head[:])
+	_, _ = d.Write(header[:])
 	_, _ = d.Write(e.Data)
 	return d.Sum64()
 }
 
-// sumUp adds a checksum to e, or verifies the one that it has.
-func sumUp(e *raft.Log) error {
+// addOrVerifyChecksum adds a checksum to e, or verifies the one that it has.
+func addOrVerifyChecksum(e *raft.Log) error {
 	if len(e.Extensions) > 0 {
-		return checkSum(e)
+		return verifyChecksum(e)
 	}
-	e.Extensions = binary.LittleEndian.AppendUint64(append(make([]byte, 0, sumLength), sumMark), entrySum(e))
+	e.Extensions = binary.LittleEndian.AppendUint64(append(make([]byte, 0, checksumLength), checksumMark), entryChecksum(e))
 	return nil
 }
 
-// checkSum verifies the checksum of e, if it has one.
-func checkSum(e *raft.Log) error {
+// verifyChecksum verifies the checksum of e, if it has one.
+func verifyChecksum(e *raft.Log) error {
 	x := e.Extensions
 	if len(x) == 0 {
 		return nil
 	}
-	if len(x) != sumLength || x[0] != sumMark || binary.LittleEndian.Uint64(x[1:]) != entrySum(e) {
-		return fmt.Errorf("entry %d: %w", e.Index, errSum)
+	if len(x) != checksumLength || x[0] != checksumMark || binary.LittleEndian.Uint64(x[1:]) != entryChecksum(e) {
+		return fmt.Errorf("entry %d: %w", e.Index, errChecksum)
 	}
 	return nil
 }
@@ -63,37 +63,37 @@ func checkEntry(index uint64, e *raft.Log) error {
 	if e.Index != index {
 		return fmt.Errorf("entry %d: found entry %d in its place", index, e.Index)
 	}
-	return checkSum(e)
+	return verifyChecksum(e)
 }
 
-// exitGoroutine ends the goroutine of Raft that read a damaged entry. After an error
-// Raft would panic, which would hide the message for the operator, and it must not
-// continue either. Store.Failed reports the damage.
+// exitGoroutine terminates the calling goroutine of Raft after a fatal storage error. Raft must not
+// continue, but returning an error would make it panic, which would hide the message for the
+// operator. Store.Failed reports the cause.
 func exitGoroutine() { runtime.Goexit() }
 
-// sealValue adds a checksum to a value of the stable store. It covers the key too: with
-// a damaged key a vote would be lost.
+// sealValue adds a checksum to a value of the stable store. The checksum covers the key too,
+// because a damaged key would make a vote disappear.
 //
 //	mark (1) | xxhash64 of key, 0 and value (8) | value
 func sealValue(key, value []byte) []byte {
-	sealed := binary.LittleEndian.AppendUint64([]byte{sumMark}, valueSum(key, value))
+	sealed := binary.LittleEndian.AppendUint64([]byte{checksumMark}, valueChecksum(key, value))
 	return append(sealed, value...)
 }
 
-// openValue verifies and removes the checksum that sealValue added. old reports that
-// there is none, because an earlier version wrote the value.
-func openValue(key, sealed []byte) (value []byte, old bool, err error) {
-	if len(sealed) < sumLength || sealed[0] != sumMark {
+// openValue verifies and removes the checksum that sealValue added. It sets unchecksummed if an
+// older version wrote the value without one.
+func openValue(key, sealed []byte) (value []byte, unchecksummed bool, err error) {
+	if len(sealed) < checksumLength || sealed[0] != checksumMark {
 		return sealed, true, nil
 	}
-	value = sealed[sumLength:]
-	if binary.LittleEndian.Uint64(sealed[1:]) != valueSum(key, value) {
+	value = sealed[checksumLength:]
+	if binary.LittleEndian.Uint64(sealed[1:]) != valueChecksum(key, value) {
 		return nil, false, fmt.Errorf("checksum of %q does not match", key)
 	}
 	return value, false, nil
 }
 
-func valueSum(key, value []byte) uint64 {
+func valueChecksum(key, value []byte) uint64 {
 	var d xxhash.Digest
 	d.Reset()
 	_, _ = d.Write(key)

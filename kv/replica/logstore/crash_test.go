@@ -133,7 +133,7 @@ func TestUnsyncedSegmentIsWrittenAgain(t *testing.T) {
 	must(t, err)
 	name := filepath.Base(list[0])
 	f := countedFiles{fs.New(), map[string]int{}, map[string]int{}}
-	must(t, renew(f, filepath.Join(dir, "wal"), types.SegmentInfo{BaseIndex: 1, Codec: wal.CodecBinaryV1}))
+	must(t, rewriteSegment(f, filepath.Join(dir, "wal"), types.SegmentInfo{BaseIndex: 1, Codec: wal.CodecBinaryV1}))
 	if n := f.synced[name]; n < 500_000 || n > 1_000_000 {
 		t.Fatalf("%d bytes were written again and synced, of 500 kB in a file of 4 MiB", n)
 	}

@@ -380,8 +380,8 @@ func TestUpgrade(t *testing.T) {
 	check(t, s, 1, 3, "old")
 	must(t, s.Close())
 	found, err := inspect(dir, hclog.NewNullLogger(), true)
-	if err != nil || len(found.old) > 0 {
-		t.Errorf("without a checksum: %q, %v", found.old, err)
+	if err != nil || len(found.unchecksummed) > 0 {
+		t.Errorf("without a checksum: %q, %v", found.unchecksummed, err)
 	}
 	if found.kind != Bolt || found.first != 1 || found.last != 3 {
 		t.Errorf("found %+v", found)
@@ -421,7 +421,7 @@ func TestEntriesAreCheckedWhenRead(t *testing.T) {
 	s := open(t, dir, WAL)
 	defer s.Close()
 	must(t, s.Logs.StoreLogs(entries(1, 9, "some longer text that is found again")))
-	s.Logs.Started()
+	s.Logs.MarkStarted()
 	segments, _ := filepath.Glob(filepath.Join(dir, "wal/*.wal"))
 	b, err := os.ReadFile(segments[0])
 	must(t, err)
@@ -507,7 +507,7 @@ func TestCheckReadsEntries(t *testing.T) {
 	s := open(t, dir, Bolt)
 	must(t, s.Logs.StoreLogs(entries(1, 3, "some text")))
 	must(t, s.Close())
-	path := filepath.Join(dir, boltLog)
+	path := filepath.Join(dir, boltLogFile)
 	b, err := os.ReadFile(path)
 	must(t, err)
 	for at := 0; ; at++ { // free pages may contain copies of the entry

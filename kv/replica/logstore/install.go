@@ -8,15 +8,16 @@ import (
 
 // replacedLog describes a log that a snapshot from the leader has replaced.
 //
-// A follower installs a snapshot in two steps: it stores the snapshot, and then it removes its log, which ends
-// before the snapshot or contradicts it. hashicorp/raft assumes that the second step always happens, but the
-// node may end between the steps, and a full disk has no room for the new segment that the removal creates. A
-// log that stayed would refuse the entries after the snapshot, and might give uncommitted entries to other
-// nodes. So Log hides a replaced log at once, also when it is opened, and removes it before the next append.
+// A follower installs a snapshot in two steps. It stores the snapshot, and then it removes its log,
+// which ends before the snapshot or contradicts it. hashicorp/raft assumes that the second step
+// always happens, but the node may crash between the steps, and a full disk has no space for the
+// new segment that the removal creates. A log that stayed would refuse the entries after the
+// snapshot, and might give uncommitted entries to other nodes. Log therefore hides a replaced log
+// at once, also when it is opened, and removes it before the next append.
 //
 // Raft also forgets to reset its own record of the last log entry (hashicorp/raft#697). If the replaced log was
 // longer than the snapshot, Raft compares the leader's next entries with entries that are gone, and refuses them
-// forever. Until the next append, Log answers these lookups with entries of term 0. They match no real entry, so
+// forever. Until the next append, Log satisfies these lookups with entries of term 0. They match no real entry, so
 // Raft truncates them and continues. They are never applied, because a follower commits only entries that match.
 // They are never sent, because a node whose last entry contradicts a committed entry wins no election.
 type replacedLog struct {
@@ -24,13 +25,13 @@ type replacedLog struct {
 	end    atomic.Uint64 // the last entry of the log as Raft remembers it; 0 after the next append
 }
 
-// hideReplacedLog hides the log if the node ended while it installed a snapshot.
+// hideReplacedLog hides the log if the node crashed while it was installing a snapshot.
 func (l *Log) hideReplacedLog() error {
 	first, last, err := l.bounds()
 	if err != nil || last == 0 {
 		return err
 	}
-	index, term := l.newest()
+	index, term := l.newestSnapshot()
 	if index < first {
 		return nil
 	}
@@ -38,20 +39,21 @@ func (l *Log) hideReplacedLog() error {
 		l.replaced.hidden.Store(true)
 		return nil
 	}
-	// Any doubt about this entry keeps the log: it may hold acknowledged entries.
+	// If this entry cannot be verified, the log must stay, because it may hold acknowledged
+	// entries.
 	var e raft.Log
 	if err := l.LogStore.GetLog(index, &e); err != nil {
 		return err
 	}
 	if err := checkEntry(index, &e); err != nil {
-		return damageError(l.watch.dir, "the log", err)
+		return damageError(l.monitor.dir, "the log", err)
 	}
 	l.replaced.hidden.Store(e.Term != term)
 	return nil
 }
 
-// clearForSnapshot handles Raft's request to remove the whole log, from first to last, because it has installed
-// a snapshot that ends with the given entry.
+// clearForSnapshot handles Raft's request to remove the complete log, from first to last, after it
+// has installed a snapshot that ends at index and term.
 func (l *Log) clearForSnapshot(first, last, index, term uint64) error {
 	if l.Contains(index, term) {
 		// The later entries are valid, and the node may have acknowledged them (Raft, figure 13, rule 6).
@@ -90,10 +92,10 @@ func (l *Log) removeHidden() error {
 // previous entry, which Raft looks for only in the log. That substitute is never sent to another node: to send
 // an entry, Raft needs the previous entry too, and the first entry has none.
 func (l *Log) substituteEntry(index uint64, e *raft.Log) bool {
-	if index <= 1 || l.newest == nil || !l.started.Load() {
+	if index <= 1 || l.newestSnapshot == nil || !l.started.Load() {
 		return false
 	}
-	snapshotIndex, snapshotTerm := l.newest()
+	snapshotIndex, snapshotTerm := l.newestSnapshot()
 	switch {
 	case index == snapshotIndex:
 		// If the log has earlier entries, Raft has stored the snapshot but failed to restore it.

@@ -156,7 +156,7 @@ func TestDamagedEntryAfterTruncationEndsNode(t *testing.T) {
 	defer s.Close()
 	must(t, s.Logs.StoreLogs(entries(1, 9, "x")))
 	damaged := entries(5, 5, "y")
-	must(t, sumUp(damaged[0]))
+	must(t, addOrVerifyChecksum(damaged[0]))
 	damaged[0].Data[0]++
 	must(t, s.Logs.DeleteRange(5, 9))
 	if err := s.Logs.StoreLogs(damaged); err == nil || len(s.Failed()) == 0 {

@@ -21,15 +21,15 @@ var (
 // dirLock is the lock of a data directory.
 type dirLock struct{ file *os.File }
 
-// Close releases the lock. Closing the file would not be enough: a child process that is just being
-// started holds a copy of the descriptor until its exec.
+// Close releases the lock. Closing the file would not be enough, because a child process that is
+// being started holds a copy of the descriptor until it calls exec.
 func (l *dirLock) Close() error {
 	_ = syscall.Flock(int(l.file.Fd()), syscall.LOCK_UN)
 	return l.file.Close()
 }
 
-// lockDir creates dir if necessary and locks it. The kernel releases the lock when the
-// process ends.
+// lockDir creates dir if necessary and locks it. The kernel releases the lock when the process
+// exits.
 func lockDir(dir string) (*dirLock, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, dirError(dir, err)
@@ -45,11 +45,11 @@ func lockDir(dir string) (*dirLock, error) {
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		owner, _ := os.ReadFile(f.Name())
 		_ = f.Close()
-		who := ""
+		byProcess := ""
 		if s := strings.TrimSpace(string(owner)); s != "" {
-			who = " (process " + s + ")"
+			byProcess = " (process " + s + ")"
 		}
-		return nil, fmt.Errorf("open data directory %q: %w%s\nhint: stop that process, or choose another directory with --data", dir, ErrInUse, who)
+		return nil, fmt.Errorf("open data directory %q: %w%s\nhint: stop that process, or choose another directory with --data", dir, ErrInUse, byProcess)
 	}
 	if err != nil {
 		_ = f.Close()
@@ -61,6 +61,7 @@ func lockDir(dir string) (*dirLock, error) {
 	return &dirLock{f}, nil
 }
 
+// dirError adds the directory and, where possible, a hint to an error from opening dir.
 func dirError(dir string, err error) error {
 	switch {
 	case errors.Is(err, ErrDamaged):
@@ -70,14 +71,15 @@ func dirError(dir string, err error) error {
 	case errors.Is(err, syscall.EROFS):
 		return fmt.Errorf("open data directory %q: %w: %w\nhint: see why the file system is read-only: dmesg | tail   or choose another directory with --data", dir, ErrNoAccess, err)
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("open data directory %q: %w: %w\nhint: as root: %s   or choose another directory with --data", dir, ErrNoAccess, err, chown(dir))
+		return fmt.Errorf("open data directory %q: %w: %w\nhint: as root: %s   or choose another directory with --data", dir, ErrNoAccess, err, chownCommand(dir))
 	}
 	return fmt.Errorf("open data directory %q: %w", dir, err)
 }
 
-// chown returns the command that gives this user all files of dir. The directory is often this user's,
-// and a file in it root's, who has run pingd there.
-func chown(dir string) string {
+// chownCommand returns the shell command that makes this user the owner of all files in dir. Often
+// the directory already belongs to this user, and only some files belong to root, because root has
+// run pingd there.
+func chownCommand(dir string) string {
 	if info, err := os.Stat(dir); err == nil {
 		if owner, ok := info.Sys().(*syscall.Stat_t); ok && int(owner.Uid) == os.Geteuid() {
 			return "chown -R --reference=" + dir + " " + dir

@@ -9,45 +9,44 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrFull: an entry was not written, because the disk is nearly full. It does not end
-// the node: the same write may succeed later.
+// ErrFull means that an entry was not written because the disk is nearly full. It does not stop the
+// node, and the same write may succeed later.
 var ErrFull = errors.New("disk is full")
 
-// Log is the Raft log. It verifies entries and times writes. It is safe for concurrent
-// use if the store below it is.
+// Log is the Raft log. It wraps a raft.LogStore, verifies the entries and measures the duration of
+// writes. It is safe for concurrent use if the wrapped store is.
 type Log struct {
 	raft.LogStore
-	watch *watch
-	ahead *writeAhead
+	monitor *writeMonitor
+	ahead   *writeAhead
 
-	// Overlap reports, to the goroutine that appends entries, whether StoreLogs may return
-	// before they are on the disk; nil: never. It may only if this node makes them as the
-	// leader, and the callers have to allow for it: see writeAhead. Set it before the log is
-	// used.
-	Overlap func() bool
+	// SyncInBackground reports whether StoreLogs may return before the entries are on disk. It must
+	// return true only while this node creates the entries as the leader, and the caller has to
+	// follow the rules described at writeAhead. It is called on the goroutine that appends entries.
+	//
+	// This and the next two functions may be nil, and must be set before the log is used.
+	SyncInBackground func() bool
 
-	// Full reports whether the disk has too little space to append entries; nil: never.
-	// Set it before the log is used.
+	// Full reports whether the disk has too little space to append entries.
 	Full func() bool
 
-	// Note is called for each entry that is appended, and for those after the last snapshot
-	// when Raft starts; nil: it is not. Set it before the log is used.
-	Note func(*raft.Log)
+	// OnEntry is called for each appended entry, and for each entry after the last snapshot when
+	// Raft starts.
+	OnEntry func(*raft.Log)
 
-	// newest returns index and term of the last entry of the newest snapshot; zero if
-	// there is none.
-	newest func() (index, term uint64)
+	// newestSnapshot returns the index and term of the newest snapshot, or zeros if there is none.
+	newestSnapshot func() (index, term uint64)
 
 	replaced replacedLog
 
-	cut     atomic.Bool // the end was truncated: new entries have to follow
-	started atomic.Bool
-	bytes   atomic.Int64
-	entries atomic.Int64
+	truncated    atomic.Bool // the end of the log was truncated, and nothing has been appended since
+	started      atomic.Bool
+	grownBytes   atomic.Int64
+	grownEntries atomic.Int64
 }
 
-func newLog(below raft.LogStore, w *watch, newest func() (index, term uint64)) *Log {
-	l := &Log{LogStore: below, watch: w, newest: newest}
+func newLog(store raft.LogStore, w *writeMonitor, newest func() (index, term uint64)) *Log {
+	l := &Log{LogStore: store, monitor: w, newestSnapshot: newest}
 	l.ahead = newWriteAhead(l.write)
 	return l
 }
@@ -55,33 +54,33 @@ func newLog(below raft.LogStore, w *watch, newest func() (index, term uint64)) *
 // StoreLog appends one entry durably.
 func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs appends entries durably, or returns ErrFull and does nothing. If the
-// checksum of an entry does not match, it was damaged on its way, and StoreLogs stores
-// none. What this node makes as the leader is on the disk once OnDisk says so.
+// StoreLogs appends entries durably. It stores nothing if it returns ErrFull, or if an entry was
+// damaged in transit so that its checksum does not match. Entries that this node creates as the
+// leader are durable only once OnDisk covers them.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
 	for _, e := range entries {
-		if err := sumUp(e); err != nil {
+		if err := addOrVerifyChecksum(e); err != nil {
 			err = fmt.Errorf("write log: %w", err)
-			if l.cut.Load() { // Raft's record of the last entry is wrong until it restarts
-				l.watch.fail(err)
+			if l.truncated.Load() { // Raft's record of the last entry is wrong until it restarts
+				l.monitor.fail(err)
 			}
 			return err
 		}
 	}
-	// Two kinds of appends must not fail. After Raft has truncated the log, it would
-	// assume that the old end is still there. And the leader would apply a change of
-	// members that it could not append.
-	if l.full() && !l.cut.Load() && !changesMembers(entries) && !l.fitsLastSegment(entries) {
+	// Two kinds of appends must not fail on a full disk. The first is an append after a truncation,
+	// because Raft would assume that the old end is still there. The second is a configuration
+	// change, because the leader would apply it even if it could not append it.
+	if l.full() && !l.truncated.Load() && !changesMembers(entries) && !l.fitsLastSegment(entries) {
 		return fmt.Errorf("write log: %w", ErrFull)
 	}
-	l.cut.Store(false)
+	l.truncated.Store(false)
 	if err := l.removeHidden(); err != nil {
 		return err
 	}
 	l.replaced.end.Store(0)
-	if l.Note != nil {
+	if l.OnEntry != nil {
 		for _, e := range entries {
-			l.Note(e)
+			l.OnEntry(e)
 		}
 	}
 	if l.mayWriteAhead(entries) {
@@ -90,22 +89,22 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	return l.ahead.writeNow(entries)
 }
 
-// mayWriteAhead reports whether StoreLogs may return before entries are on the disk. To
-// another leader they are confirmed as soon as it returns. And Raft acts on a change of
-// members at once: were two under way, and this node lost both, two majorities without a
-// common node could decide.
+// mayWriteAhead reports whether StoreLogs may return before entries are on disk. A follower must
+// not return early, because it acknowledges the entries as soon as StoreLogs returns. A
+// configuration change must not be written ahead either, because Raft acts on it at once. If two
+// changes were pending and this node lost both, two disjoint majorities could commit.
 func (l *Log) mayWriteAhead(entries []*raft.Log) bool {
-	return l.Overlap != nil && l.Overlap() && !changesMembers(entries)
+	return l.SyncInBackground != nil && l.SyncInBackground() && !changesMembers(entries)
 }
 
 // write appends entries, and returns once they are on the disk.
 func (l *Log) write(entries []*raft.Log) error {
-	err := l.watch.do("write log", logWrite, func() error { return l.appendContiguous(entries) })
+	err := l.monitor.track("write log", logWrite, func() error { return l.appendContiguous(entries) })
 	if err == nil {
 		for _, e := range entries {
-			l.bytes.Add(int64(len(e.Data)))
+			l.grownBytes.Add(int64(len(e.Data)))
 		}
-		l.entries.Add(int64(len(entries)))
+		l.grownEntries.Add(int64(len(entries)))
 	}
 	return err
 }
@@ -130,7 +129,7 @@ func (l *Log) full() bool { return l.Full != nil && l.Full() }
 
 // OnDisk returns how much of the log up to index is on this node's disk.
 func (l *Log) OnDisk(index uint64) uint64 {
-	if first := l.ahead.first.Load(); first != 0 {
+	if first := l.ahead.firstUnsynced.Load(); first != 0 {
 		return min(index, first-1)
 	}
 	return index
@@ -166,7 +165,7 @@ func (l *Log) LastIndex() (uint64, error) {
 	return l.LogStore.LastIndex()
 }
 
-// bounds returns the first and the last entry on the disk, also if they are hidden.
+// bounds returns the first and the last index on disk, even if the log is hidden.
 func (l *Log) bounds() (first, last uint64, err error) {
 	first, err1 := l.LogStore.FirstIndex()
 	last, err2 := l.LogStore.LastIndex()
@@ -190,8 +189,8 @@ func (l *Log) readEntry(index uint64, e *raft.Log) error {
 // from the leader, and to truncate entries that conflict with the leader's. A truncation returns ErrFull
 // if StoreLogs would.
 func (l *Log) DeleteRange(from, to uint64) error {
-	// What is under way would be written behind the new end.
-	if err := l.ahead.wait(); err != nil {
+	// A pending write would otherwise land after the new end of the log.
+	if err := l.ahead.waitAll(); err != nil {
 		return fmt.Errorf("shorten log: %w", err)
 	}
 	first, err1 := l.FirstIndex()
@@ -205,27 +204,27 @@ func (l *Log) DeleteRange(from, to uint64) error {
 	if last == 0 {
 		return nil
 	}
-	if from <= first && l.newest != nil {
-		if index, term := l.newest(); index >= first {
+	if from <= first && l.newestSnapshot != nil {
+		if index, term := l.newestSnapshot(); index >= first {
 			return l.clearForSnapshot(first, last, index, term)
 		}
 	}
 	if l.full() {
 		return fmt.Errorf("shorten log: %w", ErrFull)
 	}
-	l.cut.Store(true)
+	l.truncated.Store(true)
 	return l.remove(from, to)
 }
 
 func (l *Log) remove(from, to uint64) error {
-	return l.watch.do("shorten log", logWrite, func() error { return l.LogStore.DeleteRange(from, to) })
+	return l.monitor.track("shorten log", logWrite, func() error { return l.LogStore.DeleteRange(from, to) })
 }
 
-// GetLog reads one entry. If it is damaged, the node has to end. For some entries that are not in the log,
-// GetLog returns a substitute: see substituteEntry.
+// GetLog reads one entry. A damaged entry stops the node. For some entries that are not in the log,
+// GetLog returns a substitute (see substituteEntry).
 func (l *Log) GetLog(index uint64, e *raft.Log) error {
-	if under, _ := l.ahead.find(index); under != nil {
-		*e = *under
+	if pending, _ := l.ahead.find(index); pending != nil {
+		*e = *pending
 		return nil
 	}
 	err := l.readEntry(index, e)
@@ -235,9 +234,9 @@ func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	if err == nil {
 		if bad := checkEntry(index, e); bad != nil {
 			*e = raft.Log{}
-			err = damageError(l.watch.dir, "the log", bad)
+			err = damageError(l.monitor.dir, "the log", bad)
 			if l.started.Load() {
-				l.watch.fail(err)
+				l.monitor.fail(err)
 				exitGoroutine()
 			}
 		}
@@ -245,10 +244,10 @@ func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	if err == nil && !l.started.Load() {
 		// Raft reads all entries after the last snapshot when it starts, so they are
 		// counted here.
-		l.bytes.Add(int64(len(e.Data)))
-		l.entries.Add(1)
-		if l.Note != nil {
-			l.Note(e)
+		l.grownBytes.Add(int64(len(e.Data)))
+		l.grownEntries.Add(1)
+		if l.OnEntry != nil {
+			l.OnEntry(e)
 		}
 	}
 	return err
@@ -258,14 +257,15 @@ func (l *Log) GetLog(index uint64, e *raft.Log) error {
 // snapshot, so that no entry remains that contradicts the snapshot.
 func (l *Log) IsMonotonic() bool { return true }
 
-// Started ends the counting of read entries. Call it once Raft has started.
-func (l *Log) Started() { l.started.Store(true) }
+// MarkStarted must be called once Raft has started. From then on, entries that are read no longer
+// count as growth.
+func (l *Log) MarkStarted() { l.started.Store(true) }
 
-// Grown returns how many bytes and entries the log has since the last snapshot.
-func (l *Log) Grown() (bytes, entries int64) { return l.bytes.Load(), l.entries.Load() }
+// Growth returns how many bytes and entries have been added to the log since the last snapshot.
+func (l *Log) Growth() (bytes, entries int64) { return l.grownBytes.Load(), l.grownEntries.Load() }
 
-// Trimmed subtracts bytes and entries that a snapshot covers from Grown.
-func (l *Log) Trimmed(bytes, entries int64) {
-	l.bytes.Add(-bytes)
-	l.entries.Add(-entries)
+// SubtractGrowth subtracts the bytes and entries that a new snapshot covers from Growth.
+func (l *Log) SubtractGrowth(bytes, entries int64) {
+	l.grownBytes.Add(-bytes)
+	l.grownEntries.Add(-entries)
 }

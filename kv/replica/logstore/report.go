@@ -17,26 +17,26 @@ import (
 
 // Report is the result of Check.
 type Report struct {
-	Kind      string // of the log
+	Kind      string // the kind of log store
 	Cluster   string // the cluster the node belongs to; empty if none yet
-	Term      uint64 // the last one that the node knew
-	First     uint64 // first and last entry of the log; 0 if it is empty
+	Term      uint64 // the node's current term
+	First     uint64 // first and last log index; 0 if the log is empty
 	Last      uint64
-	Rest      bool // a crash left the rest of a write, which the next start clears
+	Rest      bool // a crash left a torn write, which the next start clears
 	Snapshots []Snapshot
 }
 
-// Check reads all snapshots and every entry in the data directory of a stopped node,
-// and changes nothing. Its errors wrap ErrInUse, ErrNotADir, ErrNoAccess or ErrDamaged
-// if one of these is the cause. After ErrDamaged the report may be incomplete.
+// Check verifies all snapshots and log entries in the data directory of a stopped node, without
+// changing anything. Its errors wrap ErrInUse, ErrNotADir, ErrNoAccess or ErrDamaged where one of
+// these is the cause. After ErrDamaged, the report may be incomplete.
 func Check(dir string) (r Report, err error) {
 	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
 		return r, dirError(dir, ErrNotADir)
 	} else if err != nil {
 		return r, dirError(dir, err)
 	}
-	if _, err := os.Stat(filepath.Join(dir, stableFile)); errors.Is(err, fs.ErrNotExist) && !(&contents{}).logFiles(dir) {
-		return r, fmt.Errorf("check %q: no node has stored anything there\nhint: the directory is what --data names", dir)
+	if _, err := os.Stat(filepath.Join(dir, stableFile)); errors.Is(err, fs.ErrNotExist) && !(&dirContents{}).hasLogFiles(dir) {
+		return r, fmt.Errorf("check %q: no node has stored anything there\nhint: use the directory that is given to --data", dir)
 	}
 	lock, err := lockDir(dir)
 	if err != nil {
@@ -47,7 +47,7 @@ func Check(dir string) (r Report, err error) {
 	if found == nil {
 		return r, dirError(dir, err)
 	}
-	r = Report{Kind: found.kind, First: found.first, Last: found.last, Rest: found.rest, Snapshots: found.snapshots}
+	r = Report{Kind: found.kind, First: found.first, Last: found.last, Rest: found.tornWrite, Snapshots: found.snapshots}
 	var cluster struct{ ID string }
 	if b, ok := found.facts[factPrefix+"cluster"]; ok {
 		_ = json.Unmarshal(b, &cluster) // the name remains empty
@@ -61,7 +61,7 @@ func Check(dir string) (r Report, err error) {
 	}
 	for _, s := range found.snapshots {
 		if err == nil && s.Err != nil {
-			err = fmt.Errorf("%w: %s: %w\nhint: an older snapshot and the log contain all of its data: the node can be started, and puts it aside",
+			err = fmt.Errorf("%w: %s: %w\nhint: an older snapshot and the log contain all of its data: the node can be started and will set it aside",
 				ErrDamaged, filepath.Join(dir, snapshotsDir, s.ID), s.Err)
 		}
 	}
@@ -69,8 +69,8 @@ func Check(dir string) (r Report, err error) {
 }
 
 // checkBoltEntries reads every entry of a log in bbolt.
-func checkBoltEntries(dir string, found *contents) error {
-	path := filepath.Join(dir, boltLog)
+func checkBoltEntries(dir string, found *dirContents) error {
+	path := filepath.Join(dir, boltLogFile)
 	if found.last == 0 {
 		return nil
 	}
@@ -80,7 +80,7 @@ func checkBoltEntries(dir string, found *contents) error {
 	}
 	defer db.Close()
 	if err := checkEntries(db, found.first, found.last); err != nil {
-		return damageError(dir, boltLog, err)
+		return damageError(dir, boltLogFile, err)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func follower(t *testing.T, s *Store) (send *raft.InmemTransport) {
 	cfg.HeartbeatTimeout, cfg.ElectionTimeout = time.Hour, time.Hour
 	r, err := raft.NewRaft(cfg, &raft.MockFSM{}, s.Logs, s.Stable(), s.Snapshots, own)
 	must(t, err)
-	s.Logs.Started()
+	s.Logs.MarkStarted()
 	t.Cleanup(func() {
 		must(t, r.Shutdown().Error())
 		must(t, s.Close())

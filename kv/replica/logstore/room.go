@@ -12,8 +12,9 @@ import (
 	"pingd/kv/replica/logstore/walfile"
 )
 
-// LastSegment describes the segment to which the log is appended. A segment is allocated as a whole,
-// so a disk that has no space for the next segment can still take entries until this one is full.
+// LastSegment describes the segment to which the log is appended. A segment is allocated at its
+// full size, so a disk that has no space for the next segment can still take entries until this one
+// is full.
 type LastSegment struct {
 	Room    int64  // bytes of entries that can be appended without allocating disk space
 	First   uint64 // index of its first entry
@@ -22,9 +23,10 @@ type LastSegment struct {
 
 const (
 	// roomMargin is the part of the last segment that is never counted as room. Filling a segment
-	// makes the log allocate the next one, and a failure to do so ends the node.
+	// makes the log allocate the next one, and the node exits if that fails.
 	roomMargin = 256 << 10
-	// encodedOverhead is more than the bytes that an entry takes in a segment besides its data.
+	// encodedOverhead is an upper bound for the bytes that an entry takes in a segment in addition
+	// to its data.
 	encodedOverhead = 128
 	// rewriteSpace is how much must be free on a file system that may allocate new blocks for
 	// every write.
@@ -104,7 +106,8 @@ func (c *segmentCursor) room(path string) int64 {
 	}
 	const blockBytes = 512 // the unit of Stat_t.Blocks
 	allocated := file.Blocks*blockBytes >= file.Size
-	if !allocated || !writesInPlace(&fs) && uint64(fs.Bavail)*uint64(fs.Bsize) < rewriteSpace {
+	mayNeedNewBlocks := !writesInPlace(&fs) && uint64(fs.Bavail)*uint64(fs.Bsize) < rewriteSpace
+	if !allocated || mayNeedNewBlocks {
 		return 0
 	}
 	if c.progress.Advance(f, file.Size) != nil {
@@ -113,8 +116,8 @@ func (c *segmentCursor) room(path string) int64 {
 	return max(0, file.Size-c.progress.Bytes()-roomMargin)
 }
 
-// writesInPlace reports whether a file system needs no free space for a write to an allocated part
-// of a file. Btrfs and ZFS do need some.
+// writesInPlace reports whether a file system can write to an allocated part of a file without
+// needing free space. Copy-on-write file systems such as Btrfs and ZFS cannot.
 func writesInPlace(fs *unix.Statfs_t) bool {
 	const ext4, xfs, tmpfs = 0xef53, 0x58465342, 0x01021994 // from statfs(2) of Linux
 	return fs.Type == ext4 || fs.Type == xfs || fs.Type == tmpfs

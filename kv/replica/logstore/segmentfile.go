@@ -2,11 +2,11 @@ package logstore
 
 import "os"
 
-// segmentFile is a segment that is written to. Its name and all its metadata reach the disk with the
-// first Sync.
+// segmentFile is a segment that is open for writing. The first Sync also makes the file's metadata
+// and its directory entry durable. Later calls sync only the data, which is faster.
 type segmentFile struct {
 	*os.File
-	dir *os.File // nil after that
+	dir *os.File // the directory; nil after the first Sync
 }
 
 // Sync implements types.WritableFile.

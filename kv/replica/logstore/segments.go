@@ -19,7 +19,8 @@ import (
 	"pingd/kv/replica/logstore/walfile"
 )
 
-// walLog is a write-ahead log with the descriptors that it holds for its next files.
+// walLog is a raft-wal log, together with the file descriptors that are reserved for its next
+// segments.
 type walLog struct {
 	*wal.WAL
 	files  *spareFiles
@@ -33,7 +34,7 @@ func openWAL(dir string, logger hclog.Logger, segmentBytes int) (*walLog, error)
 		return nil, err
 	}
 	meta := &metadb.BoltMetaDB{}
-	w, err := OpenSegments(dir, files, trimmer{meta, dir, map[uint64]bool{}}, segmentBytes, logger)
+	w, err := OpenSegments(dir, files, trimmer{MetaStore: meta, dir: dir, trimmed: map[uint64]bool{}}, segmentBytes, logger)
 	if err != nil {
 		return nil, errors.Join(err, meta.Close(), files.Close())
 	}
@@ -45,31 +46,32 @@ func openWAL(dir string, logger hclog.Logger, segmentBytes int) (*walLog, error)
 	return l, nil
 }
 
-// metaName is the file of the log's index.
+// metaName is the file that holds the log's index, which lists the segments.
 const metaName = "wal-meta.db"
 
 // Close closes the log and its index.
 func (l *walLog) Close() error { return errors.Join(l.WAL.Close(), l.files.Close()) }
 
-// OpenSegments opens the write-ahead log in dir of files, with its index in meta. It
-// works around faults of raft-wal 0.4 (see filer and sealer).
+// OpenSegments opens the write-ahead log that is stored in directory dir of files, with its index
+// in meta. It works around bugs of raft-wal 0.4 (see segmentFiler and sealRepairer).
 func OpenSegments(dir string, files types.VFS, meta types.MetaStore, size int, logger hclog.Logger) (*wal.WAL, error) {
 	reads := &smallReads{VFS: files}
-	f := filer{segment.NewFiler(dir, reads), dir, files, reads, map[string]bool{}}
-	return wal.Open(dir, wal.WithLogger(logger), wal.WithMetaStore(sealer{meta, f}),
+	f := segmentFiler{SegmentFiler: segment.NewFiler(dir, reads), dir: dir, files: files, reads: reads, rewritten: map[string]bool{}}
+	return wal.Open(dir, wal.WithLogger(logger), wal.WithMetaStore(sealRepairer{meta, f}),
 		wal.WithSegmentFiler(f), wal.WithSegmentSize(size))
 }
 
-// sealer completes the index after a crash between sealing a full segment and recording
-// that, with the next segment, in the index. raft-wal 0.4 would refuse every append
-// ("segment is sealed"), also after a restart.
-type sealer struct {
+// sealRepairer repairs the log's index after a crash during the change to a new segment. raft-wal
+// first seals the full segment, and then records the seal and the next segment in the index. After
+// a crash between the two steps, raft-wal 0.4 would refuse every append with "segment is sealed",
+// even after further restarts.
+type sealRepairer struct {
 	types.MetaStore
-	segments filer
+	segments segmentFiler
 }
 
-// Load reads the index and completes it.
-func (s sealer) Load(dir string) (types.PersistentState, error) {
+// Load reads the index and repairs it if necessary.
+func (s sealRepairer) Load(dir string) (types.PersistentState, error) {
 	state, err := s.MetaStore.Load(dir)
 	if err != nil || len(state.Segments) == 0 {
 		return state, err
@@ -100,24 +102,25 @@ func (s sealer) Load(dir string) (types.PersistentState, error) {
 	return state, s.CommitState(state)
 }
 
-// filer creates and opens segments.
+// segmentFiler creates and opens segments for raft-wal.
 //
-// When the uncommitted entries of a deposed leader are truncated, the segment is marked
-// as sealed and has no index of its own (see cutSegment), which raft-wal does not open.
-// filer reads such a segment through instead, like an unsealed one after a crash. The
-// index of the log says which of its entries are valid.
+// When the uncommitted entries of a deposed leader are truncated, their segment is marked as sealed
+// although it has no table of offsets (see tailSegment). raft-wal cannot open such a segment, so
+// segmentFiler scans it like an unsealed segment after a crash. The log's index says which of its
+// entries are valid.
 //
-// The entries in the last segment may also not have reached the disk: see renew.
-type filer struct {
+// segmentFiler also makes sure that the entries in the last segment are on disk (see
+// rewriteSegment).
+type segmentFiler struct {
 	types.SegmentFiler
-	dir     string
-	files   types.VFS
-	reads   *smallReads
-	renewed map[string]bool // by this process
+	dir       string
+	files     types.VFS
+	reads     *smallReads
+	rewritten map[string]bool // the segments that this process has rewritten
 }
 
 // Open opens a sealed segment for reading.
-func (f filer) Open(info types.SegmentInfo) (types.SegmentReader, error) {
+func (f segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 	if info.IndexStart == 0 {
 		return f.RecoverTail(info)
 	}
@@ -125,63 +128,64 @@ func (f filer) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &fullSegment{r, info, walfile.Entries{File: f.reads.last}}, nil
+	return &sealedSegment{r, info, walfile.Entries{File: f.reads.last}}, nil
 }
 
 // RecoverTail opens the last segment.
-func (f filer) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
-	if name := segment.FileName(info); !f.renewed[name] {
-		if err := renew(f.files, f.dir, info); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return nil, fmt.Errorf("renew segment: %w", err)
+func (f segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
+	if name := segment.FileName(info); !f.rewritten[name] {
+		if err := rewriteSegment(f.files, f.dir, info); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return nil, fmt.Errorf("rewrite segment: %w", err)
 		}
-		f.renewed[name] = true
+		f.rewritten[name] = true
 	}
-	return f.written(f.SegmentFiler.RecoverTail(info))
+	return f.wrapTail(f.SegmentFiler.RecoverTail(info))
 }
 
 // Create creates the next segment.
-func (f filer) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
-	return f.written(f.SegmentFiler.Create(info))
+func (f segmentFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
+	return f.wrapTail(f.SegmentFiler.Create(info))
 }
 
-func (f filer) written(w types.SegmentWriter, err error) (types.SegmentWriter, error) {
+func (f segmentFiler) wrapTail(w types.SegmentWriter, err error) (types.SegmentWriter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &cutSegment{w, walfile.Entries{File: f.reads.last}}, nil
+	return &tailSegment{w, walfile.Entries{File: f.reads.last}}, nil
 }
 
-// fullSegment is a segment that ends with the offsets of its entries. It reads many entries at once,
-// raft-wal each one with 64 KiB.
-type fullSegment struct {
+// sealedSegment is a full segment, which ends with a table of the offsets of its entries. It reads
+// many consecutive entries with one system call, whereas raft-wal would read 64 KiB for each entry.
+type sealedSegment struct {
 	types.SegmentReader
 	info    types.SegmentInfo
 	entries walfile.Entries
 }
 
 // GetLog implements types.SegmentReader.
-func (s *fullSegment) GetLog(index uint64) (*types.PooledBuffer, error) {
+func (s *sealedSegment) GetLog(index uint64) (*types.PooledBuffer, error) {
 	if index < s.info.MinIndex || index > s.info.MaxIndex {
 		return nil, types.ErrNotFound
 	}
 	var offset [4]byte
 	if _, err := s.entries.File.ReadAt(offset[:], int64(s.info.IndexStart+4*(index-s.info.BaseIndex))); err != nil {
-		return nil, fmt.Errorf("read where entry %d is: %w", index, err)
+		return nil, fmt.Errorf("read the offset of entry %d: %w", index, err)
 	}
 	b, err := s.entries.Read(index, int64(binary.LittleEndian.Uint32(offset[:])), s.info.MaxIndex)
 	return &types.PooledBuffer{Bs: b}, err
 }
 
-// cutSegment is a segment that is written to, until it is full or its last entries are
-// removed. In the second case raft-wal 0.4.1 and later end it with an index, which the
-// versions of pingd with raft-wal 0.4.0 take for damage. So it stays as it is.
-type cutSegment struct {
+// tailSegment is the segment to which entries are appended, until it is full or its last entries
+// are truncated. After a truncation, raft-wal 0.4.1 and later would append a table of offsets,
+// which older versions of pingd with raft-wal 0.4.0 mistake for damage. tailSegment therefore
+// leaves a truncated segment unchanged.
+type tailSegment struct {
 	types.SegmentWriter
 	entries walfile.Entries
 }
 
 // GetLog implements types.SegmentReader.
-func (s *cutSegment) GetLog(index uint64) (*types.PooledBuffer, error) {
+func (s *tailSegment) GetLog(index uint64) (*types.PooledBuffer, error) {
 	last := s.LastIndex()
 	offsets, ok := s.SegmentWriter.(interface{ OffsetForFrame(uint64) (uint32, error) })
 	if !ok {
@@ -195,8 +199,9 @@ func (s *cutSegment) GetLog(index uint64) (*types.PooledBuffer, error) {
 	return &types.PooledBuffer{Bs: b}, err
 }
 
-// ForceSeal returns where the index of the segment is; 0 if it has none.
-func (s *cutSegment) ForceSeal() (uint64, error) {
+// ForceSeal writes nothing. It returns the position of the segment's table of offsets, or 0 if it
+// has none.
+func (s *tailSegment) ForceSeal() (uint64, error) {
 	sealed, start, err := s.Sealed()
 	if err != nil || !sealed {
 		return 0, err
@@ -204,40 +209,40 @@ func (s *cutSegment) ForceSeal() (uint64, error) {
 	return start, nil
 }
 
-// renew writes the contents of a file again and syncs them. If a process was killed
-// between a write and its sync, or the sync failed, the next process reads the data,
-// although a power cut would lose it. A sync alone is not enough: after a failed one
-// the kernel considers the pages clean.
+// rewriteSegment writes the contents of a segment again and syncs them. If a process was killed
+// between a write and its sync, or if the sync failed, the next process can read data that a power
+// cut would still lose. A sync alone is not enough, because after a failed sync the kernel
+// considers the pages clean.
 //
-// The rest of a write that a crash cut short is cleared. It was never acknowledged. Raft-wal would
-// overwrite it piece by piece, and take what remains of it for entries after the next crash, or
-// the segment for a full one.
-func renew(files types.VFS, dir string, info types.SegmentInfo) error {
+// It also clears a torn write, which was never acknowledged. raft-wal would overwrite the torn
+// write piece by piece. After the next crash it could mistake the remainder for entries, or the
+// segment for a full one.
+func rewriteSegment(files types.VFS, dir string, info types.SegmentInfo) error {
 	f, err := files.OpenWriter(dir, segment.FileName(info))
 	if err != nil {
 		return err
 	}
 	buf, zeros := make([]byte, 256<<10), make([]byte, 256<<10)
-	written := int64(0) // end of what is not zero
+	written := int64(0) // end of the last chunk that is not all zeros
 	for at := int64(0); err == nil; {
 		var n int
 		n, err = f.ReadAt(buf, at)
-		// Most of the segment was never written, and remains so.
+		// Most of the segment has never been written, and is skipped.
 		at += int64(n)
 		if !bytes.Equal(buf[:n], zeros[:n]) {
 			written = at
-			if _, werr := f.WriteAt(buf[:n], at-int64(n)); werr != nil {
-				err = werr
+			if _, writeErr := f.WriteAt(buf[:n], at-int64(n)); writeErr != nil {
+				err = writeErr
 			}
 		}
 	}
 	if errors.Is(err, io.EOF) {
-		end, terr := walfile.Tail(f, written, walfile.Segment{ID: info.ID, Base: info.BaseIndex, Codec: info.Codec, Max: info.MaxIndex})
-		if terr != nil {
-			err = terr
-		} else if end.Rest {
-			if _, werr := f.WriteAt(make([]byte, written-end.At), end.At); werr != nil {
-				err = werr
+		end, tailErr := walfile.VerifyTail(f, written, walfile.Segment{ID: info.ID, Base: info.BaseIndex, Codec: info.Codec, Max: info.MaxIndex})
+		if tailErr != nil {
+			err = tailErr
+		} else if end.TornWrite {
+			if _, writeErr := f.WriteAt(make([]byte, written-end.At), end.At); writeErr != nil {
+				err = writeErr
 			}
 		}
 	}

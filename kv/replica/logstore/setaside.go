@@ -9,9 +9,9 @@ import (
 )
 
 // SetAside moves the log, term, vote and snapshots of dir into the directory to, which must be on
-// the same file system and then is a data directory itself. Everything else stays in dir, which
-// may be a mount point. After a crash, a second call finishes the move; dir must not be opened
-// before. Its error wraps ErrInUse if a process uses dir.
+// the same file system and becomes a valid data directory. Everything else stays in dir, which may
+// be a mount point. After a crash, SetAside must be called again to finish the move before dir is
+// opened. Its error wraps ErrInUse if a process is using dir.
 func SetAside(dir, to string) error {
 	lock, err := lockDir(dir)
 	if err != nil {
@@ -24,7 +24,7 @@ func SetAside(dir, to string) error {
 	if err := errors.Join(syncFile(filepath.Dir(to)), syncFile(dir)); err != nil {
 		return err
 	}
-	for _, name := range []string{stableFile, walDir, boltLog, snapshotsDir} {
+	for _, name := range []string{stableFile, walDir, boltLogFile, snapshotsDir} {
 		target := filepath.Join(to, name)
 		if _, err := os.Lstat(target); err == nil {
 			continue

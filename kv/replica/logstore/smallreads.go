@@ -8,15 +8,16 @@ import (
 )
 
 const (
-	smallRead = 64       // bytes: heads of frames, offsets of entries
-	readBlock = 16 << 10 // bytes that are read for them at once
+	smallRead = 64       // maximum size of a cached read, such as a frame header or an offset
+	readBlock = 16 << 10 // bytes that such a read loads into the cache
 )
 
-// smallReads is a types.VFS for raft-wal, which reads a few bytes for each entry when it opens a
-// segment, and to find an entry in a full one.
+// smallReads is a types.VFS that caches small reads. raft-wal reads a few bytes per entry when it
+// opens a segment and when it looks up an entry in a sealed segment, and each read would be a
+// system call.
 type smallReads struct {
 	types.VFS
-	last io.ReaderAt // the file that was opened or created last
+	last io.ReaderAt // the file that was opened or created most recently
 }
 
 // OpenReader implements types.VFS.
@@ -25,86 +26,86 @@ func (s *smallReads) OpenReader(dir, name string) (types.ReadableFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	read := &readFile{Closer: f, block: block{file: f}}
+	read := &sealedFile{Closer: f, readCache: readCache{file: f}}
 	s.last = read
 	return read, nil
 }
 
 // OpenWriter implements types.VFS.
 func (s *smallReads) OpenWriter(dir, name string) (types.WritableFile, error) {
-	return s.written(s.VFS.OpenWriter(dir, name))
+	return s.wrapWritable(s.VFS.OpenWriter(dir, name))
 }
 
 // Create implements types.VFS.
 func (s *smallReads) Create(dir, name string, size uint64) (types.WritableFile, error) {
-	return s.written(s.VFS.Create(dir, name, size))
+	return s.wrapWritable(s.VFS.Create(dir, name, size))
 }
 
-func (s *smallReads) written(f types.WritableFile, err error) (types.WritableFile, error) {
+func (s *smallReads) wrapWritable(f types.WritableFile, err error) (types.WritableFile, error) {
 	if err != nil {
 		return nil, err
 	}
 	s.last = f
-	return &writtenFile{WritableFile: f, block: block{file: f}}, nil
+	return &appendFile{WritableFile: f, cache: readCache{file: f}}, nil
 }
 
-// block is the part of a file around its last small read.
-type block struct {
+// readCache caches the part of a file that follows the last small read.
+type readCache struct {
 	file io.ReaderAt
 	mu   sync.Mutex
 	from int64
-	b    []byte
+	data []byte
 }
 
 // ReadAt implements io.ReaderAt.
-func (b *block) ReadAt(p []byte, at int64) (int, error) {
+func (b *readCache) ReadAt(p []byte, at int64) (int, error) {
 	if len(p) > smallRead {
 		return b.file.ReadAt(p, at)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.has(p, at) {
-		return copy(p, b.b[at-b.from:]), nil
+		return copy(p, b.data[at-b.from:]), nil
 	}
-	if b.b == nil {
-		b.b = make([]byte, readBlock)
+	if b.data == nil {
+		b.data = make([]byte, readBlock)
 	}
-	n, err := b.file.ReadAt(b.b[:readBlock], at)
-	b.from, b.b = at, b.b[:n]
+	n, err := b.file.ReadAt(b.data[:readBlock], at)
+	b.from, b.data = at, b.data[:n]
 	if b.has(p, at) {
-		return copy(p, b.b), nil
+		return copy(p, b.data), nil
 	}
-	return copy(p, b.b), err
+	return copy(p, b.data), err
 }
 
-func (b *block) has(p []byte, at int64) bool {
-	return at >= b.from && at+int64(len(p)) <= b.from+int64(len(b.b))
+func (b *readCache) has(p []byte, at int64) bool {
+	return at >= b.from && at+int64(len(p)) <= b.from+int64(len(b.data))
 }
 
-func (b *block) forget() {
+func (b *readCache) invalidate() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.b = nil
+	b.data = nil
 }
 
-// readFile is a segment that is full.
-type readFile struct {
+// sealedFile is a full segment, which is only read.
+type sealedFile struct {
 	io.Closer
-	block
+	readCache
 }
 
-// writtenFile is a segment that entries are appended to.
-type writtenFile struct {
+// appendFile is a segment that entries are appended to.
+type appendFile struct {
 	types.WritableFile
-	block block
+	cache readCache
 }
 
 // ReadAt implements types.WritableFile.
-func (f *writtenFile) ReadAt(p []byte, at int64) (int, error) { return f.block.ReadAt(p, at) }
+func (f *appendFile) ReadAt(p []byte, at int64) (int, error) { return f.cache.ReadAt(p, at) }
 
 // WriteAt implements types.WritableFile.
-func (f *writtenFile) WriteAt(p []byte, at int64) (int, error) {
+func (f *appendFile) WriteAt(p []byte, at int64) (int, error) {
 	n, err := f.WritableFile.WriteAt(p, at)
-	f.block.forget()
+	f.cache.invalidate()
 	return n, err
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// listSnapshots lists the snapshots, newest first, and reads them up to the first
-// intact one, or all.
-func (c *contents) listSnapshots(dir string, logger hclog.Logger, all bool) error {
+// listSnapshots lists the snapshots, newest first, and verifies their metadata. It also verifies
+// their state, but only up to the first intact snapshot unless all is set.
+func (c *dirContents) listSnapshots(dir string, logger hclog.Logger, all bool) error {
 	list, err := os.ReadDir(filepath.Join(dir, snapshotsDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -32,7 +32,7 @@ func (c *contents) listSnapshots(dir string, logger hclog.Logger, all bool) erro
 	}
 	for _, e := range list {
 		s := Snapshot{ID: e.Name()}
-		// The name has term and index, even if the contents are damaged.
+		// The name contains the term and the index, even if the contents are damaged.
 		if n, _ := fmt.Sscanf(s.ID, "%d-%d-", &s.Term, &s.Index); n == 2 && e.IsDir() && !strings.HasSuffix(s.ID, ".tmp") {
 			c.snapshots = append(c.snapshots, s)
 		}
@@ -44,7 +44,8 @@ func (c *contents) listSnapshots(dir string, logger hclog.Logger, all bool) erro
 		s := &c.snapshots[i]
 		// Raft relies on the metadata of all snapshots, also of those that are not read
 		// here.
-		if s.Err = s.checkMeta(dir); s.Err != nil || intact && !all {
+		s.Err = s.checkMeta(dir)
+		if s.Err != nil || (intact && !all) {
 			continue
 		}
 		meta, rc, err := store.Open(s.ID)
@@ -73,20 +74,21 @@ func (s *Snapshot) checkMeta(dir string) error {
 	return nil
 }
 
-// complete checks that snapshots and log together contain everything that was stored. A
-// damaged snapshot is not needed if an older one and the log cover it.
-func (c *contents) complete(dir string) error {
+// checkComplete checks that the snapshots and the log together contain everything that was stored.
+// A damaged snapshot is not needed if an older snapshot and the log cover it.
+func (c *dirContents) checkComplete(dir string) error {
 	if c.fresh {
-		if c.last > 0 || len(c.snapshots) > 0 || c.logFiles(dir) {
+		if c.last > 0 || len(c.snapshots) > 0 || c.hasLogFiles(dir) {
 			return damageError(dir, stableFile, errors.New("it is missing or empty, but there is a log or a snapshot"))
 		}
 		return nil
 	}
-	if c.last == 0 && len(c.snapshots) == 0 && c.formed() {
+	if c.last == 0 && len(c.snapshots) == 0 && c.hasFormedCluster() {
 		return damageError(dir, "the log", errors.New("it is empty, but this node has led or followed a leader; was it copied in part?"))
 	}
 	var damage error
-	needed, have := uint64(0), uint64(0) // last entries of the damaged snapshots, and of the newest intact one
+	var needed uint64 // last entry of the newest damaged snapshot
+	var have uint64   // last entry of the newest intact snapshot
 	for _, s := range c.snapshots {
 		if s.Err == nil {
 			have = s.Index
@@ -95,34 +97,34 @@ func (c *contents) complete(dir string) error {
 		needed = max(needed, s.Index)
 		damage = errors.Join(damage, fmt.Errorf("%s: %w", filepath.Join(snapshotsDir, s.ID), s.Err))
 	}
-	switch {
-	case c.last > 0 && c.first > have+1, needed > max(have, c.last):
-		return c.gap(dir, have, damage)
+	logStartsTooLate := c.last > 0 && c.first > have+1
+	if logStartsTooLate || needed > max(have, c.last) {
+		return c.gapError(dir, have, damage)
 	}
 	return nil
 }
 
-// formed reports whether the node has formed its cluster, and voted or led since: then its
-// log has had entries.
-func (c *contents) formed() bool {
+// hasFormedCluster reports whether the node has formed its cluster and has entered a later term
+// since. Its log must then have had entries.
+func (c *dirContents) hasFormedCluster() bool {
 	var cluster struct{ Founders []any }
 	term := c.facts["CurrentTerm"]
 	return json.Unmarshal(c.facts[factPrefix+"cluster"], &cluster) == nil && len(cluster.Founders) > 0 &&
 		len(term) == 8 && binary.BigEndian.Uint64(term) > 1
 }
 
-// gap returns the error for missing entries between the newest intact snapshot and the
+// gapError returns the error for missing entries between the newest intact snapshot and the
 // log.
-func (c *contents) gap(dir string, from uint64, damage error) error {
+func (c *dirContents) gapError(dir string, from uint64, damage error) error {
 	if damage != nil {
 		return damageError(dir, "a snapshot", fmt.Errorf("%w; the other files do not contain everything that it had", damage))
 	}
 	return damageError(dir, "the log", fmt.Errorf("it begins with entry %d, the newest snapshot ends with entry %d", c.first, from))
 }
 
-// logFiles reports whether dir contains a log of either kind.
-func (c *contents) logFiles(dir string) bool {
-	for _, pattern := range []string{boltLog, filepath.Join(walDir, "*.wal")} {
+// hasLogFiles reports whether dir contains a log of either kind.
+func (c *dirContents) hasLogFiles(dir string) bool {
+	for _, pattern := range []string{boltLogFile, filepath.Join(walDir, "*.wal")} {
 		if files, err := filepath.Glob(filepath.Join(dir, pattern)); err == nil && len(files) > 0 {
 			return true
 		}

@@ -9,7 +9,7 @@ import (
 func TestSpaceErrorOnFullDisk(t *testing.T) {
 	cause := errors.New("segment is sealed")
 	// The kernel reports no free blocks for /proc.
-	err := spaceError("/proc", cause)
+	err := explainWriteError("/proc", cause)
 	if !errors.Is(err, cause) || !strings.Contains(err.Error(), "has 0 MiB free") || !strings.Contains(err.Error(), "\nhint: ") {
 		t.Errorf("full disk: %v", err)
 	}

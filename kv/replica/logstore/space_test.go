@@ -9,14 +9,14 @@ import (
 
 func TestSpaceError(t *testing.T) {
 	cause := errors.New("segment is sealed")
-	if err := spaceError(t.TempDir(), nil); err != nil {
+	if err := explainWriteError(t.TempDir(), nil); err != nil {
 		t.Errorf("without an error: %v", err)
 	}
-	if err := spaceError("/no such directory", cause); !errors.Is(err, cause) || strings.Contains(err.Error(), "hint") {
+	if err := explainWriteError("/no such directory", cause); !errors.Is(err, cause) || strings.Contains(err.Error(), "hint") {
 		t.Errorf("unknown disk: %v", err)
 	}
 	for _, failure := range []error{syscall.EIO, syscall.EROFS} {
-		if err := spaceError("/data", failure); !errors.Is(err, failure) || !strings.Contains(err.Error(), "disk fails: dmesg") {
+		if err := explainWriteError("/data", failure); !errors.Is(err, failure) || !strings.Contains(err.Error(), "disk fails: dmesg") {
 			t.Errorf("failing disk: %v", err)
 		}
 	}

@@ -11,13 +11,14 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// spareCount is how many descriptors are held for the next segment: another goroutine may take
-// one in the moment in which it is free.
+// spareCount is the number of descriptors that are reserved for the next segment. One would not be
+// enough, because another goroutine may take it in the moment when it is free.
 const spareCount = 4
 
-// spareFiles is a types.VFS that creates files also while the process has no free descriptor: a
-// log that cannot begin its next segment takes no more entries, and the node would have to leave.
-// It holds some descriptors for that, and the one of the directory for syncing it.
+// spareFiles is a types.VFS that can create files even when the process has run out of file
+// descriptors. A log that cannot start its next segment accepts no more entries, and the node would
+// have to exit. spareFiles therefore holds a few descriptors that it closes when necessary, and
+// keeps the directory open for syncing.
 type spareFiles struct {
 	types.VFS
 	mu     sync.Mutex
@@ -36,7 +37,7 @@ func openSpareFiles(dir string) (*spareFiles, error) {
 	return s, nil
 }
 
-// refill takes descriptors as far as there are free ones.
+// refill reserves descriptors up to spareCount, as far as any are free.
 func (s *spareFiles) refill() {
 	for len(s.spares) < spareCount {
 		f, err := os.Open(os.DevNull)

@@ -26,44 +26,45 @@ const (
 // MaxEntry is the maximum size of a log entry in bytes.
 const MaxEntry = 60 << 20
 
-// retainedSnapshots is how many snapshots are kept: the newest may be damaged.
+// retainedSnapshots is the number of snapshots that are kept. The older one is a fallback in case
+// the newest is damaged.
 const retainedSnapshots = 2
 
 // Store is an open data directory.
 type Store struct {
 	Logs      *Log
 	Snapshots raft.SnapshotStore
-	// Free returns the free bytes on the disk. It may hang with the disk.
+	// Free returns the free bytes on the disk. It may block if the disk hangs.
 	Free func() (int64, error)
-	// Place is equal for two uses of one directory, and differs for a copy of it; empty:
-	// unknown.
-	Place string
+	// DirIdentity stays the same when a directory is opened again, and differs for a copy of the
+	// directory. It is empty if the file system cannot provide it.
+	DirIdentity string
 
-	dir    string
-	lock   *dirLock
-	bolt   *raftboltdb.BoltStore // term, vote and facts
-	stable *stable
-	log    interface{ Close() error }
-	watch  *watch
+	dir     string
+	lock    *dirLock
+	bolt    *raftboltdb.BoltStore // term, vote and facts
+	stable  *stableStore
+	log     interface{ Close() error }
+	monitor *writeMonitor
 }
 
-// Parts are the stores that a Store may use instead of a directory. The simulation has
-// its own.
+// Parts are the components of a Store that has no directory. The simulation provides its own
+// implementations.
 type Parts struct {
 	Logs raft.LogStore
-	// Stable keeps term, vote and facts. Get of a missing key fails with the text "not
-	// found", which Raft expects.
-	Stable    raft.StableStore
-	Snapshots raft.SnapshotStore
-	Free      func() (int64, error)      // bytes free on the disk
-	Place     string                     // see Store
-	Log       interface{ Close() error } // closed with the Store; may be nil
+	// Stable holds the term, the vote and the facts. For a missing key, Get must fail with the text
+	// "not found", which Raft expects.
+	Stable      raft.StableStore
+	Snapshots   raft.SnapshotStore
+	Free        func() (int64, error)      // bytes free on the disk
+	DirIdentity string                     // see Store
+	Log         interface{ Close() error } // closed with the Store; may be nil
 }
 
-// NewStore returns a Store that keeps its state in p. name is for messages.
+// NewStore returns a Store that keeps its state in p. name is used in error messages.
 func NewStore(name string, p Parts) *Store {
-	w := newWatch(name)
-	s := &Store{Free: p.Free, Place: p.Place, dir: name, stable: &stable{bolt: p.Stable, watch: w}, log: p.Log, watch: w}
+	w := newWriteMonitor(name)
+	s := &Store{Free: p.Free, DirIdentity: p.DirIdentity, dir: name, stable: &stableStore{bolt: p.Stable, monitor: w}, log: p.Log, monitor: w}
 	if err := s.attach(p.Logs, p.Snapshots); err != nil {
 		w.fail(err)
 	}
@@ -72,7 +73,7 @@ func NewStore(name string, p Parts) *Store {
 
 // attach sets the log and the snapshots of the store.
 func (s *Store) attach(logs raft.LogStore, snapshots raft.SnapshotStore) error {
-	s.Logs = newLog(logs, s.watch, func() (uint64, uint64) { return newest(snapshots) })
+	s.Logs = newLog(logs, s.monitor, func() (uint64, uint64) { return newestSnapshot(snapshots) })
 	s.stable.logs = s.Logs
 	s.Snapshots = usableSnapshots{snapshots, s.Logs}
 	if err := s.Logs.hideReplacedLog(); err != nil {
@@ -81,7 +82,7 @@ func (s *Store) attach(logs raft.LogStore, snapshots raft.SnapshotStore) error {
 	return nil
 }
 
-func newest(s raft.SnapshotStore) (index, term uint64) {
+func newestSnapshot(s raft.SnapshotStore) (index, term uint64) {
 	list, err := s.List()
 	if err != nil || len(list) == 0 {
 		return 0, 0
@@ -89,20 +90,20 @@ func newest(s raft.SnapshotStore) (index, term uint64) {
 	return list[0].Index, list[0].Term
 }
 
-// Open locks and opens dir, and creates it if necessary. It first reads all data, so
-// that no damaged data is used. Its errors name dir, and wrap ErrInUse, ErrNotADir,
-// ErrNoAccess or ErrDamaged if one of these is the cause.
+// Open locks and opens dir, and creates it if necessary. It verifies all data first, so that
+// damaged data is never used. Its errors name dir, and wrap ErrInUse, ErrNotADir, ErrNoAccess or
+// ErrDamaged where one of these is the cause.
 func Open(dir, kind string, logger hclog.Logger) (*Store, error) {
 	return OpenSized(dir, kind, logger, SegmentBytes)
 }
 
-// OpenSized is Open with log segments of another size.
+// OpenSized is like Open, but with log segments of the given size.
 func OpenSized(dir, kind string, logger hclog.Logger, segmentBytes int) (*Store, error) {
 	lock, err := lockDir(dir)
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{dir: dir, lock: lock, watch: newWatch(dir), Free: func() (int64, error) { return free(dir) }}
+	s := &Store{dir: dir, lock: lock, monitor: newWriteMonitor(dir), Free: func() (int64, error) { return freeBytes(dir) }}
 	if err := s.open(kind, logger, segmentBytes); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -117,28 +118,28 @@ func (s *Store) open(kind string, logger hclog.Logger, segmentBytes int) error {
 	if s.bolt, err = openBolt(filepath.Join(s.dir, stableFile)); err != nil {
 		return dirError(s.dir, err)
 	}
-	s.stable = &stable{bolt: s.bolt, watch: s.watch}
-	s.Place = placeOf(filepath.Join(s.dir, stableFile))
+	s.stable = &stableStore{bolt: s.bolt, monitor: s.monitor}
+	s.DirIdentity = fileIdentity(filepath.Join(s.dir, stableFile))
 	if err := s.checkKind(kind); err != nil {
 		return err
 	}
-	if err := s.mend(found, logger); err != nil {
+	if err := s.repair(found, logger); err != nil {
 		return err
 	}
 	var logs raft.LogStore
 	switch kind {
 	case Bolt:
-		db, err := openBolt(filepath.Join(s.dir, boltLog))
+		db, err := openBolt(filepath.Join(s.dir, boltLogFile))
 		if err != nil {
 			return dirError(s.dir, err)
 		}
 		s.log, logs = db, db
 		if err := checkEntries(db, found.first, found.last); err != nil {
-			return damageError(s.dir, boltLog, err)
+			return damageError(s.dir, boltLogFile, err)
 		}
 	case WAL:
 		path := filepath.Join(s.dir, walDir)
-		if err := private(path); err != nil {
+		if err := makePrivateDir(path); err != nil {
 			return dirError(s.dir, err)
 		}
 		w, err := openWAL(path, logger, segmentBytes)
@@ -146,7 +147,7 @@ func (s *Store) open(kind string, logger hclog.Logger, segmentBytes int) error {
 			return dirError(s.dir, err)
 		}
 		if err != nil {
-			return spaceError(s.dir, fmt.Errorf("open log in %q: %w", path, err))
+			return explainWriteError(s.dir, fmt.Errorf("open log in %q: %w", path, err))
 		}
 		s.log, logs = w, w
 	}
@@ -157,9 +158,9 @@ func (s *Store) open(kind string, logger hclog.Logger, segmentBytes int) error {
 	return s.attach(logs, snapshots)
 }
 
-// private creates a directory that only its owner may access, or restricts the access
-// to an existing one: earlier versions did not.
-func private(dir string) error {
+// makePrivateDir creates a directory that only its owner may access. It also restricts an existing
+// directory, because older versions did not.
+func makePrivateDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -170,19 +171,20 @@ func private(dir string) error {
 }
 
 func openSnapshots(dir string, logger hclog.Logger) (raft.SnapshotStore, error) {
-	if err := private(filepath.Join(dir, snapshotsDir)); err != nil {
+	if err := makePrivateDir(filepath.Join(dir, snapshotsDir)); err != nil {
 		return nil, dirError(dir, err)
 	}
 	s, err := raft.NewFileSnapshotStoreWithLogger(dir, retainedSnapshots, logger)
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots in %q: %w", dir, err)
 	}
-	return snapshots{s, filepath.Join(dir, snapshotsDir)}, nil
+	return checkedSnapshots{s, filepath.Join(dir, snapshotsDir)}, nil
 }
 
-// mend adds missing checksums, and renames damaged snapshots that are not needed, because a leader would send them.
-func (s *Store) mend(found *contents, logger hclog.Logger) error {
-	for _, key := range found.old {
+// repair adds missing checksums. It also renames damaged snapshots that are not needed, because a
+// leader would send them to its followers.
+func (s *Store) repair(found *dirContents, logger hclog.Logger) error {
+	for _, key := range found.unchecksummed {
 		if err := s.stable.Set([]byte(key), found.facts[key]); err != nil {
 			return fmt.Errorf("give %q a checksum: %w", key, err)
 		}
@@ -203,7 +205,7 @@ func (s *Store) mend(found *contents, logger hclog.Logger) error {
 // checkEntries reads every entry of a log in bbolt, which has no checksums of its own.
 func checkEntries(logs raft.LogStore, first, last uint64) (err error) {
 	defer func() {
-		if p := recover(); p != nil { // of the decoder, which does not expect damage
+		if p := recover(); p != nil { // the decoder may panic on damaged input
 			err = fmt.Errorf("entry cannot be read: %v", p)
 		}
 	}()
@@ -219,20 +221,20 @@ func checkEntries(logs raft.LogStore, first, last uint64) (err error) {
 	return nil
 }
 
-// checkKind returns an error if the directory was written with another kind of log
-// store, whose entries would be ignored.
+// checkKind returns an error if the directory was written with a different kind of log store,
+// because the existing entries would be ignored.
 func (s *Store) checkKind(kind string) error {
 	if kind != WAL && kind != Bolt {
 		return fmt.Errorf("log store %q is unknown\nhint: --log-store=wal or --log-store=bolt", kind)
 	}
-	var was string
-	if found, err := s.Fact("log-store", &was); err != nil {
+	var stored string
+	if found, err := s.Fact("log-store", &stored); err != nil {
 		return err
 	} else if !found {
 		return s.SetFact("log-store", kind)
 	}
-	if was != kind {
-		return fmt.Errorf("data directory %q was written with log store %q, not %q\nhint: --log-store=%s", s.dir, was, kind, was)
+	if stored != kind {
+		return fmt.Errorf("data directory %q was written with log store %q, not %q\nhint: --log-store=%s", s.dir, stored, kind, stored)
 	}
 	return nil
 }
@@ -260,10 +262,10 @@ func openBolt(path string) (*raftboltdb.BoltStore, error) {
 	return db, nil
 }
 
-// Stable returns the store of term and vote.
+// Stable returns the store for Raft's term and vote.
 func (s *Store) Stable() raft.StableStore { return s.stable }
 
-// Fact reads the value that SetFact stored under name; false if there is none.
+// Fact reads the value that SetFact stored under name into v. It returns false if there is none.
 func (s *Store) Fact(name string, v any) (bool, error) {
 	b, err := s.stable.Get([]byte(factPrefix + name))
 	if err != nil && err.Error() == raftboltdb.ErrKeyNotFound.Error() {
@@ -278,7 +280,7 @@ func (s *Store) Fact(name string, v any) (bool, error) {
 	return true, nil
 }
 
-// SetFact stores v durably under name.
+// SetFact durably stores v under name, as JSON.
 func (s *Store) SetFact(name string, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -290,7 +292,7 @@ func (s *Store) SetFact(name string, v any) error {
 	return nil
 }
 
-// Instance returns the random ID of this data directory, which it makes at first use.
+// Instance returns the random ID of this data directory, and creates it on first use.
 func (s *Store) Instance() (string, error) {
 	var id string
 	if found, err := s.Fact("instance", &id); found || err != nil {
@@ -307,29 +309,30 @@ func NewInstance() string {
 	return fmt.Sprintf("%x", b)
 }
 
-// Incarnation returns a random number that identifies this use of the directory.
-func (s *Store) Incarnation() uint64 {
+// NewIncarnation returns a new random number, which identifies one process of the node.
+func (s *Store) NewIncarnation() uint64 {
 	var b [8]byte
 	_, _ = rand.Read(b[:])
 	return binary.LittleEndian.Uint64(b[:])
 }
 
-// Failed returns a channel that receives the first error of a durable write. The node
-// has to end.
-func (s *Store) Failed() <-chan error { return s.watch.failed }
+// Failed returns a channel that receives the first error of a durable write. The node then has to
+// exit.
+func (s *Store) Failed() <-chan error { return s.monitor.failed }
 
-// Busy returns the duration of the present durable write so far; zero if there is none.
-func (s *Store) Busy() time.Duration { return s.watch.busy() }
+// WriteDuration returns how long the current durable write has taken so far, or zero if there is
+// none.
+func (s *Store) WriteDuration() time.Duration { return s.monitor.currentDuration() }
 
 // OnSync sets a function that is called with the duration of each durable write. Call
 // OnSync before the store is used.
-func (s *Store) OnSync(f func(time.Duration)) { s.watch.onSync = f }
+func (s *Store) OnSync(f func(time.Duration)) { s.monitor.onSync = f }
 
 // Close closes the store and unlocks the directory.
 func (s *Store) Close() error {
 	var errs []error
 	if s.Logs != nil {
-		_ = s.Logs.ahead.wait() // Failed has reported its error
+		_ = s.Logs.ahead.waitAll() // Failed has reported its error
 	}
 	if s.stable != nil {
 		s.stable.close()

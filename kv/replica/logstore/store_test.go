@@ -171,14 +171,14 @@ func TestFailedWriteIsReported(t *testing.T) {
 	if err := <-s.Failed(); err == nil {
 		t.Fatal("no failure reported")
 	}
-	if synced != 1 || s.Busy() != 0 {
-		t.Fatal(synced, s.Busy())
+	if synced != 1 || s.WriteDuration() != 0 {
+		t.Fatal(synced, s.WriteDuration())
 	}
-	if bytes, n := s.Logs.Grown(); n != 3 || bytes != 9 {
+	if bytes, n := s.Logs.Growth(); n != 3 || bytes != 9 {
 		t.Fatal(bytes, n)
 	}
-	s.Logs.Trimmed(9, 3)
-	if bytes, n := s.Logs.Grown(); n != 0 || bytes != 0 {
+	s.Logs.SubtractGrowth(9, 3)
+	if bytes, n := s.Logs.Growth(); n != 0 || bytes != 0 {
 		t.Fatal(bytes, n)
 	}
 }

@@ -6,19 +6,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncData syncs the contents of a file and what is needed to read them, such as its size. fsync would also
-// write its time of modification, for which ext4 and XFS commit their journals.
+// syncData syncs the contents of a file and the metadata needed to read them, such as its size.
+// fsync would also write the modification time, for which ext4 and XFS have to commit their
+// journals.
 func syncData(f *os.File) error {
 	raw, err := f.SyscallConn()
 	if err != nil {
 		return err
 	}
-	if closed := raw.Control(func(fd uintptr) {
+	if controlErr := raw.Control(func(fd uintptr) {
 		for err = unix.EINTR; err == unix.EINTR; {
 			err = unix.Fdatasync(int(fd))
 		}
-	}); closed != nil {
-		return closed
+	}); controlErr != nil {
+		return controlErr
 	}
 	if err != nil {
 		return &os.PathError{Op: "sync", Path: f.Name(), Err: err}

@@ -4,5 +4,5 @@ package logstore
 
 import "os"
 
-// syncData is a full sync: on macOS no other reaches the disk itself.
+// syncData does a full sync, because on macOS nothing less flushes the disk's cache.
 func syncData(f *os.File) error { return f.Sync() }

@@ -12,15 +12,15 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// trimmer is an index of the log that frees the unused space of truncated segments.
+// trimmer wraps the log's index and frees the unused disk space of truncated segments.
 //
-// Each time the end of the log is truncated, raft-wal seals the segment as it is and
-// allocates another one in full. Without trimming, the files of a leader that is
-// killed repeatedly would grow by SegmentBytes each time.
+// Each time the end of the log is truncated, raft-wal seals the segment as it is and allocates
+// another one at full size. Without trimming, the files of a leader that is killed repeatedly would
+// grow by SegmentBytes each time.
 type trimmer struct {
 	types.MetaStore
 	dir     string
-	trimmed map[uint64]bool // by this process
+	trimmed map[uint64]bool // IDs of the segments that this process has trimmed
 }
 
 // Load reads the index, and trims segments that an earlier process did not.
@@ -41,8 +41,8 @@ func (t trimmer) CommitState(state types.PersistentState) error {
 	return nil
 }
 
-// trim trims the segments that were sealed before they were full. They are not written
-// to again. Errors are ignored: the segments only remain as large as they are.
+// trim trims the segments that were sealed before they were full. They are never written again.
+// Errors are ignored, because they only waste space.
 func (t trimmer) trim(state types.PersistentState) {
 	for _, s := range state.Segments {
 		if s.SealTime.IsZero() || s.IndexStart != 0 || t.trimmed[s.ID] {
@@ -53,8 +53,7 @@ func (t trimmer) trim(state types.PersistentState) {
 	}
 }
 
-// trimFile frees the space of the zeros at the end of a file. Its contents remain the
-// same.
+// trimFile frees the disk space of the zeros at the end of a file, without changing its contents.
 func trimFile(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -62,7 +61,7 @@ func trimFile(path string) error {
 	}
 	used, size, err := usedBytes(f)
 	if err == nil && used < size {
-		err = punch(f, used, size-used)
+		err = punchHole(f, used, size-used)
 	}
 	if err := errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("trim segment %q: %w", path, err)

@@ -7,5 +7,5 @@ import (
 	"os"
 )
 
-// punch is not supported: truncated segments keep their space.
-func punch(*os.File, int64, int64) error { return errors.ErrUnsupported }
+// punchHole is not supported: truncated segments keep their space.
+func punchHole(*os.File, int64, int64) error { return errors.ErrUnsupported }

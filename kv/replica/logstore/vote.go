@@ -12,7 +12,7 @@ const (
 // two writes, the node would believe that it has voted for the candidate of an earlier election in the new term,
 // and would repeat that vote without comparing the logs. So Set reverses the order. The new candidate with the
 // old term is harmless: Raft has stored the new current term before, and refuses all requests of the old term.
-func (s *stable) Set(key, value []byte) error {
+func (s *stableStore) Set(key, value []byte) error {
 	raftRuns := s.logs != nil && s.logs.started.Load()
 	if string(key) == voteTermKey && raftRuns {
 		s.voteTerm = value

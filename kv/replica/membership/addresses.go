@@ -7,15 +7,15 @@ import (
 	"sync/atomic"
 )
 
-// addressBook holds the addresses of members that are not where Raft's configuration
-// has them. A cluster whose nodes have all moved has no leader that could change its
-// configuration, and elects none before the nodes find each other.
+// addressBook holds the current addresses of members for which Raft's configuration is outdated.
+// Only a leader can update the configuration, and a cluster whose nodes have all moved cannot elect
+// a leader until the nodes have found each other.
 type addressBook struct {
 	moved atomic.Pointer[map[string]string] // by name
 }
 
-// resolve returns the address of a node that Raft's configuration has at addr; empty if
-// it is unknown.
+// resolve returns the current address of the node whose address in Raft's configuration is addr.
+// The result is empty if the address is unknown.
 func (b *addressBook) resolve(id, addr string) string {
 	if m := b.moved.Load(); m != nil {
 		if to, ok := (*m)[id]; ok {
@@ -28,8 +28,8 @@ func (b *addressBook) resolve(id, addr string) string {
 	return addr
 }
 
-// placeholderAddr is the address, in Raft's configuration, of a node whose old address
-// another node has. It cannot be dialed.
+// placeholderAddr stands in Raft's configuration for a node whose old address now belongs to
+// another node. It cannot be dialed.
 func placeholderAddr(id string) string { return "moved:" + id }
 
 func (b *addressBook) has(id string) bool {
@@ -41,8 +41,8 @@ func (b *addressBook) has(id string) bool {
 	return ok
 }
 
-// set records the present address of a node; an empty address removes the record. One
-// goroutine at a time may call it.
+// set records the current address of a node. An empty address removes the record. Calls to set must
+// not be concurrent.
 func (b *addressBook) set(id, addr string) {
 	m := map[string]string{}
 	if old := b.moved.Load(); old != nil {
@@ -60,9 +60,10 @@ func (b *addressBook) set(id, addr string) {
 	b.moved.Store(&m)
 }
 
-// findMoved asks the join addresses for the present addresses of the other members. A
-// node that has formed a cluster of one, and was then told to join another cluster, has
-// to end: it would serve other data than its operator expects.
+// findMoved asks the nodes at the join addresses for the current addresses of the other members.
+//
+// It also stops a node that has formed a cluster of one and was later configured to join another
+// cluster, because that node would serve different data than its operator expects.
 func (m *Manager) findMoved(ctx context.Context) {
 	if len(m.cfg.Join) == 0 {
 		return
@@ -72,7 +73,9 @@ func (m *Manager) findMoved(ctx context.Context) {
 		m.cfg.Logger.Debug("no join address answered", "err", err)
 		return
 	}
-	own, other, found := m.cfg.Bootstrapper.Cluster(), "", false
+	own := m.cfg.Bootstrapper.Cluster()
+	other := ""
+	found := false
 	for _, p := range peers {
 		if p.Cluster == own {
 			found = true
@@ -85,7 +88,7 @@ func (m *Manager) findMoved(ctx context.Context) {
 		return
 	}
 	if servers := m.Servers(); len(servers) == 1 && string(servers[0].ID) == m.cfg.Self.Name {
-		m.cfg.Fail(fmt.Errorf("data directory %q belongs to a cluster of its own, %s: %w, %s\nhint: to join that one, give an empty --data directory; to keep this data, start without --join\n"+
+		m.cfg.Fail(fmt.Errorf("data directory %q belongs to a separate cluster, %s: %w, %s\nhint: to join the other cluster, use an empty --data directory; to keep this data, start without --join\n"+
 			"hint: after pingd recover on this node, keep its data: stop the other nodes and move their data directories away",
 			m.cfg.Dir, own, ErrOtherCluster, other))
 		return
@@ -96,8 +99,12 @@ func (m *Manager) findMoved(ctx context.Context) {
 // recordMove records the address of a discovered member if it has changed.
 func (m *Manager) recordMove(p Peer) {
 	s, ok := m.Server(p.Name)
-	if r, announced := m.record(p.Name); !ok || announced && r.instance != p.Instance && r.instance != p.Former || p.Name == m.cfg.Self.Name {
+	if !ok || p.Name == m.cfg.Self.Name {
 		return
+	}
+	r, announced := m.newestRecord(p.Name)
+	if announced && r.instance != p.Instance && r.instance != p.Former {
+		return // another node with the same name
 	}
 	if m.Addr(s) == p.Bus {
 		return
@@ -106,9 +113,8 @@ func (m *Manager) recordMove(p Peer) {
 	m.book.set(p.Name, p.Bus)
 }
 
-// dropOldMoves removes records that Raft's configuration agrees with, and those of
-// members that do not answer at the recorded address: a node that has moved announces
-// itself to the leader.
+// dropOldMoves removes the addresses that Raft's configuration now has too, and the addresses at
+// which a member does not respond. Once there is a leader, a node that has moved announces itself.
 func (m *Manager) dropOldMoves() {
 	for _, s := range m.Servers() {
 		id := string(s.ID)

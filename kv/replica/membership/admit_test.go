@@ -24,7 +24,7 @@ import (
 // up.
 type newLeader struct {
 	*Manager
-	requests
+	requester
 	raft    *raft.Raft
 	fsm     *fsm.FSM
 	index   uint64
@@ -104,7 +104,7 @@ func TestNewLeaderCatchesUpBeforeItAdmits(t *testing.T) {
 			t.Errorf("a leader that cannot catch up answers %+v, %v", a, err)
 		}
 		l.catchUp = func() error { l.setMember(q.Member); return nil }
-		if a, err := l.Admit(t.Context(), q); err != nil || a != (JoinAnswer{}) {
+		if a, err := l.Admit(t.Context(), q); err != nil || a != (JoinResponse{}) {
 			t.Errorf("a leader that has caught up answers %+v, %v", a, err)
 		}
 		q.Member = fsm.NodeInfo{Name: "n3", Instance: "x", Raft: "n3:1"}

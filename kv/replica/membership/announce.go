@@ -19,38 +19,43 @@ func (m *Manager) announce(ctx context.Context, n fsm.NodeInfo) error {
 	return m.cfg.ProposeMeta(ctx, fsm.KindMember, payload)
 }
 
-// KeepAnnounced keeps this node's record in the log up to date, and ends the node when
-// it was removed. It returns when ctx ends.
+// KeepAnnounced keeps this node's record in the log up to date, and stops the node if it has been
+// removed from the cluster. It returns when ctx is done.
 func (m *Manager) KeepAnnounced(ctx context.Context) {
-	led := time.Now() // when a leader was last known
-	lost := false     // for longer than searchAfter there is none
+	lastLeaderSeen := time.Now()
+	lost := false // there has been no leader for longer than searchAfter
 	m.findMoved(ctx)
 	for more := ctx.Err() == nil; more; more = Tick(ctx, announceInterval) {
 		if to := m.cfg.Route(); to.Self || to.Addr != "" {
-			led = time.Now()
+			lastLeaderSeen = time.Now()
 			m.dropOldMoves()
 			lost = false
-		} else if lost = time.Since(led) > searchAfter; lost {
-			m.findMoved(ctx)
+		} else {
+			lost = time.Since(lastLeaderSeen) > searchAfter
+			if lost {
+				m.findMoved(ctx)
+			}
 		}
 		stored, ok := m.cfg.FSM.Member(m.cfg.Self.Name)
 		if ok && stored.Instance == m.cfg.Self.Instance {
-			m.settle()
+			m.confirmInstance()
 		}
-		// A node that was removed while it was down never learns of a leader again.
+		// A node that was removed while it was down never hears from a leader again. It finds out
+		// by announcing itself.
 		if !ok || stored != m.cfg.Self || m.hasOldAddress() || lost {
 			m.announceSelf(ctx)
 		}
 	}
 }
 
-// hasOldAddress reports whether Raft's configuration has this node at another address,
-// or not at all.
+// hasOldAddress reports whether Raft's configuration lacks this node or has an outdated address for
+// it.
 func (m *Manager) hasOldAddress() bool {
 	s, ok := m.Server(m.cfg.Self.Name)
 	return !ok || string(s.Address) != m.cfg.Self.Raft
 }
 
+// announceSelf asks the leader to record this node's addresses.
 func (m *Manager) announceSelf(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*ChangeWait)
 	defer cancel()
@@ -80,9 +85,10 @@ func (m *Manager) announceSelf(ctx context.Context) {
 	}
 }
 
-// leaderAddrs returns addresses where the leader may be known: that of the leader
-// itself, or else those of the members of the last known configuration, and of the
-// nodes behind the join addresses, for a node that was down while all others moved.
+// leaderAddrs returns the addresses at which to ask for the leader. If the leader is known, that is
+// its own address. Otherwise they are the addresses of the members in the last known configuration,
+// and of the nodes found through the join addresses, which helps a node that was down while all
+// others moved.
 func (m *Manager) leaderAddrs(ctx context.Context) []string {
 	if to := m.cfg.Route(); to.Addr != "" {
 		return []string{to.Addr}

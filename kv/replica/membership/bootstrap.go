@@ -13,46 +13,45 @@ import (
 
 const (
 	discoverInterval = 100 * time.Millisecond // between two rounds of discovery
-	requestTimeout   = 2 * time.Second        // for a node to answer
-	logInterval      = 3 * time.Second        // between log lines about what is missing
+	requestTimeout   = 2 * time.Second        // timeout for the response of a node
+	logInterval      = 3 * time.Second        // between log lines about what the node is waiting for
 )
 
-// Attempt is a try of one node, the initiator, to form a cluster with a list of
-// founders. A founder promises it to the initiator durably, and holds one promise at a
-// time. The initiator forms the cluster when all have promised and its attempt still
-// stands.
+// Attempt is an attempt by one node, the initiator, to form a cluster with a list of founders. Each
+// founder durably promises to take part, and holds only one promise at a time. The initiator forms
+// the cluster when all founders have promised and it has not given up the attempt.
 //
-// A founder gives a promise up only for a later attempt of the same initiator, or when
-// the initiator answers that the attempt no longer stands, which is final. So of two
-// lists that share a node, at most one becomes a cluster.
+// A founder withdraws its promise only in favor of a later attempt by the same initiator, or when
+// the initiator responds that it has given up the attempt, which is final. So if two lists share a
+// node, at most one of them becomes a cluster.
 type Attempt struct {
 	Initiator Founder   `json:"initiator"`
 	Number    uint64    `json:"number"` // counted by the initiator, never reused
 	Cluster   string    `json:"cluster"`
 	Founders  []Founder `json:"founders"`
-	Level     uint8     `json:"level,omitempty"` // that every founder knows; 0: unknown
+	Level     uint8     `json:"level,omitempty"` // log format version that every founder supports; 0 if unknown
 }
 
-func (a *Attempt) same(b *Attempt) bool {
+func (a *Attempt) sameAs(b *Attempt) bool {
 	return a.Initiator.Instance == b.Initiator.Instance && a.Number == b.Number
 }
 
 // clusterFact is the durable record of the cluster that the node belongs to.
 type clusterFact struct {
 	ID       string    `json:"id"`
-	Founders []Founder `json:"founders,omitempty"` // on the node that formed it
+	Founders []Founder `json:"founders,omitempty"` // set only on the node that formed the cluster
 }
 
 // Errors of Bootstrapper.Run.
 var (
-	// ErrNameTaken: another live node has the name.
+	// ErrNameTaken means that another running node has the same name.
 	ErrNameTaken = errors.New("node name is in use by another live node\nhint: give each node its own --name")
 	errStopping  = errors.New("node is stopping")
 )
 
-// Facts stores small values durably; a logstore.Store does.
+// Facts stores small named values durably. logstore.Store implements it.
 type Facts interface {
-	// Fact reads what SetFact stored; false if there is nothing.
+	// Fact reads the value that SetFact stored. It returns false if there is none.
 	Fact(name string, v any) (bool, error)
 	SetFact(name string, v any) error
 }
@@ -60,28 +59,28 @@ type Facts interface {
 // BootstrapConfig configures a Bootstrapper. Join and Expect may be zero.
 type BootstrapConfig struct {
 	Self   fsm.NodeInfo
-	Join   []string // addresses to discover nodes at; empty: form a cluster of one
-	Expect int      // how many nodes form a cluster; 0: only join an existing one
+	Join   []string // addresses at which to discover nodes; empty forms a cluster of one
+	Expect int      // number of nodes that form a cluster; 0 only joins an existing cluster
 	Facts  Facts
 	Client *Client
-	Spawn  func(f func()) bool // runs f on a goroutine of the node; false while it stops
+	Spawn  func(f func()) bool // runs f on a goroutine of the node; false if the node is stopping
 	Logger *slog.Logger
 }
 
 // Bootstrapper finds or forms the cluster of a node. It is safe for concurrent use.
 type Bootstrapper struct {
 	cfg      BootstrapConfig
-	requests requests
+	requests requester
 	self     Founder
 
-	mu       sync.Mutex
-	cluster  clusterFact // ID is empty while the node has no cluster
-	promised *Attempt
-	attempts uint64          // number of this node's last attempt
-	conflict addressConflict // found by the last call of diagnose
+	mu          sync.Mutex
+	cluster     clusterFact // ID is empty while the node has no cluster
+	promised    *Attempt
+	lastAttempt uint64          // number of this node's last attempt
+	conflict    addressConflict // found by the last call of diagnose
 }
 
-// NewBootstrapper reads what the node has stored.
+// NewBootstrapper returns a Bootstrapper with the state that is stored in cfg.Facts.
 func NewBootstrapper(cfg BootstrapConfig) (*Bootstrapper, error) {
 	b := &Bootstrapper{
 		cfg: cfg, requests: cfg.Client,
@@ -89,11 +88,11 @@ func NewBootstrapper(cfg BootstrapConfig) (*Bootstrapper, error) {
 	}
 	_, err1 := cfg.Facts.Fact("cluster", &b.cluster)
 	_, err2 := cfg.Facts.Fact("promise", &b.promised)
-	_, err3 := cfg.Facts.Fact("attempts", &b.attempts)
+	_, err3 := cfg.Facts.Fact("attempts", &b.lastAttempt)
 	return b, errors.Join(err1, err2, err3)
 }
 
-// Cluster returns the cluster's ID; empty while the node has none.
+// Cluster returns the cluster's ID, or "" if the node has no cluster yet.
 func (b *Bootstrapper) Cluster() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -107,8 +106,9 @@ func (b *Bootstrapper) Founders() []Founder {
 	return b.cluster.Founders
 }
 
-// FounderLevel returns the log format version that a member knew when it formed the cluster with this node; 0 if
-// that is unknown. A founder may stop before it has announced itself. instance is empty if the log has no record.
+// FounderLevel returns the log format version that a member supported when it formed the cluster
+// together with this node, or 0 if that is unknown. This is needed because a founder may stop
+// before it has announced itself. instance is empty if the log has no record of the member.
 func (b *Bootstrapper) FounderLevel(name, instance string) uint8 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -123,7 +123,7 @@ func (b *Bootstrapper) FounderLevel(name, instance string) uint8 {
 	return 0
 }
 
-// setCluster makes the node a member of a cluster, durably. b.mu is held.
+// setCluster durably records the node's cluster. The caller holds b.mu.
 func (b *Bootstrapper) setCluster(c clusterFact) error {
 	if err := b.cfg.Facts.SetFact("cluster", c); err != nil {
 		return err
@@ -148,7 +148,7 @@ func (b *Bootstrapper) Run(ctx context.Context) error {
 		peers, err := b.Discover(ctx)
 		var done bool
 		if err == nil {
-			done, err = b.step(ctx, peers)
+			done, err = b.joinOrForm(ctx, peers)
 		}
 		if done || errors.Is(err, ErrNameTaken) { // waiting does not free the name
 			return err

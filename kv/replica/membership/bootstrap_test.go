@@ -24,7 +24,7 @@ type testNodes struct {
 
 // testNode is one of them. It implements requests and Facts.
 type testNode struct {
-	requests
+	requester
 	w         *testNodes
 	id        Founder
 	facts     map[string][]byte
@@ -89,9 +89,9 @@ func (m *testNode) identify(_ context.Context, addr string) (transport.Identity,
 	return transport.Identity{Name: id.Name, Instance: id.Instance}, err
 }
 
-func (m *testNode) join(_ context.Context, addr string, _ JoinRequest) (JoinAnswer, error) {
+func (m *testNode) join(_ context.Context, addr string, _ JoinRequest) (JoinResponse, error) {
 	_, _, err := m.at(addr)
-	return JoinAnswer{}, err
+	return JoinResponse{}, err
 }
 
 func (m *testNode) promise(ctx context.Context, to Founder, a Attempt) (bool, error) {

@@ -11,27 +11,27 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// requests are those that this package sends to other nodes. Client implements them;
-// tests do so without a network.
-type requests interface {
+// requester sends the requests of this package to other nodes. Client implements it, and tests
+// implement it without a network.
+type requester interface {
 	discover(ctx context.Context, addr string) ([]Peer, error)
 	identify(ctx context.Context, addr string) (transport.Identity, error)
 	state(ctx context.Context, name, addr string) (NodeState, error)
-	join(ctx context.Context, addr string, q JoinRequest) (JoinAnswer, error)
+	join(ctx context.Context, addr string, q JoinRequest) (JoinResponse, error)
 	promise(ctx context.Context, to Founder, a Attempt) (bool, error)
 	attemptStands(ctx context.Context, to Founder, number uint64) (bool, error)
-	askClear(ctx context.Context, addr string, q ClearQuestion) (ClearAnswer, error)
+	askClearance(ctx context.Context, addr string, q ClearanceRequest) (ClearanceResponse, error)
 }
 
 // Client sends the requests of this package to other nodes. All fields but Lookup are
 // required.
 type Client struct {
 	Bus      *transport.Bus
-	Pool     *transport.Pool // of control connections
-	Instance string          // of this node
+	Pool     *transport.Pool // control connections
+	Instance string          // this node's instance
 
-	// Lookup returns the nodes behind a join address. Nil: join addresses are those of
-	// the cluster bus.
+	// Lookup returns the nodes that can be found through a join address. If it is nil, join
+	// addresses are addresses of the cluster bus.
 	Lookup func(ctx context.Context, addr string) ([]Peer, error)
 }
 
@@ -47,15 +47,15 @@ func (c *Client) Peer(ctx context.Context, addr string) (Peer, error) {
 	}
 	var p Peer
 	if err := json.Unmarshal(b, &p); err != nil {
-		return p, fmt.Errorf("read answer of %s: %w", addr, err)
+		return p, fmt.Errorf("read response from %s: %w", addr, err)
 	}
 	p.Name, p.Instance, p.Cluster = conn.Peer.Name, conn.Peer.Instance, cmp.Or(p.Cluster, conn.Peer.Cluster)
 	p.Bus = cmp.Or(p.Bus, addr)
 	return p, nil
 }
 
-// discover returns the nodes behind a join address. Lookup only tells where they are:
-// each is asked on the bus, where it has to know the secret.
+// discover returns the nodes that can be found through a join address. Lookup only provides their
+// addresses. Each node is then asked on the bus, where it has to prove that it knows the secret.
 func (c *Client) discover(ctx context.Context, addr string) ([]Peer, error) {
 	found := []Peer{{Bus: addr}}
 	if c.Lookup != nil {
@@ -83,8 +83,8 @@ func (c *Client) discover(ctx context.Context, addr string) ([]Peer, error) {
 	return peers, errors.Join(errs...)
 }
 
-// identify returns the identity of the node at a bus address. It dials, so that the
-// answer is not that of an earlier connection.
+// identify returns the identity of the node at a bus address. It opens a new connection, because a
+// pooled connection may still lead to a node that has since moved.
 func (c *Client) identify(ctx context.Context, addr string) (transport.Identity, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -108,29 +108,29 @@ func (c *Client) state(ctx context.Context, name, addr string) (NodeState, error
 	}
 	s, ok := ParseNodeState(b)
 	if !ok {
-		return NodeState{}, fmt.Errorf("ask %s for its state: answer is malformed", name)
+		return NodeState{}, fmt.Errorf("ask %s for its state: malformed response", name)
 	}
 	return s, nil
 }
 
-func (c *Client) join(ctx context.Context, addr string, q JoinRequest) (a JoinAnswer, err error) {
+func (c *Client) join(ctx context.Context, addr string, q JoinRequest) (a JoinResponse, err error) {
 	err = c.call(ctx, addr, transport.KindJoin, q, &a)
 	return a, err
 }
 
-func (c *Client) askClear(ctx context.Context, addr string, q ClearQuestion) (a ClearAnswer, err error) {
+func (c *Client) askClearance(ctx context.Context, addr string, q ClearanceRequest) (a ClearanceResponse, err error) {
 	err = c.call(ctx, addr, transport.KindClear, q, &a)
 	return a, err
 }
 
-// promise asks a founder to promise a.
+// promise asks a founder to promise to take part in attempt a.
 func (c *Client) promise(ctx context.Context, to Founder, a Attempt) (granted bool, err error) {
 	err = c.call(ctx, to.Raft, transport.KindPromise, a, &granted)
 	return granted, err
 }
 
-// attemptStands asks an initiator whether its attempt of that number still stands.
-// After an error it may.
+// attemptStands asks an initiator whether it still pursues its attempt with that number. After an
+// error, the attempt must be assumed to stand.
 func (c *Client) attemptStands(ctx context.Context, to Founder, number uint64) (stands bool, err error) {
 	conn, err := c.Pool.Get(ctx, to.Name, to.Raft)
 	if err != nil {
@@ -144,13 +144,13 @@ func (c *Client) attemptStands(ctx context.Context, to Founder, number uint64) (
 	return stands, err
 }
 
-// call sends a request whose payload and answer are JSON.
-func (c *Client) call(ctx context.Context, addr string, kind byte, question, answer any) error {
+// call sends a request and decodes its response. Both are JSON.
+func (c *Client) call(ctx context.Context, addr string, kind byte, request, response any) error {
 	conn, err := c.Pool.Get(ctx, "", addr)
 	if err != nil {
 		return err
 	}
-	payload, err := json.Marshal(question)
+	payload, err := json.Marshal(request)
 	if err != nil {
 		return fmt.Errorf("write request: %w", err)
 	}
@@ -158,14 +158,14 @@ func (c *Client) call(ctx context.Context, addr string, kind byte, question, ans
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(b, answer); err != nil {
-		return fmt.Errorf("read answer of %s: %w", addr, err)
+	if err := json.Unmarshal(b, response); err != nil {
+		return fmt.Errorf("read response from %s: %w", addr, err)
 	}
 	return nil
 }
 
-// askLeader sends q to the node at addr, or to the leader that it names.
-func askLeader(ctx context.Context, r requests, addr string, q JoinRequest) error {
+// askLeader sends q to the node at addr, and follows its referrals to the leader.
+func askLeader(ctx context.Context, r requester, addr string, q JoinRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*ChangeWait)
 	defer cancel()
 	for range 3 {
@@ -187,5 +187,5 @@ func askLeader(ctx context.Context, r requests, addr string, q JoinRequest) erro
 		}
 		addr = a.Leader
 	}
-	return errors.New("ask to join: no node answers as the leader")
+	return errors.New("ask to join: no node responds as the leader")
 }

@@ -22,8 +22,9 @@ func newAddressConflict(name, addr, owner string) addressConflict {
 		name, addr, owner))
 }
 
-// checkAddress returns an addressConflict if the address that n advertises belongs to another node:
-// that node responds there, or Raft's configuration has it there and n does not respond in its place.
+// checkAddress returns an addressConflict if the address that n advertises belongs to another node.
+// That is the case if another node responds there, or if nobody responds and Raft's configuration
+// lists another node at that address.
 func (m *Manager) checkAddress(ctx context.Context, n fsm.NodeInfo) error {
 	owner := ""
 	if peer, err := m.requests.identify(ctx, n.Raft); err == nil {
@@ -99,8 +100,9 @@ func (m *Manager) logConflict(conflict error) {
 	}
 }
 
-// diagnose returns why this node has not joined a cluster, given the error of its last attempt. It
-// checks the node's address itself, because there may be no leader yet that would refuse it.
+// diagnose returns the reason why this node has not joined a cluster, given the error of its last
+// attempt. It checks the node's own address too, because there may be no leader yet that would
+// refuse it.
 func (b *Bootstrapper) diagnose(ctx context.Context, err error) error {
 	conflict, refused := err.(addressConflict) //nolint:errorlint // a wrapped conflict is about another node, see Client.discover
 	if !refused {
@@ -110,14 +112,15 @@ func (b *Bootstrapper) diagnose(ctx context.Context, err error) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.conflict = conflict; conflict != "" {
+	b.conflict = conflict
+	if conflict != "" {
 		return conflict
 	}
 	return err
 }
 
-// AddressConflict returns which other node has the address that this node advertises, as long as
-// that keeps this node from joining a cluster. Otherwise it returns the empty string.
+// AddressConflict returns a message that names the other node at this node's advertised address, as
+// long as the conflict keeps this node from joining a cluster. Otherwise it returns "".
 func (b *Bootstrapper) AddressConflict() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// Discover asks all join addresses and returns the other nodes behind them, by name. It
-// returns an error only if it found none.
+// Discover queries all join addresses and returns the other nodes that it finds, sorted by name. It
+// returns an error only if it finds none.
 func (b *Bootstrapper) Discover(ctx context.Context) ([]Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -48,12 +48,12 @@ func (b *Bootstrapper) Discover(ctx context.Context) ([]Peer, error) {
 	return nil, errors.Join(errs...)
 }
 
-// step joins or forms a cluster if the discovered nodes allow it; true when the node
-// belongs to one.
-func (b *Bootstrapper) step(ctx context.Context, peers []Peer) (bool, error) {
+// joinOrForm joins or forms a cluster if the discovered nodes allow it. It returns true once this
+// node belongs to a cluster.
+func (b *Bootstrapper) joinOrForm(ctx context.Context, peers []Peer) (bool, error) {
 	cluster, via := "", Peer{}
 	var unformed []Founder
-	level := b.cfg.Self.Level // the lowest among the unformed nodes
+	level := b.cfg.Self.Level // lowest log format version among the nodes without a cluster
 	for _, p := range peers {
 		if p.Name == b.self.Name {
 			return false, fmt.Errorf("node %s runs at %s: %w", p.Name, p.Bus, ErrNameTaken)
@@ -82,7 +82,7 @@ func (b *Bootstrapper) joinCluster(ctx context.Context, cluster string, via Peer
 	b.mu.Lock()
 	p := b.promised
 	if p != nil && p.Cluster == cluster && slices.ContainsFunc(p.Founders, func(x Founder) bool { return x.Instance == b.self.Instance }) {
-		// The attempt that this node is a founder of succeeded.
+		// This node is one of the founders, so it is a member already.
 		defer b.mu.Unlock()
 		return true, b.setCluster(clusterFact{ID: cluster})
 	}
@@ -96,8 +96,8 @@ func (b *Bootstrapper) joinCluster(ctx context.Context, cluster string, via Peer
 	return true, b.setCluster(clusterFact{ID: cluster})
 }
 
-// formCluster forms a cluster of the nodes with the lowest names, if this node's is the
-// lowest.
+// formCluster forms a cluster from the expected number of nodes with the lowest names. Only the
+// node with the lowest name does so; the others wait for it.
 func (b *Bootstrapper) formCluster(ctx context.Context, unformed []Founder, level uint8) (bool, error) {
 	all := append([]Founder{b.self}, unformed...)
 	slices.SortFunc(all, func(a, b Founder) int { return cmp.Compare(a.Name, b.Name) })
@@ -129,8 +129,8 @@ func (b *Bootstrapper) formCluster(ctx context.Context, unformed []Founder, leve
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.promised == nil || !b.promised.same(a) {
-		return false, errors.New("this node gave up its own attempt for that of another node")
+	if b.promised == nil || !b.promised.sameAs(a) {
+		return false, errors.New("this node gave up its attempt to form a cluster in favor of another node")
 	}
 	b.cfg.Logger.Info("formed cluster", "cluster", a.Cluster, "nodes", len(a.Founders))
 	return true, b.setCluster(clusterFact{ID: a.Cluster, Founders: a.Founders})

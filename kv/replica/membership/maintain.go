@@ -11,16 +11,16 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
-// Maintain does the leader's part, while this node leads, until ctx ends: it promotes
-// non-voters that have caught up, writes the founders' records into the log, and
-// removes dead members.
+// Maintain runs the leader's periodic tasks until ctx is done. While this node is the leader, it
+// promotes non-voters that have caught up, writes the founders' records into the log, and removes
+// dead members.
 func (m *Manager) Maintain(ctx context.Context) {
-	var two pairWatch
+	var warning twoNodeWarning
 	for Tick(ctx, maintainInterval) {
 		if !m.cfg.Route().Self {
 			continue
 		}
-		if two.lasts(len(m.Servers()) == 2, time.Now()) {
+		if warning.due(len(m.Servers()) == 2, time.Now()) {
 			m.cfg.Logger.Warn("two stores are no safer than one: without either of them nothing is served; start a third one with --join=" + m.cfg.Self.Redis)
 		}
 		for _, f := range m.cfg.Bootstrapper.Founders() {
@@ -37,33 +37,33 @@ func (m *Manager) Maintain(ctx context.Context) {
 	}
 }
 
-// pairWatch notices a cluster that stays at two members.
-type pairWatch struct {
-	since time.Time
-	told  bool
+// twoNodeWarning detects a cluster that stays at two members.
+type twoNodeWarning struct {
+	since  time.Time
+	warned bool
 }
 
-// pairAfter is how long the third member of a new cluster may take.
-const pairAfter = time.Minute
+// twoNodeGrace is how long the third member of a new cluster may take to join.
+const twoNodeGrace = time.Minute
 
-// lasts reports, once, that there have been two members for longer than pairAfter.
-func (w *pairWatch) lasts(two bool, now time.Time) bool {
+// due returns true once, when the cluster has had two members for longer than twoNodeGrace.
+func (w *twoNodeWarning) due(two bool, now time.Time) bool {
 	switch {
 	case !two:
-		*w = pairWatch{}
+		*w = twoNodeWarning{}
 	case w.since.IsZero():
 		w.since = now
-	case !w.told && now.Sub(w.since) > pairAfter:
-		w.told = true
+	case !w.warned && now.Sub(w.since) > twoNodeGrace:
+		w.warned = true
 		return true
 	}
 	return false
 }
 
-// announceFounder writes the record of a founder that has not announced itself. It
-// takes turns with admissions, and reads the members only once the whole log is
-// applied: otherwise it could overwrite the record of a new node of that name, which
-// would then be taken for another node.
+// announceFounder writes the record of a founder that has not announced itself. It excludes
+// concurrent admissions, and checks the records only after the complete log has been applied.
+// Otherwise it could overwrite the record of a new node with the same name, which would then be
+// rejected as a different node.
 func (m *Manager) announceFounder(ctx context.Context, f Founder) error {
 	missing := func() bool {
 		_, in := m.Server(f.Name)
@@ -87,15 +87,15 @@ func (m *Manager) announceFounder(ctx context.Context, f Founder) error {
 	return m.announce(ctx, fsm.NodeInfo{Name: f.Name, Instance: f.Instance, Raft: f.Raft})
 }
 
-// removeDead removes a member that has not answered for longer than Config.RemoveDead.
+// removeDead removes a member that has not responded for longer than Config.RemoveDead.
 func (m *Manager) removeDead(ctx context.Context) {
 	if m.cfg.RemoveDead <= 0 {
 		return
 	}
-	var servers []serverHealth
+	var servers []memberHealth
 	commit := m.cfg.Raft().CommitIndex()
 	for _, s := range m.Servers() {
-		h := serverHealth{Name: string(s.ID), Voter: s.Suffrage == raft.Voter, Leader: string(s.ID) == m.cfg.Self.Name}
+		h := memberHealth{Name: string(s.ID), Voter: s.Suffrage == raft.Voter, Leader: string(s.ID) == m.cfg.Self.Name}
 		if seen, ok := m.cfg.Prober.LastSeen(h.Name); ok {
 			h.Lag = commit - min(commit, seen.State.Applied)
 		}
@@ -114,10 +114,11 @@ func (m *Manager) removeDead(ctx context.Context) {
 	}
 }
 
-// minVoters is how many voters always remain when dead ones are removed.
+// minVoters is the number of voters that always remain when dead members are removed.
 const minVoters = 3
 
-// promote makes s a voter once it has applied what was committed when promote began.
+// promote makes s a voter once it has applied everything that was committed when promote was
+// called.
 func (m *Manager) promote(ctx context.Context, s raft.Server) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -131,8 +132,7 @@ func (m *Manager) promote(ctx context.Context, s raft.Server) {
 			backoff.Sleep(ctx, retryInterval)
 			continue
 		}
-		// AddVoter would add a member again that was removed meanwhile, or undo its
-		// move.
+		// If the member was removed or has moved in the meantime, AddVoter would undo that.
 		if !slices.Contains(m.Servers(), s) {
 			return
 		}

@@ -15,17 +15,17 @@ import (
 	"pingd/kv/replica/proposer"
 )
 
-// ChangeWait bounds one change of Raft's configuration.
+// ChangeWait is the timeout for one change of Raft's configuration.
 const ChangeWait = 2 * time.Second
 
 const (
-	maintainInterval = 100 * time.Millisecond // between two checks of the leader
+	maintainInterval = 100 * time.Millisecond // between two runs of the leader's tasks
 	announceInterval = 500 * time.Millisecond // between two checks of a node's own record
-	searchAfter      = time.Second            // without a leader, before the join addresses are asked
+	searchAfter      = time.Second            // time without a leader before the join addresses are queried
 	retryInterval    = 10 * time.Millisecond
 )
 
-// Errors that end a node.
+// Errors that stop a node.
 var (
 	ErrRemoved      = errors.New("node was removed from its cluster\nhint: to let it join again, start it with an empty --data directory")
 	ErrOtherCluster = errors.New("join addresses lead to another cluster")
@@ -35,13 +35,12 @@ var (
 type JoinRequest struct {
 	Cluster string       `json:"cluster"`
 	Member  fsm.NodeInfo `json:"member"`
-	Rejoin  bool         `json:"rejoin"` // the node was a member: do not admit it as a new one
+	Rejoin  bool         `json:"rejoin"` // the node was a member and must not be admitted as a new one
 }
 
-// JoinAnswer is the answer to a JoinRequest. At most one field is set; the request was
-// granted if none is.
-type JoinAnswer struct {
-	Leader    string `json:"leader,omitempty"` // bus address of the leader: ask there
+// JoinResponse is the response to a JoinRequest. The request was granted if no field is set.
+type JoinResponse struct {
+	Leader    string `json:"leader,omitempty"` // bus address of the leader, which has to be asked instead
 	NameTaken bool   `json:"taken,omitempty"`
 	Removed   bool   `json:"removed,omitempty"`
 	Retry     string `json:"retry,omitempty"` // why the request cannot be granted now
@@ -54,22 +53,22 @@ type JoinAnswer struct {
 type Config struct {
 	Self       fsm.NodeInfo
 	Dir        string        // the node's data directory, for messages
-	Join       []string      // addresses to discover other nodes at
-	RemoveDead time.Duration // remove members that do not answer for longer; 0: never
-	MaxLag     uint64        // entries that a healthy member may have yet to apply
+	Join       []string      // addresses at which to discover other nodes
+	RemoveDead time.Duration // members that are silent for longer are removed; 0 means never
+	MaxLag     uint64        // the most entries that a healthy member may lag behind
 	Logger     *slog.Logger
 
-	// OnClock is called when the clock of another node is known, and may differ.
+	// OnClock is called when the clock of another node has been read.
 	OnClock func()
-	// Start describes this process to those that may let it vote.
-	Start ClearQuestion
-	// New says that this is the first process of the data directory.
+	// Start describes this process when it asks the other members for clearance.
+	Start ClearanceRequest
+	// New is true if this process has created the data directory.
 	New bool
-	// OnReplaced is called when another node has taken the place of a member, which may still be
-	// connected.
+	// OnReplaced is called when a new instance has taken the place of a member. The old instance
+	// may still be connected.
 	OnReplaced func()
-	// Settle records that the log has the instance of this data directory. It is called
-	// once if Start.Former is set.
+	// Settle is called once the log has the new instance of a copied data directory, and makes that
+	// instance permanent. It is called only if Start.Former is set.
 	Settle func() error
 
 	FSM          *fsm.FSM
@@ -79,40 +78,40 @@ type Config struct {
 
 	Raft  func() *raft.Raft // nil before the node belongs to a cluster
 	Route func() proposer.Route
-	// CatchUp waits until everything committed before the call is applied here. It
-	// fails on a node that does not lead.
+	// CatchUp waits until this node has applied everything that was committed before the call. It
+	// fails unless this node is the leader.
 	CatchUp func(ctx context.Context) error
-	// ProposeMeta appends an entry to the log, and Remove removes a member. Both are
-	// for the leader.
+	// ProposeMeta appends an entry to the log, and Remove removes a member. Both work only on the
+	// leader.
 	ProposeMeta func(ctx context.Context, kind fsm.Kind, payload []byte) error
 	Remove      func(ctx context.Context, name string) error
-	// Fail ends the node.
+	// Fail stops the node with an error.
 	Fail func(err error)
 }
 
 // Manager maintains the members of a cluster on one of its nodes. It is safe for
 // concurrent use.
 type Manager struct {
-	cfg       Config
-	requests  requests
-	book      addressBook
-	admission chan struct{} // held while a node is admitted
-	copied    atomic.Bool   // the log has yet to learn the instance of this directory
-	clear     clearances
-	records   records
-	refusals  refusals
+	cfg        Config
+	requests   requester
+	book       addressBook
+	admission  chan struct{} // semaphore, held while a node is admitted
+	copied     atomic.Bool   // the directory is a copy, and the log does not have its new instance yet
+	clearances clearances
+	records    instanceRecords
+	refusals   refusals
 
 	conflictLogged time.Time // see logConflict
 }
 
 // New returns a Manager.
 func New(cfg Config) *Manager {
-	m := &Manager{cfg: cfg, requests: cfg.Client, admission: make(chan struct{}, 1), records: records{by: map[string]record{}}}
+	m := &Manager{cfg: cfg, requests: cfg.Client, admission: make(chan struct{}, 1), records: instanceRecords{byName: map[string]instanceRecord{}}}
 	m.copied.Store(cfg.Start.Former != "")
 	return m
 }
 
-// Servers returns Raft's configuration; nil before the node belongs to a cluster.
+// Servers returns the members in Raft's configuration, or nil before the node belongs to a cluster.
 func (m *Manager) Servers() []raft.Server {
 	if node := m.cfg.Raft(); node != nil {
 		return node.GetConfiguration().Configuration().Servers
@@ -120,7 +119,7 @@ func (m *Manager) Servers() []raft.Server {
 	return nil
 }
 
-// Server returns a server of Raft's configuration.
+// Server returns the named member of Raft's configuration.
 func (m *Manager) Server(name string) (raft.Server, bool) {
 	servers := m.Servers()
 	i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == name })
@@ -130,7 +129,7 @@ func (m *Manager) Server(name string) (raft.Server, bool) {
 	return servers[i], true
 }
 
-// Others returns the other servers of Raft's configuration, each with its present
+// Others returns the members in Raft's configuration other than this node, each with its current
 // address.
 func (m *Manager) Others() []raft.Server {
 	var list []raft.Server
@@ -143,13 +142,14 @@ func (m *Manager) Others() []raft.Server {
 	return list
 }
 
-// Addr returns the bus address of a server; empty if it is unknown.
+// Addr returns the current bus address of a member, or "" if it is unknown.
 func (m *Manager) Addr(s raft.Server) string { return m.Resolve(string(s.ID), string(s.Address)) }
 
-// Resolve returns the bus address of a server that Raft's configuration has at addr.
+// Resolve returns the current bus address of the member whose address in Raft's configuration is
+// addr.
 func (m *Manager) Resolve(id, addr string) string { return m.book.resolve(id, addr) }
 
-// Await waits for a future of Raft's or for the end of ctx. what precedes the error.
+// Await waits until a Raft future completes or ctx is done. An error is prefixed with what.
 func Await(ctx context.Context, what string, f raft.Future) error {
 	done := make(chan error, 1)
 	// The node does not wait for this goroutine: Raft completes the future when it shuts down.

@@ -5,26 +5,27 @@ import (
 	"time"
 )
 
-// NodeState is what a node reports about itself. A later version may append fields to
-// the encoding: earlier ones ignore them.
+// NodeState is what a node reports about itself to the probers of other nodes. Later versions may
+// append fields to the encoding, which earlier versions ignore.
 type NodeState struct {
-	Term, Last, Commit, Applied uint64
+	Term, Last, Commit, Applied uint64 // Raft's term, and the last, committed and applied log index
 
 	LowDisk    bool   // the node's disk is nearly full
-	IsLeader   bool   // the node leads
-	LeaseReads bool   // as leader, the node answers reads on a lease
-	Yields     bool   // the node leaves the leadership to others that can lead
-	Stops      bool   // the node is about to end
-	Leader     string // the leader that the node follows, and its bus address; empty if there is none
-	Addr       string
+	IsLeader   bool   // the node is the leader and has applied an entry of its term
+	LeaseReads bool   // as the leader, the node serves reads on a lease
+	Yields     bool   // the node prefers that another node is the leader
+	Stops      bool   // the node is about to exit
+	Leader     string // name of the leader that the node follows; empty if there is none
+	Addr       string // bus address of that leader
 
-	Level       uint8 // the highest log format version that the node knows; 0: not reported, by 0.2 or earlier
-	CommonLevel uint8 // of a leader: every member is known to have at least this Level; else 0
+	Level       uint8 // highest log format version that the node supports; 0.2 and earlier report 0
+	CommonLevel uint8 // set by a leader: a log format version that every member is known to support
 
-	Incarnation uint64        // of the node's process; 0: not reported, by an earlier version
-	Clock       int64         // its wall clock in Unix milliseconds; 0: not reported
-	Sync        time.Duration // how long a sync of its disk takes now; 0: not reported
-	Memory      int64         // bytes that its process may use; 0: not reported
+	// The remaining fields are 0 if the node does not report them.
+	Incarnation uint64        // identifies the node's process
+	Clock       int64         // its wall clock in Unix milliseconds
+	Sync        time.Duration // how long a sync of its disk currently takes
+	Memory      int64         // bytes of memory that its process may use
 }
 
 const (
@@ -36,13 +37,13 @@ const (
 	maxText        = 512
 )
 
-// The levels take one byte each of the number that holds the flags.
+// Level and CommonLevel take one byte each in the number that holds the flags.
 const (
 	levelShift       = 8
 	commonLevelShift = 16
 )
 
-// Append appends the encoded state.
+// Append appends the encoding of s to dst.
 func (s *NodeState) Append(dst []byte) []byte {
 	for _, v := range []uint64{s.Term, s.Last, s.Commit, s.Applied} {
 		dst = binary.AppendUvarint(dst, v)
@@ -74,11 +75,13 @@ func (s *NodeState) Append(dst []byte) []byte {
 	return binary.AppendVarint(dst, s.Memory)
 }
 
-// ParseNodeState decodes a state. The first version wrote only the four numbers.
+// ParseNodeState decodes the result of Append. It also accepts the oldest encoding, which has only
+// the first four numbers.
 func ParseNodeState(b []byte) (s NodeState, ok bool) {
 	for _, v := range []*uint64{&s.Term, &s.Last, &s.Commit, &s.Applied} {
-		n := 0
-		if *v, n = binary.Uvarint(b); n <= 0 {
+		var n int
+		*v, n = binary.Uvarint(b)
+		if n <= 0 {
 			return NodeState{}, false
 		}
 		b = b[n:]
@@ -88,8 +91,11 @@ func ParseNodeState(b []byte) (s NodeState, ok bool) {
 		return s, len(b) == 0
 	}
 	s.Level, s.CommonLevel = uint8(flags>>levelShift), uint8(flags>>commonLevelShift)
-	s.LowDisk, s.IsLeader = flags&flagLowDisk != 0, flags&flagIsLeader != 0
-	s.LeaseReads, s.Yields, s.Stops = flags&flagLeaseReads != 0, flags&flagYields != 0, flags&flagStops != 0
+	s.LowDisk = flags&flagLowDisk != 0
+	s.IsLeader = flags&flagIsLeader != 0
+	s.LeaseReads = flags&flagLeaseReads != 0
+	s.Yields = flags&flagYields != 0
+	s.Stops = flags&flagStops != 0
 	b = b[n:]
 	for _, t := range []*string{&s.Leader, &s.Addr} {
 		size, n := binary.Uvarint(b)
@@ -98,7 +104,7 @@ func ParseNodeState(b []byte) (s NodeState, ok bool) {
 		}
 		*t, b = string(b[n:n+int(size)]), b[n+int(size):]
 	}
-	// These are 0 if nothing is left.
+	// The remaining fields stay 0 if the input ends here.
 	s.Incarnation, n = binary.Uvarint(b)
 	for _, v := range []*int64{&s.Clock, (*int64)(&s.Sync), &s.Memory} {
 		if n > 0 {

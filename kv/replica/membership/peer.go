@@ -7,10 +7,10 @@ type Peer struct {
 	Instance string `json:"instance"`
 	Bus      string `json:"bus"` // address of the cluster bus
 	Formed   bool   `json:"formed"`
-	// Former is the instance that the log has for the node while that of its data
-	// directory, a copy, is new.
+	// Former is set if the node's data directory is a copy. It is the instance of the original,
+	// which the log still has for this node.
 	Former string `json:"former,omitempty"`
-	// Level is the highest log format version that the node knows; 0: not reported, by 0.2 or earlier.
+	// Level is the highest log format version that the node supports. 0.2 and earlier report 0.
 	Level uint8 `json:"level,omitempty"`
 }
 

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// ProbeInterval is the time between two questions to a node.
+	// ProbeInterval is the time between two probes of a node.
 	ProbeInterval = 250 * time.Millisecond
-	// AliveFor is how long after its last answer a node counts as alive.
+	// AliveFor is how long after its last response a node counts as alive.
 	AliveFor = time.Second
-	// deadConnAfter is how long a connection may bring no answer before it is replaced:
-	// its other end may be gone without having closed it.
+	// deadConnAfter is how long a connection may go without a response before it is replaced. The
+	// peer may be gone without having closed it.
 	deadConnAfter = 2 * time.Second
 )
 
-// LastSeen is a node's last answer.
+// LastSeen is a node's last response to a probe.
 type LastSeen struct {
 	At    time.Time
 	State NodeState
@@ -34,88 +34,99 @@ type ProberConfig struct {
 	Servers func() []raft.Server // the other members
 	Self    func() NodeState
 	Now     func() time.Time // the wall clock
-	// OnChange is called when a member stops or resumes answering, becomes the leader,
-	// or its disk becomes full or has room again. It must not block.
+	// OnChange is called when a member stops or resumes responding, when it becomes the leader, and
+	// when its disk becomes full or has space again. It must not block.
 	OnChange func()
 }
 
-// Prober asks the other members for their state. It is safe for concurrent use.
+// Prober periodically asks the other members for their state. It is safe for concurrent use.
 type Prober struct {
 	cfg ProberConfig
 
+	// mu guards the fields below. The maps are keyed by node name.
 	mu          sync.Mutex
 	seen        map[string]LastSeen
-	silentSince map[string]time.Time         // when the first unanswered question was asked
-	conns       map[string]*transport.Client // that the last question was sent on
+	silentSince map[string]time.Time         // when the first probe without a response was due
+	conns       map[string]*transport.Client // the connection that carried the last probe
 	staleness   staleness
-	lives       map[string]Lives
-	clocks      map[string]clock
+	histories   map[string]InstanceHistory
+	clocks      map[string]clockSample
 }
 
-// Reached is how far a process of a member got, as far as this node knows.
-type Reached struct {
+// ProcessProgress is the highest term and commit index that this node has seen from a process of
+// another member.
+type ProcessProgress struct {
 	Addr        string `json:"addr"`
 	Incarnation uint64 `json:"incarnation"`
 	Term        uint64 `json:"term"`
 	Commit      uint64 `json:"commit"`
 }
 
-// Lives are the last process of a data directory, and how far earlier ones got.
-type Lives struct {
-	Instance string  `json:"instance"`
-	Last     Reached `json:"last"`
-	Before   Reached `json:"before"`
+// InstanceHistory records how far the processes of one data directory have got. It is the basis for
+// granting clearance.
+type InstanceHistory struct {
+	Instance string          `json:"instance"`
+	Last     ProcessProgress `json:"last"`   // the latest process
+	Before   ProcessProgress `json:"before"` // the maximum over all earlier processes
 }
 
-// Lives returns what is known of each member.
-func (p *Prober) Lives() map[string]Lives {
+// Histories returns the history of each member by name.
+func (p *Prober) Histories() map[string]InstanceHistory {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return maps.Clone(p.lives)
+	return maps.Clone(p.histories)
 }
 
-// SetLives sets what an earlier process of this node has known. Call it before Run.
-func (p *Prober) SetLives(l map[string]Lives) { maps.Copy(p.lives, l) }
+// SetHistories restores the histories that an earlier process of this node has stored. Call it
+// before Run.
+func (p *Prober) SetHistories(l map[string]InstanceHistory) { maps.Copy(p.histories, l) }
 
-// reachedBefore returns how far a data directory got before the given process.
-func (p *Prober) reachedBefore(name, instance string, incarnation uint64) Reached {
+// progressBefore returns how far an instance had got before the process with the given incarnation.
+func (p *Prober) progressBefore(name, instance string, incarnation uint64) ProcessProgress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch l := p.lives[name]; {
+	switch l := p.histories[name]; {
 	case l.Instance != instance:
-		return Reached{}
+		return ProcessProgress{}
 	case l.Last.Incarnation == incarnation:
 		return l.Before
 	default:
-		return l.Last.after(l.Before)
+		return l.Last.merge(l.Before)
 	}
 }
 
-// after returns r, and what before had reached.
-func (r Reached) after(before Reached) Reached {
+// merge returns r with its term and commit index raised to at least the values in before.
+func (r ProcessProgress) merge(before ProcessProgress) ProcessProgress {
 	r.Term, r.Commit = max(r.Term, before.Term), max(r.Commit, before.Commit)
 	return r
 }
 
-// advance records how far the process at addr is. p.mu is held.
-func (p *Prober) advance(name, instance, addr string, s NodeState) {
-	l := p.lives[name]
+// recordProgress adds a reported state to the member's history. The caller holds p.mu.
+func (p *Prober) recordProgress(name, instance, addr string, s NodeState) {
+	l := p.histories[name]
 	if l.Instance != instance {
-		l = Lives{Instance: instance}
+		l = InstanceHistory{Instance: instance}
 	}
 	if l.Last.Incarnation != s.Incarnation {
-		l.Before, l.Last = l.Last.after(l.Before), Reached{Incarnation: s.Incarnation}
+		l.Before, l.Last = l.Last.merge(l.Before), ProcessProgress{Incarnation: s.Incarnation}
 	}
-	l.Last = Reached{addr, s.Incarnation, s.Term, s.Commit}.after(l.Last)
-	p.lives[name] = l
+	l.Last = ProcessProgress{Addr: addr, Incarnation: s.Incarnation, Term: s.Term, Commit: s.Commit}.merge(l.Last)
+	p.histories[name] = l
 }
 
 // NewProber returns a Prober. Run starts it.
 func NewProber(cfg ProberConfig) *Prober {
-	return &Prober{cfg: cfg, seen: map[string]LastSeen{}, silentSince: map[string]time.Time{}, conns: map[string]*transport.Client{}, lives: map[string]Lives{}, clocks: map[string]clock{}}
+	return &Prober{
+		cfg:         cfg,
+		seen:        map[string]LastSeen{},
+		silentSince: map[string]time.Time{},
+		conns:       map[string]*transport.Client{},
+		histories:   map[string]InstanceHistory{},
+		clocks:      map[string]clockSample{},
+	}
 }
 
-// LastSeen returns the last answer of a node.
+// LastSeen returns the last response of a node.
 func (p *Prober) LastSeen(name string) (LastSeen, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -123,8 +134,8 @@ func (p *Prober) LastSeen(name string) (LastSeen, bool) {
 	return s, ok
 }
 
-// Disconnected reports whether the connection to a node has ended and none has replaced
-// it. It shows at once that a process was killed.
+// Disconnected reports whether the connection to a node has closed and has not been replaced.
+// Unlike SilentFor, it shows at once that a process was killed.
 func (p *Prober) Disconnected(name string) bool {
 	p.mu.Lock()
 	conn := p.conns[name]
@@ -140,8 +151,8 @@ func (p *Prober) Disconnected(name string) bool {
 	}
 }
 
-// SilentFor returns for how long a member has not answered this node; zero if it has
-// within AliveFor.
+// SilentFor returns how long a member has not responded to this node, or zero if that is less than
+// AliveFor.
 func (p *Prober) SilentFor(name string) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -155,41 +166,40 @@ func (p *Prober) SilentFor(name string) time.Duration {
 	return 0
 }
 
-// clock is what the clock of another node showed.
-type clock struct {
-	showed time.Time
-	at     time.Time // by the monotonic clock, which is never set
+// clockSample is one reading of another node's wall clock.
+type clockSample struct {
+	remoteTime time.Time
+	at         time.Time // when the sample was taken, by this node's monotonic clock
 }
 
-// compareClock records the clock of a node, in Unix milliseconds, as it answered a
-// question that was sent at asked. 0 is no answer. p.mu is held.
-func (p *Prober) compareClock(name string, ms int64, asked time.Time) {
+// sampleClock records the time ms, in Unix milliseconds, that a node has reported in response to a
+// request. It adds half of the round trip. A time of 0 is ignored. The caller holds p.mu.
+func (p *Prober) sampleClock(name string, ms int64, sent time.Time) {
 	if ms != 0 {
-		p.clocks[name] = clock{time.UnixMilli(ms).Add(time.Since(asked) / 2), time.Now()}
+		p.clocks[name] = clockSample{time.UnixMilli(ms).Add(time.Since(sent) / 2), time.Now()}
 	}
 }
 
-// ClockError returns how far the clocks of most members are ahead of this node's: the
-// median of all that are known. A member that does not answer counts by its last answer: a leader
-// that is slow to hear from the others must not return to its own wrong clock.
+// ClockError returns how far the cluster's clocks are ahead of this node's clock, as the median
+// over all members whose clocks are known. A member that does not respond counts with its last
+// sample, so that a leader with a slow network does not fall back to its own wrong clock.
 func (p *Prober) ClockError() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.cfg.Now()
 	ahead := []time.Duration{0} // this node's own
 	for _, c := range p.clocks {
-		ahead = append(ahead, c.showed.Add(time.Since(c.at)).Sub(now))
+		ahead = append(ahead, c.remoteTime.Add(time.Since(c.at)).Sub(now))
 	}
 	slices.Sort(ahead)
 	below, above := ahead[(len(ahead)-1)/2], ahead[len(ahead)/2]
-	if below.Abs() < above.Abs() { // an even number: nothing is proved against this node
+	if below.Abs() < above.Abs() { // with an even number of clocks, a tie is decided in this node's favor
 		return below
 	}
 	return above
 }
 
-// NewerLeader returns the leader that other members follow in a term after the given
-// one.
+// NewerLeader returns the leader that other members follow in a term later than the given one.
 func (p *Prober) NewerLeader(term uint64) (name, addr string, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -201,17 +211,17 @@ func (p *Prober) NewerLeader(term uint64) (name, addr string, ok bool) {
 	return name, addr, ok
 }
 
-// record stores the answer to a question that was sent at asked.
-func (p *Prober) record(name string, s NodeState, asked time.Time) {
+// recordState stores the response to a probe.
+func (p *Prober) recordState(name string, s NodeState, sent time.Time) {
 	self := p.cfg.Self()
 	now := time.Now()
 	p.mu.Lock()
 	before, ok := p.seen[name]
 	p.seen[name] = LastSeen{now, s}
-	p.compareClock(name, s.Clock, asked)
+	p.sampleClock(name, s.Clock, sent)
 	delete(p.silentSince, name)
 	if s.IsLeader && s.Term == self.Term && self.Leader == name {
-		p.staleness.update(s.Commit, asked, self.Applied)
+		p.staleness.update(s.Commit, sent, self.Applied)
 	}
 	p.mu.Unlock()
 	old := before.State
@@ -221,9 +231,9 @@ func (p *Prober) record(name string, s NodeState, asked time.Time) {
 	}
 }
 
-// Run asks the members until ctx ends.
+// Run probes the members until ctx is done.
 func (p *Prober) Run(ctx context.Context) {
-	unanswered := map[raft.ServerAddress]time.Time{} // when the first question without an answer was sent
+	unanswered := map[raft.ServerAddress]time.Time{} // when the first probe without a response was sent
 	for Tick(ctx, ProbeInterval) {
 		p.probeAll(ctx, unanswered)
 	}
@@ -231,12 +241,12 @@ func (p *Prober) Run(ctx context.Context) {
 
 func (p *Prober) probeAll(ctx context.Context, unanswered map[raft.ServerAddress]time.Time) {
 	servers := p.cfg.Servers()
-	p.track(servers)
+	p.syncMembers(servers)
 	for _, s := range servers {
 		name, addr := string(s.ID), string(s.Address)
 		last, ok := p.LastSeen(name)
 		if ok && time.Since(last.At) > AliveFor && time.Since(last.At) < AliveFor+2*ProbeInterval {
-			p.cfg.OnChange() // it has just stopped answering
+			p.cfg.OnChange() // the member has just stopped responding
 		}
 		conn := p.cfg.Pool.TryGet(ctx, name, addr)
 		if conn == nil {
@@ -247,43 +257,43 @@ func (p *Prober) probeAll(ctx context.Context, unanswered map[raft.ServerAddress
 		p.conns[name] = conn
 		p.mu.Unlock()
 		since, asked := unanswered[s.Address]
-		if !asked || ok && last.At.After(since) {
+		if !asked || (ok && last.At.After(since)) {
 			unanswered[s.Address] = time.Now()
 		} else if time.Since(since) > deadConnAfter {
 			delete(unanswered, s.Address)
 			p.cfg.Pool.Drop(name, addr)
 			continue
 		}
-		p.question(conn, name, addr)
+		p.sendProbe(conn, name, addr)
 	}
 }
 
-// Ask asks a member now, if this node is connected to it.
-func (p *Prober) Ask(ctx context.Context, name string) {
+// ProbeNow probes a member at once, if this node is connected to it.
+func (p *Prober) ProbeNow(ctx context.Context, name string) {
 	for _, s := range p.cfg.Servers() {
 		if addr := string(s.Address); string(s.ID) == name {
 			if conn := p.cfg.Pool.TryGet(ctx, name, addr); conn != nil {
-				p.question(conn, name, addr)
+				p.sendProbe(conn, name, addr)
 			}
 		}
 	}
 }
 
-func (p *Prober) question(conn *transport.Client, name, addr string) {
+func (p *Prober) sendProbe(conn *transport.Client, name, addr string) {
 	at := time.Now()
 	_ = conn.Start(transport.KindState, nil, func(status byte, b []byte, err error) {
 		if st, ok := ParseNodeState(b); ok && err == nil && status == transport.StatusOK {
 			p.mu.Lock()
-			p.advance(name, conn.Peer.Instance, addr, st)
+			p.recordProgress(name, conn.Peer.Instance, addr, st)
 			p.mu.Unlock()
-			p.record(name, st, at)
+			p.recordState(name, st, at)
 		}
 	})
 }
 
-// track starts to measure the silence of the servers that are asked now, and drops what
-// is known of nodes that are no longer members.
-func (p *Prober) track(servers []raft.Server) {
+// syncMembers starts the silence timer of each member that is about to be probed, and forgets the
+// nodes that are no longer members.
+func (p *Prober) syncMembers(servers []raft.Server) {
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -298,8 +308,8 @@ func (p *Prober) track(servers []raft.Server) {
 	maps.DeleteFunc(p.silentSince, func(name string, _ time.Time) bool { return !members[name] })
 	maps.DeleteFunc(p.conns, func(name string, _ *transport.Client) bool { return !members[name] })
 	maps.DeleteFunc(p.seen, func(name string, _ LastSeen) bool { return !members[name] })
-	if len(servers) > 0 { // else this node has not started yet
-		maps.DeleteFunc(p.clocks, func(name string, _ clock) bool { return !members[name] })
-		maps.DeleteFunc(p.lives, func(name string, _ Lives) bool { return !members[name] })
+	if len(servers) > 0 { // an empty list means that Raft has not started yet
+		maps.DeleteFunc(p.clocks, func(name string, _ clockSample) bool { return !members[name] })
+		maps.DeleteFunc(p.histories, func(name string, _ InstanceHistory) bool { return !members[name] })
 	}
 }

@@ -66,7 +66,7 @@ func TestClockOfSilentMembers(t *testing.T) {
 			Self: func() NodeState { return NodeState{} }, OnChange: func() {},
 		})
 		for _, name := range []string{"b", "c"} {
-			p.record(name, NodeState{Clock: time.Now().UnixMilli()}, time.Now())
+			p.recordState(name, NodeState{Clock: time.Now().UnixMilli()}, time.Now())
 		}
 		check := func(when string, want time.Duration) {
 			t.Helper()
@@ -75,11 +75,11 @@ func TestClockOfSilentMembers(t *testing.T) {
 			}
 		}
 		check("at once", -off)
-		p.track(members)
+		p.syncMembers(members)
 		check("before this node is a member", -off)
 		members = []raft.Server{{ID: "b"}, {ID: "c"}}
 		time.Sleep(10 * AliveFor)
-		p.track(members)
+		p.syncMembers(members)
 		check("after a silence", -off)
 		off = 0
 		check("with the clock set right", 0)
@@ -210,7 +210,7 @@ func TestProber(t *testing.T) {
 		if p.Disconnected("b") || p.Disconnected("unknown") {
 			t.Error("disconnected before any connection ended")
 		}
-		other.bus.Shut() // as if its process had ended
+		other.bus.Shutdown() // as if its process had ended
 		testkit.Eventually(t, "the connection to end", func() bool { return p.Disconnected("b") })
 		self.set(func() { gone = true })
 		testkit.Eventually(t, "b to be forgotten", func() bool { _, ok := p.LastSeen("b"); return !ok })

@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// startAttempt returns this node's attempt with these founders: its present one, or a
-// new one.
+// startAttempt returns this node's attempt with the given founders. It continues the current
+// attempt if that has the same founders, and starts a new one otherwise.
 func (b *Bootstrapper) startAttempt(founders []Founder, level uint8) (*Attempt, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -22,11 +22,11 @@ func (b *Bootstrapper) startAttempt(founders []Founder, level uint8) (*Attempt, 
 			return nil, fmt.Errorf("this node has promised to form a cluster with node %s", p.Initiator.Name)
 		}
 	}
-	b.attempts++
-	if err := b.cfg.Facts.SetFact("attempts", b.attempts); err != nil {
+	b.lastAttempt++
+	if err := b.cfg.Facts.SetFact("attempts", b.lastAttempt); err != nil {
 		return nil, err
 	}
-	a := &Attempt{Initiator: b.self, Number: b.attempts, Cluster: newClusterID(), Founders: founders, Level: level}
+	a := &Attempt{Initiator: b.self, Number: b.lastAttempt, Cluster: newClusterID(), Founders: founders, Level: level}
 	return a, b.storePromise(a)
 }
 
@@ -38,20 +38,21 @@ func (b *Bootstrapper) storePromise(a *Attempt) error {
 	return nil
 }
 
-// Promise answers an initiator's request: true when this node holds the promise.
+// Promise handles an initiator's request to take part in attempt a. It returns true if this node
+// has promised to do so.
 func (b *Bootstrapper) Promise(ctx context.Context, a Attempt) (bool, error) {
 	granted, holder, err := b.grant(&a)
 	if granted || err != nil || holder == nil {
 		return granted, err
 	}
-	// Another initiator has the promise. Its attempt may no longer stand.
+	// This node has promised another initiator, which may have given up its attempt since.
 	ask, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if stands, err := b.requests.attemptStands(ask, holder.Initiator, holder.Number); err != nil || stands {
 		return false, err
 	}
 	b.mu.Lock()
-	if b.cluster.ID == "" && b.promised != nil && b.promised.same(holder) {
+	if b.cluster.ID == "" && b.promised != nil && b.promised.sameAs(holder) {
 		err = b.storePromise(nil)
 	}
 	b.mu.Unlock()
@@ -62,7 +63,8 @@ func (b *Bootstrapper) Promise(ctx context.Context, a Attempt) (bool, error) {
 	return granted, err
 }
 
-// grant gives the promise if it is free, or returns the attempt that has it.
+// grant makes the promise if this node is free to do so. Otherwise it returns the attempt that
+// holds this node's promise.
 func (b *Bootstrapper) grant(a *Attempt) (bool, *Attempt, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -71,7 +73,7 @@ func (b *Bootstrapper) grant(a *Attempt) (bool, *Attempt, error) {
 	}
 	p := b.promised
 	switch {
-	case p == nil, p.same(a):
+	case p == nil, p.sameAs(a):
 	case p.Initiator.Instance == a.Initiator.Instance:
 		if p.Number > a.Number {
 			return false, nil, errors.New("attempt is out of date")
@@ -84,7 +86,7 @@ func (b *Bootstrapper) grant(a *Attempt) (bool, *Attempt, error) {
 	return true, nil, b.storePromise(a)
 }
 
-// AttemptStands reports whether this node's attempt of that number still stands.
+// AttemptStands reports whether this node still pursues its attempt with that number.
 func (b *Bootstrapper) AttemptStands(_ context.Context, number uint64) (bool, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

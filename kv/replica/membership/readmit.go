@@ -12,18 +12,19 @@ import (
 	"pingd/kv/backoff"
 )
 
-// aloneAfter is how long all members have to be without a leader before a copied
-// directory counts as it is.
-const aloneAfter = 2 * time.Second
+// leaderlessGrace is how long all members must be reachable and without a leader before a copied
+// directory may keep its vote.
+const leaderlessGrace = 2 * time.Second
 
-// Readmit lets a node whose data directory is a copy return to its cluster, before it
-// takes part in Raft. The original may have confirmed more since it was copied, and may
-// still run. So the copy has an instance of its own, and the leader admits it like a new
-// data directory: not while the original answers, and without a vote until it has caught
-// up.
+// Readmit returns a node whose data directory is a copy to its cluster. It must be called before
+// the node takes part in Raft. members is the last configuration in the node's log.
 //
-// If all nodes were copied, as to other machines, there is no leader. They go on with
-// their votes once all of them are there. members are those by the log.
+// The original may have acknowledged more entries since it was copied, and may still be running.
+// The copy therefore has a new instance, and the leader admits it like a new data directory: only
+// when the original no longer responds, and as a non-voter until it has caught up.
+//
+// If all nodes were copied, for example to new machines, there is no leader. The nodes then keep
+// their votes, as soon as all of them are running.
 func (m *Manager) Readmit(ctx context.Context, members []raft.Server) error {
 	original := ""
 	others := slices.DeleteFunc(slices.Clone(members), func(s raft.Server) bool {
@@ -32,29 +33,29 @@ func (m *Manager) Readmit(ctx context.Context, members []raft.Server) error {
 		}
 		return string(s.ID) == m.cfg.Self.Name
 	})
-	var since, logged time.Time // from when on all were without a leader
+	var leaderlessSince, logged time.Time
 	for ctx.Err() == nil {
 		leader, missing := m.askForLeader(ctx, others)
 		var err error
 		switch {
 		case leader != "":
-			since = time.Time{}
+			leaderlessSince = time.Time{}
 			err = askLeader(ctx, m.requests, leader, JoinRequest{Cluster: m.cfg.Bootstrapper.Cluster(), Member: m.cfg.Self})
 			switch {
 			case err == nil:
 				m.cfg.Logger.Info("data directory is a copy: it votes once it has caught up")
-				m.settle()
+				m.confirmInstance()
 				return nil
 			case errors.Is(err, ErrNameTaken):
 				return m.copyError(original)
 			}
 		case missing != "":
-			since = time.Time{}
+			leaderlessSince = time.Time{}
 			err = fmt.Errorf("%s does not answer, and the others have no leader", missing)
-		case since.IsZero():
-			since = time.Now()
-		case time.Since(since) > aloneAfter:
-			m.cfg.Logger.Warn("data directory is a copy, as are those of the other nodes: going on with them")
+		case leaderlessSince.IsZero():
+			leaderlessSince = time.Now()
+		case time.Since(leaderlessSince) > leaderlessGrace:
+			m.cfg.Logger.Warn("data directory is a copy, and so are the directories of the other nodes: continuing with the copies")
 			return nil
 		}
 		if err != nil && time.Since(logged) > logInterval {
@@ -66,12 +67,12 @@ func (m *Manager) Readmit(ctx context.Context, members []raft.Server) error {
 	return ctx.Err()
 }
 
-// askForLeader asks the other members for the address of the leader. If none knows it,
-// missing is one that did not answer.
+// askForLeader asks the other members for the leader's address. If none of them knows it, missing
+// names a member that did not respond, if there is one.
 func (m *Manager) askForLeader(ctx context.Context, others []raft.Server) (leader, missing string) {
 	addrs := map[string]string{}
 	if len(m.cfg.Join) > 0 {
-		peers, _ := m.cfg.Bootstrapper.Discover(ctx) // members that have moved
+		peers, _ := m.cfg.Bootstrapper.Discover(ctx) // finds members that have moved
 		for _, p := range peers {
 			if p.Cluster == m.cfg.Bootstrapper.Cluster() {
 				addrs[p.Name] = p.Bus
@@ -83,7 +84,7 @@ func (m *Manager) askForLeader(ctx context.Context, others []raft.Server) (leade
 		if to, ok := addrs[name]; ok {
 			addr = to
 		}
-		ask, cancel := context.WithTimeout(ctx, clearWait)
+		ask, cancel := context.WithTimeout(ctx, clearanceTimeout)
 		st, err := m.requests.state(ask, name, addr)
 		cancel()
 		switch {
@@ -96,11 +97,11 @@ func (m *Manager) askForLeader(ctx context.Context, others []raft.Server) (leade
 	return "", missing
 }
 
-// Copied reports whether the log has yet to learn the instance of this node's directory.
+// Copied reports whether this node's directory is a copy whose new instance is not in the log yet.
 func (m *Manager) Copied() bool { return m.copied.Load() }
 
-// settle records that the log has the instance of this node's directory.
-func (m *Manager) settle() {
+// confirmInstance makes the new instance of a copied directory permanent, once the log has it.
+func (m *Manager) confirmInstance() {
 	if !m.copied.Load() {
 		return
 	}

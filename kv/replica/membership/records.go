@@ -8,48 +8,50 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
-// records are the instances of the members by the newest records in this node's log, also those that it
-// has not applied. A node that has just started applies its log only once a leader tells how much of that
-// is committed. Before, it has to know already who may vote as which member. Raft takes its configuration
-// from the log in the same way.
-type records struct {
-	mu sync.Mutex
-	by map[string]record
+// instanceRecords holds each member's instance according to the newest record in this node's log,
+// even if that entry has not been applied. A node that has just started applies its log only after
+// a leader has reported the commit index, but it must know before that which instance may vote as
+// which member. Raft takes its configuration from the log in the same way.
+type instanceRecords struct {
+	mu     sync.Mutex
+	byName map[string]instanceRecord
 }
 
-type record struct {
+type instanceRecord struct {
 	instance    string
-	index, term uint64 // of the entry
+	index, term uint64 // position of the log entry
 }
 
-// Note takes notice of an entry of the log. A record whose entry is truncated later stays, which does no
-// harm: a member gets a new instance only after the former one was removed.
-func (m *Manager) Note(l *raft.Log) {
+// ObserveEntry is called for each entry of the log, and remembers member records. A record stays
+// even if its entry is truncated later. That is harmless, because a member gets a new instance only
+// after the former one has been removed.
+func (m *Manager) ObserveEntry(l *raft.Log) {
 	if l.Type != raft.LogCommand {
 		return
 	}
-	n, ok := fsm.MemberIn(l.Data)
+	n, ok := fsm.ParseMemberRecord(l.Data)
 	if !ok {
 		return
 	}
-	before, known := m.record(n.Name)
+	before, known := m.newestRecord(n.Name)
 	m.records.mu.Lock()
-	m.records.by[n.Name] = record{n.Instance, l.Index, l.Term}
+	m.records.byName[n.Name] = instanceRecord{n.Instance, l.Index, l.Term}
 	m.records.mu.Unlock()
 	if known && before.instance != n.Instance {
 		m.cfg.OnReplaced()
 	}
 }
 
-// record returns the newest record of a member, with the entry that it is known from at the latest.
-func (m *Manager) record(name string) (record, bool) {
+// newestRecord returns the newest record of a member. For a record that has been applied, the
+// position is the last applied entry, which is an upper bound.
+func (m *Manager) newestRecord(name string) (instanceRecord, bool) {
 	index, term := m.cfg.FSM.Applied()
 	m.records.mu.Lock()
-	r := m.records.by[name]
+	r := m.records.byName[name]
 	m.records.mu.Unlock()
 	if r.index > index {
 		return r, true
 	}
 	n, ok := m.cfg.FSM.Member(name)
-	return record{n.Instance, index, term}, ok
+	return instanceRecord{n.Instance, index, term}, ok
 }

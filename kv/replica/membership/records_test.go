@@ -27,14 +27,14 @@ func TestRecordsBeforeTheyAreApplied(t *testing.T) {
 				t.Fatal(err)
 			}
 			index := l.index + 10 + uint64(i)
-			l.Note(&raft.Log{Index: index, Term: 7, Data: fsm.AppendPayload(nil, fsm.KindMember, engine.Stamp{}, payload)})
-			if r, ok := l.record("n2"); !ok || r != (record{c.instance, index, 7}) || replaced != c.replaced {
+			l.ObserveEntry(&raft.Log{Index: index, Term: 7, Data: fsm.AppendPayload(nil, fsm.KindMember, engine.Stamp{}, payload)})
+			if r, ok := l.newestRecord("n2"); !ok || r != (instanceRecord{c.instance, index, 7}) || replaced != c.replaced {
 				t.Errorf("after entry %d the record is %+v, and %d members were replaced", index, r, replaced)
 			}
 		}
-		l.Note(&raft.Log{Index: l.index + 20, Term: 7, Data: fsm.AppendPayload(nil, fsm.KindRemoveMember, engine.Stamp{}, []byte("n2"))})
-		l.Note(&raft.Log{Index: l.index + 21, Term: 7, Type: raft.LogNoop})
-		if r, _ := l.record("n2"); r.instance != "second" {
+		l.ObserveEntry(&raft.Log{Index: l.index + 20, Term: 7, Data: fsm.AppendPayload(nil, fsm.KindRemoveMember, engine.Stamp{}, []byte("n2"))})
+		l.ObserveEntry(&raft.Log{Index: l.index + 21, Term: 7, Type: raft.LogNoop})
+		if r, _ := l.newestRecord("n2"); r.instance != "second" {
 			t.Errorf("entries without a record changed it to %+v", r)
 		}
 	})
@@ -45,8 +45,8 @@ func TestLogEndsBeforeEntry(t *testing.T) {
 		last, term uint64 // of the question
 		lacks      bool   // entry 10 of term 5
 	}{{10, 5, false}, {9, 5, true}, {20, 4, true}, {8, 6, false}, {9, 0, true}, {10, 0, false}} {
-		q := ClearQuestion{Last: c.last, LastTerm: c.term}
-		if got := q.lacks(10, 5); got != c.lacks {
+		q := ClearanceRequest{Last: c.last, LastTerm: c.term}
+		if got := q.lacksEntry(10, 5); got != c.lacks {
 			t.Errorf("log up to entry %d of term %d lacks entry 10 of term 5: %t", c.last, c.term, got)
 		}
 	}

@@ -2,33 +2,33 @@ package membership
 
 import "time"
 
-// staleness bounds the age of this node's data. The leader reports its commit index;
-// once this node has applied that much, its data is as new as the question was.
-// (Contact with the leader alone proves nothing: a node that catches up has it all the
-// time.)
+// staleness computes an upper bound for the age of a follower's data. The leader reports its commit
+// index in response to a probe. Once this node has applied that index, its data is at least as new
+// as the probe. Contact with the leader alone would prove nothing, because a node that is catching
+// up is in contact all the time.
 type staleness struct {
-	fresh  time.Time // the data is not older than this
-	commit uint64    // once this index is applied, the data is not older than asked
-	asked  time.Time
+	fresh     time.Time // the data is at least as new as this
+	commit    uint64    // once this index is applied, fresh becomes probeSent
+	probeSent time.Time // zero if no index is pending
 }
 
-// update records the commit index that the leader reported to a question.
+// update records the commit index that the leader reported to a probe that was sent at asked.
 func (s *staleness) update(commit uint64, asked time.Time, applied uint64) {
 	s.check(applied)
-	if s.asked.IsZero() { // else wait until the earlier index is applied
-		s.commit, s.asked = commit, asked
+	if s.probeSent.IsZero() { // otherwise keep waiting for the earlier index
+		s.commit, s.probeSent = commit, asked
 		s.check(applied)
 	}
 }
 
 func (s *staleness) check(applied uint64) {
-	if !s.asked.IsZero() && applied >= s.commit {
-		s.fresh, s.asked = s.asked, time.Time{}
+	if !s.probeSent.IsZero() && applied >= s.commit {
+		s.fresh, s.probeSent = s.probeSent, time.Time{}
 	}
 }
 
-// Staleness returns how old the data of this node may be while it follows a leader; not
-// ok before it has caught up with one.
+// Staleness returns an upper bound for the age of this follower's data. It returns false until the
+// node has caught up with a leader for the first time.
 func (p *Prober) Staleness() (time.Duration, bool) {
 	applied := p.cfg.Self().Applied
 	p.mu.Lock()

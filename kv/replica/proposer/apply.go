@@ -6,26 +6,28 @@ import (
 	"time"
 )
 
-// applyResult is the outcome of an entry.
+// applyResult is the result of Config.Apply for one entry.
 type applyResult struct {
 	response any
 	err      error
 }
 
 var (
-	// errAbandoned: Raft still has the entry, but this node no longer leads.
+	// errAbandoned means that this node lost its leadership while Raft was still working on the
+	// entry.
 	errAbandoned = errors.New("entry abandoned: it may still be applied")
-	// errApplierBusy: Raft still has an abandoned entry, and did not get this one.
+	// errApplierBusy means that the entry was not passed to Raft, because an abandoned entry has
+	// not returned yet.
 	errApplierBusy = errors.New("an earlier entry is still being applied")
 )
 
-// leaderCheckInterval is how often this node checks that it still leads while it waits
-// for an entry.
+// leaderCheckInterval is how often applyEntry checks that this node is still the leader.
 const leaderCheckInterval = 100 * time.Millisecond
 
-// applier passes entries to Raft one by one. It has a goroutine of its own so that
-// apply can abandon an entry: Raft hangs with the node's disk.
-func (pr *Proposer) applier(ctx context.Context) {
+// runApplier passes entries to Raft, one at a time. Raft blocks while the disk hangs, so the call
+// has a goroutine of its own. That lets applyEntry abandon the entry and forward its commands to
+// the next leader.
+func (pr *Proposer) runApplier(ctx context.Context) {
 	for {
 		select {
 		case data := <-pr.entries:
@@ -38,11 +40,12 @@ func (pr *Proposer) applier(ctx context.Context) {
 	}
 }
 
-// apply passes one entry to the applier and waits for it while this node leads.
-func (pr *Proposer) apply(ctx context.Context, data []byte) (any, error) {
+// applyEntry passes one entry to runApplier and waits for the result as long as this node is the
+// leader.
+func (pr *Proposer) applyEntry(ctx context.Context, data []byte) (any, error) {
 	if pr.abandoned {
 		select {
-		case <-pr.results: // its commands were forwarded to the next leader
+		case <-pr.results: // the commands of the abandoned entry went to the next leader
 			pr.abandoned = false
 		default:
 			return nil, errApplierBusy
@@ -60,7 +63,7 @@ func (pr *Proposer) apply(ctx context.Context, data []byte) (any, error) {
 			return a.response, a.err
 		case <-pr.leaderCheck.C:
 			if pr.cfg.Route().Self {
-				pr.expireWhileApplying(time.Now())
+				pr.failOverdueWhileApplying(time.Now())
 				pr.leaderCheck.Reset(leaderCheckInterval)
 				continue
 			}

@@ -1,9 +1,31 @@
-// Package proposer gets commands into the Raft log: as entries while this node leads,
-// forwarded to the leader otherwise.
+// Package proposer gets commands into the Raft log. On the leader it builds and commits log
+// entries. On a follower it forwards the commands to the leader's proposer.
 //
-// The commands that arrive while an entry is being committed become the next entry: one
-// is in flight, and nothing waits for a timer. A follower sends the commands that wait
-// as frames to the leader, several in flight. A frame keeps its number, so a frame
-// whose outcome is unknown is sent again, to the present leader, and the state machine
-// applies it once.
+// The commands of one call are a proposal. Proposals wait in a queue, and all proposals that are
+// taken from the queue together form a frame. In the log, a frame of writes is one fsm.Group.
+//
+// # Batching
+//
+// The leader has one log entry in flight at a time. Everything that arrives while that entry is
+// being committed becomes the next entry. Entries therefore grow with the load, and a single client
+// never waits for a timer. A follower keeps up to maxInFlight frames in flight to the leader.
+//
+// # Retries
+//
+// If the leader fails while a frame is in flight, the sender cannot know whether the frame was
+// committed. Each frame of writes therefore has a number, which it keeps when it is sent again to
+// the next leader. The state machine remembers the replies to recent numbers and applies each frame
+// only once.
+//
+//	state      event                                      next state
+//	waiting    sent to the leader                         in flight
+//	waiting    committed by this node as the leader       finished
+//	waiting    no leader within Config.RouteWait          finished (error)
+//	in flight  replies arrive, or the leader refuses it   finished
+//	in flight  the receiver is not the leader             waiting
+//	in flight  connection or leadership lost              waiting, and maybeApplied
+//	in flight  no response within Config.ResponseWait     finished (error), and maybeApplied
+//
+// A frame of writes that fails after it may have been applied reports ErrUncertain. Every other
+// error guarantees that the commands were not applied.
 package proposer

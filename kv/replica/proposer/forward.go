@@ -13,14 +13,14 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// Status bytes of the replies to transport.KindWrite and KindRead, beside
+// Status bytes of the responses to transport.KindWrite and transport.KindRead, in addition to
 // transport.StatusOK.
 const (
-	StatusRetry       = 16 // not applied: this node does not lead
-	StatusUncertain   = 17 // may be applied: leadership was lost meanwhile; send the same number again
-	StatusRepliesGone = 18 // applied before, and the replies are gone
-	StatusMalformed   = 19
-	StatusRefused     = 20 // not applied, and a retry will not help; the payload says why
+	StatusRetry       = 16 // not applied, for example because the receiver is not the leader
+	StatusUncertain   = 17 // leadership was lost; the sender retries with the same frame number
+	StatusRepliesGone = 18 // applied earlier, but the replies are no longer stored
+	StatusMalformed   = 19 // the frame could not be decoded
+	StatusRefused     = 20 // not applied, and a retry will not help; the payload is the reason
 	StatusTooLarge    = 21 // the replies to these reads do not fit into a frame
 )
 
@@ -31,28 +31,29 @@ var (
 	errTooLarge  = errors.New("replies do not fit into a frame")
 )
 
-// FitsFrame reports whether replies can be sent to another node: a frame that is too
-// large ends the connection, and the others on it are lost.
+// FitsFrame reports whether r is small enough to be sent to another node. An oversized frame would
+// close the connection and fail all other requests on it.
 func FitsFrame(r *engine.Replies) bool {
 	return len(r.Buf)+binary.MaxVarintLen64*(r.Len()+1) <= transport.MaxFrame
 }
 
-// errConnBusy: the leader dropped the reply because too many others wait to be sent to
-// this node.
+// errConnBusy means that the leader dropped the reply, because too many other replies are waiting
+// to be sent to this node.
 var errConnBusy = errors.New("too many replies are in flight: send the same number again")
 
-// leaderConn is a connection to the leader. Writes and reads have one each, so that the
-// answer to a write does not wait behind megabytes of replies to reads.
+// leaderConn is a connection to the leader. Writes and reads use separate connections, so that the
+// response to a write is not queued after megabytes of read replies.
 type leaderConn struct {
-	conn     *transport.Client
-	to       string
-	stopDial context.CancelFunc // set while it is being dialed
+	conn       *transport.Client
+	addr       string
+	cancelDial context.CancelFunc // set while a dial is in progress
 }
 
-// dialWait bounds connecting to the leader.
+// dialWait is the timeout for connecting to the leader.
 const dialWait = time.Second
 
-// connect returns the connection of l to the leader, or starts to dial and returns nil.
+// connect returns the open connection in l. If there is none, it starts dialing addr and returns
+// nil.
 func (pr *Proposer) connect(ctx context.Context, l *leaderConn, addr string) *transport.Client {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
@@ -64,11 +65,11 @@ func (pr *Proposer) connect(ctx context.Context, l *leaderConn, addr string) *tr
 			return l.conn
 		}
 	}
-	if l.stopDial != nil {
+	if l.cancelDial != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialWait)
-	l.to, l.stopDial = addr, cancel
+	l.addr, l.cancelDial = addr, cancel
 	pr.cfg.Spawn(func() {
 		defer cancel()
 		conn, err := pr.cfg.Bus.Connect(ctx, addr, transport.Forward)
@@ -77,7 +78,7 @@ func (pr *Proposer) connect(ctx context.Context, l *leaderConn, addr string) *tr
 			backoff.Sleep(ctx, retryInterval) // do not retry a refused dial in a busy loop
 		}
 		pr.mu.Lock()
-		*l = leaderConn{conn: conn, to: addr}
+		*l = leaderConn{conn: conn, addr: addr}
 		if pr.closed && conn != nil {
 			conn.Close()
 		}
@@ -87,8 +88,7 @@ func (pr *Proposer) connect(ctx context.Context, l *leaderConn, addr string) *tr
 	return nil
 }
 
-// connIndex returns the index in Proposer.conns of the connection for reads, or for
-// writes.
+// connIndex returns the index in Proposer.conns of the connection for reads or for writes.
 func connIndex(read bool) int {
 	if read {
 		return 1
@@ -96,15 +96,15 @@ func connIndex(read bool) int {
 	return 0
 }
 
-// disconnect closes the connection of l unless it is one to addr. Frames in flight on
-// it fail, and are sent to the new leader.
+// disconnect closes the connection in l unless it leads to addr. The frames in flight on that
+// connection are then sent again to the new leader.
 func (pr *Proposer) disconnect(l *leaderConn, addr string) {
 	pr.mu.Lock()
-	if l.stopDial != nil && l.to != addr {
-		l.stopDial() // a dial to a silent leader would keep this node from connecting to the next one
+	if l.cancelDial != nil && l.addr != addr {
+		l.cancelDial() // a dial to an unresponsive leader would delay the connection to the next one
 	}
 	conn := l.conn
-	if conn == nil || l.to == addr {
+	if conn == nil || l.addr == addr {
 		pr.mu.Unlock()
 		return
 	}
@@ -120,7 +120,7 @@ func (pr *Proposer) disconnectAll(addr string) {
 	}
 }
 
-// forward sends queued proposals to the leader.
+// forward sends waiting frames and queued proposals to the leader at addr.
 func (pr *Proposer) forward(ctx context.Context, addr string) {
 	for _, read := range [...]bool{false, true} {
 		conn := pr.connect(ctx, &pr.conns[connIndex(read)], addr)
@@ -147,8 +147,8 @@ func (pr *Proposer) forward(ctx context.Context, addr string) {
 	}
 }
 
-// nextFrame makes a frame of queued writes or reads; nil if there are none, or none
-// that may be sent yet.
+// nextFrame builds a frame from the queued writes or reads. It returns nil if the queue is empty or
+// the read window is full.
 func (pr *Proposer) nextFrame(read bool) *frame {
 	queue, limit := &pr.writes, math.MaxInt
 	if read {
@@ -158,7 +158,7 @@ func (pr *Proposer) nextFrame(read bool) *frame {
 		}
 	}
 	pr.mu.Lock()
-	proposals := pr.take(queue, limit)
+	proposals := pr.takeProposals(queue, limit)
 	pr.mu.Unlock()
 	if len(proposals) == 0 {
 		return nil
@@ -169,12 +169,12 @@ func (pr *Proposer) nextFrame(read bool) *frame {
 		origin = pr.nextOrigin()
 		f.number = origin.Number
 	}
-	f.fill(nil, proposals, origin)
+	f.encode(nil, proposals, origin)
 	pr.frames = append(pr.frames, f)
 	return f
 }
 
-// send sends f on a connection.
+// send sends f to the leader. The response is queued for the goroutine of Run.
 func (pr *Proposer) send(conn *transport.Client, f *frame) {
 	kind := byte(transport.KindWrite)
 	if f.read {
@@ -182,7 +182,7 @@ func (pr *Proposer) send(conn *transport.Client, f *frame) {
 	}
 	f.inFlight = true
 	err := conn.Start(kind, f.body, func(status byte, payload []byte, err error) {
-		a := answer{f: f, err: err}
+		a := response{f: f, err: err}
 		if err == nil {
 			switch status {
 			case transport.StatusOK:
@@ -198,12 +198,12 @@ func (pr *Proposer) send(conn *transport.Client, f *frame) {
 			case StatusTooLarge:
 				a.err = errTooLarge
 			case StatusRefused:
-				a.err = refused(string(payload))
+				a.err = refusedError(string(payload))
 			default:
 				a.err = errUncertain
 			}
 		}
-		pr.queueAnswer(a)
+		pr.queueResponse(a)
 	})
 	if err != nil {
 		f.inFlight = false

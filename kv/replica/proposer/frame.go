@@ -8,72 +8,76 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
-// proposal is the encoded commands of one call.
+// proposal holds the encoded commands of one call to Write or Read, or of one Request.
 type proposal struct {
-	body  []byte // the commands, from bodies
-	n     int    // how many
-	size  int    // of body, once that has become a part of its frame's
-	level uint8  // of the commands, see spec.Level
-	born  time.Time
-	done  chan outcome // of capacity 1
-	of    *Request     // instead of done; it may be used again once it is finished
+	body    []byte // the encoded commands in a buffer from bodyPool; nil once they are in a frame
+	numCmds int
+	size    int   // length of body, kept after body has moved into a frame
+	level   uint8 // log format version that the commands need
+	created time.Time
+	done    chan outcome // has capacity 1
+	request *Request     // receives the outcome instead of done; may be reused once it is finished
 }
 
-// finish passes the outcome on. It is called once.
+// finish delivers the outcome. It must be called exactly once.
 func (p *proposal) finish(o outcome) {
-	if p.of != nil {
-		p.of.finish(o)
+	if p.request != nil {
+		p.request.finishProposal(o)
 		return
 	}
 	p.done <- o
 }
 
-// outcome is the result of a proposal: its replies, which begin at from, or an error.
+// outcome is the result of a proposal: either replies or an error.
 type outcome struct {
-	replies   *engine.Replies
-	from      int
-	postponed int  // commands at the end of the proposal that did not run, and have no reply
-	local     bool // applied by this node while it led
+	replies   *engine.Replies // the replies to the complete frame
+	from      int             // index of the proposal's first reply
+	postponed int             // number of trailing commands that did not run and have no reply
+	local     bool            // this node applied the commands as the leader
 	err       error
 }
 
-// bodies holds buffers for encoded commands.
-var bodies = sync.Pool{New: func() any { return new([]byte) }}
+// bodyPool holds buffers for encoded commands.
+var bodyPool = sync.Pool{New: func() any { return new([]byte) }}
 
 func newProposal(cmds []engine.Command, level uint8) *proposal {
-	p := &proposal{born: time.Now(), done: make(chan outcome, 1)}
+	p := &proposal{created: time.Now(), done: make(chan outcome, 1)}
 	p.encode(cmds, level)
 	return p
 }
 
-// encode makes p a proposal of cmds.
+// encode stores the encoding of cmds in p.
 func (p *proposal) encode(cmds []engine.Command, level uint8) {
-	buf := *bodies.Get().(*[]byte)
-	p.body, p.n, p.level = buf[:0], len(cmds), level
+	buf := *bodyPool.Get().(*[]byte)
+	p.body, p.numCmds, p.level = buf[:0], len(cmds), level
 	for i := range cmds {
 		p.body = fsm.AppendCommand(p.body, &cmds[i])
 	}
 }
 
-// frame is the proposals that are sent together. A frame of writes is one group of the
-// log; its number makes it safe to send it twice.
+// frame is a list of proposals that are sent together. A frame of writes becomes one group in the
+// log, and its number makes it safe to send the frame twice. The package comment lists the states
+// of a frame.
 type frame struct {
 	read      bool
 	number    uint64
 	level     uint8
-	proposals []*proposal
-	body      []byte // an encoded group, or for reads an encoded command list
-	born      time.Time
+	proposals []*proposal // nil once the frame is finished
+	body      []byte      // an encoded group or, for reads, an encoded list of commands
+	created   time.Time
 
-	inFlight     bool // passed to Raft or to the leader
-	maybeApplied bool // was passed on before, and may have been applied
+	inFlight     bool // sent, and waiting for the response
+	maybeApplied bool // an earlier attempt may have been applied
 }
 
-// fill makes f the frame of proposals and appends their encoding to dst. f.body is a
-// part of the result.
-func (f *frame) fill(dst []byte, proposals []*proposal, origin fsm.Origin) []byte {
-	f.proposals, f.born = proposals, proposals[0].born
-	n := count(proposals)
+// finished reports whether all proposals of f have an outcome, or have moved elsewhere.
+func (f *frame) finished() bool { return f.proposals == nil }
+
+// encode moves proposals into f and appends their encoding to dst. Afterwards f.body is a part of
+// the returned slice.
+func (f *frame) encode(dst []byte, proposals []*proposal, origin fsm.Origin) []byte {
+	f.proposals, f.created = proposals, proposals[0].created
+	n := countCommands(proposals)
 	for _, p := range proposals {
 		f.level = max(f.level, p.level)
 	}
@@ -87,7 +91,7 @@ func (f *frame) fill(dst []byte, proposals []*proposal, origin fsm.Origin) []byt
 		dst = append(dst, p.body...)
 		p.size = len(p.body)
 		if buf := p.body; cap(buf) <= 64<<10 {
-			bodies.Put(&buf) // not &p.body, which changes below
+			bodyPool.Put(&buf) // not &p.body, which changes below
 		}
 		p.body = nil
 	}
@@ -95,25 +99,25 @@ func (f *frame) fill(dst []byte, proposals []*proposal, origin fsm.Origin) []byt
 	return dst
 }
 
-// count returns the number of commands in proposals.
-func count(proposals []*proposal) (n int) {
+// countCommands returns the total number of commands in proposals.
+func countCommands(proposals []*proposal) (n int) {
 	for _, p := range proposals {
-		n += p.n
+		n += p.numCmds
 	}
 	return n
 }
 
-// split makes two frames of a frame of reads whose replies are too large together. A
-// proposal whose own replies are too large fails.
+// split finishes a frame of reads whose replies are too large for one response, and returns two
+// frames with half of its proposals each. A frame with a single proposal fails instead.
 func (f *frame) split() (halves []*frame) {
 	defer func() { f.proposals = nil }()
 	if len(f.proposals) == 1 {
 		f.fail(ErrLargeReply)
 		return nil
 	}
-	rest := f.body[len(fsm.AppendCount(nil, count(f.proposals))):]
+	rest := f.body[len(fsm.AppendCount(nil, countCommands(f.proposals))):]
 	for _, proposals := range [][]*proposal{f.proposals[:len(f.proposals)/2], f.proposals[len(f.proposals)/2:]} {
-		h := &frame{read: true, proposals: proposals, born: f.born, body: fsm.AppendCount(nil, count(proposals))}
+		h := &frame{read: true, proposals: proposals, created: f.created, body: fsm.AppendCount(nil, countCommands(proposals))}
 		for _, p := range proposals {
 			h.body, rest = append(h.body, rest[:p.size]...), rest[p.size:]
 		}
@@ -122,13 +126,13 @@ func (f *frame) split() (halves []*frame) {
 	return halves
 }
 
-// resolve passes each proposal its replies.
-func (f *frame) resolve(r *engine.Replies, local bool) {
+// deliverReplies finishes each proposal with its part of r.
+func (f *frame) deliverReplies(r *engine.Replies, local bool) {
 	from := 0
 	for _, p := range f.proposals {
-		n := p.n
+		n := p.numCmds
 		if from+n > r.Len() {
-			// Too few replies: the peer breaks the protocol.
+			// The leader sent too few replies, which violates the protocol.
 			p.finish(outcome{err: ErrUncertain})
 			continue
 		}
@@ -137,7 +141,7 @@ func (f *frame) resolve(r *engine.Replies, local bool) {
 	}
 }
 
-// fail ends all proposals with err, or with ErrUncertain if they may have been applied.
+// fail finishes all proposals with err, or with ErrUncertain if they may have been applied.
 func (f *frame) fail(err error) {
 	if f.maybeApplied && !f.read {
 		err = ErrUncertain
@@ -147,8 +151,8 @@ func (f *frame) fail(err error) {
 	}
 }
 
-// appendRange appends n replies of src, beginning at from, to dst.
-func appendRange(dst, src *engine.Replies, from, n int) {
+// appendReplyRange appends n replies of src to dst, starting at index from.
+func appendReplyRange(dst, src *engine.Replies, from, n int) {
 	if n == 0 {
 		return
 	}

@@ -18,7 +18,7 @@ func reads(keys ...string) *proposal {
 
 func TestSplitReadsWithLargeReplies(t *testing.T) {
 	f := &frame{read: true}
-	f.fill(nil, []*proposal{reads("a"), reads("bb", "c"), reads("d")}, fsm.Origin{})
+	f.encode(nil, []*proposal{reads("a"), reads("bb", "c"), reads("d")}, fsm.Origin{})
 	var got [][]string
 	for todo := []*frame{f}; len(todo) > 0; todo = todo[1:] {
 		var d fsm.Decoder

@@ -15,21 +15,22 @@ import (
 //
 // So a client with a long pipeline of slow scripts takes turns with the other clients.
 
-// resolveWrites passes each proposal of a frame of writes its replies, or queues it again.
-func (pr *Proposer) resolveWrites(f *frame, replies *engine.Replies, local bool) {
-	if n := count(f.proposals); replies.Len() != n || replies.Applied(0) == n {
-		f.resolve(replies, local)
+// deliverWriteReplies passes each proposal of a frame of writes its replies, or queues it again.
+func (pr *Proposer) deliverWriteReplies(f *frame, replies *engine.Replies, local bool) {
+	if n := countCommands(f.proposals); replies.Len() != n || replies.Applied(0) == n {
+		f.deliverReplies(replies, local)
 		return
 	}
-	// Commands for a store that has become full must pass the caller's admission again.
-	requeues := !local || !pr.cfg.Engine.RefusesGrowth()
+	// If memory has become full, the commands have to go back to the caller and pass admission
+	// again.
+	mayRequeue := !local || !pr.cfg.Engine.RefusesGrowth()
 	applied, from := replies.Applied(0), 0
-	bodies := f.commands()
+	bodies := f.encodedCommands()
 	var postponed []*proposal
 	for _, p := range f.proposals {
-		body, n := bodies[:p.size], p.n
+		body, n := bodies[:p.size], p.numCmds
 		bodies = bodies[p.size:]
-		if from >= applied && requeues {
+		if from >= applied && mayRequeue {
 			p.body = bytes.Clone(body)
 			postponed = append(postponed, p)
 		} else {
@@ -39,14 +40,14 @@ func (pr *Proposer) resolveWrites(f *frame, replies *engine.Replies, local bool)
 	}
 	pr.mu.Lock()
 	for _, p := range postponed {
-		pr.bytes += len(p.body)
+		pr.queuedBytes += len(p.body)
 	}
 	pr.writes = slices.Insert(pr.writes, 0, postponed...)
 	pr.mu.Unlock()
 }
 
-// commands returns the encoded commands of a frame, without its head.
-func (f *frame) commands() []byte {
+// encodedCommands returns the body of a frame without its group header.
+func (f *frame) encodedCommands() []byte {
 	size := 0
 	for _, p := range f.proposals {
 		size += p.size

@@ -13,67 +13,69 @@ import (
 )
 
 const (
-	maxInFlight   = 16        // frames in flight to the leader on each connection
+	maxInFlight   = 16        // frames in flight to the leader, per connection
 	maxQueued     = 256 << 20 // bytes of queued commands
 	retryInterval = 10 * time.Millisecond
 )
 
-// Proposer queues commands and commits them while this node leads, or forwards them to
-// the leader. Its methods are safe for concurrent use.
+// Proposer queues commands. It commits them while this node is the leader and forwards them to the
+// leader otherwise. Its methods are safe for concurrent use.
 type Proposer struct {
 	cfg    Config
-	wakeup chan struct{} // of capacity 1
+	wakeup chan struct{} // has capacity 1
 
-	mu        sync.Mutex
-	writes    []*proposal
-	reads     []*proposal
-	forwarded []*forwardedGroup // groups from other nodes, while this node leads
-	metas     []*metaEntry      // meta entries, while this node leads
-	bytes     int               // of writes, reads and forwarded
-	answers   []answer          // to frames that were in flight
-	conns     [2]leaderConn     // to the leader, see connIndex
-	closed    bool
+	// mu guards the queues and connections.
+	mu          sync.Mutex
+	writes      []*proposal
+	reads       []*proposal
+	forwarded   []*forwardedGroup // groups from followers, while this node is the leader
+	metas       []*metaEntry      // entries without commands, while this node is the leader
+	queuedBytes int               // total size of writes, reads and forwarded
+	responses   []response        // responses to frames, not yet handled by Run
+	conns       [2]leaderConn     // indexed by connIndex
+	closed      bool
 
 	pending atomic.Int64 // proposals without an outcome
 	leading atomic.Bool  // an entry is being built or applied
-	held    atomic.Int32 // callers of Hold
+	held    atomic.Int32 // number of active calls to Hold
 
-	// Of the goroutine that runs Run:
-	number      uint64   // of the last frame of writes
-	frames      []*frame // without an outcome, oldest first
-	stamp       int64    // time of the last entry's stamp
+	// Only the goroutine of Run uses these fields.
+	lastNumber  uint64   // number of the last frame of writes
+	frames      []*frame // unfinished frames, oldest first
+	lastStamp   int64    // timestamp of the last entry, in Unix milliseconds
 	pausedUntil time.Time
 	lastEntry   time.Time
-	abandoned   bool // the applier still has an abandoned entry
-	othersFirst bool // commands of another node were postponed: the next entry with such has none of this node
+	abandoned   bool // runApplier is still blocked in an abandoned entry
+	othersFirst bool // a follower's commands were postponed; see takeQueued
 	leaderCheck *time.Timer
 	readWindow  readWindow
 
 	scriptProgress uint64    // the last value of engine.Engine.ScriptProgress
 	scriptSeen     time.Time // when it last changed
 
-	entries chan []byte      // to the applier
-	results chan applyResult // of capacity 1
+	entries chan []byte      // entries for runApplier
+	results chan applyResult // results from runApplier; has capacity 1
 }
 
-// forwardedGroup is a group from another node. It has been validated.
+// forwardedGroup is a validated group that a follower has sent to this node.
 type forwardedGroup struct {
-	body   []byte
-	level  uint8
-	reply  func(status byte, payload []byte)
-	behind *proposal // nil: none
+	body     []byte
+	level    uint8
+	reply    func(status byte, payload []byte)
+	followUp *proposal // may be nil
 }
 
-// Behind is commands of this node that run directly behind a group of another one.
-type Behind struct {
+// FollowUp holds commands of this node that run after a forwarded group, in the same log entry. The
+// leader uses it to serve blocked clients before any other command can see the pushed elements.
+type FollowUp struct {
 	Cmds  []engine.Command
 	Level uint8 // see Write
-	// Done is called once with the replies, or with an error, as Write returns them. It may block.
+	// Done is called once, with the replies or the error that Write would return. It may block.
 	Done func(out *engine.Replies, err error)
 }
 
-// answer is the leader's answer to a frame.
-type answer struct {
+// response is the leader's response to a frame.
+type response struct {
 	f       *frame
 	replies *engine.Replies
 	err     error // nil, errRetry, ErrRefused, transport.ErrLost, fsm.ErrRepliesGone ...
@@ -105,18 +107,18 @@ func (pr *Proposer) Wake() {
 	}
 }
 
-// submit queues p. After an error p will not be applied.
+// submit queues p. If it returns an error, p will not be applied.
 func (pr *Proposer) submit(p *proposal, read bool) error {
 	pr.mu.Lock()
 	switch {
 	case pr.closed:
 		pr.mu.Unlock()
 		return ErrClosed
-	case pr.bytes > maxQueued:
+	case pr.queuedBytes > maxQueued:
 		pr.mu.Unlock()
 		return ErrOverload
 	}
-	pr.bytes += len(p.body)
+	pr.queuedBytes += len(p.body)
 	if read {
 		pr.reads = append(pr.reads, p)
 	} else {
@@ -127,45 +129,47 @@ func (pr *Proposer) submit(p *proposal, read bool) error {
 	return nil
 }
 
-// withdraw removes p from its queue; false if it is no longer there.
+// withdraw removes p from its queue. It returns false if p has already left the queue.
 func (pr *Proposer) withdraw(p *proposal) bool {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
 	for _, q := range []*[]*proposal{&pr.writes, &pr.reads} {
 		if i := slices.Index(*q, p); i >= 0 {
 			*q = slices.Delete(*q, i, i+1)
-			pr.bytes -= len(p.body)
+			pr.queuedBytes -= len(p.body)
 			return true
 		}
 	}
 	return false
 }
 
-// Accept queues an encoded group that another node sent and the caller has validated;
-// false if the queue is full. level is that of its commands. reply is called once, with
-// a status of this package or with transport.StatusOK and the encoded replies. behind, unless it
-// is nil, goes into the same entry of the log.
-func (pr *Proposer) Accept(body []byte, level uint8, reply func(status byte, payload []byte), behind *Behind) bool {
+// Accept queues an encoded group that a follower has sent and the caller has validated. level is
+// the log format version that its commands need. followUp may be nil.
+//
+// Accept returns false if the queue is full or closed. Otherwise reply is called once, either with
+// transport.StatusOK and the encoded replies or with a status of this package.
+func (pr *Proposer) Accept(body []byte, level uint8, reply func(status byte, payload []byte), followUp *FollowUp) bool {
 	g := &forwardedGroup{body: body, level: level, reply: reply}
-	if behind != nil {
-		g.behind = pr.propose(behind)
+	if followUp != nil {
+		g.followUp = pr.proposeFollowUp(followUp)
 	}
 	pr.mu.Lock()
-	ok := !pr.closed && pr.bytes <= maxQueued
+	ok := !pr.closed && pr.queuedBytes <= maxQueued
 	if ok {
-		pr.bytes += len(g.body)
+		pr.queuedBytes += len(g.body)
 		pr.forwarded = append(pr.forwarded, g)
 	}
 	pr.mu.Unlock()
-	if !ok && g.behind != nil {
-		g.behind.done <- outcome{err: ErrOverload}
+	if !ok && g.followUp != nil {
+		g.followUp.done <- outcome{err: ErrOverload}
 	}
 	pr.Wake()
 	return ok
 }
 
-// propose makes a proposal and passes its outcome on. It returns nil while the node stops.
-func (pr *Proposer) propose(b *Behind) *proposal {
+// proposeFollowUp creates the proposal for b and starts a goroutine that passes its outcome to
+// b.Done. It returns nil if the node is stopping.
+func (pr *Proposer) proposeFollowUp(b *FollowUp) *proposal {
 	p := newProposal(b.Cmds, b.Level)
 	pr.pending.Add(1)
 	if !pr.cfg.Spawn(func() {
@@ -173,7 +177,7 @@ func (pr *Proposer) propose(b *Behind) *proposal {
 		var out engine.Replies
 		got := <-p.done
 		if got.err == nil {
-			appendRange(&out, got.replies, got.from, p.n-got.postponed)
+			appendReplyRange(&out, got.replies, got.from, p.numCmds-got.postponed)
 		}
 		b.Done(&out, got.err)
 	}) {
@@ -184,24 +188,24 @@ func (pr *Proposer) propose(b *Behind) *proposal {
 	return p
 }
 
-func (pr *Proposer) queueAnswer(a answer) {
+func (pr *Proposer) queueResponse(a response) {
 	pr.mu.Lock()
-	pr.answers = append(pr.answers, a)
+	pr.responses = append(pr.responses, a)
 	pr.mu.Unlock()
 	pr.Wake()
 }
 
-// Run commits or forwards proposals until ctx ends, then fails the rest.
+// Run commits or forwards proposals until ctx is done, and then fails the remaining ones.
 func (pr *Proposer) Run(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	pr.leaderCheck = time.NewTimer(time.Hour)
 	defer pr.leaderCheck.Stop()
 	var wg sync.WaitGroup
-	wg.Go(func() { pr.applier(ctx) })
+	wg.Go(func() { pr.runApplier(ctx) })
 	defer wg.Wait()
 	for ctx.Err() == nil {
-		pr.handleAnswers()
+		pr.handleResponses()
 		next := pr.step(ctx)
 		if next.IsZero() {
 			next = time.Now().Add(time.Hour)
@@ -216,43 +220,43 @@ func (pr *Proposer) Run(ctx context.Context) {
 	pr.close()
 }
 
-// step does what can be done now and returns when to call it again at the latest; zero:
-// only after Wake.
+// step does all the work that is possible now. It returns when it should be called again at the
+// latest, or zero if only Wake can bring new work.
 func (pr *Proposer) step(ctx context.Context) time.Time {
 	to := pr.cfg.Route()
 	if to.Self {
 		pr.disconnectAll("")
-		return pr.lead(ctx)
+		return pr.runAsLeader(ctx)
 	}
 	pr.rejectForwarded()
 	if now := time.Now(); now.Before(pr.pausedUntil) {
-		return earliest(pr.pausedUntil, pr.expire(now))
+		return earliest(pr.pausedUntil, pr.failOverdue(now))
 	}
 	if to.Addr == "" {
 		pr.disconnectAll("")
-		return pr.expire(time.Now())
+		return pr.failOverdue(time.Now())
 	}
 	pr.disconnectAll(to.Addr)
 	pr.forward(ctx, to.Addr)
-	return pr.expire(time.Now())
+	return pr.failOverdue(time.Now())
 }
 
-// handleAnswers handles the queued answers.
-func (pr *Proposer) handleAnswers() {
+// handleResponses handles the queued responses and forgets the finished frames.
+func (pr *Proposer) handleResponses() {
 	pr.mu.Lock()
-	answers := pr.answers
-	pr.answers = nil
+	answers := pr.responses
+	pr.responses = nil
 	pr.mu.Unlock()
 	for _, a := range answers {
-		pr.handleAnswer(a)
+		pr.handleResponse(a)
 	}
-	pr.frames = slices.DeleteFunc(pr.frames, func(f *frame) bool { return f.proposals == nil })
+	pr.frames = slices.DeleteFunc(pr.frames, (*frame).finished)
 }
 
-// handleAnswer ends a frame or lets it be sent again.
-func (pr *Proposer) handleAnswer(a answer) {
+// handleResponse finishes a frame, or leaves it waiting to be sent again.
+func (pr *Proposer) handleResponse(a response) {
 	f := a.f
-	if f.proposals == nil {
+	if f.finished() {
 		return
 	}
 	f.inFlight = false
@@ -260,9 +264,9 @@ func (pr *Proposer) handleAnswer(a answer) {
 	case a.err == nil:
 		if f.read {
 			pr.readWindow.update(f.proposals, a.replies)
-			f.resolve(a.replies, a.local)
+			f.deliverReplies(a.replies, a.local)
 		} else {
-			pr.resolveWrites(f, a.replies, a.local)
+			pr.deliverWriteReplies(f, a.replies, a.local)
 		}
 		f.proposals = nil
 	case a.err == errRetry:
@@ -276,12 +280,12 @@ func (pr *Proposer) handleAnswer(a answer) {
 		pr.frames = append(pr.frames, f.split()...)
 	case a.err == errConnBusy:
 		f.maybeApplied = true
-		pr.readWindow.shrink(1) // the earlier replies have arrived: it can be sent again
+		pr.readWindow.shrink(1) // the earlier replies have arrived by now, so the retry need not wait
 	case errors.Is(a.err, ErrRefused):
 		f.fail(a.err)
 		f.proposals = nil
 	default:
-		// Sent, and without a usable answer: the number makes a retry safe.
+		// The frame was sent, but there is no usable response. Its number makes a retry safe.
 		f.maybeApplied = true
 		if f.read {
 			pr.readWindow.shrink(1) // large replies may be the cause
@@ -289,8 +293,9 @@ func (pr *Proposer) handleAnswer(a answer) {
 	}
 }
 
-// take removes as many proposals from *queue as fit one frame, but no more than limit.
-func (pr *Proposer) take(queue *[]*proposal, limit int) []*proposal {
+// takeProposals removes as many proposals from *queue as fit into one frame, but at most limit. The
+// caller holds pr.mu.
+func (pr *Proposer) takeProposals(queue *[]*proposal, limit int) []*proposal {
 	size, n := 0, 0
 	for n < min(len(*queue), limit) && (n == 0 || size < EntryTarget) {
 		size += len((*queue)[n].body)
@@ -301,35 +306,36 @@ func (pr *Proposer) take(queue *[]*proposal, limit int) []*proposal {
 	if len(*queue) == 0 {
 		*queue = nil
 	}
-	pr.bytes -= size
+	pr.queuedBytes -= size
 	return proposals
 }
 
-// nextOrigin returns the origin of the next frame of writes.
+// nextOrigin assigns the next frame number and returns the origin of that frame.
 func (pr *Proposer) nextOrigin() fsm.Origin {
-	pr.number++
-	oldest := pr.number
+	pr.lastNumber++
+	oldest := pr.lastNumber
 	for _, f := range pr.frames {
 		if !f.read {
 			oldest = min(oldest, f.number)
 		}
 	}
-	return fsm.Origin{Node: pr.cfg.Name, Incarnation: pr.cfg.Incarnation, Number: pr.number, Oldest: oldest}
+	return fsm.Origin{Node: pr.cfg.Name, Incarnation: pr.cfg.Incarnation, Number: pr.lastNumber, Oldest: oldest}
 }
 
-// rejectForwarded answers the queued groups of other nodes: this node does not lead.
+// rejectForwarded fails the queued work that only a leader can do: forwarded groups and meta
+// entries.
 func (pr *Proposer) rejectForwarded() {
 	pr.mu.Lock()
-	remote := pr.forwarded
+	groups := pr.forwarded
 	pr.forwarded = nil
-	for _, g := range remote {
-		pr.bytes -= len(g.body)
+	for _, g := range groups {
+		pr.queuedBytes -= len(g.body)
 	}
 	pr.mu.Unlock()
-	for _, g := range remote {
+	for _, g := range groups {
 		g.reply(StatusRetry, nil)
-		if g.behind != nil {
-			g.behind.done <- outcome{err: ErrNoLeader}
+		if g.followUp != nil {
+			g.followUp.done <- outcome{err: ErrNoLeader}
 		}
 	}
 	for _, e := range pr.takeMetas() {
@@ -351,10 +357,10 @@ func (pr *Proposer) close() {
 	pr.mu.Unlock()
 	pr.rejectForwarded()
 	pr.disconnectAll("")
-	pr.handleAnswers()
+	pr.handleResponses()
 	pr.mu.Lock()
 	rest := append(pr.writes, pr.reads...)
-	pr.writes, pr.reads, pr.bytes = nil, nil, 0
+	pr.writes, pr.reads, pr.queuedBytes = nil, nil, 0
 	pr.mu.Unlock()
 	for _, p := range rest {
 		p.finish(outcome{err: ErrClosed})
@@ -366,8 +372,9 @@ func (pr *Proposer) close() {
 	pr.frames = nil
 }
 
+// earliest returns the earlier of two times. The zero time means never.
 func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a

@@ -96,7 +96,7 @@ func (n *node) set(f func()) {
 // config returns the configuration of the node's Proposer.
 func (n *node) config(name string) Config {
 	return Config{
-		Name: name, Incarnation: 7, RouteWait: 3 * time.Second, AnswerWait: 10 * time.Second, MaxCommand: 1 << 20,
+		Name: name, Incarnation: 7, RouteWait: 3 * time.Second, ResponseWait: 10 * time.Second, MaxCommand: 1 << 20,
 		Logger: slog.New(slog.DiscardHandler), Engine: n.log.engine, Bus: n.bus,
 		Route: n.getRoute, Read: n.read, Apply: n.applyEntry,
 		Spawn:      func(f func()) bool { n.wg.Go(f); return true },
@@ -682,7 +682,7 @@ func TestCommandsBehindAForwardedGroup(t *testing.T) {
 		accept := func() (answer, behind string) {
 			n.proposer.Accept(group, 1, func(status byte, payload []byte) {
 				answer = fmt.Sprintf("%d %q", status, payload)
-			}, &Behind{Cmds: []engine.Command{incr("k"), incr("k")}, Level: 1, Done: func(out *engine.Replies, err error) {
+			}, &FollowUp{Cmds: []engine.Command{incr("k"), incr("k")}, Level: 1, Done: func(out *engine.Replies, err error) {
 				behind = fmt.Sprintf("%q %v", out.Buf, err)
 			}})
 			synctest.Wait()

@@ -2,24 +2,24 @@ package proposer
 
 import "pingd/kv/engine"
 
-// readWindowBytes is how many bytes of replies to reads should be in flight from the
-// leader at once: enough for a fast network, and few enough that other replies do not
-// wait long behind them on a slow one.
+// readWindowBytes limits the bytes of read replies in flight from the leader. It is large enough to
+// fill a fast network, and small enough that other replies are not delayed for long on a slow one.
 const readWindowBytes = 32 << 20
 
-// readWindow bounds the reads in flight by the size of their replies. That size is not
-// known in advance: it is estimated from the latest replies.
+// readWindow limits the reads in flight by the size of their replies. That size is not known in
+// advance, so it is estimated from the latest replies.
 type readWindow struct {
 	largest int // estimated bytes of the replies to one proposal
 }
 
-// update adjusts the estimate to the replies of a frame. It falls by half with each
-// frame of smaller replies.
+// update adjusts the estimate to the replies of a frame. The estimate rises at once, and halves
+// with each frame of smaller replies.
 func (w *readWindow) update(proposals []*proposal, r *engine.Replies) {
 	w.largest /= 2
 	n, from := 0, 0
 	for _, p := range proposals {
-		if n += p.n; n > r.Len() {
+		n += p.numCmds
+		if n > r.Len() {
 			return
 		}
 		if n > 0 {
@@ -29,7 +29,7 @@ func (w *readWindow) update(proposals []*proposal, r *engine.Replies) {
 	}
 }
 
-// shrink records that the replies to n proposals did not fit.
+// shrink raises the estimate after the replies to n proposals have turned out to be too large.
 func (w *readWindow) shrink(n int) { w.largest = max(w.largest, readWindowBytes/n) }
 
 // maxProposals returns how many proposals a frame of reads may have.
@@ -37,8 +37,8 @@ func (w *readWindow) maxProposals() int { return max(1, readWindowBytes/2/max(1,
 
 // allows reports whether n more proposals of reads may be sent.
 func (w *readWindow) allows(frames []*frame, n int) bool {
-	flying := w.inFlight(frames)
-	return flying == 0 || (flying+n)*w.largest <= readWindowBytes
+	inFlight := w.inFlight(frames)
+	return inFlight == 0 || (inFlight+n)*w.largest <= readWindowBytes
 }
 
 // inFlight returns how many proposals of reads are in flight.

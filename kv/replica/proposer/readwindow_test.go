@@ -124,7 +124,7 @@ func TestReadWindow(t *testing.T) {
 	if w.maxProposals() < 1<<20 || !w.allows(nil, 1<<20) {
 		t.Errorf("at first: at most %d", w.maxProposals())
 	}
-	proposals := []*proposal{{n: 1}, {n: 2}}
+	proposals := []*proposal{{numCmds: 1}, {numCmds: 2}}
 	w.update(proposals, &engine.Replies{Ends: []int{5, 10, 4 << 20}})
 	flying := &frame{read: true, inFlight: true, proposals: make([]*proposal, 4)}
 	if w.maxProposals() != 4 || !w.allows([]*frame{flying}, 4) || w.allows([]*frame{flying, flying}, 1) {

@@ -10,33 +10,33 @@ import (
 	"pingd/kv/engine"
 )
 
-// Request is the commands of one client for Start.
+// Request holds the commands of one client for Start.
 type Request struct {
 	Cmds  []engine.Command
-	Level uint8 // at least that of every command: see Write
-	// Replies get the replies, if Err is nil after Done.
+	Level uint8 // log format version that the commands need; see Write
+	// Replies holds the replies once Done is called with a nil Err.
 	Replies engine.Replies
-	Err     error // as from Write or Read
-	// Done is called once, before Start returns or later. It must neither wait nor call the
+	Err     error // the error that Write or Read would return
+	// Done is called once, either before Start returns or later. It must not block or call the
 	// Proposer.
 	Done func(*Request)
-	// Resume is called instead of Done if the commands from the given one on were postponed. It
-	// has to finish the request, and must not wait.
+	// Resume is called instead of Done if Cmds[from:] were postponed. It is responsible for
+	// finishing the request, and must not block.
 	Resume func(q *Request, from int)
 
 	proposal proposal
-	pending  *atomic.Int64 // of the Proposer
+	pending  *atomic.Int64 // points to Proposer.pending
 	read     bool
 }
 
-// Finish ends a request.
+// Finish sets the request's error and calls Done.
 func (q *Request) Finish(err error) {
 	q.Err = err
 	q.Done(q)
 }
 
-// Run ends a request with the outcome of do, on a goroutine of its own or together with others. A
-// panic becomes the error, so that only this client is affected.
+// Run calls do and finishes the request with its result. A panic in do becomes a PanicError, so
+// that it affects only this client even if the goroutine serves others too.
 func (q *Request) Run(do func() error) {
 	var err error
 	defer func() {
@@ -48,7 +48,7 @@ func (q *Request) Run(do func() error) {
 	err = do()
 }
 
-// PanicError is a panic while a request ran.
+// PanicError is the error of a request that panicked.
 type PanicError struct {
 	Value any
 	Stack []byte
@@ -57,13 +57,13 @@ type PanicError struct {
 // Error implements error.
 func (e *PanicError) Error() string { return fmt.Sprint(e.Value) }
 
-// Start is Write, or Read, for several clients, without waiting. The commands of each request have to
-// fit into one entry.
+// Start is an asynchronous Write, or Read if read is set, for several clients at once. The commands
+// of each request must fit into one log entry.
 func (pr *Proposer) Start(list []*Request, read bool) {
 	now := time.Now()
 	for _, q := range list {
 		q.pending, q.read = &pr.pending, read
-		q.proposal = proposal{born: now, of: q}
+		q.proposal = proposal{created: now, request: q}
 		q.proposal.encode(q.Cmds, q.Level)
 	}
 	pr.pending.Add(int64(len(list)))
@@ -72,7 +72,7 @@ func (pr *Proposer) Start(list []*Request, read bool) {
 	switch {
 	case pr.closed:
 		err = ErrClosed
-	case pr.bytes > maxQueued:
+	case pr.queuedBytes > maxQueued:
 		err = ErrOverload
 	default:
 		queue := &pr.writes
@@ -80,7 +80,7 @@ func (pr *Proposer) Start(list []*Request, read bool) {
 			queue = &pr.reads
 		}
 		for _, q := range list {
-			pr.bytes += len(q.proposal.body)
+			pr.queuedBytes += len(q.proposal.body)
 			*queue = append(*queue, &q.proposal)
 		}
 	}
@@ -94,17 +94,17 @@ func (pr *Proposer) Start(list []*Request, read bool) {
 	pr.Wake()
 }
 
-// finish ends a request with the outcome of its proposal.
-func (q *Request) finish(o outcome) {
+// finishProposal finishes or resumes the request with the outcome of its proposal.
+func (q *Request) finishProposal(o outcome) {
 	q.pending.Add(-1)
 	if q.read && errors.Is(o.err, ErrUncertain) {
-		o.err = ErrNoLeader // a read without an answer had no effect
+		o.err = ErrNoLeader // a read has no effect, so its outcome is never uncertain
 	}
 	if o.err == nil {
-		appendRange(&q.Replies, o.replies, o.from, q.proposal.n-o.postponed)
+		appendReplyRange(&q.Replies, o.replies, o.from, q.proposal.numCmds-o.postponed)
 	}
 	if o.postponed > 0 {
-		q.Resume(q, q.proposal.n-o.postponed)
+		q.Resume(q, q.proposal.numCmds-o.postponed)
 		return
 	}
 	q.Finish(o.err)

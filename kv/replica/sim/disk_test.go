@@ -136,7 +136,7 @@ const segmentSize = 16 << 10
 func (m *mount) open(logger hclog.Logger) (*logstore.Store, error) {
 	log := &timedLog{m: m, turn: make(chan struct{}, 1)}
 	parts := logstore.Parts{
-		Logs: log, Stable: &stableStore{m}, Snapshots: &snapshotStore{m: m}, Place: m.d.place,
+		Logs: log, Stable: &stableStore{m}, Snapshots: &snapshotStore{m: m}, DirIdentity: m.d.place,
 		Free: func() (int64, error) { return m.d.Free(), nil },
 	}
 	if m.d.kind == logstore.Bolt {

@@ -66,7 +66,7 @@ var hints = map[string]hint{
 	"snapshots contain no sessions":                               {pkg: fsmPackage, tests: "TestSnapshotContainsEverything"},
 	"sessions of removed nodes are dropped at once":               {pkg: fsmPackage, tests: "TestGroupOfRemovedNodeIsAppliedOnce"},
 	"lost leadership counts as not applied":                       {pkg: proposerPackage, tests: "TestRaftErrors|TestLostEntryIsRetriedAndAppliedOnce"},
-	"a frame without an answer counts as not applied":             {pkg: proposerPackage, tests: "TestMissingAnswerTimesOut|TestFrameKeepsItsNumber|TestStopAnswersAllCommands", seed: 65},
+	"a frame without a response counts as not applied":            {pkg: proposerPackage, tests: "TestMissingAnswerTimesOut|TestFrameKeepsItsNumber|TestStopAnswersAllCommands", seed: 65},
 	"a waiting command whose answer was lost forgets its token":   {seed: 32, faults: "reset connections,kill,transfer"},
 	"a watched key that was created and deleted counts as absent": {pkg: "kv/server", tests: "TestWatch", seed: 253},
 	"a new leader admits members before it has caught up":         {pkg: membershipPackage, tests: "TestNewLeaderCatchesUpBeforeItAdmits"},
@@ -83,7 +83,7 @@ var hints = map[string]hint{
 	"a node enters a term while its disk still writes":           {pkg: simPackage, tests: "TestLeaderLosesWhatItSent"},
 	"a change of members is written ahead":                       {pkg: simPackage, tests: "TestLeaderLosesWhatItSent"},
 	"the end is cut off while the disk still writes":             {pkg: logstorePackage, tests: "TestWaitsForEntriesUnderWay"},
-	"a write is repeated after it has failed":                    {pkg: logstorePackage, tests: "TestNoWriteAfterFailedOne"},
+	"a write is retried after it has failed":                     {pkg: logstorePackage, tests: "TestNoWriteAfterFailedOne"},
 	"entries are written after a failed write":                   {pkg: logstorePackage, tests: "TestNoWriteAfterFailedOne"},
 }
 

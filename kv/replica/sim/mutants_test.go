@@ -25,7 +25,7 @@ var mutants = []mutant{
 		},
 	}},
 	{"reads trust that this node leads", []edit{
-		{"kv/replica/readindex.go", "needed > 0 && !r.poll(s.others, s.term, needed)", "needed > 9 && !r.poll(s.others, s.term, needed)"},
+		{"kv/replica/readindex.go", "needed > 0 && !r.pollVoters(s.others, s.term, needed)", "needed > 9 && !r.pollVoters(s.others, s.term, needed)"},
 	}},
 	{"peers confirm any term", []edit{
 		{"kv/replica/reads.go", "n <= 0 || node == nil || node.CurrentTerm() != term", "n <= 0 || node == nil || term == 0"},
@@ -37,41 +37,41 @@ var mutants = []mutant{
 		{"kv/replica/config.go", "return c.ElectionTimeout * 3 / 4", "return c.ElectionTimeout * 6"},
 	}},
 	{"the lease survives a leadership transfer", []edit{
-		{"kv/replica/lease.go", "r.heartbeats.noLease = max(r.heartbeats.noLease, term)", "r.heartbeats.noLease = max(r.heartbeats.noLease, 0*term)"},
+		{"kv/replica/lease.go", "r.heartbeats.leaseEndedTerm = max(r.heartbeats.leaseEndedTerm, term)", "r.heartbeats.leaseEndedTerm = max(r.heartbeats.leaseEndedTerm, 0*term)"},
 	}},
 	{"reads let keys expire by the clock", []edit{
 		{"kv/replica/reads.go", "r.engine.ReadSettled(now.UnixMilli(), cmds, out)", "r.engine.Read(now.UnixMilli(), cmds, out)"},
 	}},
 	{"log time goes back", []edit{
 		{"kv/engine/engine.go", "e.store.Now = max(e.store.Now, stamp.UnixMilli)", "e.store.Now = stamp.UnixMilli"},
-		{"kv/replica/proposer/lead.go", "max(pr.cfg.Now().UnixMilli(), pr.stamp, pr.cfg.Engine.Now())", "pr.cfg.Now().UnixMilli()"},
+		{"kv/replica/proposer/leader.go", "max(pr.cfg.Now().UnixMilli(), pr.lastStamp, pr.cfg.Engine.Now())", "pr.cfg.Now().UnixMilli()"},
 	}},
 	{"READONLY reads have no bound", []edit{
 		{"kv/replica/reads.go", "if !ok || age > r.cfg.StaleBound {", "if !ok && age > r.cfg.StaleBound {"},
 	}},
 	{"a new leader's commit index counts as the newest", []edit{
-		{"kv/replica/status.go", "= of == s.Term, r.cfg.Name", "= of <= s.Term, r.cfg.Name"},
+		{"kv/replica/status.go", "appliedTerm == s.Term", "appliedTerm <= s.Term"},
 	}},
 	{"heartbeats take Raft's fast path", []edit{
 		{"kv/replica/transport/raft.go", "func (t *RaftTransport) SetHeartbeatHandler(func(raft.RPC)) {}", "func (t *RaftTransport) SetHeartbeatHandler(f func(raft.RPC)) { t.Network.SetHeartbeatHandler(f) }"},
 	}},
 	{"the log is not synced before it counts", []edit{
 		{
-			"kv/replica/logstore/log.go", `err := l.watch.do("write log", logWrite, func() error { return l.appendContiguous(entries) })`,
+			"kv/replica/logstore/log.go", `err := l.monitor.track("write log", logWrite, func() error { return l.appendContiguous(entries) })`,
 			"var err error\n	go func() { _ = l.LogStore.StoreLogs(entries) }()",
 		},
 	}},
 	{"votes are not stored", []edit{
 		{
-			"kv/replica/logstore/watch.go", `	return s.watch.do("write term and vote", kind,`,
-			"	if len(key) > 8 && string(key[:8]) == \"LastVote\" {\n		return nil\n	}\n	return s.watch.do(\"write term and vote\", kind,",
+			"kv/replica/logstore/stable.go", `	return s.monitor.track("write term and vote", kind,`,
+			"	if len(key) > 8 && string(key[:8]) == \"LastVote\" {\n		return nil\n	}\n	return s.monitor.track(\"write term and vote\", kind,",
 		},
 	}},
 	{"unsynced data of a killed process counts", []edit{
-		{"kv/replica/logstore/segments.go", "!f.renewed[name] {", "f.renewed[name] {"},
+		{"kv/replica/logstore/segments.go", "!f.rewritten[name] {", "f.rewritten[name] {"},
 	}},
 	{"a segment that was sealed in a crash has no successor", []edit{
-		{"kv/replica/logstore/segments.go", "wal.WithMetaStore(sealer{meta, f})", "wal.WithMetaStore(meta)"},
+		{"kv/replica/logstore/segments.go", "wal.WithMetaStore(sealRepairer{meta, f})", "wal.WithMetaStore(meta)"},
 	}},
 	{"a snapshot empties the log", []edit{
 		{"kv/replica/logstore/install.go", "if l.Contains(index, term) {", "if l.Contains(index, 0*term) {"},
@@ -80,7 +80,7 @@ var mutants = []mutant{
 		{"kv/replica/fsm/snapshot.go", "head.Index < applied {", "head.Index < applied*0 {"},
 	}},
 	{"a full disk refuses changes of members", []edit{
-		{"kv/replica/logstore/log.go", "!l.cut.Load() && !changesMembers(entries)", "!l.cut.Load() && changesMembers != nil"},
+		{"kv/replica/logstore/log.go", "!l.truncated.Load() && !changesMembers(entries)", "!l.truncated.Load() && changesMembers != nil"},
 	}},
 	{"snapshots contain no sessions", []edit{
 		{"kv/replica/fsm/snapshot.go", "Sessions: f.sessions.save()", "Sessions: f.sessions.save()[:0]"},
@@ -92,10 +92,10 @@ var mutants = []mutant{
 		{"kv/replica/fsm/fsm.go", "	f.removed[name] = now\n", "	f.removed[name] = now\n	delete(f.sessions, name)\n"},
 	}},
 	{"lost leadership counts as not applied", []edit{
-		{"kv/replica/proposer/lead.go", "notApplied := errors.Is(err, raft.ErrNotLeader)", "notApplied := err != nil || errors.Is(err, raft.ErrNotLeader)"},
+		{"kv/replica/proposer/leader.go", "notApplied := errors.Is(err, raft.ErrNotLeader)", "notApplied := err != nil || errors.Is(err, raft.ErrNotLeader)"},
 	}},
-	{"a frame without an answer counts as not applied", []edit{
-		{"kv/replica/proposer/proposer.go", "		// Sent, and without a usable answer: the number makes a retry safe.\n		f.maybeApplied = true\n", ""},
+	{"a frame without a response counts as not applied", []edit{
+		{"kv/replica/proposer/proposer.go", "		// The frame was sent, but there is no usable response. Its number makes a retry safe.\n		f.maybeApplied = true\n", ""},
 	}},
 	{"ONCE remembers nothing", []edit{
 		{"kv/engine/once.go", "c.Store.PutToken(token, due, c.Out[mark:])", "c.Store.PutToken(token, min(c.Now, due), c.Out[mark:])"},
@@ -119,11 +119,11 @@ var mutants = []mutant{
 		{"kv/replica/membership/announce.go", "|| m.hasOldAddress() || lost {", "|| m.hasOldAddress() {"},
 	}},
 	{"a restored image of a disk votes", []edit{
-		{"kv/replica/membership/clear.go", "if q.Last < seen.Commit || q.Term < seen.Term {", "if q.Last < 0*seen.Commit {"},
+		{"kv/replica/membership/clearance.go", "if q.Last < seen.Commit || q.Term < seen.Term {", "if q.Last < 0*seen.Commit {"},
 	}},
 	{"a copied directory counts as the original", []edit{
-		{"kv/replica/copied.go", "r.store.Place == place || r.store.Place", "r.store.Place != place || r.store.Place"},
-		{"kv/replica/membership/clear.go", "st.Incarnation != q.Incarnation && st", "st.Incarnation == q.Incarnation && st"},
+		{"kv/replica/copied.go", "r.store.DirIdentity == storedIdentity", "r.store.DirIdentity != storedIdentity"},
+		{"kv/replica/membership/clearance.go", "st.Incarnation != q.Incarnation && st", "st.Incarnation == q.Incarnation && st"},
 	}},
 	{"a follower commits beyond the entries of the request", []edit{
 		{"kv/replica/transport/commitindex.go", "min(req.LeaderCommitIndex, lastIndexOf(req))", "req.LeaderCommitIndex + 0"},
@@ -133,7 +133,7 @@ var mutants = []mutant{
 	}},
 	{"a blocked pipeline stays open", []edit{
 		{"kv/replica/transport/pipeline.go", "	late := time.AfterFunc(pipelineWait, func() { _ = p.Close() })\n	defer late.Stop()\n", ""},
-		{"kv/replica/transport/pipeline.go", "p.stop = context.AfterFunc(t.cfg.Ctx, func() { _ = p.end() })", "p.stop = context.AfterFunc(context.Background(), func() {})"},
+		{"kv/replica/transport/pipeline.go", "p.stop = context.AfterFunc(t.cfg.Ctx, func() { _ = p.shutdown() })", "p.stop = context.AfterFunc(context.Background(), func() {})"},
 	}},
 }
 
@@ -149,22 +149,22 @@ var aheadMutants = []mutant{
 		{"kv/replica/members.go", "r.store.Logs.OnDisk(node.CommitIndex())", "node.CommitIndex()"},
 	}},
 	{"followers write ahead too", []edit{
-		{"kv/replica/logstore/log.go", "l.Overlap != nil && l.Overlap()", "l.Overlap != nil"},
+		{"kv/replica/logstore/log.go", "l.SyncInBackground != nil && l.SyncInBackground()", "l.SyncInBackground != nil"},
 	}},
 	{"a node enters a term while its disk still writes", []edit{
-		{"kv/replica/logstore/watch.go", "} else if err := s.settle(); err != nil {", "} else if err := error(nil); err != nil {"},
+		{"kv/replica/logstore/stable.go", "} else if err := s.awaitLogSynced(); err != nil {", "} else if err := error(nil); err != nil {"},
 	}},
 	{"a change of members is written ahead", []edit{
-		{"kv/replica/logstore/log.go", "l.Overlap() && !changesMembers(entries)", "l.Overlap()"},
+		{"kv/replica/logstore/log.go", "l.SyncInBackground() && !changesMembers(entries)", "l.SyncInBackground()"},
 	}},
 	{"the end is cut off while the disk still writes", []edit{
-		{"kv/replica/logstore/log.go", "if err := l.ahead.wait(); err != nil {", "if err := l.Await(0); err != nil {"},
+		{"kv/replica/logstore/log.go", "if err := l.ahead.waitAll(); err != nil {", "if err := l.Await(0); err != nil {"},
 	}},
-	{"a write is repeated after it has failed", []edit{
-		{"kv/replica/logstore/ahead.go", "		if err != nil {\n			a.err = err\n		} else if", "		if err != nil {\n			a.err = nil\n		} else if"},
+	{"a write is retried after it has failed", []edit{
+		{"kv/replica/logstore/writeahead.go", "		if err != nil {\n			a.err = err\n		} else {", "		if err != nil {\n			a.err = nil\n		} else {"},
 	}},
 	{"entries are written after a failed write", []edit{
-		{"kv/replica/logstore/ahead.go", "		return a.err\n	}\n	if len(a.entries) == 0 {", "		a.err = nil\n	}\n	if len(a.entries) == 0 {"},
+		{"kv/replica/logstore/writeahead.go", "		return a.err\n	}\n	if len(a.entries) == 0 {", "		a.err = nil\n	}\n	if len(a.entries) == 0 {"},
 	}},
 }
 

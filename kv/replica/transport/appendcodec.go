@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The messages of a Replication connection. In a request, numbers are uvarints, and bytes follow their
-// length.
+// The messages of a Replication connection have the following fields. In a request, numbers are
+// uvarints, and byte strings are prefixed with their length.
 //
 //	request   protocol version, term, previous index, previous term, commit index, number of entries;
 //	          ID, address, leader; the entries
@@ -57,15 +57,18 @@ func writeFields(w *bufio.Writer, fields ...[]byte) {
 func readAppendRequest(in *bufio.Reader) (*raft.AppendEntriesRequest, error) {
 	r := fieldReader{in: in}
 	req := &raft.AppendEntriesRequest{}
-	req.ProtocolVersion = raft.ProtocolVersion(r.upTo(math.MaxUint8))
-	req.Term, req.PrevLogEntry, req.PrevLogTerm, req.LeaderCommitIndex = r.number(), r.number(), r.number(), r.number()
-	entries := r.upTo(maxAppendEntries)
+	req.ProtocolVersion = raft.ProtocolVersion(r.numberUpTo(math.MaxUint8))
+	req.Term = r.number()
+	req.PrevLogEntry = r.number()
+	req.PrevLogTerm = r.number()
+	req.LeaderCommitIndex = r.number()
+	entries := r.numberUpTo(maxAppendEntries)
 	//lint:ignore SA1019 Raft still sets and reads Leader
 	req.ID, req.Addr, req.Leader = r.field(maxHeaderField), r.field(maxHeaderField), r.field(maxHeaderField)
 	for ; entries > 0 && r.err == nil; entries-- {
 		req.Entries = append(req.Entries, &raft.Log{
-			Index: r.number(), Term: r.number(), Type: raft.LogType(r.upTo(math.MaxUint8)),
-			AppendedAt: time.Unix(int64(r.number()), int64(r.upTo(uint64(time.Second)-1))).UTC(),
+			Index: r.number(), Term: r.number(), Type: raft.LogType(r.numberUpTo(math.MaxUint8)),
+			AppendedAt: time.Unix(int64(r.number()), int64(r.numberUpTo(uint64(time.Second)-1))).UTC(),
 			Data:       r.field(maxEntryField), Extensions: r.field(maxEntryField),
 		})
 	}
@@ -75,15 +78,15 @@ func readAppendRequest(in *bufio.Reader) (*raft.AppendEntriesRequest, error) {
 	return req, nil
 }
 
-// fieldReader reads the parts of a request.
+// fieldReader reads the numbers and byte strings of a request.
 type fieldReader struct {
 	in  *bufio.Reader
-	err error // the first one; everything read after it is zero
+	err error // the first error; all later reads return zero values
 }
 
-func (r *fieldReader) number() uint64 { return r.upTo(math.MaxUint64) }
+func (r *fieldReader) number() uint64 { return r.numberUpTo(math.MaxUint64) }
 
-func (r *fieldReader) upTo(limit uint64) (n uint64) {
+func (r *fieldReader) numberUpTo(limit uint64) (n uint64) {
 	if r.err == nil {
 		n, r.err = binary.ReadUvarint(r.in)
 	}
@@ -97,14 +100,16 @@ func (r *fieldReader) upTo(limit uint64) (n uint64) {
 }
 
 func (r *fieldReader) field(limit uint64) (b []byte) {
-	if size := r.upTo(limit); size > 0 {
+	if size := r.numberUpTo(limit); size > 0 {
 		b, r.err = readSized(r.in, int(size))
 	}
 	return b
 }
 
-// encodedResponse is the buffer for a response.
-type encodedResponse [8 + 8 + 1]byte
+// encodedResponse is the buffer for a response: term, last index and flags.
+type encodedResponse [responseFlagsOffset + 1]byte
+
+const responseFlagsOffset = 8 + 8
 
 // Flags of a response.
 const (
@@ -115,23 +120,25 @@ const (
 func (b *encodedResponse) write(w io.Writer, resp *raft.AppendEntriesResponse) error {
 	binary.LittleEndian.PutUint64(b[:], resp.Term)
 	binary.LittleEndian.PutUint64(b[8:], resp.LastLog)
-	b[16] = 0
+	b[responseFlagsOffset] = 0
 	if resp.Success {
-		b[16] |= flagSuccess
+		b[responseFlagsOffset] |= flagSuccess
 	}
 	if resp.NoRetryBackoff {
-		b[16] |= flagNoRetryBackoff
+		b[responseFlagsOffset] |= flagNoRetryBackoff
 	}
 	_, err := w.Write(b[:])
 	return err
 }
 
-// read leaves resp as it is after an error: Raft looks at it without asking for one.
+// read reads a response. After an error it leaves resp unchanged, because Raft uses resp without
+// checking the error.
 func (b *encodedResponse) read(r io.Reader, resp *raft.AppendEntriesResponse) error {
 	if _, err := io.ReadFull(r, b[:]); err != nil {
-		return fmt.Errorf("read the answer to entries: %w", err)
+		return fmt.Errorf("read AppendEntries response: %w", err)
 	}
 	resp.Term, resp.LastLog = binary.LittleEndian.Uint64(b[:]), binary.LittleEndian.Uint64(b[8:])
-	resp.Success, resp.NoRetryBackoff = b[16]&flagSuccess != 0, b[16]&flagNoRetryBackoff != 0
+	resp.Success = b[responseFlagsOffset]&flagSuccess != 0
+	resp.NoRetryBackoff = b[responseFlagsOffset]&flagNoRetryBackoff != 0
 	return nil
 }

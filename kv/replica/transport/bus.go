@@ -16,27 +16,28 @@ import (
 // Config configures a Bus. All fields but Listener and Self are optional.
 type Config struct {
 	Listener net.Listener
-	Secrets  []string        // the first is used, all are accepted; none: without authentication
+	Secrets  []string        // the first is sent and all are accepted; empty disables authentication
 	Self     func() Identity // called for each handshake
 	Logger   *slog.Logger
 
-	// Dial opens a connection. It resolves host names each time. Default: TCP with socket.Redial.
+	// Dial opens a connection, and must resolve host names on every call. The default is TCP with
+	// socket.Redial.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
-	// Handler answers requests on Forward and Control connections.
+	// Handler handles the requests on Forward and Control connections.
 	Handler Handler
 
-	// Clear reports whether this node may exchange requests of Raft with another one. It
-	// may take as long as a handshake. Default: it may.
+	// Clear reports whether this node has clearance to exchange Raft requests with a peer. It may
+	// take as long as a handshake. By default every peer is allowed.
 	Clear func(ctx context.Context, peer string) bool
 
-	// HandshakeTimeout bounds a handshake. Default 3 s.
+	// HandshakeTimeout is the timeout for a handshake. The default is 3 s.
 	HandshakeTimeout time.Duration
 }
 
-// maxHandshakes bounds the connections in a handshake. A further one replaces the
-// oldest, so that silent connections cannot lock nodes out: a node's handshake is
-// short.
+// maxHandshakes limits the connections that are in a handshake. A further connection evicts the
+// oldest one. A real node completes its handshake quickly, so silent connections cannot lock it
+// out.
 const maxHandshakes = 256
 
 // Bus is a node's end of the cluster bus. Serve runs it. Its methods are safe for
@@ -47,12 +48,12 @@ type Bus struct {
 
 	handshakes socket.Limiter // connections in a handshake
 
-	mu          sync.Mutex
-	ctx         context.Context // that of Serve
-	closed      bool
-	lastWarning time.Time              // when an error was last logged as a warning
-	raftFrom    time.Time              // from when on Raft connections are accepted; zero: not yet
-	conns       map[net.Conn]*peerConn // the value is nil during the handshake
+	mu           sync.Mutex
+	ctx          context.Context // the context of Serve
+	closed       bool
+	lastWarning  time.Time              // when an error was last logged as a warning
+	acceptRaftAt time.Time              // when Raft connections begin to be accepted; zero before Network is called
+	conns        map[net.Conn]*peerConn // the value is nil during the handshake
 
 	wg sync.WaitGroup
 }
@@ -80,16 +81,16 @@ func New(cfg Config) *Bus {
 	return &Bus{cfg: cfg, conns: map[net.Conn]*peerConn{}}
 }
 
-// Serve accepts connections until ctx ends or the listener is closed, then closes all
+// Serve accepts connections until ctx is done or the listener is closed. It then closes all
 // connections and waits for their goroutines.
 func (b *Bus) Serve(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	b.mu.Lock()
 	b.ctx = ctx
 	b.mu.Unlock()
-	stop := context.AfterFunc(ctx, b.Shut)
+	stop := context.AfterFunc(ctx, b.Shutdown)
 	defer b.wg.Wait()
-	defer b.Shut()
+	defer b.Shutdown()
 	defer cancel()
 	defer stop()
 	for {
@@ -104,8 +105,8 @@ func (b *Bus) Serve(ctx context.Context) {
 	}
 }
 
-// Shut closes the listener and all connections at once, which ends Serve.
-func (b *Bus) Shut() {
+// Shutdown closes the listener and all connections at once, which makes Serve return.
+func (b *Bus) Shutdown() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
@@ -121,16 +122,16 @@ func (b *Bus) Shut() {
 	}
 }
 
-// sendTimeout is how long sent data may remain unacknowledged before the connection
-// fails. A follower cannot serve while its connection to the leader is dead and does
-// not fail.
+// sendTimeout is how long sent data may remain unacknowledged before the connection fails. Without
+// it, a follower could not serve for as long as a dead connection to the leader stays open.
 const sendTimeout = 5 * time.Second
 
-// keepAlive ends an idle connection to a machine that is gone after as long as sendTimeout, and within 2 s
-// after that machine has started again.
+// keepAlive closes an idle connection to a dead machine after the same time as sendTimeout, or
+// within 2 s after that machine has rebooted.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 3}
 
-// track lets Shut close c, or closes c if the bus is shut.
+// track sets the TCP options of c and registers it, so that Shutdown closes it. If the bus is
+// already closed, it closes c and returns false.
 func (b *Bus) track(c net.Conn) bool {
 	raw := socket.BelowTLS(c)
 	setSendTimeout(raw, sendTimeout)
@@ -159,17 +160,17 @@ func (b *Bus) spawn(f func()) bool {
 }
 
 func (b *Bus) closeConn(c net.Conn) {
-	setSendTimeout(socket.BelowTLS(c), sendTimeout) // also bounds how long the kernel delivers requests after Close
+	setSendTimeout(socket.BelowTLS(c), sendTimeout) // also limits how long the kernel keeps sending after Close
 	_ = c.Close()
 	b.mu.Lock()
 	delete(b.conns, c)
 	b.mu.Unlock()
 }
 
-// serveConn does the handshake on c, then serves requests or passes c to Raft.
+// serveConn performs the handshake on c, and then serves its requests or passes it to Raft.
 func (b *Bus) serveConn(ctx context.Context, c net.Conn, handshake *socket.Slot) {
 	deadline := time.Now().Add(b.cfg.HandshakeTimeout)
-	peer, p, err := acceptHandshake(c, b.cfg.Secrets, b.cfg.Self(), deadline, b.admit)
+	peer, p, err := acceptHandshake(c, b.cfg.Secrets, b.cfg.Self(), deadline, b.checkPeer)
 	handshake.Release()
 	if err != nil {
 		b.closeConn(c)
@@ -181,7 +182,7 @@ func (b *Bus) serveConn(ctx context.Context, c net.Conn, handshake *socket.Slot)
 		return
 	}
 	b.notePeer(c, peerConn{name: peer.Name, purpose: p})
-	if p.ofRaft() {
+	if p.carriesRaft() {
 		if !b.cfg.Clear(ctx, peer.Name) || !b.passToRaft(c, p) {
 			b.closeConn(c)
 		}
@@ -204,8 +205,8 @@ func (b *Bus) mayWarn() bool {
 	return true
 }
 
-// admit decides whether to accept a peer that has proved to know the secret.
-func (b *Bus) admit(peer Identity, p Purpose) byte {
+// checkPeer returns the handshake status for a peer that has proved that it knows the secret.
+func (b *Bus) checkPeer(peer Identity, p Purpose) byte {
 	self := b.cfg.Self()
 	if p == Control {
 		return statusOK
@@ -215,19 +216,19 @@ func (b *Bus) admit(peer Identity, p Purpose) byte {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if p.ofRaft() && (b.raftFrom.IsZero() || time.Now().Before(b.raftFrom)) {
+	if p.carriesRaft() && (b.acceptRaftAt.IsZero() || time.Now().Before(b.acceptRaftAt)) {
 		return statusRefused
 	}
 	return statusOK
 }
 
-// Dial opens a connection for p to addr and returns the node's identity. Errors wrap
-// ErrSecret, ErrCluster, ErrProto or ErrRefused, or come from the network.
+// Dial opens a connection with purpose p to addr, and returns the identity of the node there.
+// Errors wrap ErrSecret, ErrCluster, ErrProto or ErrRefused, or come from the network.
 func (b *Bus) Dial(ctx context.Context, addr string, p Purpose) (net.Conn, Identity, error) {
-	for i, secret := range b.cfg.Secrets { // the other node may not know the first one yet
+	for i, secret := range b.cfg.Secrets { // the other node may not know the first secret yet
 		c, peer, err := b.dial(ctx, addr, secret, p)
 		if !errors.Is(err, ErrSecret) || i == len(b.cfg.Secrets)-1 {
-			if p != Replication { // older nodes refuse it, and other causes show on Raft connections too
+			if p != Replication { // older nodes refuse this purpose, and Raft connections report all other causes
 				b.warnPermanent(ctx, addr, err)
 			}
 			return c, peer, err
@@ -236,7 +237,7 @@ func (b *Bus) Dial(ctx context.Context, addr string, p Purpose) (net.Conn, Ident
 	return nil, Identity{}, ErrSecret // there is at least one secret
 }
 
-// dial is Dial with the secret that proves the hello.
+// dial makes one attempt of Dial, in which the first proof uses the given secret.
 func (b *Bus) dial(ctx context.Context, addr, secret string, p Purpose) (net.Conn, Identity, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.HandshakeTimeout)
 	defer cancel()
@@ -278,13 +279,14 @@ func isPermanent(err error) bool {
 	if errors.Is(err, ErrSecret) || errors.Is(err, ErrCluster) || errors.Is(err, ErrProto) || errors.Is(err, ErrTLS) {
 		return true
 	}
-	_, theirs := errors.AsType[*tls.CertificateVerificationError](err)
-	_, plain := errors.AsType[tls.RecordHeaderError](err)
+	_, badCertificate := errors.AsType[*tls.CertificateVerificationError](err)
+	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	op, ok := errors.AsType[*net.OpError](err)
-	return theirs || plain || ok && op.Op == "remote error" // an alert of TLS
+	tlsAlert := ok && op.Op == "remote error"
+	return badCertificate || notTLS || tlsAlert
 }
 
-// trackedConn is a connection that the bus drops once it is closed.
+// trackedConn is a connection that unregisters itself from the bus when it is closed.
 type trackedConn struct {
 	net.Conn
 	bus *Bus

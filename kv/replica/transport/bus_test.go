@@ -165,7 +165,7 @@ func TestGarbageClosesConnection(t *testing.T) {
 }
 
 func TestFalseFrameLength(t *testing.T) {
-	head := appendFrameHead(nil, MaxFrame, 1, 1)
+	head := appendFrameHeader(nil, MaxFrame, 1, 1)
 	n := testing.AllocsPerRun(10, func() {
 		_, _, payload, err := readFrame(io.MultiReader(bytes.NewReader(head), strings.NewReader("few")), MaxFrame)
 		if err == nil || len(payload) > 0 {
@@ -175,7 +175,7 @@ func TestFalseFrameLength(t *testing.T) {
 	if n > 20 {
 		t.Errorf("%v allocations", n)
 	}
-	if _, _, _, err := readFrame(bytes.NewReader(appendFrameHead(nil, MaxFrame+1, 1, 1)), MaxFrame); err == nil {
+	if _, _, _, err := readFrame(bytes.NewReader(appendFrameHeader(nil, MaxFrame+1, 1, 1)), MaxFrame); err == nil {
 		t.Error("a frame beyond the limit was read")
 	}
 }
@@ -245,7 +245,7 @@ func TestFirstConnectionIsAwaited(t *testing.T) {
 		if links.TryGetFirst(context.Background(), "three", to, testkit.Patience) != nil {
 			t.Error("connected with nobody")
 		}
-		if time.Since(began) > 0 || links.lookup(testkit.Context(t), endpoint{"three", to}).likely {
+		if time.Since(began) > 0 || links.lookup(testkit.Context(t), endpoint{"three", to}).expectSuccess {
 			t.Error("it waits for a peer that has not answered before")
 		}
 	})
@@ -263,7 +263,7 @@ func TestOtherNodeAtAddress(t *testing.T) {
 		if cl, err := links.Get(testkit.Context(t), "", addr); err != nil || cl.Peer.Name != "two" {
 			t.Errorf("any node: %v", err)
 		}
-		s, in := b.stream("one:1", 0, &testRaft{}), other.stream("two:2", 0, &testRaft{})
+		s, in := b.newRaftStream("one:1", 0, &testRaft{}), other.newRaftStream("two:2", 0, &testRaft{})
 		got := make(chan error, 1)
 		go func() { // the refused connection arrives first
 			for range 2 {
@@ -310,7 +310,7 @@ func TestLostConnectionFailsCalls(t *testing.T) {
 		if err := cl.Start(3, nil, func(byte, []byte, error) {}); !errors.Is(err, ErrBusy) {
 			t.Fatalf("error %v", err)
 		}
-		peer.Shut()
+		peer.Shutdown()
 		if err := <-lost; !errors.Is(err, ErrLost) {
 			t.Fatalf("error %v", err)
 		}
@@ -321,7 +321,7 @@ func TestRaftStreams(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b1, _ := start(t, Identity{"c", "one", "1"}, "s")
 		b2, addr := start(t, Identity{"c", "two", "2"}, "s")
-		s1, s2 := b1.stream("one:1", 0, &testRaft{}), b2.stream("two:2", 0, &testRaft{})
+		s1, s2 := b1.newRaftStream("one:1", 0, &testRaft{}), b2.newRaftStream("two:2", 0, &testRaft{})
 		if s2.Addr().String() != "two:2" || s2.Addr().Network() != "tcp" {
 			t.Fatal(s2.Addr())
 		}
@@ -357,7 +357,7 @@ func TestRaftStreamDelay(t *testing.T) {
 		b1, _ := start(t, Identity{"c", "one", "1"}, "s")
 		b2, addr := start(t, Identity{"c", "two", "2"}, "s")
 		const wait = 300 * time.Millisecond
-		s1, s2 := b1.stream("one:1", 0, &testRaft{}), b2.stream("two:2", wait, &testRaft{})
+		s1, s2 := b1.newRaftStream("one:1", 0, &testRaft{}), b2.newRaftStream("two:2", wait, &testRaft{})
 		accepted := make(chan error, 1)
 		go func() {
 			c, err := s2.Accept()

@@ -25,21 +25,21 @@ const (
 	Replication Purpose = 4 // a pipeline of Raft's entries; within one cluster
 )
 
-// ofRaft reports whether a connection carries requests of Raft.
-func (p Purpose) ofRaft() bool { return p == Raft || p == Replication }
+// carriesRaft reports whether a connection carries requests of Raft.
+func (p Purpose) carriesRaft() bool { return p == Raft || p == Replication }
 
 // Identity identifies a node in a handshake.
 type Identity struct {
 	Cluster  string // empty while the node belongs to no cluster
 	Name     string
-	Instance string // random, made once for each data directory
+	Instance string // random ID of the node's data directory
 }
 
 // Errors of Dial.
 var (
 	ErrSecret  = errors.New("wrong cluster secret\nhint: give every node the same --secret-file")
-	ErrCluster = errors.New("node belongs to another cluster\nhint: to join that one, start with an empty --data")
-	ErrProto   = errors.New("not a pingd cluster bus of this version\nhint: --join takes Redis addresses; the bus is what --raft-addr names")
+	ErrCluster = errors.New("node belongs to another cluster\nhint: to join that cluster, start with an empty --data")
+	ErrProto   = errors.New("not a pingd cluster bus of this version\nhint: --join takes Redis addresses; --raft-addr is the address of the bus")
 	ErrTLS     = errors.New("one side speaks TLS and the other does not\nhint: give every node its --tls-cert, --tls-key and --tls-ca")
 	ErrRefused = errors.New("node is not ready for this connection")
 )
@@ -48,33 +48,33 @@ const (
 	magic        = "PINGDBUS"
 	version      = 1
 	nonceLen     = 32
-	randomLen    = 16 // of a dialer's nonce; its proof for the hello follows
+	randomLen    = 16 // random part of a dialer's nonce; the rest is its first proof
 	maxField     = 255
 	helloMinimum = len(magic) + 2
 )
 
 // Status bytes of the listener in a handshake.
 const (
-	statusOK      = 0
-	statusSecret  = 1
-	statusCluster = 2
-	statusRefused = 3
-	statusTLS     = 4
-	statusUnknown = 5 // the hello proves nothing; for nodes of 25a7ce5 and before a status that they do not know
+	statusOK       = 0
+	statusSecret   = 1
+	statusCluster  = 2
+	statusRefused  = 3
+	statusTLS      = 4
+	statusUnproven = 5 // the hello has no valid proof; nodes up to log format version 3 do not know this status
 )
 
-// safeLength is the length from which on a secret cannot be guessed even by who has a proof to
-// test guesses with: 32 hexadecimal digits have 128 bits.
-const safeLength = 32
+// safeSecretLength is the length at which a secret cannot be guessed even offline, by somebody who
+// holds a proof. 32 hexadecimal digits are 128 bits.
+const safeSecretLength = 32
 
-// WantsTLS is the answer of a listener with TLS to a dialer without it.
+// WantsTLS is the response of a listener that requires TLS to a dialer that does not use it.
 const WantsTLS = "\x04"
 
 func statusError(s byte) error {
 	switch s {
 	case statusOK:
 		return nil
-	case statusSecret, statusUnknown:
+	case statusSecret, statusUnproven:
 		return ErrSecret
 	case statusCluster:
 		return ErrCluster
@@ -86,8 +86,8 @@ func statusError(s byte) error {
 	return ErrProto
 }
 
-// dialHandshake does the dialer's side of a handshake and returns the listener's identity. The
-// hello is proved by first; the listener may then prove that it knows any of the secrets.
+// dialHandshake performs the dialer's side of a handshake and returns the listener's identity. The
+// proof in the hello uses the secret first. The listener may prove that it knows any of secrets.
 func dialHandshake(c net.Conn, first string, secrets []string, self Identity, p Purpose, deadline time.Time) (Identity, error) {
 	if err := c.SetDeadline(deadline); err != nil {
 		return Identity{}, err
@@ -104,14 +104,14 @@ func dialHandshake(c net.Conn, first string, secrets []string, self Identity, p 
 	if _, err := c.Write(hello); err != nil {
 		return Identity{}, err
 	}
-	answer := make([]byte, 1, 512)
-	if _, err := io.ReadFull(c, answer); err != nil {
+	response := make([]byte, 1, 512)
+	if _, err := io.ReadFull(c, response); err != nil {
 		return Identity{}, hangupError(err)
 	}
-	if err := statusError(answer[0]); err != nil {
+	if err := statusError(response[0]); err != nil {
 		return Identity{}, err
 	}
-	answer, peer, err := readIdentity(c, answer)
+	response, peer, err := readIdentity(c, response)
 	if err != nil {
 		return Identity{}, err
 	}
@@ -120,12 +120,12 @@ func dialHandshake(c net.Conn, first string, secrets []string, self Identity, p 
 		return Identity{}, err
 	}
 	shared := slices.IndexFunc(secrets, func(s string) bool {
-		return hmac.Equal(proof[:], prove(s, "listener", bound, hello, answer))
+		return hmac.Equal(proof[:], prove(s, "listener", bound, hello, response))
 	})
 	if shared < 0 {
 		return Identity{}, ErrSecret
 	}
-	if _, err := c.Write(prove(secrets[shared], "dialer", bound, hello, answer)); err != nil {
+	if _, err := c.Write(prove(secrets[shared], "dialer", bound, hello, response)); err != nil {
 		return Identity{}, err
 	}
 	var last [1]byte
@@ -138,7 +138,8 @@ func dialHandshake(c net.Conn, first string, secrets []string, self Identity, p 
 	return peer, c.SetDeadline(time.Time{})
 }
 
-// hangupError returns ErrProto if the peer closed the connection instead of answering.
+// hangupError returns ErrProto if the peer closed the connection instead of responding, and err
+// otherwise.
 func hangupError(err error) error {
 	if errors.Is(err, io.EOF) {
 		return ErrProto
@@ -146,8 +147,8 @@ func hangupError(err error) error {
 	return err
 }
 
-// acceptHandshake does the listener's side of a handshake. admit returns the status for
-// a peer that has proved to know one of the secrets.
+// acceptHandshake performs the listener's side of a handshake. admit returns the status for a peer
+// that has proved that it knows one of the secrets.
 func acceptHandshake(c net.Conn, secrets []string, self Identity, deadline time.Time, admit func(Identity, Purpose) byte) (Identity, Purpose, error) {
 	if err := c.SetDeadline(deadline); err != nil {
 		return Identity{}, 0, err
@@ -174,14 +175,14 @@ func acceptHandshake(c net.Conn, secrets []string, self Identity, deadline time.
 	if err != nil {
 		return peer, p, err
 	}
-	secret, ok := secretOf(hello, secrets, bound)
-	if !ok && !provesFirst(secrets[0], self, peer) {
-		_, _ = c.Write([]byte{statusUnknown}) // the dialer may have left
-		return peer, p, fmt.Errorf("%w; one of 25a7ce5 or before joins only if the secret has %d characters", ErrSecret, safeLength)
+	secret, ok := matchSecret(hello, secrets, bound)
+	if !ok && !mayProveFirst(secrets[0], self, peer) {
+		_, _ = c.Write([]byte{statusUnproven}) // the dialer may have left
+		return peer, p, fmt.Errorf("%w; a node from before 0.2 may need a secret of at least %d characters to join", ErrSecret, safeSecretLength)
 	}
-	answer := appendIdentity([]byte{statusOK}, self)
-	answer = appendRandom(answer, nonceLen)
-	full := append(answer[:len(answer):len(answer)], prove(secret, "listener", bound, hello, answer)...)
+	response := appendIdentity([]byte{statusOK}, self)
+	response = appendRandom(response, nonceLen)
+	full := append(response[:len(response):len(response)], prove(secret, "listener", bound, hello, response)...)
 	if _, err := c.Write(full); err != nil {
 		return Identity{}, 0, err
 	}
@@ -192,7 +193,7 @@ func acceptHandshake(c net.Conn, secrets []string, self Identity, deadline time.
 		return peer, p, fmt.Errorf("read the dialer's proof: %w", err)
 	}
 	status := byte(statusSecret)
-	if hmac.Equal(proof[:], prove(secret, "dialer", bound, hello, answer)) {
+	if hmac.Equal(proof[:], prove(secret, "dialer", bound, hello, response)) {
 		status = admit(peer, p)
 	}
 	if _, err := c.Write([]byte{status}); err != nil {
@@ -204,9 +205,9 @@ func acceptHandshake(c net.Conn, secrets []string, self Identity, deadline time.
 	return peer, p, c.SetDeadline(time.Time{})
 }
 
-// secretOf returns the secret by which a hello is proved; ok is false if it is none of these, and
-// the first one is returned.
-func secretOf(hello []byte, secrets []string, bound []byte) (secret string, ok bool) {
+// matchSecret returns the secret with which the proof in a hello was made. If no secret matches, it
+// returns the first secret and false.
+func matchSecret(hello []byte, secrets []string, bound []byte) (secret string, ok bool) {
 	text, proof := hello[:len(hello)-nonceLen+randomLen], hello[len(hello)-nonceLen+randomLen:]
 	for _, s := range secrets {
 		if hmac.Equal(proof, proveHello(s, bound, text)) {
@@ -216,33 +217,34 @@ func secretOf(hello []byte, secrets []string, bound []byte) (secret string, ok b
 	return secrets[0], false
 }
 
-// provesFirst reports whether the listener proves that it knows the secret to a dialer that has not
-// done so yet, as nodes of 25a7ce5 and before expect. With that proof one can test guesses with
-// it, so only a member gets it, which knows the random ID of the cluster, unless guessing is
-// hopeless.
-func provesFirst(secret string, self, peer Identity) bool {
-	return secret == "" || len(secret) >= safeLength || self.Cluster != "" && hmac.Equal([]byte(peer.Cluster), []byte(self.Cluster))
+// mayProveFirst reports whether the listener may send its proof to a dialer that has not proved
+// itself, as nodes up to log format version 3 expect. The proof lets its holder test guesses of the
+// secret. It is therefore sent only if guessing is pointless or hopeless, or if the dialer knows
+// the cluster's random ID and so is a member.
+func mayProveFirst(secret string, self, peer Identity) bool {
+	return secret == "" || len(secret) >= safeSecretLength ||
+		(self.Cluster != "" && hmac.Equal([]byte(peer.Cluster), []byte(self.Cluster)))
 }
 
-// proveHello computes the proof at the end of a hello, in the place of a part of its nonce.
+// proveHello computes the proof at the end of a hello, which replaces the second half of the nonce.
 func proveHello(secret string, bound, hello []byte) []byte {
 	return prove(secret, "hello", bound, hello, nil)[:nonceLen-randomLen]
 }
 
 // prove computes the proof of one side. With an empty secret it proves only that both
 // sides have none.
-func prove(secret, side string, bound, hello, answer []byte) []byte {
+func prove(secret, side string, bound, hello, response []byte) []byte {
 	m := hmac.New(sha256.New, []byte(secret))
 	m.Write([]byte(side))
 	m.Write(bound)
 	m.Write(hello)
-	m.Write(answer)
+	m.Write(response)
 	return m.Sum(nil)
 }
 
-// channelBinding returns a value that only the two ends of a TLS connection know (RFC
-// 9266); nothing without TLS. It makes the proofs valid for this connection only: a man
-// in the middle cannot relay them, not even with a certificate that both ends accept.
+// channelBinding returns a value that only the two ends of a TLS connection know (RFC 9266), or nil
+// without TLS. It ties the proofs to this connection, so that a man in the middle cannot relay
+// them, even with a certificate that both ends accept.
 func channelBinding(c net.Conn) ([]byte, error) {
 	secured, ok := c.(interface{ ConnectionState() tls.ConnectionState })
 	if !ok {

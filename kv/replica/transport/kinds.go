@@ -1,22 +1,22 @@
 package transport
 
-// Kinds of requests between nodes. The numbers are part of the protocol: a new kind
-// gets a new number.
+// Kinds of requests between nodes. The numbers are part of the protocol, so a new kind needs a new
+// number.
 const (
-	KindTerm          = 1  // is the node still in this term?
-	KindState         = 2  // the node's membership.NodeState
+	KindTerm          = 1  // asks whether the node is still in a given term
+	KindState         = 2  // asks for the node's membership.NodeState
 	KindWrite         = 3  // a group of commands for the log; on Forward connections only
 	KindRead          = 4  // read-only commands; on Forward connections only
 	KindPublish       = 5  // a message for subscribers
-	KindPeer          = 6  // the node's membership.Peer, and the members it knows
+	KindPeer          = 6  // asks for the node's membership.Peer and the members that it knows
 	KindJoin          = 7  // a membership.JoinRequest
 	KindPromise       = 8  // asks for a promise to form a cluster
-	KindAttemptStands = 9  // does the node's attempt to form a cluster still stand?
-	KindTransfer      = 10 // make a node the leader
-	KindRemove        = 11 // remove a member
-	KindLeaderRefuses = 12 // does the leader refuse the node's connections, and how long is its log?
-	KindIndex         = 16 // how far is the log committed?
-	KindClear         = 17 // may a process that has just started vote? (membership.ClearQuestion)
-	KindQuestion      = 18 // of the node's Redis server to that of the leader; on Forward connections only
+	KindAttemptStands = 9  // asks whether the node still pursues an attempt to form a cluster
+	KindTransfer      = 10 // transfers the leadership
+	KindRemove        = 11 // removes a member
+	KindLeaderRefuses = 12 // asks whether the leader refuses the node's connections, and where its log ends
+	KindIndex         = 16 // asks the leader for an index that covers all acknowledged writes
+	KindClear         = 17 // a membership.ClearanceRequest
+	KindQuestion      = 18 // a message from a Redis server to the leader's; on Forward connections only
 	KindCompare       = 19 // a request of package consistency
 )

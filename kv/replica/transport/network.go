@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Network carries the requests of Raft, as raft.NetworkTransport does.
+// Network carries Raft's requests. It has the methods of raft.NetworkTransport.
 type Network interface {
 	raft.Transport
 	raft.WithPreVote
@@ -16,29 +16,31 @@ type Network interface {
 	CloseStreams()
 }
 
-// raftPool is how many idle connections to a node the library keeps.
-const raftPool = 3
+// raftPoolSize is the number of idle connections that the library keeps to each node.
+const raftPoolSize = 3
 
-// Network returns the Network over this bus, for a node with the advertised address addr. The bus
-// accepts connections of Raft after delay. timeout bounds one request. It must be called only once.
+// Network returns the Network on this bus, for a node with the advertised address addr. The bus
+// starts to accept Raft connections after delay. timeout applies to each request. Network must be
+// called only once.
 func (b *Bus) Network(addr string, delay, timeout time.Duration, local LocalRaft, logger hclog.Logger) Network {
-	n := &busNetwork{stream: b.stream(addr, delay, local), timeout: timeout}
+	n := &busNetwork{stream: b.newRaftStream(addr, delay, local), timeout: timeout}
 	n.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: n.stream, MaxPool: raftPool, Timeout: timeout, Logger: logger,
+		Stream: n.stream, MaxPool: raftPoolSize, Timeout: timeout, Logger: logger,
 	})
 	b.spawn(n.mergeRequests)
 	return n
 }
 
-// busNetwork is the library's transport, except for pipelines. These carry nearly all requests, and the
-// library encodes each one by reflection, with the names of its fields.
+// busNetwork is the library's transport with a faster implementation of pipelines. Pipelines carry
+// nearly all requests, and the library would encode each request by reflection, including the names
+// of its fields.
 type busNetwork struct {
 	*raft.NetworkTransport
 	stream  *raftStream
 	timeout time.Duration
 }
 
-// Consumer returns the requests that arrive on connections of both kinds.
+// Consumer returns the requests that arrive on Raft and Replication connections.
 func (n *busNetwork) Consumer() <-chan raft.RPC { return n.stream.receiver.requests }
 
 // DecodePeer returns the address in a request, without the name that nameCandidate may have added.
@@ -59,18 +61,18 @@ func (n *busNetwork) mergeRequests() {
 	}
 }
 
-// AppendEntriesPipeline opens a Replication connection. Nodes of 6738c61 and before close it during the
-// handshake, and get the library's pipeline.
+// AppendEntriesPipeline opens a Replication connection. Older nodes do not know this purpose and
+// close the connection during the handshake. They get the library's pipeline instead.
 func (n *busNetwork) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	c, err := n.stream.dial(target, Replication, n.timeout)
-	if errors.Is(err, ErrProto) || closed(err) {
+	if errors.Is(err, ErrProto) || isConnClosed(err) {
 		return n.NetworkTransport.AppendEntriesPipeline(id, target)
 	}
 	if err != nil {
 		return nil, err
 	}
-	r := newReplication(c, n.timeout)
-	if !n.stream.bus.spawn(r.readAnswers) {
+	r := newReplicationConn(c, n.timeout)
+	if !n.stream.bus.spawn(r.readResponses) {
 		return nil, errors.Join(raft.ErrTransportShutdown, r.Close())
 	}
 	return r, nil

@@ -61,7 +61,7 @@ func TestReplication(t *testing.T) {
 		leader, _ := startNetwork(t, "leader", testTimeout)
 		follower, target := startNetwork(t, "follower", testTimeout)
 		p := openPipeline(t, leader, target)
-		if _, ok := p.(*replication); !ok {
+		if _, ok := p.(*replicationConn); !ok {
 			t.Errorf("the pipeline is a %T", p)
 		}
 		replicate(t, p, follower)
@@ -92,7 +92,7 @@ func TestReplicationToOlderNode(t *testing.T) {
 		})
 		follower, target := startNetwork(t, "follower", testTimeout)
 		p := openPipeline(t, leader, target)
-		if _, ok := p.(*replication); ok || log.Len() > 0 {
+		if _, ok := p.(*replicationConn); ok || log.Len() > 0 {
 			t.Errorf("the pipeline is a %T; log: %s", p, &log)
 		}
 		replicate(t, p, follower)
@@ -115,7 +115,7 @@ func TestFailedReplicationConfirmsNothing(t *testing.T) {
 				follower, target := startNetwork(t, "follower", testTimeout)
 				p := openPipeline(t, leader, target)
 				if fail == nil {
-					p.(*replication).timeout = time.Second
+					p.(*replicationConn).timeout = time.Second
 				}
 				if _, err := p.AppendEntries(sampleRequest(), new(raft.AppendEntriesResponse)); err != nil {
 					t.Fatal(err)

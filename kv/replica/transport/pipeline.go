@@ -19,72 +19,75 @@ func (t *RaftTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Serv
 	return t.wrapPipeline(id, p)
 }
 
-// wrapPipeline returns a pipeline over one of the Network.
+// wrapPipeline wraps a pipeline of the underlying Network.
 func (t *RaftTransport) wrapPipeline(id raft.ServerID, inner raft.AppendPipeline) (*pipeline, error) {
-	p := &pipeline{AppendPipeline: inner, t: t, id: id, answers: make(chan raft.AppendFuture), done: make(chan struct{})}
-	p.stop = context.AfterFunc(t.cfg.Ctx, func() { _ = p.end() }) // may run at once, before p.stop is set
-	if !t.cfg.Spawn(p.forwardAnswers) {
+	p := &pipeline{AppendPipeline: inner, t: t, id: id, responses: make(chan raft.AppendFuture), done: make(chan struct{})}
+	p.stop = context.AfterFunc(t.cfg.Ctx, func() { _ = p.shutdown() }) // may run at once, before p.stop is set
+	if !t.cfg.Spawn(p.forwardResponses) {
 		_ = p.Close()
 		return nil, raft.ErrTransportShutdown
 	}
 	return p, nil
 }
 
-// pipeline is a pipeline that ends with its node, after the first answer that is no
-// success, and when it accepts no request for pipelineWait. Raft reads no answers after
-// one that is no success, and the inner pipeline accepts no request while an answer
-// waits to be read: without this, a request at that moment would wait for ever, and so
-// would the follower for later entries.
+// pipeline wraps a raft.AppendPipeline so that it cannot block forever. It closes itself when the
+// node stops, after the first unsuccessful response, and when it has not accepted a request for
+// pipelineWait.
+//
+// Raft stops reading responses after an unsuccessful one, and the inner pipeline accepts no request
+// while a response is waiting to be read. A request sent at that moment would block forever, and
+// the follower would get no more entries.
 type pipeline struct {
 	raft.AppendPipeline
-	t       *RaftTransport
-	id      raft.ServerID // of the follower
-	stop    func() bool
-	answers chan raft.AppendFuture
-	once    sync.Once
-	done    chan struct{} // closed by Close
+	t         *RaftTransport
+	id        raft.ServerID // the follower
+	stop      func() bool
+	responses chan raft.AppendFuture
+	once      sync.Once
+	done      chan struct{} // closed by Close
 
-	told       uint64       // commit index of the last request
-	toldAt     time.Time    // when that was sent
-	failures   int64        // of heartbeats, until then
-	unanswered atomic.Int64 // requests
+	lastCommit        uint64       // commit index of the last request
+	lastSent          time.Time    // when the last request was sent
+	heartbeatFailures int64        // RaftTransport.heartbeatFailures at that time
+	inFlight          atomic.Int64 // requests without a response
 }
 
-// pipelineWait bounds the time until a pipeline accepts a request. The answers to
-// earlier requests arrive, or fail, within the timeout of requests.
+// pipelineWait is how long a pipeline may take to accept a request. The responses to earlier
+// requests arrive or time out sooner than that.
 const pipelineWait = 5 * time.Second
 
-// tellAgain is how often a follower is told a commit index that it knows. It has forgotten it
-// if it has started again: then heartbeats have failed, and it is told at once.
-const tellAgain = time.Second
+// resendCommitAfter is how often an unchanged commit index is sent again. A follower that restarts
+// forgets the index, but heartbeats fail during a restart, and then the index is sent at once.
+const resendCommitAfter = time.Second
 
 // Close closes the pipeline. Requests in flight fail.
 func (p *pipeline) Close() error {
 	p.stop()
-	return p.end()
+	return p.shutdown()
 }
 
-func (p *pipeline) end() error {
+func (p *pipeline) shutdown() error {
 	p.once.Do(func() { close(p.done) })
 	return p.AppendPipeline.Close()
 }
 
-// Consumer returns the channel of the answers, in order.
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+// Consumer returns the channel that delivers the responses in order.
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
-// forwardAnswers passes answers on until one is no success, or until Close.
-func (p *pipeline) forwardAnswers() {
+// forwardResponses passes responses on to Consumer until one is unsuccessful or the pipeline is
+// closed.
+func (p *pipeline) forwardResponses() {
 	for {
 		select {
 		case f := <-p.AppendPipeline.Consumer():
-			good := f.Error() == nil && f.Response().Success
+			succeeded := f.Error() == nil && f.Response().Success
 			select {
-			case p.answers <- f:
-				p.unanswered.Add(-1)
+			case p.responses <- f:
+				p.inFlight.Add(-1)
 			case <-p.done:
 				return
 			}
-			if !good {
+			if !succeeded {
 				_ = p.Close()
 				return
 			}
@@ -94,7 +97,7 @@ func (p *pipeline) forwardAnswers() {
 	}
 }
 
-// AppendEntries sends entries, and the commit index.
+// AppendEntries sends entries and the commit index. It drops a request that contains nothing new.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if p.t.cfg.DiskHangs() {
 		return nil, ErrCannotLead
@@ -102,45 +105,48 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	if err := p.t.prepareRequest(p.id, args); err != nil {
 		return nil, err
 	}
-	p.t.news.note(len(args.Entries) > 0 || args.LeaderCommitIndex != p.told, p.t.cfg.OnIdle)
-	if p.tellsNothing(args) {
-		runtime.Gosched() // Raft may make these without a pause, until another goroutine has read the last answer
-		return nil, nil   //nolint:nilnil // Raft reads answers from Consumer only
+	p.t.idle.observe(len(args.Entries) > 0 || args.LeaderCommitIndex != p.lastCommit, p.t.cfg.OnIdle)
+	if p.isRedundant(args) {
+		runtime.Gosched() // Raft may create such requests in a tight loop until the last response has been read
+		return nil, nil   //nolint:nilnil // Raft reads responses from Consumer only
 	}
-	p.told, p.toldAt, p.failures = args.LeaderCommitIndex, time.Now(), p.t.failures.Load()
-	p.unanswered.Add(1)
+	p.lastCommit, p.lastSent = args.LeaderCommitIndex, time.Now()
+	p.heartbeatFailures = p.t.heartbeatFailures.Load()
+	p.inFlight.Add(1)
 	late := time.AfterFunc(pipelineWait, func() { _ = p.Close() })
 	defer late.Stop()
 	return p.AppendPipeline.AppendEntries(args, resp)
 }
 
-// tellsNothing reports whether a request need not be sent. An idle leader makes one after each
-// CommitTimeout. While answers are missing all are sent: before it hands its leadership over, Raft
-// makes one after the other until the last entry is confirmed.
-func (p *pipeline) tellsNothing(args *raft.AppendEntriesRequest) bool {
-	return len(args.Entries) == 0 && args.LeaderCommitIndex == p.told && time.Since(p.toldAt) < tellAgain && p.unanswered.Load() == 0 && p.failures == p.t.failures.Load()
+// isRedundant reports whether a request can be dropped. An idle leader creates such a request after
+// every CommitTimeout. Nothing is dropped while responses are outstanding, because before a
+// leadership transfer Raft sends requests continuously until the last entry is acknowledged.
+func (p *pipeline) isRedundant(args *raft.AppendEntriesRequest) bool {
+	nothingNew := len(args.Entries) == 0 && args.LeaderCommitIndex == p.lastCommit
+	return nothingNew && time.Since(p.lastSent) < resendCommitAfter &&
+		p.inFlight.Load() == 0 && p.heartbeatFailures == p.t.heartbeatFailures.Load()
 }
 
-// news notices when the pipelines of a leader have nothing new to send.
-type news struct {
-	mu   sync.Mutex
-	last time.Time
-	idle bool
+// idleDetector notices when a leader's pipelines have nothing new to send.
+type idleDetector struct {
+	mu         sync.Mutex
+	lastActive time.Time
+	idle       bool
 }
 
-// idleAfter is how long nothing new makes a leader idle.
+// idleAfter is how long a leader must have sent nothing new to count as idle.
 const idleAfter = 200 * time.Millisecond
 
-// note is called for each request of a pipeline. It calls onIdle when the leader becomes idle, or no
-// longer is.
-func (n *news) note(anything bool, onIdle func(idle bool)) {
+// observe is called for each request, with active set if the request contains something new. It
+// calls onIdle whenever the leader becomes idle or active.
+func (n *idleDetector) observe(active bool, onIdle func(idle bool)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now := time.Now()
-	if anything {
-		n.last = now
+	if active {
+		n.lastActive = now
 	}
-	if idle := now.Sub(n.last) > idleAfter; idle != n.idle {
+	if idle := now.Sub(n.lastActive) > idleAfter; idle != n.idle {
 		n.idle = idle
 		onIdle(idle)
 	}

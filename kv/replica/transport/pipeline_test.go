@@ -170,7 +170,7 @@ func TestIdlePipelineIsQuiet(t *testing.T) {
 			return inner.sent - before
 		}
 		answerAll := func() {
-			for p.unanswered.Load() > 0 {
+			for p.inFlight.Load() > 0 {
 				inner.answers <- answer{success: true}
 				<-p.Consumer()
 				synctest.Wait()
@@ -198,7 +198,7 @@ func TestIdlePipelineIsQuiet(t *testing.T) {
 				answerAll()
 			}
 		}
-		p.t.failures.Add(1) // of heartbeats: the follower may have started again
+		p.t.heartbeatFailures.Add(1) // of heartbeats: the follower may have started again
 		for _, expect := range []int{1, 0} {
 			if sent := send(2, 0, 1); sent != expect {
 				t.Errorf("after a failed heartbeat: %d requests sent, expected %d", sent, expect)
@@ -211,11 +211,11 @@ func TestIdlePipelineIsQuiet(t *testing.T) {
 // A leader is idle once nothing new has been sent for a while, and no longer with the next entry.
 func TestIdleLeaderIsNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var n news
+		var n idleDetector
 		changes := 0
 		idle := false
 		note := func(anything bool) {
-			n.note(anything, func(now bool) { idle = now; changes++ })
+			n.observe(anything, func(now bool) { idle = now; changes++ })
 		}
 		for range 3 {
 			for range 20 { // a write each 100 ms

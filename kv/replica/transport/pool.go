@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Pool keeps one request connection for each node and address, and dials it when it is
-// needed. It is safe for concurrent use.
+// Pool keeps one Client for each node and address, and dials on demand. It is safe for concurrent
+// use.
 type Pool struct {
 	bus     *Bus
 	purpose Purpose
@@ -18,28 +18,28 @@ type Pool struct {
 	conns map[endpoint]*pooledConn
 }
 
-// endpoint is a node at an address; without a name, any node there.
+// endpoint is a node at an address. An empty name matches any node at that address.
 type endpoint struct{ name, addr string }
 
+// pooledConn is a connection of a Pool, or a dial that is in progress or has failed.
 type pooledConn struct {
-	ready  chan struct{} // closed once client or err is set
-	client *Client
-	err    error
-	since  time.Time
-	likely bool // to succeed: the dial before, if there was one, did
+	ready         chan struct{} // closed once client or err is set
+	client        *Client
+	err           error
+	dialStarted   time.Time
+	expectSuccess bool // this is the first dial, or the previous dial succeeded
 }
 
-// NewPool returns an empty pool of connections for p.
+// NewPool returns an empty pool of connections with purpose p.
 func (b *Bus) NewPool(p Purpose) *Pool {
 	return &Pool{bus: b, purpose: p, conns: map[endpoint]*pooledConn{}}
 }
 
-// retryDial is how long the error of a dial is returned to later calls, so that not
-// each call to a dead peer dials.
+// retryDial is how long a failed dial is cached, so that not every call to a dead peer dials again.
 const retryDial = 50 * time.Millisecond
 
-// Get returns the connection to the named node at addr, or to any node there if name is
-// empty. It dials if there is none. Its error is ErrOtherNode if another node is there.
+// Get returns the connection to the named node at addr, and dials if there is none. An empty name
+// accepts any node. Get returns ErrOtherNode if a different node is at addr.
 func (l *Pool) Get(ctx context.Context, name, addr string) (*Client, error) {
 	k := l.lookup(ctx, endpoint{name, addr})
 	select {
@@ -62,12 +62,13 @@ func (l *Pool) TryGet(ctx context.Context, name, addr string) *Client {
 	}
 }
 
-// TryGetFirst is TryGet, but waits for the dial if it is the first one, or the first since a
-// connection ended: a node that has just started, or whose peer has, is not connected yet. It waits
-// until the dial has taken limit, and does not wait again for a peer that did not answer.
+// TryGetFirst is like TryGet, but waits for the first dial to an endpoint and for the first dial
+// after a connection has closed. Otherwise a request would be lost just because one of the nodes
+// has just started. It waits until the dial has taken limit, and does not wait again for a peer
+// whose last dial failed.
 func (l *Pool) TryGetFirst(ctx context.Context, name, addr string, limit time.Duration) *Client {
 	k := l.lookup(ctx, endpoint{name, addr})
-	if wait := limit - time.Since(k.since); k.likely && wait > 0 {
+	if wait := limit - time.Since(k.dialStarted); k.expectSuccess && wait > 0 {
 		timer := time.NewTimer(wait)
 		defer timer.Stop()
 		select {
@@ -86,10 +87,10 @@ func (l *Pool) lookup(ctx context.Context, to endpoint) *pooledConn {
 	defer l.mu.Unlock()
 	k := l.conns[to]
 	if k == nil || k.stale() {
-		k = &pooledConn{ready: make(chan struct{}), since: time.Now(), likely: k == nil || k.err == nil}
+		k = &pooledConn{ready: make(chan struct{}), dialStarted: time.Now(), expectSuccess: k == nil || k.err == nil}
 		l.conns[to] = k
 		if !l.bus.spawn(func() {
-			// The dial does not end with ctx: other callers wait for it too.
+			// The dial is not canceled with ctx, because other callers wait for it too.
 			k.client, k.err = l.bus.Connect(context.WithoutCancel(ctx), to.addr, l.purpose)
 			if k.err == nil && to.name != "" && k.client.Peer.Name != to.name {
 				k.client.Close()
@@ -105,9 +106,11 @@ func (l *Pool) lookup(ctx context.Context, to endpoint) *pooledConn {
 	return k
 }
 
-// Drop closes the connection that Get would return, because the peer does not answer on it.
+// Drop closes the connection that Get would return. Call it when the peer does not respond on that
+// connection.
 func (l *Pool) Drop(name, addr string) {
-	failed := &pooledConn{ready: make(chan struct{}), err: ErrLost} // stale, and the next dial is not likely to succeed
+	// already stale; TryGetFirst will not wait for the next dial
+	failed := &pooledConn{ready: make(chan struct{}), err: ErrLost}
 	close(failed.ready)
 	l.mu.Lock()
 	k := l.conns[endpoint{name, addr}]
@@ -119,14 +122,15 @@ func (l *Pool) Drop(name, addr string) {
 // Close closes all connections.
 func (l *Pool) Close() {
 	l.mu.Lock()
-	links := l.conns
+	conns := l.conns
 	l.conns = map[endpoint]*pooledConn{}
 	l.mu.Unlock()
-	for _, k := range links {
+	for _, k := range conns {
 		k.close()
 	}
 }
 
+// stale reports whether k has to be replaced by a new dial.
 func (k *pooledConn) stale() bool {
 	select {
 	case <-k.ready:
@@ -134,7 +138,7 @@ func (k *pooledConn) stale() bool {
 		return false
 	}
 	if k.err != nil {
-		return time.Since(k.since) > retryDial
+		return time.Since(k.dialStarted) > retryDial
 	}
 	select {
 	case <-k.client.Done():
@@ -153,6 +157,6 @@ func (k *pooledConn) close() {
 		if k.client != nil {
 			k.client.Close()
 		}
-	default: // still dialing: Shut closes it
+	default: // still dialing; Bus.Shutdown closes it
 	}
 }

@@ -14,31 +14,33 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrCannotLead: this node asks for no votes now: it stops, yields, or has an unfit disk.
+// ErrCannotLead is returned instead of sending a request while this node must not be the leader,
+// for example because it is stopping, yields to other nodes, or has a full or hung disk.
 var ErrCannotLead = errors.New("this node must not lead now")
 
 // RaftConfig configures a RaftTransport. All fields are required.
 type RaftConfig struct {
 	Network   Network
-	Ctx       context.Context // ends with the node
-	DiskHangs func() bool     // a write to this node's disk does not return
-	// StandsBack: this node asks for no votes now, as while its disk is full. handed: the leader
-	// hands its leadership to this node.
-	StandsBack func(handed bool) bool
+	Ctx       context.Context // done when the node stops
+	DiskHangs func() bool     // reports whether a write to this node's disk is hanging
+	// AvoidsElection reports whether this node must not ask for votes now, for example because its
+	// disk is full. isTransfer is set if the leader is transferring its leadership to this node.
+	AvoidsElection func(isTransfer bool) bool
 	// OnCandidate is called when Raft has begun to ask for votes.
 	OnCandidate func()
-	// OnHeartbeat is called for each heartbeat that a node accepted, with the time of
-	// Clock at which it was sent.
+	// OnHeartbeat is called for each heartbeat that a node has accepted. sent is the value of Clock
+	// when the heartbeat was sent.
 	OnHeartbeat func(id string, term uint64, sent time.Duration)
-	// Replicates reports whether this node leads in a term and another one is a member.
+	// Replicates reports whether this node is the leader in term and the node id is a member.
 	Replicates func(id string, term uint64) bool
 	Clock      func() time.Duration
-	// Resolve returns the present address of a node that Raft's configuration has at
+	// Resolve returns the current address of the node whose address in Raft's configuration is
 	// addr.
 	Resolve func(id, addr string) string
-	// LowDisk reports whether another node has said that its disk is nearly full.
+	// LowDisk reports whether another node has reported that its disk is nearly full.
 	LowDisk func(id string) bool
-	// SilentFor returns for how long another node has not responded to requests that need no disk.
+	// SilentFor returns how long another node has not responded to probes, which need no disk
+	// access.
 	SilentFor func(id string) time.Duration
 	// Disconnect closes the connections of Network to another node.
 	Disconnect func(id string)
@@ -48,35 +50,35 @@ type RaftConfig struct {
 	OnDisk func(index uint64) uint64
 	// Fill may add entries to a request for a node.
 	Fill func(id string, req *raft.AppendEntriesRequest)
-	// OnIdle is called when this node, as the leader, has had nothing new for its followers for
-	// a while, and when it has again.
+	// OnIdle is called when this leader has had nothing new for its followers for a while, and
+	// again when it has something new.
 	OnIdle func(idle bool)
-	Spawn  func(func()) bool // runs f on a goroutine of the node; false while it stops
+	Spawn  func(func()) bool // runs f on a goroutine of the node; false if the node is stopping
 }
 
-// RaftTransport is a Network with other heartbeats, and with checks of this node's disk.
+// RaftTransport wraps a Network. It changes how heartbeats are handled, and holds requests back
+// while this node's disk is unhealthy.
 //
-// The library answers heartbeats outside its main loop. That lets logs diverge when a
-// deposed leader receives a heartbeat of the new one while it writes
-// (hashicorp/raft#695), so it is disabled: heartbeats wait for disk writes like other
-// requests.
+// The library normally handles heartbeats outside its main loop. That lets logs diverge when a
+// deposed leader receives a heartbeat from the new leader during a write (hashicorp/raft#695). This
+// fast path is therefore disabled, and heartbeats wait for disk writes like other requests.
 //
-// A leader whose own disk hangs would never be deposed, because heartbeats need no disk
-// (hashicorp/raft#503). So while a write to its log hangs, the node sends nothing that
-// keeps followers from an election. And a node that cannot write does not ask for votes
+// A leader whose disk hangs would never be deposed, because heartbeats need no disk
+// (hashicorp/raft#503). So while a write to its log hangs, the node sends nothing that would keep
+// the followers from starting an election. A node that cannot write does not ask for votes either
 // (hashicorp/raft#614).
 //
 //	Raft ──▶ RaftTransport ──┬─ disk unfit ─▶ ErrCannotLead
-//	                         ├─ heartbeat ──▶ answered ─▶ OnHeartbeat
+//	                         ├─ heartbeat ──▶ accepted ─▶ OnHeartbeat
 //	                         └─ others ─────▶ Network ──▶ bus
 type RaftTransport struct {
 	Network
-	cfg         RaftConfig
-	snapshots   atomic.Int32
-	resignation resignation
-	news        news
-	failures    atomic.Int64 // of heartbeats
-	answers     answers
+	cfg               RaftConfig
+	snapshots         atomic.Int32
+	resignation       resignation
+	idle              idleDetector
+	heartbeatFailures atomic.Int64
+	heartbeatWaiters  heartbeatWaiters
 
 	snapshotHolds sync.Map // raft.ServerID to time.Duration, see firstSnapshotHold
 }
@@ -92,19 +94,20 @@ func (t *RaftTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 // SnapshotsInFlight returns how many snapshots are being sent.
 func (t *RaftTransport) SnapshotsInFlight() int { return int(t.snapshots.Load()) }
 
-// fresh sends a request again if the node has closed the connection, as when it has restarted. The
-// library does not notice the end of an idle connection, and a candidate that so misses a vote waits for
-// its next election. Each of these requests may arrive twice.
-func fresh(send func() error) error {
-	for range raftPool {
-		if err := send(); !closed(err) {
+// retryOnClosedConn calls send again if the peer has closed the connection, for example by
+// restarting. The library does not notice when an idle pooled connection closes, and a candidate
+// that misses a vote for this reason has to wait for its next election. It is safe for any of these
+// requests to arrive twice.
+func retryOnClosedConn(send func() error) error {
+	for range raftPoolSize {
+		if err := send(); !isConnClosed(err) {
 			return err
 		}
 	}
 	return send()
 }
 
-func closed(err error) bool {
+func isConnClosed(err error) bool {
 	return slices.ContainsFunc([]error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE, net.ErrClosed},
 		func(cause error) bool { return errors.Is(err, cause) })
 }
@@ -116,16 +119,16 @@ func (t *RaftTransport) target(id raft.ServerID, addr raft.ServerAddress) raft.S
 // AppendEntries sends entries or a heartbeat.
 func (t *RaftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(args) {
-		return t.heartbeat(id, target, args, resp)
+		return t.sendHeartbeat(id, target, args, resp)
 	}
 	if err := t.prepareRequest(id, args); err != nil {
 		return err
 	}
-	t.news.note(true, t.cfg.OnIdle) // before there is a pipeline
+	t.idle.observe(true, t.cfg.OnIdle) // covers the time before a pipeline exists
 	if err := t.sendEntries(id, target, args, resp); err != nil || !couldNotStore(args, resp) {
 		return err
 	}
-	return t.repeatUntilStored(id, target, args, resp)
+	return t.retryUntilStored(id, target, args, resp)
 }
 
 // prepareRequest completes and corrects a request that Raft has built from the log.
@@ -150,25 +153,25 @@ func (t *RaftTransport) limitCommit(args *raft.AppendEntriesRequest) {
 	args.LeaderCommitIndex = t.cfg.OnDisk(args.LeaderCommitIndex)
 }
 
-// RequestVote asks for a vote, unless this node cannot lead or leaves that to others.
+// RequestVote asks for a vote, unless this node must not become the leader now.
 func (t *RaftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	t.cfg.OnCandidate()
-	if t.cfg.DiskHangs() || t.cfg.StandsBack(args.LeadershipTransfer) {
+	if t.cfg.DiskHangs() || t.cfg.AvoidsElection(args.LeadershipTransfer) {
 		return ErrCannotLead
 	}
-	return fresh(func() error { return t.Network.RequestVote(id, t.target(id, target), args, resp) })
+	return retryOnClosedConn(func() error { return t.Network.RequestVote(id, t.target(id, target), args, resp) })
 }
 
-// RequestPreVote asks whether a node would vote for this one, unless this one cannot lead or
-// leaves that to others.
+// RequestPreVote asks whether a node would vote for this node, unless this node must not become the
+// leader now.
 func (t *RaftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if t.cfg.DiskHangs() || t.cfg.StandsBack(false) {
+	if t.cfg.DiskHangs() || t.cfg.AvoidsElection(false) {
 		return ErrCannotLead
 	}
-	return fresh(func() error { return t.Network.RequestPreVote(id, t.target(id, target), args, resp) })
+	return retryOnClosedConn(func() error { return t.Network.RequestPreVote(id, t.target(id, target), args, resp) })
 }
 
 // TimeoutNow asks a node to start an election at once.
 func (t *RaftTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return fresh(func() error { return t.Network.TimeoutNow(id, t.target(id, target), args, resp) })
+	return retryOnClosedConn(func() error { return t.Network.TimeoutNow(id, t.target(id, target), args, resp) })
 }

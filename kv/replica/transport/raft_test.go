@@ -79,7 +79,7 @@ func TestRequestsAfterRestart(t *testing.T) {
 				node := &restartable{Listener: testkit.Listen(t)}
 				sender, target, release, _ := slowFollowerAt(t, &diskState{}, node)
 				var wg sync.WaitGroup
-				for range raftPool { // at the same time, so that each has a connection
+				for range raftPoolSize { // at the same time, so that each has a connection
 					wg.Go(func() {
 						if err := send(sender, target); err != nil {
 							t.Error(err)
@@ -110,7 +110,7 @@ func slowFollower(t *testing.T, sick *diskState) (leader *RaftTransport, target 
 func slowFollowerAt(t *testing.T, sick *diskState, ln net.Listener) (leader *RaftTransport, target raft.ServerAddress, release chan struct{}, taken *atomic.Int32) {
 	t.Helper()
 	transport := func(ln net.Listener) *raft.NetworkTransport {
-		return raft.NewNetworkTransport(tcpStream{ln, testkit.Dialer(t)}, raftPool, 2*time.Second, io.Discard)
+		return raft.NewNetworkTransport(tcpStream{ln, testkit.Dialer(t)}, raftPoolSize, 2*time.Second, io.Discard)
 	}
 	follower, inner := transport(ln), transport(testkit.Listen(t))
 	release, taken = make(chan struct{}), new(atomic.Int32)
@@ -148,7 +148,7 @@ func slowFollowerAt(t *testing.T, sick *diskState, ln net.Listener) (leader *Raf
 		Replicates:  func(string, uint64) bool { return false },
 		OnHeartbeat: func(string, uint64, time.Duration) {}, Clock: func() time.Duration { return 0 },
 		Resolve:   func(_, addr string) string { return addr },
-		DiskHangs: sick.hangs.Load, StandsBack: func(bool) bool { return sick.full.Load() },
+		DiskHangs: sick.hangs.Load, AvoidsElection: func(bool) bool { return sick.full.Load() },
 	})
 	return leader, follower.LocalAddr(), release, taken
 }

@@ -7,18 +7,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// After each error the library waits longer before it sends entries to a node again, up to 10 s, even if
-// the node has long been back. So the error of a request is returned only once the node answers heartbeats,
-// which are never far apart: however long it was away, that is one error.
+// After each error, the library waits longer before it sends entries to that node again. The wait
+// grows to 10 s, even if the node has long been back. The transport therefore returns the error of
+// a request only once the node responds to heartbeats again, which have no such backoff. An outage
+// of any length then counts as one error.
 
-// answers tells when nodes answer heartbeats.
-type answers struct {
+// heartbeatWaiters lets goroutines wait until a node responds to a heartbeat.
+type heartbeatWaiters struct {
 	mu   sync.Mutex
-	next map[raft.ServerID]chan struct{} // closed at the next answer
+	next map[raft.ServerID]chan struct{} // closed at the node's next response
 }
 
-// after returns a channel that is closed at the next answer of a node.
-func (a *answers) after(id raft.ServerID) <-chan struct{} {
+// nextResponse returns a channel that is closed when the node next responds to a heartbeat.
+func (a *heartbeatWaiters) nextResponse(id raft.ServerID) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	next := a.next[id]
@@ -32,7 +33,7 @@ func (a *answers) after(id raft.ServerID) <-chan struct{} {
 	return next
 }
 
-func (a *answers) note(id raft.ServerID) {
+func (a *heartbeatWaiters) notify(id raft.ServerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if next := a.next[id]; next != nil {
@@ -41,30 +42,33 @@ func (a *answers) note(id raft.ServerID) {
 	}
 }
 
-// sendEntries sends a request with entries.
+// sendEntries sends a request with entries. If that fails, it waits for the node to come back
+// before it returns the error.
 func (t *RaftTransport) sendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if t.cfg.DiskHangs() {
 		return ErrCannotLead
 	}
-	err := fresh(func() error { return t.Network.AppendEntries(id, t.target(id, target), args, resp) })
+	err := retryOnClosedConn(func() error { return t.Network.AppendEntries(id, t.target(id, target), args, resp) })
 	if err != nil {
-		t.awaitAnswer(id, args.Term)
+		t.awaitHeartbeat(id, args.Term)
 	}
 	return err
 }
 
-// leadsInterval is how long an error is kept at most after this node has stopped sending entries.
-const leadsInterval = 100 * time.Millisecond
+// leaderCheckInterval is how often a waiting sender checks that this node still replicates to the
+// follower.
+const leaderCheckInterval = 100 * time.Millisecond
 
-// awaitAnswer waits until a node answers a heartbeat, or this one need not send it entries any more.
-func (t *RaftTransport) awaitAnswer(id raft.ServerID, term uint64) {
-	answered := t.answers.after(id)
-	check := time.NewTicker(leadsInterval)
+// awaitHeartbeat waits until a node responds to a heartbeat, or until this node no longer
+// replicates to it in term.
+func (t *RaftTransport) awaitHeartbeat(id raft.ServerID, term uint64) {
+	responded := t.heartbeatWaiters.nextResponse(id)
+	check := time.NewTicker(leaderCheckInterval)
 	defer check.Stop()
 	for t.cfg.Replicates(string(id), term) {
 		select {
 		case <-check.C:
-		case <-answered:
+		case <-responded:
 			return
 		case <-t.cfg.Ctx.Done():
 			return

@@ -18,11 +18,12 @@ type LocalRaft interface {
 	Contains(index, term uint64) bool
 	// Last returns the last entry of the log.
 	Last() (index, term uint64)
-	// Voters returns the names of the voters, by the newest entry of the log that sets the members.
+	// Voters returns the names of the voters in the newest configuration in the log.
 	Voters() []string
-	// Superseded reports whether name is another node, and this node knows that a different one leads.
+	// Superseded reports whether name is another node and this node knows of a different leader.
 	Superseded(name string) bool
-	// ElectionRequested reports that the named node, which may be this one, has asked this node to start an election.
+	// ElectionRequested is called when the named node, which may be this node, has asked this node
+	// to start an election.
 	ElectionRequested(by string)
 }
 
@@ -33,15 +34,15 @@ type receiver struct {
 	spawn      func(func()) bool
 	disconnect func(peer string) // closes the connections from a node
 	requests   chan raft.RPC     // Raft reads these; unbuffered
-	turn       chan struct{}     // holds one element while a request is being passed on
+	delivering chan struct{}     // semaphore, held while a request is being passed on
 	done       <-chan struct{}
 }
 
-// deliver waits until Raft takes a request, or stops.
+// deliver corrects a request and waits until Raft takes it or stops.
 func (r *receiver) deliver(rpc raft.RPC) {
 	select {
-	case r.turn <- struct{}{}:
-		defer func() { <-r.turn }()
+	case r.delivering <- struct{}{}:
+		defer func() { <-r.delivering }()
 	case <-r.done:
 		return
 	}
@@ -98,11 +99,12 @@ func (r *receiver) skipCompactedEntries(req *raft.AppendEntriesRequest) {
 	req.PrevLogEntry, req.PrevLogTerm, req.Entries = applied, req.Entries[skipped-1].Term, req.Entries[skipped:]
 }
 
-// skipSnapshot responds to a snapshot without installing it if this node has all of its entries already, or if
-// the sender no longer leads. It reports whether Raft must not get the request.
+// skipSnapshot responds to a snapshot without installing it if this node already has all its
+// entries, or if the sender is no longer the leader. It returns true if the request must not be
+// passed to Raft.
 //
-// Raft installs every snapshot. It would go back to older data, and to the snapshot's members although a later
-// entry of the log changes them.
+// Raft installs every snapshot that it receives. It would go back to older data, and to the
+// snapshot's configuration even if a later log entry has changed the members.
 func (r *receiver) skipSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) bool {
 	// The heartbeat checks the term. Its response also proves that Raft has finished all earlier requests,
 	// so the log does not change before the decision takes effect.
@@ -164,7 +166,7 @@ func (r *receiver) admitNewVoter(header *raft.RPCHeader, lastIndex, lastTerm uin
 	if len(voters) == 0 || slices.Contains(voters, string(header.ID)) {
 		return
 	}
-	if index, term := r.local.Last(); lastTerm > term || lastTerm == term && lastIndex > index {
+	if index, term := r.local.Last(); lastTerm > term || (lastTerm == term && lastIndex > index) {
 		header.ID = []byte(voters[0])
 	}
 }

@@ -215,7 +215,7 @@ func TestStalledSnapshotEndsItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		data, connection := io.Pipe()
 		r := &receiver{
-			local: &testRaft{store: raft.NewInmemStore()}, requests: make(chan raft.RPC), turn: make(chan struct{}, 1),
+			local: &testRaft{store: raft.NewInmemStore()}, requests: make(chan raft.RPC), delivering: make(chan struct{}, 1),
 			disconnect: func(peer string) { _ = connection.CloseWithError(errors.New("disconnected " + peer)) },
 		}
 		go r.deliver(raft.RPC{Command: &raft.InstallSnapshotRequest{RPCHeader: headerOf("leader", ""), LastLogIndex: 9}, Reader: data})

@@ -13,29 +13,31 @@ import (
 // bypass it.
 const replicationBuffer = 64 << 10
 
-// replication is the leader's end of a Replication connection. It implements raft.AppendPipeline.
+// replicationConn is the leader's end of a Replication connection. It implements
+// raft.AppendPipeline.
 //
-// At most two requests are unanswered. So a follower that is behind gets many entries in one request, and
-// syncs them together.
-type replication struct {
-	conn     net.Conn
-	out      *bufio.Writer
-	timeout  time.Duration // for sending a request, and for its answer
-	sent     chan *appendFuture
-	answered chan raft.AppendFuture
-	once     sync.Once
-	done     chan struct{} // closed by Close
+// At most two requests are in flight. A follower that lags therefore gets many entries in one
+// request, and syncs them together.
+type replicationConn struct {
+	conn      net.Conn
+	out       *bufio.Writer
+	timeout   time.Duration // timeout for sending a request, and for its response
+	sent      chan *appendFuture
+	completed chan raft.AppendFuture
+	once      sync.Once
+	done      chan struct{} // closed by Close
 }
 
-func newReplication(c net.Conn, timeout time.Duration) *replication {
-	return &replication{
+func newReplicationConn(c net.Conn, timeout time.Duration) *replicationConn {
+	return &replicationConn{
 		conn: c, out: bufio.NewWriterSize(c, replicationBuffer), timeout: timeout,
-		sent: make(chan *appendFuture), answered: make(chan raft.AppendFuture), done: make(chan struct{}),
+		sent: make(chan *appendFuture), completed: make(chan raft.AppendFuture), done: make(chan struct{}),
 	}
 }
 
-// AppendEntries sends a request, and waits until the answer to the one before has been consumed.
-func (r *replication) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+// AppendEntries sends a request, and waits until the response to the previous request has been
+// consumed.
+func (r *replicationConn) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	f := &appendFuture{start: time.Now(), req: req, resp: resp}
 	f.pending.Add(1)
 	_ = r.conn.SetWriteDeadline(f.start.Add(r.timeout)) // fails only if the write does
@@ -51,8 +53,8 @@ func (r *replication) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.A
 	}
 }
 
-// readAnswers reads the answer to each request, until Close or an error.
-func (r *replication) readAnswers() {
+// readResponses reads the response to each request, until Close or an error.
+func (r *replicationConn) readResponses() {
 	defer r.Close() //nolint:errcheck // always nil
 	var buf encodedResponse
 	for err := error(nil); err == nil; {
@@ -67,18 +69,19 @@ func (r *replication) readAnswers() {
 		f.err = err
 		f.pending.Done()
 		select {
-		case r.answered <- f:
+		case r.completed <- f:
 		case <-r.done:
 			return
 		}
 	}
 }
 
-// Consumer returns the channel of the answers, in order. None follows one with an error.
-func (r *replication) Consumer() <-chan raft.AppendFuture { return r.answered }
+// Consumer returns the channel that delivers the responses in order. Nothing follows a response
+// with an error.
+func (r *replicationConn) Consumer() <-chan raft.AppendFuture { return r.completed }
 
 // Close closes the connection.
-func (r *replication) Close() error {
+func (r *replicationConn) Close() error {
 	r.once.Do(func() {
 		close(r.done)
 		_ = r.conn.Close()
@@ -104,8 +107,9 @@ func (f *appendFuture) Error() error {
 	return f.err
 }
 
-// serveReplication is the follower's end of a Replication connection. It returns after any error: the leader
-// then sends its request again through the library, which also carries the text of an error.
+// serveReplication is the follower's end of a Replication connection. It returns after any error.
+// The leader then sends its request again through the library's own transport, which can also carry
+// the text of an error.
 func (s *raftStream) serveReplication(c net.Conn) {
 	in := bufio.NewReaderSize(c, replicationBuffer)
 	results := make(chan raft.RPCResponse, 1)

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// Handler answers one request. It runs on the goroutine that reads the connection, so
-// it must not block: longer work belongs on other goroutines, whose number the handler
-// limits. It may call reply at most once, from any goroutine, also after the connection
-// has ended. reply owns its payload.
+// Handler handles one request. It runs on the goroutine that reads the connection, so it must not
+// block. Longer work belongs on other goroutines, whose number the handler has to limit. The
+// handler may call reply at most once, from any goroutine, even after the connection has closed.
+// reply takes ownership of its payload.
 type Handler func(ctx context.Context, from Sender, kind byte, payload []byte, reply func(status byte, payload []byte))
 
 // Sender is the node that sent a request, and the purpose of its connection.
@@ -26,71 +26,72 @@ type Sender struct {
 const (
 	StatusOK    = 0
 	StatusError = 1 // the payload is the error's text
-	StatusBusy  = 2 // there is a reply, but too many bytes wait for this peer already
+	StatusBusy  = 2 // the reply was dropped, because too many bytes are queued for this peer
 )
 
-// MaxFrame is the maximum size in bytes of the payload of a request or a reply: more
-// than the largest log entry. A larger one ends the connection.
+// MaxFrame is the maximum payload of a request or a reply, in bytes. It exceeds the largest log
+// entry. A larger frame closes the connection.
 const MaxFrame = 80 << 20
 
 // Limits of request connections.
 const (
-	maxBacklog     = 256 << 20 // bytes of requests that wait to be sent
-	maxReplies     = 128 << 20 // bytes of replies that wait; more than one of MaxFrame
-	maxBusyReplies = 1 << 20   // bytes of StatusBusy replies beyond that: then the connection is closed
+	maxBacklog     = 256 << 20 // bytes of queued requests
+	maxReplies     = 128 << 20 // bytes of queued replies; more than MaxFrame
+	maxBusyReplies = 1 << 20   // further bytes for StatusBusy replies, after which the connection is closed
 	maxCalls       = 4096      // requests without a reply on one connection
 )
 
-// ErrLost: the connection ended after a request was passed to it. The peer may have
-// handled it.
+// ErrLost means that the connection closed after a request was queued on it. The peer may have
+// handled the request.
 var ErrLost = errors.New("bus connection lost")
 
-// ErrBusy: a request was not sent, because too many earlier ones have no reply yet.
+// ErrBusy means that a request was not sent, because too many earlier requests have no reply yet.
 var ErrBusy = errors.New("bus connection has too many requests without a reply")
 
-// RemoteError is an error that a peer answered with.
+// RemoteError is an error that a peer has sent as its reply.
 type RemoteError string
 
 // Error returns the text as the peer sent it.
 func (e RemoteError) Error() string { return string(e) }
 
-// writer sends frames in order from one goroutine, with one write for all that wait.
-// Its callers never wait for the network.
-type writer struct {
+// frameWriter sends frames in order from one goroutine, and combines all queued frames into one
+// write. Its callers never wait for the network.
+type frameWriter struct {
 	c net.Conn
 
-	mu      sync.Mutex
-	buf     []byte
-	err     error
-	waiting chan struct{}
+	mu     sync.Mutex
+	buf    []byte
+	err    error
+	wakeup chan struct{}
 }
 
-func newWriter(c net.Conn) *writer {
-	return &writer{c: c, waiting: make(chan struct{}, 1)}
+func newFrameWriter(c net.Conn) *frameWriter {
+	return &frameWriter{c: c, wakeup: make(chan struct{}, 1)}
 }
 
 // send queues one frame. After an error the frame will not be sent.
-func (w *writer) send(number uint64, kind byte, payload []byte) error {
+func (w *frameWriter) send(number uint64, kind byte, payload []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.queue(number, kind, payload, maxBacklog)
 }
 
-// reply queues the reply to a request. If it does not fit, the peer gets StatusBusy
-// instead. Closing the connection would not help: the peer would ask again for large
-// replies over a slow network, and none would ever arrive.
-func (w *writer) reply(number uint64, status byte, payload []byte) {
+// reply queues the reply to a request. If the queue is full, the peer gets StatusBusy instead.
+// Closing the connection would not help: the peer would request the same large replies again, and
+// on a slow network none would ever arrive.
+func (w *frameWriter) reply(number uint64, status byte, payload []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.buf)+len(payload) > maxReplies {
 		status, payload = StatusBusy, nil
 	}
-	_ = w.queue(number, status, payload, maxReplies+maxBusyReplies) // the peer notices the end of the connection
+	// after an error, the peer sees the connection close
+	_ = w.queue(number, status, payload, maxReplies+maxBusyReplies)
 }
 
-// queue queues one frame, or closes the connection if more than limit bytes would wait.
-// w.mu is held.
-func (w *writer) queue(number uint64, kind byte, payload []byte, limit int) error {
+// queue queues one frame, or closes the connection if more than limit bytes would be queued. The
+// caller holds w.mu.
+func (w *frameWriter) queue(number uint64, kind byte, payload []byte, limit int) error {
 	if w.err == nil && len(w.buf)+len(payload) > limit {
 		w.err = errors.New("peer reads too slowly")
 		_ = w.c.Close()
@@ -98,32 +99,32 @@ func (w *writer) queue(number uint64, kind byte, payload []byte, limit int) erro
 	if w.err != nil {
 		return w.err
 	}
-	w.buf = appendFrameHead(w.buf, len(payload), number, kind)
+	w.buf = appendFrameHeader(w.buf, len(payload), number, kind)
 	w.buf = append(w.buf, payload...)
 	select {
-	case w.waiting <- struct{}{}:
+	case w.wakeup <- struct{}{}:
 	default:
 	}
 	return nil
 }
 
-// fail lets further sends fail with err, and ends run.
-func (w *writer) fail(err error) {
+// fail makes all further sends fail with err, and makes run return.
+func (w *frameWriter) fail(err error) {
 	w.mu.Lock()
 	if w.err == nil {
 		w.err = err
 	}
 	w.mu.Unlock()
 	select {
-	case w.waiting <- struct{}{}:
+	case w.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// run writes until fail.
-func (w *writer) run() {
+// run writes the queued frames until fail is called or a write fails.
+func (w *frameWriter) run() {
 	var spare []byte
-	for range w.waiting {
+	for range w.wakeup {
 		w.mu.Lock()
 		out, err := w.buf, w.err
 		w.buf = spare[:0]
@@ -147,9 +148,9 @@ func (w *writer) run() {
 	}
 }
 
-// serveRequests answers requests on c until c ends.
+// serveRequests passes the requests on c to h until c closes.
 func serveRequests(ctx context.Context, c net.Conn, peer Identity, p Purpose, h Handler) {
-	w := newWriter(c)
+	w := newFrameWriter(c)
 	var wg sync.WaitGroup
 	wg.Go(w.run)
 	defer wg.Wait()
@@ -170,18 +171,18 @@ func serveRequests(ctx context.Context, c net.Conn, peer Identity, p Purpose, h 
 	}
 }
 
-// Client is a connection for requests to a peer. It is safe for concurrent use. Replies
-// may come in any order.
+// Client is a connection for sending requests to a peer. Replies may arrive in any order. A Client
+// is safe for concurrent use.
 type Client struct {
 	Peer Identity
 
 	c net.Conn
-	w *writer
+	w *frameWriter
 
-	mu     sync.Mutex
-	number uint64
-	calls  map[uint64]func(status byte, payload []byte, err error)
-	err    error
+	mu         sync.Mutex
+	lastNumber uint64
+	calls      map[uint64]func(status byte, payload []byte, err error)
+	err        error
 	// unansweredSince is when the first request since the last reply was sent; zero if there is none.
 	unansweredSince time.Time
 
@@ -195,15 +196,15 @@ func (b *Bus) Connect(ctx context.Context, addr string, p Purpose) (*Client, err
 		return nil, err
 	}
 	cl := &Client{
-		Peer: peer, c: c, w: newWriter(c),
+		Peer: peer, c: c, w: newFrameWriter(c),
 		calls: map[uint64]func(byte, []byte, error){},
 		done:  make(chan struct{}),
 	}
-	// One call for both goroutines: the writer ends only with the reader.
+	// One spawn covers both goroutines, because the writer stops only when the reader does.
 	if !b.spawn(func() {
 		var wg sync.WaitGroup
 		wg.Go(cl.w.run)
-		cl.read()
+		cl.readReplies()
 		wg.Wait()
 	}) {
 		cl.Close()
@@ -212,11 +213,11 @@ func (b *Bus) Connect(ctx context.Context, addr string, p Purpose) (*Client, err
 	return cl, nil
 }
 
-// Done returns a channel that is closed once the connection has ended.
+// Done returns a channel that is closed once the connection has closed.
 func (cl *Client) Done() <-chan struct{} { return cl.done }
 
-// UnansweredFor returns for how long the peer has sent nothing although it was sent a request. Any reply
-// resets the time, so a request that takes long does not count while others are answered.
+// UnansweredFor returns how long the peer has been silent since it was sent a request. Any reply
+// resets the time, so a slow request does not count while other requests get replies.
 func (cl *Client) UnansweredFor() time.Duration {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
@@ -229,9 +230,9 @@ func (cl *Client) UnansweredFor() time.Duration {
 // Close closes the connection. Calls in flight fail with ErrLost.
 func (cl *Client) Close() { _ = cl.c.Close() }
 
-// Start sends a request and returns. then is called once, on the goroutine that reads
-// the connection, with the reply or with ErrLost. If Start returns an error, the
-// request was not sent and then is not called.
+// Start sends a request without waiting. The callback then is called once, with the reply or with
+// ErrLost, on the goroutine that reads the connection. If Start returns an error, the request was
+// not sent and the callback is not called.
 func (cl *Client) Start(kind byte, payload []byte, then func(status byte, payload []byte, err error)) error {
 	cl.mu.Lock()
 	if cl.err != nil {
@@ -242,8 +243,8 @@ func (cl *Client) Start(kind byte, payload []byte, then func(status byte, payloa
 		cl.mu.Unlock()
 		return ErrBusy
 	}
-	cl.number++
-	n := cl.number
+	cl.lastNumber++
+	n := cl.lastNumber
 	cl.calls[n] = then
 	if cl.unansweredSince.IsZero() {
 		cl.unansweredSince = time.Now()
@@ -251,26 +252,26 @@ func (cl *Client) Start(kind byte, payload []byte, then func(status byte, payloa
 	cl.mu.Unlock()
 	if err := cl.w.send(n, kind, payload); err != nil {
 		cl.mu.Lock()
-		_, ours := cl.calls[n]
+		_, stillPending := cl.calls[n]
 		delete(cl.calls, n)
 		cl.mu.Unlock()
-		if ours {
+		if stillPending {
 			return err
 		}
 	}
 	return nil
 }
 
-// Call sends a request and waits for its reply or for the end of ctx.
+// Call sends a request and waits until its reply arrives or ctx is done.
 func (cl *Client) Call(ctx context.Context, kind byte, payload []byte) ([]byte, error) {
-	type answer struct {
+	type result struct {
 		status  byte
 		payload []byte
 		err     error
 	}
-	ch := make(chan answer, 1)
+	ch := make(chan result, 1)
 	err := cl.Start(kind, payload, func(status byte, payload []byte, err error) {
-		ch <- answer{status, payload, err}
+		ch <- result{status, payload, err}
 	})
 	if err != nil {
 		return nil, err
@@ -286,12 +287,12 @@ func (cl *Client) Call(ctx context.Context, kind byte, payload []byte) ([]byte, 
 	}
 }
 
-func (cl *Client) read() {
+func (cl *Client) readReplies() {
 	r := bufio.NewReaderSize(cl.c, 64<<10)
 	for {
 		number, status, payload, err := readFrame(r, MaxFrame)
 		if err != nil {
-			cl.end(fmt.Errorf("%w: %w", ErrLost, err))
+			cl.failAll(fmt.Errorf("%w: %w", ErrLost, err))
 			return
 		}
 		cl.mu.Lock()
@@ -305,7 +306,7 @@ func (cl *Client) read() {
 	}
 }
 
-func (cl *Client) end(err error) {
+func (cl *Client) failAll(err error) {
 	_ = cl.c.Close()
 	cl.w.fail(err)
 	cl.mu.Lock()

@@ -6,21 +6,21 @@ import (
 	"pingd/kv/socket"
 )
 
-// Segments counts TCP segments with data.
+// Segments counts the TCP segments that carried data.
 type Segments struct {
 	Sent uint64
-	Lost uint64 // retransmitted, and not reported as a duplicate by the receiver
+	Lost uint64 // retransmitted, and not reported as duplicates by the receiver
 }
 
 // peerConn describes a connection after its handshake.
 type peerConn struct {
-	name     string // of the other node
+	name     string // the other node
 	purpose  Purpose
-	dialed   bool     // by this node
-	reported Segments // by TakeSegments so far
+	dialed   bool     // this node opened the connection
+	reported Segments // the counts that TakeSegments has returned so far
 }
 
-// notePeer records who is at the other end of a tracked connection.
+// notePeer records which node is at the other end of a tracked connection.
 func (b *Bus) notePeer(c net.Conn, peer peerConn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -29,8 +29,8 @@ func (b *Bus) notePeer(c net.Conn, peer peerConn) {
 	}
 }
 
-// TakeSegments returns the segments that open connections have sent to each node since the last call. It
-// returns no counts on other systems than Linux.
+// TakeSegments returns, by node name, the segments that open connections have sent since the last
+// call. The counts are zero on systems other than Linux.
 func (b *Bus) TakeSegments() map[string]Segments {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -43,7 +43,7 @@ func (b *Bus) TakeSegments() map[string]Segments {
 		if total.Sent < peer.reported.Sent { // the kernel's counter has wrapped, or c is closed
 			peer.reported = total
 		}
-		total.Lost = max(total.Lost, peer.reported.Lost) // it falls when a duplicate is reported
+		total.Lost = max(total.Lost, peer.reported.Lost) // Lost decreases when a duplicate is reported
 		sum.Sent += total.Sent - peer.reported.Sent
 		sum.Lost += total.Lost - peer.reported.Lost
 		byNode[peer.name], peer.reported = sum, total

@@ -11,8 +11,9 @@ import (
 // store the last one, and still reports a nearly full disk. The time doubles with each failure in a row.
 const firstSnapshotHold = 10 * time.Second
 
-// InstallSnapshot sends a snapshot. After an error it returns only once another try may succeed, because Raft
-// waits longer after each error (see answers), and reads the whole snapshot for each try.
+// InstallSnapshot sends a snapshot. After an error it returns only once a retry may succeed,
+// because Raft waits longer after each error (see heartbeatWaiters) and reads the complete snapshot
+// for each attempt.
 func (t *RaftTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	t.snapshots.Add(1)
 	sent := make(chan struct{})
@@ -27,7 +28,7 @@ func (t *RaftTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddr
 	if file, ok := data.(io.Closer); ok {
 		_ = file.Close() // an open file would keep its disk space after a newer snapshot has replaced it
 	}
-	t.awaitAnswer(id, args.Term)
+	t.awaitHeartbeat(id, args.Term)
 	t.awaitDiskSpace(id, args.Term)
 	return err
 }
@@ -56,7 +57,7 @@ func (t *RaftTransport) awaitDiskSpace(id raft.ServerID, term uint64) {
 	}
 	stored, _ := t.snapshotHolds.LoadOrStore(id, firstSnapshotHold)
 	hold := stored.(time.Duration)
-	check := time.NewTicker(leadsInterval)
+	check := time.NewTicker(leaderCheckInterval)
 	defer check.Stop()
 	for began := time.Now(); t.cfg.LowDisk(string(id)) && t.cfg.Replicates(string(id), term); {
 		if time.Since(began) >= hold {

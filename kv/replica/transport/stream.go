@@ -12,8 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// stream returns the stream layer of Network.
-func (b *Bus) stream(addr string, delay time.Duration, local LocalRaft) *raftStream {
+// newRaftStream creates the stream layer for Network, and lets the bus accept Raft connections
+// after delay.
+func (b *Bus) newRaftStream(addr string, delay time.Duration, local LocalRaft) *raftStream {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	done := make(chan struct{})
@@ -21,18 +22,18 @@ func (b *Bus) stream(addr string, delay time.Duration, local LocalRaft) *raftStr
 		bus: b, addr: advertisedAddr(addr), in: make(chan net.Conn), done: done,
 		receiver: receiver{
 			local: local, spawn: b.spawn, disconnect: b.closeRaftFrom,
-			requests: make(chan raft.RPC), turn: make(chan struct{}, 1), done: done,
+			requests: make(chan raft.RPC), delivering: make(chan struct{}, 1), done: done,
 		},
 	}
-	b.raftFrom = time.Now().Add(delay)
+	b.acceptRaftAt = time.Now().Add(delay)
 	if b.closed {
 		b.raft.stop()
 	}
 	return b.raft
 }
 
-// passToRaft passes an accepted connection to Raft, or the requests on it until it fails. Unless the
-// library has kept the connection, the caller closes it.
+// passToRaft passes an accepted Raft connection to the library, or serves a Replication connection
+// until it fails. The caller must close c unless kept is true.
 func (b *Bus) passToRaft(c net.Conn, p Purpose) (kept bool) {
 	b.mu.Lock()
 	s := b.raft
@@ -55,14 +56,14 @@ func (b *Bus) passToRaft(c net.Conn, p Purpose) (kept bool) {
 // closeRaftFrom closes the Raft connections that a node has opened to this one.
 func (b *Bus) closeRaftFrom(peer string) { b.closeRaftConns(peer, false) }
 
-// CloseRaftTo closes the Raft connections that this node has opened to another one.
+// CloseRaftTo closes the Raft connections that this node has opened to another node.
 func (b *Bus) CloseRaftTo(peer string) { b.closeRaftConns(peer, true) }
 
 func (b *Bus) closeRaftConns(name string, dialed bool) {
 	var conns []net.Conn
 	b.mu.Lock()
 	for c, peer := range b.conns {
-		if peer != nil && peer.name == name && peer.purpose.ofRaft() && peer.dialed == dialed {
+		if peer != nil && peer.name == name && peer.purpose.carriesRaft() && peer.dialed == dialed {
 			conns = append(conns, c)
 		}
 	}
@@ -94,7 +95,7 @@ func (s *raftStream) Accept() (net.Conn, error) {
 	}
 }
 
-// Close ends Accept. It does not close the bus.
+// Close makes Accept return. It does not close the bus.
 func (s *raftStream) Close() error {
 	s.stop()
 	return nil
@@ -103,9 +104,9 @@ func (s *raftStream) Close() error {
 // Addr returns the advertised address.
 func (s *raftStream) Addr() net.Addr { return s.addr }
 
-// Target returns the address of the named node for a Network. A request fails if
-// another node is at addr: Raft counts votes by the node it asked, so a node that
-// answers for another one would have two votes.
+// Target returns the address by which a Network dials the named node. The dial fails if a different
+// node is at addr. Raft counts votes by the node that it asked, so a node that responded in place
+// of another would have two votes.
 func Target(name, addr string) raft.ServerAddress { return raft.ServerAddress(name + "@" + addr) }
 
 // splitTarget reverses Target. The name is empty for a plain address.
@@ -116,7 +117,7 @@ func splitTarget(target string) (name, addr string) {
 	return "", target
 }
 
-// ErrOtherNode: the node at an address is not the one that was dialed.
+// ErrOtherNode means that the node at an address is not the node that was dialed.
 var ErrOtherNode = errors.New("another node is at that address now")
 
 // Dial opens a Raft connection to a Target.
@@ -126,7 +127,7 @@ func (s *raftStream) Dial(target raft.ServerAddress, timeout time.Duration) (net
 
 func (s *raftStream) dial(target raft.ServerAddress, p Purpose, timeout time.Duration) (net.Conn, error) {
 	name, addr := splitTarget(string(target))
-	// raft.StreamLayer passes no context: that of Serve ends the dial.
+	// raft.StreamLayer passes no context, so the dial uses the context of Serve.
 	s.bus.mu.Lock()
 	ctx := s.bus.ctx
 	s.bus.mu.Unlock()

@@ -59,7 +59,7 @@ func TestRaftConnectionHasNoSendTimeout(t *testing.T) {
 	self := func(name string) Identity { return Identity{Name: name, Cluster: "c"} }
 	a, _ := start(t, self("a"), "secret", func(c *Config) { c.HandshakeTimeout, c.Dial = testkit.Patience, nil })
 	b, addr := start(t, self("b"), "secret", func(c *Config) { c.HandshakeTimeout = testkit.Patience })
-	b.stream(addr, 0, nil)
+	b.newRaftStream(addr, 0, nil)
 	c, _, err := a.Dial(testkit.Context(t), addr, Raft)
 	if err != nil {
 		t.Fatal(err)

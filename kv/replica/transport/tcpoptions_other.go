@@ -13,5 +13,5 @@ func setSendTimeout(net.Conn, time.Duration) {}
 // setLinearRetransmits does nothing: only Linux has the option.
 func setLinearRetransmits(net.Conn) {}
 
-// segmentsOf returns zero: only the counts of Linux are read.
+// segmentsOf returns zero, because the counts are read only on Linux.
 func segmentsOf(net.Conn) Segments { return Segments{} }

@@ -51,7 +51,7 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 func TestFalseLengthsInRaftRequests(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b, addr := start(t, Identity{"c", "n1", "i"}, "secret")
-		tr := raft.NewNetworkTransport(b.stream(addr, 0, &testRaft{}), 3, time.Second, io.Discard)
+		tr := raft.NewNetworkTransport(b.newRaftStream(addr, 0, &testRaft{}), 3, time.Second, io.Discard)
 		defer tr.Close()
 		answered := make(chan struct{})
 		defer func() { <-answered }()
@@ -166,14 +166,14 @@ func FuzzHandshake(f *testing.F) {
 // FuzzFrame: a frame is read as it was written, or refused.
 func FuzzFrame(f *testing.F) {
 	f.Add([]byte("payload"), uint64(1), byte(2))
-	f.Add(appendFrameHead(nil, 5, 9, 1), uint64(1<<63), byte(255))
-	f.Add(appendFrameHead(nil, 0xffffffff, 9, 1), uint64(0), byte(0))
+	f.Add(appendFrameHeader(nil, 5, 9, 1), uint64(1<<63), byte(255))
+	f.Add(appendFrameHeader(nil, 0xffffffff, 9, 1), uint64(0), byte(0))
 	f.Fuzz(func(t *testing.T, b []byte, number uint64, kind byte) {
 		const limit = 1 << 16
 		if _, _, payload, err := readFrame(bytes.NewReader(b), limit); err == nil && len(payload) > len(b) {
 			t.Errorf("%d bytes of %d", len(payload), len(b))
 		}
-		n, k, payload, err := readFrame(io.MultiReader(bytes.NewReader(appendFrameHead(nil, len(b), number, kind)), bytes.NewReader(b)), limit)
+		n, k, payload, err := readFrame(io.MultiReader(bytes.NewReader(appendFrameHeader(nil, len(b), number, kind)), bytes.NewReader(b)), limit)
 		if (err == nil) != (len(b) <= limit) {
 			t.Fatal(err)
 		}
@@ -187,7 +187,7 @@ func FuzzFrame(f *testing.F) {
 // 25a7ce5, whose hello proves nothing, are members, or join a cluster whose secret nobody guesses.
 func TestListenerProvesNothingToStrangers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		long := strings.Repeat("0123", safeLength/4)
+		long := strings.Repeat("0123", safeSecretLength/4)
 		for _, c := range []struct {
 			name, secret, cluster string
 			proof                 bool
@@ -205,7 +205,7 @@ func TestListenerProvesNothingToStrangers(t *testing.T) {
 			_, _ = conn.Write(hello)
 			_ = testkit.CloseWrite(conn)
 			got, _ := io.ReadAll(conn)
-			if want := []byte{statusUnknown}; !c.proof && !bytes.Equal(got, want) {
+			if want := []byte{statusUnproven}; !c.proof && !bytes.Equal(got, want) {
 				t.Errorf("%s got %d bytes: %x", c.name, len(got), got)
 			}
 			if want := 1 + 3 + len("cni") + nonceLen + sha256.Size; c.proof && len(got) != want {

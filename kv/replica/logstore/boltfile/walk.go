@@ -6,34 +6,33 @@ import (
 	"io"
 )
 
-// Visit is called for each pair below the root bucket, in order. bucket is the name of
-// the bucket on the first level. All three are valid only during the call.
+// Visit is called for each key and value, in order. bucket is the name of the top-level bucket that
+// contains them. The arguments are valid only during the call.
 type Visit func(bucket, key, value []byte) error
 
-// Walk reads the whole file in r, which has size bytes, and calls visit for each pair.
-// An error of visit ends it. An empty file is valid: bbolt has not initialized it yet.
-//
-// Errors: ErrDamaged, and those of r and visit.
+// Walk verifies the file in r, which has size bytes, and calls visit for each key and value. It
+// stops at the first error, which is ErrDamaged or an error from r or visit. An empty file is
+// valid, because bbolt has not initialized it yet.
 func Walk(r io.ReaderAt, size int64, visit Visit) error {
 	if size == 0 {
 		return nil
 	}
-	h, err := readHeads(r, size)
+	h, err := readNewestMetaPage(r, size)
 	if err != nil {
 		return err
 	}
-	w := &walker{r: r, h: h, visit: visit, used: make([]bool, h.pages)}
+	w := &walker{r: r, meta: h, visit: visit, used: make([]bool, h.pages)}
 	w.used[0], w.used[1] = true, true
-	if err := w.tree(h.root, nil, nil, nil, 0); err != nil {
+	if err := w.walkTree(h.root, nil, nil, nil, 0); err != nil {
 		return err
 	}
-	return w.freelist()
+	return w.checkFreelist()
 }
 
 // walker is one run of Walk.
 type walker struct {
 	r     io.ReaderAt
-	h     head
+	meta  metaPage
 	visit Visit
 	used  []bool // pages read so far
 }
@@ -49,41 +48,41 @@ type page struct {
 	content []byte // with the page header
 }
 
-// read reads a page, which must not have been read before.
-func (w *walker) read(id uint64) (page, error) {
-	if id < 2 || id >= w.h.pages {
-		return page{}, damaged(w.h.pageSize, "page %d does not exist", id)
+// readPage reads a page. Reaching the same page twice is an error.
+func (w *walker) readPage(id uint64) (page, error) {
+	if id < 2 || id >= w.meta.pages {
+		return page{}, damaged(w.meta.pageSize, "page %d does not exist", id)
 	}
-	at := int64(id) * w.h.pageSize
-	var b [pageHead]byte
+	at := int64(id) * w.meta.pageSize
+	var b [pageHeaderSize]byte
 	if _, err := w.r.ReadAt(b[:], at); err != nil {
 		return page{}, readError(at, err)
 	}
-	more := uint64(binary.LittleEndian.Uint32(b[12:]))
+	overflow := uint64(binary.LittleEndian.Uint32(b[12:]))
 	if binary.LittleEndian.Uint64(b[:]) != id {
 		return page{}, damaged(at, "page %d is marked as page %d", id, binary.LittleEndian.Uint64(b[:]))
 	}
-	if more >= w.h.pages-id {
-		return page{}, damaged(at, "page %d has %d overflow pages", id, more)
+	if overflow >= w.meta.pages-id {
+		return page{}, damaged(at, "page %d has %d overflow pages", id, overflow)
 	}
-	for i := id; i <= id+more; i++ {
+	for i := id; i <= id+overflow; i++ {
 		if w.used[i] {
 			return page{}, damaged(at, "page %d is used twice", i)
 		}
 		w.used[i] = true
 	}
 	p := page{at: at, flags: binary.LittleEndian.Uint16(b[8:]), count: int(binary.LittleEndian.Uint16(b[10:]))}
-	p.content = make([]byte, int64(more+1)*w.h.pageSize)
+	p.content = make([]byte, int64(overflow+1)*w.meta.pageSize)
 	if _, err := w.r.ReadAt(p.content, at); err != nil {
 		return page{}, readError(at, err)
 	}
 	return p, nil
 }
 
-// tree walks the subtree of a page. Its keys must lie between low, included, and high,
-// excluded; nil means no bound. bucket is nil in the root bucket.
-func (w *walker) tree(id uint64, bucket, low, high []byte, depth int) error {
-	p, err := w.read(id)
+// walkTree walks the subtree of a page. Its keys must lie in the range [low, high), where nil means
+// unbounded. bucket is nil in the root bucket.
+func (w *walker) walkTree(id uint64, bucket, low, high []byte, depth int) error {
+	p, err := w.readPage(id)
 	if err != nil {
 		return err
 	}
@@ -92,14 +91,14 @@ func (w *walker) tree(id uint64, bucket, low, high []byte, depth int) error {
 	}
 	switch p.flags {
 	case flagBranch:
-		return w.branch(p, bucket, low, high, depth)
+		return w.walkBranch(p, bucket, low, high, depth)
 	case flagLeaf:
-		return w.leaf(p, bucket, low, high, depth)
+		return w.walkLeaf(p, bucket, low, high, depth)
 	}
 	return damaged(p.at, "page of kind %#x within a tree", p.flags)
 }
 
-func (w *walker) branch(p page, bucket, low, high []byte, depth int) error {
+func (w *walker) walkBranch(p page, bucket, low, high []byte, depth int) error {
 	if p.count == 0 {
 		return damaged(p.at, "branch page without elements")
 	}
@@ -108,14 +107,14 @@ func (w *walker) branch(p page, bucket, low, high []byte, depth int) error {
 		id  uint64
 	}
 	children := make([]child, p.count)
-	next := p.first()
+	next := p.dataStart()
 	for i := range children {
 		e, err := p.element(i)
 		if err != nil {
 			return err
 		}
 		c := child{id: binary.LittleEndian.Uint64(e[8:])}
-		if c.key, err = p.bytes(i, binary.LittleEndian.Uint32(e), &next, binary.LittleEndian.Uint32(e[4:])); err != nil {
+		if c.key, err = p.elementData(i, binary.LittleEndian.Uint32(e), &next, binary.LittleEndian.Uint32(e[4:])); err != nil {
 			return err
 		}
 		if i > 0 && bytes.Compare(children[i-1].key, c.key) >= 0 {
@@ -131,17 +130,17 @@ func (w *walker) branch(p page, bucket, low, high []byte, depth int) error {
 		if !within(c.key, low, high) {
 			return damaged(p.at, "keys of a branch page beyond those of its parent")
 		}
-		if err := w.tree(c.id, bucket, c.key, to, depth+1); err != nil {
+		if err := w.walkTree(c.id, bucket, c.key, to, depth+1); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (w *walker) leaf(p page, bucket, low, high []byte, depth int) error {
-	var before []byte
-	next := p.first()
-	if p.count == 0 && !zeros(p.content[min(pageHead, len(p.content)):]) {
+func (w *walker) walkLeaf(p page, bucket, low, high []byte, depth int) error {
+	var previousKey []byte
+	next := p.dataStart()
+	if p.count == 0 && !allZero(p.content[min(pageHeaderSize, len(p.content)):]) {
 		return damaged(p.at, "a page with contents is marked as empty")
 	}
 	for i := range p.count {
@@ -149,22 +148,24 @@ func (w *walker) leaf(p page, bucket, low, high []byte, depth int) error {
 		if err != nil {
 			return err
 		}
-		pos, keySize, valueSize := binary.LittleEndian.Uint32(e[4:]), binary.LittleEndian.Uint32(e[8:]), binary.LittleEndian.Uint32(e[12:])
-		pair, err := p.bytes(i, pos, &next, keySize, valueSize)
+		pos := binary.LittleEndian.Uint32(e[4:])
+		keySize := binary.LittleEndian.Uint32(e[8:])
+		valueSize := binary.LittleEndian.Uint32(e[12:])
+		pair, err := p.elementData(i, pos, &next, keySize, valueSize)
 		if err != nil {
 			return err
 		}
 		key, value := pair[:keySize:keySize], pair[keySize:]
 		switch {
-		case i > 0 && bytes.Compare(before, key) >= 0:
+		case i > 0 && bytes.Compare(previousKey, key) >= 0:
 			return damaged(p.at, "keys of a leaf page out of order")
 		case !within(key, low, high):
 			return damaged(p.at, "keys of a leaf page beyond those of its parent")
 		}
-		before = key
+		previousKey = key
 		switch flags := binary.LittleEndian.Uint32(e); {
 		case flags == bucketElem:
-			err = w.bucket(p, bucket, key, value, depth)
+			err = w.walkBucket(p, bucket, key, value, depth)
 		case flags != 0:
 			err = damaged(p.at, "element of kind %#x", flags)
 		case bucket == nil:
@@ -179,13 +180,13 @@ func (w *walker) leaf(p page, bucket, low, high []byte, depth int) error {
 	return nil
 }
 
-// within reports whether key lies between low, included, and high, excluded.
+// within reports whether key lies in the range [low, high), where nil means unbounded.
 func within(key, low, high []byte) bool {
 	return (low == nil || bytes.Compare(key, low) >= 0) && (high == nil || bytes.Compare(key, high) < 0)
 }
 
-// bucket walks a bucket, which is a tree of its own or a page within the value.
-func (w *walker) bucket(p page, outer, key, value []byte, depth int) error {
+// walkBucket walks a bucket, which is either a separate tree or a page stored inline in value.
+func (w *walker) walkBucket(p page, outer, key, value []byte, depth int) error {
 	name := outer
 	if name == nil {
 		name = key
@@ -194,10 +195,10 @@ func (w *walker) bucket(p page, outer, key, value []byte, depth int) error {
 		return damaged(p.at, "malformed bucket")
 	}
 	if root := binary.LittleEndian.Uint64(value); root != 0 {
-		return w.tree(root, name, nil, nil, depth+1)
+		return w.walkTree(root, name, nil, nil, depth+1)
 	}
 	inline := page{at: p.at, content: value[bucketHeader:]}
-	if len(inline.content) < pageHead {
+	if len(inline.content) < pageHeaderSize {
 		return damaged(p.at, "malformed bucket")
 	}
 	inline.flags = binary.LittleEndian.Uint16(inline.content[8:])
@@ -205,26 +206,26 @@ func (w *walker) bucket(p page, outer, key, value []byte, depth int) error {
 	if inline.flags != flagLeaf {
 		return damaged(p.at, "page of kind %#x within a bucket", inline.flags)
 	}
-	return w.leaf(inline, name, nil, nil, depth+1)
+	return w.walkLeaf(inline, name, nil, nil, depth+1)
 }
 
 // element returns the fields of element i.
 func (p page) element(i int) ([]byte, error) {
-	from := pageHead + i*elementSize
+	from := pageHeaderSize + i*elementSize
 	if from+elementSize > len(p.content) {
 		return nil, damaged(p.at, "%d elements do not fit into the page", p.count)
 	}
 	return p.content[from : from+elementSize], nil
 }
 
-// first returns the offset of the bytes of the first element.
-func (p page) first() int64 { return int64(pageHead + p.count*elementSize) }
+// dataStart returns the offset of the first element's data.
+func (p page) dataStart() int64 { return int64(pageHeaderSize + p.count*elementSize) }
 
-// bytes returns the bytes of element i, which begin pos bytes behind it and whose
-// length is the sum of sizes. They must begin at next, the end of the previous
-// element's: bbolt leaves no gaps, so a wrong number of elements is found.
-func (p page) bytes(i int, pos uint32, next *int64, sizes ...uint32) ([]byte, error) {
-	from := int64(pageHead+i*elementSize) + int64(pos)
+// elementData returns the data of element i. It begins pos bytes after the element, and its length
+// is the sum of sizes. The data must begin at *next, where the previous element's data ends, and
+// elementData advances *next. bbolt leaves no gaps, so this detects a wrong number of elements.
+func (p page) elementData(i int, pos uint32, next *int64, sizes ...uint32) ([]byte, error) {
+	from := int64(pageHeaderSize+i*elementSize) + int64(pos)
 	to := from
 	for _, n := range sizes {
 		to += int64(n)
@@ -236,7 +237,7 @@ func (p page) bytes(i int, pos uint32, next *int64, sizes ...uint32) ([]byte, er
 	return p.content[from:to:to], nil
 }
 
-func zeros(b []byte) bool {
+func allZero(b []byte) bool {
 	for _, c := range b {
 		if c != 0 {
 			return false
@@ -245,21 +246,21 @@ func zeros(b []byte) bool {
 	return true
 }
 
-// freelist checks that the list of free pages, if there is one, contains exactly the
-// pages that are not in use. A used page in it would be overwritten, a missing one
-// lost.
-func (w *walker) freelist() error {
-	if w.h.freelist == noFreelist {
+// checkFreelist checks that the freelist, if there is one, contains exactly the pages that are not
+// in use. A used page in the list would be overwritten, and a page missing from it would be leaked.
+func (w *walker) checkFreelist() error {
+	if w.meta.freelist == noFreelist {
 		return nil
 	}
-	p, err := w.read(w.h.freelist)
+	p, err := w.readPage(w.meta.freelist)
 	if err != nil {
 		return err
 	}
 	if p.flags != flagFreelist {
 		return damaged(p.at, "page of kind %#x where the list of free pages must be", p.flags)
 	}
-	ids, n := p.content[pageHead:], uint64(p.count)
+	ids, n := p.content[pageHeaderSize:], uint64(p.count)
+	// A count that does not fit into the page header is stored as the first element.
 	if n == 0xffff && len(ids) >= 8 {
 		n, ids = binary.LittleEndian.Uint64(ids), ids[8:]
 	}
@@ -268,7 +269,7 @@ func (w *walker) freelist() error {
 	}
 	for i := range n {
 		id := binary.LittleEndian.Uint64(ids[8*i:])
-		if id >= w.h.pages || w.used[id] {
+		if id >= w.meta.pages || w.used[id] {
 			return damaged(p.at, "page %d is in use and free", id)
 		}
 		w.used[id] = true

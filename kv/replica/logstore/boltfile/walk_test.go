@@ -163,7 +163,7 @@ func TestFlips(t *testing.T) {
 					found++
 				case err != nil:
 					t.Fatalf("byte %d: unexpected kind of error: %v", at, err)
-				case at < 2*4096 && at%4096 < pageHead+headFields && !slices.Contains([]int{10, 11, 12, 13, 14, 15}, at%4096):
+				case at < 2*4096 && at%4096 < pageHeaderSize+metaSize && !slices.Contains([]int{10, 11, 12, 13, 14, 15}, at%4096):
 					t.Fatalf("a flip in byte %d, within a head, was not found", at)
 				default:
 					if err := os.WriteFile(path, bad, 0o600); err != nil {

@@ -5,18 +5,18 @@ import (
 	"math/bits"
 )
 
-// provesDamage reports whether the bytes behind the last valid batch cannot be the rest
-// of a write that was cut short.
+// provesDamage reports whether the bytes after the last valid batch cannot be a torn write.
 func (r *reader) provesDamage() bool {
-	return r.laterBatch() || r.oneFlip() || r.looksComplete()
+	return r.hasLaterValidBatch() || r.fixableByOneBit() || r.looksComplete()
 }
 
-// laterBatch looks for a later valid batch: the one here was complete when that was
-// written. Damaged frames do not lead to it, but each frame begins at a multiple of 8,
-// and the checksum of a commit covers the bytes since the previous one.
-func (r *reader) laterBatch() bool {
-	var ends []int64 // of the last commits found: a batch may begin there
-	for at := max(r.at, fileHead); at+frameHead <= r.end(); at += frameHead {
+// hasLaterValidBatch looks for a valid batch after the invalid one. If there is one, the invalid
+// batch was complete when the later one was written. The chain of frames may be broken, but every
+// frame begins at a multiple of 8, and the checksum in a commit frame covers the bytes since the
+// previous commit frame.
+func (r *reader) hasLaterValidBatch() bool {
+	var ends []int64 // ends of the last few commit frames, where a batch may begin
+	for at := max(r.at, fileHeaderSize); at+frameHeaderSize <= r.end(); at += frameHeaderSize {
 		f, ok := r.frameAt(at)
 		if !ok || f.kind != frameCommit {
 			continue
@@ -26,23 +26,24 @@ func (r *reader) laterBatch() bool {
 				return true
 			}
 		}
-		if ends = append(ends, at+frameHead); len(ends) > 4 {
+		ends = append(ends, at+frameHeaderSize)
+		if len(ends) > 4 {
 			ends = ends[1:]
 		}
 	}
 	return false
 }
 
-// looksComplete reports whether every sector of the rest was written, and it ends with
-// a commit.
+// looksComplete reports whether the remaining bytes end with a commit frame and have no unwritten
+// sector.
 func (r *reader) looksComplete() bool {
-	last, ok := r.frameAt(r.end() - frameHead)
+	last, ok := r.frameAt(r.end() - frameHeaderSize)
 	if !ok || last.kind != frameCommit {
 		return false
 	}
 	for at := r.at; at < r.end(); {
 		next := min((at/sector+1)*sector, r.end())
-		if zeros(r.b[at:next]) {
+		if allZero(r.b[at:next]) {
 			return false
 		}
 		at = next
@@ -50,21 +51,21 @@ func (r *reader) looksComplete() bool {
 	return true
 }
 
-// oneFlip reports whether flipping one bit makes the next batch valid.
-func (r *reader) oneFlip() bool {
-	if b, ok := r.batch(); ok && r.flipWithin(b) {
+// fixableByOneBit reports whether flipping one bit would make the next batch valid.
+func (r *reader) fixableByOneBit() bool {
+	if b, ok := r.nextBatch(); ok && r.oneBitExplainsChecksum(b) {
 		return true
 	}
-	// The bit may be in the head of a frame, so that the next frame is not found. Try
-	// each bit of each head up to there.
-	at := max(r.at, fileHead)
+	// The bit may be in a frame header, so that the next frame is not found. Try each bit of each
+	// header up to that point.
+	at := max(r.at, fileHeaderSize)
 	for range maxFrames {
-		if at+frameHead > r.end() {
+		if at+frameHeaderSize > r.end() {
 			return false
 		}
-		for bit := range 8 * frameHead {
+		for bit := range 8 * frameHeaderSize {
 			r.b[at+int64(bit/8)] ^= 1 << (bit % 8)
-			b, ok := r.batch()
+			b, ok := r.nextBatch()
 			ok = ok && r.valid(b)
 			r.b[at+int64(bit/8)] ^= 1 << (bit % 8)
 			if ok {
@@ -80,19 +81,19 @@ func (r *reader) oneFlip() bool {
 	return false
 }
 
-// maxFrames bounds the search. It is more than the frames of one write.
+// maxFrames limits the search. It exceeds the number of frames in one write.
 const maxFrames = 256
 
-// flipWithin reports whether one flipped bit explains the wrong checksum of a batch
-// whose frames lead to its commit. A CRC is linear: the effect of a bit depends only on
-// the number of bits behind it.
-func (r *reader) flipWithin(b batch) bool {
+// oneBitExplainsChecksum reports whether one flipped bit explains the wrong checksum of a batch
+// whose frames are intact. A CRC is linear, so the effect of flipping a bit depends only on the
+// number of bits that follow it.
+func (r *reader) oneBitExplainsChecksum(b batch) bool {
 	content := r.b[b.from:b.commit]
 	diff := crc32.Checksum(content, castagnoli) ^ b.crc
-	if bits.OnesCount32(diff) == 1 { // in the checksum itself
+	if bits.OnesCount32(diff) == 1 { // the bit is in the checksum itself
 		return true
 	}
-	var effect [8]uint32 // of flipping each bit of the current byte
+	var effect [8]uint32 // the change of the CRC for each bit of the current byte, going backward
 	for bit := range effect {
 		effect[bit] = castagnoli[1<<bit]
 	}

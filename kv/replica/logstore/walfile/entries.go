@@ -6,35 +6,35 @@ import (
 	"sync"
 )
 
-// ahead is how many bytes are read at once. Most entries are much smaller.
-const ahead = 64 << 10
+// readAhead is the number of bytes that are read at once. Most entries are much smaller.
+const readAhead = 64 << 10
 
-// Entries reads entries of one segment. Those that follow each other, as when a node starts, take
-// one read for many. It is safe for concurrent use.
+// Entries reads the entries of one segment. When consecutive entries are read, as at the start of a
+// node, one system call serves many of them. It is safe for concurrent use.
 type Entries struct {
 	File io.ReaderAt
 
-	mu    sync.Mutex
-	from  int64  // offset of block
-	block []byte // as it was read: never changed, because callers keep parts of it
-	known uint64 // entries up to this one were complete when block was read
+	mu           sync.Mutex
+	from         int64  // offset of block
+	block        []byte // never modified, because callers keep parts of it
+	lastComplete uint64 // the last entry that was complete when block was read
 }
 
-// Read returns the contents of the entry whose frame begins at an offset. All entries up to last
-// are complete in the file. The caller must not change the result.
+// Read returns the contents of the entry whose frame begins at offset at. last is the last entry
+// that is complete in the file. The caller must not modify the result.
 func (e *Entries) Read(index uint64, at int64, last uint64) ([]byte, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if b, ok := e.find(index, at); ok {
 		return b, nil
 	}
-	if err := e.load(at, ahead, last); err != nil {
+	if err := e.load(at, readAhead, last); err != nil {
 		return nil, err
 	}
 	if b, ok := e.find(index, at); ok {
 		return b, nil
 	}
-	if len(e.block) < frameHead {
+	if len(e.block) < frameHeaderSize {
 		return nil, damaged(at, "entry %d is cut short", index)
 	}
 	f, ok := parseFrame(e.block)
@@ -48,24 +48,24 @@ func (e *Entries) Read(index uint64, at int64, last uint64) ([]byte, error) {
 	if !ok {
 		return nil, damaged(at, "entry %d is cut short", index)
 	}
-	if f.size > ahead { // not to be kept in memory
+	if f.size > readAhead { // do not keep a large entry in memory
 		e.block = nil
 	}
 	return b, nil
 }
 
-// find returns an entry if the block has all of it.
+// find returns an entry if the cached block contains all of it.
 func (e *Entries) find(index uint64, at int64) ([]byte, bool) {
 	from := at - e.from
-	if index > e.known || from < 0 || from+frameHead > int64(len(e.block)) {
+	if index > e.lastComplete || from < 0 || from+frameHeaderSize > int64(len(e.block)) {
 		return nil, false
 	}
 	f, ok := parseFrame(e.block[from:])
-	end := from + frameHead + int64(f.size)
+	end := from + frameHeaderSize + int64(f.size)
 	if !ok || f.kind != frameEntry || f.size > maxEntry || end > int64(len(e.block)) {
 		return nil, false
 	}
-	return e.block[from+frameHead : end : end], true
+	return e.block[from+frameHeaderSize : end : end], true
 }
 
 func (e *Entries) load(at, size int64, last uint64) error {
@@ -74,6 +74,6 @@ func (e *Entries) load(at, size int64, last uint64) error {
 	if n == 0 && err != nil {
 		return fmt.Errorf("read entries at byte %d: %w", at, err)
 	}
-	e.from, e.block, e.known = at, b[:n], last
+	e.from, e.block, e.lastComplete = at, b[:n], last
 	return nil
 }

@@ -13,10 +13,10 @@ var ErrDamaged = errors.New("damaged")
 
 // The layout of raft-wal 0.4 (segment/format.go).
 const (
-	fileHead  = 32
-	frameHead = 8
-	maxEntry  = 64 << 20
-	magic     = 0x58eb6b0d
+	fileHeaderSize  = 32
+	frameHeaderSize = 8
+	maxEntry        = 64 << 20
+	magic           = 0x58eb6b0d
 
 	frameNone   = 0
 	frameEntry  = 1
@@ -28,22 +28,22 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Segment describes a segment, as the index of the log does.
+// Segment is the description of a segment in the log's index.
 type Segment struct {
 	ID, Base, Codec uint64
 	Max             uint64 // last valid entry; 0 for the tail
-	IndexStart      uint64 // offset of the list of offsets; 0 unless the segment was filled
+	IndexStart      uint64 // offset of the table of offsets; 0 unless the segment is full
 }
 
-// frame is the head of a frame.
-type frame struct {
+// frameHeader is the decoded header of a frame.
+type frameHeader struct {
 	kind byte
-	size uint32 // of an entry or index, without padding
-	crc  uint32 // of a commit
+	size uint32 // payload size of an entry or index frame, without padding
+	crc  uint32 // checksum in a commit frame
 }
 
-// parseFrame decodes the head of a frame; not ok if it is malformed.
-func parseFrame(b []byte) (f frame, ok bool) {
+// parseFrame decodes a frame header. ok is false if it is malformed.
+func parseFrame(b []byte) (f frameHeader, ok bool) {
 	value := binary.LittleEndian.Uint32(b[4:])
 	f.kind = b[0]
 	switch f.kind {
@@ -57,14 +57,14 @@ func parseFrame(b []byte) (f frame, ok bool) {
 	return f, b[1] == 0 && b[2] == 0 && b[3] == 0
 }
 
-// length returns the size of the whole frame.
-func (f frame) length() int64 { return frameHead + (int64(f.size)+7)&^7 }
+// length returns the size of the frame, including its header and padding.
+func (f frameHeader) length() int64 { return frameHeaderSize + (int64(f.size)+7)&^7 }
 
 func damaged(at int64, format string, args ...any) error {
 	return fmt.Errorf("%w at byte %d: %s", ErrDamaged, at, fmt.Sprintf(format, args...))
 }
 
-// readError returns an ErrDamaged if the file is too short, or err.
+// readError wraps an error from reading the file. A file that is too short counts as ErrDamaged.
 func readError(at int64, err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return damaged(at, "the file is too short")
@@ -72,13 +72,13 @@ func readError(at int64, err error) error {
 	return fmt.Errorf("read at byte %d: %w", at, err)
 }
 
-// checkHead compares the head of the file with the index.
-func checkHead(b []byte, s Segment) error {
+// checkFileHeader compares the header of a segment file with the log's index.
+func checkFileHeader(b []byte, s Segment) error {
 	switch {
 	case binary.LittleEndian.Uint64(b) != magic:
 		return damaged(0, "not a segment of a log")
 	case binary.LittleEndian.Uint64(b[8:]) != s.Base, binary.LittleEndian.Uint64(b[16:]) != s.ID, binary.LittleEndian.Uint64(b[24:]) != s.Codec:
-		return damaged(0, "the head of the segment does not match the index")
+		return damaged(0, "the header of the segment does not match the index")
 	}
 	return nil
 }

@@ -14,10 +14,10 @@ type Progress struct {
 
 // Advance follows the frames that were written since the previous call. It does not verify them.
 func (p *Progress) Advance(file io.ReaderAt, size int64) error {
-	p.end = max(p.end, fileHead)
+	p.end = max(p.end, fileHeaderSize)
 	r := bufio.NewReaderSize(io.NewSectionReader(file, p.end, max(0, size-p.end)), 16<<10)
 	for {
-		head, err := r.Peek(frameHead)
+		head, err := r.Peek(frameHeaderSize)
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
@@ -41,5 +41,5 @@ func (p *Progress) Advance(file io.ReaderAt, size int64) error {
 // Bytes returns the size of the segment if it were sealed now, with the index of its entries.
 func (p *Progress) Bytes() int64 {
 	const indexBytesPerEntry = 4
-	return p.end + p.entries*indexBytesPerEntry + 3*frameHead
+	return p.end + p.entries*indexBytesPerEntry + 3*frameHeaderSize
 }

@@ -9,25 +9,25 @@ import (
 // reader reads a segment batch by batch. It keeps the file in memory, which is about as
 // much as raft-wal itself needs for one write.
 type reader struct {
-	b       []byte   // the whole file
-	at      int64    // offset of the next batch; 0 before the first, which includes the head of the file
-	offsets []uint32 // of the entries in valid batches
-	sealed  int64    // offset of the list of offsets; 0 before it was read
+	b           []byte   // the contents of the file
+	at          int64    // offset of the next batch; the first batch includes the file header
+	offsets     []uint32 // offsets of the entries in valid batches
+	offsetTable int64    // offset of the table of offsets; 0 until it has been read
 }
 
-// load reads the file without the zeros at its end. Files are allocated in full, so
-// they are mostly zeros.
-func load(r io.ReaderAt, size int64) (*reader, error) {
+// loadSegment reads a segment without its trailing zeros. Segments are allocated at their full
+// size, so they are often mostly zeros.
+func loadSegment(r io.ReaderAt, size int64) (*reader, error) {
 	step := min(size, 1<<20)
-	b := make([]byte, 0, size+frameHead) // untouched pages take no memory
+	b := make([]byte, 0, size+frameHeaderSize) // untouched pages take no memory
 	for at := int64(0); at < size; at += step {
 		part := b[len(b) : int64(len(b))+min(step, size-at)]
 		if _, err := r.ReadAt(part, at); err != nil {
 			return nil, readError(at, err)
 		}
 		b = b[:len(b)+len(part)]
-		if zeros(part) {
-			rest, err := onlyZeros(r, at+int64(len(part)), size)
+		if allZero(part) {
+			rest, err := restIsZero(r, at+int64(len(part)), size)
 			if err != nil {
 				return nil, err
 			}
@@ -43,7 +43,7 @@ func load(r io.ReaderAt, size int64) (*reader, error) {
 	return &reader{b: b[:(n+7)&^7]}, nil
 }
 
-func zeros(b []byte) bool {
+func allZero(b []byte) bool {
 	for len(b) >= 8 {
 		if binary.LittleEndian.Uint64(b) != 0 {
 			return false
@@ -58,45 +58,45 @@ func zeros(b []byte) bool {
 	return true
 }
 
-// onlyZeros reports whether the rest of the file, from byte at on, is zero.
-func onlyZeros(r io.ReaderAt, at, size int64) (bool, error) {
+// restIsZero reports whether the file contains only zeros from offset at on.
+func restIsZero(r io.ReaderAt, at, size int64) (bool, error) {
 	part := make([]byte, min(1<<20, size-at))
 	for ; at < size; at += int64(len(part)) {
 		part = part[:min(int64(len(part)), size-at)]
 		if _, err := r.ReadAt(part, at); err != nil {
 			return false, readError(at, err)
 		}
-		if !zeros(part) {
+		if !allZero(part) {
 			return false, nil
 		}
 	}
 	return true, nil
 }
 
-// end returns the end of the nonzero bytes, rounded up to whole frames.
+// end returns the end of the nonzero bytes, rounded up to a multiple of 8.
 func (r *reader) end() int64 { return int64(len(r.b)) }
 
-// frameAt decodes the head of the frame at an offset; not ok at the end, or if it is
-// malformed.
-func (r *reader) frameAt(at int64) (f frame, ok bool) {
-	if at+frameHead > r.end() {
+// frameAt decodes the frame header at an offset. ok is false at the end of the data and for a
+// malformed header.
+func (r *reader) frameAt(at int64) (f frameHeader, ok bool) {
+	if at+frameHeaderSize > r.end() {
 		return f, false
 	}
 	return parseFrame(r.b[at:])
 }
 
-// batch is the frames of one write.
+// batch describes the frames of one write.
 type batch struct {
-	from, commit int64 // offsets of its beginning and of its commit
+	from, commit int64 // offsets of its first frame and of its commit frame
 	crc          uint32
 	offsets      []uint32
-	index        int64 // offset of the list of offsets; 0 if it has none
+	index        int64 // offset of the table of offsets; 0 if the batch has none
 }
 
-// batch reads the frames of the next batch; not ok if they do not end with a commit.
-func (r *reader) batch() (b batch, ok bool) {
+// nextBatch reads the frames of the next batch. ok is false if they do not end with a commit frame.
+func (r *reader) nextBatch() (b batch, ok bool) {
 	b.from = r.at
-	at := max(r.at, fileHead)
+	at := max(r.at, fileHeaderSize)
 	for {
 		f, ok := r.frameAt(at)
 		if !ok || f.size > maxEntry {
@@ -104,14 +104,14 @@ func (r *reader) batch() (b batch, ok bool) {
 		}
 		switch f.kind {
 		case frameCommit:
-			// Raft-wal may end a segment whose last entries were removed with an index
-			// alone.
+			// After a truncation, raft-wal may end a segment with a batch that has only an index
+			// frame.
 			b.commit, b.crc = at, f.crc
 			return b, len(b.offsets) > 0 || b.index != 0
 		case frameEntry:
 			b.offsets = append(b.offsets, uint32(at))
 		case frameIndex:
-			b.index = at + frameHead
+			b.index = at + frameHeaderSize
 		}
 		at += f.length()
 	}
@@ -122,49 +122,49 @@ func (r *reader) valid(b batch) bool {
 	return crc32.Checksum(r.b[b.from:b.commit], castagnoli) == b.crc
 }
 
-// take advances behind a valid batch.
-func (r *reader) take(b batch) {
-	r.at = b.commit + frameHead
+// accept records a valid batch and advances to the next one.
+func (r *reader) accept(b batch) {
+	r.at = b.commit + frameHeaderSize
 	r.offsets = append(r.offsets, b.offsets...)
 	if b.index != 0 {
-		r.sealed = b.index
+		r.offsetTable = b.index
 	}
 }
 
-// Sealed verifies a segment that is complete: all batches up to the list of offsets if
-// it was filled, and that it has the entries that the index of the log lists. Errors:
-// ErrDamaged, and those of r.
-func Sealed(r io.ReaderAt, size int64, s Segment) error {
+// VerifySealed verifies a segment to which nothing more is appended. It checks all batches, the
+// table of offsets if the segment is full, and that the segment has the entries that the log's
+// index lists. It returns ErrDamaged or an error from r.
+func VerifySealed(r io.ReaderAt, size int64, s Segment) error {
 	if s.IndexStart == 0 { // truncated while it was the tail
-		end, err := Tail(r, size, s)
+		end, err := VerifyTail(r, size, s)
 		if err == nil && end.Last < s.Max {
 			err = damaged(end.At, "it ends with entry %d, the index says %d", end.Last, s.Max)
 		}
 		return err
 	}
-	in, err := load(r, size)
+	in, err := loadSegment(r, size)
 	if err != nil {
 		return err
 	}
-	for in.sealed == 0 {
-		b, ok := in.batch()
+	for in.offsetTable == 0 {
+		b, ok := in.nextBatch()
 		if !ok || !in.valid(b) {
 			return damaged(in.at, "checksum of the entries from %d on does not match", s.Base+uint64(len(in.offsets)))
 		}
-		in.take(b)
+		in.accept(b)
 	}
-	if err := checkHead(in.b, s); err != nil {
+	if err := checkFileHeader(in.b, s); err != nil {
 		return err
 	}
-	switch list := in.b[in.sealed:]; {
-	case uint64(in.sealed) != s.IndexStart:
-		return damaged(in.sealed, "the list of offsets is here, the index says %d", s.IndexStart)
+	switch list := in.b[in.offsetTable:]; {
+	case uint64(in.offsetTable) != s.IndexStart:
+		return damaged(in.offsetTable, "the list of offsets is here, the index says %d", s.IndexStart)
 	case s.Base+uint64(len(in.offsets)) <= s.Max:
-		return damaged(in.sealed, "it has %d entries from %d on, the index says up to %d", len(in.offsets), s.Base, s.Max)
+		return damaged(in.offsetTable, "it has %d entries from %d on, the index says up to %d", len(in.offsets), s.Base, s.Max)
 	default:
 		for i, want := range in.offsets {
 			if len(list) < 4*i+4 || binary.LittleEndian.Uint32(list[4*i:]) != want {
-				return damaged(in.sealed, "the list of offsets does not match the entries")
+				return damaged(in.offsetTable, "the list of offsets does not match the entries")
 			}
 		}
 	}
@@ -173,34 +173,34 @@ func Sealed(r io.ReaderAt, size int64, s Segment) error {
 
 // End describes the end of the tail.
 type End struct {
-	Last uint64 // last complete entry; one below the segment's first if there is none
-	At   int64  // offset of the next entry
-	Rest bool   // the rest of a write that a crash cut short follows; it was never acknowledged
+	Last      uint64 // last complete entry; the segment's first index minus 1 if there is none
+	At        int64  // offset of the next entry
+	TornWrite bool   // a torn write follows, which was never acknowledged
 }
 
-// Tail verifies the segment that entries are appended to. Errors: ErrDamaged, and those
-// of r.
-func Tail(r io.ReaderAt, size int64, s Segment) (End, error) {
-	in, err := load(r, size)
+// VerifyTail verifies the segment to which entries are appended, and returns where it ends. It
+// returns ErrDamaged or an error from r.
+func VerifyTail(r io.ReaderAt, size int64, s Segment) (End, error) {
+	in, err := loadSegment(r, size)
 	if err != nil {
 		return End{}, err
 	}
 	for {
-		b, ok := in.batch()
+		b, ok := in.nextBatch()
 		if !ok || !in.valid(b) {
 			break
 		}
-		in.take(b)
+		in.accept(b)
 	}
 	next := s.Base + uint64(len(in.offsets))
 	if in.at > 0 {
-		if err := checkHead(in.b, s); err != nil {
+		if err := checkFileHeader(in.b, s); err != nil {
 			return End{}, err
 		}
 	}
-	rest := in.end() > in.at
-	if rest && in.provesDamage() {
+	torn := in.end() > in.at
+	if torn && in.provesDamage() {
 		return End{}, damaged(in.at, "checksum of the entries from %d on does not match", next)
 	}
-	return End{Last: next - 1, At: in.at, Rest: rest}, nil
+	return End{Last: next - 1, At: in.at, TornWrite: torn}, nil
 }

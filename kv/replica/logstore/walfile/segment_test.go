@@ -32,7 +32,7 @@ func (f file) segment() Segment {
 }
 
 func (f file) tail(b []byte) (End, error) {
-	return Tail(bytes.NewReader(b), int64(len(b)), f.segment())
+	return VerifyTail(bytes.NewReader(b), int64(len(b)), f.segment())
 }
 
 func (f file) check(b []byte) error {
@@ -40,7 +40,7 @@ func (f file) check(b []byte) error {
 		_, err := f.tail(b)
 		return err
 	}
-	return Sealed(bytes.NewReader(b), int64(len(b)), f.segment())
+	return VerifySealed(bytes.NewReader(b), int64(len(b)), f.segment())
 }
 
 // build returns the segments that raft-wal writes, the tail last.
@@ -124,7 +124,7 @@ func TestIntact(t *testing.T) {
 	}
 	tail := files[len(files)-1]
 	end, err := tail.tail(tail.b)
-	if err != nil || end.Last <= tail.info.BaseIndex || end.At == 0 || end.Rest || !zeros(tail.b[end.At:]) {
+	if err != nil || end.Last <= tail.info.BaseIndex || end.At == 0 || end.TornWrite || !allZero(tail.b[end.At:]) {
 		t.Errorf("tail: %+v, %v", end, err)
 	}
 	fresh := build(t, 16<<10, func(*wal.WAL) {})[0]
@@ -160,7 +160,7 @@ func TestFlips(t *testing.T) {
 			continue
 		}
 		want, _ := f.tail(f.b)
-		want.Rest = true
+		want.TornWrite = true
 		for at := end; at < min(end+2000, len(bad)); at += stride {
 			bad[at] ^= 1 << (at % 8)
 			if got, err := f.tail(bad); got != want || err != nil {
@@ -188,23 +188,23 @@ func TestInterruptedWrites(t *testing.T) {
 		})[0]
 		end := len(bytes.TrimRight(f.b, "\x00"))
 		// The last write begins behind the previous commit.
-		in, err := load(bytes.NewReader(f.b), int64(len(f.b)))
+		in, err := loadSegment(bytes.NewReader(f.b), int64(len(f.b)))
 		if err != nil {
 			t.Fatal(err)
 		}
 		for len(in.offsets) < before {
-			b, ok := in.batch()
+			b, ok := in.nextBatch()
 			if !ok {
 				t.Fatal("no batch")
 			}
-			in.take(b)
+			in.accept(b)
 		}
 		from := int(in.at)
 		cut := slices.Clone(f.b)
 		lost := 0
 		for at := from; at < end; {
 			next := min((at/sector+1)*sector, end)
-			if r.IntN(2) == 0 && !zeros(cut[at:next]) {
+			if r.IntN(2) == 0 && !allZero(cut[at:next]) {
 				clear(cut[at:next])
 				lost++
 			}
@@ -217,7 +217,7 @@ func TestInterruptedWrites(t *testing.T) {
 			}
 			continue
 		}
-		if err != nil || got.Last != uint64(before) || got.At != int64(from) || got.Rest == zeros(cut[from:]) {
+		if err != nil || got.Last != uint64(before) || got.At != int64(from) || got.TornWrite == allZero(cut[from:]) {
 			t.Fatalf("round %d: interrupted write counts as damage: %+v, want %d and %d, %v", round, got, before, from, err)
 		}
 	}
@@ -264,7 +264,7 @@ func TestWrongIndex(t *testing.T) {
 	} {
 		s := full.segment()
 		change(&s)
-		if err := Sealed(bytes.NewReader(full.b), int64(len(full.b)), s); !errors.Is(err, ErrDamaged) {
+		if err := VerifySealed(bytes.NewReader(full.b), int64(len(full.b)), s); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -273,7 +273,7 @@ func TestWrongIndex(t *testing.T) {
 			t.Fatalf("cut to %d bytes: %v", n, err)
 		}
 	}
-	if err := Sealed(brokenDisk{}, 1000, full.segment()); !errors.Is(err, io.ErrNoProgress) || errors.Is(err, ErrDamaged) {
+	if err := VerifySealed(brokenDisk{}, 1000, full.segment()); !errors.Is(err, io.ErrNoProgress) || errors.Is(err, ErrDamaged) {
 		t.Errorf("a disk that fails: %v", err)
 	}
 }
@@ -290,9 +290,9 @@ func FuzzSegment(f *testing.F) {
 		s := Segment{ID: 1, Base: base, Codec: 1, Max: last, IndexStart: index}
 		var err error
 		if tail {
-			_, err = Tail(bytes.NewReader(b), int64(len(b)), s)
+			_, err = VerifyTail(bytes.NewReader(b), int64(len(b)), s)
 		} else {
-			err = Sealed(bytes.NewReader(b), int64(len(b)), s)
+			err = VerifySealed(bytes.NewReader(b), int64(len(b)), s)
 		}
 		if err != nil && !errors.Is(err, ErrDamaged) {
 			t.Fatal(fmt.Errorf("unexpected kind of error: %w", err))

@@ -29,7 +29,7 @@ func aheadStore(t *testing.T) (*Store, *slowLog) {
 	s := NewStore("test", Parts{Logs: below, Stable: raft.NewInmemStore(), Snapshots: raft.NewInmemSnapshotStore()})
 	below.writes <- nil
 	must(t, s.Logs.StoreLogs(entries(1, 2, "e")))
-	s.Logs.Overlap = func() bool { return true }
+	s.Logs.SyncInBackground = func() bool { return true }
 	must(t, s.Logs.StoreLogs(entries(3, 3, "e")))
 	synctest.Wait()
 	return s, below
@@ -63,7 +63,7 @@ func TestWaitsForEntriesUnderWay(t *testing.T) {
 		"applying":            func(s *Store) error { return s.Logs.Await(3) },
 		"a change of members": func(s *Store) error { return s.Logs.StoreLogs(config) },
 		"entries of another leader": func(s *Store) error {
-			s.Logs.Overlap = func() bool { return false }
+			s.Logs.SyncInBackground = func() bool { return false }
 			return s.Logs.StoreLogs(entries(4, 4, "e"))
 		},
 		"cutting the end":   func(s *Store) error { return s.Logs.DeleteRange(3, 3) },
@@ -108,7 +108,7 @@ func TestNoWriteAfterFailedOne(t *testing.T) {
 			t.Error("the failed write is not reported")
 		}
 		for _, leads := range []bool{true, false} {
-			s.Logs.Overlap = func() bool { return leads }
+			s.Logs.SyncInBackground = func() bool { return leads }
 			if err := s.Logs.StoreLogs(entries(4, 4, "e")); err == nil {
 				t.Errorf("leads %t: an entry was written after a failed write", leads)
 			}

@@ -7,20 +7,22 @@ import (
 	"pingd/kv/engine"
 )
 
-// Write appends commands to the log and their replies to out, which is unchanged after
-// an error. level is at least that of every command (see spec.Level). Groups that are
-// too large for one entry are split. local reports that this node led when it applied
-// them. If out gets fewer replies than there are commands, the remaining commands were
-// postponed, and the caller has to write them again.
+// Write commits cmds to the log and appends their replies to out. level is the highest log format
+// version that any of the commands needs (see spec.Level). Commands that are too large for one
+// entry are split over several entries. local reports that this node was the leader when it applied
+// them.
+//
+// If out receives fewer replies than there are commands, the remaining commands were postponed, and
+// the caller has to write them again.
 func (pr *Proposer) Write(ctx context.Context, cmds []engine.Command, level uint8, out *engine.Replies) (local bool, err error) {
 	p := newProposal(cmds, level)
 	if len(p.body) > pr.cfg.MaxCommand && len(cmds) > 1 {
 		return pr.writeHalves(ctx, cmds, level, out)
 	}
-	return pr.do(ctx, p, false, out)
+	return pr.submitAndWait(ctx, p, false, out)
 }
 
-// writeHalves writes a group that is too large for one entry in two halves.
+// writeHalves writes the two halves of cmds one after the other.
 func (pr *Proposer) writeHalves(ctx context.Context, cmds []engine.Command, level uint8, out *engine.Replies) (bool, error) {
 	half, before := len(cmds)/2, out.Len()
 	if _, err := pr.Write(ctx, cmds[:half], level, out); err != nil || out.Len() < before+half {
@@ -33,17 +35,18 @@ func (pr *Proposer) writeHalves(ctx context.Context, cmds []engine.Command, leve
 	return local, nil
 }
 
-// Read answers read-only commands on the leader and appends their replies to out, which
-// is unchanged after an error.
+// Read executes read-only commands on the leader and appends their replies to out. After an error,
+// out is unchanged.
 func (pr *Proposer) Read(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
-	_, err := pr.do(ctx, newProposal(cmds, 1), true, out)
+	_, err := pr.submitAndWait(ctx, newProposal(cmds, 1), true, out)
 	if errors.Is(err, ErrUncertain) {
-		return ErrNoLeader // a read without an answer had no effect
+		return ErrNoLeader // a read has no effect, so its outcome is never uncertain
 	}
 	return err
 }
 
-func (pr *Proposer) do(ctx context.Context, p *proposal, read bool, out *engine.Replies) (local bool, err error) {
+// submitAndWait queues p, waits for its outcome and appends its replies to out.
+func (pr *Proposer) submitAndWait(ctx context.Context, p *proposal, read bool, out *engine.Replies) (local bool, err error) {
 	if len(p.body) > pr.cfg.MaxCommand {
 		return false, ErrTooLarge
 	}
@@ -64,6 +67,6 @@ func (pr *Proposer) do(ctx context.Context, p *proposal, read bool, out *engine.
 	if got.err != nil {
 		return false, got.err
 	}
-	appendRange(out, got.replies, got.from, p.n-got.postponed)
+	appendReplyRange(out, got.replies, got.from, p.numCmds-got.postponed)
 	return got.local, nil
 }

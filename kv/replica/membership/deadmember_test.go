@@ -16,10 +16,10 @@ func init() {
 
 // parseHealth reads servers from text: "1* 2 3! 4? 5~ 6l 7l!" are the leader, a live
 // voter, a dead one, a silent one, one that lags, a learner and a dead learner.
-func parseHealth(text string) []serverHealth {
-	var list []serverHealth
+func parseHealth(text string) []memberHealth {
+	var list []memberHealth
 	for i, word := range strings.Fields(text) {
-		m := serverHealth{Name: word[:1], Voter: !strings.Contains(word, "l"), Leader: strings.Contains(word, "*")}
+		m := memberHealth{Name: word[:1], Voter: !strings.Contains(word, "l"), Leader: strings.Contains(word, "*")}
 		switch {
 		case strings.Contains(word, "!"):
 			m.Silent = time.Hour + time.Duration(i)
@@ -68,9 +68,9 @@ func TestChooseDead(t *testing.T) {
 // cluster that can commit.
 func TestRemovalsKeepMajority(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var members []serverHealth
+		var members []memberHealth
 		for i := range rapid.IntRange(1, 9).Draw(t, "members") {
-			members = append(members, serverHealth{
+			members = append(members, memberHealth{
 				Name: fmt.Sprint(i), Leader: i == 0, Voter: i == 0 || rapid.Bool().Draw(t, "voter"),
 				Silent: rapid.SampledFrom([]time.Duration{0, 0, 0, time.Minute, 2 * time.Hour}).Draw(t, "silent"),
 				Lag:    rapid.SampledFrom([]uint64{0, 0, 0, 5000}).Draw(t, "behind"),
@@ -82,7 +82,7 @@ func TestRemovalsKeepMajority(t *testing.T) {
 			if !ok {
 				return
 			}
-			var rest []serverHealth
+			var rest []memberHealth
 			voters, alive, wasVoter := 0, 0, false
 			for _, m := range members {
 				if m.Name == name {
@@ -110,18 +110,18 @@ func TestRemovalsKeepMajority(t *testing.T) {
 }
 
 func TestTwoMembersAreToldOnce(t *testing.T) {
-	var w pairWatch
+	var w twoNodeWarning
 	told, now := 0, time.Now()
 	for _, step := range []struct {
 		two  bool
 		want int
 	}{{true, 0}, {false, 0}, {true, 0}, {true, 1}, {true, 1}, {false, 1}, {true, 1}, {true, 2}} {
-		if w.lasts(step.two, now) {
+		if w.due(step.two, now) {
 			told++
 		}
 		if told != step.want {
 			t.Fatalf("told %d times, want %d", told, step.want)
 		}
-		now = now.Add(2 * pairAfter)
+		now = now.Add(2 * twoNodeGrace)
 	}
 }

@@ -14,27 +14,27 @@ var ErrDamaged = errors.New("damaged")
 
 // The layout of bbolt's format 2 (bbolt, internal/common).
 const (
-	magic      = 0xED0CDAED
-	version    = 2
-	pageHead   = 16 // id (8), flags (2), count (2), pages that follow (4)
-	headFields = 64 // of a head page, after pageHead: the last 8 are the checksum
-	noFreelist = ^uint64(0)
-	minPage    = 1 << 10
-	maxPage    = 64 << 10
+	magic          = 0xED0CDAED
+	version        = 2
+	pageHeaderSize = 16 // id (8), flags (2), count (2), overflow pages (4)
+	metaSize       = 64 // fields of a meta page after the page header; the last 8 bytes are the checksum
+	noFreelist     = ^uint64(0)
+	minPage        = 1 << 10
+	maxPage        = 64 << 10
 
 	flagBranch   = 0x01
 	flagLeaf     = 0x02
-	flagHead     = 0x04
+	flagMeta     = 0x04
 	flagFreelist = 0x10
 
-	elementSize  = 16 // of either kind
-	bucketElem   = 1  // flag of an element of a leaf: its value is a bucket
+	elementSize  = 16 // the same for branch and leaf pages
+	bucketElem   = 1  // flag of a leaf element whose value is a bucket
 	bucketHeader = 16 // root page, sequence
 )
 
-// head is one of the two meta pages that a file begins with. That of the later
-// transaction is valid.
-type head struct {
+// metaPage is one of the two pages at the start of a file. The one with the later transaction is in
+// effect.
+type metaPage struct {
 	pageSize       int64
 	root, freelist uint64
 	pages          uint64 // number of pages
@@ -45,16 +45,16 @@ func damaged(at int64, format string, args ...any) error {
 	return fmt.Errorf("%w at byte %d: %s", ErrDamaged, at, fmt.Sprintf(format, args...))
 }
 
-// readHead reads the meta page id, which begins at byte at.
-func readHead(r io.ReaderAt, at int64, id uint64) (head, error) {
-	var b [pageHead + headFields]byte
+// readMetaPage reads and verifies the meta page with the given id, which begins at byte at.
+func readMetaPage(r io.ReaderAt, at int64, id uint64) (metaPage, error) {
+	var b [pageHeaderSize + metaSize]byte
 	if _, err := r.ReadAt(b[:], at); err != nil {
-		return head{}, readError(at, err)
+		return metaPage{}, readError(at, err)
 	}
-	m := b[pageHead:]
+	m := b[pageHeaderSize:]
 	sum := fnv.New64a()
-	_, _ = sum.Write(m[:headFields-8])
-	h := head{
+	_, _ = sum.Write(m[:metaSize-8])
+	h := metaPage{
 		pageSize: int64(binary.LittleEndian.Uint32(m[8:])),
 		root:     binary.LittleEndian.Uint64(m[16:]),
 		freelist: binary.LittleEndian.Uint64(m[32:]),
@@ -64,11 +64,11 @@ func readHead(r io.ReaderAt, at int64, id uint64) (head, error) {
 	switch {
 	case binary.LittleEndian.Uint32(m) != magic:
 		return h, damaged(at, "not a meta page of a bbolt file")
-	case binary.LittleEndian.Uint64(m[headFields-8:]) != sum.Sum64():
+	case binary.LittleEndian.Uint64(m[metaSize-8:]) != sum.Sum64():
 		return h, damaged(at, "checksum of the meta page does not match")
 	case binary.LittleEndian.Uint32(m[4:]) != version:
 		return h, damaged(at, "format %d of bbolt is unknown", binary.LittleEndian.Uint32(m[4:]))
-	case binary.LittleEndian.Uint64(b[:]) != id || binary.LittleEndian.Uint16(b[8:]) != flagHead:
+	case binary.LittleEndian.Uint64(b[:]) != id || binary.LittleEndian.Uint16(b[8:]) != flagMeta:
 		return h, damaged(at, "the meta page is marked as another page")
 	case h.pageSize < minPage || h.pageSize > maxPage || h.pageSize&(h.pageSize-1) != 0:
 		return h, damaged(at, "pages of %d bytes", h.pageSize)
@@ -76,33 +76,32 @@ func readHead(r io.ReaderAt, at int64, id uint64) (head, error) {
 	return h, nil
 }
 
-// readHeads reads both meta pages and returns the valid one. Commits write them in
-// turn, each within one sector of the disk. So both are always intact and one
-// transaction apart. Falling back to the older one would undo the last commit, which
-// was acknowledged.
-func readHeads(r io.ReaderAt, size int64) (head, error) {
-	first, err := readHead(r, 0, 0)
+// readNewestMetaPage reads both meta pages and returns the newer one. Commits write them
+// alternately, each within one disk sector, so both must be intact and exactly one transaction
+// apart. Falling back to the older page would undo the last commit, which was acknowledged.
+func readNewestMetaPage(r io.ReaderAt, size int64) (metaPage, error) {
+	first, err := readMetaPage(r, 0, 0)
 	if err != nil {
-		return head{}, err
+		return metaPage{}, err
 	}
-	second, err := readHead(r, first.pageSize, 1)
+	second, err := readMetaPage(r, first.pageSize, 1)
 	if err != nil {
-		return head{}, err
+		return metaPage{}, err
 	}
 	newest := first
 	if second.txid > first.txid {
 		newest = second
 	}
 	if first.txid+1 != second.txid && second.txid+1 != first.txid {
-		return head{}, damaged(0, "the meta pages are of transactions %d and %d", first.txid, second.txid)
+		return metaPage{}, damaged(0, "the meta pages are of transactions %d and %d", first.txid, second.txid)
 	}
 	if newest.pages < 4 || newest.pages > uint64(size/newest.pageSize) {
-		return head{}, damaged(size, "the file has %d bytes, its meta page counts %d pages of %d", size, newest.pages, newest.pageSize)
+		return metaPage{}, damaged(size, "the file has %d bytes, its meta page counts %d pages of %d", size, newest.pages, newest.pageSize)
 	}
 	return newest, nil
 }
 
-// readError returns an ErrDamaged if the file is too short, or err.
+// readError wraps an error from reading the file. A file that is too short counts as ErrDamaged.
 func readError(at int64, err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return damaged(at, "the file is too short")

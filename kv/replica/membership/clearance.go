@@ -1,0 +1,271 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"pingd/kv/backoff"
+	"pingd/kv/replica/transport"
+)
+
+// ErrOutdated means that a data directory lacks entries that its node had acknowledged. If the node
+// voted, acknowledged writes could be lost.
+var ErrOutdated = errors.New("data directory is older than what this node has confirmed")
+
+// ErrCopy means that a data directory is a copy of a directory that is in use.
+var ErrCopy = errors.New("data directory is a copy of one that is in use")
+
+// ClearanceRequest describes a process that has just started. It is sent to members that may have
+// seen earlier processes of the same node.
+type ClearanceRequest struct {
+	Name        string `json:"name"`
+	Instance    string `json:"instance"`
+	Former      string `json:"former,omitempty"` // see Peer
+	Incarnation uint64 `json:"incarnation"`
+	Term        uint64 `json:"term"`                // the term in the data directory
+	Last        uint64 `json:"last"`                // index of the last log entry
+	LastTerm    uint64 `json:"last_term,omitempty"` // term of that entry; older versions do not report it
+}
+
+// lacksEntry reports whether the sender's log ends before the given entry.
+func (q *ClearanceRequest) lacksEntry(index, term uint64) bool {
+	if q.LastTerm != 0 && q.LastTerm != term {
+		return q.LastTerm < term
+	}
+	return q.Last < index
+}
+
+// ClearanceResponse is the response to a ClearanceRequest. The process may take part in Raft if no
+// field other than Clock and Members is set.
+type ClearanceResponse struct {
+	Starting bool   `json:"starting,omitempty"` // the responder has not read its log yet; ask again
+	Replaced bool   `json:"replaced,omitempty"` // the log has another instance for the node; this may change
+	Runs     string `json:"runs,omitempty"`     // address of another process with the same instance
+	Term     uint64 `json:"term,omitempty"`     // with Commit, how far the node had got before
+	Commit   uint64 `json:"commit,omitempty"`
+	Clock    int64  `json:"clock,omitempty"` // the responder's wall clock in Unix milliseconds
+
+	// Members holds the addresses of the responder's fellow members by name. An outdated directory
+	// does not list the members that joined later, and one of them may be the only node that knows
+	// it is outdated.
+	Members map[string]string `json:"members,omitempty"`
+}
+
+// HandleClearance responds to a process that has just started. The process's data must not be older
+// than what this node has seen from the same instance, because a majority may have relied on the
+// missing entries.
+func (m *Manager) HandleClearance(ctx context.Context, q ClearanceRequest) (a ClearanceResponse, _ error) {
+	a.Clock = m.cfg.Prober.cfg.Now().UnixMilli()
+	a.Starting = m.cfg.Raft() == nil
+	if a.Starting {
+		return a, nil
+	}
+	a.Members = map[string]string{}
+	for _, s := range m.Others() {
+		a.Members[string(s.ID)] = string(s.Address)
+	}
+	if r, ok := m.newestRecord(q.Name); ok && r.instance != q.Instance && r.instance != q.Former && q.lacksEntry(r.index, r.term) {
+		a.Replaced = true
+		return a, nil
+	}
+	seen := m.cfg.Prober.progressBefore(q.Name, q.Instance, q.Incarnation)
+	if seen.Addr == "" {
+		return a, nil
+	}
+	if q.Last < seen.Commit || q.Term < seen.Term {
+		a.Term, a.Commit = seen.Term, seen.Commit
+		return a, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, clearanceTimeout/2)
+	defer cancel()
+	if st, err := m.requests.state(ctx, q.Name, seen.Addr); err == nil && st.Incarnation != q.Incarnation && st.Incarnation != 0 {
+		a.Runs = seen.Addr
+	}
+	return a, nil
+}
+
+// clearanceTimeout is the timeout for the response to a ClearanceRequest.
+const clearanceTimeout = time.Second
+
+// clearances records which members have cleared this process to take part in Raft.
+type clearances struct {
+	mu        sync.Mutex
+	grantedBy map[string]bool
+	any       atomic.Bool // ObtainClearance has succeeded for at least one member
+}
+
+func (c *clearances) has(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.grantedBy[name]
+}
+
+func (c *clearances) add(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.grantedBy == nil {
+		c.grantedBy = map[string]bool{}
+	}
+	c.grantedBy[name] = true
+}
+
+// ObtainClearance reports whether this process may exchange Raft requests with the named member.
+// Before the first exchange it asks that member and all others, because a single member may be the
+// only one that knows that the data directory is outdated or in use elsewhere. Such a response
+// stops this node. Members that cannot be reached count as having no objection.
+func (m *Manager) ObtainClearance(ctx context.Context, name string) bool {
+	if m.clearances.has(name) {
+		return true
+	}
+	allowed := m.askForClearance(ctx, name)
+	if allowed {
+		m.clearances.any.Store(true)
+	}
+	return allowed
+}
+
+// HasClearance reports whether this process may exchange Raft requests with any member. Until then,
+// the term in its data directory proves nothing, because the node may have left that term long ago.
+func (m *Manager) HasClearance() bool { return m.clearances.any.Load() }
+
+// askForClearance asks the named member, all other known members, and the members that these list
+// in their responses.
+func (m *Manager) askForClearance(ctx context.Context, name string) bool {
+	s, ok := m.Server(name)
+	members := m.Others()
+	if !ok && (len(members) > 0 || m.cfg.New || len(m.cfg.Join) == 0) {
+		return true
+	}
+	if !ok { // the log is empty, so it does not list the members
+		ctx, cancel := context.WithTimeout(ctx, clearanceTimeout)
+		defer cancel()
+		if members = m.discoverMembers(ctx); len(members) == 0 {
+			return false
+		}
+		s = members[max(0, slices.IndexFunc(members, func(o raft.Server) bool { return string(o.ID) == name }))]
+	}
+	todo := []raft.Server{s}
+	if !m.cfg.New {
+		todo = append(todo, slices.DeleteFunc(members, func(o raft.Server) bool { return o.ID == s.ID || m.clearances.has(string(o.ID)) })...)
+	}
+	known := map[string]bool{m.cfg.Self.Name: true}
+	for _, o := range todo {
+		known[string(o.ID)] = true
+	}
+	answers := map[string]ClearanceResponse{}
+	for len(todo) > 0 {
+		more := m.askMembers(ctx, todo, s.ID)
+		todo = nil
+		for from, a := range more {
+			answers[from] = a
+			for o, addr := range a.Members {
+				if !known[o] && !m.cfg.New && !m.clearances.has(o) {
+					known[o] = true
+					todo = append(todo, raft.Server{ID: raft.ServerID(o), Address: raft.ServerAddress(addr)})
+				}
+			}
+		}
+	}
+	allowed := true
+	for from, a := range answers {
+		if from == string(s.ID) || !a.Replaced {
+			allowed = m.applyClearance(from, a) && allowed
+		}
+	}
+	return allowed
+}
+
+// askMembers sends the ClearanceRequest to all members in list concurrently, and returns the
+// responses by name. Only the expected member is retried and waited for; the others may be down.
+func (m *Manager) askMembers(ctx context.Context, list []raft.Server, expected raft.ServerID) map[string]ClearanceResponse {
+	var all sync.WaitGroup
+	var mu sync.Mutex
+	answers := map[string]ClearanceResponse{}
+	for _, s := range list {
+		all.Go(func() {
+			limit := clearanceTimeout / 2
+			if s.ID == expected {
+				limit = clearanceTimeout
+			}
+			ctx, cancel := context.WithTimeout(ctx, limit)
+			defer cancel()
+			if a, ok := m.askMember(ctx, s, s.ID == expected); ok {
+				mu.Lock()
+				answers[string(s.ID)] = a
+				mu.Unlock()
+			}
+		})
+	}
+	all.Wait()
+	return answers
+}
+
+// discoverMembers returns the members that are found through the join addresses.
+func (m *Manager) discoverMembers(ctx context.Context) (members []raft.Server) {
+	peers, _ := m.cfg.Bootstrapper.Discover(ctx) // if none is found, the other node connects again
+	for _, p := range peers {
+		if p.Cluster == m.cfg.Bootstrapper.Cluster() {
+			members = append(members, raft.Server{ID: raft.ServerID(p.Name), Address: raft.ServerAddress(p.Bus)})
+		}
+	}
+	return members
+}
+
+// askMember sends the ClearanceRequest to one member. If the member is expected to respond,
+// askMember retries until ctx is done.
+func (m *Manager) askMember(ctx context.Context, s raft.Server, expected bool) (a ClearanceResponse, ok bool) {
+	for err := error(nil); ; backoff.Sleep(ctx, retryInterval) {
+		asked := time.Now()
+		a, err = m.requests.askClearance(ctx, m.Addr(s), m.cfg.Start)
+		// An older version does not know the request and responds with an error.
+		_, unsupported := errors.AsType[transport.RemoteError](err)
+		if unsupported || (err == nil && !a.Starting) {
+			m.recordClock(string(s.ID), a.Clock, asked)
+			return a, true
+		}
+		if !expected || ctx.Err() != nil {
+			return a, false
+		}
+	}
+}
+
+// applyClearance acts on a member's response and reports whether it grants clearance.
+func (m *Manager) applyClearance(name string, a ClearanceResponse) bool {
+	switch {
+	case m.cfg.New: // a new directory cannot be outdated
+	case a.Replaced:
+		return false // the leader has the final say; see announceSelf
+	case a.Runs != "":
+		m.cfg.Fail(m.copyError(a.Runs))
+		return false
+	case a.Commit > 0 || a.Term > 0:
+		m.cfg.Fail(fmt.Errorf("%w: %s ends with entry %d of term %d, and node %s has seen %s at entry %d of term %d; was an image of the disk restored?\n"+
+			"hint: replace this node: mv %[2]s %[2]s.old, then start it with the same flags and --join to another node; it gets all data from that node",
+			ErrOutdated, m.cfg.Dir, m.cfg.Start.Last, m.cfg.Start.Term, name, m.cfg.Self.Name, a.Commit, a.Term))
+		return false
+	}
+	m.clearances.add(name)
+	return true
+}
+
+// recordClock records another node's clock, so that the clocks are compared before this node can
+// become the leader and timestamp entries.
+func (m *Manager) recordClock(name string, ms int64, asked time.Time) {
+	p := m.cfg.Prober
+	p.mu.Lock()
+	p.sampleClock(name, ms, asked)
+	p.mu.Unlock()
+	m.cfg.OnClock()
+}
+
+func (m *Manager) copyError(at string) error {
+	return fmt.Errorf("%w: node %s runs at %s with the original of %s\nhint: an additional node needs its own name and directory: --name=%[2]s-2 --data=%[4]s-2",
+		ErrCopy, m.cfg.Self.Name, at, m.cfg.Dir)
+}
