@@ -105,7 +105,7 @@ func TestCountedMemoryIsNearTheReal(t *testing.T) {
 		e := New(Options{})
 		before := liveHeap()
 		fill(e)
-		e.write = new(Call)
+		e.writeCall = new(Call)
 		counted, got := e.Stats().Bytes, int64(liveHeap()-before)
 		t.Logf("%s: counted %d, real %d, %.2f", name, counted, got, float64(got)/float64(counted))
 		if got > counted*5/4 || got < counted*3/4 {

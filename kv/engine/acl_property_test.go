@@ -215,7 +215,7 @@ func TestCommandsTouchOnlyPermittedKeys(t *testing.T) {
 	guardOnly, guardOnlyWithoutForbidden := newAccessFixture(t, keyPrefixes), newAccessFixture(t, keyPrefixes[:3])
 	for _, f := range []*accessFixture{guardOnly, guardOnlyWithoutForbidden} {
 		// Replace the cached user by the one for old log entries, which predicts keys as 0.2 does.
-		cache := &f.write.(*Call).access.users
+		cache := &f.writeCall.(*Call).access.users
 		*cache.Resolve(propertyRules, accessLevel, nil) = *cache.Resolve(propertyRules, accessLevel-1, nil)
 	}
 

@@ -108,7 +108,7 @@ func (g *gate) admit(cmds []Command, mayPostpone bool) Admission {
 			continue
 		}
 		cmd := c.Resolve()
-		switch g.rule(c) {
+		switch g.decide(c) {
 		case admitted:
 			frees = frees || (cmd != nil && cmd.Is(spec.DeletesKeys|spec.Flushes))
 		case admittedAsFull:
@@ -131,7 +131,7 @@ func (g *gate) admit(cmds []Command, mayPostpone bool) Admission {
 }
 
 // decide rules on one command. If the command uses the reserve, decide charges it.
-func (g *gate) rule(c *Command) ruling {
+func (g *gate) decide(c *Command) ruling {
 	cmd := c.Resolve()
 	if cmd == nil || !cmd.ArityOK(len(c.Args)) || !cmd.Writes() {
 		return admitted
@@ -195,9 +195,9 @@ var fullWord = []byte("PINGD.FULL")
 // cmdFull implements PINGD.FULL command [arg ...]. It runs a script that the leader has admitted although
 // the data is over its limit.
 func cmdFull(c *Call) {
-	c.full = true
+	c.storeFull = true
 	c.Execute(c.Args[1:])
-	c.full = false
+	c.storeFull = false
 }
 
 // runsWritingScript reports whether a command is EVAL, EVALSHA or FCALL. Whether such a command
@@ -226,7 +226,7 @@ func (e *Engine) needsMemory(c *Command) bool {
 		return false
 	}
 	if runsWritingScript(c) {
-		return e.programOf(cmd, args).grows()
+		return e.programOf(cmd, args).mayGrow()
 	}
 	return cmd.Is(spec.DenyOOM) || e.leavesReserve(c.DB, cmd, args)
 }

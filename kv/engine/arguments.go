@@ -12,7 +12,7 @@ import (
 )
 
 // argNonNegative parses argument i as a count that must not be negative.
-func (c *Call) argPositive(i int) (int64, bool) {
+func (c *Call) argNonNegative(i int) (int64, bool) {
 	n, ok := value.ParseInt(c.Args[i])
 	if !ok || n < 0 {
 		c.Fail(msgNotPositive)
@@ -28,9 +28,9 @@ const maxWork = 10_000_000
 // requireWork accounts for n units of work before they are done. If n exceeds maxWork, it replies
 // with an error and returns false. It is for commands whose work is bounded by neither their
 // arguments nor their reply. Like require, it must precede the command's first change.
-func (c *Call) afford(n int) bool {
+func (c *Call) requireWork(n int) bool {
 	if n < 0 || n > maxWork {
-		c.tooMuch()
+		c.failTooMuchWork()
 		return false
 	}
 	c.work += n
@@ -39,14 +39,14 @@ func (c *Call) afford(n int) bool {
 }
 
 // failTooMuchWork replies that the command would take too long.
-func (c *Call) tooMuch() {
+func (c *Call) failTooMuchWork() {
 	c.Fail("ERR '" + c.Spec.Name + "' would hold up all other commands for seconds: do less at once")
 }
 
 // requireSetWork is requireWork for a union, difference or intersection. Absent sets are nil. A
 // union visits all members. A difference looks up each member of the first set in the other sets,
 // and an intersection does the same for the smallest set.
-func (c *Call) affordSets(sets []value.Value) bool {
+func (c *Call) requireSetWork(sets []value.Value) bool {
 	sizes, weights := make([]int, len(sets)), make([]int, len(sets))
 	for i, set := range sets {
 		if set != nil {
@@ -65,7 +65,7 @@ func (c *Call) affordSets(sets []value.Value) bool {
 		smallest := slices.Index(sizes, slices.Min(sizes))
 		n, scanned = sizes[smallest]*len(sets), weights[smallest]*len(sets)
 	}
-	if !c.afford(n) {
+	if !c.requireWork(n) {
 		return false
 	}
 	c.require(scanned/(2*scannedPerStep), 0)
@@ -90,12 +90,12 @@ func (c *Call) argIndex(n int) (i int, ok bool) {
 
 // argPopCount parses the optional count of LPOP, RPOP or SPOP. It returns -1 if there is no count.
 // If there are too many arguments, it calls failExtra to reply.
-func (c *Call) argOptional(failExtra func()) (int64, bool) {
+func (c *Call) argPopCount(failExtra func()) (int64, bool) {
 	switch len(c.Args) {
 	case 2:
 		return -1, true
 	case 3:
-		return c.argPositive(2)
+		return c.argNonNegative(2)
 	}
 	failExtra()
 	return 0, false
@@ -112,7 +112,7 @@ func (c *Call) argBounds(i int) (start, stop int64, ok bool) {
 // argRandomCount parses "count [word]" from argument 2 on, for HRANDFIELD and similar commands.
 // word is WITHVALUES or WITHSCORES, and with reports whether it was given. The count may be
 // negative.
-func (c *Call) argCount(word string) (n int64, with, ok bool) {
+func (c *Call) argRandomCount(word string) (n int64, with, ok bool) {
 	n, ok = c.ArgInt(2)
 	switch {
 	case !ok:
@@ -171,7 +171,7 @@ func parseMilliseconds(arg []byte) (limit time.Duration, errText string) {
 
 // clampRange converts an inclusive range over n elements to the half-open range [from, to).
 // Negative positions count from the end. from equals to if the range is empty.
-func argRange(start, stop int64, n int) (from, to int) {
+func clampRange(start, stop int64, n int) (from, to int) {
 	length := int64(n)
 	if start < 0 {
 		start = max(start+length, 0)
@@ -187,7 +187,7 @@ func argRange(start, stop int64, n int) (from, to int) {
 }
 
 // replyBool replies with 1 or 0.
-func (c *Call) flag(v bool) {
+func (c *Call) replyBool(v bool) {
 	if v {
 		c.Int(1)
 	} else {
@@ -217,7 +217,7 @@ func scanElements[V value.Value](c *Call, step func(v V, cursor uint64, count in
 		}
 		next = step(v, cursor, o.Count, func(name []byte, add func()) {
 			c.charge(4)
-			if o.Match != nil && !c.matches(o.Match, name) {
+			if o.Match != nil && !c.matchPattern(o.Match, name) {
 				return
 			}
 			c.Bulk(name)
@@ -239,7 +239,7 @@ func scanElements[V value.Value](c *Call, step func(v V, cursor uint64, count in
 // sampleDistinct returns k distinct random elements out of n. If k is n, it returns all elements in
 // order. all lists the elements, one picks a random element, and id returns a key that identifies
 // an element.
-func sample[T any, K int | string](c *Call, n, k int, all func() []T, one func() T, id func(T) K) []T {
+func sampleDistinct[T any, K int | string](c *Call, n, k int, all func() []T, one func() T, id func(T) K) []T {
 	if k > n/3 {
 		list := all()
 		for i := range k {
@@ -263,11 +263,11 @@ func sample[T any, K int | string](c *Call, n, k int, all func() []T, one func()
 
 // maxRepeatedReply limits, in bytes, a reply whose random elements may repeat. Redis has no such
 // limit, and runs out of memory with a large count.
-const repeatMax = 64 << 20
+const maxRepeatedReply = 64 << 20
 
 // replyRepeated calls add n times. Each call must append an element to the reply that begins at
 // offset start. A reply that exceeds maxRepeatedReply is replaced by an error.
-func (c *Call) repeat(start int, n int64, add func()) {
+func (c *Call) replyRepeated(start int, n int64, add func()) {
 	for range n {
 		c.work++
 		c.require(0, 0)
@@ -275,7 +275,7 @@ func (c *Call) repeat(start int, n int64, add func()) {
 		if c.TooLarge() { // Out does not grow any more
 			return
 		}
-		if len(c.Out)-start > repeatMax {
+		if len(c.Out)-start > maxRepeatedReply {
 			c.Out = c.Out[:start]
 			c.Fail("ERR value is out of range")
 			return

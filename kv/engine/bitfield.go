@@ -7,12 +7,12 @@ import (
 )
 
 // overflowMode says what BITFIELD does with a result that does not fit in its field.
-type overflow uint8
+type overflowMode uint8
 
 const (
-	wrap overflow = iota
-	saturate
-	fail
+	overflowWrap overflowMode = iota
+	overflowSaturate
+	overflowFail
 )
 
 // bitfieldOpKind is a subcommand of BITFIELD.
@@ -25,23 +25,23 @@ const (
 )
 
 // bitfieldOp is one operation of BITFIELD on an integer within a string.
-type fieldOp struct {
+type bitfieldOp struct {
 	kind     bitfieldOpKind
 	signed   bool
 	width    int64 // in bits
 	at       int64 // offset of the first bit
 	operand  int64
-	overflow overflow
+	overflow overflowMode
 }
 
 // cmdBitField implements BITFIELD key [GET encoding offset | [OVERFLOW WRAP|SAT|FAIL] SET encoding
 // offset value | INCRBY encoding offset increment ...].
 func cmdBitField(c *Call, readOnly bool) {
-	ops, writes, ok := parseFieldOps(c, readOnly)
+	ops, writes, ok := parseBitfieldOps(c, readOnly)
 	if !ok {
 		return
 	}
-	b, ok := bytesOf(c, c.Args[1])
+	b, ok := viewBytes(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -81,11 +81,11 @@ func cmdBitField(c *Call, readOnly bool) {
 
 // parseBitfieldOps parses the operations of BITFIELD. writes is the length in bits that the string
 // needs for the writing operations, or 0 if there are none.
-func parseFieldOps(c *Call, readOnly bool) (ops []fieldOp, writes int64, ok bool) {
-	mode := wrap
+func parseBitfieldOps(c *Call, readOnly bool) (ops []bitfieldOp, writes int64, ok bool) {
+	mode := overflowWrap
 	for i := 2; i < len(c.Args); {
 		left, arg := len(c.Args)-i-1, c.Args[i]
-		op := fieldOp{overflow: mode}
+		op := bitfieldOp{overflow: mode}
 		switch {
 		case isWord(arg, "GET") && left >= 2:
 			op.kind = bitfieldGet
@@ -96,11 +96,11 @@ func parseFieldOps(c *Call, readOnly bool) (ops []fieldOp, writes int64, ok bool
 		case isWord(arg, "OVERFLOW") && left >= 1:
 			switch word := c.Args[i+1]; {
 			case isWord(word, "WRAP"):
-				mode = wrap
+				mode = overflowWrap
 			case isWord(word, "SAT"):
-				mode = saturate
+				mode = overflowSaturate
 			case isWord(word, "FAIL"):
-				mode = fail
+				mode = overflowFail
 			default:
 				c.Fail("ERR Invalid OVERFLOW type specified")
 				return nil, 0, false
@@ -111,11 +111,11 @@ func parseFieldOps(c *Call, readOnly bool) (ops []fieldOp, writes int64, ok bool
 			c.Fail(msgSyntax)
 			return nil, 0, false
 		}
-		if !op.encoding(c.Args[i+1]) {
+		if !op.parseEncoding(c.Args[i+1]) {
 			c.Fail("ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.")
 			return nil, 0, false
 		}
-		if op.at, ok = argBit(c, c.Args[i+2], op.width); !ok {
+		if op.at, ok = argBitOffset(c, c.Args[i+2], op.width); !ok {
 			return nil, 0, false
 		}
 		i += 3
@@ -136,7 +136,7 @@ func parseFieldOps(c *Call, readOnly bool) (ops []fieldOp, writes int64, ok bool
 }
 
 // parseEncoding parses a type such as i16 or u8.
-func (op *fieldOp) encoding(b []byte) bool {
+func (op *bitfieldOp) parseEncoding(b []byte) bool {
 	if len(b) < 2 || (b[0] != 'i' && b[0] != 'u') {
 		return false
 	}
@@ -147,7 +147,7 @@ func (op *fieldOp) encoding(b []byte) bool {
 }
 
 // get reads the integer from b. Bits beyond the end of b are 0.
-func (op *fieldOp) get(b []byte) int64 {
+func (op *bitfieldOp) get(b []byte) int64 {
 	n := uint64(0)
 	for i := range op.width {
 		n = n<<1 | uint64(getBit(b, op.at+i))
@@ -158,7 +158,7 @@ func (op *fieldOp) get(b []byte) int64 {
 	return int64(n)
 }
 
-func (op *fieldOp) set(b []byte, n int64) {
+func (op *bitfieldOp) set(b []byte, n int64) {
 	for i := range op.width {
 		at := op.at + i
 		mask := byte(0x80) >> (at & 7)
@@ -170,7 +170,7 @@ func (op *fieldOp) set(b []byte, n int64) {
 }
 
 // limits returns the smallest and the largest integer that the field can hold.
-func (op *fieldOp) limits() (least, most int64) {
+func (op *bitfieldOp) limits() (least, most int64) {
 	if op.signed {
 		return math.MinInt64 >> (64 - op.width), math.MaxInt64 >> (64 - op.width)
 	}
@@ -179,7 +179,7 @@ func (op *fieldOp) limits() (least, most int64) {
 
 // result returns the integer that SET or INCRBY stores. fits is false if it overflows under
 // OVERFLOW FAIL.
-func (op *fieldOp) result(old int64) (n int64, fits bool) {
+func (op *bitfieldOp) result(old int64) (n int64, fits bool) {
 	least, most := op.limits()
 	n = op.operand
 	above, below := n > most, n < least
@@ -195,12 +195,12 @@ func (op *fieldOp) result(old int64) (n int64, fits bool) {
 		return n, true
 	}
 	switch op.overflow {
-	case saturate:
+	case overflowSaturate:
 		if above {
 			return most, true
 		}
 		return least, true
-	case fail:
+	case overflowFail:
 		return 0, false
 	}
 	if op.signed { // wrap around: keep the lowest bits

@@ -8,7 +8,7 @@ import (
 	"pingd/kv/engine/value"
 )
 
-var bitmapCommands = functions{
+var bitmapCommands = commandFuncs{
 	"bitcount":    cmdBitCount,
 	"bitfield":    func(c *Call) { cmdBitField(c, false) },
 	"bitfield_ro": func(c *Call) { cmdBitField(c, true) },
@@ -20,7 +20,7 @@ var bitmapCommands = functions{
 
 // argBitOffset parses a bit offset. If width is not 0, it also accepts #n, which is the offset of
 // the n-th field of that width.
-func argBit(c *Call, arg []byte, width int64) (int64, bool) {
+func argBitOffset(c *Call, arg []byte, width int64) (int64, bool) {
 	factor := int64(1)
 	if width > 0 && len(arg) > 0 && arg[0] == '#' {
 		arg, factor = arg[1:], width
@@ -34,7 +34,7 @@ func argBit(c *Call, arg []byte, width int64) (int64, bool) {
 }
 
 // viewBytes returns the bytes of a string key for reading, or nil if the key is absent.
-func bytesOf(c *Call, key []byte) (b []byte, ok bool) {
+func viewBytes(c *Call, key []byte) (b []byte, ok bool) {
 	ent, ok := c.GetString(key)
 	if ent == nil {
 		return nil, ok
@@ -53,17 +53,17 @@ func getBit(b []byte, at int64) int64 {
 }
 
 func cmdGetBit(c *Call) {
-	at, ok := argBit(c, c.Args[2], 0)
+	at, ok := argBitOffset(c, c.Args[2], 0)
 	if !ok {
 		return
 	}
-	if b, ok := bytesOf(c, c.Args[1]); ok {
+	if b, ok := viewBytes(c, c.Args[1]); ok {
 		c.Int(getBit(b, at))
 	}
 }
 
 func cmdSetBit(c *Call) {
-	at, ok := argBit(c, c.Args[2], 0)
+	at, ok := argBitOffset(c, c.Args[2], 0)
 	if !ok {
 		return
 	}
@@ -72,7 +72,7 @@ func cmdSetBit(c *Call) {
 		c.Fail("ERR bit is not an integer or out of range")
 		return
 	}
-	b, ok := bytesOf(c, c.Args[1])
+	b, ok := viewBytes(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -88,7 +88,7 @@ func cmdSetBit(c *Call) {
 
 // argBitRange parses [start [end [BYTE|BIT]]] from argument i on. It returns the bit range [from,
 // to) within b; from equals to if the range is empty.
-func bitRange(c *Call, i int, b []byte) (from, to int64, ok bool) {
+func argBitRange(c *Call, i int, b []byte) (from, to int64, ok bool) {
 	size, unit := int64(len(b))*8, int64(8)
 	if i >= len(c.Args) {
 		return 0, size, true
@@ -130,7 +130,7 @@ func bitRange(c *Call, i int, b []byte) (from, to int64, ok bool) {
 }
 
 func cmdBitCount(c *Call) {
-	b, ok := bytesOf(c, c.Args[1])
+	b, ok := viewBytes(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -142,8 +142,8 @@ func cmdBitCount(c *Call) {
 		c.Fail(msgSyntax)
 		return
 	}
-	from, to, ok := bitRange(c, 2, b)
-	if !ok || !c.afford(kilobytes(int(to-from)/8)) {
+	from, to, ok := argBitRange(c, 2, b)
+	if !ok || !c.requireWork(kilobytes(int(to-from)/8)) {
 		return
 	}
 	c.Int(countBits(b, from, to))
@@ -177,7 +177,7 @@ func cmdBitPos(c *Call) {
 		c.Fail("ERR The bit argument must be 1 or 0.")
 		return
 	}
-	b, ok := bytesOf(c, c.Args[1])
+	b, ok := viewBytes(c, c.Args[1])
 	if !ok {
 		return
 	}
@@ -189,8 +189,8 @@ func cmdBitPos(c *Call) {
 		c.Fail(msgSyntax)
 		return
 	}
-	from, to, ok := bitRange(c, 3, b)
-	if !ok || !c.afford(kilobytes(int(to-from)/8)) {
+	from, to, ok := argBitRange(c, 3, b)
+	if !ok || !c.requireWork(kilobytes(int(to-from)/8)) {
 		return
 	}
 	at := findBit(b, from, to, bit)
@@ -218,9 +218,9 @@ func findBit(b []byte, from, to, bit int64) int64 {
 
 // bitOperation is an operation of BITOP.
 type bitOperation struct {
-	join  func(a, b uint64) uint64        // folds all sources or, if first is set, all but the first
-	first func(first, rest uint64) uint64 // if not nil, combines the first source with the folded rest
-	new   bool                            // introduced by Redis 8.2
+	join   func(a, b uint64) uint64        // folds all sources or, if first is set, all but the first
+	first  func(first, rest uint64) uint64 // if not nil, combines the first source with the folded rest
+	redis8 bool                            // introduced by Redis 8.2
 }
 
 func bitOr(a, b uint64) uint64 { return a | b }
@@ -230,10 +230,10 @@ var bitOperations = map[string]bitOperation{
 	"or":    {join: bitOr},
 	"xor":   {join: func(a, b uint64) uint64 { return a ^ b }},
 	"not":   {},
-	"diff":  {join: bitOr, first: func(first, rest uint64) uint64 { return first &^ rest }, new: true},
-	"diff1": {join: bitOr, first: func(first, rest uint64) uint64 { return rest &^ first }, new: true},
-	"andor": {join: bitOr, first: func(first, rest uint64) uint64 { return first & rest }, new: true},
-	"one":   {new: true}, // the bits that are set in exactly one source
+	"diff":  {join: bitOr, first: func(first, rest uint64) uint64 { return first &^ rest }, redis8: true},
+	"diff1": {join: bitOr, first: func(first, rest uint64) uint64 { return rest &^ first }, redis8: true},
+	"andor": {join: bitOr, first: func(first, rest uint64) uint64 { return first & rest }, redis8: true},
+	"one":   {redis8: true}, // the bits that are set in exactly one source
 }
 
 // cmdBitOp implements BITOP AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE destination key [key ...].
@@ -241,7 +241,7 @@ func cmdBitOp(c *Call) {
 	name := string(lowerBytes(c.Args[1]))
 	op, known := bitOperations[name]
 	switch {
-	case !known || (op.new && c.Level < redis8Level):
+	case !known || (op.redis8 && c.Level < redis8Level):
 		c.Fail(msgSyntax)
 		return
 	case name == "not" && len(c.Args) != 4:
@@ -254,14 +254,14 @@ func cmdBitOp(c *Call) {
 	sources := make([][]byte, 0, len(c.Args)-3)
 	size, total := 0, 0
 	for _, key := range c.Args[3:] {
-		b, ok := bytesOf(c, key)
+		b, ok := viewBytes(c, key)
 		if !ok {
 			return
 		}
 		sources = append(sources, b)
 		size, total = max(size, len(b)), total+len(b)
 	}
-	if !c.afford(kilobytes(total)) {
+	if !c.requireWork(kilobytes(total)) {
 		return
 	}
 	passes := 1
@@ -292,30 +292,30 @@ func (op *bitOperation) apply(name string, sources [][]byte, size int) []byte {
 	}
 	switch name {
 	case "not":
-		joinBytes(result, nil, func(a, _ uint64) uint64 { return ^a })
+		combineBytes(result, nil, func(a, _ uint64) uint64 { return ^a })
 	case "one":
 		several, both := make([]byte, size), make([]byte, size)
 		for _, b := range rest {
 			copy(both, result)
-			joinBytes(both, b, func(a, b uint64) uint64 { return a & b })
-			joinBytes(several, both, bitOr)
-			joinBytes(result, b, bitOr)
+			combineBytes(both, b, func(a, b uint64) uint64 { return a & b })
+			combineBytes(several, both, bitOr)
+			combineBytes(result, b, bitOr)
 		}
-		joinBytes(result, several, func(a, b uint64) uint64 { return a &^ b })
+		combineBytes(result, several, func(a, b uint64) uint64 { return a &^ b })
 	default:
 		for _, b := range rest {
-			joinBytes(result, b, op.join)
+			combineBytes(result, b, op.join)
 		}
 	}
 	if op.first != nil {
-		joinBytes(result, sources[0], func(rest, first uint64) uint64 { return op.first(first, rest) })
+		combineBytes(result, sources[0], func(rest, first uint64) uint64 { return op.first(first, rest) })
 	}
 	return result
 }
 
 // combineBytes sets each byte of b to the result of join for that byte and the corresponding byte
 // of other. If other is shorter, it is padded with zeros.
-func joinBytes(b, other []byte, join func(a, b uint64) uint64) {
+func combineBytes(b, other []byte, join func(a, b uint64) uint64) {
 	i := 0
 	for ; i+8 <= min(len(b), len(other)); i += 8 {
 		binary.LittleEndian.PutUint64(b[i:], join(binary.LittleEndian.Uint64(b[i:]), binary.LittleEndian.Uint64(other[i:])))

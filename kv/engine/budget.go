@@ -112,10 +112,10 @@ type meter struct {
 }
 
 // hasBudget reports whether there is a budget.
-func (m *meter) on() bool { return m.Steps > 0 }
+func (m *meter) hasBudget() bool { return m.Steps > 0 }
 
 // remaining returns the part of the budget that is not used yet.
-func (m *meter) left() lua.Cost {
+func (m *meter) remaining() lua.Cost {
 	return lua.Cost{Steps: int(max(m.Steps-m.steps, 1)), Bytes: int(max(m.Bytes-m.bytes-m.temporary, 0))}
 }
 
@@ -146,7 +146,7 @@ func (c *Call) charge(steps int) { c.meter.steps += int64(steps) }
 // exceed the budget. It must precede the command's first change.
 func (c *Call) require(steps, bytes int) {
 	m := &c.meter
-	if !m.on() {
+	if !m.hasBudget() {
 		return
 	}
 	m.steps += int64(steps)
@@ -195,16 +195,16 @@ func (c *Call) checkOvershoot() {
 
 // beginAtomic makes the changes from now on reversible, until the client's command ends.
 func (c *Call) beginAtomic() {
-	if !c.meter.on() || !c.Writes || c.Store.InSavepoint() {
+	if !c.meter.hasBudget() || !c.Writes || c.Store.InSavepoint() {
 		return
 	}
 	c.Store.Savepoint()
-	c.before = outputMark{expired: c.expired, expiredFields: c.expiredFields}
+	c.savepointMark = outputMark{expired: c.expired, expiredFields: c.expiredFields}
 	if c.Events != nil {
-		c.before.events = len(*c.Events)
+		c.savepointMark.events = len(*c.Events)
 	}
 	if c.messages != nil {
-		c.before.messages = len(*c.messages)
+		c.savepointMark.messages = len(*c.messages)
 	}
 }
 
@@ -218,12 +218,12 @@ type outputMark struct {
 // rollback undoes all changes since beginAtomic, and drops their events and messages.
 func (c *Call) rollback() {
 	c.Store.Rollback()
-	c.expired, c.expiredFields = c.before.expired, c.before.expiredFields
+	c.expired, c.expiredFields = c.savepointMark.expired, c.savepointMark.expiredFields
 	if c.Events != nil {
-		*c.Events = slices.Delete(*c.Events, c.before.events, len(*c.Events))
+		*c.Events = slices.Delete(*c.Events, c.savepointMark.events, len(*c.Events))
 	}
 	if c.messages != nil {
-		*c.messages = slices.Delete(*c.messages, c.before.messages, len(*c.messages))
+		*c.messages = slices.Delete(*c.messages, c.savepointMark.messages, len(*c.messages))
 	}
 }
 
@@ -290,9 +290,9 @@ func (c *Call) runUntilExceeded(cmd *Command) {
 		}
 		c.nesting = 0
 		c.inScript, c.inTransaction = false, false
-		c.once = false
-		c.follows = false
-		c.full = false
+		c.inOnce = false
+		c.fromSource = false
+		c.storeFull = false
 	}()
 	c.run(cmd)
 }
@@ -341,7 +341,7 @@ func (c *Call) addToEntry() {
 // this log entry. It reports whether it charged.
 func (c *Call) chargeCompilation(program any, size int) bool {
 	e := c.meter.entry
-	if !c.meter.on() {
+	if !c.meter.hasBudget() {
 		return false
 	}
 	if _, ok := e.compiled[program]; ok {

@@ -31,35 +31,35 @@ type Call struct {
 
 	Scratch []*keyspace.Entry // memory reused from call to call
 
-	runtime  *lua.Runtime // reused from call to call; nil until a script runs
-	inScript bool         // a script is running the command
-	once     bool         // ONCE is running the command and will store its reply
-	follows  bool         // the command was copied from the keyspace.Source
-	full     bool         // the data is over its limit; see Engine.Admit
-	work     int          // units of work that the meter has yet to count; see requireWork
-	rights   string       // Command.Rights
-	messages *[]Message   // collects the messages that scripts publish; nil if nothing receives them
+	runtime    *lua.Runtime // reused from call to call; nil until a script runs
+	inScript   bool         // a script is running the command
+	inOnce     bool         // ONCE is running the command and will store its reply
+	fromSource bool         // the command was copied from the keyspace.Source
+	storeFull  bool         // the data is over its limit; see Engine.Admit
+	work       int          // units of work that the meter has yet to count; see requireWork
+	rights     string       // Command.Rights
+	messages   *[]Message   // collects the messages that scripts publish; nil if nothing receives them
 
 	meter         meter
-	before        outputMark // the output at the start of the savepoint
+	savepointMark outputMark // the output at the start of the savepoint
 	readMeter     entryMeter // meter.entry points here during a read
 	nesting       int        // the depth of Execute calls
 	inTransaction bool
 
-	hosted scriptHost // the host of the running script
+	scriptHost scriptHost // the host of the running script
 
 	access accessControl // permissions of the running command
 
-	Events  *[]Event // collects keyspace events unless nil
-	newKeys bool     // also record an event for each new key
-	scripts ScriptObserver
+	Events         *[]Event // collects keyspace events unless nil
+	newKeys        bool     // also record an event for each new key
+	scriptObserver ScriptObserver
 
-	functions             []func(*Call) // the package's variable of the same name
+	implementations       []func(*Call) // the package's variable of the same name
 	hits, misses, expired int64
 	expiredFields         int64
 
-	usage   *usage // nil if uses of keys are not recorded
-	uses    uint64 // uses recorded so far; varies the random number of countUse
+	usage   *usageTable // nil if uses of keys are not recorded
+	uses    uint64      // uses recorded so far; varies the random number of countUse
 	evicted int64
 }
 
@@ -69,18 +69,18 @@ func (c *Call) Get(key []byte) *keyspace.Entry {
 	c.guardLookup(key)
 	hash := xxhash.Sum64(key)
 	ent := c.Store.LookupHash(c.DB, hash, key)
-	if ent != nil && ent.Expired(c.Now) && !c.follows {
+	if ent != nil && ent.Expired(c.Now) && !c.fromSource {
 		if c.Writes {
 			c.Expire(ent)
 		}
 		ent = nil
 	}
-	if ent != nil && !c.follows {
+	if ent != nil && !c.fromSource {
 		if h, ok := ent.Val.(*value.Hash); ok && h.HasExpiredField(c.Now) {
-			ent = c.withoutDue(ent)
+			ent = c.withoutExpiredFields(ent)
 		}
 	}
-	if c.usage != nil && c.Spec != nil && !unobserved[c.Spec.Index] {
+	if c.usage != nil && c.Spec != nil && !ignoredByUsage[c.Spec.Index] {
 		c.noteUse(hash, ent != nil)
 	}
 	if c.Spec != nil && c.Spec.Is(spec.ReadOnly) {
@@ -106,7 +106,7 @@ func (c *Call) Expire(ent *keyspace.Entry) {
 
 // Create adds a key to the current database. The key must not exist.
 func (c *Call) Create(key []byte, val value.Value) *keyspace.Entry {
-	c.created(c.DB, key)
+	c.noteCreated(c.DB, key)
 	return c.Store.Create(c.DB, key, val)
 }
 
@@ -159,7 +159,7 @@ func (c *Call) SetString(key, b []byte, keepTTL bool) *keyspace.Entry {
 
 // createString is like Create for a string value. It copies b.
 func (c *Call) createString(key, b []byte) *keyspace.Entry {
-	c.created(c.DB, key)
+	c.noteCreated(c.DB, key)
 	return c.Store.CreateString(c.DB, key, b)
 }
 
@@ -173,10 +173,10 @@ func (c *Call) Version(db uint8, key []byte) uint64 {
 	if ent == nil || ent.Expired(c.Now) {
 		return 0
 	}
-	if h, ok := ent.Val.(*value.Hash); ok && h.HasExpiredField(c.Now) && c.Writes && !c.follows {
+	if h, ok := ent.Val.(*value.Hash); ok && h.HasExpiredField(c.Now) && c.Writes && !c.fromSource {
 		currentDB := c.DB
 		c.DB = db
-		ent = c.withoutDue(ent)
+		ent = c.withoutExpiredFields(ent)
 		c.DB = currentDB
 		if ent == nil {
 			return 0
@@ -190,11 +190,11 @@ func (c *Call) Version(db uint8, key []byte) uint64 {
 func (c *Call) Random() uint64 {
 	c.charge(1) // choosing from a sparse table takes many tries
 	c.Seed += 0x9e3779b97f4a7c15
-	return mix(c.Seed)
+	return mixBits(c.Seed)
 }
 
 // mixBits is the output function of SplitMix64.
-func mix(z uint64) uint64 {
+func mixBits(z uint64) uint64 {
 	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
 	z = (z ^ z>>27) * 0x94d049bb133111eb
 	return z ^ z>>31

@@ -16,7 +16,7 @@ import (
 // newCall returns a Call of a command PROBE at log time 1000.
 func newCall(flags spec.Flags, words ...string) *Call {
 	cmd := &spec.Command{Name: "probe", Arity: -1, Flags: flags}
-	c := &Call{Store: keyspace.New(0), Now: 1000, Writes: flags&spec.Write != 0, Writer: resp.Writer{Proto: 2}, Spec: cmd, functions: implementations}
+	c := &Call{Store: keyspace.New(0), Now: 1000, Writes: flags&spec.Write != 0, Writer: resp.Writer{Proto: 2}, Spec: cmd, implementations: implementations}
 	for _, w := range words {
 		c.Args = append(c.Args, []byte(w))
 	}
@@ -127,8 +127,8 @@ func TestNotify(t *testing.T) {
 // TestReplyMethods has the exact bytes of the replies that the engine adds to resp.Writer.
 func TestReplyMethods(t *testing.T) {
 	for want, do := range map[string]func(*Call){
-		"$20\r\n-9223372036854775808\r\n": func(c *Call) { c.String(value.NewString([]byte("-9223372036854775808"))) },
-		"$3\r\n007\r\n":                   func(c *Call) { c.String(value.NewString([]byte("007"))) },
+		"$20\r\n-9223372036854775808\r\n":                                  func(c *Call) { c.String(value.NewString([]byte("-9223372036854775808"))) },
+		"$3\r\n007\r\n":                                                    func(c *Call) { c.String(value.NewString([]byte("007"))) },
 		"-ERR wrong number of arguments for 'probe' command\r\n":           (*Call).WrongArity,
 		"-ERR invalid expire time in 'probe' command\r\n":                  (*Call).BadExpire,
 		"-ERR unknown command 'NO', with args beginning with: 'a' '' \r\n": func(c *Call) { c.Execute([][]byte{[]byte("NO"), []byte("a"), nil}) },
@@ -307,8 +307,8 @@ func TestWants(t *testing.T) {
 		{scanOptions{Type: []byte("stream")}, false, false},
 		{scanOptions{Match: []byte("")}, false, false},
 	} {
-		if test.o.wants(&Call{}, text) != test.text || test.o.wants(&Call{}, hash) != test.hash {
-			t.Errorf("%+v: %v %v", test.o, test.o.wants(&Call{}, text), test.o.wants(&Call{}, hash))
+		if test.o.selects(&Call{}, text) != test.text || test.o.selects(&Call{}, hash) != test.hash {
+			t.Errorf("%+v: %v %v", test.o, test.o.selects(&Call{}, text), test.o.selects(&Call{}, hash))
 		}
 	}
 }

@@ -7,14 +7,14 @@ import (
 )
 
 // commandFuncs maps the names of commands in package spec to their implementations.
-type functions map[string]func(*Call)
+type commandFuncs map[string]func(*Call)
 
 // implementations holds the function of each data command at its spec.Command.Index, and nil for
 // commands that package server runs. Commands that run other commands must use Call.implementations
 // instead, because referring to this variable would be an initialization cycle.
 var implementations = implement(dataCommands())
 
-func implement(all functions) []func(*Call) {
+func implement(all commandFuncs) []func(*Call) {
 	list := make([]func(*Call), spec.Len())
 	for name, run := range all {
 		if cmd := spec.Named(name); cmd != nil { // a test checks that package spec knows every name
@@ -25,9 +25,9 @@ func implement(all functions) []func(*Call) {
 }
 
 // dataCommands returns the commands of all groups.
-func dataCommands() functions {
-	all := functions{}
-	for _, group := range []functions{
+func dataCommands() commandFuncs {
+	all := commandFuncs{}
+	for _, group := range []commandFuncs{
 		stringCommands, hashCommands, hashExpireCommands, keyCommands, databaseCommands, onceCommands, bitmapCommands, scriptCommands, functionCommands,
 		listCommands, setCommands, sortedSetCommands, sortedSetRangeCommands, sortedSetCombineCommands, userCommands,
 		streamCommands, streamReadCommands, streamGroupCommands, streamInfoCommands, geoCommands, hyperloglogCommands, followCommands,

@@ -106,7 +106,7 @@ func isBounded(c *Command) bool {
 		options := args[3:]
 		return !spec.Compares(options) && !slices.ContainsFunc(options, func(arg []byte) bool { return isWord(arg, "GET") })
 	case cmd == xaddCommand:
-		return !hasNewTrim(cmd, args)
+		return !hasRedis8TrimOption(cmd, args)
 	}
 	return commandCosts[cmd.Index].bounded
 }
@@ -165,7 +165,7 @@ func (c *Call) requireElement(name []byte) {
 // requireElements calls require for a copy of up to count elements of v, assuming that they have
 // the average size.
 func (c *Call) requireElements(v value.Value, count int64) {
-	if all := v.Elements(); c.meter.on() && count > 0 && all > 0 {
+	if all := v.Elements(); c.meter.hasBudget() && count > 0 && all > 0 {
 		n := int(min(count, int64(all)))
 		c.require(0, n*(value.Weight(v)/all))
 	}
@@ -186,11 +186,11 @@ func (c *Call) requireSample(v value.Value, count int64) {
 const patternBytesPerStep = 8
 
 // matchPattern is glob.Match, limited by the budget. It must precede the command's first change.
-func (c *Call) matches(pattern, name []byte) bool {
-	if !c.meter.on() {
+func (c *Call) matchPattern(pattern, name []byte) bool {
+	if !c.meter.hasBudget() {
 		return glob.Match(pattern, name)
 	}
-	matched, compared := glob.MatchWithin(pattern, name, (c.meter.left().Steps+1)*patternBytesPerStep)
+	matched, compared := glob.MatchWithin(pattern, name, (c.meter.remaining().Steps+1)*patternBytesPerStep)
 	c.require(compared/patternBytesPerStep, 0)
 	return matched
 }

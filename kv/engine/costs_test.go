@@ -161,7 +161,7 @@ func (f *costFixture) run(sample costSample, measure func(apply func())) (reply 
 	}
 	cmd := Command{Proto: 2, Args: args(words...)}
 	c := &Call{
-		Store: f.store, Now: costTime, Writes: true, Level: spec.Level, functions: implementations, usage: &f.usage,
+		Store: f.store, Now: costTime, Writes: true, Level: spec.Level, implementations: implementations, usage: &f.usage,
 		meter: meter{Budget: f.Budget(), entry: &entryMeter{progress: &f.progress}, allocated: f.store.Allocated()},
 	}
 	c.interpreter()

@@ -6,7 +6,7 @@ import (
 	"pingd/kv/spec"
 )
 
-var databaseCommands = functions{
+var databaseCommands = commandFuncs{
 	"dbsize":        cmdDBSize,
 	"flushall":      cmdFlushAll,
 	"flushdb":       cmdFlushDB,
@@ -21,7 +21,7 @@ var databaseCommands = functions{
 
 func cmdDBSize(c *Call) {
 	n := c.Store.Size(c.DB)
-	if c.hidesOwn() {
+	if c.hidesSystemKeys() {
 		n -= c.Store.SystemKeys(c.DB)
 	}
 	c.Int(int64(n))
@@ -29,7 +29,7 @@ func cmdDBSize(c *Call) {
 
 // hidesSystemKeys reports whether commands that list, count or flush keys leave out the system
 // keys. Entries before flushLevel did not, and must be replayed unchanged.
-func (c *Call) hidesOwn() bool { return !c.Writes || c.Level >= flushLevel }
+func (c *Call) hidesSystemKeys() bool { return !c.Writes || c.Level >= flushLevel }
 
 // flushLevel is the first log format version in which a flush keeps the system keys.
 const flushLevel = 3
@@ -61,7 +61,7 @@ func levelWanted(c *Command) uint8 {
 	case !isBounded(c):
 		return BudgetLevel
 	case len(args) > 5 && (cmd.Name == "set" || cmd.Name == "getex") && repeatsExpiry(args):
-		return repeatLevel
+		return repeatedExpiryLevel
 	case c.ResolveOnce() != nil:
 		return levelWanted(c.WithoutOnce())
 	}
@@ -71,7 +71,7 @@ func levelWanted(c *Command) uint8 {
 // flush empties a database on behalf of a client.
 func (c *Call) flush(db uint8) {
 	c.chargeDatabase(db)
-	if c.hidesOwn() {
+	if c.hidesSystemKeys() {
 		c.Store.FlushUserKeys(db)
 	} else {
 		c.Store.Flush(db)
@@ -109,7 +109,7 @@ func cmdSwapDB(c *Call) {
 	}
 	c.chargeDatabase(uint8(a))
 	c.chargeDatabase(uint8(b))
-	if c.hidesOwn() {
+	if c.hidesSystemKeys() {
 		c.Store.SwapUserKeys(uint8(a), uint8(b))
 	} else {
 		c.Store.Swap(uint8(a), uint8(b))
@@ -122,7 +122,7 @@ func cmdSwapDB(c *Call) {
 }
 
 // checkFlushMode validates the option [ASYNC|SYNC], which makes no difference here.
-func flushMode(c *Call) bool {
+func checkFlushMode(c *Call) bool {
 	if len(c.Args) > 2 || (len(c.Args) == 2 && !isWord(c.Args[1], "ASYNC") && !isWord(c.Args[1], "SYNC")) {
 		c.Fail(msgSyntax)
 		return false
@@ -131,7 +131,7 @@ func flushMode(c *Call) bool {
 }
 
 func cmdFlushDB(c *Call) {
-	if flushMode(c) {
+	if checkFlushMode(c) {
 		c.flush(c.DB)
 		c.Notify(ClassGeneric, "flushdb", nil)
 		c.OK()
@@ -139,7 +139,7 @@ func cmdFlushDB(c *Call) {
 }
 
 func cmdFlushAll(c *Call) {
-	if flushMode(c) {
+	if checkFlushMode(c) {
 		for db := range uint8(Databases) {
 			c.flush(db)
 		}
@@ -188,7 +188,7 @@ func (e *Engine) Stats() Stats {
 	libraries, functions := e.store.Functions.Len()
 	s := Stats{
 		Libraries: libraries, Functions: functions,
-		Tokens: e.store.Tokens.Len(), UnixMilli: e.store.Now, Bytes: e.bytes(),
+		Tokens: e.store.Tokens.Len(), UnixMilli: e.store.Now, Bytes: e.usedBytes(),
 		Scripts: e.store.Scripts.Len(), ScriptMem: e.store.Scripts.Bytes(),
 		FunctionMem: e.store.Functions.Bytes(),
 	}
@@ -201,7 +201,7 @@ func (e *Engine) Stats() Stats {
 }
 
 // usedBytes returns Stats.Bytes. The caller holds the store's lock.
-func (e *Engine) bytes() int64 {
+func (e *Engine) usedBytes() int64 {
 	tokens := e.store.Tokens
 	n := int64(tokens.Len()*tokenOverhead + tokens.Bytes() + e.store.Scripts.Bytes() + e.store.Functions.Bytes())
 	for db := range uint8(Databases) {

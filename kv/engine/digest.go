@@ -50,7 +50,7 @@ func (d *Digest) add(v value.Value, expires bool) {
 			val, _ := v.Get(a)
 			d.xorPair(a, val)
 		case *value.Stream:
-			d.mixEntry(a, b)
+			d.mixStreamEntry(a, b)
 		default:
 			d.mix(a)
 		}
@@ -80,7 +80,7 @@ func digestScore(score float64) []byte {
 
 // mixStreamEntry adds an element of a stream, in the format of package rdb, if the element is an
 // entry.
-func (d *Digest) mixEntry(a, b []byte) {
+func (d *Digest) mixStreamEntry(a, b []byte) {
 	if a[0] != rdb.StreamEntry {
 		return
 	}
@@ -116,7 +116,7 @@ func (d *DatasetDigest) Add(k keyspace.Stored, now int64) {
 
 // DigestOfDump returns the Digest of a value from the reply of DUMP.
 func DigestOfDump(dump []byte, expires bool) (d Digest, err error) {
-	r := restored{c: &Call{Level: math.MaxUint8}}
+	r := dumpLoader{c: &Call{Level: math.MaxUint8}}
 	if err := rdb.ReadDump(dump, &r); err != nil {
 		return d, err
 	}

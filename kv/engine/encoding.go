@@ -16,15 +16,15 @@ type EncodingLimits struct {
 func (e *Engine) SetEncodingLimits(l EncodingLimits) { e.encodings.Store(&l) }
 
 // maxInspected is the most elements that OBJECT ENCODING inspects.
-const maxCounted = 1 << 16
+const maxInspected = 1 << 16
 
 // encodingOf returns the encoding that Redis would use, judging by the current elements of v.
-func (l *EncodingLimits) of(v value.Value) string {
+func (l *EncodingLimits) encodingOf(v value.Value) string {
 	switch t := v.(type) {
 	case *value.Hash:
-		return l.packed(v, value.HashSmallFields, value.HashSmallBytes, l.HashEntries, l.HashBytes, "hashtable")
+		return l.packedEncodingOf(v, value.HashSmallFields, value.HashSmallBytes, l.HashEntries, l.HashBytes, "hashtable")
 	case *value.SortedSet:
-		return l.packed(v, value.SortedSetSmall, value.SortedSetSmallBytes, l.SortedSetEntries, l.SortedSetBytes, "skiplist")
+		return l.packedEncodingOf(v, value.SortedSetSmall, value.SortedSetSmallBytes, l.SortedSetEntries, l.SortedSetBytes, "skiplist")
 	case *value.Set:
 		if t.Encoding() == "intset" && int64(t.Len()) > l.IntSetEntries {
 			return "hashtable"
@@ -36,9 +36,9 @@ func (l *EncodingLimits) of(v value.Value) string {
 // packedEncodingOf is encodingOf for a hash or sorted set. count and size are this store's limits
 // for the packed form, and entries and bytes are the configured limits. large is the name of the
 // other encoding.
-func (l *EncodingLimits) packed(v value.Value, count, size int, entries, bytes int64, large string) string {
+func (l *EncodingLimits) packedEncodingOf(v value.Value, count, size int, entries, bytes int64, large string) string {
 	n := v.Elements()
-	if int64(n) > min(entries, maxCounted) {
+	if int64(n) > min(entries, maxInspected) {
 		return large
 	}
 	longest := 0

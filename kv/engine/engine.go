@@ -35,17 +35,17 @@ type Options struct {
 // No field or method of Engine mentions the type Call. Call refers to every value type, and Go
 // would compile their generic trees again in each package that uses an Engine.
 type Engine struct {
-	onEvents   func([]Event)
-	onMessages func([]Message)
-	onRestore  func()
-	onUsers    func()
-	onSource   func()
-	scripts    ScriptObserver
-	newKeys    atomic.Bool // see ReportNewKeys
-	reads      sync.Pool   // a pool of *Call
-	largeReads sync.Mutex  // see readTurn
-	encodings  atomic.Pointer[EncodingLimits]
-	readSeed   atomic.Uint64 // seeds the random choices of reads, which may differ between nodes
+	onEvents       func([]Event)
+	onMessages     func([]Message)
+	onRestore      func()
+	onUsers        func()
+	onSource       func()
+	scriptObserver ScriptObserver
+	newKeys        atomic.Bool // see ReportNewKeys
+	readCalls      sync.Pool   // a pool of *Call
+	largeReads     sync.Mutex  // see readTurn
+	encodings      atomic.Pointer[EncodingLimits]
+	readSeed       atomic.Uint64 // seeds the random choices of reads, which may differ between nodes
 
 	hits, misses, expired, expiredFields, evicted atomic.Int64 // see Counters
 
@@ -55,12 +55,12 @@ type Engine struct {
 	waitsForRead atomic.Bool   // see WaitsForRead
 	progress     atomic.Uint64 // see ScriptProgress
 
-	entry entryMeter // the cost of the current log entry
-	write any        // *Call, reused by Apply
-	fired []Event    // the events of the current Apply; the memory is reused
-	sent  []Message  // the messages that scripts published in the current Apply
+	entry     entryMeter // the cost of the current log entry
+	writeCall any        // *Call, reused by Apply
+	events    []Event    // the events of the current Apply; the memory is reused
+	messages  []Message  // the messages that scripts published in the current Apply
 
-	usage  usage // guarded by the store's lock
+	usage  usageTable // guarded by the store's lock
 	memory memoryLimit
 
 	reserve reserve
@@ -70,8 +70,8 @@ type Engine struct {
 
 // New returns an empty engine.
 func New(opts Options) *Engine {
-	e := &Engine{store: keyspace.New(opts.MaxTokens), write: new(Call)}
-	e.reads.New = func() any { return new(Call) }
+	e := &Engine{store: keyspace.New(opts.MaxTokens), writeCall: new(Call)}
+	e.readCalls.New = func() any { return new(Call) }
 	e.entry.progress = &e.progress
 	e.usage.clear(e.store)
 	e.memory.keep = append(slices.Clone(keyspace.OwnPrefixes), opts.Keep...)
@@ -86,38 +86,38 @@ func New(opts Options) *Engine {
 // stamp.Budget postpones gets an empty reply. Only one goroutine may call Apply at a time. Apply
 // does not retain cmds.
 func (e *Engine) Apply(stamp Stamp, cmds []Command, out *Replies) {
-	before := e.begin()
-	e.apply(stamp, cmds, out)
-	e.end(before)
+	before := e.beginApply()
+	e.applyLocked(stamp, cmds, out)
+	e.endApply(before)
 }
 
 // ApplyTogether calls f with a function that works like Apply and may be called several times.
 // Readers see none of the intermediate states, and the events of all calls are reported after f
 // returns.
 func (e *Engine) ApplyTogether(f func(apply func(Stamp, []Command, *Replies))) {
-	before := e.begin()
-	f(e.apply)
-	e.end(before)
+	before := e.beginApply()
+	f(e.applyLocked)
+	e.endApply(before)
 }
 
 // hookVersions holds the versions of the state whose changes are reported through OnUsers and
 // OnSource.
-type counts struct{ users, source uint64 }
+type hookVersions struct{ users, source uint64 }
 
 // beginApply locks the store for applyLocked.
-func (e *Engine) begin() counts {
+func (e *Engine) beginApply() hookVersions {
 	e.waitsForRead.Store(true)
 	e.store.Lock()
 	e.waitsForRead.Store(false)
 	e.entry.reset()
-	return counts{e.store.Users.Version, e.store.Source.Version}
+	return hookVersions{e.store.Users.Version, e.store.Source.Version}
 }
 
 // endApply unlocks the store, and calls the hooks for the changes since beginApply.
-func (e *Engine) end(before counts) {
-	fired, sent := e.fired, e.sent
-	e.sent = nil
-	now := counts{e.store.Users.Version, e.store.Source.Version}
+func (e *Engine) endApply(before hookVersions) {
+	fired, sent := e.events, e.messages
+	e.messages = nil
+	now := hookVersions{e.store.Users.Version, e.store.Source.Version}
 	allocated := max(e.entry.bytes, e.entry.peak)
 	e.store.Unlock()
 	defer e.collectAfter(allocated)
@@ -133,25 +133,25 @@ func (e *Engine) end(before counts) {
 	if len(fired) > 0 {
 		e.onEvents(fired)
 		clear(fired)
-		e.fired = fired[:0]
+		e.events = fired[:0]
 	}
 }
 
 // applyLocked is the part of Apply between beginApply and endApply.
-func (e *Engine) apply(stamp Stamp, cmds []Command, out *Replies) {
+func (e *Engine) applyLocked(stamp Stamp, cmds []Command, out *Replies) {
 	e.store.Now = max(e.store.Now, stamp.UnixMilli)
-	c := e.write.(*Call)
+	c := e.writeCall.(*Call)
 	*c = Call{
-		Writer:    resp.Writer{Out: out.Buf},
-		Store:     e.store,
-		Now:       e.store.Now,
-		Writes:    true,
-		Level:     stamp.level(),
-		Seed:      stamp.Seed,
-		functions: implementations,
-		usage:     &e.usage,
-		scripts:   e.scripts,
-		newKeys:   e.newKeys.Load(),
+		Writer:          resp.Writer{Out: out.Buf},
+		Store:           e.store,
+		Now:             e.store.Now,
+		Writes:          true,
+		Level:           stamp.level(),
+		Seed:            stamp.Seed,
+		implementations: implementations,
+		usage:           &e.usage,
+		scriptObserver:  e.scriptObserver,
+		newKeys:         e.newKeys.Load(),
 
 		// Keep the buffers and caches of the previous call.
 		Scratch: c.Scratch[:0],
@@ -159,12 +159,12 @@ func (e *Engine) apply(stamp Stamp, cmds []Command, out *Replies) {
 		access:  c.access.reuse(),
 	}
 	if e.onEvents != nil {
-		c.Events = &e.fired
+		c.Events = &e.events
 	}
 	if e.onMessages != nil {
-		c.messages = &e.sent
+		c.messages = &e.messages
 	}
-	sweep(c)
+	removeExpired(c)
 	if c.Level >= BudgetLevel {
 		c.meter = meter{Budget: stamp.Budget, entry: &e.entry}
 		if !e.entry.started {
@@ -203,23 +203,23 @@ func (e *Engine) Overdue(now int64) time.Duration {
 }
 
 func (e *Engine) read(now int64, cmds []Command, out *Replies, settled bool) {
-	c := e.reads.Get().(*Call)
-	seed := mix(e.readSeed.Add(1)) ^ uint64(now) // the counter and the clock grow alike, so a plain XOR could cancel out
+	c := e.readCalls.Get().(*Call)
+	seed := mixBits(e.readSeed.Add(1)) ^ uint64(now) // the counter and the clock grow alike, so a plain XOR could cancel out
 	e.store.RLock()
 	if settled {
 		now = e.store.Settled(now)
 	}
 	*c = Call{
-		Writer:    resp.Writer{Out: out.Buf},
-		Store:     e.store,
-		Now:       max(e.store.Now, now),
-		Level:     spec.Level,
-		Seed:      seed,
-		functions: implementations,
-		usage:     &e.usage,
-		scripts:   e.scripts,
-		encodings: e.encodings.Load(),
-		meter:     meter{Budget: e.readBudget(), entry: &c.readMeter, readTurn: readTurn{turn: &e.largeReads}},
+		Writer:          resp.Writer{Out: out.Buf},
+		Store:           e.store,
+		Now:             max(e.store.Now, now),
+		Level:           spec.Level,
+		Seed:            seed,
+		implementations: implementations,
+		usage:           &e.usage,
+		scriptObserver:  e.scriptObserver,
+		encodings:       e.encodings.Load(),
+		meter:           meter{Budget: e.readBudget(), entry: &c.readMeter, readTurn: readTurn{turn: &e.largeReads}},
 
 		// Keep the buffers and caches of the previous call.
 		Scratch:   c.Scratch[:0],
@@ -239,7 +239,7 @@ func (e *Engine) read(now int64, cmds []Command, out *Replies, settled bool) {
 	e.collectAfter(c.readMeter.peak)
 	c.meter.readTurn.release()
 	c.finish(e)
-	e.reads.Put(c)
+	e.readCalls.Put(c)
 }
 
 // finish drops the references to the caller's buffers, and adds the counters of the call to the
@@ -278,7 +278,7 @@ func (e *Engine) NextDue() (ms int64, ok bool) {
 }
 
 // removeExpired removes a bounded number of expired keys, hash fields and tokens.
-func sweep(c *Call) {
+func removeExpired(c *Call) {
 	c.Store.Tokens.Expire(c.Now, tokensPerApply)
 	budget := expirePerApply
 	for c.DB = 0; c.DB < Databases; c.DB++ {

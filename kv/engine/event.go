@@ -54,7 +54,7 @@ func (c *Call) NotifyIn(db uint8, class EventClass, name string, key []byte) {
 
 // noteCreated checks that the client may create the key, and records the "new" event. It must
 // precede the event of the command that creates the key.
-func (c *Call) created(db uint8, key []byte) {
+func (c *Call) noteCreated(db uint8, key []byte) {
 	c.guardCreate(key)
 	if c.newKeys {
 		c.NotifyIn(db, ClassNew, "new", key)
@@ -112,4 +112,4 @@ type ScriptObserver interface {
 }
 
 // ObserveScripts sets the observer of the commands of scripts. Call it before the first Apply.
-func (e *Engine) ObserveScripts(o ScriptObserver) { e.scripts = o }
+func (e *Engine) ObserveScripts(o ScriptObserver) { e.scriptObserver = o }

@@ -56,26 +56,26 @@ func (e *Engine) Evictions(now int64, more int, seed uint64) []Command {
 		}
 		ev.chosen[ent] = true
 		need -= ent.Size()
-		cmds = append(cmds, eviction(db, ent.Name(), ent.Version))
+		cmds = append(cmds, evictionCommand(db, ent.Name(), ent.Version))
 	}
-	e.memory.nothing.Store(len(cmds) == 0 && !ev.due)
+	e.memory.nothingToEvict.Store(len(cmds) == 0 && !ev.sawExpired)
 	return cmds
 }
 
 // evictor chooses keys for one call of Evictions, while the store does not change.
 type evictor struct {
-	e      *Engine
-	limit  *Limit
-	now    int64
-	seed   uint64
-	chosen map[*keyspace.Entry]bool
-	db     uint8 // the database that was sampled last
-	due    bool  // an expired key was sampled; the next log entries will remove it
+	e          *Engine
+	limit      *Limit
+	now        int64
+	seed       uint64
+	chosen     map[*keyspace.Entry]bool
+	db         uint8 // the database that was sampled last
+	sawExpired bool  // an expired key was sampled; the next log entries will remove it
 }
 
 func (ev *evictor) random() uint64 {
 	ev.seed += 0x9e3779b97f4a7c15
-	return mix(ev.seed)
+	return mixBits(ev.seed)
 }
 
 // next returns the next key to remove, or nil if it found none.
@@ -87,8 +87,8 @@ func (ev *evictor) next() (db uint8, ent *keyspace.Entry) {
 			}
 			continue
 		}
-		ev.compare()
-		if db, ent = ev.best(); ent != nil {
+		ev.collectCandidates()
+		if db, ent = ev.takeBest(); ent != nil {
 			return db, ent
 		}
 	}
@@ -97,7 +97,7 @@ func (ev *evictor) next() (db uint8, ent *keyspace.Entry) {
 
 // collectCandidates samples keys and keeps the best of them in memoryLimit.candidates, which is
 // sorted by ascending score.
-func (ev *evictor) compare() {
+func (ev *evictor) collectCandidates() {
 	m := &ev.e.memory
 	for range max(1, min(ev.limit.Samples, 64)) {
 		db, ent := ev.sample()
@@ -105,26 +105,26 @@ func (ev *evictor) compare() {
 			continue
 		}
 		score := ev.score(db, ent)
-		tooLow := len(m.best) == maxCandidates && score <= m.best[0].score
+		tooLow := len(m.candidates) == maxCandidates && score <= m.candidates[0].score
 		isSame := func(c candidate) bool { return c.db == db && bytes.Equal(c.name, ent.Name()) }
-		if tooLow || slices.ContainsFunc(m.best, isSame) {
+		if tooLow || slices.ContainsFunc(m.candidates, isSame) {
 			continue
 		}
-		if len(m.best) == maxCandidates {
-			m.best = slices.Delete(m.best, 0, 1)
+		if len(m.candidates) == maxCandidates {
+			m.candidates = slices.Delete(m.candidates, 0, 1)
 		}
-		at, _ := slices.BinarySearchFunc(m.best, score, func(c candidate, s int64) int { return cmp.Compare(c.score, s) })
-		m.best = slices.Insert(m.best, at, candidate{db, bytes.Clone(ent.Name()), score})
+		at, _ := slices.BinarySearchFunc(m.candidates, score, func(c candidate, s int64) int { return cmp.Compare(c.score, s) })
+		m.candidates = slices.Insert(m.candidates, at, candidate{db, bytes.Clone(ent.Name()), score})
 	}
 }
 
 // takeBest removes and returns the candidate with the highest score that can be evicted and was not
 // used since it was sampled.
-func (ev *evictor) best() (db uint8, ent *keyspace.Entry) {
+func (ev *evictor) takeBest() (db uint8, ent *keyspace.Entry) {
 	m := &ev.e.memory
-	for len(m.best) > 0 {
-		c := m.best[len(m.best)-1]
-		m.best = m.best[:len(m.best)-1]
+	for len(m.candidates) > 0 {
+		c := m.candidates[len(m.candidates)-1]
+		m.candidates = m.candidates[:len(m.candidates)-1]
 		ent := ev.e.store.Lookup(c.db, c.name)
 		if ent != nil && ev.removable(c.db, ent) && ev.score(c.db, ent) >= c.score {
 			return c.db, ent
@@ -154,7 +154,7 @@ func (ev *evictor) volatile() bool { return strings.HasPrefix(ev.limit.Policy, "
 // removable reports whether a key may be removed and is not chosen yet.
 func (ev *evictor) removable(db uint8, ent *keyspace.Entry) bool {
 	if ent.Expired(ev.now) {
-		ev.due = true
+		ev.sawExpired = true
 		return false
 	}
 	if ev.chosen[ent] || (ev.volatile() && ent.ExpireAt == 0) {
@@ -168,7 +168,7 @@ func (ev *evictor) score(db uint8, ent *keyspace.Entry) int64 {
 	switch {
 	case ev.limit.Policy == "volatile-ttl":
 		return math.MaxInt64 - ent.ExpireAt
-	case ev.e.usage.frequent:
+	case ev.e.usage.lfu:
 		return maxFrequency - int64(ev.e.usage.frequency(db, ent.Name(), ev.now))
 	}
 	return ev.e.usage.idle(db, ent.Name(), ev.now)

@@ -8,7 +8,7 @@ import (
 // serve runs one client command and adds its reply to out. The reply may grow out.Buf to at most
 // limit bytes.
 func (c *Call) serve(cmd *Command, out *Replies, limit int) {
-	if c.meter.on() {
+	if c.meter.hasBudget() {
 		c.serveWithBudget(cmd, out, limit)
 		return
 	}
@@ -39,7 +39,7 @@ func (c *Call) run(cmd *Command) {
 	case cmd.Literal != nil:
 		c.Out = append(c.Out, cmd.Literal...)
 	case cmd.Txn != nil:
-		c.transaction(cmd.Txn)
+		c.runTransaction(cmd.Txn)
 	default:
 		c.rights = cmd.Rights
 		c.execute(cmd.Resolve(), cmd.Args)
@@ -49,7 +49,7 @@ func (c *Call) run(cmd *Command) {
 // Execute runs another command from within the current command, in the current database, and
 // appends its reply.
 func (c *Call) Execute(args [][]byte) {
-	if c.meter.on() && c.nesting == maxNesting {
+	if c.meter.hasBudget() && c.nesting == maxNesting {
 		c.Fail("ERR commands are nested too deeply")
 		return
 	}
@@ -68,10 +68,10 @@ func (c *Call) execute(cmd *spec.Command, args [][]byte) {
 		c.Fail(msgNoCommand)
 		return
 	}
-	run := c.function(cmd)
+	run := c.implementationOf(cmd)
 	if run == nil { // OBJECT and MEMORY reply to unknown subcommands themselves
 		cmd = spec.Container(args)
-		run = c.function(cmd)
+		run = c.implementationOf(cmd)
 	}
 	c.Spec, c.Args = cmd, args
 	switch {
@@ -81,9 +81,9 @@ func (c *Call) execute(cmd *spec.Command, args [][]byte) {
 		c.WrongArity()
 	case !c.Writes && cmd.Writes():
 		c.Fail(msgReadOnly)
-	case c.leavesToSource(cmd, args):
+	case c.conflictsWithSource(cmd, args):
 		c.Fail(msgFollowing)
-	case c.meter.on():
+	case c.meter.hasBudget():
 		c.runCounted(run)
 	default:
 		c.runCommand(run)
@@ -108,15 +108,15 @@ func (c *Call) runCounted(run func(*Call)) {
 
 // implementationOf returns the function of a command. It returns nil if the engine does not run the
 // command, or if the command is newer than the log entry.
-func (c *Call) function(cmd *spec.Command) func(*Call) {
+func (c *Call) implementationOf(cmd *spec.Command) func(*Call) {
 	if cmd == nil || cmd.Level > c.Level {
 		return nil
 	}
-	return c.functions[cmd.Index]
+	return c.implementations[cmd.Index]
 }
 
 // runTransaction runs a MULTI ... EXEC block, unless a watched key has changed.
-func (c *Call) transaction(txn *Txn) {
+func (c *Call) runTransaction(txn *Txn) {
 	for _, w := range txn.Watch {
 		if c.Version(w.DB, w.Key) != w.Version {
 			c.NullArray()
@@ -127,7 +127,7 @@ func (c *Call) transaction(txn *Txn) {
 		c.evict(txn)
 		return
 	}
-	mayExceed := c.meter.on() && !allBounded(txn.Cmds)
+	mayExceed := c.meter.hasBudget() && !allBounded(txn.Cmds)
 	if mayExceed {
 		c.beginAtomic()
 	}

@@ -8,7 +8,7 @@ import (
 	"pingd/kv/spec"
 )
 
-var followCommands = functions{"pingd.follow": cmdFollow}
+var followCommands = commandFuncs{"pingd.follow": cmdFollow}
 
 // These are the errors of PINGD.FOLLOW that a caller must distinguish.
 const (
@@ -30,8 +30,8 @@ func cmdFollow(c *Call) {
 		return
 	}
 	args, unknown := c.Args, ""
-	ok := eachFollowed(args, func(_ uint8, words [][]byte) {
-		if cmd := spec.Find(words); unknown == "" && (c.function(cmd) == nil || cmd.Name == "pingd.follow") {
+	ok := eachFollowedCommand(args, func(_ uint8, words [][]byte) {
+		if cmd := spec.Find(words); unknown == "" && (c.implementationOf(cmd) == nil || cmd.Name == "pingd.follow") {
 			unknown = string(words[0])
 		}
 	})
@@ -49,8 +49,8 @@ func cmdFollow(c *Call) {
 	}
 	start := len(c.Out)
 	failed, first := 0, ""
-	c.follows = true
-	eachFollowed(args, func(db uint8, words [][]byte) {
+	c.fromSource = true
+	eachFollowedCommand(args, func(db uint8, words [][]byte) {
 		c.DB = db
 		c.Execute(words)
 		if c.Out[start] == '-' {
@@ -62,7 +62,7 @@ func cmdFollow(c *Call) {
 		c.charge((len(c.Out) - start) / copiedPerStep)
 		c.Out = c.Out[:start]
 	})
-	c.follows = false
+	c.fromSource = false
 	if string(args[2]) == "" {
 		c.Store.SetSource("")
 	}
@@ -79,7 +79,7 @@ func Follows(words [][]byte) bool {
 
 // eachFollowedCommand calls fn for each command in the arguments of PINGD.FOLLOW. It returns false
 // if the arguments are malformed.
-func eachFollowed(args [][]byte, fn func(db uint8, words [][]byte)) bool {
+func eachFollowedCommand(args [][]byte, fn func(db uint8, words [][]byte)) bool {
 	for rest := args[3:]; len(rest) > 0; {
 		if len(rest) < 3 {
 			return false
@@ -97,12 +97,12 @@ func eachFollowed(args [][]byte, fn func(db uint8, words [][]byte)) bool {
 
 // hasPassed reports whether an expiry time is in the past. For a copied command it never is,
 // because the source decides when keys expire.
-func (c *Call) passed(at int64) bool { return at <= c.Now && !c.follows }
+func (c *Call) hasPassed(at int64) bool { return at <= c.Now && !c.fromSource }
 
 // conflictsWithSource reports whether a client's command would change data that the store is
 // copying from a Redis server. System keys, ACL users and scripts are not part of that data.
-func (c *Call) leavesToSource(cmd *spec.Command, args [][]byte) bool {
-	if c.follows || c.Store.Source.State == "" || !cmd.Writes() {
+func (c *Call) conflictsWithSource(cmd *spec.Command, args [][]byte) bool {
+	if c.fromSource || c.Store.Source.State == "" || !cmd.Writes() {
 		return false
 	}
 	if cmd.Is(spec.AllowWhileMigrating) || cmd.Group == spec.GroupScripting {

@@ -10,7 +10,7 @@ import (
 	"pingd/kv/resp"
 )
 
-var functionCommands = functions{
+var functionCommands = commandFuncs{
 	"fcall":             func(c *Call) { callFunction(c, false) },
 	"fcall_ro":          func(c *Call) { callFunction(c, true) },
 	"function|delegate": cmdFunctionDelegate,
@@ -36,10 +36,10 @@ func callFunction(c *Call, readOnly bool) {
 	case !ok:
 		c.Fail("ERR Bad number of keys provided")
 		return
-	case !c.keysFit(n):
+	case !c.checkNumKeys(n):
 		return
 	}
-	host := c.host(lib.Functions[i].Flags, true, readOnly)
+	host := c.newScriptHost(lib.Functions[i].Flags, true, readOnly)
 	if host == nil {
 		return
 	}
@@ -53,7 +53,7 @@ func callFunction(c *Call, readOnly bool) {
 
 // registerLibrary runs the top-level code of a library, which registers its functions. The code may
 // take up to maxSteps. On failure it replies with the error.
-func (c *Call) register(lib *lua.Library, maxSteps int) (steps int, ok bool) {
+func (c *Call) registerLibrary(lib *lua.Library, maxSteps int) (steps int, ok bool) {
 	steps, err := c.registerWithinBudget(lib, maxSteps)
 	if err != nil {
 		c.Fail(err.Error())
@@ -88,7 +88,7 @@ func (c *Call) loadLibrary(lib *lua.Library) {
 	if !ok {
 		return
 	}
-	if _, ok := c.register(lib, lua.MaxSteps); ok && c.addLibraries(&c.Store.Functions, libs...) {
+	if _, ok := c.registerLibrary(lib, lua.MaxSteps); ok && c.addLibraries(&c.Store.Functions, libs...) {
 		c.BulkString(lib.Name)
 	}
 }
@@ -150,7 +150,7 @@ func cmdFunctionList(c *Call) {
 	}
 	start, n := len(c.Out), 0
 	for _, lib := range c.Store.Functions.All() {
-		if !named || c.matches(pattern, lowerBytes([]byte(lib.Name))) {
+		if !named || c.matchPattern(pattern, lowerBytes([]byte(lib.Name))) {
 			n++
 			c.replyLibrary(lib, withCode)
 		}
@@ -159,7 +159,7 @@ func cmdFunctionList(c *Call) {
 }
 
 // replyStrings appends bulk strings to the reply, without an array header.
-func (c *Call) words(list ...string) {
+func (c *Call) replyStrings(list ...string) {
 	for _, s := range list {
 		c.BulkString(s)
 	}
@@ -171,11 +171,11 @@ func (c *Call) replyLibrary(lib *lua.Library, withCode bool) {
 		fields++
 	}
 	c.Map(fields)
-	c.words("library_name", lib.Name, "engine", "LUA", "functions")
+	c.replyStrings("library_name", lib.Name, "engine", "LUA", "functions")
 	c.Array(len(lib.Functions))
 	for _, fn := range lib.Functions {
 		c.Map(3)
-		c.words("name", fn.Name, "description")
+		c.replyStrings("name", fn.Name, "description")
 		if fn.Described {
 			c.BulkString(fn.Description)
 		} else {
@@ -189,7 +189,7 @@ func (c *Call) replyLibrary(lib *lua.Library, withCode bool) {
 		}
 	}
 	if withCode {
-		c.words("library_code", lib.Source)
+		c.replyStrings("library_code", lib.Source)
 	}
 }
 
@@ -217,7 +217,7 @@ func cmdFunctionRestore(c *Call) {
 		c.Fail("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
 		return
 	}
-	restored, ok := c.readFunctions(c.Args[2])
+	restored, ok := c.readFunctionDump(c.Args[2])
 	if !ok {
 		return
 	}
@@ -243,7 +243,7 @@ func cmdFunctionRestore(c *Call) {
 
 // readFunctionDump loads the libraries in a dump. Together they may take as many steps as one
 // script. On failure it replies with the error.
-func (c *Call) readFunctions(dump []byte) (f keyspace.Functions, ok bool) {
+func (c *Call) readFunctionDump(dump []byte) (f keyspace.Functions, ok bool) {
 	c.require(len(dump), rdb.MaxExpansion*len(dump))
 	sources, err := rdb.ReadFunctionDump(dump)
 	switch {
@@ -267,7 +267,7 @@ func (c *Call) readFunctions(dump []byte) (f keyspace.Functions, ok bool) {
 			c.Fail(err.Error())
 			return f, false
 		}
-		steps, ok := c.register(lib, left)
+		steps, ok := c.registerLibrary(lib, left)
 		left = max(left-steps, 1)
 		if !ok || !c.addLibraries(&f, lib) {
 			return f, false

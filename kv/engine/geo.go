@@ -11,7 +11,7 @@ import (
 	"pingd/kv/resp"
 )
 
-var geoCommands = functions{
+var geoCommands = commandFuncs{
 	"geoadd":               cmdGeoAdd,
 	"geodist":              cmdGeoDist,
 	"geohash":              cmdGeoHash,
@@ -25,7 +25,7 @@ var geoCommands = functions{
 }
 
 // argPoint parses arguments i and i+1 as longitude and latitude.
-func (c *Call) argPlace(i int) (p place, ok bool) {
+func (c *Call) argPoint(i int) (p geoPoint, ok bool) {
 	if p.longitude, ok = parseScore(c.Args[i]); ok {
 		p.latitude, ok = parseScore(c.Args[i+1])
 	}
@@ -51,7 +51,7 @@ func (c *Call) argUnit(i int) (metres float64, ok bool) {
 
 // cmdGeoAdd implements GEOADD key [NX|XX] [CH] longitude latitude member [...].
 func cmdGeoAdd(c *Call) {
-	var o addOptions
+	var o zaddOptions
 	i := 2
 	for ; i < len(c.Args); i++ {
 		if isWord(c.Args[i], "NX") {
@@ -70,7 +70,7 @@ func cmdGeoAdd(c *Call) {
 	}
 	var pairs [][]byte
 	for ; i < len(c.Args); i += 3 {
-		p, ok := c.argPlace(i)
+		p, ok := c.argPoint(i)
 		if !ok {
 			return
 		}
@@ -82,7 +82,7 @@ func cmdGeoAdd(c *Call) {
 
 // replyForEachPoint implements GEOPOS and GEOHASH. For each member it calls reply with the member's
 // position, or missing if the member does not exist.
-func eachPlace(c *Call, missing func(), reply func(place)) {
+func replyForEachPoint(c *Call, missing func(), reply func(geoPoint)) {
 	z, ok := view[*value.SortedSet](c, c.Args[1])
 	if !ok {
 		return
@@ -91,7 +91,7 @@ func eachPlace(c *Call, missing func(), reply func(place)) {
 	for _, name := range c.Args[2:] {
 		if z != nil {
 			if score, ok := z.Score(name); ok {
-				reply(placeOf(score))
+				reply(pointOf(score))
 				continue
 			}
 		}
@@ -99,10 +99,10 @@ func eachPlace(c *Call, missing func(), reply func(place)) {
 	}
 }
 
-func cmdGeoPos(c *Call) { eachPlace(c, c.NullArray, c.place) }
+func cmdGeoPos(c *Call) { replyForEachPoint(c, c.NullArray, c.replyPoint) }
 
 // replyPoint replies with longitude and latitude.
-func (c *Call) place(p place) {
+func (c *Call) replyPoint(p geoPoint) {
 	c.Array(2)
 	for _, f := range []float64{p.longitude, p.latitude} {
 		text := strconv.AppendFloat(nil, f, 'f', 17, 64)
@@ -118,7 +118,7 @@ func (c *Call) place(p place) {
 // cmdGeoHash implements GEOHASH. It replies with the standard geohash, whose grid, unlike the
 // stored grid, reaches the poles.
 func cmdGeoHash(c *Call) {
-	eachPlace(c, c.Null, func(p place) {
+	replyForEachPoint(c, c.Null, func(p geoPoint) {
 		const alphabet = "0123456789bcdefghjkmnpqrstuvwxyz"
 		bits := cellOf(p, geoSteps, 90).bits()
 		text := make([]byte, 0, 11)
@@ -150,7 +150,7 @@ func cmdGeoDist(c *Call) {
 		a, has := z.Score(c.Args[2])
 		b, hasOther := z.Score(c.Args[3])
 		if has && hasOther {
-			c.length(placeOf(a).distance(placeOf(b)) / unit)
+			c.replyDistance(pointOf(a).distance(pointOf(b)) / unit)
 			return
 		}
 	}
@@ -158,32 +158,32 @@ func cmdGeoDist(c *Call) {
 }
 
 // replyDistance replies with a distance.
-func (c *Call) length(d float64) { c.Bulk(strconv.AppendFloat(nil, d, 'f', 4, 64)) }
+func (c *Call) replyDistance(d float64) { c.Bulk(strconv.AppendFloat(nil, d, 'f', 4, 64)) }
 
 // geoSearch holds the parsed arguments of GEOSEARCH, GEORADIUS and their variants.
 type geoSearch struct {
-	area
-	unit             float64 // length of the unit in metres
-	hasCentre        bool    // FROMLONLAT or FROMMEMBER
-	byMember         bool
-	hasShape         bool   // BYRADIUS, BYBOX or BYPOLYGON
-	distance, places bool   // WITHDIST, WITHCOORD
-	hashes           bool   // WITHHASH
-	count            int64  // COUNT, or 0 for no limit
-	any              bool   // ANY
-	order            int    // 1: nearest first; -1: farthest first; 0: unsorted
-	store            []byte // destination key, or nil
-	storeDistance    bool   // STOREDIST
+	geoArea
+	unit                float64 // length of the unit in metres
+	hasCentre           bool    // FROMLONLAT or FROMMEMBER
+	byMember            bool
+	hasShape            bool   // BYRADIUS, BYBOX or BYPOLYGON
+	withDist, withCoord bool   // WITHDIST, WITHCOORD
+	withHash            bool   // WITHHASH
+	count               int64  // COUNT, or 0 for no limit
+	any                 bool   // ANY
+	order               int    // 1: nearest first; -1: farthest first; 0: unsorted
+	store               []byte // destination key, or nil
+	storeDistance       bool   // STOREDIST
 }
 
 // geoMatch is a member that lies in the search area.
-type found struct {
+type geoMatch struct {
 	name            []byte
 	score, distance float64
 }
 
 // centreOnMember centres the search on a member of z, which may be nil.
-func (s *geoSearch) fromMember(c *Call, z *value.SortedSet, name []byte) bool {
+func (s *geoSearch) centreOnMember(c *Call, z *value.SortedSet, name []byte) bool {
 	s.hasCentre, s.byMember = true, true
 	if z == nil {
 		return true
@@ -193,12 +193,12 @@ func (s *geoSearch) fromMember(c *Call, z *value.SortedSet, name []byte) bool {
 		c.Fail("ERR could not decode requested zset member")
 		return false
 	}
-	s.centre = placeOf(score)
+	s.centre = pointOf(score)
 	return true
 }
 
 // argGeoLength parses argument i as a length. what names the length in the error reply.
-func (c *Call) geoLength(i int, what string) (f float64, ok bool) {
+func (c *Call) argGeoLength(i int, what string) (f float64, ok bool) {
 	if f, ok = parseScore(c.Args[i]); !ok {
 		c.Fail("ERR need numeric " + what)
 	}
@@ -206,8 +206,8 @@ func (c *Call) geoLength(i int, what string) (f float64, ok bool) {
 }
 
 // parseCircle parses a radius and its unit from argument i on.
-func (s *geoSearch) circle(c *Call, i int) (ok bool) {
-	if s.radius, ok = c.geoLength(i, "radius"); !ok {
+func (s *geoSearch) parseCircle(c *Call, i int) (ok bool) {
+	if s.radius, ok = c.argGeoLength(i, "radius"); !ok {
 		return false
 	}
 	if s.radius < 0 {
@@ -221,11 +221,11 @@ func (s *geoSearch) circle(c *Call, i int) (ok bool) {
 }
 
 // parseBox parses a width, a height and their unit from argument i on.
-func (s *geoSearch) rectangle(c *Call, i int) (ok bool) {
-	if s.width, ok = c.geoLength(i, "width"); !ok {
+func (s *geoSearch) parseBox(c *Call, i int) (ok bool) {
+	if s.width, ok = c.argGeoLength(i, "width"); !ok {
 		return false
 	}
-	if s.height, ok = c.geoLength(i+1, "height"); !ok {
+	if s.height, ok = c.argGeoLength(i+1, "height"); !ok {
 		return false
 	}
 	if s.width < 0 || s.height < 0 {
@@ -246,7 +246,7 @@ func cmdGeoRadius(c *Call) {
 		return
 	}
 	var s geoSearch
-	if s.centre, ok = c.argPlace(2); ok && s.circle(c, 4) && s.options(c, z, 6) {
+	if s.centre, ok = c.argPoint(2); ok && s.parseCircle(c, 4) && s.parseOptions(c, z, 6) {
 		s.run(c, z)
 	}
 }
@@ -258,7 +258,7 @@ func cmdGeoRadiusByMember(c *Call) {
 		return
 	}
 	var s geoSearch
-	if s.fromMember(c, z, c.Args[2]) && (z == nil || s.circle(c, 3)) && s.options(c, z, 5) {
+	if s.centreOnMember(c, z, c.Args[2]) && (z == nil || s.parseCircle(c, 3)) && s.parseOptions(c, z, 5) {
 		s.run(c, z)
 	}
 }
@@ -276,7 +276,7 @@ func searchGeo(c *Call, key int) {
 	if key == 2 {
 		s.store = c.Args[1]
 	}
-	if !s.options(c, z, key+1) {
+	if !s.parseOptions(c, z, key+1) {
 		return
 	}
 	name := string(c.Args[0])
@@ -291,18 +291,18 @@ func searchGeo(c *Call, key int) {
 }
 
 // parseOptions parses the options from argument i on.
-func (s *geoSearch) options(c *Call, z *value.SortedSet, i int) (ok bool) {
+func (s *geoSearch) parseOptions(c *Call, z *value.SortedSet, i int) (ok bool) {
 	search := strings.HasPrefix(c.Spec.Name, "geosearch")
 	stores := c.Spec.Name == "georadius" || c.Spec.Name == "georadiusbymember"
 	for ; i < len(c.Args); i++ {
 		more := len(c.Args) - 1 - i
 		switch arg := c.Args[i]; {
 		case isWord(arg, "WITHDIST"):
-			s.distance = true
+			s.withDist = true
 		case isWord(arg, "WITHHASH"):
-			s.hashes = true
+			s.withHash = true
 		case isWord(arg, "WITHCOORD"):
-			s.places = true
+			s.withCoord = true
 		case isWord(arg, "ANY"):
 			s.any = true
 		case isWord(arg, "ASC"):
@@ -324,7 +324,7 @@ func (s *geoSearch) options(c *Call, z *value.SortedSet, i int) (ok bool) {
 		case c.Spec.Name == "geosearchstore" && isWord(arg, "STOREDIST"):
 			s.storeDistance = true
 		case search:
-			n, ok := s.shape(c, z, i, more)
+			n, ok := s.parseArea(c, z, i, more)
 			if !ok {
 				return false
 			}
@@ -339,21 +339,21 @@ func (s *geoSearch) options(c *Call, z *value.SortedSet, i int) (ok bool) {
 
 // parseArea parses one option of GEOSEARCH that gives the centre or the shape. The option is
 // argument i, and more arguments follow it. parseArea returns how many of them it consumed.
-func (s *geoSearch) shape(c *Call, z *value.SortedSet, i, more int) (n int, ok bool) {
+func (s *geoSearch) parseArea(c *Call, z *value.SortedSet, i, more int) (n int, ok bool) {
 	switch arg := c.Args[i]; {
 	case isWord(arg, "FROMMEMBER") && more > 0 && (!s.hasCentre || s.byMember):
-		return 1, s.fromMember(c, z, c.Args[i+1])
+		return 1, s.centreOnMember(c, z, c.Args[i+1])
 	case isWord(arg, "BYPOLYGON") && more > 0 && !s.hasCentre && !s.hasShape && c.Level >= redis8Level:
-		return s.inPolygon(c, i+1)
+		return s.parsePolygon(c, i+1)
 	case s.polygon != nil: // a polygon excludes the other options
 	case isWord(arg, "FROMLONLAT") && more > 1 && !s.byMember:
 		s.hasCentre = true
-		s.centre, ok = c.argPlace(i + 1)
+		s.centre, ok = c.argPoint(i + 1)
 		return 2, ok
 	case isWord(arg, "BYRADIUS") && more > 1 && !s.box:
-		return 2, s.circle(c, i+1)
+		return 2, s.parseCircle(c, i+1)
 	case isWord(arg, "BYBOX") && more > 2 && (!s.hasShape || s.box):
-		return 3, s.rectangle(c, i+1)
+		return 3, s.parseBox(c, i+1)
 	}
 	c.Fail(msgSyntax)
 	return 0, false
@@ -361,7 +361,7 @@ func (s *geoSearch) shape(c *Call, z *value.SortedSet, i, more int) (n int, ok b
 
 func (s *geoSearch) checkOptions(c *Call) bool {
 	switch {
-	case s.store != nil && (s.distance || s.hashes || s.places):
+	case s.store != nil && (s.withDist || s.withHash || s.withCoord):
 		what := "STORE option in GEORADIUS"
 		if c.Spec.Name == "geosearchstore" {
 			what = "GEOSEARCHSTORE"
@@ -381,10 +381,10 @@ func (s *geoSearch) run(c *Call, z *value.SortedSet) {
 		c.Fail("ERR the ANY argument requires COUNT argument")
 		return
 	}
-	var list []found
+	var list []geoMatch
 	if z != nil {
 		var ok bool
-		if list, ok = s.members(c, z); !ok {
+		if list, ok = s.findMatches(c, z); !ok {
 			return
 		}
 	}
@@ -392,7 +392,7 @@ func (s *geoSearch) run(c *Call, z *value.SortedSet) {
 		s.order = 1
 	}
 	if s.order != 0 {
-		slices.SortStableFunc(list, func(a, b found) int { return s.order * cmp.Compare(a.distance, b.distance) })
+		slices.SortStableFunc(list, func(a, b geoMatch) int { return s.order * cmp.Compare(a.distance, b.distance) })
 	}
 	if s.count > 0 {
 		list = list[:min(int64(len(list)), s.count)]
@@ -408,7 +408,7 @@ func (s *geoSearch) run(c *Call, z *value.SortedSet) {
 }
 
 // findMatches returns the members in the area. With ANY it stops after COUNT members.
-func (s *geoSearch) members(c *Call, z *value.SortedSet) (list []found, ok bool) {
+func (s *geoSearch) findMatches(c *Call, z *value.SortedSet) (list []geoMatch, ok bool) {
 	for _, cell := range s.cells() {
 		from, to := cell.scores()
 		first := z.Search(func(_ []byte, score float64) bool { return score >= from })
@@ -416,13 +416,13 @@ func (s *geoSearch) members(c *Call, z *value.SortedSet) (list []found, ok bool)
 		if left == 0 {
 			continue
 		}
-		if !c.afford(left) || !c.afford(left*(len(s.polygon)/16)) {
+		if !c.requireWork(left) || !c.requireWork(left*(len(s.polygon)/16)) {
 			return nil, false
 		}
 		c.require(left*elementSteps, left*elementBytes)
 		z.Each(first, func(name []byte, score float64) bool {
-			if distance, in := s.contains(placeOf(score)); in {
-				list = append(list, found{name, score, distance})
+			if distance, in := s.contains(pointOf(score)); in {
+				list = append(list, geoMatch{name, score, distance})
 			}
 			left--
 			return left > 0 && !(s.any && int64(len(list)) >= s.count)
@@ -434,9 +434,9 @@ func (s *geoSearch) members(c *Call, z *value.SortedSet) (list []found, ok bool)
 	return list, true
 }
 
-func (s *geoSearch) reply(c *Call, f *found) {
+func (s *geoSearch) reply(c *Call, f *geoMatch) {
 	options := 0
-	for _, on := range []bool{s.distance, s.hashes, s.places} {
+	for _, on := range []bool{s.withDist, s.withHash, s.withCoord} {
 		if on {
 			options++
 		}
@@ -445,18 +445,18 @@ func (s *geoSearch) reply(c *Call, f *found) {
 		c.Array(1 + options)
 	}
 	c.Bulk(f.name)
-	if s.distance {
-		c.length(f.distance / s.unit)
+	if s.withDist {
+		c.replyDistance(f.distance / s.unit)
 	}
-	if s.hashes {
+	if s.withHash {
 		c.Int(int64(f.score))
 	}
-	if s.places {
-		c.place(placeOf(f.score))
+	if s.withCoord {
+		c.replyPoint(pointOf(f.score))
 	}
 }
 
-func (s *geoSearch) storeMembers(c *Call, list []found) {
+func (s *geoSearch) storeMembers(c *Call, list []geoMatch) {
 	result := value.NewSortedSet()
 	for _, f := range list {
 		if s.storeDistance {

@@ -6,18 +6,18 @@ import (
 )
 
 // geoArea is the area of a search: a circle, a box that is aligned with north, or a polygon.
-type area struct {
-	centre        place
+type geoArea struct {
+	centre        geoPoint
 	radius        float64 // in metres; for a polygon, the radius of a circle around it
 	width, height float64 // of a box, in metres
 	box           bool
-	polygon       []place
+	polygon       []geoPoint
 }
 
 // contains reports whether a point is in the area, and if so its distance from the centre.
-func (a *area) contains(p place) (distance float64, ok bool) {
+func (a *geoArea) contains(p geoPoint) (distance float64, ok bool) {
 	if a.polygon != nil {
-		if !hasIn(a.polygon, p) {
+		if !polygonContains(a.polygon, p) {
 			return 0, false
 		}
 		return a.centre.distance(p), true
@@ -26,7 +26,7 @@ func (a *area) contains(p place) (distance float64, ok bool) {
 		distance = a.centre.distance(p)
 		return distance, distance <= a.radius
 	}
-	north := place{a.centre.longitude, p.latitude}
+	north := geoPoint{a.centre.longitude, p.latitude}
 	if a.centre.distance(north) > a.height/2 || p.distance(north) > a.width/2 {
 		return 0, false
 	}
@@ -34,7 +34,7 @@ func (a *area) contains(p place) (distance float64, ok bool) {
 }
 
 // bounds returns the south-western and north-eastern corners of a box around the area.
-func (a *area) bounds() (low, high place) {
+func (a *geoArea) bounds() (low, high geoPoint) {
 	width, height := a.radius, a.radius
 	if a.box {
 		width, height = a.width/2, a.height/2
@@ -46,12 +46,12 @@ func (a *area) bounds() (low, high place) {
 		widest = c.latitude - up
 	}
 	side := degrees(width / earthRadius / cosine(radians(widest)))
-	return place{c.longitude - side, c.latitude - up}, place{c.longitude + side, c.latitude + up}
+	return geoPoint{c.longitude - side, c.latitude - up}, geoPoint{c.longitude + side, c.latitude + up}
 }
 
 // gridSteps returns the precision of the finest grid in which a cell and its eight neighbours cover
 // the area.
-func (a *area) steps() int {
+func (a *geoArea) gridSteps() int {
 	const half = 20037726.37 // metres from the equator to the edge of the map
 	reach := a.radius
 	if a.box {
@@ -73,22 +73,22 @@ func (a *area) steps() int {
 }
 
 // cells returns cells that cover the area, without overlap.
-func (a *area) cells() []cell {
-	steps := a.steps()
+func (a *geoArea) cells() []geoCell {
+	steps := a.gridSteps()
 	low, high := a.bounds()
 	c := cellOf(a.centre, steps, maxLatitude)
-	if steps > 1 && !reaches(c, low, high) {
+	if steps > 1 && !neighboursCover(c, low, high) {
 		steps--
 		c = cellOf(a.centre, steps, maxLatitude)
 	}
 	from, to := c.corners()
-	var list []cell
+	var list []geoCell
 	for _, m := range [][2]int{{0, 0}, {0, 1}, {0, -1}, {1, 0}, {-1, 0}, {1, 1}, {-1, 1}, {1, -1}, {-1, -1}} { // Redis's order
 		columns, rows := m[0], m[1]
 		outsideColumn := (columns < 0 && from.longitude < low.longitude) || (columns > 0 && to.longitude > high.longitude)
 		outsideRow := (rows < 0 && from.latitude < low.latitude) || (rows > 0 && to.latitude > high.latitude)
 		needless := steps >= 2 && (outsideColumn || outsideRow)
-		next := c.moved(columns, rows)
+		next := c.neighbour(columns, rows)
 		if needless || slices.Contains(list, next) {
 			continue
 		}
@@ -98,10 +98,10 @@ func (a *area) cells() []cell {
 }
 
 // neighboursCover reports whether a cell and its neighbours cover the box from low to high.
-func reaches(c cell, low, high place) bool {
-	_, north := c.moved(0, 1).corners()
-	south, _ := c.moved(0, -1).corners()
-	_, east := c.moved(1, 0).corners()
-	west, _ := c.moved(-1, 0).corners()
+func neighboursCover(c geoCell, low, high geoPoint) bool {
+	_, north := c.neighbour(0, 1).corners()
+	south, _ := c.neighbour(0, -1).corners()
+	_, east := c.neighbour(1, 0).corners()
+	west, _ := c.neighbour(-1, 0).corners()
 	return north.latitude >= high.latitude && south.latitude <= low.latitude && east.longitude >= high.longitude && west.longitude <= low.longitude
 }

@@ -18,18 +18,18 @@ const (
 )
 
 // geoPoint is a position in degrees.
-type place struct{ longitude, latitude float64 }
+type geoPoint struct{ longitude, latitude float64 }
 
 // geoCell is a cell in a grid of 2^steps columns and 2^steps rows.
-type cell struct {
+type geoCell struct {
 	column, row uint32
 	steps       int
 }
 
 // cellOf returns the cell that contains p, in a grid that covers latitudes up to the given limit.
-func cellOf(p place, steps int, latitudes float64) cell {
+func cellOf(p geoPoint, steps int, latitudes float64) geoCell {
 	size := float64(uint64(1) << steps)
-	return cell{
+	return geoCell{
 		uint32((p.longitude + maxLongitude) / (2 * maxLongitude) * size),
 		uint32((p.latitude + latitudes) / (2 * latitudes) * size),
 		steps,
@@ -37,16 +37,16 @@ func cellOf(p place, steps int, latitudes float64) cell {
 }
 
 // bits returns the interleaved bits of the cell's row and column.
-func (c cell) bits() uint64 { return spread(c.row) | spread(c.column)<<1 }
+func (c geoCell) bits() uint64 { return spreadBits(c.row) | spreadBits(c.column)<<1 }
 
 // scores returns the range of scores [from, to) of the points in the cell.
-func (c cell) scores() (from, to float64) {
+func (c geoCell) scores() (from, to float64) {
 	shift := 2 * (geoSteps - c.steps)
 	return float64(c.bits() << shift), float64((c.bits() + 1) << shift)
 }
 
 // corners returns the south-western and the north-eastern corner.
-func (c cell) corners() (low, high place) {
+func (c geoCell) corners() (low, high geoPoint) {
 	size := float64(uint64(1) << c.steps)
 	at := func(n uint32, limit float64) (from, to float64) {
 		return -limit + float64(float64(n)/size*(2*limit)), -limit + float64((float64(n)+1)/size*(2*limit))
@@ -57,21 +57,21 @@ func (c cell) corners() (low, high place) {
 }
 
 // neighbour returns the cell at the given offset. It wraps around at the edges of the grid.
-func (c cell) moved(columns, rows int) cell {
+func (c geoCell) neighbour(columns, rows int) geoCell {
 	mask := uint32(1)<<c.steps - 1
-	return cell{(c.column + uint32(columns)) & mask, (c.row + uint32(rows)) & mask, c.steps}
+	return geoCell{(c.column + uint32(columns)) & mask, (c.row + uint32(rows)) & mask, c.steps}
 }
 
 // pointOf returns the centre of the cell that a score encodes.
-func placeOf(score float64) place {
+func pointOf(score float64) geoPoint {
 	bits := uint64(score)
-	low, high := cell{gather(bits >> 1), gather(bits), geoSteps}.corners()
+	low, high := geoCell{gatherBits(bits >> 1), gatherBits(bits), geoSteps}.corners()
 	middle := func(a, b, limit float64) float64 { return min(max((a+b)/2, -limit), limit) }
-	return place{middle(low.longitude, high.longitude, maxLongitude), middle(low.latitude, high.latitude, maxLatitude)}
+	return geoPoint{middle(low.longitude, high.longitude, maxLongitude), middle(low.latitude, high.latitude, maxLatitude)}
 }
 
 // spreadBits inserts a zero before each bit of n.
-func spread(n uint32) uint64 {
+func spreadBits(n uint32) uint64 {
 	b := uint64(n)
 	b = (b | b<<16) & 0x0000ffff0000ffff
 	b = (b | b<<8) & 0x00ff00ff00ff00ff
@@ -81,7 +81,7 @@ func spread(n uint32) uint64 {
 }
 
 // gatherBits is the inverse of spreadBits: it keeps every second bit.
-func gather(b uint64) uint32 {
+func gatherBits(b uint64) uint32 {
 	b &= 0x5555555555555555
 	b = (b | b>>1) & 0x3333333333333333
 	b = (b | b>>2) & 0x0f0f0f0f0f0f0f0f
@@ -94,7 +94,7 @@ func radians(degrees float64) float64 { return float64(degrees * (math.Pi / 180)
 func degrees(radians float64) float64 { return radians / (math.Pi / 180) }
 
 // distance returns the great-circle distance between two points, in metres.
-func (p place) distance(q place) float64 {
+func (p geoPoint) distance(q geoPoint) float64 {
 	v := sine(radians(q.longitude-p.longitude) / 2)
 	if v == 0 {
 		return earthRadius * math.Abs(radians(q.latitude)-radians(p.latitude))

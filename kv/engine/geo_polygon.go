@@ -9,7 +9,7 @@ import (
 
 // hasPolygonOption reports whether a call of GEOSEARCH contains the word BYPOLYGON. A member of
 // that name is a harmless false positive.
-func byPolygon(_ *spec.Command, args [][]byte) bool {
+func hasPolygonOption(_ *spec.Command, args [][]byte) bool {
 	for _, arg := range args[2:] {
 		if isWord(arg, "BYPOLYGON") {
 			return true
@@ -21,7 +21,7 @@ func byPolygon(_ *spec.Command, args [][]byte) bool {
 // parsePolygon parses the number of vertices and their positions from argument i on, and returns
 // how many arguments it consumed. The search then measures distances in metres from the centroid of
 // the vertices.
-func (s *geoSearch) inPolygon(c *Call, i int) (words int, ok bool) {
+func (s *geoSearch) parsePolygon(c *Call, i int) (words int, ok bool) {
 	n, ok := value.ParseInt(c.Args[i])
 	if !ok {
 		c.Fail("ERR invalid number of vertices")
@@ -31,13 +31,13 @@ func (s *geoSearch) inPolygon(c *Call, i int) (words int, ok bool) {
 		c.Fail("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices")
 		return 0, false
 	}
-	s.polygon = make([]place, n)
+	s.polygon = make([]geoPoint, n)
 	for j := range s.polygon {
-		if s.polygon[j], ok = c.argPlace(i + 1 + 2*j); !ok {
+		if s.polygon[j], ok = c.argPoint(i + 1 + 2*j); !ok {
 			return 0, false
 		}
 	}
-	s.centre, s.unit = middle(s.polygon), 1
+	s.centre, s.unit = centroid(s.polygon), 1
 	for _, p := range s.polygon {
 		s.radius = max(s.radius, s.centre.distance(p))
 	}
@@ -46,7 +46,7 @@ func (s *geoSearch) inPolygon(c *Call, i int) (words int, ok bool) {
 }
 
 // centroid averages points as vectors in space, and projects the result onto the earth's surface.
-func middle(places []place) place {
+func centroid(places []geoPoint) geoPoint {
 	var x, y, z float64
 	for _, p := range places {
 		longitude, latitude := radians(p.longitude), radians(p.latitude)
@@ -63,12 +63,12 @@ func middle(places []place) place {
 	if x < 0 {
 		longitude = math.Pi - longitude
 	}
-	return place{degrees(math.Copysign(longitude, y)), degrees(math.Copysign(arcSine(min(math.Abs(z)/length, 1)), z))}
+	return geoPoint{degrees(math.Copysign(longitude, y)), degrees(math.Copysign(arcSine(min(math.Abs(z)/length, 1)), z))}
 }
 
 // polygonContains reports whether a point is inside a polygon. That is so if a ray from the point
 // to the east crosses an odd number of edges.
-func hasIn(polygon []place, p place) (in bool) {
+func polygonContains(polygon []geoPoint, p geoPoint) (in bool) {
 	last := polygon[len(polygon)-1]
 	for _, next := range polygon {
 		if (next.latitude > p.latitude) != (last.latitude > p.latitude) {

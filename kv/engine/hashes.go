@@ -1,6 +1,6 @@
 package engine
 
-var hashCommands = functions{
+var hashCommands = commandFuncs{
 	"hdel":         cmdHDel,
 	"hexists":      cmdHExists,
 	"hget":         cmdHGet,

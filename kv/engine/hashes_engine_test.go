@@ -279,7 +279,7 @@ func TestHRandField(t *testing.T) {
 		}
 	}
 	e := New(Options{})
-	apply(e, 1000, 2, 0, "HSET", "h", strings.Repeat("f", repeatMax/4), "v") // reaches the limit after a few copies
+	apply(e, 1000, 2, 0, "HSET", "h", strings.Repeat("f", maxRepeatedReply/4), "v") // reaches the limit after a few copies
 	if got := apply(e, 1000, 3, 0, "HRANDFIELD", "h", "-9223372036854775807"); got != "-ERR value is out of range\r\n" {
 		t.Errorf("a count beyond all memory: %.60q", got)
 	}

@@ -7,7 +7,7 @@ import (
 	"pingd/kv/engine/value"
 )
 
-var hashExpireCommands = functions{
+var hashExpireCommands = commandFuncs{
 	"hexpire":     func(c *Call) { hexpire(c, expireUnit{}) },
 	"hexpireat":   func(c *Call) { hexpire(c, expireUnit{absolute: true}) },
 	"hexpiretime": func(c *Call) { httl(c, expireUnit{absolute: true}) },
@@ -25,7 +25,7 @@ var hashExpireCommands = functions{
 }
 
 // fieldExpiryLevel is the first log format version with expiring hash fields and HSCAN's NOVALUES.
-const fieldLevel = 4
+const fieldExpiryLevel = 4
 
 // expireFields removes up to limit expired fields from a hash, and the key if no field is left. It
 // returns the number of removed fields.
@@ -41,7 +41,7 @@ func (c *Call) expireFields(ent *keyspace.Entry, limit int) (n int) {
 
 // withoutExpiredFields returns a hash entry without its expired fields, or nil if all of them have
 // expired. A write removes the fields, whereas a read only hides them.
-func (c *Call) withoutDue(ent *keyspace.Entry) *keyspace.Entry {
+func (c *Call) withoutExpiredFields(ent *keyspace.Entry) *keyspace.Entry {
 	if !c.Writes || c.Store.ExpirySuspended(ent) {
 		return ent.WithoutExpiredFields(c.Now)
 	}
@@ -57,9 +57,9 @@ func (c *Call) withoutDue(ent *keyspace.Entry) *keyspace.Entry {
 type fieldOptions struct {
 	fields [][]byte // for HSETEX, names and values alternate
 
-	when    expireWhen // for HSETEX, NX and XX refer to the existence of the key
-	hasTime bool       // at is set
-	at      int64      // unix ms
+	when    expireCondition // for HSETEX, NX and XX refer to the existence of the key
+	hasTime bool            // at is set
+	at      int64           // unix ms
 	keepTTL bool
 	persist bool
 	fnx     bool // only if no field exists
@@ -102,7 +102,7 @@ func (o *fieldOptions) parseFields(c *Call, i, step int, errCount string) (next 
 
 // fieldExpiryTime converts the time argument n to unix ms. It replies with an error if n is out of
 // range.
-func fieldTime(c *Call, n int64, unit expireUnit) (at int64, ok bool) {
+func fieldExpiryTime(c *Call, n int64, unit expireUnit) (at int64, ok bool) {
 	if n < 0 {
 		c.Fail(msgFieldExpiry)
 		return 0, false
@@ -137,7 +137,7 @@ func hexpire(c *Call, unit expireUnit) {
 	if !ok {
 		return
 	}
-	at, ok := fieldTime(c, n, unit)
+	at, ok := fieldExpiryTime(c, n, unit)
 	if !ok {
 		return
 	}
@@ -146,7 +146,7 @@ func hexpire(c *Call, unit expireUnit) {
 		return
 	}
 	codes := make([]int64, len(o.fields))
-	expireNamed(c, o.fields, 1, func(h *value.Hash, i int, name []byte) (changed, deleted bool) {
+	editFieldExpiries(c, o.fields, 1, func(h *value.Hash, i int, name []byte) (changed, deleted bool) {
 		codes[i] = expireField(c, h, name, at, o.when)
 		return codes[i] == fieldExpires, codes[i] == fieldDeleted
 	}, func(i int) { codes[i] = fieldAbsent })
@@ -172,7 +172,7 @@ next:
 		}
 		for _, condition := range conditions {
 			if isWord(c.Args[i], condition.word) {
-				if o.when != (expireWhen{}) && !*condition.set {
+				if o.when != (expireCondition{}) && !*condition.set {
 					c.Fail("ERR Multiple condition flags specified")
 					return false
 				}
@@ -200,7 +200,7 @@ const (
 )
 
 // expireField sets the expiry time of one field and returns the code for the reply.
-func expireField(c *Call, h *value.Hash, name []byte, at int64, when expireWhen) int64 {
+func expireField(c *Call, h *value.Hash, name []byte, at int64, when expireCondition) int64 {
 	if _, has := h.Get(name); !has {
 		return fieldAbsent
 	}
@@ -217,7 +217,7 @@ func expireField(c *Call, h *value.Hash, name []byte, at int64, when expireWhen)
 
 // editFieldExpiries calls change for every field in fields, or absent if the key does not exist. It
 // records the hexpire and hdel events that the results of change call for.
-func expireNamed(c *Call, fields [][]byte, step int, change func(h *value.Hash, i int, name []byte) (changed, deleted bool), absent func(i int)) {
+func editFieldExpiries(c *Call, fields [][]byte, step int, change func(h *value.Hash, i int, name []byte) (changed, deleted bool), absent func(i int)) {
 	key := c.Args[1]
 	found := false
 	edit(c, key, "", func(h *value.Hash) bool {
@@ -242,7 +242,7 @@ func expireNamed(c *Call, fields [][]byte, step int, change func(h *value.Hash, 
 
 // argFields parses FIELDS numfields field [field ...] from argument 2 on, for commands without
 // options.
-func plainFields(c *Call) ([][]byte, bool) {
+func argFields(c *Call) ([][]byte, bool) {
 	if !isWord(c.Args[2], "FIELDS") {
 		c.Fail("ERR Mandatory argument FIELDS is missing or not at the right position")
 		return nil, false
@@ -266,7 +266,7 @@ func httl(c *Call, unit expireUnit) {
 	if !ok {
 		return
 	}
-	fields, ok := plainFields(c)
+	fields, ok := argFields(c)
 	if !ok {
 		return
 	}
@@ -300,7 +300,7 @@ func cmdHPersist(c *Call) {
 	if !ok {
 		return
 	}
-	fields, ok := plainFields(c)
+	fields, ok := argFields(c)
 	if !ok {
 		return
 	}
@@ -328,14 +328,14 @@ func cmdHPersist(c *Call) {
 }
 
 // replyFieldValues replies with the values of fields. h may be nil.
-func bulkFields(c *Call, h *value.Hash, fields [][]byte) {
+func replyFieldValues(c *Call, h *value.Hash, fields [][]byte) {
 	c.Array(len(fields))
 	for _, name := range fields {
-		bulkField(c, h, name)
+		replyFieldValue(c, h, name)
 	}
 }
 
-func bulkField(c *Call, h *value.Hash, name []byte) (has bool) {
+func replyFieldValue(c *Call, h *value.Hash, name []byte) (has bool) {
 	var val []byte
 	if h != nil {
 		val, has = h.Get(name)
@@ -353,18 +353,18 @@ func cmdHGetDel(c *Call) {
 	if !ok {
 		return
 	}
-	fields, ok := plainFields(c)
+	fields, ok := argFields(c)
 	if !ok {
 		return
 	}
 	if h == nil {
-		bulkFields(c, nil, fields)
+		replyFieldValues(c, nil, fields)
 		return
 	}
 	c.Array(len(fields))
 	edit(c, c.Args[1], "hdel", func(h *value.Hash) (changed bool) {
 		for _, name := range fields {
-			if bulkField(c, h, name) {
+			if replyFieldValue(c, h, name) {
 				h.Delete(name)
 				changed = true
 			}
@@ -376,10 +376,10 @@ func cmdHGetDel(c *Call) {
 // parseTimeOptions parses the options of HGETEX and HSETEX from argument 2 on. step is as for
 // parseFields. alternative is the option that excludes an expiry time (PERSIST or KEEPTTL), and
 // alternativeSet records whether it was given.
-func (o *fieldOptions) parseTimes(c *Call, step int, alternative string, alternativeSet *bool) (ok bool) {
+func (o *fieldOptions) parseTimeOptions(c *Call, step int, alternative string, alternativeSet *bool) (ok bool) {
 	for i := 2; i < len(c.Args); {
 		arg := c.Args[i]
-		unit, isTime := expiryWord(arg)
+		unit, isTime := parseExpiryUnit(arg)
 		switch {
 		case isWord(arg, "FIELDS"):
 			if i, ok = o.parseFields(c, i, step, "ERR invalid number of fields"); !ok {
@@ -404,7 +404,7 @@ func (o *fieldOptions) parseTimes(c *Call, step int, alternative string, alterna
 			if !ok {
 				return false
 			}
-			if o.at, ok = fieldTime(c, n, unit); !ok {
+			if o.at, ok = fieldExpiryTime(c, n, unit); !ok {
 				return false
 			}
 			o.hasTime = true
@@ -415,7 +415,7 @@ func (o *fieldOptions) parseTimes(c *Call, step int, alternative string, alterna
 			}
 			o.fnx = isWord(arg, "FNX")
 			o.fxx = !o.fnx
-		case step == 2 && c.Level >= redis8Level && o.when == (expireWhen{}) && ofKey(arg):
+		case step == 2 && c.Level >= redis8Level && o.when == (expireCondition{}) && isKeyCondition(arg):
 			o.when.nx = isWord(arg, "NX")
 			o.when.xx = !o.when.nx
 		default:
@@ -432,7 +432,7 @@ func (o *fieldOptions) parseTimes(c *Call, step int, alternative string, alterna
 
 // isKeyCondition reports whether an argument is NX or XX, which Valkey's HSETEX accepts as
 // conditions on the existence of the key.
-func ofKey(arg []byte) bool { return isWord(arg, "NX") || isWord(arg, "XX") }
+func isKeyCondition(arg []byte) bool { return isWord(arg, "NX") || isWord(arg, "XX") }
 
 // cmdHGetEx implements HGETEX key [EX|PX|EXAT|PXAT time|PERSIST] FIELDS numfields field [field ...].
 func cmdHGetEx(c *Call) {
@@ -441,13 +441,13 @@ func cmdHGetEx(c *Call) {
 		return
 	}
 	var o fieldOptions
-	if !o.parseTimes(c, 1, "PERSIST", &o.persist) {
+	if !o.parseTimeOptions(c, 1, "PERSIST", &o.persist) {
 		return
 	}
-	bulkFields(c, h, o.fields)
+	replyFieldValues(c, h, o.fields)
 	switch {
 	case o.hasTime:
-		o.expire(c, 1)
+		o.applyExpiry(c, 1)
 	case o.persist:
 		edit(c, c.Args[1], "hpersist", func(h *value.Hash) (changed bool) {
 			for _, name := range o.fields {
@@ -462,9 +462,9 @@ func cmdHGetEx(c *Call) {
 }
 
 // applyExpiry sets the expiry time of those fields that exist. step is as for parseFields.
-func (o *fieldOptions) expire(c *Call, step int) {
-	expireNamed(c, o.fields, step, func(h *value.Hash, _ int, name []byte) (changed, deleted bool) {
-		code := expireField(c, h, name, o.at, expireWhen{})
+func (o *fieldOptions) applyExpiry(c *Call, step int) {
+	editFieldExpiries(c, o.fields, step, func(h *value.Hash, _ int, name []byte) (changed, deleted bool) {
+		code := expireField(c, h, name, o.at, expireCondition{})
 		return code == fieldExpires, code == fieldDeleted
 	}, func(int) {})
 }
@@ -474,7 +474,7 @@ func (o *fieldOptions) expire(c *Call, step int) {
 // failed.
 func cmdHSetEx(c *Call) {
 	var o fieldOptions
-	if !o.parseTimes(c, 2, "KEEPTTL", &o.keepTTL) {
+	if !o.parseTimeOptions(c, 2, "KEEPTTL", &o.keepTTL) {
 		return
 	}
 	h, ok := view[*value.Hash](c, c.Args[1])
@@ -506,7 +506,7 @@ func cmdHSetEx(c *Call) {
 		return true
 	})
 	if o.hasTime {
-		o.expire(c, 2)
+		o.applyExpiry(c, 2)
 	}
 	c.Int(1)
 }

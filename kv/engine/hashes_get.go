@@ -6,7 +6,7 @@ import (
 
 // viewField returns the value of the field that argument 2 names. If the key holds another type, it
 // replies with an error and ok is false.
-func field(c *Call) (val []byte, has, ok bool) {
+func viewField(c *Call) (val []byte, has, ok bool) {
 	h, ok := view[*value.Hash](c, c.Args[1])
 	if h != nil {
 		val, has = h.Get(c.Args[2])
@@ -15,7 +15,7 @@ func field(c *Call) (val []byte, has, ok bool) {
 }
 
 func cmdHGet(c *Call) {
-	val, has, ok := field(c)
+	val, has, ok := viewField(c)
 	switch {
 	case !ok:
 	case has:
@@ -26,7 +26,7 @@ func cmdHGet(c *Call) {
 }
 
 func cmdHExists(c *Call) {
-	if _, has, ok := field(c); ok {
+	if _, has, ok := viewField(c); ok {
 		n := int64(0)
 		if has {
 			n = 1
@@ -36,7 +36,7 @@ func cmdHExists(c *Call) {
 }
 
 func cmdHStrLen(c *Call) {
-	if val, _, ok := field(c); ok {
+	if val, _, ok := viewField(c); ok {
 		c.Int(int64(len(val)))
 	}
 }
@@ -70,7 +70,7 @@ func cmdHMGet(c *Call) {
 }
 
 func cmdHGetAll(c *Call) {
-	if h, ok := wholeHash(c); ok {
+	if h, ok := viewHashOrEmpty(c); ok {
 		c.Map(h.Len())
 		h.Each(func(f value.Field) {
 			c.Bulk(f.Name())
@@ -80,21 +80,21 @@ func cmdHGetAll(c *Call) {
 }
 
 func cmdHKeys(c *Call) {
-	if h, ok := wholeHash(c); ok {
+	if h, ok := viewHashOrEmpty(c); ok {
 		c.Array(h.Len())
 		h.Each(func(f value.Field) { c.Bulk(f.Name()) })
 	}
 }
 
 func cmdHVals(c *Call) {
-	if h, ok := wholeHash(c); ok {
+	if h, ok := viewHashOrEmpty(c); ok {
 		c.Array(h.Len())
 		h.Each(func(f value.Field) { c.Bulk(f.Value()) })
 	}
 }
 
 // viewHashOrEmpty returns the hash of the first key, or an empty hash if the key is absent.
-func wholeHash(c *Call) (*value.Hash, bool) {
+func viewHashOrEmpty(c *Call) (*value.Hash, bool) {
 	h, ok := view[*value.Hash](c, c.Args[1])
 	if h == nil {
 		h = value.NewHash()
@@ -126,7 +126,7 @@ func cmdHRandField(c *Call) {
 		}
 		return
 	}
-	n, withValues, ok := c.argCount("WITHVALUES")
+	n, withValues, ok := c.argRandomCount("WITHVALUES")
 	if !ok {
 		return
 	}
@@ -138,26 +138,26 @@ func cmdHRandField(c *Call) {
 	case n > 0:
 		c.requireSample(h, n)
 		fields := h.Sample(int(n), c.Random)
-		randFieldHead(c, len(fields), withValues)
+		beginRandomFields(c, len(fields), withValues)
 		for _, f := range fields {
-			randField(c, f, withValues)
+			replyRandomField(c, f, withValues)
 		}
 	default:
 		start := len(c.Out)
-		randFieldHead(c, int(-n), withValues)
-		c.repeat(start, -n, func() { randField(c, h.Random(c.Random), withValues) })
+		beginRandomFields(c, int(-n), withValues)
+		c.replyRepeated(start, -n, func() { replyRandomField(c, h.Random(c.Random), withValues) })
 	}
 }
 
 // beginRandomFields begins a reply of n fields. Only RESP3 nests each field with its value.
-func randFieldHead(c *Call, n int, withValues bool) {
+func beginRandomFields(c *Call, n int, withValues bool) {
 	if withValues && c.Proto < 3 {
 		n *= 2
 	}
 	c.Array(n)
 }
 
-func randField(c *Call, f value.Field, withValues bool) {
+func replyRandomField(c *Call, f value.Field, withValues bool) {
 	if withValues && c.Proto >= 3 {
 		c.Array(2)
 	}

@@ -21,7 +21,7 @@ type shell struct {
 }
 
 func newShell(t *testing.T) *shell {
-	s := &shell{t: t, c: Call{Store: keyspace.New(0), Now: 1000, Writes: true, Level: spec.Level, Writer: resp.Writer{Proto: 2}, functions: implementations}}
+	s := &shell{t: t, c: Call{Store: keyspace.New(0), Now: 1000, Writes: true, Level: spec.Level, Writer: resp.Writer{Proto: 2}, implementations: implementations}}
 	s.c.Events = &s.events
 	return s
 }

@@ -9,7 +9,7 @@ import (
 	"pingd/kv/engine/value"
 )
 
-var hyperloglogCommands = functions{
+var hyperloglogCommands = commandFuncs{
 	"pfadd":      cmdPFAdd,
 	"pfcount":    cmdPFCount,
 	"pfdebug":    cmdPFDebug,
@@ -21,7 +21,7 @@ const msgCorruptHLL = "INVALIDOBJ Corrupted HLL object detected"
 
 // viewHyperLogLog returns the HyperLogLog string of a key, or nil if the key is absent. If the key
 // holds something else, it replies with an error and ok is false.
-func (c *Call) hyperloglog(key []byte) (b []byte, ok bool) {
+func (c *Call) viewHyperLogLog(key []byte) (b []byte, ok bool) {
 	ent, ok := c.GetString(key)
 	if ent == nil {
 		return nil, ok
@@ -38,13 +38,13 @@ func (c *Call) hyperloglog(key []byte) (b []byte, ok bool) {
 // hllBytesPerStep is how many bytes of a HyperLogLog are decoded in a step.
 const hllBytesPerStep = 8
 
-func (c *Call) putHyperloglog(key, b []byte) {
+func (c *Call) putHyperLogLog(key, b []byte) {
 	putString(c, c.Get(key), key, &value.Text{B: b, Grown: true}, "pfadd")
 }
 
 // cmdPFAdd implements PFADD key [element ...].
 func cmdPFAdd(c *Call) {
-	b, ok := c.hyperloglog(c.Args[1])
+	b, ok := c.viewHyperLogLog(c.Args[1])
 	if !ok {
 		return
 	}
@@ -67,29 +67,29 @@ func cmdPFAdd(c *Call) {
 		}
 	}
 	if changed {
-		c.putHyperloglog(c.Args[1], b)
+		c.putHyperLogLog(c.Args[1], b)
 	}
-	c.flag(changed)
+	c.replyBool(changed)
 }
 
 // cmdPFCount implements PFCOUNT key [key ...]. With several keys it counts their union.
 func cmdPFCount(c *Call) {
-	var h histogram
+	var h hllHistogram
 	if len(c.Args) == 2 {
-		b, ok := c.hyperloglog(c.Args[1])
+		b, ok := c.viewHyperLogLog(c.Args[1])
 		switch {
 		case !ok:
 		case b == nil:
 			c.Int(0)
-		case !eachRun(b, func(v uint8, n int) { h[v] += n }):
+		case !eachHLLRun(b, func(v uint8, n int) { h[v] += n }):
 			c.Fail(msgCorruptHLL)
 		default:
 			c.Int(h.estimate())
 		}
 		return
 	}
-	var r registers
-	if _, ok := c.mergeAll(&r); ok {
+	var r hllRegisterArray
+	if _, ok := c.mergeHyperLogLogs(&r); ok {
 		for _, v := range r {
 			h[v]++
 		}
@@ -99,13 +99,13 @@ func cmdPFCount(c *Call) {
 
 // mergeHyperLogLogs merges the HyperLogLogs of all arguments into r. dense reports whether any of
 // them has the dense encoding.
-func (c *Call) mergeAll(r *registers) (dense, ok bool) {
-	if !c.afford(len(c.Args) * kilobytes(hllRegisters)) {
+func (c *Call) mergeHyperLogLogs(r *hllRegisterArray) (dense, ok bool) {
+	if !c.requireWork(len(c.Args) * kilobytes(hllRegisters)) {
 		return false, false
 	}
 	c.require(hllRegisters/4, 0)
 	for _, key := range c.Args[1:] {
-		b, ok := c.hyperloglog(key)
+		b, ok := c.viewHyperLogLog(key)
 		if !ok {
 			return false, false
 		}
@@ -123,8 +123,8 @@ func (c *Call) mergeAll(r *registers) (dense, ok bool) {
 
 // cmdPFMerge implements PFMERGE destination [key ...]. The destination is one of the sources.
 func cmdPFMerge(c *Call) {
-	var r registers
-	dense, ok := c.mergeAll(&r)
+	var r hllRegisterArray
+	dense, ok := c.mergeHyperLogLogs(&r)
 	if !ok {
 		return
 	}
@@ -132,13 +132,13 @@ func cmdPFMerge(c *Call) {
 	if dense {
 		b = r.dense()
 	}
-	c.putHyperloglog(c.Args[1], b)
+	c.putHyperLogLog(c.Args[1], b)
 	c.OK()
 }
 
 // cmdPFDebug implements PFDEBUG GETREG|DECODE|ENCODING|TODENSE key, which Redis's tests use.
 func cmdPFDebug(c *Call) {
-	b, ok := c.hyperloglog(c.Args[2])
+	b, ok := c.viewHyperLogLog(c.Args[2])
 	if !ok {
 		return
 	}
@@ -153,7 +153,7 @@ func cmdPFDebug(c *Call) {
 		c.Fail("ERR HLL encoding is not sparse")
 	case isWord(arg, "DECODE"):
 		var runs []string
-		eachRun(b, func(v uint8, n int) {
+		eachHLLRun(b, func(v uint8, n int) {
 			switch {
 			case v > 0:
 				runs = append(runs, fmt.Sprintf("v:%d,%d", v, n))
@@ -165,16 +165,16 @@ func cmdPFDebug(c *Call) {
 		})
 		c.BulkString(strings.Join(runs, " "))
 	case isWord(arg, "GETREG"), isWord(arg, "TODENSE"):
-		var r registers
+		var r hllRegisterArray
 		if !r.merge(b) {
 			c.Fail(msgCorruptHLL)
 			return
 		}
 		if b[hllEncodingAt] == hllSparse {
-			c.putHyperloglog(c.Args[2], r.dense())
+			c.putHyperLogLog(c.Args[2], r.dense())
 		}
 		if isWord(arg, "TODENSE") {
-			c.flag(b[hllEncodingAt] == hllSparse)
+			c.replyBool(b[hllEncodingAt] == hllSparse)
 			return
 		}
 		c.Array(len(r))
@@ -190,11 +190,11 @@ func cmdPFDebug(c *Call) {
 // encoded HyperLogLog, and checks that both agree and that the estimate is close to the true count.
 func cmdPFSelfTest(c *Call) {
 	const elements, worst = 100_000, 0.05 // six times the standard error
-	if !c.afford(elements) {
+	if !c.requireWork(elements) {
 		return
 	}
 	sparse := hllEmpty()
-	var r registers
+	var r hllRegisterArray
 	next := 10
 	for n := 1; n <= elements; n++ {
 		register, v := hllElement(strconv.AppendInt(nil, int64(n), 10))
@@ -211,11 +211,11 @@ func cmdPFSelfTest(c *Call) {
 			continue
 		}
 		next *= 10
-		var one, other histogram
+		var one, other hllHistogram
 		for _, v := range r {
 			one[v]++
 		}
-		eachRun(sparse, func(v uint8, n int) { other[v] += n })
+		eachHLLRun(sparse, func(v uint8, n int) { other[v] += n })
 		got := one.estimate()
 		if one != other || math.Abs(float64(got-int64(n))) > max(worst*float64(n), 1) {
 			c.Fail(fmt.Sprintf("TESTFAILED %d elements are counted as %d, and as %d in the other form", n, got, other.estimate()))

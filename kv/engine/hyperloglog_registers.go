@@ -16,18 +16,18 @@ import (
 //	1vvvvvnn           n + 1 registers with the value v + 1
 const (
 	hllRegisters  = 1 << 14
-	hllHead       = 16
+	hllHeaderSize = 16
 	hllEncodingAt = 4 // offset of the encoding in the header
 	hllDense      = 0
 	hllSparse     = 1
-	hllDenseSize  = hllHead + hllRegisters*6/8
+	hllDenseSize  = hllHeaderSize + hllRegisters*6/8
 
 	hllSparseMax      = 3000 // in bytes; a larger string becomes dense (hll-sparse-max-bytes)
 	hllSparseMaxValue = 32
 )
 
 // hllRegisterArray holds the decoded registers of a HyperLogLog.
-type registers [hllRegisters]uint8
+type hllRegisterArray [hllRegisters]uint8
 
 func hllNew(encoding byte) []byte {
 	return []byte{'H', 'Y', 'L', 'L', encoding, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80}
@@ -35,14 +35,14 @@ func hllNew(encoding byte) []byte {
 
 // hllEmpty returns a HyperLogLog without elements.
 func hllEmpty() []byte {
-	w := runWriter{b: hllNew(hllSparse)}
+	w := hllRunWriter{b: hllNew(hllSparse)}
 	w.add(0, hllRegisters)
-	return w.end()
+	return w.flush()
 }
 
 // isHLL reports whether a string has a valid HyperLogLog header and length.
 func isHLL(b []byte) bool {
-	if len(b) < hllHead || string(b[:hllEncodingAt]) != "HYLL" {
+	if len(b) < hllHeaderSize || string(b[:hllEncodingAt]) != "HYLL" {
 		return false
 	}
 	encoding := b[hllEncodingAt]
@@ -74,7 +74,7 @@ func murmur(b []byte, seed uint64) uint64 {
 
 // eachHLLRun calls fn for each run of n registers with the value v. It reports whether the string
 // has the correct number of registers.
-func eachRun(b []byte, fn func(v uint8, n int)) (ok bool) {
+func eachHLLRun(b []byte, fn func(v uint8, n int)) (ok bool) {
 	left := hllRegisters
 	run := func(v uint8, n int) {
 		left -= n
@@ -88,7 +88,7 @@ func eachRun(b []byte, fn func(v uint8, n int)) (ok bool) {
 		}
 		return true
 	}
-	for b = b[hllHead:]; len(b) > 0 && left > 0; b = b[1:] {
+	for b = b[hllHeaderSize:]; len(b) > 0 && left > 0; b = b[1:] {
 		switch op := b[0]; {
 		case op&0x80 != 0:
 			run(op>>2&31+1, int(op&3)+1)
@@ -105,7 +105,7 @@ func eachRun(b []byte, fn func(v uint8, n int)) (ok bool) {
 }
 
 func denseAt(b []byte, i int) uint8 {
-	at, shift := hllHead+i*6/8, i*6%8
+	at, shift := hllHeaderSize+i*6/8, i*6%8
 	v := b[at] >> shift
 	if shift > 2 {
 		v |= b[at+1] << (8 - shift)
@@ -114,7 +114,7 @@ func denseAt(b []byte, i int) uint8 {
 }
 
 func setDense(b []byte, i int, v uint8) {
-	at, shift := hllHead+i*6/8, i*6%8
+	at, shift := hllHeaderSize+i*6/8, i*6%8
 	b[at] = b[at]&^(63<<shift) | v<<shift
 	if shift > 2 {
 		b[at+1] = b[at+1]&^(63>>(8-shift)) | v>>(8-shift)
@@ -122,22 +122,22 @@ func setDense(b []byte, i int, v uint8) {
 }
 
 // hllRunWriter writes registers in the sparse encoding.
-type runWriter struct {
+type hllRunWriter struct {
 	b []byte
 	v uint8 // value of the pending run
 	n int   // length of the pending run
 }
 
-func (w *runWriter) add(v uint8, n int) {
+func (w *hllRunWriter) add(v uint8, n int) {
 	if v != w.v {
-		w.end()
+		w.flush()
 	}
 	w.v = v
 	w.n += n
 }
 
 // flush writes the pending run and returns the string so far.
-func (w *runWriter) end() []byte {
+func (w *hllRunWriter) flush() []byte {
 	for w.n > 0 {
 		n := min(w.n, hllRegisters)
 		switch {
@@ -169,8 +169,8 @@ func hllSet(b []byte, register int, v uint8, owned bool) (changed []byte, ok boo
 		return b, true
 	}
 	old, first := uint8(0), 0
-	w := runWriter{b: append(make([]byte, 0, len(b)+8), hllNew(hllSparse)...)}
-	ok = eachRun(b, func(has uint8, n int) {
+	w := hllRunWriter{b: append(make([]byte, 0, len(b)+8), hllNew(hllSparse)...)}
+	ok = eachHLLRun(b, func(has uint8, n int) {
 		if before := register - first; before >= 0 && before < n {
 			old = has
 			w.add(has, before)
@@ -185,7 +185,7 @@ func hllSet(b []byte, register int, v uint8, owned bool) (changed []byte, ok boo
 	case !ok || old >= v:
 		return nil, ok
 	case v <= hllSparseMaxValue:
-		if sparse := w.end(); len(sparse) <= hllSparseMax {
+		if sparse := w.flush(); len(sparse) <= hllSparseMax {
 			return sparse, true
 		}
 	}
@@ -197,15 +197,15 @@ func hllSet(b []byte, register int, v uint8, owned bool) (changed []byte, ok boo
 
 // hllToDense returns the dense form.
 func hllToDense(b []byte) (dense []byte, ok bool) {
-	var r registers
+	var r hllRegisterArray
 	ok = r.merge(b)
 	return r.dense(), ok
 }
 
 // merge raises the registers to those of b.
-func (r *registers) merge(b []byte) (ok bool) {
+func (r *hllRegisterArray) merge(b []byte) (ok bool) {
 	i := 0
-	return eachRun(b, func(v uint8, n int) {
+	return eachHLLRun(b, func(v uint8, n int) {
 		for ; n > 0; n-- {
 			r[i] = max(r[i], v)
 			i++
@@ -213,7 +213,7 @@ func (r *registers) merge(b []byte) (ok bool) {
 	})
 }
 
-func (r *registers) dense() []byte {
+func (r *hllRegisterArray) dense() []byte {
 	b := append(make([]byte, 0, hllDenseSize), hllNew(hllDense)...)[:hllDenseSize]
 	for i, v := range r {
 		setDense(b, i, v)
@@ -222,38 +222,38 @@ func (r *registers) dense() []byte {
 }
 
 // encode returns the sparse encoding if the registers fit in it, and otherwise the dense encoding.
-func (r *registers) encode() []byte {
-	w := runWriter{b: hllNew(hllSparse)}
+func (r *hllRegisterArray) encode() []byte {
+	w := hllRunWriter{b: hllNew(hllSparse)}
 	for _, v := range r {
 		w.add(v, 1)
 		if v > hllSparseMaxValue {
 			return r.dense()
 		}
 	}
-	if b := w.end(); len(b) <= hllSparseMax {
+	if b := w.flush(); len(b) <= hllSparseMax {
 		return b
 	}
 	return r.dense()
 }
 
 // hllHistogram counts how many registers have each value.
-type histogram [64]int
+type hllHistogram [64]int
 
 // estimate returns the number of different elements by the improved estimator of Otmar Ertl, "New
 // cardinality estimation algorithms for HyperLogLog sketches" (arXiv:1702.01284), as Redis does.
 // Products are rounded before they are added, so that replicas agree.
-func (h *histogram) estimate() int64 {
+func (h *hllHistogram) estimate() int64 {
 	const m, last = float64(hllRegisters), 50
-	z := float64(m * tau(float64((m-float64(h[last+1]))/m)))
+	z := float64(m * hllTau(float64((m-float64(h[last+1]))/m)))
 	for j := last; j >= 1; j-- {
 		z = (z + float64(h[j])) / 2
 	}
-	z += float64(m * sigma(float64(h[0])/m))
+	z += float64(m * hllSigma(float64(h[0])/m))
 	return int64(math.Round(0.721347520444481703680 * m * m / z))
 }
 
 // hllSigma and hllTau are the functions σ and τ of Ertl's paper.
-func sigma(x float64) float64 {
+func hllSigma(x float64) float64 {
 	if x == 1 {
 		return math.Inf(1)
 	}
@@ -266,7 +266,7 @@ func sigma(x float64) float64 {
 	return z
 }
 
-func tau(x float64) float64 {
+func hllTau(x float64) float64 {
 	if x == 0 || x == 1 {
 		return 0
 	}

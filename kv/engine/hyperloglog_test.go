@@ -9,7 +9,7 @@ import (
 func FuzzHyperloglog(f *testing.F) {
 	f.Add([]byte("HYLL\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x80\x7f\xff"))
 	f.Add([]byte("HYLL\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x80\x43\xff\x88\x7b\xfe"))
-	f.Add(append(hllNew(hllDense), make([]byte, hllDenseSize-hllHead)...))
+	f.Add(append(hllNew(hllDense), make([]byte, hllDenseSize-hllHeaderSize)...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e := New(Options{})
 		apply(e, 1, 2, 0, "SET", "h", string(b))

@@ -6,7 +6,7 @@ import (
 	"pingd/kv/resp"
 )
 
-var keyCommands = functions{
+var keyCommands = commandFuncs{
 	"sort":            func(c *Call) { cmdSort(c, false) },
 	"sort_ro":         func(c *Call) { cmdSort(c, true) },
 	"copy":            cmdCopy,
@@ -110,7 +110,7 @@ func rename(c *Call, nx bool) bool {
 		c.Remove(old)
 	}
 	c.Remove(ent)
-	c.created(c.DB, to)
+	c.noteCreated(c.DB, to)
 	c.Store.Move(ent, c.DB, to)
 	c.Notify(ClassGeneric, "rename_from", from)
 	c.Notify(ClassGeneric, "rename_to", to)
@@ -203,7 +203,7 @@ func cmdMove(c *Call) {
 		return
 	}
 	c.Remove(ent)
-	c.created(db, key)
+	c.noteCreated(db, key)
 	c.Store.Move(ent, db, key)
 	c.Notify(ClassGeneric, "move_from", key)
 	c.NotifyIn(db, ClassGeneric, "move_to", key)
@@ -215,7 +215,7 @@ func cmdUnknownSubcommand(c *Call) { c.Fail(resp.MsgUnknownSubcommand(c.Spec.Nam
 
 // lookupObject returns the entry that a subcommand of OBJECT refers to. If the key is absent, it
 // replies with null and ok is false.
-func inspect(c *Call) (ent *keyspace.Entry, ok bool) {
+func lookupObject(c *Call) (ent *keyspace.Entry, ok bool) {
 	if ent = c.Get(c.Args[2]); ent == nil {
 		c.Null()
 		return nil, false
@@ -224,9 +224,9 @@ func inspect(c *Call) (ent *keyspace.Entry, ok bool) {
 }
 
 func cmdObjectEncoding(c *Call) {
-	if ent, ok := inspect(c); ok {
+	if ent, ok := lookupObject(c); ok {
 		if c.encodings != nil {
-			c.BulkString(c.encodings.of(ent.Val))
+			c.BulkString(c.encodings.encodingOf(ent.Val))
 		} else {
 			c.BulkString(ent.Val.Encoding())
 		}
@@ -234,7 +234,7 @@ func cmdObjectEncoding(c *Call) {
 }
 
 func cmdObjectRefCount(c *Call) {
-	if ent, ok := inspect(c); ok {
+	if ent, ok := lookupObject(c); ok {
 		c.Int(refCount(ent))
 	}
 }
@@ -245,11 +245,11 @@ const msgAdjust = " Please note that when switching between policies at runtime 
 // reply may be stored and each replica has its own access times. For the same reason, cmdObjectFreq
 // replies with an error there.
 func cmdObjectIdleTime(c *Call) {
-	switch ent, ok := inspect(c); {
+	switch ent, ok := lookupObject(c); {
 	case !ok:
 	case c.Writes:
 		c.Int(0)
-	case c.usage.frequent:
+	case c.usage.lfu:
 		c.Fail("ERR An LFU maxmemory policy is selected, idle time not tracked." + msgAdjust)
 	default:
 		c.Int(c.usage.idle(c.DB, ent.Name(), c.Now) / 1000)
@@ -257,9 +257,9 @@ func cmdObjectIdleTime(c *Call) {
 }
 
 func cmdObjectFreq(c *Call) {
-	switch ent, ok := inspect(c); {
+	switch ent, ok := lookupObject(c); {
 	case !ok:
-	case c.Writes || !c.usage.frequent:
+	case c.Writes || !c.usage.lfu:
 		c.Fail("ERR An LFU maxmemory policy is not selected, access frequency not tracked." + msgAdjust)
 	default:
 		c.Int(int64(c.usage.frequency(c.DB, ent.Name(), c.Now)))

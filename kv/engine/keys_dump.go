@@ -27,7 +27,7 @@ func cmdDump(c *Call) {
 }
 
 // dumpLoader is an rdb.Visitor that builds the value of a dump.
-type restored struct {
+type dumpLoader struct {
 	c    *Call
 	val  value.Value
 	size int
@@ -36,7 +36,7 @@ type restored struct {
 var errDumpKind = errors.New("ERR RESTORE: this store has no such type")
 
 // Key implements rdb.Visitor.
-func (r *restored) Key(k rdb.Key) error {
+func (r *dumpLoader) Key(k rdb.Key) error {
 	t := value.TypeOfRDB(k.Kind)
 	if t == nil || t.Level > r.c.Level {
 		return errDumpKind
@@ -46,7 +46,7 @@ func (r *restored) Key(k rdb.Key) error {
 }
 
 // Part implements rdb.Visitor.
-func (r *restored) Part(a, b []byte) error {
+func (r *dumpLoader) Part(a, b []byte) error {
 	r.c.require(2*elementSteps+(len(a)+len(b))/encodedPerStep, elementBytes/2+len(a)+len(b))
 	r.size += len(a) + len(b)
 	if r.size > maxString || !r.val.AddElement(a, b) {
@@ -56,10 +56,10 @@ func (r *restored) Part(a, b []byte) error {
 }
 
 // Expand implements rdb.Expander.
-func (r *restored) Expand(size int) { r.c.require(size/encodedPerStep, size) }
+func (r *dumpLoader) Expand(size int) { r.c.require(size/encodedPerStep, size) }
 
 // End implements rdb.Visitor.
-func (r *restored) End() error {
+func (r *dumpLoader) End() error {
 	r.val = value.Build(r.val)
 	return nil
 }
@@ -67,7 +67,7 @@ func (r *restored) End() error {
 // cmdRestore implements RESTORE key ttl dump [REPLACE] [ABSTTL] [IDLETIME s] [FREQ n]. It checks
 // for errors in the same order as Redis.
 func cmdRestore(c *Call) {
-	o, ok := restoreOptions(c)
+	o, ok := parseRestoreOptions(c)
 	if !ok {
 		return
 	}
@@ -96,7 +96,7 @@ func cmdRestore(c *Call) {
 		}
 		ttl += c.Now
 	}
-	if ttl > 0 && c.passed(ttl) { // expired already
+	if ttl > 0 && c.hasPassed(ttl) { // expired already
 		if old != nil {
 			c.Remove(old)
 			c.Notify(ClassGeneric, "del", key)
@@ -113,13 +113,13 @@ func cmdRestore(c *Call) {
 	c.OK()
 }
 
-// restoreOptions holds the options of RESTORE.
-type restoreFlags struct {
+// parseRestoreOptions holds the options of RESTORE.
+type restoreOptions struct {
 	replace, absolute bool
-	used              func(u *usage, db uint8, key []byte, now int64) // applies IDLETIME or FREQ; nil without them
+	used              func(u *usageTable, db uint8, key []byte, now int64) // applies IDLETIME or FREQ; nil without them
 }
 
-func restoreOptions(c *Call) (o restoreFlags, ok bool) {
+func parseRestoreOptions(c *Call) (o restoreOptions, ok bool) {
 	idle, freq := false, false
 	for i := 4; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
@@ -145,9 +145,9 @@ func restoreOptions(c *Call) (o restoreFlags, ok bool) {
 				return o, false
 			}
 			if freq {
-				o.used = func(u *usage, db uint8, key []byte, now int64) { u.setFrequency(db, key, now, uint32(n)) }
+				o.used = func(u *usageTable, db uint8, key []byte, now int64) { u.setFrequency(db, key, now, uint32(n)) }
 			} else {
-				o.used = func(u *usage, db uint8, key []byte, now int64) { u.setIdle(db, key, now, n) }
+				o.used = func(u *usageTable, db uint8, key []byte, now int64) { u.setIdle(db, key, now, n) }
 			}
 		default:
 			c.Fail(msgSyntax)
@@ -159,7 +159,7 @@ func restoreOptions(c *Call) (o restoreFlags, ok bool) {
 
 // readDump decodes the value of a dump. On failure it replies with the error.
 func readDump(c *Call, dump []byte) (value.Value, bool) {
-	r := restored{c: c}
+	r := dumpLoader{c: c}
 	err := rdb.ReadDump(dump, &r)
 	switch {
 	case errors.Is(err, rdb.ErrChecksum), errors.Is(err, rdb.ErrVersion):

@@ -12,7 +12,7 @@ type expireUnit struct {
 
 // argExpiry parses argument i, the time of an option such as EX, and returns it in unix ms. The
 // argument must be positive.
-func deadline(c *Call, i int, unit expireUnit) (int64, bool) {
+func argExpiry(c *Call, i int, unit expireUnit) (int64, bool) {
 	n, ok := c.ArgInt(i)
 	if !ok {
 		return 0, false
@@ -40,9 +40,9 @@ func cmdExpireAt(c *Call)  { expireGeneric(c, expireUnit{absolute: true}) }
 func cmdPExpireAt(c *Call) { expireGeneric(c, expireUnit{millis: true, absolute: true}) }
 
 // expireCondition holds the options NX, XX, GT and LT of EXPIRE.
-type expireWhen struct{ nx, xx, gt, lt bool }
+type expireCondition struct{ nx, xx, gt, lt bool }
 
-func expireOptions(c *Call) (w expireWhen, ok bool) {
+func parseExpireCondition(c *Call) (w expireCondition, ok bool) {
 	for _, arg := range c.Args[3:] {
 		switch {
 		case isWord(arg, "NX"):
@@ -70,7 +70,7 @@ func expireOptions(c *Call) (w expireWhen, ok bool) {
 }
 
 // allows reports whether an expiry time may change from old to at. An old time of 0 means none.
-func (w expireWhen) allows(old, at int64) bool {
+func (w expireCondition) allows(old, at int64) bool {
 	switch {
 	case w.nx && old != 0, w.xx && old == 0:
 		return false
@@ -82,7 +82,7 @@ func (w expireWhen) allows(old, at int64) bool {
 
 // expireGeneric implements EXPIRE key time [NX|XX|GT|LT] and its variants.
 func expireGeneric(c *Call, unit expireUnit) {
-	w, ok := expireOptions(c)
+	w, ok := parseExpireCondition(c)
 	if !ok {
 		return
 	}
@@ -109,7 +109,7 @@ func expireGeneric(c *Call, unit expireUnit) {
 		c.Int(0)
 		return
 	}
-	if c.passed(at) {
+	if c.hasPassed(at) {
 		c.Remove(ent)
 		c.Notify(ClassGeneric, "del", c.Args[1])
 	} else {
@@ -120,14 +120,14 @@ func expireGeneric(c *Call, unit expireUnit) {
 	c.Int(1)
 }
 
-func cmdTTL(c *Call)         { ttl(c, expireUnit{}) }
-func cmdPTTL(c *Call)        { ttl(c, expireUnit{millis: true}) }
-func cmdExpireTime(c *Call)  { ttl(c, expireUnit{absolute: true}) }
-func cmdPExpireTime(c *Call) { ttl(c, expireUnit{millis: true, absolute: true}) }
+func cmdTTL(c *Call)         { replyTTL(c, expireUnit{}) }
+func cmdPTTL(c *Call)        { replyTTL(c, expireUnit{millis: true}) }
+func cmdExpireTime(c *Call)  { replyTTL(c, expireUnit{absolute: true}) }
+func cmdPExpireTime(c *Call) { replyTTL(c, expireUnit{millis: true, absolute: true}) }
 
 // replyTTL implements TTL and its variants. It replies with -2 if the key is absent and -1 if it
 // has no expiry time. It rounds to the nearest second.
-func ttl(c *Call, unit expireUnit) {
+func replyTTL(c *Call, unit expireUnit) {
 	ent := c.Get(c.Args[1])
 	switch {
 	case ent == nil:

@@ -22,22 +22,24 @@ func cmdScan(c *Call) {
 	}
 	keys, next := c.Store.Scan(c.DB, c.Scratch[:0], pos, o.Count)
 	c.charge(2 * len(keys))
-	c.Scratch = slices.DeleteFunc(keys, func(ent *keyspace.Entry) bool { return ent.Expired(c.Now) || !o.wants(c, ent) || c.hides(ent, o.Match) })
+	c.Scratch = slices.DeleteFunc(keys, func(ent *keyspace.Entry) bool {
+		return ent.Expired(c.Now) || !o.selects(c, ent) || c.omitsKey(ent, o.Match)
+	})
 	c.Array(2)
 	c.BulkString(strconv.FormatUint(next, 10))
-	bulkKeys(c, c.Scratch)
+	replyKeys(c, c.Scratch)
 }
 
 // omitsKey reports whether SCAN, KEYS and RANDOMKEY leave out a key. System keys are listed only
 // for a pattern that begins with a slash, and only to clients that may see them.
-func (c *Call) hides(ent *keyspace.Entry, pattern []byte) bool {
+func (c *Call) omitsKey(ent *keyspace.Entry, pattern []byte) bool {
 	if c.conceals(ent.Name()) {
 		return true
 	}
-	return c.hidesOwn() && !bytes.HasPrefix(pattern, []byte("/")) && keyspace.IsOwn(ent.Name())
+	return c.hidesSystemKeys() && !bytes.HasPrefix(pattern, []byte("/")) && keyspace.IsOwn(ent.Name())
 }
 
-func bulkKeys(c *Call, keys []*keyspace.Entry) {
+func replyKeys(c *Call, keys []*keyspace.Entry) {
 	c.Array(len(keys))
 	for _, ent := range keys {
 		c.Bulk(ent.Name())
@@ -47,7 +49,7 @@ func bulkKeys(c *Call, keys []*keyspace.Entry) {
 
 // eachLiveKey calls fn for every key of the current database that has not expired, until fn returns
 // false.
-func each(c *Call, fn func(*keyspace.Entry) bool) {
+func eachLiveKey(c *Call, fn func(*keyspace.Entry) bool) {
 	c.Store.Each(c.DB, func(ent *keyspace.Entry) bool {
 		c.charge(2)
 		return ent.Expired(c.Now) || fn(ent)
@@ -55,23 +57,23 @@ func each(c *Call, fn func(*keyspace.Entry) bool) {
 }
 
 // keysPerWork is the number of keys that KEYS examines per unit of Call.work.
-const keysWork = 8
+const keysPerWork = 8
 
 func cmdKeys(c *Call) {
 	o := scanOptions{Match: c.Args[1]}
 	if string(o.Match) == "*" {
 		o.Match = nil
 	}
-	c.work += c.Store.Size(c.DB) / keysWork
+	c.work += c.Store.Size(c.DB) / keysPerWork
 	keys := c.Scratch[:0]
-	each(c, func(ent *keyspace.Entry) bool {
-		if o.wants(c, ent) && !c.hides(ent, o.Match) {
+	eachLiveKey(c, func(ent *keyspace.Entry) bool {
+		if o.selects(c, ent) && !c.omitsKey(ent, o.Match) {
 			keys = append(keys, ent)
 		}
 		return true
 	})
 	c.Scratch = keys
-	bulkKeys(c, keys)
+	replyKeys(c, keys)
 }
 
 // cmdRandomKey implements RANDOMKEY. It picks random keys until it finds one that is neither
@@ -79,13 +81,13 @@ func cmdKeys(c *Call) {
 func cmdRandomKey(c *Call) {
 	var found *keyspace.Entry
 	for tries := 0; c.Store.Size(c.DB) > 0 && found == nil && tries < 100; tries++ {
-		if ent, ok := c.Store.Random(c.DB, c.Random); ok && !ent.Expired(c.Now) && !c.hides(ent, nil) {
+		if ent, ok := c.Store.Random(c.DB, c.Random); ok && !ent.Expired(c.Now) && !c.omitsKey(ent, nil) {
 			found = ent
 		}
 	}
 	if found == nil {
-		each(c, func(ent *keyspace.Entry) bool {
-			if !c.hides(ent, nil) {
+		eachLiveKey(c, func(ent *keyspace.Entry) bool {
+			if !c.omitsKey(ent, nil) {
 				found = ent
 			}
 			return found == nil

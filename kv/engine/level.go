@@ -15,25 +15,27 @@ const redis8Level = 5
 
 // usesRedis8Option holds, at the spec.Command.Index of each such command, a function that reports
 // whether a call uses one of these options.
-var newOptions = func() []func(cmd *spec.Command, args [][]byte) bool {
+var usesRedis8Option = func() []func(cmd *spec.Command, args [][]byte) bool {
 	list := make([]func(*spec.Command, [][]byte) bool, spec.Len())
 	for name, has := range map[string]func(*spec.Command, [][]byte) bool{
-		"bitop":          func(_ *spec.Command, args [][]byte) bool { return bitOperations[string(lowerBytes(args[1]))].new },
-		"geosearch":      byPolygon,
-		"geosearchstore": byPolygon,
-		"hsetex":         func(_ *spec.Command, args [][]byte) bool { return ofKey(args[2]) || ofKey(args[3]) || ofKey(args[4]) },
-		"set":            func(_ *spec.Command, args [][]byte) bool { return spec.Compares(args[3:]) },
-		"xadd":           hasNewTrim,
-		"xread":          readsAsNewer,
-		"xreadgroup":     readsAsNewer,
-		"xtrim":          hasNewTrim,
-		"zinter":         countsSources,
-		"zinterstore":    countsSources,
-		"zrank":          hasMoreWords,
-		"zrevrank":       hasMoreWords,
-		"zscan":          func(_ *spec.Command, args [][]byte) bool { return slices.ContainsFunc(args[3:], isNoScores) },
-		"zunion":         countsSources,
-		"zunionstore":    countsSources,
+		"bitop":          func(_ *spec.Command, args [][]byte) bool { return bitOperations[string(lowerBytes(args[1]))].redis8 },
+		"geosearch":      hasPolygonOption,
+		"geosearchstore": hasPolygonOption,
+		"hsetex": func(_ *spec.Command, args [][]byte) bool {
+			return isKeyCondition(args[2]) || isKeyCondition(args[3]) || isKeyCondition(args[4])
+		},
+		"set":         func(_ *spec.Command, args [][]byte) bool { return spec.Compares(args[3:]) },
+		"xadd":        hasRedis8TrimOption,
+		"xread":       hasRedis8ReadOption,
+		"xreadgroup":  hasRedis8ReadOption,
+		"xtrim":       hasRedis8TrimOption,
+		"zinter":      hasAggregateCount,
+		"zinterstore": hasAggregateCount,
+		"zrank":       hasExtraArgs,
+		"zrevrank":    hasExtraArgs,
+		"zscan":       func(_ *spec.Command, args [][]byte) bool { return slices.ContainsFunc(args[3:], isNoScores) },
+		"zunion":      hasAggregateCount,
+		"zunionstore": hasAggregateCount,
 	} {
 		list[spec.Named(name).Index] = has
 	}
@@ -42,7 +44,7 @@ var newOptions = func() []func(cmd *spec.Command, args [][]byte) bool {
 
 // hasExtraArgs reports whether a call has more arguments than the command accepted before
 // redis8Level.
-func hasMoreWords(cmd *spec.Command, args [][]byte) bool { return len(args) > -cmd.Arity }
+func hasExtraArgs(cmd *spec.Command, args [][]byte) bool { return len(args) > -cmd.Arity }
 
 // arityOK is like spec.Command.ArityOK, but applies the arity that the command had in the entry's
 // log format version.
@@ -51,7 +53,7 @@ func (c *Call) arityOK(cmd *spec.Command, args [][]byte) bool {
 		return false
 	}
 	if c.Level < redis8Level && (cmd.Name == "zrank" || cmd.Name == "zrevrank") {
-		return !hasMoreWords(cmd, args)
+		return !hasExtraArgs(cmd, args)
 	}
 	return true
 }
@@ -82,14 +84,14 @@ func levelOf(c *Command) uint8 {
 	case !cmd.ArityOK(len(args)):
 	case cmd.Is(spec.TakesToken):
 		level = levelOf(c.WithoutOnce())
-	case newOptions[cmd.Index] != nil && newOptions[cmd.Index](cmd, args):
+	case usesRedis8Option[cmd.Index] != nil && usesRedis8Option[cmd.Index](cmd, args):
 		level = redis8Level
 	case cmd.Name == "restore":
 		if t := value.TypeOfRDB(rdb.DumpKind(args[3])); t != nil {
 			level = t.Level
 		}
 	case cmd.Name == "pingd.follow":
-		eachFollowed(args, func(_ uint8, words [][]byte) {
+		eachFollowedCommand(args, func(_ uint8, words [][]byte) {
 			level = max(level, levelOf(&Command{Spec: spec.Find(words), Args: words}))
 		})
 	case cmd.Name == "pingd.load":

@@ -8,55 +8,55 @@ import (
 	"pingd/kv/spec"
 )
 
-var listCommands = functions{
+var listCommands = commandFuncs{
 	"blmove":     cmdLMove,
 	"blmpop":     func(c *Call) { popMany(c, 2, popListKey) },
-	"blpop":      func(c *Call) { popFirstList(c, left) },
-	"brpop":      func(c *Call) { popFirstList(c, right) },
+	"blpop":      func(c *Call) { popFirstList(c, leftEnd) },
+	"brpop":      func(c *Call) { popFirstList(c, rightEnd) },
 	"brpoplpush": cmdRPopLPush,
 	"lindex":     cmdLIndex,
 	"linsert":    cmdLInsert,
 	"llen":       cmdLLen,
 	"lmove":      cmdLMove,
 	"lmpop":      func(c *Call) { popMany(c, 1, popListKey) },
-	"lpop":       func(c *Call) { popList(c, left) },
+	"lpop":       func(c *Call) { popList(c, leftEnd) },
 	"lpos":       cmdLPos,
-	"lpush":      func(c *Call) { pushList(c, left, true) },
-	"lpushx":     func(c *Call) { pushList(c, left, false) },
+	"lpush":      func(c *Call) { pushList(c, leftEnd, true) },
+	"lpushx":     func(c *Call) { pushList(c, leftEnd, false) },
 	"lrange":     cmdLRange,
 	"lrem":       cmdLRem,
 	"lset":       cmdLSet,
 	"ltrim":      cmdLTrim,
-	"rpop":       func(c *Call) { popList(c, right) },
+	"rpop":       func(c *Call) { popList(c, rightEnd) },
 	"rpoplpush":  cmdRPopLPush,
-	"rpush":      func(c *Call) { pushList(c, right, true) },
-	"rpushx":     func(c *Call) { pushList(c, right, false) },
+	"rpush":      func(c *Call) { pushList(c, rightEnd, true) },
+	"rpushx":     func(c *Call) { pushList(c, rightEnd, false) },
 }
 
 // listEnd is the left or right end of a list.
-type side bool
+type listEnd bool
 
 const (
-	left  side = false
-	right side = true
+	leftEnd  listEnd = false
+	rightEnd listEnd = true
 )
 
-func (s side) pushEvent() string {
-	if s == right {
+func (s listEnd) pushEvent() string {
+	if s == rightEnd {
 		return "rpush"
 	}
 	return "lpush"
 }
 
-func (s side) popEvent() string {
-	if s == right {
+func (s listEnd) popEvent() string {
+	if s == rightEnd {
 		return "rpop"
 	}
 	return "lpop"
 }
 
-func (s side) push(l *value.List, element []byte) {
-	if s == right {
+func (s listEnd) push(l *value.List, element []byte) {
+	if s == rightEnd {
 		l.Insert(l.Len(), element)
 	} else {
 		l.Insert(0, element)
@@ -64,19 +64,19 @@ func (s side) push(l *value.List, element []byte) {
 }
 
 // argListEnd parses argument i as LEFT or RIGHT.
-func (c *Call) argSide(i int) (s side, ok bool) {
+func (c *Call) argListEnd(i int) (s listEnd, ok bool) {
 	switch {
 	case isWord(c.Args[i], "LEFT"):
-		return left, true
+		return leftEnd, true
 	case isWord(c.Args[i], "RIGHT"):
-		return right, true
+		return rightEnd, true
 	}
 	c.Fail(msgSyntax)
-	return left, false
+	return leftEnd, false
 }
 
 // pushList implements LPUSH and RPUSH or, if create is false, LPUSHX and RPUSHX.
-func pushList(c *Call, s side, create bool) {
+func pushList(c *Call, s listEnd, create bool) {
 	length := 0
 	push := func(l *value.List) bool {
 		for _, element := range c.Args[2:] {
@@ -95,8 +95,8 @@ func pushList(c *Call, s side, create bool) {
 }
 
 // popList implements LPOP and RPOP key [count].
-func popList(c *Call, s side) {
-	count, ok := c.argOptional(c.WrongArity)
+func popList(c *Call, s listEnd) {
+	count, ok := c.argPopCount(c.WrongArity)
 	if !ok {
 		return
 	}
@@ -117,9 +117,9 @@ func popList(c *Call, s side) {
 }
 
 // takeEnd removes the element at an end and returns a copy of it.
-func takeEnd(l *value.List, s side) []byte {
+func takeEnd(l *value.List, s listEnd) []byte {
 	i := 0
-	if s == right {
+	if s == rightEnd {
 		i = l.Len() - 1
 	}
 	element := bytes.Clone(l.At(i))
@@ -128,7 +128,7 @@ func takeEnd(l *value.List, s side) []byte {
 }
 
 // popElement removes an element from an end of an existing list and replies with it.
-func popElement(c *Call, key []byte, s side) {
+func popElement(c *Call, key []byte, s listEnd) {
 	edit(c, key, s.popEvent(), func(l *value.List) bool {
 		c.Bulk(takeEnd(l, s))
 		return true
@@ -137,7 +137,7 @@ func popElement(c *Call, key []byte, s side) {
 
 // popElements removes up to count elements from an end of an existing list and replies with
 // them.
-func popElements(c *Call, key []byte, s side, count int64) {
+func popElements(c *Call, key []byte, s listEnd, count int64) {
 	edit(c, key, s.popEvent(), func(l *value.List) bool {
 		c.requireElements(l, count)
 		n := int(min(count, int64(l.Len())))
@@ -150,7 +150,7 @@ func popElements(c *Call, key []byte, s side, count int64) {
 			return n > 0
 		}
 		taken := n
-		if s == right {
+		if s == rightEnd {
 			l.EachBack(l.Len()-1, reply)
 			l.Delete(l.Len()-taken, l.Len())
 		} else {
@@ -163,7 +163,7 @@ func popElements(c *Call, key []byte, s side, count int64) {
 
 // popFirstList implements BLPOP and BRPOP key [key ...] timeout, without blocking. It pops an
 // element from the first list that exists.
-func popFirstList(c *Call, s side) {
+func popFirstList(c *Call, s listEnd) {
 	if !c.argTimeout(len(c.Args) - 1) {
 		return
 	}
@@ -236,16 +236,16 @@ func popListKey(c *Call, key, where []byte, count int64) (found, ok bool) {
 	}
 	c.Array(2)
 	c.Bulk(key)
-	popElements(c, key, side(isWord(where, "RIGHT")), count)
+	popElements(c, key, listEnd(isWord(where, "RIGHT")), count)
 	return true, true
 }
 
 func cmdLMove(c *Call) {
-	from, ok := c.argSide(3)
+	from, ok := c.argListEnd(3)
 	if !ok {
 		return
 	}
-	to, ok := c.argSide(4)
+	to, ok := c.argListEnd(4)
 	if !ok {
 		return
 	}
@@ -263,12 +263,12 @@ func cmdRPopLPush(c *Call) {
 			return
 		}
 	}
-	moveElement(c, right, left)
+	moveElement(c, rightEnd, leftEnd)
 }
 
 // moveElement moves an element from the list of the first key to that of the second, which
 // may be the same.
-func moveElement(c *Call, from, to side) {
+func moveElement(c *Call, from, to listEnd) {
 	src, dst := c.Args[1], c.Args[2]
 	l, ok := view[*value.List](c, src)
 	if !ok {
@@ -292,7 +292,7 @@ func moveElement(c *Call, from, to side) {
 		return
 	}
 	i := 0
-	if from == right {
+	if from == rightEnd {
 		i = l.Len() - 1
 	}
 	element := bytes.Clone(l.At(i))
@@ -348,7 +348,7 @@ func cmdLRange(c *Call) {
 		c.Array(0)
 		return
 	}
-	from, to := argRange(start, stop, l.Len())
+	from, to := clampRange(start, stop, l.Len())
 	c.Array(to - from)
 	if from == to {
 		return
@@ -385,12 +385,12 @@ func cmdLSet(c *Call) {
 }
 
 // listElementsPerWork is the number of list elements that are compared per unit of Call.work.
-const listWork = 16
+const listElementsPerWork = 16
 
 // chargeListSearch charges for comparing element with every element of a list. Only elements of the
 // same length are read.
-func (c *Call) chargeSearch(l *value.List, element []byte) {
-	c.work += l.Len() / listWork
+func (c *Call) chargeListSearch(l *value.List, element []byte) {
+	c.work += l.Len() / listElementsPerWork
 	c.charge(min(l.Len()*len(element), value.Weight(l)) / (4 * scannedPerStep))
 }
 
@@ -406,7 +406,7 @@ func cmdLInsert(c *Call) {
 	}
 	length := 0
 	if edit(c, c.Args[1], "linsert", func(l *value.List) bool {
-		c.chargeSearch(l, c.Args[3])
+		c.chargeListSearch(l, c.Args[3])
 		at := l.Index(c.Args[3])
 		if at < 0 {
 			length = -1
@@ -431,7 +431,7 @@ func cmdLRem(c *Call) {
 	}
 	removed := 0
 	if edit(c, c.Args[1], "lrem", func(l *value.List) bool {
-		c.chargeSearch(l, c.Args[3])
+		c.chargeListSearch(l, c.Args[3])
 		removed = l.DeleteValue(c.Args[3], limit, count < 0)
 		c.charge(removed * 2 * elementSteps)
 		return removed > 0
@@ -446,7 +446,7 @@ func cmdLTrim(c *Call) {
 		return
 	}
 	if edit(c, c.Args[1], "ltrim", func(l *value.List) bool {
-		from, to := argRange(start, stop, l.Len())
+		from, to := clampRange(start, stop, l.Len())
 		l.Delete(to, l.Len())
 		l.Delete(0, from)
 		return true
@@ -508,7 +508,7 @@ func cmdLPos(c *Call) {
 func replyPositions(c *Call, l *value.List, rank, count, maxLen int64) {
 	var found []int64
 	if l != nil {
-		c.chargeSearch(l, c.Args[2])
+		c.chargeListSearch(l, c.Args[2])
 		at, step := 0, 1
 		skip, seen := rank-1, int64(0)
 		walk := func(element []byte) bool {

@@ -22,15 +22,15 @@ func cmdLoad(c *Call) {
 		c.DB = r.DB
 		switch {
 		case r.Op == loadfmt.Flush:
-			flushBut(c, r.Keep)
+			flushExcept(c, r.Keep)
 		case r.Op == loadfmt.More && c.Get(r.Name) == nil:
 			orphans++
 		case r.Op == loadfmt.More:
-			if !extend(c, r) {
+			if !appendLoadedPart(c, r) {
 				return
 			}
 			c.Notify(ClassGeneric, "restore", r.Name)
-		case r.ExpireAt != 0 && c.passed(r.ExpireAt):
+		case r.ExpireAt != 0 && c.hasPassed(r.ExpireAt):
 			expired++
 		default:
 			loadKey(c, r)
@@ -51,7 +51,7 @@ func loadKey(c *Call, r *loadfmt.Record) {
 
 // appendLoadedPart adds the next part to the value of an existing key. If the types differ, it
 // replies with an error and returns false.
-func extend(c *Call, r *loadfmt.Record) bool {
+func appendLoadedPart(c *Call, r *loadfmt.Record) bool {
 	ent := c.Get(r.Name)
 	if ent.Val.Type().Name != r.Value.Type().Name {
 		c.Fail(msgWrongType)
@@ -70,7 +70,7 @@ func extend(c *Call, r *loadfmt.Record) bool {
 
 // flushExcept empties all databases, except for the keys of database 0 that are listed in keep.
 // These are the registrations of running processes.
-func flushBut(c *Call, keep [][]byte) {
+func flushExcept(c *Call, keep [][]byte) {
 	c.DB = 0
 	var kept []*keyspace.Entry
 	for _, key := range keep {

@@ -32,11 +32,11 @@ func (l *Limit) evicts() bool { return l.Policy != "" && l.Policy != Policies[0]
 
 // memoryLimit holds the engine's limit and the current size of the data.
 type memoryLimit struct {
-	limit   atomic.Pointer[Limit] // the limit in effect
-	used    atomic.Int64          // Stats.Bytes after the latest Apply
-	nothing atomic.Bool           // Evictions has found no key to remove
-	keep    []string              // prefixes of keys in database 0 that are never removed
-	best    []candidate           // the best keys from earlier samples, for Evictions
+	limit          atomic.Pointer[Limit] // the limit in effect
+	used           atomic.Int64          // Stats.Bytes after the latest Apply
+	nothingToEvict atomic.Bool           // Evictions has found no key to remove
+	keep           []string              // prefixes of keys in database 0 that are never removed
+	candidates     []candidate           // the best keys from earlier samples, for Evictions
 
 	capacity atomic.Int64 // see SetCapacity
 
@@ -49,8 +49,8 @@ type memoryLimit struct {
 func (e *Engine) SetLimit(l Limit) {
 	e.store.Lock()
 	defer e.store.Unlock()
-	if frequent := strings.HasSuffix(l.Policy, "-lfu"); frequent != e.usage.frequent {
-		e.usage.frequent = frequent
+	if frequent := strings.HasSuffix(l.Policy, "-lfu"); frequent != e.usage.lfu {
+		e.usage.lfu = frequent
 		e.usage.clear(e.store)
 	}
 	e.memory.mu.Lock()
@@ -65,14 +65,14 @@ func (m *memoryLimit) updateLimit() {
 	l := m.configured
 	l.Bytes = cmp.Or(l.Bytes, derivedLimit(m.capacity.Load()))
 	m.limit.Store(&l)
-	m.nothing.Store(false)
+	m.nothingToEvict.Store(false)
 }
 
 // countMemory updates the size of the data and grows the usage table after a change. The caller
 // holds the store's lock.
 func (e *Engine) countMemory() {
 	e.usage.grow(e.store)
-	e.memory.used.Store(e.bytes())
+	e.memory.used.Store(e.usedBytes())
 }
 
 // OverLimit reports whether the data takes more memory than the limit.
@@ -83,7 +83,7 @@ func (e *Engine) OverLimit() bool {
 
 // RefusesGrowth reports whether the data is over the limit and nothing can be removed.
 func (e *Engine) RefusesGrowth() bool {
-	return e.OverLimit() && (e.memory.nothing.Load() || !e.memory.limit.Load().evicts())
+	return e.OverLimit() && (e.memory.nothingToEvict.Load() || !e.memory.limit.Load().evicts())
 }
 
 // ParseBytes parses a size as Redis's configuration does (memtoull): an integer with an optional
@@ -109,7 +109,7 @@ var (
 )
 
 // evictionCommand returns the transaction that evicts a key unless its version has changed.
-func eviction(db uint8, name []byte, version uint64) Command {
+func evictionCommand(db uint8, name []byte, version uint64) Command {
 	return Command{DB: db, Proto: 2, Txn: &Txn{
 		Watch: []Watch{{DB: db, Key: name, Version: version}},
 		Cmds:  []Command{{DB: db, Proto: 2, Literal: evictedMark}, {DB: db, Proto: 2, Args: [][]byte{delWord, name}}},

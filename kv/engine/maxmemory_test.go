@@ -143,7 +143,7 @@ func TestEvictionInOlderVersions(t *testing.T) {
 		apply(e, 1, 2, 3, "SET", "b", "2")
 	}
 	events = nil
-	cmds := []Command{eviction(3, []byte("a"), 1), eviction(3, []byte("b"), 2)} // b has changed since
+	cmds := []Command{evictionCommand(3, []byte("a"), 1), evictionCommand(3, []byte("b"), 2)} // b has changed since
 	var got, want Replies
 	mixed.Apply(Stamp{UnixMilli: 2}, cmds, &got)
 	for i := range cmds {
@@ -334,11 +334,11 @@ func TestUsesAfterRestore(t *testing.T) {
 // While the table grows page by page, each key keeps what is known of it.
 func TestUsageGrowsInParts(t *testing.T) {
 	store := keyspace.New(0)
-	var u usage
+	var u usageTable
 	u.clear(store)
 	hashes := make([]uint64, 2000)
 	for i := range hashes {
-		hashes[i] = mix(uint64(i))
+		hashes[i] = mixBits(uint64(i))
 		*u.slot(uint8(i%Databases), hashes[i]) = uint32(1 + i)
 	}
 	known := make([]uint32, len(hashes))
@@ -349,7 +349,7 @@ func TestUsageGrowsInParts(t *testing.T) {
 		store.Create(0, fmt.Append(nil, i), &value.Number{N: 1})
 	}
 	steps := 0
-	for u.absent = u.size() + 1; u.split < len(u.pages) || steps == 0; steps++ {
+	for u.keyEstimate = u.size() + 1; u.split < len(u.pages) || steps == 0; steps++ {
 		u.grow(store)
 		for i, h := range hashes {
 			if got := *u.slot(uint8(i%Databases), h); got != known[i] {

@@ -8,7 +8,7 @@ import (
 	"pingd/kv/spec"
 )
 
-var onceCommands = functions{
+var onceCommands = commandFuncs{
 	"once":     cmdOnce,
 	"onceincr": cmdOnceIncr,
 }
@@ -26,7 +26,7 @@ const msgReplyGone = "ERR ONCE ran this command before, and its reply was too lo
 
 // argTokenExpiry parses argument i, the lifetime of a token in milliseconds, and returns the
 // token's expiry time.
-func tokenEnd(c *Call, i int) (due int64, ok bool) {
+func argTokenExpiry(c *Call, i int) (due int64, ok bool) {
 	ms, ok := c.ArgInt(i)
 	if !ok {
 		return 0, false
@@ -43,7 +43,7 @@ func tokenEnd(c *Call, i int) (due int64, ok bool) {
 // with the same token gets the stored reply without running the command. A blocking command that
 // found nothing or failed does not use up its token, so it may run again.
 func cmdOnce(c *Call) {
-	due, ok := tokenEnd(c, 2)
+	due, ok := argTokenExpiry(c, 2)
 	if !ok {
 		return
 	}
@@ -55,7 +55,7 @@ func cmdOnce(c *Call) {
 			return
 		}
 	}
-	if c.function(cmd) != nil && cmd == fullCommand {
+	if c.implementationOf(cmd) != nil && cmd == fullCommand {
 		c.Fail("ERR ONCE cannot run PINGD.FULL")
 		return
 	}
@@ -73,14 +73,14 @@ func cmdOnce(c *Call) {
 		return
 	}
 	start := len(c.Out)
-	c.once, c.access.refused = true, false
+	c.inOnce, c.access.refused = true, false
 	c.Execute(inner)
-	c.once = false
+	c.inOnce = false
 	if c.access.refused {
 		return
 	}
 	reply := c.Out[start:]
-	if c.function(cmd) != nil && cmd.Is(spec.Blocking) && (reply[0] == '-' || resp.IsNull(reply)) {
+	if c.implementationOf(cmd) != nil && cmd.Is(spec.Blocking) && (reply[0] == '-' || resp.IsNull(reply)) {
 		return
 	}
 	if c.TooLarge() {
@@ -94,7 +94,7 @@ func cmdOnce(c *Call) {
 // replies with the number of each token. If an increment fails, the reply is its error, and the
 // remaining tokens stay unused.
 func cmdOnceIncr(c *Call) {
-	due, ok := tokenEnd(c, 2)
+	due, ok := argTokenExpiry(c, 2)
 	if !ok {
 		return
 	}
@@ -107,7 +107,7 @@ func cmdOnceIncr(c *Call) {
 			continue
 		}
 		mark := len(c.Out)
-		sum, ok := add(c, key, 1)
+		sum, ok := addToKey(c, key, 1)
 		if !ok {
 			c.Out = append(c.Out[:start], c.Out[mark:]...)
 			return

@@ -24,7 +24,7 @@ func isNoScores(arg []byte) bool { return isWord(arg, "NOSCORES") }
 func (c *Call) parseScan(i int, withType bool) (o scanOptions, ok bool) {
 	o.Count = 10
 	for ; i < len(c.Args); i += 2 {
-		noValues := isWord(c.Args[i], "NOVALUES") && c.Spec.Name == "hscan" && (!c.Writes || c.Level >= fieldLevel)
+		noValues := isWord(c.Args[i], "NOVALUES") && c.Spec.Name == "hscan" && (!c.Writes || c.Level >= fieldExpiryLevel)
 		noScores := isNoScores(c.Args[i]) && c.Spec.Name == "zscan" && c.Level >= redis8Level
 		if noValues || noScores {
 			o.NoValues = true
@@ -92,7 +92,7 @@ func (c *Call) ArgCursor(i int) (uint64, bool) {
 }
 
 // selects reports whether a key passes MATCH and TYPE.
-func (o *scanOptions) wants(c *Call, ent *keyspace.Entry) bool {
-	return (o.Match == nil || c.matches(o.Match, ent.Name())) &&
+func (o *scanOptions) selects(c *Call, ent *keyspace.Entry) bool {
+	return (o.Match == nil || c.matchPattern(o.Match, ent.Name())) &&
 		(o.Type == nil || string(o.Type) == ent.Val.Type().Name)
 }

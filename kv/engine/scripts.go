@@ -11,7 +11,7 @@ import (
 	"pingd/kv/spec"
 )
 
-var scriptCommands = functions{
+var scriptCommands = commandFuncs{
 	"eval":          func(c *Call) { eval(c, false, false) },
 	"eval_ro":       func(c *Call) { eval(c, false, true) },
 	"evalsha":       func(c *Call) { eval(c, true, false) },
@@ -36,7 +36,7 @@ const (
 // get the same result.
 func eval(c *Call, bySum, readOnly bool) {
 	n, ok := c.ArgInt(2)
-	if !ok || !c.keysFit(n) {
+	if !ok || !c.checkNumKeys(n) {
 		return
 	}
 	source, sum := c.Args[1], ""
@@ -49,14 +49,14 @@ func eval(c *Call, bySum, readOnly bool) {
 	} else {
 		sum = lua.Sum(source)
 	}
-	flags, body, ok := c.load(sum, source)
+	flags, body, ok := c.compileScript(sum, source)
 	if !ok {
 		return
 	}
 	if !bySum && c.Writes {
 		c.Store.Scripts.Add(sum, source)
 	}
-	host := c.host(flags, len(body) < len(source), readOnly)
+	host := c.newScriptHost(flags, len(body) < len(source), readOnly)
 	if host == nil {
 		return
 	}
@@ -68,7 +68,7 @@ func eval(c *Call, bySum, readOnly bool) {
 
 // checkNumKeys validates the numkeys argument of a script or function. On failure it replies with
 // the error and returns false.
-func (c *Call) keysFit(n int64) bool {
+func (c *Call) checkNumKeys(n int64) bool {
 	switch {
 	case n > int64(len(c.Args)-3):
 		c.Fail("ERR Number of keys can't be greater than number of args")
@@ -91,14 +91,14 @@ func (c *Call) interpreter() *lua.Runtime {
 // newScriptHost returns the host for a script or function. If the script must not run, it replies
 // with an error and returns nil. declared is set if the script declares its flags, even an empty
 // list; the flags then say whether it writes.
-func (c *Call) host(flags lua.Flags, declared, readOnly bool) *scriptHost {
+func (c *Call) newScriptHost(flags lua.Flags, declared, readOnly bool) *scriptHost {
 	if readOnly && declared && flags&lua.NoWrites == 0 {
 		c.Fail("ERR Can not execute a script with write flag using *_ro command.")
 		return nil
 	}
-	host := &c.hosted
+	host := &c.scriptHost
 	*host = scriptHost{c: c, readOnly: readOnly || flags&lua.NoWrites != 0, user: c.user()}
-	host.mayGrow = !c.full || flags&lua.AllowOOM != 0
+	host.mayGrow = !c.storeFull || flags&lua.AllowOOM != 0
 	if !host.mayGrow && !host.readOnly && declared {
 		c.Fail(OutOfMemory)
 		return nil
@@ -119,17 +119,17 @@ func (h *scriptHost) run(call lua.Call, run func(lua.Call, *resp.Writer)) {
 	h.args = args
 	run(call, &c.Writer)
 	c.Spec, c.Args, c.DB, c.inScript = spec, args, db, false
-	h.end(c.Out[start:])
-	if h.works {
-		c.scripts.Ended()
+	h.reportCaughtError(c.Out[start:])
+	if h.reportedWorking {
+		c.scriptObserver.Ended()
 	}
 	h.endCounting()
 }
 
 // compileScript compiles a script, and returns its flags and its source without the shebang line.
 // On failure it replies with the error.
-func (c *Call) load(sum string, source []byte) (flags lua.Flags, body []byte, ok bool) {
-	flags, body, problem := shebang(source)
+func (c *Call) compileScript(sum string, source []byte) (flags lua.Flags, body []byte, ok bool) {
+	flags, body, problem := parseShebang(source)
 	if problem == "" {
 		c.chargeCompilation(sum, len(body))
 		if err := c.interpreter().Load(sum, body, c.Level < scriptLevel); err != nil {
@@ -145,7 +145,7 @@ func (c *Call) load(sum string, source []byte) (flags lua.Flags, body []byte, ok
 
 // parseShebang parses a first line such as "#!lua flags=no-writes". body is the script with that
 // line emptied, so that line numbers stay the same. problem is the error reply, or "".
-func shebang(source []byte) (flags lua.Flags, body []byte, problem string) {
+func parseShebang(source []byte) (flags lua.Flags, body []byte, problem string) {
 	if !bytes.HasPrefix(source, []byte("#!")) {
 		return 0, source, ""
 	}
@@ -178,14 +178,14 @@ func shebang(source []byte) (flags lua.Flags, body []byte, problem string) {
 // scriptHost implements lua.Host. It runs the commands of a script within the Call of EVAL or
 // FCALL.
 type scriptHost struct {
-	c        *Call
-	readOnly bool
-	mayGrow  bool      // the script may add data: the store is not full, or the script is exempt
-	user     *acl.User // the client's user; nil means all permissions
-	args     [][]byte  // the EVAL or FCALL command
-	failure  string    // the latest error of a command, if not yet reported
-	works    bool      // ScriptObserver.Working has been called for this run
-	function string    // the function's name, or "" for a script
+	c               *Call
+	readOnly        bool
+	mayGrow         bool      // the script may add data: the store is not full, or the script is exempt
+	user            *acl.User // the client's user; nil means all permissions
+	args            [][]byte  // the EVAL or FCALL command
+	failure         string    // the latest error of a command, if not yet reported
+	reportedWorking bool      // ScriptObserver.Working has been called for this run
+	function        string    // the function's name, or "" for a script
 
 	before struct{ steps, bytes int64 } // the meter when the script began
 }
@@ -210,25 +210,25 @@ func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 func (h *scriptHost) Stop(isolated bool) bool {
 	c := h.c
 	c.meter.readTurn.takeIfLarge(largeRead) // a script that has run this long may allocate a lot
-	mayEnd := !c.Writes || (isolated && !c.once)
-	if c.Writes && c.meter.on() {
+	mayEnd := !c.Writes || (isolated && !c.inOnce)
+	if c.Writes && c.meter.hasBudget() {
 		// The cost of a killed script differs between replicas, so nothing may depend on it:
 		// neither the rest of a transaction, nor further commands of the entry.
-		mayEnd = mayEnd && !c.inTransaction && !c.follows
+		mayEnd = mayEnd && !c.inTransaction && !c.fromSource
 		c.meter.entry.full = c.meter.entry.full || mayEnd
 		if int64(c.runtime.Spent().Steps) > longScriptSteps {
 			c.meter.entry.progress.Add(1)
 		}
 	}
-	if c.scripts == nil {
+	if c.scriptObserver == nil {
 		return false
 	}
 	var started *ScriptRun
-	if !h.works {
+	if !h.reportedWorking {
 		started = &ScriptRun{Function: h.function, Args: h.args}
 	}
-	h.works = true
-	return c.scripts.Working(started, mayEnd)
+	h.reportedWorking = true
+	return c.scriptObserver.Working(started, mayEnd)
 }
 
 // scriptReplyMax is the largest reply that a script gets from a command, in bytes.
@@ -245,10 +245,10 @@ func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, cost lua
 	c.Writer, c.work = resp.Writer{Out: outer.Out[len(outer.Out):], Proto: proto}, 0
 	c.Begin(h.beginCommand())
 	cmd := spec.Find(args)
-	refused := h.refuse(cmd, args)
+	refused := h.checkCommand(cmd, args)
 	if refused != "" {
 		c.Fail(refused)
-	} else if !h.own(cmd, args) {
+	} else if !h.runEmulated(cmd, args) {
 		c.execute(cmd, args)
 	}
 	cost = h.endCommand(cmd, args)
@@ -256,7 +256,7 @@ func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, cost lua
 		c.Fail("ERR reply is too large for a script: request less at once")
 	}
 	reply = c.Out
-	if c.scripts != nil {
+	if c.scriptObserver != nil {
 		h.report(cmd, args, refused != "", reply)
 	}
 	return reply, cost
@@ -265,36 +265,36 @@ func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, cost lua
 // report passes a command and its outcome to the observer.
 func (h *scriptHost) report(cmd *spec.Command, args [][]byte, refused bool, reply []byte) {
 	call := ScriptCall{DB: h.c.DB, Spec: cmd, Args: args, Refused: refused, Failed: reply[0] == '-'}
-	h.c.scripts.Called(call)
+	h.c.scriptObserver.Called(call)
 	if call.Failed {
-		h.end(nil)
+		h.reportCaughtError(nil)
 		h.failure = string(bytes.TrimRight(reply[1:], "\r\n"))
 	}
 }
 
 // reportCaughtError reports the latest error of a command to the observer, unless the error has
 // become the script's reply.
-func (h *scriptHost) end(reply []byte) {
+func (h *scriptHost) reportCaughtError(reply []byte) {
 	if h.failure != "" && !bytes.HasPrefix(reply, []byte("-"+h.failure)) {
-		h.c.scripts.Caught(h.failure)
+		h.c.scriptObserver.Caught(h.failure)
 	}
 	h.failure = ""
 }
 
 // checkCommand returns the error reply if the script may not run a command, and otherwise "".
-func (h *scriptHost) refuse(cmd *spec.Command, args [][]byte) string {
+func (h *scriptHost) checkCommand(cmd *spec.Command, args [][]byte) string {
 	switch {
 	case cmd == nil || cmd.Level > h.c.Level: // reply as an older program would
 		return "ERR Unknown Redis command called from script"
 	case !h.c.arityOK(cmd, args):
 		return "ERR Wrong number of args calling Redis command from script"
-	case cmd.Is(spec.NoScript) && !(h.c.Level >= scriptLevel && isExample(cmd, args)):
+	case cmd.Is(spec.NoScript) && !(h.c.Level >= scriptLevel && isDebugProtocol(cmd, args)):
 		return msgNotFromScript
 	case h.user != nil && h.user.Check(cmd, args).Reason != acl.Permitted:
 		return h.user.Check(cmd, args).InScript()
 	case h.readOnly && (cmd.Writes() || (cmd.Name == "publish" && (!h.c.Writes || h.c.Level >= scriptLevel))):
 		return "ERR Write commands are not allowed from read-only scripts."
-	case !Runs(cmd) && !ownCommands[cmd.Name] && !isExample(cmd, args):
+	case !Runs(cmd) && !emulatedCommands[cmd.Name] && !isDebugProtocol(cmd, args):
 		return msgNotFromScript
 	case !h.mayGrow && cmd.Is(spec.DenyOOM):
 		return OutOfMemory
@@ -307,17 +307,17 @@ func (h *scriptHost) refuse(cmd *spec.Command, args [][]byte) string {
 }
 
 // emulatedCommands are run by package server for clients, and by runEmulated for scripts.
-var ownCommands = map[string]bool{"time": true, "publish": true, "ping": true, "echo": true}
+var emulatedCommands = map[string]bool{"time": true, "publish": true, "ping": true, "echo": true}
 
 // isDebugProtocol reports whether a command is DEBUG PROTOCOL type, which the tests of client
 // libraries use to check how scripts convert replies.
-func isExample(cmd *spec.Command, args [][]byte) bool {
+func isDebugProtocol(cmd *spec.Command, args [][]byte) bool {
 	return cmd.Name == "debug" && len(args) == 3 && isWord(args[1], "PROTOCOL")
 }
 
 // runEmulated runs a command that has a separate implementation for scripts. It returns false for
 // all other commands.
-func (h *scriptHost) own(cmd *spec.Command, args [][]byte) bool {
+func (h *scriptHost) runEmulated(cmd *spec.Command, args [][]byte) bool {
 	c := h.c
 	switch cmd.Name {
 	case "time": // log time, which is the same on every replica
@@ -355,7 +355,7 @@ func (h *scriptHost) own(cmd *spec.Command, args [][]byte) bool {
 func cmdScriptLoad(c *Call) {
 	source := c.Args[2]
 	sum := lua.Sum(source)
-	if _, _, ok := c.load(sum, source); ok {
+	if _, _, ok := c.compileScript(sum, source); ok {
 		c.Store.Scripts.Add(sum, source)
 		c.BulkString(sum)
 	}
@@ -365,7 +365,7 @@ func cmdScriptExists(c *Call) {
 	c.Array(len(c.Args) - 2)
 	for _, sum := range c.Args[2:] {
 		_, ok := c.Store.Scripts.Get(strings.ToLower(string(sum)))
-		c.flag(ok)
+		c.replyBool(ok)
 	}
 }
 

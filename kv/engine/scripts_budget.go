@@ -15,12 +15,12 @@ import (
 // no budget.
 func (h *scriptHost) beginCounting() lua.Cost {
 	m := &h.c.meter
-	if !m.on() {
+	if !m.hasBudget() {
 		return lua.Cost{}
 	}
 	h.c.checkBudget()
 	h.before.steps, h.before.bytes = m.steps, m.bytes
-	return m.left()
+	return m.remaining()
 }
 
 // updateMeter sets the meter to the interpreter's count.
@@ -33,7 +33,7 @@ func (h *scriptHost) updateMeter() {
 // endCounting charges for the finished script, and aborts if it has exceeded the budget.
 func (h *scriptHost) endCounting() {
 	c := h.c
-	if !c.meter.on() {
+	if !c.meter.hasBudget() {
 		return
 	}
 	if c.meter.exceeded != "" { // exceeded by one of the script's commands
@@ -55,11 +55,11 @@ func (c *Call) abortIfInterpreterExceeded() {
 
 // beginCommand must precede each command of the script. It returns the size limit for the reply.
 func (h *scriptHost) beginCommand() (replyLimit int) {
-	if !h.c.meter.on() {
+	if !h.c.meter.hasBudget() {
 		return scriptReplyMax
 	}
 	h.updateMeter()
-	return min(scriptReplyMax, h.c.meter.left().Bytes/replyCopies+1)
+	return min(scriptReplyMax, h.c.meter.remaining().Bytes/replyCopies+1)
 }
 
 // keptArguments is how many bytes of a command's arguments its events may keep in memory. The
@@ -69,11 +69,11 @@ const keptArguments = 1024
 // endCommand returns the cost of the command that the script has just run.
 func (h *scriptHost) endCommand(cmd *spec.Command, args [][]byte) lua.Cost {
 	c, m := h.c, &h.c.meter
-	if !m.on() {
+	if !m.hasBudget() {
 		return lua.Cost{Steps: c.work * workSteps}
 	}
 	if c.TooLarge() {
-		if m.left().Bytes/replyCopies < scriptReplyMax {
+		if m.remaining().Bytes/replyCopies < scriptReplyMax {
 			c.abort(msgMemory)
 		}
 		c.charge(int(m.Steps / 4)) // the command may have gone through a value of any size
@@ -104,11 +104,11 @@ func (h *scriptHost) runFunction(lib *lua.Library, i int, call lua.Call) {
 // registerWithinBudget calls lua.Runtime.Register and charges for it. It must precede the command's
 // first change.
 func (c *Call) registerWithinBudget(lib *lua.Library, maxSteps int) (steps int, err error) {
-	if !c.meter.on() {
+	if !c.meter.hasBudget() {
 		return c.interpreter().Register(lib, maxSteps, lua.Cost{})
 	}
 	c.chargeCompilation(lib, len(lib.Source))
-	steps, err = c.interpreter().Register(lib, maxSteps, lua.Cost{Steps: maxSteps, Bytes: c.meter.left().Bytes})
+	steps, err = c.interpreter().Register(lib, maxSteps, lua.Cost{Steps: maxSteps, Bytes: c.meter.remaining().Bytes})
 	c.abortIfInterpreterExceeded()
 	c.require(steps, c.runtime.Spent().Bytes)
 	return steps, err

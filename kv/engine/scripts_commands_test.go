@@ -11,7 +11,7 @@ import (
 // know a command and from those that do not.
 func TestScriptsFindNoCommandOfAHigherLevel(t *testing.T) {
 	h := scriptHost{c: &Call{Level: 2}}
-	refuse := func(words ...string) string { return h.refuse(spec.Find(args(words...)), args(words...)) }
+	refuse := func(words ...string) string { return h.checkCommand(spec.Find(args(words...)), args(words...)) }
 	if known, unknown := refuse("LPUSH", "l", "x"), refuse("NOSUCH", "l", "x"); known != unknown || known == "" {
 		t.Errorf("%q, for an unknown command %q", known, unknown)
 	}
@@ -36,7 +36,7 @@ func TestOldEntriesKeepTheirParser(t *testing.T) {
 	}
 	var out Replies
 	repeated := Command{Proto: 2, Args: args("SET", "k", "v", "EX", "10", "EX", "20")}
-	if New(Options{}).Apply(Stamp{UnixMilli: 1, Level: 3}, []Command{repeated}, &out); string(out.Buf) != "-ERR syntax error\r\n" || LevelWanted([]Command{repeated}) != repeatLevel {
+	if New(Options{}).Apply(Stamp{UnixMilli: 1, Level: 3}, []Command{repeated}, &out); string(out.Buf) != "-ERR syntax error\r\n" || LevelWanted([]Command{repeated}) != repeatedExpiryLevel {
 		t.Errorf("%q", out.Buf)
 	}
 	if got := LevelWanted([]Command{{Txn: &Txn{Cmds: []Command{{Args: args("ONCE", "t", "9", "EVALSHA", "x", "0")}}}}}); got != spec.Level {

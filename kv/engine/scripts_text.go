@@ -15,18 +15,18 @@ import (
 var (
 	quotedWord = regexp.MustCompile(`['"][a-zA-Z]+['"]`)
 	// computedCall matches a redis.call or redis.pcall whose command name is not a string literal.
-	unnamed = regexp.MustCompile(`call\s*\(\s*[^'"\s]`)
+	computedCall = regexp.MustCompile(`call\s*\(\s*[^'"\s]`)
 )
 
 // scriptProgram is the script or function that a command runs.
-type program struct {
+type scriptProgram struct {
 	source   []byte // nil if the command runs no script, or the script is unknown
 	flags    lua.Flags
 	declared bool // it declares its flags, even an empty list
 }
 
 // programOf returns the script or the library of functions that a command runs.
-func (e *Engine) programOf(cmd *spec.Command, args [][]byte) (p program) {
+func (e *Engine) programOf(cmd *spec.Command, args [][]byte) (p scriptProgram) {
 	switch cmd.Name {
 	case "eval", "eval_ro":
 		p.source = args[1]
@@ -38,17 +38,17 @@ func (e *Engine) programOf(cmd *spec.Command, args [][]byte) (p program) {
 		e.store.RLock()
 		defer e.store.RUnlock()
 		if lib, i := e.store.Functions.Find(string(args[1])); lib != nil {
-			p = program{[]byte(lib.Source), lib.Functions[i].Flags, true}
+			p = scriptProgram{[]byte(lib.Source), lib.Functions[i].Flags, true}
 		}
 		return p
 	}
-	flags, body, _ := shebang(p.source)
+	flags, body, _ := parseShebang(p.source)
 	p.flags, p.declared = flags, len(body) < len(p.source)
 	return p
 }
 
 // mentionsCommand reports whether a script contains the quoted name of a command that has the flag.
-func names(source []byte, flag spec.Flags) bool {
+func mentionsCommand(source []byte, flag spec.Flags) bool {
 	return slices.ContainsFunc(quotedWord.FindAll(source, -1), func(word []byte) bool {
 		cmd := spec.Named(string(word[1 : len(word)-1]))
 		return cmd != nil && cmd.Is(flag)
@@ -63,18 +63,18 @@ func (e *Engine) ScriptWrites(cmd *spec.Command, args [][]byte) bool {
 	if p.declared {
 		return p.flags&lua.NoWrites == 0
 	}
-	return names(p.source, spec.Write) || unnamed.Match(p.source)
+	return mentionsCommand(p.source, spec.Write) || computedCall.Match(p.source)
 }
 
 // mayGrow reports whether a script may run a command that needs more memory.
-func (p program) grows() bool {
-	return p.flags&(lua.NoWrites|lua.AllowOOM) == 0 && (p.declared || names(p.source, spec.DenyOOM))
+func (p scriptProgram) mayGrow() bool {
+	return p.flags&(lua.NoWrites|lua.AllowOOM) == 0 && (p.declared || mentionsCommand(p.source, spec.DenyOOM))
 }
 
 // ScriptReads reports whether the command of a client runs a script that may read data.
 func (e *Engine) ScriptReads(cmd *spec.Command, args [][]byte) bool {
 	source := e.programOf(cmd, args).source
-	return names(source, spec.ReadOnly) || unnamed.Match(source)
+	return mentionsCommand(source, spec.ReadOnly) || computedCall.Match(source)
 }
 
 // MayChange reports whether any of the commands may change the data. Scripts with the flag

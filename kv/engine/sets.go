@@ -7,7 +7,7 @@ import (
 	"pingd/kv/engine/value"
 )
 
-var setCommands = functions{
+var setCommands = commandFuncs{
 	"sadd":        cmdSAdd,
 	"scard":       cmdSCard,
 	"sdiff":       func(c *Call) { replyMembers(c, differenceOf) },
@@ -65,7 +65,7 @@ func cmdSCard(c *Call) {
 
 func cmdSIsMember(c *Call) {
 	if s, ok := view[*value.Set](c, c.Args[1]); ok {
-		c.flag(s != nil && s.Has(c.Args[2]))
+		c.replyBool(s != nil && s.Has(c.Args[2]))
 	}
 }
 
@@ -76,7 +76,7 @@ func cmdSMIsMember(c *Call) {
 	}
 	c.Array(len(c.Args) - 2)
 	for _, m := range c.Args[2:] {
-		c.flag(s != nil && s.Has(m))
+		c.replyBool(s != nil && s.Has(m))
 	}
 }
 
@@ -110,7 +110,7 @@ func cmdSMove(c *Call) {
 		return
 	}
 	if bytes.Equal(src, dst) || !from.Has(m) {
-		c.flag(from.Has(m))
+		c.replyBool(from.Has(m))
 		return
 	}
 	edit(c, src, "srem", func(s *value.Set) bool { return s.Delete(m) })
@@ -120,7 +120,7 @@ func cmdSMove(c *Call) {
 
 // cmdSPop implements SPOP key [count].
 func cmdSPop(c *Call) {
-	count, ok := c.argOptional(func() { c.Fail(msgSyntax) })
+	count, ok := c.argPopCount(func() { c.Fail(msgSyntax) })
 	if !ok {
 		return
 	}
@@ -153,7 +153,7 @@ func cmdSPop(c *Call) {
 
 // sampleSet returns copies of up to n distinct random members.
 func sampleSet(c *Call, s *value.Set, n int64) [][]byte {
-	return sample(c, s.Len(), int(min(n, int64(s.Len()))), func() [][]byte {
+	return sampleDistinct(c, s.Len(), int(min(n, int64(s.Len()))), func() [][]byte {
 		all := make([][]byte, 0, s.Len())
 		s.Each(func(m []byte) bool {
 			all = append(all, bytes.Clone(m))
@@ -172,7 +172,7 @@ func cmdSRandMember(c *Call) {
 	count := int64(1)
 	if len(c.Args) == 3 {
 		var ok bool
-		if count, _, ok = c.argCount(""); !ok {
+		if count, _, ok = c.argRandomCount(""); !ok {
 			return
 		}
 	}
@@ -186,11 +186,11 @@ func cmdSRandMember(c *Call) {
 	case s == nil || count == 0:
 		c.Array(0)
 	case count < -maxWork:
-		c.tooMuch()
+		c.failTooMuchWork()
 	case count < 0:
 		start := len(c.Out)
 		c.Array(int(-count))
-		c.repeat(start, -count, func() { c.Bulk(s.Random(c.Random)) })
+		c.replyRepeated(start, -count, func() { c.Bulk(s.Random(c.Random)) })
 	default:
 		c.requireSample(s, count)
 		list := sampleSet(c, s, count)
@@ -208,12 +208,12 @@ func cmdSScan(c *Call) {
 }
 
 // setOperand is an input of SUNION, SINTER or SDIFF. It is nil for an absent key.
-type operand = *value.Set
+type setOperand = *value.Set
 
 // viewSetOperands returns the sets of the keys. It replies with an error if a key has the wrong
 // type or if combining the sets would take too long.
-func setsOf(c *Call, keys [][]byte) ([]operand, bool) {
-	sets, values := make([]operand, len(keys)), make([]value.Value, len(keys))
+func viewSetOperands(c *Call, keys [][]byte) ([]setOperand, bool) {
+	sets, values := make([]setOperand, len(keys)), make([]value.Value, len(keys))
 	for i, key := range keys {
 		var ok bool
 		if sets[i], ok = view[*value.Set](c, key); !ok {
@@ -223,12 +223,12 @@ func setsOf(c *Call, keys [][]byte) ([]operand, bool) {
 			values[i] = sets[i]
 		}
 	}
-	return sets, c.affordSets(values)
+	return sets, c.requireSetWork(values)
 }
 
 // unionOf, differenceOf and intersectionOf call emit for each member of the result until emit
 // returns false.
-func unionOf(sets []operand, emit func(m []byte) bool) {
+func unionOf(sets []setOperand, emit func(m []byte) bool) {
 	seen := value.NewSet()
 	for _, s := range sets {
 		if s != nil {
@@ -237,29 +237,29 @@ func unionOf(sets []operand, emit func(m []byte) bool) {
 	}
 }
 
-func differenceOf(sets []operand, emit func(m []byte) bool) {
+func differenceOf(sets []setOperand, emit func(m []byte) bool) {
 	if sets[0] == nil {
 		return
 	}
 	sets[0].Each(func(m []byte) bool {
-		return slices.ContainsFunc(sets[1:], func(s operand) bool { return s != nil && s.Has(m) }) || emit(m)
+		return slices.ContainsFunc(sets[1:], func(s setOperand) bool { return s != nil && s.Has(m) }) || emit(m)
 	})
 }
 
 // intersectionOf looks up the members of the smallest set in the others.
-func intersectionOf(sets []operand, emit func(m []byte) bool) {
+func intersectionOf(sets []setOperand, emit func(m []byte) bool) {
 	if slices.Contains(sets, nil) {
 		return
 	}
-	least := slices.MinFunc(sets, func(a, b operand) int { return a.Len() - b.Len() })
+	least := slices.MinFunc(sets, func(a, b setOperand) int { return a.Len() - b.Len() })
 	least.Each(func(m []byte) bool {
-		return slices.ContainsFunc(sets, func(s operand) bool { return s != least && !s.Has(m) }) || emit(m)
+		return slices.ContainsFunc(sets, func(s setOperand) bool { return s != least && !s.Has(m) }) || emit(m)
 	})
 }
 
 // replyMembers implements SUNION, SINTER and SDIFF.
-func replyMembers(c *Call, combine func([]operand, func([]byte) bool)) {
-	sets, ok := setsOf(c, c.Args[1:])
+func replyMembers(c *Call, combine func([]setOperand, func([]byte) bool)) {
+	sets, ok := viewSetOperands(c, c.Args[1:])
 	if !ok {
 		return
 	}
@@ -274,8 +274,8 @@ func replyMembers(c *Call, combine func([]operand, func([]byte) bool)) {
 }
 
 // storeMembers implements SUNIONSTORE, SINTERSTORE and SDIFFSTORE.
-func storeMembers(c *Call, combine func([]operand, func([]byte) bool), event string) {
-	sets, ok := setsOf(c, c.Args[2:])
+func storeMembers(c *Call, combine func([]setOperand, func([]byte) bool), event string) {
+	sets, ok := viewSetOperands(c, c.Args[2:])
 	if !ok {
 		return
 	}
@@ -291,11 +291,11 @@ func storeMembers(c *Call, combine func([]operand, func([]byte) bool), event str
 
 // cmdSInterCard implements SINTERCARD numkeys key [key ...] [LIMIT limit].
 func cmdSInterCard(c *Call) {
-	keys, limit, ok := cardinalityArgs(c)
+	keys, limit, ok := parseInterCard(c)
 	if !ok {
 		return
 	}
-	sets, ok := setsOf(c, keys)
+	sets, ok := viewSetOperands(c, keys)
 	if !ok {
 		return
 	}
@@ -308,7 +308,7 @@ func cmdSInterCard(c *Call) {
 }
 
 // parseInterCard parses numkeys key [key ...] [LIMIT limit]. A limit of 0 means no limit.
-func cardinalityArgs(c *Call) (keys [][]byte, limit int64, ok bool) {
+func parseInterCard(c *Call) (keys [][]byte, limit int64, ok bool) {
 	n, ok := value.ParseInt(c.Args[1])
 	if !ok || n <= 0 {
 		c.Fail("ERR numkeys should be greater than 0")
@@ -319,12 +319,12 @@ func cardinalityArgs(c *Call) (keys [][]byte, limit int64, ok bool) {
 		return nil, 0, false
 	}
 	end := 2 + int(n)
-	limit, ok = argLimit(c, end)
+	limit, ok = argCardinalityLimit(c, end)
 	return c.Args[2:end], limit, ok
 }
 
 // argCardinalityLimit parses [LIMIT limit] from argument i on. A limit of 0 means no limit.
-func argLimit(c *Call, i int) (limit int64, ok bool) {
+func argCardinalityLimit(c *Call, i int) (limit int64, ok bool) {
 	for ; i < len(c.Args); i += 2 {
 		if !isWord(c.Args[i], "LIMIT") || i+1 == len(c.Args) {
 			c.Fail(msgSyntax)

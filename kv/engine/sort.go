@@ -33,7 +33,7 @@ func cmdSort(c *Call, readOnly bool) {
 		return
 	}
 	elements = o.limit(elements)
-	if !c.afford(len(elements) * len(o.gets)) {
+	if !c.requireWork(len(elements) * len(o.gets)) {
 		return
 	}
 	if o.store == nil {
@@ -94,7 +94,7 @@ func parseSort(c *Call, readOnly bool) (o sortOptions, ok bool) {
 
 // sortItem is an element with its sort key.
 type sortItem struct {
-	place   int // the index before sorting, which breaks ties
+	index   int // the index before sorting, which breaks ties
 	element []byte
 	score   float64
 	text    []byte // nil if absent, which sorts first
@@ -111,7 +111,7 @@ func sortedElements(c *Call, o *sortOptions) ([][]byte, bool) {
 			c.Fail(msgWrongType)
 			return nil, false
 		}
-		if !c.afford(2 * ent.Val.Elements()) {
+		if !c.requireWork(2 * ent.Val.Elements()) {
 			return nil, false
 		}
 		ent.Val.EachElement(func(a, _ []byte) bool {
@@ -135,7 +135,7 @@ func sortedElements(c *Call, o *sortOptions) ([][]byte, bool) {
 	}
 	items := make([]sortItem, len(list))
 	for i, element := range list {
-		items[i].place, items[i].element = i, element
+		items[i].index, items[i].element = i, element
 		text := element
 		if o.by != nil {
 			text = lookupPattern(c, o.by, element)
@@ -158,7 +158,7 @@ func sortedElements(c *Call, o *sortOptions) ([][]byte, bool) {
 		if o.descending {
 			order = -order
 		}
-		return cmp.Or(order, cmp.Compare(a.place, b.place))
+		return cmp.Or(order, cmp.Compare(a.index, b.index))
 	})
 	for i := range items {
 		list[i] = items[i].element

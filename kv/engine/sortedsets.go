@@ -10,7 +10,7 @@ import (
 	"pingd/kv/resp"
 )
 
-var sortedSetCommands = functions{
+var sortedSetCommands = commandFuncs{
 	"bzmpop":      func(c *Call) { popMany(c, 2, popScoredKey) },
 	"bzpopmax":    func(c *Call) { popFirstSorted(c, highest) },
 	"bzpopmin":    func(c *Call) { popFirstSorted(c, lowest) },
@@ -31,8 +31,8 @@ var sortedSetCommands = functions{
 
 const msgScoreNaN = "ERR resulting score is not a number (NaN)"
 
-// addOptions are the options of ZADD.
-type addOptions struct {
+// zaddOptions are the options of ZADD.
+type zaddOptions struct {
 	absent, present bool // NX, XX
 	greater, less   bool // GT, LT
 	changed, incr   bool // CH, INCR
@@ -40,7 +40,7 @@ type addOptions struct {
 
 // cmdZAdd implements ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...].
 func cmdZAdd(c *Call) {
-	var o addOptions
+	var o zaddOptions
 	i := 2
 options:
 	for ; i < len(c.Args); i++ {
@@ -78,7 +78,7 @@ options:
 
 // addScored implements ZADD, ZINCRBY and GEOADD once their options are parsed. pairs has scores and
 // members, alternating.
-func addScored(c *Call, pairs [][]byte, o addOptions) {
+func addScored(c *Call, pairs [][]byte, o zaddOptions) {
 	scores := make([]float64, len(pairs)/2)
 	for i := range scores {
 		var ok bool
@@ -169,7 +169,7 @@ func strtod(b []byte) (f float64, inRange, ok bool) {
 }
 
 // cmdZIncrBy implements ZINCRBY key increment member.
-func cmdZIncrBy(c *Call) { addScored(c, c.Args[2:], addOptions{incr: true}) }
+func cmdZIncrBy(c *Call) { addScored(c, c.Args[2:], zaddOptions{incr: true}) }
 
 func cmdZCard(c *Call) {
 	if z, ok := view[*value.SortedSet](c, c.Args[1]); z != nil {
@@ -261,7 +261,7 @@ func cmdZRem(c *Call) {
 func cmdZScan(c *Call) {
 	scanElements(c, func(z *value.SortedSet, cursor uint64, count int, emit func([]byte, func())) uint64 {
 		return z.Scan(cursor, count, func(name []byte, score float64) {
-			emit(name, func() { c.scannedScore(z, score) })
+			emit(name, func() { c.replyScannedScore(z, score) })
 		})
 	})
 }
@@ -272,7 +272,7 @@ func cmdZRandMember(c *Call) {
 	count, scores := int64(1), false
 	if len(c.Args) > 2 {
 		var ok bool
-		if count, scores, ok = c.argCount("WITHSCORES"); !ok {
+		if count, scores, ok = c.argRandomCount("WITHSCORES"); !ok {
 			return
 		}
 	}
@@ -287,21 +287,21 @@ func cmdZRandMember(c *Call) {
 	case z == nil || count == 0:
 		c.Array(0)
 	case count < -maxWork:
-		c.tooMuch()
+		c.failTooMuchWork()
 	case count < 0:
 		start := len(c.Out)
-		p := beginPairs(c, int(-count), scores)
-		c.repeat(start, -count, func() { p.add(z.At(randomRank(c, z))) })
+		p := beginMembers(c, int(-count), scores)
+		c.replyRepeated(start, -count, func() { p.add(z.At(randomRank(c, z))) })
 	default:
 		c.requireSample(z, count)
-		ranks := sample(c, z.Len(), int(min(count, int64(z.Len()))), func() []int {
+		ranks := sampleDistinct(c, z.Len(), int(min(count, int64(z.Len()))), func() []int {
 			all := make([]int, z.Len())
 			for i := range all {
 				all[i] = i
 			}
 			return all
 		}, func() int { return randomRank(c, z) }, func(rank int) int { return rank })
-		p := beginPairs(c, len(ranks), scores)
+		p := beginMembers(c, len(ranks), scores)
 		for _, rank := range ranks {
 			p.add(z.At(rank))
 		}
@@ -312,7 +312,7 @@ func randomRank(c *Call, z *value.SortedSet) int { return int(c.Random() % uint6
 
 // replyScannedScore replies with a score for ZSCAN, which is a string even in RESP3. Like Redis, it
 // writes all digits of an integer if the set is small.
-func (c *Call) scannedScore(z *value.SortedSet, score float64) {
+func (c *Call) replyScannedScore(z *value.SortedSet, score float64) {
 	if n := int64(score); z.Encoding() == "listpack" && float64(n) == score && n > -1<<62 && n < 1<<62 {
 		c.Bulk(strconv.AppendInt(nil, n, 10))
 		return
@@ -325,21 +325,21 @@ func (c *Call) scannedScore(z *value.SortedSet, score float64) {
 
 // memberWriter replies with members and, if scores is set, their scores. RESP2 has a flat array,
 // and RESP3 has an array for each pair.
-type pairs struct {
+type memberWriter struct {
 	c      *Call
 	scores bool
 }
 
 // beginMembers begins a reply of n members.
-func beginPairs(c *Call, n int, scores bool) pairs {
+func beginMembers(c *Call, n int, scores bool) memberWriter {
 	if scores && c.Proto < resp.RESP3 {
 		n *= 2
 	}
 	c.Array(n)
-	return pairs{c, scores}
+	return memberWriter{c, scores}
 }
 
-func (p pairs) add(name []byte, score float64) {
+func (p memberWriter) add(name []byte, score float64) {
 	if p.scores && p.c.Proto >= resp.RESP3 {
 		p.c.Array(2)
 	}

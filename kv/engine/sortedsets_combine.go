@@ -7,7 +7,7 @@ import (
 	"pingd/kv/spec"
 )
 
-var sortedSetCombineCommands = functions{
+var sortedSetCombineCommands = commandFuncs{
 	"zdiff":       func(c *Call) { combineCommand(c, differenceOfScored, 1) },
 	"zdiffstore":  func(c *Call) { combineCommand(c, differenceOfScored, 2) },
 	"zinter":      func(c *Call) { combineCommand(c, intersectionOfScored, 1) },
@@ -19,7 +19,7 @@ var sortedSetCombineCommands = functions{
 
 // zsetOperand is an input of ZUNION, ZINTER or ZDIFF. It is a sorted set, or a plain set whose
 // members have the score 1. Both fields are nil for an absent key.
-type source struct {
+type zsetOperand struct {
 	sorted *value.SortedSet
 	plain  *value.Set
 	weight float64
@@ -28,8 +28,8 @@ type source struct {
 
 // viewZSetOperands returns the operands for the keys. It replies with an error if a key has the
 // wrong type or if combining the sets would take too long.
-func sourcesOf(c *Call, keys [][]byte) ([]source, bool) {
-	list, values := make([]source, len(keys)), make([]value.Value, len(keys))
+func viewZSetOperands(c *Call, keys [][]byte) ([]zsetOperand, bool) {
+	list, values := make([]zsetOperand, len(keys)), make([]value.Value, len(keys))
 	for i, key := range keys {
 		list[i].weight = 1
 		ent := c.Get(key)
@@ -47,12 +47,12 @@ func sourcesOf(c *Call, keys [][]byte) ([]source, bool) {
 		}
 		values[i] = ent.Val
 	}
-	return list, c.affordSets(values)
+	return list, c.requireSetWork(values)
 }
 
 // argZSetOperands parses numkeys key [key ...] from argument i on. It returns the operands and the
 // index of the next argument.
-func countedSources(c *Call, i int) (list []source, rest int, ok bool) {
+func argZSetOperands(c *Call, i int) (list []zsetOperand, rest int, ok bool) {
 	n, ok := c.ArgInt(i)
 	switch {
 	case !ok:
@@ -65,11 +65,11 @@ func countedSources(c *Call, i int) (list []source, rest int, ok bool) {
 		return nil, 0, false
 	}
 	rest = i + 1 + int(n)
-	list, ok = sourcesOf(c, c.Args[i+1:rest])
+	list, ok = viewZSetOperands(c, c.Args[i+1:rest])
 	return list, rest, ok
 }
 
-func (s *source) len() int {
+func (s *zsetOperand) len() int {
 	switch {
 	case s.sorted != nil:
 		return s.sorted.Len()
@@ -80,7 +80,7 @@ func (s *source) len() int {
 }
 
 // weighted returns a score times the weight, or 0 if the product is NaN.
-func (s *source) weighted(score float64) float64 {
+func (s *zsetOperand) weighted(score float64) float64 {
 	if s.counts {
 		return s.weight
 	}
@@ -94,7 +94,7 @@ func (s *source) weighted(score float64) float64 {
 // score returns the score of a member times the weight, which may be NaN. The conversion prevents
 // the compiler from fusing the multiplication with a later addition, which would round differently
 // on some CPUs.
-func (s *source) score(name []byte) (float64, bool) {
+func (s *zsetOperand) score(name []byte) (float64, bool) {
 	switch {
 	case s.sorted != nil:
 		score, ok := s.sorted.Score(name)
@@ -108,7 +108,7 @@ func (s *source) score(name []byte) (float64, bool) {
 	return 0, false
 }
 
-func (s *source) each(fn func(name []byte, score float64) bool) {
+func (s *zsetOperand) each(fn func(name []byte, score float64) bool) {
 	switch {
 	case s.sorted != nil:
 		s.sorted.Each(0, func(name []byte, score float64) bool { return fn(name, s.weighted(score)) })
@@ -120,21 +120,21 @@ func (s *source) each(fn func(name []byte, score float64) bool) {
 // aggregate combines two scores of a member, as the AGGREGATE option selects.
 type aggregate func(a, b float64) float64
 
-func sum(a, b float64) float64 {
+func aggregateSum(a, b float64) float64 {
 	if s := a + b; !math.IsNaN(s) {
 		return s
 	}
 	return 0 // the sum of +inf and -inf
 }
 
-func least(a, b float64) float64 {
+func aggregateMin(a, b float64) float64 {
 	if b < a {
 		return b
 	}
 	return a // also if b is NaN
 }
 
-func most(a, b float64) float64 {
+func aggregateMax(a, b float64) float64 {
 	if b > a {
 		return b
 	}
@@ -149,7 +149,7 @@ func (c *Call) setScore(result *value.SortedSet, name []byte, score float64) {
 	}
 }
 
-func unionOfScored(c *Call, list []source, join aggregate) *value.SortedSet {
+func unionOfScored(c *Call, list []zsetOperand, join aggregate) *value.SortedSet {
 	result := value.NewSortedSet()
 	for i := range list {
 		list[i].each(func(name []byte, score float64) bool {
@@ -164,7 +164,7 @@ func unionOfScored(c *Call, list []source, join aggregate) *value.SortedSet {
 }
 
 // smallestOperand returns the operand with the fewest members.
-func smallest(list []source) *source {
+func smallestOperand(list []zsetOperand) *zsetOperand {
 	s := &list[0]
 	for i := range list {
 		if list[i].len() < s.len() {
@@ -175,8 +175,8 @@ func smallest(list []source) *source {
 }
 
 // eachCommonMember calls fn with each member that all operands have, and its aggregated score.
-func eachCommon(list []source, join aggregate, fn func(name []byte, score float64) bool) {
-	driver := smallest(list)
+func eachCommonMember(list []zsetOperand, join aggregate, fn func(name []byte, score float64) bool) {
+	driver := smallestOperand(list)
 	driver.each(func(name []byte, score float64) bool {
 		for i := range list {
 			if s := &list[i]; s != driver {
@@ -191,16 +191,16 @@ func eachCommon(list []source, join aggregate, fn func(name []byte, score float6
 	})
 }
 
-func intersectionOfScored(c *Call, list []source, join aggregate) *value.SortedSet {
+func intersectionOfScored(c *Call, list []zsetOperand, join aggregate) *value.SortedSet {
 	result := value.NewSortedSet()
-	eachCommon(list, join, func(name []byte, score float64) bool {
+	eachCommonMember(list, join, func(name []byte, score float64) bool {
 		c.setScore(result, name, score)
 		return true
 	})
 	return result
 }
 
-func differenceOfScored(c *Call, list []source, _ aggregate) *value.SortedSet {
+func differenceOfScored(c *Call, list []zsetOperand, _ aggregate) *value.SortedSet {
 	result := value.NewSortedSet()
 	list[0].each(func(name []byte, score float64) bool {
 		for i := range list[1:] {
@@ -217,12 +217,12 @@ func differenceOfScored(c *Call, list []source, _ aggregate) *value.SortedSet {
 // combineCommand implements ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE
 // SUM|MIN|MAX|COUNT] [WITHSCORES], as well as ZINTER, ZDIFF and the STORE variants. i is the index
 // of numkeys, which is 2 if a destination precedes it.
-func combineCommand(c *Call, combine func(*Call, []source, aggregate) *value.SortedSet, i int) {
-	list, rest, ok := countedSources(c, i)
+func combineCommand(c *Call, combine func(*Call, []zsetOperand, aggregate) *value.SortedSet, i int) {
+	list, rest, ok := argZSetOperands(c, i)
 	if !ok {
 		return
 	}
-	join, scores, ok := combineOptions(c, list, rest, i == 2)
+	join, scores, ok := parseCombineOptions(c, list, rest, i == 2)
 	if !ok {
 		return
 	}
@@ -231,7 +231,7 @@ func combineCommand(c *Call, combine func(*Call, []source, aggregate) *value.Sor
 		storeResult(c, c.Args[1], result, c.Spec.Name)
 		return
 	}
-	p := beginPairs(c, result.Len(), scores)
+	p := beginMembers(c, result.Len(), scores)
 	result.Each(0, func(name []byte, score float64) bool {
 		p.add(name, score)
 		return !c.TooLarge()
@@ -240,7 +240,7 @@ func combineCommand(c *Call, combine func(*Call, []source, aggregate) *value.Sor
 
 // hasAggregateCount reports whether a call contains the words AGGREGATE COUNT. Keys with these
 // names are a harmless false positive.
-func countsSources(_ *spec.Command, args [][]byte) bool {
+func hasAggregateCount(_ *spec.Command, args [][]byte) bool {
 	for i, arg := range args[1:] {
 		if isWord(arg, "COUNT") && isWord(args[i], "AGGREGATE") {
 			return true
@@ -250,8 +250,8 @@ func countsSources(_ *spec.Command, args [][]byte) bool {
 }
 
 // parseCombineOptions parses the options from argument i on and sets the weights of the operands.
-func combineOptions(c *Call, list []source, i int, store bool) (join aggregate, scores, ok bool) {
-	join = sum
+func parseCombineOptions(c *Call, list []zsetOperand, i int, store bool) (join aggregate, scores, ok bool) {
+	join = aggregateSum
 	difference := c.Spec.Name == "zdiff" || c.Spec.Name == "zdiffstore"
 	for ; i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
@@ -267,13 +267,13 @@ func combineOptions(c *Call, list []source, i int, store bool) (join aggregate, 
 			i++
 			switch {
 			case isWord(c.Args[i], "SUM"):
-				join = sum
+				join = aggregateSum
 			case isWord(c.Args[i], "MIN"):
-				join = least
+				join = aggregateMin
 			case isWord(c.Args[i], "MAX"):
-				join = most
+				join = aggregateMax
 			case isWord(c.Args[i], "COUNT") && c.Level >= redis8Level:
-				join = sum
+				join = aggregateSum
 			default:
 				c.Fail(msgSyntax)
 				return nil, false, false
@@ -293,16 +293,16 @@ func combineOptions(c *Call, list []source, i int, store bool) (join aggregate, 
 
 // cmdZInterCard implements ZINTERCARD numkeys key [key ...] [LIMIT limit].
 func cmdZInterCard(c *Call) {
-	list, rest, ok := countedSources(c, 1)
+	list, rest, ok := argZSetOperands(c, 1)
 	if !ok {
 		return
 	}
-	limit, ok := argLimit(c, rest)
+	limit, ok := argCardinalityLimit(c, rest)
 	if !ok {
 		return
 	}
 	n := int64(0)
-	eachCommon(list, sum, func([]byte, float64) bool {
+	eachCommonMember(list, aggregateSum, func([]byte, float64) bool {
 		n++
 		return limit == 0 || n < limit
 	})

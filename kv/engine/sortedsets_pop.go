@@ -5,14 +5,14 @@ import (
 )
 
 // zsetEnd is the end of a sorted set with the lowest or the highest scores.
-type end bool
+type zsetEnd bool
 
 const (
-	lowest  end = false
-	highest end = true
+	lowest  zsetEnd = false
+	highest zsetEnd = true
 )
 
-func (e end) event() string {
+func (e zsetEnd) event() string {
 	if e == highest {
 		return "zpopmax"
 	}
@@ -20,7 +20,7 @@ func (e end) event() string {
 }
 
 // pop removes count members from this end of z and calls reply with each.
-func (e end) take(z *value.SortedSet, count int, reply func(name []byte, score float64)) {
+func (e zsetEnd) pop(z *value.SortedSet, count int, reply func(name []byte, score float64)) {
 	left := count
 	step := func(name []byte, score float64) bool {
 		reply(name, score)
@@ -44,7 +44,7 @@ func (c *Call) requireRemoval(z *value.SortedSet, count int64) {
 }
 
 // popScored implements ZPOPMIN and ZPOPMAX key [count].
-func popScored(c *Call, e end) {
+func popScored(c *Call, e zsetEnd) {
 	if len(c.Args) > 3 {
 		c.Fail(msgSyntax)
 		return
@@ -52,7 +52,7 @@ func popScored(c *Call, e end) {
 	count := int64(1)
 	if len(c.Args) == 3 {
 		var ok bool
-		if count, ok = c.argPositive(2); !ok {
+		if count, ok = c.argNonNegative(2); !ok {
 			return
 		}
 	}
@@ -67,13 +67,13 @@ func popScored(c *Call, e end) {
 			n := int(min(count, int64(z.Len())))
 			if len(c.Args) == 2 { // one flat pair, also in RESP3
 				c.Array(2)
-				e.take(z, 1, func(name []byte, score float64) {
+				e.pop(z, 1, func(name []byte, score float64) {
 					c.Bulk(name)
 					c.Double(score)
 				})
 				return true
 			}
-			e.take(z, n, beginPairs(c, n, true).add)
+			e.pop(z, n, beginMembers(c, n, true).add)
 			return true
 		})
 	}
@@ -81,7 +81,7 @@ func popScored(c *Call, e end) {
 
 // popFirstSorted implements BZPOPMIN and BZPOPMAX key [key ...] timeout, without blocking. It pops
 // a member from the first sorted set that exists.
-func popFirstSorted(c *Call, e end) {
+func popFirstSorted(c *Call, e zsetEnd) {
 	if !c.argTimeout(len(c.Args) - 1) {
 		return
 	}
@@ -94,7 +94,7 @@ func popFirstSorted(c *Call, e end) {
 			edit(c, key, e.event(), func(z *value.SortedSet) bool {
 				c.Array(3)
 				c.Bulk(key)
-				e.take(z, 1, func(name []byte, score float64) {
+				e.pop(z, 1, func(name []byte, score float64) {
 					c.Bulk(name)
 					c.Double(score)
 				})
@@ -113,13 +113,13 @@ func popScoredKey(c *Call, key, where []byte, count int64) (found, ok bool) {
 		return false, ok
 	}
 	c.requireRemoval(z, count)
-	e := end(isWord(where, "MAX"))
+	e := zsetEnd(isWord(where, "MAX"))
 	edit(c, key, e.event(), func(z *value.SortedSet) bool {
 		n := int(min(count, int64(z.Len())))
 		c.Array(2)
 		c.Bulk(key)
 		c.Array(n)
-		e.take(z, n, func(name []byte, score float64) {
+		e.pop(z, n, func(name []byte, score float64) {
 			c.Array(2)
 			c.Bulk(name)
 			c.Double(score)

@@ -7,19 +7,19 @@ import (
 	"pingd/kv/engine/value"
 )
 
-var sortedSetRangeCommands = functions{
+var sortedSetRangeCommands = commandFuncs{
 	"zcount":           func(c *Call) { countRange(c, byScore) },
 	"zlexcount":        func(c *Call) { countRange(c, byLex) },
-	"zrange":           func(c *Call) { rangeCommand(c, rangeArgs{by: byRank, chooses: true}, 1) },
+	"zrange":           func(c *Call) { rangeCommand(c, rangeArgs{by: byRank, acceptsBy: true}, 1) },
 	"zrangebylex":      func(c *Call) { rangeCommand(c, rangeArgs{by: byLex}, 1) },
 	"zrangebyscore":    func(c *Call) { rangeCommand(c, rangeArgs{by: byScore}, 1) },
-	"zrangestore":      func(c *Call) { rangeCommand(c, rangeArgs{by: byRank, chooses: true, store: true}, 2) },
+	"zrangestore":      func(c *Call) { rangeCommand(c, rangeArgs{by: byRank, acceptsBy: true, store: true}, 2) },
 	"zremrangebylex":   func(c *Call) { removeRange(c, byLex, "zremrangebylex") },
 	"zremrangebyrank":  func(c *Call) { removeRange(c, byRank, "zremrangebyrank") },
 	"zremrangebyscore": func(c *Call) { removeRange(c, byScore, "zremrangebyscore") },
-	"zrevrange":        func(c *Call) { rangeCommand(c, rangeArgs{by: byRank, back: true}, 1) },
-	"zrevrangebylex":   func(c *Call) { rangeCommand(c, rangeArgs{by: byLex, back: true}, 1) },
-	"zrevrangebyscore": func(c *Call) { rangeCommand(c, rangeArgs{by: byScore, back: true}, 1) },
+	"zrevrange":        func(c *Call) { rangeCommand(c, rangeArgs{by: byRank, reverse: true}, 1) },
+	"zrevrangebylex":   func(c *Call) { rangeCommand(c, rangeArgs{by: byLex, reverse: true}, 1) },
+	"zrevrangebyscore": func(c *Call) { rangeCommand(c, rangeArgs{by: byScore, reverse: true}, 1) },
 }
 
 // These are the error replies for invalid bounds.
@@ -29,19 +29,19 @@ const (
 )
 
 // rangeKind says whether the bounds of a range are ranks, scores or member names.
-type order uint8
+type rangeKind uint8
 
 const (
-	byRank order = iota
+	byRank rangeKind = iota
 	byScore
 	byLex
 )
 
 // rankRangeFunc resolves parsed bounds to the ranks [from, to) in a sorted set.
-type bounds func(z *value.SortedSet) (from, to int)
+type rankRangeFunc func(z *value.SortedSet) (from, to int)
 
 // parseBounds parses the bounds of a range.
-func parseBounds(c *Call, by order, low, high []byte) (bounds, bool) {
+func parseBounds(c *Call, by rangeKind, low, high []byte) (rankRangeFunc, bool) {
 	switch by {
 	case byScore:
 		return scoreBounds(c, low, high)
@@ -54,7 +54,7 @@ func parseBounds(c *Call, by order, low, high []byte) (bounds, bool) {
 		c.Fail(msgNotInteger)
 		return nil, false
 	}
-	return func(z *value.SortedSet) (from, to int) { return argRange(start, stop, z.Len()) }, true
+	return func(z *value.SortedSet) (from, to int) { return clampRange(start, stop, z.Len()) }, true
 }
 
 // scoreBound is a bound such as 1.5, (1.5 or +inf.
@@ -74,7 +74,7 @@ func parseScoreBound(b []byte) (s scoreBound, ok bool) {
 	return s, ok && !math.IsNaN(s.score)
 }
 
-func scoreBounds(c *Call, low, high []byte) (bounds, bool) {
+func scoreBounds(c *Call, low, high []byte) (rankRangeFunc, bool) {
 	least, ok := parseScoreBound(low)
 	most, ok2 := parseScoreBound(high)
 	if !ok || !ok2 {
@@ -119,7 +119,7 @@ func (l *lexBound) compare(name []byte) int {
 	return bytes.Compare(name, l.name)
 }
 
-func lexBounds(c *Call, low, high []byte) (bounds, bool) {
+func lexBounds(c *Call, low, high []byte) (rankRangeFunc, bool) {
 	least, ok := parseLexBound(low)
 	most, ok2 := parseLexBound(high)
 	if !ok || !ok2 {
@@ -140,7 +140,7 @@ func lexBounds(c *Call, low, high []byte) (bounds, bool) {
 }
 
 // countRange implements ZCOUNT and ZLEXCOUNT.
-func countRange(c *Call, by order) {
+func countRange(c *Call, by rangeKind) {
 	resolve, ok := parseBounds(c, by, c.Args[2], c.Args[3])
 	if !ok {
 		return
@@ -158,7 +158,7 @@ func countRange(c *Call, by order) {
 }
 
 // removeRange implements ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX.
-func removeRange(c *Call, by order, event string) {
+func removeRange(c *Call, by rangeKind, event string) {
 	resolve, ok := parseBounds(c, by, c.Args[2], c.Args[3])
 	if !ok {
 		return
@@ -178,10 +178,10 @@ func removeRange(c *Call, by order, event string) {
 
 // rangeArgs are the arguments of ZRANGE and similar commands.
 type rangeArgs struct {
-	by      order
-	back    bool // from the highest to the lowest
-	chooses bool // the options BYSCORE, BYLEX and REV are allowed
-	store   bool // ZRANGESTORE
+	by        rangeKind
+	reverse   bool // from the highest to the lowest
+	acceptsBy bool // the options BYSCORE, BYLEX and REV are allowed
+	store     bool // ZRANGESTORE
 
 	scores        bool  // WITHSCORES
 	limited       bool  // LIMIT was given
@@ -204,11 +204,11 @@ func (r *rangeArgs) parse(c *Call, i int) bool {
 			}
 			r.limited = true
 			i += 2
-		case r.chooses && !r.back && isWord(arg, "REV"):
-			r.back = true
-		case r.chooses && r.by == byRank && isWord(arg, "BYLEX"):
+		case r.acceptsBy && !r.reverse && isWord(arg, "REV"):
+			r.reverse = true
+		case r.acceptsBy && r.by == byRank && isWord(arg, "BYLEX"):
 			r.by = byLex
-		case r.chooses && r.by == byRank && isWord(arg, "BYSCORE"):
+		case r.acceptsBy && r.by == byRank && isWord(arg, "BYSCORE"):
 			r.by = byScore
 		default:
 			c.Fail(msgSyntax)
@@ -228,9 +228,9 @@ func (r *rangeArgs) parse(c *Call, i int) bool {
 
 // ranks applies LIMIT to the range, and returns its first rank and its number of members. For a
 // reversed range, the rank counts from the highest score.
-func (r *rangeArgs) ranks(z *value.SortedSet, resolve bounds) (from, n int) {
+func (r *rangeArgs) ranks(z *value.SortedSet, resolve rankRangeFunc) (from, n int) {
 	from, to := resolve(z)
-	if r.back && r.by != byRank {
+	if r.reverse && r.by != byRank {
 		from, to = z.Len()-to, z.Len()-from
 	}
 	n = to - from
@@ -257,7 +257,7 @@ func (r *rangeArgs) each(z *value.SortedSet, from, n int, fn func(name []byte, s
 		n--
 		return n > 0
 	}
-	if r.back {
+	if r.reverse {
 		z.EachBack(z.Len()-1-from, step)
 	} else {
 		z.Each(from, step)
@@ -271,7 +271,7 @@ func rangeCommand(c *Call, r rangeArgs, key int) {
 		return
 	}
 	low, high := c.Args[key+1], c.Args[key+2]
-	if r.back && r.by != byRank {
+	if r.reverse && r.by != byRank {
 		low, high = high, low
 	}
 	resolve, ok := parseBounds(c, r.by, low, high)
@@ -292,6 +292,6 @@ func rangeCommand(c *Call, r rangeArgs, key int) {
 		storeResult(c, c.Args[1], result, "zrangestore")
 		return
 	}
-	p := beginPairs(c, n, r.scores)
+	p := beginMembers(c, n, r.scores)
 	r.each(z, from, n, p.add)
 }

@@ -8,7 +8,7 @@ import (
 	"pingd/kv/engine/value"
 )
 
-var streamCommands = functions{
+var streamCommands = commandFuncs{
 	"xackdel":   cmdXAckDel,
 	"xadd":      cmdXAdd,
 	"xcfgset":   cmdXCfgSet,
@@ -71,16 +71,16 @@ func (c *Call) argStreamIDs(i int) (ids []value.StreamID, ok bool) {
 
 // parseIDRange parses the bounds of a range of IDs and returns them as inclusive bounds. A bound
 // that starts with "(" is exclusive.
-func (c *Call) parseRange(from, to []byte) (start, end value.StreamID, ok bool) {
-	if start, ok = c.parseBound(from, "start", 0, value.StreamID.Next); ok {
-		end, ok = c.parseBound(to, "end", value.MaxStreamID.Seq, value.StreamID.Previous)
+func (c *Call) parseIDRange(from, to []byte) (start, end value.StreamID, ok bool) {
+	if start, ok = c.parseIDBound(from, "start", 0, value.StreamID.Next); ok {
+		end, ok = c.parseIDBound(to, "end", value.MaxStreamID.Seq, value.StreamID.Previous)
 	}
 	return start, end, ok
 }
 
 // parseIDBound parses one bound. which names it in the error reply, seq is its default sequence
 // number, and inside moves an exclusive bound one ID into the range.
-func (c *Call) parseBound(arg []byte, which string, seq uint64, inside func(value.StreamID) (value.StreamID, bool)) (id value.StreamID, ok bool) {
+func (c *Call) parseIDBound(arg []byte, which string, seq uint64, inside func(value.StreamID) (value.StreamID, bool)) (id value.StreamID, ok bool) {
 	exclusive := len(arg) > 1 && arg[0] == '('
 	switch {
 	case exclusive:
@@ -105,20 +105,20 @@ func (c *Call) parseBound(arg []byte, which string, seq uint64, inside func(valu
 }
 
 // streamTrim holds the trimming options of XADD and XTRIM.
-type trim struct {
-	by     trimBy
-	maxLen int64
-	minID  value.StreamID
-	about  bool  // the ~ option: remove only complete blocks of entries, as Redis does
-	limit  int64 // LIMIT; -1 until checkTrim sets the default
-	refs   references
+type streamTrim struct {
+	by          trimStrategy
+	maxLen      int64
+	minID       value.StreamID
+	approximate bool  // the ~ option: remove only complete blocks of entries, as Redis does
+	limit       int64 // LIMIT; -1 until checkTrim sets the default
+	refs        referencePolicy
 }
 
 // trimStrategy is MAXLEN, MINID or neither.
-type trimBy uint8
+type trimStrategy uint8
 
 const (
-	trimNot trimBy = iota
+	noTrim trimStrategy = iota
 	trimToLen
 	trimToID
 )
@@ -137,7 +137,7 @@ const defaultTrimLimit = 100 * trimBlock
 // It calls other for each argument that is not a trimming option. other returns the number of
 // arguments that it consumed, 0 if the options end there, or a negative number after replying with
 // an error.
-func (c *Call) parseTrim(other func(i int) (words int)) (t trim, next int, ok bool) {
+func (c *Call) parseTrim(other func(i int) (words int)) (t streamTrim, next int, ok bool) {
 	t.limit = -1
 	i := 2
 options:
@@ -145,7 +145,7 @@ options:
 		more := len(c.Args) - 1 - i
 		switch arg := c.Args[i]; {
 		case isWord(arg, "MAXLEN") && more > 0, isWord(arg, "MINID") && more > 0:
-			if t.by != trimNot {
+			if t.by != noTrim {
 				c.Fail("ERR syntax error, MAXLEN and MINID options at the same time are not compatible")
 				return t, 0, false
 			}
@@ -155,10 +155,10 @@ options:
 			}
 			i++
 			if more > 1 && (string(c.Args[i]) == "~" || string(c.Args[i]) == "=") {
-				t.about = c.Args[i][0] == '~'
+				t.approximate = c.Args[i][0] == '~'
 				i++
 			}
-			if !c.parseTrimTo(&t, i) {
+			if !c.parseTrimThreshold(&t, i) {
 				return t, 0, false
 			}
 		case isWord(arg, "LIMIT") && more > 0:
@@ -185,7 +185,7 @@ options:
 	return t, i, true
 }
 
-func (c *Call) parseTrimTo(t *trim, i int) (ok bool) {
+func (c *Call) parseTrimThreshold(t *streamTrim, i int) (ok bool) {
 	if t.by == trimToID {
 		t.minID, ok = c.argStreamID(i)
 		return ok
@@ -198,39 +198,39 @@ func (c *Call) parseTrimTo(t *trim, i int) (ok bool) {
 }
 
 // checkTrim validates the combination of options and sets the default limit.
-func (c *Call) checkTrim(t *trim) bool {
+func (c *Call) checkTrim(t *streamTrim) bool {
 	switch {
-	case t.limit > 0 && t.by == trimNot:
+	case t.limit > 0 && t.by == noTrim:
 		c.Fail("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy")
 		return false
-	case t.by == trimNot && c.Spec.Name == "xtrim":
+	case t.by == noTrim && c.Spec.Name == "xtrim":
 		c.Fail("ERR syntax error, XTRIM must be called with a trimming strategy")
 		return false
-	case t.limit >= 0 && !t.about:
+	case t.limit >= 0 && !t.approximate:
 		c.Fail("ERR syntax error, LIMIT cannot be used without the special ~ option")
 		return false
-	case t.limit < 0 && t.about:
+	case t.limit < 0 && t.approximate:
 		t.limit = defaultTrimLimit
 	}
 	return true
 }
 
 // apply trims the stream and returns how many entries it removed.
-func (t *trim) apply(c *Call, v *value.Stream) int {
+func (t *streamTrim) apply(c *Call, v *value.Stream) int {
 	if t.refs == dropReferences || t.refs == ifAcknowledged {
-		return t.applyTo(c, v)
+		return t.applyWithReferences(c, v)
 	}
 	n := 0
 	switch t.by {
-	case trimNot:
+	case noTrim:
 		return 0
 	case trimToLen:
 		n = int(max(int64(v.Len())-t.maxLen, 0))
 	case trimToID:
 		n = v.Rank(t.minID)
 	}
-	if t.about {
-		n = t.wholeBlocks(v, n)
+	if t.approximate {
+		n = t.roundToBlocks(v, n)
 	}
 	if n > 0 {
 		v.DeleteFirst(n)
@@ -241,8 +241,8 @@ func (t *trim) apply(c *Call, v *value.Stream) int {
 
 // roundToBlocks rounds n, a number of entries at the start of the stream, down to complete blocks
 // within the limit. The first block may have lost entries to an exact trim.
-func (t *trim) wholeBlocks(v *value.Stream, n int) int {
-	gone := goneOfFirst(v)
+func (t *streamTrim) roundToBlocks(v *value.Stream, n int) int {
+	gone := missingFromFirstBlock(v)
 	roundDown := func(n int) int { return max((gone+n)/trimBlock*trimBlock-gone, 0) }
 	if n < v.Len() {
 		n = roundDown(n)
@@ -254,7 +254,7 @@ func (t *trim) wholeBlocks(v *value.Stream, n int) int {
 }
 
 // missingFromFirstBlock returns how many entries have been removed from the first block.
-func goneOfFirst(v *value.Stream) int {
+func missingFromFirstBlock(v *value.Stream) int {
 	return (int(v.Added%trimBlock) - v.Len()%trimBlock + trimBlock) % trimBlock
 }
 
@@ -308,18 +308,18 @@ func cmdXAdd(c *Call) {
 }
 
 // xaddArgs holds the parsed arguments of XADD.
-type xadd struct {
+type xaddArgs struct {
 	noCreate bool // NOMKSTREAM
-	trim     trim
-	next     newID
+	trim     streamTrim
+	next     requestedID
 	fields   [][]byte
 
 	producer, name []byte // the producer ID and the idempotent ID of IDMP
-	named          bool   // IDMPAUTO: name is derived from the fields
+	autoName       bool   // IDMPAUTO: name is derived from the fields
 }
 
 // parseXAdd parses the arguments of XADD. On failure it replies with the error.
-func (c *Call) parseXAdd() (a xadd, ok bool) {
+func (c *Call) parseXAdd() (a xaddArgs, ok bool) {
 	t, at, ok := c.parseTrim(func(i int) int {
 		if isWord(c.Args[i], "NOMKSTREAM") {
 			a.noCreate = true
@@ -331,10 +331,10 @@ func (c *Call) parseXAdd() (a xadd, ok bool) {
 		return a, false
 	}
 	if at < len(c.Args) {
-		if a.next, ok = c.parseNewID(c.Args[at]); !ok {
+		if a.next, ok = c.parseRequestedID(c.Args[at]); !ok {
 			return a, false
 		}
-		if a.producer != nil && (a.next.given || a.next.time) && !c.follows {
+		if a.producer != nil && (a.next.complete || a.next.timeOnly) && !c.fromSource {
 			c.Fail("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs")
 			return a, false
 		}
@@ -348,10 +348,10 @@ func (c *Call) parseXAdd() (a xadd, ok bool) {
 		c.WrongArity()
 		return a, false
 	}
-	if a.named {
-		a.name = nameOf(a.fields)
+	if a.autoName {
+		a.name = autoEntryName(a.fields)
 	}
-	if a.next.given && a.next.id.IsZero() {
+	if a.next.complete && a.next.id.IsZero() {
 		c.Fail("ERR The ID specified in XADD must be greater than 0-0")
 		return a, false
 	}
@@ -359,21 +359,21 @@ func (c *Call) parseXAdd() (a xadd, ok bool) {
 }
 
 // requestedID is the ID argument of XADD. If neither flag is set, it is *.
-type newID struct {
-	id    value.StreamID
-	given bool // ms-seq
-	time  bool // ms-*
+type requestedID struct {
+	id       value.StreamID
+	complete bool // ms-seq
+	timeOnly bool // ms-*
 }
 
-func (c *Call) parseNewID(arg []byte) (n newID, ok bool) {
+func (c *Call) parseRequestedID(arg []byte) (n requestedID, ok bool) {
 	if string(arg) == "*" {
 		return n, true
 	}
 	if ms, isTime := bytes.CutSuffix(arg, []byte("-*")); isTime {
-		n.time = true
+		n.timeOnly = true
 		n.id.MS, ok = parseUint(ms)
 	} else {
-		n.given = true
+		n.complete = true
 		n.id, ok = parseStreamID(arg, 0)
 	}
 	if !ok {
@@ -384,16 +384,16 @@ func (c *Call) parseNewID(arg []byte) (n newID, ok bool) {
 
 // after returns the ID for the entry that follows last. If no such ID matches the request, the
 // result is not greater than last.
-func (n *newID) after(last value.StreamID, now int64) value.StreamID {
+func (n *requestedID) after(last value.StreamID, now int64) value.StreamID {
 	switch {
-	case n.given:
+	case n.complete:
 		return n.id
-	case n.time && n.id.MS != last.MS:
+	case n.timeOnly && n.id.MS != last.MS:
 		return n.id
-	case !n.time && uint64(now) > last.MS:
+	case !n.timeOnly && uint64(now) > last.MS:
 		return value.StreamID{MS: uint64(now)}
 	}
-	if n.time && last.Seq == value.MaxStreamID.Seq {
+	if n.timeOnly && last.Seq == value.MaxStreamID.Seq {
 		return last
 	}
 	next, _ := last.Next()
@@ -522,7 +522,7 @@ func cmdXSetID(c *Call) {
 
 // replyRange implements XRANGE and, if back is set, XREVRANGE key from to [COUNT n].
 func replyRange(c *Call, from, to []byte, back bool) {
-	start, end, ok := c.parseRange(from, to)
+	start, end, ok := c.parseIDRange(from, to)
 	if !ok {
 		return
 	}
@@ -545,13 +545,13 @@ func replyRange(c *Call, from, to []byte, back bool) {
 	case count == 0:
 		c.NullArray()
 	default:
-		c.entries(v, start, end, count, back)
+		c.replyEntries(v, start, end, count, back)
 	}
 }
 
 // replyEntries replies with the entries from start to end, inclusive. A count that is not negative
 // limits their number.
-func (c *Call) entries(v *value.Stream, start, end value.StreamID, count int64, back bool) {
+func (c *Call) replyEntries(v *value.Stream, start, end value.StreamID, count int64, back bool) {
 	n := int64(max(v.RankAfter(end)-v.Rank(start), 0))
 	if count >= 0 {
 		n = min(n, count)
@@ -561,7 +561,7 @@ func (c *Call) entries(v *value.Stream, start, end value.StreamID, count int64, 
 		return
 	}
 	each := func(e *value.StreamEntry) bool {
-		c.entry(e)
+		c.replyEntry(e)
 		n--
 		return n > 0 && !c.TooLarge()
 	}
@@ -572,13 +572,13 @@ func (c *Call) entries(v *value.Stream, start, end value.StreamID, count int64, 
 	}
 }
 
-func (c *Call) entry(e *value.StreamEntry) {
+func (c *Call) replyEntry(e *value.StreamEntry) {
 	c.Array(2)
-	c.entryParts(e)
+	c.replyIDAndFields(e)
 }
 
 // replyIDAndFields replies with the ID and the fields of an entry, without an enclosing array.
-func (c *Call) entryParts(e *value.StreamEntry) {
+func (c *Call) replyIDAndFields(e *value.StreamEntry) {
 	c.StreamID(e.ID)
 	c.Array(2 * e.Fields)
 	e.EachField(func(name, val []byte) {

@@ -8,7 +8,7 @@ import (
 	"pingd/kv/resp"
 )
 
-var streamGroupCommands = functions{
+var streamGroupCommands = commandFuncs{
 	"xack":                  cmdXAck,
 	"xautoclaim":            cmdXAutoClaim,
 	"xclaim":                cmdXClaim,
@@ -22,7 +22,7 @@ var streamGroupCommands = functions{
 }
 
 // parseGroupOptions parses the options of XGROUP CREATE and SETID from argument 5 on.
-func (c *Call) parseGroup() (read int64, create, ok bool) {
+func (c *Call) parseGroupOptions() (read int64, create, ok bool) {
 	read = value.UnknownRead
 	for i := 5; i < len(c.Args); i++ {
 		switch {
@@ -54,14 +54,14 @@ func (c *Call) argGroupID(v *value.Stream) (id value.StreamID, ok bool) {
 	case arg == "$":
 		return id, true
 	case (arg == "-" || arg == "+") && c.Spec.Name == "xgroup|setid":
-		return c.parseBound(c.Args[4], "", 0, nil)
+		return c.parseIDBound(c.Args[4], "", 0, nil)
 	}
 	return c.argStreamID(4)
 }
 
 // requireGroupStream returns the stream of an XGROUP subcommand. It replies with an error if there
 // is none.
-func (c *Call) groupStream() (v *value.Stream, ok bool) {
+func (c *Call) requireGroupStream() (v *value.Stream, ok bool) {
 	v, ok = view[*value.Stream](c, c.Args[2])
 	if ok && v == nil {
 		c.Fail("ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM " +
@@ -72,22 +72,22 @@ func (c *Call) groupStream() (v *value.Stream, ok bool) {
 
 // requireGroup reports whether the stream and the group of an XGROUP subcommand exist. It replies
 // with an error if not.
-func (c *Call) hasGroup() bool {
-	v, ok := c.groupStream()
+func (c *Call) requireGroup() bool {
+	v, ok := c.requireGroupStream()
 	if ok && v.Group(c.Args[3]) == nil {
-		c.noGroup(c.Args[2], c.Args[3])
+		c.failNoGroup(c.Args[2], c.Args[3])
 		return false
 	}
 	return ok
 }
 
-func (c *Call) noGroup(key, group []byte) {
+func (c *Call) failNoGroup(key, group []byte) {
 	c.Fail("NOGROUP No such consumer group '" + string(group) + "' for key name '" + string(key) + "'")
 }
 
 // cmdXGroupCreate implements XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD n].
 func cmdXGroupCreate(c *Call) {
-	read, create, ok := c.parseGroup()
+	read, create, ok := c.parseGroupOptions()
 	if !ok {
 		return
 	}
@@ -96,7 +96,7 @@ func cmdXGroupCreate(c *Call) {
 		return
 	}
 	if v == nil && !create {
-		c.groupStream() // replies with the error
+		c.requireGroupStream() // replies with the error
 		return
 	}
 	id, ok := c.argGroupID(v)
@@ -118,8 +118,8 @@ func cmdXGroupCreate(c *Call) {
 
 // cmdXGroupSetID implements XGROUP SETID key group id|$ [ENTRIESREAD n].
 func cmdXGroupSetID(c *Call) {
-	read, _, ok := c.parseGroup()
-	if !ok || !c.hasGroup() {
+	read, _, ok := c.parseGroupOptions()
+	if !ok || !c.requireGroup() {
 		return
 	}
 	v, _ := view[*value.Stream](c, c.Args[2])
@@ -136,32 +136,32 @@ func cmdXGroupSetID(c *Call) {
 }
 
 func cmdXGroupDestroy(c *Call) {
-	if _, ok := c.groupStream(); ok {
+	if _, ok := c.requireGroupStream(); ok {
 		edit(c, c.Args[2], "xgroup-destroy", func(v *value.Stream) bool {
 			c.charge(len(v.Groups()) / 16)
 			removed := v.DeleteGroup(c.Args[3])
-			c.flag(removed)
+			c.replyBool(removed)
 			return removed
 		})
 	}
 }
 
 func cmdXGroupCreateConsumer(c *Call) {
-	if c.hasGroup() {
+	if c.requireGroup() {
 		edit(c, c.Args[2], "xgroup-createconsumer", func(v *value.Stream) bool {
 			c.charge(len(v.Group(c.Args[3]).Consumers()) / 16)
 			consumer := v.Group(c.Args[3]).AddConsumer(c.Args[4])
 			if consumer != nil {
 				consumer.Seen = c.Now
 			}
-			c.flag(consumer != nil)
+			c.replyBool(consumer != nil)
 			return consumer != nil
 		})
 	}
 }
 
 func cmdXGroupDelConsumer(c *Call) {
-	if c.hasGroup() {
+	if c.requireGroup() {
 		edit(c, c.Args[2], "xgroup-delconsumer", func(v *value.Stream) bool {
 			pending, removed := v.Group(c.Args[3]).DeleteConsumer(c.Args[4])
 			c.work += pending
@@ -200,7 +200,7 @@ func cmdXAck(c *Call) {
 
 // viewGroup returns the group that XCLAIM, XAUTOCLAIM, XPENDING or XNACK names. If there is none,
 // it replies with an error and returns nil.
-func (c *Call) claimed() *value.StreamGroup {
+func (c *Call) viewGroup() *value.StreamGroup {
 	v, ok := view[*value.Stream](c, c.Args[1])
 	g := groupOf(v, c.Args[2])
 	if ok && g == nil {
@@ -210,7 +210,7 @@ func (c *Call) claimed() *value.StreamGroup {
 }
 
 // argIntOrFail is like ArgInt with a custom error reply.
-func (c *Call) argNumber(i int, errText string) (int64, bool) {
+func (c *Call) argIntOrFail(i int, errText string) (int64, bool) {
 	n, ok := value.ParseInt(c.Args[i])
 	if !ok {
 		c.Fail(errText)
@@ -219,7 +219,7 @@ func (c *Call) argNumber(i int, errText string) (int64, bool) {
 }
 
 // claimOptions holds the options of XCLAIM or XAUTOCLAIM.
-type claim struct {
+type claimOptions struct {
 	idle      int64 // minimum time since the last delivery, in milliseconds
 	delivered int64 // the new delivery time
 	count     int64 // the new delivery count, or -1 to increment it
@@ -231,12 +231,12 @@ type claim struct {
 // cmdXClaim implements XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms] [TIME unix-ms]
 // [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID id].
 func cmdXClaim(c *Call) {
-	if c.claimed() == nil {
+	if c.viewGroup() == nil {
 		return
 	}
-	o := claim{delivered: c.Now, count: -1}
+	o := claimOptions{delivered: c.Now, count: -1}
 	var ok bool
-	if o.idle, ok = c.argNumber(4, "ERR Invalid min-idle-time argument for XCLAIM"); !ok {
+	if o.idle, ok = c.argIntOrFail(4, "ERR Invalid min-idle-time argument for XCLAIM"); !ok {
 		return
 	}
 	at := 5
@@ -259,8 +259,8 @@ func cmdXClaim(c *Call) {
 			id, _ := parseStreamID(arg, 0)
 			if p, pending := g.FindPending(id); !v.Has(id) {
 				g.Acknowledge(id)
-			} else if (pending && c.idle(p, o.idle)) || (!pending && o.force) {
-				c.claim(v, g, id, &o)
+			} else if (pending && c.isIdle(p, o.idle)) || (!pending && o.force) {
+				c.claimEntry(v, g, id, &o)
 				n++
 			}
 		}
@@ -270,11 +270,11 @@ func cmdXClaim(c *Call) {
 }
 
 // isIdle reports whether an entry was last delivered at least minIdle milliseconds ago.
-func (c *Call) idle(p value.Pending, minIdle int64) bool {
+func (c *Call) isIdle(p value.Pending, minIdle int64) bool {
 	return minIdle <= 0 || c.Now-p.Delivered >= minIdle
 }
 
-func (c *Call) parseClaim(o *claim, i int) (ok bool) {
+func (c *Call) parseClaim(o *claimOptions, i int) (ok bool) {
 	for ; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
 		switch arg := c.Args[i]; {
@@ -284,18 +284,18 @@ func (c *Call) parseClaim(o *claim, i int) (ok bool) {
 			o.justID = true
 		case isWord(arg, "IDLE") && more:
 			i++
-			if o.delivered, ok = c.argNumber(i, "ERR Invalid IDLE option argument for XCLAIM"); !ok {
+			if o.delivered, ok = c.argIntOrFail(i, "ERR Invalid IDLE option argument for XCLAIM"); !ok {
 				return false
 			}
 			o.delivered = c.Now - o.delivered
 		case isWord(arg, "TIME") && more:
 			i++
-			if o.delivered, ok = c.argNumber(i, "ERR Invalid TIME option argument for XCLAIM"); !ok {
+			if o.delivered, ok = c.argIntOrFail(i, "ERR Invalid TIME option argument for XCLAIM"); !ok {
 				return false
 			}
 		case isWord(arg, "RETRYCOUNT") && more:
 			i++
-			if o.count, ok = c.argNumber(i, "ERR Invalid RETRYCOUNT option argument for XCLAIM"); !ok {
+			if o.count, ok = c.argIntOrFail(i, "ERR Invalid RETRYCOUNT option argument for XCLAIM"); !ok {
 				return false
 			}
 		case isWord(arg, "LASTID") && more:
@@ -315,9 +315,9 @@ func (c *Call) parseClaim(o *claim, i int) (ok bool) {
 }
 
 // claimEntry assigns an entry to the consumer that the command names, and replies with the entry.
-func (c *Call) claim(v *value.Stream, g *value.StreamGroup, id value.StreamID, o *claim) {
+func (c *Call) claimEntry(v *value.Stream, g *value.StreamGroup, id value.StreamID, o *claimOptions) {
 	c.charge(pendingSteps)
-	consumer := c.seenConsumer(c.Args[1], g, c.Args[3])
+	consumer := c.touchConsumer(c.Args[1], g, c.Args[3])
 	p, pending := g.FindPending(id)
 	p.ID, p.Delivered = id, o.delivered
 	if !pending {
@@ -333,18 +333,18 @@ func (c *Call) claim(v *value.Stream, g *value.StreamGroup, id value.StreamID, o
 	if o.justID {
 		c.StreamID(id)
 	} else {
-		c.entryOf(v, id)
+		c.replyEntryByID(v, id)
 	}
 }
 
 // cmdXAutoClaim implements XAUTOCLAIM key group consumer min-idle-time start [COUNT n] [JUSTID].
 func cmdXAutoClaim(c *Call) {
-	o := claim{delivered: c.Now, count: -1}
+	o := claimOptions{delivered: c.Now, count: -1}
 	var ok bool
-	if o.idle, ok = c.argNumber(4, "ERR Invalid min-idle-time argument for XAUTOCLAIM"); !ok {
+	if o.idle, ok = c.argIntOrFail(4, "ERR Invalid min-idle-time argument for XAUTOCLAIM"); !ok {
 		return
 	}
-	start, ok := c.parseBound(c.Args[5], "start", 0, value.StreamID.Next)
+	start, ok := c.parseIDBound(c.Args[5], "start", 0, value.StreamID.Next)
 	if !ok {
 		return
 	}
@@ -364,7 +364,7 @@ func cmdXAutoClaim(c *Call) {
 			return
 		}
 	}
-	if c.claimed() == nil {
+	if c.viewGroup() == nil {
 		return
 	}
 	edit(c, c.Args[1], "", func(v *value.Stream) bool {
@@ -374,7 +374,7 @@ func cmdXAutoClaim(c *Call) {
 }
 
 // autoClaim claims up to count entries. Like Redis, it examines at most ten times that many.
-func (c *Call) autoClaim(v *value.Stream, start value.StreamID, count int64, o *claim) {
+func (c *Call) autoClaim(v *value.Stream, start value.StreamID, count int64, o *claimOptions) {
 	g := v.Group(c.Args[2])
 	left, attempts := count, count*10
 	var found, deleted []value.StreamID
@@ -391,7 +391,7 @@ func (c *Call) autoClaim(v *value.Stream, start value.StreamID, count int64, o *
 		case !v.Has(p.ID):
 			deleted = append(deleted, p.ID)
 			left--
-		case c.idle(p, o.idle):
+		case c.isIdle(p, o.idle):
 			found = append(found, p.ID)
 			left--
 		}
@@ -401,7 +401,7 @@ func (c *Call) autoClaim(v *value.Stream, start value.StreamID, count int64, o *
 	c.StreamID(next)
 	c.Array(len(found))
 	for _, id := range found {
-		c.claim(v, g, id, o)
+		c.claimEntry(v, g, id, o)
 	}
 	c.Array(len(deleted))
 	for _, id := range deleted {
@@ -418,7 +418,7 @@ func cmdXPending(c *Call) {
 	}
 	if len(c.Args) > 3 {
 		replyPending(c)
-	} else if g := c.claimed(); g != nil {
+	} else if g := c.viewGroup(); g != nil {
 		replyPendingSummary(c, g)
 	}
 }
@@ -465,11 +465,11 @@ func replyPending(c *Call) {
 	if !ok {
 		return
 	}
-	start, end, ok := c.parseRange(c.Args[at], c.Args[at+1])
+	start, end, ok := c.parseIDRange(c.Args[at], c.Args[at+1])
 	if !ok {
 		return
 	}
-	g := c.claimed()
+	g := c.viewGroup()
 	if g == nil {
 		return
 	}
@@ -479,7 +479,7 @@ func replyPending(c *Call) {
 		if p.ID.Compare(end) > 0 || n >= count || c.TooLarge() {
 			return false
 		}
-		if c.idle(p, idle) {
+		if c.isIdle(p, idle) {
 			n++
 			c.Array(4)
 			c.StreamID(p.ID)

@@ -5,7 +5,7 @@ import (
 	"pingd/kv/resp"
 )
 
-var streamInfoCommands = functions{
+var streamInfoCommands = commandFuncs{
 	"xgroup|help":     func(c *Call) { c.Help("XGROUP", groupHelp...) },
 	"xinfo|consumers": cmdXInfoConsumers,
 	"xinfo|groups":    cmdXInfoGroups,
@@ -37,7 +37,7 @@ var infoHelp = []string{
 
 // viewInfoStream returns the stream of an XINFO subcommand. If there is none, it replies with an
 // error and returns nil.
-func (c *Call) infoStream() *value.Stream {
+func (c *Call) viewInfoStream() *value.Stream {
 	v, ok := view[*value.Stream](c, c.Args[2])
 	if ok && v == nil {
 		c.Fail(msgNoKey)
@@ -46,18 +46,18 @@ func (c *Call) infoStream() *value.Stream {
 }
 
 // replyNamedInt replies with a name and a number, as one pair of a map.
-func (c *Call) field(name string, n int64) {
+func (c *Call) replyNamedInt(name string, n int64) {
 	c.BulkString(name)
 	c.Int(n)
 }
 
-func (c *Call) fieldID(name string, id value.StreamID) {
+func (c *Call) replyNamedID(name string, id value.StreamID) {
 	c.BulkString(name)
 	c.StreamID(id)
 }
 
 // replyNamedIntOrNull is like replyNamedInt, but replies with null if the number is not known.
-func (c *Call) fieldKnown(name string, n int64, known bool) {
+func (c *Call) replyNamedIntOrNull(name string, n int64, known bool) {
 	c.BulkString(name)
 	if known {
 		c.Int(n)
@@ -67,13 +67,13 @@ func (c *Call) fieldKnown(name string, n int64, known bool) {
 }
 
 func cmdXInfoConsumers(c *Call) {
-	v := c.infoStream()
+	v := c.viewInfoStream()
 	if v == nil {
 		return
 	}
 	g := v.Group(c.Args[3])
 	if g == nil {
-		c.noGroup(c.Args[2], c.Args[3])
+		c.failNoGroup(c.Args[2], c.Args[3])
 		return
 	}
 	c.Array(len(g.Consumers()))
@@ -81,13 +81,13 @@ func cmdXInfoConsumers(c *Call) {
 		c.Map(3)
 		c.BulkString("name")
 		c.BulkString(consumer.Name())
-		c.field("pending", int64(consumer.Pending()))
-		c.field("idle", max(c.Now-consumer.Seen, 0))
+		c.replyNamedInt("pending", int64(consumer.Pending()))
+		c.replyNamedInt("idle", max(c.Now-consumer.Seen, 0))
 	}
 }
 
 func cmdXInfoGroups(c *Call) {
-	v := c.infoStream()
+	v := c.viewInfoStream()
 	if v == nil {
 		return
 	}
@@ -96,23 +96,23 @@ func cmdXInfoGroups(c *Call) {
 		c.Map(6)
 		c.BulkString("name")
 		c.BulkString(g.Name)
-		c.field("consumers", int64(len(g.Consumers())))
-		c.field("pending", int64(g.Pending()))
-		c.fieldID("last-delivered-id", g.Last)
-		c.progress(v, g)
+		c.replyNamedInt("consumers", int64(len(g.Consumers())))
+		c.replyNamedInt("pending", int64(g.Pending()))
+		c.replyNamedID("last-delivered-id", g.Last)
+		c.replyGroupProgress(v, g)
 	}
 }
 
 // replyGroupProgress replies with the pairs entries-read and lag.
-func (c *Call) progress(v *value.Stream, g *value.StreamGroup) {
-	c.fieldKnown("entries-read", g.Read, g.Read != value.UnknownRead)
-	n, known := lag(v, g)
-	c.fieldKnown("lag", n, known)
+func (c *Call) replyGroupProgress(v *value.Stream, g *value.StreamGroup) {
+	c.replyNamedIntOrNull("entries-read", g.Read, g.Read != value.UnknownRead)
+	n, known := groupLag(v, g)
+	c.replyNamedIntOrNull("lag", n, known)
 }
 
 // cmdXInfoStream implements XINFO STREAM key [FULL [COUNT n]].
 func cmdXInfoStream(c *Call) {
-	v := c.infoStream()
+	v := c.viewInfoStream()
 	if v == nil {
 		return
 	}
@@ -141,46 +141,46 @@ func cmdXInfoStream(c *Call) {
 	} else {
 		c.Map(10)
 	}
-	c.field("length", int64(v.Len()))
+	c.replyNamedInt("length", int64(v.Len()))
 	// There is no radix tree here. Report about the numbers that Redis would have.
 	nodes := (int64(v.Len()) + trimBlock - 1) / trimBlock
-	c.field("radix-tree-keys", nodes)
-	c.field("radix-tree-nodes", nodes+1)
-	c.fieldID("last-generated-id", v.Last)
-	c.fieldID("max-deleted-entry-id", v.MaxDeleted)
-	c.field("entries-added", int64(v.Added))
-	c.fieldID("recorded-first-entry-id", v.First())
+	c.replyNamedInt("radix-tree-keys", nodes)
+	c.replyNamedInt("radix-tree-nodes", nodes+1)
+	c.replyNamedID("last-generated-id", v.Last)
+	c.replyNamedID("max-deleted-entry-id", v.MaxDeleted)
+	c.replyNamedInt("entries-added", int64(v.Added))
+	c.replyNamedID("recorded-first-entry-id", v.First())
 	if full {
 		c.BulkString("entries")
-		c.entries(v, value.StreamID{}, value.MaxStreamID, count, false)
+		c.replyEntries(v, value.StreamID{}, value.MaxStreamID, count, false)
 		c.BulkString("groups")
 		c.Array(len(v.Groups()))
 		for _, g := range v.Groups() {
-			c.fullGroup(v, g, count)
+			c.replyFullGroup(v, g, count)
 		}
 		return
 	}
-	c.field("groups", int64(len(v.Groups())))
-	c.fieldEntry("first-entry", v, v.First())
-	c.fieldEntry("last-entry", v, v.Top())
+	c.replyNamedInt("groups", int64(len(v.Groups())))
+	c.replyNamedEntry("first-entry", v, v.First())
+	c.replyNamedEntry("last-entry", v, v.Top())
 }
 
-func (c *Call) fieldEntry(name string, v *value.Stream, id value.StreamID) {
+func (c *Call) replyNamedEntry(name string, v *value.Stream, id value.StreamID) {
 	c.BulkString(name)
-	if !c.entryOf(v, id) {
+	if !c.replyEntryByID(v, id) {
 		c.Null()
 	}
 }
 
 // replyFullGroup replies with one group of XINFO STREAM FULL. count limits each list of pending
 // entries.
-func (c *Call) fullGroup(v *value.Stream, g *value.StreamGroup, count int64) {
+func (c *Call) replyFullGroup(v *value.Stream, g *value.StreamGroup, count int64) {
 	c.Map(7)
 	c.BulkString("name")
 	c.BulkString(g.Name)
-	c.fieldID("last-delivered-id", g.Last)
-	c.progress(v, g)
-	c.field("pel-count", int64(g.Pending()))
+	c.replyNamedID("last-delivered-id", g.Last)
+	c.replyGroupProgress(v, g)
+	c.replyNamedInt("pel-count", int64(g.Pending()))
 	c.BulkString("pending")
 	n := min(count, int64(g.Pending()))
 	c.Array(int(n))
@@ -202,8 +202,8 @@ func (c *Call) fullGroup(v *value.Stream, g *value.StreamGroup, count int64) {
 		c.Map(4)
 		c.BulkString("name")
 		c.BulkString(consumer.Name())
-		c.field("seen-time", consumer.Seen)
-		c.field("pel-count", int64(consumer.Pending()))
+		c.replyNamedInt("seen-time", consumer.Seen)
+		c.replyNamedInt("pel-count", int64(consumer.Pending()))
 		c.BulkString("pending")
 		n := min(count, int64(consumer.Pending()))
 		c.Array(int(n))

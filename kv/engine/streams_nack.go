@@ -7,7 +7,7 @@ import (
 )
 
 // nackArgs holds the parsed arguments of XNACK.
-type nack struct {
+type nackArgs struct {
 	count func(deliveries uint64) uint64 // returns the new delivery count
 	ids   [][]byte
 	force bool // also release entries that are not pending
@@ -17,7 +17,7 @@ type nack struct {
 // [FORCE]. The entries stay pending but lose their consumer, and XREADGROUP with CLAIM delivers
 // them first.
 func cmdXNack(c *Call) {
-	if c.claimed() == nil {
+	if c.viewGroup() == nil {
 		return
 	}
 	o, ok := c.parseNack()
@@ -48,7 +48,7 @@ func cmdXNack(c *Call) {
 	c.Int(int64(n))
 }
 
-func (c *Call) parseNack() (o nack, ok bool) {
+func (c *Call) parseNack() (o nackArgs, ok bool) {
 	switch mode := c.Args[3]; {
 	case isWord(mode, "SILENT"):
 		o.count = func(n uint64) uint64 { return max(n, 1) - 1 }

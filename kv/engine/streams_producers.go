@@ -11,7 +11,7 @@ import (
 
 // parseProducer parses the option IDMPAUTO or IDMP at argument i. It returns the number of
 // arguments that it consumed, as parseTrim expects of its callback.
-func (c *Call) parseProducer(a *xadd, i int) (words int) {
+func (c *Call) parseProducer(a *xaddArgs, i int) (words int) {
 	option, more := "IDMPAUTO", len(c.Args)-1-i
 	switch arg := c.Args[i]; {
 	case c.Level < redis8Level || c.Spec.Name != "xadd":
@@ -20,7 +20,7 @@ func (c *Call) parseProducer(a *xadd, i int) (words int) {
 		option, words = "IDMP", 3
 		a.name = c.Args[i+2]
 	case isWord(arg, "IDMPAUTO") && more > 0:
-		a.named, words = true, 2
+		a.autoName, words = true, 2
 	default:
 		return 0
 	}
@@ -44,7 +44,7 @@ func (c *Call) parseProducer(a *xadd, i int) (words int) {
 
 // autoEntryName returns the idempotent ID that IDMPAUTO gives to an entry. It does not depend on
 // the order of the fields.
-func nameOf(fields [][]byte) []byte {
+func autoEntryName(fields [][]byte) []byte {
 	pairs := make([][]byte, 0, len(fields)/2)
 	for i := 0; i < len(fields); i += 2 {
 		pairs = append(pairs, value.AppendBytes(value.AppendBytes(nil, fields[i]), fields[i+1]))
@@ -72,9 +72,9 @@ func cmdXCfgSet(c *Call) {
 	for i := 2; i < len(c.Args); i += 2 {
 		switch arg := c.Args[i]; {
 		case isWord(arg, "IDMP-DURATION") && i+1 < len(c.Args):
-			ok = c.argLimit(i, &seconds, value.MaxSeconds, "seconds")
+			ok = c.argProducerLimit(i, &seconds, value.MaxSeconds, "seconds")
 		case isWord(arg, "IDMP-MAXSIZE") && i+1 < len(c.Args):
-			ok = c.argLimit(i, &names, value.MaxNames, "entries")
+			ok = c.argProducerLimit(i, &names, value.MaxNames, "entries")
 		default:
 			c.Fail(msgSyntax)
 			return
@@ -91,7 +91,7 @@ func cmdXCfgSet(c *Call) {
 }
 
 // argProducerLimit parses the number that follows option i of XCFGSET, and stores it in to.
-func (c *Call) argLimit(i int, to *int64, most int64, unit string) bool {
+func (c *Call) argProducerLimit(i int, to *int64, most int64, unit string) bool {
 	option := string(bytes.ToUpper(c.Args[i]))
 	if *to != 0 {
 		c.Fail("ERR " + option + " specified multiple times")

@@ -11,7 +11,7 @@ import (
 	"pingd/kv/spec"
 )
 
-var streamReadCommands = functions{
+var streamReadCommands = commandFuncs{
 	"pingd.stream": cmdStream,
 	"xread":        cmdXRead,
 	"xreadgroup":   cmdXReadGroup,
@@ -26,8 +26,8 @@ type streamRead struct {
 	idle            int64 // the minimum idle time of CLAIM, in milliseconds
 	keys, ids       [][]byte
 
-	waits bool          // BLOCK was given
-	limit time.Duration // the timeout of BLOCK
+	waits   bool          // BLOCK was given
+	timeout time.Duration // the timeout of BLOCK
 }
 
 // WaitingRead describes a call of XREAD or XREADGROUP that has the BLOCK option.
@@ -48,7 +48,7 @@ func ParseWaitingRead(cmd *spec.Command, args [][]byte) *WaitingRead {
 		return nil
 	}
 	c := Call{Spec: cmd, Args: args, Level: spec.Level}
-	r, ok := c.parseRead()
+	r, ok := c.parseStreamRead()
 	if !ok || !r.waits {
 		return nil
 	}
@@ -56,7 +56,7 @@ func ParseWaitingRead(cmd *spec.Command, args [][]byte) *WaitingRead {
 		Keys:   r.keys,
 		IDs:    r.ids,
 		Group:  r.group,
-		Limit:  r.limit,
+		Limit:  r.timeout,
 		Claims: r.claims,
 		Idle:   time.Duration(min(r.idle, maxTimeout.Milliseconds())) * time.Millisecond,
 	}
@@ -64,13 +64,13 @@ func ParseWaitingRead(cmd *spec.Command, args [][]byte) *WaitingRead {
 
 // hasRedis8ReadOption reports whether a call of XREAD or XREADGROUP uses a feature of Redis 8:
 // CLAIM, or the ID + for the last entry.
-func readsAsNewer(cmd *spec.Command, args [][]byte) bool {
+func hasRedis8ReadOption(cmd *spec.Command, args [][]byte) bool {
 	isLast := func(id []byte) bool { return string(id) == "+" }
 	if !slices.ContainsFunc(args[3:], func(arg []byte) bool { return isLast(arg) || isWord(arg, "CLAIM") }) { // a quick test that may also match a key
 		return false
 	}
 	c := Call{Spec: cmd, Args: args, Level: redis8Level}
-	r, ok := c.parseRead()
+	r, ok := c.parseStreamRead()
 	return ok && (r.claims || slices.ContainsFunc(r.ids, isLast))
 }
 
@@ -92,7 +92,7 @@ func cmdStream(c *Call) {
 	if ent != nil {
 		if v, ok := ent.Val.(*value.Stream); ok {
 			if g := v.Group(c.Args[2]); g != nil {
-				c.replyWaiting(v, g)
+				c.replyGroupReadiness(v, g)
 			} else {
 				c.Fail("NOGROUP the consumer group this client was blocked on no longer exists")
 			}
@@ -105,7 +105,7 @@ func cmdStream(c *Call) {
 // replyGroupReadiness replies with 1 if the group has unread entries, or a pending entry that has
 // been idle for the milliseconds in argument 3. If a pending entry will be that idle in n
 // milliseconds, it replies with -n. Otherwise it replies with 0.
-func (c *Call) replyWaiting(v *value.Stream, g *value.StreamGroup) {
+func (c *Call) replyGroupReadiness(v *value.Stream, g *value.StreamGroup) {
 	if len(c.Args) > 3 && v.Top().Compare(g.Last) <= 0 {
 		idle, ok := c.ArgInt(3)
 		if !ok {
@@ -120,12 +120,12 @@ func (c *Call) replyWaiting(v *value.Stream, g *value.StreamGroup) {
 			return
 		}
 	}
-	c.flag(v.Top().Compare(g.Last) > 0)
+	c.replyBool(v.Top().Compare(g.Last) > 0)
 }
 
 // parseStreamRead parses the arguments of XREAD and XREADGROUP: [GROUP group consumer] [COUNT n]
 // [BLOCK ms] [NOACK] [CLAIM ms] STREAMS key [key ...] id [id ...]. The engine itself never blocks.
-func (c *Call) parseRead() (r streamRead, ok bool) {
+func (c *Call) parseStreamRead() (r streamRead, ok bool) {
 	r.count = -1
 	grouped := c.Spec.Name == "xreadgroup"
 	for i := 1; i < len(c.Args); i++ {
@@ -138,7 +138,7 @@ func (c *Call) parseRead() (r streamRead, ok bool) {
 			}
 			i++
 			var errText string
-			if r.limit, errText = parseMilliseconds(c.Args[i]); errText != "" {
+			if r.timeout, errText = parseMilliseconds(c.Args[i]); errText != "" {
 				c.Fail(errText)
 				return r, false
 			}
@@ -162,19 +162,19 @@ func (c *Call) parseRead() (r streamRead, ok bool) {
 			}
 			return r, true
 		case isWord(arg, "GROUP") && more > 1:
-			if !c.isGrouped("GROUP") {
+			if !c.checkGroupOption("GROUP") {
 				return r, false
 			}
 			r.group, r.consumer = c.Args[i+1], c.Args[i+2]
 			i += 2
 		case isWord(arg, "NOACK"):
-			if !c.isGrouped("NOACK") {
+			if !c.checkGroupOption("NOACK") {
 				return r, false
 			}
 			r.noAck = true
 		case c.Level >= redis8Level && isWord(arg, "CLAIM"):
 			i++
-			if !c.isGrouped("CLAIM") || !c.parseIdle(&r, i) {
+			if !c.checkGroupOption("CLAIM") || !c.parseClaimIdle(&r, i) {
 				return r, false
 			}
 		default:
@@ -188,7 +188,7 @@ func (c *Call) parseRead() (r streamRead, ok bool) {
 
 // checkGroupOption reports whether the command is XREADGROUP. If not, it replies that XREAD does
 // not support the option.
-func (c *Call) isGrouped(option string) bool {
+func (c *Call) checkGroupOption(option string) bool {
 	grouped := c.Spec.Name == "xreadgroup"
 	if !grouped {
 		c.Fail("ERR The " + option + " option is only supported by XREADGROUP. You called XREAD instead.")
@@ -197,7 +197,7 @@ func (c *Call) isGrouped(option string) bool {
 }
 
 // parseClaimIdle parses argument i, the minimum idle time of CLAIM.
-func (c *Call) parseIdle(r *streamRead, i int) bool {
+func (c *Call) parseClaimIdle(r *streamRead, i int) bool {
 	n, ok := value.ParseInt(c.Args[min(i, len(c.Args)-1)])
 	switch {
 	case !ok:
@@ -212,7 +212,7 @@ func (c *Call) parseIdle(r *streamRead, i int) bool {
 }
 
 // finishStreamsReply inserts the header for n streams at offset start of the reply.
-func (c *Call) streamsFrom(start, n int) {
+func (c *Call) finishStreamsReply(start, n int) {
 	switch {
 	case n == 0:
 		c.NullArray()
@@ -224,7 +224,7 @@ func (c *Call) streamsFrom(start, n int) {
 }
 
 // beginStreamReply begins the reply for one stream.
-func (c *Call) replyStream(key []byte) {
+func (c *Call) beginStreamReply(key []byte) {
 	if c.Proto < resp.RESP3 {
 		c.Array(2)
 	}
@@ -232,7 +232,7 @@ func (c *Call) replyStream(key []byte) {
 }
 
 func cmdXRead(c *Call) {
-	r, ok := c.parseRead()
+	r, ok := c.parseStreamRead()
 	if !ok {
 		return
 	}
@@ -267,17 +267,17 @@ func cmdXRead(c *Call) {
 			continue
 		}
 		n++
-		c.replyStream(r.keys[i])
+		c.beginStreamReply(r.keys[i])
 		start, _ := after[i].Next()
-		c.entries(v, start, value.MaxStreamID, r.count, false)
+		c.replyEntries(v, start, value.MaxStreamID, r.count, false)
 	}
-	c.streamsFrom(begin, n)
+	c.finishStreamsReply(begin, n)
 }
 
 // cmdXReadGroup implements XREADGROUP. With the ID > it delivers entries that the group has not
 // read yet. With any other ID it delivers the consumer's pending entries after that ID.
 func cmdXReadGroup(c *Call) {
-	r, ok := c.parseRead()
+	r, ok := c.parseStreamRead()
 	if !ok {
 		return
 	}
@@ -320,8 +320,8 @@ func cmdXReadGroup(c *Call) {
 				return false
 			}
 			n++
-			c.replyStream(key)
-			consumer := c.seenConsumer(key, g, r.consumer)
+			c.beginStreamReply(key)
+			consumer := c.touchConsumer(key, g, r.consumer)
 			if isNew {
 				c.deliver(v, g, consumer, &r, old)
 			} else {
@@ -330,13 +330,13 @@ func cmdXReadGroup(c *Call) {
 			return true
 		})
 	}
-	c.streamsFrom(begin, n)
+	c.finishStreamsReply(begin, n)
 }
 
 // requireDelivery charges in advance for the entries that XREADGROUP delivers from one stream:
 // unread entries if isNew is set, and otherwise the consumer's pending entries.
 func (c *Call) requireDelivery(v *value.Stream, g *value.StreamGroup, r *streamRead, isNew bool) {
-	if !c.meter.on() {
+	if !c.meter.hasBudget() {
 		return
 	}
 	n, steps := 0, pendingSteps
@@ -367,7 +367,7 @@ func groupOf(v *value.Stream, name []byte) *value.StreamGroup {
 
 // touchConsumer returns the named consumer and updates its seen time. It creates the consumer if
 // necessary.
-func (c *Call) seenConsumer(key []byte, g *value.StreamGroup, name []byte) *value.StreamConsumer {
+func (c *Call) touchConsumer(key []byte, g *value.StreamGroup, name []byte) *value.StreamConsumer {
 	consumer := g.Consumer(name)
 	if consumer == nil {
 		consumer = g.AddConsumer(name)
@@ -401,7 +401,7 @@ func (c *Call) deliver(v *value.Stream, g *value.StreamGroup, consumer *value.St
 	c.Array(int(n) + len(old))
 	for _, p := range old {
 		v.Each(p.ID, func(e *value.StreamEntry) bool {
-			c.delivered(e, max(c.Now-max(p.Delivered, 0), 0), int64(p.Deliveries))
+			c.replyClaimedEntry(e, max(c.Now-max(p.Delivered, 0), 0), int64(p.Deliveries))
 			return false
 		})
 		p.Delivered = c.Now
@@ -416,13 +416,13 @@ func (c *Call) deliver(v *value.Stream, g *value.StreamGroup, consumer *value.St
 		if g.Read != value.UnknownRead && !hasGapsFrom(v, e.ID) {
 			g.Read++
 		} else if v.Added > 0 {
-			g.Read = readUpTo(v, e.ID)
+			g.Read = entriesAddedUpTo(v, e.ID)
 		}
 		g.Last = e.ID
 		if r.claims {
-			c.delivered(e, 0, 0)
+			c.replyClaimedEntry(e, 0, 0)
 		} else {
-			c.entry(e)
+			c.replyEntry(e)
 		}
 		if !r.noAck {
 			g.SetPending(consumer, value.Pending{ID: e.ID, Delivered: c.Now, Deliveries: 1})
@@ -434,9 +434,9 @@ func (c *Call) deliver(v *value.Stream, g *value.StreamGroup, consumer *value.St
 }
 
 // replyClaimedEntry replies with an entry, its idle time and its number of earlier deliveries.
-func (c *Call) delivered(e *value.StreamEntry, idle, deliveries int64) {
+func (c *Call) replyClaimedEntry(e *value.StreamEntry, idle, deliveries int64) {
 	c.Array(4)
-	c.entryParts(e)
+	c.replyIDAndFields(e)
 	c.Int(idle)
 	c.Int(deliveries)
 }
@@ -453,7 +453,7 @@ func (c *Call) deliverAgain(v *value.Stream, g *value.StreamGroup, consumer *val
 	c.Array(len(ids))
 	for _, id := range ids {
 		c.work++
-		if !c.entryOf(v, id) { // deleted meanwhile
+		if !c.replyEntryByID(v, id) { // deleted meanwhile
 			c.Array(2)
 			c.StreamID(id)
 			c.NullArray()
@@ -468,11 +468,11 @@ func (c *Call) deliverAgain(v *value.Stream, g *value.StreamGroup, consumer *val
 
 // replyEntryByID replies with the entry that has the given ID. If there is none, it replies with
 // nothing and returns false.
-func (c *Call) entryOf(v *value.Stream, id value.StreamID) (found bool) {
+func (c *Call) replyEntryByID(v *value.Stream, id value.StreamID) (found bool) {
 	v.Each(id, func(e *value.StreamEntry) bool {
 		found = e.ID == id
 		if found {
-			c.entry(e)
+			c.replyEntry(e)
 		}
 		return false
 	})
@@ -487,7 +487,7 @@ func hasGapsFrom(v *value.Stream, id value.StreamID) bool {
 
 // entriesAddedUpTo returns how many entries were ever added up to and including id. It returns
 // value.UnknownRead if that cannot be determined, for example because of deleted entries.
-func readUpTo(v *value.Stream, id value.StreamID) int64 {
+func entriesAddedUpTo(v *value.Stream, id value.StreamID) int64 {
 	last := id.Compare(v.Last)
 	switch {
 	case v.Added == 0:
@@ -509,13 +509,13 @@ func readUpTo(v *value.Stream, id value.StreamID) int64 {
 }
 
 // groupLag returns how many entries a group has yet to read. ok is false if that is unknown.
-func lag(v *value.Stream, g *value.StreamGroup) (n int64, ok bool) {
+func groupLag(v *value.Stream, g *value.StreamGroup) (n int64, ok bool) {
 	read := g.Read
 	switch {
 	case v.Added == 0:
 		return 0, true
 	case read == value.UnknownRead || hasGapsFrom(v, g.Last):
-		read = readUpTo(v, g.Last)
+		read = entriesAddedUpTo(v, g.Last)
 		if read == value.UnknownRead {
 			return 0, false
 		}

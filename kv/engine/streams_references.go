@@ -9,19 +9,19 @@ import (
 
 // referencePolicy says how a command that deletes stream entries treats entries that consumer
 // groups have yet to read or acknowledge.
-type references uint8
+type referencePolicy uint8
 
 const (
-	unsaid         references = iota // no option was given; same as keepReferences
-	keepReferences                   // KEEPREF: the ID of a deleted entry stays pending
-	dropReferences                   // DELREF: the ID is removed from all groups
-	ifAcknowledged                   // ACKED: only entries that all groups have acknowledged are deleted
+	defaultReferences referencePolicy = iota // no option was given; same as keepReferences
+	keepReferences                           // KEEPREF: the ID of a deleted entry stays pending
+	dropReferences                           // DELREF: the ID is removed from all groups
+	ifAcknowledged                           // ACKED: only entries that all groups have acknowledged are deleted
 )
 
 // parse sets the policy from an option. It returns false if arg is not such an option, or if the
 // policy was already set.
-func (r *references) parse(arg []byte) bool {
-	if *r != unsaid {
+func (r *referencePolicy) parse(arg []byte) bool {
+	if *r != defaultReferences {
 		return false
 	}
 	switch {
@@ -32,24 +32,24 @@ func (r *references) parse(arg []byte) bool {
 	case isWord(arg, "ACKED"):
 		*r = ifAcknowledged
 	}
-	return *r != unsaid
+	return *r != defaultReferences
 }
 
 // hasRedis8TrimOption reports whether a call of XTRIM or XADD has a referencePolicy or, for XADD,
 // IDMP or IDMPAUTO.
-func hasNewTrim(cmd *spec.Command, args [][]byte) bool {
+func hasRedis8TrimOption(cmd *spec.Command, args [][]byte) bool {
 	for _, arg := range args[2:min(len(args), 12)] { // all other options together have fewer words
-		r := unsaid
+		r := defaultReferences
 		if r.parse(arg) || isWord(arg, "IDMP") || isWord(arg, "IDMPAUTO") { // the word may also be a field name, so parse the call
-			c := Call{Spec: cmd, Args: args, Level: redis8Level, follows: true}
-			var a xadd
+			c := Call{Spec: cmd, Args: args, Level: redis8Level, fromSource: true}
+			var a xaddArgs
 			t, _, ok := c.parseTrim(func(i int) int {
 				if isWord(args[i], "NOMKSTREAM") {
 					return 1
 				}
 				return c.parseProducer(&a, i)
 			})
-			return ok && (t.refs != unsaid || a.producer != nil)
+			return ok && (t.refs != defaultReferences || a.producer != nil)
 		}
 	}
 	return false
@@ -59,25 +59,25 @@ func hasNewTrim(cmd *spec.Command, args [][]byte) bool {
 const fewGroups = 16
 
 // requireTrim charges in advance for a trim that may look up each entry in each of many groups.
-func (c *Call) requireTrim(v *value.Stream, t *trim) {
-	if groups := len(v.Groups()); groups > fewGroups && t.by != trimNot && (t.refs == dropReferences || t.refs == ifAcknowledged) {
+func (c *Call) requireTrim(v *value.Stream, t *streamTrim) {
+	if groups := len(v.Groups()); groups > fewGroups && t.by != noTrim && (t.refs == dropReferences || t.refs == ifAcknowledged) {
 		c.require(v.Len()*groups/4, 0)
 	}
 }
 
 // applyWithReferences is like apply for DELREF and ACKED, which must examine each entry. With ~,
 // the limit still counts complete blocks, but the trim itself is exact.
-func (t *trim) applyTo(c *Call, v *value.Stream) int {
+func (t *streamTrim) applyWithReferences(c *Call, v *value.Stream) int {
 	excess := math.MaxInt
 	if t.by == trimToLen {
 		excess = int(max(int64(v.Len())-t.maxLen, 0))
 	}
-	if t.by == trimNot || excess == 0 {
+	if t.by == noTrim || excess == 0 {
 		return 0
 	}
 	var ids []value.StreamID
-	first := 0                // ids[:first] are the first entries of the stream, without gaps
-	inBlock := goneOfFirst(v) // position of the current entry within its block
+	first := 0                          // ids[:first] are the first entries of the stream, without gaps
+	inBlock := missingFromFirstBlock(v) // position of the current entry within its block
 	examined := 0
 	v.Each(value.StreamID{}, func(e *value.StreamEntry) bool {
 		pastMinID := t.by == trimToID && e.ID.Compare(t.minID) >= 0
@@ -113,12 +113,12 @@ func (t *trim) applyTo(c *Call, v *value.Stream) int {
 }
 
 // parseDeleteOptions parses [KEEPREF|DELREF|ACKED] IDS numids id [id ...] from argument i on.
-func (c *Call) parseDelete(i int) (refs references, ids [][]byte, ok bool) {
+func (c *Call) parseDeleteOptions(i int) (refs referencePolicy, ids [][]byte, ok bool) {
 	for ; i < len(c.Args); i++ {
 		switch {
 		case refs.parse(c.Args[i]):
 		case isWord(c.Args[i], "IDS") && i+2 < len(c.Args) && ids == nil:
-			if ids, ok = c.argIDs(i + 1); !ok {
+			if ids, ok = c.argCountedIDs(i + 1); !ok {
 				return 0, nil, false
 			}
 			i += 1 + len(ids)
@@ -131,7 +131,7 @@ func (c *Call) parseDelete(i int) (refs references, ids [][]byte, ok bool) {
 }
 
 // argCountedIDs parses argument i as numids, and returns that many of the following arguments.
-func (c *Call) argIDs(i int) (ids [][]byte, ok bool) {
+func (c *Call) argCountedIDs(i int) (ids [][]byte, ok bool) {
 	n, ok := value.ParseInt(c.Args[i])
 	if !ok || n <= 0 {
 		c.Fail("ERR Number of IDs must be a positive integer")
@@ -158,7 +158,7 @@ func cmdXDelEX(c *Call) {
 	if !ok {
 		return
 	}
-	if refs, ids, ok := c.parseDelete(2); ok {
+	if refs, ids, ok := c.parseDeleteOptions(2); ok {
 		c.deleteEntries(v, nil, refs, ids)
 	}
 }
@@ -169,7 +169,7 @@ func cmdXAckDel(c *Call) {
 	if !ok {
 		return
 	}
-	if refs, ids, ok := c.parseDelete(3); ok {
+	if refs, ids, ok := c.parseDeleteOptions(3); ok {
 		if groupOf(v, c.Args[2]) == nil {
 			v = nil
 		}
@@ -179,7 +179,7 @@ func cmdXAckDel(c *Call) {
 
 // deleteEntries deletes entries and replies with a code for each. If group is not nil, it first
 // acknowledges each entry in that group, and skips entries that were not pending. v may be nil.
-func (c *Call) deleteEntries(v *value.Stream, group []byte, refs references, words [][]byte) {
+func (c *Call) deleteEntries(v *value.Stream, group []byte, refs referencePolicy, words [][]byte) {
 	start := len(c.Out)
 	c.Array(len(words))
 	if v == nil {

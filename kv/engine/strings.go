@@ -1,6 +1,6 @@
 package engine
 
-var stringCommands = functions{
+var stringCommands = commandFuncs{
 	"append":      cmdAppend,
 	"decr":        cmdDecr,
 	"decrby":      cmdDecrBy,

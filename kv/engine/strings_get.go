@@ -19,7 +19,7 @@ func cmdGet(c *Call) {
 
 // cmdGetEX implements GETEX key [EX|PX|EXAT|PXAT time|PERSIST].
 func cmdGetEX(c *Call) {
-	o, ok := parseSet(c, 2, ofGetEX)
+	o, ok := parseSet(c, 2, syntaxGetEX)
 	if !ok {
 		return
 	}
@@ -38,7 +38,7 @@ func cmdGetEX(c *Call) {
 	}
 	c.String(ent.Val)
 	switch {
-	case at != 0 && c.passed(at):
+	case at != 0 && c.hasPassed(at):
 		c.Remove(ent)
 		c.Notify(ClassGeneric, "del", key)
 	case at != 0:
@@ -123,7 +123,7 @@ func cmdGetRange(c *Call) {
 const lcsMax = 64 << 20
 
 // lcsCellsPerWork is the number of cells that LCS fills per unit of Call.work.
-const lcsWork = 64
+const lcsCellsPerWork = 64
 
 // lcsOptions are the options of LCS.
 type lcsOptions struct {
@@ -131,7 +131,7 @@ type lcsOptions struct {
 	shortest                int64 // MINMATCHLEN
 }
 
-func (c *Call) lcsOptions(from int) (o lcsOptions, ok bool) {
+func (c *Call) parseLCSOptions(from int) (o lcsOptions, ok bool) {
 	for i := from; i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
 		case isWord(arg, "LEN"):
@@ -171,7 +171,7 @@ func cmdLCS(c *Call) {
 			strs[i] = value.Bytes(ent.Val, bufs[i][:])
 		}
 	}
-	o, ok := c.lcsOptions(3)
+	o, ok := c.parseLCSOptions(3)
 	if !ok {
 		return
 	}
@@ -179,7 +179,7 @@ func cmdLCS(c *Call) {
 		c.Fail("ERR String too long for LCS")
 		return
 	}
-	c.work += len(strs[0]) * len(strs[1]) / lcsWork
+	c.work += len(strs[0]) * len(strs[1]) / lcsCellsPerWork
 	c.require(len(strs[0])+len(strs[1]), 4*(len(strs[0])+1)*(len(strs[1])+1))
 	common, runs := value.LCS(strs[0], strs[1])
 	switch {

@@ -12,7 +12,7 @@ import (
 
 // stringCondition is the option IFEQ, IFNE, IFDEQ or IFDNE. It compares a string value, or its
 // digest, with an argument.
-type condition struct {
+type stringCondition struct {
 	is  comparison
 	arg []byte
 }
@@ -20,7 +20,7 @@ type condition struct {
 type comparison uint8
 
 const (
-	always comparison = iota
+	noComparison comparison = iota
 	ifEqual
 	ifNotEqual
 	ifDigestEqual
@@ -38,14 +38,14 @@ func comparisonOf(word []byte) comparison {
 	case isWord(word, "IFDNE"):
 		return ifDigestNotEqual
 	}
-	return always
+	return noComparison
 }
 
 // parse sets the condition from an option and its argument. It returns false if word is not a
 // comparison, or conflicts with an earlier comparison.
-func (w *condition) parse(word, arg []byte) bool {
+func (w *stringCondition) parse(word, arg []byte) bool {
 	is := comparisonOf(word)
-	if is == always || (w.is != always && w.is != is) {
+	if is == noComparison || (w.is != noComparison && w.is != is) {
 		return false
 	}
 	w.is, w.arg = is, arg
@@ -54,10 +54,10 @@ func (w *condition) parse(word, arg []byte) bool {
 
 // checkCondition reports whether the condition holds for an entry, which is nil for an absent key.
 // If ok is false, it has replied with an error.
-func (c *Call) holds(w *condition, ent *keyspace.Entry) (holds, ok bool) {
+func (c *Call) checkCondition(w *stringCondition, ent *keyspace.Entry) (holds, ok bool) {
 	negated := w.is == ifNotEqual || w.is == ifDigestNotEqual
 	switch {
-	case w.is == always:
+	case w.is == noComparison:
 		return true, true
 	case ent == nil:
 		return negated, true
@@ -107,7 +107,7 @@ func cmdDelEX(c *Call) {
 		c.WrongArity()
 		return
 	}
-	ent, w := c.Get(c.Args[1]), condition{}
+	ent, w := c.Get(c.Args[1]), stringCondition{}
 	if ent != nil && len(c.Args) == 4 {
 		if ent.Val.Type().Name != "string" {
 			c.Fail("ERR Key should be of string type if conditions are specified")
@@ -123,13 +123,13 @@ func cmdDelEX(c *Call) {
 
 // cmdDelIfEq implements Valkey's DELIFEQ key value.
 func cmdDelIfEq(c *Call) {
-	c.removeIf(c.Get(c.Args[1]), &condition{ifEqual, c.Args[2]})
+	c.removeIf(c.Get(c.Args[1]), &stringCondition{ifEqual, c.Args[2]})
 }
 
 // removeIf removes a key if it exists and the condition holds. It replies with the number of
 // removed keys.
-func (c *Call) removeIf(ent *keyspace.Entry, w *condition) {
-	holds, ok := c.holds(w, ent)
+func (c *Call) removeIf(ent *keyspace.Entry, w *stringCondition) {
+	holds, ok := c.checkCondition(w, ent)
 	if !ok {
 		return
 	}
@@ -138,5 +138,5 @@ func (c *Call) removeIf(ent *keyspace.Entry, w *condition) {
 		c.Remove(ent)
 		c.Notify(ClassGeneric, "del", c.Args[1])
 	}
-	c.flag(holds)
+	c.replyBool(holds)
 }

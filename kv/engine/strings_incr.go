@@ -29,14 +29,14 @@ func cmdDecrBy(c *Call) {
 
 // incr adds delta to the number of the first key and replies with the sum.
 func incr(c *Call, delta int64) {
-	if sum, ok := add(c, c.Args[1], delta); ok {
+	if sum, ok := addToKey(c, c.Args[1], delta); ok {
 		c.Int(sum)
 	}
 }
 
 // addToKey adds delta to the integer in a key and returns the sum. On failure it replies with the
 // error.
-func add(c *Call, key []byte, delta int64) (sum int64, ok bool) {
+func addToKey(c *Call, key []byte, delta int64) (sum int64, ok bool) {
 	ent, ok := c.GetString(key)
 	if !ok {
 		return 0, false

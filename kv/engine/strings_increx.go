@@ -9,7 +9,7 @@ import (
 )
 
 // increxArgs holds the parsed arguments of INCREX.
-type increx struct {
+type increxArgs struct {
 	given     bool // BYINT or BYFLOAT was given
 	by        int64
 	byFloat   *big.Float // if not nil, replaces by
@@ -38,11 +38,11 @@ func cmdIncrEX(c *Call) {
 	}
 }
 
-func (c *Call) parseIncrEX() (o increx, ok bool) {
+func (c *Call) parseIncrEX() (o increxArgs, ok bool) {
 	o.by = 1
 	for i := 2; i < len(c.Args); i++ {
 		arg, more := c.Args[i], i+1 < len(c.Args)
-		unit, isExpiry := expiryWord(arg)
+		unit, isExpiry := parseExpiryUnit(arg)
 		ok := true
 		switch {
 		case isWord(arg, "SATURATE") && !o.saturate:
@@ -88,10 +88,10 @@ func (c *Call) optionalInt(i int, fallback int64, name string) (n int64, ok bool
 	if i == 0 {
 		return fallback, true
 	}
-	return c.argNumber(i, "ERR "+name+" is not an integer or out of range")
+	return c.argIntOrFail(i, "ERR "+name+" is not an integer or out of range")
 }
 
-func (c *Call) incrIntWithin(o *increx) {
+func (c *Call) incrIntWithin(o *increxArgs) {
 	low, ok := c.optionalInt(o.low, math.MinInt64, "LBOUND")
 	if !ok {
 		return
@@ -100,7 +100,7 @@ func (c *Call) incrIntWithin(o *increx) {
 	if !ok {
 		return
 	}
-	ent, ok := c.incrementable(o, low > high)
+	ent, ok := c.prepareIncrement(o, low > high)
 	if !ok {
 		return
 	}
@@ -121,7 +121,7 @@ func (c *Call) incrIntWithin(o *increx) {
 		return
 	}
 	if !outside || o.saturate {
-		c.incremented(o, ent, &value.Number{N: sum}, "incrby")
+		c.storeIncrement(o, ent, &value.Number{N: sum}, "incrby")
 	}
 	c.Array(2)
 	c.Int(sum)
@@ -140,7 +140,7 @@ func (c *Call) optionalFloat(i int, fallback *big.Float, name string) (f *big.Fl
 	return f, ok
 }
 
-func (c *Call) incrFloatWithin(o *increx) {
+func (c *Call) incrFloatWithin(o *increxArgs) {
 	largest := value.LargestFloat()
 	least := new(big.Float).Neg(largest)
 	low, ok := c.optionalFloat(o.low, least, "LBOUND")
@@ -151,7 +151,7 @@ func (c *Call) incrFloatWithin(o *increx) {
 	if !ok {
 		return
 	}
-	ent, ok := c.incrementable(o, low.Cmp(high) > 0)
+	ent, ok := c.prepareIncrement(o, low.Cmp(high) > 0)
 	if !ok {
 		return
 	}
@@ -175,7 +175,7 @@ func (c *Call) incrFloatWithin(o *increx) {
 	c.chargeFloat(text)
 	c.chargeFloat(text) // for formatting the applied increment
 	if !outside || o.saturate {
-		c.incremented(o, ent, &value.Text{B: text}, "incrbyfloat")
+		c.storeIncrement(o, ent, &value.Text{B: text}, "incrbyfloat")
 	}
 	c.Array(2)
 	c.Decimal(text)
@@ -200,7 +200,7 @@ func (c *Call) floatOf(ent *keyspace.Entry) (f *big.Float, ok bool) {
 
 // prepareIncrement validates the options, parses the expiry time, and returns the entry of the key.
 // crossed is set if the lower bound exceeds the upper bound.
-func (c *Call) incrementable(o *increx, crossed bool) (ent *keyspace.Entry, ok bool) {
+func (c *Call) prepareIncrement(o *increxArgs, crossed bool) (ent *keyspace.Entry, ok bool) {
 	if crossed {
 		c.Fail("ERR LBOUND can't be greater than UBOUND")
 		return nil, false
@@ -210,7 +210,7 @@ func (c *Call) incrementable(o *increx, crossed bool) (ent *keyspace.Entry, ok b
 		return nil, false
 	}
 	if o.expiry != 0 {
-		if o.at, ok = deadline(c, o.expiry, o.unit); !ok {
+		if o.at, ok = argExpiry(c, o.expiry, o.unit); !ok {
 			return nil, false
 		}
 	}
@@ -218,12 +218,12 @@ func (c *Call) incrementable(o *increx, crossed bool) (ent *keyspace.Entry, ok b
 }
 
 // storeIncrement stores the sum and updates the expiry time.
-func (c *Call) incremented(o *increx, ent *keyspace.Entry, sum value.Value, event string) {
+func (c *Call) storeIncrement(o *increxArgs, ent *keyspace.Entry, sum value.Value, event string) {
 	key := c.Args[1]
 	ent = putString(c, ent, key, sum, event)
 	switch {
 	case o.at != 0 && o.enx && ent.ExpireAt != 0:
-	case o.at != 0 && c.passed(o.at):
+	case o.at != 0 && c.hasPassed(o.at):
 		c.Remove(ent)
 		c.Notify(ClassGeneric, "del", key)
 	case o.at != 0:

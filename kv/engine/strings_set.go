@@ -10,14 +10,14 @@ import (
 // setOptions are the options of SET, MSETEX and GETEX.
 type setOptions struct {
 	nx, xx, get, keepTTL, persist bool
-	when                          condition
+	when                          stringCondition
 	expiry                        int // argument index of the expiry time, or 0 if absent
 	unit                          expireUnit
 }
 
 // parseExpiryUnit returns the unit of the option EX, PX, EXAT or PXAT. ok is false for any other
 // argument.
-func expiryWord(arg []byte) (unit expireUnit, ok bool) {
+func parseExpiryUnit(arg []byte) (unit expireUnit, ok bool) {
 	switch {
 	case isWord(arg, "EX"):
 		return expireUnit{}, true
@@ -33,13 +33,13 @@ func expiryWord(arg []byte) (unit expireUnit, ok bool) {
 
 // repeatedExpiryLevel is the first log format version in which SET accepts the same expiry option
 // more than once. The last occurrence wins.
-const repeatLevel = 4
+const repeatedExpiryLevel = 4
 
 // repeatsExpiry reports whether a call of SET or GETEX has more than one expiry option.
 func repeatsExpiry(args [][]byte) bool {
 	n := 0
 	for _, arg := range args[2:] {
-		if _, ok := expiryWord(arg); ok {
+		if _, ok := parseExpiryUnit(arg); ok {
 			n++
 		}
 	}
@@ -47,33 +47,33 @@ func repeatsExpiry(args [][]byte) bool {
 }
 
 // setSyntax identifies the command whose options parseSet parses.
-type optionsOf uint8
+type setSyntax uint8
 
 const (
-	ofSet optionsOf = iota
-	ofMSetEX
-	ofGetEX
+	syntaxSet setSyntax = iota
+	syntaxMSetEX
+	syntaxGetEX
 )
 
 // parseSet parses the options of SET, MSETEX or GETEX, starting at argument from.
-func parseSet(c *Call, from int, of optionsOf) (o setOptions, ok bool) {
-	sets := of != ofGetEX
+func parseSet(c *Call, from int, of setSyntax) (o setOptions, ok bool) {
+	sets := of != syntaxGetEX
 	for i := from; i < len(c.Args); i++ {
 		arg := c.Args[i]
-		u, isExpiry := expiryWord(arg)
+		u, isExpiry := parseExpiryUnit(arg)
 		hasValue := i+1 < len(c.Args)
-		expiryAllowed := o.expiry == 0 || (u == o.unit && c.Level >= repeatLevel)
+		expiryAllowed := o.expiry == 0 || (u == o.unit && c.Level >= repeatedExpiryLevel)
 		switch {
 		case isExpiry && hasValue && expiryAllowed && !o.keepTTL && !o.persist:
 			i++
 			o.unit, o.expiry = u, i
-		case of == ofSet && !o.nx && !o.xx && c.Level >= redis8Level && hasValue && o.when.parse(arg, c.Args[i+1]):
+		case of == syntaxSet && !o.nx && !o.xx && c.Level >= redis8Level && hasValue && o.when.parse(arg, c.Args[i+1]):
 			i++
 		case sets && !o.xx && isWord(arg, "NX"):
 			o.nx = true
 		case sets && !o.nx && isWord(arg, "XX"):
 			o.xx = true
-		case of == ofSet && isWord(arg, "GET"):
+		case of == syntaxSet && isWord(arg, "GET"):
 			o.get = true
 		case sets && o.expiry == 0 && isWord(arg, "KEEPTTL"):
 			o.keepTTL = true
@@ -92,12 +92,12 @@ func expireAt(c *Call, o setOptions) (at int64, ok bool) {
 	if o.expiry == 0 {
 		return 0, true
 	}
-	return deadline(c, o.expiry, o.unit)
+	return argExpiry(c, o.expiry, o.unit)
 }
 
 // cmdSet implements SET key value [NX|XX|IFEQ|IFNE|IFDEQ|IFDNE value] [GET] [EX|PX|EXAT|PXAT time|KEEPTTL].
 func cmdSet(c *Call) {
-	o, ok := parseSet(c, 3, ofSet)
+	o, ok := parseSet(c, 3, syntaxSet)
 	if !ok {
 		return
 	}
@@ -117,7 +117,7 @@ func cmdSet(c *Call) {
 	}
 	changes := (!o.nx || ent == nil) && (!o.xx || ent != nil)
 	if changes {
-		if changes, ok = c.holds(&o.when, ent); !ok {
+		if changes, ok = c.checkCondition(&o.when, ent); !ok {
 			return
 		}
 	}
@@ -155,7 +155,7 @@ func cmdSetEX(c *Call)  { setEX(c, expireUnit{}) }
 func cmdPSetEX(c *Call) { setEX(c, expireUnit{millis: true}) }
 
 func setEX(c *Call, unit expireUnit) {
-	at, ok := deadline(c, 2, unit)
+	at, ok := argExpiry(c, 2, unit)
 	if !ok {
 		return
 	}
@@ -223,7 +223,7 @@ func cmdMSetEX(c *Call) {
 		return
 	}
 	end := int(2 + 2*n)
-	o, ok := parseSet(c, end, ofMSetEX)
+	o, ok := parseSet(c, end, syntaxMSetEX)
 	if !ok {
 		return
 	}

@@ -19,7 +19,7 @@ import (
 //
 // Readers update slots atomically while they hold the store's read lock. Losing one of two
 // concurrent updates does not matter. All other fields are changed under the write lock.
-type usage struct {
+type usageTable struct {
 	// pages holds the slots, indexed by the leading bits of the hash. When the table doubles, its
 	// pages are split a few at a time, so that no log entry waits for all of them. From index split
 	// on, each pair of indexes still shares one page. A slot is 0 if it has not been used since the
@@ -28,9 +28,9 @@ type usage struct {
 	split int
 	shift uint8 // a hash shifted right by this many bits is an index of pages
 
-	frequent bool  // slots count uses (LFU) instead of the time of the last one (LRU)
-	reset    int64 // unix ms
-	absent   int   // upper estimate of the number of keys: each failed lookup of a write adds one
+	lfu         bool  // slots count uses (LFU) instead of the time of the last one (LRU)
+	reset       int64 // unix ms
+	keyEstimate int   // upper estimate of the number of keys: each failed lookup of a write adds one
 }
 
 const (
@@ -54,7 +54,7 @@ const (
 
 // ignoredByUsage marks the commands that do not count as a use of their key, as in Redis. It is
 // indexed by spec.Command.Index.
-var unobserved = func() []bool {
+var ignoredByUsage = func() []bool {
 	list := make([]bool, spec.Len())
 	for _, name := range []string{
 		"exists", "type", "ttl", "pttl", "expiretime", "pexpiretime", "memory|usage", "pingd.version", "pingd.removed",
@@ -70,9 +70,9 @@ func usageTime(ms int64) uint32 { return max(1, uint32(ms>>usageUnit)) }
 
 // usageMinutes converts unix ms to the upper 24 bits of an LFU slot. The lower 8 bits are the
 // counter.
-func minutes(ms int64) uint32 { return uint32(ms/60_000) & (1<<24 - 1) }
+func usageMinutes(ms int64) uint32 { return uint32(ms/60_000) & (1<<24 - 1) }
 
-func (u *usage) slot(db uint8, hash uint64) *uint32 {
+func (u *usageTable) slot(db uint8, hash uint64) *uint32 {
 	hash += uint64(db) * 0x9e3779b97f4a7c15
 	i, shift := int(hash>>(u.shift&63)), u.shift-pageBits
 	if i >= u.split {
@@ -88,12 +88,12 @@ func (c *Call) noteUse(hash uint64, exists bool) {
 		if !c.Writes {
 			return
 		}
-		u.absent++
+		u.keyEstimate++
 	}
 	slot := u.slot(c.DB, hash)
 	was := atomic.LoadUint32(slot)
 	is := usageTime(c.Now)
-	if u.frequent {
+	if u.lfu {
 		is = c.countUse(was, exists)
 	}
 	if is != was {
@@ -109,21 +109,21 @@ func (c *Call) countUse(was uint32, exists bool) uint32 {
 		n = max(n, newFrequency)
 	} else if n < maxFrequency {
 		c.uses++
-		random := mix(c.Seed + c.uses*0x9e3779b97f4a7c15)
+		random := mixBits(c.Seed + c.uses*0x9e3779b97f4a7c15)
 		above := max(n, newFrequency) - newFrequency
 		if (random>>32)*(above*frequencyFactor+1) < 1<<32 {
 			n++
 		}
 	}
-	return minutes(c.Now)<<8 | uint32(n)
+	return usageMinutes(c.Now)<<8 | uint32(n)
 }
 
 // decayed returns the counter of an LFU slot, reduced by the minutes since its last use.
-func (u *usage) decayed(slot uint32, now int64) uint32 {
+func (u *usageTable) decayed(slot uint32, now int64) uint32 {
 	if slot == 0 {
-		slot = minutes(u.reset)<<8 | newFrequency
+		slot = usageMinutes(u.reset)<<8 | newFrequency
 	}
-	passed := (minutes(now) - slot>>8) & (1<<24 - 1)
+	passed := (usageMinutes(now) - slot>>8) & (1<<24 - 1)
 	if passed >= 1<<23 { // the clock of the last use was ahead
 		passed = 0
 	}
@@ -131,12 +131,12 @@ func (u *usage) decayed(slot uint32, now int64) uint32 {
 }
 
 // frequency returns the LFU counter of a key.
-func (u *usage) frequency(db uint8, key []byte, now int64) uint32 {
+func (u *usageTable) frequency(db uint8, key []byte, now int64) uint32 {
 	return u.decayed(atomic.LoadUint32(u.slot(db, xxhash.Sum64(key))), now)
 }
 
 // idle returns for how many milliseconds a key has not been used.
-func (u *usage) idle(db uint8, key []byte, now int64) int64 {
+func (u *usageTable) idle(db uint8, key []byte, now int64) int64 {
 	slot := atomic.LoadUint32(u.slot(db, xxhash.Sum64(key)))
 	if slot == 0 {
 		slot = usageTime(u.reset)
@@ -145,28 +145,28 @@ func (u *usage) idle(db uint8, key []byte, now int64) int64 {
 }
 
 // setIdle records that a key was last used the given number of seconds ago.
-func (u *usage) setIdle(db uint8, key []byte, now, seconds int64) {
-	if !u.frequent {
+func (u *usageTable) setIdle(db uint8, key []byte, now, seconds int64) {
+	if !u.lfu {
 		atomic.StoreUint32(u.slot(db, xxhash.Sum64(key)), usageTime(max(now-min(seconds, now/1000)*1000, 0)))
 	}
 }
 
 // setFrequency sets the LFU counter of a key. n must be at most 255.
-func (u *usage) setFrequency(db uint8, key []byte, now int64, n uint32) {
-	if u.frequent {
-		atomic.StoreUint32(u.slot(db, xxhash.Sum64(key)), minutes(now)<<8|n)
+func (u *usageTable) setFrequency(db uint8, key []byte, now int64, n uint32) {
+	if u.lfu {
+		atomic.StoreUint32(u.slot(db, xxhash.Sum64(key)), usageMinutes(now)<<8|n)
 	}
 }
 
 // size returns the number of slots.
-func (u *usage) size() int { return len(u.pages) * pageSlots }
+func (u *usageTable) size() int { return len(u.pages) * pageSlots }
 
 // clear empties u and makes room for the keys of a store.
-func (u *usage) clear(s *keyspace.Store) {
-	*u = usage{frequent: u.frequent, reset: s.Now}
+func (u *usageTable) clear(s *keyspace.Store) {
+	*u = usageTable{lfu: u.lfu, reset: s.Now}
 	n := minPages
-	u.count(s)
-	for n*pageSlots < u.absent {
+	u.countKeys(s)
+	for n*pageSlots < u.keyEstimate {
 		n *= 2
 	}
 	u.pages = make([]*[pageSlots]uint32, n)
@@ -177,22 +177,22 @@ func (u *usage) clear(s *keyspace.Store) {
 }
 
 // countKeys sets keyEstimate to the exact number of keys.
-func (u *usage) count(s *keyspace.Store) {
-	u.absent = 0
+func (u *usageTable) countKeys(s *keyspace.Store) {
+	u.keyEstimate = 0
 	for db := range uint8(Databases) {
-		u.absent += s.Size(db)
+		u.keyEstimate += s.Size(db)
 	}
 }
 
-func (u *usage) resized(split int) {
+func (u *usageTable) resized(split int) {
 	u.split, u.shift = split, uint8(64-bits.TrailingZeros(uint(len(u.pages))))
 }
 
 // grow keeps at least about as many slots as there are keys.
-func (u *usage) grow(s *keyspace.Store) {
-	if u.absent > u.size() {
-		u.count(s)
-		for u.absent > u.size() {
+func (u *usageTable) grow(s *keyspace.Store) {
+	if u.keyEstimate > u.size() {
+		u.countKeys(s)
+		for u.keyEstimate > u.size() {
 			u.splitPages(len(u.pages)) // finish the previous doubling
 			pages := make([]*[pageSlots]uint32, 2*len(u.pages))
 			for i, p := range u.pages {
@@ -206,7 +206,7 @@ func (u *usage) grow(s *keyspace.Store) {
 }
 
 // splitPages replaces up to n shared pages with two separate pages each.
-func (u *usage) splitPages(n int) {
+func (u *usageTable) splitPages(n int) {
 	for ; n > 0 && u.split < len(u.pages); n-- {
 		old := u.pages[u.split]
 		for half := range 2 {

@@ -2,7 +2,7 @@ package engine
 
 import "pingd/kv/engine/keyspace"
 
-var userCommands = functions{
+var userCommands = commandFuncs{
 	"pingd.user":  cmdUser,
 	"pingd.users": func(c *Call) { c.Int(int64(c.Store.Users.Version)) },
 }
