@@ -10,21 +10,21 @@ import (
 	"strings"
 )
 
-// open makes the environment of all scripts. None can change it, so that none leaves anything
-// behind.
-func (r *Runtime) open() {
+// openGlobals builds the global environment that all scripts share. It is read-only, so that no
+// script can leave state behind.
+func (r *Runtime) openGlobals() {
 	r.globals = &table{}
-	register(r.globals, r.base())
+	register(r.globals, r.baseLibrary())
 	r.globals.set("_VERSION", "Lua 5.1")
 	libraries := map[string]library{
-		"string": r.strings(), "table": r.tables(), "math": r.maths(), "coroutine": r.coroutines(),
-		"bit": bitFunctions, "struct": structs, "cjson": r.json(), "cmsgpack": r.msgpack(), "redis": r.redis(),
+		"string": r.stringLibrary(), "table": r.tableLibrary(), "math": r.mathLibrary(), "coroutine": r.coroutineLibrary(),
+		"bit": bitFunctions, "struct": structLibrary, "cjson": r.jsonLibrary(), "cmsgpack": r.msgpackLibrary(), "redis": r.redisLibrary(),
 	}
 	for _, name := range slices.Sorted(maps.Keys(libraries)) {
 		t := &table{}
 		register(t, libraries[name])
-		for _, constant := range slices.Sorted(maps.Keys(constants[name])) {
-			t.set(constant, constants[name][constant])
+		for _, constant := range slices.Sorted(maps.Keys(libraryConstants[name])) {
+			t.set(constant, libraryConstants[name][constant])
 		}
 		t.readOnly = true
 		r.globals.set(name, t)
@@ -33,17 +33,17 @@ func (r *Runtime) open() {
 	r.stringMeta.set("__index", r.globals.get("string"))
 	r.globals.set("_G", r.globals)
 	r.globals.meta = &table{readOnly: true}
-	r.globals.meta.set("__index", &function{native: func(l *call) []value {
-		l.fail("Script attempted to access nonexistent global variable '%s'", plain(l.get(2)))
+	r.globals.meta.set("__index", &function{native: func(l *nativeCall) []value {
+		l.fail("Script attempted to access nonexistent global variable '%s'", rawToString(l.arg(2)))
 		return nil
 	}})
 	r.globals.readOnly = true
 	r.scriptGlobals = r.globals
-	r.openFunctions()
+	r.openFunctionGlobals()
 }
 
-// constants are what libraries have beside functions.
-var constants = map[string]map[string]value{
+// libraryConstants holds the members of each library that are not functions.
+var libraryConstants = map[string]map[string]value{
 	"math":  {"pi": math.Pi, "huge": math.Inf(1)},
 	"cjson": {"null": null, "_NAME": "cjson", "_VERSION": "2.1.0"},
 	"redis": {
@@ -64,17 +64,17 @@ func toNumber(v value) (float64, bool) {
 	return 0, false
 }
 
-const blanks = " \t\n\v\f\r"
+const whitespace = " \t\n\v\f\r"
 
-// maxNumber is the length of the longest text that is tried as a number.
-const maxNumber = 1000
+// maxNumberLength is the length of the longest string that may be converted to a number.
+const maxNumberLength = 1000
 
-// parseNumber reads a number as C's strtod, blanks around it allowed.
+// parseNumber parses a number as C's strtod does. Whitespace may surround it.
 func parseNumber(s string) (float64, bool) {
-	if len(s) > maxNumber {
+	if len(s) > maxNumberLength {
 		return 0, false
 	}
-	s = strings.ToLower(strings.Trim(cString(s), blanks))
+	s = strings.ToLower(strings.Trim(cString(s), whitespace))
 	digits := strings.TrimLeft(s, "+-")
 	if s == "" || len(s)-len(digits) > 1 || strings.Contains(s, "_") {
 		return 0, false
@@ -83,16 +83,18 @@ func parseNumber(s string) (float64, bool) {
 		s += "p0"
 	}
 	f, err := strconv.ParseFloat(s, 64)
-	return f, err == nil || math.IsInf(f, 0) && digits != "" && digits[0] < 'a'
+	overflowed := math.IsInf(f, 0) && digits != "" && digits[0] < 'a'
+	return f, err == nil || overflowed
 }
 
-// formatNumber writes a number as Lua does: C's %.14g.
+// formatNumber formats a number as Lua does, with C's %.14g.
 func formatNumber(f float64) string { return formatG(f, 14) }
 
+// formatG formats a number as C's %g does with the given precision.
 func formatG(f float64, digits int) string {
 	switch {
 	case math.IsNaN(f):
-		return "-nan" // as C has it for 0/0 on the processors that most use
+		return "-nan" // C prints 0/0 this way on x86
 	case math.IsInf(f, 1):
 		return "inf"
 	case math.IsInf(f, -1):
@@ -104,8 +106,8 @@ func formatG(f float64, digits int) string {
 	return strconv.FormatFloat(f, 'g', digits, 64)
 }
 
-// text returns a string or a number as a string.
-func text(v value) (string, bool) {
+// toText converts a string or a number to a string. It returns false for other values.
+func toText(v value) (string, bool) {
 	switch v := v.(type) {
 	case string:
 		return v, true
@@ -115,10 +117,10 @@ func text(v value) (string, bool) {
 	return "", false
 }
 
-// plain returns what tostring does without metatables. Addresses are left out: they differ
-// between replicas.
-func plain(v value) string {
-	if s, ok := text(v); ok {
+// rawToString is Lua's tostring without metamethods. It prints every address as zero, because real
+// addresses differ between replicas.
+func rawToString(v value) string {
+	if s, ok := toText(v); ok {
 		return s
 	}
 	switch v := v.(type) {
@@ -130,13 +132,13 @@ func plain(v value) string {
 	return typeName(v) + ": 0x000000000000"
 }
 
-func (r *Runtime) base() library {
-	zero := func(*call) []value { return push(0.0) }
+func (r *Runtime) baseLibrary() library {
+	zero := func(*nativeCall) []value { return valueList(0.0) }
 	next := &function{native: next}
-	step := &function{native: func(l *call) []value {
-		i := l.int(2) + 1
-		if v := l.table(1).at(i); v != nil {
-			return push(number(float64(i)), v)
+	step := &function{native: func(l *nativeCall) []value {
+		i := l.checkInt(2) + 1
+		if v := l.checkTable(1).at(i); v != nil {
+			return valueList(number(float64(i)), v)
 		}
 		return nil
 	}}
@@ -146,70 +148,71 @@ func (r *Runtime) base() library {
 		"error":          r.raise,
 		"gcinfo":         zero,
 		"getmetatable":   getMetatable,
-		"ipairs":         func(l *call) []value { return push(step, l.table(1), 0.0) },
+		"ipairs":         func(l *nativeCall) []value { return valueList(step, l.checkTable(1), 0.0) },
 		"load":           load,
-		"loadstring":     func(l *call) []value { return loadText(l, l.text(1)) },
+		"loadstring":     func(l *nativeCall) []value { return loadText(l, l.checkString(1)) },
 		"next":           next.native,
-		"pairs":          func(l *call) []value { return push(next, l.table(1), nil) },
+		"pairs":          func(l *nativeCall) []value { return valueList(next, l.checkTable(1), nil) },
 		"pcall":          protectedCall,
-		"rawequal":       func(l *call) []value { return push(l.any(1) == l.any(2)) },
-		"rawget":         func(l *call) []value { return push(l.table(1).get(l.any(2))) },
-		"rawset": func(l *call) []value {
-			l.r.rawSet(0, l.table(1), l.any(2), l.any(3))
-			return push(l.get(1))
+		"rawequal":       func(l *nativeCall) []value { return valueList(l.checkAny(1) == l.checkAny(2)) },
+		"rawget":         func(l *nativeCall) []value { return valueList(l.checkTable(1).get(l.checkAny(2))) },
+		"rawset": func(l *nativeCall) []value {
+			l.r.rawSet(0, l.checkTable(1), l.checkAny(2), l.checkAny(3))
+			return valueList(l.arg(1))
 		},
 		"select":       selectValues,
 		"setmetatable": setMetatable,
 		"tonumber":     convertNumber,
-		"tostring":     func(l *call) []value { return l.one(l.r.toString(l.any(1))) },
-		"type":         func(l *call) []value { return l.one(typeName(l.any(1))) },
+		"tostring":     func(l *nativeCall) []value { return l.returnOne(l.r.toString(l.checkAny(1))) },
+		"type":         func(l *nativeCall) []value { return l.returnOne(typeName(l.checkAny(1))) },
 		"unpack":       unpack,
 		"xpcall":       handledCall,
 	}
 }
 
-func next(l *call) []value {
-	key, v, passed, ok := l.table(1).next(l.get(2))
+func next(l *nativeCall) []value {
+	key, v, passed, ok := l.checkTable(1).next(l.arg(2))
 	if !ok {
 		l.r.fail(0, "invalid key to 'next'")
 	}
 	l.charge(passed / 8)
 	if key == nil {
-		return push(nil)
+		return valueList(nil)
 	}
-	return push(key, v)
+	return valueList(key, v)
 }
 
-func assert(l *call) []value {
-	if !truth(l.any(1)) {
-		if l.get(2) == nil {
+func assert(l *nativeCall) []value {
+	if !isTruthy(l.checkAny(1)) {
+		if l.arg(2) == nil {
 			l.fail("assertion failed!")
 		}
-		l.fail("%s", cString(l.text(2)))
+		l.fail("%s", cString(l.checkString(2)))
 	}
 	return l.args
 }
 
-// raise is error(value [, level]). The place in the script stands before a text: level 1 is
-// where this function was called, level 2 where its caller was.
-func (r *Runtime) raise(l *call) []value {
-	v, level := l.get(1), int(int32(l.optional(2, 1)))
-	if s, ok := text(v); ok && level > 0 {
+// raise implements error(value [, level]). It prefixes a string with a position in the script:
+// level 1 is the call of error, level 2 is the call of the function that called error, and so on.
+func (r *Runtime) raise(l *nativeCall) []value {
+	v, level := l.arg(1), int(int32(l.optInteger(2, 1)))
+	if s, ok := toText(v); ok && level > 0 {
 		v = r.where(l.at, level) + s
 	}
-	panic(&luaError{v, r.top.at()})
+	panic(&luaError{v, r.top.currentLine()})
 }
 
-// where returns the place, as it stands before messages, that a level means to a library function
-// that was called at a site. It is "" within other library functions.
-func (r *Runtime) where(at *site, level int) string {
+// where returns the position prefix of an error message, like luaL_where. at is the call site of
+// the running library function, and level is as for raise. The prefix is empty if that level is a
+// library function.
+func (r *Runtime) where(at *callSite, level int) string {
 	f := r.top
 	for ; f != nil && level > 1; level-- {
-		if at == nil { // another library function has called it, and that one was called here
-			at = &site{line: f.line}
+		if at == nil { // the caller is a library function, which this frame called
+			at = &callSite{line: f.line}
 			continue
 		}
-		f, at = f.outer, f.called
+		f, at = f.caller, f.site
 	}
 	if f == nil || at == nil || at.line == 0 {
 		return ""
@@ -217,106 +220,108 @@ func (r *Runtime) where(at *site, level int) string {
 	return fmt.Sprintf("%s:%d: ", r.chunk, at.line)
 }
 
-// protectedCall is pcall. As in Redis, the error of a command comes as a text.
-func protectedCall(l *call) []value {
-	fn := l.any(1)
+// protectedCall implements pcall. As in Redis, it returns the error of a command as a string.
+func protectedCall(l *nativeCall) []value {
+	fn := l.checkAny(1)
 	list, failure := l.r.catch(func() []value { return l.r.call(fn, l.args[1:]...) })
 	if failure == nil {
 		return append([]value{true}, list...)
 	}
 	if t, ok := failure.v.(*table); ok {
 		err := l.r.index(0, t, "err", "")
-		if _, ok := text(err); ok {
-			return push(false, err)
+		if _, ok := toText(err); ok {
+			return valueList(false, err)
 		}
-		return push(false, t, err)
+		return valueList(false, t, err)
 	}
-	return push(false, failure.v)
+	return valueList(false, failure.v)
 }
 
-// maxHandled is how many errors of its own the handler of xpcall gets.
-const maxHandled = 200
+// maxHandlerErrors is how often the handler of xpcall is called again with an error that it raised
+// itself.
+const maxHandlerErrors = 200
 
-// handledCall is xpcall(function, handler).
-func handledCall(l *call) []value {
-	fn, handler := l.any(1), l.any(2)
+// handledCall implements xpcall(function, handler).
+func handledCall(l *nativeCall) []value {
+	fn, handler := l.checkAny(1), l.checkAny(2)
 	list, failure := l.r.catch(func() []value { return l.r.call(fn) })
 	if failure == nil {
 		return append([]value{true}, list...)
 	}
-	for range maxHandled {
+	for range maxHandlerErrors {
 		if _, ok := handler.(*function); !ok {
 			break
 		}
-		if list, failure = l.r.catch(func() []value { return l.r.call(handler, failure.v) }); failure == nil {
-			return push(false, pick(list, 0))
+		list, failure = l.r.catch(func() []value { return l.r.call(handler, failure.v) })
+		if failure == nil {
+			return valueList(false, valueAt(list, 0))
 		}
 	}
-	return push(false, "error in error handling")
+	return valueList(false, "error in error handling")
 }
 
-func getMetatable(l *call) []value {
-	v := l.any(1)
+func getMetatable(l *nativeCall) []value {
+	v := l.checkAny(1)
 	if m := l.r.metafield(v, "__metatable"); m != nil {
-		return push(m)
+		return valueList(m)
 	}
 	switch v := v.(type) {
 	case *table:
 		if v.meta != nil {
-			return push(v.meta)
+			return valueList(v.meta)
 		}
 	case string:
-		return push(l.r.stringMeta)
+		return valueList(l.r.stringMeta)
 	}
-	return push(nil)
+	return valueList(nil)
 }
 
-func setMetatable(l *call) []value {
-	t := l.table(1)
-	meta, ok := l.get(2).(*table)
-	if !ok && (l.get(2) != nil || l.top() < 2) {
+func setMetatable(l *nativeCall) []value {
+	t := l.checkTable(1)
+	meta, ok := l.arg(2).(*table)
+	if !ok && (l.arg(2) != nil || l.argCount() < 2) {
 		l.argError(2, "nil or table expected")
 	}
 	if l.r.metafield(t, "__metatable") != nil {
 		l.fail("cannot change a protected metatable")
 	}
-	if l.r.locked(t) {
+	if l.r.checkReadOnly(t) {
 		l.r.fail(0, "Attempt to modify a readonly table")
 	}
 	t.meta = meta
-	return push(t)
+	return valueList(t)
 }
 
-func selectValues(l *call) []value {
-	if s, ok := l.get(1).(string); ok && strings.HasPrefix(s, "#") {
-		return push(number(float64(l.top() - 1)))
+func selectValues(l *nativeCall) []value {
+	if s, ok := l.arg(1).(string); ok && strings.HasPrefix(s, "#") {
+		return valueList(number(float64(l.argCount() - 1)))
 	}
-	n := l.int(1)
+	n := l.checkInt(1)
 	if n < 0 {
-		n += l.top()
+		n += l.argCount()
 	}
 	if n < 1 {
 		l.argError(1, "index out of range")
 	}
-	return l.args[min(n, l.top()):]
+	return l.args[min(n, l.argCount()):]
 }
 
-// convertNumber is tonumber(v [, base]).
-func convertNumber(l *call) []value {
-	base := int(int32(l.optional(2, 10)))
+// convertNumber implements tonumber(v [, base]).
+func convertNumber(l *nativeCall) []value {
+	base := int(int32(l.optInteger(2, 10)))
 	if base == 10 {
-		v := l.any(1)
+		v := l.checkAny(1)
 		if _, ok := v.(float64); ok {
-			return l.one(v)
+			return l.returnOne(v)
 		}
 		l.r.chargeNumber(v)
 		if f, ok := toNumber(v); ok {
-			return l.one(f)
+			return l.returnOne(f)
 		}
-		return l.one(nil)
+		return l.returnOne(nil)
 	}
-	l.r.chargeExtra(len(l.text(1)) / 2)
-	s := strings.ToLower(strings.Trim(cString(l.text(1)), blanks))
+	l.r.chargeExtra(len(l.checkString(1)) / 2)
+	s := strings.ToLower(strings.Trim(cString(l.checkString(1)), whitespace))
 	if base < 2 || base > 36 {
 		l.argError(2, "base out of range")
 	}
@@ -329,28 +334,28 @@ func convertNumber(l *call) []value {
 	}
 	n, err := strconv.ParseUint(digits, base, 64)
 	if err != nil && !errors.Is(err, strconv.ErrRange) {
-		return push(nil)
+		return valueList(nil)
 	}
 	if minus && err == nil {
-		n = -n // as C's strtoul
+		n = -n // wraps around, like C's strtoul
 	}
-	return push(float64(n))
+	return valueList(float64(n))
 }
 
-// toString is what tostring returns.
+// toString implements tostring, including the __tostring metamethod.
 func (r *Runtime) toString(v value) value {
 	if h := r.metafield(v, "__tostring"); h != nil {
-		return pick(r.call(h, v), 0)
+		return valueAt(r.call(h, v), 0)
 	}
-	return plain(v)
+	return rawToString(v)
 }
 
-// maxValues is how many values unpack returns at most.
+// maxValues is the most values that unpack and similar functions return.
 const maxValues = 7999
 
-func unpack(l *call) []value {
-	t := l.table(1)
-	from, to := l.optional(2, 1), l.optional(3, len(t.list))
+func unpack(l *nativeCall) []value {
+	t := l.checkTable(1)
+	from, to := l.optInteger(2, 1), l.optInteger(3, len(t.list))
 	if from > to {
 		return nil
 	}
@@ -366,12 +371,12 @@ func unpack(l *call) []value {
 	return list
 }
 
-// load is load(func): the function returns the text in pieces.
-func load(l *call) []value {
-	fn := l.function(1)
+// load implements load(func). The function returns the source in pieces.
+func load(l *nativeCall) []value {
+	fn := l.checkFunction(1)
 	var b strings.Builder
 	for {
-		s, ok := text(pick(l.r.call(fn), 0))
+		s, ok := toText(valueAt(l.r.call(fn), 0))
 		if !ok || s == "" {
 			return loadText(l, b.String())
 		}
@@ -380,13 +385,13 @@ func load(l *call) []value {
 	}
 }
 
-func loadText(l *call, source string) []value {
+func loadText(l *nativeCall, source string) []value {
 	cost := CompileCost(len(source))
 	l.charge(1000 + cost.Steps)
 	l.r.allocate(1000 + cost.Bytes)
 	p, err := compile([]byte(source), l.r.chunk, l.r.old)
 	if err != nil {
-		return push(nil, err.Error())
+		return valueList(nil, err.Error())
 	}
-	return push(&function{proto: p})
+	return valueList(&function{proto: p})
 }

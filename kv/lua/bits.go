@@ -6,28 +6,28 @@ import (
 	"math/bits"
 )
 
-// bitFunctions is the library bit: operations on the 32 lowest bits of numbers, as LuaJIT has them.
+// bitFunctions is the library bit, which operates on the low 32 bits of numbers as in LuaJIT.
 var bitFunctions = library{
-	"tobit":   func(l *call) []value { return bitResult(bitArg(l, 1)) },
-	"bnot":    func(l *call) []value { return bitResult(^bitArg(l, 1)) },
-	"band":    func(l *call) []value { return fold(l, func(a, b uint32) uint32 { return a & b }) },
-	"bor":     func(l *call) []value { return fold(l, func(a, b uint32) uint32 { return a | b }) },
-	"bxor":    func(l *call) []value { return fold(l, func(a, b uint32) uint32 { return a ^ b }) },
-	"lshift":  func(l *call) []value { return bitResult(bitArg(l, 1) << (bitArg(l, 2) & 31)) },
-	"rshift":  func(l *call) []value { return bitResult(bitArg(l, 1) >> (bitArg(l, 2) & 31)) },
-	"arshift": func(l *call) []value { return bitResult(uint32(int32(bitArg(l, 1)) >> (bitArg(l, 2) & 31))) },
-	"rol":     func(l *call) []value { return bitResult(bits.RotateLeft32(bitArg(l, 1), int(bitArg(l, 2)&31))) },
-	"ror":     func(l *call) []value { return bitResult(bits.RotateLeft32(bitArg(l, 1), -int(bitArg(l, 2)&31))) },
-	"bswap":   func(l *call) []value { return bitResult(bits.ReverseBytes32(bitArg(l, 1))) },
+	"tobit":   func(l *nativeCall) []value { return bitResult(bitArg(l, 1)) },
+	"bnot":    func(l *nativeCall) []value { return bitResult(^bitArg(l, 1)) },
+	"band":    func(l *nativeCall) []value { return foldBits(l, func(a, b uint32) uint32 { return a & b }) },
+	"bor":     func(l *nativeCall) []value { return foldBits(l, func(a, b uint32) uint32 { return a | b }) },
+	"bxor":    func(l *nativeCall) []value { return foldBits(l, func(a, b uint32) uint32 { return a ^ b }) },
+	"lshift":  func(l *nativeCall) []value { return bitResult(bitArg(l, 1) << (bitArg(l, 2) & 31)) },
+	"rshift":  func(l *nativeCall) []value { return bitResult(bitArg(l, 1) >> (bitArg(l, 2) & 31)) },
+	"arshift": func(l *nativeCall) []value { return bitResult(uint32(int32(bitArg(l, 1)) >> (bitArg(l, 2) & 31))) },
+	"rol":     func(l *nativeCall) []value { return bitResult(bits.RotateLeft32(bitArg(l, 1), int(bitArg(l, 2)&31))) },
+	"ror":     func(l *nativeCall) []value { return bitResult(bits.RotateLeft32(bitArg(l, 1), -int(bitArg(l, 2)&31))) },
+	"bswap":   func(l *nativeCall) []value { return bitResult(bits.ReverseBytes32(bitArg(l, 1))) },
 	"tohex":   toHex,
 }
 
-// bitArg returns the lowest bits of an argument, rounded to the nearest integer: the sum has them
-// at the end.
-func bitArg(l *call, i int) uint32 { return uint32(floatBits(l.float(i) + 3<<51)) }
+// bitArg rounds argument i to the nearest integer and returns its low 32 bits. Adding 3<<51 moves
+// exactly those bits to the end of the mantissa.
+func bitArg(l *nativeCall, i int) uint32 { return uint32(floatBits(l.checkNumber(i) + 3<<51)) }
 
-// floatBits returns the bits of a number. Those of what is no number differ between processors, and
-// replicas must agree.
+// floatBits is like math.Float64bits, but returns one fixed pattern for NaN, whose bits differ
+// between CPUs.
 func floatBits(f float64) uint64 {
 	if math.IsNaN(f) {
 		return 0xfff8 << 48
@@ -35,20 +35,20 @@ func floatBits(f float64) uint64 {
 	return math.Float64bits(f)
 }
 
-func bitResult(n uint32) []value { return push(float64(int32(n))) }
+func bitResult(n uint32) []value { return valueList(float64(int32(n))) }
 
-func fold(l *call, join func(a, b uint32) uint32) []value {
+func foldBits(l *nativeCall, join func(a, b uint32) uint32) []value {
 	n := bitArg(l, 1)
-	for i := 2; i <= l.top(); i++ {
+	for i := 2; i <= l.argCount(); i++ {
 		n = join(n, bitArg(l, i))
 	}
 	return bitResult(n)
 }
 
-// toHex is bit.tohex(x [, n]): n digits, in capitals if it is negative.
-func toHex(l *call) []value {
+// toHex implements bit.tohex(x [, n]). It returns |n| digits, in upper case if n is negative.
+func toHex(l *nativeCall) []value {
 	n := 8
-	if l.top() > 1 {
+	if l.argCount() > 1 {
 		n = int(int32(bitArg(l, 2)))
 	}
 	layout := "%08x"
@@ -56,5 +56,5 @@ func toHex(l *call) []value {
 		layout, n = "%08X", -max(n, -8)
 	}
 	s := fmt.Sprintf(layout, bitArg(l, 1))
-	return push(string(s[8-min(n, 8):]))
+	return valueList(string(s[8-min(n, 8):]))
 }

@@ -14,7 +14,8 @@ import (
 // frames are credited, when they return.
 type Cost struct{ Steps, Bytes int }
 
-// MaxSteps is the limit of a script that has no budget: one from a log entry below level 6.
+// MaxSteps is the step limit of a script without a budget, that is, from a log entry below format
+// version 6.
 const MaxSteps = 20_000_000
 
 // These errors end a script that exceeds its budget. The script cannot catch them.
@@ -23,41 +24,45 @@ var (
 	ErrMemory = errors.New("script exceeds the limit of memory")
 )
 
-// What the parts of a script's state count, in bytes.
+// These are the bytes that are counted for the parts of a script's state.
 const (
 	// smallString is the length up to which the result of the operator .. is not counted. Scripts
 	// build millions of short key names that are garbage at once. Such a string survives only in a
 	// slot or a cell, which therefore count room for one.
 	smallString = 48
 
-	slotBytes     = 32 + smallString // a value in a list
-	itemBytes     = 80 + 2*smallString
+	slotBytes     = 32 + smallString   // a value in the list part of a table
+	itemBytes     = 80 + 2*smallString // a key and its value in the hash part of a table
 	tableBytes    = 96
 	closureBytes  = 48
 	cellBytes     = 48 + smallString // a variable that a closure refers to
 	threadBytes   = 10 << 10
 	variableBytes = 32  // an argument or local variable of a running function
-	stackBytes    = 256 // of Go's stack, for each part that maxStack counts
+	stackBytes    = 256 // Go stack for each unit of Runtime.stack
 	scalarBytes   = 24  // a number or boolean that is encoded or sent as a reply
 
-	// codeBytes is the memory of compiled code for each byte of its text, and compileSteps the
+	// codeBytes is the memory of compiled code for each byte of source, and compileSteps is the
 	// work of compiling that byte.
 	codeBytes    = 40
 	compileSteps = 10
 )
 
-// tableSteps is the work of making a table, or of adding a key to one, for a library function.
+// tableSteps is charged when a library function creates a table or adds a key to one.
 const tableSteps = 4
 
-// begin resets what counts for one run. A budget without steps stands for the rules of log entries
-// below level 6: most steps, and no limit of memory.
-func (r *Runtime) begin(budget Cost, most int) {
-	r.steps, r.bytes, r.stack, r.top, r.thread, r.exceeded = 0, 0, 0, nil, nil, nil
-	r.budgeted, r.limit, r.byteLimit = budget.Steps > 0, most, math.MaxInt
+// begin resets the counters for a new run. A budget without steps selects the rules of log entries
+// below format version 6: at most maxSteps steps, and no memory limit.
+func (r *Runtime) begin(budget Cost, maxSteps int) {
+	r.steps, r.bytes, r.stack = 0, 0, 0
+	r.top, r.thread = nil, nil
+	r.exceeded = nil
+	r.budgeted = budget.Steps > 0
+	r.stepLimit, r.byteLimit = maxSteps, math.MaxInt
 	if r.budgeted {
-		r.limit, r.byteLimit = budget.Steps, budget.Bytes
+		r.stepLimit, r.byteLimit = budget.Steps, budget.Bytes
 	}
-	r.next, r.isolated = min(r.limit, pauseSteps), false
+	r.nextCheck = min(r.stepLimit, checkInterval)
+	r.isolated = false
 }
 
 // Spent returns the cost of the script that is running, or of the last one.
@@ -68,14 +73,14 @@ func (r *Runtime) Exceeded() error { return r.exceeded }
 
 // charge counts work, before it is done.
 func (r *Runtime) charge(n int) {
-	if n < 0 || n > r.next-r.steps {
-		r.pause(n)
+	if n < 0 || n > r.nextCheck-r.steps {
+		r.checkLimits(n)
 	}
 	r.steps += n
 }
 
-// chargeExtra is charge for work that log entries below level 6 did not count. Their scripts must
-// still end at the same step as when they first ran.
+// chargeExtra is like charge for work that log entries below format version 6 did not count. Their
+// scripts must still be aborted at the same step as when they first ran.
 func (r *Runtime) chargeExtra(n int) {
 	if r.budgeted {
 		r.charge(n)
@@ -91,7 +96,8 @@ func (r *Runtime) allocate(n int) {
 	r.bytes += n
 }
 
-// release credits the memory that was counted since the total was held. It must all be garbage.
+// release resets the memory count to held, an earlier value of r.bytes. Everything that was counted
+// since then must be garbage.
 func (r *Runtime) release(held int) { r.bytes = held }
 
 // bytesPerStep is how many bytes may be read or written for a step.
@@ -106,39 +112,42 @@ func (r *Runtime) chargeBytes(n int) {
 	r.allocate(n)
 }
 
-// chargeTraversal counts the empty places that a traversal of t has to pass.
+// chargeTraversal counts the work of skipping empty slots in a traversal of t.
 func (r *Runtime) chargeTraversal(t *table) { r.chargeExtra((len(t.list) + len(t.items)) / 8) }
 
-// pauseSteps is after how many steps a script looks whether it shall end: some milliseconds.
-const pauseSteps = 1 << 17
+// checkInterval is the number of steps between two calls of Host.Stop. They take a few
+// milliseconds.
+const checkInterval = 1 << 17
 
-// pause ends a script that would exceed its limit, or is to end.
-func (r *Runtime) pause(n int) {
+// checkLimits is the slow path of charge. It aborts the script if n more steps would exceed its
+// limit, or if the host wants it stopped. Otherwise it schedules the next check.
+func (r *Runtime) checkLimits(n int) {
 	switch {
-	case n < 0 || n > r.limit-r.steps:
+	case n < 0 || n > r.stepLimit-r.steps:
 	case r.host != nil && r.host.Stop(r.isolated):
-		r.limit = 0 // it cannot go on, whatever it catches
+		r.stepLimit = 0 // marks the script as killed
 	default:
-		r.next = min(r.limit, r.steps+n+pauseSteps)
+		r.nextCheck = min(r.stepLimit, r.steps+n+checkInterval)
 		return
 	}
-	r.steps, r.next = r.limit, r.limit
-	panic(r.ending())
+	r.steps, r.nextCheck = r.stepLimit, r.stepLimit
+	panic(r.terminationError())
 }
 
-func (r *Runtime) ending() error {
-	if r.limit == 0 && r.chunk == functionChunk {
+// terminationError returns the error with which checkLimits aborts the script.
+func (r *Runtime) terminationError() error {
+	if r.stepLimit == 0 && r.chunk == functionChunk {
 		return errFunctionKilled
 	}
-	if r.limit == 0 {
+	if r.stepLimit == 0 {
 		return errKilled
 	}
 	r.exceeded = ErrSteps
 	return ErrSteps
 }
 
-// argumentSet is a set of the arguments of a function: bit i stands for argument i+1, and the
-// highest bit for all further ones.
+// argumentSet is a set of the arguments of a function. Bit i stands for argument i+1, and the
+// highest bit for all remaining arguments.
 type argumentSet uint8
 
 const allArguments argumentSet = math.MaxUint8
@@ -169,7 +178,7 @@ func (r *Runtime) chargeArguments(fn *function, args []value) {
 // chargeNumber counts the conversion of v to a number.
 func (r *Runtime) chargeNumber(v value) {
 	if s, ok := v.(string); ok {
-		r.chargeExtra(4 + min(len(s), maxNumber)/2)
+		r.chargeExtra(4 + min(len(s), maxNumberLength)/2)
 	}
 }
 
@@ -180,7 +189,8 @@ func (r *Runtime) chargeText(v value) {
 	}
 }
 
-// chargeKey counts hashing a key of a table, where log entries below level 6 did not.
+// chargeKey counts the work of hashing a table key, in places where log entries below format
+// version 6 did not count it.
 func (r *Runtime) chargeKey(key value) {
 	if s, ok := key.(string); ok {
 		r.chargeExtra(len(s) / bytesPerStep)

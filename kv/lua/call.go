@@ -5,28 +5,28 @@ import (
 	"fmt"
 )
 
-// frame is a call of a function of Lua.
+// frame is the state of one call of a Lua function.
 type frame struct {
 	r       *Runtime
 	fn      *function
-	slots   []value // local variables; a shared one is in a cell
+	slots   []value // local variables; a variable that a closure captures is held in a *cell
 	varargs []value
-	outer   *frame
-	called  *site // nil: by a library function
-	line    int   // of the latest call from here
-	inGo    bool  // a function that is not Lua's waits for it, in this coroutine
+	caller  *frame
+	site    *callSite // where this function was called; nil if by a library function
+	line    int       // the line of the latest call that this function made
+	inGo    bool      // Go code in this coroutine is waiting for the call, so it cannot yield
 
-	result   []value // of return; with tailSite, the arguments of tail
-	one      [1]value
-	tail     value
-	tailSite *site
+	result   []value   // the returned values or, if tailSite is set, the arguments of the tail call
+	one      [1]value  // backs result for a single value
+	tail     value     // the function of a pending tail call
+	tailSite *callSite // set while a tail call is pending
 }
 
-// site is where a function is called.
-type site struct {
+// callSite describes a place in a script where a function is called.
+type callSite struct {
 	line int
-	name string // of the function, for messages
-	inGo bool   // by a metamethod or a loop
+	name string // describes the function in error messages, such as "local 'f'"
+	inGo bool   // the call is a metamethod or the iterator of a for loop
 
 	discards bool // the call is a statement, so its results are garbage at once
 }
@@ -48,50 +48,53 @@ func (f *frame) assign(v *local, x value) {
 	f.slots[v.slot] = x
 }
 
-// maxStack bounds how deep functions call one another, in parts of functions: Go ends a process
-// whose stack is too large.
+// maxStack bounds the depth of calls, because Go kills a process whose stack grows too large. A
+// call counts stackPerCall plus the nesting depth of the function's syntax tree.
 const maxStack = 200_000
 
-// callSteps is what a call counts, and errorSteps an error that is caught.
+// callSteps is the cost of a call, and errorSteps is the cost of catching an error.
 const (
 	callSteps  = 3
 	errorSteps = 50
 )
 
-// stackOfCall is what a call counts beside how deep the function nests.
-const stackOfCall = 10
+// stackPerCall is the fixed part of what a call adds to Runtime.stack.
+const stackPerCall = 10
 
-// callAt calls a function from a place in a script. The arguments belong to the function.
-func (r *Runtime) callAt(f *frame, fn value, args []value, at *site) []value {
+// callAt calls a function from a call site in a script. The function takes ownership of args.
+func (r *Runtime) callAt(f *frame, fn value, args []value, at *callSite) []value {
 	f.line = at.line
 	return r.invoke(fn, args, at)
 }
 
-// callFrom is the call of a metamethod.
-func (r *Runtime) callFrom(line int, fn value, args []value) []value {
-	return r.callBack(fn, args, &site{line: line, inGo: true})
+// callMetamethod calls a metamethod for an operation at the given line.
+func (r *Runtime) callMetamethod(line int, fn value, args []value) []value {
+	return r.callFromGo(fn, args, &callSite{line: line, inGo: true})
 }
 
-// call calls a function from one of a library.
-func (r *Runtime) call(fn value, args ...value) []value { return r.callBack(fn, args, nil) }
+// call calls a function on behalf of a library function.
+func (r *Runtime) call(fn value, args ...value) []value { return r.callFromGo(fn, args, nil) }
 
-// stackOfLibrary is what a call from a library function counts: that may have called itself for
-// each part of a pattern.
-const stackOfLibrary = 250
+// stackPerCallback is what a call from Go code adds to Runtime.stack. It is large because the
+// caller may be deep in the recursive pattern matcher.
+const stackPerCallback = 250
 
-func (r *Runtime) callBack(fn value, args []value, at *site) []value {
-	if r.stack += stackOfLibrary; r.stack > maxStack {
-		r.stack -= stackOfLibrary
-		r.fail(r.top.at(), "stack overflow")
+func (r *Runtime) callFromGo(fn value, args []value, at *callSite) []value {
+	r.stack += stackPerCallback
+	if r.stack > maxStack {
+		r.stack -= stackPerCallback
+		r.fail(r.top.currentLine(), "stack overflow")
 	}
-	defer func() { r.stack -= stackOfLibrary }()
-	size := len(args) * variableBytes // the library function holds them meanwhile
+	defer func() { r.stack -= stackPerCallback }()
+	size := len(args) * variableBytes // the Go caller keeps the arguments alive
 	r.allocate(size)
 	defer func() { r.bytes -= size }()
 	return r.invoke(fn, args, at)
 }
 
-func (r *Runtime) invoke(v value, args []value, at *site) []value {
+// invoke calls a function, or the __call metamethod of another value. It runs tail calls in a loop
+// that reuses the frame.
+func (r *Runtime) invoke(v value, args []value, at *callSite) []value {
 	fn, ok := v.(*function)
 	if !ok {
 		h, isFunction := r.metafield(v, "__call").(*function)
@@ -106,22 +109,23 @@ func (r *Runtime) invoke(v value, args []value, at *site) []value {
 	}
 	if fn.native != nil {
 		r.charge(callSteps)
-		return r.library(fn, args, at)
+		return r.callNative(fn, args, at)
 	}
-	f := &frame{r: r, outer: r.top, called: at}
+	f := &frame{r: r, caller: r.top, site: at}
 	f.inGo = r.top != nil && (r.top.inGo || at == nil || at.inGo)
 	r.top = f
-	used, held := 0, 0 // parts of the stack, and bytes
+	used, held := 0, 0 // this frame's share of r.stack and r.bytes
 	defer func() {
-		r.top = f.outer
+		r.top = f.caller
 		r.stack -= used
 		r.bytes -= held
 	}()
 	for {
-		more := fn.proto.nesting + stackOfCall
+		more := fn.proto.nesting + stackPerCall
 		used += more
-		if r.stack += more; r.stack > maxStack {
-			r.fail(f.outer.at(), "stack overflow")
+		r.stack += more
+		if r.stack > maxStack {
+			r.fail(f.caller.currentLine(), "stack overflow")
 		}
 		size := more*stackBytes + (len(args)+fn.proto.slots)*variableBytes
 		r.allocate(size)
@@ -134,18 +138,20 @@ func (r *Runtime) invoke(v value, args []value, at *site) []value {
 			return f.result
 		}
 		next, isFunction := f.tail.(*function)
-		v, args, at, f.tail, f.tailSite = f.tail, f.result, f.tailSite, nil, nil
+		v, args, at = f.tail, f.result, f.tailSite
+		f.tail, f.tailSite = nil, nil
 		f.line = at.line
 		if !isFunction || next.native != nil {
 			return r.invoke(v, args, at)
 		}
 		r.stack -= used
 		r.bytes -= held
-		fn, used, held, f.called = next, 0, 0, nil
+		used, held = 0, 0
+		fn, f.site = next, nil
 	}
 }
 
-// enter gives a frame the arguments of a function.
+// enter prepares the frame for running fn with the given arguments.
 func (f *frame) enter(fn *function, args []value) {
 	p := fn.proto
 	f.fn, f.varargs, f.result = fn, nil, nil
@@ -166,8 +172,8 @@ func (f *frame) enter(fn *function, args []value) {
 	}
 }
 
-// at returns the line that a frame is at, 0 without one.
-func (f *frame) at() int {
+// currentLine returns the line that the frame is running, or 0 if f is nil.
+func (f *frame) currentLine() int {
 	if f == nil {
 		return 0
 	}
@@ -182,9 +188,10 @@ type luaError struct {
 
 func (e *luaError) Error() string { return fmt.Sprint(e.v) }
 
-// These panics end a script, whatever it catches: it is over while a coroutine waits, or was killed.
+// A script cannot catch these panics. errScriptFinished unwinds a coroutine that is still suspended
+// when its script ends.
 var (
-	errOver = errors.New("script is over")
+	errScriptFinished = errors.New("script is over")
 
 	//lint:ignore ST1005 Redis's words
 	errKilled = errors.New("Script killed by user with SCRIPT KILL.")
@@ -192,12 +199,13 @@ var (
 	errFunctionKilled = errors.New("Script killed by user with FUNCTION KILL.")
 )
 
-// fail raises an error of the interpreter at a line; 0: within a library function.
+// fail raises a Lua error at the given line. Line 0 stands for a library function, and adds no
+// position to the message.
 func (r *Runtime) fail(line int, message string) {
 	if line > 0 {
 		message = fmt.Sprintf("%s:%d: %s", r.chunk, line, message)
 	} else {
-		line = r.top.at()
+		line = r.top.currentLine()
 	}
 	panic(&luaError{message, line})
 }

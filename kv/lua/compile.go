@@ -11,22 +11,23 @@ import (
 	oldparser "github.com/yuin/gopher-lua/parse"
 )
 
-// These stand before the line in messages: for a script, and for the functions of a library.
+// These are the chunk names that precede the line number in error messages, for a script and for a
+// library of functions.
 const (
 	scriptChunk   = "user_script"
 	functionChunk = "user_function"
 )
 
-// MaxSource is how long the text of a script may be, in bytes: compiling takes time, on every
-// node.
+// MaxSource is the longest source of a script in bytes. It bounds the time that every node spends
+// compiling.
 const MaxSource = 1 << 20
 
-// maxNesting is how deep statements and expressions may nest: they are compiled and run by
-// functions that call one another.
+// maxNesting limits the nesting of statements and expressions, which are parsed, compiled and run
+// recursively.
 const maxNesting = 1000
 
-// A script becomes functions of Go, one for each statement and expression, which hold those of
-// their parts.
+// The compiler turns each statement and expression into a Go closure, which calls the closures of
+// its parts.
 type (
 	// evaluate returns the value of an expression.
 	evaluate func(f *frame) value
@@ -36,16 +37,18 @@ type (
 	execute func(f *frame) outcome
 )
 
-// outcome is where a statement leads.
+// outcome says where control goes after a statement. A loop passes on outcome & returns, which ends
+// a break at the loop but keeps a return.
 type outcome uint8
 
 const (
-	goOn outcome = iota
+	continues outcome = iota
 	breaks
 	returns
 )
 
-// statement counts its steps before it runs: one, and one for each operation in it.
+// statement is a compiled statement. Its steps are charged before it runs: one for the statement,
+// and one for each operation in it.
 type statement struct {
 	run   execute
 	steps int
@@ -55,16 +58,16 @@ type statement struct {
 type proto struct {
 	params   int
 	variadic bool
-	slots    int   // for local variables, parameters first
-	shared   []int // parameters that inner functions use
+	slots    int   // number of local variables, with the parameters first
+	shared   []int // slots of the parameters that closures capture
 	up       []upvalue
 	body     []statement
-	nesting  int  // how deep its parts nest
-	isolated bool // of a whole script: see Host.Stop
+	nesting  int  // the deepest nesting of its syntax tree
+	isolated bool // set only for a complete script; see Host.Stop
 }
 
-// upvalue is a variable of an outer function: a local one of the next, or one that it has from
-// further outside.
+// upvalue is a variable that a function captures. It is either a local variable of the enclosing
+// function or, if local is nil, that function's upvalue with the given index.
 type upvalue struct {
 	name  string
 	local *local
@@ -75,10 +78,11 @@ type upvalue struct {
 type local struct {
 	name   string
 	slot   int
-	shared bool // an inner function uses it; known once the script is compiled
+	shared bool // a closure captures it; final only once the script is compiled
 }
 
-// compile turns the text of a script into code. chunk is its name in messages.
+// compile compiles the source of a script. chunk is the script's name in error messages, and old
+// selects parseOld.
 func compile(source []byte, chunk string, old bool) (p *proto, err error) {
 	if len(source) > MaxSource {
 		return nil, fmt.Errorf("%s:1: script is longer than %d bytes", chunk, MaxSource)
@@ -86,7 +90,7 @@ func compile(source []byte, chunk string, old bool) (p *proto, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			text, ok := v.(syntaxError)
-			if !ok { // the old parser panics on some texts that are no Lua
+			if !ok { // the old parser panics on some invalid input
 				text = syntaxError(fmt.Sprintf("%s:1: %v", chunk, v))
 			}
 			p, err = nil, errors.New(string(text))
@@ -94,17 +98,21 @@ func compile(source []byte, chunk string, old bool) (p *proto, err error) {
 	}()
 	var list []ast.Stmt
 	isolated := false
-	if !old {
+	if old {
+		list, err = parseOld(source)
+		if err != nil {
+			return nil, err
+		}
+	} else {
 		list, isolated = parse(source, chunk)
-	} else if list, err = parseOld(source); err != nil {
-		return nil, err
 	}
 	c := &compiler{proto: &proto{variadic: true, isolated: isolated}, chunk: chunk}
 	c.proto.body = c.block(list)
 	return c.proto, nil
 }
 
-// parseOld parses a script of an entry of the log below level 4, with the parser of then.
+// parseOld parses a script from a log entry below format version 4, with the parser that those
+// versions used.
 func parseOld(source []byte) ([]ast.Stmt, error) {
 	chunk, err := oldparser.Parse(bytes.NewReader(source), scriptChunk)
 	var at *oldparser.Error
@@ -122,7 +130,7 @@ func parseOld(source []byte) ([]ast.Stmt, error) {
 	return nil, fmt.Errorf("%s:%d: %s near '%s'", scriptChunk, at.Pos.Line, problem, at.Token)
 }
 
-// syntaxError is the panic for what the parser accepts and Lua does not.
+// syntaxError is the panic with which the lexer, the parser and the compiler reject a script.
 type syntaxError string
 
 // compiler compiles a function.
@@ -131,18 +139,20 @@ type compiler struct {
 	chunk  string
 	outer  *compiler
 	locals []*local // in scope
-	steps  int      // operations of the present statement
-	depth  int
-	loops  int
+	steps  int      // cost of the statement that is being compiled
+	depth  int      // current nesting of the syntax tree
+	loops  int      // number of enclosing loops
 }
 
 func (c *compiler) fail(at ast.PositionHolder, text string) {
 	panic(syntaxError(fmt.Sprintf("%s:%d: %s", c.chunk, max(at.Line(), 1), text)))
 }
 
+// enter descends one level into the syntax tree. The caller decrements c.depth afterwards.
 func (c *compiler) enter(at ast.PositionHolder) {
 	c.depth++
-	if c.nesting = max(c.nesting, c.depth); c.depth > maxNesting {
+	c.nesting = max(c.nesting, c.depth)
+	if c.depth > maxNesting {
 		c.fail(at, "chunk has too many syntax levels")
 	}
 }
@@ -158,13 +168,13 @@ func (c *compiler) declare(name string) *local {
 // block compiles statements in a scope of their own.
 func (c *compiler) block(list []ast.Stmt) []statement {
 	scope := len(c.locals)
-	code := c.open(list)
+	code := c.statements(list)
 	c.locals = c.locals[:scope]
 	return code
 }
 
-// open is block, but leaves the scope open.
-func (c *compiler) open(list []ast.Stmt) []statement {
+// statements is like block, but leaves the scope open.
+func (c *compiler) statements(list []ast.Stmt) []statement {
 	code := make([]statement, 0, len(list))
 	outer := c.steps
 	for _, s := range list {
@@ -182,11 +192,11 @@ func (c *compiler) open(list []ast.Stmt) []statement {
 func runBlock(f *frame, code []statement) outcome {
 	for i := range code {
 		f.r.charge(code[i].steps)
-		if to := code[i].run(f); to != goOn {
+		if to := code[i].run(f); to != continues {
 			return to
 		}
 	}
-	return goOn
+	return continues
 }
 
 func (c *compiler) statement(s ast.Stmt) execute {
@@ -199,31 +209,31 @@ func (c *compiler) statement(s ast.Stmt) execute {
 		_, all := c.call(s.Expr.(*ast.FuncCallExpr), true)
 		return func(f *frame) outcome {
 			all(f)
-			return goOn
+			return continues
 		}
 	case *ast.DoBlockStmt:
 		body := c.block(s.Stmts)
 		return func(f *frame) outcome { return runBlock(f, body) }
 	case *ast.WhileStmt:
-		return c.while(s)
+		return c.whileLoop(s)
 	case *ast.RepeatStmt:
-		return c.repeat(s)
+		return c.repeatLoop(s)
 	case *ast.IfStmt:
 		condition, then, otherwise := c.expr(s.Condition), c.block(s.Then), c.block(s.Else)
 		return func(f *frame) outcome {
-			if truth(condition(f)) {
+			if isTruthy(condition(f)) {
 				return runBlock(f, then)
 			}
 			return runBlock(f, otherwise)
 		}
 	case *ast.NumberForStmt:
-		return c.count(s)
+		return c.numericFor(s)
 	case *ast.GenericForStmt:
-		return c.iterate(s)
+		return c.genericFor(s)
 	case *ast.FuncDefStmt:
-		return c.definition(s)
+		return c.functionDefinition(s)
 	case *ast.ReturnStmt:
-		return c.returning(s)
+		return c.returnStatement(s)
 	case *ast.BreakStmt:
 		if c.loops == 0 {
 			c.fail(s, "no loop to break near '<eof>'")
@@ -234,75 +244,78 @@ func (c *compiler) statement(s ast.Stmt) execute {
 	return nil
 }
 
-// loop compiles the body of a loop.
-func (c *compiler) loop(list []ast.Stmt) []statement {
+// loopBody compiles the body of a loop.
+func (c *compiler) loopBody(list []ast.Stmt) []statement {
 	c.loops++
-	body := c.open(list)
+	body := c.statements(list)
 	c.loops--
 	return body
 }
 
-func (c *compiler) while(s *ast.WhileStmt) execute {
+func (c *compiler) whileLoop(s *ast.WhileStmt) execute {
 	condition := c.expr(s.Condition)
 	steps, scope := c.steps, len(c.locals)
-	body := c.loop(s.Stmts)
+	body := c.loopBody(s.Stmts)
 	c.locals = c.locals[:scope]
 	return func(f *frame) outcome {
-		for truth(condition(f)) {
+		for isTruthy(condition(f)) {
 			f.r.charge(steps)
-			if to := runBlock(f, body); to != goOn {
+			if to := runBlock(f, body); to != continues {
 				return to & returns
 			}
 		}
-		return goOn
+		return continues
 	}
 }
 
-func (c *compiler) repeat(s *ast.RepeatStmt) execute {
+func (c *compiler) repeatLoop(s *ast.RepeatStmt) execute {
 	scope := len(c.locals)
-	body := c.loop(s.Stmts)
+	body := c.loopBody(s.Stmts)
 	condition := c.expr(s.Condition) // sees the variables of the body
 	steps := c.steps
 	c.locals = c.locals[:scope]
 	return func(f *frame) outcome {
 		for {
 			f.r.charge(steps)
-			if to := runBlock(f, body); to != goOn {
+			if to := runBlock(f, body); to != continues {
 				return to & returns
 			}
-			if truth(condition(f)) {
-				return goOn
+			if isTruthy(condition(f)) {
+				return continues
 			}
 		}
 	}
 }
 
-func (c *compiler) count(s *ast.NumberForStmt) execute {
+func (c *compiler) numericFor(s *ast.NumberForStmt) execute {
 	init, limit, step := c.expr(s.Init), c.expr(s.Limit), func(*frame) value { return 1.0 }
 	if s.Step != nil {
 		step = c.expr(s.Step)
 	}
 	scope := len(c.locals)
 	v := c.declare(s.Name)
-	body := c.loop(s.Stmts)
+	body := c.loopBody(s.Stmts)
 	c.locals = c.locals[:scope]
 	line := s.Line()
 	return func(f *frame) outcome {
 		a, b, by := init(f), limit(f), step(f)
-		from, to, step := f.r.bound(line, a, "initial value"), f.r.bound(line, b, "limit"), f.r.bound(line, by, "step")
-		// Lua begins a step before the first value, which shows in fractions.
-		for i := from - step + step; step > 0 && i <= to || step <= 0 && i >= to; i += step {
+		from, to, step := f.r.forOperand(line, a, "initial value"), f.r.forOperand(line, b, "limit"), f.r.forOperand(line, by, "step")
+		// Lua subtracts the step and adds it again before the first iteration, which can round a
+		// fractional start.
+		for i := from - step + step; (step > 0 && i <= to) || (step <= 0 && i >= to); i += step {
 			f.r.charge(1)
 			f.define(v, number(i))
-			if to := runBlock(f, body); to != goOn {
+			if to := runBlock(f, body); to != continues {
 				return to & returns
 			}
 		}
-		return goOn
+		return continues
 	}
 }
 
-func (r *Runtime) bound(line int, v value, what string) float64 {
+// forOperand converts an operand of a numeric for loop to a number. what names it in the error
+// message.
+func (r *Runtime) forOperand(line int, v value, what string) float64 {
 	r.chargeNumber(v)
 	f, ok := toNumber(v)
 	if !ok {
@@ -311,16 +324,16 @@ func (r *Runtime) bound(line int, v value, what string) float64 {
 	return f
 }
 
-func (c *compiler) iterate(s *ast.GenericForStmt) execute {
-	source := c.list(s.Exprs)
+func (c *compiler) genericFor(s *ast.GenericForStmt) execute {
+	source := c.exprList(s.Exprs)
 	scope := len(c.locals)
 	vars := make([]*local, len(s.Names))
 	for i, name := range s.Names {
 		vars[i] = c.declare(name)
 	}
-	body := c.loop(s.Stmts)
+	body := c.loopBody(s.Stmts)
 	c.locals = c.locals[:scope]
-	at := &site{line: s.Line(), inGo: true}
+	at := &callSite{line: s.Line(), inGo: true}
 	return func(f *frame) outcome {
 		start := append(source(f, nil), nil, nil, nil)
 		next, state, key := start[0], start[1], start[2]
@@ -328,31 +341,31 @@ func (c *compiler) iterate(s *ast.GenericForStmt) execute {
 			f.r.charge(1)
 			values := f.r.callAt(f, next, []value{state, key}, at)
 			if len(values) == 0 || values[0] == nil {
-				return goOn
+				return continues
 			}
 			key = values[0]
 			for i, v := range vars {
-				f.define(v, pick(values, i))
+				f.define(v, valueAt(values, i))
 			}
-			if to := runBlock(f, body); to != goOn {
+			if to := runBlock(f, body); to != continues {
 				return to & returns
 			}
 		}
 	}
 }
 
-// pick returns a value of a list, nil beyond its end.
-func pick(list []value, i int) value {
+// valueAt returns list[i], or nil if the list is shorter.
+func valueAt(list []value, i int) value {
 	if i < len(list) {
 		return list[i]
 	}
 	return nil
 }
 
-func (c *compiler) returning(s *ast.ReturnStmt) execute {
+func (c *compiler) returnStatement(s *ast.ReturnStmt) execute {
 	if len(s.Exprs) == 1 {
-		if e, ok := s.Exprs[0].(*ast.FuncCallExpr); ok && !e.AdjustRet { // the called function takes the place of this one
-			prepare, at := c.prepare(e)
+		if e, ok := s.Exprs[0].(*ast.FuncCallExpr); ok && !e.AdjustRet { // a tail call
+			prepare, at := c.callOperands(e)
 			return func(f *frame) outcome {
 				f.tail, f.result = prepare(f)
 				f.tailSite = at
@@ -368,7 +381,7 @@ func (c *compiler) returning(s *ast.ReturnStmt) execute {
 			}
 		}
 	}
-	all := c.list(s.Exprs)
+	all := c.exprList(s.Exprs)
 	return func(f *frame) outcome {
 		f.result = all(f, nil)
 		return returns
@@ -376,13 +389,13 @@ func (c *compiler) returning(s *ast.ReturnStmt) execute {
 }
 
 func (c *compiler) localAssignment(s *ast.LocalAssignStmt) execute {
-	if _, ok := first(s.Exprs).(*ast.FunctionExpr); ok && s.LastLine() > 0 { // local function name: it sees itself
+	if _, ok := firstExpr(s.Exprs).(*ast.FunctionExpr); ok && s.LastLine() > 0 { // "local function f" can refer to itself
 		v := c.declare(s.Names[0])
 		body := c.expr(s.Exprs[0])
 		return func(f *frame) outcome {
 			f.define(v, nil)
 			f.assign(v, body(f))
-			return goOn
+			return continues
 		}
 	}
 	if len(s.Names) == 1 && len(s.Exprs) == 1 {
@@ -390,10 +403,10 @@ func (c *compiler) localAssignment(s *ast.LocalAssignStmt) execute {
 		v := c.declare(s.Names[0])
 		return func(f *frame) outcome {
 			f.define(v, from(f))
-			return goOn
+			return continues
 		}
 	}
-	all := c.list(s.Exprs)
+	all := c.exprList(s.Exprs)
 	vars := make([]*local, len(s.Names))
 	for i, name := range s.Names {
 		vars[i] = c.declare(name)
@@ -401,49 +414,50 @@ func (c *compiler) localAssignment(s *ast.LocalAssignStmt) execute {
 	return func(f *frame) outcome {
 		values := all(f, nil)
 		for i, v := range vars {
-			f.define(v, pick(values, i))
+			f.define(v, valueAt(values, i))
 		}
-		return goOn
+		return continues
 	}
 }
 
-func first(list []ast.Expr) ast.Expr {
+func firstExpr(list []ast.Expr) ast.Expr {
 	if len(list) == 0 {
 		return nil
 	}
 	return list[0]
 }
 
-// target is where an assignment stores: object and key are nil for a variable.
-type target struct {
+// assignTarget is the left side of an assignment. A table field has object and key, and a variable
+// has store.
+type assignTarget struct {
 	object, key evaluate
-	name        string // of the object, for messages
+	name        string // describes the object in error messages
 	line        int
 	store       func(f *frame, v value)
 }
 
-func (c *compiler) target(e ast.Expr) target {
+func (c *compiler) target(e ast.Expr) assignTarget {
 	switch e := e.(type) {
 	case *ast.AttrGetExpr:
 		c.steps++
-		return target{object: c.expr(e.Object), key: c.expr(e.Key), name: c.describe(e.Object), line: e.Line()}
+		return assignTarget{object: c.expr(e.Object), key: c.expr(e.Key), name: c.describe(e.Object), line: e.Line()}
 	case *ast.IdentExpr:
 		v, up := c.resolve(e.Value)
 		switch {
 		case v != nil:
-			return target{store: func(f *frame, x value) { f.assign(v, x) }}
+			return assignTarget{store: func(f *frame, x value) { f.assign(v, x) }}
 		case up >= 0:
-			return target{store: func(f *frame, x value) {
+			return assignTarget{store: func(f *frame, x value) {
 				c := f.fn.up[up]
-				f.r.changed = f.r.changed || c.kept
+				f.r.libraryChanged = f.r.libraryChanged || c.libraryState
 				c.v = x
 			}}
 		}
 		name, line := e.Value, e.Line()
-		return target{store: func(f *frame, x value) { f.r.setIndex(line, f.r.globals, name, x, "") }}
+		return assignTarget{store: func(f *frame, x value) { f.r.setIndex(line, f.r.globals, name, x, "") }}
 	}
 	c.fail(e, "unexpected symbol near '='")
-	return target{}
+	return assignTarget{}
 }
 
 func (c *compiler) assignment(s *ast.AssignStmt) execute {
@@ -452,20 +466,20 @@ func (c *compiler) assignment(s *ast.AssignStmt) execute {
 		if to.store != nil {
 			return func(f *frame) outcome {
 				to.store(f, from(f))
-				return goOn
+				return continues
 			}
 		}
 		return func(f *frame) outcome {
 			object, key := to.object(f), to.key(f)
 			f.r.setIndex(to.line, object, key, from(f), to.name)
-			return goOn
+			return continues
 		}
 	}
-	targets := make([]target, len(s.Lhs))
+	targets := make([]assignTarget, len(s.Lhs))
 	for i, e := range s.Lhs {
 		targets[i] = c.target(e)
 	}
-	all := c.list(s.Rhs)
+	all := c.exprList(s.Rhs)
 	return func(f *frame) outcome {
 		places := make([]value, 0, 2*len(targets))
 		for i := range targets {
@@ -478,17 +492,18 @@ func (c *compiler) assignment(s *ast.AssignStmt) execute {
 		values := all(f, nil)
 		for i := range slices.Backward(targets) {
 			if t := &targets[i]; t.store != nil {
-				t.store(f, pick(values, i))
+				t.store(f, valueAt(values, i))
 			} else {
-				f.r.setIndex(t.line, places[2*i], places[2*i+1], pick(values, i), t.name)
+				f.r.setIndex(t.line, places[2*i], places[2*i+1], valueAt(values, i), t.name)
 			}
 		}
-		return goOn
+		return continues
 	}
 }
 
-// definition is function a.b.c() and function a.b:c(), which has the parameter self.
-func (c *compiler) definition(s *ast.FuncDefStmt) execute {
+// functionDefinition compiles "function a.b.c()", and "function a.b:c()" with its implicit
+// parameter self.
+func (c *compiler) functionDefinition(s *ast.FuncDefStmt) execute {
 	if s.Name.Func != nil {
 		a := &ast.AssignStmt{Lhs: []ast.Expr{s.Name.Func}, Rhs: []ast.Expr{s.Func}}
 		a.SetLine(s.Line())
@@ -498,12 +513,12 @@ func (c *compiler) definition(s *ast.FuncDefStmt) execute {
 	method := c.function(s.Func, "self")
 	return func(f *frame) outcome {
 		f.r.setIndex(line, object(f), name, method(f), "")
-		return goOn
+		return continues
 	}
 }
 
-// resolve finds a variable: a local one of this function, or the number of an upvalue, -1 for
-// a global one.
+// resolve looks up a variable. It returns either a local variable of this function or the index of
+// an upvalue, which it adds if necessary. For a global variable it returns nil and -1.
 func (c *compiler) resolve(name string) (v *local, up int) {
 	for _, v := range slices.Backward(c.locals) {
 		if v.name == name {

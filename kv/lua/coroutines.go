@@ -4,29 +4,29 @@ import (
 	"iter"
 )
 
-// threadSteps is what a coroutine counts.
+// threadSteps is the cost of creating a coroutine.
 const threadSteps = 200
 
-// thread is a coroutine.
+// thread is a coroutine. It runs as an iter.Pull iterator.
 type thread struct {
-	fn     *function
-	resume func() ([]value, bool) // runs to the next yield; nil before the first run
-	end    func()
-	yield  func([]value) bool
-	in     []value // passed by resume
-	result []value // of the function
-	failed *luaError
-	over   bool
-	outer  *thread // that has resumed it
-	runs   bool
-	values int // the most that were passed to or from it
+	fn        *function
+	resume    func() ([]value, bool) // runs to the next yield; nil before the first run
+	stop      func()                 // stops the iterator
+	yield     func([]value) bool
+	in        []value // passed by resume
+	result    []value // returned by fn
+	failed    *luaError
+	dead      bool    // fn has returned or failed
+	outer     *thread // the coroutine that resumed it
+	active    bool    // it is running, or has resumed another coroutine
+	maxValues int     // the most values that were passed to or from it
 }
 
-func (r *Runtime) coroutines() library {
-	create := func(l *call) *thread {
+func (r *Runtime) coroutineLibrary() library {
+	create := func(l *nativeCall) *thread {
 		l.charge(threadSteps)
 		r.allocate(threadBytes)
-		fn, ok := l.get(1).(*function)
+		fn, ok := l.arg(1).(*function)
 		if !ok || fn.proto == nil {
 			l.argError(1, "Lua function expected")
 		}
@@ -35,46 +35,46 @@ func (r *Runtime) coroutines() library {
 		return t
 	}
 	return library{
-		"create": func(l *call) []value { return push(create(l)) },
-		"resume": func(l *call) []value {
-			t, ok := l.get(1).(*thread)
+		"create": func(l *nativeCall) []value { return valueList(create(l)) },
+		"resume": func(l *nativeCall) []value {
+			t, ok := l.arg(1).(*thread)
 			if !ok {
 				l.argError(1, "coroutine expected")
 			}
 			list, failure := r.resume(t, l.args[1:])
 			if failure != nil {
-				return push(false, failure.v)
+				return valueList(false, failure.v)
 			}
 			return append([]value{true}, list...)
 		},
-		"running": func(*call) []value {
+		"running": func(*nativeCall) []value {
 			if r.thread == nil {
-				return push(nil)
+				return valueList(nil)
 			}
-			return push(r.thread)
+			return valueList(r.thread)
 		},
-		"status": func(l *call) []value {
-			t, ok := l.get(1).(*thread)
+		"status": func(l *nativeCall) []value {
+			t, ok := l.arg(1).(*thread)
 			switch {
 			case !ok:
 				l.argError(1, "coroutine expected")
-			case t.over:
-				return push("dead")
+			case t.dead:
+				return valueList("dead")
 			case t == r.thread:
-				return push("running")
-			case t.runs:
-				return push("normal")
+				return valueList("running")
+			case t.active:
+				return valueList("normal")
 			}
-			return push("suspended")
+			return valueList("suspended")
 		},
-		"wrap": func(l *call) []value {
+		"wrap": func(l *nativeCall) []value {
 			t := create(l)
-			return push(&function{native: func(l *call) []value {
+			return valueList(&function{native: func(l *nativeCall) []value {
 				list, failure := r.resume(t, l.args)
 				if failure == nil {
 					return list
 				}
-				if s, ok := text(failure.v); ok {
+				if s, ok := toText(failure.v); ok {
 					l.fail("%s", s)
 				}
 				panic(failure)
@@ -84,15 +84,16 @@ func (r *Runtime) coroutines() library {
 	}
 }
 
-// yield passes values to the one that has resumed the running coroutine, and returns those of the next resume.
-func (r *Runtime) yield(l *call) []value {
+// yield implements coroutine.yield. It passes values to the caller of resume, and returns the
+// arguments of the next resume.
+func (r *Runtime) yield(l *nativeCall) []value {
 	t := r.thread
-	if t == nil || l.at == nil || r.top != nil && r.top.inGo {
+	if t == nil || l.at == nil || (r.top != nil && r.top.inGo) {
 		r.fail(0, "attempt to yield across metamethod/C-call boundary")
 	}
 	top := r.top
 	if !t.yield(l.args) {
-		panic(errOver)
+		panic(errScriptFinished)
 	}
 	r.top = top
 	return t.in
@@ -101,57 +102,61 @@ func (r *Runtime) yield(l *call) []value {
 // resume runs a coroutine until it yields or ends.
 func (r *Runtime) resume(t *thread, args []value) ([]value, *luaError) {
 	switch {
-	case t.over:
+	case t.dead:
 		return nil, &luaError{v: "cannot resume dead coroutine"}
-	case t.runs:
+	case t.active:
 		return nil, &luaError{v: "cannot resume non-suspended coroutine"}
 	}
 	if t.resume == nil {
-		t.resume, t.end = iter.Pull(func(yield func([]value) bool) {
+		t.resume, t.stop = iter.Pull(func(yield func([]value) bool) {
 			t.yield = yield
 			t.result, t.failed = r.catch(func() []value { return r.invoke(t.fn, t.in, nil) })
 		})
 	}
 	top := r.top
-	t.in, t.runs, t.outer, r.thread, r.top = args, true, r.thread, t, nil
-	r.stack += stackOfCall
-	defer func() { // also when the script ends
-		t.runs, r.thread, r.top = false, t.outer, top
-		r.stack -= stackOfCall
+	t.in = args
+	t.active = true
+	t.outer = r.thread
+	r.thread, r.top = t, nil
+	r.stack += stackPerCall
+	defer func() { // also runs when the script is aborted
+		t.active = false
+		r.thread, r.top = t.outer, top
+		r.stack -= stackPerCall
 	}()
-	r.hold(t, len(args))
+	r.chargeTransfer(t, len(args))
 	list, yielded := t.resume()
 	if yielded {
-		r.hold(t, len(list))
+		r.chargeTransfer(t, len(list))
 		return list, nil
 	}
-	r.hold(t, len(t.result))
-	t.over = true
+	r.chargeTransfer(t, len(t.result))
+	t.dead = true
 	return t.result, t.failed
 }
 
-// hold counts n values that are passed to or from a coroutine, which may keep them until the
-// script ends.
-func (r *Runtime) hold(t *thread, n int) {
+// chargeTransfer counts n values that are passed to or from a coroutine, which may keep them until
+// the script ends.
+func (r *Runtime) chargeTransfer(t *thread, n int) {
 	r.chargeExtra(20 + n/4)
-	if n > t.values {
-		r.allocate(2 * (n - t.values) * slotBytes)
-		t.values = n
+	if n > t.maxValues {
+		r.allocate(2 * (n - t.maxValues) * slotBytes)
+		t.maxValues = n
 	}
 }
 
-// endThreads ends the coroutines that wait for ever.
-func (r *Runtime) endThreads() {
+// stopThreads stops the coroutines that are still suspended when the script ends.
+func (r *Runtime) stopThreads() {
 	top := r.top
 	for _, t := range r.threads {
-		if t.end != nil {
-			r.endThread(t)
+		if t.stop != nil {
+			r.stopThread(t)
 		}
 	}
 	r.threads, r.top = nil, top
 }
 
-func (r *Runtime) endThread(t *thread) {
-	defer func() { _ = recover() }() // errOver
-	t.end()
+func (r *Runtime) stopThread(t *thread) {
+	defer func() { _ = recover() }() // errScriptFinished
+	t.stop()
 }

@@ -1,6 +1,26 @@
-// Package lua runs Lua scripts for the store: Lua 5.1 with the libraries that Redis
-// offers, in an environment that keeps nothing from one script to the next. The same
-// script does the same on every replica: there is no clock, no randomness and no order that
-// differs between machines, and what a script may do is bounded by a count of steps, not by
-// time. It knows neither keys nor commands: a Host runs those.
+// Package lua is the store's interpreter for Lua 5.1, with the libraries that Redis offers to
+// scripts. It knows nothing about keys or commands; a Host runs the commands that a script calls.
+//
+// # Why an interpreter of its own
+//
+// The log holds a script and not its effects, so every replica runs the script and must get the
+// same result. General-purpose interpreters do not guarantee that. Here there is no clock, random
+// numbers come from the seed of the log entry, tables iterate in an order that depends only on the
+// operations on them, and mathematical functions round identically on every CPU. The globals are
+// read-only, so no script leaves anything behind for the next.
+//
+// # Budgets
+//
+// A timeout would stop a script at a different point on each replica. Instead the interpreter
+// counts steps and allocated bytes (see Cost), and aborts a script that exceeds its budget. The
+// counts are part of the log format. Entries below log format version 6 have only a fixed step
+// limit and counted less work, and entries below version 4 used another parser. Both are still
+// replayed exactly as they first ran.
+//
+// # Design
+//
+// The parser builds a syntax tree, and the compiler turns each node into a Go closure. Running a
+// script means calling these closures. A Lua error is a panic with a *luaError, which pcall
+// recovers. Exceeding the budget is a panic that a script cannot catch. Error messages are those of
+// Redis's interpreter, because scripts and clients can see them.
 package lua

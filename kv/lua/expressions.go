@@ -6,14 +6,14 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// list compiles expressions whose last one may have any number of values.
-func (c *compiler) list(exprs []ast.Expr) evaluateAll {
+// exprList compiles a list of expressions. The last expression may yield any number of values.
+func (c *compiler) exprList(exprs []ast.Expr) evaluateAll {
 	n := len(exprs)
 	if n == 0 {
 		return func(_ *frame, list []value) []value { return list }
 	}
 	c.steps += n
-	last := c.many(exprs[n-1])
+	last := c.multiValueExpr(exprs[n-1])
 	if last != nil {
 		n--
 	}
@@ -32,8 +32,9 @@ func (c *compiler) list(exprs []ast.Expr) evaluateAll {
 	}
 }
 
-// many compiles an expression with any number of values, nil for one that always has one.
-func (c *compiler) many(e ast.Expr) evaluateAll {
+// multiValueExpr compiles a call or "..." so that it yields all its values. It returns nil for an
+// expression that always has exactly one value.
+func (c *compiler) multiValueExpr(e ast.Expr) evaluateAll {
 	switch e := e.(type) {
 	case *ast.FuncCallExpr:
 		if !e.AdjustRet {
@@ -48,7 +49,7 @@ func (c *compiler) many(e ast.Expr) evaluateAll {
 		}
 	case *ast.Comma3Expr:
 		if !e.AdjustRet {
-			c.variadicOnly(e)
+			c.checkVariadic(e)
 			return func(f *frame, list []value) []value {
 				f.r.charge(len(f.varargs))
 				return append(list, f.varargs...)
@@ -58,13 +59,13 @@ func (c *compiler) many(e ast.Expr) evaluateAll {
 	return nil
 }
 
-func (c *compiler) variadicOnly(e ast.Expr) {
+func (c *compiler) checkVariadic(e ast.Expr) {
 	if !c.variadic {
 		c.fail(e, "cannot use '...' outside a vararg function near '...'")
 	}
 }
 
-// expr compiles an expression of which one value counts.
+// expr compiles an expression for its first value.
 func (c *compiler) expr(e ast.Expr) evaluate {
 	c.enter(e)
 	defer func() { c.depth-- }()
@@ -84,8 +85,8 @@ func (c *compiler) expr(e ast.Expr) evaluate {
 		}
 		return constant(f)
 	case *ast.Comma3Expr:
-		c.variadicOnly(e)
-		return func(f *frame) value { return pick(f.varargs, 0) }
+		c.checkVariadic(e)
+		return func(f *frame) value { return valueAt(f.varargs, 0) }
 	case *ast.IdentExpr:
 		return c.variable(e)
 	case *argExpr:
@@ -136,7 +137,8 @@ func (c *compiler) variable(e *ast.IdentExpr) evaluate {
 	}
 }
 
-// describe names what an expression is, for messages; "" for what has no name.
+// describe returns the description of an expression in error messages, such as "local 'x'". It
+// returns "" if the expression has no name.
 func (c *compiler) describe(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.IdentExpr:
@@ -156,7 +158,8 @@ func (c *compiler) describe(e ast.Expr) string {
 	return ""
 }
 
-// function compiles a function. self is an additional first parameter unless it is "".
+// function compiles a function literal. If self is not "", it is the name of an implicit first
+// parameter.
 func (c *compiler) function(e *ast.FunctionExpr, self string) evaluate {
 	inner := &compiler{proto: &proto{variadic: e.ParList.HasVargs}, chunk: c.chunk, outer: c, depth: c.depth}
 	if self != "" {
@@ -189,49 +192,50 @@ func (c *compiler) function(e *ast.FunctionExpr, self string) evaluate {
 	}
 }
 
-// call compiles a call: for its first value, and for all. A statement discards the values.
+// call compiles a call into two closures: one returns the first result, and all returns all
+// results. discards is set if the call is a statement.
 func (c *compiler) call(e *ast.FuncCallExpr, discards bool) (one evaluate, all func(f *frame) []value) {
-	prepare, at := c.prepare(e)
+	prepare, at := c.callOperands(e)
 	at.discards = discards
 	all = func(f *frame) []value {
 		fn, args := prepare(f)
 		return f.r.callAt(f, fn, args, at)
 	}
-	return func(f *frame) value { return pick(all(f), 0) }, all
+	return func(f *frame) value { return valueAt(all(f), 0) }, all
 }
 
-// prepare compiles the function and the arguments of a call. The arguments have room for the
-// function's local variables.
-func (c *compiler) prepare(e *ast.FuncCallExpr) (prepare func(f *frame) (fn value, args []value), at *site) {
+// callOperands compiles the function and the arguments of a call. The argument slice has spare
+// capacity for the callee's local variables, so that it can serve as the callee's frame.
+func (c *compiler) callOperands(e *ast.FuncCallExpr) (prepare func(f *frame) (fn value, args []value), at *callSite) {
 	c.steps++
-	args := c.list(e.Args)
+	args := c.exprList(e.Args)
 	n := len(e.Args) + 1
 	if e.Func != nil {
 		fn := c.expr(e.Func)
-		at = &site{line: e.Line(), name: c.describe(e.Func)}
+		at = &callSite{line: e.Line(), name: c.describe(e.Func)}
 		return func(f *frame) (value, []value) {
 			callee := fn(f)
-			return callee, args(f, make([]value, 0, room(callee, n)))
+			return callee, args(f, make([]value, 0, argCapacity(callee, n)))
 		}, at
 	}
 	object, name, of, line := c.expr(e.Receiver), e.Method, c.describe(e.Receiver), e.Line()
-	at = &site{line: line, name: "method '" + name + "'"}
+	at = &callSite{line: line, name: "method '" + name + "'"}
 	return func(f *frame) (value, []value) {
 		self := object(f)
 		callee := f.r.index(line, self, name, of)
-		return callee, args(f, append(make([]value, 0, room(callee, n)), self))
+		return callee, args(f, append(make([]value, 0, argCapacity(callee, n)), self))
 	}, at
 }
 
-// room returns how many values the arguments of a call need room for.
-func room(callee value, args int) int {
+// argCapacity returns the capacity to allocate for the arguments of a call.
+func argCapacity(callee value, args int) int {
 	if fn, ok := callee.(*function); ok && fn.proto != nil {
 		return max(args, fn.proto.slots)
 	}
 	return args
 }
 
-// operation compiles an operator, an index or a table.
+// operation compiles an operator, an index expression or a table constructor.
 func (c *compiler) operation(e ast.Expr) evaluate {
 	switch e := e.(type) {
 	case *ast.AttrGetExpr:
@@ -241,7 +245,7 @@ func (c *compiler) operation(e ast.Expr) evaluate {
 	case *ast.LogicalOpExpr:
 		a, b, and := c.expr(e.Lhs), c.expr(e.Rhs), e.Operator == "and"
 		return func(f *frame) value {
-			if v := a(f); truth(v) != and {
+			if v := a(f); isTruthy(v) != and {
 				return v
 			}
 			return b(f)
@@ -263,7 +267,7 @@ func (c *compiler) operation(e ast.Expr) evaluate {
 		}
 	case *ast.UnaryNotOpExpr:
 		a := c.expr(e.Expr)
-		return func(f *frame) value { return !truth(a(f)) }
+		return func(f *frame) value { return !isTruthy(a(f)) }
 	case *ast.UnaryLenOpExpr:
 		a, name, line := c.expr(e.Expr), c.describe(e.Expr), e.Line()
 		return func(f *frame) value {
@@ -286,14 +290,14 @@ func (c *compiler) operation(e ast.Expr) evaluate {
 func (c *compiler) indexing(e *ast.AttrGetExpr) evaluate {
 	object, key, name, line := c.expr(e.Object), c.expr(e.Key), c.describe(e.Object), e.Line()
 	if s, ok := e.Key.(*ast.StringExpr); ok {
-		return fieldOf(object, s.Value, name, line)
+		return constantIndex(object, s.Value, name, line)
 	}
 	return func(f *frame) value {
 		o, k := object(f), key(f)
 		if t, ok := o.(*table); ok {
 			if v := t.get(k); v != nil {
 				if s, ok := k.(string); ok {
-					f.r.compared(len(s))
+					f.r.chargeCompare(len(s))
 				}
 				return v
 			}
@@ -302,15 +306,15 @@ func (c *compiler) indexing(e *ast.AttrGetExpr) evaluate {
 	}
 }
 
-// fieldOf compiles object.key.
-func fieldOf(object evaluate, key, name string, line int) evaluate {
+// constantIndex compiles object.key.
+func constantIndex(object evaluate, key, name string, line int) evaluate {
 	var k value = key
 	at := new(hint)
 	return func(f *frame) value {
 		o := object(f)
 		if t, ok := o.(*table); ok {
 			if v := t.getHinted(k, at); v != nil {
-				f.r.compared(len(key))
+				f.r.chargeCompare(len(key))
 				return v
 			}
 		}
@@ -329,7 +333,7 @@ func (c *compiler) constructor(e *ast.TableExpr) evaluate {
 		}
 		keys, values = append(keys, c.expr(fd.Key)), append(values, c.expr(fd.Value))
 	}
-	list := c.list(listed)
+	list := c.exprList(listed)
 	c.steps += 1 + 2*len(keys)
 	line := e.Line()
 	return func(f *frame) value {
@@ -346,7 +350,7 @@ func (c *compiler) constructor(e *ast.TableExpr) evaluate {
 			key, v := keys[i](f), values[i](f)
 			f.r.checkKey(line, key)
 			f.r.chargeKey(key)
-			if n, ok := key.(float64); !ok || place(n, len(listed)) == 0 { // a place in the list counts
+			if n, ok := key.(float64); !ok || listIndex(n, len(listed)) == 0 { // positional fields win over explicit keys
 				t.set(key, v)
 			}
 		}
@@ -419,7 +423,7 @@ func (c *compiler) arithmetic(e *ast.ArithmeticOpExpr) evaluate {
 	nameA, nameB := c.describe(e.Lhs), c.describe(e.Rhs)
 	op := operators[e.Operator]
 	c.steps += op.steps
-	if e.Operator == "+" { // the most frequent one
+	if e.Operator == "+" { // the most frequent operator avoids the indirect call
 		return func(f *frame) value {
 			x, y := a(f), b(f)
 			if p, ok := x.(float64); ok {
@@ -434,7 +438,7 @@ func (c *compiler) arithmetic(e *ast.ArithmeticOpExpr) evaluate {
 		x, y := a(f), b(f)
 		if p, ok := x.(float64); ok {
 			if q, ok := y.(float64); ok {
-				return number(op.of(p, q))
+				return number(op.apply(p, q))
 			}
 		}
 		return f.r.arithmetic(line, op, x, y, nameA, nameB)

@@ -6,26 +6,28 @@ import (
 	"strings"
 )
 
-// directive is a directive of string.format: C's printf without addresses and lengths.
+// directive is one conversion specification of string.format, which follows C's printf without %p
+// and length modifiers.
 type directive struct {
 	minus, plus, space, alternate, zero bool
-	width, precision                    int // precision is -1 without one
+	width, precision                    int // precision is -1 if absent
 }
 
 const (
-	maxFlags  = 5
-	maxFormat = 100 // a longer string is written as it is, unless it is to be cut
+	maxFlags         = 5
+	longFormatString = 100 // without a precision, a string of at least this length is copied verbatim
 )
 
-func format(l *call) []value {
-	layout := l.text(1)
+func format(l *nativeCall) []value {
+	layout := l.checkString(1)
 	l.r.allocate(len(layout))
 	var b strings.Builder
 	arg := 1
 	for layout != "" {
 		text, rest, found := strings.Cut(layout, "%")
 		b.WriteString(text)
-		if layout = rest; !found {
+		layout = rest
+		if !found {
 			break
 		}
 		if strings.HasPrefix(layout, "%") {
@@ -35,37 +37,43 @@ func format(l *call) []value {
 		}
 		arg++
 		l.charge(10)
-		if l.top() < arg {
+		if l.argCount() < arg {
 			l.argError(arg, "no value")
 		}
 		var d directive
-		layout = d.read(l, layout)
+		layout = d.parse(l, layout)
 		verb := byte(0)
 		if layout != "" {
 			verb, layout = layout[0], layout[1:]
 		}
 		before := b.Len()
 		d.write(l, &b, verb, arg)
-		if verb != 's' && verb != 'q' || b.Len()-before <= maxFormat { // long strings are counted before they are written
+		longString := (verb == 's' || verb == 'q') && b.Len()-before > longFormatString
+		if !longString { // write has already charged for a long string
 			l.r.chargeExtra(b.Len() - before)
 			l.r.allocate(b.Len() - before)
 		}
 	}
 	l.chargeRead(b.Len())
-	return push(b.String())
+	return valueList(b.String())
 }
 
-// read reads a directive up to its verb and returns what follows.
-func (d *directive) read(l *call, s string) (rest string) {
+// parse parses the flags, width and precision at the start of s, and returns the rest, which starts
+// with the verb.
+func (d *directive) parse(l *nativeCall, s string) (rest string) {
 	rest = strings.TrimLeft(s, "-+ #0")
 	flags := s[:len(s)-len(rest)]
 	if len(flags) > maxFlags {
 		l.fail("invalid format (repeated flags)")
 	}
-	d.minus, d.plus, d.space = strings.Contains(flags, "-"), strings.Contains(flags, "+"), strings.Contains(flags, " ")
-	d.alternate, d.zero = strings.Contains(flags, "#"), strings.Contains(flags, "0")
+	d.minus = strings.Contains(flags, "-")
+	d.plus = strings.Contains(flags, "+")
+	d.space = strings.Contains(flags, " ")
+	d.alternate = strings.Contains(flags, "#")
+	d.zero = strings.Contains(flags, "0")
 	d.width, rest = twoDigits(rest)
-	if d.precision = -1; strings.HasPrefix(rest, ".") {
+	d.precision = -1
+	if strings.HasPrefix(rest, ".") {
 		d.precision, rest = twoDigits(rest[1:])
 	}
 	if rest != "" && '0' <= rest[0] && rest[0] <= '9' {
@@ -85,54 +93,55 @@ func twoDigits(s string) (n int, rest string) {
 	return n, s
 }
 
-func (d *directive) write(l *call, b *strings.Builder, verb byte, arg int) {
+func (d *directive) write(l *nativeCall, b *strings.Builder, verb byte, arg int) {
 	switch verb {
 	case 'c':
-		n := l.integer(arg)
+		n := l.checkInteger(arg)
 		if n != int(int32(n)) {
 			n = 0
 		}
 		d.pad(b, "", cString(string([]byte{byte(n)})))
 	case 'd', 'i':
-		n := l.integer(arg)
+		n := l.checkInteger(arg)
 		sign, u := d.sign(n < 0), uint64(n)
 		if n < 0 {
 			u = -u
 		}
-		d.integer(b, sign, strconv.FormatUint(u, 10))
+		d.writeInteger(b, sign, strconv.FormatUint(u, 10))
 	case 'u':
-		d.integer(b, "", strconv.FormatUint(toUint(l.float(arg)), 10))
+		d.writeInteger(b, "", strconv.FormatUint(toUint(l.checkNumber(arg)), 10))
 	case 'o':
-		s := strconv.FormatUint(toUint(l.float(arg)), 8)
+		s := strconv.FormatUint(toUint(l.checkNumber(arg)), 8)
 		if d.alternate && s != "0" {
 			s = "0" + s
 		}
-		d.integer(b, "", s)
+		d.writeInteger(b, "", s)
 	case 'x', 'X':
-		s, prefix := strconv.FormatUint(toUint(l.float(arg)), 16), ""
+		s, prefix := strconv.FormatUint(toUint(l.checkNumber(arg)), 16), ""
 		if d.alternate && s != "0" {
 			prefix = "0x"
 		}
 		if verb == 'X' {
 			s, prefix = strings.ToUpper(s), strings.ToUpper(prefix)
 		}
-		d.integer(b, prefix, s)
+		d.writeInteger(b, prefix, s)
 	case 'e', 'E', 'f', 'g', 'G':
-		d.float(b, verb, l.float(arg))
+		d.writeFloat(b, verb, l.checkNumber(arg))
 	case 's':
-		s := l.text(arg)
+		s := l.checkString(arg)
 		l.chargeBytes(len(s))
-		if d.precision < 0 && len(s) >= maxFormat {
+		if d.precision < 0 && len(s) >= longFormatString {
 			b.WriteString(s)
 			return
 		}
-		if s = cString(s); d.precision >= 0 {
+		s = cString(s)
+		if d.precision >= 0 {
 			s = s[:min(d.precision, len(s))]
 		}
 		d.zero = false
 		d.pad(b, "", s)
 	case 'q':
-		s := l.text(arg)
+		s := l.checkString(arg)
 		l.r.chargeExtra(len(s) / 4)
 		l.r.allocate(len(`\000`) * len(s))
 		quote(b, s)
@@ -141,13 +150,13 @@ func (d *directive) write(l *call, b *strings.Builder, verb byte, arg int) {
 	}
 }
 
-// cString returns what C takes for the string: it ends before a zero.
+// cString returns s up to its first zero byte, which is all that C sees of it.
 func cString(s string) string {
 	s, _, _ = strings.Cut(s, "\x00")
 	return s
 }
 
-// toUint converts a number as C does on the processors that most use.
+// toUint converts a number to an unsigned integer as C does on x86.
 func toUint(f float64) uint64 {
 	if f >= 1<<63 {
 		return uint64(toInt(f-1<<63)) ^ 1<<63
@@ -167,8 +176,8 @@ func (d *directive) sign(negative bool) string {
 	return ""
 }
 
-// integer writes the digits of an integer behind its sign or prefix.
-func (d *directive) integer(b *strings.Builder, prefix, digits string) {
+// writeInteger writes the sign or prefix of an integer, followed by its digits.
+func (d *directive) writeInteger(b *strings.Builder, prefix, digits string) {
 	if d.precision >= 0 {
 		d.zero = false
 		if digits == "0" {
@@ -179,14 +188,15 @@ func (d *directive) integer(b *strings.Builder, prefix, digits string) {
 	d.pad(b, prefix, digits)
 }
 
-func (d *directive) float(b *strings.Builder, verb byte, f float64) {
+func (d *directive) writeFloat(b *strings.Builder, verb byte, f float64) {
 	sign := d.sign(math.Signbit(f) || math.IsNaN(f)) // see formatG
 	precision := d.precision
 	if precision < 0 {
 		precision = 6
 	}
 	var s string
-	switch f = math.Abs(f); {
+	f = math.Abs(f)
+	switch {
 	case math.IsNaN(f):
 		s, d.zero = "nan", false
 	case math.IsInf(f, 0):
@@ -206,7 +216,8 @@ func (d *directive) float(b *strings.Builder, verb byte, f float64) {
 	d.pad(b, sign, s)
 }
 
-// withPoint adds the decimal point that the flag # asks for, and all digits if they are significant ones.
+// withPoint applies the flag #, which forces a decimal point. If significant is set (%g), it also
+// keeps trailing zeros.
 func withPoint(s string, significant bool, precision int) string {
 	digits, exponent := s, ""
 	if i := strings.IndexByte(s, 'e'); i >= 0 {
@@ -218,14 +229,14 @@ func withPoint(s string, significant bool, precision int) string {
 	if significant {
 		n := len(strings.TrimLeft(strings.Replace(digits, ".", "", 1), "0"))
 		if n == 0 {
-			n = 1 // of zero
+			n = 1 // the number 0 has one significant digit
 		}
 		digits += strings.Repeat("0", max(precision-n, 0))
 	}
 	return digits + exponent
 }
 
-// pad writes text behind its sign or prefix in the width that it has.
+// pad writes prefix and text, padded to the directive's width.
 func (d *directive) pad(b *strings.Builder, prefix, text string) {
 	n := max(d.width-len(prefix)-len(text), 0)
 	switch {
@@ -240,7 +251,7 @@ func (d *directive) pad(b *strings.Builder, prefix, text string) {
 	b.WriteString(text)
 }
 
-// quote writes a string so that Lua reads it back.
+// quote implements %q. It writes a string as a Lua literal.
 func quote(b *strings.Builder, s string) {
 	b.WriteByte('"')
 	for _, c := range []byte(s) {

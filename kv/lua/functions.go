@@ -11,24 +11,24 @@ import (
 	"pingd/kv/resp"
 )
 
-// Library is a library of functions. It is never changed once Register has returned it.
+// Library is a library of Redis functions. It is immutable once Register has returned.
 type Library struct {
 	Name      string
-	Source    string // with the first line
+	Source    string // includes the shebang line
 	Functions []Function
 	Delegated bool // it belongs to applications, not to operators
 }
 
-// Function is what a library says of one of its functions.
+// Function describes one function of a library.
 type Function struct {
 	Name        string
 	Description string
-	Described   bool // the description may be empty
+	Described   bool // a description was given, even if empty
 	Flags       Flags
 }
 
-// Flags say what a script or function may do, and when it may run. Snapshots have them: never
-// renumber.
+// Flags say what a script or function may do, and when it may run. Snapshots store them, so the
+// values must never change.
 type Flags uint8
 
 // The flags, in the order in which FUNCTION LIST shows them.
@@ -53,7 +53,7 @@ func (f Flags) Names() []string {
 	return names
 }
 
-// FlagNamed returns the flag of a name, 0 if there is none.
+// FlagNamed returns the flag with the given name, or 0 if there is none.
 func FlagNamed(name string) Flags {
 	if i := slices.Index(flagNames, name); i >= 0 {
 		return 1 << i
@@ -64,11 +64,11 @@ func FlagNamed(name string) Flags {
 // maxLoadSteps is how many steps the code of a library may take to register its functions.
 const maxLoadSteps = 2_000_000
 
-// msgName is the error for the name of a library or function.
-const msgName = "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long"
+// msgInvalidName is the error for an invalid name of a library or function.
+const msgInvalidName = "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long"
 
-// ParseLibrary reads the first line of a library, such as #!lua name=mylib. Its errors are those
-// of Redis.
+// ParseLibrary parses the first line of a library, such as "#!lua name=mylib". Its errors have
+// Redis's texts.
 func ParseLibrary(source []byte) (*Library, error) {
 	if !bytes.HasPrefix(source, []byte("#!")) {
 		return nil, errors.New("ERR Missing library metadata")
@@ -93,7 +93,7 @@ func ParseLibrary(source []byte) (*Library, error) {
 	case !named:
 		return nil, errors.New("ERR Library name was not given")
 	case !isFunctionName(lib.Name):
-		return nil, errors.New("ERR " + msgName)
+		return nil, errors.New("ERR " + msgInvalidName)
 	case !strings.EqualFold(engine, "lua"):
 		return nil, fmt.Errorf("ERR Engine '%s' not found", engine)
 	}
@@ -106,27 +106,32 @@ func isFunctionName(s string) bool {
 	})
 }
 
-// loaded is a library in one runtime. Its functions share variables. What they keep there would
-// differ between replicas, so after a call that has changed one, the code runs again.
-type loaded struct {
+// loadedLibrary is a library whose top-level code has run in one Runtime.
+//
+// The functions of a library can share variables. State that they kept there would differ between
+// replicas, for example after a restart. So the runtime marks everything that the functions can
+// reach (markLibraryState). If a call changes any of it, the top-level code runs again before the
+// next call.
+type loadedLibrary struct {
 	proto     *proto
-	functions []*function // in the order of Library.Functions
-	cost      Cost        // of running the code; zero if it ran without a budget
+	functions []*function // in the order of Library.Functions; nil if the code must run again
+	cost      Cost        // the cost of the top-level code; zero if it ran without a budget
 }
 
-// Register runs the code of a library and notes the functions that it registers. steps is how
-// many the code took; it may take no more than most. With a budget, Spent and Exceeded report
-// on the code afterwards.
-func (r *Runtime) Register(lib *Library, most int, budget Cost) (steps int, err error) {
-	of, err := r.compileLibrary(lib)
+// Register runs the top-level code of a library and records the functions that it registers in
+// lib.Functions. The code may take up to maxSteps, and steps is the number that it took. With a
+// budget, Spent and Exceeded describe this run afterwards.
+func (r *Runtime) Register(lib *Library, maxSteps int, budget Cost) (steps int, err error) {
+	state, err := r.compileLibrary(lib)
 	if err != nil {
-		r.begin(budget, most)
+		r.begin(budget, maxSteps)
 		return 0, err
 	}
 	lib.Functions = nil
-	most = min(most, maxLoadSteps)
-	budget.Steps = min(budget.Steps, most)
-	if err = r.load(lib, of, budget, most); err == nil && len(lib.Functions) == 0 {
+	maxSteps = min(maxSteps, maxLoadSteps)
+	budget.Steps = min(budget.Steps, maxSteps)
+	err = r.runLibraryCode(lib, state, budget, maxSteps)
+	if err == nil && len(lib.Functions) == 0 {
 		err = errors.New("ERR No functions registered")
 	}
 	if err != nil {
@@ -135,9 +140,9 @@ func (r *Runtime) Register(lib *Library, most int, budget Cost) (steps int, err 
 	return r.steps, err
 }
 
-func (r *Runtime) compileLibrary(lib *Library) (*loaded, error) {
-	if of := r.libraries[lib]; of != nil {
-		return of, nil
+func (r *Runtime) compileLibrary(lib *Library) (*loadedLibrary, error) {
+	if state := r.libraries[lib]; state != nil {
+		return state, nil
 	}
 	_, body, _ := strings.Cut(lib.Source, "\n")
 	p, err := compile([]byte("\n"+body), functionChunk, false)
@@ -145,79 +150,88 @@ func (r *Runtime) compileLibrary(lib *Library) (*loaded, error) {
 		return nil, fmt.Errorf("ERR Error compiling function: %w", err)
 	}
 	r.makeRoom(len(lib.Source))
-	of := &loaded{proto: p}
-	r.libraries[lib] = of
-	return of, nil
+	state := &loadedLibrary{proto: p}
+	r.libraries[lib] = state
+	return state, nil
 }
 
-// load runs the code of a library. Then nothing changes what its functions share without notice.
-func (r *Runtime) load(lib *Library, of *loaded, budget Cost, most int) error {
-	r.begin(budget, most)
-	r.globals, r.chunk, r.old, r.host, r.loading = r.loadGlobals, functionChunk, false, nil, lib
+// runLibraryCode runs the top-level code of a library, and marks the state that its functions
+// share.
+func (r *Runtime) runLibraryCode(lib *Library, state *loadedLibrary, budget Cost, maxSteps int) error {
+	r.begin(budget, maxSteps)
+	r.globals, r.chunk = r.loadGlobals, functionChunk
+	r.old = false
+	r.host = nil
+	r.loading = lib
 	r.registered = nil
-	_, failure := r.protected(func() []value { return r.call(&function{proto: of.proto}) })
-	of.functions, r.registered, r.loading, r.top = r.registered, nil, nil, nil
+	_, failure := r.protected(func() []value { return r.call(&function{proto: state.proto}) })
+	state.functions = r.registered
+	r.registered, r.loading = nil, nil
+	r.top = nil
 	if failure == "ERR "+ErrSteps.Error() {
 		failure, r.exceeded = "ERR FUNCTION LOAD timeout", nil
 	}
 	if failure != "" {
-		of.functions = nil
+		state.functions = nil
 		return errors.New("ERR Error registering functions: " + failure)
 	}
-	for _, fn := range of.functions {
-		keep(fn)
+	for _, fn := range state.functions {
+		markLibraryState(fn)
 	}
-	if r.budgeted && of.cost == (Cost{}) {
-		of.cost = r.Spent()
-		r.texts += of.cost.Bytes / codeBytes // the variables of the library stay in memory too
+	if r.budgeted && state.cost == (Cost{}) {
+		state.cost = r.Spent()
+		r.cachedBytes += state.cost.Bytes / codeBytes // the variables of the library stay in memory too
 	}
 	return nil
 }
 
-// reloadBudget is for running the code of a library again, which has ended within its limits before.
+// reloadBudget applies when the top-level code of a library runs again. It is generous, because the
+// code has finished within its limits before.
 var reloadBudget = Cost{Steps: 100 * maxLoadSteps, Bytes: math.MaxInt}
 
-// RunFunction runs the function of a library whose place in Library.Functions is i, and writes
-// its reply, an error reply if it fails.
+// RunFunction runs lib.Functions[i] and writes its reply, which is an error reply if the function
+// fails.
 //
-// If the call has a budget, load is the cost of running the code of the library, whether or not
-// this runtime had to do so. changed reports that the next call has to run that code again.
+// If the call has a budget, load is the cost of the library's top-level code, whether or not this
+// runtime had to run it. changed reports that the next call has to run that code again.
 func (r *Runtime) RunFunction(lib *Library, i int, call Call, out *resp.Writer) (load Cost, changed bool) {
 	budgeted := call.Budget.Steps > 0
-	of, err := r.compileLibrary(lib)
-	if err == nil && (of.functions == nil || budgeted && of.cost == Cost{}) {
-		known := *lib // its functions are registered once more
+	state, err := r.compileLibrary(lib)
+	if err == nil && (state.functions == nil || (budgeted && state.cost == Cost{})) {
+		known := *lib // a copy, because the code registers its functions again
 		known.Functions = nil
 		budget := Cost{}
 		if budgeted {
 			budget = reloadBudget
 		}
-		err = r.load(&known, of, budget, maxLoadSteps)
+		err = r.runLibraryCode(&known, state, budget, maxLoadSteps)
 	}
 	if err != nil {
-		r.begin(call.Budget, r.max)
+		r.begin(call.Budget, r.defaultStepLimit)
 		out.Fail(err.Error())
 		return Cost{Steps: reloadBudget.Steps}, true
 	}
-	fn := of.functions[i]
-	r.globals, r.chunk, r.changed = r.functionGlobals, functionChunk, false
-	r.run(call, of.proto.isolated, out, func() []value { return r.call(fn, r.keys.fill(call.Keys), r.args.fill(call.Args)) })
-	if r.changed {
-		of.functions = nil
+	fn := state.functions[i]
+	r.globals, r.chunk = r.functionGlobals, functionChunk
+	r.libraryChanged = false
+	r.run(call, state.proto.isolated, out, func() []value { return r.call(fn, r.keys.fill(call.Keys), r.args.fill(call.Args)) })
+	if r.libraryChanged {
+		state.functions = nil
 	}
-	return of.cost, r.changed
+	return state.cost, r.libraryChanged
 }
 
-// keep marks everything that a function reaches, so that a change of it is noticed.
-func keep(v value) {
+// markLibraryState marks every variable and table that is reachable from v, so that the runtime
+// notices when one of them changes.
+func markLibraryState(v value) {
 	todo := []value{v}
 	for len(todo) > 0 {
 		v, todo = todo[len(todo)-1], todo[:len(todo)-1]
 		switch v := v.(type) {
 		case *function:
 			for _, c := range v.up {
-				if !c.kept {
-					c.kept = true
+				if !c.libraryState {
+					c.libraryState = true
 					todo = append(todo, c.v)
 				}
 			}
@@ -225,9 +239,9 @@ func keep(v value) {
 			if v.readOnly {
 				continue
 			}
-			v.readOnly, v.kept = true, true
+			v.readOnly, v.libraryState = true, true
 			for v.first < len(v.items) && v.items[v.first].v == nil {
-				v.first++ // else the first traversal would, and count steps for it
+				v.first++ // otherwise only the first traversal would be charged for this
 			}
 			v.each(func(key, v value) bool {
 				todo = append(todo, key, v)
@@ -240,17 +254,20 @@ func keep(v value) {
 	}
 }
 
-// locked reports whether a table cannot be changed. One of a library can, and then no longer is
-// what it was when the library was loaded.
-func (r *Runtime) locked(t *table) bool {
-	if t.kept {
-		t.readOnly, t.kept, r.changed = false, false, true
+// checkReadOnly must precede each change of a table, and reports whether the table is read-only. A
+// table that is part of a library's state is writable, but the change is recorded in
+// r.libraryChanged.
+func (r *Runtime) checkReadOnly(t *table) bool {
+	if t.libraryState {
+		t.readOnly, t.libraryState = false, false
+		r.libraryChanged = true
 	}
 	return t.readOnly
 }
 
-// openFunctions makes the environments of libraries and of their functions.
-func (r *Runtime) openFunctions() {
+// openFunctionGlobals builds the global environments for functions and for the top-level code of
+// libraries.
+func (r *Runtime) openFunctionGlobals() {
 	onlyScripts := map[value]bool{"breakpoint": true, "debug": true, "replicate_commands": true}
 	whileLoading := map[value]bool{"log": true, "REDIS_VERSION": true, "REDIS_VERSION_NUM": true}
 	api, loadAPI := &table{}, &table{meta: r.scriptGlobals.meta}
@@ -281,34 +298,35 @@ func (r *Runtime) openFunctions() {
 	}
 }
 
-// registerFunction is redis.register_function(name, callback), or the same with named arguments
-// in a table.
-func (r *Runtime) registerFunction(l *call) []value {
+// registerFunction implements redis.register_function(name, callback), and its form with named
+// arguments in a table.
+func (r *Runtime) registerFunction(l *nativeCall) []value {
 	var fn Function
 	var callback value
 	switch {
 	case r.loading == nil:
-		r.refuse("redis.register_function can only be called on FUNCTION LOAD command")
-	case l.top() == 1:
-		fn, callback = r.namedFunction(l)
-	case l.top() == 2:
-		name, ok := text(l.get(1))
+		r.raiseRedisError("redis.register_function can only be called on FUNCTION LOAD command")
+	case l.argCount() == 1:
+		fn, callback = r.parseFunctionTable(l)
+	case l.argCount() == 2:
+		name, ok := toText(l.arg(1))
 		if !ok {
-			r.refuse("first argument to redis.register_function must be a string")
+			r.raiseRedisError("first argument to redis.register_function must be a string")
 		}
-		if fn.Name, callback = name, l.get(2); typeName(callback) != "function" {
-			r.refuse("second argument to redis.register_function must be a function")
+		fn.Name, callback = name, l.arg(2)
+		if typeName(callback) != "function" {
+			r.raiseRedisError("second argument to redis.register_function must be a function")
 		}
 	default:
-		r.refuse("wrong number of arguments to redis.register_function")
+		r.raiseRedisError("wrong number of arguments to redis.register_function")
 	}
 	if !isFunctionName(fn.Name) {
-		r.refuse(msgName)
+		r.raiseRedisError(msgInvalidName)
 	}
 	lib := r.loading
 	l.charge(len(lib.Functions)/8 + itemSteps)
 	if slices.ContainsFunc(lib.Functions, func(f Function) bool { return f.Name == fn.Name }) {
-		r.refuse("Function already exists in the library")
+		r.raiseRedisError("Function already exists in the library")
 	}
 	r.allocate(itemBytes + len(fn.Name) + len(fn.Description))
 	lib.Functions = append(lib.Functions, fn)
@@ -316,58 +334,61 @@ func (r *Runtime) registerFunction(l *call) []value {
 	return nil
 }
 
-// namedFunction reads the table of redis.register_function.
-func (r *Runtime) namedFunction(l *call) (fn Function, callback value) {
-	t, ok := l.get(1).(*table)
+// parseFunctionTable parses the named arguments of redis.register_function.
+func (r *Runtime) parseFunctionTable(l *nativeCall) (fn Function, callback value) {
+	t, ok := l.arg(1).(*table)
 	if !ok {
-		r.refuse("calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
+		r.raiseRedisError("calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
 	}
 	named := false
 	t.each(func(key, v value) bool {
-		word, ok := text(key)
+		word, ok := toText(key)
 		if !ok {
-			r.refuse("named argument key given to redis.register_function is not a string")
+			r.raiseRedisError("named argument key given to redis.register_function is not a string")
 		}
-		switch s, isText := text(v); strings.ToLower(word) {
+		switch s, isText := toText(v); strings.ToLower(word) {
 		case "function_name":
-			if fn.Name, named = s, true; !isText {
-				r.refuse("function_name argument given to redis.register_function must be a string")
+			fn.Name, named = s, true
+			if !isText {
+				r.raiseRedisError("function_name argument given to redis.register_function must be a string")
 			}
 		case "description":
-			if fn.Description, fn.Described = s, true; !isText {
-				r.refuse("description argument given to redis.register_function must be a string")
+			fn.Description, fn.Described = s, true
+			if !isText {
+				r.raiseRedisError("description argument given to redis.register_function must be a string")
 			}
 		case "callback":
-			if callback = v; typeName(v) != "function" {
-				r.refuse("callback argument given to redis.register_function must be a function")
+			callback = v
+			if typeName(v) != "function" {
+				r.raiseRedisError("callback argument given to redis.register_function must be a function")
 			}
 		case "flags":
 			list, ok := v.(*table)
 			if !ok {
-				r.refuse("flags argument to redis.register_function must be a table representing function flags")
+				r.raiseRedisError("flags argument to redis.register_function must be a table representing function flags")
 			}
-			fn.Flags = r.flags(list)
+			fn.Flags = r.parseFlags(list)
 		default:
-			r.refuse("unknown argument given to redis.register_function")
+			r.raiseRedisError("unknown argument given to redis.register_function")
 		}
 		return true
 	})
 	if !named {
-		r.refuse("redis.register_function must get a function name argument")
+		r.raiseRedisError("redis.register_function must get a function name argument")
 	}
 	if callback == nil {
-		r.refuse("redis.register_function must get a callback argument")
+		r.raiseRedisError("redis.register_function must get a callback argument")
 	}
 	return fn, callback
 }
 
-func (r *Runtime) flags(list *table) (flags Flags) {
+func (r *Runtime) parseFlags(list *table) (flags Flags) {
 	for i := 1; list.at(i) != nil; i++ {
 		r.charge(1)
 		name, _ := list.at(i).(string)
 		flag := FlagNamed(strings.ToLower(name))
 		if flag == 0 {
-			r.refuse("unknown flag given")
+			r.raiseRedisError("unknown flag given")
 		}
 		flags |= flag
 	}

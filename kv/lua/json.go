@@ -8,86 +8,88 @@ import (
 	"unicode/utf8"
 )
 
-// null is what JSON's null becomes.
+// null is cjson.null, the Lua value of JSON's null.
 var null = &userdata{}
 
-// jsonSettings are those that a script may change for itself.
+// jsonSettings are the settings of cjson. A script may change them, and they are reset for each
+// run.
 type jsonSettings struct {
 	convertSparse           bool
 	sparseRatio, sparseSafe int
 	encodeDepth             int
 	decodeDepth             int
 	digits                  int
-	encodeInvalid           string // "null", or whether numbers that are none may be written
+	encodeInvalid           string // how NaN and infinity are encoded: "null", "true" (as is) or "false" (an error)
 	decodeInvalid           bool
 }
 
 var jsonDefaults = jsonSettings{sparseRatio: 2, sparseSafe: 10, encodeDepth: 1000, decodeDepth: 1000, digits: 14, encodeInvalid: "false", decodeInvalid: true}
 
-// json is the library cjson.
-func (r *Runtime) json() library {
-	depth := func(at *int) func(l *call) []value {
-		return func(l *call) []value {
-			if n := l.optional(1, *at); n < 1 || n > 1000 {
+// jsonLibrary returns the library cjson.
+func (r *Runtime) jsonLibrary() library {
+	depth := func(at *int) func(l *nativeCall) []value {
+		return func(l *nativeCall) []value {
+			if n := l.optInteger(1, *at); n < 1 || n > 1000 {
 				l.argError(1, "expected integer between 1 and 1000")
 			} else {
 				*at = n
 			}
-			return push(float64(*at))
+			return valueList(float64(*at))
 		}
 	}
 	s := &r.jsonSettings
 	return library{
 		"encode":                 r.encodeJSON,
 		"decode":                 r.decodeJSON,
-		"new":                    func(l *call) []value { return push(r.globals.get("cjson")) },
-		"encode_keep_buffer":     func(l *call) []value { return push(true) },
+		"new":                    func(l *nativeCall) []value { return valueList(r.globals.get("cjson")) },
+		"encode_keep_buffer":     func(l *nativeCall) []value { return valueList(true) },
 		"encode_max_depth":       depth(&s.encodeDepth),
 		"decode_max_depth":       depth(&s.decodeDepth),
 		"encode_invalid_numbers": s.invalidNumbers,
-		"encode_number_precision": func(l *call) []value {
-			if s.digits = l.optional(1, s.digits); s.digits < 1 || s.digits > 16 {
+		"encode_number_precision": func(l *nativeCall) []value {
+			s.digits = l.optInteger(1, s.digits)
+			if s.digits < 1 || s.digits > 16 {
 				s.digits = jsonDefaults.digits
 				l.argError(1, "expected integer between 1 and 16")
 			}
-			return push(float64(s.digits))
+			return valueList(float64(s.digits))
 		},
-		"encode_sparse_array": func(l *call) []value {
-			if l.get(1) != nil {
-				s.convertSparse = truth(l.get(1))
+		"encode_sparse_array": func(l *nativeCall) []value {
+			if l.arg(1) != nil {
+				s.convertSparse = isTruthy(l.arg(1))
 			}
-			s.sparseRatio, s.sparseSafe = l.optional(2, s.sparseRatio), l.optional(3, s.sparseSafe)
-			return push(bool(s.convertSparse), float64(s.sparseRatio), float64(s.sparseSafe))
+			s.sparseRatio, s.sparseSafe = l.optInteger(2, s.sparseRatio), l.optInteger(3, s.sparseSafe)
+			return valueList(bool(s.convertSparse), float64(s.sparseRatio), float64(s.sparseSafe))
 		},
-		"decode_invalid_numbers": func(l *call) []value {
-			if l.get(1) != nil {
-				s.decodeInvalid = truth(l.get(1))
+		"decode_invalid_numbers": func(l *nativeCall) []value {
+			if l.arg(1) != nil {
+				s.decodeInvalid = isTruthy(l.arg(1))
 			}
-			return push(bool(s.decodeInvalid))
+			return valueList(bool(s.decodeInvalid))
 		},
 	}
 }
 
-func (s *jsonSettings) invalidNumbers(l *call) []value {
-	switch v := l.get(1).(type) {
+func (s *jsonSettings) invalidNumbers(l *nativeCall) []value {
+	switch v := l.arg(1).(type) {
 	case bool, string:
-		s.encodeInvalid = plain(v)
+		s.encodeInvalid = rawToString(v)
 	}
-	return push(string(s.encodeInvalid))
+	return valueList(string(s.encodeInvalid))
 }
 
-func (r *Runtime) encodeJSON(l *call) []value {
-	if l.top() != 1 {
+func (r *Runtime) encodeJSON(l *nativeCall) []value {
+	if l.argCount() != 1 {
 		l.argError(1, "expected 1 argument")
 	}
 	w := jsonWriter{r: r, l: l}
-	w.value(l.get(1), 0)
-	return push(w.b.String())
+	w.value(l.arg(1), 0)
+	return valueList(w.b.String())
 }
 
 type jsonWriter struct {
 	r *Runtime
-	l *call
+	l *nativeCall
 	b strings.Builder
 }
 
@@ -100,9 +102,10 @@ func (w *jsonWriter) value(v value, depth int) {
 	case float64:
 		w.number(float64(v))
 	case bool:
-		w.b.WriteString(plain(v))
+		w.b.WriteString(rawToString(v))
 	case *table:
-		if depth++; depth > w.r.jsonSettings.encodeDepth {
+		depth++
+		if depth > w.r.jsonSettings.encodeDepth {
 			w.l.fail("Cannot serialise, excessive depth (%d)", depth)
 		}
 		if n := w.arrayLength(v); n > 0 {
@@ -134,30 +137,33 @@ func (w *jsonWriter) number(f float64) {
 	w.b.WriteString(formatG(f, w.r.jsonSettings.digits))
 }
 
-// arrayLength returns how long an array of the table is; 0 if it is to be an object.
+// arrayLength returns the length of the JSON array for a table, or 0 if the table must be encoded
+// as an object.
 func (w *jsonWriter) arrayLength(t *table) int {
-	most, n, list := 0.0, 0, true
+	maxIndex, n := 0.0, 0
+	isArray := true
 	w.r.chargeTraversal(t)
 	t.each(func(key, _ value) bool {
 		f, ok := key.(float64)
-		if list = ok && f >= 1 && math.Trunc(f) == f; list {
-			most = max(most, f)
+		isArray = ok && f >= 1 && math.Trunc(f) == f
+		if isArray {
+			maxIndex = max(maxIndex, f)
 			n++
 		}
 		w.r.charge(1)
-		return list
+		return isArray
 	})
 	s := &w.r.jsonSettings
-	if !list || n == 0 {
+	if !isArray || n == 0 {
 		return 0
 	}
-	if s.sparseRatio > 0 && most > float64(n*s.sparseRatio) && most > float64(s.sparseSafe) {
+	if s.sparseRatio > 0 && maxIndex > float64(n*s.sparseRatio) && maxIndex > float64(s.sparseSafe) {
 		if !s.convertSparse {
 			w.l.fail("Cannot serialise table: excessively sparse array")
 		}
 		return 0
 	}
-	return toInt(most)
+	return toInt(maxIndex)
 }
 
 func (w *jsonWriter) array(t *table, n, depth int) {
@@ -230,42 +236,43 @@ func (w *jsonWriter) string(s string) {
 	w.b.WriteByte('"')
 }
 
-func (r *Runtime) decodeJSON(l *call) []value {
-	if l.top() != 1 {
+func (r *Runtime) decodeJSON(l *nativeCall) []value {
+	if l.argCount() != 1 {
 		l.argError(1, "expected 1 argument")
 	}
-	d := jsonReader{r: r, l: l, s: l.text(1)}
+	d := jsonReader{r: r, l: l, s: l.checkString(1)}
 	r.chargeBytes(len(d.s))
 	r.chargeExtra(len(d.s) / 8)
 	if len(d.s) > 1 && (d.s[0] == 0 || d.s[1] == 0) {
 		l.fail("JSON parser does not support UTF-16 or UTF-32")
 	}
 	v := d.value(0)
-	if d.skip(); d.at < len(d.s) {
+	d.skipSpace()
+	if d.at < len(d.s) {
 		d.expected("the end")
 	}
-	return push(v)
+	return valueList(v)
 }
 
 type jsonReader struct {
 	r  *Runtime
-	l  *call
+	l  *nativeCall
 	s  string
 	at int
 }
 
-func (d *jsonReader) skip() {
+func (d *jsonReader) skipSpace() {
 	for d.at < len(d.s) && strings.IndexByte(" \t\r\n", d.s[d.at]) >= 0 {
 		d.at++
 	}
 }
 
-// expected raises the error that something else stands here.
+// expected raises an error that names the expected token and the actual token.
 func (d *jsonReader) expected(what string) {
 	d.l.fail("Expected %s but found %s at character %d", what, tokenAt(d.s[d.at:]), d.at+1)
 }
 
-// tokenAt returns how messages call what a text begins with.
+// tokenAt returns cjson's name for the token at the start of s.
 func tokenAt(s string) string {
 	if s == "" {
 		return "T_END"
@@ -275,7 +282,7 @@ func tokenAt(s string) string {
 		return [...]string{"T_OBJ_BEGIN", "T_OBJ_END", "T_ARR_BEGIN", "T_ARR_END", "T_COMMA", "T_COLON", "T_STRING"}[i]
 	}
 	switch {
-	case '0' <= c && c <= '9' || c == '-' && len(s) > 1 && '0' <= s[1] && s[1] <= '9':
+	case isDigit(c), c == '-' && len(s) > 1 && isDigit(s[1]):
 		return "T_NUMBER"
 	case c == '-':
 		return "invalid number"
@@ -287,9 +294,9 @@ func tokenAt(s string) string {
 	return "invalid token"
 }
 
-// next skips white space and takes a character if it comes next.
-func (d *jsonReader) next(c byte) bool {
-	d.skip()
+// accept skips whitespace, consumes c if it is the next character, and reports whether it was.
+func (d *jsonReader) accept(c byte) bool {
+	d.skipSpace()
 	if d.at < len(d.s) && d.s[d.at] == c {
 		d.at++
 		return true
@@ -299,7 +306,7 @@ func (d *jsonReader) next(c byte) bool {
 
 func (d *jsonReader) value(depth int) value {
 	d.r.charge(itemSteps)
-	d.skip()
+	d.skipSpace()
 	if d.at == len(d.s) {
 		d.expected("value")
 	}
@@ -307,7 +314,8 @@ func (d *jsonReader) value(depth int) value {
 	case '"':
 		return string(d.string())
 	case '[', '{':
-		if depth++; depth > d.r.jsonSettings.decodeDepth {
+		depth++
+		if depth > d.r.jsonSettings.decodeDepth {
 			d.l.fail("Found too many nested data structures (%d) at character %d", depth, d.at+1)
 		}
 		d.at++
@@ -328,16 +336,16 @@ func (d *jsonReader) value(depth int) value {
 func (d *jsonReader) array(depth int) value {
 	d.r.allocate(tableBytes)
 	t := &table{}
-	if d.next(']') {
+	if d.accept(']') {
 		return t
 	}
 	for i := 1; ; i++ {
 		d.r.allocate(slotBytes)
 		t.set(number(float64(i)), d.value(depth))
-		if d.next(']') {
+		if d.accept(']') {
 			return t
 		}
-		if !d.next(',') {
+		if !d.accept(',') {
 			d.expected("comma or array end")
 		}
 	}
@@ -346,23 +354,24 @@ func (d *jsonReader) array(depth int) value {
 func (d *jsonReader) object(depth int) value {
 	d.r.allocate(tableBytes)
 	t := &table{}
-	if d.next('}') {
+	if d.accept('}') {
 		return t
 	}
 	for {
 		d.r.allocate(itemBytes)
-		if d.skip(); d.at == len(d.s) || d.s[d.at] != '"' {
+		d.skipSpace()
+		if d.at == len(d.s) || d.s[d.at] != '"' {
 			d.expected("object key string")
 		}
 		key := d.string()
-		if !d.next(':') {
+		if !d.accept(':') {
 			d.expected("colon")
 		}
 		t.set(key, d.value(depth))
-		if d.next('}') {
+		if d.accept('}') {
 			return t
 		}
-		if !d.next(',') {
+		if !d.accept(',') {
 			d.expected("comma or object end")
 		}
 	}
@@ -375,20 +384,20 @@ func (d *jsonReader) number() value {
 	}
 	word := d.s[start:d.at]
 	f, ok := parseNumber(word)
-	if n := numberEnd(word); !ok && n > 0 { // what follows it is the next token
+	if n := numberEnd(word); !ok && n > 0 { // only a prefix is a number; the rest is the next token
 		word, d.at = word[:n], start+n
 		f, ok = parseNumber(word)
 	}
 	digits := strings.TrimLeft(word, "-")
 	strict := digits != "" && '0' <= digits[0] && digits[0] <= '9' && (digits[0] != '0' || len(digits) == 1 || strings.IndexByte(".eE", digits[1]) >= 0)
-	if !ok || word[0] == '.' || !strict && !d.r.jsonSettings.decodeInvalid {
+	if !ok || word[0] == '.' || (!strict && !d.r.jsonSettings.decodeInvalid) {
 		d.at = start
 		d.expected("value")
 	}
 	return float64(f)
 }
 
-// numberEnd returns how long the number is that a text begins with, 0 without one.
+// numberEnd returns the length of the number at the start of s, or 0 if there is none.
 func numberEnd(s string) int {
 	digits := func(i int) int {
 		for i < len(s) && '0' <= s[i] && s[i] <= '9' {
@@ -447,7 +456,7 @@ func (d *jsonReader) string() string {
 	return ""
 }
 
-// codepoint reads what follows \u, and the second half of a pair.
+// codepoint reads the digits after \u and, for a surrogate pair, the second escape.
 func (d *jsonReader) codepoint() rune {
 	escape := d.at - 2
 	c, ok := d.hex()

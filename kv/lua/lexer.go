@@ -5,11 +5,12 @@ import (
 	"strings"
 )
 
-// kind is the kind of a token: a character for one that stands for itself, or one of these.
-type kind int
+// tokenKind is the kind of a token. A single-character token is represented by its character, and
+// all others by the constants below.
+type tokenKind int
 
 const (
-	kindEnd kind = iota + 256
+	kindEnd tokenKind = iota + 256
 	kindName
 	kindString
 	kindNumber
@@ -24,18 +25,18 @@ var reserved = map[string]bool{
 
 // token is a token of Lua 5.1.
 type token struct {
-	kind kind
-	text string // of a name, number, word or character; the value of a string
-	raw  string // how messages show it
-	line int    // of its end
+	kind tokenKind
+	text string // the source text or, for a string, its value
+	raw  string // the token as error messages show it
+	line int    // the line on which the token ends
 }
 
-// is reports whether a token is a word, operator or character.
+// is reports whether the token is the given reserved word, operator or character.
 func (t *token) is(text string) bool {
 	return t.text == text && (t.kind == kindWord || t.kind < kindEnd)
 }
 
-// lexer cuts a script into tokens. Errors are panics with a syntaxError.
+// lexer splits a script into tokens. It reports errors by panicking with a syntaxError.
 type lexer struct {
 	source string
 	chunk  string // see compile
@@ -52,7 +53,7 @@ func (l *lexer) fail(problem, near string) {
 	panic(syntaxError(text))
 }
 
-// peek returns the character at an offset from the present one, 0 beyond the end.
+// peek returns the character at an offset from the current position, or 0 beyond the end.
 func (l *lexer) peek(offset int) byte {
 	if l.at+offset < len(l.source) {
 		return l.source[l.at+offset]
@@ -62,7 +63,7 @@ func (l *lexer) peek(offset int) byte {
 
 func (l *lexer) ended() bool { return l.at >= len(l.source) }
 
-// newline skips the end of a line, which may have two characters.
+// newline skips a line ending, which may have two characters.
 func (l *lexer) newline() {
 	c := l.source[l.at]
 	l.at++
@@ -76,7 +77,7 @@ func isNewline(c byte) bool { return c == '\n' || c == '\r' }
 func isDigit(c byte) bool   { return '0' <= c && c <= '9' }
 
 func isWordPart(c byte) bool {
-	return isDigit(c) || c == '_' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+	return isDigit(c) || c == '_' || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
 }
 
 // next returns the next token.
@@ -107,8 +108,8 @@ func (l *lexer) read() token {
 	case c == '"', c == '\'':
 		return l.quoted(c)
 	case c == '[':
-		if level := l.bracket('['); level >= 0 {
-			return l.long(level, "string")
+		if level := l.bracketLevel('['); level >= 0 {
+			return l.longString(level, "string")
 		} else if level < -1 {
 			l.at += -level
 			l.fail("invalid long string delimiter", l.source[start:l.at])
@@ -121,7 +122,7 @@ func (l *lexer) read() token {
 		}
 	}
 	l.at++
-	t := token{kind: kind(c), text: l.source[start:l.at], raw: l.source[start:l.at]}
+	t := token{kind: tokenKind(c), text: l.source[start:l.at], raw: l.source[start:l.at]}
 	if c < ' ' || c == 0x7f {
 		t.raw = fmt.Sprintf("char(%d)", c)
 	}
@@ -139,8 +140,8 @@ func (l *lexer) skip() {
 		case c == '-' && l.peek(1) == '-':
 			l.at += 2
 			if l.peek(0) == '[' {
-				if level := l.bracket('['); level >= 0 {
-					l.long(level, "comment")
+				if level := l.bracketLevel('['); level >= 0 {
+					l.longString(level, "comment")
 					continue
 				}
 			}
@@ -153,9 +154,10 @@ func (l *lexer) skip() {
 	}
 }
 
-// bracket returns the number of = in a long bracket that begins here, such as [==[; or else a
-// negative number: that many characters are like the beginning of one.
-func (l *lexer) bracket(c byte) int {
+// bracketLevel returns the number of equals signs in the long bracket at the current position, such
+// as [==[. If there is no complete bracket, it returns -n, where n characters look like the start
+// of one.
+func (l *lexer) bracketLevel(c byte) int {
 	n := 1
 	for l.peek(n) == '=' {
 		n++
@@ -166,8 +168,8 @@ func (l *lexer) bracket(c byte) int {
 	return -n
 }
 
-// long reads a long string or comment.
-func (l *lexer) long(level int, what string) token {
+// longString reads a long string or comment. what names it in error messages.
+func (l *lexer) longString(level int, what string) token {
 	begin := l.source[l.at : l.at+level+2]
 	l.at += len(begin)
 	if !l.ended() && isNewline(l.source[l.at]) {
@@ -179,7 +181,7 @@ func (l *lexer) long(level int, what string) token {
 			l.fail("unfinished long "+what, "<eof>")
 		}
 		switch c := l.source[l.at]; {
-		case c == ']' && l.bracket(']') == level:
+		case c == ']' && l.bracketLevel(']') == level:
 			l.at += level + 2
 			end := l.source[l.at-len(begin) : l.at]
 			return token{kind: kindString, text: b.String(), raw: begin + b.String() + end}
@@ -195,7 +197,7 @@ func (l *lexer) long(level int, what string) token {
 
 var escapes = map[byte]byte{'a': '\a', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t', 'v': '\v'}
 
-// quoted reads a string in quotes. Messages show it with its escape sequences replaced.
+// quoted reads a quoted string. Error messages show it with its escape sequences replaced.
 func (l *lexer) quoted(quote byte) token {
 	l.at++
 	b := []byte{quote}
@@ -219,7 +221,7 @@ func (l *lexer) quoted(quote byte) token {
 	return token{kind: kindString, text: string(b[1:]), raw: string(append(b, quote))}
 }
 
-// escape appends what follows a backslash.
+// escape reads the escape sequence after a backslash and appends its value to b.
 func (l *lexer) escape(b []byte) []byte {
 	if l.ended() {
 		return b
@@ -247,7 +249,8 @@ func (l *lexer) escape(b []byte) []byte {
 	return append(b, c)
 }
 
-// number reads a number. Like that of C, the parser decides later whether it is one.
+// number reads a number. Like Lua's own lexer, it first takes all characters that may belong to a
+// number and then validates them.
 func (l *lexer) number() token {
 	start := l.at
 	for isDigit(l.peek(0)) || l.peek(0) == '.' {

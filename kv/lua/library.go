@@ -8,50 +8,55 @@ import (
 	"strings"
 )
 
-// library has functions by name.
-type library map[string]func(l *call) []value
+// library maps names to the Go functions that implement them.
+type library map[string]func(l *nativeCall) []value
 
-// call is a call of a library function.
-type call struct {
+// nativeCall is a call of a library function, which is implemented in Go. Its methods correspond to
+// the luaL_check functions of Lua's C API: they count arguments from 1, and raise a Lua error if an
+// argument has the wrong type.
+type nativeCall struct {
 	r    *Runtime
 	args []value
-	at   *site // nil: by another library function
+	at   *callSite // nil if the caller is another library function
 }
 
-// library calls a function of a library, which must not keep the call.
-func (r *Runtime) library(fn *function, args []value, at *site) []value {
+// callNative calls a library function. The function must not retain its nativeCall, which is
+// reused.
+func (r *Runtime) callNative(fn *function, args []value, at *callSite) []value {
 	if r.budgeted {
 		r.chargeArguments(fn, args)
 	}
-	l := r.spare
-	if r.spare = nil; l == nil {
-		l = new(call)
+	l := r.spareCall
+	r.spareCall = nil
+	if l == nil {
+		l = new(nativeCall)
 	}
-	*l = call{r: r, args: args, at: at}
+	*l = nativeCall{r: r, args: args, at: at}
 	list := fn.native(l)
 	l.args = nil
-	r.spare = l
+	r.spareCall = l
 	return list
 }
 
-// register adds functions to a table, in the order of their names: replicas must have the same.
+// register adds the functions of a library to a table. It adds them in name order, so that the
+// table iterates alike on every replica.
 func register(t *table, lib library) {
 	for _, name := range slices.Sorted(maps.Keys(lib)) {
 		t.set(name, &function{native: lib[name], unscanned: unscanned[name]})
 	}
 }
 
-func (l *call) top() int { return len(l.args) }
+func (l *nativeCall) argCount() int { return len(l.args) }
 
-// get returns an argument, counted from 1, nil without one.
-func (l *call) get(i int) value { return pick(l.args, i-1) }
+// arg returns argument i, or nil if it is missing.
+func (l *nativeCall) arg(i int) value { return valueAt(l.args, i-1) }
 
-func (l *call) charge(n int)      { l.r.charge(n) }
-func (l *call) chargeRead(n int)  { l.r.chargeRead(n) }
-func (l *call) chargeBytes(n int) { l.r.chargeBytes(n) }
+func (l *nativeCall) charge(n int)      { l.r.charge(n) }
+func (l *nativeCall) chargeRead(n int)  { l.r.chargeRead(n) }
+func (l *nativeCall) chargeBytes(n int) { l.r.chargeBytes(n) }
 
-// fail raises an error. The place of the call stands before the text.
-func (l *call) fail(format string, args ...any) {
+// fail raises an error, prefixed with the position of the call.
+func (l *nativeCall) fail(format string, args ...any) {
 	line := 0
 	if l.at != nil {
 		line = l.at.line
@@ -59,14 +64,15 @@ func (l *call) fail(format string, args ...any) {
 	l.r.fail(line, fmt.Sprintf(format, args...))
 }
 
-// argError raises the error that an argument is wrong.
-func (l *call) argError(i int, problem string) {
+// argError raises the error for a bad argument i.
+func (l *nativeCall) argError(i int, problem string) {
 	name := "?"
 	if l.at != nil && l.at.name != "" { // such as: local 'f'
 		kind, quoted, _ := strings.Cut(l.at.name, " ")
 		name = strings.Trim(quoted, "'")
 		if kind == "method" { // self does not count
-			if i--; i == 0 {
+			i--
+			if i == 0 {
 				l.fail("calling '%s' on bad self (%s)", name, problem)
 			}
 		}
@@ -74,7 +80,7 @@ func (l *call) argError(i int, problem string) {
 	l.fail("bad argument #%d to '%s' (%s)", i, name, problem)
 }
 
-func (l *call) typeError(i int, expected string) {
+func (l *nativeCall) typeError(i int, expected string) {
 	got := "no value"
 	if i <= len(l.args) {
 		got = typeName(l.args[i-1])
@@ -82,65 +88,65 @@ func (l *call) typeError(i int, expected string) {
 	l.argError(i, expected+" expected, got "+got)
 }
 
-// any returns an argument that must be there.
-func (l *call) any(i int) value {
+// checkAny returns argument i, which must be present.
+func (l *nativeCall) checkAny(i int) value {
 	if i > len(l.args) {
 		l.argError(i, "value expected")
 	}
 	return l.args[i-1]
 }
 
-func (l *call) table(i int) *table {
-	t, ok := l.get(i).(*table)
+func (l *nativeCall) checkTable(i int) *table {
+	t, ok := l.arg(i).(*table)
 	if !ok {
 		l.typeError(i, "table")
 	}
 	return t
 }
 
-func (l *call) function(i int) *function {
-	fn, ok := l.get(i).(*function)
+func (l *nativeCall) checkFunction(i int) *function {
+	fn, ok := l.arg(i).(*function)
 	if !ok {
 		l.typeError(i, "function")
 	}
 	return fn
 }
 
-// text returns an argument as a string; numbers are written as Lua writes them.
-func (l *call) text(i int) string {
-	s, ok := text(l.get(i))
+// checkString returns argument i as a string. It converts a number.
+func (l *nativeCall) checkString(i int) string {
+	s, ok := toText(l.arg(i))
 	if !ok {
 		l.typeError(i, "string")
 	}
 	return s
 }
 
-// float returns an argument as a number.
-func (l *call) float(i int) float64 {
-	l.r.chargeNumber(l.get(i))
-	f, ok := toNumber(l.get(i))
+// checkNumber returns argument i as a number. It converts a string.
+func (l *nativeCall) checkNumber(i int) float64 {
+	l.r.chargeNumber(l.arg(i))
+	f, ok := toNumber(l.arg(i))
 	if !ok {
 		l.typeError(i, "number")
 	}
 	return f
 }
 
-// integer returns an argument as an integer.
-func (l *call) integer(i int) int { return toInt(l.float(i)) }
+// checkInteger returns argument i, truncated to an integer.
+func (l *nativeCall) checkInteger(i int) int { return toInt(l.checkNumber(i)) }
 
-// int is integer for functions of Lua that take an int of C: 32 bits are left.
-func (l *call) int(i int) int { return int(int32(l.integer(i))) }
+// checkInt is like checkInteger, but keeps only 32 bits, for functions that take a C int in Lua.
+func (l *nativeCall) checkInt(i int) int { return int(int32(l.checkInteger(i))) }
 
-// optional returns an argument as an integer, or a default where there is none.
-func (l *call) optional(i, otherwise int) int {
-	if l.get(i) == nil {
+// optInteger is like checkInteger, but returns otherwise if the argument is nil or missing.
+func (l *nativeCall) optInteger(i, otherwise int) int {
+	if l.arg(i) == nil {
 		return otherwise
 	}
-	return l.integer(i)
+	return l.checkInteger(i)
 }
 
-// toInt cuts a number to an integer as the conversion of C does on the processors that most
-// use, also where no integer is like it.
+// toInt truncates a number to an integer as C does on x86, where NaN and numbers out of range
+// become math.MinInt64.
 func toInt(f float64) int {
 	if math.IsNaN(f) || f >= 1<<63 || f < -1<<63 {
 		return math.MinInt64
@@ -148,14 +154,14 @@ func toInt(f float64) int {
 	return int(f)
 }
 
-// one returns a single value, in the place of the first argument if there is one.
-func (l *call) one(v value) []value {
+// returnOne returns v as the only result. It reuses the argument slice to avoid an allocation.
+func (l *nativeCall) returnOne(v value) []value {
 	if len(l.args) == 0 {
-		return push(v)
+		return valueList(v)
 	}
 	l.args[0] = v
 	return l.args[:1]
 }
 
-// push returns the values of a library function.
-func push(list ...value) []value { return list }
+// valueList returns its arguments as the results of a library function.
+func valueList(list ...value) []value { return list }

@@ -5,31 +5,32 @@ import (
 	"math"
 )
 
-// maxPackDepth is how deep packed tables nest; what is deeper is packed as nil.
+// maxPackDepth limits the nesting of packed tables. A deeper table is packed as nil.
 const maxPackDepth = 16
 
-// msgpack is the library cmsgpack.
-func (r *Runtime) msgpack() library {
+// msgpackLibrary returns the library cmsgpack. The hexadecimal numbers in this file are the type
+// codes of the MessagePack specification.
+func (r *Runtime) msgpackLibrary() library {
 	return library{
 		"pack":         r.packMessage,
-		"unpack":       func(l *call) []value { return r.unpackMessage(l, -1, 0) },
-		"unpack_one":   func(l *call) []value { return r.unpackMessage(l, 1, l.optional(2, 0)) },
-		"unpack_limit": func(l *call) []value { return r.unpackMessage(l, l.int(2), l.optional(3, 0)) },
+		"unpack":       func(l *nativeCall) []value { return r.unpackMessage(l, -1, 0) },
+		"unpack_one":   func(l *nativeCall) []value { return r.unpackMessage(l, 1, l.optInteger(2, 0)) },
+		"unpack_limit": func(l *nativeCall) []value { return r.unpackMessage(l, l.checkInt(2), l.optInteger(3, 0)) },
 	}
 }
 
-func (r *Runtime) packMessage(l *call) []value {
-	if l.top() == 0 {
+func (r *Runtime) packMessage(l *nativeCall) []value {
+	if l.argCount() == 0 {
 		l.argError(0, "MessagePack pack needs input.")
 	}
 	var b []byte
-	for i := 1; i <= l.top(); i++ {
-		b = r.appendMessage(l, b, l.get(i), 0)
+	for i := 1; i <= l.argCount(); i++ {
+		b = r.appendMessage(l, b, l.arg(i), 0)
 	}
-	return push(string(b))
+	return valueList(string(b))
 }
 
-func (r *Runtime) appendMessage(l *call, b []byte, v value, depth int) []byte {
+func (r *Runtime) appendMessage(l *nativeCall, b []byte, v value, depth int) []byte {
 	r.charge(1)
 	r.allocate(scalarBytes)
 	switch v := v.(type) {
@@ -52,18 +53,19 @@ func (r *Runtime) appendMessage(l *call, b []byte, v value, depth int) []byte {
 	return append(b, 0xc0)
 }
 
-// appendSize writes the head of something of a size: in one byte if it is below few, else in
-// one, two or four more. Without a code for one byte, short is 0.
-func appendSize(b []byte, n int, tiny byte, few int, short, medium, long byte) []byte {
+// appendSize appends the header of a string, array or map of size n. A size below fixLimit is
+// combined with the code fix in one byte. Larger sizes follow code8, code16 or code32 in 1, 2 or 4
+// bytes. code8 is 0 for types that have no such form.
+func appendSize(b []byte, n int, fix byte, fixLimit int, code8, code16, code32 byte) []byte {
 	switch {
-	case n < few:
-		return append(b, tiny|byte(n))
-	case n < 1<<8 && short != 0:
-		return append(b, short, byte(n))
+	case n < fixLimit:
+		return append(b, fix|byte(n))
+	case n < 1<<8 && code8 != 0:
+		return append(b, code8, byte(n))
 	case n < 1<<16:
-		return binary.BigEndian.AppendUint16(append(b, medium), uint16(n))
+		return binary.BigEndian.AppendUint16(append(b, code16), uint16(n))
 	}
-	return binary.BigEndian.AppendUint32(append(b, long), uint32(n))
+	return binary.BigEndian.AppendUint32(append(b, code32), uint32(n))
 }
 
 func appendNumber(b []byte, f float64) []byte {
@@ -96,7 +98,7 @@ func appendNumber(b []byte, f float64) []byte {
 }
 
 // appendTable writes an array if the keys are 1 to n, else a map.
-func (r *Runtime) appendTable(l *call, b []byte, t *table, depth int) []byte {
+func (r *Runtime) appendTable(l *nativeCall, b []byte, t *table, depth int) []byte {
 	n, list := 0, true
 	r.chargeTraversal(t)
 	t.each(func(key, _ value) bool {
@@ -121,15 +123,15 @@ func (r *Runtime) appendTable(l *call, b []byte, t *table, depth int) []byte {
 	return b
 }
 
-// unpackMessage returns up to limit values, all if it is negative, from an offset on; a limit
-// comes with the offset to go on from, -1 at the end.
-func (r *Runtime) unpackMessage(l *call, limit, offset int) []value {
-	s := l.text(1)
+// unpackMessage decodes up to limit values, starting at offset. A negative limit decodes all
+// values. With a limit, the first result is the offset of the next value, or -1 at the end.
+func (r *Runtime) unpackMessage(l *nativeCall, limit, offset int) []value {
+	s := l.checkString(1)
 	if offset < 0 || limit == 0 || offset > len(s) {
 		l.fail("Start offset %d greater than input length %d.", offset, len(s))
 	}
 	r.chargeRead(len(s) - offset)
-	m := message{r: r, l: l, b: s[offset:]}
+	m := msgpackReader{r: r, l: l, b: s[offset:]}
 	var list []value
 	for len(m.b) > 0 && len(list) != limit {
 		list = append(list, m.value(0))
@@ -142,19 +144,19 @@ func (r *Runtime) unpackMessage(l *call, limit, offset int) []value {
 		if len(m.b) == 0 {
 			next = -1
 		}
-		return append(push(next), list...)
+		return append(valueList(next), list...)
 	}
-	return push(list...)
+	return valueList(list...)
 }
 
-// message reads what was packed.
-type message struct {
+// msgpackReader decodes MessagePack.
+type msgpackReader struct {
 	r *Runtime
-	l *call
+	l *nativeCall
 	b string
 }
 
-func (m *message) take(n uint64) string {
+func (m *msgpackReader) take(n uint64) string {
 	if n > uint64(len(m.b)) {
 		m.l.fail("Missing bytes in input.")
 	}
@@ -163,15 +165,15 @@ func (m *message) take(n uint64) string {
 	return s
 }
 
-// uint reads an unsigned integer of some bytes.
-func (m *message) uint(bytes uint64) (n uint64) {
+// uint reads a big-endian unsigned integer of the given size.
+func (m *msgpackReader) uint(bytes uint64) (n uint64) {
 	for _, c := range []byte(m.take(bytes)) {
 		n = n<<8 | uint64(c)
 	}
 	return n
 }
 
-func (m *message) value(depth int) value {
+func (m *msgpackReader) value(depth int) value {
 	m.r.charge(1)
 	if depth > 1000 {
 		m.l.fail("Found too many nested data structures")
@@ -216,7 +218,7 @@ func (m *message) value(depth int) value {
 	return nil
 }
 
-func (m *message) array(n uint64, depth int) value {
+func (m *msgpackReader) array(n uint64, depth int) value {
 	m.r.chargeExtra(tableSteps)
 	m.r.allocate(tableBytes)
 	t := &table{}
@@ -228,7 +230,7 @@ func (m *message) array(n uint64, depth int) value {
 	return t
 }
 
-func (m *message) mapping(n uint64, depth int) value {
+func (m *msgpackReader) mapping(n uint64, depth int) value {
 	m.r.chargeExtra(tableSteps)
 	m.r.allocate(tableBytes)
 	t := &table{}
@@ -236,7 +238,7 @@ func (m *message) mapping(n uint64, depth int) value {
 		m.r.chargeExtra(tableSteps)
 		m.r.allocate(itemBytes)
 		key, v := m.value(depth+1), m.value(depth+1)
-		if f, ok := key.(float64); key == nil || ok && math.IsNaN(float64(f)) {
+		if f, ok := key.(float64); key == nil || (ok && math.IsNaN(f)) {
 			m.l.fail("table index is nil or NaN")
 		}
 		t.set(key, v)

@@ -7,22 +7,22 @@ import (
 
 // operator is an arithmetic operator.
 type operator struct {
-	event string
-	of    func(a, b float64) float64
-	steps int
+	event string // the name of its metamethod
+	apply func(a, b float64) float64
+	steps int // extra cost
 }
 
 var operators = map[string]*operator{
-	"+":       {event: "__add", of: func(a, b float64) float64 { return a + b }},
-	"-":       {event: "__sub", of: func(a, b float64) float64 { return a - b }},
-	"*":       {event: "__mul", of: func(a, b float64) float64 { return a * b }},
-	"/":       {event: "__div", of: func(a, b float64) float64 { return a / b }},
-	"%":       {event: "__mod", of: func(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) }},
-	"^":       {event: "__pow", of: power, steps: exactSteps},
-	"unary -": {event: "__unm", of: func(a, _ float64) float64 { return -a }},
+	"+":       {event: "__add", apply: func(a, b float64) float64 { return a + b }},
+	"-":       {event: "__sub", apply: func(a, b float64) float64 { return a - b }},
+	"*":       {event: "__mul", apply: func(a, b float64) float64 { return a * b }},
+	"/":       {event: "__div", apply: func(a, b float64) float64 { return a / b }},
+	"%":       {event: "__mod", apply: func(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) }},
+	"^":       {event: "__pow", apply: power, steps: exactSteps},
+	"unary -": {event: "__unm", apply: func(a, _ float64) float64 { return -a }},
 }
 
-// metafield returns a field of the metatable of a value, nil without one.
+// metafield returns a field of a value's metatable, or nil.
 func (r *Runtime) metafield(v value, name string) value {
 	switch v := v.(type) {
 	case *table:
@@ -35,7 +35,8 @@ func (r *Runtime) metafield(v value, name string) value {
 	return nil
 }
 
-// wrongType raises the error that something cannot be done with a value.
+// wrongType raises the error for an operation (what) on a value of the wrong type. name describes
+// the value, or is "".
 func (r *Runtime) wrongType(line int, what string, v value, name string) {
 	if name != "" {
 		r.fail(line, "attempt to "+what+" "+name+" (a "+typeName(v)+" value)")
@@ -43,18 +44,19 @@ func (r *Runtime) wrongType(line int, what string, v value, name string) {
 	r.fail(line, "attempt to "+what+" a "+typeName(v)+" value")
 }
 
-// arithmetic is what an operator does unless both operands are numbers.
+// arithmetic is the slow path of an operator, for operands that are not both numbers. It converts
+// strings or calls a metamethod.
 func (r *Runtime) arithmetic(line int, op *operator, a, b value, nameA, nameB string) value {
 	r.chargeNumber(a)
 	r.chargeNumber(b)
 	x, ok := toNumber(a)
 	y, ok2 := toNumber(b)
 	if ok && ok2 {
-		return number(op.of(x, y))
+		return number(op.apply(x, y))
 	}
 	for _, v := range []value{a, b} {
 		if h := r.metafield(v, op.event); h != nil {
-			return pick(r.callFrom(line, h, []value{a, b}), 0)
+			return valueAt(r.callMetamethod(line, h, []value{a, b}), 0)
 		}
 	}
 	if ok {
@@ -64,14 +66,15 @@ func (r *Runtime) arithmetic(line int, op *operator, a, b value, nameA, nameB st
 	return nil
 }
 
-// concat is the operator .. for all its operands at once.
+// concat implements a chain of .. operators in one step. names describes the operands for error
+// messages.
 func (r *Runtime) concat(line int, list []value, names []string) value {
 	size := 0
 	var few [8]string
 	parts := few[:0]
 	for _, v := range list {
 		r.chargeText(v)
-		s, ok := text(v)
+		s, ok := toText(v)
 		if !ok {
 			return r.concatPairs(line, list, names)
 		}
@@ -85,13 +88,13 @@ func (r *Runtime) concat(line int, list []value, names []string) value {
 	return strings.Join(parts, "")
 }
 
-// concatPairs is concat where an operand is neither string nor number: from the right on, each
-// pair is joined by the metamethod __concat.
+// concatPairs is the slow path of concat, for an operand that is neither a string nor a number. It
+// joins the operands pairwise from the right, using the metamethod __concat where needed.
 func (r *Runtime) concatPairs(line int, list []value, names []string) value {
 	result, name := list[len(list)-1], names[len(list)-1]
 	for i := len(list) - 2; i >= 0; i-- {
-		a, ok := text(list[i])
-		b, ok2 := text(result)
+		a, ok := toText(list[i])
+		b, ok2 := toText(result)
 		if ok && ok2 {
 			r.chargeBytes(len(a) + len(b))
 			result, name = a+b, ""
@@ -107,13 +110,13 @@ func (r *Runtime) concatPairs(line int, list []value, names []string) value {
 			}
 			r.wrongType(line, "concatenate", result, name)
 		}
-		result, name = pick(r.call(h, list[i], result), 0), ""
+		result, name = valueAt(r.call(h, list[i], result), 0), ""
 	}
 	return result
 }
 
-// compared counts that strings of a length were compared or looked up.
-func (r *Runtime) compared(n int) {
+// chargeCompare counts the work of comparing or hashing a string of n bytes.
+func (r *Runtime) chargeCompare(n int) {
 	if n > bytesPerStep {
 		r.charge(n / bytesPerStep)
 	}
@@ -121,7 +124,7 @@ func (r *Runtime) compared(n int) {
 
 func (r *Runtime) equal(a, b value) bool {
 	if s, ok := a.(string); ok {
-		r.compared(len(s))
+		r.chargeCompare(len(s))
 	}
 	if a == b {
 		return true
@@ -132,7 +135,7 @@ func (r *Runtime) equal(a, b value) bool {
 		return false
 	}
 	h := r.metafield(t, "__eq")
-	return h != nil && h == r.metafield(u, "__eq") && truth(pick(r.call(h, a, b), 0))
+	return h != nil && h == r.metafield(u, "__eq") && isTruthy(valueAt(r.call(h, a, b), 0))
 }
 
 // less reports whether a < b.
@@ -144,12 +147,12 @@ func (r *Runtime) less(line int, a, b value) bool {
 		}
 	case string:
 		if y, ok := b.(string); ok {
-			r.compared(min(len(x), len(y)))
+			r.chargeCompare(min(len(x), len(y)))
 			return x < y
 		}
 	}
-	if h := r.order(a, b, "__lt"); h != nil {
-		return truth(pick(r.call(h, a, b), 0))
+	if h := r.orderMetamethod(a, b, "__lt"); h != nil {
+		return isTruthy(valueAt(r.call(h, a, b), 0))
 	}
 	r.incomparable(line, a, b)
 	return false
@@ -164,22 +167,23 @@ func (r *Runtime) lessEqual(line int, a, b value) bool {
 		}
 	case string:
 		if y, ok := b.(string); ok {
-			r.compared(min(len(x), len(y)))
+			r.chargeCompare(min(len(x), len(y)))
 			return x <= y
 		}
 	}
-	if h := r.order(a, b, "__le"); h != nil {
-		return truth(pick(r.call(h, a, b), 0))
+	if h := r.orderMetamethod(a, b, "__le"); h != nil {
+		return isTruthy(valueAt(r.call(h, a, b), 0))
 	}
-	if h := r.order(b, a, "__lt"); h != nil {
-		return !truth(pick(r.call(h, b, a), 0))
+	if h := r.orderMetamethod(b, a, "__lt"); h != nil {
+		return !isTruthy(valueAt(r.call(h, b, a), 0))
 	}
 	r.incomparable(line, a, b)
 	return false
 }
 
-// order returns the metamethod by which two values are ordered: both must have the same.
-func (r *Runtime) order(a, b value, event string) value {
+// orderMetamethod returns the metamethod that compares two values. Both values must have the same
+// metamethod.
+func (r *Runtime) orderMetamethod(a, b value, event string) value {
 	if h := r.metafield(a, event); h != nil && h == r.metafield(b, event) {
 		return h
 	}
@@ -193,16 +197,16 @@ func (r *Runtime) incomparable(line int, a, b value) {
 	r.fail(line, "attempt to compare "+typeName(a)+" with "+typeName(b))
 }
 
-// maxMeta is how many metatables an access may lead through.
-const maxMeta = 100
+// maxMetaChain limits how many __index or __newindex metamethods one access may follow.
+const maxMetaChain = 100
 
-// index returns object[key]. name says in messages what the object is.
+// index returns object[key]. name describes the object in error messages.
 func (r *Runtime) index(line int, object, key value, name string) value {
-	for range maxMeta {
+	for range maxMetaChain {
 		t, isTable := object.(*table)
 		if isTable {
 			if s, ok := key.(string); ok {
-				r.compared(len(s))
+				r.chargeCompare(len(s))
 			}
 			if v := t.get(key); v != nil || t.meta == nil {
 				return v
@@ -216,7 +220,7 @@ func (r *Runtime) index(line int, object, key value, name string) value {
 			return nil
 		}
 		if fn, ok := h.(*function); ok {
-			return pick(r.callFrom(line, fn, []value{object, key}), 0)
+			return valueAt(r.callMetamethod(line, fn, []value{object, key}), 0)
 		}
 		r.charge(1)
 		object, name = h, ""
@@ -225,9 +229,9 @@ func (r *Runtime) index(line int, object, key value, name string) value {
 	return nil
 }
 
-// setIndex is object[key] = v.
+// setIndex performs object[key] = v.
 func (r *Runtime) setIndex(line int, object, key, v value, name string) {
-	for range maxMeta {
+	for range maxMetaChain {
 		t, isTable := object.(*table)
 		var h value
 		if isTable {
@@ -241,11 +245,14 @@ func (r *Runtime) setIndex(line int, object, key, v value, name string) {
 				r.rawSet(line, t, key, v)
 				return
 			}
-		} else if h = r.metafield(object, "__newindex"); h == nil {
-			r.wrongType(line, "index", object, name)
+		} else {
+			h = r.metafield(object, "__newindex")
+			if h == nil {
+				r.wrongType(line, "index", object, name)
+			}
 		}
 		if fn, ok := h.(*function); ok {
-			r.callFrom(line, fn, []value{object, key, v})
+			r.callMetamethod(line, fn, []value{object, key, v})
 			return
 		}
 		r.charge(1)
@@ -255,12 +262,12 @@ func (r *Runtime) setIndex(line int, object, key, v value, name string) {
 }
 
 func (r *Runtime) rawSet(line int, t *table, key, v value) {
-	if r.locked(t) {
+	if r.checkReadOnly(t) {
 		r.fail(line, "Attempt to modify a readonly table")
 	}
 	r.checkKey(line, key)
 	if s, ok := key.(string); ok {
-		r.compared(len(s))
+		r.chargeCompare(len(s))
 	}
 	items, listed := len(t.items), len(t.list)
 	t.set(key, v)
@@ -273,7 +280,7 @@ func (r *Runtime) rawSet(line int, t *table, key, v value) {
 	}
 }
 
-// itemSteps is what a new key of a table counts, but for those of a list.
+// itemSteps is the cost of adding a key to the hash part of a table.
 const itemSteps = 10
 
 func (r *Runtime) checkKey(line int, key value) {

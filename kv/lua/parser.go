@@ -7,67 +7,73 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// parser makes the syntax tree of a script, by the grammar of Lua 5.1 and with the messages of
-// its own parser. A node has the line that stands in messages about it at run time.
+// parser builds the syntax tree of a script. It follows the grammar of Lua 5.1 and produces the
+// same error messages as Lua's own parser. Each node carries the line that run-time errors about it
+// report.
 type parser struct {
 	lexer
-	token token  // the present one
-	ahead *token // behind it, if it was looked at
-	last  int    // line when the present one was taken
-	depth int
-	fn    *body
-	exits int // places from which the script may reach data
+	token        token  // the current token
+	ahead        *token // the next token, if it has been read already
+	lastLine     int    // the lexer's line when the previous token was consumed
+	depth        int
+	fn           *functionState
+	dataAccesses int // number of places where the script may reach data; see dataGlobals
 }
 
-// body is what is known of the function that is being parsed.
-type body struct {
-	outer    *body
-	variadic bool
-	spreads  bool // ... stands in it
-	usesArg  bool // the variable arg does, or in a function within it
-	loops    int
+// functionState describes the function that is being parsed.
+type functionState struct {
+	outer       *functionState
+	variadic    bool
+	usesVarargs bool // the body contains "..."
+	usesArg     bool // the body, or a function within it, mentions the variable arg
+	loops       int
 }
 
-// argExpr is the table arg of a function with further arguments: these, and their number as n.
+// argExpr is the implicit table arg of a vararg function. It holds the extra arguments, and their
+// number as the field n.
 type argExpr struct{ ast.ExprBase }
 
-// parse returns the statements of a script, and whether it is isolated: see Host.Stop. Errors
-// are panics with a syntaxError.
+// parse returns the statements of a script, and whether the script is isolated (see Host.Stop). It
+// reports errors by panicking with a syntaxError.
 func parse(source []byte, chunk string) (list []ast.Stmt, isolated bool) {
-	p := &parser{lexer: lexer{source: string(source), chunk: chunk, line: 1}, last: 1, fn: &body{variadic: true}}
+	p := &parser{lexer: lexer{source: string(source), chunk: chunk, line: 1}, lastLine: 1, fn: &functionState{variadic: true}}
 	p.token = p.next()
 	list = p.block()
 	if p.token.kind != kindEnd {
 		p.expected("<eof>")
 	}
-	return list, p.exits == 0
+	return list, p.dataAccesses == 0
 }
 
-// exits are the global variables that lead to data: through them a script calls commands, or
-// reaches other variables by names that are not in its text.
-var exits = map[string]bool{"redis": true, "_G": true, "load": true, "loadstring": true}
+// dataGlobals are the global variables through which a script can reach data. They either call
+// commands, or give access to variables whose names do not appear in the source.
+var dataGlobals = map[string]bool{"redis": true, "_G": true, "load": true, "loadstring": true}
 
-// harmless reports whether a call is one of redis that reaches no data.
-func harmless(e *ast.FuncCallExpr) bool {
+// isHarmlessCall reports whether a call uses the global redis without reaching data:
+// redis.register_function, or redis.call or redis.pcall with PING or ECHO.
+func isHarmlessCall(e *ast.FuncCallExpr) bool {
 	field, ok := e.Func.(*ast.AttrGetExpr)
 	if !ok {
 		return false
 	}
 	object, ok := field.Object.(*ast.IdentExpr)
 	name, ok2 := field.Key.(*ast.StringExpr)
-	if !ok || !ok2 || object.Value != "redis" || name.Value != "call" && name.Value != "pcall" {
-		return ok && ok2 && object.Value == "redis" && name.Value == "register_function"
+	if !ok || !ok2 || object.Value != "redis" {
+		return false
 	}
-	command, ok := first(e.Args).(*ast.StringExpr)
+	if name.Value != "call" && name.Value != "pcall" {
+		return name.Value == "register_function"
+	}
+	command, ok := firstExpr(e.Args).(*ast.StringExpr)
 	return ok && (strings.EqualFold(command.Value, "ping") || strings.EqualFold(command.Value, "echo"))
 }
 
-func (p *parser) refuse(problem string) { p.fail(problem, p.token.raw) }
+func (p *parser) failAtToken(problem string) { p.fail(problem, p.token.raw) }
 
-func (p *parser) expected(what string) { p.refuse("'" + what + "' expected") }
+func (p *parser) expected(what string) { p.failAtToken("'" + what + "' expected") }
 
 func (p *parser) advance() {
-	p.last = p.line
+	p.lastLine = p.line
 	if p.ahead != nil {
 		p.token, p.ahead = *p.ahead, nil
 		return
@@ -75,8 +81,9 @@ func (p *parser) advance() {
 	p.token = p.next()
 }
 
-// take skips a word or character if it is the present token.
-func (p *parser) take(text string) bool {
+// accept consumes the current token if it is the given word or character, and reports whether it
+// was.
+func (p *parser) accept(text string) bool {
 	if !p.token.is(text) {
 		return false
 	}
@@ -84,21 +91,23 @@ func (p *parser) take(text string) bool {
 	return true
 }
 
-func (p *parser) must(text string) {
-	if !p.take(text) {
+// expect is like accept, but any other token is a syntax error.
+func (p *parser) expect(text string) {
+	if !p.accept(text) {
 		p.expected(text)
 	}
 }
 
-// closing is must for the end of what began in another line, perhaps.
-func (p *parser) closing(text, opened string, line int) {
-	if p.take(text) {
+// expectClosing is like expect for a token that closes a construct. If the construct was opened on
+// another line, the error message says where.
+func (p *parser) expectClosing(text, opened string, line int) {
+	if p.accept(text) {
 		return
 	}
 	if line == p.line {
 		p.expected(text)
 	}
-	p.refuse(fmt.Sprintf("'%s' expected (to close '%s' at line %d)", text, opened, line))
+	p.failAtToken(fmt.Sprintf("'%s' expected (to close '%s' at line %d)", text, opened, line))
 }
 
 func (p *parser) name() string {
@@ -112,14 +121,15 @@ func (p *parser) name() string {
 
 // enter counts the depth of nesting; the caller defers the function that it returns.
 func (p *parser) enter() func() {
-	if p.depth++; p.depth > maxNesting {
+	p.depth++
+	if p.depth > maxNesting {
 		p.fail("chunk has too many syntax levels", "")
 	}
 	return func() { p.depth-- }
 }
 
-// at gives a node its line.
-func at[T ast.PositionHolder](node T, line int) T {
+// atLine sets the line of a node and returns the node.
+func atLine[T ast.PositionHolder](node T, line int) T {
 	node.SetLine(line)
 	return node
 }
@@ -135,7 +145,7 @@ func (p *parser) block() []ast.Stmt {
 	for last := false; !last && !p.blockEnds(); {
 		last = p.token.is("return") || p.token.is("break")
 		list = append(list, p.statement())
-		p.take(";")
+		p.accept(";")
 	}
 	return list
 }
@@ -147,27 +157,27 @@ func (p *parser) statement() ast.Stmt {
 	}
 	switch p.token.text {
 	case "if":
-		s := p.condition(line)
-		p.closing("end", "if", line)
+		s := p.ifStatement(line)
+		p.expectClosing("end", "if", line)
 		return s
 	case "while":
 		p.advance()
 		condition := p.expression()
-		p.must("do")
-		s := at(&ast.WhileStmt{Condition: condition, Stmts: p.loop()}, line)
-		p.closing("end", "while", line)
+		p.expect("do")
+		s := atLine(&ast.WhileStmt{Condition: condition, Stmts: p.loop()}, line)
+		p.expectClosing("end", "while", line)
 		return s
 	case "do":
 		p.advance()
-		s := at(&ast.DoBlockStmt{Stmts: p.block()}, line)
-		p.closing("end", "do", line)
+		s := atLine(&ast.DoBlockStmt{Stmts: p.block()}, line)
+		p.expectClosing("end", "do", line)
 		return s
 	case "for":
 		return p.forLoop(line)
 	case "repeat":
 		p.advance()
-		s := at(&ast.RepeatStmt{Stmts: p.loop()}, line)
-		p.closing("until", "repeat", line)
+		s := atLine(&ast.RepeatStmt{Stmts: p.loop()}, line)
+		p.expectClosing("until", "repeat", line)
 		s.Condition = p.expression()
 		return s
 	case "function":
@@ -177,7 +187,7 @@ func (p *parser) statement() ast.Stmt {
 		return p.local(line)
 	case "return":
 		p.advance()
-		s := at(&ast.ReturnStmt{}, line)
+		s := atLine(&ast.ReturnStmt{}, line)
 		if !p.blockEnds() && !p.token.is(";") {
 			s.Exprs = p.expressions()
 		}
@@ -185,9 +195,9 @@ func (p *parser) statement() ast.Stmt {
 	case "break":
 		p.advance()
 		if p.fn.loops == 0 {
-			p.refuse("no loop to break")
+			p.failAtToken("no loop to break")
 		}
-		return at(&ast.BreakStmt{}, line)
+		return atLine(&ast.BreakStmt{}, line)
 	}
 	return p.expressionStatement(line)
 }
@@ -198,17 +208,17 @@ func (p *parser) loop() []ast.Stmt {
 	return p.block()
 }
 
-// condition parses if or elseif, up to the end of the whole statement.
-func (p *parser) condition(line int) *ast.IfStmt {
+// ifStatement parses an if or elseif with all following branches, but not the final "end".
+func (p *parser) ifStatement(line int) *ast.IfStmt {
 	defer p.enter()()
 	p.advance()
-	s := at(&ast.IfStmt{Condition: p.expression()}, line)
-	p.must("then")
+	s := atLine(&ast.IfStmt{Condition: p.expression()}, line)
+	p.expect("then")
 	s.Then = p.block()
 	switch {
 	case p.token.is("elseif"):
-		s.Else = []ast.Stmt{p.condition(p.line)}
-	case p.take("else"):
+		s.Else = []ast.Stmt{p.ifStatement(p.line)}
+	case p.accept("else"):
 		s.Else = p.block()
 	}
 	return s
@@ -217,94 +227,94 @@ func (p *parser) condition(line int) *ast.IfStmt {
 func (p *parser) forLoop(line int) ast.Stmt {
 	p.advance()
 	names := []string{p.name()}
-	if p.take("=") {
+	if p.accept("=") {
 		s := &ast.NumberForStmt{Name: names[0], Init: p.expression()}
-		p.must(",")
+		p.expect(",")
 		s.Limit = p.expression()
-		if p.take(",") {
+		if p.accept(",") {
 			s.Step = p.expression()
 		}
-		p.must("do")
-		at(s, p.last).Stmts = p.loop()
-		p.closing("end", "for", line)
+		p.expect("do")
+		atLine(s, p.lastLine).Stmts = p.loop()
+		p.expectClosing("end", "for", line)
 		return s
 	}
 	if !p.token.is(",") && !p.token.is("in") {
-		p.refuse("'=' or 'in' expected")
+		p.failAtToken("'=' or 'in' expected")
 	}
-	for p.take(",") {
+	for p.accept(",") {
 		names = append(names, p.name())
 	}
-	p.must("in")
-	s := at(&ast.GenericForStmt{Names: names}, p.line)
+	p.expect("in")
+	s := atLine(&ast.GenericForStmt{Names: names}, p.line)
 	s.Exprs = p.expressions()
-	p.must("do")
+	p.expect("do")
 	s.Stmts = p.loop()
-	p.closing("end", "for", line)
+	p.expectClosing("end", "for", line)
 	return s
 }
 
-// definition is function a.b.c() or function a.b:c().
+// definition parses "function a.b.c()" or "function a.b:c()".
 func (p *parser) definition(line int) ast.Stmt {
 	p.advance()
 	name := &ast.FuncName{Func: p.variable()}
-	for p.take(".") {
+	for p.accept(".") {
 		name.Func = p.field(name.Func)
 	}
-	if p.take(":") {
+	if p.accept(":") {
 		name.Receiver, name.Func, name.Method = name.Func, nil, p.name()
 	}
 	if name.Func != nil {
 		name.Func.SetLine(line)
 	}
-	return at(&ast.FuncDefStmt{Name: name, Func: p.function(line)}, line)
+	return atLine(&ast.FuncDefStmt{Name: name, Func: p.function(line)}, line)
 }
 
 func (p *parser) local(line int) ast.Stmt {
-	if p.take("function") {
-		s := at(&ast.LocalAssignStmt{Names: []string{p.name()}}, line)
+	if p.accept("function") {
+		s := atLine(&ast.LocalAssignStmt{Names: []string{p.name()}}, line)
 		s.Exprs = []ast.Expr{p.function(p.line)}
-		s.SetLastLine(max(p.last, 1)) // which tells it from local name = function
+		s.SetLastLine(max(p.lastLine, 1)) // distinguishes it from "local name = function"
 		return s
 	}
-	s := at(&ast.LocalAssignStmt{Names: []string{p.name()}, Exprs: []ast.Expr{}}, line)
-	for p.take(",") {
+	s := atLine(&ast.LocalAssignStmt{Names: []string{p.name()}, Exprs: []ast.Expr{}}, line)
+	for p.accept(",") {
 		s.Names = append(s.Names, p.name())
 	}
-	if p.take("=") {
+	if p.accept("=") {
 		s.Exprs = p.expressions()
 	}
 	return s
 }
 
-// expressionStatement is a call or an assignment.
+// expressionStatement parses a call or an assignment.
 func (p *parser) expressionStatement(line int) ast.Stmt {
-	e, isPlace := p.primary()
-	if call, ok := e.(*ast.FuncCallExpr); ok && !isPlace && !call.AdjustRet {
-		return at(&ast.FuncCallStmt{Expr: call}, line)
+	e, assignable := p.primary()
+	if call, ok := e.(*ast.FuncCallExpr); ok && !assignable && !call.AdjustRet {
+		return atLine(&ast.FuncCallStmt{Expr: call}, line)
 	}
-	s := at(&ast.AssignStmt{Lhs: []ast.Expr{e}}, line)
+	s := atLine(&ast.AssignStmt{Lhs: []ast.Expr{e}}, line)
 	for {
-		if !isPlace {
-			p.refuse("syntax error")
+		if !assignable {
+			p.failAtToken("syntax error")
 		}
-		if !p.take(",") {
+		if !p.accept(",") {
 			break
 		}
-		e, isPlace = p.primary()
+		e, assignable = p.primary()
 		s.Lhs = append(s.Lhs, e)
 	}
-	p.must("=")
+	p.expect("=")
 	s.Rhs = p.expressions()
 	for _, e := range s.Lhs {
-		e.SetLine(p.last)
+		e.SetLine(p.lastLine)
 	}
 	return s
 }
 
 func (p *parser) expressions() []ast.Expr {
 	list := []ast.Expr{p.expression()}
-	for p.take(",") {
+	for p.accept(",") {
 		list = append(list, p.expression())
 	}
 	return list
@@ -312,7 +322,7 @@ func (p *parser) expressions() []ast.Expr {
 
 func (p *parser) expression() ast.Expr { return p.operation(0) }
 
-// priorities are those of the operators towards what stands before and behind them.
+// priorities holds the left and right binding power of each binary operator.
 var priorities = map[string][2]int{
 	"or": {1, 1}, "and": {2, 2}, "<": {3, 3}, ">": {3, 3}, "<=": {3, 3}, ">=": {3, 3}, "~=": {3, 3}, "==": {3, 3},
 	"..": {5, 4}, "+": {6, 6}, "-": {6, 6}, "*": {7, 7}, "/": {7, 7}, "%": {7, 7}, "^": {10, 9},
@@ -320,20 +330,20 @@ var priorities = map[string][2]int{
 
 const unaryPriority = 8
 
-// operation parses operators that bind closer than limit.
+// operation parses an expression whose operators bind more tightly than limit.
 func (p *parser) operation(limit int) ast.Expr {
 	defer p.enter()()
 	var e ast.Expr
 	switch {
-	case p.take("not"):
+	case p.accept("not"):
 		a := p.operation(unaryPriority)
-		e = at(&ast.UnaryNotOpExpr{Expr: a}, p.last)
-	case p.take("-"):
+		e = atLine(&ast.UnaryNotOpExpr{Expr: a}, p.lastLine)
+	case p.accept("-"):
 		a := p.operation(unaryPriority)
-		e = at(&ast.UnaryMinusOpExpr{Expr: a}, p.last)
-	case p.take("#"):
+		e = atLine(&ast.UnaryMinusOpExpr{Expr: a}, p.lastLine)
+	case p.accept("#"):
 		a := p.operation(unaryPriority)
-		e = at(&ast.UnaryLenOpExpr{Expr: a}, p.last)
+		e = atLine(&ast.UnaryLenOpExpr{Expr: a}, p.lastLine)
 	default:
 		e = p.simple()
 	}
@@ -345,7 +355,7 @@ func (p *parser) operation(limit int) ast.Expr {
 		}
 		p.advance()
 		b := p.operation(priority[1])
-		e = at(operatorOf(operator, e, b), p.last)
+		e = atLine(operatorOf(operator, e, b), p.lastLine)
 	}
 }
 
@@ -377,9 +387,9 @@ func (p *parser) simple() ast.Expr {
 		e = &ast.FalseExpr{}
 	case t.is("..."):
 		if !p.fn.variadic {
-			p.refuse("cannot use '...' outside a vararg function")
+			p.failAtToken("cannot use '...' outside a vararg function")
 		}
-		p.fn.spreads = true
+		p.fn.usesVarargs = true
 		e = &ast.Comma3Expr{}
 	case t.is("{"):
 		return p.constructor()
@@ -395,40 +405,40 @@ func (p *parser) simple() ast.Expr {
 	return e
 }
 
-// primary parses a variable or a parenthesis with what follows it: fields, indexes and calls.
-// isPlace reports whether a value can be assigned to it.
-func (p *parser) primary() (e ast.Expr, isPlace bool) {
+// primary parses a variable or a parenthesized expression, and the fields, indexes and calls that
+// follow it. assignable reports whether it can be the target of an assignment.
+func (p *parser) primary() (e ast.Expr, assignable bool) {
 	line := p.line
 	switch {
-	case p.take("("):
+	case p.accept("("):
 		e = p.expression()
-		p.closing(")", "(", line)
-		switch one := e.(type) { // several values become one
+		p.expectClosing(")", "(", line)
+		switch one := e.(type) { // parentheses truncate to one value
 		case *ast.FuncCallExpr:
 			one.AdjustRet = true
 		case *ast.Comma3Expr:
 			one.AdjustRet = true
 		}
 	case p.token.kind == kindName:
-		e, isPlace = p.variable(), true
+		e, assignable = p.variable(), true
 	default:
-		p.refuse("unexpected symbol")
+		p.failAtToken("unexpected symbol")
 	}
 	for {
 		switch {
-		case p.take("."):
-			e, isPlace = p.field(e), true
-		case p.take("["):
+		case p.accept("."):
+			e, assignable = p.field(e), true
+		case p.accept("["):
 			key := p.expression()
-			p.must("]")
-			e, isPlace = at(&ast.AttrGetExpr{Object: e, Key: key}, p.last), true
-		case p.take(":"):
+			p.expect("]")
+			e, assignable = atLine(&ast.AttrGetExpr{Object: e, Key: key}, p.lastLine), true
+		case p.accept(":"):
 			call := &ast.FuncCallExpr{Receiver: e, Method: p.name()}
-			e, isPlace = p.call(call), false
+			e, assignable = p.call(call), false
 		case p.token.is("("), p.token.is("{"), p.token.kind == kindString:
-			e, isPlace = p.call(&ast.FuncCallExpr{Func: e}), false
+			e, assignable = p.call(&ast.FuncCallExpr{Func: e}), false
 		default:
-			return e, isPlace
+			return e, assignable
 		}
 	}
 }
@@ -436,22 +446,22 @@ func (p *parser) primary() (e ast.Expr, isPlace bool) {
 func (p *parser) variable() ast.Expr {
 	line := p.token.line
 	name := p.name()
-	if exits[name] {
-		p.exits++
+	if dataGlobals[name] {
+		p.dataAccesses++
 	}
 	if name == "arg" {
 		for fn := p.fn; fn != nil; fn = fn.outer {
 			fn.usesArg = true
 		}
 	}
-	return at(&ast.IdentExpr{Value: name}, line)
+	return atLine(&ast.IdentExpr{Value: name}, line)
 }
 
-// field parses the name behind a point.
+// field parses the name after a dot.
 func (p *parser) field(object ast.Expr) ast.Expr {
 	line := p.token.line
-	key := at(&ast.StringExpr{Value: p.name()}, line)
-	return at(&ast.AttrGetExpr{Object: object, Key: key}, line)
+	key := atLine(&ast.StringExpr{Value: p.name()}, line)
+	return atLine(&ast.AttrGetExpr{Object: object, Key: key}, line)
 }
 
 // call parses the arguments of a call.
@@ -459,55 +469,55 @@ func (p *parser) call(e *ast.FuncCallExpr) ast.Expr {
 	line := p.line
 	switch {
 	case p.token.is("("):
-		if line != p.last {
-			p.refuse("ambiguous syntax (function call x new statement)")
+		if line != p.lastLine {
+			p.failAtToken("ambiguous syntax (function call x new statement)")
 		}
 		p.advance()
 		if !p.token.is(")") {
 			e.Args = p.expressions()
 		}
-		p.closing(")", "(", line)
+		p.expectClosing(")", "(", line)
 	case p.token.is("{"):
 		e.Args = []ast.Expr{p.constructor()}
 	case p.token.kind == kindString:
 		e.Args = []ast.Expr{p.simple()}
 	default:
-		p.refuse("function arguments expected")
+		p.failAtToken("function arguments expected")
 	}
-	if harmless(e) {
-		p.exits--
+	if isHarmlessCall(e) {
+		p.dataAccesses--
 	}
-	return at(e, line)
+	return atLine(e, line)
 }
 
 func (p *parser) constructor() ast.Expr {
 	line := p.line
-	p.must("{")
-	e := at(&ast.TableExpr{Fields: []*ast.Field{}}, line)
+	p.expect("{")
+	e := atLine(&ast.TableExpr{Fields: []*ast.Field{}}, line)
 	for !p.token.is("}") {
 		f := &ast.Field{}
 		switch {
-		case p.token.kind == kindName && p.second().is("="):
-			f.Key = at(&ast.StringExpr{Value: p.token.text}, p.token.line)
+		case p.token.kind == kindName && p.lookahead().is("="):
+			f.Key = atLine(&ast.StringExpr{Value: p.token.text}, p.token.line)
 			p.advance()
-			p.must("=")
-		case p.take("["):
+			p.expect("=")
+		case p.accept("["):
 			f.Key = p.expression()
-			p.must("]")
-			p.must("=")
+			p.expect("]")
+			p.expect("=")
 		}
 		f.Value = p.expression()
 		e.Fields = append(e.Fields, f)
-		if !p.take(",") && !p.take(";") {
+		if !p.accept(",") && !p.accept(";") {
 			break
 		}
 	}
-	p.closing("}", "{", line)
+	p.expectClosing("}", "{", line)
 	return e
 }
 
-// second returns the token behind the present one.
-func (p *parser) second() *token {
+// lookahead returns the token after the current token.
+func (p *parser) lookahead() *token {
 	if p.ahead == nil {
 		t := p.next()
 		p.ahead = &t
@@ -515,35 +525,36 @@ func (p *parser) second() *token {
 	return p.ahead
 }
 
-// function parses parameters and body of a function that begins at a line.
+// function parses the parameters and the body of a function that begins on the given line.
 func (p *parser) function(line int) *ast.FunctionExpr {
-	p.fn = &body{outer: p.fn}
-	e := at(&ast.FunctionExpr{ParList: &ast.ParList{Names: []string{}}}, line)
-	p.must("(")
+	p.fn = &functionState{outer: p.fn}
+	e := atLine(&ast.FunctionExpr{ParList: &ast.ParList{Names: []string{}}}, line)
+	p.expect("(")
 	for !p.token.is(")") {
-		if p.fn.variadic = p.take("..."); p.fn.variadic {
+		p.fn.variadic = p.accept("...")
+		if p.fn.variadic {
 			break
 		}
 		if p.token.kind != kindName {
-			p.refuse("<name> or '...' expected")
+			p.failAtToken("<name> or '...' expected")
 		}
 		e.ParList.Names = append(e.ParList.Names, p.name())
-		if !p.take(",") {
+		if !p.accept(",") {
 			break
 		}
 		if p.token.is(")") {
-			p.refuse("<name> or '...' expected")
+			p.failAtToken("<name> or '...' expected")
 		}
 	}
-	p.must(")")
+	p.expect(")")
 	e.ParList.HasVargs = p.fn.variadic
 	e.Stmts = p.block()
-	p.closing("end", "function", line)
-	e.SetLastLine(p.last)
-	if p.fn.variadic && p.fn.usesArg { // it is there, but has a value only in functions without ...
-		arg := at(&ast.LocalAssignStmt{Names: []string{"arg"}, Exprs: []ast.Expr{}}, line)
-		if !p.fn.spreads {
-			arg.Exprs = []ast.Expr{at(&argExpr{}, line)}
+	p.expectClosing("end", "function", line)
+	e.SetLastLine(p.lastLine)
+	if p.fn.variadic && p.fn.usesArg { // arg is declared, but is nil if the body uses "..."
+		arg := atLine(&ast.LocalAssignStmt{Names: []string{"arg"}, Exprs: []ast.Expr{}}, line)
+		if !p.fn.usesVarargs {
+			arg.Exprs = []ast.Expr{atLine(&argExpr{}, line)}
 		}
 		e.Stmts = append([]ast.Stmt{arg}, e.Stmts...)
 	}

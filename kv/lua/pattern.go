@@ -4,34 +4,36 @@ import (
 	"strings"
 )
 
-// maxCaptures is how many captures a pattern may have, and maxDepth how deep a match may
-// nest.
+// maxCaptures limits the captures of a pattern, and maxDepth limits the recursion of a match.
 const (
 	maxCaptures = 32
 	maxDepth    = 200
 )
 
-// What a capture's length says while it is open, and for a position.
+// These special values of capture.length mark a capture that is not closed yet, and a position
+// capture "()".
 const (
-	open     = -1
-	position = -2
+	captureOpen     = -1
+	capturePosition = -2
 )
 
 type capture struct{ start, length int }
 
-// matcher matches a pattern of Lua against a string. Each comparison of a character counts as
-// a part of a step.
+// matcher matches a Lua pattern p against a string s. In its methods, the parameters s and p are
+// offsets into these two strings, and a result of -1 means that there is no match.
 type matcher struct {
-	l        *call
+	l        *nativeCall
 	s, p     string
 	captures []capture
 	depth    int
-	work     int
+	work     int // comparisons that are not charged yet
 }
 
-// step counts work; the time of a pattern such as .-.-.- is unbounded otherwise.
+// step counts one comparison. Without this, a pattern such as .-.-.- could run for an unbounded
+// time.
 func (m *matcher) step() {
-	if m.work++; m.work == 16 {
+	m.work++
+	if m.work == 16 {
 		m.l.charge(4)
 		m.work = 0
 	}
@@ -39,10 +41,11 @@ func (m *matcher) step() {
 
 func (m *matcher) fail(text string) { m.l.fail("%s", text) }
 
-// match matches the pattern from p on at position s, and returns where the match ends, -1
-// without one.
+// match matches the pattern from offset p at offset s of the string, and returns the end of the
+// match.
 func (m *matcher) match(s, p int) int {
-	if m.depth++; m.depth > maxDepth {
+	m.depth++
+	if m.depth > maxDepth {
 		m.fail("pattern too complex")
 	}
 	defer func() { m.depth-- }()
@@ -53,19 +56,20 @@ func (m *matcher) match(s, p int) int {
 			return s
 		case m.p[p] == '(':
 			if strings.HasPrefix(m.p[p:], "()") {
-				return m.begin(s, p+2, position)
+				return m.openCapture(s, p+2, capturePosition)
 			}
-			return m.begin(s, p+1, open)
+			return m.openCapture(s, p+1, captureOpen)
 		case m.p[p] == ')':
-			return m.end(s, p+1)
+			return m.closeCapture(s, p+1)
 		case m.p[p:] == "$":
 			if s == len(m.s) {
 				return s
 			}
 			return -1
 		}
-		if next, q, ok := m.special(s, p); ok {
-			if s, p = next, q; s < 0 {
+		if next, q, ok := m.matchEscape(s, p); ok {
+			s, p = next, q
+			if s < 0 {
 				return -1
 			}
 			continue
@@ -77,23 +81,23 @@ func (m *matcher) match(s, p int) int {
 		}
 		switch suffix {
 		case '?':
-			if m.single(s, p, next) {
+			if m.matchesClass(s, p, next) {
 				if end := m.match(s+1, next+1); end >= 0 {
 					return end
 				}
 			}
 			p = next + 1
 		case '+':
-			if !m.single(s, p, next) {
+			if !m.matchesClass(s, p, next) {
 				return -1
 			}
-			return m.most(s+1, p, next)
+			return m.matchGreedy(s+1, p, next)
 		case '*':
-			return m.most(s, p, next)
+			return m.matchGreedy(s, p, next)
 		case '-':
-			return m.least(s, p, next)
+			return m.matchLazy(s, p, next)
 		default:
-			if !m.single(s, p, next) {
+			if !m.matchesClass(s, p, next) {
 				return -1
 			}
 			s, p = s+1, next
@@ -101,23 +105,23 @@ func (m *matcher) match(s, p int) int {
 	}
 }
 
-// special matches %b, %f and %1, and returns where string and pattern go on; the former is -1
-// without a match. It is not ok for anything else.
-func (m *matcher) special(s, p int) (next, q int, ok bool) {
+// matchEscape matches %b, %f or a back reference such as %1. It returns the next offsets in the
+// string (or -1) and in the pattern. ok is false if the pattern has something else at p.
+func (m *matcher) matchEscape(s, p int) (next, q int, ok bool) {
 	if m.p[p] != '%' || p+1 == len(m.p) {
 		return 0, 0, false
 	}
 	switch c := m.p[p+1]; {
 	case c == 'b':
-		return m.balance(s, p+2), p + 4, true
+		return m.matchBalanced(s, p+2), p + 4, true
 	case c == 'f':
-		q, found := m.frontier(s, p+2)
+		q, found := m.matchFrontier(s, p+2)
 		if !found {
 			s = -1
 		}
 		return s, q, true
 	case '0' <= c && c <= '9':
-		return m.back(s, c), p + 2, true
+		return m.matchBackReference(s, c), p + 2, true
 	}
 	return 0, 0, false
 }
@@ -145,21 +149,22 @@ func (m *matcher) classEnd(p int) int {
 			}
 			p++
 		}
-		m.scanned(p - start)
+		m.chargeSet(p - start)
 		return p + 1
 	}
 	return p
 }
 
-// scanned counts reading a set of n characters in the pattern.
-func (m *matcher) scanned(n int) {
+// chargeSet counts the work of reading a set of n characters in the pattern.
+func (m *matcher) chargeSet(n int) {
 	if n > 16 {
 		m.l.r.chargeExtra(n / 16)
 	}
 }
 
-// single reports whether the character at s is of the class from p to end.
-func (m *matcher) single(s, p, end int) bool {
+// matchesClass reports whether the character at s belongs to the class that spans the pattern from
+// p to end.
+func (m *matcher) matchesClass(s, p, end int) bool {
 	m.step()
 	if s >= len(m.s) {
 		return false
@@ -178,7 +183,7 @@ func (m *matcher) single(s, p, end int) bool {
 
 // inSet reports whether a character is in the set between the brackets at p and end.
 func (m *matcher) inSet(c byte, p, end int) bool {
-	m.scanned(end - p)
+	m.chargeSet(end - p)
 	p++
 	want := true
 	if m.p[p] == '^' {
@@ -204,7 +209,8 @@ func (m *matcher) inSet(c byte, p, end int) bool {
 	return !want
 }
 
-// inClass reports whether a character is of a class such as %a, or the character itself.
+// inClass reports whether c belongs to a class such as %a. If class is not the letter of a class,
+// it matches only itself.
 func inClass(c, class byte) bool {
 	letter := func(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' }
 	digit := func(c byte) bool { return '0' <= c && c <= '9' }
@@ -217,13 +223,13 @@ func inClass(c, class byte) bool {
 	case 'l':
 		in = 'a' <= c && c <= 'z'
 	case 's':
-		in = c == ' ' || '\t' <= c && c <= '\r'
+		in = c == ' ' || ('\t' <= c && c <= '\r')
 	case 'u':
 		in = 'A' <= c && c <= 'Z'
 	case 'w':
 		in = letter(c) || digit(c)
 	case 'x':
-		in = digit(c) || 'a' <= c|0x20 && c|0x20 <= 'f'
+		in = digit(c) || ('a' <= c|0x20 && c|0x20 <= 'f')
 	case 'p':
 		in = ' ' < c && c < 0x7f && !letter(c) && !digit(c)
 	case 'c':
@@ -239,10 +245,10 @@ func inClass(c, class byte) bool {
 	return in == (class >= 'a')
 }
 
-// most matches as many characters of a class as the rest of the pattern lets it.
-func (m *matcher) most(s, p, end int) int {
+// matchGreedy matches as many characters of a class as the rest of the pattern allows.
+func (m *matcher) matchGreedy(s, p, end int) int {
 	n := 0
-	for m.single(s+n, p, end) {
+	for m.matchesClass(s+n, p, end) {
 		n++
 	}
 	for ; n >= 0; n-- {
@@ -253,20 +259,20 @@ func (m *matcher) most(s, p, end int) int {
 	return -1
 }
 
-// least matches as few characters as the rest of the pattern needs.
-func (m *matcher) least(s, p, end int) int {
+// matchLazy matches as few characters of a class as the rest of the pattern allows.
+func (m *matcher) matchLazy(s, p, end int) int {
 	for {
 		if at := m.match(s, end+1); at >= 0 {
 			return at
 		}
-		if !m.single(s, p, end) {
+		if !m.matchesClass(s, p, end) {
 			return -1
 		}
 		s++
 	}
 }
 
-func (m *matcher) begin(s, p, length int) int {
+func (m *matcher) openCapture(s, p, length int) int {
 	if len(m.captures) == maxCaptures {
 		m.fail("too many captures")
 	}
@@ -279,13 +285,13 @@ func (m *matcher) begin(s, p, length int) int {
 	return end
 }
 
-func (m *matcher) end(s, p int) int {
+func (m *matcher) closeCapture(s, p int) int {
 	for i := len(m.captures) - 1; i >= 0; i-- {
-		if c := &m.captures[i]; c.length == open {
+		if c := &m.captures[i]; c.length == captureOpen {
 			c.length = s - c.start
 			at := m.match(s, p)
 			if at < 0 {
-				m.captures[i].length = open
+				m.captures[i].length = captureOpen
 			}
 			return at
 		}
@@ -294,8 +300,8 @@ func (m *matcher) end(s, p int) int {
 	return -1
 }
 
-// balance matches %bxy: from x to the y that belongs to it.
-func (m *matcher) balance(s, p int) int {
+// matchBalanced matches %bxy: an x and the text up to the y that balances it.
+func (m *matcher) matchBalanced(s, p int) int {
 	if p+1 >= len(m.p) {
 		m.fail("unbalanced pattern")
 	}
@@ -307,7 +313,8 @@ func (m *matcher) balance(s, p int) int {
 		m.step()
 		switch m.s[i] {
 		case m.p[p+1]:
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return i + 1
 			}
 		case m.p[p]:
@@ -317,8 +324,9 @@ func (m *matcher) balance(s, p int) int {
 	return -1
 }
 
-// frontier matches %f[set]: between a character that is not in the set and one that is.
-func (m *matcher) frontier(s, p int) (next int, ok bool) {
+// matchFrontier matches %f[set]: the position between a character that is not in the set and a
+// character that is.
+func (m *matcher) matchFrontier(s, p int) (next int, ok bool) {
 	if p >= len(m.p) || m.p[p] != '[' {
 		m.fail("missing '[' after '%f' in pattern")
 	}
@@ -332,10 +340,10 @@ func (m *matcher) frontier(s, p int) (next int, ok bool) {
 	return next, !m.inSet(at(s-1), p, next-1) && m.inSet(at(s), p, next-1)
 }
 
-// back matches %1: what a capture has matched.
-func (m *matcher) back(s int, digit byte) int {
+// matchBackReference matches %1 to %9: the text of an earlier capture.
+func (m *matcher) matchBackReference(s int, digit byte) int {
 	i := int(digit - '1')
-	if digit == '0' || i >= len(m.captures) || m.captures[i].length == open {
+	if digit == '0' || i >= len(m.captures) || m.captures[i].length == captureOpen {
 		m.fail("invalid capture index")
 	}
 	c := m.captures[i]
@@ -350,7 +358,8 @@ func (m *matcher) back(s int, digit byte) int {
 	return s + len(text)
 }
 
-// capture returns the i-th capture, or the whole match from start to end without any.
+// capture returns capture i. If the pattern has no captures, capture 0 is the entire match, from
+// start to end.
 func (m *matcher) capture(i, start, end int) value {
 	if i >= len(m.captures) {
 		if i > 0 {
@@ -360,16 +369,16 @@ func (m *matcher) capture(i, start, end int) value {
 	}
 	c := m.captures[i]
 	switch c.length {
-	case position:
+	case capturePosition:
 		return float64(c.start + 1)
-	case open:
+	case captureOpen:
 		m.fail("unfinished capture")
 	}
 	return string(m.s[c.start : c.start+c.length])
 }
 
-// all returns the first n captures.
-func (m *matcher) all(n, start, end int) []value {
+// captureValues returns the first n captures.
+func (m *matcher) captureValues(n, start, end int) []value {
 	list := make([]value, n)
 	for i := range list {
 		list[i] = m.capture(i, start, end)
@@ -377,8 +386,7 @@ func (m *matcher) all(n, start, end int) []value {
 	return list
 }
 
-// search finds the first match from init on, and returns where it begins and ends, -1
-// without one.
+// search returns the start and end of the first match at or after init, or -1 and -1.
 func (m *matcher) search(init int) (start, end int) {
 	p := 0
 	anchored := m.p != "" && m.p[0] == '^'

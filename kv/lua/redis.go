@@ -6,111 +6,114 @@ import (
 	"pingd/kv/resp"
 )
 
-// redis is the library redis: commands, and what goes with them.
-func (r *Runtime) redis() library {
-	nothing := func(*call) []value { return nil }
-	always := func(*call) []value { return push(true) }
+// redisLibrary returns the library redis.
+func (r *Runtime) redisLibrary() library {
+	nothing := func(*nativeCall) []value { return nil }
+	always := func(*nativeCall) []value { return valueList(true) }
 	return library{
-		"call":  func(l *call) []value { return r.command(l, true) },
-		"pcall": func(l *call) []value { return r.command(l, false) },
-		"error_reply": func(l *call) []value {
+		"call":  func(l *nativeCall) []value { return r.command(l, true) },
+		"pcall": func(l *nativeCall) []value { return r.command(l, false) },
+		"error_reply": func(l *nativeCall) []value {
 			text, ok := oneString(l)
 			if !ok {
-				return push(field("err", "ERR wrong number or type of arguments"))
+				return valueList(singleField("err", "ERR wrong number or type of arguments"))
 			}
 			r.allocate(fieldBytes + len(text))
 			if !strings.HasPrefix(text, "-") && !strings.Contains(text, " ") {
 				text = "ERR " + text
 			}
-			return push(field("err", strings.TrimPrefix(text, "-")))
+			return valueList(singleField("err", strings.TrimPrefix(text, "-")))
 		},
-		"status_reply": func(l *call) []value {
+		"status_reply": func(l *nativeCall) []value {
 			text, ok := oneString(l)
 			if !ok {
-				return push(field("err", "ERR wrong number or type of arguments"))
+				return valueList(singleField("err", "ERR wrong number or type of arguments"))
 			}
 			r.allocate(fieldBytes)
-			return push(field("ok", text))
+			return valueList(singleField("ok", text))
 		},
 		"sha1hex":            sha1hex,
 		"log":                nothing,
 		"debug":              nothing,
-		"breakpoint":         func(*call) []value { return push(false) },
-		"set_repl":           nothing, // the script itself is in the log
+		"breakpoint":         func(*nativeCall) []value { return valueList(false) },
+		"set_repl":           nothing, // no effect, because the log holds the script and not its commands
 		"acl_check_cmd":      r.aclCheck,
 		"replicate_commands": always,
-		"setresp": func(l *call) []value {
-			n := l.int(1)
-			if l.top() != 1 || n != 2 && n != 3 {
-				r.refuse("RESP version must be 2 or 3.")
+		"setresp": func(l *nativeCall) []value {
+			n := l.checkInt(1)
+			if l.argCount() != 1 || (n != 2 && n != 3) {
+				r.raiseRedisError("RESP version must be 2 or 3.")
 			}
-			r.proto = uint8(n)
+			r.respVersion = uint8(n)
 			return nil
 		},
 	}
 }
 
-// aclCheck is redis.acl_check_cmd.
-func (r *Runtime) aclCheck(l *call) []value {
+// aclCheck implements redis.acl_check_cmd.
+func (r *Runtime) aclCheck(l *nativeCall) []value {
 	defer r.release(r.bytes)
-	args, problem := r.arguments(l)
+	args, problem := r.commandArgs(l)
 	yes, known := false, false
 	if problem == "" {
-		if yes, known = r.host.Permits(args); !known {
+		yes, known = r.host.Permits(args)
+		if !known {
 			problem = "ERR Invalid command passed to redis.acl_check_cmd()"
 		}
 	}
 	if problem != "" {
-		panic(&luaError{field("err", problem), r.top.at()})
+		panic(&luaError{singleField("err", problem), r.top.currentLine()})
 	}
-	return push(yes)
+	return valueList(yes)
 }
 
-func sha1hex(l *call) []value {
-	if l.top() != 1 {
-		l.r.refuse("wrong number of arguments")
+func sha1hex(l *nativeCall) []value {
+	if l.argCount() != 1 {
+		l.r.raiseRedisError("wrong number of arguments")
 	}
-	s, _ := text(l.get(1))
+	s, _ := toText(l.arg(1))
 	l.charge(len(s)/8 + 1)
-	return push(Sum([]byte(s)))
+	return valueList(Sum([]byte(s)))
 }
 
 // oneString returns the only argument if that is a string.
-func oneString(l *call) (string, bool) {
-	s, ok := l.get(1).(string)
-	return s, ok && l.top() == 1
+func oneString(l *nativeCall) (string, bool) {
+	s, ok := l.arg(1).(string)
+	return s, ok && l.argCount() == 1
 }
 
-// refuse raises an error as this library does: the place does not stand before its text.
-func (r *Runtime) refuse(problem string) {
-	panic(&luaError{field("err", "ERR "+problem), r.top.at()})
+// raiseRedisError raises an error in the style of the redis library: a table with the field err,
+// and no position in the message.
+func (r *Runtime) raiseRedisError(problem string) {
+	panic(&luaError{singleField("err", "ERR "+problem), r.top.currentLine()})
 }
 
-// fieldBytes is the memory of a table that field returns.
+// fieldBytes is the memory of a table that singleField returns.
 const fieldBytes = tableBytes + itemBytes
 
-// field returns a table of one field.
-func field(name string, v value) *table {
+// singleField returns a table with one field.
+func singleField(name string, v value) *table {
 	t := &table{}
 	t.set(name, v)
 	return t
 }
 
-// commandSteps is what a command counts beside the bytes of its words and its reply.
+// commandSteps is the cost of calling a command, in addition to the bytes of its arguments and
+// reply.
 const commandSteps = 20
 
-// command is redis.call, which raises the errors of the command, and redis.pcall, which
-// returns them.
-func (r *Runtime) command(l *call, raise bool) []value {
+// command implements redis.call, which raises the error of a command, and redis.pcall, which
+// returns it.
+func (r *Runtime) command(l *nativeCall, raise bool) []value {
 	held := r.bytes
-	args, problem := r.arguments(l)
+	args, problem := r.commandArgs(l)
 	var v value
 	if problem != "" {
 		r.allocate(fieldBytes)
-		v = field("err", problem)
+		v = singleField("err", problem)
 	} else {
-		reply, cost := r.host.Command(args, r.proto)
-		r.release(held) // the cost includes what the store keeps of the words
+		reply, cost := r.host.Command(args, r.respVersion)
+		r.release(held) // cost includes the arguments that the store keeps
 		r.charge(cost.Steps)
 		r.allocate(cost.Bytes)
 		held = r.bytes
@@ -122,27 +125,28 @@ func (r *Runtime) command(l *call, raise bool) []value {
 		v = p.value()
 	}
 	if t, ok := v.(*table); ok && raise && t.get("err") != nil {
-		panic(&luaError{t, r.top.at()})
+		panic(&luaError{t, r.top.currentLine()})
 	}
 	if l.at != nil && l.at.discards {
 		r.release(held)
 	}
-	return l.one(v)
+	return l.returnOne(v)
 }
 
-// arguments returns the words of a command, or what is wrong with them.
-func (r *Runtime) arguments(l *call) (args [][]byte, problem string) {
-	n := l.top()
+// commandArgs converts the arguments of redis.call to a command. problem is the error if they are
+// invalid.
+func (r *Runtime) commandArgs(l *nativeCall) (args [][]byte, problem string) {
+	n := l.argCount()
 	if n == 0 {
 		return nil, "ERR Please specify at least one argument for this redis lib call"
 	}
-	args = r.words.list(n)
+	args = r.argArena.list(n)
 	size := 0
 	for i := range args {
 		switch v := l.args[i].(type) {
 		case string:
 			r.allocate(len(v) + variableBytes)
-			args[i] = r.words.text(v)
+			args[i] = r.argArena.text(v)
 		case float64:
 			r.chargeText(v)
 			args[i] = []byte(formatG(v, 17))
@@ -156,8 +160,8 @@ func (r *Runtime) arguments(l *call) (args [][]byte, problem string) {
 	return args, ""
 }
 
-// arena has room for the words of many commands, so that few allocations are needed. What it has
-// given away stays as it is: the engine may keep a word until the end of the log entry.
+// arena allocates the arguments of many commands from few large buffers. It never reuses memory,
+// because the engine may keep an argument until the end of the log entry.
 type arena struct {
 	bytes []byte
 	lists [][]byte
@@ -192,7 +196,7 @@ func (a *arena) list(n int) [][]byte {
 	return list
 }
 
-// reply writes what a script returned as the reply.
+// reply converts the result of a script to a RESP reply.
 func (r *Runtime) reply(v value, depth int) {
 	out := r.out
 	if depth > maxNesting {
@@ -209,7 +213,7 @@ func (r *Runtime) reply(v value, depth int) {
 		out.Int(int64(toInt(v)))
 	case bool:
 		switch {
-		case r.proto >= resp.RESP3:
+		case r.respVersion >= resp.RESP3:
 			out.Bool(bool(v))
 		case bool(v):
 			out.Int(1)
@@ -262,7 +266,7 @@ func (r *Runtime) replyTable(t *table, depth int) {
 		return
 	}
 	var list []value
-	for i := 1; ; i++ { // to the first nil
+	for i := 1; ; i++ { // up to the first nil
 		v := t.at(i)
 		if v == nil {
 			break
@@ -274,16 +278,17 @@ func (r *Runtime) replyTable(t *table, depth int) {
 	r.replyAll(list, depth)
 }
 
-// chargeLine counts a status or an error that becomes a reply.
+// chargeLine counts a status or error line of the reply.
 func (r *Runtime) chargeLine(text string) {
 	r.chargeExtra(len(text) / 8)
 	r.allocate(2 * len(text))
 }
 
-// lineEnds replaces what would end a reply of one line.
+// lineEnds replaces the characters that would break a single-line reply.
 var lineEnds = strings.NewReplacer("\r", " ", "\n", " ")
 
-// replyText writes a table that stands for a big number or for text with a format; false for others.
+// replyText writes a table with the field big_number or verbatim_string. It returns false for any
+// other table.
 func (r *Runtime) replyText(t *table) bool {
 	if digits, ok := t.get("big_number").(string); ok {
 		r.chargeBytes(len(digits))

@@ -45,21 +45,21 @@ func (p *replyReader) value() value {
 	text := string(e.Text)
 	switch e.Kind {
 	case '+':
-		return field("ok", text)
+		return singleField("ok", text)
 	case '-':
-		t := field("err", text)
+		t := singleField("err", text)
 		t.set("ignore_error_stats_update", true)
 		return t
 	case ',':
 		f, _ := strconv.ParseFloat(text, 64)
-		return field("double", f)
+		return singleField("double", f)
 	case '(':
-		return field("big_number", text)
+		return singleField("big_number", text)
 	case '=': // as in "txt:content"
 		t := &table{}
 		t.set("format", text[:3])
 		t.set("string", text[4:])
-		return field("verbatim_string", t)
+		return singleField("verbatim_string", t)
 	case '%', '~':
 		return p.keyed(e.Kind, e.Len)
 	case '|': // an attribute, which precedes the reply and is skipped
@@ -81,7 +81,7 @@ func (p *replyReader) list(n int) *table {
 	return t
 }
 
-// keyed returns a map, or a set whose members are keys.
+// keyed converts a RESP3 map or set. The members of a set become keys with the value true.
 func (p *replyReader) keyed(kind byte, n int) *table {
 	p.r.allocate(tableBytes + n*itemBytes)
 	t := &table{}
@@ -95,7 +95,7 @@ func (p *replyReader) keyed(kind byte, n int) *table {
 		}
 	}
 	if kind == '%' {
-		return field("map", t)
+		return singleField("map", t)
 	}
-	return field("set", t)
+	return singleField("set", t)
 }

@@ -12,18 +12,20 @@ import (
 
 // Host runs the commands that a script calls.
 type Host interface {
-	// Command runs a command and returns the reply in the protocol version, an error reply
-	// if it fails, and what it costs beside its words and its reply. The slice is valid until
-	// the next call.
+	// Command runs a command and returns its reply in the given RESP version, which is an error
+	// reply if it fails. cost excludes the command's arguments and reply, which the runtime counts
+	// itself. The reply is valid until the next call.
 	Command(args [][]byte, proto uint8) (reply []byte, cost Cost)
-	// Permits reports whether the user of the script may run a command.
+	// Permits reports whether the script's user may run a command, and whether the command is
+	// known.
 	Permits(args [][]byte) (yes, known bool)
-	// Stop is called every some steps, and reports whether the script shall end. An isolated
-	// one can neither read nor change data, so that it does not matter to replicas where it ends.
+	// Stop is called every few milliseconds, and returns true to kill the script. isolated is set
+	// if the script can neither read nor change data, so that replicas need not agree on where it
+	// is killed.
 	Stop(isolated bool) bool
 }
 
-// Sum returns the name that EVALSHA calls a script by: the SHA1 of its text in hexadecimal.
+// Sum returns the name of a script for EVALSHA: the SHA1 of its source in hexadecimal.
 func Sum(source []byte) string {
 	sum := sha1.Sum(source)
 	return hex.EncodeToString(sum[:])
@@ -31,92 +33,94 @@ func Sum(source []byte) string {
 
 // Runtime runs scripts, one at a time. Create it with New.
 type Runtime struct {
-	globals    *table // those that the present code sees
+	globals    *table // the environment of the running code
 	stringMeta *table
 
 	scriptGlobals, functionGlobals, loadGlobals *table
 	chunk                                       string // see compile
 
-	libraries  map[*Library]*loaded
-	loading    *Library // registers its functions
-	registered []*function
-	changed    bool // something that functions of a library share
+	libraries      map[*Library]*loadedLibrary
+	loading        *Library    // the library whose top-level code is running
+	registered     []*function // the functions that it has registered so far
+	libraryChanged bool        // the running function has changed its library's state
 
-	max          int  // steps of a script without a budget
-	budgeted     bool // the script has a budget
-	limit, steps int
-	byteLimit    int
-	bytes        int
-	exceeded     error // see Exceeded
-	next         int   // step of the next pause
-	isolated     bool  // the script can neither read nor change data
-	stack        int   // how deep functions call one another, see maxStack
-	top          *frame
-	thread       *thread // that runs; nil: none, the script itself
-	threads      []*thread
+	defaultStepLimit int  // the step limit of a script without a budget
+	budgeted         bool // the script has a budget
+	stepLimit, steps int
+	byteLimit        int
+	bytes            int
+	exceeded         error   // see Exceeded
+	nextCheck        int     // the step at which charge next calls checkLimits
+	isolated         bool    // the script can neither read nor change data
+	stack            int     // the depth of calls; see maxStack
+	top              *frame  // the innermost frame
+	thread           *thread // the running coroutine, or nil for the script itself
+	threads          []*thread
 
-	random       random
+	random       randomSource
 	jsonSettings jsonSettings
-	compiled     map[version]*function
-	texts        int  // bytes of what is compiled
+	compiled     map[scriptKey]*function
+	cachedBytes  int  // the source size of all cached scripts and libraries
 	old          bool // Call.Old
 	host         Host
-	spare        *call // reused from call to call
-	words        arena // of commands
-	keys, args   input
-	proto        uint8 // of the replies that the script sees
+	spareCall    *nativeCall // reused from call to call
+	argArena     arena       // allocates the arguments of commands
+	keys, args   inputTable
+	respVersion  uint8 // the RESP version of the replies that the script sees
 	out          *resp.Writer
 }
 
-// version is a script as entries of the log above or below level 4 understand it.
-type version struct {
+// scriptKey identifies a compiled script. The same source compiles differently for log entries
+// below format version 4.
+type scriptKey struct {
 	sum string
 	old bool
 }
 
-// These bound what is kept of compiled scripts and libraries: how many, and the bytes of their texts.
-// Code takes codeBytes times as much memory as its text.
+// These limit the cache of compiled scripts and libraries: their number, and the total bytes of
+// their source. Compiled code takes codeBytes times as much memory as its source.
 const (
 	MaxCompiled     = 1024
 	MaxCompiledText = 2 << 20
 )
 
-// makeRoom counts a text whose code will be kept, and drops all others if that would be too much.
+// makeRoom accounts for a source of the given size that is about to be cached. If the cache would
+// exceed a limit, it is emptied first.
 func (r *Runtime) makeRoom(size int) {
-	if len(r.compiled)+len(r.libraries) >= MaxCompiled || r.texts+size > MaxCompiledText {
+	if len(r.compiled)+len(r.libraries) >= MaxCompiled || r.cachedBytes+size > MaxCompiledText {
 		clear(r.compiled)
 		clear(r.libraries)
-		r.texts = 0
+		r.cachedBytes = 0
 	}
-	r.texts += size
+	r.cachedBytes += size
 }
 
 // New returns a runtime.
 func New() *Runtime {
-	r := &Runtime{compiled: map[version]*function{}, libraries: map[*Library]*loaded{}, max: MaxSteps, chunk: scriptChunk}
-	r.open()
+	r := &Runtime{compiled: map[scriptKey]*function{}, libraries: map[*Library]*loadedLibrary{}, defaultStepLimit: MaxSteps, chunk: scriptChunk}
+	r.openGlobals()
 	return r
 }
 
-// Call is the run of a script.
+// Call holds the inputs of one run of a script or function.
 type Call struct {
 	Source     []byte
-	Sum        string // or the name of a function
+	Sum        string // see Sum; for a function, its name
 	Keys, Args [][]byte
-	Seed       uint64 // of math.random
-	Old        bool   // the entry of the log is below level 4
-	Budget     Cost   // the most that the script may cost; zero: the entry is below level 6
+	Seed       uint64 // seeds math.random
+	Old        bool   // the log entry is below format version 4
+	Budget     Cost   // zero if the log entry is below format version 6
 	Host       Host
 }
 
-// Run runs a script and writes its reply, an error reply if it fails.
+// Run runs a script and writes its reply, which is an error reply if the script fails.
 func (r *Runtime) Run(call Call, out *resp.Writer) {
 	if err := r.Load(call.Sum, call.Source, call.Old); err != nil {
-		r.begin(call.Budget, r.max)
+		r.begin(call.Budget, r.defaultStepLimit)
 		out.Fail(err.Error())
 		return
 	}
-	main := r.compiled[version{call.Sum, call.Old}]
+	main := r.compiled[scriptKey{call.Sum, call.Old}]
 	r.globals, r.chunk = r.scriptGlobals, scriptChunk
 	r.globals.set("KEYS", r.keys.fill(call.Keys))
 	r.globals.set("ARGV", r.args.fill(call.Args))
@@ -127,40 +131,47 @@ func (r *Runtime) Run(call Call, out *resp.Writer) {
 
 // run runs code and writes its first value, or its error, as the reply.
 func (r *Runtime) run(call Call, isolated bool, out *resp.Writer, code func() []value) {
-	r.begin(call.Budget, r.max)
+	r.begin(call.Budget, r.defaultStepLimit)
 	r.random.seed(call.Seed)
 	r.jsonSettings = jsonDefaults
-	r.host, r.out, r.proto, r.old, r.isolated = call.Host, out, resp.RESP2, call.Old, isolated
+	r.host, r.isolated = call.Host, isolated
+	r.out, r.respVersion = out, resp.RESP2
+	r.old = call.Old
 	result, failure := r.protected(code)
-	r.endThreads()
+	r.stopThreads()
 	if failure == "" {
 		start := len(out.Out)
-		if _, failure = r.protected(func() []value { r.reply(pick(result, 0), 0); return nil }); failure != "" {
+		_, failure = r.protected(func() []value {
+			r.reply(valueAt(result, 0), 0)
+			return nil
+		})
+		if failure != "" {
 			out.Out = out.Out[:start]
 		}
 	}
 	if failure != "" {
-		out.Fail(failure + " script: " + call.Sum + fmt.Sprintf(", on @%s:%d.", r.chunk, max(r.top.at(), 1)))
+		out.Fail(failure + " script: " + call.Sum + fmt.Sprintf(", on @%s:%d.", r.chunk, max(r.top.currentLine(), 1)))
 	}
 	r.host, r.out, r.top = nil, nil, nil
 	r.keys.empty()
 	r.args.empty()
 }
 
-// protected runs fn and returns the text of the error that ended it, "" if none did. Then the
-// line is that of r.top.
+// protected runs fn and recovers from any panic. failure is the error reply, or "" on success.
+// After a failure, r.top holds the line of the error.
 func (r *Runtime) protected(fn func() []value) (list []value, failure string) {
 	defer func() {
 		v := recover()
 		if v == nil {
 			return
 		}
-		line := r.top.at()
+		line := r.top.currentLine()
 		switch v := v.(type) {
 		case *luaError:
 			failure, line = uncaught(v.v), v.line
 		case error:
-			if failure = "ERR " + v.Error(); r.exceeded == nil && !errors.Is(v, errKilled) && !errors.Is(v, errFunctionKilled) {
+			failure = "ERR " + v.Error()
+			if r.exceeded == nil && !errors.Is(v, errKilled) && !errors.Is(v, errFunctionKilled) {
 				failure = "ERR the script could not be run: " + v.Error()
 			}
 		default:
@@ -174,24 +185,25 @@ func (r *Runtime) protected(fn func() []value) (list []value, failure string) {
 // uncaught returns the text of an error that the script did not catch.
 func uncaught(v value) string {
 	if t, ok := v.(*table); ok {
-		if s, ok := text(t.get("err")); ok && s != "" {
+		if s, ok := toText(t.get("err")); ok && s != "" {
 			return s
 		}
 		return "ERR unknown error"
 	}
-	if s, ok := text(v); ok {
+	if s, ok := toText(v); ok {
 		return "ERR " + s
 	}
-	return "ERR " + plain(v)
+	return "ERR " + rawToString(v)
 }
 
-// input is the table of keys or of arguments. Each run has the same one: nothing survives a run
-// that could refer to it.
-type input struct{ table }
+// inputTable is the table KEYS or ARGV. Every run reuses it, which is safe because nothing that
+// could refer to it survives a run.
+type inputTable struct{ table }
 
-const keptInput = 16 // values
+// keptInput is the largest capacity that an inputTable keeps for the next run.
+const keptInput = 16
 
-func (t *input) fill(words [][]byte) *table {
+func (t *inputTable) fill(words [][]byte) *table {
 	list := t.list[:0]
 	if cap(list) > keptInput {
 		list = nil
@@ -203,15 +215,15 @@ func (t *input) fill(words [][]byte) *table {
 	return &t.table
 }
 
-// empty releases what the table refers to.
-func (t *input) empty() {
+// empty drops the table's references to its values.
+func (t *inputTable) empty() {
 	clear(t.list[:cap(t.list)])
 	t.table = table{list: t.list[:0]}
 }
 
-// Load compiles a script, unless it is known, and reports why it is none, as Redis does.
+// Load compiles a script unless it is cached. A syntax error has Redis's text.
 func (r *Runtime) Load(sum string, source []byte, old bool) error {
-	v := version{sum, old}
+	v := scriptKey{sum, old}
 	if r.compiled[v] != nil {
 		return nil
 	}

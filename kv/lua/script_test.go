@@ -42,7 +42,7 @@ func TestNoScriptEscapesTheLimit(t *testing.T) {
 		t.Skip("one goroutine computes for long")
 	}
 	r := New()
-	r.max = MaxSteps / testkit.Cases(100, 10)
+	r.defaultStepLimit = MaxSteps / testkit.Cases(100, 10)
 	for name, source := range map[string]string{
 		"loop":                  `while true do end`,
 		"loop with pcall":       `while true do pcall(function() while true do end end) end`,
@@ -76,7 +76,7 @@ func TestNoScriptEscapesTheLimit(t *testing.T) {
 		}
 	}
 
-	r.max = 200_000
+	r.defaultStepLimit = 200_000
 	const operands = `local a, b = string.rep('x', 2e5) .. 'a', string.rep('x', 2e5) .. 'a'
 local list, keyed = {}, {} for i = 1, 2000 do list[i] = -i end `
 	for name, statement := range map[string]string{

@@ -4,27 +4,27 @@ import (
 	"strings"
 )
 
-func (r *Runtime) strings() library {
+func (r *Runtime) stringLibrary() library {
 	return library{
 		"byte":    byteValues,
 		"char":    char,
 		"dump":    dump,
-		"find":    func(l *call) []value { return find(l, true) },
+		"find":    func(l *nativeCall) []value { return find(l, true) },
 		"format":  format,
 		"gfind":   gmatch,
 		"gmatch":  gmatch,
 		"gsub":    gsub,
-		"len":     func(l *call) []value { return push(float64(len(l.text(1)))) },
-		"lower":   mapped(lower),
-		"match":   func(l *call) []value { return find(l, false) },
+		"len":     func(l *nativeCall) []value { return valueList(float64(len(l.checkString(1)))) },
+		"lower":   transformBytes(lower),
+		"match":   func(l *nativeCall) []value { return find(l, false) },
 		"rep":     rep,
-		"reverse": mapped(reversed),
+		"reverse": transformBytes(reversed),
 		"sub":     substring,
-		"upper":   mapped(upper),
+		"upper":   transformBytes(upper),
 	}
 }
 
-// Only letters of ASCII have cases, as in C's locale.
+// Only ASCII letters have a case, as in the C locale.
 
 func lower(b []byte) {
 	for i, c := range b {
@@ -48,19 +48,20 @@ func reversed(b []byte) {
 	}
 }
 
-func mapped(change func([]byte)) func(l *call) []value {
-	return func(l *call) []value {
-		s := l.text(1)
+// transformBytes returns a library function that applies change to a copy of its string argument.
+func transformBytes(change func([]byte)) func(l *nativeCall) []value {
+	return func(l *nativeCall) []value {
+		s := l.checkString(1)
 		l.chargeBytes(len(s))
 		b := []byte(s)
 		change(b)
-		return push(string(b))
+		return valueList(string(b))
 	}
 }
 
-// slice returns the range of a string of n bytes that two positions mean, which may count
-// from the end.
-func slice(from, to, n int) (int, int) {
+// byteRange converts Lua's inclusive, 1-based positions in a string of n bytes to a Go slice range.
+// Negative positions count from the end.
+func byteRange(from, to, n int) (int, int) {
 	if from < 0 {
 		from = max(from+n+1, 1)
 	}
@@ -74,16 +75,16 @@ func slice(from, to, n int) (int, int) {
 	return from - 1, to
 }
 
-func substring(l *call) []value {
-	s := l.text(1)
-	from, to := slice(l.integer(2), l.optional(3, -1), len(s))
-	return push(string(s[from:to]))
+func substring(l *nativeCall) []value {
+	s := l.checkString(1)
+	from, to := byteRange(l.checkInteger(2), l.optInteger(3, -1), len(s))
+	return valueList(string(s[from:to]))
 }
 
-func byteValues(l *call) []value {
-	s := l.text(1)
-	from := l.optional(2, 1)
-	from, to := slice(from, l.optional(3, from), len(s))
+func byteValues(l *nativeCall) []value {
+	s := l.checkString(1)
+	from := l.optInteger(2, 1)
+	from, to := byteRange(from, l.optInteger(3, from), len(s))
 	if to-from > maxValues {
 		l.fail("string slice too long")
 	}
@@ -95,71 +96,72 @@ func byteValues(l *call) []value {
 	return list
 }
 
-func char(l *call) []value {
-	l.r.allocate(l.top())
-	b := make([]byte, l.top())
+func char(l *nativeCall) []value {
+	l.r.allocate(l.argCount())
+	b := make([]byte, l.argCount())
 	for i := range b {
-		n := l.int(i + 1)
+		n := l.checkInt(i + 1)
 		if n < 0 || n > 255 {
 			l.argError(i+1, "invalid value")
 		}
 		b[i] = byte(n)
 	}
-	return push(string(b))
+	return valueList(string(b))
 }
 
-func rep(l *call) []value {
-	s, n := l.text(1), l.int(2)
+func rep(l *nativeCall) []value {
+	s, n := l.checkString(1), l.checkInt(2)
 	if n <= 0 || s == "" {
-		return push(string(""))
+		return valueList(string(""))
 	}
-	if n > l.r.limit*bytesPerStep/len(s) {
-		l.charge(l.r.limit)
+	if n > l.r.stepLimit*bytesPerStep/len(s) {
+		l.charge(l.r.stepLimit)
 	}
 	l.chargeBytes(n * len(s))
-	return push(strings.Repeat(s, n))
+	return valueList(strings.Repeat(s, n))
 }
 
-// longNeedle is the length above which Go searches for a text byte by byte.
+// longNeedle is the length above which strings.Index falls back to a slower search.
 const longNeedle = 32
 
-// find is string.find, or string.match if it does not reply with places.
-func find(l *call, places bool) []value {
-	s, p := l.text(1), l.text(2)
-	init := l.optional(3, 1)
+// find implements string.find or, if positions is false, string.match.
+func find(l *nativeCall, positions bool) []value {
+	s, p := l.checkString(1), l.checkString(2)
+	init := l.optInteger(3, 1)
 	if init < 0 {
 		init = max(init+len(s)+1, 1)
 	}
-	if init = max(init, 1) - 1; init > len(s) {
+	init = max(init, 1) - 1
+	if init > len(s) {
 		init = len(s)
 	}
-	if places && (truth(l.get(4)) || !strings.ContainsAny(cString(p), "^$*+?.([%-")) {
+	if positions && (isTruthy(l.arg(4)) || !strings.ContainsAny(cString(p), "^$*+?.([%-")) {
 		l.chargeRead(len(s) - init)
 		if len(p) > longNeedle {
 			l.r.chargeExtra((len(s) - init) / 8)
 		}
 		i := strings.Index(s[init:], p)
 		if i < 0 {
-			return push(nil)
+			return valueList(nil)
 		}
-		return push(float64(init+i+1), float64(init+i+len(p)))
+		return valueList(float64(init+i+1), float64(init+i+len(p)))
 	}
 	m := matcher{l: l, s: s, p: cString(p)}
 	start, end := m.search(init)
 	if start < 0 {
-		return push(nil)
+		return valueList(nil)
 	}
-	if places {
-		return append(push(float64(start+1), float64(end)), m.all(len(m.captures), start, end)...)
+	if positions {
+		return append(valueList(float64(start+1), float64(end)), m.captureValues(len(m.captures), start, end)...)
 	}
-	return m.all(max(len(m.captures), 1), start, end)
+	return m.captureValues(max(len(m.captures), 1), start, end)
 }
 
-func gmatch(l *call) []value {
-	s, p := l.text(1), l.text(2)
+func gmatch(l *nativeCall) []value {
+	s, p := l.checkString(1), l.checkString(2)
 	at, p := 0, cString(p)
 	l.r.allocate(closureBytes + 2*cellBytes)
-	return push(&function{native: func(l *call) []value {
+	return valueList(&function{native: func(l *nativeCall) []value {
 		m := matcher{l: l, s: s, p: p}
 		for ; at <= len(s); at++ {
 			m.captures = m.captures[:0]
@@ -168,17 +170,18 @@ func gmatch(l *call) []value {
 				continue
 			}
 			start := at
-			if at = end; end == start {
+			at = end
+			if end == start {
 				at++
 			}
-			return m.all(max(len(m.captures), 1), start, end)
+			return m.captureValues(max(len(m.captures), 1), start, end)
 		}
-		return push(nil)
+		return valueList(nil)
 	}})
 }
 
-func gsub(l *call) []value {
-	s, p, with := l.text(1), l.text(2), l.get(3)
+func gsub(l *nativeCall) []value {
+	s, p, with := l.checkString(1), l.checkString(2), l.arg(3)
 	if n, ok := with.(float64); ok {
 		with = string(formatNumber(float64(n)))
 	}
@@ -187,7 +190,7 @@ func gsub(l *call) []value {
 	default:
 		l.argError(3, "string/function/table expected")
 	}
-	limit := int(int32(l.optional(4, len(s)+1)))
+	limit := int(int32(l.optInteger(4, len(s)+1)))
 	l.r.allocate(len(s)) // for the parts that are not replaced
 	var b strings.Builder
 	m := matcher{l: l, s: s, p: cString(p)}
@@ -201,7 +204,7 @@ func gsub(l *call) []value {
 		end := m.match(at, from)
 		if end >= 0 {
 			n++
-			replace(&m, &b, with, at, end)
+			writeReplacement(&m, &b, with, at, end)
 		}
 		switch {
 		case end > at:
@@ -220,27 +223,27 @@ func gsub(l *call) []value {
 		b.WriteString(s[at:])
 	}
 	l.chargeRead(b.Len())
-	return push(b.String(), float64(n))
+	return valueList(b.String(), float64(n))
 }
 
-// replace writes what stands for a match of gsub.
-func replace(m *matcher, b *strings.Builder, with value, start, end int) {
-	l, whole := m.l, m.s[start:end]
+// writeReplacement writes the replacement for one match of gsub.
+func writeReplacement(m *matcher, b *strings.Builder, with value, start, end int) {
+	l, matched := m.l, m.s[start:end]
 	var v value
 	switch with := with.(type) {
 	case string:
-		expand(m, b, string(with), start, end)
+		expandReplacement(m, b, string(with), start, end)
 		return
 	case *table:
 		v = l.r.index(0, with, m.capture(0, start, end), "")
 	case *function:
-		v = pick(l.r.call(with, m.all(max(len(m.captures), 1), start, end)...), 0)
+		v = valueAt(l.r.call(with, m.captureValues(max(len(m.captures), 1), start, end)...), 0)
 	}
-	if !truth(v) {
-		b.WriteString(whole)
+	if !isTruthy(v) {
+		b.WriteString(matched)
 		return
 	}
-	s, ok := text(v)
+	s, ok := toText(v)
 	if !ok {
 		l.fail("invalid replacement value (a %s)", typeName(v))
 	}
@@ -248,8 +251,9 @@ func replace(m *matcher, b *strings.Builder, with value, start, end int) {
 	b.WriteString(s)
 }
 
-// expand writes a replacement text, in which %1 stands for a capture.
-func expand(m *matcher, b *strings.Builder, with string, start, end int) {
+// expandReplacement writes a replacement string, in which %1 to %9 stand for captures and %0 for
+// the match.
+func expandReplacement(m *matcher, b *strings.Builder, with string, start, end int) {
 	for i := 0; i < len(with); i++ {
 		if with[i] != '%' || i+1 == len(with) {
 			b.WriteByte(with[i])
@@ -260,7 +264,7 @@ func expand(m *matcher, b *strings.Builder, with string, start, end int) {
 		case c == '0':
 			b.WriteString(m.s[start:end])
 		case '1' <= c && c <= '9':
-			s, _ := text(m.capture(int(c-'1'), start, end))
+			s, _ := toText(m.capture(int(c-'1'), start, end))
 			b.WriteString(s)
 		default:
 			b.WriteByte(c)
@@ -270,10 +274,11 @@ func expand(m *matcher, b *strings.Builder, with string, start, end int) {
 	m.l.chargeBytes(len(with))
 }
 
-// dump is string.dump. As in Redis nothing can load what it returns.
-func dump(l *call) []value {
-	if l.function(1).proto == nil || l.r.old {
+// dump implements string.dump. It returns only a header, because, as in Redis, a script cannot load
+// bytecode anyway.
+func dump(l *nativeCall) []value {
+	if l.checkFunction(1).proto == nil || l.r.old {
 		l.fail("unable to dump given function")
 	}
-	return push("\x1bLuaQ")
+	return valueList("\x1bLuaQ")
 }

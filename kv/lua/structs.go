@@ -5,40 +5,44 @@ import (
 	"math"
 )
 
-// structs is the library struct: binary records described by a format.
-var structs = library{"pack": packStruct, "unpack": unpackStruct, "size": structSize}
+// structLibrary is the library struct, which packs and unpacks binary records that a format string
+// describes.
+var structLibrary = library{"pack": packStruct, "unpack": unpackStruct, "size": structSize}
 
-// layout reads a format: <, > and = set the order of bytes, !n the alignment, and each
-// letter is a part.
-type layout struct {
-	l      *call
-	format string
-	big    bool
+// structFormat is a reader of a format string. The characters <, > and = set the byte order, !n
+// sets the alignment, and each letter is a field.
+type structFormat struct {
+	l      *nativeCall
+	format string // the unread rest of the format
+	big    bool   // big endian
 	align  int
 }
 
-// part is one letter of a format, with its size in bytes.
-type part struct {
+// structField is one letter of a format, with the size of its field in bytes.
+type structField struct {
 	kind byte
 	size int
 }
 
-func (f *layout) digits(otherwise int) int {
-	n, any := 0, false
+// readSize reads the number that follows a letter. It returns otherwise if there is none.
+func (f *structFormat) readSize(otherwise int) int {
+	n, found := 0, false
 	for f.format != "" && '0' <= f.format[0] && f.format[0] <= '9' {
-		if n, any = n*10+int(f.format[0]-'0'), true; n > 1<<30 {
+		n = n*10 + int(f.format[0]-'0')
+		found = true
+		if n > 1<<30 {
 			f.l.fail("integral size overflow")
 		}
 		f.format = f.format[1:]
 	}
-	if !any {
+	if !found {
 		return otherwise
 	}
 	return n
 }
 
-// next returns the next part; false at the end.
-func (f *layout) next() (part, bool) {
+// next returns the next field, or false at the end of the format.
+func (f *structFormat) next() (structField, bool) {
 	for f.format != "" {
 		f.l.r.chargeExtra(1)
 		c := f.format[0]
@@ -50,36 +54,37 @@ func (f *layout) next() (part, bool) {
 		case '<', '=':
 			f.big = false
 		case '!':
-			if f.align = f.digits(8); f.align == 0 || f.align&(f.align-1) != 0 {
+			f.align = f.readSize(8)
+			if f.align == 0 || f.align&(f.align-1) != 0 {
 				f.l.fail("alignment is not a power of 2")
 			}
 		case 'b', 'B', 'x':
-			return part{c, 1}, true
+			return structField{c, 1}, true
 		case 'h', 'H':
-			return part{c, 2}, true
+			return structField{c, 2}, true
 		case 'l', 'L', 'T', 'd':
-			return part{c, 8}, true
+			return structField{c, 8}, true
 		case 'f':
-			return part{c, 4}, true
+			return structField{c, 4}, true
 		case 'i', 'I':
-			n := f.digits(4)
+			n := f.readSize(4)
 			if n > 32 {
 				f.l.fail("integral size %d is larger than limit of %d", n, 32)
 			}
-			return part{c, n}, true
+			return structField{c, n}, true
 		case 'c':
-			return part{c, f.digits(1)}, true
+			return structField{c, f.readSize(1)}, true
 		case 's':
-			return part{c, 0}, true
+			return structField{c, 0}, true
 		default:
 			f.l.argError(1, fmt.Sprintf("invalid format option '%c'", c))
 		}
 	}
-	return part{}, false
+	return structField{}, false
 }
 
-// padding returns how many bytes stand before a part at an offset.
-func (f *layout) padding(fd part, at int) int {
+// padding returns the number of bytes that align a field at offset at.
+func (f *structFormat) padding(fd structField, at int) int {
 	if fd.kind == 'c' || fd.kind == 's' || fd.kind == 'x' || fd.size == 0 {
 		return 0
 	}
@@ -90,8 +95,8 @@ func (f *layout) padding(fd part, at int) int {
 	return (align - at&(align-1)) & (align - 1)
 }
 
-func packStruct(l *call) []value {
-	f := layout{l: l, format: l.text(1), align: 1}
+func packStruct(l *nativeCall) []value {
+	f := structFormat{l: l, format: l.checkString(1), align: 1}
 	var b []byte
 	arg := 2
 	for fd, ok := f.next(); ok; fd, ok = f.next() {
@@ -103,36 +108,37 @@ func packStruct(l *call) []value {
 			b = append(b, 0)
 			continue
 		case 's', 'c':
-			s := l.text(arg)
+			s := l.checkString(arg)
 			size := fd.size
 			if size == 0 {
 				size = len(s)
 			}
 			if len(s) < size {
-				l.argError(arg+1, "string too short") // so Redis counts
+				l.argError(arg+1, "string too short") // Redis reports this argument number too
 			}
 			l.chargeBytes(size)
-			if b = append(b, s[:size]...); fd.kind == 's' {
+			b = append(b, s[:size]...)
+			if fd.kind == 's' {
 				b = append(b, 0)
 			}
 		case 'f':
-			n := math.Float32bits(float32(l.float(arg)))
-			if math.IsNaN(l.float(arg)) {
+			n := math.Float32bits(float32(l.checkNumber(arg)))
+			if math.IsNaN(l.checkNumber(arg)) {
 				n = 0xffc0 << 16 // see floatBits
 			}
 			b = f.appendInt(b, uint64(n), 4, false)
 		case 'd':
-			b = f.appendInt(b, floatBits(l.float(arg)), 8, false)
+			b = f.appendInt(b, floatBits(l.checkNumber(arg)), 8, false)
 		default:
-			n := l.float(arg)
+			n := l.checkNumber(arg)
 			b = f.appendInt(b, toUint(n), fd.size, n < 0)
 		}
 		arg++
 	}
-	return push(string(b))
+	return valueList(string(b))
 }
 
-func (f *layout) appendInt(b []byte, n uint64, size int, negative bool) []byte {
+func (f *structFormat) appendInt(b []byte, n uint64, size int, negative bool) []byte {
 	start := len(b)
 	for i := range size {
 		c := byte(0)
@@ -150,7 +156,7 @@ func (f *layout) appendInt(b []byte, n uint64, size int, negative bool) []byte {
 	return b
 }
 
-func (f *layout) int(s string) (n uint64) {
+func (f *structFormat) int(s string) (n uint64) {
 	for i := range min(len(s), 8) {
 		c := s[i]
 		if f.big {
@@ -161,11 +167,12 @@ func (f *layout) int(s string) (n uint64) {
 	return n
 }
 
-// unpackStruct is struct.unpack(format, data [, position]): the fields, then where it ended.
-func unpackStruct(l *call) []value {
-	f := layout{l: l, format: l.text(1), align: 1}
-	data := l.text(2)
-	at := l.optional(3, 1) - 1
+// unpackStruct implements struct.unpack(format, data [, position]). It returns the fields, followed
+// by the position after them.
+func unpackStruct(l *nativeCall) []value {
+	f := structFormat{l: l, format: l.checkString(1), align: 1}
+	data := l.checkString(2)
+	at := l.optInteger(3, 1) - 1
 	if at == -1 {
 		l.argError(3, "offset must be 1 or greater")
 	}
@@ -183,7 +190,7 @@ func unpackStruct(l *call) []value {
 			if at+size >= len(data) {
 				l.fail("unfinished string in data")
 			}
-		} else if fd.kind == 'c' && size == 0 { // as long as the number before it says
+		} else if fd.kind == 'c' && size == 0 { // the previous field holds the length
 			if len(list) == 0 || typeName(list[len(list)-1]) != "number" {
 				l.fail("format 'c0' needs a previous size")
 			}
@@ -197,17 +204,18 @@ func unpackStruct(l *call) []value {
 		if fd.kind != 'x' {
 			list = append(list, f.value(fd, data[at:at+size]))
 		}
-		if at += size; fd.kind == 's' {
+		at += size
+		if fd.kind == 's' {
 			at++
 		}
 		if len(list) > maxValues {
 			l.fail("too many results to unpack")
 		}
 	}
-	return push(append(list, float64(at+1))...)
+	return valueList(append(list, float64(at+1))...)
 }
 
-func (f *layout) value(fd part, s string) value {
+func (f *structFormat) value(fd structField, s string) value {
 	switch fd.kind {
 	case 's', 'c':
 		return string(s)
@@ -222,11 +230,11 @@ func (f *layout) value(fd part, s string) value {
 	return float64(f.int(s))
 }
 
-func structSize(l *call) []value {
-	f := layout{l: l, format: l.text(1), align: 1}
+func structSize(l *nativeCall) []value {
+	f := structFormat{l: l, format: l.checkString(1), align: 1}
 	n := 0
 	for fd, ok := f.next(); ok; fd, ok = f.next() {
-		if fd.kind == 's' || fd.kind == 'c' && fd.size == 0 {
+		if fd.kind == 's' || (fd.kind == 'c' && fd.size == 0) {
 			option := string(rune(fd.kind))
 			if fd.kind == 'c' {
 				option = "c0"
@@ -235,5 +243,5 @@ func structSize(l *call) []value {
 		}
 		n += f.padding(fd, n) + fd.size
 	}
-	return push(float64(n))
+	return valueList(float64(n))
 }

@@ -4,31 +4,31 @@ import (
 	"strings"
 )
 
-func (r *Runtime) tables() library {
+func (r *Runtime) tableLibrary() library {
 	return library{
 		"concat":   tableConcat,
 		"foreach":  forEach,
 		"foreachi": forEachInList,
-		"getn":     func(l *call) []value { return push(float64(len(l.table(1).list))) },
+		"getn":     func(l *nativeCall) []value { return valueList(float64(len(l.checkTable(1).list))) },
 		"insert":   tableInsert,
 		"maxn":     maxN,
 		"remove":   tableRemove,
-		"setn":     func(l *call) []value { l.fail("'setn' is obsolete"); return nil },
+		"setn":     func(l *nativeCall) []value { l.fail("'setn' is obsolete"); return nil },
 		"sort":     sortTable,
 	}
 }
 
-func tableConcat(l *call) []value {
+func tableConcat(l *nativeCall) []value {
 	between := ""
-	if l.get(2) != nil {
-		between = l.text(2)
+	if l.arg(2) != nil {
+		between = l.checkString(2)
 	}
-	t := l.table(1)
-	from, to := int(int32(l.optional(3, 1))), int(int32(l.optional(4, len(t.list))))
+	t := l.checkTable(1)
+	from, to := int(int32(l.optInteger(3, 1))), int(int32(l.optInteger(4, len(t.list))))
 	var b strings.Builder
 	for i := from; i <= to; i++ {
 		l.r.chargeText(t.at(i))
-		s, ok := text(t.at(i))
+		s, ok := toText(t.at(i))
 		if !ok {
 			l.fail("invalid value (%s) at index %d in table for 'concat'", typeName(t.at(i)), i)
 		}
@@ -38,23 +38,23 @@ func tableConcat(l *call) []value {
 			b.WriteString(between)
 		}
 	}
-	return push(b.String())
+	return valueList(b.String())
 }
 
-// moveSteps is how many values of a list move for a step.
-const moveSteps = 16
+// movesPerStep is the number of list values that are shifted for one step.
+const movesPerStep = 16
 
-func tableInsert(l *call) []value {
-	t := l.table(1)
+func tableInsert(l *nativeCall) []value {
+	t := l.checkTable(1)
 	n := len(t.list)
-	if top := l.top(); top != 2 && top != 3 {
+	if top := l.argCount(); top != 2 && top != 3 {
 		l.fail("wrong number of arguments to 'insert'")
 	}
-	at, v := n+1, l.get(l.top())
-	if l.top() == 3 {
-		at = l.int(2)
+	at, v := n+1, l.arg(l.argCount())
+	if l.argCount() == 3 {
+		at = l.checkInt(2)
 	}
-	if at < 1 || at > n || v == nil || l.r.locked(t) {
+	if at < 1 || at > n || v == nil || l.r.checkReadOnly(t) {
 		for i := n + 1; i > at; i-- {
 			l.charge(1)
 			l.r.rawSet(0, t, float64(i), t.at(i-1))
@@ -62,88 +62,90 @@ func tableInsert(l *call) []value {
 		l.r.rawSet(0, t, float64(at), v)
 		return nil
 	}
-	l.charge((n - at) / moveSteps) // all behind it move
+	l.charge((n - at) / movesPerStep) // the following values shift up
 	l.r.allocate(slotBytes)
 	t.list = append(t.list, nil)
 	copy(t.list[at:], t.list[at-1:])
 	t.list[at-1] = v
-	t.gather()
+	t.extendList()
 	return nil
 }
 
-func tableRemove(l *call) []value {
-	t := l.table(1)
+func tableRemove(l *nativeCall) []value {
+	t := l.checkTable(1)
 	n := len(t.list)
-	at := l.optional(2, n)
+	at := l.optInteger(2, n)
 	if at < 1 || at > n {
 		return nil
 	}
 	v := t.list[at-1]
-	if l.r.locked(t) {
+	if l.r.checkReadOnly(t) {
 		l.r.rawSet(0, t, float64(at), nil)
 	}
-	l.charge((n - at) / moveSteps)
+	l.charge((n - at) / movesPerStep)
 	copy(t.list[at-1:], t.list[at:])
 	t.list[n-1] = nil
 	t.trim()
-	return push(v)
+	return valueList(v)
 }
 
-func maxN(l *call) []value {
-	most := 0.0
-	l.r.chargeTraversal(l.table(1))
-	l.table(1).each(func(key, _ value) bool {
-		if n, ok := key.(float64); ok && n > most {
-			most = n
+func maxN(l *nativeCall) []value {
+	largest := 0.0
+	l.r.chargeTraversal(l.checkTable(1))
+	l.checkTable(1).each(func(key, _ value) bool {
+		if n, ok := key.(float64); ok && n > largest {
+			largest = n
 		}
 		l.charge(1)
 		return true
 	})
-	return push(most)
+	return valueList(largest)
 }
 
-// forEach is the old table.foreach, which ends when the function returns something.
-func forEach(l *call) []value {
-	t, fn := l.table(1), l.function(2)
+// forEach implements the deprecated table.foreach. It stops when the function returns a value other
+// than nil.
+func forEach(l *nativeCall) []value {
+	t, fn := l.checkTable(1), l.checkFunction(2)
 	l.r.chargeTraversal(t)
 	for key, v, _, _ := t.next(nil); key != nil; key, v, _, _ = t.next(key) {
 		l.r.chargeKey(key)
-		if list := l.r.call(fn, key, v); pick(list, 0) != nil {
+		if list := l.r.call(fn, key, v); valueAt(list, 0) != nil {
 			return list[:1]
 		}
 	}
 	return nil
 }
 
-func forEachInList(l *call) []value {
-	t, fn := l.table(1), l.function(2)
+func forEachInList(l *nativeCall) []value {
+	t, fn := l.checkTable(1), l.checkFunction(2)
 	for i := 1; i <= len(t.list); i++ {
-		if list := l.r.call(fn, float64(i), t.at(i)); pick(list, 0) != nil {
+		if list := l.r.call(fn, float64(i), t.at(i)); valueAt(list, 0) != nil {
 			return list[:1]
 		}
 	}
 	return nil
 }
 
-// sorter sorts as Lua does: what an order that is none leads to is part of what replicas must
-// agree on, and scripts may have got used to where equal elements land.
+// sorter implements table.sort with the same algorithm as Lua. Replicas must agree even on the
+// result of an inconsistent comparison function, and scripts may rely on where equal elements end
+// up.
 type sorter struct {
-	l    *call
+	l    *nativeCall
 	list []value
 	less value
 }
 
-func sortTable(l *call) []value {
-	t := l.table(1)
+func sortTable(l *nativeCall) []value {
+	t := l.checkTable(1)
 	s := sorter{l: l, list: t.list}
-	if l.get(2) != nil {
-		s.less = l.function(2)
+	if l.arg(2) != nil {
+		s.less = l.checkFunction(2)
 	}
-	if l.r.locked(t) {
+	if l.r.checkReadOnly(t) {
 		l.r.rawSet(0, t, 1.0, nil)
 	}
 	s.sort(0, len(t.list)-1)
-	t.trim() // the function that compares may have changed it
+	t.trim() // the comparison function may have changed the table
 	return nil
 }
 
@@ -152,27 +154,28 @@ func (s *sorter) before(a, b value) bool {
 	if s.less == nil {
 		return s.l.r.less(0, a, b)
 	}
-	return truth(pick(s.l.r.call(s.less, a, b), 0))
+	return isTruthy(valueAt(s.l.r.call(s.less, a, b), 0))
 }
 
-// order exchanges two elements if the second belongs before the first.
+// order swaps two elements if the second sorts before the first.
 func (s *sorter) order(i, j int) {
 	if s.before(s.at(j), s.at(i)) {
 		s.swap(i, j)
 	}
 }
 
-// at returns an element, nil outside the list, where an order that is none may lead.
+// at returns element i. An inconsistent comparison function can lead outside the list, where the
+// result is nil.
 func (s *sorter) at(i int) value {
 	if i < 0 {
 		return nil
 	}
-	return pick(s.list, i)
+	return valueAt(s.list, i)
 }
 
 func (s *sorter) swap(i, j int) { s.list[i], s.list[j] = s.list[j], s.list[i] }
 
-// sort is quicksort with the median of the first, the middle and the last element.
+// sort is a quicksort whose pivot is the median of the first, middle and last elements.
 func (s *sorter) sort(low, high int) {
 	for low < high {
 		s.order(low, high)

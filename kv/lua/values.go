@@ -4,48 +4,50 @@ import (
 	"math"
 )
 
-// value is a value of Lua: nil, a bool, float64 or string, or a pointer to a table, function,
-// thread or userdata.
+// value is a Lua value: nil, a bool, float64 or string, or a pointer to a table, function, thread
+// or userdata.
 type value = any
 
-// userdata is a value without contents: JSON's null.
+// userdata is an opaque value. Its only use is cjson.null.
 type userdata struct{}
 
-// function is a function of Lua with the variables around it, or one of a library.
+// function is a Lua function with its upvalues, or a library function (native).
 type function struct {
-	native func(l *call) []value
+	native func(l *nativeCall) []value
 	proto  *proto
 	up     []*cell
 
-	unscanned argumentSet // of a library function
+	unscanned argumentSet // for a library function; see the variable unscanned
 }
 
-// cell is a local variable that functions share.
+// cell holds a local variable that closures capture.
 type cell struct {
-	v    value
-	kept bool // see table.kept
+	v            value
+	libraryState bool // see table.libraryState
 }
 
-// table is Lua's table. Its order depends on what was done with it and on nothing else, so that
-// replicas see the same.
+// table is a Lua table. It has a list part for the keys 1 to n, and a hash part that keeps all
+// other keys in insertion order. The order of iteration thus depends only on the operations on the
+// table, and is the same on every replica.
 type table struct {
-	list     []value // of the keys 1 to len(list); the last one is never nil
-	items    []item  // of the other keys, in the order in which they came
-	index    map[value]int32
-	live     int // items that are not removed
-	first    int // no item before it is live
-	meta     *table
-	readOnly bool
-	kept     bool // read-only because it belongs to a library that has been loaded
+	list         []value         // the list part; its last value is never nil
+	items        []item          // the hash part
+	index        map[value]int32 // positions in items; nil while there are few
+	live         int             // number of items that are not removed
+	first        int             // all items before this position are removed
+	meta         *table
+	readOnly     bool
+	libraryState bool // readOnly is set only to detect changes; see loadedLibrary
 }
 
-// item is a key with its value, nil if it was removed: a traversal may still be there.
+// item is a key and its value. A removed key stays with a nil value, because a traversal may
+// continue from it.
 type item struct{ key, v value }
 
-// indexedItems is from how many items on they have an index.
+// indexedItems is the number of items at which a table builds its index.
 const indexedItems = 9
 
-// find returns the place of a key among the items, -1 if it is not there.
+// find returns the position of a key in t.items, or -1.
 func (t *table) find(key value) int {
 	if t.index != nil {
 		if i, ok := t.index[key]; ok {
@@ -61,18 +63,18 @@ func (t *table) find(key value) int {
 	return -1
 }
 
-// place returns the position of a number in the list, 0 if it is none of 1 to limit.
-func place(f float64, limit int) int {
+// listIndex returns f as an integer if it is one of 1 to limit, and otherwise 0.
+func listIndex(f float64, limit int) int {
 	if f >= 1 && f <= float64(limit) && f == math.Trunc(f) {
 		return int(f)
 	}
 	return 0
 }
 
-// get returns the value of a key, nil without one.
+// get returns the value of a key, or nil.
 func (t *table) get(key value) value {
 	if f, ok := key.(float64); ok {
-		if i := place(f, len(t.list)); i > 0 {
+		if i := listIndex(f, len(t.list)); i > 0 {
 			return t.list[i-1]
 		}
 	}
@@ -85,10 +87,11 @@ func (t *table) get(key value) value {
 	return nil
 }
 
-// hint is where a key was found the last time, in this table or one like it.
+// hint caches the position in table.items at which an expression last found its key. Tables that
+// were built alike have their keys at the same positions.
 type hint int32
 
-// getHinted is get for a string; it looks first at the place where the key was before.
+// getHinted is like get for a string key, but tries the hinted position first.
 func (t *table) getHinted(key value, h *hint) value {
 	if i := int(*h); i < len(t.items) && t.items[i].key == key {
 		return t.items[i].v
@@ -104,7 +107,7 @@ func (t *table) getHinted(key value, h *hint) value {
 	return t.items[i].v
 }
 
-// at returns the value of a whole number.
+// at returns the value of an integer key.
 func (t *table) at(i int) value {
 	if i > 0 && i <= len(t.list) {
 		return t.list[i-1]
@@ -112,32 +115,33 @@ func (t *table) at(i int) value {
 	return t.get(float64(i))
 }
 
-// set gives a key, which is neither nil nor NaN, a value.
+// set sets the value of a key, which must be neither nil nor NaN.
 func (t *table) set(key, v value) {
 	f, ok := key.(float64)
 	if !ok {
-		t.put(key, v)
+		t.setItem(key, v)
 		return
 	}
 	n := len(t.list)
-	switch i := place(f, n+1); {
-	case i == 0 || i > n && v == nil:
-		t.put(key, v)
+	switch i := listIndex(f, n+1); {
+	case i == 0 || (i > n && v == nil):
+		t.setItem(key, v)
 	case i > n:
-		t.take(key)
+		t.takeItem(key)
 		t.list = append(t.list, v)
-		t.gather()
+		t.extendList()
 	default:
-		if t.list[i-1] = v; v == nil && i == n {
+		t.list[i-1] = v
+		if v == nil && i == n {
 			t.trim()
 		}
 	}
 }
 
-// gather moves what continues the list from the items to it.
-func (t *table) gather() {
+// extendList moves the keys that continue the list part out of the hash part.
+func (t *table) extendList() {
 	for t.live > 0 {
-		v := t.take(float64(len(t.list) + 1))
+		v := t.takeItem(float64(len(t.list) + 1))
 		if v == nil {
 			return
 		}
@@ -145,9 +149,9 @@ func (t *table) gather() {
 	}
 }
 
-// take removes a key that belongs to the list from the items, without a trace, and returns its
-// value.
-func (t *table) take(key value) value {
+// takeItem removes a key that is moving to the list part from the hash part, and returns its value.
+// Unlike a normal removal, it also clears the key.
+func (t *table) takeItem(key value) value {
 	if len(t.items) == 0 {
 		return nil
 	}
@@ -164,7 +168,7 @@ func (t *table) take(key value) value {
 	return v
 }
 
-// trim shortens the list to its last value.
+// trim drops the trailing nil values of the list part.
 func (t *table) trim() {
 	n := len(t.list)
 	for n > 0 && t.list[n-1] == nil {
@@ -173,12 +177,13 @@ func (t *table) trim() {
 	t.list = t.list[:n]
 }
 
-func (t *table) put(key, v value) {
+// setItem sets a key in the hash part.
+func (t *table) setItem(key, v value) {
 	i := t.find(key)
 	switch {
 	case i < 0 && v == nil:
 	case i < 0:
-		t.add(key, v)
+		t.addItem(key, v)
 	case v == nil:
 		if t.items[i].v != nil {
 			t.items[i].v = nil
@@ -193,13 +198,15 @@ func (t *table) put(key, v value) {
 	}
 }
 
-func (t *table) add(key, v value) {
-	if len(t.items) == cap(t.items) && len(t.items) >= 2*t.live+indexedItems { // mostly removed ones
+// addItem appends a new key to the hash part.
+func (t *table) addItem(key, v value) {
+	if len(t.items) == cap(t.items) && len(t.items) >= 2*t.live+indexedItems { // mostly removed items: compact instead of growing
 		old := t.items
-		t.items, t.index, t.live, t.first = nil, nil, 0, 0
+		t.items, t.index = nil, nil
+		t.live, t.first = 0, 0
 		for _, it := range old {
 			if it.v != nil {
-				t.add(it.key, it.v)
+				t.addItem(it.key, it.v)
 			}
 		}
 	}
@@ -216,18 +223,19 @@ func (t *table) add(key, v value) {
 	}
 }
 
-// next returns the key after another one and its value; a nil key is before the first and
-// after the last. passed is how many places it looked at. It is not ok if the key is not there.
+// next returns the key that follows key, and its value. A nil key starts the traversal, and a nil
+// result ends it. passed is the number of slots that were examined. ok is false if key is not in
+// the table.
 func (t *table) next(key value) (after, v value, passed int, ok bool) {
-	from := 0 // among the items
-	i := 0    // in the list
+	from := 0 // position in t.items
+	i := 0    // position in t.list
 	switch f, isNumber := key.(float64); {
 	case key == nil:
-	case isNumber && place(f, len(t.list)) > 0:
+	case isNumber && listIndex(f, len(t.list)) > 0:
 		i = int(f)
 	default:
 		i, from = len(t.list), t.find(key)+1
-		if from == 0 && (!isNumber || f < 1 || f != math.Trunc(f)) { // a number may have been the list's last
+		if from == 0 && (!isNumber || f < 1 || f != math.Trunc(f)) { // an integer key may have been trimmed from the list
 			return nil, nil, 0, false
 		}
 	}
@@ -250,7 +258,7 @@ func (t *table) next(key value) (after, v value, passed int, ok bool) {
 	return nil, nil, passed, true
 }
 
-// each calls fn for all keys until it returns false. fn must not add any.
+// each calls fn for every key until fn returns false. fn must not add keys.
 func (t *table) each(fn func(key, v value) bool) {
 	for i, v := range t.list {
 		if v != nil && !fn(float64(i+1), v) {
@@ -264,7 +272,7 @@ func (t *table) each(fn func(key, v value) bool) {
 	}
 }
 
-// typeName returns what type() returns.
+// typeName returns the result of Lua's type function.
 func typeName(v value) string {
 	switch v.(type) {
 	case nil:
@@ -285,21 +293,22 @@ func typeName(v value) string {
 	return "userdata"
 }
 
-// truth reports whether a value counts as true.
-func truth(v value) bool { return v != nil && v != false }
+// isTruthy reports whether a value counts as true in a condition.
+func isTruthy(v value) bool { return v != nil && v != false }
 
-// boxed has small whole numbers as values: making one takes no memory.
-var boxed = func() (list [1024]value) {
+// smallIntegers holds preallocated values, because converting a float64 to a value allocates.
+var smallIntegers = func() (list [1024]value) {
 	for i := range list {
 		list[i] = float64(i)
 	}
 	return list
 }()
 
+// number converts f to a value, without allocating for small integers.
 func number(f float64) value {
-	if f > 0 && f < float64(len(boxed)) {
+	if f > 0 && f < float64(len(smallIntegers)) {
 		if i := int(f); float64(i) == f {
-			return boxed[i]
+			return smallIntegers[i]
 		}
 	}
 	return f

@@ -6,50 +6,51 @@ import (
 	"sync"
 )
 
-// Go computes some functions with other instructions on each processor, so that their last
-// digit may differ between replicas. Here they are computed with more digits than a float64
-// has, and rounded once.
+// Package math implements some functions with different instructions on each CPU, so their last
+// digit may differ between replicas. This file computes them with big.Float, at a higher precision
+// than float64, and rounds once.
 
-// precision is that of the computation, in bits, and exactSteps what a call counts.
+// precision is the precision of the computation in bits, and exactSteps is the cost of one call.
 const (
 	precision  = 160
 	exactSteps = 600
 )
 
-func num(f float64) *big.Float       { return new(big.Float).SetPrec(precision).SetFloat64(f) }
-func zero() *big.Float               { return new(big.Float).SetPrec(precision) }
-func mul(a, b *big.Float) *big.Float { return zero().Mul(a, b) }
-func add(a, b *big.Float) *big.Float { return zero().Add(a, b) }
-func sub(a, b *big.Float) *big.Float { return zero().Sub(a, b) }
-func quo(a, b *big.Float) *big.Float { return zero().Quo(a, b) }
+func bigFloat(f float64) *big.Float  { return new(big.Float).SetPrec(precision).SetFloat64(f) }
+func bigZero() *big.Float            { return new(big.Float).SetPrec(precision) }
+func mul(a, b *big.Float) *big.Float { return bigZero().Mul(a, b) }
+func add(a, b *big.Float) *big.Float { return bigZero().Add(a, b) }
+func sub(a, b *big.Float) *big.Float { return bigZero().Sub(a, b) }
+func quo(a, b *big.Float) *big.Float { return bigZero().Quo(a, b) }
 
-// small reports whether a term of a series does not count any more.
-func small(term *big.Float) bool { return term.Sign() == 0 || term.MantExp(nil) < -precision }
+// negligible reports whether a term of a series is too small to affect the sum.
+func negligible(term *big.Float) bool { return term.Sign() == 0 || term.MantExp(nil) < -precision }
 
 // atanh returns the inverse hyperbolic tangent of x, which must be small: x + x³/3 + x⁵/5 ...
 func atanh(x *big.Float) *big.Float { return oddSeries(x, mul(x, x)) }
 
 // atanSmall returns the arc tangent of x, which must be small: x - x³/3 + x⁵/5 ...
-func atanSmall(x *big.Float) *big.Float { return oddSeries(x, zero().Neg(mul(x, x))) }
+func atanSmall(x *big.Float) *big.Float { return oddSeries(x, bigZero().Neg(mul(x, x))) }
 
+// oddSeries returns x + x·square/3 + x·square²/5 + ...
 func oddSeries(x, square *big.Float) *big.Float {
-	sum, power := zero().Set(x), zero().Set(x)
+	sum, power := bigZero().Set(x), bigZero().Set(x)
 	for n := 3.0; ; n += 2 {
 		power = mul(power, square)
-		term := quo(power, num(n))
-		if small(term) {
+		term := quo(power, bigFloat(n))
+		if negligible(term) {
 			return sum
 		}
 		sum = add(sum, term)
 	}
 }
 
-// ln2 and pi, the latter by Machin's formula.
+// ln2 and pi return these constants. pi uses Machin's formula.
 var (
-	ln2 = sync.OnceValue(func() *big.Float { return mul(num(2), atanh(quo(num(1), num(3)))) })
+	ln2 = sync.OnceValue(func() *big.Float { return mul(bigFloat(2), atanh(quo(bigFloat(1), bigFloat(3)))) })
 	pi  = sync.OnceValue(func() *big.Float {
-		a := mul(num(16), atanSmall(quo(num(1), num(5))))
-		return sub(a, mul(num(4), atanSmall(quo(num(1), num(239)))))
+		a := mul(bigFloat(16), atanSmall(quo(bigFloat(1), bigFloat(5))))
+		return sub(a, mul(bigFloat(4), atanSmall(quo(bigFloat(1), bigFloat(239)))))
 	})
 )
 
@@ -59,9 +60,9 @@ func bigLog(x float64) *big.Float {
 	if m < math.Sqrt2/2 {
 		m, e = m*2, e-1
 	}
-	a := num(m)
-	fraction := mul(num(2), atanh(quo(sub(a, num(1)), add(a, num(1)))))
-	return add(fraction, mul(num(float64(e)), ln2()))
+	a := bigFloat(m)
+	fraction := mul(bigFloat(2), atanh(quo(sub(a, bigFloat(1)), add(a, bigFloat(1)))))
+	return add(fraction, mul(bigFloat(float64(e)), ln2()))
 }
 
 // bigExp returns e to the power of x.
@@ -74,11 +75,11 @@ func bigExp(x *big.Float) float64 {
 		return 0
 	}
 	k := math.Round(f / math.Ln2)
-	r := sub(x, mul(num(k), ln2()))
-	sum, term := num(1), num(1)
+	r := sub(x, mul(bigFloat(k), ln2()))
+	sum, term := bigFloat(1), bigFloat(1)
 	for n := 1.0; ; n++ {
-		term = quo(mul(term, r), num(n))
-		if small(term) {
+		term = quo(mul(term, r), bigFloat(n))
+		if negligible(term) {
 			break
 		}
 		sum = add(sum, term)
@@ -89,8 +90,8 @@ func bigExp(x *big.Float) float64 {
 
 // power returns x to the power of y.
 func power(x, y float64) float64 {
-	whole := math.Trunc(y) == y
-	odd := whole && math.Mod(y, 2) != 0
+	isInteger := math.Trunc(y) == y
+	odd := isInteger && math.Mod(y, 2) != 0
 	size, sign := math.Abs(x), 1.0
 	if odd && math.Signbit(x) {
 		sign = -1
@@ -103,39 +104,40 @@ func power(x, y float64) float64 {
 	case math.IsInf(y, 0) && size == 1:
 		return 1
 	case math.IsInf(y, 0):
-		return limit(size > 1 == (y > 0))
+		return infOrZero((size > 1) == (y > 0))
 	case x == 0 || math.IsInf(x, 0):
-		return sign * limit(x != 0 == (y > 0))
-	case x < 0 && !whole:
+		return sign * infOrZero((x != 0) == (y > 0))
+	case x < 0 && !isInteger:
 		return math.NaN()
-	case whole && math.Abs(y) <= 64:
-		return wholePower(x, int(y))
+	case isInteger && math.Abs(y) <= 64:
+		return integerPower(x, int(y))
 	}
-	return sign * bigExp(mul(num(y), bigLog(size)))
+	return sign * bigExp(mul(bigFloat(y), bigLog(size)))
 }
 
-// limit returns infinity or zero.
-func limit(infinite bool) float64 {
+// infOrZero returns +Inf if infinite is set, and otherwise 0.
+func infOrZero(infinite bool) float64 {
 	if infinite {
 		return math.Inf(1)
 	}
 	return 0
 }
 
-// wholePower multiplies, so that what has an exact result gets it.
-func wholePower(x float64, n int) float64 {
-	p := num(1)
+// integerPower computes x^n by repeated multiplication, so that an exact result stays exact.
+func integerPower(x float64, n int) float64 {
+	p := bigFloat(1)
 	for range max(n, -n) {
-		p = mul(p, num(x))
+		p = mul(p, bigFloat(x))
 	}
 	if n < 0 {
-		p = quo(num(1), p)
+		p = quo(bigFloat(1), p)
 	}
 	f, _ := p.Float64()
 	return f
 }
 
-// sinCos returns sine and cosine. Beyond 2^60 they mean nothing, and are those of 0.
+// sinCos returns the sine and cosine of x. Beyond 2^60 the result is meaningless, and it returns
+// sin 0 and cos 0.
 func sinCos(x float64) (sin, cos float64) {
 	if math.IsNaN(x) || math.IsInf(x, 0) {
 		return math.NaN(), math.NaN()
@@ -143,20 +145,20 @@ func sinCos(x float64) (sin, cos float64) {
 	if math.Abs(x) > 1<<60 {
 		return 0, 1
 	}
-	half := quo(pi(), num(2))
-	turns, _ := quo(num(x), half).Float64()
+	half := quo(pi(), bigFloat(2))
+	turns, _ := quo(bigFloat(x), half).Float64()
 	k := math.Round(turns)
-	r := sub(num(x), mul(num(k), half))
-	s, c := num(0), num(1)
-	term := num(1)
+	r := sub(bigFloat(x), mul(bigFloat(k), half))
+	s, c := bigFloat(0), bigFloat(1)
+	term := bigFloat(1)
 	for n := 1; ; n++ {
-		term = quo(mul(term, r), num(float64(n)))
-		if small(term) {
+		term = quo(mul(term, r), bigFloat(float64(n)))
+		if negligible(term) {
 			break
 		}
 		signed := term
 		if n&2 != 0 {
-			signed = zero().Neg(term)
+			signed = bigZero().Neg(term)
 		}
 		if n&1 == 1 {
 			s = add(s, signed)
@@ -177,13 +179,14 @@ func sinCos(x float64) (sin, cos float64) {
 	return sin, cos
 }
 
-// bigAtan returns the arc tangent; halving the angle three times makes the series short.
+// bigAtan returns the arc tangent of x. It first halves the angle three times, so that the series
+// converges quickly.
 func bigAtan(x *big.Float) *big.Float {
 	for range 3 {
-		root := zero().Sqrt(add(num(1), mul(x, x)))
-		x = quo(x, add(num(1), root))
+		root := bigZero().Sqrt(add(bigFloat(1), mul(x, x)))
+		x = quo(x, add(bigFloat(1), root))
 	}
-	return mul(num(8), atanSmall(x))
+	return mul(bigFloat(8), atanSmall(x))
 }
 
 func atan(x float64) float64 {
@@ -193,7 +196,7 @@ func atan(x float64) float64 {
 	case math.IsInf(x, 0):
 		return math.Copysign(math.Pi/2, x)
 	}
-	f, _ := bigAtan(num(x)).Float64()
+	f, _ := bigAtan(bigFloat(x)).Float64()
 	return f
 }
 
@@ -203,14 +206,14 @@ func atan2(y, x float64) float64 {
 		return math.NaN()
 	case math.IsInf(x, 0) && math.IsInf(y, 0):
 		return atan2(math.Copysign(1, y), math.Copysign(1, x))
-	case y == 0 && !math.Signbit(x) || math.IsInf(x, 1):
+	case (y == 0 && !math.Signbit(x)) || math.IsInf(x, 1):
 		return math.Copysign(0, y)
 	case y == 0 || math.IsInf(x, -1):
 		return math.Copysign(math.Pi, y)
 	case x == 0 || math.IsInf(y, 0):
 		return math.Copysign(math.Pi/2, y)
 	}
-	a := bigAtan(quo(num(y), num(x)))
+	a := bigAtan(quo(bigFloat(y), bigFloat(x)))
 	if x < 0 {
 		if y > 0 {
 			a = add(a, pi())
@@ -229,8 +232,8 @@ func asin(x float64) float64 {
 	case math.Abs(x) == 1:
 		return math.Copysign(math.Pi/2, x)
 	}
-	a := num(x)
-	f, _ := bigAtan(quo(a, zero().Sqrt(sub(num(1), mul(a, a))))).Float64()
+	a := bigFloat(x)
+	f, _ := bigAtan(quo(a, bigZero().Sqrt(sub(bigFloat(1), mul(a, a))))).Float64()
 	return f
 }
 
@@ -242,7 +245,8 @@ func logarithm(x float64) float64 {
 	return f
 }
 
-// specialLog returns the logarithm of what has none that would have to be computed.
+// specialLog returns the logarithm of zero, infinity, NaN or a negative number. ok is false for all
+// other x.
 func specialLog(x float64) (f float64, ok bool) {
 	switch {
 	case x == 0:
@@ -260,13 +264,14 @@ func exponential(x float64) float64 {
 	case math.IsNaN(x):
 		return x
 	case math.IsInf(x, 0):
-		return limit(x > 0)
+		return infOrZero(x > 0)
 	}
-	return bigExp(num(x))
+	return bigExp(bigFloat(x))
 }
 
-// exact has the functions of one argument.
-var exact = map[string]func(float64) float64{
+// exactFunctions holds the functions of the math library that take one argument and are computed in
+// this file.
+var exactFunctions = map[string]func(float64) float64{
 	"exp": exponential, "log": logarithm, "atan": atan, "asin": asin,
 	"acos": func(x float64) float64 {
 		if math.IsNaN(x) || math.Abs(x) > 1 {
