@@ -10,47 +10,46 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// state is the state of a key: absent, or a value that may expire.
-type state struct {
-	value     string
-	from, due time.Time // the value expires between from and due; zero: never
+// keyState is the state of a key: absent, or a value that may expire.
+type keyState struct {
+	value                  string
+	expiresFrom, expiresBy time.Time // bounds of the expiry time; zero if the value never expires
 }
 
-// model is the model of one key. Clocks may differ by skew, so the time of expiry is
-// known only to that extent. But once a client has seen that the key is gone, it stays
-// so.
-func model(skew time.Duration) porcupine.Model {
+// keyModel is the porcupine model of one key. Clocks may differ by skew, so the expiry time is
+// known only to that precision. But once a client has seen that the key is gone, it must stay gone.
+func keyModel(skew time.Duration) porcupine.Model {
 	return porcupine.Model{
-		Init: func() any { return state{} },
-		Step: func(s, in, _ any) (bool, any) { return step(s.(state), in.(*op), skew) },
+		Init: func() any { return keyState{} },
+		Step: func(s, in, _ any) (bool, any) { return stepKey(s.(keyState), in.(*op), skew) },
 		Equal: func(a, b any) bool {
-			x, y := a.(state), b.(state)
-			return x.value == y.value && x.from.Equal(y.from) && x.due.Equal(y.due)
+			x, y := a.(keyState), b.(keyState)
+			return x.value == y.value && x.expiresFrom.Equal(y.expiresFrom) && x.expiresBy.Equal(y.expiresBy)
 		},
 		DescribeOperation: func(in, _ any) string { return in.(*op).String() },
 	}
 }
 
-func step(s state, o *op, skew time.Duration) (bool, any) {
-	known := o.outcome == answered
+func stepKey(s keyState, o *op, skew time.Duration) (bool, any) {
+	known := o.outcome == replied
 	switch o.kind {
 	case opGet:
-		got := text(o.reply)
+		got := bulkText(o.reply)
 		if got != "" {
-			return got == s.value && (s.due.IsZero() || !o.begun.After(s.due)), s
+			return got == s.value && (s.expiresBy.IsZero() || !o.begun.After(s.expiresBy)), s
 		}
-		if s.value != "" && !s.from.IsZero() && !o.ended.Before(s.from) {
-			s = state{}
+		if s.value != "" && !s.expiresFrom.IsZero() && !o.ended.Before(s.expiresFrom) {
+			s = keyState{}
 		}
 		return s.value == "", s
 	case opSet:
-		next := state{value: o.arg}
+		next := keyState{value: o.arg}
 		if o.ms > 0 {
 			lasts := time.Duration(o.ms) * time.Millisecond
-			next.from = o.begun.Add(lasts - skew)
-			next.due = o.ended.Add(lasts + skew + expiryGrace)
+			next.expiresFrom = o.begun.Add(lasts - skew)
+			next.expiresBy = o.ended.Add(lasts + skew + expiryGrace)
 			if !known {
-				next.due = farFuture
+				next.expiresBy = farFuture
 			}
 		}
 		return !known || o.reply == "+OK\r\n", next
@@ -59,7 +58,7 @@ func step(s state, o *op, skew time.Duration) (bool, any) {
 		if s.value != "" {
 			was = "1"
 		}
-		return !known || number(o.reply) == was, state{}
+		return !known || numberText(o.reply) == was, keyState{}
 	case opSwap:
 		const done = "*1\r\n+OK\r\n"
 		if known && o.reply != done { // the key may have changed between WATCH and GET
@@ -68,14 +67,14 @@ func step(s state, o *op, skew time.Duration) (bool, any) {
 		if s.value != o.old {
 			return !known, s
 		}
-		return true, state{value: o.arg}
+		return true, keyState{value: o.arg}
 	}
 	n, _ := strconv.Atoi(s.value)
 	next := strconv.Itoa(n + 1)
-	return !known || number(o.reply) == next, state{value: next}
+	return !known || numberText(o.reply) == next, keyState{value: next}
 }
 
-// expiryGrace is how late a key may expire, because that takes an entry of the log.
+// expiryGrace is how late a key may expire, because expiry takes a log entry.
 const expiryGrace = 3500 * time.Millisecond // on a node whose disk is full
 
 var farFuture = time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -86,12 +85,13 @@ const maxCheckSteps = 2_000_000
 // checkKey checks whether the operations on one key are linearizable. The result is porcupine.Unknown if
 // the search needs more than maxSteps steps of the model. Unlike a timeout, that does not depend on the machine.
 func checkKey(ops []porcupine.Operation, skew time.Duration, maxSteps int) porcupine.CheckResult {
-	limited, steps := model(skew), 0
+	limited, steps := keyModel(skew), 0
 	limited.Step = func(s, in, _ any) (bool, any) {
-		if steps++; steps > maxSteps {
+		steps++
+		if steps > maxSteps {
 			return false, s // no operation can be next, so the search backtracks to its start and ends
 		}
-		return step(s.(state), in.(*op), skew)
+		return stepKey(s.(keyState), in.(*op), skew)
 	}
 	switch {
 	case porcupine.CheckOperations(limited, ops):
@@ -120,7 +120,7 @@ func (w *world) check() {
 		byKey[o.key] = append(byKey[o.key], p)
 	}
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
-		skew := w.skewed()
+		skew := w.maxSkew()
 		if key[0] != 'e' {
 			skew = 0
 		} else if skew > time.Second && w.plan.has("disk full") {
@@ -129,7 +129,7 @@ func (w *world) check() {
 		switch checkKey(byKey[key], skew, maxCheckSteps) {
 		case porcupine.Illegal:
 			w.fail("history of key %s is not linearizable (%d operations)", key, len(byKey[key]))
-			for _, o := range w.shortest(key, byKey[key], skew) {
+			for _, o := range w.shortestViolation(key, byKey[key], skew) {
 				w.trace("  %s: call %d return %d %s", key, o.Call, o.Return, o.Input.(*op))
 			}
 		case porcupine.Unknown:
@@ -137,21 +137,23 @@ func (w *world) check() {
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(counters)) {
-		if why := linearCounter(counters[key]); why != "" {
+		if why := checkCounter(counters[key]); why != "" {
 			w.fail("history of key %s is not linearizable (%d operations): %s", key, len(counters[key]), why)
 		}
 	}
 	w.checkNumbers()
 	w.checkQueues()
 	w.checkStreams()
-	w.checkLocals()
+	w.checkLocalReads()
 }
 
+// isCounter reports whether a key is a counter. Keys that start with r are registers, and keys that
+// start with e expire.
 func isCounter(key string) bool { return key[0] != 'r' && key[0] != 'e' }
 
-// shortest truncates a history that is not linearizable after the first return that
-// makes it so.
-func (w *world) shortest(_ string, list []porcupine.Operation, skew time.Duration) []porcupine.Operation {
+// shortestViolation returns the last operations of the shortest prefix of a history that is not
+// linearizable.
+func (w *world) shortestViolation(_ string, list []porcupine.Operation, skew time.Duration) []porcupine.Operation {
 	var ends []int64
 	for _, o := range list {
 		if o.Return != math.MaxInt64 {
@@ -186,8 +188,8 @@ func (w *world) shortest(_ string, list []porcupine.Operation, skew time.Duratio
 	return part[max(0, len(part)-25):]
 }
 
-// skewed returns the maximum difference between two clocks.
-func (w *world) skewed() time.Duration {
+// maxSkew returns the maximum difference between two clocks.
+func (w *world) maxSkew() time.Duration {
 	skew := 2 * w.plan.skew
 	if w.plan.has("clock jump") {
 		skew = max(skew, 20*time.Second)
@@ -197,26 +199,26 @@ func (w *world) skewed() time.Duration {
 
 // checkNumbers verifies that no number was handed out twice and none is missing.
 func (w *world) checkNumbers() {
-	type book struct {
+	type counterRecord struct {
 		seen map[string]string
-		open int
-		top  int
+		open int // increments with an unknown outcome
+		top  int // the highest number that a client received
 	}
-	books := map[string]*book{}
+	counters := map[string]*counterRecord{}
 	for _, o := range w.hist.all() {
 		if o.kind != opIncr || o.outcome == refused {
 			continue
 		}
-		b := books[o.key]
+		b := counters[o.key]
 		if b == nil {
-			b = &book{seen: map[string]string{}}
-			books[o.key] = b
+			b = &counterRecord{seen: map[string]string{}}
+			counters[o.key] = b
 		}
 		if o.outcome == unknown {
 			b.open++
 			continue
 		}
-		n := number(o.reply)
+		n := numberText(o.reply)
 		if was, ok := b.seen[n]; ok {
 			w.fail("number %s of %s was handed out twice: %s and %s", n, o.key, was, o)
 		}
@@ -224,8 +226,8 @@ func (w *world) checkNumbers() {
 		v, _ := strconv.Atoi(n)
 		b.top = max(b.top, v)
 	}
-	for _, key := range slices.Sorted(maps.Keys(books)) {
-		b := books[key]
+	for _, key := range slices.Sorted(maps.Keys(counters)) {
+		b := counters[key]
 		if missing := b.top - len(b.seen); missing > b.open {
 			w.fail("%s is at %d, but only %d were handed out and %d are unknown", key, b.top, len(b.seen), b.open)
 		}
@@ -235,9 +237,9 @@ func (w *world) checkNumbers() {
 	}
 }
 
-// checkLocals verifies READONLY reads: they are not older than the bound, and never go
-// back on one node.
-func (w *world) checkLocals() {
+// checkLocalReads verifies that READONLY reads are not staler than the bound, and never go back in
+// time on one process.
+func (w *world) checkLocalReads() {
 	type seen struct {
 		key string
 		at  *process
@@ -245,7 +247,7 @@ func (w *world) checkLocals() {
 	newest := map[seen]int{}
 	var incrs []*op
 	for _, o := range w.hist.all() {
-		if o.kind == opIncr && o.outcome == answered {
+		if o.kind == opIncr && o.outcome == replied {
 			incrs = append(incrs, o)
 		}
 	}
@@ -261,7 +263,7 @@ func (w *world) checkLocals() {
 		}
 		newest[s] = max(newest[s], n)
 		for _, o := range incrs {
-			if v, _ := strconv.Atoi(number(o.reply)); o.key == l.key && v > n && o.ended.Before(l.begun.Add(-w.plan.stale)) {
+			if v, _ := strconv.Atoi(numberText(o.reply)); o.key == l.key && v > n && o.ended.Before(l.begun.Add(-w.plan.stale)) {
 				w.fail("READONLY read of %s on %s at %s answers %d, but %d was acknowledged %s before",
 					l.key, l.at.node.name, l.begun.Sub(w.start), n, v, l.begun.Sub(o.ended))
 				break

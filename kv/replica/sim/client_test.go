@@ -15,18 +15,18 @@ import (
 	"pingd/kv/replica"
 )
 
-// client sends one operation after another, each to some node, and records the results.
-// Only clients change the data.
+// client sends one operation after another, each to a random node, and records the results. Only
+// clients change the data.
 type client struct {
-	w      *world
-	id     int
-	rng    *rand.Rand
-	n      int      // number of values made
-	tokens []string // used before
+	w          *world
+	id         int
+	rng        *rand.Rand
+	valueCount int      // used to make unique values and tokens
+	tokens     []string // the ONCEINCR tokens that this client has used
 }
 
-// There are few keys, so that clients conflict.
-const keysOfKind = 3
+// keysPerKind is small, so that clients conflict.
+const keysPerKind = 3
 
 func (c *client) run(ctx context.Context) {
 	for testkit.Sleep(ctx, c.pause()) {
@@ -34,9 +34,9 @@ func (c *client) run(ctx context.Context) {
 		if p == nil {
 			continue
 		}
-		kind := pick(c.rng, (*client).incr, (*client).incr, (*client).count, (*client).set, (*client).get, (*client).swap,
-			(*client).del, (*client).pipeline, (*client).once, (*client).onceIncr, (*client).setBrief, (*client).getBrief, (*client).local, (*client).local,
-			(*client).push, (*client).pop, (*client).add, (*client).work)
+		kind := pick(c.rng, (*client).incr, (*client).incr, (*client).getCounter, (*client).set, (*client).get, (*client).compareAndSwap,
+			(*client).del, (*client).pipeline, (*client).once, (*client).onceIncr, (*client).setExpiring, (*client).getExpiring, (*client).readLocal, (*client).readLocal,
+			(*client).push, (*client).pop, (*client).add, (*client).consume)
 		kind(c, p)
 	}
 }
@@ -65,10 +65,10 @@ func command(words ...string) engine.Command {
 func (c *client) send(p *process, cmds ...engine.Command) (replies []string, o outcome) {
 	limit := time.Duration(50+c.rng.IntN(4000)) * time.Millisecond
 	replies, err, done := p.do(cmds, limit)
-	if o = outcomeOf(err, done); o != answered {
+	if o = outcomeOf(err, done); o != replied {
 		return nil, o
 	}
-	return replies, answered
+	return replies, replied
 }
 
 // outcomeOf returns the outcome that err means for a command.
@@ -79,43 +79,43 @@ func outcomeOf(err error, done bool) outcome {
 	case err != nil:
 		return refused
 	}
-	return answered
+	return replied
 }
 
 // value returns a new, unique value.
 func (c *client) value() string {
-	c.n++
-	return fmt.Sprintf("v%d.%d", c.id, c.n)
+	c.valueCount++
+	return fmt.Sprintf("v%d.%d", c.id, c.valueCount)
 }
 
-func (c *client) key(kind string) string { return kind + strconv.Itoa(c.rng.IntN(keysOfKind)) }
+func (c *client) key(kind string) string { return kind + strconv.Itoa(c.rng.IntN(keysPerKind)) }
 
 func (c *client) incr(p *process) {
 	key := c.key("c")
 	done := c.w.hist.begin(op{kind: opIncr, key: key, at: p})
 	replies, o := c.send(p, command("INCR", key))
-	done(o, first(replies))
+	done(o, firstReply(replies))
 }
 
-func (c *client) count(p *process) {
+func (c *client) getCounter(p *process) {
 	key := c.key("c")
 	done := c.w.hist.begin(op{kind: opGet, key: key, at: p})
 	replies, o := c.send(p, command("GET", key))
-	done(o, first(replies))
+	done(o, firstReply(replies))
 }
 
 func (c *client) set(p *process) {
 	key, v := c.key("r"), c.value()
 	done := c.w.hist.begin(op{kind: opSet, key: key, arg: v, at: p})
 	replies, o := c.send(p, command("SET", key, v))
-	done(o, first(replies))
+	done(o, firstReply(replies))
 }
 
 func (c *client) get(p *process) {
 	key := c.key("r")
 	done := c.w.hist.begin(op{kind: opGet, key: key, at: p})
 	replies, o := c.send(p, command("GET", key))
-	done(o, first(replies))
+	done(o, firstReply(replies))
 }
 
 func (c *client) del(p *process) {
@@ -125,7 +125,7 @@ func (c *client) del(p *process) {
 	key := c.key("r")
 	done := c.w.hist.begin(op{kind: opDel, key: key, at: p})
 	replies, o := c.send(p, command("DEL", key))
-	done(o, first(replies))
+	done(o, firstReply(replies))
 }
 
 // pipeline sends a group whose commands are separate operations.
@@ -144,7 +144,7 @@ func (c *client) pipeline(p *process) {
 	}
 	replies, o := c.send(p, cmds...)
 	for i, done := range dones {
-		if o == answered {
+		if o == replied {
 			done(o, replies[i])
 		} else {
 			done(o, "")
@@ -152,43 +152,42 @@ func (c *client) pipeline(p *process) {
 	}
 }
 
-// swap sends WATCH, GET, MULTI, SET, EXEC.
-func (c *client) swap(p *process) {
+// compareAndSwap sends WATCH, GET, MULTI, SET, EXEC.
+func (c *client) compareAndSwap(p *process) {
 	key, v := c.key("r"), c.value()
 	watched, o := c.send(p, command("PINGD.VERSION", key), command("PINGD.REMOVED", key))
-	if o != answered {
+	if o != replied {
 		return
 	}
 	got := c.w.hist.begin(op{kind: opGet, key: key, at: p})
 	replies, o := c.send(p, command("GET", key))
-	if o != answered {
+	if o != replied {
 		got(o, "")
 		return
 	}
 	got(o, replies[0])
-	old := text(replies[0])
-	version, err := strconv.ParseUint(number(watched[0]), 10, 64)
+	old := bulkText(replies[0])
+	version, err := strconv.ParseUint(numberText(watched[0]), 10, 64)
 	if err != nil {
 		c.w.fail("PINGD.VERSION %s answers %q", key, watched[0])
 		return
 	}
 	if version == 0 { // the key may have been created and deleted
 		replies, o = c.send(p, command("PINGD.VERSION", key), command("PINGD.REMOVED", key))
-		if o != answered || !slices.Equal(replies, watched) {
+		if o != replied || !slices.Equal(replies, watched) {
 			return
 		}
 	}
 	done := c.w.hist.begin(op{kind: opSwap, key: key, old: old, arg: v, at: p})
 	txn := &engine.Txn{Watch: []engine.Watch{{Key: []byte(key), Version: version}}, Cmds: []engine.Command{command("SET", key, v)}}
 	replies, o = c.send(p, engine.Command{Proto: 2, Txn: txn})
-	done(o, first(replies))
+	done(o, firstReply(replies))
 }
 
-// once sends one INCR with a token until it is answered, and sometimes again after
-// that.
+// once sends an INCR with a token until it gets a reply, and sometimes again after that.
 func (c *client) once(p *process) {
-	c.n++
-	key, token := c.key("o"), fmt.Sprintf("t%d.%d", c.id, c.n)
+	c.valueCount++
+	key, token := c.key("o"), fmt.Sprintf("t%d.%d", c.id, c.valueCount)
 	done := c.w.hist.begin(op{kind: opIncr, key: key, at: p, token: token})
 	total, reply := refused, ""
 	for range 4 {
@@ -204,13 +203,13 @@ func (c *client) once(p *process) {
 		if o == unknown {
 			total = unknown
 		}
-		if o != answered {
+		if o != replied {
 			continue
 		}
-		if total == answered && first(replies) != reply {
+		if total == replied && firstReply(replies) != reply {
 			c.w.fail("token %s got %q, then %q", token, reply, replies[0])
 		}
-		total, reply = answered, first(replies)
+		total, reply = replied, firstReply(replies)
 		if c.rng.IntN(2) == 0 {
 			break
 		}
@@ -220,49 +219,49 @@ func (c *client) once(p *process) {
 
 // onceIncr requests numbers for a batch of tokens, some of which were used before.
 func (c *client) onceIncr(p *process) {
-	c.n++
-	key := fmt.Sprintf("b%d", c.id%keysOfKind)
+	c.valueCount++
+	key := fmt.Sprintf("b%d", c.id%keysPerKind)
 	words := []string{"ONCEINCR", key, tokenLifetime}
 	if n := len(c.tokens); n > 0 && c.rng.IntN(2) == 0 {
 		words = append(words, c.tokens[c.rng.IntN(n)])
 	}
 	for i := range 1 + c.rng.IntN(3) {
-		t := fmt.Sprintf("u%d.%d.%d", c.id, c.n, i)
+		t := fmt.Sprintf("u%d.%d.%d", c.id, c.valueCount, i)
 		words, c.tokens = append(words, t), append(c.tokens, t)
 	}
 	tokens := words[3:]
-	c.w.hist.ask(key, tokens)
+	c.w.hist.beginTokens(key, tokens)
 	replies, o := c.send(p, command(words...))
 	var numbers []string
-	if o == answered {
-		numbers = strings.Split(strings.TrimSuffix(first(replies), "\r\n"), "\r\n")[1:]
+	if o == replied {
+		numbers = strings.Split(strings.TrimSuffix(firstReply(replies), "\r\n"), "\r\n")[1:]
 		if len(numbers) != len(tokens) {
 			c.w.fail("ONCEINCR of %d tokens answers %q", len(tokens), replies[0])
 			return
 		}
 	}
-	c.w.hist.got(key, tokens, numbers, o)
+	c.w.hist.endTokens(key, tokens, numbers, o)
 }
 
-// setBrief sets a key that expires.
-func (c *client) setBrief(p *process) {
+// setExpiring sets a key that expires.
+func (c *client) setExpiring(p *process) {
 	key, v, ms := c.key("e"), c.value(), 20+c.rng.IntN(1500)
 	done := c.w.hist.begin(op{kind: opSet, key: key, arg: v, ms: ms, at: p})
 	replies, o := c.send(p, command("SET", key, v, "PX", strconv.Itoa(ms)))
-	done(o, first(replies))
+	done(o, firstReply(replies))
 }
 
-func (c *client) getBrief(p *process) {
+func (c *client) getExpiring(p *process) {
 	key := c.key("e")
 	done := c.w.hist.begin(op{kind: opGet, key: key, at: p})
 	replies, o := c.send(p, command("GET", key))
-	done(o, first(replies))
+	done(o, firstReply(replies))
 }
 
-// local reads a counter from the node's own data.
-func (c *client) local(p *process) {
+// readLocal reads a counter from the node's own data.
+func (c *client) readLocal(p *process) {
 	key := c.key("c")
-	if !p.thawed() {
+	if !p.awaitThaw() {
 		return
 	}
 	begun := time.Now()
@@ -270,18 +269,18 @@ func (c *client) local(p *process) {
 	if err := p.r.ReadLocal([]engine.Command{command("GET", key)}, &out); err != nil || p.isGone() {
 		return
 	}
-	c.w.hist.sawLocal(local{key: key, at: p, begun: begun, number: number(string(out.At(0)))})
+	c.w.hist.addLocalRead(localRead{key: key, at: p, begun: begun, number: numberText(string(out.At(0)))})
 }
 
-func first(replies []string) string {
+func firstReply(replies []string) string {
 	if len(replies) == 0 {
 		return ""
 	}
 	return replies[0]
 }
 
-// text returns the value of a bulk reply; "" for null.
-func text(reply string) string {
+// bulkText returns the value of a bulk reply; "" for null.
+func bulkText(reply string) string {
 	if reply == "$-1\r\n" {
 		return ""
 	}
@@ -289,16 +288,16 @@ func text(reply string) string {
 	return v
 }
 
-// number returns the digits of an integer or bulk reply; "0" for null.
-func number(reply string) string {
+// numberText returns the digits of an integer or bulk reply; "0" for null.
+func numberText(reply string) string {
 	if strings.HasPrefix(reply, ":") {
 		return strings.TrimSuffix(reply[1:], "\r\n")
 	}
-	if v := text(reply); v != "" {
+	if v := bulkText(reply); v != "" {
 		return v
 	}
 	return "0"
 }
 
-// one returns a group of one command.
-func one(words ...string) []engine.Command { return []engine.Command{command(words...)} }
+// oneCommand returns a group of one command.
+func oneCommand(words ...string) []engine.Command { return []engine.Command{command(words...)} }

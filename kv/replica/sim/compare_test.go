@@ -8,8 +8,8 @@ import (
 	"pingd/kv/replica/consistency"
 )
 
-// compareInterval makes the nodes compare their data several times in a run, during the faults.
-// Plans with long election timeouts last much longer.
+// compareInterval makes the nodes compare their data several times per run, while faults are
+// active. Plans with long election timeouts last much longer, so they use a longer interval.
 func (p *plan) compareInterval() time.Duration {
 	if p.election >= time.Second {
 		return time.Minute

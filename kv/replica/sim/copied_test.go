@@ -10,10 +10,10 @@ import (
 	"pingd/kv/replica"
 )
 
-// TestReplacedNodeDoesNotVote: a member has a successor of the same name, with a copy of its data directory or an
-// empty one, which has confirmed entries since. A node that has just started has not applied the successor's
-// record in its log yet. It must not take the former one, which starts again too, for the member of that name:
-// the two would be a majority that lacks those entries.
+// A member is replaced by a node with the same name and a copied or empty data directory, and the
+// successor acknowledges entries. Then a third node restarts, and has the successor's record in its
+// log but has not applied it yet. It must not accept the former member, which starts again too,
+// because the two would form a majority that lacks those entries.
 func TestReplacedNodeDoesNotVote(t *testing.T) {
 	for _, c := range []struct {
 		name, suffix string
@@ -25,24 +25,24 @@ func TestReplacedNodeDoesNotVote(t *testing.T) {
 		{"by a new node at the same address", "", true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			for seed := uint64(1); seed <= 2; seed++ { // a log of each kind
+			for seed := uint64(1); seed <= 2; seed++ { // these seeds cover both kinds of log store
 				p := healthyPlan(seed)
 				p.snapshotBytes, p.commit = 1<<30, 10*time.Millisecond // no snapshot has the successor's record
-				runScenario(t, seed, p, func(w *world) { replace(w, c.suffix, c.empty) })
+				runScenario(t, seed, p, func(w *world) { replaceMember(w, c.suffix, c.empty) })
 			}
 		})
 	}
 }
 
-func replace(w *world, suffix string, empty bool) {
-	leader, former, other := w.roles()
-	next := former.copied(former.host + suffix)
+func replaceMember(w *world, suffix string, empty bool) {
+	leader, former, other := w.awaitRoles()
+	next := former.cloneOnHost(former.host + suffix)
 	if empty {
 		next.disk.wipe()
 	}
-	w.do(func() {
+	w.locked(func() {
 		w.down[former] = time.Now().Add(time.Hour)
-		former.proc.end("kill -9", false, false)
+		former.proc.kill("kill -9")
 		next.start()
 	})
 	votes := func() bool {
@@ -53,31 +53,30 @@ func replace(w *world, suffix string, empty bool) {
 	for !votes() {
 		time.Sleep(5 * time.Millisecond)
 	}
-	w.isolated(other)
+	w.isolateOnly(other)
 	for range 3 {
-		w.send(leader)
+		w.sendIncrement(leader)
 	}
-	w.do(func() {
+	w.locked(func() {
 		w.down[leader], w.down[former], w.down[other] = time.Now().Add(3*time.Second), time.Now(), time.Now()
-		leader.proc.end("kill -9", false, false)
-		next.proc.end("the successor is stopped", false, false)
-		other.proc.end("kill -9", false, false)
+		leader.proc.kill("kill -9")
+		next.proc.kill("the successor is stopped")
+		other.proc.kill("kill -9")
 	})
-	w.isolated()
+	w.isolateOnly()
 	time.Sleep(2 * time.Second)
 }
 
-// copyDirectory starts a second process with a copy of a node's directory, on a machine of
-// its own.
+// copyDirectory starts a second process on another machine, with a copy of a node's directory.
 func copyDirectory(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
-	if !w.whole() || w.incomplete != nil {
+	if !w.isHealthy() || w.incomplete != nil {
 		return nil, "not now"
 	}
 	v := w.victim(rng)
 	w.incomplete, w.healthySince = v, time.Now()
-	twin := v.copied(v.host + "-copy")
+	twin := v.cloneOnHost(v.host + "-copy")
 	twin.start()
-	killed := rng.IntN(2) == 0 // now: the next fault uses rng while this one lasts
+	killed := rng.IntN(2) == 0 // drawn now, because the next fault uses rng while this one lasts
 	return func() {
 		if twin.proc != nil {
 			twin.proc.end("the copy is stopped", killed, true)
@@ -85,15 +84,15 @@ func copyDirectory(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	}, v.name
 }
 
-// replaceMachine starts an empty node in place of one that is down, which is back while the new one runs or
-// after it has ended.
+// replaceMachine starts an empty node in place of a node that is down. The old node returns while
+// the new one is running or after it has stopped.
 func replaceMachine(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
-	if !w.whole() || w.incomplete != nil {
+	if !w.isHealthy() || w.incomplete != nil {
 		return nil, "not now"
 	}
 	v := w.victim(rng)
 	w.incomplete, w.healthySince = v, time.Now()
-	next := v.copied(v.host + "-next")
+	next := v.cloneOnHost(v.host + "-next")
 	next.disk.wipe()
 	w.down[v] = time.Now().Add(time.Duration(rng.Int64N(int64(4 * time.Second))))
 	if v.proc != nil {
@@ -102,20 +101,20 @@ func replaceMachine(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	next.start()
 	return func() {
 		if next.proc != nil {
-			next.proc.end("the new machine is stopped", true, true)
+			next.proc.cutPower("the new machine is stopped")
 		}
 	}, v.name
 }
 
-// copied returns a node on another machine, with a copy of n's disk.
-func (n *node) copied(host string) *node {
+// cloneOnHost returns a node on another machine, with a copy of n's disk.
+func (n *node) cloneOnHost(host string) *node {
 	w := n.w
-	w.noted.Lock()
+	w.eventsMu.Lock()
 	events := len(w.events)
-	w.noted.Unlock()
-	cfg := simdisk.Config{Rand: stream(w.seed, "copy", events), SyncTime: n.disk.SyncTime(), SlowSyncTime: w.plan.slow}
+	w.eventsMu.Unlock()
+	cfg := simdisk.Config{Rand: randomStream(w.seed, "copy", events), SyncTime: n.disk.SyncTime(), SlowSyncTime: w.plan.slow}
 	twin := &node{w: w, name: n.name, host: host, port: 1, skew: n.skew, disk: newDisk(n.disk.kind, cfg)}
 	twin.disk.restore(n.disk.image())
-	twin.disk.place = "there"
+	twin.disk.identity = "there"
 	return twin
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// linearCounter returns why the operations on one counter, INCR and GET, are not
-// linearizable; "" if they are. It is exact, and its time is linear in their number,
-// while that of a general search is exponential in the number of unknown outcomes.
+// checkCounter returns why the INCR and GET operations on one counter are not linearizable, or ""
+// if they are. The check is exact and takes linear time, whereas a general search is exponential in
+// the number of unknown outcomes.
 //
 // Let t(v) be the time at which the counter becomes v. If an INCR returned v, t(v) lies
 // between its call and its return. If a GET returned v, t(v) is before its return and
@@ -20,57 +20,58 @@ import (
 // outcome, and t(v) is after its call: assigning the earliest such INCR to the smallest
 // such value loses nothing. Bounds on an increasing series can be met if no lower bound
 // is above an upper bound of the same or a later time.
-func linearCounter(ops []*op) string {
+func checkCounter(ops []*op) string {
 	top := 0
-	var open []int64
+	var unknownCalls []int64
 	for _, o := range ops {
 		switch {
-		case o.outcome == answered:
-			n, err := strconv.Atoi(number(o.reply))
+		case o.outcome == replied:
+			n, err := strconv.Atoi(numberText(o.reply))
 			if err != nil {
 				return fmt.Sprintf("answer %q", o.reply)
 			}
 			top = max(top, n)
 		case o.kind == opIncr && o.outcome == unknown:
-			open = append(open, o.call)
+			unknownCalls = append(unknownCalls, o.call)
 		}
 	}
-	low, high, told := make([]int64, top+2), make([]int64, top+2), make([]*op, top+2)
+	low, high, returnedBy := make([]int64, top+2), make([]int64, top+2), make([]*op, top+2)
 	for v := range high {
 		high[v] = math.MaxInt64
 	}
 	for _, o := range ops {
-		if o.outcome != answered {
+		if o.outcome != replied {
 			continue
 		}
-		v, _ := strconv.Atoi(number(o.reply))
+		v, _ := strconv.Atoi(numberText(o.reply))
 		if o.kind == opGet {
 			high[v] = min(high[v], o.end)
 			low[v+1] = max(low[v+1], o.call)
 			continue
 		}
-		if v == 0 || told[v] != nil {
-			return fmt.Sprintf("%d was handed out twice: %s and %s", v, o, told[v])
+		if v == 0 || returnedBy[v] != nil {
+			return fmt.Sprintf("%d was handed out twice: %s and %s", v, o, returnedBy[v])
 		}
-		told[v] = o
+		returnedBy[v] = o
 		low[v], high[v] = max(low[v], o.call), min(high[v], o.end)
 	}
-	slices.Sort(open)
+	slices.Sort(unknownCalls)
 	for v := 1; v <= top; v++ {
-		if told[v] != nil {
+		if returnedBy[v] != nil {
 			continue
 		}
-		if len(open) == 0 {
+		if len(unknownCalls) == 0 {
 			return fmt.Sprintf("no client received %d, and no INCR of unknown outcome explains it", v)
 		}
-		low[v] = max(low[v], open[0])
-		open = open[1:]
+		low[v] = max(low[v], unknownCalls[0])
+		unknownCalls = unknownCalls[1:]
 	}
 	for v := top; v > 0; v-- { // t(v) is not later than t(v+1)
 		high[v] = min(high[v], high[v+1])
 	}
 	for v := 1; v <= top; v++ {
-		if low[v] = max(low[v], low[v-1]); low[v] > high[v] {
+		low[v] = max(low[v], low[v-1])
+		if low[v] > high[v] {
 			return fmt.Sprintf("it became %d after %d and before %d, which is impossible", v, low[v], high[v])
 		}
 	}
@@ -82,27 +83,27 @@ func linearCounter(ops []*op) string {
 func TestLinearCounterAgreesWithPorcupine(t *testing.T) {
 	right, wrong := 0, 0
 	for seed := range uint64(4000) {
-		rng := stream(seed, "counter", 0)
+		rng := randomStream(seed, "counter", 0)
 		var ops []*op
 		n, clock := 0, int64(0)
-		var flying []*op
+		var inFlight []*op
 		for range 12 {
 			clock++
-			if len(flying) < 3 && rng.IntN(2) == 0 {
+			if len(inFlight) < 3 && rng.IntN(2) == 0 {
 				o := &op{kind: pick(rng, opIncr, opIncr, opGet), key: "c", call: clock, outcome: unknown, end: math.MaxInt64}
-				flying, ops = append(flying, o), append(ops, o)
+				inFlight, ops = append(inFlight, o), append(ops, o)
 				continue
 			}
-			if len(flying) == 0 {
+			if len(inFlight) == 0 {
 				continue
 			}
-			i := rng.IntN(len(flying))
-			o := flying[i]
+			i := rng.IntN(len(inFlight))
+			o := inFlight[i]
 			if o.kind == opIncr && (rng.IntN(4) > 0 || n == 0) {
 				n++
 			}
 			if rng.IntN(5) > 0 { // otherwise the outcome is unknown
-				o.outcome, o.end = answered, clock
+				o.outcome, o.end = replied, clock
 				v := strconv.Itoa(max(0, n-rng.IntN(2)*rng.IntN(2)))
 				o.reply = ":" + v + "\r\n"
 				if o.kind == opGet && v == "0" {
@@ -111,16 +112,16 @@ func TestLinearCounterAgreesWithPorcupine(t *testing.T) {
 					o.reply = fmt.Sprintf("$%d\r\n%s\r\n", len(v), v)
 				}
 			}
-			flying = slices.Delete(flying, i, i+1)
+			inFlight = slices.Delete(inFlight, i, i+1)
 		}
 		var history []porcupine.Operation
 		for i, o := range ops {
-			if o.outcome == answered || o.kind == opIncr {
+			if o.outcome == replied || o.kind == opIncr {
 				history = append(history, porcupine.Operation{ClientId: i, Input: o, Call: o.call, Return: o.end})
 			}
 		}
-		want := porcupine.CheckOperations(model(0), history)
-		if why := linearCounter(ops); (why == "") != want {
+		want := porcupine.CheckOperations(keyModel(0), history)
+		if why := checkCounter(ops); (why == "") != want {
 			for _, o := range ops {
 				t.Log(o.call, o.end, o)
 			}

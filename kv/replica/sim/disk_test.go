@@ -18,8 +18,8 @@ import (
 // Stores whose writes are atomic and synced are modeled as variables.
 type disk struct {
 	*simdisk.Disk
-	kind  string // logstore.WAL or logstore.Bolt
-	place string // identifies the files: a copy of them has another place
+	kind     string // logstore.WAL or logstore.Bolt
+	identity string // the directory's identity, which differs for a copy
 
 	// The lock of Disk guards the fields below.
 	stores
@@ -27,11 +27,11 @@ type disk struct {
 	logThawed chan struct{} // nil unless writes to the log hang; closed by Thaw
 }
 
-// stores is the state of a disk that is not in files.
+// stores is the part of a disk's state that is not in files.
 type stores struct {
 	stable   map[string][]byte // term, vote and facts
 	walIndex types.PersistentState
-	logs     *memLog // in place of the log in bbolt
+	logs     *memLog // stands in for the log in bbolt
 	snaps    []*snapshot
 }
 
@@ -40,32 +40,32 @@ func (s stores) clone() stores {
 }
 
 func newDisk(kind string, cfg simdisk.Config) *disk {
-	d := &disk{Disk: simdisk.New(cfg), kind: kind, place: "here"}
+	d := &disk{Disk: simdisk.New(cfg), kind: kind, identity: "here"}
 	d.wipe()
 	return d
 }
 
 // wipe replaces the disk with an empty one.
 func (d *disk) wipe() {
-	d.restore(image{stores: stores{stable: map[string][]byte{}, logs: &memLog{}}})
+	d.restore(diskImage{stores: stores{stable: map[string][]byte{}, logs: &memLog{}}})
 	d.Repair()
 }
 
-// image is what a disk holds at one moment.
-type image struct {
+// diskImage is the contents of a disk at one moment.
+type diskImage struct {
 	files  simdisk.Image
 	stores stores
 }
 
 // image returns what a power cut at this moment would leave.
-func (d *disk) image() image {
+func (d *disk) image() diskImage {
 	var copied stores
 	files := d.Image(func() { copied = d.stores.clone() })
-	return image{files, copied}
+	return diskImage{files, copied}
 }
 
-// restore replaces what the disk holds. No process may use it.
-func (d *disk) restore(i image) {
+// restore replaces the contents of the disk. No process may be using it.
+func (d *disk) restore(i diskImage) {
 	d.Restore(i.files)
 	d.Locked(func() { d.stores = i.stores.clone() })
 }
@@ -134,9 +134,9 @@ const segmentSize = 16 << 10
 
 // open opens the durable state for a replica.
 func (m *mount) open(logger hclog.Logger) (*logstore.Store, error) {
-	log := &timedLog{m: m, turn: make(chan struct{}, 1)}
+	log := &timedLog{m: m, writing: make(chan struct{}, 1)}
 	parts := logstore.Parts{
-		Logs: log, Stable: &stableStore{m}, Snapshots: &snapshotStore{m: m}, DirIdentity: m.d.place,
+		Logs: log, Stable: &stableStore{m}, Snapshots: &snapshotStore{m: m}, DirIdentity: m.d.identity,
 		Free: func() (int64, error) { return m.d.Free(), nil },
 	}
 	if m.d.kind == logstore.Bolt {
@@ -148,36 +148,36 @@ func (m *mount) open(logger hclog.Logger) (*logstore.Store, error) {
 		}
 		log.LogStore, parts.Log = w, w
 	}
-	return logstore.NewStore("sim", parts), log.count()
+	return logstore.NewStore("sim", parts), log.recordSynced()
 }
 
-// timedLog delays the writes of a log as its disk does. Writers take turns before they
-// lock the log's own mutex, because a goroutine must not wait for that while the disk
-// hangs.
+// timedLog delays the writes of a log by the disk's sync time. Writers queue on a channel before
+// they lock the log's own mutex, because fake time does not advance while a goroutine waits for a
+// mutex.
 type timedLog struct {
 	raft.LogStore
-	m    *mount
-	turn chan struct{}
+	m       *mount
+	writing chan struct{}
 }
 
 func (t *timedLog) StoreLog(l *raft.Log) error { return t.StoreLogs([]*raft.Log{l}) }
 
 func (t *timedLog) StoreLogs(l []*raft.Log) error {
-	t.turn <- struct{}{}
-	defer func() { <-t.turn }()
+	t.writing <- struct{}{}
+	defer func() { <-t.writing }()
 	t.m.waitForLogSync()
-	return errors.Join(t.LogStore.StoreLogs(l), t.count())
+	return errors.Join(t.LogStore.StoreLogs(l), t.recordSynced())
 }
 
 func (t *timedLog) DeleteRange(from, to uint64) error {
-	t.turn <- struct{}{}
-	defer func() { <-t.turn }()
+	t.writing <- struct{}{}
+	defer func() { <-t.writing }()
 	t.m.waitForLogSync()
-	return errors.Join(t.LogStore.DeleteRange(from, to), t.count())
+	return errors.Join(t.LogStore.DeleteRange(from, to), t.recordSynced())
 }
 
-// count notes how far the log is on the disk.
-func (t *timedLog) count() error {
+// recordSynced records the last entry that is on the disk.
+func (t *timedLog) recordSynced() error {
 	last, err := t.LogStore.LastIndex()
 	t.m.d.Locked(func() {
 		if !t.m.Ended() {

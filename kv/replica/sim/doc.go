@@ -1,6 +1,9 @@
-// Package sim tests whole clusters in one process and in fake time, on a network and
-// disks that fail as a seed decides. The replicas are real (with Raft, engine, proposer
-// and membership); their sockets, disks and clocks are simulated. All code is in tests.
+// Package sim tests complete clusters in one process and in fake time. A seed decides how the
+// network and the disks fail. The replicas are real, with Raft, engine, proposer and membership,
+// but their sockets, disks and clocks are simulated. The package has only test files.
+//
+// The world is one simulated cluster, its plan holds everything that the seed decides in advance,
+// and the nemesis is the goroutine that injects faults.
 //
 //	seed ─▶ plan: nodes, timing, faults, clients
 //	          │

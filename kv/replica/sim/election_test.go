@@ -9,20 +9,21 @@ import (
 	"pingd/integration/testkit"
 )
 
-// TestLoserFollowsTheWinner: a node that was handed the leadership, and gets no votes, follows the node that wins
-// that election. Until it does, it refuses its vote to all others, and if the winner ends, there is no leader.
+// A node that is the target of a leadership transfer but gets no votes must follow the node that
+// wins the election. Until it does, it refuses its vote to all others, so there would be no leader
+// if the winner failed.
 func TestLoserFollowsTheWinner(t *testing.T) {
 	for seed := range uint64(testkit.Cases(2, 4)) {
-		p := calm()
+		p := calmPlan()
 		p.nodes, p.election = 5, time.Second
-		runScenario(t, seed+1, p, endWinner)
+		runScenario(t, seed+1, p, killWinner)
 	}
 }
 
-func endWinner(w *world) {
-	for well := false; !well; {
+func killWinner(w *world) {
+	for healthy := false; !healthy; {
 		time.Sleep(time.Millisecond)
-		w.do(func() { well = w.whole() })
+		w.locked(func() { healthy = w.isHealthy() })
 	}
 	time.Sleep(time.Second)
 	leader := w.leaderWithin(time.Second)
@@ -32,10 +33,10 @@ func endWinner(w *world) {
 			w.net.Partition(n.name, loser.name)
 		}
 	}
-	end := func(n *node) {
-		w.do(func() {
+	kill := func(n *node) {
+		w.locked(func() {
 			w.down[n] = time.Now().Add(time.Minute)
-			n.proc.end("kill -9", false, false)
+			n.proc.kill("kill -9")
 		})
 	}
 	before := w.process(loser).r.Status().Term
@@ -44,26 +45,26 @@ func endWinner(w *world) {
 	for w.process(loser).r.Status().Term == before {
 		time.Sleep(20 * time.Microsecond)
 	}
-	end(leader)
+	kill(leader)
 	winner := w.leaderWithin(time.Minute)
 	if winner == nil || winner == loser || w.process(winner).r.Status().Term != w.process(loser).r.Status().Term {
 		w.fail("the scenario does not work any more")
 		return
 	}
-	w.isolated()
+	w.isolateOnly()
 	time.Sleep(200 * time.Millisecond)
-	w.isolated(loser)
+	w.isolateOnly(loser)
 	for range 3 {
-		w.send(winner) // entries that the loser lacks: it cannot lead itself
+		w.sendIncrement(winner) // entries that the loser lacks: it cannot lead itself
 	}
-	end(winner)
-	w.isolated()
+	kill(winner)
+	w.isolateOnly()
 	if w.leaderWithin(5*time.Second) == nil {
 		w.fail("no other node leads 5 s after the end of %s", winner.name)
 	}
 }
 
-// leaderWithin waits until a node leads; nil if that takes longer.
+// leaderWithin waits for a leader and returns it, or nil if there is none within limit.
 func (w *world) leaderWithin(limit time.Duration) *node {
 	for began := time.Now(); time.Since(began) < limit; time.Sleep(time.Millisecond) {
 		for _, n := range w.nodes {
@@ -75,19 +76,21 @@ func (w *world) leaderWithin(limit time.Duration) *node {
 	return nil
 }
 
-// While one node is absent, another one joins and a third one is removed. Then the leader ends. The absent node
-// returns and forms a majority with the new node, although its log does not name that node.
+// While one node is absent, another node joins and a third is removed. Then the leader is killed.
+// The absent node returns and must form a majority with the new node, although its log does not
+// list that node.
 func TestReturningNodeVotesForMemberThatItDoesNotKnow(t *testing.T) {
-	p := calm()
+	p := calmPlan()
 	p.spare, p.length = 1, 9*time.Second
 	runScenario(t, 1, p, func(w *world) {
 		leader := w.leaderWithin(2 * time.Second)
 		others := slices.DeleteFunc(slices.Clone(w.nodes[:3]), func(n *node) bool { return n == leader })
 		returning, removed, joining := others[0], others[1], w.nodes[3]
 		setAbsent := func(n *node, absent bool) {
-			w.do(func() {
-				if n.absent, w.down[n] = absent, (time.Time{}); absent && n.proc != nil {
-					n.proc.end("kill -9", false, false)
+			w.locked(func() {
+				n.absent, w.down[n] = absent, time.Time{}
+				if absent && n.proc != nil {
+					n.proc.kill("kill -9")
 				}
 			})
 		}

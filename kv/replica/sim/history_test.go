@@ -11,9 +11,9 @@ import (
 type outcome int
 
 const (
-	answered outcome = iota
-	unknown          // it may take effect at any later time, or never
-	refused          // it had no effect
+	replied outcome = iota
+	unknown         // it may take effect at any later time, or never
+	refused         // it had no effect
 )
 
 const (
@@ -44,8 +44,8 @@ type op struct {
 	reply        string
 }
 
-// local is a READONLY read of a counter.
-type local struct {
+// localRead is a READONLY read of a counter.
+type localRead struct {
 	key    string
 	at     *process
 	begun  time.Time
@@ -53,8 +53,8 @@ type local struct {
 	order  int64
 }
 
-// tokenAsk is the requests for the number of one token.
-type tokenAsk struct {
+// tokenRequest combines all ONCEINCR requests for one token into one operation.
+type tokenRequest struct {
 	key          string
 	call, end    int64
 	begun, ended time.Time
@@ -68,9 +68,9 @@ type history struct {
 
 	mu     sync.Mutex
 	ops    []*op
-	locals []local
-	tokens map[string]*tokenAsk
-	order  []string // of tokens
+	locals []localRead
+	tokens map[string]*tokenRequest
+	order  []string // the tokens in the order of their first use
 }
 
 // begin records a call and returns a function that records its return.
@@ -107,34 +107,37 @@ func (o *op) String() string {
 	return what + " = " + strconv.Quote(o.reply)
 }
 
-func (h *history) ask(key string, tokens []string) {
+// beginTokens records that an ONCEINCR with these tokens is about to be sent.
+func (h *history) beginTokens(key string, tokens []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.tokens == nil {
-		h.tokens = map[string]*tokenAsk{}
+		h.tokens = map[string]*tokenRequest{}
 	}
 	for _, t := range tokens {
 		if h.tokens[t] == nil {
-			h.tokens[t] = &tokenAsk{key: key, call: h.w.clock.Add(1), begun: time.Now(), outcome: refused}
+			h.tokens[t] = &tokenRequest{key: key, call: h.w.clock.Add(1), begun: time.Now(), outcome: refused}
 			h.order = append(h.order, t)
 		}
 	}
 }
 
-func (h *history) got(key string, tokens, numbers []string, o outcome) {
+// endTokens records the outcome of an ONCEINCR, and checks that each token always gets the same
+// number.
+func (h *history) endTokens(key string, tokens, numbers []string, o outcome) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i, t := range tokens {
 		a := h.tokens[t]
-		if a.outcome == answered {
-			if o == answered && number(numbers[i]) != a.number {
+		if a.outcome == replied {
+			if o == replied && numberText(numbers[i]) != a.number {
 				h.w.fail("token %s of %s got %s, then %q", t, key, a.number, numbers[i])
 			}
 			continue
 		}
 		switch o {
-		case answered:
-			a.outcome, a.number, a.end, a.ended = answered, number(numbers[i]), h.w.clock.Add(1), time.Now()
+		case replied:
+			a.outcome, a.number, a.end, a.ended = replied, numberText(numbers[i]), h.w.clock.Add(1), time.Now()
 		case unknown:
 			a.outcome = unknown
 		}
@@ -142,7 +145,7 @@ func (h *history) got(key string, tokens, numbers []string, o outcome) {
 	h.w.trace("ONCEINCR %s %v = %v, %d", key, tokens, numbers, o)
 }
 
-func (h *history) sawLocal(l local) {
+func (h *history) addLocalRead(l localRead) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	l.order = h.w.clock.Add(1)

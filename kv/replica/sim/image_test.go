@@ -8,21 +8,21 @@ import (
 
 // runImages runs a script that restores old images of disks.
 func runImages(t *testing.T, script func(*world)) {
-	for seed := uint64(1); seed <= 2; seed++ { // a log of each kind
+	for seed := uint64(1); seed <= 2; seed++ { // these seeds cover both kinds of log store
 		p := healthyPlan(seed)
-		p.faults = []fault{{name: "old image"}} // the script's own
+		p.faults = []fault{{name: "old image"}} // declares the fault that the script causes
 		runScenario(t, seed, p, script)
 	}
 }
 
-// TestImageOfNewNode: the image of a disk may be as old as its node, from before its first entry. The
-// node must not vote with that: a majority could lack what it has confirmed since.
+// A disk image may be from before the node's first entry. The node must not vote with it, because a
+// majority could then lack entries that the node has acknowledged since.
 func TestImageOfNewNode(t *testing.T) {
 	runImages(t, restoreFirstImage)
 }
 
 func restoreFirstImage(w *world) {
-	images := map[*node]image{}
+	images := map[*node]diskImage{}
 	for empty := true; empty; time.Sleep(time.Millisecond) {
 		for _, n := range w.nodes {
 			if p := w.process(n); p.r.Status().LastIndex > 0 {
@@ -32,28 +32,28 @@ func restoreFirstImage(w *world) {
 			}
 		}
 	}
-	leader, old, lacks := w.roles()
-	time.Sleep(time.Second) // the others have seen how far it is
-	w.isolated(lacks)
-	w.send(leader)
-	w.do(func() {
+	leader, old, lacks := w.awaitRoles()
+	time.Sleep(time.Second) // the other nodes see its progress
+	w.isolateOnly(lacks)
+	w.sendIncrement(leader)
+	w.locked(func() {
 		w.down[leader], w.down[old] = time.Now().Add(2*time.Second), time.Now().Add(20*time.Millisecond)
-		leader.proc.end("power cut", true, true)
-		old.proc.end("the first image of its disk is restored", true, true)
+		leader.proc.cutPower("power cut")
+		old.proc.cutPower("the first image of its disk is restored")
 		old.disk.restore(images[old])
 	})
-	w.isolated()
+	w.isolateOnly()
 	time.Sleep(2 * time.Second)
 }
 
-// TestImageWithoutPresentMember: the image of a disk may be from before a node joined that alone knows
-// what is missing in it.
+// A disk image may be from before another node joined, and that node may be the only one that knows
+// what the image lacks.
 func TestImageWithoutPresentMember(t *testing.T) {
 	runImages(t, restoreImageWithoutMember)
 }
 
 func restoreImageWithoutMember(w *world) {
-	lacks, old, joins := w.roles()
+	lacks, old, joins := w.awaitRoles()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	w.trace("remove %s: %v", joins.name, w.process(lacks).r.Remove(ctx, joins.name))
@@ -61,44 +61,44 @@ func restoreImageWithoutMember(w *world) {
 		time.Sleep(time.Millisecond)
 	}
 	before := old.disk.image()
-	w.roles() // it has joined again, with an empty disk
-	w.isolated(lacks)
+	w.awaitRoles() // the removed node has joined again, with an empty disk
+	w.isolateOnly(lacks)
 	time.Sleep(time.Second)
 	for range 5 {
-		w.send(old)
+		w.sendIncrement(old)
 	}
-	time.Sleep(time.Second) // joins has seen how far it is
-	w.do(func() {
+	time.Sleep(time.Second) // the joined node sees the progress of old
+	w.locked(func() {
 		w.down[lacks], w.down[old] = time.Now().Add(20*time.Millisecond), time.Now().Add(20*time.Millisecond)
-		lacks.proc.end("power cut", true, true)
-		old.proc.end("an old image of its disk is restored", true, true)
+		lacks.proc.cutPower("power cut")
+		old.proc.cutPower("an old image of its disk is restored")
 		old.disk.restore(before)
 	})
 	w.net.CutOnly([2]string{lacks.name, joins.name}, [2]string{joins.name, lacks.name})
 	time.Sleep(2 * time.Second)
-	w.isolated()
+	w.isolateOnly()
 }
 
-// TestImageConfirmsNoFormerLeader: a node with an old image of its disk has forgotten the present term. It
-// must not confirm to a former leader that this still leads: its reads would miss the latest writes.
+// A node with an old disk image has forgotten the current term. It must not confirm the leadership
+// of a former leader, whose reads would miss the latest writes.
 func TestImageConfirmsNoFormerLeader(t *testing.T) {
 	runImages(t, restoreImageOfFormerTerm)
 }
 
 func restoreImageOfFormerTerm(w *world) {
-	former, old, other := w.roles()
+	former, old, other := w.awaitRoles()
 	before := old.disk.image()
-	w.send(former)
-	time.Sleep(time.Second) // the others have seen how far it is
+	w.sendIncrement(former)
+	time.Sleep(time.Second) // the other nodes see its progress
 	w.net.Freeze(former.name)
 	for !w.process(old).r.IsLeader() && !w.process(other).r.IsLeader() {
 		time.Sleep(time.Millisecond)
 	}
-	w.once(w.process(old), "INCR", "f")
-	w.do(func() {
+	w.sendRecorded(w.process(old), "INCR", "f")
+	w.locked(func() {
 		w.down[old], w.down[other] = time.Now().Add(20*time.Millisecond), time.Now().Add(20*time.Millisecond)
-		other.proc.end("power cut", true, true)
-		old.proc.end("an old image of its disk is restored", true, true)
+		other.proc.cutPower("power cut")
+		old.proc.cutPower("an old image of its disk is restored")
 		old.disk.restore(before)
 	})
 	for w.process(old) == nil {
@@ -106,7 +106,7 @@ func restoreImageOfFormerTerm(w *world) {
 	}
 	w.net.ThawAll()
 	for range 50 {
-		w.procs.Go(func() { w.once(w.process(former), "GET", "f") })
+		w.procs.Go(func() { w.sendRecorded(w.process(former), "GET", "f") })
 		time.Sleep(10 * time.Millisecond)
 	}
 }

@@ -8,17 +8,19 @@ import (
 	"pingd/kv/spec"
 )
 
-// checkVersionError fails the run if a client is told that a node is older: all nodes run one program.
+// checkVersionError fails the run if a client is told that a node is older, because all nodes run
+// the same program.
 func (p *process) checkVersionError(message string) {
 	if strings.Contains(message, "older version") && !p.isGone() {
 		p.node.w.fail("%s replies: %s", p.node.name, message)
 	}
 }
 
-// runScript sends a script through a node, and checks that it runs in an entry of the newest level.
+// runScript sends a script through a node, and checks that it runs in an entry of the newest log
+// format version.
 func (w *world) runScript(n *node) {
 	p := w.process(n)
-	if replies, err, _ := p.do(one("EVAL", "return redis.call('SET', 'script', 1)", "0"), 5*time.Second); err != nil || first(replies) != "+OK\r\n" {
+	if replies, err, _ := p.do(oneCommand("EVAL", "return redis.call('SET', 'script', 1)", "0"), 5*time.Second); err != nil || firstReply(replies) != "+OK\r\n" {
 		w.fail("a script through %s: %q, %v", n.name, replies, err)
 	}
 	w.watch.mu.Lock()
@@ -31,12 +33,12 @@ func (w *world) runScript(n *node) {
 // The first script of a cluster arrives after a node was added, and before that node is announced.
 func TestJoinInterruptsNoWrite(t *testing.T) {
 	for _, throughLeader := range []bool{true, false} {
-		p := calm()
+		p := calmPlan()
 		p.spare, p.clients, p.length = 1, 0, 9*time.Second // the fourth node would join after 3 s
 		runScenario(t, 1, p, func(w *world) {
 			time.Sleep(2 * time.Second)
 			var via *node
-			w.do(func() {
+			w.locked(func() {
 				for _, p := range w.procsUp() {
 					if p.r.IsLeader() == throughLeader {
 						via = p.node
@@ -48,7 +50,8 @@ func TestJoinInterruptsNoWrite(t *testing.T) {
 				time.Sleep(100 * time.Microsecond)
 			}
 			began := time.Now()
-			if w.runScript(via); time.Since(began) > 50*time.Millisecond {
+			w.runScript(via)
+			if time.Since(began) > 50*time.Millisecond {
 				w.fail("a script through %s took %s", via.name, time.Since(began))
 			}
 		})
@@ -57,15 +60,15 @@ func TestJoinInterruptsNoWrite(t *testing.T) {
 
 // One of the founders stops before it has announced its version.
 func TestFounderThatNeverAnnouncedIsNotOlder(t *testing.T) {
-	p := calm()
+	p := calmPlan()
 	p.clients = 0
 	runScenario(t, 1, p, func(w *world) {
 		for w.process(w.nodes[0]).r.Status().Cluster == "" {
 			time.Sleep(100 * time.Microsecond)
 		}
-		w.do(func() {
+		w.locked(func() {
 			w.down[w.nodes[2]] = time.Now().Add(time.Minute)
-			w.nodes[2].proc.end("kill -9", false, false)
+			w.nodes[2].proc.kill("kill -9")
 		})
 		time.Sleep(3 * time.Second)
 		w.runScript(w.nodes[1])
@@ -75,12 +78,12 @@ func TestFounderThatNeverAnnouncedIsNotOlder(t *testing.T) {
 // A node stops between its admission and its announcement. Commands that any version can run must
 // not wait for it for ever.
 func TestMemberThatNeverAnnouncedBlocksNoOldCommand(t *testing.T) {
-	p := calm()
+	p := calmPlan()
 	p.spare, p.clients, p.length = 1, 0, 12*time.Second
 	runScenario(t, 1, p, func(w *world) {
 		time.Sleep(2 * time.Second)
 		var leader *process
-		w.do(func() {
+		w.locked(func() {
 			for _, p := range w.procsUp() {
 				if p.r.IsLeader() {
 					leader = p
@@ -91,13 +94,13 @@ func TestMemberThatNeverAnnouncedBlocksNoOldCommand(t *testing.T) {
 		for len(leader.r.Members()) < 4 {
 			time.Sleep(100 * time.Microsecond)
 		}
-		w.do(func() {
+		w.locked(func() {
 			w.down[w.nodes[3]] = time.Now().Add(time.Minute)
-			w.nodes[3].proc.end("kill -9", false, false)
+			w.nodes[3].proc.kill("kill -9")
 		})
 		time.Sleep(time.Second)
 		for _, limit := range []time.Duration{5 * time.Second, 50 * time.Millisecond} {
-			if replies, err, _ := leader.do(one("SETRANGE", "text", "0", "a"), limit); err != nil || first(replies) != ":1\r\n" {
+			if replies, err, _ := leader.do(oneCommand("SETRANGE", "text", "0", "a"), limit); err != nil || firstReply(replies) != ":1\r\n" {
 				w.fail("SETRANGE, which wants a budget, with %s to wait: %q, %v", limit, replies, err)
 			}
 		}

@@ -14,36 +14,38 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// TestLogAfterPowerCuts: whatever the write in which the power fails, the write-ahead log opens again, has
-// every entry that it confirmed, and takes new ones.
+// Whichever write the power fails in, the write-ahead log must open again, have every entry that it
+// confirmed, and accept new entries.
 func TestLogAfterPowerCuts(t *testing.T) {
 	for seed := uint64(600); seed < 600+uint64(testkit.Cases(200, 1000)); seed++ {
-		if err := cutLog(stream(seed, "log", 0)); err != nil {
+		if err := runLogCrashes(randomStream(seed, "log", 0)); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
 }
 
-// logModel is what the log has to hold: the entries from first to last, each with the text that was stored last.
-// Entries behind sure may be missing.
+// logModel is what the log must hold: the entries from first to last, each with the text that was
+// stored last. Entries after confirmed may be missing.
 type logModel struct {
-	first, last, sure uint64
-	text              map[uint64]string
+	first, last, confirmed uint64
+	text                   map[uint64]string
 }
 
-func cutLog(rng *rand.Rand) error {
-	d := newDisk(logstore.WAL, simdisk.Config{Rand: rand.New(rand.NewPCG(rng.Uint64(), 0))}) // it draws on another goroutine
+func runLogCrashes(rng *rand.Rand) error {
+	// a separate source, because the disk draws on another goroutine
+	d := newDisk(logstore.WAL, simdisk.Config{Rand: rand.New(rand.NewPCG(rng.Uint64(), 0))})
 	m := logModel{first: 1, text: map[uint64]string{}}
 	for life := range 8 {
-		if err := m.live(rng, d); err != nil {
+		if err := m.runProcess(rng, d); err != nil {
 			return fmt.Errorf("life %d: %w", life, err)
 		}
 	}
 	return nil
 }
 
-// live opens the log, checks and changes it until the process is killed, or the power fails, maybe in a write.
-func (m *logModel) live(rng *rand.Rand, d *disk) error {
+// runProcess opens and checks the log, and then changes it until the process is killed or the power
+// fails, possibly during a write.
+func (m *logModel) runProcess(rng *rand.Rand, d *disk) error {
 	var p *mount
 	p = d.mount(func() { p.PowerOff() })
 	w, err := logstore.OpenSegments("wal", walFiles{p}, walIndex{p}, 4<<10, hclog.NewNullLogger())
@@ -64,7 +66,8 @@ func (m *logModel) live(rng *rand.Rand, d *disk) error {
 	return nil
 }
 
-// check compares the log with the model, and takes over what may have been lost.
+// check compares the log with the model, and updates the model with the unconfirmed entries that
+// were lost or kept.
 func (m *logModel) check(w raft.LogStore) error {
 	first, err := w.FirstIndex()
 	if err != nil {
@@ -74,13 +77,13 @@ func (m *logModel) check(w raft.LogStore) error {
 	if err != nil {
 		return err
 	}
-	if last < m.sure || first > m.first && last > 0 {
-		return fmt.Errorf("entries %d to %d are there, and %d to %d were confirmed", first, last, m.first, m.sure)
+	if last < m.confirmed || (first > m.first && last > 0) {
+		return fmt.Errorf("entries %d to %d are there, and %d to %d were confirmed", first, last, m.first, m.confirmed)
 	}
 	if last > 0 {
 		m.first = first
 	}
-	m.last, m.sure = last, last
+	m.last, m.confirmed = last, last
 	for i := first; i <= last && last > 0; i++ {
 		var e raft.Log
 		if err := w.GetLog(i, &e); err != nil {
@@ -100,9 +103,9 @@ func (m *logModel) change(rng *rand.Rand, w raft.LogStore, p *mount) error {
 	case n == 0 && has:
 		from := m.first + rng.Uint64N(m.last-m.first+1)
 		if from == m.first {
-			return nil // Raft removes no whole log at its end
+			return nil // Raft never truncates the complete log
 		}
-		m.sure = min(m.sure, from-1)
+		m.confirmed = min(m.confirmed, from-1)
 		if err := w.DeleteRange(from, m.last); err != nil {
 			return fmt.Errorf("remove from entry %d: %w", from, err)
 		}
@@ -130,7 +133,7 @@ func (m *logModel) change(rng *rand.Rand, w raft.LogStore, p *mount) error {
 		}
 		m.last += uint64(len(list))
 		if !p.Ended() {
-			m.sure = m.last
+			m.confirmed = m.last
 		}
 	}
 	return nil

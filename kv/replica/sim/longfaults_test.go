@@ -20,13 +20,13 @@ import (
 //
 // A long fault may outlast its quiet phase, and then overlaps with the faults of the next busy phase.
 
-// longPlanEvery is the share of the seeds that have a long plan.
+// longPlanEvery makes every twelfth seed use a long plan.
 const longPlanEvery = 12
 
 const (
-	longClientPause  = 150 * time.Millisecond // at most, between two commands of a client in a busy phase
+	longClientPause  = 150 * time.Millisecond // longest pause between two commands of a client in a busy phase
 	quietClientPause = 5 * time.Minute        // the same in a quiet phase
-	quietRestart     = 30 * time.Second       // until a node that has ended in a quiet phase is started again
+	quietRestart     = 30 * time.Second       // delay before a node that has exited in a quiet phase is restarted
 )
 
 // lengthen turns p into a long plan.
@@ -46,14 +46,16 @@ func (p *plan) lengthen(rng *rand.Rand) {
 	p.script = (*world).injectLongFaults
 }
 
-// longFault is a fault of one node that lasts for minutes or hours. begin is called with w.mu held, and again
-// whenever another fault has ended, because that may have undone this one.
+// longFault is a fault of one node that lasts for minutes or hours. begin is called with w.mu held.
+// It is called again whenever another fault has ended, because ending that fault may have undone
+// this one.
 type longFault struct {
 	name       string
 	begin, end func()
 }
 
-// longFaults make the kinds of long faults. They are called without w.mu, and may let time pass.
+// longFaults are the constructors of long faults. They are called without w.mu, and may let time
+// pass.
 var longFaults = []func(w *world, rng *rand.Rand, v *node) longFault{
 	longFullDisk, longFullDiskAfterIsolation, longFullDiskAfterIsolation, longSlowDisk, longPartition, longAbsence,
 }
@@ -70,14 +72,14 @@ func diskWithFreeBytes(v *node, free int64) longFault {
 	}
 }
 
-// longFullDiskAfterIsolation fills the disk of a node while that is cut off, so that it may be left with
-// entries that it cannot remove.
+// longFullDiskAfterIsolation fills a node's disk while the node is cut off, so that it may be left
+// with entries that it cannot remove.
 func longFullDiskAfterIsolation(w *world, rng *rand.Rand, v *node) longFault {
 	w.trace("%s is cut off", v.name)
 	reconnect := w.cut(w.linksOf(v))
 	time.Sleep(w.plan.election)
 	f := diskWithFreeBytes(v, pick[int64](rng, 0, 50<<20))
-	w.do(f.begin)
+	w.locked(f.begin)
 	time.Sleep(3 * w.plan.election)
 	reconnect()
 	return f
@@ -111,7 +113,8 @@ func longAbsence(_ *world, rng *rand.Rand, v *node) longFault {
 	return longFault{
 		name: v.name + " is absent",
 		begin: func() {
-			if v.absent = true; v.proc != nil {
+			v.absent = true
+			if v.proc != nil {
 				v.proc.end("absent", powerCut, powerCut)
 			}
 		},
@@ -121,7 +124,7 @@ func longAbsence(_ *world, rng *rand.Rand, v *node) longFault {
 
 // injectLongFaults runs the phases of a long plan.
 func (w *world) injectLongFaults() {
-	rng := stream(w.seed, "long faults", 0)
+	rng := randomStream(w.seed, "long faults", 0)
 	ctx, endFaults := context.WithCancel(context.Background())
 	var ends sync.WaitGroup
 	time.Sleep(4*w.plan.election + 2*time.Second) // the cluster forms, and its log grows
@@ -130,20 +133,20 @@ func (w *world) injectLongFaults() {
 			var v *node
 			for i := range pick(rng, 1, 1, 2, 2, 3) {
 				if i == 0 || rng.IntN(2) == 0 {
-					w.do(func() { v = w.victim(rng) })
+					w.locked(func() { v = w.victim(rng) })
 				}
 				f := pick(rng, longFaults...)(w, rng, v)
 				lasts := quiet/2 + time.Duration(rng.Int64N(int64(2*quiet)))
-				w.do(func() { w.beginLongFault(&f, lasts) })
+				w.locked(func() { w.beginLongFault(&f, lasts) })
 				ends.Go(func() {
 					testkit.Sleep(ctx, lasts)
-					w.do(func() { w.endLongFault(&f) })
+					w.locked(func() { w.endLongFault(&f) })
 				})
 				time.Sleep(time.Duration(rng.Int64N(int64(w.plan.election))))
 			}
 		})
 		w.trace("quiet for %s", quiet)
-		w.do(func() { w.quietUntil = time.Now().Add(quiet) })
+		w.locked(func() { w.quietUntil = time.Now().Add(quiet) })
 		time.Sleep(quiet)
 	}
 	w.busyPhase(len(w.plan.quiet), func() {})
@@ -155,7 +158,7 @@ func (w *world) injectLongFaults() {
 func (w *world) busyPhase(phase int, first func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	var nemesis sync.WaitGroup
-	nemesis.Go(func() { w.injectFaults(ctx, stream(w.seed, "nemesis", phase)) })
+	nemesis.Go(func() { w.injectFaults(ctx, randomStream(w.seed, "nemesis", phase)) })
 	first()
 	time.Sleep(3 * w.plan.election)
 	stop()
@@ -165,26 +168,27 @@ func (w *world) busyPhase(phase int, first func()) {
 // beginLongFault and the next two methods are called with w.mu held.
 func (w *world) beginLongFault(f *longFault, lasts time.Duration) {
 	w.trace("for %s: %s", lasts.Round(time.Second), f.name)
-	w.lasting = append(w.lasting, f)
+	w.longFaults = append(w.longFaults, f)
 	f.begin()
 }
 
 func (w *world) endLongFault(f *longFault) {
 	w.trace("no longer: %s", f.name)
-	w.lasting = slices.DeleteFunc(w.lasting, func(other *longFault) bool { return other == f })
+	w.longFaults = slices.DeleteFunc(w.longFaults, func(other *longFault) bool { return other == f })
 	f.end()
 	w.renewLongFaults()
 }
 
 func (w *world) renewLongFaults() {
-	for _, f := range w.lasting {
+	for _, f := range w.longFaults {
 		f.begin()
 	}
 }
 
-// nextPause returns busy, or in a quiet phase the time until that ends, but no more than quiet.
+// nextPause returns busy. In a quiet phase it adds the time until that phase ends, but at most
+// quiet.
 func (w *world) nextPause(busy, quiet time.Duration) time.Duration {
 	var left time.Duration
-	w.do(func() { left = time.Until(w.quietUntil) })
+	w.locked(func() { left = time.Until(w.quietUntil) })
 	return busy + max(0, min(left, quiet))
 }

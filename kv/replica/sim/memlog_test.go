@@ -80,22 +80,22 @@ func (l *memLog) DeleteRange(from, to uint64) error {
 	return nil
 }
 
-// boltLog is the log of one process. Its writes go to the machine's memLog too, while
-// the process is alive.
+// boltLog is the log as one process sees it. While the process is alive, its writes also go to the
+// machine's memLog.
 type boltLog struct {
 	*memLog
 	m *mount
 }
 
 func (b *boltLog) StoreLogs(list []*raft.Log) error {
-	return b.both(func(l *memLog) error { return l.StoreLogs(list) })
+	return b.writeBoth(func(l *memLog) error { return l.StoreLogs(list) })
 }
 
 func (b *boltLog) DeleteRange(from, to uint64) error {
-	return b.both(func(l *memLog) error { return l.DeleteRange(from, to) })
+	return b.writeBoth(func(l *memLog) error { return l.DeleteRange(from, to) })
 }
 
-func (b *boltLog) both(write func(*memLog) error) error {
+func (b *boltLog) writeBoth(write func(*memLog) error) error {
 	if err := b.m.SyncError(); err != nil {
 		return err
 	}
@@ -114,8 +114,8 @@ const retained = 2
 
 // snapshotStore implements raft.SnapshotStore.
 type snapshotStore struct {
-	m    *mount
-	mine []*snapshot // taken after the process was dead
+	m          *mount
+	afterDeath []*snapshot // snapshots that were taken after the process was killed
 }
 
 func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
@@ -126,7 +126,7 @@ func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf 
 }
 
 func (s *snapshotStore) list() (all []*snapshot) {
-	s.m.d.Locked(func() { all = slices.Concat(s.mine, s.m.d.snaps) })
+	s.m.d.Locked(func() { all = slices.Concat(s.afterDeath, s.m.d.snaps) })
 	return all
 }
 
@@ -177,7 +177,7 @@ func (k *sink) Close() error {
 		return err
 	}
 	if !m.Commit(func() { m.d.addSnapshot(k.snap) }) {
-		m.d.Locked(func() { k.s.mine = slices.Insert(k.s.mine, 0, k.snap) })
+		m.d.Locked(func() { k.s.afterDeath = slices.Insert(k.s.afterDeath, 0, k.snap) })
 	}
 	return nil
 }

@@ -131,8 +131,8 @@ func seedsAttempt(first uint64, count int, faults string) attempt {
 	}
 }
 
-// findMutants runs a subtest for each mutant of list that -sim.mutants selects. The subtest fails unless
-// one of the mutant's attempts does.
+// findMutants runs a subtest for each mutant in list that -sim.mutants selects. The subtest passes
+// if one of the mutant's attempts fails.
 func findMutants(t *testing.T, list []mutant, attemptsOf func(hint) []attempt) {
 	all := slices.Concat(mutants, aheadMutants)
 	selected := func(m mutant) bool { return *flagMutants == "all" || strings.Contains(*flagMutants, m.name) }

@@ -13,44 +13,44 @@ import (
 	"pingd/kv/replica"
 )
 
-// fault is a kind of fault. do causes it and returns a function that ends it, nil if it
-// needs none, and a description for the trace. It is called with w.mu held. Goroutines
-// that it spawns end by themselves.
+// fault is a kind of fault. inject causes it, and returns a description for the trace and a
+// function that ends it, which may be nil. inject is called with w.mu held. Goroutines that it
+// spawns must exit by themselves.
 type fault struct {
-	name string
-	do   func(w *world, rng *rand.Rand, spawn func(func())) (undo func(), what string)
-	last time.Duration // the longest time before it ends
+	name        string
+	inject      func(w *world, rng *rand.Rand, spawn func(func())) (undo func(), what string)
+	maxDuration time.Duration
 }
 
-// injectFaults causes one fault after the other, and ends each, until ctx ends.
+// injectFaults causes and ends one fault after another, until ctx is done.
 func (w *world) injectFaults(ctx context.Context, rng *rand.Rand) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	// The cluster gets some time to form first, or none.
+	// The cluster gets a random time to form first, which may be too short.
 	if !testkit.Sleep(ctx, time.Duration(rng.Int64N(int64(600*time.Millisecond)))) {
 		return
 	}
 	for {
 		calm := time.Duration(0)
-		w.do(func() { calm = time.Until(w.calmUntil) })
+		w.locked(func() { calm = time.Until(w.calmUntil) })
 		if calm > 0 && !testkit.Sleep(ctx, calm) {
 			return
 		}
 		f := pick(rng, w.plan.faults...)
 		lasts := time.Duration(0)
-		if f.last > 0 {
-			lasts = 20*time.Millisecond + time.Duration(rng.Int64N(int64(f.last)))
+		if f.maxDuration > 0 {
+			lasts = 20*time.Millisecond + time.Duration(rng.Int64N(int64(f.maxDuration)))
 		}
 		var undo func()
-		w.do(func() {
+		w.locked(func() {
 			var what string
-			undo, what = f.do(w, rng, wg.Go)
+			undo, what = f.inject(w, rng, wg.Go)
 			w.trace("%s: %s", f.name, what)
 		})
 		if undo != nil {
 			wg.Go(func() {
 				testkit.Sleep(ctx, lasts)
-				w.do(func() {
+				w.locked(func() {
 					undo()
 					w.trace("%s is over", f.name)
 					w.renewLongFaults()
@@ -81,29 +81,29 @@ func (w *world) victim(rng *rand.Rand) *node {
 
 // faults are all kinds of faults.
 var faults = []fault{
-	{name: "partition", last: 1500 * time.Millisecond, do: partition},
-	{name: "isolate", last: 1500 * time.Millisecond, do: isolate},
-	{name: "one-way cut", last: 1500 * time.Millisecond, do: oneWay},
-	{name: "reset connections", do: reset},
-	{name: "slow network", last: time.Second, do: slowNetwork},
-	{name: "kill", do: kill},
-	{name: "power cut", do: powerCut},
-	{name: "power cut of all", do: powerCutAll},
-	{name: "power cut in a write", do: lightFuse},
-	{name: "freeze", last: 1500 * time.Millisecond, do: freeze},
-	{name: "disk hangs", last: 2500 * time.Millisecond, do: hang},
-	{name: "disk fails", last: time.Second, do: failDisk},
-	{name: "disk full", last: 1500 * time.Millisecond, do: fillDisk},
-	{name: "transfer", do: transfer},
-	{name: "stop", do: stopInOrder},
-	{name: "remove", do: remove},
-	{name: "wipe", do: wipe},
-	{name: "clock jump", do: jump},
-	{name: "new address", do: move},
-	{name: "old image", do: restoreImage},
-	{name: "copied directory", last: 3 * time.Second, do: copyDirectory},
-	{name: "replaced machine", last: 3 * time.Second, do: replaceMachine},
-	{name: "slow disk", last: 3 * time.Second, do: slowDisk},
+	{name: "partition", maxDuration: 1500 * time.Millisecond, inject: partition},
+	{name: "isolate", maxDuration: 1500 * time.Millisecond, inject: isolate},
+	{name: "one-way cut", maxDuration: 1500 * time.Millisecond, inject: cutOneWay},
+	{name: "reset connections", inject: resetConnections},
+	{name: "slow network", maxDuration: time.Second, inject: slowNetwork},
+	{name: "kill", inject: kill},
+	{name: "power cut", inject: powerCut},
+	{name: "power cut of all", inject: powerCutAll},
+	{name: "power cut in a write", inject: powerCutInWrite},
+	{name: "freeze", maxDuration: 1500 * time.Millisecond, inject: freeze},
+	{name: "disk hangs", maxDuration: 2500 * time.Millisecond, inject: hangDisk},
+	{name: "disk fails", maxDuration: time.Second, inject: failDisk},
+	{name: "disk full", maxDuration: 1500 * time.Millisecond, inject: fillDisk},
+	{name: "transfer", inject: transfer},
+	{name: "stop", inject: stopGracefully},
+	{name: "remove", inject: removeMember},
+	{name: "wipe", inject: wipeDisk},
+	{name: "clock jump", inject: jumpClock},
+	{name: "new address", inject: moveNode},
+	{name: "old image", inject: restoreImage},
+	{name: "copied directory", maxDuration: 3 * time.Second, inject: copyDirectory},
+	{name: "replaced machine", maxDuration: 3 * time.Second, inject: replaceMachine},
+	{name: "slow disk", maxDuration: 3 * time.Second, inject: slowDisk},
 }
 
 func partition(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
@@ -150,13 +150,13 @@ func (w *world) linksOf(v *node) (pairs [][2]string) {
 	return pairs
 }
 
-func oneWay(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
+func cutOneWay(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v, into := w.victim(rng), rng.IntN(2) == 0
 	one := pick(rng, w.nodes...)
 	all := rng.IntN(2) == 0
 	var pairs [][2]string
 	for _, n := range w.nodes {
-		if n == v || !all && n != one {
+		if n == v || (!all && n != one) {
 			continue
 		}
 		p := [2]string{v.name, n.name}
@@ -168,7 +168,7 @@ func oneWay(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	return w.cut(pairs), fmt.Sprint(pairs)
 }
 
-func reset(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
+func resetConnections(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	a, b := w.victim(rng), pick(rng, w.nodes...)
 	reset := w.net.ResetSome
 	if rng.IntN(2) == 0 {
@@ -192,7 +192,7 @@ func kill(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
 	w.downFor(v, rng)
 	if v.proc != nil {
-		v.proc.end("killed", false, false)
+		v.proc.kill("killed")
 	}
 	return nil, v.name
 }
@@ -201,7 +201,7 @@ func powerCut(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
 	w.downFor(v, rng)
 	if v.proc != nil {
-		v.proc.end("power cut", true, true)
+		v.proc.cutPower("power cut")
 	}
 	return nil, v.name
 }
@@ -209,28 +209,28 @@ func powerCut(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 func powerCutAll(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	for _, p := range w.procsUp() {
 		w.downFor(p.node, rng)
-		p.end("power cut of all", true, true)
+		p.cutPower("power cut of all")
 	}
 	return nil, ""
 }
 
-func lightFuse(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
+func powerCutInWrite(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v, n := w.victim(rng), 1+rng.IntN(40)
 	w.downFor(v, rng)
 	v.disk.CutPowerAt(n)
 	return nil, fmt.Sprintf("%s after %d operations of its disk", v.name, n)
 }
 
-// freeze stops a node like SIGSTOP, except for its timers. The timers of Raft's main
-// loop stop too while it writes to the disk, so freeze causes a write. The first reads
-// afterwards go to that node, which may have missed a change of leader.
+// freeze stops a node like SIGSTOP, except that its timers keep running. Raft's main loop handles
+// no timers while it writes to the disk, so freeze sends a write to the frozen disk. The first
+// reads after the fault go to that node, which may have missed a change of leader.
 func freeze(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 	v := w.victim(rng)
 	if p := v.proc; p != nil {
-		spawn(func() { w.once(p, "INCR", "f") })
+		spawn(func() { w.sendRecorded(p, "INCR", "f") })
 	}
 	v.disk.Freeze()
-	over := false // it may end before the disk has blocked a write
+	over := false // the fault may end before the disk has blocked a write
 	spawn(func() {
 		time.Sleep(2 * time.Millisecond)
 		w.reconfigure(func() {
@@ -244,25 +244,25 @@ func freeze(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 		w.net.Thaw(v.name)
 		v.disk.Thaw()
 		if p := v.proc; p != nil {
-			for i := range 2 * keysOfKind {
-				spawn(func() { w.once(p, "GET", fmt.Sprintf("c%d", i%keysOfKind)) })
+			for i := range 2 * keysPerKind {
+				spawn(func() { w.sendRecorded(p, "GET", fmt.Sprintf("c%d", i%keysPerKind)) })
 			}
 		}
 	}, v.name
 }
 
-// once sends one command and records it.
-func (w *world) once(p *process, word, key string) {
+// sendRecorded sends one INCR or GET, and records it in the history.
+func (w *world) sendRecorded(p *process, word, key string) {
 	o := op{kind: opGet, key: key, at: p}
 	if word == "INCR" {
 		o.kind = opIncr
 	}
 	done := w.hist.begin(o)
-	replies, err, ok := p.do(one(word, key), 5*time.Second)
-	done(outcomeOf(err, ok), first(replies))
+	replies, err, ok := p.do(oneCommand(word, key), 5*time.Second)
+	done(outcomeOf(err, ok), firstReply(replies))
 }
 
-func hang(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
+func hangDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
 	v.disk.Freeze()
 	return v.disk.Thaw, v.name
@@ -303,7 +303,7 @@ func transfer(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 	return nil, fmt.Sprintf("to %q by %s", name, v.name)
 }
 
-func stopInOrder(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
+func stopGracefully(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
 	w.downFor(v, rng)
 	if v.proc != nil {
@@ -313,8 +313,8 @@ func stopInOrder(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	return nil, v.name
 }
 
-// whole reports whether every node is up and follows a leader, and all of them are voters.
-func (w *world) whole() bool {
+// isHealthy reports whether every node is up and follows a leader, and all of them are voters.
+func (w *world) isHealthy() bool {
 	up := w.procsUp()
 	if len(up) < len(w.nodes) || len(up) < 3 {
 		return false
@@ -332,10 +332,10 @@ func (w *world) whole() bool {
 	return true
 }
 
-func remove(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
+func removeMember(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 	v, by := w.victim(rng), w.victim(rng)
 	p := by.proc
-	if !w.whole() || w.incomplete != nil {
+	if !w.isHealthy() || w.incomplete != nil {
 		return nil, "not now"
 	}
 	w.incomplete, w.removing, w.healthySince = v, true, time.Now()
@@ -344,13 +344,13 @@ func remove(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 		defer cancel()
 		err := p.r.Remove(ctx, v.name)
 		w.trace("remove %s by %s: %v", v.name, by.name, err)
-		w.do(func() { w.removing = false })
+		w.locked(func() { w.removing = false })
 	})
 	return nil, fmt.Sprintf("%s by %s", v.name, by.name)
 }
 
-func wipe(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
-	if !w.whole() {
+func wipeDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
+	if !w.isHealthy() {
 		return nil, "not now"
 	}
 	if w.incomplete != nil {
@@ -366,28 +366,28 @@ func wipe(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	return nil, v.name
 }
 
-func jump(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
+func jumpClock(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
 	by := time.Duration(rng.Int64N(int64(20*time.Second))) - 10*time.Second
 	w.reconfigure(func() { v.skew = by })
 	return nil, fmt.Sprintf("%s to %s", v.name, by)
 }
 
-// move restarts a node at another address.
-func move(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
+// moveNode restarts a node at another address.
+func moveNode(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
 	w.downFor(v, rng)
 	if v.proc != nil {
-		v.proc.end("moved", false, false)
+		v.proc.kill("moved")
 	}
 	w.reconfigure(func() { v.port++ })
 	return nil, v.addr()
 }
 
-// restoreImage cuts the power of a node, and restores an image of its disk. Before, the
-// node and one other confirm writes that the rest lacks, and that other one is down when
-// the node comes back. The rest has seen the node further than the image, and is up: what
-// nobody knows cannot be found out.
+// restoreImage cuts the power of a node and restores an old image of its disk. Before that, the
+// node and one other node acknowledge writes that the remaining nodes lack, and that other node is
+// down when the first comes back. The remaining nodes stay up and have seen the node get further
+// than the image, because a rollback that no node knows about cannot be detected.
 func restoreImage(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 	v, age := w.victim(rng), 300*time.Millisecond+time.Duration(rng.Int64N(int64(time.Second)))
 	if v.proc == nil {
@@ -398,8 +398,8 @@ func restoreImage(w *world, rng *rand.Rand, spawn func(func())) (func(), string)
 	spawn(func() {
 		time.Sleep(age)
 		var heal func()
-		w.do(func() {
-			if with == v || !w.whole() || w.incomplete != nil || !w.knownBeyond(v, last) {
+		w.locked(func() {
+			if with == v || !w.isHealthy() || w.incomplete != nil || !w.othersSawProgress(v, last) {
 				return
 			}
 			w.incomplete, w.healthySince = v, time.Now()
@@ -418,29 +418,29 @@ func restoreImage(w *world, rng *rand.Rand, spawn func(func())) (func(), string)
 			return
 		}
 		time.Sleep(300 * time.Millisecond)
-		w.do(func() {
+		w.locked(func() {
 			heal()
 			if v.proc == nil || with.proc == nil {
 				return
 			}
 			w.down[v], w.down[with] = time.Now().Add(20*time.Millisecond), time.Now().Add(800*time.Millisecond)
-			with.proc.end("power cut", true, true)
-			v.proc.end("an old image of its disk is restored", true, true)
+			with.proc.cutPower("power cut")
+			v.proc.cutPower("an old image of its disk is restored")
 			v.disk.restore(image)
 		})
 	})
 	return nil, fmt.Sprintf("of %s, %s old, with %s", v.name, age, with.name)
 }
 
-// knownBeyond reports whether all other nodes are well and have seen that v has applied
-// more than the entry at index.
-func (w *world) knownBeyond(v *node, index uint64) bool {
+// othersSawProgress reports whether all other nodes are healthy and have seen v apply entries
+// beyond index.
+func (w *world) othersSawProgress(v *node, index uint64) bool {
 	for _, p := range w.procsUp() {
 		if p.node == v {
 			continue
 		}
-		unwell := p.stopping || p.node.disk.Doomed()
-		if unwell || !slices.ContainsFunc(p.r.Members(), func(m replica.Member) bool { return m.Name == v.name && m.Applied > index }) {
+		unhealthy := p.stopping || p.node.disk.Doomed()
+		if unhealthy || !slices.ContainsFunc(p.r.Members(), func(m replica.Member) bool { return m.Name == v.name && m.Applied > index }) {
 			return false
 		}
 	}

@@ -21,15 +21,15 @@ import (
 
 // node is one machine. Its disk outlives its processes.
 type node struct {
-	w      *world
-	name   string
-	host   string // its machine
-	port   int
-	skew   time.Duration // of its wall clock from the real time
-	disk   *disk
-	proc   *process // nil while the node is down
-	absent bool     // it stays down during a long fault
-	away   bool     // removed from the cluster: it restarts with an empty disk
+	w       *world
+	name    string
+	host    string // its machine
+	port    int
+	skew    time.Duration // offset of its wall clock from the real time
+	disk    *disk
+	proc    *process // nil while the node is down
+	absent  bool     // stays down during a long fault
+	removed bool     // removed from the cluster, so it restarts with an empty disk
 }
 
 // process is one process of a node.
@@ -40,8 +40,8 @@ type process struct {
 	r        *replica.Replica
 	waiters  *blocking.Manager // clients that wait for elements
 	stop     context.CancelFunc
-	stopping bool          // an orderly stop has begun
-	gone     chan struct{} // closed when the process has no more effect outside
+	stopping bool          // a graceful stop has begun
+	gone     chan struct{} // closed when the process can no longer affect anything else
 	ended    chan struct{} // closed when Run has returned
 	err      error         // result of Run, once ended is closed
 }
@@ -56,14 +56,15 @@ func (n *node) start() {
 	w := n.w
 	p := &process{node: n, gone: make(chan struct{}), ended: make(chan struct{})}
 	p.host = w.net.Host(n.host)
-	p.mount = n.disk.mount(func() { w.do(func() { p.end("power fails in a write", true, true) }) })
+	p.mount = n.disk.mount(func() { w.locked(func() { p.cutPower("power fails in a write") }) })
 	ln, err := p.host.Listen(n.addr())
 	if err != nil {
 		panic(err)
 	}
 	r, err := replica.New(n.config(p, ln))
 	if err != nil {
-		if w.trace("%s does not start: %v", n.name, err); !errors.Is(err, syscall.ENOSPC) {
+		w.trace("%s does not start: %v", n.name, err)
+		if !errors.Is(err, syscall.ENOSPC) {
 			w.fail("%s does not start: %v", n.name, err)
 		}
 		w.down[n] = time.Now().Add(100 * time.Millisecond)
@@ -91,12 +92,12 @@ func (n *node) start() {
 		stop()
 		group.Wait()
 		close(p.ended)
-		w.do(func() { p.ran() })
+		w.locked(func() { p.handleExit() })
 	})
 }
 
-// ran handles the end of Run. w.mu is held.
-func (p *process) ran() {
+// handleExit cleans up after Run has returned. w.mu is held.
+func (p *process) handleExit() {
 	w, n := p.node.w, p.node
 	p.host.Kill() // before the next process uses them
 	p.mount.Kill()
@@ -107,12 +108,12 @@ func (p *process) ran() {
 		w.trace("%s left: %v", n.name, p.err)
 	}
 	if errors.Is(p.err, replica.ErrRemoved) || errors.Is(p.err, replica.ErrOutdated) {
-		n.away = true
+		n.removed = true
 	}
 	if errors.Is(p.err, replica.ErrOutdated) && !w.plan.has("old image") && !w.plan.has("copied directory") {
 		w.fail("%s is said to have confirmed what it never had on its disk: %v", n.name, p.err)
 	}
-	p.vanish()
+	p.markGone()
 }
 
 func (n *node) config(p *process, ln net.Listener) replica.Config {
@@ -120,7 +121,7 @@ func (n *node) config(p *process, ln net.Listener) replica.Config {
 	epoch := time.Now()
 	cfg := replica.Config{
 		Name: n.name, Dir: "sim", Listener: ln, Self: fsm.NodeInfo{Raft: n.addr(), Redis: "redis-" + n.name},
-		Join: w.names(), Discover: w.discover, Expect: w.plan.nodes, Secrets: []string{"secret"},
+		Join: w.joinAddrs(), Discover: w.discover, Expect: w.plan.nodes, Secrets: []string{"secret"},
 		LogStore: n.disk.kind, SnapshotBytes: w.plan.snapshotBytes, MinTrailing: w.plan.trailing,
 		ElectionTimeout: w.plan.election, CommitTimeout: w.plan.commit, StaleBound: w.plan.stale,
 		DiskSlow: w.plan.diskSlow, DiskStall: w.plan.diskStall,
@@ -128,7 +129,7 @@ func (n *node) config(p *process, ln net.Listener) replica.Config {
 		Dial:    p.host.Dial,
 		Clock:   func() time.Duration { return time.Since(epoch) },
 		Sleep:   p.sleep,
-		Now:     func() time.Time { return time.Now().Add(n.skewed()) },
+		Now:     func() time.Time { return time.Now().Add(n.clockSkew()) },
 		Storage: p.mount.open,
 		Observe: w.watch.observe(p),
 		Logger:  slog.New(slog.DiscardHandler),
@@ -140,7 +141,7 @@ func (n *node) config(p *process, ln net.Listener) replica.Config {
 	return cfg
 }
 
-func (n *node) skewed() time.Duration {
+func (n *node) clockSkew() time.Duration {
 	n.w.machinesMu.Lock()
 	defer n.w.machinesMu.Unlock()
 	return n.skew
@@ -155,8 +156,8 @@ func (p *process) isGone() bool {
 	}
 }
 
-// vanish makes the process unavailable to clients. w.mu is held.
-func (p *process) vanish() {
+// markGone makes the process unavailable to clients. w.mu is held.
+func (p *process) markGone() {
 	if p.node.proc == p {
 		p.node.proc = nil
 	}
@@ -165,31 +166,38 @@ func (p *process) vanish() {
 	}
 }
 
-// end kills the process, or cuts the power of its machine. w.mu is held.
+// end terminates the process. If silent is set, its connections stay open, as after a power cut. If
+// lost is set, unsynced writes may be lost. w.mu is held.
 func (p *process) end(why string, silent, lost bool) {
 	if p.isGone() {
 		return
 	}
 	p.node.w.trace("%s ends: %s", p.node.name, why)
-	p.vanish()
+	p.markGone()
 	if silent {
 		p.host.PowerOff()
 	} else {
 		p.host.Kill()
 	}
 	p.mount.end(lost)
-	p.stop() // its goroutines continue without an effect outside
+	p.stop() // its goroutines continue for a moment, but can affect nothing else
 }
 
-// do runs commands on the process for a client. done is false if the process ended
-// before it answered.
+// kill terminates the process like kill -9. w.mu is held.
+func (p *process) kill(why string) { p.end(why, false, false) }
+
+// cutPower terminates the process by cutting the power of its machine. w.mu is held.
+func (p *process) cutPower(why string) { p.end(why, true, true) }
+
+// do runs commands on the process for a client. done is false if the process was terminated before
+// it replied.
 func (p *process) do(cmds []engine.Command, limit time.Duration) (replies []string, err error, done bool) {
 	type result struct {
 		out engine.Replies
 		err error
 	}
 	ch := make(chan *result, 1)
-	if !p.thawed() {
+	if !p.awaitThaw() {
 		return nil, nil, false
 	}
 	p.node.w.procs.Go(func() {
@@ -201,7 +209,7 @@ func (p *process) do(cmds []engine.Command, limit time.Duration) (replies []stri
 	})
 	select {
 	case res := <-ch:
-		if !p.thawed() {
+		if !p.awaitThaw() {
 			return nil, nil, false
 		}
 		if res.err != nil {
@@ -223,12 +231,12 @@ func (p *process) do(cmds []engine.Command, limit time.Duration) (replies []stri
 // sleep waits for d, and for as long as the process is frozen.
 func (p *process) sleep(ctx context.Context, d time.Duration) {
 	if testkit.Sleep(ctx, d) {
-		p.thawed()
+		p.awaitThaw()
 	}
 }
 
-// thawed waits until the process is not frozen; false if it has ended.
-func (p *process) thawed() bool {
+// awaitThaw waits until the process is not frozen. It returns false if the process was terminated.
+func (p *process) awaitThaw() bool {
 	for {
 		frozen, change := p.node.w.net.Frozen(p.node.name)
 		if p.isGone() {

@@ -16,18 +16,18 @@ func (c *client) push(p *process) {
 	key, v := c.key("q"), c.value()
 	done := c.w.hist.begin(op{kind: opPush, key: key, arg: v, at: p})
 	replies, o := c.send(p, command("RPUSH", key, v))
-	done(o, first(replies))
+	done(o, firstReply(replies))
 }
 
-// pop waits for an element of a list, as the server does for its clients. Some clients leave early,
-// or before the answer.
+// pop waits for an element of a list, as the Redis server does for its clients. Some clients
+// disconnect before the reply.
 func (c *client) pop(p *process) {
 	key, limit := c.key("q"), time.Duration(1+c.rng.IntN(500))*time.Millisecond
-	wait := &sleeper{p: p, wake: make(chan struct{}, 1)}
+	wait := &blockedClient{p: p, wake: make(chan struct{}, 1)}
 	if c.rng.IntN(8) == 0 {
 		wait.leaves = time.After(time.Duration(c.rng.Int64N(int64(limit))))
 	}
-	if !p.thawed() {
+	if !p.awaitThaw() {
 		return
 	}
 	done := c.w.hist.begin(op{kind: opPop, key: key, at: p})
@@ -43,33 +43,33 @@ func (c *client) pop(p *process) {
 	case got := <-reply:
 		p.checkVersionError(got)
 		switch {
-		case !p.thawed() || got == "" || strings.HasPrefix(got, "-UNCERTAIN"):
+		case !p.awaitThaw() || got == "" || strings.HasPrefix(got, "-UNCERTAIN"):
 			done(unknown, "")
 		case got[0] == '-':
 			done(refused, "")
 		default:
-			done(answered, got)
+			done(replied, got)
 		}
 	case <-p.gone:
 		done(unknown, "")
 	}
 }
 
-// sleeper is a client that waits at a process.
-type sleeper struct {
+// blockedClient is a client that is blocked at a process.
+type blockedClient struct {
 	p      *process
 	wake   chan struct{}
 	leaves <-chan time.Time
 }
 
 // Wake implements blocking.Client.
-func (s *sleeper) Wake() { s.wake <- struct{}{} }
+func (s *blockedClient) Wake() { s.wake <- struct{}{} }
 
 // ID implements blocking.Client.
-func (s *sleeper) ID() int64 { return 0 }
+func (s *blockedClient) ID() int64 { return 0 }
 
 // Sleep implements blocking.Client.
-func (s *sleeper) Sleep(limit time.Duration, _ func() bool) (gone bool, err error) {
+func (s *blockedClient) Sleep(limit time.Duration, _ func() bool) (gone bool, err error) {
 	t := time.NewTimer(limit)
 	defer t.Stop()
 	select {
@@ -83,28 +83,29 @@ func (s *sleeper) Sleep(limit time.Duration, _ func() bool) (gone bool, err erro
 	return true, nil
 }
 
-// popped returns the element in the reply to BLPOP; "" for null.
-func popped(reply string) string {
+// poppedElement returns the element in the reply to BLPOP; "" for null.
+func poppedElement(reply string) string {
 	if reply == "*-1\r\n" {
 		return ""
 	}
-	return text(reply[len("*2\r\n$2\r\nq0\r\n"):])
+	return bulkText(reply[len("*2\r\n$2\r\nq0\r\n"):])
 }
 
-// drain pops what is left of a list.
-func (w *world) drain(n *node, key string) bool {
+// drainList pops what is left of a list.
+func (w *world) drainList(n *node, key string) bool {
 	for {
 		p := w.process(n)
 		if p == nil {
 			return false
 		}
 		done := w.hist.begin(op{kind: opPop, key: key, at: p})
-		replies, err, ok := p.do(one("BLPOP", key, "0"), 5*time.Second)
+		replies, err, ok := p.do(oneCommand("BLPOP", key, "0"), 5*time.Second)
 		o := outcomeOf(err, ok)
-		if done(o, first(replies)); o != answered {
+		done(o, firstReply(replies))
+		if o != replied {
 			return false
 		}
-		if popped(replies[0]) == "" {
+		if poppedElement(replies[0]) == "" {
 			return true
 		}
 	}
@@ -115,14 +116,14 @@ type queueHistory struct {
 	pushes  map[string]*op // by element
 	pops    map[string]*op
 	nulls   []*op
-	unknown int // pops
+	unknown int // number of pops with an unknown outcome
 }
 
-// checkQueues verifies the lists, which are empty in the end: every element that was pushed is
-// popped once, and in order.
+// checkQueues verifies the lists, which are empty at the end. Every element that was pushed must
+// have been popped once, and in order.
 func (w *world) checkQueues() {
 	queues := map[string]*queueHistory{}
-	for i := range keysOfKind {
+	for i := range keysPerKind {
 		queues["q"+strconv.Itoa(i)] = &queueHistory{pushes: map[string]*op{}, pops: map[string]*op{}}
 	}
 	for _, o := range w.hist.all() {
@@ -135,10 +136,10 @@ func (w *world) checkQueues() {
 			q.unknown++
 		case !strings.HasPrefix(o.reply, "*"):
 			w.fail("BLPOP %s on %s answered %q", o.key, o.at.node.name, o.reply)
-		case popped(o.reply) == "":
+		case poppedElement(o.reply) == "":
 			q.nulls = append(q.nulls, o)
 		default:
-			v := popped(o.reply)
+			v := poppedElement(o.reply)
 			if was := q.pops[v]; was != nil {
 				w.fail("%s of %s was popped twice: on %s and %s", v, o.key, was.at.node.name, o.at.node.name)
 			}
@@ -155,14 +156,14 @@ func (w *world) checkQueues() {
 func (q *queueHistory) check() string {
 	missing := 0
 	for v, push := range q.pushes {
-		if push.outcome == answered && q.pops[v] == nil {
+		if push.outcome == replied && q.pops[v] == nil {
 			missing++
 		}
 	}
 	if missing > q.unknown {
 		return strconv.Itoa(missing) + " elements are lost, and " + strconv.Itoa(q.unknown) + " pops have an unknown outcome"
 	}
-	// An element whose push had ended before another event began is before that.
+	// A push with an unknown outcome may take effect at any later time.
 	end := func(push *op) int64 {
 		if push.outcome == unknown {
 			return math.MaxInt64
@@ -195,7 +196,7 @@ func (q *queueHistory) callOf(element string) int64 {
 	return 0
 }
 
-// TestQueueHistory checks the check itself.
+// TestQueueHistory tests the checker itself.
 func TestQueueHistory(t *testing.T) {
 	push := func(call, end int64) *op { return &op{kind: opPush, call: call, end: end} }
 	pop := func(call, end int64) *op { return &op{kind: opPop, call: call, end: end} }

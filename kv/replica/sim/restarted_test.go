@@ -10,14 +10,14 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// A node that was down for long has all entries soon after it is back. Until then another failure
-// would stop the cluster.
+// A node that was down for a long time must have all entries soon after it is back. Until then,
+// another failure would stop the cluster.
 func TestRestartedNodeCatchesUpSoon(t *testing.T) {
-	runScenario(t, 1, calm(), catchUp)
+	runScenario(t, 1, calmPlan(), catchUp)
 }
 
-// calm returns the plan of a healthy cluster without faults.
-func calm() plan {
+// calmPlan returns the plan of a healthy cluster without faults.
+func calmPlan() plan {
 	return plan{
 		nodes: 3, kind: logstore.WAL, election: 150 * time.Millisecond, commit: 10 * time.Millisecond, stale: time.Second,
 		diskSlow: 2 * time.Second, diskStall: 20 * time.Second, snapshotBytes: 1 << 30, trailing: 64,
@@ -27,13 +27,13 @@ func calm() plan {
 }
 
 func catchUp(w *world) {
-	leader, down, _ := w.roles()
-	w.do(func() {
+	leader, down, _ := w.awaitRoles()
+	w.locked(func() {
 		w.down[down] = time.Now().Add(time.Minute)
-		down.proc.end("kill -9", false, false)
+		down.proc.kill("kill -9")
 	})
 	time.Sleep(time.Minute)
-	w.send(leader)
+	w.sendIncrement(leader)
 	written := w.process(leader).r.Status().Applied
 	began := time.Now()
 	for p := w.process(down); p == nil || p.r.Status().Applied < written; p = w.process(down) {
@@ -45,16 +45,16 @@ func catchUp(w *world) {
 	}
 }
 
-// A leader that ends soon after its election is replaced as quickly as any other: the refused connections
-// show it, not the election timeout.
+// A leader that is killed soon after its election is replaced as quickly as any other leader. The
+// followers notice the refused connections and do not wait for the election timeout.
 func TestNewLeaderIsReplacedAtOnce(t *testing.T) {
 	for seed := range uint64(4) {
-		runScenario(t, seed+1, calm(), endNewLeader)
+		runScenario(t, seed+1, calmPlan(), killNewLeader)
 	}
 }
 
-func endNewLeader(w *world) {
-	leader, _, _ := w.roles()
+func killNewLeader(w *world) {
+	leader, _, _ := w.awaitRoles()
 	time.Sleep(time.Second) // all nodes are connected
 	_ = w.process(leader).r.Transfer(context.Background(), "")
 	next := leader
@@ -63,9 +63,9 @@ func endNewLeader(w *world) {
 		next = w.nodes[(slices.Index(w.nodes, next)+1)%len(w.nodes)]
 	}
 	time.Sleep(20 * time.Millisecond)
-	w.do(func() {
+	w.locked(func() {
 		w.down[next] = time.Now().Add(time.Second)
-		next.proc.end("kill -9", false, false)
+		next.proc.kill("kill -9")
 	})
 	ended := time.Now()
 	leads := func(n *node) bool { return n != next && w.process(n).r.IsLeader() }
@@ -85,26 +85,27 @@ func TestNodeThatNeedsSnapshotCatchesUpSoon(t *testing.T) {
 		t.Skip("simulates minutes")
 	}
 	for _, absent := range []bool{false, true} {
-		p := calm()
+		p := calmPlan()
 		p.clients, p.snapshotBytes, p.trailing = 0, 256, 1
 		p.election, p.commit = 500*time.Millisecond, 200*time.Millisecond
 		runScenario(t, 1, p, func(w *world) {
-			leader, behind, _ := w.roles()
+			leader, behind, _ := w.awaitRoles()
 			behind.disk.SetFree(0)
 			for range 4 { // the leader takes several snapshots
 				for range 100 {
-					w.once(w.process(leader), "INCR", "f")
+					w.sendRecorded(w.process(leader), "INCR", "f")
 				}
 				time.Sleep(3 * time.Second)
 			}
-			w.do(func() {
-				if behind.absent = absent; absent {
-					behind.proc.end("kill -9", false, false)
+			w.locked(func() {
+				behind.absent = absent
+				if absent {
+					behind.proc.kill("kill -9")
 				}
 			})
 			time.Sleep(43 * time.Second)
 			behind.disk.SetFree(simdisk.Capacity)
-			w.do(func() { behind.absent = false })
+			w.locked(func() { behind.absent = false })
 			written := w.process(leader).r.Status().Applied
 			time.Sleep(3 * time.Second)
 			if has := w.process(behind).r.Status().Applied; has < written {

@@ -33,26 +33,26 @@ func init() { runRequestedSeeds = runSeedsOfFlags }
 func runSeedsOfFlags(t *testing.T) bool {
 	switch {
 	case *flagSeed != 0 && *flagHere:
-		runHere(t, *flagSeed, 1)
+		runInProcess(t, *flagSeed, 1)
 	case *flagSeed != 0:
-		runExactly(t, *flagSeed, 1)
+		runDeterministically(t, *flagSeed, 1)
 	case *flagSeeds != 0 && *flagHere:
-		runHere(t, *flagFrom, *flagSeeds)
+		runInProcess(t, *flagFrom, *flagSeeds)
 	case *flagSeeds != 0:
-		runExactly(t, *flagFrom, *flagSeeds)
+		runDeterministically(t, *flagFrom, *flagSeeds)
 	case *flagFrom != 1 || *flagFaults != "" || *flagLong || *flagTrace:
-		runHere(t, *flagFrom, defaultSeeds)
+		runInProcess(t, *flagFrom, defaultSeeds)
 	default:
 		return false
 	}
 	return true
 }
 
-// seedPassed is the line that runHere prints after each seed that passes.
+// seedPassed is the line that runInProcess prints after each seed that passes.
 const seedPassed = "seed passed\n"
 
-// runHere runs count seeds in this process, until one fails.
-func runHere(t *testing.T, first, count uint64) {
+// runInProcess runs count seeds in this process, until one fails.
+func runInProcess(t *testing.T, first, count uint64) {
 	for seed := first; seed < first+count; seed++ {
 		w := runPlan(t, seed, planOfFlags(t, seed))
 		again := seedCommand(seed)
@@ -62,7 +62,8 @@ func runHere(t *testing.T, first, count uint64) {
 		if *flagLong {
 			again += " -sim.long"
 		}
-		if w.report(t, again); t.Failed() {
+		w.report(t, again)
+		if t.Failed() {
 			return
 		}
 		if *flagTrace {
@@ -77,12 +78,12 @@ func planOfFlags(t *testing.T, seed uint64) plan {
 	if *flagFaults == "" && !*flagLong {
 		return planOf(seed)
 	}
-	p := makePlan(stream(seed, "plan", 0))
+	p := makePlan(randomStream(seed, "plan", 0))
 	if *flagFaults != "" {
 		p.faults = faultsNamed(t, *flagFaults)
 	}
 	if *flagLong {
-		p.lengthen(stream(seed, "long plan", 0))
+		p.lengthen(randomStream(seed, "long plan", 0))
 	}
 	return p
 }
@@ -99,12 +100,12 @@ func faultsNamed(t *testing.T, names string) (list []fault) {
 	return list
 }
 
-// runExactly runs count seeds, each in a process of its own with a deterministic runtime.
-func runExactly(t *testing.T, first, count uint64) {
+// runDeterministically runs count seeds, each in a process of its own with a deterministic runtime.
+func runDeterministically(t *testing.T, first, count uint64) {
 	goroot, err := exec.Command("go", "env", "GOROOT").Output()
 	must(t, err)
 	source := filepath.Join(strings.TrimSpace(string(goroot)), "src")
-	edited, err := applyEdits(source, exactRuntime)
+	edited, err := applyEdits(source, deterministicRuntime)
 	must(t, err)
 	binary := filepath.Join(t.TempDir(), "sim.test")
 	must(t, buildTests(binary, simPackage, writeOverlay(t, source, edited)))
@@ -132,11 +133,11 @@ func runExactly(t *testing.T, first, count uint64) {
 	t.Logf("%d seeds in %s, %d failed", count, time.Since(began).Round(time.Second), failed.Load())
 }
 
-// exactRuntime makes Go's scheduler deterministic: in a bubble, its random choices
+// deterministicRuntime makes Go's scheduler deterministic: in a bubble, its random choices
 // (select, order of maps, math/rand/v2) come from a fixed source, hashes have a fixed
 // key, and goroutines are not preempted by real time. With one processor and no garbage
 // collection, a seed then runs the same way each time.
-var exactRuntime = []edit{
+var deterministicRuntime = []edit{
 	{"runtime/rand.go", "	globalRand.state.Init(*seed)\n", "	clear(seed[:])\n	seed[0] = 1\n	globalRand.state.Init(*seed)\n"},
 	{"runtime/rand.go", "func rand() uint64 {\n", "func rand() uint64 {\n	if getg().bubble != nil {\n		return exactNext()\n	}\n"},
 	{"runtime/rand.go", "func cheaprand() uint32 {\n", "func cheaprand() uint32 {\n	if getg().bubble != nil {\n		return uint32(exactNext() >> 32)\n	}\n"},

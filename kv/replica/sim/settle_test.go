@@ -14,7 +14,7 @@ func (w *world) heal() {
 	w.net.HealAll()
 	w.net.ThawAll()
 	w.net.SetLatency(w.plan.base, w.plan.jitter)
-	w.do(func() {
+	w.locked(func() {
 		for _, n := range w.nodes {
 			n.disk.Thaw()
 			n.disk.Repair()
@@ -24,7 +24,7 @@ func (w *world) heal() {
 	w.healed = time.Now()
 }
 
-// Guaranteed times of progress after heal.
+// How soon the cluster must make progress after heal.
 const (
 	serveWithin  = 8 * time.Second
 	settleWithin = 25 * time.Second // nodes with an empty disk catch up and vote
@@ -32,8 +32,8 @@ const (
 	serveWithinElections = 10
 )
 
-// settle waits until every node accepts writes and is a voter.
-func (w *world) settle() {
+// awaitRecovery waits until every node accepts writes and is a voter.
+func (w *world) awaitRecovery() {
 	left := map[*node]string{}
 	for _, n := range w.nodes {
 		left[n] = "nothing yet"
@@ -44,11 +44,12 @@ func (w *world) settle() {
 			if _, ok := left[n]; !ok {
 				continue
 			}
-			if why := w.serves(n); why != "" {
+			if why := w.whyNotServing(n); why != "" {
 				left[n] = why
 				continue
 			}
-			if delete(left, n); !served {
+			delete(left, n)
+			if !served {
 				served = true
 				w.trace("writes are accepted again after %s", time.Since(w.healed))
 				if took := time.Since(w.healed); took > max(serveWithin, serveWithinElections*w.plan.election) {
@@ -62,7 +63,7 @@ func (w *world) settle() {
 					w.fail("%s does not serve %s after the faults: %s", n.name, settleWithin, why)
 				}
 			}
-			w.do(w.describe)
+			w.locked(w.traceState)
 			return
 		}
 		time.Sleep(20 * time.Millisecond)
@@ -70,22 +71,23 @@ func (w *world) settle() {
 	w.trace("every node serves after %s", time.Since(w.healed))
 }
 
-// serves returns why a node does not serve yet; "" if it does.
-func (w *world) serves(n *node) string {
+// whyNotServing returns why a node does not serve writes yet, or "" if it does.
+func (w *world) whyNotServing(n *node) string {
 	p := w.process(n)
 	if p == nil {
 		return "it is down"
 	}
 	stopping := false
-	if w.do(func() { stopping = p.stopping }); stopping {
+	w.locked(func() { stopping = p.stopping })
+	if stopping {
 		return "it is stopping"
 	}
 	if s := p.r.Status(); !s.Voter || s.Voters != len(w.nodes) {
 		return fmt.Sprintf("it is %s, votes: %t, sees %d voters and leader %q", s.State, s.Voter, s.Voters, s.Leader)
 	}
 	done := w.hist.begin(op{kind: opIncr, key: "f", at: p})
-	replies, err, ok := p.do(one("INCR", "f"), time.Second)
-	done(outcomeOf(err, ok), first(replies))
+	replies, err, ok := p.do(oneCommand("INCR", "f"), time.Second)
+	done(outcomeOf(err, ok), firstReply(replies))
 	switch {
 	case !ok:
 		return "it ended"
@@ -95,30 +97,30 @@ func (w *world) serves(n *node) string {
 	return ""
 }
 
-// last reads every key once more after all clients have stopped, and compares the
+// readFinalState reads every key once more after all clients have stopped, and compares the
 // nodes.
-func (w *world) last() {
+func (w *world) readFinalState() {
 	w.finals = map[string]int{}
 	keys := []string{"f"}
 	for _, kind := range []string{"c", "r", "o", "b"} {
-		for i := range keysOfKind {
+		for i := range keysPerKind {
 			keys = append(keys, kind+strconv.Itoa(i))
 		}
 	}
 	for i, key := range keys {
 		deadline := time.Now().Add(10 * time.Second)
-		for !w.lastOf(w.nodes[i%len(w.nodes)], key) {
+		for !w.readFinalValue(w.nodes[i%len(w.nodes)], key) {
 			if time.Now().After(deadline) {
 				w.fail("%s cannot be read in the end", key)
-				w.do(w.describe)
+				w.locked(w.traceState)
 				return
 			}
 			time.Sleep(20 * time.Millisecond)
 		}
 	}
-	for i := range keysOfKind {
+	for i := range keysPerKind {
 		key, deadline := "q"+strconv.Itoa(i), time.Now().Add(10*time.Second)
-		for !w.drain(w.nodes[i%len(w.nodes)], key) {
+		for !w.drainList(w.nodes[i%len(w.nodes)], key) {
 			if time.Now().After(deadline) {
 				w.fail("%s cannot be emptied in the end", key)
 				return
@@ -126,9 +128,9 @@ func (w *world) last() {
 			time.Sleep(20 * time.Millisecond)
 		}
 	}
-	for i := range keysOfKind {
+	for i := range keysPerKind {
 		key, deadline := "s"+strconv.Itoa(i), time.Now().Add(10*time.Second)
-		for !w.finish(w.nodes[i%len(w.nodes)], key) {
+		for !w.drainStream(w.nodes[i%len(w.nodes)], key) {
 			if time.Now().After(deadline) {
 				w.fail("%s cannot be read in the end", key)
 				return
@@ -136,46 +138,46 @@ func (w *world) last() {
 			time.Sleep(20 * time.Millisecond)
 		}
 	}
-	w.alike()
+	w.compareNodes()
 }
 
-// lastOf reads a key on a node; false if that failed.
-func (w *world) lastOf(n *node, key string) bool {
+// readFinalValue reads a key on a node, and reports whether that succeeded.
+func (w *world) readFinalValue(n *node, key string) bool {
 	p := w.process(n)
 	if p == nil {
 		return false
 	}
 	done := w.hist.begin(op{kind: opGet, key: key, at: p})
-	replies, err, ok := p.do(one("GET", key), 5*time.Second)
+	replies, err, ok := p.do(oneCommand("GET", key), 5*time.Second)
 	if !ok || err != nil {
 		done(refused, "")
 		return false
 	}
-	done(answered, replies[0])
-	if n, err := strconv.Atoi(number(replies[0])); err == nil && !strings.HasPrefix(key, "r") {
+	done(replied, replies[0])
+	if n, err := strconv.Atoi(numberText(replies[0])); err == nil && !strings.HasPrefix(key, "r") {
 		w.finals[key] = n
 	}
 	return true
 }
 
-// alike waits until all nodes have applied the same entries, and compares their data.
-func (w *world) alike() {
+// compareNodes waits until all nodes have applied the same entries, and compares their data.
+func (w *world) compareNodes() {
 	deadline := time.Now().Add(5 * time.Second)
 	for {
 		var digests, indexes []uint64
-		w.do(func() {
+		w.locked(func() {
 			for _, p := range w.procsUp() {
 				indexes = append(indexes, p.r.Status().Applied)
 				digests = append(digests, p.r.Engine().Digest())
 			}
 		})
-		if same(indexes) && same(digests) {
+		if allEqual(indexes) && allEqual(digests) {
 			return
 		}
 		if time.Now().After(deadline) {
 			if len(w.failed) == 0 {
 				w.fail("nodes differ in the end: applied %v, digests %x", indexes, digests)
-				w.do(w.describe)
+				w.locked(w.traceState)
 			}
 			return
 		}
@@ -183,7 +185,7 @@ func (w *world) alike() {
 	}
 }
 
-func same(list []uint64) bool {
+func allEqual(list []uint64) bool {
 	for _, v := range list {
 		if v != list[0] {
 			return false
@@ -192,9 +194,9 @@ func same(list []uint64) bool {
 	return true
 }
 
-// describe records the state of every node and the stacks of all goroutines: a failure
-// that depends on the scheduler may not happen again. w.mu is held.
-func (w *world) describe() {
+// traceState records the state of every node and the stacks of all goroutines, because a failure
+// that depends on the scheduler may not be reproducible. w.mu is held.
+func (w *world) traceState() {
 	for _, p := range w.procsUp() {
 		s := p.r.Status()
 		w.trace("%s: %s term %d leader %q last %d commit %d applied %d voter %t of %d", s.Name, s.State, s.Term, s.Leader, s.LastIndex, s.Commit, s.Applied, s.Voter, s.Voters)

@@ -57,9 +57,9 @@ func runSeeds(t *testing.T, first, count uint64) {
 
 // planOf returns the plan that a seed decides.
 func planOf(seed uint64) plan {
-	p := makePlan(stream(seed, "plan", 0))
+	p := makePlan(randomStream(seed, "plan", 0))
 	if seed%longPlanEvery == 0 {
-		p.lengthen(stream(seed, "long plan", 0))
+		p.lengthen(randomStream(seed, "long plan", 0))
 	}
 	return p
 }
@@ -109,7 +109,7 @@ func simulate(t *testing.T, seed uint64, p plan, run func(*world)) (w *world) {
 		}
 	}()
 	synctest.Test(t, func(*testing.T) {
-		w = newWorldOf(seed, p)
+		w = newWorld(seed, p)
 		run(w)
 	})
 	return w

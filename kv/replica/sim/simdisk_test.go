@@ -40,7 +40,7 @@ func TestDiskLosesOnlyUnsyncedSectors(t *testing.T) {
 	}
 	seen := map[[3]byte]bool{}
 	for seed := range uint64(100) {
-		d := simdisk.New(simdisk.Config{Rand: stream(seed, "disk", 0)})
+		d := simdisk.New(simdisk.Config{Rand: randomStream(seed, "disk", 0)})
 		killed := d.Mount(nil)
 		f, err := killed.Create("file", 3*len(sector))
 		must(t, err)

@@ -14,20 +14,21 @@ const writeInterval = 25 * time.Millisecond
 func (w *world) writeFor(n *node, length, interval time.Duration) (longest time.Duration) {
 	for end := time.Now().Add(length); time.Now().Before(end); {
 		began := time.Now()
-		w.once(w.process(n), "INCR", "f")
+		w.sendRecorded(w.process(n), "INCR", "f")
 		longest = max(longest, time.Since(began))
 		time.Sleep(interval - time.Since(began))
 	}
 	return longest
 }
 
-// Every write waits for the leader's disk, so a slow one must not keep leading.
+// Every write waits for the leader's disk, so a leader with a slow disk must transfer its
+// leadership.
 func TestLeaderWithSlowDiskHandsOver(t *testing.T) {
 	for sync, within := range map[time.Duration]time.Duration{
 		120 * time.Millisecond: 2500 * time.Millisecond, time.Second: 6 * time.Second, 1900 * time.Millisecond: 11 * time.Second,
 	} {
-		runScenario(t, 1, calm(), func(w *world) {
-			leader, other, _ := w.roles()
+		runScenario(t, 1, calmPlan(), func(w *world) {
+			leader, other, _ := w.awaitRoles()
 			leader.disk.SetSyncTime(sync)
 			defer leader.disk.SetSyncTime(w.plan.sync)
 			for _, n := range []*node{other, leader} { // the former leader has to store the new term first
@@ -41,7 +42,7 @@ func TestLeaderWithSlowDiskHandsOver(t *testing.T) {
 	}
 }
 
-// A change of the leader closes connections. There is none if it would not help.
+// A change of leader closes connections, so the leader must stay if a change would not help.
 func TestSlowDisksThatChangeNoLeader(t *testing.T) {
 	for name, fault := range map[string]func(w *world, leader, a, b *node){
 		"all are slow": func(w *world, _, _, _ *node) {
@@ -60,8 +61,8 @@ func TestSlowDisksThatChangeNoLeader(t *testing.T) {
 		},
 		"slower than the others, and fast enough": func(_ *world, leader, _, _ *node) { leader.disk.SetSyncTime(30 * time.Millisecond) },
 	} {
-		runScenario(t, 1, calm(), func(w *world) {
-			leader, a, b := w.roles()
+		runScenario(t, 1, calmPlan(), func(w *world) {
+			leader, a, b := w.awaitRoles()
 			term := w.process(leader).r.Status().Term
 			fault(w, leader, a, b)
 			w.writeFor(leader, 4*time.Second, writeInterval)
@@ -75,30 +76,34 @@ func TestSlowDisksThatChangeNoLeader(t *testing.T) {
 	}
 }
 
-// An operator can take the leadership from a node whose writes take longer than a try to hand it over.
+// An operator can transfer the leadership away from a node whose writes take longer than one
+// transfer attempt.
 func TestTransferFromSlowDisk(t *testing.T) {
-	runScenario(t, 1, calm(), func(w *world) {
-		leader, next, _ := w.roles()
+	runScenario(t, 1, calmPlan(), func(w *world) {
+		leader, next, _ := w.awaitRoles()
 		leader.disk.SetSyncTime(1500 * time.Millisecond)
 		defer leader.disk.SetSyncTime(w.plan.sync)
-		w.send(leader)
+		w.sendIncrement(leader)
 		p := w.process(leader)
 		w.procs.Go(func() { _ = p.r.Transfer(context.Background(), next.name) })
-		if time.Sleep(time.Second); !w.process(next).r.IsLeader() {
+		time.Sleep(time.Second)
+		if !w.process(next).r.IsLeader() {
 			w.fail("%s does not lead", next.name)
 		}
 	})
 }
 
-// A follower with a slow disk delays no write, and keeps up: the next failure makes all writes wait for it.
+// A follower with a slow disk delays no write. It must also keep up, because after the next failure
+// all writes depend on it.
 func TestFollowerWithSlowDiskKeepsUp(t *testing.T) {
-	runScenario(t, 1, calm(), func(w *world) {
-		leader, slow, _ := w.roles()
+	runScenario(t, 1, calmPlan(), func(w *world) {
+		leader, slow, _ := w.awaitRoles()
 		slow.disk.SetSyncTime(time.Second)
 		defer slow.disk.SetSyncTime(w.plan.sync)
 		longest := w.writeFor(leader, 5*time.Second, 0)
 		written := w.process(leader).r.Status().LastIndex
-		if longest = max(longest, w.writeFor(leader, 5*time.Second, 0)); longest > 50*time.Millisecond {
+		longest = max(longest, w.writeFor(leader, 5*time.Second, 0))
+		if longest > 50*time.Millisecond {
 			w.fail("a write took %s", longest)
 		}
 		if has := w.process(slow).r.Status().LastIndex; has < written {

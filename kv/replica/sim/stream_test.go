@@ -16,26 +16,26 @@ func (c *client) add(p *process) {
 	key, v := c.key("s"), c.value()
 	done := c.w.hist.begin(op{kind: opAdd, key: key, arg: v, at: p})
 	replies, o := c.send(p, command("XADD", key, "*", "v", v))
-	done(o, first(replies))
+	done(o, firstReply(replies))
 }
 
-// work reads an entry of a stream as a consumer of its group, and mostly acknowledges it.
-func (c *client) work(p *process) {
+// consume reads an entry of a stream as a consumer of its group, and usually acknowledges it.
+func (c *client) consume(p *process) {
 	key := c.key("s")
 	done := c.w.hist.begin(op{kind: opRead, key: key, at: p})
 	replies, o := c.send(p, command("XREADGROUP", "GROUP", "g", "c"+strconv.Itoa(c.id), "COUNT", "1", "STREAMS", key, ">"))
-	done(o, first(replies))
-	if strings.HasPrefix(first(replies), "-NOGROUP") {
+	done(o, firstReply(replies))
+	if strings.HasPrefix(firstReply(replies), "-NOGROUP") {
 		c.send(p, command("XGROUP", "CREATE", key, "g", "0", "MKSTREAM"))
 		return
 	}
-	id, _ := delivered(first(replies))
+	id, _ := deliveredEntry(firstReply(replies))
 	if id == (entryID{}) || c.rng.IntN(4) == 0 {
 		return
 	}
 	done = c.w.hist.begin(op{kind: opAck, key: key, arg: id.String(), at: p})
 	replies, o = c.send(p, command("XACK", key, "g", id.String()))
-	done(o, first(replies))
+	done(o, firstReply(replies))
 }
 
 // entryID is the ID of an entry of a stream.
@@ -56,8 +56,9 @@ func parseID(s string) (id entryID) {
 	return id
 }
 
-// delivered returns the entry in the reply to XREADGROUP ... COUNT 1; zero for none.
-func delivered(reply string) (id entryID, value string) {
+// deliveredEntry returns the entry in the reply to XREADGROUP ... COUNT 1, or zero values if there
+// is none.
+func deliveredEntry(reply string) (id entryID, value string) {
 	lines := strings.Split(reply, "\r\n")
 	if len(lines) < 13 {
 		return id, ""
@@ -65,33 +66,34 @@ func delivered(reply string) (id entryID, value string) {
 	return parseID(lines[7]), lines[12]
 }
 
-// streamEnd is a stream after the last operation.
+// streamEnd is the state of a stream after the last operation.
 type streamEnd struct {
 	entries map[entryID]string
 	pending map[entryID]bool // delivered and not acknowledged
 }
 
-// finish reads the rest of a stream with its group, and then all of it.
-func (w *world) finish(n *node, key string) bool {
+// drainStream consumes the rest of a stream, and then records its final state.
+func (w *world) drainStream(n *node, key string) bool {
 	p := w.process(n)
 	if p == nil {
 		return false
 	}
 	for {
 		done := w.hist.begin(op{kind: opRead, key: key, at: p})
-		replies, err, ok := p.do(one("XREADGROUP", "GROUP", "g", "last", "COUNT", "1", "STREAMS", key, ">"), 5*time.Second)
+		replies, err, ok := p.do(oneCommand("XREADGROUP", "GROUP", "g", "last", "COUNT", "1", "STREAMS", key, ">"), 5*time.Second)
 		o := outcomeOf(err, ok)
-		if done(o, first(replies)); o != answered {
+		done(o, firstReply(replies))
+		if o != replied {
 			return false
 		}
 		if strings.HasPrefix(replies[0], "-NOGROUP") {
-			_, _, _ = p.do(one("XGROUP", "CREATE", key, "g", "0", "MKSTREAM"), 5*time.Second)
-		} else if id, _ := delivered(replies[0]); id == (entryID{}) {
+			_, _, _ = p.do(oneCommand("XGROUP", "CREATE", key, "g", "0", "MKSTREAM"), 5*time.Second)
+		} else if id, _ := deliveredEntry(replies[0]); id == (entryID{}) {
 			break
 		}
 	}
 	replies, err, ok := p.do([]engine.Command{command("XRANGE", key, "-", "+"), command("XPENDING", key, "g", "-", "+", "1000000")}, 5*time.Second)
-	if outcomeOf(err, ok) != answered {
+	if outcomeOf(err, ok) != replied {
 		return false
 	}
 	end := streamEnd{map[entryID]string{}, map[entryID]bool{}}
@@ -117,11 +119,11 @@ func (w *world) checkStreams() {
 			byKey[o.key] = append(byKey[o.key], o)
 		}
 	}
-	for i := range keysOfKind {
+	for i := range keysPerKind {
 		key := "s" + strconv.Itoa(i)
 		end, ok := w.streams[key]
 		if !ok {
-			continue // told already
+			continue // already reported as a failure
 		}
 		if why := end.check(byKey[key]); why != "" {
 			w.fail("history of stream %s: %s", key, why)
@@ -129,38 +131,39 @@ func (w *world) checkStreams() {
 	}
 }
 
-// timed is an entry with the operation that added or delivered it.
-type timed struct {
+// entryOp is an entry with the operation that added or delivered it.
+type entryOp struct {
 	id entryID
 	*op
 }
 
-// check returns what contradicts the end: each added entry is there, each has been delivered to
-// one consumer, in order, and what was acknowledged is not pending.
+// check returns a contradiction between ops and the final state, or "". Each added entry must exist
+// and must have been delivered to one consumer, in order. An acknowledged entry must not be
+// pending.
 func (e *streamEnd) check(ops []*op) string {
-	var adds, reads []timed
+	var adds, reads []entryOp
 	refusedAdds, acked, tried := map[string]bool{}, map[entryID]bool{}, map[entryID]bool{}
 	for _, o := range ops {
 		switch {
 		case o.kind == opAdd && o.outcome == refused:
 			refusedAdds[o.arg] = true
-		case o.kind == opAdd && o.outcome == answered:
-			id := parseID(text(o.reply))
+		case o.kind == opAdd && o.outcome == replied:
+			id := parseID(bulkText(o.reply))
 			if e.entries[id] != o.arg {
 				return "the entry " + id.String() + " of " + o.arg + " is lost"
 			}
-			adds = append(adds, timed{id, o})
-		case o.kind == opRead && o.outcome == answered:
-			if id, v := delivered(o.reply); id != (entryID{}) {
+			adds = append(adds, entryOp{id, o})
+		case o.kind == opRead && o.outcome == replied:
+			if id, v := deliveredEntry(o.reply); id != (entryID{}) {
 				if e.entries[id] != v {
 					return "the entry " + id.String() + " was delivered with " + v
 				}
-				reads = append(reads, timed{id, o})
+				reads = append(reads, entryOp{id, o})
 			}
 		case o.kind == opAck && o.outcome != refused:
 			id := parseID(o.arg)
 			tried[id] = true
-			acked[id] = acked[id] || o.outcome == answered && o.reply == ":1\r\n"
+			acked[id] = acked[id] || (o.outcome == replied && o.reply == ":1\r\n")
 		}
 	}
 	for id, v := range e.entries {
@@ -168,8 +171,8 @@ func (e *streamEnd) check(ops []*op) string {
 			return "the entry " + id.String() + " of " + v + " was refused, and is there"
 		}
 	}
-	for what, list := range map[string][]timed{"added": adds, "delivered": reads} {
-		if why := inOrder(list); why != "" {
+	for what, list := range map[string][]entryOp{"added": adds, "delivered": reads} {
+		if why := checkOrder(list); why != "" {
 			return why + " " + what
 		}
 	}
@@ -191,10 +194,11 @@ func (e *streamEnd) check(ops []*op) string {
 	return ""
 }
 
-// inOrder returns two entries that are there twice or whose operations came in another order.
-func inOrder(list []timed) string {
-	slices.SortFunc(list, func(a, b timed) int { return a.id.compare(b.id) })
-	var latest timed // the operation that began last, of smaller IDs
+// checkOrder describes an entry that occurs twice, or two entries whose operations happened in the
+// wrong order. It returns "" if there is none.
+func checkOrder(list []entryOp) string {
+	slices.SortFunc(list, func(a, b entryOp) int { return a.id.compare(b.id) })
+	var latest entryOp // among the smaller IDs, the operation that began last
 	for i, t := range list {
 		if i > 0 && t.id == list[i-1].id {
 			return "the entry " + t.id.String() + " was twice"
@@ -209,7 +213,7 @@ func inOrder(list []timed) string {
 	return ""
 }
 
-// TestStreamHistory checks the check itself.
+// TestStreamHistory tests the checker itself.
 func TestStreamHistory(t *testing.T) {
 	add := func(v, id string, call, end int64) *op {
 		return &op{kind: opAdd, arg: v, reply: "$3\r\n" + id + "\r\n", call: call, end: end}
@@ -219,7 +223,7 @@ func TestStreamHistory(t *testing.T) {
 	}
 	ack := func(id string, o outcome) *op { return &op{kind: opAck, arg: id, reply: ":1\r\n", outcome: o} }
 	both := streamEnd{map[entryID]string{{1, 0}: "a", {2, 0}: "b"}, map[entryID]bool{{2, 0}: true}}
-	good := []*op{add("a", "1-0", 1, 2), add("b", "2-0", 3, 4), read("a", "1-0", 5, 6), ack("1-0", answered), read("b", "2-0", 7, 8)}
+	good := []*op{add("a", "1-0", 1, 2), add("b", "2-0", 3, 4), read("a", "1-0", 5, 6), ack("1-0", replied), read("b", "2-0", 7, 8)}
 	for name, c := range map[string]struct {
 		ops []*op
 		ok  bool
@@ -232,7 +236,7 @@ func TestStreamHistory(t *testing.T) {
 		"delivered twice":       {append(slices.Clone(good), read("b", "2-0", 9, 10)), false},
 		"delivered to nobody":   {good[:2], false},
 		"not pending, no ack":   {good[:3], false},
-		"acknowledged, pending": {append(slices.Clone(good), ack("2-0", answered)), false},
+		"acknowledged, pending": {append(slices.Clone(good), ack("2-0", replied)), false},
 		"perhaps acknowledged":  {append(slices.Clone(good), ack("2-0", unknown)), true},
 	} {
 		if why := both.check(c.ops); (why == "") != c.ok {

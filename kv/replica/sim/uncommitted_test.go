@@ -14,32 +14,33 @@ func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates minutes")
 	}
-	p := calm()
+	p := calmPlan()
 	p.clients, p.election, p.commit = 0, 2*time.Second, time.Second
 	runScenario(t, 1, p, func(w *world) {
-		former, next, _ := w.roles()
+		former, next, _ := w.awaitRoles()
 		for range 100 {
-			w.once(w.process(former), "INCR", "f")
+			w.sendRecorded(w.process(former), "INCR", "f")
 		}
-		w.isolated(former)
-		w.send(former)
+		w.isolateOnly(former)
+		w.sendIncrement(former)
 		former.disk.SetFree(0)
 		time.Sleep(10 * w.plan.election)
-		w.send(next)
-		w.isolated()
+		w.sendIncrement(next)
+		w.isolateOnly()
 		time.Sleep(12 * time.Minute)
 		former.disk.SetFree(simdisk.Capacity)
 		time.Sleep(15 * time.Second)
 	})
 }
 
-// Raft would wait up to 10 s before it tries again.
+// A follower catches up soon after its disk has space again. Raft alone would wait up to 10 s
+// before it retries.
 func TestFollowerCatchesUpSoonAfterFullDisk(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates minutes")
 	}
-	runScenario(t, 1, calm(), func(w *world) {
-		leader, full, _ := w.roles()
+	runScenario(t, 1, calmPlan(), func(w *world) {
+		leader, full, _ := w.awaitRoles()
 		full.disk.SetFree(0)
 		time.Sleep(22 * time.Second)
 		full.disk.SetFree(simdisk.Capacity)

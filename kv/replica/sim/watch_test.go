@@ -16,38 +16,38 @@ type watcher struct {
 	w *world
 
 	mu      sync.Mutex
-	applied map[uint64]record
-	digests map[uint64]uint64 // of the data, after some of the entries
+	applied map[uint64]appliedEntry
+	digests map[uint64]uint64 // digests of the data, by log index
 	stamps  map[uint64]int64
 	last    uint64
-	level   uint8 // the highest of all entries
+	level   uint8 // the highest log format version among the entries
 }
 
-type record struct {
+type appliedEntry struct {
 	term, sum uint64
 	by        string
 }
 
-// digestEvery is how many entries lie between comparisons of the data.
+// digestEvery is the number of entries between two comparisons of the data.
 const digestEvery = 32
 
 func newWatcher(w *world) *watcher {
-	return &watcher{w: w, applied: map[uint64]record{}, digests: map[uint64]uint64{}, stamps: map[uint64]int64{}}
+	return &watcher{w: w, applied: map[uint64]appliedEntry{}, digests: map[uint64]uint64{}, stamps: map[uint64]int64{}}
 }
 
 func (v *watcher) observe(p *process) func(fsm.StateMachine) fsm.StateMachine {
-	return func(m fsm.StateMachine) fsm.StateMachine { return &observed{StateMachine: m, v: v, p: p} }
+	return func(m fsm.StateMachine) fsm.StateMachine { return &observedFSM{StateMachine: m, v: v, p: p} }
 }
 
-// observed is the state machine of a node, with checks.
-type observed struct {
+// observedFSM is the state machine of a node, with checks.
+type observedFSM struct {
 	fsm.StateMachine
 	v   *watcher
 	p   *process
 	dec fsm.Decoder
 }
 
-func (o *observed) Apply(l *raft.Log) any {
+func (o *observedFSM) Apply(l *raft.Log) any {
 	if o.p.isGone() {
 		return o.StateMachine.Apply(l)
 	}
@@ -58,10 +58,11 @@ func (o *observed) Apply(l *raft.Log) any {
 	if !o.p.node.disk.has(l.Index) && !o.p.isGone() {
 		o.v.w.fail("%s applies entry %d, which is not on its disk", o.p.node.name, l.Index)
 	}
-	o.v.saw(o.p, l, entry.Version)
+	o.v.checkEntry(o.p, l, entry.Version)
 	previous, _ := o.Applied()
-	for index := previous + 1; index < l.Index; index++ { // no-ops, where no other node may apply a command
-		o.v.saw(o.p, &raft.Log{Index: index}, 0)
+	// Raft's own entries, at whose indexes no node may apply a command
+	for index := previous + 1; index < l.Index; index++ {
+		o.v.checkEntry(o.p, &raft.Log{Index: index}, 0)
 	}
 	before := o.p.r.Engine().Now()
 	res := o.StateMachine.Apply(l)
@@ -69,30 +70,30 @@ func (o *observed) Apply(l *raft.Log) any {
 		o.v.w.fail("%s: log time goes back from %d to %d with entry %d", o.p.node.name, before, now, l.Index)
 	}
 	if l.Index%digestEvery == 0 {
-		o.v.compare(o.p, l.Index)
+		o.v.checkDigest(o.p, l.Index)
 	}
 	return res
 }
 
-func (o *observed) Snapshot() (raft.FSMSnapshot, error) {
+func (o *observedFSM) Snapshot() (raft.FSMSnapshot, error) {
 	if !o.p.isGone() {
 		index, _ := o.Applied()
-		o.v.compare(o.p, index)
+		o.v.checkDigest(o.p, index)
 	}
 	return o.StateMachine.Snapshot()
 }
 
-func (o *observed) Restore(rc io.ReadCloser) error {
+func (o *observedFSM) Restore(rc io.ReadCloser) error {
 	err := o.StateMachine.Restore(rc)
 	if err == nil && !o.p.isGone() {
 		index, _ := o.Applied()
-		o.v.compare(o.p, index)
+		o.v.checkDigest(o.p, index)
 	}
 	return err
 }
 
-func (v *watcher) saw(p *process, l *raft.Log, level uint8) {
-	r := record{term: l.Term, sum: xxhash.Sum64(l.Data), by: p.node.name}
+func (v *watcher) checkEntry(p *process, l *raft.Log, level uint8) {
+	r := appliedEntry{term: l.Term, sum: xxhash.Sum64(l.Data), by: p.node.name}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.last, v.level = max(v.last, l.Index), max(v.level, level)
@@ -106,8 +107,8 @@ func (v *watcher) saw(p *process, l *raft.Log, level uint8) {
 	}
 }
 
-// compare compares the data of a node with that of another one after the same entry.
-func (v *watcher) compare(p *process, index uint64) {
+// checkDigest compares a node's data with the data that other nodes had after the same entry.
+func (v *watcher) checkDigest(p *process, index uint64) {
 	digest := p.r.Engine().Digest()
 	v.mu.Lock()
 	defer v.mu.Unlock()

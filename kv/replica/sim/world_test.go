@@ -22,10 +22,10 @@ import (
 
 // plan is everything that a seed decides in advance.
 type plan struct {
-	nodes, spare  int // that form the cluster; that join later
+	nodes, spare  int // nodes that form the cluster, and nodes that join later
 	clients       int
-	length        time.Duration // of the time with faults
-	kind          string
+	length        time.Duration // how long faults are injected
+	kind          string        // the kind of log store
 	election      time.Duration
 	commit        time.Duration
 	stale         time.Duration
@@ -34,12 +34,12 @@ type plan struct {
 	lease         bool
 	snapshotBytes int64
 	trailing      uint64
-	base, jitter  time.Duration // of the network
-	sync, slow    time.Duration // of the disks
-	skew          time.Duration // of the clocks, at most
+	base, jitter  time.Duration // network latency
+	sync, slow    time.Duration // normal and occasional slow sync time of the disks
+	skew          time.Duration // maximum offset of a clock
 	faults        []fault
 	pace          time.Duration   // mean time between faults
-	script        func(*world)    // instead of faults, if it is set
+	script        func(*world)    // if set, runs instead of random faults
 	quiet         []time.Duration // the quiet phases of a long plan; nil for other plans
 }
 
@@ -80,36 +80,36 @@ type world struct {
 	net   *simnet.Network
 	watch *watcher
 	hist  *history
-	log   *slog.Logger // nil unless asked for
+	log   *slog.Logger // nil unless PINGD_TEST_LOG is set
 	start time.Time
 
 	mu           sync.Mutex // guards nodes, their processes, and the state of the nemesis
 	nodes        []*node
 	ending       bool
 	procs        sync.WaitGroup      // processes, and calls to them
-	incomplete   *node               // may lack acknowledged writes: no other node may be wiped meanwhile
+	incomplete   *node               // may lack acknowledged writes, so no other node may lose its disk
 	removing     bool                // a member is being removed
 	healthySince time.Time           // when the cluster became healthy
 	down         map[*node]time.Time // nodes that stay down until a time
-	calmUntil    time.Time           // no further fault begins before
-	lasting      []*longFault        // that have begun and not ended
+	calmUntil    time.Time           // no new fault begins before this time
+	longFaults   []*longFault        // the active long faults
 	quietUntil   time.Time           // the end of the last quiet phase
 	healed       time.Time
-	finals       map[string]int // counters in the end
+	finals       map[string]int // final values of the counters
 	streams      map[string]streamEnd
 
 	machinesMu sync.Mutex // guards the port and the clock skew of every node
 
-	noted  sync.Mutex // guards the fields below
-	events []string
-	failed []string
+	eventsMu sync.Mutex // guards the fields below
+	events   []string
+	failed   []string
 
 	clock atomic.Int64 // counts calls and returns of operations: logical time
 }
 
-// stream returns a source of random numbers for one part of the world, independent of
+// randomStream returns a source of random numbers for one part of the world, independent of
 // the others.
-func stream(seed uint64, part string, i int) *rand.Rand {
+func randomStream(seed uint64, part string, i int) *rand.Rand {
 	h := uint64(14695981039346656037)
 	for _, c := range []byte(part) {
 		h = (h ^ uint64(c)) * 1099511628211
@@ -117,19 +117,19 @@ func stream(seed uint64, part string, i int) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, h+uint64(i)))
 }
 
-func newWorldOf(seed uint64, p plan) *world {
+func newWorld(seed uint64, p plan) *world {
 	w := &world{seed: seed, plan: p, start: time.Now(), down: map[*node]time.Time{}, streams: map[string]streamEnd{}}
 	if os.Getenv("PINGD_TEST_LOG") != "" {
 		w.log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
-	w.net = simnet.New(simnet.Config{Rand: stream(seed, "network", 0), Latency: w.plan.base, Jitter: w.plan.jitter})
+	w.net = simnet.New(simnet.Config{Rand: randomStream(seed, "network", 0), Latency: w.plan.base, Jitter: w.plan.jitter})
 	w.watch, w.hist = newWatcher(w), &history{w: w}
 	for i := range w.plan.nodes + w.plan.spare {
 		n := &node{w: w, name: fmt.Sprintf("n%d", i+1), port: 1}
 		n.host = n.name
-		n.disk = newDisk(w.plan.kind, simdisk.Config{Rand: stream(seed, "disk", i), SyncTime: w.plan.sync, SlowSyncTime: w.plan.slow})
+		n.disk = newDisk(w.plan.kind, simdisk.Config{Rand: randomStream(seed, "disk", i), SyncTime: w.plan.sync, SlowSyncTime: w.plan.slow})
 		if w.plan.skew > 0 {
-			n.skew = time.Duration(stream(seed, "skew", i).Int64N(int64(2*w.plan.skew))) - w.plan.skew
+			n.skew = time.Duration(randomStream(seed, "skew", i).Int64N(int64(2*w.plan.skew))) - w.plan.skew
 		}
 		w.nodes = append(w.nodes, n)
 		if i >= w.plan.nodes {
@@ -139,16 +139,16 @@ func newWorldOf(seed uint64, p plan) *world {
 	return w
 }
 
-// do runs f with w.mu held.
-func (w *world) do(f func()) {
+// locked runs f with w.mu held.
+func (w *world) locked(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f()
 }
 
-// names returns the join addresses: names that lead to the present address of each
-// node.
-func (w *world) names() []string {
+// joinAddrs returns the join addresses, which are names that discover resolves to each node's
+// current address.
+func (w *world) joinAddrs() []string {
 	var list []string
 	for _, n := range w.nodes {
 		list = append(list, n.name)
@@ -163,7 +163,7 @@ func (w *world) reconfigure(change func()) {
 	change()
 }
 
-// discover stands for DNS, and for the request that returns the address of the bus.
+// discover stands in for DNS and for the request that returns a node's bus address.
 func (w *world) discover(_ context.Context, name string) (list []membership.Peer, err error) {
 	w.machinesMu.Lock()
 	defer w.machinesMu.Unlock()
@@ -177,8 +177,8 @@ func (w *world) discover(_ context.Context, name string) (list []membership.Peer
 
 // trace records an event.
 func (w *world) trace(format string, args ...any) {
-	w.noted.Lock()
-	defer w.noted.Unlock()
+	w.eventsMu.Lock()
+	defer w.eventsMu.Unlock()
 	w.events = append(w.events, fmt.Sprintf("%9.4fs  %s", time.Since(w.start).Seconds(), fmt.Sprintf(format, args...)))
 }
 
@@ -186,8 +186,8 @@ func (w *world) trace(format string, args ...any) {
 func (w *world) fail(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	w.trace("FAILURE: %s", text)
-	w.noted.Lock()
-	defer w.noted.Unlock()
+	w.eventsMu.Lock()
+	defer w.eventsMu.Unlock()
 	if len(w.failed) < 20 {
 		w.failed = append(w.failed, text)
 	}
@@ -206,32 +206,32 @@ func (w *world) procsUp() []*process {
 
 // process returns a node's process, nil while it is down.
 func (w *world) process(n *node) (p *process) {
-	w.do(func() { p = n.proc })
+	w.locked(func() { p = n.proc })
 	return p
 }
 
-// keepUp restarts nodes whose time down is over, until ctx ends.
-func (w *world) keepUp(ctx context.Context) {
+// restartNodes restarts the nodes whose downtime is over, until ctx is done.
+func (w *world) restartNodes(ctx context.Context) {
 	for testkit.Sleep(ctx, w.nextPause(20*time.Millisecond, quietRestart)) {
-		w.do(func() {
+		w.locked(func() {
 			for _, n := range w.nodes {
 				if n.proc == nil && !n.absent && time.Now().After(w.down[n]) {
-					if n.away {
-						n.away = false
+					if n.removed {
+						n.removed = false
 						n.disk.wipe()
 						w.trace("%s gets an empty disk", n.name)
 					}
 					n.start()
 				}
 			}
-			w.look()
+			w.checkComplete()
 		})
 	}
 }
 
-// look clears w.incomplete once the cluster has been healthy for a while.
-func (w *world) look() {
-	if w.incomplete == nil || w.removing || !w.whole() {
+// checkComplete clears w.incomplete once the cluster has been healthy for a while.
+func (w *world) checkComplete() {
+	if w.incomplete == nil || w.removing || !w.isHealthy() {
 		w.healthySince = time.Now()
 	} else if time.Since(w.healthySince) > healthyFor {
 		w.trace("%s is complete again", w.incomplete.name)
@@ -241,10 +241,10 @@ func (w *world) look() {
 
 const healthyFor = 400 * time.Millisecond
 
-// run runs the simulation. It must be called in a bubble.
+// run runs the simulation. It must be called in a synctest bubble.
 func (w *world) run() {
 	w.trace("%s", w.plan)
-	w.do(func() {
+	w.locked(func() {
 		for _, n := range w.nodes[:w.plan.nodes] {
 			n.start()
 		}
@@ -253,9 +253,9 @@ func (w *world) run() {
 	faultsCtx, stopFaults := context.WithCancel(context.Background())
 	keeperCtx, stopKeeper := context.WithCancel(context.Background())
 	var clients, nemesis, keeper sync.WaitGroup
-	keeper.Go(func() { w.keepUp(keeperCtx) })
+	keeper.Go(func() { w.restartNodes(keeperCtx) })
 	for i := range w.plan.clients {
-		c := &client{w: w, id: i, rng: stream(w.seed, "client", i)}
+		c := &client{w: w, id: i, rng: randomStream(w.seed, "client", i)}
 		clients.Go(func() { c.run(clientsCtx) })
 	}
 	nemesis.Go(func() {
@@ -263,19 +263,19 @@ func (w *world) run() {
 			w.plan.script(w)
 			return
 		}
-		w.injectFaults(faultsCtx, stream(w.seed, "nemesis", 0))
+		w.injectFaults(faultsCtx, randomStream(w.seed, "nemesis", 0))
 	})
 	time.Sleep(w.plan.length)
 	stopFaults()
 	nemesis.Wait()
 	w.heal()
-	w.settle()
+	w.awaitRecovery()
 	stopClients()
 	clients.Wait()
-	w.last()
+	w.readFinalState()
 	stopKeeper()
 	keeper.Wait()
-	w.shut()
+	w.shutdown()
 }
 
 func (p plan) has(name string) bool {
@@ -295,9 +295,9 @@ func (p plan) String() string {
 		p.base, p.jitter, p.sync, p.slow, p.skew, p.pace, strings.Join(names, ", "))
 }
 
-// shut stops all nodes, and waits for the goroutines of dead processes.
-func (w *world) shut() {
-	w.do(func() {
+// shutdown stops all nodes, and waits for the goroutines of dead processes.
+func (w *world) shutdown() {
+	w.locked(func() {
 		w.ending = true
 		for _, p := range w.procsUp() {
 			p.stop()

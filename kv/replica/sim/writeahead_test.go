@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A leader sends entries while its own disk still writes them. Each
-// scenario takes such an entry away from it at the worst moment.
+// A leader sends entries while its own disk is still writing them. Each scenario makes the leader
+// lose such an entry at the worst moment.
 func TestLeaderLosesWhatItSent(t *testing.T) {
 	for name, script := range map[string]func(*world){
 		"one follower has it":          loseEntryInPowerCut,
@@ -17,7 +17,7 @@ func TestLeaderLosesWhatItSent(t *testing.T) {
 		"a follower was to have it":    loseEntryOfFollower,
 	} {
 		t.Run(name, func(t *testing.T) {
-			for seed := uint64(1); seed <= 2; seed++ { // a log of each kind
+			for seed := uint64(1); seed <= 2; seed++ { // these seeds cover both kinds of log store
 				p := healthyPlan(seed)
 				p.commit = 10 * time.Millisecond
 				runScenario(t, seed, p, script)
@@ -28,19 +28,20 @@ func TestLeaderLosesWhatItSent(t *testing.T) {
 
 // healthyPlan returns the plan of a seed, changed to a cluster of three without faults.
 func healthyPlan(seed uint64) plan {
-	p := makePlan(stream(seed, "plan", 0))
+	p := makePlan(randomStream(seed, "plan", 0))
 	p.nodes, p.spare, p.clients, p.length, p.faults = 3, 0, 3, time.Millisecond, nil
 	p.election, p.diskSlow, p.diskStall = 150*time.Millisecond, 5*time.Second, 20*time.Second
 	p.base, p.jitter, p.sync, p.slow, p.skew = 100*time.Microsecond, 50*time.Microsecond, time.Millisecond, 0, 0
 	return p
 }
 
-// roles waits until all is well, and returns the leader and the others.
-func (w *world) roles() (leader, a, b *node) {
+// awaitRoles waits until the cluster is healthy, and returns the leader and the two followers.
+func (w *world) awaitRoles() (leader, a, b *node) {
 	for {
 		time.Sleep(20 * time.Millisecond)
-		well := false
-		if w.do(func() { well = w.whole() }); !well {
+		healthy := false
+		w.locked(func() { healthy = w.isHealthy() })
+		if !healthy {
 			continue
 		}
 		for i, n := range w.nodes {
@@ -51,8 +52,8 @@ func (w *world) roles() (leader, a, b *node) {
 	}
 }
 
-// isolated cuts these nodes off from every other one, and no more.
-func (w *world) isolated(list ...*node) {
+// isolateOnly cuts the listed nodes off from all other nodes, and restores all other links.
+func (w *world) isolateOnly(list ...*node) {
 	var cuts [][2]string
 	for _, n := range list {
 		w.trace("%s is cut off", n.name)
@@ -65,41 +66,42 @@ func (w *world) isolated(list ...*node) {
 	w.net.CutOnly(cuts...)
 }
 
-// restart cuts the power of n and starts it again. After that it reaches only other.
-func (w *world) restart(n, other, isolated *node) {
-	w.isolated(other, isolated) // nothing that n has sent may still arrive
-	w.do(func() {
+// powerCycle cuts the power of n and starts it again. Afterwards n can reach other, but not
+// isolated.
+func (w *world) powerCycle(n, other, isolated *node) {
+	w.isolateOnly(other, isolated) // nothing that n has sent may still arrive
+	w.locked(func() {
 		w.down[n] = time.Now().Add(20 * time.Millisecond)
 		if n.proc != nil {
-			n.proc.end("power cut", true, true)
+			n.proc.cutPower("power cut")
 		}
 	})
 	n.disk.Thaw()
 	for w.process(n) == nil {
 		time.Sleep(5 * time.Millisecond)
 	}
-	w.isolated(isolated)
+	w.isolateOnly(isolated)
 	time.Sleep(1500 * time.Millisecond)
 }
 
-// send has a node increment a key, whatever comes of it, and waits a moment.
-func (w *world) send(n *node) {
+// sendIncrement sends an INCR to a node and waits a moment, but not for the outcome.
+func (w *world) sendIncrement(n *node) {
 	p := w.process(n)
-	w.procs.Go(func() { w.once(p, "INCR", "f") })
+	w.procs.Go(func() { w.sendRecorded(p, "INCR", "f") })
 	time.Sleep(50 * time.Millisecond)
 }
 
 func loseEntryInPowerCut(w *world)    { loseSentEntry(w, false) }
 func loseEntryInFailedWrite(w *world) { loseSentEntry(w, true) }
 
-// loseSentEntry: the leader loses an entry that one follower has, in a power cut, or in one
-// after a failed write. That follower must not have applied it.
+// loseSentEntry makes the leader lose an entry that one follower has, in a power cut. If fails is
+// set, the write of the entry fails first. The follower must not have applied the entry.
 func loseSentEntry(w *world, fails bool) {
-	leader, has, lacks := w.roles()
+	leader, has, lacks := w.awaitRoles()
 	leader.disk.freezeLog()
-	w.isolated(lacks)
-	w.send(leader)
-	time.Sleep(50 * time.Millisecond) // the leader tells how far entries are committed
+	w.isolateOnly(lacks)
+	w.sendIncrement(leader)
+	time.Sleep(50 * time.Millisecond) // the leader sends its commit index
 	if fails {
 		leader.disk.SetFailing(true)
 		leader.disk.Thaw()
@@ -108,17 +110,17 @@ func loseSentEntry(w *world, fails bool) {
 	if applied := w.process(has).r.Status().Applied; !leader.disk.has(applied) {
 		w.fail("%s has applied entry %d, which is not on the disk of leader %s", has.name, applied, leader.name)
 	}
-	w.restart(leader, lacks, has)
+	w.powerCycle(leader, lacks, has)
 }
 
-// loseConfirmedEntry: a former leader must not confirm to the next one what its own disk
-// still writes, nor anything behind that.
+// loseConfirmedEntry checks that a former leader does not acknowledge to the next leader an entry
+// that its own disk is still writing, or any later entry.
 func loseConfirmedEntry(w *world) {
-	leader, next, other := w.roles()
+	leader, next, other := w.awaitRoles()
 	leader.disk.freezeLog()
-	w.isolated(other)
-	w.send(leader)
-	w.isolated(leader)
+	w.isolateOnly(other)
+	w.sendIncrement(leader)
+	w.isolateOnly(leader)
 	for !w.process(next).r.IsLeader() {
 		if w.process(other).r.IsLeader() {
 			next, other = other, next
@@ -126,29 +128,29 @@ func loseConfirmedEntry(w *world) {
 		time.Sleep(5 * time.Millisecond)
 	}
 	before := w.process(leader).r.Status().Term
-	w.isolated(other)
+	w.isolateOnly(other)
 	for range 5 {
-		w.send(next)
+		w.sendIncrement(next)
 	}
 	if term := w.process(leader).r.Status().Term; term != before {
 		w.fail("%s is in term %d, and its disk still writes entries of term %d", leader.name, term, before)
 	}
-	w.restart(leader, other, next)
+	w.powerCycle(leader, other, next)
 }
 
-// loseEntryOfFollower: a follower confirms what is on its disk, and nothing else.
+// loseEntryOfFollower checks that a follower acknowledges only entries that are on its disk.
 func loseEntryOfFollower(w *world) {
-	leader, loses, lacks := w.roles()
+	leader, loses, lacks := w.awaitRoles()
 	loses.disk.freezeLog()
-	w.isolated(lacks)
-	w.send(leader)
-	w.restart(loses, lacks, leader)
+	w.isolateOnly(lacks)
+	w.sendIncrement(leader)
+	w.powerCycle(loses, lacks, leader)
 }
 
-// loseChangeOfMembers: nobody must act on a change that the leader may still lose. A
-// second one could follow, and then two majorities without a common node decide.
+// loseChangeOfMembers checks that no node acts on a configuration change that the leader may still
+// lose. A second change could follow, and then two disjoint majorities could commit.
 func loseChangeOfMembers(w *world) {
-	leader, has, removed := w.roles()
+	leader, has, removed := w.awaitRoles()
 	leader.disk.freezeLog()
 	p := w.process(leader)
 	w.procs.Go(func() {
@@ -162,5 +164,5 @@ func loseChangeOfMembers(w *world) {
 			w.fail("%s acts on a change to %d voters that is not on the leader's disk", n.name, voters)
 		}
 	}
-	w.restart(leader, removed, has)
+	w.powerCycle(leader, removed, has)
 }
