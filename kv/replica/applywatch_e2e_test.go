@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// endInEntry ends the process, in the way that how names, while it applies entry 7.
-func endInEntry(t *testing.T, how, path string) {
+// exitInEntry terminates the process while it applies entry 7. how selects the kind of exit.
+func exitInEntry(t *testing.T, how, path string) {
 	var recurse func()
 	recurse = func() { recurse(); recurse() }
 	end := map[string]func(){
@@ -29,7 +29,7 @@ func endInEntry(t *testing.T, how, path string) {
 
 func TestMarkerOutlivesItsProcess(t *testing.T) {
 	if how, path, isChild := strings.Cut(os.Getenv("PINGD_TEST_END"), " "); isChild {
-		endInEntry(t, how, path)
+		exitInEntry(t, how, path)
 		return
 	}
 	t.Parallel()

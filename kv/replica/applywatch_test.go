@@ -137,7 +137,7 @@ func TestStartNamesInterruptedEntry(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 1, nil)
 		nd := c.form()
-		nd.must("SET", "the-key", "the-value")
+		nd.mustDo("SET", "the-key", "the-value")
 		entry := nd.entryWith("the-key")
 		index, term := entry.Index, entry.Term
 		dir := nd.config().Dir
@@ -166,7 +166,7 @@ func TestStartNamesInterruptedEntry(t *testing.T) {
 			if !strings.Contains(before, "SET the-key <9 B>") || alarming != (attempts > 1) {
 				t.Errorf("after %d attempts:\n%s", attempts, before)
 			}
-			nd.must("GET", "the-key")
+			nd.mustDo("GET", "the-key")
 		}
 	})
 }

@@ -18,7 +18,7 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// backup reads a whole backup and returns its keys with their strings.
+// backup reads a complete backup and returns its keys with their string values.
 func (nd *node) backup(stale bool) (map[string]string, Point, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -35,14 +35,13 @@ func (nd *node) backup(stale bool) (map[string]string, Point, error) {
 	return got, point, err
 }
 
-// TestBackupIsOnePoint takes backups from every node during transfers between two
-// accounts. Each backup has the right sum, and everything acknowledged before it was
-// requested.
+// Backups are taken from every node during transfers between two accounts. Each backup must have
+// the right sum, and must include everything that was acknowledged before it was requested.
 func TestBackupIsOnePoint(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
 		lead := c.form()
-		lead.must("MSET", "a", "0", "b", "0")
+		lead.mustDo("MSET", "a", "0", "b", "0")
 		var acked atomic.Int64
 		stop := make(chan struct{})
 		var wg sync.WaitGroup
@@ -90,12 +89,12 @@ func TestBackupIsOnePoint(t *testing.T) {
 	})
 }
 
-// TestBackupNeedsALeader: a disconnected node refuses a backup unless it may be stale.
+// A disconnected node refuses a backup, unless a stale backup is allowed.
 func TestBackupNeedsALeader(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, func(cfg *Config) { cfg.RouteWait = time.Second })
 		lead := c.form()
-		lead.must("SET", "k", "v")
+		lead.mustDo("SET", "k", "v")
 		lone := c.others(lead)[0]
 		testkit.Eventually(t, "the follower to have it", func() bool {
 			got, _, err := lone.backup(true)
@@ -113,14 +112,14 @@ func TestBackupNeedsALeader(t *testing.T) {
 	})
 }
 
-// TestBackupKeepsTheLog: backups do not shorten the log that restarting nodes catch up
-// from, and newer backups do not interrupt a slow reader.
+// Backups must not shorten the log from which restarting nodes catch up, and newer backups must not
+// interrupt a slow reader.
 func TestBackupKeepsTheLog(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 1, nil)
 		lead := c.form()
-		lead.must("SET", "k", "first")
+		lead.mustDo("SET", "k", "first")
 		ctx := t.Context()
 		_, slow, err := lead.replica().Backup(ctx, false)
 		if err != nil {
@@ -128,7 +127,7 @@ func TestBackupKeepsTheLog(t *testing.T) {
 		}
 		defer slow.Close()
 		for i := range testkit.Cases(4*minTrailing, 2*nearlyCaughtUp) {
-			lead.must("SET", "k", fmt.Sprint(i))
+			lead.mustDo("SET", "k", fmt.Sprint(i))
 			if i%(2*minTrailing) == 0 {
 				if _, _, err := lead.backup(false); err != nil {
 					t.Fatal(err)
@@ -148,13 +147,13 @@ func TestBackupKeepsTheLog(t *testing.T) {
 	})
 }
 
-// TestBackupUnchanged: without a write in between, the same snapshot is used again.
+// Without a write in between, a second backup reuses the same snapshot.
 func TestBackupUnchanged(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 1, nil)
 		lead := c.form()
 		testkit.Eventually(t, "the announcement of the node, which is a write", func() bool { _, ok := lead.replica().fsm.Member(lead.name); return ok })
-		lead.must("SET", "k", "v")
+		lead.mustDo("SET", "k", "v")
 		_, first, err := lead.backup(false)
 		if err != nil {
 			t.Fatal(err)
@@ -170,7 +169,7 @@ func TestBackupUnchanged(t *testing.T) {
 	})
 }
 
-// TestBackupCanceled ends the context of a backup.
+// A backup fails when its context is canceled.
 func TestBackupCanceled(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 1, nil)

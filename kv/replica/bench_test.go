@@ -91,7 +91,7 @@ func BenchmarkFollowerLag(b *testing.B) {
 		b.Run(fmt.Sprintf("commit-timeout=%dms", timeout), func(b *testing.B) {
 			var sum time.Duration
 			for range b.N {
-				leader.must("INCR", "k")
+				leader.mustDo("INCR", "k")
 				index, _ := leader.replica().fsm.Applied()
 				at := time.Now()
 				if err := follower.fsm.Wait(context.Background(), index, 0); err != nil {

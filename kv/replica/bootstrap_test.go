@@ -17,14 +17,14 @@ func TestSingleNodeCluster(t *testing.T) {
 				n := c.nodes[0]
 				n.start()
 				for i := 1; i <= 3; i++ {
-					if got := n.must("INCR", "k"); got != fmt.Sprintf(":%d", i) {
+					if got := n.mustDo("INCR", "k"); got != fmt.Sprintf(":%d", i) {
 						t.Fatalf("INCR %d: %q", i, got)
 					}
 				}
 				id := n.r.Status().Cluster
 				n.stop()
 				n.start()
-				if got := n.must("INCR", "k"); got != ":4" {
+				if got := n.mustDo("INCR", "k"); got != ":4" {
 					t.Fatalf("after restart: %q", got)
 				}
 				if n.r.Status().Cluster != id {
@@ -50,10 +50,10 @@ func TestThreeNodesFormOneClusterInAnyOrder(t *testing.T) {
 				for range 3 {
 					for _, nd := range c.nodes {
 						n++
-						if got := nd.must("INCR", "k"); got != fmt.Sprintf(":%d", n) {
+						if got := nd.mustDo("INCR", "k"); got != fmt.Sprintf(":%d", n) {
 							t.Fatalf("INCR on %s: %q, want %d", nd.name, got, n)
 						}
-						if got := nd.must("GET", "k"); got != fmt.Sprintf("$1\r\n%d", n) {
+						if got := nd.mustDo("GET", "k"); got != fmt.Sprintf("$1\r\n%d", n) {
 							t.Fatalf("GET on %s: %q, want %d", nd.name, got, n)
 						}
 					}

@@ -13,11 +13,11 @@ import (
 	"pingd/kv/engine"
 )
 
-// newBudgetCluster forms a cluster of three whose members all know entries with budgets.
+// newBudgetCluster forms a cluster of three whose members all support entries with budgets.
 func newBudgetCluster(t *testing.T, limit engine.Limit) *cluster {
 	c := newCluster(t, 3, nil)
 	c.form()
-	c.voters(3)
+	c.awaitVoters(3)
 	for _, nd := range c.nodes {
 		nd.replica().Engine().SetLimit(limit)
 		testkit.Eventually(t, "the versions to be announced", func() bool { return nd.replica().Knows(engine.BudgetLevel) })
@@ -75,11 +75,12 @@ func TestPostponedCommandsRunOnceAndInOrder(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		c.sameDigest()
+		c.awaitSameData()
 	})
 }
 
-// As in Redis, the command that crosses the limit runs, and those after it in the pipeline do not.
+// As in Redis, the command that crosses the memory limit runs, and the later commands of the
+// pipeline do not.
 func TestMemoryIsCheckedBeforeEachCommand(t *testing.T) {
 	if testing.Short() {
 		t.Skip("copies many megabytes")
@@ -114,7 +115,7 @@ func TestMemoryIsCheckedBeforeEachCommand(t *testing.T) {
 				}
 			}
 		}
-		c.sameDigest()
+		c.awaitSameData()
 	})
 }
 
@@ -126,15 +127,15 @@ func TestSmallestMemberDecidesTheBudget(t *testing.T) {
 		small := c.nodes[2]
 		small.cfg = func(cfg *Config) { cfg.Memory = 100 << 20 }
 		c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		leader := c.nodes[0]
 		c.transferTo(leader)
 		time.Sleep(capacityInterval)
-		leader.must("SET", "k", "v")
+		leader.mustDo("SET", "k", "v")
 		if budget := leader.replica().Engine().Budget(); budget.Bytes >= 20<<20 {
 			t.Errorf("a large node leads with the budget %+v", budget)
 		}
-		if reply := c.nodes[0].must("SETRANGE", "k", "50000000", "x"); !strings.Contains(reply, "--store-budget-memory") {
+		if reply := c.nodes[0].mustDo("SETRANGE", "k", "50000000", "x"); !strings.Contains(reply, "--store-budget-memory") {
 			t.Errorf("got %q", reply)
 		}
 	})

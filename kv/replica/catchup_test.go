@@ -13,10 +13,10 @@ func TestFillRequest(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		nd := newCluster(t, 1, nil).form()
-		nd.must("SET", "k", "first")
+		nd.mustDo("SET", "k", "first")
 		r := nd.replica()
 		first, term := r.raftNode().LastIndex(), r.raftNode().CurrentTerm()
-		// end fills a request of n entries, and returns its last one.
+		// end fills a request of n entries, and returns the index of its last entry.
 		end := func(term uint64, n int) uint64 {
 			req := &raft.AppendEntriesRequest{Term: term}
 			for i := range uint64(n) {
@@ -31,7 +31,7 @@ func TestFillRequest(t *testing.T) {
 			return req.Entries[len(req.Entries)-1].Index
 		}
 		for range 2 * requestEntries {
-			nd.must("INCR", "n")
+			nd.mustDo("INCR", "n")
 		}
 		if last, got := r.raftNode().LastIndex(), end(term, requestEntries); got < last {
 			t.Errorf("small entries end at %d of %d", got, last)
@@ -43,7 +43,7 @@ func TestFillRequest(t *testing.T) {
 			t.Errorf("a request of a former term ends at %d, want %d", got, want)
 		}
 		for range 4 {
-			nd.must("SET", "k", strings.Repeat("x", requestBytes/2))
+			nd.mustDo("SET", "k", strings.Repeat("x", requestBytes/2))
 		}
 		if got, last := end(term, requestEntries), r.raftNode().LastIndex(); got > last-2 {
 			t.Errorf("large entries end at %d of %d", got, last)

@@ -15,7 +15,7 @@ func TestWaitCountsOnlyNodesThatHaveTheWrite(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *Config) { cfg.CommitTimeout = 200 * time.Millisecond })
 		leader := c.form()
 		f, cut := c.others(leader)[0], c.others(leader)[1]
-		f.must("SET", "k", "0")
+		f.mustDo("SET", "k", "0")
 		testkit.Eventually(t, "all nodes to catch up", func() bool {
 			seen, ok := f.replica().prober.LastSeen(cut.name)
 			commit := leader.replica().commitIndex()
@@ -23,7 +23,7 @@ func TestWaitCountsOnlyNodesThatHaveTheWrite(t *testing.T) {
 		})
 		cut.isolate()
 		cut.resetConnections()
-		f.must("SET", "k", "1")
+		f.mustDo("SET", "k", "1")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if n := f.replica().WaitReplicas(ctx, 2); n != 1 {
@@ -40,8 +40,8 @@ func TestNewLeadersIndexCoversAcknowledgedWrites(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *Config) { cfg.CommitTimeout, cfg.RouteWait = 3*time.Second, time.Second })
 		disks := withDisks(c)
 		old := c.form()
-		c.voters(3)
-		old.must("SET", "k", "1")
+		c.awaitVoters(3)
+		old.mustDo("SET", "k", "1")
 		acknowledged := old.replica().commitIndex()
 		left := c.others(old)
 		testkit.Eventually(t, "all to have the write", func() bool {
@@ -52,7 +52,7 @@ func TestNewLeadersIndexCoversAcknowledgedWrites(t *testing.T) {
 			}
 			return true
 		})
-		disks[left[0]].hang() // one of the two that remain: no entry can be committed
+		disks[left[0]].hang() // with one of the two remaining disks hung, no entry can be committed
 		old.kill()
 		indexFrom := func(nd *node) (uint64, error) {
 			ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)

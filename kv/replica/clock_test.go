@@ -7,8 +7,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// A leader whose clock is a year ahead would let every key expire, and no later one for a
-// year.
+// A leader whose clock is a year ahead must not use it. It would expire every key at once, and then
+// no key for a year.
 func TestLeaderWithWrongClock(t *testing.T) {
 	t.Parallel()
 	for name, off := range map[string]time.Duration{"a year ahead": 365 * 24 * time.Hour, "a year behind": -365 * 24 * time.Hour} {
@@ -19,15 +19,15 @@ func TestLeaderWithWrongClock(t *testing.T) {
 				wrong := c.nodes[0]
 				wrong.cfg = func(cfg *Config) { cfg.Now = func() time.Time { return time.Now().Add(off) } }
 				c.form()
-				c.voters(3)
-				c.nodes[1].must("SET", "long", "v", "PX", "3600000")
+				c.awaitVoters(3)
+				c.nodes[1].mustDo("SET", "long", "v", "PX", "3600000")
 				c.transferTo(wrong)
-				c.nodes[1].must("SET", "short", "v", "PX", "100")
+				c.nodes[1].mustDo("SET", "short", "v", "PX", "100")
 				time.Sleep(200 * time.Millisecond)
-				if got := c.nodes[1].must("GET", "short"); got != "$-1" {
+				if got := c.nodes[1].mustDo("GET", "short"); got != "$-1" {
 					t.Errorf("a key of 100 ms: %q", got)
 				}
-				if got := c.nodes[1].must("GET", "long"); got != "$1\r\nv" {
+				if got := c.nodes[1].mustDo("GET", "long"); got != "$1\r\nv" {
 					t.Errorf("a key of an hour: %q", got)
 				}
 				if now := time.UnixMilli(c.nodes[1].replica().Engine().Now()); time.Since(now).Abs() > clockTolerance {

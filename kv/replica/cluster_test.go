@@ -35,12 +35,12 @@ const (
 	latency = 500 * time.Microsecond
 	// testSegmentBytes is small because a node that starts reads all of its last log segment.
 	testSegmentBytes = 128 << 10
-	// plenty is the free space of a healthy disk.
-	plenty = 10 << 30
+	// healthyFreeBytes is the free space of a healthy disk.
+	healthyFreeBytes = 10 << 30
 )
 
-// cluster is a set of nodes for a test in testkit.Simulate. Each node has a machine of the simulated
-// network to itself.
+// cluster is a set of nodes for a test in testkit.Simulate. Each node has its own machine on the
+// simulated network.
 type cluster struct {
 	t        testing.TB
 	dir      string
@@ -53,10 +53,11 @@ type cluster struct {
 	// the nodes use real files.
 	memory map[string]logstore.Parts
 
-	// Not every file system can tell a copy of a directory from the original, so logstore.Store.Place
-	// is made of the path and the number of times that copyDir has written it, unless realPlaces is set.
-	copies     map[string]int
-	realPlaces bool
+	// Not every file system can distinguish a copy of a directory from the original. Unless
+	// realIdentities is set, logstore.Store.DirIdentity therefore consists of the path and the
+	// number of times that copyDir has written it.
+	copies         map[string]int
+	realIdentities bool
 }
 
 // node is a node of a cluster. It may be started and stopped many times.
@@ -154,8 +155,8 @@ func (c *cluster) leader() (found *node) {
 	return found
 }
 
-// leaderBut waits for a leader other than nd.
-func (c *cluster) leaderBut(nd *node) (found *node) {
+// leaderOtherThan waits for a leader other than nd.
+func (c *cluster) leaderOtherThan(nd *node) (found *node) {
 	c.t.Helper()
 	testkit.Eventually(c.t, "another leader", func() bool {
 		for _, other := range c.reachable() {
@@ -201,16 +202,16 @@ func (c *cluster) transferTo(nd *node) {
 	}
 }
 
-// voters waits until all reachable nodes count n voters.
-func (c *cluster) voters(n int) {
+// awaitVoters waits until all reachable nodes count n voters.
+func (c *cluster) awaitVoters(n int) {
 	c.t.Helper()
 	testkit.Eventually(c.t, fmt.Sprintf("%d voters", n), func() bool {
 		return !slices.ContainsFunc(c.reachable(), func(nd *node) bool { return nd.replica().voterCount() != n })
 	})
 }
 
-// sameDigest waits until all nodes hold the same data.
-func (c *cluster) sameDigest() {
+// awaitSameData waits until all nodes hold the same data.
+func (c *cluster) awaitSameData() {
 	c.t.Helper()
 	testkit.Eventually(c.t, "equal data on all nodes", func() bool {
 		first := c.nodes[0].replica()
@@ -234,7 +235,7 @@ func (c *cluster) copyDir(from, to string) {
 
 // openStore opens the durable state of a node. Its free space does not depend on the real disk.
 func (c *cluster) openStore(cfg *Config, logger hclog.Logger) (*logstore.Store, error) {
-	free := func() (int64, error) { return plenty, nil }
+	free := func() (int64, error) { return healthyFreeBytes, nil }
 	if c.memory != nil {
 		if _, exists := c.memory[cfg.Dir]; !exists {
 			c.memory[cfg.Dir] = logstore.Parts{Logs: raft.NewInmemStore(), Stable: raft.NewInmemStore(), Snapshots: raft.NewInmemSnapshotStore(), Free: free}
@@ -281,7 +282,7 @@ func (nd *node) simulate(cfg *Config) (err error) {
 	open := cfg.Storage
 	cfg.Storage = func(l hclog.Logger) (*logstore.Store, error) {
 		s, err := open(l)
-		if err == nil && !nd.c.realPlaces {
+		if err == nil && !nd.c.realIdentities {
 			s.DirIdentity = fmt.Sprint(cfg.Dir, " ", nd.c.copies[cfg.Dir])
 		}
 		return s, err
@@ -330,8 +331,8 @@ func (nd *node) setReplica(r *Replica) {
 	nd.r = r
 }
 
-// shut stops the node, if it is up, and returns Run's error.
-func (nd *node) shut() error {
+// shutdown stops the node, if it is up, and returns Run's error.
+func (nd *node) shutdown() error {
 	if nd.replica() == nil {
 		return nil
 	}
@@ -343,21 +344,21 @@ func (nd *node) shut() error {
 // stop is shut for a node that must stop without an error.
 func (nd *node) stop() {
 	nd.c.t.Helper()
-	if err := nd.shut(); err != nil {
+	if err := nd.shutdown(); err != nil {
 		nd.c.t.Errorf("%s ended with: %v", nd.name, err)
 	}
 }
 
-// awaitEnd waits until the node ends by itself, and returns Run's error.
-func (nd *node) awaitEnd() error {
+// awaitExit waits until the node exits by itself, and returns Run's error.
+func (nd *node) awaitExit() error {
 	nd.c.t.Helper()
 	testkit.Eventually(nd.c.t, nd.name+" to end", func() bool { return len(nd.done) > 0 })
-	return nd.shut()
+	return nd.shutdown()
 }
 
 var errKilled = errors.New("killed")
 
-// kill ends the node as kill -9 does: its connections are reset, and new ones are refused.
+// kill terminates the node as kill -9 does: its connections are reset, and new ones are refused.
 func (nd *node) kill() {
 	nd.c.t.Helper()
 	r := nd.replica()
@@ -413,8 +414,8 @@ func (nd *node) do(words ...string) (string, error) {
 	return strings.TrimSuffix(string(out.At(0)), "\r\n"), nil
 }
 
-// must is do for a command that has to succeed.
-func (nd *node) must(words ...string) string {
+// mustDo is do for a command that has to succeed.
+func (nd *node) mustDo(words ...string) string {
 	nd.c.t.Helper()
 	reply, err := nd.do(words...)
 	if err != nil {

@@ -37,7 +37,7 @@ func TestAdvertisedAddressOfAMember(t *testing.T) {
 				added.stop()
 				added.cfg = nil
 				added.start()
-				c.voters(4)
+				c.awaitVoters(4)
 				if refused := leader.replica().Status().Refused; refused != nil {
 					t.Errorf("still refused: %v", refused)
 				}
@@ -63,7 +63,7 @@ func TestAdvertisedAddressOfAFounder(t *testing.T) {
 	})
 }
 
-// The monitor tells a leadership transfer from a failover by Status.TransferTerm.
+// The monitor distinguishes a leadership transfer from a failover by Status.TransferTerm.
 func TestTransferTerm(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -74,7 +74,7 @@ func TestTransferTerm(t *testing.T) {
 			t.Errorf("after a transfer: term %d, transfer term %d", s.Term, s.TransferTerm)
 		}
 		successor.kill()
-		if s := c.leaderBut(successor).replica().Status(); s.TransferTerm == s.Term {
+		if s := c.leaderOtherThan(successor).replica().Status(); s.TransferTerm == s.Term {
 			t.Errorf("the failover to term %d counts as a transfer", s.Term)
 		}
 	})

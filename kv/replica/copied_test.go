@@ -16,8 +16,8 @@ import (
 	"pingd/kv/replica/membership"
 )
 
-// restoreImage writes the files of a directory into those that are there, as the restored
-// image of a disk has them in the same place.
+// restoreImage overwrites the files in dir with the files in image. The files keep their inodes, as
+// they do when a disk image is restored.
 func (c *cluster) restoreImage(image, dir string) {
 	t := c.t
 	t.Helper()
@@ -33,8 +33,8 @@ func (c *cluster) restoreImage(image, dir string) {
 	}
 }
 
-// forgetLives makes a node that is shut forget how far it has seen the others.
-func forgetLives(t *testing.T, dir string) {
+// forgetHistories makes a stopped node forget how far it has seen the other nodes get.
+func forgetHistories(t *testing.T, dir string) {
 	t.Helper()
 	s, err := logstore.OpenSized(dir, logstore.WAL, hclog.NewNullLogger(), testSegmentBytes)
 	if err != nil {
@@ -60,13 +60,13 @@ func TestCopyOfADirectoryInUseIsRefused(t *testing.T) {
 
 func checkCopyIsRefused(t *testing.T, c *cluster) {
 	leader := c.form()
-	c.voters(3)
-	leader.must("SET", "k", "v")
+	c.awaitVoters(3)
+	leader.mustDo("SET", "k", "v")
 	for _, nd := range []*node{c.others(leader)[0], leader} {
 		dir := filepath.Join(t.TempDir(), "copy")
 		c.copyDir(nd.config().Dir, dir)
 		twin := nd.startCopy(dir)
-		if err := twin.awaitEnd(); !errors.Is(err, ErrCopy) || !strings.Contains(err.Error(), "--data=") {
+		if err := twin.awaitExit(); !errors.Is(err, ErrCopy) || !strings.Contains(err.Error(), "--data=") {
 			t.Errorf("Run of the copy returned %v", err)
 		}
 		for _, o := range c.nodes {
@@ -75,7 +75,7 @@ func checkCopyIsRefused(t *testing.T, c *cluster) {
 			}
 		}
 	}
-	c.voters(3)
+	c.awaitVoters(3)
 }
 
 // A copy takes the place of an original that is gone, and the original does not come back.
@@ -84,28 +84,28 @@ func TestCopyReplacesItsOriginal(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
 		leader := c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		old := c.others(leader)[0]
 		dir := filepath.Join(t.TempDir(), "copy")
 		c.copyDir(old.config().Dir, dir)
-		leader.must("SET", "k", "later than the copy")
+		leader.mustDo("SET", "k", "later than the copy")
 		old.kill()
 		twin := old.startCopy(dir)
 		testkit.Eventually(t, "the copy to vote", func() bool {
 			s := twin.replica().Status()
 			return s.Voter && s.Voters == 3 && s.Applied == leader.replica().Status().Applied && !twin.replica().members.Copied()
 		})
-		if got := twin.must("GET", "k"); !strings.HasSuffix(got, "later than the copy") {
+		if got := twin.mustDo("GET", "k"); !strings.HasSuffix(got, "later than the copy") {
 			t.Error(got)
 		}
 		old.start()
-		if err := old.awaitEnd(); !errors.Is(err, ErrRemoved) && !errors.Is(err, ErrNameTaken) {
+		if err := old.awaitExit(); !errors.Is(err, ErrRemoved) && !errors.Is(err, ErrNameTaken) {
 			t.Errorf("Run of the original returned %v", err)
 		}
-		// The copy goes on like any directory.
+		// From now on the copy behaves like any other directory.
 		twin.stop()
 		twin.start()
-		twin.must("INCR", "n")
+		twin.mustDo("INCR", "n")
 	})
 }
 
@@ -113,8 +113,8 @@ func TestAllDirectoriesAreCopied(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
-		c.form().must("SET", "k", "v")
-		c.voters(3)
+		c.form().mustDo("SET", "k", "v")
+		c.awaitVoters(3)
 		for _, nd := range c.nodes {
 			from, dir := nd.config().Dir, filepath.Join(t.TempDir(), "copy")
 			nd.stop()
@@ -135,28 +135,28 @@ func TestAllDirectoriesAreCopied(t *testing.T) {
 			return true
 		})
 		for _, nd := range c.nodes {
-			if got := nd.must("GET", "k"); got != "$1\r\nv" {
+			if got := nd.mustDo("GET", "k"); got != "$1\r\nv" {
 				t.Error(got)
 			}
 		}
 	})
 }
 
-// The restored image of a disk lacks what its node has confirmed since.
+// A restored disk image lacks the entries that its node has acknowledged since.
 func TestRestoredImageOfADiskIsRefused(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
 		leader := c.form()
-		c.voters(3)
-		leader.must("SET", "k", "v")
+		c.awaitVoters(3)
+		leader.mustDo("SET", "k", "v")
 		old := c.others(leader)[0]
 		dir, image := old.config().Dir, filepath.Join(t.TempDir(), "image")
 		old.stop()
 		c.copyDir(dir, image)
 		old.start()
 		for i := range 20 {
-			leader.must("SET", "k"+strconv.Itoa(i), "v")
+			leader.mustDo("SET", "k"+strconv.Itoa(i), "v")
 		}
 		testkit.Eventually(t, "the others to see the entries", func() bool {
 			seen, _ := leader.replica().prober.LastSeen(old.name)
@@ -164,11 +164,11 @@ func TestRestoredImageOfADiskIsRefused(t *testing.T) {
 		})
 		old.kill()
 		ignorant := c.nodes[slices.IndexFunc(c.nodes, func(nd *node) bool { return nd != old && nd != leader })]
-		for _, nd := range c.nodes { // what they have seen outlives their processes
+		for _, nd := range c.nodes { // their histories must survive a restart
 			if nd != old {
 				nd.stop()
 				if nd == ignorant {
-					forgetLives(t, nd.config().Dir)
+					forgetHistories(t, nd.config().Dir)
 				}
 				nd.start()
 			}
@@ -176,13 +176,13 @@ func TestRestoredImageOfADiskIsRefused(t *testing.T) {
 		c.transferTo(ignorant) // it connects first
 		c.restoreImage(image, dir)
 		old.start()
-		if err := old.awaitEnd(); !errors.Is(err, ErrOutdated) || !strings.Contains(err.Error(), "mv "+dir) {
+		if err := old.awaitExit(); !errors.Is(err, ErrOutdated) || !strings.Contains(err.Error(), "mv "+dir) {
 			t.Errorf("Run returned %v", err)
 		}
 		if err := os.Rename(dir, dir+".old"); err != nil {
 			t.Fatal(err)
 		}
 		old.start()
-		c.voters(3)
+		c.awaitVoters(3)
 	})
 }

@@ -15,8 +15,8 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// flipIn flips one bit of a file.
-func flipIn(t *testing.T, path string, at int, bit byte) {
+// flipBit flips one bit of a file.
+func flipBit(t *testing.T, path string, at int, bit byte) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -48,13 +48,13 @@ func TestFlippedBitNeverSpreads(t *testing.T) {
 				victim := c.others(lead)[0]
 				const keys = 40
 				for i := range keys {
-					lead.must("SET", fmt.Sprint("key", i), strings.Repeat("v", 10*i))
+					lead.mustDo("SET", fmt.Sprint("key", i), strings.Repeat("v", 10*i))
 				}
 				testkit.Eventually(t, "the follower to have all", func() bool {
 					got, _, err := victim.backup(true) // this takes a snapshot
 					return err == nil && len(got) == keys
 				})
-				lead.must("SET", "after", "the snapshot")
+				lead.mustDo("SET", "after", "the snapshot")
 				testkit.Eventually(t, "the follower to have that too", func() bool {
 					return victim.replica().Engine().Digest() == lead.replica().Engine().Digest()
 				})
@@ -72,7 +72,7 @@ func TestFlippedBitNeverSpreads(t *testing.T) {
 							t.Fatal(err)
 						}
 						at, bit := r.IntN(len(bytes.TrimRight(b, "\x00"))), byte(1)<<r.IntN(8)
-						flipIn(t, path, at, bit)
+						flipBit(t, path, at, bit)
 						t.Logf("%s: bit %#x of byte %d", filepath.Base(path), bit, at)
 						if err = victim.tryStart(); errors.Is(err, ErrDamaged) {
 							refused++
@@ -82,7 +82,7 @@ func TestFlippedBitNeverSpreads(t *testing.T) {
 							t.Fatalf("%s: unexpected kind of error: %v", path, err)
 						}
 						started++
-						lead.must("SET", "round", fmt.Sprint(started))
+						lead.mustDo("SET", "round", fmt.Sprint(started))
 						testkit.Eventually(t, "equal digests", func() bool {
 							return victim.replica().Engine().Digest() == c.leader().replica().Engine().Digest()
 						})
@@ -107,7 +107,7 @@ func TestFlippedBitNeverSpreads(t *testing.T) {
 							break
 						}
 						at += next
-						flipIn(t, path, at, 1)
+						flipBit(t, path, at, 1)
 					}
 				}
 				if err := victim.tryStart(); !errors.Is(err, ErrDamaged) {
@@ -133,15 +133,15 @@ func dataFiles(t *testing.T, dir string) []string {
 	return list
 }
 
-// TestDamageWhileRunning damages an entry on the leader's disk. The leader ends when it
-// has to send that entry to a new node, and the others continue.
+// TestDamageWhileRunning damages an entry on the leader's disk. The leader exits when it has to
+// send that entry to a new node, and the other nodes continue.
 func TestDamageWhileRunning(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
 		lead := c.form()
 		const keys = 2 * recentEntries // the first ones are only on the disk
 		for i := range keys {
-			lead.must("SET", fmt.Sprint("key", i), "the text that is damaged")
+			lead.mustDo("SET", fmt.Sprint("key", i), "the text that is damaged")
 		}
 		segments, err := filepath.Glob(filepath.Join(lead.config().Dir, "wal/*.wal"))
 		if err != nil || len(segments) != 1 {
@@ -152,11 +152,11 @@ func TestDamageWhileRunning(t *testing.T) {
 			t.Fatal(err)
 		}
 		at := bytes.Index(b, []byte("the text that is damaged"))
-		flipIn(t, segments[0], at, 1)
+		flipBit(t, segments[0], at, 1)
 		// The new node catches up from the log: there is no snapshot.
 		fresh := c.add("n4")
 		fresh.start()
-		if err := lead.awaitEnd(); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "hint: replace this node") {
+		if err := lead.awaitExit(); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "hint: replace this node") {
 			t.Errorf("the leader ended with %v", err)
 		}
 		next := c.leader()
@@ -164,7 +164,7 @@ func TestDamageWhileRunning(t *testing.T) {
 			r := fresh.replica()
 			return r.raftNode() != nil && r.Engine().Digest() == next.replica().Engine().Digest() && next.replica().Engine().Stats().Keys[0] == keys
 		})
-		if got := next.must("GET", "key0"); got != "$24\r\nthe text that is damaged" {
+		if got := next.mustDo("GET", "key0"); got != "$24\r\nthe text that is damaged" {
 			t.Errorf("GET key0 = %q", got)
 		}
 	})

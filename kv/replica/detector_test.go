@@ -8,59 +8,62 @@ import (
 
 const ms = time.Millisecond
 
-// watchedPeer runs a detector beside a peer that speaks every 15 to 55 ms until it dies.
+// watchedPeer runs a failureDetector against a peer that sends a heartbeat every 15 to 55 ms until
+// it dies.
 type watchedPeer struct {
-	d     failureDetector
-	rng   *rand.Rand
-	now   time.Duration
-	heard time.Duration
-	next  time.Duration // when the peer speaks again
-	dies  time.Duration // 0: never
-	jam   time.Duration // a heartbeat may be late by that much
+	d        failureDetector
+	rng      *rand.Rand
+	now      time.Duration
+	heard    time.Duration
+	next     time.Duration // when the peer sends its next heartbeat
+	dies     time.Duration // 0: never
+	maxDelay time.Duration // a heartbeat may be late by that much
 }
 
 func newWatchedPeer(seed uint64) *watchedPeer {
 	p := &watchedPeer{d: failureDetector{minTimeout: 150 * ms, maxTimeout: 1500 * ms}, rng: rand.New(rand.NewPCG(seed, 1))}
-	p.turn()
+	p.reset()
 	return p
 }
 
-// turn begins anew with another peer.
-func (p *watchedPeer) turn() {
+// reset starts again with a new peer.
+func (p *watchedPeer) reset() {
 	p.d.reset()
 	p.d.jitter = time.Duration(p.rng.Int64N(int64(p.d.minTimeout / 3))) // the same in each run
 	p.heard = p.now
 }
 
-// look lets the detector wait, sleep for longer than it wanted, and look.
-func (p *watchedPeer) look(asleep time.Duration) (gone bool) {
+// check waits as the detector asks, stays unscheduled for asleep more, and then runs the detector's
+// check.
+func (p *watchedPeer) check(asleep time.Duration) (gone bool) {
 	since := p.d.nextCheckIn() + asleep
 	p.now += since
-	// What arrives while this node sleeps is read only at its next look.
+	// A heartbeat that arrives while this node is not scheduled is read only at the next check.
 	for p.next <= p.now-asleep && (p.dies == 0 || p.next < p.dies) {
 		p.heard = p.next
 		p.next += 15*ms + time.Duration(p.rng.Int64N(int64(40*ms)))
-		if p.jam > 0 && p.rng.IntN(20) == 0 {
-			p.next += time.Duration(p.rng.Int64N(int64(p.jam)))
+		if p.maxDelay > 0 && p.rng.IntN(20) == 0 {
+			p.next += time.Duration(p.rng.Int64N(int64(p.maxDelay)))
 		}
 	}
 	return p.d.check(since, asleep, p.now-p.heard)
 }
 
-// run looks until the peer counts as gone or for that long.
+// run repeats check until the peer counts as failed or the time is up.
 func (p *watchedPeer) run(long time.Duration, asleep func() time.Duration) (gone bool) {
 	for end := p.now + long; p.now < end && !gone; {
-		gone = p.look(asleep())
+		gone = p.check(asleep())
 	}
 	return gone
 }
 
-// elections runs for that long, with another peer whenever one counts as gone.
-func (p *watchedPeer) elections(long time.Duration) (n int) {
+// countElections runs for the given time, and counts how often a peer is declared failed and
+// replaced.
+func (p *watchedPeer) countElections(long time.Duration) (n int) {
 	for end := p.now + long; p.now < end; {
 		if p.run(end-p.now, never) {
 			n++
-			p.turn()
+			p.reset()
 		}
 	}
 	return n
@@ -81,12 +84,12 @@ func TestDetectorOnCalmMachine(t *testing.T) {
 	}
 }
 
-func TestDetectorBlamesNobodyForItsOwnSleep(t *testing.T) {
+func TestDetectorIgnoresTimeWithoutCPU(t *testing.T) {
 	for seed := range uint64(50) {
 		p := newWatchedPeer(seed)
 		p.run(time.Second, never)
 		for _, asleep := range []time.Duration{time.Second, 10 * time.Second, 200 * ms, 60 * ms} {
-			if p.look(asleep) || p.run(time.Second, never) {
+			if p.check(asleep) || p.run(time.Second, never) {
 				t.Fatalf("seed %d: a live peer counts as gone after %s of sleep", seed, asleep)
 			}
 		}
@@ -99,10 +102,10 @@ func TestDetectorLearnsDelays(t *testing.T) {
 	}
 	for seed := range uint64(50) {
 		p := newWatchedPeer(seed)
-		p.jam = 100 * ms
+		p.maxDelay = 100 * ms
 		longer := 0
 		for range 60 {
-			p.elections(time.Second)
+			p.countElections(time.Second)
 			if p.d.timeout() > 150*ms {
 				longer++
 			}
@@ -110,13 +113,13 @@ func TestDetectorLearnsDelays(t *testing.T) {
 		if longer < 30 {
 			t.Fatalf("seed %d: the time-out is longer in only %d of 60 seconds with late heartbeats", seed, longer)
 		}
-		// The first long delays may cost elections; those like them do not.
-		p.jam = 400 * ms
-		if n := p.elections(10 * time.Minute); n > 30 { // hundreds without learning
+		// The first long delays may cause elections, but later delays of the same length must not.
+		p.maxDelay = 400 * ms
+		if n := p.countElections(10 * time.Minute); n > 30 { // hundreds without learning
 			t.Fatalf("seed %d: %d elections in %s", seed, n, p.now)
 		}
-		p.jam = 0
-		p.elections(time.Minute)
+		p.maxDelay = 0
+		p.countElections(time.Minute)
 		if p.d.timeout() != 150*ms {
 			t.Fatalf("seed %d: the time-out is %s after a calm minute", seed, p.d.timeout())
 		}
@@ -138,7 +141,7 @@ func TestDetectorOnStarvedMachine(t *testing.T) {
 	}
 }
 
-func TestBeatsFallTogether(t *testing.T) {
+func TestHeartbeatsAreAligned(t *testing.T) {
 	full := time.Unix(1000, 0)
 	for _, tt := range []struct{ after, wait time.Duration }{{0, 50 * ms}, {ms, 49 * ms}, {37 * ms, 13 * ms}, {38 * ms, 62 * ms}, {49 * ms, 51 * ms}} {
 		if wait := untilNextHeartbeat(full.Add(tt.after), 50*ms); wait != tt.wait {

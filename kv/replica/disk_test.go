@@ -73,7 +73,7 @@ func withDisks(c *cluster) map[*node]*disk {
 	disks := map[*node]*disk{}
 	for _, nd := range c.nodes {
 		d := &disk{}
-		d.free.Store(plenty)
+		d.free.Store(healthyFreeBytes)
 		disks[nd] = d
 		nd.cfg = func(cfg *Config) {
 			cfg.Storage = func(l hclog.Logger) (*logstore.Store, error) {
@@ -97,50 +97,51 @@ func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *Config) { cfg.RouteWait = 10 * time.Second })
 		disks := withDisks(c)
 		old := c.form()
-		c.voters(3)
-		old.must("SET", "k", "before")
+		c.awaitVoters(3)
+		old.mustDo("SET", "k", "before")
 		began := time.Now()
 		disks[old].hang()
-		// A command of a client of that node waits, then is forwarded to the next leader.
-		if reply := old.must("INCR", "n"); reply != ":1" {
+		// A command that a client sends to that node waits, and is then forwarded to the next
+		// leader.
+		if reply := old.mustDo("INCR", "n"); reply != ":1" {
 			t.Errorf("INCR returned %q", reply)
 		}
 		if took := time.Since(began); took > 5*time.Second {
 			t.Errorf("no service for %v", took)
 		}
-		next := c.leaderBut(old)
-		if n := next.must("GET", "n"); n != "$1\r\n1" {
+		next := c.leaderOtherThan(old)
+		if n := next.mustDo("GET", "n"); n != "$1\r\n1" {
 			t.Fatal(n)
 		}
-		if got := old.must("GET", "k"); got != "$6\r\nbefore" {
+		if got := old.mustDo("GET", "k"); got != "$6\r\nbefore" {
 			t.Fatal(got)
 		}
 		if s := old.replica().Status(); !s.DiskHangs || old.replica().IsLeader() {
 			t.Errorf("hangs %v, leads %v", s.DiskHangs, old.replica().IsLeader())
 		}
-		next.must("SET", "k", "after")
+		next.mustDo("SET", "k", "after")
 		disks[old].thaw()
 		testkit.Eventually(t, "the node to follow once its disk responds", func() bool {
 			s := old.replica().Status()
 			return !s.DiskHangs && s.Leader == next.name && s.Applied >= s.Commit
 		})
-		c.sameDigest()
-		if got := old.must("GET", "k"); got != "$5\r\nafter" {
+		c.awaitSameData()
+		if got := old.mustDo("GET", "k"); got != "$5\r\nafter" {
 			t.Fatal(got)
 		}
 	})
 }
 
-// A leader that hands over because its disk is nearly full must still notice that the
-// disk hangs. Raft does not answer meanwhile.
+// A leader that is transferring its leadership because its disk is nearly full must still notice
+// that the disk hangs. Raft does not respond in the meantime.
 func TestLeaderWithHungAndFullDiskIsReplaced(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		disks := withDisks(c)
 		old := c.form()
-		c.voters(3)
-		old.must("SET", "k", "before")
+		c.awaitVoters(3)
+		old.mustDo("SET", "k", "before")
 		disks[old].hang()
 		done := make(chan struct{})
 		go func() {
@@ -149,8 +150,8 @@ func TestLeaderWithHungAndFullDiskIsReplaced(t *testing.T) {
 		}()
 		testkit.Eventually(t, "the write to hang", func() bool { return old.replica().store.WriteDuration() > 0 })
 		disks[old].free.Store(150 << 20)
-		next := c.leaderBut(old)
-		next.must("SET", "k", "after")
+		next := c.leaderOtherThan(old)
+		next.mustDo("SET", "k", "after")
 		disks[old].thaw()
 		<-done
 	})
@@ -168,13 +169,13 @@ func TestStalledDiskEndsNode(t *testing.T) {
 		defer cancel()
 		gone := leader.replica()
 		go func() { _ = gone.Do(ctx, []engine.Command{command("SET", "k", "v")}, &engine.Replies{}) }()
-		if err := leader.awaitEnd(); !errors.Is(err, ErrStalled) {
+		if err := leader.awaitExit(); !errors.Is(err, ErrStalled) {
 			t.Fatalf("Run returned %v", err)
 		}
-		next := c.leaderBut(leader)
-		next.must("SET", "k", "w")
+		next := c.leaderOtherThan(leader)
+		next.mustDo("SET", "k", "w")
 		cancel()
-		// A process would have ended. Here Raft ends once the disk responds.
+		// A real process would have exited. Here Raft stops once the disk responds.
 		disks[leader].thaw()
 		if err := errors.Join(gone.raftNode().Shutdown().Error(), gone.store.Close()); err != nil {
 			t.Error(err)
@@ -189,22 +190,22 @@ func TestFailedWriteEndsNodeAndLosesNothing(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
 		disks := withDisks(c)
 		leader := c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		l := startLoad(c, 6)
 		testkit.Eventually(t, "progress", func() bool { return l.count() > 30 })
 		broken := errors.New("input/output error")
 		disks[leader].fail(broken)
-		if err := leader.awaitEnd(); !errors.Is(err, broken) {
+		if err := leader.awaitExit(); !errors.Is(err, broken) {
 			t.Errorf("Run returned %v", err)
 		}
-		c.leaderBut(leader)
+		c.leaderOtherThan(leader)
 		before := l.count()
 		testkit.Eventually(t, "progress of the others", func() bool { return l.count() > before+30 })
 		disks[leader].fail(nil)
 		leader.start()
 		c.leader()
-		l.end(t, c.nodes[0])
-		c.sameDigest()
+		l.stopAndVerify(t, c.nodes[0])
+		c.awaitSameData()
 	})
 }
 
@@ -214,24 +215,24 @@ func TestLeaderWithFullDiskHandsOver(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		disks := withDisks(c)
 		old := c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		disks[old].free.Store(100 << 20)
-		next := c.leaderBut(old)
-		old.must("SET", "k", "v") // a majority has disk space
+		next := c.leaderOtherThan(old)
+		old.mustDo("SET", "k", "v") // a majority has disk space
 		testkit.Eventually(t, "the leader to know", func() bool {
 			return slices.ContainsFunc(next.replica().Members(), func(m Member) bool { return m.Name == old.name && m.LowDisk })
 		})
 	})
 }
 
-// One full disk among three changes nothing for clients, not even while its node still leads.
+// One full disk among three changes nothing for clients, even while its node is still the leader.
 func TestNoWriteIsRefusedWhileLeaderWithFullDiskHandsOver(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		disks := withDisks(c)
 		old := c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		time.Sleep(time.Second) // the leader learns the state of the other disks
 		disks[old].free.Store(100 << 20)
 		var writers sync.WaitGroup
@@ -259,12 +260,12 @@ func TestWritesAreRefusedWhileDisksAreNearlyFull(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		disks := withDisks(c)
 		c.form()
-		c.voters(3)
-		c.nodes[0].must("SET", "k", "v")
+		c.awaitVoters(3)
+		c.nodes[0].mustDo("SET", "k", "v")
 		for _, d := range disks {
 			d.free.Store(100 << 20)
 		}
-		time.Sleep(time.Second) // all nodes look at their disks; the leader may change
+		time.Sleep(time.Second) // all nodes check their disks; the leader may change
 		for _, nd := range c.nodes {
 			for _, write := range [][]string{{"SET", "k", "w"}, {"ONCE", "t", "1000", "SET", "k", "w"}} {
 				_, err := nd.do(write...)
@@ -272,22 +273,22 @@ func TestWritesAreRefusedWhileDisksAreNearlyFull(t *testing.T) {
 					t.Errorf("%s on %s: %v", write[0], nd.name, err)
 				}
 			}
-			if got := nd.must("GET", "k"); got != "$1\r\nv" {
+			if got := nd.mustDo("GET", "k"); got != "$1\r\nv" {
 				t.Fatal(got)
 			}
 		}
 		// Commands that free space are accepted.
-		if got := c.nodes[1].must("DEL", "k"); got != ":1" {
+		if got := c.nodes[1].mustDo("DEL", "k"); got != ":1" {
 			t.Fatal(got)
 		}
 		for _, d := range disks {
-			d.free.Store(plenty)
+			d.free.Store(healthyFreeBytes)
 		}
 		time.Sleep(time.Second)
 		for _, nd := range c.nodes {
-			nd.must("SET", "k", "x")
+			nd.mustDo("SET", "k", "x")
 		}
-		c.sameDigest()
+		c.awaitSameData()
 	})
 }
 
@@ -297,29 +298,29 @@ func TestFollowerWithFullDiskCatchesUpLater(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		disks := withDisks(c)
 		leader := c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		full := c.others(leader)[0]
 		disks[full].free.Store(1 << 20)
 		testkit.Eventually(t, "the disk to be found full", func() bool { return full.replica().space.isFull() })
 		time.Sleep(200 * time.Millisecond) // a write may be in progress
 		before := full.replica().Status().LastIndex
 		for range 20 {
-			leader.must("INCR", "n")
+			leader.mustDo("INCR", "n")
 		}
 		if s := full.replica().Status(); s.LastIndex > before+1 {
 			t.Errorf("the log went from %d to %d", before, s.LastIndex)
 		}
 		// This node cannot become the next leader.
 		leader.kill()
-		next := c.leaderBut(leader)
+		next := c.leaderOtherThan(leader)
 		if next == full {
 			t.Fatal("a node that cannot write leads")
 		}
 		leader.start()
-		disks[full].free.Store(plenty)
+		disks[full].free.Store(healthyFreeBytes)
 		c.awaitReady()
-		full.must("INCR", "n")
-		c.sameDigest()
+		full.mustDo("INCR", "n")
+		c.awaitSameData()
 	})
 }
 
@@ -335,27 +336,27 @@ func TestExpiredKeyStaysGoneAfterAFullDisk(t *testing.T) {
 		disks := withDisks(c)
 		nd := c.form()
 		testkit.Eventually(t, "the node's own record to be written", func() bool { _, ok := nd.replica().fsm.Member(nd.name); return ok })
-		nd.must("SET", "k", "v", "PX", "400") // longer than it takes to find the disk full
+		nd.mustDo("SET", "k", "v", "PX", "400") // longer than it takes to find the disk full
 		disks[nd].free.Store(1 << 20)
 		testkit.Eventually(t, "the disk to be found full", func() bool { return nd.replica().space.isFull() })
 		gone := false
 		for i := 0; i < 50 && !gone; i++ {
 			ahead.Add(int64(100 * time.Millisecond))
-			gone = nd.must("GET", "k") == "$-1"
+			gone = nd.mustDo("GET", "k") == "$-1"
 		}
 		if !gone {
 			t.Fatal("the key does not expire while the disk is full")
 		}
 		disks[nd].free.Store(100 << 20)
 		testkit.Eventually(t, "some space to be found", func() bool { return !nd.replica().space.isFull() })
-		if got := nd.must("GET", "k"); got != "$-1" {
+		if got := nd.mustDo("GET", "k"); got != "$-1" {
 			t.Errorf("the expired key is back: %q", got)
 		}
 	})
 }
 
-// A write that was interrupted together with the process says nothing about the disk.
-func TestWriteClock(t *testing.T) {
+// The time in which the process was paused must not count as the duration of a write.
+func TestWriteTimer(t *testing.T) {
 	var w writeTimer
 	now := time.Now()
 	began := now

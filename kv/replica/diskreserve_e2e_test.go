@@ -62,7 +62,7 @@ func TestLowDiskKeepsUpWithRenewals(t *testing.T) {
 		const segmentBytes = 8 << 20
 		c := newClusterOnDisk(t, 1, func(cfg *Config) { cfg.SnapshotBytes = 1 << 40 })
 		var size atomic.Int64
-		size.Store(plenty)
+		size.Store(healthyFreeBytes)
 		used := smallDisk(c.nodes[0], &size, segmentBytes)
 		nd := c.form()
 		logs := nd.replica().store.Logs
@@ -74,10 +74,10 @@ func TestLowDiskKeepsUpWithRenewals(t *testing.T) {
 		state := strings.Repeat("s", 200<<10)
 		for range 3 {
 			for first := logs.LastSegment().First; logs.LastSegment().First == first; {
-				nd.must("SET", "/pingd/proxy/state/p1", state)
+				nd.mustDo("SET", "/pingd/proxy/state/p1", state)
 			}
 			testkit.Eventually(t, "the previous segment to be freed", func() bool {
-				nd.must("SET", "/pingd/nodes/n1", "{}")
+				nd.mustDo("SET", "/pingd/nodes/n1", "{}")
 				return logs.LastSegment().Earlier == 0 && !nd.replica().space.isFull()
 			})
 		}
@@ -93,14 +93,14 @@ func TestDeletingDataFreesAFullDisk(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 1, nil)
 		var size atomic.Int64
-		size.Store(plenty)
+		size.Store(healthyFreeBytes)
 		used := smallDisk(c.nodes[0], &size, logstore.SegmentBytes)
 		nd := c.form()
 		if nd.replica().store.Logs.LastSegment().Room == 0 {
 			t.Fatal("this file system does not allocate segments in advance: set TMPDIR to a directory on ext4, XFS or tmpfs")
 		}
 		for i := range 2 {
-			nd.must("SET", fmt.Sprint("big", i), strings.Repeat("x", 5<<20))
+			nd.mustDo("SET", fmt.Sprint("big", i), strings.Repeat("x", 5<<20))
 			if err := nd.replica().takeSnapshot(minTrailing); err != nil {
 				t.Fatal(err)
 			}
@@ -108,7 +108,7 @@ func TestDeletingDataFreesAFullDisk(t *testing.T) {
 		size.Store(used())
 		testkit.Eventually(t, "the disk to be found full", func() bool { return nd.replica().space.isFull() })
 		c.awaitRefusal(nd)
-		nd.must("DEL", "big0", "big1")
+		nd.mustDo("DEL", "big0", "big1")
 		testkit.Eventually(t, "the space of both snapshots to be free", func() bool { return size.Load()-used() > 14<<20 })
 	})
 }

@@ -18,12 +18,12 @@ func TestRenewalIsNotRefusedWithItsGroup(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		disks := withDisks(c)
 		c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		for _, d := range disks {
 			d.free.Store(100 << 20)
 		}
 		group := []engine.Command{command("SET", "k", "v"), command("SET", "/app/servers/a", "127.0.0.1:80"), command("DEL", "absent")}
-		time.Sleep(time.Second) // all nodes look at their disks; the leader may change
+		time.Sleep(time.Second) // all nodes check their disks; the leader may change
 		for _, nd := range c.nodes {
 			var out engine.Replies
 			err := nd.replica().Do(t.Context(), group, &out)
@@ -31,7 +31,7 @@ func TestRenewalIsNotRefusedWithItsGroup(t *testing.T) {
 				t.Errorf("%s: %q, %v; want only the first command to be refused", nd.name, out.Buf, err)
 			}
 		}
-		c.sameDigest()
+		c.awaitSameData()
 	})
 }
 
@@ -48,11 +48,11 @@ func TestRegistrationsOutlastAnUnwritableLog(t *testing.T) {
 				})
 				disks := withDisks(c)
 				c.form()
-				c.voters(3)
+				c.awaitVoters(3)
 				leader := c.leader()
 				const backend = "/app/servers/a"
-				leader.must("SET", backend, "up", "EX", "50")
-				leader.must("SET", "lock", "held", "EX", "50")
+				leader.mustDo("SET", backend, "up", "EX", "50")
+				leader.mustDo("SET", "lock", "held", "EX", "50")
 				fill := func(nd *node) {
 					disks[nd].free.Store(0)
 					testkit.Eventually(t, "the disk to be found full", func() bool { return nd.replica().space.blocksLog() })
@@ -74,7 +74,7 @@ func TestRegistrationsOutlastAnUnwritableLog(t *testing.T) {
 				reads := func(key, want string) {
 					t.Helper()
 					for _, nd := range c.nodes {
-						if got := nd.must("GET", key); got != want {
+						if got := nd.mustDo("GET", key); got != want {
 							t.Fatalf("GET %s on %s: %q, want %q", key, nd.name, got, want)
 						}
 					}
@@ -83,7 +83,7 @@ func TestRegistrationsOutlastAnUnwritableLog(t *testing.T) {
 				reads("lock", "$-1")
 
 				for _, d := range disks {
-					d.free.Store(plenty)
+					d.free.Store(healthyFreeBytes)
 				}
 				testkit.Eventually(t, "writes to be accepted", func() bool { _, err := leader.do("SET", "k", "v"); return err == nil })
 				reads(backend, "$2\r\nup")
@@ -92,7 +92,7 @@ func TestRegistrationsOutlastAnUnwritableLog(t *testing.T) {
 				// A registration that nobody renews still expires.
 				ahead.Add(int64(jump))
 				reads(backend, "$-1")
-				c.sameDigest()
+				c.awaitSameData()
 			})
 		})
 	}

@@ -14,7 +14,7 @@ func TestReturningNodeKeepsLeader(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		leader := c.awaitReady()
 		before := leader.replica().Status().Term
 		away := c.others(leader)[0]
@@ -22,7 +22,7 @@ func TestReturningNodeKeepsLeader(t *testing.T) {
 		time.Sleep(1200 * time.Millisecond) // several election timeouts, in which it gets no votes
 		away.heal()
 		testkit.Eventually(t, "the node to follow again", func() bool { return away.replica().Status().Leader == c.leader().name })
-		leader.must("INCR", "k")
+		leader.mustDo("INCR", "k")
 		if s := leader.replica().Status(); s.Leader != leader.name || s.Term != before {
 			t.Errorf("%s led in term %d, and now %q leads in term %d", leader.name, before, s.Leader, s.Term)
 		}
@@ -41,16 +41,16 @@ func TestLocalReadsKeepTheirBound(t *testing.T) {
 		const bound = time.Second
 		c := newCluster(t, 3, func(cfg *Config) { cfg.StaleBound = bound })
 		leader := c.form()
-		c.voters(3)
-		leader.must("SET", "k", "v")
+		c.awaitVoters(3)
+		leader.mustDo("SET", "k", "v")
 		for _, nd := range c.nodes {
 			testkit.Eventually(t, "the value on "+nd.name, func() bool {
 				got, err := nd.readLocal("GET", "k")
 				return err == nil && got == "$1\r\nv\r\n"
 			})
 		}
-		// A disconnected node, follower or leader, does not answer for longer than the
-		// bound.
+		// A disconnected node, whether follower or leader, stops serving local reads once the bound
+		// has passed.
 		for _, nd := range []*node{c.others(leader)[0], leader} {
 			nd.isolate()
 			time.Sleep(bound + 100*time.Millisecond)
@@ -70,10 +70,10 @@ func TestLocalReadsNeedCaughtUpNode(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *Config) { cfg.StaleBound = time.Hour })
 		disks := withDisks(c)
 		leader := c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		late := c.others(leader)[0]
 		late.kill()
-		leader.must("SET", "k", "new")
+		leader.mustDo("SET", "k", "new")
 		// The node has contact with its leader, but cannot append entries while its disk is
 		// full.
 		disks[late].free.Store(1 << 20)
@@ -83,7 +83,7 @@ func TestLocalReadsNeedCaughtUpNode(t *testing.T) {
 		if got, err := late.readLocal("GET", "k"); !errors.Is(err, ErrStale) {
 			t.Fatalf("answers %q, %v", got, err)
 		}
-		disks[late].free.Store(plenty)
+		disks[late].free.Store(healthyFreeBytes)
 		testkit.Eventually(t, "the new value", func() bool { got, err := late.readLocal("GET", "k"); return err == nil && got == "$3\r\nnew\r\n" })
 	})
 }
@@ -92,7 +92,7 @@ func TestTransfersUnderLoadSucceed(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		l := startLoad(c, 12)
 		for i := range 6 {
 			before := l.count()
@@ -105,8 +105,8 @@ func TestTransfersUnderLoadSucceed(t *testing.T) {
 				t.Fatalf("transfer %d: %s leads, want %s", i, leader.name, to.name)
 			}
 		}
-		l.end(t, c.nodes[0])
-		c.sameDigest()
+		l.stopAndVerify(t, c.nodes[0])
+		c.awaitSameData()
 	})
 }
 
@@ -115,10 +115,10 @@ func TestLeaderCommitsAfterFailedTransfers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		silent := c.others(leader)[0]
 		silent.isolate()
-		leader.must("SET", "k", "v") // which the silent node lacks
+		leader.mustDo("SET", "k", "v") // which the silent node lacks
 		for range 2 {
 			if err := leader.replica().Transfer(t.Context(), silent.name); err == nil {
 				t.Fatal("a node that does not answer became the leader")
@@ -126,7 +126,7 @@ func TestLeaderCommitsAfterFailedTransfers(t *testing.T) {
 		}
 		leader.isolate()
 		silent.heal()
-		c.leaderBut(leader)
+		c.leaderOtherThan(leader)
 		leader.heal()
 		c.transferTo(leader)
 		if got, err := leader.do("INCR", "n"); got != ":1" || !leader.replica().IsLeader() {
@@ -141,9 +141,9 @@ func TestCrashedLeaderIsReplacedWithoutTimeout(t *testing.T) {
 		const timeout = 1500 * time.Millisecond
 		c := newCluster(t, 3, func(cfg *Config) { cfg.ElectionTimeout = timeout })
 		c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		leader := c.leader()
-		leader.must("INCR", "n")
+		leader.mustDo("INCR", "n")
 		testkit.Eventually(t, "the others to know that it leads", func() bool {
 			for _, nd := range c.others(leader) {
 				if _, ok := nd.replica().followedLeader(); !ok {
@@ -154,15 +154,15 @@ func TestCrashedLeaderIsReplacedWithoutTimeout(t *testing.T) {
 		})
 		at := time.Now()
 		leader.kill()
-		next := c.leaderBut(leader)
+		next := c.leaderOtherThan(leader)
 		if took := time.Since(at); took > timeout/10 {
 			t.Errorf("another leader after %v", took)
 		}
-		next.must("INCR", "n")
+		next.mustDo("INCR", "n")
 		leader.start()
-		c.voters(3)
+		c.awaitVoters(3)
 		c.leader()
-		c.sameDigest()
+		c.awaitSameData()
 	})
 }
 
@@ -171,7 +171,7 @@ func TestLeaderWithLeaseIsLeftToItsTimeout(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *Config) { cfg.LeaseReads = true })
 		leader := c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		time.Sleep(2 * time.Second) // the others have probed it more than once
 		for _, nd := range c.others(leader) {
 			if l, ok := nd.replica().followedLeader(); ok {

@@ -38,7 +38,7 @@ func startLoad(c *cluster, clients int) *load {
 		nd := c.nodes[i%len(c.nodes)]
 		l.wg.Go(func() {
 			for !l.stop.Load() {
-				l.one(nd)
+				l.sendOne(nd)
 				time.Sleep(loadPause)
 			}
 		})
@@ -46,7 +46,7 @@ func startLoad(c *cluster, clients int) *load {
 	return l
 }
 
-func (l *load) one(nd *node) {
+func (l *load) sendOne(nd *node) {
 	reply, err := nd.do("INCR", "counter")
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,8 +71,8 @@ func (l *load) halt() {
 	l.wg.Wait()
 }
 
-// end stops the clients and compares their results with the final value of the counter, which it reads on nd.
-func (l *load) end(t *testing.T, nd *node) {
+// stopAndVerify stops the clients and compares their results with the final value of the counter, which it reads on nd.
+func (l *load) stopAndVerify(t *testing.T, nd *node) {
 	t.Helper()
 	l.halt()
 	final := nd.counter()
@@ -112,7 +112,7 @@ func (l *load) gapAfter(at time.Time) (time.Duration, bool) {
 func (nd *node) counter() int64 {
 	c := nd.c
 	c.t.Helper()
-	reply := nd.must("GET", "counter")
+	reply := nd.mustDo("GET", "counter")
 	_, digits, _ := strings.Cut(reply, "\r\n")
 	n, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil {
@@ -121,7 +121,7 @@ func (nd *node) counter() int64 {
 	return n
 }
 
-// faults are what may happen to a cluster under load, by name. They run in fake time.
+// faults holds, by name, the faults that may hit a cluster under load. They run in fake time.
 var faults = map[string]func(c *cluster, leader *node){
 	"kill": func(_ *cluster, leader *node) {
 		leader.kill()
@@ -168,8 +168,8 @@ func TestNoAcknowledgedWriteIsLostOrAppliedTwice(t *testing.T) {
 				c.leader()
 				before := l.count()
 				testkit.Eventually(t, "progress after the last fault", func() bool { return l.count() > before+20 })
-				l.end(t, c.nodes[0])
-				c.sameDigest()
+				l.stopAndVerify(t, c.nodes[0])
+				c.awaitSameData()
 			})
 		})
 	}
@@ -193,7 +193,7 @@ func TestRestartOfAllKeepsEverything(t *testing.T) {
 					nd.start()
 				}
 				c.leader()
-				l.end(t, c.nodes[0])
+				l.stopAndVerify(t, c.nodes[0])
 			})
 		})
 	}
@@ -207,14 +207,14 @@ func TestSnapshotRestoreAndFailover(t *testing.T) {
 		c := newClusterOnDisk(t, 3, func(cfg *Config) { cfg.LogStore = "bolt" })
 		leader := c.form()
 		for i := range 20 {
-			leader.must("SET", fmt.Sprintf("k%d", i), strings.Repeat("v", 100))
+			leader.mustDo("SET", fmt.Sprintf("k%d", i), strings.Repeat("v", 100))
 		}
-		leader.must("INCR", "counter")
+		leader.mustDo("INCR", "counter")
 		away := c.others(leader)[0]
 		away.kill()
 		// A snapshot replaces the entries that the node misses.
 		for i := range 2 * recentEntries {
-			leader.must("SET", "filler", strconv.Itoa(i))
+			leader.mustDo("SET", "filler", strconv.Itoa(i))
 		}
 		for _, nd := range c.nodes {
 			if r := nd.replica(); r != nil {
@@ -229,15 +229,15 @@ func TestSnapshotRestoreAndFailover(t *testing.T) {
 			err := away.replica().ReadLocal([]engine.Command{command("GET", "counter")}, &out)
 			return err == nil && string(out.Buf) == "$1\r\n1\r\n"
 		})
-		c.sameDigest()
+		c.awaitSameData()
 		leader.kill()
 		testkit.Eventually(t, "a new leader", func() bool { return away.replica().IsLeader() || c.others(leader)[1].replica().IsLeader() })
-		if got := away.must("INCR", "counter"); got != ":2" {
+		if got := away.mustDo("INCR", "counter"); got != ":2" {
 			t.Fatalf("after failover: %q", got)
 		}
 		leader.start()
 		c.leader()
-		c.sameDigest()
+		c.awaitSameData()
 		if s := away.replica().Status(); s.SnapIndex == 0 || len(s.Members) != 3 {
 			t.Fatalf("status after a snapshot: %+v", s)
 		}
@@ -262,7 +262,7 @@ func TestFailoverIsFast(t *testing.T) {
 			leader.start()
 			c.leader()
 		}
-		l.end(t, c.nodes[0])
+		l.stopAndVerify(t, c.nodes[0])
 		slices.Sort(gaps)
 		t.Logf("kill of the leader to the next acknowledgement: %v", gaps)
 		if gaps[len(gaps)/2] > 500*time.Millisecond {

@@ -18,7 +18,7 @@ func TestLargeRepliesToWrites(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.form()
-		leader.must("SETRANGE", "large", "31457279", "x") // three of them do not fit into a frame
+		leader.mustDo("SETRANGE", "large", "31457279", "x") // three of them do not fit into a frame
 		writes := slices.Repeat([]engine.Command{command("GETEX", "large")}, 3)
 		if err := c.others(leader)[0].replica().Do(t.Context(), writes, &engine.Replies{}); !errors.Is(err, ErrUncertain) {
 			t.Errorf("three writes with large replies: %v", err)
@@ -31,8 +31,8 @@ func TestLargeRepliesToConcurrentReads(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.form()
-		leader.must("SETRANGE", "large", "31457279", "x") // three of them do not fit into a frame
-		leader.must("SET", "small", "1")
+		leader.mustDo("SETRANGE", "large", "31457279", "x") // three of them do not fit into a frame
+		leader.mustDo("SET", "small", "1")
 		f := c.others(leader)[0]
 		var wg sync.WaitGroup
 		for i := range 30 {

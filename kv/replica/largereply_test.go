@@ -18,7 +18,7 @@ func TestLargeReplies(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 2, nil)
 		leader := c.form()
-		leader.must("SETRANGE", "large", "31457279", "x") // three of them do not fit into a frame
+		leader.mustDo("SETRANGE", "large", "31457279", "x") // three of them do not fit into a frame
 		f := c.others(leader)[0]
 		reads := slices.Repeat([]engine.Command{command("GET", "large")}, 3)
 		if err := f.replica().Do(t.Context(), reads, &engine.Replies{}); !errors.Is(err, ErrLargeReply) {
@@ -27,8 +27,8 @@ func TestLargeReplies(t *testing.T) {
 	})
 }
 
-// A message that does not fit into a frame would end the connections to the other
-// nodes, which the leader needs to confirm its term.
+// A message that does not fit into a frame must be refused. It would close the connections to the
+// other nodes, which the leader needs to confirm its term.
 func TestLargeMessages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("copies many megabytes")

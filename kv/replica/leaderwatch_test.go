@@ -18,10 +18,10 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // each run draws the same cases, unless the flag is given
 }
 
-// testCluster is the followers of the leader "l"; each watches it.
+// testCluster is a set of followers that each watch the leader "l".
 type testCluster struct {
 	followers []string
 
@@ -33,10 +33,10 @@ type testCluster struct {
 	ended     map[string]chan struct{}
 	changes   map[string]chan struct{}
 	watch     map[string]*leaderWatch
-	elections []string        // followers that started one
-	mute      map[string]bool // followers that do not answer the others
+	elections []string        // followers that have started an election
+	mute      map[string]bool // followers that do not respond to the others
 	dials     int
-	resets    int             // dials that a process accepts while it ends
+	resets    int             // dials that the leader's process accepts while it exits
 	growing   map[string]bool // followers whose log grows after it was first read
 	wg        sync.WaitGroup
 }
@@ -60,7 +60,7 @@ func newTestCluster(t *testing.T, followers ...string) *testCluster {
 	return c
 }
 
-// testFollower is one of the followers: a watchingNode.
+// testFollower is one of the followers. It implements watchingNode.
 type testFollower struct {
 	c    *testCluster
 	name string
@@ -132,8 +132,8 @@ func (f *testFollower) startElection(followedLeader) error {
 
 func (f *testFollower) leaderChanges(context.Context) <-chan struct{} { return f.c.changes[f.name] }
 
-// disconnect ends the connections of all followers to the leader, which refuses new
-// ones or not.
+// disconnect closes the connections of all followers to the leader. refuses says whether the leader
+// refuses new connections.
 func (w *testCluster) disconnect(refuses bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -251,7 +251,7 @@ func TestNextLeaderIsWatched(t *testing.T) {
 	})
 }
 
-func TestLeaderQuestion(t *testing.T) {
+func TestRefusalQuery(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := followedLeader{name: rapid.String().Draw(t, "name"), term: rapid.Uint64().Draw(t, "term")}
 		if got, ok := parseRefusalQuery(appendRefusalQuery(nil, l)); !ok || got != l {

@@ -15,7 +15,7 @@ import (
 	"pingd/kv/spec"
 )
 
-// newCommand gives GETSET the level of a command that an earlier version does not have.
+// newCommand gives GETSET a log format version that older programs do not support.
 func newCommand(cmds []engine.Command) uint8 {
 	for _, c := range cmds {
 		if len(c.Args) > 0 && string(c.Args[0]) == "GETSET" {
@@ -32,7 +32,7 @@ func TestCommandNeedsVersionOnEveryNode(t *testing.T) {
 		old := c.nodes[0]
 		old.cfg = func(cfg *Config) { cfg.level = 1 }
 		c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		announced := func(level uint8) func() bool {
 			return func() bool {
 				for _, nd := range c.nodes {
@@ -51,7 +51,7 @@ func TestCommandNeedsVersionOnEveryNode(t *testing.T) {
 			if err == nil || !errors.Is(err, ErrLevel) || !strings.Contains(err.Error(), "node n1 runs an older version") {
 				t.Errorf("%s accepted the command: %v", nd.name, err)
 			}
-			nd.must("SET", "k", "w")
+			nd.mustDo("SET", "k", "w")
 			if level := nd.replica().fsm.Level(); level != 1 {
 				t.Errorf("the log has level %d", level)
 			}
@@ -62,9 +62,9 @@ func TestCommandNeedsVersionOnEveryNode(t *testing.T) {
 		old.start()
 		testkit.Eventually(t, "the upgraded node to announce its level", announced(2))
 		for _, nd := range c.nodes {
-			nd.must("GETSET", "k", "v")
+			nd.mustDo("GETSET", "k", "v")
 		}
-		c.sameDigest()
+		c.awaitSameData()
 		for _, nd := range c.nodes {
 			if level := nd.replica().fsm.Level(); level != 2 {
 				t.Errorf("the log on %s has level %d", nd.name, level)
@@ -88,24 +88,25 @@ func TestCommandNeedsVersionOnEveryNode(t *testing.T) {
 	})
 }
 
-// A script finds the commands that all nodes know, also if there are newer ones.
+// A script runs at the highest log format version that all nodes support, even if some nodes
+// support a newer one.
 func TestAScriptHasTheHighestCommonLevel(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 2, nil)
 		c.nodes[0].cfg = func(cfg *Config) { cfg.level = spec.Level - 1 }
 		c.form()
-		c.voters(2)
-		c.nodes[1].must("EVAL", "return redis.call('SET', 'k', 'v')", "0")
-		c.sameDigest()
+		c.awaitVoters(2)
+		c.nodes[1].mustDo("EVAL", "return redis.call('SET', 'k', 'v')", "0")
+		c.awaitSameData()
 		if level := c.nodes[1].replica().fsm.Level(); level != spec.Level-1 {
 			t.Errorf("the log has level %d", level)
 		}
 	})
 }
 
-// TestNewCommandsWorkFromTheFirstMomentOn sends one while the nodes of a new cluster have not
-// announced their versions yet.
+// A command of a new log format version works even before the nodes of a new cluster have announced
+// their versions.
 func TestNewCommandsWorkFromTheFirstMomentOn(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{1, 3} {
@@ -135,9 +136,9 @@ func (s stalledReplay) Apply(l *raft.Log) any {
 	return s.StateMachine.Apply(l)
 }
 
-// A follower that replays its log has no records of the members, or records from before an upgrade. The upgraded
-// member has stopped, so only the leader can tell its version.
-func TestReplayingFollowerTakesNoMemberForOlder(t *testing.T) {
+// A follower that is replaying its log has no member records, or records from before an upgrade.
+// The upgraded member has stopped, so only the leader can report its version.
+func TestReplayingFollowerAssumesNoOlderMember(t *testing.T) {
 	t.Parallel()
 	for _, records := range []string{"none", "outdated"} {
 		t.Run(records, func(t *testing.T) {
@@ -147,7 +148,7 @@ func TestReplayingFollowerTakesNoMemberForOlder(t *testing.T) {
 				upgraded, replaying, leader := c.nodes[0], c.nodes[1], c.nodes[2]
 				upgraded.cfg = func(cfg *Config) { cfg.level = 2 }
 				c.form()
-				c.voters(3)
+				c.awaitVoters(3)
 				announced := func(level uint8) {
 					testkit.Eventually(t, "the level to be announced", func() bool {
 						first, _ := leader.replica().fsm.Member(upgraded.name)
@@ -165,7 +166,7 @@ func TestReplayingFollowerTakesNoMemberForOlder(t *testing.T) {
 				upgraded.start()
 				announced(spec.Level)
 				replaying.stop()
-				leader.must("SET", "k", "v") // the stopped node lacks this entry, so it is rarely elected
+				leader.mustDo("SET", "k", "v") // the stopped node lacks this entry, so it is rarely elected
 				upgraded.stop()
 
 				resume := make(chan struct{})
@@ -201,14 +202,14 @@ func TestReplayingFollowerTakesNoMemberForOlder(t *testing.T) {
 
 var script = []engine.Command{command("EVAL", "return 1", "0")}
 
-// A member has been added, and has neither announced itself nor answered.
+// A member has been added, but has neither announced itself nor responded to a probe.
 func TestMemberOfUnknownVersion(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		nd := newCluster(t, 1, func(cfg *Config) { cfg.RouteWait = 100 * time.Millisecond }).form()
 		r := nd.replica()
 		nd.c.awaitReady()
-		nd.must("RPUSH", "jobs", "a")
+		nd.mustDo("RPUSH", "jobs", "a")
 		if err := r.raftNode().AddNonvoter("silent", "nowhere:7000", 0, 0).Error(); err != nil {
 			t.Fatal(err)
 		}

@@ -53,13 +53,13 @@ func TestLinearizableOnEveryNode(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				linearizable(t, newCluster(t, 3, func(cfg *Config) { cfg.LeaseReads = lease }))
+				checkLinearizable(t, newCluster(t, 3, func(cfg *Config) { cfg.LeaseReads = lease }))
 			})
 		})
 	}
 }
 
-func linearizable(t *testing.T, c *cluster) {
+func checkLinearizable(t *testing.T, c *cluster) {
 	c.form()
 	start := time.Now()
 	var mu sync.Mutex
@@ -154,17 +154,17 @@ func TestIsolatedLeaderAnswersNoRead(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				isolated(t, newCluster(t, 3, func(cfg *Config) { cfg.RouteWait, cfg.LeaseReads = 700*time.Millisecond, lease }))
+				checkIsolatedLeader(t, newCluster(t, 3, func(cfg *Config) { cfg.RouteWait, cfg.LeaseReads = 700*time.Millisecond, lease }))
 			})
 		})
 	}
 }
 
-func isolated(t *testing.T, c *cluster) {
+func checkIsolatedLeader(t *testing.T, c *cluster) {
 	old := c.form()
-	old.must("SET", "k", "old")
+	old.mustDo("SET", "k", "old")
 	old.isolate()
-	c.leaderBut(old).must("SET", "k", "new")
+	c.leaderOtherThan(old).mustDo("SET", "k", "new")
 	if reply, err := old.do("GET", "k"); !errors.Is(err, ErrNoLeader) {
 		t.Fatalf("isolated leader answered %q, %v", reply, err)
 	}
@@ -173,7 +173,7 @@ func isolated(t *testing.T, c *cluster) {
 	}
 	old.heal()
 	c.awaitReady()
-	if got := old.must("GET", "k"); got != "$3\r\nnew" {
+	if got := old.mustDo("GET", "k"); got != "$3\r\nnew" {
 		t.Errorf("the old leader returns %q", got)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// A request to take over the leadership that comes from a node which does not lead starts no election.
+// A request to take over the leadership starts no election if its sender is not the leader.
 func TestLateTransferRequestIsRefused(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -21,8 +21,8 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// joining returns a cluster of one and nodes that join it.
-func joining(t *testing.T, n int) *cluster {
+// newJoiningCluster returns a cluster of one and nodes that join it.
+func newJoiningCluster(t *testing.T, n int) *cluster {
 	c := newCluster(t, n, nil)
 	for i, nd := range c.nodes {
 		nd.cfg = func(cfg *Config) {
@@ -38,40 +38,40 @@ func joining(t *testing.T, n int) *cluster {
 func TestJoinedNodesSurviveTheFirstNode(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := joining(t, 3)
+		c := newJoiningCluster(t, 3)
 		c.nodes[2].start() // before there is a cluster to join
 		time.Sleep(200 * time.Millisecond)
 		c.nodes[0].start()
-		c.nodes[0].must("SET", "k", "v")
+		c.nodes[0].mustDo("SET", "k", "v")
 		c.nodes[1].start()
-		c.voters(3)
+		c.awaitVoters(3)
 		c.nodes[0].kill()
-		if got := c.nodes[2].must("GET", "k"); got != "$1\r\nv" {
+		if got := c.nodes[2].mustDo("GET", "k"); got != "$1\r\nv" {
 			t.Errorf("without the first node: %q", got)
 		}
 		c.nodes[0].start()
 		c.leader()
-		c.sameDigest()
+		c.awaitSameData()
 	})
 }
 
 func TestNameInUseIsRefused(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := joining(t, 2)
+		c := newJoiningCluster(t, 2)
 		c.nodes[0].start()
-		c.leader0()
+		c.awaitFirstLeader()
 		twin := c.add("twin")
 		twin.cfg = func(cfg *Config) { cfg.Name, cfg.Expect = "n1", 0 }
 		twin.start()
-		if err := twin.awaitEnd(); !errors.Is(err, ErrNameTaken) {
+		if err := twin.awaitExit(); !errors.Is(err, ErrNameTaken) {
 			t.Fatalf("Run returned %v", err)
 		}
 	})
 }
 
-// leader0 waits until the first node leads.
-func (c *cluster) leader0() {
+// awaitFirstLeader waits until the first node leads.
+func (c *cluster) awaitFirstLeader() {
 	testkit.Eventually(c.t, "the first node to lead", func() bool { return c.nodes[0].replica().IsLeader() })
 }
 
@@ -80,7 +80,7 @@ func TestRemovedAndWipedNodes(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		away := c.others(leader)[0]
 		away.kill()
 		// A node with another data directory under the same name has no vote at first.
@@ -88,36 +88,36 @@ func TestRemovedAndWipedNodes(t *testing.T) {
 		old := away.cfg
 		away.cfg = func(cfg *Config) { cfg.Dir = dir }
 		away.start()
-		leader.must("SET", "k", "v")
+		leader.mustDo("SET", "k", "v")
 		testkit.Eventually(t, "the wiped node to hold the data", func() bool {
 			var out engine.Replies
 			err := away.replica().ReadLocal([]engine.Command{command("GET", "k")}, &out)
 			return err == nil && string(out.Buf) == "$1\r\nv\r\n"
 		})
-		c.voters(3)
+		c.awaitVoters(3)
 		away.cfg = old
 		// Removed through a third node, which forwards the request to the leader.
 		via := c.others(leader)[1]
 		if err := via.replica().Remove(context.Background(), away.name); err != nil {
 			t.Fatal(err)
 		}
-		if err := away.awaitEnd(); !errors.Is(err, ErrRemoved) {
+		if err := away.awaitExit(); !errors.Is(err, ErrRemoved) {
 			t.Fatalf("Run of the removed node returned %v", err)
 		}
-		c.voters(2)
+		c.awaitVoters(2)
 		if err := via.replica().Remove(context.Background(), "unknown"); err == nil || !strings.Contains(err.Error(), ErrUnknown.Error()) {
 			t.Fatalf("removing an unknown node: %v", err)
 		}
-		// A leader can be removed through any node. It hands its leadership over first.
+		// A leader can be removed through any node. It transfers its leadership first.
 		if err := via.replica().Remove(context.Background(), leader.name); err != nil {
 			t.Fatal(err)
 		}
-		if err := leader.awaitEnd(); !errors.Is(err, ErrRemoved) {
+		if err := leader.awaitExit(); !errors.Is(err, ErrRemoved) {
 			t.Fatalf("Run of the removed leader returned %v", err)
 		}
-		last := c.leaderBut(leader)
-		c.voters(1)
-		last.must("SET", "k", "alone")
+		last := c.leaderOtherThan(leader)
+		c.awaitVoters(1)
+		last.mustDo("SET", "k", "alone")
 		if err := last.replica().Remove(context.Background(), last.name); !errors.Is(err, ErrLast) {
 			t.Fatalf("removing the last: %v", err)
 		}
@@ -129,21 +129,21 @@ func TestLeaderRemovesItself(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		l := startLoad(c, 6)
 		testkit.Eventually(t, "progress", func() bool { return l.count() > 50 })
-		// The connection may end before the answer arrives.
+		// The connection may close before the response arrives.
 		if err := leader.replica().Remove(context.Background(), leader.name); err != nil && !errors.Is(err, transport.ErrLost) {
 			t.Fatal(err)
 		}
-		if err := leader.awaitEnd(); !errors.Is(err, ErrRemoved) {
+		if err := leader.awaitExit(); !errors.Is(err, ErrRemoved) {
 			t.Fatalf("Run of the removed leader returned %v", err)
 		}
-		next := c.leaderBut(leader)
+		next := c.leaderOtherThan(leader)
 		before := l.count()
 		testkit.Eventually(t, "progress without it", func() bool { return l.count() > before+50 })
-		l.end(t, next)
-		// The removed node may end before the entry that takes it off the list.
+		l.stopAndVerify(t, next)
+		// The removed node may exit before the entry that removes its record.
 		testkit.Eventually(t, "two members, both voters", func() bool { s := next.replica().Status(); return s.Voters == 2 && len(s.Members) == 2 })
 	})
 }
@@ -156,7 +156,7 @@ func TestNodeChangesItsAddress(t *testing.T) {
 			cfg.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		})
 		leader := c.form()
-		c.voters(3)
+		c.awaitVoters(3)
 		moved := c.others(leader)[0]
 		moved.stop()
 		moved.addr = c.newAddr()
@@ -166,8 +166,8 @@ func TestNodeChangesItsAddress(t *testing.T) {
 			m, _ := leader.replica().fsm.Member(moved.name)
 			return ok && string(s.Address) == moved.addr && m.Raft == moved.addr
 		})
-		c.sameDigest()
-		moved.must("SET", "k", "v")
+		c.awaitSameData()
+		moved.mustDo("SET", "k", "v")
 		if text := log.String(); !strings.Contains(text, "updating configuration") || strings.Contains(text, "updating peer") {
 			t.Errorf("Raft must change its configuration without replacing a follower, see peerAddressLog:\n%s", text)
 		}
@@ -177,10 +177,10 @@ func TestNodeChangesItsAddress(t *testing.T) {
 func TestWrongSecretIsRefused(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := joining(t, 2)
+		c := newJoiningCluster(t, 2)
 		c.tune = func(cfg *Config) { cfg.Secrets = []string{"secret of " + cfg.Name} }
 		c.nodes[0].start()
-		c.leader0()
+		c.awaitFirstLeader()
 		n := c.nodes[1]
 		n.start()
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -192,7 +192,7 @@ func TestWrongSecretIsRefused(t *testing.T) {
 		if s := n.replica().Status(); s.State != "forming" {
 			t.Fatalf("state %q", s.State)
 		}
-		c.nodes[0].must("SET", "k", "v")
+		c.nodes[0].mustDo("SET", "k", "v")
 	})
 }
 
@@ -225,8 +225,8 @@ func TestKeysExpireOnEveryNode(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.form()
-		leader.must("SET", "k", "v", "PX", "150")
-		c.sameDigest() // all nodes have the key
+		leader.mustDo("SET", "k", "v", "PX", "150")
+		c.awaitSameData() // all nodes have the key
 		testkit.Eventually(t, "the key to go", func() bool {
 			for _, nd := range c.nodes {
 				if nd.replica().Engine().Version(0, []byte("k")) != 0 {
@@ -298,8 +298,8 @@ func TestAllNodesChangeTheirAddresses(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
 				c := newCluster(t, 3, nil)
 				c.form()
-				c.voters(3)
-				c.nodes[0].must("SET", "k", "v")
+				c.awaitVoters(3)
+				c.nodes[0].mustDo("SET", "k", "v")
 				var addrs []string
 				for i, nd := range c.nodes {
 					addrs = append(addrs, where(c, i))
@@ -313,7 +313,7 @@ func TestAllNodesChangeTheirAddresses(t *testing.T) {
 				}
 				c.leader()
 				for _, nd := range c.nodes {
-					if got := nd.must("GET", "k"); got != "$1\r\nv" {
+					if got := nd.mustDo("GET", "k"); got != "$1\r\nv" {
 						t.Fatal(got)
 					}
 				}
@@ -328,7 +328,7 @@ func TestAllNodesChangeTheirAddresses(t *testing.T) {
 					}
 					return true
 				})
-				c.sameDigest()
+				c.awaitSameData()
 			})
 		})
 	}
@@ -341,8 +341,8 @@ func TestReadyNodeKnowsTheAddressesOfAllMembers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.form()
-		c.voters(3)
-		leader.must("INCR", "n")
+		c.awaitVoters(3)
+		leader.mustDo("INCR", "n")
 		nd := c.others(leader)[0]
 		c.awaitReady()
 		nd.stop()
@@ -371,19 +371,19 @@ func TestReadyNodeKnowsTheAddressesOfAllMembers(t *testing.T) {
 func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := joining(t, 2)
+		c := newJoiningCluster(t, 2)
 		alone := c.add("alone")
 		alone.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 }
 		c.nodes[0].start()
 		c.nodes[1].start()
-		c.voters(2)
+		c.awaitVoters(2)
 		alone.start()
-		alone.must("SET", "mine", "1")
+		alone.mustDo("SET", "mine", "1")
 		alone.stop()
 		// Its data remains, and the error has a hint.
 		alone.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = []string{c.nodes[0].addr}, 0 }
 		alone.start()
-		if err := alone.awaitEnd(); !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), "hint: ") {
+		if err := alone.awaitExit(); !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), "hint: ") {
 			t.Fatalf("Run returned %v", err)
 		}
 		if s := c.nodes[0].replica().Status(); s.Voters != 2 || len(s.Members) != 2 {
@@ -391,7 +391,7 @@ func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 		}
 		alone.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 }
 		alone.start()
-		if got := alone.must("GET", "mine"); got != "$1\r\n1" {
+		if got := alone.mustDo("GET", "mine"); got != "$1\r\n1" {
 			t.Fatal(got)
 		}
 	})
@@ -402,7 +402,7 @@ func TestDeadMemberIsRemovedWhileEnoughRemain(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 4, func(cfg *Config) { cfg.RemoveDead = 1500 * time.Millisecond })
 		leader := c.form()
-		c.voters(4)
+		c.awaitVoters(4)
 		dead := c.others(leader)[0]
 		dead.kill()
 		left := func(n int) bool {
@@ -414,12 +414,12 @@ func TestDeadMemberIsRemovedWhileEnoughRemain(t *testing.T) {
 			return true
 		}
 		testkit.Eventually(t, "the dead node to be removed", func() bool { return left(3) })
-		// It ends with an error, and may join again with an empty directory.
+		// The removed node exits with an error, and may join again with an empty directory.
 		dead.start()
-		if err := dead.awaitEnd(); !errors.Is(err, ErrRemoved) {
+		if err := dead.awaitExit(); !errors.Is(err, ErrRemoved) {
 			t.Fatalf("Run of the removed node returned %v", err)
 		}
-		// The next one remains, because three voters have to.
+		// The next dead member stays, because three voters must remain.
 		next := c.others(c.leader())
 		for _, nd := range next {
 			if nd != dead {
@@ -432,6 +432,6 @@ func TestDeadMemberIsRemovedWhileEnoughRemain(t *testing.T) {
 				break
 			}
 		}
-		c.leader().must("SET", "k", "v")
+		c.leader().mustDo("SET", "k", "v")
 	})
 }

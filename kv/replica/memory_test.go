@@ -14,7 +14,8 @@ import (
 	"pingd/kv/engine"
 )
 
-// Writes go on beyond the limit, at the leader and at a follower, while the leader changes.
+// Writes continue beyond the memory limit, at the leader and at a follower, while the leader
+// changes.
 func TestEvictionOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -25,7 +26,7 @@ func TestEvictionOnThreeNodes(t *testing.T) {
 			nd.replica().Engine().SetLimit(engine.Limit{Bytes: limit, Policy: "allkeys-lru", Samples: 5})
 		}
 		c.awaitReady()
-		leader.must("SET", "/app/servers/a", "x")
+		leader.mustDo("SET", "/app/servers/a", "x")
 
 		var written, largest, increments atomic.Int64
 		ctx, stop := context.WithCancel(t.Context())
@@ -71,12 +72,12 @@ func TestEvictionOnThreeNodes(t *testing.T) {
 		if got := largest.Load(); got > limit || got < limit/2 {
 			t.Errorf("the data took up to %d bytes, the limit is %d", got, limit)
 		}
-		c.sameDigest()
+		c.awaitSameData()
 		leader = c.leader()
-		if got := leader.must("EXISTS", "/app/servers/a"); got != ":1" {
+		if got := leader.mustDo("EXISTS", "/app/servers/a"); got != ":1" {
 			t.Error("a registered server was evicted")
 		}
-		if got, _ := strconv.ParseInt(strings.TrimPrefix(leader.must("INCR", "hot"), ":"), 10, 64); got <= increments.Load() {
+		if got, _ := strconv.ParseInt(strings.TrimPrefix(leader.mustDo("INCR", "hot"), ":"), 10, 64); got <= increments.Load() {
 			t.Errorf("a key in use was evicted: it is %d after %d increments", got, increments.Load())
 		}
 		for _, nd := range c.nodes {
@@ -93,8 +94,8 @@ func TestNoEviction(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.form()
 		follower := c.others(leader)[0]
-		leader.must("SET", "a", strings.Repeat("x", 2000))
-		leader.must("SET", "b", "1")
+		leader.mustDo("SET", "a", strings.Repeat("x", 2000))
+		leader.mustDo("SET", "b", "1")
 		leader.replica().Engine().SetLimit(engine.Limit{Bytes: 1000})
 		for _, nd := range []*node{leader, follower} {
 			before := leader.replica().Status().Commit
@@ -118,8 +119,8 @@ func TestNoEviction(t *testing.T) {
 				t.Errorf("replies at %s: %q, want %q", nd.name, out.Buf, want)
 			}
 		}
-		follower.must("DEL", "a")
-		if got := follower.must("SET", "b", "3"); got != "+OK" {
+		follower.mustDo("DEL", "a")
+		if got := follower.mustDo("SET", "b", "3"); got != "+OK" {
 			t.Errorf("SET with free memory: %s", got)
 		}
 	})
@@ -131,7 +132,7 @@ func TestLowerLimitEvictsAtOnce(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		e := c.form().replica().Engine()
 		for i := range 100 {
-			c.nodes[0].must("SET", fmt.Sprint(i), "x")
+			c.nodes[0].mustDo("SET", fmt.Sprint(i), "x")
 		}
 		limit := e.Stats().Bytes / 2
 		e.SetLimit(engine.Limit{Bytes: limit, Policy: "allkeys-random"})

@@ -12,8 +12,8 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// A data directory knows the name of its node, also one of an earlier version, which has
-// it only in its log or its snapshot.
+// A data directory knows the name of its node. That includes a directory of an older version, which
+// has the name only in its log or its snapshot.
 func TestDirectoryKeepsTheNameOfItsNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("checks files, for long")
@@ -21,7 +21,7 @@ func TestDirectoryKeepsTheNameOfItsNode(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
 		leader := c.form()
-		leader.must("SET", "k", "v")
+		leader.mustDo("SET", "k", "v")
 		for i, nd := range c.nodes {
 			testkit.Eventually(t, "members are recorded", func() bool {
 				_, ok := nd.replica().fsm.Member(nd.name)

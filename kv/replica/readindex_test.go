@@ -19,8 +19,8 @@ type testQuorum struct {
 	mu     sync.Mutex
 	state  leaderState
 	now    time.Duration
-	votes  map[raft.ServerID]string        // "yes", "no"; else no answer before the round ends
-	onAsk  func(vote func(bool)) (ok bool) // nil, or answers in place of votes if ok
+	votes  map[raft.ServerID]string        // "yes" or "no"; otherwise no response before the round times out
+	onAsk  func(vote func(bool)) (ok bool) // if set and it returns true, it responds in place of votes
 	asked  atomic.Int32
 	spawns sync.WaitGroup
 }
@@ -168,7 +168,7 @@ func (q *testQuorum) accept(r *readIndex, id string, term uint64, ago time.Durat
 func TestLease(t *testing.T) {
 	for name, c := range map[string]struct {
 		do   func(q *testQuorum, r *readIndex)
-		want bool // the read succeeds without a question
+		want bool // the read succeeds without a round
 	}{
 		"fresh":                        {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, testLease/2) }, true},
 		"no heartbeat":                 {func(*testQuorum, *readIndex) {}, false},

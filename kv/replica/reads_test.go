@@ -31,7 +31,7 @@ func TestReadWaitsForCommittedEntries(t *testing.T) {
 		})
 		c.form()
 		leader := c.awaitReady()
-		leader.must("SET", "k", "old")
+		leader.mustDo("SET", "k", "old")
 
 		slow.Store(leader.name)
 		began, written := time.Now(), make(chan error, 1)
@@ -48,7 +48,7 @@ func TestReadWaitsForCommittedEntries(t *testing.T) {
 		if took := time.Since(began); took >= applyDelay {
 			t.Fatalf("the follower took %s, so it was not ahead of the leader", took)
 		}
-		if got := leader.must("GET", "k"); got != "$3\r\nnew" {
+		if got := leader.mustDo("GET", "k"); got != "$3\r\nnew" {
 			t.Errorf("the leader replies %q after a follower has shown the new value", got)
 		}
 		if err := <-written; err != nil {

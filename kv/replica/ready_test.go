@@ -21,8 +21,9 @@ func (s slowReplay) Apply(l *raft.Log) any {
 	return s.StateMachine.Apply(l)
 }
 
-// A rolling restart goes on when the node before is ready. A node that replays its log
-// does not vote, so it is not, even if it knows the leader and, from its snapshot, all members.
+// A rolling restart continues when the previous node is ready. A node that is replaying its log
+// does not vote, so it must not be ready, even if it knows the leader and has all members from its
+// snapshot.
 func TestNodeIsReadyOnceItHasReplayedItsLog(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -34,7 +35,7 @@ func TestNodeIsReadyOnceItHasReplayedItsLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		nd.stop()
-		c.leader().must("SET", "k", "v")
+		c.leader().mustDo("SET", "k", "v")
 
 		release := make(chan struct{})
 		let := sync.OnceFunc(func() { close(release) })

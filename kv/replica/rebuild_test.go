@@ -20,7 +20,7 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// onDemand leaves it to the test when the data is compared.
+// onDemand disables periodic comparisons, so that the test decides when the data is compared.
 func onDemand(c *Config) { c.CompareInterval = -1 }
 
 // diverge applies a command on this node alone, and puts the result into its snapshot.
@@ -52,10 +52,10 @@ func (nd *node) awaitObstacle(text string) {
 	testkit.Eventually(nd.c.t, "the obstacle "+text, func() bool { return strings.Contains(nd.dataStatus().Waiting, text) })
 }
 
-// awaitRebuildRequest waits until the node has ended with ErrRebuild.
+// awaitRebuildRequest waits until the node has stopped with ErrRebuild.
 func (nd *node) awaitRebuildRequest() {
 	nd.c.t.Helper()
-	if err := nd.awaitEnd(); !errors.Is(err, ErrRebuild) {
+	if err := nd.awaitExit(); !errors.Is(err, ErrRebuild) {
 		nd.c.t.Fatalf("%s ended with %v", nd.name, err)
 	}
 }
@@ -89,7 +89,7 @@ func TestDivergedLeaderRebuildsItself(t *testing.T) {
 		c.nodes[2].cfg = good.cfg
 		c.form()
 		c.awaitReady()
-		bad.must("SET", "balance", "1000")
+		bad.mustDo("SET", "balance", "1000")
 		good.compare(bad, consistency.Consistent)
 		c.transferTo(bad)
 		bad.diverge("INCRBY", "balance", "100")
@@ -97,7 +97,7 @@ func TestDivergedLeaderRebuildsItself(t *testing.T) {
 
 		good.compare(bad, consistency.Diverged)
 		bad.awaitRebuildRequest()
-		if got := good.must("GET", "balance"); got != "$4\r\n1000" {
+		if got := good.mustDo("GET", "balance"); got != "$4\r\n1000" {
 			t.Errorf("the cluster answers %q", got)
 		}
 		bad.start()
@@ -125,7 +125,7 @@ func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 		free.Store(100 << 20)
 		c.form()
 		c.awaitReady()
-		good.must("SET", "balance", "1000")
+		good.mustDo("SET", "balance", "1000")
 		good.compare(bad, consistency.Consistent)
 		bad.diverge("INCRBY", "balance", "100")
 		good.compare(bad, consistency.Diverged)
@@ -149,12 +149,12 @@ func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 		outOfService()
 
 		// It stays out of service after a restart, and its vote keeps the cluster up.
-		if err := errors.Join(bad.shut(), other.shut()); err != nil {
+		if err := errors.Join(bad.shutdown(), other.shutdown()); err != nil {
 			t.Fatal(err)
 		}
 		free.Store(1 << 40)
 		bad.start()
-		good.must("SET", "k", "v")
+		good.mustDo("SET", "k", "v")
 		outOfService()
 		if report, err := good.replica().Compare(t.Context()); err != nil || report.Outcome != consistency.NoMajority {
 			t.Fatalf("a comparison without a majority: %+v, %v", report, err)
@@ -169,7 +169,7 @@ func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 		c.awaitReady()
 		good.compare(bad, consistency.Consistent)
 
-		// The old data gives way when the disk fills up.
+		// The diverged data is deleted when the disk fills up.
 		kept := bad.dataStatus().KeptIn
 		free.Store(0)
 		testkit.Eventually(t, "the old data to be deleted", func() bool {
@@ -221,12 +221,12 @@ func TestRebuildContinuesAfterCrash(t *testing.T) {
 		testkit.Simulate(t, func(t *testing.T) {
 			c := newClusterOnDisk(t, 1, func(cfg *Config) { cfg.Join, cfg.Expect, cfg.ElectionTimeout = nil, 0, 20*time.Millisecond })
 			nd := c.form()
-			nd.must("SET", "k", "v")
+			nd.mustDo("SET", "k", "v")
 			dir := nd.config().Dir
 			record := nd.replica().rebuilder.recordAt(stepMoving)
 			record.Kept, record.Peers = "20260101T000000.000Z", []string{"nowhere:7000"}
 			kept, history := record.keptPath(dir), filepath.Join(dir, "monitor")
-			err := errors.Join(nd.shut(), record.write(dir), os.MkdirAll(kept, 0o700), os.Mkdir(history, 0o700))
+			err := errors.Join(nd.shutdown(), record.write(dir), os.MkdirAll(kept, 0o700), os.Mkdir(history, 0o700))
 			for i, name := range files {
 				if moved&(1<<i) != 0 {
 					err = errors.Join(err, os.Rename(filepath.Join(dir, name), filepath.Join(kept, name)))
@@ -250,12 +250,12 @@ func TestRebuildContinuesAfterCrash(t *testing.T) {
 			if s := nd.replica().Status(); s.State != Forming || s.Consistency.State != consistency.Rebuilding {
 				t.Errorf("moved %03b: the node is %s and %s", moved, s.State, s.Consistency.State)
 			}
-			if _, err := os.Stat(history); errors.Join(err, nd.shut()) != nil {
+			if _, err := os.Stat(history); errors.Join(err, nd.shutdown()) != nil {
 				t.Errorf("moved %03b: the monitor's history: %v", moved, err)
 			}
 			nd.cfg = func(cfg *Config) { cfg.Dir = kept }
 			nd.start()
-			if got := nd.must("GET", "k"); got != "$1\r\nv" {
+			if got := nd.mustDo("GET", "k"); got != "$1\r\nv" {
 				t.Errorf("moved %03b: the kept data has %q", moved, got)
 			}
 		})

@@ -66,13 +66,13 @@ func TestRecoverLostQuorum(t *testing.T) {
 				const keys = 10
 				survivor, back, lost := c.nodes[0], c.nodes[1], c.nodes[2]
 				for i := range keys {
-					lead.must("SET", fmt.Sprint("key", i), fmt.Sprint(i))
+					lead.mustDo("SET", fmt.Sprint("key", i), fmt.Sprint(i))
 				}
 				if _, _, err := survivor.backup(false); err != nil { // takes a snapshot
 					t.Fatal(err)
 				}
 				for i := range keys {
-					lead.must("INCR", fmt.Sprint("key", i))
+					lead.mustDo("INCR", fmt.Sprint("key", i))
 				}
 				testkit.Eventually(t, "the survivor to have all", func() bool {
 					return survivor.replica().Engine().Digest() == lead.replica().Engine().Digest()
@@ -100,7 +100,7 @@ func TestRecoverLostQuorum(t *testing.T) {
 				survivor.start()
 				testkit.Eventually(t, "the survivor to lead", func() bool { return survivor.replica().IsLeader() })
 				for i := range keys {
-					if got := survivor.must("GET", fmt.Sprint("key", i)); !strings.HasSuffix(got, fmt.Sprint(i+1)) {
+					if got := survivor.mustDo("GET", fmt.Sprint("key", i)); !strings.HasSuffix(got, fmt.Sprint(i+1)) {
 						t.Fatalf("key%d = %q", i, got)
 					}
 				}
@@ -134,7 +134,7 @@ func TestRecoverLostQuorum(t *testing.T) {
 					}
 					return false
 				})
-				survivor.must("SET", "more", "1")
+				survivor.mustDo("SET", "more", "1")
 				testkit.Eventually(t, "equal digests", func() bool {
 					return lost.replica().Engine().Digest() == survivor.replica().Engine().Digest()
 				})
@@ -143,7 +143,7 @@ func TestRecoverLostQuorum(t *testing.T) {
 	}
 }
 
-// TestRecoverRefuses directories that do not belong to a stopped node.
+// A Recovery refuses directories that do not belong to a stopped node.
 func TestRecoverRefuses(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		if _, err := recoverDir(t, t.TempDir(), "n1", Drop{}, true); err == nil || !strings.Contains(err.Error(), "no node has stored anything") {

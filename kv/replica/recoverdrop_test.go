@@ -317,8 +317,8 @@ func TestRecoverySkipsEntryThatCannotBeDecoded(t *testing.T) {
 	})
 }
 
-// After each step of Commit the process ends. Either nothing has changed or the node refuses to
-// start, and the same command completes the recovery.
+// The process exits after each step of Commit in turn. Either nothing has changed or the node
+// refuses to start, and the same command completes the recovery.
 func TestInterruptedRecovery(t *testing.T) {
 	if testing.Short() {
 		t.Skip("checks files, for long")
@@ -367,11 +367,11 @@ func TestNodeRefusesInterruptedRecovery(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 1, nil)
 		nd := c.form()
-		if err := errors.Join(nd.replica().store.SetFact(recoveryFact, pendingRecovery{Index: 9}), nd.shut()); err != nil {
+		if err := errors.Join(nd.replica().store.SetFact(recoveryFact, pendingRecovery{Index: 9}), nd.shutdown()); err != nil {
 			t.Fatal(err)
 		}
 		nd.start()
-		if err := nd.awaitEnd(); !errors.Is(err, ErrRecoveryInterrupted) {
+		if err := nd.awaitExit(); !errors.Is(err, ErrRecoveryInterrupted) {
 			t.Error(err)
 		}
 	})
@@ -391,23 +391,23 @@ func (nd *node) entryWith(text string) (l raft.Log) {
 	return l
 }
 
-// A node goes back to a time at which an earlier directory had its name. It leads, and an empty
-// node receives the data without the dropped entries.
+// A node goes back to a time at which an earlier directory had its name. It becomes the leader, and
+// an empty node receives the data without the dropped entries.
 func TestRecoveryGoesBackBeforeTheNodeJoined(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
 		lead := c.form()
-		lead.must("SET", "kept", "1")
+		lead.mustDo("SET", "kept", "1")
 		until := lead.entryWith("kept").Index + 1
-		lead.must("FLUSHALL")
+		lead.mustDo("FLUSHALL")
 		survivor, empty := c.others(lead)[0], c.others(lead)[1]
-		if err := errors.Join(survivor.shut(), os.RemoveAll(survivor.config().Dir)); err != nil {
+		if err := errors.Join(survivor.shutdown(), os.RemoveAll(survivor.config().Dir)); err != nil {
 			t.Fatal(err)
 		}
 		survivor.start()
 		testkit.Eventually(t, "the replaced node to vote", func() bool { return survivor.replica().Status().Voter && survivor.replica().Status().Ready })
-		survivor.must("SET", "dropped", "1")
+		survivor.mustDo("SET", "dropped", "1")
 		testkit.Eventually(t, "the write to arrive", func() bool { return countKeys(survivor.replica().Engine()) == 1 })
 		c.stopAll()
 		if _, err := recoverDir(t, survivor.config().Dir, survivor.name, Drop{Until: until}, true); err != nil {
@@ -422,7 +422,7 @@ func TestRecoveryGoesBackBeforeTheNodeJoined(t *testing.T) {
 			status := empty.replica().Status()
 			return status.Voters == 2 && status.Ready && empty.replica().Engine().Digest() == survivor.replica().Engine().Digest()
 		})
-		if got := empty.must("KEYS", "*"); got != "*1\r\n$4\r\nkept" {
+		if got := empty.mustDo("KEYS", "*"); got != "*1\r\n$4\r\nkept" {
 			t.Errorf("keys %q", got)
 		}
 	})

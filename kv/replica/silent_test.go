@@ -48,13 +48,13 @@ func TestPublishDoesNotWaitForSilentNode(t *testing.T) {
 	})
 }
 
-// WAIT on a follower asks the next leader when its own falls silent.
+// WAIT on a follower asks the next leader when the current leader falls silent.
 func TestWaitSurvivesSilentLeader(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 5, nil)
 		c.form()
-		c.voters(5)
+		c.awaitVoters(5)
 		leader := c.awaitReady()
 		leader.isolate()
 		ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
@@ -78,10 +78,10 @@ func TestForwardingLeavesDialToSilentLeader(t *testing.T) {
 			time.Sleep(latency)
 			nd.replica().proposer.Wake()
 		}
-		next := c.leaderBut(leader)
+		next := c.leaderOtherThan(leader)
 		began := time.Now()
 		for _, nd := range c.others(leader) {
-			nd.must("INCR", "n")
+			nd.mustDo("INCR", "n")
 		}
 		if took := time.Since(began); took > 50*time.Millisecond {
 			t.Errorf("writes took %v after %s was elected", took, next.name)
@@ -120,7 +120,7 @@ func TestOneWayCuts(t *testing.T) {
 				for i, limit := 0, time.Second; i < 20; i, limit = i+1, 50*time.Millisecond {
 					began := time.Now()
 					for _, nd := range c.others(victim) {
-						nd.must("INCR", "n")
+						nd.mustDo("INCR", "n")
 					}
 					if took := time.Since(began); took > limit {
 						t.Errorf("round %d of writes took %v", i, took)
@@ -129,7 +129,7 @@ func TestOneWayCuts(t *testing.T) {
 				}
 				c.net.HealAll()
 				began := time.Now()
-				c.sameDigest()
+				c.awaitSameData()
 				if took := time.Since(began); took > time.Second {
 					t.Errorf("%s caught up after %v", victim.name, took)
 				}

@@ -11,8 +11,8 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// used returns the size of all files in a data directory.
-func used(t *testing.T, dir string) (total int64) {
+// dirSize returns the size of all files in a data directory.
+func dirSize(t *testing.T, dir string) (total int64) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -52,25 +52,25 @@ func TestFilesShrinkAfterManyWrites(t *testing.T) {
 				dir := n.config().Dir
 				write := func() {
 					for range spike / value {
-						n.must("SET", "k", strings.Repeat("x", value)) // one key, so that the data stays small
+						n.mustDo("SET", "k", strings.Repeat("x", value)) // one key, so that the data stays small
 					}
-					n.must("DEL", "k")
+					n.mustDo("DEL", "k")
 					last := n.replica().raftNode().LastIndex()
-					// The node checks the size of the log at intervals. Entries written
-					// meanwhile remain until the next snapshot, with as much log again
-					// behind it.
+					// The node checks the size of the log at intervals. Entries that are written in
+					// between remain until the next snapshot, together with as much older log
+					// again.
 					testkit.Eventually(t, "the log to be cut", func() bool {
 						time.Sleep(watchInterval)
-						n.must("SET", "steady", strings.Repeat("y", value))
+						n.mustDo("SET", "steady", strings.Repeat("y", value))
 						first, err := n.replica().store.Logs.FirstIndex()
 						// The writes of this loop count too.
-						return err == nil && first > last && (kind == logstore.Bolt || used(t, dir) < spike/4)
+						return err == nil && first > last && (kind == logstore.Bolt || dirSize(t, dir) < spike/4)
 					})
 				}
 				write()
-				once := used(t, dir)
+				once := dirSize(t, dir)
 				write()
-				twice := used(t, dir)
+				twice := dirSize(t, dir)
 				t.Logf("%d MiB after %d were written, %d after as much again", once>>20, spike>>20, twice>>20)
 				// The file of bbolt never shrinks, but its free pages are reused.
 				if kind == logstore.Bolt && twice > once+spike/2 {
@@ -88,7 +88,7 @@ func TestLogIsShortenedOnDemand(t *testing.T) {
 		c := newClusterOnDisk(t, 1, func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 })
 		n := c.nodes[0]
 		n.start()
-		n.must("SET", "k", "v")
+		n.mustDo("SET", "k", "v")
 		if at := n.replica().Status().SnapIndex; at != 0 {
 			t.Fatalf("there is a snapshot up to entry %d", at)
 		}
@@ -98,7 +98,7 @@ func TestLogIsShortenedOnDemand(t *testing.T) {
 }
 
 // A node does not vote while it replays its log after a start, so a log of many small entries is
-// cut as well, if a snapshot is small.
+// compacted too, provided that a snapshot is small.
 func TestSnapshotAfterManySmallEntries(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -108,9 +108,9 @@ func TestSnapshotAfterManySmallEntries(t *testing.T) {
 		})
 		n := c.nodes[0]
 		n.start()
-		n.must("SET", "a", "1")
+		n.mustDo("SET", "a", "1")
 		testkit.Eventually(t, "a snapshot", func() bool {
-			n.must("SET", "a", "2")
+			n.mustDo("SET", "a", "2")
 			s := n.replica().Status()
 			if s.LastIndex > 20*perSnapshot {
 				t.Fatalf("%d entries, %d bytes, and no snapshot", s.LastIndex, s.LogBytes)

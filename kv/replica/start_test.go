@@ -11,9 +11,9 @@ import (
 	"pingd/kv/engine"
 )
 
-// runTogether passes each list of commands to Start as a request of its own, and returns the replies.
+// runTogether passes each list of commands to Start as a separate request, and returns the replies.
 func runTogether(r *Replica, requests ...[]string) []string {
-	done := make(chan *Request, 2*len(requests)) // room for one that is called twice
+	done := make(chan *Request, 2*len(requests)) // has room in case Done is wrongly called twice
 	list := make([]*Request, len(requests))
 	for i, lines := range requests {
 		list[i] = &Request{Done: func(q *Request) { done <- q }}
@@ -43,7 +43,7 @@ func TestStart(t *testing.T) {
 		c := newCluster(t, 2, nil)
 		leader := c.form()
 		c.awaitReady()
-		leader.must("SET", "k", "v")
+		leader.mustDo("SET", "k", "v")
 		for _, nd := range []*node{leader, c.others(leader)[0]} {
 			n := nd.name
 			large := strings.Repeat("x", largeRequest+1)
@@ -70,7 +70,7 @@ func TestStart(t *testing.T) {
 	})
 }
 
-// A panic while a request runs is its error, and ends nothing else.
+// A panic in a request becomes that request's error, and affects nothing else.
 func TestPanicOfARequest(t *testing.T) {
 	var got error
 	q := &Request{Done: func(q *Request) { got = q.Err }}

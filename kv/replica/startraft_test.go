@@ -35,7 +35,7 @@ func TestInterruptedBootstrap(t *testing.T) {
 			}
 		}
 		nd.start()
-		if got := c.leader().must("INCR", "k"); got != ":1" {
+		if got := c.leader().mustDo("INCR", "k"); got != ":1" {
 			t.Fatal(got)
 		}
 	})

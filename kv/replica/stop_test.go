@@ -9,7 +9,7 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
-// slowSnapshot is a state machine whose snapshots take until release.
+// slowSnapshot is a state machine whose snapshots block until release.
 type slowSnapshot struct {
 	fsm.StateMachine
 	begun, release chan struct{}
@@ -21,7 +21,8 @@ func (s slowSnapshot) Snapshot() (raft.FSMSnapshot, error) {
 	return s.StateMachine.Snapshot()
 }
 
-// Raft may stop between the commit of an entry and its application, and then it never says what became of it.
+// If Raft stops after committing an entry but before applying it, it never completes the entry's
+// future. The node must stop anyway.
 func TestStopBeforeAnEntryIsApplied(t *testing.T) {
 	for range 5 { // it is a matter of chance whether Raft applies it
 		t.Run("", func(t *testing.T) {
@@ -32,7 +33,7 @@ func TestStopBeforeAnEntryIsApplied(t *testing.T) {
 					cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine { return slowSnapshot{m, begun, release} }
 				})
 				nd := c.form()
-				nd.must("SET", "k", "0")
+				nd.mustDo("SET", "k", "0")
 				r := nd.replica()
 				snapshot, write := make(chan error, 1), make(chan error, 1)
 				go func() { snapshot <- r.takeSnapshot(1) }()

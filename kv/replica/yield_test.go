@@ -7,13 +7,13 @@ import (
 	"pingd/integration/testkit"
 )
 
-// A node that yields (replica-priority 0) hands the leadership over, and a leader that names nobody does
-// not choose it while another answers.
+// A node that yields (replica-priority 0) transfers its leadership away, and a transfer without a
+// named target does not choose it while another node is reachable.
 func TestNodeThatYieldsDoesNotLead(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		first := c.form()
-		first.must("SET", "k", "1")
+		first.mustDo("SET", "k", "1")
 		first.replica().Yield(true)
 		for range 5 {
 			var from *node
@@ -33,27 +33,27 @@ func TestNodeThatYieldsDoesNotLead(t *testing.T) {
 	})
 }
 
-// If only nodes that yield are left, one of them leads: an acknowledged write may be on
-// these alone.
+// If only yielding nodes are left, one of them must become the leader, because they may be the only
+// nodes that have an acknowledged write.
 func TestNodesThatYieldLeadIfNoOtherCan(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.form()
-		leader.must("SET", "k", "1")
+		leader.mustDo("SET", "k", "1")
 		for _, nd := range c.others(leader) {
 			nd.replica().Yield(true)
 		}
 		leader.kill()
-		if got := c.others(leader)[0].must("GET", "k"); got != "$1\r\n1" {
+		if got := c.others(leader)[0].mustDo("GET", "k"); got != "$1\r\n1" {
 			t.Errorf("got %q", got)
 		}
 	})
 }
 
-// A node that yields does not stand back when the leadership is handed to it: no other may be left, as
-// when the only node that does not yield stops.
-func TestNodeThatYieldsTakesWhatItIsHanded(t *testing.T) {
+// A yielding node accepts a leadership transfer, because no other node may be left, for example
+// when the only node that does not yield is stopping.
+func TestYieldingNodeAcceptsTransfer(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const timeout = 1500 * time.Millisecond
@@ -67,7 +67,7 @@ func TestNodeThatYieldsTakesWhatItIsHanded(t *testing.T) {
 		if err := from.replica().Transfer(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
-		c.leaderBut(from)
+		c.leaderOtherThan(from)
 		if took := time.Since(at); took > timeout/10 {
 			t.Errorf("another leader after %v", took)
 		}

@@ -15,13 +15,14 @@ import (
 	"pingd/kv/engine/keyspace"
 )
 
-// cluster is checkers with real engines in simulated time. Its log applies an entry on all nodes
-// at once, and its first node leads. Package replica tests the checkers with Raft.
+// cluster is a set of checkers with real engines, in simulated time. Its log applies each entry on
+// all nodes at once, and its first node is the leader. Package replica tests the checkers with
+// Raft.
 type cluster struct {
 	t     *testing.T
 	nodes []*node
 
-	mu      sync.Mutex // guards the fields below and those of the nodes
+	mu      sync.Mutex // guards the fields below and the fields of the nodes
 	index   uint64
 	seeds   []uint64                        // of the markers
 	onCall  func(to *node, op string) error // runs before each request between nodes
@@ -109,7 +110,7 @@ func (c *cluster) call(ctx context.Context, name string, request []byte) ([]byte
 	return to.Handle(ctx, request)
 }
 
-// write sets one key to a value of each node's own.
+// write sets one key on every node, each to its own value.
 func (c *cluster) write(values ...string) {
 	c.set(func() { c.index++ })
 	for i, n := range c.nodes {

@@ -9,10 +9,11 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // each run draws the same cases, unless the flag is given
 }
 
-// TestJudgeAgainstModel draws clusters and hashes, and counts for each node who agrees with it.
+// TestJudgeAgainstModel draws clusters and hashes, and compares judge with a model that counts the
+// nodes that agree with each node.
 func TestJudgeAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var report Report
@@ -67,7 +68,7 @@ func TestJudgeAgainstModel(t *testing.T) {
 	})
 }
 
-// TestTransitions has the table of the package comment.
+// TestTransitions checks the table in the package comment.
 func TestTransitions(t *testing.T) {
 	for from, row := range map[State][5]State{
 		Unverified: {Consistent, Diverged, Disputed, Unverified, Unverified},

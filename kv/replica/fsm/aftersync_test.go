@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// recorder is a state machine that notes what reaches it.
+// recorder is a state machine that records the entries that reach it.
 type recorder struct {
 	StateMachine
 	got []uint64

@@ -320,8 +320,8 @@ func TestSnapshotLoop(t *testing.T) {
 	}
 }
 
-// TestEntryIsOneStep: nobody sees what one group of an entry adds and the next one takes, as for
-// clients that wait for an element.
+// No reader may see an element that one group of an entry pushes and the next group pops, as
+// happens for a blocked client.
 func TestEntryIsOneStep(t *testing.T) {
 	e := engine.New(engine.Options{})
 	command := func(words ...string) *engine.Command {

@@ -25,8 +25,8 @@ func (s oneSnapshot) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{{Index: s.index, Term: s.term}}, nil
 }
 
-// Raft empties the log when it installs a snapshot. But it has confirmed the later
-// entries to the leader.
+// Raft empties the log when it installs a snapshot. The entries after the snapshot must stay,
+// because the node has acknowledged them to the leader.
 func TestInstalledSnapshotKeepsLaterEntries(t *testing.T) {
 	cases := []struct {
 		name        string
@@ -173,8 +173,8 @@ func (n *memoryIndex) CommitState(s types.PersistentState) error {
 
 func (n *memoryIndex) Close() error { return nil }
 
-// The power fails after a segment was filled and sealed, and before that, with the next
-// segment, is in the index.
+// The power fails after a segment was filled and sealed, but before the index has recorded the seal
+// and the next segment.
 func TestSegmentSealedInCrash(t *testing.T) {
 	dir, index := t.TempDir(), &memoryIndex{}
 	w, err := OpenSegments(dir, fs.New(), index, 64<<10, hclog.NewNullLogger())
@@ -201,8 +201,8 @@ func TestSegmentSealedInCrash(t *testing.T) {
 	}
 }
 
-// The entry that fills a segment is removed at once, as that of a deposed leader may be,
-// while the next segment is being made.
+// The entry that fills a segment is truncated at once, as a deposed leader's entry may be, while
+// the next segment is being created.
 func TestCutOfTheEntryThatFilledASegment(t *testing.T) {
 	for k := uint64(20); k < 35; k++ { // one of them fills the first segment
 		dir := t.TempDir()

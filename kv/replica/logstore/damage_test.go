@@ -19,8 +19,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// snapshot takes a snapshot with text as its state.
-func snapshot(t testing.TB, s *Store, index uint64, text string) {
+// takeSnapshot takes a snapshot with text as its state.
+func takeSnapshot(t testing.TB, s *Store, index uint64, text string) {
 	t.Helper()
 	_, trans := raft.NewInmemTransport("a:1")
 	defer trans.Close()
@@ -37,7 +37,8 @@ func snapshot(t testing.TB, s *Store, index uint64, text string) {
 	}
 }
 
-// smallSegment is a size of segments that are opened fast: each time all of the last one is read.
+// smallSegment is a segment size that makes opening fast, because each open reads the complete last
+// segment.
 const smallSegment = 1 << 20
 
 // populate fills a directory with everything that a node stores: facts, term and vote,
@@ -61,17 +62,17 @@ func populate(t testing.TB, dir, kind string) {
 	check(s.Stable().SetUint64([]byte("LastVoteTerm"), 7))
 	check(s.Stable().Set([]byte("LastVoteCand"), []byte("10.0.0.1:16379")))
 	check(s.Logs.StoreLogs(entries(1, 60, "first")))
-	snapshot(t, s, 40, strings.Repeat("old state ", 100))
+	takeSnapshot(t, s, 40, strings.Repeat("old state ", 100))
 	check(s.Logs.DeleteRange(51, 60))
 	check(s.Logs.StoreLogs(entries(51, 90, "second")))
-	snapshot(t, s, 80, strings.Repeat("new state ", 100))
+	takeSnapshot(t, s, 80, strings.Repeat("new state ", 100))
 	check(s.Logs.DeleteRange(1, 30))
 	check(s.Logs.StoreLogs(entries(91, 95, "third")))
 	check(s.Close())
 }
 
-// holds opens a directory and describes its contents.
-func holds(dir, kind string) (text string, err error) {
+// describeDir opens a directory and describes its contents.
+func describeDir(dir, kind string) (text string, err error) {
 	s, err := OpenSized(dir, kind, hclog.NewNullLogger(), smallSegment)
 	if err != nil {
 		return "", err
@@ -117,14 +118,14 @@ func holds(dir, kind string) (text string, err error) {
 	return b.String(), nil
 }
 
-// older returns want with the older of the two snapshots, which is equivalent: the log
+// withOlderSnapshot returns want with the older of the two snapshots, which is equivalent: the log
 // has the entries in between.
-func older(want string) string {
+func withOlderSnapshot(want string) string {
 	return strings.Replace(strings.Replace(want, "\n80 1 {", "\n40 1 {", 1), "} new state", "} old state", 1)
 }
 
-// clone copies a directory without the unwritten parts of its files.
-func clone(t testing.TB, from string) string {
+// cloneDir copies a directory without the unwritten parts of its files.
+func cloneDir(t testing.TB, from string) string {
 	t.Helper()
 	to := t.TempDir()
 	err := filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
@@ -136,7 +137,7 @@ func clone(t testing.TB, from string) string {
 		if err != nil {
 			return err
 		}
-		return errors.Join(os.WriteFile(filepath.Join(to, rel), data(t, path), 0o600), os.Truncate(filepath.Join(to, rel), info.Size()))
+		return errors.Join(os.WriteFile(filepath.Join(to, rel), writtenBytes(t, path), 0o600), os.Truncate(filepath.Join(to, rel), info.Size()))
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -144,8 +145,8 @@ func clone(t testing.TB, from string) string {
 	return to
 }
 
-// data returns the written part of a file.
-func data(t testing.TB, path string) []byte {
+// writtenBytes returns the written part of a file.
+func writtenBytes(t testing.TB, path string) []byte {
 	t.Helper()
 	f, err := os.Open(path)
 	if err != nil {
@@ -163,8 +164,8 @@ func data(t testing.TB, path string) []byte {
 	return bytes.TrimRight(b, "\x00")
 }
 
-// files returns every file below dir except the lock.
-func files(t testing.TB, dir string) []string {
+// listFiles returns every file below dir except the lock.
+func listFiles(t testing.TB, dir string) []string {
 	t.Helper()
 	var list []string
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
@@ -179,8 +180,8 @@ func files(t testing.TB, dir string) []string {
 	return list
 }
 
-// flip flips one bit of a file.
-func flip(t testing.TB, path string, at int, bit byte) {
+// flipBit flips one bit of a file.
+func flipBit(t testing.TB, path string, at int, bit byte) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -209,22 +210,22 @@ func TestFlippedBits(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			populate(t, dir, kind)
-			want, err := holds(clone(t, dir), kind)
+			want, err := describeDir(cloneDir(t, dir), kind)
 			if err != nil {
 				t.Fatal(err)
 			}
 			r := rand.New(rand.NewPCG(11, 12))
 			logger := hclog.NewNullLogger()
 			flips, opens := testkit.Cases(30, 200), testkit.Cases(2, 8)
-			for _, path := range files(t, dir) {
-				used := len(data(t, path))
+			for _, path := range listFiles(t, dir) {
+				used := len(writtenBytes(t, path))
 				found, harmless := 0, 0
 				for range flips {
 					at, bit := r.IntN(used), byte(1)<<r.IntN(8)
-					if r.IntN(2) == 0 { // the heads of pages
+					if r.IntN(2) == 0 { // the page headers
 						at = min(at/4096*4096+r.IntN(160), used-1)
 					}
-					flip(t, path, at, bit)
+					flipBit(t, path, at, bit)
 					_, err := inspect(dir, logger, false)
 					switch {
 					case errors.Is(err, ErrDamaged):
@@ -236,14 +237,14 @@ func TestFlippedBits(t *testing.T) {
 						t.Fatalf("%s, byte %d: unexpected kind of error: %v", path, at, err)
 					case harmless < opens: // opening is slow
 						harmless++
-						got, err := holds(clone(t, dir), kind)
+						got, err := describeDir(cloneDir(t, dir), kind)
 						if errors.Is(err, ErrDamaged) {
 							found++
-						} else if same := got == want || got == older(want); !same || err != nil {
+						} else if same := got == want || got == withOlderSnapshot(want); !same || err != nil {
 							t.Fatalf("%s, bit %#x of byte %d: no damage found, but it holds\n%s\n(%v), want\n%s", path, bit, at, got, err, want)
 						}
 					}
-					flip(t, path, at, bit)
+					flipBit(t, path, at, bit)
 				}
 				rel, _ := filepath.Rel(dir, path)
 				t.Logf("%s: %d of %d found", rel, found, flips)
@@ -261,13 +262,13 @@ func TestMissingFiles(t *testing.T) {
 	for _, kind := range []string{WAL, Bolt} {
 		dir := t.TempDir()
 		populate(t, dir, kind)
-		for _, path := range files(t, dir) {
-			damaged := clone(t, dir)
+		for _, path := range listFiles(t, dir) {
+			damaged := cloneDir(t, dir)
 			rel, _ := filepath.Rel(dir, path)
 			if err := os.Remove(filepath.Join(damaged, rel)); err != nil {
 				t.Fatal(err)
 			}
-			_, err := holds(damaged, kind)
+			_, err := describeDir(damaged, kind)
 			// Each snapshot may be missing, because the log begins before the older
 			// one. So may the last segment: it is synced, with its directory, before
 			// its first entry is acknowledged.
@@ -279,11 +280,11 @@ func TestMissingFiles(t *testing.T) {
 			}
 		}
 		for _, name := range []string{walDir, snapshotsDir} {
-			damaged := clone(t, dir)
+			damaged := cloneDir(t, dir)
 			if err := os.RemoveAll(filepath.Join(damaged, name)); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := holds(damaged, kind); !errors.Is(err, ErrDamaged) && (kind == WAL || name == snapshotsDir) {
+			if _, err := describeDir(damaged, kind); !errors.Is(err, ErrDamaged) && (kind == WAL || name == snapshotsDir) {
 				t.Errorf("%s: without %s: %v", kind, name, err)
 			}
 		}
@@ -303,14 +304,14 @@ func TestHalfCopiedDirectory(t *testing.T) {
 	must(t, s.Logs.StoreLogs(entries(1, 60, "x")))
 	must(t, s.Logs.StoreLogs(entries(61, 90, "x")))
 	must(t, s.Close())
-	want, err := holds(dir, WAL)
+	want, err := describeDir(dir, WAL)
 	must(t, err)
 	segment, _ := filepath.Glob(filepath.Join(dir, "wal/*.wal"))
-	used := len(data(t, segment[0]))
+	used := len(writtenBytes(t, segment[0]))
 	for _, size := range []int{0, 1, 20, 32, 100, used / 2, used - 9, used - 1, used, used + 4096, smallSegment - 1} {
-		half := clone(t, dir)
+		half := cloneDir(t, dir)
 		must(t, os.Truncate(filepath.Join(half, "wal", filepath.Base(segment[0])), int64(size)))
-		got, err := holds(half, WAL)
+		got, err := describeDir(half, WAL)
 		if size > used+8 {
 			if err != nil || got != want {
 				t.Errorf("%d bytes, which are all: %v", size, err)
@@ -319,9 +320,9 @@ func TestHalfCopiedDirectory(t *testing.T) {
 			t.Errorf("%d of %d bytes: %v", size, used, err)
 		}
 	}
-	half := clone(t, dir)
+	half := cloneDir(t, dir)
 	must(t, os.Remove(filepath.Join(half, "wal", filepath.Base(segment[0]))))
-	if _, err := holds(half, WAL); !errors.Is(err, ErrDamaged) {
+	if _, err := describeDir(half, WAL); !errors.Is(err, ErrDamaged) {
 		t.Errorf("without the last segment: %v", err)
 	}
 }
@@ -333,7 +334,7 @@ func TestDamagedSnapshot(t *testing.T) {
 	populate(t, dir, WAL)
 	newest, _ := filepath.Glob(filepath.Join(dir, "snapshots/1-80-*"))
 	oldest, _ := filepath.Glob(filepath.Join(dir, "snapshots/1-40-*"))
-	flip(t, filepath.Join(newest[0], "state.bin"), 300, 4)
+	flipBit(t, filepath.Join(newest[0], "state.bin"), 300, 4)
 	s := open(t, dir, WAL)
 	list, err := s.Snapshots.List()
 	if err != nil || len(list) != 1 || list[0].Index != 40 {
@@ -344,18 +345,18 @@ func TestDamagedSnapshot(t *testing.T) {
 		t.Error(err)
 	}
 
-	flip(t, filepath.Join(oldest[0], "state.bin"), 300, 4)
+	flipBit(t, filepath.Join(oldest[0], "state.bin"), 300, 4)
 	if _, err := Open(dir, WAL, hclog.NewNullLogger()); !errors.Is(err, ErrDamaged) {
 		t.Errorf("without any snapshot: %v", err)
 	}
-	flip(t, filepath.Join(oldest[0], "state.bin"), 300, 4)
+	flipBit(t, filepath.Join(oldest[0], "state.bin"), 300, 4)
 
 	// The log ends before the damaged snapshot: the entries in between are lost.
 	s = open(t, dir, WAL)
-	snapshot(t, s, 200, "later")
+	takeSnapshot(t, s, 200, "later")
 	must(t, s.Close())
 	later, _ := filepath.Glob(filepath.Join(dir, "snapshots/1-200-*"))
-	flip(t, filepath.Join(later[0], "meta.json"), 10, 1)
+	flipBit(t, filepath.Join(later[0], "meta.json"), 10, 1)
 	if _, err := Open(dir, WAL, hclog.NewNullLogger()); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "the other files do not contain everything") {
 		t.Errorf("a snapshot beyond the log: %v", err)
 	}
@@ -388,8 +389,8 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// TestCrashRest clears the rest of a write that a crash cut short.
-func TestCrashRest(t *testing.T) {
+// Open clears a torn write.
+func TestTornWriteIsCleared(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, WAL)
 	must(t, s.Logs.StoreLogs(entries(1, 3, "x")))
@@ -425,7 +426,7 @@ func TestEntriesAreCheckedWhenRead(t *testing.T) {
 	segments, _ := filepath.Glob(filepath.Join(dir, "wal/*.wal"))
 	b, err := os.ReadFile(segments[0])
 	must(t, err)
-	flip(t, segments[0], bytes.Index(b, []byte("again 5")), 1)
+	flipBit(t, segments[0], bytes.Index(b, []byte("again 5")), 1)
 	done := make(chan bool)
 	go func() {
 		ok := false
@@ -473,17 +474,17 @@ func TestCheck(t *testing.T) {
 	for _, kind := range []string{WAL, Bolt} {
 		dir := t.TempDir()
 		populate(t, dir, kind)
-		before := fmt.Sprint(files(t, dir))
+		before := fmt.Sprint(listFiles(t, dir))
 		r, err := Check(dir)
 		if err != nil || r.Kind != kind || r.Cluster != "c" || r.Term != 7 || r.First != 31 || r.Last != 95 || len(r.Snapshots) != 2 || r.Rest {
 			t.Errorf("%s: %+v, %v", kind, r, err)
 		}
-		if after := fmt.Sprint(files(t, dir)); after != before {
+		if after := fmt.Sprint(listFiles(t, dir)); after != before {
 			t.Errorf("files before %s, after %s", before, after)
 		}
 		// All snapshots are read, not only the newest.
 		oldest, _ := filepath.Glob(filepath.Join(dir, "snapshots/1-40-*"))
-		flip(t, filepath.Join(oldest[0], stateFile), 300, 4)
+		flipBit(t, filepath.Join(oldest[0], stateFile), 300, 4)
 		if _, err := Check(dir); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "the node can be started") {
 			t.Errorf("%s: a damaged snapshot: %v", kind, err)
 		}
@@ -501,7 +502,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// TestCheckReadsEntries: an entry in bbolt whose contents have changed.
+// Check finds an entry in bbolt whose contents have changed.
 func TestCheckReadsEntries(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, Bolt)
@@ -516,7 +517,7 @@ func TestCheckReadsEntries(t *testing.T) {
 			break
 		}
 		at += i
-		flip(t, path, at, 1)
+		flipBit(t, path, at, 1)
 	}
 	if _, err := Check(dir); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "entry 2") {
 		t.Errorf("check: %v", err)

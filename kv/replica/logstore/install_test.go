@@ -80,7 +80,7 @@ func expectLogContinues(t *testing.T, s *Store, leader *raft.InmemTransport) {
 func TestLogContinuesAfterInstalledSnapshot(t *testing.T) {
 	forEachReplacedLog(t, func(t *testing.T, kind string, last uint64) {
 		s := open(t, t.TempDir(), kind)
-		leader := follower(t, s)
+		leader := startFollower(t, s)
 		sendEntries(t, leader, 0, 1, last, 1)
 		sendSnapshot(t, leader, 20, 2)
 		expectLogContinues(t, s, leader)
@@ -92,7 +92,7 @@ func TestSnapshotInstalledOnFullDisk(t *testing.T) {
 		s := open(t, t.TempDir(), kind)
 		var full atomic.Bool
 		s.Logs.Full = full.Load
-		leader := follower(t, s)
+		leader := startFollower(t, s)
 		sendEntries(t, leader, 0, 1, last, 1)
 		full.Store(true)
 		sendSnapshot(t, leader, 20, 2)
@@ -104,8 +104,8 @@ func TestSnapshotInstalledOnFullDisk(t *testing.T) {
 	})
 }
 
-// crashDuringInstall returns the store of a node that ended after it had stored the leader's snapshot, and
-// before it had removed its log.
+// crashDuringInstall returns the store of a node that crashed after it had stored the leader's
+// snapshot and before it had removed its log.
 func crashDuringInstall(t *testing.T, kind string, last uint64) *Store {
 	t.Helper()
 	dir := t.TempDir()
@@ -124,14 +124,14 @@ func TestCrashWhileSnapshotIsInstalled(t *testing.T) {
 		if list, err := s.Snapshots.List(); err != nil || len(list) != 1 || list[0].Index != 20 {
 			t.Errorf("Raft may start from %d snapshots; %v", len(list), err)
 		}
-		expectLogContinues(t, s, follower(t, s))
+		expectLogContinues(t, s, startFollower(t, s))
 	})
 }
 
 // A snapshot that was stored and could not be restored must not confirm a log that ends before it.
 func TestUnrestoredSnapshotConfirmsNoEntry(t *testing.T) {
 	s := open(t, t.TempDir(), WAL)
-	leader := follower(t, s)
+	leader := startFollower(t, s)
 	sendEntries(t, leader, 0, 1, 10, 1)
 	storeSnapshot(t, s, 20, 2)
 	if sendEntries(t, leader, 2, 21, 20, 2) {

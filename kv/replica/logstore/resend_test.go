@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// follower starts Raft on a node whose leader is played by the test.
-func follower(t *testing.T, s *Store) (send *raft.InmemTransport) {
+// startFollower starts Raft on a node whose leader is played by the test.
+func startFollower(t *testing.T, s *Store) (send *raft.InmemTransport) {
 	t.Helper()
 	_, own := raft.NewInmemTransport("f")
 	_, leader := raft.NewInmemTransport("l")
@@ -33,14 +33,14 @@ func follower(t *testing.T, s *Store) (send *raft.InmemTransport) {
 
 var header = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("l"), Addr: []byte("l")}
 
-// A leader that got no answer sends the entries after a snapshot again. If the follower
-// did not know the entry before them, the leader would go back through its whole log
-// one by one, then send the snapshot again.
+// A leader that got no response sends the entries after a snapshot again. If the follower did not
+// know the entry before them, the leader would go back through its complete log entry by entry, and
+// then send the snapshot again.
 func TestEntriesAfterSnapshotMayArriveTwice(t *testing.T) {
 	for _, kind := range []string{WAL, Bolt} {
 		t.Run(kind, func(t *testing.T) {
 			s := open(t, t.TempDir(), kind)
-			leader := follower(t, s)
+			leader := startFollower(t, s)
 			state := []byte{0x90} // an empty list, as raft.MockFSM encodes it
 			conf := raft.Configuration{Servers: []raft.Server{{ID: "f", Address: "f"}, {ID: "l", Address: "l"}}}
 			var got raft.InstallSnapshotResponse

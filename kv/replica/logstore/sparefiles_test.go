@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// TestNextSegmentWithoutDescriptors: the log goes on while the process has no free descriptor.
+// The log continues with its next segment while the process has no free file descriptor.
 func TestNextSegmentWithoutDescriptors(t *testing.T) {
 	dir := t.TempDir()
 	w, err := openWAL(dir, hclog.NewNullLogger(), 64<<10)
@@ -35,7 +35,7 @@ func TestNextSegmentWithoutDescriptors(t *testing.T) {
 	if taken == 0 || taken > 200 {
 		t.Fatalf("took %d descriptors", taken)
 	}
-	// Three segments: each holds an open file until the log is cut.
+	// Write three segments. Each keeps a file open until the log is compacted.
 	for i := uint64(1); i <= 30; i++ {
 		if err := w.StoreLogs(entries(i, i, strings.Repeat("x", 8<<10))); err != nil {
 			t.Fatalf("entry %d: %v", i, err)

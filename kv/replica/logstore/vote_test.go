@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// interruptedStable fails after a number of writes, as if the node had ended there.
+// interruptedStable fails after a number of writes, as if the node had crashed at that point.
 type interruptedStable struct {
 	raft.StableStore
 	writesLeft atomic.Int64
@@ -21,9 +21,9 @@ func (s *interruptedStable) Set(key, value []byte) error {
 	return s.StableStore.Set(key, value)
 }
 
-// A node has voted for a candidate in one term, and ends while it stores its vote for another candidate in the
-// next term. After its restart it must not take the first candidate's request for a repetition, which Raft
-// grants without comparing the logs.
+// A node has voted for one candidate, and crashes while it stores its vote for another candidate in
+// the next term. After its restart it must not mistake the first candidate's request for a
+// duplicate, which Raft grants without comparing the logs.
 func TestInterruptedVoteIsNoVoteForFormerCandidate(t *testing.T) {
 	requestVote := func(from *raft.InmemTransport, candidate string, term, lastIndex uint64) bool {
 		req := &raft.RequestVoteRequest{RPCHeader: header, Term: term, LastLogIndex: lastIndex, LastLogTerm: 1}
@@ -36,7 +36,7 @@ func TestInterruptedVoteIsNoVoteForFormerCandidate(t *testing.T) {
 	must(t, disk.StoreLogs(entries(1, 5, "x")))
 	start := func(stable raft.StableStore) (*Store, *raft.InmemTransport) {
 		s := NewStore("dir", Parts{Logs: disk, Stable: stable, Snapshots: raft.NewInmemSnapshotStore()})
-		return s, follower(t, s)
+		return s, startFollower(t, s)
 	}
 	stable := &interruptedStable{StableStore: disk}
 	stable.writesLeft.Store(100)

@@ -35,7 +35,7 @@ func aheadStore(t *testing.T) (*Store, *slowLog) {
 	return s, below
 }
 
-func TestLeaderWritesBesideSending(t *testing.T) {
+func TestLeaderSyncsWhileSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, below := aheadStore(t)
 		must(t, s.Logs.StoreLogs(entries(4, 5, "e")))
@@ -56,7 +56,7 @@ func TestLeaderWritesBesideSending(t *testing.T) {
 	})
 }
 
-// What must wait until the leader's entries are on its disk.
+// These operations must wait until the leader's entries are on its disk.
 func TestWaitsForEntriesUnderWay(t *testing.T) {
 	config := []*raft.Log{{Index: 4, Term: 1, Type: raft.LogConfiguration}}
 	for name, do := range map[string]func(*Store) error{
@@ -96,8 +96,8 @@ func TestWaitsForEntriesUnderWay(t *testing.T) {
 	}
 }
 
-// After a failed write nobody knows what is on the disk: a later one may succeed, and the
-// entries before it be lost.
+// After a failed write, the contents of the disk are unknown. A later write might succeed although
+// the entries before it are lost.
 func TestNoWriteAfterFailedOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, below := aheadStore(t)

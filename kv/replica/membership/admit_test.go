@@ -19,9 +19,8 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// newLeader is the Manager of a node that has just been elected: Raft's configuration
-// is that of its whole log, its data is that of an earlier entry until it has caught
-// up.
+// newLeader is the Manager of a node that has just been elected. Raft's configuration reflects its
+// complete log, but its member records are outdated until it has caught up.
 type newLeader struct {
 	*Manager
 	requester
@@ -29,7 +28,7 @@ type newLeader struct {
 	fsm     *fsm.FSM
 	index   uint64
 	catchUp func() error
-	entries int // proposed
+	entries int // number of proposed entries
 }
 
 func (l *newLeader) identify(context.Context, string) (transport.Identity, error) {
@@ -91,8 +90,8 @@ func startNewLeader(t *testing.T) *newLeader {
 	return manage(t, r)
 }
 
-// A member was removed and rejoined with an empty disk. A leader that has not applied
-// this yet must not turn it away: that would be the end of a cluster of two.
+// A member was removed and has rejoined with an empty disk. A leader that has not applied this yet
+// must not reject the member, because a cluster of two would not survive that.
 func TestNewLeaderCatchesUpBeforeItAdmits(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		l := startNewLeader(t)
@@ -115,7 +114,7 @@ func TestNewLeaderCatchesUpBeforeItAdmits(t *testing.T) {
 	})
 }
 
-// A founder of the cluster may have been replaced by another node of its name.
+// A founder of the cluster may have been replaced by another node with the same name.
 func TestReplacedFounderIsNotAnnounced(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		l := startNewLeader(t)
@@ -141,14 +140,14 @@ func TestReplacedFounderIsNotAnnounced(t *testing.T) {
 	})
 }
 
-// catchingUp is the leader of a cluster with a non-voter, n2, that is removed while it
+// removedWhileProbed is the leader of a cluster with a non-voter, n2, that is removed while it
 // is asked for its state.
-type catchingUp struct {
+type removedWhileProbed struct {
 	*newLeader
 	remove func()
 }
 
-func (c *catchingUp) state(context.Context, string, string) (NodeState, error) {
+func (c *removedWhileProbed) state(context.Context, string, string) (NodeState, error) {
 	c.remove()
 	return NodeState{Term: c.raft.CurrentTerm(), Applied: c.raft.CommitIndex()}, nil
 }
@@ -173,7 +172,7 @@ func TestPromoteDoesNotRestoreRemovedMember(t *testing.T) {
 		if !<-node.LeaderCh() {
 			t.Fatal("n1 does not lead")
 		}
-		l := &catchingUp{newLeader: manage(t, node)}
+		l := &removedWhileProbed{newLeader: manage(t, node)}
 		l.Manager.requests = l
 		l.remove = func() {
 			if err := node.RemoveServer("n2", 0, 0).Error(); err != nil {

@@ -54,9 +54,9 @@ func (c *clusters) note(id string) {
 	}
 }
 
-// Four or five nodes, three of which are to form a cluster, restart, start late and
-// lose their network, and one may lose its disk. They never form two clusters, and
-// always one unless a disk was lost.
+// Four or five nodes, three of which are to form a cluster, restart, start late and lose their
+// network, and one may lose its disk. They must never form two clusters, and must always form one
+// unless a disk was lost.
 func TestNeverTwoClusters(t *testing.T) {
 	for seed := range uint64(testkit.Cases(150, 3000)) {
 		rng := rand.New(rand.NewPCG(seed, 1))

@@ -19,10 +19,10 @@ type testNodes struct {
 	t     *testing.T
 	mu    sync.Mutex
 	nodes map[string]*testNode // by bus address
-	delay func()               // delays each request and each answer; nil: none
+	delay func()               // if set, delays each request and each response
 }
 
-// testNode is one of them. It implements requests and Facts.
+// testNode is a node of testNodes. It implements requester and Facts.
 type testNode struct {
 	requester
 	w         *testNodes
@@ -195,7 +195,7 @@ func TestPromiseHoldsUntilAttemptIsGivenUp(t *testing.T) {
 		if ok, err := c.b.Promise(ctx, *mine); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
-		// c refuses a, also after a restart, while b's attempt stands or b does not answer.
+		// c refuses a, even after a restart, as long as b's attempt stands or b does not respond.
 		others, err := a.b.startAttempt([]Founder{a.id, c.id}, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -208,7 +208,7 @@ func TestPromiseHoldsUntilAttemptIsGivenUp(t *testing.T) {
 			}
 		}
 		b.down = false
-		// b gives up its attempt for that of a, whose name is lower. That frees c.
+		// b gives up its attempt in favor of a, whose name is lower. That frees c.
 		theirs, err := a.b.startAttempt([]Founder{a.id, b.id}, 0)
 		if err != nil {
 			t.Fatal(err)

@@ -11,11 +11,11 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // each run draws the same cases, unless the flag is given
 }
 
-// parseHealth reads servers from text: "1* 2 3! 4? 5~ 6l 7l!" are the leader, a live
-// voter, a dead one, a silent one, one that lags, a learner and a dead learner.
+// parseHealth parses a list of members. In "1* 2 3! 4? 5~ 6l 7l!" they are the leader, a live
+// voter, a dead voter, a silent voter, a lagging voter, a non-voter and a dead non-voter.
 func parseHealth(text string) []memberHealth {
 	var list []memberHealth
 	for i, word := range strings.Fields(text) {
@@ -64,8 +64,8 @@ func TestChooseDead(t *testing.T) {
 	}
 }
 
-// From any state of a cluster, repeated removals end, keep the leader, and leave a
-// cluster that can commit.
+// From any state of a cluster, repeated removals terminate, keep the leader, and leave a cluster
+// that can commit.
 func TestRemovalsKeepMajority(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var members []memberHealth
@@ -109,7 +109,7 @@ func TestRemovalsKeepMajority(t *testing.T) {
 	})
 }
 
-func TestTwoMembersAreToldOnce(t *testing.T) {
+func TestTwoNodeWarningIsLoggedOnce(t *testing.T) {
 	var w twoNodeWarning
 	told, now := 0, time.Now()
 	for _, step := range []struct {

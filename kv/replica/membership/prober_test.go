@@ -55,8 +55,8 @@ func FuzzNodeState(f *testing.F) {
 	})
 }
 
-// TestClockOfSilentMembers: members that do not answer for a while still show that this node's clock is
-// wrong, and that it was set since.
+// The last samples of silent members still show that this node's clock is wrong, and also that it
+// has been corrected since.
 func TestClockOfSilentMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		off := 365 * 24 * time.Hour
@@ -106,7 +106,7 @@ func TestStaleness(t *testing.T) {
 	}
 }
 
-// probedMember is a node that answers probes.
+// probedMember is a node that responds to probes.
 type probedMember struct {
 	bus  *transport.Bus
 	addr string
@@ -210,7 +210,7 @@ func TestProber(t *testing.T) {
 		if p.Disconnected("b") || p.Disconnected("unknown") {
 			t.Error("disconnected before any connection ended")
 		}
-		other.bus.Shutdown() // as if its process had ended
+		other.bus.Shutdown() // as if its process had exited
 		testkit.Eventually(t, "the connection to end", func() bool { return p.Disconnected("b") })
 		self.set(func() { gone = true })
 		testkit.Eventually(t, "b to be forgotten", func() bool { _, ok := p.LastSeen("b"); return !ok })

@@ -42,8 +42,8 @@ func TestRecordsBeforeTheyAreApplied(t *testing.T) {
 
 func TestLogEndsBeforeEntry(t *testing.T) {
 	for _, c := range []struct {
-		last, term uint64 // of the question
-		lacks      bool   // entry 10 of term 5
+		last, term uint64 // in the request
+		lacks      bool   // whether it lacks entry 10 of term 5
 	}{{10, 5, false}, {9, 5, true}, {20, 4, true}, {8, 6, false}, {9, 0, true}, {10, 0, false}} {
 		q := ClearanceRequest{Last: c.last, LastTerm: c.term}
 		if got := q.lacksEntry(10, 5); got != c.lacks {

@@ -8,7 +8,7 @@ import (
 )
 
 // Loops that begin at different times tick together, and none ticks more often than its interval.
-func TestTicksFallTogether(t *testing.T) {
+func TestTicksAreAligned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 1010*time.Millisecond)
 		defer cancel()

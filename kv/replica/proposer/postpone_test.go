@@ -20,7 +20,7 @@ func countingLoop(steps int) engine.Command {
 // sent to the channel lets the leader apply one entry; closing it lets all through.
 func startWithBudgets(t *testing.T) (leader, follower *node, gate chan struct{}) {
 	l := newLog()
-	leader, follower, gate = start(t, l, "a"), start(t, l, "b"), make(chan struct{})
+	leader, follower, gate = startNode(t, l, "a"), startNode(t, l, "b"), make(chan struct{})
 	synctest.Wait()
 	leader.proposer.cfg.Level = func() uint8 { return engine.BudgetLevel }
 	leader.set(func() {
@@ -39,7 +39,7 @@ func TestClientsTakeTurnsWithSlowScripts(t *testing.T) {
 			defer synctest.Wait()
 			return n.do(t.Context(), false, cmds...)
 		}
-		submit(leader, incr("other")) // holds up the entry with the following commands
+		submit(leader, incr("other")) // blocks the proposer, so that the following commands share the next entry
 		pipeline, second, third := submit(leader, slow, slow), submit(leader, slow), submit(leader, slow)
 		forwarded := submit(follower, incr("k"))
 		for range 5 {

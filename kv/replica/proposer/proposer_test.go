@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// log is the log that all nodes of a test share, with one engine for the cluster.
-type log struct {
+// sharedLog is the log that all nodes of a test share, with one engine for the cluster.
+type sharedLog struct {
 	mu      sync.Mutex
 	fsm     *fsm.FSM
 	engine  *engine.Engine
@@ -32,15 +32,15 @@ type log struct {
 	entries [][]byte
 }
 
-func newLog() *log {
-	l := &log{engine: engine.New(engine.Options{})}
+func newLog() *sharedLog {
+	l := &sharedLog{engine: engine.New(engine.Options{})}
 	l.fsm = fsm.New(fsm.Config{
 		Engine: l.engine, Logger: slog.New(slog.DiscardHandler), OnChange: func() {}, OnFailure: func(error) {},
 	})
 	return l
 }
 
-func (l *log) apply(data []byte) any {
+func (l *sharedLog) apply(data []byte) any {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.index++
@@ -49,7 +49,7 @@ func (l *log) apply(data []byte) any {
 }
 
 // batches returns the number of commands in each entry that has any.
-func (l *log) batches(t *testing.T) []int {
+func (l *sharedLog) batches(t *testing.T) []int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var list []int
@@ -72,7 +72,7 @@ func (l *log) batches(t *testing.T) []int {
 
 // node is a node with a Proposer.
 type node struct {
-	log      *log
+	log      *sharedLog
 	proposer *Proposer
 	bus      *transport.Bus
 	wg       sync.WaitGroup
@@ -137,11 +137,11 @@ func (n *node) read(_ context.Context, body []byte) (*engine.Replies, error) {
 	return out, nil
 }
 
-// start runs a node over a log inside a synctest bubble.
-func start(t *testing.T, l *log, name string) *node {
+// startNode runs a node over a log inside a synctest bubble.
+func startNode(t *testing.T, l *sharedLog, name string) *node {
 	t.Helper()
 	n := &node{log: l}
-	ln := &listener{conns: make(chan net.Conn), done: make(chan struct{})}
+	ln := &memListener{conns: make(chan net.Conn), done: make(chan struct{})}
 	n.bus = transport.New(transport.Config{
 		Listener: ln, Self: func() transport.Identity { return transport.Identity{Cluster: "c", Name: name, Instance: name} },
 		Handler: n.handle, Dial: func(_ context.Context, addr string) (net.Conn, error) { return n.getDial()(addr) },
@@ -173,14 +173,14 @@ func (n *node) handle(_ context.Context, _ transport.Sender, _ byte, body []byte
 	}
 }
 
-// listener and its dial method are a network in memory, which synctest can wait for.
-type listener struct {
+// memListener and its dial method form an in-memory network, which synctest can wait for.
+type memListener struct {
 	conns chan net.Conn
 	once  sync.Once
 	done  chan struct{}
 }
 
-func (l *listener) Accept() (net.Conn, error) {
+func (l *memListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
 		return c, nil
@@ -189,10 +189,10 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *listener) Close() error   { l.once.Do(func() { close(l.done) }); return nil }
-func (l *listener) Addr() net.Addr { return &net.TCPAddr{} }
+func (l *memListener) Close() error   { l.once.Do(func() { close(l.done) }); return nil }
+func (l *memListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-func (l *listener) dial(string) (net.Conn, error) {
+func (l *memListener) dial(string) (net.Conn, error) {
 	a, b := net.Pipe()
 	select {
 	case l.conns <- b:
@@ -262,7 +262,7 @@ func bubble(t *testing.T, f func(t *testing.T)) { synctest.Test(t, f) }
 func TestQueuedCommandsShareNextEntry(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newLog()
-		n := start(t, l, "a")
+		n := startNode(t, l, "a")
 		gate := make(chan struct{})
 		n.set(func() {
 			n.route, n.settled = Route{Self: true, Name: "a"}, true
@@ -295,7 +295,7 @@ func TestQueuedCommandsShareNextEntry(t *testing.T) {
 
 func TestNoLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := start(t, newLog(), "a")
+		n := startNode(t, newLog(), "a")
 		began := time.Now()
 		w, r := n.do(t.Context(), false, incr("k")), n.do(t.Context(), true, get("k"))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -323,7 +323,7 @@ func TestRaftErrors(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				n := start(t, newLog(), "a")
+				n := startNode(t, newLog(), "a")
 				tries := 0
 				n.set(func() {
 					n.route, n.settled = Route{Self: true, Name: "a"}, true
@@ -343,7 +343,7 @@ func TestRaftErrors(t *testing.T) {
 func TestLostEntryIsRetriedAndAppliedOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newLog()
-		n := start(t, l, "a")
+		n := startNode(t, l, "a")
 		tries := 0
 		n.set(func() {
 			n.route, n.settled = Route{Self: true, Name: "a"}, true
@@ -368,7 +368,7 @@ func TestLostEntryIsRetriedAndAppliedOnce(t *testing.T) {
 
 func TestHold(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := start(t, newLog(), "a")
+		n := startNode(t, newLog(), "a")
 		n.set(func() { n.route, n.settled = Route{Self: true, Name: "a"}, true })
 		first := n.do(t.Context(), false, incr("k"))
 		advance(time.Second)
@@ -390,15 +390,15 @@ func TestHold(t *testing.T) {
 }
 
 // leaderAndFollower starts a leader and a follower that forwards to it.
-func leaderAndFollower(t *testing.T) (l *log, leader, follower *node) {
+func leaderAndFollower(t *testing.T) (l *sharedLog, leader, follower *node) {
 	return leaderAndFollowerOver(t, func(c net.Conn) net.Conn { return c })
 }
 
-// leaderAndFollowerOver is leaderAndFollower with a network of the caller's. A follower may connect
-// as soon as it knows its leader.
-func leaderAndFollowerOver(t *testing.T, network func(net.Conn) net.Conn) (l *log, leader, follower *node) {
+// leaderAndFollowerOver is like leaderAndFollower, but lets the caller wrap the connections. A
+// follower may connect as soon as it knows its leader.
+func leaderAndFollowerOver(t *testing.T, network func(net.Conn) net.Conn) (l *sharedLog, leader, follower *node) {
 	l = newLog()
-	leader, follower = start(t, l, "a"), start(t, l, "b")
+	leader, follower = startNode(t, l, "a"), startNode(t, l, "b")
 	leader.set(func() { leader.route, leader.settled = Route{Self: true, Name: "a"}, true })
 	to := leader.dial
 	follower.set(func() {
@@ -481,7 +481,7 @@ func TestRefusalReachesClient(t *testing.T) {
 func TestLeaderWithHungDiskForwardsToNextLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newLog()
-		next, old := start(t, l, "a"), start(t, l, "b")
+		next, old := startNode(t, l, "a"), startNode(t, l, "b")
 		hang := make(chan struct{})
 		to := next.dial
 		old.set(func() {
@@ -506,12 +506,12 @@ func TestLeaderWithHungDiskForwardsToNextLeader(t *testing.T) {
 		if got := w.reply() + waiting.reply(); got != ":1:2" && got != ":2:1" {
 			t.Fatal(got)
 		}
-		close(hang) // the disk answers at last: nothing is applied again
+		close(hang) // the disk finally responds; nothing may be applied twice
 		advance(time.Second)
 		last := old.do(t.Context(), false, incr("k"))
 		synctest.Wait()
 		last.want(t, ":3")
-		// It leads again, and commits entries again.
+		// The node becomes the leader again, and commits entries again.
 		old.set(func() { old.route, old.apply = Route{Self: true, Name: "b"}, nil })
 		last = old.do(t.Context(), false, incr("k"))
 		advance(time.Second)
@@ -553,7 +553,7 @@ func TestStopAnswersAllCommands(t *testing.T) {
 func TestOnlyLeaderProposesMeta(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newLog()
-		n := start(t, l, "a")
+		n := startNode(t, l, "a")
 		if err := n.proposer.ProposeMeta(t.Context(), fsm.KindRemoveMember, []byte("x")); !errors.Is(err, ErrNoLeader) {
 			t.Fatal(err)
 		}
@@ -567,7 +567,7 @@ func TestOnlyLeaderProposesMeta(t *testing.T) {
 func TestLargeGroupsAndCommands(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newLog()
-		n := start(t, l, "a")
+		n := startNode(t, l, "a")
 		n.proposer.cfg.MaxCommand = 10_000
 		n.set(func() { n.route, n.settled = Route{Self: true, Name: "a"}, true })
 		big := strings.Repeat("x", 6_000)
@@ -586,12 +586,12 @@ func TestLargeGroupsAndCommands(t *testing.T) {
 	})
 }
 
-// The leader stays the leader but does not answer: the outcome of commands that were
-// sent is unknown, the others were not applied.
+// The leader stays the leader but does not respond. The outcome of the commands that were sent is
+// unknown, and the others were not applied.
 func TestMissingAnswerTimesOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newLog()
-		leader, follower := start(t, l, "a"), start(t, l, "b")
+		leader, follower := startNode(t, l, "a"), startNode(t, l, "b")
 		hang := make(chan struct{})
 		leader.set(func() {
 			leader.route, leader.settled = Route{Self: true, Name: "a"}, true
@@ -641,7 +641,7 @@ func (d lossyConn) Write(b []byte) (int, error) {
 func TestDeadConnectionIsReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newLog()
-		leader, follower := start(t, l, "a"), start(t, l, "b")
+		leader, follower := startNode(t, l, "a"), startNode(t, l, "b")
 		leader.set(func() { leader.route, leader.settled = Route{Self: true, Name: "a"}, true })
 		var lost atomic.Bool
 		var dials atomic.Int32
@@ -671,11 +671,11 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 	})
 }
 
-// Commands behind a group of another node run directly behind it, in the same entry.
-func TestCommandsBehindAForwardedGroup(t *testing.T) {
+// Follow-up commands run directly after the forwarded group, in the same entry.
+func TestFollowUpRunsAfterForwardedGroup(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newLog()
-		n := start(t, l, "a")
+		n := startNode(t, l, "a")
 		forwarded := incr("k")
 		group := fsm.AppendGroup(nil, fsm.Origin{Node: "b", Incarnation: 1, Number: 1, Oldest: 1}, 1)
 		group = fsm.AppendCommand(group, &forwarded)

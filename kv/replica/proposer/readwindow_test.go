@@ -25,8 +25,8 @@ func (s *slowConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// slowLeader returns a follower whose leader answers reads of the key "large" with size
-// bytes, over a network of that rate, and the number of such replies.
+// slowLeader returns a follower whose leader replies to reads of the key "large" with size bytes,
+// over a network of the given rate. made counts these replies.
 func slowLeader(t *testing.T, size, rate int) (follower *node, made *int) {
 	_, leader, follower := leaderAndFollowerOver(t, func(c net.Conn) net.Conn { return &slowConn{Conn: c, rate: rate} })
 	large, made := make([]byte, size), new(int)
@@ -58,8 +58,8 @@ func slowLeader(t *testing.T, size, rate int) (follower *node, made *int) {
 	return follower, made
 }
 
-// TestLargeRepliesOverSlowNetwork reads more at once than may be queued for a peer. All
-// replies arrive, each is made about once, and writes do not wait behind them.
+// TestLargeRepliesOverSlowNetwork reads more at once than may be queued for a peer. All replies
+// must arrive, each must be produced about once, and writes must not wait for them.
 func TestLargeRepliesOverSlowNetwork(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const n, size, rate = 10, 16 << 20, 32 << 20
@@ -93,8 +93,8 @@ func TestLargeRepliesOverSlowNetwork(t *testing.T) {
 	})
 }
 
-// TestSlowReadsTimeOut reads replies that are too large for the network's rate. These
-// reads fail, and others go on.
+// TestSlowReadsTimeOut reads replies that are too large for the network's rate. These reads fail,
+// and other reads continue.
 func TestSlowReadsTimeOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		follower, _ := slowLeader(t, 16<<20, 1<<20)
@@ -117,8 +117,7 @@ func TestSlowReadsTimeOut(t *testing.T) {
 	})
 }
 
-// TestReadWindow: the larger the replies, the fewer reads are in flight, but always
-// one.
+// The larger the replies, the fewer reads are in flight, but one read is always allowed.
 func TestReadWindow(t *testing.T) {
 	var w readWindow
 	if w.maxProposals() < 1<<20 || !w.allows(nil, 1<<20) {

@@ -17,7 +17,7 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // each run draws the same cases, unless the flag is given
 }
 
 func encodeRequest(req *raft.AppendEntriesRequest) []byte {
@@ -56,7 +56,7 @@ func TestBytesOfReplication(t *testing.T) {
 	}
 }
 
-// fill draws every field of v, so also one that a later version of Raft adds.
+// fill draws a value for every field of v, including fields that a later version of Raft may add.
 func fill(t *rapid.T, v reflect.Value) {
 	switch p := v.Addr().Interface().(type) {
 	case *bool:
@@ -143,7 +143,7 @@ func TestFalseLengthsInReplication(t *testing.T) {
 	}
 }
 
-// FuzzAppendRequest: what is accepted means the same once it is written again.
+// FuzzAppendRequest checks that every accepted request survives being encoded and decoded again.
 func FuzzAppendRequest(f *testing.F) {
 	f.Add(encodeRequest(sampleRequest()))
 	f.Add(encodeRequest(&raft.AppendEntriesRequest{Entries: []*raft.Log{{}, {}}}))

@@ -27,9 +27,9 @@ const (
 	handshakeTimeout = time.Second
 )
 
-// start runs a bus until the test ends. It echoes requests of kind 1, fails those of
-// kind 2 and does not answer others.
-func start(t testing.TB, id Identity, secret string, change ...func(*Config)) (*Bus, string) {
+// startBus runs a bus until the test ends. It echoes requests of kind 1, fails requests of kind 2
+// and ignores all others.
+func startBus(t testing.TB, id Identity, secret string, change ...func(*Config)) (*Bus, string) {
 	t.Helper()
 	ln := testkit.Listen(t)
 	cfg := Config{
@@ -83,8 +83,8 @@ func TestHandshake(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
-				b1, _ := start(t, Identity{c.cluster1, "one", "i1"}, c.secret1)
-				_, addr := start(t, Identity{"c", "two", "i2"}, c.secret2)
+				b1, _ := startBus(t, Identity{c.cluster1, "one", "i1"}, c.secret1)
+				_, addr := startBus(t, Identity{"c", "two", "i2"}, c.secret2)
 				cl, err := b1.Connect(testkit.Context(t), addr, c.purpose)
 				if !errors.Is(err, c.want) {
 					t.Fatalf("error %v, want %v", err, c.want)
@@ -108,7 +108,7 @@ func TestHandshake(t *testing.T) {
 func TestProofsCannotBeReflected(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		// A peer that sends back the proof it received does not know the secret.
-		_, addr := start(t, Identity{"c", "n", "i"}, "secret")
+		_, addr := startBus(t, Identity{"c", "n", "i"}, "secret")
 		c := testkit.Dial(t, addr)
 		_ = c.SetDeadline(time.Now().Add(testTimeout))
 		hello := append([]byte(magic), version, byte(Control))
@@ -146,7 +146,7 @@ func TestGarbageClosesConnection(t *testing.T) {
 	for name, garbage := range cases {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
-				b, addr := start(t, Identity{"c", "n", "i"}, "secret")
+				b, addr := startBus(t, Identity{"c", "n", "i"}, "secret")
 				c := testkit.Dial(t, addr)
 				// The bus closes the connection, at the latest when the handshake times out.
 				_ = c.SetDeadline(time.Now().Add(handshakeTimeout + time.Nanosecond))
@@ -182,8 +182,8 @@ func TestFalseFrameLength(t *testing.T) {
 
 func TestManyCallsShareOneConnection(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := start(t, Identity{"c", "one", "1"}, "s")
-		_, addr := start(t, Identity{"c", "two", "2"}, "s")
+		b, _ := startBus(t, Identity{"c", "one", "1"}, "s")
+		_, addr := startBus(t, Identity{"c", "two", "2"}, "s")
 		links := b.NewPool(Control)
 		defer links.Close()
 		var wg sync.WaitGroup
@@ -219,12 +219,12 @@ func TestManyCallsShareOneConnection(t *testing.T) {
 	})
 }
 
-// What is sent once must reach a node to which there is no connection yet, without waiting again and
-// again for one that does not answer.
+// A request that is sent only once must reach a node that is not connected yet. But the sender must
+// not wait again and again for a node that does not respond.
 func TestFirstConnectionIsAwaited(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := start(t, Identity{"c", "one", "1"}, "s")
-		_, addr := start(t, Identity{"c", "two", "2"}, "s")
+		b, _ := startBus(t, Identity{"c", "one", "1"}, "s")
+		_, addr := startBus(t, Identity{"c", "two", "2"}, "s")
 		links := b.NewPool(Control)
 		defer links.Close()
 		cl := links.TryGetFirst(testkit.Context(t), "two", addr, testkit.Patience)
@@ -236,7 +236,7 @@ func TestFirstConnectionIsAwaited(t *testing.T) {
 		if cl = links.TryGetFirst(testkit.Context(t), "two", addr, testkit.Patience); cl == nil {
 			t.Error("not connected after the connection ended")
 		}
-		to := testkit.Listen(t).Addr().String() // accepts, and never answers
+		to := testkit.Listen(t).Addr().String() // accepts, but never responds
 		if _, err := links.Get(testkit.Context(t), "three", to); err == nil {
 			t.Fatal("connected with nobody")
 		}
@@ -253,8 +253,8 @@ func TestFirstConnectionIsAwaited(t *testing.T) {
 
 func TestOtherNodeAtAddress(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := start(t, Identity{"c", "one", "1"}, "s")
-		other, addr := start(t, Identity{"c", "two", "2"}, "s")
+		b, _ := startBus(t, Identity{"c", "one", "1"}, "s")
+		other, addr := startBus(t, Identity{"c", "two", "2"}, "s")
 		links := b.NewPool(Control)
 		defer links.Close()
 		if _, err := links.Get(testkit.Context(t), "three", addr); !errors.Is(err, ErrOtherNode) {
@@ -292,8 +292,8 @@ func TestOtherNodeAtAddress(t *testing.T) {
 
 func TestLostConnectionFailsCalls(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := start(t, Identity{"c", "one", "1"}, "s")
-		peer, addr := start(t, Identity{"c", "two", "2"}, "s")
+		b, _ := startBus(t, Identity{"c", "one", "1"}, "s")
+		peer, addr := startBus(t, Identity{"c", "two", "2"}, "s")
 		cl, err := b.Connect(testkit.Context(t), addr, Control)
 		if err != nil {
 			t.Fatal(err)
@@ -319,8 +319,8 @@ func TestLostConnectionFailsCalls(t *testing.T) {
 
 func TestRaftStreams(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b1, _ := start(t, Identity{"c", "one", "1"}, "s")
-		b2, addr := start(t, Identity{"c", "two", "2"}, "s")
+		b1, _ := startBus(t, Identity{"c", "one", "1"}, "s")
+		b2, addr := startBus(t, Identity{"c", "two", "2"}, "s")
 		s1, s2 := b1.newRaftStream("one:1", 0, &testRaft{}), b2.newRaftStream("two:2", 0, &testRaft{})
 		if s2.Addr().String() != "two:2" || s2.Addr().Network() != "tcp" {
 			t.Fatal(s2.Addr())
@@ -354,8 +354,8 @@ func TestRaftStreams(t *testing.T) {
 
 func TestRaftStreamDelay(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b1, _ := start(t, Identity{"c", "one", "1"}, "s")
-		b2, addr := start(t, Identity{"c", "two", "2"}, "s")
+		b1, _ := startBus(t, Identity{"c", "one", "1"}, "s")
+		b2, addr := startBus(t, Identity{"c", "two", "2"}, "s")
 		const wait = 300 * time.Millisecond
 		s1, s2 := b1.newRaftStream("one:1", 0, &testRaft{}), b2.newRaftStream("two:2", wait, &testRaft{})
 		accepted := make(chan error, 1)

@@ -20,7 +20,7 @@ import (
 // startNetwork returns the Network of a running bus, and its address for others.
 func startNetwork(t *testing.T, name string, timeout time.Duration, change ...func(*Config)) (Network, raft.ServerAddress) {
 	t.Helper()
-	b, addr := start(t, Identity{"c", name, name}, "secret", change...)
+	b, addr := startBus(t, Identity{"c", name, name}, "secret", change...)
 	n := b.Network(addr, 0, timeout, &testRaft{store: raft.NewInmemStore()}, hclog.NewNullLogger())
 	t.Cleanup(func() { _ = n.Close() })
 	return n, Target(name, addr)
@@ -36,7 +36,7 @@ func openPipeline(t *testing.T, from Network, to raft.ServerAddress) raft.Append
 	return p
 }
 
-// replicate sends entries of several sizes, and checks them and their answers.
+// replicate sends entries of several sizes, and checks them and their responses.
 func replicate(t *testing.T, p raft.AppendPipeline, follower Network) {
 	t.Helper()
 	for _, size := range []int{0, 1, replicationBuffer, 5<<20 + 1} {
@@ -79,7 +79,8 @@ func (c unknownPurpose) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// A node without Replication gets its entries, and that is no cause for a warning.
+// A node that does not support Replication connections still gets its entries, without a warning in
+// the log.
 func TestReplicationToOlderNode(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -99,7 +100,7 @@ func TestReplicationToOlderNode(t *testing.T) {
 	})
 }
 
-// Raft counts a response with Success for the majority, whatever the error is.
+// Raft counts a response with Success toward the majority, even if there is an error too.
 func TestFailedReplicationConfirmsNothing(t *testing.T) {
 	for name, fail := range map[string]func(Network, raft.RPC){
 		"Raft returns an error": func(_ Network, rpc raft.RPC) {
@@ -135,7 +136,7 @@ func TestFailedReplicationConfirmsNothing(t *testing.T) {
 	}
 }
 
-// A node that must not take part in Raft, such as an old image of a disk, confirms no entries.
+// A node without clearance, such as an old disk image, acknowledges no entries.
 func TestReplicationNeedsClearance(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		leader, _ := startNetwork(t, "leader", testTimeout)

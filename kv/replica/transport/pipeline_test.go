@@ -54,23 +54,23 @@ func newPipeline(t *testing.T, ctx context.Context, inner raft.AppendPipeline) *
 	return p
 }
 
-// answer is the answer to a pipelined request.
-type answer struct {
+// fakeFuture is the response to a pipelined request.
+type fakeFuture struct {
 	raft.AppendFuture
 	err     error
 	success bool
 }
 
-func (a answer) Error() error { return a.err }
+func (a fakeFuture) Error() error { return a.err }
 
-func (a answer) Response() *raft.AppendEntriesResponse {
+func (a fakeFuture) Response() *raft.AppendEntriesResponse {
 	return &raft.AppendEntriesResponse{Success: a.success}
 }
 
-// Raft stops reading answers after the first one that is no success. The next request,
-// which waits to be accepted, must fail then: it blocks all replication to that node.
+// Raft stops reading responses after the first unsuccessful one. The next request, which is waiting
+// to be accepted, must then fail, because it blocks all replication to that node.
 func TestPipelineEndsAfterFailure(t *testing.T) {
-	for name, last := range map[string]answer{
+	for name, last := range map[string]fakeFuture{
 		"refused": {}, "connection lost": {err: io.ErrUnexpectedEOF}, "lost after it was read": {err: io.EOF, success: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -82,9 +82,9 @@ func TestPipelineEndsAfterFailure(t *testing.T) {
 					_, err := p.AppendEntries(&raft.AppendEntriesRequest{}, nil)
 					taken <- err
 				}()
-				for _, a := range []answer{{success: true}, {success: true}, last} {
+				for _, a := range []fakeFuture{{success: true}, {success: true}, last} {
 					inner.answers <- a
-					if got := <-p.Consumer(); got.(answer) != a {
+					if got := <-p.Consumer(); got.(fakeFuture) != a {
 						t.Fatalf("answer %v became %v", a, got)
 					}
 					synctest.Wait()
@@ -103,8 +103,8 @@ func TestPipelineEndsAfterFailure(t *testing.T) {
 	}
 }
 
-// A pipeline whose answers are not read accepts no request. A request that waits for it
-// would keep Raft from stopping.
+// A pipeline whose responses are not read accepts no request. A request that waits for it would
+// keep Raft from stopping.
 func TestBlockedPipelineEnds(t *testing.T) {
 	for _, how := range []string{"with its node", "by itself"} {
 		t.Run(how, func(t *testing.T) {
@@ -150,8 +150,8 @@ func (p *countingPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.Appen
 	return nil, nil
 }
 
-// Of the requests of an idle leader only those are sent that tell the follower something, and all
-// while an answer is missing.
+// An idle leader sends only the requests that contain something new, unless a response is
+// outstanding.
 func TestIdlePipelineIsQuiet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := &countingPipeline{stuckPipeline: newStuck()}
@@ -171,7 +171,7 @@ func TestIdlePipelineIsQuiet(t *testing.T) {
 		}
 		answerAll := func() {
 			for p.inFlight.Load() > 0 {
-				inner.answers <- answer{success: true}
+				inner.answers <- fakeFuture{success: true}
 				<-p.Consumer()
 				synctest.Wait()
 			}
@@ -198,7 +198,7 @@ func TestIdlePipelineIsQuiet(t *testing.T) {
 				answerAll()
 			}
 		}
-		p.t.heartbeatFailures.Add(1) // of heartbeats: the follower may have started again
+		p.t.heartbeatFailures.Add(1) // the follower may have restarted
 		for _, expect := range []int{1, 0} {
 			if sent := send(2, 0, 1); sent != expect {
 				t.Errorf("after a failed heartbeat: %d requests sent, expected %d", sent, expect)
@@ -208,7 +208,8 @@ func TestIdlePipelineIsQuiet(t *testing.T) {
 	})
 }
 
-// A leader is idle once nothing new has been sent for a while, and no longer with the next entry.
+// A leader becomes idle once it has sent nothing new for a while, and active again with the next
+// entry.
 func TestIdleLeaderIsNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var n idleDetector

@@ -28,7 +28,7 @@ func (s tcpStream) Dial(to raft.ServerAddress, _ time.Duration) (net.Conn, error
 	return s.dial(context.Background(), addr)
 }
 
-// restartable closes its connections as the end of a process does.
+// restartable is a listener that can close all its connections, as an exiting process does.
 type restartable struct {
 	net.Listener
 	mu    sync.Mutex
@@ -54,8 +54,8 @@ func (r *restartable) restart() (ended int) {
 	return len(r.conns)
 }
 
-// A node that has restarted gets the next request, whatever connections to it were kept. Without that,
-// a candidate misses its vote.
+// A node that has restarted must get the next request, even if the sender has pooled connections to
+// the old process. Otherwise a candidate would miss that node's vote.
 func TestRequestsAfterRestart(t *testing.T) {
 	for name, send := range map[string]func(*RaftTransport, raft.ServerAddress) error{
 		"vote": func(tr *RaftTransport, to raft.ServerAddress) error {

@@ -64,7 +64,7 @@ func startFollower(t *testing.T) *testFollower {
 	t.Helper()
 	f := &testFollower{t: t, testRaft: testRaft{store: raft.NewInmemStore()}}
 	f.from, _ = startNetwork(t, "leader", testTimeout)
-	bus, addr := start(t, Identity{"c", "f", "f"}, "secret")
+	bus, addr := startBus(t, Identity{"c", "f", "f"}, "secret")
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.Logger = "f", hclog.NewNullLogger()
 	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.TrailingLogs = time.Hour, time.Hour, 1

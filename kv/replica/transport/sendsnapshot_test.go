@@ -12,7 +12,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// A follower may take any time to restore a snapshot. The transfer ends only when the follower is silent.
+// A follower may take arbitrarily long to restore a snapshot. The transfer is aborted only when the
+// follower is silent.
 func TestSnapshotEndsWhenFollowerIsSilent(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		follower, target := startNetwork(t, "follower", time.Hour)

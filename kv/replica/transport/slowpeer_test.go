@@ -19,7 +19,7 @@ func TestTooManyRepliesKeepConnection(t *testing.T) {
 		var asked sync.WaitGroup
 		asked.Add(n)
 		large := make([]byte, size)
-		_, addr := start(t, Identity{"c", "n1", "i"}, "", func(c *Config) {
+		_, addr := startBus(t, Identity{"c", "n1", "i"}, "", func(c *Config) {
 			c.Handler = func(_ context.Context, _ Sender, kind byte, payload []byte, reply func(byte, []byte)) {
 				if kind == 1 {
 					reply(StatusOK, payload)
@@ -29,7 +29,7 @@ func TestTooManyRepliesKeepConnection(t *testing.T) {
 				asked.Done()
 			}
 		})
-		b, _ := start(t, Identity{"c", "n2", "j"}, "")
+		b, _ := startBus(t, Identity{"c", "n2", "j"}, "")
 		cl, err := b.Connect(testkit.Context(t), addr, Forward)
 		if err != nil {
 			t.Fatal(err)

@@ -28,12 +28,12 @@ func userTimeout(t *testing.T, c net.Conn) (ms int) {
 	return ms
 }
 
-// Measured on three hosts in network namespaces, with a rule that dropped what the
-// follower sent to the leader on existing connections: the follower served again after
-// 5.5 s, and after 14.9 s without the timeout.
+// The effect was measured on three hosts in network namespaces, with a firewall rule that dropped
+// the follower's packets to the leader on existing connections. The follower served again after 5.5
+// s, compared with 14.9 s without the timeout.
 func TestSendTimeout(t *testing.T) {
-	a, _ := start(t, Identity{Name: "a"}, "secret", func(c *Config) { c.HandshakeTimeout, c.Dial = testkit.Patience, nil }) // the default dialer
-	b, addr := start(t, Identity{Name: "b"}, "secret", func(c *Config) { c.HandshakeTimeout = testkit.Patience })
+	a, _ := startBus(t, Identity{Name: "a"}, "secret", func(c *Config) { c.HandshakeTimeout, c.Dial = testkit.Patience, nil }) // the default dialer
+	b, addr := startBus(t, Identity{Name: "b"}, "secret", func(c *Config) { c.HandshakeTimeout = testkit.Patience })
 	c, _, err := a.Dial(testkit.Context(t), addr, Control)
 	if err != nil {
 		t.Fatal(err)
@@ -57,8 +57,8 @@ func TestSendTimeout(t *testing.T) {
 // The send timeout would end a snapshot whose receiver is alive but does not read.
 func TestRaftConnectionHasNoSendTimeout(t *testing.T) {
 	self := func(name string) Identity { return Identity{Name: name, Cluster: "c"} }
-	a, _ := start(t, self("a"), "secret", func(c *Config) { c.HandshakeTimeout, c.Dial = testkit.Patience, nil })
-	b, addr := start(t, self("b"), "secret", func(c *Config) { c.HandshakeTimeout = testkit.Patience })
+	a, _ := startBus(t, self("a"), "secret", func(c *Config) { c.HandshakeTimeout, c.Dial = testkit.Patience, nil })
+	b, addr := startBus(t, self("b"), "secret", func(c *Config) { c.HandshakeTimeout = testkit.Patience })
 	b.newRaftStream(addr, 0, nil)
 	c, _, err := a.Dial(testkit.Context(t), addr, Raft)
 	if err != nil {

@@ -41,7 +41,7 @@ func certificate(t *testing.T) *tls.Config {
 // startTLS is start with TLS.
 func startTLS(t *testing.T, id Identity, secret string) (*Bus, string) {
 	t.Helper()
-	b, addr := start(t, id, secret, func(c *Config) {
+	b, addr := startBus(t, id, secret, func(c *Config) {
 		cfg := certificate(t)
 		c.Listener = tls.NewListener(c.Listener, cfg)
 		c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
@@ -79,8 +79,8 @@ func TestHandshakeOverTLS(t *testing.T) {
 	})
 }
 
-// A man in the middle, with a certificate that both nodes accept, relays the handshake.
-// Without the secret he gets no connection.
+// A man in the middle, with a certificate that both nodes accept, relays the handshake. Without the
+// secret, the relayed handshake must fail.
 func TestProofsCannotBeRelayed(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a, _ := startTLS(t, Identity{"c", "a", "1"}, "s")
@@ -127,7 +127,7 @@ func (l lineWriter) Write(b []byte) (int, error) {
 func TestOneSideWithoutTLS(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		logged := make(chan string, 10)
-		without, addr := start(t, Identity{"c", "a", "1"}, "s", func(c *Config) {
+		without, addr := startBus(t, Identity{"c", "a", "1"}, "s", func(c *Config) {
 			c.Logger = slog.New(slog.NewTextHandler(lineWriter(logged), nil))
 		})
 		with, _ := startTLS(t, Identity{"c", "b", "2"}, "s")
@@ -138,7 +138,7 @@ func TestOneSideWithoutTLS(t *testing.T) {
 			t.Errorf("log: %s", line)
 		}
 
-		// A listener with TLS answers a dialer without it with one byte.
+		// A listener with TLS responds to a dialer without TLS with one byte.
 		ln := testkit.Listen(t)
 		go func() {
 			c, err := ln.Accept()

@@ -19,7 +19,7 @@ import (
 // Connections that stay in their handshakes do not lock nodes out.
 func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		_, addr := start(t, Identity{"c", "n1", "i"}, "secret", func(c *Config) { c.HandshakeTimeout = time.Minute })
+		_, addr := startBus(t, Identity{"c", "n1", "i"}, "secret", func(c *Config) { c.HandshakeTimeout = time.Minute })
 		var first net.Conn
 		for i := range 2 * maxHandshakes {
 			c := testkit.Dial(t, addr)
@@ -30,7 +30,7 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 				_, _ = c.Write([]byte(magic))
 			}
 		}
-		b, _ := start(t, Identity{"c", "n2", "j"}, "secret")
+		b, _ := startBus(t, Identity{"c", "n2", "j"}, "secret")
 		cl, err := b.Connect(testkit.Context(t), addr, Forward)
 		if err != nil {
 			t.Fatal(err)
@@ -46,11 +46,11 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 	})
 }
 
-// A peer that knows the secret announces lengths to Raft that never arrive, or nests
-// without end. That allocates little memory, and other nodes are served.
+// A peer that knows the secret sends Raft lengths whose bytes never arrive, or endlessly nested
+// values. That must allocate little memory, and other nodes must still be served.
 func TestFalseLengthsInRaftRequests(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, addr := start(t, Identity{"c", "n1", "i"}, "secret")
+		b, addr := startBus(t, Identity{"c", "n1", "i"}, "secret")
 		tr := raft.NewNetworkTransport(b.newRaftStream(addr, 0, &testRaft{}), 3, time.Second, io.Discard)
 		defer tr.Close()
 		answered := make(chan struct{})
@@ -68,7 +68,7 @@ func TestFalseLengthsInRaftRequests(t *testing.T) {
 				}
 			}
 		}()
-		peer, _ := start(t, Identity{"c", "n2", "j"}, "secret")
+		peer, _ := startBus(t, Identity{"c", "n2", "j"}, "secret")
 		for name, text := range falseLengths() {
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
@@ -183,8 +183,9 @@ func FuzzFrame(f *testing.F) {
 	})
 }
 
-// Who neither knows the secret nor the cluster's ID gets nothing to test guesses with. Nodes of
-// 25a7ce5, whose hello proves nothing, are members, or join a cluster whose secret nobody guesses.
+// A dialer that knows neither the secret nor the cluster's ID gets no proof with which to test
+// guesses. Older nodes, whose hello has no proof, can still connect if they are members or if the
+// secret is too long to guess.
 func TestListenerProvesNothingToStrangers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		long := strings.Repeat("0123", safeSecretLength/4)
@@ -197,7 +198,7 @@ func TestListenerProvesNothingToStrangers(t *testing.T) {
 			{"member", "secret", "c", true},
 			{"joins with a long secret", long, "", true},
 		} {
-			_, addr := start(t, Identity{"c", "n", "i"}, c.secret)
+			_, addr := startBus(t, Identity{"c", "n", "i"}, c.secret)
 			conn := testkit.Dial(t, addr)
 			_ = conn.SetDeadline(time.Now().Add(testTimeout))
 			hello := append([]byte(magic), version, byte(Control))
@@ -215,7 +216,7 @@ func TestListenerProvesNothingToStrangers(t *testing.T) {
 	})
 }
 
-// While the secret is being changed, every two nodes that share any of theirs connect.
+// While the secret is being rotated, any two nodes that share one of their secrets can connect.
 func TestNodesShareOneOfSeveralSecrets(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		steps := [][]string{{"old"}, {"old", "new"}, {"new", "old"}, {"new"}}
@@ -223,8 +224,8 @@ func TestNodesShareOneOfSeveralSecrets(t *testing.T) {
 			for i, mine := range steps {
 				for k, theirs := range steps {
 					several := func(secrets []string) func(*Config) { return func(c *Config) { c.Secrets = secrets } }
-					b, _ := start(t, Identity{cluster, "one", "1"}, "", several(mine))
-					_, addr := start(t, Identity{"c", "two", "2"}, "", several(theirs))
+					b, _ := startBus(t, Identity{cluster, "one", "1"}, "", several(mine))
+					_, addr := startBus(t, Identity{"c", "two", "2"}, "", several(theirs))
 					c, _, err := b.Dial(testkit.Context(t), addr, Control)
 					if shared := i+k != 3 || i != 0 && k != 0; (err == nil) != shared {
 						t.Errorf("%q dials %q: %v", mine, theirs, err)

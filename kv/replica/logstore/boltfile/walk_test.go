@@ -18,7 +18,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// options are those of the two kinds of bbolt files in a data directory.
+// options holds the options of the two kinds of bbolt files in a data directory.
 var options = map[string]*bbolt.Options{
 	"without a list of free pages": {Timeout: time.Second, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
 	"with a list of free pages":    {Timeout: time.Second},
@@ -150,7 +150,7 @@ func TestFlips(t *testing.T) {
 			found, harmless, content := 0, 0, 0
 			flips := testkit.Cases(150, 1200)
 			for range flips {
-				// Half of the bits are in the heads of pages and their elements.
+				// Half of the bits are in the headers of pages and their elements.
 				at := r.IntN(len(good))
 				if r.IntN(2) == 0 {
 					at = at/4096*4096 + r.IntN(200)

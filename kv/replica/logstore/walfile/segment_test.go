@@ -148,8 +148,8 @@ func TestFlips(t *testing.T) {
 		end := (len(used) + 7) &^ 7
 		bad := slices.Clone(f.b)
 		for at := 0; at < end; at += stride {
-			// The padding behind the last nonzero byte is part of a frame too.
-			bit := (at / 3) % 8 // so that each bit of a head is flipped in some frame
+			// The padding after the last nonzero byte is part of a frame too.
+			bit := (at / 3) % 8 // so that each bit of a header is flipped in some frame
 			bad[at] ^= 1 << bit
 			if err := f.check(bad); !errors.Is(err, ErrDamaged) {
 				t.Fatalf("segment %d: flip of bit %d of byte %d of %d: %v", i, bit, at, end, err)
@@ -187,7 +187,7 @@ func TestInterruptedWrites(t *testing.T) {
 			appendBatches(t, w, r, 1, 2+r.IntN(9000))
 		})[0]
 		end := len(bytes.TrimRight(f.b, "\x00"))
-		// The last write begins behind the previous commit.
+		// The last write begins after the previous commit frame.
 		in, err := loadSegment(bytes.NewReader(f.b), int64(len(f.b)))
 		if err != nil {
 			t.Fatal(err)
@@ -238,8 +238,7 @@ func TestDamageOfManyBits(t *testing.T) {
 				continue
 			}
 			if err := f.check(bad); !errors.Is(err, ErrDamaged) {
-				// In the last frames of a tail, damage looks like a write that was cut
-				// short.
+				// In the last frames of a tail, damage looks like a torn write.
 				if f.info.IndexStart == 0 && end-from < 48 {
 					continue
 				}
