@@ -8,14 +8,14 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// stamper formats timestamps, and caches the text of the current second.
-type stamper struct {
+// timeFormatter formats timestamps. It caches the text of the current second.
+type timeFormatter struct {
 	second int64
 	text   []byte
 }
 
 // append appends t as 2006-01-02T15:04:05.000Z.
-func (s *stamper) append(b []byte, t time.Time) []byte {
+func (s *timeFormatter) append(b []byte, t time.Time) []byte {
 	if u := t.Unix(); u != s.second || s.text == nil {
 		s.second = u
 		s.text = t.UTC().AppendFormat(s.text[:0], "2006-01-02T15:04:05")
@@ -25,14 +25,15 @@ func (s *stamper) append(b []byte, t time.Time) []byte {
 	return append(b, '.', byte('0'+ms/100), byte('0'+ms/10%10), byte('0'+ms%10), 'Z')
 }
 
-func appendTextLine(b []byte, r *exchange.Record, s *stamper) []byte {
+// appendTextLine appends r in the text format that is described at accessLog.
+func appendTextLine(b []byte, r *exchange.Record, s *timeFormatter) []byte {
 	b = appendWord(b, r.Client)
 	b = append(b, " ["...)
 	b = s.append(b, r.Start.Time())
 	b = append(b, "] "...)
-	b = appendWord(b, serverLabel(r))
+	b = appendWord(b, backendLabel(r))
 	b = append(b, ' ')
-	for i, d := range timers(r) {
+	for i, d := range phaseDurations(r) {
 		if i > 0 {
 			b = append(b, '/')
 		}
@@ -65,18 +66,18 @@ func appendTextLine(b []byte, r *exchange.Record, s *stamper) []byte {
 	return append(b, '\n')
 }
 
-// appendJSONLine appends r as a JSON object and a newline. Times are in milliseconds;
-// steps that were not reached are omitted.
-func appendJSONLine(b []byte, r *exchange.Record, s *stamper) []byte {
+// appendJSONLine appends r as a JSON object and a newline. Durations are in milliseconds. Phases
+// that the request did not reach are omitted.
+func appendJSONLine(b []byte, r *exchange.Record, s *timeFormatter) []byte {
 	b = append(b, `{"time":"`...)
 	b = s.append(b, r.Start.Time())
 	b = append(b, `","client":"`...)
 	b = appendEscaped(b, r.Client)
 	b = append(b, `","backend":"`...)
-	b = appendWord(b, serverLabel(r))
+	b = appendWord(b, backendLabel(r))
 	b = append(b, '"')
 	names := [4]string{"queue_ms", "connect_ms", "response_ms", "total_ms"}
-	for i, d := range timers(r) {
+	for i, d := range phaseDurations(r) {
 		if d >= 0 {
 			b = append(b, `,"`...)
 			b = append(b, names[i]...)
@@ -119,8 +120,9 @@ func appendJSONLine(b []byte, r *exchange.Record, s *stamper) []byte {
 	return append(b, '"', '}', '\n')
 }
 
-// timers returns the durations of queue, connect, response and total; -1 means not reached.
-func timers(r *exchange.Record) [4]time.Duration {
+// phaseDurations returns the queue, connect, response and total time of a request. A phase that the
+// request did not complete is -1.
+func phaseDurations(r *exchange.Record) [4]time.Duration {
 	between := func(from, to rawconn.Instant) time.Duration {
 		if from == 0 || to == 0 {
 			return -1
@@ -138,13 +140,14 @@ func appendMillis(b []byte, d time.Duration) []byte {
 	return append(b, '.', byte('0'+us/100), byte('0'+us/10%10), byte('0'+us%10))
 }
 
-func serverLabel(r *exchange.Record) string {
+func backendLabel(r *exchange.Record) string {
 	if r.Server == nil {
 		return "-"
 	}
 	return r.Server.Name()
 }
 
+// appendWord appends w escaped, or "-" if w is empty.
 func appendWord[T string | []byte](b []byte, w T) []byte {
 	if len(w) == 0 {
 		return append(b, '-')
@@ -152,8 +155,8 @@ func appendWord[T string | []byte](b []byte, w T) []byte {
 	return appendEscaped(b, w)
 }
 
-// appendEscaped escapes s for a quoted string of both formats, so that a client cannot
-// forge a line.
+// appendEscaped appends s with JSON escapes, which both formats use, so that a client cannot forge
+// a log line.
 func appendEscaped[T string | []byte](b []byte, s T) []byte {
 	const hex = "0123456789abcdef"
 	for i := range len(s) {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	flushSize  = 32 << 10
-	maxPending = 128 // unwritten batches, 4 MiB
+	flushSize  = 32 << 10 // a batch is flushed when it reaches this size
+	maxPending = 128      // batches waiting to be written: 4 MiB
 	flushEvery = 200 * time.Millisecond
 )
 
@@ -21,7 +21,7 @@ const (
 // batches by one goroutine. If the writer is too slow, lines are dropped and counted;
 // requests never wait. Create it with newAccessLog.
 //
-// The fields of a line are those of HAProxy's httplog; "-" means that a step was not reached:
+// The text format follows HAProxy's httplog. "-" marks a phase that the request did not reach.
 //
 //	127.0.0.1 [2026-11-24T00:15:54.123Z] app1 0.000/0.214/1.730/2.011 200 512 0/0 "ok" "GET example.com /path" 5e41ab087439611e shop
 //	client    start                      backend                      status bytes          end  request                 id               service
@@ -29,13 +29,13 @@ const (
 type accessLog struct {
 	w      io.Writer
 	log    *slog.Logger
-	format func([]byte, *exchange.Record, *stamper) []byte
+	format func([]byte, *exchange.Record, *timeFormatter) []byte
 
-	full    chan []byte // batches to write
+	pending chan []byte // batches to write
 	free    chan []byte // written batches, for reuse
 	dropped atomic.Int64
 
-	mu     sync.Mutex
+	mu     sync.Mutex   // protects shared
 	shared *accessBatch // for callers without their own batch
 }
 
@@ -44,7 +44,7 @@ type accessLog struct {
 func newAccessLog(w io.Writer, json bool, logger *slog.Logger) *accessLog {
 	l := &accessLog{
 		w: w, log: logger, format: appendTextLine,
-		full: make(chan []byte, maxPending), free: make(chan []byte, maxPending),
+		pending: make(chan []byte, maxPending), free: make(chan []byte, maxPending),
 	}
 	if json {
 		l.format = appendJSONLine
@@ -53,27 +53,29 @@ func newAccessLog(w io.Writer, json bool, logger *slog.Logger) *accessLog {
 	return l
 }
 
-// accessBatch collects the lines of one goroutine, which must call Flush regularly. It
-// never blocks and has no lock.
+// accessBatch collects the lines of one goroutine, which must call Flush regularly. It never blocks
+// and takes no lock.
 type accessBatch struct {
-	l     *accessLog
-	lines []byte
-	count int64
-	stamp stamper
+	log        *accessLog
+	lines      []byte
+	count      int64 // number of lines
+	timeFormat timeFormatter
 }
 
 // NewBatch returns an empty batch.
-func (l *accessLog) NewBatch() *accessBatch { return &accessBatch{l: l} }
+func (l *accessLog) NewBatch() *accessBatch { return &accessBatch{log: l} }
 
 // Add adds a line for r.
 func (b *accessBatch) Add(r *exchange.Record) {
-	b.lines = b.l.format(b.lines, r, &b.stamp)
-	if b.count++; len(b.lines) >= flushSize {
+	b.lines = b.log.format(b.lines, r, &b.timeFormat)
+	b.count++
+	if len(b.lines) >= flushSize {
 		b.Flush()
 	}
 }
 
-// Flush passes the lines to the writer. If it is too slow, they are dropped and counted.
+// Flush passes the lines to the writing goroutine. If that has fallen behind, the lines are dropped
+// and counted.
 func (b *accessBatch) Flush() {
 	if len(b.lines) == 0 {
 		return
@@ -81,14 +83,14 @@ func (b *accessBatch) Flush() {
 	lines, count := b.lines, b.count
 	b.count = 0
 	select {
-	case b.l.full <- lines:
+	case b.log.pending <- lines:
 	default:
-		b.l.dropped.Add(count)
+		b.log.dropped.Add(count)
 		b.lines = lines[:0]
 		return
 	}
 	select {
-	case b.lines = <-b.l.free:
+	case b.lines = <-b.log.free:
 	default:
 		b.lines = make([]byte, 0, flushSize+1024)
 	}
@@ -101,21 +103,21 @@ func (l *accessLog) Add(r *exchange.Record) {
 	l.mu.Unlock()
 }
 
-// Run writes batches until ctx ends, and then the remaining ones. Other batches must have
-// been flushed before.
+// Run writes batches until ctx is done, and then writes the batches that are still pending. The
+// owners of other batches must flush them before ctx is done.
 func (l *accessLog) Run(ctx context.Context) {
 	tick := time.NewTicker(flushEvery)
 	defer tick.Stop()
 	for {
 		select {
-		case lines := <-l.full:
+		case lines := <-l.pending:
 			l.write(lines)
 		case <-tick.C:
 			l.flush()
 		case <-ctx.Done():
 			l.flush()
-			for len(l.full) > 0 {
-				l.write(<-l.full)
+			for len(l.pending) > 0 {
+				l.write(<-l.pending)
 			}
 			return
 		}

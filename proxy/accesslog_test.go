@@ -26,9 +26,13 @@ func accessRecord() *exchange.Record {
 	}
 }
 
-func appendAccessText(b []byte, r *exchange.Record) []byte { return appendTextLine(b, r, new(stamper)) }
+func appendAccessText(b []byte, r *exchange.Record) []byte {
+	return appendTextLine(b, r, new(timeFormatter))
+}
 
-func appendAccessJSON(b []byte, r *exchange.Record) []byte { return appendJSONLine(b, r, new(stamper)) }
+func appendAccessJSON(b []byte, r *exchange.Record) []byte {
+	return appendJSONLine(b, r, new(timeFormatter))
+}
 
 func TestText(t *testing.T) {
 	line := string(appendAccessText(nil, accessRecord()))
@@ -132,7 +136,7 @@ func TestDropsInsteadOfBlocking(t *testing.T) {
 		if lines := int64(bytes.Count(s.buf.Bytes(), []byte("\n"))); lines != added-dropped {
 			t.Errorf("%d lines written of %d, %d dropped", lines, added, dropped)
 		}
-		if b.Flush(); len(l.full) != 1 {
+		if b.Flush(); len(l.pending) != 1 {
 			t.Error("no lines are accepted after some were dropped")
 		}
 	})
@@ -191,7 +195,7 @@ func TestManyWriters(t *testing.T) {
 
 // TestStamps: the cached second is replaced in time.
 func TestStamps(t *testing.T) {
-	var s stamper
+	var s timeFormatter
 	for _, at := range []time.Time{time.Unix(0, 0), time.Unix(0, 999_999_999), time.Unix(1, 0), time.Unix(0, 5_000_000), time.Unix(1e9, 120_000_000)} {
 		want := at.UTC().Format("2006-01-02T15:04:05.000Z")
 		if got := string(s.append(nil, at)); got != want {

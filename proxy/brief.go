@@ -7,28 +7,31 @@ import (
 	"time"
 )
 
-// Brief returns the Status for monitors, which ask each second: Backends are Packed in a
-// fiftieth of the bytes, and of the time that reading them takes. Unpack restores them.
+// Brief returns a compact Status for monitors, which poll every second. Instead of Backends it has
+// Packed, a binary form that takes about a fiftieth of the bytes and of the decoding time of JSON.
+// Status.Unpack restores Backends. Of the TLS status, only certificates that expire soon are
+// included.
 func (p *Proxy) Brief() any {
 	s := p.Status().(Status)
-	s.TLS = s.TLS.ending(time.Now())
-	s.Packed, s.Backends = pack(s.Backends), nil
+	s.TLS = s.TLS.expiringSoon(time.Now())
+	s.Packed, s.Backends = packBackends(s.Backends), nil
 	return s
 }
 
 const (
-	endsSoon   = 30 * 24 * time.Hour
-	mostEnding = 20 // there may be ten thousand certificates
+	expiryWarningPeriod = 30 * 24 * time.Hour
+	maxExpiringCerts    = 20 // a proxy may have ten thousand certificates
 )
 
-// ending returns the certificates that end soon; nil if there is none.
-func (s *TLSStatus) ending(now time.Time) *TLSStatus {
+// expiringSoon returns a TLSStatus with only the certificates that expire soon, or nil if there are
+// none.
+func (s *TLSStatus) expiringSoon(now time.Time) *TLSStatus {
 	if s == nil {
 		return nil
 	}
 	out := &TLSStatus{}
 	for _, c := range s.Certificates {
-		if c.Ends.Sub(now) < endsSoon && len(out.Certificates) < mostEnding {
+		if c.Ends.Sub(now) < expiryWarningPeriod && len(out.Certificates) < maxExpiringCerts {
 			out.Certificates = append(out.Certificates, c)
 		}
 	}
@@ -38,13 +41,13 @@ func (s *TLSStatus) ending(now time.Time) *TLSStatus {
 	return out
 }
 
-// Unpack restores the Backends of a Brief. Their Latency has the Bounds of s's, and shares
-// memory with others.
+// Unpack restores s.Backends in a Status that Brief returned. The latency histograms of the
+// backends share memory with each other and with s.Latency, so they must not be modified.
 func (s *Status) Unpack() error {
 	if s.Packed == nil {
 		return nil
 	}
-	backends, err := unpack(s.Packed, len(s.Latency.Counts))
+	backends, err := unpackBackends(s.Packed, len(s.Latency.Counts))
 	if err != nil {
 		return err
 	}
@@ -55,46 +58,71 @@ func (s *Status) Unpack() error {
 	return nil
 }
 
-// The packed form is a list of texts, then the number of rows, and for each row a number of
-// lists of numbers:
+// The packed form consists of a string table, the number of backends, and a row for each backend.
+// A row is a count of lists, followed by these lists of numbers:
 //
-//	texts      the numbers of service, name, addr, state, check in the list of texts
-//	numbers    weight, current, max ..., as in the functions below
-//	responses  pairs of text and count
-//	errors     the same
-//	latency    counts
+//	strings    indexes into the string table, in the order of the str constants
+//	numbers    in the order of the num constants
+//	responses  pairs of a string index and a count
+//	errors     pairs of a string index and a count
+//	latency    the counts of the histogram
 //
-// All numbers are varints, and each list begins with its length. Zeros at the end of a list are
-// left out. Later versions may add numbers to a list, and lists to a row: readers skip what they do not know.
+// All numbers are varints. Each list begins with its length and omits trailing zeros. Later versions
+// may append numbers to a list and lists to a row, so readers skip whatever they do not know.
+const packedLists = 5
+
+// Positions in the list of strings.
 const (
-	packedTexts = iota
-	packedNumbers
-	packedResponses
-	packedErrors
-	packedLatency
-	packedLists
+	strService = iota
+	strName
+	strAddr
+	strState
+	strCheck
+	strCount
 )
 
+// Positions in the list of numbers.
+const (
+	numWeight = iota
+	numCurrent
+	numMax
+	numLimit
+	numIdle
+	numRequests
+	numRetries
+	numRedispatches
+	numBytesIn
+	numBytesOut
+	numChecksFailed
+	numLastChangeMillis
+	numDowntimeMillis
+	numCount
+)
+
+// packer builds the packed form.
 type packer struct {
-	texts  []byte
-	number map[string]uint64 // of each text
-	rows   []byte
-	names  []string
-	list   []uint64
+	strings []byte            // the encoded string table
+	indexOf map[string]uint64 // position of each string in the table
+	rows    []byte
+
+	// Scratch space for addCounts.
+	names []string
+	list  []uint64
 }
 
-func (p *packer) text(s string) uint64 {
-	n, known := p.number[s]
+// stringIndex returns the index of s in the string table, and adds s if it is new.
+func (p *packer) stringIndex(s string) uint64 {
+	n, known := p.indexOf[s]
 	if !known {
-		n = uint64(len(p.number))
-		p.number[s] = n
-		p.texts = append(binary.AppendUvarint(p.texts, uint64(len(s))), s...)
+		n = uint64(len(p.indexOf))
+		p.indexOf[s] = n
+		p.strings = append(binary.AppendUvarint(p.strings, uint64(len(s))), s...)
 	}
 	return n
 }
 
-// put adds a list to the row.
-func (p *packer) put(list ...uint64) {
+// addList appends a list to the current row.
+func (p *packer) addList(list ...uint64) {
 	for len(list) > 0 && list[len(list)-1] == 0 {
 		list = list[:len(list)-1]
 	}
@@ -104,22 +132,23 @@ func (p *packer) put(list ...uint64) {
 	}
 }
 
-func (p *packer) counts(by map[string]int64) {
+// addCounts appends the non-zero counts as a list of pairs.
+func (p *packer) addCounts(by map[string]int64) {
 	p.names, p.list = p.names[:0], p.list[:0]
 	for name, n := range by {
 		if n != 0 {
 			p.names = append(p.names, name)
 		}
 	}
-	slices.Sort(p.names) // equal servers have equal bytes
+	slices.Sort(p.names) // make the encoding deterministic
 	for _, name := range p.names {
-		p.list = append(p.list, p.text(name), uint64(by[name]))
+		p.list = append(p.list, p.stringIndex(name), uint64(by[name]))
 	}
-	p.put(p.list...)
+	p.addList(p.list...)
 }
 
-func pack(backends []BackendStatus) []byte {
-	p := &packer{number: map[string]uint64{}}
+func packBackends(backends []BackendStatus) []byte {
+	p := &packer{indexOf: map[string]uint64{}}
 	for i := range backends {
 		b := &backends[i]
 		changed := int64(0)
@@ -127,32 +156,54 @@ func pack(backends []BackendStatus) []byte {
 			changed = b.LastChange.UnixMilli()
 		}
 		p.rows = append(p.rows, packedLists)
-		p.put(p.text(b.Service), p.text(b.Name), p.text(b.Addr), p.text(b.State), p.text(b.Check))
-		p.put(uint64(b.Weight), uint64(b.Current), uint64(b.Max), uint64(b.Limit), uint64(b.Idle), uint64(b.Requests), uint64(b.Retries),
-			uint64(b.Redispatches), uint64(b.BytesIn), uint64(b.BytesOut), uint64(b.ChecksFailed), uint64(changed), uint64(1000*b.Downtime))
-		p.counts(b.Responses)
-		p.counts(b.Errors)
-		p.put(b.Latency.Counts...)
+		strs := [strCount]uint64{
+			strService: p.stringIndex(b.Service),
+			strName:    p.stringIndex(b.Name),
+			strAddr:    p.stringIndex(b.Addr),
+			strState:   p.stringIndex(b.State),
+			strCheck:   p.stringIndex(b.Check),
+		}
+		p.addList(strs[:]...)
+		nums := [numCount]uint64{
+			numWeight:           uint64(b.Weight),
+			numCurrent:          uint64(b.Current),
+			numMax:              uint64(b.Max),
+			numLimit:            uint64(b.Limit),
+			numIdle:             uint64(b.Idle),
+			numRequests:         uint64(b.Requests),
+			numRetries:          uint64(b.Retries),
+			numRedispatches:     uint64(b.Redispatches),
+			numBytesIn:          uint64(b.BytesIn),
+			numBytesOut:         uint64(b.BytesOut),
+			numChecksFailed:     uint64(b.ChecksFailed),
+			numLastChangeMillis: uint64(changed),
+			numDowntimeMillis:   uint64(1000 * b.Downtime),
+		}
+		p.addList(nums[:]...)
+		p.addCounts(b.Responses)
+		p.addCounts(b.Errors)
+		p.addList(b.Latency.Counts...)
 	}
-	out := binary.AppendUvarint(nil, uint64(len(p.number)))
-	out = append(out, p.texts...)
+	out := binary.AppendUvarint(nil, uint64(len(p.indexOf)))
+	out = append(out, p.strings...)
 	out = binary.AppendUvarint(out, uint64(len(backends)))
 	return append(out, p.rows...)
 }
 
-var errPacked = errors.New("the packed servers are damaged")
+var errPacked = errors.New("the packed list of backends is invalid")
 
-// unpacker reads the packed form. After damage it reads zeros.
+// unpacker reads the packed form. On invalid input it sets damaged and returns zero values, so
+// callers need to check only once.
 type unpacker struct {
-	rest    []byte
-	damaged bool
-	texts   []string
-	none    []uint64 // the latencies of a server without requests
-	spare   []uint64 // zeros
+	rest        []byte
+	damaged     bool
+	strings     []string
+	zeroLatency []uint64 // shared by all backends without requests
+	slab        []uint64 // zeroed memory from which histograms are allocated
 }
 
-func (u *unpacker) next() uint64 {
-	if len(u.rest) > 0 && u.rest[0] < 0x80 { // most are small
+func (u *unpacker) readNumber() uint64 {
+	if len(u.rest) > 0 && u.rest[0] < 0x80 { // fast path for one-byte numbers
 		n := u.rest[0]
 		u.rest = u.rest[1:]
 		return uint64(n)
@@ -166,9 +217,10 @@ func (u *unpacker) next() uint64 {
 	return n
 }
 
-// length reads a number of things that take at least a byte each.
-func (u *unpacker) length() int {
-	n := u.next()
+// readLength reads a count of items. Each item takes at least one byte, so a count that exceeds the
+// remaining input is invalid.
+func (u *unpacker) readLength() int {
+	n := u.readNumber()
 	if n > uint64(len(u.rest)) {
 		u.rest, u.damaged = nil, true
 		return 0
@@ -176,26 +228,26 @@ func (u *unpacker) length() int {
 	return int(n)
 }
 
-func (u *unpacker) text(n uint64) string {
-	if n >= uint64(len(u.texts)) {
+func (u *unpacker) stringAt(n uint64) string {
+	if n >= uint64(len(u.strings)) {
 		u.damaged = true
 		return ""
 	}
-	return u.texts[n]
+	return u.strings[n]
 }
 
-// fill reads a list into known numbers and skips the rest of it.
-func (u *unpacker) fill(known []uint64) {
+// readList reads a list into known, and skips any numbers that do not fit.
+func (u *unpacker) readList(known []uint64) {
 	clear(known)
-	for i := range u.length() {
-		if n := u.next(); i < len(known) {
+	for i := range u.readLength() {
+		if n := u.readNumber(); i < len(known) {
 			known[i] = n
 		}
 	}
 }
 
-func (u *unpacker) counts() map[string]int64 {
-	n := u.length()
+func (u *unpacker) readCounts() map[string]int64 {
+	n := u.readLength()
 	if n%2 != 0 {
 		u.damaged = true
 	}
@@ -204,23 +256,24 @@ func (u *unpacker) counts() map[string]int64 {
 	}
 	by := make(map[string]int64, n/2)
 	for range n / 2 {
-		name := u.text(u.next())
-		by[name] = int64(u.next())
+		name := u.stringAt(u.readNumber())
+		by[name] = int64(u.readNumber())
 	}
 	return by
 }
 
-func unpack(packed []byte, buckets int) ([]BackendStatus, error) {
-	u := &unpacker{rest: packed, none: make([]uint64, buckets)}
-	u.texts = make([]string, u.length())
-	for i := range u.texts {
-		size := u.length()
-		u.texts[i], u.rest = string(u.rest[:size]), u.rest[size:]
+// unpackBackends decodes the result of packBackends. buckets is the size of a latency histogram.
+func unpackBackends(packed []byte, buckets int) ([]BackendStatus, error) {
+	u := &unpacker{rest: packed, zeroLatency: make([]uint64, buckets)}
+	u.strings = make([]string, u.readLength())
+	for i := range u.strings {
+		size := u.readLength()
+		u.strings[i], u.rest = string(u.rest[:size]), u.rest[size:]
 	}
-	rows := u.length()
+	rows := u.readLength()
 	backends := make([]BackendStatus, 0, min(rows, len(u.rest)/(1+packedLists)))
 	for len(backends) < rows && !u.damaged {
-		backends = append(backends, u.backend())
+		backends = append(backends, u.readBackend())
 	}
 	if u.damaged {
 		return nil, errPacked
@@ -228,46 +281,61 @@ func unpack(packed []byte, buckets int) ([]BackendStatus, error) {
 	return backends, nil
 }
 
-// latency reads counts, with zeros at the end up to the length of u.none.
-func (u *unpacker) latency() []uint64 {
-	n := u.length()
+// readLatency reads the counts of a histogram and restores its trailing zeros.
+func (u *unpacker) readLatency() []uint64 {
+	n := u.readLength()
 	if n == 0 {
-		return u.none
+		return u.zeroLatency
 	}
-	size := max(n, len(u.none))
-	if size > len(u.spare) {
-		u.spare = make([]uint64, max(size, 4096)) // many at once, as they live equally long
+	size := max(n, len(u.zeroLatency))
+	if size > len(u.slab) {
+		u.slab = make([]uint64, max(size, 4096)) // one allocation for many backends
 	}
-	counts := u.spare[:size:size]
-	u.spare = u.spare[size:]
+	counts := u.slab[:size:size]
+	u.slab = u.slab[size:]
 	for i := range n {
-		counts[i] = u.next()
+		counts[i] = u.readNumber()
 	}
 	return counts
 }
 
-func (u *unpacker) backend() BackendStatus {
-	lists := u.length()
+func (u *unpacker) readBackend() BackendStatus {
+	lists := u.readLength()
 	if lists < packedLists {
 		u.damaged = true
 		return BackendStatus{}
 	}
-	var t [5]uint64
-	u.fill(t[:])
-	var n [13]uint64
-	u.fill(n[:])
+	var strs [strCount]uint64
+	u.readList(strs[:])
+	var nums [numCount]uint64
+	u.readList(nums[:])
 	b := BackendStatus{
-		Service: u.text(t[0]), Name: u.text(t[1]), Addr: u.text(t[2]), State: u.text(t[3]), Check: u.text(t[4]),
-		Weight: int(n[0]), Current: int64(n[1]), Max: int64(n[2]), Limit: int(n[3]), Idle: int(n[4]), Requests: int64(n[5]), Retries: int64(n[6]),
-		Redispatches: int64(n[7]), BytesIn: int64(n[8]), BytesOut: int64(n[9]), ChecksFailed: int64(n[10]), Downtime: float64(n[12]) / 1000,
-		Responses: u.counts(), Errors: u.counts(),
+		Service:      u.stringAt(strs[strService]),
+		Name:         u.stringAt(strs[strName]),
+		Addr:         u.stringAt(strs[strAddr]),
+		State:        u.stringAt(strs[strState]),
+		Check:        u.stringAt(strs[strCheck]),
+		Weight:       int(nums[numWeight]),
+		Current:      int64(nums[numCurrent]),
+		Max:          int64(nums[numMax]),
+		Limit:        int(nums[numLimit]),
+		Idle:         int(nums[numIdle]),
+		Requests:     int64(nums[numRequests]),
+		Retries:      int64(nums[numRetries]),
+		Redispatches: int64(nums[numRedispatches]),
+		BytesIn:      int64(nums[numBytesIn]),
+		BytesOut:     int64(nums[numBytesOut]),
+		ChecksFailed: int64(nums[numChecksFailed]),
+		Downtime:     float64(nums[numDowntimeMillis]) / 1000,
 	}
-	if n[11] != 0 {
-		b.LastChange = time.UnixMilli(int64(n[11]))
+	if millis := nums[numLastChangeMillis]; millis != 0 {
+		b.LastChange = time.UnixMilli(int64(millis))
 	}
-	b.Latency.Counts = u.latency()
+	b.Responses = u.readCounts()
+	b.Errors = u.readCounts()
+	b.Latency.Counts = u.readLatency()
 	for range lists - packedLists {
-		u.fill(nil)
+		u.readList(nil)
 	}
 	return b
 }

@@ -39,7 +39,7 @@ func TestPackedServers(t *testing.T) {
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		want := rapid.SliceOfN(server, 0, 5).Draw(t, "servers")
-		s := Status{Latency: Latency{Bounds: []float64{1, 2}, Counts: make([]uint64, 3)}, Packed: pack(want)}
+		s := Status{Latency: Latency{Bounds: []float64{1, 2}, Counts: make([]uint64, 3)}, Packed: packBackends(want)}
 		if err := s.Unpack(); err != nil || len(s.Backends) != len(want) {
 			t.Fatal(err, s.Backends)
 		}
@@ -59,17 +59,17 @@ func TestPackedByALaterVersion(t *testing.T) {
 		packedLists + 1, 7, 0, 0, 0, 1, 0, 9, 9, 15, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9, 9, 0, 0, 1, 5, 2, 200, 1, 7, // of a later version
 		packedLists, 4, 0, 0, 0, 1, 0, 0, 0, 0,
 	}
-	got, err := unpack(packed, 3)
+	got, err := unpackBackends(packed, 3)
 	if err != nil || len(got) != 2 || got[0].State != "UP" || got[0].Weight != 3 || got[0].Latency.Counts[0] != 5 || got[1].State != "UP" {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
 
 func FuzzUnpack(f *testing.F) {
-	f.Add(pack([]BackendStatus{{Name: "a", State: "UP", Responses: map[string]int64{"2xx": 3}, Latency: Latency{Counts: []uint64{1, 2}}}}))
+	f.Add(packBackends([]BackendStatus{{Name: "a", State: "UP", Responses: map[string]int64{"2xx": 3}, Latency: Latency{Counts: []uint64{1, 2}}}}))
 	f.Add([]byte{0, 200, 200, 200, 1})
 	f.Fuzz(func(t *testing.T, packed []byte) {
-		if got, err := unpack(packed, 3); err == nil && len(got) > len(packed) {
+		if got, err := unpackBackends(packed, 3); err == nil && len(got) > len(packed) {
 			t.Errorf("%d servers of %d bytes", len(got), len(packed))
 		}
 	})
@@ -82,7 +82,7 @@ func BenchmarkUnpack(b *testing.B) {
 		servers[i] = BackendStatus{Name: name, Addr: name, State: "UP", Check: "L7OK 200", Weight: 1, Requests: 5000, Responses: map[string]int64{"2xx": 5000}, BytesOut: 1e9, Latency: Latency{Counts: []uint64{0, 0, 0, 1, 2000, 3000, 7}}}
 	}
 	s := Status{Latency: Latency{Counts: make([]uint64, 30)}}
-	packed := pack(servers)
+	packed := packBackends(servers)
 	b.ReportMetric(float64(len(packed)), "bytes")
 	b.ReportAllocs()
 	for b.Loop() {

@@ -10,7 +10,8 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// Direct configures a port of a virtual address whose connections the kernel forwards with direct return.
+// Direct configures a port of a virtual address whose connections the kernel forwards with direct
+// server return; see package direct.
 type Direct struct {
 	// Config is completed by New, which sets the backends, the store and the logger.
 	direct.Config
@@ -29,14 +30,14 @@ type directPort struct {
 
 // newDirectPort creates the balancer of d.
 func (p *Proxy) newDirectPort(d Direct) error {
-	name, set := d.Service.Name, p.service(d.Service).Set
+	name, set := d.Service.Name, p.ensureService(d.Service).Set
 	cfg := d.Config
 	cfg.Logger = p.log.With("service", name, "address", cfg.Addr)
 	cfg.Backends = func() ([]direct.Backend, bool) { return directBackends(set) }
 	if p.cfg.Store != nil {
 		cfg.Store = p.cfg.Store
 	}
-	configured, _ := d.Service.Source.(static)
+	configured, _ := d.Service.Source.(staticSource)
 	for _, b := range configured {
 		addr, _ := netip.ParseAddrPort(b.Addr) // a host name is checked when it has been resolved
 		cfg.Configured = append(cfg.Configured, direct.Backend{Backend: b, IP: plainIP(addr)})

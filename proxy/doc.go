@@ -1,13 +1,18 @@
-// Package proxy is the proxy role: a strict HTTP reverse proxy and TCP proxy for servers
-// that come and go while it runs. It connects the packages below it:
+// Package proxy implements the proxy role: an HTTP and TCP reverse proxy whose backends may come
+// and go while it runs. This package holds the configuration, the listeners, the TCP proxy, the
+// access log, the status and the operators' API. It assembles the packages below it, which do the
+// rest.
 //
-//	Source ---list---> upstream.Set (members, checks, pick, queue, connections)
-//	                        ^
-//	client ---> event loops or goroutines ---> router.Router (service, rate limit, redirect)
-//	              |
-//	              +---> access log, recent requests, metrics
+// The backends of each service come from a Source, such as a fixed list or keys in the store. An
+// upstream.Set health-checks them, balances requests among them and pools their connections. A new
+// backend is checked at once and gets traffic after its first successful check. A removed backend
+// gets no new requests and finishes the ones in flight. No reload is needed.
 //
-// A backend that a Source adds is checked at once and gets traffic after its first passed
-// check; one that a Source drops gets no new request, finishes those it has, and its idle
-// connections are closed. Nothing needs a reload.
+// HTTP connections are served by one of two engines. Package eventloop serves HTTP/1.x without TLS
+// on a few threads and is the faster one. Package perconn runs a goroutine per connection and can
+// serve everything, so an event loop passes it any connection that needs more. Both engines ask
+// router.Router what to do with each request, follow the rules of package exchange, and record the
+// finished request in the access log, the request history and the metrics.
+//
+// For historical reasons, commands, JSON fields and many identifiers call a backend a "server".
 package proxy

@@ -10,8 +10,8 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// Request is a recorded request for JSON. Times are in milliseconds since its first byte;
-// steps that it did not reach are omitted.
+// Request describes a finished request for "pingd explain". Its times are in milliseconds since the
+// first byte of the request. Steps that the request did not reach are omitted.
 type Request struct {
 	ID       string    `json:"id"`
 	Proxy    string    `json:"proxy,omitempty"` // the proxy that recorded it
@@ -27,9 +27,9 @@ type Request struct {
 	Attempts []Attempt `json:"attempts"` // failed attempts
 	Server   string    `json:"server,omitempty"`
 	Addr     string    `json:"addr,omitempty"`
-	Why      string    `json:"why,omitempty"`   // reason for picking Server
-	State    string    `json:"state,omitempty"` // of Server at the end of the request
-	Reused   bool      `json:"reused"`          // the connection had carried other requests
+	Why      string    `json:"why,omitempty"`   // why Server was picked
+	State    string    `json:"state,omitempty"` // state of Server when the request ended
+	Reused   bool      `json:"reused"`          // the backend connection had carried earlier requests
 
 	Picked    *float64 `json:"picked_ms,omitempty"`
 	Connected *float64 `json:"connected_ms,omitempty"`
@@ -43,14 +43,15 @@ type Request struct {
 	Out     int64  `json:"bytes_out"`
 }
 
-// Attempt is a failed attempt.
+// Attempt is a failed attempt to send a request to a backend.
 type Attempt struct {
 	Server string  `json:"server"`
 	What   string  `json:"what"`
 	At     float64 `json:"at_ms"`
 }
 
-func (k *storedRequest) request() Request {
+// toRequest converts k to its exported form.
+func (k *storedRequest) toRequest() Request {
 	r := &k.rec
 	since := func(at rawconn.Instant) *float64 {
 		if at == 0 {
@@ -60,7 +61,8 @@ func (k *storedRequest) request() Request {
 		return &ms
 	}
 	q := Request{
-		ID: k.text(0), Time: r.Start.Time().UTC(), Client: k.text(1), Method: k.text(2), Host: k.text(3), Target: k.text(4),
+		ID: k.text(textID), Time: r.Start.Time().UTC(),
+		Client: k.text(textClient), Method: k.text(textMethod), Host: k.text(textHost), Target: k.text(textTarget),
 		Protocol: "HTTP/1", TLS: r.Secure, Service: r.Service, Server: serverName(r.Server), Reused: r.Reused,
 		Picked: since(r.Picked), Connected: since(r.Connected), Answered: since(r.Answered), Done: since(r.Done),
 		Status: r.Status, End: r.End, Retries: r.Retries, In: r.In, Out: r.Out,
@@ -75,7 +77,7 @@ func (k *storedRequest) request() Request {
 		q.Addr, q.State, q.Why = r.Server.Backend().Addr, k.state.String(), r.Why.String()
 	}
 	for _, a := range r.Failed[:min(r.FailedCount, len(r.Failed))] {
-		q.Attempts = append(q.Attempts, Attempt{serverName(a.Server), failureText(a.Failure), *since(a.At)})
+		q.Attempts = append(q.Attempts, Attempt{Server: serverName(a.Server), What: failureText(a.Failure), At: *since(a.At)})
 	}
 	return q
 }
@@ -87,14 +89,14 @@ func failureText(f exchange.Failure) string {
 	case exchange.FailedDied, exchange.FailedReset:
 		return "the connection ended before a response"
 	case exchange.FailedCut:
-		return "the connection ended within the response"
+		return "the connection ended in the middle of the response"
 	case exchange.FailedTimeout:
 		return "no response in time"
 	}
 	return "the response was invalid"
 }
 
-// Took returns how long the request took in milliseconds, as far as it came.
+// Took returns the time in milliseconds up to the last step that the request reached.
 func (q *Request) Took() float64 {
 	for _, at := range [...]*float64{q.Done, q.Answered, q.Connected, q.Picked} {
 		if at != nil {
@@ -104,7 +106,7 @@ func (q *Request) Took() float64 {
 	return 0
 }
 
-// Trouble says what went wrong, in a few words.
+// Trouble says in a few words what went wrong with the request.
 func (q *Request) Trouble() string {
 	switch {
 	case len(q.Attempts) > 0:
@@ -118,13 +120,13 @@ func (q *Request) Trouble() string {
 	return "slow"
 }
 
-// Write writes q as text.
+// Write writes the timeline of q as text.
 func (q *Request) Write(w io.Writer) {
-	over := q.Protocol
+	protocol := q.Protocol
 	if q.TLS {
-		over += " over TLS"
+		protocol += " over TLS"
 	}
-	fmt.Fprintf(w, "request %s\n  %s %s%s from %s by %s, at %s", q.ID, q.Method, q.Host, q.Target, q.Client, over, q.Time.Format("2006-01-02 15:04:05.000 MST"))
+	fmt.Fprintf(w, "request %s\n  %s %s%s from %s by %s, at %s", q.ID, q.Method, q.Host, q.Target, q.Client, protocol, q.Time.Format("2006-01-02 15:04:05.000 MST"))
 	if q.Proxy != "" {
 		fmt.Fprintf(w, ", proxy %s", q.Proxy)
 	}
@@ -140,13 +142,15 @@ func (q *Request) Write(w io.Writer) {
 		line(&a.At, "%s: %s", orDash(a.Server), a.What)
 	}
 	line(q.Picked, "%s (%s) was picked: %s", q.Server, q.Addr, q.Why)
-	if q.Connected != nil {
-		line(q.Connected, "sent on %s", map[bool]string{true: "a kept connection", false: "a new connection"}[q.Reused])
+	connection := "a new connection"
+	if q.Reused {
+		connection = "a reused connection"
 	}
+	line(q.Connected, "sent on %s", connection)
 	line(q.Answered, "response began")
 	line(q.Done, "ended: %s, status %d, %d bytes in, %d bytes out, %d retries", q.End, q.Status, q.In, q.Out, q.Retries)
 	if q.State != "" {
-		fmt.Fprintf(w, "  the server was %s then\n", strings.ToUpper(q.State))
+		fmt.Fprintf(w, "  the backend was %s at that time\n", strings.ToUpper(q.State))
 	}
 }
 

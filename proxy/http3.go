@@ -17,54 +17,57 @@ import (
 	"pingd/proxy/perconn"
 )
 
-// udpBuffer is the size of the buffers that HTTP/3 needs for fast connections.
-const udpBuffer = 7 << 20
+// wantedUDPBuffer is the socket buffer size that HTTP/3 needs on fast networks.
+const wantedUDPBuffer = 7 << 20
 
-// quicPort is a socket for HTTP/3.
+// quicPort is the UDP socket of a listener with HTTP/3.
 type quicPort struct {
 	packets   net.PacketConn
 	resetKeys resetKeys
 	ln        perconn.QUICListener
-	closer    io.Closer // of ln and its connections; nil before listenHTTP3
+	closer    io.Closer // closes ln and its connections; nil before listenHTTP3
 }
 
-// advertise returns the field that tells clients of HTTP/1 and HTTP/2 about HTTP/3 (RFC 7838).
-func advertise(port string) string { return `Alt-Svc: h3=":` + port + `"; ma=86400` + "\r\n" }
+// altSvcHeader returns the header line that advertises HTTP/3 to HTTP/1 and HTTP/2 clients (RFC
+// 7838).
+func altSvcHeader(port string) string { return `Alt-Svc: h3=":` + port + `"; ma=86400` + "\r\n" }
 
-// listenHTTP3 begins to read the sockets for HTTP/3, which another process may have read until now.
+// listenHTTP3 starts reading the UDP sockets. New does not do this, because during a hot restart
+// the old process reads them until this process serves.
 func (p *Proxy) listenHTTP3() error {
 	for i := range p.ports {
 		q := p.ports[i].quic
 		if q == nil {
 			continue
 		}
-		_ = os.Setenv("QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING", "true") // it is ours below
+		_ = os.Setenv("QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING", "true") // replaced by the warning below
 		if err := p.listenQUIC(q); err != nil {
 			return fmt.Errorf("listen for HTTP/3 on %s: %w", q.packets.LocalAddr(), err)
 		}
-		if n := receiveBuffer(q.packets); n > 0 && n < udpBuffer {
-			p.log.Warn("HTTP/3 may be slow: the system limits the buffers of UDP", "addr", q.packets.LocalAddr().String(), "bytes", n,
-				"hint", fmt.Sprintf("sysctl -w net.core.rmem_max=%d net.core.wmem_max=%[1]d", udpBuffer))
+		if n := receiveBuffer(q.packets); n > 0 && n < wantedUDPBuffer {
+			p.log.Warn("HTTP/3 may be slow: the system limits the size of UDP buffers", "addr", q.packets.LocalAddr().String(), "bytes", n,
+				"hint", fmt.Sprintf("sysctl -w net.core.rmem_max=%d net.core.wmem_max=%[1]d", wantedUDPBuffer))
 		}
 	}
 	return nil
 }
 
-// listenQUIC begins to accept connections on q.
+// listenQUIC starts accepting connections on q.
 func (p *Proxy) listenQUIC(q *quicPort) error {
 	var bound netip.AddrPort
 	if addr, ok := q.packets.LocalAddr().(*net.UDPAddr); ok {
 		bound = addr.AddrPort()
 	}
-	// A socket that goes from process to process tells their connections apart by the IDs.
+	// A socket that is shared during a hot restart generates the connection IDs, so that it can
+	// route each packet to the right process.
 	ids, _ := q.packets.(quic.ConnectionIDGenerator)
-	recent := new(handshakes)
+	recent := new(handshakeRate)
 	listen := func(conn net.PacketConn, local netip.Addr) (*quic.Transport, *quic.Listener, error) {
 		transport := &quic.Transport{
-			Conn: conn, VerifySourceAddress: recent.many, ConnectionIDGenerator: ids,
+			Conn: conn, VerifySourceAddress: recent.exceeded, ConnectionIDGenerator: ids,
 			StatelessResetKey: q.resetKeys.forAddress(netip.AddrPortFrom(local, bound.Port())),
 		}
-		ln, err := transport.Listen(p.secure.quicConfig(), p.perConn.QUIC())
+		ln, err := transport.Listen(p.tls.quicConfig(), p.perConn.QUIC())
 		if err != nil {
 			return nil, nil, errors.Join(err, transport.Close())
 		}
@@ -92,31 +95,33 @@ func (q *quicPort) close() (err error) {
 	return errors.Join(err, q.packets.Close())
 }
 
-// handshakes counts those that were begun in a second.
-type handshakes struct{ second, n atomic.Int64 }
+// handshakeRate counts the QUIC handshakes that began in the current second.
+type handshakeRate struct{ second, n atomic.Int64 }
 
-// mostHandshakes is how many clients a second need no proof of their address, which costs them a round
-// trip. Packets with forged addresses make the proxy begin handshakes for nothing.
-const mostHandshakes = 100
+// maxUnverifiedHandshakes is how many clients per second may connect without proving their address.
+// The proof costs a round trip, but without it packets with forged addresses make the proxy do the
+// work of a handshake.
+const maxUnverifiedHandshakes = 100
 
-func (h *handshakes) many(net.Addr) bool {
+// exceeded counts a handshake and reports whether its client must prove its address.
+func (h *handshakeRate) exceeded(net.Addr) bool {
 	if now := time.Now().Unix(); h.second.Swap(now) != now {
 		h.n.Store(0)
 	}
-	return h.n.Add(1) > mostHandshakes
+	return h.n.Add(1) > maxUnverifiedHandshakes
 }
 
-// quicConfig returns the TLS configuration of HTTP/3. Its session keys are those of s.http3 at the time
-// of each handshake.
-func (s *secure) quicConfig() *tls.Config {
+// quicConfig returns the TLS configuration for HTTP/3. It refers to s.http3 for each handshake, so
+// that rotated session ticket keys take effect.
+func (s *tlsState) quicConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: s.http3.NextProtos, GetCertificate: s.certs.Get,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.http3, nil },
 	}
 }
 
-// portOf returns the port of an address.
-func portOf(a net.Addr) string {
+// udpPortOf returns the port of a UDP address, or "" for any other address.
+func udpPortOf(a net.Addr) string {
 	if u, ok := a.(*net.UDPAddr); ok {
 		return strconv.Itoa(u.Port)
 	}

@@ -15,32 +15,33 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// Listener is a port for HTTP clients, or a Unix socket.
+// Listener is a TCP port or Unix socket for HTTP clients.
 type Listener struct {
-	// Listener accepts clients. New takes ownership.
+	// Listener accepts clients. New takes ownership of it.
 	net.Listener
-	// TLS is set for clients that speak TLS.
+	// TLS is true if clients connect with TLS.
 	TLS bool
-	// Packets is a UDP socket for HTTP/3, if TLS is set (nil: none). New takes ownership.
+	// Packets is an optional UDP socket for HTTP/3. It requires TLS. New takes ownership of it.
 	Packets net.PacketConn
-	// Name is what conditions of routes call the listener, besides its port (empty: none).
+	// Name is an optional name by which a route's if-listener can refer to the listener, in
+	// addition to its port.
 	Name string
-	// Announced are the networks of proxies that send a PROXY protocol header here (nil: those of
-	// Config).
+	// Announced, if not nil, overrides Config.Announced for this listener.
 	Announced []netip.Prefix
 }
 
-// port is a bound listener.
-type port struct {
+// httpPort is a bound HTTP listener.
+type httpPort struct {
 	eventloop.Port
-	addr   string
-	secure bool
-	looped bool      // served by event loops
-	quic   *quicPort // nil: no HTTP/3
+	addr          string
+	secure        bool // clients connect with TLS
+	usesEventLoop bool
+	quic          *quicPort // nil without HTTP/3
 }
 
-// name is the port's name among Addrs: the first ones with and without TLS have none of their own.
-func (p *port) name(first bool) string {
+// name returns the port's key in the result of Proxy.Addrs. first is true for the first port with
+// TLS and the first port without, which have no suffix.
+func (p *httpPort) name(first bool) string {
 	name := "proxy"
 	if p.secure {
 		name = "proxy-tls"
@@ -51,18 +52,18 @@ func (p *port) name(first bool) string {
 	return name
 }
 
-// bind binds what Config names by address, and returns all listeners. Those of cfg are closed
-// after an error.
-func bind(cfg *Config) (ports []port, err error) {
+// bindPorts listens on the addresses in cfg and returns those ports, followed by cfg.Listeners. If
+// it fails, it closes all of them.
+func bindPorts(cfg *Config) (ports []httpPort, err error) {
 	var all []Listener
 	defer func() {
 		if err != nil {
-			closeAll(append(all, cfg.Listeners...))
+			closeListeners(append(all, cfg.Listeners...))
 		}
 	}()
-	var add func(addr, flag string, over bool) error
-	tries := 10 // another program may have the UDP port of a free TCP port
-	add = func(addr, flag string, over bool) error {
+	var add func(addr, flag string, useTLS bool) error
+	tries := 10 // the UDP port that matches a free TCP port may be taken
+	add = func(addr, flag string, useTLS bool) error {
 		if addr == "" {
 			return nil
 		}
@@ -70,12 +71,13 @@ func bind(cfg *Config) (ports []port, err error) {
 		if err != nil {
 			return fmt.Errorf("listen on proxy address %q: %w\nhint: --%s=:8081 picks another port", addr, err, flag)
 		}
-		l := Listener{Listener: ln, TLS: over}
-		if over && cfg.TLS.HTTP3 {
+		l := Listener{Listener: ln, TLS: useTLS}
+		if useTLS && cfg.TLS.HTTP3 {
 			if l.Packets, err = net.ListenPacket("udp", ln.Addr().String()); err != nil {
 				_ = ln.Close()
-				if tries--; tries > 0 && strings.HasSuffix(addr, ":0") {
-					return add(addr, flag, over)
+				tries--
+				if tries > 0 && strings.HasSuffix(addr, ":0") {
+					return add(addr, flag, useTLS)
 				}
 				return fmt.Errorf("listen for HTTP/3: %w", err)
 			}
@@ -97,24 +99,24 @@ func bind(cfg *Config) (ports []port, err error) {
 		if _, number, err := net.SplitHostPort(on.Port); err == nil && l.Addr().Network() == "tcp" {
 			on.Port = number
 		}
-		_, tcp := l.Listener.(*net.TCPListener)
-		one := port{Port: eventloop.Port{Listener: l.Listener, On: on}, addr: l.Addr().String(), secure: l.TLS}
-		one.looped = tcp && !l.TLS && eventloop.Supported && cfg.Loops > 0
+		_, isTCP := l.Listener.(*net.TCPListener)
+		port := httpPort{Port: eventloop.Port{Listener: l.Listener, On: on}, addr: l.Addr().String(), secure: l.TLS}
+		port.usesEventLoop = isTCP && !l.TLS && eventloop.Supported && cfg.Loops > 0
 		if l.Packets != nil {
 			keys, err := deriveResetKeys()
 			if err != nil {
 				return nil, err
 			}
-			one.quic = &quicPort{packets: l.Packets, resetKeys: keys}
-			on.Extra = advertise(cmp.Or(cfg.TLS.Advertised, portOf(l.Packets.LocalAddr())))
+			port.quic = &quicPort{packets: l.Packets, resetKeys: keys}
+			on.Extra = altSvcHeader(cmp.Or(cfg.TLS.Advertised, udpPortOf(l.Packets.LocalAddr())))
 		}
-		ports = append(ports, one)
+		ports = append(ports, port)
 	}
 	return ports, nil
 }
 
-// closeAll closes listeners that are not used.
-func closeAll(all []Listener) {
+// closeListeners closes listeners that will not be served.
+func closeListeners(all []Listener) {
 	for _, l := range all {
 		_ = l.Close()
 		if l.Packets != nil {
@@ -123,18 +125,18 @@ func closeAll(all []Listener) {
 	}
 }
 
-// looped returns the ports that event loops serve.
-func (p *Proxy) looped() (ports []eventloop.Port) {
+// eventLoopPorts returns the ports that the event loops serve.
+func (p *Proxy) eventLoopPorts() (ports []eventloop.Port) {
 	for _, l := range p.ports {
-		if l.looped {
+		if l.usesEventLoop {
 			ports = append(ports, l.Port)
 		}
 	}
 	return ports
 }
 
-// addrs returns the addresses of the ports with or without TLS.
-func (p *Proxy) addrs(secure bool) string {
+// joinAddrs returns the comma-separated addresses of the ports with TLS, or of the ports without.
+func (p *Proxy) joinAddrs(secure bool) string {
 	var all []string
 	for _, l := range p.ports {
 		if l.secure == secure {
@@ -144,27 +146,29 @@ func (p *Proxy) addrs(secure bool) string {
 	return strings.Join(all, ",")
 }
 
-// serveHTTP serves the ports until ctx ends and all clients are gone, or one fails.
+// serveHTTP serves the HTTP ports until ctx is done or a port fails, and then waits for the clients
+// to finish.
 func (p *Proxy) serveHTTP(ctx context.Context) error {
 	if err := p.listenHTTP3(); err != nil {
 		return errors.Join(err, p.Close())
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	// Listeners and event loops may still pass clients on while they stop.
+	// Listeners and event loops may pass connections to perConn while they stop, so it must outlive
+	// them.
 	release := p.perConn.Hold()
-	var engine, passing sync.WaitGroup
+	var engine, listeners sync.WaitGroup
 	engine.Go(func() { _ = p.perConn.Serve(ctx, nil) })
 	for _, l := range p.ports {
-		if l.looped {
+		if l.usesEventLoop {
 			continue
 		}
-		var over *tls.Config
+		var tlsConfig *tls.Config
 		if l.secure {
-			over = p.secure.cfg
+			tlsConfig = p.tls.cfg
 		}
-		passing.Go(func() {
-			if err := p.perConn.Listen(ctx, l.Listener, l.On, over); err != nil {
+		listeners.Go(func() {
+			if err := p.perConn.Listen(ctx, l.Listener, l.On, tlsConfig); err != nil {
 				fail(fmt.Errorf("listen on %s: %w", l.addr, err))
 			}
 		})
@@ -172,7 +176,7 @@ func (p *Proxy) serveHTTP(ctx context.Context) error {
 			continue
 		}
 		defer l.quic.close()
-		passing.Go(func() {
+		listeners.Go(func() {
 			if err := p.perConn.ListenHTTP3(ctx, l.quic.ln, l.On); err != nil {
 				fail(fmt.Errorf("listen for HTTP/3 on %s: %w", l.addr, err))
 			}
@@ -183,7 +187,7 @@ func (p *Proxy) serveHTTP(ctx context.Context) error {
 			fail(err)
 		}
 	}
-	passing.Wait()
+	listeners.Wait()
 	release()
 	engine.Wait()
 	if cause := context.Cause(ctx); !errors.Is(cause, context.Canceled) {

@@ -12,21 +12,21 @@ import (
 	"pingd/proxy/router"
 )
 
-// Closure is a part of the sites that is closed for maintenance; see its fields.
+// Closure is a host and path that is closed for maintenance.
 type Closure = router.Closure
 
 // Maintenance is the body of a POST to /maintenance.
 type Maintenance struct {
 	Closure
-	// Open ends the maintenance: of At, or of everything if that is empty.
+	// Open ends the maintenance of At, or all maintenance if At is empty.
 	Open bool `json:"open,omitempty"`
 }
 
-// errClosure is returned for a Closure that is not valid.
-var errClosure = errors.New("not a part of the sites")
+// errClosure is returned for an invalid Closure.
+var errClosure = errors.New("invalid maintenance request")
 
-// Maintain closes a part of the sites, or opens it again: with a store at all proxies that share it,
-// otherwise at this one until it stops.
+// Maintain closes a host and path for maintenance, or reopens it. With a store, the change applies
+// to all proxies. Otherwise it applies to this proxy until it exits.
 func (p *Proxy) Maintain(ctx context.Context, m Maintenance) error {
 	if m.At != "" || !m.Open {
 		c, err := m.Check()
@@ -36,24 +36,24 @@ func (p *Proxy) Maintain(ctx context.Context, m Maintenance) error {
 		m.Closure = c
 	}
 	if p.sync != nil {
-		return p.maintainAll(ctx, m)
+		return p.maintainInStore(ctx, m)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var now []Closure
+	var closures []Closure
 	for _, c := range p.router.Closed() {
 		if c.At != m.At && m.At != "" {
-			now = append(now, c)
+			closures = append(closures, c)
 		}
 	}
 	if !m.Open {
-		now = append(now, m.Closure)
+		closures = append(closures, m.Closure)
 	}
-	return errors.Join(p.router.SetClosures(now)...)
+	return errors.Join(p.router.SetClosures(closures)...)
 }
 
-// maintainAll is Maintain for all proxies that share the store.
-func (p *Proxy) maintainAll(ctx context.Context, m Maintenance) error {
+// maintainInStore implements Maintain for proxies that share a store.
+func (p *Proxy) maintainInStore(ctx context.Context, m Maintenance) error {
 	switch {
 	case !m.Open:
 		return p.sync.CloseSite(ctx, m.Closure)
@@ -68,17 +68,17 @@ func (p *Proxy) maintainAll(ctx context.Context, m Maintenance) error {
 	return nil
 }
 
-// maintenanceAPI adds GET and POST /maintenance to the operators' API.
-func (p *Proxy) maintenanceAPI(mux *http.ServeMux) {
+// addMaintenanceAPI adds GET and POST /maintenance to the operators' API.
+func (p *Proxy) addMaintenanceAPI(mux *http.ServeMux) {
 	mux.HandleFunc("GET /maintenance", func(w http.ResponseWriter, _ *http.Request) {
 		list := slices.Clone(p.router.Closed())
 		slices.SortFunc(list, func(a, b Closure) int { return cmp.Compare(a.At, b.At) })
-		answer(w, list)
+		writeJSON(w, list)
 	})
 	mux.HandleFunc("POST /maintenance", func(w http.ResponseWriter, r *http.Request) {
 		var m Maintenance
-		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAction)).Decode(&m); err != nil {
-			http.Error(w, "not a part of the sites: "+err.Error(), http.StatusBadRequest)
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAPIBody)).Decode(&m); err != nil {
+			http.Error(w, "invalid maintenance request: "+err.Error(), http.StatusBadRequest)
 			return
 		}
 		switch err := p.Maintain(r.Context(), m); {

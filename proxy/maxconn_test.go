@@ -390,12 +390,12 @@ func TestHTTP2TakesItsShareOfMemory(t *testing.T) {
 		p, pool := runSecure(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), Memory: 8 << 20, Queue: time.Second})
 		url := "https://" + p.Addrs()["proxy-tls"]
 		var first *http.Client
-		for i := range fewestRequests + 4 {
+		for i := range minMaxConn + 4 {
 			c := over(t, pool, true)
 			c.Transport.(*http.Transport).Protocols.SetHTTP1(true)
 			first = cmp.Or(first, c)
 			resp, _ := fetch(t, c, http.MethodGet, url+"/now", nil)
-			if want := 2 - i/fewestRequests; resp.StatusCode != 200 || resp.ProtoMajor != want {
+			if want := 2 - i/minMaxConn; resp.StatusCode != 200 || resp.ProtoMajor != want {
 				t.Errorf("client %d: %s, want HTTP/%d", i, resp.Proto, want)
 			}
 		}

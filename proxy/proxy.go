@@ -25,40 +25,45 @@ import (
 
 // Proxy is the proxy role. Create it with New.
 type Proxy struct {
-	cfg        Config
-	log        *slog.Logger
-	ports      []port
-	files      fileShares
-	gate       *exchange.Gate
-	http2      *exchange.Gate // see exchange.Config
-	tcpShare   *exchange.Gate // leaves a tenth of gate to HTTP
-	spares     *rawconn.Spares
-	watcher    *liveness.Watcher    // nil: silent backends are not detected
-	checks     chan struct{}        // see upstream.Config
-	compressor *compress.Compressor // nil: no compression
-	perConn    *perconn.Engine      // serves any client
-	loops      *eventloop.Engine    // serve HTTP/1.x and pass other clients to front; nil: none
-
-	began     chan struct{} // closed when Run serves
-	accessLog *accessLog    // nil: none
-	durations upstream.Histogram
-	closed    sync.Once
-
-	router   *router.Router
-	services []*router.Service  // the default service first
-	sources  []Source           // of services
-	limit    *ratelimit.Limiter // nil: none
-	secure   *secure            // nil: none
-	tcps     []*tcp
-	acme     *acme.Renewer // nil: none
-	sync     *peers.Sync   // nil: this proxy decides alone
-
+	cfg         Config
+	log         *slog.Logger
+	ports       []httpPort
+	tcpPorts    []*tcpPort
 	directPorts []directPort
 
-	mu        sync.Mutex
-	overrides map[string]map[string]Override // by service and server, if there is no sync
+	// Limits on resources.
+	budget     fileBudget
+	gate       *exchange.Gate  // limits client connections and requests to MaxConn
+	http2Gate  *exchange.Gate  // limits HTTP/2, which needs more memory
+	tcpGate    *exchange.Gate  // limits TCP clients, so that a tenth of gate is left for HTTP
+	spares     *rawconn.Spares // limits idle backend connections
+	checkSlots chan struct{}   // semaphore for concurrent health checks
+
+	// The two HTTP engines.
+	perConn *perconn.Engine
+	loops   *eventloop.Engine // nil if event loops are unsupported or disabled
+
+	router   *router.Router
+	services []*router.Service // the default service is first
+	sources  []Source          // sources[i] provides the backends of services[i]
+
+	// Each of these is nil if its feature is off.
+	watcher    *liveness.Watcher
+	compressor *compress.Compressor
+	accessLog  *accessLog
+	limit      *ratelimit.Limiter
+	tls        *tlsState
+	acme       *acme.Renewer
+	sync       *peers.Sync
+
+	began     chan struct{} // closed when Run starts serving
+	closeOnce sync.Once
+	durations upstream.Histogram // of complete requests
+	history   *requestHistory    // for perConn; each event loop has its own
+
+	mu        sync.Mutex                     // protects the fields below
+	overrides map[string]map[string]Override // by service and backend; used only if sync is nil
 	histories []*requestHistory
-	history   *requestHistory // for workers other than event loops
 }
 
 // New validates cfg and binds the listeners. Nothing is served before Run. A Proxy that
@@ -66,10 +71,10 @@ type Proxy struct {
 func New(cfg Config) (*Proxy, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
-		closeAll(cfg.Listeners)
+		closeListeners(cfg.Listeners)
 		return nil, err
 	}
-	ports, err := bind(&cfg)
+	ports, err := bindPorts(&cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -78,62 +83,64 @@ func New(cfg Config) (*Proxy, error) {
 	}
 	p.history = p.newHistory()
 	if cfg.RateLimit != (Rate{}) {
-		p.limit = ratelimit.NewLimiter(cfg.RateLimit, rand.Uint64(), limitEvery, 1)
+		p.limit = ratelimit.NewLimiter(cfg.RateLimit, rand.Uint64(), rateReportInterval, 1)
 	}
-	if most := mostRequests(cfg.Memory); cfg.MaxConn > most {
-		p.log.Info("maxconn reduced to the memory of the process", "maxconn", most, "configured", cfg.MaxConn, "memory", cfg.Memory)
-		cfg.MaxConn = most
+	if limit := maxConnForMemory(cfg.Memory); cfg.MaxConn > limit {
+		p.log.Info("maxconn reduced to fit the memory of the process", "maxconn", limit, "configured", cfg.MaxConn, "memory", cfg.Memory)
+		cfg.MaxConn = limit
 	}
-	p.files = divideFiles(cfg.Files, cfg.MaxConn)
-	if p.files.requests < cfg.MaxConn {
+	p.budget = divideFiles(cfg.Files, cfg.MaxConn)
+	if p.budget.requests < cfg.MaxConn {
 		level := slog.LevelInfo
-		if p.files.requests < fewRequests {
+		if p.budget.requests < lowMaxConn {
 			level = slog.LevelWarn
 		}
-		p.log.Log(context.Background(), level, "maxconn reduced to the limit of open files", "maxconn", p.files.requests, "configured", cfg.MaxConn,
+		p.log.Log(context.Background(), level, "maxconn reduced to fit the limit on open files", "maxconn", p.budget.requests, "configured", cfg.MaxConn,
 			"hint", "ulimit -n 65536, or LimitNOFILE=65536 in its service unit")
 	}
-	p.gate, p.http2 = exchange.NewGate(p.files.requests), http2Gate(cfg.Memory)
-	p.tcpShare = exchange.NewGate(max(len(cfg.TCP), p.files.requests*9/10))
+	p.gate = exchange.NewGate(p.budget.requests)
+	p.http2Gate = newHTTP2Gate(cfg.Memory)
+	p.tcpGate = exchange.NewGate(max(len(cfg.TCP), p.budget.requests*9/10))
 	if cfg.Dial == nil {
 		p.watcher = liveness.NewWatcher(cfg.LostTimeout)
 	}
-	p.spares, p.checks = rawconn.NewSpares(p.files.spares), make(chan struct{}, min(p.files.checks, 1<<16))
-	router, err := p.makeServices()
+	p.spares = rawconn.NewSpares(p.budget.spares)
+	p.checkSlots = make(chan struct{}, min(p.budget.checks, 1<<16))
+	router, err := p.buildRouter()
 	if err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
 	if cfg.AccessLog != nil {
 		p.accessLog = newAccessLog(cfg.AccessLog, cfg.AccessLogJSON, p.log)
 	}
-	ec, err := p.exchange(router)
+	ec, err := p.exchangeConfig(router)
 	if err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
 	p.perConn = perconn.New(ec)
 	if eventloop.Supported && cfg.Loops > 0 {
-		p.loops, err = eventloop.New(eventloop.Config{Exchange: ec, Loops: cfg.Loops, Spares: p.spares, Sets: p.sets(), Adopt: p.perConn.Adopt, Recorder: p.recorder}, p.looped()...)
+		p.loops, err = eventloop.New(eventloop.Config{Exchange: ec, Loops: cfg.Loops, Spares: p.spares, Sets: p.sets(), Adopt: p.perConn.Adopt, Recorder: p.newLoopRecorder}, p.eventLoopPorts()...)
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("serve %s: %w", p.addrs(false), err), p.Close())
+			return nil, errors.Join(fmt.Errorf("serve %s: %w", p.joinAddrs(false), err), p.Close())
 		}
 		p.perConn.Offload(p.loops.Admit)
 	}
-	if err := p.complete(&ec); err != nil {
+	if err := p.initOptionalParts(&ec); err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
 	return p, nil
 }
 
-// exchange returns the configuration of both engines.
-func (p *Proxy) exchange(router exchange.Router) (ec exchange.Config, err error) {
+// exchangeConfig returns the configuration that both engines share.
+func (p *Proxy) exchangeConfig(router exchange.Router) (ec exchange.Config, err error) {
 	cfg := &p.cfg
 	ec = exchange.Config{
-		Router: router, NoRequestID: cfg.NoRequestID, Announced: cfg.Announced, Limits: cfg.Limits, Timeouts: cfg.Timeouts, Gate: p.gate, HTTP2: p.http2, Queue: cfg.Queue,
+		Router: router, NoRequestID: cfg.NoRequestID, Announced: cfg.Announced, Limits: cfg.Limits, Timeouts: cfg.Timeouts, Gate: p.gate, HTTP2: p.http2Gate, Queue: cfg.Queue,
 		Retry:  exchange.RetryPolicy{Connects: cfg.Retries, Replays: min(cfg.Retries, 1)},
 		Budget: exchange.NewRetryBudget(cfg.RetryPercent, 100), Trusted: cfg.Trusted, Logger: p.log, Record: p.record,
 	}
 	if ec.Pages, err = p.router.Pages(cfg.Errors); err != nil {
-		return ec, fmt.Errorf("pages for errors: %w", err)
+		return ec, fmt.Errorf("error pages: %w", err)
 	}
 	if !cfg.NoVia {
 		ec.Via = "pingd"
@@ -147,16 +154,17 @@ func (p *Proxy) exchange(router exchange.Router) (ec exchange.Config, err error)
 	return ec, nil
 }
 
-// complete creates the optional parts.
-func (p *Proxy) complete(ec *exchange.Config) (err error) {
+// initOptionalParts sets up TLS, the TCP and direct ports, ACME, the exchange of state with other
+// proxies, and the metrics, as far as they are configured.
+func (p *Proxy) initOptionalParts(ec *exchange.Config) (err error) {
 	cfg := &p.cfg
 	if cfg.TLS != nil {
-		if p.secure, err = p.newSecure(cfg.TLS); err != nil {
+		if p.tls, err = p.newTLSState(cfg.TLS); err != nil {
 			return err
 		}
 	}
 	for _, t := range cfg.TCP {
-		if err := p.newTCP(t, ec); err != nil {
+		if err := p.addTCPPort(t, ec); err != nil {
 			return err
 		}
 	}
@@ -171,7 +179,7 @@ func (p *Proxy) complete(ec *exchange.Config) (err error) {
 		}
 	}
 	if cfg.Store != nil {
-		if err := p.newSync(); err != nil {
+		if err := p.initSync(); err != nil {
 			return err
 		}
 	}
@@ -183,17 +191,17 @@ func (p *Proxy) complete(ec *exchange.Config) (err error) {
 	return nil
 }
 
-// limitEvery is the interval at which proxies report busy clients to each other.
-const limitEvery = 250 * time.Millisecond
+// rateReportInterval is how often proxies report busy clients to each other.
+const rateReportInterval = 250 * time.Millisecond
 
-// checksChanged publishes a change of this proxy's check results.
+// checksChanged tells the other proxies that this proxy's health check results have changed.
 func (p *Proxy) checksChanged() {
 	if p.sync != nil {
 		p.sync.Publish()
 	}
 }
 
-// newHistory returns the request history of a worker.
+// newHistory returns a new request history and registers it for Explain.
 func (p *Proxy) newHistory() *requestHistory {
 	g := newRequestHistory()
 	p.mu.Lock()
@@ -202,37 +210,37 @@ func (p *Proxy) newHistory() *requestHistory {
 	return g
 }
 
-// newSync creates the synchronization with other proxies.
-func (p *Proxy) newSync() (err error) {
+// initSync sets up the exchange of state with the other proxies.
+func (p *Proxy) initSync() (err error) {
 	cc := peers.Config{
-		Name: p.cfg.Name, Store: p.cfg.Store, Sets: map[string]*upstream.Set{}, Limit: p.limit, Router: p.router, Every: limitEvery, Secrets: p.cfg.Secrets, Logger: p.log,
+		Name: p.cfg.Name, Store: p.cfg.Store, Sets: map[string]*upstream.Set{}, Limit: p.limit, Router: p.router, Every: rateReportInterval, Secrets: p.cfg.Secrets, Logger: p.log,
 	}
 	for _, s := range p.services {
 		cc.Sets[s.Name] = s.Set
 	}
-	if p.secure != nil {
+	if p.tls != nil {
 		cc.Tickets = func(k tlscert.TicketKeys) {
-			p.secure.cfg.SetSessionTicketKeys(k.Secrets())
-			p.secure.http3.SetSessionTicketKeys(k.Secrets())
+			p.tls.cfg.SetSessionTicketKeys(k.Secrets())
+			p.tls.http3.SetSessionTicketKeys(k.Secrets())
 		}
 	}
 	p.sync, err = peers.New(cc)
 	return err
 }
 
-// Addrs returns the bound addresses of the listeners: "proxy" and "proxy-tls", for further ones
-// with a space and their name or port, and "proxy-tcp NAME" with the name of a service. Unix sockets
-// are not among them.
+// Addrs returns the bound addresses of the listeners, except Unix sockets. The keys are "proxy" and
+// "proxy-tls" for the first HTTP listener of each kind, "proxy NAME" and "proxy-tls NAME" with a
+// listener's name or port for the others, and "proxy-tcp SERVICE" for TCP listeners.
 func (p *Proxy) Addrs() map[string]string {
 	addrs := map[string]string{}
 	seen := map[bool]bool{}
 	for _, l := range p.ports {
-		if l.On.Port != l.addr {
+		if l.On.Port != l.addr { // they are equal for a Unix socket
 			addrs[l.name(!seen[l.secure])] = l.addr
 			seen[l.secure] = true
 		}
 	}
-	for _, t := range p.tcps {
+	for _, t := range p.tcpPorts {
 		addrs["proxy-tcp "+t.name] = t.addr
 	}
 	return addrs
@@ -241,16 +249,16 @@ func (p *Proxy) Addrs() map[string]string {
 // Close closes the listeners of a Proxy that never ran.
 func (p *Proxy) Close() error {
 	var err error
-	p.closed.Do(func() {
+	p.closeOnce.Do(func() {
 		for _, l := range p.ports {
-			if !l.looped || p.loops == nil {
+			if !l.usesEventLoop || p.loops == nil {
 				err = errors.Join(err, l.Close())
 			}
 			if l.quic != nil {
 				err = errors.Join(err, l.quic.close())
 			}
 		}
-		for _, t := range p.tcps {
+		for _, t := range p.tcpPorts {
 			err = errors.Join(err, t.ln.Close())
 		}
 		for _, d := range p.directPorts {
@@ -266,31 +274,32 @@ func (p *Proxy) Close() error {
 // Began returns a channel that is closed when Run begins to serve.
 func (p *Proxy) Began() <-chan struct{} { return p.began }
 
-// Run serves until ctx ends, lets requests in flight finish within the grace time and
-// returns nil. It returns an error if serving became impossible.
+// Run serves until ctx is done, and then shuts down and returns nil. It returns an error if serving
+// becomes impossible.
 //
-// It stops the listeners and idle clients first, then waits for requests in flight. Health
-// checks and sources go on meanwhile, because requests may still need a server.
+// The shutdown closes the listeners and idle connections first, and gives requests in flight the
+// grace period to finish. Health checks and sources keep running until then, because those requests
+// may still need a backend.
 func (p *Proxy) Run(ctx context.Context) error {
 	serving, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	behind, stop := context.WithCancel(context.WithoutCancel(ctx))
+	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 
 	var wg sync.WaitGroup
-	wg.Go(func() { p.watchServices(behind, fail) })
+	wg.Go(func() { p.watchServices(background, fail) })
 	if p.sync != nil {
-		wg.Go(func() { p.sync.Run(behind) })
+		wg.Go(func() { p.sync.Run(background) })
 	}
-	wg.Go(func() { p.router.Run(behind, p.log) })
+	wg.Go(func() { p.router.Run(background, p.log) })
 	for _, d := range p.directPorts {
-		wg.Go(func() { d.Run(behind) })
+		wg.Go(func() { d.Run(background) })
 	}
 	if p.acme != nil {
-		wg.Go(func() { p.acme.Run(behind) })
+		wg.Go(func() { p.acme.Run(background) })
 	}
 	if p.accessLog != nil {
-		wg.Go(func() { p.accessLog.Run(behind) })
+		wg.Go(func() { p.accessLog.Run(background) })
 	}
 	if p.cfg.Settle > 0 {
 		settling, cancel := context.WithTimeout(serving, p.cfg.Settle)
@@ -300,7 +309,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 		cancel()
 	}
 	close(p.began)
-	p.log.Info("proxy serving", "addr", p.addrs(false))
+	p.log.Info("proxy serving", "addr", p.joinAddrs(false))
 	err := p.serve(serving)
 	stop()
 	wg.Wait()
@@ -322,10 +331,10 @@ func (p *Proxy) serve(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var wg sync.WaitGroup
-	if p.secure != nil {
-		wg.Go(func() { p.secure.files.Run(ctx) })
+	if p.tls != nil {
+		wg.Go(func() { p.tls.files.Run(ctx) })
 	}
-	for _, t := range p.tcps {
+	for _, t := range p.tcpPorts {
 		wg.Go(func() {
 			if err := t.serve(ctx); err != nil {
 				fail(err)

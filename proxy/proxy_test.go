@@ -209,7 +209,7 @@ func TestStatusAndMetrics(t *testing.T) {
 				t.Errorf("latency of the %s: %+v", what, l)
 			}
 		}
-		if s.MaxConnections != int64(divideFiles(openFiles(), 10_000).requests) || s.PeakConnections != 1 || s.Refused["5xx"] != 0 || len(s.Refused) != 5 {
+		if s.MaxConnections != int64(divideFiles(availableFiles(), 10_000).requests) || s.PeakConnections != 1 || s.Refused["5xx"] != 0 || len(s.Refused) != 5 {
 			t.Errorf("%+v", s)
 		}
 		text, err := json.Marshal(p.Brief())
@@ -230,7 +230,7 @@ func TestStatusAndMetrics(t *testing.T) {
 		if err != nil || len(problems) > 0 {
 			t.Errorf("%v %v", problems, err)
 		}
-		want := `# HELP pingd_proxy_requests_total Responses sent to clients, by service, backend and class; backend "none" for those of the proxy itself.
+		want := `# HELP pingd_proxy_requests_total Responses sent to clients, by service, backend and status class. The backend is "none" for responses that the proxy generated.
 # TYPE pingd_proxy_requests_total counter
 pingd_proxy_requests_total{backend="a",code="1xx",service="default"} 0
 pingd_proxy_requests_total{backend="a",code="2xx",service="default"} 1
@@ -328,7 +328,7 @@ func TestConfigMistakes(t *testing.T) {
 		}
 	}
 	_, err = New(Config{Addr: "127.0.0.1:0", Source: Static(nil), MaxConn: 1, TLS: &TLS{Addr: "127.0.0.1:0"}})
-	if err == nil || !strings.Contains(err.Error(), "maxconn 1 leaves nothing to plain HTTP beside 1 other") {
+	if err == nil || !strings.Contains(err.Error(), "maxconn 1 leaves no connection for plain HTTP, because 1 other") {
 		t.Errorf("the TLS listener uses the only connection: %v", err)
 	}
 }

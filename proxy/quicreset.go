@@ -17,16 +17,18 @@ import (
 
 // resetKeys derives the keys for QUIC's stateless resets (RFC 9000, section 10.3).
 //
-// UDP has no reset. After a crash, or a move of a virtual address, a client would send to a process that does not
-// know its connection, until its idle timeout ends. A stateless reset ends the connection at once, if the new
-// process has the key of the old one. So the key comes from a secret that all proxies know.
+// UDP has no reset. After a crash, or after a virtual address has moved, a client would keep
+// sending to a process that does not know its connection until the idle timeout expires. A
+// stateless reset ends the connection at once, but only if the new process has the same key as the
+// old process. The key is therefore derived from a secret that all proxies know.
 //
 // A process resets every connection that it does not know. With one key for the whole cluster, an attacker could
 // send the ID of a live connection to another machine, and get a valid reset for it (section 21.11). So each local
 // address and port has its own key, and only the process that receives a connection's packets can reset it.
 type resetKeys struct{ root []byte }
 
-// resetKeyIterations makes guesses expensive: anybody can obtain a reset, and test guesses of the secret against it.
+// resetKeyIterations makes guessing the secret expensive, because anybody can obtain a reset and
+// test guesses against it offline.
 const resetKeyIterations = 100_000
 
 // bootIDFile has a random value that Linux keeps until the next boot.

@@ -21,11 +21,12 @@ const (
 	// addressBacklog is how many packets may wait for one transport. Further ones are dropped.
 	addressBacklog = 1024
 	readBatchSize  = 16
-	maxPacketSize  = 1452 // that quic-go reads
+	maxPacketSize  = 1452 // the largest packet that quic-go reads
 	maxControlSize = 128
 )
 
-// batchReader is the method by which quic-go reads from a socket that has it.
+// batchReader is the interface through which quic-go reads from a socket, if the socket implements
+// it.
 type batchReader interface {
 	ReadBatch(ms []ipv4.Message, flags int) (int, error)
 }
@@ -50,7 +51,7 @@ type splitListener struct {
 	reader   sync.WaitGroup
 	accepts  sync.WaitGroup
 
-	// Only the goroutine that reads uses these, and Close after that has ended.
+	// Only the reading goroutine uses these fields, and Close after that goroutine has exited.
 	conns      map[netip.Addr]*addressConn
 	transports []*quic.Transport
 }
@@ -81,7 +82,8 @@ func (l *splitListener) connFor(local netip.Addr) (*addressConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.conns[local], l.transports = conn, append(l.transports, transport)
+	l.conns[local] = conn
+	l.transports = append(l.transports, transport)
 	l.accepts.Go(func() {
 		for {
 			accepted, err := ln.Accept(l.ctx)
@@ -200,7 +202,9 @@ func (c *addressConn) ReadBatch(ms []ipv4.Message, _ int) (int, error) {
 	select {
 	case p := <-c.packets:
 		m := &ms[0]
-		m.N, m.NN, m.Addr = copy(m.Buffers[0], p.data[:p.size]), copy(m.OOB, p.control[:p.controlSize]), p.from
+		m.N = copy(m.Buffers[0], p.data[:p.size])
+		m.NN = copy(m.OOB, p.control[:p.controlSize])
+		m.Addr = p.from
 		packetPool.Put(p)
 		return 1, nil
 	case <-c.stopped:

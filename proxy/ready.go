@@ -8,10 +8,10 @@ import (
 	"pingd/proxy/health"
 )
 
-var errNoServers = errors.New("it has no server; --backend=HOST:PORT names one, a key below the prefix of --prefix registers one")
+var errNoServers = errors.New("it has no backends; name one with --backend=HOST:PORT, or register one with a key under --prefix")
 
-// Ready returns nil if the proxy can pass a request to any server, or else why every visitor
-// gets 503.
+// Ready implements the readiness check. It is like Serves, but always succeeds if
+// Config.ReadyWithoutServers is set.
 func (p *Proxy) Ready() error {
 	if p.cfg.ReadyWithoutServers {
 		return nil
@@ -19,7 +19,8 @@ func (p *Proxy) Ready() error {
 	return p.Serves()
 }
 
-// Serves is Ready for a proxy that may also stand beside a store.
+// Serves returns nil if the proxy has at least one backend that can take requests, or needs no
+// backends. Otherwise it returns the reason why every request fails.
 func (p *Proxy) Serves() error {
 	var directErr error
 	for _, d := range p.directPorts {
@@ -34,13 +35,15 @@ func (p *Proxy) Serves() error {
 		}
 		for _, m := range service.Set.Servers() {
 			servers++
-			if state := m.State(); (state == health.Up || state == health.Refusing) && !m.Draining() && m.View().Weight > 0 {
+			state := m.State()
+			usable := state == health.Up || state == health.Refusing
+			if usable && !m.Draining() && m.View().Weight > 0 {
 				return nil
 			}
 		}
 	}
-	serverless := func(r Route) bool { return r.Files != nil || r.Rules != nil && r.Rules.Own != nil }
-	if servers == 0 && slices.ContainsFunc(p.cfg.Routes, serverless) {
+	needsNoBackend := func(r Route) bool { return r.Files != nil || (r.Rules != nil && r.Rules.Own != nil) }
+	if servers == 0 && slices.ContainsFunc(p.cfg.Routes, needsNoBackend) {
 		return nil
 	}
 	if directErr != nil {
@@ -49,5 +52,5 @@ func (p *Proxy) Serves() error {
 	if servers == 0 {
 		return errNoServers
 	}
-	return fmt.Errorf("none of its %d servers is up; pingd servers shows why", servers)
+	return fmt.Errorf("none of its %d backends is up; pingd servers shows why", servers)
 }

@@ -23,68 +23,71 @@ func ParseBalance(text string) (Balance, error) { return router.ParseBalance(tex
 // Pattern is the host and path of a route.
 type Pattern = router.Pattern
 
-// Service is a group of interchangeable servers.
+// Service is a group of interchangeable backends.
 type Service struct {
-	// Name identifies the service in status, metrics, log and commands.
+	// Name identifies the service in the status, metrics, logs and commands.
 	Name string
-	// Source lists the servers.
+	// Source provides the backends.
 	Source Source
 	// Balance is the load balancing algorithm.
 	Balance Balance
-	// Cookie is the name of the sticky session cookie (empty: none).
+	// Cookie is the name of the sticky session cookie, or empty.
 	Cookie string
 }
 
-// Route maps a host and path to a service. Routes whose services have the same name share
-// the first one.
+// Route maps a host and path to a service. Routes whose services have the same name share one
+// service, which the first of them defines.
 type Route struct {
 	Pattern Pattern
-	// Service has the servers; without a Source it is the default one.
+	// Service provides the backends. If it has no Source, the route uses the default service.
 	Service Service
-	// Rules change the messages (nil: nothing does).
+	// Rules, if not nil, modify requests and responses.
 	Rules *Rules
-	// If restricts the route (nil: it holds for all requests that match Pattern).
+	// If, when not nil, restricts the route to some of the requests that match Pattern.
 	If *Conditions
-	// Guard restricts who may use the route (nil: nothing does).
+	// Guard, if not nil, restricts who may use the route.
 	Guard *Guard
-	// Errors is a directory of pages, or a page, for failures (empty: Config.Errors).
+	// Errors, if not empty, overrides Config.Errors for this route.
 	Errors string
-	// Files are served before the servers are asked (nil: none).
+	// Files, if not nil, configures static files, which take precedence over the backends.
 	Files *Files
 }
 
-// Files is a directory; see its fields.
+// Files configures the static files of a route.
 type Files = fileserver.Config
 
-// Guard is a file of users and a rate limit; see its fields.
+// Guard configures the authentication and rate limit of a route.
 type Guard = router.Guard
 
 // Conditions restrict a route.
 type Conditions = router.Conditions
 
-// Rules change the messages of a route; see its fields.
+// Rules modify the requests and responses of a route.
 type Rules = exchange.Rules
 
-// defaultService is the default name of the default service.
-const defaultService = "default"
+// defaultServiceName is the default for Config.ServiceName.
+const defaultServiceName = "default"
 
-// makeServices creates all services, the default one first, and the router.
-func (p *Proxy) makeServices() (*router.Router, error) {
+// buildRouter creates the HTTP services, beginning with the default service, and the router.
+func (p *Proxy) buildRouter() (*router.Router, error) {
 	cfg := &p.cfg
-	dc := router.Config{Limit: p.limit, RedirectPort: cfg.RedirectPort, Dial: cfg.Dial}
+	routerConfig := router.Config{Limit: p.limit, RedirectPort: cfg.RedirectPort, Dial: cfg.Dial}
 	if cfg.ACME != nil {
-		dc.Challenge = func(token string) (string, bool) { return p.acme.ChallengeResponse(token) }
+		routerConfig.Challenge = func(token string) (string, bool) { return p.acme.ChallengeResponse(token) }
 	}
-	dc.Default = p.service(cfg.service())
+	routerConfig.Default = p.ensureService(cfg.defaultService())
 	for _, r := range cfg.Routes {
-		to := *dc.Default
+		to := *routerConfig.Default
 		if r.Service.Source != nil {
-			to = *p.service(r.Service)
+			to = *p.ensureService(r.Service)
 		}
-		to.Rules, to.Guard, to.Errors, to.Files = r.Rules, r.Guard, r.Errors, r.Files
-		dc.Routes = append(dc.Routes, router.Route[*router.Service]{Pattern: r.Pattern, To: &to, If: r.If})
+		to.Rules = r.Rules
+		to.Guard = r.Guard
+		to.Errors = r.Errors
+		to.Files = r.Files
+		routerConfig.Routes = append(routerConfig.Routes, router.Route[*router.Service]{Pattern: r.Pattern, To: &to, If: r.If})
 	}
-	router, err := router.New(dc)
+	router, err := router.New(routerConfig)
 	if err != nil {
 		return nil, fmt.Errorf("proxy: %w", err)
 	}
@@ -92,28 +95,28 @@ func (p *Proxy) makeServices() (*router.Router, error) {
 	return router, nil
 }
 
-// service returns the service of that name, and creates it if necessary.
-func (p *Proxy) service(s Service) *router.Service {
+// ensureService returns the service named s.Name, and creates it from s if it does not exist.
+func (p *Proxy) ensureService(s Service) *router.Service {
 	for _, known := range p.services {
 		if known.Name == s.Name {
 			return known
 		}
 	}
-	made := &router.Service{Name: s.Name, Balance: s.Balance, Cookie: s.Cookie}
-	made.Set = upstream.NewSet(upstream.Config{
+	created := &router.Service{Name: s.Name, Balance: s.Balance, Cookie: s.Cookie}
+	created.Set = upstream.NewSet(upstream.Config{
 		Name: s.Name, Balance: s.Balance.New, StickyKeys: p.cfg.Secrets.Cluster, SlowStart: p.cfg.SlowStart,
-		Health: p.cfg.Checks, Queue: p.cfg.Queue, Hold: p.cfg.Hold, Logger: p.log.With("service", s.Name), Changed: p.checksChanged, Spares: p.spares, Checks: p.checks,
+		Health: p.cfg.Checks, Queue: p.cfg.Queue, Hold: p.cfg.Hold, Logger: p.log.With("service", s.Name), Changed: p.checksChanged, Spares: p.spares, Checks: p.checkSlots,
 		Dial: p.cfg.Dial, Watcher: p.watcher, OwnerPort: p.cfg.OwnerPort,
 	})
-	if list, ok := s.Source.(static); ok && len(list) == 0 {
-		made.Set.Update(nil) // known before the first request, which would wait for a list otherwise
+	if list, ok := s.Source.(staticSource); ok && len(list) == 0 {
+		created.Set.Update(nil) // mark the list as known, or the first request would wait for it
 	}
-	p.services = append(p.services, made)
-	p.sources = append(p.sources, spread{s.Source, p.cfg.Lookup, lookupEvery})
-	return made
+	p.services = append(p.services, created)
+	p.sources = append(p.sources, resolvingSource{Source: s.Source, lookup: p.cfg.Lookup, every: lookupEvery})
+	return created
 }
 
-// sets returns the sets of all services.
+// sets returns the backend sets of all services.
 func (p *Proxy) sets() (all []*upstream.Set) {
 	for _, s := range p.services {
 		all = append(all, s.Set)
@@ -142,25 +145,25 @@ func (p *Proxy) SuspectHost(host, why string) {
 	}
 }
 
-// watchServices updates the servers of all services until ctx ends. It calls fail if a
-// source fails.
+// watchServices runs the health checks and sources of all services until ctx is done. It calls fail
+// if a source fails.
 func (p *Proxy) watchServices(ctx context.Context, fail context.CancelCauseFunc) {
 	var wg sync.WaitGroup
 	for i, s := range p.services {
 		wg.Go(func() { s.Set.Run(ctx) })
 		wg.Go(func() {
 			if err := p.sources[i].Watch(ctx, s.Set.Update); err != nil && ctx.Err() == nil {
-				fail(fmt.Errorf("watch servers of %s: %w", s.Name, err))
+				fail(fmt.Errorf("watch the backends of %s: %w", s.Name, err))
 			}
 		})
 	}
 	wg.Wait()
 }
 
-// errNoSource is returned for a service without a Source.
-var errNoSource = errors.New("has no source of servers")
+// errIncompleteService is returned for a service that lacks a Source or a Name.
+var errIncompleteService = errors.New("the service needs both a source of backends and a name")
 
-// service returns the default service.
-func (c *Config) service() Service {
+// defaultService returns the service for requests that match no route.
+func (c *Config) defaultService() Service {
 	return Service{Name: c.ServiceName, Source: c.Source, Balance: c.Balance, Cookie: c.Cookie}
 }

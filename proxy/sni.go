@@ -11,48 +11,51 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// branch has the servers for TLS connections to some names.
-type branch struct {
-	names []string // in lower case; *.example.org is for all below it
+// sniRoute sends the TLS connections for some server names (SNI) to their own backends.
+type sniRoute struct {
+	names []string // in lower case; *.example.org matches all subdomains
 	set   *upstream.Set
 }
 
-// serves reports whether the branch is for a name.
-func (b *branch) serves(name string) bool {
+// matches reports whether the route applies to a server name.
+func (b *sniRoute) matches(name string) bool {
 	name = strings.ToLower(strings.TrimSuffix(name, "."))
 	return slices.ContainsFunc(b.names, func(n string) bool {
-		end, wild := strings.CutPrefix(n, "*")
-		return n == name || wild && len(name) > len(end) && strings.HasSuffix(name, end)
+		suffix, wildcard := strings.CutPrefix(n, "*")
+		return n == name || (wildcard && len(name) > len(suffix) && strings.HasSuffix(name, suffix))
 	})
 }
 
-// hello records what a client sends before it needs an answer.
-type hello struct {
+// helloRecorder lets crypto/tls parse a ClientHello without affecting the connection. It keeps a
+// copy of what is read and discards what is written.
+type helloRecorder struct {
 	net.Conn
-	got []byte
+	received []byte
 }
 
 // Read implements io.Reader.
-func (h *hello) Read(p []byte) (int, error) {
+func (h *helloRecorder) Read(p []byte) (int, error) {
 	n, err := h.Conn.Read(p)
-	h.got = append(h.got, p[:n]...)
+	h.received = append(h.received, p[:n]...)
 	return n, err
 }
 
-// Write drops the alert that crypto/tls sends.
-func (h *hello) Write(p []byte) (int, error) { return len(p), nil }
+// Write discards the alert that crypto/tls sends when the handshake is aborted.
+func (h *helloRecorder) Write(p []byte) (int, error) { return len(p), nil }
 
-var errHeard = errors.New("the name is known")
+// errHelloReceived aborts the handshake as soon as the ClientHello has been parsed.
+var errHelloReceived = errors.New("ClientHello received")
 
-// nameInTLS returns the name for which a client begins TLS, empty if it begins anything else or
-// nothing until the limit, and all bytes that were read from it.
-func nameInTLS(conn net.Conn, limit time.Time) (name string, got []byte) {
-	h := &hello{Conn: conn}
-	_ = conn.SetReadDeadline(limit)
+// peekServerName reads a TLS ClientHello from conn and returns its server name. The name is empty
+// if the client sends something else, or nothing before the deadline. The caller must forward the
+// returned bytes, which were consumed from conn.
+func peekServerName(conn net.Conn, deadline time.Time) (name string, consumed []byte) {
+	h := &helloRecorder{Conn: conn}
+	_ = conn.SetReadDeadline(deadline)
 	_ = tls.Server(h, &tls.Config{GetConfigForClient: func(c *tls.ClientHelloInfo) (*tls.Config, error) {
 		name = c.ServerName
-		return nil, errHeard
+		return nil, errHelloReceived
 	}}).Handshake()
 	_ = conn.SetReadDeadline(time.Time{})
-	return name, h.got
+	return name, h.received
 }

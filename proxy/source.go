@@ -11,11 +11,11 @@ import (
 // Backend is a server behind the proxy.
 type Backend = upstream.Backend
 
-// ParseBackend parses "host:port [weight=N] [check=/path] [idempotency=key] [retry=connect]
-// [maxconn=N]", the value of --backend and of a registry key. name identifies the backend
-// and defaults to its address. With idempotency=key the server counts requests with the
-// same Idempotency-Key once; with retry=connect it never gets a request twice. Errors
-// contain a hint.
+// ParseBackend parses the value of --backend or of a registration in the store: "host:port
+// [weight=N] [check=/path] [idempotency=key] [retry=connect] [maxconn=N]". name identifies the
+// backend and defaults to its address. idempotency=key declares that the backend executes requests
+// with the same Idempotency-Key only once. retry=connect means that it must never get a request
+// twice. Errors include a hint.
 func ParseBackend(name, value string) (Backend, error) { return upstream.Parse(name, value) }
 
 // Source provides a list of backends.
@@ -26,40 +26,39 @@ type Source interface {
 	Watch(ctx context.Context, fn func([]Backend)) error
 }
 
-// Static is a Source whose list never changes.
-func Static(list []Backend) Source { return static(list) }
+// Static returns a Source whose list never changes.
+func Static(list []Backend) Source { return staticSource(list) }
 
-type static []Backend
+type staticSource []Backend
 
-func (s static) Watch(ctx context.Context, fn func([]Backend)) error {
-	own := slices.Clone(s)
-	for i := range own {
-		own[i].Local = true
+func (s staticSource) Watch(ctx context.Context, fn func([]Backend)) error {
+	list := slices.Clone(s)
+	for i := range list {
+		list[i].Local = true
 	}
-	fn(own)
+	fn(list)
 	<-ctx.Done()
 	return nil
 }
 
-// Merge combines sources. Of several backends with the same name, the one from the earliest
-// source counts.
+// Merge combines sources. If several have a backend with the same name, the earliest source wins.
 func Merge(sources ...Source) Source {
 	if len(sources) == 1 {
 		return sources[0]
 	}
-	return merged(sources)
+	return mergedSource(sources)
 }
 
-type merged []Source
+type mergedSource []Source
 
-func (m merged) Watch(ctx context.Context, fn func([]Backend)) error {
+func (m mergedSource) Watch(ctx context.Context, fn func([]Backend)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var (
-		mu    sync.Mutex // held while fn runs, so that lists arrive in order
-		lists = make([][]Backend, len(m))
-		first error
-		wg    sync.WaitGroup
+		mu       sync.Mutex // held while fn runs, so that lists arrive in order
+		lists    = make([][]Backend, len(m))
+		firstErr error
+		wg       sync.WaitGroup
 	)
 	for i, source := range m {
 		wg.Go(func() {
@@ -72,15 +71,15 @@ func (m merged) Watch(ctx context.Context, fn func([]Backend)) error {
 			if err != nil && ctx.Err() == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				if first == nil {
-					first = err
+				if firstErr == nil {
+					firstErr = err
 				}
 				cancel()
 			}
 		})
 	}
 	wg.Wait()
-	return first
+	return firstErr
 }
 
 func union(lists [][]Backend) []Backend {

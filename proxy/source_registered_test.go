@@ -17,9 +17,9 @@ func TestRegistrationsNameOnlyListedFiles(t *testing.T) {
 		server + "tls-cert=/etc/client.crt tls-cert=/etc/node.pem":                     notListed,
 		server + "tls-cert=%2Fetc%2Fnode.pem":                                          notListed,
 		server + "tls-cert=/tmp/link/../../etc/client.crt":                             notListed,
-		"unix:/run/app.sock":                                                           "are for servers of --backend",
-		"http://unix:/run/app.sock":                                                    "are for servers of --backend",
-		"127.0.0.1:1 proto=fastcgi fastcgi-root=/srv":                                  "are for servers of --backend",
+		"unix:/run/app.sock":                                                           "are allowed only in --backend",
+		"http://unix:/run/app.sock":                                                    "are allowed only in --backend",
+		"127.0.0.1:1 proto=fastcgi fastcgi-root=/srv":                                  "are allowed only in --backend",
 		"127.0.0.1:1 fastcgi-root=/srv":                                                "fastcgi",
 	} {
 		_, err := ParseRegistered("x", value, allowed)

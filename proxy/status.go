@@ -10,30 +10,30 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// Latency is a histogram of durations; see its fields.
+// Latency is a histogram of durations.
 type Latency = upstream.HistogramCounts
 
-// Status is the state of the proxy on /status.
+// Status is the state of the proxy as shown on /status.
 type Status struct {
 	Addr            string           `json:"addr"` // of all listeners without TLS, separated by commas
 	Connections     int64            `json:"connections"`
-	MaxConnections  int64            `json:"max_connections"`  // the limit; more wait to be accepted
-	PeakConnections int64            `json:"peak_connections"` // most open at once
+	MaxConnections  int64            `json:"max_connections"`  // the limit; further connections wait to be accepted
+	PeakConnections int64            `json:"peak_connections"` // highest number open at once
 	Accepted        int64            `json:"accepted"`
 	Queue           int              `json:"queue"`
-	Refused         map[string]int64 `json:"refused"`       // the proxy's own responses, by class
-	Latency         Latency          `json:"latency"`       // of whole requests
-	TLS             *TLSStatus       `json:"tls,omitempty"` // nil: no TLS listener
+	Refused         map[string]int64 `json:"refused"`       // responses that the proxy generated, by status class
+	Latency         Latency          `json:"latency"`       // of complete requests
+	TLS             *TLSStatus       `json:"tls,omitempty"` // nil without a TLS listener
 	Services        []ServiceStatus  `json:"services"`
 	Backends        []BackendStatus  `json:"backends"`
-	Packed          []byte           `json:"packed,omitempty"` // the backends, in a Brief
+	Packed          []byte           `json:"packed,omitempty"` // replaces Backends in the result of Brief
 }
 
 // TLSStatus is the state of the listeners with TLS.
 type TLSStatus struct {
 	Addr         string         `json:"addr"` // separated by commas
 	Handshakes   int64          `json:"handshakes"`
-	Resumed      int64          `json:"resumed"` // of the handshakes
+	Resumed      int64          `json:"resumed"` // handshakes that resumed a session
 	Failed       int64          `json:"failed"`
 	Certificates []tlscert.Info `json:"certificates"`
 }
@@ -55,12 +55,12 @@ type BackendStatus struct {
 	Name         string           `json:"name"`
 	Addr         string           `json:"addr"`
 	State        string           `json:"state"` // UP, DOWN, NEW, REFUSING, DRAIN, LEAVING
-	Check        string           `json:"check"` // last result as HAProxy writes it: L4OK, L7STS 500
+	Check        string           `json:"check"` // last health check result in HAProxy's notation: L4OK, L7STS 500
 	Weight       int              `json:"weight"`
 	Current      int64            `json:"current"` // requests in flight
-	Max          int64            `json:"max"`
-	Limit        int              `json:"limit"` // 0: none
-	Idle         int              `json:"idle"`  // idle connections
+	Max          int64            `json:"max"`     // highest value of Current
+	Limit        int              `json:"limit"`   // the backend's maxconn; 0 means no limit
+	Idle         int              `json:"idle"`    // idle connections
 	Requests     int64            `json:"requests"`
 	Responses    map[string]int64 `json:"responses"`
 	Errors       map[string]int64 `json:"errors"`
@@ -71,38 +71,39 @@ type BackendStatus struct {
 	ChecksFailed int64            `json:"checks_failed"`
 	LastChange   time.Time        `json:"last_change"`
 	Downtime     float64          `json:"downtime_seconds"`
-	// Latency is the time from having a connection for a request to the head of the
-	// response. It includes the time in which the server reads the body. Requests without a
+	// Latency measures the time from obtaining a connection to receiving the response headers. It
+	// includes the time that the backend takes to read the request body. Requests without a
 	// response are not counted.
 	Latency Latency `json:"latency"`
 }
 
-var classes = [6]string{"", "1xx", "2xx", "3xx", "4xx", "5xx"}
+// statusClasses names the classes of HTTP status codes, indexed by their first digit.
+var statusClasses = [6]string{"", "1xx", "2xx", "3xx", "4xx", "5xx"}
 
-// Status returns the current state, a Status.
+// Status returns the current state. The result has the type Status.
 func (p *Proxy) Status() any {
 	stats := p.gate.Stats()
 	s := Status{
-		Addr: p.addrs(false), Connections: stats.Connections, MaxConnections: stats.Limit, PeakConnections: stats.Peak,
+		Addr: p.joinAddrs(false), Connections: stats.Connections, MaxConnections: stats.Limit, PeakConnections: stats.Peak,
 		Accepted: stats.Accepted, Latency: p.durations.Counts(), Refused: map[string]int64{}, Backends: []BackendStatus{},
 	}
 	for i, n := range stats.Own {
 		if i > 0 {
-			s.Refused[classes[i]] = n
+			s.Refused[statusClasses[i]] = n
 		}
 	}
-	if p.secure != nil {
+	if p.tls != nil {
 		n := p.perConn.SecureStats()
-		s.TLS = &TLSStatus{p.addrs(true), n.Handshakes, n.Resumed, n.Failed, p.secure.certs.List()}
+		s.TLS = &TLSStatus{Addr: p.joinAddrs(true), Handshakes: n.Handshakes, Resumed: n.Resumed, Failed: n.Failed, Certificates: p.tls.certs.List()}
 	}
 	for _, service := range p.services {
-		s.add(p, service)
+		s.addService(p, service)
 	}
 	return s
 }
 
-// add adds a service and its servers.
-func (s *Status) add(p *Proxy, service *router.Service) {
+// addService adds the rows for a service and its backends.
+func (s *Status) addService(p *Proxy, service *router.Service) {
 	row := ServiceStatus{
 		Name: service.Name, Routes: []string{}, Balance: service.Balance.String(), Cookie: service.Cookie, Queue: service.Set.Waiting(),
 	}
@@ -111,8 +112,8 @@ func (s *Status) add(p *Proxy, service *router.Service) {
 			row.Routes = append(row.Routes, r.Pattern.String())
 		}
 	}
-	for _, t := range p.tcps {
-		if t.name == service.Name || slices.Contains(t.also, service.Name) {
+	for _, t := range p.tcpPorts {
+		if t.name == service.Name || slices.Contains(t.otherServices, service.Name) {
 			row.Routes = append(row.Routes, "tcp "+t.addr)
 		}
 	}
@@ -128,7 +129,8 @@ func (s *Status) add(p *Proxy, service *router.Service) {
 		b := backendStatus(service.Name, m)
 		p.addDirectStatus(&b)
 		s.Backends = append(s.Backends, b)
-		if row.Servers++; b.State == "UP" {
+		row.Servers++
+		if b.State == "UP" {
 			row.Up++
 		}
 	}
@@ -159,8 +161,8 @@ func backendStatus(service string, m *upstream.Server) BackendStatus {
 	if v.Draining && v.State == health.Up {
 		row.State = "DRAIN"
 	}
-	for i := 1; i < len(classes); i++ {
-		row.Responses[classes[i]] = m.Responses[i].Load()
+	for i := 1; i < len(statusClasses); i++ {
+		row.Responses[statusClasses[i]] = m.Responses[i].Load()
 	}
 	return row
 }

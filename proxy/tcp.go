@@ -10,36 +10,42 @@ import (
 
 // TCP configures a listener of the TCP proxy.
 type TCP struct {
-	// Listener accepts clients; nil: listen on Addr. New takes ownership.
+	// Listener accepts clients. New takes ownership of it. If it is nil, New listens on Addr.
 	Listener net.Listener
 	// Addr is the host:port to listen on.
 	Addr string
-	// Service holds the servers. A hash algorithm uses the client's address.
+	// Service provides the backends. A hashing algorithm hashes the client's address.
 	Service Service
-	// Names are those for which clients begin TLS, if the servers are only for these (nil: for all).
-	// One listener may have several Services, which have the same Addr: the first has the Listener.
+	// Names, if not nil, restricts the service to TLS connections with one of these server names
+	// (SNI). Several TCP values with the same Addr share one listener, which only the first of them
+	// may set in Listener.
 	Names []string
 }
 
-// tcp is a bound TCP listener.
-type tcp struct {
-	ln     net.Listener
-	addr   string
-	given  string   // TCP.Addr
-	also   []string // names of the services for some names
-	name   string   // of the service
-	server *tcpProxy
+// tcpPort is a bound listener of the TCP proxy.
+type tcpPort struct {
+	ln             net.Listener
+	addr           string   // as bound
+	configuredAddr string   // TCP.Addr
+	name           string   // name of the first service
+	otherServices  []string // names of further services that share the listener
+	proxy          *tcpProxy
 }
 
-// newTCP binds the listener of t.
-func (p *Proxy) newTCP(t TCP, ec *exchange.Config) error {
-	set := p.service(t.Service).Set
-	for _, known := range p.tcps {
-		if c := &known.server.cfg; known.given == t.Addr && t.Addr != "" && t.Listener == nil && (t.Names != nil || c.Set == nil) {
-			if known.also = append(known.also, t.Service.Name); t.Names == nil {
+// addTCPPort binds the listener of t, or adds t's service to an earlier listener with the same
+// address.
+func (p *Proxy) addTCPPort(t TCP, ec *exchange.Config) error {
+	set := p.ensureService(t.Service).Set
+	for _, known := range p.tcpPorts {
+		c := &known.proxy.cfg
+		sameListener := t.Listener == nil && t.Addr != "" && known.configuredAddr == t.Addr
+		// A listener has at most one service without server names.
+		if sameListener && (t.Names != nil || c.Set == nil) {
+			known.otherServices = append(known.otherServices, t.Service.Name)
+			if t.Names == nil {
 				c.Set = set
 			} else {
-				c.Branches = append(c.Branches, branch{t.Names, set})
+				c.SNIRoutes = append(c.SNIRoutes, sniRoute{t.Names, set})
 			}
 			return nil
 		}
@@ -48,23 +54,23 @@ func (p *Proxy) newTCP(t TCP, ec *exchange.Config) error {
 	if ln == nil {
 		var err error
 		if ln, err = net.Listen("tcp", t.Addr); err != nil {
-			return fmt.Errorf("listen on TCP address %q: %w\nhint: another port", t.Addr, err)
+			return fmt.Errorf("listen on TCP address %q: %w\nhint: choose another port", t.Addr, err)
 		}
 	}
-	one := &tcp{ln: ln, addr: ln.Addr().String(), given: t.Addr, name: t.Service.Name}
-	one.server = newTCPProxy(tcpProxyConfig{
-		Set: set, Gate: p.gate, Share: p.tcpShare, Announces: ec.Announces, Timeouts: ec.Timeouts.WithDefaults(), Retries: p.cfg.Retries, Logger: p.log.With("service", one.name),
+	port := &tcpPort{ln: ln, addr: ln.Addr().String(), configuredAddr: t.Addr, name: t.Service.Name}
+	port.proxy = newTCPProxy(tcpProxyConfig{
+		Set: set, Gate: p.gate, TCPGate: p.tcpGate, Announces: ec.Announces, Timeouts: ec.Timeouts.WithDefaults(), Retries: p.cfg.Retries, Logger: p.log.With("service", port.name),
 	})
-	if c := &one.server.cfg; t.Names != nil {
-		c.Set, c.Branches = nil, []branch{{t.Names, set}}
+	if c := &port.proxy.cfg; t.Names != nil {
+		c.Set, c.SNIRoutes = nil, []sniRoute{{t.Names, set}}
 	}
-	p.tcps = append(p.tcps, one)
+	p.tcpPorts = append(p.tcpPorts, port)
 	return nil
 }
 
 // serve serves the listener until ctx ends.
-func (t *tcp) serve(ctx context.Context) error {
-	if err := t.server.Serve(ctx, t.ln); err != nil {
+func (t *tcpPort) serve(ctx context.Context) error {
+	if err := t.proxy.Serve(ctx, t.ln); err != nil {
 		return fmt.Errorf("serve TCP on %s: %w", t.addr, err)
 	}
 	return nil

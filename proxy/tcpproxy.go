@@ -19,39 +19,39 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// tcpProxyConfig configures a tcpProxy. Set, Gate, Share and Logger are required.
+// tcpProxyConfig configures a tcpProxy. Gate, TCPGate and Logger are required.
 type tcpProxyConfig struct {
-	// Set holds the servers (nil: there are only those of Branches).
+	// Set holds the backends for connections that match none of SNIRoutes. If it is nil, those
+	// connections are reset.
 	Set *upstream.Set
-	// Branches have the servers for TLS connections to some names.
-	Branches []branch
+	// SNIRoutes select backends by the server name of a TLS connection.
+	SNIRoutes []sniRoute
 	// Gate limits the clients of all listeners together.
 	Gate *exchange.Gate
-	// Share limits those of TCP alone, which may be idle for as long as they like .
-	Share *exchange.Gate
-	// Announces reports whether connections from an address begin with a PROXY protocol
-	// header (nil: none does).
+	// TCPGate limits TCP clients alone, because they may stay idle for a long time.
+	TCPGate *exchange.Gate
+	// Announces, if not nil, reports whether connections from an address begin with a PROXY
+	// protocol header.
 	Announces func(netip.Addr) bool
-	// Timeouts: Connect, Head (for the PROXY header), Body (for writes), Tunnel (for idle
-	// connections) and Grace.
+	// Of Timeouts, the TCP proxy uses Connect, Head (for the PROXY header and the ClientHello),
+	// Body (for writes), Tunnel (for idle connections) and Grace.
 	Timeouts exchange.Timeouts
-	// Retries is the number of further servers to try.
+	// Retries is the number of further backends to try after a failed connection attempt.
 	Retries int
 	Logger  *slog.Logger
 }
 
-// tcpProxy forwards TCP connections (HAProxy keyword "mode tcp"), with the same servers,
-// checks, weights, slots, queue and drain as for HTTP requests. If a server cannot be
-// reached, another is tried; after the first byte there is no retry. Create it with
-// newTCPProxy.
+// tcpProxy forwards TCP connections, like HAProxy's "mode tcp". Health checks, weights, maxconn,
+// queueing and draining work as they do for HTTP. If a backend cannot be reached, another is tried,
+// but nothing is retried once data has been sent. Create a tcpProxy with newTCPProxy.
 type tcpProxy struct {
 	cfg tcpProxyConfig
 	log *slog.Logger
 
-	wg    sync.WaitGroup
-	mu    sync.Mutex
-	conns map[net.Conn]struct{} // client and server connections
-	cut   bool
+	wg      sync.WaitGroup
+	mu      sync.Mutex            // protects the fields below
+	conns   map[net.Conn]struct{} // open client and backend connections
+	aborted bool                  // abortAll has been called
 }
 
 // newTCPProxy returns a tcpProxy for one listener.
@@ -59,14 +59,14 @@ func newTCPProxy(cfg tcpProxyConfig) *tcpProxy {
 	return &tcpProxy{cfg: cfg, log: cfg.Logger, conns: map[net.Conn]struct{}{}}
 }
 
-// Serve serves the clients of ln until ctx ends and closes ln. Open connections have the
-// grace time to end. It returns nil, or the error that made accepting impossible.
+// Serve serves the clients of ln until ctx is done, and closes ln. It then gives open connections
+// the grace period to finish. It returns nil, or the error that made accepting impossible.
 func (s *tcpProxy) Serve(ctx context.Context, ln net.Listener) error {
-	hard, stop := context.WithCancel(context.WithoutCancel(ctx))
+	connCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	closing := context.AfterFunc(ctx, func() { _ = ln.Close() })
-	defer closing()
-	err := s.accept(ctx, hard, ln)
+	stopClosing := context.AfterFunc(ctx, func() { _ = ln.Close() })
+	defer stopClosing()
+	err := s.acceptLoop(ctx, connCtx, ln)
 	_ = ln.Close()
 	ended := make(chan struct{})
 	go func() { s.wg.Wait(); close(ended) }()
@@ -76,18 +76,18 @@ func (s *tcpProxy) Serve(ctx context.Context, ln net.Listener) error {
 	case <-ended:
 	case <-grace.C:
 		stop()
-		s.cutAll()
+		s.abortAll()
 		<-ended
 	}
 	return err
 }
 
-func (s *tcpProxy) accept(ctx, hard context.Context, ln net.Listener) error {
-	for s.enter(ctx.Done()) {
+func (s *tcpProxy) acceptLoop(ctx, connCtx context.Context, ln net.Listener) error {
+	for s.acquireSlot(ctx.Done()) {
 		conn, err := socket.Accept(ctx, ln, s.log)
 		if err != nil {
 			s.cfg.Gate.Cancel()
-			s.cfg.Share.Cancel()
+			s.cfg.TCPGate.Cancel()
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -95,36 +95,37 @@ func (s *tcpProxy) accept(ctx, hard context.Context, ln net.Listener) error {
 		}
 		s.cfg.Gate.Accepted()
 		s.wg.Go(func() {
-			defer s.cfg.Share.Cancel()
+			defer s.cfg.TCPGate.Cancel()
 			defer s.cfg.Gate.Leave()
-			s.serve(hard, conn)
+			s.forward(connCtx, conn)
 		})
 	}
 	return nil
 }
 
-// enter waits for a slot.
-func (s *tcpProxy) enter(done <-chan struct{}) bool {
-	if !s.cfg.Share.Enter(done) {
+// acquireSlot waits for a slot in both gates. It returns false if done is closed first.
+func (s *tcpProxy) acquireSlot(done <-chan struct{}) bool {
+	if !s.cfg.TCPGate.Enter(done) {
 		return false
 	}
 	if !s.cfg.Gate.Enter(done) {
-		s.cfg.Share.Cancel()
+		s.cfg.TCPGate.Cancel()
 		return false
 	}
 	return true
 }
 
-// track registers conn to be closed after the grace time; untrack closes and removes it.
+// track registers conn for abortAll.
 func (s *tcpProxy) track(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.conns[conn] = struct{}{}
-	if s.cut {
+	if s.aborted {
 		_ = conn.Close()
 	}
 }
 
+// untrack closes conn and unregisters it.
 func (s *tcpProxy) untrack(conn net.Conn) {
 	_ = conn.Close()
 	s.mu.Lock()
@@ -132,18 +133,19 @@ func (s *tcpProxy) untrack(conn net.Conn) {
 	delete(s.conns, conn)
 }
 
-func (s *tcpProxy) cutAll() {
+// abortAll resets all open connections. Connections that are tracked later are closed at once.
+func (s *tcpProxy) abortAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cut = true
+	s.aborted = true
 	for c := range s.conns {
 		resetOnClose(c)
 		_ = c.Close()
 	}
 }
 
-// serve forwards one connection.
-func (s *tcpProxy) serve(ctx context.Context, conn net.Conn) {
+// forward relays one client connection to a backend.
+func (s *tcpProxy) forward(ctx context.Context, conn net.Conn) {
 	s.track(conn)
 	defer s.untrack(conn)
 	client := conn
@@ -155,12 +157,12 @@ func (s *tcpProxy) serve(ctx context.Context, conn net.Conn) {
 		}
 		client = p
 	}
-	set, early := s.cfg.Set, []byte(nil)
-	if len(s.cfg.Branches) > 0 {
+	set, peeked := s.cfg.Set, []byte(nil)
+	if len(s.cfg.SNIRoutes) > 0 {
 		var name string
-		name, early = nameInTLS(client, time.Now().Add(s.cfg.Timeouts.Head))
-		if i := slices.IndexFunc(s.cfg.Branches, func(b branch) bool { return b.serves(name) }); i >= 0 {
-			set = s.cfg.Branches[i].set
+		name, peeked = peekServerName(client, time.Now().Add(s.cfg.Timeouts.Head))
+		if i := slices.IndexFunc(s.cfg.SNIRoutes, func(b sniRoute) bool { return b.matches(name) }); i >= 0 {
+			set = s.cfg.SNIRoutes[i].set
 		}
 	}
 	if set == nil {
@@ -177,24 +179,24 @@ func (s *tcpProxy) serve(ctx context.Context, conn net.Conn) {
 	s.track(up.Conn.Conn)
 	defer s.untrack(up.Conn.Conn)
 	srv.Requests.Add(1)
-	if len(early) > 0 && up.Conn.Write(early, s.cfg.Timeouts.Body) != nil {
+	if len(peeked) > 0 && up.Conn.Write(peeked, s.cfg.Timeouts.Body) != nil {
 		resetOnClose(conn)
 		return
 	}
 	in, out := rawconn.Tunnel(rawconn.New(client), up.Conn, s.cfg.Timeouts.Tunnel, s.cfg.Timeouts.Body)
-	srv.BytesIn.Add(in + int64(len(early)))
+	srv.BytesIn.Add(in + int64(len(peeked)))
 	srv.BytesOut.Add(out)
 }
 
-// connect connects to a server of set and takes one of its slots. It returns nil if none can be
-// reached.
+// connect connects to a backend of set and takes one of its slots. It returns nil if no backend can
+// be reached.
 func (s *tcpProxy) connect(ctx context.Context, set *upstream.Set, src, dst netip.AddrPort) *upstream.Conn {
 	want := upstream.Want{Key: xxhash.Sum64String(src.Addr().String())}
 	began := rawconn.Now()
 	for tries := 1; ; tries++ {
 		srv, err := set.Acquire(ctx, &want)
 		if err != nil {
-			s.log.Debug("no server for a connection", "from", src, "err", err)
+			s.log.Debug("no backend for a connection", "from", src, "err", err)
 			return nil
 		}
 		up, err := srv.Dial(ctx, s.cfg.Timeouts.Connect, src, dst)
@@ -202,10 +204,11 @@ func (s *tcpProxy) connect(ctx context.Context, set *upstream.Set, src, dst neti
 			return up
 		}
 		set.Release(srv)
-		if ctx.Err() != nil || tries > s.cfg.Retries && rawconn.Now().Sub(began) >= set.Hold() {
+		exhausted := tries > s.cfg.Retries && rawconn.Now().Sub(began) >= set.Hold()
+		if ctx.Err() != nil || exhausted {
 			return nil
 		}
-		if want.Tried.Has(srv) { // there is no other server, and this one is probably starting
+		if want.Tried.Has(srv) { // there is no other backend, and this one is probably starting
 			select {
 			case <-time.After(s.cfg.Timeouts.Pause(rand.Int64N)):
 			case <-ctx.Done():
@@ -217,15 +220,15 @@ func (s *tcpProxy) connect(ctx context.Context, set *upstream.Set, src, dst neti
 	}
 }
 
-// resetOnClose makes Close reset the connection, so that the peer does not take it for a
-// regular end.
+// resetOnClose makes Close send a TCP reset, so that the peer does not mistake the failure for a
+// normal end.
 func resetOnClose(conn net.Conn) {
 	if t, ok := conn.(*net.TCPConn); ok {
 		_ = t.SetLinger(0)
 	}
 }
 
-// tcpAddress returns the address of a, invalid if it is not a TCP address.
+// tcpAddress converts a to a netip.AddrPort. It returns the zero value if a is not a TCP address.
 func tcpAddress(a net.Addr) netip.AddrPort {
 	t, ok := a.(*net.TCPAddr)
 	if !ok {

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// receiveBuffer returns the size of a socket's receive buffer, 0 if it is unknown.
+// receiveBuffer returns the size of a socket's receive buffer, or 0 if it is unknown.
 func receiveBuffer(c net.PacketConn) (size int) {
 	s, ok := c.(syscall.Conn)
 	if !ok {

@@ -125,7 +125,7 @@ func TestFewDescriptors(t *testing.T) {
 		_ = c.Close()
 	}
 	testkit.Await(t, procs.RespondsOK("http://"+p.Proxy+"/"))
-	if !strings.Contains(p.Tail(100), "maxconn reduced to the limit of open files") {
+	if !strings.Contains(p.Tail(100), "maxconn reduced to fit the limit on open files") {
 		t.Error("the log does not say why fewer clients are served")
 	}
 }

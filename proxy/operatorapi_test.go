@@ -81,7 +81,7 @@ func TestSameNameInTwoServices(t *testing.T) {
 		src := Static([]Backend{{Name: "a", Addr: testkit.Addr(t), Weight: 1}})
 		p := run(t, Config{Source: src, Routes: []Route{{Pattern: pattern(t, "/x"), Service: Service{Name: "x", Source: src}}}})
 		synctest.Wait() // both services know their backends
-		if err := p.Act(t.Context(), Action{Server: "a", Do: "drain"}); !errors.Is(err, ErrWhich) {
+		if err := p.Act(t.Context(), Action{Server: "a", Do: "drain"}); !errors.Is(err, ErrAmbiguousServer) {
 			t.Errorf("without a service: %v", err)
 		}
 		if err := p.Act(t.Context(), Action{Service: "x", Server: "a", Do: "drain"}); err != nil {
@@ -158,7 +158,7 @@ func TestAPI(t *testing.T) {
 		if got := shares(4); got["b"] != 4 {
 			t.Error(got)
 		}
-		for body, want := range map[string]int{`{"server":"x","do":"drain"}`: 404, `{"server":"a","do":"x"}`: 400, `{`: 400, `"` + strings.Repeat("x", maxAction) + `"`: 400} {
+		for body, want := range map[string]int{`{"server":"x","do":"drain"}`: 404, `{"server":"a","do":"x"}`: 400, `{`: 400, `"` + strings.Repeat("x", maxAPIBody) + `"`: 400} {
 			if code, text := do("POST", "/proxy/servers", body); code != want {
 				t.Errorf("%.40s: %d %s", body, code, text)
 			}

@@ -5,15 +5,15 @@ import "testing"
 func TestDivideFiles(t *testing.T) {
 	for _, c := range []struct {
 		files, maxConn int
-		want           fileShares
+		want           fileBudget
 	}{
-		{1 << 30, 10_000, fileShares{10_000, 715_814_548, 357_907_274}},
-		{30_000, 10_000, fileShares{10_000, 6666, 3333}},
-		{10_000, 10_000, fileShares{4000, 1332, 666}},
-		{1000, 100, fileShares{100, 532, 266}},
-		{1000, 10_000, fileShares{400, 132, 66}},
-		{10, 10_000, fileShares{16, 2, 1}},
-		{10, 4, fileShares{4, 2, 1}},
+		{1 << 30, 10_000, fileBudget{10_000, 715_814_548, 357_907_274}},
+		{30_000, 10_000, fileBudget{10_000, 6666, 3333}},
+		{10_000, 10_000, fileBudget{4000, 1332, 666}},
+		{1000, 100, fileBudget{100, 532, 266}},
+		{1000, 10_000, fileBudget{400, 132, 66}},
+		{10, 10_000, fileBudget{16, 2, 1}},
+		{10, 4, fileBudget{4, 2, 1}},
 	} {
 		got := divideFiles(c.files, c.maxConn)
 		if got != c.want {

@@ -47,8 +47,8 @@ func TestFind(t *testing.T) {
 			t.Errorf("%q: %d found, want %d", id, len(got), want)
 		}
 	}
-	if len(g.recent.kept) != recentCapacity || len(g.troubled.kept) != 1 {
-		t.Errorf("%d and %d stored", len(g.recent.kept), len(g.troubled.kept))
+	if len(g.recent.entries) != recentCapacity || len(g.troubled.entries) != 1 {
+		t.Errorf("%d and %d stored", len(g.recent.entries), len(g.troubled.entries))
 	}
 	none := testRecord("")
 	g.Add(none)
@@ -99,10 +99,10 @@ func TestRequest(t *testing.T) {
       0.000 ms  first byte received
       0.500 ms  app1: no connection could be made
       1.000 ms  app2 (10.0.0.2:80) was picked: the client's cookie names it
-      3.000 ms  sent on a kept connection
+      3.000 ms  sent on a reused connection
       6.000 ms  response began
      10.000 ms  ended: ok, status 200, 3 bytes in, 512 bytes out, 1 retries
-  the server was NEW then
+  the backend was NEW at that time
 `
 	if text.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", text.String(), want)

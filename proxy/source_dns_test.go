@@ -45,7 +45,7 @@ func (r *resolver) lookup(_ context.Context, host string) (all []netip.Addr, err
 func TestNameWithSeveralAddresses(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		r := &resolver{names: map[string]string{"one": "10.0.0.1", "dual": "10.0.0.2 fd00::2", "app": "::ffff:10.0.0.4 10.0.0.3 fd00::3"}}
-		src := spread{Static([]Backend{
+		src := resolvingSource{Static([]Backend{
 			backend(t, "", "one:80"), backend(t, "", "dual:80"), backend(t, "", "none:80"), backend(t, "", "10.0.0.9:80"),
 			backend(t, "", "https://app:443 check=/ weight=3"),
 		}), r.lookup, time.Second}
