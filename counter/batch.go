@@ -13,75 +13,78 @@ var (
 	errStopped = errors.New("the counter has stopped")
 )
 
-// visit is a request to be counted. The batcher calls done on its visitor exactly once,
-// unless the visit is withdrawn.
+// visit is one request. If it is added to a batcher, the batcher calls its visitor's done method
+// exactly once, unless the visit is withdrawn.
 type visit struct {
 	token    string
 	start    time.Time
 	deadline time.Time
 	visitor  visitor
 
-	reply reply // only for the visitor
+	reply reply // belongs to the visitor; the batcher does not use it
 }
 
-// visitor receives the outcomes of visits. One goroutine calls done for all visits of a
-// batch in turn, and flush after those of one visitor in a row, so neither may block.
+// visitor receives the outcomes of visits; conn implements it. One goroutine calls done for each
+// visit of a batch, and flush after each run of visits from the same visitor, so neither method may
+// block.
 type visitor interface {
 	done(v *visit, o outcome, now time.Time)
 	flush()
 }
 
-// outcome is the number of a visit, or the error.
+// outcome is the number that a visit was given, or an error.
 type outcome struct {
 	number int64
 	err    error
 }
 
-// batcher collects waiting visits into calls of the Incrementer, one call at a time: the
-// longer the store takes, the more visits share the next call. With two concurrent calls
-// the batches were half the size, and there were 0.8 times as many visits per second at 50
-// clients and as many at 200, with three stores. A separate goroutine delivers the results,
-// so the next call does not wait until the responses are written.
+// batcher groups waiting visits into calls to the Incrementer. It makes one call at a time, so the
+// slower the store is, the more visits share the next call. Two concurrent calls were measured
+// against three stores: the batches were half as large, and throughput was 20 % lower with 50
+// clients and the same with 200.
+//
+// A separate goroutine delivers the results, so that the next call does not wait for the responses
+// to be written.
 type batcher struct {
-	store    Incrementer
-	key      string
-	max      int // most visits that may wait
-	perCall  int // visits per call
-	observe  func(size int, took time.Duration, err error)
-	wake     chan struct{} // holds one token when visits wait
-	results  chan result   // from run to deliver
-	finished chan struct{} // closed when run has ended
+	store      Incrementer
+	key        string
+	maxWaiting int
+	maxBatch   int
+	observe    func(size int, took time.Duration, err error) // called after each call to the store
+	wake       chan struct{}                                 // signals that visits are waiting
+	results    chan batchResult                              // from run to deliver
+	finished   chan struct{}                                 // closed when run returns
 
-	mu      sync.Mutex
+	mu      sync.Mutex // protects the fields below
 	waiting []*visit
 	spare   []*visit // the slice of an earlier batch, for reuse
 	closed  bool
 }
 
-// result is the result of one call.
-type result struct {
+// batchResult is the result of one call to the store.
+type batchResult struct {
 	batch   []*visit
 	numbers []int64
 	err     error
 }
 
-func newBatcher(store Incrementer, key string, maxWaiting, perCall int, observe func(int, time.Duration, error)) *batcher {
+func newBatcher(store Incrementer, key string, maxWaiting, maxBatch int, observe func(int, time.Duration, error)) *batcher {
 	return &batcher{
-		store: store, key: key, max: maxWaiting, perCall: perCall, observe: observe,
+		store: store, key: key, maxWaiting: maxWaiting, maxBatch: maxBatch, observe: observe,
 		wake: make(chan struct{}, 1), finished: make(chan struct{}),
-		results: make(chan result),
+		results: make(chan batchResult),
 	}
 }
 
-// add queues visits for the next call, all in the same one if they fit. It returns those that
-// it refuses, and why.
+// add queues visits for the next call. It returns the visits that it could not queue, and the
+// reason.
 func (b *batcher) add(visits ...*visit) (refused []*visit, err error) {
 	b.mu.Lock()
 	if b.closed {
 		b.mu.Unlock()
 		return visits, errStopped
 	}
-	room := min(len(visits), b.max-len(b.waiting))
+	room := min(len(visits), b.maxWaiting-len(b.waiting))
 	b.waiting = append(b.waiting, visits[:room]...)
 	b.mu.Unlock()
 	b.signal()
@@ -91,7 +94,8 @@ func (b *batcher) add(visits ...*visit) (refused []*visit, err error) {
 	return visits[room:], err
 }
 
-// withdraw removes a waiting visit. It returns false if the visit was sent already.
+// withdraw removes a waiting visit from the queue. It returns false if the visit has already been
+// sent to the store.
 func (b *batcher) withdraw(v *visit) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -118,7 +122,8 @@ func (b *batcher) signal() {
 	}
 }
 
-// run makes the calls until ctx ends; then waiting visits fail. Call it once.
+// run calls the store until ctx is done, and then fails the visits that are still waiting. It must
+// be called only once.
 func (b *batcher) run(ctx context.Context) {
 	delivered := make(chan struct{})
 	go func() {
@@ -138,7 +143,7 @@ func (b *batcher) run(ctx context.Context) {
 		case <-b.wake:
 		}
 		for batch := b.nextBatch(); len(batch) > 0; batch = b.nextBatch() {
-			b.results <- b.call(ctx, batch)
+			b.results <- b.countBatch(ctx, batch)
 			if ctx.Err() != nil {
 				return
 			}
@@ -151,17 +156,17 @@ func (b *batcher) nextBatch() []*visit {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	batch := b.waiting
-	if len(batch) <= b.perCall {
+	if len(batch) <= b.maxBatch {
 		b.waiting, b.spare = b.spare[:0], nil
 		return batch
 	}
-	b.waiting = append(b.spare[:0], batch[b.perCall:]...)
+	b.waiting = append(b.spare[:0], batch[b.maxBatch:]...)
 	b.spare = nil
-	clear(batch[b.perCall:])
-	return batch[:b.perCall]
+	clear(batch[b.maxBatch:])
+	return batch[:b.maxBatch]
 }
 
-// recycle keeps the slice of a batch for a later one.
+// recycle keeps the slice of a finished batch for reuse.
 func (b *batcher) recycle(batch []*visit) {
 	clear(batch)
 	b.mu.Lock()
@@ -169,19 +174,18 @@ func (b *batcher) recycle(batch []*visit) {
 	b.mu.Unlock()
 }
 
-// call sends a batch to the store. It may take until the latest deadline of its visits. A
-// visit is counted even if its client has disconnected, because it may have been sent
-// already.
-func (b *batcher) call(ctx context.Context, batch []*visit) result {
+// countBatch sends a batch to the store, and waits at most until the latest deadline of its visits.
+// From this point on, a visit is counted even if its client disconnects.
+func (b *batcher) countBatch(ctx context.Context, batch []*visit) batchResult {
 	tokens := make([]string, len(batch))
-	var last time.Time
+	var deadline time.Time
 	for i, v := range batch {
 		tokens[i] = v.token
-		if v.deadline.After(last) {
-			last = v.deadline
+		if v.deadline.After(deadline) {
+			deadline = v.deadline
 		}
 	}
-	ctx, cancel := context.WithDeadline(ctx, last)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	start := time.Now()
 	numbers, err := b.store.Incr(ctx, b.key, tokens)
@@ -189,7 +193,7 @@ func (b *batcher) call(ctx context.Context, batch []*visit) result {
 		err = fmt.Errorf("store returned %d numbers for %d visits", len(numbers), len(batch))
 	}
 	b.observe(len(batch), time.Since(start), err)
-	return result{batch: batch, numbers: numbers, err: err}
+	return batchResult{batch: batch, numbers: numbers, err: err}
 }
 
 // deliver passes the results of each call to its visitors.
@@ -210,7 +214,7 @@ func (b *batcher) deliver() {
 	}
 }
 
-// stop fails all waiting visits, and those that are added later.
+// stop fails all waiting visits and makes add refuse new visits.
 func (b *batcher) stop() {
 	b.mu.Lock()
 	waiting := b.waiting

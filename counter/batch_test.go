@@ -173,10 +173,10 @@ func TestEndFailsThoseThatWait(t *testing.T) {
 		_, _ = b.add(waiting.visit)
 		synctest.Wait()
 		cancel()
-		if o := <-sent.outcome; !errors.Is(o.err, context.Canceled) || notCounted(o.err) {
+		if o := <-sent.outcome; !errors.Is(o.err, context.Canceled) || definitelyNotCounted(o.err) {
 			t.Errorf("visit on its way: %+v", o)
 		}
-		if o := <-waiting.outcome; !errors.Is(o.err, errStopped) || !notCounted(o.err) {
+		if o := <-waiting.outcome; !errors.Is(o.err, errStopped) || !definitelyNotCounted(o.err) {
 			t.Errorf("waiting visit: %+v", o)
 		}
 		<-b.finished

@@ -11,11 +11,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Incrementer adds one to key for each token that was not counted before, and returns the
-// number of each token. A call may be repeated: a token is never counted twice.
+// Incrementer increments key once for each token that it has not seen before, and returns the
+// number that belongs to each token. Calls are safe to retry, because a token is never counted
+// twice.
 //
-// An error with a method Definite() bool that returns true guarantees that no token was
-// counted; with any other error that is unknown.
+// If an error has a method Definite() bool that returns true, no token was counted. After any other
+// error, the outcome is unknown.
 type Incrementer interface {
 	Incr(ctx context.Context, key string, tokens []string) ([]int64, error)
 }
@@ -28,7 +29,7 @@ type Registrar interface {
 
 // Config configures a Counter. Zero fields take their defaults.
 type Config struct {
-	// Listener accepts connections; nil: listen on Addr.
+	// Listener accepts connections. If it is nil, New listens on Addr.
 	Listener net.Listener
 	// Addr is the host:port to listen on if Listener is nil (default 127.0.0.1:8000).
 	Addr string
@@ -37,33 +38,34 @@ type Config struct {
 	Key string
 	// Store counts the visits; required.
 	Store Incrementer
-	// Registrar publishes the address (nil: it is not published).
+	// Registrar, if not nil, publishes the counter's address.
 	Registrar Registrar
 
 	// VisitTimeout is how long a visit may take before the response is 503 (default 5 s).
 	VisitTimeout time.Duration
-	// MaxConns is the largest number of connections (default 10,000). For a further one the
-	// connection closes that has been without a visit for longest.
+	// MaxConns limits the number of connections (default 10,000). When a new connection exceeds the
+	// limit, the connection that has been idle longest is closed.
 	MaxConns int
-	// MaxWaiting is the largest number of waiting visits (default 16384); further ones get
-	// 503 at once.
+	// MaxWaiting limits the number of queued visits (default 16384). Further visits get status 503
+	// at once.
 	MaxWaiting int
-	// MaxBatch is the largest number of visits in one call of Store (default 1024).
+	// MaxBatch limits the number of visits in one call to Store (default 1024).
 	MaxBatch int
 
-	// Grace is how long a stopping counter serves after its deregistration, so that proxies
-	// can remove it (default 300 ms). Each new visit starts the time again.
+	// Grace is how long a stopping counter keeps serving after it has deregistered, so that proxies
+	// have time to notice (default 300 ms). Each new visit restarts the period.
 	Grace time.Duration
-	// DrainTimeout bounds the whole shutdown (default 10 s).
+	// DrainTimeout limits the entire shutdown (default 10 s).
 	DrainTimeout time.Duration
 
-	// Logger receives changes of state (nil: discard).
+	// Logger receives state changes. It may be nil.
 	Logger *slog.Logger
-	// Metrics registers the pingd_counter_ metrics (nil: none).
+	// Metrics, if not nil, is where the pingd_counter_* metrics are registered.
 	Metrics prometheus.Registerer
 }
 
-// withDefaults returns cfg with its defaults filled in, and all errors in it.
+// withDefaults returns cfg with its defaults filled in, and an error that lists every invalid
+// field.
 func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Addr == "" {
 		cfg.Addr = "127.0.0.1:8000"
@@ -86,8 +88,8 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Store == nil {
 		errs = append(errs, errors.New("counter: no store to count in\nhint: --join=127.0.0.1:6379"))
 	}
-	if !visible(cfg.Key) {
-		errs = append(errs, fmt.Errorf("counter: key %q holds spaces or non-ASCII bytes", cfg.Key))
+	if !isVisibleASCII(cfg.Key) {
+		errs = append(errs, fmt.Errorf("counter: key %q contains spaces or non-ASCII bytes", cfg.Key))
 	}
 	for _, f := range []struct {
 		name string

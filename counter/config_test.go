@@ -57,7 +57,7 @@ func TestMetrics(t *testing.T) {
 # HELP pingd_counter_visits_total Visits answered with a number.
 # TYPE pingd_counter_visits_total counter
 pingd_counter_visits_total 2
-# HELP pingd_counter_waiting Visits that wait for the next call of the store.
+# HELP pingd_counter_waiting Visits waiting for the next call to the store.
 # TYPE pingd_counter_waiting gauge
 pingd_counter_waiting 0
 `

@@ -12,71 +12,80 @@ import (
 	"pingd/proxy/http1"
 )
 
-// Size of a connection's read buffer.
+// Sizes of a connection's read buffer.
 const (
-	firstBuffer = 1 << 10 // fits a visit that comes through a proxy
-	keptBuffer  = 4 << 10 // larger buffers are freed after each request
-	pipeBuffer  = 8 << 10 // of a connection with pipelined requests
+	initialBufferSize   = 1 << 10 // enough for a visit that comes through a proxy
+	maxKeptBufferSize   = 4 << 10 // a larger buffer is released after its request
+	pipelinedBufferSize = 8 << 10 // for a connection with pipelined requests
 )
 
-// maxPending is the largest number of requests on one connection that are read before the
-// first of them is answered.
+// maxPending limits the requests on one connection that are waiting for their responses.
 const maxPending = 128
 
-// Limits of reading on after the last response: closing a socket with unread data resets
-// the connection, and the reset could overtake the response (RFC 9112, section 9.6).
+// These constants limit how long input is discarded after the last response. Closing a socket with
+// unread data resets the connection, and the reset could overtake the response (RFC 9112, section
+// 9.6).
 const (
 	lingerTime  = 500 * time.Millisecond
 	lingerBytes = 256 << 10
 )
 
-// never is an unset time.
+// never marks a time that is not set.
 const never = time.Duration(-1)
 
-// conn is a client's connection.
+// conn is a client connection.
 //
-// Its goroutine reads on while visits wait, so it notices at once when the client
-// disconnects, and it wakes once for all requests that have come. All visits that one read has
-// brought are queued together. The goroutine that has their results writes the responses
-// in one call, without blocking; if the socket does not take all of it, another goroutine writes
-// the rest.
+// Its goroutine does not wait for a visit to be counted. It keeps reading, so it notices a
+// disconnect at once, and it queues all the visits from one read together. Responses are written by
+// whichever goroutine completes them, usually batcher.deliver, in one non-blocking write. If the
+// socket does not accept everything, a new goroutine writes the rest, so that a slow client cannot
+// delay other clients.
 type conn struct {
 	counter    *Counter
 	nc         net.Conn
-	raw        syscall.RawConn       // nil: writes may block
+	raw        syscall.RawConn       // nil if nc does not support non-blocking writes
 	rawWriteFn func(fd uintptr) bool // c.rawWrite, bound once to avoid an allocation
 
-	// Only for the reading goroutine:
-	in    []byte   // what was read
-	at    int      // how much of in is processed
-	added []*visit // visits that are not queued for the store yet
+	// These fields belong to the reading goroutine.
+	in          []byte   // read buffer
+	consumed    int      // bytes of in that have been parsed
+	unsubmitted []*visit // visits not yet passed to the batcher
 
-	mu        sync.Mutex
-	turn      sync.Cond  // signals that pending has become shorter, nothing is being written, or closed is true
-	pending   []*visit   // requests without a response, in their order
-	spare     []*visit   // for reuse
-	end       connHeader // the Connection field of the last response
-	content   bool       // that response was to a request with content
-	last      bool       // a request was read whose response ends the connection
-	piped     bool       // a request came before the one ahead of it was answered
-	writing   bool       // a goroutine writes the rest of out
-	lingering bool
+	// mu protects the fields below, and the reply of each visit.
+	mu       sync.Mutex
+	progress sync.Cond // signalled when responses have been written or the connection is closed
+	pending  []*visit  // requests whose responses have not been written, in order
+	spare    []*visit  // finished visits, for reuse
+
+	// What the client has sent so far.
+	nothingReceived  bool
+	pipelined        bool // a request arrived while another was pending
+	finalRequestRead bool // the connection closes after the newest request
+
+	// What the connection is doing, besides reading.
+	writing   bool // writeRest is running
+	lingering bool // linger is discarding input
 	closed    bool
-	fresh     bool          // nothing was received yet
-	idle      time.Duration // start of idleness, as time since the counter's start
-	headStart time.Duration // when an incomplete head began, or never
-	out       *[]byte       // responses, nil between writes
-	written   int           // bytes of out that were written
-	failed    error         // error of writing out
+
+	// Times on the clock of Counter.now.
+	idleSince time.Duration
+	headStart time.Duration // when the incomplete request began, or never
+
+	// The current or latest write.
+	out            *[]byte // the responses; nil between writes
+	written        int     // bytes of out that have been written
+	writeErr       error
+	lastConnHeader connHeader // of the last response in out
+	unreadBody     bool       // the request of that response had a body
 }
 
-// buffers hold responses while they are written.
-var buffers = sync.Pool{New: func() any { return new([]byte) }}
+// outBuffers holds buffers for responses, so that an idle connection needs none.
+var outBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 func newConn(c *Counter, nc net.Conn) *conn {
-	cn := &conn{counter: c, nc: nc, fresh: true, idle: c.now(), in: make([]byte, 0, firstBuffer)}
-	cn.headStart = cn.idle // the first request has as much time as any head
-	cn.turn.L = &cn.mu
+	cn := &conn{counter: c, nc: nc, nothingReceived: true, idleSince: c.now(), in: make([]byte, 0, initialBufferSize)}
+	cn.headStart = cn.idleSince // the header timeout also limits the wait for the first request
+	cn.progress.L = &cn.mu
 	cn.rawWriteFn = cn.rawWrite
 	if s, ok := nc.(syscall.Conn); ok {
 		if raw, err := s.SyscallConn(); err == nil {
@@ -86,46 +95,47 @@ func newConn(c *Counter, nc net.Conn) *conn {
 	return cn
 }
 
-// busy reports whether a request or the end of the connection is under way. c.mu is held.
+// busy reports whether the connection has unfinished responses or is lingering. The caller holds
+// c.mu.
 func (c *conn) busy() bool { return len(c.pending) > 0 || c.writing || c.lingering }
 
-// serve answers requests until the connection ends.
+// serve reads and handles requests until the connection ends.
 func (c *conn) serve() {
-	defer c.leave()
+	defer c.cleanUp()
 	for {
-		r, size, err := c.next()
+		r, size, err := c.readRequest()
 		if err != nil {
-			c.refuse(err)
+			c.handleReadError(err)
 			return
 		}
-		if r.body {
-			// Content is not read, so the next request cannot be found.
+		if r.hasBody {
+			// The body is not read, so the start of the next request is unknown.
 			r.close = true
 		}
-		v := c.begin(r)
+		v := c.beginRequest(r)
 		if v == nil {
 			return
 		}
 		c.handle(v, r)
-		c.at += size
-		if r.body {
+		c.consumed += size
+		if r.hasBody {
 			c.linger()
 			return
 		}
 	}
 }
 
-// next reads a request head and returns its size. Errors are those of reading, and
-// *http1.Error.
-func (c *conn) next() (request, int, error) {
-	var p *http1.Request // from the first byte on
+// readRequest returns the next request and its size in bytes. Before it blocks, it submits the
+// visits read so far. The error is a read error or an *http1.Error.
+func (c *conn) readRequest() (request, int, error) {
+	var p *http1.Request // taken from the pool only when there is input
 	defer func() {
 		if p != nil {
 			parsers.Put(p)
 		}
 	}()
 	for {
-		if rest := c.in[c.at:]; len(rest) > 0 {
+		if rest := c.in[c.consumed:]; len(rest) > 0 {
 			if p == nil {
 				p = newParser()
 			}
@@ -134,12 +144,12 @@ func (c *conn) next() (request, int, error) {
 				return request{}, 0, err
 			}
 			if size > 0 {
-				return readHead(p, rest), size, nil
+				return summarizeRequest(p, rest), size, nil
 			}
-			c.headBegins()
+			c.markHeadStart()
 		}
-		c.submit()
-		c.makeSpace()
+		c.submitVisits()
+		c.prepareBuffer()
 		n, err := c.nc.Read(c.in[len(c.in):cap(c.in)])
 		if n == 0 && err != nil {
 			return request{}, 0, err
@@ -148,58 +158,58 @@ func (c *conn) next() (request, int, error) {
 	}
 }
 
-// headBegins notes the time of a head's first bytes.
-func (c *conn) headBegins() {
+// markHeadStart starts the header timeout when the first bytes of a request have arrived.
+func (c *conn) markHeadStart() {
 	c.mu.Lock()
-	if c.headStart == never || c.fresh {
+	if c.headStart == never || c.nothingReceived {
 		c.headStart = c.counter.now()
 	}
-	c.fresh = false
+	c.nothingReceived = false
 	c.mu.Unlock()
 }
 
-// makeSpace removes what is processed from c.in, and makes it larger if it is full.
-func (c *conn) makeSpace() {
-	rest, size := c.in[c.at:], cap(c.in)
+// prepareBuffer discards the parsed part of c.in, and grows or shrinks the buffer as needed.
+func (c *conn) prepareBuffer() {
+	rest, size := c.in[c.consumed:], cap(c.in)
 	switch {
 	case len(rest) == size:
 		size = min(2*size, maxHead)
-	case c.piped && size < pipeBuffer:
-		size = pipeBuffer
-	case size > keptBuffer && !c.piped && len(rest) <= firstBuffer && c.at > 0:
-		size = firstBuffer
+	case c.pipelined && size < pipelinedBufferSize:
+		size = pipelinedBufferSize
+	case size > maxKeptBufferSize && !c.pipelined && len(rest) <= initialBufferSize && c.consumed > 0:
+		size = initialBufferSize
 	}
 	if size != cap(c.in) {
 		c.in = append(make([]byte, 0, size), rest...)
-	} else if c.at > 0 {
+	} else if c.consumed > 0 {
 		c.in = append(c.in[:0], rest...)
 	}
-	c.at = 0
+	c.consumed = 0
 }
 
-// submit queues the visits that have been read since the last call, and sends responses to the
-// other requests.
-func (c *conn) submit() {
-	if len(c.added) > 0 {
-		refused, err := c.counter.batch.add(c.added...)
+// submitVisits passes the newly read visits to the batcher, and writes any responses that are
+// ready.
+func (c *conn) submitVisits() {
+	if len(c.unsubmitted) > 0 {
+		refused, err := c.counter.batcher.add(c.unsubmitted...)
 		now := time.Now()
 		for _, v := range refused {
 			c.done(v, outcome{err: err}, now)
 		}
-		clear(c.added)
-		c.added = c.added[:0]
+		clear(c.unsubmitted)
+		c.unsubmitted = c.unsubmitted[:0]
 	}
 	c.flush()
 }
 
-// begin adds a request to those under way, and waits first if there are too many. It returns nil
-// if the connection is closed.
-func (c *conn) begin(r request) *visit {
+// beginRequest appends a visit for r to c.pending. It first waits until canBeginRequest allows
+// that. It returns nil if the connection is closed.
+func (c *conn) beginRequest(r request) *visit {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.closed && !c.room() {
+	if !c.closed && !c.canBeginRequest() {
 		c.mu.Unlock()
-		c.await(c.room)
+		c.await(c.canBeginRequest)
 		c.mu.Lock()
 	}
 	if c.closed {
@@ -211,101 +221,110 @@ func (c *conn) begin(r request) *visit {
 	} else {
 		v = &visit{visitor: c}
 	}
-	v.reply = reply{close: r.close, announce: r.announce, content: r.body}
-	c.piped = c.piped || len(c.pending) > 0
+	v.reply = reply{close: r.close, sayKeepAlive: r.sayKeepAlive, unreadBody: r.hasBody}
+	c.pipelined = c.pipelined || len(c.pending) > 0
 	c.pending = append(c.pending, v)
-	c.fresh, c.headStart, c.last = false, never, r.close
+	c.nothingReceived = false
+	c.headStart = never
+	c.finalRequestRead = r.close
 	return v
 }
 
-// await waits until ready, which is called with c.mu held, returns true or the connection is
-// closed. It returns false if it is closed.
+// await waits until ready returns true. It calls ready with c.mu held. It returns false if the
+// connection is closed.
 func (c *conn) await(ready func() bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.closed && !ready() {
 		c.mu.Unlock()
-		c.submit() // else nothing would ever be answered
+		c.submitVisits() // otherwise ready might wait for visits that were never queued
 		c.mu.Lock()
 	}
 	for !c.closed && !ready() {
-		c.turn.Wait()
+		c.progress.Wait()
 	}
 	return !c.closed
 }
 
-// room reports whether one more request may begin.
-func (c *conn) room() bool { return len(c.pending) < maxPending && !c.writing && !c.last }
+// canBeginRequest reports whether the connection may accept another request. The caller holds c.mu.
+func (c *conn) canBeginRequest() bool {
+	return len(c.pending) < maxPending && !c.writing && !c.finalRequestRead
+}
 
-// flush sends the responses that are ready, up to the first one that is not.
+// flush writes the leading responses of c.pending that are ready.
 func (c *conn) flush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.send()
+	c.flushLocked()
 }
 
-// send is flush with c.mu held.
-func (c *conn) send() {
-	if c.closed || c.writing || len(c.pending) == 0 || !c.pending[0].reply.ready {
+// flushLocked is flush for a caller that holds c.mu.
+func (c *conn) flushLocked() {
+	if c.closed || c.writing || len(c.pending) == 0 || !c.pending[0].reply.ready() {
 		return
 	}
-	c.out = buffers.Get().(*[]byte)
-	out, n, date := (*c.out)[:0], 0, c.counter.date()
-	for n < len(c.pending) && c.pending[n].reply.ready {
+	c.out = outBuffers.Get().(*[]byte)
+	out, date := (*c.out)[:0], c.counter.date()
+	n := 0 // responses in out
+	for n < len(c.pending) && c.pending[n].reply.ready() {
 		v := c.pending[n]
-		c.end, c.content = c.connectionHeader(&v.reply), v.reply.content
-		out = v.reply.append(out, date, c.end)
-		if !v.reply.late {
+		n++
+		c.lastConnHeader = c.connectionHeader(&v.reply)
+		c.unreadBody = v.reply.unreadBody
+		out = v.reply.append(out, date, c.lastConnHeader)
+		if v.reply.state != replyAbandoned {
 			c.spare = append(c.spare, v)
 		}
-		if n++; c.end == sayClose {
+		if c.lastConnHeader == sayClose {
 			break
 		}
 	}
 	rest := copy(c.pending, c.pending[n:])
 	clear(c.pending[rest:])
 	c.pending = c.pending[:rest]
-	*c.out, c.written, c.failed = out, 0, nil
+	*c.out = out
+	c.written, c.writeErr = 0, nil
 	if c.raw != nil {
 		if err := c.raw.Write(c.rawWriteFn); err != nil {
-			c.failed = err
+			c.writeErr = err
 		}
 	}
 	switch {
-	case c.failed != nil:
-		c.cut()
+	case c.writeErr != nil:
+		c.closeLocked()
 	case c.written < len(out):
-		// The reading goroutine is in the WaitGroup and has not ended, since closed is not
-		// set.
+		// Adding to the WaitGroup is safe here. The connection is not closed, so its reading
+		// goroutine still holds the count above zero.
 		c.writing = true
-		c.counter.serving.Go(c.sendRest)
+		c.counter.serving.Go(c.writeRest)
 		return
 	default:
-		c.sent()
+		c.finishWrite()
 	}
-	c.freeOut()
+	c.releaseOut()
 }
 
-// freeOut returns the buffer of responses. c.mu is held.
-func (c *conn) freeOut() {
-	buffers.Put(c.out)
+// releaseOut returns c.out to the pool. The caller holds c.mu.
+func (c *conn) releaseOut() {
+	outBuffers.Put(c.out)
 	c.out = nil
 }
 
-// connectionHeader returns the Connection field of a response. While the counter stops, a
-// pipelined connection is left to its client, because more requests may be on their way. c.mu is
-// held.
+// connectionHeader chooses the Connection header of a response. A stopping counter asks clients to
+// close, except on a pipelined connection, where more requests may already be on their way. The
+// caller holds c.mu.
 func (c *conn) connectionHeader(r *reply) connHeader {
 	switch {
-	case r.close, c.counter.draining.Load() && !c.piped:
+	case r.close, c.counter.draining.Load() && !c.pipelined:
 		return sayClose
-	case r.announce:
+	case r.sayKeepAlive:
 		return sayKeepAlive
 	}
 	return keepOpen
 }
 
-// rawWrite writes until the socket would block.
+// rawWrite writes c.out until the socket would block. It always returns true, so that the runtime
+// does not wait for the socket.
 func (c *conn) rawWrite(fd uintptr) bool {
 	for out := *c.out; c.written < len(out); {
 		n, err := syscall.Write(int(fd), out[c.written:])
@@ -315,7 +334,7 @@ func (c *conn) rawWrite(fd uintptr) bool {
 		case errors.Is(err, syscall.EAGAIN):
 			return true
 		case err != nil:
-			c.failed = err
+			c.writeErr = err
 			return true
 		}
 		c.written += n
@@ -323,66 +342,68 @@ func (c *conn) rawWrite(fd uintptr) bool {
 	return true
 }
 
-// sendRest writes the rest of the responses. Nothing else uses c.out meanwhile, because
-// writing is set.
-func (c *conn) sendRest() {
+// writeRest writes the part of c.out that the socket did not accept at once. While c.writing is
+// true, no other goroutine uses c.out.
+func (c *conn) writeRest() {
 	_ = c.nc.SetWriteDeadline(time.Now().Add(c.counter.writeTimeout()))
 	_, err := c.nc.Write((*c.out)[c.written:])
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.writing = false
-	c.freeOut()
+	c.releaseOut()
 	if err != nil || c.closed {
-		c.cut()
+		c.closeLocked()
 		return
 	}
 	_ = c.nc.SetWriteDeadline(time.Time{})
-	c.sent()
-	c.send()
+	c.finishWrite()
+	c.flushLocked()
 }
 
-// sent is called when responses were written completely. c.mu is held.
-func (c *conn) sent() {
-	if c.end == sayClose && !c.content {
-		c.cut()
+// finishWrite is called when c.out has been written completely. It closes the connection after a
+// final response, unless linger has to discard a request body first. The caller holds c.mu.
+func (c *conn) finishWrite() {
+	if c.lastConnHeader == sayClose && !c.unreadBody {
+		c.closeLocked()
 		return
 	}
-	c.idle = c.counter.now()
-	c.turn.Signal()
+	c.idleSince = c.counter.now()
+	c.progress.Signal()
 }
 
-// cut closes the connection, which ends its goroutine. c.mu is held.
-func (c *conn) cut() {
+// closeLocked closes the connection, which ends its goroutine. The caller holds c.mu.
+func (c *conn) closeLocked() {
 	c.closed = true
 	_ = c.nc.Close()
-	c.turn.Signal()
+	c.progress.Signal()
 }
 
-// refuse ends the connection, after an error response if the client sent a malformed
-// request.
-func (c *conn) refuse(err error) {
+// handleReadError finishes a connection after readRequest has failed. A malformed request gets an
+// error response.
+func (c *conn) handleReadError(err error) {
 	var bad *http1.Error
 	if !errors.As(err, &bad) {
 		if errors.Is(err, io.EOF) {
-			// It may still read the responses to all requests but its last one.
+			// A client that has closed only its sending side can still read. Give it the responses
+			// to all requests but the last.
 			c.await(func() bool { return len(c.pending) < 2 })
 		}
 		return
 	}
-	v := c.begin(request{close: true, body: true})
+	v := c.beginRequest(request{close: true, hasBody: true})
 	if v == nil {
 		return
 	}
-	a := answer{status: bad.Status, text: bad.Reason + "\n"}
+	a := textResponse{status: bad.Status, text: bad.Reason + "\n"}
 	if a.status == http.StatusMethodNotAllowed {
-		a.field = fieldAllow
+		a.header = headerAllow
 	}
-	c.answer(v, a)
+	c.respond(v, a)
 	c.linger()
 }
 
-// linger waits until the last response is written, and then until the client has closed the
-// connection or lingerTime has passed.
+// linger waits for the last response to be written. It then discards input until the client closes
+// the connection or lingerTime has passed.
 func (c *conn) linger() {
 	if !c.await(func() bool { return !c.busy() }) {
 		return
@@ -397,21 +418,21 @@ func (c *conn) linger() {
 	_, _ = io.CopyN(io.Discard, c.nc, lingerBytes)
 }
 
-// leave runs when the reading goroutine ends, and withdraws the waiting visits.
-func (c *conn) leave() {
+// cleanUp closes the connection when its reading goroutine exits, and withdraws its waiting visits.
+func (c *conn) cleanUp() {
 	c.mu.Lock()
-	var left []*visit
+	var unfinished []*visit
 	for _, v := range c.pending {
-		if !v.reply.ready {
-			left = append(left, v)
+		if !v.reply.ready() {
+			unfinished = append(unfinished, v)
 		}
 	}
 	c.pending = nil
-	c.cut()
+	c.closeLocked()
 	c.mu.Unlock()
-	for _, v := range left {
-		c.counter.batch.withdraw(v)
-		c.counter.stats.visitorLeft()
+	for _, v := range unfinished {
+		c.counter.batcher.withdraw(v)
+		c.counter.stats.recordDisconnect()
 	}
 	c.counter.conns.remove(c)
 }

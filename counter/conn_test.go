@@ -302,7 +302,7 @@ func TestVisitorThatDoesNotRead(t *testing.T) {
 		}
 		time.Sleep(c.writeTimeout() + time.Second)
 		synctest.Wait()
-		if n := len(c.conns.snapshot(nil)); n != 1 {
+		if n := len(c.conns.list(nil)); n != 1 {
 			t.Errorf("%d connections are open, want the other one", n)
 		}
 	})
@@ -338,9 +338,9 @@ func TestVisitorThatLeavesInTime(t *testing.T) {
 		testkit.Eventually(t, "the first is on its way", func() bool { return begun.Load() == 1 })
 		gone := testkit.Dial(t, c.Addr().String())
 		_, _ = io.WriteString(gone, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-		testkit.Eventually(t, "the second waits", func() bool { return c.batch.size() == 1 })
+		testkit.Eventually(t, "the second waits", func() bool { return c.batcher.size() == 1 })
 		gone.Close()
-		testkit.Eventually(t, "it was withdrawn", func() bool { return c.batch.size() == 0 && c.Status().(Status).Left == 1 })
+		testkit.Eventually(t, "it was withdrawn", func() bool { return c.batcher.size() == 0 && c.Status().(Status).Left == 1 })
 		close(release)
 		if got := <-first; got != "1\n" {
 			t.Errorf("the first got %q", got)
@@ -390,7 +390,7 @@ func TestLargeHeadsLeaveNothing(t *testing.T) {
 				t.Errorf("answer %q, %v", a, err)
 			}
 			synctest.Wait()
-			if got := cap(c.conns.snapshot(nil)[0].in); got > keptBuffer {
+			if got := cap(c.conns.list(nil)[0].in); got > maxKeptBufferSize {
 				t.Errorf("after a head of %d bytes %d are kept", fill, got)
 			}
 		}
@@ -462,7 +462,7 @@ func TestSilentConnectionsMakeRoom(t *testing.T) {
 			t.Errorf("a visitor in the crowd got %q", got)
 		}
 		synctest.Wait()
-		if n := len(r.conns.snapshot(nil)); n > 5 {
+		if n := len(r.conns.list(nil)); n > 5 {
 			t.Errorf("%d connections", n)
 		}
 	})

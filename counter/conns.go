@@ -10,40 +10,40 @@ import (
 	"pingd/kv/backoff"
 )
 
-// Limits for slow and idle clients.
+// Timeouts for slow and idle clients.
 const (
 	readHeaderTimeout = 5 * time.Second
 	idleTimeout       = 75 * time.Second // longer than a proxy keeps an idle connection
 )
 
-// Bounds of the interval between two sweeps, which is a twentieth of VisitTimeout.
+// The interval between sweeps is a twentieth of VisitTimeout, within these bounds.
 const (
 	sweepMin = 5 * time.Millisecond
 	sweepMax = 250 * time.Millisecond
 )
 
-// conns is the set of open connections.
-type conns struct {
+// connSet is the set of open connections.
+type connSet struct {
 	mu  sync.Mutex
 	all map[*conn]struct{}
 }
 
-// add adds c and returns how many connections there are.
-func (s *conns) add(c *conn) int {
+// add adds c and returns the number of connections.
+func (s *connSet) add(c *conn) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.all[c] = struct{}{}
 	return len(s.all)
 }
 
-func (s *conns) remove(c *conn) {
+func (s *connSet) remove(c *conn) {
 	s.mu.Lock()
 	delete(s.all, c)
 	s.mu.Unlock()
 }
 
-// snapshot appends all connections to list.
-func (s *conns) snapshot(snapshot []*conn) []*conn {
+// snapshot appends all connections to list and returns the result.
+func (s *connSet) list(snapshot []*conn) []*conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.all {
@@ -54,7 +54,7 @@ func (s *conns) snapshot(snapshot []*conn) []*conn {
 
 // accept serves connections until the listener closes. It returns nil after shutdown.
 func (c *Counter) accept() error {
-	defer close(c.accepted)
+	defer close(c.acceptDone)
 	for {
 		nc, err := c.listener.Accept()
 		if err != nil {
@@ -67,34 +67,34 @@ func (c *Counter) accept() error {
 		}
 		cn := newConn(c, nc)
 		if c.conns.add(cn) > c.cfg.MaxConns {
-			c.makeRoom()
+			c.closeIdlest()
 		}
 		c.serving.Go(cn.serve)
 	}
 }
 
-// makeRoom closes the connection that has been without a visit for longest: at the latest the new
-// one.
-func (c *Counter) makeRoom() {
+// closeIdlest closes the connection that has been idle longest. If all other connections are busy,
+// that is the one just accepted.
+func (c *Counter) closeIdlest() {
 	var idlest *conn
 	since := c.now() + 1
-	for _, cn := range c.conns.snapshot(nil) {
+	for _, cn := range c.conns.list(nil) {
 		cn.mu.Lock()
-		if !cn.busy() && !cn.closed && cn.idle < since {
-			idlest, since = cn, cn.idle
+		if !cn.busy() && !cn.closed && cn.idleSince < since {
+			idlest, since = cn, cn.idleSince
 		}
 		cn.mu.Unlock()
 	}
 	if idlest != nil {
 		idlest.mu.Lock()
 		if !idlest.busy() {
-			idlest.cut()
+			idlest.closeLocked()
 		}
 		idlest.mu.Unlock()
 	}
 }
 
-// sweep applies the time limits to all connections until ctx ends.
+// sweep periodically enforces the timeouts of all connections until ctx is done.
 func (c *Counter) sweep(ctx context.Context) {
 	var list []*conn
 	tick := time.NewTicker(min(max(c.cfg.VisitTimeout/20, sweepMin), sweepMax))
@@ -105,41 +105,42 @@ func (c *Counter) sweep(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		list = c.conns.snapshot(list[:0])
+		list = c.conns.list(list[:0])
 		for _, cn := range list {
-			cn.sweep(c.now())
+			cn.enforceTimeouts(c.now())
 		}
 		clear(list)
 	}
 }
 
-// shutdown closes the listener and waits for requests under way until ctx ends, then closes
-// the remaining connections. Connections without any request yet have Grace to send one.
+// shutdown closes the listener and waits for requests in flight. When ctx is done, it closes the
+// remaining connections. A connection that has not sent anything yet gets the period Grace to send
+// its request.
 func (c *Counter) shutdown(ctx context.Context) error {
 	close(c.closing)
 	_ = c.listener.Close()
-	<-c.accepted
-	silent := c.now() + c.cfg.Grace
+	<-c.acceptDone
+	graceEnd := c.now() + c.cfg.Grace
 	delays := backoff.Exponential{Min: time.Millisecond, Max: 50 * time.Millisecond}
 	for {
-		list := c.conns.snapshot(nil)
+		list := c.conns.list(nil)
 		if len(list) == 0 {
 			return nil
 		}
 		for _, cn := range list {
-			cn.release(c.now() >= silent)
+			cn.closeIfIdle(c.now() >= graceEnd)
 		}
 		if !backoff.Sleep(ctx, delays.Next()) {
-			c.cutAll()
+			c.closeAll()
 			return fmt.Errorf("%d connections: %w", len(list), context.Cause(ctx))
 		}
 	}
 }
 
-func (c *Counter) cutAll() {
-	for _, cn := range c.conns.snapshot(nil) {
+func (c *Counter) closeAll() {
+	for _, cn := range c.conns.list(nil) {
 		cn.mu.Lock()
-		cn.cut()
+		cn.closeLocked()
 		cn.mu.Unlock()
 	}
 }
@@ -147,23 +148,23 @@ func (c *Counter) cutAll() {
 // now returns the time since the counter was created.
 func (c *Counter) now() time.Duration { return time.Since(c.started) }
 
-// writeTimeout bounds writing to a client that does not read.
+// writeTimeout limits a write to a client that does not read.
 func (c *Counter) writeTimeout() time.Duration { return 2*c.cfg.VisitTimeout + readHeaderTimeout }
 
-// date returns the current time for the Date field (RFC 9110, section 6.6.1). Its text is
-// cached for a second.
+// date returns the current time for the Date header (RFC 9110, section 6.6.1). The text is cached
+// for a second.
 func (c *Counter) date() string {
 	now := time.Now()
-	if d := c.dated.Load(); d != nil && d.second == now.Unix() {
+	if d := c.dateCache.Load(); d != nil && d.second == now.Unix() {
 		return d.text
 	}
-	d := &date{second: now.Unix(), text: now.UTC().Format(http.TimeFormat)}
-	c.dated.Store(d)
+	d := &cachedDate{second: now.Unix(), text: now.UTC().Format(http.TimeFormat)}
+	c.dateCache.Store(d)
 	return d.text
 }
 
-// date is a second and its text.
-type date struct {
+// cachedDate is the Date header for one second of Unix time.
+type cachedDate struct {
 	second int64
 	text   string
 }

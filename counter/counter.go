@@ -14,24 +14,24 @@ import (
 	"pingd/kv/socket"
 )
 
-// Counter is the visit service. Its methods may be called from any goroutine.
+// Counter is the visit counter. It is safe for concurrent use.
 type Counter struct {
 	cfg      Config
 	log      *slog.Logger
 	listener net.Listener
-	conns    conns
-	tokens   *tokens
-	batch    *batcher
+	conns    connSet
+	tokens   *tokenSource
+	batcher  *batcher
 	stats    *stats
 
 	registered atomic.Bool
-	draining   atomic.Bool
-	lastVisit  atomic.Int64  // time of the last request, nanoseconds since started
-	closing    chan struct{} // closed before the listener
-	accepted   chan struct{} // closed when accept has returned
+	draining   atomic.Bool   // the shutdown has begun
+	lastVisit  atomic.Int64  // time of the last visit, on the clock of now
+	closing    chan struct{} // closed just before shutdown closes the listener
+	acceptDone chan struct{} // closed when accept has returned
 	started    time.Time
-	dated      atomic.Pointer[date]
-	serving    sync.WaitGroup // goroutines of connections
+	dateCache  atomic.Pointer[cachedDate]
+	serving    sync.WaitGroup // the goroutines of the connections, and sweep
 }
 
 // New validates cfg and binds the listener. The counter serves nothing before Run; a
@@ -42,14 +42,15 @@ func New(cfg Config) (*Counter, error) {
 		return nil, err
 	}
 	c := &Counter{
-		cfg: cfg, log: cfg.Logger, tokens: newTokens(cfg.Key), conns: conns{all: map[*conn]struct{}{}}, started: time.Now(),
-		closing: make(chan struct{}), accepted: make(chan struct{}),
+		cfg: cfg, log: cfg.Logger, tokens: newTokenSource(cfg.Key), conns: connSet{all: map[*conn]struct{}{}}, started: time.Now(),
+		closing: make(chan struct{}), acceptDone: make(chan struct{}),
 	}
-	c.batch = newBatcher(cfg.Store, cfg.Key, cfg.MaxWaiting, cfg.MaxBatch, c.observe)
+	c.batcher = newBatcher(cfg.Store, cfg.Key, cfg.MaxWaiting, cfg.MaxBatch, c.observeStoreCall)
 	if c.stats, err = newStats(cfg.Metrics, c); err != nil {
 		return nil, err
 	}
-	if c.listener = cfg.Listener; c.listener == nil {
+	c.listener = cfg.Listener
+	if c.listener == nil {
 		if c.listener, err = net.Listen("tcp", cfg.Addr); err != nil {
 			return nil, fmt.Errorf("listen on %s: %w\nhint: --counter-addr=:0 takes any free port", cfg.Addr, err)
 		}
@@ -69,20 +70,19 @@ func (c *Counter) Addrs() map[string]string {
 // Close closes the listener of a counter that never ran.
 func (c *Counter) Close() error { return c.listener.Close() }
 
-// Run serves until ctx ends, then stops without failing a visit: it deregisters, serves
-// until no visit has come for a while, answers those under way and closes. It returns nil
-// then, or the first failure.
+// Run serves until ctx is done, and then shuts down without failing any visit; see stop. It returns
+// nil, or the error that ended serving early.
 func (c *Counter) Run(ctx context.Context) error {
-	// Serving and counting must outlive ctx: they end when stop has drained.
-	alive := context.WithoutCancel(ctx)
-	group, failed := errgroup.WithContext(alive)
-	counting, stopCounting := context.WithCancel(alive)
+	// Serving and counting must outlive ctx. They end when stop has drained the connections.
+	detached := context.WithoutCancel(ctx)
+	group, failed := errgroup.WithContext(detached)
+	counting, stopCounting := context.WithCancel(detached)
 	defer stopCounting()
 	registering, deregister := context.WithCancel(failed)
 	defer deregister()
 	deregistered := make(chan struct{})
 
-	go c.batch.run(counting)
+	go c.batcher.run(counting)
 	c.serving.Go(func() { c.sweep(counting) })
 	group.Go(func() error { return c.accept() })
 	group.Go(func() error {
@@ -92,15 +92,15 @@ func (c *Counter) Run(ctx context.Context) error {
 	group.Go(func() error {
 		select {
 		case <-ctx.Done():
-		case <-failed.Done(): // after a failure there is no graceful stop
+		case <-failed.Done(): // accepting or registering has failed
 		}
-		c.stop(alive, deregister, deregistered)
+		c.stop(detached, deregister, deregistered)
 		return nil
 	})
 	c.log.Info("counter serving", "addr", c.listener.Addr().String(), "key", c.cfg.Key)
 	err := group.Wait()
 	stopCounting()
-	<-c.batch.finished
+	<-c.batcher.finished
 	c.serving.Wait()
 	return err
 }
@@ -115,7 +115,7 @@ func (c *Counter) register(ctx context.Context) error {
 	err := c.cfg.Registrar.Register(ctx)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		// The registration ends by itself when it is not renewed.
+		// The registration expires anyway, because it is no longer renewed.
 		c.log.Warn("deregistration failed", "err", err)
 		return nil
 	case err != nil:

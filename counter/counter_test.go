@@ -223,19 +223,19 @@ func TestIdempotencyKey(t *testing.T) {
 
 // An Idempotency-Key cannot equal a generated token.
 func TestKeyCannotBeAnOwnToken(t *testing.T) {
-	tok := newTokens("hits")
+	tok := newTokenSource("hits")
 	own, _ := tok.next(0, nil)
 	for _, key := range []string{own, strings.ReplaceAll(own, " ", "")} {
 		if got, err := tok.next(1, []byte(key)); err == nil && got == own {
 			t.Errorf("key %q became the token %q", key, got)
 		}
 	}
-	again, _ := newTokens("hits").next(0, nil)
+	again, _ := newTokenSource("hits").next(0, nil)
 	if own == again {
 		t.Errorf("two processes share the token %q", own)
 	}
-	a, _ := newTokens("a").next(1, []byte("x"))
-	b, _ := newTokens("b").next(1, []byte("x"))
+	a, _ := newTokenSource("a").next(1, []byte("x"))
+	b, _ := newTokenSource("b").next(1, []byte("x"))
 	if a == b {
 		t.Errorf("counters with different keys share the token %q", a)
 	}
@@ -245,10 +245,10 @@ func FuzzToken(f *testing.F) {
 	for _, seed := range []string{"", "a", "a b", "\x7f", strings.Repeat("x", 256), "v AAAA 1", "é"} {
 		f.Add(seed)
 	}
-	tok := newTokens("hits")
+	tok := newTokenSource("hits")
 	f.Fuzz(func(t *testing.T, key string) {
 		got, err := tok.next(1, []byte(key))
-		if valid := len(key) <= 255 && visible(key); valid != (err == nil) {
+		if valid := len(key) <= 255 && isVisibleASCII(key); valid != (err == nil) {
 			t.Fatalf("key %q: err %v", key, err)
 		}
 		if err == nil && (!strings.HasPrefix(got, "k hits ") || !strings.HasSuffix(got, key)) {

@@ -1,25 +1,26 @@
-// Package counter is the visit service: GET / adds one to a number in the store and
-// returns it.
+// Package counter implements the visit counter: GET / increments a number in the store and returns
+// the new value. The store is reached through an Incrementer, and the counter announces its address
+// to the proxies through a Registrar.
 //
-//	client -> connection -> queue of waiting visits -> one Incrementer call for all
-//	                                                   waiting visits -> a number for each
+// # Batching and retries
 //
-// Visits that arrive during a call share the next one, so the number of calls does not
-// grow with the number of visits. Each visit has a token under which the store counts it
-// once, even if a request or a call is repeated: the client's Idempotency-Key, or a token
-// that the counter generates.
+// A replicated write takes much longer than an HTTP request, so the counter does not make one write
+// per visit. It has one call to the store in flight at a time, and all visits that arrive meanwhile
+// share the next call. Each visit still gets its own number.
 //
-// The goroutines that handle a visit:
+// Every visit has a token, and the store counts each token once. A visit is therefore not counted
+// twice when the call to the store is retried, or when a proxy retries the request. The token is
+// made from the request's Idempotency-Key header, or generated if there is none.
 //
-//	one per connection   reads and parses heads, queues their visits and reads on, which
-//	                     reveals a client that disconnects
-//	batcher.run          calls Incrementer.Incr with all waiting visits
-//	batcher.deliver      writes the responses, one write for each connection, without blocking
-//	Counter.sweep        several times a second closes connections that are too slow or idle,
-//	                     and answers visits that timed out
+// # Goroutines
 //
-// Requests are parsed by proxy/http1. The counter answers GET and HEAD without content, and
-// closes a connection after any request with content.
+//	conn.serve        one per connection; parses requests and queues their visits
+//	batcher.run       calls Incrementer.Incr with the waiting visits
+//	batcher.deliver   writes the responses without blocking, with one write per connection
+//	Counter.sweep     periodically closes slow and idle connections, and responds to
+//	                  visits that have timed out
 //
-// The store is an Incrementer, and the service registry a Registrar.
+// The counter has its own small HTTP/1.1 server, built on the parser in proxy/http1. It supports
+// pipelining. It accepts GET and HEAD requests without a body, and closes the connection after any
+// request that has one.
 package counter

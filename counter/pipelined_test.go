@@ -114,7 +114,7 @@ func TestPipelinedAndHalfClosed(t *testing.T) {
 		if n := strings.Count(string(all), " 200 OK"); n < 9 {
 			t.Errorf("%d responses", n)
 		}
-		testkit.Eventually(t, "its connection is removed", func() bool { return len(c.conns.snapshot(nil)) == 0 })
+		testkit.Eventually(t, "its connection is removed", func() bool { return len(c.conns.list(nil)) == 0 })
 	})
 }
 

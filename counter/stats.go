@@ -12,18 +12,18 @@ import (
 // Status is the state of a Counter as shown by /status.
 type Status struct {
 	Key        string  `json:"key"`
-	Visits     uint64  `json:"visits"`     // answered with a number
+	Visits     uint64  `json:"visits"`     // visits that got a number
 	Last       int64   `json:"last"`       // the latest number
-	Batches    uint64  `json:"batches"`    // successful calls of the store
+	Batches    uint64  `json:"batches"`    // successful calls to the store
 	MeanBatch  float64 `json:"mean_batch"` // visits per successful call
-	Errors     uint64  `json:"errors"`     // visits answered 503
+	Errors     uint64  `json:"errors"`     // visits that got status 503
 	Left       uint64  `json:"left"`       // clients that disconnected before the response
 	Waiting    int     `json:"waiting"`    // visits in the queue now
 	Registered bool    `json:"registered"` // registered in the store
 	Draining   bool    `json:"draining"`   // stopping
 }
 
-// Status returns a Status.
+// Status returns the current state. The result has the type Status.
 func (c *Counter) Status() any {
 	s := Status{
 		Key:        c.cfg.Key,
@@ -32,7 +32,7 @@ func (c *Counter) Status() any {
 		Batches:    c.stats.batches.Load(),
 		Errors:     c.stats.errors.Load(),
 		Left:       c.stats.abandoned.Load(),
-		Waiting:    c.batch.size(),
+		Waiting:    c.batcher.size(),
 		Registered: c.registered.Load(),
 		Draining:   c.draining.Load(),
 	}
@@ -42,7 +42,7 @@ func (c *Counter) Status() any {
 	return s
 }
 
-// stats counts what Status and the metrics show.
+// stats holds the numbers behind Status and the metrics.
 type stats struct {
 	visits, batches, batched, errors, abandoned atomic.Uint64
 	last                                        atomic.Int64
@@ -56,17 +56,17 @@ func newStats(reg prometheus.Registerer, c *Counter) (*stats, error) {
 	s := &stats{
 		visitSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "pingd_counter_visit_seconds",
-			Help:    "Time from a visit's arrival to its number.",
+			Help:    "Time from a visit's arrival until it has its number.",
 			Buckets: prometheus.ExponentialBuckets(0.00025, 2, 16),
 		}),
 		callSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "pingd_counter_store_seconds",
-			Help:    "Time of one call of the store.",
+			Help:    "Duration of one call to the store.",
 			Buckets: prometheus.ExponentialBuckets(0.00025, 2, 16),
 		}),
 		callSize: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "pingd_counter_batch_visits",
-			Help:    "Visits counted by one call of the store.",
+			Help:    "Visits counted by one call to the store.",
 			Buckets: prometheus.ExponentialBuckets(1, 2, 12),
 		}),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -86,10 +86,10 @@ func newStats(reg prometheus.Registerer, c *Counter) (*stats, error) {
 			Name: "pingd_counter_visits_total", Help: "Visits answered with a number.",
 		}, func() float64 { return float64(s.visits.Load()) }),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "pingd_counter_batches_total", Help: "Calls of the store that succeeded.",
+			Name: "pingd_counter_batches_total", Help: "Successful calls to the store.",
 		}, func() float64 { return float64(s.batches.Load()) }),
-		gauge("pingd_counter_waiting", "Visits that wait for the next call of the store.",
-			func() float64 { return float64(c.batch.size()) }),
+		gauge("pingd_counter_waiting", "Visits waiting for the next call to the store.",
+			func() float64 { return float64(c.batcher.size()) }),
 		gauge("pingd_counter_registered", "1 while the counter holds its registration.",
 			func() float64 { return asFloat(c.registered.Load()) }),
 	} {
@@ -100,29 +100,29 @@ func newStats(reg prometheus.Registerer, c *Counter) (*stats, error) {
 	return s, nil
 }
 
-func (s *stats) counted(number int64, took time.Duration) {
+func (s *stats) recordVisit(number int64, took time.Duration) {
 	s.visits.Add(1)
 	s.last.Store(number)
 	s.visitSeconds.Observe(took.Seconds())
 }
 
-func (s *stats) visitorLeft() { s.abandoned.Add(1) }
+func (s *stats) recordDisconnect() { s.abandoned.Add(1) }
 
-func (s *stats) failed(err error) {
+func (s *stats) recordFailure(err error) {
 	s.errors.Add(1)
 	reason := "store"
 	switch {
 	case errors.Is(err, errFull):
 		reason = "full"
-	case errors.Is(err, errLate):
+	case errors.Is(err, errTimedOut):
 		reason = "late"
 	}
 	s.failures.WithLabelValues(reason).Inc()
 }
 
-// observe records a call of the store, and logs when calls begin to fail and when they
+// observeStoreCall records a call to the store. It logs when calls begin to fail and when they
 // succeed again.
-func (c *Counter) observe(size int, took time.Duration, err error) {
+func (c *Counter) observeStoreCall(size int, took time.Duration, err error) {
 	s := c.stats
 	s.callSeconds.Observe(took.Seconds())
 	if err != nil {

@@ -7,20 +7,19 @@ import (
 	"pingd/kv/backoff"
 )
 
-// stop shuts down in an order that loses no visit:
+// stop shuts the counter down in an order that loses no visit:
 //
-//  1. /healthz fails and responses have Connection: close, so that clients reconnect
-//     elsewhere;
-//  2. the registration is removed, so that proxies send no new requests;
-//  3. the counter serves until Grace has passed without a new visit;
-//  4. the listener closes, and the visits under way are answered.
+//  1. /healthz fails and responses carry Connection: close, so that clients reconnect elsewhere.
+//  2. The registration is removed, so that proxies send no new requests.
+//  3. The counter keeps serving until Grace has passed without a new visit.
+//  4. The listener closes, and the visits in flight get their responses.
 //
 // All steps together take at most DrainTimeout.
 func (c *Counter) stop(ctx context.Context, deregister func(), deregistered <-chan struct{}) {
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.DrainTimeout)
 	defer cancel()
-	c.log.Info("counter stopping", "waiting", c.batch.size())
+	c.log.Info("counter stopping", "waiting", c.batcher.size())
 	c.draining.Store(true)
 	deregister()
 	select {
@@ -29,13 +28,13 @@ func (c *Counter) stop(ctx context.Context, deregister func(), deregistered <-ch
 	}
 	c.awaitQuiet(ctx)
 	if err := c.shutdown(ctx); err != nil {
-		c.log.Warn("closed connections with requests under way", "err", err)
+		c.log.Warn("closed connections with requests in flight", "err", err)
 	}
 	c.log.Info("counter stopped", "took", time.Since(start))
 }
 
-// awaitQuiet returns when Grace has passed without a visit. It leaves half of DrainTimeout
-// for the visits under way.
+// awaitQuiet returns when Grace has passed without a visit. It gives up after half of DrainTimeout,
+// which leaves the other half for the visits in flight.
 func (c *Counter) awaitQuiet(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.DrainTimeout/2)
 	defer cancel()

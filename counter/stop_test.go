@@ -233,7 +233,7 @@ func TestVisitorThatLeaves(t *testing.T) {
 			_, body, err := c.try("GET", "/")
 			stays <- body + errText(err)
 		}()
-		testkit.Eventually(t, "the other one waits", func() bool { return c.batch.size() == 1 })
+		testkit.Eventually(t, "the other one waits", func() bool { return c.batcher.size() == 1 })
 		gone.Close()
 		testkit.Eventually(t, "it is noticed", func() bool { return c.Status().(Status).Left == 1 })
 		close(release)
@@ -265,11 +265,11 @@ func TestVisitTimeout(t *testing.T) {
 			return ch
 		}
 		sent := visit()
-		if n := c.batch.size(); n != 0 {
+		if n := c.batcher.size(); n != 0 {
 			t.Errorf("%d wait, want the first on its way", n)
 		}
 		waiting := visit()
-		if n := c.batch.size(); n != 1 {
+		if n := c.batcher.size(); n != 1 {
 			t.Errorf("%d wait, want the second", n)
 		}
 		conn := p.dial()

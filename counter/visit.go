@@ -6,156 +6,178 @@ import (
 	"time"
 )
 
-// reply is the response to a request on a connection, whose mu guards it.
+// replyState is the progress of a response. A visit goes from replyPreparing through replyWaiting to
+// replyReady or replyAbandoned. Any other request goes directly to replyReady.
+type replyState uint8
+
+const (
+	// replyPreparing means that the request has been parsed but not handled yet.
+	replyPreparing replyState = iota
+	// replyWaiting means that the visit is waiting for its number.
+	replyWaiting
+	// replyReady means that the response can be written.
+	replyReady
+	// replyAbandoned means that the visit timed out during a call to the store. The response can be
+	// written, but the batcher still refers to the visit, so the visit must not be reused.
+	replyAbandoned
+)
+
+// reply is the response to one request. The mutex of its conn protects it.
 type reply struct {
-	close    bool // the connection ends after it
-	announce bool // an HTTP/1.0 client needs "Connection: keep-alive"
-	content  bool // the request has content, which is not read
-	waits    bool // for its number
-	ready    bool
-	late     bool   // the visit timed out, and the batcher may still refer to it
-	head     bool   // to HEAD /
-	number   int64  // of a counted visit
-	answer   answer // if its status is not 0
+	state replyState
+
+	// These fields come from the request.
+	close        bool // the connection ends after this response
+	sayKeepAlive bool // an HTTP/1.0 client needs "Connection: keep-alive"
+	unreadBody   bool // the request has a body
+
+	// The first of these fields that is set determines the response.
+	text   textResponse
+	head   bool  // the request was HEAD /
+	number int64 // the number of a counted visit
 }
+
+// ready reports whether the response can be written.
+func (r *reply) ready() bool { return r.state == replyReady || r.state == replyAbandoned }
 
 // append appends the response.
 func (r *reply) append(dst []byte, date string, f connHeader) []byte {
 	switch {
-	case r.answer.status != 0:
-		return appendAnswer(dst, r.answer, date, f)
+	case r.text.status != 0:
+		return appendTextResponse(dst, r.text, date, f)
 	case r.head:
 		return appendHeadOnly(dst, date, f)
 	}
 	return appendNumber(dst, r.number, date, f)
 }
 
-// handle prepares the response to a request, or its visit for the next call of the store.
+// handle either sets the response to a request, or prepares its visit for the batcher.
 //
-// Only GET / counts, with any query. HEAD is a safe method (RFC 9110, section 9.2.1), so it
-// is answered without counting.
+// Only GET / is counted, with any query. HEAD is a safe method (RFC 9110, section 9.2.1), so it
+// gets a response without being counted.
 func (c *conn) handle(v *visit, r request) {
 	head := r.method == "HEAD"
 	switch {
 	case r.path == "":
-		c.answer(v, answer{status: http.StatusNotFound, text: "not found\n", bodyOff: head})
+		c.respond(v, textResponse{status: http.StatusNotFound, text: "not found\n", omitBody: head})
 		return
 	case r.method == "":
-		c.answer(v, answer{status: http.StatusMethodNotAllowed, text: "method not allowed\n", field: fieldAllow})
+		c.respond(v, textResponse{status: http.StatusMethodNotAllowed, text: "method not allowed\n", header: headerAllow})
 		return
-	case r.body:
-		c.answer(v, answer{status: errBody.Status, text: errBody.Reason + "\n", bodyOff: head})
+	case r.hasBody:
+		c.respond(v, textResponse{status: errBody.Status, text: errBody.Reason + "\n", omitBody: head})
 		return
 	case r.path == "/healthz":
-		a := answer{status: http.StatusOK, text: "ok\n", field: fieldPipelining, bodyOff: head}
+		a := textResponse{status: http.StatusOK, text: "ok\n", header: headerPipelining, omitBody: head}
 		if c.counter.draining.Load() {
 			a.status, a.text = http.StatusServiceUnavailable, "draining\n"
 		}
-		c.answer(v, a)
+		c.respond(v, a)
 		return
 	}
 	now := time.Now()
 	c.counter.lastVisit.Store(int64(now.Sub(c.counter.started)))
 	if head {
 		c.mu.Lock()
-		v.reply.head, v.reply.ready = true, true
+		v.reply.head, v.reply.state = true, replyReady
 		c.mu.Unlock()
 		return
 	}
-	token, err := c.counter.tokens.next(r.keys, r.key)
+	token, err := c.counter.tokens.next(r.keyCount, r.key)
 	if err != nil {
-		c.answer(v, answer{status: http.StatusBadRequest, text: err.Error() + "\n"})
+		c.respond(v, textResponse{status: http.StatusBadRequest, text: err.Error() + "\n"})
 		return
 	}
-	c.mu.Lock() // the sweep reads the deadline
-	v.token, v.start, v.deadline = token, now, now.Add(c.counter.cfg.VisitTimeout)
-	v.reply.waits = true
+	c.mu.Lock() // enforceTimeouts reads the deadline
+	v.token = token
+	v.start, v.deadline = now, now.Add(c.counter.cfg.VisitTimeout)
+	v.reply.state = replyWaiting
 	c.mu.Unlock()
-	c.added = append(c.added, v)
+	c.unsubmitted = append(c.unsubmitted, v)
 }
 
-// answer sets the response to a request that is not counted. flush sends it.
-func (c *conn) answer(v *visit, a answer) {
+// respond sets the response to a request that is not counted. flush writes it.
+func (c *conn) respond(v *visit, a textResponse) {
 	c.mu.Lock()
-	v.reply.answer, v.reply.ready = a, true
+	v.reply.text, v.reply.state = a, replyReady
 	c.mu.Unlock()
 }
 
-// done sets the response to a visit, unless it timed out or the client disconnected. flush
-// sends it.
+// done sets the response to a visit, unless the visit has timed out or the client has disconnected.
+// flush writes it.
 func (c *conn) done(v *visit, o outcome, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed || v.reply.late {
+	if c.closed || v.reply.state == replyAbandoned {
 		return
 	}
-	v.reply.ready = true // the batcher does not use it any more
+	v.reply.state = replyReady
 	if o.err == nil {
 		v.reply.number = o.number
-		c.counter.stats.counted(o.number, now.Sub(v.start))
+		c.counter.stats.recordVisit(o.number, now.Sub(v.start))
 		return
 	}
-	c.counter.stats.failed(o.err)
-	v.reply.answer = unavailable(textOf(o.err))
+	c.counter.stats.recordFailure(o.err)
+	v.reply.text = unavailable(failureText(o.err))
 }
 
-// giveUp answers a visit that timed out. c.mu is held.
-func (c *conn) giveUp(v *visit) {
-	c.counter.stats.failed(errLate)
-	text := textUncertain
-	if c.counter.batch.withdraw(v) {
-		text = textNotCounted
+// timeOut sets the response to a visit whose deadline has passed. The caller holds c.mu.
+func (c *conn) timeOut(v *visit) {
+	c.counter.stats.recordFailure(errTimedOut)
+	if c.counter.batcher.withdraw(v) {
+		v.reply.text, v.reply.state = unavailable(textNotCounted), replyReady
 	} else {
-		v.reply.late = true
+		v.reply.text, v.reply.state = unavailable(textUncertain), replyAbandoned
 	}
-	v.reply.answer, v.reply.ready = unavailable(text), true
 }
 
-// unavailable is a response with status 503.
-func unavailable(text string) answer {
-	return answer{status: http.StatusServiceUnavailable, text: text, field: fieldRetry}
+// unavailable returns a response with status 503.
+func unavailable(text string) textResponse {
+	return textResponse{status: http.StatusServiceUnavailable, text: text, header: headerRetryAfter}
 }
 
-// textOf returns the response body for err.
-func textOf(err error) string {
+// failureText returns the response body for err.
+func failureText(err error) string {
 	switch {
 	case errors.Is(err, errFull):
 		return textFull
-	case notCounted(err):
+	case definitelyNotCounted(err):
 		return textNotCounted
 	}
 	return textUncertain
 }
 
-// sweep applies the time limits at now.
-func (c *conn) sweep(now time.Duration) {
+// enforceTimeouts fails the visits whose deadlines have passed, and closes the connection if it is
+// too slow or has been idle too long.
+func (c *conn) enforceTimeouts(now time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.closed:
 	case len(c.pending) > 0:
 		for _, v := range c.pending {
-			if v.reply.waits && !v.reply.ready && v.deadline.Sub(c.counter.started) <= now {
-				c.giveUp(v)
+			if v.reply.state == replyWaiting && v.deadline.Sub(c.counter.started) <= now {
+				c.timeOut(v)
 			}
 		}
-		c.send()
-	case c.busy(): // writing and lingering have their own limits
+		c.flushLocked()
+	case c.busy(): // writing and lingering have their own deadlines
 	case c.headStart != never:
 		if now-c.headStart >= readHeaderTimeout {
-			c.cut()
+			c.closeLocked()
 		}
-	case now-c.idle >= idleTimeout:
-		c.cut()
+	case now-c.idleSince >= idleTimeout:
+		c.closeLocked()
 	}
 }
 
-// release closes the connection if no request is under way; if silent is set, also one that
-// has not sent anything yet.
-func (c *conn) release(silent bool) {
+// closeIfIdle closes the connection unless a request is in progress. A new connection that has not
+// sent anything is closed only if graceOver is true.
+func (c *conn) closeIfIdle(graceOver bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.busy() && (c.headStart == never || c.fresh && silent) {
-		c.cut()
+	betweenRequests := c.headStart == never
+	if !c.busy() && (betweenRequests || (c.nothingReceived && graceOver)) {
+		c.closeLocked()
 	}
 }

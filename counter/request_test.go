@@ -20,7 +20,7 @@ func parse(text string) (request, *http1.Error) {
 	case size != len(text):
 		return request{}, &http1.Error{Reason: "not one whole head"}
 	}
-	return readHead(p, []byte(text)), nil
+	return summarizeRequest(p, []byte(text)), nil
 }
 
 func TestHeadsThatAreUnderstood(t *testing.T) {
@@ -40,14 +40,14 @@ func TestHeadsThatAreUnderstood(t *testing.T) {
 		{"GET https://x:1/healthz HTTP/1.1\r\nHost: x\r\n\r\n", request{method: "GET", path: "/healthz"}},
 		{"GET / HTTP/1.9\r\nHost: x\r\n\r\n", request{method: "GET", path: "/"}},
 		{"GET / HTTP/1.0\r\n\r\n", request{method: "GET", path: "/", close: true}},
-		{"GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n", request{method: "GET", path: "/", announce: true}},
+		{"GET / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n", request{method: "GET", path: "/", sayKeepAlive: true}},
 		{"GET / HTTP/1.0\r\nConnection: keep-alive, close\r\n\r\n", request{method: "GET", path: "/", close: true}},
 		{"GET / HTTP/1.1\r\nHost: x\r\nConnection: a ,\tCLOSE\r\n\r\n", request{method: "GET", path: "/", close: true}},
 		{"GET / HTTP/1.1\r\nHost: x\r\nConnection: closed\r\n\r\n", request{method: "GET", path: "/"}},
 		{"GET / HTTP/1.1\r\nHost: x\r\nContent-Length: 000\r\n\r\n", request{method: "GET", path: "/"}},
-		{"GET / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n", request{method: "GET", path: "/", body: true}},
-		{"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n", request{path: "/", body: true}},
-		{"GET / HTTP/1.1\r\nHost: x\r\nIDEMPOTENCY-KEY: \t a b \t\r\n\r\n", request{method: "GET", path: "/", keys: 1, key: []byte("a b")}},
+		{"GET / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n", request{method: "GET", path: "/", hasBody: true}},
+		{"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n", request{path: "/", hasBody: true}},
+		{"GET / HTTP/1.1\r\nHost: x\r\nIDEMPOTENCY-KEY: \t a b \t\r\n\r\n", request{method: "GET", path: "/", keyCount: 1, key: []byte("a b")}},
 		{"GET / HTTP/1.1\r\nHost: x\r\nX: \xff\t\"\r\nEmpty:\r\n\r\n", request{method: "GET", path: "/"}},
 	} {
 		got, err := parse(tc.head)
@@ -60,8 +60,8 @@ func TestHeadsThatAreUnderstood(t *testing.T) {
 }
 
 func equal(a, b request) bool {
-	return a.method == b.method && a.path == b.path && a.close == b.close && a.announce == b.announce &&
-		a.body == b.body && a.keys == b.keys
+	return a.method == b.method && a.path == b.path && a.close == b.close && a.sayKeepAlive == b.sayKeepAlive &&
+		a.hasBody == b.hasBody && a.keyCount == b.keyCount
 }
 
 func TestHeadsThatAreRefused(t *testing.T) {
@@ -156,13 +156,13 @@ func FuzzHead(f *testing.F) {
 		if perr != nil || size == 0 {
 			return
 		}
-		r, data := readHead(p, data), data[:size]
+		r, data := summarizeRequest(p, data), data[:size]
 		for bytes.HasPrefix(data, []byte("\r\n")) { // net/http accepts no empty line before a request
 			data = data[2:]
 		}
 		theirs, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(data)))
 		if err != nil {
-			if r.path != "" && r.method != "" && !r.body && !pickier(err) {
+			if r.path != "" && r.method != "" && !r.hasBody && !pickier(err) {
 				t.Fatalf("%q is answered, net/http refuses it: %v", data, err)
 			}
 			return
@@ -171,9 +171,9 @@ func FuzzHead(f *testing.F) {
 		switch {
 		case r.method != "" && r.method != theirs.Method,
 			r.path != "" && r.path != theirs.URL.Path && (r.path != "/" || theirs.URL.Path != ""),
-			r.body != (theirs.ContentLength != 0 || len(theirs.TransferEncoding) > 0) && r.method == "GET",
-			r.keys != len(keys),
-			r.keys > 0 && strings.Trim(keys[len(keys)-1], " \t") != string(r.key):
+			r.hasBody != (theirs.ContentLength != 0 || len(theirs.TransferEncoding) > 0) && r.method == "GET",
+			r.keyCount != len(keys),
+			r.keyCount > 0 && strings.Trim(keys[len(keys)-1], " \t") != string(r.key):
 			t.Fatalf("%q: %+v, net/http: %+v", data, r, theirs)
 		}
 	})
@@ -194,7 +194,7 @@ func BenchmarkHead(b *testing.B) {
 		if _, err := p.Parse(head); err != nil {
 			b.Fatal(err)
 		}
-		readHead(p, head)
+		summarizeRequest(p, head)
 		parsers.Put(p)
 	}
 }

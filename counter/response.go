@@ -6,18 +6,18 @@ import (
 	"strconv"
 )
 
-// Response bodies other than a number.
+// The bodies of 503 responses.
 const (
 	textNotCounted = "The visit was not counted: the store is not available. Please try again.\n"
 	textFull       = "The visit was not counted: too many are waiting. Please try again.\n"
 	textUncertain  = "The visit may or may not have been counted: the store did not answer in time.\n"
 )
 
-// errLate is counted when a visit exceeds VisitTimeout.
-var errLate = errors.New("no answer within the visit timeout")
+// errTimedOut is the error of a visit that exceeded VisitTimeout.
+var errTimedOut = errors.New("no answer within the visit timeout")
 
-// notCounted reports whether err guarantees that nothing was counted.
-func notCounted(err error) bool {
+// definitelyNotCounted reports whether err guarantees that nothing was counted.
+func definitelyNotCounted(err error) bool {
 	if errors.Is(err, errStopped) || errors.Is(err, errFull) {
 		return true
 	}
@@ -25,29 +25,30 @@ func notCounted(err error) bool {
 	return errors.As(err, &d) && d.Definite()
 }
 
-// answer is a response without its Date and Connection fields.
-type answer struct {
-	status  int
-	text    string
-	field   string // an additional field line, with CRLF
-	bodyOff bool   // the request was HEAD
+// textResponse is any response other than the number of a visit.
+type textResponse struct {
+	status   int
+	text     string
+	header   string // an additional header line, with CRLF
+	omitBody bool   // the request was HEAD
 }
 
-// Field lines of some responses (RFC 9110, sections 10.2.1 and 10.2.3).
+// Header lines of some responses (RFC 9110, sections 10.2.1 and 10.2.3).
 const (
-	fieldAllow = "Allow: GET, HEAD\r\n"
-	fieldRetry = "Retry-After: 1\r\n"
+	headerAllow      = "Allow: GET, HEAD\r\n"
+	headerRetryAfter = "Retry-After: 1\r\n"
 )
 
-// fieldPipelining tells a proxy that checks the counter that requests on one connection may be
-// pipelined: all visits that wait are counted together, so none holds up those behind it.
-const fieldPipelining = "Pingd-Pipelining: yes\r\n"
+// headerPipelining, in the response to a health check, tells the proxy that it may pipeline
+// requests. That is safe because waiting visits are counted together, so no request delays the
+// requests after it.
+const headerPipelining = "Pingd-Pipelining: yes\r\n"
 
-// connHeader is the Connection field of a response.
+// connHeader is the Connection header of a response.
 type connHeader uint8
 
 const (
-	keepOpen     connHeader = iota // no field: HTTP/1.1 keeps the connection open
+	keepOpen     connHeader = iota // no header: HTTP/1.1 keeps the connection open
 	sayKeepAlive                   // "keep-alive", for HTTP/1.0
 	sayClose                       // "close"
 )
@@ -62,21 +63,21 @@ func (f connHeader) line() string {
 	return ""
 }
 
-const commonFields = "\r\nContent-Type: text/plain; charset=utf-8\r\nCache-Control: no-store\r\n"
+const commonHeaders = "\r\nContent-Type: text/plain; charset=utf-8\r\nCache-Control: no-store\r\n"
 
-// appendAnswer appends a complete response.
-func appendAnswer(dst []byte, a answer, date string, f connHeader) []byte {
+// appendTextResponse appends a complete response.
+func appendTextResponse(dst []byte, a textResponse, date string, f connHeader) []byte {
 	dst = append(dst, "HTTP/1.1 "...)
 	dst = strconv.AppendInt(dst, int64(a.status), 10)
 	dst = append(dst, ' ')
 	dst = append(dst, http.StatusText(a.status)...)
 	dst = append(dst, "\r\nDate: "...)
 	dst = append(dst, date...)
-	dst = append(dst, commonFields...)
-	dst = append(dst, a.field...)
+	dst = append(dst, commonHeaders...)
+	dst = append(dst, a.header...)
 	dst = append(dst, f.line()...)
 	dst = appendLength(dst, len(a.text))
-	if a.bodyOff {
+	if a.omitBody {
 		return dst
 	}
 	return append(dst, a.text...)
@@ -88,7 +89,7 @@ func appendNumber(dst []byte, number int64, date string, f connHeader) []byte {
 	body := append(strconv.AppendInt(buf[:0], number, 10), '\n')
 	dst = append(dst, "HTTP/1.1 200 OK\r\nDate: "...)
 	dst = append(dst, date...)
-	dst = append(dst, commonFields...)
+	dst = append(dst, commonHeaders...)
 	dst = append(dst, f.line()...)
 	dst = appendLength(dst, len(body))
 	return append(dst, body...)
@@ -99,12 +100,12 @@ func appendNumber(dst []byte, number int64, date string, f connHeader) []byte {
 func appendHeadOnly(dst []byte, date string, f connHeader) []byte {
 	dst = append(dst, "HTTP/1.1 200 OK\r\nDate: "...)
 	dst = append(dst, date...)
-	dst = append(dst, commonFields...)
+	dst = append(dst, commonHeaders...)
 	dst = append(dst, f.line()...)
 	return append(dst, "\r\n"...)
 }
 
-// appendLength appends Content-Length and the empty line that ends the head.
+// appendLength appends Content-Length and the empty line that ends the headers.
 func appendLength(dst []byte, n int) []byte {
 	dst = append(dst, "Content-Length: "...)
 	dst = strconv.AppendInt(dst, int64(n), 10)
