@@ -13,62 +13,62 @@ import (
 	"pingd/kv/socket"
 )
 
-// limits bound what an authenticated client may send; Sentinel's commands are short.
-var limits = resp.Limits{MaxBulk: 64 << 10, MaxArgs: 2048, MaxTotal: 1 << 20}
+// commandLimits restricts what an authenticated client may send. Sentinel's commands are short.
+var commandLimits = resp.Limits{MaxBulk: 64 << 10, MaxArgs: 2048, MaxTotal: 1 << 20}
 
 // client is one connection.
 type client struct {
-	session.Session // with the replies not yet written
-	s               *Server
+	session.Session // its Out field holds the replies that have not been written
+	server          *Server
 	conn            net.Conn
 	reader          *resp.Reader
 	started         time.Time
 
-	// Used by the reading goroutine only.
+	// These fields belong to the reading goroutine.
 	quit        bool // close after the reply
-	replaceable bool // the TLS handshake or AUTH is still to come: see session.Registry
-	last        string
-	tracking    bool // CLIENT TRACKING: stored without effect, there are no keys
+	replaceable bool // not authenticated yet, so a new client may displace it; see session.Registry
+	lastCommand string
+	tracking    bool // set by CLIENT TRACKING, which has no effect because there are no keys
 
 	subs       subscriptions
-	delivering bool // deliver runs
-	shown      shown
+	delivering bool // the goroutine deliverMessages has been started
+	snapshot   infoSnapshot
 	ending     atomic.Bool // close after the current command
 
-	// write is held while a command runs and its reply is written, so that a message
-	// never precedes the confirmation of its subscription.
-	write sync.Mutex
-	wake  chan struct{} // holds a token while messages are pending
+	// writeMu is held while a command runs and its reply is written, so that a message never
+	// precedes the confirmation of its subscription.
+	writeMu sync.Mutex
+	wake    chan struct{} // signals deliverMessages that messages are queued
 }
 
 func newClient(s *Server, conn net.Conn) *client {
 	c := &client{
 		Session: session.New(s.session, s.clients.NextID(), conn.RemoteAddr().String()),
-		s:       s, conn: conn, wake: make(chan struct{}, 1), started: time.Now(),
+		server:  s, conn: conn, wake: make(chan struct{}, 1), started: time.Now(),
 	}
 	c.subs.proto = resp.RESP2
-	c.OnAuth = func(bool) { c.reader.SetLimits(c.limits()) }
+	c.OnAuth = func(bool) { c.reader.SetLimits(c.readLimits()) }
 	c.Failed = func(string) { s.errors.Add(1) }
-	c.reader = resp.NewReader(conn, c.limits())
+	c.reader = resp.NewReader(conn, c.readLimits())
 	c.replaceable = !c.Authed || socket.BelowTLS(conn) != conn
-	c.show()
+	c.updateSnapshot()
 	return c
 }
 
-// limits returns the limits of what the client may send at once.
-func (c *client) limits() resp.Limits {
+// readLimits returns the limits on the size of the client's commands.
+func (c *client) readLimits() resp.Limits {
 	if !c.Authed {
 		return resp.BeforeAuth()
 	}
-	return limits
+	return commandLimits
 }
 
-// maxRepliesBeforeAuth is maxPending before AUTH: many unauthenticated clients that read
-// no replies must not take much memory.
+// maxRepliesBeforeAuth replaces maxPending until the client has authenticated, so that many
+// unauthenticated clients that never read cannot use much memory.
 const maxRepliesBeforeAuth = 2 << 10
 
-// maxReplies returns how many bytes of replies are collected before they are written.
-func (c *client) maxReplies() int {
+// maxBufferedReplies returns how many bytes of replies may accumulate before they are written.
+func (c *client) maxBufferedReplies() int {
 	if !c.Authed {
 		return maxRepliesBeforeAuth
 	}
@@ -78,10 +78,10 @@ func (c *client) maxReplies() int {
 // Drop closes the connection without waiting. Safe for concurrent use.
 func (c *client) Drop() { _ = socket.BelowTLS(c.conn).Close() }
 
-// refuse closes a connection beyond the limit after an error reply.
-func (c *client) refuse() {
-	if socket.BelowTLS(c.conn) == c.conn { // without a TLS handshake for the reply alone
-		_ = c.conn.SetWriteDeadline(time.Now().Add(c.s.cfg.WriteTimeout))
+// rejectOverLimit sends an error to a client that exceeds MaxClients, and closes its connection.
+func (c *client) rejectOverLimit() {
+	if socket.BelowTLS(c.conn) == c.conn { // the error is not worth a TLS handshake
+		_ = c.conn.SetWriteDeadline(time.Now().Add(c.server.cfg.WriteTimeout))
 		_, _ = c.conn.Write(resp.AppendError(nil, "ERR max number of clients reached"))
 	}
 	_ = c.conn.Close()
@@ -94,7 +94,7 @@ func (c *client) serve(ctx context.Context) {
 	defer wg.Wait()
 	defer cancel()
 	defer c.conn.Close()
-	defer c.s.hub.leave(c)
+	defer c.server.hub.leave(c)
 	for !c.quit && !c.ending.Load() {
 		args, err := c.reader.ReadCommand()
 		if err != nil {
@@ -104,25 +104,26 @@ func (c *client) serve(ctx context.Context) {
 		if c.replaceable {
 			c.Identify(c.conn)
 		}
-		c.write.Lock()
+		c.writeMu.Lock()
 		for {
-			c.s.commands.Add(1)
+			c.server.commands.Add(1)
 			c.execute(ctx, args)
-			if c.quit || !c.reader.Buffered() || len(c.Out) > c.maxReplies() {
+			if c.quit || !c.reader.Buffered() || len(c.Out) > c.maxBufferedReplies() {
 				break
 			}
-			if args, err = c.reader.ReadCommand(); err != nil {
+			args, err = c.reader.ReadCommand()
+			if err != nil {
 				break
 			}
 		}
 		c.reader.Release()
 		if c.replaceable && c.Authed {
 			c.replaceable = false
-			c.s.clients.Keep(c.ID)
+			c.server.clients.Keep(c.ID)
 		}
-		c.show()
+		c.updateSnapshot()
 		werr := c.flush()
-		c.write.Unlock()
+		c.writeMu.Unlock()
 		if err != nil {
 			c.replyProtocolError(err)
 		}
@@ -131,7 +132,7 @@ func (c *client) serve(ctx context.Context) {
 		}
 		if !c.delivering && c.subs.count() > 0 {
 			c.delivering = true
-			wg.Go(func() { c.deliver(ctx) })
+			wg.Go(func() { c.deliverMessages(ctx) })
 		}
 	}
 }
@@ -142,18 +143,18 @@ func (c *client) replyProtocolError(err error) {
 	if !errors.As(err, &protocol) {
 		return
 	}
-	c.write.Lock()
-	defer c.write.Unlock()
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
 	c.Out = resp.AppendError(c.Out, "ERR "+protocol.Error())
 	_ = c.flush()
 }
 
-// flush writes the replies. The caller holds write.
+// flush writes the buffered replies. The caller holds writeMu.
 func (c *client) flush() error {
 	if len(c.Out) == 0 {
 		return nil
 	}
-	_ = c.conn.SetWriteDeadline(time.Now().Add(c.s.cfg.WriteTimeout))
+	_ = c.conn.SetWriteDeadline(time.Now().Add(c.server.cfg.WriteTimeout))
 	_, err := c.conn.Write(c.Out)
 	c.Out = c.Out[:0]
 	if cap(c.Out) > 64<<10 {
@@ -162,8 +163,8 @@ func (c *client) flush() error {
 	return err
 }
 
-// push queues events for the client. The hub calls it.
-func (c *client) push(events []Event) {
+// queueEvents queues the events to which the client has subscribed. It does not block.
+func (c *client) queueEvents(events []Event) {
 	if !c.subs.add(events) {
 		return
 	}
@@ -173,22 +174,22 @@ func (c *client) push(events []Event) {
 	}
 }
 
-// deliver writes messages until ctx ends or the client is too slow.
-func (c *client) deliver(ctx context.Context) {
+// deliverMessages writes Pub/Sub messages until ctx is done or the client falls too far behind.
+func (c *client) deliverMessages(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-c.wake:
 		}
-		c.write.Lock()
+		c.writeMu.Lock()
 		pending, overflow := c.subs.take()
-		err := error(nil)
+		var err error
 		if len(pending) > 0 {
-			_ = c.conn.SetWriteDeadline(time.Now().Add(c.s.cfg.WriteTimeout))
+			_ = c.conn.SetWriteDeadline(time.Now().Add(c.server.cfg.WriteTimeout))
 			_, err = c.conn.Write(pending)
 		}
-		c.write.Unlock()
+		c.writeMu.Unlock()
 		if err != nil || overflow {
 			_ = c.conn.Close() // ends serve
 			return
@@ -196,33 +197,45 @@ func (c *client) deliver(ctx context.Context) {
 	}
 }
 
-// shown is the description of a client for others, as of its last commands.
-type shown struct {
+// infoSnapshot describes a client as of its last command. Other connections read it for CLIENT LIST
+// and CLIENT KILL.
+type infoSnapshot struct {
 	sync.Mutex
-	client session.Info
+	info session.Info
 }
 
-// show updates the description of the client.
-func (c *client) show() {
-	c.shown.Lock()
-	defer c.shown.Unlock()
-	l := &c.shown.client
-	l.Name, l.Lib, l.Proto, l.Last = c.Name, c.Lib, c.Proto, c.last
-	l.NoEvict, l.NoTouch, l.Tracking, l.Active = c.NoEvict, c.NoTouch, c.tracking, time.Now()
-	l.Channels, l.Patterns = len(c.subs.names(false)), len(c.subs.names(true))
+// updateSnapshot copies the client's current state to c.snapshot.
+func (c *client) updateSnapshot() {
+	c.snapshot.Lock()
+	defer c.snapshot.Unlock()
+	info := &c.snapshot.info
+	info.Name = c.Name
+	info.Lib = c.Lib
+	info.Proto = c.Proto
+	info.Last = c.lastCommand
+	info.NoEvict = c.NoEvict
+	info.NoTouch = c.NoTouch
+	info.Tracking = c.tracking
+	info.Active = time.Now()
+	info.Channels = len(c.subs.names(false))
+	info.Patterns = len(c.subs.names(true))
 }
 
 // Info, End, Cut and Unblock implement session.Conn. They are safe for concurrent use.
 func (c *client) Info() session.Info {
-	c.shown.Lock()
-	defer c.shown.Unlock()
-	l := c.shown.client
-	l.ID, l.Addr, l.LAddr, l.Created, l.Closing = c.ID, c.Addr, c.conn.LocalAddr().String(), c.started, c.ending.Load()
-	l.Queued, l.Redirect = -1, -1
-	if l.Tracking {
-		l.Redirect = 0
+	c.snapshot.Lock()
+	defer c.snapshot.Unlock()
+	info := c.snapshot.info
+	info.ID = c.ID
+	info.Addr = c.Addr
+	info.LAddr = c.conn.LocalAddr().String()
+	info.Created = c.started
+	info.Closing = c.ending.Load()
+	info.Queued, info.Redirect = -1, -1 // no MULTI, no tracking
+	if info.Tracking {
+		info.Redirect = 0
 	}
-	return l
+	return info
 }
 
 // End closes the connection after the current command.
@@ -234,5 +247,5 @@ func (c *client) End() {
 // Cut closes the connection.
 func (c *client) Cut(string) { _ = c.conn.Close() }
 
-// Unblock returns false: no command waits.
+// Unblock returns false, because Sentinel has no blocking commands.
 func (c *client) Unblock(bool) bool { return false }

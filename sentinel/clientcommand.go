@@ -8,13 +8,13 @@ import (
 	"pingd/kv/resp/session"
 )
 
-// onSession adapts a handler that needs the session only.
+// onSession adapts a handler that needs only the session.
 func onSession(f func(*session.Session, [][]byte)) func(*client, context.Context, [][]byte) {
 	return func(c *client, _ context.Context, args [][]byte) { f(&c.Session, args) }
 }
 
-// clientCommands returns the subcommands of CLIENT. A variable would refer to itself: some
-// handlers use the set of clients, whose members use the table.
+// clientCommands returns the subcommands of CLIENT. It is a function because a variable would cause
+// an initialization cycle.
 func clientCommands() map[string]command {
 	plain := func(f func(c *client, args [][]byte)) func(*client, context.Context, [][]byte) {
 		return func(c *client, _ context.Context, args [][]byte) { f(c, args) }
@@ -22,39 +22,39 @@ func clientCommands() map[string]command {
 	return map[string]command{
 		"caching":      {arity: 3, run: plain((*client).caching)},
 		"getname":      {arity: 2, run: onSession((*session.Session).GetName)},
-		"getredir":     {arity: 2, run: plain(func(c *client, _ [][]byte) { c.Int(c.redirect()) })},
+		"getredir":     {arity: 2, run: plain(func(c *client, _ [][]byte) { c.Int(c.trackingRedirect()) })},
 		"help":         {arity: 2, run: plain(func(c *client, _ [][]byte) { c.Help("CLIENT", clientHelp...) })},
 		"id":           {arity: 2, run: plain(func(c *client, _ [][]byte) { c.Int(c.ID) })},
-		"info":         {arity: 2, run: plain(func(c *client, _ [][]byte) { c.show(); session.ClientInfo(&c.Writer, c) })},
+		"info":         {arity: 2, run: plain(func(c *client, _ [][]byte) { c.updateSnapshot(); session.ClientInfo(&c.Writer, c) })},
 		"kill":         {arity: -3, operator: true, run: plain((*client).kill)},
-		"list":         {arity: -2, run: plain(func(c *client, a [][]byte) { c.show(); c.s.clients.ClientList(&c.Writer, a) })},
+		"list":         {arity: -2, run: plain(func(c *client, a [][]byte) { c.updateSnapshot(); c.server.clients.ClientList(&c.Writer, a) })},
 		"no-evict":     {arity: 3, run: onSession((*session.Session).SetNoEvict)},
 		"no-touch":     {arity: 3, run: onSession((*session.Session).SetNoTouch)},
 		"pause":        {arity: -3, run: plain((*client).pause)},
 		"reply":        {arity: 3, run: onSession((*session.Session).SetReply)},
 		"setinfo":      {arity: 4, run: onSession((*session.Session).SetInfo)},
 		"setname":      {arity: 3, run: onSession((*session.Session).SetName)},
-		"tracking":     {arity: -3, run: plain((*client).track)},
+		"tracking":     {arity: -3, run: plain((*client).setTracking)},
 		"trackinginfo": {arity: 2, run: plain((*client).trackingInfo)},
-		"unblock":      {arity: -3, run: plain(func(c *client, a [][]byte) { c.s.clients.ClientUnblock(&c.Writer, a) })},
+		"unblock":      {arity: -3, run: plain(func(c *client, a [][]byte) { c.server.clients.ClientUnblock(&c.Writer, a) })},
 		"unpause":      {arity: 2, run: plain(func(c *client, _ [][]byte) { c.OK() })},
 	}
 }
 
 func (c *client) kill(args [][]byte) {
-	c.show()
-	if c.s.clients.ClientKill(&c.Writer, c, args) {
+	c.updateSnapshot()
+	if c.server.clients.ClientKill(&c.Writer, c, args) {
 		c.quit = true
 	}
 }
 
 func (c *client) pause([][]byte) {
-	c.Fail("ERR CLIENT PAUSE is not possible: this endpoint only shows the leader; pause the clients of a store node instead")
+	c.Fail("ERR CLIENT PAUSE is not possible: this endpoint only reports the leader; pause the clients of a store node instead")
 }
 
-// track is CLIENT TRACKING on|off ..., which libraries send to every server. It has no
-// effect: there are no keys.
-func (c *client) track(args [][]byte) {
+// setTracking implements CLIENT TRACKING, which libraries send to every server. It has no effect,
+// because Sentinel has no keys.
+func (c *client) setTracking(args [][]byte) {
 	switch strings.ToLower(string(args[2])) {
 	case "on":
 		c.tracking = true
@@ -67,7 +67,8 @@ func (c *client) track(args [][]byte) {
 	c.OK()
 }
 
-func (c *client) redirect() int64 {
+// trackingRedirect returns the value for CLIENT GETREDIR: 0 while tracking is on, and -1 otherwise.
+func (c *client) trackingRedirect() int64 {
 	if c.tracking {
 		return 0
 	}
@@ -92,7 +93,7 @@ func (c *client) trackingInfo([][]byte) {
 	c.Set(1)
 	c.BulkString(state)
 	c.BulkString("redirect")
-	c.Int(c.redirect())
+	c.Int(c.trackingRedirect())
 	c.BulkString("prefixes")
 	c.Array(0)
 }

@@ -11,53 +11,54 @@ import (
 
 // command is an entry in a table of commands or subcommands.
 type command struct {
-	arity int // number of arguments including the names; -n = at least n
+	arity int // number of arguments including the command name; -n means at least n
 	run   func(c *client, ctx context.Context, args [][]byte)
 
 	beforeAuth      bool // allowed before AUTH
-	whileSubscribed bool // allowed with subscriptions in RESP2
-	operator        bool // not allowed with a password of applications
+	whileSubscribed bool // allowed while a RESP2 client has subscriptions
+	operator        bool // denied to clients that authenticated with an application password
 }
 
-// commands are those of Redis Sentinel, and RESET.
+// commands holds the commands of Redis Sentinel, plus RESET.
 var commands = commandTable()
 
-// commandTable returns commands, to which some of its handlers could not refer.
+// commandTable builds the table of commands. Handlers that need the table call this function,
+// because using the variable would cause an initialization cycle.
 func commandTable() map[string]command {
 	return map[string]command{
-		"acl":          {arity: -2, run: container("acl")},
+		"acl":          {arity: -2, run: dispatchSubcommand("acl")},
 		"auth":         {arity: -2, run: onSession((*session.Session).Auth), beforeAuth: true},
-		"client":       {arity: -2, run: container("client")},
+		"client":       {arity: -2, run: dispatchSubcommand("client")},
 		"command":      {arity: -1, run: (*client).command},
 		"hello":        {arity: -1, run: (*client).hello, beforeAuth: true},
 		"info":         {arity: -1, run: (*client).info},
 		"ping":         {arity: -1, run: (*client).ping, whileSubscribed: true},
-		"psubscribe":   {arity: -2, run: subscriber(true, true), whileSubscribed: true},
+		"psubscribe":   {arity: -2, run: subscriptionHandler(true, true), whileSubscribed: true},
 		"publish":      {arity: 3, run: (*client).publish},
-		"punsubscribe": {arity: -1, run: subscriber(true, false), whileSubscribed: true},
-		"quit":         {arity: -1, run: (*client).bye, beforeAuth: true, whileSubscribed: true},
+		"punsubscribe": {arity: -1, run: subscriptionHandler(true, false), whileSubscribed: true},
+		"quit":         {arity: -1, run: (*client).quitCommand, beforeAuth: true, whileSubscribed: true},
 		"reset":        {arity: 1, run: (*client).reset, beforeAuth: true, whileSubscribed: true},
 		"role":         {arity: 1, run: (*client).role},
-		"sentinel":     {arity: -2, run: container("sentinel")},
+		"sentinel":     {arity: -2, run: dispatchSubcommand("sentinel")},
 		"shutdown":     {arity: -1, run: (*client).shutdown},
-		"subscribe":    {arity: -2, run: subscriber(false, true), whileSubscribed: true},
-		"unsubscribe":  {arity: -1, run: subscriber(false, false), whileSubscribed: true},
+		"subscribe":    {arity: -2, run: subscriptionHandler(false, true), whileSubscribed: true},
+		"unsubscribe":  {arity: -1, run: subscriptionHandler(false, false), whileSubscribed: true},
 	}
 }
 
-// containers returns the subcommands of each command that has some.
-func containers() map[string]map[string]command {
-	return map[string]map[string]command{"acl": aclCommands(), "client": clientCommands(), "command": commandCommands(), "sentinel": subcommands}
+// subcommandTables returns the subcommands of each command that has any.
+func subcommandTables() map[string]map[string]command {
+	return map[string]map[string]command{"acl": aclCommands(), "client": clientCommands(), "command": commandCommands(), "sentinel": sentinelCommands}
 }
 
-// container returns the handler of a command with subcommands.
-func container(name string) func(*client, context.Context, [][]byte) {
+// dispatchSubcommand returns the handler of a command with subcommands.
+func dispatchSubcommand(name string) func(*client, context.Context, [][]byte) {
 	return func(c *client, ctx context.Context, args [][]byte) {
-		sub, ok := lookup(c.s.containers[name], args[1])
+		sub, ok := lookup(c.server.subcommands[name], args[1])
 		switch {
 		case !ok:
 			c.Fail(resp.MsgUnknownSubcommand(name, args[1]))
-		case !sub.accepts(len(args)):
+		case !sub.acceptsArgCount(len(args)):
 			c.Fail(resp.MsgWrongArity(name + "|" + strings.ToLower(string(args[1]))))
 		case sub.operator && c.Limited:
 			c.Fail("NOPERM this user has no permissions to run the '" + name + "|" + strings.ToLower(string(args[1])) + "' command")
@@ -83,25 +84,25 @@ func lookup(table map[string]command, name []byte) (command, bool) {
 	return cmd, ok
 }
 
-func (cmd command) accepts(words int) bool {
+func (cmd command) acceptsArgCount(count int) bool {
 	if cmd.arity < 0 {
-		return words >= -cmd.arity
+		return count >= -cmd.arity
 	}
-	return words == cmd.arity
+	return count == cmd.arity
 }
 
 // execute runs one command and appends its reply to c.Out, unless CLIENT REPLY has
 // switched replies off.
 func (c *client) execute(ctx context.Context, args [][]byte) {
 	if c.Mode == session.ReplyOn {
-		c.perform(ctx, args)
+		c.dispatch(ctx, args)
 		return
 	}
 	before := len(c.Out)
 	if c.Mode == session.ReplySkip {
 		c.Mode = session.ReplySkipping
 	}
-	c.perform(ctx, args)
+	c.dispatch(ctx, args)
 	switch c.Mode {
 	case session.ReplyOn: // this command was CLIENT REPLY ON: the client expects the reply
 	case session.ReplySkipping:
@@ -111,24 +112,26 @@ func (c *client) execute(ctx context.Context, args [][]byte) {
 	}
 }
 
-func (c *client) perform(ctx context.Context, args [][]byte) {
+// dispatch looks up a command, checks that the client may run it now, and runs it.
+func (c *client) dispatch(ctx context.Context, args [][]byte) {
 	cmd, ok := lookup(commands, args[0])
 	name := strings.ToLower(string(args[0][:min(len(args[0]), 128)]))
 	if ok {
-		if c.last = name; len(args) > 1 && c.s.containers[name] != nil {
-			c.last += "|" + strings.ToLower(resp.Quote(args[1]))
+		c.lastCommand = name
+		if len(args) > 1 && c.server.subcommands[name] != nil {
+			c.lastCommand += "|" + strings.ToLower(resp.Quote(args[1]))
 		}
 	}
 	switch {
 	case !ok:
 		c.Fail(resp.MsgUnknownCommand(args))
-		if name == "post" || name == "host:" { // as Redis: do not run the body of a browser's request
-			if c.s.logLimit.Allow() {
-				c.s.log.Warn("possible cross protocol attack, connection closed", "addr", c.conn.RemoteAddr().String())
+		if name == "post" || name == "host:" { // like Redis, do not execute the body of an HTTP request
+			if c.server.logLimit.Allow() {
+				c.server.log.Warn("possible cross protocol attack, connection closed", "addr", c.conn.RemoteAddr().String())
 			}
 			c.quit = true
 		}
-	case !cmd.accepts(len(args)):
+	case !cmd.acceptsArgCount(len(args)):
 		c.Fail(resp.MsgWrongArity(name))
 	case !c.Authed && !cmd.beforeAuth:
 		c.Fail("NOAUTH Authentication required.")
@@ -159,7 +162,7 @@ func (c *client) ping(_ context.Context, args [][]byte) {
 	}
 }
 
-func (c *client) bye(context.Context, [][]byte) {
+func (c *client) quitCommand(context.Context, [][]byte) {
 	c.OK()
 	c.quit = true
 }
@@ -177,7 +180,7 @@ func (c *client) reset(context.Context, [][]byte) {
 }
 
 func (c *client) shutdown(context.Context, [][]byte) {
-	c.Fail("ERR SHUTDOWN: this Sentinel endpoint is part of pingd. Stop the process by SIGTERM instead")
+	c.Fail("ERR SHUTDOWN: this Sentinel endpoint is part of pingd. Stop the process with SIGTERM instead")
 }
 
 func (c *client) publish(_ context.Context, args [][]byte) {
@@ -185,30 +188,30 @@ func (c *client) publish(_ context.Context, args [][]byte) {
 		c.Fail("ERR Only HELLO messages are accepted by Sentinel instances.")
 		return
 	}
-	// Another Sentinel announces itself. It is ignored: Raft knows the nodes.
+	// Another Sentinel is announcing itself. Ignore it, because Raft determines the membership.
 	c.Int(1)
 }
 
 func (c *client) role(context.Context, [][]byte) {
 	c.Array(2)
 	c.BulkString("sentinel")
-	st, _ := c.s.refresh()
-	if !st.known {
+	st, _ := c.server.refresh()
+	if !st.hasMaster {
 		c.Array(0)
 		return
 	}
 	c.Array(1)
-	c.BulkString(c.s.cfg.MasterName)
+	c.BulkString(c.server.cfg.MasterName)
 }
 
-// hello is HELLO. Messages use the same protocol version as replies.
+// hello implements HELLO. Pub/Sub messages use the same protocol version as replies.
 func (c *client) hello(_ context.Context, args [][]byte) {
 	c.Hello(args)
 	c.subs.setProto(c.Proto)
 }
 
-// subscriber returns the handler of one of the four commands that change subscriptions.
-func subscriber(pattern, add bool) func(*client, context.Context, [][]byte) {
+// subscriptionHandler returns the handler of SUBSCRIBE, UNSUBSCRIBE, PSUBSCRIBE or PUNSUBSCRIBE.
+func subscriptionHandler(pattern, add bool) func(*client, context.Context, [][]byte) {
 	kind := "subscribe"
 	if !add {
 		kind = "unsubscribe"
@@ -233,7 +236,7 @@ func subscriber(pattern, add bool) func(*client, context.Context, [][]byte) {
 			return
 		}
 		if add {
-			c.s.hub.join(c)
+			c.server.hub.join(c)
 		}
 		for _, name := range names {
 			count, ok := c.subs.change(pattern, add, name)

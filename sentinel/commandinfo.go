@@ -11,8 +11,8 @@ import (
 	"pingd/kv/resp/glob"
 )
 
-// commandCommands returns the subcommands of COMMAND, as far as interactive clients need
-// them. No command of Sentinel has keys.
+// commandCommands returns the subcommands of COMMAND that interactive clients need. No Sentinel
+// command has keys.
 func commandCommands() map[string]command {
 	keys := func(c *client, _ context.Context, args [][]byte) {
 		if _, ok := lookup(commandTable(), args[2]); ok {
@@ -33,16 +33,16 @@ func commandCommands() map[string]command {
 	}
 }
 
-// command is COMMAND.
+// command implements COMMAND. Without a subcommand it is the same as COMMAND INFO.
 func (c *client) command(ctx context.Context, args [][]byte) {
 	if len(args) > 1 {
-		container("command")(c, ctx, args)
+		dispatchSubcommand("command")(c, ctx, args)
 		return
 	}
 	c.commandInfo(ctx, [][]byte{nil, nil})
 }
 
-// commandInfo is COMMAND INFO [name ...], without a name for all commands.
+// commandInfo implements COMMAND INFO [name ...]. Without names it describes all commands.
 func (c *client) commandInfo(_ context.Context, args [][]byte) {
 	table, names := commandTable(), args[2:]
 	if len(names) == 0 {
@@ -53,14 +53,14 @@ func (c *client) commandInfo(_ context.Context, args [][]byte) {
 	c.Array(len(names))
 	for _, name := range names {
 		if cmd, ok := lookup(table, name); ok {
-			c.describe(strings.ToLower(string(name)), cmd)
+			c.writeCommandInfo(strings.ToLower(string(name)), cmd)
 		} else {
 			c.Null()
 		}
 	}
 }
 
-// commandList is COMMAND LIST [FILTERBY PATTERN pattern], with subcommands.
+// commandList implements COMMAND LIST [FILTERBY PATTERN pattern]. The list includes subcommands.
 func (c *client) commandList(_ context.Context, args [][]byte) {
 	pattern := []byte("*")
 	switch {
@@ -72,7 +72,7 @@ func (c *client) commandList(_ context.Context, args [][]byte) {
 		return
 	}
 	names := slices.Collect(maps.Keys(commandTable()))
-	for name, subs := range c.s.containers {
+	for name, subs := range c.server.subcommands {
 		for sub := range subs {
 			names = append(names, name+"|"+sub)
 		}
@@ -81,9 +81,9 @@ func (c *client) commandList(_ context.Context, args [][]byte) {
 	c.Strings(slices.DeleteFunc(names, func(name string) bool { return !glob.Match(pattern, []byte(name)) }))
 }
 
-// describe appends the entry of a command in COMMAND INFO: name, arity and subcommands,
-// without flags and keys.
-func (c *client) describe(name string, cmd command) {
+// writeCommandInfo writes the entry of one command in the reply to COMMAND INFO. Only the name, the
+// arity and the subcommands are filled in.
+func (c *client) writeCommandInfo(name string, cmd command) {
 	c.Array(10)
 	c.BulkString(name)
 	c.Int(int64(cmd.arity))
@@ -94,14 +94,14 @@ func (c *client) describe(name string, cmd command) {
 	for range 3 {
 		c.Set(0) // categories, tips, key specifications
 	}
-	subs := c.s.containers[name]
+	subs := c.server.subcommands[name]
 	if len(subs) == 0 {
-		c.Set(0) // Redis replies with a set here, but with an array of subcommands
+		c.Set(0) // Redis sends an empty set here, although it sends subcommands as an array
 		return
 	}
 	c.Array(len(subs))
 	for _, sub := range slices.Sorted(maps.Keys(subs)) {
-		c.describe(name+"|"+sub, subs[sub])
+		c.writeCommandInfo(name+"|"+sub, subs[sub])
 	}
 }
 

@@ -5,131 +5,134 @@ import (
 	"strconv"
 )
 
-// Event is a message to subscribers, with the channel's name and text that Redis
-// Sentinel uses ("Pub/Sub messages" of its documentation).
+// Event is a Pub/Sub message. Its channel and text are the same as in Redis Sentinel; see "Pub/Sub
+// messages" in the Sentinel documentation.
 type Event struct {
-	Channel string // +switch-master ...
+	Channel string // such as +switch-master
 	Text    string
 }
 
-// transition collects the events between two states.
+// transition collects the events that lead from one state to the next.
 type transition struct {
-	name      string // of the master, as clients of Sentinel know the cluster
-	prev      state
-	now       *state
-	events    []Event
-	announced bool // events has +slave for all replicas of the current master
+	masterName        string
+	prev              state
+	next              *state
+	events            []Event
+	replicasAnnounced bool // addReplicas has been called
 }
 
 func (t *transition) add(channel, text string) {
 	t.events = append(t.events, Event{Channel: channel, Text: text})
 }
 
-// asMaster, asSlave and asSentinel describe an instance in the text of an event.
+// asMaster, asSlave and asSentinel format the description of an instance in the text of an event.
 func (t *transition) asMaster(n Node) string {
-	return "master " + t.name + " " + n.Host + " " + n.port()
+	return "master " + t.masterName + " " + n.Host + " " + n.port()
 }
 
 func (t *transition) asSlave(n, master Node) string {
-	return fmt.Sprintf("slave %s %s %s @ %s %s %s", n.addr(), n.Host, n.port(), t.name, master.Host, master.port())
+	return fmt.Sprintf("slave %s %s %s @ %s %s %s", n.addr(), n.Host, n.port(), t.masterName, master.Host, master.port())
 }
 
 func (t *transition) asSentinel(n, master Node) string {
 	return fmt.Sprintf("sentinel %s %s %d @ %s %s %s",
-		n.sentinelID(), n.Host, n.SentinelPort, t.name, master.Host, master.port())
+		n.sentinelID(), n.Host, n.SentinelPort, t.masterName, master.Host, master.port())
 }
 
-// firstMaster adds the events after the first leader is known.
-func (t *transition) firstMaster() {
-	t.add("+monitor", t.asMaster(t.now.master)+" quorum "+strconv.Itoa(t.now.quorum()))
-	t.replicas()
-	for _, n := range t.now.others() {
-		t.add("+sentinel", t.asSentinel(n, t.now.master))
+// addFirstMaster adds the events for the first leader that the endpoint learns of.
+func (t *transition) addFirstMaster() {
+	t.add("+monitor", t.asMaster(t.next.master)+" quorum "+strconv.Itoa(t.next.quorum()))
+	t.addReplicas()
+	for _, n := range t.next.otherSentinels() {
+		t.add("+sentinel", t.asSentinel(n, t.next.master))
 	}
 }
 
-// replicas adds +slave for all replicas of the current master.
-func (t *transition) replicas() {
-	for _, n := range t.now.replicas() {
-		t.add("+slave", t.asSlave(n, t.now.master))
+// addReplicas adds +slave for every replica of the new master.
+func (t *transition) addReplicas() {
+	for _, n := range t.next.replicas() {
+		t.add("+slave", t.asSlave(n, t.next.master))
 	}
-	t.announced = true
+	t.replicasAnnounced = true
 }
 
-func (t *transition) masterDown() {
+func (t *transition) addMasterDown() {
 	m := t.prev.master
 	t.add("+sdown", t.asMaster(m))
-	t.add("+odown", fmt.Sprintf("%s #quorum %d/%d", t.asMaster(m), t.now.quorum(), t.now.quorum()))
+	t.add("+odown", fmt.Sprintf("%s #quorum %d/%d", t.asMaster(m), t.next.quorum(), t.next.quorum()))
 }
 
-func (t *transition) masterUp() {
-	t.add("-sdown", t.asMaster(t.now.master))
-	t.add("-odown", t.asMaster(t.now.master))
+func (t *transition) addMasterUp() {
+	t.add("-sdown", t.asMaster(t.next.master))
+	t.add("-odown", t.asMaster(t.next.master))
 }
 
-func (t *transition) epoch() {
-	if t.now.view.Term > t.prev.view.Term {
-		t.add("+new-epoch", strconv.FormatUint(t.now.view.Term, 10))
+func (t *transition) addNewEpoch() {
+	if t.next.view.Term > t.prev.view.Term {
+		t.add("+new-epoch", strconv.FormatUint(t.next.view.Term, 10))
 	}
 }
 
-// failover adds the events after a change of the leader or of its address.
-func (t *transition) failover() {
-	was, is := t.prev.master, t.now.master
-	old, stays := t.now.view.node(was.Name)
-	alive := stays && old.Alive && old.Name != is.Name
-	if !t.prev.down && !alive {
-		t.masterDown()
+// addFailover adds the events for a change of the leader or of its address.
+func (t *transition) addFailover() {
+	oldMaster, newMaster := t.prev.master, t.next.master
+	oldNode, stillMember := t.next.view.node(oldMaster.Name)
+	// demoted is true if the old master is still running, and is now a replica.
+	demoted := stillMember && oldNode.Alive && oldNode.Name != newMaster.Name
+	if !t.prev.down && !demoted {
+		t.addMasterDown()
 	}
-	t.epoch()
-	t.add("+elected-leader", t.asMaster(was))
-	t.add("+promoted-slave", t.asSlave(is, was))
-	t.add("+role-change", t.asSlave(is, was)+" new reported role is master")
-	t.add("+switch-master", fmt.Sprintf("%s %s %s %s %s", t.name, was.Host, was.port(), is.Host, is.port()))
-	t.replicas()
-	if alive {
-		t.add("+convert-to-slave", t.asSlave(old, is))
+	t.addNewEpoch()
+	t.add("+elected-leader", t.asMaster(oldMaster))
+	t.add("+promoted-slave", t.asSlave(newMaster, oldMaster))
+	t.add("+role-change", t.asSlave(newMaster, oldMaster)+" new reported role is master")
+	t.add("+switch-master", fmt.Sprintf("%s %s %s %s %s", t.masterName, oldMaster.Host, oldMaster.port(), newMaster.Host, newMaster.port()))
+	t.addReplicas()
+	if demoted {
+		t.add("+convert-to-slave", t.asSlave(oldNode, newMaster))
 	}
-	t.add("+failover-end", t.asMaster(is))
+	t.add("+failover-end", t.asMaster(newMaster))
 	switch {
-	case alive && t.prev.down:
-		// It was down as the master, but is not as a replica.
-		t.add("-sdown", t.asSlave(old, is))
-	case stays && !alive && old.Name != is.Name:
-		t.add("+sdown", t.asSlave(old, is))
+	case demoted && t.prev.down:
+		// The old master was reported down, but it is up as a replica.
+		t.add("-sdown", t.asSlave(oldNode, newMaster))
+	case stillMember && !demoted && oldNode.Name != newMaster.Name:
+		t.add("+sdown", t.asSlave(oldNode, newMaster))
 	}
 }
 
-// members adds the events of added, removed, failed and recovered nodes.
-func (t *transition) members() {
-	m := t.now.master
-	for _, n := range t.now.view.Nodes {
-		before, had := t.prev.view.node(n.Name)
-		slave := n.Name != m.Name
-		if slave && !t.announced && (!had || before.addr() != n.addr()) {
+// addMembershipChanges adds the events for nodes that were added or removed, or that failed or
+// recovered.
+func (t *transition) addMembershipChanges() {
+	m := t.next.master
+	for _, n := range t.next.view.Nodes {
+		before, existed := t.prev.view.node(n.Name)
+		isReplica := n.Name != m.Name
+		if isReplica && !t.replicasAnnounced && (!existed || before.addr() != n.addr()) {
 			t.add("+slave", t.asSlave(n, m))
 		}
-		if n.SentinelPort != 0 && n.Name != t.now.view.Self && (!had || before.SentinelPort != n.SentinelPort) {
+		if n.SentinelPort != 0 && n.Name != t.next.view.Self && (!existed || before.SentinelPort != n.SentinelPort) {
 			t.add("+sentinel", t.asSentinel(n, m))
 		}
-		if !had || n.Name == t.prev.master.Name && t.announced {
-			continue // failover has reported the state of the former master
+		if !existed || (n.Name == t.prev.master.Name && t.replicasAnnounced) {
+			continue // a new node has no earlier state, and addFailover has covered the old master
 		}
-		t.health(before, n, slave)
+		t.addHealthChanges(before, n, isReplica)
 	}
 	for _, n := range t.prev.view.Nodes {
-		if _, still := t.now.view.node(n.Name); !still {
-			// Sentinel has no event for the removal of a node. This one makes clients
-			// read the lists again.
+		if _, still := t.next.view.node(n.Name); !still {
+			// Redis Sentinel has no event for the removal of a node. This event makes clients fetch
+			// the lists of nodes again.
 			t.add("+reset-master", t.asMaster(m))
 			return
 		}
 	}
 }
 
-func (t *transition) health(before, n Node, slave bool) {
-	m := t.now.master
-	if slave && n.RunID != "" && before.RunID != "" && n.RunID != before.RunID {
+// addHealthChanges adds the events for a node that restarted, failed or recovered.
+func (t *transition) addHealthChanges(before, n Node, isReplica bool) {
+	m := t.next.master
+	if isReplica && n.RunID != "" && before.RunID != "" && n.RunID != before.RunID {
 		t.add("+reboot", t.asSlave(n, m))
 	}
 	if n.Alive == before.Alive {
@@ -139,10 +142,10 @@ func (t *transition) health(before, n Node, slave bool) {
 	if n.Alive {
 		channel = "-sdown"
 	}
-	if slave {
+	if isReplica {
 		t.add(channel, t.asSlave(n, m))
 	}
-	if n.SentinelPort != 0 && n.Name != t.now.view.Self {
+	if n.SentinelPort != 0 && n.Name != t.next.view.Self {
 		t.add(channel, t.asSentinel(n, m))
 	}
 }

@@ -161,7 +161,7 @@ func TestEventsOfScenarios(t *testing.T) {
 			var got []string
 			for i, v := range tc.steps {
 				var events []Event
-				s, events = next(s, v, time.Unix(int64(i), 0), "m")
+				s, events = nextState(s, v, time.Unix(int64(i), 0), "m")
 				if i == 0 && len(tc.steps) > 1 {
 					continue // the same in each step
 				}
@@ -196,8 +196,8 @@ func TestFormerLeaderIsSuspect(t *testing.T) {
 		{"it leads again", since, time.Second, func(v *View) { v.Leader = "a" }, true},
 		{"dead all the same", since.Add(time.Second), 0, func(v *View) { v.Nodes[0].Alive = false }, false},
 	} {
-		s, _ := next(state{}, three(), time.Unix(0, 0), "m")
-		s, _ = next(s, heard(leads(three(), "b"), 0, time.Second), since, "m")
+		s, _ := nextState(state{}, three(), time.Unix(0, 0), "m")
+		s, _ = nextState(s, heard(leads(three(), "b"), 0, time.Second), since, "m")
 		if n, _ := s.view.node("a"); n.Alive {
 			t.Fatal("no suspect")
 		}
@@ -206,7 +206,7 @@ func TestFormerLeaderIsSuspect(t *testing.T) {
 		if c.change != nil {
 			c.change(&v)
 		}
-		s, _ = next(s, v, since.Add(5*time.Second), "m")
+		s, _ = nextState(s, v, since.Add(5*time.Second), "m")
 		if n, _ := s.view.node("a"); n.Alive != c.alive {
 			t.Errorf("%s: alive %t, want %t", c.name, n.Alive, c.alive)
 		}
@@ -217,12 +217,12 @@ func TestFormerLeaderIsSuspect(t *testing.T) {
 func TestNextDoesNotChangeItsArguments(t *testing.T) {
 	v := three()
 	slices.Reverse(v.Nodes)
-	s, _ := next(state{}, v, time.Unix(0, 0), "m")
+	s, _ := nextState(state{}, v, time.Unix(0, 0), "m")
 	if v.Nodes[0].Name != "c" {
 		t.Error("the view's nodes were sorted in place")
 	}
 	before := len(s.downSince)
-	next(s, dies(v, "b"), time.Unix(1, 0), "m")
+	nextState(s, dies(v, "b"), time.Unix(1, 0), "m")
 	if len(s.downSince) != before || s.down {
 		t.Error("the earlier state was changed")
 	}
@@ -230,9 +230,9 @@ func TestNextDoesNotChangeItsArguments(t *testing.T) {
 
 func TestDownTimes(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
-	s, _ := next(state{}, three(), at(0), "m")
-	s, _ = next(s, dies(three(), "b"), at(10), "m")
-	s, _ = next(s, dies(three(), "b"), at(12), "m")
+	s, _ := nextState(state{}, three(), at(0), "m")
+	s, _ = nextState(s, dies(three(), "b"), at(10), "m")
+	s, _ = nextState(s, dies(three(), "b"), at(12), "m")
 	if got := s.downFor("b", at(15)); got != 5*time.Second {
 		t.Errorf("down for %v", got)
 	}
@@ -244,7 +244,7 @@ func TestDownTimes(t *testing.T) {
 			t.Errorf("%s is %s", f.name, f.value)
 		}
 	}
-	s, _ = next(s, three(), at(20), "m")
+	s, _ = nextState(s, three(), at(20), "m")
 	for _, f := range s.replicaFields(s.view.Nodes[1], defaultSettings(), at(21)) {
 		if f.name == "s-down-time" || f.name == "flags" && f.value != "slave" {
 			t.Errorf("a healthy replica has %s %s", f.name, f.value)
@@ -260,8 +260,8 @@ func TestFlagsOfDisconnectedNodes(t *testing.T) {
 			v.Nodes[i].Cut = true
 		}
 	})
-	s, events := next(state{}, three(), time.Unix(0, 0), "m")
-	s, more := next(s, v, time.Unix(0, 0), "m")
+	s, events := nextState(state{}, three(), time.Unix(0, 0), "m")
+	s, more := nextState(s, v, time.Unix(0, 0), "m")
 	if len(events) == 0 || len(more) != 0 {
 		t.Errorf("events %v", more)
 	}
@@ -281,7 +281,7 @@ func TestFlagsOfDisconnectedNodes(t *testing.T) {
 
 func TestPriorityOfNodesThatDoNotLead(t *testing.T) {
 	v := with(three(), func(v *View) { v.Nodes[1].Yields, v.Nodes[2].Voter = true, false })
-	s, _ := next(state{}, v, time.Unix(0, 0), "m")
+	s, _ := nextState(state{}, v, time.Unix(0, 0), "m")
 	for _, n := range s.replicas() {
 		want := map[bool]string{true: "100", false: "0"}[n.Voter && !n.Yields]
 		for _, f := range s.replicaFields(n, defaultSettings(), time.Unix(0, 0)) {
@@ -296,22 +296,22 @@ func TestPriorityOfNodesThatDoNotLead(t *testing.T) {
 // often the state is read.
 func TestFormerLeaderIsSuspectOnce(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
-	s, _ := next(state{}, heard(three(), 0, 0), at(0), "m")
+	s, _ := nextState(state{}, heard(three(), 0, 0), at(0), "m")
 	nobody := leads(three(), "")
-	s, _ = next(s, heard(nobody, 0, time.Second), at(10), "m")
+	s, _ = nextState(s, heard(nobody, 0, time.Second), at(10), "m")
 	if n, _ := s.view.node("a"); n.Alive {
 		t.Fatal("no suspect")
 	}
-	s, _ = next(s, heard(nobody, 0, 0), at(11), "m")
+	s, _ = nextState(s, heard(nobody, 0, 0), at(11), "m")
 	for second := int64(12); second < 15; second++ {
 		var events []Event
-		s, events = next(s, heard(nobody, 0, time.Second), at(second), "m")
+		s, events = nextState(s, heard(nobody, 0, time.Second), at(second), "m")
 		if n, _ := s.view.node("a"); !n.Alive || len(events) > 0 {
 			t.Errorf("second %d: alive %t, events %v", second, n.Alive, events)
 		}
 	}
-	s, _ = next(s, heard(leads(three(), "a"), 0, 0), at(20), "m")
-	s, _ = next(s, heard(nobody, 0, time.Second), at(21), "m")
+	s, _ = nextState(s, heard(leads(three(), "a"), 0, 0), at(20), "m")
+	s, _ = nextState(s, heard(nobody, 0, time.Second), at(21), "m")
 	if n, _ := s.view.node("a"); n.Alive {
 		t.Error("no suspect when it lost the lead again")
 	}

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// field is a name and value in the description of an instance, as by SENTINEL MASTER. The
-// names and their order are those of Redis.
+// field is one name and value in the description of an instance, as in the reply to SENTINEL
+// MASTER. The names and their order match Redis.
 type field struct{ name, value string }
 
-// fields replies with a map of bulk strings.
-func (c *client) fields(list []field) {
+// writeFields replies with a map of bulk strings.
+func (c *client) writeFields(list []field) {
 	c.Map(len(list))
 	for _, f := range list {
 		c.BulkString(f.name)
@@ -20,10 +20,11 @@ func (c *client) fields(list []field) {
 
 func millis(d time.Duration) string { return strconv.FormatInt(max(d, 0).Milliseconds(), 10) }
 
-// instance returns the fields that masters, replicas and Sentinels have in common. sdown
-// and odown are how long the instance has been down, or never. Client libraries ignore a
-// replica with the field s-down-time, whatever its value.
-func instance(name, host string, port int, id, flags string, contact, sdown, odown time.Duration, set settings) []field {
+// commonFields returns the fields that masters, replicas and Sentinels share. sdown and odown are
+// how long the instance has been subjectively and objectively down, or never if it is up. Those two
+// fields must be absent for a healthy instance, because client libraries ignore a replica that has
+// s-down-time, whatever its value.
+func commonFields(name, host string, port int, id, flags string, contact, sdown, odown time.Duration, set settings) []field {
 	f := []field{
 		{"name", name},
 		{"ip", host},
@@ -62,38 +63,39 @@ func (s state) masterFields(name string, set settings, now time.Time) []field {
 	if set.quorum > 0 {
 		quorum = set.quorum
 	}
-	return append(instance(name, m.Host, m.RedisPort, m.runID(), flags, m.LastContact, sdown, sdown, set),
+	return append(commonFields(name, m.Host, m.RedisPort, m.runID(), flags, m.LastContact, sdown, sdown, set),
 		field{"info-refresh", millis(m.LastContact)},
 		field{"role-reported", "master"},
-		field{"role-reported-time", millis(now.Sub(s.changed))},
+		field{"role-reported-time", millis(now.Sub(s.masterSince))},
 		field{"config-epoch", strconv.FormatUint(s.view.Term, 10)},
 		field{"num-slaves", strconv.Itoa(len(s.replicas()))},
-		field{"num-other-sentinels", strconv.Itoa(len(s.others()))},
+		field{"num-other-sentinels", strconv.Itoa(len(s.otherSentinels()))},
 		field{"quorum", strconv.Itoa(quorum)},
 		field{"failover-timeout", strconv.FormatInt(set.failoverTimeout, 10)},
 		field{"parallel-syncs", strconv.Itoa(set.parallelSyncs)},
 	)
 }
 
-// replicaFields describes one replica. Priority 0 says that a node without a vote never
-// becomes the master.
+// replicaFields describes one replica. A node that cannot or should not become the leader has
+// priority 0.
 func (s state) replicaFields(n Node, set settings, now time.Time) []field {
-	flags, sdown, link, linkDown := "slave", never, "ok", time.Duration(0)
+	flags, sdown := "slave", never
+	link, linkDown := "ok", time.Duration(0)
 	if n.Cut {
 		flags = "slave,disconnected"
 	}
 	if !n.Alive {
-		flags, sdown, link = "s_down,slave,disconnected", s.downFor(n.Name, now), "err"
-		linkDown = sdown
+		flags, sdown = "s_down,slave,disconnected", s.downFor(n.Name, now)
+		link, linkDown = "err", sdown
 	}
 	priority := "100"
 	if !n.Voter || n.Yields {
 		priority = "0"
 	}
-	return append(instance(n.addr(), n.Host, n.RedisPort, n.runID(), flags, n.LastContact, sdown, never, set),
+	return append(commonFields(n.addr(), n.Host, n.RedisPort, n.runID(), flags, n.LastContact, sdown, never, set),
 		field{"info-refresh", millis(n.LastContact)},
 		field{"role-reported", "slave"},
-		field{"role-reported-time", millis(now.Sub(s.changed))},
+		field{"role-reported-time", millis(now.Sub(s.masterSince))},
 		field{"master-link-down-time", millis(linkDown)},
 		field{"master-link-status", link},
 		field{"master-host", s.master.Host},
@@ -114,7 +116,7 @@ func (s state) sentinelFields(n Node, set settings, now time.Time) []field {
 		flags, sdown = "s_down,sentinel,disconnected", s.downFor(n.Name, now)
 	}
 	id := n.sentinelID()
-	return append(instance(id, n.Host, n.SentinelPort, id, flags, n.LastContact, sdown, never, set),
+	return append(commonFields(id, n.Host, n.SentinelPort, id, flags, n.LastContact, sdown, never, set),
 		field{"last-hello-message", millis(n.LastContact)},
 		field{"voted-leader", "?"},
 		field{"voted-leader-epoch", "0"},

@@ -10,19 +10,19 @@ import (
 // hub delivers events to the clients that have subscribed to them.
 type hub struct {
 	mu      sync.Mutex
-	clients map[*client]struct{} // that have or had a subscription
+	clients map[*client]struct{} // clients that have ever subscribed
 }
 
 func newHub() *hub { return &hub{clients: map[*client]struct{}{}} }
 
-// join adds a client before its first subscription, leave removes it when its connection
-// ends.
+// join adds a client before its first subscription.
 func (h *hub) join(c *client) {
 	h.mu.Lock()
 	h.clients[c] = struct{}{}
 	h.mu.Unlock()
 }
 
+// leave removes a client when its connection ends.
 func (h *hub) leave(c *client) {
 	h.mu.Lock()
 	delete(h.clients, c)
@@ -41,7 +41,7 @@ func (h *hub) count() (n int) {
 	return n
 }
 
-// publish queues events for every subscriber without waiting for any.
+// publish queues events for all subscribers. It does not wait for them.
 func (h *hub) publish(events []Event) {
 	if len(events) == 0 {
 		return
@@ -49,19 +49,19 @@ func (h *hub) publish(events []Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for c := range h.clients {
-		c.push(events)
+		c.queueEvents(events)
 	}
 }
 
-// Limits of one client's subscriptions bound the memory and CPU time that it can use.
+// These limits bound the memory and CPU time that one subscriber can use.
 const (
 	maxSubscriptions = 1000
 	maxChannelName   = 1024    // bytes
-	maxPending       = 1 << 20 // bytes of messages that it has not read
+	maxPending       = 1 << 20 // bytes of unread messages
 )
 
-// subscriptions are those of one client. Its reading goroutine and the publishing one
-// share them.
+// subscriptions holds the subscriptions and queued messages of one client. It is safe for
+// concurrent use.
 type subscriptions struct {
 	mu       sync.Mutex
 	proto    uint8
@@ -83,8 +83,8 @@ func (s *subscriptions) count() int {
 	return len(s.channels) + len(s.patterns)
 }
 
-// change adds or removes one name and returns the number of subscriptions. ok is false if
-// there are too many or the name is too long.
+// change subscribes to a channel or pattern, or unsubscribes from it, and returns the new number of
+// subscriptions. ok is false if there are too many subscriptions or the name is too long.
 func (s *subscriptions) change(pattern, add bool, name string) (count int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,7 +107,7 @@ func (s *subscriptions) change(pattern, add bool, name string) (count int, ok bo
 	return len(s.channels) + len(s.patterns), true
 }
 
-// names returns the channels or patterns.
+// names returns the subscribed patterns if pattern is true, and the subscribed channels otherwise.
 func (s *subscriptions) names(pattern bool) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,8 +122,8 @@ func (s *subscriptions) names(pattern bool) []string {
 	return list
 }
 
-// add queues those of events that the client has subscribed to, and reports whether
-// there is anything to write.
+// add queues a message for each event that matches a subscription. It reports whether the client's
+// writer has anything to do.
 func (s *subscriptions) add(events []Event) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -13,9 +14,9 @@ import (
 	"pingd/kv/resp"
 )
 
-// info is INFO with the sections of a Redis Sentinel.
+// info implements INFO, with the sections that Redis Sentinel has.
 func (c *client) info(_ context.Context, args [][]byte) {
-	st, _ := c.s.refresh()
+	st, _ := c.server.refresh()
 	want := map[string]bool{}
 	for _, a := range args[1:] {
 		want[strings.ToLower(string(a))] = true
@@ -26,17 +27,17 @@ func (c *client) info(_ context.Context, args [][]byte) {
 		title  string
 		fields []any // name, value, name, value ...
 	}{
-		{"Server", c.s.infoServer()},
-		{"Clients", c.s.infoClients()},
-		{"Stats", c.s.infoStats()},
+		{"Server", c.server.infoServer()},
+		{"Clients", c.server.infoClients()},
+		{"Stats", c.server.infoStats()},
 		{"CPU", infoCPU()},
-		{"Sentinel", c.s.infoSentinel(st)},
+		{"Sentinel", c.server.infoSentinel(st)},
 	} {
 		if all || want[strings.ToLower(section.title)] {
 			parts = append(parts, infoText(section.title, section.fields))
 		}
 	}
-	c.BulkString(strings.Join(parts, "\r\n")) // as Redis Sentinel: no verbatim string in RESP3
+	c.BulkString(strings.Join(parts, "\r\n")) // like Redis Sentinel, do not use a verbatim string in RESP3
 }
 
 func infoText(title string, fields []any) string {
@@ -53,7 +54,7 @@ func (s *Server) infoServer() []any {
 	up := time.Since(s.started)
 	return []any{
 		"redis_version", resp.RedisVersion, "redis_mode", "sentinel", "os", runtime.GOOS + " " + runtime.GOARCH,
-		"arch_bits", 32 << (^uint(0) >> 63), "process_id", os.Getpid(), "run_id", s.myID(), "tcp_port", port,
+		"arch_bits", strconv.IntSize, "process_id", os.Getpid(), "run_id", s.myID(), "tcp_port", port,
 		"server_time_usec", time.Now().UnixMicro(), "uptime_in_seconds", int64(up.Seconds()),
 		"uptime_in_days", int64(up.Hours() / 24), "hz", 10, "configured_hz", 10, "config_file", "",
 	}
@@ -74,27 +75,27 @@ func (s *Server) infoStats() []any {
 	}
 }
 
-// infoCPU returns the CPU time of the whole process.
+// infoCPU returns the CPU time of the entire process.
 func infoCPU() []any {
 	var u syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // fails for other arguments only
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // cannot fail with these arguments
 	return []any{
 		"used_cpu_sys", fmt.Sprintf("%d.%06d", u.Stime.Sec, u.Stime.Usec), "used_cpu_user", fmt.Sprintf("%d.%06d", u.Utime.Sec, u.Utime.Usec),
 		"used_cpu_sys_children", "0.000000", "used_cpu_user_children", "0.000000",
 	}
 }
 
-// infoSentinel includes the line master0, which scripts parse to find the master.
+// infoSentinel returns the Sentinel section. Scripts parse its line master0 to find the master.
 func (s *Server) infoSentinel(st state) []any {
 	masters := 0
-	if st.known {
+	if st.hasMaster {
 		masters = 1
 	}
 	fields := []any{
 		"sentinel_masters", masters, "sentinel_tilt", 0, "sentinel_tilt_since_seconds", -1, "sentinel_running_scripts", 0,
 		"sentinel_scripts_queue_length", 0, "sentinel_simulate_failure_flags", 0,
 	}
-	if !st.known {
+	if !st.hasMaster {
 		return fields
 	}
 	status := "ok"
@@ -102,5 +103,5 @@ func (s *Server) infoSentinel(st state) []any {
 		status = "odown"
 	}
 	return append(fields, "master0", fmt.Sprintf("name=%s,status=%s,address=%s,slaves=%d,sentinels=%d",
-		s.cfg.MasterName, status, st.master.addr(), len(st.replicas()), len(st.others())+1))
+		s.cfg.MasterName, status, st.master.addr(), len(st.replicas()), len(st.otherSentinels())+1))
 }

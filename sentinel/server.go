@@ -18,30 +18,30 @@ import (
 // DefaultAddr is Redis Sentinel's address on loopback.
 const DefaultAddr = "127.0.0.1:26379"
 
-// failoverTimeout bounds SENTINEL FAILOVER.
+// failoverTimeout limits SENTINEL FAILOVER.
 const failoverTimeout = 5 * time.Second
 
-// Config sets up a Server. The zero value of a field means its default.
+// Config configures a Server. Zero fields take their defaults.
 type Config struct {
-	// Listener takes connections; nil = listen on Addr.
+	// Listener accepts connections. If it is nil, New listens on Addr.
 	Listener net.Listener
 	// Addr is host:port to listen on when Listener is nil (default DefaultAddr).
 	Addr string
 	// Cluster is the store to describe; required.
 	Cluster Cluster
-	// MasterName is the cluster's name for clients, without spaces (default "master";
-	// Redis: "sentinel monitor <master-name>").
+	// MasterName is the name by which clients ask for the cluster, as in Redis's "sentinel monitor
+	// <master-name>". It must not contain spaces or commas. The default is "master".
 	MasterName string
-	// Passwords are those of clients (Redis setting requirepass). Those of applications do not
-	// permit what changes the endpoint, the leader or other connections.
+	// Passwords authenticate clients, like Redis's requirepass. An application password does not
+	// permit commands that change the endpoint, the leader or other connections.
 	Passwords session.Passwords
-	// MaxClients limits the connections at the same time (default 10000; Redis setting
-	// maxclients). Further ones get an error.
+	// MaxClients limits concurrent connections, like Redis's maxclients (default 10000). Further
+	// connections get an error.
 	MaxClients int
 	// WriteTimeout is how long a client may leave a reply unread before it is
 	// disconnected (default 10 s).
 	WriteTimeout time.Duration
-	// Logger logs the events, as Redis Sentinel does; nil = discard.
+	// Logger, if not nil, receives the events in the format of Redis Sentinel's log.
 	Logger *slog.Logger
 }
 
@@ -51,30 +51,30 @@ type Server struct {
 	log      *slog.Logger
 	listener net.Listener
 	hub      *hub
-	// containers has the subcommands of each command that has some.
-	containers map[string]map[string]command
-	session    *session.Server
-	logLimit   session.LogLimiter
-	clients    *session.Registry
-	id         string    // identifier of an endpoint that belongs to no node
-	started    time.Time // for uptime
+	// subcommands holds the subcommands of each command that has any.
+	subcommands map[string]map[string]command
+	session     *session.Server
+	logLimit    session.LogLimiter
+	clients     *session.Registry
+	id          string    // used if the endpoint does not belong to a node
+	started     time.Time // for uptime
 
-	accepted atomic.Uint64
-	refused  atomic.Uint64
-	commands atomic.Uint64
-	errors   atomic.Uint64 // error replies
-	failing  atomic.Bool   // a SENTINEL FAILOVER is in progress
+	accepted        atomic.Uint64
+	refused         atomic.Uint64
+	commands        atomic.Uint64
+	errors          atomic.Uint64 // error replies
+	failoverRunning atomic.Bool   // SENTINEL FAILOVER is in progress
 
 	// mu guards the fields below. It is held while events are published, so that every
 	// subscriber gets them in the same order.
 	mu       sync.Mutex
 	state    state
 	settings settings
-	// unknown are the names of other masters that clients have asked for.
-	unknown map[string]bool
+	// unknownMasters holds the wrong master names that have been logged.
+	unknownMasters map[string]bool
 }
 
-// New validates cfg and listens. Run serves clients; without Run, Close releases the
+// New validates cfg and binds the listener. Call Run to serve clients, or Close to release the
 // listener.
 func New(cfg Config) (*Server, error) {
 	if cfg.Addr == "" {
@@ -95,13 +95,13 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Cluster == nil {
 		return nil, errors.New("sentinel: no cluster given\nhint: --join=127.0.0.1:6379")
 	}
-	// Event texts are words between spaces.
+	// Spaces separate the parts of an event, and commas the parts of INFO's master0 line.
 	if strings.ContainsAny(cfg.MasterName, " \t\r\n,") {
-		return nil, fmt.Errorf("sentinel: master name %q holds a space or a comma\nhint: --master-name=master", cfg.MasterName)
+		return nil, fmt.Errorf("sentinel: master name %q contains a space or a comma\nhint: --master-name=master", cfg.MasterName)
 	}
 	s := &Server{
 		cfg: cfg, log: cfg.Logger.With("component", "sentinel"), listener: cfg.Listener, hub: newHub(),
-		started: time.Now(), settings: defaultSettings(), clients: session.NewRegistry(), containers: containers(), unknown: map[string]bool{},
+		started: time.Now(), settings: defaultSettings(), clients: session.NewRegistry(), subcommands: subcommandTables(), unknownMasters: map[string]bool{},
 	}
 	s.session = session.NewServer(cfg.Passwords, s.log, "sentinel", nil)
 	if s.listener == nil {
@@ -131,7 +131,7 @@ func (s *Server) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var wg sync.WaitGroup
-	wg.Go(func() { s.watch(ctx) })
+	wg.Go(func() { s.watchCluster(ctx) })
 	wg.Go(func() {
 		<-ctx.Done()
 		_ = s.listener.Close()
@@ -167,7 +167,7 @@ func (s *Server) accept(ctx context.Context, wg *sync.WaitGroup) error {
 		}
 		if !added {
 			s.refused.Add(1)
-			wg.Go(c.refuse)
+			wg.Go(c.rejectOverLimit)
 			continue
 		}
 		wg.Go(func() {
@@ -177,9 +177,9 @@ func (s *Server) accept(ctx context.Context, wg *sync.WaitGroup) error {
 	}
 }
 
-// watch follows the changes of the cluster. The ticker covers what changes without a
-// notification, such as the time since the last contact with a node.
-func (s *Server) watch(ctx context.Context) {
+// watchCluster refreshes the state whenever the cluster changes. It also does so every second, to
+// cover changes that have no notification, such as the time since the last contact with a node.
+func (s *Server) watchCluster(ctx context.Context) {
 	changes := s.cfg.Cluster.Changes(ctx)
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -197,14 +197,14 @@ func (s *Server) watch(ctx context.Context) {
 	}
 }
 
-// refresh reads the state of the cluster, publishes the changes and returns it. Commands
-// call it too, so that a reply is never older than the request.
+// refresh takes a new View of the cluster, publishes the resulting events, and returns the current
+// state and settings. Commands call it too, so that a reply is never older than its request.
 func (s *Server) refresh() (state, settings) {
 	view := s.cfg.Cluster.View()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var events []Event
-	s.state, events = next(s.state, view, time.Now(), s.cfg.MasterName)
+	s.state, events = nextState(s.state, view, time.Now(), s.cfg.MasterName)
 	s.hub.publish(events)
 	for _, e := range events {
 		s.logEvent(e)
@@ -222,7 +222,7 @@ func (s *Server) logEvent(e Event) {
 	log(e.Channel + " " + e.Text)
 }
 
-// publish publishes an event that is not a change of the cluster.
+// publish publishes an event that does not come from a change of the cluster.
 func (s *Server) publish(e Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -230,12 +230,13 @@ func (s *Server) publish(e Event) {
 	s.logEvent(e)
 }
 
-// failover transfers leadership to another node, for one request at a time.
+// failover transfers leadership to another node. It returns errInProgress if another call is
+// running.
 func (s *Server) failover(ctx context.Context) error {
-	if !s.failing.CompareAndSwap(false, true) {
+	if !s.failoverRunning.CompareAndSwap(false, true) {
 		return errInProgress
 	}
-	defer s.failing.Store(false)
+	defer s.failoverRunning.Store(false)
 	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
 	return s.cfg.Cluster.Failover(ctx)

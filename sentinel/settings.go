@@ -6,15 +6,16 @@ import (
 	"strings"
 )
 
-// settings are the values that SENTINEL SET and DEBUG store and show. They have no effect:
-// Raft elects the leader. Times are in milliseconds.
+// settings holds the values that SENTINEL SET and SENTINEL DEBUG store and report. They exist for
+// tools that set them, and have no effect, because Raft elects the leader. Times are in
+// milliseconds.
 type settings struct {
-	quorum          int // 0 = the Raft quorum
+	quorum          int // 0 means the Raft quorum
 	downAfter       int64
 	failoverTimeout int64
 	parallelSyncs   int
 	rebootDownAfter int64
-	debug           map[string]int64 // copied before a change
+	debug           map[string]int64 // shared between copies of settings, so clone it before a change
 }
 
 // debugNames lists the parameters of SENTINEL DEBUG in Redis's order.
@@ -24,7 +25,7 @@ var debugNames = []string{
 	"SCRIPT-MAX-RUNTIME", "SCRIPT-RETRY-DELAY",
 }
 
-// defaultSettings returns those of Redis 7.0.
+// defaultSettings returns the defaults of Redis 7.0.
 func defaultSettings() settings {
 	return settings{
 		downAfter: 30000, failoverTimeout: 180000, parallelSyncs: 1,
@@ -38,46 +39,48 @@ func defaultSettings() settings {
 }
 
 const (
-	badOption  = "ERR Unknown option or number of arguments for SENTINEL "
-	badScripts = "ERR Reconfiguration of scripts path is denied for security reasons: pingd does not run scripts. " +
+	msgBadOption     = "ERR Unknown option or number of arguments for SENTINEL "
+	msgScriptsDenied = "ERR Reconfiguration of scripts path is denied for security reasons: pingd does not run scripts. " +
 		"Subscribe to +switch-master instead"
 )
 
-// set applies the options of SENTINEL SET. It returns the error reply of Redis, or "". As
-// in Redis, options before an invalid one are applied.
+// set applies the options of SENTINEL SET. It returns the new settings, and Redis's error reply or
+// "". As in Redis, the options before an invalid option stay applied.
 func (s settings) set(options [][]byte) (settings, string) {
 	for i := 0; i < len(options); {
 		name := string(options[i])
-		need := 1
+		valueCount := 1
 		if strings.EqualFold(name, "rename-command") {
-			need = 2
+			valueCount = 2
 		}
-		if len(options)-i-1 < need {
-			return s, badOption + "SET '" + name + "'"
+		if len(options)-i-1 < valueCount {
+			return s, msgBadOption + "SET '" + name + "'"
 		}
 		value := string(options[i+1])
-		i += 1 + need
+		i += 1 + valueCount
 		ok := true
 		switch strings.ToLower(name) {
 		case "down-after-milliseconds":
-			ok = positive(value, &s.downAfter)
+			ok = parsePositive(value, &s.downAfter)
 		case "failover-timeout":
-			ok = positive(value, &s.failoverTimeout)
+			ok = parsePositive(value, &s.failoverTimeout)
 		case "master-reboot-down-after-period":
 			n, err := strconv.ParseInt(value, 10, 64)
-			if ok = err == nil && n >= 0; ok {
+			ok = err == nil && n >= 0
+			if ok {
 				s.rebootDownAfter = n
 			}
 		case "parallel-syncs":
-			ok = positive(value, &s.parallelSyncs)
+			ok = parsePositive(value, &s.parallelSyncs)
 		case "quorum":
-			ok = positive(value, &s.quorum)
+			ok = parsePositive(value, &s.quorum)
 		case "auth-pass", "auth-user", "rename-command":
-			// Ignored: Sentinel needs them to connect to the nodes.
+			// Redis Sentinel needs these to connect to the nodes. This endpoint does not connect to
+			// them.
 		case "notification-script", "client-reconfig-script":
-			return s, badScripts
+			return s, msgScriptsDenied
 		default:
-			return s, badOption + "SET '" + name + "'"
+			return s, msgBadOption + "SET '" + name + "'"
 		}
 		if !ok {
 			return s, "ERR Invalid argument '" + value + "' for SENTINEL SET '" + name + "'"
@@ -93,10 +96,10 @@ func (s settings) setDebug(options [][]byte) (settings, string) {
 	for i := 0; i < len(options); i += 2 {
 		name := strings.ToUpper(string(options[i]))
 		if _, ok := debug[name]; !ok || i+1 == len(options) {
-			return s, badOption + "DEBUG '" + string(options[i]) + "'"
+			return s, msgBadOption + "DEBUG '" + string(options[i]) + "'"
 		}
 		var n int64
-		if !positive(string(options[i+1]), &n) {
+		if !parsePositive(string(options[i+1]), &n) {
 			return s, "ERR Invalid argument '" + string(options[i+1]) + "' for SENTINEL DEBUG '" + string(options[i]) + "'"
 		}
 		debug[name] = n
@@ -105,8 +108,9 @@ func (s settings) setDebug(options [][]byte) (settings, string) {
 	return s, ""
 }
 
-// positive parses a positive number into *v.
-func positive[T int | int64](text string, v *T) bool {
+// parsePositive stores the number in text in *v and returns true, if it is a positive 32-bit
+// integer.
+func parsePositive[T int | int64](text string, v *T) bool {
 	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || n <= 0 {
 		return false

@@ -6,50 +6,51 @@ import (
 	"time"
 )
 
-// state is what the endpoint knows after a sequence of Views. Unlike the last View it
-// always has a master: while there is no leader clients get the address of the last one,
-// flagged as down, as from Redis Sentinel.
+// state is what the endpoint knows after a sequence of Views. Unlike a View, it keeps its master
+// while there is no leader. Clients then get the address of the last leader, flagged as down, as
+// they would from Redis Sentinel.
 type state struct {
-	view    View
-	known   bool      // there has been a leader
-	master  Node      // the last leader
-	down    bool      // there is no leader, or it has failed
-	changed time.Time // when master became the leader
+	view        View
+	hasMaster   bool      // false until the first leader is known
+	master      Node      // the last leader
+	down        bool      // there is no leader, or it has failed
+	masterSince time.Time // when master became the leader
 
-	downSince map[string]time.Time // by node name
-	suspect   suspect
+	downSince    map[string]time.Time // for each node that is down, by name
+	formerLeader formerLeader
 }
 
-// suspect is a former leader that may have failed: its last contact was before the loss of
-// its leadership. Until there is a later one it counts as down, so that clients do not
-// try to connect to it.
-type suspect struct {
-	name      string // empty = none
-	since     time.Time
-	contacted bool // since then: it is up, and stays so until it loses leadership again
+// formerLeader tracks the node that most recently lost leadership. It may have crashed, but the
+// View can call it alive for a while longer. So that clients do not connect to a dead node, it
+// counts as down until there has been contact with it after the change.
+type formerLeader struct {
+	name      string    // empty if there is no former leader
+	since     time.Time // when the loss of leadership was noticed
+	contacted bool      // there has been contact after since
 }
 
-// next returns the suspect after v, and marks that node as down in v.
-func (s suspect) next(prev state, v *View, now time.Time) suspect {
-	if was := prev.master.Name; prev.known && v.Leader != was && s.name != was {
-		s = suspect{name: was, since: now}
+// update returns the formerLeader for the new view v. If there has been no contact with that node
+// yet, update marks it as down in v.
+func (s formerLeader) update(prev state, v *View, now time.Time) formerLeader {
+	if oldLeader := prev.master.Name; prev.hasMaster && v.Leader != oldLeader && s.name != oldLeader {
+		s = formerLeader{name: oldLeader, since: now}
 	}
 	if s.name == v.Leader || s.name == v.Self {
-		return suspect{}
+		return formerLeader{}
 	}
 	if s.contacted {
 		return s
 	}
-	at := v.At
-	if at.IsZero() {
-		at = now
+	viewTime := v.At
+	if viewTime.IsZero() {
+		viewTime = now
 	}
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
 		if n.Name != s.name {
 			continue
 		}
-		if n.Alive && !at.Add(-n.LastContact).Before(s.since) {
+		if n.Alive && !viewTime.Add(-n.LastContact).Before(s.since) {
 			s.contacted = true
 			return s
 		}
@@ -58,53 +59,56 @@ func (s suspect) next(prev state, v *View, now time.Time) suspect {
 	return s
 }
 
-// next returns the state after prev and the view v at now, and the events in between in
-// the order that clients need: the master is down, the new master, its replicas, the end
-// of the failover. It is a pure function and does not change prev.
-func next(prev state, v View, now time.Time, name string) (state, []Event) {
+// nextState returns the state that follows prev when view v is seen at now, and the events for the
+// change. The events are in the order that clients expect: the master is down, the new master, its
+// replicas, the end of the failover. nextState is a pure function.
+func nextState(prev state, v View, now time.Time, masterName string) (state, []Event) {
 	v.Nodes = slices.Clone(v.Nodes)
 	slices.SortFunc(v.Nodes, func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
 	s := prev
-	s.suspect = prev.suspect.next(prev, &v, now)
+	s.formerLeader = prev.formerLeader.update(prev, &v, now)
 	s.view = v
-	s.downSince = downSince(prev.downSince, v, now)
+	s.downSince = updateDownSince(prev.downSince, v, now)
 
-	leader, has := v.node(v.Leader)
-	lost := !has || !leader.Alive
-	t := transition{name: name, prev: prev, now: &s}
+	leader, leaderInView := v.node(v.Leader)
+	noLeader := !leaderInView || !leader.Alive
+	t := transition{masterName: masterName, prev: prev, next: &s}
 	switch {
-	case !prev.known && lost:
+	case !prev.hasMaster && noLeader:
 		// There are no events before the first leader.
-	case !prev.known:
-		s.known, s.master, s.changed = true, leader, now
-		t.firstMaster()
-	case lost:
+	case !prev.hasMaster:
+		s.hasMaster = true
+		s.master, s.masterSince = leader, now
+		t.addFirstMaster()
+	case noLeader:
 		s.down = true
-		if has {
+		if leaderInView {
 			s.master = leader
 		}
 		if !prev.down {
-			t.masterDown()
+			t.addMasterDown()
 		}
-		t.epoch()
+		t.addNewEpoch()
 	case leader.Name == prev.master.Name && leader.addr() == prev.master.addr():
 		s.master, s.down = leader, false
-		t.epoch()
+		t.addNewEpoch()
 		if prev.down {
-			t.masterUp()
+			t.addMasterUp()
 		}
 	default:
-		s.master, s.down, s.changed = leader, false, now
-		t.failover()
+		s.down = false
+		s.master, s.masterSince = leader, now
+		t.addFailover()
 	}
-	if prev.known {
-		t.members()
+	if prev.hasMaster {
+		t.addMembershipChanges()
 	}
 	return s, t.events
 }
 
-// downSince returns since when each node is down.
-func downSince(prev map[string]time.Time, v View, now time.Time) map[string]time.Time {
+// updateDownSince returns the time since which each node in v has been down. prev is the previous
+// result.
+func updateDownSince(prev map[string]time.Time, v View, now time.Time) map[string]time.Time {
 	down := make(map[string]time.Time)
 	for _, n := range v.Nodes {
 		if n.Alive {
@@ -118,20 +122,20 @@ func downSince(prev map[string]time.Time, v View, now time.Time) map[string]time
 	return down
 }
 
-// replicas returns all nodes but the master, by name.
+// replicas returns all nodes except the master, sorted by name.
 func (s state) replicas() []Node {
 	return slices.DeleteFunc(slices.Clone(s.view.Nodes), func(n Node) bool { return n.Name == s.master.Name })
 }
 
-// others returns the nodes with another Sentinel endpoint.
-func (s state) others() []Node {
+// otherSentinels returns the other nodes that have a Sentinel endpoint.
+func (s state) otherSentinels() []Node {
 	return slices.DeleteFunc(slices.Clone(s.view.Nodes), func(n Node) bool {
 		return n.Name == s.view.Self || n.SentinelPort == 0
 	})
 }
 
-// usable returns the number of voters that are up, and of all voters.
-func (s state) usable() (alive, voters int) {
+// countVoters returns the number of voters that are up, and the total number of voters.
+func (s state) countVoters() (alive, voters int) {
 	for _, n := range s.view.Nodes {
 		if !n.Voter {
 			continue
@@ -149,6 +153,6 @@ func (s state) quorum() int {
 	if s.view.Quorum > 0 {
 		return s.view.Quorum
 	}
-	_, voters := s.usable()
+	_, voters := s.countVoters()
 	return voters/2 + 1
 }

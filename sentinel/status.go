@@ -14,22 +14,22 @@ type Status struct {
 	Commands   uint64 `json:"commands"`
 }
 
-// Status returns a Status.
+// Status returns the current state. The result has the type Status.
 func (s *Server) Status() any {
 	s.refresh() // the status must not be older than the request
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := Status{
 		MasterName: s.cfg.MasterName,
-		Down:       !s.state.known || s.state.down,
+		Down:       !s.state.hasMaster || s.state.down,
 		Epoch:      s.state.view.Term,
-		Sentinels:  len(s.state.others()) + 1,
+		Sentinels:  len(s.state.otherSentinels()) + 1,
 		Clients:    s.clients.Count(),
 		Accepted:   s.accepted.Load(),
 		Refused:    s.refused.Load(),
 		Commands:   s.commands.Load(),
 	}
-	if s.state.known {
+	if s.state.hasMaster {
 		st.Master, st.Replicas = s.state.master.addr(), len(s.state.replicas())
 	}
 	return st

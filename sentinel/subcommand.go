@@ -14,8 +14,8 @@ import (
 	"pingd/kv/resp/glob"
 )
 
-// subcommands are the subcommands of SENTINEL in Redis 7.0.
-var subcommands = map[string]command{
+// sentinelCommands holds the subcommands of SENTINEL in Redis 7.0.
+var sentinelCommands = map[string]command{
 	"ckquorum":                {arity: 3, run: onMaster((*client).ckquorum)},
 	"config":                  {arity: -3, operator: true, run: (*client).config},
 	"debug":                   {arity: -2, operator: true, run: (*client).debug},
@@ -27,50 +27,53 @@ var subcommands = map[string]command{
 	"is-master-down-by-addr":  {arity: 6, run: (*client).isMasterDown},
 	"master":                  {arity: 3, run: onMaster((*client).master)},
 	"masters":                 {arity: 2, run: (*client).masters},
-	"monitor":                 {arity: 6, run: refuse("MONITOR", "start another pingd with --join to add a node")},
-	"myid":                    {arity: 2, run: func(c *client, _ context.Context, _ [][]byte) { c.BulkString(c.s.myID()) }},
+	"monitor":                 {arity: 6, run: unsupported("MONITOR", "start another pingd with --join to add a node")},
+	"myid":                    {arity: 2, run: func(c *client, _ context.Context, _ [][]byte) { c.BulkString(c.server.myID()) }},
 	"pending-scripts":         {arity: 2, run: func(c *client, _ context.Context, _ [][]byte) { c.Array(0) }},
 	"remove":                  {arity: 3, operator: true, run: (*client).remove},
 	"replicas":                {arity: 3, run: onMaster((*client).replicas)},
 	"reset":                   {arity: 3, operator: true, run: (*client).resetMasters},
 	"sentinels":               {arity: 3, run: onMaster((*client).sentinels)},
 	"set":                     {arity: -5, operator: true, run: (*client).set},
-	"simulate-failure":        {arity: -3, run: refuse("SIMULATE-FAILURE", "stop a node by kill -9 or SIGSTOP to see a fail-over")},
+	"simulate-failure":        {arity: -3, run: unsupported("SIMULATE-FAILURE", "stop a node with kill -9 or SIGSTOP to cause a failover")},
 	"slaves":                  {arity: 3, run: onMaster((*client).replicas)},
 }
 
 const noSuchMaster = "ERR No such master with that name"
 
-// refuse returns the handler of a subcommand that would change the cluster.
-func refuse(name, instead string) func(*client, context.Context, [][]byte) {
+// unsupported returns a handler that rejects a subcommand, and suggests what to do instead.
+func unsupported(name, instead string) func(*client, context.Context, [][]byte) {
 	return func(c *client, _ context.Context, _ [][]byte) {
 		c.Fail("ERR SENTINEL " + name + " is not possible: Raft manages the nodes and elects the leader; " + instead)
 	}
 }
 
-// remove is SENTINEL REMOVE, which would make Redis Sentinel forget the master.
+// remove implements SENTINEL REMOVE, with which Redis Sentinel would stop monitoring the master.
 func (c *client) remove(ctx context.Context, args [][]byte) {
-	if string(args[2]) != c.s.cfg.MasterName {
+	if string(args[2]) != c.server.cfg.MasterName {
 		c.Fail(noSuchMaster)
 		return
 	}
-	refuse("REMOVE", "use the command 'pingd remove NAME' to take a node out")(c, ctx, args)
+	unsupported("REMOVE", "use the command 'pingd remove NAME' to take a node out")(c, ctx, args)
 }
 
-// masterCall is a call of a subcommand about the master, and the state that it shows.
+// masterCall holds the arguments of a subcommand about the master, and the state at the time of the
+// call.
 type masterCall struct {
-	ctx  context.Context
-	args [][]byte
-	st   state
-	set  settings
-	now  time.Time
+	ctx      context.Context
+	args     [][]byte
+	state    state
+	settings settings
+	now      time.Time
 }
 
-// maxUnknown is how many names of other masters are logged: clients may ask for anything.
-const maxUnknown = 8
+// maxUnknownMasters limits how many wrong master names are logged, because clients may send any
+// name.
+const maxUnknownMasters = 8
 
-// isMaster reports whether a client means this cluster. Most examples name the master mymaster, and
-// clients do not say which name they asked for in vain: so the log does, once for each.
+// isMaster reports whether name is this cluster's master name. It logs each wrong name once. Most
+// examples use the name mymaster, and client libraries do not report which name they failed to
+// find.
 func (s *Server) isMaster(name []byte) bool {
 	if string(name) == s.cfg.MasterName {
 		return true
@@ -78,9 +81,9 @@ func (s *Server) isMaster(name []byte) bool {
 	name = name[:min(len(name), 100)]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.unknown[string(name)] && len(s.unknown) < maxUnknown {
-		s.unknown[string(name)] = true
-		s.log.Warn("a client asks for another master; give it this name, or start pingd with --master-name", "asked", string(name), "name", s.cfg.MasterName)
+	if !s.unknownMasters[string(name)] && len(s.unknownMasters) < maxUnknownMasters {
+		s.unknownMasters[string(name)] = true
+		s.log.Warn("a client asked for an unknown master name; configure the client with the right name, or start pingd with --master-name", "asked", string(name), "name", s.cfg.MasterName)
 	}
 	return false
 }
@@ -88,12 +91,12 @@ func (s *Server) isMaster(name []byte) bool {
 // onMaster returns the handler of a subcommand whose first argument is the master's name.
 func onMaster(run func(*client, masterCall)) func(*client, context.Context, [][]byte) {
 	return func(c *client, ctx context.Context, args [][]byte) {
-		st, set := c.s.refresh()
-		if !c.s.isMaster(args[2]) || !st.known {
+		st, set := c.server.refresh()
+		if !c.server.isMaster(args[2]) || !st.hasMaster {
 			c.Fail(noSuchMaster)
 			return
 		}
-		run(c, masterCall{ctx: ctx, args: args, st: st, set: set, now: time.Now()})
+		run(c, masterCall{ctx: ctx, args: args, state: st, settings: set, now: time.Now()})
 	}
 }
 
@@ -106,8 +109,8 @@ func (s *Server) myID() string {
 }
 
 func (c *client) masterAddr(_ context.Context, args [][]byte) {
-	st, _ := c.s.refresh()
-	if !c.s.isMaster(args[2]) || !st.known {
+	st, _ := c.server.refresh()
+	if !c.server.isMaster(args[2]) || !st.hasMaster {
 		c.NullArray()
 		return
 	}
@@ -117,39 +120,39 @@ func (c *client) masterAddr(_ context.Context, args [][]byte) {
 }
 
 func (c *client) masters(context.Context, [][]byte) {
-	st, set := c.s.refresh()
-	if !st.known {
+	st, set := c.server.refresh()
+	if !st.hasMaster {
 		c.Array(0)
 		return
 	}
 	c.Array(1)
-	c.fields(st.masterFields(c.s.cfg.MasterName, set, time.Now()))
+	c.writeFields(st.masterFields(c.server.cfg.MasterName, set, time.Now()))
 }
 
 func (c *client) master(q masterCall) {
-	c.fields(q.st.masterFields(c.s.cfg.MasterName, q.set, q.now))
+	c.writeFields(q.state.masterFields(c.server.cfg.MasterName, q.settings, q.now))
 }
 
 func (c *client) replicas(q masterCall) {
-	list := q.st.replicas()
+	list := q.state.replicas()
 	c.Array(len(list))
 	for _, n := range list {
-		c.fields(q.st.replicaFields(n, q.set, q.now))
+		c.writeFields(q.state.replicaFields(n, q.settings, q.now))
 	}
 }
 
 func (c *client) sentinels(q masterCall) {
-	list := q.st.others()
+	list := q.state.otherSentinels()
 	c.Array(len(list))
 	for _, n := range list {
-		c.fields(q.st.sentinelFields(n, q.set, q.now))
+		c.writeFields(q.state.sentinelFields(n, q.settings, q.now))
 	}
 }
 
 // ckquorum reports whether enough voters are up to elect a leader.
 func (c *client) ckquorum(q masterCall) {
-	alive, voters := q.st.usable()
-	quorum := max(q.st.quorum(), voters/2+1)
+	alive, voters := q.state.countVoters()
+	quorum := max(q.state.quorum(), voters/2+1)
 	if alive >= quorum {
 		c.Status("OK " + strconv.Itoa(alive) + " usable Sentinels. Quorum and failover authorization can be reached")
 		return
@@ -162,38 +165,41 @@ func (c *client) ckquorum(q masterCall) {
 // finds the new master at once.
 func (c *client) failover(q masterCall) {
 	candidate := false
-	for _, n := range q.st.replicas() {
-		candidate = candidate || n.Alive && n.Voter
+	for _, n := range q.state.replicas() {
+		candidate = candidate || (n.Alive && n.Voter)
 	}
-	if !candidate || q.st.down {
+	if !candidate || q.state.down {
 		c.Fail("NOGOODSLAVE No suitable replica to promote")
 		return
 	}
-	m := q.st.master
-	c.s.publish(Event{Channel: "+try-failover", Text: "master " + c.s.cfg.MasterName + " " + m.Host + " " + m.port()})
-	switch err := c.s.failover(q.ctx); {
+	m := q.state.master
+	c.server.publish(Event{Channel: "+try-failover", Text: "master " + c.server.cfg.MasterName + " " + m.Host + " " + m.port()})
+	switch err := c.server.failover(q.ctx); {
 	case errors.Is(err, errInProgress):
 		c.Fail(err.Error())
 	case err != nil:
 		c.Fail("ERR failover: " + strings.ReplaceAll(err.Error(), "\n", " "))
 	default:
-		c.s.refresh()
+		c.server.refresh()
 		c.OK()
 	}
 }
 
+// resetMasters implements SENTINEL RESET. There is nothing to reset, so it only counts the matching
+// masters.
 func (c *client) resetMasters(_ context.Context, args [][]byte) {
-	st, _ := c.s.refresh()
+	st, _ := c.server.refresh()
 	n := int64(0)
-	if st.known && glob.Match(args[2], []byte(c.s.cfg.MasterName)) {
+	if st.hasMaster && glob.Match(args[2], []byte(c.server.cfg.MasterName)) {
 		n = 1
 	}
 	c.Int(n)
 }
 
-// isMasterDown is the question of one Sentinel to others before it starts a failover. The
-// endpoint never agrees: only Raft replaces the leader.
+// isMasterDown implements the question that one Sentinel asks the others before it starts a
+// failover. The endpoint never agrees, because only Raft replaces the leader.
 func (c *client) isMasterDown(_ context.Context, args [][]byte) {
+	// The port and the epoch must be integers.
 	for _, a := range args[3:5] {
 		if _, err := strconv.ParseInt(string(a), 10, 64); err != nil {
 			c.Fail(resp.MsgNotInteger)
@@ -207,22 +213,23 @@ func (c *client) isMasterDown(_ context.Context, args [][]byte) {
 }
 
 func (c *client) set(_ context.Context, args [][]byte) {
-	st, _ := c.s.refresh()
-	if !st.known || string(args[2]) != c.s.cfg.MasterName {
+	st, _ := c.server.refresh()
+	if !st.hasMaster || string(args[2]) != c.server.cfg.MasterName {
 		c.Fail(noSuchMaster)
 		return
 	}
-	c.change(func(s settings) (settings, string) { return s.set(args[3:]) })
+	c.updateSettings(func(s settings) (settings, string) { return s.set(args[3:]) })
 }
 
-// change applies a function to the settings.
-func (c *client) change(apply func(settings) (settings, string)) {
-	c.s.mu.Lock()
-	changed, text := apply(c.s.settings)
-	c.s.settings = changed
-	c.s.mu.Unlock()
-	if text != "" {
-		c.Fail(text)
+// updateSettings replaces the settings with the result of apply, and replies with the error that
+// apply returns or with OK.
+func (c *client) updateSettings(apply func(settings) (settings, string)) {
+	c.server.mu.Lock()
+	changed, errorReply := apply(c.server.settings)
+	c.server.settings = changed
+	c.server.mu.Unlock()
+	if errorReply != "" {
+		c.Fail(errorReply)
 		return
 	}
 	c.OK()
@@ -230,20 +237,20 @@ func (c *client) change(apply func(settings) (settings, string)) {
 
 func (c *client) debug(_ context.Context, args [][]byte) {
 	if len(args) > 2 {
-		c.change(func(s settings) (settings, string) { return s.setDebug(args[2:]) })
+		c.updateSettings(func(s settings) (settings, string) { return s.setDebug(args[2:]) })
 		return
 	}
-	_, set := c.s.refresh()
+	_, set := c.server.refresh()
 	fields := make([]field, 0, len(debugNames))
 	for _, name := range debugNames {
 		fields = append(fields, field{name, strconv.FormatInt(set.debug[name], 10)})
 	}
-	c.fields(fields)
+	c.writeFields(fields)
 }
 
-// globals are the parameters of SENTINEL CONFIG in Redis's order. The first two say that
-// host names are not replaced by addresses.
-var globals = []field{
+// globalConfig holds the parameters of SENTINEL CONFIG, in Redis's order. The first two tell
+// clients that replies may contain host names.
+var globalConfig = []field{
 	{"resolve-hostnames", "yes"},
 	{"announce-hostnames", "yes"},
 	{"announce-ip", ""},
@@ -259,18 +266,18 @@ func (c *client) config(_ context.Context, args [][]byte) {
 			break
 		}
 		var found []field
-		for _, g := range globals {
+		for _, g := range globalConfig {
 			if glob.Match(bytes.ToLower(args[3]), []byte(g.name)) {
 				found = append(found, g)
 			}
 		}
-		c.fields(found)
+		c.writeFields(found)
 		return
 	case "set":
 		if len(args) != 5 {
 			break
 		}
-		for _, g := range globals {
+		for _, g := range globalConfig {
 			if strings.EqualFold(g.name, string(args[3])) {
 				c.Fail("ERR SENTINEL CONFIG SET " + g.name + " is not possible: pingd takes it from its flags " +
 					"(--advertise, --sentinel-addr, --secret-file)")
@@ -283,17 +290,17 @@ func (c *client) config(_ context.Context, args [][]byte) {
 	c.Fail("ERR Only SENTINEL CONFIG GET <option> / SET <option> <value> are supported.")
 }
 
-// infoCache replies for each given master with its name and an array of [age, INFO] of the
-// master and each replica.
+// infoCache implements SENTINEL INFO-CACHE. The reply is the master's name and an [age, INFO text]
+// pair for the master and for each replica.
 func (c *client) infoCache(_ context.Context, args [][]byte) {
-	st, _ := c.s.refresh()
-	found := st.known && slices.ContainsFunc(args[2:], func(a []byte) bool { return string(a) == c.s.cfg.MasterName })
+	st, _ := c.server.refresh()
+	found := st.hasMaster && slices.ContainsFunc(args[2:], func(a []byte) bool { return string(a) == c.server.cfg.MasterName })
 	if !found {
 		c.Array(0)
 		return
 	}
 	c.Array(2) // in RESP3 too
-	c.BulkString(c.s.cfg.MasterName)
+	c.BulkString(c.server.cfg.MasterName)
 	nodes := append([]Node{st.master}, st.replicas()...)
 	c.Array(len(nodes))
 	for i, n := range nodes {

@@ -14,11 +14,11 @@ type Cluster interface {
 	// View returns the state known to the local node. Each command calls it, from many
 	// goroutines, so it must not block.
 	View() View
-	// Changes returns a channel that receives a value after a change of the leader, the
-	// term or the nodes; several changes may cause one value. It is closed when ctx has
-	// ended.
+	// Changes returns a channel that receives a value after the leader, the term or the nodes have
+	// changed. Several changes may be merged into one value. The channel is closed when ctx is
+	// done.
 	Changes(ctx context.Context) <-chan struct{}
-	// Failover transfers leadership to another node and returns afterwards.
+	// Failover transfers leadership to another node, and returns when the transfer is complete.
 	Failover(ctx context.Context) error
 }
 
@@ -30,25 +30,25 @@ type View struct {
 	Self   string // name of the node that this endpoint belongs to; empty if it runs alone
 	Nodes  []Node // all nodes, including Self, in any order
 
-	At time.Time // when the view was taken; zero = at this moment
+	At time.Time // when the view was taken; the zero value means now
 }
 
 // Node is one store node.
 type Node struct {
 	Name         string
-	Host         string // as advertised: a name is not resolved
+	Host         string // as advertised; host names are not resolved
 	RedisPort    int
-	SentinelPort int // 0: no Sentinel endpoint
+	SentinelPort int // 0 if the node has no Sentinel endpoint
 	Alive        bool
-	Cut          bool          // the connection to it has ended: it may have failed
+	Cut          bool          // the connection to the node is lost, so it may have failed
 	Voter        bool          // only voters can become leader
-	Yields       bool          // leaves the leadership to others that can lead
-	ReplOffset   uint64        // index of the last log entry that it is known to have
+	Yields       bool          // the node leaves leadership to others if they can lead
+	ReplOffset   uint64        // index of the last log entry that the node is known to have
 	LastContact  time.Duration // time since the last contact
-	RunID        string        // 40 hexadecimal digits that change at a restart; empty = derived from Name
+	RunID        string        // 40 hex digits that change on restart; derived from Name if empty
 }
 
-// addr returns host:port as Redis names replicas.
+// addr returns host:port, which Redis uses as the name of a replica.
 func (n Node) addr() string { return net.JoinHostPort(n.Host, strconv.Itoa(n.RedisPort)) }
 
 // port returns RedisPort in decimal.
@@ -59,17 +59,17 @@ func (n Node) runID() string {
 	if n.RunID != "" {
 		return n.RunID
 	}
-	return identifier("redis " + n.Name)
+	return deriveID("redis " + n.Name)
 }
 
 // sentinelID returns the identifier of the node's Sentinel endpoint. Unlike a
 // run id it survives restarts.
 func (n Node) sentinelID() string { return sentinelID(n.Name) }
 
-func sentinelID(name string) string { return identifier("sentinel " + name) }
+func sentinelID(name string) string { return deriveID("sentinel " + name) }
 
-// identifier returns 40 hexadecimal digits derived from s.
-func identifier(s string) string {
+// deriveID returns 40 hexadecimal digits derived from s.
+func deriveID(s string) string {
 	sum := sha1.Sum([]byte(s)) //nolint:gosec // see the import
 	return hex.EncodeToString(sum[:])
 }
