@@ -144,11 +144,13 @@ func (b *Balancer) runRound() {
 	list, checked := b.cfg.Backends()
 	reports := b.updateTargets(list)
 	if time.Since(b.refreshed) >= RenewInterval {
-		b.refreshed, b.linkErr = time.Now(), b.refreshLink()
+		b.refreshed = time.Now()
+		b.linkErr = b.refreshLink()
 	}
 	err := b.updateTable(checked)
 	b.report(reports, err)
-	if err = cmp.Or(err, b.linkErr); err == nil {
+	err = cmp.Or(err, b.linkErr)
+	if err == nil {
 		b.lastLogged = ""
 	} else if err.Error() != b.lastLogged {
 		b.lastLogged = err.Error()

@@ -136,7 +136,7 @@ func (p *prober) probe(l *link, t *target) {
 	if t.local || known {
 		p.sendSYN(l, t)
 	}
-	if t.local || known && t.missed == 0 {
+	if t.local || (known && t.missed == 0) {
 		return
 	}
 	if src, ok := l.sourceFor(t.ip); ok {

@@ -211,7 +211,10 @@ func (t *table) replaceRules(chain string, rules []rule) {
 func (t *table) attach(l *link) error {
 	ingress := t.chain(chainIngress)
 	// The priority lets a firewall in the same hook drop packets first.
-	ingress.Type, ingress.Hooknum, ingress.Priority, ingress.Device = nftables.ChainTypeFilter, nftables.ChainHookIngress, nftables.ChainPriorityRef(100), l.name
+	ingress.Type = nftables.ChainTypeFilter
+	ingress.Hooknum = nftables.ChainHookIngress
+	ingress.Priority = nftables.ChainPriorityRef(100)
+	ingress.Device = l.name
 	t.writer.AddChain(ingress)
 	t.replaceRules(chainIngress, t.rules.ingressRules(t.active))
 	t.replaceRules(chainDeliver, t.rules.deliverRules(l))

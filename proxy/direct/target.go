@@ -71,7 +71,8 @@ type target struct {
 // observe applies the result of a round.
 func (t *target) observe(result roundResult) {
 	if result.accepted || result.refused {
-		t.state, t.missed, t.unheard = refusing, 0, 0
+		t.missed, t.unheard = 0, 0
+		t.state = refusing
 		if result.accepted {
 			t.state = accepting
 		}

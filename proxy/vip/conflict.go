@@ -10,15 +10,15 @@ import (
 const (
 	// probeTime is how long neighbours may take to answer a probe or a ping.
 	probeTime = 20 * time.Millisecond
-	// probeAgain is the time between probes while a rival uses the address.
-	probeAgain = time.Second
-	// defendAgain is the time between probes while this machine uses it (RFC 5227, section 2.4).
-	defendAgain = 10 * time.Second
+	// rivalProbeInterval is the time between probes while a rival uses the address.
+	rivalProbeInterval = time.Second
+	// defendInterval is the time between probes while this machine uses it (RFC 5227, section 2.4).
+	defendInterval = 10 * time.Second
 )
 
 // Claim is another machine's statement that it has an address.
 type Claim struct {
-	From string // hardware address; empty: there was no claim
+	From string // hardware address, or empty if there was no claim
 	// Verified is true if that machine has shown that it uses the address. A switch or a router
 	// that answers on behalf of others does not.
 	Verified bool
@@ -39,13 +39,13 @@ type conflict struct {
 // findRival returns the hardware address of a rival to which this machine must leave the address.
 func (t *tenure) findRival(ctx context.Context) string {
 	switch {
-	case t.cfg.Notify != nil: // a cloud answers for the address wherever it is
+	case t.cfg.Notify != nil: // in a cloud, the network replies to ARP for the address wherever it is
 		return ""
-	case !t.until.IsZero():
+	case !t.activeUntil.IsZero():
 		return t.defend()
 	case t.recentlyHeld && t.lease.Rival == "":
 		return ""
-	case t.lease.Rival != "" && time.Since(t.probed) < probeAgain:
+	case t.lease.Rival != "" && time.Since(t.probed) < rivalProbeInterval:
 		t.readClaim()
 		return t.lease.Rival
 	}
@@ -56,21 +56,22 @@ func (t *tenure) findRival(ctx context.Context) string {
 		backoff.Sleep(ctx, probeTime)
 		t.readClaim()
 	}
-	if time.Since(t.verified) > 3*probeAgain { // a known rival may miss a ping or two
+	if time.Since(t.verified) > 3*rivalProbeInterval { // a known rival may miss a ping or two
 		return ""
 	}
 	return claim.From
 }
 
-// defend is findRival while this machine uses the address. A rival first gets announcements, because
-// it may have missed the move. If it stays, it can have the address.
+// defend implements findRival while this machine uses the address. A rival first gets
+// announcements, because it may have missed the move. If it keeps claiming the address, this
+// machine yields.
 func (t *tenure) defend() (rival string) {
 	var claim Claim
 	if !t.probed.IsZero() {
 		claim = t.readClaim()
 	}
 	switch {
-	case claim.Verified && time.Since(t.defended) <= 2*defendAgain:
+	case claim.Verified && time.Since(t.defended) <= 2*defendInterval:
 		return claim.From
 	case claim.Verified:
 		t.defended = time.Now()
@@ -78,26 +79,26 @@ func (t *tenure) defend() (rival string) {
 		t.probe()
 	case claim.From != "":
 		t.contested = true
-	case time.Since(t.probed) >= defendAgain:
+	case time.Since(t.probed) >= defendInterval:
 		t.probe() // the next renewal reads the replies
 	}
 	if claim.From != "" && !claim.Verified && !t.unverifiedLogged {
 		t.unverifiedLogged = true
 		t.cfg.Log.Info("another device answers ARP or neighbour discovery for a virtual address; pingd keeps the address unless that device also answers a ping",
-			"address", t.a, "hardware address", claim.From)
+			"address", t.address, "hardware address", claim.From)
 	}
 	return ""
 }
 
 func (t *tenure) probe() {
 	t.probed = time.Now()
-	if err := t.cfg.Network.Probe(t.a); err != nil {
-		t.cfg.Log.Warn("could not ask the neighbours for a virtual address", "address", t.a, "err", err)
+	if err := t.cfg.Network.Probe(t.address); err != nil {
+		t.cfg.Log.Warn("could not ask the neighbours for a virtual address", "address", t.address, "err", err)
 	}
 }
 
 func (t *tenure) readClaim() Claim {
-	claim := t.cfg.Network.Claim(t.a)
+	claim := t.cfg.Network.Claim(t.address)
 	if claim.Verified {
 		t.verified = time.Now()
 	}

@@ -142,7 +142,7 @@ func (f *fence) ask(within time.Duration) error {
 	if i < 0 {
 		return fmt.Errorf("the fence has no rule for a reply within %s", within)
 	}
-	return f.repairing(func() error {
+	return f.withRepair(func() error {
 		f.ticket = netip.AddrFrom4([4]byte{127, byte(1 + rand.IntN(254)), byte(rand.Uint32()), byte(rand.Uint32())})
 		if err := f.send(commandAsk + command(i)); err != nil {
 			return err
@@ -169,7 +169,7 @@ func (f *fence) arm(long bool) error {
 	if long {
 		c = commandArmLong
 	}
-	return f.repairing(func() error {
+	return f.withRepair(func() error {
 		if err := f.send(c); err != nil {
 			return err
 		}
@@ -191,9 +191,9 @@ func (f *fence) revoke() error {
 	return err
 }
 
-// repairing runs an operation, and creates the tables if it fails, as it does after
+// withRepair runs an operation, and creates the tables if it fails, as it does after
 // "nft flush ruleset".
-func (f *fence) repairing(operation func() error) error {
+func (f *fence) withRepair(operation func() error) error {
 	err := operation()
 	if errors.Is(err, errNoEffect) {
 		err = operation() // the element may have expired while this process was frozen

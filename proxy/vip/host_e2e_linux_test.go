@@ -262,7 +262,7 @@ func TestKernelKeepsDeadline(t *testing.T) {
 			n.must(err)
 		}
 		time.Sleep(time.Until(leaseEnd))
-		fence := n.host.places[n.address].fence
+		fence := n.host.addresses[n.address].fence
 		for _, table := range fence.tables {
 			if held, err := fence.contains(table, heldSet, flagKey); held || err != nil {
 				n.t.Errorf("family %d: the address is held after the end of the lease (%v)", table.Family, err)

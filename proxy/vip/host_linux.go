@@ -14,23 +14,23 @@ import (
 // Host implements Network with the Linux kernel. Calls for different addresses may be concurrent;
 // calls for one address must not be.
 type Host struct {
-	cfg    HostConfig
-	places map[Address]*place // not changed after NewHost
+	cfg       HostConfig
+	addresses map[Address]*hostAddress // not changed after NewHost
 	// unfenced is true if the kernel cannot run the fence. An address then answers until the kernel
 	// notices that its lifetime is over.
 	unfenced bool
 }
 
-// place is the state of one virtual address on this machine.
-type place struct {
+// hostAddress is the state of one virtual address on this machine.
+type hostAddress struct {
 	Address
 	fence      *fence // nil if the Host is unfenced
 	neighbours neighbours
 
-	device    *netlink.LinkAttrs // as of the latest Ask; nil before the first
-	configs   *addressConfigs    // as of the latest Ask
-	askedTill time.Time          // without a fence: when the latest Ask expires
-	armed     time.Time          // when the fence was last armed; zero: never
+	device     *netlink.LinkAttrs // as of the latest Ask; nil before the first
+	configs    *addressConfigs    // as of the latest Ask
+	askExpires time.Time          // without a fence: when the latest Ask expires
+	armed      time.Time          // when the fence was last armed; zero: never
 
 	moved         bool // the interface or its hardware address has changed since the latest Set
 	mayHaveRoute  bool // this process or an earlier one may have added the network route
@@ -60,14 +60,14 @@ func NewHost(cfg HostConfig) (*Host, error) {
 	if err := checkCapabilities(); err != nil {
 		return nil, err
 	}
-	h := &Host{cfg: cfg, places: map[Address]*place{}}
+	h := &Host{cfg: cfg, addresses: map[Address]*hostAddress{}}
 	for _, a := range cfg.Addresses {
 		if err := h.checkAddress(a); err != nil {
 			return nil, err
 		}
-		h.places[a] = &place{Address: a, neighbours: newNeighbours(a), mayHaveRoute: true}
+		h.addresses[a] = &hostAddress{Address: a, neighbours: newNeighbours(a), mayHaveRoute: true}
 	}
-	for _, p := range h.places {
+	for _, p := range h.addresses {
 		if err := p.neighbours.open(); err != nil {
 			return nil, errors.Join(explainPermission(err), h.Close())
 		}
@@ -83,7 +83,7 @@ func NewHost(cfg HostConfig) (*Host, error) {
 
 // openFences opens the fences of all addresses, or none.
 func (h *Host) openFences() (err error) {
-	for _, p := range h.places {
+	for _, p := range h.addresses {
 		var directPorts []uint16
 		if h.cfg.DirectPorts != nil {
 			directPorts = h.cfg.DirectPorts(p.Addr())
@@ -92,7 +92,7 @@ func (h *Host) openFences() (err error) {
 			break
 		}
 	}
-	for _, p := range h.places {
+	for _, p := range h.addresses {
 		if err != nil && p.fence != nil {
 			_ = p.fence.remove() // it is not armed, so it has no effect
 			p.fence.close()
@@ -164,7 +164,7 @@ func (h *Host) Lasts() time.Duration {
 
 // Standby implements Network.
 func (h *Host) Standby(a Address) error {
-	p := h.places[a]
+	p := h.addresses[a]
 	configs, err := h.inspect(p)
 	if err != nil {
 		return err
@@ -188,7 +188,7 @@ func (h *Host) Standby(a Address) error {
 
 // inspect reads the machine's addresses, and deals with copies of the virtual address that other
 // programs have configured.
-func (h *Host) inspect(p *place) (*addressConfigs, error) {
+func (h *Host) inspect(p *hostAddress) (*addressConfigs, error) {
 	configs, err := readAddressConfigs(p.Address)
 	if err != nil {
 		return nil, err
@@ -208,7 +208,7 @@ func (h *Host) inspect(p *place) (*addressConfigs, error) {
 	return configs, nil
 }
 
-func (p *place) arm(configs *addressConfigs) error {
+func (p *hostAddress) arm(configs *addressConfigs) error {
 	if err := p.fence.arm(len(configs.foreign) > 0); err != nil {
 		return err
 	}
@@ -218,7 +218,7 @@ func (p *place) arm(configs *addressConfigs) error {
 
 // Ask implements Network.
 func (h *Host) Ask(a Address, within time.Duration) error {
-	p := h.places[a]
+	p := h.addresses[a]
 	configs, err := h.inspect(p)
 	if err != nil {
 		return err
@@ -238,7 +238,7 @@ func (h *Host) Ask(a Address, within time.Duration) error {
 	}
 	p.device, p.configs = device, configs
 	if p.fence == nil {
-		p.askedTill = time.Now().Add(within + unfencedSlack)
+		p.askExpires = time.Now().Add(within + unfencedSlack)
 		return nil
 	}
 	return p.fence.ask(within)
@@ -246,7 +246,7 @@ func (h *Host) Ask(a Address, within time.Duration) error {
 
 // Set implements Network.
 func (h *Host) Set(a Address) (fresh bool, err error) {
-	p := h.places[a]
+	p := h.addresses[a]
 	// The store's reply may have taken a while, and another program may have added the address.
 	configs, err := readAddressConfigs(a)
 	if err != nil {
@@ -255,14 +255,14 @@ func (h *Host) Set(a Address) (fresh bool, err error) {
 	seconds := lifetime
 	if p.fence == nil {
 		seconds = unfencedLifetime
-		if time.Now().After(p.askedTill) {
+		if time.Now().After(p.askExpires) {
 			return false, ErrLate
 		}
 	} else if err := p.grant(); err != nil {
 		return false, err
 	}
 	added, err := configs.add(p.device, seconds)
-	if err == nil && p.fence == nil && time.Now().After(p.askedTill) {
+	if err == nil && p.fence == nil && time.Now().After(p.askExpires) {
 		err = ErrLate // this process was frozen after the check above
 	}
 	if err == nil {
@@ -276,7 +276,7 @@ func (h *Host) Set(a Address) (fresh bool, err error) {
 	return fresh, nil
 }
 
-func (p *place) grant() error {
+func (p *hostAddress) grant() error {
 	if err := p.fence.grant(); err != nil || p.oldTablesGone {
 		return err
 	}
@@ -287,7 +287,7 @@ func (p *place) grant() error {
 
 // Remove implements Network.
 func (h *Host) Remove(a Address) error {
-	p := h.places[a]
+	p := h.addresses[a]
 	var fenceErr error
 	if p.fence != nil {
 		fenceErr = p.fence.revoke()
@@ -300,21 +300,21 @@ func (h *Host) Remove(a Address) error {
 }
 
 // Announce implements Network.
-func (h *Host) Announce(a Address) error { return h.places[a].neighbours.announce() }
+func (h *Host) Announce(a Address) error { return h.addresses[a].neighbours.announce() }
 
 // Probe implements Network.
-func (h *Host) Probe(a Address) error { return h.places[a].neighbours.probe() }
+func (h *Host) Probe(a Address) error { return h.addresses[a].neighbours.probe() }
 
 // Claim implements Network.
 func (h *Host) Claim(a Address) Claim {
-	p := h.places[a]
+	p := h.addresses[a]
 	return p.neighbours.readClaim(p.configs.pingSource(p.device.Index))
 }
 
 // Close removes the fences, except those that an address on this machine still needs.
 func (h *Host) Close() error {
 	var errs []error
-	for _, p := range h.places {
+	for _, p := range h.addresses {
 		p.neighbours.close()
 		if p.fence != nil {
 			errs = append(errs, h.retireFence(p))
@@ -325,7 +325,7 @@ func (h *Host) Close() error {
 	return errors.Join(errs...)
 }
 
-func (h *Host) retireFence(p *place) error {
+func (h *Host) retireFence(p *hostAddress) error {
 	configs, err := readAddressConfigs(p.Address)
 	switch {
 	case err != nil:

@@ -169,7 +169,7 @@ func (c *addressConfigs) pingSource(index int) netip.Addr {
 		if own.Contains(c.Addr()) {
 			return own.Addr()
 		}
-		if !source.IsValid() || own.Addr().Is6() && own.Addr().IsLinkLocalUnicast() {
+		if !source.IsValid() || (own.Addr().Is6() && own.Addr().IsLinkLocalUnicast()) {
 			source = own.Addr()
 		}
 	}

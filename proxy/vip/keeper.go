@@ -12,41 +12,50 @@ import (
 )
 
 const (
-	renewTime     = 200 * time.Millisecond
-	perHeld       = 50 * time.Millisecond // the more addresses a machine holds, the later it takes another one
-	pollServing   = 100 * time.Millisecond
-	settled       = 10 * time.Second // a machine that has served for so long asks for its share
-	wishTime      = 5 * time.Second
-	reservedFor   = 300 * time.Millisecond
-	troubleIsTold = 5 * time.Second // after a fail-over of the store
-	// shunTime is how long a machine whose Notify has failed does not ask for its share.
-	shunTime = 10 * time.Minute
+	// renewInterval is how often the holder renews a lease.
+	renewInterval = 200 * time.Millisecond
+	// delayPerHeldAddress delays taking a free address, once for each address that the machine
+	// already holds, so that the machine with the fewest addresses wins.
+	delayPerHeldAddress = 50 * time.Millisecond
+	// retryInterval is the pause when this machine cannot take a free address.
+	retryInterval = 100 * time.Millisecond
+	// balanceAfter is how long a machine must have been able to serve before it asks for its share
+	// of the addresses. wishInterval is the pause after each such request.
+	balanceAfter = 10 * time.Second
+	wishInterval = 5 * time.Second
+	// reservationTime is how long a released address is reserved for the machine that asked for it.
+	reservationTime = 300 * time.Millisecond
+	// reportTroubleAfter is how long an error must last to be logged. It exceeds a failover of the store.
+	reportTroubleAfter = 5 * time.Second
+	// notifyPenaltyTime is how long a machine whose Notify has failed does not ask for its share.
+	notifyPenaltyTime = 10 * time.Minute
 )
 
 // Store holds the leases.
 type Store interface {
-	// Swap changes the value of key if it is old, and returns the value that it has then. "" stands
-	// for no key.
+	// Swap sets key to new if its value is old, and returns the value that the key has afterwards.
+	// The empty string stands for a missing key.
 	Swap(ctx context.Context, key, old, new string) (now string, err error)
 	// Watch calls fn with all keys that begin with the prefix, now and after each change.
 	Watch(ctx context.Context, prefix string, fn func(values map[string]string)) error
 }
 
 // ErrLate is the result of a Set that came too late after its Ask.
-var ErrLate = errors.New("the store's answer came too late")
+var ErrLate = errors.New("the store's reply came too late")
 
 // Network changes the addresses of this machine.
 type Network interface {
 	// Standby is called regularly while this machine does not hold the address. It keeps the address
 	// silent, and returns an error if the machine could not use the address now.
 	Standby(a Address) error
-	// Ask comes before each request to the store. It starts a lease that ends after within+Lasts().
-	// within is one of replyTimes.
+	// Ask is called before each request to the store. It starts a lease that ends after
+	// within+Lasts(). within is one of replyTimes.
 	Ask(a Address, within time.Duration) error
 	// Set lets the address answer, at most for Lasts() and never after the end of the lease. It
 	// returns ErrLate if too little of the lease is left. fresh is true if the address is new on its
 	// interface, so that the neighbours need an announcement.
 	Set(a Address) (fresh bool, err error)
+	// Lasts returns how long the address may keep answering after a call to Set.
 	Lasts() time.Duration
 	// Remove silences the address.
 	Remove(a Address) error
@@ -58,13 +67,13 @@ type Network interface {
 	Claim(a Address) Claim
 }
 
-// Config of a Keeper.
+// Config configures a Keeper.
 type Config struct {
 	Name      string // of this node
 	Addresses []Address
 	Store     Store
 	Network   Network
-	// Serves returns nil while this machine can serve visitors.
+	// Serves returns nil while this machine can serve clients.
 	Serves func() error
 	// Notify tells a cloud that this machine has taken or released an address. It is called again
 	// until it succeeds or the state changes. The first line of its error is published in the lease.
@@ -79,7 +88,7 @@ type Config struct {
 // Keeper competes for the addresses.
 type Keeper struct {
 	cfg       Config
-	seen      map[Address]*seen
+	leases    map[Address]*observedLease
 	notifiers map[Address]*notifier // empty without Config.Notify
 
 	mu       sync.Mutex
@@ -89,9 +98,9 @@ type Keeper struct {
 
 // New returns a Keeper. Run starts it.
 func New(cfg Config) *Keeper {
-	k := &Keeper{cfg: cfg, seen: map[Address]*seen{}, notifiers: map[Address]*notifier{}, held: map[Address]bool{}, unusable: map[Address]bool{}}
+	k := &Keeper{cfg: cfg, leases: map[Address]*observedLease{}, notifiers: map[Address]*notifier{}, held: map[Address]bool{}, unusable: map[Address]bool{}}
 	for _, a := range cfg.Addresses {
-		k.seen[a] = &seen{changed: make(chan struct{}, 1)}
+		k.leases[a] = &observedLease{changed: make(chan struct{}, 1)}
 		if cfg.Notify != nil {
 			k.notifiers[a] = &notifier{cfg: &k.cfg, address: a, wake: make(chan struct{}, 1)}
 		}
@@ -106,17 +115,17 @@ func (k *Keeper) Run(ctx context.Context) error {
 	all.Go(func() {
 		for ctx.Err() == nil {
 			_ = k.cfg.Store.Watch(ctx, KeyPrefix, func(values map[string]string) {
-				for a, s := range k.seen {
+				for a, s := range k.leases {
 					key := KeyPrefix + a.Addr().String()
 					s.set(values[key], values[key+wishSuffix])
 				}
 			})
-			backoff.Sleep(ctx, renewTime) // no store answers
+			backoff.Sleep(ctx, renewInterval) // the store is unavailable
 		}
 	})
 	all.Go(func() { k.balance(ctx) })
-	for a, s := range k.seen {
-		all.Go(func() { k.keep(ctx, a, s) })
+	for a, s := range k.leases {
+		all.Go(func() { k.competeFor(ctx, a, s) })
 	}
 	all.Wait()
 	return nil
@@ -142,7 +151,7 @@ func (k *Keeper) startNotifiers(ctx context.Context) (stop func()) {
 // Status is the state of one address.
 type Status struct {
 	Address string `json:"address"`
-	Lease   Lease  `json:"lease"` // as this machine has seen it last
+	Lease   Lease  `json:"lease"` // as this machine last saw it
 	Here    bool   `json:"here"`
 	// Alive is false if no machine has the address: the lease is not renewed.
 	Alive bool `json:"alive"`
@@ -150,19 +159,19 @@ type Status struct {
 	ReleaseError string `json:"release_error,omitempty"`
 }
 
-// Statuses are those of all addresses.
+// Statuses holds the Status of every address.
 type Statuses struct {
 	Addresses []Status `json:"addresses"`
 }
 
-// Status returns Statuses.
+// Status returns the current state. The result has the type *Statuses.
 func (k *Keeper) Status() any {
 	list := []Status{}
 	for _, a := range k.cfg.Addresses {
-		s := k.seen[a]
+		s := k.leases[a]
 		value, _ := s.get()
 		l := ParseLease(value)
-		_, wait := s.free("")
+		_, wait := s.timeUntilFree("")
 		k.mu.Lock()
 		here := k.held[a]
 		k.mu.Unlock()
@@ -187,54 +196,56 @@ func firstLine(err error) string {
 	return line
 }
 
-// keep competes for one address.
-func (k *Keeper) keep(ctx context.Context, a Address, s *seen) {
-	var trouble, standbyTrouble trouble
-	var missed time.Time // when the renewal that is due now is missed
-	var checked time.Time
+// competeFor competes for one address until ctx is done. It waits for the lease to become free,
+// holds it as long as possible, and starts again.
+func (k *Keeper) competeFor(ctx context.Context, a Address, lease *observedLease) {
+	var holdTrouble, standbyTrouble lastingError
+	var missedRenewal time.Time // the last overdue renewal for which the lease was reread
+	var standbyChecked time.Time
 	var standbyErr error
 	for ctx.Err() == nil {
-		if time.Since(checked) >= renewTime {
-			checked = time.Now()
+		if time.Since(standbyChecked) >= renewInterval {
+			standbyChecked = time.Now()
 			standbyErr = k.standby(a)
-			if standbyTrouble.tell(standbyErr) {
+			if standbyTrouble.shouldReport(standbyErr) {
 				k.cfg.Log.Warn("this machine cannot take a virtual address", "address", a, "err", standbyErr)
 			}
 		}
-		old, wait := s.free(k.cfg.Name)
-		if at := s.due(); wait > 0 && !at.Equal(missed) {
-			if wait = min(wait, time.Until(at)); wait <= 0 {
-				missed = at
-				go k.ask(ctx, a, s)
+		old, wait := lease.timeUntilFree(k.cfg.Name)
+		if due := lease.nextRenewalDue(); wait > 0 && !due.Equal(missedRenewal) {
+			wait = min(wait, time.Until(due))
+			if wait <= 0 {
+				missedRenewal = due
+				go k.rereadLease(ctx, a, lease)
 				continue
 			}
 		}
 		if wait <= 0 {
-			delay := time.Duration(k.counts()[k.cfg.Name]) * perHeld
+			delay := time.Duration(k.countHeld()[k.cfg.Name]) * delayPerHeldAddress
 			if standbyErr != nil || k.cfg.Serves() != nil {
-				wait = pollServing
-			} else if delay == 0 || s.unchanged(ctx, delay, old) {
-				err := k.hold(ctx, a, s, old)
-				if trouble.tell(err) {
+				wait = retryInterval
+			} else if delay == 0 || lease.staysUnchanged(ctx, delay, old) {
+				err := k.hold(ctx, a, lease, old)
+				if holdTrouble.shouldReport(err) {
 					k.cfg.Log.Warn("could not take a virtual address, retrying", "address", a, "err", err)
 				}
 				if err != nil {
-					backoff.Sleep(ctx, pollServing)
+					backoff.Sleep(ctx, retryInterval)
 				}
 			}
 		}
-		t := time.NewTimer(max(min(wait, renewTime-time.Since(checked)), time.Millisecond))
+		t := time.NewTimer(max(min(wait, renewInterval-time.Since(standbyChecked)), time.Millisecond))
 		select {
 		case <-ctx.Done():
-		case <-s.changed:
+		case <-lease.changed:
 		case <-t.C:
 		}
 		t.Stop()
 	}
 }
 
-// standby keeps an address silent that this machine does not hold, and records whether the machine
-// could take it.
+// standby keeps an address silent while this machine does not hold it, and records whether the
+// machine could take it.
 func (k *Keeper) standby(a Address) error {
 	err := k.cfg.Network.Standby(a)
 	k.mu.Lock()
@@ -243,48 +254,53 @@ func (k *Keeper) standby(a Address) error {
 	return err
 }
 
-// ask reads a lease that was not renewed in time. The node that this machine watches it at may have
-// gone, and the next question then finds another one at once.
-func (k *Keeper) ask(ctx context.Context, a Address, s *seen) {
+// rereadLease reads a lease whose renewal is overdue. The holder may be fine while the store node
+// that serves this machine's watch has failed. A direct request finds another node sooner than the
+// watch does.
+func (k *Keeper) rereadLease(ctx context.Context, a Address, s *observedLease) {
 	ctx, cancel := context.WithTimeout(ctx, swapTimeout)
 	defer cancel()
 	old, _ := s.get()
+	// Store has no Get. A swap with a value that no lease has changes nothing and returns the
+	// lease.
 	if now, err := k.cfg.Store.Swap(ctx, KeyPrefix+a.Addr().String(), "?", "?"); err == nil {
 		s.advance(old, now)
 	}
 }
 
-// trouble is what keeps this machine from taking an address.
-type trouble struct {
-	since time.Time
-	told  bool
+// lastingError tracks an error that keeps this machine from taking an address, so that it is logged
+// only if it lasts.
+type lastingError struct {
+	since    time.Time
+	reported bool
 }
 
-// tell reports, once, that there has been trouble for longer than a fail-over of the store takes.
-func (t *trouble) tell(err error) bool {
+// shouldReport records the result of an attempt. It returns true once, when attempts have been
+// failing for reportTroubleAfter.
+func (t *lastingError) shouldReport(err error) bool {
 	switch {
 	case err == nil || errors.Is(err, errTaken):
-		*t = trouble{}
+		*t = lastingError{}
 	case t.since.IsZero():
 		t.since = time.Now()
-	case !t.told && time.Since(t.since) > troubleIsTold:
-		t.told = true
+	case !t.reported && time.Since(t.since) > reportTroubleAfter:
+		t.reported = true
 		return true
 	}
 	return false
 }
 
-// unchanged waits, and reports whether the value is the same then.
-func (s *seen) unchanged(ctx context.Context, wait time.Duration, value string) bool {
+// staysUnchanged waits, and then reports whether the lease still has the given value.
+func (s *observedLease) staysUnchanged(ctx context.Context, wait time.Duration, value string) bool {
 	backoff.Sleep(ctx, wait)
 	now, _ := s.get()
 	return now == value && ctx.Err() == nil
 }
 
-// counts returns how many addresses each machine has.
-func (k *Keeper) counts() map[string]int {
+// countHeld returns the number of addresses that each machine holds.
+func (k *Keeper) countHeld() map[string]int {
 	n := map[string]int{}
-	for _, s := range k.seen {
+	for _, s := range k.leases {
 		value, _ := s.get()
 		if l := ParseLease(value); l.Holder != "" && l.Holder != k.cfg.Name {
 			n[l.Holder]++
@@ -298,36 +314,38 @@ func (k *Keeper) counts() map[string]int {
 
 // balance asks other machines for the addresses that this machine should have.
 func (k *Keeper) balance(ctx context.Context) {
-	var serving time.Time
+	var servingSince time.Time
 	for ; ctx.Err() == nil; backoff.Sleep(ctx, time.Second) {
 		if k.cfg.Serves() != nil {
-			serving = time.Time{}
+			servingSince = time.Time{}
 			continue
 		}
-		if serving.IsZero() {
-			serving = time.Now()
+		if servingSince.IsZero() {
+			servingSince = time.Now()
 		}
-		if time.Since(serving) < settled {
+		if time.Since(servingSince) < balanceAfter {
 			continue
 		}
-		n := k.counts()
+		counts := k.countHeld()
 		for _, a := range k.cfg.Addresses {
-			value, wish := k.seen[a].get()
-			if wish == k.cfg.Name || !k.wants(a, ParseLease(value), n) {
+			value, wish := k.leases[a].get()
+			if wish == k.cfg.Name || !k.shouldRequest(a, ParseLease(value), counts) {
 				continue
 			}
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
-			_, _ = k.cfg.Store.Swap(ctx, KeyPrefix+a.Addr().String()+wishSuffix, wish, k.cfg.Name) // else again later
+			// a failure is retried later
+			_, _ = k.cfg.Store.Swap(ctx, KeyPrefix+a.Addr().String()+wishSuffix, wish, k.cfg.Name)
 			cancel()
-			backoff.Sleep(ctx, wishTime)
+			backoff.Sleep(ctx, wishInterval)
 			break
 		}
 	}
 }
 
-// wants reports whether this machine should ask for an address: its holder cannot move it in the
-// cloud, or has at least two addresses more than this machine.
-func (k *Keeper) wants(a Address, l Lease, counts map[string]int) bool {
+// shouldRequest reports whether this machine should ask for an address, either because its holder
+// cannot move it in the cloud, or because the holder has at least two addresses more than this
+// machine.
+func (k *Keeper) shouldRequest(a Address, l Lease, counts map[string]int) bool {
 	k.mu.Lock()
 	unusable := k.unusable[a]
 	k.mu.Unlock()
@@ -337,14 +355,14 @@ func (k *Keeper) wants(a Address, l Lease, counts map[string]int) bool {
 		return false
 	case l.stuck():
 		return true
-	case n != nil && n.failedWithin(shunTime):
+	case n != nil && n.failedWithin(notifyPenaltyTime):
 		return false
 	}
 	return counts[l.Holder] >= counts[k.cfg.Name]+2
 }
 
-// mark records whether the address is here, and calls Notify.
-func (k *Keeper) mark(a Address, here bool) {
+// setHeld records whether this machine has the address, and triggers Notify.
+func (k *Keeper) setHeld(a Address, here bool) {
 	k.mu.Lock()
 	if here {
 		k.held[a] = true
@@ -357,5 +375,5 @@ func (k *Keeper) mark(a Address, here bool) {
 	}
 }
 
-// errTaken is the result of a lease that another machine got first.
+// errTaken means that another machine got the lease first.
 var errTaken = errors.New("another machine has it")

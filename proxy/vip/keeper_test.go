@@ -475,7 +475,7 @@ func TestUnverifiedClaimIsNoRival(t *testing.T) {
 		if len(l.moves) != 1 {
 			t.Errorf("moves: %v", l.moves)
 		}
-		if want := int(2 * time.Minute / defendAgain); m.announcements < want {
+		if want := int(2 * time.Minute / defendInterval); m.announcements < want {
 			t.Errorf("%d announcements, want one after each of the %d claims", m.announcements, want)
 		}
 	})

@@ -7,23 +7,25 @@ import (
 	"time"
 )
 
-// KeyPrefix begins the keys of the store: KeyPrefix+"10.0.0.100" is the lease of an address.
+// KeyPrefix is the prefix of the keys in the store. KeyPrefix+"10.0.0.100" holds the lease of that
+// address.
 const KeyPrefix = "/pingd/vip/"
 
-// wishSuffix ends the key by which a machine asks the holder of an address to hand it over.
+// wishSuffix is appended to the key of a lease to form the key in which a machine asks the holder
+// to hand the address over.
 const wishSuffix = "/wish"
 
-// Lease is the value of a lease. Its holder changes it all the time. Who has seen the same value
-// for WaitMS may replace it: no clock is compared with another one.
+// Lease is the value of a lease in the store. The holder changes it with every renewal. A machine
+// that has seen the same value for WaitMS may replace it, so no two clocks are ever compared.
 type Lease struct {
-	Holder string    `json:"holder,omitempty"` // empty: the address is free
-	Run    string    `json:"run,omitempty"`    // tells this process from an earlier one of the same name
-	N      int       `json:"n,omitempty"`
+	Holder string    `json:"holder,omitempty"` // empty if the address is free
+	Run    string    `json:"run,omitempty"`    // random; distinguishes this tenure from earlier ones of the same holder
+	N      int       `json:"n,omitempty"`      // counts the renewals
 	WaitMS int64     `json:"wait_ms,omitempty"`
 	Since  time.Time `json:"since"`
-	Why    string    `json:"why,omitempty"`   // it moved
-	Rival  string    `json:"rival,omitempty"` // hardware address of a foreign machine that uses the address, so that the holder does not
-	For    string    `json:"for,omitempty"`   // the machine that may take a free address first
+	Why    string    `json:"why,omitempty"`   // why the address last moved
+	Rival  string    `json:"rival,omitempty"` // hardware address of a rival to which the holder has left the address
+	For    string    `json:"for,omitempty"`   // the machine for which a free address is reserved
 
 	// The remaining fields are for --vip-notify. Nodes of 0.2 ignore them, and do not pass them on.
 
@@ -41,10 +43,10 @@ func (l *Lease) stuck() bool {
 	return l.Pending && l.NotifyError != "" && l.Notified != l.Holder
 }
 
-// longestWait is for a value that is not understood.
+// longestWait limits Lease.Wait, and applies to a value that cannot be parsed.
 const longestWait = 5 * time.Second
 
-// ParseLease reads the value of a lease.
+// ParseLease parses the value of a lease. An invalid value counts as held by an unknown machine.
 func ParseLease(value string) Lease {
 	l := Lease{}
 	if value != "" && json.Unmarshal([]byte(value), &l) != nil {
@@ -53,21 +55,21 @@ func ParseLease(value string) Lease {
 	return l
 }
 
-// String returns the lease as the store has it.
+// String returns the lease in the form in which it is stored.
 func (l *Lease) String() string {
 	b, err := json.Marshal(l)
 	if err != nil {
-		panic(err) // it has strings, numbers and a time
+		panic(err) // cannot happen with strings, numbers and a time
 	}
 	return string(b)
 }
 
-// Wait is how long the value must stand still before others may replace it.
+// Wait returns how long the value must stay unchanged before others may replace it.
 func (l *Lease) Wait() time.Duration {
 	return min(max(time.Duration(l.WaitMS)*time.Millisecond, 0), longestWait)
 }
 
-// Leases returns those among the values of all keys that begin with KeyPrefix, by address.
+// Leases returns the leases by address, given all keys that begin with KeyPrefix.
 func Leases(values map[string]string) map[string]Lease {
 	list := map[string]Lease{}
 	for key, value := range values {
@@ -78,18 +80,18 @@ func Leases(values map[string]string) map[string]Lease {
 	return list
 }
 
-// seen is the value of a lease and when this machine saw it first.
-type seen struct {
-	changed chan struct{}
+// observedLease is this machine's latest knowledge of one lease.
+type observedLease struct {
+	changed chan struct{} // signals a new value
 
-	mu    sync.Mutex
-	value string
-	at    time.Time // zero: it has not been read
-	wish  string    // machine that asks for the address
-	n     int       // values so far
+	mu         sync.Mutex // protects the fields below
+	value      string
+	changedAt  time.Time // when this machine first saw value; zero before the first read
+	wish       string    // the machine that has asked for the address, if any
+	valuesSeen int
 }
 
-func (s *seen) set(value, wish string) {
+func (s *observedLease) set(value, wish string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.wish = wish
@@ -98,7 +100,7 @@ func (s *seen) set(value, wish string) {
 
 // advance records a value from a reply of the store, unless a value other than old has arrived in
 // the meantime. Replies keep the value current while the watch waits for a lost node.
-func (s *seen) advance(old, value string) {
+func (s *observedLease) advance(old, value string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.value == old {
@@ -106,10 +108,11 @@ func (s *seen) advance(old, value string) {
 	}
 }
 
-// setValue needs s.mu.
-func (s *seen) setValue(value string) {
-	if value != s.value || s.at.IsZero() {
-		s.value, s.at, s.n = value, time.Now(), s.n+1
+// setValue records value. The caller holds s.mu.
+func (s *observedLease) setValue(value string) {
+	if value != s.value || s.changedAt.IsZero() {
+		s.value, s.changedAt = value, time.Now()
+		s.valuesSeen++
 		select {
 		case s.changed <- struct{}{}:
 		default:
@@ -117,38 +120,39 @@ func (s *seen) setValue(value string) {
 	}
 }
 
-func (s *seen) get() (value, wish string) {
+func (s *observedLease) get() (value, wish string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.value, s.wish
 }
 
-// inUse reports whether a machine of the cluster had the address, without a rival, a few seconds ago.
-func (s *seen) inUse() bool {
+// recentlyInUse reports whether a machine of the cluster had the address, without a rival, a few seconds ago.
+func (s *observedLease) recentlyInUse() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := ParseLease(s.value)
-	return s.n > 1 && l.Rival == "" && time.Since(s.at) < l.Wait()+defendAgain
+	return s.valuesSeen > 1 && l.Rival == "" && time.Since(s.changedAt) < l.Wait()+defendInterval
 }
 
-// due returns when the next value should have been there.
-func (s *seen) due() time.Time {
+// nextRenewalDue returns the time by which the holder's next renewal should have arrived.
+func (s *observedLease) nextRenewalDue() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.at.Add(renewTime + renewTime/2)
+	return s.changedAt.Add(renewInterval + renewInterval/2)
 }
 
-// free returns the value to replace, and how long it has to stay as it is before.
-func (s *seen) free(name string) (value string, wait time.Duration) {
+// timeUntilFree returns the current value, and how much longer it must stay unchanged before the
+// machine with the given name may replace it.
+func (s *observedLease) timeUntilFree(name string) (value string, wait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.at.IsZero() {
-		return "", renewTime
+	if s.changedAt.IsZero() {
+		return "", renewInterval
 	}
 	l := ParseLease(s.value)
 	wait = l.Wait()
 	if l.Holder == "" && l.For == name {
 		wait = 0
 	}
-	return s.value, wait - time.Since(s.at)
+	return s.value, wait - time.Since(s.changedAt)
 }

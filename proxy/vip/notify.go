@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// The pause after a failed call of Notify doubles from the first time to the second.
+	// The pause after a failed call of Notify starts at minNotifyPause and doubles up to
+	// maxNotifyPause.
 	minNotifyPause = 500 * time.Millisecond
 	maxNotifyPause = 15 * time.Second
 	// notifyTimeout bounds one call.
@@ -38,7 +39,7 @@ var (
 type notifier struct {
 	cfg     *Config
 	address Address
-	wake    chan struct{} // holds a token after a change
+	wake    chan struct{} // signals a change of current
 
 	mu      sync.Mutex
 	current *notification // nil before the first change

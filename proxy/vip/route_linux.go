@@ -22,7 +22,7 @@ const rulePriority = 32765
 // network through a router. The route is therefore in a table of its own, which a policy rule
 // selects only for packets from the virtual address. Both are added again at every renewal, because
 // a restart of the interface deletes the route, and network managers delete unknown rules.
-func (p *place) updateRoute(configs *addressConfigs) error {
+func (p *hostAddress) updateRoute(configs *addressConfigs) error {
 	if p.IsSingleIP() || p.device.Index == loopbackIndex || configs.hasNetwork(p.device.Index) {
 		return p.removeRoute()
 	}
@@ -42,7 +42,7 @@ func (p *place) updateRoute(configs *addressConfigs) error {
 }
 
 // removeRoute removes what updateRoute has added, in this process or in a killed one.
-func (p *place) removeRoute() error {
+func (p *hostAddress) removeRoute() error {
 	if !p.mayHaveRoute {
 		return nil
 	}
@@ -55,11 +55,11 @@ func (p *place) removeRoute() error {
 	return nil
 }
 
-func (p *place) networkRoute() *netlink.Route {
+func (p *hostAddress) networkRoute() *netlink.Route {
 	return &netlink.Route{Table: routeTable(p.Addr()), Dst: ipNet(p.Masked().Addr(), p.Bits()), Scope: netlink.SCOPE_LINK}
 }
 
-func (p *place) policyRule() *netlink.Rule {
+func (p *hostAddress) policyRule() *netlink.Rule {
 	rule := netlink.NewRule()
 	rule.Priority = rulePriority
 	rule.Src = ipNet(p.Addr(), p.Addr().BitLen())

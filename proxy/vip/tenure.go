@@ -13,12 +13,12 @@ import (
 const (
 	// swapTimeout bounds one request to the store.
 	swapTimeout = time.Second
-	// margin is for clocks that differ in speed, and for packets under way.
-	margin = 20 * time.Millisecond
-	// repeatAfter is the time between announcements once the first series is over.
-	repeatAfter = 30 * time.Second
-	// contestedAfter replaces repeatAfter when another device has claimed the address.
-	contestedAfter = time.Second
+	// leaseMargin allows for clocks that run at different speeds, and for packets in flight.
+	leaseMargin = 20 * time.Millisecond
+	// announceInterval is the time between announcements once the first series is over.
+	announceInterval = 30 * time.Second
+	// contestedAnnounceInterval replaces announceInterval when another device has claimed the address.
+	contestedAnnounceInterval = time.Second
 )
 
 // replyTimes are the times that a lease can allow for the store's reply. A later reply shortens the
@@ -37,37 +37,39 @@ func chooseReplyTime(took time.Duration) time.Duration {
 	return swapTimeout
 }
 
-// announcements are the pauses before neighbours are told about a new address: a packet may be lost,
-// and a switch may need a moment.
-var announcements = []time.Duration{0, 100 * time.Millisecond, 200 * time.Millisecond, time.Second, 5 * time.Second}
+// initialAnnounceDelays are the pauses before the first announcements of a new address. It is
+// announced several times because a packet may be lost, and a switch may need a moment.
+var initialAnnounceDelays = []time.Duration{0, 100 * time.Millisecond, 200 * time.Millisecond, time.Second, 5 * time.Second}
 
-// tenure is the time for which this machine has the lease of an address.
+// tenure is the state of one period during which this machine holds the lease of an address.
 type tenure struct {
 	*Keeper
-	a   Address
-	key string
-	s   *seen
+	address  Address
+	key      string
+	observed *observedLease
 
 	lease     Lease
-	old, next string        // the value in the store; the one that is being written, if any
-	asked     time.Time     // when that was tried first: it may have been written then
-	within    time.Duration // the allowance for the store's reply
+	stored    string        // the value that this machine believes to be in the store
+	writing   string        // the value that is being written, or empty
+	asked     time.Time     // the first attempt to write it, which may already have succeeded
+	replyTime time.Duration // the allowance for the store's reply
 	expires   time.Time     // when the lease of the latest request ends
 
-	until     time.Time // the address answers no longer than this; zero: it is not here
-	announced int       // announcements so far
-	last      time.Time // announcement
-	contested bool      // a claim since then may have misled the neighbours
+	activeUntil   time.Time // the address answers until then at most; zero if it is not configured here
+	announced     int       // number of announcements so far
+	lastAnnounced time.Time
+	contested     bool // a claim since the last announcement may have misled the neighbours
 
 	conflict
 }
 
-// hold takes the lease and keeps the address until the lease is lost, this machine cannot serve
-// or ctx ends. It returns an error if it never had the lease.
-func (k *Keeper) hold(ctx context.Context, a Address, s *seen, old string) error {
+// hold takes the lease, whose current value is old. It keeps the address until the lease is lost,
+// this machine cannot serve, another machine should have it, or ctx is done. It returns an error if
+// it could not take, renew or use the lease.
+func (k *Keeper) hold(ctx context.Context, a Address, s *observedLease, old string) error {
 	before := ParseLease(old)
-	t := &tenure{Keeper: k, a: a, key: KeyPrefix + a.Addr().String(), s: s, old: old, within: replyTimes[0]}
-	t.recentlyHeld = s.inUse()
+	t := &tenure{Keeper: k, address: a, key: KeyPrefix + a.Addr().String(), observed: s, stored: old, replyTime: replyTimes[0]}
+	t.recentlyHeld = s.recentlyInUse()
 	t.lease = Lease{Holder: k.cfg.Name, Run: fmt.Sprintf("%x", rand.Uint64()), Since: time.Now().Round(time.Millisecond), Why: before.Why}
 	if k.cfg.Notify != nil {
 		t.lease.NotifyError, t.lease.Notified = before.NotifyError, before.Notified
@@ -86,50 +88,55 @@ func (k *Keeper) hold(ctx context.Context, a Address, s *seen, old string) error
 			if t.lease.N == 1 {
 				return errTaken
 			}
-			return t.end(ctx, errTaken)
+			t.end(ctx, errTaken)
+			return nil
 		}
 		if err == nil && abandoned {
 			abandoned = false
 			k.cfg.Abandoned(before.Holder)
 		}
 		if err == nil {
-			if err = t.use(ctx); errors.Is(err, ErrLate) {
-				began, err = time.Time{}, nil
+			err = t.activate(ctx)
+			if errors.Is(err, ErrLate) {
+				began, err = time.Time{}, nil // renew again at once
 			} else if err != nil {
-				_ = t.end(ctx, err)
+				t.end(ctx, err)
 				return err
 			}
 		}
-		if err != nil && time.Now().After(t.until) {
-			_ = t.end(ctx, fmt.Errorf("the lease could not be renewed in time: %w", err))
+		if err != nil && time.Now().After(t.activeUntil) {
+			t.end(ctx, fmt.Errorf("the lease could not be renewed in time: %w", err))
 			return err
 		}
-		backoff.Sleep(ctx, renewTime-time.Since(began))
+		backoff.Sleep(ctx, renewInterval-time.Since(began))
 		if ctx.Err() != nil {
-			return t.end(ctx, errors.New("pingd stops"))
+			t.end(ctx, errors.New("pingd stops"))
+			return nil
 		}
 		if err := k.cfg.Serves(); err != nil {
-			return t.end(ctx, err)
+			t.end(ctx, err)
+			return nil
 		}
 		if to, why := t.successor(); to != "" {
 			t.lease.For = to
-			return t.end(ctx, why)
+			t.end(ctx, why)
+			return nil
 		}
 	}
 }
 
 // successor returns a machine that has asked for the address and should get it, with the reason.
 func (t *tenure) successor() (name string, why error) {
-	_, wish := t.s.get()
+	_, wish := t.observed.get()
 	if wish == "" || wish == t.cfg.Name {
 		return "", nil
 	}
 	if t.lease.stuck() {
-		if state := t.notifiers[t.a].state(); state.held && !state.done && time.Since(state.since) >= notifyHandOver {
+		if state := t.notifiers[t.address].state(); state.held && !state.done && time.Since(state.since) >= notifyHandOver {
 			return wish, fmt.Errorf("its --vip-notify did not succeed for %.0f s", notifyHandOver.Seconds())
 		}
 	}
-	if n := t.counts(); n[t.cfg.Name] >= n[wish]+2 {
+	if n := t.countHeld(); n[t.cfg.Name] >= n[wish]+2 {
 		return wish, fmt.Errorf("%s has fewer addresses", wish)
 	}
 	return "", nil
@@ -137,7 +144,7 @@ func (t *tenure) successor() (name string, why error) {
 
 // recordNotify copies the progress of Config.Notify into the lease.
 func (t *tenure) recordNotify() {
-	n := t.notifiers[t.a]
+	n := t.notifiers[t.address]
 	if n == nil {
 		return
 	}
@@ -151,124 +158,125 @@ func (t *tenure) recordNotify() {
 	}
 }
 
-// renew writes the next value. ours is false if another machine has replaced the last one.
+// renew writes the next value of the lease, or retries the write that failed. ours is false if
+// another machine has replaced the previous value.
 func (t *tenure) renew(ctx context.Context) (ours bool, err error) {
-	if t.next == "" {
+	if t.writing == "" {
 		t.lease.N++
 		t.recordNotify()
-		t.lease.WaitMS = (t.within + t.cfg.Network.Lasts() + margin).Milliseconds()
-		if err := t.cfg.Network.Ask(t.a, t.within); err != nil {
+		t.lease.WaitMS = (t.replyTime + t.cfg.Network.Lasts() + leaseMargin).Milliseconds()
+		if err := t.cfg.Network.Ask(t.address, t.replyTime); err != nil {
 			return false, err
 		}
-		t.next, t.asked = t.lease.String(), time.Now()
+		t.writing, t.asked = t.lease.String(), time.Now()
 		t.expires = t.asked.Add(t.lease.Wait())
 	}
 	ctx, cancel := context.WithTimeout(ctx, swapTimeout)
 	defer cancel()
-	now, err := t.cfg.Store.Swap(ctx, t.key, t.old, t.next)
+	now, err := t.cfg.Store.Swap(ctx, t.key, t.stored, t.writing)
 	if err != nil {
 		return false, err
 	}
-	if now != t.next {
-		t.s.advance(t.old, now)
+	if now != t.writing {
+		t.observed.advance(t.stored, now)
 		return false, nil
 	}
-	t.old, t.next = t.next, ""
-	t.within = chooseReplyTime(time.Since(t.asked))
+	t.stored, t.writing = t.writing, ""
+	t.replyTime = chooseReplyTime(time.Since(t.asked))
 	return true, nil
 }
 
-// use lets the address answer for a while longer, unless a foreign machine uses it.
-func (t *tenure) use(ctx context.Context) error {
+// activate lets the address answer for the rest of the renewed lease, unless a rival uses it.
+func (t *tenure) activate(ctx context.Context) error {
 	if rival := t.findRival(ctx); rival != "" {
 		if t.lease.Rival == "" {
-			t.cfg.Log.Error("another machine uses a virtual address, so pingd does not: give that machine another address", "address", t.a, "hardware address", rival)
+			t.cfg.Log.Error("another machine uses a virtual address, so pingd does not: give that machine another address", "address", t.address, "hardware address", rival)
 		}
 		t.lease.Rival = rival
-		return t.withdraw()
+		t.withdraw()
+		return nil
 	}
 	if t.lease.Rival != "" {
-		t.cfg.Log.Info("no other machine uses the virtual address any more", "address", t.a)
+		t.cfg.Log.Info("no other machine uses the virtual address any more", "address", t.address)
 		t.lease.Rival = ""
 	}
-	fresh, err := t.cfg.Network.Set(t.a)
+	fresh, err := t.cfg.Network.Set(t.address)
 	if err != nil {
 		return err
 	}
-	taken := t.until.IsZero()
-	t.until = t.expires
-	if taken || fresh {
+	justTaken := t.activeUntil.IsZero()
+	t.activeUntil = t.expires
+	if justTaken || fresh {
 		t.restartAnnouncements()
 	}
 	t.announceIfDue()
-	if taken {
-		t.cfg.Log.Info("this machine has a virtual address", "address", t.a, "why", t.lease.Why)
-		t.mark(t.a, true)
+	if justTaken {
+		t.cfg.Log.Info("this machine has a virtual address", "address", t.address, "why", t.lease.Why)
+		t.setHeld(t.address, true)
 	}
 	return nil
 }
 
-func (t *tenure) restartAnnouncements() { t.announced, t.last = 0, time.Time{} }
+func (t *tenure) restartAnnouncements() { t.announced, t.lastAnnounced = 0, time.Time{} }
 
 func (t *tenure) announceIfDue() {
-	wait := repeatAfter
-	if t.announced < len(announcements) {
-		wait = announcements[t.announced]
+	wait := announceInterval
+	if t.announced < len(initialAnnounceDelays) {
+		wait = initialAnnounceDelays[t.announced]
 	}
 	if t.contested {
-		wait = min(wait, contestedAfter)
+		wait = min(wait, contestedAnnounceInterval)
 	}
-	if time.Since(t.last) < wait {
+	if time.Since(t.lastAnnounced) < wait {
 		return
 	}
 	t.announced++
-	t.last, t.contested = time.Now(), false
-	if err := t.cfg.Network.Announce(t.a); err != nil {
-		t.cfg.Log.Warn("could not announce a virtual address to the neighbours", "address", t.a, "err", err)
+	t.lastAnnounced, t.contested = time.Now(), false
+	if err := t.cfg.Network.Announce(t.address); err != nil {
+		t.cfg.Log.Warn("could not announce a virtual address to the neighbours", "address", t.address, "err", err)
 	}
 }
 
 // withdraw removes the address. If the kernel refuses, it waits until the address is silent.
-func (t *tenure) withdraw() error {
-	if t.until.IsZero() {
-		return nil
+func (t *tenure) withdraw() {
+	if t.activeUntil.IsZero() {
+		return
 	}
-	err := t.cfg.Network.Remove(t.a)
+	err := t.cfg.Network.Remove(t.address)
 	if err != nil {
-		t.cfg.Log.Warn("could not remove a virtual address; it goes by itself", "address", t.a, "err", err)
-		time.Sleep(time.Until(t.until))
+		t.cfg.Log.Warn("could not remove a virtual address; it will expire by itself", "address", t.address, "err", err)
+		time.Sleep(time.Until(t.activeUntil))
 	}
-	t.until = time.Time{}
-	t.mark(t.a, false)
-	return nil
+	t.activeUntil = time.Time{}
+	t.setHeld(t.address, false)
 }
 
-// end removes the address and lets others take it at once. It returns nil.
-func (t *tenure) end(ctx context.Context, why error) error {
-	if !t.until.IsZero() {
-		t.cfg.Log.Info("this machine gives up a virtual address", "address", t.a, "why", why)
+// end removes the address and releases the lease, so that another machine can take it at once.
+func (t *tenure) end(ctx context.Context, why error) {
+	if !t.activeUntil.IsZero() {
+		t.cfg.Log.Info("this machine gives up a virtual address", "address", t.address, "why", why)
 	}
 	t.recordNotify()
-	_ = t.withdraw()
+	t.withdraw()
 	if errors.Is(why, errTaken) {
-		return nil
+		return
 	}
 	free := Lease{
 		Since: time.Now().Round(time.Millisecond), Why: t.cfg.Name + " gave it up: " + firstLine(why),
 		NotifyError: t.lease.NotifyError, Notified: t.lease.Notified,
 	}
 	if t.lease.For != "" {
-		free.For, free.WaitMS = t.lease.For, reservedFor.Milliseconds()
+		free.For, free.WaitMS = t.lease.For, reservationTime.Milliseconds()
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), swapTimeout)
 	defer cancel()
-	for _, value := range []string{t.old, t.next} {
+	// A write that failed may still have been applied, so try both values.
+	for _, value := range []string{t.stored, t.writing} {
 		if l := ParseLease(value); l.Run == t.lease.Run {
-			_, _ = t.cfg.Store.Swap(ctx, t.key, value, free.String()) // else the lease ends soon
+			_, _ = t.cfg.Store.Swap(ctx, t.key, value, free.String()) // if this fails, the lease expires soon
 		}
 	}
-	if _, wish := t.s.get(); wish != "" {
+	if _, wish := t.observed.get(); wish != "" {
 		_, _ = t.cfg.Store.Swap(ctx, t.key+wishSuffix, wish, "")
 	}
-	return nil
 }
