@@ -14,12 +14,12 @@ import (
 	"pingd/kv/socket"
 )
 
-// errStopping is the reply to commands that still run at the end of Config.DrainTimeout.
+// errStopping is the reply to commands that are still running when Config.DrainTimeout expires.
 var errStopping = errors.New("UNCERTAIN the server is stopping")
 
-// accept serves connections, with late as their context, until ctx ends or the
-// listener is closed; only the latter is an error.
-func (s *Server) accept(ctx, late context.Context, conns *sync.WaitGroup) error {
+// acceptConns accepts and serves connections until ctx is done, or until the listener fails, which
+// is an error. Commands run with commandCtx, which outlives ctx.
+func (s *Server) acceptConns(ctx, commandCtx context.Context, conns *sync.WaitGroup) error {
 	for {
 		nc, err := s.cfg.Listener.Accept()
 		switch {
@@ -32,23 +32,23 @@ func (s *Server) accept(ctx, late context.Context, conns *sync.WaitGroup) error 
 			return fmt.Errorf("accept Redis clients: %w", err)
 		}
 		s.setKeepAlive(nc)
-		c := newConn(late, s, nc)
-		added, displaced := s.clients.Add(c.ID, c, s.live.maxClients.Load(), c.replaceable)
+		c := newConn(commandCtx, s, nc)
+		added, displaced := s.clients.Add(c.ID, c, s.live.maxClients.Load(), c.loginPending)
 		if displaced {
 			s.stats.rejected.Add(1)
 		}
 		if !added {
-			if !s.serveLast(c, conns) {
-				s.reject(nc)
+			if !s.serveReserved(c, conns) {
+				s.rejectConn(nc)
 			}
 			continue
 		}
-		conns.Go(func() { s.serve(c) })
+		conns.Go(func() { s.serveConn(c) })
 	}
 }
 
-// setKeepAlive makes the kernel end a connection whose client is gone within twice the time of the
-// setting tcp-keepalive. Listeners of Go do that for its default.
+// setKeepAlive applies the setting tcp-keepalive, so that the kernel closes the connection of a
+// vanished client within twice that time. Go's listeners already do this for the default value.
 func (s *Server) setKeepAlive(nc net.Conn) {
 	seconds := s.live.keepAlive.Load()
 	tcp, ok := socket.BelowTLS(nc).(*net.TCPConn)
@@ -59,31 +59,34 @@ func (s *Server) setKeepAlive(nc net.Conn) {
 	_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: idle > 0, Idle: idle, Interval: max(idle/3, time.Second), Count: 3}) // fails if the client has left
 }
 
-func (s *Server) reject(nc net.Conn) {
+// rejectConn closes a connection that exceeds maxclients.
+func (s *Server) rejectConn(nc net.Conn) {
 	s.stats.rejected.Add(1)
-	if socket.BelowTLS(nc) == nc { // a TLS handshake would delay other clients
-		nc.SetWriteDeadline(time.Now().Add(time.Second)) //nolint:errcheck // closed next
-		nc.Write([]byte("-" + msgMaxClients + "\r\n"))   //nolint:errcheck // closed next
+	// TLS clients get no error reply, because a handshake here would delay other clients.
+	if socket.BelowTLS(nc) == nc {
+		nc.SetWriteDeadline(time.Now().Add(time.Second)) //nolint:errcheck // the connection is about to be closed
+		nc.Write([]byte("-" + msgMaxClients + "\r\n"))   //nolint:errcheck // the connection is about to be closed
 	}
 	nc.Close() //nolint:errcheck // never served
 }
 
-// serve serves one connection until it ends, or until a loop takes it.
-func (s *Server) serve(c *conn) {
+// serveConn serves a new connection until it is closed or moves to an event loop.
+func (s *Server) serveConn(c *conn) {
 	s.stats.accepted.Add(1)
-	s.goOn(c, nil)
+	s.runConn(c, nil)
 }
 
-// goOn is serve for a connection that a loop has served. Unless it is nil, first is called before.
-// A panic ends this connection only.
-func (s *Server) goOn(c *conn, first func()) {
+// runConn serves a connection on the calling goroutine until it is closed or moves to an event
+// loop. If first is not nil, it is called before anything else; an event loop uses it to hand over
+// unfinished work. A panic closes only this connection.
+func (s *Server) runConn(c *conn, first func()) {
 	moved := false
 	defer func() {
 		if p := recover(); p != nil {
-			s.notePanic(c, p)
+			s.reportPanic(c, p)
 		}
 		if !moved {
-			s.end(c)
+			s.closeConn(c)
 		}
 	}()
 	if first != nil {
@@ -92,7 +95,7 @@ func (s *Server) goOn(c *conn, first func()) {
 	moved = c.run()
 }
 
-func (s *Server) notePanic(c *conn, p any) {
+func (s *Server) reportPanic(c *conn, p any) {
 	stack := debug.Stack()
 	if inStore, ok := p.(*replica.PanicError); ok {
 		stack = inStore.Stack
@@ -101,7 +104,7 @@ func (s *Server) notePanic(c *conn, p any) {
 	s.log.Error("connection failed", "client", c.ID, "addr", c.Addr, "err", fmt.Sprint(p), "stack", string(stack))
 }
 
-func (s *Server) end(c *conn) {
+func (s *Server) closeConn(c *conn) {
 	s.clients.Remove(c.ID)
 	c.close()
 }

@@ -118,7 +118,7 @@ func TestApplicationsDoNotSeeTheNamesOfPingd(t *testing.T) {
 				listeners = append(listeners, listener{p, call, user})
 			}
 		}
-		testkit.Eventually(t, "both clients of MONITOR", func() bool { return r.monitors.n.Load() == 2 }) // they join after the reply
+		testkit.Eventually(t, "both clients of MONITOR", func() bool { return r.monitors.count.Load() == 2 }) // they join after the reply
 		operator.talk("SET /pingd/hidden 1", "+OK\r\n")
 		operator.talk("SET /pingd/options/x 1", "+OK\r\n")
 		operator.talk("SET last 1", "+OK\r\n")
@@ -154,7 +154,7 @@ func TestFunctionStatsHidesTheNamesOfPingd(t *testing.T) {
 		operator.talk("CONFIG SET lua-time-limit 1", "+OK\r\n")
 		operator.talk(`FUNCTION LOAD "#!lua name=l\nredis.register_function('f', function() while true do end end)"`, bulk("l"))
 		caller.send("FCALL f 0 /pingd/hidden\r\n")
-		testkit.Eventually(t, "the function to be slow", r.busy)
+		testkit.Eventually(t, "the function to be slow", r.scriptIsBusy)
 		app.send("FUNCTION STATS\r\n")
 		if got := app.readUntil("functions_count"); strings.Contains(got, "/pingd/hidden") {
 			t.Errorf("got %q", got)

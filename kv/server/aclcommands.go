@@ -50,7 +50,7 @@ func (c *conn) aclSetUser(args [][]byte) {
 	if errors.Is(err, acl.ErrUnchanged) {
 		err = nil
 	}
-	c.done(err)
+	c.replyOKOrError(err)
 }
 
 // aclDelUser implements ACL DELUSER name [name ...].
@@ -74,7 +74,7 @@ func (c *conn) aclDelUser(args [][]byte) {
 		case err == nil:
 			deleted++
 		case !errors.Is(err, errNoUser):
-			c.done(err)
+			c.replyOKOrError(err)
 			return
 		}
 	}

@@ -10,11 +10,11 @@ import (
 
 var errStopped = errors.New("server is stopping")
 
-// backup replies with all data as of one log entry, in the format of package backup and in
-// a streamed string, in RESP2 too. An error closes the connection, so that the client knows
-// that the backup is incomplete.
-func (c *conn) backup(stale bool) {
-	if text := c.streamRefusal("PINGD BACKUP"); text != "" {
+// sendBackup replies with all data as of one log entry, in the format of package backup. The reply
+// is a streamed string, even in RESP2. If an error occurs during the reply, the connection is
+// closed, so that the client knows that the backup is incomplete.
+func (c *conn) sendBackup(stale bool) {
+	if text := c.checkCanStream("PINGD BACKUP"); text != "" {
 		c.Fail(text)
 		return
 	}
@@ -24,8 +24,8 @@ func (c *conn) backup(stale bool) {
 		return
 	}
 	defer state.Close()
-	w := resp.NewStreamWriter(c.stream)
-	err = errors.Join(c.write(), backup.Write(w, backupHead(point), state))
+	w := resp.NewStreamWriter(c.writeStreamChunk)
+	err = errors.Join(c.writeOutput(), backup.Write(w, backupHeader(point), state))
 	if err == nil {
 		err = w.Close()
 	}
@@ -35,28 +35,28 @@ func (c *conn) backup(stale bool) {
 		log.Warn("backup failed", "err", err)
 		return
 	}
-	c.srv.saves.note()
+	c.srv.saves.recordBackup()
 	log.Info("backup sent")
 }
 
-// streamRefusal returns the error reply to a command with a long reply that messages to this
-// client would corrupt, or "".
-func (c *conn) streamRefusal(command string) string {
+// checkCanStream returns an error reply if the connection may receive messages, which would corrupt
+// a streamed reply. Otherwise it returns "".
+func (c *conn) checkCanStream(command string) string {
 	if c.subs.Total() > 0 || c.tracker.On() || c.monitoring.Load() {
 		return "ERR " + command + " is not possible on a connection with subscriptions or tracking"
 	}
 	return ""
 }
 
-// stream sends a part of a long reply.
-func (c *conn) stream(b []byte) error {
+// writeStreamChunk sends a part of a streamed reply.
+func (c *conn) writeStreamChunk(b []byte) error {
 	if c.closing.Load() || c.ctx.Err() != nil {
 		return errStopped
 	}
 	return c.output.Write(b)
 }
 
-func backupHead(p replica.Point) backup.Head {
+func backupHeader(p replica.Point) backup.Head {
 	return backup.Head{
 		Created: p.Taken.UTC(), Cluster: p.Cluster, Node: p.Node, Program: programVersion(),
 		Index: p.Index, Term: p.Term, Level: p.Level,

@@ -9,26 +9,31 @@ import (
 	"pingd/kv/resp"
 )
 
-// batch collects data commands for one Store.Do. Replies that are known before it has run
-// (PING, QUEUED, errors) are in ready, and their positions in places.
+// batch collects the data commands for one call of Store.Do.
 type batch struct {
-	cmds    []engine.Command
-	calls   []*command
-	writes  bool // at least one command writes
-	last    int  // the number of commands up to the last one that writes
-	replies engine.Replies
+	cmds []engine.Command
+	// the table entry of each command, for statistics
+	calls    []*command
+	writes   bool // at least one command writes
+	writeEnd int  // index after the last command that writes
+	replies  engine.Replies
 
-	tracked []string // keys that the batch reads for a client with CLIENT TRACKING
-	reads   int      // commands whose reply may have any size
-	largest int      // estimated bytes of the largest reply; 0 = unknown
+	tracked      []string // keys that the batch reads for a client with CLIENT TRACKING
+	reads        int      // number of reads, whose replies may have any size
+	largestReply int      // estimated bytes of the largest reply; 0 if unknown
 
-	ready  []byte
-	places []place
-	placed int // places whose replies are merged
+	// Replies that are known before the batch has run (PONG, QUEUED, errors) wait in earlyReplies.
+	// earlyPositions says where each belongs among the replies of the batch.
+	earlyReplies   []byte
+	earlyPositions []earlyPosition
+	earlyMerged    int // number of earlyPositions that have been merged
 }
 
-// place is the position of ready[..to]: before the reply of cmds[at].
-type place struct{ at, to int }
+// earlyPosition locates one early reply.
+type earlyPosition struct {
+	before int // index of the command whose reply follows the early reply
+	end    int // offset in batch.earlyReplies at which the early reply ends
+}
 
 // add appends a data command.
 func (b *batch) add(call *command, cmd engine.Command, writes bool) {
@@ -36,64 +41,67 @@ func (b *batch) add(call *command, cmd engine.Command, writes bool) {
 	b.calls = append(b.calls, call)
 	if writes {
 		b.writes = true
-		b.last = len(b.cmds)
+		b.writeEnd = len(b.cmds)
 	} else {
 		b.reads++
 	}
 }
 
-// full reports whether the batch should run before another command is added. The size of
-// the latest replies limits the number of reads, so that a pipeline of reads of large
-// values does not fill the memory.
+// full reports whether the batch should run before another command is added. The size of recent
+// replies limits the number of reads, so that a pipeline that reads large values does not fill the
+// memory.
 func (b *batch) full() bool {
-	return len(b.cmds) >= maxBatch || b.reads >= b.maxReads()
+	return len(b.cmds) >= maxBatchCommands || b.reads >= b.maxReads()
 }
 
 func (b *batch) maxReads() int {
-	if b.largest == 0 {
-		return firstReads
+	if b.largestReply == 0 {
+		return maxFirstBatchReads
 	}
-	return max(1, maxBatchOut/b.largest)
+	return max(1, maxBatchReplyBytes/b.largestReply)
 }
 
-// updateLargest updates the estimated size of replies. It falls by half with each batch of
-// smaller ones.
-func (b *batch) updateLargest() {
-	b.largest /= 2
+// updateLargestReply updates the estimated size of replies. The estimate halves with each batch
+// whose replies are smaller.
+func (b *batch) updateLargestReply() {
+	b.largestReply /= 2
 	from := 0
 	for _, to := range b.replies.Ends {
-		b.largest = max(b.largest, to-from)
+		b.largestReply = max(b.largestReply, to-from)
 		from = to
 	}
 }
 
 func (b *batch) reset() {
 	clear(b.cmds)
-	b.cmds, b.calls, b.writes, b.last, b.reads = b.cmds[:0], b.calls[:0], false, 0, 0
+	b.cmds, b.calls = b.cmds[:0], b.calls[:0]
+	b.writes = false
+	b.writeEnd, b.reads = 0, 0
 	clear(b.tracked)
 	b.tracked = b.tracked[:0]
-	b.ready, b.places, b.placed = b.ready[:0], b.places[:0], 0
-	if cap(b.replies.Buf) > keptOut {
+	b.earlyReplies, b.earlyPositions = b.earlyReplies[:0], b.earlyPositions[:0]
+	b.earlyMerged = 0
+	if cap(b.replies.Buf) > maxReusedBuffer {
 		b.replies.Buf = nil
 	}
 }
 
-var errFewReplies = errors.New("ERR internal: the store returned too few replies")
+var errMissingReplies = errors.New("ERR internal: the store returned too few replies")
 
-// flush runs the batch and appends its replies to c.Out. Reads after the last write whose
-// replies are large run again, one by one.
-func (c *conn) flush() {
+// flushBatch runs the batch and appends its replies to c.Out. If the reads after the last write
+// turn out to have large replies, they run again one by one, within the limits of replyMemory.
+func (c *conn) flushBatch() {
 	b := &c.batch
 	if len(b.cmds) == 0 {
 		return
 	}
-	c.awaitPauseOf(b.cmds, b.writes)
+	c.awaitPauseFor(b.cmds, b.writes)
 	c.tracker.Begin(b.tracked)
 	start := time.Now()
 	b.replies.Reset()
-	b.replies.ReadLimit = smallReplies
+	b.replies.ReadLimit = maxUnchargedReplies
 	var took time.Duration
-	if c.expectsLarge() {
+	if c.expectsLargeReplies() {
 		b.replies.Cut = true
 	} else {
 		err := c.runCommands(b.cmds, &b.replies)
@@ -105,17 +113,18 @@ func (c *conn) flush() {
 	c.finishBatch(start, took)
 }
 
-// finishBatch appends the replies of the batch to c.Out.
+// finishBatch appends the replies of a batch that has run to c.Out, updates the statistics and
+// empties the batch.
 func (c *conn) finishBatch(start time.Time, took time.Duration) {
 	b := &c.batch
-	if b.replies.Cut && b.last < len(b.cmds) {
-		took += c.readLarge()
+	if b.replies.Cut && b.writeEnd < len(b.cmds) {
+		took += c.runLargeReads()
 	} else {
 		c.countReplies(took)
-		b.updateLargest()
-		c.merge()
+		b.updateLargestReply()
+		c.mergeReplies()
 	}
-	c.noteSlowBatch(start, took)
+	c.logBatchIfSlow(start, took)
 	b.reset()
 }
 
@@ -131,7 +140,7 @@ func (c *conn) runCommands(cmds []engine.Command, out *engine.Replies) error {
 		err = c.srv.runInStore(c.ctx, cmds, out)
 	}
 	if err == nil && out.Len()-before != len(cmds) {
-		err = errFewReplies
+		err = errMissingReplies
 	}
 	return err
 }
@@ -155,8 +164,8 @@ func (s *Server) runInStore(ctx context.Context, cmds []engine.Command, out *eng
 	return s.blocking.DoAndServe(ctx, cmds, out)
 }
 
-// countReplies counts calls, errors and times. The commands of a batch run together, so each
-// gets an equal part of the time.
+// countReplies updates the statistics of calls, errors and durations. The commands of a batch run
+// together, so each is charged an equal share of the time.
 func (c *conn) countReplies(took time.Duration) {
 	b := &c.batch
 	each := took / time.Duration(max(1, b.replies.Len()))
@@ -167,44 +176,46 @@ func (c *conn) countReplies(took time.Duration) {
 }
 
 func (c *conn) countReply(call *command, reply []byte, took time.Duration) {
-	call.ran(took)
+	call.recordCall(took)
 	if len(reply) > 0 && reply[0] == '-' {
 		call.failed.Add(1)
 		c.srv.stats.countError(string(reply[1:]))
 	}
 }
 
-// merge appends the replies of the batch to c.Out, with those of ready at their places.
-// Without any, and if c.Out is empty, it swaps the buffers instead of copying.
-func (c *conn) merge() {
+// mergeReplies appends the replies of the batch to c.Out, with the early replies at their
+// positions. If there is nothing to merge and c.Out is empty, it swaps the buffers instead of
+// copying.
+func (c *conn) mergeReplies() {
 	b := &c.batch
-	if len(b.places) == 0 && len(c.Out) == 0 {
+	if len(b.earlyPositions) == 0 && len(c.Out) == 0 {
 		c.Out, b.replies.Buf = b.replies.Buf, c.Out
 		return
 	}
 	from := 0
-	for b.placed < len(b.places) {
-		at, to := b.places[b.placed].at, 0
+	for b.earlyMerged < len(b.earlyPositions) {
+		at, to := b.earlyPositions[b.earlyMerged].before, 0
 		if at > 0 {
 			to = b.replies.Ends[at-1]
 		}
 		c.Out = append(c.Out, b.replies.Buf[from:to]...)
-		c.mergeReady(at)
+		c.mergeEarlyReplies(at)
 		from = to
 	}
 	c.Out = append(c.Out, b.replies.Buf[from:]...)
 }
 
-// mergeReady appends those replies of ready that come before the reply to a command.
-func (c *conn) mergeReady(command int) {
+// mergeEarlyReplies appends the remaining early replies that precede the reply to the command with
+// the given index.
+func (c *conn) mergeEarlyReplies(index int) {
 	b := &c.batch
 	from := 0
-	if b.placed > 0 {
-		from = b.places[b.placed-1].to
+	if b.earlyMerged > 0 {
+		from = b.earlyPositions[b.earlyMerged-1].end
 	}
-	for ; b.placed < len(b.places) && b.places[b.placed].at <= command; b.placed++ {
-		to := b.places[b.placed].to
-		c.Out = append(c.Out, b.ready[from:to]...)
+	for ; b.earlyMerged < len(b.earlyPositions) && b.earlyPositions[b.earlyMerged].before <= index; b.earlyMerged++ {
+		to := b.earlyPositions[b.earlyMerged].end
+		c.Out = append(c.Out, b.earlyReplies[from:to]...)
 		from = to
 	}
 }

@@ -12,14 +12,14 @@ import (
 // runBlocking runs a command that may have to wait for data, such as BLPOP or XREAD BLOCK. The time
 // spent waiting does not count as the command's duration.
 func (c *conn) runBlocking(cmd *command, args [][]byte) {
-	c.flush()
+	c.flushBatch()
 	start := time.Now()
 	c.awaitPause(true)
 	reply, waited := c.srv.blocking.Wait(c.ctx, c.engineCommand(cmd, args), start, &blockedClient{c})
 	c.Out = append(c.Out, reply...)
 	took := time.Since(start) - waited
 	c.countReply(cmd, reply, took)
-	c.noteSlow(cmd, args, start, took, 0)
+	c.logIfSlow(cmd, args, start, took, 0)
 	c.srv.stats.commands.Add(1)
 }
 
@@ -50,7 +50,7 @@ func (b *blockedClient) Wake() {
 // Sleep implements blocking.Client.
 func (b *blockedClient) Sleep(timeout time.Duration, finished func() bool) (disconnected bool, err error) {
 	c := b.conn
-	if c.write() != nil { // the replies to earlier commands must not wait
+	if c.writeOutput() != nil { // the replies to earlier commands must not wait
 		c.quit = true
 		return true, nil
 	}
@@ -58,8 +58,8 @@ func (b *blockedClient) Sleep(timeout time.Duration, finished func() bool) (disc
 	c.updateInfo()
 
 	// The command's timeout replaces the idle timeout, which does not apply to blocked clients.
-	deadlineChanged := timeout > 0 || c.limited
-	c.limited = false
+	deadlineChanged := timeout > 0 || c.hasIdleDeadline
+	c.hasIdleDeadline = false
 	if deadlineChanged {
 		var deadline time.Time
 		if timeout > 0 {

@@ -6,7 +6,7 @@ import (
 	"pingd/kv/resp"
 )
 
-// clientHelp is CLIENT HELP.
+// clientHelp implements CLIENT HELP.
 func clientHelp(w *resp.Writer) {
 	w.Help("CLIENT", strings.Split(strings.TrimSpace(`
 CACHING (YES|NO)
@@ -28,8 +28,9 @@ KILL <option> <value> [<option> <value> ...]
 LIST [TYPE <type> | ID <id> [<id> ...]]
     Describe the connections of this node.
 NO-EVICT (ON|OFF)
+    Keep the connection open if it stalls while other clients need its memory.
 NO-TOUCH (ON|OFF)
-    Accepted without effect: nothing is evicted.
+    Accepted without effect.
 PAUSE <milliseconds> [WRITE|ALL]
     Delay commands of all clients.
 REPLY (ON|OFF|SKIP)
@@ -43,7 +44,7 @@ TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT]
 TRACKINGINFO
     Return the options of TRACKING.
 UNBLOCK <id> [TIMEOUT|ERROR]
-    End the waiting command of a connection.
+    Interrupt the blocked command of a connection.
 UNPAUSE
     End PAUSE.`), "\n")...)
 }

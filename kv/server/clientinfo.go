@@ -7,42 +7,51 @@ import (
 	"pingd/kv/server/pubsub"
 )
 
-// sharedInfo is the part of a connection's description that only its own goroutine knows,
-// as of its last pass.
-type sharedInfo struct {
+// publishedInfo is a copy of the connection's state as of its last pass. It lets other goroutines
+// describe the connection without touching the fields that belong to its own goroutine.
+type publishedInfo struct {
 	sync.Mutex
 	session.Info
 }
 
-// updateInfo updates the description of the connection for CLIENT LIST.
+// updateInfo publishes the current state of the connection for CLIENT LIST.
 func (c *conn) updateInfo() {
 	c.info.Lock()
 	defer c.info.Unlock()
-	l := &c.info.Info
-	l.User, l.Name, l.Lib, l.DB, l.Proto = c.User, c.Name, c.Lib, c.DB, c.Proto
-	l.Channels, l.Patterns, l.Shards = c.subs.Count(pubsub.Channel), c.subs.Count(pubsub.Pattern), c.subs.Count(pubsub.Shard)
-	l.ReadOnly, l.NoEvict, l.NoTouch, l.Active = c.ReadOnly, c.NoEvict, c.NoTouch, c.lastActive
-	l.MultiMem, l.Arrived = c.multi.bytes, int(c.input.bytes)
-	if l.Queued = -1; c.multi.open {
-		l.Queued = len(c.multi.queue)
+	info := &c.info.Info
+	info.User, info.Name, info.Lib = c.User, c.Name, c.Lib
+	info.DB, info.Proto = c.DB, c.Proto
+	info.Channels = c.subs.Count(pubsub.Channel)
+	info.Patterns = c.subs.Count(pubsub.Pattern)
+	info.Shards = c.subs.Count(pubsub.Shard)
+	info.ReadOnly, info.NoEvict, info.NoTouch = c.ReadOnly, c.NoEvict, c.NoTouch
+	info.Active = c.lastActive
+	info.MultiMem = c.multi.bytes
+	info.Arrived = int(c.input.bytes)
+	info.Queued = -1
+	if c.multi.isOpen() {
+		info.Queued = len(c.multi.queue)
 	}
-	if c.last != nil {
-		l.Last = c.last.Name
+	if c.lastCommand != nil {
+		info.Last = c.lastCommand.Name
 	}
 }
 
-// Info describes the connection. Safe for concurrent use.
+// Info describes the connection. It is safe for concurrent use.
 func (c *conn) Info() session.Info {
 	c.info.Lock()
-	l := c.info.Info
+	info := c.info.Info
 	c.info.Unlock()
-	l.ID, l.Addr, l.LAddr = c.ID, c.Addr, hostPort(c.nc.LocalAddr())
-	l.Created, l.Closing, l.Monitor = c.created, c.closing.Load(), c.monitoring.Load()
-	l.Unread = c.output.size() + int(c.unread.Load())
+	info.ID = c.ID
+	info.Addr, info.LAddr = c.Addr, hostPort(c.nc.LocalAddr())
+	info.Created = c.created
+	info.Closing, info.Monitor = c.closing.Load(), c.monitoring.Load()
+	info.Unread = c.output.size() + int(c.unreadBytes.Load())
 	st := c.tracker.State()
-	l.Tracking, l.BCast, l.Broken, l.Redirect = st.On, st.BCast, st.Broken, st.Redirect
+	info.Tracking, info.BCast = st.On, st.BCast
+	info.Broken, info.Redirect = st.Broken, st.Redirect
 	c.waiting.Lock()
-	l.Blocked = c.waiting.end != nil
+	info.Blocked = c.waiting.end != nil
 	c.waiting.Unlock()
-	return l
+	return info
 }

@@ -9,22 +9,22 @@ import (
 	"pingd/kv/spec"
 )
 
-// replyCommands is COMMAND without a subcommand.
-func replyCommands(w *resp.Writer) { writeInfos(w, spec.Shown()) }
+// replyCommands implements COMMAND without a subcommand.
+func replyCommands(w *resp.Writer) { writeCommandInfos(w, spec.Shown()) }
 
 func replyCommandCount(w *resp.Writer) { w.Int(int64(len(spec.Shown()))) }
 
-// replyCommandInfo is COMMAND INFO [name ...].
+// replyCommandInfo implements COMMAND INFO [name ...].
 func replyCommandInfo(w *resp.Writer, args [][]byte) {
 	if len(args) == 2 {
 		replyCommands(w)
 		return
 	}
-	writeInfos(w, named(args[2:]))
+	writeCommandInfos(w, findShownCommands(args[2:]))
 }
 
-// named returns the commands with the given names, nil for unknown ones.
-func named(names [][]byte) []*spec.Command {
+// findShownCommands returns the command for each name, with nil for unknown and hidden commands.
+func findShownCommands(names [][]byte) []*spec.Command {
 	list := make([]*spec.Command, len(names))
 	for i, name := range names {
 		if c := spec.Named(string(name)); c != nil && !c.Is(spec.Hidden) {
@@ -34,7 +34,7 @@ func named(names [][]byte) []*spec.Command {
 	return list
 }
 
-func writeInfos(w *resp.Writer, list []*spec.Command) {
+func writeCommandInfos(w *resp.Writer, list []*spec.Command) {
 	w.Array(len(list))
 	for _, c := range list {
 		if c == nil {
@@ -49,7 +49,7 @@ func writeInfos(w *resp.Writer, list []*spec.Command) {
 		w.Int(int64(first))
 		w.Int(int64(last))
 		w.Int(int64(step))
-		w.Statuses(categories(c))
+		w.Statuses(categoryNames(c))
 		tips := strings.Fields(c.Tips)
 		w.Set(len(tips))
 		for _, t := range tips {
@@ -59,12 +59,12 @@ func writeInfos(w *resp.Writer, list []*spec.Command) {
 		for i := range c.Keys {
 			writeKeySpec(w, &c.Keys[i])
 		}
-		writeInfos(w, c.ShownSubs())
+		writeCommandInfos(w, c.ShownSubs())
 	}
 }
 
-// categories returns the names of a command's ACL categories, as COMMAND INFO has them.
-func categories(c *spec.Command) (list []string) {
+// categoryNames returns the names of a command's ACL categories, as COMMAND INFO shows them.
+func categoryNames(c *spec.Command) (list []string) {
 	for _, name := range spec.Categories {
 		if c.HasCategory(name) {
 			list = append(list, "@"+name)
@@ -73,8 +73,8 @@ func categories(c *spec.Command) (list []string) {
 	return list
 }
 
-// field is a number or a text of a key specification.
-type field struct {
+// mapEntry is one entry of a map in a reply.
+type mapEntry struct {
 	name  string
 	value any // int or string
 }
@@ -89,22 +89,23 @@ func writeKeySpec(w *resp.Writer, k *spec.KeySpec) {
 	case k.Unknown:
 		writeSearch(w, "unknown")
 	case k.Keyword != "":
-		writeSearch(w, "keyword", field{"keyword", k.Keyword}, field{"startfrom", k.From})
+		writeSearch(w, "keyword", mapEntry{"keyword", k.Keyword}, mapEntry{"startfrom", k.From})
 	default:
-		writeSearch(w, "index", field{"index", k.Index})
+		writeSearch(w, "index", mapEntry{"index", k.Index})
 	}
 	w.BulkString("find_keys")
 	switch {
 	case k.Unknown:
 		writeSearch(w, "unknown")
 	case k.Counted:
-		writeSearch(w, "keynum", field{"keynumidx", 0}, field{"firstkey", 1}, field{"keystep", k.Step})
+		writeSearch(w, "keynum", mapEntry{"keynumidx", 0}, mapEntry{"firstkey", 1}, mapEntry{"keystep", k.Step})
 	default:
-		writeSearch(w, "range", field{"lastkey", k.Last}, field{"keystep", k.Step}, field{"limit", k.Limit})
+		writeSearch(w, "range", mapEntry{"lastkey", k.Last}, mapEntry{"keystep", k.Step}, mapEntry{"limit", k.Limit})
 	}
 }
 
-func writeSearch(w *resp.Writer, kind string, fields ...field) {
+// writeSearch writes the begin_search or find_keys part of a key specification.
+func writeSearch(w *resp.Writer, kind string, fields ...mapEntry) {
 	w.Map(2)
 	w.BulkString("type")
 	w.BulkString(kind)
@@ -121,29 +122,30 @@ func writeSearch(w *resp.Writer, kind string, fields ...field) {
 	}
 }
 
-// replyCommandDocs is COMMAND DOCS [name ...]: without arguments, complexity and history.
+// replyCommandDocs implements COMMAND DOCS [name ...]. Unlike Redis, it omits arguments, complexity
+// and history.
 func replyCommandDocs(w *resp.Writer, args [][]byte) {
 	list := spec.Shown()
 	if len(args) > 2 {
 		list = list[:0]
-		for _, c := range named(args[2:]) {
+		for _, c := range findShownCommands(args[2:]) {
 			if c != nil {
 				list = append(list, c)
 			}
 		}
 	}
-	writeDocs(w, list)
+	writeCommandDocs(w, list)
 }
 
-func writeDocs(w *resp.Writer, list []*spec.Command) {
+func writeCommandDocs(w *resp.Writer, list []*spec.Command) {
 	w.Map(len(list))
 	for _, c := range list {
 		w.BulkString(c.Name)
-		fields := []field{{"summary", c.Summary}}
+		fields := []mapEntry{{"summary", c.Summary}}
 		if c.Since != "" {
-			fields = append(fields, field{"since", c.Since})
+			fields = append(fields, mapEntry{"since", c.Since})
 		}
-		fields = append(fields, field{"group", string(c.Group)})
+		fields = append(fields, mapEntry{"group", string(c.Group)})
 		subs := c.ShownSubs()
 		w.Map(len(fields) + min(len(subs), 1))
 		for _, f := range fields {
@@ -152,13 +154,13 @@ func writeDocs(w *resp.Writer, list []*spec.Command) {
 		}
 		if len(subs) > 0 {
 			w.BulkString("subcommands")
-			writeDocs(w, subs)
+			writeCommandDocs(w, subs)
 		}
 	}
 }
 
-// replyGetKeys is COMMAND GETKEYS, or with the flags of each key COMMAND
-// GETKEYSANDFLAGS: command [arg ...].
+// replyGetKeys implements COMMAND GETKEYS command [arg ...] and, if withFlags is set, COMMAND
+// GETKEYSANDFLAGS.
 func replyGetKeys(w *resp.Writer, args [][]byte, withFlags bool) {
 	args = args[2:]
 	c := spec.Find(args)
@@ -191,7 +193,7 @@ func replyGetKeys(w *resp.Writer, args [][]byte, withFlags bool) {
 	})
 }
 
-// replyCommandList is COMMAND LIST [FILTERBY (MODULE name | ACLCAT category | PATTERN
+// replyCommandList implements COMMAND LIST [FILTERBY (MODULE name | ACLCAT category | PATTERN
 // pattern)].
 func replyCommandList(w *resp.Writer, args [][]byte) {
 	keep := func(*spec.Command) bool { return true }

@@ -56,7 +56,7 @@ func TestCommandInfo(t *testing.T) {
 }
 
 func TestRefused(t *testing.T) {
-	if !crossProtocol([]byte("post")) || !crossProtocol([]byte("Host:")) || crossProtocol([]byte("get")) {
+	if !looksLikeHTTP([]byte("post")) || !looksLikeHTTP([]byte("Host:")) || looksLikeHTTP([]byte("get")) {
 		t.Error("cross protocol requests")
 	}
 }

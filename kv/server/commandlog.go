@@ -6,10 +6,12 @@ import (
 	"pingd/kv/resp"
 )
 
-// COMMANDLOG is what Valkey calls SLOWLOG, with logs of large requests and replies. These are empty here.
+// COMMANDLOG is Valkey's generalization of SLOWLOG. It has three logs: slow, large-request and
+// large-reply. pingd keeps only the first, and reports the other two as empty.
 
-// isSlowLog reports whether a log is the one of slow commands; not ok after replying that there is no such log.
-func (c *conn) isSlowLog(name []byte) (slow, ok bool) {
+// parseLogType reports whether name is the log of slow commands. If there is no such log, it
+// replies with an error and ok is false.
+func (c *conn) parseLogType(name []byte) (slow, ok bool) {
 	switch strings.ToLower(string(name)) {
 	case "slow":
 		return true, true
@@ -20,29 +22,29 @@ func (c *conn) isSlowLog(name []byte) (slow, ok bool) {
 	return false, false
 }
 
-// commandLogGet is COMMANDLOG GET count type.
+// commandLogGet implements COMMANDLOG GET count type.
 func (c *conn) commandLogGet(args [][]byte) {
-	if slow, ok := c.isSlowLog(args[3]); slow {
-		c.srv.slow.replyGet(&c.Writer, args[:3], c.seesText)
+	if slow, ok := c.parseLogType(args[3]); slow {
+		c.srv.slowLog.replyGet(&c.Writer, args[:3], c.seesText)
 	} else if ok {
 		c.Array(0)
 	}
 }
 
-// commandLogLen is COMMANDLOG LEN type.
+// commandLogLen implements COMMANDLOG LEN type.
 func (c *conn) commandLogLen(args [][]byte) {
-	if slow, ok := c.isSlowLog(args[2]); slow {
-		c.Int(int64(c.srv.slow.len()))
+	if slow, ok := c.parseLogType(args[2]); slow {
+		c.Int(int64(c.srv.slowLog.len()))
 	} else if ok {
 		c.Int(0)
 	}
 }
 
-// commandLogReset is COMMANDLOG RESET type.
+// commandLogReset implements COMMANDLOG RESET type.
 func (c *conn) commandLogReset(args [][]byte) {
-	slow, ok := c.isSlowLog(args[2])
+	slow, ok := c.parseLogType(args[2])
 	if slow {
-		c.srv.slow.reset()
+		c.srv.slowLog.reset()
 	}
 	if ok {
 		c.OK()
@@ -52,7 +54,7 @@ func (c *conn) commandLogReset(args [][]byte) {
 func commandLogHelp(w *resp.Writer) {
 	w.Help("COMMANDLOG",
 		"GET <count> <type>",
-		"    Return the latest entries (-1 = all) of the log slow: those of SLOWLOG GET.",
+		"    Return the latest entries (-1 = all) of a log. The log slow is the same as SLOWLOG.",
 		"    The logs large-request and large-reply are empty.",
 		"LEN <type>",
 		"    Return the number of entries.",

@@ -11,7 +11,7 @@ import (
 	"pingd/kv/spec"
 )
 
-// onSession adapts a handler that needs the session only.
+// onSession adapts a handler that needs only the session.
 func onSession(f func(*session.Session, [][]byte)) func(*conn, [][]byte) {
 	return func(c *conn, args [][]byte) { f(&c.Session, args) }
 }
@@ -21,15 +21,16 @@ func replyOnly(f func(*resp.Writer)) func(*conn, [][]byte) {
 	return func(c *conn, _ [][]byte) { f(&c.Writer) }
 }
 
-// argsOnly adapts a handler that needs the arguments only.
+// argsOnly adapts a handler that needs only the arguments.
 func argsOnly(f func(*resp.Writer, [][]byte)) func(*conn, [][]byte) {
 	return func(c *conn, args [][]byte) { f(&c.Writer, args) }
 }
 
 func connectionCommands() handlers {
 	return handlers{
-		"client|caching":      {run: func(c *conn, a [][]byte) { c.tracker.ClientCaching(&c.Writer, a) }},
-		"client|capa":         {run: func(c *conn, _ [][]byte) { c.OK() }}, // no reply depends on it
+		"client|caching": {run: func(c *conn, a [][]byte) { c.tracker.ClientCaching(&c.Writer, a) }},
+		// no reply depends on the client's capabilities
+		"client|capa":         {run: func(c *conn, _ [][]byte) { c.OK() }},
 		"client|getname":      {run: onSession((*session.Session).GetName)},
 		"client|getredir":     {run: func(c *conn, _ [][]byte) { c.tracker.ClientGetRedir(&c.Writer) }},
 		"client|help":         {run: replyOnly(clientHelp)},
@@ -39,7 +40,7 @@ func connectionCommands() handlers {
 		"client|list":         {run: func(c *conn, a [][]byte) { c.updateInfo(); c.srv.clients.ClientList(&c.Writer, a) }},
 		"client|no-evict":     {run: onSession((*session.Session).SetNoEvict)},
 		"client|no-touch":     {run: onSession((*session.Session).SetNoTouch)},
-		"client|pause":        {run: func(c *conn, a [][]byte) { c.srv.pause.command(&c.Writer, a) }},
+		"client|pause":        {run: func(c *conn, a [][]byte) { c.srv.pause.cmdPause(&c.Writer, a) }},
 		"client|reply":        {run: onSession((*session.Session).SetReply)},
 		"client|setinfo":      {run: onSession((*session.Session).SetInfo)},
 		"client|setname":      {run: onSession((*session.Session).SetName)},
@@ -47,10 +48,10 @@ func connectionCommands() handlers {
 		"client|trackinginfo": {run: func(c *conn, _ [][]byte) { c.tracker.ClientTrackingInfo(&c.Writer) }},
 		"client|unblock":      {run: func(c *conn, a [][]byte) { c.srv.clients.ClientUnblock(&c.Writer, a) }},
 		"client|unpause":      {run: func(c *conn, _ [][]byte) { c.srv.pause.lift(); c.OK() }},
-		"ping":                {run: (*conn).cmdPing, mode: whileSubscribed | atOnce},
-		"echo":                {run: func(c *conn, a [][]byte) { c.Bulk(a[1]) }, mode: atOnce},
-		"quit":                {run: func(c *conn, _ [][]byte) { c.quit = true; c.OK() }, mode: whileSubscribed | immediate},
-		"reset":               {run: (*conn).cmdReset, mode: whileSubscribed | immediate},
+		"ping":                {run: (*conn).cmdPing, mode: whileSubscribed | repliesEarly},
+		"echo":                {run: func(c *conn, a [][]byte) { c.Bulk(a[1]) }, mode: repliesEarly},
+		"quit":                {run: func(c *conn, _ [][]byte) { c.quit = true; c.OK() }, mode: whileSubscribed | notQueued},
+		"reset":               {run: (*conn).cmdReset, mode: whileSubscribed | notQueued},
 		"hello":               {run: func(c *conn, a [][]byte) { c.Hello(a); c.updateProto() }, mode: notInMulti},
 		"auth":                {run: onSession((*session.Session).Auth)},
 		"select":              {run: (*conn).cmdSelect},
@@ -61,11 +62,11 @@ func connectionCommands() handlers {
 
 func transactionCommands() handlers {
 	return handlers{
-		"exec":    {run: (*conn).cmdExec, mode: immediate | inOrder},
-		"multi":   {run: (*conn).cmdMulti, mode: immediate | atOnce},
-		"discard": {run: (*conn).cmdDiscard, mode: immediate | atOnce},
-		"watch":   {run: (*conn).cmdWatch, mode: immediate},
-		"unwatch": {run: (*conn).cmdUnwatch, mode: atOnce},
+		"exec":    {run: (*conn).cmdExec, mode: notQueued | flushesItself},
+		"multi":   {run: (*conn).cmdMulti, mode: notQueued | repliesEarly},
+		"discard": {run: (*conn).cmdDiscard, mode: notQueued | repliesEarly},
+		"watch":   {run: (*conn).cmdWatch, mode: notQueued},
+		"unwatch": {run: (*conn).cmdUnwatch, mode: repliesEarly},
 	}
 }
 
@@ -77,7 +78,8 @@ func pubsubCommands() handlers {
 		return func(c *conn, a [][]byte) {
 			c.subs.Unsubscribe(&c.Writer, k, a[1:])
 			c.subscribed.Store(c.subs.Total() > 0)
-			if c.Mode != session.ReplyOn && c.write() != nil { // CLIENT REPLY OFF is not about subscriptions
+			// As in Redis, the confirmations are sent even after CLIENT REPLY OFF.
+			if c.Mode != session.ReplyOn && c.writeOutput() != nil {
 				c.quit = true
 			}
 		}
@@ -124,7 +126,7 @@ func (c *conn) cmdPing(args [][]byte) {
 	}
 }
 
-// cmdReset is RESET: it restores the initial state of the connection.
+// cmdReset implements RESET, which restores the initial state of the connection.
 func (c *conn) cmdReset([][]byte) {
 	c.multi.reset()
 	c.subs.Leave()
@@ -144,10 +146,10 @@ func (c *conn) clientKill(args [][]byte) {
 	}
 }
 
-// subscribe subscribes after the earlier replies have been written, because its confirmations
-// and messages are written at once.
+// subscribe adds subscriptions. It first writes the earlier replies, because confirmations and
+// messages bypass c.Out and would overtake them.
 func (c *conn) subscribe(k pubsub.Kind, names [][]byte) {
-	if c.write() != nil {
+	if c.writeOutput() != nil {
 		c.quit = true
 		return
 	}
@@ -165,10 +167,10 @@ func (c *conn) publish(args [][]byte, shard bool) {
 	c.Int(n)
 }
 
-// cmdMonitor is MONITOR: the client gets all commands that this node runs.
+// cmdMonitor implements MONITOR, after which the client receives all commands that this node runs.
 func (c *conn) cmdMonitor([][]byte) {
 	c.OK()
-	if c.write() != nil {
+	if c.writeOutput() != nil {
 		c.quit = true
 		return
 	}
@@ -176,15 +178,15 @@ func (c *conn) cmdMonitor([][]byte) {
 	c.srv.monitors.join(c)
 }
 
-// showToMonitors sends a command to the clients of MONITOR, without passwords.
-// Administrative commands are left out.
+// showToMonitors sends a command to the clients of MONITOR, with passwords redacted. As in Redis,
+// administrative commands are not shown.
 func (c *conn) showToMonitors(cmd *command, args [][]byte) {
 	if cmd.Is(spec.Admin) {
 		return
 	}
-	if c.monitoring.Load() { // the client gets its own reply first
-		c.flush()
-		if c.write() != nil {
+	if c.monitoring.Load() { // a monitoring client gets the reply to its own command first
+		c.flushBatch()
+		if c.writeOutput() != nil {
 			c.quit = true
 		}
 	}

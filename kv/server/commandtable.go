@@ -7,61 +7,63 @@ import (
 	"pingd/kv/spec"
 )
 
-// command is a command with its handler and counters. Subcommands have their own.
+// command is an entry of the server's command table: the description of a command, its handler and
+// its statistics. Each subcommand has its own entry.
 type command struct {
 	*spec.Command
 	handler       // zero for data commands, which the engine runs
-	ordinary bool // see there
+	loopSafe bool // an event loop may run the command; see isLoopSafe
 
 	calls, failed, rejected atomic.Int64
-	nanos                   atomic.Int64 // of all calls
-	times                   histogram
+	nanos                   atomic.Int64 // total duration of all calls
+	durations               histogram
 }
 
 // handler runs a command that needs the connection or the server.
 type handler struct {
 	run  func(c *conn, args [][]byte)
-	mode mode
+	mode handlerMode
 }
 
-// mode says when a handler runs.
-type mode uint8
+// handlerMode is a set of flags that say when a handler may run. By default, a handler runs after
+// the pending batch, is queued by MULTI, and is refused while a RESP2 client has subscriptions.
+type handlerMode uint8
 
 const (
-	whileSubscribed mode = 1 << iota // also for a RESP2 client with subscriptions
-	immediate                        // at once in MULTI, where other commands are queued
-	atOnce                           // before the commands of the current batch: it does not need the store
-	notInMulti                       // rejected in MULTI, although Redis queues it
-	inOrder                          // without running the batch first: it does so if necessary
+	whileSubscribed handlerMode = 1 << iota // allowed for a RESP2 client with subscriptions
+	notQueued                               // runs immediately, even inside MULTI
+	repliesEarly                            // does not need the store, so it runs before the pending batch
+	notInMulti                              // refused inside MULTI, although Redis queues it
+	flushesItself                           // runs the pending batch itself if it needs to
 )
 
-// handlers has handlers by the names of their commands in package spec.
+// handlers maps the names of commands, as in package spec, to their handlers.
 type handlers map[string]handler
 
 // isData reports whether the engine runs the command.
 func (cmd *command) isData() bool { return cmd.run == nil }
 
-// ran counts a call and its time.
-func (cmd *command) ran(took time.Duration) {
+// recordCall counts a call and its duration.
+func (cmd *command) recordCall(took time.Duration) {
 	cmd.calls.Add(1)
 	cmd.nanos.Add(int64(took))
-	cmd.times.note(took)
+	cmd.durations.record(took)
 }
 
-// reset sets the counters to 0.
-func (cmd *command) reset() {
+// resetStats sets the counters to 0.
+func (cmd *command) resetStats() {
 	cmd.calls.Store(0)
 	cmd.failed.Store(0)
 	cmd.rejected.Store(0)
 	cmd.nanos.Store(0)
-	cmd.times.reset()
+	cmd.durations.reset()
 }
 
-// commandTable has each command at its spec.Command.Index.
+// commandTable holds each command at its spec.Command.Index.
 type commandTable []*command
 
-// of returns the entry of c, nil for nil.
-func (t commandTable) of(c *spec.Command) *command {
+// lookup returns the entry of c, or nil if c is nil.
+func (t commandTable) lookup(c *spec.Command) *command {
 	if c == nil {
 		return nil
 	}
@@ -78,11 +80,11 @@ func newCommandTable() commandTable {
 		scriptCommands(), pingdCommands(), refusedCommands(),
 	} {
 		for name, h := range list {
-			t.of(spec.Named(name)).handler = h
+			t.lookup(spec.Named(name)).handler = h
 		}
 	}
 	for _, cmd := range t {
-		cmd.ordinary = ordinary(cmd)
+		cmd.loopSafe = isLoopSafe(cmd)
 	}
 	return t
 }

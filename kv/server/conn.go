@@ -19,133 +19,154 @@ import (
 )
 
 const (
-	maxBatch    = 1024      // data commands per Store.Do
-	maxBatchOut = 4 << 20   // expected bytes of replies per Store.Do
-	firstReads  = 64        // reads in the first batch, while the size of replies is unknown
-	maxPassArgs = 4 << 20   // bytes of arguments after which a pass ends
-	maxPassOut  = 256 << 10 // bytes of replies after which they are written before the end of a pass
-	keptOut     = 64 << 10  // capacity of a reply buffer that is reused
+	maxBatchCommands   = 1024      // data commands per call of Store.Do
+	maxBatchReplyBytes = 4 << 20   // expected bytes of replies per call of Store.Do
+	maxFirstBatchReads = 64        // reads per batch while the size of replies is unknown
+	maxPassArgBytes    = 4 << 20   // bytes of arguments after which a pass ends
+	maxPassReplyBytes  = 256 << 10 // bytes of replies that are buffered before a pass writes them
+	maxReusedBuffer    = 64 << 10  // largest reply buffer that is kept for reuse
 
-	// maxOutBeforeAuth is maxPassOut before AUTH: many unauthenticated clients that read
-	// no replies must not take much memory.
-	maxOutBeforeAuth = 2 << 10
+	// maxReplyBytesBeforeAuth replaces maxPassReplyBytes until the client has logged in, so that
+	// many unauthenticated clients that never read their replies cannot use much memory.
+	maxReplyBytesBeforeAuth = 2 << 10
 )
 
-// conn is one client's connection. Its goroutine works in passes: each reads the commands
-// that have arrived, runs them and writes their replies. Fields without their own lock are
-// used by that goroutine only.
+// conn is the connection of one client. It is served in passes, as the package comment describes.
+//
+// A connection has one owner at a time: its goroutine, or the event loop that it has moved to. Only
+// the owner may use fields that are neither atomic nor guarded by a lock.
 type conn struct {
-	session.Session // with the replies of this pass
-	srv             *Server
-	ctx             context.Context // ends when the server stops waiting for commands
-	nc              net.Conn
-	reader          *resp.Reader
-	quit            bool // close after this pass
-	limited         bool // a read deadline is set
-	forOperators    bool // has one of lastPlaces
-	replaceable     bool // the TLS handshake or AUTH is still to come: see session.Registry
+	session.Session // login, name and database; Out collects the replies of the current pass
 
-	batch      batch // data commands to run next
-	multi      multi
-	inExec     bool // runs the commands of a transaction that the server handles itself
-	rdbOnly    bool // REPLCONF rdb-only 1
-	subs       pubsub.Session
-	tracker    *tracking.Tracker
-	leadership leadership                  // of this node, as of this pass
-	account    atomic.Pointer[acl.Account] // of the client's user; nil: it may do everything
+	// These fields never change.
+	srv     *Server
+	ctx     context.Context // done when the stopping server no longer waits for commands
+	nc      net.Conn
+	reader  *resp.Reader
+	output  *outputBuffer
+	tracker *tracking.Tracker
+	created time.Time
 
-	settled  int // above 0: how often the client has sent ordinary commands only, see joinLoop
-	toSettle int
-	unusual  bool // a command of this pass is not ordinary
+	// The connection's place among the maxclients connections.
+	loginPending bool // the TLS handshake or AUTH is still to come, so a new client may displace this one
+	reserved     bool // accepted beyond maxclients, for an operator; see maxReservedConns
 
-	created    time.Time // never changes
-	last       *command
-	lastActive time.Time
-	writeUntil time.Time // the current write deadline
-	writeErr   error     // of the first write that failed
+	// The state of the current pass.
+	batch       batch      // data commands that have not run yet
+	leadership  leadership // of this node, cached for the pass
+	lastCommand *command
+	inExec      bool // EXEC is running the queued commands that the server handles itself
+	quit        bool // the owner closes the connection after this pass
 
-	// For other goroutines too.
-	closing    atomic.Bool            // close after the current pass
-	member     atomic.Pointer[member] // while a loop serves the connection
-	isResp3    atomic.Bool
-	subscribed atomic.Bool
-	monitoring atomic.Bool // MONITOR
-	output     *outputBuffer
-	input      input
-	unread     atomic.Int64 // bytes of large replies: see replyMemory
-	progress   atomic.Int64 // Unix time in ns at which the client last read some of them
-	info       sharedInfo
+	// State that commands have set up.
+	multi   multi
+	subs    pubsub.Session
+	rdbOnly bool // set by REPLCONF rdb-only 1
 
-	waiting struct { // a command that waits, for CLIENT UNBLOCK
+	// The state of the socket.
+	input           connInput
+	lastActive      time.Time
+	hasIdleDeadline bool // a read deadline enforces the setting timeout
+	writeDeadline   time.Time
+	writeErr        error // the error of the first write that failed
+
+	// These fields decide when the connection moves to an event loop; see updateJoinScore.
+	joinScore         int  // starts at -passesToJoin; the connection may move once it reaches 0
+	passesToJoin      int  // doubles each time the connection turns out not to suit a loop
+	sawNonLoopCommand bool // the current pass has a command that a loop cannot run
+
+	// The remaining fields are also used by other goroutines.
+	closing           atomic.Bool                 // like quit, but any goroutine may set it
+	account           atomic.Pointer[acl.Account] // nil if the client may do everything
+	inLoop            atomic.Pointer[loopConn]    // set while an event loop owns the connection
+	usesRESP3         atomic.Bool
+	subscribed        atomic.Bool
+	monitoring        atomic.Bool  // the client has sent MONITOR
+	unreadBytes       atomic.Int64 // bytes of large replies that are charged to replyMemory
+	lastWriteProgress atomic.Int64 // Unix time in ns at which the client last read some of these bytes
+	info              publishedInfo
+
+	// waiting describes the command that is blocked, so that others can interrupt it.
+	waiting struct {
 		sync.Mutex
-		end    context.CancelCauseFunc
-		client *blockedClient // nil: WAIT
+		end    context.CancelCauseFunc // interrupts the command; nil if no command is blocked
+		client *blockedClient          // nil for WAIT and WAITAOF
 	}
 }
 
 func newConn(ctx context.Context, s *Server, nc net.Conn) *conn {
+	now := time.Now()
 	c := &conn{
-		Session: session.New(s.session, s.clients.NextID(), hostPort(nc.RemoteAddr())),
-		srv:     s, ctx: ctx, nc: nc, lastActive: time.Now(), toSettle: s.cfg.settledAfter, settled: -s.cfg.settledAfter,
+		Session:      session.New(s.session, s.clients.NextID(), hostPort(nc.RemoteAddr())),
+		srv:          s,
+		ctx:          ctx,
+		nc:           nc,
+		created:      now,
+		lastActive:   now,
+		passesToJoin: s.cfg.passesToJoin,
+		joinScore:    -s.cfg.passesToJoin,
 	}
 	c.Users = c
-	c.replaceable = !c.Authed || socket.BelowTLS(nc) != nc
-	c.Failed, c.OnAuth = c.countError, func(bool) { c.reader.SetLimits(c.limits()) }
-	c.reader = resp.NewReader(c, c.limits())
+	c.loginPending = !c.Authed || socket.BelowTLS(nc) != nc
+	c.Failed = c.countError
+	c.OnAuth = func(bool) { c.reader.SetLimits(c.inputLimits()) }
+	c.reader = resp.NewReader(c, c.inputLimits())
 	c.subs = pubsub.NewSession(s.hub, c)
 	c.tracker = s.tracking.NewTracker(c.ID, c)
-	c.output = newOutputBuffer(outputConfig{send: c.send, limit: s.live.pubsub.Load, cut: c.Cut, lost: c.End, all: &s.messages})
-	c.created = c.lastActive
+	c.output = newOutputBuffer(outputConfig{send: c.send, limit: s.live.pubsubLimit.Load, cut: c.Cut, onSendError: c.End, memory: &s.messages})
 	c.updateInfo()
 	return c
 }
 
-// limits returns the limits of what the client may send at once.
-func (c *conn) limits() resp.Limits {
+// inputLimits returns the limits on the size of the client's commands.
+func (c *conn) inputLimits() resp.Limits {
 	if !c.Authed {
 		return resp.BeforeAuth()
 	}
-	return c.srv.limits()
+	return c.srv.inputLimits()
 }
 
-// run serves commands until the client disconnects or violates the protocol, or the server
-// ends the connection, or until a loop takes it.
+// run serves commands until the client disconnects or violates the protocol, until the server
+// closes the connection, or until the connection moves to an event loop. It returns true in the
+// last case.
 func (c *conn) run() (moved bool) {
-	err := c.resume()
+	err := c.resumePass()
 	for err == nil && !c.quit && !c.closing.Load() {
 		if c.joinLoop() {
 			return true
 		}
-		err = c.pass()
+		err = c.runPass()
 	}
 	if err != nil {
-		c.failed(err)
+		c.handlePassError(err)
 	}
 	return false
 }
 
-// resume ends a pass that a loop has begun.
-func (c *conn) resume() error {
+// resumePass completes the pass that an event loop began before it gave the connection up, if there
+// is one.
+func (c *conn) resumePass() error {
 	switch {
 	case len(c.batch.cmds)+len(c.Out) == 0:
 		return nil
 	case !c.quit && c.reader.Buffered():
-		return c.pass()
+		return c.runPass()
 	}
-	c.flush()
+	c.flushBatch()
 	return c.endPass(nil)
 }
 
-// failed ends the connection after an error of a pass.
-func (c *conn) failed(err error) {
-	var bad *resp.ProtocolError
+// handlePassError reports the error that ends a connection to the log and, for a protocol error, to
+// the client.
+func (c *conn) handlePassError(err error) {
+	var protoErr *resp.ProtocolError
 	switch {
-	case errors.As(err, &bad):
-		c.Fail("ERR " + bad.Error())
-		c.write() //nolint:errcheck // closed next
+	case errors.As(err, &protoErr):
+		c.Fail("ERR " + protoErr.Error())
+		c.writeOutput() //nolint:errcheck // the connection is about to be closed
 		level := slog.LevelDebug
-		if bad == resp.ErrTLS && c.srv.logLimit.Allow() {
-			level = slog.LevelInfo // helps to find the client with a wrong configuration
+		if protoErr == resp.ErrTLS && c.srv.logLimit.Allow() {
+			level = slog.LevelInfo // helps the operator to find a client with the wrong TLS setting
 		}
 		c.srv.log.Log(c.ctx, level, "protocol error", "client", c.ID, "err", err)
 		if c.Authed {
@@ -160,120 +181,128 @@ func (c *conn) failed(err error) {
 	}
 }
 
-// pass waits for a command, runs it and all others that have arrived with it, and writes
+// runPass waits for a command, runs it and all other commands that have arrived with it, and writes
 // their replies together.
-func (c *conn) pass() error {
-	if err := c.awaitInput(); err != nil {
+func (c *conn) runPass() error {
+	if err := c.updateIdleDeadline(); err != nil {
 		return err
 	}
 	args, err := c.reader.ReadCommand()
-	if c.replaceable && err == nil {
+	if c.loginPending && err == nil {
 		c.Identify(c.nc)
 	}
-	for held := 0; err == nil; {
-		held += c.dispatch(args)
-		if c.quit || held > maxPassArgs || !c.reader.Buffered() {
+	for argBytes := 0; err == nil; {
+		argBytes += c.dispatch(args)
+		if c.quit || argBytes > maxPassArgBytes || !c.reader.Buffered() {
 			break
 		}
-		if len(c.Out) > maxPassOut || !c.Authed && len(c.Out) > maxOutBeforeAuth {
-			c.flush()
-			if err = c.write(); err != nil {
+		mustWrite := len(c.Out) > maxPassReplyBytes || (!c.Authed && len(c.Out) > maxReplyBytesBeforeAuth)
+		if mustWrite {
+			c.flushBatch()
+			if err = c.writeOutput(); err != nil {
 				return err
 			}
 		}
 		args, err = c.reader.ReadCommand()
 	}
-	c.flush()
+	c.flushBatch()
 	return c.endPass(err)
 }
 
-// endPass writes the replies. err ended the pass, if it is not nil.
+// endPass finishes a pass and writes its replies. err is the read error that ended the pass, or
+// nil.
 func (c *conn) endPass(err error) error {
-	c.endCommands()
-	if c.replaceable && c.Authed {
-		c.replaceable = false
+	c.releaseCommands()
+	if c.loginPending && c.Authed {
+		c.loginPending = false
 		c.srv.clients.Keep(c.ID)
 	}
-	c.settle()
+	c.updateJoinScore()
 	if len(c.Out) == 0 && err != nil {
 		return err
 	}
 	c.lastActive = time.Now()
 	c.updateInfo()
-	err = errors.Join(err, c.write())
+	err = errors.Join(err, c.writeOutput())
 	c.tracker.End()
 	return err
 }
 
-// endCommands frees what the commands of a pass have used.
-func (c *conn) endCommands() {
-	c.multi.keep()
+// releaseCommands frees the memory of the commands of a pass, and resets the state that is cached
+// for a pass.
+func (c *conn) releaseCommands() {
+	c.multi.copyArgs()
 	c.reader.Release()
-	c.inputDone()
+	c.releaseInput()
 	c.leadership = leadershipUnknown
 }
 
-// settle counts a pass for joinLoop.
-func (c *conn) settle() {
+// updateJoinScore counts a finished pass toward moving the connection to an event loop. A pass
+// counts only while enough other clients are busy for a loop to pay off, and a command that a loop
+// cannot run restarts the count.
+func (c *conn) updateJoinScore() {
 	switch {
-	case c.unusual:
-		c.unusual, c.settled = false, -c.toSettle
-	case c.toSettle == 0 || c.srv.running.Load() >= crowd:
-		c.settled++
+	case c.sawNonLoopCommand:
+		c.sawNonLoopCommand, c.joinScore = false, -c.passesToJoin
+	case c.passesToJoin == 0 || c.srv.running.Load() >= minConcurrency:
+		c.joinScore++
 	}
 }
 
-// awaitInput sets the read deadline for the setting timeout, or removes it. The deadline by
-// which End interrupts the reader must stay.
-func (c *conn) awaitInput() error {
-	limit := c.srv.live.timeout.Load()
-	limited := limit > 0 && c.subs.Total() == 0 && !c.monitoring.Load()
-	if c.reader.Buffered() || !limited && !c.limited {
+// updateIdleDeadline sets or removes the read deadline that enforces the setting timeout.
+// Subscribers and monitors are exempt from that timeout.
+func (c *conn) updateIdleDeadline() error {
+	timeout := c.srv.live.timeout.Load()
+	wantDeadline := timeout > 0 && c.subs.Total() == 0 && !c.monitoring.Load()
+	if c.reader.Buffered() || (!wantDeadline && !c.hasIdleDeadline) {
 		return nil
 	}
+	c.hasIdleDeadline = wantDeadline
 	var until time.Time
-	if c.limited = limited; limited {
-		until = time.Now().Add(time.Duration(limit) * time.Second)
+	if wantDeadline {
+		until = time.Now().Add(time.Duration(timeout) * time.Second)
 	}
 	if err := c.nc.SetReadDeadline(until); err != nil {
 		return err
 	}
+	// The new deadline may have replaced the deadline with which End interrupts the reader.
 	if c.closing.Load() {
 		return io.EOF
 	}
 	return nil
 }
 
-// End closes the connection after the current pass. A command that waits ends at once. Safe
+// End closes the connection after the current pass, and interrupts a blocked command. It is safe
 // for concurrent use.
 func (c *conn) End() {
 	c.closing.Store(true)
-	c.nc.SetReadDeadline(longAgo) //nolint:errcheck // closed already
+	c.nc.SetReadDeadline(longAgo) //nolint:errcheck // fails only if the connection is closed
 	c.endWait(errClosing)
-	c.endInLoop()
+	c.notifyLoop()
 }
 
-// Cut closes the connection at once and logs the reason. Safe for concurrent use.
+// Cut closes the connection immediately, counts it and logs the reason. It is safe for concurrent
+// use.
 func (c *conn) Cut(reason string) {
 	if !c.closing.Swap(true) {
 		c.srv.stats.cut.Add(1)
 		c.srv.log.Warn("connection closed", "client", c.ID, "addr", c.Addr, "err", reason)
 	}
 	socket.BelowTLS(c.nc).Close() //nolint:errcheck // nothing more to do
-	c.endInLoop()
+	c.notifyLoop()
 }
 
-// Drop closes the connection at once. Safe for concurrent use.
+// Drop closes the connection immediately, without logging. It is safe for concurrent use.
 func (c *conn) Drop() {
 	c.closing.Store(true)
 	socket.BelowTLS(c.nc).Close() //nolint:errcheck // nothing more to do
-	c.endInLoop()
+	c.notifyLoop()
 }
 
-// endInLoop makes the loop that serves the connection look at closing.
-func (c *conn) endInLoop() {
-	if m := c.member.Load(); m != nil {
-		m.loop.post(letter{to: m})
+// notifyLoop makes the event loop that owns the connection, if any, notice that closing is set.
+func (c *conn) notifyLoop() {
+	if m := c.inLoop.Load(); m != nil {
+		m.loop.post(loopEvent{conn: m})
 	}
 }
 
@@ -283,22 +312,24 @@ func (c *conn) close() {
 	c.srv.tracking.TurnOff(c.tracker)
 	c.srv.monitors.leave(c)
 	c.finishOutput()
-	c.countRead()
-	c.inputDone()
+	c.releaseUnread()
+	c.releaseInput()
 	c.nc.Close() //nolint:errcheck // nothing more to do
 }
 
-// countError counts an error reply and makes EXEC fail after one within MULTI.
+// countError counts an error reply. Inside MULTI, the error also aborts the transaction.
 func (c *conn) countError(text string) {
 	c.srv.stats.countError(text)
-	if c.last != nil {
-		c.last.failed.Add(1)
+	if c.lastCommand != nil {
+		c.lastCommand.failed.Add(1)
 	}
-	c.multi.failed = c.multi.open
+	if c.multi.isOpen() {
+		c.multi.state = txnAborted
+	}
 }
 
 // updateProto publishes the protocol version to goroutines that send messages.
-func (c *conn) updateProto() { c.isResp3.Store(c.Proto >= resp.RESP3) }
+func (c *conn) updateProto() { c.usesRESP3.Store(c.Proto >= resp.RESP3) }
 
 func hostPort(a net.Addr) string {
 	if a == nil {

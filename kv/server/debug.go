@@ -15,16 +15,17 @@ import (
 	"pingd/kv/resp"
 )
 
-// withoutEffect are the subcommands of DEBUG, with their number of words, that change how Redis works
-// inside. Test suites send them; no reply depends on them here.
-var withoutEffect = map[string]int{"SET-ACTIVE-EXPIRE": 3, "QUICKLIST-PACKED-THRESHOLD": 3, "PAUSE-CRON": 3}
+// ignoredDebugCommands maps subcommands of DEBUG to their number of words. These subcommands tune
+// the internals of Redis and have no effect in pingd. They are accepted because test suites send
+// them.
+var ignoredDebugCommands = map[string]int{"SET-ACTIVE-EXPIRE": 3, "QUICKLIST-PACKED-THRESHOLD": 3, "PAUSE-CRON": 3}
 
-// debug is DEBUG subcommand [argument ...]. As in Redis the setting enable-debug-command must allow it,
-// apart from what has no effect.
-func (c *conn) debug(args [][]byte) {
+// cmdDebug implements DEBUG subcommand [argument ...]. As in Redis, the setting
+// enable-debug-command must allow it, except for the subcommands that have no effect.
+func (c *conn) cmdDebug(args [][]byte) {
 	name := strings.ToUpper(string(args[1]))
 	switch {
-	case withoutEffect[name] == len(args):
+	case ignoredDebugCommands[name] == len(args):
 		c.OK()
 	case !c.mayDebug():
 		c.Fail("ERR DEBUG command not allowed. If the enable-debug-command option is set to \"local\", you can run it " +
@@ -42,14 +43,15 @@ func (c *conn) debug(args [][]byte) {
 		c.debugSleep(args[2])
 	case name == "HELP" && len(args) == 2:
 		debugHelp(&c.Writer)
-	case name == "SET-DISABLE-DENY-SCRIPTS" && len(args) == 3: // test suites need DEBUG PROTOCOL, which scripts may call
+	// Test suites send this before their scripts call DEBUG PROTOCOL, which pingd always allows.
+	case name == "SET-DISABLE-DENY-SCRIPTS" && len(args) == 3:
 		c.OK()
 	default:
 		c.Fail("ERR unknown subcommand or wrong number of arguments for '" + resp.Quote(args[1]) + "'. Try DEBUG HELP.")
 	}
 }
 
-// mayDebug goes by the setting enable-debug-command.
+// mayDebug reports whether the setting enable-debug-command allows DEBUG for this client.
 func (c *conn) mayDebug() bool {
 	switch *c.srv.live.debug.Load() {
 	case "yes":
@@ -63,16 +65,17 @@ func (c *conn) mayDebug() bool {
 
 func debugHelp(w *resp.Writer) {
 	w.Help("DEBUG",
-		"DIGEST", "    Return a checksum of all data, the same as that of Redis with the same data.",
+		"DIGEST", "    Return a checksum of all data, equal to the checksum that Redis returns for the same data.",
 		"DIGEST-VALUE <key> [<key> ...]", "    Return the checksum of each value.",
 		"SET-ACTIVE-EXPIRE, QUICKLIST-PACKED-THRESHOLD, PAUSE-CRON", "    OK, without effect.",
 		"OBJECT <key>", "    Return how a value is stored.",
 		"PROTOCOL <type>", "    Return an example of a reply: string, integer, double, bignum, null, array, set, map, attrib, push, verbatim, true, false. Scripts may call it.",
-		"RELOAD, LOADAOF", "    Write a backup, and read it to its end.",
-		"SLEEP <seconds>", "    Reply after that time. Other clients do not wait.")
+		"RELOAD, LOADAOF", "    Create a backup in memory and check that it can be read.",
+		"SLEEP <seconds>", "    Reply after the given time. Other clients are not delayed.")
 }
 
-// debugDigest reads all data from a backup, so that no other command waits meanwhile.
+// debugDigest implements DEBUG DIGEST, RELOAD and LOADAOF. It reads the data from a streamed
+// backup, so that other commands do not have to wait.
 func (c *conn) debugDigest(name string) {
 	point, state, err := c.srv.cfg.Store.Backup(c.ctx, false)
 	if err != nil {
@@ -84,11 +87,11 @@ func (c *conn) debugDigest(name string) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		to.CloseWithError(backup.Write(to, backupHead(point), state))
+		to.CloseWithError(backup.Write(to, backupHeader(point), state))
 	}()
 	var sum engine.DatasetDigest
 	now := time.Now().UnixMilli()
-	_, _, err = backup.Read(readerUntil{c.ctx, from}, func(k keyspace.Stored) error {
+	_, _, err = backup.Read(contextReader{c.ctx, from}, func(k keyspace.Stored) error {
 		sum.Add(k, now)
 		return nil
 	})
@@ -104,8 +107,9 @@ func (c *conn) debugDigest(name string) {
 	}
 }
 
-// dataOf returns the replies to commands for a key, at one moment.
-func (c *conn) dataOf(key []byte, lines ...string) (*engine.Replies, bool) {
+// queryKey runs several commands for one key in a single batch. The key is appended to each of the
+// lines. If the store fails, queryKey replies with the error and returns false.
+func (c *conn) queryKey(key []byte, lines ...string) (*engine.Replies, bool) {
 	cmds := make([]engine.Command, len(lines))
 	for i, line := range lines {
 		args := append(bytes.Fields([]byte(line)), key)
@@ -119,10 +123,10 @@ func (c *conn) dataOf(key []byte, lines ...string) (*engine.Replies, bool) {
 	return &out, true
 }
 
-// bulkText returns the contents of a bulk string, nil for none.
+// bulkText returns the contents of a bulk string reply, or nil for any other reply.
 func bulkText(reply []byte) []byte {
-	head, rest, _ := bytes.Cut(reply, []byte("\r\n"))
-	if len(head) < 2 || head[0] != '$' || head[1] == '-' {
+	header, rest, _ := bytes.Cut(reply, []byte("\r\n"))
+	if len(header) < 2 || header[0] != '$' || header[1] == '-' {
 		return nil
 	}
 	return bytes.TrimSuffix(rest, []byte("\r\n"))
@@ -131,7 +135,7 @@ func bulkText(reply []byte) []byte {
 func (c *conn) debugDigestValue(keys [][]byte) {
 	sums := make([]string, len(keys))
 	for i, key := range keys {
-		out, ok := c.dataOf(key, "DUMP", "PEXPIRETIME")
+		out, ok := c.queryKey(key, "DUMP", "PEXPIRETIME")
 		if !ok {
 			return
 		}
@@ -149,7 +153,7 @@ func (c *conn) debugDigestValue(keys [][]byte) {
 }
 
 func (c *conn) debugObject(key []byte) {
-	out, ok := c.dataOf(key, "OBJECT ENCODING", "DUMP", "OBJECT IDLETIME")
+	out, ok := c.queryKey(key, "OBJECT ENCODING", "DUMP", "OBJECT IDLETIME")
 	if !ok {
 		return
 	}
@@ -159,12 +163,12 @@ func (c *conn) debugObject(key []byte) {
 		return
 	}
 	idle, err := strconv.ParseInt(strings.Trim(string(out.At(2)), ":\r\n"), 10, 64)
-	if err != nil { // a policy that does not know it
+	if err != nil { // OBJECT IDLETIME fails under an LFU eviction policy
 		idle = 0
 	}
-	const foot = 10 // of a dump, behind the value
-	c.Status("Value at:0x0 refcount:1 encoding:" + string(encoding) + " serializedlength:" + strconv.Itoa(len(dump)-foot-1) +
-		" lru:" + itoa((time.Now().Unix()-idle)&(1<<24-1)) + " lru_seconds_idle:" + itoa(idle))
+	const dumpOverhead = 1 + 2 + 8 // the type before the value; the RDB version and the checksum after it
+	c.Status("Value at:0x0 refcount:1 encoding:" + string(encoding) + " serializedlength:" + strconv.Itoa(len(dump)-dumpOverhead) +
+		" lru:" + itoa((time.Now().Unix()-idle)&lruClockMask) + " lru_seconds_idle:" + itoa(idle))
 }
 
 func (c *conn) debugSleep(arg []byte) {

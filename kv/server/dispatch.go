@@ -13,90 +13,91 @@ import (
 	"pingd/kv/spec"
 )
 
-// dispatch runs one command, or adds it to the batch or the transaction, and returns the
-// bytes of its arguments.
+// dispatch checks one command and then runs it, or adds it to the batch or the transaction. It
+// returns the total size of the command's words.
 func (c *conn) dispatch(args [][]byte) (size int) {
 	for _, a := range args {
 		size += len(a)
 	}
-	cmd := c.srv.table.of(spec.Find(args))
-	c.unusual = c.unusual || cmd == nil || !cmd.ordinary
+	cmd := c.srv.table.lookup(spec.Find(args))
+	c.sawNonLoopCommand = c.sawNonLoopCommand || cmd == nil || !cmd.loopSafe
 	if c.Mode != session.ReplyOn {
 		c.dispatchSilently(cmd, args)
 		return size
 	}
-	c.last = cmd
-	if text := c.check(cmd, args); text != "" {
-		c.reject(cmd, text)
+	c.lastCommand = cmd
+	if text := c.checkCommand(cmd, args); text != "" {
+		c.rejectCommand(cmd, text)
 		return size
 	}
-	c.route(cmd, args)
+	c.routeCommand(cmd, args)
 	return size
 }
 
-// reject replies with an error instead of running a command.
-func (c *conn) reject(cmd *command, text string) {
+// rejectCommand replies with an error instead of running a command. cmd is nil for an unknown
+// command.
+func (c *conn) rejectCommand(cmd *command, text string) {
 	if cmd != nil {
 		cmd.rejected.Add(1)
 	}
-	c.atOnce(func() {
+	c.replyEarly(func() {
 		if cmd != nil && cmd.Command == execCommand {
 			text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
 			c.multi.reset()
 		}
-		c.last = nil // counts as rejected, not as failed
+		c.lastCommand = nil // so that the error counts as rejected, not as failed
 		c.Fail(text)
-		c.last = cmd
+		c.lastCommand = cmd
 	})
 }
 
-// route queues a valid command, adds it to the batch or runs it.
-func (c *conn) route(cmd *command, args [][]byte) {
+// routeCommand queues a valid command in the transaction, adds it to the batch or runs it.
+func (c *conn) routeCommand(cmd *command, args [][]byte) {
 	mayBlock := blocking.MayBlock(cmd.Command, args)
-	if c.srv.monitors.on() {
-		if mayBlock && !c.multi.open {
-			c.showToMonitors(cmd, args) // not after the wait
+	if c.srv.monitors.active() {
+		if mayBlock && !c.multi.isOpen() {
+			c.showToMonitors(cmd, args) // before the command blocks
 		} else {
 			defer c.showToMonitors(cmd, args)
 		}
 	}
 	switch {
-	case c.multi.open && cmd.mode&immediate == 0:
+	case c.multi.isOpen() && cmd.mode&notQueued == 0:
 		c.enqueue(cmd, args)
 		return
 	case mayBlock:
 		c.runBlocking(cmd, args)
-	case cmd.Group == spec.GroupScripting && noFunctions[cmd.Name] != "" && c.srv.cfg.Store.Lacks(cmd.Level):
-		c.atOnce(func() { c.Out = append(c.Out, noFunctions[cmd.Name]...) })
+	case cmd.Group == spec.GroupScripting && repliesWithoutFunctions[cmd.Name] != "" && c.srv.cfg.Store.Lacks(cmd.Level):
+		c.replyEarly(func() { c.Out = append(c.Out, repliesWithoutFunctions[cmd.Name]...) })
 	case cmd.isData():
-		c.addData(cmd, args)
-	case cmd.mode&atOnce != 0:
-		c.atOnce(func() { c.execute(cmd, args) })
-	case cmd.mode&inOrder != 0:
-		c.execute(cmd, args)
+		c.addDataCommand(cmd, args)
+	case cmd.mode&repliesEarly != 0:
+		c.replyEarly(func() { c.runHandler(cmd, args) })
+	case cmd.mode&flushesItself != 0:
+		c.runHandler(cmd, args)
 	default:
-		c.flush()
-		c.execute(cmd, args)
+		c.flushBatch()
+		c.runHandler(cmd, args)
 	}
-	if !c.multi.open && !cmd.Is(spec.KeepsCaching) {
+	if !c.multi.isOpen() && !cmd.Is(spec.KeepsCaching) {
 		c.tracker.EndCaching()
 	}
 }
 
-// execute runs a command that the server handles itself.
-func (c *conn) execute(cmd *command, args [][]byte) {
+// runHandler runs a command that the server handles itself, and records its duration.
+func (c *conn) runHandler(cmd *command, args [][]byte) {
 	start := time.Now()
 	cmd.run(c, args)
 	took := time.Since(start)
-	cmd.ran(took)
-	c.srv.latency.note(latencyEvent(cmd), start, took)
+	cmd.recordCall(took)
+	c.srv.latency.record(latencyEvent(cmd), start, took)
 	c.srv.stats.commands.Add(1)
-	if !cmd.Is(spec.SkipSlowlog) && !cmd.Is(spec.Blocking) { // WAIT is not slow: it waits
-		c.noteSlow(cmd, args, start, took, 0)
+	if !cmd.Is(spec.SkipSlowlog) && !cmd.Is(spec.Blocking) {
+		c.logIfSlow(cmd, args, start, took, 0)
 	}
 }
 
-// latencyEvent returns the event of LATENCY for a slow command.
+// latencyEvent returns the event name under which LATENCY reports a slow call of the command.
 func latencyEvent(cmd *command) string {
 	if cmd.Is(spec.Fast) {
 		return "fast-command"
@@ -104,10 +105,10 @@ func latencyEvent(cmd *command) string {
 	return "command"
 }
 
-// addData adds a data command to the batch.
-func (c *conn) addData(cmd *command, args [][]byte) {
+// addDataCommand adds a data command to the batch.
+func (c *conn) addDataCommand(cmd *command, args [][]byte) {
 	if c.batch.full() {
-		c.flush()
+		c.flushBatch()
 	}
 	if c.tracker.Tracks() && c.readsKeys(cmd, args) {
 		c.trackKeys(cmd, args)
@@ -122,17 +123,18 @@ func (c *conn) engineCommand(cmd *command, args [][]byte) engine.Command {
 	return call
 }
 
-// addToBatch adds a command to a batch that is not full. Reads before the first write run
-// first, as they would in the store: see flush.
+// addToBatch adds a command to the batch, which must not be full. Reads that precede the first
+// write run as a batch of their own, so that flushBatch can repeat them if their replies are too
+// large.
 func (c *conn) addToBatch(call *command, cmd engine.Command, writes bool) {
 	if writes && !c.batch.writes {
-		c.flush()
+		c.flushBatch()
 	}
 	c.batch.add(call, cmd, writes)
 }
 
-// readsKeys reports whether the values of a command's keys may be in its reply and be cached by
-// the client. All keys of a script count if it reads anything.
+// readsKeys reports whether the reply to a command may contain the values of its keys, so that the
+// client may cache them. For a script that reads anything, all its keys count.
 func (c *conn) readsKeys(cmd *command, args [][]byte) bool {
 	if cmd.Group == spec.GroupScripting {
 		return c.srv.cfg.Store.Engine().ScriptReads(cmd.Command, args)
@@ -140,38 +142,39 @@ func (c *conn) readsKeys(cmd *command, args [][]byte) bool {
 	return cmd.Is(spec.ReadOnly)
 }
 
-// trackKeys records the keys that a command reads for a client with CLIENT TRACKING. Earlier
-// writes in the batch run first, or they would invalidate the keys at once.
+// trackKeys records the keys that a command reads for a client with CLIENT TRACKING. Earlier writes
+// in the batch run first, because they would otherwise invalidate the keys immediately.
 func (c *conn) trackKeys(cmd *command, args [][]byte) {
 	if c.batch.writes {
-		c.flush()
+		c.flushBatch()
 	}
 	cmd.EachKey(args, func(key []byte) { c.batch.tracked = append(c.batch.tracked, string(key)) })
 }
 
-// atOnce runs a handler that does not need the store before the commands of the batch, and
-// keeps its reply for the right place.
-func (c *conn) atOnce(run func()) {
+// replyEarly calls run, which must not need the store, without running the pending batch first. The
+// reply that run writes is set aside, and is later merged into the batch's replies at the right
+// position.
+func (c *conn) replyEarly(run func()) {
 	b := &c.batch
 	if len(b.cmds) == 0 {
 		run()
 		return
 	}
-	c.Out, b.ready = b.ready, c.Out
+	c.Out, b.earlyReplies = b.earlyReplies, c.Out
 	run()
-	c.Out, b.ready = b.ready, c.Out
-	b.places = append(b.places, place{at: len(b.cmds), to: len(b.ready)})
+	c.Out, b.earlyReplies = b.earlyReplies, c.Out
+	b.earlyPositions = append(b.earlyPositions, earlyPosition{before: len(b.cmds), end: len(b.earlyReplies)})
 }
 
-// check returns the error reply to a command that must not run, or "". The order of the
-// checks is that of Redis (processCommand).
-func (c *conn) check(cmd *command, args [][]byte) string {
+// checkCommand returns the error reply to a command that must not run, or "". The checks are in the
+// same order as in Redis's processCommand.
+func (c *conn) checkCommand(cmd *command, args [][]byte) string {
 	switch {
 	case cmd == nil:
-		return c.unknown(args)
+		return c.unknownCommandError(args)
 	case c.reader.Refused():
 		return replica.ErrTooLarge.Error()
-	case c.forOperators && !forOperators(cmd):
+	case c.reserved && !allowedOnReservedConn(cmd):
 		c.quit = true
 		c.srv.stats.rejected.Add(1)
 		return msgMaxClients
@@ -179,15 +182,15 @@ func (c *conn) check(cmd *command, args [][]byte) string {
 		return resp.MsgWrongArity(cmd.Name)
 	case !c.Authed && !cmd.Is(spec.NoAuth):
 		return msgNoAuth
-	case c.multi.open && (cmd.Is(spec.NoMulti) || cmd.mode&notInMulti != 0):
+	case c.multi.isOpen() && (cmd.Is(spec.NoMulti) || cmd.mode&notInMulti != 0):
 		return "ERR Command not allowed inside a transaction"
 	}
 	if text := c.checkPermission(cmd, args); text != "" {
 		return text
 	}
 	switch {
-	case c.multi.open && c.srv.cfg.Store.Engine().RefusesCommand(c.DB, cmd.Command, args) && c.srv.cfg.Store.IsLeader():
-		return engine.OutOfMemory // now, not by EXEC
+	case c.multi.isOpen() && c.srv.cfg.Store.Engine().RefusesCommand(c.DB, cmd.Command, args) && c.srv.cfg.Store.IsLeader():
+		return engine.OutOfMemory // as in Redis, when the command is queued and not at EXEC
 	case c.srv.lacksReplicas(c, cmd, args):
 		return "NOREPLICAS Not enough good replicas to write."
 	case c.srv.cfg.FollowerWrites != "" && c.isRejectedWrite(cmd):
@@ -195,21 +198,21 @@ func (c *conn) check(cmd *command, args [][]byte) string {
 	case c.Proto < 3 && cmd.mode&whileSubscribed == 0 && c.subs.Total() > 0:
 		return "ERR Can't execute '" + cmd.Name + "': only (P|S)SUBSCRIBE / " +
 			"(P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
-	case c.srv.scripts.since.Load() != 0 && !cmd.Is(spec.AllowBusy|spec.ClusterControl) && c.srv.busy():
+	case c.srv.scripts.since.Load() != 0 && !cmd.Is(spec.AllowBusy|spec.ClusterControl) && c.srv.scriptIsBusy():
 		return c.srv.scripts.busyText()
 	}
 	return ""
 }
 
-// unknown returns the error reply to an unknown command or subcommand.
-func (c *conn) unknown(args [][]byte) string {
+// unknownCommandError returns the error reply to an unknown command or subcommand.
+func (c *conn) unknownCommandError(args [][]byte) string {
 	if container := spec.Container(args); container != nil {
-		if container.Is(spec.ClusterControl) { // it has no HELP
+		if container.Is(spec.ClusterControl) { // PINGD has no HELP subcommand to point to
 			return "ERR unknown subcommand '" + resp.Quote(args[1]) + "'. Try PEER, MEMBERS, STATUS, COMPARE, TRANSFER [name], REMOVE name, BACKUP [STALE], FOLLOW [url|SWITCH]."
 		}
 		return resp.MsgUnknownSubcommand(container.Name, args[1])
 	}
-	if crossProtocol(args[0]) {
+	if looksLikeHTTP(args[0]) {
 		if c.srv.logLimit.Allow() {
 			c.srv.log.Warn("possible cross protocol attack, connection closed", "client", c.ID, "addr", c.Addr)
 		}
@@ -218,28 +221,29 @@ func (c *conn) unknown(args [][]byte) string {
 	return resp.MsgUnknownCommand(args)
 }
 
-// crossProtocol reports whether name begins an HTTP request. A web page can make a browser
-// send one with Redis commands in its body.
-func crossProtocol(name []byte) bool {
+// looksLikeHTTP reports whether a command name is really the start of an HTTP request line or
+// header. A web page can make a browser send a request with Redis commands in its body.
+func looksLikeHTTP(name []byte) bool {
 	return bytes.EqualFold(name, []byte("POST")) || bytes.EqualFold(name, []byte("Host:"))
 }
 
-// dispatchSilently runs a command and discards its reply, unless it is CLIENT REPLY ON.
+// dispatchSilently handles a command after CLIENT REPLY OFF or SKIP. It runs the command and
+// discards the reply, unless the command is CLIENT REPLY ON.
 func (c *conn) dispatchSilently(cmd *command, args [][]byte) {
-	c.flush()
-	if c.write() != nil { // a command that waits would do so
+	c.flushBatch()
+	if c.writeOutput() != nil { // the earlier replies must leave c.Out before it is discarded
 		c.quit = true
 		return
 	}
 	if c.Mode == session.ReplySkip {
 		c.Mode = session.ReplySkipping
 	}
-	c.last = cmd
-	if text := c.check(cmd, args); text != "" {
-		c.reject(cmd, text)
+	c.lastCommand = cmd
+	if text := c.checkCommand(cmd, args); text != "" {
+		c.rejectCommand(cmd, text)
 	} else {
-		c.route(cmd, args)
-		c.flush()
+		c.routeCommand(cmd, args)
+		c.flushBatch()
 	}
 	switch c.Mode {
 	case session.ReplyOn: // this command was CLIENT REPLY ON: the client expects the reply

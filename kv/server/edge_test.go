@@ -86,7 +86,7 @@ func TestIdleTimeoutIsRemoved(t *testing.T) {
 		c := newConn(t.Context(), r.Server, nc)
 		idle := func(seconds int64) bool {
 			r.live.timeout.Store(seconds)
-			if err := c.awaitInput(); err != nil {
+			if err := c.updateIdleDeadline(); err != nil {
 				t.Fatal(err)
 			}
 			return !nc.read.IsZero()

@@ -37,7 +37,7 @@ func (c *conn) sendRDB([][]byte) {
 		c.Fail(msgNoMaster)
 		return
 	}
-	if text := c.streamRefusal("SYNC"); text != "" {
+	if text := c.checkCanStream("SYNC"); text != "" {
 		c.Fail(text)
 		return
 	}
@@ -46,11 +46,11 @@ func (c *conn) sendRDB([][]byte) {
 		if !begun { // an error before the first byte of the file has a reply
 			begun = true
 			c.Out = append(c.Out, "$EOF:"+mark+"\r\n"...)
-			if err := c.write(); err != nil {
+			if err := c.writeOutput(); err != nil {
 				return 0, err
 			}
 		}
-		return len(b), c.stream(b)
+		return len(b), c.writeStreamChunk(b)
 	}), 64<<10)
 	err := c.srv.writeRDB(c.ctx, w, false)
 	if err != nil && !begun {
@@ -69,7 +69,7 @@ func (c *conn) sendRDB([][]byte) {
 		log.Warn("sending the data as an RDB file failed", "err", err)
 		return
 	}
-	c.srv.saves.note()
+	c.srv.saves.recordBackup()
 	log.Info("sent the data as an RDB file")
 }
 

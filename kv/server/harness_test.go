@@ -207,7 +207,7 @@ func start(t testing.TB, change func(*Config)) *running {
 	t.Helper()
 	l := testkit.Listen(t)
 	store := newLoneStore()
-	cfg := Config{Listener: l, Store: store, Name: "n1", loops: *loops, settledAfter: -1}
+	cfg := Config{Listener: l, Store: store, Name: "n1", loops: *loops, passesToJoin: -1}
 	if testkit.Simulated(t) {
 		cfg.dialSource = testkit.Dialer(t).DialContext
 	}

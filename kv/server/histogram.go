@@ -8,67 +8,69 @@ import (
 	"pingd/kv/resp"
 )
 
-// A histogram has buckets for times of up to half an hour: eight between a power of two, in
-// microseconds, and the next.
+// A histogram covers durations from a microsecond to about half an hour. The range between two
+// powers of two is divided into eight buckets. The first three powers have only eight values in
+// total, so they share one set of buckets.
 const (
 	histogramPowers  = 31
-	histogramParts   = 8
-	histogramBuckets = (histogramPowers - 2) * histogramParts
+	bucketsPerPower  = 8
+	histogramBuckets = (histogramPowers - 2) * bucketsPerPower
 )
 
-// histogram counts durations. The zero value is empty and takes little memory. It is safe for
-// concurrent use.
+// histogram counts durations. The zero value is empty, and allocates its buckets on first use. It
+// is safe for concurrent use.
 type histogram struct {
-	n atomic.Pointer[[histogramBuckets]atomic.Int64]
+	buckets atomic.Pointer[[histogramBuckets]atomic.Int64]
 }
 
-// bucketOf returns the bucket of a time in microseconds.
+// bucketOf returns the bucket for a duration in microseconds.
 func bucketOf(us int64) int {
-	rest := uint64(max(us, 1) - 1) // so that a power of two is the last time of its bucket
-	if rest < histogramParts {
+	rest := uint64(max(us, 1) - 1) // so that a power of two is the upper bound of its bucket
+	if rest < bucketsPerPower {
 		return int(rest)
 	}
 	power := bits.Len64(rest) - 1
-	part := int(rest>>(power-3)) - histogramParts
-	return min((power-2)*histogramParts+part, histogramBuckets-1)
+	// The three bits after the highest bit select one of the power's eight buckets.
+	part := int(rest>>(power-3)) - bucketsPerPower
+	return min((power-2)*bucketsPerPower+part, histogramBuckets-1)
 }
 
-// bound returns the greatest time of a bucket in microseconds.
-func bound(bucket int) int64 {
-	if bucket < histogramParts {
+// bucketBound returns the longest duration in a bucket, in microseconds.
+func bucketBound(bucket int) int64 {
+	if bucket < bucketsPerPower {
 		return int64(bucket) + 1
 	}
-	return int64(histogramParts+bucket%histogramParts+1) << (bucket/histogramParts - 1)
+	return int64(bucketsPerPower+bucket%bucketsPerPower+1) << (bucket/bucketsPerPower - 1)
 }
 
-// note counts one duration.
-func (h *histogram) note(took time.Duration) {
-	n := h.n.Load()
+// record counts one duration.
+func (h *histogram) record(took time.Duration) {
+	n := h.buckets.Load()
 	if n == nil {
-		h.n.CompareAndSwap(nil, new([histogramBuckets]atomic.Int64))
-		n = h.n.Load()
+		h.buckets.CompareAndSwap(nil, new([histogramBuckets]atomic.Int64))
+		n = h.buckets.Load()
 	}
 	n[bucketOf(took.Microseconds())].Add(1)
 }
 
 // reset sets all counts to 0.
 func (h *histogram) reset() {
-	if n := h.n.Load(); n != nil {
+	if n := h.buckets.Load(); n != nil {
 		for i := range n {
 			n[i].Store(0)
 		}
 	}
 }
 
-// each calls fn with the bound of each bucket in use, and how many durations it and those
-// before it have.
-func (h *histogram) each(fn func(us, sum int64)) {
+// eachBucket calls fn for each non-empty bucket, with its upper bound and the cumulative count up
+// to that bound.
+func (h *histogram) eachBucket(fn func(us, sum int64)) {
 	sum := int64(0)
-	if n := h.n.Load(); n != nil {
+	if n := h.buckets.Load(); n != nil {
 		for i := range n {
 			if here := n[i].Load(); here > 0 {
 				sum += here
-				fn(bound(i), sum)
+				fn(bucketBound(i), sum)
 			}
 		}
 	}
@@ -76,15 +78,15 @@ func (h *histogram) each(fn func(us, sum int64)) {
 
 // calls returns the number of counted durations.
 func (h *histogram) calls() (n int64) {
-	h.each(func(_, sum int64) { n = sum })
+	h.eachBucket(func(_, sum int64) { n = sum })
 	return n
 }
 
-// percentile returns the time in microseconds that the given percentage of durations did not exceed, to
-// within an eighth.
+// percentile returns the duration in microseconds that the given percentage of the durations did
+// not exceed. The result is accurate to within an eighth.
 func (h *histogram) percentile(percent float64) (us int64) {
 	want := max(int64(percent/100*float64(h.calls())+0.5), 1)
-	h.each(func(bound, sum int64) {
+	h.eachBucket(func(bound, sum int64) {
 		if us == 0 && sum >= want {
 			us = bound
 		}
@@ -98,8 +100,8 @@ type namedHistogram struct {
 	*histogram
 }
 
-// replyHistograms writes the reply of LATENCY HISTOGRAM: the calls of each command, and how
-// many took at most as long as the bound of each bucket.
+// replyHistograms writes the reply of LATENCY HISTOGRAM. For each command, it has the number of
+// calls and their cumulative distribution. As in Redis, the bounds are powers of two.
 func replyHistograms(w *resp.Writer, list []namedHistogram) {
 	var used []namedHistogram
 	for _, h := range list {
@@ -116,8 +118,9 @@ func replyHistograms(w *resp.Writer, list []namedHistogram) {
 		w.BulkString("histogram_usec")
 		type bin struct{ us, n int64 }
 		var bins []bin
-		h.each(func(us, sum int64) {
-			if us = 1 << bits.Len64(uint64(us-1)); len(bins) > 0 && bins[len(bins)-1].us == us {
+		h.eachBucket(func(us, sum int64) {
+			us = 1 << bits.Len64(uint64(us-1)) // round up to a power of two
+			if len(bins) > 0 && bins[len(bins)-1].us == us {
 				bins[len(bins)-1].n = sum
 			} else {
 				bins = append(bins, bin{us, sum})
@@ -131,13 +134,13 @@ func replyHistograms(w *resp.Writer, list []namedHistogram) {
 	}
 }
 
-// latencyHelp is LATENCY HELP.
+// latencyHelp implements LATENCY HELP.
 func latencyHelp(w *resp.Writer) {
 	w.Help("LATENCY",
 		"DOCTOR",
 		"    Return a report in plain text.",
 		"GRAPH <event>",
-		"    Return the spikes of an event as a drawing in text.",
+		"    Return a text graph of the spikes of an event.",
 		"HISTOGRAM [<command> ...]",
 		"    Return the distribution of the time that commands took on this node.",
 		"HISTORY <event>",

@@ -2,40 +2,41 @@ package server
 
 import "strings"
 
-// infoSections are the sections of INFO in their order.
+// infoSections lists the sections of INFO in their order.
 var infoSections = []struct {
 	title string
-	extra bool // only by name, with all and with everything
-	write func(f *infoFacts, b *strings.Builder)
+	extra bool // not a default section: shown only by name, or for "all" and "everything"
+	write func(f *infoData, b *strings.Builder)
 }{
-	{"Server", false, (*infoFacts).infoServer},
-	{"Clients", false, (*infoFacts).infoClients},
-	{"Memory", false, (*infoFacts).infoMemory},
-	{"Persistence", false, (*infoFacts).infoPersistence},
-	{"Stats", false, (*infoFacts).infoStats},
-	{"Replication", false, (*infoFacts).infoReplication},
-	{"CPU", false, (*infoFacts).infoCPU},
-	{"Modules", false, func(*infoFacts, *strings.Builder) {}},
-	{"Commandstats", true, (*infoFacts).infoCommands},
-	{"Latencystats", true, (*infoFacts).infoLatencies},
-	{"Errorstats", false, (*infoFacts).infoErrors},
-	{"Cluster", false, func(_ *infoFacts, b *strings.Builder) { writeField(b, "cluster_enabled", 0) }},
-	{"Raft", false, (*infoFacts).infoRaft},
-	{"Keyspace", false, (*infoFacts).infoKeyspace},
+	{"Server", false, (*infoData).infoServer},
+	{"Clients", false, (*infoData).infoClients},
+	{"Memory", false, (*infoData).infoMemory},
+	{"Persistence", false, (*infoData).infoPersistence},
+	{"Stats", false, (*infoData).infoStats},
+	{"Replication", false, (*infoData).infoReplication},
+	{"CPU", false, (*infoData).infoCPU},
+	{"Modules", false, func(*infoData, *strings.Builder) {}},
+	{"Commandstats", true, (*infoData).infoCommands},
+	{"Latencystats", true, (*infoData).infoLatencies},
+	{"Errorstats", false, (*infoData).infoErrors},
+	{"Cluster", false, func(_ *infoData, b *strings.Builder) { writeField(b, "cluster_enabled", 0) }},
+	{"Raft", false, (*infoData).infoRaft},
+	{"Keyspace", false, (*infoData).infoKeyspace},
 }
 
-// render returns the given sections (INFO [section ...]), by their names or default, all or
-// everything. Without a section it returns the default ones.
-func (f *infoFacts) render(sections [][]byte) string {
+// render returns the text of INFO [section ...]. A section is selected by its name or by one of the
+// words default, all and everything. Without arguments, render returns the default sections.
+func (f *infoData) render(sections [][]byte) string {
 	want := map[string]bool{}
 	for _, a := range sections {
 		want[strings.ToLower(string(a))] = true
 	}
-	def := len(sections) == 0 || want["default"]
-	all := want["all"] || want["everything"]
+	wantDefault := len(sections) == 0 || want["default"]
+	wantAll := want["all"] || want["everything"]
 	var b strings.Builder
 	for _, s := range infoSections {
-		if !want[strings.ToLower(s.title)] && !all && !(def && !s.extra) {
+		selected := want[strings.ToLower(s.title)] || wantAll || (wantDefault && !s.extra)
+		if !selected {
 			continue
 		}
 		if b.Len() > 0 {

@@ -31,16 +31,16 @@ func (c fakeCluster) Leader() (replica.Member, bool) {
 	return replica.Member{}, false
 }
 
-func facts(c fakeCluster) *infoFacts {
+func facts(c fakeCluster) *infoData {
 	var times histogram
 	for range 99 {
-		times.note(20 * time.Microsecond)
+		times.record(20 * time.Microsecond)
 	}
-	times.note(5 * time.Millisecond)
+	times.record(5 * time.Millisecond)
 	settings := map[string]string{"latency-tracking": "yes"}
-	return &infoFacts{
+	return &infoData{
 		setting: func(name string) string { return cmp.Or(settings[name], "1") }, runID: "id", errorCodes: map[string]int64{"ERR": 1, "A": 2},
-		calls:       []commandCalls{{"get", 3, 1, 2, 30 * time.Microsecond, &times}, {name: "unused", times: new(histogram)}},
+		calls:       []commandStats{{"get", 3, 1, 2, 30 * time.Microsecond, &times}, {name: "unused", durations: new(histogram)}},
 		percentiles: []float64{50, 99.9}, raft: c.Status(), replication: newReplicationInfo(c),
 	}
 }
@@ -106,7 +106,7 @@ func TestErrorCodesAreLimited(t *testing.T) {
 		c.count(strings.Repeat(string(rune('A'+i%26)), 1+i/26) + " x")
 	}
 	all := c.all()
-	if len(all) > maxCodes+1 || all["WRONGTYPE"] != 1 || all["ERR"] != 1 || all["OTHER"] == 0 {
+	if len(all) > maxErrorCodes+1 || all["WRONGTYPE"] != 1 || all["ERR"] != 1 || all["OTHER"] == 0 {
 		t.Errorf("%d codes", len(all))
 	}
 	if c.reset(); len(c.all()) != 0 {
@@ -131,17 +131,17 @@ func TestInfoLatencystats(t *testing.T) {
 func TestRates(t *testing.T) {
 	var r rates
 	now := time.Unix(1000, 0)
-	if got := r.now(); got != (perSecond{}) {
+	if got := r.current(); got != (perSecond{}) {
 		t.Errorf("without samples %+v", got)
 	}
 	for i := range int64(40) {
-		r.note(now.Add(time.Duration(i)*100*time.Millisecond), 7*i, 1024*i, 2048*i)
+		r.record(now.Add(time.Duration(i)*100*time.Millisecond), 7*i, 1024*i, 2048*i)
 	}
-	if got := r.now(); got.commands != 70 || got.inKiB != 10 || got.outKiB != 20 {
+	if got := r.current(); got.commands != 70 || got.inKiB != 10 || got.outKiB != 20 {
 		t.Errorf("%+v", got)
 	}
-	r.note(now.Add(time.Minute), 0, 0, 0) // CONFIG RESETSTAT
-	if got := r.now(); got != (perSecond{}) {
+	r.record(now.Add(time.Minute), 0, 0, 0) // CONFIG RESETSTAT
+	if got := r.current(); got != (perSecond{}) {
 		t.Errorf("after a reset %+v", got)
 	}
 }

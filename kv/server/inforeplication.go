@@ -12,23 +12,24 @@ import (
 	"pingd/kv/resp"
 )
 
-// replicationInfo describes the cluster in the terms of Redis: the leader is the master, the
-// other nodes are its slaves.
+// replicationInfo describes the cluster in the terms of Redis: the leader is the master, and the
+// other nodes are its slaves. During a migration, the leader appears as a slave of the Redis server
+// that it copies.
 type replicationInfo struct {
 	master                 bool // this node is the leader
 	linkUp                 bool // there is a leader
-	readOnly               bool // this node rejects writes unless it leads; not set by newReplicationInfo
+	readOnly               bool // this node rejects writes while it is a follower; not set by newReplicationInfo
 	masterHost, masterPort string
 	offset                 int64 // log index that this node has applied
 	slaves                 []replicaInfo
-	source                 *migrate.Status // the server that the cluster copies, if this node does it
+	source                 *migrate.Status // the Redis server that is being migrated; set only on the leader
 }
 
-// replicaInfo is a node that is not the leader.
+// replicaInfo describes a follower.
 type replicaInfo struct {
 	host, port string
 	online     bool
-	offset     int64 // last log index that it is known to have applied
+	offset     int64 // last log index that the follower is known to have applied
 	lag        int64 // seconds since the last contact
 }
 
@@ -64,7 +65,7 @@ func splitAddr(addr string) (host, port string) {
 	return host, port
 }
 
-func (f *infoFacts) infoReplication(b *strings.Builder) {
+func (f *infoData) infoReplication(b *strings.Builder) {
 	v := f.replication
 	if v.master {
 		writeField(b, "role", "master")
@@ -92,8 +93,8 @@ func (f *infoFacts) infoReplication(b *strings.Builder) {
 		"repl_backlog_first_byte_offset", 0, "repl_backlog_histlen", 0)
 }
 
-// infoSlave writes the fields of a node that copies the data of another one.
-func (f *infoFacts) infoSlave(b *strings.Builder, v replicationInfo) {
+// infoSlave writes the fields that Redis shows on a replica.
+func (f *infoData) infoSlave(b *strings.Builder, v replicationInfo) {
 	status := "down"
 	if v.linkUp {
 		status = "up"
@@ -102,17 +103,17 @@ func (f *infoFacts) infoSlave(b *strings.Builder, v replicationInfo) {
 	writeField(b, "master_host", v.masterHost)
 	writeField(b, "master_port", v.masterPort)
 	writeField(b, "master_link_status", status)
-	silent, syncs := int64(f.raft.LastHeard), 0
+	idleSeconds, syncInProgress := int64(f.raft.LastHeard), 0
 	if v.source != nil {
-		silent = max(0, time.Now().UnixMilli()-v.source.Contact) / 1000
+		idleSeconds = max(0, time.Now().UnixMilli()-v.source.Contact) / 1000
 		if v.source.Loads {
-			syncs = 1
+			syncInProgress = 1
 		}
 	}
-	writeField(b, "master_last_io_seconds_ago", silent)
-	writeField(b, "master_sync_in_progress", syncs)
+	writeField(b, "master_last_io_seconds_ago", idleSeconds)
+	writeField(b, "master_sync_in_progress", syncInProgress)
 	if !v.linkUp {
-		writeField(b, "master_link_down_since_seconds", silent)
+		writeField(b, "master_link_down_since_seconds", idleSeconds)
 	}
 	if v.source != nil {
 		f.infoSource(b, v.source)
@@ -122,7 +123,7 @@ func (f *infoFacts) infoSlave(b *strings.Builder, v replicationInfo) {
 	if v.source == nil {
 		writeField(b, "slave_priority", f.setting("replica-priority"))
 	} else {
-		writeField(b, "slave_priority", 0) // its Sentinels must not promote this node
+		writeField(b, "slave_priority", 0) // the Sentinels of the source must not promote this node
 	}
 	readOnly := 0
 	if v.readOnly {
@@ -132,8 +133,8 @@ func (f *infoFacts) infoSlave(b *strings.Builder, v replicationInfo) {
 	writeField(b, "replica_announced", 1)
 }
 
-// infoSource writes fields that Redis does not have, about the server that the cluster copies.
-func (f *infoFacts) infoSource(b *strings.Builder, v *migrate.Status) {
+// infoSource writes pingd's own fields about the progress of a migration.
+func (f *infoData) infoSource(b *strings.Builder, v *migrate.Status) {
 	writeField(b, "copy_lag_bytes", v.Behind)
 	writeField(b, "copy_lag_seconds", strconv.FormatFloat(float64(v.BehindMS)/1000, 'f', 1, 64))
 	writeField(b, "copy_failed_commands", v.Failed)
@@ -142,8 +143,8 @@ func (f *infoFacts) infoSource(b *strings.Builder, v *migrate.Status) {
 	}
 }
 
-// infoRaft writes a section that Redis does not have, about the replicated log.
-func (f *infoFacts) infoRaft(b *strings.Builder) {
+// infoRaft writes pingd's own section about the replicated log.
+func (f *infoData) infoRaft(b *strings.Builder) {
 	st := f.raft
 	writeField(b, "raft_cluster", st.Cluster)
 	writeField(b, "raft_name", st.Name)
@@ -166,7 +167,7 @@ func programVersion() string {
 	return "unknown"
 }
 
-// replyRole is ROLE.
+// replyRole implements ROLE.
 func replyRole(w *resp.Writer, s Store) {
 	v := newReplicationInfo(s)
 	if v.master {

@@ -13,24 +13,29 @@ import (
 	"pingd/kv/resp"
 )
 
+// writeField writes one line of INFO. Many fields in this file have constant values: they describe
+// features that pingd lacks, and exist because tools expect them.
 func writeField(b *strings.Builder, name string, value any) { fmt.Fprintf(b, "%s:%v\r\n", name, value) }
 
-// writeFields writes fields, which are names and values in turn.
+// writeFields writes several lines of INFO from alternating names and values.
 func writeFields(b *strings.Builder, fields ...any) {
 	for i := 0; i < len(fields); i += 2 {
 		writeField(b, fields[i].(string), fields[i+1])
 	}
 }
 
-func (f *infoFacts) infoServer(b *strings.Builder) {
+// lruClockMask cuts a Unix time down to the 24 bits of Redis's LRU clock.
+const lruClockMask = 1<<24 - 1
+
+func (f *infoData) infoServer(b *strings.Builder) {
 	up := time.Since(f.started)
 	writeFields(b, "redis_version", resp.RedisVersion, "redis_git_sha1", "00000000", "redis_git_dirty", 0, "redis_build_id", "0",
 		"redis_mode", "standalone", "pingd_version", programVersion(), "pingd_name", f.name,
-		"os", kernel(), "arch_bits", 32<<(^uint(0)>>63), "monotonic_clock", "go", "multiplexing_api", "goroutines",
+		"os", osDescription(), "arch_bits", strconv.IntSize, "monotonic_clock", "go", "multiplexing_api", "goroutines",
 		"go_version", runtime.Version(), "process_id", os.Getpid(), "process_supervised", "no", "run_id", f.runID,
 		"tcp_port", f.setting("port"), "server_time_usec", time.Now().UnixMicro(),
 		"uptime_in_seconds", int64(up.Seconds()), "uptime_in_days", int64(up.Hours()/24), "hz", f.setting("hz"),
-		"configured_hz", f.setting("hz"), "lru_clock", time.Now().Unix()&(1<<24-1), "executable", executable(),
+		"configured_hz", f.setting("hz"), "lru_clock", time.Now().Unix()&lruClockMask, "executable", executable(),
 		"config_file", "", "io_threads_active", 0)
 }
 
@@ -42,41 +47,42 @@ func executable() string {
 	return path
 }
 
-func (f *infoFacts) infoClients(b *strings.Builder) {
+func (f *infoData) infoClients(b *strings.Builder) {
 	writeFields(b, "connected_clients", f.clients, "cluster_connections", 0, "maxclients", f.maxClients,
 		"client_recent_max_input_buffer", 0, "client_recent_max_output_buffer", 0, "blocked_clients", f.blocked,
 		"tracking_clients", f.tracking.Clients, "pubsub_clients", f.pubSubClients, "clients_in_timeout_table", 0)
 }
 
-func (f *infoFacts) infoMemory(b *strings.Builder) {
+func (f *infoData) infoMemory(b *strings.Builder) {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	data, rss := uint64(f.data.Bytes), m.Sys-m.HeapReleased
 	peak := max(m.HeapSys, data)
 	limit, _ := strconv.ParseUint(f.setting("maxmemory"), 10, 64)
 	total := hostMemory()
-	// used_memory is what maxmemory limits: the data, without what Go has yet to free.
-	writeFields(b, "used_memory", data, "used_memory_human", human(data), "used_memory_rss", rss,
-		"used_memory_rss_human", human(rss), "used_memory_peak", peak, "used_memory_peak_human", human(peak),
-		"used_memory_peak_perc", percent(data, peak), "used_memory_overhead", 0, "used_memory_startup", 0,
+	// used_memory is the figure that maxmemory limits: the size of the data, without garbage that
+	// Go has yet to collect.
+	writeFields(b, "used_memory", data, "used_memory_human", humanBytes(data), "used_memory_rss", rss,
+		"used_memory_rss_human", humanBytes(rss), "used_memory_peak", peak, "used_memory_peak_human", humanBytes(peak),
+		"used_memory_peak_perc", formatPercent(data, peak), "used_memory_overhead", 0, "used_memory_startup", 0,
 		"used_memory_dataset", data, "used_memory_dataset_perc", "100.00%",
 		"allocator_allocated", m.HeapAlloc, "allocator_active", m.HeapInuse, "allocator_resident", rss,
-		"total_system_memory", total, "total_system_memory_human", human(total),
+		"total_system_memory", total, "total_system_memory_human", humanBytes(total),
 		"used_memory_lua", 0, "used_memory_vm_eval", 0, "used_memory_scripts_eval", f.data.ScriptMem, "number_of_cached_scripts", f.data.Scripts,
 		"number_of_functions", f.data.Functions, "number_of_libraries", f.data.Libraries,
 		"used_memory_functions", f.data.FunctionMem, "used_memory_scripts", f.data.ScriptMem+f.data.FunctionMem,
-		"maxmemory", limit, "maxmemory_human", human(limit), "maxmemory_policy", f.setting("maxmemory-policy"),
+		"maxmemory", limit, "maxmemory_human", humanBytes(limit), "maxmemory_policy", f.setting("maxmemory-policy"),
 		"mem_fragmentation_ratio", fmt.Sprintf("%.2f", float64(rss)/float64(max(m.HeapAlloc, 1))),
 		"mem_fragmentation_bytes", int64(rss)-int64(m.HeapAlloc), "mem_not_counted_for_evict", 0,
 		"mem_replication_backlog", 0, "mem_clients_slaves", 0, "mem_clients_normal", 0, "mem_aof_buffer", 0,
 		"mem_allocator", "go", "active_defrag_running", 0, "lazyfree_pending_objects", 0, "lazyfreed_objects", 0)
 }
 
-func percent(part, whole uint64) string {
-	return fmt.Sprintf("%.2f%%", 100*float64(part)/float64(max(whole, 1)))
+func formatPercent(part, total uint64) string {
+	return fmt.Sprintf("%.2f%%", 100*float64(part)/float64(max(total, 1)))
 }
 
-func human(n uint64) string {
+func humanBytes(n uint64) string {
 	const k = 1024.0
 	switch f := float64(n); {
 	case f < k:
@@ -90,10 +96,12 @@ func human(n uint64) string {
 	}
 }
 
-// infoPersistence counts changes since the latest RDB file, although each acknowledged write is on
-// the disks of a majority of nodes. The log is what Redis calls the AOF, the snapshot its base.
-func (f *infoFacts) infoPersistence(b *strings.Builder) {
-	running, current, status, took := 0, -1, "ok", -1
+// infoPersistence writes the section Persistence. The AOF fields describe the Raft log, with the
+// snapshot as its base. The RDB fields describe the files of SAVE and BGSAVE, which durability does
+// not depend on.
+func (f *infoData) infoPersistence(b *strings.Builder) {
+	running, status := 0, "ok"
+	current, took := -1, -1 // seconds of the running and of the latest save; -1 if there is none
 	if f.saves.running {
 		running, current = 1, int(f.saves.current.Seconds())
 	}
@@ -107,7 +115,7 @@ func (f *infoFacts) infoPersistence(b *strings.Builder) {
 		"current_fork_perc", "0.00", "current_save_keys_processed", 0, "current_save_keys_total", 0,
 		"rdb_changes_since_last_save", f.saves.changes, "rdb_bgsave_in_progress", running, "rdb_last_save_time", f.lastSave,
 		"rdb_last_bgsave_status", status, "rdb_last_bgsave_time_sec", took, "rdb_current_bgsave_time_sec", current,
-		"rdb_saves", f.saves.done, "rdb_last_cow_size", 0, "rdb_last_load_keys_expired", 0, "rdb_last_load_keys_loaded", 0,
+		"rdb_saves", f.saves.succeeded, "rdb_last_cow_size", 0, "rdb_last_load_keys_expired", 0, "rdb_last_load_keys_loaded", 0,
 		"aof_enabled", 1, "aof_rewrite_in_progress", 0, "aof_rewrite_scheduled", 0, "aof_last_rewrite_time_sec", -1,
 		"aof_current_rewrite_time_sec", -1, "aof_last_bgrewrite_status", "ok", "aof_rewrites", 0,
 		"aof_last_write_status", "ok", "aof_last_cow_size", 0, "aof_current_size", f.raft.SnapBytes+f.raft.LogBytes,
@@ -115,15 +123,15 @@ func (f *infoFacts) infoPersistence(b *strings.Builder) {
 		"aof_delayed_fsync", 0)
 }
 
-func (f *infoFacts) infoStats(b *strings.Builder) {
+func (f *infoData) infoStats(b *strings.Builder) {
 	writeFields(b, "total_connections_received", f.accepted, "total_commands_processed", f.commands,
 		"instantaneous_ops_per_sec", f.rates.commands, "total_net_input_bytes", f.bytesIn,
 		"total_net_output_bytes", f.bytesOut, "total_net_repl_input_bytes", 0, "total_net_repl_output_bytes", 0,
 		"instantaneous_input_kbps", fmt.Sprintf("%.2f", f.rates.inKiB),
 		"instantaneous_output_kbps", fmt.Sprintf("%.2f", f.rates.outKiB),
 		"rejected_connections", f.rejected, "sync_full", 0, "sync_partial_ok", 0, "sync_partial_err", 0,
-		"client_output_buffer_limit_disconnections", f.cut, "expired_keys", f.seen.Expired, "expired_subkeys", f.seen.ExpiredField, "evicted_keys", f.seen.Evicted,
-		"evicted_clients", 0, "keyspace_hits", f.seen.Hits, "keyspace_misses", f.seen.Misses,
+		"client_output_buffer_limit_disconnections", f.cut, "expired_keys", f.engineCounters.Expired, "expired_subkeys", f.engineCounters.ExpiredField, "evicted_keys", f.engineCounters.Evicted,
+		"evicted_clients", 0, "keyspace_hits", f.engineCounters.Hits, "keyspace_misses", f.engineCounters.Misses,
 		"pubsub_channels", f.channels, "pubsub_patterns", f.patterns, "pubsubshard_channels", f.shards,
 		"latest_fork_usec", 0, "total_forks", 0, "migrate_cached_sockets", 0, "slave_expires_tracked_keys", 0,
 		"tracking_total_keys", f.tracking.Keys, "tracking_total_items", f.tracking.Items,
@@ -131,7 +139,7 @@ func (f *infoFacts) infoStats(b *strings.Builder) {
 		"dump_payload_sanitizations", 0)
 }
 
-func (f *infoFacts) infoCPU(b *strings.Builder) {
+func (f *infoData) infoCPU(b *strings.Builder) {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return
@@ -141,8 +149,8 @@ func (f *infoFacts) infoCPU(b *strings.Builder) {
 		"used_cpu_sys_children", "0.000000", "used_cpu_user_children", "0.000000")
 }
 
-func (f *infoFacts) infoCommands(b *strings.Builder) {
-	slices.SortFunc(f.calls, func(x, y commandCalls) int { return strings.Compare(x.name, y.name) })
+func (f *infoData) infoCommands(b *strings.Builder) {
+	slices.SortFunc(f.calls, func(x, y commandStats) int { return strings.Compare(x.name, y.name) })
 	for _, c := range f.calls {
 		if c.calls+c.rejected == 0 {
 			continue
@@ -153,24 +161,25 @@ func (f *infoFacts) infoCommands(b *strings.Builder) {
 	}
 }
 
-// infoLatencies tells how long commands took, by the percentiles of a setting.
-func (f *infoFacts) infoLatencies(b *strings.Builder) {
+// infoLatencies writes the percentiles of each command's duration that the setting
+// latency-tracking-info-percentiles selects.
+func (f *infoData) infoLatencies(b *strings.Builder) {
 	if f.setting("latency-tracking") != "yes" {
 		return
 	}
 	for _, c := range f.calls {
-		if c.times.calls() == 0 || len(f.percentiles) == 0 {
+		if c.durations.calls() == 0 || len(f.percentiles) == 0 {
 			continue
 		}
 		var list []string
 		for _, p := range f.percentiles {
-			list = append(list, fmt.Sprintf("p%s=%d.000", strconv.FormatFloat(p, 'f', -1, 64), c.times.percentile(p)))
+			list = append(list, fmt.Sprintf("p%s=%d.000", strconv.FormatFloat(p, 'f', -1, 64), c.durations.percentile(p)))
 		}
 		writeField(b, "latency_percentiles_usec_"+c.name, strings.Join(list, ","))
 	}
 }
 
-func (f *infoFacts) infoErrors(b *strings.Builder) {
+func (f *infoData) infoErrors(b *strings.Builder) {
 	counts := f.errorCodes
 	codes := make([]string, 0, len(counts))
 	for code := range counts {
@@ -182,12 +191,12 @@ func (f *infoFacts) infoErrors(b *strings.Builder) {
 	}
 }
 
-func (f *infoFacts) infoKeyspace(b *strings.Builder) {
+func (f *infoData) infoKeyspace(b *strings.Builder) {
 	st := f.data
 	for db := range st.Keys {
 		if st.Keys[db] > 0 {
 			line := fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", st.Keys[db], st.Expires[db])
-			if n := st.Fields[db]; n > 0 { // not in Redis 7.0
+			if n := st.Fields[db]; n > 0 { // a field of Redis 7.4, omitted unless it is needed
 				line += fmt.Sprintf(",subexpiry=%d", n)
 			}
 			writeField(b, fmt.Sprintf("db%d", db), line)

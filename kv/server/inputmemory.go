@@ -8,77 +8,82 @@ import (
 	"time"
 )
 
-// inputMemory bounds what commands that have arrived in part take together. Without room the
-// clients that send large ones wait, that is, nothing more is read from them, except for one at
-// a time: so each command arrives in the end. It has the limit of replyMemory.
+// inputMemory limits the total memory of large commands that have arrived but have not run. It has
+// the same limit as replyMemory.
+//
+// At the limit, the server stops reading from clients that are sending a large command. If all of
+// them waited, no command would complete and no memory would be freed. So one client at a time may
+// exceed the limit.
 type inputMemory struct {
-	held  atomic.Int64
-	turn  chan struct{} // of capacity 1: held by the client that may exceed the limit
-	freed chan struct{} // of capacity 1: held has fallen
+	held      atomic.Int64
+	overdraft chan struct{} // semaphore of capacity 1, held by the client that may exceed the limit
+	freed     chan struct{} // capacity 1; signals that held has decreased
 }
 
 const (
-	smallInput = 1 << 20   // bytes of a command that count as none
-	inputStep  = 256 << 10 // bytes of a large command that are read at once
+	maxUnchargedInput = 1 << 20   // input of one pass up to this size is not charged
+	inputChunk        = 256 << 10 // bytes of a large command that are read at once
 )
 
 func newInputMemory() *inputMemory {
-	return &inputMemory{turn: make(chan struct{}, 1), freed: make(chan struct{}, 1)}
+	return &inputMemory{overdraft: make(chan struct{}, 1), freed: make(chan struct{}, 1)}
 }
 
-// input is what a connection has received of commands that have not run yet.
-type input struct {
-	bytes    int64
-	turn     bool         // holds inputMemory.turn
-	counted  atomic.Int64 // bytes in inputMemory.held
-	reading  atomic.Bool  // the client has to send the rest of a large command
-	progress atomic.Int64 // Unix time in ns at which some of it arrived
+// connInput accounts for the commands that a connection has received but has not run yet.
+type connInput struct {
+	bytes        int64
+	hasOverdraft bool         // the connection holds inputMemory.overdraft
+	charged      atomic.Int64 // this connection's share of inputMemory.held
+	reading      atomic.Bool  // the connection is waiting for the rest of a large command
+	lastProgress atomic.Int64 // Unix time in ns at which that wait began
 }
 
-// Read reads from the client for the parser.
+// Read reads from the client for the RESP parser, and charges large commands to inputMemory.
 func (c *conn) Read(p []byte) (int, error) {
-	if m := c.member.Load(); m != nil {
-		return m.readNow(p)
+	if m := c.inLoop.Load(); m != nil {
+		return m.readAvailable(p)
 	}
 	in := &c.input
+	// While the parser skips an oversized command, it keeps nothing in memory.
 	if c.reader.Discards() {
 		n, err := c.nc.Read(p)
 		c.srv.stats.bytesIn.Add(int64(n))
 		return n, err
 	}
-	if in.bytes > smallInput {
-		if err := c.awaitRoom(); err != nil {
+	if in.bytes > maxUnchargedInput {
+		if err := c.awaitInputMemory(); err != nil {
 			return 0, err
 		}
-		p = p[:min(len(p), inputStep)]
-		in.progress.Store(time.Now().UnixNano())
+		p = p[:min(len(p), inputChunk)]
+		in.lastProgress.Store(time.Now().UnixNano())
 		in.reading.Store(true)
 		defer in.reading.Store(false)
 	}
 	n, err := c.nc.Read(p)
 	c.srv.stats.bytesIn.Add(int64(n))
-	if in.bytes += int64(n); in.bytes > smallInput {
-		c.srv.input.held.Add(in.bytes - in.counted.Swap(in.bytes))
+	in.bytes += int64(n)
+	if in.bytes > maxUnchargedInput {
+		c.srv.input.held.Add(in.bytes - in.charged.Swap(in.bytes))
 	}
 	return n, err
 }
 
-// awaitRoom waits until the connection may receive more of a large command.
-func (c *conn) awaitRoom() error {
+// awaitInputMemory waits until the connection may receive more of a large command.
+func (c *conn) awaitInputMemory() error {
 	m, limit := c.srv.input, &c.srv.replies.limit
-	if c.input.turn || m.held.Load() < limit.Load() {
+	if c.input.hasOverdraft || m.held.Load() < limit.Load() {
 		return nil
 	}
-	look := time.NewTicker(c.srv.replies.stall / 20)
-	defer look.Stop()
+	stallCheck := time.NewTicker(c.srv.replies.stallTimeout / 20)
+	defer stallCheck.Stop()
 	for m.held.Load() >= limit.Load() {
 		select {
-		case m.turn <- struct{}{}:
-			c.input.turn = true
+		case m.overdraft <- struct{}{}:
+			c.input.hasOverdraft = true
 			return nil
 		case <-m.freed:
-		case <-look.C:
-			c.srv.closeSilent()
+		case <-stallCheck.C:
+			c.srv.closeStalledSenders()
 		case <-c.ctx.Done():
 			return context.Cause(c.ctx)
 		}
@@ -89,30 +94,34 @@ func (c *conn) awaitRoom() error {
 	return nil
 }
 
-// inputDone ends the count: the commands that had arrived have run.
-func (c *conn) inputDone() {
+// releaseInput returns the connection's share of inputMemory after its commands have run.
+func (c *conn) releaseInput() {
 	c.input.bytes = 0
-	if n := c.input.counted.Swap(0); n > 0 {
+	if n := c.input.charged.Swap(0); n > 0 {
 		c.srv.input.held.Add(-n)
 		select {
 		case c.srv.input.freed <- struct{}{}:
 		default:
 		}
 	}
-	if c.input.turn {
-		c.input.turn = false
-		<-c.srv.input.turn
+	if c.input.hasOverdraft {
+		c.input.hasOverdraft = false
+		<-c.srv.input.overdraft
 	}
 }
 
-// closeSilent closes connections whose clients do not go on with a large command.
-func (s *Server) closeSilent() {
+// closeStalledSenders closes the connections of clients that have stopped in the middle of a large
+// command.
+func (s *Server) closeStalledSenders() {
 	for _, other := range s.clients.All() {
 		c, ok := other.(*conn)
-		if !ok || !c.input.reading.Load() || c.Info().NoEvict || time.Since(time.Unix(0, c.input.progress.Load())) < s.replies.stall {
+		if !ok || !c.input.reading.Load() || c.Info().NoEvict {
+			continue
+		}
+		if time.Since(time.Unix(0, c.input.lastProgress.Load())) < s.replies.stallTimeout {
 			continue
 		}
 		c.Cut(fmt.Sprintf("client has sent %d MB of a command and then nothing for %v, and others need the memory",
-			c.input.counted.Load()>>20, s.replies.stall))
+			c.input.charged.Load()>>20, s.replies.stallTimeout))
 	}
 }

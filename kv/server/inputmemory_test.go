@@ -19,9 +19,9 @@ func TestPartialCommandsAreBounded(t *testing.T) {
 		const size, limit = 6 << 20, 8 << 20
 		var log lockedBuffer
 		r := start(t, func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-		r.replies.stall = time.Second
+		r.replies.stallTimeout = time.Second
 		// The input is at its peak when a command is complete.
-		const bound = limit + size + 4*(smallInput+inputStep)
+		const bound = limit + size + 4*(maxUnchargedInput+inputChunk)
 		checkBound := func() {
 			if held := r.input.held.Load(); held > bound {
 				t.Errorf("%d bytes of commands, the limit is %d", held, limit)

@@ -17,9 +17,9 @@ import (
 // maxLatencySamples is the number of spikes kept for each event, as in Redis.
 const maxLatencySamples = 160
 
-// latencyMonitor records spikes by event: when commands took longer than
-// latency-monitor-threshold. The zero value records nothing until setThreshold. It is safe
-// for concurrent use.
+// latencyMonitor implements LATENCY. It records spikes, which are commands that took at least
+// latency-monitor-threshold, under the name of an event. The zero value records nothing until
+// setThreshold is called. It is safe for concurrent use.
 type latencyMonitor struct {
 	threshold atomic.Int64 // milliseconds; 0 = off
 
@@ -27,19 +27,20 @@ type latencyMonitor struct {
 	events map[string]*latencySeries
 }
 
-// latencySeries has the spikes of one event, oldest first.
+// latencySeries holds the spikes of one event, oldest first.
 type latencySeries struct {
 	samples []latencySample
 	max     int64
 }
 
+// latencySample is a spike: its Unix time in seconds, and its duration in milliseconds.
 type latencySample struct{ at, ms int64 }
 
-// setThreshold sets the minimum milliseconds of a spike; 0 records nothing.
+// setThreshold sets the shortest duration of a spike in milliseconds. 0 turns recording off.
 func (m *latencyMonitor) setThreshold(ms int64) { m.threshold.Store(ms) }
 
-// note records a duration if it is a spike.
-func (m *latencyMonitor) note(event string, at time.Time, took time.Duration) {
+// record records a duration if it is a spike.
+func (m *latencyMonitor) record(event string, at time.Time, took time.Duration) {
 	limit, ms := m.threshold.Load(), took.Milliseconds()
 	if limit == 0 || ms < limit {
 		return
@@ -65,7 +66,7 @@ func (m *latencyMonitor) note(event string, at time.Time, took time.Duration) {
 	s.samples = append(s.samples, latencySample{at.Unix(), ms})
 }
 
-// replyLatest is LATENCY LATEST.
+// replyLatest implements LATENCY LATEST.
 func (m *latencyMonitor) replyLatest(w *resp.Writer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -81,7 +82,7 @@ func (m *latencyMonitor) replyLatest(w *resp.Writer) {
 	}
 }
 
-// replyHistory is LATENCY HISTORY event.
+// replyHistory implements LATENCY HISTORY event.
 func (m *latencyMonitor) replyHistory(w *resp.Writer, args [][]byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -98,13 +99,13 @@ func (m *latencyMonitor) replyHistory(w *resp.Writer, args [][]byte) {
 	}
 }
 
-// The size of what LATENCY GRAPH draws.
+// The size of the graph of LATENCY GRAPH.
 const (
 	graphColumns = 80
 	graphRows    = 8
 )
 
-// replyGraph is LATENCY GRAPH event: a column for each of the latest spikes, and below it how long ago it was.
+// replyGraph implements LATENCY GRAPH event.
 func (m *latencyMonitor) replyGraph(w *resp.Writer, args [][]byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -114,12 +115,14 @@ func (m *latencyMonitor) replyGraph(w *resp.Writer, args [][]byte) {
 		return
 	}
 	samples := s.samples[max(len(s.samples)-graphColumns, 0):]
-	byTime := func(a, b latencySample) int { return cmp.Compare(a.ms, b.ms) }
-	low, high := slices.MinFunc(samples, byTime).ms, slices.MaxFunc(samples, byTime).ms
-	head := fmt.Sprintf("%s - high %d ms, low %d ms (all time high %d ms)\n", args[2], high, low, s.max)
-	w.Verbatim(head + strings.Repeat("-", graphColumns) + "\n" + drawSpikes(samples, low, high, time.Now().Unix()))
+	byDuration := func(a, b latencySample) int { return cmp.Compare(a.ms, b.ms) }
+	low, high := slices.MinFunc(samples, byDuration).ms, slices.MaxFunc(samples, byDuration).ms
+	title := fmt.Sprintf("%s - high %d ms, low %d ms (all time high %d ms)\n", args[2], high, low, s.max)
+	w.Verbatim(title + strings.Repeat("-", graphColumns) + "\n" + drawSpikes(samples, low, high, time.Now().Unix()))
 }
 
+// drawSpikes draws one column per sample, scaled between low and high. The age of each sample is
+// written vertically below its column.
 func drawSpikes(samples []latencySample, low, high, now int64) string {
 	height := func(p latencySample) int64 { return 1 + (p.ms-low)*(graphRows-1)/max(high-low, 1) }
 	ages := make([]string, len(samples))
@@ -156,7 +159,7 @@ func drawSpikes(samples []latencySample, low, high, now int64) string {
 	return b.String()
 }
 
-// shortAge returns seconds in their greatest unit, such as 5m.
+// shortAge formats a number of seconds in the largest unit that fits, such as "5m".
 func shortAge(seconds int64) string {
 	for _, unit := range []struct {
 		of   int64
@@ -169,7 +172,7 @@ func shortAge(seconds int64) string {
 	return strconv.FormatInt(max(seconds, 0), 10) + "s"
 }
 
-// replyReset is LATENCY RESET [event ...].
+// replyReset implements LATENCY RESET [event ...].
 func (m *latencyMonitor) replyReset(w *resp.Writer, args [][]byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -187,7 +190,7 @@ func (m *latencyMonitor) replyReset(w *resp.Writer, args [][]byte) {
 	w.Int(int64(n))
 }
 
-// replyDoctor is LATENCY DOCTOR.
+// replyDoctor implements LATENCY DOCTOR.
 func (m *latencyMonitor) replyDoctor(w *resp.Writer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

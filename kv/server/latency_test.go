@@ -24,16 +24,16 @@ func call(words ...string) (args [][]byte) {
 func TestLatencyMonitor(t *testing.T) {
 	var m latencyMonitor
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
-	m.note("command", at(1), time.Hour) // off
+	m.record("command", at(1), time.Hour) // off
 	if got := out(m.replyLatest); got != "*0\r\n" {
 		t.Errorf("off: %q", got)
 	}
 	m.setThreshold(10)
-	m.note("command", at(1), 9*time.Millisecond)
-	m.note("command", at(2), 30*time.Millisecond)
-	m.note("command", at(2), 20*time.Millisecond) // the worst of each second is kept
-	m.note("command", at(3), 11*time.Millisecond)
-	m.note("fast-command", at(4), 10*time.Millisecond)
+	m.record("command", at(1), 9*time.Millisecond)
+	m.record("command", at(2), 30*time.Millisecond)
+	m.record("command", at(2), 20*time.Millisecond) // the worst of each second is kept
+	m.record("command", at(3), 11*time.Millisecond)
+	m.record("fast-command", at(4), 10*time.Millisecond)
 	if got, want := out(m.replyLatest), "*2\r\n*4\r\n$7\r\ncommand\r\n:3\r\n:11\r\n:30\r\n*4\r\n$12\r\nfast-command\r\n:4\r\n:10\r\n:10\r\n"; got != want {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
@@ -47,7 +47,7 @@ func TestLatencyMonitor(t *testing.T) {
 		t.Errorf("history of nothing %q", got)
 	}
 	for i := range int64(1000) {
-		m.note("command", at(100+i), time.Second)
+		m.record("command", at(100+i), time.Second)
 	}
 	if n := len(m.events["command"].samples); n != maxLatencySamples {
 		t.Errorf("%d samples are kept", n)
@@ -66,9 +66,9 @@ func TestLatencyMonitor(t *testing.T) {
 func TestHistogram(t *testing.T) {
 	var h, unused histogram
 	for _, us := range []time.Duration{0, 1, 2, 3, 4, 5, 1000, 1024, 1025} {
-		h.note(us * time.Microsecond)
+		h.record(us * time.Microsecond)
 	}
-	h.note(100 * time.Hour)
+	h.record(100 * time.Hour)
 	got := out(func(w *resp.Writer) { replyHistograms(w, []namedHistogram{{"get", &h}, {"set", &unused}}) })
 	want := "*2\r\n$3\r\nget\r\n*4\r\n$5\r\ncalls\r\n:10\r\n$14\r\nhistogram_usec\r\n*14\r\n" +
 		":1\r\n:2\r\n:2\r\n:3\r\n:4\r\n:5\r\n:8\r\n:6\r\n:1024\r\n:8\r\n:2048\r\n:9\r\n:2147483648\r\n:10\r\n"
@@ -85,7 +85,7 @@ func TestHistogramBuckets(t *testing.T) {
 	last := 0
 	for us := int64(1); us < 1<<30; us += 1 + us/50 {
 		i := bucketOf(us)
-		if b := bound(i); b < us || b-us > us/8 || i < last || i > 0 && bound(i-1) >= us {
+		if b := bucketBound(i); b < us || b-us > us/8 || i < last || i > 0 && bucketBound(i-1) >= us {
 			t.Fatalf("%d us are in bucket %d up to %d us", us, i, b)
 		}
 		last = i

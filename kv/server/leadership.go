@@ -8,21 +8,23 @@ import (
 	"pingd/kv/spec"
 )
 
-// followLeadership closes all connections when this node loses leadership: some clients
-// look for the new leader only after their connection has ended. After each change of the
-// leader it invalidates what clients have cached, since this node may have missed changes.
-func (s *Server) followLeadership(ctx context.Context) {
-	was, leader := s.cfg.Store.IsLeader(), ""
+// watchLeadership reacts to changes of the leader until ctx is done. When this node loses
+// leadership, it closes all connections, because some clients look for the new leader only after a
+// disconnect. After every change of the leader it also invalidates the clients' caches, because
+// this node may have missed writes.
+func (s *Server) watchLeadership(ctx context.Context) {
+	wasLeader := s.cfg.Store.IsLeader()
+	leader := ""
 	for st := range s.cfg.Store.Changes(ctx) {
-		is := s.cfg.Store.IsLeader()
-		if was && !is {
+		isLeader := s.cfg.Store.IsLeader()
+		if wasLeader && !isLeader {
 			n := s.clients.EndAll()
 			s.log.Info("closed connections after losing leadership", "clients", n)
 		}
-		if was != is {
+		if wasLeader != isLeader {
 			s.migrator.Changed()
 		}
-		was = is
+		wasLeader = isLeader
 		if st.Leader != leader || st.Leader == "" {
 			leader = st.Leader
 			s.blocking.LeaderChanged()
@@ -40,10 +42,10 @@ const (
 	notLeading
 )
 
-// isRejectedWrite reports whether a command writes although this node does not lead. It
-// applies if Config.FollowerWrites is not ForwardWrites.
+// isRejectedWrite reports whether a command is a write and this node is not the leader. It is used
+// unless Config.FollowerWrites is ForwardWrites.
 func (c *conn) isRejectedWrite(cmd *command) bool {
-	if !c.writes(cmd) {
+	if !c.isWrite(cmd) {
 		return false
 	}
 	if c.leadership == leadershipUnknown {
@@ -67,47 +69,47 @@ func (s *Server) redirectError(cmd *command, args [][]byte) string {
 	return followerWriteError(s.cfg.FollowerWrites, key, leader.Redis, known)
 }
 
-// writes reports whether a command writes, EXEC if a command of the transaction does.
-func (c *conn) writes(cmd *command) bool {
+// isWrite reports whether a command writes. EXEC is a write if the transaction contains one.
+func (c *conn) isWrite(cmd *command) bool {
 	if cmd.Command == execCommand {
-		return c.multi.open && !c.multi.failed && c.multi.writes
+		return c.multi.state == txnQueuing && c.multi.writes
 	}
 	return cmd.Writes()
 }
 
-// replicaRule has the settings min-replicas-to-write and min-replicas-max-lag.
+// replicaRule holds the settings min-replicas-to-write and min-replicas-max-lag.
 type replicaRule struct {
-	least  int64   // 0: no rule
-	maxLag float64 // seconds since a node last answered
+	minReplicas int64   // 0 turns the rule off
+	maxLag      float64 // a follower counts if it has responded within this many seconds
 }
 
-// goodReplicas tells whether as many nodes answer as replicaRule demands.
-type goodReplicas struct {
-	rule    atomic.Pointer[replicaRule]
-	checked atomic.Int64 // Unix time in ns
-	enough  atomic.Bool  // then
+// replicaCheck caches whether enough followers are responding to satisfy the replicaRule.
+type replicaCheck struct {
+	rule      atomic.Pointer[replicaRule]
+	checkedAt atomic.Int64 // Unix time in ns
+	enough    atomic.Bool  // the result of the check at checkedAt
 }
 
-// countEvery is how long the result of counting the nodes is used.
-const countEvery = 100 * time.Millisecond
+// replicaCheckInterval is how long the result of a replicaCheck is reused.
+const replicaCheckInterval = 100 * time.Millisecond
 
-// lacksReplicas reports whether a command is refused because it writes, or runs a script that may,
-// and too few of the other nodes answer.
+// lacksReplicas reports whether a command must be refused because too few followers are responding.
+// This applies to writes, and to scripts that may write.
 func (s *Server) lacksReplicas(c *conn, cmd *command, args [][]byte) bool {
 	g := &s.replicas
 	rule := g.rule.Load()
-	if rule.least == 0 || rule.maxLag == 0 || !c.writes(cmd) || cmd.Is(spec.ScriptCache) {
+	if rule.minReplicas == 0 || rule.maxLag == 0 || !c.isWrite(cmd) || cmd.Is(spec.ScriptCache) {
 		return false
 	}
-	if now := time.Now().UnixNano(); now-g.checked.Load() > int64(countEvery) {
+	if now := time.Now().UnixNano(); now-g.checkedAt.Load() > int64(replicaCheckInterval) {
 		good := int64(0)
 		for _, m := range s.cfg.Store.Members() {
 			if !m.Leader && m.LastContactSeconds >= 0 && m.LastContactSeconds <= rule.maxLag {
 				good++
 			}
 		}
-		g.enough.Store(good >= rule.least)
-		g.checked.Store(now)
+		g.enough.Store(good >= rule.minReplicas)
+		g.checkedAt.Store(now)
 	}
 	return !g.enough.Load() && (cmd.Group != spec.GroupScripting || s.cfg.Store.Engine().ScriptWrites(cmd.Command, args))
 }

@@ -11,27 +11,27 @@ import (
 	"pingd/kv/server/settings"
 )
 
-// liveSettings are copies of settings that connections read often.
+// liveSettings holds copies of the settings that connections read often, so that they need no lock.
 type liveSettings struct {
-	timeout    atomic.Int64 // seconds; 0 = never
-	keepAlive  atomic.Int64 // seconds; 0 = never
-	maxClients atomic.Int64
-	slowerThan atomic.Int64 // microseconds; negative = no slow log
-	busyAfter  atomic.Int64 // milliseconds; 0 = never
-	bulkLimit  atomic.Int64
-	queryLimit atomic.Int64
-	pubsub     atomic.Pointer[settings.Limit]
-	normal     atomic.Pointer[settings.Limit]
-	savePoints atomic.Pointer[[]settings.SavePoint]
+	timeout     atomic.Int64 // seconds; 0 = never
+	keepAlive   atomic.Int64 // seconds; 0 = never
+	maxClients  atomic.Int64
+	slowerThan  atomic.Int64                   // slowlog-log-slower-than in microseconds; negative = no slow log
+	busyAfter   atomic.Int64                   // busy-reply-threshold in milliseconds; 0 = never
+	bulkLimit   atomic.Int64                   // proto-max-bulk-len
+	queryLimit  atomic.Int64                   // client-query-buffer-limit
+	pubsubLimit atomic.Pointer[settings.Limit] // client-output-buffer-limit, class pubsub
+	normalLimit atomic.Pointer[settings.Limit] // client-output-buffer-limit, class normal
+	savePoints  atomic.Pointer[[]settings.SavePoint]
 
 	debug       atomic.Pointer[string]    // enable-debug-command
-	percentiles atomic.Pointer[[]float64] // of INFO latencystats
+	percentiles atomic.Pointer[[]float64] // the percentiles that INFO latencystats shows
 }
 
-// configure sets the settings from cfg, and their live copies.
+// configure initializes the settings from the server's Config, and applies them.
 func (s *Server) configure() {
 	s.settings = settings.New(func(name, _ string) {
-		if apply := appliers[name]; apply != nil {
+		if apply := settingAppliers[name]; apply != nil {
 			apply(s)
 		}
 	})
@@ -51,7 +51,7 @@ func (s *Server) configure() {
 	s.settings.Preset("store-budget-steps", itoa(cmp.Or(s.cfg.MaxMemory.BudgetSteps, engine.DefaultSteps)))
 	s.settings.Preset("store-budget-memory", itoa(s.cfg.MaxMemory.BudgetBytes))
 	if !s.cfg.Passwords.None() {
-		s.settings.Preset("requirepass", "(set)") // instead of the password
+		s.settings.Preset("requirepass", "(set)") // never reveal the password
 	}
 	if s.cfg.FollowerWrites == ForwardWrites {
 		s.settings.Preset("replica-read-only", "no")
@@ -62,32 +62,35 @@ func (s *Server) configure() {
 	}
 	s.settings.Preset("dir", s.cfg.Dir)
 	s.settings.Preset("loglevel", logLevelName(s.cfg.LogLevel.Level()))
-	for name, apply := range appliers {
-		if name != "loglevel" { // its words are fewer than the levels of the logger
+	for name, apply := range settingAppliers {
+		// loglevel is coarser than the logger's levels, so applying it could change the configured
+		// level.
+		if name != "loglevel" {
 			apply(s)
 		}
 	}
 }
 
-// appliers apply the settings of CONFIG SET that change what the server does.
-var appliers = map[string]func(*Server){
+// settingAppliers maps each setting that affects the server to the function that applies its
+// current value.
+var settingAppliers = map[string]func(*Server){
 	"timeout":                   func(s *Server) { s.live.timeout.Store(s.settings.Int("timeout")) },
 	"tcp-keepalive":             func(s *Server) { s.live.keepAlive.Store(s.settings.Int("tcp-keepalive")) },
 	"maxclients":                func(s *Server) { s.live.maxClients.Store(s.settings.Int("maxclients")) },
 	"slowlog-log-slower-than":   func(s *Server) { s.live.slowerThan.Store(s.settings.Int("slowlog-log-slower-than")) },
 	"busy-reply-threshold":      func(s *Server) { s.live.busyAfter.Store(s.settings.Int("busy-reply-threshold")) },
-	"slowlog-max-len":           func(s *Server) { s.slow.resize(int(s.settings.Int("slowlog-max-len"))) },
+	"slowlog-max-len":           func(s *Server) { s.slowLog.resize(int(s.settings.Int("slowlog-max-len"))) },
 	"proto-max-bulk-len":        func(s *Server) { s.live.bulkLimit.Store(s.settings.Int("proto-max-bulk-len")) },
 	"client-query-buffer-limit": func(s *Server) { s.live.queryLimit.Store(s.settings.Int("client-query-buffer-limit")) },
 	"client-output-buffer-limit": func(s *Server) {
 		value := s.settings.Get("client-output-buffer-limit")
 		pub, normal := settings.BufferLimit(value, "pubsub"), settings.BufferLimit(value, "normal")
-		s.live.pubsub.Store(&pub)
-		s.live.normal.Store(&normal)
+		s.live.pubsubLimit.Store(&pub)
+		s.live.normalLimit.Store(&normal)
 	},
 	"tracking-table-max-keys":   func(s *Server) { s.tracking.SetMax(s.settings.Int("tracking-table-max-keys")) },
 	"latency-monitor-threshold": func(s *Server) { s.latency.setThreshold(s.settings.Int("latency-monitor-threshold")) },
-	"latency-tracking":          (*Server).trackLatency,
+	"latency-tracking":          (*Server).resetLatencyHistograms,
 	"latency-tracking-info-percentiles": func(s *Server) {
 		list, _ := settings.Percentiles(s.settings.Get("latency-tracking-info-percentiles"))
 		s.live.percentiles.Store(&list)
@@ -123,7 +126,7 @@ var appliers = map[string]func(*Server){
 	"replica-priority":          func(s *Server) { s.cfg.Store.Yield(s.settings.Int("replica-priority") == 0) },
 }
 
-// logLevels has the level of each value of loglevel.
+// logLevels maps the values of the setting loglevel to the logger's levels.
 var logLevels = map[string]slog.Level{
 	"debug": slog.LevelDebug, "verbose": slog.LevelInfo, "notice": slog.LevelInfo, "warning": slog.LevelWarn,
 }
@@ -139,10 +142,10 @@ func logLevelName(l slog.Level) string {
 	return "warning"
 }
 
-// trackLatency starts LATENCY HISTOGRAM anew.
-func (s *Server) trackLatency() {
+// resetLatencyHistograms clears the data of LATENCY HISTOGRAM.
+func (s *Server) resetLatencyHistograms() {
 	for _, cmd := range s.table {
-		cmd.times.reset()
+		cmd.durations.reset()
 	}
 }
 
@@ -155,5 +158,5 @@ func (s *Server) applyEncodings() {
 }
 
 func (s *Server) applyReplicaRule() {
-	s.replicas.rule.Store(&replicaRule{least: s.settings.Int("min-replicas-to-write"), maxLag: float64(s.settings.Int("min-replicas-max-lag"))})
+	s.replicas.rule.Store(&replicaRule{minReplicas: s.settings.Int("min-replicas-to-write"), maxLag: float64(s.settings.Int("min-replicas-max-lag"))})
 }

@@ -13,7 +13,7 @@ import (
 
 // CONFIG SET says OK only to what the server applies, or to what changes nothing that anybody sees.
 func TestEffectiveSettingsAreApplied(t *testing.T) {
-	if got, want := slices.Sorted(maps.Keys(appliers)), settings.Effective(); !slices.Equal(got, want) {
+	if got, want := slices.Sorted(maps.Keys(settingAppliers)), settings.Effective(); !slices.Equal(got, want) {
 		t.Errorf("applied %v\nwant    %v", got, want)
 	}
 }
@@ -84,7 +84,7 @@ func TestWritesWaitForReplicas(t *testing.T) {
 			{"SET k v", "+OK\r\n"},
 			{"CONFIG SET min-replicas-to-write 2", "+OK\r\n"},
 		})
-		r.replicas.checked.Store(0) // the number is counted again
+		r.replicas.checkedAt.Store(0) // the number is counted again
 		run(t, p, []exchange{
 			{"SET k w", refused},
 			{"GET k", "$1\r\nv\r\n"},

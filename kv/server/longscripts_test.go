@@ -38,20 +38,20 @@ func TestLongScripts(t *testing.T) {
 		r.holdLongScripts()
 		p, other := r.dial(), r.dial()
 		run(t, other, []exchange{
-			{"SCRIPT KILL", "-" + notBusy + "\r\n"},
+			{"SCRIPT KILL", "-" + msgNotBusy + "\r\n"},
 			{"CONFIG SET lua-time-limit 1", "+OK\r\n"},
 			{"MULTI", "+OK\r\n"},
 			{"SET k v", "+QUEUED\r\n"},
 		})
 		p.send("EVAL \"while true do end\" 0\r\n")
-		testkit.Eventually(t, "the script to be slow", r.busy)
+		testkit.Eventually(t, "the script to be slow", r.scriptIsBusy)
 		run(t, other, []exchange{
 			{"EXEC", "-EXECABORT Transaction discarded because of: " + msgBusy + "\r\n"},
 			{"PING", "-" + msgBusy + "\r\n"},
 			{"SCRIPT KILL", "+OK\r\n"},
 		})
 		p.want("-ERR Script killed by user with SCRIPT KILL. script: ")
-		testkit.Eventually(t, "the end of the script", func() bool { return !r.busy() })
+		testkit.Eventually(t, "the end of the script", func() bool { return !r.scriptIsBusy() })
 		other.talk("EXISTS k", ":0\r\n")
 	})
 }
@@ -63,13 +63,13 @@ func TestLongFunctions(t *testing.T) {
 		p, other := r.dial(), r.dial()
 		none := "*4\r\n$14\r\nrunning_script\r\n$-1\r\n$7\r\nengines\r\n*2\r\n$3\r\nLUA\r\n*4\r\n$15\r\nlibraries_count\r\n:1\r\n$15\r\nfunctions_count\r\n:1\r\n"
 		run(t, other, []exchange{
-			{"FUNCTION KILL", "-" + notBusy + "\r\n"},
+			{"FUNCTION KILL", "-" + msgNotBusy + "\r\n"},
 			{"CONFIG SET lua-time-limit 1", "+OK\r\n"},
 			{"FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function() while true do end end)\"", "$1\r\nl\r\n"},
 			{"FUNCTION STATS", none},
 		})
 		p.send("FCALL f 0 arg\r\n")
-		testkit.Eventually(t, "the function to be slow", r.busy)
+		testkit.Eventually(t, "the function to be slow", r.scriptIsBusy)
 		run(t, other, []exchange{
 			{"PING", "-" + msgBusyFunction + "\r\n"},
 			{"SCRIPT KILL", "-" + msgBusyFunction + "\r\n"},
@@ -78,7 +78,7 @@ func TestLongFunctions(t *testing.T) {
 		other.want("*4\r\n$14\r\nrunning_script\r\n*6\r\n$4\r\nname\r\n$1\r\nf\r\n$7\r\ncommand\r\n*4\r\n$5\r\nFCALL\r\n$1\r\nf\r\n$1\r\n0\r\n$3\r\narg\r\n$11\r\nduration_ms\r\n:")
 		r.dial().talk("FUNCTION KILL", "+OK\r\n")
 		p.want("-ERR Script killed by user with FUNCTION KILL. script: f, on @user_function:")
-		testkit.Eventually(t, "the end of the function", func() bool { return !r.busy() })
+		testkit.Eventually(t, "the end of the function", func() bool { return !r.scriptIsBusy() })
 		r.dial().talk("FUNCTION STATS", none)
 	})
 }

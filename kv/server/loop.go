@@ -10,102 +10,107 @@ import (
 	"pingd/kv/replica"
 )
 
-// loop serves the clients that send ordinary commands, without a goroutine for each. In a turn it
-// reads from all that have input, hands their commands to the store together, and writes the
-// replies that have come. Everything that may wait is left to a goroutine, which gets the
-// connection as it is, and may give it back: see member.leave and conn.joinLoop.
+// eventLoop serves many connections without a goroutine for each. It works in turns. In a turn it
+// reads from all connections that have input, submits their batches to the store together, and
+// writes the replies that have arrived. A turn must never block, so the loop hands a connection
+// back to a goroutine, in whatever state it is, as soon as serving it might block. See
+// conn.joinLoop and loopConn.leave.
 //
-// Two goroutines take turns: one waits for input, the other one for replies.
-type loop struct {
+// Two goroutines run the turns, one at a time: run waits for input, and serveMailbox waits for
+// events such as replies from the store.
+type eventLoop struct {
 	srv     *Server
-	ctx     context.Context // of commands
-	conns   *sync.WaitGroup // all connections
+	ctx     context.Context // the context of commands
+	conns   *sync.WaitGroup // counts all connections of the server
 	poller  *poller
 	stopped chan struct{}
 
 	used     chan struct{} // closed when the first connection joins
 	usedOnce sync.Once
 
-	mu     sync.Mutex // held during a turn
-	places []*member  // by the lower half of their keys
-	free   []int
-	keys   uint32             // the upper half of the latest key
-	starts []*replica.Request // for the store, at the end of this turn
-	again  []*member          // have more input, for the next turn
-	io     *transfer
+	mu         sync.Mutex  // held during a turn; guards the fields below
+	slots      []*loopConn // the connections, by the lower half of their keys; nil for a free slot
+	freeSlots  []int
+	generation uint32             // the upper half of the latest key, which distinguishes the users of one slot
+	requests   []*replica.Request // to be submitted to the store at the end of this turn
+	backlog    []*loopConn        // connections with unprocessed input, for the next turn
+	socketIO   *nonblockingIO
 
-	mail struct {
+	// mailbox holds the events that other goroutines have posted.
+	mailbox struct {
 		sync.Mutex
-		list   []letter
-		spare  []letter
-		turn   bool          // a turn is under way, which will look at list
-		signal chan struct{} // of capacity 1: list has become ready between turns
+		list   []loopEvent
+		spare  []loopEvent
+		turn   bool          // a turn is running and will check list before it ends
+		signal chan struct{} // capacity 1; wakes serveMailbox when an event arrives between turns
 	}
 }
 
-// letter is what other goroutines have for a loop.
-type letter struct {
-	to      *member
-	request *replica.Request // has its replies; nil: the connection has come, or shall end
+// loopEvent is a message from another goroutine to an event loop.
+type loopEvent struct {
+	conn    *loopConn
+	request *replica.Request // a request that the store has completed; nil if the connection is joining or closing
 }
 
-// errLater says that a connection has no input, or takes no output, at the moment.
-var errLater = errors.New("not ready")
+// errWouldBlock means that a socket has no input, or no room for output, at the moment.
+var errWouldBlock = errors.New("not ready")
 
-// newLoops returns as many loops as Config.loops demands, or one for two processors; none on systems
-// without a poller.
-func newLoops(ctx context.Context, s *Server, conns *sync.WaitGroup) []*loop {
+// newEventLoops creates Config.loops event loops, by default one for every two CPUs. On systems
+// without a poller it creates none.
+func newEventLoops(ctx context.Context, s *Server, conns *sync.WaitGroup) []*eventLoop {
 	n := s.cfg.loops
 	if n == 0 {
 		n = max(1, runtime.GOMAXPROCS(0)/2)
 	}
-	var list []*loop
+	var list []*eventLoop
 	for range n {
-		l := &loop{srv: s, ctx: ctx, conns: conns, stopped: make(chan struct{}), used: make(chan struct{}), io: newTransfer()}
+		l := &eventLoop{srv: s, ctx: ctx, conns: conns, stopped: make(chan struct{}), used: make(chan struct{}), socketIO: newNonblockingIO()}
 		p, err := newPoller(&l.mu)
 		if err != nil {
 			if !errors.Is(err, errors.ErrUnsupported) {
-				s.log.Warn("could not make an event loop: each client has a goroutine", "err", err)
+				s.log.Warn("could not create an event loop, clients are served by goroutines", "err", err)
 			}
 			break
 		}
 		l.poller = p
-		l.mail.signal = make(chan struct{}, 1)
+		l.mailbox.signal = make(chan struct{}, 1)
 		list = append(list, l)
 	}
 	return list
 }
 
-// run takes turns until stop. It uses the poller only after the first connection has joined: a goroutine
-// that waits in the kernel would stop fake time in tests, whose simulated connections never join.
-func (l *loop) run() {
+// run serves input until stop is called. It uses the poller only after the first connection has
+// joined, because a goroutine that waits in the kernel would stop fake time in tests, whose
+// simulated connections never join.
+func (l *eventLoop) run() {
 	select {
 	case <-l.used:
 	case <-l.stopped:
 		return
 	}
 	var wg sync.WaitGroup
-	wg.Go(l.awaitReplies)
-	ended := context.AfterFunc(l.ctx, l.abandon)
-	defer ended()
+	wg.Go(l.serveMailbox)
+	cancelAbandon := context.AfterFunc(l.ctx, l.abandonRequests)
+	defer cancelAbandon()
 	for {
+		// On success, wait returns with l.mu locked.
 		n, err := l.poller.wait()
 		if err != nil {
 			break
 		}
-		l.turn(n)
+		l.runTurn(n)
 		l.mu.Unlock()
 	}
 	wg.Wait()
 }
 
-// awaitReplies takes turns when there are letters.
-func (l *loop) awaitReplies() {
+// serveMailbox runs a turn whenever events are posted between turns.
+func (l *eventLoop) serveMailbox() {
 	for {
 		select {
-		case <-l.mail.signal:
+		case <-l.mailbox.signal:
 			l.mu.Lock()
-			l.turn(0)
+			l.runTurn(0)
 			l.mu.Unlock()
 		case <-l.stopped:
 			return
@@ -113,140 +118,144 @@ func (l *loop) awaitReplies() {
 	}
 }
 
-// stop ends run. No connection may be left.
-func (l *loop) stop() {
+// stop makes run return. All connections must have left the loop.
+func (l *eventLoop) stop() {
 	close(l.stopped)
 	l.poller.close()
 }
 
-// turn serves the connections of n events of the poller, and all letters. mu is held.
-func (l *loop) turn(n int) {
-	l.mail.Lock()
-	l.mail.turn = true
-	l.mail.Unlock()
-	again := l.again
-	l.again = nil
+// runTurn serves the connections of the poller's first n events, the backlog and all posted events.
+// The caller holds l.mu.
+func (l *eventLoop) runTurn(n int) {
+	l.mailbox.Lock()
+	l.mailbox.turn = true
+	l.mailbox.Unlock()
+	backlog := l.backlog
+	l.backlog = nil
 	for i := range n {
-		key, ended := l.poller.event(i)
-		if m := l.find(key); m != nil {
-			m.ready, m.ended = true, m.ended || ended
-			l.step(m, m.serve)
+		key, hungUp := l.poller.event(i)
+		if m := l.findConn(key); m != nil {
+			m.readable = true
+			m.hungUp = m.hungUp || hungUp
+			l.runStep(m, m.serve)
 		}
 	}
-	for _, m := range again {
-		l.step(m, m.serve)
+	for _, m := range backlog {
+		l.runStep(m, m.serve)
 	}
 	for {
-		if len(l.starts) > 0 {
-			l.srv.cfg.Store.Start(l.ctx, l.starts)
-			clear(l.starts)
-			l.starts = l.starts[:0]
+		if len(l.requests) > 0 {
+			l.srv.cfg.Store.Start(l.ctx, l.requests)
+			clear(l.requests)
+			l.requests = l.requests[:0]
 		}
-		list := l.letters()
+		list := l.takeEvents()
 		if len(list) == 0 {
 			break
 		}
-		for _, x := range list {
-			l.open(x)
+		for _, event := range list {
+			l.handleEvent(event)
 		}
 	}
-	if len(l.again) > 0 { // others first
-		l.signal()
+	if len(l.backlog) > 0 { // the backlog waits for the next turn, so that other connections get theirs first
+		l.wake()
 	}
 }
 
-// post passes a letter to the loop. Safe for concurrent use.
-func (l *loop) post(x letter) {
-	l.mail.Lock()
-	l.mail.list = append(l.mail.list, x)
-	wake := !l.mail.turn && len(l.mail.list) == 1
-	l.mail.Unlock()
+// post passes an event to the loop. It is safe for concurrent use.
+func (l *eventLoop) post(event loopEvent) {
+	l.mailbox.Lock()
+	l.mailbox.list = append(l.mailbox.list, event)
+	wake := !l.mailbox.turn && len(l.mailbox.list) == 1
+	l.mailbox.Unlock()
 	if wake {
-		l.signal()
+		l.wake()
 	}
 }
 
-func (l *loop) signal() {
+func (l *eventLoop) wake() {
 	select {
-	case l.mail.signal <- struct{}{}:
+	case l.mailbox.signal <- struct{}{}:
 	default:
 	}
 }
 
-// letters returns what was posted. If that is nothing, the turn has to end.
-func (l *loop) letters() []letter {
-	l.mail.Lock()
-	defer l.mail.Unlock()
-	list := l.mail.list
-	clear(l.mail.spare)
-	l.mail.list, l.mail.spare = l.mail.spare[:0], list
-	l.mail.turn = len(list) > 0
+// takeEvents removes and returns the posted events. If there are none, the caller must end the
+// turn.
+func (l *eventLoop) takeEvents() []loopEvent {
+	l.mailbox.Lock()
+	defer l.mailbox.Unlock()
+	list := l.mailbox.list
+	clear(l.mailbox.spare)
+	l.mailbox.list, l.mailbox.spare = l.mailbox.spare[:0], list
+	l.mailbox.turn = len(list) > 0
 	return list
 }
 
-func (l *loop) open(x letter) {
-	m := x.to
+func (l *eventLoop) handleEvent(event loopEvent) {
+	m := event.conn
 	switch {
-	case m.left:
-	case x.request != nil:
-		if x.request == m.request {
-			l.step(m, m.answered)
+	case m.state == loopLeft:
+	case event.request != nil:
+		if event.request == m.request { // otherwise abandonRequests has replaced it
+			l.runStep(m, m.handleReplies)
 		}
-	case m.key == 0:
-		l.step(m, m.join)
+	case m.state == loopJoining:
+		l.runStep(m, m.join)
 	case m.request == nil:
-		m.leave(nil) // it shall end
+		m.leave(nil) // the connection is closing; with a request in flight, writeReplies notices that
 	}
 }
 
-// step runs a part of serving a connection. A panic ends this connection only.
-func (l *loop) step(m *member, do func()) {
+// runStep calls do, unless the connection has left the loop. A panic closes only this connection.
+func (l *eventLoop) runStep(m *loopConn, do func()) {
 	defer func() {
 		if p := recover(); p != nil {
-			l.srv.notePanic(m.conn, p)
+			l.srv.reportPanic(m.conn, p)
 			if m.request != nil {
 				l.srv.running.Add(-1)
 			}
-			if m.left { // a goroutine has it
+			if m.state == loopLeft { // a goroutine owns the connection now
 				return
 			}
-			m.forget()
+			m.detach()
 			go func() {
 				defer l.conns.Done()
-				l.srv.end(m.conn)
+				l.srv.closeConn(m.conn)
 			}()
 		}
 	}()
-	if !m.left {
+	if m.state != loopLeft {
 		do()
 	}
 }
 
-// abandon gives up the commands under way, after the time for stopping.
-func (l *loop) abandon() {
+// abandonRequests fails the requests in flight when the stopping server no longer waits for them.
+func (l *eventLoop) abandonRequests() {
 	l.mu.Lock()
-	var busy []*member
-	for _, m := range l.places {
+	var busy []*loopConn
+	for _, m := range l.slots {
 		if m != nil && m.request != nil {
 			busy = append(busy, m)
 		}
 	}
 	for _, m := range busy {
 		b := &m.batch
-		b.cmds = slices.Clone(b.cmds) // the store may still look at them
+		b.cmds = slices.Clone(b.cmds) // the store may still be reading the original
 		m.request = m.newRequest()
-		if m.request.Err = replica.ErrCanceled; b.writes {
+		m.request.Err = replica.ErrCanceled
+		if b.writes {
 			m.request.Err = replica.ErrUncertain
 		}
-		l.post(letter{m, m.request})
+		l.post(loopEvent{m, m.request})
 	}
 	l.mu.Unlock()
 }
 
-// find returns the connection with a key, nil if it has left.
-func (l *loop) find(key uint64) *member {
-	if at := int(uint32(key)); at < len(l.places) && l.places[at] != nil && l.places[at].key == key {
-		return l.places[at]
+// findConn returns the connection with a key, or nil if it has left the loop.
+func (l *eventLoop) findConn(key uint64) *loopConn {
+	if at := int(uint32(key)); at < len(l.slots) && l.slots[at] != nil && l.slots[at].key == key {
+		return l.slots[at]
 	}
 	return nil
 }

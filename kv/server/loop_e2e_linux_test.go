@@ -153,7 +153,7 @@ func TestTimeoutInLoop(t *testing.T) {
 	r := start(t, func(c *Config) { c.loops = 1 })
 	p := r.dial()
 	p.talk("SET k v", "+OK\r\n")
-	testkit.Eventually(t, "the client to join the loop", func() bool { return r.clients.Get(1).(*conn).member.Load() != nil })
+	testkit.Eventually(t, "the client to join the loop", func() bool { return r.clients.Get(1).(*conn).inLoop.Load() != nil })
 	r.dial().talk("CONFIG SET timeout 1", "+OK\r\n")
 	p.talk("GET k", "$1\r\nv\r\n")
 	p.closed()

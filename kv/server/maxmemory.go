@@ -6,10 +6,10 @@ import (
 	"pingd/kv/engine"
 )
 
-// applyMemoryLimit passes the maxmemory settings to the engine, and limits what clients have yet to
-// read, which may be a share of maxmemory.
+// applyMemoryLimit passes the memory settings to the engine. It also sets the limit of replyMemory,
+// because maxmemory-clients may be a percentage of maxmemory.
 func (s *Server) applyMemoryLimit() {
-	s.replies.limit.Store(cmp.Or(s.settings.Share("maxmemory-clients"), s.replies.normal))
+	s.replies.limit.Store(cmp.Or(s.settings.Share("maxmemory-clients"), s.replies.defaultLimit))
 	s.cfg.Store.Engine().SetLimit(engine.Limit{
 		Bytes:   s.settings.Int("maxmemory"),
 		Policy:  s.settings.Get("maxmemory-policy"),

@@ -8,7 +8,7 @@ import (
 	"pingd/kv/resp"
 )
 
-// memoryStats is MEMORY STATS, with the figures of Redis that pingd has too.
+// memoryStats implements MEMORY STATS, with those of Redis's fields that apply to pingd.
 func memoryStats(w *resp.Writer, data engine.Stats) {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
@@ -43,28 +43,28 @@ func memoryStats(w *resp.Writer, data engine.Stats) {
 	w.Double(100 * float64(data.Bytes) / float64(max(m.HeapAlloc, 1)))
 }
 
-// memoryDoctor is MEMORY DOCTOR.
+// memoryDoctor implements MEMORY DOCTOR.
 func memoryDoctor(w *resp.Writer) {
 	w.Verbatim("Go manages the memory of this node. See INFO memory and MEMORY STATS.")
 }
 
-// memoryPurge is MEMORY PURGE: it returns unused memory to the operating system.
+// memoryPurge implements MEMORY PURGE, which returns unused memory to the operating system.
 func memoryPurge(w *resp.Writer) {
 	debug.FreeOSMemory()
 	w.OK()
 }
 
-// memoryMallocStats is MEMORY MALLOC-STATS.
+// memoryMallocStats implements MEMORY MALLOC-STATS.
 func memoryMallocStats(w *resp.Writer) {
 	w.BulkString("Stats not supported for the current allocator")
 }
 
-// memoryHelp is MEMORY HELP.
+// memoryHelp implements MEMORY HELP.
 func memoryHelp(w *resp.Writer) {
 	w.Help("MEMORY",
-		"DOCTOR", "    Return a hint where to find memory figures.",
+		"DOCTOR", "    Explain where to find memory statistics.",
 		"MALLOC-STATS", "    Not supported by Go's allocator.",
 		"PURGE", "    Return unused memory to the operating system.",
-		"STATS", "    Return memory figures.",
+		"STATS", "    Return memory statistics.",
 		"USAGE <key> [SAMPLES <count>]", "    Return the approximate bytes of a key and its value.")
 }

@@ -6,41 +6,41 @@ import (
 	"pingd/kv/engine"
 )
 
-// collector exports the figures of the server to Prometheus. The label cmd has the names of
-// existing commands only, so clients cannot create further time series.
+// collector exports the statistics of the server to Prometheus. The label cmd takes only the names
+// of existing commands, so clients cannot create additional time series.
 type collector struct{ s *Server }
 
-func desc(name, help string, labels ...string) *prometheus.Desc {
+func newDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("pingd_store_"+name, help, labels, nil)
 }
 
 var (
-	descCommands  = desc("commands_total", "Commands executed, by command.", "cmd")
-	descFailed    = desc("command_errors_total", "Error replies, by command.", "cmd")
-	descErrors    = desc("error_replies_total", "Error replies of all kinds.")
-	descClients   = desc("clients", "Client connections.")
-	descAccepted  = desc("connections_total", "Client connections accepted.")
-	descRejected  = desc("connections_rejected_total", "Client connections rejected at maxclients, or closed before login to make room for others.")
-	descWrong     = desc("wrong_passwords_total", "Failed logins of clients.")
-	descCut       = desc("connections_cut_total", "Client connections closed for unread output or lost events.")
-	descPanics    = desc("connection_panics_total", "Client connections ended by a panic.")
-	descBytesIn   = desc("received_bytes_total", "Bytes received from clients.")
-	descBytesOut  = desc("sent_bytes_total", "Bytes sent to clients.")
-	descChannels  = desc("pubsub_channels", "Channels with subscribers on this node.")
-	descPatterns  = desc("pubsub_patterns", "Patterns with subscribers on this node.")
-	descTracking  = desc("tracking_clients", "Client connections that cache what they read (CLIENT TRACKING).")
-	descTracked   = desc("tracked_keys", "Keys that clients may have cached.")
-	descKeys      = desc("keys", "Keys in all databases.")
-	descExpires   = desc("keys_with_expiry", "Keys that will expire.")
-	descTokens    = desc("tokens", "Tokens remembered by ONCE and ONCEINCR.")
-	descDataBytes = desc("data_bytes", "Approximate memory of keys and values.")
+	descCommands       = newDesc("commands_total", "Commands executed, by command.", "cmd")
+	descFailed         = newDesc("command_errors_total", "Error replies, by command.", "cmd")
+	descErrors         = newDesc("error_replies_total", "Error replies of all kinds.")
+	descClients        = newDesc("clients", "Client connections.")
+	descAccepted       = newDesc("connections_total", "Client connections accepted.")
+	descRejected       = newDesc("connections_rejected_total", "Client connections rejected at maxclients, or closed before login to make room for others.")
+	descWrongPasswords = newDesc("wrong_passwords_total", "Failed logins of clients.")
+	descCut            = newDesc("connections_cut_total", "Client connections closed for unread output or lost events.")
+	descPanics         = newDesc("connection_panics_total", "Client connections ended by a panic.")
+	descBytesIn        = newDesc("received_bytes_total", "Bytes received from clients.")
+	descBytesOut       = newDesc("sent_bytes_total", "Bytes sent to clients.")
+	descChannels       = newDesc("pubsub_channels", "Channels with subscribers on this node.")
+	descPatterns       = newDesc("pubsub_patterns", "Patterns with subscribers on this node.")
+	descTracking       = newDesc("tracking_clients", "Client connections that cache what they read (CLIENT TRACKING).")
+	descTracked        = newDesc("tracked_keys", "Keys that clients may have cached.")
+	descKeys           = newDesc("keys", "Keys in all databases.")
+	descExpires        = newDesc("keys_with_expiry", "Keys that will expire.")
+	descTokens         = newDesc("tokens", "Tokens remembered by ONCE and ONCEINCR.")
+	descDataBytes      = newDesc("data_bytes", "Approximate memory of keys and values.")
 )
 
-// Describe sends nothing, which makes this an unchecked collector: commands appear after
-// their first call.
+// Describe sends nothing, which makes this an unchecked collector. The series of a command appear
+// after its first call.
 func (c collector) Describe(chan<- *prometheus.Desc) {}
 
-// Collect sends the current figures.
+// Collect sends the current values.
 func (c collector) Collect(ch chan<- prometheus.Metric) {
 	counter := func(d *prometheus.Desc, v int64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v), labels...)
@@ -60,7 +60,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	counter(descErrors, s.stats.errors.Load())
 	counter(descAccepted, s.stats.accepted.Load())
 	counter(descRejected, s.stats.rejected.Load())
-	counter(descWrong, s.session.WrongPasswords())
+	counter(descWrongPasswords, s.session.WrongPasswords())
 	counter(descCut, s.stats.cut.Load())
 	counter(descPanics, s.stats.panics.Load())
 	counter(descBytesIn, s.stats.bytesIn.Load())
@@ -73,15 +73,15 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descTracking, int64(tracked.Clients))
 	gauge(descTracked, int64(tracked.Keys))
 	st := s.cfg.Store.Engine().RecentStats()
-	keys, expires := totals(st)
+	keys, expires := countKeys(st)
 	gauge(descKeys, int64(keys))
 	gauge(descExpires, int64(expires))
 	gauge(descTokens, int64(st.Tokens))
 	gauge(descDataBytes, st.Bytes)
 }
 
-// totals returns the keys, and those with an expiry, of all databases.
-func totals(st engine.Stats) (keys, expires int) {
+// countKeys returns the number of keys in all databases, and how many of them have an expiry time.
+func countKeys(st engine.Stats) (keys, expires int) {
 	for db := range st.Keys {
 		keys += st.Keys[db]
 		expires += st.Expires[db]

@@ -13,14 +13,14 @@ import (
 func (c *conn) replicaOf(args [][]byte) {
 	host, port := string(args[1]), string(args[2])
 	if strings.EqualFold(host, "no") && strings.EqualFold(port, "one") {
-		c.done(c.srv.migrator.Stop(c.ctx))
+		c.replyOKOrError(c.srv.migrator.Stop(c.ctx))
 		return
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
 		c.Fail("ERR Invalid master port")
 		return
 	}
-	c.done(c.srv.migrator.Start(c.ctx, net.JoinHostPort(host, port), migrate.Options{}))
+	c.replyOKOrError(c.srv.migrator.Start(c.ctx, net.JoinHostPort(host, port), migrate.Options{}))
 }
 
 // pingdFollow is PINGD FOLLOW [url [REPLACE] [SKIP]] and PINGD FOLLOW SWITCH: it begins to copy another
@@ -28,11 +28,11 @@ func (c *conn) replicaOf(args [][]byte) {
 func (c *conn) pingdFollow(args [][]byte) {
 	if len(args) == 2 {
 		status, _ := migrate.ReadStatus(c.srv.cfg.Store.Engine())
-		c.json(status)
+		c.replyJSON(status)
 		return
 	}
 	if len(args) == 3 && strings.EqualFold(string(args[2]), "switch") {
-		c.done(c.srv.migrator.Switch(c.ctx))
+		c.replyOKOrError(c.srv.migrator.Switch(c.ctx))
 		return
 	}
 	var opts migrate.Options
@@ -47,5 +47,5 @@ func (c *conn) pingdFollow(args [][]byte) {
 			return
 		}
 	}
-	c.done(c.srv.migrator.Start(c.ctx, string(args[2]), opts))
+	c.replyOKOrError(c.srv.migrator.Start(c.ctx, string(args[2]), opts))
 }

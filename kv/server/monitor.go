@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// monitorClient is a client of MONITOR. pushLine must neither block nor keep the line.
+// monitorClient is a client that has sent MONITOR. pushLine must not block or retain the line.
 type monitorClient interface {
 	pushLine(line []byte)
 	seesCommand(args [][]byte) bool
 }
 
-// monitorClients are the clients of MONITOR. The zero value is ready. It is safe for
-// concurrent use.
+// monitorClients is the set of clients that have sent MONITOR. The zero value is ready to use. It
+// is safe for concurrent use.
 type monitorClients struct {
-	n atomic.Int64 // len(clients)
+	count atomic.Int64 // len(clients), readable without the lock
 
 	mu      sync.RWMutex
 	clients map[monitorClient]struct{}
 }
 
-// on reports whether there are any.
-func (m *monitorClients) on() bool { return m.n.Load() > 0 }
+// active reports whether any client is monitoring.
+func (m *monitorClients) active() bool { return m.count.Load() > 0 }
 
 // join adds a client.
 func (m *monitorClients) join(w monitorClient) {
@@ -33,18 +33,18 @@ func (m *monitorClients) join(w monitorClient) {
 		m.clients = map[monitorClient]struct{}{}
 	}
 	m.clients[w] = struct{}{}
-	m.n.Store(int64(len(m.clients)))
+	m.count.Store(int64(len(m.clients)))
 }
 
-// leave removes a client, if it was added.
+// leave removes a client. It does nothing if the client is not in the set.
 func (m *monitorClients) leave(w monitorClient) {
-	if !m.on() {
+	if !m.active() {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.clients, w)
-	m.n.Store(int64(len(m.clients)))
+	m.count.Store(int64(len(m.clients)))
 }
 
 // show sends a command to every client that may see it.
@@ -59,15 +59,17 @@ func (m *monitorClients) show(at time.Time, db uint8, addr string, args [][]byte
 	}
 }
 
-// maxMonitorArg is how many bytes of an argument are shown, which bounds the memory that a
-// slow client of MONITOR needs.
+// maxMonitorArg is how many bytes of an argument are shown. It limits the memory that a slow
+// monitoring client needs.
 const maxMonitorArg = 64 << 10
 
-// appendMonitorLine appends the line of a command: time, database, client, arguments.
+// appendMonitorLine appends the line that MONITOR shows for a command: time, database, client and
+// arguments.
 func appendMonitorLine(dst []byte, at time.Time, db uint8, addr string, args [][]byte) []byte {
 	dst = append(dst, '+')
 	dst = strconv.AppendInt(dst, at.Unix(), 10)
 	dst = append(dst, '.')
+	// Adding a million and dropping the leading 1 pads the microseconds to six digits.
 	micros := strconv.Itoa(1_000_000 + at.Nanosecond()/1000)
 	dst = append(dst, micros[1:]...)
 	dst = append(dst, " ["...)
@@ -82,7 +84,7 @@ func appendMonitorLine(dst []byte, at time.Time, db uint8, addr string, args [][
 	return append(dst, '\r', '\n')
 }
 
-// appendQuoted appends a quoted string in the form of Redis (sdscatrepr).
+// appendQuoted appends b as a quoted string, in the same way as Redis's sdscatrepr.
 func appendQuoted(dst, b []byte) []byte {
 	const hex = "0123456789abcdef"
 	dst = append(dst, '"')

@@ -22,7 +22,7 @@ func args(words ...string) (list [][]byte) {
 func TestMonitorClients(t *testing.T) {
 	var clients monitorClients
 	a, b := &lines{}, &lines{}
-	if clients.on() {
+	if clients.active() {
 		t.Error("on without clients")
 	}
 	clients.leave(a) // was not added
@@ -36,8 +36,8 @@ func TestMonitorClients(t *testing.T) {
 	if want := "+1700000000.001234 [9 127.0.0.1:5] \"set\" \"k\" \"v\"\r\n|+1700000000.001234 [0 h:1] \"get\" \"k\"\r\n"; strings.Join(a.got, "|") != want {
 		t.Errorf("got %q\nwant %q", a.got, want)
 	}
-	if clients.leave(a); clients.on() || len(b.got) != 1 {
-		t.Errorf("on %v, %q", clients.on(), b.got)
+	if clients.leave(a); clients.active() || len(b.got) != 1 {
+		t.Errorf("on %v, %q", clients.active(), b.got)
 	}
 }
 

@@ -10,34 +10,50 @@ import (
 
 // multi is the state of MULTI and WATCH on one connection.
 type multi struct {
-	open    bool
-	failed  bool // a command could not be queued: EXEC replies with an error
-	queue   []queued
-	kept    int  // the first entries of queue whose arguments are copies
+	state   txnState
+	queue   []queuedCommand
+	copied  int  // number of leading entries of queue whose arguments have been copied
 	bytes   int  // approximate memory of queue and watched
 	writes  bool // at least one queued command writes
-	watched []watched
+	watched []watchedKey
 }
 
-// watched is a key of WATCH.
-type watched struct {
+// txnState says whether a connection is inside MULTI. EXEC, DISCARD and RESET return it to txnNone.
+type txnState uint8
+
+const (
+	// txnNone means that commands run as they arrive.
+	txnNone txnState = iota
+	// txnQueuing means that MULTI has been received, and commands are queued for EXEC.
+	txnQueuing
+	// txnAborted means that a command was refused after MULTI. Further commands are still queued,
+	// but EXEC will fail.
+	txnAborted
+)
+
+// isOpen reports whether the connection is between MULTI and EXEC.
+func (m *multi) isOpen() bool { return m.state != txnNone }
+
+// watchedKey is a key that the client has named in WATCH.
+type watchedKey struct {
 	engine.Watch
-	// removed is the reply to PINGD.REMOVED for a key that did not exist, or else -1. It
-	// shows whether the key was created and removed again.
+	// removed is the reply to PINGD.REMOVED if the key did not exist at WATCH, and -1 otherwise. An
+	// absent key has no version, so this number reveals whether the key was created and removed
+	// again.
 	removed int64
 }
 
-type queued struct {
+type queuedCommand struct {
 	cmd    *command
 	args   [][]byte
-	denied string // the error reply at EXEC, if the user has lost the permission meanwhile
+	denied string // the error reply if, at EXEC, the user no longer has the permission
 }
 
-// keep copies the arguments of commands that were queued in this pass, before their memory
-// is reused. A transaction sent as one pipeline needs no copies.
-func (m *multi) keep() {
-	for ; m.kept < len(m.queue); m.kept++ {
-		q := &m.queue[m.kept]
+// copyArgs copies the arguments of the commands that were queued in this pass, before the reader
+// reuses their memory. A transaction that arrives in one pipeline needs no copies.
+func (m *multi) copyArgs() {
+	for ; m.copied < len(m.queue); m.copied++ {
+		q := &m.queue[m.copied]
 		args := make([][]byte, len(q.args))
 		for i, a := range q.args {
 			args[i] = bytes.Clone(a)
@@ -48,32 +64,35 @@ func (m *multi) keep() {
 
 func (m *multi) reset() { *m = multi{} }
 
-var execCommand = spec.Named("exec")
+var (
+	execCommand   = spec.Named("exec")
+	selectCommand = spec.Named("select")
+)
 
+// enqueue adds a command to the open transaction.
 func (c *conn) enqueue(cmd *command, args [][]byte) {
 	size := queuedCost
 	for _, a := range args {
 		size += argCost + len(a)
 	}
-	if !c.reserve(size) {
+	if !c.chargeTransaction(size) {
 		return
 	}
-	c.multi.queue = append(c.multi.queue, queued{cmd: cmd, args: args})
+	c.multi.queue = append(c.multi.queue, queuedCommand{cmd: cmd, args: args})
 	c.multi.writes = c.multi.writes || cmd.Writes()
-	c.atOnce(func() { c.Out = append(c.Out, "+QUEUED\r\n"...) })
+	c.replyEarly(func() { c.Out = append(c.Out, "+QUEUED\r\n"...) })
 }
 
-// Approximate memory of a queued command, an argument and a watched key, without their
-// bytes.
+// The approximate overhead in bytes of a queued command, an argument and a watched key.
 const (
 	queuedCost  = 64
 	argCost     = 24
 	watchedCost = 64
 )
 
-// reserve counts size bytes more for MULTI and WATCH. It closes the connection and returns
-// false if they exceed client-query-buffer-limit.
-func (c *conn) reserve(size int) bool {
+// chargeTransaction adds size bytes to the memory of MULTI and WATCH. If the total exceeds
+// client-query-buffer-limit, it closes the connection and returns false.
+func (c *conn) chargeTransaction(size int) bool {
 	c.multi.bytes += size
 	if int64(c.multi.bytes) <= c.srv.live.queryLimit.Load() {
 		return true
@@ -84,23 +103,23 @@ func (c *conn) reserve(size int) bool {
 }
 
 func (c *conn) cmdMulti([][]byte) {
-	if c.multi.open {
+	if c.multi.isOpen() {
 		c.failWithoutAbort("ERR MULTI calls can not be nested")
 		return
 	}
-	c.multi.open = true
+	c.multi.state = txnQueuing
 	c.OK()
 }
 
 // failWithoutAbort replies with an error that does not make EXEC fail, as in Redis.
 func (c *conn) failWithoutAbort(text string) {
-	failed := c.multi.failed
+	state := c.multi.state
 	c.Fail(text)
-	c.multi.failed = failed
+	c.multi.state = state
 }
 
 func (c *conn) cmdDiscard([][]byte) {
-	if !c.multi.open {
+	if !c.multi.isOpen() {
 		c.Fail("ERR DISCARD without MULTI")
 		return
 	}
@@ -109,7 +128,7 @@ func (c *conn) cmdDiscard([][]byte) {
 }
 
 func (c *conn) cmdWatch(args [][]byte) {
-	if c.multi.open {
+	if c.multi.isOpen() {
 		c.failWithoutAbort("ERR WATCH inside MULTI is not allowed")
 		return
 	}
@@ -128,27 +147,27 @@ func (c *conn) cmdWatch(args [][]byte) {
 			c.Fail("ERR WATCH: the store did not return the version of a key")
 			return
 		}
-		if !c.reserve(watchedCost + len(key)) {
+		if !c.chargeTransaction(watchedCost + len(key)) {
 			return
 		}
 		removed, ok := resp.ParseIntReply(out.At(2*i + 1))
-		if !ok || version != 0 { // leaders of older versions do not have PINGD.REMOVED
+		if !ok || version != 0 { // a leader of an older version does not know PINGD.REMOVED
 			removed = -1
 		}
-		c.multi.watched = append(c.multi.watched, watched{engine.Watch{DB: c.DB, Key: bytes.Clone(key), Version: uint64(version)}, removed})
+		c.multi.watched = append(c.multi.watched, watchedKey{engine.Watch{DB: c.DB, Key: bytes.Clone(key), Version: uint64(version)}, removed})
 	}
 	c.OK()
 }
 
-// keyQuery returns a command of pingd with a key as its only argument.
+// keyQuery returns an internal command that has a key as its only argument.
 func keyQuery(command string, db uint8, key []byte) engine.Command {
 	return engine.Command{DB: db, Proto: resp.RESP2, Args: [][]byte{[]byte(command), key}}
 }
 
-// changed reports whether a key that did not exist at WATCH exists, or has existed since. A
-// key that is created and removed later, before the transaction runs, does not matter: no
-// client can have seen it before EXEC.
-func (c *conn) changed(list []watched) (bool, error) {
+// absentKeyChanged reports whether a watched key that did not exist at WATCH exists now or has
+// existed since. It does not matter if such a key is created and removed after this check, because
+// no client can have seen the key before it sent EXEC.
+func (c *conn) absentKeyChanged(list []watchedKey) (bool, error) {
 	var reads []engine.Command
 	var before []int64
 	for _, w := range list {
@@ -160,7 +179,7 @@ func (c *conn) changed(list []watched) (bool, error) {
 	if len(reads) == 0 {
 		return false, nil
 	}
-	c.flush()
+	c.flushBatch()
 	var out engine.Replies
 	if err := c.srv.cfg.Store.Do(c.ctx, reads, &out); err != nil {
 		return false, err
@@ -174,28 +193,30 @@ func (c *conn) changed(list []watched) (bool, error) {
 }
 
 func (c *conn) cmdUnwatch([][]byte) {
-	c.multi.watched, c.multi.bytes = nil, 0 // in MULTI it runs after EXEC has emptied the queue
+	c.multi.watched, c.multi.bytes = nil, 0 // inside MULTI, UNWATCH runs only after EXEC has emptied the queue
 	c.OK()
 }
 
-// cmdExec runs the queue as one transaction. It is added to the batch like a data command,
-// unless it has commands that the server handles itself.
+// cmdExec implements EXEC. The queued commands become one transaction, which joins the batch like a
+// data command. If the queue also has commands that the server handles itself, execMixed runs it.
 func (c *conn) cmdExec([][]byte) {
 	m := c.multi
 	switch {
-	case !m.open:
-		c.atOnce(func() { c.Fail("ERR EXEC without MULTI") })
+	case m.state == txnNone:
+		c.replyEarly(func() { c.Fail("ERR EXEC without MULTI") })
 		return
-	case m.failed:
+	case m.state == txnAborted:
 		c.multi.reset()
-		c.atOnce(func() { c.Fail("EXECABORT Transaction discarded because of previous errors.") })
+		c.replyEarly(func() { c.Fail("EXECABORT Transaction discarded because of previous errors.") })
 		return
 	}
 	c.multi.reset()
-	if changed, err := c.changed(m.watched); err != nil {
+	changed, err := c.absentKeyChanged(m.watched)
+	if err != nil {
 		c.Fail(resp.ErrorText(err))
 		return
-	} else if changed {
+	}
+	if changed {
 		c.NullArray()
 		return
 	}
@@ -203,7 +224,7 @@ func (c *conn) cmdExec([][]byte) {
 	for _, w := range m.watched {
 		txn.Watch = append(txn.Watch, w.Watch)
 	}
-	db, plain := c.DB, true
+	db, onlyData := c.DB, true
 	for i := range m.queue {
 		q := &m.queue[i]
 		q.denied = c.checkPermissionAtExec(q.cmd, q.args)
@@ -217,35 +238,36 @@ func (c *conn) cmdExec([][]byte) {
 			call := engine.Command{DB: db, Proto: c.Proto, Rights: c.commandRights(q.cmd.Command, q.args)}
 			call.SetArgs(q.cmd.Command, q.args)
 			txn.Cmds = append(txn.Cmds, call)
-			q.cmd.ran(0) // the time counts for EXEC
+			q.cmd.recordCall(0) // the duration is attributed to EXEC
 		default:
-			plain = false
-			if q.cmd.Name == "select" {
+			onlyData = false
+			if q.cmd.Command == selectCommand { // it applies to the data commands that follow
 				if n, ok := parseDB(q.args[1]); ok {
 					db = n
 				}
 			}
 		}
 	}
-	whole := engine.Command{DB: c.DB, Proto: c.Proto, Txn: txn, Client: c.tracker.NoLoop()}
-	if !plain {
-		c.flush()
-		c.execMixed(&m, &whole)
+	txnCmd := engine.Command{DB: c.DB, Proto: c.Proto, Txn: txn, Client: c.tracker.NoLoop()}
+	if !onlyData {
+		c.flushBatch()
+		c.execMixed(&m, &txnCmd)
 		return
 	}
-	c.addToBatch(c.srv.table.of(execCommand), whole, m.writes)
+	c.addToBatch(c.srv.table.lookup(execCommand), txnCmd, m.writes)
 }
 
-// execMixed runs a transaction with commands that the server handles itself. The data
-// commands run first, so that nothing happens after a change of a watched key.
-func (c *conn) execMixed(m *multi, whole *engine.Command) {
+// execMixed runs a transaction that includes commands that the server handles itself. The data
+// commands run first, so that nothing happens if a watched key has changed. The replies are then
+// assembled in the order of the queue.
+func (c *conn) execMixed(m *multi, txnCmd *engine.Command) {
 	var out engine.Replies
 	var data []byte
-	if len(whole.Txn.Cmds) > 0 || len(whole.Txn.Watch) > 0 {
-		c.awaitPauseOf([]engine.Command{*whole}, m.writes)
+	if len(txnCmd.Txn.Cmds) > 0 || len(txnCmd.Txn.Watch) > 0 {
+		c.awaitPauseFor([]engine.Command{*txnCmd}, m.writes)
 		c.tracker.Begin(c.batch.tracked)
 		c.batch.tracked = c.batch.tracked[:0]
-		if err := c.srv.runInStore(c.ctx, []engine.Command{*whole}, &out); err != nil {
+		if err := c.srv.runInStore(c.ctx, []engine.Command{*txnCmd}, &out); err != nil {
 			c.Fail(resp.ErrorText(err))
 			return
 		}
@@ -265,7 +287,7 @@ func (c *conn) execMixed(m *multi, whole *engine.Command) {
 			continue
 		}
 		if !q.cmd.isData() {
-			c.execute(q.cmd, q.args)
+			c.runHandler(q.cmd, q.args)
 			continue
 		}
 		n := resp.Skip(data)

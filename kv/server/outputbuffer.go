@@ -11,37 +11,39 @@ import (
 
 // outputConfig configures an outputBuffer. All fields are required.
 type outputConfig struct {
-	send  func([]byte) error     // writes to the client; called by one goroutine at a time
-	limit func() *settings.Limit // of pending messages
-	cut   func(reason string)    // disconnects a client that exceeds the limit; must not block
-	lost  func()                 // called after messages could not be sent
-	all   *messageMemory         // of all clients
+	send        func([]byte) error     // writes to the client; called by one goroutine at a time
+	limit       func() *settings.Limit // returns the current limit on unsent messages
+	cut         func(reason string)    // disconnects a client that exceeds the limit; must not block
+	onSendError func()                 // called after messages could not be sent
+	memory      *messageMemory         // shared by all clients
 }
 
-// messageMemory bounds what the messages that clients have yet to read take together. Beyond the
-// limit those lose their connection that leave more than smallMessages unread.
+// messageMemory limits the total size of the messages that clients have not read yet. Above the
+// limit, a client is disconnected if it has more than guaranteedMessageBytes unread.
 type messageMemory struct {
 	unread atomic.Int64
 	limit  *atomic.Int64
 }
 
-// smallMessages is how many bytes of messages a client may leave unread whatever others do.
-const smallMessages = 256 << 10
+// guaranteedMessageBytes is how much a client may leave unread, regardless of the other clients.
+const guaranteedMessageBytes = 256 << 10
 
-// outputBuffer orders the output for one client: replies, which its own goroutine writes, and
-// messages, which other goroutines add at any time. add and size are safe for concurrent use;
-// only the connection's goroutine calls Write and finish.
+// outputBuffer orders the output for one client. Replies are written by the connection's owner.
+// Messages are added by other goroutines at any time, and a goroutine that starts with the first
+// message sends them.
+//
+// add and size are safe for concurrent use. Only the connection's owner calls the other methods.
 type outputBuffer struct {
 	cfg  outputConfig
 	wake chan struct{} // capacity 1; nil until the first message
-	done chan struct{} // closed at the end of run
+	done chan struct{} // closed when run returns
 
 	mu        sync.Mutex
 	idle      sync.Cond // signals that sending has become false
-	sending   bool      // a goroutine calls cfg.send
+	sending   bool      // a goroutine is writing to the client
 	pending   []byte    // messages not yet sent
 	inFlight  int       // bytes of messages that are being sent
-	softSince time.Time // since when the soft limit is exceeded; zero = it is not
+	softSince time.Time // when the soft limit was first exceeded; zero while it is not exceeded
 	finished  bool      // further messages are ignored
 }
 
@@ -52,28 +54,29 @@ func newOutputBuffer(cfg outputConfig) *outputBuffer {
 	return o
 }
 
-// Write sends pending messages and then b, and returns afterwards.
+// Write sends the pending messages and then b. It blocks until both have been sent.
 func (o *outputBuffer) Write(b []byte) error {
 	o.mu.Lock()
 	for o.sending {
 		o.idle.Wait()
 	}
 	o.sending = true
-	before := o.take(nil)
+	messages := o.takePending(nil)
 	o.mu.Unlock()
 	var err error
-	if len(before) > 0 {
-		err = o.cfg.send(before)
+	if len(messages) > 0 {
+		err = o.cfg.send(messages)
 	}
 	if err == nil {
 		err = o.cfg.send(b)
 	}
-	o.end()
+	o.endSend()
 	return err
 }
 
-// begin lets the caller send by itself, until end. It returns false if messages are on their way.
-func (o *outputBuffer) begin() bool {
+// tryBeginSend reserves the socket, so that the caller can write to it directly until endSend. It
+// returns false if messages are pending or being sent.
+func (o *outputBuffer) tryBeginSend() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.sending || len(o.pending) > 0 {
@@ -83,10 +86,11 @@ func (o *outputBuffer) begin() bool {
 	return true
 }
 
-// end ends what begin began.
-func (o *outputBuffer) end() {
+// endSend releases the socket, and wakes the sending goroutine if messages have arrived in the
+// meantime.
+func (o *outputBuffer) endSend() {
 	o.mu.Lock()
-	o.sent()
+	o.markSent()
 	more := len(o.pending) > 0
 	o.mu.Unlock()
 	if more {
@@ -94,29 +98,30 @@ func (o *outputBuffer) end() {
 	}
 }
 
-// hadMessages reports whether there have been any.
+// hadMessages reports whether a message was ever added.
 func (o *outputBuffer) hadMessages() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.wake != nil
 }
 
-// take returns the pending messages to send them. o is locked.
-func (o *outputBuffer) take(spare []byte) []byte {
+// takePending returns the pending messages for sending, and collects further messages in spare. The
+// caller holds o.mu.
+func (o *outputBuffer) takePending(spare []byte) []byte {
 	b := o.pending
 	o.pending, o.inFlight = spare[:0], len(b)
 	return b
 }
 
-// sent ends a call of cfg.send. o is locked.
-func (o *outputBuffer) sent() {
-	o.cfg.all.unread.Add(-int64(o.inFlight))
+// markSent records that a write has finished. The caller holds o.mu.
+func (o *outputBuffer) markSent() {
+	o.cfg.memory.unread.Add(-int64(o.inFlight))
 	o.sending, o.inFlight = false, 0
 	o.idle.Signal()
 }
 
-// add queues a copy of b without waiting. push makes it an out-of-band message of RESP3. A
-// client that exceeds the limit is disconnected.
+// add queues a copy of the message b without blocking. If push is set, the message's array type is
+// changed to the push type of RESP3. A client that exceeds a limit is disconnected.
 func (o *outputBuffer) add(b []byte, push bool) {
 	o.mu.Lock()
 	if o.finished {
@@ -125,21 +130,22 @@ func (o *outputBuffer) add(b []byte, push bool) {
 	}
 	at := len(o.pending)
 	o.pending = append(o.pending, b...)
-	all := o.cfg.all.unread.Add(int64(len(b)))
+	totalUnread := o.cfg.memory.unread.Add(int64(len(b)))
 	if push {
 		o.pending[at] = '>'
 	}
 	size := len(o.pending) + o.inFlight
-	over, crowded := o.over(size), size > smallMessages && all > o.cfg.all.limit.Load()
+	overOwnLimit := o.exceedsLimit(size)
+	overSharedLimit := size > guaranteedMessageBytes && totalUnread > o.cfg.memory.limit.Load()
 	if o.wake == nil {
 		o.wake, o.done = make(chan struct{}, 1), make(chan struct{})
-		go o.run() // finish waits for its end
+		go o.run() // finish waits for it
 	}
 	o.mu.Unlock()
 	switch {
-	case over:
+	case overOwnLimit:
 		o.cfg.cut("unread output exceeds client-output-buffer-limit pubsub")
-	case crowded:
+	case overSharedLimit:
 		o.cfg.cut(fmt.Sprintf("client has not read %d KB of messages, and others need the memory", size>>10))
 	}
 	o.wakeUp()
@@ -152,8 +158,9 @@ func (o *outputBuffer) size() int {
 	return len(o.pending) + o.inFlight
 }
 
-// over reports whether size bytes exceed the limit of the class pubsub.
-func (o *outputBuffer) over(size int) bool {
+// exceedsLimit reports whether size bytes of messages violate the client-output-buffer-limit of the
+// class pubsub. The caller holds o.mu.
+func (o *outputBuffer) exceedsLimit(size int) bool {
 	limit := o.cfg.limit()
 	if limit.Hard > 0 && int64(size) > limit.Hard {
 		return true
@@ -176,39 +183,41 @@ func (o *outputBuffer) wakeUp() {
 	}
 }
 
-// run sends messages until finish, or until sending fails.
+// run sends messages until finish is called or sending fails.
 func (o *outputBuffer) run() {
 	defer close(o.done)
 	var spare []byte
 	for range o.wake {
 		o.mu.Lock()
-		if o.sending { // Write calls wakeUp afterwards
+		if o.sending { // endSend wakes this goroutine again
 			o.mu.Unlock()
 			continue
 		}
-		b, finished := o.take(spare), o.finished
+		b, finished := o.takePending(spare), o.finished
 		o.sending = len(b) > 0
 		o.mu.Unlock()
 		if len(b) > 0 {
 			err := o.cfg.send(b)
 			o.mu.Lock()
-			o.sent()
+			o.markSent()
 			o.mu.Unlock()
 			if err != nil {
-				o.cfg.lost()
+				o.cfg.onSendError()
 				return
 			}
 		}
 		if finished {
 			return
 		}
-		if spare = b[:0]; cap(b) > keptOut {
+		spare = b[:0]
+		if cap(b) > maxReusedBuffer {
 			spare = nil
 		}
 	}
 }
 
-// finish ignores further messages and waits until the pending ones have been sent.
+// finish makes the buffer ignore further messages, and waits until the pending messages have been
+// sent.
 func (o *outputBuffer) finish() {
 	o.mu.Lock()
 	o.finished = true
@@ -219,7 +228,7 @@ func (o *outputBuffer) finish() {
 		<-o.done
 	}
 	o.mu.Lock()
-	o.cfg.all.unread.Add(-int64(len(o.pending))) // could not be sent
+	o.cfg.memory.unread.Add(-int64(len(o.pending))) // could not be sent
 	o.pending = nil
 	o.mu.Unlock()
 }

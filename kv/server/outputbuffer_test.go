@@ -35,11 +35,11 @@ func newRig(limit settings.Limit, send func([]byte) error) *rig {
 		}
 	}
 	r.outputBuffer = newOutputBuffer(outputConfig{
-		send:  send,
-		limit: func() *settings.Limit { return &limit },
-		cut:   func(string) { r.cuts++ },
-		lost:  func() { r.lost++ },
-		all:   &messageMemory{limit: enough},
+		send:        send,
+		limit:       func() *settings.Limit { return &limit },
+		cut:         func(string) { r.cuts++ },
+		onSendError: func() { r.lost++ },
+		memory:      &messageMemory{limit: enough},
 	})
 	return r
 }
@@ -74,7 +74,7 @@ func TestOutputBufferOrder(t *testing.T) {
 func TestOutputBufferForACallerThatSends(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		o := newRig(settings.Limit{}, nil)
-		if !o.begin() || o.begin() || o.hadMessages() {
+		if !o.tryBeginSend() || o.tryBeginSend() || o.hadMessages() {
 			t.Fatal("not for one caller at a time")
 		}
 		o.add([]byte("message"), false)
@@ -83,12 +83,12 @@ func TestOutputBufferForACallerThatSends(t *testing.T) {
 			t.Error("a message overtakes the caller")
 		}
 		o.outputBuffer.mu.Lock()
-		o.outputBuffer.sent()
+		o.outputBuffer.markSent()
 		o.outputBuffer.mu.Unlock()
-		if o.begin() {
+		if o.tryBeginSend() {
 			t.Error("the caller overtakes a message")
 		}
-		if o.end(); !o.hadMessages() {
+		if o.endSend(); !o.hadMessages() {
 			t.Error("the message is forgotten")
 		}
 		o.finish()
@@ -215,9 +215,9 @@ func TestMessagesOfAllClientsAreBounded(t *testing.T) {
 		for i := range clients {
 			clients[i] = newRig(settings.Limit{}, func([]byte) error { <-taken; return errors.New("closed") })
 			if i > 0 {
-				clients[i].cfg.all = all
+				clients[i].cfg.memory = all
 			}
-			all = clients[i].cfg.all
+			all = clients[i].cfg.memory
 		}
 		all.limit.Store(1 << 20)
 		for range 10 {

@@ -11,17 +11,17 @@ import (
 	"pingd/kv/resp"
 )
 
-// pause delays the commands of all clients (Redis command CLIENT PAUSE). The zero value
+// clientPause implements CLIENT PAUSE, which delays the commands of all clients. The zero value
 // delays nothing. It is safe for concurrent use.
-type pause struct {
+type clientPause struct {
 	mu     sync.Mutex
 	until  time.Time
-	all    bool          // delays reads too
+	all    bool          // reads are delayed too
 	lifted chan struct{} // closed by CLIENT UNPAUSE
 }
 
-// set starts a pause of all commands, or of those that write.
-func (p *pause) set(until time.Time, all bool) {
+// set starts a pause of all commands, or of writes only.
+func (p *clientPause) set(until time.Time, all bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// As in Redis, a new pause never shortens or narrows the current one.
@@ -38,7 +38,7 @@ func (p *pause) set(until time.Time, all bool) {
 }
 
 // lift ends the pause (CLIENT UNPAUSE).
-func (p *pause) lift() {
+func (p *clientPause) lift() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.until = time.Time{}
@@ -48,10 +48,10 @@ func (p *pause) lift() {
 	}
 }
 
-// awaitPause waits while CLIENT PAUSE delays commands. Meanwhile the client counts as blocked, as
-// in Redis.
+// awaitPause waits while CLIENT PAUSE delays a read or, if write is set, a write. As in Redis, the
+// client counts as blocked during the wait.
 func (c *conn) awaitPause(write bool) {
-	if left, _ := c.srv.pause.left(write); left <= 0 {
+	if left, _ := c.srv.pause.remaining(write); left <= 0 {
 		return
 	}
 	c.srv.stats.blocked.Add(1)
@@ -59,16 +59,17 @@ func (c *conn) awaitPause(write bool) {
 	c.srv.pause.wait(c.ctx, write)
 }
 
-// awaitPauseOf is awaitPause for commands. Those that go through the log without changing data,
-// such as SCRIPT LOAD, wait for a pause of writes no more than reads do.
-func (c *conn) awaitPauseOf(cmds []engine.Command, write bool) {
-	if left, _ := c.srv.pause.left(write); left > 0 {
+// awaitPauseFor is like awaitPause for a batch. Commands that go through the log without changing
+// data, such as SCRIPT LOAD, are treated as reads.
+func (c *conn) awaitPauseFor(cmds []engine.Command, write bool) {
+	if left, _ := c.srv.pause.remaining(write); left > 0 {
 		c.awaitPause(write && c.srv.cfg.Store.Engine().MayChange(cmds))
 	}
 }
 
-// left returns how long commands have to wait, unless lifted is closed before.
-func (p *pause) left(write bool) (d time.Duration, lifted <-chan struct{}) {
+// remaining returns how long a read or a write still has to wait, and a channel that is closed if
+// the pause is lifted earlier.
+func (p *clientPause) remaining(write bool) (d time.Duration, lifted <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.until.IsZero() || !(write || p.all) {
@@ -77,11 +78,11 @@ func (p *pause) left(write bool) (d time.Duration, lifted <-chan struct{}) {
 	return time.Until(p.until), p.lifted
 }
 
-// wait returns once commands may run, or ctx has ended. write says whether any of them
-// writes.
-func (p *pause) wait(ctx context.Context, write bool) {
+// wait blocks until the pause no longer applies or ctx is done. write says whether the waiting
+// commands include a write.
+func (p *clientPause) wait(ctx context.Context, write bool) {
 	for {
-		left, lifted := p.left(write)
+		left, lifted := p.remaining(write)
 		if left <= 0 {
 			return
 		}
@@ -98,8 +99,8 @@ func (p *pause) wait(ctx context.Context, write bool) {
 	}
 }
 
-// command is CLIENT PAUSE milliseconds [WRITE|ALL].
-func (p *pause) command(w *resp.Writer, args [][]byte) {
+// cmdPause implements CLIENT PAUSE milliseconds [WRITE|ALL].
+func (p *clientPause) cmdPause(w *resp.Writer, args [][]byte) {
 	ms, err := strconv.ParseInt(string(args[2]), 10, 64)
 	all := true
 	if len(args) == 4 {

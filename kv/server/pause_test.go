@@ -12,7 +12,7 @@ import (
 
 func TestPause(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		var p pause
+		var p clientPause
 		took := func(write bool) time.Duration {
 			start := time.Now()
 			p.wait(t.Context(), write)
@@ -57,13 +57,13 @@ func TestPauseCommand(t *testing.T) {
 		"CLIENT PAUSE 1 WRITE x": "-ERR syntax error\r\n",
 		"CLIENT PAUSE 0":         "+OK\r\n",
 	} {
-		var p pause
+		var p clientPause
 		var args [][]byte
 		for word := range strings.FieldsSeq(line) {
 			args = append(args, []byte(word))
 		}
 		w := &resp.Writer{Proto: 2}
-		if p.command(w, args); string(w.Out) != want {
+		if p.cmdPause(w, args); string(w.Out) != want {
 			t.Errorf("%s: %q", line, w.Out)
 		}
 	}

@@ -57,7 +57,7 @@ func (c *conn) Login(name string, password []byte) bool {
 	if c.tryLogin(name, password) {
 		return true
 	}
-	c.logRefusal("auth", strings.ToUpper(c.last.Name), name)
+	c.logRefusal("auth", strings.ToUpper(c.lastCommand.Name), name)
 	return false
 }
 
@@ -87,7 +87,7 @@ func (c *conn) Default(limited bool) {
 // logRefusal adds an entry for this client to ACL LOG.
 func (c *conn) logRefusal(reason, object, user string) {
 	r := acl.Refusal{Reason: reason, Context: "toplevel", Object: object, User: user}
-	if c.multi.open {
+	if c.multi.isOpen() {
 		r.Context = "multi"
 	}
 	c.updateInfo()
@@ -121,7 +121,7 @@ func (c *conn) checkPermission(cmd *command, args [][]byte) string {
 	switch {
 	case text == msgNoAuth: // the user has been deleted
 		c.quit = true
-	case text == "" && restricted != nil && !c.multi.open: // in a transaction, EXEC checks SORT
+	case text == "" && restricted != nil && !c.multi.isOpen(): // in a transaction, EXEC checks SORT
 		return restricted.CheckSort(cmd.Command, args)
 	}
 	return text

@@ -7,21 +7,22 @@ import (
 	"pingd/kv/resp"
 )
 
-// pingdCommands are for other nodes and the command line.
+// pingdCommands returns the handlers for the subcommands of PINGD, which other nodes and pingd's
+// command line use.
 func pingdCommands() handlers {
 	return handlers{
 		"pingd|backup":   {run: (*conn).pingdBackup},
 		"pingd|compare":  {run: (*conn).pingdCompare},
 		"pingd|follow":   {run: (*conn).pingdFollow},
-		"pingd|members":  {run: func(c *conn, _ [][]byte) { c.json(c.srv.cfg.Store.Members()) }},
+		"pingd|members":  {run: func(c *conn, _ [][]byte) { c.replyJSON(c.srv.cfg.Store.Members()) }},
 		"pingd|peer":     {run: func(c *conn, _ [][]byte) { c.Bulk(c.srv.cfg.Store.Peer()) }},
-		"pingd|remove":   {run: func(c *conn, a [][]byte) { c.done(c.srv.cfg.Store.Remove(c.ctx, string(a[2]))) }},
-		"pingd|status":   {run: func(c *conn, _ [][]byte) { c.json(c.srv.cfg.Store.Status()) }},
+		"pingd|remove":   {run: func(c *conn, a [][]byte) { c.replyOKOrError(c.srv.cfg.Store.Remove(c.ctx, string(a[2]))) }},
+		"pingd|status":   {run: func(c *conn, _ [][]byte) { c.replyJSON(c.srv.cfg.Store.Status()) }},
 		"pingd|transfer": {run: (*conn).pingdTransfer},
 	}
 }
 
-// pingdTransfer is PINGD TRANSFER [name].
+// pingdTransfer implements PINGD TRANSFER [name].
 func (c *conn) pingdTransfer(args [][]byte) {
 	name := ""
 	switch len(args) {
@@ -32,31 +33,31 @@ func (c *conn) pingdTransfer(args [][]byte) {
 		c.Fail(resp.MsgWrongArity("pingd|transfer"))
 		return
 	}
-	c.done(c.srv.cfg.Store.Transfer(c.ctx, name))
+	c.replyOKOrError(c.srv.cfg.Store.Transfer(c.ctx, name))
 }
 
-// pingdCompare is PINGD COMPARE.
+// pingdCompare implements PINGD COMPARE.
 func (c *conn) pingdCompare([][]byte) {
 	report, err := c.srv.cfg.Store.Compare(c.ctx)
 	if err != nil {
-		c.done(err)
+		c.replyOKOrError(err)
 		return
 	}
-	c.json(report)
+	c.replyJSON(report)
 }
 
-// pingdBackup is PINGD BACKUP [STALE].
+// pingdBackup implements PINGD BACKUP [STALE].
 func (c *conn) pingdBackup(args [][]byte) {
 	stale := len(args) == 3 && strings.EqualFold(string(args[2]), "STALE")
 	if len(args) > 2 && !stale {
 		c.Fail(resp.MsgWrongArity("pingd|backup"))
 		return
 	}
-	c.backup(stale)
+	c.sendBackup(stale)
 }
 
-// json replies with v as JSON.
-func (c *conn) json(v any) {
+// replyJSON replies with v, encoded as JSON in a bulk string.
+func (c *conn) replyJSON(v any) {
 	b, err := json.Marshal(v)
 	if err != nil {
 		c.Fail("ERR " + err.Error())
@@ -65,8 +66,8 @@ func (c *conn) json(v any) {
 	c.Bulk(b)
 }
 
-// done replies with OK or the error.
-func (c *conn) done(err error) {
+// replyOKOrError replies with err, or with OK if err is nil.
+func (c *conn) replyOKOrError(err error) {
 	if err != nil {
 		c.Fail(resp.ErrorText(err))
 		return

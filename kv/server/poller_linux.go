@@ -7,97 +7,112 @@ import (
 	"unsafe"
 )
 
-// poller tells which of many connections have input. Each arrival is reported once (EPOLLET).
-// Go's own poller waits for the descriptor of this one: a thread that waited in epoll_wait
-// would keep a processor from the goroutines that commit what the clients sent.
+// poller reports which of an event loop's connections have input. It is edge-triggered, so each
+// arrival is reported once.
+//
+// The poller never blocks in epoll_wait, because a blocked thread would keep a CPU away from the
+// goroutines that commit the clients' commands. Instead, Go's own network poller waits until the
+// epoll descriptor is readable.
 type poller struct {
 	fd     int
 	file   *os.File
 	raw    syscall.RawConn
 	events [256]syscall.EpollEvent
-	n      int
-	look   func(fd uintptr) bool // bound once
+	// number of valid events
+	n    int                   // number of valid events
+	poll func(fd uintptr) bool // fetches events without blocking; stored to avoid an allocation per call
 }
 
-// newPoller returns a poller for a loop whose turns hold a mutex.
-func newPoller(turns *sync.Mutex) (*poller, error) {
+// epollET is EPOLLET. The constant in package syscall is negative on some architectures.
+const epollET = 1 << 31
+
+// newPoller returns a poller for an event loop whose turns hold turnMu.
+func newPoller(turnMu *sync.Mutex) (*poller, error) {
 	fd, err := syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, os.NewSyscallError("epoll_create1", err)
 	}
-	_ = syscall.SetNonblock(fd, true) // so that os.File waits in Go's poller
+	_ = syscall.SetNonblock(fd, true) // so that os.File registers it with Go's poller
 	p := &poller{fd: fd, file: os.NewFile(uintptr(fd), "epoll")}
 	if p.raw, err = p.file.SyscallConn(); err != nil {
 		_ = p.file.Close()
 		return nil, err
 	}
-	p.look = func(fd uintptr) bool {
-		turns.Lock()
+	p.poll = func(fd uintptr) bool {
+		turnMu.Lock()
 		n, _, errno := syscall.RawSyscall6(syscall.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&p.events)), uintptr(len(p.events)), 0, 0, 0)
-		if p.n = int(n); errno != 0 {
+		p.n = int(n)
+		if errno != 0 {
 			p.n = 0
 		}
 		if p.n == 0 {
-			turns.Unlock()
+			turnMu.Unlock()
 		}
 		return p.n > 0
 	}
 	return p, nil
 }
 
-// wait waits until connections have input, begins a turn, and returns how many have it then: see event.
-// It fails after close, without a turn. What arrives during the turn before belongs to this one: commands
-// that begin together cost less.
+// wait blocks until connections have input, and returns the number of events with the turn's mutex
+// locked. After close it returns an error, with the mutex unlocked.
+//
+// The events are fetched only after the mutex has been acquired. Input that arrived during the
+// previous turn is therefore included, and commands cost less when more of them are submitted
+// together.
 func (p *poller) wait() (int, error) {
-	err := p.raw.Read(p.look)
+	err := p.raw.Read(p.poll)
 	return p.n, err
 }
 
-// event returns the key of a connection with input. ended says that the client has closed it, or
-// its sending side.
-func (p *poller) event(i int) (key uint64, ended bool) {
+// event returns the key of the connection in the i-th event. hungUp says that the client has closed
+// the connection or its sending side.
+func (p *poller) event(i int) (key uint64, hungUp bool) {
 	e := &p.events[i]
-	return uint64(uint32(e.Fd)) | uint64(uint32(e.Pad))<<32, e.Events&(syscall.EPOLLRDHUP|syscall.EPOLLHUP|syscall.EPOLLERR) != 0
+	key = uint64(uint32(e.Fd)) | uint64(uint32(e.Pad))<<32 // Fd and Pad are the halves of the user data
+	hungUp = e.Events&(syscall.EPOLLRDHUP|syscall.EPOLLHUP|syscall.EPOLLERR) != 0
+	return key, hungUp
 }
 
-// add begins to report a connection, at once if it has input already.
+// add registers a connection under a key. Input that has already arrived is reported too.
 func (p *poller) add(conn syscall.RawConn, key uint64) error {
 	return p.control(conn, syscall.EPOLL_CTL_ADD, &syscall.EpollEvent{
-		Events: syscall.EPOLLIN | syscall.EPOLLRDHUP | 1<<31, Fd: int32(uint32(key)), Pad: int32(uint32(key >> 32)),
+		Events: syscall.EPOLLIN | syscall.EPOLLRDHUP | epollET, Fd: int32(uint32(key)), Pad: int32(uint32(key >> 32)),
 	})
 }
 
-// remove ends what add began. A closed connection is removed already.
+// remove unregisters a connection. The error is ignored, because the kernel has already removed a
+// closed connection.
 func (p *poller) remove(conn syscall.RawConn) {
 	_ = p.control(conn, syscall.EPOLL_CTL_DEL, &syscall.EpollEvent{})
 }
 
 func (p *poller) control(conn syscall.RawConn, op int, event *syscall.EpollEvent) (err error) {
-	if gone := conn.Control(func(fd uintptr) { err = syscall.EpollCtl(p.fd, op, int(fd), event) }); gone != nil {
-		return gone
+	if closedErr := conn.Control(func(fd uintptr) { err = syscall.EpollCtl(p.fd, op, int(fd), event) }); closedErr != nil {
+		return closedErr
 	}
 	return err
 }
 
 func (p *poller) close() { _ = p.file.Close() }
 
-// transfer reads and writes without waiting. It is not safe for concurrent use.
-type transfer struct {
+// nonblockingIO reads and writes sockets without blocking. It is not safe for concurrent use.
+type nonblockingIO struct {
 	b           []byte
 	n           int
 	err         error
-	read, write func(fd uintptr) // bound once
+	read, write func(fd uintptr) // the arguments for do; stored to avoid an allocation per call
 }
 
-func newTransfer() *transfer {
-	t := &transfer{}
+func newNonblockingIO() *nonblockingIO {
+	t := &nonblockingIO{}
 	t.read = func(fd uintptr) { t.n, t.err = syscall.Read(int(fd), t.b) }
 	t.write = func(fd uintptr) { t.n, t.err = syscall.Write(int(fd), t.b) }
 	return t
 }
 
-// do runs read or write on b. The error is errLater if the connection has no input, or no room.
-func (t *transfer) do(conn syscall.RawConn, call func(fd uintptr), b []byte) (int, error) {
+// do calls t.read or t.write with the buffer b. It returns errWouldBlock if the socket has no
+// input, or no room for output.
+func (t *nonblockingIO) do(conn syscall.RawConn, call func(fd uintptr), b []byte) (int, error) {
 	t.b = b
 	err := conn.Control(call)
 	for err == nil && t.err == syscall.EINTR {
@@ -108,7 +123,7 @@ func (t *transfer) do(conn syscall.RawConn, call func(fd uintptr), b []byte) (in
 	case err != nil:
 		return 0, err
 	case t.err == syscall.EAGAIN:
-		return 0, errLater
+		return 0, errWouldBlock
 	case t.err != nil:
 		return 0, t.err
 	}

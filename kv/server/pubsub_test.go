@@ -136,7 +136,7 @@ func TestClientThatNeverReadsIsDisconnected(t *testing.T) {
 			t.Fatal(err)
 		}
 		// The replies are far more than a socket holds, and the commands are more than one batch.
-		r.dial().send(strings.Repeat("GET big\r\n", firstReads+1))
+		r.dial().send(strings.Repeat("GET big\r\n", maxFirstBatchReads+1))
 		if testkit.Simulated(t) {
 			r.wantDisconnectAfter(100 * time.Millisecond)
 		}

@@ -5,42 +5,42 @@ import (
 	"time"
 )
 
-// rates computes the instantaneous figures of INFO: means over the latest samples of
-// counters. The zero value is ready. It is safe for concurrent use.
+// rates computes the instantaneous_* fields of INFO, which are averages over the latest samples of
+// some counters. The zero value is ready to use. It is safe for concurrent use.
 type rates struct {
 	mu      sync.Mutex
-	samples [rateSamples]counters // oldest at next
+	samples [rateSamples]rateSample // a ring buffer; next is the slot to overwrite
 	next    int
 	filled  int
 }
 
-// sampleInterval is the time between two calls of note.
+// sampleInterval is the time between two samples.
 const sampleInterval = 100 * time.Millisecond
 
 const rateSamples = 16
 
-type counters struct {
+type rateSample struct {
 	at                time.Time
 	commands, in, out int64
 }
 
-// perSecond are the rates of INFO.
+// perSecond holds the rates that INFO shows.
 type perSecond struct {
 	commands      int64
 	inKiB, outKiB float64
 }
 
-// note records the current counters.
-func (r *rates) note(now time.Time, commands, in, out int64) {
+// record adds a sample of the counters.
+func (r *rates) record(now time.Time, commands, in, out int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.samples[r.next] = counters{now, commands, in, out}
+	r.samples[r.next] = rateSample{now, commands, in, out}
 	r.next = (r.next + 1) % rateSamples
 	r.filled = min(r.filled+1, rateSamples)
 }
 
-// now returns the rates over the recorded samples.
-func (r *rates) now() perSecond {
+// current returns the average rates between the oldest and the newest sample.
+func (r *rates) current() perSecond {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.filled < 2 {

@@ -4,7 +4,7 @@ import (
 	"strings"
 )
 
-// refusedCommands returns handlers of commands that pingd does not support. Their replies
+// refusedCommands returns handlers for the commands that clients may not run. Their error replies
 // say what to do instead.
 func refusedCommands() handlers {
 	texts := map[string]string{
@@ -13,9 +13,9 @@ func refusedCommands() handlers {
 	}
 	list := handlers{}
 	for name, why := range texts {
-		list[name] = refuse("ERR " + strings.ToUpper(name) + " is not supported: " + why)
+		list[name] = refuse(notSupported(strings.ToUpper(name), why))
 	}
-	// Only the nodes themselves use these.
+	// Only the nodes themselves may put these commands into the log.
 	list["pingd.full"] = refuse("ERR send the script alone")
 	list["pingd.follow"] = refuse("ERR use REPLICAOF")
 	list["pingd.user"] = refuse("ERR use ACL SETUSER and ACL DELUSER")

@@ -11,40 +11,43 @@ import (
 	"pingd/kv/resp/session"
 )
 
-// replyMemory bounds what the replies that clients have yet to read take together. A client
-// whose next reply is large waits until there is room, and then until its turn: such replies
-// are made one at a time. Small ones, at most smallReplies for each client, never wait.
+// replyMemory limits the total size of the replies that clients have not read yet.
+//
+// The size of a reply is known only after it has been built, so large replies are built one at a
+// time: a client waits for its turn, and then until the total is below the limit. Batches whose
+// replies fit into maxUnchargedReplies never wait.
 type replyMemory struct {
-	limit  atomic.Int64
-	normal int64         // limit unless the setting maxmemory-clients has one
-	stall  time.Duration // for which a client may read nothing while another one needs room
-	unread atomic.Int64  // bytes of replies above keptOut
-	turn   chan struct{} // of capacity 1: held while a large reply is made
-	freed  chan struct{} // of capacity 1: unread has fallen
+	limit        atomic.Int64
+	defaultLimit int64         // the limit unless maxmemory-clients is set
+	stallTimeout time.Duration // how long a client may make no progress while another client needs memory
+	unread       atomic.Int64  // total bytes of unread output, counting only buffers above maxReusedBuffer
+	turn         chan struct{} // semaphore of capacity 1, held while a large reply is built
+	freed        chan struct{} // capacity 1; signals that unread has decreased
 }
 
 const (
-	// smallReplies is how many bytes the replies of a batch may have without a turn.
-	smallReplies = 1 << 20
-	// maxReplyMemory is the normal limit, replyShare its part of the process's memory if that is
-	// less: replies, messages for subscribers and large commands may each take as much.
-	maxReplyMemory = 256 << 20
-	replyShare     = 8
+	// maxUnchargedReplies is how many bytes the replies of a batch may have without waiting for a
+	// turn.
+	maxUnchargedReplies = 1 << 20
+	// The default limit is maxReplyMemory or an eighth of the process's memory, whichever is less.
+	// Replies, messages and large commands may each use that much.
+	maxReplyMemory     = 256 << 20
+	replyMemoryDivisor = 8
 )
 
 func newReplyMemory(memory int64) *replyMemory {
-	m := &replyMemory{normal: maxReplyMemory, stall: 2 * time.Second, turn: make(chan struct{}, 1), freed: make(chan struct{}, 1)}
+	m := &replyMemory{defaultLimit: maxReplyMemory, stallTimeout: 2 * time.Second, turn: make(chan struct{}, 1), freed: make(chan struct{}, 1)}
 	if memory > 0 {
-		m.normal = min(m.normal, memory/replyShare)
+		m.defaultLimit = min(m.defaultLimit, memory/replyMemoryDivisor)
 	}
-	m.limit.Store(m.normal)
+	m.limit.Store(m.defaultLimit)
 	return m
 }
 
-// begin waits for room and for the turn to make a large reply. end ends the turn. It fails
-// with ctx. While it waits it calls stalled from time to time, which closes connections of
-// clients that do not read.
-func (m *replyMemory) begin(ctx context.Context, stalled func()) (end func(), err error) {
+// awaitTurn waits until the caller may build a large reply. The caller must call end afterwards.
+// While memory is short, awaitTurn regularly calls closeStalled to disconnect clients that do not
+// read. It fails if ctx is done.
+func (m *replyMemory) awaitTurn(ctx context.Context, closeStalled func()) (end func(), err error) {
 	select {
 	case m.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -54,13 +57,13 @@ func (m *replyMemory) begin(ctx context.Context, stalled func()) (end func(), er
 	if m.unread.Load() < m.limit.Load() {
 		return end, nil
 	}
-	look := time.NewTicker(m.stall / 20)
-	defer look.Stop()
+	stallCheck := time.NewTicker(m.stallTimeout / 20)
+	defer stallCheck.Stop()
 	for m.unread.Load() >= m.limit.Load() {
 		select {
 		case <-m.freed:
-		case <-look.C:
-			stalled()
+		case <-stallCheck.C:
+			closeStalled()
 		case <-ctx.Done():
 			end()
 			return nil, context.Cause(ctx)
@@ -69,7 +72,7 @@ func (m *replyMemory) begin(ctx context.Context, stalled func()) (end func(), er
 	return end, nil
 }
 
-func (m *replyMemory) free(n int64) {
+func (m *replyMemory) release(n int64) {
 	m.unread.Add(-n)
 	select {
 	case m.freed <- struct{}{}:
@@ -77,50 +80,54 @@ func (m *replyMemory) free(n int64) {
 	}
 }
 
-// closeStalled closes connections whose clients leave large replies unread.
-func (s *Server) closeStalled() {
+// closeStalledReaders closes the connections of clients that have stopped reading a large reply.
+func (s *Server) closeStalledReaders() {
 	for _, other := range s.clients.All() {
 		c, ok := other.(*conn)
 		if !ok {
 			continue
 		}
-		unread := c.unread.Load()
-		if unread > 0 && !c.Info().NoEvict && time.Since(time.Unix(0, c.progress.Load())) > s.replies.stall {
-			c.Cut(fmt.Sprintf("client has not read its replies (%d MB) for %v, and others need the memory", unread>>20, s.replies.stall))
+		unread := c.unreadBytes.Load()
+		if unread > 0 && !c.Info().NoEvict && time.Since(time.Unix(0, c.lastWriteProgress.Load())) > s.replies.stallTimeout {
+			c.Cut(fmt.Sprintf("client has not read its replies (%d MB) for %v, and others need the memory", unread>>20, s.replies.stallTimeout))
 		}
 	}
 }
 
-// expectsLarge reports whether a batch of reads has large replies, as far as that can be known
-// before they are made: on the node that leads they have a limit instead.
-func (c *conn) expectsLarge() bool {
+// expectsLargeReplies reports whether the batch consists of reads that are likely to have large
+// replies. If this node runs the reads itself, Replies.ReadLimit stops them in time. A follower
+// that may forward the reads to the leader first tries them on its own data.
+func (c *conn) expectsLargeReplies() bool {
 	b := &c.batch
-	if b.writes || b.largest > smallReplies {
-		return !b.writes
+	if b.writes {
+		return false
+	}
+	if b.largestReply > maxUnchargedReplies {
+		return true
 	}
 	if c.ReadOnly || c.srv.cfg.Store.IsLeader() {
 		return false
 	}
-	preview := engine.Replies{Buf: b.replies.Buf[:0], ReadLimit: smallReplies}
+	preview := engine.Replies{Buf: b.replies.Buf[:0], ReadLimit: maxUnchargedReplies}
 	c.srv.cfg.Store.Engine().Read(time.Now().UnixMilli(), b.cmds, &preview)
 	return preview.Cut
 }
 
-// readLarge runs the reads after the last write of the batch one by one, each in its turn, and
-// writes their replies.
-func (c *conn) readLarge() (took time.Duration) {
+// runLargeReads runs the reads that follow the last write of the batch one by one, each in a turn
+// of replyMemory, and writes their replies. It returns the time that the reads took.
+func (c *conn) runLargeReads() (took time.Duration) {
 	b := &c.batch
-	b.replies.Ends = b.replies.Ends[:b.last]
+	b.replies.Ends = b.replies.Ends[:b.writeEnd]
 	c.countReplies(0)
-	for i := range b.last {
-		c.mergeReady(i)
+	for i := range b.writeEnd {
+		c.mergeEarlyReplies(i)
 		c.Out = append(c.Out, b.replies.At(i)...)
 	}
 	b.replies.Reset()
-	for i := b.last; i < len(b.cmds); i++ {
-		c.mergeReady(i)
+	for i := b.writeEnd; i < len(b.cmds); i++ {
+		c.mergeEarlyReplies(i)
 		var reply engine.Replies
-		end, err := c.srv.replies.begin(c.ctx, c.srv.closeStalled)
+		end, err := c.srv.replies.awaitTurn(c.ctx, c.srv.closeStalledReaders)
 		start := time.Now()
 		if c.closing.Load() {
 			err = errClosing
@@ -131,34 +138,35 @@ func (c *conn) readLarge() (took time.Duration) {
 		if err != nil {
 			reply.Buf = resp.AppendError(nil, resp.ErrorText(err))
 		}
-		c.countUnread(len(reply.Buf))
+		c.chargeUnread(len(reply.Buf))
 		if end != nil {
 			end()
 		}
-		each := time.Since(start)
-		took += each
-		c.countReply(b.calls[i], reply.Buf, each)
+		elapsed := time.Since(start)
+		took += elapsed
+		c.countReply(b.calls[i], reply.Buf, elapsed)
 		c.srv.stats.commands.Add(1)
-		b.largest = max(b.largest/2, len(reply.Buf))
-		if c.quit = c.sendLarge(reply.Buf) != nil; c.quit {
+		b.largestReply = max(b.largestReply/2, len(reply.Buf))
+		c.quit = c.sendLargeReply(reply.Buf) != nil
+		if c.quit {
 			break
 		}
 	}
-	c.mergeReady(len(b.cmds))
+	c.mergeEarlyReplies(len(b.cmds))
 	return took
 }
 
-// sendLarge writes the replies so far and then another one, or adds that to them if all are
-// small.
-func (c *conn) sendLarge(reply []byte) error {
-	if c.Mode != session.ReplyOn { // not wanted
+// sendLargeReply writes the buffered replies and then reply. If they are small enough together, it
+// only appends reply to the buffer.
+func (c *conn) sendLargeReply(reply []byte) error {
+	if c.Mode != session.ReplyOn { // after CLIENT REPLY OFF or SKIP
 		c.Out = c.Out[:0]
-		c.countRead()
+		c.releaseUnread()
 		return nil
 	}
-	if len(c.Out)+len(reply) <= maxPassOut {
+	if len(c.Out)+len(reply) <= maxPassReplyBytes {
 		c.Out = append(c.Out, reply...)
-		c.countRead()
+		c.releaseUnread()
 		return nil
 	}
 	if len(c.Out) > 0 {
@@ -167,23 +175,24 @@ func (c *conn) sendLarge(reply []byte) error {
 		}
 	}
 	c.Out = reply
-	return c.write()
+	return c.writeOutput()
 }
 
-// countUnread counts the replies in c.Out, and more bytes that follow, until they are written.
-func (c *conn) countUnread(more int) {
+// chargeUnread charges replyMemory with the replies in c.Out plus the given number of bytes, until
+// releaseUnread is called. Small amounts are not charged.
+func (c *conn) chargeUnread(more int) {
 	n := int64(len(c.Out) + more)
-	if before := c.unread.Load(); n > before && n > keptOut {
-		c.progress.Store(time.Now().UnixNano())
-		c.unread.Store(n)
+	if before := c.unreadBytes.Load(); n > before && n > maxReusedBuffer {
+		c.lastWriteProgress.Store(time.Now().UnixNano())
+		c.unreadBytes.Store(n)
 		c.srv.replies.unread.Add(n - before)
 	}
 }
 
-// countRead ends what countUnread began.
-func (c *conn) countRead() {
-	if n := c.unread.Load(); n > 0 {
-		c.unread.Store(0)
-		c.srv.replies.free(n)
+// releaseUnread returns the connection's share of replyMemory after its output has been written.
+func (c *conn) releaseUnread() {
+	if n := c.unreadBytes.Load(); n > 0 {
+		c.unreadBytes.Store(0)
+		c.srv.replies.release(n)
 	}
 }

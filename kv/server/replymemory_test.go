@@ -21,7 +21,7 @@ func TestUnreadRepliesAreBounded(t *testing.T) {
 		const size, limit = 4 << 20, 5 << 20
 		var log lockedBuffer
 		r := start(t, func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-		r.replies.stall = time.Second
+		r.replies.stallTimeout = time.Second
 		p := r.dial()
 		p.talk(fmt.Sprintf("CONFIG SET maxmemory-clients %d", limit), "+OK\r\n")
 		p.talk(fmt.Sprintf("SETRANGE big %d x", size-1), fmt.Sprintf(":%d\r\n", size))
@@ -83,7 +83,7 @@ func (l *lockedBuffer) String() string {
 func TestLargeRepliesInPipelines(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
-		big := strings.Repeat("x", smallReplies)
+		big := strings.Repeat("x", maxUnchargedReplies)
 		get := bulk(big)
 		p := r.dial()
 		p.talk(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$3\r\nbig\r\n%s", strings.TrimSuffix(get, "\r\n")), "+OK\r\n")

@@ -24,96 +24,105 @@ import (
 // saveFile is the RDB file in the data directory that SAVE and BGSAVE write, as in Redis.
 const saveFile = "dump.rdb"
 
-// saves writes the RDB files of one node, one at a time. Acknowledged writes are on disk without
-// them: they are for scripts that copy the file once LASTSAVE has changed.
-type saves struct {
-	request chan struct{} // wakes run; has room for one
+// saveState tracks the RDB files of SAVE and BGSAVE, which a node writes one at a time.
+// Acknowledged writes are durable without these files. They exist for backup scripts that wait
+// until LASTSAVE changes and then copy the file.
+type saveState struct {
+	request chan struct{} // capacity 1; wakes runSaves for BGSAVE
 
-	mu      sync.Mutex
-	running bool
-	began   time.Time
-	took    time.Duration // of the latest; negative: none yet
-	failed  bool          // the latest
-	done    int64         // since the start
-	time    int64         // of LASTSAVE: each one is later than all before
-	point   time.Time     // from which the setting save counts
+	mu          sync.Mutex
+	running     bool
+	began       time.Time
+	took        time.Duration // duration of the latest save; negative before the first
+	failed      bool          // the latest save failed
+	succeeded   int64         // number of successful saves since the node started
+	lastSave    int64         // the reply to LASTSAVE; it never decreases
+	lastAttempt time.Time     // when the latest save ended; the intervals of the setting save count from here
 
-	changes atomic.Int64 // of keys, since the latest file was begun
+	changes atomic.Int64 // number of changed keys since the latest save began
 }
 
-func newSaves() *saves {
-	return &saves{request: make(chan struct{}, 1), took: -1, point: time.Now()}
+func newSaveState() *saveState {
+	return &saveState{request: make(chan struct{}, 1), took: -1, lastAttempt: time.Now()}
 }
 
-// begin returns false if a file is being written. now is the present answer to LASTSAVE, which
-// stands still until end: the node may take a snapshot before the file is complete.
-func (s *saves) begin(now int64) bool {
+// begin starts a save, and returns false if a save is already running. lastSave is the current
+// reply to LASTSAVE. It is frozen until end, so that a snapshot during the save does not make the
+// file look complete.
+func (s *saveState) begin(lastSave int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.running {
 		return false
 	}
-	s.running, s.began, s.time = true, time.Now(), now
+	s.running = true
+	s.began = time.Now()
+	s.lastSave = lastSave
 	s.changes.Store(0)
 	return true
 }
 
-func (s *saves) end(err error) {
+// end records the result of a save.
+func (s *saveState) end(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.running, s.failed, s.took, s.point = false, err != nil, time.Since(s.began), time.Now()
+	s.running, s.failed = false, err != nil
+	s.took = time.Since(s.began)
+	s.lastAttempt = time.Now()
 	if err == nil {
-		s.done++
-		s.noteLocked()
+		s.succeeded++
+		s.advanceLastSave()
 	}
 }
 
-// note records that a client has all data in a backup.
-func (s *saves) note() {
+// recordBackup records that a client has received a complete backup, which counts for LASTSAVE.
+func (s *saveState) recordBackup() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.running {
-		s.noteLocked()
+		s.advanceLastSave()
 	}
 }
 
-// noteLocked moves the time of LASTSAVE on, by a second at least: scripts wait until it differs.
-func (s *saves) noteLocked() { s.time = max(time.Now().Unix(), s.time+1) }
+// advanceLastSave moves LASTSAVE to the current time, but at least one second forward, because
+// scripts wait until it changes. The caller holds s.mu.
+func (s *saveState) advanceLastSave() { s.lastSave = max(time.Now().Unix(), s.lastSave+1) }
 
-// saveFigures are what INFO tells of saves.
-type saveFigures struct {
+// saveStats is a copy of the saveState for INFO.
+type saveStats struct {
 	running, failed bool
 	current, took   time.Duration
-	done            int64
-	changes         int64 // of keys, since the latest file was begun
+	succeeded       int64
+	changes         int64 // number of changed keys since the latest save began
 }
 
-func (s *saves) figures() saveFigures {
+func (s *saveState) stats() saveStats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return saveFigures{
-		running: s.running, failed: s.failed, current: time.Since(s.began), took: s.took, done: s.done, changes: s.changes.Load(),
+	return saveStats{
+		running: s.running, failed: s.failed, current: time.Since(s.began), took: s.took, succeeded: s.succeeded, changes: s.changes.Load(),
 	}
 }
 
-// lastSave is the answer to LASTSAVE: the time of the latest snapshot, file or backup on this
-// node, or else that of the start.
+// lastSave returns the reply to LASTSAVE: the time of the latest snapshot, RDB file or backup on
+// this node, or the node's start time if there is none.
 func (s *Server) lastSave(st replica.Status) int64 {
 	s.saves.mu.Lock()
 	defer s.saves.mu.Unlock()
 	if s.saves.running {
-		return s.saves.time
+		return s.saves.lastSave
 	}
 	at := s.started.Unix()
 	id := st.SnapshotID // term-index-milliseconds
 	if ms, err := strconv.ParseInt(id[strings.LastIndexByte(id, '-')+1:], 10, 64); err == nil {
 		at = ms / 1000
 	}
-	s.saves.time = max(s.saves.time, at)
-	return s.saves.time
+	s.saves.lastSave = max(s.saves.lastSave, at)
+	return s.saves.lastSave
 }
 
-// runSaves writes a file for each BGSAVE, and at the points of the setting save, until ctx ends.
+// runSaves writes a file for each BGSAVE and whenever the setting save calls for one, until ctx is
+// done.
 func (s *Server) runSaves(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -127,30 +136,30 @@ func (s *Server) runSaves(ctx context.Context) {
 				continue
 			}
 		}
-		if err := s.save(ctx); err != nil && ctx.Err() == nil {
+		if err := s.writeSaveFile(ctx); err != nil && ctx.Err() == nil {
 			s.log.Error("could not write the RDB file", "dir", s.cfg.Dir, "err", err)
 		}
 	}
 }
 
-// due reports whether one of the points has come.
-func (s *saves) due(points []settings.SavePoint) bool {
+// due reports whether any of the save points has been reached.
+func (s *saveState) due(points []settings.SavePoint) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	since, changes := time.Since(s.point), s.changes.Load()
+	since, changes := time.Since(s.lastAttempt), s.changes.Load()
 	return slices.ContainsFunc(points, func(p settings.SavePoint) bool {
 		return changes > 0 && changes >= p.Changes && since >= p.After
 	})
 }
 
-// save writes the file, after saves.begin.
-func (s *Server) save(ctx context.Context) (err error) {
+// writeSaveFile replaces the RDB file atomically. The caller must have called saveState.begin.
+func (s *Server) writeSaveFile(ctx context.Context) (err error) {
 	defer func() { s.saves.end(err) }()
 	if s.cfg.Dir == "" {
 		return errors.New("this node has no data directory")
 	}
 	if st := s.cfg.Store.Status(); st.DiskFree > 0 && st.DiskFree < 2*st.SnapBytes {
-		return fmt.Errorf("the disk has %d MiB free, and a snapshot takes %d", st.DiskFree>>20, st.SnapBytes>>20)
+		return fmt.Errorf("not enough disk space: %d MiB free, and a snapshot takes %d MiB", st.DiskFree>>20, st.SnapBytes>>20)
 	}
 	out, err := os.CreateTemp(s.cfg.Dir, "."+saveFile+".*")
 	if err != nil {
@@ -171,11 +180,11 @@ func (s *Server) save(ctx context.Context) (err error) {
 	if err = os.Rename(out.Name(), filepath.Join(s.cfg.Dir, saveFile)); err != nil {
 		return err
 	}
-	_ = out.Close() // it is synced
+	_ = out.Close() // the data has been synced
 	return nil
 }
 
-// writeRDB writes all data to w as an RDB file; stale is that of Store.Backup.
+// writeRDB writes all data to w in the RDB format. See Store.Backup for stale.
 func (s *Server) writeRDB(ctx context.Context, w io.Writer, stale bool) error {
 	point, state, err := s.cfg.Store.Backup(ctx, stale)
 	if err != nil {
@@ -186,21 +195,21 @@ func (s *Server) writeRDB(ctx context.Context, w io.Writer, stale bool) error {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		to.CloseWithError(backup.Write(to, backupHead(point), state))
+		to.CloseWithError(backup.Write(to, backupHeader(point), state))
 	}()
-	_, err = backup.ToRDB(w, readerUntil{ctx, from}, nil)
+	_, err = backup.ToRDB(w, contextReader{ctx, from}, nil)
 	_ = from.Close() // ends the goroutine; never fails
 	<-done
 	return err
 }
 
-// readerUntil is a reader that fails once its context has ended.
-type readerUntil struct {
+// contextReader is a reader that fails once its context is done.
+type contextReader struct {
 	ctx context.Context
 	io.Reader
 }
 
-func (r readerUntil) Read(b []byte) (int, error) {
+func (r contextReader) Read(b []byte) (int, error) {
 	if err := r.ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -209,34 +218,35 @@ func (r readerUntil) Read(b []byte) (int, error) {
 
 const msgSaving = "ERR Background save already in progress"
 
-// bgSave is BGSAVE [SCHEDULE].
+// bgSave implements BGSAVE [SCHEDULE].
 func (c *conn) bgSave(args [][]byte) {
 	s := c.srv
 	switch {
-	case len(args) > 2 || len(args) == 2 && !strings.EqualFold(string(args[1]), "SCHEDULE"):
+	case len(args) > 2 || (len(args) == 2 && !strings.EqualFold(string(args[1]), "SCHEDULE")):
 		c.Fail(resp.MsgSyntax)
 	case !s.saves.begin(s.lastSave(s.cfg.Store.Status())):
 		c.Fail(msgSaving)
 	default:
-		s.saves.request <- struct{}{} // has room: there is one only while a file is being written
+		s.saves.request <- struct{}{} // never blocks, because begin admits one save at a time
 		c.Status("Background saving started")
 	}
 }
 
-// bgRewriteAOF is BGREWRITEAOF: the log of the store is its append-only file.
+// bgRewriteAOF implements BGREWRITEAOF. The Raft log plays the role of the append-only file, so the
+// command compacts the log.
 func (c *conn) bgRewriteAOF([][]byte) {
 	c.srv.cfg.Store.ShortenLog()
 	c.Status("Background append only file rewriting started")
 }
 
-// syncSave is SAVE.
+// syncSave implements SAVE.
 func (c *conn) syncSave([][]byte) {
 	s := c.srv
 	if !s.saves.begin(s.lastSave(s.cfg.Store.Status())) {
 		c.Fail(msgSaving)
 		return
 	}
-	if err := s.save(c.ctx); err != nil {
+	if err := s.writeSaveFile(c.ctx); err != nil {
 		c.Fail("ERR could not write the RDB file: " + err.Error())
 		return
 	}

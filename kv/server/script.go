@@ -15,7 +15,7 @@ type scriptObserver struct{ *Server }
 
 // Called implements engine.ScriptObserver.
 func (o scriptObserver) Called(call engine.ScriptCall) {
-	cmd := o.table.of(call.Spec)
+	cmd := o.table.lookup(call.Spec)
 	switch {
 	case cmd == nil:
 		return
@@ -23,38 +23,39 @@ func (o scriptObserver) Called(call engine.ScriptCall) {
 		cmd.rejected.Add(1)
 		return
 	}
-	cmd.calls.Add(1) // the time counts for the script
+	cmd.calls.Add(1) // the duration is attributed to the script
 	if call.Failed {
 		cmd.failed.Add(1)
 	}
-	if o.monitors.on() && !cmd.Is(spec.Admin|spec.SkipMonitor) {
+	if o.monitors.active() && !cmd.Is(spec.Admin|spec.SkipMonitor) {
 		o.monitors.show(time.Now(), call.DB, "lua", session.Redact(cmd.Name, call.Args))
 	}
 }
 
 // Working implements engine.ScriptObserver.
 func (o scriptObserver) Working(started *engine.ScriptRun, mayEnd bool) (end bool) {
-	return o.scripts.working(started, mayEnd)
+	return o.scripts.reportProgress(started, mayEnd)
 }
 
 // Ended implements engine.ScriptObserver.
-func (o scriptObserver) Ended() { o.scripts.ended() }
+func (o scriptObserver) Ended() { o.scripts.reportEnd() }
 
 // Caught implements engine.ScriptObserver.
 func (o scriptObserver) Caught(text string) { o.stats.countError(text) }
 
-// noFunctions are the replies to commands while a node runs a version without functions, so that
-// there cannot be any.
-var noFunctions = map[string]string{
+// repliesWithoutFunctions holds the replies to use while some node runs a version that has no
+// functions. The commands cannot enter the log then, but their result is known, because no library
+// can exist.
+var repliesWithoutFunctions = map[string]string{
 	"function|delete": "-ERR Library not found\r\n",
 	"function|flush":  "+OK\r\n",
 	"function|list":   "*0\r\n",
 }
 
-// functionStats is FUNCTION STATS. It answers also while a function runs.
+// functionStats implements FUNCTION STATS. It works even while a function is busy.
 func (c *conn) functionStats([][]byte) {
-	running, took := c.srv.scripts.function()
-	if running == nil && c.srv.busy() {
+	running, took := c.srv.scripts.runningFunction()
+	if running == nil && c.srv.scriptIsBusy() {
 		c.Fail(msgBusy)
 		return
 	}
@@ -89,37 +90,37 @@ func (c *conn) functionStats([][]byte) {
 	c.Int(functions)
 }
 
-// functionHelp is FUNCTION HELP.
+// functionHelp implements FUNCTION HELP.
 func functionHelp(w *resp.Writer) {
 	w.Help("FUNCTION",
 		"DELEGATE <code>", "    Add or replace a library, which then belongs to applications.",
 		"DELETE <library>", "    Remove a library.",
-		"DUMP", "    Return all libraries in the format that RESTORE reads, here and in Redis.",
+		"DUMP", "    Return all libraries in the format that FUNCTION RESTORE reads in pingd and in Redis.",
 		"FLUSH [ASYNC|SYNC]", "    Remove all libraries.",
-		"KILL", "    End a function that runs on this node, unless it may read or change data.",
+		"KILL", "    Stop a function that runs on this node, unless it may read or change data.",
 		"LIST [LIBRARYNAME <pattern>] [WITHCODE]", "    Return the libraries with their functions.",
-		"LOAD [REPLACE] <code>", "    Add a library, on all nodes. It begins with #!lua name=<library>.",
-		"RESTORE <dump> [FLUSH|APPEND|REPLACE]", "    Add the libraries of a dump; FLUSH removes all others, REPLACE those of the same name.",
-		"STATS", "    Return which function runs on this node, and how many there are.")
+		"LOAD [REPLACE] <code>", "    Add a library on all nodes. The code must begin with #!lua name=<library>.",
+		"RESTORE <dump> [FLUSH|APPEND|REPLACE]", "    Add the libraries of a dump. FLUSH first removes all libraries; REPLACE overwrites libraries with the same name.",
+		"STATS", "    Return the function that is running on this node, and the number of functions.")
 }
 
-// scriptRefuse is SCRIPT DEBUG.
+// scriptRefuse implements SCRIPT DEBUG, which always fails.
 func scriptRefuse(w *resp.Writer, args [][]byte) {
 	w.Fail(notSupported("SCRIPT "+strings.ToUpper(resp.Quote(args[1])), "scripts cannot be debugged on a replicated store"))
 }
 
-// scriptHelp is SCRIPT HELP.
+// scriptHelp implements SCRIPT HELP.
 func scriptHelp(w *resp.Writer) {
 	w.Help("SCRIPT",
 		"EXISTS <sha1> [<sha1> ...]", "    Return for each SHA1 whether its script is known.",
-		"FLUSH [ASYNC|SYNC]", "    Forget all scripts, on all nodes.",
-		"KILL", "    End a script that runs on this node, unless it may read or change data.",
+		"FLUSH [ASYNC|SYNC]", "    Remove all cached scripts on all nodes.",
+		"KILL", "    Stop a script that runs on this node, unless it may read or change data.",
 		"LOAD <script>", "    Make a script known to all nodes without running it.",
 		"SHOW <sha1>", "    Return the text of a script.")
 }
 
-// moduleRefuse is MODULE LOAD, LOADEX and UNLOAD.
+// moduleRefuse implements MODULE LOAD, LOADEX and UNLOAD, which always fail.
 func moduleRefuse(w *resp.Writer) { w.Fail(notSupported("MODULE", "pingd does not load modules")) }
 
-// moduleHelp is MODULE HELP.
+// moduleHelp implements MODULE HELP.
 func moduleHelp(w *resp.Writer) { w.Help("MODULE", "LIST", "    Always empty.") }

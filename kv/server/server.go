@@ -35,71 +35,71 @@ type Config struct {
 	Store    Store
 
 	Dir        string            // for the RDB files of SAVE and BGSAVE
-	Advertised string            // address, host:port, at which others reach this server; for CONFIG GET
-	LogLevel   *slog.LevelVar    // of Logger, for CONFIG SET loglevel; default: one without effect
+	Advertised string            // host:port at which others reach this server; shown by CONFIG GET
+	LogLevel   *slog.LevelVar    // the level of Logger, which CONFIG SET loglevel changes; optional
 	Passwords  session.Passwords // of the user default
-	MaxClients int               // connections at the same time (Redis setting maxclients); default 10000
-	// MostClients is the highest maxclients that CONFIG SET takes: the limit of open files
-	// allows no more. Default: any number.
+	MaxClients int               // the initial value of the setting maxclients; default 10000
+	// MostClients is the highest value that CONFIG SET maxclients accepts. It follows from the
+	// limit on open files. The default is unlimited.
 	MostClients int
-	Memory      int64        // bytes that the process may use; default: enough for everything
+	Memory      int64        // bytes that the process may use; default: unlimited
 	MaxMemory   engine.Limit // initial values of the maxmemory settings; zero: Redis's defaults
 	RunID       string       // run_id in INFO, 40 hex digits; default random
 	Name        string       // of the node, for INFO
 
-	// FollowerWrites is the policy for writes while this node does not lead; default:
-	// forward them to the leader.
+	// FollowerWrites is the policy for writes while this node is not the leader. By default they
+	// are forwarded to the leader.
 	FollowerWrites WritePolicy
 
 	// WriteTimeout is how long a client may leave a reply unread before it is
 	// disconnected; default 30 s.
 	WriteTimeout time.Duration
-	// DrainTimeout is how long Run waits for running commands after the end of its context,
-	// before it closes the connections; default 5 s.
+	// DrainTimeout is how long Run waits for running commands after its context is done, before it
+	// closes the connections; default 5 s.
 	DrainTimeout time.Duration
 
 	Logger  *slog.Logger          // default: discarded
 	Metrics prometheus.Registerer // default: none
 
-	loops        int              // for tests: number of event loops; 0: by the number of processors; negative: none
-	settledAfter int              // for tests: see the constant; negative: 0
-	dialSource   migrate.DialFunc // for tests: connects to the Redis that is copied; nil: TCP
+	loops        int              // for tests: number of event loops; 0: by the number of CPUs; negative: none
+	passesToJoin int              // for tests: overrides defaultPassesToJoin; negative: join immediately
+	dialSource   migrate.DialFunc // for tests: connects to the source of a migration; nil: TCP
 }
 
 // Server serves the Redis protocol for one store node. Create it with New.
 type Server struct {
-	cfg          Config
-	log          *slog.Logger
-	started      time.Time
-	session      *session.Server
-	table        commandTable
-	settings     *settings.Table
-	hub          *pubsub.Hub
-	events       *pubsub.Events
-	clients      *session.Registry
-	last         socket.Limiter // see lastPlaces
-	accounts     acl.Accounts
-	usersRefresh shared
-	aclLog       acl.Log
-	tracking     *tracking.Table
-	monitors     monitorClients
-	slow         *slowLog
-	latency      latencyMonitor
-	pause        pause
-	scripts      longScripts
-	blocking     *blocking.Manager
-	saves        *saves
-	replicas     goodReplicas
-	migrator     *migrate.Migrator
-	replies      *replyMemory
-	messages     messageMemory
-	input        *inputMemory
-	rates        rates
-	stats        stats
-	live         liveSettings
-	loops        []*loop
-	running      atomic.Int64 // clients whose commands the store runs
-	logLimit     session.LogLimiter
+	cfg           Config
+	log           *slog.Logger
+	started       time.Time
+	session       *session.Server
+	table         commandTable
+	settings      *settings.Table
+	hub           *pubsub.Hub
+	events        *pubsub.Events
+	clients       *session.Registry
+	reservedConns socket.Limiter // see maxReservedConns
+	accounts      acl.Accounts
+	usersRefresh  coalescer
+	aclLog        acl.Log
+	tracking      *tracking.Table
+	monitors      monitorClients
+	slowLog       *slowLog
+	latency       latencyMonitor
+	pause         clientPause
+	scripts       longScripts
+	blocking      *blocking.Manager
+	saves         *saveState
+	replicas      replicaCheck
+	migrator      *migrate.Migrator
+	replies       *replyMemory
+	messages      messageMemory
+	input         *inputMemory
+	rates         rates
+	stats         stats
+	live          liveSettings
+	loops         []*eventLoop
+	running       atomic.Int64 // number of clients that are waiting for the store
+	logLimit      session.LogLimiter
 }
 
 // New validates cfg and connects the server to its store. Run starts it.
@@ -122,10 +122,10 @@ func New(cfg Config) (*Server, error) {
 	if cfg.DrainTimeout <= 0 {
 		cfg.DrainTimeout = 5 * time.Second
 	}
-	if cfg.settledAfter == 0 {
-		cfg.settledAfter = settledAfter
+	if cfg.passesToJoin == 0 {
+		cfg.passesToJoin = defaultPassesToJoin
 	}
-	cfg.settledAfter = max(cfg.settledAfter, 0)
+	cfg.passesToJoin = max(cfg.passesToJoin, 0)
 	s := &Server{
 		cfg:     cfg,
 		log:     cfg.Logger.With("component", "redis"),
@@ -133,7 +133,7 @@ func New(cfg Config) (*Server, error) {
 		table:   newCommandTable(),
 		hub:     pubsub.NewHub(),
 		clients: session.NewRegistry(),
-		slow:    newSlowLog(),
+		slowLog: newSlowLog(),
 		replies: newReplyMemory(cfg.Memory),
 		input:   newInputMemory(),
 	}
@@ -142,10 +142,10 @@ func New(cfg Config) (*Server, error) {
 	s.clients.KnownUser = func(name string) bool { return s.accounts.Get(name) != nil }
 	s.cfg.Listener = socket.Retry(cfg.Listener, s.log)
 	s.session = session.NewServer(cfg.Passwords, s.log, "standalone", s.role)
-	s.tracking = tracking.NewTable(s.trackingClient)
+	s.tracking = tracking.NewTable(s.findTrackingClient)
 	s.events = pubsub.NewEvents(s.hub)
 	s.blocking = blocking.NewManager(cfg.Store, func(ctx context.Context) { s.pause.wait(ctx, true) })
-	s.saves = newSaves()
+	s.saves = newSaveState()
 	s.migrator = migrate.New(migrate.Config{Store: cfg.Store, Dir: cfg.Dir, Logger: s.log, Dial: cfg.dialSource})
 	s.configure()
 	if cfg.Metrics != nil {
@@ -153,19 +153,19 @@ func New(cfg Config) (*Server, error) {
 			return nil, err
 		}
 	}
-	cfg.Store.Engine().OnEvents(s.applied)
-	cfg.Store.Engine().OnRestore(s.restored)
+	cfg.Store.Engine().OnEvents(s.handleEvents)
+	cfg.Store.Engine().OnRestore(s.handleRestore)
 	cfg.Store.Engine().OnUsers(s.usersChanged)
 	cfg.Store.Engine().OnSource(s.migrator.Changed)
 	s.usersChanged()
-	cfg.Store.Engine().OnMessages(s.published)
+	cfg.Store.Engine().OnMessages(s.publishScriptMessages)
 	cfg.Store.Engine().ObserveScripts(scriptObserver{s})
 	cfg.Store.OnPublish(s.hub.Deliver)
 	return s, nil
 }
 
-// applied handles the events of a log entry, on the goroutine that applies it.
-func (s *Server) applied(events []engine.Event) {
+// handleEvents handles the keyspace events of a log entry, on the goroutine that applies the entry.
+func (s *Server) handleEvents(events []engine.Event) {
 	s.tracking.Changed(events)
 	s.events.Add(events)
 	s.blocking.KeysChanged(events)
@@ -176,23 +176,24 @@ func (s *Server) applied(events []engine.Event) {
 	}
 }
 
-// published delivers the messages of scripts. Every node runs the scripts, and so serves its
-// own subscribers.
-func (s *Server) published(messages []engine.Message) {
+// publishScriptMessages delivers the messages that scripts have published. Every node runs the
+// scripts, so each delivers only to its own subscribers.
+func (s *Server) publishScriptMessages(messages []engine.Message) {
 	for _, m := range messages {
 		s.hub.Publish(m.Channel, m.Payload)
 	}
 }
 
-// restored is called after a snapshot has replaced all data: the changed keys are unknown.
-func (s *Server) restored() {
+// handleRestore is called after a snapshot has replaced all data. Any key may have changed without
+// an event.
+func (s *Server) handleRestore() {
 	s.tracking.Flush()
 	s.blocking.Restored()
 	s.hub.CutAll("keyspace events were lost: a snapshot replaced all data")
 }
 
-// trackingClient returns the connection that is the target of CLIENT TRACKING REDIRECT.
-func (s *Server) trackingClient(id int64) (tracking.Client, bool) {
+// findTrackingClient returns the connection that is the target of CLIENT TRACKING REDIRECT.
+func (s *Server) findTrackingClient(id int64) (tracking.Client, bool) {
 	c, ok := s.clients.Get(id).(*conn)
 	return c, ok
 }
@@ -211,31 +212,31 @@ func randomID() string {
 	return hex.EncodeToString(b[:])
 }
 
-// limits returns the limits of what an authenticated client may send at once.
-func (s *Server) limits() resp.Limits {
+// inputLimits returns the limits on the size of an authenticated client's commands.
+func (s *Server) inputLimits() resp.Limits {
 	return resp.Limits{
 		MaxBulk: int(s.live.bulkLimit.Load()), MaxTotal: int(s.live.queryLimit.Load()),
-		MaxLogged: replica.MaxCommand, Logged: s.logged,
+		MaxLogged: replica.MaxCommand, Logged: s.isLogged,
 	}
 }
 
-// logged reports whether the command goes through the log.
-func (s *Server) logged(name []byte) bool {
-	cmd := s.table.of(spec.Find([][]byte{name}))
+// isLogged reports whether the command with the given name goes through the log.
+func (s *Server) isLogged(name []byte) bool {
+	cmd := s.table.lookup(spec.Find([][]byte{name}))
 	return cmd != nil && cmd.Writes()
 }
 
-// Addrs returns the bound address by the name "redis".
+// Addrs returns the address of the listener, under the key "redis".
 func (s *Server) Addrs() map[string]string {
 	return map[string]string{"redis": s.cfg.Listener.Addr().String()}
 }
 
-// Close releases the listener of a Server that is never Run.
+// Close closes the listener of a Server whose Run is never called.
 func (s *Server) Close() error { return s.cfg.Listener.Close() }
 
-// Run serves clients until ctx ends. Then it closes the listener, waits at most DrainTimeout
-// for running commands, closes all connections and returns nil. It returns an error if the
-// listener fails. Run may be called once.
+// Run serves clients until ctx is done. It then closes the listener, waits at most DrainTimeout for
+// running commands, closes all connections and returns nil. It returns an error if the listener
+// fails. Run may be called only once.
 func (s *Server) Run(ctx context.Context) error {
 	if s.cfg.Metrics != nil {
 		defer s.cfg.Metrics.Unregister(collector{s}) // the process may start another server
@@ -243,49 +244,51 @@ func (s *Server) Run(ctx context.Context) error {
 	runCtx, stopRun := context.WithCancel(ctx)
 	defer stopRun()
 	var g errgroup.Group
-	// Running commands and events for subscribers continue during the drain.
-	late, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	// commandCtx outlives ctx, so that running commands and events for subscribers continue during
+	// the drain.
+	commandCtx, cancelCommands := context.WithCancelCause(context.WithoutCancel(ctx))
 	var conns sync.WaitGroup
-	s.loops = newLoops(late, s, &conns)
+	s.loops = newEventLoops(commandCtx, s, &conns)
 	for _, l := range s.loops {
 		g.Go(func() error { l.run(); return nil })
 	}
-	g.Go(func() error { s.events.Run(late); return nil })
-	g.Go(func() error { s.blocking.Run(late); return nil })
-	g.Go(func() error { s.followLeadership(runCtx); return nil })
-	g.Go(func() error { s.sample(runCtx); return nil })
+	g.Go(func() error { s.events.Run(commandCtx); return nil })
+	g.Go(func() error { s.blocking.Run(commandCtx); return nil })
+	g.Go(func() error { s.watchLeadership(runCtx); return nil })
+	g.Go(func() error { s.sampleRates(runCtx); return nil })
 	g.Go(func() error { s.runSaves(runCtx); return nil })
 	g.Go(func() error { s.migrator.Run(runCtx); return nil })
 	g.Go(func() error {
-		defer stopRun() // the listener has failed
-		return s.accept(runCtx, late, &conns)
+		defer stopRun() // stop the server if the listener fails
+		return s.acceptConns(runCtx, commandCtx, &conns)
 	})
 	<-runCtx.Done()
-	s.cfg.Listener.Close() //nolint:errcheck // ends accept, which reports errors
-	s.drain(&conns, stop)
+	s.cfg.Listener.Close() // makes acceptConns return
+	s.drain(&conns, cancelCommands)
 	for _, l := range s.loops {
 		l.stop()
 	}
 	return g.Wait()
 }
 
-// drain closes all connections: idle ones at once, others after their current commands.
-func (s *Server) drain(conns *sync.WaitGroup, stop context.CancelCauseFunc) {
-	defer stop(errStopping)
+// drain closes all connections: idle connections immediately, and the others after their current
+// commands or after DrainTimeout.
+func (s *Server) drain(conns *sync.WaitGroup, cancelCommands context.CancelCauseFunc) {
+	defer cancelCommands(errStopping)
 	s.clients.Close()
 	s.clients.EndAll()
 	done := make(chan struct{})
-	go func() { // ends with the connections, which are closed below at the latest
+	go func() { // returns at the latest after CutAll below
 		conns.Wait()
 		close(done)
 	}()
-	late := time.NewTimer(s.cfg.DrainTimeout)
-	defer late.Stop()
+	timeout := time.NewTimer(s.cfg.DrainTimeout)
+	defer timeout.Stop()
 	select {
 	case <-done:
-	case <-late.C:
+	case <-timeout.C:
 		s.log.Warn("closing connections with running commands", "waited", s.cfg.DrainTimeout)
-		stop(errStopping)
+		cancelCommands(errStopping)
 		s.clients.CutAll("server stops")
 		<-done
 	}

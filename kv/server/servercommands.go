@@ -49,7 +49,7 @@ func serverCommands() handlers {
 
 func adminCommands() handlers {
 	slow := func(f func(*slowLog, *conn, [][]byte)) func(*conn, [][]byte) {
-		return func(c *conn, a [][]byte) { f(c.srv.slow, c, a) }
+		return func(c *conn, a [][]byte) { f(c.srv.slowLog, c, a) }
 	}
 	spikes := func(f func(*latencyMonitor, *resp.Writer, [][]byte)) func(*conn, [][]byte) {
 		return func(c *conn, a [][]byte) { f(&c.srv.latency, &c.Writer, a) }
@@ -80,7 +80,7 @@ func adminCommands() handlers {
 		"module|load":         {run: replyOnly(moduleRefuse)},
 		"module|loadex":       {run: replyOnly(moduleRefuse)},
 		"module|unload":       {run: replyOnly(moduleRefuse)},
-		"debug":               {run: (*conn).debug, mode: immediate},
+		"debug":               {run: (*conn).cmdDebug, mode: notQueued},
 	}
 }
 
@@ -95,7 +95,7 @@ func scriptCommands() handlers {
 	}
 }
 
-// replyTime is TIME.
+// replyTime implements TIME.
 func replyTime(w *resp.Writer) {
 	now := time.Now()
 	w.Array(2)
@@ -103,27 +103,29 @@ func replyTime(w *resp.Writer) {
 	w.BulkString(itoa(int64(now.Nanosecond() / 1000)))
 }
 
-// replyLolwut is LOLWUT.
+// replyLolwut implements LOLWUT.
 func replyLolwut(w *resp.Writer) {
 	w.Verbatim("pingd " + programVersion() + ", with the behaviour of Redis ver. " + resp.RedisVersion + "\n")
 }
 
+// configSet implements CONFIG SET. It first checks maxclients against the limit on open files,
+// which package settings does not know.
 func (c *conn) configSet(args [][]byte) {
-	if most := c.srv.cfg.MostClients; most > 0 {
+	if limit := c.srv.cfg.MostClients; limit > 0 {
 		for i := 2; i+1 < len(args); i += 2 {
 			n, err := strconv.Atoi(string(args[i+1]))
-			if strings.EqualFold(string(args[i]), "maxclients") && err == nil && n > most {
+			if strings.EqualFold(string(args[i]), "maxclients") && err == nil && n > limit {
 				c.Fail(fmt.Sprintf("ERR CONFIG SET failed (possibly related to argument 'maxclients') - "+
-					"The operating system is not able to handle the specified number of clients, try with %d", most))
+					"The operating system is not able to handle the specified number of clients, try with %d", limit))
 				return
 			}
 		}
 	}
 	c.srv.settings.ConfigSet(&c.Writer, args)
-	c.reader.SetLimits(c.limits())
+	c.reader.SetLimits(c.inputLimits())
 }
 
-// latencyHistogram is LATENCY HISTOGRAM [command ...]. A container command selects all its
+// latencyHistogram implements LATENCY HISTOGRAM [command ...]. A container command selects all its
 // subcommands.
 func (c *conn) latencyHistogram(args [][]byte) {
 	selected := func(*command) bool { return true }
@@ -141,7 +143,7 @@ func (c *conn) latencyHistogram(args [][]byte) {
 	var list []namedHistogram
 	for _, cmd := range c.srv.table {
 		if tracks && selected(cmd) {
-			list = append(list, namedHistogram{name: cmd.Name, histogram: &cmd.times})
+			list = append(list, namedHistogram{name: cmd.Name, histogram: &cmd.durations})
 		}
 	}
 	replyHistograms(&c.Writer, list)

@@ -10,16 +10,15 @@ import (
 	"pingd/kv/resp/session"
 )
 
-// slowLog has the latest slow commands (Redis command SLOWLOG). It is safe for concurrent
-// use.
+// slowLog holds the latest slow commands for SLOWLOG. It is safe for concurrent use.
 type slowLog struct {
 	mu      sync.Mutex
-	next    int64
-	max     int
+	nextID  int64
+	maxLen  int
 	entries []slowEntry // newest last
 }
 
-// slowEntry is one slow command, or a batch of them.
+// slowEntry describes one slow command, or a slow batch.
 type slowEntry struct {
 	id         int64 // set by add
 	at         time.Time
@@ -29,18 +28,18 @@ type slowEntry struct {
 }
 
 // newSlowLog returns an empty log for 128 entries.
-func newSlowLog() *slowLog { return &slowLog{max: 128} }
+func newSlowLog() *slowLog { return &slowLog{maxLen: 128} }
 
 // resize sets the maximum number of entries (slowlog-max-len).
 func (l *slowLog) resize(n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.max = n
+	l.maxLen = n
 	l.trim()
 }
 
 func (l *slowLog) trim() {
-	if n := len(l.entries) - l.max; n > 0 {
+	if n := len(l.entries) - l.maxLen; n > 0 {
 		l.entries = append([]slowEntry(nil), l.entries[n:]...)
 	}
 }
@@ -49,15 +48,15 @@ func (l *slowLog) trim() {
 func (l *slowLog) add(e slowEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e.id = l.next
-	l.next++
+	e.id = l.nextID
+	l.nextID++
 	l.entries = append(l.entries, e)
 	l.trim()
 }
 
-// noteSlow adds a command that took longer than slowlog-log-slower-than to the slow log, with the
-// number of those that ran together with it.
-func (c *conn) noteSlow(cmd *command, args [][]byte, start time.Time, took time.Duration, more int) {
+// logIfSlow adds a command to the slow log if it took at least slowlog-log-slower-than. more is the
+// number of other commands that ran in the same batch.
+func (c *conn) logIfSlow(cmd *command, args [][]byte, start time.Time, took time.Duration, more int) {
 	limit := c.srv.live.slowerThan.Load()
 	if limit < 0 || took.Microseconds() < limit {
 		return
@@ -66,18 +65,19 @@ func (c *conn) noteSlow(cmd *command, args [][]byte, start time.Time, took time.
 	if more > 0 {
 		e.args = append(e.args, "... (with "+strconv.Itoa(more)+" more commands)")
 	}
-	c.srv.slow.add(e)
+	c.srv.slowLog.add(e)
 }
 
-// noteSlowBatch is noteSlow for a batch, under its first command.
-func (c *conn) noteSlowBatch(start time.Time, took time.Duration) {
+// logBatchIfSlow is like logIfSlow for the batch, which is logged under its first command. It also
+// reports the batch to the latency monitor.
+func (c *conn) logBatchIfSlow(start time.Time, took time.Duration) {
 	b := &c.batch
-	c.srv.latency.note(latencyEvent(b.calls[0]), start, took)
+	c.srv.latency.record(latencyEvent(b.calls[0]), start, took)
 	args := b.cmds[0].Args
 	if b.cmds[0].Txn != nil {
 		args = [][]byte{[]byte("EXEC")}
 	}
-	c.noteSlow(b.calls[0], args, start, took, len(b.cmds)-1)
+	c.logIfSlow(b.calls[0], args, start, took, len(b.cmds)-1)
 }
 
 // latest returns up to n entries, newest first, or all if n is negative.
@@ -108,13 +108,13 @@ func (l *slowLog) reset() {
 	l.entries = nil
 }
 
-// Limits of the arguments in an entry, as in Redis.
+// The limits on the arguments in an entry, as in Redis.
 const (
-	maxSlowArgs = 32
-	maxSlowArg  = 128 // bytes
+	maxSlowArgs     = 32
+	maxSlowArgBytes = 128
 )
 
-// shortenArgs returns the arguments for an entry: at most 32 of 128 bytes each, and how much
+// shortenArgs truncates the arguments of a command for an entry, and adds notes that say how much
 // was left out.
 func shortenArgs(args [][]byte) []string {
 	short := make([]string, 0, min(len(args), maxSlowArgs))
@@ -122,8 +122,8 @@ func shortenArgs(args [][]byte) []string {
 		if i == maxSlowArgs-1 && len(args) > maxSlowArgs {
 			return append(short, "... ("+strconv.Itoa(len(args)-i)+" more arguments)")
 		}
-		text := string(a[:min(len(a), maxSlowArg)])
-		if more := len(a) - maxSlowArg; more > 0 {
+		text := string(a[:min(len(a), maxSlowArgBytes)])
+		if more := len(a) - maxSlowArgBytes; more > 0 {
 			text += "... (" + strconv.Itoa(more) + " more bytes)"
 		}
 		short = append(short, text)
@@ -131,8 +131,8 @@ func shortenArgs(args [][]byte) []string {
 	return short
 }
 
-// replyGet is SLOWLOG GET [count]. It leaves out entries with an argument that is not visible to
-// the client.
+// replyGet implements SLOWLOG GET [count]. It leaves out the entries that have an argument that is
+// not visible to the client.
 func (l *slowLog) replyGet(w *resp.Writer, args [][]byte, visible func(arg []byte) bool) {
 	n := 10
 	if len(args) > 2 {
@@ -161,7 +161,7 @@ func (l *slowLog) replyGet(w *resp.Writer, args [][]byte, visible func(arg []byt
 	}
 }
 
-// slowlogHelp is SLOWLOG HELP.
+// slowlogHelp implements SLOWLOG HELP.
 func slowlogHelp(w *resp.Writer) {
 	w.Help("SLOWLOG",
 		"GET [<count>]",

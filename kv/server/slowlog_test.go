@@ -59,7 +59,7 @@ func TestSlowLogHasAllCommands(t *testing.T) {
 		p.want("-ERR CONFIG SET failed (possibly related to argument 'masterauth') - can't set immutable config: nodes use the secret of --secret-file\r\n")
 		p.talk("CONFIG SET slowlog-log-slower-than -1", "+OK\r\n")
 		var got []string
-		for _, e := range r.slow.latest(-1) {
+		for _, e := range r.slowLog.latest(-1) {
 			got = append(got, strings.Join(e.args, " "))
 		}
 		want := "CONFIG SET masterauth (redacted)|PING|MULTI|BLPOP none 0.001|SET k v|PING|SLOWLOG RESET"

@@ -11,11 +11,12 @@ import (
 	"pingd/kv/spec"
 )
 
-// infoFacts are the figures of INFO. Counters begin at the start or at CONFIG RESETSTAT.
-type infoFacts struct {
+// infoData holds everything that INFO shows. Counters count from the start of the node or from the
+// last CONFIG RESETSTAT.
+type infoData struct {
 	started  time.Time
 	lastSave int64 // Unix time
-	saves    saveFigures
+	saves    saveStats
 	runID    string // 40 hex digits
 	name     string // of the node
 	setting  func(name string) string
@@ -30,32 +31,33 @@ type infoFacts struct {
 	commands, errors        int64
 	bytesIn, bytesOut       int64
 	rates                   perSecond
-	calls                   []commandCalls   // by command, in any order
-	percentiles             []float64        // of their times
+	calls                   []commandStats   // by command, in any order
+	percentiles             []float64        // the percentiles of command durations to show
 	errorCodes              map[string]int64 // error replies by their code
 	data                    engine.Stats
-	seen                    engine.Counters
+	engineCounters          engine.Counters
 	raft                    replica.Status
 	replication             replicationInfo
 }
 
-// commandCalls are the figures of one command.
-type commandCalls struct {
-	name     string // in lower case
-	calls    int64
-	failed   int64         // of calls: with an error reply
-	rejected int64         // not run, such as for a wrong number of arguments
-	took     time.Duration // by all calls
-	times    *histogram
+// commandStats holds the statistics of one command.
+type commandStats struct {
+	name      string // in lower case
+	calls     int64
+	failed    int64         // calls that ran and returned an error
+	rejected  int64         // calls that did not run, for example because of a wrong number of arguments
+	took      time.Duration // total duration of all calls
+	durations *histogram
 }
 
-// stats are counters for INFO and the metrics, since the start or the last CONFIG RESETSTAT.
+// stats holds the counters for INFO and the metrics. They count from the start of the node or from
+// the last CONFIG RESETSTAT.
 type stats struct {
 	accepted, rejected  atomic.Int64
 	commands            atomic.Int64
 	bytesIn, bytesOut   atomic.Int64
 	errors, cut, panics atomic.Int64
-	blocked             atomic.Int64 // clients with a waiting command
+	blocked             atomic.Int64 // clients that are currently blocked
 
 	codes errorCodes
 }
@@ -75,27 +77,47 @@ func (s *Server) resetStats() {
 		n.Store(0)
 	}
 	for _, cmd := range s.table {
-		cmd.reset()
+		cmd.resetStats()
 	}
 	s.stats.codes.reset()
 }
 
-// cmdInfo is INFO [section ...].
+// cmdInfo implements INFO [section ...].
 func (c *conn) cmdInfo(args [][]byte) {
-	f := c.srv.facts()
+	f := c.srv.collectInfo()
 	c.Verbatim(f.render(args[1:]))
 }
 
-// facts collects the figures of INFO.
-func (s *Server) facts() *infoFacts {
+// collectInfo gathers the data for INFO.
+func (s *Server) collectInfo() *infoData {
 	st, store := &s.stats, s.cfg.Store
 	raft := store.Status()
-	f := &infoFacts{
-		started: s.started, lastSave: s.lastSave(raft), saves: s.saves.figures(), runID: s.cfg.RunID, name: s.cfg.Name, setting: s.settings.Get,
-		maxClients: s.live.maxClients.Load(), accepted: st.accepted.Load(), rejected: st.rejected.Load(),
-		cut: st.cut.Load(), commands: st.commands.Load(), errors: st.errors.Load(), errorCodes: st.codes.all(),
-		bytesIn: st.bytesIn.Load(), bytesOut: st.bytesOut.Load(), blocked: st.blocked.Load(), rates: s.rates.now(),
-		data: store.Engine().Stats(), seen: store.Engine().Counters(), raft: raft, replication: newReplicationInfo(store), tracking: s.tracking.Counts(),
+	f := &infoData{
+		started:  s.started,
+		lastSave: s.lastSave(raft),
+		saves:    s.saves.stats(),
+		runID:    s.cfg.RunID,
+		name:     s.cfg.Name,
+		setting:  s.settings.Get,
+
+		blocked:    st.blocked.Load(),
+		maxClients: s.live.maxClients.Load(),
+		tracking:   s.tracking.Counts(),
+
+		accepted:   st.accepted.Load(),
+		rejected:   st.rejected.Load(),
+		cut:        st.cut.Load(),
+		commands:   st.commands.Load(),
+		errors:     st.errors.Load(),
+		errorCodes: st.codes.all(),
+		bytesIn:    st.bytesIn.Load(),
+		bytesOut:   st.bytesOut.Load(),
+		rates:      s.rates.current(),
+
+		data:           store.Engine().Stats(),
+		engineCounters: store.Engine().Counters(),
+		raft:           raft,
+		replication:    newReplicationInfo(store),
 	}
 	f.percentiles = *s.live.percentiles.Load()
 	f.replication.readOnly = s.cfg.FollowerWrites != ForwardWrites
@@ -112,22 +134,24 @@ func (s *Server) facts() *infoFacts {
 	}
 	for _, cmd := range s.table {
 		if !cmd.Is(spec.Hidden) {
-			f.calls = append(f.calls, commandCalls{
+			f.calls = append(f.calls, commandStats{
 				name: cmd.Name, calls: cmd.calls.Load(), failed: cmd.failed.Load(), rejected: cmd.rejected.Load(),
-				took: time.Duration(cmd.nanos.Load()), times: &cmd.times,
+				took: time.Duration(cmd.nanos.Load()), durations: &cmd.durations,
 			})
 		}
 	}
 	return f
 }
 
-// sample records the counters regularly for the rates in INFO.
-func (s *Server) sample(ctx context.Context) {
+// sampleRates regularly records the counters from which INFO computes rates, until ctx is done.
+func (s *Server) sampleRates(ctx context.Context) {
 	for {
-		next := time.Now().Truncate(sampleInterval).Add(sampleInterval) // together with other timers of the store
+		// Aligning the time lets an idle process wake up once for this and the store's other
+		// timers.
+		next := time.Now().Truncate(sampleInterval).Add(sampleInterval)
 		select {
 		case now := <-time.After(time.Until(next)):
-			s.rates.note(now, s.stats.commands.Load(), s.stats.bytesIn.Load(), s.stats.bytesOut.Load())
+			s.rates.record(now, s.stats.commands.Load(), s.stats.bytesIn.Load(), s.stats.bytesOut.Load())
 		case <-ctx.Done():
 			return
 		}

@@ -10,19 +10,20 @@ import (
 	"pingd/kv/socket"
 )
 
-// errUnblocked is the reply of a command whose wait CLIENT UNBLOCK ... ERROR has ended.
+// errUnblocked is the reply to a command that was interrupted by CLIENT UNBLOCK ... ERROR.
 var errUnblocked = errors.New("UNBLOCKED client unblocked via CLIENT UNBLOCK")
 
-// cmdWait is WAIT replicas ms: it replies with the number of other nodes that have the
-// latest writes. Acknowledged writes are on a majority of nodes already.
+// cmdWait implements WAIT numreplicas timeout. It replies with the number of other nodes that have
+// the latest writes. Unlike in Redis, acknowledged writes are already on a majority of the nodes.
 func (c *conn) cmdWait(args [][]byte) {
-	if have, ok := c.waitReplicas(args[1], args[2]); ok {
-		c.Int(int64(have))
+	if count, ok := c.waitReplicas(args[1], args[2]); ok {
+		c.Int(int64(count))
 	}
 }
 
-// cmdWaitAOF is WAITAOF local replicas ms: it also replies with whether this node has the latest writes on disk.
-// What a node has is on its disk.
+// cmdWaitAOF implements WAITAOF numlocal numreplicas timeout. A node stores every write on disk
+// before it acknowledges it, so the local count is always 1 and the other count is the same as for
+// WAIT.
 func (c *conn) cmdWaitAOF(args [][]byte) {
 	if local := string(args[1]); local != "0" && local != "1" {
 		if _, err := strconv.Atoi(local); err != nil {
@@ -32,22 +33,23 @@ func (c *conn) cmdWaitAOF(args [][]byte) {
 		}
 		return
 	}
-	if have, ok := c.waitReplicas(args[2], args[3]); ok {
+	if count, ok := c.waitReplicas(args[2], args[3]); ok {
 		c.Array(2)
 		c.Int(1)
-		c.Int(int64(have))
+		c.Int(int64(count))
 	}
 }
 
-// waitReplicas waits until so many other nodes have the latest writes, or for some milliseconds, and returns how
-// many have. It is not ok after replying with an error, or if the connection has ended.
-func (c *conn) waitReplicas(replicas, limit []byte) (have int, ok bool) {
+// waitReplicas waits until the requested number of other nodes have the latest writes or the
+// timeout expires, and returns how many nodes have them. ok is false if it has replied with an
+// error or the connection is broken.
+func (c *conn) waitReplicas(replicas, timeoutMillis []byte) (count int, ok bool) {
 	n, err := strconv.Atoi(string(replicas))
 	if err != nil || n < 0 {
 		c.Fail(resp.MsgNotInteger)
 		return 0, false
 	}
-	ms, err := strconv.ParseInt(string(limit), 10, 64)
+	ms, err := strconv.ParseInt(string(timeoutMillis), 10, 64)
 	switch {
 	case err != nil:
 		c.Fail("ERR timeout is not an integer or out of range")
@@ -59,55 +61,57 @@ func (c *conn) waitReplicas(replicas, limit []byte) (have int, ok bool) {
 	if c.inExec { // a transaction does not wait
 		return c.srv.cfg.Store.WaitReplicas(c.ctx, 0), true
 	}
-	// With 0 Redis waits without a limit; pingd waits for an hour.
-	longest := time.Hour
+	// A timeout of 0 means forever in Redis. pingd waits for an hour at most.
+	timeout := time.Hour
 	if ms > 0 {
-		longest = min(longest, time.Duration(min(ms, longest.Milliseconds()))*time.Millisecond)
+		timeout = min(timeout, time.Duration(min(ms, timeout.Milliseconds()))*time.Millisecond)
 	}
-	if c.write() != nil { // earlier replies must not wait too
+	if c.writeOutput() != nil { // the replies to earlier commands must not wait
 		c.quit = true
 		return 0, false
 	}
 	c.tracker.End()
-	ctx, end := c.await(longest)
+	ctx, end := c.beginWait(timeout)
 	defer end()
-	have = c.srv.cfg.Store.WaitReplicas(ctx, n)
+	count = c.srv.cfg.Store.WaitReplicas(ctx, n)
 	if context.Cause(ctx) == errUnblocked {
 		c.Fail(errUnblocked.Error())
 		return 0, false
 	}
-	return have, true
+	return count, true
 }
 
-// errClosing ends the wait of a command whose connection ends.
+// errClosing interrupts a blocked command whose connection is closing.
 var errClosing = errors.New("the connection has ended")
 
-// await returns a context for a command that waits. It ends after limit, unless that is 0, at
-// the end of the connection and by CLIENT UNBLOCK. The caller calls end after the wait.
-func (c *conn) await(limit time.Duration) (ctx context.Context, end func()) {
-	timed, cancelTime := c.ctx, func() {}
-	if limit > 0 {
-		timed, cancelTime = context.WithTimeout(c.ctx, limit)
+// beginWait marks the connection as blocked and returns a context for the wait. The context is
+// canceled when the timeout expires (unless it is 0), when the connection closes, and by CLIENT
+// UNBLOCK. The caller must call end after the wait.
+func (c *conn) beginWait(timeout time.Duration) (ctx context.Context, end func()) {
+	timed, cancelTimeout := c.ctx, func() {}
+	if timeout > 0 {
+		timed, cancelTimeout = context.WithTimeout(c.ctx, timeout)
 	}
 	ctx, cancel := context.WithCancelCause(timed)
 	c.updateInfo()
 	c.waiting.Lock()
 	c.waiting.end = cancel
 	c.waiting.Unlock()
-	if c.closing.Load() { // End may have looked before
+	if c.closing.Load() { // End may have run before waiting.end was set
 		cancel(errClosing)
 	}
 	c.srv.stats.blocked.Add(1)
-	stop := c.onDisconnect(func() { cancel(errClosing) })
+	stop := c.watchDisconnect(func() { cancel(errClosing) })
 	return ctx, func() {
 		stop()
 		c.srv.stats.blocked.Add(-1)
 		c.endWait(nil)
-		cancelTime()
+		cancelTimeout()
 	}
 }
 
-// endWait ends the wait of a command; false if none waits. Safe for concurrent use.
+// endWait interrupts the blocked command, and returns false if there is none. It is safe for
+// concurrent use.
 func (c *conn) endWait(cause error) bool {
 	c.waiting.Lock()
 	defer c.waiting.Unlock()
@@ -119,7 +123,8 @@ func (c *conn) endWait(cause error) bool {
 	return true
 }
 
-// Unblock ends the wait of a command. Safe for concurrent use.
+// Unblock implements CLIENT UNBLOCK for this connection. If fail is set, the blocked command gets
+// an error instead of timing out. It is safe for concurrent use.
 func (c *conn) Unblock(fail bool) bool {
 	if fail {
 		return c.endWait(errUnblocked)
@@ -127,19 +132,19 @@ func (c *conn) Unblock(fail bool) bool {
 	return c.endWait(nil)
 }
 
-// onDisconnect calls ended once the client has disconnected, for a command that waits and does
-// not read from the connection meanwhile. stop ends the check and waits for that.
-func (c *conn) onDisconnect(ended func()) (stop func()) {
+// watchDisconnect calls onDisconnect if the client disconnects while a blocked command is not
+// reading from the connection. stop ends the watch and waits for its goroutine.
+func (c *conn) watchDisconnect(onDisconnect func()) (stop func()) {
 	nc := socket.BelowTLS(c.nc)
-	if c.limited { // the setting timeout is for idle clients
-		c.limited = false
+	if c.hasIdleDeadline { // the idle timeout does not apply to blocked clients
+		c.hasIdleDeadline = false
 		c.setReadDeadline(time.Time{})
 	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		if socket.AwaitEnd(nc) {
-			ended()
+			onDisconnect()
 		}
 	}()
 	return func() {
@@ -149,13 +154,14 @@ func (c *conn) onDisconnect(ended func()) (stop func()) {
 	}
 }
 
-// longAgo is a read deadline that interrupts the reader.
+// longAgo is a read deadline in the past, which interrupts a pending read.
 var longAgo = time.Unix(1, 0)
 
-// setReadDeadline sets the read deadline, except that the one of End stays.
+// setReadDeadline sets the read deadline, unless End has set its own deadline to interrupt the
+// reader.
 func (c *conn) setReadDeadline(t time.Time) {
-	c.nc.SetReadDeadline(t) //nolint:errcheck // closed already
+	c.nc.SetReadDeadline(t) //nolint:errcheck // fails only if the connection is closed
 	if c.closing.Load() {
-		c.nc.SetReadDeadline(longAgo) //nolint:errcheck // closed already
+		c.nc.SetReadDeadline(longAgo) //nolint:errcheck // fails only if the connection is closed
 	}
 }

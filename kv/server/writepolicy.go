@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// WritePolicy says how a node that does not lead handles writes of clients.
+// WritePolicy says how a follower handles the writes of clients.
 type WritePolicy string
 
 // The policies.
@@ -15,7 +15,8 @@ const (
 	ReplyMoved    WritePolicy = "moved"    // -MOVED slot host:port, as a node of Redis Cluster
 )
 
-// ParseWritePolicy returns the policy of a setting: forward or empty, readonly, moved.
+// ParseWritePolicy returns the policy for the value of a setting, which is "forward", "readonly",
+// "moved" or empty.
 func ParseWritePolicy(setting string) WritePolicy {
 	if setting == "forward" {
 		return ForwardWrites
@@ -23,8 +24,8 @@ func ParseWritePolicy(setting string) WritePolicy {
 	return WritePolicy(setting)
 }
 
-// followerWriteError returns the error reply to a write of key, nil without a key, while the
-// leader has the address addr.
+// followerWriteError returns the error reply to a write that a follower rejects. key is the
+// command's first key, or nil. addr is the leader's address, if a leader is known.
 func followerWriteError(p WritePolicy, key []byte, addr string, known bool) string {
 	switch {
 	case p == ReplyReadOnly:
@@ -38,8 +39,8 @@ func followerWriteError(p WritePolicy, key []byte, addr string, known bool) stri
 // hashSlots is the number of hash slots of Redis Cluster.
 const hashSlots = 16384
 
-// hashSlot returns the hash slot of a key (Redis Cluster specification, "Key
-// distribution model" and "Hash tags"), for nil slot 0.
+// hashSlot returns the hash slot of a key, as defined by the sections "Key distribution model" and
+// "Hash tags" of the Redis Cluster specification. A nil key has slot 0.
 func hashSlot(key []byte) uint16 {
 	if open := bytes.IndexByte(key, '{'); open >= 0 {
 		if length := bytes.IndexByte(key[open+1:], '}'); length > 0 {

@@ -13,7 +13,7 @@ import (
 // the others called.
 func TestSharedRuns(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		var s shared
+		var s coalescer
 		var wg sync.WaitGroup
 		began, runs := time.Now(), 0
 		call := func(ctx context.Context, after time.Duration) {
