@@ -10,55 +10,58 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// listen registers the listeners with the loop's epoll.
+// listen registers the listeners with the loop's epoll instance, unless the loop has stopped
+// accepting for good.
 func (l *loop) listen() {
-	if l.listening || l.retired {
+	if l.acceptState != acceptPaused {
 		return
 	}
-	l.listening = true
+	l.acceptState = acceptActive
 	for _, p := range l.e.ports {
-		l.watch(p.fd)
+		l.watchListener(p.fd)
 	}
 }
 
-// watch registers one listener.
-func (l *loop) watch(fd int32) {
+// watchListener registers one listener.
+func (l *loop) watchListener(fd int32) {
 	l.add(fd, nil, nil)
-	l.limit(fd, 0)
-	err := l.interest(fd, readable|exclusive, true)
-	if err == syscall.EINVAL { // before Linux 4.5, where every connection wakes all loops
-		err = l.interest(fd, readable, true)
+	l.setDeadline(fd, 0)
+	err := l.setInterest(fd, readable|exclusive, true)
+	if err == syscall.EINVAL { // before Linux 4.5; every new connection then wakes all loops
+		err = l.setInterest(fd, readable, true)
 	}
 	if err != nil {
-		l.limit(fd, l.env.Now.After(time.Second)) // the kernel is short of memory
+		l.setDeadline(fd, l.env.Now.After(time.Second)) // the kernel is short of memory; try again later
 	}
 }
 
-// unlisten stops listening. With a pause above 0 the loop listens again after it.
-func (l *loop) unlisten(pause time.Duration) {
-	if !l.listening {
+// pauseListening unregisters the listeners. If pause is positive, the loop listens again after that
+// time. The timer for this is the deadline of the first listener's descriptor.
+func (l *loop) pauseListening(pause time.Duration) {
+	if l.acceptState != acceptActive {
 		return
 	}
-	l.listening = false
+	l.acceptState = acceptPaused
 	for i, p := range l.e.ports {
-		_ = l.interest(p.fd, 0, true)
+		_ = l.setInterest(p.fd, 0, true)
 		l.forget(p.fd)
 		if i == 0 && pause > 0 {
 			l.add(p.fd, nil, nil)
-			l.limit(p.fd, l.env.Now.After(pause))
+			l.setDeadline(p.fd, l.env.Now.After(pause))
 		}
 	}
 }
 
-// accept accepts one connection. Epoll reports the next one together with other events, and a
-// second call would mostly find none.
-func (l *loop) accept(p *port) { l.admitUpTo(1, p) }
+// accept accepts one connection. A second accept call would usually find nothing, and epoll reports
+// further connections together with other events.
+func (l *loop) accept(p *port) { l.acceptUpTo(1, p) }
 
-func (l *loop) admitUpTo(n int, p *port) {
+// acceptUpTo accepts up to n connections from p, as long as the Gate has free slots.
+func (l *loop) acceptUpTo(n int, p *port) {
 	gate := l.e.cfg.Exchange.Gate
 	for range n {
 		if !gate.TryEnter() {
-			l.unlisten(0) // until the Gate notifies the engine
+			l.pauseListening(0) // until the Gate notifies the engine
 			return
 		}
 		fd, from, errno := accept(p.fd)
@@ -66,37 +69,39 @@ func (l *loop) admitUpTo(n int, p *port) {
 		case 0:
 			l.acceptDelays.Reset()
 			gate.Accepted()
-			l.deal(fd, from, p.on)
+			l.assignToLoop(fd, from, p.on)
 			continue
 		case syscall.EAGAIN:
 			gate.Cancel()
 			return
 		case syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM:
-			// The connection stays in the backlog, and epoll would report it again and again.
+			// The connection stays in the backlog. Without a pause, epoll would report it in a busy
+			// loop.
 			gate.Cancel()
 			delay := l.acceptDelays.Next()
-			l.unlisten(delay)
-			l.e.notice(errno, delay)
+			l.pauseListening(delay)
+			l.e.reportAcceptError(errno, delay)
 			return
 		}
-		gate.Cancel() // the client has closed the connection before it was accepted
+		gate.Cancel() // the client closed the connection before it was accepted
 	}
 }
 
-// deal gives a client to the loop with the fewest clients, but only if the difference is worth
-// it: another thread costs two system calls and a wake-up.
-func (l *loop) deal(fd int32, from netip.Addr, on *exchange.Listener) {
-	to, own := l, l.clients.Load()
-	fewest := own - own/8 - 1
+// assignToLoop gives a new client to the loop with the fewest clients. The client stays on l unless
+// that loop has clearly fewer, because passing it to another thread costs two system calls and a
+// wake-up.
+func (l *loop) assignToLoop(fd int32, from netip.Addr, on *exchange.Listener) {
+	target, ownClients := l, l.clients.Load()
+	fewest := ownClients - ownClients/8 - 1
 	for _, other := range l.e.loops {
 		if n := other.clients.Load(); n < fewest {
-			to, fewest = other, n
+			target, fewest = other, n
 		}
 	}
-	to.clients.Add(1)
-	if to == l {
+	target.clients.Add(1)
+	if target == l {
 		l.admit(fd, from, on, nil)
 		return
 	}
-	to.post(func(to *loop) { to.admit(fd, from, on, nil) })
+	target.post(func(to *loop) { to.admit(fd, from, on, nil) })
 }

@@ -14,100 +14,105 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// client is one client connection. An idle one needs no more memory than this.
+// client is a client connection, or one request of an HTTP/2 connection. An idle plain connection
+// needs no memory other than this struct.
 type client struct {
-	l      *loop
-	m      *exchange.Machine // nil while idle
-	server *server           // the connection its request is on
-	slot   *upstream.Server
-	set    *upstream.Set
-	queue  *upstream.Waiter // in set's queue
-	from   *announced       // client address from a PROXY protocol header; nil: none expected
-	tls    *session         // nil: plain
-	part   *part            // of a connection of HTTP/2, in place of fd; nil: none
-	on     *exchange.Listener
-	fd     int32
-	ipLen  uint8
-	trust  bool
-	served bool // has had a request
-	ip     [40]byte
+	l       *loop
+	m       *exchange.Machine // nil while idle
+	backend *backendConn      // the backend connection that carries the current request
+	// the backend of which the request holds a slot
+	slot *upstream.Server
+	// the set to which slot belongs
+	set         *upstream.Set
+	waiter      *upstream.Waiter // the request's place in the queue of set, or nil
+	proxyHeader *proxyHeader     // nil unless the connection begins with a PROXY protocol header
+	tls         *tlsState        // nil without TLS
+	request     *h2Request       // not nil for a request of an HTTP/2 connection, which has no fd
+	listener    *exchange.Listener
+	fd          int32
+	ipLen       uint8
+	trusted     bool     // the client is a trusted proxy
+	served      bool     // the connection has completed a request
+	ip          [40]byte // the client's address as text, in ip[:ipLen]
 }
 
-// lastWord is how long a client that was idle when the proxy stopped may take to complete a
-// request.
-const lastWord = time.Second
+// lastRequestTimeout is how long the loop waits, during shutdown, for the request of a client that
+// has just connected or has unread data.
+const lastRequestTimeout = time.Second
 
-// admit starts to serve the client of fd that has connected to on, over TLS if s is not nil. It returns nil if that
-// fails.
-func (l *loop) admit(fd int32, from netip.Addr, on *exchange.Listener, s *session) *client {
-	c := l.spare()
-	*c = client{l: l, fd: fd, tls: s, on: on}
-	c.is(from)
+// admit starts to serve the connection fd, which was accepted on the listener on. s is its TLS
+// state, or nil. If the connection cannot be registered with epoll, admit closes it and returns
+// nil.
+func (l *loop) admit(fd int32, from netip.Addr, on *exchange.Listener, s *tlsState) *client {
+	c := l.newClient()
+	*c = client{l: l, fd: fd, tls: s, listener: on}
+	c.setAddr(from)
 	if s == nil && on.Announces(&l.e.cfg.Exchange, from) {
-		c.from = new(announced)
+		c.proxyHeader = new(proxyHeader)
 	}
 	l.add(fd, c, nil)
-	if err := l.interest(fd, readable, false); err != nil {
+	if err := l.setInterest(fd, readable, false); err != nil {
 		c.close(false)
 		return nil
 	}
 	t := &l.e.cfg.Exchange.Timeouts
 	wait := min(t.KeepAlive, t.Head)
-	if l.stopping {
-		wait = min(wait, lastWord)
+	if l.draining {
+		wait = min(wait, lastRequestTimeout)
 	}
-	l.limit(fd, l.env.Now.After(wait))
+	l.setDeadline(fd, l.env.Now.After(wait))
 	return c
 }
 
-// event handles an event of the client's socket.
-func (c *client) event(mask uint32) {
-	if x := c.multiplex(); x != nil {
+// handleEvent handles an epoll event for the client's socket.
+func (c *client) handleEvent(mask uint32) {
+	if h2 := c.h2Conn(); h2 != nil {
 		if mask&writable != 0 {
-			x.talk()
-			return // level-triggered: the rest is reported again
+			h2.flush()
+			return // epoll is level-triggered, so it will report the other events again
 		}
 		c.read()
 		return
 	}
 	if mask&writable != 0 && c.m != nil {
 		c.write()
-		c.drive()
-		return // level-triggered: the rest is reported again
+		c.runActions()
+		return // as above
 	}
 	if c.m != nil && !c.m.WantClient() {
 		switch {
 		case mask&broken != 0:
 			c.m.ClientFailed()
-		case mask&closing != 0:
-			_ = c.l.interest(c.fd, c.l.slots[c.fd].armed&writable, false)
+		case mask&peerClosed != 0:
+			_ = c.l.setInterest(c.fd, c.l.fds[c.fd].events&writable, false)
 			c.m.ClientClosing()
 		default:
-			c.want(true)
+			c.updateInterest(true)
 			return
 		}
-		c.drive()
+		c.runActions()
 		return
 	}
 	c.read()
 }
 
-// read reads once.
+// read reads once from the socket and passes the result on.
 func (c *client) read() {
 	l := c.l
-	size := bodySize
-	if c.server == nil && c.multiplex() == nil {
-		size = headSize
+	size := bodyReadSize
+	if c.backend == nil && c.h2Conn() == nil {
+		size = headerReadSize
 	}
 	n, errno := read(c.fd, l.buf[:size])
 	p := l.buf[:max(n, 0)]
 	if c.tls != nil {
-		c.readSecure(p, errno)
+		c.readTLS(p, errno)
 		return
 	}
-	if c.from != nil && !c.from.done && n > 0 {
+	if c.proxyHeader != nil && !c.proxyHeader.done && n > 0 {
 		var ok bool
-		if p, ok = c.announce(p); !ok || len(p) == 0 {
+		p, ok = c.readProxyHeader(p)
+		if !ok || len(p) == 0 {
 			return
 		}
 		n = len(p)
@@ -116,10 +121,10 @@ func (c *client) read() {
 	case errno == syscall.EAGAIN:
 		return
 	case c.m == nil && n == 0:
-		c.close(false) // gone between requests
+		c.close(false) // the client has left between requests
 		return
 	}
-	c.begin()
+	c.ensureMachine()
 	switch {
 	case errno != 0:
 		c.m.ClientFailed()
@@ -128,29 +133,29 @@ func (c *client) read() {
 	default:
 		c.m.ClientData(p)
 	}
-	c.drive()
+	c.runActions()
 }
 
-// begin gives the client a machine, unless it has one.
-func (c *client) begin() {
+// ensureMachine gives the client a machine for a new request, unless it already has one.
+func (c *client) ensureMachine() {
 	if c.m == nil {
-		c.m = c.l.machine()
-		c.m.Secure, c.m.Listener = c.tls != nil, c.on
-		c.m.Begin(&c.l.env, c.ip[:c.ipLen], c.trust)
+		c.m = c.l.newMachine()
+		c.m.Secure, c.m.Listener = c.tls != nil, c.listener
+		c.m.Begin(&c.l.env, c.ip[:c.ipLen], c.trusted)
 	}
 }
 
-// write writes what the machine has for the client. It returns false if that fails.
+// write writes the machine's output to the client. It returns false if the write fails.
 func (c *client) write() bool {
 	a, b := c.m.ClientOutput()
 	if len(a)+len(b) == 0 {
 		return true
 	}
 	switch {
-	case c.part != nil:
-		return c.send(a, b)
+	case c.request != nil:
+		return c.writeStream(a, b)
 	case c.tls != nil:
-		return c.writeSecure(a, b)
+		return c.writeTLS(a, b)
 	}
 	n, errno := write(c.fd, a, b)
 	if errno != 0 {
@@ -161,90 +166,92 @@ func (c *client) write() bool {
 	return true
 }
 
-// drive carries out the machine's actions until there are none.
-func (c *client) drive() {
+// runActions performs the machine's actions until there are none, and then updates the epoll
+// registrations and the deadline.
+func (c *client) runActions() {
 	m := c.m
-	for o := m.TakeActions(); o != 0; o = m.TakeActions() {
-		if o&exchange.SendBackend != 0 {
-			c.server.send(c)
+	for actions := m.TakeActions(); actions != 0; actions = m.TakeActions() {
+		if actions&exchange.SendBackend != 0 {
+			c.backend.sendRequest(c)
 		}
-		if o&exchange.SendClient != 0 && !c.write() {
-			o &= exchange.KeepBackend | exchange.DropBackend
+		if actions&exchange.SendClient != 0 && !c.write() {
+			actions &= exchange.KeepBackend | exchange.DropBackend
 		}
-		if o&exchange.KeepBackend != 0 {
-			s := c.server
-			c.server = nil
-			if s.line == nil {
-				s.doubtful = m.Bodiless()
-				s.keep()
+		if actions&exchange.KeepBackend != 0 {
+			s := c.backend
+			c.backend = nil
+			if s.pipeline == nil {
+				s.maybeStrayBody = m.Bodiless()
+				s.returnToPool()
 			}
-			c.free()
+			c.releaseSlot()
 		}
-		if o&exchange.DropBackend != 0 {
-			c.drop()
+		if actions&exchange.DropBackend != 0 {
+			c.dropBackend()
 		}
-		if o&exchange.Finish != 0 {
-			c.l.rec.Record(&m.Record)
+		if actions&exchange.Finish != 0 {
+			c.l.recorder.Record(&m.Record)
 			m.Finished()
 			continue
 		}
-		if o&exchange.Pick != 0 {
+		if actions&exchange.Pick != 0 {
 			c.pick()
 		}
-		if o&exchange.Connect != 0 {
+		if actions&exchange.Connect != 0 {
 			c.connect()
 		}
-		if o >= exchange.HandOver && c.leave(o) {
+		if actions >= exchange.HandOver && c.runFinalAction(actions) {
 			return
 		}
 	}
-	if c.part != nil {
-		c.settle()
+	if c.request != nil {
+		c.awaitStreamEvent()
 		return
 	}
-	c.want(false)
-	if s := c.server; s != nil && !s.connecting && s.line == nil {
-		s.want(false)
+	c.updateInterest(false)
+	if s := c.backend; s != nil && !s.connecting && s.pipeline == nil {
+		s.updateInterest(false)
 	}
-	c.l.limit(c.fd, m.Deadline())
+	c.l.setDeadline(c.fd, m.Deadline())
 }
 
-// leave carries out the actions that end a request. It returns true if the client has no
-// machine any more.
-func (c *client) leave(o exchange.Actions) bool {
-	if c.part != nil {
-		return c.depart(o)
+// runFinalAction performs HandOver or one of the actions that follow it. It returns true if the
+// client no longer has a machine.
+func (c *client) runFinalAction(actions exchange.Actions) bool {
+	if c.request != nil {
+		return c.endStream(actions)
 	}
 	switch {
-	case o&exchange.HalfClose != 0:
+	case actions&exchange.HalfClose != 0:
 		if c.tls != nil {
 			c.closeNotify()
 		}
 		halfClose(c.fd)
 		return false
-	case o&exchange.HandOver != 0:
+	case actions&exchange.HandOver != 0:
 		c.handOver()
-	case o&exchange.Idle != 0 && !c.l.stopping:
-		c.rest()
+	case actions&exchange.Idle != 0 && !c.l.draining:
+		c.becomeIdle()
 	default:
-		c.close(o&exchange.Abort != 0)
+		c.close(actions&exchange.Abort != 0)
 	}
 	return true
 }
 
-// rest waits for the next request.
-func (c *client) rest() {
+// becomeIdle returns the machine to the loop and waits for the next request.
+func (c *client) becomeIdle() {
 	l := c.l
-	l.giveBack(c.m)
+	l.recycleMachine(c.m)
 	c.m = nil
-	if l.slots[c.fd].armed != readable {
-		_ = l.interest(c.fd, readable, false)
+	if l.fds[c.fd].events != readable {
+		_ = l.setInterest(c.fd, readable, false)
 	}
 	c.served = true
-	l.limit(c.fd, l.env.Now.After(l.e.cfg.Exchange.Timeouts.KeepAlive))
+	l.setDeadline(c.fd, l.env.Now.After(l.e.cfg.Exchange.Timeouts.KeepAlive))
 }
 
-// idleSince returns when the client began to be without a request.
+// idleSince returns the time at which the client became idle. It is derived from the deadline,
+// which saves a field.
 func (c *client) idleSince() rawconn.Instant {
 	t := &c.l.e.cfg.Exchange.Timeouts
 	wait := t.KeepAlive
@@ -254,44 +261,46 @@ func (c *client) idleSince() rawconn.Instant {
 	return c.l.deadlines[c.fd].After(-wait)
 }
 
-// makeRoom ends a part of the connections that do next to nothing, those first that have done so for
-// longest.
-func (l *loop) makeRoom() {
-	type dawdler struct {
+// evictSlowClients frees slots of the Gate by ending idle and very slow clients, the oldest first.
+// One call ends at most about a quarter of the loop's clients.
+func (l *loop) evictSlowClients() {
+	type candidate struct {
 		c     *client
 		since rawconn.Instant
 	}
-	var all []dawdler
-	for fd := range l.slots {
-		switch c := l.slots[fd].client; {
+	var all []candidate
+	for fd := range l.fds {
+		switch c := l.fds[fd].client; {
 		case c == nil:
-		case c.multiplex() != nil: // its Lane ends it
-			for _, r := range c.tls.streams.live {
+		case c.h2Conn() != nil: // an idle HTTP/2 connection is evicted through its StreamSlots
+			for _, r := range c.tls.h2.requests {
 				if r.m.ClientTooSlow() {
-					all = append(all, dawdler{r, r.m.Record.Start})
+					all = append(all, candidate{r, r.m.Record.Start})
 				}
 			}
 		case c.m != nil:
 			if c.m.ClientTooSlow() {
-				all = append(all, dawdler{c, c.m.Record.Start})
+				all = append(all, candidate{c, c.m.Record.Start})
 			}
 		default:
 			if since := c.idleSince(); l.env.Now.Sub(since) > exchange.CrowdedIdleTimeout {
-				all = append(all, dawdler{c, since})
+				all = append(all, candidate{c, since})
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b dawdler) int { return cmp.Compare(a.since, b.since) })
+	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(a.since, b.since) })
 	for _, d := range all[:min(len(all), int(l.clients.Load())/4+1)] {
-		if d.c.m != nil || quiet(d.c.fd) { // else a request has just come
-			d.c.expired()
+		if d.c.m != nil || isQuiet(d.c.fd) { // spare an idle client whose request has just arrived
+			d.c.handleDeadline()
 		}
 	}
 }
 
-// want sets the events that epoll reports. Reading stays armed, although the machine does not
-// want it, until data or the end comes (unwanted). From then on only the end is reported.
-func (c *client) want(unwanted bool) {
+// updateInterest sets the events that epoll reports for the client. To save system calls, the
+// socket stays registered for reading while the machine does not want to read. That changes once
+// data arrives (gotUnwantedData): from then on, epoll reports only that the client has closed its
+// side.
+func (c *client) updateInterest(gotUnwantedData bool) {
 	var mask uint32
 	if c.m.WantClient() {
 		mask = readable
@@ -299,43 +308,43 @@ func (c *client) want(unwanted bool) {
 	if a, b := c.m.ClientOutput(); len(a)+len(b) > 0 {
 		mask |= writable
 	}
-	armed := c.l.slots[c.fd].armed
+	current := c.l.fds[c.fd].events
 	switch {
 	case mask&readable != 0:
-	case unwanted:
-		mask |= closing
+	case gotUnwantedData:
+		mask |= peerClosed
 	default:
-		mask |= armed & (readable | closing)
+		mask |= current & (readable | peerClosed)
 	}
-	if mask != armed {
-		_ = c.l.interest(c.fd, mask, false)
+	if mask != current {
+		_ = c.l.setInterest(c.fd, mask, false)
 	}
 }
 
-func (c *client) expired() {
-	if x := c.multiplex(); x != nil {
-		x.expired()
+func (c *client) handleDeadline() {
+	if h2 := c.h2Conn(); h2 != nil {
+		h2.handleDeadline()
 		return
 	}
 	if c.m == nil {
 		c.close(false)
 		return
 	}
-	if c.server != nil && c.server.connecting {
-		c.server.unreachable()
+	if c.backend != nil && c.backend.connecting {
+		c.backend.reportUnreachable()
 	}
 	c.m.Expired()
-	c.drive()
+	c.runActions()
 }
 
-// close ends the connection.
+// close closes the connection, with a TCP reset if reset is true.
 func (c *client) close(reset bool) {
-	l, x := c.l, c.multiplex()
-	if x != nil {
-		x.end((*exchange.Machine).ClientFailed)
+	l, h2 := c.l, c.h2Conn()
+	if h2 != nil {
+		h2.endRequests((*exchange.Machine).ClientFailed)
 	}
 	if c.m != nil {
-		l.giveBack(c.m)
+		l.recycleMachine(c.m)
 		c.m = nil
 	}
 	l.forget(c.fd)
@@ -343,65 +352,66 @@ func (c *client) close(reset bool) {
 		c.closeNotify()
 	}
 	closeFD(c.fd, reset)
-	l.gone(c)
-	if x == nil { // else its Lane does that
+	l.removeClient(c)
+	if h2 == nil { // the StreamSlots of an HTTP/2 connection free its slot
 		l.e.cfg.Exchange.Gate.Leave()
 	}
 }
 
-// gone removes a client that has been closed or handed over.
-func (l *loop) gone(c *client) {
+// removeClient removes a client that has been closed or handed over.
+func (l *loop) removeClient(c *client) {
 	l.clients.Add(-1)
-	l.keep(c)
+	l.recycleClient(c)
 }
 
-// spare returns a client struct, whose contents are old.
-func (l *loop) spare() *client {
-	n := len(l.structs)
+// newClient returns a client struct, which the caller must overwrite because it may have been used
+// before.
+func (l *loop) newClient() *client {
+	n := len(l.freeClients)
 	if n == 0 {
 		return new(client)
 	}
-	c := l.structs[n-1]
-	l.structs = l.structs[:n-1]
+	c := l.freeClients[n-1]
+	l.freeClients = l.freeClients[:n-1]
 	return c
 }
 
-// keep keeps a client struct for spare.
-func (l *loop) keep(c *client) {
-	if len(l.structs) < spares {
-		l.structs = append(l.structs, c)
+// recycleClient keeps a client struct for reuse by newClient.
+func (l *loop) recycleClient(c *client) {
+	if len(l.freeClients) < maxRecycled {
+		l.freeClients = append(l.freeClients, c)
 	}
 }
 
-// handOver gives the connection to the engine that can serve all requests.
+// handOver passes the connection to package perconn, which can serve every request.
 func (c *client) handOver() {
 	l := c.l
 	early := append([]byte(nil), c.m.Unread()...)
-	l.giveBack(c.m)
+	l.recycleMachine(c.m)
 	c.m = nil
-	_ = l.interest(c.fd, 0, true)
+	_ = l.setInterest(c.fd, 0, true)
 	l.forget(c.fd)
 	if c.tls != nil {
-		l.e.adoptSecure(c.fd, early, c.on, c.tls)
+		l.e.adoptTLS(c.fd, early, c.listener, c.tls)
 	} else {
-		l.e.adopt(c.fd, early, c.on, c.from)
+		l.e.adopt(c.fd, early, c.listener, c.proxyHeader)
 	}
-	l.gone(c)
+	l.removeClient(c)
 }
 
-// stop closes the connection if it is between requests. If a request has already come it is
-// still answered.
+// stop closes the connection if it is between requests. A request that has already arrived is still
+// served.
 func (c *client) stop() {
-	if x := c.multiplex(); x != nil {
-		x.stop()
+	if h2 := c.h2Conn(); h2 != nil {
+		h2.stop()
 		return
 	}
 	if c.m != nil {
 		return
 	}
-	if quiet(c.fd) {
+	if isQuiet(c.fd) {
 		c.close(false)
 		return
 	}
-	c.l.limit(c.fd, c.l.env.Now.After(lastWord))
+	c.l.setDeadline(c.fd, c.l.env.Now.After(lastRequestTimeout))
 }

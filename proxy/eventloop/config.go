@@ -9,21 +9,22 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// Config of an Engine. All fields but Recorder are required.
+// Config configures an Engine. Exchange, Loops and Adopt are required.
 type Config struct {
 	// Exchange is the configuration that both engines share.
 	Exchange exchange.Config
-	// Loops is the number of loops. Each occupies a thread, and one of Go's processors,
-	// while it works: GOMAXPROCS should leave some for other goroutines.
+	// Loops is the number of event loops. A busy loop occupies a thread and one of the Go runtime's
+	// processors (P), so GOMAXPROCS should leave some for other goroutines.
 	Loops int
-	// Sets are the sets that the Router may choose. Kept connections to removed servers
-	// are closed at once.
+	// Sets lists the sets that the Router may choose. When a backend is removed from one of them,
+	// the idle connections to it are closed at once.
 	Sets []*upstream.Set
-	// Spares limits the connections to servers that are kept without a request (nil: no limit).
+	// Spares limits the number of idle backend connections (nil: no limit).
 	Spares *rawconn.Spares
 	// Recorder returns the Recorder of one loop (nil: all loops call Exchange.Record).
 	Recorder func() exchange.Recorder
-	// Adopt takes over a client connection to a listener, from which early has been read.
+	// Adopt takes over a client connection that a loop cannot serve. early holds the bytes that
+	// have already been read from conn.
 	Adopt func(conn net.Conn, early []byte, on *exchange.Listener) bool
 }
 
@@ -33,16 +34,16 @@ type Port struct {
 	On *exchange.Listener
 }
 
-// errLocal means that this process lacks what a new connection needs.
-var errLocal = errors.New("out of descriptors, ports or memory")
+// errOutOfResources means that this process cannot open another connection.
+var errOutOfResources = errors.New("out of descriptors, ports or memory")
 
-// plain is a Recorder that calls a function.
-type plain func(*exchange.Record)
+// funcRecorder is an exchange.Recorder that calls a function, which may be nil.
+type funcRecorder func(*exchange.Record)
 
-func (p plain) Record(r *exchange.Record) {
+func (p funcRecorder) Record(r *exchange.Record) {
 	if p != nil {
 		p(r)
 	}
 }
 
-func (p plain) Flush() {}
+func (p funcRecorder) Flush() {}

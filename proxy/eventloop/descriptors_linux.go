@@ -4,13 +4,13 @@ package eventloop
 
 import "syscall"
 
-// reserve is how many descriptors are left for the rest of the process: the admin listener must
-// answer even if clients and servers need all others.
-const reserve = 128
+// reservedDescriptors is the number of descriptors that backend connections leave for the rest of
+// the process. The admin listener must respond even if the proxy has used up all others.
+const reservedDescriptors = 128
 
-// descriptors returns how many descriptors the process may have. Go has raised the soft limit
-// to the hard one.
-func descriptors() int {
+// descriptorLimit returns how many descriptors the process may open. The Go runtime has already
+// raised the soft limit to the hard limit.
+func descriptorLimit() int {
 	var r syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &r); err != nil || r.Cur > 1<<30 {
 		return 1 << 30

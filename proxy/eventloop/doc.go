@@ -1,53 +1,62 @@
-// Package eventloop is the proxy's engine for HTTP/1, and HTTP/2 over TLS, on Linux: a few event
-// loops over epoll, each on its own thread. The rules are in exchange.Machine; this package
-// only reads, writes and connects.
+// Package eventloop is the proxy's fast engine on Linux. It serves HTTP/1, and HTTP/2 over TLS,
+// with a few epoll event loops, each on its own thread. The proxy's rules are in exchange.Machine;
+// this package only reads, writes and connects.
 //
-// The path of a GET through a loop, with its four system calls:
+// A GET request takes four system calls, apart from epoll_wait:
 //
-//	epoll_wait -- client readable
-//	   read  -> the loop's read buffer                                 (1)
-//	   exchange.Machine: head parsed, Pick -> Picker, no lock
-//	                     Connect -> kept connection of this loop, last in first out
-//	   write -> server                                                 (2)
-//	epoll_wait -- server readable
-//	   read  -> the loop's read buffer                                 (3)
-//	   exchange.Machine: head rewritten, body unchanged
-//	   write -> client                                                 (4)
-//	   server connection kept, record stored, machine returned
+//	epoll_wait: the client is readable
+//	   read   into the loop's read buffer                              (1)
+//	   the machine parses the headers
+//	   Pick:    the loop's own Picker, without a lock
+//	   Connect: the loop's most recently used idle connection
+//	   write  to the backend                                           (2)
+//	epoll_wait: the backend is readable
+//	   read   into the loop's read buffer                              (3)
+//	   the machine rewrites the headers and leaves the body in place
+//	   write  to the client                                            (4)
+//	   the backend connection and the machine return to their pools
 //
-// Requests to a server that takes pipelined ones share a connection: (2) and (3) are then one
-// system call for all that are ready in a turn. See pipeline.
+// If a backend accepts pipelined requests, many clients share one connection to it. Calls (2) and
+// (3) then serve all requests that are ready in one iteration of the loop; see pipeline.
 //
-// Ownership:
+// # Design
 //
-//   - A connection belongs to one loop for its whole life, so that its state needs no lock.
-//     Other goroutines post functions to a loop's mailbox, which wakes it with an eventfd.
-//   - An idle client is a struct of some hundred bytes. It has a machine, with the memory for
-//     heads, from the first byte of a request to the last of the response.
-//   - Epoll is level-triggered and reading stays armed: a request changes no interest. The
-//     interest in a side that must not be read (back-pressure) is removed only when data
-//     comes from it; writing is armed only after a short write.
-//   - Every socket has one deadline in a table, which is swept when the earliest one has
-//     passed: an idle proxy sleeps.
-//   - An event carries the generation of its socket, so that an event for a closed descriptor
-//     is not taken for one of the socket that reuses its number.
+//   - A connection belongs to one loop for its entire life, so its state needs no lock. Other
+//     goroutines post functions to the loop's mailbox, which wakes the loop through an eventfd.
+//   - An idle client is a small struct. It borrows a machine, which has the buffers for headers,
+//     only from the first byte of a request to the last byte of the response.
+//   - Epoll is level-triggered, and a socket stays registered for reading, so a normal request
+//     needs no epoll_ctl. If the machine does not want to read from one side (backpressure), the
+//     registration is removed only when data actually arrives from that side. A socket is
+//     registered for writing only after a partial write.
+//   - Each socket has one deadline in a table. The table is scanned only after the earliest
+//     deadline has passed, so an idle proxy sleeps.
+//   - Each epoll event carries the generation of its socket. An event for a closed socket is
+//     therefore not mistaken for an event of a new socket with the same descriptor.
 //
-// A loop never blocks: the servers' checks resolve names, connections are made without
-// waiting, other goroutines write log lines and handle passive checks. The only locks are that
-// of the queue, when every slot is taken, that of a connection of HTTP/2, which goroutines may share, and,
-// where clients are limited, that of eight clients' buckets.
+// A loop never blocks. Health checks resolve the names of backends, connections are established
+// asynchronously, and other goroutines write the access log and process passive checks. A request
+// takes a lock only to queue for a backend when all slots are taken, to use an HTTP/2 connection
+// (which goroutines may share), and to apply a rate limit.
 //
-// TLS clients come from package perconn after their handshake (Admit). TLS reads from and
-// writes to memory: one read from the socket is decrypted at once, and what the machine sends
-// is encrypted and written in one piece. If the socket does not take all of it, the rest is
-// kept, and the machine sees one byte as unsent until the rest is written.
+// # TLS
 //
-// A client of HTTP/2 has a multiplex, and each of its requests is a client of its own, which writes to
-// a stream in place of a socket. What all of them write is encrypted and written in one piece, at the end of the
-// turn if there are several.
+// Package perconn performs the TLS handshake and then passes the connection to Admit. From then on
+// crypto/tls reads and writes memory (tlsPipe), and the loop moves the bytes between that memory
+// and the socket. If the socket accepts only a part of the encrypted output, the loop saves the
+// rest and tells the machine that one byte is still unsent, which makes the machine wait.
 //
-// Requests that need more than HTTP/1 over TCP (an upgrade, a server that speaks HTTP/2 or
-// expects the PROXY protocol) are handed over to package perconn with their connection, which
-// does not come back. Those of HTTP/2 get a goroutine that reads and writes their stream, and the loop keeps
-// the connection.
+// # HTTP/2
+//
+// An HTTP/2 connection is a client with an h2Conn. Each of its requests is a separate client with
+// an h2Request, and writes to a stream instead of a socket. The output of all requests is encrypted
+// and written together. If there are several requests, that write waits until the end of the
+// iteration.
+//
+// # Requests that a loop cannot serve
+//
+// Some requests need more than HTTP/1 over TCP, such as an upgrade, or a backend that uses TLS,
+// HTTP/2 or the PROXY protocol. An HTTP/1 connection with such a request is handed over to package
+// perconn and does not come back. On an HTTP/2 connection only the stream is given to a goroutine,
+// and the loop keeps the connection.
 package eventloop

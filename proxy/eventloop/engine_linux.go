@@ -19,46 +19,46 @@ import (
 // Supported reports whether this system has event loops.
 const Supported = true
 
-// Engine serves clients with loops. Make it with New; Serve may be called once.
+// Engine serves clients with event loops. Create it with New. Serve may be called only once.
 type Engine struct {
-	cfg      Config
-	loops    []*loop
-	ports    []port
-	idleTime time.Duration
-	most     int32 // descriptors from this number on are reserved; see reserve
-	notices  chan shortage
-	adopting sync.WaitGroup // connections on their way to Adopt
+	cfg                Config
+	loops              []*loop
+	ports              []port
+	backendIdleTimeout time.Duration
+	firstReservedFD    int32 // see reservedDescriptors
+	acceptErrors       chan acceptError
+	adopting           sync.WaitGroup // counts connections on their way to Config.Adopt
 
-	admitting sync.RWMutex
-	leaving   bool // Admit accepts no more clients
+	admitMu     sync.RWMutex // guards admitClosed, and is held for reading throughout Admit
+	admitClosed bool         // Admit accepts no more clients
 }
 
-// port is a listener's descriptor.
+// port is a listening socket.
 type port struct {
 	fd int32
 	on *exchange.Listener
 }
 
-// shortage is why no client can be accepted for a while.
-type shortage struct {
+// acceptError says why a loop cannot accept clients, and for how long it pauses.
+type acceptError struct {
 	err   error
 	pause time.Duration
 }
 
-// errListener is returned for a listener that is not plain TCP.
-var errListener = errors.New("not a TCP listener")
+// errNotTCP is returned for a listener that is not a *net.TCPListener.
+var errNotTCP = errors.New("not a TCP listener")
 
-// New takes over the listeners, which must be of TCP. It duplicates their descriptors and closes
-// them, because Go's poller would wake up for every connection too; the ports stay bound. An Engine
-// that never serves must be closed.
+// New returns an Engine that takes over the given TCP listeners. It duplicates their descriptors
+// and closes the originals, because Go's poller would otherwise also wake up for every connection.
+// The ports stay bound. If Serve is never called, the caller must call Close.
 func New(cfg Config, listeners ...Port) (*Engine, error) {
-	e := &Engine{cfg: cfg, idleTime: defaultIdle, most: int32(max(descriptors()-reserve, reserve)), notices: make(chan shortage, 1)}
+	e := &Engine{cfg: cfg, backendIdleTimeout: defaultBackendIdleTimeout, firstReservedFD: int32(max(descriptorLimit()-reservedDescriptors, reservedDescriptors)), acceptErrors: make(chan acceptError, 1)}
 	e.cfg.Exchange = e.cfg.Exchange.WithDefaults()
 	for _, ln := range listeners {
-		fd, err := listenerOf(ln)
+		fd, err := duplicateListener(ln)
 		if err != nil {
 			e.Close()
-			return nil, fmt.Errorf("listen with loops: %w", err)
+			return nil, fmt.Errorf("listen with event loops: %w", err)
 		}
 		e.ports = append(e.ports, port{fd, ln.On})
 	}
@@ -66,33 +66,33 @@ func New(cfg Config, listeners ...Port) (*Engine, error) {
 		l, err := newLoop(e)
 		if err != nil {
 			e.Close()
-			return nil, fmt.Errorf("make a loop: %w", err)
+			return nil, fmt.Errorf("create an event loop: %w", err)
 		}
 		e.loops = append(e.loops, l)
 	}
 	for _, ln := range listeners {
 		_ = ln.Close()
 	}
-	e.cfg.Exchange.Gate.Notify(func() { e.each((*loop).listen) })
+	e.cfg.Exchange.Gate.Notify(func() { e.postToAll((*loop).listen) })
 	for _, s := range cfg.Sets {
-		s.OnChange(func() { e.each((*loop).prune) })
+		s.OnChange(func() { e.postToAll((*loop).closeRemovedBackends) })
 	}
 	return e, nil
 }
 
-// listenerOf returns a descriptor of a listener of its own.
-func listenerOf(ln Port) (int32, error) {
+// duplicateListener returns a new descriptor for the socket of ln.
+func duplicateListener(ln Port) (int32, error) {
 	tcp, ok := ln.Listener.(*net.TCPListener)
 	if !ok {
-		return -1, errListener
+		return -1, errNotTCP
 	}
 	fd, err := duplicate(tcp)
 	if err != nil {
 		return -1, fmt.Errorf("duplicate the listener: %w", err)
 	}
-	// Accepted sockets inherit it.
+	// Accepted sockets inherit these options.
 	_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_NODELAY, 1)
-	keepAlive(int(fd))
+	enableKeepAlive(int(fd))
 	return fd, nil
 }
 
@@ -103,8 +103,8 @@ func (e *Engine) closePorts() {
 	}
 }
 
-// port returns the listener with that descriptor; nil if it is none.
-func (e *Engine) port(fd int32) *port {
+// findPort returns the listener with the descriptor fd, or nil.
+func (e *Engine) findPort(fd int32) *port {
 	for i := range e.ports {
 		if e.ports[i].fd == fd {
 			return &e.ports[i]
@@ -113,7 +113,7 @@ func (e *Engine) port(fd int32) *port {
 	return nil
 }
 
-// Close frees an Engine that never serves.
+// Close frees the resources of an Engine whose Serve has not been called.
 func (e *Engine) Close() {
 	for _, l := range e.loops {
 		l.close()
@@ -121,38 +121,43 @@ func (e *Engine) Close() {
 	e.closePorts()
 }
 
-// each posts do to every loop.
-func (e *Engine) each(do func(*loop)) {
+// postToAll posts do to every loop.
+func (e *Engine) postToAll(do func(*loop)) {
 	for _, l := range e.loops {
 		l.post(do)
 	}
 }
 
-// Serve serves until ctx ends, which closes the listeners, lets requests in flight
-// and those that idle clients send within the parting time finish for the grace time
-// with Connection: close, and then cuts what is left. It returns when the last loop has ended.
+// Serve serves clients until ctx ends, and then shuts down in these steps:
+//
+//  1. It closes the listeners. From now on responses carry Connection: close.
+//  2. It gives idle clients exchange.Parting to send one more request, and then closes their
+//     connections.
+//  3. It gives requests in progress Timeouts.Grace to finish, and then aborts them.
+//
+// It returns when the last loop has exited.
 func (e *Engine) Serve(ctx context.Context) error {
 	ended := make(chan struct{})
 	var wg sync.WaitGroup
-	e.each((*loop).listen)
+	e.postToAll((*loop).listen)
 	for _, l := range e.loops {
 		wg.Go(l.run)
 	}
 	go func() { wg.Wait(); close(ended) }()
-	wg.Go(func() { e.cfg.Exchange.Gate.RunEvictions(ctx, func() { e.each((*loop).makeRoom) }) })
-	e.watch(ctx)
-	e.stop()
-	e.part()
-	e.admitting.Lock()
-	e.leaving = true
-	e.admitting.Unlock()
-	e.each((*loop).stop)
+	wg.Go(func() { e.cfg.Exchange.Gate.RunEvictions(ctx, func() { e.postToAll((*loop).evictSlowClients) }) })
+	e.logAcceptErrors(ctx)
+	e.stopAccepting()
+	e.waitForIdleClients()
+	e.admitMu.Lock()
+	e.admitClosed = true
+	e.admitMu.Unlock()
+	e.postToAll((*loop).drain)
 	grace := time.NewTimer(e.cfg.Exchange.Timeouts.Grace)
 	defer grace.Stop()
 	select {
 	case <-ended:
 	case <-grace.C:
-		e.each((*loop).cut)
+		e.postToAll((*loop).abortAll)
 		<-ended
 	}
 	e.adopting.Wait()
@@ -162,26 +167,27 @@ func (e *Engine) Serve(ctx context.Context) error {
 	return nil
 }
 
-// fullBacklog is more connections than a backlog holds.
+// fullBacklog is larger than any listen backlog.
 const fullBacklog = 1 << 16
 
-// stop closes the listeners once all loops have stopped listening. Until then they still pass
-// new clients to each other, so none of them may end.
-func (e *Engine) stop() {
+// stopAccepting closes the listeners once all loops have stopped listening. No loop may exit before
+// then, because the loops still pass new clients to each other.
+func (e *Engine) stopAccepting() {
 	var listening sync.WaitGroup
 	listening.Add(len(e.loops))
-	e.each(func(l *loop) {
+	e.postToAll(func(l *loop) {
 		for i := range e.ports {
-			if l.listening { // accept the connections in the backlog
-				l.admitUpTo(fullBacklog, &e.ports[i])
+			if l.acceptState == acceptActive { // accept the connections in the backlog
+				l.acceptUpTo(fullBacklog, &e.ports[i])
 			}
 		}
-		l.unlisten(0)
-		l.retired, l.env.Stopping = true, true
-		for fd := range l.slots {
-			if c := l.slots[fd].client; c != nil && c.multiplex() != nil {
-				c.tls.streams.GoAway(false)
-				c.tls.streams.queue()
+		l.pauseListening(0)
+		l.acceptState = acceptStopped
+		l.env.Stopping = true
+		for fd := range l.fds {
+			if c := l.fds[fd].client; c != nil && c.h2Conn() != nil {
+				c.tls.h2.GoAway(false)
+				c.tls.h2.queueFlush()
 			}
 		}
 		listening.Done()
@@ -190,13 +196,13 @@ func (e *Engine) stop() {
 	e.closePorts()
 }
 
-// part waits until all clients are gone or the parting time is over: idle ones may send one
-// more request.
-func (e *Engine) part() {
-	over := time.NewTimer(exchange.Parting)
-	defer over.Stop()
-	look := time.NewTicker(exchange.Parting / 50)
-	defer look.Stop()
+// waitForIdleClients waits until all clients have left or exchange.Parting has passed. During that
+// time idle clients may send one more request.
+func (e *Engine) waitForIdleClients() {
+	timeout := time.NewTimer(exchange.Parting)
+	defer timeout.Stop()
+	poll := time.NewTicker(exchange.Parting / 50)
+	defer poll.Stop()
 	for {
 		clients := int64(0)
 		for _, l := range e.loops {
@@ -206,18 +212,19 @@ func (e *Engine) part() {
 			return
 		}
 		select {
-		case <-look.C:
-		case <-over.C:
+		case <-poll.C:
+		case <-timeout.C:
 			return
 		}
 	}
 }
 
-// watch logs shortages until ctx ends.
-func (e *Engine) watch(ctx context.Context) {
+// logAcceptErrors logs the errors that the loops report, until ctx ends. The loops do not log
+// themselves, because logging may block.
+func (e *Engine) logAcceptErrors(ctx context.Context) {
 	for {
 		select {
-		case s := <-e.notices:
+		case s := <-e.acceptErrors:
 			e.cfg.Exchange.Logger.Warn("could not accept a client", "err", s.err, "retry_in", s.pause)
 		case <-ctx.Done():
 			return
@@ -225,17 +232,18 @@ func (e *Engine) watch(ctx context.Context) {
 	}
 }
 
-// notice reports a shortage to watch, unless one is waiting there.
-func (e *Engine) notice(err error, pause time.Duration) {
+// reportAcceptError passes err to logAcceptErrors, unless an earlier error is still waiting to be
+// logged.
+func (e *Engine) reportAcceptError(err error, pause time.Duration) {
 	select {
-	case e.notices <- shortage{os.NewSyscallError("accept", err), pause}:
+	case e.acceptErrors <- acceptError{os.NewSyscallError("accept", err), pause}:
 	default:
 	}
 }
 
-// adopt gives a connection to the engine that can serve all requests. It does so in a
-// goroutine: registering the descriptor with Go's poller takes a few system calls.
-func (e *Engine) adopt(fd int32, early []byte, on *exchange.Listener, from *announced) {
+// adopt passes a connection to Config.Adopt. It uses a goroutine, because registering the
+// descriptor with Go's poller takes several system calls.
+func (e *Engine) adopt(fd int32, early []byte, on *exchange.Listener, from *proxyHeader) {
 	e.adopting.Go(func() {
 		f := os.NewFile(uintptr(fd), "client")
 		conn, err := net.FileConn(f)
@@ -252,33 +260,33 @@ func (e *Engine) adopt(fd int32, early []byte, on *exchange.Listener, from *anno
 	})
 }
 
-// stop closes idle connections. Requests under way may finish.
-func (l *loop) stop() {
-	l.stopping = true
-	for fd := range l.slots {
-		if c := l.slots[fd].client; c != nil {
+// drain closes idle connections and lets the loop exit when the requests in progress have finished.
+func (l *loop) drain() {
+	l.draining = true
+	for fd := range l.fds {
+		if c := l.fds[fd].client; c != nil {
 			c.stop()
 		}
 	}
 	for _, p := range l.pools {
-		p.empty(l)
+		p.closeIdle()
 	}
 }
 
-// cut ends all requests and connections at once.
-func (l *loop) cut() {
-	for fd := range l.slots {
-		c := l.slots[fd].client
+// abortAll aborts all requests and client connections.
+func (l *loop) abortAll() {
+	for fd := range l.fds {
+		c := l.fds[fd].client
 		switch {
 		case c == nil:
-		case c.multiplex() != nil:
-			c.tls.streams.end((*exchange.Machine).Cut)
+		case c.h2Conn() != nil:
+			c.tls.h2.endRequests((*exchange.Machine).Cut)
 			c.close(true)
 		case c.m == nil:
 			c.close(true)
 		default:
 			c.m.Cut()
-			c.drive()
+			c.runActions()
 		}
 	}
 }

@@ -14,10 +14,10 @@ import (
 // Supported reports whether this system has event loops.
 const Supported = false
 
-// Engine is never made here.
+// Engine is a placeholder on systems without event loops.
 type Engine struct{}
 
-// New must not be called where loops are not supported.
+// New panics. The caller must check Supported first.
 func New(Config, ...Port) (*Engine, error) { panic("loops are not supported") }
 
 // Serve does nothing.

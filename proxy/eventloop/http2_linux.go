@@ -12,157 +12,161 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// multiplex is the state of a client that speaks HTTP/2. Each of its requests is a client of its own, which has a
-// part in place of a descriptor. What they send is gathered, and encrypted and written in one piece.
-type multiplex struct {
+// h2Conn is the state of a client connection that speaks HTTP/2. Each of its requests is a separate
+// client with an h2Request. Their output is collected, and then encrypted and written in one piece.
+type h2Conn struct {
 	*http2.Session
-	c      *client // the connection
-	lane   exchange.StreamSlots
-	live   []*client       // requests that this loop serves
-	queued bool            // in the loop's talking
-	closed bool            // the connection has been closed
-	room   *[restSize]byte // of what is kept, if that is much
-	took   rawconn.Instant // when the socket last took a part of what is kept, or the client of what the socket has
-	left   int32           // what the socket had for the client then
-	final  rawconn.Instant // when requests are refused from then on; 0: not announced
+	c             *client // the client that owns the socket
+	slots         exchange.StreamSlots
+	requests      []*client            // the requests that the loop serves, not those given to goroutines
+	flushQueued   bool                 // the connection is in loop.h2ToFlush, or is being flushed
+	closed        bool                 // the connection has been closed
+	unsentBuf     *[unsentBufSize]byte // pooled storage for tlsState.unsent, if that is large
+	progressAt    rawconn.Instant      // when the socket last accepted output, or the client acknowledged some
+	lastUnacked   int32                // the result of unackedBytes when it was last checked
+	finalGoAwayAt rawconn.Instant      // when to begin refusing new requests; 0 before startShutdown
 }
 
-// part is the place of a request in its connection.
-type part struct {
-	of     *multiplex
-	stream *http2.Stream
-	free   func() // gives back its slot
-	limit  rawconn.Instant
-	at     int  // in live
-	given  int  // bytes of the stream's text that the machine has got just now
-	stuck  bool // the client's windows are closed
+// h2Request is the state of one request of an HTTP/2 connection.
+type h2Request struct {
+	conn        *h2Conn
+	stream      *http2.Stream
+	free        func() // frees the request's slot of the Gate
+	deadline    rawconn.Instant
+	index       int  // position in conn.requests
+	lent        int  // bytes of the stream's input that the machine is processing right now
+	flowBlocked bool // the last write was stopped by flow control
 }
 
-// parting is how long requests are still served that a client sent before it could know that its connection
-// ends.
-const parting = 500 * time.Millisecond
+// goAwayGrace is how long new requests are still accepted after GOAWAY. The client may have sent
+// them before it received the frame.
+const goAwayGrace = 500 * time.Millisecond
 
-// mostUrgent is up to how many requests of a connection its output is written at once, and not at the end
-// of the turn: others will mostly have something to add.
-const mostUrgent = 1
+// maxRequestsForEagerFlush is the number of requests up to which a connection is flushed after each
+// event. With more requests, the flush waits until the end of the iteration, because other requests
+// will probably add output.
+const maxRequestsForEagerFlush = 1
 
-// multiplex returns the state of a new connection of HTTP/2.
-func (l *loop) multiplex(s *session, lane exchange.StreamSlots) *multiplex {
+// newH2Conn returns the state of a new HTTP/2 connection.
+func (l *loop) newH2Conn(s *tlsState, lane exchange.StreamSlots) *h2Conn {
 	t := &l.e.cfg.Exchange.Timeouts
-	x := &multiplex{lane: lane}
-	tell := func() { l.post(func(*loop) { x.talk() }) }
-	x.Session = http2.NewSession(s.conn, http2.ServerConfig{First: t.Head, Idle: t.KeepAlive, Stall: t.Body}, tell)
-	lane.OnEvict(func() { l.post(func(*loop) { x.leave() }) })
+	x := &h2Conn{slots: lane}
+	wake := func() { l.post(func(*loop) { x.flush() }) }
+	x.Session = http2.NewSession(s.conn, http2.ServerConfig{First: t.Head, Idle: t.KeepAlive, Stall: t.Body}, wake)
+	lane.OnEvict(func() { l.post(func(*loop) { x.startShutdown() }) })
 	if l.env.Stopping {
 		x.GoAway(false)
 	}
 	return x
 }
 
-// multiplex returns the state of a connection of HTTP/2, nil for others.
-func (c *client) multiplex() *multiplex {
+// h2Conn returns the client's HTTP/2 state, or nil if the client is not an HTTP/2 connection.
+func (c *client) h2Conn() *h2Conn {
 	if c.tls == nil {
 		return nil
 	}
-	return c.tls.streams
+	return c.tls.h2
 }
 
-// leave ends the connection once its requests have ended.
-func (x *multiplex) leave() {
-	if x.closed || x.final != 0 {
+// startShutdown sends GOAWAY, so that the connection closes once its requests have finished.
+func (x *h2Conn) startShutdown() {
+	if x.closed || x.finalGoAwayAt != 0 {
 		return
 	}
 	x.GoAway(false)
-	x.final = x.c.l.env.Now.After(parting)
-	x.c.due(x.final)
-	x.talk()
+	x.finalGoAwayAt = x.c.l.env.Now.After(goAwayGrace)
+	x.c.tightenDeadline(x.finalGoAwayAt)
+	x.flush()
 }
 
-// stop is leave when the parting time is over.
-func (x *multiplex) stop() {
+// stop is like startShutdown, but refuses new requests at once.
+func (x *h2Conn) stop() {
 	x.GoAway(true)
-	x.talk()
+	x.flush()
 }
 
-// due makes sure that the client's deadline is not after at.
-func (c *client) due(at rawconn.Instant) {
+// tightenDeadline sets the deadline of the client's socket to at, unless at is 0 or the current
+// deadline is earlier.
+func (c *client) tightenDeadline(at rawconn.Instant) {
 	if d := c.l.deadlines[c.fd]; at != 0 && (d == 0 || at < d) {
-		c.l.limit(c.fd, at)
+		c.l.setDeadline(c.fd, at)
 	}
 }
 
-// receive handles what the client has sent. err is why there is no more.
-func (x *multiplex) receive(p []byte, err error) {
+// receive handles decrypted input. err is the error that ended the read, which is normally
+// errWouldBlock.
+func (x *h2Conn) receive(p []byte, err error) {
 	if len(p) > 0 {
-		if fault := x.Receive(p); fault != nil {
-			err = fault
+		if protocolErr := x.Receive(p); protocolErr != nil {
+			err = protocolErr
 		}
-		x.hear()
+		x.handleStreamEvents()
 	}
-	if _, more := err.(again); more { //nolint:errorlint // never wrapped, and checked for each read
-		x.queue()
+	if _, wouldBlock := err.(errWouldBlock); wouldBlock { //nolint:errorlint // never wrapped, and checked for each read
+		x.queueFlush()
 		return
 	}
-	x.talk()
+	x.flush()
 	if !x.closed {
 		x.c.close(false)
 	}
 }
 
-// hear handles the news of streams.
-func (x *multiplex) hear() {
+// handleStreamEvents handles every stream whose state has changed.
+func (x *h2Conn) handleStreamEvents() {
 	for st := x.News(); st != nil; st = x.News() {
 		if c, ok := st.Owner().(*client); ok {
-			c.resume()
+			c.resumeRequest()
 		} else {
-			x.begin(st)
+			x.beginRequest(st)
 		}
 	}
 }
 
-// begin starts to serve a request.
-func (x *multiplex) begin(st *http2.Stream) {
+// beginRequest starts to serve the request on a new stream.
+func (x *h2Conn) beginRequest(st *http2.Stream) {
 	l, from := x.c.l, x.c
-	if st.Lost() { // canceled at once
+	if st.Lost() { // the client has already canceled the request
 		x.Close(st)
-		x.queue()
+		x.queueFlush()
 		return
 	}
-	free := x.lane.Take()
-	if free == nil { // a goroutine can wait for a slot
-		x.lane.Serve(x.Detach(st, nil), nil)
+	free := x.slots.Take()
+	if free == nil { // a loop cannot wait for a slot, but a goroutine can
+		x.slots.Serve(x.Detach(st, nil), nil)
 		return
 	}
-	c := l.spare()
-	*c = client{l: l, fd: -1, on: from.on, ip: from.ip, ipLen: from.ipLen, trust: from.trust}
-	c.part = &part{of: x, stream: st, free: free, at: len(x.live)}
-	x.live = append(x.live, c)
+	c := l.newClient()
+	*c = client{l: l, fd: -1, listener: from.listener, ip: from.ip, ipLen: from.ipLen, trusted: from.trusted}
+	c.request = &h2Request{conn: x, stream: st, free: free, index: len(x.requests)}
+	x.requests = append(x.requests, c)
 	st.SetOwner(c)
-	c.m = l.machine()
-	c.m.Secure, c.m.HTTP2, c.m.Listener = true, true, c.on
-	c.m.Begin(&l.env, c.ip[:c.ipLen], c.trust)
-	c.pull()
+	c.m = l.newMachine()
+	c.m.Secure, c.m.HTTP2, c.m.Listener = true, true, c.listener
+	c.m.Begin(&l.env, c.ip[:c.ipLen], c.trusted)
+	c.feedMachine()
 }
 
-// resume goes on with a request whose stream has news.
-func (c *client) resume() {
-	if c.part.stream.Lost() {
+// resumeRequest continues a request whose stream has new input, may send again, or was reset.
+func (c *client) resumeRequest() {
+	if c.request.stream.Lost() {
 		c.m.ClientFailed()
-		c.drive()
+		c.runActions()
 		return
 	}
 	if a, b := c.m.ClientOutput(); len(a)+len(b) > 0 {
 		c.write()
-		c.drive()
+		c.runActions()
 		return
 	}
-	c.pull()
+	c.feedMachine()
 }
 
-// pull passes the text of the request to the machine as far as that takes it.
-func (c *client) pull() {
-	p := c.part
-	if p.given > 0 { // called by drive below
+// feedMachine passes the stream's input, which is HTTP/1.1 text, to the machine for as long as the
+// machine wants more.
+func (c *client) feedMachine() {
+	p := c.request
+	if p.lent > 0 { // a recursive call, through runActions below
 		return
 	}
 	for c.m.WantClient() {
@@ -170,211 +174,220 @@ func (c *client) pull() {
 		if len(text) == 0 {
 			return
 		}
-		most := bodySize
-		if c.server == nil {
-			most = headSize
+		limit := bodyReadSize
+		if c.backend == nil {
+			limit = headerReadSize
 		}
-		text = text[:min(len(text), most)]
-		p.given = len(text)
+		text = text[:min(len(text), limit)]
+		p.lent = len(text)
 		c.m.ClientData(text)
-		c.drive()
-		if c.part != p {
+		c.runActions()
+		if c.request != p {
 			return // the request has ended
 		}
-		p.took()
+		p.consumeLent()
 	}
 }
 
-// took removes the text that the machine has got.
-func (p *part) took() {
-	if p.given > 0 {
-		if p.stream.Took(p.given) {
-			p.of.queue()
+// consumeLent removes the input that the machine has processed from the stream.
+func (p *h2Request) consumeLent() {
+	if p.lent > 0 {
+		if p.stream.Took(p.lent) {
+			p.conn.queueFlush()
 		}
-		p.given = 0
+		p.lent = 0
 	}
 }
 
-// settle waits for the next event of a request.
-func (c *client) settle() {
-	if s := c.server; s != nil && !s.connecting && s.line == nil {
-		s.want(false)
+// awaitStreamEvent updates the epoll registration and the deadline of an HTTP/2 request after its
+// actions have been performed.
+func (c *client) awaitStreamEvent() {
+	if s := c.backend; s != nil && !s.connecting && s.pipeline == nil {
+		s.updateInterest(false)
 	}
-	c.part.limit = c.m.Deadline()
-	c.part.of.c.due(c.part.limit)
-	c.pull()
+	c.request.deadline = c.m.Deadline()
+	c.request.conn.c.tightenDeadline(c.request.deadline)
+	c.feedMachine()
 }
 
-// send is write for a request of HTTP/2.
-func (c *client) send(a, b []byte) bool {
-	p := c.part
+// writeStream is client.write for an HTTP/2 request.
+func (c *client) writeStream(a, b []byte) bool {
+	p := c.request
 	n, err := p.stream.Send(a)
 	if n == len(a) && err == nil && len(b) > 0 {
 		var more int
 		more, err = p.stream.Send(b)
 		n += more
 	}
-	p.of.queue()
+	p.conn.queueFlush()
 	if err != nil {
 		c.m.ClientFailed()
 		return false
 	}
-	// The client has to open this stream's window in time, whatever happens on others.
-	if n > 0 || !p.stuck {
+	// ClientSent restarts the write timeout, so do not call it while the stream stays blocked. The
+	// client must open this stream's window in time, whatever happens on other streams.
+	if n > 0 || !p.flowBlocked {
 		c.m.ClientSent(n)
 	}
-	p.stuck = n < len(a)+len(b)
+	p.flowBlocked = n < len(a)+len(b)
 	return true
 }
 
-// depart ends a request, or gives it to a goroutine; see client.leave.
-func (c *client) depart(o exchange.Actions) bool {
-	p := c.part
-	x := p.of
+// endStream is client.runFinalAction for an HTTP/2 request. It ends the request or gives it to a
+// goroutine.
+func (c *client) endStream(o exchange.Actions) bool {
+	p := c.request
+	x := p.conn
 	switch {
-	case o&exchange.HalfClose != 0: // the response has its end, and what still comes is not read
+	case o&exchange.HalfClose != 0: // a stream need not linger: closing it cannot destroy the response
 		c.m.ClientEnded()
 		return false
 	case o&exchange.HandOver != 0:
 		early := slices.Clone(c.m.Unread())
-		p.took()
-		c.unlink()
-		x.lane.Serve(x.Detach(p.stream, early), p.free)
+		p.consumeLent()
+		c.removeRequest()
+		x.slots.Serve(x.Detach(p.stream, early), p.free)
 	default:
-		c.unlink()
+		c.removeRequest()
 		x.Close(p.stream)
 		p.free()
 	}
-	x.queue()
+	x.queueFlush()
 	return true
 }
 
-// unlink removes a request from its connection.
-func (c *client) unlink() {
-	l, p := c.l, c.part
-	live := p.of.live
+// removeRequest removes an HTTP/2 request from its connection.
+func (c *client) removeRequest() {
+	l, p := c.l, c.request
+	live := p.conn.requests
 	last := len(live) - 1
-	live[p.at] = live[last]
-	live[p.at].part.at = p.at
+	live[p.index] = live[last]
+	live[p.index].request.index = p.index
 	live[last] = nil
-	p.of.live = live[:last]
-	l.giveBack(c.m)
-	c.m, c.part = nil, nil
-	l.keep(c)
+	p.conn.requests = live[:last]
+	l.recycleMachine(c.m)
+	c.m, c.request = nil, nil
+	l.recycleClient(c)
 }
 
-// late handles the deadline of a request.
-func (c *client) late() {
-	if p := c.part; p.stuck && p.stream.Behind() {
-		c.m.ClientSent(0) // it has waited for other streams, and not for the client
-		c.drive()
+// handleRequestDeadline handles the deadline of an HTTP/2 request.
+func (c *client) handleRequestDeadline() {
+	if p := c.request; p.flowBlocked && p.stream.DelayedByOthers() {
+		c.m.ClientSent(0) // other streams caused the delay, not the client, so restart the timeout
+		c.runActions()
 		return
 	}
-	c.expired()
+	c.handleDeadline()
 }
 
-// expired handles the connection's deadline, which is not later than those of its requests.
-func (x *multiplex) expired() {
+// handleDeadline handles the deadline of the socket. That one deadline stands for the earliest of
+// several: the deadlines of the requests, the write timeout, the idle timeout and finalGoAwayAt.
+func (x *h2Conn) handleDeadline() {
 	c, now := x.c, x.c.l.env.Now
-	for _, r := range slices.Clone(x.live) {
-		if p := r.part; p != nil && p.limit != 0 && p.limit <= now {
-			r.late()
+	for _, r := range slices.Clone(x.requests) {
+		if p := r.request; p != nil && p.deadline != 0 && p.deadline <= now {
+			r.handleRequestDeadline()
 		}
 	}
 	t := &c.l.e.cfg.Exchange.Timeouts
-	if len(c.tls.kept) > 0 {
-		if now.Sub(x.took) >= t.Body {
+	if len(c.tls.unsent) > 0 {
+		if now.Sub(x.progressAt) >= t.Body {
 			c.close(true)
 			return
 		}
-		c.due(x.took.After(t.Body))
+		c.tightenDeadline(x.progressAt.After(t.Body))
 	} else {
-		if len(x.live) == 0 && x.taking() {
+		if len(x.requests) == 0 && x.stillReceiving() {
 			x.Touch()
 		}
 		idle, err := x.Idle()
-		if c.due(idle); err != nil {
-			x.talk()
+		c.tightenDeadline(idle)
+		if err != nil {
+			x.flush()
 			if !x.closed {
 				c.close(false)
 			}
 			return
 		}
 	}
-	if x.final != 0 {
-		if now >= x.final {
+	if x.finalGoAwayAt != 0 {
+		if now >= x.finalGoAwayAt {
 			x.GoAway(true)
 		} else {
-			c.due(x.final)
+			c.tightenDeadline(x.finalGoAwayAt)
 		}
 	}
-	for _, r := range x.live {
-		c.due(r.part.limit)
+	for _, r := range x.requests {
+		c.tightenDeadline(r.request.deadline)
 	}
-	x.talk()
+	x.flush()
 }
 
-// lookAgain is how often to see whether a client has taken the rest.
-const lookAgain = 50 * time.Millisecond
+// drainPollInterval is how often a closing connection checks whether the client has received all
+// output.
+const drainPollInterval = 50 * time.Millisecond
 
-// taking reports whether the client still takes its last responses, which the socket may have for minutes. When it opens
-// its windows meanwhile, a closed socket answers with a reset, and the rest is lost.
-func (x *multiplex) taking() bool {
-	n, now, cfg := unsent(x.c.fd), x.c.l.env.Now, &x.c.l.e.cfg.Exchange
-	if n != x.left {
-		x.left, x.took = n, now
+// stillReceiving reports whether the client is still receiving output from the socket's send
+// buffer, which can take minutes. The socket must stay open until then. A closed socket would
+// respond to the client's next WINDOW_UPDATE with a reset, and the rest of the output would be
+// lost.
+func (x *h2Conn) stillReceiving() bool {
+	n, now, cfg := unackedBytes(x.c.fd), x.c.l.env.Now, &x.c.l.e.cfg.Exchange
+	if n != x.lastUnacked {
+		x.lastUnacked, x.progressAt = n, now
 	}
-	patience := cfg.Timeouts.Body
-	if cfg.Gate.Crowded() { // others wait for its slot
-		patience = exchange.CrowdedIdleTimeout
+	timeout := cfg.Timeouts.Body
+	if cfg.Gate.Crowded() { // other clients are waiting for this slot
+		timeout = exchange.CrowdedIdleTimeout
 	}
-	return n > 0 && now.Sub(x.took) < patience
+	return n > 0 && now.Sub(x.progressAt) < timeout
 }
 
-// queue makes the loop call talk soon.
-func (x *multiplex) queue() {
-	if !x.queued && !x.closed {
-		x.queued = true
-		x.c.l.talking = append(x.c.l.talking, x)
+// queueFlush makes the loop call flush soon.
+func (x *h2Conn) queueFlush() {
+	if !x.flushQueued && !x.closed {
+		x.flushQueued = true
+		x.c.l.h2ToFlush = append(x.c.l.h2ToFlush, x)
 	}
 }
 
-// talk writes the output of the connections that have some and at most so many requests.
-func (l *loop) talk(most int) {
-	all := l.talking
-	l.talking = l.talked
+// flushH2Conns flushes the queued HTTP/2 connections that have at most maxRequests requests.
+func (l *loop) flushH2Conns(maxRequests int) {
+	all := l.h2ToFlush
+	l.h2ToFlush = l.h2ToFlushSpare
 	for _, x := range all {
-		if len(x.live) > most {
-			l.talking = append(l.talking, x)
+		if len(x.requests) > maxRequests {
+			l.h2ToFlush = append(l.h2ToFlush, x)
 			continue
 		}
-		x.talk()
+		x.flush()
 	}
 	clear(all)
-	l.talked = all[:0]
+	l.h2ToFlushSpare = all[:0]
 }
 
-// talk writes what the connection has for the client, as far as the socket takes it.
-func (x *multiplex) talk() {
+// flush writes as much of the connection's output as the socket accepts.
+func (x *h2Conn) flush() {
 	if x.closed {
 		return
 	}
-	x.queued = true // what is written now may bring more
+	x.flushQueued = true // the loop below picks up any new output, so there is no need to queue it
 	c, l, s := x.c, x.c.l, x.c.tls
 	for {
-		if len(s.kept) > 0 {
-			n, errno := write(c.fd, s.kept, nil)
+		if len(s.unsent) > 0 {
+			n, errno := write(c.fd, s.unsent, nil)
 			if errno != 0 {
 				c.close(true)
 				return
 			}
 			if n > 0 {
-				x.took = l.env.Now
+				x.progressAt = l.env.Now
 			}
-			if s.kept = s.kept[n:]; len(s.kept) > 0 {
+			s.unsent = s.unsent[n:]
+			if len(s.unsent) > 0 {
 				break
 			}
-			x.freeKept()
+			x.releaseUnsent()
 		}
 		out := x.Output()
 		if len(out) == 0 {
@@ -385,79 +398,83 @@ func (x *multiplex) talk() {
 			return
 		}
 		x.Sent()
-		if x.hear(); len(s.kept) > 0 {
+		x.handleStreamEvents()
+		if len(s.unsent) > 0 {
 			break
 		}
 	}
-	x.queued = false
+	x.flushQueued = false
 	mask := uint32(readable)
-	if len(s.kept) > 0 {
+	if len(s.unsent) > 0 {
 		mask |= writable
-		c.due(x.took.After(l.e.cfg.Exchange.Timeouts.Body))
+		c.tightenDeadline(x.progressAt.After(l.e.cfg.Exchange.Timeouts.Body))
 	} else if x.Drained() {
-		if !x.taking() {
+		if !x.stillReceiving() {
 			c.close(false)
 			return
 		}
-		c.due(l.env.Now.After(lookAgain))
+		c.tightenDeadline(l.env.Now.After(drainPollInterval))
 	}
-	if len(x.live) == 0 {
-		c.due(l.env.Now.After(l.e.cfg.Exchange.Timeouts.KeepAlive))
+	if len(x.requests) == 0 {
+		c.tightenDeadline(l.env.Now.After(l.e.cfg.Exchange.Timeouts.KeepAlive))
 	}
-	if l.slots[c.fd].armed != mask {
-		_ = l.interest(c.fd, mask, false)
+	if l.fds[c.fd].events != mask {
+		_ = l.setInterest(c.fd, mask, false)
 	}
 }
 
-// write encrypts and writes p, and keeps what the socket does not take. It returns false if that fails.
-func (x *multiplex) write(p []byte) bool {
+// write encrypts and writes p, and saves the part that the socket does not accept. It returns false
+// if the write fails.
+func (x *h2Conn) write(p []byte) bool {
 	c, l, s := x.c, x.c.l, x.c.tls
-	l.pipe.out = l.cipher[:0]
+	l.pipe.out = l.ciphertext[:0]
 	_, err := s.conn.Write(p)
 	out := l.pipe.out
-	l.cipher = out[:0]
+	l.ciphertext = out[:0]
 	n, errno := write(c.fd, out, nil)
 	if err != nil || errno != 0 {
 		return false
 	}
 	if rest := out[n:]; len(rest) > 0 {
-		if x.took = l.env.Now; len(rest) > 4<<10 {
-			x.room = rests.Get().(*[restSize]byte)
-			s.kept = x.room[:0]
+		x.progressAt = l.env.Now
+		if len(rest) > 4<<10 {
+			x.unsentBuf = unsentBufs.Get().(*[unsentBufSize]byte)
+			s.unsent = x.unsentBuf[:0]
 		}
-		s.kept = append(s.kept, rest...)
+		s.unsent = append(s.unsent, rest...)
 	}
 	return true
 }
 
-// restSize is room for the output of a connection, encrypted.
-const restSize = 160 << 10
+// unsentBufSize is large enough for the encrypted output of one flush.
+const unsentBufSize = 160 << 10
 
-// rests has buffers for what sockets do not take at once.
-var rests = sync.Pool{New: func() any { return new([restSize]byte) }}
+// unsentBufs pools the buffers for output that a socket has not accepted.
+var unsentBufs = sync.Pool{New: func() any { return new([unsentBufSize]byte) }}
 
-// freeKept frees the buffer of what has been written.
-func (x *multiplex) freeKept() {
-	if x.room != nil {
-		rests.Put(x.room)
-		x.room = nil
+// releaseUnsent frees the buffer for unsent output, all of which has been written.
+func (x *h2Conn) releaseUnsent() {
+	if x.unsentBuf != nil {
+		unsentBufs.Put(x.unsentBuf)
+		x.unsentBuf = nil
 	}
-	x.c.tls.kept = nil
+	x.c.tls.unsent = nil
 }
 
-// end ends all requests of a connection that is being closed.
-func (x *multiplex) end(how func(*exchange.Machine)) {
+// endRequests ends all requests of a connection that is being closed, by calling notify with each
+// request's machine.
+func (x *h2Conn) endRequests(notify func(*exchange.Machine)) {
 	if x.closed {
 		return
 	}
 	x.closed = true
 	x.End()
-	for _, r := range slices.Clone(x.live) {
-		how(r.m)
-		r.drive()
+	for _, r := range slices.Clone(x.requests) {
+		notify(r.m)
+		r.runActions()
 	}
-	for st := x.News(); st != nil; st = x.News() { // they have not begun
+	for st := x.News(); st != nil; st = x.News() { // requests that have not begun
 		x.Close(st)
 	}
-	x.lane.Close()
+	x.slots.Close()
 }

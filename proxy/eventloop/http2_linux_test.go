@@ -31,20 +31,20 @@ func upload(n int) []byte {
 // TestWindowIsReturned: once a slow server has taken a part of an upload, the client is told that it may go on, although
 // it says nothing that would make the loop write.
 func TestWindowIsReturned(t *testing.T) {
-	x := &multiplex{Session: http2.NewSession(nil, http2.ServerConfig{}, func() {}), c: &client{l: new(loop)}}
+	x := &h2Conn{Session: http2.NewSession(nil, http2.ServerConfig{}, func() {}), c: &client{l: new(loop)}}
 	if err := x.Receive(upload(100 << 10)); err != nil {
 		t.Fatal(err)
 	}
-	p := &part{of: x, stream: x.News()}
+	p := &h2Request{conn: x, stream: x.News()}
 	x.Output()
 	x.Sent()
 	for _, c := range []struct {
 		took int
 		told bool
 	}{{1000, false}, {99 << 10, true}} {
-		p.given = c.took
-		if p.took(); x.queued != c.told || (len(x.Output()) > 0) != c.told {
-			t.Errorf("after %d bytes: to be written: %v", c.took, x.queued)
+		p.lent = c.took
+		if p.consumeLent(); x.flushQueued != c.told || (len(x.Output()) > 0) != c.told {
+			t.Errorf("after %d bytes: to be written: %v", c.took, x.flushQueued)
 		}
 	}
 }

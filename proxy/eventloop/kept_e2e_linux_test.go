@@ -98,10 +98,10 @@ func TestKeptConnections(t *testing.T) {
 		{"spoken on unasked", func(_ *lab, conn net.Conn) { _, _ = io.WriteString(conn, "HTTP/1.1 408 Late\r\n\r\n") }},
 		{"server left", func(l *lab, _ net.Conn) { l.set.Update(nil) }},
 		{"time over", func(l *lab, _ net.Conn) {
-			l.e.each(func(l *loop) {
+			l.e.postToAll(func(l *loop) {
 				for _, p := range l.pools {
-					for _, s := range p.kept {
-						l.limit(s.fd, l.env.Now)
+					for _, s := range p.idle {
+						l.setDeadline(s.fd, l.env.Now)
 					}
 				}
 			})
@@ -162,7 +162,7 @@ func TestFewAreKept(t *testing.T) {
 	testkit.Eventually(t, "all to be asked", func() bool { return len(conns) == many })
 	l.onLoops(func(l *loop) {
 		for _, p := range l.pools {
-			p.most = most
+			p.maxIdle = most
 		}
 	})
 	close(release)
@@ -220,15 +220,15 @@ func TestNoticedLate(t *testing.T) {
 	<-asked
 	l.e.loops[0].post(func(l *loop) {
 		close(answer)
-		for fd := range l.slots {
-			if c := l.slots[fd].client; c != nil && c.server != nil {
-				for quiet(c.server.fd) {
+		for fd := range l.fds {
+			if c := l.fds[fd].client; c != nil && c.backend != nil {
+				for isQuiet(c.backend.fd) {
 					runtime.Gosched()
 				}
-				l.limit(c.fd, l.env.Now)
+				l.setDeadline(c.fd, l.env.Now)
 			}
 		}
-		l.swept = 0
+		l.lastSweep = 0
 	})
 	if b, err := io.ReadAll(c); !strings.HasPrefix(string(b), "HTTP/1.1 200") || err != nil {
 		t.Errorf("%q, %v", b, err)
@@ -244,16 +244,16 @@ func TestWaitIsVisible(t *testing.T) {
 	}
 	defer l.close()
 	events := make([]event, 8)
-	for l.quiet < calm {
-		if n := l.wait(events); n != 0 {
+	for l.emptyWaits < maxEmptyRawWaits {
+		if n := l.waitForEvents(events); n != 0 {
 			t.Fatalf("%d events without a cause", n)
 		}
 	}
 	go l.post(func(*loop) {})
-	for l.wait(events) == 0 { // a signal may end it early
+	for l.waitForEvents(events) == 0 { // a signal may end it early
 	}
-	if l.quiet != 0 {
-		t.Errorf("still %d quiet waits after an event", l.quiet)
+	if l.emptyWaits != 0 {
+		t.Errorf("still %d quiet waits after an event", l.emptyWaits)
 	}
 }
 

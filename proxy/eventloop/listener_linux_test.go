@@ -9,7 +9,7 @@ import (
 )
 
 func TestOnlyTCP(t *testing.T) {
-	if _, err := New(Config{Loops: 1}, Port{Listener: pipeListener{}}); !errors.Is(err, errListener) {
+	if _, err := New(Config{Loops: 1}, Port{Listener: pipeListener{}}); !errors.Is(err, errNotTCP) {
 		t.Error(err)
 	}
 }

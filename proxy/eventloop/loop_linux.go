@@ -19,67 +19,80 @@ import (
 )
 
 const (
-	bodySize = 64 << 10 // one read
-	headSize = 16 << 10 // one read of a client between requests
-	batch    = 256      // events per epoll_wait
-	spares   = 256      // machines and client structs kept for reuse
+	bodyReadSize   = 64 << 10 // size of a read, in general
+	headerReadSize = 16 << 10 // size of a read from a client whose request has no backend connection
+	maxEvents      = 256      // events per epoll_wait
+	maxRecycled    = 256      // machines and client structs kept for reuse
 
-	sweepEvery = 10 * time.Millisecond // at most this often
+	minSweepInterval = 10 * time.Millisecond // between two scans of the deadlines
 )
 
-// loop serves a share of the clients on one thread. Only that thread uses its fields, except
-// the mailbox and clients.
+// acceptState says whether a loop accepts new connections.
+type acceptState uint8
+
+const (
+	// acceptPaused is the state before Serve, while the Gate is full, and for a short time after
+	// the process has run out of descriptors.
+	acceptPaused acceptState = iota
+	// acceptActive means that the listeners are registered with the loop's epoll instance.
+	acceptActive
+	// acceptStopped means that the engine is shutting down. The loop will not listen again.
+	acceptStopped
+)
+
+// loop is one event loop. Only the goroutine that calls run may use its fields, except for clients
+// and mail.
 type loop struct {
-	table
+	fdTable
 	e   *Engine
 	env exchange.Env
 	buf []byte // read buffer
 
-	pipe   pipe   // of the TLS client that is being served
-	plain  []byte // decrypted data from it
-	cipher []byte // memory for encrypted data to it
-	rec    exchange.Recorder
+	pipe       tlsPipe // the transport of whichever TLS client is being served
+	plaintext  []byte  // buffer for decrypted input
+	ciphertext []byte  // buffer for encrypted output
+	recorder   exchange.Recorder
 
-	listening    bool
-	retired      bool                // it will not listen again
-	acceptDelays backoff.Exponential // while file descriptors or memory are short
-	pickers      map[*upstream.Set]*upstream.Picker
-	pools        map[*upstream.Server]*pool
-	unflushed    []*server    // shared connections with requests to be written
-	talking      []*multiplex // clients of HTTP/2 with output
-	talked       []*multiplex // memory for talking
-	kept         int          // connections in pools
-	mayKeep      int          // what the loop has reserved of Config.Spares
-	machines     []*exchange.Machine
-	structs      []*client
-	stopping     bool
-	swept        rawconn.Instant
-	quiet        int // short waits in a row without an event
+	acceptState      acceptState
+	acceptDelays     backoff.Exponential // while file descriptors or memory are short
+	pickers          map[*upstream.Set]*upstream.Picker
+	pools            map[*upstream.Server]*pool
+	pipelinesToFlush []*backendConn // pipelined backend connections with requests to write
+	h2ToFlush        []*h2Conn      // HTTP/2 connections with output to write
+	h2ToFlushSpare   []*h2Conn      // swapped with h2ToFlush to avoid allocations
+	idleConns        int            // idle backend connections in all pools
+	idleConnsAllowed int            // how many the loop has reserved from Config.Spares
+	freeMachines     []*exchange.Machine
+	freeClients      []*client
+	draining         bool // the loop exits when its last client has left
+	lastSweep        rawconn.Instant
+	emptyWaits       int // consecutive raw waits that returned no event
 
+	// client connections, including those still in the mailbox
 	clients atomic.Int64
 	mail    mailbox
 }
 
 // mailbox holds functions that other goroutines post to a loop.
 type mailbox struct {
-	mu     sync.Mutex // held only to append to todo or to take it
-	todo   []func(*loop)
-	closed bool
-	asked  atomic.Bool // the eventfd has been written since it was last read
-	fd     int32
+	mu       sync.Mutex // guards todo and closed
+	todo     []func(*loop)
+	closed   bool
+	signaled atomic.Bool // the eventfd has been written since it was last read
+	fd       int32       // the eventfd that wakes the loop
 }
 
 func newLoop(e *Engine) (*loop, error) {
 	l := &loop{
 		acceptDelays: socket.AcceptBackoff(),
-		e:            e, buf: make([]byte, bodySize), pickers: map[*upstream.Set]*upstream.Picker{}, pools: map[*upstream.Server]*pool{},
+		e:            e, buf: make([]byte, bodyReadSize), pickers: map[*upstream.Set]*upstream.Picker{}, pools: map[*upstream.Server]*pool{},
 		env: exchange.Env{Config: &e.cfg.Exchange, Keys: exchange.NewKeyGenerator(), IDs: exchange.NewIDs(), Jitter: rand.Int64N},
 	}
-	l.rec = plain(e.cfg.Exchange.Record)
+	l.recorder = funcRecorder(e.cfg.Exchange.Record)
 	if e.cfg.Recorder != nil {
-		l.rec = e.cfg.Recorder()
+		l.recorder = e.cfg.Recorder()
 	}
-	l.next = never
+	l.nextDeadline = never
 	ep, err := syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, err
@@ -92,14 +105,14 @@ func newLoop(e *Engine) (*loop, error) {
 	}
 	l.mail.fd = int32(fd)
 	l.add(l.mail.fd, nil, nil)
-	if err := l.interest(l.mail.fd, readable, false); err != nil {
+	if err := l.setInterest(l.mail.fd, readable, false); err != nil {
 		l.close()
 		return nil, err
 	}
 	return l, nil
 }
 
-// close frees the descriptors of a loop that has ended.
+// close closes the descriptors of a loop that has exited.
 func (l *loop) close() {
 	l.mail.mu.Lock()
 	defer l.mail.mu.Unlock()
@@ -111,8 +124,7 @@ func (l *loop) close() {
 	closeFD(l.ep, false)
 }
 
-// post makes the loop's thread call do, unless the loop has ended. Any goroutine may call
-// post.
+// post makes the loop call do, unless the loop has been closed. Any goroutine may call post.
 func (l *loop) post(do func(*loop)) {
 	l.mail.mu.Lock()
 	defer l.mail.mu.Unlock()
@@ -120,16 +132,17 @@ func (l *loop) post(do func(*loop)) {
 		return
 	}
 	l.mail.todo = append(l.mail.todo, do)
-	if !l.mail.asked.Swap(true) {
+	if !l.mail.signaled.Swap(true) {
 		one := uint64(1)
 		syscall.RawSyscall(syscall.SYS_WRITE, uintptr(l.mail.fd), uintptr(unsafe.Pointer(&one)), 8)
 	}
 }
 
-func (l *loop) emptyMailbox() {
+// runMailbox calls the functions that have been posted.
+func (l *loop) runMailbox() {
 	var n [8]byte
 	syscall.RawSyscall(syscall.SYS_READ, uintptr(l.mail.fd), uintptr(unsafe.Pointer(&n[0])), 8)
-	l.mail.asked.Store(false)
+	l.mail.signaled.Store(false)
 	l.mail.mu.Lock()
 	todo := l.mail.todo
 	l.mail.todo = nil
@@ -140,33 +153,33 @@ func (l *loop) emptyMailbox() {
 	}
 }
 
-// run serves until stop has been posted and the last client is gone.
+// run serves clients until drain has been called and the last client has left.
 func (l *loop) run() {
-	events := make([]event, batch)
-	expire := l.expire // bound once
-	for !l.stopping || l.clients.Load() > 0 {
-		l.handle(events[:l.wait(events)])
-		if now := l.env.Now; now >= l.next && now >= l.swept.After(sweepEvery) {
+	events := make([]event, maxEvents)
+	expire := l.expire // create the method value only once
+	for !l.draining || l.clients.Load() > 0 {
+		l.handleEvents(events[:l.waitForEvents(events)])
+		if now := l.env.Now; now >= l.nextDeadline && now >= l.lastSweep.After(minSweepInterval) {
 			l.catchUp(events)
-			l.swept = now
-			l.expired(now, expire)
+			l.lastSweep = now
+			l.sweep(now, expire)
 		}
-		l.flush()
+		l.flushAll()
 	}
-	l.emptyMailbox() // frees slots that were given to clients that have left
-	l.rec.Flush()
+	l.runMailbox() // releases backend slots that were granted to clients that have left
+	l.recorder.Flush()
 	for _, p := range l.pools {
-		p.empty(l)
+		p.closeIdle()
 	}
 }
 
-// handle handles events.
-func (l *loop) handle(events []event) {
+// handleEvents handles a batch of epoll events, and keeps env.Now up to date.
+func (l *loop) handleEvents(events []event) {
 	for i := range events {
 		l.env.Now = rawconn.Now()
-		l.event(&events[i])
-		if len(l.talking) > 0 {
-			l.talk(mostUrgent)
+		l.dispatch(&events[i])
+		if len(l.h2ToFlush) > 0 {
+			l.flushH2Conns(maxRequestsForEagerFlush)
 		}
 	}
 	if len(events) == 0 {
@@ -174,12 +187,12 @@ func (l *loop) handle(events []event) {
 	}
 }
 
-// catchUp handles what has come before a deadline that is over. The process may have been stopped, or have had
-// no processor, since it asked for events: then the delay is not the peer's.
+// catchUp handles pending events before any deadline is acted on. The process may have been stopped
+// or starved of CPU since it last asked for events, and a peer must not time out because of that.
 func (l *loop) catchUp(events []event) {
-	for range len(l.slots)/batch + 1 { // each descriptor has its turn
-		n, _ := wait(l.ep, events, 0, false)
-		l.handle(events[:n])
+	for range len(l.fds)/maxEvents + 1 { // enough batches for every descriptor to be reported
+		n, _ := epollWait(l.ep, events, 0, false)
+		l.handleEvents(events[:n])
 		if n < len(events) {
 			return
 		}
@@ -187,49 +200,49 @@ func (l *loop) catchUp(events []event) {
 }
 
 const (
-	// briefly is how many milliseconds a loop waits for events in a raw system call, which
-	// Go's scheduler does not see. A call that it sees costs more than parsing a request:
-	// the scheduler's monitor gives the processor of the waiting thread to another one, and
-	// polls every 20 us as long as that happens. To collect garbage the runtime interrupts
-	// the thread with a signal.
-	briefly = 8
-	// calm is after how many such waits without an event a loop waits in a normal call.
-	calm = 8
+	// rawWaitMillis is the longest time for which a loop waits for events in a raw system call,
+	// which the Go scheduler does not notice. A normal system call costs more than parsing a
+	// request, because sysmon hands the P of the waiting thread to another thread, and polls every
+	// 20 us for as long as that keeps happening. A raw wait does not delay the garbage collector,
+	// which interrupts the thread with a signal.
+	rawWaitMillis = 8
+	// maxEmptyRawWaits is the number of consecutive raw waits without an event after which a loop
+	// considers itself idle and waits in a normal system call.
+	maxEmptyRawWaits = 8
 )
 
-// wait waits for events until the next deadline, or for a shorter time, and returns their
-// number.
-func (l *loop) wait(events []event) int {
+// waitForEvents waits for events and returns their number. It returns at the next deadline at the
+// latest.
+func (l *loop) waitForEvents(events []event) int {
 	ms := l.timeout()
-	if uint(ms) <= briefly {
-		n, _ := wait(l.ep, events, ms, false)
+	if uint(ms) <= rawWaitMillis { // the conversion makes -1 (no deadline) a large number
+		n, _ := epollWait(l.ep, events, ms, false)
 		return n
 	}
-	visible := l.quiet >= calm
-	if !visible {
-		ms = briefly
+	notifyScheduler := l.emptyWaits >= maxEmptyRawWaits
+	if !notifyScheduler {
+		ms = rawWaitMillis
 	}
-	n, errno := wait(l.ep, events, ms, visible)
+	n, errno := epollWait(l.ep, events, ms, notifyScheduler)
 	switch {
 	case errno != 0:
 	case n > 0:
-		l.quiet = 0
+		l.emptyWaits = 0
 	default:
-		l.quiet++
-		l.rec.Flush()
-		// The scheduler's monitor interrupts goroutines that run for long; this restarts
-		// its clock.
+		l.emptyWaits++
+		l.recorder.Flush()
+		// The runtime preempts goroutines that run for a long time. Yielding restarts that clock.
 		runtime.Gosched()
 	}
 	return n
 }
 
-// timeout returns how long to wait for events, in milliseconds.
+// timeout returns how long to wait for events in milliseconds, or -1 if there is no deadline.
 func (l *loop) timeout() int {
-	if l.next == never {
+	if l.nextDeadline == never {
 		return -1
 	}
-	at := max(l.next, l.swept.After(sweepEvery))
+	at := max(l.nextDeadline, l.lastSweep.After(minSweepInterval))
 	d := at.Sub(rawconn.Now())
 	if d <= 0 {
 		return 0
@@ -237,18 +250,19 @@ func (l *loop) timeout() int {
 	return int(min(d/time.Millisecond, 1<<30)) + 1
 }
 
-func (l *loop) event(ev *event) {
+// dispatch passes an event to the owner of its descriptor.
+func (l *loop) dispatch(ev *event) {
 	s := l.find(ev)
 	switch {
 	case s == nil:
 	case s.client != nil:
-		s.client.event(ev.Events)
-	case s.server != nil:
-		s.server.event(ev.Events)
+		s.client.handleEvent(ev.Events)
+	case s.backend != nil:
+		s.backend.handleEvent(ev.Events)
 	case ev.Fd == l.mail.fd:
-		l.emptyMailbox()
+		l.runMailbox()
 	default:
-		if p := l.e.port(ev.Fd); p != nil {
+		if p := l.e.findPort(ev.Fd); p != nil {
 			l.accept(p)
 		}
 	}
@@ -256,16 +270,16 @@ func (l *loop) event(ev *event) {
 
 // expire handles the deadline of fd.
 func (l *loop) expire(fd int32) {
-	switch s := &l.slots[fd]; {
+	switch s := &l.fds[fd]; {
 	case s.client != nil:
-		s.client.expired()
-	case s.server != nil && s.server.connecting:
-		s.server.redial()
-	case s.server != nil:
-		s.server.end(l) // idle for too long
-	case l.e.port(fd) == nil:
-	case l.listening:
-		l.watch(fd)
+		s.client.handleDeadline()
+	case s.backend != nil && s.backend.connecting:
+		s.backend.redial()
+	case s.backend != nil:
+		s.backend.closeIdle() // idle for too long
+	case l.e.findPort(fd) == nil:
+	case l.acceptState == acceptActive:
+		l.watchListener(fd)
 	default:
 		l.listen()
 	}
@@ -280,27 +294,28 @@ func (l *loop) picker(set *upstream.Set) *upstream.Picker {
 	return p
 }
 
-func (l *loop) machine() *exchange.Machine {
-	if n := len(l.machines); n > 0 {
-		m := l.machines[n-1]
-		l.machines = l.machines[:n-1]
+func (l *loop) newMachine() *exchange.Machine {
+	if n := len(l.freeMachines); n > 0 {
+		m := l.freeMachines[n-1]
+		l.freeMachines = l.freeMachines[:n-1]
 		return m
 	}
 	return new(exchange.Machine)
 }
 
-func (l *loop) giveBack(m *exchange.Machine) {
-	if len(l.machines) < spares {
+func (l *loop) recycleMachine(m *exchange.Machine) {
+	if len(l.freeMachines) < maxRecycled {
 		m.Reset()
-		l.machines = append(l.machines, m)
+		l.freeMachines = append(l.freeMachines, m)
 	}
 }
 
-// prune closes kept connections to servers that have been removed.
-func (l *loop) prune() {
+// closeRemovedBackends closes the idle connections to backends that have been removed from their
+// set.
+func (l *loop) closeRemovedBackends() {
 	for s, p := range l.pools {
 		if s.Removed() {
-			p.empty(l)
+			p.closeIdle()
 			delete(l.pools, s)
 		}
 	}

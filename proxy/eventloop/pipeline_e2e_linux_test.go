@@ -206,8 +206,8 @@ func TestNotPipelined(t *testing.T) {
 		"POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n",
 		"HEAD / HTTP/1.1\r\nHost: h\r\n\r\n",
 		"GET / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\n\r\nx",
-		"GET / HTTP/1.1\r\nHost: h\r\nA: " + strings.Repeat("a", pipelinedHead) + "\r\n\r\n",
-		"GET / HTTP/1.1\r\nHost: h\r\n" + strings.Repeat("A: a\r\n", pipelinedRows) + "\r\n",
+		"GET / HTTP/1.1\r\nHost: h\r\nA: " + strings.Repeat("a", maxPipelinedHeaderSize) + "\r\n\r\n",
+		"GET / HTTP/1.1\r\nHost: h\r\n" + strings.Repeat("A: a\r\n", maxPipelinedHeaderLines) + "\r\n",
 	} {
 		c := l.dial()
 		_, _ = io.WriteString(c, request)

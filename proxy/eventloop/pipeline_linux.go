@@ -11,112 +11,125 @@ import (
 )
 
 const (
-	mostPipelined = 128      // requests on one connection that wait for their responses
-	pipelinedHead = 8 << 10  // the largest head of such a request
-	pipelinedRows = 100      // and its most field lines: the proxy adds some, and the server has a limit too
-	pipelinedBody = 16 << 10 // the largest response; larger ones are for connections of their own
+	maxPipelinedRequests    = 128      // outstanding requests on one connection
+	maxPipelinedHeaderSize  = 8 << 10  // size of the headers of a pipelined request
+	maxPipelinedHeaderLines = 100      // the proxy adds some lines, and the backend has a limit too
+	maxPipelinedResponse    = 16 << 10 // a larger response needs its own connection
 )
 
-// pipeline is the state of a connection that carries the requests of many clients (RFC 9112,
-// section 9.3.2) to a server that has asked for it in its answer to a check. All requests of one
-// turn of the loop leave in one write, and one read brings all responses that are ready.
+// pipelineState is the stage in the life of a pipelined connection. It only moves forward.
+type pipelineState uint8
+
+const (
+	pipelineOpen    pipelineState = iota // accepts more requests
+	pipelineRetired                      // closes when no client is waiting any more
+	pipelineClosed                       // the socket has been closed
+)
+
+// pipeline is the state of a backend connection that carries the requests of many clients (RFC 9112
+// section 9.3.2). A backend opts in through its response to a health check. All requests from one
+// iteration of the loop are sent in one write, and one read returns all responses that are ready.
 //
-// Only requests that may be sent again are pipelined: if the connection ends, each of those that
-// wait is repeated on a connection of its own.
+// Only requests that may be retried are pipelined. If the connection ends, each waiting request is
+// retried on its own connection.
 type pipeline struct {
-	waiting []*client // in the order of their requests; nil: the client has left
-	live    int       // clients in waiting
-	unsent  int       // the last requests in waiting, which are in out
+	waiting []*client // in request order; nil for a client that has left
+	live    int       // entries of waiting that are not nil
+	unsent  int       // how many of the last requests in waiting have not been flushed yet
 	out     []byte    // requests to be written
 	in      []byte    // an incomplete response
 	resp    http1.Response
-	queued  bool // the loop will call flush
-	reading bool // read is running
-	retired bool // takes no more requests
-	over    bool // the server sends no further response
-	closed  bool
+	state   pipelineState
+
+	flushQueued bool // the connection is in loop.pipelinesToFlush
+	reading     bool // readPipeline is running, so the socket must not be closed yet
+	unusable    bool // no further valid response can be read from the connection
 }
 
-// pipelined reports whether the client's request may share a connection.
-func (c *client) pipelined() bool {
+// canPipeline reports whether the client's request may share a connection.
+func (c *client) canPipeline() bool {
 	m := c.m
 	if m.NeedsNewConn() || !m.Replayable() || !m.Uploaded() {
 		return false
 	}
 	req, buf := m.Request()
 	kind, _ := req.Body()
-	return req.Method == http1.GET && kind == http1.NoBody && len(buf) <= pipelinedHead && req.Lines() <= pipelinedRows
+	return req.Method == http1.GET && kind == http1.NoBody && len(buf) <= maxPipelinedHeaderSize && req.Lines() <= maxPipelinedHeaderLines
 }
 
-// join sends the client's request over the pool's shared connection. It returns false if there is
-// none for it.
-func (c *client) join(p *pool) bool {
-	if !p.srv.Pipelines() || !c.pipelined() {
+// joinPipeline puts the client's request on the pool's pipelined connection. It returns false if
+// the request needs its own connection.
+func (c *client) joinPipeline(p *pool) bool {
+	if !p.backend.Pipelines() || !c.canPipeline() {
 		return false
 	}
-	s := p.shared
+	s := p.pipelined
 	if s == nil {
-		if s = p.take(false); s == nil {
-			return false // the connection that is made now will be kept
+		s = p.take(false)
+		if s == nil {
+			return false // the caller opens a connection, which a later request can pipeline on
 		}
-		s.line = new(pipeline)
-		p.shared = s
+		s.pipeline = new(pipeline)
+		p.pipelined = s
 	}
-	line := s.line
-	if len(line.waiting) >= mostPipelined {
+	line := s.pipeline
+	if len(line.waiting) >= maxPipelinedRequests {
 		return false
 	}
 	line.waiting = append(line.waiting, c)
 	line.live++
 	line.unsent++
 	p.l.deadlines[s.fd] = 0
-	c.server = s
+	c.backend = s
 	c.m.Connected(true)
 	return true
 }
 
-// send writes the client's request, or adds it to those that flush writes.
-func (s *server) send(c *client) {
-	line := s.line
+// sendRequest writes the client's request. On a pipelined connection it queues the request for
+// flushPipeline instead.
+func (s *backendConn) sendRequest(c *client) {
+	line := s.pipeline
 	if line == nil {
 		s.write()
 		return
 	}
 	a, b := c.m.BackendOutput()
 	line.out = append(append(line.out, a...), b...)
-	if !line.queued {
-		line.queued = true
-		s.pool.l.unflushed = append(s.pool.l.unflushed, s)
+	if !line.flushQueued {
+		line.flushQueued = true
+		s.pool.l.pipelinesToFlush = append(s.pool.l.pipelinesToFlush, s)
 	}
 	c.m.BackendSent(len(a) + len(b))
 }
 
-// flush writes what this turn has brought for shared connections and for clients of HTTP/2.
-func (l *loop) flush() {
-	for len(l.unflushed)+len(l.talking) > 0 {
-		l.talk(math.MaxInt)
-		l.flushServers()
+// flushAll writes the output that this iteration has queued for pipelined backend connections and
+// for HTTP/2 clients.
+func (l *loop) flushAll() {
+	for len(l.pipelinesToFlush)+len(l.h2ToFlush) > 0 {
+		l.flushH2Conns(math.MaxInt)
+		l.flushPipelines()
 	}
 }
 
-func (l *loop) flushServers() {
-	for i := 0; i < len(l.unflushed); i++ { // a failure may add to them
-		s := l.unflushed[i]
-		s.line.queued = false
-		s.flush()
+func (l *loop) flushPipelines() {
+	for i := 0; i < len(l.pipelinesToFlush); i++ { // a failure may append to the slice
+		s := l.pipelinesToFlush[i]
+		s.pipeline.flushQueued = false
+		s.flushPipeline()
 	}
-	clear(l.unflushed)
-	l.unflushed = l.unflushed[:0]
+	clear(l.pipelinesToFlush)
+	l.pipelinesToFlush = l.pipelinesToFlush[:0]
 }
 
-func (s *server) flush() {
-	l, line := s.pool.l, s.line
-	if len(line.out) == 0 || line.closed {
+// flushPipeline writes as much of the queued requests as the socket accepts.
+func (s *backendConn) flushPipeline() {
+	l, line := s.pool.l, s.pipeline
+	if len(line.out) == 0 || line.state == pipelineClosed {
 		return
 	}
 	n, errno := write(s.fd, line.out, nil)
 	if errno != 0 {
-		s.fail()
+		s.failPipeline()
 		return
 	}
 	rest := copy(line.out, line.out[n:])
@@ -125,20 +138,20 @@ func (s *server) flush() {
 	if rest > 0 {
 		mask |= writable
 	}
-	if l.slots[s.fd].armed != mask && l.interest(s.fd, mask, true) != nil {
-		s.fail()
+	if l.fds[s.fd].events != mask && l.setInterest(s.fd, mask, true) != nil {
+		s.failPipeline()
 	}
 }
 
-// receive reads once, and passes each complete response to its client.
-func (s *server) receive() {
-	l, line := s.pool.l, s.line
+// readPipeline reads once, and passes each complete response to its client.
+func (s *backendConn) readPipeline() {
+	l, line := s.pool.l, s.pipeline
 	n, errno := read(s.fd, l.buf)
 	switch {
 	case errno == syscall.EAGAIN:
 		return
 	case errno != 0, n == 0:
-		s.fail()
+		s.failPipeline()
 		return
 	}
 	p := l.buf[:n]
@@ -147,10 +160,11 @@ func (s *server) receive() {
 		p = line.in
 	}
 	line.reading = true
-	for len(p) > 0 && !line.over {
-		size, ok := line.next(p)
-		if !ok || size > 0 && len(line.waiting) <= line.unsent {
-			line.over = true // no response, or one without a request
+	for len(p) > 0 && !line.unusable {
+		size, ok := line.nextResponseSize(p)
+		unsolicited := size > 0 && len(line.waiting) <= line.unsent
+		if !ok || unsolicited {
+			line.unusable = true
 			break
 		}
 		if size == 0 {
@@ -161,80 +175,86 @@ func (s *server) receive() {
 		if c != nil {
 			line.live--
 			c.m.BackendData(p[:size:size])
-			c.drive()
+			c.runActions()
 		}
 		p = p[size:]
 	}
 	line.reading = false
 	line.in = append(line.in[:0], p...)
 	switch {
-	case line.over, len(line.waiting) == 0 && len(line.in) > 0:
-		s.fail()
-	case line.live == 0 && line.retired:
-		s.retire()
+	case line.unusable, len(line.waiting) == 0 && len(line.in) > 0:
+		s.failPipeline()
+	case line.live == 0 && line.state != pipelineOpen:
+		s.retirePipeline()
 	case len(line.waiting) == 0:
-		l.limit(s.fd, l.env.Now.After(l.e.idleTime))
+		l.setDeadline(s.fd, l.env.Now.After(l.e.backendIdleTimeout))
 	}
 }
 
-// next returns the size of the response at the start of p, 0 if it is incomplete. ok is false if it
-// is none whose end is known.
-func (line *pipeline) next(p []byte) (size int, ok bool) {
+// nextResponseSize returns the size of the response at the start of p, or 0 if the response is
+// incomplete. ok is false if the response is invalid, interim, too large or of unknown length.
+func (line *pipeline) nextResponseSize(p []byte) (size int, ok bool) {
 	line.resp.Reset(http1.Limits{})
 	n, err := line.resp.Parse(p)
 	if err != nil {
 		return 0, false
 	}
 	if n == 0 {
-		return 0, len(p) <= pipelinedBody
+		return 0, len(p) <= maxPipelinedResponse
 	}
 	kind, length := line.resp.Body(http1.GET)
-	if line.resp.Status < 200 || kind != http1.NoBody && kind != http1.Length || length > pipelinedBody {
+	knownLength := kind == http1.NoBody || kind == http1.Length
+	if line.resp.Status < 200 || !knownLength || length > maxPipelinedResponse {
 		return 0, false
 	}
-	if size = n + int(length); size > len(p) {
+	size = n + int(length)
+	if size > len(p) {
 		return 0, true
 	}
 	return size, true
 }
 
-// leave removes a client that waits no more. The connection then takes no further requests, and ends
-// with the last client, so that the server learns of it.
-func (s *server) leave(c *client) {
-	line := s.line
+// leavePipeline removes a client that no longer waits for its response. The connection is then
+// retired, because closing it is the only way to tell the backend that a request was abandoned.
+func (s *backendConn) leavePipeline(c *client) {
+	line := s.pipeline
 	i := slices.Index(line.waiting, c)
-	if i < 0 { // it has its response, behind which the connection cannot be used
-		line.over = true
+	if i < 0 { // the client has its response, but its machine found the connection unfit for reuse
+		line.unusable = true
 		return
 	}
 	line.waiting[i] = nil
 	line.live--
-	s.retire()
+	s.retirePipeline()
 }
 
-// retire lets the connection end with the last client that waits.
-func (s *server) retire() {
-	s.line.retired = true
-	if s.pool.shared == s {
-		s.pool.shared = nil
+// retirePipeline stops new requests from joining, and closes the connection if no client is
+// waiting.
+func (s *backendConn) retirePipeline() {
+	if s.pipeline.state == pipelineOpen {
+		s.pipeline.state = pipelineRetired
 	}
-	if s.line.live == 0 && !s.line.reading && !s.line.closed {
-		s.line.closed = true
-		s.shut()
+	if s.pool.pipelined == s {
+		s.pool.pipelined = nil
+	}
+	if s.pipeline.live == 0 && !s.pipeline.reading && s.pipeline.state != pipelineClosed {
+		s.pipeline.state = pipelineClosed
+		s.close()
 	}
 }
 
-// fail closes the connection. Those that wait send their requests again.
-func (s *server) fail() {
-	line := s.line
+// failPipeline closes the connection and reports the failure to the waiting clients, which retry
+// their requests.
+func (s *backendConn) failPipeline() {
+	line := s.pipeline
 	waiting := line.waiting
 	line.waiting, line.live, line.out = nil, 0, nil
-	s.retire()
+	s.retirePipeline()
 	for _, c := range waiting {
 		if c != nil {
-			c.server = nil
+			c.backend = nil
 			c.m.BackendFailed()
-			c.drive()
+			c.runActions()
 		}
 	}
 }

@@ -86,7 +86,7 @@ func TestOutOfDescriptors(t *testing.T) {
 // TestNoDescriptorForAServer: the client gets a 503, and it does not count as an error of the server.
 func TestNoDescriptorForAServer(t *testing.T) {
 	l := newLab(t, 1, nil, echo(t))
-	l.onLoops(func(l *loop) { l.e.most = 3 })
+	l.onLoops(func(l *loop) { l.e.firstReservedFD = 3 })
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET /x HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 	if b, _ := io.ReadAll(c); !strings.Contains(string(b), "503 Service Unavailable: the proxy is out of file descriptors") {

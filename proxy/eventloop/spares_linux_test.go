@@ -11,26 +11,26 @@ import (
 
 // TestSparesAreShared: a loop may keep what the others do not need, and gives it back.
 func TestSparesAreShared(t *testing.T) {
-	spares := rawconn.NewSpares(3*reserved + 2)
+	spares := rawconn.NewSpares(3*reserveBatch + 2)
 	e := &Engine{cfg: Config{Spares: spares}}
 	srv := new(upstream.Server)
 	a, b := &loop{e: e}, &loop{e: e}
 	keep := func(l *loop) (n int) {
-		for p := (&pool{l: l, srv: srv}); l.room(); n++ {
-			p.idle(1)
+		for p := (&pool{l: l, backend: srv}); l.reserveIdleConn(); n++ {
+			p.countIdle(1)
 		}
 		return n
 	}
-	if n := keep(a); n != 3*reserved+2 {
+	if n := keep(a); n != 3*reserveBatch+2 {
 		t.Errorf("a loop keeps %d", n)
 	}
 	if n := keep(b); n != 0 {
 		t.Errorf("another one %d more", n)
 	}
-	for range a.kept {
-		(&pool{l: a, srv: srv}).idle(-1)
+	for range a.idleConns {
+		(&pool{l: a, backend: srv}).countIdle(-1)
 	}
-	if n := keep(b); n < 2*reserved {
+	if n := keep(b); n < 2*reserveBatch {
 		t.Errorf("the other one keeps %d then", n)
 	}
 }

@@ -8,27 +8,26 @@ import (
 	"unsafe"
 )
 
-// The system calls of a loop are raw: on non-blocking descriptors they return at once, and
-// announcing each of them to Go's scheduler costs more than parsing a request. Only a long wait
-// for events is announced.
+// A loop makes raw system calls, which bypass the Go scheduler. On non-blocking descriptors they
+// return at once, and notifying the scheduler of each call would cost more than parsing a request.
+// Only a long wait for events notifies the scheduler.
 
 const (
-	readable  = syscall.EPOLLIN
-	writable  = syscall.EPOLLOUT
-	closing   = syscall.EPOLLRDHUP // the peer has closed its sending side
-	broken    = syscall.EPOLLERR | syscall.EPOLLHUP
-	exclusive = 1 << 28 // EPOLLEXCLUSIVE: wake one loop, not all
+	readable   = syscall.EPOLLIN
+	writable   = syscall.EPOLLOUT
+	peerClosed = syscall.EPOLLRDHUP // the peer has closed its sending side
+	broken     = syscall.EPOLLERR | syscall.EPOLLHUP
+	exclusive  = 1 << 28 // EPOLLEXCLUSIVE: wake one loop, not all
 )
 
-// event is an epoll event; its data has descriptor and generation.
+// event is an epoll event. Its Fd field holds the descriptor, and its Pad field the generation.
 type event = syscall.EpollEvent
 
-// wait waits for events for up to ms milliseconds (-1: no limit) and returns their number.
-// visible announces the wait to Go's scheduler; without it the thread keeps one of Go's
-// processors while it waits.
-func wait(ep int32, events []event, ms int, visible bool) (int, syscall.Errno) {
+// epollWait waits for events for up to ms milliseconds (-1: no limit) and returns their number.
+// Unless notifyScheduler is true, the thread keeps its P while it waits.
+func epollWait(ep int32, events []event, ms int, notifyScheduler bool) (int, syscall.Errno) {
 	call := syscall.RawSyscall6
-	if visible {
+	if notifyScheduler {
 		call = syscall.Syscall6
 	}
 	n, _, errno := call(syscall.SYS_EPOLL_PWAIT, uintptr(ep), uintptr(unsafe.Pointer(&events[0])), uintptr(len(events)), uintptr(ms), 0, 0)
@@ -38,7 +37,7 @@ func wait(ep int32, events []event, ms int, visible bool) (int, syscall.Errno) {
 	return int(n), 0
 }
 
-func control(ep int32, op int, fd int32, gen, mask uint32) error {
+func epollCtl(ep int32, op int, fd int32, gen, mask uint32) error {
 	ev := event{Events: mask, Fd: fd, Pad: int32(gen)}
 	_, _, errno := syscall.RawSyscall6(syscall.SYS_EPOLL_CTL, uintptr(ep), uintptr(op), uintptr(fd), uintptr(unsafe.Pointer(&ev)), 0, 0)
 	if errno != 0 {
@@ -47,7 +46,7 @@ func control(ep int32, op int, fd int32, gen, mask uint32) error {
 	return nil
 }
 
-// read returns (0, 0) once the peer has closed its sending side.
+// read reads once from fd. It returns (0, 0) once the peer has closed its sending side.
 func read(fd int32, p []byte) (int, syscall.Errno) {
 	for {
 		n, _, errno := syscall.RawSyscall6(syscall.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)), 0, 0, 0)
@@ -61,7 +60,7 @@ func read(fd int32, p []byte) (int, syscall.Errno) {
 	}
 }
 
-// write writes a and then b, as much as the socket takes.
+// write writes as much of a and then b as the socket accepts. A full socket is not an error.
 func write(fd int32, a, b []byte) (n int, errno syscall.Errno) {
 	if len(a) == 0 {
 		a, b = b, nil
@@ -86,8 +85,8 @@ func write(fd int32, a, b []byte) (n int, errno syscall.Errno) {
 	}
 }
 
-// quiet reports whether fd is open and has nothing to read.
-func quiet(fd int32) bool {
+// isQuiet reports whether the connection is open and has nothing to read.
+func isQuiet(fd int32) bool {
 	var b [1]byte
 	_, _, errno := syscall.RawSyscall6(syscall.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(&b[0])), 1, syscall.MSG_PEEK|syscall.MSG_DONTWAIT, 0, 0)
 	return errno == syscall.EAGAIN
@@ -111,8 +110,9 @@ func accept(fd int32) (conn int32, from netip.Addr, errno syscall.Errno) {
 	return int32(r), from, 0
 }
 
-// connect starts a connection to addr without waiting for it: epoll reports the outcome, unless
-// it is known at once. The error is errLocal if the process lacks descriptors, ports or memory.
+// connect starts to connect to addr without waiting. Unless it fails at once, epoll reports the
+// outcome. The error is errOutOfResources if the process has run out of descriptors, ports or
+// memory.
 func connect(addr netip.AddrPort) (fd int32, err error) {
 	family, sa := syscall.AF_INET, syscall.Sockaddr(nil)
 	if ip := addr.Addr(); ip.Is4() {
@@ -123,33 +123,33 @@ func connect(addr netip.AddrPort) (fd int32, err error) {
 	}
 	s, err := syscall.Socket(family, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return -1, errLocal
+		return -1, errOutOfResources
 	}
 	_ = syscall.SetsockoptInt(s, syscall.IPPROTO_TCP, syscall.TCP_NODELAY, 1)
-	keepAlive(s)
+	enableKeepAlive(s)
 	switch err := syscall.Connect(s, sa); err {
 	case nil, syscall.EINPROGRESS, syscall.EINTR:
 		return int32(s), nil
 	case syscall.EADDRNOTAVAIL, syscall.EAGAIN, syscall.ENOBUFS: // no local port
 		_ = syscall.Close(s)
-		return -1, errLocal
+		return -1, errOutOfResources
 	default:
 		_ = syscall.Close(s)
 		return -1, err
 	}
 }
 
-// keepAlive makes the kernel find out within two minutes that a silent peer has vanished.
-// Sockets accepted from a listener inherit it.
-func keepAlive(fd int) {
+// enableKeepAlive makes the kernel detect within two minutes that a silent peer has vanished.
+// Sockets that are accepted from a listener inherit the setting.
+func enableKeepAlive(fd int) {
 	_ = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_KEEPALIVE, 1)
 	_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE, 60)
 	_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_KEEPINTVL, 15)
 	_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_KEEPCNT, 4)
 }
 
-// fault returns the pending error of a socket.
-func fault(fd int32) error {
+// socketError returns the pending error of a socket.
+func socketError(fd int32) error {
 	n, err := syscall.GetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_ERROR)
 	if err == nil && n != 0 {
 		err = syscall.Errno(n)
@@ -168,8 +168,9 @@ func halfClose(fd int32) {
 	syscall.RawSyscall(syscall.SYS_SHUTDOWN, uintptr(fd), syscall.SHUT_WR, 0)
 }
 
-// unsent returns how many bytes the socket has that the other side has not confirmed.
-func unsent(fd int32) int32 {
+// unackedBytes returns the number of bytes in the socket's send buffer that the peer has not
+// acknowledged.
+func unackedBytes(fd int32) int32 {
 	var n int32
 	syscall.RawSyscall(syscall.SYS_IOCTL, uintptr(fd), syscall.TIOCOUTQ, uintptr(unsafe.Pointer(&n)))
 	return n

@@ -8,14 +8,14 @@ import (
 	"testing"
 )
 
-func newTable(t *testing.T) *table {
+func newTable(t *testing.T) *fdTable {
 	t.Helper()
 	ep, err := syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = syscall.Close(ep) })
-	return &table{ep: int32(ep), next: never}
+	return &fdTable{ep: int32(ep), nextDeadline: never}
 }
 
 func newPipe(t *testing.T) (r, w int32) {
@@ -34,12 +34,12 @@ func TestReusedDescriptor(t *testing.T) {
 	defer closeFD(aw, false)
 	first, second := new(client), new(client)
 	tab.add(a, first, nil)
-	if err := tab.interest(a, readable, false); err != nil {
+	if err := tab.setInterest(a, readable, false); err != nil {
 		t.Fatal(err)
 	}
 	_, _ = syscall.Write(int(aw), []byte("x"))
 	events := make([]event, 8)
-	if n, errno := wait(tab.ep, events, 1000, true); n != 1 {
+	if n, errno := epollWait(tab.ep, events, 1000, true); n != 1 {
 		t.Fatalf("%d events, %v", n, errno)
 	}
 	if s := tab.find(&events[0]); s == nil || s.client != first {
@@ -57,7 +57,7 @@ func TestReusedDescriptor(t *testing.T) {
 	}
 	tab.gen = ^uint32(0)
 	tab.add(a, second, nil)
-	if tab.slots[a].gen == 0 {
+	if tab.fds[a].gen == 0 {
 		t.Error("generation 0 has a slot")
 	}
 }
@@ -68,22 +68,22 @@ func TestInterest(t *testing.T) {
 	defer closeFD(r, false)
 	tab.add(r, nil, nil)
 	events := make([]event, 8)
-	heard := func() int { n, _ := wait(tab.ep, events, 0, false); return n }
+	heard := func() int { n, _ := epollWait(tab.ep, events, 0, false); return n }
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	must(tab.interest(r, readable, true))
-	must(tab.interest(r, readable, true)) // nothing to do
+	must(tab.setInterest(r, readable, true))
+	must(tab.setInterest(r, readable, true)) // nothing to do
 	_, _ = syscall.Write(int(w), []byte("x"))
 	for range 2 {
 		if heard() != 1 {
 			t.Error("not level-triggered")
 		}
 	}
-	must(tab.interest(r, 0, false))
+	must(tab.setInterest(r, 0, false))
 	if heard() != 0 {
 		t.Error("an event without interest")
 	}
@@ -91,12 +91,12 @@ func TestInterest(t *testing.T) {
 	if heard() != 1 || events[0].Events&broken == 0 {
 		t.Error("the end of the peer goes unnoticed")
 	}
-	must(tab.interest(r, 0, true))
-	must(tab.interest(r, 0, true))
+	must(tab.setInterest(r, 0, true))
+	must(tab.setInterest(r, 0, true))
 	if heard() != 0 {
 		t.Error("an event of an unregistered descriptor")
 	}
-	must(tab.interest(r, readable, true))
+	must(tab.setInterest(r, readable, true))
 	if heard() != 1 {
 		t.Error("not registered again")
 	}
@@ -109,13 +109,13 @@ func TestQuiet(t *testing.T) {
 	}
 	a, b := int32(p[0]), int32(p[1])
 	defer closeFD(a, false)
-	if !quiet(a) {
+	if !isQuiet(a) {
 		t.Error("open and silent is not quiet")
 	}
 	if n, errno := write(b, []byte("a"), []byte("bc")); n != 3 || errno != 0 {
 		t.Errorf("wrote %d, %v", n, errno)
 	}
-	if quiet(a) {
+	if isQuiet(a) {
 		t.Error("quiet with something to read")
 	}
 	buf := make([]byte, 8)
@@ -126,7 +126,7 @@ func TestQuiet(t *testing.T) {
 		t.Errorf("read %d, %v", n, errno)
 	}
 	closeFD(b, false)
-	if quiet(a) {
+	if isQuiet(a) {
 		t.Error("quiet at the end")
 	}
 	if n, errno := read(a, buf); n != 0 || errno != 0 {

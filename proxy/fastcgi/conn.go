@@ -69,11 +69,11 @@ func NewConn(c net.Conn, site *Site, ends Ends, log func(text string)) *Conn {
 	return &Conn{Conn: c, site: site, ends: ends, log: log}
 }
 
-// Behind tells rawconn that a write can continue after its deadline, and that no other stream delays it.
-func (c *Conn) Behind() bool { return false }
+// DelayedByOthers tells rawconn that a write can continue after its deadline, and that no other stream delays it.
+func (c *Conn) DelayedByOthers() bool { return false }
 
-// Waits tells rawconn that a Read without a buffer waits for a part of the response.
-func (c *Conn) Waits() {}
+// BlocksOnEmptyRead tells rawconn that a Read without a buffer waits for a part of the response.
+func (c *Conn) BlocksOnEmptyRead() {}
 
 // Ready reports whether a Read returns at once.
 func (c *Conn) Ready() bool { return len(c.ready) > 0 || c.over }

@@ -16,10 +16,10 @@ func (st *stream) RemoteAddr() net.Addr { return st.s.conn.RemoteAddr() }
 // Base returns the underlying connection.
 func (st *stream) Base() net.Conn { return st.s.conn.Conn }
 
-// Behind reports whether a write that met its deadline has waited for other streams: over a slow
+// DelayedByOthers reports whether a write that met its deadline has waited for other streams: over a slow
 // line, a client with many requests gets some responses later. A client that takes nothing ends
 // the connection.
-func (st *stream) Behind() bool {
+func (st *stream) DelayedByOthers() bool {
 	s := st.s
 	s.mu.Lock()
 	defer s.mu.Unlock()

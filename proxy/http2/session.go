@@ -222,8 +222,8 @@ func (st *Stream) Took(n int) bool {
 // Lost reports whether the client has canceled the request or is gone.
 func (st *Stream) Lost() bool { return st.lost }
 
-// Behind reports whether a stream that cannot send waits only for others; see stream.Behind.
-func (st *Stream) Behind() bool { return (*stream)(st).Behind() }
+// DelayedByOthers reports whether a stream that cannot send waits only for others; see stream.Behind.
+func (st *Stream) DelayedByOthers() bool { return (*stream)(st).DelayedByOthers() }
 
 // Send sends as much of p, text of the response, as the client's windows allow. The stream is among
 // the news when it can send more.

@@ -485,8 +485,8 @@ func (st *h3Stream) HTTP3() bool { return true }
 // Ready reports whether Read returns at once.
 func (st *h3Stream) Ready() bool { return len(st.in) > 0 || len(st.raw) > 0 }
 
-// Behind is like that of a stream of HTTP/2.
-func (st *h3Stream) Behind() bool {
+// DelayedByOthers is like that of a stream of HTTP/2.
+func (st *h3Stream) DelayedByOthers() bool {
 	return st.qs.Context().Err() == nil && rawconn.Now().Sub(rawconn.Instant(st.c.moved.Load())) < st.c.cfg.Stall
 }
 

@@ -14,78 +14,82 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// client is one client connection, or one stream of an HTTP/2 connection. Only its goroutine uses
-// the fields that mu does not guard.
+// client is one client connection, or one stream of an HTTP/2 or HTTP/3 connection. The fields
+// above mu belong to the client's goroutine.
 type client struct {
 	e      *Engine
 	conn   *rawconn.Conn   // replaced under mu, before the first request
-	cutoff context.Context // ends when requests in flight are cut
+	cutoff context.Context // ends when the grace period of a shutdown is over
 
-	ip      []byte
-	from    netip.AddrPort // invalid if unknown
-	trusted bool
-	on      *exchange.Listener
-	secure  bool   // came over TLS
-	stream  bool   // of an HTTP/2 connection
-	first   bool   // no request yet
-	left    bool   // another engine serves it
-	early   []byte // read before this engine got the client
-	buf     lease  // read buffer
-	*work          // nil while idle
+	// the client's address as text
+	ip   []byte
+	from netip.AddrPort // invalid if unknown
+	// the client is a trusted proxy
+	trusted       bool
+	listener      *exchange.Listener
+	secure        bool       // the client uses TLS
+	isStream      bool       // conn is a stream of HTTP/2 or HTTP/3
+	first         bool       // no request has been served yet
+	offloaded     bool       // an event loop has taken over the connection
+	early         []byte     // input that was read before this engine got the client
+	buf           lazyBuffer // read buffer
+	*requestState            // nil while idle
 
-	mu        sync.Mutex
-	waiting   bool           // between requests
-	awaited   awaited        // what the client is to do next
-	dawdled   int            // how often makeRoom has found it so
-	server    *upstream.Conn // of the request under way
-	cancelled atomic.Bool    // the client has cancelled the request
-	giveUp    func()         // ends the wait for a server (nil: there is none)
+	// mu guards the fields below.
+	mu              sync.Mutex
+	betweenRequests bool           // the goroutine is in waitForRequest
+	waitingFor      waitReason     // what the proxy is waiting for the client to do
+	roundsWaited    int            // eviction rounds during which the proxy has been waiting
+	backend         *upstream.Conn // the backend connection of the current request
+	cancelled       atomic.Bool    // the client has cancelled the request
+	cancelWait      func()         // cancels the wait for a slot or a connection; may be nil
 }
 
-// newClient returns the client at the other end of conn, which has connected to on and from which
-// early has been read.
+// newClient returns the client for conn, which was accepted on the listener on. early holds the
+// bytes that have already been read from conn.
 func newClient(e *Engine, conn net.Conn, early []byte, on *exchange.Listener) *client {
-	c := &client{e: e, conn: rawconn.New(conn), cutoff: e.cutoff, on: on, first: true, secure: isSecure(conn), early: early}
+	c := &client{e: e, conn: rawconn.New(conn), cutoff: e.cutoff, listener: on, first: true, secure: isSecure(conn), early: early}
 	c.setAddr(conn.RemoteAddr())
 	return c
 }
 
 // setAddr sets the address that the client connects from.
 func (c *client) setAddr(a net.Addr) {
-	if c.from = address(a); c.from.IsValid() {
+	if c.from = addrPort(a); c.from.IsValid() {
 		c.ip = c.from.Addr().AppendTo(nil)
 		c.trusted = c.e.cfg.Trusts(c.from.Addr())
 	}
 }
 
-// serve answers requests until the connection ends.
+// serve serves requests until the connection ends.
 func (c *client) serve() {
 	if c.speaksHTTP2() {
-		c.http2(nil)
+		c.serveHTTP2(nil)
 		return
 	}
 	p := c.early
 	c.early = nil
 	for {
 		if len(p) == 0 {
-			if p = c.idle(); len(p) == 0 {
+			p = c.waitForRequest()
+			if len(p) == 0 {
 				return
 			}
 		}
-		if !c.requests(p) || c.stream {
+		if !c.serveRequests(p) || c.isStream {
 			return
 		}
 		p, c.first = nil, false
 	}
 }
 
-// idle waits for the first bytes of a request without holding buffers. It returns
-// nothing when the connection is to end.
-func (c *client) idle() []byte {
+// waitForRequest waits for the first bytes of a request without holding a buffer. It returns nil if
+// the connection should be closed.
+func (c *client) waitForRequest() []byte {
 	c.mu.Lock()
-	c.waiting = true
+	c.betweenRequests = true
 	c.mu.Unlock()
-	draining := c.e.draining.Load() && !c.stream
+	draining := c.e.draining.Load() && !c.isStream
 	if draining && !c.first {
 		return nil
 	}
@@ -93,7 +97,7 @@ func (c *client) idle() []byte {
 	if c.first {
 		wait = min(wait, c.e.cfg.Timeouts.Head)
 	}
-	if draining { // it was accepted before, and its first request is on its way
+	if draining { // the connection was accepted just before the shutdown; its request is on the way
 		wait = min(wait, exchange.Parting)
 	}
 	limit := rawconn.Now().After(wait)
@@ -103,9 +107,10 @@ func (c *client) idle() []byte {
 			return nil
 		}
 		c.mu.Lock()
-		c.waiting = false
+		c.betweenRequests = false
 		c.mu.Unlock()
-		// The proxy stops, but a request that is already here is answered.
+		// A shutdown or an eviction has interrupted the read. A request that has already arrived is
+		// still served.
 		if err != nil && c.conn.Quiet() {
 			return nil
 		}
@@ -121,64 +126,67 @@ func (c *client) idle() []byte {
 func (c *client) closeIdle() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.waiting {
+	if c.betweenRequests {
 		c.conn.Interrupt()
 	}
 }
 
-// cut ends the connection and the one to the server at once, so that neither side
-// takes it for a proper end.
-func (c *client) cut() {
+// abort resets the client connection and closes the backend connection, so that neither side
+// mistakes the interruption for a proper end. Any goroutine may call it.
+func (c *client) abort() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.conn.Abort()
-	if c.server != nil {
-		_ = c.server.Close()
+	if c.backend != nil {
+		_ = c.backend.Close()
 	}
-	if c.giveUp != nil {
-		c.giveUp()
+	if c.cancelWait != nil {
+		c.cancelWait()
 	}
 }
 
-// patience returns a context for waiting for a server, which ends when the client cancels its
-// request. Call done after the wait.
-func (c *client) patience() (ctx context.Context, done func()) {
-	if !c.stream { // only a stream tells
+// waitContext returns a context for waiting for a backend slot or connection. The context ends when
+// the client cancels its request or the grace period is over. The caller must call done after the
+// wait.
+func (c *client) waitContext() (ctx context.Context, done func()) {
+	if !c.isStream { // only HTTP/2 and HTTP/3 report a cancellation
 		return c.cutoff, func() {}
 	}
 	ctx, cancel := context.WithCancel(c.cutoff)
-	set := func(giveUp func()) {
+	setCancel := func(cancel func()) {
 		c.mu.Lock()
-		c.giveUp = giveUp
+		c.cancelWait = cancel
 		c.mu.Unlock()
 	}
-	if set(cancel); c.cancelled.Load() {
+	setCancel(cancel)
+	if c.cancelled.Load() {
 		cancel()
 	}
-	return ctx, func() { set(nil); cancel() }
+	return ctx, func() { setCancel(nil); cancel() }
 }
 
-// attach sets the server's connection, which cut must close too.
-func (c *client) attach(s *upstream.Conn) {
+// setBackend records the backend connection, so that abort can close it. If abort has already run,
+// it closes s itself.
+func (c *client) setBackend(s *upstream.Conn) {
 	c.mu.Lock()
-	c.server = s
+	c.backend = s
 	c.mu.Unlock()
 	if s != nil && (c.cutoff.Err() != nil || c.cancelled.Load()) {
 		_ = s.Close()
 	}
 }
 
-// bufSize is one read of a body.
+// bufSize is the size of one read.
 const bufSize = 32 << 10
 
 var buffers = sync.Pool{New: func() any { return (*[bufSize]byte)(make([]byte, bufSize)) }}
 
-// lease is a read buffer that is taken only once there is something to read. It
+// lazyBuffer is a read buffer that is taken from the pool only when there is something to read. It
 // implements rawconn.Lease.
-type lease struct{ b *[bufSize]byte }
+type lazyBuffer struct{ b *[bufSize]byte }
 
-// Take returns the buffer.
-func (l *lease) Take() []byte {
+// Take returns the buffer, taking one from the pool if necessary.
+func (l *lazyBuffer) Take() []byte {
 	if l.b == nil {
 		l.b = buffers.Get().(*[bufSize]byte)
 	}
@@ -186,15 +194,15 @@ func (l *lease) Take() []byte {
 }
 
 // read reads from conn into the buffer.
-func (l *lease) read(conn *rawconn.Conn, limit rawconn.Instant) (int, error) {
+func (l *lazyBuffer) read(conn *rawconn.Conn, limit rawconn.Instant) (int, error) {
 	if l.b == nil {
 		return conn.ReadLeased(l, limit)
 	}
 	return conn.Read(l.b[:], limit)
 }
 
-// Return gives the buffer back.
-func (l *lease) Return() {
+// Return puts the buffer back into the pool.
+func (l *lazyBuffer) Return() {
 	if l.b != nil {
 		buffers.Put(l.b)
 		l.b = nil

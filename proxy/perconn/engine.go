@@ -16,59 +16,65 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// Engine serves clients. Make it with New; Serve may be called once.
+// Engine serves clients. Create it with New. Serve may be called only once.
 type Engine struct {
 	cfg exchange.Config
 	log *slog.Logger
 
-	cutoff     context.Context // ends when the grace time is over
-	cutAll     context.CancelFunc
-	stopping   context.Context // ends when the engine starts to stop
-	startStop  context.CancelFunc
-	tunnels    context.Context // ends with CloseTunnels
-	endTunnels context.CancelFunc
-	draining   atomic.Bool
-	secure     secureStats
-	waiting    atomic.Int64 // requests of HTTP/2 that wait for a slot of the Gate
-	offload    Admit
+	cutoff         context.Context // ends when the grace period of a shutdown is over
+	startCutoff    context.CancelFunc
+	stopping       context.Context // ends when the shutdown begins
+	startStopping  context.CancelFunc
+	tunnels        context.Context // ends with CloseTunnels
+	endTunnels     context.CancelFunc
+	draining       atomic.Bool
+	tlsStats       secureStats
+	waitingStreams atomic.Int64 // HTTP/2 and HTTP/3 requests that are waiting for a slot of the Gate
+	offload        Admit
 
+	// mu guards the fields below.
 	mu      sync.Mutex
-	ended   bool // Serve accepts no more clients
+	closed  bool // the engine accepts no more clients
 	held    bool // see Hold
 	clients map[*client]struct{}
-	lanes   map[*lane]struct{}
-	wg      sync.WaitGroup // one for each client
+	// one for each HTTP/2 or HTTP/3 connection
+	multiplexed map[*streamSlots]struct{}
+	wg          sync.WaitGroup // counts the goroutines of clients, and a Hold
 }
 
-// Admit offers another engine the client at from, which has connected to on over TLS: conn, on the connection
-// by. It speaks HTTP/1 or, with a lane, HTTP/2. Admit returns true if that engine has taken it over.
+// Admit offers a TLS client to the event loops after its handshake, and returns true if they have
+// taken it over. See eventloop.Engine.Admit for the parameters.
 type Admit func(conn *tls.Conn, by *rawconn.Carrier, from netip.Addr, on *exchange.Listener, lane exchange.StreamSlots) bool
 
 // New returns an Engine for cfg.
 func New(cfg exchange.Config) *Engine {
 	cfg = cfg.WithDefaults()
-	e := &Engine{cfg: cfg, log: cfg.Logger, clients: make(map[*client]struct{}), lanes: make(map[*lane]struct{})}
-	// Not derived from Serve's context: requests in flight may outlive it.
-	e.cutoff, e.cutAll = context.WithCancel(context.Background())
-	e.stopping, e.startStop = context.WithCancel(context.Background())
+	e := &Engine{cfg: cfg, log: cfg.Logger, clients: make(map[*client]struct{}), multiplexed: make(map[*streamSlots]struct{})}
+	// These contexts are not derived from Serve's, because requests in progress may outlive it.
+	e.cutoff, e.startCutoff = context.WithCancel(context.Background())
+	e.stopping, e.startStopping = context.WithCancel(context.Background())
 	e.tunnels, e.endTunnels = context.WithCancel(context.Background())
 	return e
 }
 
-// CloseTunnels cuts all upgraded connections, now and from now on.
+// CloseTunnels aborts all current and future upgraded connections.
 func (e *Engine) CloseTunnels() { e.endTunnels() }
 
-// Serve accepts clients from ln, unless that is nil, and serves those of Adopt and Listen until
-// ctx ends. Then it closes ln, lets requests in flight finish within the grace time, with
-// Connection: close, and cuts the rest. Idle clients may send one more request within the
-// parting time. It returns when the last goroutine has ended: nil, or the error that ended
-// accepting early.
+// Serve accepts clients from ln, which may be nil, and serves them together with the clients of
+// Adopt and Listen. When ctx ends, it shuts down in these steps:
+//
+//  1. It closes ln. From now on responses carry Connection: close.
+//  2. It gives idle clients exchange.Parting to send one more request, and then closes their
+//     connections.
+//  3. It gives requests in progress Timeouts.Grace to finish, and then aborts them.
+//
+// It returns when the last goroutine has exited. The error is nil unless accepting failed.
 func (e *Engine) Serve(ctx context.Context, ln net.Listener) error {
-	defer e.cutAll()
-	accepting, end := context.WithCancel(ctx)
-	var easing sync.WaitGroup
-	easing.Go(func() { e.cfg.Gate.RunEvictions(accepting, e.makeRoom) })
-	defer func() { end(); easing.Wait() }()
+	defer e.startCutoff()
+	evicting, stopEvicting := context.WithCancel(ctx)
+	var evictions sync.WaitGroup
+	evictions.Go(func() { e.cfg.Gate.RunEvictions(evicting, e.runEvictionRound) })
+	defer func() { stopEvicting(); evictions.Wait() }()
 	var err error
 	if ln != nil {
 		err = e.Listen(ctx, ln, nil, nil)
@@ -79,25 +85,27 @@ func (e *Engine) Serve(ctx context.Context, ln net.Listener) error {
 	return err
 }
 
-// Offload sets a function that is offered each client over TLS after the handshake. Call Offload before Listen.
+// Offload sets a function to which each TLS client is offered after its handshake. It must be
+// called before Listen.
 func (e *Engine) Offload(admit Admit) { e.offload = admit }
 
-// Hold lets Adopt accept clients while Serve stops, and keeps Serve from returning, until
-// release is called. Call Hold at most once, before Serve.
+// Hold lets Adopt accept clients during the shutdown, and keeps Serve from returning, until release
+// is called. The event loops need this, because they may hand over clients until they exit. Call
+// Hold at most once, before Serve.
 func (e *Engine) Hold() (release func()) {
 	e.held = true
 	e.wg.Add(1)
 	return func() {
 		e.mu.Lock()
 		e.held = false
-		e.ended = e.ended || e.draining.Load()
+		e.closed = e.closed || e.draining.Load()
 		e.mu.Unlock()
 		e.wg.Done()
 	}
 }
 
-// Listen accepts clients from ln until ctx ends, which closes ln; over TLS where
-// secure is not nil. It returns nil, or the error that ended accepting early.
+// Listen accepts clients from ln until ctx ends, and then closes ln. It uses TLS if secure is not
+// nil. The error is nil unless accepting failed.
 func (e *Engine) Listen(ctx context.Context, ln net.Listener, on *exchange.Listener, secure *tls.Config) error {
 	stop := context.AfterFunc(ctx, func() { _ = ln.Close() })
 	defer stop()
@@ -105,29 +113,30 @@ func (e *Engine) Listen(ctx context.Context, ln net.Listener, on *exchange.Liste
 	return e.accept(ctx, ln, on, secure)
 }
 
+// drain performs the shutdown that Serve describes.
 func (e *Engine) drain() {
 	e.draining.Store(true)
 	e.mu.Lock()
-	e.ended = !e.held
+	e.closed = !e.held
 	e.mu.Unlock()
-	e.startStop()
+	e.startStopping()
 	ended := make(chan struct{})
 	go func() { e.wg.Wait(); close(ended) }()
-	parting := time.NewTimer(exchange.Parting)
-	defer parting.Stop()
+	idleGrace := time.NewTimer(exchange.Parting)
+	defer idleGrace.Stop()
 	select {
 	case <-ended:
 		return
-	case <-parting.C:
-		e.each((*client).closeIdle)
+	case <-idleGrace.C:
+		e.eachClient((*client).closeIdle)
 	}
 	grace := time.NewTimer(e.cfg.Timeouts.Grace)
 	defer grace.Stop()
 	select {
 	case <-ended:
 	case <-grace.C:
-		e.cutAll()
-		e.each((*client).cut)
+		e.startCutoff()
+		e.eachClient((*client).abort)
 		<-ended
 	}
 }
@@ -150,16 +159,16 @@ func (e *Engine) accept(ctx context.Context, ln net.Listener, on *exchange.Liste
 	return nil
 }
 
-// Adopt serves the client of conn, a connection to on from which early, all or a part of its first
-// request, has been read. The connection has a slot of the Gate, which is freed at its end. Once Serve has
-// started to stop, Adopt closes conn and returns false.
+// Adopt serves conn, which was accepted on the listener on. early holds the bytes of a request that
+// have already been read. The connection must hold a slot of the Gate, which is freed when the
+// connection ends. If the engine no longer accepts clients, Adopt closes conn and returns false.
 func (e *Engine) Adopt(conn net.Conn, early []byte, on *exchange.Listener) bool {
 	return e.adopt(conn, early, on, nil)
 }
 
 func (e *Engine) adopt(conn net.Conn, early []byte, on *exchange.Listener, secure *tls.Config) bool {
 	e.mu.Lock()
-	if e.ended {
+	if e.closed {
 		e.mu.Unlock()
 		_ = conn.Close()
 		e.cfg.Gate.Leave()
@@ -169,8 +178,8 @@ func (e *Engine) adopt(conn net.Conn, early []byte, on *exchange.Listener, secur
 	e.clients[c] = struct{}{}
 	e.wg.Go(func() {
 		rawconn.GrowStack()
-		defer e.end(c)
-		if c.handshake(secure) && (secure == nil || !c.offloaded()) {
+		defer e.closeClient(c)
+		if c.handshake(secure) && (secure == nil || !c.tryOffload()) {
 			c.serve()
 		}
 	})
@@ -178,24 +187,24 @@ func (e *Engine) adopt(conn net.Conn, early []byte, on *exchange.Listener, secur
 	return true
 }
 
-// end closes a client's connection. It recovers from a panic, a bug that must not end the
-// requests of other clients.
-func (e *Engine) end(c *client) {
+// closeClient closes a client's connection. It must be deferred: it also recovers from a panic, so
+// that a bug in one request does not end the requests of other clients.
+func (e *Engine) closeClient(c *client) {
 	if r := recover(); r != nil {
 		e.log.Error("panic while serving a client", "panic", r, "stack", string(debug.Stack()))
 	}
-	if c.left {
+	if c.offloaded {
 		return
 	}
 	_ = c.conn.Close()
-	c.abandon()
+	c.cleanUpAfterPanic()
 	e.mu.Lock()
 	delete(e.clients, c)
 	e.mu.Unlock()
 	e.cfg.Gate.Leave()
 }
 
-func (e *Engine) each(do func(*client)) {
+func (e *Engine) eachClient(do func(*client)) {
 	e.mu.Lock()
 	all := make([]*client, 0, len(e.clients))
 	for c := range e.clients {
@@ -207,11 +216,11 @@ func (e *Engine) each(do func(*client)) {
 	}
 }
 
-// sameMachine is the address of clients that come over a Unix socket.
-var sameMachine = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), 0)
+// unixClientAddr is the address that stands for clients on a Unix socket.
+var unixClientAddr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), 0)
 
-// address returns the address and port of a, or an invalid one if it has none.
-func address(a net.Addr) netip.AddrPort {
+// addrPort returns the address and port of a. The result is invalid if a has none.
+func addrPort(a net.Addr) netip.AddrPort {
 	var p netip.AddrPort
 	switch a := a.(type) {
 	case *net.TCPAddr:
@@ -219,7 +228,7 @@ func address(a net.Addr) netip.AddrPort {
 	case *net.UDPAddr:
 		p = a.AddrPort()
 	case *net.UnixAddr:
-		return sameMachine
+		return unixClientAddr
 	}
 	return netip.AddrPortFrom(p.Addr().Unmap().WithZone(""), p.Port())
 }

@@ -358,7 +358,7 @@ func TestAddress(t *testing.T) {
 		{&net.UnixAddr{Name: "x"}, "127.0.0.1:0"}, // a client on this machine,
 		{nil, "invalid AddrPort"},
 	} {
-		got := address(test.addr)
+		got := addrPort(test.addr)
 		if test.want == "invalid AddrPort" && !got.IsValid() {
 			continue
 		}

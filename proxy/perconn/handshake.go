@@ -13,116 +13,120 @@ import (
 	"pingd/proxy/tlscert"
 )
 
-// SecureStats are sums over all TLS connections.
+// SecureStats counts the TLS handshakes of an Engine.
 type SecureStats struct {
 	Handshakes int64 // completed
-	Resumed    int64 // of them, those that resumed a session
+	Resumed    int64 // completed handshakes that resumed a session
 	Failed     int64
 }
 
 type secureStats struct{ handshakes, resumed, failed atomic.Int64 }
 
-// SecureStats returns the current sums.
+// SecureStats returns the current counters.
 func (e *Engine) SecureStats() SecureStats {
-	return SecureStats{e.secure.handshakes.Load(), e.secure.resumed.Load(), e.secure.failed.Load()}
+	return SecureStats{e.tlsStats.handshakes.Load(), e.tlsStats.resumed.Load(), e.tlsStats.failed.Load()}
 }
 
-// handshake reads the PROXY protocol header and makes the TLS handshake, as far as the client is
+// handshake reads the PROXY protocol header and performs the TLS handshake, if the client is
 // expected to send them. It returns false if the client must not be served.
 func (c *client) handshake(secure *tls.Config) bool {
 	limit := time.Now().Add(c.e.cfg.Timeouts.Head)
-	c.awaits(handshake)
-	defer c.awaits(nothing)
+	c.setWaitReason(waitHandshake)
+	defer c.setWaitReason(notWaiting)
 	conn := c.conn.Conn
-	if _, known := conn.(*proxyproto.Conn); !known && c.from.IsValid() && c.on.Announces(&c.e.cfg, c.from.Addr()) && len(c.early) == 0 {
+	_, hasHeader := conn.(*proxyproto.Conn)
+	expectsHeader := c.from.IsValid() && c.listener.Announces(&c.e.cfg, c.from.Addr())
+	if expectsHeader && !hasHeader && len(c.early) == 0 {
 		p, err := proxyproto.Accept(conn, limit)
 		if err != nil {
 			c.e.log.Debug("refused a connection", "from", c.from, "err", err)
 			return false
 		}
 		c.setAddr(p.RemoteAddr())
-		c.replace(rawconn.New(p))
+		c.replaceConn(rawconn.New(p))
 		conn = p
 	}
 	if secure == nil {
 		return true
 	}
-	by := rawconn.NewCarrier(c.conn)
-	if by != nil {
-		conn = by
+	carrier := rawconn.NewCarrier(c.conn)
+	if carrier != nil {
+		conn = carrier
 	}
-	over := tls.Server(conn, secure)
+	tlsConn := tls.Server(conn, secure)
 	ctx, cancel := context.WithDeadline(c.e.cutoff, limit)
-	parted := c.e.parting(ctx, func() {
-		if by == nil || !by.Heard() { // else the handshake is under way, perhaps over a slow line
+	stopWatching := c.e.afterIdleGrace(ctx, func() {
+		if carrier == nil || !carrier.Heard() { // a handshake that has begun may finish; the link may just be slow
 			cancel()
 		}
 	})
-	err := over.HandshakeContext(ctx)
-	parted()
+	err := tlsConn.HandshakeContext(ctx)
+	stopWatching()
 	cancel()
 	if err != nil {
-		c.e.secure.failed.Add(1)
+		c.e.tlsStats.failed.Add(1)
 		c.e.log.Debug("TLS handshake failed", "from", c.from, "err", err)
 		return false
 	}
-	c.e.secure.handshakes.Add(1)
-	if over.ConnectionState().DidResume {
-		c.e.secure.resumed.Add(1)
+	c.e.tlsStats.handshakes.Add(1)
+	if tlsConn.ConnectionState().DidResume {
+		c.e.tlsStats.resumed.Add(1)
 	}
-	if over.ConnectionState().NegotiatedProtocol == tlscert.ProtocolACME {
-		_ = over.Close()
+	if tlsConn.ConnectionState().NegotiatedProtocol == tlscert.ProtocolACME {
+		_ = tlsConn.Close()
 		return false
 	}
 	c.secure = true
-	c.replace(rawconn.New(over))
+	c.replaceConn(rawconn.New(tlsConn))
 	return true
 }
 
-// offloaded offers a client to the event loops after its handshake, and reports whether they have taken it
-// over.
-func (c *client) offloaded() bool {
+// tryOffload offers a client to the event loops after its handshake, and reports whether they have
+// taken it over.
+func (c *client) tryOffload() bool {
 	e := c.e
-	over, ok := c.conn.Conn.(*tls.Conn)
+	tlsConn, ok := c.conn.Conn.(*tls.Conn)
 	if e.offload == nil || !ok || e.draining.Load() {
 		return false
 	}
-	by, ok := over.NetConn().(*rawconn.Carrier)
+	carrier, ok := tlsConn.NetConn().(*rawconn.Carrier)
 	if !ok {
 		return false
 	}
-	var lane exchange.StreamSlots
+	var slots exchange.StreamSlots
 	if c.speaksHTTP2() {
-		l := e.lend(c.on)
+		l := e.newLoopSlots(c.listener)
 		if l == nil {
 			return false
 		}
 		defer func() {
-			if !c.left {
-				l.takeBack()
+			if !c.offloaded {
+				l.discard()
 			}
 		}()
-		lane = l
+		slots = l
 	}
-	// The loops may use the connection from now on.
+	// Remove the client first, so that this engine does not touch the connection while a loop uses
+	// it.
 	e.mu.Lock()
 	delete(e.clients, c)
 	e.mu.Unlock()
-	if c.left = e.offload(over, by, c.from.Addr(), c.on, lane); c.left {
+	c.offloaded = e.offload(tlsConn, carrier, c.from.Addr(), c.listener, slots)
+	if c.offloaded {
 		return true
 	}
 	e.mu.Lock()
 	e.clients[c] = struct{}{}
 	e.mu.Unlock()
 	if c.cutoff.Err() != nil {
-		c.cut()
+		c.abort()
 	}
 	return false
 }
 
-// parting calls cancel once the engine stops and the parting time is over, unless ctx has ended
-// or the returned function has been called before.
-func (e *Engine) parting(ctx context.Context, cancel func()) (stop func() bool) {
+// afterIdleGrace calls cancel when exchange.Parting has passed since the shutdown began. It does
+// not do so if ctx ends first, or if stop is called before the shutdown.
+func (e *Engine) afterIdleGrace(ctx context.Context, cancel func()) (stop func() bool) {
 	return context.AfterFunc(e.stopping, func() {
 		t := time.NewTimer(exchange.Parting)
 		defer t.Stop()
@@ -134,23 +138,23 @@ func (e *Engine) parting(ctx context.Context, cancel func()) (stop func() bool) 
 	})
 }
 
-// replace makes conn the client's connection.
-func (c *client) replace(conn *rawconn.Conn) {
+// replaceConn makes conn the client's connection.
+func (c *client) replaceConn(conn *rawconn.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.conn = conn
-	if c.cutoff.Err() != nil { // cut has closed only the previous connection
+	if c.cutoff.Err() != nil { // abort may have run already, and has closed only the previous connection
 		_ = conn.Close()
 	}
 }
 
-// isSecure reports whether conn, or the connection that it is a stream of, uses TLS.
+// isSecure reports whether conn uses TLS. For a stream it examines the underlying connection.
 func isSecure(conn net.Conn) bool {
 	if overHTTP3(conn) {
 		return true
 	}
-	if part, ok := conn.(interface{ Base() net.Conn }); ok {
-		conn = part.Base()
+	if stream, ok := conn.(interface{ Base() net.Conn }); ok {
+		conn = stream.Base()
 	}
 	_, ok := conn.(*tls.Conn)
 	return ok
@@ -158,6 +162,6 @@ func isSecure(conn net.Conn) bool {
 
 // speaksHTTP2 reports whether the handshake agreed on HTTP/2.
 func (c *client) speaksHTTP2() bool {
-	over, ok := c.conn.Conn.(*tls.Conn)
-	return ok && over.ConnectionState().NegotiatedProtocol == "h2"
+	tlsConn, ok := c.conn.Conn.(*tls.Conn)
+	return ok && tlsConn.ConnectionState().NegotiatedProtocol == "h2"
 }

@@ -11,7 +11,7 @@ import (
 	"pingd/proxy/http3"
 )
 
-// errCrowded refuses a client of HTTP/3, which then uses TCP.
+// errCrowded refuses an HTTP/3 client, which then falls back to TCP.
 var errCrowded = errors.New("too many clients of HTTP/2 and HTTP/3")
 
 // QUIC returns the configuration for listeners that are given to ListenHTTP3.
@@ -29,9 +29,9 @@ type QUICListener interface {
 	Accept(ctx context.Context) (*quic.Conn, error)
 }
 
-// ListenHTTP3 accepts clients from ln until ctx ends. Like connections of HTTP/2, each takes a slot of
-// the Gate and one of Config.HTTP2, and each further request takes others. It returns nil, or the error
-// that ended accepting early.
+// ListenHTTP3 accepts clients from ln until ctx ends. As with HTTP/2, each connection and each
+// additional concurrent request takes a slot of Config.Gate and a slot of Config.HTTP2. The error
+// is nil unless accepting failed.
 func (e *Engine) ListenHTTP3(ctx context.Context, ln QUICListener, on *exchange.Listener) error {
 	for {
 		if !e.cfg.Gate.Enter(ctx.Done()) {
@@ -47,7 +47,7 @@ func (e *Engine) ListenHTTP3(ctx context.Context, ln QUICListener, on *exchange.
 		}
 		e.cfg.Gate.Accepted()
 		e.mu.Lock()
-		if e.ended {
+		if e.closed {
 			e.mu.Unlock()
 			e.cfg.Gate.Leave()
 			return nil
@@ -60,28 +60,28 @@ func (e *Engine) ListenHTTP3(ctx context.Context, ln QUICListener, on *exchange.
 	}
 }
 
-// serveHTTP3 serves a connection.
+// serveHTTP3 serves one HTTP/3 connection.
 func (e *Engine) serveHTTP3(conn *quic.Conn, on *exchange.Listener) {
-	e.secure.handshakes.Add(1)
+	e.tlsStats.handshakes.Add(1)
 	if conn.ConnectionState().TLS.DidResume {
-		e.secure.resumed.Add(1)
+		e.tlsStats.resumed.Add(1)
 	}
-	cut := func() { _ = conn.CloseWithError(0, "") }
+	closeConn := func() { _ = conn.CloseWithError(0, "") }
 	if !e.cfg.HTTP2.TryTake() {
-		cut()
+		closeConn()
 		return
 	}
 	defer e.cfg.HTTP2.Cancel()
-	defer context.AfterFunc(e.cutoff, cut)()
+	defer context.AfterFunc(e.cutoff, closeConn)()
 	t := &e.cfg.Timeouts
-	l, ctx := e.openLane()
-	defer e.closeLane(l)
+	l, ctx := e.openSlots()
+	defer e.closeSlots(l)
 	http3.Serve(ctx, conn, http3.ServerConfig{
 		Handle: func(conn net.Conn) { e.serveStream(conn, l, on, nil) }, First: t.Head, Idle: t.KeepAlive, Stall: t.Body,
 	})
 }
 
-// overHTTP3 reports whether conn is a stream of HTTP/3.
+// overHTTP3 reports whether conn is an HTTP/3 stream.
 func overHTTP3(conn net.Conn) bool {
 	s, ok := conn.(interface{ HTTP3() bool })
 	return ok && s.HTTP3()

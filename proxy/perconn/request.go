@@ -16,137 +16,142 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// work is the state of a connection with a request under way. Idle connections have none.
-type work struct {
+// requestState is the state of a client with a request in progress. It is pooled, so that idle
+// connections need little memory.
+type requestState struct {
 	m   exchange.Machine
 	env exchange.Env
-	out []byte // for writing two pieces as one
+	out []byte // buffer for concat
 
-	// state guards the machine and what follows while an upload is under way.
-	state   sync.Mutex
-	upload  *upload // nil: none
-	actions exchange.Actions
-	limit   rawconn.Instant // of the current read from the server
+	// machineMu guards the machine and the fields below. It matters only while a helper goroutine
+	// runs.
+	machineMu sync.Mutex
+	upload    *upload // the helper goroutine, or nil
+	// actions that the helper has left for the client's goroutine
+	pendingActions exchange.Actions
+	readDeadline   rawconn.Instant // the machine's deadline when the current read from the backend began
 
-	set  *upstream.Set // with server, whose slot is held; nil: none
+	set *upstream.Set // the set to which slot belongs
+	// the backend of which the request holds a slot, or nil
 	slot *upstream.Server
 }
 
-var works = sync.Pool{New: func() any {
-	return &work{env: exchange.Env{Keys: exchange.NewKeyGenerator(), IDs: exchange.NewIDs(), Jitter: rand.Int64N, AllFeatures: true}}
+var requestStates = sync.Pool{New: func() any {
+	return &requestState{env: exchange.Env{Keys: exchange.NewKeyGenerator(), IDs: exchange.NewIDs(), Jitter: rand.Int64N, AllFeatures: true}}
 }}
 
-// requests serves the request that begins with p, and those that came with it. It
-// reports whether the connection goes on.
-func (c *client) requests(p []byte) (on bool) {
-	c.work = works.Get().(*work)
-	w, m := c.work, &c.work.m
+// serveRequests serves the request that begins with p, and any pipelined requests that arrive with
+// it. It reports whether the connection stays open.
+func (c *client) serveRequests(p []byte) (keepAlive bool) {
+	c.requestState = requestStates.Get().(*requestState)
+	w, m := c.requestState, &c.requestState.m
 	w.env.Config = &c.e.cfg
 	if c.e.cfg.Compress != nil {
-		w.env.BackendHasMore = c.more
+		w.env.BackendHasMore = c.backendHasMore
 	}
-	w.state.Lock()
-	c.now()
-	m.Secure, m.HTTP2, m.Listener = c.secure, c.stream, c.on
-	m.HTTP3 = c.stream && overHTTP3(c.conn.Conn)
+	w.machineMu.Lock()
+	c.updateTime()
+	m.Secure, m.HTTP2 = c.secure, c.isStream
+	m.Listener = c.listener
+	m.HTTP3 = c.isStream && overHTTP3(c.conn.Conn)
 	m.Begin(&w.env, c.ip, c.trusted)
 	m.ClientData(p)
-	end := c.drive()
+	end := c.runActions()
 	for end == 0 {
-		c.wait()
-		end = c.drive()
+		c.waitForEvent()
+		end = c.runActions()
 	}
 	var early []byte
 	if end&exchange.HandOver != 0 {
 		early = append(early, m.Unread()...)
 	}
-	w.state.Unlock()
+	w.machineMu.Unlock()
 	m.Reset()
 	w.env.Config, w.env.BackendHasMore = nil, nil
-	c.work = nil
-	works.Put(w)
+	c.requestState = nil
+	requestStates.Put(w)
 	c.buf.Return()
 	switch {
 	case end&exchange.HandOver != 0:
-		c.http2(early)
+		c.serveHTTP2(early)
 	case end&exchange.Abort != 0:
 		c.conn.Abort()
 	}
 	return end&exchange.Idle != 0
 }
 
-// now sets the time of the next event.
-func (c *client) now() {
+// updateTime prepares the machine's environment for the next event.
+func (c *client) updateTime() {
 	c.env.Now, c.env.Stopping = rawconn.Now(), c.e.draining.Load()
 }
 
-// more reports whether the server has sent more than what was read.
-func (c *client) more() bool { return c.server.More() }
+// backendHasMore implements exchange.Env.BackendHasMore.
+func (c *client) backendHasMore() bool { return c.backend.More() }
 
-// drive carries out the machine's actions until there are none, and returns the action that ends
-// its work, or 0.
-func (c *client) drive() exchange.Actions {
+// runActions performs the machine's actions until there are none, and then returns 0. If an action
+// ends the machine's work (HandOver, Idle, Close or Abort), it returns that action instead.
+func (c *client) runActions() exchange.Actions {
 	m := &c.m
 	for {
-		o := m.TakeActions() | c.actions
-		c.actions = 0
-		if o == 0 {
+		actions := m.TakeActions() | c.pendingActions
+		c.pendingActions = 0
+		if actions == 0 {
 			return 0
 		}
-		if o&exchange.SendBackend != 0 {
-			c.writeServer()
+		if actions&exchange.SendBackend != 0 {
+			c.writeBackend()
 		}
-		if o&exchange.SendClient != 0 && !c.writeClient() {
-			o &= exchange.KeepBackend | exchange.DropBackend
+		if actions&exchange.SendClient != 0 && !c.writeClient() {
+			actions &= exchange.KeepBackend | exchange.DropBackend
 		}
-		if o&(exchange.KeepBackend|exchange.DropBackend) != 0 {
-			c.release(o&exchange.KeepBackend != 0)
+		if actions&(exchange.KeepBackend|exchange.DropBackend) != 0 {
+			c.releaseBackend(actions&exchange.KeepBackend != 0)
 		}
 		switch {
-		case o&exchange.Finish != 0:
+		case actions&exchange.Finish != 0:
 			if record := c.e.cfg.Record; record != nil {
 				record(&m.Record)
 			}
 			m.Finished()
-		case o&exchange.Pick != 0:
+		case actions&exchange.Pick != 0:
 			c.pick()
-		case o&exchange.Connect != 0:
+		case actions&exchange.Connect != 0:
 			c.connect()
-		case o&exchange.Tunnel != 0:
+		case actions&exchange.Tunnel != 0:
 			m.TunnelEnded(c.tunnel())
-		case o&exchange.SendFile != 0:
+		case actions&exchange.SendFile != 0:
 			c.sendFile()
-		case o&exchange.HalfClose != 0:
+		case actions&exchange.HalfClose != 0:
 			_ = c.conn.CloseWrite()
-		case o >= exchange.HandOver:
-			return o
+		case actions >= exchange.HandOver:
+			return actions
 		}
 	}
 }
 
-// wait waits for the next event and passes it to the machine.
-func (c *client) wait() {
+// waitForEvent waits for the next event and passes it to the machine.
+func (c *client) waitForEvent() {
 	switch {
 	case c.m.WantBackend():
 		if a, b := c.m.BackendOutput(); c.upload == nil && (c.m.WantClient() || len(a)+len(b) > 0) {
 			c.startUpload()
 		}
-		c.readServer()
+		c.readBackend()
 	case c.m.WantClient():
-		if c.conn.Leases() { // a client that takes its time holds no buffer
+		if c.conn.Leases() { // do not hold a buffer while waiting for a slow client
 			c.buf.Return()
 		}
-		c.awaits(head)
+		c.setWaitReason(waitHeaders)
 		n, err := c.buf.read(c.conn, c.m.Deadline())
-		c.awaits(nothing)
-		c.now()
-		c.received(n, err)
+		c.setWaitReason(notWaiting)
+		c.updateTime()
+		c.handleClientRead(n, err)
 	default: // a pause before the next attempt
 		t := time.NewTimer(c.m.Deadline().Sub(rawconn.Now()))
 		defer t.Stop()
 		select {
 		case <-t.C:
-			c.now()
+			c.updateTime()
 			c.m.Expired()
 		case <-c.cutoff.Done():
 			c.m.Cut()
@@ -154,26 +159,27 @@ func (c *client) wait() {
 	}
 }
 
-// received passes the result of a read from the client, into buf, to the machine.
-func (c *client) received(n int, err error) {
+// handleClientRead passes the result of a read from the client into c.buf to the machine.
+func (c *client) handleClientRead(n int, err error) {
 	switch {
 	case err == nil:
 		c.m.ClientData(c.buf.b[:n])
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.m.Expired()
-	case errors.Is(err, rawconn.ErrInterrupted): // by makeRoom
+	case errors.Is(err, rawconn.ErrInterrupted): // by an eviction
 		c.conn.Resume()
 		c.m.Expired()
 	case errors.Is(err, io.EOF):
 		c.m.ClientEnded()
 	default:
-		c.lost(c.m.ClientFailed)
+		c.reportFailure(c.m.ClientFailed)
 	}
 }
 
-// lost reports a failed connection to the machine: by failed, unless the connections were cut
-// because the grace time is over or the client has cancelled the request.
-func (c *client) lost(failed func()) {
+// reportFailure tells the machine about a failed connection, normally by calling failed. If abort
+// has closed the connection, it reports the cause instead: the end of the grace period, or the
+// client's cancellation.
+func (c *client) reportFailure(failed func()) {
 	switch {
 	case c.cutoff.Err() != nil:
 		c.m.Cut()
@@ -184,82 +190,85 @@ func (c *client) lost(failed func()) {
 	}
 }
 
-// readServer waits for the next part of a response.
-func (c *client) readServer() {
-	s := c.server
-	c.limit = c.m.Deadline()
-	limit, watch := c.limit, false
-	if c.upload == nil && !c.stream { // a stream reports its end; see serveStream
-		soon := rawconn.Now().After(patience)
-		if watch = soon < limit; watch {
-			limit = soon
+// readBackend waits for the next part of the response.
+func (c *client) readBackend() {
+	s := c.backend
+	c.readDeadline = c.m.Deadline()
+	limit, watch := c.readDeadline, false
+	// If the backend takes long, wake up early and start to watch whether the client leaves. A
+	// stream needs no such watch, because it reports a cancellation itself; see serveStream.
+	if c.upload == nil && !c.isStream {
+		soon := rawconn.Now().After(watchClientAfter)
+		if soon < limit {
+			limit, watch = soon, true
 		}
 	}
-	c.state.Unlock()
+	c.machineMu.Unlock()
 	n, err := c.buf.read(s.Conn, limit)
-	c.state.Lock()
-	c.now()
+	c.machineMu.Lock()
+	c.updateTime()
 	switch {
-	case errors.Is(err, rawconn.ErrInterrupted): // by the upload
+	case errors.Is(err, rawconn.ErrInterrupted): // by the helper goroutine
 		s.Resume()
 		return
 	case errors.Is(err, os.ErrDeadlineExceeded) && c.env.Now < c.m.Deadline():
 		if watch {
-			c.startWatch()
+			c.startClientWatch()
 		}
-		return // else the upload has made progress
+		return // an early wake-up, or the upload has moved the deadline
 	}
-	// The upload continues while parts of a response come. Before other events, and to know
-	// whether the connection can be kept, the machine needs everything that was written.
+	// The upload continues while parts of the response arrive. It must stop before any other event,
+	// and once the body has been read completely, because the machine has to know how much was
+	// written in order to decide whether the connection can be reused.
 	if err != nil || c.m.Uploaded() {
 		c.stopUpload()
-		c.now()
+		c.updateTime()
 	}
 	switch {
 	case err == nil:
 		c.m.BackendData(c.buf.b[:n])
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		if c.env.Now >= c.m.Deadline() { // else the last write has made progress
+		if c.env.Now >= c.m.Deadline() { // the upload's last write may have moved the deadline
 			c.m.Expired()
 		}
 	case errors.Is(err, io.EOF):
 		c.m.BackendEnded()
 	default:
-		c.lost(c.m.BackendFailed)
+		c.reportFailure(c.m.BackendFailed)
 	}
 }
 
-// writeServer writes the head of the request and the body as far as it is held.
-func (c *client) writeServer() {
+// writeBackend writes the request headers and the part of the body that the machine already has.
+func (c *client) writeBackend() {
 	a, b := c.m.BackendOutput()
-	p := c.joined(a, b)
-	err := c.server.Write(p, c.e.cfg.Timeouts.Body)
-	c.now()
+	p := c.concat(a, b)
+	err := c.backend.Write(p, c.e.cfg.Timeouts.Body)
+	c.updateTime()
 	switch {
 	case err == nil:
 		c.m.BackendSent(len(p))
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.m.Expired()
 	default:
-		c.lost(c.m.BackendSendFailed)
+		c.reportFailure(c.m.BackendSendFailed)
 	}
 }
 
-// writeClient writes what the machine has for the client. It returns false if that fails.
+// writeClient writes the machine's output to the client. It returns false if the write fails.
 func (c *client) writeClient() bool {
 	a, b := c.m.ClientOutput()
-	p := c.joined(a, b)
+	p := c.concat(a, b)
 	if len(p) == 0 {
 		return true
 	}
-	c.state.Unlock()
-	c.awaits(taking)
+	c.machineMu.Unlock()
+	c.setWaitReason(waitWrite)
 	err := c.conn.Write(p, c.e.cfg.Timeouts.Body)
-	c.awaits(nothing)
-	c.state.Lock()
-	c.now()
+	c.setWaitReason(notWaiting)
+	c.machineMu.Lock()
+	c.updateTime()
 	if a, b := c.m.ClientOutput(); len(a)+len(b) == 0 {
-		return true // the upload has ended the exchange meanwhile
+		return true // the helper goroutine has ended the exchange in the meantime
 	}
 	switch {
 	case err == nil:
@@ -270,13 +279,13 @@ func (c *client) writeClient() bool {
 		c.m.Expired()
 	default:
 		c.stopUpload()
-		c.lost(c.m.ClientFailed)
+		c.reportFailure(c.m.ClientFailed)
 	}
 	return false
 }
 
-// joined returns a and b in one piece, so that they leave in one packet.
-func (c *client) joined(a, b []byte) []byte {
+// concat returns a and b as one slice, so that they leave in one packet.
+func (c *client) concat(a, b []byte) []byte {
 	switch {
 	case len(b) == 0:
 		return a
@@ -287,17 +296,17 @@ func (c *client) joined(a, b []byte) []byte {
 	return c.out
 }
 
-// pick waits for a server with a free slot.
+// pick waits for a backend with a free slot.
 func (c *client) pick() {
 	set := c.m.Set
 	var err error
 	s := set.Try(&c.m.Want)
 	if s == nil {
-		ctx, done := c.patience()
+		ctx, done := c.waitContext()
 		s, err = set.Acquire(ctx, &c.m.Want)
 		done()
 	}
-	c.now()
+	c.updateTime()
 	switch {
 	case err == nil:
 		c.set, c.slot = set, s
@@ -314,7 +323,7 @@ func (c *client) pick() {
 	}
 }
 
-// connect takes a kept connection to the server or makes one.
+// connect takes an idle connection to the backend or opens a new one.
 func (c *client) connect() {
 	c.buf.Return()
 	var s *upstream.Conn
@@ -322,67 +331,71 @@ func (c *client) connect() {
 		s = c.slot.Idle(!c.m.Replayable())
 	}
 	if s == nil {
-		ctx, done := c.patience()
+		ctx, done := c.waitContext()
 		defer done()
 		var err error
-		if s, err = c.slot.Dial(ctx, c.e.cfg.Timeouts.Connect, c.origin(), address(c.conn.LocalAddr())); err != nil {
-			c.now()
-			if exhausted(err) {
+		s, err = c.slot.Dial(ctx, c.e.cfg.Timeouts.Connect, c.clientAddrForBackend(), addrPort(c.conn.LocalAddr()))
+		if err != nil {
+			c.updateTime()
+			if isOutOfResources(err) {
 				c.m.ConnectImpossible()
 			} else {
-				c.lost(c.m.ConnectFailed)
+				c.reportFailure(c.m.ConnectFailed)
 			}
 			return
 		}
 	}
-	c.attach(s)
-	c.now()
+	c.setBackend(s)
+	c.updateTime()
 	c.m.Connected(s.Reused)
 }
 
-// origin returns the address that the server is to take for the client's: that of the connection or, where a request
-// tells it, that of the visitor behind trusted proxies.
-func (c *client) origin() netip.AddrPort {
+// clientAddrForBackend returns the client address to report when connecting to the backend.
+// Normally that is the peer address of the connection. A FastCGI backend gets the address with each
+// request, so it gets the original client's address if the peer is a trusted proxy.
+func (c *client) clientAddrForBackend() netip.AddrPort {
 	if !c.trusted || !c.slot.Backend().FastCGI {
 		return c.from
 	}
-	visitor, err := netip.ParseAddr(string(c.m.Record.Client))
-	if err != nil || visitor == c.from.Addr() {
+	original, err := netip.ParseAddr(string(c.m.Record.Client))
+	if err != nil || original == c.from.Addr() {
 		return c.from
 	}
-	return netip.AddrPortFrom(visitor, 0)
+	return netip.AddrPortFrom(original, 0)
 }
 
-// exhausted reports whether the process lacked descriptors, ports or memory for a connection.
-func exhausted(err error) bool {
-	for _, lack := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.EADDRNOTAVAIL, syscall.ENOBUFS} {
-		if errors.Is(err, lack) {
+// isOutOfResources reports whether err means that the process has run out of descriptors, ports or
+// memory.
+func isOutOfResources(err error) bool {
+	for _, errno := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.EADDRNOTAVAIL, syscall.ENOBUFS} {
+		if errors.Is(err, errno) {
 			return true
 		}
 	}
 	return false
 }
 
-// abandon frees the resources of a request that a panic has ended.
-func (c *client) abandon() {
-	if c.work != nil {
-		c.state.TryLock() // it is locked already, unless a read or write panicked
-		c.release(false)
-		c.state.Unlock()
-		c.work = nil
+// cleanUpAfterPanic frees the resources of a request that a panic has interrupted. After a normal
+// request it only returns the read buffer.
+func (c *client) cleanUpAfterPanic() {
+	if c.requestState != nil {
+		c.machineMu.TryLock() // already locked, unless the panic came from a read or a write
+		c.releaseBackend(false)
+		c.machineMu.Unlock()
+		c.requestState = nil
 	}
 	c.buf.Return()
 }
 
-// release keeps or closes the server's connection and frees the slot.
-func (c *client) release(keep bool) {
-	s := c.server
+// releaseBackend keeps or closes the backend connection, and releases the backend's slot.
+func (c *client) releaseBackend(keep bool) {
+	s := c.backend
 	if s != nil && !keep {
 		_ = s.Close()
 	}
 	c.stopUpload()
 	if s != nil {
-		c.attach(nil)
+		c.setBackend(nil)
 		if keep {
 			c.slot.Keep(s)
 		}
@@ -393,19 +406,19 @@ func (c *client) release(keep bool) {
 	}
 }
 
-// tunnel passes bytes both ways between client and server until both have ended, one
-// fails. It returns how many came from each.
+// tunnel copies bytes in both directions until both have ended or one fails. It returns the number
+// of bytes from the client and from the backend.
 func (c *client) tunnel() (in, out int64) {
 	t := &c.e.cfg.Timeouts
-	c.stopUpload() // the server may switch before it has the whole request body
+	c.stopUpload() // the backend may switch protocols before it has the complete request body
 	a, b := c.m.BackendOutput()
 	for _, early := range [][]byte{a, b, c.m.AfterRequest()} {
-		if len(early) > 0 && c.server.Write(early, t.Body) != nil {
+		if len(early) > 0 && c.backend.Write(early, t.Body) != nil {
 			return 0, 0
 		}
 	}
-	defer context.AfterFunc(c.e.tunnels, c.cut)()
-	in, out = rawconn.Tunnel(c.conn, c.server.Conn, exchange.Forever, t.Body)
-	c.now()
+	defer context.AfterFunc(c.e.tunnels, c.abort)()
+	in, out = rawconn.Tunnel(c.conn, c.backend.Conn, exchange.Forever, t.Body)
+	c.updateTime()
 	return in, out
 }

@@ -16,10 +16,12 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// http2 serves an HTTP/2 connection from which early has been read. Each stream is a client of
-// its own.
-func (c *client) http2(early []byte) {
-	if !c.e.cfg.HTTP2.TryTake() { // without TLS, or in the moment in which the limit was reached
+// serveHTTP2 serves an HTTP/2 connection from which early has already been read. Each stream
+// becomes a separate client.
+func (c *client) serveHTTP2(early []byte) {
+	// At the limit, HTTP/2 is no longer offered in TLS handshakes. A client can still get here
+	// without TLS, or if the limit was reached during its handshake.
+	if !c.e.cfg.HTTP2.TryTake() {
 		wait, cancel := context.WithTimeout(c.e.stopping, c.e.cfg.Queue)
 		entered := c.e.cfg.HTTP2.Enter(wait.Done())
 		cancel()
@@ -29,29 +31,31 @@ func (c *client) http2(early []byte) {
 	}
 	defer c.e.cfg.HTTP2.Cancel()
 	t := &c.e.cfg.Timeouts
-	l, ctx := c.e.openLane()
-	defer c.e.closeLane(l)
+	l, ctx := c.e.openSlots()
+	defer c.e.closeSlots(l)
 	http2.Serve(ctx, c.conn.Conn, early, http2.ServerConfig{
-		Handle: func(conn net.Conn) { c.e.serveStream(conn, l, c.on, nil) }, First: t.Head, Idle: t.KeepAlive, Stall: t.Body,
+		Handle: func(conn net.Conn) { c.e.serveStream(conn, l, c.listener, nil) }, First: t.Head, Idle: t.KeepAlive, Stall: t.Body,
 	})
 }
 
-// serveStream serves the request of an HTTP/2 stream. leave gives back its slot; nil: it has none yet.
-func (e *Engine) serveStream(conn net.Conn, l *lane, on *exchange.Listener, leave func()) {
-	if leave == nil {
-		leave = l.Take()
+// serveStream serves the request on an HTTP/2 or HTTP/3 stream. free frees the request's slot. If
+// free is nil, the request has to get a slot first.
+func (e *Engine) serveStream(conn net.Conn, l *streamSlots, on *exchange.Listener, free func()) {
+	if free == nil {
+		free = l.Take()
 	}
-	if leave == nil {
+	if free == nil {
 		began := rawconn.Now()
 		var refused *http1.Error
-		if leave, refused = l.await(conn); leave == nil {
+		free, refused = l.waitForSlot(conn)
+		if free == nil {
 			e.refuseStream(conn, began, refused)
 			return
 		}
 	}
-	defer leave()
+	defer free()
 	c := newClient(e, conn, nil, on)
-	c.stream = true
+	c.isStream = true
 	l.add(c)
 	defer func() {
 		l.remove(c)
@@ -59,9 +63,9 @@ func (e *Engine) serveStream(conn net.Conn, l *lane, on *exchange.Listener, leav
 			e.log.Error("panic while serving a request", "panic", r, "stack", string(debug.Stack()))
 		}
 		_ = c.conn.Close()
-		c.abandon()
+		c.cleanUpAfterPanic()
 	}()
-	onGone(conn, func() { c.cancelled.Store(true); c.cut() })
+	onGone(conn, func() { c.cancelled.Store(true); c.abort() })
 	c.serve()
 }
 
@@ -72,37 +76,39 @@ func onGone(conn net.Conn, do func()) {
 	}
 }
 
-// lane has the slots of the Gate for the requests of one connection of HTTP/2 or 3. One request uses the
-// slot of the connection, each further one takes its own. At the Gate they wait one at a time, so
-// that a client with many requests is served no sooner than others.
-type lane struct {
-	e    *Engine
-	own  chan struct{} // capacity 1: the connection's slot, while no request uses it
-	turn chan struct{} // capacity 1: held by the request that waits at the Gate
-	free func()        // gives back own
-	less func()        // gives back the slots of a further request
+// streamSlots hands out slots of the Gate to the requests of one HTTP/2 or HTTP/3 connection. One
+// request uses the slot of the connection, and each additional request takes its own. Only one
+// request of the connection waits at the Gate at a time, so a client with many requests gets no
+// advantage over other clients.
+type streamSlots struct {
+	e             *Engine
+	connSlot      chan struct{} // capacity 1; holds a token while no request uses the connection's slot
+	gateTurn      chan struct{} // capacity 1; filled by the request that is waiting at the Gate
+	freeConnSlot  func()        // puts the token back into connSlot
+	freeExtraSlot func()        // frees the slots of an additional request
 
-	under   atomic.Int64 // requests that have a slot
-	dawdled int          // how often makeRoom has found it without a request
+	active     atomic.Int64 // requests that hold a slot
+	idleRounds int          // consecutive eviction rounds that found no request
 
-	mu      sync.Mutex
-	leave   func() // ends the connection once its requests have ended
-	streams map[*client]struct{}
+	// guards the fields below
+	mu       sync.Mutex
+	shutdown func() // closes the connection once its requests have finished
+	streams  map[*client]struct{}
 }
 
-func (l *lane) add(c *client) {
+func (l *streamSlots) add(c *client) {
 	l.mu.Lock()
 	l.streams[c] = struct{}{}
 	l.mu.Unlock()
 }
 
-func (l *lane) remove(c *client) {
+func (l *streamSlots) remove(c *client) {
 	l.mu.Lock()
 	delete(l.streams, c)
 	l.mu.Unlock()
 }
 
-func (l *lane) each(do func(*client)) {
+func (l *streamSlots) each(do func(*client)) {
 	l.mu.Lock()
 	all := slices.Collect(maps.Keys(l.streams))
 	l.mu.Unlock()
@@ -111,87 +117,89 @@ func (l *lane) each(do func(*client)) {
 	}
 }
 
-// openLane returns the lane of a new connection, and the context with which it has to end. Close it with closeLane.
-func (e *Engine) openLane() (*lane, context.Context) {
-	l := newLane(e)
+// openSlots returns the slots of a new connection, and a context that ends when the connection
+// should shut down. The caller must call closeSlots.
+func (e *Engine) openSlots() (*streamSlots, context.Context) {
+	l := newStreamSlots(e)
 	ctx, leave := context.WithCancel(e.stopping)
-	l.leave = leave
-	e.addLane(l)
+	l.shutdown = leave
+	e.registerSlots(l)
 	return l, ctx
 }
 
-func (e *Engine) closeLane(l *lane) {
-	l.leave()
-	e.removeLane(l)
+func (e *Engine) closeSlots(l *streamSlots) {
+	l.shutdown()
+	e.unregisterSlots(l)
 }
 
-func (e *Engine) addLane(l *lane) {
+func (e *Engine) registerSlots(l *streamSlots) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.lanes[l] = struct{}{}
+	e.multiplexed[l] = struct{}{}
 }
 
-func (e *Engine) removeLane(l *lane) {
+func (e *Engine) unregisterSlots(l *streamSlots) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	delete(e.lanes, l)
+	delete(e.multiplexed, l)
 }
 
-func newLane(e *Engine) *lane {
-	l := &lane{e: e, own: make(chan struct{}, 1), turn: make(chan struct{}, 1), streams: map[*client]struct{}{}}
-	l.own <- struct{}{}
-	l.free = func() { l.under.Add(-1); l.own <- struct{}{} }
-	l.less = func() { l.under.Add(-1); e.cfg.Gate.Leave(); e.cfg.HTTP2.Cancel() }
+func newStreamSlots(e *Engine) *streamSlots {
+	l := &streamSlots{e: e, connSlot: make(chan struct{}, 1), gateTurn: make(chan struct{}, 1), streams: map[*client]struct{}{}}
+	l.connSlot <- struct{}{}
+	l.freeConnSlot = func() { l.active.Add(-1); l.connSlot <- struct{}{} }
+	l.freeExtraSlot = func() { l.active.Add(-1); e.cfg.Gate.Leave(); e.cfg.HTTP2.Cancel() }
 	return l
 }
 
-// Take takes a free slot for a request and returns the function that gives it back, or nil if
-// there is none.
-func (l *lane) Take() (leave func()) {
+// Take takes a free slot for a request and returns the function that frees it. It returns nil if no
+// slot is free.
+func (l *streamSlots) Take() (free func()) {
 	select {
-	case <-l.own:
-		l.under.Add(1)
-		return l.free
+	case <-l.connSlot:
+		l.active.Add(1)
+		return l.freeConnSlot
 	default:
 	}
 	if cfg := &l.e.cfg; cfg.HTTP2.TryTake() {
 		if cfg.Gate.TryTake() {
 			cfg.Gate.CountRequest()
-			l.under.Add(1)
-			return l.less
+			l.active.Add(1)
+			return l.freeExtraSlot
 		}
 		cfg.HTTP2.Cancel()
 	}
 	return nil
 }
 
-// await waits for a slot. If the request gets none it returns the reason, nil for a client that
-// has canceled it. Requests that wait take memory, so that too many are refused at once.
-func (l *lane) await(conn net.Conn) (leave func(), refused *http1.Error) {
+// waitForSlot waits for a slot and returns the function that frees it. If the request gets no slot,
+// free is nil, and refused is the response to send, or nil if the client has canceled the request.
+// Waiting requests use memory, so a request is refused at once if too many are waiting.
+func (l *streamSlots) waitForSlot(conn net.Conn) (free func(), refused *http1.Error) {
 	defer func() {
-		if leave != nil {
-			l.under.Add(1)
+		if free != nil {
+			l.active.Add(1)
 		}
 	}()
-	gate, waiting := l.e.cfg.Gate, &l.e.waiting
+	gate, waiting := l.e.cfg.Gate, &l.e.waitingStreams
 	defer waiting.Add(-1)
 	if waiting.Add(1) > gate.Stats().Limit {
 		return nil, exchange.ErrCrowded
 	}
 	gone := make(chan struct{})
 	onGone(conn, func() { close(gone) })
-	late := time.NewTimer(l.e.cfg.Queue)
-	defer late.Stop()
+	timeout := time.NewTimer(l.e.cfg.Queue)
+	defer timeout.Stop()
 	select {
-	case <-l.own:
-		return l.free, nil
-	case l.turn <- struct{}{}:
+	case <-l.connSlot:
+		return l.freeConnSlot, nil
+	case l.gateTurn <- struct{}{}:
 	case <-gone:
 		return nil, nil
-	case <-late.C:
+	case <-timeout.C:
 		return nil, exchange.ErrCrowded
 	}
-	defer func() { <-l.turn }()
+	defer func() { <-l.gateTurn }()
 	for _, g := range []*exchange.Gate{l.e.cfg.HTTP2, gate} {
 		turn := g.Queue()
 		if turn == nil {
@@ -200,39 +208,39 @@ func (l *lane) await(conn net.Conn) (leave func(), refused *http1.Error) {
 		select {
 		case <-turn:
 			continue
-		case <-l.own:
-			leave = l.free
+		case <-l.connSlot:
+			free = l.freeConnSlot
 		case <-gone:
-		case <-late.C:
+		case <-timeout.C:
 			refused = exchange.ErrCrowded
 		}
 		g.LeaveQueue(turn)
 		if g == gate {
 			l.e.cfg.HTTP2.Cancel()
 		}
-		return leave, refused
+		return free, refused
 	}
 	gate.CountRequest()
-	return l.less, nil
+	return l.freeExtraSlot, nil
 }
 
-// refuseStream answers a request that gets no slot, without waiting for the client; nil if the
-// client has canceled it.
+// refuseStream responds to a request that got no slot and records it, without waiting for the
+// client. refused is nil if the client has canceled the request.
 func (e *Engine) refuseStream(conn net.Conn, began rawconn.Instant, refused *http1.Error) {
 	defer func() { _ = conn.Close() }()
 	now := rawconn.Now()
 	r := exchange.Record{Start: began, Done: now, HTTP2: true, HTTP3: overHTTP3(conn), Secure: isSecure(conn), End: exchange.EndClientGone}
-	if from := address(conn.RemoteAddr()); from.IsValid() {
+	if from := addrPort(conn.RemoteAddr()); from.IsValid() {
 		r.Client = from.Addr().AppendTo(nil)
 	}
 	if refused != nil {
 		r.Status, r.End = refused.Status, refused.Reason
 		e.cfg.Gate.CountOwnResponse(r.Status)
 		_ = conn.SetDeadline(time.Now())
-		var head lease
-		defer head.Return()
-		n, _ := conn.Read(head.Take()) // it has come already
-		p := head.b[:n]
+		var buf lazyBuffer
+		defer buf.Return()
+		n, _ := conn.Read(buf.Take()) // the request headers have already arrived
+		p := buf.b[:n]
 		var req http1.Request
 		req.Reset(e.cfg.Limits)
 		if size, err := req.Parse(p); size > 0 && err == nil {

@@ -9,33 +9,37 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// upload is a goroutine that forwards the rest of a request body while the client's goroutine
-// waits for the response: a server may answer before it has read everything (RFC 9112 section
-// 9.5). It leaves the machine's other actions and its deadline to the client's goroutine.
+// upload is a helper goroutine that forwards the rest of a request body while the client's
+// goroutine waits for the response. A backend may respond before it has read the complete request
+// (RFC 9112 section 9.5). The client's goroutine remains responsible for the machine's other
+// actions and its deadline.
 type upload struct{ done chan struct{} }
 
-// startUpload starts an upload. The caller holds state.
+// startUpload starts the helper goroutine. The caller must hold machineMu.
 func (c *client) startUpload() {
 	u := &upload{done: make(chan struct{})}
 	c.upload = u
 	go func() {
 		defer close(u.done)
-		c.state.Lock()
-		defer c.state.Unlock()
-		c.passBody()
-		// The client's goroutine has something to do, or waits with a later deadline.
-		if c.actions != 0 || c.m.Deadline() < c.limit {
-			c.server.Interrupt()
+		c.machineMu.Lock()
+		defer c.machineMu.Unlock()
+		c.forwardBody()
+		// Wake the client's goroutine if it has actions to perform, or if the deadline has moved
+		// forward.
+		if c.pendingActions != 0 || c.m.Deadline() < c.readDeadline {
+			c.backend.Interrupt()
 		}
 	}()
 }
 
-// patience is how long a server may take before the client is watched.
-const patience = 200 * time.Millisecond
+// watchClientAfter is how long a backend may take before the proxy starts to watch whether the
+// client leaves.
+const watchClientAfter = 200 * time.Millisecond
 
-// startWatch starts a goroutine in the place of an upload that tells the machine if the client
-// leaves. The caller holds state, and the client is not read.
-func (c *client) startWatch() {
+// startClientWatch starts a helper goroutine that tells the machine if the client leaves. It takes
+// the place of an upload, and stopUpload stops it. The caller must hold machineMu, and nothing may
+// be reading from the client.
+func (c *client) startClientWatch() {
 	u := &upload{done: make(chan struct{})}
 	c.upload = u
 	client := c.conn.Presence()
@@ -43,31 +47,32 @@ func (c *client) startWatch() {
 		close(u.done)
 		return
 	}
-	tell := func(event func()) {
-		c.state.Lock()
-		defer c.state.Unlock()
-		if c.upload != u { // it is being stopped
+	report := func(event func()) {
+		c.machineMu.Lock()
+		defer c.machineMu.Unlock()
+		if c.upload != u { // stopUpload is waiting for this goroutine
 			return
 		}
-		c.now()
+		c.updateTime()
 		event()
-		if c.actions |= c.m.TakeActions(); c.actions != 0 {
-			c.server.Interrupt()
+		c.pendingActions |= c.m.TakeActions()
+		if c.pendingActions != 0 {
+			c.backend.Interrupt()
 		}
 	}
 	go func() {
 		defer close(u.done)
-		if client.Closing() {
-			tell(c.m.ClientClosing)
-			if client.Gone() {
-				tell(c.m.ClientFailed)
+		if client.WaitClosing() {
+			report(c.m.ClientClosing)
+			if client.WaitGone() {
+				report(c.m.ClientFailed)
 			}
 		}
 	}()
 }
 
-// stopUpload ends the upload, if there is one, so that the machine knows everything that
-// was read and written. The caller holds state.
+// stopUpload stops the helper goroutine, if there is one. Afterwards the machine knows about
+// everything that has been read and written. The caller must hold machineMu.
 func (c *client) stopUpload() {
 	u := c.upload
 	if u == nil {
@@ -78,30 +83,30 @@ func (c *client) stopUpload() {
 	case <-u.done:
 	default:
 		c.conn.Interrupt()
-		c.server.InterruptWrite()
-		c.state.Unlock()
+		c.backend.InterruptWrite()
+		c.machineMu.Unlock()
 		<-u.done
-		c.state.Lock()
+		c.machineMu.Lock()
 		c.conn.Resume()
-		c.server.ResumeWrite()
+		c.backend.ResumeWrite()
 	}
-	c.server.Resume()
+	c.backend.Resume()
 }
 
-// passBody forwards the body until it is complete, the machine has another action, or stopUpload
-// is called.
-func (c *client) passBody() {
+// forwardBody forwards the request body until it is complete, the machine has another action, or
+// stopUpload is called.
+func (c *client) forwardBody() {
 	buf := buffers.Get().(*[bufSize]byte)
 	defer buffers.Put(buf)
-	for c.sendBody() && c.m.WantClient() {
+	for c.flushBody() && c.m.WantClient() {
 		if !c.m.IsStreaming() {
-			c.awaits(more)
+			c.setWaitReason(waitBody)
 		}
-		c.state.Unlock()
+		c.machineMu.Unlock()
 		n, err := c.conn.Read(buf[:], 0)
-		c.awaits(nothing)
-		c.state.Lock()
-		c.now()
+		c.setWaitReason(notWaiting)
+		c.machineMu.Lock()
+		c.updateTime()
 		switch {
 		case err == nil && c.e.cfg.Gate.Crowded() && c.m.ClientTooSlow():
 			c.m.Expired()
@@ -112,17 +117,17 @@ func (c *client) passBody() {
 		case errors.Is(err, io.EOF):
 			c.m.ClientEnded()
 		default:
-			c.lost(c.m.ClientFailed)
+			c.reportFailure(c.m.ClientFailed)
 		}
 		if o := c.m.TakeActions() &^ exchange.SendBackend; o != 0 {
-			c.actions |= o
+			c.pendingActions |= o
 			return
 		}
 	}
 }
 
-// sendBody writes what the machine has for the server. It returns false if it was interrupted.
-func (c *client) sendBody() bool {
+// flushBody writes the machine's output to the backend. It returns false if it was interrupted.
+func (c *client) flushBody() bool {
 	for {
 		a, b := c.m.BackendOutput()
 		if len(a) == 0 {
@@ -131,12 +136,12 @@ func (c *client) sendBody() bool {
 		if len(a) == 0 {
 			return true
 		}
-		c.state.Unlock()
-		n, err := c.server.WriteSome(a)
-		c.state.Lock()
-		c.now()
+		c.machineMu.Unlock()
+		n, err := c.backend.WriteSome(a)
+		c.machineMu.Lock()
+		c.updateTime()
 		if a, b := c.m.BackendOutput(); len(a)+len(b) == 0 {
-			return true // the exchange has ended meanwhile
+			return true // the exchange has ended in the meantime
 		}
 		c.m.BackendSent(n)
 		switch {

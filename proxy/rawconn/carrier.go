@@ -8,54 +8,58 @@ import (
 	"time"
 )
 
-// Carrier is the connection below TLS: a net.Conn with the raw system calls of a Conn. It can
-// gather writes and send them as one, because TLS writes one record at a time, and small ones at
-// first.
+// Carrier is the net.Conn underneath a TLS connection. It makes the raw system calls of a Conn. It
+// can also buffer several writes and send them as one, which helps because crypto/tls writes each
+// record separately and starts with small records.
 //
-// The TCP connection can be replaced while TLS continues: event loops read and write the socket
-// themselves (Detach), and give it back for a tunnel (Attach). No other goroutine may use the
-// connection meanwhile.
+// The socket can be replaced without disturbing TLS. An event loop calls Detach in order to read
+// and write the socket itself, and Attach when it hands the connection back. No other goroutine may
+// use the connection during either call.
 type Carrier struct {
 	net.Conn
-	w     *Conn
-	other io.ReadWriter // in place of w, unless nil
+	conn     *Conn
+	detached io.ReadWriter // replaces conn after Detach
+	// the peer has sent data
 	heard atomic.Bool
 
-	mu    sync.Mutex
-	stall time.Duration // above 0: gathering
-	held  []byte
+	// guards the fields below, and serializes writes
+	mu       sync.Mutex
+	stall    time.Duration // the write timeout while writes are being buffered, otherwise 0
+	buffered []byte
 }
 
-// gathered is how many bytes are gathered at most.
-const gathered = 48 << 10
+// maxBuffered is the size of the write buffer.
+const maxBuffered = 48 << 10
 
-var gathers = sync.Pool{New: func() any { return new([gathered]byte) }}
+var writeBuffers = sync.Pool{New: func() any { return new([maxBuffered]byte) }}
 
-// NewCarrier returns a Carrier for c, which must not be used any more, or nil if there are no raw
-// system calls for c.
+// NewCarrier returns a Carrier that takes over c. It returns nil if c cannot use raw system calls.
 func NewCarrier(c *Conn) *Carrier {
 	if c.raw == nil {
 		return nil
 	}
-	return &Carrier{Conn: c.Conn, w: c}
+	return &Carrier{Conn: c.Conn, conn: c}
 }
 
-// Detach replaces the TCP connection by other, whose Read may fail with a temporary net.Error.
-// The caller must close the TCP connection.
-func (c *Carrier) Detach(other io.ReadWriter) { c.other = other }
+// Detach redirects reads and writes to other, whose Read may fail with a temporary net.Error. The
+// caller must close the TCP connection.
+func (c *Carrier) Detach(other io.ReadWriter) { c.detached = other }
 
-// Attach replaces the connection by conn, a TCP connection.
-func (c *Carrier) Attach(conn net.Conn) { c.Conn, c.w, c.other = conn, New(conn), nil }
+// Attach directs reads and writes to conn, which must be a TCP connection.
+func (c *Carrier) Attach(conn net.Conn) {
+	c.Conn, c.conn = conn, New(conn)
+	c.detached = nil
+}
 
 // NetConn returns the TCP connection.
 func (c *Carrier) NetConn() net.Conn { return c.Conn }
 
 // Read implements net.Conn.
 func (c *Carrier) Read(p []byte) (int, error) {
-	if c.other != nil {
-		return c.other.Read(p)
+	if c.detached != nil {
+		return c.detached.Read(p)
 	}
-	n, err := c.w.read(p)
+	n, err := c.conn.read(p)
 	if n > 0 && !c.heard.Load() {
 		c.heard.Store(true)
 	}
@@ -69,49 +73,50 @@ func (c *Carrier) Heard() bool { return c.heard.Load() }
 func (c *Carrier) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.other != nil {
-		return c.other.Write(p)
+	if c.detached != nil {
+		return c.detached.Write(p)
 	}
 	if c.stall == 0 {
-		return c.w.write(p)
+		return c.conn.write(p)
 	}
-	if c.held == nil {
-		c.held = gathers.Get().(*[gathered]byte)[:0]
+	if c.buffered == nil {
+		c.buffered = writeBuffers.Get().(*[maxBuffered]byte)[:0]
 	}
-	if len(c.held)+len(p) > gathered {
+	if len(c.buffered)+len(p) > maxBuffered {
 		if err := c.flush(); err != nil {
 			return 0, err
 		}
 	}
-	if len(p) > gathered {
-		return len(p), c.w.Write(p, c.stall)
+	if len(p) > maxBuffered {
+		return len(p), c.conn.Write(p, c.stall)
 	}
-	c.held = append(c.held, p...)
+	c.buffered = append(c.buffered, p...)
 	return len(p), nil
 }
 
-// gather makes writes wait for send. stall is the limit of Conn.Write for sending them.
-func (c *Carrier) gather(stall time.Duration) {
+// startBuffering buffers writes until finishBuffering is called. stall is the timeout for writing
+// the buffer, as in Conn.Write.
+func (c *Carrier) startBuffering(stall time.Duration) {
 	c.mu.Lock()
 	c.stall = stall
 	c.mu.Unlock()
 }
 
-// send writes the gathered data and stops gathering.
-func (c *Carrier) send() error {
+// finishBuffering writes the buffered data and stops buffering.
+func (c *Carrier) finishBuffering() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	err := c.flush()
-	if c.held != nil {
-		gathers.Put((*[gathered]byte)(c.held[:gathered]))
-		c.held = nil
+	if c.buffered != nil {
+		writeBuffers.Put((*[maxBuffered]byte)(c.buffered[:maxBuffered]))
+		c.buffered = nil
 	}
 	c.stall = 0
 	return err
 }
 
 func (c *Carrier) flush() error {
-	err := c.w.Write(c.held, c.stall)
-	c.held = c.held[:0]
+	err := c.conn.Write(c.buffered, c.stall)
+	c.buffered = c.buffered[:0]
 	return err
 }

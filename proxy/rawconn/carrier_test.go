@@ -23,7 +23,7 @@ func carrierOf(c *Conn) *Carrier {
 	if by := NewCarrier(c); by != nil {
 		return by
 	}
-	return &Carrier{Conn: c.Conn, w: c}
+	return &Carrier{Conn: c.Conn, conn: c}
 }
 
 // secured returns both ends of a TLS connection, the first one over a Carrier.
@@ -120,7 +120,7 @@ func TestCarrierGathers(t *testing.T) {
 		c, peer := pair(t)
 		by := carrierOf(c)
 		var _ net.Conn = by
-		by.gather(testkit.Patience)
+		by.startBuffering(testkit.Patience)
 		for _, part := range []string{"one ", "and ", "the other"} {
 			if n, err := by.Write([]byte(part)); n != len(part) || err != nil {
 				t.Fatal(n, err)
@@ -132,7 +132,7 @@ func TestCarrierGathers(t *testing.T) {
 			t.Errorf("%q has been sent already", buf[:n])
 		}
 		_ = peer.SetReadDeadline(time.Now().Add(testkit.Patience))
-		if err := by.send(); err != nil {
+		if err := by.finishBuffering(); err != nil {
 			t.Fatal(err)
 		}
 		if n, err := peer.Read(buf); string(buf[:n]) != "one and the other" {
@@ -145,7 +145,7 @@ func TestCarrierGathers(t *testing.T) {
 		if n, err := peer.Read(buf); string(buf[:n]) != "at once" {
 			t.Errorf("%q, %v", buf[:n], err)
 		}
-		if by.held != nil {
+		if by.buffered != nil {
 			t.Error("memory is kept")
 		}
 	})

@@ -10,16 +10,15 @@ import (
 	"time"
 )
 
-// ErrInterrupted is returned by a Read that Interrupt ended.
+// ErrInterrupted is returned by a read or write that was ended by Interrupt or InterruptWrite.
 var ErrInterrupted = errors.New("read interrupted")
 
-// Instant is a point in time on this process's monotonic clock. 0 as a limit
-// means none.
+// Instant is a point in time on this process's monotonic clock. As a deadline, 0 means none.
 type Instant time.Duration
 
 var (
 	start   = time.Now()
-	longAgo = time.Unix(1, 0) // in the past for every clock, also that of synctest
+	longAgo = time.Unix(1, 0) // in the past on every clock, including the fake clock of testing/synctest
 )
 
 // Now returns the current instant; it is never 0.
@@ -31,56 +30,60 @@ func (i Instant) After(d time.Duration) Instant { return i + Instant(d) }
 // Sub returns the time from j to i.
 func (i Instant) Sub(j Instant) time.Duration { return time.Duration(i - j) }
 
-// Time returns the instant as wall clock with monotonic reading.
+// Time converts the instant to a time.Time with a monotonic reading.
 func (i Instant) Time() time.Time { return start.Add(time.Duration(i)) }
 
-// Conn is a connection. One goroutine may read while another writes; any goroutine may call
-// Close and Interrupt.
+// Conn wraps a net.Conn. One goroutine may read while another writes. Any goroutine may call Close
+// and Interrupt.
 type Conn struct {
 	net.Conn
-	raw syscall.RawConn // nil: plain reads and writes
-	by  *Carrier        // the connection below TLS; nil: no TLS, or another type
+	raw     syscall.RawConn // nil if reads and writes go through the net.Conn
+	carrier *Carrier        // the Carrier underneath a TLS connection, or nil
 
-	resumes bool   // a write can continue after its deadline
-	shared  shared // nil: the connection is not shared
+	resumable bool         // a write can be continued after its deadline has expired, which TLS cannot do
+	shared    sharedStream // not nil if the connection is one stream among several
 
-	in          direction
-	out         direction
-	interrupted atomic.Bool // reading
-	stopped     atomic.Bool // writing
+	in               direction
+	out              direction
+	readInterrupted  atomic.Bool
+	writeInterrupted atomic.Bool
 
-	peek   func(fd uintptr)
-	peeked [1]byte
-	first  [1]byte
-	quiet  bool
+	// These fields are kept here so that Quiet and ReadLeased do not allocate.
+	peek      func(fd uintptr)
+	peeked    [1]byte
+	firstByte [1]byte
+	quiet     bool // the result of peek
 }
 
-// Lease provides the buffer for a read only when there is something to read, so that a waiting
-// connection needs none.
+// Lease provides a read buffer on demand, so that a connection needs no buffer while it waits.
 type Lease interface {
 	// Take returns a buffer to read into.
 	Take() []byte
-	// Return gives the buffer back: there was nothing to read yet.
+	// Return gives the buffer back, because there was nothing to read yet.
 	Return()
 }
 
-// shared is one of several streams on a connection. Its writes can continue after a deadline.
-type shared interface {
-	// Behind reports whether a write that met its deadline has waited for other streams, and not
-	// for the peer.
-	Behind() bool
+// sharedStream is one of several streams on a connection. Its writes can be continued after a
+// deadline has expired.
+type sharedStream interface {
+	// DelayedByOthers reports whether a write that has timed out was waiting for other streams
+	// rather than for the peer.
+	DelayedByOthers() bool
 }
 
-// direction is the state of one direction, owned by the goroutine using it.
+// direction is the state of reading or of writing. It belongs to the goroutine that reads or
+// writes. It also carries the arguments and results of call, which avoids allocating a closure for
+// each call.
 type direction struct {
-	buf   []byte
-	lease Lease
-	n     int
-	err   error
-	armed Instant // limit set on the descriptor, 0 for none
-	late  bool    // the limit has passed: do what needs no waiting
-	some  bool    // a write ends when the socket is full
-	call  func(fd uintptr) bool
+	buf       []byte
+	lease     Lease
+	n         int
+	err       error
+	deadline  Instant // the deadline that is set on the connection, or 0
+	noWait    bool    // try the system call once, although the deadline has passed
+	partialOK bool    // a write returns as soon as the socket is full
+	// rawRead or rawWrite
+	call func(fd uintptr) bool
 }
 
 // New wraps c. It uses raw system calls if c is a TCP connection, a Unix socket, or TLS on a Carrier, and the
@@ -93,17 +96,17 @@ func New(c net.Conn) *Conn {
 			w.in.call, w.out.call, w.peek = w.rawRead, w.rawWrite, w.rawPeek
 		}
 	}
-	if over, ok := c.(interface{ NetConn() net.Conn }); ok {
-		w.by, _ = over.NetConn().(*Carrier)
+	if tlsConn, ok := c.(interface{ NetConn() net.Conn }); ok {
+		w.carrier, _ = tlsConn.NetConn().(*Carrier)
 	}
-	w.resumes = isSocket(c)
-	if r, ok := c.(shared); ok {
-		w.resumes, w.shared = true, r
+	w.resumable = isSocket(c)
+	if r, ok := c.(sharedStream); ok {
+		w.resumable, w.shared = true, r
 	}
 	return w
 }
 
-// isSocket reports whether c is a connection of the system, with nothing in between.
+// isSocket reports whether c is a plain socket, without a wrapper such as TLS.
 func isSocket(c net.Conn) bool {
 	switch c.(type) {
 	case *net.TCPConn, *net.UnixConn:
@@ -112,149 +115,147 @@ func isSocket(c net.Conn) bool {
 	return false
 }
 
-// Read reads once into p, waiting until limit at most. The error satisfies
-// os.ErrDeadlineExceeded after the limit and is io.EOF at the end.
+// Read reads once into p, waiting until limit at the latest. After limit, the error matches
+// os.ErrDeadlineExceeded. At the end of the input it is io.EOF.
 func (c *Conn) Read(p []byte, limit Instant) (int, error) {
 	for {
-		if limit == 0 || c.in.armed == 0 || c.in.armed > limit {
-			c.arm(&c.in, limit, c.SetReadDeadline)
+		if limit == 0 || c.in.deadline == 0 || c.in.deadline > limit {
+			c.setDeadline(&c.in, limit, c.SetReadDeadline)
 		}
-		// Interrupt sets the flag before its deadline: either the flag is seen here, or
-		// its deadline replaces the one just set.
-		if c.interrupted.Load() {
+		// Interrupt sets the flag before it sets its deadline. So either the flag is seen here, or
+		// the deadline of Interrupt replaces the deadline that was just set.
+		if c.readInterrupted.Load() {
 			return 0, ErrInterrupted
 		}
 		n, err := c.read(p)
 		if err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
-		if c.interrupted.Load() {
+		if c.readInterrupted.Load() {
 			return 0, ErrInterrupted
 		}
 		if limit != 0 && Now() >= limit {
-			return c.readLate(p)
+			return c.readAfterDeadline(p)
 		}
-		c.in.armed = 0
+		c.in.deadline = 0
 	}
 }
 
-// readLate reads what has come by the limit. The process may have been stopped, or have had no
-// processor, since it began to wait: then the delay is not the peer's.
-func (c *Conn) readLate(p []byte) (int, error) {
+// readAfterDeadline reads any data that has already arrived. The process may have been stopped or
+// starved of CPU since it began to wait, and the peer must not time out because of that.
+func (c *Conn) readAfterDeadline(p []byte) (int, error) {
 	in := &c.in
-	if c.by != nil {
-		in = &c.by.w.in
+	if c.carrier != nil {
+		in = &c.carrier.conn.in
 	} else if c.raw == nil {
 		return 0, os.ErrDeadlineExceeded
 	}
-	in.late = true
+	in.noWait = true
 	n, err := c.read(p)
-	in.late = false
+	in.noWait = false
 	return n, err
 }
 
-// piece is the size of one write to a connection that cannot continue after an expired
-// deadline, such as TLS: a TLS record.
-const piece = 16 << 10
+// maxTLSWrite is the size of one write to a connection that is not resumable. It is one TLS record.
+const maxTLSWrite = 16 << 10
 
-// Write writes all of p. It fails when nothing could be written for as long as
-// stall.
+// Write writes all of p. It fails if no byte can be written for the duration stall.
 func (c *Conn) Write(p []byte, stall time.Duration) error {
-	if c.by != nil {
-		return c.writeBy(p, stall)
+	if c.carrier != nil {
+		return c.writeThroughCarrier(p, stall)
 	}
 	limit := Now().After(stall)
 	for len(p) > 0 {
 		part := p
-		if !c.resumes { // an older deadline would break it
-			part, c.out.armed = p[:min(len(p), piece)], 0
+		if !c.resumable { // always set a new deadline, because an expired one would break the connection
+			part, c.out.deadline = p[:min(len(p), maxTLSWrite)], 0
 		}
-		if c.out.armed == 0 || c.out.armed > limit {
-			c.arm(&c.out, limit, c.SetWriteDeadline)
+		if c.out.deadline == 0 || c.out.deadline > limit {
+			c.setDeadline(&c.out, limit, c.SetWriteDeadline)
 		}
 		n, err := c.write(part)
-		late := c.out.late
-		p, c.out.late = p[n:], false
+		wasLastTry := c.out.noWait
+		p, c.out.noWait = p[n:], false
 		if err == nil {
 			if len(p) > 0 {
 				limit = Now().After(stall)
 			}
 			continue
 		}
-		if !c.resumes || !errors.Is(err, os.ErrDeadlineExceeded) {
+		if !c.resumable || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return err
 		}
 		now := Now()
-		if n > 0 || c.shared != nil && c.shared.Behind() {
+		if n > 0 || (c.shared != nil && c.shared.DelayedByOthers()) {
 			limit = now.After(stall)
 		}
 		if now >= limit {
-			if late || c.raw == nil {
+			if wasLastTry || c.raw == nil {
 				return err
 			}
-			c.out.late = true // see readLate
+			c.out.noWait = true // try once more, for the same reason as readAfterDeadline
 		}
-		c.out.armed = 0
+		c.out.deadline = 0
 	}
 	return nil
 }
 
-// writeBy is Write over a Carrier, which applies the limit.
-func (c *Conn) writeBy(p []byte, stall time.Duration) error {
-	c.by.gather(stall)
+// writeThroughCarrier is Write for TLS on a Carrier. The Carrier applies the timeout.
+func (c *Conn) writeThroughCarrier(p []byte, stall time.Duration) error {
+	c.carrier.startBuffering(stall)
 	_, err := c.Conn.Write(p)
-	return errors.Join(err, c.by.send())
+	return errors.Join(err, c.carrier.finishBuffering())
 }
 
 // WriteSome waits until at least a part of p is written or InterruptWrite is called, and returns how
 // many bytes were written. The connection must not use TLS, which cannot continue after an
 // interrupted write.
 func (c *Conn) WriteSome(p []byte) (int, error) {
-	if c.out.armed != 0 {
-		c.out.armed = 0
+	if c.out.deadline != 0 {
+		c.out.deadline = 0
 		_ = c.SetWriteDeadline(time.Time{})
 	}
-	// See Read.
-	if c.stopped.Load() {
+	// See Read for why the flag is checked after the deadline has been set.
+	if c.writeInterrupted.Load() {
 		return 0, ErrInterrupted
 	}
-	c.out.some = true
+	c.out.partialOK = true
 	n, err := c.write(p)
-	c.out.some = false
+	c.out.partialOK = false
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = ErrInterrupted
 	}
 	return n, err
 }
 
-// InterruptWrite makes a WriteSome that waits, and every later one, return
-// ErrInterrupted until ResumeWrite is called.
+// InterruptWrite makes a blocked WriteSome, and every later one, return ErrInterrupted until
+// ResumeWrite is called.
 func (c *Conn) InterruptWrite() {
-	c.stopped.Store(true)
+	c.writeInterrupted.Store(true)
 	_ = c.SetWriteDeadline(longAgo)
 }
 
 // ResumeWrite undoes InterruptWrite. The caller must be the only writer.
 func (c *Conn) ResumeWrite() {
-	c.stopped.Store(false)
-	c.out.armed = 0
+	c.writeInterrupted.Store(false)
+	c.out.deadline = 0
 	_ = c.SetWriteDeadline(time.Time{})
 }
 
-// Interrupt makes a Read that waits, and every later one, return
-// ErrInterrupted until Resume is called.
+// Interrupt makes a blocked Read, and every later one, return ErrInterrupted until Resume is
+// called.
 func (c *Conn) Interrupt() {
-	c.interrupted.Store(true)
+	c.readInterrupted.Store(true)
 	_ = c.SetReadDeadline(longAgo) // fails only on a closed connection
 }
 
 // Resume undoes Interrupt. The caller must be the only reader.
 func (c *Conn) Resume() {
-	c.interrupted.Store(false)
-	c.in.armed = 0
+	c.readInterrupted.Store(false)
+	c.in.deadline = 0
 }
 
-// CloseWrite shuts down the writing side when the connection can do that.
+// CloseWrite shuts down the sending side, if the connection supports that.
 func (c *Conn) CloseWrite() error {
 	if h, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return h.CloseWrite()
@@ -262,11 +263,11 @@ func (c *Conn) CloseWrite() error {
 	return nil
 }
 
-// Abort closes the connection so that the peer sees a reset: a body whose end
-// is the connection's end must not look complete when it is not.
+// Abort closes the connection with a reset. A body that is delimited by the end of the connection
+// would otherwise look complete when it is not.
 func (c *Conn) Abort() {
 	conn := c.Conn
-	for { // below TLS, which would say that this is the end
+	for { // bypass TLS, whose Close would announce a proper end
 		inner, ok := conn.(interface{ NetConn() net.Conn })
 		if !ok {
 			break
@@ -279,11 +280,11 @@ func (c *Conn) Abort() {
 	_ = conn.Close()
 }
 
-// ReadLeased is Read into a buffer from lease. The buffer is not returned if the read got data
-// or met the end.
+// ReadLeased is like Read, but reads into a buffer from lease. If it reads data or reaches the end
+// of the input, the caller is responsible for returning the buffer.
 func (c *Conn) ReadLeased(lease Lease, limit Instant) (n int, err error) {
 	if c.raw == nil {
-		return c.readFirst(lease, limit)
+		return c.readLeasedPortable(lease, limit)
 	}
 	c.in.lease = lease
 	n, err = c.Read(nil, limit)
@@ -291,31 +292,31 @@ func (c *Conn) ReadLeased(lease Lease, limit Instant) (n int, err error) {
 	return n, err
 }
 
-// Leases reports whether ReadLeased takes a buffer only when there is something to read. If not,
-// it reads a single byte first, which is worth it only for a long wait.
+// Leases reports whether ReadLeased can wait without a buffer at no extra cost. Otherwise
+// ReadLeased may read a single byte first, which pays off only for a long wait.
 func (c *Conn) Leases() bool { return c.raw != nil }
 
-// readFirst is ReadLeased for connections that cannot tell whether there is something to read: it
-// waits for one byte and leaves the rest for the next Read.
-func (c *Conn) readFirst(lease Lease, limit Instant) (n int, err error) {
+// readLeasedPortable is ReadLeased without raw system calls. Unless the connection offers a better
+// way, it waits for a single byte and leaves the rest for the next Read.
+func (c *Conn) readLeasedPortable(lease Lease, limit Instant) (n int, err error) {
 	if r, ok := c.Conn.(interface{ Ready() bool }); ok && r.Ready() {
 		return c.Read(lease.Take(), limit)
 	}
-	if _, ok := c.Conn.(interface{ Waits() }); ok { // without a buffer, too
+	if _, ok := c.Conn.(interface{ BlocksOnEmptyRead() }); ok { // a Read into an empty buffer blocks until there is data
 		if _, err = c.Read(nil, limit); err == nil || errors.Is(err, io.EOF) {
 			return c.Read(lease.Take(), limit)
 		}
 		return 0, err
 	}
-	n, err = c.Read(c.first[:], limit)
+	n, err = c.Read(c.firstByte[:], limit)
 	if err == nil || errors.Is(err, io.EOF) {
-		copy(lease.Take(), c.first[:n])
+		copy(lease.Take(), c.firstByte[:n])
 	}
 	return n, err
 }
 
-// More reports whether a Read would return at once, as far as that is known. No other goroutine
-// may read at the same time.
+// More reports whether a Read is known to return without waiting. No other goroutine may read at
+// the same time.
 func (c *Conn) More() bool {
 	if c.raw == nil {
 		r, ok := c.Conn.(interface{ Ready() bool })
@@ -324,8 +325,9 @@ func (c *Conn) More() bool {
 	return !c.Quiet()
 }
 
-func (c *Conn) arm(d *direction, limit Instant, set func(time.Time) error) {
-	if limit == 0 && d.armed == 0 {
+// setDeadline sets the deadline of the direction d to limit, using set.
+func (c *Conn) setDeadline(d *direction, limit Instant, set func(time.Time) error) {
+	if limit == 0 && d.deadline == 0 {
 		if d == &c.out {
 			return
 		}
@@ -333,12 +335,12 @@ func (c *Conn) arm(d *direction, limit Instant, set func(time.Time) error) {
 		_ = set(time.Time{})
 		return
 	}
-	d.armed = limit
+	d.deadline = limit
 	if limit == 0 {
 		_ = set(time.Time{})
 		return
 	}
-	_ = set(limit.Time()) // fails only on a closed connection: the call will say so
+	_ = set(limit.Time()) // fails only on a closed connection, which the read or write will report
 }
 
 func (c *Conn) read(p []byte) (int, error) {
@@ -347,8 +349,8 @@ func (c *Conn) read(p []byte) (int, error) {
 	}
 	c.in.buf, c.in.n, c.in.err = p, 0, nil
 	var err error
-	if c.in.late {
-		err = c.atOnce(&c.in)
+	if c.in.noWait {
+		err = c.callWithoutWaiting(&c.in)
 	} else {
 		err = c.raw.Read(c.in.call)
 	}
@@ -365,8 +367,8 @@ func (c *Conn) write(p []byte) (int, error) {
 	}
 	c.out.buf, c.out.n, c.out.err = p, 0, nil
 	var err error
-	if c.out.late {
-		err = c.atOnce(&c.out)
+	if c.out.noWait {
+		err = c.callWithoutWaiting(&c.out)
 	} else {
 		err = c.raw.Write(c.out.call)
 	}
@@ -377,8 +379,9 @@ func (c *Conn) write(p []byte) (int, error) {
 	return c.out.n, err
 }
 
-// atOnce makes the call of d whatever the deadline is. It fails if the call would block.
-func (c *Conn) atOnce(d *direction) error {
+// callWithoutWaiting makes the system call of d once, ignoring the deadline. It returns
+// os.ErrDeadlineExceeded if the call would block.
+func (c *Conn) callWithoutWaiting(d *direction) error {
 	done := false
 	err := c.raw.Control(func(fd uintptr) { done = d.call(fd) })
 	if err == nil && !done {

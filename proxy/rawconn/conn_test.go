@@ -182,7 +182,7 @@ type waiter struct {
 	reads []int // sizes of the buffers
 }
 
-func (w *waiter) Waits() {}
+func (w *waiter) BlocksOnEmptyRead() {}
 
 func (w *waiter) Read(p []byte) (int, error) {
 	w.reads = append(w.reads, len(p))

@@ -6,14 +6,16 @@ import (
 	"time"
 )
 
-// Presence waits for signs that the peer leaves, without reading. One may be in use at a time, and
-// no other goroutine may read from the connection meanwhile. Interrupt ends a wait.
+// Presence detects that the peer is leaving, without reading from the connection. Only one Presence
+// may be in use at a time, and no other goroutine may read from the connection meanwhile.
+// Conn.Interrupt ends a wait.
 type Presence struct {
 	c   *Conn
 	raw syscall.RawConn
 }
 
-// Presence returns a Presence for the peer, or nil if the system or the connection cannot tell.
+// Presence returns a Presence for the peer, or nil if the system or the connection does not support
+// it.
 func (c *Conn) Presence() *Presence {
 	conn := c.Conn
 	for {
@@ -34,21 +36,21 @@ func (c *Conn) Presence() *Presence {
 	return &Presence{c, raw}
 }
 
-// Closing waits until the peer has closed its sending side. It returns false if the wait was
+// WaitClosing waits until the peer has closed its sending side. It returns false if the wait was
 // interrupted.
-func (p *Presence) Closing() bool { return p.wait(peerClosing | peerGone) }
+func (p *Presence) WaitClosing() bool { return p.wait(peerClosing | peerGone) }
 
-// Gone waits until the connection has failed. It returns false if the wait was interrupted.
-func (p *Presence) Gone() bool { return p.wait(peerGone) }
+// WaitGone waits until the connection has failed. It returns false if the wait was interrupted.
+func (p *Presence) WaitGone() bool { return p.wait(peerGone) }
 
-func (p *Presence) wait(signs int16) (seen bool) {
-	p.c.in.armed = 0
+func (p *Presence) wait(events int16) (seen bool) {
+	p.c.in.deadline = 0
 	_ = p.c.SetReadDeadline(time.Time{})
-	if p.c.interrupted.Load() { // see Read
+	if p.c.readInterrupted.Load() { // see Read
 		return false
 	}
 	_ = p.raw.Read(func(fd uintptr) bool {
-		seen = state(fd)&signs != 0
+		seen = pollState(fd)&events != 0
 		return seen
 	})
 	return seen

@@ -11,8 +11,8 @@ import (
 
 const rawCalls = true
 
-// rawRead is called by the runtime's poller until it returns true. The system call cannot block,
-// so it need not be announced to the scheduler.
+// rawRead is called by the runtime's poller until it returns true. The system call cannot block, so
+// the scheduler need not be notified of it.
 func (c *Conn) rawRead(fd uintptr) bool {
 	if c.in.lease != nil {
 		c.in.buf = c.in.lease.Take()
@@ -40,6 +40,7 @@ func (c *Conn) rawRead(fd uintptr) bool {
 	}
 }
 
+// rawWrite is the counterpart of rawRead for writing.
 func (c *Conn) rawWrite(fd uintptr) bool {
 	for c.out.n < len(c.out.buf) {
 		rest := c.out.buf[c.out.n:]
@@ -48,7 +49,7 @@ func (c *Conn) rawWrite(fd uintptr) bool {
 		switch {
 		case errno == syscall.EINTR:
 		case errno == syscall.EAGAIN:
-			return c.out.some && c.out.n > 0
+			return c.out.partialOK && c.out.n > 0
 		case errno != 0:
 			c.out.err = os.NewSyscallError("write", errno)
 			return true
@@ -59,12 +60,12 @@ func (c *Conn) rawWrite(fd uintptr) bool {
 	return true
 }
 
-// Quiet reports whether the connection is open and has nothing to read, as a kept connection to a
-// backend must be before it gets a request. Only one goroutine may call it at a time.
+// Quiet reports whether the connection is open and has nothing to read. An idle backend connection
+// must be quiet before it is reused. Only one goroutine may call Quiet at a time.
 func (c *Conn) Quiet() bool {
-	if c.by != nil { // what has come may be messages of TLS itself
+	if c.carrier != nil { // pending data may be TLS control messages, so check only that it is open
 		open := false
-		err := c.by.w.raw.Control(func(fd uintptr) { open = state(fd) == 0 })
+		err := c.carrier.conn.raw.Control(func(fd uintptr) { open = pollState(fd) == 0 })
 		return err == nil && open
 	}
 	if c.raw == nil {
@@ -81,19 +82,19 @@ func (c *Conn) rawPeek(fd uintptr) {
 	c.quiet = errno == syscall.EAGAIN
 }
 
-// Signs in the state of a connection.
+// The poll events that show that a peer is leaving.
 const (
 	peerClosing = 0x2000     // POLLRDHUP
 	peerGone    = 0x8 | 0x10 // POLLERR and POLLHUP
 )
 
-// state returns the signs that the connection has now.
-func state(fd uintptr) int16 {
-	p := struct {
-		fd           int32
-		asked, given int16
-	}{fd: int32(fd), asked: peerClosing}
+// pollState returns the peerClosing and peerGone events that are pending on fd, without waiting.
+func pollState(fd uintptr) int16 {
+	p := struct { // struct pollfd
+		fd              int32
+		events, revents int16
+	}{fd: int32(fd), events: peerClosing}
 	var now syscall.Timespec
 	_, _, _ = syscall.RawSyscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&p)), 1, uintptr(unsafe.Pointer(&now)), 0, 0, 0)
-	return p.given
+	return p.revents
 }

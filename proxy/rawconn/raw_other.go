@@ -10,8 +10,8 @@ func (c *Conn) rawPeek(uintptr)       {}
 
 const peerClosing, peerGone = 0, 0
 
-func state(uintptr) int16 { return 0 }
+func pollState(uintptr) int16 { return 0 }
 
-// Quiet returns true: without raw calls only a read can tell, and a closed connection fails when
-// it is used.
+// Quiet always returns true, because without raw system calls only a read could tell. A closed
+// connection then fails when it is used.
 func (c *Conn) Quiet() bool { return true }

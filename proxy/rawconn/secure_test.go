@@ -51,7 +51,7 @@ func TestDeadlineOfEachWrite(t *testing.T) {
 				}
 			}
 		}
-		if len(o.written) < 5 || o.most > piece {
+		if len(o.written) < 5 || o.most > maxTLSWrite {
 			t.Errorf("%d writes of up to %d bytes: a slow client has too little time", len(o.written), o.most)
 		}
 	})

@@ -8,21 +8,21 @@ import (
 	"time"
 )
 
-// filePiece is how much of a file is sent between two looks at the clock.
-const filePiece = 4 << 20
+// sendFileChunk is how much of a file is sent before the write deadline is renewed.
+const sendFileChunk = 4 << 20
 
-// SendFile writes the next size bytes of f, and returns how many it has written. It fails when nothing
-// could be written for as long as stall, and with io.ErrUnexpectedEOF if f is shorter. Over TCP
-// the system copies the file; else the data goes through a buffer from lease.
+// SendFile writes the next size bytes of f, and returns how many it has written. It fails if no
+// byte can be written for the duration stall, and returns io.ErrUnexpectedEOF if f is too short.
+// Over plain TCP the kernel copies the file. Otherwise the data goes through a buffer from lease.
 func (c *Conn) SendFile(f *os.File, size int64, stall time.Duration, lease Lease) (sent int64, err error) {
 	tcp, ok := c.Conn.(*net.TCPConn)
 	if !ok {
 		return c.copyFile(f, size, stall, lease.Take())
 	}
-	defer func() { c.out.armed = 0 }()
+	defer func() { c.out.deadline = 0 }()
 	for sent < size {
 		_ = c.SetWriteDeadline(Now().After(stall).Time())
-		n, err := tcp.ReadFrom(&io.LimitedReader{R: f, N: min(size-sent, filePiece)})
+		n, err := tcp.ReadFrom(&io.LimitedReader{R: f, N: min(size-sent, sendFileChunk)})
 		sent += n
 		switch {
 		case err != nil && (n == 0 || !errors.Is(err, os.ErrDeadlineExceeded)):

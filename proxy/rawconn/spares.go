@@ -2,32 +2,33 @@ package rawconn
 
 import "sync/atomic"
 
-// Spares limits how many connections to servers are kept without a request: they take
-// descriptors that other requests need. Nil is no limit. It is safe for concurrent use.
+// Spares limits the number of idle backend connections, because they occupy descriptors that other
+// requests may need. A nil *Spares has no limit. It is safe for concurrent use.
 type Spares struct {
-	most int64
-	kept atomic.Int64
+	limit int64
+	kept  atomic.Int64
 }
 
-// NewSpares returns Spares for most connections.
-func NewSpares(most int) *Spares { return &Spares{most: int64(most)} }
+// NewSpares returns a Spares that allows limit idle connections.
+func NewSpares(limit int) *Spares { return &Spares{limit: int64(limit)} }
 
-// Keep reports whether one more connection may be kept, and counts it.
+// Keep reserves room for one idle connection. It returns false if the limit has been reached.
 func (s *Spares) Keep() bool { return s.Reserve(1) }
 
-// Reserve reports whether n more may be kept, and counts them.
+// Reserve reserves room for n idle connections. It returns false, and reserves nothing, if that
+// would exceed the limit.
 func (s *Spares) Reserve(n int) bool {
 	if s == nil {
 		return true
 	}
-	if s.kept.Add(int64(n)) > s.most {
+	if s.kept.Add(int64(n)) > s.limit {
 		s.kept.Add(-int64(n))
 		return false
 	}
 	return true
 }
 
-// Free ends the keeping of n connections: they are used again, or closed.
+// Free releases the room of n connections that have been reused or closed.
 func (s *Spares) Free(n int) {
 	if s != nil {
 		s.kept.Add(-int64(n))

@@ -1,7 +1,8 @@
 package rawconn
 
-// GrowStack gives the stack of a new goroutine the size that a request needs. Otherwise it doubles
-// several times, and each time everything on it is adjusted.
+// GrowStack grows the stack of a new goroutine in one step to the size that a request needs.
+// Otherwise the stack would double several times, and be copied each time. The result has no
+// meaning; it only keeps the compiler from removing the array.
 //
 //go:noinline
 func GrowStack() byte {

@@ -11,42 +11,45 @@ import (
 
 var tunnelBuffers = sync.Pool{New: func() any { return new([32 << 10]byte) }}
 
-// Tunnel copies bytes both ways between a client and a server until both have ended, one fails, both are silent
-// for longer than silence, or a write makes no progress for stall. The end of one direction is
-// forwarded, and the other direction continues, but not without a client. It returns the number of bytes from
-// each.
-func Tunnel(client, server *Conn, silence, stall time.Duration) (fromClient, fromServer int64) {
-	var last atomic.Int64
-	last.Store(int64(Now()))
-	var in, out atomic.Bool // that direction has ended
+// Tunnel copies bytes in both directions between a client and a backend, and returns the number of
+// bytes from each. It returns when both directions have ended, when one fails, when both have been
+// silent for longer than silence, or when a write makes no progress for stall. If one side closes
+// its sending side, Tunnel forwards that, and the other direction continues as long as the client
+// is there.
+func Tunnel(client, backend *Conn, silence, stall time.Duration) (fromClient, fromBackend int64) {
+	var lastActivity atomic.Int64
+	lastActivity.Store(int64(Now()))
+	var clientEnded, backendEnded atomic.Bool
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		fromClient = oneWay(server, client, &last, silence, stall, &in)
-		// Nothing reads from the client any more, and a silent server would never learn that it has vanished.
-		if p := client.Presence(); p != nil && !out.Load() && p.Gone() && !out.Load() {
-			server.Abort()
+		fromClient = copyOneWay(backend, client, &lastActivity, silence, stall, &clientEnded)
+		// Nothing reads from the client any more. Without this watch, a silent backend would never
+		// learn that the client has vanished.
+		if p := client.Presence(); p != nil && !backendEnded.Load() && p.WaitGone() && !backendEnded.Load() {
+			backend.Abort()
 			client.Abort()
 		}
 	}()
-	fromServer = oneWay(client, server, &last, silence, stall, &out)
-	if in.Load() {
+	fromBackend = copyOneWay(client, backend, &lastActivity, silence, stall, &backendEnded)
+	if clientEnded.Load() {
 		client.Interrupt()
 	}
 	<-done
 	client.Resume()
-	return fromClient, fromServer
+	return fromClient, fromBackend
 }
 
-// oneWay copies from src to dst and returns how much. ended is set before dst learns of the end.
-func oneWay(dst, src *Conn, last *atomic.Int64, silence, stall time.Duration, ended *atomic.Bool) (n int64) {
+// copyOneWay copies from src to dst and returns the number of bytes. It sets ended before dst can
+// see the end.
+func copyOneWay(dst, src *Conn, lastActivity *atomic.Int64, silence, stall time.Duration, ended *atomic.Bool) (n int64) {
 	defer ended.Store(true)
 	buf := tunnelBuffers.Get().(*[32 << 10]byte)
 	defer tunnelBuffers.Put(buf)
 	for {
-		m, err := src.Read(buf[:], Instant(last.Load()).After(silence))
+		m, err := src.Read(buf[:], Instant(lastActivity.Load()).After(silence))
 		if err != nil {
-			if errors.Is(err, os.ErrDeadlineExceeded) && Instant(last.Load()).After(silence) > Now() {
+			if errors.Is(err, os.ErrDeadlineExceeded) && Instant(lastActivity.Load()).After(silence) > Now() {
 				continue // there was data in the other direction
 			}
 			if errors.Is(err, io.EOF) {
@@ -56,7 +59,7 @@ func oneWay(dst, src *Conn, last *atomic.Int64, silence, stall time.Duration, en
 			}
 			break
 		}
-		last.Store(int64(Now()))
+		lastActivity.Store(int64(Now()))
 		n += int64(m)
 		if dst.Write(buf[:m], stall) != nil {
 			break

@@ -9,10 +9,10 @@ import (
 // TestBusyLaneStays: while others wait for a slot, a connection of HTTP/2 ends only if it has no request, whichever
 // of its requests has the connection's own slot.
 func TestBusyLaneStays(t *testing.T) {
-	l, leave := New(exchange.Config{Gate: exchange.NewGate(4), HTTP2: exchange.NewGate(4)}).openLane()
+	l, leave := New(exchange.Config{Gate: exchange.NewGate(4), HTTP2: exchange.NewGate(4)}).openSlots()
 	rounds := func() {
 		for range exchange.IdleEvictionRounds + 1 {
-			l.makeRoom()
+			l.evictIfIdle()
 		}
 	}
 	first, second := l.Take(), l.Take()

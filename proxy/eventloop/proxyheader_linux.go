@@ -1,0 +1,43 @@
+//go:build amd64 || arm64
+
+package eventloop
+
+import (
+	"net/netip"
+
+	"pingd/proxy/proxyproto"
+)
+
+// proxyHeader is the state of a connection that begins with a PROXY protocol header.
+type proxyHeader struct {
+	proxyproto.Header
+	buf  []byte // the incomplete header
+	done bool   // the header has been read
+}
+
+// setAddr sets the client's address and whether the client is a trusted proxy.
+func (c *client) setAddr(from netip.Addr) {
+	c.ipLen = uint8(len(from.AppendTo(c.ip[:0])))
+	c.trusted = c.l.e.cfg.Exchange.Trusts(from)
+}
+
+// readProxyHeader adds p to the PROXY protocol header and returns the bytes after the header. ok is
+// false until the header is complete. If the header is invalid, it closes the connection.
+func (c *client) readProxyHeader(p []byte) (rest []byte, ok bool) {
+	a := c.proxyHeader
+	a.buf = append(a.buf, p...)
+	h, n, err := proxyproto.Parse(a.buf)
+	switch {
+	case err != nil:
+		c.close(false)
+		return nil, false
+	case n == 0:
+		return nil, false
+	}
+	a.Header, a.done = h, true
+	if h.Source.IsValid() {
+		c.setAddr(h.Source.Addr().WithZone(""))
+	}
+	rest, a.buf = a.buf[n:], nil
+	return rest, true
+}
