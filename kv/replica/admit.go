@@ -116,7 +116,7 @@ func (r *Replica) checkDiskAndMemory(cmds []engine.Command, level uint8) (engine
 
 // refusesBlockedClient reports whether a lack of disk space has refused a blocking command that
 // carries a token. An earlier attempt with that token may have popped an element. The client's node
-// retries after a refusal of the whole group, but would take an error reply for the final outcome.
+// retries after a refusal of the complete group, but would treat an error reply as the final outcome.
 func refusesBlockedClient(cmds []engine.Command, a engine.Admission) bool {
 	if a.NoSpace == 0 {
 		return false

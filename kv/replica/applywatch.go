@@ -18,7 +18,7 @@ import (
 
 const (
 	// stuckAfter is how long one entry may take before the node counts as stuck. A script
-	// that uses its whole budget takes a few seconds.
+	// that uses its entire budget takes a few seconds.
 	stuckAfter = 10 * time.Second
 	// stuckLogInterval is the time between log lines about the same entry.
 	stuckLogInterval = time.Minute
@@ -47,7 +47,7 @@ func (s *StuckEntry) Error() string {
 type applyWatch struct {
 	fsm.StateMachine
 	marker *applyMarker
-	// suspect is the index of an entry that is likely to crash or hang the node again; 0: none.
+	// suspect is the index of an entry that is likely to crash or hang the node again, or 0.
 	suspect uint64
 	// waitsForRead reports whether the current entry is waiting for the engine's lock.
 	waitsForRead func() bool

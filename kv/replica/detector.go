@@ -8,7 +8,7 @@ import (
 
 // failureDetector decides when a silent peer counts as failed.
 //
-// A fixed timeout would be either slow on a calm machine or cause needless elections on a busy one.
+// A fixed timeout would either be slow on a calm machine or cause needless elections on a busy one.
 // So the timeout is minTimeout while everything is on time. When a heartbeat, this node's own timer
 // or its disk is late, the machines are busy. The timeout then becomes three times that delay, and
 // decays slowly once the delays stop.
@@ -57,7 +57,8 @@ func (d *failureDetector) check(since, asleep, silence time.Duration) (gone bool
 	decay := math.Exp2(-since.Seconds() / delayHalfLife.Seconds())
 	d.delay, d.longestDelay = time.Duration(float64(d.delay)*decay), time.Duration(float64(d.longestDelay)*decay)
 	d.recordDelay(asleep)
-	// the peer was heard late; shorter gaps are normal, see heartbeatsPerTimeout
+	// The peer has been heard again after a long gap. Shorter gaps are normal (see
+	// heartbeatsPerTimeout).
 	if silence < d.lastSilence && d.awakeSilence > d.minTimeout*2/5 {
 		d.recordDelay(d.awakeSilence)
 	}

@@ -54,7 +54,7 @@ const (
 	// minRoom is the room in the last segment below which a full disk blocks the log. It is enough
 	// for the largest entry that a leader with a full disk makes.
 	minRoom = 3 << 20
-	// electionRoom is enough for the entries that a new leader must commit before it answers reads.
+	// electionRoom is enough for the entries that a new leader must commit before it serves reads.
 	electionRoom = 128 << 10
 )
 

@@ -53,7 +53,8 @@ func (r *Replica) Publish(ctx context.Context, channel, payload []byte) (int64, 
 	}
 	total := r.publishLocally(channel, payload)
 	for _, d := range deliveries {
-		// a response that has arrived counts even if the wait for another node used up the time
+		// A response that has arrived counts even if the wait for another node has used up the
+		// time.
 		if len(d.subscribers) > 0 {
 			total += <-d.subscribers
 			continue

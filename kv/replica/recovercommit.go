@@ -22,7 +22,7 @@ const recoveryFact = "recovery"
 // pendingRecovery is the durable state of a Commit. A node does not start while there is one:
 // it might have the new cluster ID with the old data and the old members.
 type pendingRecovery struct {
-	Index uint64 `json:"index,omitempty"` // of the new snapshot; 0: no Commit is pending
+	Index uint64 `json:"index,omitempty"` // index of the new snapshot; 0 if no Commit is pending
 	Saved string `json:"saved,omitempty"` // name of the copy of the old files; empty if nothing is dropped
 }
 

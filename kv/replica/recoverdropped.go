@@ -74,7 +74,8 @@ func (r *Recovery) EachLost(visit func(*LoggedCommand)) error {
 			return nil
 		}
 		for c := range r.commandsOf(l, e) {
-			if c.Failure = r.failing[c.Ref]; c.Failure != "" || r.drop.covers(c.Ref) {
+			c.Failure = r.failing[c.Ref]
+			if c.Failure != "" || r.drop.covers(c.Ref) {
 				visit(c)
 			}
 		}

@@ -159,7 +159,7 @@ func (r *Recovery) withoutDropped(l *raft.Log, e *fsm.Entry) *raft.Log {
 	switch {
 	case e != nil && e.Kind != fsm.KindBatch && cut:
 		// Only the data goes back in time. The node may have joined after the cut, and
-		// needs its present record. The empty stamp keeps log time from advancing.
+		// needs its current record. The empty stamp keeps log time from advancing.
 		kept.Data = fsm.AppendPayload(nil, e.Kind, engine.Stamp{}, e.Payload)
 	case e == nil || len(e.Groups) == 0 || cut:
 		return nil

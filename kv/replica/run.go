@@ -124,7 +124,7 @@ func (r *Replica) keepSnapshots(ctx context.Context) {
 		}
 		grown, entries := r.store.Logs.Growth()
 		threshold := r.snapshotThreshold()
-		// a higher threshold means that another node is catching up
+		// A higher threshold means that another node is catching up, so the request has to wait.
 		requested := r.snapshotRequested.Load() && threshold <= r.cfg.SnapshotBytes
 		if r.replayCost(grown, entries) < threshold && !requested {
 			continue

@@ -79,7 +79,7 @@ func (r *Replica) watchRaftEvents(events <-chan raft.Observation) {
 		select {
 		case e := <-events:
 			if l, ok := e.Data.(raft.LeaderObservation); ok && l.LeaderID != "" {
-				// leaderWatch needs the new leader's state to notice its exit
+				// leaderWatch needs the new leader's state before it can notice the leader's exit.
 				r.prober.ProbeNow(r.ctx, string(l.LeaderID))
 				r.followWinner() // TimeoutNow may have arrived twice
 			}

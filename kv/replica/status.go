@@ -41,7 +41,8 @@ type Status struct {
 	SnapshotID string   `json:"snapshot_id,omitempty"`
 	DiskFree   int64    `json:"disk_free_bytes"` // -1 if unknown
 	DiskHangs  bool     `json:"disk_hangs,omitempty"`
-	// why writes are refused; set on a leader, or if a full disk prevents an election
+	// Refuses is the reason why writes are refused. It is set on a leader, and on a node that has
+	// no leader and whose full disk keeps it from becoming one.
 	Refuses string `json:"refuses_writes,omitempty"`
 
 	// TransferTerm is the term that began with the last leadership transfer from or to this node,

@@ -18,7 +18,7 @@ const (
 	prepared  phase = "prepared"  // the node waits for the marker
 	hashing   phase = "hashing"   // it has applied the marker
 	hashed    phase = "hashed"    // it has the hash
-	abandoned phase = "abandoned" // it has no hash that describes its present data
+	abandoned phase = "abandoned" // it has no hash that describes its current data
 )
 
 // Reasons for which a node takes no part in a round.

@@ -146,7 +146,8 @@ func (m *Manager) askForClearance(ctx context.Context, name string) bool {
 	if !ok { // the log is empty, so it does not list the members
 		ctx, cancel := context.WithTimeout(ctx, clearanceTimeout)
 		defer cancel()
-		if members = m.discoverMembers(ctx); len(members) == 0 {
+		members = m.discoverMembers(ctx)
+		if len(members) == 0 {
 			return false
 		}
 		s = members[max(0, slices.IndexFunc(members, func(o raft.Server) bool { return string(o.ID) == name }))]

@@ -32,7 +32,7 @@ type logModel struct {
 }
 
 func runLogCrashes(rng *rand.Rand) error {
-	// a separate source, because the disk draws on another goroutine
+	// The disk gets its own source, because it draws random numbers on another goroutine.
 	d := newDisk(logstore.WAL, simdisk.Config{Rand: rand.New(rand.NewPCG(rng.Uint64(), 0))})
 	m := logModel{first: 1, text: map[uint64]string{}}
 	for life := range 8 {

@@ -109,7 +109,7 @@ func (l *Pool) lookup(ctx context.Context, to endpoint) *pooledConn {
 // Drop closes the connection that Get would return. Call it when the peer does not respond on that
 // connection.
 func (l *Pool) Drop(name, addr string) {
-	// already stale; TryGetFirst will not wait for the next dial
+	// This entry is already stale, and its error keeps TryGetFirst from waiting for the next dial.
 	failed := &pooledConn{ready: make(chan struct{}), err: ErrLost}
 	close(failed.ready)
 	l.mu.Lock()

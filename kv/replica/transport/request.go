@@ -85,7 +85,7 @@ func (w *frameWriter) reply(number uint64, status byte, payload []byte) {
 	if len(w.buf)+len(payload) > maxReplies {
 		status, payload = StatusBusy, nil
 	}
-	// after an error, the peer sees the connection close
+	// After an error, the peer sees the connection close.
 	_ = w.queue(number, status, payload, maxReplies+maxBusyReplies)
 }
 
