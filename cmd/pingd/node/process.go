@@ -266,7 +266,7 @@ func (p *process) adminConfig(ln net.Listener) admin.Config {
 		Listener: ln, Name: p.opts.Name, Version: p.build.Short(), Secrets: p.opts.OperatorPasswords(),
 		Hosts:    p.adminHosts(),
 		Registry: p.metrics, Logger: p.log, Output: p.output,
-		Remember: p.store != nil, Actions: p.opts.MonitorActions && p.opts.Starts(config.Monitor),
+		RecordHistory: p.store != nil, Actions: p.opts.MonitorActions && p.opts.Starts(config.Monitor),
 	}
 	if p.store != nil && !p.opts.HasOnlyAppRights() {
 		cfg.Shared = SharedState{p.store}

@@ -32,8 +32,8 @@ func newProgram(p *process) (role, error) {
 			}
 			return p.registration(name, addr, options).Register(ctx)
 		},
-		StartTime: p.opts.AppStartTimeout, StopTime: p.opts.AppStopTimeout,
-		Stdout: p.stdout, Stderr: os.Stderr, Keep: p.output.Add, Log: p.log,
+		StartTimeout: p.opts.AppStartTimeout, StopTimeout: p.opts.AppStopTimeout,
+		Stdout: p.stdout, Stderr: os.Stderr, RecordLine: p.output.Add, Log: p.log,
 	})
 	if err != nil {
 		return nil, err

@@ -15,11 +15,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Role is a part of the process whose state the listener shows. Its methods must be safe for
+// Role is a part of the process whose state the listener reports. Its methods must be safe for
 // concurrent use.
 type Role interface {
 	Status() any              // JSON-encodable, shown under the role's name
-	Addrs() map[string]string // listener's name -> bound address
+	Addrs() map[string]string // bound addresses by listener name
 }
 
 // Readier is a Role that is not always ready to serve.
@@ -27,68 +27,69 @@ type Readier interface {
 	Ready() error // nil, or a short reason why it cannot serve now
 }
 
-// Config of a Server.
+// Config configures a Server.
 type Config struct {
 	Listener net.Listener // bound by the caller; closed by Run or Close
 	Name     string       // this node's name
 	Version  string       // shown in /status and in the metric pingd_build_info
-	Secrets  []string     // any of them gives access; none: no authentication
+	Secrets  []string     // any of these gives access; if empty, there is no authentication
 
-	// TLS is the configuration of the server; nil: no TLS. It must accept clients without a
-	// certificate, for health checks. With ClientCerts these get only /healthz and /readyz.
-	TLS         *tls.Config
+	// TLS enables TLS if it is not nil. It must accept clients without a certificate, for health
+	// checks.
+	TLS *tls.Config
+	// ClientCerts restricts clients without a certificate to /healthz and /readyz.
 	ClientCerts bool
-	NodeCerts   bool // with ClientCerts: only those of nodes, not of applications
+	// NodeCerts, together with ClientCerts, accepts only node certificates, not application certificates.
+	NodeCerts bool
 
 	// Hosts are the host names that requests may use, besides IP addresses, localhost and
 	// Name.
 	Hosts []string
 
-	// Remember records the status of each second for an hour, for /status/past.
-	Remember bool
-	// Actions allows requests that change something below /api/, with the secret. Without a
-	// secret they are refused.
+	// RecordHistory keeps the status of every second of the last hour, for /status/past.
+	RecordHistory bool
+	// Actions allows requests under /api/ that change something. They always need a secret.
 	Actions bool
 
-	// Shared tells the other nodes which sessions of browsers were ended; nil: this is the only
-	// one.
+	// Shared propagates logouts between the nodes of a cluster. It is nil for a single node.
 	Shared Shared
 
-	Registry *prometheus.Registry // gathered by /metrics; nil: none
-	Logger   *slog.Logger         // nil: silent
-	Output   *Output              // served at /log; nil: not kept
+	Registry *prometheus.Registry // served at /metrics; may be nil
+	Logger   *slog.Logger         // may be nil
+	Output   *Output              // served at /log; may be nil
 }
 
 // Limits of the listener.
 const (
-	maxConns       = 256
-	maxHeader      = 16 << 10 // bytes
-	headerTimeout  = 5 * time.Second
-	requestTimeout = 10 * time.Second
-	answerTimeout  = 30 * time.Second // for all responses but those of the page, which may stream
-	idleTimeout    = time.Minute
-	drainTimeout   = time.Second
+	maxConns        = 256
+	maxHeader       = 16 << 10 // bytes
+	headerTimeout   = 5 * time.Second
+	requestTimeout  = 10 * time.Second
+	responseTimeout = 30 * time.Second // does not apply to the page, which may stream
+	idleTimeout     = time.Minute
+	drainTimeout    = time.Second
 )
 
-// Server is the admin listener. Roles are added before Run.
+// Server serves the admin listener. Add the roles before calling Run.
 type Server struct {
-	cfg     Config
-	started time.Time
-	auth    *authenticator
-	history *statusLog
-	full    picture // of /status
-	brief   picture // the same for monitors
-	hosts   map[string]bool
+	cfg         Config
+	started     time.Time
+	auth        *authenticator
+	history     *statusLog
+	fullStatus  statusCache // for /status
+	briefStatus statusCache // for /status?brief, which monitors request
+	// the host names that requests may use
+	hosts map[string]bool
 
-	mu      sync.Mutex
-	roles   []named
-	page    http.Handler
-	proxy   http.Handler
-	program http.Handler
-	closing bool
+	mu       sync.Mutex
+	roles    []namedRole
+	page     http.Handler
+	proxy    http.Handler
+	program  http.Handler
+	stopping bool
 }
 
-type named struct {
+type namedRole struct {
 	name string
 	role Role
 }
@@ -103,9 +104,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, started: time.Now(), auth: newAuthenticator(cfg.Secrets), hosts: knownHosts(cfg)}
 	s.auth.log = cfg.Logger
-	s.auth.sessions = sessions{shared: cfg.Shared, log: cfg.Logger, unheard: cfg.Shared != nil}
+	s.auth.sessions = sessions{shared: cfg.Shared, log: cfg.Logger, unsynced: cfg.Shared != nil}
 	if cfg.Registry != nil {
-		if err := cfg.Registry.Register(s.auth.wrong); err != nil {
+		if err := cfg.Registry.Register(s.auth.wrongSecrets); err != nil {
 			return nil, fmt.Errorf("admin: %w", err)
 		}
 	}
@@ -113,45 +114,45 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// Add shows role under name.
+// Add adds a role, whose status is reported under name.
 func (s *Server) Add(name string, role Role) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.roles = append(s.roles, named{name, role})
+	s.roles = append(s.roles, namedRole{name, role})
 }
 
-// Mount serves page at /, with the same checks as everything else.
+// Mount serves page at /, subject to the same checks as the other paths.
 func (s *Server) Mount(page http.Handler) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.page = page
 }
 
-// MountProxy serves the API of the proxy below /proxy/.
+// MountProxy serves the proxy's API under /proxy/.
 func (s *Server) MountProxy(api http.Handler) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.proxy = api
 }
 
-// MountProgram serves the API of the user's program below /program/.
+// MountProgram serves the API of "pingd run" under /program/.
 func (s *Server) MountProgram(api http.Handler) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.program = api
 }
 
-// Stopping makes /readyz report that the process stops.
+// Stopping makes /readyz report that the process is stopping.
 func (s *Server) Stopping() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.closing = true
+	s.stopping = true
 }
 
 // Addr returns the bound address.
 func (s *Server) Addr() string { return s.cfg.Listener.Addr().String() }
 
-// Close closes the listener of a server that is not run.
+// Close closes the listener of a server that was never run.
 func (s *Server) Close() error { return s.cfg.Listener.Close() }
 
 // Run serves until ctx ends.
@@ -171,7 +172,7 @@ func (s *Server) Run(ctx context.Context) error {
 	defer func() { <-stopped }()
 	serving, done := context.WithCancel(ctx)
 	defer done()
-	if s.cfg.Remember {
+	if s.cfg.RecordHistory {
 		remembering := make(chan struct{})
 		defer func() { <-remembering }()
 		go func() { // ends with serving; Run waits for remembering
@@ -193,12 +194,12 @@ func (s *Server) Run(ctx context.Context) error {
 		bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
 		defer cancel()
 		if srv.Shutdown(bound) != nil {
-			_ = srv.Close() // a client reads slowly; it need not get all
+			_ = srv.Close() // do not wait for slow clients
 		}
 	}()
 	ln := net.Listener(&limitedListener{Listener: s.cfg.Listener, max: maxConns})
 	if s.cfg.TLS != nil {
-		ln = tls.NewListener(ln, s.cfg.TLS) // outermost, because http.Server looks for TLS connections
+		ln = tls.NewListener(ln, s.cfg.TLS) // must be outermost, so that http.Server recognizes TLS connections
 	}
 	err := srv.Serve(ln)
 	if ctx.Err() != nil && errors.Is(err, http.ErrServerClosed) {

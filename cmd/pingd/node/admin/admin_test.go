@@ -95,7 +95,7 @@ func TestStatus(t *testing.T) {
 		s := newServer(t, nil)
 		s.Add("proxy", &fakeRole{status: "fine"})
 		var st struct {
-			statusHead
+			statusHeader
 			statusBody
 		}
 		if err := json.Unmarshal(ask(s, http.MethodGet, "/status").Body.Bytes(), &st); err != nil {
@@ -130,7 +130,7 @@ func TestStatusOnceASecond(t *testing.T) {
 				t.Fatal(err)
 			}
 			var st struct {
-				statusHead
+				statusHeader
 				statusBody
 			}
 			if err := json.Unmarshal(text, &st); err != nil || !st.Now.Equal(now) || st.Age != float64(i)/100 || st.Roles["proxy"] != 1.0 {
@@ -258,7 +258,7 @@ func TestSecret(t *testing.T) {
 		basic := func(user, pass string) func(*http.Request) {
 			return func(r *http.Request) { r.SetBasicAuth(user, pass) }
 		}
-		good := s.auth.cookie(time.Now().Add(time.Hour))
+		good := s.auth.newCookie(time.Now().Add(time.Hour))
 		tests := []struct {
 			name   string
 			change func(*http.Request)
@@ -275,8 +275,8 @@ func TestSecret(t *testing.T) {
 			{"invalid basic", set("Authorization", "Basic !"), 401},
 			{"cookie", set("Cookie", cookieName+"="+good), 200},
 			{"second of two cookies", set("Cookie", cookieName+"=x; "+cookieName+"="+good), 200},
-			{"cookie of another secret", set("Cookie", cookieName+"="+newAuthenticator([]string{"x"}).cookie(time.Now().Add(time.Hour))), 401},
-			{"old cookie", set("Cookie", cookieName+"="+s.auth.cookie(time.Now().Add(-time.Second))), 401},
+			{"cookie of another secret", set("Cookie", cookieName+"="+newAuthenticator([]string{"x"}).newCookie(time.Now().Add(time.Hour))), 401},
+			{"old cookie", set("Cookie", cookieName+"="+s.auth.newCookie(time.Now().Add(-time.Second))), 401},
 			{"cookie with another end", set("Cookie", cookieName+"=9999999999."+strings.SplitN(good, ".", 2)[1]), 401},
 			{"cookie without a signature", set("Cookie", cookieName+"=9999999999"), 401},
 			{"wrong header, right cookie", func(r *http.Request) {
@@ -332,34 +332,34 @@ func TestLoginIsSlowedDown(t *testing.T) {
 	a := newAuthenticator([]string{"hush"})
 	now := time.Now()
 	a.now = func() time.Time { return now }
-	for i := range attempts {
-		if !a.mayTry(fmt.Sprint("192.0.2.1:", 1000+i)) {
+	for i := range maxLoginAttempts {
+		if !a.allowLoginAttempt(fmt.Sprint("192.0.2.1:", 1000+i)) {
 			t.Fatal("refused too early")
 		}
 	}
-	if a.mayTry("192.0.2.1:9") {
+	if a.allowLoginAttempt("192.0.2.1:9") {
 		t.Fatal("one try more than allowed")
 	}
-	if !a.mayTry("192.0.2.2:9") || !a.mayTry("[2001:db8::1]:9") || !a.mayTry("") {
+	if !a.allowLoginAttempt("192.0.2.2:9") || !a.allowLoginAttempt("[2001:db8::1]:9") || !a.allowLoginAttempt("") {
 		t.Error("another address is refused")
 	}
-	for i := range 2 * attempts { // a host has all addresses of its network
-		if got, want := a.mayTry(fmt.Sprintf("[2001:db8:5::%x%%eth0]:9", i)), i < attempts; got != want {
+	for i := range 2 * maxLoginAttempts { // a host has all addresses of its network
+		if got, want := a.allowLoginAttempt(fmt.Sprintf("[2001:db8:5::%x%%eth0]:9", i)), i < maxLoginAttempts; got != want {
 			t.Errorf("address %d of a network of version 6: %v", i, got)
 		}
 	}
-	if a.mayTry("[::ffff:192.0.2.1]:9") {
+	if a.allowLoginAttempt("[::ffff:192.0.2.1]:9") {
 		t.Error("the same address in another notation may try again")
 	}
-	now = now.Add(attemptsPer)
-	if !a.mayTry("192.0.2.1:9") {
+	now = now.Add(loginWindow)
+	if !a.allowLoginAttempt("192.0.2.1:9") {
 		t.Error("refused for ever")
 	}
 	for i := range 3 * maxAddresses {
-		a.mayTry(fmt.Sprintf("[2001:db8:0:%x::1]:9", i))
+		a.allowLoginAttempt(fmt.Sprintf("[2001:db8:0:%x::1]:9", i))
 	}
-	if len(a.tried) > maxAddresses {
-		t.Errorf("%d addresses are remembered", len(a.tried))
+	if len(a.attempts) > maxAddresses {
+		t.Errorf("%d addresses are remembered", len(a.attempts))
 	}
 }
 
@@ -466,7 +466,7 @@ func TestLargeHeadersAreRefused(t *testing.T) {
 
 func TestPast(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := newServer(t, func(c *Config) { c.Remember = true })
+		s := newServer(t, func(c *Config) { c.RecordHistory = true })
 		s.Add("proxy", &fakeRole{status: "busy"})
 		s.Add("monitor", &fakeRole{status: "long"})
 		serve(t, s)

@@ -24,29 +24,32 @@ const (
 	cookieName = "pingd"
 	cookieAge  = 24 * time.Hour
 
-	// Faster than anyone types; it slows down guessing.
-	attempts    = 10
-	attemptsPer = 10 * time.Second
+	// Logins are limited to maxLoginAttempts per loginWindow and client. That is faster than anyone
+	// types, but slows down guessing.
+	maxLoginAttempts = 10
+	loginWindow      = 10 * time.Second
 
 	// maxAddresses bounds the memory for counting attempts.
 	maxAddresses = 10_000
 )
 
-// authenticator checks the secret. Without a secret it allows all requests: the listener is on
-// loopback then, or --insecure is set.
+// authenticator checks that requests carry the secret or a valid session cookie. If no secret is
+// configured it allows all requests; in that case the listener is on loopback or --insecure is set.
 type authenticator struct {
-	secrets  []string
-	keys     [][]byte // sign cookies: one derived from each secret, so that cookies are valid at all nodes and after restarts
+	secrets []string
+	// keys sign the cookies. Each is derived from a secret, so cookies are valid on all nodes and
+	// after restarts.
+	keys     [][]byte
 	now      func() time.Time
 	sessions sessions
 
-	wrong prometheus.Counter // counts wrong secrets
-	log   *slog.Logger
+	wrongSecrets prometheus.Counter
+	log          *slog.Logger
 
-	mu     sync.Mutex
-	logged time.Time      // when a wrong secret was last logged
-	since  time.Time      // when counting the attempts began
-	tried  map[string]int // logins since then, by the client's network
+	mu          sync.Mutex
+	lastLogged  time.Time      // when a wrong secret was last logged
+	windowStart time.Time      // when the current loginWindow began
+	attempts    map[string]int // logins in the current window, by client network
 }
 
 func newAuthenticator(secrets []string) *authenticator {
@@ -56,7 +59,7 @@ func newAuthenticator(secrets []string) *authenticator {
 	}
 	return &authenticator{
 		secrets: secrets, keys: keys, now: time.Now,
-		wrong: prometheus.NewCounter(prometheus.CounterOpts{
+		wrongSecrets: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "pingd_admin_wrong_passwords_total", Help: "Requests to the admin listener with a wrong secret.",
 		}), log: slog.New(slog.DiscardHandler),
 	}
@@ -66,24 +69,24 @@ func newAuthenticator(secrets []string) *authenticator {
 // cannot fill the log.
 const logInterval = time.Second
 
-// wrongSecret counts and logs a wrong secret. It does not slow down requests with a header,
-// because that would lock out others behind the same address.
-func (a *authenticator) wrongSecret(r *http.Request) {
-	a.wrong.Inc()
+// recordWrongSecret counts and logs a wrong secret. Unlike logins, requests with an Authorization
+// header are not rate limited, because that would lock out other clients behind the same address.
+func (a *authenticator) recordWrongSecret(r *http.Request) {
+	a.wrongSecrets.Inc()
 	a.mu.Lock()
 	now := a.now()
-	log := now.Sub(a.logged) >= logInterval
-	if log {
-		a.logged = now
+	shouldLog := now.Sub(a.lastLogged) >= logInterval
+	if shouldLog {
+		a.lastLogged = now
 	}
 	a.mu.Unlock()
-	if log {
+	if shouldLog {
 		a.log.Warn("wrong secret at the admin listener", "component", "admin", "remote", r.RemoteAddr, "path", r.URL.Path)
 	}
 }
 
-// require refuses requests without the secret: as "Authorization: Bearer", as the password of
-// Basic authentication, or by the cookie of a login.
+// require refuses requests that do not carry the secret as a Bearer token or as the password of
+// Basic authentication, unless they have a session cookie.
 func (a *authenticator) require(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if a.allows(r) {
@@ -91,14 +94,14 @@ func (a *authenticator) require(next http.Handler) http.Handler {
 			return
 		}
 		if r.Header.Get("Authorization") != "" {
-			a.wrongSecret(r)
+			a.recordWrongSecret(r)
 		}
 		if r.URL.Path == "/" && strings.Contains(r.Header.Get("Accept"), "text/html") && r.Header.Get("Authorization") == "" {
 			http.Redirect(w, r, "/login", http.StatusSeeOther)
 			return
 		}
 		w.Header().Set("WWW-Authenticate", `Basic realm="pingd", charset="UTF-8"`)
-		refuse(w, http.StatusUnauthorized, "this needs the secret of the cluster or its operators", "curl -u :SECRET, or the header Authorization: Bearer SECRET, or log in at /login")
+		refuse(w, http.StatusUnauthorized, "the cluster secret or the operator secret is required", "curl -u :SECRET, or the header Authorization: Bearer SECRET, or log in at /login")
 	})
 }
 
@@ -115,31 +118,30 @@ func (a *authenticator) allows(r *http.Request) bool {
 	return a.sessionOf(r) != ""
 }
 
-// sessionOf returns the ID of the session that a request belongs to, "" if there is none.
+// sessionOf returns the ID of the request's session, or "" if it has no valid session.
 func (a *authenticator) sessionOf(r *http.Request) string {
 	for _, c := range r.CookiesNamed(cookieName) {
-		if id, ok := a.signed(c.Value); ok && a.sessions.lives(id) {
+		if id, ok := a.verifyCookie(c.Value); ok && a.sessions.isActive(id) {
 			return id
 		}
 	}
 	return ""
 }
 
-// mayTry counts a login and reports whether its address may try it now. Other addresses are
-// not affected.
-func (a *authenticator) mayTry(remote string) bool {
+// allowLoginAttempt counts a login attempt and reports whether the client is within its limit.
+func (a *authenticator) allowLoginAttempt(remote string) bool {
 	host := networkOf(remote)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if now := a.now(); a.tried == nil || now.Sub(a.since) >= attemptsPer || len(a.tried) >= maxAddresses {
-		a.since, a.tried = now, map[string]int{}
+	if now := a.now(); a.attempts == nil || now.Sub(a.windowStart) >= loginWindow || len(a.attempts) >= maxAddresses {
+		a.windowStart, a.attempts = now, map[string]int{}
 	}
-	a.tried[host]++
-	return a.tried[host] <= attempts
+	a.attempts[host]++
+	return a.attempts[host] <= maxLoginAttempts
 }
 
-// networkOf returns the IPv4 address of a client, or its IPv6 network of 64 bits: a host has
-// all addresses of that.
+// networkOf returns a client's IPv4 address, or its /64 network for IPv6, because a single host can
+// use all addresses of a /64.
 func networkOf(remote string) string {
 	at, err := netip.ParseAddrPort(remote)
 	if err != nil {
@@ -158,10 +160,11 @@ func networkOf(remote string) string {
 
 func (a *authenticator) matches(given string) bool { return session.Matches([]byte(given), a.secrets) }
 
-// cookie returns "<unix seconds of its end>.<ID of the session>.<signature>". The proxy knows this
-// form, and keeps it from applications.
-func (a *authenticator) cookie(end time.Time) string {
-	text := strconv.FormatInt(end.Unix(), 10) + "." + a.sessions.begin()
+// newCookie starts a session and returns its cookie: "<expiry in Unix seconds>.<session
+// ID>.<signature>". The proxy recognizes this format and does not forward such cookies to
+// applications.
+func (a *authenticator) newCookie(expiry time.Time) string {
+	text := strconv.FormatInt(expiry.Unix(), 10) + "." + a.sessions.newID()
 	return text + "." + base64.RawURLEncoding.EncodeToString(sign(a.keys[0], text))
 }
 
@@ -171,9 +174,9 @@ func sign(key []byte, text string) []byte {
 	return mac.Sum(nil)
 }
 
-// signed returns the session of a cookie, and whether the cookie has a valid signature and has not
-// expired.
-func (a *authenticator) signed(cookie string) (id string, ok bool) {
+// verifyCookie returns a cookie's session ID, and whether the cookie is correctly signed and has
+// not expired.
+func (a *authenticator) verifyCookie(cookie string) (id string, ok bool) {
 	dot := strings.LastIndexByte(cookie, '.')
 	if dot < 0 {
 		return "", false
@@ -184,11 +187,11 @@ func (a *authenticator) signed(cookie string) (id string, ok bool) {
 		return "", false
 	}
 	seconds, id, _ := strings.Cut(text, ".")
-	end, err := strconv.ParseInt(seconds, 10, 64)
-	return id, err == nil && id != "" && a.now().Before(time.Unix(end, 0))
+	expiry, err := strconv.ParseInt(seconds, 10, 64)
+	return id, err == nil && id != "" && a.now().Before(time.Unix(expiry, 0))
 }
 
-const pageHead = `<!doctype html>
+const htmlHead = `<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <title>pingd</title>
 <style>
@@ -199,8 +202,8 @@ input,button{font:inherit;padding:.5rem .7rem}
 </style>
 `
 
-const loginPage = pageHead + `<form method="post" action="/login">
-<label for="secret">The secret of this cluster's operators</label>
+const loginPage = htmlHead + `<form method="post" action="/login">
+<label for="secret">Operator secret of this cluster</label>
 <input id="secret" name="secret" type="password" autocomplete="current-password" required autofocus>
 <button>Log in</button>
 %%
@@ -212,14 +215,14 @@ func setPageHeader(h http.Header) {
 	h.Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'")
 }
 
-// serveLogin shows the form, and sets a cookie for the right secret.
+// serveLogin shows the login form, and sets a session cookie if the correct secret is posted.
 func (a *authenticator) serveLogin(w http.ResponseWriter, r *http.Request) {
 	setPageHeader(w.Header())
 	if r.Method != http.MethodPost {
 		_, _ = io.WriteString(w, strings.Replace(loginPage, "%%", "", 1))
 		return
 	}
-	if !a.mayTry(r.RemoteAddr) {
+	if !a.allowLoginAttempt(r.RemoteAddr) {
 		w.WriteHeader(http.StatusTooManyRequests)
 		_, _ = io.WriteString(w, strings.Replace(loginPage, "%%", `<p role="alert">Too many attempts; wait a little.</p>`, 1))
 		return
@@ -227,14 +230,14 @@ func (a *authenticator) serveLogin(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 4<<10))
 	form, err2 := url.ParseQuery(string(body))
 	if err != nil || err2 != nil || !a.matches(form.Get("secret")) {
-		a.wrongSecret(r)
+		a.recordWrongSecret(r)
 		w.WriteHeader(http.StatusUnauthorized)
-		_, _ = io.WriteString(w, strings.Replace(loginPage, "%%", `<p role="alert">This is not the secret.</p>`, 1))
+		_, _ = io.WriteString(w, strings.Replace(loginPage, "%%", `<p role="alert">Wrong secret.</p>`, 1))
 		return
 	}
-	end := a.now().Add(cookieAge)
+	expiry := a.now().Add(cookieAge)
 	http.SetCookie(w, &http.Cookie{
-		Name: cookieName, Value: a.cookie(end), Path: "/", Expires: end,
+		Name: cookieName, Value: a.newCookie(expiry), Path: "/", Expires: expiry,
 		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: r.TLS != nil,
 	})
 	http.Redirect(w, r, "/", http.StatusSeeOther)

@@ -8,9 +8,9 @@ import (
 	"pingd/kv/socket"
 )
 
-// limitedListener accepts at most max connections. A new one replaces the one that has been
-// idle longest, or has sent only part of a request. Otherwise unauthenticated connections
-// could lock out operators and health checks.
+// limitedListener keeps at most max connections open. At the limit, a new connection replaces the
+// connection that has been idle or sending an incomplete request for longest. Otherwise
+// unauthenticated connections could lock out operators and health checks.
 type limitedListener struct {
 	net.Listener
 	max     int
@@ -27,11 +27,11 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		if c := l.admit(conn); c != nil {
 			return c, nil
 		}
-		_ = conn.Close() // all others are being answered
+		_ = conn.Close() // every other connection is being served
 	}
 }
 
-// admit returns conn with a slot, nil if there is none.
+// admit assigns a slot to conn. It returns nil if no slot is available.
 func (l *limitedListener) admit(conn net.Conn) *limitedConn {
 	slot, _ := l.limiter.Add(l.max, true, func() { _ = conn.Close() })
 	if slot == nil {
@@ -53,7 +53,7 @@ func (c *limitedConn) Close() error {
 
 type slotKey struct{}
 
-// withSlot is the server's ConnContext: it makes the slot of a connection known to handlers.
+// withSlot is the server's ConnContext. It makes a connection's slot available to handlers.
 func withSlot(ctx context.Context, conn net.Conn) context.Context {
 	if c, ok := socket.BelowTLS(conn).(*limitedConn); ok {
 		return context.WithValue(ctx, slotKey{}, c.slot)
@@ -61,7 +61,7 @@ func withSlot(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// keepConn keeps the connection of a request from being replaced until next has answered.
+// keepConn protects a request's connection from being replaced until next has responded.
 func keepConn(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if slot, ok := r.Context().Value(slotKey{}).(*socket.Slot); ok {

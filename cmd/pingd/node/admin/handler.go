@@ -15,27 +15,28 @@ import (
 	"pingd/cmd/pingd/node/certs"
 )
 
-// Handler returns the handler of the listener, which checks host, method and secret first.
+// Handler returns the listener's handler, which checks the host, the method and the secret before
+// it serves a path.
 func (s *Server) Handler() http.Handler {
 	private := http.NewServeMux()
-	private.Handle("/metrics", bounded(s.metrics()))
-	private.Handle("/status", bounded(http.HandlerFunc(s.serveStatus)))
-	private.Handle("/status/past", bounded(http.HandlerFunc(s.servePast)))
-	private.Handle("/log", bounded(http.HandlerFunc(s.serveOutput)))
+	private.Handle("/metrics", withWriteTimeout(s.metricsHandler()))
+	private.Handle("/status", withWriteTimeout(http.HandlerFunc(s.serveStatus)))
+	private.Handle("/status/past", withWriteTimeout(http.HandlerFunc(s.servePast)))
+	private.Handle("/log", withWriteTimeout(http.HandlerFunc(s.serveOutput)))
 	private.HandleFunc("/proxy/", s.serveProxy)
 	private.HandleFunc("/program/", s.serveProgram)
 	private.HandleFunc("/", s.serveRoot)
 
 	mux := http.NewServeMux()
-	mux.Handle("/healthz", bounded(http.HandlerFunc(serveHealth)))
-	mux.Handle("/readyz", bounded(http.HandlerFunc(s.serveReady)))
-	mux.Handle("/login", s.requireCert(bounded(http.HandlerFunc(s.auth.serveLogin))))
-	mux.Handle("/logout", s.requireCert(bounded(http.HandlerFunc(s.auth.serveLogout))))
+	mux.Handle("/healthz", withWriteTimeout(http.HandlerFunc(serveHealth)))
+	mux.Handle("/readyz", withWriteTimeout(http.HandlerFunc(s.serveReady)))
+	mux.Handle("/login", s.requireCert(withWriteTimeout(http.HandlerFunc(s.auth.serveLogin))))
+	mux.Handle("/logout", s.requireCert(withWriteTimeout(http.HandlerFunc(s.auth.serveLogout))))
 	mux.Handle("/", s.requireCert(s.auth.require(keepConn(private))))
 	return s.guard(mux)
 }
 
-// guard checks the host and the method of all requests.
+// guard sets the security headers, and checks the host and the method of every request.
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -49,7 +50,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			return
 		}
 		login := r.Method == http.MethodPost && (r.URL.Path == "/login" || r.URL.Path == "/logout")
-		if r.Method != http.MethodGet && r.Method != http.MethodHead && !login && !s.mayAct(r) {
+		if r.Method != http.MethodGet && r.Method != http.MethodHead && !login && !s.allowsChange(r) {
 			h.Set("Allow", "GET, HEAD")
 			hint := "use GET"
 			if strings.HasPrefix(r.URL.Path, "/api/") {
@@ -62,11 +63,13 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// mayAct reports whether a request that changes something may reach the page, the proxy or the
-// program, which check it further; the secret is checked after this. Without a secret only this
-// machine may change the latter two. The content type keeps out websites in a browser, which cannot send
-// JSON to another origin without its permission.
-func (s *Server) mayAct(r *http.Request) bool {
+// allowsChange reports whether a request with a method other than GET or HEAD may be passed to the
+// page, the proxy or the program. The secret is checked afterwards.
+//
+// If no secret is configured, only this machine may change the proxy or the program. Requiring the
+// JSON content type keeps out websites, because a browser does not send JSON to another origin
+// without that origin's permission.
+func (s *Server) allowsChange(r *http.Request) bool {
 	if strings.HasPrefix(r.URL.Path, "/proxy/") || strings.HasPrefix(r.URL.Path, "/program/") {
 		return r.Header.Get("Content-Type") == "application/json" && (len(s.cfg.Secrets) > 0 || fromLoopback(r))
 	}
@@ -85,14 +88,14 @@ func (s *Server) serveProxy(w http.ResponseWriter, r *http.Request) {
 	proxy := s.proxy
 	s.mu.Unlock()
 	if proxy == nil {
-		refuse(w, http.StatusNotFound, "this process has no proxy", "pingd servers --join=HOST:PORT finds those of a cluster")
+		refuse(w, http.StatusNotFound, "this process has no proxy", "pingd servers --join=HOST:PORT finds the proxies of a cluster")
 		return
 	}
-	bounded(http.StripPrefix("/proxy", proxy)).ServeHTTP(w, r)
+	withWriteTimeout(http.StripPrefix("/proxy", proxy)).ServeHTTP(w, r)
 }
 
-// serveProgram forwards a request to the user's program as pingd run keeps it. Replacing all copies
-// takes as long as they need to start.
+// serveProgram forwards a request to the API of "pingd run". There is no write timeout, because a
+// reload takes as long as the instances need to start.
 func (s *Server) serveProgram(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	program := s.program
@@ -115,25 +118,25 @@ func (s *Server) requireCert(next http.Handler) http.Handler {
 				"curl --cert client.crt --key client.key --cacert ca.crt; only /healthz and /readyz need none")
 			return
 		}
-		if s.cfg.NodeCerts && !certs.HasNode(*r.TLS) {
-			refuse(w, http.StatusForbidden, "this is the certificate of an application", "use one with serverAuth in its extended key usage, as nodes have")
+		if s.cfg.NodeCerts && !certs.IsNodeOrAnonymous(*r.TLS) {
+			refuse(w, http.StatusForbidden, "this is the certificate of an application", "use a node certificate, which has serverAuth in its extended key usage")
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// bounded limits the time of a response. The mounted page sets its own limits, because it
-// streams.
-func bounded(next http.Handler) http.Handler {
+// withWriteTimeout limits how long a response may take. The page is not wrapped, because it streams
+// and sets its own deadlines.
+func withWriteTimeout(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// Only the recorders of tests do not support deadlines.
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout))
+		// This fails only for the response recorders in tests.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(responseTimeout))
 		next.ServeHTTP(w, r)
 	})
 }
 
-// refuse answers with a reason and a hint.
+// refuse sends an error response with a reason and a hint.
 func refuse(w http.ResponseWriter, status int, reason, hint string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(status)
@@ -147,8 +150,8 @@ func serveHealth(w http.ResponseWriter, _ *http.Request) {
 
 func (s *Server) serveReady(w http.ResponseWriter, _ *http.Request) {
 	var reasons []string
-	roles, _, closing := s.parts()
-	if closing {
+	roles, _, stopping := s.snapshot()
+	if stopping {
 		reasons = append(reasons, "stopping")
 	}
 	for _, r := range roles {
@@ -169,7 +172,7 @@ func (s *Server) serveReady(w http.ResponseWriter, _ *http.Request) {
 
 // Addrs returns the bound addresses of all roles and of the server itself.
 func (s *Server) Addrs() map[string]string {
-	roles, _, _ := s.parts()
+	roles, _, _ := s.snapshot()
 	addrs := map[string]string{"admin": s.Addr()}
 	for _, r := range roles {
 		for name, addr := range r.role.Addrs() {
@@ -179,7 +182,7 @@ func (s *Server) Addrs() map[string]string {
 	return addrs
 }
 
-// serveStatus answers with the status of every role; ?brief=1 is for monitors.
+// serveStatus responds with the status of every role. Monitors add ?brief=1.
 func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	text, err := s.statusText(time.Now(), r.URL.Query().Has("brief"))
 	if err != nil {
@@ -200,11 +203,11 @@ type recordedStatus struct {
 	Roles   map[string]any `json:"roles"`
 }
 
-// recordedStatus returns the status for the status log. It leaves out the monitor, which has a
-// history of its own.
+// recordedStatus returns the status to record in the status log. It omits the monitor, which keeps
+// its own history, and Sentinel.
 func (s *Server) recordedStatus() recordedStatus {
 	st := recordedStatus{s.cfg.Name, s.cfg.Version, s.started, time.Now(), map[string]any{}}
-	roles, _, _ := s.parts()
+	roles, _, _ := s.snapshot()
 	for _, r := range roles {
 		if r.name != "monitor" && r.name != "sentinel" {
 			st.Roles[r.name] = r.role.Status()
@@ -213,8 +216,8 @@ func (s *Server) recordedStatus() recordedStatus {
 	return st
 }
 
-// servePast answers with a line for each recorded second between ?from= and ?to=, in unix
-// seconds: the second and the status at that time.
+// servePast responds with a line for each recorded second between ?from= and ?to=, which are Unix
+// times. A line holds the second and the status at that time.
 func (s *Server) servePast(w http.ResponseWriter, r *http.Request) {
 	var span [2]int64
 	for i, key := range [...]string{"from", "to"} {
@@ -238,7 +241,7 @@ func (s *Server) servePast(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *Server) metrics() http.Handler {
+func (s *Server) metricsHandler() http.Handler {
 	if s.cfg.Registry == nil {
 		return http.NotFoundHandler()
 	}
@@ -250,22 +253,22 @@ func (s *Server) metrics() http.Handler {
 	}))
 }
 
-const index = `pingd %s, node %s
+const indexText = `pingd %s, node %s
 
-/healthz  200 while this process lives
+/healthz  200 while this process is alive
 /readyz   200 while every role is ready, 503 otherwise
-/status   the status of every role, JSON
-          /status/past?from=&to= of the last hour, a line a second
-/metrics  for Prometheus
-/log      the last lines of the log; ?of=NAME those of a program that pingd run started
+/status   the status of every role, as JSON
+          /status/past?from=&to= for the last hour, one line per second
+/metrics  Prometheus metrics
+/log      the last lines of the log; ?of=NAME for a program that pingd run started
 /proxy/   servers and explain?id=ID, with role proxy
-/logout   ends the session of a browser, or all sessions
+/logout   ends a browser's session, or all sessions
 
-With role monitor its page is here.
+With role monitor, the monitor page is served here.
 `
 
 func (s *Server) serveRoot(w http.ResponseWriter, r *http.Request) {
-	_, page, _ := s.parts()
+	_, page, _ := s.snapshot()
 	if page != nil {
 		page.ServeHTTP(w, r)
 		return
@@ -275,12 +278,12 @@ func (s *Server) serveRoot(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	fmt.Fprintf(w, index, s.cfg.Version, s.cfg.Name)
+	fmt.Fprintf(w, indexText, s.cfg.Version, s.cfg.Name)
 }
 
-// parts returns the roles and the page that were added so far.
-func (s *Server) parts() (roles []named, page http.Handler, closing bool) {
+// snapshot returns the roles and the page added so far, and whether the process is stopping.
+func (s *Server) snapshot() (roles []namedRole, page http.Handler, stopping bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.roles[:len(s.roles):len(s.roles)], s.page, s.closing
+	return s.roles[:len(s.roles):len(s.roles)], s.page, s.stopping
 }

@@ -13,11 +13,12 @@ import (
 	"pingd/monitor/adminclient"
 )
 
-// component begins the value that names a part of the program. It says nothing to an operator.
-const component = "component="
+// componentAttr starts the log attribute that names a part of the program. It is dropped, because
+// it means nothing to an operator.
+const componentAttr = "component="
 
-// parseEntry reads a line of the log, which slog wrote as text or JSON. ok is false for lines that are neither
-// warnings nor errors.
+// parseEntry parses a log line that slog wrote as text or JSON. ok is false unless the line is a
+// warning or an error.
 func parseEntry(line string) (e adminclient.LogEntry, ok bool) {
 	if strings.HasPrefix(line, "{") {
 		return parseJSONEntry(line)
@@ -28,7 +29,8 @@ func parseEntry(line string) (e adminclient.LogEntry, ok bool) {
 		return e, false
 	}
 	var err error
-	if e.Time, err = time.Parse(time.RFC3339Nano, stamp); err != nil {
+	e.Time, err = time.Parse(time.RFC3339Nano, stamp)
+	if err != nil {
 		return e, false
 	}
 	rest = strings.TrimPrefix(rest, "msg=")
@@ -40,7 +42,7 @@ func parseEntry(line string) (e adminclient.LogEntry, ok bool) {
 		e.Text, rest, _ = strings.Cut(rest, " ")
 	}
 	rest = strings.TrimSpace(rest)
-	if strings.HasPrefix(rest, component) {
+	if strings.HasPrefix(rest, componentAttr) {
 		_, rest, _ = strings.Cut(rest, " ")
 	}
 	if rest != "" {
@@ -51,20 +53,20 @@ func parseEntry(line string) (e adminclient.LogEntry, ok bool) {
 
 func parseJSONEntry(line string) (e adminclient.LogEntry, ok bool) {
 	if !strings.Contains(line, `"level":"WARN`) && !strings.Contains(line, `"level":"ERROR`) {
-		return e, false // most lines
+		return e, false // skip most lines without decoding them
 	}
-	var head struct {
+	var record struct {
 		adminclient.LogEntry
 		Msg string
 	}
 	var values map[string]any
-	if json.Unmarshal([]byte(line), &head) != nil || json.Unmarshal([]byte(line), &values) != nil || head.Level < slog.LevelWarn {
+	if json.Unmarshal([]byte(line), &record) != nil || json.Unmarshal([]byte(line), &values) != nil || record.Level < slog.LevelWarn {
 		return e, false
 	}
-	e.Time, e.Level, e.Text = head.Time, head.Level, head.Msg
+	e.Time, e.Level, e.Text = record.Time, record.Level, record.Msg
 	separator := ": "
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		if key == "time" || key == "level" || key == "msg" || key+"=" == component {
+		if key == "time" || key == "level" || key == "msg" || key+"=" == componentAttr {
 			continue
 		}
 		text := fmt.Sprint(values[key])

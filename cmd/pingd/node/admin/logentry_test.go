@@ -15,7 +15,7 @@ func TestLogEntries(t *testing.T) {
 		out := new(Output)
 		log := logger(out)
 		log.Warn("store node failed", "component", "client", "err", `dial "x"`)
-		for range keptLines {
+		for range maxLines {
 			log.Info("level=WARN", "was", "ERROR")
 		}
 		log.Error("gone")

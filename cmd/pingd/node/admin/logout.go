@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-const logoutPage = pageHead + `<form method="post" action="/logout">
+const logoutPage = htmlHead + `<form method="post" action="/logout">
 <button>Log out</button>
-<button name="all" value="yes">Log out everywhere, and all others too</button>
+<button name="all" value="yes">Log out all users everywhere</button>
 </form>
 `
 
-// serveLogout shows the form, and ends the session of the browser, or all sessions.
+// serveLogout shows the logout form, and ends the browser's session or all sessions.
 func (a *authenticator) serveLogout(w http.ResponseWriter, r *http.Request) {
 	id := a.sessionOf(r)
 	switch {
@@ -24,26 +24,27 @@ func (a *authenticator) serveLogout(w http.ResponseWriter, r *http.Request) {
 		return
 	case r.Method != http.MethodPost:
 		setPageHeader(w.Header())
-		// With "no-referrer" the browser would not say that the form is ours.
+		// With "no-referrer", the browser would not send the Origin header that isSameOrigin needs.
 		w.Header().Set("Referrer-Policy", "same-origin")
 		_, _ = io.WriteString(w, logoutPage)
 		return
-	case !ownForm(r):
-		refuse(w, http.StatusForbidden, "another site asks to end this session", "open /logout and press the button")
+	case !isSameOrigin(r):
+		refuse(w, http.StatusForbidden, "the logout request came from another site", "open /logout and press the button")
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, 4<<10)
 	if err := a.sessions.end(r.Context(), id, r.PostFormValue("all") != ""); err != nil {
-		refuse(w, http.StatusServiceUnavailable, "the store does not answer, so the session goes on: "+err.Error(), "try again once it does")
+		refuse(w, http.StatusServiceUnavailable, "could not end the session, because the store does not respond: "+err.Error(), "try again when the store is available")
 		return
 	}
 	http.SetCookie(w, &http.Cookie{Name: cookieName, Path: "/", MaxAge: -1, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: r.TLS != nil})
 	http.Redirect(w, r, "/login", http.StatusSeeOther)
 }
 
-// ownForm reports whether a form of this listener was sent, or a tool asks. Applications at other
-// ports of this host are the same site to a browser, which sends them the cookie.
-func ownForm(r *http.Request) bool {
+// isSameOrigin reports whether a request comes from this listener's own form or from a tool other
+// than a browser. The SameSite attribute is not enough, because a browser treats applications on
+// other ports of this host as the same site.
+func isSameOrigin(r *http.Request) bool {
 	switch r.Header.Get("Sec-Fetch-Site") {
 	case "same-origin", "none":
 		return true

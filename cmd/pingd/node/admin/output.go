@@ -12,43 +12,43 @@ import (
 	"pingd/monitor/adminclient"
 )
 
-// Bounds of Output.
+// Limits on what an Output keeps.
 const (
-	keptLines   = 100
-	keptLine    = 1 << 10 // bytes of a line
-	keptSources = 256
+	maxLines     = 100
+	maxLineBytes = 1 << 10
+	maxPrograms  = 256
 )
 
-// Output keeps the last lines of this process's log, and of the programs that it started. The zero value is
-// ready. Safe for concurrent use.
+// Output keeps the last lines of this process's log and of each program that it started. The zero
+// value is ready to use. It is safe for concurrent use.
 type Output struct {
 	mu       sync.Mutex
-	log      lastLines
-	troubles []adminclient.LogEntry // the last warnings and errors, which others do not push out
-	of       map[string]*lastLines  // by program
+	log      lineRing
+	problems []adminclient.LogEntry // the last warnings and errors; other lines do not displace them
+	programs map[string]*lineRing   // by instance name
 }
 
-// lastLines is a ring.
-type lastLines struct {
+// lineRing is a ring buffer of the last maxLines lines.
+type lineRing struct {
 	lines []string
-	next  int // the oldest line, once there are keptLines
+	next  int // index of the oldest line, once the ring is full
 }
 
-func (l *lastLines) add(line string) {
-	line = shortened(line)
-	if len(l.lines) < keptLines {
+func (l *lineRing) add(line string) {
+	line = truncateLine(line)
+	if len(l.lines) < maxLines {
 		l.lines = append(l.lines, line)
 		return
 	}
 	l.lines[l.next] = line
-	l.next = (l.next + 1) % keptLines
+	l.next = (l.next + 1) % maxLines
 }
 
-func (l *lastLines) list() []string {
+func (l *lineRing) list() []string {
 	return append(append([]string{}, l.lines[l.next:]...), l.lines[:l.next]...)
 }
 
-// Write takes whole lines of the log. It implements io.Writer.
+// Write records log lines. p must hold only complete lines.
 func (o *Output) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -56,8 +56,8 @@ func (o *Output) Write(p []byte) (int, error) {
 		text := string(bytes.TrimRight(line, "\r\n"))
 		o.log.add(text)
 		if e, ok := parseEntry(text); ok {
-			e.Text = shortened(e.Text)
-			o.troubles = append(o.troubles[max(0, len(o.troubles)-keptLines+1):], e)
+			e.Text = truncateLine(e.Text)
+			o.problems = append(o.problems[max(0, len(o.problems)-maxLines+1):], e)
 		}
 	}
 	return len(p), nil
@@ -67,35 +67,36 @@ func (o *Output) Write(p []byte) (int, error) {
 func (o *Output) Troubles() []adminclient.LogEntry {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.Clone(o.troubles)
+	return slices.Clone(o.problems)
 }
 
-func shortened(line string) string {
-	if len(line) > keptLine {
-		return strings.ToValidUTF8(line[:keptLine], "") + "…"
+func truncateLine(line string) string {
+	if len(line) > maxLineBytes {
+		return strings.ToValidUTF8(line[:maxLineBytes], "") + "…"
 	}
 	return line
 }
 
-// Add takes a line of a program. The lines stay when the program has ended: they may say why.
+// Add records a line of a program's output. The lines are kept after the program has exited,
+// because they may explain why.
 func (o *Output) Add(program, line string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	l := o.of[program]
+	l := o.programs[program]
 	if l == nil {
-		if len(o.of) >= keptSources {
+		if len(o.programs) >= maxPrograms {
 			return
 		}
-		if o.of == nil {
-			o.of = map[string]*lastLines{}
+		if o.programs == nil {
+			o.programs = map[string]*lineRing{}
 		}
-		l = new(lastLines)
-		o.of[program] = l
+		l = new(lineRing)
+		o.programs[program] = l
 	}
 	l.add(line)
 }
 
-// ErrNoOutput is returned for a program that is not known.
+// ErrNoOutput is returned for an unknown program.
 var ErrNoOutput = errors.New("this process has started no program of that name")
 
 // Last returns the last lines of a program, or of the log if program is empty.
@@ -103,13 +104,14 @@ func (o *Output) Last(program string) (adminclient.LastLines, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	out := adminclient.LastLines{Of: program}
-	for name := range o.of {
+	for name := range o.programs {
 		out.Programs = append(out.Programs, name)
 	}
 	slices.Sort(out.Programs)
 	from := &o.log
 	if program != "" {
-		if from = o.of[program]; from == nil {
+		from = o.programs[program]
+		if from == nil {
 			return out, ErrNoOutput
 		}
 	}
@@ -117,7 +119,8 @@ func (o *Output) Last(program string) (adminclient.LastLines, error) {
 	return out, nil
 }
 
-// serveOutput answers with the last lines of the log, or of the program ?of=.
+// serveOutput responds with the last lines of the log, or of the program named by ?of=. With
+// ?troubles it responds with the last warnings and errors.
 func (s *Server) serveOutput(w http.ResponseWriter, r *http.Request) {
 	if s.cfg.Output == nil {
 		refuse(w, http.StatusNotFound, "this process keeps no lines of its log", "journalctl -u pingd")
@@ -135,7 +138,7 @@ func (s *Server) serveOutput(w http.ResponseWriter, r *http.Request) {
 		out, err = s.cfg.Output.Last(r.URL.Query().Get("of"))
 	}
 	if err != nil {
-		refuse(w, http.StatusNotFound, err.Error(), "GET /log lists those that it has started")
+		refuse(w, http.StatusNotFound, err.Error(), "GET /log lists the programs")
 		return
 	}
 	text, err := json.Marshal(out)
@@ -147,8 +150,9 @@ func (s *Server) serveOutput(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(append(text, '\n')) // the client may have left
 }
 
-// Trusts reports whether a request that passed the checks of this listener comes from an operator: by the secret or
-// certificate, or without these from this machine and through no other proxy.
+// Trusts reports whether a request that passed this listener's checks comes from an operator. That
+// is so if it had to present a secret or a certificate, or else if it comes directly from this
+// machine and not through a proxy.
 func (s *Server) Trusts(r *http.Request) bool {
 	if len(s.cfg.Secrets) > 0 || s.cfg.ClientCerts {
 		return true

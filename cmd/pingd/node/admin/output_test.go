@@ -30,12 +30,12 @@ func TestLastLines(t *testing.T) {
 			t.Errorf("%+v before the first line", l)
 		}
 		log := slog.New(slog.NewTextHandler(out, nil))
-		for i := range keptLines + 7 {
+		for i := range maxLines + 7 {
 			log.Info("line", "n", i)
 		}
-		out.Add("h1-8001", "<b>\x1b[31m"+strings.Repeat("é", keptLine))
+		out.Add("h1-8001", "<b>\x1b[31m"+strings.Repeat("é", maxLineBytes))
 		l := get("/log")
-		if len(l.Lines) != keptLines || !strings.HasSuffix(l.Lines[0], "n=7") || !strings.HasSuffix(l.Lines[keptLines-1], fmt.Sprint("n=", keptLines+6)) {
+		if len(l.Lines) != maxLines || !strings.HasSuffix(l.Lines[0], "n=7") || !strings.HasSuffix(l.Lines[maxLines-1], fmt.Sprint("n=", maxLines+6)) {
 			t.Errorf("%d lines, from %q to %q", len(l.Lines), l.Lines[0], l.Lines[len(l.Lines)-1])
 		}
 		if len(l.Programs) != 1 || l.Programs[0] != "h1-8001" {

@@ -9,57 +9,60 @@ import (
 	"time"
 )
 
-// Shared is what the admin listeners of a cluster share.
+// Shared is the key-value store that the admin listeners of a cluster share.
 type Shared interface {
-	// Watch calls fn with all keys that begin with prefix, at first and after each change, until
+	// Watch calls fn with all keys that begin with prefix, initially and after each change, until
 	// ctx ends.
 	Watch(ctx context.Context, prefix string, fn func(values map[string]string)) error
-	// Set sets a key that expires after life; 0 means never.
-	Set(ctx context.Context, key, value string, life time.Duration) error
+	// Set sets a key that expires after ttl; 0 means never.
+	Set(ctx context.Context, key, value string, ttl time.Duration) error
 }
 
-// sessionPrefix begins the keys about sessions: one for each that was ended, until it would have
-// expired, and generationKey.
+// The keys under sessionPrefix are generationKey and the ID of each session that was ended. A
+// session's key expires when its cookie would have.
 const (
 	sessionPrefix = "/pingd/sessions/"
 	generationKey = "generation"
 )
 
-// sessions knows which sessions were ended before they expired. A session belongs to the generation
-// in which it began; another one ends them all, without a comparison of clocks.
+// sessions tracks the sessions that were ended by a logout before they expired. A session's ID
+// includes the generation in which it began. Logging out everywhere starts a new generation, which
+// ends all sessions without relying on the nodes' clocks.
 type sessions struct {
-	shared Shared // nil: only this listener knows
+	shared Shared // nil for a single node
 	log    *slog.Logger
 
 	mu         sync.Mutex
 	ended      map[string]bool
 	generation string
-	unheard    bool // the store has not answered yet: the signature of a session is enough
+	unsynced   bool // the generation has not been read from the store yet, so any is accepted
 }
 
-// begin returns the ID of a new session.
-func (s *sessions) begin() string {
+// newID returns the ID of a new session.
+func (s *sessions) newID() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return rand.Text() + "-" + s.generation
 }
 
-// lives reports whether a session has not been ended.
-func (s *sessions) lives(id string) bool {
+// isActive reports whether a session has not been ended.
+func (s *sessions) isActive(id string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, generation, _ := strings.Cut(id, "-")
-	return !s.ended[id] && (generation == s.generation || s.unheard)
+	return !s.ended[id] && (generation == s.generation || s.unsynced)
 }
 
-// end ends one session, or all.
+// end ends the session id or, if all is true, every session.
 func (s *sessions) end(ctx context.Context, id string, all bool) error {
-	key, value, life := id, "ended", cookieAge
+	key, value := id, "ended"
+	ttl := cookieAge
 	if all {
-		key, value, life = generationKey, rand.Text(), 0
+		key, value = generationKey, rand.Text()
+		ttl = 0
 	}
 	if s.shared != nil {
-		if err := s.shared.Set(ctx, sessionPrefix+key, value, life); err != nil {
+		if err := s.shared.Set(ctx, sessionPrefix+key, value, ttl); err != nil {
 			return err
 		}
 	}
@@ -76,7 +79,7 @@ func (s *sessions) end(ctx context.Context, id string, all bool) error {
 	return nil
 }
 
-// follow takes over what other listeners ended, until ctx ends.
+// follow applies the logouts made on other nodes until ctx ends.
 func (s *sessions) follow(ctx context.Context) {
 	err := s.shared.Watch(ctx, sessionPrefix, func(values map[string]string) {
 		ended := map[string]bool{}
@@ -85,9 +88,11 @@ func (s *sessions) follow(ctx context.Context) {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.ended, s.generation, s.unheard = ended, values[sessionPrefix+generationKey], false
+		s.ended = ended
+		s.generation = values[sessionPrefix+generationKey]
+		s.unsynced = false
 	})
 	if err != nil && ctx.Err() == nil {
-		s.log.Warn("sessions that end at other nodes do not end here", "component", "admin", "err", err)
+		s.log.Warn("could not watch sessions; logouts on other nodes will not apply here", "component", "admin", "err", err)
 	}
 }

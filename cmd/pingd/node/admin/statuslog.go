@@ -16,8 +16,8 @@ const (
 	logBlockSpan = 60      // seconds in a block
 	logBlocks    = 61      // an hour, and the current minute
 	logMaxBytes  = 8 << 20 // of compressed blocks
-	// logLargeStatus is the size in bytes from which only every tenth second is recorded:
-	// memory is bounded, and an hour with gaps is more useful than a few full minutes.
+	// logLargeStatus is the status size in bytes above which only every tenth second is recorded.
+	// Memory is bounded, and an hour with gaps is more useful than a few complete minutes.
 	logLargeStatus = 64 << 10
 )
 
@@ -28,23 +28,25 @@ const (
 // block: successive statuses differ so little that a second takes a few hundred bytes. It
 // is safe for concurrent use.
 type statusLog struct {
-	status func() ([]byte, error) // one line of JSON
+	status func() ([]byte, error) // returns the current status as one line of JSON
 
-	mu     sync.Mutex
-	done   []logBlock // oldest first
-	bytes  int        // of done
-	open   logBlock
-	buf    bytes.Buffer
-	flater *flate.Writer
+	mu          sync.Mutex
+	sealed      []logBlock // oldest first
+	sealedBytes int        // total compressed size of sealed
+	// the block being written; from is 0 if there is none
+	open logBlock
+	// the compressed data of open
+	buf        bytes.Buffer
+	compressor *flate.Writer
 }
 
 // logBlock holds the lines of the seconds from..to.
 type logBlock struct {
-	from, to int64
-	packed   []byte
+	from, to   int64
+	compressed []byte
 }
 
-// run records each whole second until ctx ends.
+// run records the status at each full second until ctx ends.
 func (l *statusLog) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -69,12 +71,14 @@ func (l *statusLog) run(ctx context.Context) {
 	}
 }
 
-// record adds the status of unix second t. Seconds that are not newer than the last one
-// are ignored.
+// record adds the status for Unix time t. It ignores a second that is not later than the previous
+// second.
 func (l *statusLog) record(t int64, status []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open.to >= t && l.open.from != 0 || len(status) > logLargeStatus && t%10 != 0 {
+	stale := l.open.from != 0 && t <= l.open.to
+	thinnedOut := len(status) > logLargeStatus && t%10 != 0
+	if stale || thinnedOut {
 		return
 	}
 	if l.open.from != 0 && t/logBlockSpan != l.open.from/logBlockSpan {
@@ -83,52 +87,52 @@ func (l *statusLog) record(t int64, status []byte) {
 	if l.open.from == 0 {
 		l.open.from = t
 		l.buf.Reset()
-		if l.flater == nil {
-			l.flater, _ = flate.NewWriter(&l.buf, 3) // fails only for an invalid level
+		if l.compressor == nil {
+			l.compressor, _ = flate.NewWriter(&l.buf, 3) // fails only for an invalid level
 		} else {
-			l.flater.Reset(&l.buf)
+			l.compressor.Reset(&l.buf)
 		}
 	}
 	l.open.to = t
 	line := append(strconv.AppendInt(nil, t, 10), ' ')
 	line = append(append(line, bytes.ReplaceAll(status, []byte("\n"), nil)...), '\n')
-	_, _ = l.flater.Write(line) // writing to a bytes.Buffer never fails
+	_, _ = l.compressor.Write(line) // writing to a bytes.Buffer never fails
 }
 
-// seal closes the open block, and drops the oldest ones beyond the limits.
+// seal closes the open block, and drops the oldest blocks that exceed the limits.
 func (l *statusLog) seal() {
-	_ = l.flater.Close()
-	l.open.packed = bytes.Clone(l.buf.Bytes())
-	l.done = append(l.done, l.open)
-	l.bytes += len(l.open.packed)
+	_ = l.compressor.Close()
+	l.open.compressed = bytes.Clone(l.buf.Bytes())
+	l.sealed = append(l.sealed, l.open)
+	l.sealedBytes += len(l.open.compressed)
 	l.open = logBlock{}
-	for len(l.done) > logBlocks || l.bytes > logMaxBytes {
-		l.bytes -= len(l.done[0].packed)
-		l.done = append(l.done[:0], l.done[1:]...)
+	for len(l.sealed) > logBlocks || l.sealedBytes > logMaxBytes {
+		l.sealedBytes -= len(l.sealed[0].compressed)
+		l.sealed = append(l.sealed[:0], l.sealed[1:]...)
 	}
 }
 
 // write writes the lines of the seconds from..to, oldest first.
 func (l *statusLog) write(w io.Writer, from, to int64) error {
 	for _, b := range l.blocks(from, to) {
-		lines := bufio.NewReaderSize(flate.NewReader(bytes.NewReader(b.packed)), 64<<10)
+		lines := bufio.NewReaderSize(flate.NewReader(bytes.NewReader(b.compressed)), 64<<10)
 		for {
-			line, err := lines.ReadSlice('\n')
-			whole := line
+			chunk, err := lines.ReadSlice('\n')
+			line := chunk
 			for err == bufio.ErrBufferFull { // longer than the buffer
-				whole = bytes.Clone(whole)
-				line, err = lines.ReadSlice('\n')
-				whole = append(whole, line...)
+				line = bytes.Clone(line)
+				chunk, err = lines.ReadSlice('\n')
+				line = append(line, chunk...)
 			}
 			if err != nil {
 				break // the open block has no end marker yet
 			}
-			number, _, _ := bytes.Cut(whole, []byte{' '})
+			number, _, _ := bytes.Cut(line, []byte{' '})
 			t, err := strconv.ParseInt(string(number), 10, 64)
 			if err != nil || t < from || t > to {
 				continue
 			}
-			if _, err := w.Write(whole); err != nil {
+			if _, err := w.Write(line); err != nil {
 				return fmt.Errorf("write status history: %w", err)
 			}
 		}
@@ -141,22 +145,22 @@ func (l *statusLog) blocks(from, to int64) []logBlock {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []logBlock
-	for _, b := range l.done {
+	for _, b := range l.sealed {
 		if b.to >= from && b.from <= to {
 			out = append(out, b)
 		}
 	}
 	if b := l.open; b.from != 0 && b.to >= from && b.from <= to {
-		_ = l.flater.Flush() // writing to a bytes.Buffer never fails
-		b.packed = bytes.Clone(l.buf.Bytes())
+		_ = l.compressor.Flush() // writing to a bytes.Buffer never fails
+		b.compressed = bytes.Clone(l.buf.Bytes())
 		out = append(out, b)
 	}
 	return out
 }
 
-// size returns about how many bytes the log takes.
+// size returns the approximate memory use of the log, in bytes.
 func (l *statusLog) size() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.bytes + l.buf.Len()
+	return l.sealedBytes + l.buf.Len()
 }

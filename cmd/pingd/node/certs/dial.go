@@ -12,30 +12,31 @@ import (
 	"strings"
 )
 
-// Dial connects to addr and verifies that the server has a certificate for Config.Name, or else
-// for name (empty: the host of addr). Its errors have hints.
+// Dial connects to addr with TLS. It verifies the server's certificate for Config.Name if that is
+// set, otherwise for name, or for the host of addr if name is empty. Its errors include hints.
 func (r *Reloader) Dial(ctx context.Context, addr, name string) (net.Conn, error) {
-	return r.dial(ctx, addr, r.client(addr, name))
+	return r.dial(ctx, addr, r.clientConfig(addr, name))
 }
 
-// DialNode is Dial for the traffic between nodes.
+// DialNode is like Dial, for connections between nodes.
 func (r *Reloader) DialNode(ctx context.Context, addr string) (net.Conn, error) {
-	cfg := r.client(addr, "")
+	cfg := r.clientConfig(addr, "")
 	cfg.MinVersion = minVersion(NodeCert)
 	return r.dial(ctx, addr, cfg)
 }
 
-// DialSelf connects to this machine. Its certificate need not name the loopback address: this
-// process's own one, or that of any node, is accepted.
+// DialSelf connects to a listener on this machine. The certificate need not name the loopback
+// address: DialSelf accepts this process's own certificate, or any server certificate from a
+// trusted CA.
 func (r *Reloader) DialSelf(ctx context.Context, addr string) (net.Conn, error) {
-	cfg := r.client(addr, "")
-	cfg.InsecureSkipVerify = true // VerifyConnection verifies
-	cfg.VerifyConnection = r.anyNode
+	cfg := r.clientConfig(addr, "")
+	cfg.InsecureSkipVerify = true // VerifyConnection does the verification instead
+	cfg.VerifyConnection = r.verifyIgnoringName
 	return r.dial(ctx, addr, cfg)
 }
 
-// client returns the configuration of a client.
-func (r *Reloader) client(addr, name string) *tls.Config {
+// clientConfig returns the TLS configuration for dialing addr.
+func (r *Reloader) clientConfig(addr, name string) *tls.Config {
 	m := r.current()
 	if r.cfg.Name != "" {
 		name = r.cfg.Name
@@ -48,10 +49,10 @@ func (r *Reloader) client(addr, name string) *tls.Config {
 		RootCAs:                     m.roots,
 		ServerName:                  name,
 		DynamicRecordSizingDisabled: true,
-		// Send the certificate even if the server names other authorities: its error then
-		// says why it refuses it.
+		// Send the certificate even if the server asks for other CAs, so that the server's error
+		// says why it is refused.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			if m.cert == nil || !allows(m.cert.Leaf, x509.ExtKeyUsageClientAuth) {
+			if m.cert == nil || !allowsUsage(m.cert.Leaf, x509.ExtKeyUsageClientAuth) {
 				return new(tls.Certificate), nil
 			}
 			return m.cert, nil
@@ -59,17 +60,17 @@ func (r *Reloader) client(addr, name string) *tls.Config {
 	}
 }
 
-// anyNode verifies everything in a server's certificate but its name.
-func (r *Reloader) anyNode(s tls.ConnectionState) error {
+// verifyIgnoringName verifies a server's certificate, except for its name.
+func (r *Reloader) verifyIgnoringName(s tls.ConnectionState) error {
 	m := r.current()
 	if own := m.leaf(); own != nil && bytes.Equal(own.Raw, s.PeerCertificates[0].Raw) {
 		return nil
 	}
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, c := range s.PeerCertificates[1:] {
-		between.AddCert(c)
+		intermediates.AddCert(c)
 	}
-	_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: m.roots, Intermediates: between})
+	_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: m.roots, Intermediates: intermediates})
 	return err
 }
 
@@ -78,60 +79,60 @@ func (r *Reloader) dial(ctx context.Context, addr string, cfg *tls.Config) (net.
 	if err != nil {
 		return nil, err
 	}
-	below := &line{Conn: raw}
-	c := tls.Client(below, cfg)
+	wrapped := &rawConn{Conn: raw}
+	c := tls.Client(wrapped, cfg)
 	if err := c.HandshakeContext(ctx); err != nil {
 		_ = raw.Close()
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}
-		return nil, fmt.Errorf("TLS with %s: %w", addr, explain(err))
+		return nil, fmt.Errorf("TLS with %s: %w", addr, withHint(err))
 	}
-	return &outgoing{c, below}, nil
+	return &clientConn{c, wrapped}, nil
 }
 
-// outgoing is a connection that Dial made.
-type outgoing struct {
+// clientConn is a TLS connection made by Dial.
+type clientConn struct {
 	*tls.Conn
-	line *line
+	raw *rawConn
 }
 
-// NetConn returns the connection below TLS. Closing that sends no final message.
-func (o *outgoing) NetConn() net.Conn { return o.line.Conn }
+// NetConn returns the underlying connection. Closing it sends no close_notify alert.
+func (o *clientConn) NetConn() net.Conn { return o.raw.Conn }
 
-// Close sends the final message of TLS if that is possible at once.
-func (o *outgoing) Close() error {
-	o.line.closing.Store(true)
+// Close sends the close_notify alert if it can do so without waiting, and closes the connection.
+func (o *clientConn) Close() error {
+	o.raw.closing.Store(true)
 	return o.Conn.Close()
 }
 
-// Read explains why the server refused this process's certificate: in TLS 1.3 that error comes
+// Read adds a hint if the server refused this process's certificate. In TLS 1.3 that error arrives
 // after the handshake.
-func (o *outgoing) Read(p []byte) (int, error) {
+func (o *clientConn) Read(p []byte) (int, error) {
 	n, err := o.Conn.Read(p)
-	if err != nil && refusedBy(err) != "" {
-		err = explain(err)
+	if err != nil && remoteAlert(err) != "" {
+		err = withHint(err)
 	}
 	return n, err
 }
 
-// refusedBy returns the text of the other side's alert, "" if err is not an alert.
-func refusedBy(err error) string {
+// remoteAlert returns the text of the TLS alert that the peer sent, or "" if err is not an alert.
+func remoteAlert(err error) string {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
 		return op.Err.Error()
 	}
 	return ""
 }
 
-// explain adds a hint.
-func explain(err error) error {
+// withHint adds a hint to a TLS error if the likely cause is known.
+func withHint(err error) error {
 	var hint string
-	alert := refusedBy(err)
+	alert := remoteAlert(err)
 	switch {
 	case isType[tls.RecordHeaderError](err):
 		return fmt.Errorf("the other side does not speak TLS: %w\nhint: start it with --tls-cert, --tls-key and --tls-ca, or leave them out here", err)
 	case isType[x509.UnknownAuthorityError](err):
-		hint = "--tls-ca=FILE with the authority that signed the other side's certificate"
+		hint = "--tls-ca=FILE with the CA that signed the other side's certificate"
 	case isType[x509.HostnameError](err):
 		hint = "sign the certificate for that name (subjectAltName); or --tls-name=NAME, a name in the certificates of all nodes"
 	case isType[x509.CertificateInvalidError](err):
@@ -139,7 +140,7 @@ func explain(err error) error {
 	case strings.Contains(alert, "certificate required"):
 		hint = "the other side requires a certificate: --tls-cert=FILE --tls-key=FILE"
 	case strings.Contains(alert, "certificate"):
-		hint = "the other side does not accept --tls-cert: it must be valid, signed by an authority in its --tls-ca, and that of a node to join the cluster"
+		hint = "the other side does not accept --tls-cert: it must be valid, be signed by a CA in its --tls-ca and, to join the cluster, be a node certificate"
 	case strings.Contains(alert, "protocol version"):
 		hint = "the two sides have no version of TLS in common"
 	case errors.Is(err, io.EOF):

@@ -1,13 +1,15 @@
-// Package certs loads a process's certificate, its key and the authorities that it trusts, and
-// builds both sides of TLS from them.
+// Package certs provides TLS for the cluster's own ports: Redis, Raft, Sentinel and admin. It loads
+// a process's certificate, its key and the trusted CAs, and builds both clients and servers from
+// them. The proxy's certificates for HTTPS are handled by package tlscert instead.
 //
-//	Open ---> Reloader --- Listen(auth) ---> net.Listener: handshake at the first Read
-//	 files      |    \---- Server(auth) ---> *tls.Config, for net/http
-//	            |     \--- Dial -----------> a connection to a verified server
-//	            |
-//	  At a handshake, once a second at most, it checks whether the files have changed. New
-//	  certificates apply to new connections. Files that cannot be loaded change nothing.
+//	Open ---> Reloader --- Listen(auth) ---> net.Listener; the handshake runs at the first Read
+//	                 \---- Server(auth) ---> *tls.Config, for net/http
+//	                  \--- Dial -----------> a connection to a verified server
 //
-// The minimum is TLS 1.2, and 1.3 between nodes. There is no session resumption, so that every
-// connection verifies the client's certificate with the current authorities.
+// During a handshake, at most once a second, the Reloader checks whether the files have changed.
+// New certificates apply to new connections. If the changed files cannot be loaded, the old
+// certificates stay in use.
+//
+// The minimum version is TLS 1.2, and TLS 1.3 between nodes. Session resumption is disabled, so
+// that every connection verifies the client's certificate against the current CAs.
 package certs

@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	// handshakeTime is the time limit of a handshake.
-	handshakeTime = 10 * time.Second
-	// closeTime is how long Close waits to send the final message of TLS.
-	closeTime = 20 * time.Millisecond
-	// warnEvery is the minimum time between log lines, so that clients cannot fill the log.
-	warnEvery = 10 * time.Second
+	handshakeTimeout = 10 * time.Second
+	// closeTimeout is how long Close waits to send the close_notify alert.
+	closeTimeout = 20 * time.Millisecond
+	// handshakeLogInterval is the minimum time between log lines about failed handshakes, so that
+	// clients cannot fill the log.
+	handshakeLogInterval = 10 * time.Second
 )
 
-// Listen returns ln with TLS that requires c from clients. The handshake happens in the first
-// Read or Write of a connection. A client that does not use TLS receives the text plain before
-// its connection is closed.
-func (r *Reloader) Listen(ln net.Listener, c ClientAuth, plain string) net.Listener {
-	return &listener{Listener: ln, certs: r, cfg: r.Server(c), plain: plain}
+// Listen wraps ln in TLS with the client certificate policy c. The handshake runs in a connection's
+// first Read or Write. A client that does not speak TLS is sent plaintextReply before its
+// connection is closed.
+func (r *Reloader) Listen(ln net.Listener, c ClientAuth, plaintextReply string) net.Listener {
+	return &listener{Listener: ln, certs: r, cfg: r.Server(c), plaintextReply: plaintextReply}
 }
 
 type listener struct {
 	net.Listener
-	certs *Reloader
-	cfg   *tls.Config
-	plain string
+	certs          *Reloader
+	cfg            *tls.Config
+	plaintextReply string
 }
 
 // Accept returns a connection before its handshake, so that a slow client does not delay the
@@ -41,78 +41,79 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := &incoming{line: &line{Conn: raw}, from: l}
-	in.Conn = tls.Server(in.line, l.cfg)
+	in := &serverConn{raw: &rawConn{Conn: raw}, listener: l}
+	in.Conn = tls.Server(in.raw, l.cfg)
 	return in, nil
 }
 
-// line is the connection below TLS.
-type line struct {
+// rawConn is the connection underneath TLS.
+type rawConn struct {
 	net.Conn
 	closing atomic.Bool
 }
 
-// SetWriteDeadline shortens the deadline that TLS sets for its final message, because the other
-// side may have stopped reading.
-func (l *line) SetWriteDeadline(t time.Time) error {
-	if end := time.Now().Add(closeTime); l.closing.Load() && end.Before(t) {
+// SetWriteDeadline shortens the deadline that crypto/tls sets for the close_notify alert, because
+// the peer may have stopped reading.
+func (l *rawConn) SetWriteDeadline(t time.Time) error {
+	if end := time.Now().Add(closeTimeout); l.closing.Load() && end.Before(t) {
 		t = end
 	}
 	return l.Conn.SetWriteDeadline(t)
 }
 
-// incoming is the connection of a client.
-type incoming struct {
+// serverConn is an accepted TLS connection.
+type serverConn struct {
 	*tls.Conn
-	line *line
-	from *listener
+	raw      *rawConn
+	listener *listener
 
 	once sync.Once
 	err  error // of the handshake
 }
 
-// Read reads, after the handshake.
-func (c *incoming) Read(p []byte) (int, error) {
+// Read completes the handshake if necessary, and then reads.
+func (c *serverConn) Read(p []byte) (int, error) {
 	if err := c.handshake(); err != nil {
 		return 0, err
 	}
 	return c.Conn.Read(p)
 }
 
-// Write writes, after the handshake.
-func (c *incoming) Write(p []byte) (int, error) {
+// Write completes the handshake if necessary, and then writes.
+func (c *serverConn) Write(p []byte) (int, error) {
 	if err := c.handshake(); err != nil {
 		return 0, err
 	}
 	return c.Conn.Write(p)
 }
 
-// NetConn returns the connection below TLS. Closing that sends no final message.
-func (c *incoming) NetConn() net.Conn { return c.line.Conn }
+// NetConn returns the underlying connection. Closing it sends no close_notify alert.
+func (c *serverConn) NetConn() net.Conn { return c.raw.Conn }
 
-// Close sends the final message of TLS if that is possible at once.
-func (c *incoming) Close() error {
-	c.line.closing.Store(true)
+// Close sends the close_notify alert if it can do so without waiting, and closes the connection.
+func (c *serverConn) Close() error {
+	c.raw.closing.Store(true)
 	return c.Conn.Close()
 }
 
-func (c *incoming) handshake() error {
+func (c *serverConn) handshake() error {
 	c.once.Do(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), handshakeTime)
+		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 		defer cancel()
-		if c.err = c.Conn.HandshakeContext(ctx); c.err != nil {
-			c.from.failed(c.line, c.err)
+		c.err = c.Conn.HandshakeContext(ctx)
+		if c.err != nil {
+			c.listener.handshakeFailed(c.raw, c.err)
 		}
 	})
 	return c.err
 }
 
-// failed closes the connection of a client whose handshake failed, and logs it.
-func (l *listener) failed(raw net.Conn, err error) {
-	l.certs.refused.Inc()
-	if head, ok := errors.AsType[tls.RecordHeaderError](err); ok && head.Conn != nil && l.plain != "" {
+// handshakeFailed counts and logs a failed handshake, and closes the connection.
+func (l *listener) handshakeFailed(raw net.Conn, err error) {
+	l.certs.failedHandshakes.Inc()
+	if notTLS, ok := errors.AsType[tls.RecordHeaderError](err); ok && notTLS.Conn != nil && l.plaintextReply != "" {
 		_ = raw.SetWriteDeadline(time.Now().Add(time.Second))
-		_, _ = io.WriteString(raw, l.plain) // the client may be gone
+		_, _ = io.WriteString(raw, l.plaintextReply) // the client may be gone
 	}
 	_ = raw.Close()
 	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) {
@@ -120,7 +121,7 @@ func (l *listener) failed(raw net.Conn, err error) {
 	}
 	r := l.certs
 	now := time.Now().UnixNano()
-	if last := r.failing.Load(); now-last >= int64(warnEvery) && r.failing.CompareAndSwap(last, now) {
+	if last := r.lastHandshakeLog.Load(); now-last >= int64(handshakeLogInterval) && r.lastHandshakeLog.CompareAndSwap(last, now) {
 		r.log.Warn("TLS handshake failed", "addr", l.Addr().String(), "client", raw.RemoteAddr().String(), "err", err)
 	}
 }

@@ -15,35 +15,35 @@ import (
 	"pingd/proxy/tlscert"
 )
 
-// Files names PEM files. Cert and Key belong together; CA alone is enough for a process that
-// only connects to others.
+// Files names PEM files. Cert and Key are set together. CA alone is enough for a process that only
+// dials.
 type Files struct {
-	Cert string // this process's certificate, followed by intermediate ones
+	Cert string // this process's certificate, followed by any intermediate certificates
 	Key  string // its private key
-	CA   string // certificates of the authorities to trust; empty: those of the system
+	CA   string // the CAs to trust; if empty, the system's CAs
 }
 
-// material is the content of the files at one moment.
-type material struct {
-	cert  *tls.Certificate // nil: none
-	roots *x509.CertPool   // nil: the system's
-	files state
+// loadedCerts is the parsed content of one version of the files.
+type loadedCerts struct {
+	cert    *tls.Certificate // nil if the process has no certificate
+	roots   *x509.CertPool   // nil means the system's CAs
+	version filesVersion
 }
 
-// leaf returns this process's own certificate, nil if it has none.
-func (m *material) leaf() *x509.Certificate {
+// leaf returns this process's own certificate, or nil if it has none.
+func (m *loadedCerts) leaf() *x509.Certificate {
 	if m.cert == nil {
 		return nil
 	}
 	return m.cert.Leaf
 }
 
-// state identifies a version of the files without reading them. Links are followed, so that it
-// changes when a link to a directory does.
-type state []fs.FileInfo
+// filesVersion identifies a version of the files without reading them. Symbolic links are followed,
+// so the version also changes when a link is pointed elsewhere.
+type filesVersion []fs.FileInfo
 
-func (f Files) state() state {
-	var s state
+func (f Files) version() filesVersion {
+	var s filesVersion
 	for _, name := range []string{f.Cert, f.Key, f.CA} {
 		info, err := os.Stat(name)
 		if err != nil {
@@ -54,7 +54,7 @@ func (f Files) state() state {
 	return s
 }
 
-func (s state) equal(other state) bool {
+func (s filesVersion) equal(other filesVersion) bool {
 	return slices.EqualFunc(s, other, func(a, b fs.FileInfo) bool {
 		if a == nil || b == nil {
 			return a == nil && b == nil
@@ -63,10 +63,10 @@ func (s state) equal(other state) bool {
 	})
 }
 
-// load reads the files and checks that they belong together. serves is set if the certificate is
-// for a server as well as for a client.
-func (f Files) load(serves bool) (*material, error) {
-	m := &material{files: f.state()}
+// load reads the files and checks that they belong together. serves is true if the certificate is
+// used for a server as well as for a client.
+func (f Files) load(serves bool) (*loadedCerts, error) {
+	m := &loadedCerts{version: f.version()}
 	if f.CA != "" {
 		text, err := readFile("ca", f.CA)
 		if err != nil {
@@ -93,7 +93,7 @@ func (f Files) load(serves bool) (*material, error) {
 		return nil, pairError(f, cert, err)
 	}
 	m.cert = &pair
-	return m, m.check(f, serves)
+	return m, m.validate(f, serves)
 }
 
 func readFile(flag, name string) ([]byte, error) {
@@ -111,7 +111,7 @@ func readFile(flag, name string) ([]byte, error) {
 	return []byte(plain), nil
 }
 
-// pairError names the file that is wrong.
+// pairError explains an error from tls.X509KeyPair and names the file that is at fault.
 func pairError(f Files, cert []byte, err error) error {
 	switch {
 	case strings.Contains(err.Error(), "private key does not match"):
@@ -124,9 +124,10 @@ func pairError(f Files, cert []byte, err error) error {
 	return fmt.Errorf("--tls-cert=%s, --tls-key=%s: %w", f.Cert, f.Key, err)
 }
 
-// check returns an error if other nodes would refuse the certificate. They ask for one only with
-// authorities of their own: those that are public do not issue any for clients.
-func (m *material) check(f Files, serves bool) error {
+// validate returns an error if other nodes would refuse the certificate. The clientAuth usage is
+// required only with --tls-ca: without it nodes do not ask for client certificates, which public
+// CAs do not issue.
+func (m *loadedCerts) validate(f Files, serves bool) error {
 	leaf := m.leaf()
 	var uses []x509.ExtKeyUsage
 	if f.CA != "" {
@@ -136,8 +137,8 @@ func (m *material) check(f Files, serves bool) error {
 		uses = append(uses, x509.ExtKeyUsageServerAuth)
 	}
 	for _, use := range uses {
-		if !allows(leaf, use) {
-			return fmt.Errorf("--tls-cert=%s: may not be used as a %s's: its extended key usage lacks %sAuth\nhint: sign it with extendedKeyUsage = serverAuth, clientAuth; one of a public authority needs no --tls-ca",
+		if !allowsUsage(leaf, use) {
+			return fmt.Errorf("--tls-cert=%s: cannot be used as a %s certificate: its extended key usage lacks %sAuth\nhint: sign it with extendedKeyUsage = serverAuth, clientAuth; a certificate from a public CA needs no --tls-ca",
 				f.Cert, useName(use), useName(use))
 		}
 	}
@@ -145,16 +146,16 @@ func (m *material) check(f Files, serves bool) error {
 		return nil
 	}
 	err := verify(m.cert, m.roots, time.Now())
-	if expired(err) {
-		// This is only a warning, because a wrong clock must not prevent the start. Check the
+	if isExpired(err) {
+		// Expiry is only a warning, because a wrong clock must not prevent a start. Check the
 		// signature at a time when the certificate was valid.
 		err = verify(m.cert, m.roots, leaf.NotBefore.Add(time.Second))
 	}
-	if expired(err) {
+	if isExpired(err) {
 		return nil
 	}
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
-		return fmt.Errorf("--tls-cert=%s: was not signed by an authority in --tls-ca=%s: %w", f.Cert, f.CA, err)
+		return fmt.Errorf("--tls-cert=%s: was not signed by a CA in --tls-ca=%s: %w", f.Cert, f.CA, err)
 	}
 	if err != nil {
 		return fmt.Errorf("--tls-cert=%s: %w", f.Cert, err)
@@ -169,37 +170,37 @@ func useName(use x509.ExtKeyUsage) string {
 	return "server"
 }
 
-// allows reports whether a certificate has an extended key usage. One without any may be used
-// for everything (RFC 5280, section 4.2.1.12).
-func allows(c *x509.Certificate, use x509.ExtKeyUsage) bool {
+// allowsUsage reports whether a certificate permits an extended key usage. A certificate that lists
+// none permits all (RFC 5280, section 4.2.1.12).
+func allowsUsage(c *x509.Certificate, use x509.ExtKeyUsage) bool {
 	if len(c.ExtKeyUsage) == 0 && len(c.UnknownExtKeyUsage) == 0 {
 		return true
 	}
 	return slices.Contains(c.ExtKeyUsage, use) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
 }
 
-// verify checks that an authority in roots has signed a certificate.
+// verify checks that a certificate chains to a CA in roots.
 func verify(c *tls.Certificate, roots *x509.CertPool, now time.Time) error {
 	chain := x509.VerifyOptions{
 		Roots: roots, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	}
 	for _, der := range c.Certificate[1:] {
-		if further, err := x509.ParseCertificate(der); err == nil {
-			chain.Intermediates.AddCert(further)
+		if intermediate, err := x509.ParseCertificate(der); err == nil {
+			chain.Intermediates.AddCert(intermediate)
 		}
 	}
 	_, err := c.Leaf.Verify(chain)
 	return err
 }
 
-// expired reports whether err means that a certificate is not valid at the moment.
-func expired(err error) bool {
+// isExpired reports whether err means that a certificate has expired or is not valid yet.
+func isExpired(err error) bool {
 	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
 	return ok && invalid.Reason == x509.Expired
 }
 
-// Warnings returns likely mistakes that do not prevent the start: a key that all users can read,
-// a certificate that has expired or will soon.
+// Warnings returns problems that do not prevent a start: a key that all users can read, and a
+// certificate that has expired, expires soon or is not valid yet.
 func (r *Reloader) Warnings() []string {
 	var all []string
 	if info, err := os.Stat(r.cfg.Key); r.cfg.Key != "" && err == nil && info.Mode().Perm()&0o004 != 0 {

@@ -35,7 +35,7 @@ func TestOpenNamesTheWrongFlag(t *testing.T) {
 		{"another key", Files{f[0], f[3], f[2]}, []string{"--tls-key=" + f[3] + ": is not the key of --tls-cert=" + f[0]}},
 		{"the key as certificate", Files{f[1], f[1], f[2]}, []string{"--tls-cert=" + f[1], "contains no PEM certificate"}},
 		{"text as authority", Files{f[0], f[1], f[5]}, []string{"--tls-ca=" + f[5], "contains no PEM certificate"}},
-		{"another authority", Files{f[0], f[1], f[4]}, []string{"--tls-cert=" + f[0] + ": was not signed by an authority in --tls-ca=" + f[4]}},
+		{"another authority", Files{f[0], f[1], f[4]}, []string{"--tls-cert=" + f[0] + ": was not signed by a CA in --tls-ca=" + f[4]}},
 		{"for servers only", Files{f[6], f[7], f[2]}, []string{"lacks clientAuth", "hint: "}},
 		{"for servers only, of a public authority", Files{f[6], f[7], ""}, nil},
 		{"for clients only, of a public authority", Files{f[8], f[9], ""}, []string{"lacks serverAuth"}},
@@ -91,7 +91,7 @@ func TestWarningsAreRepeated(t *testing.T) {
 	handshakes := func() int {
 		log.Reset()
 		for range 3 {
-			k.checked = time.Now().Add(-checkInterval)
+			k.lastCheck = time.Now().Add(-checkInterval)
 			k.current()
 		}
 		return strings.Count(log.String(), "expires on")
@@ -99,7 +99,7 @@ func TestWarningsAreRepeated(t *testing.T) {
 	if n := handshakes(); n != 0 {
 		t.Errorf("%d warnings right after the start, which logs its own: %s", n, log.String())
 	}
-	k.warned = time.Now().Add(-warnInterval)
+	k.lastWarning = time.Now().Add(-warnInterval)
 	if n := handshakes(); n != 1 {
 		t.Errorf("%d warnings after a day: %s", n, log.String())
 	}

@@ -63,7 +63,7 @@ func TestFilesAreReadAgain(t *testing.T) {
 			if err := hello(c); err != nil {
 				t.Fatal(err)
 			}
-			return c.(*outgoing).ConnectionState().PeerCertificates[0].SerialNumber.String()
+			return c.(*clientConn).ConnectionState().PeerCertificates[0].SerialNumber.String()
 		}
 		standing, err := client.Dial(testkit.Context(t), addr, "")
 		if err != nil {

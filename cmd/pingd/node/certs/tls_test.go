@@ -115,8 +115,8 @@ func TestClientAuth(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			m.cert, m.files, k.checked = &pair, foreign.state(), time.Now().Add(time.Hour)
-			k.now.Store(m)
+			m.cert, m.version, k.lastCheck = &pair, foreign.version(), time.Now().Add(time.Hour)
+			k.loaded.Store(m)
 			err = talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, "") })
 			if (err == nil) != (kind == NoCert) {
 				t.Errorf("listener for %d, a certificate of another authority: %v", kind, err)
@@ -178,7 +178,7 @@ func TestVersions(t *testing.T) {
 			for _, v := range []uint16{tls.VersionTLS10, tls.VersionTLS11, tls.VersionTLS12, tls.VersionTLS13} {
 				k := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
 				err := talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) {
-					cfg := k.client(addr, "")
+					cfg := k.clientConfig(addr, "")
 					cfg.MinVersion, cfg.MaxVersion = v, v
 					return k.dial(ctx, addr, cfg)
 				})
@@ -247,7 +247,7 @@ func TestHandshakeTimeout(t *testing.T) {
 			go func() { _, _ = io.WriteString(here, first) }()
 			start := time.Now()
 			_, err = in.Read(make([]byte, 1))
-			if !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != handshakeTime {
+			if !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != handshakeTimeout {
 				t.Errorf("after %s: %v", time.Since(start), err)
 			}
 			if _, err := in.Write([]byte("x")); err == nil {
@@ -256,16 +256,16 @@ func TestHandshakeTimeout(t *testing.T) {
 			_ = here.Close()
 			synctest.Wait()
 		}
-		if got := testutil.ToFloat64(k.refused); got != 2 {
+		if got := testutil.ToFloat64(k.failedHandshakes); got != 2 {
 			t.Errorf("%v handshakes failed, not 2", got)
 		}
-		if n := strings.Count(log.String(), "TLS handshake failed"); n != 2 { // warnEvery apart
+		if n := strings.Count(log.String(), "TLS handshake failed"); n != 2 { // handshakeLogInterval apart
 			t.Errorf("%d lines in the log:\n%s", n, &log)
 		}
 	})
 }
 
-// Closing the connection of a client that does not read takes at most closeTime.
+// Closing the connection of a client that does not read takes at most closeTimeout.
 func TestCloseDoesNotWait(t *testing.T) {
 	a := newAuthority(t, "a")
 	k := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
@@ -280,7 +280,7 @@ func TestCloseDoesNotWait(t *testing.T) {
 			t.Fatal(err)
 		}
 		go func() { _, _ = in.Read(make([]byte, 1)) }()
-		cfg := k.client("127.0.0.1:1", "")
+		cfg := k.clientConfig("127.0.0.1:1", "")
 		cfg.InsecureSkipVerify = true // the certificate is not valid in the time of the bubble
 		if err := tls.Client(here, cfg).HandshakeContext(t.Context()); err != nil {
 			t.Fatal(err)
@@ -288,7 +288,7 @@ func TestCloseDoesNotWait(t *testing.T) {
 		synctest.Wait()
 		start := time.Now()
 		_ = in.Close()
-		if took := time.Since(start); took > closeTime {
+		if took := time.Since(start); took > closeTimeout {
 			t.Errorf("Close took %s", took)
 		}
 		_ = here.Close()

@@ -1,21 +1,24 @@
-// Package hotrestart lets a new process take over the listeners of the one that runs, so that a
+// Package hotrestart lets a new process take over the listeners of a running process, so that a
 // restart loses no connection:
 //
 //	new process                      Unix socket                 old process
 //	Take ───────────── connects ────────────────────────────────▶ Offer.Run
 //	     ◀──────────── names and descriptors (SCM_RIGHTS) ──────
-//	serves on the same sockets, beside the old one
-//	Inheritance.Done ─ "go" ────────────────────────────────────▶ Run returns: it stops
+//	both processes now serve on the same sockets
+//	Inheritance.Done ─ "go" ────────────────────────────────────▶ Run returns; the process stops
 //
-// The sockets stay open throughout: a connection that waits in the kernel's queue is accepted by
-// either process. If the new process fails before Done, the old one continues.
+// The sockets stay open throughout, and either process accepts the connections that wait in the
+// kernel's queue. If the new process fails before Done, the old process keeps serving.
 //
-// A UDP socket (Packets) has no queue for each connection. From Done on the new process reads all packets,
-// and passes those of the old one's connections to it, which it tells by the connections' IDs:
+// HTTP/3 needs more, because all QUIC connections share one UDP socket ([Packets]), and the kernel
+// cannot route a packet to the process that owns its connection. Each process therefore starts its
+// connection IDs with a random tag. After Done only the new process reads the socket, and it relays
+// packets with another tag to the old process over a socket pair:
 //
-//	clients ── socket ─▶ new process ── its own ─▶ quic-go
-//	                          └── others, relayed ─▶ old process ── its own ─▶ quic-go
-//	                                                     └── others ─▶ the one before
+//	clients ── socket ─▶ new process ── own tag ─▶ quic-go
+//	                          └── other tags, relayed ─▶ old process ── own tag ─▶ quic-go
+//	                                                        └── other tags ─▶ its predecessor
 //
-// Under systemd the two processes do not overlap, and the sockets pass through its file descriptor store: see Stored.
+// Under systemd the two processes do not overlap, and the sockets pass through systemd's file
+// descriptor store; see [Stored].
 package hotrestart

@@ -27,9 +27,9 @@ const firstPassedFD = 3
 // (Keeper.Store), and the new process takes them out when it starts (TakeStored). In between, the kernel
 // queues new connections.
 //
-// The store is empty at all other times. If it held the sockets permanently, a process that crashes
-// again and again would leave ports that accept connections and never respond. As it is, a crash or a
-// stop closes the ports, and clients and load balancers turn to another machine at once.
+// The store is empty at all other times. If it held the sockets permanently, a process that keeps
+// crashing would leave ports that accept connections and never respond. Instead, a crash or a stop
+// closes the ports, and clients and load balancers switch to another machine at once.
 type Stored struct {
 	listeners []net.Listener
 	packets   []*net.UDPConn
@@ -67,12 +67,14 @@ func (s *Stored) add(f *os.File) {
 		_ = conn.Close()
 	}
 	if ln, err := net.FileListener(f); err == nil {
-		s.listeners, s.addrs = append(s.listeners, ln), append(s.addrs, ln.Addr().String())
+		s.listeners = append(s.listeners, ln)
+		s.addrs = append(s.addrs, ln.Addr().String())
 	}
 }
 
-// Listener returns the socket that listening on addr, host:port or unix:FILE, would create, or nil.
-// ipVersion is "4" or "6" for a wildcard address that is to serve only that version of IP.
+// Listener returns the stored socket that is equivalent to listening on addr (host:port or
+// unix:FILE), or nil. ipVersion is "4" or "6" for a wildcard address that should serve only that IP
+// version.
 func (s *Stored) Listener(addr, ipVersion string) net.Listener {
 	if s == nil || strings.HasSuffix(addr, ":0") {
 		return nil
@@ -82,9 +84,10 @@ func (s *Stored) Listener(addr, ipVersion string) net.Listener {
 			return false
 		}
 		if bound, ok := ln.Addr().(*net.TCPAddr); ok {
-			return !unspecified(bound.IP) || s.ipVersion(bound) == ipVersion
+			return !isWildcard(bound.IP) || s.ipVersion(bound) == ipVersion
 		}
-		// systemd empties the runtime directory of a service in a restart.
+		// The socket file may be gone, because systemd empties a service's runtime directory during
+		// a restart.
 		_, err := os.Stat(ln.Addr().String())
 		return err == nil
 	})
@@ -161,7 +164,7 @@ func NewKeeper(listeners []net.Listener, packets map[string]*Packets) (*Keeper, 
 		sockets = append(sockets, p.UDPConn)
 	}
 	for _, socket := range sockets {
-		fd, err := duplicate(socket)
+		fd, err := dupFD(socket)
 		if err != nil {
 			k.Close()
 			return nil, fmt.Errorf("keep a socket for a restart: %w", err)
@@ -206,7 +209,8 @@ func storeFD(socket string, fd int, credentials []byte) error {
 	return notify(socket, "FDSTORE=1\nFDNAME="+storedName, append(syscall.UnixRights(fd), credentials...))
 }
 
-// notify sends a message of sd_notify(3) with control messages. Package daemon of go-systemd cannot send those.
+// notify sends an sd_notify(3) message with socket control messages attached, which go-systemd
+// cannot do.
 func notify(socket, state string, control []byte) error {
 	syscall.ForkLock.RLock()
 	fd, err := syscall.Socket(syscall.AF_UNIX, syscall.SOCK_DGRAM, 0)

@@ -44,7 +44,8 @@ func StoreSocketsOf(pid int, addrs []string) (stored int, err error) {
 			return stored, fmt.Errorf("copy a socket of process %d: %w", pid, err)
 		}
 		if listensOnAny(fd, addrs) {
-			if err = storeFD(systemNotifySocket, fd, sender); err == nil {
+			err = storeFD(systemNotifySocket, fd, sender)
+			if err == nil {
 				stored++
 			}
 		}

@@ -13,37 +13,39 @@ import (
 	"time"
 )
 
-// Time limits for the other process.
+// Timeouts for the other process.
 const (
-	messageTimeout = 5 * time.Second // to answer
-	startTimeout   = time.Minute     // to start and serve
+	messageTimeout = 5 * time.Second // for the old process to respond
+	startTimeout   = time.Minute     // for the new process to start serving
 )
 
 const (
 	// maxListeners is the maximum number of descriptors in a message (Linux: SCM_MAX_FD).
 	maxListeners = 253
-	// maxNames is the maximum size of their names, in bytes.
+	// maxNames is the maximum size of the message that lists their names, in bytes.
 	maxNames = 16 << 10
 )
 
-// goMessage is sent by the new process when it serves.
+// goMessage is sent by the new process once it serves.
 const goMessage = "go\n"
 
-// Offer has the listeners that a process offers to the next one. Create it with NewOffer.
+// Offer is the old process's side of a hot restart. It holds the sockets that are offered to the
+// next process.
 type Offer struct {
 	ln      *net.UnixListener
 	names   []string
 	packets map[string]*Packets
 
 	mu  sync.Mutex
-	fds []int // of names; nil once they are closed
+	fds []int // duplicates of the listeners, in the order of names; nil after Close
 }
 
-// NewOffer offers listeners and UDP sockets, by name. The listeners stay open until Close is called.
+// NewOffer returns an offer of the named listeners and UDP sockets. The listeners' sockets stay
+// open until Close is called.
 func NewOffer(listeners map[string]net.Listener, packets map[string]*Packets) (*Offer, error) {
 	o := &Offer{packets: maps.Clone(packets)}
 	for name, ln := range listeners {
-		fd, err := duplicate(ln)
+		fd, err := dupFD(ln)
 		if err != nil {
 			o.Close()
 			return nil, fmt.Errorf("offer listener %s: %w", name, err)
@@ -56,27 +58,29 @@ func NewOffer(listeners map[string]net.Listener, packets map[string]*Packets) (*
 // Listen creates the Unix socket at path, replacing an existing one. Only processes of the same
 // user can connect to it.
 func (o *Offer) Listen(path string) error {
-	// Renaming a socket that already listens leaves no moment in which connecting fails.
-	beside := fmt.Sprintf("%s.%d", path, os.Getpid())
-	_ = os.Remove(beside) // left behind by a process with the same id
-	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: beside, Net: "unix"})
+	// Listen under a temporary name and then rename, so that there is no moment in which connecting
+	// fails.
+	tmpPath := fmt.Sprintf("%s.%d", path, os.Getpid())
+	_ = os.Remove(tmpPath) // possibly left by an earlier process with the same PID
+	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: tmpPath, Net: "unix"})
 	if err != nil {
 		return fmt.Errorf("listen for the next process: %w", err)
 	}
 	ln.SetUnlinkOnClose(false)
 	o.ln = ln
-	if err = os.Chmod(beside, 0o600); err == nil {
-		err = os.Rename(beside, path)
+	err = os.Chmod(tmpPath, 0o600)
+	if err == nil {
+		err = os.Rename(tmpPath, path)
 	}
 	if err != nil {
-		_ = os.Remove(beside)
+		_ = os.Remove(tmpPath)
 		return fmt.Errorf("listen for the next process: %w", err)
 	}
 	return nil
 }
 
-// Run hands the listeners to new processes. It returns true when one of them serves, and false
-// when ctx ends. Call Listen first.
+// Run sends the listeners to each process that connects. It returns true once such a process
+// serves, and false when ctx ends. Call Listen first.
 func (o *Offer) Run(ctx context.Context) (taken bool) {
 	stop := context.AfterFunc(ctx, func() { _ = o.ln.Close() })
 	defer stop()
@@ -101,7 +105,7 @@ func (o *Offer) Run(ctx context.Context) (taken bool) {
 	return false
 }
 
-// serve sends the listeners to a new process. It returns nil when that one serves.
+// serve sends the listeners to a new process, and returns nil once that process serves.
 func (o *Offer) serve(ctx context.Context, conn *net.UnixConn) error {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
@@ -110,14 +114,14 @@ func (o *Offer) serve(ctx context.Context, conn *net.UnixConn) error {
 		return fmt.Errorf("encode names: %w", err)
 	}
 	if len(o.packets) > 0 {
-		names = append(names, more)
+		names = append(names, udpFollows)
 	}
 	_ = conn.SetDeadline(time.Now().Add(startTimeout))
 	o.mu.Lock()
 	_, _, err = conn.WriteMsgUnix(names, syscall.UnixRights(o.fds...), nil)
 	o.mu.Unlock()
 	if err != nil {
-		return fmt.Errorf("hand over: %w", err)
+		return fmt.Errorf("send listeners: %w", err)
 	}
 	taken := false
 	for _, p := range o.packets {
@@ -135,25 +139,27 @@ func (o *Offer) serve(ctx context.Context, conn *net.UnixConn) error {
 	defer func() {
 		for name, relay := range relays {
 			if taken {
-				o.packets[name].succeed(relay)
+				o.packets[name].yieldSocket(relay)
 			} else {
 				_ = relay.Close()
 			}
 		}
 	}()
-	answer := make([]byte, len(goMessage))
-	if n, err := conn.Read(answer); err != nil || string(answer[:n]) != goMessage {
+	reply := make([]byte, len(goMessage))
+	if n, err := conn.Read(reply); err != nil || string(reply[:n]) != goMessage {
 		return fmt.Errorf("the new process did not serve: %w", err)
 	}
 	taken = true
 	return nil
 }
 
-// more follows the names if a second message has UDP sockets. Programs that know none ignore both.
-const more = ' '
+// udpFollows is appended to the JSON list of names if a second message carries UDP sockets. It is
+// white space, so older versions ignore it.
+const udpFollows = ' '
 
-// offered describes a UDP socket. Two descriptors belong to it: the socket, and a relay.
-type offered struct {
+// offeredUDP describes a UDP socket in the second message. Two descriptors accompany it: the socket
+// and one end of its relay.
+type offeredUDP struct {
 	Name string
 	Tag  tag
 }
@@ -164,11 +170,11 @@ func (o *Offer) sendPackets(conn *net.UnixConn) (relays map[string]*net.UnixConn
 		return nil, nil
 	}
 	relays = map[string]*net.UnixConn{}
-	var list []offered
+	var list []offeredUDP
 	var fds []int
 	defer func() {
 		for _, fd := range fds {
-			_ = syscall.Close(fd) // the message has copies
+			_ = syscall.Close(fd) // the receiver has its own copies
 		}
 		if err != nil {
 			for _, r := range relays {
@@ -177,23 +183,25 @@ func (o *Offer) sendPackets(conn *net.UnixConn) (relays map[string]*net.UnixConn
 		}
 	}()
 	for name, p := range o.packets {
-		fd, err := duplicate(p.UDPConn)
+		fd, err := dupFD(p.UDPConn)
 		if err != nil {
-			return nil, fmt.Errorf("hand over %s: %w", name, err)
+			return nil, fmt.Errorf("send UDP socket %s: %w", name, err)
 		}
 		fds = append(fds, fd)
-		mine, theirs, err := relay()
+		mine, theirs, err := newRelay()
 		if err != nil {
 			return nil, err
 		}
-		relays[name], fds, list = mine, append(fds, theirs), append(list, offered{name, p.tag})
+		relays[name] = mine
+		fds = append(fds, theirs)
+		list = append(list, offeredUDP{name, p.tag})
 	}
 	text, err := json.Marshal(list)
 	if err == nil {
 		_, _, err = conn.WriteMsgUnix(text, syscall.UnixRights(fds...), nil)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("hand over: %w", err)
+		return nil, fmt.Errorf("send UDP sockets: %w", err)
 	}
 	return relays, nil
 }
@@ -211,9 +219,9 @@ func (o *Offer) Close() {
 	}
 }
 
-// duplicate returns a copy of a listener's descriptor, which programs started by this process do
-// not inherit.
-func duplicate(ln any) (fd int, err error) {
+// dupFD duplicates a socket's descriptor. Programs started by this process do not inherit the
+// duplicate.
+func dupFD(ln any) (fd int, err error) {
 	s, ok := ln.(syscall.Conn)
 	if !ok {
 		return -1, fmt.Errorf("%T has no descriptor", ln)
@@ -222,13 +230,14 @@ func duplicate(ln any) (fd int, err error) {
 	if err != nil {
 		return -1, err
 	}
-	var failed error
+	var dupErr error
 	err = raw.Control(func(from uintptr) {
 		syscall.ForkLock.RLock()
 		defer syscall.ForkLock.RUnlock()
-		if fd, failed = syscall.Dup(int(from)); failed == nil {
+		fd, dupErr = syscall.Dup(int(from))
+		if dupErr == nil {
 			syscall.CloseOnExec(fd)
 		}
 	})
-	return fd, errors.Join(err, failed)
+	return fd, errors.Join(err, dupErr)
 }

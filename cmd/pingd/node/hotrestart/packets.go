@@ -17,31 +17,34 @@ import (
 	"golang.org/x/net/ipv4"
 )
 
-// Packets is a UDP socket for QUIC whose port the next process takes over. From then on that one reads
-// all packets, and passes those of this one's connections back. A connection's ID tells whose it is.
+// Packets is a UDP socket for QUIC that can be passed to the next process. After that, the next
+// process reads all packets and relays those that belong to this process's connections. See the
+// package comment.
 type Packets struct {
 	*net.UDPConn
-	batch  *ipv4.PacketConn
-	tag    tag
-	before atomic.Pointer[net.UnixConn] // to the previous process; nil: there is none
-	after  atomic.Pointer[net.UnixConn] // to the next process, once that reads the socket
+	batch       *ipv4.PacketConn
+	tag         tag
+	predecessor atomic.Pointer[net.UnixConn] // relay to the previous process, or nil
+	successor   atomic.Pointer[net.UnixConn] // relay from the next process, once that process reads the socket
 
-	// offered is set once the next process has the socket too. Until that has taken over, both read it. A packet
-	// for its connections must not reach quic-go here, which would answer with a valid stateless reset.
+	// offered is set once the next process has the socket too. Both processes read it until the
+	// takeover. A packet for the next process's connections must not reach quic-go here, which
+	// would respond with a valid stateless reset.
 	offered atomic.Bool
 
-	// ignoresNew is set before a restart. Clients repeat their first packet until the next process responds.
+	// ignoresNew is set before a restart by systemd, and drops packets that would open a
+	// connection. Clients retransmit their first packet until the next process responds.
 	ignoresNew atomic.Bool
 
-	reading  sync.Mutex // while this process reads the socket
-	mu       sync.Mutex // while deadlines change
-	deadline time.Time  // of quic-go, for wherever this process reads
+	reading  sync.Mutex // held while this process reads the UDP socket
+	mu       sync.Mutex // guards deadline, and switching between the socket and the relay
+	deadline time.Time  // quic-go's read deadline, which applies to the socket or the relay
 }
 
-// tag begins the connection IDs of a process.
+// tag is the prefix of all connection IDs that one process issues.
 type tag [2]byte
 
-// idSize is the size of connection IDs.
+// idSize is the length of a connection ID in bytes.
 const idSize = 8
 
 // ListenPackets binds a UDP port.
@@ -53,7 +56,7 @@ func ListenPackets(ctx context.Context, addr string) (*Packets, error) {
 	return newPackets(conn.(*net.UDPConn), tag{}), nil
 }
 
-// newPackets returns the Packets of a process after one with the tag last.
+// newPackets wraps conn with a random tag that differs from last, the tag of the previous process.
 func newPackets(conn *net.UDPConn, last tag) *Packets {
 	p := &Packets{UDPConn: conn, batch: ipv4.NewPacketConn(conn), tag: last}
 	for p.tag == last {
@@ -73,54 +76,71 @@ func (p *Packets) GenerateConnectionID() (quic.ConnectionID, error) {
 // ConnectionIDLen implements quic.ConnectionIDGenerator.
 func (p *Packets) ConnectionIDLen() int { return idSize }
 
-// foreign reports whether a packet belongs to a connection of an earlier process. Of those that begin a
-// connection the client has chosen the ID (RFC 8999, RFC 9000 section 17.2).
-func (p *Packets) foreign(b []byte) bool {
-	const long, kind, handshake = 0x80, 0x30, 0x20
+// The layout of a QUIC packet header (RFC 8999; RFC 9000, section 17).
+const (
+	longHeaderBit  = 0x80 // in the first byte
+	packetTypeMask = 0x30 // in the first byte of a long header
+	typeHandshake  = 0x20
+
+	shortIDOffset   = 1 // the destination connection ID in a short header
+	longIDLenOffset = 5 // its length in a long header
+	longIDOffset    = 6
+	minPacketSize   = longIDOffset + idSize
+)
+
+// isForeign reports whether a packet belongs to a connection of another process. Initial and 0-RTT
+// packets never do, because the client chooses their connection ID.
+func (p *Packets) isForeign(b []byte) bool {
 	switch {
-	case len(b) < 6+idSize:
+	case len(b) < minPacketSize:
 		return false
-	case b[0]&long == 0:
-		return tag(b[1:3]) != p.tag
-	case b[5] == idSize && tag(b[6:8]) == p.tag:
+	case b[0]&longHeaderBit == 0:
+		return tag(b[shortIDOffset:]) != p.tag
+	case p.issuedLongHeaderID(b):
 		return false
 	}
-	return b[0]&kind == handshake
+	return b[0]&packetTypeMask == typeHandshake
 }
 
-// beginsConnection reports whether a packet has a long header and a connection ID that this process has not issued.
+// beginsConnection reports whether a packet has a long header with a connection ID that this
+// process has not issued.
 func (p *Packets) beginsConnection(b []byte) bool {
-	const long = 0x80
-	return len(b) >= 6+idSize && b[0]&long != 0 && (b[5] != idSize || tag(b[6:8]) != p.tag)
+	return len(b) >= minPacketSize && b[0]&longHeaderBit != 0 && !p.issuedLongHeaderID(b)
 }
 
-// ReadBatch reads packets for this process. quic-go reads them by it.
+// issuedLongHeaderID reports whether this process issued the connection ID in the long header b.
+func (p *Packets) issuedLongHeaderID(b []byte) bool {
+	return b[longIDLenOffset] == idSize && tag(b[longIDOffset:]) == p.tag
+}
+
+// ReadBatch reads this process's packets from the socket or, after a takeover, from the relay.
+// quic-go calls it instead of ReadFrom.
 func (p *Packets) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 	for {
-		if next := p.after.Load(); next != nil {
+		if next := p.successor.Load(); next != nil {
 			err := readRelayed(next, &ms[0])
 			if err == nil {
-				if p.foreign(ms[0].Buffers[0][:ms[0].N]) {
-					p.passOn(&ms[0])
+				if p.isForeign(ms[0].Buffers[0][:ms[0].N]) {
+					p.relayToPredecessor(&ms[0])
 				}
 				return 1, nil
 			}
 			if errors.Is(err, os.ErrDeadlineExceeded) {
 				return 0, err
 			}
-			p.resume(next)
+			p.reclaimSocket(next)
 		}
 		n, err := p.readSocket(ms, flags)
 		if err != nil {
-			if p.after.Load() != nil {
+			if p.successor.Load() != nil {
 				continue
 			}
 			return n, err
 		}
 		for i := range ms[:n] {
-			shared := p.before.Load() != nil || p.offered.Load()
-			if shared && p.foreign(ms[i].Buffers[0][:ms[i].N]) {
-				p.passOn(&ms[i])
+			shared := p.predecessor.Load() != nil || p.offered.Load()
+			if shared && p.isForeign(ms[i].Buffers[0][:ms[i].N]) {
+				p.relayToPredecessor(&ms[i])
 			}
 			if p.ignoresNew.Load() && p.beginsConnection(ms[i].Buffers[0][:ms[i].N]) {
 				ms[i].N = 0
@@ -130,33 +150,34 @@ func (p *Packets) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 	}
 }
 
-// readSocket reads packets unless the next process does.
+// readSocket reads from the UDP socket. It fails if the next process has taken over.
 func (p *Packets) readSocket(ms []ipv4.Message, flags int) (int, error) {
 	p.reading.Lock()
 	defer p.reading.Unlock()
-	if p.after.Load() != nil {
+	if p.successor.Load() != nil {
 		return 0, os.ErrDeadlineExceeded
 	}
 	return p.batch.ReadBatch(ms, flags)
 }
 
-// passOn sends a packet to the previous process and leaves an empty one, which is ignored.
-func (p *Packets) passOn(m *ipv4.Message) {
-	if to := p.before.Load(); to != nil {
+// relayToPredecessor sends a packet to the previous process, and empties the message so that
+// quic-go ignores it.
+func (p *Packets) relayToPredecessor(m *ipv4.Message) {
+	if to := p.predecessor.Load(); to != nil {
 		if err := writeRelayed(to, m); err != nil && !errors.Is(err, syscall.EAGAIN) && !errors.Is(err, os.ErrDeadlineExceeded) {
-			p.before.Store(nil) // it has ended
+			p.predecessor.Store(nil) // it has exited
 			_ = to.Close()
 		}
 	}
 	m.N = 0
 }
 
-// SetReadDeadline ends a wait in ReadBatch.
+// SetReadDeadline sets the deadline for ReadBatch.
 func (p *Packets) SetReadDeadline(t time.Time) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.deadline = t
-	if next := p.after.Load(); next != nil {
+	if next := p.successor.Load(); next != nil {
 		return next.SetReadDeadline(t)
 	}
 	return p.UDPConn.SetReadDeadline(t)
@@ -164,7 +185,7 @@ func (p *Packets) SetReadDeadline(t time.Time) error {
 
 // Close closes the socket. The next process may have a copy of it.
 func (p *Packets) Close() error {
-	for _, conn := range []*net.UnixConn{p.before.Swap(nil), p.after.Swap(nil)} {
+	for _, conn := range []*net.UnixConn{p.predecessor.Swap(nil), p.successor.Swap(nil)} {
 		if conn != nil {
 			_ = conn.Close()
 		}
@@ -172,70 +193,81 @@ func (p *Packets) Close() error {
 	return p.UDPConn.Close()
 }
 
-// succeed leaves the socket to the next process, at the other end of conn. When it returns, this one
-// reads it no more: a new connection would begin at a process that ends.
-func (p *Packets) succeed(conn *net.UnixConn) {
+// yieldSocket leaves the socket to the next process, which is at the other end of the relay conn.
+// After it returns, this process no longer reads the socket, so no new connection can start at a
+// process that is stopping.
+func (p *Packets) yieldSocket(conn *net.UnixConn) {
 	p.mu.Lock()
-	defer p.mu.Unlock() // until then, resume waits
+	defer p.mu.Unlock() // keeps reclaimSocket waiting
 	_ = conn.SetReadDeadline(p.deadline)
-	p.after.Store(conn)
-	_ = p.UDPConn.SetReadDeadline(time.Unix(1, 0)) // ends the wait for a packet
-	p.reading.Lock()                               // a reader that was woken by a packet would take the next ones too
+	p.successor.Store(conn)
+	_ = p.UDPConn.SetReadDeadline(time.Unix(1, 0)) // interrupts a blocked read
+	p.reading.Lock()                               // Wait for a read in progress, which could still take packets.
 	defer p.reading.Unlock()
 }
 
-// resume reads the socket again: the next process has ended, or serves no HTTP/3.
-func (p *Packets) resume(next *net.UnixConn) {
+// reclaimSocket resumes reading the socket, because the next process has exited or does not serve
+// HTTP/3.
+func (p *Packets) reclaimSocket(next *net.UnixConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.after.Store(nil)
+	p.successor.Store(nil)
 	p.offered.Store(false)
 	_ = next.Close()
 	_ = p.UDPConn.SetReadDeadline(p.deadline)
 }
 
-// mostRelayed is the largest packet with what goes before it.
-const mostRelayed = 4 << 10
+// maxRelayedSize is the maximum size of a relay message, including its header.
+const maxRelayedSize = 4 << 10
 
-// writeRelayed writes a packet to another process: the sizes of the address and of the control
-// messages, both, and the packet. A full socket drops it, as the network would.
+// writeRelayed sends a packet over a relay. The message holds the length of the sender's address
+// (one byte), the length of the control messages (one byte), the address, the control messages and
+// the packet. If the relay is full the packet is dropped, as on a network.
 func writeRelayed(to *net.UnixConn, m *ipv4.Message) error {
 	from, ok := m.Addr.(*net.UDPAddr)
 	if !ok {
 		return nil
 	}
 	addr, _ := from.AddrPort().MarshalBinary() // never fails
-	b := append(make([]byte, 0, mostRelayed), byte(len(addr)), byte(m.NN))
+	b := append(make([]byte, 0, maxRelayedSize), byte(len(addr)), byte(m.NN))
 	b = append(append(append(b, addr...), m.OOB[:m.NN]...), m.Buffers[0][:m.N]...)
 	_ = to.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
 	_, err := to.Write(b)
 	return err
 }
 
-// errRelayed is returned for what writeRelayed has not written.
-var errRelayed = errors.New("not a packet")
+// errBadRelayMessage is returned for data that is not in the format of writeRelayed.
+var errBadRelayMessage = errors.New("not a packet")
 
+// readRelayed reads a message written by writeRelayed into m.
 func readRelayed(from *net.UnixConn, m *ipv4.Message) error {
-	b := make([]byte, mostRelayed)
+	b := make([]byte, maxRelayedSize)
 	n, err := from.Read(b)
 	if err != nil {
 		return err
 	}
-	if n < 2 || n < 2+int(b[0])+int(b[1]) || int(b[1]) > len(m.OOB) {
-		return errRelayed
+	if n < 2 {
+		return errBadRelayMessage
+	}
+	addrLen, controlLen := int(b[0]), int(b[1])
+	rest := b[2:n]
+	if len(rest) < addrLen+controlLen || controlLen > len(m.OOB) {
+		return errBadRelayMessage
 	}
 	var addr netip.AddrPort
-	if err := addr.UnmarshalBinary(b[2 : 2+b[0]]); err != nil {
-		return errRelayed
+	if err := addr.UnmarshalBinary(rest[:addrLen]); err != nil {
+		return errBadRelayMessage
 	}
-	rest := b[2+int(b[0]) : n]
-	m.Addr, m.NN = net.UDPAddrFromAddrPort(addr), copy(m.OOB, rest[:b[1]])
-	m.N = copy(m.Buffers[0], rest[b[1]:])
+	rest = rest[addrLen:]
+	m.Addr = net.UDPAddrFromAddrPort(addr)
+	m.NN = copy(m.OOB, rest[:controlLen])
+	m.N = copy(m.Buffers[0], rest[controlLen:])
 	return nil
 }
 
-// relay returns two connected sockets: one for this process, and a descriptor for the next one.
-func relay() (*net.UnixConn, int, error) {
+// newRelay returns a socket pair: a connection for this process, and a descriptor to send to the
+// next process.
+func newRelay() (*net.UnixConn, int, error) {
 	syscall.ForkLock.RLock()
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_SEQPACKET, 0)
 	if err == nil {
@@ -254,7 +286,7 @@ func relay() (*net.UnixConn, int, error) {
 	return conn, pair[1], nil
 }
 
-// unixConn returns the connection of a descriptor, which it takes over.
+// unixConn converts a descriptor to a connection, and closes the descriptor.
 func unixConn(fd int) (*net.UnixConn, error) {
 	f := os.NewFile(uintptr(fd), "relay")
 	defer f.Close() // FileConn copies it
@@ -265,7 +297,7 @@ func unixConn(fd int) (*net.UnixConn, error) {
 	u, ok := conn.(*net.UnixConn)
 	if !ok {
 		_ = conn.Close()
-		return nil, errRelayed
+		return nil, errBadRelayMessage
 	}
 	return u, nil
 }

@@ -143,7 +143,7 @@ func TestPacketsAfterTheHandOver(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		here, fd, err := relay()
+		here, fd, err := newRelay()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -169,7 +169,7 @@ func TestPacketsAfterTheHandOver(t *testing.T) {
 			}
 		}()
 		_, _ = client.Write([]byte{1})
-		p.succeed(here)
+		p.yieldSocket(here)
 		_, _ = client.Write([]byte{2})
 		_ = p.SetReadDeadline(time.Unix(1, 0))
 		if last := <-ended; last == 2 {
@@ -186,7 +186,7 @@ func TestPacketsOfAnEndedSuccessor(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		here, fd, err := relay()
+		here, fd, err := newRelay()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -196,7 +196,7 @@ func TestPacketsOfAnEndedSuccessor(t *testing.T) {
 			defer close(ended)
 			_, _ = p.ReadBatch([]ipv4.Message{{Buffers: [][]byte{make([]byte, 9)}}}, 0)
 		}()
-		p.succeed(here)
+		p.yieldSocket(here)
 		_ = p.SetReadDeadline(time.Unix(1, 0))
 		<-ended
 		_ = p.Close()
@@ -210,7 +210,7 @@ func TestPacketsEndWithTheNextProcess(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		here, fd, err := relay()
+		here, fd, err := newRelay()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -218,7 +218,7 @@ func TestPacketsEndWithTheNextProcess(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.succeed(here)
+		p.yieldSocket(here)
 		ended := make(chan error, 1)
 		go func() {
 			_, err := p.ReadBatch([]ipv4.Message{{Buffers: [][]byte{make([]byte, 1500)}}}, 0)

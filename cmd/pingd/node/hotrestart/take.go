@@ -13,14 +13,16 @@ import (
 	"time"
 )
 
-// Inheritance has the listeners that a process took over. A nil one has none.
+// Inheritance is the new process's side of a hot restart. It holds the sockets received from the
+// previous process until they are used. A nil Inheritance has none.
 type Inheritance struct {
-	conn *net.UnixConn
-	left map[string]net.Listener
-	udp  map[string]*Packets
+	conn      *net.UnixConn
+	listeners map[string]net.Listener
+	udp       map[string]*Packets
 }
 
-// Take takes over the listeners offered at a path. It returns nil if no process offers any.
+// Take receives the listeners that a process offers on the Unix socket at path. It returns nil if
+// no process listens there.
 func Take(ctx context.Context, path string) (*Inheritance, error) {
 	conn, err := (&net.Dialer{Timeout: messageTimeout}).DialContext(ctx, "unix", path)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
@@ -29,7 +31,7 @@ func Take(ctx context.Context, path string) (*Inheritance, error) {
 	if err != nil {
 		return nil, fmt.Errorf("take over: %w", err)
 	}
-	i := &Inheritance{conn: conn.(*net.UnixConn), left: map[string]net.Listener{}, udp: map[string]*Packets{}}
+	i := &Inheritance{conn: conn.(*net.UnixConn), listeners: map[string]net.Listener{}, udp: map[string]*Packets{}}
 	if err := i.receive(); err != nil {
 		i.Close()
 		return nil, fmt.Errorf("take over from %s: %w", path, err)
@@ -54,26 +56,27 @@ func (i *Inheritance) receive() error {
 			}
 			return err
 		}
-		i.left[names[k]] = ln
+		i.listeners[names[k]] = ln
 	}
-	if last != more {
+	if last != udpFollows {
 		return nil
 	}
 	return i.receivePackets()
 }
 
-// receiveList returns the elements of a message, the last byte of its text, and its descriptors, of
-// which each element has per.
-func receiveList[T any](conn *net.UnixConn, per int) (list []T, fds []int, last byte, err error) {
+// receiveList receives a message that holds a JSON list and fdsPerElement descriptors for each
+// element. It also returns the last byte of the text; see udpFollows.
+func receiveList[T any](conn *net.UnixConn, fdsPerElement int) (list []T, fds []int, last byte, err error) {
 	text, control := make([]byte, maxNames), make([]byte, syscall.CmsgSpace(4*maxListeners))
 	n, m, _, _, err := conn.ReadMsgUnix(text, control)
 	if err != nil {
 		return nil, nil, 0, err
 	}
-	if fds, err = descriptors(control[:m]); err != nil {
+	fds, err = parseDescriptors(control[:m])
+	if err != nil {
 		return nil, nil, 0, err
 	}
-	if err := json.Unmarshal(text[:n], &list); err != nil || per*len(list) != len(fds) {
+	if err := json.Unmarshal(text[:n], &list); err != nil || fdsPerElement*len(list) != len(fds) {
 		for _, fd := range fds {
 			_ = syscall.Close(fd)
 		}
@@ -84,7 +87,7 @@ func receiveList[T any](conn *net.UnixConn, per int) (list []T, fds []int, last 
 
 // receivePackets receives the UDP sockets.
 func (i *Inheritance) receivePackets() error {
-	list, fds, _, err := receiveList[offered](i.conn, 2)
+	list, fds, _, err := receiveList[offeredUDP](i.conn, 2)
 	if err != nil {
 		return err
 	}
@@ -93,28 +96,28 @@ func (i *Inheritance) receivePackets() error {
 			_ = syscall.Close(fd)
 		}
 	}()
-	for _, one := range list {
-		f := os.NewFile(uintptr(fds[0]), one.Name)
+	for _, entry := range list {
+		f := os.NewFile(uintptr(fds[0]), entry.Name)
 		conn, err := net.FilePacketConn(f)
 		_ = f.Close() // FilePacketConn has copied it
 		fds = fds[1:]
 		udp, ok := conn.(*net.UDPConn)
 		if err != nil || !ok {
-			return fmt.Errorf("socket %s: %w", one.Name, errors.Join(err, errNoOffer))
+			return fmt.Errorf("socket %s: %w", entry.Name, errors.Join(err, errNoOffer))
 		}
-		p := newPackets(udp, one.Tag)
-		i.udp[one.Name] = p
-		before, err := unixConn(fds[0])
+		p := newPackets(udp, entry.Tag)
+		i.udp[entry.Name] = p
+		relay, err := unixConn(fds[0])
 		fds = fds[1:]
 		if err != nil {
 			return err
 		}
-		p.before.Store(before)
+		p.predecessor.Store(relay)
 	}
 	return nil
 }
 
-// Packets returns the UDP socket that is bound to addr, nil if there is none.
+// Packets returns the inherited UDP socket that is bound to addr, or nil.
 func (i *Inheritance) Packets(addr string) *Packets {
 	if i == nil {
 		return nil
@@ -128,11 +131,11 @@ func (i *Inheritance) Packets(addr string) *Packets {
 	return nil
 }
 
-// errNoOffer is returned for an answer that does not come from an Offer.
+// errNoOffer is returned for a message that does not come from an Offer.
 var errNoOffer = errors.New("no pingd offers its listeners there")
 
-// descriptors returns the descriptors in a control message.
-func descriptors(control []byte) (all []int, err error) {
+// parseDescriptors returns the descriptors in a socket control message.
+func parseDescriptors(control []byte) (all []int, err error) {
 	messages, err := syscall.ParseSocketControlMessage(control)
 	if err != nil {
 		return nil, fmt.Errorf("read descriptors: %w", err)
@@ -150,17 +153,17 @@ func descriptors(control []byte) (all []int, err error) {
 	return all, nil
 }
 
-// Listener returns the listener that is bound to addr, host:port or unix:FILE, if its name is kind,
-// or begins with it and a space; else nil.
+// Listener returns the inherited listener that is bound to addr (host:port or unix:FILE), or nil.
+// The listener's name must be kind, or kind followed by a space and a suffix.
 func (i *Inheritance) Listener(kind, addr string) net.Listener {
 	if i == nil {
 		return nil
 	}
-	// Of two sockets with the same port one may be for IPv4 and one for IPv6.
-	for _, bound := range []func(net.Listener, string) bool{exactly, boundTo} {
-		for name, ln := range i.left {
+	// Try exact matches first, because IPv4 and IPv6 may have separate sockets on the same port.
+	for _, bound := range []func(net.Listener, string) bool{boundExactlyTo, boundTo} {
+		for name, ln := range i.listeners {
 			if (name == kind || strings.HasPrefix(name, kind+" ")) && bound(ln, addr) {
-				delete(i.left, name)
+				delete(i.listeners, name)
 				return ln
 			}
 		}
@@ -168,24 +171,25 @@ func (i *Inheritance) Listener(kind, addr string) net.Listener {
 	return nil
 }
 
-func exactly(ln net.Listener, addr string) bool { return ln.Addr().String() == addr }
+func boundExactlyTo(ln net.Listener, addr string) bool { return ln.Addr().String() == addr }
 
+// boundTo reports whether ln could be the result of listening on addr. Port 0 matches any port.
 func boundTo(ln net.Listener, addr string) bool {
 	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
 		return ln.Addr().Network() == "unix" && ln.Addr().String() == path
 	}
 	want, err := net.ResolveTCPAddr("tcp", addr)
-	has, ok := ln.Addr().(*net.TCPAddr)
-	return err == nil && ok && (want.Port == has.Port || want.Port == 0) && sameHost(want.IP, has.IP)
+	bound, ok := ln.Addr().(*net.TCPAddr)
+	return err == nil && ok && (want.Port == bound.Port || want.Port == 0) && sameHost(want.IP, bound.IP)
 }
 
 func sameHost(a, b net.IP) bool {
-	return a.Equal(b) || unspecified(a) && unspecified(b)
+	return a.Equal(b) || (isWildcard(a) && isWildcard(b))
 }
 
-func unspecified(ip net.IP) bool { return len(ip) == 0 || ip.IsUnspecified() }
+func isWildcard(ip net.IP) bool { return len(ip) == 0 || ip.IsUnspecified() }
 
-// Done stops the previous process. Call it when this one serves.
+// Done tells the previous process to stop. Call it once this process serves.
 func (i *Inheritance) Done() error {
 	if i == nil {
 		return nil
@@ -197,17 +201,18 @@ func (i *Inheritance) Done() error {
 	return nil
 }
 
-// Close closes the listeners that were not used. Before Done, the previous process continues.
+// Close closes the sockets that were not used. If Done has not been called, the previous process
+// keeps serving.
 func (i *Inheritance) Close() {
 	if i == nil {
 		return
 	}
-	for _, ln := range i.left {
-		_ = ln.Close() // a copy; the previous process has the other
+	for _, ln := range i.listeners {
+		_ = ln.Close() // the previous process has its own descriptor
 	}
 	for _, p := range i.udp {
 		_ = p.Close() // the previous process reads its copy again
 	}
-	i.left, i.udp = nil, nil
+	i.listeners, i.udp = nil, nil
 	_ = i.conn.Close()
 }

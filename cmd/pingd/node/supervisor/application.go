@@ -16,56 +16,60 @@ import (
 	"time"
 )
 
-// Program is a command of which copies run.
+// Program is a command to run in one or more instances.
 type Program struct {
-	Name   string
-	Args   []string // $PORT and ${PORT} stand for the port of the copy
+	Name string
+	Args []string // $PORT and ${PORT} are replaced by the instance's port
+	// the number of instances
 	Copies int
-	Serves bool // answers requests on $PORT, and is registered
+	Serves bool // it serves requests on $PORT and is registered as a backend
 }
 
-// Config of an Application.
+// Config configures an Application.
 type Config struct {
 	Programs []Program
-	Name     string // of this node; the names of copies begin with it
-	Host     string // at which proxies reach the copies
+	Name     string // this node's name, which is the prefix of the instance names
+	Host     string // the host at which proxies reach the instances
 	Port     int    // the first port to try
 	Env      []string
-	// Check is a path that answers with a status below 400 once a copy can serve; empty: it
-	// can serve as soon as it answers anything.
+	// Check is a path that responds with a status below 400 once an instance can serve. If it is
+	// empty, any response counts.
 	Check string
-	// Register announces a copy as a server until ctx ends.
+	// Register registers an instance as a backend until ctx ends.
 	Register func(ctx context.Context, name, addr string) error
-	// StartTime is after how long a copy that does not answer is reported, and a replacement
-	// given up. StopTime is after how long one that does not end is killed.
-	StartTime, StopTime time.Duration
-	// Notice is how long proxies may take to see a new server and to check it, or to see that one
-	// has gone; 0: half a second.
-	Notice time.Duration
+	// StartTimeout is how long an instance may take to respond. After that an error is logged, and
+	// a reload is abandoned.
+	StartTimeout time.Duration
+	// StopTimeout is how long an instance may take to exit before it is killed.
+	StopTimeout time.Duration
+	// PropagationDelay is how long proxies may take to notice and check a new backend, or to notice
+	// that a backend is gone. The default is half a second.
+	PropagationDelay time.Duration
 
 	Stdout, Stderr io.Writer
-	// Keep gets each line that a copy writes; nil: none is kept.
-	Keep func(name, line string)
-	Log  *slog.Logger
+	// RecordLine, if set, is called with each line that an instance writes.
+	RecordLine func(name, line string)
+	Log        *slog.Logger
 }
 
-// Application runs copies of programs.
+// Application runs the instances of a set of programs.
 type Application struct {
 	cfg     Config
-	ports   ports
+	ports   portAllocator
 	keepers []*keeper
-	// dial opens connections to copies, except for the requests of Config.Check. Tests replace it.
+	// dial opens connections to instances, except for the requests to Config.Check. Tests replace
+	// it.
 	dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// New checks the programs. Run starts them.
+// New checks that the programs exist. Run starts them.
 func New(cfg Config) (*Application, error) {
-	cfg.Notice = cmp.Or(cfg.Notice, 500*time.Millisecond)
-	a := &Application{cfg: cfg, ports: ports{first: cfg.Port}, dial: new(net.Dialer).DialContext}
+	cfg.PropagationDelay = cmp.Or(cfg.PropagationDelay, 500*time.Millisecond)
+	a := &Application{cfg: cfg, ports: portAllocator{first: cfg.Port}, dial: new(net.Dialer).DialContext}
 	for _, p := range cfg.Programs {
 		path, err := exec.LookPath(p.Args[0])
 		if errors.Is(err, exec.ErrDot) {
-			err = nil // it was named without ./, and runs as in a shell whose PATH has a dot
+			err = nil // found through "." in PATH, which a shell would accept too
 		}
 		if err != nil {
 			return nil, fmt.Errorf("start %s: %w\nhint: is its directory in PATH, and its virtual environment active? which %[1]s", p.Args[0], errors.Unwrap(err))
@@ -79,7 +83,7 @@ func New(cfg Config) (*Application, error) {
 	return a, nil
 }
 
-// Run starts all copies, and keeps them running until ctx ends. It returns when all have ended.
+// Run starts all instances and keeps them running until ctx ends. It returns when all have exited.
 func (a *Application) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	for _, k := range a.keepers {
@@ -89,11 +93,11 @@ func (a *Application) Run(ctx context.Context) error {
 	return nil
 }
 
-// Close is for an application that was never run.
+// Close does nothing, because an application that was never run holds no resources.
 func (a *Application) Close() error { return nil }
 
-// Reload replaces all copies, one after the other: each is stopped when its successor answers.
-// It stops at the first one that does not, whose predecessor goes on.
+// Reload replaces the instances one at a time. Each is stopped once its successor responds. If a
+// successor fails, Reload returns an error and the remaining old instances keep running.
 func (a *Application) Reload(ctx context.Context) error {
 	for _, k := range a.keepers {
 		done := make(chan error, 1)
@@ -114,8 +118,8 @@ func (a *Application) Reload(ctx context.Context) error {
 	return nil
 }
 
-// CopyStatus describes a copy.
-type CopyStatus struct {
+// InstanceStatus describes an instance.
+type InstanceStatus struct {
 	Name     string    `json:"name"`
 	Program  string    `json:"program"`
 	State    string    `json:"state"` // starting, serving, running, stopping or ended
@@ -125,39 +129,40 @@ type CopyStatus struct {
 	Restarts int       `json:"restarts"`
 }
 
-// Status returns the state of all copies.
+// Status returns the state of all instances.
 func (a *Application) Status() any {
-	list := []CopyStatus{}
+	list := []InstanceStatus{}
 	for _, k := range a.keepers {
 		list = append(list, k.status())
 	}
 	return map[string]any{"copies": list}
 }
 
-// Addrs returns nothing: the copies have listeners of their own.
+// Addrs returns nil, because the instances have their own listeners.
 func (a *Application) Addrs() map[string]string { return nil }
 
 // errNotServing is returned by Ready.
-var errNotServing = errors.New("no copy of the program answers on its port")
+var errNotServing = errors.New("no instance of the program responds on its port")
 
-// Ready reports whether a copy of the program answers.
+// Ready returns nil if at least one instance is serving, or if no program serves requests.
 func (a *Application) Ready() error {
-	serves := false
+	needsServing := false
 	for _, k := range a.keepers {
 		if !k.program.Serves {
 			continue
 		}
-		if serves = true; k.status().State == serving {
+		needsServing = true
+		if k.status().State == stateServing {
 			return nil
 		}
 	}
-	if serves {
+	if needsServing {
 		return errNotServing
 	}
 	return nil
 }
 
-// environment returns that of a copy.
+// environment returns the environment for an instance on the given port.
 func (a *Application) environment(port int) []string {
 	env := append(os.Environ(), a.cfg.Env...)
 	if port > 0 {

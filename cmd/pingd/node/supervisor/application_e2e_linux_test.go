@@ -113,8 +113,8 @@ func started(t *testing.T, copies int, stopTime time.Duration, args ...string) (
 	var err error
 	a, err = New(Config{
 		Programs: []Program{{Name: "app", Args: append([]string{os.Args[0], "program"}, args...), Copies: copies, Serves: true}},
-		Name:     "h1", Host: "127.0.0.1", Port: testkit.Ports(t, 10), Register: p.register, StartTime: 2 * testkit.Patience, StopTime: stopTime,
-		Notice: 50 * time.Millisecond, Stdout: out, Stderr: out, Log: slog.New(slog.NewTextHandler(out, nil)),
+		Name:     "h1", Host: "127.0.0.1", Port: testkit.Ports(t, 10), Register: p.register, StartTimeout: 2 * testkit.Patience, StopTimeout: stopTime,
+		PropagationDelay: 50 * time.Millisecond, Stdout: out, Stderr: out, Log: slog.New(slog.NewTextHandler(out, nil)),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -212,9 +212,9 @@ func TestProgramsThatDoNotBehave(t *testing.T) {
 		a, p, out, _ := started(t, 1, testkit.Patience, "serve")
 		testkit.Eventually(t, "the server", func() bool { return len(p.all()) == 1 })
 		pid := pids(a)[0]
-		a.cfg.StartTime = 200 * time.Millisecond
+		a.cfg.StartTimeout = 200 * time.Millisecond
 		a.keepers[0].program.Args = []string{os.Args[0], "program", "deaf"}
-		if err := a.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "the old one goes on") {
+		if err := a.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "the old instance keeps running") {
 			t.Errorf("Reload returned %v", err)
 		}
 		if pids(a)[0] != pid || len(p.all()) != 1 {

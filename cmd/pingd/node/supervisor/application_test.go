@@ -39,10 +39,10 @@ func (l *logs) String() string {
 func TestSilentProgram(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr := testkit.Listen(t).Addr().String()
-		i := &instance{app: &Application{cfg: Config{StartTime: time.Hour}, dial: testkit.Dialer(t).DialContext}, started: time.Now()}
+		i := &instance{app: &Application{cfg: Config{StartTimeout: time.Hour}, dial: testkit.Dialer(t).DialContext}, started: time.Now()}
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 		defer cancel()
-		if err := i.ping(ctx, addr); !errors.Is(err, errSilent) {
+		if err := i.ping(ctx, addr); !errors.Is(err, errNoResponse) {
 			t.Errorf("in the first half of the start time: %v", err)
 		}
 		time.Sleep(time.Millisecond)
@@ -59,14 +59,14 @@ func TestLoopbackOnly(t *testing.T) {
 		port := ln.Addr().(*net.TCPAddr).Port
 		i := &instance{app: &Application{cfg: Config{Host: "h1"}, dial: testkit.Dialer(t).DialContext}, port: port}
 		refused := &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
-		if got := i.explain(refused); !strings.Contains(got, "listen on 0.0.0.0:$PORT") || !i.onlyLocal(refused) {
+		if got := i.explainProbeError(refused); !strings.Contains(got, "listen on 0.0.0.0:$PORT") || !i.listensOnLoopbackOnly(refused) {
 			t.Errorf("it listens on the loopback address: %s", got)
 		}
-		if got := i.explain(errSilent); !strings.Contains(got, errSilent.Error()) || i.onlyLocal(errSilent) {
+		if got := i.explainProbeError(errNoResponse); !strings.Contains(got, errNoResponse.Error()) || i.listensOnLoopbackOnly(errNoResponse) {
 			t.Errorf("it is silent: %s", got)
 		}
 		_ = ln.Close()
-		if i.onlyLocal(refused) {
+		if i.listensOnLoopbackOnly(refused) {
 			t.Error("it does not listen at all")
 		}
 	})
@@ -88,7 +88,7 @@ func TestExpand(t *testing.T) {
 		{"gunicorn app:3000 -b :$PORT", "3000", "gunicorn app:3000 -b :8001"},
 		{"runserver 8000", "", "runserver 8000"},
 	} {
-		if got := strings.Join(expand(strings.Fields(tc.args), 8001, tc.outer), " "); got != tc.want {
+		if got := strings.Join(expandPort(strings.Fields(tc.args), 8001, tc.outer), " "); got != tc.want {
 			t.Errorf("%s: %s, want %s", tc.args, got, tc.want)
 		}
 	}
@@ -123,7 +123,7 @@ func FuzzParseProcfile(f *testing.F) {
 			t.Errorf("%d programs, %v", len(all), err)
 		}
 		for _, p := range all {
-			if !isName(p.Name) || len(p.Args) != 3 || strings.ContainsAny(p.Args[2], "\r\n") {
+			if !isValidName(p.Name) || len(p.Args) != 3 || strings.ContainsAny(p.Args[2], "\r\n") {
 				t.Errorf("%+v", p)
 			}
 		}
@@ -132,12 +132,12 @@ func FuzzParseProcfile(f *testing.F) {
 
 func TestOutputIsCutIntoLines(t *testing.T) {
 	var out logs
-	l := &lines{to: &out, prefix: "h1-8001"}
-	for _, s := range []string{"a\nb", "c\r\n", "\n", strings.Repeat("x", longLine+5), "end"} {
+	l := &lineWriter{to: &out, prefix: "h1-8001"}
+	for _, s := range []string{"a\nb", "c\r\n", "\n", strings.Repeat("x", maxLineLength+5), "end"} {
 		_, _ = l.Write([]byte(s))
 	}
 	l.flush()
-	want := "h1-8001 | a\nh1-8001 | bc\nh1-8001 | \nh1-8001 | " + strings.Repeat("x", longLine+5) + "\nh1-8001 | end\n"
+	want := "h1-8001 | a\nh1-8001 | bc\nh1-8001 | \nh1-8001 | " + strings.Repeat("x", maxLineLength+5) + "\nh1-8001 | end\n"
 	if got := out.String(); got != want {
 		t.Errorf("%d bytes, want %d: %.60q", len(got), len(want), got)
 	}

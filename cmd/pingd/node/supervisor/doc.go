@@ -1,9 +1,15 @@
-// Package supervisor runs the user's own program beside pingd's roles: several copies of it,
-// each with a port of its own.
+// Package supervisor implements "pingd run". It runs several instances of the user's programs, each
+// on its own port, and registers them as backends of the proxy.
 //
-//	Run ── keeper ── one place for a copy: starts it again when it ends, replaces it on Reload
-//	          └── instance ── one process: answers on $PORT ─▶ registered ─▶ drained ─▶ ended
+// An [Application] has a keeper for each configured instance. The keeper restarts its instance when
+// it exits, and replaces it on Reload. An instance is one process, and goes through these states:
 //
-// A copy is registered while it answers. Before it is stopped, its registration ends and its
-// connections get time to end, so that no request is lost.
+//	starting ─▶ serving  ─▶ stopping ─▶ ended
+//	        └─▶ running ─┘   (for a program that serves no requests)
+//
+// An instance is registered once it responds on its port. To stop it without losing a request, the
+// keeper first ends the registration, then waits for the instance's connections to close, and only
+// then sends SIGTERM.
+//
+// Flags, JSON fields and log attributes call an instance a "copy".
 package supervisor

@@ -18,19 +18,22 @@ import (
 	"pingd/kv/backoff"
 )
 
-// States of a copy.
+// The states of an instance, as reported in InstanceStatus.
 const (
-	starting = "starting"
-	serving  = "serving" // it answers, and is registered
-	running  = "running" // it gets no requests, like a worker
-	stopping = "stopping"
-	ended    = "ended"
+	// the process runs but has not responded yet
+	stateStarting = "starting"
+	stateServing  = "serving" // it responds and is registered
+	stateRunning  = "running" // it runs and needs no port, like a worker
+	// it is being drained or has been sent SIGTERM
+	stateStopping = "stopping"
+	// the process has exited
+	stateEnded = "ended"
 )
 
 const (
-	probeInterval = 50 * time.Millisecond
-	probeTimeout  = 2 * time.Second
-	otherPort     = 2 * time.Second // then a program may use another port than it was given
+	probeInterval   = 50 * time.Millisecond
+	probeTimeout    = 2 * time.Second
+	portSearchDelay = 2 * time.Second // after this, check whether a program ignores $PORT
 )
 
 // instance is one process of a program.
@@ -40,22 +43,24 @@ type instance struct {
 	name    string
 	started time.Time
 	cmd     *exec.Cmd
-	ended   chan struct{} // closed when the process has ended
-	serving chan struct{} // closed when it is in use
-	out     [2]*lines
+	exited  chan struct{} // closed when the process has exited
+	ready   chan struct{} // closed on entering stateServing or stateRunning
+	// standard output and standard error
+	out [2]*lineWriter
 
-	mu         sync.Mutex
-	state      string
-	port       int  // 0: none
-	own        bool // port is the program's own choice
+	mu      sync.Mutex
+	state   string
+	port    int  // 0 if the program serves no requests
+	ownPort bool // the program chose the port itself
+	// the result of cmd.Wait
 	err        error
 	unregister context.CancelFunc
 	registered sync.WaitGroup
 }
 
-// start starts a process of p.
+// start starts an instance of p.
 func (a *Application) start(ctx context.Context, p *Program, number int) (*instance, error) {
-	i := &instance{app: a, program: p, started: time.Now(), state: starting, ended: make(chan struct{}), serving: make(chan struct{})}
+	i := &instance{app: a, program: p, started: time.Now(), state: stateStarting, exited: make(chan struct{}), ready: make(chan struct{})}
 	i.name = fmt.Sprintf("%s-%s-%d", a.cfg.Name, p.Name, number)
 	if p.Serves {
 		port, err := a.ports.take(ctx)
@@ -64,16 +69,16 @@ func (a *Application) start(ctx context.Context, p *Program, number int) (*insta
 		}
 		i.port, i.name = port, a.cfg.Name+"-"+strconv.Itoa(port)
 	}
-	args := expand(p.Args, i.port, os.Getenv("PORT"))
+	args := expandPort(p.Args, i.port, os.Getenv("PORT"))
 	i.cmd = exec.Command(args[0], args[1:]...)
 	i.cmd.Env = a.environment(i.port)
 	i.cmd.SysProcAttr = processAttributes()
-	i.out = [2]*lines{{to: a.cfg.Stdout, prefix: i.name, keep: a.cfg.Keep}, {to: a.cfg.Stderr, prefix: i.name, keep: a.cfg.Keep}}
+	i.out = [2]*lineWriter{{to: a.cfg.Stdout, prefix: i.name, record: a.cfg.RecordLine}, {to: a.cfg.Stderr, prefix: i.name, record: a.cfg.RecordLine}}
 	i.cmd.Stdout, i.cmd.Stderr = i.out[0], i.out[1]
-	i.cmd.WaitDelay = time.Second // what it has started may keep its output open
-	begun := make(chan error)
-	go i.await(begun)
-	if err := <-begun; err != nil {
+	i.cmd.WaitDelay = time.Second // its children may keep the output pipes open
+	started := make(chan error)
+	go i.runProcess(started)
+	if err := <-started; err != nil {
 		a.ports.release(i.port)
 		return nil, fmt.Errorf("start %s: %w", p.Name, err)
 	}
@@ -81,43 +86,44 @@ func (a *Application) start(ctx context.Context, p *Program, number int) (*insta
 	return i, nil
 }
 
-// await starts the process and waits for its end, in one thread: the kernel ends the process
-// with the thread that started it, so that none is left behind when pingd is killed.
-func (i *instance) await(begun chan<- error) {
+// runProcess starts the process, reports the result on started, and waits for the process to exit.
+// It stays on one thread; see lockThread.
+func (i *instance) runProcess(started chan<- error) {
 	lockThread()
 	if err := timerslack.Usual(i.cmd.Start); err != nil {
-		begun <- err
+		started <- err
 		return
 	}
-	begun <- nil
+	started <- nil
 	err := i.cmd.Wait()
 	i.out[0].flush()
 	i.out[1].flush()
 	i.mu.Lock()
-	i.state, i.err = ended, err
+	i.state, i.err = stateEnded, err
 	i.mu.Unlock()
-	close(i.ended)
+	close(i.exited)
 }
 
-// serve waits until the copy answers, and registers it.
-func (i *instance) serve(ctx context.Context) {
+// registerWhenReady waits until the instance responds, and then keeps it registered in the
+// background.
+func (i *instance) registerWhenReady(ctx context.Context) {
 	if !i.program.Serves {
-		i.set(running)
-		close(i.serving)
+		i.setState(stateRunning)
+		close(i.ready)
 		return
 	}
-	if !i.untilItAnswers(ctx) {
+	if !i.awaitResponse(ctx) {
 		return
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.state != starting {
+	if i.state != stateStarting {
 		return
 	}
-	i.state = serving
-	close(i.serving)
+	i.state = stateServing
+	close(i.ready)
 	addr := net.JoinHostPort(i.app.cfg.Host, strconv.Itoa(i.port))
-	i.app.cfg.Log.Info("a program serves", "copy", i.name, "addr", addr, "after", time.Since(i.started).Round(time.Millisecond))
+	i.app.cfg.Log.Info("a program is serving", "copy", i.name, "addr", addr, "after", time.Since(i.started).Round(time.Millisecond))
 	ctx, i.unregister = context.WithCancel(context.WithoutCancel(ctx))
 	i.registered.Go(func() {
 		for ctx.Err() == nil {
@@ -129,26 +135,27 @@ func (i *instance) serve(ctx context.Context) {
 	})
 }
 
-// untilItAnswers returns false if the process ends before, or is stopped.
-func (i *instance) untilItAnswers(ctx context.Context) bool {
-	told := false
+// awaitResponse probes the instance until it responds. It returns false if the process exits or ctx
+// ends first.
+func (i *instance) awaitResponse(ctx context.Context) bool {
+	logged := false
 	for {
 		err := i.probe(ctx)
 		if err == nil {
 			return true
 		}
 		since := time.Since(i.started)
-		if since > otherPort {
-			i.lookForPort()
+		if since > portSearchDelay {
+			i.adoptActualPort()
 		}
-		if !told && (since > i.app.cfg.StartTime || since > otherPort && i.onlyLocal(err)) {
-			told = true
-			i.app.cfg.Log.Error("a program does not answer", "copy", i.name, "after", since.Round(time.Second), "err", i.explain(err))
+		if !logged && (since > i.app.cfg.StartTimeout || (since > portSearchDelay && i.listensOnLoopbackOnly(err))) {
+			logged = true
+			i.app.cfg.Log.Error("a program does not respond", "copy", i.name, "after", since.Round(time.Second), "err", i.explainProbeError(err))
 		}
 		t := time.NewTimer(min(probeInterval+since/20, time.Second))
 		select {
 		case <-ctx.Done():
-		case <-i.ended:
+		case <-i.exited:
 		case <-t.C:
 			continue
 		}
@@ -157,7 +164,7 @@ func (i *instance) untilItAnswers(ctx context.Context) bool {
 	}
 }
 
-// probe reports whether the copy answers at the address that proxies will use.
+// probe returns nil if the instance responds at the address that the proxies will use.
 func (i *instance) probe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -171,30 +178,31 @@ func (i *instance) probe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	resp, err := probes.RoundTrip(req)
+	resp, err := probeTransport.RoundTrip(req)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode >= http.StatusBadRequest {
-		return fmt.Errorf("%s answers %s", i.app.cfg.Check, resp.Status)
+		return fmt.Errorf("%s responds with %s", i.app.cfg.Check, resp.Status)
 	}
 	return nil
 }
 
-// errSilent is returned for a program that accepts connections and does not answer.
-var errSilent = errors.New("it accepts connections, but does not answer them")
+// errNoResponse is returned for a program that accepts connections but sends nothing.
+var errNoResponse = errors.New("it accepts connections, but does not respond")
 
-// ping sends the request that HTTP has for this (RFC 9110 section 9.3.7), which no page gets. Any answer
-// will do. A connection alone says little: servers such as gunicorn listen before they have loaded
-// the application. What stays silent gets requests all the same after half of StartTime.
+// ping sends "OPTIONS *", HTTP's no-op request (RFC 9110, section 9.3.7), and accepts any response.
+// A successful connect is not enough, because servers such as gunicorn listen before they have
+// loaded the application. After half of StartTimeout it is accepted anyway, for programs that never
+// respond to this request.
 func (i *instance) ping(ctx context.Context, addr string) error {
 	conn, err := i.app.dial(ctx, "tcp", addr)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	if time.Since(i.started) > i.app.cfg.StartTime/2 {
+	if time.Since(i.started) > i.app.cfg.StartTimeout/2 {
 		return nil
 	}
 	deadline, _ := ctx.Deadline()
@@ -204,42 +212,42 @@ func (i *instance) ping(ctx context.Context, addr string) error {
 		_, err = conn.Read(make([]byte, 1))
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return errSilent
+		return errNoResponse
 	}
 	if errors.Is(err, io.EOF) {
-		return nil // it speaks another protocol, and reads what it gets
+		return nil // it read the request and closed; it may speak another protocol
 	}
 	return err
 }
 
-var probes = &http.Transport{DisableKeepAlives: true, DisableCompression: true}
+var probeTransport = &http.Transport{DisableKeepAlives: true, DisableCompression: true}
 
-// lookForPort uses the port that the program listens on if that is not the one it was given:
-// many have a port of their own and do not read $PORT.
-func (i *instance) lookForPort() {
-	found := listening(i.cmd.Process.Pid)
+// adoptActualPort switches to the port that the program listens on, if that is not the port it was
+// given. Many programs have a fixed port and ignore $PORT.
+func (i *instance) adoptActualPort() {
+	found := listeningPorts(i.cmd.Process.Pid)
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if len(found) != 1 || found[0] == i.port || i.state != starting {
+	if len(found) != 1 || found[0] == i.port || i.state != stateStarting {
 		return
 	}
-	i.app.cfg.Log.Warn("a program listens on a port of its own, not on $PORT, so only one copy can run on this machine", "copy", i.name, "port", found[0])
+	i.app.cfg.Log.Warn("a program listens on its own port instead of $PORT, so only one instance can run on this machine", "copy", i.name, "port", found[0])
 	i.app.ports.release(i.port)
-	i.port, i.own = found[0], true
+	i.port, i.ownPort = found[0], true
 }
 
-// explain adds to the error of a probe what can be done.
-func (i *instance) explain(err error) string {
-	if i.onlyLocal(err) {
+// explainProbeError returns the error of a probe with advice on how to fix it.
+func (i *instance) explainProbeError(err error) string {
+	if i.listensOnLoopbackOnly(err) {
 		return "it listens on 127.0.0.1 only, and proxies reach it at " + i.app.cfg.Host + ": let it listen on 0.0.0.0:$PORT"
 	}
 	return err.Error() + "; it must listen on the port in the variable PORT, here " + strconv.Itoa(i.port)
 }
 
-// onlyLocal reports whether the program refuses connections at its address, which ended a probe with
-// err, and accepts them on the loopback address.
-func (i *instance) onlyLocal(err error) bool {
-	if ip := net.ParseIP(i.app.cfg.Host); ip != nil && ip.IsLoopback() || !errors.Is(err, syscall.ECONNREFUSED) {
+// listensOnLoopbackOnly reports whether err, the result of a probe, means that the program refuses
+// connections at the advertised host although it accepts them on loopback.
+func (i *instance) listensOnLoopbackOnly(err error) bool {
+	if ip := net.ParseIP(i.app.cfg.Host); (ip != nil && ip.IsLoopback()) || !errors.Is(err, syscall.ECONNREFUSED) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -252,62 +260,63 @@ func (i *instance) onlyLocal(err error) bool {
 	return true
 }
 
-func (i *instance) fixedPort() bool {
+func (i *instance) hasFixedPort() bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return i.own
+	return i.ownPort
 }
 
-func (i *instance) set(state string) {
+func (i *instance) setState(state string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.state != ended {
+	if i.state != stateEnded {
 		i.state = state
 	}
 }
 
-func (i *instance) status() CopyStatus {
+func (i *instance) status() InstanceStatus {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	s := CopyStatus{Name: i.name, Program: i.program.Name, State: i.state, Since: i.started, PID: i.cmd.Process.Pid}
+	s := InstanceStatus{Name: i.name, Program: i.program.Name, State: i.state, Since: i.started, PID: i.cmd.Process.Pid}
 	if i.port > 0 {
 		s.Addr = net.JoinHostPort(i.app.cfg.Host, strconv.Itoa(i.port))
 	}
 	return s
 }
 
-// result describes how the process ended.
-func (i *instance) result() string {
-	<-i.ended
+// exitReason waits for the process to exit and describes why it did.
+func (i *instance) exitReason() string {
+	<-i.exited
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	var exit *exec.ExitError
 	switch {
 	case i.err == nil || errors.Is(i.err, exec.ErrWaitDelay):
 		return "exit status 0; it must stay in the foreground, such as without --daemon"
-	case errors.As(i.err, &exit) && i.out[1].last() != "":
-		return i.err.Error() + ": " + i.out[1].last()
+	case errors.As(i.err, &exit) && i.out[1].lastLine() != "":
+		return i.err.Error() + ": " + i.out[1].lastLine()
 	}
 	return i.err.Error()
 }
 
-// stop ends the registration, waits for the connections to end, and then ends the process.
+// stop stops the instance gracefully: it deregisters it, waits for its connections to close, and
+// terminates the process.
 func (i *instance) stop() {
 	i.mu.Lock()
-	was := i.state
-	if was != ended {
-		i.state = stopping
+	previous := i.state
+	if previous != stateEnded {
+		i.state = stateStopping
 	}
 	i.mu.Unlock()
-	if was == serving {
-		i.withdraw()
+	if previous == stateServing {
+		i.deregister()
 		i.drain()
 	}
-	i.end()
+	i.terminate()
 }
 
-// withdraw ends the registration.
-func (i *instance) withdraw() {
+// deregister ends the registration, if there is one.
+func (i *instance) deregister() {
 	i.mu.Lock()
 	unregister := i.unregister
 	i.mu.Unlock()
@@ -317,49 +326,53 @@ func (i *instance) withdraw() {
 	}
 }
 
-// drain waits until no connections of proxies are left, for half of StopTime at most.
+// drain waits until the proxies have had time to notice the deregistration and have closed their
+// connections, but at most for half of StopTimeout.
 func (i *instance) drain() {
 	began := time.Now()
-	for time.Since(began) < i.app.cfg.StopTime/2 {
+	for time.Since(began) < i.app.cfg.StopTimeout/2 {
 		select {
-		case <-i.ended:
+		case <-i.exited:
 			return
 		case <-time.After(probeInterval):
 		}
-		if n, known := connections(i.port); (n == 0 || !known) && time.Since(began) > i.app.cfg.Notice {
+		if n, known := countConnections(i.port); (n == 0 || !known) && time.Since(began) > i.app.cfg.PropagationDelay {
 			return
 		}
 	}
 }
 
-// end ends the process and all that it has started.
-func (i *instance) end() {
-	i.withdraw()
+// terminate ends the process and all its descendants.
+func (i *instance) terminate() {
+	i.deregister()
 	defer i.app.ports.release(i.port)
 	pid := i.cmd.Process.Pid
-	// The process first: servers end their workers themselves, when their requests are done.
+	// Signal only the main process at first. A server stops its own workers when their requests are
+	// done.
 	_ = i.cmd.Process.Signal(syscall.SIGTERM)
-	deadline := time.NewTimer(i.app.cfg.StopTime)
+	deadline := time.NewTimer(i.app.cfg.StopTimeout)
 	defer deadline.Stop()
 	select {
-	case <-i.ended:
+	case <-i.exited:
 	case <-deadline.C:
-		i.app.cfg.Log.Warn("a program did not end after SIGTERM, killing it", "copy", i.name, "after", i.app.cfg.StopTime)
+		i.app.cfg.Log.Warn("a program did not exit after SIGTERM, killing it", "copy", i.name, "after", i.app.cfg.StopTimeout)
 		_ = syscall.Kill(-pid, syscall.SIGKILL)
-		<-i.ended
+		<-i.exited
 		return
 	}
-	endRest(pid)
+	terminateGroup(pid)
 }
 
-// endRest ends what is left of a process group: it would keep the port.
-func endRest(group int) {
+// terminateGroup ends the remaining processes of a process group, which could otherwise keep the
+// port. It sends SIGTERM, and SIGKILL after two seconds.
+func terminateGroup(group int) {
 	signal := syscall.SIGTERM
 	for began := time.Now(); time.Since(began) < 4*time.Second && syscall.Kill(-group, signal) == nil; {
 		time.Sleep(probeInterval)
-		// In a container pingd may be the parent of all that have lost theirs.
+		// As PID 1 in a container, pingd inherits the orphans and must reap them.
 		_, _ = syscall.Wait4(-group, nil, syscall.WNOHANG, nil)
-		if signal = 0; time.Since(began) > 2*time.Second {
+		signal = 0 // only test whether the group still exists
+		if time.Since(began) > 2*time.Second {
 			signal = syscall.SIGKILL
 		}
 	}

@@ -9,19 +9,19 @@ import (
 	"pingd/kv/backoff"
 )
 
-// Pauses before a program that ended is started again.
+// Delays before a program that exited is restarted.
 const (
-	firstPause = time.Second
-	longPause  = 30 * time.Second
-	goodRun    = 10 * time.Second // after which it starts again at once
+	minRestartDelay = time.Second
+	maxRestartDelay = 30 * time.Second
+	stableRunTime   = 10 * time.Second // a program that ran this long is restarted at once
 )
 
-// keeper keeps one copy of a program running.
+// keeper keeps one instance of a program running.
 type keeper struct {
 	app     *Application
 	program *Program
-	number  int             // of the copy, from 1
-	replace chan chan error // requests of Reload
+	number  int             // the instance's number, starting at 1
+	replace chan chan error // requests from Reload, each with a channel for the result
 
 	mu       sync.Mutex
 	current  *instance
@@ -29,7 +29,7 @@ type keeper struct {
 }
 
 func (k *keeper) run(ctx context.Context) {
-	delays := backoff.Exponential{Min: firstPause, Max: longPause}
+	delays := backoff.Exponential{Min: minRestartDelay, Max: maxRestartDelay}
 	for ctx.Err() == nil {
 		i, err := k.app.start(ctx, k.program, k.number)
 		if err != nil {
@@ -38,40 +38,40 @@ func (k *keeper) run(ctx context.Context) {
 			backoff.Sleep(ctx, pause)
 			continue
 		}
-		k.set(i)
-		go i.serve(ctx)
+		k.setCurrent(i)
+		go i.registerWhenReady(ctx)
 		i = k.watch(ctx, i)
 		if ctx.Err() != nil {
 			i.stop()
 			return
 		}
-		i.end()
+		i.terminate()
 		ran := time.Since(i.started)
-		var again time.Duration
-		if ran >= goodRun {
+		var delay time.Duration
+		if ran >= stableRunTime {
 			delays.Reset()
 		} else {
-			again = delays.Next()
+			delay = delays.Next()
 		}
-		k.app.cfg.Log.Error("a program ended; starting it again", "copy", i.name, "result", i.result(), "ran", ran.Round(time.Millisecond), "in", again)
+		k.app.cfg.Log.Error("a program exited; restarting it", "copy", i.name, "result", i.exitReason(), "ran", ran.Round(time.Millisecond), "in", delay)
 		k.mu.Lock()
 		k.restarts++
 		k.mu.Unlock()
-		backoff.Sleep(ctx, again)
+		backoff.Sleep(ctx, delay)
 	}
 }
 
-// watch returns the last instance once it has ended by itself, or ctx has. Meanwhile it
-// replaces it when asked to.
+// watch handles reload requests until the current instance exits or ctx ends. It returns the
+// instance that is current at that time.
 func (k *keeper) watch(ctx context.Context, i *instance) *instance {
 	for {
 		select {
 		case <-ctx.Done():
 			return i
-		case <-i.ended:
+		case <-i.exited:
 			return i
 		case done := <-k.replace:
-			next, err := k.successor(ctx, i)
+			next, err := k.replaceInstance(ctx, i)
 			if err == nil {
 				i = next
 			}
@@ -80,31 +80,32 @@ func (k *keeper) watch(ctx context.Context, i *instance) *instance {
 	}
 }
 
-// successor starts a copy in place of i, and stops i once it serves.
-func (k *keeper) successor(ctx context.Context, i *instance) (*instance, error) {
-	if i.fixedPort() {
-		// Both cannot listen on one port. Proxies hold requests while the last server restarts.
+// replaceInstance starts a successor for i, and stops i once the successor serves.
+func (k *keeper) replaceInstance(ctx context.Context, i *instance) (*instance, error) {
+	if i.hasFixedPort() {
+		// The two cannot listen on the same port. Proxies hold requests while the last backend
+		// restarts.
 		i.stop()
 	}
 	next, err := k.app.start(ctx, k.program, k.number)
 	if err != nil {
 		return nil, err
 	}
-	go next.serve(ctx)
-	late := time.NewTimer(k.app.cfg.StartTime)
-	defer late.Stop()
+	go next.registerWhenReady(ctx)
+	timeout := time.NewTimer(k.app.cfg.StartTimeout)
+	defer timeout.Stop()
 	select {
-	case <-next.serving:
-		k.set(next)
+	case <-next.ready:
+		k.setCurrent(next)
 		if k.program.Serves {
-			backoff.Sleep(ctx, k.app.cfg.Notice)
+			backoff.Sleep(ctx, k.app.cfg.PropagationDelay)
 		}
 		i.stop()
 		return next, nil
-	case <-next.ended:
-		err = fmt.Errorf("the new copy of %s ended: %s; the old one goes on", k.program.Name, next.result())
-	case <-late.C:
-		err = fmt.Errorf("the new copy of %s did not answer within %s; the old one goes on", k.program.Name, k.app.cfg.StartTime)
+	case <-next.exited:
+		err = fmt.Errorf("the new instance of %s exited: %s; the old instance keeps running", k.program.Name, next.exitReason())
+	case <-timeout.C:
+		err = fmt.Errorf("the new instance of %s did not respond within %s; the old instance keeps running", k.program.Name, k.app.cfg.StartTimeout)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
@@ -112,18 +113,18 @@ func (k *keeper) successor(ctx context.Context, i *instance) (*instance, error) 
 	return nil, err
 }
 
-func (k *keeper) set(i *instance) {
+func (k *keeper) setCurrent(i *instance) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.current = i
 }
 
-func (k *keeper) status() CopyStatus {
+func (k *keeper) status() InstanceStatus {
 	k.mu.Lock()
 	i, restarts := k.current, k.restarts
 	k.mu.Unlock()
 	if i == nil {
-		return CopyStatus{Program: k.program.Name, State: ended}
+		return InstanceStatus{Program: k.program.Name, State: stateEnded}
 	}
 	s := i.status()
 	s.Restarts = restarts

@@ -7,77 +7,77 @@ import (
 	"sync"
 )
 
-// longLine is where a line without an end is cut.
-const longLine = 64 << 10
+// maxLineLength is the length at which an unterminated line is written anyway.
+const maxLineLength = 64 << 10
 
-// outputs lets only one copy write at a time.
-var outputs sync.Mutex
+// outputMu keeps the lines of different instances from being interleaved.
+var outputMu sync.Mutex
 
-// lines writes each line with the name of the copy before it.
-type lines struct {
+// lineWriter writes an instance's output line by line, with the instance's name before each line.
+type lineWriter struct {
 	to     io.Writer
 	prefix string
-	keep   func(name, line string) // nil: they are not kept
+	record func(name, line string) // may be nil
 
-	mu   sync.Mutex
-	rest []byte // the beginning of a line
-	tail string // the last line that says something
+	mu           sync.Mutex
+	partial      []byte // the start of a line whose newline has not arrived
+	lastNonBlank string // used to explain why the program exited
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *lineWriter) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []byte
 	for rest := p; len(rest) > 0; {
 		n := bytes.IndexByte(rest, '\n')
 		if n < 0 {
-			l.rest = append(l.rest, rest...)
-			if len(l.rest) >= longLine {
-				out = l.line(out)
+			l.partial = append(l.partial, rest...)
+			if len(l.partial) >= maxLineLength {
+				out = l.finishLine(out)
 			}
 			break
 		}
-		l.rest = append(l.rest, rest[:n]...)
-		out, rest = l.line(out), rest[n+1:]
+		l.partial = append(l.partial, rest[:n]...)
+		out, rest = l.finishLine(out), rest[n+1:]
 	}
 	l.write(out)
-	return len(p), nil // a full disk or a closed terminal must not end the program
+	return len(p), nil // a full disk or a closed terminal must not stop the program
 }
 
-func (l *lines) write(out []byte) {
+func (l *lineWriter) write(out []byte) {
 	if len(out) == 0 {
 		return
 	}
-	outputs.Lock()
-	defer outputs.Unlock()
+	outputMu.Lock()
+	defer outputMu.Unlock()
 	_, _ = l.to.Write(out)
 }
 
-// line appends the line in l.rest to out.
-func (l *lines) line(out []byte) []byte {
-	text := bytes.TrimSuffix(l.rest, []byte("\r"))
+// finishLine appends the prefixed line in l.partial to out, and clears l.partial.
+func (l *lineWriter) finishLine(out []byte) []byte {
+	text := bytes.TrimSuffix(l.partial, []byte("\r"))
 	if s := strings.TrimSpace(string(text[:min(len(text), 500)])); s != "" {
-		l.tail = s
+		l.lastNonBlank = s
 	}
-	if l.keep != nil {
-		l.keep(l.prefix, string(text))
+	if l.record != nil {
+		l.record(l.prefix, string(text))
 	}
 	out = append(append(append(out, l.prefix...), " | "...), text...)
-	l.rest = l.rest[:0]
+	l.partial = l.partial[:0]
 	return append(out, '\n')
 }
 
-// flush writes a last line without an end.
-func (l *lines) flush() {
+// flush writes the final line if it has no newline.
+func (l *lineWriter) flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.rest) > 0 {
-		l.write(l.line(nil))
+	if len(l.partial) > 0 {
+		l.write(l.finishLine(nil))
 	}
 }
 
-func (l *lines) last() string {
+func (l *lineWriter) lastLine() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.tail
+	return l.lastNonBlank
 }

@@ -10,9 +10,9 @@ import (
 	"sync"
 )
 
-// ports gives each copy a free port, the lowest ones first, so that the names of servers stay
-// the same over restarts.
-type ports struct {
+// portAllocator gives each instance the lowest free port, so that backend names, which contain the
+// port, stay the same across restarts.
+type portAllocator struct {
 	mu    sync.Mutex
 	first int
 	taken map[int]bool
@@ -23,11 +23,11 @@ const portRange = 1000
 
 var errNoPort = errors.New("no free port")
 
-func (p *ports) take(ctx context.Context) (int, error) {
+func (p *portAllocator) take(ctx context.Context) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for port := p.first; port < p.first+portRange && port < 1<<16; port++ {
-		if p.taken[port] || !free(ctx, port) {
+		if p.taken[port] || !isPortFree(ctx, port) {
 			continue
 		}
 		if p.taken == nil {
@@ -39,8 +39,9 @@ func (p *ports) take(ctx context.Context) (int, error) {
 	return 0, errNoPort
 }
 
-// free reports whether a program can listen on port, whatever its address.
-func free(ctx context.Context, port int) bool {
+// isPortFree reports whether a program could listen on port, on both the wildcard and the loopback
+// address.
+func isPortFree(ctx context.Context, port int) bool {
 	for _, host := range []string{"", "127.0.0.1"} {
 		ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(port)))
 		if err != nil {
@@ -51,7 +52,7 @@ func free(ctx context.Context, port int) bool {
 	return true
 }
 
-func (p *ports) release(port int) {
+func (p *portAllocator) release(port int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.taken, port)
@@ -59,10 +60,12 @@ func (p *ports) release(port int) {
 
 var portVariable = regexp.MustCompile(`\$PORT\b|\$\{PORT\}`)
 
-// expand replaces $PORT and ${PORT} in the arguments of a program. A shell may have replaced
-// them before, by outer, the value of PORT there, or by nothing: then arguments that end with
-// it behind a colon get the port, such as 127.0.0.1: or --bind=:3000.
-func expand(args []string, port int, outer string) []string {
+// expandPort replaces $PORT and ${PORT} in a program's arguments.
+//
+// If there are none, the user's shell may already have expanded them to outer, the value of PORT in
+// pingd's own environment, which is usually empty. In that case, arguments that end in a colon
+// followed by outer get the port, such as "127.0.0.1:" or "--bind=:3000".
+func expandPort(args []string, port int, outer string) []string {
 	out := make([]string, len(args))
 	text, replaced := strconv.Itoa(port), false
 	for i, arg := range args {
@@ -73,8 +76,8 @@ func expand(args []string, port int, outer string) []string {
 		return out
 	}
 	for i, arg := range args[1:] {
-		if head, ok := strings.CutSuffix(arg, ":"+outer); ok && !strings.Contains(head, " ") {
-			out[i+1] = head + ":" + text
+		if prefix, ok := strings.CutSuffix(arg, ":"+outer); ok && !strings.Contains(prefix, " ") {
+			out[i+1] = prefix + ":" + text
 		}
 	}
 	return out

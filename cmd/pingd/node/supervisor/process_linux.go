@@ -5,12 +5,13 @@ import (
 	"syscall"
 )
 
-// processAttributes gives a program a process group of its own, so that Ctrl-C in a terminal
-// does not reach it before its requests are done, and ends it when pingd is killed.
+// processAttributes puts a program in its own process group, so that Ctrl-C in a terminal does not
+// reach it before its requests are done. It also has the kernel terminate the program if pingd is
+// killed.
 func processAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 }
 
-// lockThread keeps the thread of a goroutine that starts a process until it returns: the
-// kernel counts the end of that thread as the end of the parent.
+// lockThread locks the calling goroutine to its thread. The kernel sends Pdeathsig when the thread
+// that started a process exits, so that thread must live as long as the process.
 func lockThread() { runtime.LockOSThread() }

@@ -9,8 +9,8 @@ import (
 // ErrProcfile is wrapped by the errors of ParseProcfile.
 var ErrProcfile = errors.New("not a line of a Procfile")
 
-// ParseProcfile reads the programs of a Procfile, one "name: command" a line. The one named
-// web serves. Each runs in a shell.
+// ParseProcfile parses a Procfile, which has one "name: command" per line. Each command runs in a
+// shell. Only the program named web serves requests.
 func ParseProcfile(text string) ([]Program, error) {
 	var all []Program
 	text = strings.TrimPrefix(text, "\ufeff")
@@ -18,12 +18,13 @@ func ParseProcfile(text string) ([]Program, error) {
 	number := 0
 	for line := range strings.SplitSeq(text, "\n") {
 		number++
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		name, command, ok := strings.Cut(line, ":")
 		name, command = strings.TrimSpace(name), strings.TrimSpace(command)
-		if !ok || command == "" || !isName(name) {
+		if !ok || command == "" || !isValidName(name) {
 			return nil, fmt.Errorf("line %d: %w: %.80q\nhint: web: gunicorn app.wsgi -b 0.0.0.0:$PORT", number, ErrProcfile, line)
 		}
 		for _, p := range all {
@@ -32,9 +33,9 @@ func ParseProcfile(text string) ([]Program, error) {
 			}
 		}
 		if name == "release" {
-			continue // what a platform runs once for each version; here each machine would
+			continue // meant to run once per deployment, but here it would run on every machine
 		}
-		all = append(all, Program{Name: name, Args: []string{"/bin/sh", "-c", direct(command)}, Copies: 1, Serves: name == "web"})
+		all = append(all, Program{Name: name, Args: []string{"/bin/sh", "-c", withExec(command)}, Copies: 1, Serves: name == "web"})
 	}
 	if len(all) == 0 {
 		return nil, fmt.Errorf("%w: there is no program in it\nhint: web: gunicorn app.wsgi -b 0.0.0.0:$PORT", ErrProcfile)
@@ -42,15 +43,16 @@ func ParseProcfile(text string) ([]Program, error) {
 	return all, nil
 }
 
-func isName(s string) bool {
+func isValidName(s string) bool {
 	bad := func(r rune) bool {
 		return r != '-' && r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
 	}
 	return s != "" && len(s) <= 60 && !strings.ContainsFunc(s, bad)
 }
 
-// direct lets the shell become the program if it is only one, so that signals reach that.
-func direct(command string) string {
+// withExec prefixes a simple command with exec, so that the program replaces the shell and receives
+// signals directly.
+func withExec(command string) string {
 	if strings.ContainsAny(command, ";&|<>(){}`\n") {
 		return command
 	}

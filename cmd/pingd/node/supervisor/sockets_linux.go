@@ -11,8 +11,8 @@ import (
 
 // States of a socket in /proc/net/tcp.
 const (
-	established = "01"
-	listens     = "0A"
+	tcpEstablished = "01"
+	tcpListen      = "0A"
 )
 
 // eachSocket calls f with the local port, the state and the inode of each TCP socket. It
@@ -26,13 +26,14 @@ func eachSocket(f func(port int, state, inode string)) bool {
 		}
 		found = true
 		for lines := bufio.NewScanner(file); lines.Scan(); {
+			const localAddrField, stateField, inodeField = 1, 3, 9
 			fields := strings.Fields(lines.Text())
-			if len(fields) < 10 {
+			if len(fields) <= inodeField {
 				continue
 			}
-			_, hex, _ := strings.Cut(fields[1], ":")
-			if port, err := strconv.ParseUint(hex, 16, 16); err == nil { // not the heading
-				f(int(port), fields[3], fields[9])
+			_, hex, _ := strings.Cut(fields[localAddrField], ":")
+			if port, err := strconv.ParseUint(hex, 16, 16); err == nil { // fails for the heading
+				f(int(port), fields[stateField], fields[inodeField])
 			}
 		}
 		_ = file.Close()
@@ -40,26 +41,27 @@ func eachSocket(f func(port int, state, inode string)) bool {
 	return found
 }
 
-// connections returns how many connections the server at a port has.
-func connections(port int) (n int, known bool) {
+// countConnections returns the number of established connections to a local port, and whether it
+// could be determined.
+func countConnections(port int) (n int, known bool) {
 	known = eachSocket(func(p int, state, _ string) {
-		if p == port && state == established {
+		if p == port && state == tcpEstablished {
 			n++
 		}
 	})
 	return n, known
 }
 
-// listening returns the ports that the processes of a group listen on.
-func listening(group int) []int {
+// listeningPorts returns the ports that the processes of a process group listen on.
+func listeningPorts(group int) []int {
 	inodes := map[string]bool{}
 	processes, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, stat := range processes {
 		text, err := os.ReadFile(stat)
 		if err != nil {
-			continue // it has ended
+			continue // it has exited
 		}
-		// After the name in brackets: state, parent, process group.
+		// The name in parentheses is followed by the state, the parent and the process group.
 		rest := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
 		if len(rest) < 3 || rest[2] != strconv.Itoa(group) {
 			continue
@@ -73,7 +75,7 @@ func listening(group int) []int {
 	}
 	var ports []int
 	eachSocket(func(port int, state, inode string) {
-		if state == listens && inodes[inode] && !slices.Contains(ports, port) {
+		if state == tcpListen && inodes[inode] && !slices.Contains(ports, port) {
 			ports = append(ports, port)
 		}
 	})

@@ -2,8 +2,8 @@
 
 package supervisor
 
-// connections is not known here.
-func connections(int) (n int, known bool) { return 0, false }
+// countConnections is implemented only on Linux.
+func countConnections(int) (n int, known bool) { return 0, false }
 
-// listening is not known here.
-func listening(int) []int { return nil }
+// listeningPorts is implemented only on Linux.
+func listeningPorts(int) []int { return nil }
