@@ -168,35 +168,24 @@ func (s *Server) Run(ctx context.Context) error {
 		ConnContext:       withSlot,
 		ErrorLog:          slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug),
 	}
-	stopped := make(chan struct{})
-	defer func() { <-stopped }()
-	serving, done := context.WithCancel(ctx)
-	defer done()
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	serving, stopTasks := context.WithCancel(ctx)
+	defer stopTasks()
 	if s.cfg.RecordHistory {
-		remembering := make(chan struct{})
-		defer func() { <-remembering }()
-		go func() { // ends with serving; Run waits for remembering
-			defer close(remembering)
-			s.history.run(serving)
-		}()
+		tasks.Go(func() { s.history.run(serving) })
 	}
 	if s.cfg.Shared != nil && len(s.cfg.Secrets) > 0 {
-		following := make(chan struct{})
-		defer func() { <-following }()
-		go func() { // ends with serving; Run waits for following
-			defer close(following)
-			s.auth.sessions.follow(serving)
-		}()
+		tasks.Go(func() { s.auth.sessions.follow(serving) })
 	}
-	go func() { // ends with serving; Run waits for stopped
-		defer close(stopped)
+	tasks.Go(func() {
 		<-serving.Done()
-		bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
+		drainCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
 		defer cancel()
-		if srv.Shutdown(bound) != nil {
+		if srv.Shutdown(drainCtx) != nil {
 			_ = srv.Close() // do not wait for slow clients
 		}
-	}()
+	})
 	ln := net.Listener(&limitedListener{Listener: s.cfg.Listener, max: maxConns})
 	if s.cfg.TLS != nil {
 		ln = tls.NewListener(ln, s.cfg.TLS) // must be outermost, so that http.Server recognizes TLS connections

@@ -558,3 +558,19 @@ func TestProxyAPI(t *testing.T) {
 		}
 	})
 }
+
+// When the listener fails, Run must stop its background tasks and return the error, so that the
+// process does not keep running without health checks.
+func TestRunReturnsWhenListenerFails(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		s := newServer(t, func(cfg *Config) { cfg.RecordHistory = true })
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if err := s.Run(ctx); err == nil || ctx.Err() != nil {
+			t.Errorf("Run returned %v; context error: %v", err, ctx.Err())
+		}
+	})
+}
