@@ -1,4 +1,3 @@
-// Package migrate copies a running Redis server into the store.
 package migrate
 
 import (
@@ -13,38 +12,40 @@ import (
 	"sync"
 	"time"
 
+	"pingd/kv/backoff"
 	"pingd/kv/engine"
 )
 
-// followState is the copy as the log has it: keyspace.Source.State.
-type followState struct {
+// migrationState is the replicated state of a migration. The engine stores it as JSON in
+// keyspace.Source.State, so the field names must not change.
+type migrationState struct {
 	URL    string `json:"url"`
-	Skip   bool   `json:"skip,omitempty"`   // what the store does not support
-	Switch bool   `json:"switch,omitempty"` // the other server is to take no more writes
-	Until  int64  `json:"until,omitempty"`  // the last offset before the switch
+	Skip   bool   `json:"skip,omitempty"`   // see Options.Skip
+	Switch bool   `json:"switch,omitempty"` // a switch has been requested
+	Until  int64  `json:"until,omitempty"`  // during a switch, the offset of the source's last write
 
-	ID     string `json:"id,omitempty"`     // of the replication history; empty: nothing is copied yet
-	Offset int64  `json:"offset,omitempty"` // of the last command that is applied
-	DB     uint8  `json:"db,omitempty"`     // selected behind it
-	Parts  int    `json:"parts,omitempty"`  // of the snapshot; 0 once all are loaded
+	ID     string `json:"id,omitempty"`     // the source's replication ID; empty if a snapshot is needed
+	Offset int64  `json:"offset,omitempty"` // the replication offset of the last applied command
+	DB     uint8  `json:"db,omitempty"`     // the database that the stream has selected at Offset
+	Parts  int    `json:"parts,omitempty"`  // counts log entries while a snapshot is loading; otherwise 0
 
 	Progress
 }
 
-// Progress is what people see of it.
+// Progress is the part of a migration's state that exists only to inform operators.
 type Progress struct {
-	Addr      string `json:"addr,omitempty"`   // of the server, as Sentinels named it
-	Link      bool   `json:"link"`             // there is a connection
-	Size      int64  `json:"size,omitempty"`   // of the snapshot, while it is loaded
-	Loaded    int64  `json:"loaded,omitempty"` // of these bytes
-	Behind    int64  `json:"behind"`           // bytes that have arrived and are not applied
-	BehindMS  int64  `json:"behind_ms"`        // for how long the first of them has waited
-	Contact   int64  `json:"contact"`          // Unix ms
-	Halted    bool   `json:"halted,omitempty"` // until an operator acts
-	Problem   string `json:"problem,omitempty"`
-	Failed    int    `json:"failed,omitempty"` // commands that had an error here
-	FirstFail string `json:"first_fail,omitempty"`
-	Skipped   int    `json:"skipped,omitempty"` // commands that the store does not know
+	Addr      string `json:"addr,omitempty"`       // the address of the source, after any Sentinel lookup
+	Link      bool   `json:"link"`                 // the leader is connected to the source
+	Size      int64  `json:"size,omitempty"`       // the size of the snapshot that is loading, in bytes
+	Loaded    int64  `json:"loaded,omitempty"`     // the bytes of the snapshot loaded so far
+	Behind    int64  `json:"behind"`               // the bytes received but not yet applied
+	BehindMS  int64  `json:"behind_ms"`            // the age of the oldest of those bytes
+	Contact   int64  `json:"contact"`              // when the progress was measured, in Unix milliseconds
+	Halted    bool   `json:"halted,omitempty"`     // there are no more retries until an operator acts
+	Problem   string `json:"problem,omitempty"`    // the latest error
+	Failed    int    `json:"failed,omitempty"`     // the number of replicated commands that failed in the store
+	FirstFail string `json:"first_fail,omitempty"` // the error of the first failed command
+	Skipped   int    `json:"skipped,omitempty"`    // the number of unsupported commands that were left out
 }
 
 // Store is the part of the replicated store that a Migrator uses.
@@ -63,7 +64,7 @@ type Config struct {
 	Dial   DialFunc // connects to the source; default: TCP
 }
 
-// New returns a Migrator. The caller must call Run and Changed.
+// New returns a Migrator. The caller must call Run, and must call Changed as described there.
 func New(cfg Config) *Migrator {
 	if cfg.Dial == nil {
 		cfg.Dial = new(net.Dialer).DialContext
@@ -71,75 +72,80 @@ func New(cfg Config) *Migrator {
 	return &Migrator{cfg: cfg, wake: make(chan struct{}, 1)}
 }
 
-// Migrator copies the data and the writes of another server while this node leads.
+// A Migrator runs the migration while its node is the leader. Start, Switch and Stop work on any
+// node. It is safe for concurrent use.
 type Migrator struct {
 	cfg  Config
-	wake chan struct{} // has room for one
+	wake chan struct{} // makes Run read the state again; capacity 1
 
 	mu     sync.Mutex
-	cancel context.CancelFunc // of the present attempt
+	cancel context.CancelFunc // ends the current session; nil before the first session
 }
 
-func (f *Migrator) notify() {
+// Changed must be called whenever the stored state of the migration changes, and whenever this node
+// gains or loses the leadership. It does not block.
+func (m *Migrator) Changed() {
+	if m.cfg.Store.Engine().Source().State == "" || !m.cfg.Store.IsLeader() {
+		m.mu.Lock()
+		if m.cancel != nil {
+			m.cancel()
+		}
+		m.mu.Unlock()
+	}
 	select {
-	case f.wake <- struct{}{}:
+	case m.wake <- struct{}{}:
 	default:
 	}
 }
 
-// Changed is called after each change of the state in the log, and of the leader.
-func (f *Migrator) Changed() {
-	if f.cfg.Store.Engine().Source().State == "" || !f.cfg.Store.IsLeader() {
-		f.mu.Lock()
-		if f.cancel != nil {
-			f.cancel()
-		}
-		f.mu.Unlock()
-	}
-	f.notify()
-}
-
-// readState returns the state of the copy; false if there is none.
-func readState(e *engine.Engine) (st followState, ok bool) {
+// readState returns the stored state. It returns false if no migration is in progress.
+func readState(e *engine.Engine) (st migrationState, ok bool) {
 	text := e.Source().State
 	if text == "" {
 		return st, false
 	}
-	if err := json.Unmarshal([]byte(text), &st); err != nil { // of a later version
+	if err := json.Unmarshal([]byte(text), &st); err != nil { // perhaps written by a later release
 		st.Halted, st.Problem = true, err.Error()
 	}
 	return st, true
 }
 
-// Run copies until ctx ends.
-func (f *Migrator) Run(ctx context.Context) {
-	pause := time.Duration(0)
+// The delay between two sessions grows from minRetryDelay to maxRetryDelay. After a session that
+// has lasted for stableAfter, the next one starts at once.
+const (
+	minRetryDelay = 100 * time.Millisecond
+	maxRetryDelay = 5 * time.Second
+	stableAfter   = time.Minute
+)
+
+// Run starts one session after another for as long as a migration is in progress and this node is
+// the leader. It returns when ctx is done.
+func (m *Migrator) Run(ctx context.Context) {
+	var delay time.Duration
 	for ctx.Err() == nil {
-		st, ok := readState(f.cfg.Store.Engine())
-		if !ok || st.Halted || !f.cfg.Store.IsLeader() {
-			pause = 0
+		st, ok := readState(m.cfg.Store.Engine())
+		if !ok || st.Halted || !m.cfg.Store.IsLeader() {
+			delay = 0
 			select {
 			case <-ctx.Done():
-			case <-f.wake:
+			case <-m.wake:
 			}
 			continue
 		}
-		one, cancel := context.WithCancel(ctx)
-		f.mu.Lock()
-		f.cancel = cancel
-		f.mu.Unlock()
+		sessionCtx, cancel := context.WithCancel(ctx)
+		m.mu.Lock()
+		m.cancel = cancel
+		m.mu.Unlock()
 		began := time.Now()
-		a := &copier{cfg: f.cfg, st: st, version: f.cfg.Store.Engine().Source().Version}
-		err := a.run(one)
-		if one.Err() == nil && err != nil && !errors.Is(err, errSuperseded) {
-			a.report(one, err)
-			if pause = min(2*pause+100*time.Millisecond, followRetry); time.Since(began) > time.Minute {
-				pause = 0
+		s := &session{cfg: m.cfg, state: st, version: m.cfg.Store.Engine().Source().Version}
+		err := s.run(sessionCtx)
+		if sessionCtx.Err() == nil && err != nil && !errors.Is(err, errSuperseded) {
+			s.recordFailure(sessionCtx, err)
+			delay = min(2*delay+minRetryDelay, maxRetryDelay)
+			if time.Since(began) > stableAfter {
+				delay = 0
 			}
-			select {
-			case <-one.Done():
-			case <-time.After(pause):
-			}
+			backoff.Sleep(sessionCtx, delay)
 		}
 		cancel()
 	}
@@ -147,65 +153,70 @@ func (f *Migrator) Run(ctx context.Context) {
 
 // Options are the options of PINGD FOLLOW.
 type Options struct {
-	Replace bool // start although the cluster has keys, which the copy replaces
+	Replace bool // start even if the cluster has keys, which will be deleted
 	Skip    bool // leave out the keys and commands that the store does not support
 }
 
-// Start begins to copy a server after it has answered.
-func (f *Migrator) Start(ctx context.Context, url string, opts Options) error {
+// Start checks that the server at url can be a source, and starts the migration. If a migration is
+// already in progress, Start changes its URL and options but keeps its position.
+func (m *Migrator) Start(ctx context.Context, url string, opts Options) error {
 	from, err := parseSource(url)
 	if err != nil {
 		return err
 	}
-	other, err := from.dial(ctx, f.cfg.Dial)
+	conn, err := from.dial(ctx, m.cfg.Dial)
 	if err == nil {
-		err = other.masterOnly()
-		_ = other.Close()
+		err = conn.checkIsMaster()
+		_ = conn.Close()
 	}
 	if err != nil {
 		if !strings.Contains(url, "://") && strings.Contains(err.Error(), "needs a password") {
-			err = fmt.Errorf("%w: PINGD FOLLOW with that address in place of REPLICAOF", err)
+			err = fmt.Errorf("%w: use PINGD FOLLOW with this URL instead of REPLICAOF", err)
 		}
 		return err
 	}
-	return f.changeFollow(ctx, func(st followState, ok bool) (*followState, error) {
+	return m.updateState(ctx, func(st migrationState, ok bool) (*migrationState, error) {
 		keys := 0
-		for _, n := range f.cfg.Store.Engine().Stats().Keys {
+		for _, n := range m.cfg.Store.Engine().Stats().Keys {
 			keys += n
 		}
 		if !ok && keys > 0 && !opts.Replace {
-			return nil, fmt.Errorf("the cluster has %d keys, which the copy would replace: FLUSHALL removes them, pingd restore --follow --replace does so too", keys)
+			return nil, fmt.Errorf("the cluster has %d keys, which the migration would delete: run FLUSHALL first, or use pingd restore --follow --replace", keys)
 		}
-		return &followState{URL: url, Skip: opts.Skip, ID: st.ID, Offset: st.Offset, DB: st.DB, Parts: st.Parts}, nil
+		return &migrationState{URL: url, Skip: opts.Skip, ID: st.ID, Offset: st.Offset, DB: st.DB, Parts: st.Parts}, nil
 	})
 }
 
-// Stop ends the copy at once (REPLICAOF NO ONE).
-func (f *Migrator) Stop(ctx context.Context) error {
-	return f.changeFollow(ctx, func(followState, bool) (*followState, error) { return nil, nil })
+// Stop ends the migration immediately (REPLICAOF NO ONE). Writes that have not been applied yet are
+// not copied.
+func (m *Migrator) Stop(ctx context.Context) error {
+	return m.updateState(ctx, func(migrationState, bool) (*migrationState, error) { return nil, nil })
 }
 
-// Switch makes the source refuse writes, and ends the copy once the cluster has all of them.
-func (f *Migrator) Switch(ctx context.Context) error {
-	return f.changeFollow(ctx, func(st followState, ok bool) (*followState, error) {
+// Switch requests the switch: the leader makes the source reject writes, and ends the migration
+// once the store has applied all earlier writes. Switch does not wait for that.
+func (m *Migrator) Switch(ctx context.Context) error {
+	return m.updateState(ctx, func(st migrationState, ok bool) (*migrationState, error) {
 		if !ok {
-			return nil, errors.New("no other server is being copied")
+			return nil, errors.New("no migration is in progress")
 		}
-		if st.loads() { // it would begin again
-			return nil, errors.New("the data of the other server is still being loaded: switch once INFO replication shows master_sync_in_progress:0")
+		if st.needsSnapshot() { // a switch starts a new session, which would have to load the snapshot again
+			return nil, errors.New("the snapshot of the source is still loading: switch once INFO replication shows master_sync_in_progress:0")
 		}
 		st.Switch, st.Problem = true, ""
 		return &st, nil
 	})
 }
 
-// changeFollow replaces the state of the copy by the one that change returns; nil ends the copy.
-func (f *Migrator) changeFollow(ctx context.Context, change func(st followState, ok bool) (*followState, error)) error {
+// updateState replaces the stored state with the result of change, whose argument ok reports
+// whether a migration is in progress. A nil result ends the migration. If the leader's session
+// stores its progress in the meantime, updateState calls change again.
+func (m *Migrator) updateState(ctx context.Context, change func(st migrationState, ok bool) (*migrationState, error)) error {
 	for ctx.Err() == nil {
-		version := f.cfg.Store.Engine().Source().Version
-		st, ok := readState(f.cfg.Store.Engine())
+		version := m.cfg.Store.Engine().Source().Version
+		st, ok := readState(m.cfg.Store.Engine())
 		next, err := change(st, ok)
-		if err != nil || next == nil && !ok {
+		if err != nil || (next == nil && !ok) {
 			return err
 		}
 		var state []byte
@@ -215,7 +226,7 @@ func (f *Migrator) changeFollow(ctx context.Context, change func(st followState,
 			}
 		}
 		var out engine.Replies
-		if err := f.cfg.Store.Do(ctx, []engine.Command{{Proto: 2, Args: [][]byte{
+		if err := m.cfg.Store.Do(ctx, []engine.Command{{Proto: 2, Args: [][]byte{
 			[]byte("PINGD.FOLLOW"), strconv.AppendUint(nil, version, 10), state,
 		}}}, &out); err != nil {
 			return err
@@ -223,35 +234,36 @@ func (f *Migrator) changeFollow(ctx context.Context, change func(st followState,
 		switch reply := string(out.Buf); {
 		case reply[0] == '*':
 			return nil
-		case !strings.HasPrefix(reply, "-OUTDATED"): // the node that copies was faster
+		case !strings.HasPrefix(reply, "-OUTDATED"):
 			return errors.New(strings.TrimSpace(reply[1:]))
 		}
 	}
 	return ctx.Err()
 }
 
-// Status is the reply to PINGD FOLLOW.
+// Status describes a migration. Its JSON form is the reply to PINGD FOLLOW without arguments.
 type Status struct {
-	Source string `json:"source,omitempty"` // empty: no server is being copied
-	Loads  bool   `json:"loads,omitempty"`  // its snapshot, still
-	Offset int64  `json:"offset,omitempty"`
-	Switch bool   `json:"switch,omitempty"`
+	Source string `json:"source,omitempty"` // the address without the password; empty if there is no migration
+	Loads  bool   `json:"loads,omitempty"`  // the snapshot has not been loaded completely
+	// the replication offset of the last applied command
+	Offset int64 `json:"offset,omitempty"`
+	Switch bool  `json:"switch,omitempty"` // a switch is in progress
 	Progress
 }
 
-// ReadStatus returns the status of the copy; false if there is none.
+// ReadStatus returns the status of the migration. It returns false if none is in progress.
 func ReadStatus(e *engine.Engine) (Status, bool) {
 	st, ok := readState(e)
 	if !ok {
 		return Status{}, false
 	}
-	return st.view(), true
+	return st.status(), true
 }
 
-// loads reports whether the snapshot is not loaded yet.
-func (st *followState) loads() bool { return st.ID == "" || st.Parts > 0 }
+// needsSnapshot reports whether the store has yet to load a complete snapshot of the source.
+func (st *migrationState) needsSnapshot() bool { return st.ID == "" || st.Parts > 0 }
 
-func (st *followState) view() Status {
+func (st *migrationState) status() Status {
 	from, _ := parseSource(st.URL)
-	return Status{from.String(), st.loads(), st.Offset, st.Switch, st.Progress}
+	return Status{Source: from.String(), Loads: st.needsSnapshot(), Offset: st.Offset, Switch: st.Switch, Progress: st.Progress}
 }

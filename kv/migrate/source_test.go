@@ -27,8 +27,8 @@ func TestParseSource(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"http://old": "redis://", "redis://": "no host", "redis://old/3": "leave out /3", "redis://a,b": "name one server",
-		"redis+sentinel://s1": "name of the master", "redis://old/name": "no database",
+		"http://old": "redis://", "redis://": "no host", "redis://old/3": "leave out /3", "redis://a,b": "several hosts",
+		"redis+sentinel://s1": "name of the master", "redis://old/name": "not a database number",
 	} {
 		if _, err := parseSource(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)
@@ -71,7 +71,7 @@ func TestSpool(t *testing.T) {
 			for i := range 500 {
 				_, _ = s.Write(bytes.Repeat([]byte{byte(i)}, i))
 			}
-			s.end(io.EOF)
+			s.closeWithError(io.EOF)
 		}()
 		for i := range 500 {
 			want.Write(bytes.Repeat([]byte{byte(i)}, i))

@@ -8,19 +8,21 @@ import (
 	"time"
 )
 
-// spool is a queue of bytes on disk: what the other server sends while older commands are being
-// applied. It takes everything at once, so that the server need not keep it in memory, or give up.
+// A spool is an unbounded pipe backed by a file. It buffers the replication stream while the store
+// is loading the snapshot or applying earlier commands. Without it, the stream would pile up in the
+// source's output buffer until the source disconnects the replica. One goroutine may write while
+// another reads.
 type spool struct {
-	file *os.File
-	news chan struct{} // wakes the reader; has room for one
+	file     *os.File
+	readable chan struct{} // wakes the reader; capacity 1
 
-	mu       sync.Mutex
-	from, to int64 // of the bytes in the file that are still to be read
-	err      error // that follows them
+	mu                sync.Mutex
+	readPos, writePos int64 // the unread part of the file
+	err               error // returned by Read after the last byte
 }
 
-// newTemp returns a file in dir that is gone once it is closed.
-func newTemp(dir string) (*os.File, error) {
+// newTempFile creates a file in dir and unlinks it, so that it disappears when it is closed.
+func newTempFile(dir string) (*os.File, error) {
 	f, err := os.CreateTemp(dir, ".follow-*")
 	if err != nil {
 		return nil, err
@@ -29,40 +31,40 @@ func newTemp(dir string) (*os.File, error) {
 }
 
 func newSpool(dir string) (*spool, error) {
-	f, err := newTemp(dir)
+	f, err := newTempFile(dir)
 	if err != nil {
 		return nil, err
 	}
-	return &spool{file: f, news: make(chan struct{}, 1)}, nil
+	return &spool{file: f, readable: make(chan struct{}, 1)}, nil
 }
 
-// Write adds bytes. One goroutine may write, and one read.
+// Write appends p without waiting for the reader.
 func (s *spool) Write(p []byte) (int, error) {
 	s.mu.Lock()
-	if s.from == s.to && s.from > 0 { // the reader waits
+	if s.readPos == s.writePos && s.readPos > 0 { // everything has been read, so the space can be reused
 		if err := s.file.Truncate(0); err == nil {
-			s.from, s.to = 0, 0
+			s.readPos, s.writePos = 0, 0
 		}
 	}
-	at := s.to
+	at := s.writePos
 	s.mu.Unlock()
 	n, err := s.file.WriteAt(p, at)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.to += int64(n)
+	s.writePos += int64(n)
 	s.signal()
 	return n, err
 }
 
 func (s *spool) signal() {
 	select {
-	case s.news <- struct{}{}:
+	case s.readable <- struct{}{}:
 	default:
 	}
 }
 
-// end makes Read return err once all bytes are read.
-func (s *spool) end(err error) {
+// closeWithError makes Read return err after the remaining bytes.
+func (s *spool) closeWithError(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err == nil {
@@ -71,63 +73,65 @@ func (s *spool) end(err error) {
 	s.signal()
 }
 
-// Read waits for bytes.
+// Read blocks until there are unread bytes or the spool is closed.
 func (s *spool) Read(p []byte) (int, error) {
-	for !s.await(time.Hour) {
+	for !s.waitReadable(time.Hour) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.from == s.to {
+	if s.readPos == s.writePos {
 		return 0, s.err
 	}
-	n, err := s.file.ReadAt(p[:min(int64(len(p)), s.to-s.from)], s.from)
-	s.from += int64(n)
+	n, err := s.file.ReadAt(p[:min(int64(len(p)), s.writePos-s.readPos)], s.readPos)
+	s.readPos += int64(n)
 	if n > 0 {
 		err = nil
 	}
 	return n, err
 }
 
-// await waits until Read returns at once, or for the given time; then it returns false.
-func (s *spool) await(limit time.Duration) bool {
-	late := time.NewTimer(limit)
-	defer late.Stop()
+// waitReadable waits until Read would not block. It returns false if the timeout passes first.
+func (s *spool) waitReadable(timeout time.Duration) bool {
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
 	for {
 		s.mu.Lock()
-		ready := s.from < s.to || s.err != nil
+		ready := s.readPos < s.writePos || s.err != nil
 		s.mu.Unlock()
-		if ready || limit == 0 {
+		if ready || timeout == 0 {
 			return ready
 		}
 		select {
-		case <-s.news:
-		case <-late.C:
+		case <-s.readable:
+		case <-timer.C:
 			return false
 		}
 	}
 }
 
-// markReader reads up to a mark, which is the last that arrives until the sender is answered.
+// markReader reads a snapshot whose end is signalled by a mark. The source sends nothing after the
+// mark until the replica acknowledges the snapshot, so the mark is always the last input. The
+// reader therefore holds back the last len(mark) bytes and compares only those with the mark.
 type markReader struct {
-	r    io.Reader
-	mark []byte
-	buf  []byte
-	out  int // bytes of buf that were returned
+	r        io.Reader
+	mark     []byte
+	buf      []byte
+	returned int // the bytes of buf that Read has already returned
 }
 
-// Read returns io.EOF at the mark.
+// Read returns io.EOF at the mark, and io.ErrUnexpectedEOF if the input ends without it.
 func (m *markReader) Read(p []byte) (int, error) {
 	for {
-		if free := len(m.buf) - m.out - len(m.mark); free > 0 {
-			n := copy(p, m.buf[m.out:m.out+free])
-			m.out += n
+		if safe := len(m.buf) - m.returned - len(m.mark); safe > 0 {
+			n := copy(p, m.buf[m.returned:m.returned+safe])
+			m.returned += n
 			return n, nil
 		}
-		if bytes.Equal(m.buf[m.out:], m.mark) {
+		if bytes.Equal(m.buf[m.returned:], m.mark) {
 			return 0, io.EOF
 		}
-		m.buf = m.buf[:copy(m.buf, m.buf[m.out:])]
-		m.out = 0
+		m.buf = m.buf[:copy(m.buf, m.buf[m.returned:])]
+		m.returned = 0
 		at := len(m.buf)
 		m.buf = append(m.buf, make([]byte, 64<<10)...)
 		n, err := m.r.Read(m.buf[at:])

@@ -148,7 +148,7 @@ func TestFollowMasterThatGoesAway(t *testing.T) {
 		p = s.dial()
 		p.talk("PINGD FOLLOW redis://"+addr+" REPLACE", "+OK\r\n")
 		testkit.Eventually(t, "the unknown command", func() bool { return s.migration().Halted })
-		if got := s.migration().Problem; !strings.Contains(got, `"JSON.SET", which the store does not know`) {
+		if got := s.migration().Problem; !strings.Contains(got, `"JSON.SET", which the store does not support`) {
 			t.Error(got)
 		}
 		p.talk("GET n", "$1\r\n5\r\n")
