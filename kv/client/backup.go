@@ -13,22 +13,22 @@ import (
 	"pingd/kv/socket"
 )
 
-// Times of a backup's connection.
+// Timeouts for the connection that carries a backup.
 const (
-	backupDial = 2 * time.Second
-	// backupBegin bounds the wait for the first byte: before it the node takes a
-	// snapshot and verifies it.
-	backupBegin = 5 * time.Minute
-	// backupSilence bounds the wait for each further byte.
-	backupSilence = time.Minute
+	backupDialTimeout = 2 * time.Second
+	// backupStartTimeout limits the wait for the first byte. The node first takes a snapshot and
+	// verifies it.
+	backupStartTimeout = 5 * time.Minute
+	// backupReadTimeout limits each later read.
+	backupReadTimeout = time.Minute
 )
 
-// Backup requests all data (PINGD BACKUP) from the first of Config.Addrs that answers
-// and returns the backup, in the format of package backup, as it arrives. With stale a
-// node sends its own data even without a leader. The caller closes the backup; ctx
-// cancels it. Errors: ErrAuth, ErrUnavailable, or the node's error reply as ReplyError.
+// Backup requests a backup (PINGD BACKUP) from the first node in Config.Addrs that responds, and
+// returns it as a stream in the format of package backup. If stale is set, the node sends its own
+// data even if there is no leader. The caller must close the stream; cancelling ctx aborts it. The
+// error is ErrAuth, ErrUnavailable or a *ReplyError.
 func (c *Client) Backup(ctx context.Context, stale bool) (io.ReadCloser, error) {
-	c.resolve(ctx)
+	c.resolveSeeds(ctx)
 	c.mu.Lock()
 	seeds := make([]*node, len(c.seeds))
 	for i, addr := range c.seeds {
@@ -36,8 +36,9 @@ func (c *Client) Backup(ctx context.Context, stale bool) (io.ReadCloser, error) 
 	}
 	c.mu.Unlock()
 	if len(seeds) > 1 {
-		// A frozen node accepts the connection, and would get backupBegin for its first byte.
-		ping := call{client: c, args: []any{"PING"}, repeatable: true, nodes: seeds, probe: true}
+		// Find a responsive node first. A frozen node would accept the connection and then use up
+		// all of backupStartTimeout.
+		ping := call{client: c, args: []any{"PING"}, idempotent: true, nodes: seeds, probe: true}
 		if !stale {
 			ping.args, ping.prefer = []any{"PINGD", "MEMBERS"}, listsLeader
 		}
@@ -45,7 +46,7 @@ func (c *Client) Backup(ctx context.Context, stale bool) (io.ReadCloser, error) 
 			seeds = moveToFront(seeds, winner.node)
 		}
 	}
-	call := CallError{Command: "BACKUP", kind: ErrUnavailable}
+	failure := CallError{Command: "BACKUP", kind: ErrUnavailable}
 	for _, n := range seeds {
 		addr := n.addr
 		rc, err := c.backupFrom(ctx, addr, stale)
@@ -56,21 +57,21 @@ func (c *Client) Backup(ctx context.Context, stale bool) (io.ReadCloser, error) 
 		case errors.Is(err, ErrAuth), errors.As(err, &refused), ctx.Err() != nil:
 			return nil, err
 		}
-		call.failed(addr, err)
+		failure.addFailure(addr, err)
 	}
-	return nil, &call
+	return nil, &failure
 }
 
 func (c *Client) backupFrom(ctx context.Context, addr string, stale bool) (io.ReadCloser, error) {
-	dial, cancel := context.WithTimeout(ctx, backupDial)
+	dialCtx, cancel := context.WithTimeout(ctx, backupDialTimeout)
 	defer cancel()
-	conn, err := c.dial(dial, addr)
+	conn, err := c.dial(dialCtx, addr)
 	if err != nil {
 		return nil, err
 	}
 	s := &backupStream{conn: conn}
-	s.stop = context.AfterFunc(ctx, func() { _ = socket.BelowTLS(conn).Close() })
-	if err := s.begin(c.cfg.Secrets, stale); err != nil {
+	s.stopCloseOnCancel = context.AfterFunc(ctx, func() { _ = socket.BelowTLS(conn).Close() })
+	if err := s.request(c.cfg.Secrets, stale); err != nil {
 		_ = s.Close()
 		if ctx.Err() != nil {
 			err = ctx.Err()
@@ -97,15 +98,15 @@ func backupError(addr string, secretGiven bool, err error) error {
 
 // backupStream reads a backup from a connection.
 type backupStream struct {
-	conn net.Conn
-	in   *bufio.Reader
-	body *resp.StreamReader
-	stop func() bool
+	conn              net.Conn
+	in                *bufio.Reader
+	body              *resp.StreamReader
+	stopCloseOnCancel func() bool
 }
 
-// begin sends the request and reads the start of the reply.
-func (s *backupStream) begin(secrets []string, stale bool) error {
-	if err := s.conn.SetDeadline(time.Now().Add(backupBegin)); err != nil {
+// request authenticates, sends PINGD BACKUP and reads the start of the reply.
+func (s *backupStream) request(secrets []string, stale bool) error {
+	if err := s.conn.SetDeadline(time.Now().Add(backupStartTimeout)); err != nil {
 		return err
 	}
 	s.in = bufio.NewReaderSize(s.conn, 256<<10)
@@ -144,19 +145,19 @@ func appendCommand(dst []byte, words ...string) []byte {
 // Read returns the next bytes of the backup.
 func (s *backupStream) Read(p []byte) (int, error) {
 	if s.in.Buffered() == 0 {
-		if err := s.conn.SetReadDeadline(time.Now().Add(backupSilence)); err != nil {
+		if err := s.conn.SetReadDeadline(time.Now().Add(backupReadTimeout)); err != nil {
 			return 0, fmt.Errorf("read backup: %w", err)
 		}
 	}
 	n, err := s.body.Read(p)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = fmt.Errorf("the node stopped sending the backup, its log has the reason: %w", err)
+		err = fmt.Errorf("the node stopped sending the backup (see its log for the reason): %w", err)
 	}
 	return n, err
 }
 
-// Close ends the connection.
+// Close closes the connection.
 func (s *backupStream) Close() error {
-	s.stop()
+	s.stopCloseOnCancel()
 	return s.conn.Close()
 }

@@ -12,16 +12,18 @@ import (
 	"pingd/kv/backoff"
 )
 
-// Bounds of the wait before a node that failed gets a command again. An election takes a few of them.
+// The shortest and the longest delay before a call retries a node that has failed. An election
+// lasts for a few such delays.
 const (
 	backoffMin = 5 * time.Millisecond
 	backoffMax = 50 * time.Millisecond
 )
 
-// A node that has a command and does not reply gets it again on another connection, in case only the first
-// connection is dead. That happens after repeatTimeouts times Config.TryTimeout, and then ever more rarely.
+// If a node does not reply, it gets the command again on another connection, in case only the first
+// connection is dead. The first resend happens after resendTimeouts times Config.TryTimeout. The
+// interval then doubles, at most maxDoublings times.
 const (
-	repeatTimeouts = 4
+	resendTimeouts = 4
 	maxDoublings   = 3
 )
 
@@ -29,12 +31,13 @@ const (
 // longer than a node waits for its leader, so a node that is alive always reports the outcome itself.
 const attemptTimeouts = 50
 
-// call is one command on its way to the store.
+// A call runs one command on the store, trying as many nodes as necessary.
 //
-// A machine that has lost power sends nothing, and so does a node that waits for a slow disk. A timeout cannot
-// tell them apart: a short one cuts off slow nodes, and a long one makes every failover slow. So a call does
-// not give up on a node in order to try the next one. When an attempt has had no reply for a short time, the
-// call starts another attempt at the next node, and the first reply wins:
+// A machine that has lost power sends nothing, and neither does a node that is waiting for a slow
+// disk. A timeout cannot tell them apart: a short one cuts off slow nodes, and a long one makes
+// every failover slow. A call therefore does not give up on a node in order to try the next one.
+// When an attempt has had no reply for a short time, the call starts another attempt at the next
+// node, and the first reply wins:
 //
 //	leader (silent)  ├── command ──────────────────────────── avoided for a while
 //	follower                     ├── command ── reply ──┤
@@ -47,46 +50,47 @@ const attemptTimeouts = 50
 type call struct {
 	client     *Client
 	args       []any
-	repeatable bool // the command may run twice
+	idempotent bool // the command may run twice
 
-	// nodes are the nodes to try, in order. Nil: all known nodes, the best first.
+	// nodes are the nodes to try, in order. If it is nil, all known nodes are tried, best first.
 	nodes []*node
-	// prefer rejects a reply as long as another node may have a better one. It is optional, and only for
-	// commands that a node answers from its own state.
+	// prefer, if set, returns false for a reply that should be used only if no other node has a
+	// better one. It is meant for commands that a node answers from its own state.
 	prefer func(reply any) bool
-	// probe marks the client's own questions. Such a call tries each node only once, does not log, and does not
-	// start an update of the list of members.
+	// probe marks the client's internal requests. A probe tries each node only once, does not log,
+	// and does not trigger a refresh of the member list.
 	probe bool
 
-	// sender is the attempt that has sent a command which is not repeatable. It is the only
-	// field that the goroutines of attempts change.
+	// sender is the attempt that has sent a command that is not idempotent. It is the only field
+	// that the attempts' goroutines modify.
 	sender atomic.Pointer[attempt]
 
-	// replies ends the wait for replies to a repeatable command. It may outlive the call: see awaitLosers.
-	replies context.Context
+	// replyCtx limits the wait for replies to an idempotent command. It may outlive the call; see
+	// awaitLosers.
+	replyCtx context.Context
 
 	results  chan *attempt
 	pending  []*attempt // oldest first
-	latest   *attempt   // started last; nil once it has ended
-	tried    map[*node]*schedule
-	fallback *attempt // the first one whose reply prefer has rejected
+	latest   *attempt   // the most recently started attempt; nil once it has finished
+	tried    map[*node]*retrySchedule
+	fallback *attempt // the first attempt whose reply prefer rejected
 	failure  CallError
 }
 
-// attempt is the part of a call that runs at one node, on a goroutine of its own.
+// An attempt sends a call's command to one node. Each attempt runs on its own goroutine.
 type attempt struct {
 	node    *node
 	started time.Time
-	racing  bool        // another attempt was pending at its start
-	sent    atomic.Bool // it has a connection, and the command is on its way
+	racing  bool        // another attempt was pending when this one started
+	sent    atomic.Bool // the attempt has a connection and has begun to send the command
 
 	// Set when the attempt ends:
 	reply any
 	err   error
 }
 
-// schedule says when a call may try a node again.
-type schedule struct {
+// retrySchedule determines when a call may try a node again.
+type retrySchedule struct {
 	due        time.Time
 	unanswered int                 // attempts in a row that had no outcome when the next one started
 	delays     backoff.Exponential // after failures
@@ -96,15 +100,15 @@ type schedule struct {
 // no node gave a final reply.
 func (c *call) run(ctx context.Context) (*attempt, error) {
 	c.failure = CallError{Command: fmt.Sprint(c.args[0]), kind: ErrUnavailable}
-	c.results, c.tried = make(chan *attempt), map[*node]*schedule{}
+	c.results, c.tried = make(chan *attempt), map[*node]*retrySchedule{}
 	attempts, stopAttempts := context.WithCancel(ctx)
 	replies, stopReplies := context.WithCancelCause(context.WithoutCancel(ctx))
-	c.replies = replies
+	c.replyCtx = replies
 	winner, err := c.race(attempts)
 	stopAttempts()
 	if winner != nil {
 		for _, loser := range c.pending {
-			c.noteOvertaken(loser, winner)
+			c.avoidIfOvertaken(loser, winner)
 		}
 		c.awaitLosers(func() { stopReplies(nil) })
 	} else {
@@ -118,7 +122,7 @@ func (c *call) run(ctx context.Context) (*attempt, error) {
 		return nil, err
 	}
 	outcome := classify(winner.err)
-	c.note(winner.node, outcome, winner.err)
+	c.recordOutcome(winner.node, outcome, winner.err)
 	switch outcome {
 	case rejected:
 		return winner, &ReplyError{Command: c.failure.Command, err: winner.err}
@@ -128,8 +132,9 @@ func (c *call) run(ctx context.Context) (*attempt, error) {
 	return winner, nil
 }
 
-// awaitLosers gives the pending attempts Config.TryTimeout to get their replies in the background, so that their
-// connections can be used again. Then it calls stop.
+// awaitLosers lets the pending attempts wait in the background for up to Config.TryTimeout, so that
+// their connections can be reused once the replies arrive. It then calls stop. If an argument is a
+// byte slice, the attempts are stopped at once, because the caller may reuse the slice.
 func (c *call) awaitLosers(stop func()) {
 	wait := func(ctx context.Context) {
 		defer stop()
@@ -139,7 +144,7 @@ func (c *call) awaitLosers(stop func()) {
 			<-c.results
 		}
 	}
-	isBuffer := func(arg any) bool { _, ok := arg.([]byte); return ok } // which the caller may reuse
+	isBuffer := func(arg any) bool { _, ok := arg.([]byte); return ok }
 	if len(c.pending) > 0 && !slices.ContainsFunc(c.args, isBuffer) && c.client.spawn(wait) {
 		return
 	}
@@ -160,8 +165,9 @@ func (c *call) collectPending() (winner *attempt) {
 			continue
 		}
 		c.recordFailure(a)
-		if time.Since(a.started) >= c.client.cfg.TryTimeout { // else the caller's deadline was too short to judge
-			c.note(a.node, outcome, a.err)
+		// otherwise the caller's deadline was too short to blame the node
+		if time.Since(a.started) >= c.client.cfg.TryTimeout {
+			c.recordOutcome(a.node, outcome, a.err)
 		}
 	}
 	return winner
@@ -182,21 +188,22 @@ func (c *call) race(ctx context.Context) (*attempt, error) {
 		if exhausted {
 			due = c.giveUpTime()
 		}
-		// The timer is short, because an attempt may get its connection and the list of nodes may change.
+		// The timer is kept short because the due time can change: an attempt may get its
+		// connection, or the list of nodes may be updated.
 		switch wait := time.Until(due); {
 		case wait > 0:
 			timer.Reset(min(wait, c.client.connectDelay()))
 		case exhausted:
 			return c.fallback, &c.failure
 		default:
-			c.start(ctx, next)
+			c.startAttempt(ctx, next)
 			timer.Reset(c.client.connectDelay())
 		}
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
 		case a := <-c.results:
-			if winner, err := c.finish(ctx, a); winner != nil || err != nil {
+			if winner, err := c.handleResult(ctx, a); winner != nil || err != nil {
 				return winner, err
 			}
 		}
@@ -213,8 +220,8 @@ func (c *call) candidates(ctx context.Context) ([]*node, error) {
 	return all, err
 }
 
-// nextNode returns the node of the next attempt, and when to start that. A node that has not been tried
-// precedes all others.
+// nextNode returns the node for the next attempt and the time at which to start it. Nodes that have
+// not been tried yet come first.
 func (c *call) nextNode(nodes []*node) (next *node, due time.Time) {
 	for _, n := range nodes {
 		s := c.tried[n]
@@ -226,7 +233,7 @@ func (c *call) nextNode(nodes []*node) (next *node, due time.Time) {
 			next, due = n, s.due
 		}
 	}
-	if c.sender.Load() != nil {
+	if c.sender.Load() != nil { // no further attempt while the command may be running
 		return next, time.Now().Add(time.Hour)
 	}
 	if c.latest == nil {
@@ -254,27 +261,28 @@ func (c *call) giveUpTime() time.Time {
 	return c.pending[len(c.pending)-1].started.Add(wait)
 }
 
-// start starts an attempt at n.
-func (c *call) start(ctx context.Context, n *node) {
+// startAttempt starts an attempt at n.
+func (c *call) startAttempt(ctx context.Context, n *node) {
 	s := c.tried[n]
 	if s == nil {
-		s = &schedule{delays: backoff.Exponential{Min: backoffMin, Max: backoffMax}}
+		s = &retrySchedule{delays: backoff.Exponential{Min: backoffMin, Max: backoffMax}}
 		c.tried[n] = s
 	}
 	if slices.ContainsFunc(c.pending, func(a *attempt) bool { return a.node == n }) {
 		s.unanswered++
-		c.note(n, silent, context.DeadlineExceeded)
+		c.recordOutcome(n, silent, context.DeadlineExceeded)
 	}
 	a := &attempt{node: n, started: time.Now(), racing: len(c.pending) > 0}
-	s.due = a.started.Add(repeatTimeouts * c.client.cfg.TryTimeout << min(s.unanswered, maxDoublings))
-	c.pending, c.latest = append(c.pending, a), a
+	s.due = a.started.Add(resendTimeouts * c.client.cfg.TryTimeout << min(s.unanswered, maxDoublings))
+	c.pending = append(c.pending, a)
+	c.latest = a
 	go func() {
 		a.reply, a.err = c.send(ctx, a)
 		c.results <- a
 	}()
 }
 
-// send runs an attempt.
+// send takes a connection, sends the command and waits for the reply.
 func (c *call) send(ctx context.Context, a *attempt) (any, error) {
 	limit := unlimited
 	if a.racing {
@@ -285,12 +293,12 @@ func (c *call) send(ctx context.Context, a *attempt) (any, error) {
 		return nil, err
 	}
 	defer a.node.pool.giveBack(cn)
-	if c.repeatable {
-		ctx = c.replies
+	if c.idempotent {
+		ctx = c.replyCtx
 	}
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeouts*c.client.cfg.TryTimeout)
 	defer cancel()
-	if !c.repeatable {
+	if !c.idempotent {
 		return c.sendOnce(ctx, a, cn)
 	}
 	a.sent.Store(true)
@@ -301,21 +309,22 @@ func (c *call) send(ctx context.Context, a *attempt) (any, error) {
 	return reply, err
 }
 
-// finish handles the end of an attempt. It returns a winner or an error if that decides the call.
-func (c *call) finish(ctx context.Context, a *attempt) (*attempt, error) {
-	c.remove(a)
+// handleResult processes a finished attempt. It returns a winner or an error if the attempt decides
+// the call, and two nils otherwise.
+func (c *call) handleResult(ctx context.Context, a *attempt) (*attempt, error) {
+	c.removePending(a)
 	outcome := classify(a.err)
 	sender := c.sender.Load()
 	switch {
 	case errors.Is(a.err, errOtherSender):
 		c.tried[a.node].due = time.Now().Add(backoffMin)
 		return nil, nil //nolint:nilnil // undecided
-	case outcome == answered && c.prefer != nil && !c.prefer(a.reply):
+	case outcome == replied && c.prefer != nil && !c.prefer(a.reply):
 		if c.fallback == nil {
 			c.fallback = a
 		}
 		return nil, nil //nolint:nilnil // undecided
-	case outcome == answered:
+	case outcome == replied:
 		c.client.observeLatency(time.Since(a.started))
 		return a, nil
 	case outcome.final() && (sender == nil || sender == a) && c.fallback == nil:
@@ -323,7 +332,7 @@ func (c *call) finish(ctx context.Context, a *attempt) (*attempt, error) {
 	}
 	c.recordFailure(a)
 	if ctx.Err() == nil || time.Since(a.started) >= c.client.cfg.TryTimeout {
-		c.note(a.node, outcome, a.err)
+		c.recordOutcome(a.node, outcome, a.err)
 	}
 	if sender == a {
 		if outcome.mayHaveRun() {
@@ -337,7 +346,7 @@ func (c *call) finish(ctx context.Context, a *attempt) (*attempt, error) {
 	return nil, nil //nolint:nilnil // undecided
 }
 
-func (c *call) remove(a *attempt) {
+func (c *call) removePending(a *attempt) {
 	c.pending = slices.DeleteFunc(c.pending, func(other *attempt) bool { return other == a })
 	if c.latest == a {
 		c.latest = nil
@@ -349,29 +358,29 @@ func (c *call) recordFailure(a *attempt) {
 	if errors.Is(a.err, errOtherSender) {
 		return
 	}
-	c.failure.failed(a.node.addr, a.err)
+	c.failure.addFailure(a.node.addr, a.err)
 	if classify(a.err).mayHaveRun() {
 		c.failure.kind = ErrUncertain
 	}
 }
 
-// noteOvertaken makes later calls avoid a node that had a head start and still lost.
-func (c *call) noteOvertaken(loser, winner *attempt) {
+// avoidIfOvertaken makes later calls avoid a node that had a head start and still lost the race.
+func (c *call) avoidIfOvertaken(loser, winner *attempt) {
 	if loser.node == winner.node || !loser.started.Before(winner.started) {
 		return
 	}
-	loser.node.failed(time.Now(), silent)
+	loser.node.markFailed(time.Now(), silent)
 	if !c.probe {
-		c.client.learnSoon(true)
+		c.client.refreshMembersIfStale(true)
 	}
 }
 
-// note records what an attempt has shown about a node.
-func (c *call) note(n *node, v outcome, err error) {
+// recordOutcome updates the health of a node after an attempt.
+func (c *call) recordOutcome(n *node, result outcome, err error) {
 	switch {
 	case !c.probe:
-		c.client.note(n, v, err)
-	case !v.final():
-		n.failed(time.Now(), v)
+		c.client.recordOutcome(n, result, err)
+	case !result.final():
+		n.markFailed(time.Now(), result)
 	}
 }

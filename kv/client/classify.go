@@ -12,44 +12,44 @@ import (
 	"pingd/kv/spec"
 )
 
-// outcome is the result of one try of a command.
+// outcome classifies the result of sending a command to one node.
 type outcome uint8
 
 const (
-	answered    outcome = iota // a reply, nil included
+	replied     outcome = iota // a successful reply, which may be null
 	rejected                   // an error reply that another node would give too
 	authFailed                 // wrong or missing password
-	notRun                     // the node did not run it: no leader, loading, too many clients
-	unreachable                // no connection was made: not run
-	broken                     // the connection ended before the reply: may have run
-	silent                     // no reply in time: may have run
-	uncertain                  // the reply UNCERTAIN: may have run
+	notRun                     // the node declined the command: no leader, still loading, too many clients
+	unreachable                // no connection was established, so the command did not run
+	broken                     // the connection closed before the reply; the command may have run
+	silent                     // no reply arrived in time; the command may have run
+	uncertain                  // the node replied UNCERTAIN; the command may have run
 )
 
-// mayHaveRun reports whether the node may have run the command without a reply.
-func (v outcome) mayHaveRun() bool { return v == broken || v == silent || v == uncertain }
+// mayHaveRun reports whether the command may have run although the client has no result.
+func (o outcome) mayHaveRun() bool { return o == broken || o == silent || o == uncertain }
 
-// final reports whether another node would give the same answer.
-func (v outcome) final() bool { return v == answered || v == rejected || v == authFailed }
+// final reports whether trying another node would give the same result.
+func (o outcome) final() bool { return o == replied || o == rejected || o == authFailed }
 
-// notRunCodes begin the error replies of a node that did not run the command, which another
-// node may do.
+// notRunCodes are the prefixes of error replies that mean that the command did not run and that
+// another node may accept it.
 var notRunCodes = []string{
 	"CLUSTERDOWN", "LOADING", "READONLY", "MOVED", "ASK ", "TRYAGAIN", "MASTERDOWN", "NOREPLICAS", "BUSY ",
 	"ERR max number of clients", "NOTREADY",
 }
 
-// authCodes begin the error replies about the password.
+// authCodes are the prefixes of error replies about authentication and permissions.
 var authCodes = []string{
 	"NOAUTH", "WRONGPASS", "NOPERM", "ERR invalid password",
 	"ERR AUTH <password> called without any password",
 	"ERR Client sent AUTH, but no password is set",
 }
 
-// classify returns the outcome of a try that ended with err.
+// classify returns the outcome of an attempt that ended with err.
 func classify(err error) outcome {
 	if err == nil {
-		return answered
+		return replied
 	}
 	if reply, ok := errors.AsType[redis.Error](err); ok {
 		return classifyReply(reply.Error())
@@ -58,11 +58,11 @@ func classify(err error) outcome {
 		return classifyReply(reply.Error())
 	}
 	if _, ok := errors.AsType[*connectError](err); ok {
-		// Refused, or without an answer: in both cases nothing was sent.
+		// Whether the connection was refused or timed out, nothing was sent.
 		return unreachable
 	}
 	var timeout net.Error
-	if errors.Is(err, context.DeadlineExceeded) || errors.As(err, &timeout) && timeout.Timeout() {
+	if errors.Is(err, context.DeadlineExceeded) || (errors.As(err, &timeout) && timeout.Timeout()) {
 		return silent
 	}
 	return broken
@@ -72,16 +72,16 @@ func classifyReply(text string) outcome {
 	switch {
 	case strings.HasPrefix(text, "UNCERTAIN"):
 		return uncertain
-	case hasPrefix(text, notRunCodes):
+	case hasAnyPrefix(text, notRunCodes):
 		return notRun
-	case hasPrefix(text, authCodes):
+	case hasAnyPrefix(text, authCodes):
 		return authFailed
 	default:
 		return rejected
 	}
 }
 
-func hasPrefix(s string, prefixes []string) bool {
+func hasAnyPrefix(s string, prefixes []string) bool {
 	for _, p := range prefixes {
 		if strings.HasPrefix(s, p) {
 			return true
@@ -90,9 +90,9 @@ func hasPrefix(s string, prefixes []string) bool {
 	return false
 }
 
-// readOnly reports whether a command may be repeated because it changes nothing. Unknown
-// names count as writes.
-func readOnly(args []any) bool {
+// isReadOnly reports whether a command changes nothing and is therefore safe to retry. Unknown
+// commands count as writes.
+func isReadOnly(args []any) bool {
 	words := make([][]byte, 0, 2) // a container command and its subcommand
 	for _, a := range args[:min(len(args), cap(words))] {
 		word, _ := a.(string)

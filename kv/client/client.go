@@ -14,38 +14,40 @@ import (
 	"pingd/kv/socket"
 )
 
-// DefaultTryTimeout is Config.TryTimeout when that is zero.
+// DefaultTryTimeout is the default for Config.TryTimeout.
 const DefaultTryTimeout = 300 * time.Millisecond
 
 // Config configures a Client.
 type Config struct {
-	// Addrs are the Redis addresses (host:port) to start from; at least one. A
-	// host name stands for every address it resolves to, looked up again
-	// whenever the members are learned. The client learns all members from any
-	// of them, so the loss of every seed does no harm later.
+	// Addrs are the seeds: at least one Redis address (host:port) of the store. A host name stands
+	// for all addresses that it resolves to, and is resolved again whenever the member list is
+	// refreshed. Once the client has learned the members, it no longer depends on the seeds.
 	Addrs []string
 
-	// Secrets are passwords (Redis command AUTH), of which the store accepts at least one;
-	// none = the store has no password.
+	// Secrets are the passwords to try with AUTH, in order. Leave it empty if the store has no
+	// password.
 	Secrets []string
 
-	// Dial opens a connection to addr (host:port). name is the host name in Addrs that
-	// addr was resolved from, which a TLS certificate has to contain. If the connection
-	// has a method NetConn, as tls.Conn has, that returns the one below it. nil = TCP.
+	// Dial opens a connection to addr (host:port). name is the host name in Addrs that addr was
+	// resolved from, against which a TLS certificate must be verified. If the connection has a
+	// NetConn method, as tls.Conn does, that method must return the underlying connection. The
+	// default is plain TCP.
 	Dial func(ctx context.Context, addr, name string) (net.Conn, error)
 
-	// LookupHost returns the IP addresses of a host name in Addrs. nil = the system's resolver.
+	// LookupHost returns the IP addresses of a host name in Addrs. The default is the system's
+	// resolver.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 
-	// Logger logs changes of state; nil = discard.
+	// Logger receives changes of state. By default they are discarded.
 	Logger *slog.Logger
 
-	// TryTimeout is how long a node may take for a reply before it counts as failed (default 300 ms).
-	// The next node gets the command after a third of it. A late reply still counts: see call.
+	// TryTimeout is how long a node may take to reply before it counts as failed (default 300 ms).
+	// After a third of this time, the command is also sent to the next node. A late reply is still
+	// accepted; see call.
 	TryTimeout time.Duration
 
-	// Resync is how often Watch reads the full list without an event (default
-	// 10 s). It bounds how long a lost event can go unnoticed.
+	// Resync is how often Watch reads all keys even if there was no event (default 10 s). It limits
+	// how long a lost event can go unnoticed.
 	Resync time.Duration
 
 	// dialTCP opens connections if Dial is nil. Tests replace it; unlike Dial, it does not
@@ -59,27 +61,27 @@ type Client struct {
 	cfg Config
 	log *slog.Logger
 
-	// Work in the background, see spawn. Close ends it.
+	// These fields manage the goroutines that spawn starts and Close stops.
 	background     context.Context
 	stopBackground context.CancelFunc
-	spawning       sync.Mutex // orders spawn and Close; no other lock is taken while it is held
+	spawnMu        sync.Mutex // orders spawn and Close; no other lock is taken while it is held
 	wg             sync.WaitGroup
 
 	latency atomic.Int64 // moving average of successful attempts, in nanoseconds
 
-	mu         sync.Mutex
-	nodes      map[string]*node  // by address
-	members    []Member          // the latest list, nil before the first
-	leader     string            // name of the latest leader
-	seeds      []string          // Addrs, resolved
-	names      map[string]string // by seed: the host name that it was resolved from
-	learned    time.Time         // end of the latest update of members
-	plain      bool              // the server is a Redis, or has no PINGD for this password
-	learning   bool              // an update of members is running
-	closed     bool
-	silentFrom time.Time // since when no call got an answer; zero = the last one did
-	unreached  bool      // that is logged
-	everWorked bool      // a node has accepted the secret
+	mu               sync.Mutex
+	nodes            map[string]*node  // by address
+	members          []Member          // the latest member list; nil until one is received
+	leader           string            // the name of the last known leader
+	seeds            []string          // Addrs, resolved
+	seedHosts        map[string]string // by seed: the host name that it was resolved from
+	membersRefreshed time.Time         // when the last refresh of members finished
+	noMemberList     bool              // the server is a plain Redis, or this password may not run PINGD
+	refreshing       bool              // a refresh of members is running
+	closed           bool
+	failingSince     time.Time // the first failure since the last reply; zero if there was none
+	outageLogged     bool      // the current series of failures has been logged
+	everReplied      bool      // some node has accepted the secret and replied to a command
 }
 
 // ErrClosed is returned by every method after Close.
@@ -121,10 +123,11 @@ func New(cfg Config) (*Client, error) {
 	}, nil
 }
 
-// spawn runs f in the background, with a context that Close ends. It returns false if the client is closed.
+// spawn runs f on a new goroutine, with a context that Close cancels. It returns false, without
+// running f, if the client is closed.
 func (c *Client) spawn(f func(context.Context)) bool {
-	c.spawning.Lock()
-	defer c.spawning.Unlock()
+	c.spawnMu.Lock()
+	defer c.spawnMu.Unlock()
 	if c.background.Err() != nil {
 		return false
 	}
@@ -132,8 +135,8 @@ func (c *Client) spawn(f func(context.Context)) bool {
 	return true
 }
 
-// Close closes all connections. Calls in progress fail. Watch and Lease end with their
-// context only: cancel it first.
+// Close closes all connections and makes calls in progress fail. Cancel the contexts of Watch and
+// Lease before calling Close.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	if c.closed {
@@ -145,9 +148,9 @@ func (c *Client) Close() error {
 	c.nodes = map[string]*node{}
 	c.mu.Unlock()
 
-	c.spawning.Lock()
+	c.spawnMu.Lock()
 	c.stopBackground()
-	c.spawning.Unlock()
+	c.spawnMu.Unlock()
 	c.wg.Wait()
 	for _, n := range nodes {
 		n.pool.close()

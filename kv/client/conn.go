@@ -16,12 +16,12 @@ import (
 // conn is one connection to a node. One goroutine at a time uses it; another may
 // close it.
 type conn struct {
-	redis.Conn          // its Err tells whether the connection can still be used
-	raw        net.Conn // the connection below TLS: closing it does not wait for the node
-	since      time.Time
+	redis.Conn          // its Err method reports whether the connection is still usable
+	raw        net.Conn // the connection underneath TLS, which can be closed without blocking
+	idleSince  time.Time
 }
 
-// connectError says that no connection was made, so the command was not sent.
+// connectError means that no connection was established, so the command was not sent.
 type connectError struct{ err error }
 
 func (e *connectError) Error() string { return e.err.Error() }
@@ -30,13 +30,13 @@ func (e *connectError) Unwrap() error { return e.err }
 // connect opens a connection and authenticates. Errors are of type *connectError unless
 // the node refused the password or the connection.
 func (c *Client) connect(ctx context.Context, addr string) (*conn, error) {
-	top, err := c.dial(ctx, addr)
+	nc, err := c.dial(ctx, addr)
 	if err != nil {
 		return nil, &connectError{err}
 	}
-	// A context bounds each command, so the library needs no timeouts. It would reserve
-	// whatever memory a reply claims to need, hence the check.
-	cn := &conn{Conn: redis.NewConn(resp.CheckReplies(top), 0, 0), raw: socket.BelowTLS(top)}
+	// redigo needs no timeouts, because a context limits each command. CheckReplies is needed
+	// because redigo allocates as much memory as the length in a reply claims.
+	cn := &conn{Conn: redis.NewConn(resp.CheckReplies(nc), 0, 0), raw: socket.BelowTLS(nc)}
 	switch {
 	case len(c.cfg.Secrets) > 0:
 		err = login(c.cfg.Secrets, func(secret string) error {
@@ -64,7 +64,7 @@ func (c *Client) dial(ctx context.Context, addr string) (net.Conn, error) {
 		return c.cfg.dialTCP(ctx, "tcp", addr)
 	}
 	c.mu.Lock()
-	name := c.names[addr]
+	name := c.seedHosts[addr]
 	c.mu.Unlock()
 	if name == "" {
 		name, _, _ = net.SplitHostPort(addr)
@@ -72,24 +72,24 @@ func (c *Client) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c.cfg.Dial(ctx, addr, name)
 }
 
-// do runs one command and returns string, int64, []any or nil. The end of ctx closes
-// the connection, so that a late reply is not taken for that of the next command.
+// do runs one command and returns a string, an int64, a []any or nil. If ctx is done first, do
+// closes the connection, so that a late reply cannot be mistaken for the reply to the next command.
 func (cn *conn) do(ctx context.Context, name string, args ...any) (any, error) {
 	stop := context.AfterFunc(ctx, func() { _ = cn.raw.Close() })
 	reply, err := cn.Do(name, args...)
 	if !stop() {
 		cn.abort()
-		if _, replied := errors.AsType[redis.Error](err); err != nil && !replied {
-			err = ctx.Err() // the cause, instead of the closed connection
+		if _, isReply := errors.AsType[redis.Error](err); err != nil && !isReply {
+			err = ctx.Err() // more useful than "use of closed connection"
 		}
 	}
-	return plain(reply), err
+	return bytesToStrings(reply), err
 }
 
 // close may be called repeatedly and from any goroutine.
 func (cn *conn) close() { _ = cn.Close() }
 
-// abort is close without the closing message of TLS, so it never waits for the node.
+// abort closes the connection without sending a TLS alert, so it never blocks.
 func (cn *conn) abort() {
 	_ = cn.raw.Close()
 	cn.close()
@@ -105,14 +105,14 @@ func (cn *conn) reusable() bool {
 	return state == socket.Quiet || state == socket.Unknown
 }
 
-// plain converts the library's byte slices to strings.
-func plain(reply any) any {
+// bytesToStrings replaces the byte slices in a redigo reply with strings.
+func bytesToStrings(reply any) any {
 	switch r := reply.(type) {
 	case []byte:
 		return string(r)
 	case []any:
 		for i, v := range r {
-			r[i] = plain(v)
+			r[i] = bytesToStrings(v)
 		}
 	}
 	return reply

@@ -22,7 +22,7 @@ func TestPlain(t *testing.T) {
 		{[]byte("a\x00b"), "a\x00b"},
 		{[]any{[]byte("a"), nil, []any{[]byte("b"), int64(2)}}, []any{"a", nil, []any{"b", int64(2)}}},
 	} {
-		if got := plain(tc.reply); !reflect.DeepEqual(got, tc.want) {
+		if got := bytesToStrings(tc.reply); !reflect.DeepEqual(got, tc.want) {
 			t.Errorf("%#v: %#v, want %#v", tc.reply, got, tc.want)
 		}
 	}

@@ -9,33 +9,32 @@ import (
 	"pingd/kv/backoff"
 )
 
-// startTime is how long a store may take to its first answer before that is a fault: it may
-// start together with its clients, and has to elect a leader.
-const startTime = 3 * time.Second
+// startupGrace is how long a new client tolerates failures before it logs a warning. The store may
+// be starting at the same time, and has to elect a leader first.
+const startupGrace = 3 * time.Second
 
-// Do runs one command and returns its reply: string, int64, []any, or nil for a
-// null reply. It tries other nodes until ctx ends, as long as that is safe: a command
-// that only reads is repeated after any failure, others only after a failure which
-// shows that the command did not run. Give ctx a deadline.
+// Do runs one command and returns its reply: a string, an int64, a []any, or nil for a null reply.
+// It retries on other nodes until ctx is done, so ctx should have a deadline. A read-only command
+// is retried after any failure. Other commands are retried only after a failure that proves that
+// they did not run.
 //
-// Errors: ErrAuth, ErrUnavailable (it did not run), ErrUncertain (it may have
-// run), ErrClosed, or the command's own error reply.
+// The error is ErrAuth, ErrUnavailable (the command did not run), ErrUncertain (it may have run),
+// ErrClosed, or a *ReplyError with the command's own error reply.
 func (c *Client) Do(ctx context.Context, args ...any) (any, error) {
-	return c.run(ctx, readOnly(args), args)
+	return c.run(ctx, isReadOnly(args), args)
 }
 
-// Once runs one command exactly once (pingd's command ONCE): the store keeps the reply
-// under the token for ttl, so the command can be sent again, to any node, until one
-// answers or ctx ends. After ErrUncertain the caller can repeat the call with the same
-// token within ttl.
+// Once runs a command exactly once, using pingd's ONCE command. The store keeps the reply under the
+// token for ttl, so the command can safely be retried on any node until one replies or ctx is done.
+// After ErrUncertain, the caller may call Once again with the same token within ttl.
 func (c *Client) Once(ctx context.Context, ttl time.Duration, token string, args ...any) (any, error) {
 	full := make([]any, 0, len(args)+3)
 	full = append(full, "ONCE", token, ttl.Milliseconds())
 	return c.run(ctx, true, append(full, args...))
 }
 
-// OnceIncr adds one to key for each token that was not counted in the last ttl,
-// and returns each token's number (pingd's command ONCEINCR). Errors as Once.
+// OnceIncr adds one to key for each token that has not been counted within the last ttl, and
+// returns each token's number (pingd's ONCEINCR command). It returns the same errors as Once.
 func (c *Client) OnceIncr(ctx context.Context, key string, ttl time.Duration, tokens []string) ([]int64, error) {
 	args := make([]any, 0, len(tokens)+3)
 	args = append(args, "ONCEINCR", key, ttl.Milliseconds())
@@ -59,9 +58,10 @@ func (c *Client) OnceIncr(ctx context.Context, key string, ttl time.Duration, to
 	return numbers, nil
 }
 
-// run runs a command on the first node that can. A repeatable command may run twice.
-func (c *Client) run(ctx context.Context, repeatable bool, args []any) (any, error) {
-	winner, err := (&call{client: c, args: args, repeatable: repeatable}).run(ctx)
+// run runs a command on the first node that can serve it. An idempotent command may run more than
+// once.
+func (c *Client) run(ctx context.Context, idempotent bool, args []any) (any, error) {
+	winner, err := (&call{client: c, args: args, idempotent: idempotent}).run(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -84,54 +84,58 @@ func (c *Client) observeLatency(took time.Duration) {
 	c.latency.Store(usual + (int64(took)-usual)/4) // a lost update does no harm
 }
 
-// try runs the command on one node.
-func (c *Client) try(ctx context.Context, n *node, timeout time.Duration, args []any) (any, error) {
+// tryNode sends a command to one node, without retries.
+func (c *Client) tryNode(ctx context.Context, n *node, timeout time.Duration, args []any) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return n.do(ctx, fmt.Sprint(args[0]), args[1:]...)
 }
 
-// note records the outcome of one try for later ones.
-func (c *Client) note(n *node, v outcome, err error) {
-	if v.final() {
-		n.worked()
+// recordOutcome updates the health of a node after an attempt. It logs the beginning and the end
+// of a series of failures, and refreshes the member list if that is due.
+func (c *Client) recordOutcome(n *node, result outcome, err error) {
+	failed := !result.final()
+	if failed {
+		n.markFailed(time.Now(), result)
 	} else {
-		n.failed(time.Now(), v)
+		n.markHealthy()
 	}
+	var recovered, outageBegan bool
 	c.mu.Lock()
-	change := false
 	switch {
-	case v == answered:
-		change, c.unreached, c.everWorked = c.unreached, false, true
-		c.silentFrom = time.Time{}
-	case !v.final() && !c.unreached:
-		if c.silentFrom.IsZero() {
-			c.silentFrom = time.Now()
+	case result == replied:
+		recovered = c.outageLogged
+		c.outageLogged = false
+		c.everReplied = true
+		c.failingSince = time.Time{}
+	case failed && !c.outageLogged:
+		if c.failingSince.IsZero() {
+			c.failingSince = time.Now()
 		}
-		change = c.everWorked || time.Since(c.silentFrom) >= startTime
-		c.unreached = change
+		outageBegan = c.everReplied || time.Since(c.failingSince) >= startupGrace
+		c.outageLogged = outageBegan
 	}
 	c.mu.Unlock()
 	switch {
-	case change && v == answered:
-		c.log.Info("store answers again", "node", n.addr)
-	case change:
+	case recovered:
+		c.log.Info("store is responding again", "node", n.addr)
+	case outageBegan:
 		c.log.Warn("store node failed", "node", n.addr, "err", err)
-	case !v.final():
+	case failed:
 		c.log.Debug("store node failed", "node", n.addr, "err", err)
 	}
-	c.learnSoon(!v.final())
+	c.refreshMembersIfStale(failed)
 }
 
-// pause waits for d, less some jitter. It returns the error of ctx if that is done first.
-func pause(ctx context.Context, d time.Duration) error {
+// sleepWithJitter sleeps for between d/2 and d. It returns ctx.Err() if ctx is done first.
+func sleepWithJitter(ctx context.Context, d time.Duration) error {
 	if !backoff.Sleep(ctx, backoff.Jitter(d)) {
 		return ctx.Err()
 	}
 	return nil
 }
 
-// asInt reads an integer out of a reply that may be a string.
+// asInt converts an integer reply, or a string that holds an integer.
 func asInt(v any) (int64, bool) {
 	switch v := v.(type) {
 	case int64:

@@ -371,7 +371,7 @@ func TestStoreThatNeverStartsIsLogged(t *testing.T) {
 			Logger: slog.New(slog.NewTextHandler(&log, nil)),
 		})
 		for range 3 {
-			if _, err := c.Do(timeoutContext(t, startTime/2), "GET", "k"); !errors.Is(err, ErrUnavailable) {
+			if _, err := c.Do(timeoutContext(t, startupGrace/2), "GET", "k"); !errors.Is(err, ErrUnavailable) {
 				t.Fatal(err)
 			}
 		}

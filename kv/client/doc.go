@@ -1,10 +1,15 @@
-// Package client gives the other roles access to the store over the network.
+// Package client is the store client that pingd's other roles and its command line use.
 //
-// It uses the connections of the redigo library and decides which node gets a command, when
-// to try another one, and when a command must not be repeated. The decisions are pure
-// functions (classify, order).
+// The redigo library provides the connections. This package decides which node gets a command, when
+// to try another node, and when a retry would be unsafe. It starts from the configured addresses,
+// called seeds, and learns the cluster's members from them in the background.
 //
-// A killed node costs a retry, at once, on another node. A silent node (no power, a cut cable,
-// SIGSTOP) or one that is cut off from the majority costs 100 ms once, and is then avoided for a
-// while. A slow node is not cut off. The type call explains how.
+// If a node's process has died, the command is retried on another node at once. If a node is silent
+// (power loss, a cut cable, SIGSTOP) or cut off from the majority, one command is delayed by 100 ms
+// and the node is then avoided for a while. A node that is merely slow is still given time to
+// reply. The comment on the type call explains how.
+//
+// On top of single commands, [Client.Watch] follows all keys with a prefix, and [Client.Lease]
+// keeps a key alive while a process runs. Together they form the registry through which proxies
+// find their backends.
 package client

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// NodeReply is the reply of one member to a command for all.
+// NodeReply is one member's result for Client.Each.
 type NodeReply struct {
 	Member
 	Reply any
 	Err   error
 }
 
-// Each runs a command that only reads on each member, at the same time and once. It does not wait for
-// members that the cluster knows to be down. Errors as Do.
+// Each sends a read-only command to all members concurrently, without retries. A member that the
+// cluster knows to be down is skipped and gets ErrUnavailable. Each returns the same errors as Do.
 func (c *Client) Each(ctx context.Context, args ...any) ([]NodeReply, error) {
 	members, err := c.Members(ctx)
 	if err != nil {
@@ -31,7 +31,7 @@ func (c *Client) Each(ctx context.Context, args ...any) ([]NodeReply, error) {
 		replies[i] = NodeReply{Member: m, Err: ErrUnavailable}
 		for _, n := range nodes {
 			if n.addr == m.Redis && m.Alive {
-				wg.Go(func() { replies[i].Reply, replies[i].Err = c.try(ctx, n, 3*c.cfg.TryTimeout, args) })
+				wg.Go(func() { replies[i].Reply, replies[i].Err = c.tryNode(ctx, n, 3*c.cfg.TryTimeout, args) })
 			}
 		}
 	}
@@ -39,7 +39,7 @@ func (c *Client) Each(ctx context.Context, args ...any) ([]NodeReply, error) {
 	return replies, nil
 }
 
-// KeySize is the memory that a key uses with its value.
+// KeySize describes the memory that a key and its value use.
 type KeySize struct {
 	DB    int
 	Key   string
@@ -48,20 +48,21 @@ type KeySize struct {
 }
 
 const (
-	keysAtOnce = 200 // keys of a step of KeySizes
-	// restAfter is how many times as long as a step took KeySizes rests after it, so that the node
-	// is busy with it for a tenth of the time at most.
-	restAfter = 9
+	keysPerStep = 200 // the COUNT for each SCAN of KeySizes
+	// After each step, KeySizes rests for restFactor times the duration of the step, so that it
+	// keeps the node busy for at most a tenth of the time.
+	restFactor = 9
 )
 
-// KeySizes passes the keys of all databases with their sizes to visit, some hundred at a time, until visit
-// returns false. One member answers from its own data, rather not the leader: clients do not notice.
+// KeySizes scans all databases and passes the keys with their sizes to visit, in batches, until
+// visit returns false. It reads the local data of one member, preferably a follower, so that other
+// clients are not slowed down.
 func (c *Client) KeySizes(ctx context.Context, visit func([]KeySize) bool) error {
 	sizes, err := c.Sizes(ctx)
 	if err != nil {
 		return err
 	}
-	cn, err := c.idleMember(ctx)
+	cn, err := c.connectToFollower(ctx)
 	if err != nil {
 		return err
 	}
@@ -78,7 +79,7 @@ func (c *Client) KeySizes(ctx context.Context, visit func([]KeySize) bool) error
 		}
 		for cursor := "0"; ; {
 			began := time.Now()
-			reply, err := cn.do(ctx, "SCAN", cursor, "COUNT", keysAtOnce)
+			reply, err := cn.do(ctx, "SCAN", cursor, "COUNT", keysPerStep)
 			if err != nil {
 				return fmt.Errorf("SCAN: %w", err)
 			}
@@ -86,17 +87,18 @@ func (c *Client) KeySizes(ctx context.Context, visit func([]KeySize) bool) error
 			if err != nil {
 				return err
 			}
-			found, err := cn.measure(ctx, db, keys)
+			found, err := cn.keySizes(ctx, db, keys)
 			if err != nil {
 				return err
 			}
 			if !visit(found) {
 				return nil
 			}
-			if cursor = next; cursor == "0" {
+			cursor = next
+			if cursor == "0" {
 				break
 			}
-			if err := pause(ctx, restAfter*time.Since(began)); err != nil {
+			if err := sleepWithJitter(ctx, restFactor*time.Since(began)); err != nil {
 				return err
 			}
 		}
@@ -104,8 +106,8 @@ func (c *Client) KeySizes(ctx context.Context, visit func([]KeySize) bool) error
 	return nil
 }
 
-// idleMember connects to a member other than the leader if one answers.
-func (c *Client) idleMember(ctx context.Context) (*conn, error) {
+// connectToFollower connects to a follower, or to the leader if no follower responds.
+func (c *Client) connectToFollower(ctx context.Context) (*conn, error) {
 	nodes, err := c.candidates(ctx) // the leader first
 	if err != nil {
 		return nil, err
@@ -119,12 +121,12 @@ func (c *Client) idleMember(ctx context.Context) (*conn, error) {
 	return c.connect(ctx, first.addr)
 }
 
-// measure asks for the types and sizes of keys at once. Keys that are gone by then are left out.
-func (cn *conn) measure(ctx context.Context, db int, keys []string) ([]KeySize, error) {
+// keySizes fetches the types and sizes of keys in one pipeline. It omits keys that no longer exist.
+func (cn *conn) keySizes(ctx context.Context, db int, keys []string) ([]KeySize, error) {
 	stop := context.AfterFunc(ctx, func() { _ = cn.raw.Close() })
 	defer stop()
 	for _, k := range keys {
-		_ = cn.Send("TYPE", k) // Receive returns its error
+		_ = cn.Send("TYPE", k) // Flush or Receive reports a failure
 		_ = cn.Send("MEMORY", "USAGE", k)
 	}
 	if err := cn.Flush(); err != nil {
@@ -140,8 +142,8 @@ func (cn *conn) measure(ctx context.Context, db int, keys []string) ([]KeySize, 
 		if err != nil {
 			return nil, fmt.Errorf("MEMORY USAGE: %w", err)
 		}
-		if n, ok := asInt(plain(size)); ok {
-			found = append(found, KeySize{DB: db, Key: k, Type: fmt.Sprint(plain(kind)), Bytes: n})
+		if n, ok := asInt(bytesToStrings(size)); ok {
+			found = append(found, KeySize{DB: db, Key: k, Type: fmt.Sprint(bytesToStrings(kind)), Bytes: n})
 		}
 	}
 	return found, nil

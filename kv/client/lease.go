@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// releaseTimeout bounds the removal of the key at the end of a lease.
+// releaseTimeout limits the time for deleting the key at the end of a lease.
 const releaseTimeout = 2 * time.Second
 
-// Lease keeps key = value with a time to live until ctx ends, then removes the key if it
-// still has this value. It renews the key each third of ttl, and at once when it was
-// removed or has expired; while no node answers it keeps trying. ttl must be at least
-// 300 ms.
+// Lease keeps key set to value, with a time to live, until ctx is done. It then deletes the key if
+// it still has this value. Lease renews the key every ttl/3, and immediately if the key is deleted
+// or expires. It keeps trying while no node responds. ttl must be at least 300 ms.
 //
-// It returns nil once ctx has ended and the key is removed, an error if the removal
-// failed (the key then expires within ttl), and ErrAuth at once.
+// Lease returns nil after ctx is done and the key has been deleted. If the deletion fails, it
+// returns the error, and the key expires within ttl. If the store rejects the password at the
+// start, it returns ErrAuth immediately.
 func (c *Client) Lease(ctx context.Context, key, value string, ttl time.Duration) error {
 	return c.lease(ctx, &lease{key: key, value: value, ttl: ttl})
 }
@@ -25,166 +25,179 @@ func (c *Client) lease(ctx context.Context, l *lease) error {
 	if l.ttl < 300*time.Millisecond {
 		return fmt.Errorf("lease %s: ttl %v is below 300ms", l.key, l.ttl)
 	}
-	l.c, l.changes = c, newChanges()
-	err := c.withSubscription(ctx, &subscription{c: c, topic: l.key, report: l.changes.add}, l.run)
+	l.client, l.changes = c, newChangeSet()
+	err := c.withSubscription(ctx, &subscription{client: c, topic: l.key, report: l.changes.add}, l.run)
 	if ctx.Err() == nil {
 		return err
 	}
-	if !l.held {
+	if !l.written {
 		return nil
 	}
 	return l.release(ctx)
 }
 
-// lease is one running Lease.
+// lease is the state of one call of Lease or Register.
 type lease struct {
-	c          *Client
+	client     *Client
 	key, value string
 	ttl        time.Duration
-	changes    *changes
-	server     *Registration // decides the value; nil: it stays
+	changes    *changeSet
+	backend    *Registration // set for a backend with options, whose value depends on Registration.Whole
 
-	held   bool // the key has been written
-	ahead  bool // so have the options, just before
-	failed bool // the last renewal failed: logged once
+	written      bool // the key has been written at least once
+	optionsFresh bool // the options key was just written, so the next renewal can skip it
+	failing      bool // the last renewal failed, and that has been logged
 }
 
+// run writes the key and keeps renewing it until ctx is done.
 func (l *lease) run(ctx context.Context) error {
-	renew := time.NewTimer(0)
-	defer renew.Stop()
-	changed := l.choose()
-	if l.server != nil && l.value != l.server.whole() {
-		l.ahead = l.setOptions(ctx) == nil // while others find out what the proxies need
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	changed := l.chooseValue()
+	if l.backend != nil && l.value != l.backend.addrWithOptions() {
+		// Use the time until the format of the value is known.
+		l.optionsFresh = l.setOptions(ctx) == nil
 	}
-	for l.server != nil && l.value == "" {
+	for l.backend != nil && l.value == "" {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-changed:
-			changed = l.choose()
+			changed = l.chooseValue()
 		}
 	}
 	for {
-		why := "renewal"
+		reason := "renewal"
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-changed:
-			changed = l.choose()
-		case <-renew.C:
+			changed = l.chooseValue()
+		case <-timer.C:
 		case <-l.changes.wake:
 			_, _, gone := l.changes.take()
-			if !gone || !l.held {
-				continue // such as the event of our own SET
+			if !gone || !l.written {
+				continue // for example, the event of the lease's own SET
 			}
 			if l.exists(ctx) {
 				continue
 			}
-			why = "removed"
+			reason = "removed"
 		}
 		wait := l.ttl / 3
-		if err := l.set(ctx, why); err != nil {
+		if err := l.renew(ctx, reason); err != nil {
 			switch {
 			case ctx.Err() != nil:
 				return ctx.Err()
-			case errors.Is(err, ErrAuth) && !l.held, errors.Is(err, ErrClosed):
+			case errors.Is(err, ErrAuth) && !l.written, errors.Is(err, ErrClosed):
 				return err
 			}
-			l.renewalFailed(err)
+			l.logRenewalFailure(err)
 			wait = min(wait, time.Second)
 		}
-		renew.Reset(wait)
+		timer.Reset(wait)
 	}
 }
 
-// choose decides the value of a server's key, and returns when to do so again.
-func (l *lease) choose() (changed <-chan struct{}) {
-	if l.server == nil {
+// chooseValue decides whether a backend's key holds only the address or also the options. It leaves
+// the value unchanged while that is not known. The returned channel is closed when the decision
+// must be made again.
+func (l *lease) chooseValue() (changed <-chan struct{}) {
+	if l.backend == nil {
 		return nil
 	}
-	whole, known, changed := l.server.Whole()
+	inline, known, changed := l.backend.Whole()
 	switch {
 	case !known:
-	case whole:
-		l.value = l.server.whole()
+	case inline:
+		l.value = l.backend.addrWithOptions()
 	default:
-		l.value = l.server.Addr
+		l.value = l.backend.Addr
 	}
 	return changed
 }
 
-// exists reports whether the key exists. Another value is overwritten by the next
-// renewal.
+// exists reports whether the key exists, with any value. The next renewal overwrites a foreign
+// value.
 func (l *lease) exists(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, l.c.cfg.TryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, l.client.cfg.TryTimeout)
 	defer cancel()
-	found, err := l.c.Do(ctx, "GET", l.key)
+	found, err := l.client.Do(ctx, "GET", l.key)
 	return err == nil && found != nil
 }
 
-// set writes the key. Writing it twice does no harm, so it is repeated after any failure
-// until the next renewal is due.
-func (l *lease) set(ctx context.Context, why string) error {
+// renew writes the key. Writing it twice is harmless, so the command is retried after any failure
+// until the next renewal is due. reason is for the log.
+func (l *lease) renew(ctx context.Context, reason string) error {
 	ctx, cancel := context.WithTimeout(ctx, max(l.ttl/3, time.Second))
 	defer cancel()
-	if l.server != nil && l.value == l.server.Addr && !l.ahead {
+	if l.backend != nil && l.value == l.backend.Addr && !l.optionsFresh {
 		if err := l.setOptions(ctx); err != nil {
 			return err
 		}
 	}
-	l.ahead = false
-	old, err := l.c.run(ctx, true, []any{"SET", l.key, l.value, "PX", l.ttl.Milliseconds(), "GET"})
+	l.optionsFresh = false
+	old, err := l.client.run(ctx, true, []any{"SET", l.key, l.value, "PX", l.ttl.Milliseconds(), "GET"})
 	if err != nil {
 		return err
 	}
 	switch {
-	case !l.held:
-		l.c.log.Info("registration written", "key", l.key, "value", l.value)
-	case l.failed:
-		l.c.log.Info("registration renewal recovered", "key", l.key)
+	case !l.written:
+		l.client.log.Info("registration written", "key", l.key, "value", l.value)
+	case l.failing:
+		l.client.log.Info("registration renewal recovered", "key", l.key)
 	case old == nil:
-		l.c.log.Warn("registration was missing, wrote it again", "key", l.key, "noticed_by", why)
-	case old != l.value && (l.server == nil || old != l.server.Addr && old != l.server.whole()):
-		l.c.log.Warn("registration had another value, overwrote it: do two processes use the same name?",
+		l.client.log.Warn("registration was missing, wrote it again", "key", l.key, "noticed_by", reason)
+	case !l.isOwnValue(old):
+		l.client.log.Warn("registration had another value, overwrote it: do two processes use the same name?",
 			"key", l.key, "found", old)
 	}
-	l.held, l.failed = true, false
+	l.written, l.failing = true, false
 	return nil
 }
 
-// setOptions writes those of a server. They are there before the address, and longer.
+// isOwnValue reports whether value is one that this lease may have written.
+func (l *lease) isOwnValue(value any) bool {
+	if value == l.value {
+		return true
+	}
+	return l.backend != nil && (value == l.backend.Addr || value == l.backend.addrWithOptions())
+}
+
+// setOptions writes a backend's options key. It is written before the address and lives twice as
+// long, so that a proxy never sees the address without its options.
 func (l *lease) setOptions(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, max(l.ttl/3, time.Second))
 	defer cancel()
-	_, err := l.c.run(ctx, true, []any{"SET", OptionsPrefix + l.key, l.server.whole(), "PX", 2 * l.ttl.Milliseconds()})
+	_, err := l.client.run(ctx, true, []any{"SET", OptionsPrefix + l.key, l.backend.addrWithOptions(), "PX", 2 * l.ttl.Milliseconds()})
 	return err
 }
 
-func (l *lease) renewalFailed(err error) {
-	if !l.failed {
-		l.failed = true
-		l.c.log.Warn("could not renew registration, retrying", "key", l.key, "err", err)
+func (l *lease) logRenewalFailure(err error) {
+	if !l.failing {
+		l.failing = true
+		l.client.log.Warn("could not renew registration, retrying", "key", l.key, "err", err)
 	}
 }
 
-// release removes the key unless another process has overwritten it. The end of ctx is
-// its cause and does not cancel it.
+// release deletes the key unless another process has overwritten it. It runs after ctx is done, so
+// it ignores the cancellation of ctx.
 func (l *lease) release(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
-	found, err := l.c.Do(ctx, "GET", l.key)
+	found, err := l.client.Do(ctx, "GET", l.key)
 	if err == nil && found != l.value {
 		return nil
 	}
 	if err == nil {
-		_, err = l.c.run(ctx, true, []any{"DEL", l.key})
+		_, err = l.client.run(ctx, true, []any{"DEL", l.key})
 	}
-	if err == nil && l.server != nil && l.value == l.server.Addr {
-		_, err = l.c.run(ctx, true, []any{"DEL", OptionsPrefix + l.key})
+	if err == nil && l.backend != nil && l.value == l.backend.Addr {
+		_, err = l.client.run(ctx, true, []any{"DEL", OptionsPrefix + l.key})
 	}
 	if err != nil {
 		return fmt.Errorf("remove registration %s: %w", l.key, err)
 	}
-	l.c.log.Info("registration removed", "key", l.key)
+	l.client.log.Info("registration removed", "key", l.key)
 	return nil
 }

@@ -6,42 +6,44 @@ import (
 	"time"
 )
 
-// loadTTL is how long the store keeps the outcome of a Load: longer than a caller
-// repeats it.
+// loadTTL is how long the store keeps the result of a Load. It exceeds the time for which callers
+// retry.
 const loadTTL = 10 * time.Minute
 
 // Loaded counts the keys of one Load by their outcome.
 type Loaded struct {
-	Set     int64 // keys that have the values of the payload
+	Set     int64 // keys that were set
 	Expired int64 // left out because they had expired
-	Orphans int64 // parts of large values whose key did not exist any more
+	Orphans int64 // parts of large values whose key no longer existed
 }
 
-// Load sets many keys at once from a payload of package kv/engine/loadfmt (PINGD.LOAD),
-// exactly once, however often it is sent under the same token. Errors as Once.
+// Load sets many keys from a payload in the format of package kv/engine/loadfmt (PINGD.LOAD). The
+// payload is applied only once, however often it is sent with the same token. Load returns the same
+// errors as Once.
 func (c *Client) Load(ctx context.Context, token string, payload []byte) (Loaded, error) {
 	reply, err := c.Once(ctx, loadTTL, token, "PINGD.LOAD", payload)
 	if err != nil {
 		return Loaded{}, err
 	}
-	n, err := integers("PINGD.LOAD", reply, 3)
+	n, err := parseIntegers("PINGD.LOAD", reply, 3)
 	if err != nil {
 		return Loaded{}, err
 	}
-	return Loaded{n[0], n[1], n[2]}, nil
+	return Loaded{Set: n[0], Expired: n[1], Orphans: n[2]}, nil
 }
 
-// Sizes returns the number of keys in each database (PINGD.SIZES). Errors as Do.
+// Sizes returns the number of keys in each database (PINGD.SIZES). It returns the same errors as
+// Do.
 func (c *Client) Sizes(ctx context.Context) ([]int64, error) {
 	reply, err := c.run(ctx, true, []any{"PINGD.SIZES"})
 	if err != nil {
 		return nil, err
 	}
-	return integers("PINGD.SIZES", reply, 0)
+	return parseIntegers("PINGD.SIZES", reply, 0)
 }
 
-// integers converts a reply that has to be an array of at least atLeast integers.
-func integers(command string, reply any, atLeast int) ([]int64, error) {
+// parseIntegers converts a reply that must be an array of atLeast or more integers.
+func parseIntegers(command string, reply any, atLeast int) ([]int64, error) {
 	list, ok := reply.([]any)
 	if !ok || len(list) < atLeast {
 		return nil, fmt.Errorf("%s: unexpected reply %T", command, reply)

@@ -2,8 +2,8 @@ package client
 
 import "errors"
 
-// login calls try with one secret after the other until the node accepts one: while the secret is
-// being changed, not all nodes know the same ones.
+// login calls try with each secret in turn until the node accepts one. While the secret is being
+// rotated, different nodes may accept different secrets.
 func login(secrets []string, try func(secret string) error) error {
 	err := errors.New("no secret")
 	for _, s := range secrets {

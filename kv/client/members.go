@@ -22,9 +22,9 @@ type Member struct {
 	Alive    bool   `json:"alive"`
 }
 
-// Members returns all nodes of the store (PINGD MEMBERS). Errors as Do.
+// Members returns all nodes of the store (PINGD MEMBERS). It returns the same errors as Do.
 func (c *Client) Members(ctx context.Context) ([]Member, error) {
-	b, err := c.pingd(ctx, "MEMBERS")
+	b, err := c.fetchJSON(ctx, "MEMBERS")
 	if err != nil {
 		return nil, err
 	}
@@ -35,16 +35,18 @@ func (c *Client) Members(ctx context.Context) ([]Member, error) {
 	return members, err
 }
 
-// Status returns the JSON state of one node, usually the leader (PINGD STATUS). It prefers a node
-// that knows a leader. Errors as Do.
-func (c *Client) Status(ctx context.Context) (json.RawMessage, error) { return c.pingd(ctx, "STATUS") }
+// Status returns the state of one node, usually the leader, as JSON (PINGD STATUS). It prefers a
+// node that knows a leader, and returns the same errors as Do.
+func (c *Client) Status(ctx context.Context) (json.RawMessage, error) {
+	return c.fetchJSON(ctx, "STATUS")
+}
 
-// Peer returns a node's JSON description for nodes that join (PINGD PEER). Errors as
-// Do.
-func (c *Client) Peer(ctx context.Context) (json.RawMessage, error) { return c.pingd(ctx, "PEER") }
+// Peer returns the JSON description that a node gives to joining nodes (PINGD PEER). It returns the
+// same errors as Do.
+func (c *Client) Peer(ctx context.Context) (json.RawMessage, error) { return c.fetchJSON(ctx, "PEER") }
 
-// Transfer hands leadership to the named node, or to any other when name is
-// empty (PINGD TRANSFER). Errors as Do.
+// Transfer transfers the leadership to the named node, or to any other node if name is empty (PINGD
+// TRANSFER). It returns the same errors as Do.
 func (c *Client) Transfer(ctx context.Context, name string) error {
 	args := []any{"PINGD", "TRANSFER"}
 	if name != "" {
@@ -54,15 +56,16 @@ func (c *Client) Transfer(ctx context.Context, name string) error {
 	return err
 }
 
-// Remove takes the named node out of the store (PINGD REMOVE). Errors as Do.
+// Remove removes the named node from the cluster (PINGD REMOVE). It returns the same errors as Do.
 func (c *Client) Remove(ctx context.Context, name string) error {
 	_, err := c.Do(ctx, "PINGD", "REMOVE", name)
 	return err
 }
 
-func (c *Client) pingd(ctx context.Context, sub string) (json.RawMessage, error) {
+// fetchJSON runs a read-only subcommand of PINGD whose reply is JSON.
+func (c *Client) fetchJSON(ctx context.Context, sub string) (json.RawMessage, error) {
 	// A node that is cut off from the majority would describe a cluster without a leader.
-	state := call{client: c, args: []any{"PINGD", sub}, repeatable: true, prefer: listsLeader}
+	state := call{client: c, args: []any{"PINGD", sub}, idempotent: true, prefer: listsLeader}
 	winner, err := state.run(ctx)
 	if err != nil {
 		return nil, err
@@ -74,11 +77,13 @@ func (c *Client) pingd(ctx context.Context, sub string) (json.RawMessage, error)
 	return json.RawMessage(text), nil
 }
 
-// parseMembers reads a list of members, bare or under the name "members".
+// parseMembers parses a JSON array of members, or an object with such an array in its field
+// "members".
 func parseMembers(b []byte) ([]Member, error) {
 	var list []Member
 	var err error
-	if b = bytes.TrimSpace(b); len(b) > 0 && b[0] == '{' {
+	b = bytes.TrimSpace(b)
+	if len(b) > 0 && b[0] == '{' {
 		wrapped := struct{ Members *[]Member }{&list}
 		err = json.Unmarshal(b, &wrapped)
 	} else {
@@ -90,10 +95,10 @@ func parseMembers(b []byte) ([]Member, error) {
 	return list, nil
 }
 
-// order returns the addresses to try, best first: the leader, healthy members, other
-// members, then seeds, which may reach a node whose advertised address does not work.
-// Nodes to avoid at now come last, ordered by the end of that time.
-func order(members []Member, seeds []string, badUntil func(addr string) time.Time, now time.Time) []string {
+// rankAddrs returns the addresses to try, best first: the leader, healthy members, other members,
+// and then the seeds, which may reach a node whose advertised address does not work. Nodes that are
+// currently avoided come last, in the order in which they stop being avoided.
+func rankAddrs(members []Member, seeds []string, avoidUntil func(addr string) time.Time, now time.Time) []string {
 	rank := func(m Member) int {
 		switch {
 		case m.Leader:
@@ -117,13 +122,13 @@ func order(members []Member, seeds []string, badUntil func(addr string) time.Tim
 	for _, s := range seeds {
 		add(s)
 	}
-	bad := make(map[string]time.Time, len(list))
+	avoided := make(map[string]time.Time, len(list))
 	for _, addr := range list {
-		if t := badUntil(addr); t.After(now) {
-			bad[addr] = t
+		if t := avoidUntil(addr); t.After(now) {
+			avoided[addr] = t
 		}
 	}
-	slices.SortStableFunc(list, func(a, b string) int { return bad[a].Compare(bad[b]) })
+	slices.SortStableFunc(list, func(a, b string) int { return avoided[a].Compare(avoided[b]) })
 	return list
 }
 
@@ -133,20 +138,20 @@ func (c *Client) candidates(ctx context.Context) ([]*node, error) {
 	known := len(c.seeds) > 0
 	c.mu.Unlock()
 	if !known {
-		c.resolve(ctx)
+		c.resolveSeeds(ctx)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
 		return nil, ErrClosed
 	}
-	badUntil := func(addr string) time.Time {
+	avoidUntil := func(addr string) time.Time {
 		if n := c.nodes[addr]; n != nil {
 			return n.avoidUntil()
 		}
 		return time.Time{}
 	}
-	addrs := order(c.members, c.seeds, badUntil, time.Now())
+	addrs := rankAddrs(c.members, c.seeds, avoidUntil, time.Now())
 	list := make([]*node, len(addrs))
 	for i, addr := range addrs {
 		list[i] = c.nodeAt(addr)
@@ -154,7 +159,7 @@ func (c *Client) candidates(ctx context.Context) ([]*node, error) {
 	return list, nil
 }
 
-// nodeAt returns the node at an address. c.mu is held.
+// nodeAt returns the node for an address, creating it if needed. The caller holds c.mu.
 func (c *Client) nodeAt(addr string) *node {
 	n := c.nodes[addr]
 	if n == nil {
@@ -170,21 +175,22 @@ func moveToFront(nodes []*node, first *node) []*node {
 	return slices.Insert(others, 0, first)
 }
 
-// respondingFirst returns nodes, beginning with the first one that responds and knows a leader.
+// respondingFirst returns nodes with the first node that responds and knows a leader moved to the
+// front.
 func (c *Client) respondingFirst(ctx context.Context, nodes []*node) []*node {
 	if len(nodes) < 2 {
 		return nodes
 	}
-	winner, _ := c.askMembers(ctx, nodes) // an error reply is a response too
+	winner, _ := c.requestMembers(ctx, nodes) // an error reply is a response too
 	if winner == nil {
 		return nodes
 	}
 	return moveToFront(nodes, winner.node)
 }
 
-// resolve looks up the addresses of all seeds. A name that cannot be resolved is kept, so
-// that dialling it reports the reason.
-func (c *Client) resolve(ctx context.Context) {
+// resolveSeeds looks up the addresses of all seeds. A name that cannot be resolved is kept, so that
+// dialing it reports the reason.
+func (c *Client) resolveSeeds(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	var seeds []string
@@ -202,10 +208,11 @@ func (c *Client) resolve(ctx context.Context) {
 		}
 		for _, ip := range ips {
 			addr := net.JoinHostPort(ip, port)
-			seeds, names[addr] = append(seeds, addr), host
+			seeds = append(seeds, addr)
+			names[addr] = host
 		}
 	}
 	c.mu.Lock()
-	c.seeds, c.names = seeds, names
+	c.seeds, c.seedHosts = seeds, names
 	c.mu.Unlock()
 }

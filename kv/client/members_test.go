@@ -55,7 +55,7 @@ func TestOrder(t *testing.T) {
 			}
 			return time.Time{}
 		}
-		if got := strings.Join(order(tc.members, tc.seeds, bad, now), " "); got != tc.want {
+		if got := strings.Join(rankAddrs(tc.members, tc.seeds, bad, now), " "); got != tc.want {
 			t.Errorf("%s: %s, want %s", tc.name, got, tc.want)
 		}
 	}
@@ -70,7 +70,7 @@ func TestClassify(t *testing.T) {
 		ran   bool
 		final bool
 	}{
-		{nil, answered, false, true},
+		{nil, replied, false, true},
 		{redis.Error("WRONGTYPE Operation against a key holding the wrong kind of value"), rejected, false, true},
 		{redis.Error("ERR unknown command"), rejected, false, true},
 		{redis.Error("NOAUTH Authentication required."), authFailed, false, true},
@@ -114,7 +114,7 @@ func TestReadOnly(t *testing.T) {
 		{[]any{"PINGD", "REMOVE", "a"}, false},
 		{[]any{"PINGD"}, false},
 	} {
-		if got := readOnly(tc.args); got != tc.want {
+		if got := isReadOnly(tc.args); got != tc.want {
 			t.Errorf("%v: %v", tc.args, got)
 		}
 	}

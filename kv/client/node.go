@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// How long a node is avoided after a failure, unless all are.
+// These constants say how long a node is avoided after a failure. An avoided node is tried last.
 const (
-	avoidBroken  = 100 * time.Millisecond // its connection ended: a restart, or a leader that stepped down
-	avoidRefused = 500 * time.Millisecond // no listener; doubles up to avoidMax
-	avoidSilent  = 2 * time.Second        // no answer in time: paused, or partitioned
+	avoidBroken  = 100 * time.Millisecond // the connection closed: a restart, or a leader that stepped down
+	avoidRefused = 500 * time.Millisecond // no connection was established; doubles up to avoidMax
+	avoidSilent  = 2 * time.Second        // no reply in time: the node is paused or partitioned
 	avoidMax     = 5 * time.Second
 )
 
@@ -19,19 +19,19 @@ type node struct {
 	addr string
 	pool pool
 
-	mu       sync.Mutex
-	refused  int           // failed dials in a row
-	badUntil time.Time     // avoid the node until then
-	checked  time.Time     // when a subscription last asked the node for its leader
-	cutOff   chan struct{} // see nextCutOff
+	mu           sync.Mutex
+	failedDials  int // consecutive failures to connect
+	avoidedUntil time.Time
+	lastCheck    time.Time     // when a subscription last checked that the node has a leader
+	cutOff       chan struct{} // see nextCutOff
 }
 
 func newNode(c *Client, addr string) *node {
 	return &node{addr: addr, pool: pool{client: c, addr: addr}, cutOff: make(chan struct{})}
 }
 
-// do runs one command on a connection that no other command uses meanwhile. It returns
-// the error reply, an error of connect or that of the connection.
+// do runs one command on a connection from the pool. The error is an error reply, a failure to
+// connect, or a failure of the connection.
 func (n *node) do(ctx context.Context, name string, args ...any) (any, error) {
 	cn, err := n.pool.take(ctx, unlimited)
 	if err != nil {
@@ -42,49 +42,50 @@ func (n *node) do(ctx context.Context, name string, args ...any) (any, error) {
 	return reply, err
 }
 
-// avoidUntil returns until when to avoid the node.
+// avoidUntil returns the time until which the node should be avoided.
 func (n *node) avoidUntil() time.Time {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.badUntil
+	return n.avoidedUntil
 }
 
-// worked resets the count of failures.
-func (n *node) worked() {
+// markHealthy forgets the node's failures.
+func (n *node) markHealthy() {
 	n.mu.Lock()
-	n.refused, n.badUntil = 0, time.Time{}
+	n.failedDials, n.avoidedUntil = 0, time.Time{}
 	n.mu.Unlock()
 }
 
-// failed records a failure at now.
-func (n *node) failed(now time.Time, v outcome) {
+// markFailed records a failure, so that the node is avoided for a time that depends on the outcome.
+func (n *node) markFailed(now time.Time, result outcome) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var avoid time.Duration
-	switch v {
+	switch result {
 	case unreachable:
-		avoid = min(avoidRefused<<min(n.refused, 8), avoidMax)
-		n.refused++
+		avoid = min(avoidRefused<<min(n.failedDials, 8), avoidMax)
+		n.failedDials++
 	case silent:
 		avoid = avoidSilent
 	case broken:
 		avoid = avoidBroken
 	default:
-		return // the node itself works: it answered
+		return // the node replied, so it is reachable
 	}
-	if until := now.Add(avoid); until.After(n.badUntil) {
-		n.badUntil = until
+	if until := now.Add(avoid); until.After(n.avoidedUntil) {
+		n.avoidedUntil = until
 	}
 }
 
-// claimCheck reports whether the last check of the node is older than interval, and then counts one as begun.
+// claimCheck reports whether the caller should check the node now. It returns true at most once per
+// interval, so that several subscriptions share one check.
 func (n *node) claimCheck(interval time.Duration) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if time.Since(n.checked) < interval {
+	if time.Since(n.lastCheck) < interval {
 		return false
 	}
-	n.checked = time.Now()
+	n.lastCheck = time.Now()
 	return true
 }
 
@@ -95,7 +96,7 @@ func (n *node) nextCutOff() <-chan struct{} {
 	return n.cutOff
 }
 
-// reportCutOff tells the subscriptions at the node that it is cut off from the majority.
+// reportCutOff notifies the node's subscriptions that the node is cut off from the majority.
 func (n *node) reportCutOff() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -8,30 +8,30 @@ import (
 	"sync"
 )
 
-// Peers sends PINGD PEER to every node at cfg.Addrs, for a host name to each of its
-// addresses, all at the same time and once, within cfg.TryTimeout. It returns the
-// replies in the order of the addresses, or, without any reply, all errors: among them
-// ErrAuth if a node refused the password.
+// Peers sends PINGD PEER concurrently to every address in cfg.Addrs, including all addresses of a
+// host name. Each node gets one attempt of cfg.TryTimeout. Peers returns the replies in the order
+// of the addresses. If no node replies, it returns all errors joined, including ErrAuth if a node
+// rejected the password.
 func Peers(ctx context.Context, cfg Config) ([]json.RawMessage, error) {
 	c, err := New(cfg)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	c.resolve(ctx)
+	c.resolveSeeds(ctx)
 	nodes, err := c.candidates(ctx)
 	if err != nil {
 		return nil, err
 	}
-	answers := make([]json.RawMessage, len(nodes))
+	results := make([]json.RawMessage, len(nodes))
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
-		wg.Go(func() { answers[i], errs[i] = c.peer(ctx, n) })
+		wg.Go(func() { results[i], errs[i] = c.fetchPeer(ctx, n) })
 	}
 	wg.Wait()
 	var replies []json.RawMessage
-	for _, a := range answers {
+	for _, a := range results {
 		if a != nil {
 			replies = append(replies, a)
 		}
@@ -42,11 +42,11 @@ func Peers(ctx context.Context, cfg Config) ([]json.RawMessage, error) {
 	return replies, nil
 }
 
-// peer sends PINGD PEER to one node.
-func (c *Client) peer(ctx context.Context, n *node) (json.RawMessage, error) {
-	reply, err := c.try(ctx, n, c.cfg.TryTimeout, []any{"PINGD", "PEER"})
-	switch v := classify(err); {
-	case v == authFailed:
+// fetchPeer sends PINGD PEER to one node.
+func (c *Client) fetchPeer(ctx context.Context, n *node) (json.RawMessage, error) {
+	reply, err := c.tryNode(ctx, n, c.cfg.TryTimeout, []any{"PINGD", "PEER"})
+	switch {
+	case classify(err) == authFailed:
 		return nil, authError(n.addr, len(c.cfg.Secrets) > 0, err)
 	case err != nil:
 		return nil, fmt.Errorf("ask %s: %w", n.addr, err)

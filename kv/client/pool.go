@@ -11,8 +11,8 @@ import (
 
 // Limits of the idle connections kept for each node.
 const (
-	maxIdle  = 8
-	idleTime = 5 * time.Minute // an older one is closed instead of used
+	maxIdle     = 8
+	maxIdleTime = 5 * time.Minute // a connection that has been idle for longer is closed instead of reused
 )
 
 // Limits for take: how many connections to a node may be in use before a caller waits for one of them.
@@ -23,7 +23,8 @@ const (
 	racingLimit = 3
 )
 
-// The time for connecting, in multiples of Config.TryTimeout. It doubles after each timeout in a row.
+// The timeout for connecting, in multiples of Config.TryTimeout. It doubles after each consecutive
+// timeout, at most maxConnectDoublings times.
 const (
 	connectTimeouts     = 4
 	maxConnectDoublings = 2
@@ -31,37 +32,40 @@ const (
 
 // pool holds the connections to one node.
 //
-// TLS handshakes cost CPU time. If each caller made its own and dropped it when another node was faster, a busy
-// machine would start ever more handshakes and finish ever fewer. So a pool opens one connection at a time, and
-// finishes it even if no caller waits any more. A caller gets the next connection that is new or given back.
+// TLS handshakes cost CPU time. If each caller opened its own connection and abandoned it when
+// another node was faster, a busy machine would start more and more handshakes and finish fewer and
+// fewer. A pool therefore opens one connection at a time, and finishes opening it even if no caller
+// is waiting any more. A waiting caller gets the next connection that is opened or given back.
 type pool struct {
 	client *Client
 	addr   string
 
 	mu         sync.Mutex
-	idle       []*conn // the last used is the last
+	idle       []*conn // most recently used last
 	inUse      int
-	connecting *connecting   // nil: no connection is being opened
-	timeouts   int           // of connecting, in a row
+	connecting *dialAttempt  // nil unless a connection is being opened
+	timeouts   int           // consecutive timeouts while connecting
 	changed    chan struct{} // closed when a waiting caller may proceed; nil while none waits
 	closed     bool
 }
 
-// connecting is a connection that is being opened. pool.mu protects it.
-type connecting struct{ err error }
+// dialAttempt receives the result of opening one connection. pool.mu protects it.
+type dialAttempt struct{ err error }
 
-// take returns a connection that the caller passes to giveBack. It opens a new one only while fewer
-// than limit are in use. Errors as Client.connect.
+// take returns a connection, which the caller must pass to giveBack, or keep by calling detach. It
+// opens a new connection only while fewer than limit are in use. It returns the same errors as
+// Client.connect.
 func (p *pool) take(ctx context.Context, limit int) (*conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var awaited *connecting
+	var awaited *dialAttempt
 	for ctx.Err() == nil {
 		if last := len(p.idle) - 1; last >= 0 {
 			cn := p.idle[last]
 			p.idle = p.idle[:last]
-			// A new connection is not checked: if the node has closed it, its reply says why.
-			if awaited != nil || time.Since(cn.since) < idleTime && cn.reusable() {
+			// A new connection is not checked: if the node has closed it, the pending reply gives the reason.
+			isNew := awaited != nil
+			if isNew || (time.Since(cn.idleSince) < maxIdleTime && cn.reusable()) {
 				p.inUse++
 				return cn, nil
 			}
@@ -71,8 +75,13 @@ func (p *pool) take(ctx context.Context, limit int) (*conn, error) {
 		if awaited != nil && awaited.err != nil {
 			return nil, awaited.err
 		}
-		if p.closed || p.connecting == nil && p.inUse < limit && !p.startConnecting() {
+		if p.closed {
 			return nil, &connectError{net.ErrClosed}
+		}
+		if p.connecting == nil && p.inUse < limit {
+			if started := p.startConnecting(); !started {
+				return nil, &connectError{net.ErrClosed}
+			}
 		}
 		if p.changed == nil {
 			p.changed = make(chan struct{})
@@ -91,7 +100,7 @@ func (p *pool) take(ctx context.Context, limit int) (*conn, error) {
 
 // startConnecting opens a connection in the background. It returns false if the client is closed. p.mu is held.
 func (p *pool) startConnecting() bool {
-	attempt := new(connecting)
+	attempt := new(dialAttempt)
 	timeout := connectTimeouts * p.client.cfg.TryTimeout << min(p.timeouts, maxConnectDoublings)
 	started := p.client.spawn(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -99,14 +108,15 @@ func (p *pool) startConnecting() bool {
 		cn, err := p.client.connect(ctx, p.addr)
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.connecting, attempt.err = nil, err
+		p.connecting = nil
+		attempt.err = err
 		if errors.Is(err, context.DeadlineExceeded) {
 			p.timeouts++
 		} else {
 			p.timeouts = 0
 		}
 		if err == nil {
-			p.keep(cn)
+			p.addIdle(cn)
 		}
 		p.wakeCallers()
 	})
@@ -116,18 +126,18 @@ func (p *pool) startConnecting() bool {
 	return started
 }
 
-// giveBack ends the use of a connection from take, and keeps the connection if it works.
+// giveBack returns a connection from take to the pool, which keeps it if it is still usable.
 func (p *pool) giveBack(cn *conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.inUse--
 	if cn.Err() == nil {
-		p.keep(cn)
+		p.addIdle(cn)
 	}
 	p.wakeCallers()
 }
 
-// detach ends the use of a connection from take that its caller keeps for itself.
+// detach records that the caller of take keeps the connection and will close it.
 func (p *pool) detach() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -135,17 +145,18 @@ func (p *pool) detach() {
 	p.wakeCallers()
 }
 
-// keep makes a connection idle, or closes it if there are enough. p.mu is held.
-func (p *pool) keep(cn *conn) {
+// addIdle adds a connection to the idle list, or closes it if the list is full. The caller holds
+// p.mu.
+func (p *pool) addIdle(cn *conn) {
 	if p.closed || len(p.idle) >= maxIdle {
 		cn.abort()
 		return
 	}
-	cn.since = time.Now()
+	cn.idleSince = time.Now()
 	p.idle = append(p.idle, cn)
 }
 
-// wakeCallers makes the callers of take look again. p.mu is held.
+// wakeCallers wakes all goroutines that are waiting in take. The caller holds p.mu.
 func (p *pool) wakeCallers() {
 	if p.changed != nil {
 		close(p.changed)
@@ -153,7 +164,7 @@ func (p *pool) wakeCallers() {
 	}
 }
 
-// close closes the idle connections; those in use are closed when given back.
+// close closes the idle connections. Connections in use are closed when they are given back.
 func (p *pool) close() {
 	p.mu.Lock()
 	idle := p.idle

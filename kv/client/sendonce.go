@@ -9,25 +9,28 @@ import (
 	"time"
 )
 
-// Times of a command that is not repeatable, in multiples of Config.TryTimeout.
+// Timeouts for commands that are not idempotent, in multiples of Config.TryTimeout.
 const (
-	// leaderWaitTimeouts is how long an attempt leaves the command to other nodes while its own node knows no leader.
+	// leaderWaitTimeouts is how long an attempt holds the command back while its node knows no
+	// leader, to give other nodes a chance.
 	leaderWaitTimeouts = 3
-	// silenceTimeouts is how long the node that has the command may leave a PING unanswered.
+	// silenceTimeouts is how long the node that is running the command may take to reply to a PING.
 	silenceTimeouts = 4
 )
 
-// errOtherSender ends an attempt that was ready to send the command when another attempt had sent it.
-var errOtherSender = errors.New("another node has the command")
+// errOtherSender ends an attempt that was ready to send the command after another attempt had sent
+// it.
+var errOtherSender = errors.New("the command was already sent to another node")
 
 // errSilent ends the wait for the reply of a node that no longer responds at all.
 var errSilent = fmt.Errorf("the node has stopped responding: %w", context.DeadlineExceeded)
 
-// sendOnce sends a command that must not run twice, unless another attempt has sent it.
+// sendOnce sends a command that must not run twice, unless another attempt has already sent it.
 //
-// If such a command is sent to a silent node, its outcome is unknown and the call fails. So the node has to
-// respond on this connection first. Afterwards the command may take long, as long as the node responds to PING.
-// A client that knows only one node has no choice, and skips both checks.
+// If such a command is sent to a silent node, its outcome is unknown and the call fails. The node
+// must therefore first respond on this connection. After that, the command may take a long time, as
+// long as the node keeps responding to PING. A client that knows only one node has no alternative,
+// and skips both checks.
 func (c *call) sendOnce(ctx context.Context, a *attempt, cn *conn) (any, error) {
 	nodes, _ := c.candidates(ctx) // race reports the error
 	hasChoice := len(nodes) > 1
@@ -62,8 +65,9 @@ func (c *call) sendOnce(ctx context.Context, a *attempt, cn *conn) (any, error) 
 	return reply, err
 }
 
-// awaitLeader returns nil when the node at the other end of cn responds and knows a leader. It also returns nil
-// if the node cannot tell, or still knows none after a while: the reply to the command then has the reason.
+// awaitLeader returns nil once the node at the other end of cn responds and knows a leader. It also
+// returns nil if the node rejects PINGD MEMBERS or still has no leader after a while. The reply to
+// the actual command then gives the reason.
 func (c *Client) awaitLeader(ctx context.Context, cn *conn) error {
 	for began := time.Now(); ; {
 		reply, err := cn.do(ctx, "PINGD", "MEMBERS")
@@ -73,17 +77,17 @@ func (c *Client) awaitLeader(ctx context.Context, cn *conn) error {
 		if err != nil || listsLeader(reply) || time.Since(began) >= leaderWaitTimeouts*c.cfg.TryTimeout {
 			return nil //nolint:nilerr // an error reply is a response
 		}
-		if err := pause(ctx, backoffMax); err != nil {
+		if err := sleepWithJitter(ctx, backoffMax); err != nil {
 			return err
 		}
 	}
 }
 
-// awaitSilence sends PING to a node until it does not respond, and then returns true. It returns false
-// when ctx ends.
+// awaitSilence pings a node repeatedly. It returns true when a PING times out, and false when ctx
+// is done.
 func (c *Client) awaitSilence(ctx context.Context, n *node) bool {
-	for pause(ctx, c.cfg.TryTimeout) == nil {
-		_, err := c.try(ctx, n, silenceTimeouts*c.cfg.TryTimeout, []any{"PING"})
+	for sleepWithJitter(ctx, c.cfg.TryTimeout) == nil {
+		_, err := c.tryNode(ctx, n, silenceTimeouts*c.cfg.TryTimeout, []any{"PING"})
 		if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
 			return true
 		}

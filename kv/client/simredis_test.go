@@ -56,7 +56,7 @@ func (r *simRedis) start() {
 	r.engine.OnEvents(func(events []engine.Event) {
 		for _, e := range events {
 			if e.Key != nil {
-				r.publish(keyspace+string(e.Key), e.Name)
+				r.publish(keyspacePrefix+string(e.Key), e.Name)
 			}
 		}
 	})

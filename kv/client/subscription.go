@@ -14,11 +14,11 @@ import (
 	"pingd/kv/backoff"
 )
 
-// keyspace begins the channels of keyspace events; the keys of all roles are in
-// database 0.
-const keyspace = "__keyspace@0__:"
+// keyspacePrefix starts the channel name for a key's events. All roles keep their keys in database
+// 0.
+const keyspacePrefix = "__keyspace@0__:"
 
-// flushChannels announce FLUSHDB and FLUSHALL. Redis itself publishes nothing there.
+// flushChannels announce FLUSHDB and FLUSHALL. Only pingd publishes on them; Redis does not.
 var flushChannels = []any{"__keyevent@0__:flushdb", "__keyevent@0__:flushall"}
 
 // pingInterval is the time between two checks that a subscription still works.
@@ -26,68 +26,69 @@ const pingInterval = time.Second
 
 // event is what a subscription reports: a change of a key, or of the subscription.
 type event struct {
-	connected    bool   // subscribed again: any key may have changed before
+	connected    bool   // the subscription is established; any key may have changed before
 	disconnected bool   // events may be missed from now on
 	flushed      bool   // all keys were removed
-	key          string // this key changed ...
-	name         string // ... by this event (set, del, expired ...)
+	key          string // the key that changed
+	name         string // the name of the change, such as set, del or expired
 }
 
-// subscription receives keyspace events. It moves to another node when its own stops
-// responding, or is cut off from the majority and so receives no more changes.
+// A subscription receives keyspace events. It moves to another node if its current node stops
+// responding, or is cut off from the majority and so no longer receives changes.
 type subscription struct {
-	c       *Client
+	client  *Client
 	pattern bool   // topic is a prefix of keys; otherwise one key
 	topic   string // key or prefix
 	report  func(event)
 }
 
-// run subscribes and reports until ctx ends. It returns early only with ErrAuth
-// or ErrClosed.
-func (f *subscription) run(ctx context.Context) error {
+// run subscribes and reports events until ctx is done. It returns early only with ErrAuth or
+// ErrClosed.
+func (s *subscription) run(ctx context.Context) error {
 	delays := backoff.Exponential{Min: backoffMin, Max: time.Second}
-	for skip := 0; ; skip++ {
-		nodes, err := f.c.candidates(ctx)
+	for failures := 0; ; failures++ {
+		nodes, err := s.client.candidates(ctx)
 		if err != nil {
 			return err
 		}
-		if skip == 0 {
-			nodes = f.c.respondingFirst(ctx, nodes)
+		if failures == 0 {
+			nodes = s.client.respondingFirst(ctx, nodes)
 		}
-		n := nodes[skip%len(nodes)]
-		worked, err := f.follow(ctx, n, f.c.cfg.TryTimeout<<min(skip, 4))
+		n := nodes[failures%len(nodes)]
+		subscribed, err := s.listenAt(ctx, n, s.client.cfg.TryTimeout<<min(failures, 4))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		v := classify(err)
-		if v == authFailed && !f.c.accepted() {
-			return authError(n.addr, len(f.c.cfg.Secrets) > 0, err)
+		result := classify(err)
+		if result == authFailed && !s.client.secretAccepted() {
+			return authError(n.addr, len(s.client.cfg.Secrets) > 0, err)
 		}
-		f.c.note(n, max(v, notRun), err)
-		f.report(event{disconnected: true})
-		if worked {
-			// candidates returns the best node first again.
-			skip = -1
+		// Losing the subscription counts as a failure even if the node sent a regular error reply.
+		s.client.recordOutcome(n, max(result, notRun), err)
+		s.report(event{disconnected: true})
+		if subscribed {
+			// Start again with the best node.
+			failures = -1
 			delays.Reset()
 			continue
 		}
-		if pause(ctx, delays.Next()) != nil {
+		if sleepWithJitter(ctx, delays.Next()) != nil {
 			return ctx.Err()
 		}
 	}
 }
 
-// accepted reports whether any node has accepted the secret: then a refusal is a mistake
-// of one node's configuration and no reason to give up.
-func (c *Client) accepted() bool {
+// secretAccepted reports whether any node has ever accepted the secret. If so, a rejection points
+// to one misconfigured node and is no reason to give up.
+func (c *Client) secretAccepted() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.everWorked
+	return c.everReplied
 }
 
-// follow subscribes at one node and reports events until that fails. worked says that the
-// node confirmed the subscription. dialTimeout bounds connecting.
-func (f *subscription) follow(ctx context.Context, n *node, dialTimeout time.Duration) (worked bool, err error) {
+// listenAt subscribes at one node and reports events until the connection fails. subscribed reports
+// whether the node confirmed the subscription.
+func (s *subscription) listenAt(ctx context.Context, n *node, dialTimeout time.Duration) (subscribed bool, err error) {
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	cn, err := n.pool.take(dialing, unlimited)
@@ -100,25 +101,25 @@ func (f *subscription) follow(ctx context.Context, n *node, dialTimeout time.Dur
 	defer stop()
 
 	sub := redis.PubSubConn{Conn: cn.Conn}
-	want, err := f.subscribe(sub)
+	confirmations, err := s.subscribe(sub)
 	if err != nil {
 		return false, err
 	}
-	for range want {
-		if err, failed := sub.ReceiveWithTimeout(f.c.cfg.TryTimeout).(error); failed {
+	for range confirmations {
+		if err, failed := sub.ReceiveWithTimeout(s.client.cfg.TryTimeout).(error); failed {
 			return false, err
 		}
 	}
-	n.worked()
-	f.report(event{connected: true})
+	n.markHealthy()
+	s.report(event{connected: true})
 	checking, stopChecking := context.WithCancel(ctx)
 	cutOff := n.nextCutOff()
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		f.keepChecking(checking, n, sub, cutOff)
+		s.keepChecking(checking, n, sub, cutOff)
 		_ = cn.raw.Close() // ends receive
 	})
-	err = f.receive(sub)
+	err = s.receive(sub)
 	stopChecking()
 	wg.Wait()
 	select {
@@ -130,22 +131,22 @@ func (f *subscription) follow(ctx context.Context, n *node, dialTimeout time.Dur
 }
 
 // subscribe sends the subscriptions and returns how many confirmations to expect.
-func (f *subscription) subscribe(sub redis.PubSubConn) (int, error) {
+func (s *subscription) subscribe(sub redis.PubSubConn) (int, error) {
 	channels := slices.Clone(flushChannels)
-	if !f.pattern {
-		channels = append(channels, keyspace+f.topic)
+	if !s.pattern {
+		channels = append(channels, keyspacePrefix+s.topic)
 	}
-	if err := sub.Subscribe(channels...); err != nil || !f.pattern {
+	if err := sub.Subscribe(channels...); err != nil || !s.pattern {
 		return len(channels), err
 	}
-	return len(channels) + 1, sub.PSubscribe(keyspace + escapeGlob(f.topic) + "*")
+	return len(channels) + 1, sub.PSubscribe(keyspacePrefix + escapeGlob(s.topic) + "*")
 }
 
 var errCutOff = errors.New("subscription: the node is cut off from the leader")
 
-// keepChecking sends a PING each pingInterval, and checks that the node has a leader. It returns when ctx
-// ends, the connection fails, or cutOff is closed.
-func (f *subscription) keepChecking(ctx context.Context, n *node, sub redis.PubSubConn, cutOff <-chan struct{}) {
+// keepChecking sends a PING every pingInterval and checks that the node has a leader. It returns
+// when ctx is done, the connection fails, or cutOff is closed.
+func (s *subscription) keepChecking(ctx context.Context, n *node, sub redis.PubSubConn, cutOff <-chan struct{}) {
 	tick := time.NewTicker(pingInterval)
 	defer tick.Stop()
 	for {
@@ -159,18 +160,18 @@ func (f *subscription) keepChecking(ctx context.Context, n *node, sub redis.PubS
 		if sub.Ping("") != nil {
 			return
 		}
-		f.c.checkCutOff(ctx, n)
+		s.client.checkCutOff(ctx, n)
 	}
 }
 
-// checkCutOff ends all subscriptions at n if n knows no leader and another node does. The subscriptions
-// share one check in each half of a pingInterval.
+// checkCutOff ends all subscriptions at n if n knows no leader but another node does. It checks at
+// most twice per pingInterval, however many subscriptions call it.
 func (c *Client) checkCutOff(ctx context.Context, n *node) {
 	c.mu.Lock()
-	plain := c.plain
+	noMemberList := c.noMemberList
 	c.mu.Unlock()
 	nodes, err := c.candidates(ctx)
-	if plain || err != nil || len(nodes) < 2 || !n.claimCheck(pingInterval/2) {
+	if noMemberList || err != nil || len(nodes) < 2 || !n.claimCheck(pingInterval/2) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, pingInterval/2) // the next PING must not be late
@@ -180,27 +181,27 @@ func (c *Client) checkCutOff(ctx context.Context, n *node) {
 		return
 	}
 	others := moveToFront(nodes, n)[1:]
-	if winner, err := c.askMembers(ctx, others); err == nil && listsLeader(winner.reply) {
-		n.failed(time.Now(), silent)
+	if winner, err := c.requestMembers(ctx, others); err == nil && listsLeader(winner.reply) {
+		n.markFailed(time.Now(), silent)
 		n.reportCutOff()
 	}
 }
 
-// receive reports events until the connection ends or the node stops answering.
-func (f *subscription) receive(sub redis.PubSubConn) error {
+// receive reports events until the connection closes or the node stops responding.
+func (s *subscription) receive(sub redis.PubSubConn) error {
 	for {
-		switch m := sub.ReceiveWithTimeout(pingInterval + f.c.cfg.TryTimeout).(type) {
+		switch m := sub.ReceiveWithTimeout(pingInterval + s.client.cfg.TryTimeout).(type) {
 		case error:
 			return fmt.Errorf("subscription: %w", m)
 		case redis.Message:
-			if key, isKey := strings.CutPrefix(m.Channel, keyspace); isKey {
-				f.report(event{key: key, name: string(m.Data)})
+			if key, isKey := strings.CutPrefix(m.Channel, keyspacePrefix); isKey {
+				s.report(event{key: key, name: string(m.Data)})
 			} else {
-				f.report(event{flushed: true})
+				s.report(event{flushed: true})
 			}
 		}
 		// A client that only watches needs the current members too.
-		f.c.learnSoon(false)
+		s.client.refreshMembersIfStale(false)
 	}
 }
 

@@ -10,39 +10,39 @@ import (
 	"time"
 )
 
-// Limits of reading lists.
+// Batch sizes for reading keys.
 const (
 	scanCount = 1000 // keys per SCAN
 	mgetCount = 500  // values per MGET
-	maxDirty  = 500  // with more changed keys the full list is read instead
+	maxDirty  = 500  // if more keys have changed, all keys are read instead
 )
 
-// readTimeout bounds reading one part of a list.
+// readTimeout limits each command that a watch sends.
 const readTimeout = 5 * time.Second
 
-// Watch calls fn with all keys that begin with prefix and their values: once at the
-// start, then after every change, until ctx ends. Changes during a call of fn lead to one
-// further call; a list equal to the last leads to none. While no node answers fn is not
-// called: the last list stays valid. fn owns the map. Keys that hold no string are left
-// out.
+// Watch calls fn with all keys that begin with prefix and their values, once at the start and then
+// after every change, until ctx is done. Changes that happen during a call of fn lead to one
+// further call. fn is not called if the result is unchanged or while no node responds, so the last
+// result stays in effect. fn owns the map. Keys whose value is not a string are omitted.
 //
-// Watch subscribes to keyspace events before it reads the list, so it misses no change.
-// It also reads the full list after each reconnect and every Config.Resync.
+// Watch subscribes to keyspace events before it reads the keys, so it misses no change. It also
+// reads all keys again after each reconnect and every Config.Resync.
 //
-// It returns the error of ctx once that has ended, and ErrAuth at once.
+// Watch returns the context's error when ctx is done. If the store rejects the password at the
+// start, it returns ErrAuth immediately.
 func (c *Client) Watch(ctx context.Context, prefix string, fn func(map[string]string)) error {
-	w := watch{c: c, prefix: prefix, fn: fn, changes: newChanges()}
-	return c.withSubscription(ctx, &subscription{c: c, pattern: true, topic: prefix, report: w.changes.add}, w.run)
+	w := watch{client: c, prefix: prefix, fn: fn, changes: newChangeSet()}
+	return c.withSubscription(ctx, &subscription{client: c, pattern: true, topic: prefix, report: w.changes.add}, w.run)
 }
 
-// withSubscription runs f in the background while run runs. The end of one ends the
-// other.
-func (c *Client) withSubscription(ctx context.Context, f *subscription, run func(context.Context) error) error {
+// withSubscription calls run while sub runs in the background. When either of them fails or
+// returns, the other is cancelled.
+func (c *Client) withSubscription(ctx context.Context, sub *subscription, run func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err := f.run(ctx); err != nil && ctx.Err() == nil {
+		if err := sub.run(ctx); err != nil && ctx.Err() == nil {
 			cancel(err)
 		}
 	})
@@ -55,55 +55,56 @@ func (c *Client) withSubscription(ctx context.Context, f *subscription, run func
 	return err
 }
 
-// changes collects events until the watch or lease handles them.
-type changes struct {
-	wake chan struct{} // holds a token while there are changes
+// changeSet accumulates events until a watch or a lease handles them.
+type changeSet struct {
+	wake chan struct{} // signals new changes; capacity 1
 
-	mu    sync.Mutex
-	full  bool                // read all keys
-	dirty map[string]struct{} // read these keys
-	gone  bool                // for Lease: the key was or may have been removed
+	mu      sync.Mutex
+	full    bool                // all keys must be read again
+	dirty   map[string]struct{} // the keys that must be read again
+	removed bool                // for Lease: the key was or may have been removed
 }
 
-func newChanges() *changes {
-	return &changes{wake: make(chan struct{}, 1), dirty: map[string]struct{}{}}
+func newChangeSet() *changeSet {
+	return &changeSet{wake: make(chan struct{}, 1), dirty: map[string]struct{}{}}
 }
 
 // add records one event. It never blocks.
-func (n *changes) add(e event) {
-	n.mu.Lock()
+func (s *changeSet) add(e event) {
+	s.mu.Lock()
 	if e.connected || e.flushed || e.disconnected {
-		n.full = true
+		s.full = true
 	}
-	if e.flushed || e.connected || removes(e.name) {
-		n.gone = true
+	if e.flushed || e.connected || isRemoval(e.name) {
+		s.removed = true
 	}
 	if e.key != "" {
-		n.dirty[e.key] = struct{}{}
+		s.dirty[e.key] = struct{}{}
 	}
-	if len(n.dirty) > maxDirty {
-		n.full = true
-		clear(n.dirty)
+	if len(s.dirty) > maxDirty {
+		s.full = true
+		clear(s.dirty)
 	}
-	n.mu.Unlock()
+	s.mu.Unlock()
 	select {
-	case n.wake <- struct{}{}:
+	case s.wake <- struct{}{}:
 	default:
 	}
 }
 
 // take returns the changes since the last call.
-func (n *changes) take() (full bool, dirty []string, gone bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	full, gone, dirty = n.full, n.gone, slices.Collect(maps.Keys(n.dirty))
-	n.full, n.gone = false, false
-	clear(n.dirty)
-	return full, dirty, gone
+func (s *changeSet) take() (full bool, dirty []string, removed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	full, removed = s.full, s.removed
+	dirty = slices.Collect(maps.Keys(s.dirty))
+	s.full, s.removed = false, false
+	clear(s.dirty)
+	return full, dirty, removed
 }
 
-// removes reports whether a keyspace event means that the key was removed.
-func removes(event string) bool {
+// isRemoval reports whether a keyspace event means that the key was removed.
+func isRemoval(event string) bool {
 	switch event {
 	case "del", "expired", "evicted", "rename_from", "move_from":
 		return true
@@ -111,20 +112,20 @@ func removes(event string) bool {
 	return false
 }
 
-// watch is one running Watch.
+// watch is the state of one call of Watch or WatchServers.
 type watch struct {
-	c       *Client
-	prefix  string
-	fn      func(map[string]string)
-	changes *changes
-	servers bool // the values are those of servers, with options in other keys
+	client      *Client
+	prefix      string
+	fn          func(map[string]string)
+	changes     *changeSet
+	withOptions bool // the keys are backends, whose options keys are read too
 
-	last   map[string]string // of the latest call of fn, nil before the first
-	failed bool              // the last read failed: logged once
+	last    map[string]string // what fn received last; nil before the first call
+	failing bool              // the last read failed, and that has been logged
 }
 
 func (w *watch) run(ctx context.Context) error {
-	resync := time.NewTimer(w.c.cfg.Resync)
+	resync := time.NewTimer(w.client.cfg.Resync)
 	defer resync.Stop()
 	for {
 		var full bool
@@ -145,34 +146,33 @@ func (w *watch) run(ctx context.Context) error {
 		case errors.Is(err, ErrAuth) && w.last == nil, errors.Is(err, ErrClosed):
 			return err
 		case err != nil:
-			w.readFailed(err)
-			w.changes.add(event{connected: true})
-			if pause(ctx, time.Second) != nil {
+			w.logReadFailure(err)
+			w.changes.add(event{connected: true}) // forces a full read
+			if sleepWithJitter(ctx, time.Second) != nil {
 				return ctx.Err()
 			}
 			continue
 		}
 		w.update(list)
 		if full {
-			// Reading the list of a very large store may take long: at most a
-			// hundredth of the time goes into it.
-			resync.Reset(max(w.c.cfg.Resync, 100*time.Since(start)))
+			// A full read of a very large store can take long. Spend at most 1% of the time on it.
+			resync.Reset(max(w.client.cfg.Resync, 100*time.Since(start)))
 		}
 	}
 }
 
-func (w *watch) readFailed(err error) {
-	if !w.failed {
-		w.failed = true
-		w.c.log.Warn("could not read watched keys, keeping the last list", "prefix", w.prefix, "entries", len(w.last), "err", err)
+func (w *watch) logReadFailure(err error) {
+	if !w.failing {
+		w.failing = true
+		w.client.log.Warn("could not read watched keys, keeping the last list", "prefix", w.prefix, "entries", len(w.last), "err", err)
 	}
 }
 
 // update calls fn if the list has changed.
 func (w *watch) update(list map[string]string) {
-	if w.failed {
-		w.failed = false
-		w.c.log.Info("watch recovered", "prefix", w.prefix, "entries", len(list))
+	if w.failing {
+		w.failing = false
+		w.client.log.Info("watch recovered", "prefix", w.prefix, "entries", len(list))
 	}
 	if w.last != nil && maps.Equal(list, w.last) {
 		return
@@ -181,31 +181,31 @@ func (w *watch) update(list map[string]string) {
 	w.fn(maps.Clone(list))
 }
 
-// read returns the list as it is now.
+// read returns the current keys and values. Unless full is set, it fetches only the dirty keys.
 func (w *watch) read(ctx context.Context, full bool, dirty []string) (map[string]string, error) {
 	if full {
-		return w.c.list(ctx, w.prefix, w.servers)
+		return w.client.readPrefix(ctx, w.prefix, w.withOptions)
 	}
 	list := maps.Clone(w.last)
 	for _, key := range dirty {
 		delete(list, key)
 	}
-	return list, w.c.values(ctx, dirty, w.servers, list)
+	return list, w.client.readValues(ctx, dirty, w.withOptions, list)
 }
 
-// read is Do within readTimeout.
-func (c *Client) read(ctx context.Context, args ...any) (any, error) {
+// doRead calls Do with a timeout of readTimeout.
+func (c *Client) doRead(ctx context.Context, args ...any) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	return c.Do(ctx, args...)
 }
 
-// list reads all keys with the prefix and their values.
-func (c *Client) list(ctx context.Context, prefix string, servers bool) (map[string]string, error) {
+// readPrefix reads all keys with the prefix, and their values.
+func (c *Client) readPrefix(ctx context.Context, prefix string, includeOptions bool) (map[string]string, error) {
 	list := map[string]string{}
 	cursor := "0"
 	for {
-		reply, err := c.read(ctx, "SCAN", cursor, "MATCH", escapeGlob(prefix)+"*", "COUNT", scanCount)
+		reply, err := c.doRead(ctx, "SCAN", cursor, "MATCH", escapeGlob(prefix)+"*", "COUNT", scanCount)
 		if err != nil {
 			return nil, err
 		}
@@ -213,10 +213,11 @@ func (c *Client) list(ctx context.Context, prefix string, servers bool) (map[str
 		if err != nil {
 			return nil, err
 		}
-		if err := c.values(ctx, keys, servers, list); err != nil {
+		if err := c.readValues(ctx, keys, includeOptions, list); err != nil {
 			return nil, err
 		}
-		if cursor = next; cursor == "0" {
+		cursor = next
+		if cursor == "0" {
 			return list, nil
 		}
 	}
@@ -240,20 +241,20 @@ func parseScan(reply any) (cursor string, keys []string, err error) {
 	return cursor, keys, nil
 }
 
-// values reads keys into list, those of servers with their options. Keys that do not exist are
-// left out.
-func (c *Client) values(ctx context.Context, keys []string, servers bool, list map[string]string) error {
+// readValues adds the values of keys to list, omitting keys that do not exist. With includeOptions,
+// each value is merged with its options key.
+func (c *Client) readValues(ctx context.Context, keys []string, includeOptions bool, list map[string]string) error {
 	for part := range slices.Chunk(keys, mgetCount) {
 		args := []any{"MGET"}
 		for _, k := range part {
 			args = append(args, k)
 		}
-		if servers {
+		if includeOptions {
 			for _, k := range part {
 				args = append(args, OptionsPrefix+k)
 			}
 		}
-		reply, err := c.read(ctx, args...)
+		reply, err := c.doRead(ctx, args...)
 		if err != nil {
 			return err
 		}
@@ -266,7 +267,7 @@ func (c *Client) values(ctx context.Context, keys []string, servers bool, list m
 			if !ok {
 				continue
 			}
-			if servers {
+			if includeOptions {
 				options, _ := vals[len(part)+i].(string)
 				value = withOptions(value, options)
 			}

@@ -12,11 +12,12 @@ const redialInterval = 200 * time.Millisecond
 // DialFunc has the signature of net.Dialer.DialContext.
 type DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Redial returns a DialFunc that starts another attempt every 200 ms while no attempt has ended. The first
-// attempt to end decides, so a slow network is not cut off.
+// Redial returns a DialFunc that starts an additional attempt every 200 ms until one of them
+// finishes. The first attempt to finish decides the result. Earlier attempts keep running, so a
+// slow network still works.
 //
-// The kernel repeats a lost SYN only after a second, and later at longer intervals. Without Redial, a lost
-// packet would cost that much, and so would a machine that has just come back.
+// The kernel retransmits a lost SYN only after one second, and then at longer intervals. Without
+// Redial, a lost packet or a machine that has just come back would cause that much delay.
 func Redial(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		type result struct {

@@ -1,4 +1,5 @@
-// Package socket has what servers and clients need of connections beyond package net:
-// accepting that survives temporary errors, a limit of connections that
-// unauthenticated clients cannot exhaust, dialing that survives lost packets, and a look at the socket below TLS.
+// Package socket provides the connection helpers that package net lacks: an accept loop that
+// survives temporary errors, a connection limit that unauthenticated clients cannot exhaust, a
+// dialer that recovers quickly from lost packets, and functions that inspect a socket without
+// reading from it.
 package socket

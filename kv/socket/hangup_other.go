@@ -2,5 +2,6 @@
 
 package socket
 
-// hungUp reports whether a connection has ended. Input that has not been read hides its end.
+// hungUp reports whether the peer has closed the connection. Without POLLRDHUP, that cannot be
+// detected while unread input remains.
 func hungUp(fd uintptr) bool { return peek(fd) == Ended }

@@ -5,33 +5,33 @@ import (
 	"sync"
 )
 
-// Limiter limits how many connections are open. At the limit a new connection takes the
-// place of the replaceable one that has waited longest, such as one that has not
-// authenticated: otherwise unauthenticated clients could exhaust the limit. The
-// zero value is ready. It is safe for concurrent use.
+// Limiter limits the number of open connections. A connection can be marked as replaceable,
+// typically until it has authenticated. At the limit, a new connection displaces the one that has
+// been replaceable for longest, so unauthenticated clients cannot lock others out. The zero value
+// is ready to use. A Limiter is safe for concurrent use.
 type Limiter struct {
-	// Replaceable is how many connections may be replaceable at once (0: no limit but that of
-	// Add). A further one takes the place of another in the same way. Set it before Add is called.
+	// Replaceable limits the number of replaceable connections; 0 means no separate limit. A
+	// further replaceable connection displaces the oldest one. Set it before the first call of Add.
 	Replaceable int
 
 	mu          sync.Mutex
 	open        int
-	replaceable list.List // of *Slot, the longest wait first
+	replaceable list.List // of *Slot, oldest first
 }
 
-// Slot is the place of one connection in a Limiter.
+// Slot represents one open connection in a Limiter.
 type Slot struct {
 	limiter *Limiter
 	drop    func()
 
-	// Guarded by the limiter's lock.
-	element  *list.Element // in replaceable; nil = the connection keeps its place
+	// limiter.mu protects the remaining fields.
+	element  *list.Element // in limiter.replaceable; nil if the connection is not replaceable
 	released bool
 }
 
-// Add returns the slot of a new connection, nil if there are limit connections that keep
-// their places. displaced reports that another connection lost its slot: its drop, which
-// must close it without waiting for its client, has been called.
+// Add returns a slot for a new connection, or nil if limit connections are open and none can be
+// displaced. If the new connection is displaced later, the Limiter calls drop, which must close the
+// connection without blocking. displaced reports whether this call displaced another connection.
 func (l *Limiter) Add(limit int, replaceable bool, drop func()) (slot *Slot, displaced bool) {
 	l.mu.Lock()
 	var oldest *Slot
@@ -52,8 +52,8 @@ func (l *Limiter) Add(limit int, replaceable bool, drop func()) (slot *Slot, dis
 	return slot, oldest != nil
 }
 
-// SetReplaceable changes whether the connection may lose its slot to a new one. Its wait
-// starts again.
+// SetReplaceable sets whether a new connection may displace this one. A connection that becomes
+// replaceable again counts as the newest.
 func (s *Slot) SetReplaceable(yes bool) {
 	s.limiter.mu.Lock()
 	defer s.limiter.mu.Unlock()
@@ -71,7 +71,7 @@ func (s *Slot) setReplaceable(yes bool) {
 	}
 }
 
-// Release gives the slot back when the connection has ended. It may be called again.
+// Release frees the slot after the connection has closed. Further calls have no effect.
 func (s *Slot) Release() {
 	s.limiter.mu.Lock()
 	defer s.limiter.mu.Unlock()

@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// BelowTLS returns the connection that a TLS connection uses, or else conn. Closing it
-// waits for nothing, whereas TLS first sends a message to the other side.
+// BelowTLS returns the underlying connection of a TLS connection, and any other conn unchanged.
+// Closing the result never blocks, whereas closing a TLS connection first sends an alert to the
+// peer.
 func BelowTLS(conn net.Conn) net.Conn {
 	if secured, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		return secured.NetConn()
@@ -16,19 +17,19 @@ func BelowTLS(conn net.Conn) net.Conn {
 	return conn
 }
 
-// State is what Peek found.
+// State is the result of Peek.
 type State uint8
 
-// The states.
+// The states of a connection.
 const (
 	Unknown State = iota // conn is not a socket
 	Quiet                // open, with nothing to read
-	Input                // there is input that has not been read
+	Input                // unread input is available
 	Ended                // closed, by either side
 )
 
-// Peek looks at a connection, the one below TLS, without reading from it. Input that has
-// not been read hides the end of the connection.
+// Peek returns the state of a connection without reading from it. For a TLS connection, pass the
+// result of BelowTLS. A closed connection is reported as Input while unread input remains.
 func Peek(conn net.Conn) State {
 	s, ok := conn.(syscall.Conn)
 	if !ok {
@@ -65,8 +66,8 @@ type awaiter interface {
 	AwaitEnd() bool
 }
 
-// AwaitInput waits, without reading, until there is input or a connection, the one below TLS, has
-// ended. It returns false if the connection's read deadline passes before.
+// AwaitInput blocks, without reading, until conn has input or is closed. It returns false if the
+// read deadline passes first. For a TLS connection, pass the result of BelowTLS.
 func AwaitInput(conn net.Conn) bool {
 	s, ok := conn.(syscall.Conn)
 	if !ok {
@@ -80,9 +81,9 @@ func AwaitInput(conn net.Conn) bool {
 	return !errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// AwaitEnd waits, without reading, until a connection, the one below TLS, has ended. It
-// returns false if the connection's read deadline passes before, and at once for a conn that is neither
-// a socket nor an awaiter. No other goroutine may read from the connection meanwhile.
+// AwaitEnd blocks, without reading, until conn is closed. It returns false if the read deadline
+// passes first, and returns false immediately if conn is neither a socket nor an awaiter. No other
+// goroutine may read from conn in the meantime. For a TLS connection, pass the result of BelowTLS.
 func AwaitEnd(conn net.Conn) bool {
 	s, ok := conn.(syscall.Conn)
 	if !ok {
