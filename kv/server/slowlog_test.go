@@ -56,7 +56,7 @@ func TestSlowLogHasAllCommands(t *testing.T) {
 		p.talk("BLPOP none 0.001", "*-1\r\n")
 		p.talk("MULTI\r\nGET k\r\nPING\r\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$1\r\nv\r\n+PONG\r\n")
 		p.send("CONFIG SET masterauth hidden\r\n")
-		p.want("-ERR CONFIG SET failed (possibly related to argument 'masterauth') - can't set immutable config: nodes use the secret of --secret-file\r\n")
+		p.want("-ERR CONFIG SET failed (possibly related to argument 'masterauth') - can't set immutable config: nodes authenticate with the secret in --secret-file\r\n")
 		p.talk("CONFIG SET slowlog-log-slower-than -1", "+OK\r\n")
 		var got []string
 		for _, e := range r.slowLog.latest(-1) {

@@ -6,8 +6,8 @@ import (
 	"pingd/kv/resp"
 )
 
-// PubSubChannels is PUBSUB CHANNELS or, if shard, SHARDCHANNELS [pattern]. It lists only
-// channels that are visible to the client.
+// PubSubChannels implements PUBSUB CHANNELS [pattern], or PUBSUB SHARDCHANNELS if shard is set. It
+// lists only the channels that are visible to the client.
 func (h *Hub) PubSubChannels(w *resp.Writer, args [][]byte, shard bool, visible func(channel []byte) bool) {
 	if len(args) > 3 {
 		w.Fail(resp.MsgBadSubcommand("pubsub", args[1]))
@@ -24,8 +24,8 @@ func (h *Hub) PubSubChannels(w *resp.Writer, args [][]byte, shard bool, visible 
 	w.Strings(slices.DeleteFunc(list(pattern), func(name string) bool { return !visible([]byte(name)) }))
 }
 
-// PubSubNumSub is PUBSUB NUMSUB or, if shard, SHARDNUMSUB [channel ...]. A channel that is
-// not visible to the client has no subscribers.
+// PubSubNumSub implements PUBSUB NUMSUB [channel ...], or PUBSUB SHARDNUMSUB if shard is set. It
+// reports 0 for a channel that is not visible to the client.
 func (h *Hub) PubSubNumSub(w *resp.Writer, args [][]byte, shard bool, visible func(channel []byte) bool) {
 	w.Array(2 * (len(args) - 2))
 	for _, name := range args[2:] {
@@ -41,28 +41,30 @@ func (h *Hub) PubSubNumSub(w *resp.Writer, args [][]byte, shard bool, visible fu
 	}
 }
 
-// PubSubNumPat is PUBSUB NUMPAT.
+// PubSubNumPat implements PUBSUB NUMPAT.
 func (h *Hub) PubSubNumPat(w *resp.Writer) {
 	_, patterns, _ := h.Counts()
 	w.Int(int64(patterns))
 }
 
-// Between nodes a byte before the channel says how a message was published.
+// When a message travels between nodes, its channel is prefixed with one of these bytes to
+// distinguish PUBLISH from SPUBLISH. The prefixed channel is called an envelope.
 const (
 	byPublish  = 'p'
 	bySPublish = 's'
 )
 
-// Envelope returns the channel with that byte.
+// Envelope returns the prefixed form of channel, which Deliver expects.
 func Envelope(channel []byte, shard bool) []byte {
-	how := byte(byPublish)
+	kind := byte(byPublish)
 	if shard {
-		how = bySPublish
+		kind = bySPublish
 	}
-	return append([]byte{how}, channel...)
+	return append([]byte{kind}, channel...)
 }
 
-// Deliver is Publish or PublishShard for a message with an envelope.
+// Deliver publishes a message whose channel was encoded by Envelope, and returns the number of
+// deliveries.
 func (h *Hub) Deliver(envelope, payload []byte) int64 {
 	switch {
 	case len(envelope) == 0:
@@ -73,12 +75,12 @@ func (h *Hub) Deliver(envelope, payload []byte) int64 {
 	return h.Publish(envelope[1:], payload)
 }
 
-// Help is PUBSUB HELP.
+// Help implements PUBSUB HELP.
 func Help(w *resp.Writer) {
 	w.Help("PUBSUB",
 		"CHANNELS [<pattern>]", "    Return the channels that clients of this node subscribe to.",
-		"NUMPAT", "    Return the number of their patterns.",
+		"NUMPAT", "    Return the number of patterns that clients of this node subscribe to.",
 		"NUMSUB [<channel> ...]", "    Return the number of subscribers of each channel.",
-		"SHARDCHANNELS [<pattern>]", "    As CHANNELS, for SSUBSCRIBE.",
-		"SHARDNUMSUB [<channel> ...]", "    As NUMSUB, for SSUBSCRIBE.")
+		"SHARDCHANNELS [<pattern>]", "    Like CHANNELS, but for shard channels.",
+		"SHARDNUMSUB [<channel> ...]", "    Like NUMSUB, but for shard channels.")
 }

@@ -10,28 +10,30 @@ import (
 	"pingd/kv/resp/glob"
 )
 
-// Subscriber receives messages. Push must copy message, which is encoded for RESP2, and must
-// neither block nor call the Hub. Cut disconnects the subscriber after the loss of messages.
-// Sees reports whether the subscriber may receive the events of a key; it must not block either.
-// Implementations are compared by identity.
+// Subscriber is a connection that receives messages. The Hub compares subscribers by identity. It
+// calls their methods with its lock held, so they must neither block nor call the Hub.
 type Subscriber interface {
+	// Push queues a message that is encoded for RESP2. It must copy the message.
 	Push(message []byte)
+	// Cut disconnects the subscriber because messages were lost.
 	Cut(reason string)
+	// Sees reports whether the subscriber may receive the keyspace events of a key.
 	Sees(key []byte) bool
 }
 
 // Hub connects publishers with subscribers of channels and patterns (Redis
 // commands SUBSCRIBE and PSUBSCRIBE). It is safe for concurrent use.
 type Hub struct {
-	active atomic.Int64 // number of subscriptions; 0 makes publishing cheap
+	active atomic.Int64 // the number of subscriptions; while it is 0, publishing takes no lock
 	keys   keyFilter
 
 	mu       sync.RWMutex
 	channels map[string][]Subscriber
-	shards   map[string][]Subscriber // channels of SSUBSCRIBE, which are separate
+	shards   map[string][]Subscriber // shard channels (SSUBSCRIBE) have their own namespace
 	patterns map[string]*pattern
 }
 
+// pattern is a glob pattern with its subscribers.
 type pattern struct {
 	prefix []byte // literal prefix, which excludes most patterns quickly
 	glob   []byte
@@ -46,48 +48,51 @@ func NewHub() *Hub {
 // Idle reports whether there are no subscriptions.
 func (h *Hub) Idle() bool { return h.active.Load() == 0 }
 
-// Subscribe adds s to a channel, which it must not have subscribed to already. joined is
-// called before any message of this subscription, to send the confirmation.
-func (h *Hub) Subscribe(s Subscriber, channel string, joined func()) {
-	h.join(h.channels, s, channel, joined)
+// Subscribe adds s to a channel that it is not yet subscribed to. It calls confirm with the lock
+// held, so that the confirmation precedes the first message.
+func (h *Hub) Subscribe(s Subscriber, channel string, confirm func()) {
+	h.addToChannel(h.channels, s, channel, confirm)
 }
 
-// SubscribeShard is Subscribe for a channel of SPUBLISH.
-func (h *Hub) subscribeShard(s Subscriber, channel string, joined func()) {
-	h.join(h.shards, s, channel, joined)
+// subscribeShard is like Subscribe, but for a shard channel.
+func (h *Hub) subscribeShard(s Subscriber, channel string, confirm func()) {
+	h.addToChannel(h.shards, s, channel, confirm)
 }
 
-func (h *Hub) join(channels map[string][]Subscriber, s Subscriber, name string, joined func()) {
+func (h *Hub) addToChannel(channels map[string][]Subscriber, s Subscriber, name string, confirm func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	channels[name] = append(channels[name], s)
 	h.keys.countChannel(name, 1)
 	h.active.Add(1)
-	joined()
+	confirm()
 }
 
 // Unsubscribe removes s from a channel.
-func (h *Hub) Unsubscribe(s Subscriber, channel string) { h.leave(h.channels, s, channel) }
+func (h *Hub) Unsubscribe(s Subscriber, channel string) { h.removeFromChannel(h.channels, s, channel) }
 
-// UnsubscribeShard removes s from a channel of SPUBLISH.
-func (h *Hub) unsubscribeShard(s Subscriber, channel string) { h.leave(h.shards, s, channel) }
+// unsubscribeShard removes s from a shard channel.
+func (h *Hub) unsubscribeShard(s Subscriber, channel string) {
+	h.removeFromChannel(h.shards, s, channel)
+}
 
-func (h *Hub) leave(channels map[string][]Subscriber, s Subscriber, name string) {
+func (h *Hub) removeFromChannel(channels map[string][]Subscriber, s Subscriber, name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	left, gone := without(channels[name], s)
-	if !gone {
+	remaining, found := removeSubscriber(channels[name], s)
+	if !found {
 		return
 	}
 	h.active.Add(-1)
 	h.keys.countChannel(name, -1)
-	if channels[name] = left; len(left) == 0 {
+	channels[name] = remaining
+	if len(remaining) == 0 {
 		delete(channels, name)
 	}
 }
 
-// SubscribePattern is Subscribe for a pattern.
-func (h *Hub) subscribePattern(s Subscriber, p string, joined func()) {
+// subscribePattern is like Subscribe, but for a pattern.
+func (h *Hub) subscribePattern(s Subscriber, p string, confirm func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.patterns[p] == nil {
@@ -96,47 +101,48 @@ func (h *Hub) subscribePattern(s Subscriber, p string, joined func()) {
 	h.patterns[p].subs = append(h.patterns[p].subs, s)
 	h.keys.countPrefix(string(h.patterns[p].prefix), 1)
 	h.active.Add(1)
-	joined()
+	confirm()
 }
 
-// UnsubscribePattern removes s from a pattern.
+// unsubscribePattern removes s from a pattern.
 func (h *Hub) unsubscribePattern(s Subscriber, p string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.patterns[p] == nil {
 		return
 	}
-	left, gone := without(h.patterns[p].subs, s)
-	if !gone {
+	remaining, found := removeSubscriber(h.patterns[p].subs, s)
+	if !found {
 		return
 	}
 	h.active.Add(-1)
 	h.keys.countPrefix(string(h.patterns[p].prefix), -1)
-	if h.patterns[p].subs = left; len(left) == 0 {
+	h.patterns[p].subs = remaining
+	if len(remaining) == 0 {
 		delete(h.patterns, p)
 	}
 }
 
-// All reports whether keep is true for all channels and patterns of a subscriber.
-func (h *Hub) All(s Subscriber, keep func(name string, pattern bool) bool) bool {
+// All reports whether allowed returns true for every channel and pattern that s subscribes to.
+func (h *Hub) All(s Subscriber, allowed func(name string, pattern bool) bool) bool {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	for _, channels := range []map[string][]Subscriber{h.channels, h.shards} {
 		for name, subs := range channels {
-			if slices.Contains(subs, s) && !keep(name, false) {
+			if slices.Contains(subs, s) && !allowed(name, false) {
 				return false
 			}
 		}
 	}
 	for name, p := range h.patterns {
-		if slices.Contains(p.subs, s) && !keep(name, true) {
+		if slices.Contains(p.subs, s) && !allowed(name, true) {
 			return false
 		}
 	}
 	return true
 }
 
-func without(subs []Subscriber, s Subscriber) (left []Subscriber, gone bool) {
+func removeSubscriber(subs []Subscriber, s Subscriber) (remaining []Subscriber, found bool) {
 	i := slices.Index(subs, s)
 	if i < 0 {
 		return subs, false
@@ -144,13 +150,13 @@ func without(subs []Subscriber, s Subscriber) (left []Subscriber, gone bool) {
 	return slices.Delete(subs, i, i+1), true
 }
 
-// Publish delivers a message to the subscribers of channel and of every pattern
-// that matches it, and returns how many deliveries that were (Redis command
-// PUBLISH). channel and payload are not kept.
-func (h *Hub) Publish(channel, payload []byte) int64 { return h.publishAbout(nil, channel, payload) }
+// Publish delivers a message to the subscribers of channel and of every matching pattern, and
+// returns the number of deliveries. It does not retain channel or payload.
+func (h *Hub) Publish(channel, payload []byte) int64 { return h.publishVisible(nil, channel, payload) }
 
-// publishAbout is Publish for the subscribers that may see a key, or for all if key is nil.
-func (h *Hub) publishAbout(key, channel, payload []byte) int64 {
+// publishVisible is like Publish, but skips the subscribers that may not see key. A nil key is
+// visible to all.
+func (h *Hub) publishVisible(key, channel, payload []byte) int64 {
 	if h.Idle() {
 		return 0
 	}
@@ -160,19 +166,19 @@ func (h *Hub) publishAbout(key, channel, payload []byte) int64 {
 	defer h.mu.RUnlock()
 	if subs := h.channels[string(channel)]; len(subs) > 0 {
 		message = appendMessage(message, "message", channel, payload)
-		n += pushAbout(key, subs, message)
+		n += pushVisible(key, subs, message)
 	}
 	for _, p := range h.patterns {
 		if !p.matches(channel) {
 			continue
 		}
 		message = appendPatternMessage(message[:0], p.glob, channel, payload)
-		n += pushAbout(key, p.subs, message)
+		n += pushVisible(key, p.subs, message)
 	}
 	return n
 }
 
-func pushAbout(key []byte, subs []Subscriber, message []byte) (delivered int64) {
+func pushVisible(key []byte, subs []Subscriber, message []byte) (delivered int64) {
 	for _, s := range subs {
 		if key == nil || s.Sees(key) {
 			s.Push(message)
@@ -182,7 +188,7 @@ func pushAbout(key []byte, subs []Subscriber, message []byte) (delivered int64) 
 	return delivered
 }
 
-// PublishShard delivers a message to the subscribers of a channel of SSUBSCRIBE.
+// publishShard delivers a message to the subscribers of a shard channel.
 func (h *Hub) publishShard(channel, payload []byte) int64 {
 	if h.Idle() {
 		return 0
@@ -206,12 +212,12 @@ func (p *pattern) matches(channel []byte) bool {
 
 // Channels returns the channels with subscribers that match pattern, sorted; a nil
 // pattern matches all (PUBSUB CHANNELS).
-func (h *Hub) Channels(pattern []byte) []string { return h.names(h.channels, pattern) }
+func (h *Hub) Channels(pattern []byte) []string { return h.matchingChannels(h.channels, pattern) }
 
-// Shards is Channels for those of SSUBSCRIBE (PUBSUB SHARDCHANNELS).
-func (h *Hub) Shards(pattern []byte) []string { return h.names(h.shards, pattern) }
+// Shards is like Channels, but for shard channels (PUBSUB SHARDCHANNELS).
+func (h *Hub) Shards(pattern []byte) []string { return h.matchingChannels(h.shards, pattern) }
 
-func (h *Hub) names(channels map[string][]Subscriber, pattern []byte) []string {
+func (h *Hub) matchingChannels(channels map[string][]Subscriber, pattern []byte) []string {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	var names []string
@@ -224,29 +230,28 @@ func (h *Hub) names(channels map[string][]Subscriber, pattern []byte) []string {
 	return names
 }
 
-// Subscribers returns how many subscribe to channel, not counting patterns
-// (PUBSUB NUMSUB).
-func (h *Hub) subscribers(channel []byte) int { return h.count(h.channels, channel) }
+// subscribers returns the number of subscribers of channel, excluding patterns (PUBSUB NUMSUB).
+func (h *Hub) subscribers(channel []byte) int { return h.countSubscribers(h.channels, channel) }
 
-// ShardSubscribers is Subscribers for SSUBSCRIBE (PUBSUB SHARDNUMSUB).
-func (h *Hub) shardSubscribers(channel []byte) int { return h.count(h.shards, channel) }
+// shardSubscribers returns the number of subscribers of a shard channel (PUBSUB SHARDNUMSUB).
+func (h *Hub) shardSubscribers(channel []byte) int { return h.countSubscribers(h.shards, channel) }
 
-func (h *Hub) count(channels map[string][]Subscriber, name []byte) int {
+func (h *Hub) countSubscribers(channels map[string][]Subscriber, name []byte) int {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return len(channels[string(name)])
 }
 
-// Counts returns how many different channels, patterns and channels of SSUBSCRIBE
-// have subscribers (PUBSUB NUMPAT, INFO).
+// Counts returns the numbers of distinct channels, patterns and shard channels that have
+// subscribers.
 func (h *Hub) Counts() (channels, patterns, shards int) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return len(h.channels), len(h.patterns), len(h.shards)
 }
 
-// CutAll disconnects every subscriber after the loss of messages. A client that reconnects
-// knows that it may have missed some.
+// CutAll disconnects every subscriber because messages were lost. A client that has to reconnect
+// knows that it may have missed messages.
 func (h *Hub) CutAll(reason string) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -278,8 +283,7 @@ func appendPatternMessage(dst, pattern, channel, payload []byte) []byte {
 	return resp.AppendBulk(dst, payload)
 }
 
-// appendChannel writes the name of a notification channel such as
-// __keyspace@0__:key.
+// appendChannel appends the name of a notification channel, such as __keyspace@0__:key.
 func appendChannel(dst []byte, family string, db uint8, rest string) []byte {
 	dst = append(dst, "__"...)
 	dst = append(dst, family...)

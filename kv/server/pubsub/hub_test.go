@@ -167,7 +167,7 @@ func TestEventsOverflow(t *testing.T) {
 		e := NewEvents(h) // not running: nothing is delivered
 		h.Subscribe(r, "__keyevent@0__:del", nothing)
 		e.Add([]engine.Event{
-			{Class: engine.ClassString, Name: "set", Key: make([]byte, maxQueued)},
+			{Class: engine.ClassString, Name: "set", Key: make([]byte, maxQueuedBytes)},
 			{Class: engine.ClassString, Name: "set", Key: []byte("k")},
 		})
 		ctx, cancel := context.WithCancel(context.Background())
@@ -192,7 +192,7 @@ func BenchmarkEvents(b *testing.B) {
 		e.Add(ev)
 		e.mu.Lock()
 		q := e.queue
-		e.queue = queue{q.events[:0], q.keys[:0]}
+		e.queue = eventQueue{q.events[:0], q.keys[:0]}
 		e.mu.Unlock()
 		e.deliver(q)
 	}

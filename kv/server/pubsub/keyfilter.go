@@ -5,20 +5,23 @@ import (
 	"sync/atomic"
 )
 
-// keyFilter tells cheaply that no subscription can match the events of a key. pingd's own clients
-// always subscribe to keys below /pingd/, so without it every write would be formatted as two
-// channel names and matched against them. It is safe for concurrent use.
+// keyFilter is a cheap test for keys whose events no subscription can match. pingd's own roles
+// always subscribe to keys under /pingd/, so the Hub is rarely idle. Without the filter, every
+// write would be formatted as two channel names and matched against those subscriptions. It is safe
+// for concurrent use.
 type keyFilter struct {
 	anyKey      atomic.Int64      // subscriptions that may match the events of every key
-	byFirstByte [256]atomic.Int64 // those that match only keys which begin with a certain byte
+	byFirstByte [256]atomic.Int64 // subscriptions that match only keys with a given first byte
 }
 
-// mayMatch reports whether a subscription may match an event of key. A flush has no key.
+// mayMatch reports whether a subscription may match an event of key. The key of a flush is empty,
+// and always passes.
 func (f *keyFilter) mayMatch(key []byte) bool {
 	return len(key) == 0 || f.anyKey.Load() > 0 || f.byFirstByte[key[0]].Load() > 0
 }
 
-// countChannel adds delta subscriptions to a channel.
+// countChannel adds delta to the count of subscriptions to a channel. The channels for flushes need
+// no count, because flushes always pass.
 func (f *keyFilter) countChannel(name string, delta int64) {
 	_, rest, _ := strings.Cut(name, "__:")
 	isFlush := strings.HasPrefix(name, "__keyevent@") && (rest == "flushdb" || rest == "flushall")
@@ -27,7 +30,8 @@ func (f *keyFilter) countChannel(name string, delta int64) {
 	}
 }
 
-// countPrefix adds delta subscriptions that match only channels which begin with prefix.
+// countPrefix adds delta to the count of subscriptions that match only channels with the given
+// prefix.
 func (f *keyFilter) countPrefix(prefix string, delta int64) {
 	_, key, _ := strings.Cut(prefix, "__:")
 	switch {

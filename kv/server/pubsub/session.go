@@ -7,18 +7,18 @@ import (
 	"pingd/kv/resp"
 )
 
-// Session has the subscriptions of one connection, for the use of its goroutine only. Create
-// it with NewSession.
+// Session holds the subscriptions of one connection. Only the connection's goroutine may use it.
+// Create it with NewSession.
 type Session struct {
 	hub   *Hub
 	self  Subscriber
-	names [3]map[string]struct{} // by kind
+	names [3]map[string]struct{} // indexed by Kind
 }
 
-// Kind is the kind of a subscription: by SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE.
+// Kind is the kind of a subscription.
 type Kind uint8
 
-// The kinds.
+// These kinds belong to SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE, respectively.
 const (
 	Channel Kind = iota
 	Pattern
@@ -36,30 +36,31 @@ func (s *Session) Total() int {
 	return len(s.names[Channel]) + len(s.names[Pattern]) + len(s.names[Shard])
 }
 
-// confirmed returns the number of subscriptions in a confirmation.
-func (s *Session) confirmed(k Kind) int {
+// confirmationCount returns the subscription count that a confirmation reports. As in Redis, shard
+// channels are counted separately from channels and patterns.
+func (s *Session) confirmationCount(k Kind) int {
 	if k == Shard {
 		return len(s.names[Shard])
 	}
 	return len(s.names[Channel]) + len(s.names[Pattern])
 }
 
-func (k Kind) word(subscribe bool) string {
+func (k Kind) commandName(subscribe bool) string {
 	if subscribe {
 		return [...]string{"subscribe", "psubscribe", "ssubscribe"}[k]
 	}
 	return [...]string{"unsubscribe", "punsubscribe", "sunsubscribe"}[k]
 }
 
-// Subscribe subscribes to each name and sends the confirmations. The caller must have sent
-// all earlier replies.
+// Subscribe subscribes to each name in args. The confirmations are pushed like messages, so the
+// caller must already have sent all earlier replies.
 func (s *Session) Subscribe(k Kind, args [][]byte) {
 	if s.names[k] == nil {
 		s.names[k] = map[string]struct{}{}
 	}
 	for _, arg := range args {
 		name := string(arg)
-		confirm := func() { s.self.Push(s.confirmation(nil, resp.RESP2, k, true, &name)) }
+		confirm := func() { s.self.Push(s.appendConfirmation(nil, resp.RESP2, k, true, &name)) }
 		if _, ok := s.names[k][name]; ok {
 			confirm()
 			continue
@@ -76,12 +77,12 @@ func (s *Session) Subscribe(k Kind, args [][]byte) {
 	}
 }
 
-// Unsubscribe ends the subscriptions to the names, without any to all of the kind, and
-// replies.
+// Unsubscribe ends the subscriptions named in args, or all subscriptions of the kind if args is
+// empty. It writes a confirmation for each to w.
 func (s *Session) Unsubscribe(w *resp.Writer, k Kind, args [][]byte) {
 	if len(args) == 0 {
 		if len(s.names[k]) == 0 {
-			w.Out = s.confirmation(w.Out, w.Proto, k, false, nil)
+			w.Out = s.appendConfirmation(w.Out, w.Proto, k, false, nil)
 			return
 		}
 		for _, name := range slices.Sorted(maps.Keys(s.names[k])) {
@@ -90,12 +91,12 @@ func (s *Session) Unsubscribe(w *resp.Writer, k Kind, args [][]byte) {
 	}
 	for _, arg := range args {
 		name := string(arg)
-		s.leave(k, name)
-		w.Out = s.confirmation(w.Out, w.Proto, k, false, &name)
+		s.remove(k, name)
+		w.Out = s.appendConfirmation(w.Out, w.Proto, k, false, &name)
 	}
 }
 
-func (s *Session) leave(k Kind, name string) {
+func (s *Session) remove(k Kind, name string) {
 	if _, ok := s.names[k][name]; !ok {
 		return
 	}
@@ -114,18 +115,20 @@ func (s *Session) leave(k Kind, name string) {
 func (s *Session) Leave() {
 	for k := range s.names {
 		for name := range s.names[k] {
-			s.leave(Kind(k), name)
+			s.remove(Kind(k), name)
 		}
 	}
 }
 
-func (s *Session) confirmation(dst []byte, proto uint8, k Kind, subscribed bool, name *string) []byte {
+// appendConfirmation appends the reply that confirms one change of a subscription. name is nil if
+// there was nothing to unsubscribe from.
+func (s *Session) appendConfirmation(dst []byte, proto uint8, k Kind, subscribed bool, name *string) []byte {
 	dst = resp.AppendPush(dst, proto, 3)
-	dst = resp.AppendBulkString(dst, k.word(subscribed))
+	dst = resp.AppendBulkString(dst, k.commandName(subscribed))
 	if name != nil {
 		dst = resp.AppendBulkString(dst, *name)
 	} else {
 		dst = resp.AppendNull(dst, proto)
 	}
-	return resp.AppendInt(dst, int64(s.confirmed(k)))
+	return resp.AppendInt(dst, int64(s.confirmationCount(k)))
 }

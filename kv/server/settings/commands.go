@@ -6,7 +6,7 @@ import (
 	"pingd/kv/resp"
 )
 
-// ConfigGet is CONFIG GET pattern [pattern ...].
+// ConfigGet implements CONFIG GET pattern [pattern ...].
 func (t *Table) ConfigGet(w *resp.Writer, args [][]byte) {
 	found := t.match(args[2:])
 	w.Map(len(found))
@@ -16,7 +16,7 @@ func (t *Table) ConfigGet(w *resp.Writer, args [][]byte) {
 	}
 }
 
-// ConfigSet is CONFIG SET name value [name value ...].
+// ConfigSet implements CONFIG SET name value [name value ...].
 func (t *Table) ConfigSet(w *resp.Writer, args [][]byte) {
 	if len(args)%2 != 0 {
 		w.Fail(resp.MsgSyntax)
@@ -33,7 +33,7 @@ func (t *Table) ConfigSet(w *resp.Writer, args [][]byte) {
 	w.OK()
 }
 
-// Help is CONFIG HELP.
+// Help implements CONFIG HELP.
 func Help(w *resp.Writer) {
 	w.Help("CONFIG", strings.Split(strings.TrimSpace(`
 GET <pattern> [<pattern> ...]
@@ -43,5 +43,5 @@ SET <setting> <value> [<setting> <value> ...]
 RESETSTAT
     Reset the counters of INFO.
 REWRITE
-    Always an error: there is no configuration file.`), "\n")...)
+    Not supported: settings are not saved to a file.`), "\n")...)
 }

@@ -9,35 +9,37 @@ import (
 	"pingd/kv/engine"
 )
 
-type kind uint8
+// valueKind is the syntax of a setting's value.
+type valueKind uint8
 
 const (
-	number      kind = iota
-	memory           // a number of bytes, may be written 64mb
-	share            // memory, or a percentage of the setting maxmemory
-	yesNo            // yes or no
-	choice           // one of words
-	flags            // letters of notify-keyspace-events
-	buffers          // client-output-buffer-limit
-	savePoints       // seconds and changes, in turn
-	priority         // of a replica: 0 or 100
-	percentiles      // numbers from 0 to 100
-	immutable        // decided by something else
+	kindInteger         valueKind = iota
+	kindMemory                    // a number of bytes, optionally with a unit, such as 64mb
+	kindMemoryOrPercent           // like kindMemory, or a percentage of maxmemory
+	kindBool                      // yes or no
+	kindEnum                      // one of rule.words
+	kindEventFlags                // the letters of notify-keyspace-events
+	kindBufferLimits              // the value of client-output-buffer-limit
+	kindSavePoints                // pairs of seconds and changes
+	kindPriority                  // replica-priority: 0 or 100
+	kindPercentiles               // numbers from 0 to 100
+	kindImmutable                 // only the current value is accepted
 )
 
-// rule describes the permitted values of a setting.
+// rule describes the default and the valid values of a setting.
 type rule struct {
-	kind     kind
-	value    string // default
-	min, max int64  // of numbers
-	words    []string
-	instead  string // of an immutable setting: what to do
+	kind         valueKind
+	defaultValue string
+	min, max     int64    // for the numeric kinds
+	words        []string // for kindEnum
+	hint         string   // for kindImmutable: what to do instead of CONFIG SET
 }
 
-// check returns the value to store, or the error text of Redis.
+// check validates the new value v of a setting whose current value is old. It returns the
+// normalized value, or the reason for the error reply.
 func (r rule) check(old, v string) (value, errText string) {
 	switch r.kind {
-	case share:
+	case kindMemoryOrPercent:
 		if percent, ok := strings.CutSuffix(v, "%"); ok {
 			if n, err := strconv.ParseUint(percent, 10, 8); err != nil || n > 100 {
 				return "", "percentage argument must be less or equal to 100"
@@ -45,37 +47,37 @@ func (r rule) check(old, v string) (value, errText string) {
 			return v, ""
 		}
 		return r.checkNumber(v)
-	case number, memory:
+	case kindInteger, kindMemory:
 		return r.checkNumber(v)
-	case yesNo:
+	case kindBool:
 		v = strings.ToLower(v)
 		if v != "yes" && v != "no" {
 			return "", "argument must be 'yes' or 'no'"
 		}
-	case choice:
+	case kindEnum:
 		v = strings.ToLower(v)
 		if !slices.Contains(r.words, v) {
 			return "", "argument(s) must be one of the following: " + strings.Join(r.words, ", ")
 		}
-	case flags:
-		canon, ok := eventFlags(v)
+	case kindEventFlags:
+		canon, ok := normalizeEventFlags(v)
 		if !ok {
 			return "", "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
 		}
 		v = canon
-	case buffers:
-		return mergeBuffers(old, v)
-	case immutable:
+	case kindBufferLimits:
+		return mergeBufferLimits(old, v)
+	case kindImmutable:
 		if v != old {
-			return "", strings.TrimSuffix("can't set immutable config: "+r.instead, ": ")
+			return "", strings.TrimSuffix("can't set immutable config: "+r.hint, ": ")
 		}
-	case savePoints:
+	case kindSavePoints:
 		points, ok := SavePoints(v)
 		if !ok {
 			return "", "Invalid save parameters"
 		}
-		return joinPoints(points), ""
-	case percentiles:
+		return formatSavePoints(points), ""
+	case kindPercentiles:
 		list, ok := Percentiles(v)
 		if !ok {
 			return "", "latency-tracking-info-percentiles parameters must be numbers between 0.0 and 100.0 inclusive"
@@ -85,24 +87,25 @@ func (r rule) check(old, v string) (value, errText string) {
 			words[i] = strconv.FormatFloat(p, 'f', -1, 64)
 		}
 		return strings.Join(words, " "), ""
-	case priority:
+	case kindPriority:
 		if v != "0" && v != "100" {
-			return "", "pingd knows 0 (this node leads only while no other can) and 100; pingd transfer NAME chooses a leader"
+			return "", "pingd supports only 0 (this node leads only if no other node can) and 100; use pingd transfer NAME to choose a leader"
 		}
 	}
 	return v, ""
 }
 
 func (r rule) checkNumber(v string) (value, errText string) {
-	n, ok := int64(0), false
-	if r.kind != number {
-		if n, ok = engine.ParseBytes(v); !ok {
-			return "", "argument must be a memory value"
-		}
-	} else {
+	var n int64
+	if r.kind == kindInteger {
 		var err error
 		if n, err = strconv.ParseInt(v, 10, 64); err != nil {
 			return "", "argument couldn't be parsed into an integer"
+		}
+	} else {
+		var ok bool
+		if n, ok = engine.ParseBytes(v); !ok {
+			return "", "argument must be a memory value"
 		}
 	}
 	if n < r.min || n > r.max {
@@ -111,22 +114,22 @@ func (r rule) checkNumber(v string) (value, errText string) {
 	return strconv.FormatInt(n, 10), ""
 }
 
-// SavePoint is one pair of the setting save: a file is written once the latest is that old and
-// that many keys have changed.
+// SavePoint is one pair in the setting save. An RDB file is written when the previous file is at
+// least After old and there have been at least Changes changes.
 type SavePoint struct {
 	After   time.Duration
 	Changes int64
 }
 
-// SavePoints returns the points in the value of the setting save.
+// SavePoints parses the value of the setting save.
 func SavePoints(v string) (points []SavePoint, ok bool) {
-	f := strings.Fields(v)
-	if len(f)%2 != 0 {
+	fields := strings.Fields(v)
+	if len(fields)%2 != 0 {
 		return nil, false
 	}
-	for i := 0; i < len(f); i += 2 {
-		seconds, err := strconv.ParseInt(f[i], 10, 32)
-		changes, err2 := strconv.ParseInt(f[i+1], 10, 32)
+	for i := 0; i < len(fields); i += 2 {
+		seconds, err := strconv.ParseInt(fields[i], 10, 32)
+		changes, err2 := strconv.ParseInt(fields[i+1], 10, 32)
 		if err != nil || err2 != nil || seconds < 1 || changes < 0 {
 			return nil, false
 		}
@@ -135,7 +138,7 @@ func SavePoints(v string) (points []SavePoint, ok bool) {
 	return points, true
 }
 
-// Percentiles returns the numbers in the value of latency-tracking-info-percentiles.
+// Percentiles parses the value of the setting latency-tracking-info-percentiles.
 func Percentiles(v string) (list []float64, ok bool) {
 	for word := range strings.FieldsSeq(v) {
 		p, err := strconv.ParseFloat(word, 64)
@@ -147,7 +150,7 @@ func Percentiles(v string) (list []float64, ok bool) {
 	return list, true
 }
 
-func joinPoints(points []SavePoint) string {
+func formatSavePoints(points []SavePoint) string {
 	b := make([]string, 0, 2*len(points))
 	for _, p := range points {
 		b = append(b, strconv.Itoa(int(p.After/time.Second)), strconv.FormatInt(p.Changes, 10))
@@ -155,9 +158,9 @@ func joinPoints(points []SavePoint) string {
 	return strings.Join(b, " ")
 }
 
-// eventFlags returns the letters of notify-keyspace-events in Redis's order with A
-// for all classes; ok is false if one is unknown.
-func eventFlags(v string) (canonical string, ok bool) {
+// normalizeEventFlags returns a value of notify-keyspace-events as Redis reports it: in a fixed
+// order, and with A in place of the complete set of classes. ok is false if a letter is unknown.
+func normalizeEventFlags(v string) (canonical string, ok bool) {
 	const classes = "g$lshzxetd" // all classes in A, including module events (d)
 	if strings.Trim(v, classes+"AKEmn") != "" {
 		return "", false
@@ -183,28 +186,30 @@ func eventFlags(v string) (canonical string, ok bool) {
 	return b.String(), true
 }
 
-// Limit is one class of client-output-buffer-limit: a client is disconnected once its pending
-// output exceeds Hard bytes, or Soft bytes for SoftSeconds. 0 = no limit.
+// Limit is the client-output-buffer-limit for one class of clients. A client is disconnected when
+// its pending output exceeds Hard bytes, or stays above Soft bytes for SoftSeconds. 0 means no
+// limit.
 type Limit struct{ Hard, Soft, SoftSeconds int64 }
 
 // BufferLimit returns the limit of a class (normal, slave or pubsub) from the
 // value of client-output-buffer-limit.
 func BufferLimit(value, class string) Limit {
-	f := strings.Fields(value)
-	for i := 0; i+3 < len(f); i += 4 {
-		if f[i] != class {
+	fields := strings.Fields(value)
+	for i := 0; i+3 < len(fields); i += 4 {
+		if fields[i] != class {
 			continue
 		}
-		hard, _ := engine.ParseBytes(f[i+1])
-		soft, _ := engine.ParseBytes(f[i+2])
-		seconds, _ := engine.ParseBytes(f[i+3])
+		hard, _ := engine.ParseBytes(fields[i+1])
+		soft, _ := engine.ParseBytes(fields[i+2])
+		seconds, _ := engine.ParseBytes(fields[i+3])
 		return Limit{hard, soft, seconds}
 	}
 	return Limit{}
 }
 
-// mergeBuffers returns old with the classes in v replaced.
-func mergeBuffers(old, v string) (value, errText string) {
+// mergeBufferLimits returns the limits in old, with the classes that v mentions replaced. Both
+// consist of groups of four words: class, hard limit, soft limit and seconds.
+func mergeBufferLimits(old, v string) (value, errText string) {
 	fields, changes := strings.Fields(old), strings.Fields(v)
 	if len(changes)%4 != 0 || len(changes) == 0 {
 		return "", "Wrong number of arguments in buffer limit configuration."

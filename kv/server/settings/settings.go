@@ -11,7 +11,7 @@ import (
 	"pingd/kv/resp/glob"
 )
 
-// Table has the settings of one server. It is safe for concurrent use.
+// Table holds the settings of one node. It is safe for concurrent use.
 type Table struct {
 	onChange func(name, value string)
 
@@ -19,12 +19,12 @@ type Table struct {
 	values map[string]string // by name, never by alias
 }
 
-// New returns a table with the defaults. ConfigSet calls onChange, unless it is nil, for each value
-// after all of them have been stored.
+// New returns a table with the default values. After ConfigSet has stored all values of a command,
+// it calls onChange for each of them. onChange may be nil.
 func New(onChange func(name, value string)) *Table {
 	t := &Table{onChange: onChange, values: make(map[string]string, len(rules))}
 	for name, r := range rules {
-		t.values[name] = r.value
+		t.values[name] = r.defaultValue
 	}
 	return t
 }
@@ -52,7 +52,8 @@ func (t *Table) match(patterns [][]byte) []pair {
 	return found
 }
 
-// hidden are settings for tests of Redis, which CONFIG GET gives only by their full name.
+// hidden lists settings that exist for Redis's test suite. CONFIG GET returns them only when asked
+// for their exact name.
 var hidden = []string{"key-load-delay", "rdb-key-save-delay"}
 
 func matchAny(patterns [][]byte, name string) bool {
@@ -71,10 +72,10 @@ func matchAny(patterns [][]byte, name string) bool {
 func (t *Table) Get(name string) string {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.values[canonical(name)]
+	return t.values[canonicalName(name)]
 }
 
-// Int returns the value of a numeric setting, 0 for others.
+// Int returns the value of a numeric setting, or 0 if the value is not a number.
 func (t *Table) Int(name string) int64 {
 	n, err := strconv.ParseInt(t.Get(name), 10, 64)
 	if err != nil {
@@ -83,7 +84,7 @@ func (t *Table) Int(name string) int64 {
 	return n
 }
 
-// Share returns the bytes of a setting that may be a percentage of maxmemory.
+// Share returns the value, in bytes, of a setting that may be given as a percentage of maxmemory.
 func (t *Table) Share(name string) int64 {
 	if percent, ok := strings.CutSuffix(t.Get(name), "%"); ok {
 		n, _ := strconv.ParseInt(percent, 10, 64)
@@ -92,7 +93,8 @@ func (t *Table) Share(name string) int64 {
 	return t.Int(name)
 }
 
-// Preset sets the value of an existing setting without checks, for values of flags.
+// Preset sets an initial value that comes from pingd's flags. It neither validates the value nor
+// calls onChange, and it panics if the setting does not exist.
 func (t *Table) Preset(name, value string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -102,22 +104,22 @@ func (t *Table) Preset(name, value string) {
 	t.values[name] = value
 }
 
-// set stores all values or, on an error, none (CONFIG SET). The text of the error is the reply
-// of Redis.
+// set stores all of the values or, if one is invalid, none. The text of the error is the reply to
+// CONFIG SET.
 func (t *Table) set(pairs []pair) error {
 	checked := make([]pair, 0, len(pairs))
 	for _, p := range pairs {
-		name := canonical(p.name)
+		name := canonicalName(p.name)
 		r, ok := rules[name]
 		if !ok {
 			return fmt.Errorf("ERR Unknown option or number of arguments for CONFIG SET - '%.128s'", p.name)
 		}
 		if slices.ContainsFunc(checked, func(c pair) bool { return c.name == name }) {
-			return failed(p.name, "duplicate parameter")
+			return setError(p.name, "duplicate parameter")
 		}
 		value, errText := r.check(t.Get(name), p.value)
 		if errText != "" {
-			return failed(p.name, errText)
+			return setError(p.name, errText)
 		}
 		checked = append(checked, pair{name, value})
 	}
@@ -134,11 +136,12 @@ func (t *Table) set(pairs []pair) error {
 	return nil
 }
 
-func failed(name, reason string) error {
+func setError(name, reason string) error {
 	return fmt.Errorf("ERR CONFIG SET failed (possibly related to argument '%.128s') - %s", name, reason)
 }
 
-func canonical(name string) string {
+// canonicalName converts name to lower case and resolves an alias.
+func canonicalName(name string) string {
 	name = strings.ToLower(name)
 	if to, ok := aliases[name]; ok {
 		return to

@@ -6,7 +6,7 @@ func TestEvents(t *testing.T) {
 	for in, want := range map[string]string{
 		"": "", "KEA": "AKE", "Kg": "gK", "Eg$lshzxetd": "AE", "xE": "xE", "KEAmn": "AKEmn", "Kq": "!", "A": "A",
 	} {
-		got, ok := eventFlags(in)
+		got, ok := normalizeEventFlags(in)
 		if !ok {
 			got = "!"
 		}
@@ -41,8 +41,8 @@ func TestBufferLimits(t *testing.T) {
 // Every default satisfies its own rule, and every alias refers to a setting.
 func TestRules(t *testing.T) {
 	for name, r := range rules {
-		if got, problem := r.check(r.value, r.value); problem != "" || got != r.value {
-			t.Errorf("%s: default %q becomes %q: %s", name, r.value, got, problem)
+		if got, problem := r.check(r.defaultValue, r.defaultValue); problem != "" || got != r.defaultValue {
+			t.Errorf("%s: default %q becomes %q: %s", name, r.defaultValue, got, problem)
 		}
 	}
 	for alias, name := range aliases {

@@ -1,17 +1,17 @@
-// Package tracking invalidates what clients have cached after a change of the key (Redis
-// command CLIENT TRACKING, client-side caching).
+// Package tracking implements client-side caching (CLIENT TRACKING). It remembers which clients may
+// have cached which keys, and sends them invalidation messages when the keys change.
 //
 //	conn ── Begin(keys to read) ──────────────> Table: key ─> trackers
 //	     <─ replies are written, End ─────────  messages held meanwhile follow
 //	log entry applied ── Changed(events) ─────> Table ──> trackers of the key, and
 //	                                                      of its prefixes (BCAST)
 //
-// Every node applies every log entry, so it does not matter which node received a write. A
-// key is recorded before it is read, and messages about later changes follow the reply: a
-// client never gets an invalidation before the value that it invalidates. When this node may
-// have missed changes (no leader, a new leader, data replaced by a snapshot), it invalidates
-// everything.
+// Every node applies every log entry, so it does not matter which node received a write. A key is
+// recorded before it is read, so no later change is missed. Invalidations are held back until the
+// reply to the read has been written, so a client never receives an invalidation before the value
+// that it invalidates. Whenever this node may have missed changes (it has no leader or a new
+// leader, or a snapshot has replaced its data), it invalidates all keys.
 //
-// A follower may get a reply from the leader that contains a write which the follower has not
-// applied yet. Then the client gets one needless message, but never one too few.
+// A follower may relay a reply from the leader that reflects a write that the follower has not
+// applied yet. The client then receives an unnecessary invalidation, which is harmless.
 package tracking

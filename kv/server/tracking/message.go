@@ -1,19 +1,15 @@
 package tracking
 
 import (
-	"strings"
-
 	"pingd/kv/resp"
 )
 
-func equalFold(a, b string) bool { return strings.EqualFold(a, b) }
-
-// invalidateChannel is the channel of messages for a RESP2 connection, which is the target of REDIRECT.
+// invalidateChannel is the channel on which a RESP2 connection receives redirected invalidations.
 const invalidateChannel = "__redis__:invalidate"
 
-// invalidate returns the message for a RESP3 connection, encoded for Client.Push. nil keys
-// mean all keys.
-func invalidate(keys []string) []byte {
+// pushMessage returns the invalidation for a RESP3 connection, encoded for Client.Push. A nil slice
+// invalidates all keys.
+func pushMessage(keys []string) []byte {
 	b := append([]byte(nil), "*2\r\n$10\r\ninvalidate\r\n"...)
 	if keys == nil {
 		return append(b, "_\r\n"...)
@@ -21,8 +17,9 @@ func invalidate(keys []string) []byte {
 	return appendKeys(b, keys)
 }
 
-// channelMessage returns the message for a RESP2 connection. As in Redis the null has the
-// form of the protocol that the tracking connection uses.
+// channelMessage returns the invalidation for a RESP2 connection. As in Redis, the encoding of the
+// null for "all keys" depends on the protocol of the tracking connection, which resp3 gives, and
+// not on the protocol of the receiver.
 func channelMessage(keys []string, resp3 bool) []byte {
 	b := append([]byte(nil), "*3\r\n$7\r\nmessage\r\n"...)
 	b = resp.AppendBulkString(b, invalidateChannel)
@@ -43,9 +40,8 @@ func appendKeys(b []byte, keys []string) []byte {
 	return b
 }
 
-// redirectBroken returns the message for a RESP3 connection whose target of REDIRECT has
-// ended.
-func redirectBroken(id int64) []byte {
+// redirectBrokenMessage tells a RESP3 connection that the target of its REDIRECT has disconnected.
+func redirectBrokenMessage(id int64) []byte {
 	b := append([]byte(nil), "*2\r\n$21\r\ntracking-redir-broken\r\n"...)
 	return resp.AppendInt(b, id)
 }

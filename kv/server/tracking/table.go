@@ -12,31 +12,31 @@ import (
 	"pingd/kv/engine/keyspace"
 )
 
-// Table records which clients of a node may have cached which keys. Create it with NewTable;
-// it is safe for concurrent use. Its lock is taken before those of connections.
+// Table records which clients of a node may have cached which keys. Create it with NewTable. It is
+// safe for concurrent use. Its lock is acquired before the locks of connections.
 type Table struct {
-	find func(id int64) (Client, bool)
-	on   atomic.Int64 // number of trackers; 0 makes all methods cheap
-	max  atomic.Int64 // keys; 0 = no limit
+	findClient  func(id int64) (Client, bool)
+	numTrackers atomic.Int64 // len(trackers); while it is 0, writes take no lock
+	maxKeys     atomic.Int64 // 0 means no limit
 
-	mu       sync.Mutex
-	trackers map[*Tracker]struct{} // with tracking on
-	keys     map[string]*tracked
-	items    int                              // keys times their trackers
-	prefixes map[string]map[*Tracker]struct{} // BCAST
-	sorted   []string                         // names of prefixes
+	mu             sync.Mutex
+	trackers       map[*Tracker]struct{} // the trackers that have tracking on
+	keys           map[string]*trackedKey
+	items          int                              // the number of (key, tracker) pairs
+	prefixes       map[string]map[*Tracker]struct{} // the trackers in BCAST mode, by prefix
+	sortedPrefixes []string                         // the keys of prefixes
 }
 
-// tracked is a key that clients may have cached.
-type tracked struct {
+// trackedKey is a key that clients may have cached.
+type trackedKey struct {
 	name     string
 	trackers []*Tracker
 }
 
-// NewTable returns an empty table. find returns the connection with an ID.
+// NewTable returns an empty table. find looks up a connection by its client ID.
 func NewTable(find func(id int64) (Client, bool)) *Table {
 	return &Table{
-		find: find, trackers: map[*Tracker]struct{}{}, keys: map[string]*tracked{},
+		findClient: find, trackers: map[*Tracker]struct{}{}, keys: map[string]*trackedKey{},
 		prefixes: map[string]map[*Tracker]struct{}{},
 	}
 }
@@ -46,116 +46,123 @@ func (t *Table) NewTracker(id int64, self Client) *Tracker {
 	return &Tracker{table: t, id: id, self: self}
 }
 
+// client returns the connection with the given ID, or nil.
 func (t *Table) client(id int64) Client {
-	if c, ok := t.find(id); ok {
+	if c, ok := t.findClient(id); ok {
 		return c
 	}
 	return nil
 }
 
-// SetMax limits the number of recorded keys (tracking-table-max-keys); 0 = no limit.
+// SetMax limits the number of recorded keys (tracking-table-max-keys). 0 means no limit.
 func (t *Table) SetMax(n int64) {
-	t.max.Store(n)
+	t.maxKeys.Store(n)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.evict()
 }
 
-// Counts are the figures of INFO.
+// Counts holds the tracking statistics that INFO reports.
 type Counts struct{ Clients, Keys, Items, Prefixes int }
 
-// Counts returns the current figures.
+// Counts returns the current statistics.
 func (t *Table) Counts() Counts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return Counts{len(t.trackers), len(t.keys), t.items, len(t.prefixes)}
+	return Counts{Clients: len(t.trackers), Keys: len(t.keys), Items: t.items, Prefixes: len(t.prefixes)}
 }
 
-func (t *Table) turnOn(r *Tracker, o options) {
+// turnOn enables tracking or changes its options. New prefixes are added to the existing ones.
+func (t *Table) turnOn(tracker *Tracker, o options) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !r.on {
-		r.on = true
-		r.keys = map[*tracked]struct{}{}
-		t.trackers[r] = struct{}{}
-		t.on.Add(1)
+	if !tracker.on {
+		tracker.on = true
+		tracker.keys = map[*trackedKey]struct{}{}
+		t.trackers[tracker] = struct{}{}
+		t.numTrackers.Add(1)
 	}
-	asked := o.prefixes
-	o.prefixes = r.opt.prefixes
-	r.opt, r.broken = o, false
-	if o.bCast {
-		r.addPrefixes(asked)
-		for _, p := range r.opt.prefixes {
+	requested := o.prefixes
+	o.prefixes = tracker.opt.prefixes
+	tracker.opt, tracker.redirectBroken = o, false
+	if o.broadcast {
+		tracker.addPrefixes(requested)
+		for _, p := range tracker.opt.prefixes {
 			if t.prefixes[p] == nil {
 				t.prefixes[p] = map[*Tracker]struct{}{}
-				at, _ := slices.BinarySearch(t.sorted, p)
-				t.sorted = slices.Insert(t.sorted, at, p)
+				at, _ := slices.BinarySearch(t.sortedPrefixes, p)
+				t.sortedPrefixes = slices.Insert(t.sortedPrefixes, at, p)
 			}
-			t.prefixes[p][r] = struct{}{}
+			t.prefixes[p][tracker] = struct{}{}
 		}
 	}
 }
 
-// TurnOff ends tracking for r. It must be called at the end of the connection too.
-func (t *Table) TurnOff(r *Tracker) {
-	if !r.on {
+// TurnOff disables tracking for a connection. It must also be called when the connection closes.
+func (t *Table) TurnOff(tracker *Tracker) {
+	if !tracker.on {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.on.Add(-1)
-	delete(t.trackers, r)
-	for k := range r.keys {
-		if k.trackers = slices.DeleteFunc(k.trackers, func(o *Tracker) bool { return o == r }); len(k.trackers) == 0 {
+	t.numTrackers.Add(-1)
+	delete(t.trackers, tracker)
+	for k := range tracker.keys {
+		k.trackers = slices.DeleteFunc(k.trackers, func(other *Tracker) bool { return other == tracker })
+		if len(k.trackers) == 0 {
 			delete(t.keys, k.name)
 		}
 	}
-	t.items -= len(r.keys)
-	for _, p := range r.opt.prefixes {
-		if delete(t.prefixes[p], r); len(t.prefixes[p]) == 0 {
+	t.items -= len(tracker.keys)
+	for _, p := range tracker.opt.prefixes {
+		delete(t.prefixes[p], tracker)
+		if len(t.prefixes[p]) == 0 {
 			delete(t.prefixes, p)
-			at, _ := slices.BinarySearch(t.sorted, p)
-			t.sorted = slices.Delete(t.sorted, at, at+1)
+			at, _ := slices.BinarySearch(t.sortedPrefixes, p)
+			t.sortedPrefixes = slices.Delete(t.sortedPrefixes, at, at+1)
 		}
 	}
-	r.on, r.opt, r.keys, r.broken, r.caching = false, options{}, nil, false, false
-	r.busy, r.held, r.size = false, nil, 0
+	tracker.on = false
+	tracker.opt = options{}
+	tracker.keys = nil
+	tracker.redirectBroken = false
+	tracker.caching = false
+	tracker.stopHolding()
 }
 
-// begin marks r as busy and records its keys.
-func (t *Table) begin(r *Tracker, keys []string) {
+// beginRead records keys for a tracker and starts to hold back its messages.
+func (t *Table) beginRead(tracker *Tracker, keys []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r.busy = true
+	tracker.holding = true
 	for _, name := range keys {
 		k := t.keys[name]
 		if k == nil {
-			k = &tracked{name: name}
+			k = &trackedKey{name: name}
 			t.keys[name] = k
 		}
-		if _, has := r.keys[k]; !has {
-			r.keys[k] = struct{}{}
-			k.trackers = append(k.trackers, r)
+		if _, has := tracker.keys[k]; !has {
+			tracker.keys[k] = struct{}{}
+			k.trackers = append(k.trackers, tracker)
 			t.items++
 		}
 	}
 	t.evict()
 }
 
-func (t *Table) end(r *Tracker) {
+// endRead sends the messages that were held back since beginRead.
+func (t *Table) endRead(tracker *Tracker) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	held := r.held
-	r.busy, r.held, r.size = false, nil, 0
-	for _, m := range held {
-		r.send(m)
+	for _, m := range tracker.stopHolding() {
+		tracker.send(m)
 	}
 }
 
-// evict removes keys in any order while there are too many, and invalidates them as if they
-// had changed.
+// evict removes arbitrary keys until the table is within its limit, and invalidates them as if they
+// had changed. The caller holds t.mu.
 func (t *Table) evict() {
-	limit := t.max.Load()
+	limit := t.maxKeys.Load()
 	if limit == 0 {
 		return
 	}
@@ -167,27 +174,27 @@ func (t *Table) evict() {
 	}
 }
 
-// invalidate notifies the clients that may have cached a key, except by with the option
-// NOLOOP, the client that has changed it.
-func (t *Table) invalidate(name string, by uint64) {
+// invalidate forgets a key and notifies the clients that may have cached it. writer is the ID of
+// the client that changed the key, which is not notified if it uses NOLOOP. The caller holds t.mu.
+func (t *Table) invalidate(name string, writer uint64) {
 	k := t.keys[name]
 	if k == nil {
 		return
 	}
 	delete(t.keys, name)
 	t.items -= len(k.trackers)
-	for _, r := range k.trackers {
-		delete(r.keys, k)
-		if r.opt.noLoop && uint64(r.id) == by {
+	for _, tracker := range k.trackers {
+		delete(tracker.keys, k)
+		if tracker.opt.noLoop && uint64(tracker.id) == writer {
 			continue
 		}
-		r.notify(message{keys: []string{name}})
+		tracker.notify(message{keys: []string{name}})
 	}
 }
 
-// Changed handles the keyspace events of a log entry.
+// Changed invalidates the keys that a log entry has changed.
 func (t *Table) Changed(events []engine.Event) {
-	if t.on.Load() == 0 {
+	if t.numTrackers.Load() == 0 {
 		return
 	}
 	t.mu.Lock()
@@ -199,14 +206,15 @@ func (t *Table) Changed(events []engine.Event) {
 			t.invalidate(string(e.Key), e.Client)
 		}
 	}
-	for _, prefix := range t.sorted {
+	for _, prefix := range t.sortedPrefixes {
 		t.broadcast(prefix, t.prefixes[prefix], events)
 	}
 }
 
-// broadcast notifies the clients with a prefix of all its changed keys in one message.
+// broadcast sends each tracker of a prefix one message with all changed keys that have the prefix.
+// The caller holds t.mu.
 func (t *Table) broadcast(prefix string, trackers map[*Tracker]struct{}, events []engine.Event) {
-	by := map[string]uint64{} // by key: the client that has changed it, 0 if several have
+	writers := map[string]uint64{} // by key: the client that changed it, or 0 if several did
 	var keys []string
 	for i := range events {
 		e := &events[i]
@@ -214,34 +222,36 @@ func (t *Table) broadcast(prefix string, trackers map[*Tracker]struct{}, events 
 			continue
 		}
 		name := string(e.Key)
-		if was, seen := by[name]; !seen {
+		if was, seen := writers[name]; !seen {
 			keys = append(keys, name)
-			by[name] = e.Client
+			writers[name] = e.Client
 		} else if was != e.Client {
-			by[name] = 0
+			writers[name] = 0
 		}
 	}
 	if len(keys) == 0 {
 		return
 	}
 	slices.Sort(keys)
+	// pingd's own keys are hidden from some clients.
 	mayHide := slices.ContainsFunc(keys, func(k string) bool { return strings.HasPrefix(k, keyspace.StatePrefix) })
-	for r := range trackers {
-		mine := keys
-		if r.opt.noLoop || mayHide {
-			mine = slices.DeleteFunc(slices.Clone(keys), func(k string) bool {
-				return r.opt.noLoop && by[k] == uint64(r.id) || mayHide && !r.self.Sees([]byte(k))
+	for tracker := range trackers {
+		visible := keys
+		if tracker.opt.noLoop || mayHide {
+			visible = slices.DeleteFunc(slices.Clone(keys), func(k string) bool {
+				ownWrite := tracker.opt.noLoop && writers[k] == uint64(tracker.id)
+				return ownWrite || (mayHide && !tracker.self.Sees([]byte(k)))
 			})
 		}
-		if len(mine) > 0 {
-			r.notify(message{keys: mine})
+		if len(visible) > 0 {
+			tracker.notify(message{keys: visible})
 		}
 	}
 }
 
 // Flush invalidates all keys for every client.
 func (t *Table) Flush() {
-	if t.on.Load() == 0 {
+	if t.numTrackers.Load() == 0 {
 		return
 	}
 	t.mu.Lock()
@@ -250,9 +260,9 @@ func (t *Table) Flush() {
 }
 
 func (t *Table) flush() {
-	t.keys, t.items = map[string]*tracked{}, 0
-	for _, r := range slices.SortedFunc(maps.Keys(t.trackers), func(a, b *Tracker) int { return cmp.Compare(a.id, b.id) }) {
-		clear(r.keys)
-		r.notify(message{})
+	t.keys, t.items = map[string]*trackedKey{}, 0
+	for _, tracker := range slices.SortedFunc(maps.Keys(t.trackers), func(a, b *Tracker) int { return cmp.Compare(a.id, b.id) }) {
+		clear(tracker.keys)
+		tracker.notify(message{})
 	}
 }

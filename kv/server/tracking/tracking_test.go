@@ -255,7 +255,7 @@ func TestMessagesWaitForTheReply(t *testing.T) {
 	nd.want(t, 1, "invalidate _")
 	// The memory of held messages is limited.
 	var keys []string
-	for i := range 2 * maxHeld / 1000 {
+	for i := range 2 * maxHeldBytes / 1000 {
 		keys = append(keys, fmt.Sprint(i, strings.Repeat("x", 1000)))
 	}
 	r.Begin(keys)
