@@ -12,18 +12,18 @@ import (
 
 func noObserver(int, time.Duration, error) {}
 
-// waiter is a visitor that receives its outcome through a channel.
-type waiter struct {
+// channelVisitor is a visitor that receives its outcome through a channel.
+type channelVisitor struct {
 	*visit
 	outcome chan outcome // holds one
 }
 
-func (w *waiter) done(_ *visit, o outcome, _ time.Time) { w.outcome <- o }
+func (w *channelVisitor) done(_ *visit, o outcome, _ time.Time) { w.outcome <- o }
 
-func (w *waiter) flush() {}
+func (w *channelVisitor) flush() {}
 
-func visitOf(token string, patience time.Duration) *waiter {
-	w := &waiter{outcome: make(chan outcome, 1)}
+func visitOf(token string, patience time.Duration) *channelVisitor {
+	w := &channelVisitor{outcome: make(chan outcome, 1)}
 	w.visit = &visit{token: token, deadline: time.Now().Add(patience), visitor: w}
 	return w
 }
@@ -32,7 +32,7 @@ func visitOf(token string, patience time.Duration) *waiter {
 func TestWaitingVisitsShareACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var inFlight, most atomic.Int32
-		store := &memory{before: func(context.Context, []string) error {
+		store := &memoryStore{before: func(context.Context, []string) error {
 			most.Store(max(most.Load(), inFlight.Add(1)))
 			time.Sleep(10 * time.Millisecond) // fake time: how long a commit takes
 			inFlight.Add(-1)
@@ -41,7 +41,7 @@ func TestWaitingVisitsShareACall(t *testing.T) {
 		b := newBatcher(store, "hits", 1000, 1000, noObserver)
 		ctx, cancel := context.WithCancel(t.Context())
 		go b.run(ctx)
-		var visits []*waiter
+		var visits []*channelVisitor
 		join := func(n int) {
 			for range n {
 				v := visitOf(fmt.Sprint(len(visits)), time.Second)
@@ -52,7 +52,7 @@ func TestWaitingVisitsShareACall(t *testing.T) {
 			}
 		}
 		join(1)
-		synctest.Wait() // its call is under way
+		synctest.Wait() // its call is in flight
 		join(100)
 		start := time.Now()
 		for i, v := range visits {
@@ -73,9 +73,9 @@ func TestWaitingVisitsShareACall(t *testing.T) {
 
 func TestBatchesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &memory{}
+		store := &memoryStore{}
 		b := newBatcher(store, "hits", 10, 4, noObserver)
-		var visits []*waiter
+		var visits []*channelVisitor
 		for i := range 10 {
 			visits = append(visits, visitOf(fmt.Sprint(i), time.Second))
 			if _, err := b.add(visits[i].visit); err != nil {
@@ -108,13 +108,13 @@ func TestBatchesAreBounded(t *testing.T) {
 // A call may take until the latest deadline of its visits.
 func TestCallEndsWithItsLastVisitor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &memory{before: func(ctx context.Context, _ []string) error {
+		store := &memoryStore{before: func(ctx context.Context, _ []string) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}}
 		b := newBatcher(store, "hits", 10, 10, noObserver)
 		short, long := visitOf("a", time.Second), visitOf("b", 3*time.Second)
-		for _, v := range []*waiter{short, long} {
+		for _, v := range []*channelVisitor{short, long} {
 			if _, err := b.add(v.visit); err != nil {
 				t.Fatal(err)
 			}
@@ -135,7 +135,7 @@ func TestCallEndsWithItsLastVisitor(t *testing.T) {
 func TestWithdraw(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
-		store := &memory{before: func(context.Context, []string) error { <-release; return nil }}
+		store := &memoryStore{before: func(context.Context, []string) error { <-release; return nil }}
 		b := newBatcher(store, "hits", 10, 10, noObserver)
 		ctx, cancel := context.WithCancel(t.Context())
 		go b.run(ctx)
@@ -162,9 +162,9 @@ func TestWithdraw(t *testing.T) {
 	})
 }
 
-func TestEndFailsThoseThatWait(t *testing.T) {
+func TestStopFailsWaitingVisits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &memory{before: func(ctx context.Context, _ []string) error { <-ctx.Done(); return ctx.Err() }}
+		store := &memoryStore{before: func(ctx context.Context, _ []string) error { <-ctx.Done(); return ctx.Err() }}
 		b := newBatcher(store, "hits", 10, 1, noObserver)
 		ctx, cancel := context.WithCancel(t.Context())
 		go b.run(ctx)
@@ -185,7 +185,7 @@ func TestEndFailsThoseThatWait(t *testing.T) {
 
 // BenchmarkBatch measures the cost of a visit without HTTP and the store.
 func BenchmarkBatch(b *testing.B) {
-	batch := newBatcher(nothing{}, "hits", 1<<16, 1024, noObserver)
+	batch := newBatcher(instantStore{}, "hits", 1<<16, 1024, noObserver)
 	ctx, cancel := context.WithCancel(b.Context())
 	go batch.run(ctx)
 	b.ReportAllocs()
@@ -204,9 +204,9 @@ func BenchmarkBatch(b *testing.B) {
 	<-batch.finished
 }
 
-// nothing is an Incrementer that returns at once.
-type nothing struct{}
+// instantStore is an Incrementer that returns at once.
+type instantStore struct{}
 
-func (nothing) Incr(_ context.Context, _ string, tokens []string) ([]int64, error) {
+func (instantStore) Incr(_ context.Context, _ string, tokens []string) ([]int64, error) {
 	return make([]int64, len(tokens)), nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestConfigIsChecked(t *testing.T) {
-	valid := func() Config { return Config{Listener: newPipes(), Store: nothing{}} }
+	valid := func() Config { return Config{Listener: newPipeListener(), Store: instantStore{}} }
 	for _, tc := range []struct {
 		name   string
 		mutate func(*Config)
@@ -65,7 +65,7 @@ pingd_counter_waiting 0
 			"pingd_counter_visits_total", "pingd_counter_waiting"); err != nil {
 			t.Error(err)
 		}
-		if _, err := New(Config{Listener: newPipes(), Store: nothing{}, Metrics: reg}); err == nil {
+		if _, err := New(Config{Listener: newPipeListener(), Store: instantStore{}, Metrics: reg}); err == nil {
 			t.Error("metrics registered twice without an error")
 		}
 	})

@@ -20,9 +20,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// talk sends bytes over a new connection and returns the responses, until the counter
-// closes or the given number of them has come.
-func talk(t *testing.T, addr, send string, answers int) (got []string, closed bool) {
+// exchangeRaw sends bytes over a new connection. It returns the responses when the given number has
+// arrived or the counter closes the connection.
+func exchangeRaw(t *testing.T, addr, send string, answers int) (got []string, closed bool) {
 	t.Helper()
 	conn := testkit.Dial(t, addr)
 	defer conn.Close()
@@ -30,7 +30,7 @@ func talk(t *testing.T, addr, send string, answers int) (got []string, closed bo
 	go io.WriteString(conn, send)
 	in := bufio.NewReader(conn)
 	for range answers {
-		status, _, err := readAnswer(in, strings.HasPrefix(send, "HEAD"))
+		status, _, err := readResponse(in, strings.HasPrefix(send, "HEAD"))
 		if err != nil {
 			t.Errorf("%.60q: after %q: %v", send, got, err)
 			return got, true
@@ -44,8 +44,8 @@ func talk(t *testing.T, addr, send string, answers int) (got []string, closed bo
 	return got, errors.Is(err, io.EOF)
 }
 
-// readAnswer returns a response as "200 1", with " close" if the connection ends.
-func readAnswer(in *bufio.Reader, head bool) (string, *http.Response, error) {
+// readResponse returns a response as "200 1", with " close" if the connection ends.
+func readResponse(in *bufio.Reader, head bool) (string, *http.Response, error) {
 	method := "GET"
 	if head {
 		method = "HEAD"
@@ -108,7 +108,7 @@ func TestConversations(t *testing.T) {
 			// A real socket sends a reset if it is closed with unread bytes.
 			testkit.InBothTiers(t, func(t *testing.T) {
 				c := start(t, Config{Grace: time.Millisecond, VisitTimeout: testkit.Patience})
-				got, closed := talk(t, c.Addr().String(), tc.send, len(tc.want))
+				got, closed := exchangeRaw(t, c.Addr().String(), tc.send, len(tc.want))
 				if strings.Join(got, "|") != strings.Join(tc.want, "|") {
 					t.Errorf("answers %q, want %q", got, tc.want)
 				}
@@ -138,8 +138,8 @@ func numbers(n int) (list []string) {
 	return list
 }
 
-// Every response has these fields.
-func TestFieldsOfAnswers(t *testing.T) {
+// Every response has these headers.
+func TestResponseHeaders(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := start(t, Config{})
 		for _, path := range []string{"/", "/healthz", "/nowhere"} {
@@ -158,20 +158,20 @@ func TestFieldsOfAnswers(t *testing.T) {
 	})
 }
 
-// pipes is a listener with in-memory connections, for tests in fake time. Writes block
+// pipeListener is a listener with in-memory connections, for tests in fake time. Writes block
 // until they are read.
-type pipes struct {
+type pipeListener struct {
 	ready  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 	fail   []error // returned first
 }
 
-func newPipes(fail ...error) *pipes {
-	return &pipes{ready: make(chan net.Conn), closed: make(chan struct{}), fail: fail}
+func newPipeListener(fail ...error) *pipeListener {
+	return &pipeListener{ready: make(chan net.Conn), closed: make(chan struct{}), fail: fail}
 }
 
-func (p *pipes) Accept() (net.Conn, error) {
+func (p *pipeListener) Accept() (net.Conn, error) {
 	if len(p.fail) > 0 {
 		err := p.fail[0]
 		p.fail = p.fail[1:]
@@ -185,23 +185,23 @@ func (p *pipes) Accept() (net.Conn, error) {
 	}
 }
 
-func (p *pipes) Close() error {
+func (p *pipeListener) Close() error {
 	p.once.Do(func() { close(p.closed) })
 	return nil
 }
 
-func (p *pipes) Addr() net.Addr { return &net.TCPAddr{} }
+func (p *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-func (p *pipes) dial() net.Conn {
+func (p *pipeListener) dial() net.Conn {
 	here, there := net.Pipe()
 	p.ready <- there
 	return here
 }
 
-// inOwnTime runs a counter in fake time.
-func inOwnTime(t *testing.T, cfg Config, f func(t *testing.T, p *pipes, c *Counter, stop func()), fail ...error) {
+// runInFakeTime runs a counter in fake time.
+func runInFakeTime(t *testing.T, cfg Config, f func(t *testing.T, p *pipeListener, c *Counter, stop func()), fail ...error) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPipes(fail...)
+		p := newPipeListener(fail...)
 		c, stop, done := p.serve(t, cfg)
 		f(t, p, c, stop)
 		stop()
@@ -212,11 +212,11 @@ func inOwnTime(t *testing.T, cfg Config, f func(t *testing.T, p *pipes, c *Count
 }
 
 // serve runs a counter on p until stop; done receives the error of Run.
-func (p *pipes) serve(t *testing.T, cfg Config) (c *Counter, stop func(), done chan error) {
+func (p *pipeListener) serve(t *testing.T, cfg Config) (c *Counter, stop func(), done chan error) {
 	t.Helper()
 	cfg.Listener = p
 	if cfg.Store == nil {
-		cfg.Store = &memory{}
+		cfg.Store = &memoryStore{}
 	}
 	c, err := New(cfg)
 	if err != nil {
@@ -231,11 +231,11 @@ func (p *pipes) serve(t *testing.T, cfg Config) (c *Counter, stop func(), done c
 // ask sends one request on conn.
 func ask(conn net.Conn, path string) (string, *http.Response, error) {
 	go fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: x\r\n\r\n", path)
-	return readAnswer(bufio.NewReader(conn), false)
+	return readResponse(bufio.NewReader(conn), false)
 }
 
-// lives returns how long the counter keeps the connection open.
-func lives(t *testing.T, conn net.Conn) time.Duration {
+// timeUntilClosed returns how long the counter keeps the connection open.
+func timeUntilClosed(t *testing.T, conn net.Conn) time.Duration {
 	t.Helper()
 	begin := time.Now()
 	if n, err := conn.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) {
@@ -246,7 +246,7 @@ func lives(t *testing.T, conn net.Conn) time.Duration {
 
 func near(got, want time.Duration) bool { return got >= want && got <= want+2*sweepMax }
 
-func TestSlowClientsAreLetGo(t *testing.T) {
+func TestSlowClientsAreDisconnected(t *testing.T) {
 	const get = "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 	for _, tc := range []struct {
 		name   string
@@ -263,7 +263,7 @@ func TestSlowClientsAreLetGo(t *testing.T) {
 		{name: "idle after a visit", visits: true, want: idleTimeout},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			inOwnTime(t, Config{}, func(t *testing.T, p *pipes, _ *Counter, _ func()) {
+			runInFakeTime(t, Config{}, func(t *testing.T, p *pipeListener, _ *Counter, _ func()) {
 				conn := p.dial()
 				defer conn.Close()
 				if tc.visits {
@@ -278,7 +278,7 @@ func TestSlowClientsAreLetGo(t *testing.T) {
 					}
 					_, _ = io.WriteString(conn, piece)
 				}
-				if got := lives(t, conn); !near(got, tc.want) {
+				if got := timeUntilClosed(t, conn); !near(got, tc.want) {
 					t.Errorf("closed after %v, want %v", got, tc.want)
 				}
 			})
@@ -288,7 +288,7 @@ func TestSlowClientsAreLetGo(t *testing.T) {
 
 // A client that does not read its response does not delay others, and is disconnected.
 func TestVisitorThatDoesNotRead(t *testing.T) {
-	inOwnTime(t, Config{VisitTimeout: time.Second}, func(t *testing.T, p *pipes, c *Counter, _ func()) {
+	runInFakeTime(t, Config{VisitTimeout: time.Second}, func(t *testing.T, p *pipeListener, c *Counter, _ func()) {
 		deaf := p.dial()
 		defer deaf.Close()
 		_, _ = io.WriteString(deaf, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -297,7 +297,7 @@ func TestVisitorThatDoesNotRead(t *testing.T) {
 		defer other.Close()
 		begin := time.Now()
 		go io.WriteString(other, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-		if a, _, err := readAnswer(bufio.NewReader(other), false); a != "200 2" || time.Since(begin) != 0 {
+		if a, _, err := readResponse(bufio.NewReader(other), false); a != "200 2" || time.Since(begin) != 0 {
 			t.Errorf("the other visitor got %q, %v, after %v", a, err, time.Since(begin))
 		}
 		time.Sleep(c.writeTimeout() + time.Second)
@@ -309,9 +309,9 @@ func TestVisitorThatDoesNotRead(t *testing.T) {
 }
 
 // Without file descriptors the counter waits and tries again.
-func TestConnectionsThatCannotBeTaken(t *testing.T) {
+func TestAcceptErrorsAreRetried(t *testing.T) {
 	none := &net.OpError{Op: "accept", Err: syscall.EMFILE}
-	inOwnTime(t, Config{}, func(t *testing.T, p *pipes, _ *Counter, _ func()) {
+	runInFakeTime(t, Config{}, func(t *testing.T, p *pipeListener, _ *Counter, _ func()) {
 		begin := time.Now()
 		conn := p.dial()
 		defer conn.Close()
@@ -319,7 +319,7 @@ func TestConnectionsThatCannotBeTaken(t *testing.T) {
 			t.Errorf("taken after %v, want three growing pauses", got)
 		}
 		go io.WriteString(conn, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-		if a, _, err := readAnswer(bufio.NewReader(conn), false); a != "200 1" {
+		if a, _, err := readResponse(bufio.NewReader(conn), false); a != "200 1" {
 			t.Errorf("answer %q, %v", a, err)
 		}
 	}, none, none, none)
@@ -328,7 +328,7 @@ func TestConnectionsThatCannotBeTaken(t *testing.T) {
 // A client that disconnects before its visit is sent is not counted.
 func TestVisitorThatLeavesInTime(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		store, begun, release := held()
+		store, begun, release := newHeldStore()
 		c := start(t, Config{Store: store})
 		first := make(chan string, 1)
 		go func() {
@@ -354,8 +354,8 @@ func TestVisitorThatLeavesInTime(t *testing.T) {
 // A connection stays usable after a visit timed out, and the late outcome is discarded.
 func TestConnectionOutlivesAVisitThatWasLate(t *testing.T) {
 	var calls atomic.Int32
-	store := &memory{}
-	inOwnTime(t, Config{VisitTimeout: time.Second, Store: store}, func(t *testing.T, p *pipes, _ *Counter, _ func()) {
+	store := &memoryStore{}
+	runInFakeTime(t, Config{VisitTimeout: time.Second, Store: store}, func(t *testing.T, p *pipeListener, _ *Counter, _ func()) {
 		store.before = func(context.Context, []string) error {
 			if calls.Add(1) == 1 {
 				time.Sleep(4 * time.Second)
@@ -378,15 +378,15 @@ func TestConnectionOutlivesAVisitThatWasLate(t *testing.T) {
 	})
 }
 
-// The buffer for a large head is freed.
-func TestLargeHeadsLeaveNothing(t *testing.T) {
-	inOwnTime(t, Config{}, func(t *testing.T, p *pipes, c *Counter, _ func()) {
+// The buffer that a request with large headers needed is released.
+func TestLargeReadBufferIsReleased(t *testing.T) {
+	runInFakeTime(t, Config{}, func(t *testing.T, p *pipeListener, c *Counter, _ func()) {
 		conn := p.dial()
 		defer conn.Close()
 		in := bufio.NewReader(conn)
 		for _, fill := range []int{10, 3000, 12000, 10} {
 			go fmt.Fprintf(conn, "GET / HTTP/1.1\r\nHost: x\r\nA: %s\r\n\r\n", strings.Repeat("a", fill))
-			if a, _, err := readAnswer(in, false); !strings.HasPrefix(a, "200") {
+			if a, _, err := readResponse(in, false); !strings.HasPrefix(a, "200") {
 				t.Errorf("answer %q, %v", a, err)
 			}
 			synctest.Wait()
@@ -397,16 +397,16 @@ func TestLargeHeadsLeaveNothing(t *testing.T) {
 	})
 }
 
-// A head that is incomplete when the counter stops is still answered.
-func TestStopWaitsForHeadsUnderWay(t *testing.T) {
-	inOwnTime(t, Config{}, func(t *testing.T, p *pipes, _ *Counter, stop func()) {
+// A request that is incomplete when the counter stops still gets its response.
+func TestStopWaitsForIncompleteRequest(t *testing.T) {
+	runInFakeTime(t, Config{}, func(t *testing.T, p *pipeListener, _ *Counter, stop func()) {
 		conn := p.dial()
 		defer conn.Close()
 		_, _ = io.WriteString(conn, "GET / HTTP/1.1\r\nHost: ")
 		stop()
 		time.Sleep(3 * time.Second) // the listener is closed by now
 		go io.WriteString(conn, "x\r\n\r\n")
-		if a, _, err := readAnswer(bufio.NewReader(conn), false); a != "200 1 close" {
+		if a, _, err := readResponse(bufio.NewReader(conn), false); a != "200 1 close" {
 			t.Errorf("answer %q, %v", a, err)
 		}
 	})
@@ -415,7 +415,7 @@ func TestStopWaitsForHeadsUnderWay(t *testing.T) {
 // BenchmarkVisit measures the HTTP cost of a visit over TCP, with 50 clients and a store
 // that takes no time. The work of the clients is included.
 func BenchmarkVisit(b *testing.B) {
-	c, err := New(Config{Listener: testkit.Listen(b), Store: nothing{}})
+	c, err := New(Config{Listener: testkit.Listen(b), Store: instantStore{}})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -450,7 +450,8 @@ func BenchmarkVisit(b *testing.B) {
 	}
 }
 
-// TestSilentConnectionsMakeRoom: connections without visits take no more than their number, and lock nobody out.
+// TestSilentConnectionsMakeRoom: connections that send nothing stay within MaxConns and do not lock
+// out other clients.
 func TestSilentConnectionsMakeRoom(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		r := start(t, Config{MaxConns: 5})
@@ -458,7 +459,7 @@ func TestSilentConnectionsMakeRoom(t *testing.T) {
 			testkit.Dial(t, r.Addr().String())
 			time.Sleep(time.Millisecond) // the oldest connection makes room
 		}
-		if got, _ := talk(t, r.Addr().String(), "GET / HTTP/1.1\r\nHost: h\r\n\r\n", 1); len(got) != 1 || got[0] != "200 1" {
+		if got, _ := exchangeRaw(t, r.Addr().String(), "GET / HTTP/1.1\r\nHost: h\r\n\r\n", 1); len(got) != 1 || got[0] != "200 1" {
 			t.Errorf("a visitor in the crowd got %q", got)
 		}
 		synctest.Wait()

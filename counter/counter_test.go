@@ -20,8 +20,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// memory is an Incrementer that counts each token once, like the store.
-type memory struct {
+// memoryStore is an Incrementer that counts each token once, like the store.
+type memoryStore struct {
 	before func(ctx context.Context, tokens []string) error // called first, unlocked
 
 	mu      sync.Mutex
@@ -30,7 +30,7 @@ type memory struct {
 	next    int64
 }
 
-func (m *memory) Incr(ctx context.Context, _ string, tokens []string) ([]int64, error) {
+func (m *memoryStore) Incr(ctx context.Context, _ string, tokens []string) ([]int64, error) {
 	if m.before != nil {
 		if err := m.before(ctx, tokens); err != nil {
 			return nil, err
@@ -53,25 +53,25 @@ func (m *memory) Incr(ctx context.Context, _ string, tokens []string) ([]int64, 
 	return list, nil
 }
 
-// held returns a store whose calls block until release is closed, and the number of calls
+// newHeldStore returns a store whose calls block until release is closed, and the number of calls
 // that have begun.
-func held() (store *memory, begun *atomic.Int32, release chan struct{}) {
+func newHeldStore() (store *memoryStore, begun *atomic.Int32, release chan struct{}) {
 	begun, release = new(atomic.Int32), make(chan struct{})
-	return &memory{before: func(context.Context, []string) error {
+	return &memoryStore{before: func(context.Context, []string) error {
 		begun.Add(1)
 		<-release
 		return nil
 	}}, begun, release
 }
 
-func (m *memory) batches() int {
+func (m *memoryStore) batches() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.calls)
 }
 
-// running is a counter under test.
-type running struct {
+// testCounter is a counter under test.
+type testCounter struct {
 	*Counter
 	t      *testing.T
 	url    string
@@ -81,11 +81,11 @@ type running struct {
 }
 
 // start runs a counter until the test ends.
-func start(t *testing.T, cfg Config) *running {
+func start(t *testing.T, cfg Config) *testCounter {
 	t.Helper()
 	cfg.Listener = testkit.Listen(t)
 	if cfg.Store == nil {
-		cfg.Store = &memory{}
+		cfg.Store = &memoryStore{}
 	}
 	c, err := New(cfg)
 	if err != nil {
@@ -94,7 +94,7 @@ func start(t *testing.T, cfg Config) *running {
 	ctx, cancel := context.WithCancel(context.Background())
 	transport := simhttp.Transport(t)
 	transport.MaxIdleConnsPerHost = 100
-	r := &running{
+	r := &testCounter{
 		Counter: c, t: t, url: "http://" + c.Addr().String(), stop: cancel, done: make(chan error, 1),
 		client: &http.Client{Transport: transport, Timeout: testkit.Patience},
 	}
@@ -108,7 +108,7 @@ func start(t *testing.T, cfg Config) *running {
 }
 
 // wait returns the error of Run.
-func (r *running) wait() error {
+func (r *testCounter) wait() error {
 	r.t.Helper()
 	select {
 	case err := <-r.done:
@@ -121,7 +121,7 @@ func (r *running) wait() error {
 }
 
 // do sends a request and returns the response with its body.
-func (r *running) do(method, path string, header ...string) (*http.Response, string) {
+func (r *testCounter) do(method, path string, header ...string) (*http.Response, string) {
 	r.t.Helper()
 	resp, body, err := r.try(method, path, header...)
 	if err != nil {
@@ -130,7 +130,7 @@ func (r *running) do(method, path string, header ...string) (*http.Response, str
 	return resp, body
 }
 
-func (r *running) try(method, path string, header ...string) (*http.Response, string, error) {
+func (r *testCounter) try(method, path string, header ...string) (*http.Response, string, error) {
 	req, err := http.NewRequestWithContext(r.t.Context(), method, r.url+path, nil)
 	if err != nil {
 		return nil, "", err
@@ -147,7 +147,7 @@ func (r *running) try(method, path string, header ...string) (*http.Response, st
 	return resp, string(body), err
 }
 
-func TestWhatCounts(t *testing.T) {
+func TestWhichRequestsAreCounted(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := start(t, Config{})
 		for _, tc := range []struct {
@@ -190,7 +190,7 @@ func TestWhatCounts(t *testing.T) {
 
 func TestIdempotencyKey(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		store := &memory{}
+		store := &memoryStore{}
 		c := start(t, Config{Store: store})
 		long := strings.Repeat("k", 255)
 		for _, tc := range []struct {
@@ -259,7 +259,7 @@ func FuzzToken(f *testing.F) {
 
 func TestEveryVisitorGetsANumberOfItsOwn(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		store := &memory{before: func(context.Context, []string) error { return nil }}
+		store := &memoryStore{before: func(context.Context, []string) error { return nil }}
 		c := start(t, Config{Store: store, MaxBatch: 7})
 		const visitors, each = 20, 25
 		seen := make([]bool, visitors*each+1)
@@ -300,7 +300,7 @@ func (definiteError) Definite() bool { return true }
 func TestStoreFailures(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var fail error
-		store := &memory{before: func(context.Context, []string) error { return fail }}
+		store := &memoryStore{before: func(context.Context, []string) error { return fail }}
 		c := start(t, Config{Store: store})
 		for _, tc := range []struct {
 			name string
@@ -331,7 +331,7 @@ type shortStore struct{}
 
 func (shortStore) Incr(context.Context, string, []string) ([]int64, error) { return nil, nil }
 
-func TestStoreThatAnswersTooLittle(t *testing.T) {
+func TestStoreReturnsTooFewNumbers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := start(t, Config{Store: shortStore{}})
 		if resp, body := c.do("GET", "/"); resp.StatusCode != 503 || body != textUncertain {

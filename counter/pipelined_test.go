@@ -14,11 +14,11 @@ import (
 
 const getVisit = "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 
-// Visits that come together are counted by one call of the store and answered by one write, in their order, also with
-// other requests between them.
+// Visits that arrive together are counted by one call to the store. Their responses are sent in
+// order in one write, even with other requests between them.
 func TestPipelinedVisitsShareACall(t *testing.T) {
-	store := &memory{}
-	inOwnTime(t, Config{Store: store}, func(t *testing.T, p *pipes, _ *Counter, _ func()) {
+	store := &memoryStore{}
+	runInFakeTime(t, Config{Store: store}, func(t *testing.T, p *pipeListener, _ *Counter, _ func()) {
 		conn := p.dial()
 		defer conn.Close()
 		_, _ = io.WriteString(conn, strings.Repeat(getVisit, 5)+"GET /a HTTP/1.1\r\nHost: x\r\n\r\n"+strings.Repeat(getVisit, 5))
@@ -29,7 +29,7 @@ func TestPipelinedVisitsShareACall(t *testing.T) {
 		}
 		in := bufio.NewReader(strings.NewReader(string(all[:n])))
 		for _, want := range append(append(numbers(5), "404 not found"), numbers(10)[5:]...) {
-			if got, _, err := readAnswer(in, false); got != want {
+			if got, _, err := readResponse(in, false); got != want {
 				t.Errorf("answer %q, %v, want %q", got, err, want)
 			}
 		}
@@ -44,17 +44,18 @@ func TestMoreThanIsReadAhead(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		const visits = 5 * maxPending
 		c := start(t, Config{MaxWaiting: 2 * maxPending})
-		got, closed := talk(t, c.Addr().String(), strings.Repeat(getVisit, visits), visits)
+		got, closed := exchangeRaw(t, c.Addr().String(), strings.Repeat(getVisit, visits), visits)
 		if want := numbers(visits); strings.Join(got, "|") != strings.Join(want, "|") || closed {
 			t.Errorf("answers %q, closed %v", got, closed)
 		}
 	})
 }
 
-// Each visit on a connection has its own time limit, and a late result does not become the answer to another.
+// Each visit on a connection has its own timeout, and a late result never becomes the response to
+// another visit.
 func TestPipelinedTimeouts(t *testing.T) {
-	store := &memory{}
-	inOwnTime(t, Config{VisitTimeout: time.Second, Store: store}, func(t *testing.T, p *pipes, _ *Counter, _ func()) {
+	store := &memoryStore{}
+	runInFakeTime(t, Config{VisitTimeout: time.Second, Store: store}, func(t *testing.T, p *pipeListener, _ *Counter, _ func()) {
 		store.before = func(_ context.Context, tokens []string) error {
 			if len(tokens) == 3 {
 				time.Sleep(4 * time.Second)
@@ -64,7 +65,7 @@ func TestPipelinedTimeouts(t *testing.T) {
 		conn := p.dial()
 		defer conn.Close()
 		in := bufio.NewReader(conn)
-		expect := func(want string) { t.Helper(); expectAnswer(t, in, want) }
+		expect := func(want string) { t.Helper(); expectResponse(t, in, want) }
 		_, _ = io.WriteString(conn, strings.Repeat(getVisit, 3))
 		synctest.Wait()
 		_, _ = io.WriteString(conn, strings.Repeat(getVisit, 2))
@@ -82,11 +83,11 @@ func TestPipelinedTimeouts(t *testing.T) {
 
 // A connection with pipelined requests is not closed while the counter drains, since more of them may be on their way.
 func TestStopWithPipelinedVisits(t *testing.T) {
-	inOwnTime(t, Config{}, func(t *testing.T, p *pipes, _ *Counter, stop func()) {
+	runInFakeTime(t, Config{}, func(t *testing.T, p *pipeListener, _ *Counter, stop func()) {
 		conn := p.dial()
 		defer conn.Close()
 		in := bufio.NewReader(conn)
-		expect := func(want string) { t.Helper(); expectAnswer(t, in, want) }
+		expect := func(want string) { t.Helper(); expectResponse(t, in, want) }
 		_, _ = io.WriteString(conn, getVisit+getVisit)
 		expect("200 1")
 		expect("200 2")
@@ -94,14 +95,14 @@ func TestStopWithPipelinedVisits(t *testing.T) {
 		synctest.Wait()
 		_, _ = io.WriteString(conn, getVisit)
 		expect("200 3")
-		if lives(t, conn) > time.Second {
+		if timeUntilClosed(t, conn) > time.Second {
 			t.Error("not closed once nothing came any more")
 		}
 	})
 }
 
-// A client that has sent its requests and closes its side gets all responses but the last, and one that is gone
-// leaves nothing behind.
+// A client that sends its requests and half-closes gets all responses but the last. A client that
+// disconnects leaves no state behind.
 func TestPipelinedAndHalfClosed(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := start(t, Config{})
@@ -118,10 +119,10 @@ func TestPipelinedAndHalfClosed(t *testing.T) {
 	})
 }
 
-// expectAnswer reads the next answer and compares it.
-func expectAnswer(t *testing.T, in *bufio.Reader, want string) {
+// expectResponse reads the next response and compares it with want.
+func expectResponse(t *testing.T, in *bufio.Reader, want string) {
 	t.Helper()
-	if a, _, err := readAnswer(in, false); a != want {
+	if a, _, err := readResponse(in, false); a != want {
 		t.Errorf("answer %q, %v, want %q", a, err, want)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"pingd/proxy/http1"
 )
 
-// parse reads text, which must be exactly one head.
+// parse parses text, which must be exactly one request without its body.
 func parse(text string) (request, *http1.Error) {
 	p := newParser()
 	size, err := p.Parse([]byte(text))
@@ -23,7 +23,7 @@ func parse(text string) (request, *http1.Error) {
 	return summarizeRequest(p, []byte(text)), nil
 }
 
-func TestHeadsThatAreUnderstood(t *testing.T) {
+func TestValidRequests(t *testing.T) {
 	for _, tc := range []struct {
 		head string
 		want request
@@ -64,7 +64,7 @@ func equal(a, b request) bool {
 		a.hasBody == b.hasBody && a.keyCount == b.keyCount
 }
 
-func TestHeadsThatAreRefused(t *testing.T) {
+func TestInvalidRequests(t *testing.T) {
 	const get = "GET / HTTP/1.1\r\nHost: x\r\n"
 	for _, tc := range []struct {
 		head string
@@ -119,8 +119,8 @@ func TestHeadsThatAreRefused(t *testing.T) {
 	}
 }
 
-// A head ends at the same byte however it is split into packets.
-func TestHeadInParts(t *testing.T) {
+// A request ends at the same byte however it is split into packets.
+func TestRequestInParts(t *testing.T) {
 	text := []byte("GET / HTTP/1.1\r\nHost: x\r\nA: b\r\n\r\nGET")
 	want := len(text) - 3
 	p := newParser()
@@ -135,7 +135,7 @@ func TestHeadInParts(t *testing.T) {
 	}
 }
 
-// FuzzHead compares accepted heads with net/http: both must read the same request.
+// FuzzHead checks that net/http reads every accepted request in the same way.
 func FuzzHead(f *testing.F) {
 	for _, seed := range []string{
 		"GET / HTTP/1.1\r\nHost: x\r\n\r\n",
@@ -162,7 +162,7 @@ func FuzzHead(f *testing.F) {
 		}
 		theirs, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(data)))
 		if err != nil {
-			if r.path != "" && r.method != "" && !r.hasBody && !pickier(err) {
+			if r.path != "" && r.method != "" && !r.hasBody && !isStricterThanCounter(err) {
 				t.Fatalf("%q is answered, net/http refuses it: %v", data, err)
 			}
 			return
@@ -179,9 +179,9 @@ func FuzzHead(f *testing.F) {
 	})
 }
 
-// pickier reports whether net/http refuses a part that the counter does not use: the query
+// isStricterThanCounter reports whether net/http refuses a part that the counter does not use: the query
 // or the authority of a target.
-func pickier(err error) bool {
+func isStricterThanCounter(err error) bool {
 	return strings.Contains(err.Error(), "parse ") || strings.Contains(err.Error(), "malformed Host header")
 }
 

@@ -16,7 +16,7 @@ import (
 
 func TestAddressInUse(t *testing.T) {
 	l := testkit.Listen(t)
-	_, err := New(Config{Addr: l.Addr().String(), Store: nothing{}})
+	_, err := New(Config{Addr: l.Addr().String(), Store: instantStore{}})
 	if err == nil || !strings.Contains(err.Error(), "hint: ") {
 		t.Errorf("error %v", err)
 	}
@@ -27,7 +27,7 @@ func TestAddressInUse(t *testing.T) {
 func TestResponsesFillTheSocket(t *testing.T) {
 	const visits = 5000
 	ln := smallBuffers{testkit.Listen(t)}
-	c, err := New(Config{Listener: ln, Store: &memory{}, VisitTimeout: testkit.Patience, Grace: time.Millisecond})
+	c, err := New(Config{Listener: ln, Store: &memoryStore{}, VisitTimeout: testkit.Patience, Grace: time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestResponsesFillTheSocket(t *testing.T) {
 	})
 	in := bufio.NewReader(conn)
 	for _, want := range numbers(visits) {
-		if got, _, err := readAnswer(in, false); got != want {
+		if got, _, err := readResponse(in, false); got != want {
 			t.Fatalf("response %q, %v, want %q", got, err, want)
 		}
 	}

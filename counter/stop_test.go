@@ -17,8 +17,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// registry is a Registrar that records its calls.
-type registry struct {
+// fakeRegistrar is a Registrar that records its calls.
+type fakeRegistrar struct {
 	registered   chan struct{} // closed when Register was called
 	removed      chan struct{} // closed when its context has ended
 	leave        chan struct{} // nil, or Register returns when it is closed
@@ -26,11 +26,11 @@ type registry struct {
 	whenRemoving func()
 }
 
-func newRegistry() *registry {
-	return &registry{registered: make(chan struct{}), removed: make(chan struct{})}
+func newFakeRegistrar() *fakeRegistrar {
+	return &fakeRegistrar{registered: make(chan struct{}), removed: make(chan struct{})}
 }
 
-func (r *registry) Register(ctx context.Context) error {
+func (r *fakeRegistrar) Register(ctx context.Context) error {
 	close(r.registered)
 	if r.err != nil {
 		return r.err
@@ -49,8 +49,8 @@ func (r *registry) Register(ctx context.Context) error {
 // Visits that come until the proxies have removed the counter succeed.
 func TestStopFailsNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		reg, p := newRegistry(), newPipes()
-		store := &memory{before: func(context.Context, []string) error {
+		reg, p := newFakeRegistrar(), newPipeListener()
+		store := &memoryStore{before: func(context.Context, []string) error {
 			time.Sleep(time.Millisecond)
 			return nil
 		}}
@@ -117,10 +117,10 @@ func TestStopFailsNobody(t *testing.T) {
 	})
 }
 
-// A visit under way when the counter stops gets its number.
-func TestStopWaitsForVisitsUnderWay(t *testing.T) {
+// A visit that is in flight when the counter stops gets its number.
+func TestStopWaitsForVisitsInFlight(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		store, begun, release := held()
+		store, begun, release := newHeldStore()
 		c := start(t, Config{Store: store, Grace: time.Millisecond})
 		answer := make(chan string, 1)
 		go func() {
@@ -156,7 +156,7 @@ func errText(err error) string {
 // Silent connections and a Registrar that hangs do not prevent the counter from stopping.
 func TestStopIsBounded(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		reg := newRegistry()
+		reg := newFakeRegistrar()
 		reg.leave = make(chan struct{})
 		c := start(t, Config{Registrar: reg, Grace: 20 * time.Millisecond, DrainTimeout: 300 * time.Millisecond})
 		testkit.Dial(t, c.Addr().String()) // stays silent
@@ -200,7 +200,7 @@ func TestSilentConnectionsAreClosedEarly(t *testing.T) {
 
 func TestRegistrarErrorEndsTheRole(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		reg := newRegistry()
+		reg := newFakeRegistrar()
 		reg.err = errors.New("wrong password")
 		c := start(t, Config{Registrar: reg, Grace: time.Millisecond})
 		if err := c.wait(); !errors.Is(err, reg.err) {
@@ -223,7 +223,7 @@ func TestListenerFailureEndsTheRole(t *testing.T) {
 // A client that disconnects does not affect the others in its batch.
 func TestVisitorThatLeaves(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		store, begun, release := held()
+		store, begun, release := newHeldStore()
 		c := start(t, Config{Store: store})
 		gone := testkit.Dial(t, c.Addr().String())
 		_, _ = io.WriteString(gone, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -246,8 +246,8 @@ func TestVisitorThatLeaves(t *testing.T) {
 // The response to a visit that timed out says whether the visit may have been counted.
 func TestVisitTimeout(t *testing.T) {
 	var release chan struct{} // in fake time
-	store := &memory{before: func(context.Context, []string) error { <-release; return nil }}
-	inOwnTime(t, Config{Store: store, VisitTimeout: time.Second, MaxWaiting: 1}, func(t *testing.T, p *pipes, c *Counter, _ func()) {
+	store := &memoryStore{before: func(context.Context, []string) error { <-release; return nil }}
+	runInFakeTime(t, Config{Store: store, VisitTimeout: time.Second, MaxWaiting: 1}, func(t *testing.T, p *pipeListener, c *Counter, _ func()) {
 		release = make(chan struct{})
 		visit := func() chan string {
 			ch := make(chan string, 1)

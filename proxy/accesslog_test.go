@@ -34,7 +34,7 @@ func appendAccessJSON(b []byte, r *exchange.Record) []byte {
 	return appendJSONLine(b, r, new(timeFormatter))
 }
 
-func TestText(t *testing.T) {
+func TestAccessLogText(t *testing.T) {
 	line := string(appendAccessText(nil, accessRecord()))
 	_, rest, _ := strings.Cut(line, "] ")
 	want := "- 1.000/2.000/3.000/10.000 200 512 1/1 \"ok\" \"GET example.com /a\\u0022\\u005c\\u00ff?b\" id1 sh\\u0022op\n"
@@ -47,7 +47,7 @@ func TestText(t *testing.T) {
 	}
 }
 
-func TestJSON(t *testing.T) {
+func TestAccessLogJSON(t *testing.T) {
 	var got map[string]any
 	if err := json.Unmarshal(appendAccessJSON(nil, accessRecord()), &got); err != nil {
 		t.Fatal(err)
@@ -70,15 +70,15 @@ func TestJSON(t *testing.T) {
 	}
 }
 
-// sink is a writer that can be blocked.
-type sink struct {
+// blockableWriter is a writer that can be blocked.
+type blockableWriter struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 	n   int
 	err error
 }
 
-func (s *sink) Write(p []byte) (int, error) {
+func (s *blockableWriter) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.n++
@@ -88,7 +88,7 @@ func (s *sink) Write(p []byte) (int, error) {
 
 func TestBatchesAndFlushesAtTheEnd(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		var s sink
+		var s blockableWriter
 		l := newAccessLog(&s, false, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
@@ -115,7 +115,7 @@ func TestBatchesAndFlushesAtTheEnd(t *testing.T) {
 func TestDropsInsteadOfBlocking(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var said bytes.Buffer
-		var s sink
+		var s blockableWriter
 		l := newAccessLog(&s, true, slog.New(slog.NewTextHandler(&said, nil)))
 		r := accessRecord()
 		b := l.NewBatch()
@@ -145,7 +145,7 @@ func TestDropsInsteadOfBlocking(t *testing.T) {
 func TestWriterThatFails(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var said bytes.Buffer
-		l := newAccessLog(&sink{err: errors.New("disk full")}, false, slog.New(slog.NewTextHandler(&said, nil)))
+		l := newAccessLog(&blockableWriter{err: errors.New("disk full")}, false, slog.New(slog.NewTextHandler(&said, nil)))
 		l.Add(accessRecord())
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -158,7 +158,7 @@ func TestWriterThatFails(t *testing.T) {
 // TestManyWriters: every line of every goroutine is written once and intact.
 func TestManyWriters(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		var s sink
+		var s blockableWriter
 		l := newAccessLog(&s, false, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
@@ -193,8 +193,8 @@ func TestManyWriters(t *testing.T) {
 	})
 }
 
-// TestStamps: the cached second is replaced in time.
-func TestStamps(t *testing.T) {
+// TestTimeFormatter: the cached text is replaced when the second changes.
+func TestTimeFormatter(t *testing.T) {
 	var s timeFormatter
 	for _, at := range []time.Time{time.Unix(0, 0), time.Unix(0, 999_999_999), time.Unix(1, 0), time.Unix(0, 5_000_000), time.Unix(1e9, 120_000_000)} {
 		want := at.UTC().Format("2006-01-02T15:04:05.000Z")
@@ -215,7 +215,7 @@ func TestMillis(t *testing.T) {
 }
 
 func TestAccessLogAddDoesNotAllocate(t *testing.T) {
-	l := newAccessLog(&sink{}, false, nil)
+	l := newAccessLog(&blockableWriter{}, false, nil)
 	b := l.NewBatch()
 	b.lines = make([]byte, 0, flushSize)
 	r := accessRecord()
@@ -225,7 +225,7 @@ func TestAccessLogAddDoesNotAllocate(t *testing.T) {
 }
 
 func BenchmarkAccessLogAdd(b *testing.B) {
-	l := newAccessLog(&sink{}, false, nil)
+	l := newAccessLog(&blockableWriter{}, false, nil)
 	batch, r := l.NewBatch(), accessRecord()
 	for b.Loop() {
 		batch.Add(r)

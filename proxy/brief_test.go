@@ -14,7 +14,7 @@ func init() {
 	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
 }
 
-func TestPackedServers(t *testing.T) {
+func TestPackedBackends(t *testing.T) {
 	word := rapid.SampledFrom([]string{"", "UP", "DOWN", "10.0.0.1:80", "Müller", "L7OK 200"})
 	count := rapid.OneOf(rapid.Just(int64(0)), rapid.Int64Min(0))
 	pairs := rapid.MapOf(rapid.SampledFrom([]string{"2xx", "5xx", "connect"}), rapid.Int64Min(1))

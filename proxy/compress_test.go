@@ -35,17 +35,17 @@ func TestCompression(t *testing.T) {
 		for _, proto := range []string{"", " proto=h2"} {
 			reg := prometheus.NewRegistry()
 			source := Static([]Backend{backend(t, "a", srv.Listener.Addr().String()+proto)})
-			p, pool := runSecure(t, Config{Source: source, Compress: &Compression{}, Metrics: reg})
+			p, pool := runWithTLS(t, Config{Source: source, Compress: &Compression{}, Metrics: reg})
 			for _, c := range []struct {
 				url    string
 				client *http.Client
 			}{
-				{"http://" + p.Addrs()["proxy"], over(t, pool, false)},
-				{"https://" + p.Addrs()["proxy-tls"], over(t, pool, false)},
-				{"https://" + p.Addrs()["proxy-tls"], over(t, pool, true)},
+				{"http://" + p.Addrs()["proxy"], tlsClient(t, pool, false)},
+				{"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, false)},
+				{"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, true)},
 			} {
 				for range 3 {
-					compressed(t, c.client, c.url, page)
+					fetchCompressed(t, c.client, c.url, page)
 				}
 			}
 			synctest.Wait() // a client may receive the end of its response before the proxy has counted it
@@ -59,8 +59,8 @@ func TestCompression(t *testing.T) {
 	})
 }
 
-// compressed fetches url and checks that the response is page, compressed.
-func compressed(t *testing.T, c *http.Client, url string, page []byte) {
+// fetchCompressed fetches url and checks that the response is the compressed form of page.
+func fetchCompressed(t *testing.T, c *http.Client, url string, page []byte) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// application serves FastCGI on ln until the test ends, and returns its address.
-func application(t *testing.T, ln net.Listener, h http.HandlerFunc) (addr string) {
+// startFastCGI serves FastCGI on ln until the test ends, and returns its address.
+func startFastCGI(t *testing.T, ln net.Listener, h http.HandlerFunc) (addr string) {
 	t.Helper()
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = fcgi.Serve(ln, h) })
@@ -25,10 +25,11 @@ func application(t *testing.T, ln net.Listener, h http.HandlerFunc) (addr string
 	return ln.Addr().String()
 }
 
-// TestFastCGI: an application with FastCGI is a server like others, beside the files of its directory.
+// TestFastCGI: a FastCGI application works like any other backend, together with the static files
+// in its directory.
 func TestFastCGI(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
-		addr := application(t, testkit.Listen(t), func(w http.ResponseWriter, r *http.Request) {
+	forEachEngine(t, func(t *testing.T, loops int) {
+		addr := startFastCGI(t, testkit.Listen(t), func(w http.ResponseWriter, r *http.Request) {
 			env := fcgi.ProcessEnv(r)
 			if r.URL.Path == "/big" {
 				_, _ = io.Copy(w, r.Body)
@@ -41,16 +42,16 @@ func TestFastCGI(t *testing.T) {
 			body, _ := io.ReadAll(r.Body)
 			_, _ = fmt.Fprintf(w, "%s %s %s", r.Method, strings.TrimPrefix(env["SCRIPT_FILENAME"], env["DOCUMENT_ROOT"]), body)
 		})
-		dir := site(t, map[string]string{"index.php": "secret", "index.html": "no", "admin/index.php": "secret", "a.css": "css", "conf.php.bak": "secret", "docs/index.html": "docs"})
+		dir := writeSite(t, map[string]string{"index.php": "secret", "index.html": "no", "admin/index.php": "secret", "a.css": "css", "conf.php.bak": "secret", "docs/index.html": "docs"})
 		big := bytes.Repeat([]byte("0123456789abcdef"), 50_000)
-		p, pool := runSecure(t, Config{
+		p, pool := runWithTLS(t, Config{
 			Loops: loops, Source: Static(nil), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")},
 			Routes: []Route{
-				route(t, "/="+addr+" proto=fastcgi files="+dir+" fallback=/index.php response-header=X-Rule:1"),
-				route(t, "/plain files="+dir), route(t, "/strict="+addr+" proto=fastcgi fastcgi-root=/srv"),
+				parseRoute(t, "/="+addr+" proto=fastcgi files="+dir+" fallback=/index.php response-header=X-Rule:1"),
+				parseRoute(t, "/plain files="+dir), parseRoute(t, "/strict="+addr+" proto=fastcgi fastcgi-root=/srv"),
 			},
 		})
-		clients := protocols(t, p, pool)
+		clients := clientsByProtocol(t, p, pool)
 		for _, c := range []struct {
 			method, path, sent string
 			status             int
@@ -73,7 +74,8 @@ func TestFastCGI(t *testing.T) {
 			{"POST", "/strict/a.php", "x", 200, "POST /strict/a.php x"},
 		} {
 			for base, client := range clients {
-				ways := []io.Reader{strings.NewReader(c.sent), io.MultiReader(strings.NewReader(c.sent))} // the second of unknown length
+				// the second has an unknown length
+				ways := []io.Reader{strings.NewReader(c.sent), io.MultiReader(strings.NewReader(c.sent))}
 				if c.sent == "" {
 					ways = []io.Reader{nil}
 				}
@@ -96,32 +98,34 @@ func TestFastCGI(t *testing.T) {
 	})
 }
 
-// TestFastCGIRewritten: the rewritten path names the script, which gets as REQUEST_URI what the visitor asked for.
+// TestFastCGIRewritten: the rewritten path selects the script, and REQUEST_URI is the path that the
+// client sent.
 func TestFastCGIRewritten(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
-		addr := application(t, testkit.Listen(t), func(w http.ResponseWriter, r *http.Request) {
+	forEachEngine(t, func(t *testing.T, loops int) {
+		addr := startFastCGI(t, testkit.Listen(t), func(w http.ResponseWriter, r *http.Request) {
 			_, _ = fmt.Fprintf(w, "%s %s %q", fcgi.ProcessEnv(r)["SCRIPT_FILENAME"], r.URL.RequestURI(), r.Header["X-Pingd-Asked"])
 		})
 		p := run(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
-			route(t, `/=`+addr+` proto=fastcgi fastcgi-root=/srv rewrite=^/(\d+)/(\w+)$:/show.php?id=$1`),
+			parseRoute(t, `/=`+addr+` proto=fastcgi fastcgi-root=/srv rewrite=^/(\d+)/(\w+)$:/show.php?id=$1`),
 		}})
 		for asked, want := range map[string]string{
 			"/7/chair?x=%20": "/srv/show.php /7/chair?x=%20 []",
 			"/a.php?x=1":     "/srv/a.php /a.php?x=1 []",
 		} {
-			if _, got := ask(t, fetcher(t), p, "h", asked, "X-Pingd-Asked: /forged"); got != want {
+			if _, got := getWithHeaders(t, plainClient(t), p, "h", asked, "X-Pingd-Asked: /forged"); got != want {
 				t.Errorf("%s: %s, not %s", asked, got, want)
 			}
 		}
 	})
 }
 
-// TestFastCGIFails: a request is sent again as to any other server, and a response that is cut short is seen to be.
+// TestFastCGIFails: requests are retried as for any other backend, and the client can detect a
+// truncated response.
 func TestFastCGIFails(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		var dies atomic.Int64
 		ln := testkit.Listen(t)
-		const half = "\x01\x06\x00\x01\x00\x09\x00\x00A: b\r\n\r\nx" // a record of a response that has begun
+		const half = "\x01\x06\x00\x01\x00\x09\x00\x00A: b\r\n\r\nx" // the first record of a response
 		go func() {
 			for {
 				c, err := ln.Accept()
@@ -131,7 +135,7 @@ func TestFastCGIFails(t *testing.T) {
 				go func() {
 					defer c.Close()
 					buf := make([]byte, 4096)
-					if n, _ := c.Read(buf); n == 0 { // a check
+					if n, _ := c.Read(buf); n == 0 { // a health check
 						return
 					}
 					if dies.Add(-1) < 0 {
@@ -143,7 +147,7 @@ func TestFastCGIFails(t *testing.T) {
 		p := run(t, Config{Source: Static([]Backend{backend(t, "a", ln.Addr().String()+" proto=fastcgi fastcgi-root=/srv fastcgi-script=/x.php")})})
 		url := "http://" + p.Addrs()["proxy"]
 		dies.Store(1)
-		resp, err := fetcher(t).Get(url) // once more, and then it has a response
+		resp, err := plainClient(t).Get(url) // succeeds on the retry
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -152,7 +156,7 @@ func TestFastCGIFails(t *testing.T) {
 			t.Errorf("%q, %v", text, err)
 		}
 		dies.Store(1)
-		if resp, _ := fetch(t, fetcher(t), "POST", url, strings.NewReader("x")); resp.StatusCode != http.StatusBadGateway {
+		if resp, _ := fetch(t, plainClient(t), "POST", url, strings.NewReader("x")); resp.StatusCode != http.StatusBadGateway {
 			t.Errorf("status %d", resp.StatusCode)
 		}
 	})

@@ -13,12 +13,12 @@ import (
 // TestBidirectionalHTTP2: a client and a server exchange messages in turn within one
 // request, with the status in the trailers, like gRPC.
 func TestBidirectionalHTTP2(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		srv := simhttp.NewUnstartedServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.ProtoMajor != 2 || r.Header.Get("Te") != "trailers" || r.Header.Get("Content-Type") != "application/grpc" {
 				t.Errorf("%s, te %q", r.Proto, r.Header.Get("Te"))
 			}
-			if r.URL.Path == "/unknown" { // the response has only a head
+			if r.URL.Path == "/unknown" { // the response has only headers
 				w.Header().Set("Grpc-Status", "12")
 				return
 			}
@@ -43,7 +43,7 @@ func TestBidirectionalHTTP2(t *testing.T) {
 		srv.Config.Protocols.SetUnencryptedHTTP2(true)
 		srv.Start()
 		addr := srv.Listener.Addr().String()
-		p, pool := runSecure(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", addr+" proto=h2")})})
+		p, pool := runWithTLS(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", addr+" proto=h2")})})
 		plain := simhttp.Transport(t)
 		plain.Protocols, plain.DisableCompression = new(http.Protocols), true
 		plain.Protocols.SetUnencryptedHTTP2(true)
@@ -51,7 +51,7 @@ func TestBidirectionalHTTP2(t *testing.T) {
 			*http.Client
 			url string
 		}{
-			"TLS": {over(t, pool, true), "https://" + p.Addrs()["proxy-tls"]}, "in clear": {&http.Client{Transport: plain}, "http://" + p.Addrs()["proxy"]},
+			"TLS": {tlsClient(t, pool, true), "https://" + p.Addrs()["proxy-tls"]}, "in clear": {&http.Client{Transport: plain}, "http://" + p.Addrs()["proxy"]},
 		} {
 			pr, pw := io.Pipe()
 			req, _ := http.NewRequestWithContext(t.Context(), "POST", c.url+"/echo", pr)
@@ -83,16 +83,16 @@ func TestBidirectionalHTTP2(t *testing.T) {
 		// An HTTP/1.1 client can use the same server.
 		req, _ := http.NewRequestWithContext(t.Context(), "POST", "http://"+p.Addrs()["proxy"]+"/unknown", http.NoBody)
 		req.Header.Set("Content-Type", "application/grpc")
-		if resp, _ := fetchReq(t, fetcher(t), req); resp.Header.Get("Grpc-Status") != "12" || resp.ProtoMajor != 1 {
+		if resp, _ := fetchReq(t, plainClient(t), req); resp.Header.Get("Grpc-Status") != "12" || resp.ProtoMajor != 1 {
 			t.Errorf("%s %v", resp.Proto, resp.Header)
 		}
 	})
 }
 
-// TestLargeEchoOverHTTP2: parts of the response come while the last of the request still waits for the
-// server's window. Nothing is lost or sent twice.
+// TestLargeEchoOverHTTP2: parts of the response arrive while the end of the request is still
+// waiting for the backend's flow-control window. Nothing is lost or sent twice.
 func TestLargeEchoOverHTTP2(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		srv := simhttp.NewUnstartedServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			flush := http.NewResponseController(w)
 			_ = flush.EnableFullDuplex()
@@ -115,10 +115,10 @@ func TestLargeEchoOverHTTP2(t *testing.T) {
 		for i := range 100_000 {
 			fmt.Fprintf(&body, "%d,", i)
 		}
-		p, pool := runSecure(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", addr+" proto=h2")})})
+		p, pool := runWithTLS(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", addr+" proto=h2")})})
 		for range 5 {
 			req, _ := http.NewRequestWithContext(t.Context(), "POST", "https://"+p.Addrs()["proxy-tls"]+"/", strings.NewReader(body.String()))
-			if _, got := fetchReq(t, over(t, pool, true), req); got != body.String() {
+			if _, got := fetchReq(t, tlsClient(t, pool, true), req); got != body.String() {
 				t.Fatalf("%d of %d bytes came back", len(got), body.Len())
 			}
 		}

@@ -23,7 +23,7 @@ func testRecord(id string) *exchange.Record {
 	}
 }
 
-func servers(t *testing.T) (a, b *upstream.Server) {
+func twoBackends(t *testing.T) (a, b *upstream.Server) {
 	t.Helper()
 	s := upstream.NewSet(upstream.Config{})
 	s.Update([]upstream.Backend{{Name: "app1", Addr: "10.0.0.1:80"}, {Name: "app2", Addr: "10.0.0.2:80"}})
@@ -31,7 +31,7 @@ func servers(t *testing.T) (a, b *upstream.Server) {
 	return s.Servers()[0], s.Servers()[1]
 }
 
-func TestFind(t *testing.T) {
+func TestHistoryFind(t *testing.T) {
 	g := newRequestHistory()
 	for i := range 3 * recentCapacity {
 		g.Add(testRecord(fmt.Sprint("id", i)))
@@ -66,8 +66,8 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// TestTooLong: long texts do not displace the others.
-func TestTooLong(t *testing.T) {
+// TestHistoryTruncatesLongTexts: one long text does not displace the other texts.
+func TestHistoryTruncatesLongTexts(t *testing.T) {
 	g := newRequestHistory()
 	r := testRecord("id")
 	r.Host, r.Target, r.Method, r.Client = []byte(strings.Repeat("h", 500)), []byte(strings.Repeat("t", 5000)), []byte(strings.Repeat("M", 500)), []byte(strings.Repeat("1", 60))
@@ -78,8 +78,8 @@ func TestTooLong(t *testing.T) {
 	}
 }
 
-func TestRequest(t *testing.T) {
-	a, b := servers(t)
+func TestRequestTimeline(t *testing.T) {
+	a, b := twoBackends(t)
 	g := newRequestHistory()
 	r := testRecord("id")
 	r.Secure, r.HTTP2, r.Reused, r.Retries, r.Why = true, true, true, 1, upstream.ByCookie
@@ -137,9 +137,9 @@ func TestHistoryAddDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// TestInParallel: while requests are added, Find returns only complete records, the latest first. All
+// TestHistoryConcurrentUse: while requests are added, Find returns only complete records, the latest first. All
 // fields of a record are derived from its number, so a record that is read while it is overwritten is noticed.
-func TestInParallel(t *testing.T) {
+func TestHistoryConcurrentUse(t *testing.T) {
 	const ids, perID = 8, recentCapacity / 8
 	g := newRequestHistory()
 	add := func(n int) {

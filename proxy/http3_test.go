@@ -50,8 +50,8 @@ func quicDialer(t *testing.T, p *Proxy) func(context.Context, string, *tls.Confi
 	}
 }
 
-// overQUIC returns a client of p that speaks HTTP/3. It sends nothing to keep its connection open.
-func overQUIC(t *testing.T, p *Proxy, pool *x509.CertPool) *http.Client {
+// http3Client returns a client of p that speaks HTTP/3. It sends nothing to keep its connection open.
+func http3Client(t *testing.T, p *Proxy, pool *x509.CertPool) *http.Client {
 	t.Helper()
 	tr := &http3.Transport{
 		DisableCompression: true, TLSClientConfig: &tls.Config{RootCAs: pool, ServerName: "localhost"},
@@ -61,7 +61,8 @@ func overQUIC(t *testing.T, p *Proxy, pool *x509.CertPool) *http.Client {
 	return &http.Client{Transport: tr, Timeout: testkit.Patience}
 }
 
-// TestHTTP3: clients of HTTP/1 and HTTP/2 are told about it, and requests over it take the same way.
+// TestHTTP3: HTTP/3 is advertised to HTTP/1 and HTTP/2 clients, and its requests are routed in the
+// same way.
 func TestHTTP3(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		arrived, cancelled := make(chan struct{}, 1), make(chan struct{}, 1)
@@ -82,17 +83,17 @@ func TestHTTP3(t *testing.T) {
 				_, _ = io.WriteString(w, r.Header.Get("Content-Length")+strings.Join(r.TransferEncoding, "")+r.Header.Get("Cookie"))
 			}
 		}))
-		file, pool := certificate(t)
+		file, pool := writeCertificate(t)
 		p := run(t, Config{
 			Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}, HTTP3: true},
 			Timeouts: Timeouts{Grace: time.Second},
 		})
 		url := "https://" + p.Addrs()["proxy-tls"]
-		resp, _ := fetch(t, over(t, pool, true), "GET", url+"/", nil)
+		resp, _ := fetch(t, tlsClient(t, pool, true), "GET", url+"/", nil)
 		if _, port, _ := net.SplitHostPort(p.Addrs()["proxy-tls"]); resp.Header.Get("Alt-Svc") != `h3=":`+port+`"; ma=86400` {
 			t.Errorf("%v", resp.Header)
 		}
-		c := overQUIC(t, p, pool)
+		c := http3Client(t, p, pool)
 		if resp, body := fetch(t, c, "GET", url+"/", nil); resp.Proto != "HTTP/3.0" || resp.StatusCode != 200 || body != "" {
 			t.Errorf("%v %q", resp, body)
 		}
@@ -125,7 +126,7 @@ func TestHTTP3(t *testing.T) {
 	})
 }
 
-// TestHTTP3Stop: requests under way finish when the proxy stops.
+// TestHTTP3Stop: requests in flight finish when the proxy stops.
 func TestHTTP3Stop(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		come, goOn := make(chan struct{}), make(chan struct{})
@@ -134,7 +135,7 @@ func TestHTTP3Stop(t *testing.T) {
 			<-goOn
 			_, _ = io.WriteString(w, strings.Repeat("x", 1<<20))
 		}))
-		file, pool := certificate(t)
+		file, pool := writeCertificate(t)
 		p, stop := start(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}, HTTP3: true}})
 		go func() {
 			<-come
@@ -142,14 +143,14 @@ func TestHTTP3Stop(t *testing.T) {
 			time.Sleep(2 * exchange.Parting) // idle clients have been disconnected by then
 			close(goOn)
 		}()
-		if resp, body := fetch(t, overQUIC(t, p, pool), "GET", "https://"+p.Addrs()["proxy-tls"]+"/", nil); resp.StatusCode != 200 || len(body) != 1<<20 {
+		if resp, body := fetch(t, http3Client(t, p, pool), "GET", "https://"+p.Addrs()["proxy-tls"]+"/", nil); resp.StatusCode != 200 || len(body) != 1<<20 {
 			t.Errorf("%s, %d bytes", resp.Status, len(body))
 		}
 	})
 }
 
-// chatServer answers upgrades, and sends back what comes over them.
-func chatServer(t *testing.T) net.Listener {
+// echoUpgradeServer accepts upgrades and echoes the data that follows.
+func echoUpgradeServer(t *testing.T) net.Listener {
 	t.Helper()
 	ln := testkit.Listen(t)
 	go func() {
@@ -173,14 +174,14 @@ func chatServer(t *testing.T) net.Listener {
 	return ln
 }
 
-// TestWebSocketOverHTTP3: an extended CONNECT becomes an upgrade (RFC 9220). It stays open while nobody
-// says anything, although QUIC ends idle connections.
+// TestWebSocketOverHTTP3: an extended CONNECT becomes an upgrade (RFC 9220). The tunnel stays open
+// while it is idle, although QUIC closes idle connections.
 func TestWebSocketOverHTTP3(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const idle = 10 * time.Second
-		file, pool := certificate(t)
+		file, pool := writeCertificate(t)
 		p := run(t, Config{
-			Source: Static([]Backend{backend(t, "a", chatServer(t).Addr().String())}), TLS: &TLS{Certificates: []string{file}, HTTP3: true},
+			Source: Static([]Backend{backend(t, "a", echoUpgradeServer(t).Addr().String())}), TLS: &TLS{Certificates: []string{file}, HTTP3: true},
 			Timeouts: Timeouts{KeepAlive: idle},
 		})
 		r, w := io.Pipe()
@@ -190,7 +191,7 @@ func TestWebSocketOverHTTP3(t *testing.T) {
 			t.Fatal(err)
 		}
 		req.Proto = "websocket"
-		c := overQUIC(t, p, pool)
+		c := http3Client(t, p, pool)
 		resp, err := c.Do(req)
 		if err != nil || resp.StatusCode != 200 {
 			t.Fatal(resp, err)

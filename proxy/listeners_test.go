@@ -10,11 +10,11 @@ import (
 	"pingd/integration/testkit"
 )
 
-// TestListeners: each port has its own routes and its own networks that announce clients, with TLS
-// and without.
+// TestListeners: each listener, with or without TLS, can have its own routes and its own networks
+// for the PROXY protocol.
 func TestListeners(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
-		file, pool := certificate(t)
+	forEachEngine(t, func(t *testing.T, loops int) {
+		file, pool := writeCertificate(t)
 		inner := testkit.Listen(t)
 		p := run(t, Config{
 			Loops: loops, Source: echoServer(t), TLS: &TLS{Certificates: []string{file}},
@@ -27,15 +27,15 @@ func TestListeners(t *testing.T) {
 				{Listener: testkit.Listen(t), TLS: true},
 			},
 			Routes: []Route{
-				route(t, "/ answer=200:inner if-listener=:"+inner.Addr().String()[len("127.0.0.1:"):]),
-				route(t, "/ answer=200:partners if-listener=x,partners"),
+				parseRoute(t, "/ answer=200:inner if-listener=:"+inner.Addr().String()[len("127.0.0.1:"):]),
+				parseRoute(t, "/ answer=200:partners if-listener=x,partners"),
 			},
 		})
 		addrs := p.Addrs()
 		if len(addrs) != 7 {
 			t.Errorf("%v", addrs)
 		}
-		plain, tls1, tls2 := fetcher(t), over(t, pool, false), over(t, pool, true)
+		plain, tls1, tls2 := plainClient(t), tlsClient(t, pool, false), tlsClient(t, pool, true)
 		for _, c := range []struct {
 			c         *http.Client
 			url, want string

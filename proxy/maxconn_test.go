@@ -31,9 +31,9 @@ func slowServer(t *testing.T) Source {
 	return Static([]Backend{backend(t, "a", srv.Listener.Addr().String())})
 }
 
-// crowd starts clients goroutines that send requests with c, one after the other, until the test ends. It
+// startClients starts clients goroutines that send requests with c, one after the other, until the test ends. It
 // returns the number of responses so far.
-func crowd(t *testing.T, c *http.Client, url string, clients int) *atomic.Int64 {
+func startClients(t *testing.T, c *http.Client, url string, clients int) *atomic.Int64 {
 	t.Helper()
 	responses := new(atomic.Int64)
 	var wg sync.WaitGroup
@@ -41,7 +41,7 @@ func crowd(t *testing.T, c *http.Client, url string, clients int) *atomic.Int64 
 	for range clients {
 		wg.Go(func() {
 			for t.Context().Err() == nil {
-				if asked(t.Context(), c, url) {
+				if getSucceeds(t.Context(), c, url) {
 					responses.Add(1)
 				} else {
 					testkit.Sleep(t.Context(), time.Millisecond) // or fake time would stand still
@@ -52,8 +52,8 @@ func crowd(t *testing.T, c *http.Client, url string, clients int) *atomic.Int64 
 	return responses
 }
 
-// asked reports whether a GET receives a complete response with status 200.
-func asked(ctx context.Context, c *http.Client, url string) bool {
+// getSucceeds reports whether a GET receives a complete response with status 200.
+func getSucceeds(ctx context.Context, c *http.Client, url string) bool {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return false
@@ -67,20 +67,20 @@ func asked(ctx context.Context, c *http.Client, url string) bool {
 	return err == nil && resp.StatusCode == 200
 }
 
-// TestCrowdedListeners: with more clients than MaxConn, every listener still serves some.
-func TestCrowdedListeners(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+// TestOverloadedListenersAllServe: with more clients than MaxConn, every listener still serves some.
+func TestOverloadedListenersAllServe(t *testing.T) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		source := slowServer(t)
-		p, pool := runSecure(t, Config{
+		p, pool := runWithTLS(t, Config{
 			Source: source, Loops: loops, MaxConn: 4,
 			TCP: []TCP{{Listener: testkit.Listen(t), Service: Service{Name: "tcp", Source: source}}},
 		})
 		at := p.Addrs()
 		counts := map[string]*atomic.Int64{}
 		for name, url := range map[string]string{"plain": "http://" + at["proxy"], "TLS": "https://" + at["proxy-tls"], "TCP": "http://" + at["proxy-tcp tcp"]} {
-			c := over(t, pool, false)
+			c := tlsClient(t, pool, false)
 			c.Transport.(*http.Transport).DisableKeepAlives = true
-			counts[name] = crowd(t, c, url, 6)
+			counts[name] = startClients(t, c, url, 6)
 		}
 		for name, n := range counts {
 			testkit.Eventually(t, "20 responses over "+name, func() bool { return n.Load() >= 20 })
@@ -91,26 +91,26 @@ func TestCrowdedListeners(t *testing.T) {
 // TestKeptConnectionsMakeRoom: clients that use all connections all the time do not lock
 // out others: the proxy closes a connection after its response when another client waits.
 func TestKeptConnectionsMakeRoom(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		const most = 3
 		p := run(t, Config{Source: slowServer(t), Loops: loops, MaxConn: most})
 		url := "http://" + p.Addrs()["proxy"]
 		for range most {
-			responses := crowd(t, fetcher(t), url, 1)
+			responses := startClients(t, plainClient(t), url, 1)
 			testkit.Eventually(t, "a busy client's first response", func() bool { return responses.Load() > 0 })
 		}
 		for i := range 5 {
-			if !asked(t.Context(), fetcher(t), url) {
+			if !getSucceeds(t.Context(), plainClient(t), url) {
 				t.Errorf("new client %d is not served", i)
 			}
 		}
 	})
 }
 
-// longTimeouts never expire in a test: a client that loses its slot has lost it to another client.
+// longTimeouts never expire during a test, so a client that loses its slot must have been evicted.
 var longTimeouts = Timeouts{Head: time.Hour, Body: time.Hour, Response: time.Hour, KeepAlive: time.Hour}
 
-// occupy makes n connections that send first, and then more every 300 ms.
+// occupy opens n connections. Each sends the text first, and then the text more every 300 ms.
 func occupy(t *testing.T, n int, addr, first, more string) {
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
@@ -125,9 +125,9 @@ func occupy(t *testing.T, n int, addr, first, more string) {
 	}
 }
 
-// TestStrangersMakeRoom: clients that take all slots and do next to nothing with them do not lock
-// out others.
-func TestStrangersMakeRoom(t *testing.T) {
+// TestIdleClientsAreEvicted: clients that occupy all slots and send almost nothing do not lock out
+// other clients.
+func TestIdleClientsAreEvicted(t *testing.T) {
 	const most = 4
 	for _, c := range []struct{ name, first, more string }{
 		{"nothing", "", ""},
@@ -136,10 +136,10 @@ func TestStrangersMakeRoom(t *testing.T) {
 		{"an upload without an end", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000\r\n\r\n", "x"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			engines(t, func(t *testing.T, loops int) {
+			forEachEngine(t, func(t *testing.T, loops int) {
 				p := run(t, Config{Source: echoServer(t), Loops: loops, MaxConn: most, Timeouts: longTimeouts})
 				occupy(t, most, p.Addrs()["proxy"], c.first, c.more)
-				if !asked(t.Context(), fetcher(t), "http://"+p.Addrs()["proxy"]) {
+				if !getSucceeds(t.Context(), plainClient(t), "http://"+p.Addrs()["proxy"]) {
 					t.Error("a visitor gets no page")
 				}
 			})
@@ -147,26 +147,26 @@ func TestStrangersMakeRoom(t *testing.T) {
 	}
 	// These clients get their responses before the proxy is full, so it keeps their connections.
 	t.Run("idle connections", func(t *testing.T) {
-		engines(t, func(t *testing.T, loops int) {
+		forEachEngine(t, func(t *testing.T, loops int) {
 			p := run(t, Config{Source: echoServer(t), Loops: loops, MaxConn: most, Timeouts: longTimeouts})
 			for range most - 1 {
-				ask(t, fetcher(t), p, "h", "/")
+				getWithHeaders(t, plainClient(t), p, "h", "/")
 			}
 			expectRoom(t, p)
 		})
 	})
 	t.Run("no TLS handshake", func(t *testing.T) {
 		simulate(t, func(t *testing.T) {
-			p, pool := runSecure(t, Config{Source: echoServer(t), MaxConn: most, Timeouts: longTimeouts})
+			p, pool := runWithTLS(t, Config{Source: echoServer(t), MaxConn: most, Timeouts: longTimeouts})
 			occupy(t, most, p.Addrs()["proxy-tls"], "", "")
-			if !asked(t.Context(), over(t, pool, false), "https://"+p.Addrs()["proxy-tls"]) {
+			if !getSucceeds(t.Context(), tlsClient(t, pool, false), "https://"+p.Addrs()["proxy-tls"]) {
 				t.Error("a visitor gets no page")
 			}
 		})
 	})
 	t.Run("HTTP/3 without a request", func(t *testing.T) {
 		simulate(t, func(t *testing.T) {
-			p, pool := runSecure(t, Config{Source: echoServer(t), MaxConn: most, Timeouts: longTimeouts})
+			p, pool := runWithTLS(t, Config{Source: echoServer(t), MaxConn: most, Timeouts: longTimeouts})
 			dial := quicDialer(t, p)
 			for range most {
 				conn, err := dial(t.Context(), p.Addrs()["proxy-tls"], &tls.Config{RootCAs: pool, ServerName: "localhost", NextProtos: []string{"h3"}}, &quic.Config{KeepAlivePeriod: time.Second})
@@ -200,37 +200,39 @@ func expectRoom(t *testing.T, p *Proxy) {
 			_, err = conn.Write(make([]byte, 1000))
 		}
 	})
-	if !asked(t.Context(), fetcher(t), "http://"+p.Addrs()["proxy"]) {
+	if !getSucceeds(t.Context(), plainClient(t), "http://"+p.Addrs()["proxy"]) {
 		t.Error("a visitor gets no page")
 	}
 }
 
-// pausing is a body that comes in two parts, 2.7 s apart: at 700 bytes a second.
-type pausing struct {
+// pausingBody is a request body that arrives in two parts, 2.7 s apart, which averages 700 bytes a
+// second.
+type pausingBody struct {
 	io.Reader
 	parts int
 }
 
-func (p *pausing) Read(b []byte) (int, error) {
+func (p *pausingBody) Read(b []byte) (int, error) {
 	if p.parts++; p.parts == 2 {
 		time.Sleep(2700 * time.Millisecond)
 	}
 	return p.Reader.Read(b[:min(len(b), 2000)])
 }
 
-// testSlowSender: a client that sends as much as it must keeps its slot, although another one waits.
+// testSlowSender: a client that sends at the minimum rate keeps its slot, although another client
+// is waiting.
 func testSlowSender(t *testing.T, h2 bool) {
 	t.Helper()
 	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		text, _ := io.ReadAll(r.Body)
 		_, _ = w.Write(text)
 	}))
-	p, pool := runSecure(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), MaxConn: 3})
+	p, pool := runWithTLS(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), MaxConn: 3})
 	text := strings.Repeat("x", 4000)
 	waiting := make(chan bool, 1)
-	visitor, sender := fetcher(t), over(t, pool, h2)
-	time.AfterFunc(100*time.Millisecond, func() { waiting <- asked(t.Context(), visitor, "http://"+p.Addrs()["proxy"]) })
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+p.Addrs()["proxy-tls"], &pausing{Reader: strings.NewReader(text)})
+	visitor, sender := plainClient(t), tlsClient(t, pool, h2)
+	time.AfterFunc(100*time.Millisecond, func() { waiting <- getSucceeds(t.Context(), visitor, "http://"+p.Addrs()["proxy"]) })
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+p.Addrs()["proxy-tls"], &pausingBody{Reader: strings.NewReader(text)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -247,14 +249,16 @@ func testSlowSender(t *testing.T, h2 bool) {
 	}
 }
 
-// TestStreamsMakeRoom: the same for requests of one HTTP/2 connection.
-func TestStreamsMakeRoom(t *testing.T) {
+// TestIdleStreamsAreEvicted: idle requests on one HTTP/2 connection do not lock out other clients
+// either.
+func TestIdleStreamsAreEvicted(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const most = 4
-		p, pool := runSecure(t, Config{Source: echoServer(t), MaxConn: most, Timeouts: longTimeouts})
-		stranger := over(t, pool, true)
+		p, pool := runWithTLS(t, Config{Source: echoServer(t), MaxConn: most, Timeouts: longTimeouts})
+		stranger := tlsClient(t, pool, true)
 		stranger.Timeout = 0
-		fetch(t, stranger, http.MethodGet, "https://"+p.Addrs()["proxy-tls"], nil) // all streams are of one connection
+		// so that all streams share one connection
+		fetch(t, stranger, http.MethodGet, "https://"+p.Addrs()["proxy-tls"], nil)
 		ctx, leave := context.WithCancel(t.Context())
 		var uploads sync.WaitGroup
 		defer uploads.Wait()
@@ -280,7 +284,7 @@ func TestStreamsMakeRoom(t *testing.T) {
 	})
 }
 
-// TestTCPLeavesRoom: connections of TCP mode may be idle for hours, so that they never get all slots.
+// TestTCPLeavesRoom: TCP proxy connections may be idle for hours, so they must never get all slots.
 func TestTCPLeavesRoom(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
@@ -294,23 +298,23 @@ func TestTCPLeavesRoom(t *testing.T) {
 		if n := p.gate.Stats().Connections; n != most*9/10 {
 			t.Errorf("TCP mode has %d of %d slots", n, most)
 		}
-		if !asked(t.Context(), fetcher(t), "http://"+p.Addrs()["proxy"]) {
+		if !getSucceeds(t.Context(), plainClient(t), "http://"+p.Addrs()["proxy"]) {
 			t.Error("a visitor gets no page")
 		}
 	})
 }
 
-// held is a server that answers only once it is released, except for /now.
-type held struct {
+// heldBackend responds only after it is released, except to /now.
+type heldBackend struct {
 	*httptest.Server
 	now, peak atomic.Int64
 	release   func()
 }
 
-func hold(t *testing.T) *held {
+func newHeldBackend(t *testing.T) *heldBackend {
 	t.Helper()
 	released := make(chan struct{})
-	h := &held{release: sync.OnceFunc(func() { close(released) })}
+	h := &heldBackend{release: sync.OnceFunc(func() { close(released) })}
 	h.Server = simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/now" {
 			return
@@ -326,20 +330,21 @@ func hold(t *testing.T) *held {
 	return h
 }
 
-// TestRequestsOfHTTP2Count: each request of an HTTP/2 connection counts against MaxConn, the rest waits its
-// turn, and requests that find as many waiting are refused at once.
-func TestRequestsOfHTTP2Count(t *testing.T) {
+// TestHTTP2RequestsCountAgainstMaxConn: each request on an HTTP/2 connection counts against
+// MaxConn. Further requests wait, and once MaxConn requests are waiting, new ones are refused at
+// once.
+func TestHTTP2RequestsCountAgainstMaxConn(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		const most = 12
-		srv := hold(t)
-		p, pool := runSecure(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), MaxConn: most, Queue: time.Minute})
+		srv := newHeldBackend(t)
+		p, pool := runWithTLS(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), MaxConn: most, Queue: time.Minute})
 		url := "https://" + p.Addrs()["proxy-tls"]
 		ctx := testkit.Context(t)
 		var wg sync.WaitGroup
 		var served, refused atomic.Int64
 		var clients [3]*http.Client
 		for i := range clients {
-			clients[i] = over(t, pool, true)
+			clients[i] = tlsClient(t, pool, true)
 			clients[i].Timeout = 0
 			fetch(t, clients[i], http.MethodGet, url+"/now", nil) // or each request would make a connection
 		}
@@ -382,16 +387,17 @@ func TestRequestsOfHTTP2Count(t *testing.T) {
 	})
 }
 
-// TestHTTP2TakesItsShareOfMemory: beyond it clients get HTTP/1.1, and requests of HTTP/2 wait.
+// TestHTTP2TakesItsShareOfMemory: when HTTP/2 has used its share of memory, new clients get
+// HTTP/1.1 and further HTTP/2 requests wait.
 func TestHTTP2TakesItsShareOfMemory(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		srv := hold(t)
+		srv := newHeldBackend(t)
 		defer srv.release()
-		p, pool := runSecure(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), Memory: 8 << 20, Queue: time.Second})
+		p, pool := runWithTLS(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), Memory: 8 << 20, Queue: time.Second})
 		url := "https://" + p.Addrs()["proxy-tls"]
 		var first *http.Client
 		for i := range minMaxConn + 4 {
-			c := over(t, pool, true)
+			c := tlsClient(t, pool, true)
 			c.Transport.(*http.Transport).Protocols.SetHTTP1(true)
 			first = cmp.Or(first, c)
 			resp, _ := fetch(t, c, http.MethodGet, url+"/now", nil)
@@ -399,10 +405,10 @@ func TestHTTP2TakesItsShareOfMemory(t *testing.T) {
 				t.Errorf("client %d: %s, want HTTP/%d", i, resp.Proto, want)
 			}
 		}
-		// The connection has its own place; a second request would need another.
+		// The connection has one slot. A second concurrent request would need another.
 		ctx, leave := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
-		wg.Go(func() { asked(ctx, first, url) })
+		wg.Go(func() { getSucceeds(ctx, first, url) })
 		testkit.Eventually(t, "the first request", func() bool { return srv.now.Load() == 1 })
 		if resp, text := fetch(t, first, http.MethodGet, url+"/now", nil); resp.StatusCode != 503 {
 			t.Errorf("%s %q", resp.Status, text)

@@ -12,13 +12,13 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// hostile are names that anyone with write access to the store could register.
-var hostile = []string{"\xff", "a\x1b[2J", "a\nb", "a\x00", "\u202eb", "a\u009b2J"}
+// hostileNames are names that anyone with write access to the store could register.
+var hostileNames = []string{"\xff", "a\x1b[2J", "a\nb", "a\x00", "\u202eb", "a\u009b2J"}
 
 // Names that would corrupt a terminal, log or metric are refused, also in an address that
 // serves as the name.
 func TestHostileNamesAreRefused(t *testing.T) {
-	for _, name := range hostile {
+	for _, name := range hostileNames {
 		var wrong *upstream.ParseError
 		if b, err := ParseBackend(name, "127.0.0.1:80"); !errors.As(err, &wrong) {
 			t.Errorf("%q: %+v, %v", name, b, err)

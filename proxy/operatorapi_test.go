@@ -15,22 +15,22 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// two starts a proxy with two servers. shares sends n requests and returns how many each
-// server got.
-func two(t *testing.T, cfg Config) (p *Proxy, shares func(n int) map[string]int) {
+// runWithTwoBackends starts a proxy with two backends. shares sends n requests and returns how many
+// each backend received.
+func runWithTwoBackends(t *testing.T, cfg Config) (p *Proxy, shares func(n int) map[string]int) {
 	t.Helper()
 	var list []Backend
 	for _, name := range []string{"a", "b"} {
-		_ = named(t, name).Watch(cancelled(), func(l []Backend) { list = append(list, l...) })
+		_ = namedBackend(t, name).Watch(cancelledContext(), func(l []Backend) { list = append(list, l...) })
 	}
 	cfg.Source = Static(list)
 	p = run(t, cfg)
-	settled(t, p, 2)
-	c := fetcher(t)
+	waitForBackends(t, p, 2)
+	c := plainClient(t)
 	return p, func(n int) map[string]int {
 		got := map[string]int{}
 		for range n {
-			_, body := ask(t, c, p, "h", "/")
+			_, body := getWithHeaders(t, c, p, "h", "/")
 			got[body[:1]]++
 		}
 		return got
@@ -38,8 +38,8 @@ func two(t *testing.T, cfg Config) (p *Proxy, shares func(n int) map[string]int)
 }
 
 func TestAct(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
-		p, shares := two(t, Config{Loops: loops})
+	forEachEngine(t, func(t *testing.T, loops int) {
+		p, shares := runWithTwoBackends(t, Config{Loops: loops})
 		act := func(a Action) {
 			t.Helper()
 			if err := p.Act(t.Context(), a); err != nil {
@@ -60,7 +60,7 @@ func TestAct(t *testing.T) {
 		}
 		act(Action{Server: "a", Do: "drain"})
 		act(Action{Server: "b", Do: "weight", Weight: 0})
-		if resp, body := ask(t, fetcher(t), p, "h", "/"); resp.StatusCode != 503 {
+		if resp, body := getWithHeaders(t, plainClient(t), p, "h", "/"); resp.StatusCode != 503 {
 			t.Errorf("all drained: %s %q", resp.Status, body)
 		}
 		act(Action{Server: "b", Do: "weight", Weight: -1})
@@ -79,7 +79,7 @@ func TestAct(t *testing.T) {
 func TestSameNameInTwoServices(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		src := Static([]Backend{{Name: "a", Addr: testkit.Addr(t), Weight: 1}})
-		p := run(t, Config{Source: src, Routes: []Route{{Pattern: pattern(t, "/x"), Service: Service{Name: "x", Source: src}}}})
+		p := run(t, Config{Source: src, Routes: []Route{{Pattern: mustParsePattern(t, "/x"), Service: Service{Name: "x", Source: src}}}})
 		synctest.Wait() // both services know their backends
 		if err := p.Act(t.Context(), Action{Server: "a", Do: "drain"}); !errors.Is(err, ErrAmbiguousServer) {
 			t.Errorf("without a service: %v", err)
@@ -91,10 +91,10 @@ func TestSameNameInTwoServices(t *testing.T) {
 }
 
 func TestExplain(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
-		p, _ := two(t, Config{Loops: loops, Name: "p1"})
-		c := fetcher(t)
-		resp, body := ask(t, c, p, "h", "/why?x")
+	forEachEngine(t, func(t *testing.T, loops int) {
+		p, _ := runWithTwoBackends(t, Config{Loops: loops, Name: "p1"})
+		c := plainClient(t)
+		resp, body := getWithHeaders(t, c, p, "h", "/why?x")
 		id := resp.Header.Get("X-Request-Id")
 		testkit.Eventually(t, "the record of the request", func() bool { return len(p.Explain(id)) > 0 })
 		found := p.Explain(id)
@@ -113,7 +113,7 @@ func TestExplain(t *testing.T) {
 	})
 }
 
-// Without an ID the newest requests are found that went wrong.
+// Without an ID, Explain returns the newest requests that went wrong.
 func TestTroubledRequests(t *testing.T) {
 	g := newRequestHistory()
 	for i := range 600 {
@@ -139,12 +139,12 @@ func TestTroubledRequests(t *testing.T) {
 
 func TestAPI(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		p, shares := two(t, Config{})
+		p, shares := runWithTwoBackends(t, Config{})
 		srv := simhttp.NewServer(t, http.StripPrefix("/proxy", p.API()))
 		do := func(method, path, body string) (int, string) {
 			t.Helper()
 			req, _ := http.NewRequestWithContext(t.Context(), method, srv.URL+path, strings.NewReader(body))
-			resp, text := fetchReq(t, fetcher(t), req)
+			resp, text := fetchReq(t, plainClient(t), req)
 			return resp.StatusCode, text
 		}
 		code, text := do("GET", "/proxy/servers", "")
@@ -163,7 +163,7 @@ func TestAPI(t *testing.T) {
 				t.Errorf("%.40s: %d %s", body, code, text)
 			}
 		}
-		resp, _ := ask(t, fetcher(t), p, "h", "/")
+		resp, _ := getWithHeaders(t, plainClient(t), p, "h", "/")
 		synctest.Wait() // the request is recorded
 		code, text = do("GET", "/proxy/explain?id="+resp.Header.Get("X-Request-Id"), "")
 		var found []Request

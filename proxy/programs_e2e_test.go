@@ -21,7 +21,7 @@ func TestH2spec(t *testing.T) {
 	}
 	t.Parallel()
 	h2spec := testkit.Need(t, "h2spec", "github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible")
-	p, _ := runSecure(t, Config{Source: echoServer(t), Timeouts: Timeouts{Grace: time.Second}})
+	p, _ := runWithTLS(t, Config{Source: echoServer(t), Timeouts: Timeouts{Grace: time.Second}})
 	spec := func(name string, args ...string) string {
 		host, port, _ := net.SplitHostPort(p.Addrs()[name])
 		out, _ := exec.CommandContext(testkit.Context(t), h2spec, append(args, "-h", host, "-p", port, "-o", "60")...).CombinedOutput()
@@ -44,8 +44,8 @@ func TestCurl(t *testing.T) {
 	}
 	t.Parallel()
 	curl := testkit.Need(t, "curl", "curl")
-	p, _ := runSecure(t, Config{Source: echoServer(t)})
-	large := filepath.Join(site(t, map[string]string{"large": strings.Repeat("x", 8<<20)}), "large")
+	p, _ := runWithTLS(t, Config{Source: echoServer(t)})
+	large := filepath.Join(writeSite(t, map[string]string{"large": strings.Repeat("x", 8<<20)}), "large")
 	plain, secure := "http://"+p.Addrs()["proxy"]+"/x", "https://"+p.Addrs()["proxy-tls"]+"/x"
 	for name, c := range map[string]struct {
 		args []string
@@ -86,7 +86,7 @@ func TestCurl(t *testing.T) {
 func TestH2load(t *testing.T) {
 	t.Parallel()
 	h2load := testkit.Need(t, "h2load", "nghttp2-client")
-	p, _ := runSecure(t, Config{Source: echoServer(t)})
+	p, _ := runWithTLS(t, Config{Source: echoServer(t)})
 	for _, url := range []string{"http://" + p.Addrs()["proxy"] + "/", "https://" + p.Addrs()["proxy-tls"] + "/"} {
 		out, err := exec.CommandContext(testkit.Context(t), h2load, "-n", "2000", "-c", "10", "-m", "20", url).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "2000 succeeded, 0 failed, 0 errored") {

@@ -27,7 +27,8 @@ import (
 
 func TestMain(m *testing.M) {
 	if testkit.E2E {
-		// Event loops count among Go's processors, see eventloop.Config: two for each test that runs at a time.
+		// Each event loop occupies one of GOMAXPROCS (see eventloop.Config), so add two for each
+		// parallel test.
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 16)
 		_ = flag.Set("test.parallel", "8") // most tests wait; an argument has precedence
 	}
@@ -55,9 +56,9 @@ func afterProcessStart(test func(*testing.T)) func(*testing.T) {
 	}
 }
 
-// engines runs a test once for each engine. Event loops need real sockets, so without the build tag
+// forEachEngine runs a test once for each engine. Event loops need real sockets, so without the build tag
 // e2e it runs only with the goroutine engine, in fake time. loops is the value for Config.Loops.
-func engines(t *testing.T, test func(t *testing.T, loops int)) {
+func forEachEngine(t *testing.T, test func(t *testing.T, loops int)) {
 	if testkit.E2E {
 		t.Parallel()
 		t.Run("loops", func(t *testing.T) { test(t, 2) })
@@ -86,7 +87,7 @@ func onTestNetwork(t *testing.T, cfg Config) Config {
 	}
 	cfg.Dial = testkit.Dialer(t)
 	if cfg.Lookup == nil {
-		cfg.Lookup = (&resolver{names: map[string]string{"localhost": "127.0.0.1"}}).lookup
+		cfg.Lookup = (&fakeResolver{names: map[string]string{"localhost": "127.0.0.1"}}).lookup
 	}
 	first := []Listener{{Listener: testkit.Listen(t)}}
 	if cfg.TLS != nil {
@@ -136,8 +137,8 @@ func backend(t *testing.T, name, value string) Backend {
 	return b
 }
 
-// fetcher returns a client without TLS.
-func fetcher(t *testing.T) *http.Client {
+// plainClient returns a client without TLS.
+func plainClient(t *testing.T) *http.Client {
 	tr := simhttp.Transport(t)
 	tr.DisableCompression = true
 	return &http.Client{Transport: tr, Timeout: testkit.Patience}
@@ -150,7 +151,7 @@ func TestServesFromTheFirstRequest(t *testing.T) {
 			fmt.Fprintf(w, "%s %s %s %s", r.Method, r.URL, r.Header.Get("X-Forwarded-For"), body)
 		}))
 		p := run(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())})})
-		c := fetcher(t)
+		c := plainClient(t)
 		url := "http://" + p.Addrs()["proxy"]
 		for range 3 {
 			resp, err := c.Get(url + "/x?a=1;b=2")
@@ -185,7 +186,7 @@ func TestStatusAndMetrics(t *testing.T) {
 			Source:  Merge(Static(nil), Static([]Backend{backend(t, "a", srv.Listener.Addr().String()+" check=/ weight=2")})),
 			Metrics: reg, AccessLog: &lines,
 		})
-		resp, err := fetcher(t).Get("http://" + p.Addrs()["proxy"] + "/x")
+		resp, err := plainClient(t).Get("http://" + p.Addrs()["proxy"] + "/x")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -267,10 +268,10 @@ func (s *syncBuffer) String() string {
 	return s.b.String()
 }
 
-// pushed is a Source that the test controls.
-type pushed chan []Backend
+// manualSource is a Source that the test controls.
+type manualSource chan []Backend
 
-func (p pushed) Watch(ctx context.Context, fn func([]Backend)) error {
+func (p manualSource) Watch(ctx context.Context, fn func([]Backend)) error {
 	for {
 		select {
 		case l, ok := <-p:
@@ -286,7 +287,7 @@ func (p pushed) Watch(ctx context.Context, fn func([]Backend)) error {
 
 func TestMergeKeepsTheFirstOfAName(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		a, b := make(pushed), make(pushed)
+		a, b := make(manualSource), make(manualSource)
 		got := make(chan []Backend, 10)
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)
@@ -308,7 +309,7 @@ func TestMergeKeepsTheFirstOfAName(t *testing.T) {
 
 func TestSourceThatBreaksEndsTheProxy(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		src := make(pushed)
+		src := make(manualSource)
 		p, err := New(onTestNetwork(t, Config{Source: src}))
 		if err != nil {
 			t.Fatal(err)
@@ -320,7 +321,7 @@ func TestSourceThatBreaksEndsTheProxy(t *testing.T) {
 	})
 }
 
-func TestConfigMistakes(t *testing.T) {
+func TestInvalidConfig(t *testing.T) {
 	_, err := New(Config{MaxConn: -1, Queue: -1})
 	for _, want := range []string{"no source", "no address", "maxconn -1", "queue timeout"} {
 		if err == nil || !strings.Contains(err.Error(), want) {

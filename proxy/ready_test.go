@@ -9,8 +9,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// TestServerThatNeverAnswered: a mistyped address is down, like one that has died, and the
-// proxy says that it serves nobody.
+// TestServerThatNeverAnswered: a backend with a mistyped address counts as down, and the proxy
+// reports that it is not ready.
 func TestServerThatNeverAnswered(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		p := run(t, Config{
@@ -36,7 +36,7 @@ func TestReady(t *testing.T) {
 		if err := run(t, Config{Source: Static(nil), ReadyWithoutServers: true}).Ready(); err != nil {
 			t.Errorf("beside a store: %v", err)
 		}
-		p, _ := two(t, Config{})
+		p, _ := runWithTwoBackends(t, Config{})
 		if err := p.Ready(); err != nil {
 			t.Error(err)
 		}

@@ -15,15 +15,15 @@ import (
 	"pingd/integration/testkit"
 )
 
-// restartable is a server that can stop and start again at its address.
-type restartable struct {
+// restartableBackend is a server that can stop and start again at its address.
+type restartableBackend struct {
 	t    *testing.T
 	addr string
 	ln   net.Listener
 	srv  *http.Server
 }
 
-func (r *restartable) start() {
+func (r *restartableBackend) start() {
 	r.t.Helper()
 	ln := testkit.ListenOn(r.t, r.addr)
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") })}
@@ -33,11 +33,11 @@ func (r *restartable) start() {
 	go func() { _ = srv.Serve(ln) }()
 }
 
-// stop closes the listener too, which the server does not know before Serve has begun.
-func (r *restartable) stop() { _, _ = r.ln.Close(), r.srv.Close() }
+// stop closes the listener as well, because http.Server does not know of it until Serve has begun.
+func (r *restartableBackend) stop() { _, _ = r.ln.Close(), r.srv.Close() }
 
-func newRestartable(t *testing.T) *restartable {
-	r := &restartable{t: t, addr: testkit.Addr(t)}
+func newRestartableBackend(t *testing.T) *restartableBackend {
+	r := &restartableBackend{t: t, addr: testkit.Addr(t)}
 	r.start()
 	t.Cleanup(r.stop)
 	return r
@@ -45,11 +45,11 @@ func newRestartable(t *testing.T) *restartable {
 
 // TestLastServerRestarts: requests wait while the only server is restarted.
 func TestLastServerRestarts(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
-		r := newRestartable(t)
+	forEachEngine(t, func(t *testing.T, loops int) {
+		r := newRestartableBackend(t)
 		p := run(t, Config{Loops: loops, Hold: testkit.Patience, Source: Static([]Backend{backend(t, "a", r.addr)})})
 		url := "http://" + p.Addrs()["proxy"]
-		c := fetcher(t)
+		c := plainClient(t)
 		if _, body := fetch(t, c, "GET", url, nil); body != "here" {
 			t.Fatal(body)
 		}
@@ -75,7 +75,8 @@ func TestLastServerRestarts(t *testing.T) {
 	})
 }
 
-// TestLastServerStaysAway: requests wait for the only server no longer than Hold, and after that fail at once.
+// TestLastServerStaysAway: requests wait at most Hold for the only backend to return. Later
+// requests fail at once.
 func TestLastServerStaysAway(t *testing.T) {
 	simulate(t, func(t *testing.T) { testLastServerStaysAway(t, 0) })
 }
@@ -83,14 +84,14 @@ func TestLastServerStaysAway(t *testing.T) {
 // testLastServerStaysAway accepts a delay of up to tolerance for a request that should fail at once.
 func testLastServerStaysAway(t *testing.T, tolerance time.Duration) {
 	const hold = 2 * time.Second
-	r := newRestartable(t)
+	r := newRestartableBackend(t)
 	p := run(t, Config{Hold: hold, Source: Static([]Backend{backend(t, "a", r.addr)})})
-	settled(t, p, 1)
-	c := fetcher(t)
+	waitForBackends(t, p, 1)
+	c := plainClient(t)
 	r.stop()
 	fail := func() time.Duration {
 		began := time.Now()
-		if resp, body := ask(t, c, p, "h", "/"); resp.StatusCode != 503 {
+		if resp, body := getWithHeaders(t, c, p, "h", "/"); resp.StatusCode != 503 {
 			t.Errorf("%s %q", resp.Status, body)
 		}
 		return time.Since(began)
@@ -105,7 +106,7 @@ func testLastServerStaysAway(t *testing.T, tolerance time.Duration) {
 
 // CloseTunnels ends upgraded connections, and leaves ordinary requests alone.
 func TestCloseTunnels(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Upgrade") == "" {
 				_, _ = io.WriteString(w, "here")
@@ -131,7 +132,7 @@ func TestCloseTunnels(t *testing.T) {
 		if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Error("the tunnel stays open")
 		}
-		if _, body := fetch(t, fetcher(t), "GET", "http://"+p.Addrs()["proxy"], nil); body != "here" {
+		if _, body := fetch(t, plainClient(t), "GET", "http://"+p.Addrs()["proxy"], nil); body != "here" {
 			t.Error(body)
 		}
 	})

@@ -14,8 +14,8 @@ import (
 	"pingd/proxy/router"
 )
 
-// route makes a Route of the value of --route.
-func route(t *testing.T, text string) Route {
+// parseRoute converts a value of --route to a Route.
+func parseRoute(t *testing.T, text string) Route {
 	t.Helper()
 	s, err := router.ParseSpec(text)
 	if err != nil {
@@ -28,10 +28,10 @@ func route(t *testing.T, text string) Route {
 	return r
 }
 
-// TestRules: what a route says about paths, headers and time holds for both engines, for HTTP/2, and for
-// the proxy's own answers.
+// TestRules: a route's rules for paths, headers and timeouts apply in both engines, over HTTP/2,
+// and to the proxy's own responses.
 func TestRules(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Server", "secret")
 			if from := r.Header.Get("X-From"); from != "" && from != "/api/x?y" {
@@ -40,13 +40,13 @@ func TestRules(t *testing.T) {
 			fmt.Fprintf(w, "%s %s env=%s real=%s prefix=%s cookie=%s", r.Host, r.URL, r.Header.Get("X-Env"), r.Header.Get("X-Real-IP"), r.Header.Get("X-Forwarded-Prefix"), r.Header.Get("Cookie"))
 		}))
 		addr := srv.Listener.Addr().String()
-		p, pool := runSecure(t, Config{
+		p, pool := runWithTLS(t, Config{
 			Loops: loops, Source: Static([]Backend{backend(t, "a", addr)}),
 			Routes: []Route{
-				route(t, "/api="+addr+" path=/ request-header=Host:app.internal request-header=X-Env:a%20b request-header=X-Real-IP:{client} request-header=-Cookie request-header=X-From:{uri} response-header=X-Server:{server} response-header=-Server response-header=Strict-Transport-Security:max-age=63072000"),
-				route(t, "/v="+addr+" rewrite=^/v/(\\d+)/(.*)$:/new/$2?v=$1 rewrite=^/v/old.*:/new?"),
-				route(t, "/none="+testkit.Addr(t)+" response-header=X-Frame-Options:SAMEORIGIN response-header=Cache-Control:max-age=60"),
-				route(t, "/ response-header=X-Frame-Options:DENY"),
+				parseRoute(t, "/api="+addr+" path=/ request-header=Host:app.internal request-header=X-Env:a%20b request-header=X-Real-IP:{client} request-header=-Cookie request-header=X-From:{uri} response-header=X-Server:{server} response-header=-Server response-header=Strict-Transport-Security:max-age=63072000"),
+				parseRoute(t, "/v="+addr+" rewrite=^/v/(\\d+)/(.*)$:/new/$2?v=$1 rewrite=^/v/old.*:/new?"),
+				parseRoute(t, "/none="+testkit.Addr(t)+" response-header=X-Frame-Options:SAMEORIGIN response-header=Cache-Control:max-age=60"),
+				parseRoute(t, "/ response-header=X-Frame-Options:DENY"),
 			},
 		})
 		for _, c := range []struct{ path, body, server, security, frame string }{
@@ -60,7 +60,7 @@ func TestRules(t *testing.T) {
 			for _, at := range []struct {
 				base string
 				c    *http.Client
-			}{{"http://" + p.Addrs()["proxy"], fetcher(t)}, {"https://" + p.Addrs()["proxy-tls"], over(t, pool, true)}} {
+			}{{"http://" + p.Addrs()["proxy"], plainClient(t)}, {"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, true)}} {
 				req, _ := http.NewRequestWithContext(t.Context(), "GET", at.base+c.path, nil)
 				req.Host = "h"
 				req.Header.Set("Cookie", "a=b")
@@ -80,24 +80,25 @@ func TestRules(t *testing.T) {
 	})
 }
 
-// TestAnswersOfARoute: redirects keep what is behind the route's path, and texts need no server.
-func TestAnswersOfARoute(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+// TestRedirectsAndFixedResponses: a redirect keeps the part of the path after the route's prefix,
+// and a fixed response needs no backend.
+func TestRedirectsAndFixedResponses(t *testing.T) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		p := run(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
-			route(t, "example.org/ redirect=https://www.example.org"),
-			route(t, "/old redirect=/new/"),
-			route(t, "/shop answer=503:Back%20at%20noon response-header=Content-Type:text/html response-header=Retry-After:3600"),
-			route(t, "/private answer=403"),
-			route(t, "/gone redirect=/"),
-			route(t, "/none answer=204 response-header=Access-Control-Max-Age:60 response-header=X-Port:{port}"),
-			route(t, "/soon redirect=302:https://soon.example"),
-			route(t, "/login location=302:/sign-in?next={uri}"),
-			route(t, "/secure location=301:https://{host}{uri}"),
-			route(t, "/moved rewrite=^/moved/(\\d+)/(.*)$:/${1}0?page=$2 redirect=301:/"),
-			route(t, "/moved rewrite=^/moved/(\\d+)/(.*)$:/html/$1 redirect=302:/ if-path=*.html"),
-			route(t, "/moved rewrite=^/moved/all$:/list? redirect=https://www.example.org"),
+			parseRoute(t, "example.org/ redirect=https://www.example.org"),
+			parseRoute(t, "/old redirect=/new/"),
+			parseRoute(t, "/shop answer=503:Back%20at%20noon response-header=Content-Type:text/html response-header=Retry-After:3600"),
+			parseRoute(t, "/private answer=403"),
+			parseRoute(t, "/gone redirect=/"),
+			parseRoute(t, "/none answer=204 response-header=Access-Control-Max-Age:60 response-header=X-Port:{port}"),
+			parseRoute(t, "/soon redirect=302:https://soon.example"),
+			parseRoute(t, "/login location=302:/sign-in?next={uri}"),
+			parseRoute(t, "/secure location=301:https://{host}{uri}"),
+			parseRoute(t, "/moved rewrite=^/moved/(\\d+)/(.*)$:/${1}0?page=$2 redirect=301:/"),
+			parseRoute(t, "/moved rewrite=^/moved/(\\d+)/(.*)$:/html/$1 redirect=302:/ if-path=*.html"),
+			parseRoute(t, "/moved rewrite=^/moved/all$:/list? redirect=https://www.example.org"),
 		}})
-		c := fetcher(t)
+		c := plainClient(t)
 		c.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 		for _, q := range []struct {
 			host, path string
@@ -125,7 +126,7 @@ func TestAnswersOfARoute(t *testing.T) {
 			{"x", "/shop/1", 503, "", "Back at noon\n"},
 			{"x", "/private", 403, "", "Forbidden\n"},
 		} {
-			resp, body := ask(t, c, p, q.host, q.path)
+			resp, body := getWithHeaders(t, c, p, q.host, q.path)
 			if resp.StatusCode != q.status || resp.Header.Get("Location") != q.location || q.body != "" && body != q.body {
 				t.Errorf("%s%s: %d to %q, %q", q.host, q.path, resp.StatusCode, resp.Header.Get("Location"), body)
 			}
@@ -139,21 +140,21 @@ func TestAnswersOfARoute(t *testing.T) {
 	})
 }
 
-// TestConditions: of the routes for one path the first whose conditions hold counts, then the one
-// without any, then those for less.
+// TestConditions: among the routes for one path, the first whose conditions match wins, then the
+// route without conditions, then the routes for shorter prefixes.
 func TestConditions(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		p := run(t, Config{Loops: loops, Source: Static(nil), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, Routes: []Route{
-			route(t, "/ answer=404:rest"),
-			route(t, "/admin answer=403"),
-			route(t, "/admin answer=200:office if-client=192.0.2.0/24,2001:db8::7"),
-			route(t, "/admin answer=200:token if-header=X-Token:a%20b if-method=GET"),
-			route(t, "/admin answer=200:preflight if-method=OPTIONS,TRACE if-header=origin"),
-			route(t, "/beta answer=200:beta if-header=Cookie:beta=1"),
-			route(t, "/ answer=200:robot if-header=User-Agent:*bot*%2A"),
-			route(t, "/ answer=200:crawler if-header=User-Agent~(?i)^(curl|wget)%20?/"),
-			route(t, "/ answer=200:script if-path=*.php,/cgi/*/run"),
-			route(t, "/ answer=200:number if-path=~^/(?:n|m)/\\d{1,3}$"),
+			parseRoute(t, "/ answer=404:rest"),
+			parseRoute(t, "/admin answer=403"),
+			parseRoute(t, "/admin answer=200:office if-client=192.0.2.0/24,2001:db8::7"),
+			parseRoute(t, "/admin answer=200:token if-header=X-Token:a%20b if-method=GET"),
+			parseRoute(t, "/admin answer=200:preflight if-method=OPTIONS,TRACE if-header=origin"),
+			parseRoute(t, "/beta answer=200:beta if-header=Cookie:beta=1"),
+			parseRoute(t, "/ answer=200:robot if-header=User-Agent:*bot*%2A"),
+			parseRoute(t, "/ answer=200:crawler if-header=User-Agent~(?i)^(curl|wget)%20?/"),
+			parseRoute(t, "/ answer=200:script if-path=*.php,/cgi/*/run"),
+			parseRoute(t, "/ answer=200:number if-path=~^/(?:n|m)/\\d{1,3}$"),
 		}})
 		for _, c := range []struct{ method, path, client, header, value, want string }{
 			{"GET", "/admin/x", "198.51.100.1", "", "", "Forbidden"},
@@ -181,22 +182,22 @@ func TestConditions(t *testing.T) {
 			if c.header != "" {
 				req.Header.Set(c.header, c.value)
 			}
-			if _, body := fetchReq(t, fetcher(t), req); body != c.want+"\n" {
+			if _, body := fetchReq(t, plainClient(t), req); body != c.want+"\n" {
 				t.Errorf("%+v: %q", c, body)
 			}
 		}
 	})
 }
 
-// TestLargestBody: a longer body is refused before a server is asked if its length is announced, and
-// else once it is too long.
-func TestLargestBody(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
-		p, pool := runSecure(t, Config{Loops: loops, Source: echoServer(t), Routes: []Route{route(t, "/up max-body=100k")}})
+// TestMaxBody: a body over the limit is refused before a backend is contacted if it has a
+// Content-Length, and otherwise as soon as it exceeds the limit.
+func TestMaxBody(t *testing.T) {
+	forEachEngine(t, func(t *testing.T, loops int) {
+		p, pool := runWithTLS(t, Config{Loops: loops, Source: echoServer(t), Routes: []Route{parseRoute(t, "/up max-body=100k")}})
 		for _, at := range []struct {
 			base string
 			c    *http.Client
-		}{{"http://" + p.Addrs()["proxy"], fetcher(t)}, {"https://" + p.Addrs()["proxy-tls"], over(t, pool, true)}} {
+		}{{"http://" + p.Addrs()["proxy"], plainClient(t)}, {"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, true)}} {
 			for _, c := range []struct {
 				path      string
 				size      int
@@ -226,14 +227,15 @@ func TestLargestBody(t *testing.T) {
 	})
 }
 
-// TestRulesForEveryRoute: they hold wherever a route says nothing else, also for answers of the proxy.
+// TestRulesForEveryRoute: the rules of the route "*" apply unless a route overrides them, also to
+// the proxy's own responses.
 func TestRulesForEveryRoute(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		p := run(t, Config{Loops: loops, Source: echoServer(t), Routes: []Route{
-			route(t, "/plain=default"),
-			route(t, "/own answer=200 response-header=x-frame-options:SAMEORIGIN response-header=+Link:b"),
-			route(t, "* response-header=X-Frame-Options:DENY response-header=+Link:a max-body=5"),
-			route(t, "/none="+testkit.Addr(t)+" max-body=10"),
+			parseRoute(t, "/plain=default"),
+			parseRoute(t, "/own answer=200 response-header=x-frame-options:SAMEORIGIN response-header=+Link:b"),
+			parseRoute(t, "* response-header=X-Frame-Options:DENY response-header=+Link:a max-body=5"),
+			parseRoute(t, "/none="+testkit.Addr(t)+" max-body=10"),
 		}})
 		for _, c := range []struct {
 			path, body  string
@@ -246,7 +248,7 @@ func TestRulesForEveryRoute(t *testing.T) {
 			{"/", "", 200, "DENY", "a"},
 			{"/", "123456", 413, "DENY", "a"},
 		} {
-			resp, _ := fetch(t, fetcher(t), "POST", "http://"+p.Addrs()["proxy"]+c.path, strings.NewReader(c.body))
+			resp, _ := fetch(t, plainClient(t), "POST", "http://"+p.Addrs()["proxy"]+c.path, strings.NewReader(c.body))
 			if h := resp.Header; resp.StatusCode != c.status || strings.Join(h["X-Frame-Options"], ",") != c.frame || strings.Join(h["Link"], ",") != c.link {
 				t.Errorf("%+v: %d, %v", c, resp.StatusCode, h)
 			}

@@ -20,8 +20,8 @@ import (
 	"pingd/proxy/tlscert"
 )
 
-// named is a server that responds with its name and details of the request.
-func named(t *testing.T, name string) Source {
+// namedBackend is a server that responds with its name and details of the request.
+func namedBackend(t *testing.T, name string) Source {
 	t.Helper()
 	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Request-Id", "of the server")
@@ -30,8 +30,8 @@ func named(t *testing.T, name string) Source {
 	return Static([]Backend{backend(t, name, srv.Listener.Addr().String())})
 }
 
-// ask sends a GET with additional "Name: value" fields and returns the response.
-func ask(t *testing.T, c *http.Client, p *Proxy, host, path string, fields ...string) (*http.Response, string) {
+// getWithHeaders sends a GET with additional "Name: value" headers and returns the response.
+func getWithHeaders(t *testing.T, c *http.Client, p *Proxy, host, path string, fields ...string) (*http.Response, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+p.Addrs()["proxy"]+path, nil)
 	if err != nil {
@@ -54,7 +54,7 @@ func ask(t *testing.T, c *http.Client, p *Proxy, host, path string, fields ...st
 	return resp, string(body)
 }
 
-func pattern(t *testing.T, text string) Pattern {
+func mustParsePattern(t *testing.T, text string) Pattern {
 	t.Helper()
 	p, err := router.ParsePattern(text)
 	if err != nil {
@@ -64,31 +64,31 @@ func pattern(t *testing.T, text string) Pattern {
 }
 
 func TestServicesByHostAndPath(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		reg := prometheus.NewPedanticRegistry()
-		shop := named(t, "shop1")
+		shop := namedBackend(t, "shop1")
 		p := run(t, Config{
 			Loops: loops, Source: Static(nil), Metrics: reg,
 			Routes: []Route{
-				{Pattern: pattern(t, "shop.example/"), Service: Service{Name: "shop", Source: shop}},
-				{Pattern: pattern(t, "shop.example/cart"), Service: Service{Name: "cart", Source: named(t, "cart1")}},
-				{Pattern: pattern(t, "*.shop.example/"), Service: Service{Name: "shop", Source: shop}},
+				{Pattern: mustParsePattern(t, "shop.example/"), Service: Service{Name: "shop", Source: shop}},
+				{Pattern: mustParsePattern(t, "shop.example/cart"), Service: Service{Name: "cart", Source: namedBackend(t, "cart1")}},
+				{Pattern: mustParsePattern(t, "*.shop.example/"), Service: Service{Name: "shop", Source: shop}},
 			},
 		})
-		c := fetcher(t)
+		c := plainClient(t)
 		for _, q := range []struct{ host, path, want string }{
 			{"shop.example", "/", "shop1"},
 			{"shop.example", "/cart/1", "cart1"},
 			{"www.shop.example", "/cart", "shop1"},
 		} {
-			if resp, body := ask(t, c, p, q.host, q.path); resp.StatusCode != 200 || !strings.HasPrefix(body, q.want+" ") {
+			if resp, body := getWithHeaders(t, c, p, q.host, q.path); resp.StatusCode != 200 || !strings.HasPrefix(body, q.want+" ") {
 				t.Errorf("%s%s: %s %q", q.host, q.path, resp.Status, body)
 			}
 		}
-		if resp, body := ask(t, c, p, "other.example", "/"); resp.StatusCode != 404 {
+		if resp, body := getWithHeaders(t, c, p, "other.example", "/"); resp.StatusCode != 404 {
 			t.Errorf("an unknown host: %s %q", resp.Status, body)
 		}
-		settled(t, p, 2)
+		waitForBackends(t, p, 2)
 		s := p.Status().(Status)
 		if len(s.Services) != 3 || len(s.Services[1].Routes) != 2 || s.Services[1].Up != 1 || s.Services[2].Name != "cart" || len(s.Backends) != 2 || s.Backends[0].Service != "shop" {
 			t.Errorf("%+v", s.Services)
@@ -102,34 +102,34 @@ func TestServicesByHostAndPath(t *testing.T) {
 func TestConfigOfRoutes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		src := Static(nil)
-		if _, err := New(onTestNetwork(t, Config{Source: src, Routes: []Route{{Pattern: pattern(t, "/a"), Service: Service{Name: "a"}}}})); err == nil || !strings.Contains(err.Error(), "route /a/") {
+		if _, err := New(onTestNetwork(t, Config{Source: src, Routes: []Route{{Pattern: mustParsePattern(t, "/a"), Service: Service{Name: "a"}}}})); err == nil || !strings.Contains(err.Error(), "route /a/") {
 			t.Error(err)
 		}
-		if _, err := New(onTestNetwork(t, Config{Source: src, Routes: []Route{{Pattern: pattern(t, "/a"), Service: Service{Name: "a", Source: src}}, {Pattern: pattern(t, "/a"), Service: Service{Name: "b", Source: src}}}})); err == nil {
+		if _, err := New(onTestNetwork(t, Config{Source: src, Routes: []Route{{Pattern: mustParsePattern(t, "/a"), Service: Service{Name: "a", Source: src}}, {Pattern: mustParsePattern(t, "/a"), Service: Service{Name: "b", Source: src}}}})); err == nil {
 			t.Error("two services for the same path")
 		}
 	})
 }
 
 func TestRequestIDs(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
-		c := fetcher(t)
-		p := run(t, Config{Loops: loops, Source: named(t, "a")})
-		resp, body := ask(t, c, p, "h", "/", "X-Request-Id: mine", "X-Forwarded-For: 9.9.9.9")
+	forEachEngine(t, func(t *testing.T, loops int) {
+		c := plainClient(t)
+		p := run(t, Config{Loops: loops, Source: namedBackend(t, "a")})
+		resp, body := getWithHeaders(t, c, p, "h", "/", "X-Request-Id: mine", "X-Forwarded-For: 9.9.9.9")
 		id := resp.Header.Get("X-Request-Id")
 		if len(id) != 16 || body != "a id="+id+" for=127.0.0.1 proto=http" || len(resp.Header["X-Request-Id"]) != 1 {
 			t.Errorf("id %q, body %q", resp.Header["X-Request-Id"], body)
 		}
-		if resp, _ := ask(t, c, p, "h", "/"); resp.Header.Get("X-Request-Id") == id {
+		if resp, _ := getWithHeaders(t, c, p, "h", "/"); resp.Header.Get("X-Request-Id") == id {
 			t.Error("the same ID twice")
 		}
-		trusting := run(t, Config{Loops: loops, Source: named(t, "a"), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
-		resp, body = ask(t, c, trusting, "h", "/", "X-Request-Id: mine", "X-Forwarded-For: 9.9.9.9", "X-Forwarded-Proto: https")
+		trusting := run(t, Config{Loops: loops, Source: namedBackend(t, "a"), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
+		resp, body = getWithHeaders(t, c, trusting, "h", "/", "X-Request-Id: mine", "X-Forwarded-For: 9.9.9.9", "X-Forwarded-Proto: https")
 		if resp.Header.Get("X-Request-Id") != "mine" || body != "a id=mine for=9.9.9.9, 127.0.0.1 proto=https" {
 			t.Errorf("from a trusted proxy: %q, %q", resp.Header["X-Request-Id"], body)
 		}
-		none := run(t, Config{Loops: loops, Source: named(t, "a"), NoRequestID: true})
-		resp, body = ask(t, c, none, "h", "/", "X-Request-Id: mine")
+		none := run(t, Config{Loops: loops, Source: namedBackend(t, "a"), NoRequestID: true})
+		resp, body = getWithHeaders(t, c, none, "h", "/", "X-Request-Id: mine")
 		if resp.Header.Get("X-Request-Id") != "of the server" || !strings.HasPrefix(body, "a id=mine ") {
 			t.Errorf("without ids: %q, %q", resp.Header["X-Request-Id"], body)
 		}
@@ -137,41 +137,41 @@ func TestRequestIDs(t *testing.T) {
 }
 
 func TestStickyCookie(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		var list []Backend
 		for _, name := range []string{"a", "b", "c"} {
-			_ = named(t, name).Watch(cancelled(), func(l []Backend) { list = append(list, l...) })
+			_ = namedBackend(t, name).Watch(cancelledContext(), func(l []Backend) { list = append(list, l...) })
 		}
 		p := run(t, Config{Loops: loops, Source: Static(list), Cookie: "srv", Secrets: tlscert.Secrets{Cluster: []string{"s"}}})
-		c := fetcher(t)
-		settled(t, p, 3)
-		resp, first := ask(t, c, p, "h", "/")
+		c := plainClient(t)
+		waitForBackends(t, p, 3)
+		resp, first := getWithHeaders(t, c, p, "h", "/")
 		cookies := resp.Cookies()
 		if len(cookies) != 1 || cookies[0].Name != "srv" || !cookies[0].HttpOnly {
 			t.Fatalf("%v", resp.Header)
 		}
 		back := "Cookie: x=y; srv=" + cookies[0].Value
 		for range 6 {
-			resp, body := ask(t, c, p, "h", "/", back)
+			resp, body := getWithHeaders(t, c, p, "h", "/", back)
 			if body[:1] != first[:1] || len(resp.Cookies()) != 0 {
 				t.Fatalf("from %s to %s, %v", first, body, resp.Header)
 			}
 		}
-		if resp, _ := ask(t, c, p, "h", "/", "Cookie: srv=0000000000000000"); len(resp.Cookies()) != 1 {
+		if resp, _ := getWithHeaders(t, c, p, "h", "/", "Cookie: srv=0000000000000000"); len(resp.Cookies()) != 1 {
 			t.Error("an unknown cookie is not replaced")
 		}
 	})
 }
 
-// cancelled returns a context that has ended.
-func cancelled() context.Context {
+// cancelledContext returns a context that has ended.
+func cancelledContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }
 
-// settled waits until n servers are up.
-func settled(t *testing.T, p *Proxy, n int) {
+// waitForBackends waits until n servers are up.
+func waitForBackends(t *testing.T, p *Proxy, n int) {
 	t.Helper()
 	testkit.Eventually(t, fmt.Sprint(n, " servers to be up"), func() bool {
 		up := 0
@@ -185,12 +185,12 @@ func settled(t *testing.T, p *Proxy, n int) {
 }
 
 func TestRateLimit(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
-		p := run(t, Config{Loops: loops, Source: named(t, "a"), RateLimit: Rate{Every: time.Hour, Burst: 3}})
-		c := fetcher(t)
+	forEachEngine(t, func(t *testing.T, loops int) {
+		p := run(t, Config{Loops: loops, Source: namedBackend(t, "a"), RateLimit: Rate{Every: time.Hour, Burst: 3}})
+		c := plainClient(t)
 		began := time.Now()
 		for i := range 5 {
-			resp, body := ask(t, c, p, "h", "/")
+			resp, body := getWithHeaders(t, c, p, "h", "/")
 			if want := map[bool]int{true: 200, false: 429}[i < 3]; resp.StatusCode != want {
 				t.Errorf("request %d: %s %q", i, resp.Status, body)
 			}
@@ -205,7 +205,7 @@ func TestRateLimit(t *testing.T) {
 // TestSendProxy: a server with send-proxy gets the client's address, and connections are
 // not reused.
 func TestSendProxy(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		ln := testkit.Listen(t)
 		heads := make(chan string, 10)
 		go func() {
@@ -228,9 +228,9 @@ func TestSendProxy(t *testing.T) {
 			}
 		}()
 		p := run(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", ln.Addr().String()+" send-proxy=v1")})})
-		c := fetcher(t)
+		c := plainClient(t)
 		for range 2 {
-			if resp, body := ask(t, c, p, "h", "/"); resp.StatusCode != 200 || body != "ok" {
+			if resp, body := getWithHeaders(t, c, p, "h", "/"); resp.StatusCode != 200 || body != "ok" {
 				t.Fatalf("%s %q", resp.Status, body)
 			}
 			want := "PROXY TCP4 127.0.0.1 127.0.0.1 "
@@ -241,10 +241,11 @@ func TestSendProxy(t *testing.T) {
 	})
 }
 
-// TestNoServersAreKnownAtOnce: a proxy that has routes only answers for them from its first request on.
+// TestNoServersAreKnownAtOnce: a proxy with routes but no default backends responds without delay
+// from its first request on.
 func TestNoServersAreKnownAtOnce(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		p, err := New(onTestNetwork(t, Config{Source: Static(nil), Routes: []Route{route(t, "/a answer=204")}}))
+		p, err := New(onTestNetwork(t, Config{Source: Static(nil), Routes: []Route{parseRoute(t, "/a answer=204")}}))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,10 +8,10 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
-// The session of an operator, which a browser sends to every port of a host, stays at the proxy in
-// every protocol and both engines; other cookies pass.
+// A browser sends an operator's session cookie to every port of a host. The proxy removes that
+// cookie in every protocol and both engines, and forwards other cookies.
 func TestSessionsOfOperatorsStay(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.WriteString(w, r.Header.Get("Cookie"))
 		}))
@@ -20,7 +20,7 @@ func TestSessionsOfOperatorsStay(t *testing.T) {
 			t.Helper()
 			for sent, want := range map[string]string{
 				"a=b; pingd=1798000000.ABC-D.c2ln; c=d": "a=b; c=d",
-				"pingd=1798000000.c2ln":                 "", // of 25a7ce5
+				"pingd=1798000000.c2ln":                 "", // the format of early versions
 				"a=b; pingd=dark; c=d":                  "a=b; pingd=dark; c=d",
 			} {
 				req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
@@ -33,9 +33,9 @@ func TestSessionsOfOperatorsStay(t *testing.T) {
 				}
 			}
 		}
-		p, pool := runSecure(t, Config{Loops: loops, Source: source})
-		check("HTTP/1.1", fetcher(t), "http://"+p.Addrs()["proxy"])
-		check("HTTP/1.1 over TLS", over(t, pool, false), "https://"+p.Addrs()["proxy-tls"])
-		check("HTTP/2", over(t, pool, true), "https://"+p.Addrs()["proxy-tls"])
+		p, pool := runWithTLS(t, Config{Loops: loops, Source: source})
+		check("HTTP/1.1", plainClient(t), "http://"+p.Addrs()["proxy"])
+		check("HTTP/1.1 over TLS", tlsClient(t, pool, false), "https://"+p.Addrs()["proxy-tls"])
+		check("HTTP/2", tlsClient(t, pool, true), "https://"+p.Addrs()["proxy-tls"])
 	})
 }

@@ -12,8 +12,9 @@ import (
 	"pingd/proxy/router"
 )
 
-// tlsNamed is a TLS server that answers with its own name and the one it was asked for.
-func tlsNamed(t *testing.T, cfg *tls.Config, name string) string {
+// startNamedTLSServer starts a TLS server that responds with its own name and the server name that
+// the client sent.
+func startNamedTLSServer(t *testing.T, cfg *tls.Config, name string) string {
 	t.Helper()
 	return startTCPServer(t, func(c net.Conn) {
 		s := tls.Server(c, cfg)
@@ -24,11 +25,11 @@ func tlsNamed(t *testing.T, cfg *tls.Config, name string) string {
 	})
 }
 
-// TestNamesInTLS: connections to one port go to the servers of the name in TLS, undecrypted, and the
-// rest to the others.
-func TestNamesInTLS(t *testing.T) {
+// TestSNIRouting: connections to one port are routed by their TLS server name without being
+// decrypted. All other connections go to the default backends.
+func TestSNIRouting(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
-		file, _ := certificate(t)
+		file, _ := writeCertificate(t)
 		cert, err := tls.LoadX509KeyPair(file, file)
 		if err != nil {
 			t.Fatal(err)
@@ -36,13 +37,13 @@ func TestNamesInTLS(t *testing.T) {
 		own := &tls.Config{Certificates: []tls.Certificate{cert}}
 		var tcps []TCP
 		for _, text := range []string{
-			":0=" + tlsNamed(t, own, "shop") + " if-sni=shop.example,*.shop.example",
+			":0=" + startNamedTLSServer(t, own, "shop") + " if-sni=shop.example,*.shop.example",
 			":0=" + startTCPServer(t, func(c net.Conn) { // not TLS
 				line, _ := bufio.NewReader(c).ReadString('\n')
 				fmt.Fprint(c, "plain ", line)
 				_ = c.Close()
 			}),
-			":0=" + tlsNamed(t, own, "mail") + " if-sni=Mail.example",
+			":0=" + startNamedTLSServer(t, own, "mail") + " if-sni=Mail.example",
 		} {
 			_, s, err := router.ParseTCP(text)
 			if err != nil {
@@ -52,7 +53,7 @@ func TestNamesInTLS(t *testing.T) {
 		}
 		tcps[0].Listener = testkit.Listen(t) // the other services share it
 		p := run(t, Config{Source: Static(nil), TCP: tcps})
-		settled(t, p, 3)
+		waitForBackends(t, p, 3)
 		addr := p.Addrs()["proxy-tcp "+tcps[0].Service.Name]
 		for name, want := range map[string]string{"shop.example": "shop shop.example\n", "A.Shop.Example": "shop A.Shop.Example\n", "mail.example": "mail mail.example\n"} {
 			c := tls.Client(testkit.Dial(t, addr), &tls.Config{ServerName: name, InsecureSkipVerify: true})

@@ -31,9 +31,10 @@ func listenUnix(t *testing.T) (ln net.Listener, file string) {
 	return ln, file
 }
 
-// TestServerAtSocket: a server can listen on a Unix socket, also for its checks, and its connections are kept.
+// TestServerAtSocket: a backend can listen on a Unix socket. Health checks use it too, and
+// connections are reused.
 func TestServerAtSocket(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		ln, file := listenUnix(t)
 		srv := simhttp.NewUnstartedServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			n, _ := io.Copy(io.Discard, r.Body)
@@ -49,13 +50,14 @@ func TestServerAtSocket(t *testing.T) {
 		}
 		srv.Start()
 		p := run(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", "unix:"+file+" check=/ check-interval=1h")})})
-		c, url := fetcher(t), "http://"+p.Addrs()["proxy"]
+		c, url := plainClient(t), "http://"+p.Addrs()["proxy"]
 		for _, size := range []int{0, 1, 1 << 20, 1, 1, 1, 1, 1} {
 			if resp, body := fetch(t, c, "POST", url, strings.NewReader(strings.Repeat("x", size))); body != fmt.Sprint(strings.TrimPrefix(url, "http://"), " ", size) {
 				t.Errorf("%d %q", resp.StatusCode, body)
 			}
 		}
-		if n := conns.Load(); n > 5 { // one is that of the check, and a response may arrive before its connection is free
+		// the health check opens one, and a response may arrive before its connection is free
+		if n := conns.Load(); n > 5 {
 			t.Errorf("%d connections for 8 requests", n)
 		}
 		if got := p.services[0].Set.Servers()[0].View().Check; got != "L7OK 200" {
@@ -66,15 +68,15 @@ func TestServerAtSocket(t *testing.T) {
 
 // TestFastCGIAtSocket: a FastCGI application can listen on a Unix socket.
 func TestFastCGIAtSocket(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		ln, file := listenUnix(t)
-		application(t, ln, func(w http.ResponseWriter, r *http.Request) {
+		startFastCGI(t, ln, func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
 			fmt.Fprintf(w, "%s %s", fcgi.ProcessEnv(r)["SCRIPT_FILENAME"], body)
 		})
-		p := run(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{route(t, "/=unix:"+file+" proto=fastcgi fastcgi-root=/srv")}})
+		p := run(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{parseRoute(t, "/=unix:"+file+" proto=fastcgi fastcgi-root=/srv")}})
 		sent := strings.Repeat("x", 1<<20)
-		if resp, body := fetch(t, fetcher(t), "POST", "http://"+p.Addrs()["proxy"]+"/a.php", strings.NewReader(sent)); body != "/srv/a.php "+sent {
+		if resp, body := fetch(t, plainClient(t), "POST", "http://"+p.Addrs()["proxy"]+"/a.php", strings.NewReader(sent)); body != "/srv/a.php "+sent {
 			t.Errorf("%s, %d bytes %.50q", resp.Status, len(body), body)
 		}
 	})
@@ -82,23 +84,23 @@ func TestFastCGIAtSocket(t *testing.T) {
 
 // TestListenerAtSocket: the proxy accepts clients on a Unix socket. Routes name it by its path, and Addrs omits it.
 func TestListenerAtSocket(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		ln, file := listenUnix(t)
 		p := run(t, Config{
 			Loops: loops, Source: echoServer(t), Listeners: []Listener{{Listener: ln, Name: "local"}},
-			Routes: []Route{route(t, "/ answer=200:local if-listener="+file)},
+			Routes: []Route{parseRoute(t, "/ answer=200:local if-listener="+file)},
 		})
 		if addrs := p.Addrs(); len(addrs) != 1 {
 			t.Errorf("%v", addrs)
 		}
-		local := fetcher(t)
+		local := plainClient(t)
 		local.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", file)
 		}
-		if resp, body := ask(t, local, p, "h", "/"); resp.StatusCode != 200 || body != "local\n" {
+		if resp, body := getWithHeaders(t, local, p, "h", "/"); resp.StatusCode != 200 || body != "local\n" {
 			t.Errorf("over the Unix socket: %s %q", resp.Status, body)
 		}
-		if resp, body := ask(t, fetcher(t), p, "h", "/"); !strings.HasPrefix(body, "GET ") {
+		if resp, body := getWithHeaders(t, plainClient(t), p, "h", "/"); !strings.HasPrefix(body, "GET ") {
 			t.Errorf("over TCP: %s %q", resp.Status, body)
 		}
 	})
@@ -106,7 +108,7 @@ func TestListenerAtSocket(t *testing.T) {
 
 // TestPortInUse: the error for an address that cannot be bound has a hint.
 func TestPortInUse(t *testing.T) {
-	file, _ := certificate(t)
+	file, _ := writeCertificate(t)
 	p, err := New(onTestNetwork(t, Config{Source: Static(nil), TLS: &TLS{Certificates: []string{file}}, TCP: []TCP{{Addr: "127.0.0.1:0", Service: Service{Name: "tcp", Source: Static(nil)}}}}))
 	if err != nil {
 		t.Fatal(err)
@@ -127,13 +129,13 @@ func TestPortInUse(t *testing.T) {
 	}
 }
 
-// TestClosedConnectionsWithTLS: a kept connection that the server has closed gets no further request. The
-// proxy asks the kernel about that, and could not retry a POST.
+// TestClosedConnectionsWithTLS: an idle connection that the backend has closed gets no further
+// request. The proxy must detect this in advance, because it could not retry a POST.
 func TestClosedConnectionsWithTLS(t *testing.T) {
-	file, _ := certificate(t)
-	srv, conns := secureServer(t, file, nil)
+	file, _ := writeCertificate(t)
+	srv, conns := startTLSBackend(t, file, nil)
 	p := run(t, Config{Source: Static([]Backend{backend(t, "a", srv.URL+" tls-verify=off check-interval=1h")})})
-	c := fetcher(t) // the proxy frees the server's connection before it reads this client's next request
+	c := plainClient(t) // the proxy frees the server's connection before it reads this client's next request
 	for round := range 2 {
 		conns.Store(0)
 		for range 10 {

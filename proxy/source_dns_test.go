@@ -15,21 +15,21 @@ import (
 	"pingd/integration/testkit"
 )
 
-// resolver has the addresses of names; "" does not resolve.
-type resolver struct {
+// fakeResolver maps names to addresses. A name that is set to "" does not resolve.
+type fakeResolver struct {
 	mu    sync.Mutex
 	names map[string]string
 }
 
 var errNoName = errors.New("no such host")
 
-func (r *resolver) set(name, addrs string) {
+func (r *fakeResolver) set(name, addrs string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.names[name] = addrs
 }
 
-func (r *resolver) lookup(_ context.Context, host string) (all []netip.Addr, err error) {
+func (r *fakeResolver) lookup(_ context.Context, host string) (all []netip.Addr, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range strings.Fields(r.names[host]) {
@@ -41,10 +41,10 @@ func (r *resolver) lookup(_ context.Context, host string) (all []netip.Addr, err
 	return all, nil
 }
 
-// TestNameWithSeveralAddresses: each address is a server, as long as the resolver names it.
+// TestNameWithSeveralAddresses: each address is a backend for as long as the resolver returns it.
 func TestNameWithSeveralAddresses(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		r := &resolver{names: map[string]string{"one": "10.0.0.1", "dual": "10.0.0.2 fd00::2", "app": "::ffff:10.0.0.4 10.0.0.3 fd00::3"}}
+		r := &fakeResolver{names: map[string]string{"one": "10.0.0.1", "dual": "10.0.0.2 fd00::2", "app": "::ffff:10.0.0.4 10.0.0.3 fd00::3"}}
 		src := resolvingSource{Static([]Backend{
 			backend(t, "", "one:80"), backend(t, "", "dual:80"), backend(t, "", "none:80"), backend(t, "", "10.0.0.9:80"),
 			backend(t, "", "https://app:443 check=/ weight=3"),
@@ -85,10 +85,9 @@ func TestNameWithSeveralAddresses(t *testing.T) {
 	})
 }
 
-// TestRequestsGoToAllAddresses of a name.
 func TestRequestsGoToAllAddresses(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		r := &resolver{names: map[string]string{"app": "127.0.0.1 127.0.0.2"}}
+		r := &fakeResolver{names: map[string]string{"app": "127.0.0.1 127.0.0.2"}}
 		for _, ip := range []string{"127.0.0.1", "127.0.0.2"} {
 			srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, ip) })}
 			ln := testkit.ListenOn(t, ip+":8000")
@@ -96,10 +95,10 @@ func TestRequestsGoToAllAddresses(t *testing.T) {
 			defer srv.Close()
 		}
 		p := run(t, Config{Source: Static([]Backend{backend(t, "", "app:8000")}), Lookup: r.lookup})
-		settled(t, p, 2)
-		c, served := fetcher(t), map[string]int{}
+		waitForBackends(t, p, 2)
+		c, served := plainClient(t), map[string]int{}
 		for range 4 {
-			_, body := ask(t, c, p, "h", "/")
+			_, body := getWithHeaders(t, c, p, "h", "/")
 			served[body]++
 		}
 		if served["127.0.0.1"] != 2 || served["127.0.0.2"] != 2 {

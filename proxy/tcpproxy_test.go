@@ -116,7 +116,6 @@ func dialTCP(t *testing.T, addr string) (net.Conn, *bufio.Reader) {
 	return conn, bufio.NewReader(conn)
 }
 
-// readLine reads a line.
 func readLine(t *testing.T, r *bufio.Reader) string {
 	t.Helper()
 	s, err := r.ReadString('\n')
@@ -138,9 +137,9 @@ func expectReset(t *testing.T, what string, err error) {
 	}
 }
 
-// TestBothWays: data is forwarded unchanged, a side that has ended its input still gets
-// data, and servers take turns.
-func TestBothWays(t *testing.T) {
+// TestTCPForwardsBothWays: data is forwarded unchanged, a side that has half-closed still receives
+// data, and the backends take turns.
+func TestTCPForwardsBothWays(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		p := runTCPProxy(t, nil, namedTCPServer(t, "a"), namedTCPServer(t, "b"))
 		seen := map[string]int{}
@@ -172,8 +171,8 @@ func TestBothWays(t *testing.T) {
 	})
 }
 
-// TestServerIsAway: another server is tried; if there is none, the connection is reset.
-func TestServerIsAway(t *testing.T) {
+// TestTCPBackendUnreachable: another server is tried; if there is none, the connection is reset.
+func TestTCPBackendUnreachable(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		p := runTCPProxy(t, nil, testkit.Addr(t), namedTCPServer(t, "b"))
 		for range 4 {
@@ -195,7 +194,7 @@ func TestServerIsAway(t *testing.T) {
 // TestTCPServerRestarts: a connection waits while the only server is restarted.
 func TestTCPServerRestarts(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		r := newRestartable(t)
+		r := newRestartableBackend(t)
 		p := runTCPProxy(t, nil, r.addr)
 		r.stop()
 		conn, in := dialTCP(t, p.addr)
@@ -208,9 +207,9 @@ func TestTCPServerRestarts(t *testing.T) {
 	})
 }
 
-// TestSlotsAndQueue: a connection holds a slot while it is open, then the next one in the
+// TestTCPSlotsAndQueue: a connection holds a slot while it is open, then the next one in the
 // queue gets it.
-func TestSlotsAndQueue(t *testing.T) {
+func TestTCPSlotsAndQueue(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		p := runTCPProxy(t, nil, namedTCPServer(t, "a")+" maxconn=1")
 		first, r1 := dialTCP(t, p.addr)
@@ -224,8 +223,8 @@ func TestSlotsAndQueue(t *testing.T) {
 	})
 }
 
-// TestDrain: a drained server gets no new connections and keeps its open ones.
-func TestDrain(t *testing.T) {
+// TestTCPDrain: a drained server gets no new connections and keeps its open ones.
+func TestTCPDrain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		p := runTCPProxy(t, nil, namedTCPServer(t, "a"), namedTCPServer(t, "b"))
 		conn, r := dialTCP(t, p.addr)
@@ -247,8 +246,8 @@ func TestDrain(t *testing.T) {
 	})
 }
 
-// TestStop: open connections may continue during the grace time, and are then reset.
-func TestStop(t *testing.T) {
+// TestTCPStop: open connections may continue during the grace time, and are then reset.
+func TestTCPStop(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		p := runTCPProxy(t, nil, namedTCPServer(t, "a"))
 		conn, r := dialTCP(t, p.addr)
@@ -297,8 +296,8 @@ func TestTCPAnnounced(t *testing.T) {
 	})
 }
 
-// TestSilence: an idle connection is closed.
-func TestSilence(t *testing.T) {
+// TestTCPIdleTimeout: an idle connection is closed.
+func TestTCPIdleTimeout(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		p := runTCPProxy(t, func(c *tcpProxyConfig) { c.Timeouts.Tunnel = time.Second }, namedTCPServer(t, "a"))
 		_, r := dialTCP(t, p.addr)

@@ -33,9 +33,9 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// certificate writes a self-signed certificate for localhost with its key, and returns the
+// writeCertificate writes a self-signed certificate for localhost with its key, and returns the
 // file and a pool with the certificate.
-func certificate(t testing.TB) (file string, pool *x509.CertPool) {
+func writeCertificate(t testing.TB) (file string, pool *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -63,16 +63,16 @@ func certificate(t testing.TB) (file string, pool *x509.CertPool) {
 	return file, pool
 }
 
-// runSecure is run with a TLS listener.
-func runSecure(t *testing.T, cfg Config) (p *Proxy, pool *x509.CertPool) {
+// runWithTLS is run with a TLS listener.
+func runWithTLS(t *testing.T, cfg Config) (p *Proxy, pool *x509.CertPool) {
 	t.Helper()
-	file, pool := certificate(t)
+	file, pool := writeCertificate(t)
 	cfg.TLS = &TLS{Certificates: []string{file}, HTTP3: true}
 	return run(t, cfg), pool
 }
 
-// over returns a TLS client, with HTTP/2 or without.
-func over(t testing.TB, pool *x509.CertPool, h2 bool) *http.Client {
+// tlsClient returns a TLS client, with HTTP/2 or without.
+func tlsClient(t testing.TB, pool *x509.CertPool, h2 bool) *http.Client {
 	t.Helper()
 	tr := simhttp.Transport(t)
 	tr.DisableCompression, tr.Protocols = true, new(http.Protocols)
@@ -120,11 +120,11 @@ func TestOverTLS(t *testing.T) {
 	for _, name := range []string{"HTTP/1.1", "HTTP/2.0", "HTTP/3.0"} {
 		t.Run(name, func(t *testing.T) {
 			inBothTiers(t, func(t *testing.T) {
-				p, pool := runSecure(t, Config{Source: echoServer(t)})
+				p, pool := runWithTLS(t, Config{Source: echoServer(t)})
 				url := "https://" + p.Addrs()["proxy-tls"]
-				c := over(t, pool, name == "HTTP/2.0")
+				c := tlsClient(t, pool, name == "HTTP/2.0")
 				if name == "HTTP/3.0" {
-					c = overQUIC(t, p, pool)
+					c = http3Client(t, p, pool)
 				}
 				via := strings.TrimPrefix(name, "HTTP/")
 				resp, body := fetch(t, c, "GET", url+"/x?a=1;b", nil)
@@ -162,8 +162,8 @@ func TestOverTLS(t *testing.T) {
 // TestStrictOverHTTP2: HTTP/2 requests must follow the same rules.
 func TestStrictOverHTTP2(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
-		p, pool := runSecure(t, Config{Source: echoServer(t)})
-		c := over(t, pool, true)
+		p, pool := runWithTLS(t, Config{Source: echoServer(t)})
+		c := tlsClient(t, pool, true)
 		url := "https://" + p.Addrs()["proxy-tls"]
 		req, _ := http.NewRequestWithContext(t.Context(), "GET", url+"/", nil)
 		req.Header.Set("X-Big", strings.Repeat("x", 40<<10))
@@ -200,25 +200,25 @@ func fetchReq(t *testing.T, c *http.Client, req *http.Request) (*http.Response, 
 
 // TestRedirectToHTTPS: clients without TLS are redirected.
 func TestRedirectToHTTPS(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
-		p, pool := runSecure(t, Config{Loops: loops, Source: echoServer(t), RedirectPort: 8443})
-		c := fetcher(t)
+	forEachEngine(t, func(t *testing.T, loops int) {
+		p, pool := runWithTLS(t, Config{Loops: loops, Source: echoServer(t), RedirectPort: 8443})
+		c := plainClient(t)
 		c.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 		if resp, _ := fetch(t, c, "GET", "http://"+p.Addrs()["proxy"]+"/a?b", nil); resp.StatusCode != 308 || resp.Header.Get("Location") != "https://127.0.0.1:8443/a?b" {
 			t.Errorf("%s to %q", resp.Status, resp.Header.Get("Location"))
 		}
-		if resp, _ := fetch(t, over(t, pool, true), "GET", "https://"+p.Addrs()["proxy-tls"]+"/", nil); resp.StatusCode != 200 {
+		if resp, _ := fetch(t, tlsClient(t, pool, true), "GET", "https://"+p.Addrs()["proxy-tls"]+"/", nil); resp.StatusCode != 200 {
 			t.Error(resp.Status)
 		}
 	})
 }
 
-// TestAnnounced: a PROXY protocol header sets the client's address, but only from a trusted
+// TestProxyProtocol: a PROXY protocol header sets the client's address, but only from a trusted
 // proxy.
-func TestAnnounced(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+func TestProxyProtocol(t *testing.T) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		near := []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
-		file, pool := certificate(t)
+		file, pool := writeCertificate(t)
 		p := run(t, Config{Loops: loops, Source: echoServer(t), Announced: near, TLS: &TLS{Certificates: []string{file}}})
 		dial := func(name string, first ...string) net.Conn {
 			c := testkit.Dial(t, p.Addrs()[name])
@@ -363,7 +363,7 @@ func TestWebSocketOverHTTP2(t *testing.T) {
 				}()
 			}
 		}()
-		p, pool := runSecure(t, Config{Source: Static([]Backend{backend(t, "a", ln.Addr().String())})})
+		p, pool := runWithTLS(t, Config{Source: Static([]Backend{backend(t, "a", ln.Addr().String())})})
 		c := dialHTTP2(t, p, pool)
 		c.sendHeaders(0, ":method", "CONNECT", ":protocol", "websocket", ":scheme", "https", ":path", "/chat", ":authority", "localhost", "sec-websocket-version", "13")
 		c.sendFrame(frameData, 0, 1, []byte("and "))
@@ -399,12 +399,12 @@ func eventDelays(t *testing.T) map[string][]time.Duration {
 			_ = http.NewResponseController(w).Flush()
 		}
 	}))
-	p, pool := runSecure(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())})})
+	p, pool := runWithTLS(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())})})
 	for name, c := range map[string]struct {
 		*http.Client
 		url string
 	}{
-		"plain": {fetcher(t), "http://" + p.Addrs()["proxy"]}, "TLS": {over(t, pool, false), "https://" + p.Addrs()["proxy-tls"]}, "HTTP/2": {over(t, pool, true), "https://" + p.Addrs()["proxy-tls"]},
+		"plain": {plainClient(t), "http://" + p.Addrs()["proxy"]}, "TLS": {tlsClient(t, pool, false), "https://" + p.Addrs()["proxy-tls"]}, "HTTP/2": {tlsClient(t, pool, true), "https://" + p.Addrs()["proxy-tls"]},
 	} {
 		resp, err := c.Get(c.url + "/events")
 		if err != nil {
@@ -425,8 +425,8 @@ func eventDelays(t *testing.T) map[string][]time.Duration {
 	return delays
 }
 
-// TestSecureConfigMistakes: an unusable certificate is an error at startup.
-func TestSecureConfigMistakes(t *testing.T) {
+// TestInvalidTLSConfig: an unusable certificate is an error at startup.
+func TestInvalidTLSConfig(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		_, err := New(onTestNetwork(t, Config{Source: Static(nil), TLS: &TLS{Certificates: []string{filepath.Join(t.TempDir(), "missing.pem")}}}))
 		if !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "hint: --proxy-cert=") {
@@ -435,8 +435,7 @@ func TestSecureConfigMistakes(t *testing.T) {
 	})
 }
 
-// TestGoAwayOverHTTP2: when the proxy stops, requests under way are finished and idle
-// clients get GOAWAY.
+// TestGoAwayOverHTTP2: when the proxy stops, requests in flight finish and idle clients get GOAWAY.
 func TestGoAwayOverHTTP2(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		begun, finish := make(chan struct{}), make(chan struct{})
@@ -445,11 +444,11 @@ func TestGoAwayOverHTTP2(t *testing.T) {
 			<-finish
 			_, _ = io.WriteString(w, "late")
 		}))
-		file, pool := certificate(t)
+		file, pool := writeCertificate(t)
 		p, stop := start(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}}})
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			resp, err := over(t, pool, true).Get("https://" + p.Addrs()["proxy-tls"] + "/")
+			resp, err := tlsClient(t, pool, true).Get("https://" + p.Addrs()["proxy-tls"] + "/")
 			if err != nil {
 				t.Error(err)
 				return
@@ -467,8 +466,8 @@ func TestGoAwayOverHTTP2(t *testing.T) {
 	})
 }
 
-// TestHandshakeWhileStopping: a client whose handshake is under way when the proxy stops is
-// still served, like an idle one whose request may have been sent already.
+// TestHandshakeWhileStopping: a client that is in its TLS handshake when the proxy stops is still
+// served, because its request may already be on its way.
 func TestHandshakeWhileStopping(t *testing.T) {
 	for _, protocol := range []string{"http/1.1", "h2"} {
 		t.Run(protocol, func(t *testing.T) {
@@ -478,15 +477,15 @@ func TestHandshakeWhileStopping(t *testing.T) {
 }
 
 func testHandshakeWhileStopping(t *testing.T, protocol string) {
-	file, pool := certificate(t)
+	file, pool := writeCertificate(t)
 	p, stop := start(t, Config{Source: echoServer(t), TLS: &TLS{Certificates: []string{file}}})
 	addr := p.Addrs()["proxy-tls"]
-	settled(t, p, 1)
+	waitForBackends(t, p, 1)
 	conn := testkit.Dial(t, addr)
 	testkit.Eventually(t, "the connection to be accepted", func() bool { return p.Status().(Status).Connections == 1 })
 	stop()
 	time.Sleep(exchange.Parting / 10) // the proxy has begun to stop
-	c := over(t, pool, protocol == "h2")
+	c := tlsClient(t, pool, protocol == "h2")
 	c.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) { return conn, nil }
 	if resp, body := fetch(t, c, "GET", "https://"+addr, nil); resp.StatusCode != 200 {
 		t.Errorf("%s %q", resp.Status, body)

@@ -15,17 +15,17 @@ func TestEventsOfScenarios(t *testing.T) {
 		steps []View
 		want  string // events of each step; steps are separated by an empty line
 	}{
-		{"first sight", []View{three()}, `
+		{"first sight", []View{threeNodes()}, `
 +monitor master m 10.0.0.1 6379 quorum 2
 +slave slave 10.0.0.2:6379 10.0.0.2 6379 @ m 10.0.0.1 6379
 +slave slave host-c:6380 host-c 6380 @ m 10.0.0.1 6379
 +sentinel sentinel ` + idB + ` 10.0.0.2 26379 @ m 10.0.0.1 6379
 +sentinel sentinel ` + idC + ` host-c 26380 @ m 10.0.0.1 6379`},
 
-		{"no leader yet", []View{{Term: 1, Nodes: three().Nodes}}, ""},
+		{"no leader yet", []View{{Term: 1, Nodes: threeNodes().Nodes}}, ""},
 
 		{"leader killed, then elected, then back", []View{
-			three(), dies(three(), "a"), leads(dies(three(), "a"), "b"), leads(three(), "b"),
+			threeNodes(), withDeadNode(threeNodes(), "a"), withLeader(withDeadNode(threeNodes(), "a"), "b"), withLeader(threeNodes(), "b"),
 		}, `
 +sdown master m 10.0.0.1 6379
 +odown master m 10.0.0.1 6379 #quorum 2/2
@@ -42,7 +42,7 @@ func TestEventsOfScenarios(t *testing.T) {
 
 -sdown slave 10.0.0.1:6379 10.0.0.1 6379 @ m 10.0.0.2 6379`},
 
-		{"leader killed, seen only after the election", []View{three(), leads(dies(three(), "a"), "c")}, `
+		{"leader killed, seen only after the election", []View{threeNodes(), withLeader(withDeadNode(threeNodes(), "a"), "c")}, `
 +sdown master m 10.0.0.1 6379
 +odown master m 10.0.0.1 6379 #quorum 2/2
 +new-epoch 4
@@ -55,7 +55,7 @@ func TestEventsOfScenarios(t *testing.T) {
 +failover-end master m host-c 6380
 +sdown slave 10.0.0.1:6379 10.0.0.1 6379 @ m host-c 6380`},
 
-		{"leadership handed over", []View{three(), leads(three(), "b")}, `
+		{"leadership handed over", []View{threeNodes(), withLeader(threeNodes(), "b")}, `
 +new-epoch 4
 +elected-leader master m 10.0.0.1 6379
 +promoted-slave slave 10.0.0.2:6379 10.0.0.2 6379 @ m 10.0.0.1 6379
@@ -67,7 +67,7 @@ func TestEventsOfScenarios(t *testing.T) {
 +failover-end master m 10.0.0.2 6379`},
 
 		{"handed over with a moment without leader", []View{
-			three(), with(three(), func(v *View) { v.Leader = "" }), leads(three(), "b"),
+			threeNodes(), modified(threeNodes(), func(v *View) { v.Leader = "" }), withLeader(threeNodes(), "b"),
 		}, `
 +sdown master m 10.0.0.1 6379
 +odown master m 10.0.0.1 6379 #quorum 2/2
@@ -84,7 +84,7 @@ func TestEventsOfScenarios(t *testing.T) {
 -sdown slave 10.0.0.1:6379 10.0.0.1 6379 @ m 10.0.0.2 6379`},
 
 		{"the same leader is elected again", []View{
-			three(), with(three(), func(v *View) { v.Leader = "" }), leads(three(), "a"),
+			threeNodes(), modified(threeNodes(), func(v *View) { v.Leader = "" }), withLeader(threeNodes(), "a"),
 		}, `
 +sdown master m 10.0.0.1 6379
 +odown master m 10.0.0.1 6379 #quorum 2/2
@@ -93,7 +93,7 @@ func TestEventsOfScenarios(t *testing.T) {
 -sdown master m 10.0.0.1 6379
 -odown master m 10.0.0.1 6379`},
 
-		{"a replica dies and comes back", []View{three(), dies(three(), "c"), three()}, `
+		{"a replica dies and comes back", []View{threeNodes(), withDeadNode(threeNodes(), "c"), threeNodes()}, `
 +sdown slave host-c:6380 host-c 6380 @ m 10.0.0.1 6379
 +sdown sentinel ` + idC + ` host-c 26380 @ m 10.0.0.1 6379
 
@@ -101,11 +101,11 @@ func TestEventsOfScenarios(t *testing.T) {
 -sdown sentinel ` + idC + ` host-c 26380 @ m 10.0.0.1 6379`},
 
 		{"a node joins, then leaves", []View{
-			three(),
-			with(three(), func(v *View) {
+			threeNodes(),
+			modified(threeNodes(), func(v *View) {
 				v.Nodes = append(v.Nodes, Node{Name: "d", Host: "d", RedisPort: 1, SentinelPort: 2, Alive: true})
 			}),
-			three(),
+			threeNodes(),
 		}, `
 +slave slave d:1 d 1 @ m 10.0.0.1 6379
 +sentinel sentinel ` + sentinelID("d") + ` d 2 @ m 10.0.0.1 6379
@@ -113,7 +113,7 @@ func TestEventsOfScenarios(t *testing.T) {
 +reset-master master m 10.0.0.1 6379`},
 
 		{"the leader moves to another address", []View{
-			three(), with(three(), func(v *View) { v.Nodes[0].Host = "10.0.0.9" }),
+			threeNodes(), modified(threeNodes(), func(v *View) { v.Nodes[0].Host = "10.0.0.9" }),
 		}, `
 +sdown master m 10.0.0.1 6379
 +odown master m 10.0.0.1 6379 #quorum 2/2
@@ -126,16 +126,16 @@ func TestEventsOfScenarios(t *testing.T) {
 +failover-end master m 10.0.0.9 6379`},
 
 		{"a replica restarts between two looks", []View{
-			with(three(), func(v *View) { v.Nodes[1].RunID = strings.Repeat("1", 40) }),
-			with(three(), func(v *View) { v.Nodes[1].RunID = strings.Repeat("2", 40) }),
+			modified(threeNodes(), func(v *View) { v.Nodes[1].RunID = strings.Repeat("1", 40) }),
+			modified(threeNodes(), func(v *View) { v.Nodes[1].RunID = strings.Repeat("2", 40) }),
 		}, `
 +reboot slave 10.0.0.2:6379 10.0.0.2 6379 @ m 10.0.0.1 6379`},
 
 		// The last probe succeeded shortly before the kill: until the next one the store
 		// reports the node as alive.
 		{"leader killed between two probes, then back", []View{
-			three(), heard(leads(three(), "b"), 0, 200*time.Millisecond), heard(leads(three(), "b"), 0, 1200*time.Millisecond),
-			heard(leads(three(), "b"), 0, 100*time.Millisecond),
+			threeNodes(), withLastContact(withLeader(threeNodes(), "b"), 0, 200*time.Millisecond), withLastContact(withLeader(threeNodes(), "b"), 0, 1200*time.Millisecond),
+			withLastContact(withLeader(threeNodes(), "b"), 0, 100*time.Millisecond),
 		}, `
 +sdown master m 10.0.0.1 6379
 +odown master m 10.0.0.1 6379 #quorum 2/2
@@ -154,7 +154,7 @@ func TestEventsOfScenarios(t *testing.T) {
 -sdown slave 10.0.0.1:6379 10.0.0.1 6379 @ m 10.0.0.2 6379
 -sdown sentinel ` + sentinelID("a") + ` 10.0.0.1 26379 @ m 10.0.0.2 6379`},
 
-		{"nothing", []View{three(), three()}, ""},
+		{"nothing", []View{threeNodes(), threeNodes()}, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var s state
@@ -196,12 +196,12 @@ func TestFormerLeaderIsSuspect(t *testing.T) {
 		{"it leads again", since, time.Second, func(v *View) { v.Leader = "a" }, true},
 		{"dead all the same", since.Add(time.Second), 0, func(v *View) { v.Nodes[0].Alive = false }, false},
 	} {
-		s, _ := nextState(state{}, three(), time.Unix(0, 0), "m")
-		s, _ = nextState(s, heard(leads(three(), "b"), 0, time.Second), since, "m")
+		s, _ := nextState(state{}, threeNodes(), time.Unix(0, 0), "m")
+		s, _ = nextState(s, withLastContact(withLeader(threeNodes(), "b"), 0, time.Second), since, "m")
 		if n, _ := s.view.node("a"); n.Alive {
 			t.Fatal("no suspect")
 		}
-		v := heard(leads(three(), "b"), 0, c.contact)
+		v := withLastContact(withLeader(threeNodes(), "b"), 0, c.contact)
 		v.At = c.at
 		if c.change != nil {
 			c.change(&v)
@@ -213,16 +213,16 @@ func TestFormerLeaderIsSuspect(t *testing.T) {
 	}
 }
 
-// next must not change its arguments: other goroutines still read the previous state.
+// nextState must not modify its arguments, because other goroutines still read the previous state.
 func TestNextDoesNotChangeItsArguments(t *testing.T) {
-	v := three()
+	v := threeNodes()
 	slices.Reverse(v.Nodes)
 	s, _ := nextState(state{}, v, time.Unix(0, 0), "m")
 	if v.Nodes[0].Name != "c" {
 		t.Error("the view's nodes were sorted in place")
 	}
 	before := len(s.downSince)
-	nextState(s, dies(v, "b"), time.Unix(1, 0), "m")
+	nextState(s, withDeadNode(v, "b"), time.Unix(1, 0), "m")
 	if len(s.downSince) != before || s.down {
 		t.Error("the earlier state was changed")
 	}
@@ -230,9 +230,9 @@ func TestNextDoesNotChangeItsArguments(t *testing.T) {
 
 func TestDownTimes(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
-	s, _ := nextState(state{}, three(), at(0), "m")
-	s, _ = nextState(s, dies(three(), "b"), at(10), "m")
-	s, _ = nextState(s, dies(three(), "b"), at(12), "m")
+	s, _ := nextState(state{}, threeNodes(), at(0), "m")
+	s, _ = nextState(s, withDeadNode(threeNodes(), "b"), at(10), "m")
+	s, _ = nextState(s, withDeadNode(threeNodes(), "b"), at(12), "m")
 	if got := s.downFor("b", at(15)); got != 5*time.Second {
 		t.Errorf("down for %v", got)
 	}
@@ -244,7 +244,7 @@ func TestDownTimes(t *testing.T) {
 			t.Errorf("%s is %s", f.name, f.value)
 		}
 	}
-	s, _ = nextState(s, three(), at(20), "m")
+	s, _ = nextState(s, threeNodes(), at(20), "m")
 	for _, f := range s.replicaFields(s.view.Nodes[1], defaultSettings(), at(21)) {
 		if f.name == "s-down-time" || f.name == "flags" && f.value != "slave" {
 			t.Errorf("a healthy replica has %s %s", f.name, f.value)
@@ -255,12 +255,12 @@ func TestDownTimes(t *testing.T) {
 // A node whose connection has just ended is not down yet, but client libraries must not
 // connect to it.
 func TestFlagsOfDisconnectedNodes(t *testing.T) {
-	v := with(three(), func(v *View) {
+	v := modified(threeNodes(), func(v *View) {
 		for i := range v.Nodes {
 			v.Nodes[i].Cut = true
 		}
 	})
-	s, events := nextState(state{}, three(), time.Unix(0, 0), "m")
+	s, events := nextState(state{}, threeNodes(), time.Unix(0, 0), "m")
 	s, more := nextState(s, v, time.Unix(0, 0), "m")
 	if len(events) == 0 || len(more) != 0 {
 		t.Errorf("events %v", more)
@@ -280,7 +280,7 @@ func TestFlagsOfDisconnectedNodes(t *testing.T) {
 }
 
 func TestPriorityOfNodesThatDoNotLead(t *testing.T) {
-	v := with(three(), func(v *View) { v.Nodes[1].Yields, v.Nodes[2].Voter = true, false })
+	v := modified(threeNodes(), func(v *View) { v.Nodes[1].Yields, v.Nodes[2].Voter = true, false })
 	s, _ := nextState(state{}, v, time.Unix(0, 0), "m")
 	for _, n := range s.replicas() {
 		want := map[bool]string{true: "100", false: "0"}[n.Voter && !n.Yields]
@@ -296,22 +296,22 @@ func TestPriorityOfNodesThatDoNotLead(t *testing.T) {
 // often the state is read.
 func TestFormerLeaderIsSuspectOnce(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
-	s, _ := nextState(state{}, heard(three(), 0, 0), at(0), "m")
-	nobody := leads(three(), "")
-	s, _ = nextState(s, heard(nobody, 0, time.Second), at(10), "m")
+	s, _ := nextState(state{}, withLastContact(threeNodes(), 0, 0), at(0), "m")
+	nobody := withLeader(threeNodes(), "")
+	s, _ = nextState(s, withLastContact(nobody, 0, time.Second), at(10), "m")
 	if n, _ := s.view.node("a"); n.Alive {
 		t.Fatal("no suspect")
 	}
-	s, _ = nextState(s, heard(nobody, 0, 0), at(11), "m")
+	s, _ = nextState(s, withLastContact(nobody, 0, 0), at(11), "m")
 	for second := int64(12); second < 15; second++ {
 		var events []Event
-		s, events = nextState(s, heard(nobody, 0, time.Second), at(second), "m")
+		s, events = nextState(s, withLastContact(nobody, 0, time.Second), at(second), "m")
 		if n, _ := s.view.node("a"); !n.Alive || len(events) > 0 {
 			t.Errorf("second %d: alive %t, events %v", second, n.Alive, events)
 		}
 	}
-	s, _ = nextState(s, heard(leads(three(), "a"), 0, 0), at(20), "m")
-	s, _ = nextState(s, heard(nobody, 0, time.Second), at(21), "m")
+	s, _ = nextState(s, withLastContact(withLeader(threeNodes(), "a"), 0, 0), at(20), "m")
+	s, _ = nextState(s, withLastContact(nobody, 0, time.Second), at(21), "m")
 	if n, _ := s.view.node("a"); n.Alive {
 		t.Error("no suspect when it lost the lead again")
 	}

@@ -81,7 +81,7 @@ func TestSameRepliesAsRedisSentinel(t *testing.T) {
 	}
 	// Redis Sentinel learns the run ID of its master after a moment.
 	testkit.Eventually(t, "Sentinel knows the master", func() bool {
-		told := ask(t, realConn(), "SENTINEL MASTER master")
+		told := sendCommands(t, realConn(), "SENTINEL MASTER master")
 		return strings.Contains(told, "runid\r\n$40\r\n") && strings.Contains(told, "flags\r\n$6\r\nmaster\r\n")
 	})
 	for _, proto := range []string{"2", "3"} {
@@ -118,7 +118,7 @@ func TestSameRepliesAsRedisSentinel(t *testing.T) {
 			"*3\r\n$3\r\nabc\r\n$200\r\n" + strings.Repeat("y", 200) + "\r\n$2\r\nzz",
 		} {
 			send := []string{"HELLO " + proto, line}
-			want, got := ask(t, realConn(), send...), ask(t, dial(t, ours), send...)
+			want, got := sendCommands(t, realConn(), send...), sendCommands(t, dial(t, ours), send...)
 			w, g := varying.ReplaceAllString(want, "N"), varying.ReplaceAllString(got, "N")
 			if w != g {
 				t.Errorf("RESP%s %s\n got %s\nwant %s", proto, line, oneLine(got), oneLine(want))
@@ -127,9 +127,9 @@ func TestSameRepliesAsRedisSentinel(t *testing.T) {
 	}
 }
 
-// pair returns the view of a cluster that consists of two Redis servers and has the given
+// startRedisPair returns the view of a cluster that consists of two Redis servers and has the given
 // leader.
-func pair(t *testing.T) (view func(leader string) View, addrs map[string]string) {
+func startRedisPair(t *testing.T) (view func(leader string) View, addrs map[string]string) {
 	t.Helper()
 	a := startRedis(t, "save ''")
 	host, port, _ := net.SplitHostPort(a)
@@ -147,7 +147,7 @@ func pair(t *testing.T) (view func(leader string) View, addrs map[string]string)
 }
 
 func TestGoRedisFollowsTheMaster(t *testing.T) {
-	view, addrs := pair(t)
+	view, addrs := startRedisPair(t)
 	cluster := newFakeCluster(view("a"))
 	s := start(t, cluster, func(c *Config) { c.Passwords.Full = []string{"pw"} })
 	c := redis.NewFailoverClient(&redis.FailoverOptions{
@@ -203,7 +203,7 @@ func TestRedisPyFindsTheMaster(t *testing.T) {
 	if err := exec.Command(python, "-c", "import redis.sentinel").Run(); err != nil {
 		t.Fatalf("redis-py is missing: install python3-redis, or run .ci/setup: %v", err)
 	}
-	view, addrs := pair(t)
+	view, addrs := startRedisPair(t)
 	s := start(t, newFakeCluster(view("a")))
 	_, port, _ := net.SplitHostPort(s.Addr().String())
 	out, err := exec.Command(python, "-c", redisPy, port).CombinedOutput()
@@ -215,7 +215,7 @@ func TestRedisPyFindsTheMaster(t *testing.T) {
 
 func TestRedisCli(t *testing.T) {
 	cli := testkit.Need(t, "redis-cli", "redis-tools")
-	s := start(t, newFakeCluster(three()))
+	s := start(t, newFakeCluster(threeNodes()))
 	_, port, _ := net.SplitHostPort(s.Addr().String())
 	for _, tc := range []struct{ args, want string }{
 		{"sentinel get-master-addr-by-name master", "10.0.0.1\n6379\n"},
@@ -237,7 +237,7 @@ func TestRedisCli(t *testing.T) {
 // For a master, a replica and two Sentinels both servers reply with the same fields in the
 // same order and with the same values, numbers aside.
 func TestSameListsAsRedisSentinel(t *testing.T) {
-	view, addrs := pair(t)
+	view, addrs := startRedisPair(t)
 	host, port, _ := net.SplitHostPort(addrs["a"])
 	config := "sentinel monitor master " + host + " " + port + " 2"
 	real := []string{startRedis(t, config, "--sentinel"), startRedis(t, config, "--sentinel")}
@@ -255,7 +255,7 @@ func TestSameListsAsRedisSentinel(t *testing.T) {
 		}
 		defer conn.Close()
 		_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
-		return varying.ReplaceAllString(ask(t, conn, "HELLO "+proto, line), "N")
+		return varying.ReplaceAllString(sendCommands(t, conn, "HELLO "+proto, line), "N")
 	}
 	// Shorter than the default of ten seconds.
 	for _, addr := range real {
@@ -278,8 +278,8 @@ func TestSameListsAsRedisSentinel(t *testing.T) {
 }
 
 func TestListensOnAddr(t *testing.T) {
-	s := start(t, newFakeCluster(three()), func(c *Config) { c.Listener, c.Addr = nil, "127.0.0.1:0" })
-	if got := ask(t, dial(t, s), "PING"); got != "+PONG\r\n" {
+	s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.Listener, c.Addr = nil, "127.0.0.1:0" })
+	if got := sendCommands(t, dial(t, s), "PING"); got != "+PONG\r\n" {
 		t.Errorf("PING: %q", got)
 	}
 }

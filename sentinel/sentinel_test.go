@@ -54,8 +54,8 @@ func (f *fakeCluster) set(v View) {
 	}
 }
 
-// three returns a healthy cluster of the nodes a, b and c with the leader a.
-func three() View {
+// threeNodes returns a healthy cluster of the nodes a, b and c with the leader a.
+func threeNodes() View {
 	return View{
 		Term: 3, Leader: "a", Quorum: 2, Self: "a",
 		Nodes: []Node{
@@ -66,24 +66,24 @@ func three() View {
 	}
 }
 
-// with returns a copy of v that f has changed.
-func with(v View, f func(*View)) View {
+// modified returns a copy of v that f has changed.
+func modified(v View, f func(*View)) View {
 	v.Nodes = append([]Node(nil), v.Nodes...)
 	f(&v)
 	return v
 }
 
-func leads(v View, name string) View {
-	return with(v, func(v *View) { v.Leader = name; v.Term++ })
+func withLeader(v View, name string) View {
+	return modified(v, func(v *View) { v.Leader = name; v.Term++ })
 }
 
-// heard returns v as node c sees it, with its last contact to node i that long ago.
-func heard(v View, i int, contact time.Duration) View {
-	return with(v, func(v *View) { v.Self, v.Nodes[i].LastContact = "c", contact })
+// withLastContact returns v as node c sees it, with its last contact to node i that long ago.
+func withLastContact(v View, i int, contact time.Duration) View {
+	return modified(v, func(v *View) { v.Self, v.Nodes[i].LastContact = "c", contact })
 }
 
-func dies(v View, name string) View {
-	return with(v, func(v *View) {
+func withDeadNode(v View, name string) View {
+	return modified(v, func(v *View) {
 		for i := range v.Nodes {
 			if v.Nodes[i].Name == name {
 				v.Nodes[i].Alive = false

@@ -41,13 +41,13 @@ var errStoreDown = errors.New("the store is lost")
 func (s *fakeStore) Watch(ctx context.Context, _ string, fn func(map[string]string)) error {
 	s.mu.Lock()
 	s.fn = fn
-	s.tell()
+	s.notifyWatch()
 	s.mu.Unlock()
 	<-ctx.Done()
 	return ctx.Err()
 }
 
-func (s *fakeStore) tell() {
+func (s *fakeStore) notifyWatch() {
 	own := map[string]string{}
 	for k, v := range s.values {
 		own[k] = v
@@ -64,7 +64,7 @@ func (s *fakeStore) Set(_ context.Context, key, value string, _ time.Duration) e
 		return errStoreDown
 	}
 	s.values[key] = value
-	s.tell()
+	s.notifyWatch()
 	return nil
 }
 
@@ -82,7 +82,7 @@ func (s *fakeStore) Delete(_ context.Context, key string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.values, key)
-	s.tell()
+	s.notifyWatch()
 	return nil
 }
 
@@ -186,7 +186,8 @@ func TestApplyStore(t *testing.T) {
 	if n := len(k.cfg.Certificates.List()); n != 2 {
 		t.Errorf("%d certificates", n)
 	}
-	// Encrypted with another secret, and damaged: the last ones that could be read stay.
+	// One certificate is encrypted with another secret and one is damaged. Their last readable
+	// versions stay in use.
 	put(newTestRenewer(t, store, func(c *Config) { c.Secrets.Cluster = []string{"guess"} }), "b.example.org", now)
 	store.values[certPrefix+"a.example.org"] = "junk"
 	k.applyStore(store.values)
@@ -199,9 +200,9 @@ func TestApplyStore(t *testing.T) {
 	}
 }
 
-// TestAuthorityFails: a failure is logged and retried later, and the lock is released. No
+// TestCAFails: a failure is logged and retried later, and the lock is released. No
 // order is made while another proxy holds the lock.
-func TestAuthorityFails(t *testing.T) {
+func TestCAFails(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		asked := 0
 		authority := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -249,8 +250,8 @@ func startRenewer(t *testing.T, store *fakeStore) *Renewer {
 	return k
 }
 
-// TestDamagedAccount: an account key that cannot be read, because the secret was changed at once, is
-// replaced.
+// TestDamagedAccount: an account key that cannot be read, for example because the secret was
+// replaced without a transition, is replaced.
 func TestDamagedAccount(t *testing.T) {
 	store := &fakeStore{values: map[string]string{}}
 	k := newTestRenewer(t, store, nil)
@@ -270,7 +271,7 @@ func TestDamagedAccount(t *testing.T) {
 	}
 }
 
-// TestReseal: what an earlier secret encrypted is encrypted with the present one.
+// TestReseal: keys that were encrypted with an old secret are re-encrypted with the current secret.
 func TestReseal(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := &fakeStore{values: map[string]string{}}
@@ -295,8 +296,8 @@ func TestReseal(t *testing.T) {
 	})
 }
 
-// TestNoCertificateWithoutSecret: the authority is not asked for a certificate whose key could only
-// be stored in the clear.
+// TestNoCertificateWithoutSecret: no certificate is ordered if its key could only be stored
+// unencrypted.
 func TestNoCertificateWithoutSecret(t *testing.T) {
 	var log strings.Builder
 	store := &fakeStore{values: map[string]string{}}
@@ -339,8 +340,8 @@ func (unreachableStore) Delete(ctx context.Context, _ string) error {
 	return ctx.Err()
 }
 
-// TestStoreIsAwayAtTheEnd: a proxy that stops during an order waits only briefly for an unavailable store.
-func TestStoreIsAwayAtTheEnd(t *testing.T) {
+// TestStoreUnavailableAtShutdown: a proxy that stops during an order waits only briefly for an unavailable store.
+func TestStoreUnavailableAtShutdown(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
@@ -359,8 +360,8 @@ func TestStoreIsAwayAtTheEnd(t *testing.T) {
 	})
 }
 
-// TestKinds: both challenges take turns, unless one is configured.
-func TestKinds(t *testing.T) {
+// TestChallengeTypes: both challenges take turns, unless one is configured.
+func TestChallengeTypes(t *testing.T) {
 	k := newTestRenewer(t, &fakeStore{values: map[string]string{}}, nil)
 	for failed, want := range []string{challengeHTTP01, challengeTLSALPN01, challengeHTTP01, challengeTLSALPN01} {
 		k.schedule = schedule{"a.example.org": {Failed: failed}}
@@ -376,9 +377,9 @@ func TestKinds(t *testing.T) {
 	}
 }
 
-// TestProofs: every proxy shows the certificate of a tls-alpn-01 challenge, but only for
-// that protocol and only during the challenge.
-func TestProofs(t *testing.T) {
+// TestTLSALPNChallenge: every proxy presents the certificate of a tls-alpn-01 challenge, but only
+// for that protocol and only during the challenge.
+func TestTLSALPNChallenge(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := &fakeStore{values: map[string]string{}}
 		k, other := newTestRenewer(t, store, nil), newTestRenewer(t, store, nil)
@@ -433,7 +434,7 @@ func TestProofs(t *testing.T) {
 	})
 }
 
-// Users paste what the authority's page or tool shows.
+// Users paste whatever the CA's website or tool prints.
 func TestParseBinding(t *testing.T) {
 	const mac = "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W"
 	for _, text := range []string{
@@ -453,7 +454,7 @@ func TestParseBinding(t *testing.T) {
 	}
 }
 
-// FuzzParseBinding: what is read can be used to sign, and is in the file.
+// FuzzParseBinding: an accepted binding has a usable key, and a key ID that occurs in the file.
 func FuzzParseBinding(f *testing.F) {
 	f.Add("kid-1 zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W")
 	f.Add("[b64MacKey: zWNDZM6eQGHWpSRTPal5eA==\nkeyId: kid-1]")
@@ -465,8 +466,8 @@ func FuzzParseBinding(f *testing.F) {
 	})
 }
 
-// TestSharedFailures: what failed at one proxy is not tried by another before its time, and many
-// names that fail do not exceed what authorities allow an account.
+// TestSharedFailures: an order that failed on one proxy is not retried early by another, and many
+// failing names together stay within the CA's rate limits.
 func TestSharedFailures(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow under the race detector")
@@ -533,8 +534,8 @@ func TestSharedFailures(t *testing.T) {
 	})
 }
 
-// TestRenewalTime: the authority's time counts for the certificate that it is for, and never so
-// late that the certificate could end.
+// TestRenewalTime: the CA's suggested time applies only to the certificate for which it was given,
+// and is ignored if it is too close to the expiry.
 func TestRenewalTime(t *testing.T) {
 	begins := time.Now().Truncate(time.Second)
 	leaf := &x509.Certificate{SerialNumber: big.NewInt(0x87654321), AuthorityKeyId: []byte{1, 2}, NotBefore: begins, NotAfter: begins.Add(100 * time.Hour)}

@@ -71,12 +71,12 @@ func TestHalfWrittenUsers(t *testing.T) {
 			t.Errorf("users %q, want %q", got, want)
 		}
 	}
-	write() // emptied first
+	write() // the writer truncates the file first
 	look("anna")
 	write("bob", "carl")
 	look("anna")
 	look("bob", "carl")
-	write() // the last one was deleted
+	write() // the last user was deleted
 	look("bob", "carl")
 	look()
 }

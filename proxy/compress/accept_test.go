@@ -71,7 +71,7 @@ func TestAcceptEncoding(t *testing.T) {
 	}
 }
 
-// Browsers list all codings alike: then the order of the options counts.
+// Browsers give all codings the same weight, so the configured order decides.
 func TestBestCoding(t *testing.T) {
 	for _, c := range []struct {
 		accept string

@@ -7,17 +7,17 @@ import (
 	"pingd/proxy/http1"
 )
 
-// decide returns the Decision for two heads, whose lines end with a bar.
+// decide returns the Decision for a request and a response, in which "|" stands for CRLF.
 func decide(t *testing.T, c *Compressor, request, response string) Decision {
 	t.Helper()
-	req, resp, reqBuf, respBuf, ok := heads(request, response)
+	req, resp, reqBuf, respBuf, ok := parseMessages(request, response)
 	if !ok {
 		t.Fatalf("no heads: %q, %q", request, response)
 	}
 	return c.Decide(req, reqBuf, resp, respBuf)
 }
 
-func heads(request, response string) (req *http1.Request, resp *http1.Response, reqBuf, respBuf []byte, ok bool) {
+func parseMessages(request, response string) (req *http1.Request, resp *http1.Response, reqBuf, respBuf []byte, ok bool) {
 	raw := func(s string) []byte { return []byte(strings.ReplaceAll(s, "|", "\r\n") + "\r\n") }
 	req, resp, reqBuf, respBuf = new(http1.Request), new(http1.Response), raw(request), raw(response)
 	n, err := req.Parse(reqBuf)
@@ -139,7 +139,7 @@ func FuzzDecide(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, request, response string) {
-		req, resp, reqBuf, respBuf, ok := heads(request, response)
+		req, resp, reqBuf, respBuf, ok := parseMessages(request, response)
 		if !ok {
 			return
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-func unpack(t *testing.T, coding Coding, p []byte) (string, error) {
+func decompress(t *testing.T, coding Coding, p []byte) (string, error) {
 	t.Helper()
 	var r io.Reader
 	switch coding {
@@ -54,14 +54,14 @@ func testWriter(t *testing.T, coding Coding) {
 		w.Write([]byte("hello "))
 		w.Flush()
 		got := bytes.Clone(w.Take())
-		if text, err := unpack(t, coding, got); text != "hello " || !errors.Is(err, io.ErrUnexpectedEOF) {
+		if text, err := decompress(t, coding, got); text != "hello " || !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("round %d, flushed: %q, %v", round, text, err)
 		}
 		w.Write([]byte("world"))
 		if round == 1 { // incomplete body
 			w.Flush()
 			got = append(got, w.Take()...)
-			if text, err := unpack(t, coding, got); text != "hello world" || !errors.Is(err, io.ErrUnexpectedEOF) {
+			if text, err := decompress(t, coding, got); text != "hello world" || !errors.Is(err, io.ErrUnexpectedEOF) {
 				t.Errorf("incomplete body: %q, %v", text, err)
 			}
 			w.Write([]byte("more"))
@@ -70,7 +70,7 @@ func testWriter(t *testing.T, coding Coding) {
 		}
 		w.Close()
 		got = append(got, w.Take()...)
-		if text, err := unpack(t, coding, got); text != "hello world" || err != nil || w.Size() != 0 {
+		if text, err := decompress(t, coding, got); text != "hello world" || err != nil || w.Size() != 0 {
 			t.Errorf("round %d: %q, %v", round, text, err)
 		}
 		w.Release()
@@ -80,7 +80,8 @@ func testWriter(t *testing.T, coding Coding) {
 	}
 }
 
-// TestEmptyBody: a body of 0 bytes becomes some bytes, which mean 0 bytes, also after a flush.
+// TestEmptyBody: an empty body becomes a valid stream that decompresses to nothing, also after a
+// flush.
 func TestEmptyBody(t *testing.T) {
 	eachCoding(t, func(t *testing.T, coding Coding) {
 		for _, flushed := range []bool{false, true} {
@@ -92,7 +93,7 @@ func TestEmptyBody(t *testing.T) {
 			}
 			w.Close()
 			end := w.Take()
-			if text, err := unpack(t, coding, append(got, end...)); text != "" || err != nil || len(end) == 0 {
+			if text, err := decompress(t, coding, append(got, end...)); text != "" || err != nil || len(end) == 0 {
 				t.Errorf("%q, %v, last part %d bytes", text, err, len(end))
 			}
 			w.Release()

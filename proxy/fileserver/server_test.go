@@ -22,7 +22,7 @@ func FuzzFileName(f *testing.F) {
 	})
 }
 
-// FuzzRange: a part lies within the file, or cannot be satisfied.
+// FuzzRange: a parsed range either lies within the file or is not satisfiable.
 func FuzzRange(f *testing.F) {
 	for _, s := range []string{"bytes=0-", "bytes=-1", "bytes=5-4", "bytes=0-99999999999999999999", "bytes=1-2,3-4", "bytes=-0", "items=1-2"} {
 		f.Add(s, int64(10))

@@ -26,7 +26,7 @@ func newFakeStore() *fakeStore {
 	return &fakeStore{values: map[string]string{}, ends: map[string]time.Time{}, wake: map[chan struct{}]string{}}
 }
 
-func (m *fakeStore) now(prefix string) map[string]string {
+func (m *fakeStore) currentValues(prefix string) map[string]string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := map[string]string{}
@@ -52,7 +52,7 @@ func (m *fakeStore) Watch(ctx context.Context, prefix string, fn func(map[string
 	defer tick.Stop()
 	var last map[string]string
 	for {
-		if v := m.now(prefix); last == nil || !maps.Equal(v, last) {
+		if v := m.currentValues(prefix); last == nil || !maps.Equal(v, last) {
 			last = v
 			fn(maps.Clone(v))
 		}
@@ -76,11 +76,11 @@ func (m *fakeStore) Set(ctx context.Context, key, value string, life time.Durati
 	if life > 0 {
 		m.ends[key] = time.Now().Add(life)
 	}
-	m.tell(key)
+	m.notifyWatchers(key)
 	return nil
 }
 
-func (m *fakeStore) tell(key string) {
+func (m *fakeStore) notifyWatchers(key string) {
 	for c, prefix := range m.wake {
 		if strings.HasPrefix(key, prefix) {
 			select {
@@ -92,7 +92,7 @@ func (m *fakeStore) tell(key string) {
 }
 
 func (m *fakeStore) Add(ctx context.Context, key, value string, life time.Duration) (bool, error) {
-	if _, there := m.now(key)[key]; there {
+	if _, there := m.currentValues(key)[key]; there {
 		return false, nil
 	}
 	return true, m.Set(ctx, key, value, life)
@@ -102,18 +102,18 @@ func (m *fakeStore) Delete(_ context.Context, key string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.values, key)
-	m.tell(key)
+	m.notifyWatchers(key)
 	return nil
 }
 
-// end returns the expiry time of a key.
-func (m *fakeStore) end(key string) time.Time {
+// expiryOf returns the expiry time of a key.
+func (m *fakeStore) expiryOf(key string) time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.ends[key]
 }
 
-func (m *fakeStore) lose(lost bool) {
+func (m *fakeStore) setUnavailable(lost bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lost = lost

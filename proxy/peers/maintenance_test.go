@@ -9,8 +9,8 @@ import (
 	"pingd/proxy/router"
 )
 
-// TestMaintenance: what one proxy closes is closed at all, also at one that starts later, until it is
-// opened; what cannot be read closes nothing.
+// TestMaintenance: a site that one proxy closes is closed on all proxies, including those that
+// start later, until it is reopened. An invalid key closes nothing.
 func TestMaintenance(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()

@@ -13,7 +13,7 @@ import (
 	"pingd/proxy/upstream"
 )
 
-func TestCount(t *testing.T) {
+func TestCountVotes(t *testing.T) {
 	tally := countVotes([]proxyState{
 		{Services: []string{"a", "b"}, Down: map[string][]string{"a": {"x"}, "b": {"x", "y"}}},
 		{Services: []string{"a"}, Down: map[string][]string{"a": {"x"}, "b": {"z"}}}, // no vote about b
@@ -51,8 +51,8 @@ func TestStateIsBounded(t *testing.T) {
 	}
 }
 
-// TestProxyTable: whose votes count, and for how long.
-func TestProxyTable(t *testing.T) {
+// TestPeerTable checks which proxies have a vote, and for how long.
+func TestPeerTable(t *testing.T) {
 	r := peerTable{self: "me"}
 	text := func(beat int64, down ...string) string {
 		return proxyState{Services: []string{"s"}, Down: map[string][]string{"s": down}, Beat: beat}.Encode()

@@ -30,7 +30,7 @@ type testProxy struct {
 	now    func() time.Duration
 }
 
-func (s *testProxy) reach(addr string, can bool) {
+func (s *testProxy) setReachable(addr string, can bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.broken[addr] = !can
@@ -92,8 +92,8 @@ func startProxy(t *testing.T, store Store, name string) *testProxy {
 	return s
 }
 
-// later advances fake time by d and lets the proxies finish what is due.
-func later(d time.Duration) {
+// advance advances fake time by d and lets the proxies finish what is due.
+func advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
@@ -107,34 +107,34 @@ func expect(t *testing.T, what string, want health.State, sites ...*testProxy) {
 	}
 }
 
-// TestQuorum: a proxy with a broken link takes no server out of service for others; the
-// majority decides for all; a stopped proxy has no vote.
+// TestQuorum: one proxy with a broken link does not take a backend out of service for the others.
+// The majority decides for all, and a stopped proxy has no vote.
 func TestQuorum(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		p1, p2, p3 := startProxy(t, store, "p1"), startProxy(t, store, "p2"), startProxy(t, store, "p3")
-		later(10 * time.Second)
+		advance(10 * time.Second)
 		expect(t, "all is well", health.Up, p1, p2, p3)
 
-		p1.reach("a:1", false)
-		later(15 * time.Second)
+		p1.setReachable("a:1", false)
+		advance(15 * time.Second)
 		expect(t, "one proxy's link is bad", health.Refusing, p1)
 		expect(t, "one proxy's link is bad", health.Up, p2, p3)
 
-		p2.reach("a:1", false)
-		later(15 * time.Second)
+		p2.setReachable("a:1", false)
+		advance(15 * time.Second)
 		expect(t, "two of three cannot reach it", health.Down, p1, p2, p3)
 
-		p1.reach("a:1", true)
-		later(15 * time.Second)
+		p1.setReachable("a:1", true)
+		advance(15 * time.Second)
 		expect(t, "one of them can again", health.Up, p1, p3)
 		expect(t, "one of them can again", health.Refusing, p2)
 
 		p1.stop()
-		later(time.Second)
+		advance(time.Second)
 		expect(t, "of two that are left one cannot reach it", health.Refusing, p2)
 		p3.stop()
-		later(time.Second)
+		advance(time.Second)
 		expect(t, "alone it decides alone", health.Down, p2)
 	})
 }
@@ -145,10 +145,10 @@ func TestVotesExpire(t *testing.T) {
 		store := newFakeStore()
 		_ = store.Set(t.Context(), statePrefix+"ghost", proxyState{Services: []string{"app"}, Beat: 1}.Encode(), stateTTL)
 		p := startProxy(t, store, "p1")
-		p.reach("a:1", false)
-		later(6 * time.Second) // five failed checks
+		p.setReachable("a:1", false)
+		advance(6 * time.Second) // five failed checks
 		expect(t, "the ghost may still think otherwise", health.Refusing, p)
-		later(20 * time.Second)
+		advance(20 * time.Second)
 		expect(t, "the ghost is forgotten", health.Down, p)
 	})
 }
@@ -158,13 +158,13 @@ func TestRestart(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		p := startProxy(t, store, "p1")
-		p.reach("a:1", false)
-		later(15 * time.Second)
+		p.setReachable("a:1", false)
+		advance(15 * time.Second)
 		expect(t, "it went down", health.Down, p)
 		p.stop()
 		p = startProxy(t, store, "p1") // the server is reachable now, but one passed check is not enough
 		expect(t, "right after the restart", health.Down, p)
-		later(3 * time.Second)
+		advance(3 * time.Second)
 		expect(t, "after two passed checks", health.Up, p)
 	})
 }
@@ -204,21 +204,21 @@ func TestOverridesAreShared(t *testing.T) {
 		if v := view(p1); v.Draining || v.Weight != 9 {
 			t.Errorf("%+v", v)
 		}
-		later(time.Hour)
+		advance(time.Hour)
 		key := serverKey("app", "a")
-		before := store.end(key)
+		before := store.expiryOf(key)
 		p1.renewOverrides(t.Context())
-		if after := store.end(key); after.Sub(before) != time.Hour {
+		if after := store.expiryOf(key); after.Sub(before) != time.Hour {
 			t.Errorf("an override in use expires at %v, then at %v", before, after)
 		}
 		if err := p2.Override(t.Context(), "app", "a", upstream.Override{}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if v := view(p1); v.Weight != 1 || len(store.now(serversPrefix)) != 0 {
-			t.Errorf("%+v, %v", v, store.now(serversPrefix))
+		if v := view(p1); v.Weight != 1 || len(store.currentValues(serversPrefix)) != 0 {
+			t.Errorf("%+v, %v", v, store.currentValues(serversPrefix))
 		}
-		store.lose(true)
+		store.setUnavailable(true)
 		if err := p1.Override(t.Context(), "app", "a", upstream.Override{Drain: true}); err == nil {
 			t.Error("no error for an override that was not stored")
 		}
@@ -242,17 +242,17 @@ func TestTicketKeys(t *testing.T) {
 			}
 			return string(s.keys[0].Secret)
 		}
-		later(2 * time.Second)
+		advance(2 * time.Second)
 		p1.set.Update(nil) // simulating checks for four hours would take long
 		p2.set.Update(nil)
 		k := first(p1)
 		if k == "" || first(p2) != k {
 			t.Fatalf("%q and %q", k, first(p2))
 		}
-		if text := store.now(ticketsKey)[ticketsKey]; !strings.HasPrefix(text, "sealed:") {
+		if text := store.currentValues(ticketsKey)[ticketsKey]; !strings.HasPrefix(text, "sealed:") {
 			t.Errorf("%q", text)
 		}
-		later(tlscert.RotateEvery + 2*time.Minute)
+		advance(tlscert.RotateEvery + 2*time.Minute)
 		if first(p1) == k || first(p1) != first(p2) || string(p1.keys[len(p1.keys)-1].Secret) != k {
 			t.Error("not rotated, not the same for all, or the old key was dropped")
 		}
@@ -268,13 +268,13 @@ func TestTicketKeys(t *testing.T) {
 	})
 }
 
-// TestRateOverProxies: a client that uses several proxies is limited to about the
+// TestSharedRateLimit: a client that uses several proxies is limited to about the
 // configured rate.
-func TestRateOverProxies(t *testing.T) {
+func TestSharedRateLimit(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		sites := []*testProxy{startProxy(t, store, "p1"), startProxy(t, store, "p2"), startProxy(t, store, "p3")}
-		later(5 * time.Second)
+		advance(5 * time.Second)
 		got := 0
 		for ms := range 10_000 { // 1,000 requests a second
 			if s := sites[ms%3]; s.limit.Take(7, s.now()) == 0 {
@@ -285,8 +285,8 @@ func TestRateOverProxies(t *testing.T) {
 		if got < 900 || got > 2000 {
 			t.Errorf("%d of 10,000 requests let through in 10 s, 1,100 are allowed", got)
 		}
-		later(rateTTL + 5*time.Second)
-		if left := store.now(ratePrefix); len(left) != 0 {
+		advance(rateTTL + 5*time.Second)
+		if left := store.currentValues(ratePrefix); len(left) != 0 {
 			t.Errorf("reports remain in the store: %v", left)
 		}
 	})
@@ -297,17 +297,17 @@ func TestWithoutStore(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		p := startProxy(t, store, "p1")
-		store.lose(true)
-		p.reach("a:1", false)
-		later(time.Minute)
+		store.setUnavailable(true)
+		p.setReachable("a:1", false)
+		advance(time.Minute)
 		expect(t, "alone", health.Down, p)
-		store.lose(false)
-		later(5 * time.Second)
-		if text := store.now(statePrefix)[statePrefix+"p1"]; !strings.Contains(text, `"down":{"app":["a"]}`) {
+		store.setUnavailable(false)
+		advance(5 * time.Second)
+		if text := store.currentValues(statePrefix)[statePrefix+"p1"]; !strings.Contains(text, `"down":{"app":["a"]}`) {
 			t.Errorf("%q", text)
 		}
 		p.stop()
-		if text := fmt.Sprint(store.now(statePrefix)); !strings.Contains(text, `"services":null`) || !strings.Contains(text, `"a"`) {
+		if text := fmt.Sprint(store.currentValues(statePrefix)); !strings.Contains(text, `"services":null`) || !strings.Contains(text, `"a"`) {
 			t.Errorf("after the end: %s", text)
 		}
 	})
@@ -337,10 +337,10 @@ func TestUpdateOverride(t *testing.T) {
 			t.Errorf("%v, %+v", err, p.set.OverrideOf("a"))
 		}
 		decide(func(o *upstream.Override) { *o = upstream.Override{} })
-		if len(store.now(serversPrefix)) != 0 || p.set.OverrideOf("a") != (upstream.Override{}) {
+		if len(store.currentValues(serversPrefix)) != 0 || p.set.OverrideOf("a") != (upstream.Override{}) {
 			t.Error("a deleted override is still in the store")
 		}
-		store.lose(true)
+		store.setUnavailable(true)
 		if err := UpdateOverride(t.Context(), store, "app", "a", func(o upstream.Override) (upstream.Override, error) { o.Drain = true; return o, nil }); err == nil {
 			t.Error("no error for an override that was not stored")
 		}

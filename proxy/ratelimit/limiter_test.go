@@ -188,7 +188,7 @@ func TestShared(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	tab := NewLimiter(Rate{time.Millisecond, 1000}, 1, every, 1) // 125 in a period are notable
+	tab := NewLimiter(Rate{time.Millisecond, 1000}, 1, every, 1) // a client is reported at 125 requests per period
 	for range 124 {
 		tab.Take(client(1), time.Hour)
 	}
@@ -198,7 +198,7 @@ func TestDrain(t *testing.T) {
 	if got := fmt.Sprint(tab.Drain()); got != fmt.Sprint([]Use{{client(2), 300}}) {
 		t.Error(got)
 	}
-	tab.Take(client(1), time.Hour) // the period before does not count
+	tab.Take(client(1), time.Hour) // the previous period does not count
 	if got := tab.Drain(); len(got) != 0 {
 		t.Error(got)
 	}

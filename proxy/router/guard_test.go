@@ -14,15 +14,15 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// login is a request with a password.
-func login(client, name, password string) asked {
+// requestWithPassword returns a request with basic authentication.
+func requestWithPassword(client, name, password string) testRequest {
 	a := get("Authorization: bAsic " + base64.StdEncoding.EncodeToString([]byte(name+":"+password)))
 	a.client, a.now = client, rawconn.Instant(time.Hour)
 	return a
 }
 
-// TestWrongPasswordsAreLimited: only those who have failed wait, and a remembered password needs no
-// check at all.
+// TestWrongPasswordsAreLimited: only clients that have failed must wait, and a cached password is
+// accepted even from them.
 func TestWrongPasswordsAreLimited(t *testing.T) {
 	const allowedFailures = 20
 	hash, err := bcrypt.GenerateFromPassword([]byte("right"), bcrypt.MinCost)
@@ -33,46 +33,46 @@ func TestWrongPasswordsAreLimited(t *testing.T) {
 	if err := os.WriteFile(file, []byte("anna:"+string(hash)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := service(t, "s", "", "a:1")
+	s := newService(t, "s", "", "a:1")
 	s.Guard = &Guard{Users: file}
-	r := router(t, Config{Routes: []Route[*Service]{{To: s}}})
+	r := newRouter(t, Config{Routes: []Route[*Service]{{To: s}}})
 	for i := range allowedFailures {
-		if p := plan(t, r, login("192.0.2.1", []string{"anna", "eve"}[i%2], "wrong")); p.Own != auth.ErrWrongPassword || p.Realm != "Restricted" {
+		if p := planFor(t, r, requestWithPassword("192.0.2.1", []string{"anna", "eve"}[i%2], "wrong")); p.Own != auth.ErrWrongPassword || p.Realm != "Restricted" {
 			t.Fatal(i, p.Own)
 		}
 	}
-	if p := plan(t, r, login("192.0.2.1", "anna", "right")); p.Own != auth.ErrTooManyFailures || p.RetryAfter != 3 {
+	if p := planFor(t, r, requestWithPassword("192.0.2.1", "anna", "right")); p.Own != auth.ErrTooManyFailures || p.RetryAfter != 3 {
 		t.Errorf("%v, retry after %d", p.Own, p.RetryAfter)
 	}
-	if p := plan(t, r, login("192.0.2.2", "anna", "right")); p.Set != s.Set || string(p.User) != "anna" {
+	if p := planFor(t, r, requestWithPassword("192.0.2.2", "anna", "right")); p.Set != s.Set || string(p.User) != "anna" {
 		t.Error(p.Own)
 	}
-	if p := plan(t, r, login("192.0.2.1", "anna", "right")); p.Set != s.Set {
+	if p := planFor(t, r, requestWithPassword("192.0.2.1", "anna", "right")); p.Set != s.Set {
 		t.Error("a remembered password is checked:", p.Own)
 	}
-	plain := login("192.0.2.2", "anna", "right")
+	plain := requestWithPassword("192.0.2.2", "anna", "right")
 	plain.plain = true
-	if p := plan(t, r, plain); p.Set != s.Set {
+	if p := planFor(t, r, plain); p.Set != s.Set {
 		t.Error("a remembered password is handed over")
 	}
-	plain = login("192.0.2.2", "anna", "wrong")
+	plain = requestWithPassword("192.0.2.2", "anna", "wrong")
 	plain.plain = true
-	if p := plan(t, r, plain); !p.HandOver {
+	if p := planFor(t, r, plain); !p.HandOver {
 		t.Error("a password would be checked in an event loop:", p.Own)
 	}
 }
 
-// TestRateOfARoute: the limit is the route's own.
-func TestRateOfARoute(t *testing.T) {
-	a, b := service(t, "a", "", "a:1"), service(t, "b", "", "b:1")
+// TestRouteRateLimit: a route's rate limit does not affect other routes.
+func TestRouteRateLimit(t *testing.T) {
+	a, b := newService(t, "a", "", "a:1"), newService(t, "b", "", "b:1")
 	a.Guard = &Guard{Rate: ratelimit.Rate{Every: 10 * time.Second, Burst: 2}}
-	r := router(t, Config{Default: b, Routes: []Route[*Service]{{Pattern: Pattern{Path: "/login"}, To: a}}})
+	r := newRouter(t, Config{Default: b, Routes: []Route[*Service]{{Pattern: Pattern{Path: "/login"}, To: a}}})
 	for i, want := range []bool{true, true, false} {
-		q := asked{text: "GET /login HTTP/1.1|Host: h||", client: "192.0.2.1", now: rawconn.Instant(time.Hour)}
-		if p := plan(t, r, q); (p.Own == nil) != want {
+		q := testRequest{text: "GET /login HTTP/1.1|Host: h||", client: "192.0.2.1", now: rawconn.Instant(time.Hour)}
+		if p := planFor(t, r, q); (p.Own == nil) != want {
 			t.Errorf("request %d: %v", i, p.Own)
 		}
-		if p := plan(t, r, get()); p.Set != b.Set {
+		if p := planFor(t, r, get()); p.Set != b.Set {
 			t.Error("another route is limited:", p.Own)
 		}
 	}

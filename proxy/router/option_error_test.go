@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// A wrong value of each option is reported with a route that is right.
+// For an invalid value of any option, OptionError.Instead suggests a valid route.
 func TestWrongOptions(t *testing.T) {
-	with := map[string]string{ // what else the option needs
+	with := map[string]string{ // the other options that an option requires
 		"answer": "/a", "redirect": "/a", "location": "/a", "fallback": "/a files=/srv", "listing": "/a files=/srv",
 		"auth-copy": "/a auth=http://10.0.0.5/", "auth-login": "/a auth=http://10.0.0.5/",
 	}

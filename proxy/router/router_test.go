@@ -15,8 +15,8 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// service makes a Service whose servers are at addrs.
-func service(t testing.TB, name, balance string, addrs ...string) *Service {
+// newService returns a Service with backends at addrs.
+func newService(t testing.TB, name, balance string, addrs ...string) *Service {
 	t.Helper()
 	b, err := ParseBalance(balance)
 	if err != nil {
@@ -36,7 +36,7 @@ func service(t testing.TB, name, balance string, addrs ...string) *Service {
 	return s
 }
 
-func routes(t testing.TB, pairs map[string]*Service) (entries []Route[*Service]) {
+func newRoutes(t testing.TB, pairs map[string]*Service) (entries []Route[*Service]) {
 	t.Helper()
 	for text, s := range pairs {
 		p, err := ParsePattern(text)
@@ -48,9 +48,9 @@ func routes(t testing.TB, pairs map[string]*Service) (entries []Route[*Service])
 	return entries
 }
 
-// asked is a request from a client; the zero value is without TLS, from an untrusted
+// testRequest is a request from a client. By default it has no TLS and comes from an untrusted
 // address.
-type asked struct {
+type testRequest struct {
 	text            string
 	client          string
 	trusted, secure bool
@@ -58,12 +58,12 @@ type asked struct {
 	now             rawconn.Instant
 }
 
-func get(lines ...string) asked {
-	return asked{text: "GET /a?b HTTP/1.1\r\nHost: x.example\r\n" + strings.Join(append(lines, ""), "\r\n") + "\r\n"}
+func get(lines ...string) testRequest {
+	return testRequest{text: "GET /a?b HTTP/1.1\r\nHost: x.example\r\n" + strings.Join(append(lines, ""), "\r\n") + "\r\n"}
 }
 
-// plan returns the plan that r makes for a request.
-func plan(t testing.TB, r *Router, a asked) *exchange.Plan {
+// planFor returns the plan that r makes for a request.
+func planFor(t testing.TB, r *Router, a testRequest) *exchange.Plan {
 	t.Helper()
 	buf := []byte(strings.ReplaceAll(a.text, "|", "\r\n"))
 	var req http1.Request
@@ -85,7 +85,7 @@ func plan(t testing.TB, r *Router, a asked) *exchange.Plan {
 	return &p
 }
 
-func router(t testing.TB, cfg Config) *Router {
+func newRouter(t testing.TB, cfg Config) *Router {
 	t.Helper()
 	r, err := New(cfg)
 	if err != nil {
@@ -95,8 +95,8 @@ func router(t testing.TB, cfg Config) *Router {
 }
 
 func TestServices(t *testing.T) {
-	shop, api, rest := service(t, "shop", "", "a:1"), service(t, "api", "", "b:1"), service(t, "rest", "")
-	r := router(t, Config{Routes: routes(t, map[string]*Service{"shop.example/": shop, "/api": api}), Default: rest})
+	shop, api, rest := newService(t, "shop", "", "a:1"), newService(t, "api", "", "b:1"), newService(t, "rest", "")
+	r := newRouter(t, Config{Routes: newRoutes(t, map[string]*Service{"shop.example/": shop, "/api": api}), Default: rest})
 	for _, c := range []struct {
 		text string
 		want *upstream.Set
@@ -108,30 +108,30 @@ func TestServices(t *testing.T) {
 		{"GET /x HTTP/1.1|Host: other||", nil}, // the default has no servers
 		{"GET /api HTTP/1.0||", api.Set},
 	} {
-		p := plan(t, r, asked{text: c.text})
+		p := planFor(t, r, testRequest{text: c.text})
 		if p.Set != c.want || (c.want == nil) != (p.Own == exchange.ErrNoService) {
 			t.Errorf("%s: service %q, %v", c.text, p.Service, p.Own)
 		}
 	}
 	rest.Set.Update([]upstream.Backend{{Name: "c", Addr: "c:1"}})
-	if p := plan(t, r, get()); p.Set != rest.Set {
+	if p := planFor(t, r, get()); p.Set != rest.Set {
 		t.Error("the default is not used")
 	}
-	alone := router(t, Config{Default: service(t, "alone", "")})
-	if p := plan(t, alone, get()); p.Set == nil {
+	alone := newRouter(t, Config{Default: newService(t, "alone", "")})
+	if p := planFor(t, alone, get()); p.Set == nil {
 		t.Error("without routes the default service is not used if it has no servers")
 	}
-	if p := plan(t, router(t, Config{}), get()); p.Own != exchange.ErrNoService {
+	if p := planFor(t, newRouter(t, Config{}), get()); p.Own != exchange.ErrNoService {
 		t.Error(p.Own)
 	}
-	if _, err := New(Config{Routes: append(routes(t, map[string]*Service{"/": shop}), routes(t, map[string]*Service{"/": api})...)}); !errors.Is(err, ErrDuplicateRoute) {
+	if _, err := New(Config{Routes: append(newRoutes(t, map[string]*Service{"/": shop}), newRoutes(t, map[string]*Service{"/": api})...)}); !errors.Is(err, ErrDuplicateRoute) {
 		t.Error(err)
 	}
 }
 
-// What is for all requests that meet a condition comes behind what their route says, and before what is
-// for all.
-func TestRulesForSome(t *testing.T) {
+// The conditional rules of "*" rank below a route's own rules and above the unconditional rules of
+// "*".
+func TestConditionalGlobalRules(t *testing.T) {
 	var all []Route[*Service]
 	for _, text := range []string{
 		"* max-body=1 timeout-response=1s", "* timeout-response=2s timeout-silence=2s if-path=/a,/b", "* timeout-response=3s if-method=POST", "/b=x:1 timeout-silence=9s", "/c answer=403",
@@ -140,16 +140,16 @@ func TestRulesForSome(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		to := service(t, s.Name, "", "x:1")
+		to := newService(t, s.Name, "", "x:1")
 		to.Rules = s.Rules
 		all = append(all, Route[*Service]{Pattern: s.Pattern, To: to, If: s.If})
 	}
-	r := router(t, Config{Routes: all, Default: service(t, "rest", "", "y:1")})
+	r := newRouter(t, Config{Routes: all, Default: newService(t, "rest", "", "y:1")})
 	for request, want := range map[string]string{
 		"GET /": "1 1s 0s", "GET /a?x": "1 2s 2s", "GET /b": "1 2s 9s", "POST /b": "1 2s 9s", "POST /x": "1 3s 0s", "POST /c": "1 3s 0s", "GET /b/c": "1 1s 9s",
 	} {
 		for range 2 {
-			p := plan(t, r, asked{text: request + " HTTP/1.1|Host: a||"})
+			p := planFor(t, r, testRequest{text: request + " HTTP/1.1|Host: a||"})
 			if got := fmt.Sprint(p.Rules.MaxBody, p.Rules.ResponseTimeout, p.Rules.SilenceTimeout); got != want {
 				t.Errorf("%s: %s, want %s", request, got, want)
 			}
@@ -158,37 +158,37 @@ func TestRulesForSome(t *testing.T) {
 }
 
 func TestHandOver(t *testing.T) {
-	grpc := service(t, "grpc", "", "a:1", "b:1 proto=h2")
+	grpc := newService(t, "grpc", "", "a:1", "b:1 proto=h2")
 	tab := ratelimit.NewLimiter(ratelimit.Rate{Every: time.Hour, Burst: 1}, 1, time.Second, 1)
-	r := router(t, Config{Default: grpc, Limit: tab})
+	r := newRouter(t, Config{Default: grpc, Limit: tab})
 	a := get()
 	a.plain = true
 	for range 3 {
-		if p := plan(t, r, a); !p.HandOver || p.Own == errRateLimited {
+		if p := planFor(t, r, a); !p.HandOver || p.Own == errRateLimited {
 			t.Fatal("not handed over, or rate-limited before")
 		}
 	}
 	a.plain = false
-	if p := plan(t, r, a); p.HandOver || p.Set != grpc.Set {
+	if p := planFor(t, r, a); p.HandOver || p.Set != grpc.Set {
 		t.Error("handed over twice")
 	}
 }
 
 func TestLimit(t *testing.T) {
-	s := service(t, "s", "", "a:1")
+	s := newService(t, "s", "", "a:1")
 	fresh := func() *Router {
-		return router(t, Config{Default: s, Limit: ratelimit.NewLimiter(ratelimit.Rate{Every: 10 * time.Second, Burst: 1}, 1, time.Second, 1)})
+		return newRouter(t, Config{Default: s, Limit: ratelimit.NewLimiter(ratelimit.Rate{Every: 10 * time.Second, Burst: 1}, 1, time.Second, 1)})
 	}
-	from := func(client string, trusted bool, lines ...string) asked {
+	from := func(client string, trusted bool, lines ...string) testRequest {
 		a := get(lines...)
 		a.client, a.trusted, a.now = client, trusted, rawconn.Instant(time.Hour)
 		return a
 	}
 	r := fresh()
-	if p := plan(t, r, from("192.0.2.1", false)); p.Set == nil {
+	if p := planFor(t, r, from("192.0.2.1", false)); p.Set == nil {
 		t.Error(p.Own)
 	}
-	p := plan(t, r, from("192.0.2.1", false))
+	p := planFor(t, r, from("192.0.2.1", false))
 	if p.Own != errRateLimited || p.RetryAfter != 10 {
 		t.Errorf("%v, retry after %d", p.Own, p.RetryAfter)
 	}
@@ -200,7 +200,7 @@ func TestLimit(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name string
-		a, b asked
+		a, b testRequest
 		same bool
 	}{
 		{"two clients", from("192.0.2.1", false), from("192.0.2.2", false), false},
@@ -214,20 +214,20 @@ func TestLimit(t *testing.T) {
 		{"without an address", from("pipe", false), from("socket", false), true},
 	} {
 		r := fresh()
-		plan(t, r, c.a)
-		if got := plan(t, r, c.b).Own == errRateLimited; got != c.same {
+		planFor(t, r, c.a)
+		if got := planFor(t, r, c.b).Own == errRateLimited; got != c.same {
 			t.Errorf("%s: one client %v, want %v", c.name, got, c.same)
 		}
 	}
 }
 
 func TestRedirect(t *testing.T) {
-	s := service(t, "s", "", "a:1")
+	s := newService(t, "s", "", "a:1")
 	answers := map[string]string{"tok-1": "tok-1.print"}
 	cfg := Config{Default: s, RedirectPort: 443, Challenge: func(token string) (string, bool) { a, ok := answers[token]; return a, ok }}
-	r := router(t, cfg)
+	r := newRouter(t, cfg)
 	cfg.RedirectPort = 8443
-	other := router(t, cfg)
+	other := newRouter(t, cfg)
 	for _, c := range []struct {
 		r    *Router
 		text string
@@ -242,33 +242,33 @@ func TestRedirect(t *testing.T) {
 		{r, "GET http://y.example?q HTTP/1.1|Host: x||", "https://y.example/?q"},
 		{r, "OPTIONS * HTTP/1.1|Host: x||", "https://x/"},
 	} {
-		p := plan(t, c.r, asked{text: c.text})
+		p := planFor(t, c.r, testRequest{text: c.text})
 		if p.Own != redirectToHTTPS || p.Location != c.want {
 			t.Errorf("%s: %v to %q, want %q", c.text, p.Own, p.Location, c.want)
 		}
 	}
-	if p := plan(t, r, asked{text: "GET / HTTP/1.0||"}); p.Own != errNoHost {
+	if p := planFor(t, r, testRequest{text: "GET / HTTP/1.0||"}); p.Own != errNoHost {
 		t.Error(p.Own)
 	}
-	if p := plan(t, r, asked{text: "GET / HTTP/1.1|Host: x||", secure: true}); p.Set != s.Set {
+	if p := planFor(t, r, testRequest{text: "GET / HTTP/1.1|Host: x||", secure: true}); p.Set != s.Set {
 		t.Error("a request over TLS is redirected:", p.Own)
 	}
-	if p := plan(t, r, asked{text: "GET / HTTP/1.1|Host: x|X-Forwarded-Proto: https||"}); p.Own != redirectToHTTPS {
+	if p := planFor(t, r, testRequest{text: "GET / HTTP/1.1|Host: x|X-Forwarded-Proto: https||"}); p.Own != redirectToHTTPS {
 		t.Error("X-Forwarded-Proto of an untrusted client is used")
 	}
-	if p := plan(t, r, asked{text: "GET / HTTP/1.1|Host: x|X-Forwarded-Proto: HTTPS||", trusted: true}); p.Set != s.Set {
+	if p := planFor(t, r, testRequest{text: "GET / HTTP/1.1|Host: x|X-Forwarded-Proto: HTTPS||", trusted: true}); p.Set != s.Set {
 		t.Error("a request that reached a trusted proxy over TLS is redirected")
 	}
-	if p := plan(t, r, asked{text: "GET / HTTP/1.1|Host: x|Forwarded: for=192.0.2.60;proto=https||", trusted: true}); p.Set != s.Set {
+	if p := planFor(t, r, testRequest{text: "GET / HTTP/1.1|Host: x|Forwarded: for=192.0.2.60;proto=https||", trusted: true}); p.Set != s.Set {
 		t.Error("a request that reached a trusted proxy over TLS is redirected because of Forwarded")
 	}
-	p := plan(t, r, asked{text: "GET /.well-known/acme-challenge/tok-1 HTTP/1.1|Host: x||"})
+	p := planFor(t, r, testRequest{text: "GET /.well-known/acme-challenge/tok-1 HTTP/1.1|Host: x||"})
 	a := exchange.OwnResponse{Status: p.Own.Status}
 	p.annotate(&a, p.Own)
 	if text := string(a.Append(nil)); !strings.HasPrefix(text, "HTTP/1.1 200 OK\r\n") || !strings.HasSuffix(text, "\r\n\r\ntok-1.print") || !strings.Contains(text, "Content-Length: 11\r\n") {
 		t.Errorf("%q", text)
 	}
-	if p := plan(t, r, asked{text: "GET /.well-known/acme-challenge/tok-2 HTTP/1.1|Host: x||"}); p.Own != redirectToHTTPS {
+	if p := planFor(t, r, testRequest{text: "GET /.well-known/acme-challenge/tok-2 HTTP/1.1|Host: x||"}); p.Own != redirectToHTTPS {
 		t.Error("an unknown token:", p.Own)
 	}
 }
@@ -276,35 +276,35 @@ func TestRedirect(t *testing.T) {
 func TestHashKeys(t *testing.T) {
 	for _, c := range []struct {
 		balance string
-		a, b    asked
+		a, b    testRequest
 		same    bool
 	}{
-		{"hash:client", asked{text: get().text, client: "1.1.1.1"}, asked{text: get().text, client: "1.1.1.2"}, false},
-		{"hash:client", asked{text: get("X: 1").text, client: "1.1.1.1"}, asked{text: get().text, client: "1.1.1.1"}, true},
-		{"hash:client", asked{text: get("X-Forwarded-For: 3.3.3.3").text, client: "10.0.0.1", trusted: true}, asked{text: get("X-Forwarded-For: 3.3.3.3").text, client: "10.0.0.2", trusted: true}, true},
-		{"hash:path", asked{text: "GET /a?1 HTTP/1.1|Host: h||"}, asked{text: "GET /a?2 HTTP/1.1|Host: h||", client: "2.2.2.2"}, true},
-		{"hash:path", asked{text: "GET /a HTTP/1.1|Host: h||"}, asked{text: "GET /b HTTP/1.1|Host: h||"}, false},
+		{"hash:client", testRequest{text: get().text, client: "1.1.1.1"}, testRequest{text: get().text, client: "1.1.1.2"}, false},
+		{"hash:client", testRequest{text: get("X: 1").text, client: "1.1.1.1"}, testRequest{text: get().text, client: "1.1.1.1"}, true},
+		{"hash:client", testRequest{text: get("X-Forwarded-For: 3.3.3.3").text, client: "10.0.0.1", trusted: true}, testRequest{text: get("X-Forwarded-For: 3.3.3.3").text, client: "10.0.0.2", trusted: true}, true},
+		{"hash:path", testRequest{text: "GET /a?1 HTTP/1.1|Host: h||"}, testRequest{text: "GET /a?2 HTTP/1.1|Host: h||", client: "2.2.2.2"}, true},
+		{"hash:path", testRequest{text: "GET /a HTTP/1.1|Host: h||"}, testRequest{text: "GET /b HTTP/1.1|Host: h||"}, false},
 		{"hash:header:X-User", get("x-user: me"), get("X-USER: me", "Y: 1"), true},
 		{"hash:header:X-User", get("x-user: me"), get("X-User: you"), false},
-		{"hash:header:X-User", asked{text: get().text, client: "1.1.1.1"}, asked{text: get().text, client: "2.2.2.2"}, false},
+		{"hash:header:X-User", testRequest{text: get().text, client: "1.1.1.1"}, testRequest{text: get().text, client: "2.2.2.2"}, false},
 		{"hash:cookie:sid", get("Cookie: a=b; sid=1"), get("Cookie: sid=1"), true},
 		{"hash:cookie:sid", get("Cookie: sid=1"), get("Cookie: sid=2"), false},
 		{"hash:cookie:sid", get("Cookie: a=b", "Cookie: sid=1"), get("Cookie: sid=1"), true},
-		{"roundrobin", get(), asked{text: "GET /other HTTP/1.1|Host: h||", client: "9.9.9.9"}, true},
+		{"roundrobin", get(), testRequest{text: "GET /other HTTP/1.1|Host: h||", client: "9.9.9.9"}, true},
 	} {
-		r := router(t, Config{Default: service(t, "s", c.balance, "a:1")})
-		if got := plan(t, r, c.a).Want.Key == plan(t, r, c.b).Want.Key; got != c.same {
+		r := newRouter(t, Config{Default: newService(t, "s", c.balance, "a:1")})
+		if got := planFor(t, r, c.a).Want.Key == planFor(t, r, c.b).Want.Key; got != c.same {
 			t.Errorf("%s: %q and %q have the same key: %v", c.balance, c.a.text, c.b.text, got)
 		}
 	}
 }
 
 func TestCookie(t *testing.T) {
-	s := service(t, "s", "", "a:1", "b:1")
+	s := newService(t, "s", "", "a:1", "b:1")
 	s.Cookie = "srv"
-	r := router(t, Config{Default: s})
+	r := newRouter(t, Config{Default: s})
 	b := s.Set.Servers()[1]
-	p := plan(t, r, get("Cookie: srv="+string(b.Mark()[:])))
+	p := planFor(t, r, get("Cookie: srv="+string(b.Mark()[:])))
 	if p.Want.Prefer != b || p.Cookie != "srv" {
 		t.Errorf("%+v", p.Want)
 	}
@@ -313,7 +313,7 @@ func TestCookie(t *testing.T) {
 	if p.fillReply(&reply, &rec, nil); len(reply.Extra) > 0 {
 		t.Errorf("a valid cookie is set again: %q", reply.Extra)
 	}
-	p = plan(t, r, get("Cookie: srv=0123456789abcdef"))
+	p = planFor(t, r, get("Cookie: srv=0123456789abcdef"))
 	if p.Want.Prefer != nil {
 		t.Error("an unknown cookie value selects a server")
 	}
@@ -323,7 +323,7 @@ func TestCookie(t *testing.T) {
 	}
 	a := get()
 	a.secure = true
-	p = plan(t, r, a)
+	p = planFor(t, r, a)
 	if p.fillReply(&reply, &rec, nil); !strings.Contains(string(reply.Extra), "; Secure") {
 		t.Errorf("%q", reply.Extra)
 	}
@@ -352,11 +352,11 @@ func TestParseBalance(t *testing.T) {
 	}
 }
 
-// TestRouteDoesNotAllocate: every request is routed.
+// TestRouteDoesNotAllocate: Route runs for every request.
 func TestRouteDoesNotAllocate(t *testing.T) {
-	s := service(t, "s", "hash:cookie:sid", "a:1")
+	s := newService(t, "s", "hash:cookie:sid", "a:1")
 	s.Cookie = "srv"
-	r := router(t, Config{Routes: routes(t, map[string]*Service{"x.example/a": s})})
+	r := newRouter(t, Config{Routes: newRoutes(t, map[string]*Service{"x.example/a": s})})
 	buf := []byte("GET /a/b HTTP/1.1\r\nHost: X.example:80\r\nCookie: sid=1\r\n\r\n")
 	var req http1.Request
 	req.Parse(buf)

@@ -110,7 +110,7 @@ func TestParsePattern(t *testing.T) {
 	}
 }
 
-func TestTwice(t *testing.T) {
+func TestDuplicateRoute(t *testing.T) {
 	p := Pattern{Host: "a.example"}
 	if _, err := newTable([]Route[int]{{Pattern: p, To: 1}, {Pattern: p, To: 2}}); !errors.Is(err, ErrDuplicateRoute) {
 		t.Error(err)
@@ -185,30 +185,31 @@ func FuzzMatch(f *testing.F) {
 	})
 }
 
-// TestHiddenFromAll: a password for everything but one path is not avoided by way of that path.
-func TestHiddenFromAll(t *testing.T) {
-	all, open := service(t, "all", "", "a:1"), service(t, "open", "", "a:1")
+// TestOpenPathDoesNotBypassGuard: if everything except one path is protected, dot segments under
+// that path do not bypass the protection.
+func TestOpenPathDoesNotBypassGuard(t *testing.T) {
+	all, open := newService(t, "all", "", "a:1"), newService(t, "open", "", "a:1")
 	all.Guard = &Guard{Rate: ratelimit.Rate{Every: time.Second, Burst: 1}}
-	r := router(t, Config{Routes: routes(t, map[string]*Service{"/": all, "/open": open})})
+	r := newRouter(t, Config{Routes: newRoutes(t, map[string]*Service{"/": all, "/open": open})})
 	for target, want := range map[string]*http1.Error{"/open/x": nil, "/open/../x": errDisguisedPath, "/open/%2e%2e/x": errDisguisedPath, "/open/..": errDisguisedPath} {
-		if p := plan(t, r, asked{text: "GET " + target + " HTTP/1.1|Host: h||"}); p.Own != want {
+		if p := planFor(t, r, testRequest{text: "GET " + target + " HTTP/1.1|Host: h||"}); p.Own != want {
 			t.Errorf("%s: %v, want %v", target, p.Own, want)
 		}
 	}
 }
 
-// TestHiddenRoutes: no spelling leads around a route that protects something.
-func TestHiddenRoutes(t *testing.T) {
-	all, admin, shop := service(t, "all", "", "a:1"), service(t, "admin", "", "b:1"), service(t, "shop", "", "c:1")
+// TestDisguisedPaths: no alternative spelling of a path bypasses a protected route.
+func TestDisguisedPaths(t *testing.T) {
+	all, admin, shop := newService(t, "all", "", "a:1"), newService(t, "admin", "", "b:1"), newService(t, "shop", "", "c:1")
 	admin.Rules = &exchange.Rules{Own: &http1.Error{Status: 403}}
-	r := router(t, Config{Routes: routes(t, map[string]*Service{"/": all, "/admin": admin, "/shop": shop})})
+	r := newRouter(t, Config{Routes: newRoutes(t, map[string]*Service{"/": all, "/admin": admin, "/shop": shop})})
 	for target, want := range map[string]*http1.Error{
 		"/admin/x": admin.Rules.Own, "/admin/%78": admin.Rules.Own,
 		"/%61dmin": errDisguisedPath, "//admin": errDisguisedPath, "/x/../admin/y?z": errDisguisedPath, "/./admin": errDisguisedPath, "/admin;a=b/x": errDisguisedPath,
 		"/admin%2fx": errDisguisedPath, "/%5cadmin": errDisguisedPath, "/shop/..%2fadmin": errDisguisedPath, "/shop/%2e%2e/admin": errDisguisedPath,
 		"/%73hop": nil, "//shop": nil, "/caf%C3%A9": nil, "/x?/../admin": nil, "/x;admin": nil, "/%zz/../x": nil, "/.well-known/admin": nil,
 	} {
-		if p := plan(t, r, asked{text: "GET " + target + " HTTP/1.1|Host: h||"}); p.Own != want {
+		if p := planFor(t, r, testRequest{text: "GET " + target + " HTTP/1.1|Host: h||"}); p.Own != want {
 			t.Errorf("%s: %v, want %v", target, p.Own, want)
 		}
 	}

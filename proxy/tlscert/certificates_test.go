@@ -203,7 +203,7 @@ func TestBothKindsOfKey(t *testing.T) {
 	}
 }
 
-func TestWhatIsRefused(t *testing.T) {
+func TestRefusedHandshakes(t *testing.T) {
 	b := withNames(t, []string{"rsa"})
 	for name, change := range map[string]func(*tls.Config){
 		"TLS 1.1": func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS10, tls.VersionTLS11 },
@@ -267,7 +267,7 @@ func TestReload(t *testing.T) {
 	}
 }
 
-// Keys are where people have them.
+// Key files are found under their conventional names.
 func TestKeyNames(t *testing.T) {
 	for cert, key := range map[string]string{
 		"/a/shop.pem": "/a/shop.key", "/a/cert.crt": "/a/key.key", "/etc/ssl/certs/shop.crt": "/etc/ssl/private/shop.key", "/a/fullchain.pem": "/a/privkey.pem",

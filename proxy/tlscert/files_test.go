@@ -20,7 +20,7 @@ import (
 	"unicode/utf16"
 )
 
-// watch loads dir and returns what it logs from then on.
+// watch loads dir, and returns a buffer that receives the log from then on.
 func watch(t testing.TB, b *Certificates, dir string) (*Files, *bytes.Buffer) {
 	t.Helper()
 	log := new(bytes.Buffer)
@@ -31,9 +31,10 @@ func watch(t testing.TB, b *Certificates, dir string) (*Files, *bytes.Buffer) {
 	return f, log
 }
 
-// TestBadPairHarmsItsNameAlone: while one pair does not fit together, or is cut off, the
-// others are renewed, its previous certificate stays, and the log names the file once.
-func TestBadPairHarmsItsNameAlone(t *testing.T) {
+// TestBadPairAffectsOnlyItself: while one certificate is truncated or does not match its key, its
+// previous version stays in use, the other certificates are reloaded, and the log names the file
+// once.
+func TestBadPairAffectsOnlyItself(t *testing.T) {
 	c1, k1 := testPair(t, false, "a.example")
 	c2, k2 := testPair(t, false, "b.example")
 	for name, spoil := range map[string]func(dir string){
@@ -82,7 +83,7 @@ func TestBadPairHarmsItsNameAlone(t *testing.T) {
 	}
 }
 
-// TestUnchangedFilesAreNotRead: time and size decide.
+// TestUnchangedFilesAreNotRead: a file is reread only if its modification time or size has changed.
 func TestUnchangedFilesAreNotRead(t *testing.T) {
 	c, k := testPair(t, false, "a.example")
 	dir := t.TempDir()
@@ -107,7 +108,8 @@ func TestUnchangedFilesAreNotRead(t *testing.T) {
 	}
 }
 
-// chain returns a certificate for name with its key, its issuer and that one's, in PEM.
+// chain returns a certificate for name, its intermediate and root CA certificates, and its key, all
+// in PEM.
 func chain(t testing.TB, name string) (leaf, middle, root, key []byte) {
 	t.Helper()
 	var above *x509.Certificate
@@ -154,8 +156,8 @@ func asUTF16(text []byte) []byte {
 	return out
 }
 
-// TestFilesAsPeopleSaveThem: each form gives the certificate with its chain in order.
-func TestFilesAsPeopleSaveThem(t *testing.T) {
+// TestFileFormats: every supported format yields the certificate with its chain in order.
+func TestFileFormats(t *testing.T) {
 	leaf, middle, root, key := chain(t, "a.example")
 	all := joined(key, leaf, middle, root)
 	replaced := func(old, by string) []byte { return bytes.ReplaceAll(all, []byte(old), []byte(by)) }
@@ -175,7 +177,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		"of most manuals":      {"cert.pem": joined(leaf, middle, root), "key.pem": key},
 		"Kubernetes":           {"tls.crt": joined(leaf, middle, root), "tls.key": key},
 		"DER":                  {"a.der": joined(der(leaf), der(middle), der(root)), "a.key": der(key)},
-		"old one before it":    {"a.pem": joined(renewedBefore(t, key), leaf, middle, root, key)},
+		"old one before it":    {"a.pem": joined(olderCertificateFor(t, key), leaf, middle, root, key)},
 		"curve before the key": {"a.pem": joined([]byte("-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n"), all)},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -202,8 +204,8 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-// renewedBefore returns the certificate of the same key that ended before.
-func renewedBefore(t testing.TB, key []byte) []byte {
+// olderCertificateFor returns a certificate for the same key that expires earlier.
+func olderCertificateFor(t testing.TB, key []byte) []byte {
 	t.Helper()
 	k, err := x509.ParseECPrivateKey(der(key))
 	if err != nil {
@@ -217,7 +219,7 @@ func renewedBefore(t testing.TB, key []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw})
 }
 
-// TestFilesThatNeedConversion: the error has the command.
+// TestFilesThatNeedConversion: the error contains the command that converts the file.
 func TestFilesThatNeedConversion(t *testing.T) {
 	leaf, _, _, key := chain(t, "a.example")
 	locked := pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: der(key)})
@@ -247,7 +249,7 @@ func TestFilesThatNeedConversion(t *testing.T) {
 			t.Errorf("got  %v\nwant %s", err, want)
 		}
 	}
-	// The command for a locked key works: its result is found first.
+	// The suggested command for an encrypted key works, because its output file takes precedence.
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "a.pem"), leaf, locked)
 	write(t, filepath.Join(dir, "a.pem.key"), key)
@@ -273,7 +275,7 @@ func FuzzContents(f *testing.F) {
 	})
 }
 
-// BenchmarkUnchangedFiles is what checking a directory costs every two seconds.
+// BenchmarkUnchangedFiles measures the periodic check of a directory.
 func BenchmarkUnchangedFiles(b *testing.B) {
 	c, k := testPair(b, false, "a.example")
 	for _, n := range []int{100, 1000, 10_000} {
@@ -292,8 +294,8 @@ func BenchmarkUnchangedFiles(b *testing.B) {
 	}
 }
 
-// TestKeyElsewhere: a certificate has its key where key= says, and both are reloaded.
-func TestKeyElsewhere(t *testing.T) {
+// TestExplicitKeyFile: key= names the key file, and both files are reloaded.
+func TestExplicitKeyFile(t *testing.T) {
 	dir, b := t.TempDir(), New()
 	cert, key := filepath.Join(dir, "a.pem"), filepath.Join(dir, "secret.txt")
 	c, k := testPair(t, false, "a.example")

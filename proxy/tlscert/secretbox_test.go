@@ -24,8 +24,8 @@ func mustSeal(t testing.TB, b *SecretBox, plain string) string {
 	return text
 }
 
-// bare is private text as 25a7ce5 stored it without a secret.
-const bare = "open:cHJpdmF0ZQ=="
+// unsealed is a value as early versions stored it when there was no secret.
+const unsealed = "open:cHJpdmF0ZQ=="
 
 func TestSeal(t *testing.T) {
 	a := newTestBox(t, "certificates", "secret")
@@ -44,7 +44,7 @@ func TestSeal(t *testing.T) {
 		"damaged":              func() ([]byte, error) { return a.Open(text[:len(text)-8] + "AAAAAAA=") },
 		"cut":                  func() ([]byte, error) { return a.Open(text[:20]) },
 		"empty":                func() ([]byte, error) { return a.Open("") },
-		"in the clear":         func() ([]byte, error) { return a.Open(bare) },
+		"in the clear":         func() ([]byte, error) { return a.Open(unsealed) },
 		"what is not of a box": func() ([]byte, error) { return without.OpenAny("private") },
 	} {
 		if got, err := open(); !errors.Is(err, errDecrypt) {
@@ -53,18 +53,18 @@ func TestSeal(t *testing.T) {
 	}
 }
 
-// Without a secret nothing private is written, and what was before can be read.
+// Without a secret, nothing is sealed, but unencrypted values from earlier versions can be read.
 func TestNothingPrivateInTheClear(t *testing.T) {
 	without := newTestBox(t, "certificates")
 	if text, err := without.Seal([]byte("private")); !errors.Is(err, ErrNoSecret) || text != "" || !strings.Contains(err.Error(), "--secret-file=") {
 		t.Errorf("%q, %v", text, err)
 	}
 	for _, b := range []*SecretBox{without, newTestBox(t, "certificates", "secret")} {
-		if got, err := b.OpenAny(bare); err != nil || string(got) != "private" {
+		if got, err := b.OpenAny(unsealed); err != nil || string(got) != "private" {
 			t.Errorf("%q, %v", got, err)
 		}
 	}
-	if got, err := without.Open(bare); err != nil || string(got) != "private" {
+	if got, err := without.Open(unsealed); err != nil || string(got) != "private" {
 		t.Errorf("%q, %v", got, err)
 	}
 	own, err := NewSecretBox(Secrets{Own: "of this machine"}, "certificates")
@@ -74,15 +74,15 @@ func TestNothingPrivateInTheClear(t *testing.T) {
 	if got, err := own.Open(mustSeal(t, own, "private")); err != nil || string(got) != "private" {
 		t.Errorf("%q, %v", got, err)
 	}
-	if text, stale := own.Reseal(bare); stale {
+	if text, stale := own.Reseal(unsealed); stale {
 		t.Errorf("%q cannot be read by 25a7ce5 without a secret", text)
 	}
 }
 
-// What was encrypted with one of several secrets is encrypted with the first one anew.
-func TestRenew(t *testing.T) {
+// A value that was encrypted with an old secret is re-encrypted with the first secret.
+func TestSecretBoxReseal(t *testing.T) {
 	old, both, next := newTestBox(t, "x", "old"), newTestBox(t, "x", "new", "old"), newTestBox(t, "x", "new")
-	for _, text := range []string{mustSeal(t, old, "private"), bare} {
+	for _, text := range []string{mustSeal(t, old, "private"), unsealed} {
 		renewed, stale := both.Reseal(text)
 		if got, err := next.Open(renewed); !stale || err != nil || string(got) != "private" {
 			t.Errorf("%s: %v, %q, %v", text, stale, got, err)

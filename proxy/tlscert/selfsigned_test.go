@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// A certificate of one's own is valid for the local names, and gives way to one from a file.
+// A self-signed certificate is valid for the local names, and a certificate from a file takes
+// precedence.
 func TestSelfSigned(t *testing.T) {
 	t.Chdir(t.TempDir())
 	book := New()

@@ -8,7 +8,7 @@ import (
 	"unicode/utf16"
 )
 
-// FuzzText: a text is the same however it was saved.
+// FuzzText: Text returns the same string for every encoding of a file.
 func FuzzText(f *testing.F) {
 	for _, text := range []string{"", "a", "role = proxy\r\n", "name = Zürich # 東京", "\x00\x00", "\ufeffa"} {
 		f.Add(text)
@@ -31,7 +31,8 @@ func FuzzText(f *testing.F) {
 	})
 }
 
-// Some programs leave the mark out. Random bytes, as in a secret, are no such text.
+// Some programs omit the byte order mark. Random bytes, as in a secret, must not be taken for
+// UTF-16.
 func TestTextWithoutMark(t *testing.T) {
 	for data, want := range map[string]string{
 		"a\x00 \x00=\x00\x71\x67\n\x00": "a =東\n",

@@ -505,7 +505,7 @@ func TestWithoutFence(t *testing.T) {
 	n.run("ip address add 10.0.0.1/24 dev eth0")
 	n.must(hideNftables())
 	n.address = Address{Prefix: netip.MustParsePrefix("10.0.0.100/24")}
-	var log logged
+	var log syncLog
 	var err error
 	n.host, err = NewHost(HostConfig{Addresses: []Address{n.address}, Log: slog.New(slog.NewTextHandler(&log, nil))})
 	n.must(err)

@@ -20,8 +20,8 @@ import (
 	"pingd/kv/backoff"
 )
 
-// lab is a store and the neighbours of some machines, in fake time.
-type lab struct {
+// simulation is a store and a network with several machines, in fake time.
+type simulation struct {
 	t   *testing.T
 	rng *rand.Rand
 
@@ -35,28 +35,28 @@ type lab struct {
 	cloud     string   // the machine whose Notify last succeeded for "held"
 }
 
-// machine is one of them.
+// machine is one simulated machine. It implements Store and Network.
 type machine struct {
-	*lab
-	name   string
-	cut    bool          // from the store
-	frozen bool          // the process stands still
-	slow   time.Duration // most time of a question, each way
-	fails  error         // why it cannot serve
-	denied error         // what the kernel answers
+	*simulation
+	name        string
+	partitioned bool          // cannot reach the store
+	frozen      bool          // the process is stopped
+	slow        time.Duration // maximum delay of a request to the store, each way
+	servesErr   error         // why the machine cannot serve
+	kernelErr   error         // the error that the kernel returns
 
 	linkDown error
 	latency  time.Duration // of each request to the store, each way
 
 	leaseEnd      map[Address]time.Time
-	asked         bool // neighbours
+	asked         bool // the neighbours have been probed
 	announcements int
 }
 
 var errCut = errors.New("no store answers")
 
-// stand waits as long as the process is frozen.
-func (m *machine) stand() {
+// waitWhileFrozen waits as long as the process is frozen.
+func (m *machine) waitWhileFrozen() {
 	for {
 		m.mu.Lock()
 		frozen := m.frozen
@@ -68,22 +68,22 @@ func (m *machine) stand() {
 	}
 }
 
-func (m *machine) travel(ctx context.Context) error {
+func (m *machine) simulateNetwork(ctx context.Context) error {
 	m.mu.Lock()
 	slow := m.latency + time.Duration(m.rng.Int64N(int64(m.slow+time.Millisecond)))
 	m.mu.Unlock()
 	backoff.Sleep(ctx, slow)
-	m.stand()
+	m.waitWhileFrozen()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.cut || ctx.Err() != nil {
+	if m.partitioned || ctx.Err() != nil {
 		return errCut
 	}
 	return nil
 }
 
 func (m *machine) Swap(ctx context.Context, key, old, next string) (string, error) {
-	if err := m.travel(ctx); err != nil {
+	if err := m.simulateNetwork(ctx); err != nil {
 		return "", err
 	}
 	m.mu.Lock()
@@ -98,7 +98,7 @@ func (m *machine) Swap(ctx context.Context, key, old, next string) (string, erro
 	}
 	now := m.values[key]
 	m.mu.Unlock()
-	return now, m.travel(ctx) // the answer may be lost
+	return now, m.simulateNetwork(ctx) // the reply may be lost
 }
 
 func (m *machine) Watch(ctx context.Context, _ string, fn func(map[string]string)) error {
@@ -113,7 +113,7 @@ func (m *machine) Watch(ctx context.Context, _ string, fn func(map[string]string
 		case <-ctx.Done():
 			return nil
 		case v := <-w:
-			if err := m.travel(ctx); err != nil {
+			if err := m.simulateNetwork(ctx); err != nil {
 				return err
 			}
 			fn(v)
@@ -122,7 +122,7 @@ func (m *machine) Watch(ctx context.Context, _ string, fn func(map[string]string
 }
 
 func (m *machine) Ask(a Address, within time.Duration) error {
-	m.stand()
+	m.waitWhileFrozen()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.leaseEnd[a] = time.Now().Add(within + lasts)
@@ -149,11 +149,11 @@ func (m *machine) Set(a Address) (fresh bool, err error) {
 	}
 	m.mu.Unlock()
 	time.Sleep(pause)
-	m.stand()
+	m.waitWhileFrozen()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.denied != nil {
-		return false, m.denied
+	if m.kernelErr != nil {
+		return false, m.kernelErr
 	}
 	now := time.Now()
 	left := min(m.leaseEnd[a].Sub(now), lasts)
@@ -207,38 +207,40 @@ func (m *machine) Claim(Address) Claim {
 }
 
 func (m *machine) Serves() error {
-	m.stand()
+	m.waitWhileFrozen()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.fails
+	return m.servesErr
 }
 
-func (l *lab) machine(name string) *machine {
-	return &machine{lab: l, name: name, leaseEnd: map[Address]time.Time{}}
+func (l *simulation) machine(name string) *machine {
+	return &machine{simulation: l, name: name, leaseEnd: map[Address]time.Time{}}
 }
 
-// keeper returns that of a machine, for n addresses.
+// keeper returns the machine's Keeper for n addresses.
 func (m *machine) keeper(n int, log *slog.Logger) *Keeper {
 	var list []Address
 	for i := range n {
 		list = append(list, Address{Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(100 + i)}), 24)})
 	}
-	abandoned := func(holder string) { m.lab.change(func() { m.lab.abandoned = append(m.lab.abandoned, holder) }) }
+	abandoned := func(holder string) {
+		m.simulation.change(func() { m.simulation.abandoned = append(m.simulation.abandoned, holder) })
+	}
 	return New(Config{Name: m.name, Addresses: list, Store: m, Network: m, Serves: m.Serves, Abandoned: abandoned, Log: log})
 }
 
-func (l *lab) start(ctx context.Context, name string) *machine {
+func (l *simulation) start(ctx context.Context, name string) *machine {
 	m := l.machine(name)
 	go func() { _ = m.keeper(1, slog.New(slog.DiscardHandler)).Run(ctx) }()
 	return m
 }
 
-func newLab(t *testing.T, seed uint64) *lab {
-	return &lab{t: t, rng: rand.New(rand.NewPCG(seed, 1)), values: map[string]string{}, watchers: map[chan map[string]string]bool{}, has: map[Address]map[string]time.Time{}}
+func newSimulation(t *testing.T, seed uint64) *simulation {
+	return &simulation{t: t, rng: rand.New(rand.NewPCG(seed, 1)), values: map[string]string{}, watchers: map[chan map[string]string]bool{}, has: map[Address]map[string]time.Time{}}
 }
 
 // counts returns how many addresses each machine has now.
-func (l *lab) counts() map[string]int {
+func (l *simulation) counts() map[string]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := map[string]int{}
@@ -252,8 +254,8 @@ func (l *lab) counts() map[string]int {
 	return n
 }
 
-// holder returns who has the address now; "" for nobody.
-func (l *lab) holder() string {
+// holder returns the name of the machine that has the address now, or "".
+func (l *simulation) holder() string {
 	for name := range l.counts() {
 		return name
 	}
@@ -261,14 +263,14 @@ func (l *lab) holder() string {
 }
 
 // change calls f with the lock held.
-func (l *lab) change(f func()) {
+func (l *simulation) change(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f()
 }
 
 // timeUntil returns how long it takes until ok is true.
-func (l *lab) timeUntil(ok func() bool) time.Duration {
+func (l *simulation) timeUntil(ok func() bool) time.Duration {
 	began := time.Now()
 	testkit.Eventually(l.t, "the address to move", ok)
 	return time.Since(began)
@@ -279,7 +281,7 @@ func TestAddressMoves(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
 		defer end()
-		l := newLab(t, 1)
+		l := newSimulation(t, 1)
 		all := map[string]*machine{}
 		for _, name := range []string{"h1", "h2", "h3"} {
 			all[name] = l.start(ctx, name)
@@ -299,7 +301,7 @@ func TestAddressMoves(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			var silent []string
 			set(before, func() {
-				if before.cut || before.frozen || before.linkDown != nil {
+				if before.partitioned || before.frozen || before.linkDown != nil {
 					silent = []string{before.name}
 				}
 			})
@@ -309,24 +311,25 @@ func TestAddressMoves(t *testing.T) {
 				}
 				l.abandoned = nil
 			})
-			set(before, func() { before.cut, before.frozen, before.fails, before.linkDown = false, false, nil, nil })
+			set(before, func() { before.partitioned, before.frozen, before.servesErr, before.linkDown = false, false, nil, nil })
 			time.Sleep(10 * time.Second)
 		}
-		moves("its servers are down", 300*time.Millisecond, func(m *machine) { m.fails = errors.New("no server is up") })
-		moves("cut off from the store", 900*time.Millisecond, func(m *machine) { m.cut = true })
+		moves("its servers are down", 300*time.Millisecond, func(m *machine) { m.servesErr = errors.New("no server is up") })
+		moves("cut off from the store", 900*time.Millisecond, func(m *machine) { m.partitioned = true })
 		moves("its link is down", 900*time.Millisecond, func(m *machine) { m.linkDown = errors.New("no carrier") })
 		moves("frozen", 900*time.Millisecond, func(m *machine) { m.frozen = true })
 	})
 }
 
-// Whatever happens to machines, processes and the network, no two have the address.
+// Whatever happens to machines, processes and the network, two machines never have the address at
+// once.
 func TestNeverTwoHolders(t *testing.T) {
 	for seed := range uint64(testkit.Cases(3, 200)) {
 		testkit.Simulate(t, func(t *testing.T) {
 			ctx, end := context.WithCancel(t.Context())
 			defer time.Sleep(time.Minute)
 			defer end()
-			l := newLab(t, seed)
+			l := newSimulation(t, seed)
 			var all []*machine
 			for i := range 3 {
 				all = append(all, l.start(ctx, fmt.Sprintf("h%d", i)))
@@ -338,21 +341,21 @@ func TestNeverTwoHolders(t *testing.T) {
 				m := all[faults.IntN(len(all))]
 				switch faults.IntN(6) {
 				case 0:
-					m.cut = !m.cut
+					m.partitioned = !m.partitioned
 				case 1:
 					m.frozen = !m.frozen
 				case 2:
 					m.slow = time.Duration(faults.Int64N(int64(time.Second)))
 				case 3:
-					m.fails = map[bool]error{true: nil, false: errCut}[m.fails != nil]
+					m.servesErr = map[bool]error{true: nil, false: errCut}[m.servesErr != nil]
 				default:
-					m.cut, m.frozen, m.slow, m.fails = false, false, 0, nil
+					m.partitioned, m.frozen, m.slow, m.servesErr = false, false, 0, nil
 				}
 				l.mu.Unlock()
 			}
 			l.mu.Lock()
 			for _, m := range all {
-				m.cut, m.frozen, m.slow, m.fails = false, false, 0, nil
+				m.partitioned, m.frozen, m.slow, m.servesErr = false, false, 0, nil
 			}
 			l.mu.Unlock()
 			l.timeUntil(func() bool { return l.holder() != "" })
@@ -363,33 +366,33 @@ func TestNeverTwoHolders(t *testing.T) {
 	}
 }
 
-// logged is a log that is read while it grows.
-type logged struct {
+// syncLog is a log buffer that can be read while it is written.
+type syncLog struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *logged) Write(b []byte) (int, error) {
+func (l *syncLog) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(b)
 }
 
-func (l *logged) String() string {
+func (l *syncLog) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()
 }
 
-// What keeps an address from being taken is told once, and not for a moment's trouble.
+// The reason why an address cannot be taken is logged once, and only if the problem lasts.
 func TestReasonIsLogged(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
 		defer end()
-		var log logged
-		m := newLab(t, 1).machine("h1")
-		m.denied = errors.New("the interface has gone")
+		var log syncLog
+		m := newSimulation(t, 1).machine("h1")
+		m.kernelErr = errors.New("the interface has gone")
 		go func() { _ = m.keeper(1, slog.New(slog.NewTextHandler(&log, nil))).Run(ctx) }()
 		time.Sleep(time.Second)
 		synctest.Wait()
@@ -410,7 +413,7 @@ func TestAddressesSpread(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
 		defer end()
-		l := newLab(t, 1)
+		l := newSimulation(t, 1)
 		for i, want := range []string{"map[h0:6]", "map[h0:3 h1:3]", "map[h0:2 h1:2 h2:2]"} {
 			go func() { _ = l.machine(fmt.Sprint("h", i)).keeper(6, slog.New(slog.DiscardHandler)).Run(ctx) }()
 			time.Sleep(time.Minute)
@@ -424,14 +427,15 @@ func TestAddressesSpread(t *testing.T) {
 	})
 }
 
-// An address that a foreign machine uses is left to it, told once, and taken when it is free.
+// An address that a rival uses is left to the rival, which is logged once, and is taken when it
+// becomes free.
 func TestForeignMachineKeepsAddress(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
 		defer end()
-		var log logged
-		l := newLab(t, 1)
+		var log syncLog
+		l := newSimulation(t, 1)
 		foreign := func(mac string) { l.mu.Lock(); l.foreign = Claim{From: mac, Verified: mac != ""}; l.mu.Unlock() }
 		const mac = "02:00:00:00:00:01"
 		foreign(mac)
@@ -463,7 +467,7 @@ func TestUnverifiedClaimIsNoRival(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
 		defer end()
-		l := newLab(t, 1)
+		l := newSimulation(t, 1)
 		l.foreign = Claim{From: "02:00:00:00:00:01"}
 		m := l.start(ctx, "h1")
 		if took := l.timeUntil(func() bool { return l.holder() == "h1" }); took > 100*time.Millisecond {
@@ -491,7 +495,7 @@ func TestSlowStore(t *testing.T) {
 			ctx, end := context.WithCancel(t.Context())
 			defer time.Sleep(time.Minute)
 			defer end()
-			l := newLab(t, 1)
+			l := newSimulation(t, 1)
 			h1 := l.start(ctx, "h1")
 			l.timeUntil(func() bool { return l.holder() == "h1" })
 			h2 := l.start(ctx, "h2")
@@ -501,7 +505,7 @@ func TestSlowStore(t *testing.T) {
 				if len(l.moves) != 1 {
 					t.Errorf("round trip %s: moves: %v", roundTrip, l.moves)
 				}
-				h1.cut = true
+				h1.partitioned = true
 			})
 			if took := l.timeUntil(func() bool { return l.holder() == "h2" }); took > failover {
 				t.Errorf("round trip %s: failover after %s", roundTrip, took)

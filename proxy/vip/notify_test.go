@@ -19,14 +19,14 @@ type cloudMachine struct {
 	keeper *Keeper
 	stop   func() // returns when the Keeper has stopped
 
-	// lab.mu protects these fields.
+	// simulation.mu protects these fields.
 	apiErr   error
 	apiHangs bool
 	calls    []string // "held" or "released", with the time since the start
 	running  bool
 }
 
-func (l *lab) startInCloud(name string, apiErr error) *cloudMachine {
+func (l *simulation) startInCloud(name string, apiErr error) *cloudMachine {
 	m := &cloudMachine{machine: l.machine(name), apiErr: apiErr}
 	began := time.Now()
 	cfg := m.machine.keeper(1, slog.New(slog.DiscardHandler)).cfg
@@ -74,7 +74,7 @@ var errAPI = errors.New("exit status 1\noutput: token=secret")
 
 func TestNotifyIsRetriedUntilItSucceeds(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		l := newLab(t, 1)
+		l := newSimulation(t, 1)
 		m := l.startInCloud("h1", errAPI)
 		time.Sleep(40 * time.Second)
 		if lease := m.status().Lease; !lease.Pending || lease.NotifyError != "--vip-notify failed on h1: exit status 1" {
@@ -92,7 +92,7 @@ func TestNotifyIsRetriedUntilItSucceeds(t *testing.T) {
 
 func TestHangingNotify(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		l := newLab(t, 1)
+		l := newSimulation(t, 1)
 		m := l.startInCloud("h1", nil)
 		l.change(func() { m.apiHangs = true })
 		time.Sleep(time.Second)
@@ -105,7 +105,7 @@ func TestHangingNotify(t *testing.T) {
 		}
 		time.Sleep(50 * time.Second)
 		// The second call is cancelled, so that it cannot take the address from the next holder.
-		l.change(func() { m.fails = errors.New("no backend is up") })
+		l.change(func() { m.servesErr = errors.New("no backend is up") })
 		time.Sleep(2 * time.Second)
 		began := time.Now()
 		m.stop()
@@ -118,16 +118,16 @@ func TestHangingNotify(t *testing.T) {
 
 func TestFailedReleaseIsRetriedUntilTheAddressReturns(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		l := newLab(t, 1)
+		l := newSimulation(t, 1)
 		m := l.startInCloud("h1", nil)
 		defer m.stop()
 		time.Sleep(10 * time.Second)
-		l.change(func() { m.fails, m.apiErr = errors.New("no backend is up"), errAPI })
+		l.change(func() { m.servesErr, m.apiErr = errors.New("no backend is up"), errAPI })
 		time.Sleep(3 * time.Second)
 		if got := m.status().ReleaseError; got != "--vip-notify failed on h1: exit status 1" {
 			t.Errorf("ReleaseError is %q", got)
 		}
-		l.change(func() { m.fails, m.apiErr = nil, nil })
+		l.change(func() { m.servesErr, m.apiErr = nil, nil })
 		time.Sleep(time.Minute)
 		if status := m.status(); status.ReleaseError != "" || status.Lease.Pending {
 			t.Errorf("%+v", status)
@@ -138,7 +138,7 @@ func TestFailedReleaseIsRetriedUntilTheAddressReturns(t *testing.T) {
 
 func TestLastingNotifyFailureHandsTheAddressOver(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		l := newLab(t, 1)
+		l := newSimulation(t, 1)
 		h1 := l.startInCloud("h1", errAPI)
 		defer h1.stop()
 		l.timeUntil(func() bool { return l.holder() == "h1" })
@@ -155,9 +155,9 @@ func TestLastingNotifyFailureHandsTheAddressOver(t *testing.T) {
 		})
 
 		// Now the API fails for everyone. Once the address is back where the cloud sends packets, it stays.
-		l.change(func() { h2.apiErr, h2.fails = errAPI, errors.New("no backend is up") })
+		l.change(func() { h2.apiErr, h2.servesErr = errAPI, errors.New("no backend is up") })
 		l.timeUntil(func() bool { return l.holder() == "h1" })
-		l.change(func() { h2.fails = nil })
+		l.change(func() { h2.servesErr = nil })
 		time.Sleep(3 * time.Minute)
 		l.change(func() {
 			if want := []string{"h1", "h2", "h1", "h2"}; !slices.Equal(l.moves, want) {

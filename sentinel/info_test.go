@@ -11,7 +11,7 @@ import (
 // ACL shows neither the password nor its hash.
 func TestACLHidesTheSecret(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()), func(c *Config) { c.Passwords.Full = []string{"pw"} })
+		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.Passwords.Full = []string{"pw"} })
 		conn := dial(t, s)
 		zeros := strings.Repeat("0", 64)
 		for _, tc := range []struct{ send, want string }{
@@ -23,7 +23,7 @@ func TestACLHidesTheSecret(t *testing.T) {
 			{"ACL LOAD", "-ERR This Redis instance is not configured to use an ACL file. The only user is default. "},
 			{"ACL LOG", "*0 "},
 		} {
-			if got := oneLine(ask(t, conn, tc.send)); got != tc.want {
+			if got := oneLine(sendCommands(t, conn, tc.send)); got != tc.want {
 				t.Errorf("%s\n got %s\nwant %s", tc.send, got, tc.want)
 			}
 		}
@@ -33,9 +33,9 @@ func TestACLHidesTheSecret(t *testing.T) {
 // The sections of INFO are Redis Sentinel's.
 func TestSectionsOfInfo(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()))
+		s := start(t, newFakeCluster(threeNodes()))
 		conn := dial(t, s)
-		text := ask(t, conn, "INFO")
+		text := sendCommands(t, conn, "INFO")
 		var sections []string
 		for line := range strings.Lines(text) {
 			if title, ok := strings.CutPrefix(line, "# "); ok {
@@ -45,7 +45,7 @@ func TestSectionsOfInfo(t *testing.T) {
 		if want := []string{"Server", "Clients", "Stats", "CPU", "Sentinel"}; !slices.Equal(sections, want) {
 			t.Errorf("sections %v, want %v", sections, want)
 		}
-		if cpu := ask(t, conn, "INFO cpu"); !strings.Contains(cpu, "used_cpu_user:") || strings.Contains(cpu, "redis_version") {
+		if cpu := sendCommands(t, conn, "INFO cpu"); !strings.Contains(cpu, "used_cpu_user:") || strings.Contains(cpu, "redis_version") {
 			t.Errorf("INFO cpu: %s", cpu)
 		}
 	})

@@ -18,9 +18,9 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
-// secureServer starts a server with TLS whose certificate is in file, and returns its address. asked is
+// startTLSBackend starts a server with TLS whose certificate is in file, and returns its address. asked is
 // called for each request.
-func secureServer(t *testing.T, file string, asked func(*http.Request)) (srv *httptest.Server, conns *atomic.Int64) {
+func startTLSBackend(t *testing.T, file string, asked func(*http.Request)) (srv *httptest.Server, conns *atomic.Int64) {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(file, file)
 	if err != nil {
@@ -46,7 +46,8 @@ func secureServer(t *testing.T, file string, asked func(*http.Request)) (srv *ht
 	return srv, conns
 }
 
-// TestServersWithTLS: https:// servers are verified, and their connections kept.
+// TestServersWithTLS: the certificates of https:// backends are verified, and their connections are
+// reused.
 func TestServersWithTLS(t *testing.T) {
 	const named, bare = "https://localhost:PORT", "https://127.0.0.1:PORT"
 	for _, c := range []struct{ name, value, want, check string }{
@@ -66,9 +67,9 @@ func TestServersWithTLS(t *testing.T) {
 		}
 		t.Run(c.name, func(t *testing.T) {
 			tier(t, func(t *testing.T) {
-				file, _ := certificate(t)
+				file, _ := writeCertificate(t)
 				var shown atomic.Int64
-				srv, _ := secureServer(t, file, func(r *http.Request) { shown.Store(int64(len(r.TLS.PeerCertificates))) })
+				srv, _ := startTLSBackend(t, file, func(r *http.Request) { shown.Store(int64(len(r.TLS.PeerCertificates))) })
 				_, port, _ := net.SplitHostPort(srv.Listener.Addr().String())
 				value := strings.NewReplacer("PORT", port, "FILE", file).Replace(c.value)
 				p := run(t, Config{Source: Static([]Backend{backend(t, "a", value)})})
@@ -77,7 +78,7 @@ func TestServersWithTLS(t *testing.T) {
 					if c.want == "" && size > 0 {
 						break
 					}
-					resp, body := fetch(t, fetcher(t), "POST", url, strings.NewReader(strings.Repeat("x", size)))
+					resp, body := fetch(t, plainClient(t), "POST", url, strings.NewReader(strings.Repeat("x", size)))
 					if want := fmt.Sprintf("%s %d", c.want, size); c.want != "" && body != want {
 						t.Errorf("%d %q, want %q", resp.StatusCode, body, want)
 					} else if c.want == "" && resp.StatusCode != 503 {
@@ -100,11 +101,11 @@ func TestServersWithTLS(t *testing.T) {
 // TestKeptConnectionsWithTLS: a connection to a server serves many requests.
 func TestKeptConnectionsWithTLS(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		file, _ := certificate(t)
-		srv, conns := secureServer(t, file, nil)
+		file, _ := writeCertificate(t)
+		srv, conns := startTLSBackend(t, file, nil)
 		p := run(t, Config{Source: Static([]Backend{backend(t, "a", srv.URL+" tls-verify=off check-interval=1h")})})
 		for range 10 {
-			if resp, body := fetch(t, fetcher(t), "POST", "http://"+p.Addrs()["proxy"], nil); resp.StatusCode != 200 {
+			if resp, body := fetch(t, plainClient(t), "POST", "http://"+p.Addrs()["proxy"], nil); resp.StatusCode != 200 {
 				t.Fatalf("%d %s", resp.StatusCode, body)
 			}
 			synctest.Wait() // a response may arrive before its connection is free
@@ -115,18 +116,18 @@ func TestKeptConnectionsWithTLS(t *testing.T) {
 	})
 }
 
-// TestCertificatesOfServersAreReadAgain: a new file of authorities is used without a restart.
+// TestCertificatesOfServersAreReadAgain: a changed CA file takes effect without a restart.
 func TestCertificatesOfServersAreReadAgain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		old, _ := certificate(t)
-		file, _ := certificate(t)
-		srv, _ := secureServer(t, file, nil)
+		old, _ := writeCertificate(t)
+		file, _ := writeCertificate(t)
+		srv, _ := startTLSBackend(t, file, nil)
 		_, port, _ := net.SplitHostPort(srv.Listener.Addr().String())
 		p := run(t, Config{
 			Source: Static([]Backend{backend(t, "a", "https://localhost:"+port+" tls-ca="+old)}),
 		})
 		url := "http://" + p.Addrs()["proxy"]
-		if resp, _ := fetch(t, fetcher(t), "GET", url, nil); resp.StatusCode != 503 {
+		if resp, _ := fetch(t, plainClient(t), "GET", url, nil); resp.StatusCode != 503 {
 			t.Errorf("status %d", resp.StatusCode)
 		}
 		text, err := os.ReadFile(file)
@@ -136,7 +137,7 @@ func TestCertificatesOfServersAreReadAgain(t *testing.T) {
 		if err := os.WriteFile(old, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		c := fetcher(t)
+		c := plainClient(t)
 		testkit.Eventually(t, "the new authority", func() bool {
 			resp, _ := fetch(t, c, "GET", url, nil)
 			return resp.StatusCode == 200

@@ -17,9 +17,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// ask sends inline commands and returns all replies up to that of a final PING, or up to
+// sendCommands sends inline commands and returns all replies up to that of a final PING, or up to
 // the end of the connection.
-func ask(t *testing.T, conn net.Conn, lines ...string) string {
+func sendCommands(t *testing.T, conn net.Conn, lines ...string) string {
 	t.Helper()
 	const mark = "end-of-replies"
 	_, err := io.WriteString(conn, strings.Join(lines, "\r\n")+"\r\nPING "+mark+"\r\n")
@@ -52,7 +52,7 @@ func oneLine(s string) string { return strings.ReplaceAll(s, "\r\n", " ") }
 
 func TestExactReplies(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()))
+		s := start(t, newFakeCluster(threeNodes()))
 		for _, tc := range []struct{ send, want string }{
 			{"PING", "+PONG "},
 			{"ping hello", "$5 hello "},
@@ -82,7 +82,7 @@ func TestExactReplies(t *testing.T) {
 			{"HELLO 3", "%6 $6 server $5 redis $7 version $6 7.0.15 $5 proto :3 $2 id :ID $4 mode $8 sentinel $7 modules *0 "},
 		} {
 			conn := dial(t, s)
-			got := oneLine(ask(t, conn, tc.send))
+			got := oneLine(sendCommands(t, conn, tc.send))
 			if i := strings.Index(got, "$2 id :"); i >= 0 {
 				rest := got[i+len("$2 id :"):]
 				got = got[:i] + "$2 id :ID" + rest[strings.IndexByte(rest, ' '):]
@@ -97,9 +97,9 @@ func TestExactReplies(t *testing.T) {
 
 func TestRESP3Types(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()))
+		s := start(t, newFakeCluster(threeNodes()))
 		conn := dial(t, s)
-		ask(t, conn, "HELLO 3")
+		sendCommands(t, conn, "HELLO 3")
 		for _, tc := range []struct{ send, prefix string }{
 			{"SENTINEL MASTER master", "%20 $4 name $6 master $2 ip $8 10.0.0.1 $4 port $4 6379 "},
 			{"SENTINEL MASTERS", "*1 %20 $4 name "},
@@ -116,7 +116,7 @@ func TestRESP3Types(t *testing.T) {
 			{"UNSUBSCRIBE", ">3 $11 unsubscribe $14 +switch-master :0 "},
 			{"UNSUBSCRIBE", ">3 $11 unsubscribe _ :0 "},
 		} {
-			got := oneLine(ask(t, conn, tc.send))
+			got := oneLine(sendCommands(t, conn, tc.send))
 			if !strings.HasPrefix(got, tc.prefix) {
 				t.Errorf("%s\n got %s\nwant %s...", tc.send, got, tc.prefix)
 			}
@@ -126,7 +126,7 @@ func TestRESP3Types(t *testing.T) {
 
 func TestRejectedSubcommands(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()))
+		s := start(t, newFakeCluster(threeNodes()))
 		for _, tc := range []struct{ send, part string }{
 			{"SENTINEL MONITOR a 127.0.0.1 1 2", "Raft manages"},
 			{"SENTINEL REMOVE master", "pingd remove"},
@@ -135,7 +135,7 @@ func TestRejectedSubcommands(t *testing.T) {
 			{"SENTINEL SET master notification-script /bin/x", "scripts"},
 			{"SHUTDOWN", "SIGTERM"},
 		} {
-			if got := ask(t, dial(t, s), tc.send); !strings.HasPrefix(got, "-ERR ") || !strings.Contains(got, tc.part) {
+			if got := sendCommands(t, dial(t, s), tc.send); !strings.HasPrefix(got, "-ERR ") || !strings.Contains(got, tc.part) {
 				t.Errorf("%s: %s", tc.send, got)
 			}
 		}
@@ -144,18 +144,18 @@ func TestRejectedSubcommands(t *testing.T) {
 
 func TestSettingsAreStoredAndShown(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()))
+		s := start(t, newFakeCluster(threeNodes()))
 		conn := dial(t, s)
 		for _, line := range []string{
 			"SENTINEL SET master quorum 3 down-after-milliseconds 777 failover-timeout 888 parallel-syncs 9",
 			"SENTINEL SET master auth-pass x auth-user y master-reboot-down-after-period 0 rename-command a b",
 			"SENTINEL DEBUG ping-period 55",
 		} {
-			if got := ask(t, conn, line); got != "+OK\r\n" {
+			if got := sendCommands(t, conn, line); got != "+OK\r\n" {
 				t.Errorf("%s: %s", line, got)
 			}
 		}
-		got := oneLine(ask(t, conn, "SENTINEL MASTER master", "SENTINEL DEBUG"))
+		got := oneLine(sendCommands(t, conn, "SENTINEL MASTER master", "SENTINEL DEBUG"))
 		for _, want := range []string{
 			"quorum $1 3 ", "down-after-milliseconds $3 777 ", "failover-timeout $3 888 ", "parallel-syncs $1 9 ", "PING-PERIOD $2 55 ",
 		} {
@@ -169,7 +169,7 @@ func TestSettingsAreStoredAndShown(t *testing.T) {
 // Before the first leader there is no master.
 func TestBeforeTheFirstLeader(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(View{Self: "a", Nodes: three().Nodes}))
+		s := start(t, newFakeCluster(View{Self: "a", Nodes: threeNodes().Nodes}))
 		for _, tc := range []struct{ send, want string }{
 			{"SENTINEL MASTERS", "*0 "},
 			{"SENTINEL MASTER master", "-ERR No such master with that name "},
@@ -177,11 +177,11 @@ func TestBeforeTheFirstLeader(t *testing.T) {
 			{"SENTINEL SET master quorum 1", "-ERR No such master with that name "},
 			{"ROLE", "*2 $8 sentinel *0 "},
 		} {
-			if got := oneLine(ask(t, dial(t, s), tc.send)); got != tc.want {
+			if got := oneLine(sendCommands(t, dial(t, s), tc.send)); got != tc.want {
 				t.Errorf("%s: %s, want %s", tc.send, got, tc.want)
 			}
 		}
-		if got := ask(t, dial(t, s), "INFO"); strings.Contains(got, "master0:") || !strings.Contains(got, "sentinel_masters:0") {
+		if got := sendCommands(t, dial(t, s), "INFO"); strings.Contains(got, "master0:") || !strings.Contains(got, "sentinel_masters:0") {
 			t.Error(got)
 		}
 	})
@@ -190,13 +190,13 @@ func TestBeforeTheFirstLeader(t *testing.T) {
 // Between two leaders clients get the old one, flagged as down.
 func TestWithoutLeader(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		cluster := newFakeCluster(three())
+		cluster := newFakeCluster(threeNodes())
 		s := start(t, cluster)
 		conn := dial(t, s)
-		ask(t, conn, "PING")
+		sendCommands(t, conn, "PING")
 		s.refresh()
-		cluster.set(dies(dies(three(), "a"), "b"))
-		got := oneLine(ask(t, conn, "SENTINEL GET-MASTER-ADDR-BY-NAME master", "SENTINEL MASTER master", "INFO sentinel",
+		cluster.set(withDeadNode(withDeadNode(threeNodes(), "a"), "b"))
+		got := oneLine(sendCommands(t, conn, "SENTINEL GET-MASTER-ADDR-BY-NAME master", "SENTINEL MASTER master", "INFO sentinel",
 			"SENTINEL CKQUORUM master", "SENTINEL FAILOVER master"))
 		for _, want := range []string{
 			"*2 $8 10.0.0.1 $4 6379 ", "flags $20 s_down,o_down,master ", "s-down-time $", "o-down-time $", "status=odown,",
@@ -213,16 +213,16 @@ func TestWithoutLeader(t *testing.T) {
 
 func TestFailover(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		cluster := newFakeCluster(three())
+		cluster := newFakeCluster(threeNodes())
 		cluster.failover = func(context.Context) error {
-			cluster.set(leads(three(), "b"))
+			cluster.set(withLeader(threeNodes(), "b"))
 			return nil
 		}
 		s := start(t, cluster)
 		sub := dial(t, s)
-		ask2(t, sub, "SUBSCRIBE +try-failover +switch-master\r\n", "+switch-master\r\n:2\r\n")
+		sendRaw(t, sub, "SUBSCRIBE +try-failover +switch-master\r\n", "+switch-master\r\n:2\r\n")
 		conn := dial(t, s)
-		if got := oneLine(ask(t, conn, "SENTINEL FAILOVER master", "SENTINEL GET-MASTER-ADDR-BY-NAME master")); got != "+OK *2 $8 10.0.0.2 $4 6379 " {
+		if got := oneLine(sendCommands(t, conn, "SENTINEL FAILOVER master", "SENTINEL GET-MASTER-ADDR-BY-NAME master")); got != "+OK *2 $8 10.0.0.2 $4 6379 " {
 			t.Errorf("got %s", got)
 		}
 		got := oneLine(readUntil(t, sub, "10.0.0.2 6379\r\n"))
@@ -238,9 +238,9 @@ func TestFailover(t *testing.T) {
 			return errors.New("no voter\ncaught up")
 		}
 		first := make(chan string, 1)
-		go func() { first <- ask(t, conn, "SENTINEL FAILOVER master") }()
+		go func() { first <- sendCommands(t, conn, "SENTINEL FAILOVER master") }()
 		<-entered
-		if got := ask(t, dial(t, s), "SENTINEL FAILOVER master"); got != "-INPROG Failover already in progress\r\n" {
+		if got := sendCommands(t, dial(t, s), "SENTINEL FAILOVER master"); got != "-INPROG Failover already in progress\r\n" {
 			t.Errorf("second failover at the same time: %s", got)
 		}
 		close(release)
@@ -250,8 +250,8 @@ func TestFailover(t *testing.T) {
 	})
 }
 
-// ask2 sends raw bytes and reads up to mark.
-func ask2(t *testing.T, conn net.Conn, send, mark string) string {
+// sendRaw sends raw bytes and reads up to mark.
+func sendRaw(t *testing.T, conn net.Conn, send, mark string) string {
 	t.Helper()
 	if _, err := io.WriteString(conn, send); err != nil {
 		t.Fatal(err)
@@ -261,11 +261,11 @@ func ask2(t *testing.T, conn net.Conn, send, mark string) string {
 
 func TestSubscriptions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		cluster := newFakeCluster(three())
+		cluster := newFakeCluster(threeNodes())
 		s := start(t, cluster)
 		s.refresh()
 		conn := dial(t, s)
-		got := oneLine(ask2(t, conn, "PSUBSCRIBE [-+]sdown\r\nSUBSCRIBE +odown\r\nGET x\r\nSENTINEL MASTERS\r\nPING\r\n", "pong\r\n$0\r\n\r\n"))
+		got := oneLine(sendRaw(t, conn, "PSUBSCRIBE [-+]sdown\r\nSUBSCRIBE +odown\r\nGET x\r\nSENTINEL MASTERS\r\nPING\r\n", "pong\r\n$0\r\n\r\n"))
 		want := "*3 $10 psubscribe $9 [-+]sdown :1 *3 $9 subscribe $6 +odown :2 " +
 			"-ERR unknown command 'GET', with args beginning with: 'x'  " +
 			"-ERR Can't execute 'sentinel': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context " +
@@ -273,13 +273,13 @@ func TestSubscriptions(t *testing.T) {
 		if got != want {
 			t.Errorf(" got %s\nwant %s", got, want)
 		}
-		cluster.set(dies(three(), "a"))
+		cluster.set(withDeadNode(threeNodes(), "a"))
 		got = oneLine(readUntil(t, conn, "#quorum 2/2\r\n"))
 		want = "*4 $8 pmessage $9 [-+]sdown $6 +sdown $27 master master 10.0.0.1 6379 *3 $7 message $6 +odown $39 master master 10.0.0.1 6379 "
 		if got != want {
 			t.Errorf(" got %s\nwant %s", got, want)
 		}
-		got = oneLine(ask2(t, conn, "UNSUBSCRIBE\r\nPUNSUBSCRIBE\r\nPUNSUBSCRIBE\r\nRESET\r\n", "+RESET\r\n"))
+		got = oneLine(sendRaw(t, conn, "UNSUBSCRIBE\r\nPUNSUBSCRIBE\r\nPUNSUBSCRIBE\r\nRESET\r\n", "+RESET\r\n"))
 		if want = "*3 $11 unsubscribe $6 +odown :1 *3 $12 punsubscribe $9 [-+]sdown :0 *3 $12 punsubscribe $-1 :0 "; got != want {
 			t.Errorf(" got %s\nwant %s", got, want)
 		}
@@ -288,13 +288,13 @@ func TestSubscriptions(t *testing.T) {
 
 func TestTooManySubscriptions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()))
+		s := start(t, newFakeCluster(threeNodes()))
 		conn := dial(t, s)
 		var names []string
 		for i := range maxSubscriptions + 1 {
 			names = append(names, fmt.Sprint("c", i))
 		}
-		got := ask2(t, conn, "SUBSCRIBE "+strings.Join(names, " ")+"\r\n", "the name is too long\r\n")
+		got := sendRaw(t, conn, "SUBSCRIBE "+strings.Join(names, " ")+"\r\n", "the name is too long\r\n")
 		if n := strings.Count(got, "subscribe"); n != maxSubscriptions {
 			t.Errorf("%d subscriptions", n)
 		}
@@ -305,7 +305,7 @@ func TestTooManySubscriptions(t *testing.T) {
 func TestSlowSubscriber(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		const timeout = 100 * time.Millisecond
-		s := start(t, newFakeCluster(three()), func(c *Config) { c.WriteTimeout = timeout })
+		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.WriteTimeout = timeout })
 		clients := func() int {
 			synctest.Wait()
 			return s.Status().(Status).Clients
@@ -317,7 +317,7 @@ func TestSlowSubscriber(t *testing.T) {
 			}
 		}
 
-		ask2(t, dial(t, s), "PSUBSCRIBE *\r\n", ":1\r\n")
+		sendRaw(t, dial(t, s), "PSUBSCRIBE *\r\n", ":1\r\n")
 		publish(8) // more than the connection holds, less than maxPending
 		time.Sleep(timeout - time.Nanosecond)
 		if clients() != 1 {
@@ -330,7 +330,7 @@ func TestSlowSubscriber(t *testing.T) {
 
 		// A subscriber that has missed messages is disconnected even if it reads again in time.
 		conn := dial(t, s)
-		ask2(t, conn, "PSUBSCRIBE *\r\n", ":1\r\n")
+		sendRaw(t, conn, "PSUBSCRIBE *\r\n", ":1\r\n")
 		publish(2 * maxPending / (64 << 10))
 		if n, err := io.Copy(io.Discard, conn); err != nil || n >= 2*maxPending {
 			t.Errorf("read %d bytes, %v", n, err)
@@ -340,7 +340,7 @@ func TestSlowSubscriber(t *testing.T) {
 
 func TestAuth(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()), func(c *Config) { c.Passwords.Full = []string{"right"} })
+		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.Passwords.Full = []string{"right"} })
 		const first = "-NOAUTH Authentication required. "
 		const helloFirst = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> " +
 			"AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
@@ -360,7 +360,7 @@ func TestAuth(t *testing.T) {
 			{"AUTH default right\r\nROLE\r\nRESET\r\nROLE", "+OK *2 $8 sentinel *1 $6 master +RESET " + first},
 		} {
 			conn := dial(t, s)
-			got := oneLine(ask2(t, conn, tc.send+"\r\nQUIT\r\n", "+OK\r\n"))
+			got := oneLine(sendRaw(t, conn, tc.send+"\r\nQUIT\r\n", "+OK\r\n"))
 			if strings.HasPrefix(tc.want, "+OK ") {
 				got = "+OK " + oneLine(readUntil(t, conn, "+OK\r\n"))
 			}
@@ -369,7 +369,7 @@ func TestAuth(t *testing.T) {
 			}
 		}
 		conn := dial(t, s)
-		if got := ask(t, conn, "HELLO 3 AUTH default right SETNAME me", "CLIENT GETNAME"); !strings.HasPrefix(got, "%6\r\n") || !strings.HasSuffix(got, "$2\r\nme\r\n") {
+		if got := sendCommands(t, conn, "HELLO 3 AUTH default right SETNAME me", "CLIENT GETNAME"); !strings.HasPrefix(got, "%6\r\n") || !strings.HasSuffix(got, "$2\r\nme\r\n") {
 			t.Errorf("HELLO with password: %s", oneLine(got))
 		}
 		// The limits before AUTH are lower.
@@ -387,12 +387,12 @@ func TestAuth(t *testing.T) {
 // readAll sends bytes and reads until the server closes the connection.
 func readAll(t *testing.T, conn net.Conn, send string) string {
 	t.Helper()
-	return ask2(t, conn, send, "\x00 never")
+	return sendRaw(t, conn, send, "\x00 never")
 }
 
 func TestProtocolErrorEndsTheConnectionOnly(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()))
+		s := start(t, newFakeCluster(threeNodes()))
 		for _, tc := range []struct{ send, want string }{
 			{"*1\r\n$-1\r\n", "-ERR Protocol error: invalid bulk length\r\n"},
 			{"*2000000000\r\n", "-ERR Protocol error: invalid multibulk length\r\n"},
@@ -404,7 +404,7 @@ func TestProtocolErrorEndsTheConnectionOnly(t *testing.T) {
 				t.Errorf("%q: %q, want %q", tc.send, got, tc.want)
 			}
 		}
-		if got := ask(t, dial(t, s), "PING"); got != "+PONG\r\n" {
+		if got := sendCommands(t, dial(t, s), "PING"); got != "+PONG\r\n" {
 			t.Errorf("afterwards: %q", got)
 		}
 	})
@@ -412,9 +412,9 @@ func TestProtocolErrorEndsTheConnectionOnly(t *testing.T) {
 
 func TestMaxClients(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()), func(c *Config) { c.MaxClients = 2 })
+		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.MaxClients = 2 })
 		for range 2 {
-			ask(t, dial(t, s), "PING")
+			sendCommands(t, dial(t, s), "PING")
 		}
 		if got := readAll(t, dial(t, s), ""); got != "-ERR max number of clients reached\r\n" {
 			t.Errorf("third client: %q", got)
@@ -428,17 +428,17 @@ func TestMaxClients(t *testing.T) {
 // Unauthenticated connections cannot exhaust the limit of connections.
 func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()), func(c *Config) { c.MaxClients, c.Passwords.Full = 2, []string{"sesame"} })
+		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.MaxClients, c.Passwords.Full = 2, []string{"sesame"} })
 		var idle []net.Conn
 		for range 5 {
 			c := dial(t, s)
-			ask2(t, c, "PING\r\n", "-NOAUTH Authentication required.\r\n")
+			sendRaw(t, c, "PING\r\n", "-NOAUTH Authentication required.\r\n")
 			idle = append(idle, c)
 		}
 		var known []net.Conn
 		for range 2 {
 			c := dial(t, s)
-			if got := ask(t, c, "AUTH sesame"); got != "+OK\r\n" {
+			if got := sendCommands(t, c, "AUTH sesame"); got != "+OK\r\n" {
 				t.Fatalf("AUTH at the limit: %q", got)
 			}
 			known = append(known, c)
@@ -452,7 +452,7 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 			t.Errorf("third client: %q", got)
 		}
 		for _, c := range known {
-			if got := ask(t, c, "PING"); got != "+PONG\r\n" {
+			if got := sendCommands(t, c, "PING"); got != "+PONG\r\n" {
 				t.Errorf("PING: %q", got)
 			}
 		}
@@ -462,7 +462,7 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 // An HTTP request must not run commands from its body.
 func TestHTTPRequestsAreClosed(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()))
+		s := start(t, newFakeCluster(threeNodes()))
 		for request, want := range map[string]string{
 			"POST / HTTP/1.1\r\nHost: x\r\n\r\nPING\r\n": "-ERR unknown command 'POST', with args beginning with: '/' 'HTTP/1.1' \r\n",
 			"host: x\r\nPING\r\n":                        "-ERR unknown command 'host:', with args beginning with: 'x' \r\n",
@@ -488,7 +488,7 @@ func TestConfigIsChecked(t *testing.T) {
 				t.Errorf("%v, want %q", err, tc.part)
 			}
 		}
-		s, err := New(Config{Listener: testkit.Listen(t), Cluster: newFakeCluster(three())})
+		s, err := New(Config{Listener: testkit.Listen(t), Cluster: newFakeCluster(threeNodes())})
 		if err != nil || s.Close() != nil || s.Addrs()["sentinel"] == "" {
 			t.Errorf("New and Close: %v", err)
 		}
@@ -506,15 +506,15 @@ func FuzzCommands(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, in []byte) {
 		testkit.Simulate(t, func(t *testing.T) {
-			s := start(t, newFakeCluster(three()))
+			s := start(t, newFakeCluster(threeNodes()))
 			ours, theirs := net.Pipe()
 			go func() {
 				_, _ = theirs.Write(in)
 				theirs.Close()
 			}()
-			c := newClient(s, &recorder{Conn: ours})
+			c := newClient(s, &recordingConn{Conn: ours})
 			c.serve(t.Context())
-			out := c.conn.(*recorder).out.String()
+			out := c.conn.(*recordingConn).out.String()
 			if out != "" && !strings.ContainsRune("+-:$*%_=>", rune(out[0])) {
 				t.Errorf("reply begins with %q", out[0])
 			}
@@ -525,25 +525,25 @@ func FuzzCommands(f *testing.F) {
 	})
 }
 
-// recorder records what is written to a connection.
-type recorder struct {
+// recordingConn records what is written to a connection.
+type recordingConn struct {
 	net.Conn
 	out strings.Builder
 }
 
-func (r *recorder) Write(b []byte) (int, error) { return r.out.Write(b) }
+func (r *recordingConn) Write(b []byte) (int, error) { return r.out.Write(b) }
 
 // CLIENT LIST shows all clients with their names and libraries; CLIENT KILL disconnects
 // the selected ones.
 func TestClientListAndKill(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()))
+		s := start(t, newFakeCluster(threeNodes()))
 		a, b := dial(t, s), dial(t, s)
-		ask(t, a, "HELLO 3 SETNAME boss", "CLIENT SETINFO LIB-NAME lib")
-		ask(t, b, "CLIENT SETNAME other")
-		ask2(t, b, "SUBSCRIBE +switch-master\r\n", ":1\r\n")
+		sendCommands(t, a, "HELLO 3 SETNAME boss", "CLIENT SETINFO LIB-NAME lib")
+		sendCommands(t, b, "CLIENT SETNAME other")
+		sendRaw(t, b, "SUBSCRIBE +switch-master\r\n", ":1\r\n")
 		synctest.Wait() // the line of b is updated after its reply
-		got := ask(t, a, "CLIENT LIST")
+		got := sendCommands(t, a, "CLIENT LIST")
 		for _, want := range []string{
 			"id=1 ", " name=boss ", " cmd=client|list ", " resp=3 lib-name=lib ", "id=2 ", " name=other ", " flags=P ", " sub=1 ", " cmd=subscribe ",
 		} {
@@ -551,13 +551,13 @@ func TestClientListAndKill(t *testing.T) {
 				t.Errorf("no %q in %s", want, got)
 			}
 		}
-		if got := ask(t, a, "CLIENT KILL TYPE pubsub"); got != ":1\r\n" {
+		if got := sendCommands(t, a, "CLIENT KILL TYPE pubsub"); got != ":1\r\n" {
 			t.Errorf("kill: %q", got)
 		}
 		if got := readUntil(t, b, "never"); got != "" {
 			t.Errorf("the killed client reads %q", got)
 		}
-		if got := ask(t, a, "CLIENT KILL ID 1 SKIPME no"); got != ":1\r\n" {
+		if got := sendCommands(t, a, "CLIENT KILL ID 1 SKIPME no"); got != ":1\r\n" {
 			t.Errorf("a client that kills itself: %q", got)
 		}
 	})
@@ -565,21 +565,21 @@ func TestClientListAndKill(t *testing.T) {
 
 func TestReplyModes(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()))
+		s := start(t, newFakeCluster(threeNodes()))
 		conn := dial(t, s)
-		if got := ask2(t, conn, "CLIENT REPLY SKIP\r\nROLE\r\nPING\r\nCLIENT REPLY OFF\r\nROLE\r\nPING\r\nCLIENT REPLY ON\r\n", "+OK\r\n"); got != "+PONG\r\n" {
+		if got := sendRaw(t, conn, "CLIENT REPLY SKIP\r\nROLE\r\nPING\r\nCLIENT REPLY OFF\r\nROLE\r\nPING\r\nCLIENT REPLY ON\r\n", "+OK\r\n"); got != "+PONG\r\n" {
 			t.Errorf("%q", got)
 		}
 	})
 }
 
-// largest records the size of the largest write to a connection.
-type largest struct {
+// maxWriteConn records the size of the largest write to a connection.
+type maxWriteConn struct {
 	net.Conn
 	most int
 }
 
-func (l *largest) Write(b []byte) (int, error) {
+func (l *maxWriteConn) Write(b []byte) (int, error) {
 	l.most = max(l.most, len(b))
 	return l.Conn.Write(b)
 }
@@ -587,9 +587,9 @@ func (l *largest) Write(b []byte) (int, error) {
 // Unauthenticated clients, of which there may be many, take little memory for replies.
 func TestRepliesBeforeAuthAreLimited(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()), func(c *Config) { c.Passwords.Full = []string{"sesame"} })
+		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.Passwords.Full = []string{"sesame"} })
 		near, far := net.Pipe()
-		wide := &largest{Conn: near}
+		wide := &maxWriteConn{Conn: near}
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -610,7 +610,7 @@ func TestRepliesBeforeAuthAreLimited(t *testing.T) {
 // INFO does not count clients whose subscriptions have ended or were rejected.
 func TestSubscribersAreCounted(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(three()))
+		s := start(t, newFakeCluster(threeNodes()))
 		conn := dial(t, s)
 		for _, step := range []struct {
 			send, mark string
@@ -622,7 +622,7 @@ func TestSubscribersAreCounted(t *testing.T) {
 			{"RESET\r\n", "+RESET\r\n", 0},
 			{"SUBSCRIBE " + strings.Repeat("x", maxChannelName+1) + "\r\n", "the name is too long\r\n", 0},
 		} {
-			ask2(t, conn, step.send, step.mark)
+			sendRaw(t, conn, step.send, step.mark)
 			if n := s.hub.count(); n != step.want {
 				t.Errorf("after %.20q: %d subscribers, want %d", step.send, n, step.want)
 			}
@@ -630,13 +630,13 @@ func TestSubscribersAreCounted(t *testing.T) {
 	})
 }
 
-// Most examples call the master mymaster: the log says which name this cluster has.
+// Most examples call the master mymaster, so the log reports the name that this cluster has.
 func TestUnknownMasterIsLoggedOnce(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var out lockedBuffer
-		s := start(t, newFakeCluster(three()), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&out, nil)) })
+		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&out, nil)) })
 		for range 3 {
-			if got := ask(t, dial(t, s), "SENTINEL get-master-addr-by-name mymaster"); got != "*-1\r\n" {
+			if got := sendCommands(t, dial(t, s), "SENTINEL get-master-addr-by-name mymaster"); got != "*-1\r\n" {
 				t.Errorf("got %q", got)
 			}
 		}
@@ -646,7 +646,7 @@ func TestUnknownMasterIsLoggedOnce(t *testing.T) {
 	})
 }
 
-// lockedBuffer is a buffer for the log of a server that runs.
+// lockedBuffer is a buffer that a test can read while the server logs to it.
 type lockedBuffer struct {
 	mu sync.Mutex
 	bytes.Buffer

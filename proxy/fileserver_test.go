@@ -16,8 +16,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// site writes files; those named stale have an older compressed one.
-func site(t testing.TB, files map[string]string) (dir string) {
+// writeSite writes files to a new directory. The compressed version of a file named stale is older
+// than the file.
+func writeSite(t testing.TB, files map[string]string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	for name, text := range files {
@@ -39,22 +40,21 @@ func site(t testing.TB, files map[string]string) (dir string) {
 	return dir
 }
 
-// protocols are the ways to a proxy with TLS.
-func protocols(t *testing.T, p *Proxy, pool *x509.CertPool) map[string]*http.Client {
+// clientsByProtocol returns a client for each protocol of a proxy with TLS.
+func clientsByProtocol(t *testing.T, p *Proxy, pool *x509.CertPool) map[string]*http.Client {
 	t.Helper()
-	plain := fetcher(t)
-	all := map[string]*http.Client{"http://" + p.Addrs()["proxy"]: plain, "https://" + p.Addrs()["proxy-tls"]: over(t, pool, false), "https://" + p.Addrs()["proxy-tls"] + "/.": over(t, pool, true)}
+	plain := plainClient(t)
+	all := map[string]*http.Client{"http://" + p.Addrs()["proxy"]: plain, "https://" + p.Addrs()["proxy-tls"]: tlsClient(t, pool, false), "https://" + p.Addrs()["proxy-tls"] + "/.": tlsClient(t, pool, true)}
 	for _, c := range all {
 		c.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	}
 	return all
 }
 
-// TestFiles: what a client gets of the files of a directory, and that nothing else of the machine
-// is there.
+// TestFiles: clients can fetch the files in the directory, and nothing else on the machine.
 func TestFiles(t *testing.T) {
 	large := strings.Repeat("0123456789", 200_000)
-	dir := site(t, map[string]string{
+	dir := writeSite(t, map[string]string{
 		"www/index.html": "home", "www/a b.txt": "text", "www/docs/index.html": "docs", "www/empty/x": "", "www/long.svg": strings.Repeat("<svg>", 60_000), "www/large.bin": large, "www/zero.css": "",
 		"www/app.js": "plain", "www/app.js.br": "br!", "www/app.js.gz": "gz", "www/app.js.zst": "zstd", "www/stale.css": "new", "www/stale.css.gz": "old",
 		"www/.env": "secret", "www/.well-known/security.txt": "mail", "www/docs/.git/config": "secret", "secret.txt": "secret", "other/index.html": "other",
@@ -65,14 +65,14 @@ func TestFiles(t *testing.T) {
 		}
 	}
 	const modified = "Fri, 02 Jan 2026 03:04:05 GMT"
-	engines(t, func(t *testing.T, loops int) {
-		p, pool := runSecure(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
-			route(t, "/ files="+dir+"/www response-header=Cache-Control:max-age=60"),
-			route(t, "/s files="+dir+"/www fallback=/index.html"),
-			route(t, "/mixed answer=404"),
+	forEachEngine(t, func(t *testing.T, loops int) {
+		p, pool := runWithTLS(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
+			parseRoute(t, "/ files="+dir+"/www response-header=Cache-Control:max-age=60"),
+			parseRoute(t, "/s files="+dir+"/www fallback=/index.html"),
+			parseRoute(t, "/mixed answer=404"),
 		}})
-		clients, etag := protocols(t, p, pool), ""
-		_, packed := ask(t, fetcher(t), p, "h", "/long.svg", "Accept-Encoding: gzip")
+		clients, etag := clientsByProtocol(t, p, pool), ""
+		_, packed := getWithHeaders(t, plainClient(t), p, "h", "/long.svg", "Accept-Encoding: gzip")
 		if z, err := gzip.NewReader(strings.NewReader(packed)); err != nil {
 			t.Fatal(err)
 		} else if text, err := io.ReadAll(z); err != nil || string(text) != strings.Repeat("<svg>", 60_000) {
@@ -156,52 +156,54 @@ func TestFiles(t *testing.T) {
 	})
 }
 
-// TestFilesThenServers: without a file the servers are asked, and changes of the directory count.
+// TestFilesThenServers: a request without a matching file goes to the backends, and changes to the
+// directory take effect.
 func TestFilesThenServers(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
-		dir := site(t, map[string]string{"one/index.html": "one", "two/index.html": "two"})
+	forEachEngine(t, func(t *testing.T, loops int) {
+		dir := writeSite(t, map[string]string{"one/index.html": "one", "two/index.html": "two"})
 		link := filepath.Join(dir, "current")
 		if err := os.Symlink("one", link); err != nil {
 			t.Fatal(err)
 		}
-		p := run(t, Config{Loops: loops, Source: named(t, "app"), Routes: []Route{route(t, "/ files="+link)}})
-		c := fetcher(t)
-		settled(t, p, 1)
-		if _, body := ask(t, c, p, "h", "/"); body != "one" {
+		p := run(t, Config{Loops: loops, Source: namedBackend(t, "app"), Routes: []Route{parseRoute(t, "/ files="+link)}})
+		c := plainClient(t)
+		waitForBackends(t, p, 1)
+		if _, body := getWithHeaders(t, c, p, "h", "/"); body != "one" {
 			t.Errorf("%q", body)
 		}
-		if _, body := ask(t, c, p, "h", "/page"); !strings.HasPrefix(body, "app") {
+		if _, body := getWithHeaders(t, c, p, "h", "/page"); !strings.HasPrefix(body, "app") {
 			t.Errorf("%q", body)
 		}
 		_ = os.Remove(link)
 		if err := os.Symlink("two", link); err != nil {
 			t.Fatal(err)
 		}
-		testkit.Eventually(t, "the new directory", func() bool { _, body := ask(t, c, p, "h", "/"); return body == "two" })
+		testkit.Eventually(t, "the new directory", func() bool { _, body := getWithHeaders(t, c, p, "h", "/"); return body == "two" })
 	})
 }
 
-// TestListing: the page for a directory has links to what a client can request, and follows changes.
+// TestListing: a directory listing links to the entries that a client may request, and follows
+// changes.
 func TestListing(t *testing.T) {
-	dir := site(t, map[string]string{
+	dir := writeSite(t, map[string]string{
 		"www/a b&c.txt": "text", "www/x:1": "colon", "www/sub/one": "1", "www/home/index.html": "home", "www/.env": "secret", "www/Z/.git/config": "secret", "secret.txt": "secret",
 	})
 	if err := os.Symlink("../secret.txt", filepath.Join(dir, "www/out")); err != nil {
 		t.Fatal(err)
 	}
-	for i := range 200 { // a page that is longer than what event loops read of files
+	for i := range 200 { // makes the listing larger than the files that are cached
 		if err := os.MkdirAll(filepath.Join(dir, "www/many", fmt.Sprintf("%0200d", i)), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
 	links := regexp.MustCompile(`href="([^"]*)"`)
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		p := run(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
-			route(t, "/ files="+dir+"/www listing=on"), route(t, "/f files="+dir+"/www listing=on"), route(t, "/none files="+dir+"/www"),
+			parseRoute(t, "/ files="+dir+"/www listing=on"), parseRoute(t, "/f files="+dir+"/www listing=on"), parseRoute(t, "/none files="+dir+"/www"),
 		}})
-		c := fetcher(t)
+		c := plainClient(t)
 		listed := func(path string) (all string) {
-			_, body := ask(t, c, p, "h", path)
+			_, body := getWithHeaders(t, c, p, "h", path)
 			for _, link := range links.FindAllStringSubmatch(body, -1) {
 				all += link[1] + " "
 			}
@@ -215,7 +217,7 @@ func TestListing(t *testing.T) {
 				t.Errorf("%s: %s", path, got)
 			}
 		}
-		if _, body := ask(t, c, p, "h", "/home/"); body != "home" {
+		if _, body := getWithHeaders(t, c, p, "h", "/home/"); body != "home" {
 			t.Errorf("%q", body)
 		}
 		for range 3 {

@@ -11,9 +11,10 @@ import (
 	"pingd/integration/testkit"
 )
 
-// TestOwnPages: pages replace the proxy's own texts, those of a route first, in all protocols.
-func TestOwnPages(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+// TestErrorPages: error pages replace the proxy's plain-text responses in all protocols. A route's
+// pages take precedence.
+func TestErrorPages(t *testing.T) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		dir := t.TempDir()
 		large := strings.Repeat("Sorry. ", 30_000)
 		for name, text := range map[string]string{
@@ -25,12 +26,12 @@ func TestOwnPages(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		p, pool := runSecure(t, Config{Loops: loops, Source: Static(nil), Errors: filepath.Join(dir, "general"), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, Routes: []Route{
-			route(t, "/shop="+testkit.Addr(t)+" errors="+dir+"/sorry.html"),
-			route(t, "/api="+testkit.Addr(t)),
-			route(t, "/text answer=503:gone"),
+		p, pool := runWithTLS(t, Config{Loops: loops, Source: Static(nil), Errors: filepath.Join(dir, "general"), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, Routes: []Route{
+			parseRoute(t, "/shop="+testkit.Addr(t)+" errors="+dir+"/sorry.html"),
+			parseRoute(t, "/api="+testkit.Addr(t)),
+			parseRoute(t, "/text answer=503:gone"),
 		}})
-		clients := protocols(t, p, pool)
+		clients := clientsByProtocol(t, p, pool)
 		try := func(method, path, field string, status int, kind, want string) {
 			t.Helper()
 			for base, client := range clients {
@@ -62,8 +63,8 @@ func TestOwnPages(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "sorry.html"), []byte("Back soon"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		c := fetcher(t)
-		testkit.Eventually(t, "the page is read again", func() bool { _, body := ask(t, c, p, "h", "/shop"); return body == "Back soon" })
+		c := plainClient(t)
+		testkit.Eventually(t, "the page is read again", func() bool { _, body := getWithHeaders(t, c, p, "h", "/shop"); return body == "Back soon" })
 		if err := p.Maintain(t.Context(), Maintenance{Open: true}); err != nil || len(p.router.Closed()) > 0 {
 			t.Error(err, p.router.Closed())
 		}

@@ -16,7 +16,7 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// pausedConn is a connection that is not read between the closing of paused and of resumed.
+// pausedConn blocks reads from when paused is closed until resumed is closed.
 type pausedConn struct {
 	net.Conn
 	paused, resumed <-chan struct{}
@@ -31,8 +31,8 @@ func (c pausedConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p[:min(len(p), 1<<10)])
 }
 
-// TestUnsentIsNotIdle: an HTTP/2 client that reads slowly gets all of its response, although the request has ended
-// for the proxy, and the keep-alive timeout expires or the proxy stops.
+// TestUnsentIsNotIdle: a slow HTTP/2 client gets its entire response, even if the keep-alive
+// timeout expires or the proxy stops while the end of the response is still buffered.
 func TestUnsentIsNotIdle(t *testing.T) {
 	t.Run("keep-alive timeout", func(t *testing.T) { simulate(t, testUnsentAfterKeepAlive) })
 	t.Run("stop", func(t *testing.T) {
@@ -50,14 +50,15 @@ func testUnsentAfterKeepAlive(t *testing.T) {
 	testUnsent(t, Timeouts{KeepAlive: keepAlive}, func(func()) { time.Sleep(3 * keepAlive) })
 }
 
-// testUnsent calls pause while clients have received their response headers and read no more. Its argument stops the proxy.
-// How much the buffers of a connection hold is not known, so the responses have many sizes.
+// testUnsent calls pause when the clients have received their response headers and stopped reading.
+// The argument of pause stops the proxy. The responses have many sizes, because the capacity of a
+// connection's buffers is unknown.
 func testUnsent(t *testing.T, timeouts Timeouts, pause func(stop func())) {
 	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n, _ := strconv.Atoi(r.URL.Path[1:])
 		_, _ = w.Write(make([]byte, n))
 	}))
-	file, pool := certificate(t)
+	file, pool := writeCertificate(t)
 	p, stop := start(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}}, Timeouts: timeouts})
 	resumed := make(chan struct{})
 	var clients sync.WaitGroup
@@ -66,7 +67,7 @@ func testUnsent(t *testing.T, timeouts Timeouts, pause func(stop func())) {
 	dial := testkit.Dialer(t)
 	for _, size := range []int{100 << 10, 280 << 10, 310 << 10, 600 << 10, 1100 << 10, 1600 << 10} {
 		paused := make(chan struct{})
-		c := over(t, pool, true)
+		c := tlsClient(t, pool, true)
 		c.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
 			conn, err := dial(ctx, addr)
 			if tcp, ok := conn.(*net.TCPConn); ok {

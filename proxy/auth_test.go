@@ -16,8 +16,9 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
-// htpasswd writes a file of users as htpasswd -B does: each name is its own password.
-func htpasswd(t *testing.T, file string, names ...string) {
+// writeHtpasswd writes a file in the format of htpasswd -B. Each user's password is the user's
+// name.
+func writeHtpasswd(t *testing.T, file string, names ...string) {
 	t.Helper()
 	var text strings.Builder
 	for _, name := range names {
@@ -32,17 +33,17 @@ func htpasswd(t *testing.T, file string, names ...string) {
 	}
 }
 
-// TestPasswords: both engines and HTTP/2 ask for a password, tell the server who has logged in, and
-// follow changes of the file.
+// TestPasswords: both engines and HTTP/2 require a password, pass the user name to the backend, and
+// follow changes to the file.
 func TestPasswords(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		file := filepath.Join(t.TempDir(), "users")
-		htpasswd(t, file, "jürgen", "anna")
-		p, pool := runSecure(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
-			route(t, "/staff answer=200:in auth="+file+" auth-realm=Staff%20only response-header=X-User:{user}"),
-			route(t, "/ answer=200:open response-header=X-User:{user}"),
+		writeHtpasswd(t, file, "jürgen", "anna")
+		p, pool := runWithTLS(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
+			parseRoute(t, "/staff answer=200:in auth="+file+" auth-realm=Staff%20only response-header=X-User:{user}"),
+			parseRoute(t, "/ answer=200:open response-header=X-User:{user}"),
 		}})
-		clients := protocols(t, p, pool)
+		clients := clientsByProtocol(t, p, pool)
 		type login struct{ user, password string }
 		try := func(want int, path string, logins ...login) {
 			t.Helper()
@@ -68,7 +69,8 @@ func TestPasswords(t *testing.T) {
 		try(200, "/", login{})
 		try(200, "/staff", login{"jürgen", "jürgen"}, login{"anna", "anna"})
 		try(401, "/staff", login{}, login{"anna", "jürgen"}, login{"anna", ""}, login{"", ""}, login{"bob", "bob"}, login{"jürgen", "anna"})
-		htpasswd(t, file, "anna", "bob", "carl") // another size: the same second may hold both
+		// change the size too, since the modification time may be the same
+		writeHtpasswd(t, file, "anna", "bob", "carl")
 		testkit.Eventually(t, "the file is read again", func() bool {
 			req, _ := http.NewRequestWithContext(t.Context(), "GET", "http://"+p.Addrs()["proxy"]+"/staff", nil)
 			req.SetBasicAuth("jürgen", "jürgen")
@@ -79,10 +81,11 @@ func TestPasswords(t *testing.T) {
 	})
 }
 
-// TestAuthServer: a program decides about each request. It sees whose it is and for what, without the body; its headers
-// reach the server in place of the visitor's own, and its refusals the visitor.
+// TestAuthServer: the auth server sees the client and the target of each request, but not its body.
+// Its headers replace the client's own on the way to the backend, and its refusals reach the
+// client.
 func TestAuthServer(t *testing.T) {
-	engines(t, func(t *testing.T, loops int) {
+	forEachEngine(t, func(t *testing.T, loops int) {
 		var down atomic.Bool
 		decides := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
@@ -107,9 +110,9 @@ func TestAuthServer(t *testing.T) {
 		}))
 		asks := " auth=" + decides.URL + "/verify?x auth-copy=Remote-User>X-User,Remote-Groups"
 		p := run(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), Routes: []Route{
-			route(t, "/in"+asks), route(t, "/in"+asks+" if-header=X-Strict auth-login=/login?next={uri}"),
+			parseRoute(t, "/in"+asks), parseRoute(t, "/in"+asks+" if-header=X-Strict auth-login=/login?next={uri}"),
 		}})
-		c := fetcher(t)
+		c := plainClient(t)
 		c.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 		for _, q := range []struct {
 			cookie, strict string
