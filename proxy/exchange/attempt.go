@@ -385,7 +385,7 @@ func (m *Machine) sendOwnResponse(e *http1.Error, closing bool) {
 		Status: e.Status, Reason: e.Reason, Date: env.dates.At(env.Now),
 		Close: closing, Minor: m.req.Minor(), Head: m.req.Method == http1.HEAD,
 	}
-	m.Plan.annotate(&a, e)
+	m.Plan.Annotate(&a, e)
 	if a.Text == "" {
 		a.Page = m.pageFor(e)
 	}

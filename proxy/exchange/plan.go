@@ -180,8 +180,8 @@ func (p *Plan) fillReply(o *http1.Reply, r *Record, extra []byte) []byte {
 	return extra
 }
 
-// annotate puts the plan's additions to the own response e into a.
-func (p *Plan) annotate(a *OwnResponse, e *http1.Error) {
+// Annotate puts the plan's additions to the own response e into a.
+func (p *Plan) Annotate(a *OwnResponse, e *http1.Error) {
 	a.RequestID = p.id
 	if e == p.Own {
 		a.Location, a.RetryAfter, a.Text, a.Realm = p.Location, p.RetryAfter, p.Text, p.Realm

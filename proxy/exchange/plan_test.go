@@ -69,7 +69,7 @@ func TestRequestID(t *testing.T) {
 			}
 			p.clearForNextRequest()
 			a := OwnResponse{}
-			p.annotate(&a, ErrNoService)
+			p.Annotate(&a, ErrNoService)
 			if len(a.RequestID) > 0 {
 				t.Errorf("an answer to no request carries %q", a.RequestID)
 			}
@@ -223,7 +223,7 @@ func TestAnnotatedAnswers(t *testing.T) {
 	p := Plan{Own: own, Location: "https://h/", RetryAfter: 9, Text: "token", id: []byte("id1")}
 	for _, e := range []*http1.Error{own, ErrNoBackend} {
 		a := OwnResponse{Status: e.Status, Reason: e.Reason, Date: []byte("d"), Minor: 1}
-		p.annotate(&a, e)
+		p.Annotate(&a, e)
 		text := string(a.Append(nil))
 		if mine := e == own; strings.Contains(text, "Location: https://h/\r\n") != mine || strings.HasSuffix(text, "\r\n\r\ntoken") != mine ||
 			strings.Contains(text, "Retry-After: 9\r\n") != mine || !strings.Contains(text, "X-Request-Id: id1\r\n") {

@@ -194,7 +194,7 @@ func TestLimit(t *testing.T) {
 	}
 	var a exchange.OwnResponse
 	a.Status, a.Reason = p.Own.Status, p.Own.Reason
-	p.annotate(&a, p.Own)
+	p.Annotate(&a, p.Own)
 	if text := string(a.Append(nil)); !strings.HasPrefix(text, "HTTP/1.1 429 Too Many Requests\r\n") || !strings.Contains(text, "\r\nRetry-After: 10\r\n") || !strings.Contains(text, "\r\nX-Request-Id: ") {
 		t.Errorf("%q", text)
 	}
@@ -264,7 +264,7 @@ func TestRedirect(t *testing.T) {
 	}
 	p := planFor(t, r, testRequest{text: "GET /.well-known/acme-challenge/tok-1 HTTP/1.1|Host: x||"})
 	a := exchange.OwnResponse{Status: p.Own.Status}
-	p.annotate(&a, p.Own)
+	p.Annotate(&a, p.Own)
 	if text := string(a.Append(nil)); !strings.HasPrefix(text, "HTTP/1.1 200 OK\r\n") || !strings.HasSuffix(text, "\r\n\r\ntok-1.print") || !strings.Contains(text, "Content-Length: 11\r\n") {
 		t.Errorf("%q", text)
 	}
