@@ -20,7 +20,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// redisServer starts a real Redis with more settings.
+// redisServer starts a real Redis with additional settings.
 func redisServer(t *testing.T, settings ...string) *redis.Client {
 	t.Helper()
 	path := testkit.Need(t, "redis-server", "redis-server")
@@ -45,8 +45,8 @@ func redisClient(t *testing.T, addr string) *redis.Client {
 	return c
 }
 
-// contents describes all keys of a database, with their expiry.
-func contents(t *testing.T, c *redis.Client) map[string]string {
+// describeKeys describes the value and the expiry time of every key in a database.
+func describeKeys(t *testing.T, c *redis.Client) map[string]string {
 	t.Helper()
 	ctx := context.Background()
 	all := map[string]string{}
@@ -85,9 +85,9 @@ func contents(t *testing.T, c *redis.Client) map[string]string {
 	return all
 }
 
-// write changes values of every type until the server takes no more, and returns how many
-// increments it acknowledged.
-func write(c *redis.Client, id int, last *atomic.Int64) {
+// writeUntilRefused changes values of every type until the server refuses a write. It stores the
+// last acknowledged value of its counter in last.
+func writeUntilRefused(c *redis.Client, id int, last *atomic.Int64) {
 	ctx := context.Background()
 	rnd := rand.New(rand.NewPCG(uint64(id), 1))
 	key := func(kind string) string { return fmt.Sprintf("%s:%d:%d", kind, id, rnd.IntN(20)) }
@@ -119,16 +119,16 @@ func write(c *redis.Client, id int, last *atomic.Int64) {
 		pipe.PFAdd(ctx, key("p"), n)
 		pipe.Eval(ctx, "redis.call('SET', KEYS[1], redis.call('TIME')[2]); return redis.call('EXPIRE', KEYS[1], 1000)", []string{key("e")})
 		pipe.Rename(ctx, key("s"), key("s"))
-		_, _ = pipe.Exec(ctx) // some fail: an absent key has no new name
+		_, _ = pipe.Exec(ctx) // some commands fail, such as RENAME of an absent key
 	}
 }
 
-// A busy server moves to a cluster: nothing is lost or doubled, although the connection breaks and the
-// leader goes away meanwhile.
+// A Redis server under load is migrated to a cluster. No write is lost or applied twice, although
+// the replication link breaks and the leader stops during the migration.
 func TestMoveFromBusyRedis(t *testing.T) {
 	old := redisServer(t)
 	ctx := t.Context()
-	nodes, stops := cluster(t, 3)
+	nodes, stops := startCluster(t, 3)
 	old.Set(ctx, "large", strings.Repeat("z", 3<<20), 0)
 	fill := []any{}
 	for i := range 500 {
@@ -142,7 +142,7 @@ func TestMoveFromBusyRedis(t *testing.T) {
 	counts := make([]atomic.Int64, 4)
 	var writers sync.WaitGroup
 	for i := range counts {
-		writers.Go(func() { write(redisClient(t, old.Options().Addr), i, &counts[i]) })
+		writers.Go(func() { writeUntilRefused(redisClient(t, old.Options().Addr), i, &counts[i]) })
 	}
 	host, port, _ := net.SplitHostPort(old.Options().Addr)
 	if got := dial(t, nodes[1]).ask("REPLICAOF " + host + " " + port); got != "+OK" {
@@ -182,7 +182,7 @@ func TestMoveFromBusyRedis(t *testing.T) {
 		}
 	}
 	testkit.Eventually(t, "the shortest expiries", func() bool { return len(old.Keys(ctx, "short:*").Val())+len(taken.Keys(ctx, "short:*").Val()) == 0 })
-	want, got := contents(t, old), contents(t, taken)
+	want, got := describeKeys(t, old), describeKeys(t, taken)
 	for k := range want {
 		if got[k] != want[k] {
 			t.Errorf("%s is %.300q, not %.300q", k, got[k], want[k])

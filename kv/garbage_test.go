@@ -2,7 +2,7 @@ package kv
 
 import "testing"
 
-// TestGarbageIsBounded holds how much memory data and garbage take together.
+// The larger the data, the smaller the share of garbage that is allowed on top of it.
 func TestGarbageIsBounded(t *testing.T) {
 	for _, test := range []struct {
 		live uint64

@@ -29,13 +29,13 @@ func (d *connection) info(name string) int64 {
 	return n
 }
 
-// The limit of the configuration holds from the start, and CONFIG SET changes it at once.
+// The configured limit applies from the start, and CONFIG SET changes it immediately.
 func TestMaxMemory(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		cfg := alone(t, t.TempDir())
+		cfg := singleNodeConfig(t, t.TempDir())
 		cfg.MaxMemory = engine.Limit{Bytes: 100_000}
 		cfg.KeepPrefix = "/mine/"
-		n, _ := started(t, cfg)
+		n, _ := startNode(t, cfg)
 		c := dial(t, n)
 		value := strings.Repeat("x", 1000)
 		c.ask("SET /mine/a " + value)

@@ -27,8 +27,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// alone returns the configuration of a cluster of one node.
-func alone(t *testing.T, dir string) Config {
+// singleNodeConfig returns the configuration of a cluster of one node.
+func singleNodeConfig(t *testing.T, dir string) Config {
 	t.Helper()
 	redis, raft := testkit.Listen(t), testkit.Listen(t)
 	cfg := Config{
@@ -47,8 +47,9 @@ func dialerOf(t *testing.T) func(ctx context.Context, addr, name string) (net.Co
 	return func(ctx context.Context, addr, _ string) (net.Conn, error) { return dial(ctx, addr) }
 }
 
-// started runs a node until the test ends. stop stops it earlier and returns the result of Run.
-func started(t *testing.T, cfg Config) (n *Node, stop func() error) {
+// startNode runs a node until the test ends. stop stops the node earlier and returns the result of
+// Run.
+func startNode(t *testing.T, cfg Config) (n *Node, stop func() error) {
 	t.Helper()
 	n, err := New(cfg)
 	if err != nil {
@@ -103,13 +104,13 @@ func (d *connection) ask(line string) string {
 	return strings.TrimSuffix(reply, "\r\n")
 }
 
-// TestStopAndStart runs a node twice in one directory: acknowledged writes remain, the
-// status is right, and no connection or listener is left.
+// TestStopAndStart runs a node twice in the same directory. Acknowledged writes survive, the status
+// is correct, and no connection or listener is left open.
 func TestStopAndStart(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
 		for run := range 2 {
-			n, stop := started(t, alone(t, dir))
+			n, stop := startNode(t, singleNodeConfig(t, dir))
 			c := dial(t, n)
 			if got, want := c.ask("INCR visits"), []string{":1", ":2"}[run]; got != want {
 				t.Errorf("run %d: %s, want %s", run, got, want)
@@ -134,12 +135,12 @@ func TestStopAndStart(t *testing.T) {
 	})
 }
 
-// TestStopAnswersCommandsInFlight: the server stops first, and answers commands in flight
-// while the log can still commit. What it acknowledged is there after a restart.
+// The server stops before the replica, so commands in flight are committed and get their replies.
+// Every acknowledged write survives a restart.
 func TestStopAnswersCommandsInFlight(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
-		n, stop := started(t, alone(t, dir))
+		n, stop := startNode(t, singleNodeConfig(t, dir))
 		c := dial(t, n)
 		const commands = 2000
 		if _, err := io.WriteString(c, strings.Repeat("INCR n\r\n", commands)); err != nil {
@@ -163,7 +164,7 @@ func TestStopAnswersCommandsInFlight(t *testing.T) {
 		}
 		for next() {
 		}
-		n, stop = started(t, alone(t, dir))
+		n, stop = startNode(t, singleNodeConfig(t, dir))
 		var kept int
 		if _, err := fmt.Sscanf(dial(t, n).ask("INCRBY n 0"), ":%d", &kept); err != nil || answered < 1 || kept < answered || kept > commands {
 			t.Errorf("%d answered, %d kept of %d, %v", answered, kept, commands, err)
@@ -185,12 +186,13 @@ func (l closeObserver) Close() error {
 	return l.Listener.Close()
 }
 
-// Clients of a leader that stops find another one: those that come to a closed port may pause before they look again.
+// A stopping leader transfers leadership before it closes its port, because clients that find a
+// closed port may back off before they look for the new leader.
 func TestAnotherNodeLeadsBeforeThePortCloses(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var nodes []*Node
 		another := make(chan bool, 1)
-		nodes, stops := cluster(t, 3, func(cfg *Config) {
+		nodes, stops := startCluster(t, 3, func(cfg *Config) {
 			if cfg.Name == "s1" {
 				cfg.Redis = closeObserver{cfg.Redis, sync.OnceFunc(func() {
 					another <- slices.ContainsFunc(nodes, func(n *Node) bool { return n != nodes[0] && n.Replica().IsLeader() })
@@ -206,10 +208,10 @@ func TestAnotherNodeLeadsBeforeThePortCloses(t *testing.T) {
 	})
 }
 
-// TestRunWithEndedContext: a node whose context ended before Run stops without an error.
+// If the context is canceled before Run is called, the node stops without an error.
 func TestRunWithEndedContext(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		n, err := New(alone(t, t.TempDir()))
+		n, err := New(singleNodeConfig(t, t.TempDir()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -227,8 +229,8 @@ func TestRunWithEndedContext(t *testing.T) {
 func TestCloseWithoutRun(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
-		for range 2 { // the directory is unlocked for the second one
-			n, err := New(alone(t, dir))
+		for range 2 { // the second node needs the directory to be unlocked
+			n, err := New(singleNodeConfig(t, dir))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -239,7 +241,7 @@ func TestCloseWithoutRun(t *testing.T) {
 	})
 }
 
-// TestNewFails: if a part fails, both listeners are closed and the directory is unlocked.
+// If New fails, it closes both listeners and unlocks the directory.
 func TestNewFails(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "file")
@@ -247,7 +249,7 @@ func TestNewFails(t *testing.T) {
 			t.Fatal(err)
 		}
 		taken := t.TempDir()
-		owner, err := New(alone(t, taken))
+		owner, err := New(singleNodeConfig(t, taken))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -257,7 +259,7 @@ func TestNewFails(t *testing.T) {
 			"a directory that has an owner": func(c *Config) { c.Dir = taken },
 			"an unknown log store":          func(c *Config) { c.LogStore = "paper" },
 		} {
-			cfg := alone(t, t.TempDir())
+			cfg := singleNodeConfig(t, t.TempDir())
 			spoil(&cfg)
 			n, err := New(cfg)
 			if err == nil {
@@ -273,8 +275,7 @@ func TestNewFails(t *testing.T) {
 	})
 }
 
-// TestDiscoverInvalidAnswers asks servers that are no nodes. Each results in an error that
-// names the address.
+// Discovery through a server that is not a pingd node fails with an error that names the address.
 func TestDiscoverInvalidAnswers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		for name, answer := range map[string]string{
@@ -325,18 +326,19 @@ func TestDiscoverInvalidAnswers(t *testing.T) {
 	})
 }
 
-// When a whole cluster is stopped, commands do not keep a node until their time for finding a leader is over.
+// When all nodes are stopped together, pending commands do not delay the stop by waiting for a new
+// leader.
 func TestStopWaitsForNoLeaderThatCannotCome(t *testing.T) {
 	for name, ended := range map[string]int{"the others have ended": 2, "the other one stops too": 1} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
-				nodes, stops := cluster(t, 3)
+				nodes, stops := startCluster(t, 3)
 				last := nodes[2]
 				testkit.Eventually(t, "answers of all nodes", func() bool {
 					return !slices.ContainsFunc(last.Replica().Status().Members, func(m replica.Member) bool { return m.Applied == 0 })
 				})
 				for _, n := range nodes[1:] {
-					n.Replica().HandOver(t.Context()) // all get the signal at once
+					n.Replica().HandOver(t.Context()) // as if all nodes got the signal at the same time
 				}
 				stop := func(list []func() error) {
 					for _, stop := range list {
@@ -348,7 +350,7 @@ func TestStopWaitsForNoLeaderThatCannotCome(t *testing.T) {
 				stop(stops[:ended])
 				received := func() int64 { return last.Status().(Status).Redis.BytesIn }
 				c, before := dial(t, last), received()
-				// A write might still be sent to the leader that has ended, and have an unknown outcome.
+				// A write might still be sent to the stopped leader, and have an unknown outcome.
 				if _, err := io.WriteString(c, "GET n\r\n"); err != nil {
 					t.Fatal(err)
 				}

@@ -11,8 +11,8 @@ import (
 	"pingd/kv/replica"
 )
 
-// past sends a line and reads the reply up to a line.
-func (d *connection) past(line, last string) {
+// askUntil sends a line and reads the reply up to the line last.
+func (d *connection) askUntil(line, last string) {
 	d.t.Helper()
 	got := d.ask(line)
 	for got != last {
@@ -27,16 +27,16 @@ func (d *connection) past(line, last string) {
 // Messages of SPUBLISH reach the subscribers on all nodes, in either protocol.
 func TestShardChannelsOfAllNodes(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		nodes, _ := cluster(t, 2)
-		for _, n := range nodes { // a node sends messages to those that it is connected with
+		nodes, _ := startCluster(t, 2)
+		for _, n := range nodes { // a node forwards messages only to the nodes that it is connected to
 			testkit.Eventually(t, "connections between the nodes", func() bool {
 				return !slices.ContainsFunc(n.Replica().Members(), func(m replica.Member) bool { return !m.Alive })
 			})
 		}
 		subscribers := []*connection{dial(t, nodes[0]), dial(t, nodes[1])}
-		subscribers[1].past("HELLO 3", "*0")
+		subscribers[1].askUntil("HELLO 3", "*0")
 		for _, d := range subscribers {
-			d.past("SSUBSCRIBE orders", ":1")
+			d.askUntil("SSUBSCRIBE orders", ":1")
 		}
 		for i, n := range nodes {
 			if got := dial(t, n).ask(fmt.Sprintf("SPUBLISH orders from%d", i)); got != ":2" {

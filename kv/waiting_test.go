@@ -10,20 +10,21 @@ import (
 	"pingd/integration/testkit"
 )
 
-// cluster starts a cluster of n nodes, the first of which leads.
-func cluster(t *testing.T, n int, changes ...func(*Config)) (nodes []*Node, stops []func() error) {
+// startCluster starts a cluster of n nodes. The first node is the leader.
+func startCluster(t *testing.T, n int, changes ...func(*Config)) (nodes []*Node, stops []func() error) {
 	t.Helper()
 	for i := range n {
-		cfg := alone(t, t.TempDir())
+		cfg := singleNodeConfig(t, t.TempDir())
 		cfg.Name = fmt.Sprintf("s%d", i+1)
-		cfg.ElectionTimeout = 2 * time.Second // a leader that stops names the next one at once; no other is wanted
+		// a stopping leader transfers leadership at once, and no other election is wanted
+		cfg.ElectionTimeout = 2 * time.Second
 		if i > 0 {
 			cfg.Join = []string{nodes[0].Addrs()["redis"]}
 		}
 		for _, change := range changes {
 			change(&cfg)
 		}
-		node, stop := started(t, cfg)
+		node, stop := startNode(t, cfg)
 		nodes, stops = append(nodes, node), append(stops, stop)
 	}
 	for i := range nodes {
@@ -32,9 +33,8 @@ func cluster(t *testing.T, n int, changes ...func(*Config)) (nodes []*Node, stop
 	return nodes, stops
 }
 
-// begin sends a command that waits for an element, and returns once it waits in the queue of the
-// leader.
-func (d *connection) begin(line string, leader *Node, waiting int) {
+// sendBlocking sends a blocking command, and returns once the command is in the leader's queue.
+func (d *connection) sendBlocking(line string, leader *Node, waiting int) {
 	d.t.Helper()
 	if _, err := io.WriteString(d, line+"\r\n"); err != nil {
 		d.t.Fatal(err)
@@ -42,8 +42,8 @@ func (d *connection) begin(line string, leader *Node, waiting int) {
 	testkit.Eventually(d.t, fmt.Sprintf("%d waiting clients", waiting), func() bool { return leader.server.BlockedPops() == waiting })
 }
 
-// element returns the element in the reply to BLPOP.
-func (d *connection) element() string {
+// readElement returns the element in the reply to BLPOP.
+func (d *connection) readElement() string {
 	d.t.Helper()
 	var lines []string
 	for range 5 {
@@ -58,11 +58,11 @@ func (d *connection) element() string {
 	return lines[len(lines)-1]
 }
 
-// Clients of all nodes are served in the order in which they came, whichever node gets the push,
-// and before that is answered; also by the next leader.
+// Blocked clients of all nodes are served in the order of their arrival, before the push gets its
+// reply. This holds whichever node receives the push, and also under the next leader.
 func TestOneQueueForAllNodes(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		nodes, stops := cluster(t, 3)
+		nodes, stops := startCluster(t, 3)
 		for _, n := range nodes {
 			if got := dial(t, n).ask("BLPOP none 0.001"); got != "*-1" {
 				t.Fatal(got)
@@ -71,7 +71,7 @@ func TestOneQueueForAllNodes(t *testing.T) {
 		var waiting []*connection
 		for i := range 9 {
 			c := dial(t, nodes[(2*i+1)%3])
-			c.begin("BLPOP k 0", nodes[0], i+1)
+			c.sendBlocking("BLPOP k 0", nodes[0], i+1)
 			waiting = append(waiting, c)
 		}
 		for i, c := range waiting[:6] {
@@ -82,12 +82,12 @@ func TestOneQueueForAllNodes(t *testing.T) {
 			if got := dial(t, nodes[(i+1)%3]).ask("LLEN k"); got != ":0" {
 				t.Errorf("%s elements after the push, which a client waits for", got)
 			}
-			if got, want := c.element(), fmt.Sprintf("e%d", i); got != want {
+			if got, want := c.readElement(), fmt.Sprintf("e%d", i); got != want {
 				t.Errorf("client %d got %s, want %s", i, got, want)
 			}
 		}
 
-		if err := stops[0](); err != nil { // its client has to come again
+		if err := stops[0](); err != nil { // the client of this node has to reconnect
 			t.Fatal(err)
 		}
 		var leader *Node
@@ -103,15 +103,16 @@ func TestOneQueueForAllNodes(t *testing.T) {
 		if got := p.ask("RPUSH k last last"); got != ":2" {
 			t.Fatal(got)
 		}
-		for _, i := range []int{6, 8} { // that of client 7 was at the former leader
-			if got := waiting[i].element(); got != "last" {
+		for _, i := range []int{6, 8} { // client 7 was connected to the former leader
+			if got := waiting[i].readElement(); got != "last" {
 				t.Errorf("client %d got %s from the next leader", i, got)
 			}
 		}
 	})
 }
 
-// An element is not popped for a client of a node that has just fallen silent, however it is added.
+// No element is popped for a client whose node has just stopped responding, however the element is
+// added.
 func TestSilentNodeSwallowsNoElement(t *testing.T) {
 	for _, tc := range []struct {
 		name, push string
@@ -126,22 +127,22 @@ func TestSilentNodeSwallowsNoElement(t *testing.T) {
 				const lostMachine = "10.0.0.3"
 				network := testkit.Network(t)
 				defer network.ThawAll()
-				nodes, _ := cluster(t, 3, func(cfg *Config) {
+				nodes, _ := startCluster(t, 3, func(cfg *Config) {
 					if cfg.Name == "s3" {
 						cfg.Raft, cfg.DialBus = testkit.ListenOn(t, lostMachine+":7000"), network.Host(lostMachine).Dial
 						cfg.Advertised.Raft = cfg.Raft.Addr().String()
 					}
 				})
-				dial(t, nodes[2]).begin("BLPOP k 0", nodes[0], 1)
+				dial(t, nodes[2]).sendBlocking("BLPOP k 0", nodes[0], 1)
 				second := dial(t, nodes[1])
-				second.begin("BLPOP k 5", nodes[0], 2)
+				second.sendBlocking("BLPOP k 5", nodes[0], 2)
 				time.Sleep(10 * time.Millisecond)
 				network.Freeze(lostMachine)
 				began := time.Now()
 				if got := dial(t, nodes[tc.via]).ask(tc.push); got != ":1" {
 					t.Fatal(got)
 				}
-				if got, _ := second.r.Peek(2); string(got) != "*2" || second.element() != "e" {
+				if got, _ := second.r.Peek(2); string(got) != "*2" || second.readElement() != "e" {
 					t.Fatal("the client of the live node did not get the element")
 				}
 				if took := time.Since(began); took > 300*time.Millisecond {

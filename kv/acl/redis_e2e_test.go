@@ -79,9 +79,10 @@ nope a
 get
 `), "\n")
 
-// TestUsersLikeRedis gives a user random rules here and in a real Redis, and compares errors,
-// ACL LIST and ACL DRYRUN. The rules for commands have another order here: Redis gets those of
-// this program for a second user, who must then be like the first one.
+// TestUsersLikeRedis applies the same random rules to a User and to a user of a real Redis, and
+// compares the errors, ACL LIST and ACL DRYRUN. pingd lists command rules in a different order than
+// Redis. So the test also gives pingd's list to a second user in Redis, which must then equal the
+// first.
 func TestUsersLikeRedis(t *testing.T) {
 	server := startRedis(t)
 	rnd := rand.New(rand.NewSource(1))
@@ -158,7 +159,7 @@ func compareUser(t *testing.T, server *redis, u *User, rules []string) {
 	}
 }
 
-// withoutCommands leaves the rules for commands out, which are last in each selector.
+// withoutCommands removes the command rules, which come last in each selector.
 func withoutCommands(rules string) string {
 	return strings.Join(slices.DeleteFunc(strings.Fields(rules), func(w string) bool { return w[0] == '+' || w[0] == '-' }), " ")
 }

@@ -7,8 +7,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// sampleRules are what random users are made of; _ stands for a space. The real Redis has commands that the store does not
-// have, so that rules for single commands name those of both.
+// sampleRules are the building blocks of random users; _ stands for a space. Rules for single
+// commands name only commands that both Redis and pingd have.
 var sampleRules = strings.Fields(`on off nopass resetpass >a >b >c <a <b !x #x
 	#ca978112ca1bbdcafac231b39a23dc4da786eff8147c4e72b9807785afee48bb
 	!ca978112ca1bbdcafac231b39a23dc4da786eff8147c4e72b9807785afee48bb skip-sanitize-payload sanitize-payload

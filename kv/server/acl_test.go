@@ -16,7 +16,8 @@ import (
 	"pingd/kv/resp/session"
 )
 
-// aclConversations are those with users: see conversations. Users may PING, as the test does.
+// aclConversations are the conversations that involve users. Every user may PING, because the test
+// uses PING as a marker.
 var aclConversations = map[string]string{
 	"a user and its permissions": `
 a: ACL SETUSER al on >pw ~app:* %R~shared:* &news.* +@all -@dangerous -incr +config|get
@@ -179,7 +180,7 @@ func TestNobodyIsLockedOut(t *testing.T) {
 		}
 		operator.talk("ACL LIST", "*1\r\n"+bulk("user default off #"+strings.Repeat("0", 64)+" resetchannels -@all"))
 
-		// A further password has the rights of the rules.
+		// An additional password of the user default is restricted by the rules.
 		operator.talk("ACL SETUSER default on >app ~* +get", "+OK\r\n")
 		app := r.dial()
 		app.talk("AUTH app", "+OK\r\n")
@@ -205,7 +206,7 @@ func TestDefaultUserWithoutSecret(t *testing.T) {
 	})
 }
 
-// The rules are out of reach of other commands, even for a user with all rights.
+// No data command can read or change the stored users, even for a user with all permissions.
 func TestUsersAreNoKeys(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
@@ -226,7 +227,7 @@ func TestUsersAreNoKeys(t *testing.T) {
 	})
 }
 
-// ONCE runs what its user may run, and nothing else.
+// ONCE runs only the commands that its user may run.
 func TestOnceNeedsThePermissionOfItsCommand(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
@@ -277,7 +278,7 @@ func TestACLLog(t *testing.T) {
 	})
 }
 
-// A password of applications gives what an application needs, and nothing that is pingd's own.
+// The application secret permits what an application needs, but no access to pingd's own state.
 func TestPasswordOfApplications(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, func(cfg *Config) {
@@ -332,7 +333,8 @@ func TestPasswordOfApplications(t *testing.T) {
 			}
 		}
 
-		// ACL SETUSER does not change what that password permits, and begins with the same rules.
+		// ACL SETUSER default starts from the same rules, but does not change what the application
+		// secret permits.
 		operator.talk("ACL SETUSER default >further", "+OK\r\n")
 		further := r.dial()
 		further.talk("AUTH further", "+OK\r\n")
@@ -345,12 +347,12 @@ func TestPasswordOfApplications(t *testing.T) {
 	})
 }
 
-// Nodes that look for one another have no leader to ask for new users: a wrong secret is refused
-// before they lose patience, and can say so.
+// Before the cluster has formed, there is no leader to ask for new users. A wrong secret must be
+// refused before the other node times out, so that it can report the real cause.
 func TestWrongPasswordBeforeTheClusterForms(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		r := start(t, func(c *Config) {
-			store := c.Store.(*loneStore)
+			store := c.Store.(*singleNodeStore)
 			store.state = replica.Forming
 			store.before = func(ctx context.Context, _ []engine.Command) error { <-ctx.Done(); return ctx.Err() }
 			c.Passwords.Full = []string{"right"}
@@ -362,9 +364,9 @@ func TestWrongPasswordBeforeTheClusterForms(t *testing.T) {
 	})
 }
 
-// Wrong passwords of many clients at once cost the store one question at a time: its answer serves all
-// that had asked before.
-func TestWrongPasswordsShareAQuestion(t *testing.T) {
+// When many clients send wrong passwords at once, the node has only one request for the users in
+// flight, and its response serves all clients that were waiting before it was sent.
+func TestWrongPasswordsShareOneRequest(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		r := start(t, nil)
 		var asked, atOnce atomic.Int64
@@ -379,7 +381,7 @@ func TestWrongPasswordsShareAQuestion(t *testing.T) {
 			}
 			return nil
 		}
-		var list []*peer
+		var list []*testClient
 		for range 50 {
 			p := r.dial()
 			p.send("AUTH al wrong\r\n")

@@ -10,11 +10,11 @@ import (
 
 const noKeyPermission = "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
 
-// startWithApplications starts a server with a password of applications. login returns a
-// connection that has sent AUTH with these words.
-func startWithApplications(t *testing.T) (r *running, login func(words string) *peer) {
+// startWithApplications starts a server with an application secret. login returns a connection that
+// has sent AUTH with the given arguments.
+func startWithApplications(t *testing.T) (r *testServer, login func(words string) *testClient) {
 	r = start(t, func(cfg *Config) { cfg.Passwords = session.Passwords{Full: []string{"secret"}, Apps: []string{"app"}} })
-	return r, func(words string) *peer {
+	return r, func(words string) *testClient {
 		p := r.dial()
 		p.talk("AUTH "+words, "+OK\r\n")
 		return p
@@ -22,7 +22,7 @@ func startWithApplications(t *testing.T) (r *running, login func(words string) *
 }
 
 // readUntil returns what the server sends up to and including the first line that contains end.
-func (p *peer) readUntil(end string) string {
+func (p *testClient) readUntil(end string) string {
 	p.t.Helper()
 	var all strings.Builder
 	for {
@@ -43,7 +43,7 @@ func TestOptionsCannotHideAKey(t *testing.T) {
 		operator.talk("SET /pingd/x 1", "+OK\r\n")
 		operator.talk("ACL SETUSER shop on nopass ~[^/]* +@all", "+OK\r\n")
 		app.talk("GEOADD g 1 1 a", ":1\r\n")
-		for _, client := range []*peer{app, login("shop x")} {
+		for _, client := range []*testClient{app, login("shop x")} {
 			for _, call := range []string{
 				"GEORADIUS g 50 50 1 km STORE mine STORE /pingd/x",
 				"GEORADIUSBYMEMBER g a 1 km STOREDIST mine STOREDIST /pingd/x",
@@ -71,7 +71,7 @@ func TestBlockedClientLosesItsPermission(t *testing.T) {
 		operator.talk("ACL SETUSER shop on nopass ~jobs ~done ~events +blpop +blmove +xread", "+OK\r\n")
 		pops, moves, other, reads := login("shop x"), login("shop x"), login("app"), login("shop x")
 		for i, wish := range []struct {
-			client *peer
+			client *testClient
 			call   string
 		}{{pops, "BLPOP jobs 0"}, {moves, "BLMOVE jobs done LEFT LEFT 0"}, {other, "BLPOP jobs 0"}} {
 			wish.client.send(wish.call + "\r\n")
@@ -103,7 +103,7 @@ func TestApplicationsDoNotSeeTheNamesOfPingd(t *testing.T) {
 			"MONITOR":                             "+OK",
 		}
 		type listener struct {
-			*peer
+			*testClient
 			call, user string
 		}
 		var listeners []listener
@@ -135,7 +135,7 @@ func TestApplicationsDoNotSeeTheNamesOfPingd(t *testing.T) {
 			`EVAL "return redis.call('KEYS', '/*')" 0`, `EVAL_RO "return redis.call('KEYS', '/*')" 0`,
 			"PUBSUB CHANNELS", "SLOWLOG GET -1", "COMMANDLOG GET -1 slow",
 		} {
-			for i, client := range []*peer{operator, app, observer} {
+			for i, client := range []*testClient{operator, app, observer} {
 				client.send(strings.Replace(call, "ONCE t", "ONCE t"+string(rune('0'+i)), 1) + "\r\nECHO end" + strings.Repeat("x", 200) + "END\r\n")
 				if got := client.readUntil("xEND"); strings.Contains(got, "/pingd/hidden") != (client == operator) {
 					t.Errorf("%s as client %d: got %q", call, i, got)

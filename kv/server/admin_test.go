@@ -10,8 +10,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// text reads a bulk string.
-func (p *peer) text() string {
+// readBulk reads a bulk string.
+func (p *testClient) readBulk() string {
 	p.t.Helper()
 	var n int
 	line, err := p.br.ReadString('\n')
@@ -28,7 +28,7 @@ func (p *peer) text() string {
 func TestConfig(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		const failed = "-ERR CONFIG SET failed (possibly related to argument "
-		run(t, start(t, nil).dial(), []exchange{
+		runExchanges(t, start(t, nil).dial(), []exchange{
 			{"CONFIG GET timeout", "*2\r\n$7\r\ntimeout\r\n$1\r\n0\r\n"},
 			{"CONFIG GET nothing", "*0\r\n"},
 			{"CONFIG GET", "-ERR wrong number of arguments for 'config|get' command\r\n"},
@@ -58,7 +58,7 @@ func TestConfig(t *testing.T) {
 func TestServerCommands(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
-		run(t, r.dial(), []exchange{
+		runExchanges(t, r.dial(), []exchange{
 			{"ROLE", "*3\r\n$6\r\nmaster\r\n:0\r\n*1\r\n*3\r\n$9\r\n127.0.0.1\r\n$4\r\n7002\r\n$1\r\n0\r\n"},
 			{"WAIT 1 100", ":1\r\n"},
 			{"WAIT x 0", "-ERR value is not an integer or out of range\r\n"},
@@ -100,7 +100,7 @@ func TestInfo(t *testing.T) {
 		p := r.dial()
 		p.talk("SET k v EX 100\r\nGET\r\nfoo a b", "+OK\r\n-ERR wrong number of arguments for 'get' command\r\n"+unknownFoo)
 		p.send("INFO\r\n")
-		all := p.text()
+		all := p.readBulk()
 		for _, want := range []string{
 			"# Server\r\nredis_version:7.0.15\r\n", "pingd_version:", "run_id:" + r.cfg.RunID, "# Clients\r\nconnected_clients:1\r\n",
 			"# Memory\r\n", "loading:0\r\n", "# Stats\r\n", "role:master\r\nconnected_slaves:1\r\nslave0:ip=127.0.0.1,port=7002,state=online,offset=0,lag=0\r\n",
@@ -114,12 +114,12 @@ func TestInfo(t *testing.T) {
 			t.Error("command statistics are asked for by name only")
 		}
 		p.send("INFO commandstats keyspace\r\n")
-		if some := p.text(); !strings.Contains(some, "cmdstat_set:calls=1,usec=") || !strings.Contains(some, "cmdstat_get:calls=0,usec=0,usec_per_call=0.00,rejected_calls=1,failed_calls=0\r\n") || strings.Contains(some, "# Server") {
+		if some := p.readBulk(); !strings.Contains(some, "cmdstat_set:calls=1,usec=") || !strings.Contains(some, "cmdstat_get:calls=0,usec=0,usec_per_call=0.00,rejected_calls=1,failed_calls=0\r\n") || strings.Contains(some, "# Server") {
 			t.Errorf("got %s", some)
 		}
-		r.store.follows.Store(true)
+		r.store.isFollower.Store(true)
 		p.send("INFO replication\r\n")
-		if some := p.text(); !strings.Contains(some, "role:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:7002\r\nmaster_link_status:up\r\n") {
+		if some := p.readBulk(); !strings.Contains(some, "role:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:7002\r\nmaster_link_status:up\r\n") {
 			t.Errorf("got %s", some)
 		}
 	})
@@ -129,11 +129,11 @@ func TestLastSave(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
 		r.dial().talk("LASTSAVE", ":"+itoa(r.started.Unix())+"\r\n")
-		r = start(t, func(c *Config) { c.Store.(*loneStore).snapshot = "3-1000-1700000000123" })
+		r = start(t, func(c *Config) { c.Store.(*singleNodeStore).snapshot = "3-1000-1700000000123" })
 		p := r.dial()
 		p.talk("LASTSAVE", ":1700000000\r\n")
 		p.send("INFO persistence\r\n")
-		if text := p.text(); !strings.Contains(text, "\r\nrdb_last_save_time:1700000000\r\n") {
+		if text := p.readBulk(); !strings.Contains(text, "\r\nrdb_last_save_time:1700000000\r\n") {
 			t.Errorf("%s", text)
 		}
 	})
@@ -149,7 +149,7 @@ func TestClientListAndKill(t *testing.T) {
 		testkit.Eventually(t, "the subscriber to be shown", func() bool { l := r.clients.All()[2].Info(); return l.Subscribed() })
 		lines := func(cmd string) []string {
 			p.send(cmd + "\r\n")
-			return strings.Split(strings.TrimSuffix(p.text(), "\n"), "\n")
+			return strings.Split(strings.TrimSuffix(p.readBulk(), "\n"), "\n")
 		}
 		if l := lines("CLIENT LIST"); len(l) != 3 || !strings.Contains(l[0], " name=boss ") || !strings.HasPrefix(l[2], "id=3 ") {
 			t.Errorf("got %q", l)
@@ -163,7 +163,7 @@ func TestClientListAndKill(t *testing.T) {
 		if l := lines("CLIENT INFO"); !strings.HasPrefix(l[0], "id=1 ") || !strings.Contains(l[0], " cmd=client|info ") || !strings.Contains(l[0], " qbuf=13 ") {
 			t.Errorf("got %q", l)
 		}
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{"CLIENT LIST TYPE foo", "-ERR Unknown client type 'foo'\r\n"},
 			{"CLIENT KILL 1.2.3.4:5", "-ERR No such client\r\n"},
 			{"CLIENT KILL ID x", "-ERR client-id should be greater than 0\r\n"},
@@ -171,10 +171,10 @@ func TestClientListAndKill(t *testing.T) {
 			{"CLIENT KILL TYPE pubsub", ":1\r\n"},
 			{"CLIENT KILL SKIPME yes", ":0\r\n"},
 		})
-		other.closed()
-		sub.closed()
+		other.wantClosed()
+		sub.wantClosed()
 		p.talk("CLIENT KILL SKIPME no", ":1\r\n")
-		p.closed()
+		p.wantClosed()
 	})
 }
 
@@ -182,7 +182,7 @@ func TestClientPause(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
 		p, other := r.dial(), r.dial()
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{"CLIENT PAUSE -1", "-ERR timeout is negative\r\n"},
 			{"CLIENT PAUSE 100 FOO", "-ERR CLIENT PAUSE mode must be WRITE or ALL\r\n"},
 			{"CLIENT PAUSE 600000 WRITE", "+OK\r\n"},
@@ -192,7 +192,7 @@ func TestClientPause(t *testing.T) {
 		p.talk(`EVAL "#!lua flags=no-writes\nreturn redis.call('get', 'k')" 0`, "$-1\r\n")
 		other.send("SET k v\r\n")
 		r.awaitBlocked(1)
-		other.silent()
+		other.wantSilence()
 		p.talk("CLIENT UNPAUSE", "+OK\r\n")
 		other.want("+OK\r\n")
 	})
@@ -202,7 +202,7 @@ func TestSlowlog(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
 		p := r.dial()
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{"CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 2", "+OK\r\n"},
 			{"SET a 1", "+OK\r\n"},
 			{"SET b 1", "+OK\r\n"},
@@ -216,9 +216,9 @@ func TestSlowlog(t *testing.T) {
 			p.br.ReadString('\n')
 		}
 		p.want("*3\r\n$3\r\nSET\r\n$1\r\nc\r\n" + bulk(strings.Repeat("x", 128)+"... (72 more bytes)"))
-		p.text()
-		p.text()
-		run(t, p, []exchange{
+		p.readBulk()
+		p.readBulk()
+		runExchanges(t, p, []exchange{
 			{"COMMANDLOG LEN slow", ":2\r\n"},
 			{"COMMANDLOG GET 0 slow", "*0\r\n"},
 			{"COMMANDLOG GET 5 large-reply", "*0\r\n"},
@@ -232,10 +232,10 @@ func TestSlowlog(t *testing.T) {
 	})
 }
 
-// Clients of newer servers ask for these at once.
+// Client libraries for newer versions of Redis and Valkey send these commands when they connect.
 func TestCommandsOfNewerServers(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		run(t, start(t, nil).dial(), []exchange{
+		runExchanges(t, start(t, nil).dial(), []exchange{
 			{"CLIENT CAPA redirect", "+OK\r\n"},
 			{"SET a 1", "+OK\r\n"},
 			{"WAITAOF 1 0 0", "*2\r\n:1\r\n:0\r\n"},
@@ -267,7 +267,7 @@ func TestDebug(t *testing.T) {
 		p.want("-ERR DEBUG command not allowed.")
 		p = r.dial()
 		none := strings.Repeat("0", 40)
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{"CONFIG SET enable-debug-command local", "+OK\r\n"},
 			{"DEBUG DIGEST", "+" + none + "\r\n"},
 			{"SET k v", "+OK\r\n"},

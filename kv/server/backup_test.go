@@ -65,7 +65,7 @@ func TestBackupRefused(t *testing.T) {
 
 // failingStore returns incomplete backups, or none.
 type failingStore struct {
-	*loneStore
+	*singleNodeStore
 	begin, read error
 }
 
@@ -80,10 +80,10 @@ type errorReader struct{ err error }
 
 func (e errorReader) Read([]byte) (int, error) { return 0, e.err }
 
-// A client can tell an incomplete backup from a complete one.
+// A client can distinguish an incomplete backup from a complete backup.
 func TestIncompleteBackup(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		store := &failingStore{loneStore: newLoneStore(), read: errors.New("disk says no")}
+		store := &failingStore{singleNodeStore: newSingleNodeStore(), read: errors.New("disk says no")}
 		r := start(t, func(cfg *Config) { cfg.Store = store })
 		p := r.dial()
 		p.send("PINGD BACKUP\r\n")
@@ -94,7 +94,7 @@ func TestIncompleteBackup(t *testing.T) {
 		if n, err := io.Copy(io.Discard, s); !errors.Is(err, io.ErrUnexpectedEOF) || n < 1<<20 {
 			t.Errorf("read %d bytes, %v", n, err)
 		}
-		p.closed()
+		p.wantClosed()
 
 		store.begin = replica.ErrNoLeader
 		p = r.dial()
@@ -106,7 +106,7 @@ func TestIncompleteBackup(t *testing.T) {
 // A client that stops reading is disconnected, and delays neither other clients nor the stop.
 func TestBackupOfSlowReader(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		endless := &endlessStore{loneStore: newLoneStore()}
+		endless := &endlessStore{singleNodeStore: newSingleNodeStore()}
 		r := start(t, func(cfg *Config) { cfg.Store, cfg.WriteTimeout = endless, 100*time.Millisecond })
 		slow, began := r.dial(), time.Now()
 		slow.send("PINGD BACKUP\r\n")
@@ -117,8 +117,8 @@ func TestBackupOfSlowReader(t *testing.T) {
 	})
 }
 
-// endlessStore returns a backup without an end.
-type endlessStore struct{ *loneStore }
+// endlessStore returns a backup that never ends.
+type endlessStore struct{ *singleNodeStore }
 
 func (s *endlessStore) Backup(context.Context, bool) (replica.Point, io.ReadCloser, error) {
 	return replica.Point{}, io.NopCloser(zeros{}), nil
@@ -134,7 +134,7 @@ func (zeros) Read(p []byte) (int, error) {
 // A stop does not wait for a backup.
 func TestBackupEndsWithTheServer(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, func(cfg *Config) { cfg.Store = &endlessStore{newLoneStore()} })
+		r := start(t, func(cfg *Config) { cfg.Store = &endlessStore{newSingleNodeStore()} })
 		p := r.dial()
 		p.send("PINGD BACKUP\r\n")
 		s, err := resp.NewStreamReader(p.br)

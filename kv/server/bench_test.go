@@ -14,7 +14,7 @@ func benchPipeline(b *testing.B, command, reply string, depth int) {
 	pipeline(b, p, command, reply, depth)
 }
 
-func pipeline(b *testing.B, p *peer, command, reply string, depth int) {
+func pipeline(b *testing.B, p *testClient, command, reply string, depth int) {
 	send := []byte(strings.Repeat(command, depth))
 	got := make([]byte, len(reply)*depth)
 	b.ReportAllocs()

@@ -70,7 +70,7 @@ var streamScripts = map[string]string{
 // A client waits until what another one has not acknowledged is old enough for CLAIM.
 func TestWaitingForIdleEntries(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		k := &talkers{t: t, addr: start(t, nil).addr, all: map[string]*asker{}, ids: map[string]string{}}
+		k := &conversationClients{t: t, addr: start(t, nil).addr, all: map[string]*replyClient{}, ids: map[string]string{}}
 		a, b := k.get("a"), k.get("b")
 		k.must(a, "XGROUP CREATE s g 0 MKSTREAM")
 		k.must(a, "XADD s 1 f v")
@@ -90,7 +90,7 @@ func TestWaitingForIdleEntries(t *testing.T) {
 func TestWaitingForReleasedEntries(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		s := start(t, nil)
-		k := &talkers{t: t, addr: s.addr, all: map[string]*asker{}, ids: map[string]string{}}
+		k := &conversationClients{t: t, addr: s.addr, all: map[string]*replyClient{}, ids: map[string]string{}}
 		a, b := k.get("a"), k.get("b")
 		k.must(a, "XGROUP CREATE s g 0 MKSTREAM")
 		k.must(a, "XADD s 1 f v")

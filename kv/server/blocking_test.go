@@ -185,8 +185,8 @@ var waitingClients = regexp.MustCompile(`blocked_clients:(\d+)`)
 // playBlocking is the player of blockingScripts. Each step has all that one connection has received.
 func playBlocking(t *testing.T, addr, script string, _ transcript) (steps transcript) {
 	t.Helper()
-	info := newAsker(t, addr)
-	k := &talkers{t: t, addr: addr, all: map[string]*asker{}, ids: map[string]string{}}
+	info := newReplyClient(t, addr)
+	k := &conversationClients{t: t, addr: addr, all: map[string]*replyClient{}, ids: map[string]string{}}
 	k.must(info, "FLUSHALL")
 	var names []string
 	received := map[string]string{}
@@ -219,7 +219,7 @@ func playBlocking(t *testing.T, addr, script string, _ transcript) (steps transc
 }
 
 // upToMarker sends a PING and returns the replies before its own.
-func (a *asker) upToMarker() (all string) {
+func (a *replyClient) upToMarker() (all string) {
 	if _, err := io.WriteString(a.nc, "PING marker\r\n"); err != nil {
 		return "(end)"
 	}
@@ -238,7 +238,7 @@ func (a *asker) upToMarker() (all string) {
 }
 
 // block starts n clients that wait for a command and returns them in order.
-func (r *running) block(n int, command string) (clients []*peer) {
+func (r *testServer) block(n int, command string) (clients []*testClient) {
 	for range n {
 		p := r.dial()
 		p.send(command + "\r\n")
@@ -250,9 +250,9 @@ func (r *running) block(n int, command string) (clients []*peer) {
 
 // recordWrites makes the store of r call written with each group of commands that goes into
 // the log.
-func (r *running) recordWrites(written func(cmds []engine.Command) error) {
+func (r *testServer) recordWrites(written func(cmds []engine.Command) error) {
 	r.store.before = func(_ context.Context, cmds []engine.Command) error {
-		if reads(cmds) {
+		if allReads(cmds) {
 			return nil
 		}
 		return written(cmds)
@@ -284,10 +284,10 @@ func TestWaitingClientsThatEnd(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, func(c *Config) { c.DrainTimeout = time.Hour }) // the stop must not wait for it
 		p := r.dial()
-		for name, end := range map[string]func(c *peer){
-			"gone":                     func(c *peer) { c.nc.Close() },
-			"gone with unread input":   func(c *peer) { c.send("PING\r\n"); c.nc.Close() },
-			"gone, with a read closed": func(c *peer) { testkit.CloseWrite(c.nc) },
+		for name, end := range map[string]func(c *testClient){
+			"gone":                     func(c *testClient) { c.nc.Close() },
+			"gone with unread input":   func(c *testClient) { c.send("PING\r\n"); c.nc.Close() },
+			"gone, with a read closed": func(c *testClient) { testkit.CloseWrite(c.nc) },
 		} {
 			end(r.block(1, "BLPOP k 0")[0])
 			testkit.Eventually(t, "the end of a client that is "+name, func() bool { return r.stats.blocked.Load() == 0 })
@@ -296,13 +296,13 @@ func TestWaitingClientsThatEnd(t *testing.T) {
 		}
 		c := r.block(1, "BLPOP k 0")[0]
 		p.send("CLIENT LIST\r\n")
-		if list := p.text(); !strings.Contains(list, " flags=b ") || !strings.Contains(list, " cmd=blpop ") {
+		if list := p.readBulk(); !strings.Contains(list, " flags=b ") || !strings.Contains(list, " cmd=blpop ") {
 			t.Errorf("CLIENT LIST with a waiting client:\n%s", list)
 		}
 		p.nc.Close()
 		begun := time.Now()
 		r.stop()
-		c.closed()
+		c.wantClosed()
 		wantElapsed(t, begun, 0)
 	})
 }
@@ -369,7 +369,7 @@ func TestConnectionAfterAWait(t *testing.T) {
 		secured := simhttp.NewUnstartedServer(t, nil) // for its certificate
 		secured.StartTLS()
 		r := start(t, func(cfg *Config) { cfg.Listener = tls.NewListener(cfg.Listener, secured.TLS) })
-		dial := func() *peer {
+		dial := func() *testClient {
 			p := r.dial()
 			roots := secured.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
 			p.nc = tls.Client(p.nc, &tls.Config{RootCAs: roots, ServerName: "example.com"})
@@ -402,7 +402,7 @@ func TestChainOfMovesIsServedAtOnce(t *testing.T) {
 		r := start(t, nil)
 		var rounds atomic.Int64
 		r.recordWrites(func([]engine.Command) error { rounds.Add(1); return nil })
-		var chain []*peer
+		var chain []*testClient
 		for i, command := range []string{"BLPOP d 0", "BLMOVE c d LEFT LEFT 0", "BRPOPLPUSH b c 0", "BLMOVE a b LEFT RIGHT 0", "BLMOVE d a LEFT LEFT 0"} {
 			p := r.dial()
 			p.send(command + "\r\n")
@@ -452,7 +452,7 @@ func TestFailedMoveLeavesTheElement(t *testing.T) {
 		r := start(t, nil)
 		p := r.dial()
 		p.talk("SET s string", "+OK\r\n")
-		var waiting []*peer
+		var waiting []*testClient
 		for i, to := range []string{"s", "l"} {
 			c := r.dial()
 			c.send("BRPOPLPUSH k " + to + " 0\r\n")

@@ -57,9 +57,9 @@ func TestRedisCLI(t *testing.T) {
 }
 
 // goRedis returns a go-redis client of the server.
-func goRedis(t *testing.T, r *running, proto int) *redis.Client {
+func goRedis(t *testing.T, r *testServer, proto int) *redis.Client {
 	t.Helper()
-	password := strings.Join(r.cfg.Passwords.Full, "") // one or none
+	password := strings.Join(r.cfg.Passwords.Full, "") // there is at most one password
 	rdb := redis.NewClient(&redis.Options{
 		Addr: r.addr, Password: password, Protocol: proto, MaxRetries: -1,
 		DialTimeout: testkit.Patience, ReadTimeout: testkit.Patience,

@@ -9,9 +9,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// Whatever their number, callers at the same time cost two runs at most: one may have begun before
-// the others called.
-func TestSharedRuns(t *testing.T) {
+// Any number of concurrent callers cause at most two runs: one that may have started before the
+// others called, and one for all the others.
+func TestCoalescer(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var s coalescer
 		var wg sync.WaitGroup
@@ -39,7 +39,8 @@ func TestSharedRuns(t *testing.T) {
 		if runs != 2 {
 			t.Errorf("%d runs", runs)
 		}
-		// A caller that leaves takes its run with it, not those who wait for that.
+		// Canceling the caller that performs a run does not cancel the callers that wait for the
+		// run.
 		runs, began = 0, time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()

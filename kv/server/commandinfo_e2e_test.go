@@ -12,8 +12,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// tree parses a RESP2 reply into strings and lists of such.
-func tree(b string) (v any, rest string) {
+// parseReply parses a RESP2 reply into strings and nested lists.
+func parseReply(b string) (v any, rest string) {
 	line, rest, _ := strings.Cut(b, "\r\n")
 	n, _ := strconv.Atoi(line[1:])
 	switch line[0] {
@@ -25,7 +25,7 @@ func tree(b string) (v any, rest string) {
 	case '*':
 		list := make([]any, 0, max(n, 0))
 		for range n {
-			v, rest = tree(rest)
+			v, rest = parseReply(rest)
 			list = append(list, v)
 		}
 		return list, rest
@@ -33,8 +33,8 @@ func tree(b string) (v any, rest string) {
 	return line, rest
 }
 
-// flat returns a tree as text with all lists sorted and without the notes of maps.
-func flat(v any) string {
+// canonicalText formats a parsed reply with all lists sorted, and without the notes in maps.
+func canonicalText(v any) string {
 	list, ok := v.([]any)
 	if !ok {
 		return v.(string)
@@ -45,20 +45,20 @@ func flat(v any) string {
 			i++
 			continue
 		}
-		parts = append(parts, flat(list[i]))
+		parts = append(parts, canonicalText(list[i]))
 	}
 	slices.Sort(parts)
 	return "[" + strings.Join(parts, " ") + "]"
 }
 
-// both sends the same commands to this server and a real Redis.
-type both struct{ ours, theirs *asker }
+// serverPair sends the same commands to this server and to a real Redis.
+type serverPair struct{ ours, theirs *replyClient }
 
-func newBoth(t *testing.T) both {
-	return both{theirs: newAsker(t, startRedis(t)), ours: newAsker(t, start(t, nil).addr)}
+func newServerPair(t *testing.T) serverPair {
+	return serverPair{theirs: newReplyClient(t, startRedis(t)), ours: newReplyClient(t, start(t, nil).addr)}
 }
 
-func (b both) ask(t *testing.T, command string) (ours, theirs string) {
+func (b serverPair) ask(t *testing.T, command string) (ours, theirs string) {
 	t.Helper()
 	ours, err := b.ours.ask(command)
 	if err != nil {
@@ -70,29 +70,29 @@ func (b both) ask(t *testing.T, command string) (ours, theirs string) {
 	return ours, theirs
 }
 
-// ofRedis returns the commands and subcommands that Redis 7.0 has too.
-func ofRedis() []*spec.Command {
+// commandsInRedis returns the commands and subcommands that Redis 7.0 has too.
+func commandsInRedis() []*spec.Command {
 	return slices.DeleteFunc(slices.Clone(spec.All()), func(c *spec.Command) bool {
 		return c.Since == "" || c.Since > "7.0" && !strings.HasPrefix(c.Since, "7.0")
 	})
 }
 
-// takesMore reports whether calls may have another word since Redis 7.2.
-func takesMore(c *spec.Command) bool { return c.Name == "zrank" || c.Name == "zrevrank" }
+// gainedArgument reports whether the command accepts an additional argument since Redis 7.2.
+func gainedArgument(c *spec.Command) bool { return c.Name == "zrank" || c.Name == "zrevrank" }
 
 // COMMAND INFO has the same reply for every command and subcommand as in Redis, because
 // clients use it to find keys.
 func TestCommandInfoIsThatOfRedis(t *testing.T) {
-	b := newBoth(t)
+	b := newServerPair(t)
 	compared := 0
-	for _, c := range ofRedis() {
+	for _, c := range commandsInRedis() {
 		if c.Is(spec.Hidden) {
 			continue
 		}
 		ours, theirs := b.ask(t, "COMMAND INFO "+c.Name)
 		var facts [2][]any
 		for i, text := range []string{ours, theirs} {
-			v, _ := tree(text)
+			v, _ := parseReply(text)
 			list, ok := v.([]any)[0].([]any)
 			if !ok {
 				t.Fatalf("%s: %v", c.Name, v)
@@ -100,10 +100,10 @@ func TestCommandInfoIsThatOfRedis(t *testing.T) {
 			facts[i] = list[:9] // subcommands are compared separately
 		}
 		for i, part := range []string{"name", "arity", "flags", "first key", "last key", "step", "categories", "tips", "key specifications"} {
-			if part == "arity" && takesMore(c) {
+			if part == "arity" && gainedArgument(c) {
 				continue
 			}
-			if g, w := flat(facts[0][i]), flat(facts[1][i]); g != w {
+			if g, w := canonicalText(facts[0][i]), canonicalText(facts[1][i]); g != w {
 				t.Errorf("%s of %s: %s, Redis says %s", part, c.Name, g, w)
 			}
 		}
@@ -116,7 +116,7 @@ func TestCommandInfoIsThatOfRedis(t *testing.T) {
 
 // COMMAND DOCS has the same summaries as in Redis.
 func TestCommandDocsAreThoseOfRedis(t *testing.T) {
-	r := newAsker(t, startRedis(t))
+	r := newReplyClient(t, startRedis(t))
 	text, err := r.ask("COMMAND DOCS")
 	if err != nil {
 		t.Fatal(err)
@@ -137,9 +137,9 @@ func TestCommandDocsAreThoseOfRedis(t *testing.T) {
 			}
 		}
 	}
-	v, _ := tree(text)
+	v, _ := parseReply(text)
 	read(v)
-	for _, c := range ofRedis() {
+	for _, c := range commandsInRedis() {
 		theirs := docs[c.Name]
 		if group := theirs["group"]; c.Summary != theirs["summary"] || c.Since != theirs["since"] || string(c.Group) != group && !strings.Contains(c.Name, "|") {
 			t.Errorf("%s: group %s, since %s: %s\nRedis says %v", c.Name, c.Group, c.Since, c.Summary, theirs)
@@ -149,10 +149,10 @@ func TestCommandDocsAreThoseOfRedis(t *testing.T) {
 
 // COMMAND GETKEYSANDFLAGS returns the same keys and flags as in Redis.
 func TestKeysAreThoseOfRedis(t *testing.T) {
-	b := newBoth(t)
+	b := newServerPair(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	pool := strings.Fields("a b c d 1 1 2 GET STORE STOREDIST STREAMS COUNT LIMIT BY")
-	for _, c := range ofRedis() {
+	for _, c := range commandsInRedis() {
 		if len(c.Keys) == 0 {
 			continue
 		}
@@ -160,7 +160,7 @@ func TestKeysAreThoseOfRedis(t *testing.T) {
 		for range 20 {
 			words := strings.Split(c.Name, "|")
 			length := max(c.Arity, -c.Arity)
-			if c.Arity < 0 && !takesMore(c) {
+			if c.Arity < 0 && !gainedArgument(c) {
 				length += r.IntN(5)
 			}
 			for len(words) < length {
@@ -189,7 +189,7 @@ func TestKeysAreThoseOfRedis(t *testing.T) {
 
 // Every subcommand of Redis is supported or rejected with a reason; none is unknown.
 func TestSubcommandsAreComplete(t *testing.T) {
-	theirs := newAsker(t, startRedis(t))
+	theirs := newReplyClient(t, startRedis(t))
 	for _, c := range spec.Shown() {
 		if len(c.Subs) == 0 {
 			continue
@@ -198,7 +198,7 @@ func TestSubcommandsAreComplete(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		v, _ := tree(text)
+		v, _ := parseReply(text)
 		for _, name := range v.([]any) {
 			if spec.Named(name.(string)) == nil {
 				t.Errorf("%s is not known", name)

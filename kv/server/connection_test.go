@@ -13,7 +13,7 @@ const unknownFoo = "-ERR unknown command 'foo', with args beginning with: 'a' 'b
 // exchange is the input of a client and the exact reply.
 type exchange struct{ send, want string }
 
-func run(t *testing.T, p *peer, exchanges []exchange) {
+func runExchanges(t *testing.T, p *testClient, exchanges []exchange) {
 	t.Helper()
 	for _, e := range exchanges {
 		t.Log(e.send)
@@ -23,7 +23,7 @@ func run(t *testing.T, p *peer, exchanges []exchange) {
 
 func TestConnectionCommands(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		run(t, start(t, nil).dial(), []exchange{
+		runExchanges(t, start(t, nil).dial(), []exchange{
 			{"PING", "+PONG\r\n"},
 			{"ping hello", "$5\r\nhello\r\n"},
 			{"PING a b", "-ERR wrong number of arguments for 'ping' command\r\n"},
@@ -66,14 +66,14 @@ func TestQuitCloses(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		p := start(t, nil).dial()
 		p.talk("QUIT\r\nPING", "+OK\r\n")
-		p.closed()
+		p.wantClosed()
 	})
 }
 
 func TestHello(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		p := start(t, nil).dial()
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{"HELLO 4", "-NOPROTO unsupported protocol version\r\n"},
 			{"HELLO x", "-ERR Protocol version is not an integer or out of range\r\n"},
 			{"HELLO 3 FOO", "-ERR Syntax error in HELLO option 'FOO'\r\n"},
@@ -95,7 +95,7 @@ func TestAuth(t *testing.T) {
 		const no, wrong = "-NOAUTH Authentication required.\r\n",
 			"-WRONGPASS invalid username-password pair or user is disabled.\r\n"
 		p := r.dial()
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{"PING", no},
 			{"SET k v", no},
 			{"CONFIG GET *", no},
@@ -126,8 +126,8 @@ func TestAuth(t *testing.T) {
 	})
 }
 
-// Before AUTH 10 arguments of 16 KiB are permitted, afterwards as much as in Redis, also if
-// all of it arrives at once.
+// Before AUTH, a command may have 10 arguments of 16 KiB. After AUTH, Redis's limits apply, even if
+// AUTH and the large command arrive together.
 func TestLimitsBeforeAuth(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
@@ -139,7 +139,7 @@ func TestLimitsBeforeAuth(t *testing.T) {
 			p := r.dial()
 			p.send(send)
 			p.want(want)
-			p.closed()
+			p.wantClosed()
 		}
 		p := r.dial()
 		large := strings.Repeat("x", 20_000)
@@ -154,7 +154,7 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 		r := start(t, func(c *Config) { c.Passwords.Full, c.MaxClients = []string{"sesame"}, 4 })
 		authenticated := r.dial()
 		authenticated.talk("AUTH sesame", "+OK\r\n")
-		var others []*peer
+		var others []*testClient
 		for range 20 {
 			p := r.dial()
 			p.talk("PING", "-NOAUTH Authentication required.\r\n")
@@ -166,7 +166,7 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 			p.talk("PING", "+PONG\r\n")
 		}
 		for _, p := range others {
-			p.closed()
+			p.wantClosed()
 		}
 		authenticated.talk("PING", "+PONG\r\n")
 		late := r.dial() // all four are authenticated
@@ -174,13 +174,14 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 		if st := r.Status().(Status); st.Clients != 4 || st.Rejected != 21 {
 			t.Errorf("status %+v", st)
 		}
-		// RESET logs out and does not make a connection replaceable: connection pools use it.
+		// RESET logs out, but must not let a new client displace the connection, because connection
+		// pools use RESET.
 		authenticated.talk("RESET", "+RESET\r\n")
 		r.dial().want("-ERR max number of clients reached\r\n")
 	})
 }
 
-// The memory of MULTI and WATCH is limited, also with many small commands and keys.
+// The memory of MULTI and WATCH is limited even if the commands and keys are small.
 func TestTransactionsAreBounded(t *testing.T) {
 	for name, line := range map[string]string{"MULTI": "PING\r\n", "WATCH": "WATCH k\r\n"} {
 		t.Run(name, func(t *testing.T) {
@@ -191,7 +192,7 @@ func TestTransactionsAreBounded(t *testing.T) {
 				if name == "MULTI" {
 					p.talk("MULTI", "+OK\r\n")
 				}
-				// 20,000 commands take a MiB with their overhead, but not without it.
+				// 20,000 commands exceed a MiB only if their overhead is counted.
 				go io.WriteString(p.nc, strings.Repeat(line, 20_000)) //nolint:errcheck // the server closes the connection
 				io.Copy(io.Discard, p.br)                             //nolint:errcheck // ends with the connection
 				testkit.Eventually(t, "the cut", func() bool { return r.Status().(Status).Clients == 0 })

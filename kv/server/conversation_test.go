@@ -12,9 +12,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// conversations have lines "connection: command". After each line every connection must have
-// received the same as from a real Redis. ID(x) is the ID of connection x. Connections with a
-// 3 in their name use RESP3.
+// Each of the conversations consists of lines "connection: command". After each line, every
+// connection must have received the same bytes as from a real Redis. ID(x) stands for the ID of
+// connection x. Connections with a 3 in their name use RESP3.
 var conversations = map[string]string{
 	"tracking, default mode": `
 a3: CLIENT TRACKING on
@@ -297,18 +297,18 @@ a: DBSIZE
 `,
 }
 
-// talkers are the connections of one conversation with one server.
-type talkers struct {
+// conversationClients holds the connections of one conversation with one server.
+type conversationClients struct {
 	t    *testing.T
 	addr string
-	all  map[string]*asker
+	all  map[string]*replyClient
 	ids  map[string]string
 	gone map[string]bool
 }
 
-func (k *talkers) get(name string) *asker {
+func (k *conversationClients) get(name string) *replyClient {
 	if k.all[name] == nil {
-		a := newAsker(k.t, k.addr)
+		a := newReplyClient(k.t, k.addr)
 		if strings.HasSuffix(name, "3") {
 			k.must(a, "HELLO 3")
 		}
@@ -317,7 +317,7 @@ func (k *talkers) get(name string) *asker {
 	return k.all[name]
 }
 
-func (k *talkers) must(a *asker, line string) string {
+func (k *conversationClients) must(a *replyClient, line string) string {
 	k.t.Helper()
 	got, err := a.ask(line)
 	if err != nil {
@@ -329,7 +329,7 @@ func (k *talkers) must(a *asker, line string) string {
 var idOf = regexp.MustCompile(`ID\((\w+)\)`)
 
 // say runs one line and returns what every connection has received since the previous one.
-func (k *talkers) say(line string, names []string) (received map[string]string) {
+func (k *conversationClients) say(line string, names []string) (received map[string]string) {
 	name, command, _ := strings.Cut(line, ": ")
 	command = idOf.ReplaceAllStringFunc(command, func(m string) string { return k.ids[m[3:len(m)-1]] })
 	received = map[string]string{}
@@ -339,14 +339,14 @@ func (k *talkers) say(line string, names []string) (received map[string]string) 
 	return received
 }
 
-// receive adds to received what has arrived since.
-func (k *talkers) receive(names []string, received map[string]string) {
+// receive adds to received whatever has arrived on the connections in the meantime.
+func (k *conversationClients) receive(names []string, received map[string]string) {
 	for _, n := range names {
 		k.ask(n, "", received) // only the marker
 	}
 }
 
-func (k *talkers) ask(name, command string, received map[string]string) {
+func (k *conversationClients) ask(name, command string, received map[string]string) {
 	if k.gone[name] {
 		return
 	}
@@ -358,8 +358,8 @@ func (k *talkers) ask(name, command string, received map[string]string) {
 	received[name] += got
 }
 
-// describe returns what was received, without the IDs of connections, which differ.
-func (k *talkers) describe(line string, names []string, received map[string]string) string {
+// describe formats what was received, without the IDs of connections, which differ between servers.
+func (k *conversationClients) describe(line string, names []string, received map[string]string) string {
 	var b strings.Builder
 	for _, n := range names {
 		if received[n] != "" {
@@ -390,10 +390,10 @@ func allConversations() map[string]string {
 	return all
 }
 
-// playConversation is the player of conversations. Each line is a step.
+// playConversation plays one of the conversations. Each line is a step.
 func playConversation(t *testing.T, addr, script string, want transcript) (steps transcript) {
-	k := &talkers{t: t, addr: addr, all: map[string]*asker{}, ids: map[string]string{}, gone: map[string]bool{}}
-	k.must(newAsker(t, addr), "FLUSHALL")
+	k := &conversationClients{t: t, addr: addr, all: map[string]*replyClient{}, ids: map[string]string{}, gone: map[string]bool{}}
+	k.must(newReplyClient(t, addr), "FLUSHALL")
 	var names []string // of the connections, in order
 	lines := strings.Split(strings.TrimSpace(script), "\n")
 	for _, line := range lines {

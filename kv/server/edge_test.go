@@ -10,8 +10,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// EXEC fails after an error while queueing, also if WATCH or MULTI follow, whose errors do not
-// end the transaction.
+// EXEC fails after an error during queuing. A later WATCH or MULTI, whose own error does not abort
+// a transaction, must not clear that state.
 func TestErrorsInTransactionsAreKept(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		for _, next := range []string{
@@ -20,7 +20,7 @@ func TestErrorsInTransactionsAreKept(t *testing.T) {
 		} {
 			call, refused, _ := strings.Cut(next, "\r\n")
 			p := start(t, nil).dial()
-			run(t, p, []exchange{
+			runExchanges(t, p, []exchange{
 				{"MULTI", "+OK\r\n"},
 				{"SET k 1", "+QUEUED\r\n"},
 				{"SET k", "-ERR wrong number of arguments for 'set' command\r\n"},
@@ -45,7 +45,7 @@ func TestUnwatchFreesMemory(t *testing.T) {
 			_, _ = p.nc.Write([]byte(strings.Repeat("WATCH "+strings.Repeat("k", 1000)+"\r\nUNWATCH\r\n", rounds)))
 		}()
 		p.want(strings.Repeat("+OK\r\n", 2*rounds))
-		run(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"UNWATCH", "+QUEUED\r\n"}, {"PING", "+QUEUED\r\n"}, {"EXEC", "*2\r\n+OK\r\n+PONG\r\n"}})
+		runExchanges(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"UNWATCH", "+QUEUED\r\n"}, {"PING", "+QUEUED\r\n"}, {"EXEC", "*2\r\n+OK\r\n+PONG\r\n"}})
 	})
 }
 
@@ -55,7 +55,7 @@ func TestClientKillWithEmptyAddress(t *testing.T) {
 		r := start(t, nil)
 		p, other := r.dial(), r.dial()
 		other.talk("PING", "+PONG\r\n")
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{`CLIENT KILL ""`, "-ERR No such client\r\n"},
 			{`CLIENT KILL ADDR ""`, ":0\r\n"},
 			{`CLIENT KILL LADDR "" SKIPME no`, ":0\r\n"},
@@ -75,8 +75,8 @@ func (d *deadlines) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-// The idle timeout does not apply to clients with subscriptions or MONITOR, and ends with the
-// setting.
+// The idle timeout does not apply to clients with subscriptions or MONITOR, and stops applying when
+// the setting is cleared.
 func TestIdleTimeoutIsRemoved(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		r := start(t, nil)
@@ -104,30 +104,29 @@ func TestIdleTimeoutIsRemoved(t *testing.T) {
 		}
 		c.subs.Subscribe(0, [][]byte{[]byte("news")})
 		defer c.close()
-		defer far.Close() // first: it reads nothing
+		defer far.Close() // closed first, because it reads nothing
 		if idle(60) {
 			t.Error("a subscriber is cut off at the time that it had before")
 		}
 	})
 }
 
-// CLIENT PAUSE delays transactions, also those with commands that the server handles itself.
+// CLIENT PAUSE delays transactions, including those with commands that the server handles itself.
 func TestPauseHoldsMixedTransactions(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
 		p, other := r.dial(), r.dial()
-		run(t, other, []exchange{{"MULTI", "+OK\r\n"}, {"SET k v", "+QUEUED\r\n"}, {"CLIENT GETNAME", "+QUEUED\r\n"}})
+		runExchanges(t, other, []exchange{{"MULTI", "+OK\r\n"}, {"SET k v", "+QUEUED\r\n"}, {"CLIENT GETNAME", "+QUEUED\r\n"}})
 		p.talk("CLIENT PAUSE 600000 WRITE", "+OK\r\n")
 		other.send("EXEC\r\n")
 		r.awaitBlocked(1)
-		other.silent()
+		other.wantSilence()
 		p.talk("CLIENT UNPAUSE", "+OK\r\n")
 		other.want("*2\r\n+OK\r\n$-1\r\n")
 	})
 }
 
-// The place of a client with a waiting command is free after the client has disconnected or
-// was killed.
+// A blocked client no longer counts against maxclients after it has disconnected or was killed.
 func TestWaitEndsWithItsClient(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
@@ -136,9 +135,9 @@ func TestWaitEndsWithItsClient(t *testing.T) {
 			return 0
 		}
 		p := r.dial()
-		for name, end := range map[string]func(waiting *peer){
-			"gone":   func(w *peer) { w.nc.Close() },
-			"killed": func(*peer) { p.talk("CLIENT KILL TYPE normal", ":1\r\n") },
+		for name, end := range map[string]func(waiting *testClient){
+			"gone":   func(w *testClient) { w.nc.Close() },
+			"killed": func(*testClient) { p.talk("CLIENT KILL TYPE normal", ":1\r\n") },
 		} {
 			w := r.dial()
 			w.send("WAIT 1 0\r\n")

@@ -24,37 +24,38 @@ import (
 	"pingd/kv/replica/consistency"
 )
 
-// Event loops need real sockets, so only the e2e tier has them. Clients join a loop at once, and again
-// after each command that makes them leave it.
+// Event loops need real sockets, so only the e2e tier uses them. There, connections join a loop
+// immediately, and again after each command that makes them leave it.
 var loops = flag.Int("server.loops", 1, "number of event loops with the build tag e2e; -1: none")
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// loneStore is a Store of one node, with an engine and without a log.
-type loneStore struct {
-	mu      sync.Mutex // serializes Do as the log would
-	engine  *engine.Engine
-	deliver func(channel, payload []byte) int64
-	follows atomic.Bool // is not the leader
-	yields  atomic.Bool // leaves the leadership to others
-	older   uint8       // the first level that another node does not know; 0 = none
+// singleNodeStore is a Store that consists of an engine without a log.
+type singleNodeStore struct {
+	mu           sync.Mutex // serializes Do as the log would
+	engine       *engine.Engine
+	deliver      func(channel, payload []byte) int64
+	isFollower   atomic.Bool // the node claims not to be the leader
+	yields       atomic.Bool // the latest argument of Yield
+	lackingLevel uint8       // the first log format version that another node lacks; 0 = none
 
-	snapshot  string // ID of the latest one
-	state     string // of Status
+	snapshot  string // ID of the latest snapshot
+	state     string // the state that Status reports
 	changed   chan replica.Status
-	watched   chan struct{}                                          // closed when the server calls Changes
-	shortened atomic.Int64                                           // calls of ShortenLog
-	dos       atomic.Int64                                           // calls of Do
-	wait      func(ctx context.Context) int                          // unless nil, replaces WaitReplicas
-	before    func(ctx context.Context, cmds []engine.Command) error // unless nil, runs before each Do, which fails with its error
+	watched   chan struct{}                 // closed when the server calls Changes
+	shortened atomic.Int64                  // calls of ShortenLog
+	doCalls   atomic.Int64                  // calls of Do
+	wait      func(ctx context.Context) int // if set, replaces WaitReplicas
+	// if set, runs before each Do, and its error makes Do fail
+	before func(ctx context.Context, cmds []engine.Command) error
 }
 
-func newLoneStore() *loneStore {
-	return &loneStore{engine: engine.New(engine.Options{}), changed: make(chan replica.Status, 1), watched: make(chan struct{})}
+func newSingleNodeStore() *singleNodeStore {
+	return &singleNodeStore{engine: engine.New(engine.Options{}), changed: make(chan replica.Status, 1), watched: make(chan struct{})}
 }
 
-func (s *loneStore) Do(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
-	s.dos.Add(1)
+func (s *singleNodeStore) Do(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
+	s.doCalls.Add(1)
 	if s.before != nil {
 		if err := s.before(ctx, cmds); err != nil {
 			return err
@@ -64,8 +65,8 @@ func (s *loneStore) Do(ctx context.Context, cmds []engine.Command, out *engine.R
 	defer s.mu.Unlock()
 	now := time.Now()
 	stamp := engine.Stamp{UnixMilli: now.UnixMilli(), Seed: uint64(now.UnixNano())}
-	if reads(cmds) {
-		s.engine.Apply(stamp, nil, &engine.Replies{}) // keys expire by log entries
+	if allReads(cmds) {
+		s.engine.Apply(stamp, nil, &engine.Replies{}) // keys expire only when an entry is applied
 		s.engine.Read(now.UnixMilli(), cmds, out)
 		return nil
 	}
@@ -73,17 +74,17 @@ func (s *loneStore) Do(ctx context.Context, cmds []engine.Command, out *engine.R
 	return nil
 }
 
-func (s *loneStore) Start(ctx context.Context, list []*replica.Request) {
+func (s *singleNodeStore) Start(ctx context.Context, list []*replica.Request) {
 	for _, q := range list {
 		go q.Run(func() error { return s.Do(ctx, q.Cmds, &q.Replies) })
 	}
 }
 
-// reads reports whether no command writes.
-func reads(cmds []engine.Command) bool {
+// allReads reports whether none of the commands writes.
+func allReads(cmds []engine.Command) bool {
 	for i := range cmds {
 		if c := &cmds[i]; c.Txn != nil {
-			if !reads(c.Txn.Cmds) {
+			if !allReads(c.Txn.Cmds) {
 				return false
 			}
 		} else if cmd := c.Resolve(); cmd != nil && cmd.Writes() {
@@ -93,21 +94,23 @@ func reads(cmds []engine.Command) bool {
 	return true
 }
 
-func (s *loneStore) ReadLocal(cmds []engine.Command, out *engine.Replies) error {
+func (s *singleNodeStore) ReadLocal(cmds []engine.Command, out *engine.Replies) error {
 	s.engine.Read(time.Now().UnixMilli(), cmds, out)
 	return nil
 }
 
-func (s *loneStore) Lacks(level uint8) bool { return s.older != 0 && level >= s.older }
+func (s *singleNodeStore) Lacks(level uint8) bool {
+	return s.lackingLevel != 0 && level >= s.lackingLevel
+}
 
-func (s *loneStore) Engine() *engine.Engine { return s.engine }
+func (s *singleNodeStore) Engine() *engine.Engine { return s.engine }
 
-func (s *loneStore) Publish(_ context.Context, channel, payload []byte) (int64, error) {
+func (s *singleNodeStore) Publish(_ context.Context, channel, payload []byte) (int64, error) {
 	return s.deliver(channel, payload), nil
 }
-func (s *loneStore) OnPublish(fn func(channel, payload []byte) int64) { s.deliver = fn }
+func (s *singleNodeStore) OnPublish(fn func(channel, payload []byte) int64) { s.deliver = fn }
 
-func (s *loneStore) Backup(context.Context, bool) (replica.Point, io.ReadCloser, error) {
+func (s *singleNodeStore) Backup(context.Context, bool) (replica.Point, io.ReadCloser, error) {
 	snap := s.engine.Snapshot()
 	defer snap.Close()
 	var buf bytes.Buffer
@@ -115,16 +118,16 @@ func (s *loneStore) Backup(context.Context, bool) (replica.Point, io.ReadCloser,
 	return replica.Point{Node: "n1", Index: 7}, io.NopCloser(&buf), err
 }
 
-func (s *loneStore) IsLeader() bool { return !s.follows.Load() }
+func (s *singleNodeStore) IsLeader() bool { return !s.isFollower.Load() }
 
-func (s *loneStore) Members() []replica.Member {
+func (s *singleNodeStore) Members() []replica.Member {
 	return []replica.Member{
-		{Name: "n1", Redis: "127.0.0.1:7001", Voter: true, Leader: !s.follows.Load(), Alive: true},
-		{Name: "n2", Redis: "127.0.0.1:7002", Voter: true, Leader: s.follows.Load(), Alive: true},
+		{Name: "n1", Redis: "127.0.0.1:7001", Voter: true, Leader: !s.isFollower.Load(), Alive: true},
+		{Name: "n2", Redis: "127.0.0.1:7002", Voter: true, Leader: s.isFollower.Load(), Alive: true},
 	}
 }
 
-func (s *loneStore) Leader() (replica.Member, bool) {
+func (s *singleNodeStore) Leader() (replica.Member, bool) {
 	for _, m := range s.Members() {
 		if m.Leader {
 			return m, true
@@ -133,11 +136,11 @@ func (s *loneStore) Leader() (replica.Member, bool) {
 	return replica.Member{}, false
 }
 
-func (s *loneStore) Status() replica.Status {
+func (s *singleNodeStore) Status() replica.Status {
 	return replica.Status{SnapshotID: s.snapshot, State: s.state}
 }
 
-func (s *loneStore) Changes(ctx context.Context) <-chan replica.Status {
+func (s *singleNodeStore) Changes(ctx context.Context) <-chan replica.Status {
 	close(s.watched)
 	ch := make(chan replica.Status)
 	go func() {
@@ -157,56 +160,56 @@ func (s *loneStore) Changes(ctx context.Context) <-chan replica.Status {
 	return ch
 }
 
-func (s *loneStore) Yield(yields bool) { s.yields.Store(yields) }
+func (s *singleNodeStore) Yield(yields bool) { s.yields.Store(yields) }
 
-func (s *loneStore) ShortenLog() { s.shortened.Add(1) }
+func (s *singleNodeStore) ShortenLog() { s.shortened.Add(1) }
 
-func (s *loneStore) Compare(context.Context) (*consistency.Report, error) {
+func (s *singleNodeStore) Compare(context.Context) (*consistency.Report, error) {
 	return nil, consistency.ErrNoLeader
 }
 
-func (s *loneStore) Transfer(context.Context, string) error { return nil }
+func (s *singleNodeStore) Transfer(context.Context, string) error { return nil }
 
-func (s *loneStore) Remove(_ context.Context, name string) error {
+func (s *singleNodeStore) Remove(_ context.Context, name string) error {
 	if name != "n2" {
 		return errors.New("ERR no such node " + name)
 	}
 	return nil
 }
-func (s *loneStore) Peer() []byte { return []byte(`{"name":"n1"}`) }
-func (s *loneStore) WaitReplicas(ctx context.Context, n int) int {
+func (s *singleNodeStore) Peer() []byte { return []byte(`{"name":"n1"}`) }
+func (s *singleNodeStore) WaitReplicas(ctx context.Context, n int) int {
 	if s.wait != nil && n > 0 {
 		return s.wait(ctx)
 	}
 	return min(n, 1)
 }
 
-func (s *loneStore) SetServer(replica.ServerHooks) {}
-func (s *loneStore) AskLeader([]byte, func([]byte, error)) error {
+func (s *singleNodeStore) SetServer(replica.ServerHooks) {}
+func (s *singleNodeStore) AskLeader([]byte, func([]byte, error)) error {
 	return replica.ErrNoLeader
 }
 
 // stepDown makes the store a follower and notifies the server.
-func (s *loneStore) stepDown() {
-	<-s.watched // the server has noted its first role
-	s.follows.Store(true)
+func (s *singleNodeStore) stepDown() {
+	<-s.watched // the server has seen its initial role
+	s.isFollower.Store(true)
 	s.changed <- replica.Status{}
 }
 
-// running is a server under test.
-type running struct {
+// testServer is a running server under test.
+type testServer struct {
 	*Server
 	t     testing.TB
-	store *loneStore
+	store *singleNodeStore
 	addr  string
 	stop  func() // ends Run and waits for it
 }
 
 // start runs a server on a free port until the test ends.
-func start(t testing.TB, change func(*Config)) *running {
+func start(t testing.TB, change func(*Config)) *testServer {
 	t.Helper()
 	l := testkit.Listen(t)
-	store := newLoneStore()
+	store := newSingleNodeStore()
 	cfg := Config{Listener: l, Store: store, Name: "n1", loops: *loops, passesToJoin: -1}
 	if testkit.Simulated(t) {
 		cfg.dialSource = testkit.Dialer(t).DialContext
@@ -232,32 +235,32 @@ func start(t testing.TB, change func(*Config)) *running {
 	}
 	t.Cleanup(stop)
 	settle(t)
-	return &running{Server: s, t: t, store: store, addr: l.Addr().String(), stop: stop}
+	return &testServer{Server: s, t: t, store: store, addr: l.Addr().String(), stop: stop}
 }
 
-// peer is a client's connection whose replies are compared byte by byte.
-type peer struct {
+// testClient is a connection whose replies are compared byte by byte.
+type testClient struct {
 	t  testing.TB
 	nc net.Conn
 	br *bufio.Reader
 }
 
-func (r *running) dial() *peer {
+func (r *testServer) dial() *testClient {
 	r.t.Helper()
 	nc := testkit.Dial(r.t, r.addr)
 	nc.SetDeadline(time.Now().Add(testkit.Patience))
-	return &peer{t: r.t, nc: nc, br: bufio.NewReader(nc)}
+	return &testClient{t: r.t, nc: nc, br: bufio.NewReader(nc)}
 }
 
-func (p *peer) send(s string) {
+func (p *testClient) send(s string) {
 	p.t.Helper()
 	if _, err := io.WriteString(p.nc, s); err != nil {
 		p.t.Fatal(err)
 	}
 }
 
-// want reads the expected bytes.
-func (p *peer) want(s string) {
+// want expects the server to send exactly s next.
+func (p *testClient) want(s string) {
 	p.t.Helper()
 	b := make([]byte, len(s))
 	n, err := io.ReadFull(p.br, b)
@@ -269,14 +272,14 @@ func (p *peer) want(s string) {
 }
 
 // talk sends s and expects reply.
-func (p *peer) talk(s, reply string) {
+func (p *testClient) talk(s, reply string) {
 	p.t.Helper()
 	p.send(s + "\r\n")
 	p.want(reply)
 }
 
-// closed expects the server to close the connection without another byte.
-func (p *peer) closed() {
+// wantClosed expects the server to close the connection without another byte.
+func (p *testClient) wantClosed() {
 	p.t.Helper()
 	if b, err := p.br.ReadByte(); err == nil {
 		p.t.Fatalf("still open, got %q", b)
@@ -285,8 +288,8 @@ func (p *peer) closed() {
 	}
 }
 
-// silent expects the server to send nothing for a moment. Only fake time makes this check certain.
-func (p *peer) silent() {
+// wantSilence expects the server to send nothing for a moment. Only fake time makes this check certain.
+func (p *testClient) wantSilence() {
 	p.t.Helper()
 	p.nc.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
 	if b, err := p.br.Peek(1); !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -296,7 +299,7 @@ func (p *peer) silent() {
 }
 
 // awaitBlocked waits until n clients are blocked.
-func (r *running) awaitBlocked(n int) {
+func (r *testServer) awaitBlocked(n int) {
 	r.t.Helper()
 	settle(r.t)
 	testkit.Eventually(r.t, fmt.Sprintf("%d blocked clients", n), func() bool { return r.stats.blocked.Load() == int64(n) })
@@ -318,7 +321,7 @@ func wantElapsed(t testing.TB, began time.Time, want time.Duration) {
 }
 
 // wantDisconnectAfter checks that the server drops one client after exactly d of fake time.
-func (r *running) wantDisconnectAfter(d time.Duration) {
+func (r *testServer) wantDisconnectAfter(d time.Duration) {
 	r.t.Helper()
 	synctest.Wait()
 	clients := r.clients.Count()

@@ -31,7 +31,7 @@ func (c fakeCluster) Leader() (replica.Member, bool) {
 	return replica.Member{}, false
 }
 
-func facts(c fakeCluster) *infoData {
+func newInfoData(c fakeCluster) *infoData {
 	var times histogram
 	for range 99 {
 		times.record(20 * time.Microsecond)
@@ -61,7 +61,7 @@ func TestInfoReplication(t *testing.T) {
 		{fakeCluster{nil, false, members}, "role:slave\r\nmaster_host:h1\r\nmaster_port:1\r\nmaster_link_status:up\r\n"},
 		{fakeCluster{nil, false, nil}, "role:slave\r\nmaster_host:\r\nmaster_port:\r\nmaster_link_status:down\r\n"},
 	} {
-		got := facts(c.cluster).render([][]byte{[]byte("Replication")})
+		got := newInfoData(c.cluster).render([][]byte{[]byte("Replication")})
 		if !strings.HasPrefix(got, "# Replication\r\n"+c.want) || !strings.Contains(got, "\r\nmaster_repl_offset:42\r\n") {
 			t.Errorf("got %s\nwant %s", got, c.want)
 		}
@@ -69,7 +69,7 @@ func TestInfoReplication(t *testing.T) {
 }
 
 func TestInfoSections(t *testing.T) {
-	f := facts(fakeCluster{})
+	f := newInfoData(fakeCluster{})
 	for ask, want := range map[string]string{
 		"":                  "Server Clients Memory Persistence Stats Replication CPU Modules Errorstats Cluster Raft Keyspace",
 		"default":           "Server Clients Memory Persistence Stats Replication CPU Modules Errorstats Cluster Raft Keyspace",
@@ -116,14 +116,14 @@ func TestErrorCodesAreLimited(t *testing.T) {
 
 func TestInfoCommandstats(t *testing.T) {
 	want := "# Commandstats\r\ncmdstat_get:calls=3,usec=30,usec_per_call=10.00,rejected_calls=2,failed_calls=1\r\n"
-	if got := facts(fakeCluster{}).render([][]byte{[]byte("commandstats")}); got != want {
+	if got := newInfoData(fakeCluster{}).render([][]byte{[]byte("commandstats")}); got != want {
 		t.Errorf("got %q\nwant %q", got, want)
 	}
 }
 
 func TestInfoLatencystats(t *testing.T) {
 	want := "# Latencystats\r\nlatency_percentiles_usec_get:p50=20.000,p99.9=5120.000\r\n"
-	if got := facts(fakeCluster{}).render([][]byte{[]byte("latencystats")}); got != want {
+	if got := newInfoData(fakeCluster{}).render([][]byte{[]byte("latencystats")}); got != want {
 		t.Errorf("got %q\nwant %q", got, want)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"pingd/kv/engine"
 )
 
-// Clients that send large commands in part must not fill the memory, and all that go on with
-// them succeed.
+// Partly sent large commands must not fill the memory, and every client that keeps sending must
+// succeed.
 func TestPartialCommandsAreBounded(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		const size, limit = 6 << 20, 8 << 20
@@ -65,8 +65,8 @@ func TestPartialCommandsAreBounded(t *testing.T) {
 	})
 }
 
-// A write that is too large for the log is refused before its bytes have come. The client may send
-// them all the same, and goes on.
+// A write that is too large for the log is refused as soon as its length is known. The client may
+// still send the bytes, and can then continue to use the connection.
 func TestLargeWriteIsRefusedAtItsLength(t *testing.T) {
 	if testing.Short() {
 		t.Skip("sends tens of megabytes")
@@ -98,7 +98,8 @@ func TestLargeWriteIsRefusedAtItsLength(t *testing.T) {
 		if n := r.input.held.Load(); n != 0 {
 			t.Errorf("%d bytes are held", n)
 		}
-		// The sum of the arguments counts, a transaction fails, and other commands have other limits.
+		// The limit applies to the sum of the arguments. It aborts a transaction, and does not
+		// apply to commands that do not write.
 		half := strings.Repeat("y", 9<<20)
 		p.send("MULTI\r\n*5\r\n$4\r\nMSET\r\n$1\r\na\r\n$9437184\r\n" + half + "\r\n$1\r\nb\r\n$9437184\r\n" + half + "\r\nEXEC\r\nEXISTS a b k\r\n")
 		p.want("+OK\r\n" + refused + "-EXECABORT Transaction discarded because of previous errors.\r\n:0\r\n")
@@ -106,7 +107,8 @@ func TestLargeWriteIsRefusedAtItsLength(t *testing.T) {
 	})
 }
 
-// A client that sends all of an invalid command before it reads gets the error, and no reset.
+// A client that sends a complete invalid command before it reads gets the error reply, not a
+// connection reset.
 func TestProtocolErrorArrives(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		r := start(t, nil)
@@ -116,6 +118,6 @@ func TestProtocolErrorArrives(t *testing.T) {
 			t.Errorf("while it sends: %v", err)
 		}
 		p.want("-ERR Protocol error: invalid bulk length\r\n")
-		p.closed()
+		p.wantClosed()
 	})
 }

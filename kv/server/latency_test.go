@@ -7,8 +7,8 @@ import (
 	"pingd/kv/resp"
 )
 
-// out returns what a handler replies.
-func out(f func(*resp.Writer)) string {
+// captureReply returns the reply of a handler.
+func captureReply(f func(*resp.Writer)) string {
 	w := &resp.Writer{Proto: 2}
 	f(w)
 	return string(w.Out)
@@ -25,7 +25,7 @@ func TestLatencyMonitor(t *testing.T) {
 	var m latencyMonitor
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
 	m.record("command", at(1), time.Hour) // off
-	if got := out(m.replyLatest); got != "*0\r\n" {
+	if got := captureReply(m.replyLatest); got != "*0\r\n" {
 		t.Errorf("off: %q", got)
 	}
 	m.setThreshold(10)
@@ -34,11 +34,11 @@ func TestLatencyMonitor(t *testing.T) {
 	m.record("command", at(2), 20*time.Millisecond) // the worst of each second is kept
 	m.record("command", at(3), 11*time.Millisecond)
 	m.record("fast-command", at(4), 10*time.Millisecond)
-	if got, want := out(m.replyLatest), "*2\r\n*4\r\n$7\r\ncommand\r\n:3\r\n:11\r\n:30\r\n*4\r\n$12\r\nfast-command\r\n:4\r\n:10\r\n:10\r\n"; got != want {
+	if got, want := captureReply(m.replyLatest), "*2\r\n*4\r\n$7\r\ncommand\r\n:3\r\n:11\r\n:30\r\n*4\r\n$12\r\nfast-command\r\n:4\r\n:10\r\n:10\r\n"; got != want {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 	history := func(event string) string {
-		return out(func(w *resp.Writer) { m.replyHistory(w, call("LATENCY", "HISTORY", event)) })
+		return captureReply(func(w *resp.Writer) { m.replyHistory(w, call("LATENCY", "HISTORY", event)) })
 	}
 	if got := history("command"); got != "*2\r\n*2\r\n:2\r\n:30\r\n*2\r\n:3\r\n:11\r\n" {
 		t.Errorf("history %q", got)
@@ -53,7 +53,7 @@ func TestLatencyMonitor(t *testing.T) {
 		t.Errorf("%d samples are kept", n)
 	}
 	reset := func(words ...string) string {
-		return out(func(w *resp.Writer) { m.replyReset(w, call(append([]string{"LATENCY", "RESET"}, words...)...)) })
+		return captureReply(func(w *resp.Writer) { m.replyReset(w, call(append([]string{"LATENCY", "RESET"}, words...)...)) })
 	}
 	if got := reset("none", "command"); got != ":1\r\n" || history("command") != "*0\r\n" {
 		t.Errorf("reset of one: %q", got)
@@ -69,7 +69,7 @@ func TestHistogram(t *testing.T) {
 		h.record(us * time.Microsecond)
 	}
 	h.record(100 * time.Hour)
-	got := out(func(w *resp.Writer) { replyHistograms(w, []namedHistogram{{"get", &h}, {"set", &unused}}) })
+	got := captureReply(func(w *resp.Writer) { replyHistograms(w, []namedHistogram{{"get", &h}, {"set", &unused}}) })
 	want := "*2\r\n$3\r\nget\r\n*4\r\n$5\r\ncalls\r\n:10\r\n$14\r\nhistogram_usec\r\n*14\r\n" +
 		":1\r\n:2\r\n:2\r\n:3\r\n:4\r\n:5\r\n:8\r\n:6\r\n:1024\r\n:8\r\n:2048\r\n:9\r\n:2147483648\r\n:10\r\n"
 	if got != want {
@@ -80,7 +80,7 @@ func TestHistogram(t *testing.T) {
 	}
 }
 
-// Each time is in a bucket whose bound is at most an eighth greater.
+// The upper bound of a duration's bucket exceeds the duration by at most an eighth.
 func TestHistogramBuckets(t *testing.T) {
 	last := 0
 	for us := int64(1); us < 1<<30; us += 1 + us/50 {

@@ -42,25 +42,25 @@ func TestFollowerWrites(t *testing.T) {
 		t.Run("mode "+string(c.mode), func(t *testing.T) {
 			testkit.InBothTiers(t, func(t *testing.T) {
 				r := start(t, func(cfg *Config) { cfg.FollowerWrites = c.mode })
-				r.store.follows.Store(true)
+				r.store.isFollower.Store(true)
 				p := r.dial()
-				run(t, p, c.talks)
+				runExchanges(t, p, c.talks)
 				want := map[WritePolicy]string{ForwardWrites: "slave_read_only:0\r\n"}[c.mode]
 				if want == "" {
 					want = "slave_read_only:1\r\n"
 				}
 				p.send("INFO replication\r\n")
-				if got := p.text(); !strings.Contains(got, "role:slave\r\n") || !strings.Contains(got, want) {
+				if got := p.readBulk(); !strings.Contains(got, "role:slave\r\n") || !strings.Contains(got, want) {
 					t.Errorf("INFO lacks %q:\n%s", want, got)
 				}
 				// As the leader it accepts writes.
-				r.store.follows.Store(false)
-				run(t, p, []exchange{{"SET k 5", "+OK\r\n"}, {"GET k", "$1\r\n5\r\n"}})
+				r.store.isFollower.Store(false)
+				runExchanges(t, p, []exchange{{"SET k 5", "+OK\r\n"}, {"GET k", "$1\r\n5\r\n"}})
 				// A transaction that began while it was the leader fails too.
-				run(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"SET k 6", "+QUEUED\r\n"}})
-				r.store.follows.Store(true)
+				runExchanges(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"SET k 6", "+QUEUED\r\n"}})
+				r.store.isFollower.Store(true)
 				if c.mode == ReplyReadOnly {
-					run(t, p, []exchange{
+					runExchanges(t, p, []exchange{
 						{"EXEC", "-EXECABORT Transaction discarded because of: READONLY You can't write against a read only replica.\r\n"},
 						{"GET k", "$1\r\n5\r\n"},
 					})
@@ -70,7 +70,8 @@ func TestFollowerWrites(t *testing.T) {
 	}
 }
 
-// A node that loses leadership closes idle connections at once, others after their replies.
+// A node that loses leadership closes idle connections immediately, and busy connections after
+// their replies.
 func TestLosingLeadershipClosesConnections(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
@@ -86,11 +87,11 @@ func TestLosingLeadershipClosesConnections(t *testing.T) {
 		busy.send("SET k 1\r\n")
 		<-entered
 		r.store.stepDown()
-		idle.closed()
-		sub.closed()
+		idle.wantClosed()
+		sub.wantClosed()
 		close(leave) // running commands get their replies first
 		busy.want("+OK\r\n")
-		busy.closed()
+		busy.wantClosed()
 	})
 }
 
@@ -98,7 +99,7 @@ func TestLosingLeadershipClosesConnections(t *testing.T) {
 // have cached.
 func TestTrackingAfterLeaderChange(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, func(c *Config) { c.Store.(*loneStore).follows.Store(true) })
+		r := start(t, func(c *Config) { c.Store.(*singleNodeStore).isFollower.Store(true) })
 		p := r.dial()
 		p.send("HELLO 3\r\nCLIENT TRACKING on\r\nGET k\r\n")
 		for line := ""; line != "_\r\n"; {
@@ -152,11 +153,11 @@ func TestTrackingTableLimit(t *testing.T) {
 			p.talk(fmt.Sprintf("GET k%d", i), "$-1\r\n")
 		}
 		p.send("INFO stats\r\n")
-		if got := p.text(); !strings.Contains(got, "tracking_total_keys:10\r\ntracking_total_items:10\r\n") {
+		if got := p.readBulk(); !strings.Contains(got, "tracking_total_keys:10\r\ntracking_total_items:10\r\n") {
 			t.Error(got)
 		}
 		p.send("INFO clients\r\n")
-		if got := p.text(); !strings.Contains(got, "tracking_clients:1\r\n") {
+		if got := p.readBulk(); !strings.Contains(got, "tracking_clients:1\r\n") {
 			t.Error(got)
 		}
 		p.nc.Close()
@@ -176,11 +177,11 @@ func TestUnblock(t *testing.T) {
 			p.want("$6\r\nbefore\r\n") // WAIT does not delay earlier replies
 			r.awaitBlocked(1)
 			other.send("CLIENT LIST ID 1\r\n")
-			if got := other.text(); !strings.Contains(got, " flags=b ") {
+			if got := other.readBulk(); !strings.Contains(got, " flags=b ") {
 				t.Error(got)
 			}
 			other.send("INFO clients\r\n")
-			if got := other.text(); !strings.Contains(got, "blocked_clients:1\r\n") {
+			if got := other.readBulk(); !strings.Contains(got, "blocked_clients:1\r\n") {
 				t.Error(got)
 			}
 			other.talk("CLIENT UNBLOCK 1"+how, ":1\r\n")

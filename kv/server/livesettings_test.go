@@ -11,7 +11,7 @@ import (
 	"pingd/kv/server/settings"
 )
 
-// CONFIG SET says OK only to what the server applies, or to what changes nothing that anybody sees.
+// CONFIG SET accepts only settings that the server applies or that have no observable effect.
 func TestEffectiveSettingsAreApplied(t *testing.T) {
 	if got, want := slices.Sorted(maps.Keys(settingAppliers)), settings.Effective(); !slices.Equal(got, want) {
 		t.Errorf("applied %v\nwant    %v", got, want)
@@ -76,16 +76,16 @@ func TestPriority(t *testing.T) {
 
 func TestWritesWaitForReplicas(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil) // with one other node, which answers
+		r := start(t, nil) // with one follower, which is responding
 		p := r.dial()
 		const refused = "-NOREPLICAS Not enough good replicas to write.\r\n"
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{"CONFIG SET min-replicas-to-write 1", "+OK\r\n"},
 			{"SET k v", "+OK\r\n"},
 			{"CONFIG SET min-replicas-to-write 2", "+OK\r\n"},
 		})
-		r.replicas.checkedAt.Store(0) // the number is counted again
-		run(t, p, []exchange{
+		r.replicas.checkedAt.Store(0) // force a new count
+		runExchanges(t, p, []exchange{
 			{"SET k w", refused},
 			{"GET k", "$1\r\nv\r\n"},
 			{`EVAL "return redis.call('set', 'k', 'w')" 0`, refused},
@@ -103,7 +103,7 @@ func TestWritesWaitForReplicas(t *testing.T) {
 
 func TestLatencyTrackingIsSet(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		run(t, start(t, nil).dial(), []exchange{
+		runExchanges(t, start(t, nil).dial(), []exchange{
 			{"PING", "+PONG\r\n"},
 			{"CONFIG SET latency-tracking no", "+OK\r\n"},
 			{"LATENCY HISTOGRAM ping", "*0\r\n"},

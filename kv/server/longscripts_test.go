@@ -28,7 +28,7 @@ func (o holdingObserver) Working(started *engine.ScriptRun, mayEnd bool) (end bo
 }
 
 // holdLongScripts installs a holdingObserver. Call it before the first script.
-func (r *running) holdLongScripts() {
+func (r *testServer) holdLongScripts() {
 	r.store.engine.ObserveScripts(holdingObserver{scriptObserver{r.Server}, r.t.Context()})
 }
 
@@ -37,7 +37,7 @@ func TestLongScripts(t *testing.T) {
 		r := start(t, nil)
 		r.holdLongScripts()
 		p, other := r.dial(), r.dial()
-		run(t, other, []exchange{
+		runExchanges(t, other, []exchange{
 			{"SCRIPT KILL", "-" + msgNotBusy + "\r\n"},
 			{"CONFIG SET lua-time-limit 1", "+OK\r\n"},
 			{"MULTI", "+OK\r\n"},
@@ -45,7 +45,7 @@ func TestLongScripts(t *testing.T) {
 		})
 		p.send("EVAL \"while true do end\" 0\r\n")
 		testkit.Eventually(t, "the script to be slow", r.scriptIsBusy)
-		run(t, other, []exchange{
+		runExchanges(t, other, []exchange{
 			{"EXEC", "-EXECABORT Transaction discarded because of: " + msgBusy + "\r\n"},
 			{"PING", "-" + msgBusy + "\r\n"},
 			{"SCRIPT KILL", "+OK\r\n"},
@@ -62,7 +62,7 @@ func TestLongFunctions(t *testing.T) {
 		r.holdLongScripts()
 		p, other := r.dial(), r.dial()
 		none := "*4\r\n$14\r\nrunning_script\r\n$-1\r\n$7\r\nengines\r\n*2\r\n$3\r\nLUA\r\n*4\r\n$15\r\nlibraries_count\r\n:1\r\n$15\r\nfunctions_count\r\n:1\r\n"
-		run(t, other, []exchange{
+		runExchanges(t, other, []exchange{
 			{"FUNCTION KILL", "-" + msgNotBusy + "\r\n"},
 			{"CONFIG SET lua-time-limit 1", "+OK\r\n"},
 			{"FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function() while true do end end)\"", "$1\r\nl\r\n"},
@@ -70,7 +70,7 @@ func TestLongFunctions(t *testing.T) {
 		})
 		p.send("FCALL f 0 arg\r\n")
 		testkit.Eventually(t, "the function to be slow", r.scriptIsBusy)
-		run(t, other, []exchange{
+		runExchanges(t, other, []exchange{
 			{"PING", "-" + msgBusyFunction + "\r\n"},
 			{"SCRIPT KILL", "-" + msgBusyFunction + "\r\n"},
 		})
@@ -83,18 +83,18 @@ func TestLongFunctions(t *testing.T) {
 	})
 }
 
-// TestFunctionsWhileANodeIsOlder holds that commands which released versions answer without having
-// functions do so until every node has them.
+// Released versions without functions still reply to some FUNCTION commands. These commands must
+// keep working during an upgrade, until every node supports functions.
 func TestFunctionsWhileANodeIsOlder(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
-		r.store.older = 4
-		run(t, r.dial(), []exchange{
+		r.store.lackingLevel = 4
+		runExchanges(t, r.dial(), []exchange{
 			{"FUNCTION FLUSH", "+OK\r\n"},
 			{"FUNCTION LIST", "*0\r\n"},
 			{"FUNCTION DELETE x", "-ERR Library not found\r\n"},
 		})
-		if n := r.store.dos.Load(); n != 0 {
+		if n := r.store.doCalls.Load(); n != 0 {
 			t.Errorf("%d commands reached the store", n)
 		}
 	})

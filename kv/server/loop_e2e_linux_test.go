@@ -16,8 +16,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// script returns commands of one client, most of them ordinary.
-func script(r *rand.Rand, client int) (lines []string) {
+// randomCommands returns the commands of one client, most of which are loop-safe.
+func randomCommands(r *rand.Rand, client int) (lines []string) {
 	key := func() string { return fmt.Sprintf("k%d:%d", client, r.IntN(4)) }
 	for range 40 + r.IntN(40) {
 		switch n := r.IntN(40); {
@@ -52,7 +52,7 @@ func script(r *rand.Rand, client int) (lines []string) {
 	return append(lines, "ECHO end"+fmt.Sprint(client))
 }
 
-// encode returns lines as commands, the short ones without arrays.
+// encode encodes lines as commands. Short lines become inline commands.
 func encode(lines []string) string {
 	var b strings.Builder
 	for i, line := range lines {
@@ -69,7 +69,7 @@ func encode(lines []string) string {
 	return b.String()
 }
 
-// converse sends lines in pieces that split and join them, and returns all replies.
+// converse sends lines in chunks whose boundaries are random, and returns all replies.
 func converse(addr string, lines []string, r *rand.Rand, client int) (string, error) {
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -109,8 +109,8 @@ func converse(addr string, lines []string, r *rand.Rand, client int) (string, er
 	}
 }
 
-// Clients get the same replies from event loops as from goroutines, however their commands are split
-// and joined on the way, and wherever their connections move meanwhile.
+// Clients get the same replies from event loops as from goroutines, however their input is split
+// into packets and however often their connections move between the two.
 func TestLoopsReplyLikeGoroutines(t *testing.T) {
 	seeds := uint64(3)
 	if testing.Short() {
@@ -123,7 +123,7 @@ func TestLoopsReplyLikeGoroutines(t *testing.T) {
 			var wg sync.WaitGroup
 			for i := range clients {
 				wg.Go(func() {
-					lines := script(rand.New(rand.NewPCG(seed, uint64(i))), i)
+					lines := randomCommands(rand.New(rand.NewPCG(seed, uint64(i))), i)
 					got, err := converse(s.addr, lines, rand.New(rand.NewPCG(seed, uint64(100+i))), i)
 					if err != nil {
 						t.Errorf("seed %d, %d loops, client %d: %v after %d bytes", seed, loops, i, err, len(got))
@@ -148,7 +148,7 @@ func TestLoopsReplyLikeGoroutines(t *testing.T) {
 	}
 }
 
-// The setting timeout holds from the next command on, also for a client that a loop serves.
+// The setting timeout applies from the next command on, even to a connection in an event loop.
 func TestTimeoutInLoop(t *testing.T) {
 	r := start(t, func(c *Config) { c.loops = 1 })
 	p := r.dial()
@@ -156,5 +156,5 @@ func TestTimeoutInLoop(t *testing.T) {
 	testkit.Eventually(t, "the client to join the loop", func() bool { return r.clients.Get(1).(*conn).inLoop.Load() != nil })
 	r.dial().talk("CONFIG SET timeout 1", "+OK\r\n")
 	p.talk("GET k", "$1\r\nv\r\n")
-	p.closed()
+	p.wantClosed()
 }

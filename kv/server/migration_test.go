@@ -163,7 +163,7 @@ func TestFollowMasterThatGoesAway(t *testing.T) {
 }
 
 // migration returns the status that PINGD FOLLOW reports.
-func (r *running) migration() migrate.Status {
+func (r *testServer) migration() migrate.Status {
 	status, _ := migrate.ReadStatus(r.store.engine)
 	return status
 }

@@ -13,7 +13,7 @@ func TestTransactions(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
 		p := r.dial()
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{"EXEC", "-ERR EXEC without MULTI\r\n"},
 			{"DISCARD", "-ERR DISCARD without MULTI\r\n"},
 			{"MULTI", "+OK\r\n"},
@@ -55,7 +55,7 @@ func TestTransactions(t *testing.T) {
 // SELECT applies to the commands after it.
 func TestMixedTransaction(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		run(t, start(t, nil).dial(), []exchange{
+		runExchanges(t, start(t, nil).dial(), []exchange{
 			{"MULTI", "+OK\r\n"},
 			{"PING", "+QUEUED\r\n"},
 			{"SET k zero", "+QUEUED\r\n"},
@@ -79,46 +79,46 @@ func TestWatch(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
 		p, other := r.dial(), r.dial()
-		run(t, p, []exchange{{"SET k 1", "+OK\r\n"}, {"WATCH k absent", "+OK\r\n"}})
-		run(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"INCR k", "+QUEUED\r\n"}, {"EXEC", "*1\r\n:2\r\n"}})
+		runExchanges(t, p, []exchange{{"SET k 1", "+OK\r\n"}, {"WATCH k absent", "+OK\r\n"}})
+		runExchanges(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"INCR k", "+QUEUED\r\n"}, {"EXEC", "*1\r\n:2\r\n"}})
 
-		run(t, p, []exchange{{"WATCH k", "+OK\r\n"}})
+		runExchanges(t, p, []exchange{{"WATCH k", "+OK\r\n"}})
 		other.talk("SET k 5", "+OK\r\n")
-		run(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"INCR k", "+QUEUED\r\n"}, {"EXEC", "*-1\r\n"}, {"GET k", "$1\r\n5\r\n"}})
+		runExchanges(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"INCR k", "+QUEUED\r\n"}, {"EXEC", "*-1\r\n"}, {"GET k", "$1\r\n5\r\n"}})
 		// The failed EXEC has ended the watch.
-		run(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"INCR k", "+QUEUED\r\n"}, {"EXEC", "*1\r\n:6\r\n"}})
+		runExchanges(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"INCR k", "+QUEUED\r\n"}, {"EXEC", "*1\r\n:6\r\n"}})
 
 		// A key that is created, one that is removed, and another database.
-		run(t, p, []exchange{{"WATCH new", "+OK\r\n"}})
+		runExchanges(t, p, []exchange{{"WATCH new", "+OK\r\n"}})
 		other.talk("SET new 1", "+OK\r\n")
-		run(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"PING", "+QUEUED\r\n"}, {"EXEC", "*-1\r\n"}})
-		run(t, p, []exchange{{"WATCH new", "+OK\r\n"}})
+		runExchanges(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"PING", "+QUEUED\r\n"}, {"EXEC", "*-1\r\n"}})
+		runExchanges(t, p, []exchange{{"WATCH new", "+OK\r\n"}})
 		other.talk("DEL new", ":1\r\n")
-		run(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"EXEC", "*-1\r\n"}})
-		run(t, p, []exchange{{"WATCH k", "+OK\r\n"}})
-		run(t, other, []exchange{{"SELECT 2", "+OK\r\n"}, {"SET k 1", "+OK\r\n"}})
-		run(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"GET k", "+QUEUED\r\n"}, {"EXEC", "*1\r\n$1\r\n6\r\n"}})
+		runExchanges(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"EXEC", "*-1\r\n"}})
+		runExchanges(t, p, []exchange{{"WATCH k", "+OK\r\n"}})
+		runExchanges(t, other, []exchange{{"SELECT 2", "+OK\r\n"}, {"SET k 1", "+OK\r\n"}})
+		runExchanges(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"GET k", "+QUEUED\r\n"}, {"EXEC", "*1\r\n$1\r\n6\r\n"}})
 
 		// A key that is created and removed has changed; one in another database has not.
 		for _, comes := range []exchange{{"SET brief 1", "+OK\r\n"}, {"SET brief 1 PX 600000", "+OK\r\n"}, {"HSET brief f 1", ":1\r\n"}} {
 			for _, goes := range []exchange{
 				{"DEL brief", ":1\r\n"}, {"PEXPIRE brief 0", ":1\r\n"}, {"RENAME brief other", "+OK\r\n"}, {"FLUSHDB", "+OK\r\n"}, {"SWAPDB 0 7", "+OK\r\n"},
 			} {
-				run(t, p, []exchange{{"WATCH brief", "+OK\r\n"}})
-				run(t, other, []exchange{{"SELECT 0", "+OK\r\n"}, comes, goes})
-				run(t, p, []exchange{{"EXISTS brief", ":0\r\n"}, {"MULTI", "+OK\r\n"}, {"SET brief x", "+QUEUED\r\n"}, {"EXEC", "*-1\r\n"}, {"EXISTS brief", ":0\r\n"}})
-				run(t, other, []exchange{{"FLUSHALL", "+OK\r\n"}})
+				runExchanges(t, p, []exchange{{"WATCH brief", "+OK\r\n"}})
+				runExchanges(t, other, []exchange{{"SELECT 0", "+OK\r\n"}, comes, goes})
+				runExchanges(t, p, []exchange{{"EXISTS brief", ":0\r\n"}, {"MULTI", "+OK\r\n"}, {"SET brief x", "+QUEUED\r\n"}, {"EXEC", "*-1\r\n"}, {"EXISTS brief", ":0\r\n"}})
+				runExchanges(t, other, []exchange{{"FLUSHALL", "+OK\r\n"}})
 			}
 		}
-		run(t, p, []exchange{{"WATCH brief", "+OK\r\n"}})
-		run(t, other, []exchange{{"SELECT 2", "+OK\r\n"}, {"SET brief 1", "+OK\r\n"}})
-		run(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"SET brief x", "+QUEUED\r\n"}, {"EXEC", "*1\r\n+OK\r\n"}, {"DEL brief", ":1\r\n"}})
+		runExchanges(t, p, []exchange{{"WATCH brief", "+OK\r\n"}})
+		runExchanges(t, other, []exchange{{"SELECT 2", "+OK\r\n"}, {"SET brief 1", "+OK\r\n"}})
+		runExchanges(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"SET brief x", "+QUEUED\r\n"}, {"EXEC", "*1\r\n+OK\r\n"}, {"DEL brief", ":1\r\n"}})
 
 		// UNWATCH, DISCARD and RESET end WATCH.
 		for _, forget := range []exchange{{"UNWATCH", "+OK\r\n"}, {"MULTI\r\nDISCARD", "+OK\r\n+OK\r\n"}, {"RESET", "+RESET\r\n"}} {
-			run(t, p, []exchange{{"WATCH w", "+OK\r\n"}})
+			runExchanges(t, p, []exchange{{"WATCH w", "+OK\r\n"}})
 			other.talk("SELECT 0\r\nINCRBY w 0", "+OK\r\n:0\r\n")
-			run(t, p, []exchange{forget, {"MULTI", "+OK\r\n"}, {"EXEC", "*0\r\n"}})
+			runExchanges(t, p, []exchange{forget, {"MULTI", "+OK\r\n"}, {"EXEC", "*0\r\n"}})
 		}
 	})
 }
@@ -143,12 +143,12 @@ func TestPipelineIsOneBatch(t *testing.T) {
 		r := start(t, nil)
 		p := r.dial()
 		p.talk("PING", "+PONG\r\n")
-		before := r.store.dos.Load()
+		before := r.store.doCalls.Load()
 		one := "SET k 1\r\nMULTI\r\nINCR k\r\nEXEC\r\nPING\r\nfoo a b\r\nGET k\r\nECHO x\r\n"
 		reply := "+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n+PONG\r\n" + unknownFoo + "$1\r\n2\r\n$1\r\nx\r\n"
 		p.send(strings.Repeat(one, 20))
 		p.want(strings.Repeat(reply, 20))
-		if n := r.store.dos.Load() - before; n != 1 {
+		if n := r.store.doCalls.Load() - before; n != 1 {
 			t.Errorf("%d calls of the store", n)
 		}
 	})
@@ -199,7 +199,7 @@ func TestWaitInTransactions(t *testing.T) {
 
 func TestQueueingOverTheLimitOfMemory(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		run(t, start(t, nil).dial(), []exchange{
+		runExchanges(t, start(t, nil).dial(), []exchange{
 			{"SET k 1", "+OK\r\n"},
 			{"CONFIG SET maxmemory 1", "+OK\r\n"},
 			{"MULTI", "+OK\r\n"},

@@ -13,8 +13,8 @@ import (
 	"pingd/kv/server/settings"
 )
 
-// rig is an output buffer that records the calls of its functions.
-type rig struct {
+// recordingBuffer is an output buffer that records the calls of its callbacks.
+type recordingBuffer struct {
 	*outputBuffer
 	mu   sync.Mutex
 	sent strings.Builder
@@ -22,8 +22,8 @@ type rig struct {
 	lost int
 }
 
-func newRig(limit settings.Limit, send func([]byte) error) *rig {
-	r := &rig{}
+func newRecordingBuffer(limit settings.Limit, send func([]byte) error) *recordingBuffer {
+	r := &recordingBuffer{}
 	enough := new(atomic.Int64)
 	enough.Store(1 << 30)
 	if send == nil {
@@ -46,7 +46,7 @@ func newRig(limit settings.Limit, send func([]byte) error) *rig {
 
 func TestOutputBufferOrder(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		o := newRig(settings.Limit{}, nil)
+		o := newRecordingBuffer(settings.Limit{}, nil)
 		o.add([]byte("*1\r\n"), false)
 		o.add([]byte("*2\r\n"), true)
 		for i := range 100 {
@@ -70,10 +70,11 @@ func TestOutputBufferOrder(t *testing.T) {
 	})
 }
 
-// Messages wait while begin lets the caller send, and the other way round.
+// Messages wait while a caller has reserved the socket with tryBeginSend, and tryBeginSend fails
+// while messages are pending.
 func TestOutputBufferForACallerThatSends(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		o := newRig(settings.Limit{}, nil)
+		o := newRecordingBuffer(settings.Limit{}, nil)
 		if !o.tryBeginSend() || o.tryBeginSend() || o.hadMessages() {
 			t.Fatal("not for one caller at a time")
 		}
@@ -100,7 +101,7 @@ func TestOutputBufferForACallerThatSends(t *testing.T) {
 
 // A connection without messages needs no goroutine.
 func TestOutputBufferWithoutMessages(t *testing.T) {
-	o := newRig(settings.Limit{}, nil)
+	o := newRecordingBuffer(settings.Limit{}, nil)
 	for range 3 {
 		if err := o.Write([]byte("x")); err != nil {
 			t.Error(err)
@@ -115,7 +116,7 @@ func TestOutputBufferWithoutMessages(t *testing.T) {
 // Replies and messages from many goroutines are each sent once and in one piece.
 func TestOutputBufferConcurrently(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		o := newRig(settings.Limit{}, nil)
+		o := newRecordingBuffer(settings.Limit{}, nil)
 		var wg sync.WaitGroup
 		for range 4 {
 			wg.Go(func() {
@@ -141,7 +142,7 @@ func TestOutputBufferConcurrently(t *testing.T) {
 func TestOutputBufferSendFails(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		bad := errors.New("bad")
-		o := newRig(settings.Limit{}, func([]byte) error { return bad })
+		o := newRecordingBuffer(settings.Limit{}, func([]byte) error { return bad })
 		if err := o.Write([]byte("x")); !errors.Is(err, bad) {
 			t.Error(err)
 		}
@@ -156,7 +157,7 @@ func TestOutputBufferSendFails(t *testing.T) {
 func TestOutputBufferLimits(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		taken := make(chan struct{}) // closed when the client begins to read
-		o := newRig(settings.Limit{Hard: 10}, func([]byte) error { <-taken; return nil })
+		o := newRecordingBuffer(settings.Limit{Hard: 10}, func([]byte) error { <-taken; return nil })
 		o.add(make([]byte, 10), false)
 		synctest.Wait()
 		if o.cuts != 0 || o.size() != 10 {
@@ -174,7 +175,7 @@ func TestOutputBufferLimits(t *testing.T) {
 	})
 	testkit.Simulate(t, func(t *testing.T) {
 		taken := make(chan struct{})
-		o := newRig(settings.Limit{Soft: 10, SoftSeconds: 60}, func([]byte) error { <-taken; return nil })
+		o := newRecordingBuffer(settings.Limit{Soft: 10, SoftSeconds: 60}, func([]byte) error { <-taken; return nil })
 		o.add(make([]byte, 11), false)
 		<-time.After(time.Minute)
 		o.add(make([]byte, 1), false)
@@ -201,19 +202,20 @@ func TestLimitOfReplies(t *testing.T) {
 		other := r.dial()
 		other.talk("GET small", "$100000\r\n"+strings.Repeat("\x00", 99999)+"x\r\n")
 		other.send("GET large\r\n")
-		other.closed()
+		other.wantClosed()
 		p.talk("PING", "+PONG\r\n")
 	})
 }
 
-// Together clients may leave as many messages unread as the common limit allows; those with few keep their connection.
+// Unread messages of all clients together are limited. Clients with few unread messages keep their
+// connections.
 func TestMessagesOfAllClientsAreBounded(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		taken := make(chan struct{})
 		var all *messageMemory
-		clients := make([]*rig, 20)
+		clients := make([]*recordingBuffer, 20)
 		for i := range clients {
-			clients[i] = newRig(settings.Limit{}, func([]byte) error { <-taken; return errors.New("closed") })
+			clients[i] = newRecordingBuffer(settings.Limit{}, func([]byte) error { <-taken; return errors.New("closed") })
 			if i > 0 {
 				clients[i].cfg.memory = all
 			}

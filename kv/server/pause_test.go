@@ -69,7 +69,7 @@ func TestPauseCommand(t *testing.T) {
 	}
 }
 
-// Operators see the clients that a pause holds back, as in Redis.
+// As in Redis, clients that a pause delays count as blocked.
 func TestPausedClientsCountAsBlocked(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		r := start(t, nil)

@@ -17,7 +17,7 @@ func TestSubscribe(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
 		p, other := r.dial(), r.dial()
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{"SUBSCRIBE a b", "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\nb\r\n:2\r\n"},
 			{"SUBSCRIBE a", "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:2\r\n"},
 			{"PSUBSCRIBE a*", "*3\r\n$10\r\npsubscribe\r\n$2\r\na*\r\n:3\r\n"},
@@ -25,7 +25,7 @@ func TestSubscribe(t *testing.T) {
 			{"PING x", "*2\r\n$4\r\npong\r\n$1\r\nx\r\n"},
 			{"GET k", "-ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context\r\n"},
 		})
-		run(t, other, []exchange{
+		runExchanges(t, other, []exchange{
 			{"PUBLISH a hi", ":2\r\n"},
 			{"PUBLISH none hi", ":0\r\n"},
 			{"PUBSUB NUMSUB a none", "*4\r\n$1\r\na\r\n:1\r\n$4\r\nnone\r\n:0\r\n"},
@@ -35,7 +35,7 @@ func TestSubscribe(t *testing.T) {
 			{"PUBSUB FOO", "-ERR unknown subcommand 'FOO'. Try PUBSUB HELP.\r\n"},
 		})
 		p.want("*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$2\r\nhi\r\n*4\r\n$8\r\npmessage\r\n$2\r\na*\r\n$1\r\na\r\n$2\r\nhi\r\n")
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{"UNSUBSCRIBE a", "*3\r\n$11\r\nunsubscribe\r\n$1\r\na\r\n:2\r\n"},
 			{"UNSUBSCRIBE", "*3\r\n$11\r\nunsubscribe\r\n$1\r\nb\r\n:1\r\n"},
 			{"UNSUBSCRIBE", "*3\r\n$11\r\nunsubscribe\r\n$-1\r\n:1\r\n"},
@@ -144,7 +144,7 @@ func TestClientThatNeverReadsIsDisconnected(t *testing.T) {
 	})
 }
 
-// CLIENT REPLY leaves out replies, not what is about subscriptions.
+// CLIENT REPLY OFF suppresses replies, but not messages or the confirmations of subscriptions.
 func TestSubscriptionsWithoutReplies(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)

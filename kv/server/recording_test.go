@@ -18,7 +18,7 @@ import (
 // followed by lines with replies.
 type transcript []string
 
-// comparison is a set of scripts with the way to play them.
+// comparison is a set of scripts and the function that plays them.
 type comparison struct {
 	recording string            // path of a file in which a line "# title" precedes each transcript
 	scripts   map[string]string // by title

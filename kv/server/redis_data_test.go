@@ -1,8 +1,8 @@
 package server
 
-// sameOfData has more commands whose replies must equal those of a real Redis: for hashes,
-// strings and keys, and commands of later Redis versions, which must not exist.
-const sameOfData = `
+// sameAsRedisData continues sameAsRedis with commands for hashes, strings and keys, and with
+// commands of later Redis versions that must be unknown.
+const sameAsRedisData = `
 SET k v
 SET n1 5
 CLIENT LIST TYPE master

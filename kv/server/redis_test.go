@@ -465,19 +465,19 @@ var unlikeRedis = map[string]string{
 	"ACL SAVE x":                                          "",
 }
 
-// asker sends commands and reads complete replies.
-type asker struct {
+// replyClient sends commands and reads their complete replies.
+type replyClient struct {
 	nc  net.Conn
 	buf []byte
 }
 
-func newAsker(t *testing.T, addr string) *asker {
+func newReplyClient(t *testing.T, addr string) *replyClient {
 	t.Helper()
-	return &asker{nc: testkit.Dial(t, addr)}
+	return &replyClient{nc: testkit.Dial(t, addr)}
 }
 
-// ask returns all replies to one command: those before the reply to a PING after it.
-func (a *asker) ask(command string) (string, error) {
+// ask returns all replies to one command. It sends a PING after the command to find where they end.
+func (a *replyClient) ask(command string) (string, error) {
 	a.nc.SetDeadline(time.Now().Add(testkit.Patience))
 	if _, err := fmt.Fprintf(a.nc, "%s\r\nPING marker\r\n", command); err != nil {
 		return "", err
@@ -505,20 +505,22 @@ func (a *asker) ask(command string) (string, error) {
 	}
 }
 
-// replyScripts returns sameAsRedis and sameOfData for each protocol version, which is the first line of a script.
+// replyScripts returns sameAsRedis and sameAsRedisData for each protocol version. The first line of
+// a script is that version.
 func replyScripts() map[string]string {
 	scripts := map[string]string{}
 	for _, proto := range []string{"2", "3"} {
 		scripts["RESP"+proto+", commands of the server"] = proto + sameAsRedis
-		scripts["RESP"+proto+", data"] = proto + sameOfData
+		scripts["RESP"+proto+", data"] = proto + sameAsRedisData
 	}
 	return scripts
 }
 
-// playReplies is the player of replyScripts. Each command is a step, except for those in unlikeRedis.
+// playReplies plays one of the replyScripts. Each command is a step, except for the commands in
+// unlikeRedis.
 func playReplies(t *testing.T, addr, script string, _ transcript) (steps transcript) {
 	proto, commands, _ := strings.Cut(strings.TrimSpace(script), "\n")
-	a := newAsker(t, addr)
+	a := newReplyClient(t, addr)
 	for _, line := range []string{"HELLO " + proto, "FLUSHALL", "CONFIG SET hash-max-listpack-entries 512 timeout 0 slowlog-log-slower-than -1", "SLOWLOG RESET"} {
 		if _, err := a.ask(line); err != nil {
 			t.Fatal(err)

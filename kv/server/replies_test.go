@@ -20,8 +20,8 @@ func words(text string) (args [][]byte) {
 	return args
 }
 
-// answer calls fn with the arguments of a command and returns its reply.
-func answer(proto uint8, text string, fn func(*resp.Writer, [][]byte)) string {
+// callHandler calls fn with the words of a command and returns its reply.
+func callHandler(proto uint8, text string, fn func(*resp.Writer, [][]byte)) string {
 	w := &resp.Writer{Proto: proto}
 	fn(w, words(text))
 	return string(w.Out)
@@ -31,7 +31,7 @@ func noArgs(fn func(*resp.Writer)) func(*resp.Writer, [][]byte) {
 	return func(w *resp.Writer, _ [][]byte) { fn(w) }
 }
 
-// TestAdminReplies has exact replies; that of RESP3 only if it differs.
+// TestAdminReplies checks exact replies. The RESP3 reply is listed only where it differs.
 func TestAdminReplies(t *testing.T) {
 	const bad = "-ERR unknown subcommand or wrong number of arguments for '"
 	for _, test := range []struct {
@@ -55,7 +55,7 @@ func TestAdminReplies(t *testing.T) {
 			if want == "" {
 				want = test.resp2
 			}
-			got := answer(proto, test.text, test.fn)
+			got := callHandler(proto, test.text, test.fn)
 			if got != want {
 				t.Errorf("RESP%d %s: %q, want %q", proto, test.text, got, want)
 			}
@@ -64,19 +64,19 @@ func TestAdminReplies(t *testing.T) {
 }
 
 func TestACLCat(t *testing.T) {
-	if got := answer(2, "ACL CAT", acl.Cat); !strings.HasPrefix(got, "*21\r\n") {
+	if got := callHandler(2, "ACL CAT", acl.Cat); !strings.HasPrefix(got, "*21\r\n") {
 		t.Errorf("categories: %q", got)
 	}
 	all := 0
 	for _, c := range spec.Categories {
-		got := answer(2, "ACL CAT "+strings.ToUpper(c), acl.Cat)
+		got := callHandler(2, "ACL CAT "+strings.ToUpper(c), acl.Cat)
 		n, err := strconv.Atoi(strings.TrimPrefix(strings.SplitN(got, "\r\n", 2)[0], "*"))
 		if err != nil || resp.Skip([]byte(got)) != len(got) {
 			t.Errorf("%s: %q", c, got)
 		}
 		all += n
 	}
-	if hashes := answer(2, "ACL CAT hash", acl.Cat); !strings.Contains(hashes, "\r\nhget\r\n") || strings.Contains(hashes, "\r\nget\r\n") || all < spec.Len() {
+	if hashes := callHandler(2, "ACL CAT hash", acl.Cat); !strings.Contains(hashes, "\r\nhget\r\n") || strings.Contains(hashes, "\r\nget\r\n") || all < spec.Len() {
 		t.Errorf("%d names in all categories, of hash %q", all, hashes)
 	}
 }
@@ -84,7 +84,7 @@ func TestACLCat(t *testing.T) {
 func TestACLGenPass(t *testing.T) {
 	seen := map[string]bool{}
 	for bits, digits := range map[string]int{"": 64, "1": 1, "4": 1, "5": 2, "8": 2, "255": 64, "256": 64, "4096": 1024} {
-		got := answer(2, "ACL GENPASS "+bits, acl.GenPass)
+		got := callHandler(2, "ACL GENPASS "+bits, acl.GenPass)
 		_, text, _ := strings.Cut(strings.TrimSuffix(got, "\r\n"), "\r\n")
 		if padded := text + "0"; len(text) != digits || len(got) != resp.Skip([]byte(got)) {
 			t.Errorf("%s bits: %q", bits, got)
@@ -97,17 +97,17 @@ func TestACLGenPass(t *testing.T) {
 		seen[text] = true
 	}
 	for _, bits := range []string{"0", "-1", "4097", "9223372036854775807"} {
-		if got := answer(2, "ACL GENPASS "+bits, acl.GenPass); !strings.HasPrefix(got, "-ERR ACL GENPASS argument must be") {
+		if got := callHandler(2, "ACL GENPASS "+bits, acl.GenPass); !strings.HasPrefix(got, "-ERR ACL GENPASS argument must be") {
 			t.Errorf("%s bits: %q", bits, got)
 		}
 	}
 }
 
-// All figures are present and none is negative, also without any keys.
+// All fields are present and none is negative, even without any keys.
 func TestMemoryStats(t *testing.T) {
 	for name, data := range map[string]engine.Stats{"empty": {}, "full": {Bytes: 1 << 50}} {
 		for proto := uint8(2); proto <= 3; proto++ {
-			got := answer(proto, "MEMORY STATS", func(w *resp.Writer, _ [][]byte) { memoryStats(w, data) })
+			got := callHandler(proto, "MEMORY STATS", func(w *resp.Writer, _ [][]byte) { memoryStats(w, data) })
 			if resp.Skip([]byte(got)) != len(got) || strings.Contains(got, ":-") || strings.Contains(strings.ToLower(got), "nan") {
 				t.Errorf("%s, RESP%d: %q", name, proto, got)
 			}
@@ -125,7 +125,7 @@ func TestHelpReplies(t *testing.T) {
 	for command, fn := range map[string]func(*resp.Writer){
 		"ACL": acl.Help, "CLIENT": clientHelp, "FUNCTION": functionHelp, "SCRIPT": scriptHelp, "MEMORY": memoryHelp, "MODULE": moduleHelp,
 	} {
-		got := answer(2, "HELP", noArgs(fn))
+		got := callHandler(2, "HELP", noArgs(fn))
 		lines := strings.Split(strings.TrimSuffix(got, "\r\n"), "\r\n")
 		if lines[0] != "*"+strconv.Itoa(len(lines)-1) || lines[1] != "+"+command+" <subcommand> [<arg> [value] [opt] ...]. Subcommands are:" {
 			t.Errorf("%s: %q", command, got)
@@ -138,8 +138,8 @@ func TestHelpReplies(t *testing.T) {
 	}
 }
 
-// Errors that quote arguments stay one reply of limited length, also for arguments with line
-// ends and very long ones.
+// An error that quotes an argument is a single reply of limited length, even if the argument is
+// very long or contains line breaks.
 func TestQuotedArguments(t *testing.T) {
 	evil := []byte("x'\r\n+OK\r\n$-1\r\n\x00\xff")
 	long := bytes.Repeat([]byte("é"), 1<<16)

@@ -25,11 +25,11 @@ func TestUnreadRepliesAreBounded(t *testing.T) {
 		p := r.dial()
 		p.talk(fmt.Sprintf("CONFIG SET maxmemory-clients %d", limit), "+OK\r\n")
 		p.talk(fmt.Sprintf("SETRANGE big %d x", size-1), fmt.Sprintf(":%d\r\n", size))
-		keeper := r.dial() // it does not read either, and may stay
+		keeper := r.dial() // this client does not read either, but may keep its connection
 		keeper.talk("CLIENT NO-EVICT on", "+OK\r\n")
 		keeper.send("GET big\r\n")
 		synctest.Wait()
-		silent := make([]*peer, 4)
+		silent := make([]*testClient, 4)
 		for i := range silent {
 			silent[i] = r.dial()
 			silent[i].send(strings.Repeat("GET big\r\n", 10))
@@ -79,7 +79,7 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-// Large replies keep their places in a pipeline, whatever is around them.
+// Large replies keep their positions in a pipeline, whatever commands surround them.
 func TestLargeRepliesInPipelines(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
@@ -88,7 +88,7 @@ func TestLargeRepliesInPipelines(t *testing.T) {
 		p := r.dial()
 		p.talk(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$3\r\nbig\r\n%s", strings.TrimSuffix(get, "\r\n")), "+OK\r\n")
 		for _, follows := range []bool{false, true} {
-			r.store.follows.Store(follows)
+			r.store.isFollower.Store(follows)
 			for range 2 { // the second time their size is known
 				p := r.dial()
 				for range 2 {

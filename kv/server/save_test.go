@@ -26,7 +26,7 @@ func keysIn(t *testing.T, path string) int {
 	return report.Keys
 }
 
-func (p *peer) lastSave() int64 {
+func (p *testClient) lastSave() int64 {
 	p.t.Helper()
 	p.send("LASTSAVE\r\n")
 	line, err := p.br.ReadString('\n')
@@ -40,8 +40,8 @@ func (p *peer) lastSave() int64 {
 	return n
 }
 
-// Scripts send BGSAVE, wait until LASTSAVE changes, and copy the file: it has to be complete
-// then, also if BGSAVE comes twice within a second.
+// Backup scripts send BGSAVE, wait until LASTSAVE changes, and copy the file. The file must be
+// complete by then, even if BGSAVE is sent twice within a second.
 func TestSaveInBackground(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -56,7 +56,7 @@ func TestSaveInBackground(t *testing.T) {
 			}
 		}
 		p.send("INFO persistence\r\n")
-		if text := p.text(); !strings.Contains(text, "rdb_bgsave_in_progress:0\r\n") || !strings.Contains(text, "rdb_saves:2\r\n") || !strings.Contains(text, "rdb_last_bgsave_status:ok\r\n") {
+		if text := p.readBulk(); !strings.Contains(text, "rdb_bgsave_in_progress:0\r\n") || !strings.Contains(text, "rdb_saves:2\r\n") || !strings.Contains(text, "rdb_last_bgsave_status:ok\r\n") {
 			t.Error(text)
 		}
 	})
@@ -71,7 +71,7 @@ func TestLastSaveStandsStillDuringSave(t *testing.T) {
 			t.Fatal("a file is being written")
 		}
 		r.store.snapshot = "1-1-" + itoa((before+5)*1000)
-		run(t, r.dial(), []exchange{
+		runExchanges(t, r.dial(), []exchange{
 			{"LASTSAVE", ":" + itoa(before) + "\r\n"},
 			{"BGSAVE", "-ERR Background save already in progress\r\n"},
 			{"SAVE", "-ERR Background save already in progress\r\n"},
@@ -87,7 +87,7 @@ func TestSave(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
 		p := start(t, func(c *Config) { c.Dir = dir }).dial()
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{"BGSAVE now", "-ERR syntax error\r\n"},
 			{"SET k v", "+OK\r\n"},
 			{"SAVE", "+OK\r\n"},
@@ -102,18 +102,19 @@ func TestSave(t *testing.T) {
 		p.want("-ERR could not write the RDB file: ")
 		p.send("\r\nINFO persistence\r\n")
 		p.br.ReadString('\n')
-		if text := p.text(); !strings.Contains(text, "rdb_last_bgsave_status:err\r\n") {
+		if text := p.readBulk(); !strings.Contains(text, "rdb_last_bgsave_status:err\r\n") {
 			t.Error(text)
 		}
 	})
 }
 
-// The setting save works as in Redis: a file after so many seconds with so many changes.
+// The setting save works as in Redis: a file is written after a given number of seconds if a given
+// number of keys have changed.
 func TestSavePoints(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
 		p := start(t, func(c *Config) { c.Dir = dir }).dial()
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{`CONFIG SET save "900 1 x"`, "-ERR CONFIG SET failed (possibly related to argument 'save') - Invalid save parameters\r\n"},
 			{`CONFIG SET save "900 1  1 2"`, "+OK\r\n"},
 			{"CONFIG GET save", "*2\r\n$4\r\nsave\r\n$9\r\n900 1 1 2\r\n"},
@@ -129,7 +130,7 @@ func TestSavePoints(t *testing.T) {
 func TestReplicaOfRedisIsRefused(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		p := start(t, nil).dial()
-		run(t, p, []exchange{
+		runExchanges(t, p, []exchange{
 			{"REPLCONF listening-port 6380", "+OK\r\n"},
 			{"REPLCONF capa eof capa psync2", "+OK\r\n"},
 			{"REPLCONF capa", "-ERR syntax error\r\n"},

@@ -36,10 +36,10 @@ func TestMaxClients(t *testing.T) {
 		r.dial().talk("PING", "+PONG\r\n")
 		third := r.dial()
 		third.want("-ERR max number of clients reached\r\n")
-		third.closed()
+		third.wantClosed()
 		fourth := r.dial()
 		fourth.talk("GET k", "-ERR max number of clients reached\r\n")
-		fourth.closed()
+		fourth.wantClosed()
 		operator := r.dial()
 		operator.talk("CONFIG GET maxclients", "*2\r\n$10\r\nmaxclients\r\n$1\r\n2\r\n")
 		operator.talk("CONFIG SET timeout 0 MaxClients 101", "-ERR CONFIG SET failed (possibly related to argument 'maxclients') - "+
@@ -60,7 +60,7 @@ func TestIdleTimeout(t *testing.T) {
 		time.Sleep(900 * time.Millisecond)
 		p.talk("PING", "+PONG\r\n") // a command restarts the timeout
 		r.wantDisconnectAfter(time.Second)
-		p.closed()
+		p.wantClosed()
 	})
 }
 
@@ -77,7 +77,7 @@ func TestProtocolErrorsCloseOnlyTheirConnection(t *testing.T) {
 			p := r.dial()
 			p.send(send)
 			p.want(want)
-			p.closed()
+			p.wantClosed()
 			healthy.talk("PING", "+PONG\r\n")
 		}
 	})
@@ -89,7 +89,7 @@ func TestHTTPRequestIsClosed(t *testing.T) {
 		p := start(t, nil).dial()
 		p.send("POST / HTTP/1.1\r\nHost: x\r\n\r\nSET k v\r\n")
 		p.want("-ERR unknown command 'POST', with args beginning with: '/' 'HTTP/1.1' \r\n")
-		p.closed()
+		p.wantClosed()
 	})
 }
 
@@ -155,7 +155,7 @@ func TestPanicEndsOneConnection(t *testing.T) {
 		}
 		p := r.dial()
 		p.send("TTL k\r\n")
-		p.closed()
+		p.wantClosed()
 		r.dial().talk("SET k v", "+OK\r\n")
 		if r.stats.panics.Load() != 1 {
 			t.Error("not counted")
@@ -188,8 +188,8 @@ func TestStoreErrors(t *testing.T) {
 	})
 }
 
-// A node that loses leadership closes its connections: idle ones at once, others after their
-// replies. It accepts new ones.
+// A node that loses leadership closes idle connections immediately, and busy connections after
+// their replies. It still accepts new connections.
 func TestLeadershipLoss(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
@@ -205,12 +205,12 @@ func TestLeadershipLoss(t *testing.T) {
 		busy.send("SET k v\r\n")
 		<-entered
 		r.store.stepDown()
-		idle.closed()
-		sub.closed()
+		idle.wantClosed()
+		sub.wantClosed()
 		r.store.before = nil
 		close(release)
 		busy.want("+OK\r\n")
-		busy.closed()
+		busy.wantClosed()
 		p := r.dial()
 		p.talk("GET k", "$1\r\nv\r\n")
 		p.talk("ROLE", "*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:7002\r\n$9\r\nconnected\r\n:0\r\n")
@@ -241,7 +241,7 @@ func TestDrain(t *testing.T) {
 			<-entered
 			stopped, began := make(chan struct{}), time.Now()
 			go func() { r.stop(); close(stopped) }()
-			idle.closed()
+			idle.wantClosed()
 			if finishes {
 				close(release)
 				busy.want("+OK\r\n")

@@ -44,7 +44,8 @@ func TestShortenArgs(t *testing.T) {
 	}
 }
 
-// The slow log has commands of the server and those that waited too, without passwords.
+// The slow log also covers commands that the server handles itself and blocking commands, and
+// redacts passwords.
 func TestSlowLogHasAllCommands(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)

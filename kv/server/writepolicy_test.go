@@ -2,8 +2,7 @@ package server
 
 import "testing"
 
-// The slots are those of the Redis Cluster specification and of redis-cli
-// --cluster.
+// The expected slots come from the Redis Cluster specification and from redis-cli --cluster.
 func TestHashSlot(t *testing.T) {
 	for key, want := range map[string]uint16{
 		"123456789": 0x31C3 % hashSlots, "foo": 12182, "bar": 5061, "": 0, "a": 15495, "{user1000}.following": 3443, "{user1000}.followers": 3443,

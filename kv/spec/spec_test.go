@@ -36,8 +36,8 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// Each line is complete and keeps to the order of its file's names.
-func TestLines(t *testing.T) {
+// Each entry of the table is complete and in the right order.
+func TestEntriesAreComplete(t *testing.T) {
 	for i, c := range All() {
 		if c.Index != i || c.Name != strings.ToLower(c.Name) || c.Arity == 0 || c.Summary == "" || c.Group == "" {
 			t.Errorf("%+v", c)
@@ -84,7 +84,7 @@ func TestArity(t *testing.T) {
 	}
 }
 
-// TestKeys has the specifications of commands that need each form.
+// TestKeys covers every form of key specification.
 func TestKeys(t *testing.T) {
 	xread := keysAfter("STREAMS", 1, -1, 2, RO|Access)
 	zunionstore := key(1, OW|Update).and(countedKeys(2, RO|Access))
@@ -131,8 +131,8 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// What a call does with a key may depend on its options: users may have the right to write it alone.
-// The key specifications of Redis, which COMMAND GETKEYS shows, miss keys that these calls use.
+// The keys that a call uses, and how it uses them, may depend on its options. Redis's key
+// specifications, which COMMAND GETKEYS shows, miss some of the keys of these calls.
 func TestUsedKeys(t *testing.T) {
 	for _, tc := range []struct{ call, shown, used string }{
 		{"georadius g 0 0 1 km STORE a STORE b", "g a", "g a b"},
@@ -170,7 +170,8 @@ func TestFlagsOfOptions(t *testing.T) {
 	}
 }
 
-// Range is what older clients read: they must be told where it does not have all keys.
+// Older clients find keys only through Range, so MovableKeys must be set wherever Range misses a
+// key.
 func TestRange(t *testing.T) {
 	for _, test := range []struct {
 		keys              KeySpecs
@@ -194,8 +195,8 @@ func TestRange(t *testing.T) {
 	}
 }
 
-// released has the data commands of each level that a released version knows. They never
-// change: a new command is of the level after the last of these.
+// released lists the data commands of each log format version that has been released. The lists
+// never change: a new command belongs to a later version.
 var released = []string{
 	1: "append copy dbsize decr decrby del dump exists expire expireat expiretime flushall flushdb get getdel getex getrange " +
 		"getset hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset hsetnx hstrlen hvals " +
@@ -236,7 +237,8 @@ func TestLevels(t *testing.T) {
 	}
 }
 
-// notData are commands of the server that Redis marks as reading or writing.
+// notData are the commands that the server handles itself, although Redis marks them as reads or
+// writes.
 var notData = map[string]bool{
 	"lolwut": true,
 }
