@@ -102,6 +102,9 @@ func (p *Producers) Add(producer, name []byte, entry StreamID, now int64) {
 	}
 	p.insert(record)
 	next := p.prune(record.producer, now)
+	if p.byAge.Count() == 0 { // even the new name had expired
+		return
+	}
 	if next == p.byAge.Count() {
 		next = 0
 	}
