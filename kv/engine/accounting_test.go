@@ -12,9 +12,9 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// TestCountedMemoryIsThatOfTheKeys compares the memory that the limit goes by with a recount,
-// after random commands beside snapshots.
-func TestCountedMemoryIsThatOfTheKeys(t *testing.T) {
+// TestCountedMemoryMatchesRecount runs random commands while snapshots are open, and compares the
+// running count of memory with a recount.
+func TestCountedMemoryMatchesRecount(t *testing.T) {
 	skipIfShort(t)
 	g := generator{rand.New(rand.NewSource(2))}
 	list := slices.Concat(templates, containerTemplates)
@@ -38,8 +38,8 @@ func TestCountedMemoryIsThatOfTheKeys(t *testing.T) {
 			sum := int64(0)
 			e.store.Each(db, func(ent *keyspace.Entry) bool {
 				sum += ent.Size()
-				// A size that is kept up to date must be that of the elements: a new value with the
-				// same ones has it too, but for the room that lists and sets of integers leave.
+				// The running size of a value must match its elements. A new value with the same
+				// elements has the same size, except for the spare room in lists and integer sets.
 				d := value.Decoder{B: value.Append(nil, ent.Val)}
 				again := d.Value(ent.Val.Kind())
 				if got, want := ent.Val.Size(), again.Size(); got != want && (ent.Val.Kind() != value.KindList && ent.Val.Encoding() != "intset" || got > 4*want+1000) {
@@ -54,9 +54,9 @@ func TestCountedMemoryIsThatOfTheKeys(t *testing.T) {
 	}
 }
 
-// TestCountedMemoryIsNearTheReal holds how far the counted memory may be from what the process
-// has: a limit of memory is of use only if it is near.
-func TestCountedMemoryIsNearTheReal(t *testing.T) {
+// TestCountedMemoryIsCloseToHeap bounds the difference between the counted memory and the real
+// heap. A memory limit is useful only if the two are close.
+func TestCountedMemoryIsCloseToHeap(t *testing.T) {
 	skipIfShort(t)
 	total := testkit.Cases(10_000, 50_000) // keys or elements
 	many := func(n int, command, key string, formats ...string) func(*Engine) {

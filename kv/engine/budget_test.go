@@ -13,7 +13,7 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// smallBudget lets endless scripts end at once.
+// smallBudget aborts endless scripts quickly.
 var smallBudget = Budget{Steps: 1_000_000, Bytes: 8 << 20}
 
 func call(words ...string) Command { return Command{Proto: 2, Args: args(words...)} }
@@ -46,7 +46,7 @@ func contents(e *Engine) string {
 	return string(b) + strconv.Itoa(e.store.Tokens.Len()) + " " + strconv.Itoa(libraries) + e.store.Source.State
 }
 
-// filledEngine returns an engine with a key of each type, and a string of 1 MB in big.
+// filledEngine returns an engine with a key of each type, and a string of 1 MB in the key big.
 func filledEngine() *Engine {
 	e := New(Options{})
 	for _, line := range []string{
@@ -58,7 +58,8 @@ func filledEngine() *Engine {
 	return e
 }
 
-// changeEverything changes each key of filledEngine, in each way that the store can.
+// changeEverything changes each key of filledEngine, using every kind of change that the store
+// supports.
 const changeEverything = `
 redis.call('incr', 'n') redis.call('append', 'text', 'd') redis.call('persist', 'text') redis.call('setbit', 'big', 7, 1) redis.call('append', 'big', 'y')
 redis.call('bitfield', 'big', 'set', 'u32', 100, 12345) redis.call('hdel', 'h', 'a') redis.call('lpop', 'l', 3) redis.call('rename', 's', 's2')
@@ -66,7 +67,7 @@ redis.call('sadd', 's2', 'c') redis.call('zincrby', 'z', 1, 'a') redis.call('mov
 redis.call('once', 'token', 9000, 'incr', 'n') redis.call('publish', 'news', 'hello') redis.call('swapdb', 0, 1) redis.call('set', 'new', 1)
 redis.call('swapdb', 0, 1) redis.call('copy', 'big', 'kept') redis.call('flushall') redis.call('setrange', 'big', 1000000, 'z') `
 
-func TestWhatExceedsTheBudgetChangesNothing(t *testing.T) {
+func TestCommandOverBudgetChangesNothing(t *testing.T) {
 	skipIfShort(t)
 	script := func(source string) Command { return call("EVAL", changeEverything+source, "0") }
 	library := "#!lua name=lib\nredis.register_function('f', function() " + changeEverything + " while true do end end)"
@@ -162,7 +163,7 @@ func TestEntryPostponesCommandsOnceItHasUsedItsShare(t *testing.T) {
 	}
 }
 
-// Redis lets a script that has written go beyond maxmemory without any bound.
+// Redis lets a script that has written exceed maxmemory without any bound. The engine has a bound.
 func TestScriptOvershootsTheLimitOnlySoFar(t *testing.T) {
 	budget := Budget{Steps: DefaultSteps, Bytes: 1 << 30, MaxMemory: 2 << 20, Used: 1 << 20}
 	const copies = "for i = 1, ARGV[1] do redis.call('copy', 'big', i) end return 1"
@@ -176,7 +177,7 @@ func TestScriptOvershootsTheLimitOnlySoFar(t *testing.T) {
 	}
 }
 
-// SCRIPT KILL ends a script on one node only. What follows it must not depend on that.
+// SCRIPT KILL stops a script on only one node. Later commands must not depend on that.
 func TestKilledScriptLeavesReplicasEqual(t *testing.T) {
 	incr := call("INCR", "n")
 	for _, source := range []string{"while true do end", "for i = 1, 200000 do end"} {
@@ -234,7 +235,7 @@ func TestLimitsFollowTheCapacity(t *testing.T) {
 	}
 }
 
-// anyCommand returns a random command of any data type.
+// anyCommand returns a random command for any data type.
 func (g generator) anyCommand() []string {
 	switch g.Intn(12) {
 	case 0:
@@ -261,7 +262,7 @@ func (g generator) anyCommand() []string {
 	}
 }
 
-// anyUnit returns a random command, a script of several, or a transaction.
+// anyUnit returns a random command, a script of several commands, or a transaction.
 func (g generator) anyUnit() Command {
 	switch g.Intn(4) {
 	case 0:
@@ -282,9 +283,9 @@ func (g generator) anyUnit() Command {
 }
 
 // TestReplicasAgreeOnBudgets applies random entries with budgets so small that many commands exceed
-// them. One replica has a snapshot open and reports events; the other is restored from snapshots,
-// so that its values have another layout. Both must count exactly the same, and a command that
-// exceeds its budget must change nothing.
+// them. One replica has a snapshot open and reports events. The other is restored from snapshots,
+// so that its values have a different layout. Both must count exactly the same costs, and a command
+// that exceeds its budget must change nothing.
 func TestReplicasAgreeOnBudgets(t *testing.T) {
 	skipIfShort(t)
 	g := generator{rand.New(rand.NewSource(6))}
@@ -325,7 +326,8 @@ func TestReplicasAgreeOnBudgets(t *testing.T) {
 	}
 }
 
-// BenchmarkSavepoint shows what a savepoint adds to a script and a transaction that change large values.
+// BenchmarkSavepoint measures the overhead of a savepoint for a script and a transaction that
+// change large values.
 func BenchmarkSavepoint(b *testing.B) {
 	e := New(Options{})
 	for i := range 100_000 {

@@ -13,7 +13,7 @@ import (
 	"pingd/kv/spec"
 )
 
-// newCall returns a Call of a command PROBE at log time 1000.
+// newCall returns a Call for a command named PROBE at log time 1000.
 func newCall(flags spec.Flags, words ...string) *Call {
 	cmd := &spec.Command{Name: "probe", Arity: -1, Flags: flags}
 	c := &Call{Store: keyspace.New(0), Now: 1000, Writes: flags&spec.Write != 0, Writer: resp.Writer{Proto: 2}, Spec: cmd, implementations: implementations}
@@ -23,13 +23,13 @@ func newCall(flags spec.Flags, words ...string) *Call {
 	return c
 }
 
-func TestGetOfADueEntry(t *testing.T) {
+func TestGetOfExpiredEntry(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		flags  spec.Flags
 		expire int64
 		found  bool
-		left   int // keys after it
+		left   int // number of keys afterwards
 		want   [3]int64
 	}{
 		{"read of an entry that stays", spec.ReadOnly, 0, true, 1, [3]int64{1, 0, 0}},
@@ -59,7 +59,7 @@ func TestGetOfADueEntry(t *testing.T) {
 	}
 }
 
-func TestSetKeepsTheExpiryOnlyIfTold(t *testing.T) {
+func TestSetKeyKeepsExpiryOnlyWithKeepTTL(t *testing.T) {
 	c := newCall(spec.Write)
 	ent := c.SetKey([]byte("k"), value.NewString([]byte("1")), false)
 	first := ent.Version
@@ -97,8 +97,8 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// TestRandom compares the generator with the published vectors of SplitMix64. It may never
-// change: every version of the program must choose the same from the same log.
+// TestRandom compares the generator with the published vectors of SplitMix64. The generator must
+// never change, because every release must make the same choices from the same log.
 func TestRandom(t *testing.T) {
 	c := &Call{}
 	for i, want := range []uint64{0xe220a8397b1dcdaf, 0x6e789e6aa1b965f4, 0x06c45d188009454f, 0xf88bb8a8724c81ec} {
@@ -114,7 +114,7 @@ func TestRandom(t *testing.T) {
 
 func TestNotify(t *testing.T) {
 	c := newCall(spec.Write)
-	c.Notify(ClassString, "set", []byte("k")) // nobody listens: no more than no crash
+	c.Notify(ClassString, "set", []byte("k")) // must not crash without a listener
 	var events []Event
 	c.Events, c.DB, c.Client = &events, 3, 77
 	c.Notify(ClassString, "set", []byte("k"))
@@ -124,11 +124,11 @@ func TestNotify(t *testing.T) {
 	}
 }
 
-// TestReplyMethods has the exact bytes of the replies that the engine adds to resp.Writer.
+// TestReplyMethods checks the exact bytes of the reply methods that Call adds to resp.Writer.
 func TestReplyMethods(t *testing.T) {
 	for want, do := range map[string]func(*Call){
-		"$20\r\n-9223372036854775808\r\n":                                  func(c *Call) { c.String(value.NewString([]byte("-9223372036854775808"))) },
-		"$3\r\n007\r\n":                                                    func(c *Call) { c.String(value.NewString([]byte("007"))) },
+		"$20\r\n-9223372036854775808\r\n": func(c *Call) { c.String(value.NewString([]byte("-9223372036854775808"))) },
+		"$3\r\n007\r\n":                   func(c *Call) { c.String(value.NewString([]byte("007"))) },
 		"-ERR wrong number of arguments for 'probe' command\r\n":           (*Call).WrongArity,
 		"-ERR invalid expire time in 'probe' command\r\n":                  (*Call).BadExpire,
 		"-ERR unknown command 'NO', with args beginning with: 'a' '' \r\n": func(c *Call) { c.Execute([][]byte{[]byte("NO"), []byte("a"), nil}) },
@@ -207,8 +207,8 @@ func TestGetString(t *testing.T) {
 func TestAddFloat(t *testing.T) {
 	for _, test := range []struct{ old, delta, sum, reply string }{
 		{"1", "0.5", "1.5", ""},
-		{"", "2", "", "-old\r\n"}, // what is there is no number
-		{"none", "2", "2", ""},    // nothing is there
+		{"", "2", "", "-old\r\n"}, // an empty old value is not a number
+		{"none", "2", "2", ""},    // there is no old value
 		{"x", "1", "", "-old\r\n"},
 		{"1", "x", "", "-" + msgNotFloat + "\r\n"},
 		{"1", "1e999999999", "", "-" + msgNotFloat + "\r\n"},
@@ -293,7 +293,7 @@ func TestParseScan(t *testing.T) {
 	}
 }
 
-func TestWants(t *testing.T) {
+func TestScanOptionsSelectKeys(t *testing.T) {
 	c := newCall(spec.Write)
 	text, hash := c.Create([]byte("a1"), value.NewString([]byte("x"))), c.Create([]byte("b1"), value.NewHash())
 	for _, test := range []struct {
@@ -313,8 +313,8 @@ func TestWants(t *testing.T) {
 	}
 }
 
-// FuzzParseScan checks that all options are either accepted, within their limits, or refused
-// with one error.
+// FuzzParseScan checks that any options are either accepted, with values in range, or refused with
+// exactly one error.
 func FuzzParseScan(f *testing.F) {
 	f.Add("COUNT 5 MATCH a* TYPE string")
 	f.Add("count -1")

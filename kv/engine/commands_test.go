@@ -9,9 +9,9 @@ import (
 	"pingd/kv/spec"
 )
 
-// TestReplies has exact replies in both protocols. | separates commands.
+// TestReplies checks exact replies in RESP2 and RESP3. A | separates commands.
 func TestReplies(t *testing.T) {
-	// Three entries, of which a consumer has the first two.
+	// A stream with three entries, of which the first two are pending for a consumer.
 	const setup = "XADD s 1 f v|XADD s 2 f v|XADD s 3 f v|XGROUP CREATE s g 0|XREADGROUP GROUP g a COUNT 2 STREAMS s >|"
 	pending := func(id string) string { return "*4\r\n$3\r\n" + id + "\r\n$1\r\na\r\n:0\r\n:1\r\n" }
 	for _, test := range []struct{ commands, resp2, resp3 string }{
@@ -210,7 +210,7 @@ func TestFunctionsAreInTheTable(t *testing.T) {
 	}
 }
 
-// TestEvents has the names of Redis's keyspace events.
+// TestEvents checks that keyspace events have Redis's names.
 func TestEvents(t *testing.T) {
 	for commands, want := range map[string]string{
 		"SET a 1":                         "$set",
@@ -243,7 +243,7 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-// A scan continues on another replica.
+// A scan can continue on another replica.
 func TestScanOnTwoReplicas(t *testing.T) {
 	a, b := New(Options{}), New(Options{})
 	for i := range 1000 {

@@ -16,9 +16,9 @@ import (
 	"pingd/kv/spec"
 )
 
-// costSamples has at least one call of every command, on the data of costFixture. The work of those
-// after "~" grows with the data; that of the others does not. DUMPED, LOADED and FUNCTIONS stand for
-// payloads.
+// costSamples has at least one call of every command, on the data of costFixture. The work of a
+// sample that follows "~" grows with the data; the work of the other samples does not. DUMPED,
+// LOADED and FUNCTIONS are placeholders for payloads.
 const costSamples = `
 append str x | decr n | decrby n 2 | delex str IFEQ x | delifeq str x | getex n EX 9 | getdel n | getset n 1 | incr n | incrby n 2
 incrbyfloat n 1.5 | incrbyfloat n 1e4000 | increx n BYFLOAT 1e-4000 | mset a 1 b 2 | msetex 1 a 1 | msetnx a 1 | psetex a 9 1 | set str 1 | setex a 9 1
@@ -151,7 +151,8 @@ func newCostFixture(n int) *costFixture {
 	return f
 }
 
-// run runs a sample and takes its changes back. It returns the reply and what was charged.
+// run runs a sample and rolls back its changes. It returns the reply and the steps that were
+// charged.
 func (f *costFixture) run(sample costSample, measure func(apply func())) (reply string, steps int64) {
 	words := append([]string(nil), sample.words...)
 	for i, word := range words {
@@ -184,9 +185,9 @@ func allocatedBy(fn func()) int64 {
 	return int64(after.TotalAlloc - before.TotalAlloc)
 }
 
-// TestEveryCommandChargesForItsWork walks the table of commands. Each needs a sample. What a sample
-// is charged must grow with the data if its work does, and must cover the memory that it really
-// allocates. BenchmarkStep compares the charges with the time.
+// TestEveryCommandChargesForItsWork requires a sample for each command in the table. The charge for
+// a sample must grow with the data if its work does, and must cover the memory that the sample
+// really allocates. BenchmarkStep compares the charges with the time.
 func TestEveryCommandChargesForItsWork(t *testing.T) {
 	skipIfShort(t)
 	const (
@@ -233,7 +234,8 @@ func TestEveryCommandChargesForItsWork(t *testing.T) {
 	}
 }
 
-// A cluster that runs only bounded commands stays at its level, and so can go back to 0.2.
+// A cluster that runs only bounded commands keeps its log format version, and so can be downgraded
+// to 0.2.
 func TestOnlyUnboundedCommandsWantABudget(t *testing.T) {
 	for line, want := range map[string]uint8{
 		"SET k v PX 5 NX": 0, "ONCE t 9 INCR k": 0, "ONCEINCR k 9 t": 0, "HSET h f v": 0, "XADD s * f v": 0, "DEL a b": 0, "NOSUCH": 0,
@@ -247,8 +249,8 @@ func TestOnlyUnboundedCommandsWantABudget(t *testing.T) {
 	}
 }
 
-// BenchmarkStep reports the CPU time of a step of each command on values of 50,000 elements: the
-// shortest time of its rounds.
+// BenchmarkStep reports the CPU time per step of each command on values of 50,000 elements. It
+// takes the fastest of several rounds.
 func BenchmarkStep(b *testing.B) {
 	fixture := newCostFixture(50_000)
 	for _, sample := range parseCostSamples() {

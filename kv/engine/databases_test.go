@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestRemovedKeys has what aborts EXEC for a key that did not exist at WATCH: as in Redis, only
-// that it came and went in its database, not that other keys did.
+// TestRemovedKeys checks when EXEC aborts for a key that did not exist at WATCH. As in Redis, it
+// aborts only if that key was created and removed in its database, not if other keys were.
 func TestRemovedKeys(t *testing.T) {
 	for _, test := range []struct {
 		commands string

@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// TestEdgesLikeRedis compares with a real Redis what random commands hardly meet: numbers at their
-// limits, empty names, options given twice, keys that are source and destination.
+// TestEdgesLikeRedis compares the engine with a real Redis in cases that random commands rarely
+// hit: numbers at their limits, empty names, repeated options, and keys that are both source and
+// destination.
 func TestEdgesLikeRedis(t *testing.T) {
 	server := startRedis(t)
 	for _, proto := range []string{"2", "3"} {

@@ -36,7 +36,7 @@ func args(words ...string) [][]byte {
 	return list
 }
 
-// TestBasics has the commands that all else relies on.
+// TestBasics checks the commands that all other tests rely on.
 func TestBasics(t *testing.T) {
 	e := New(Options{})
 	for _, step := range []struct{ command, reply string }{

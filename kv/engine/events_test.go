@@ -21,7 +21,7 @@ func versions(e *Engine) map[string]uint64 {
 	return all
 }
 
-// Every change of a key has an event: clients with a cache of what they have read rely on it.
+// Every change of a key must cause an event, because client-side caching relies on it.
 func TestEveryChangeHasAnEvent(t *testing.T) {
 	e := New(Options{})
 	reported := map[string]bool{}
@@ -54,7 +54,7 @@ func TestEveryChangeHasAnEvent(t *testing.T) {
 		case 1:
 			words = []string{"ONCEINCR", g.key(), "1000", fmt.Sprint(step)}
 		case 2:
-			words = []string{"SET", g.key(), g.val(), "PX", "1"} // gone soon, by itself
+			words = []string{"SET", g.key(), g.val(), "PX", "1"} // expires soon
 		case 3:
 			dump := apply(e, now, 2, 0, "DUMP", g.key())
 			if dump[0] == '$' && dump[1] != '-' {
@@ -86,7 +86,7 @@ func TestEveryChangeHasAnEvent(t *testing.T) {
 	}
 }
 
-// cutLine splits a bulk string reply into head and body.
+// cutLine splits a bulk string reply into its header and body.
 func cutLine(reply string) (head, body string, ok bool) {
 	for i := range len(reply) - 1 {
 		if reply[i] == '\r' {

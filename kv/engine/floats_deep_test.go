@@ -13,10 +13,10 @@ import (
 	"pingd/integration/testkit"
 )
 
-// Replicas on amd64 and on arm64 must compute the same numbers. On arm64 the compiler makes
-// one instruction, which rounds once, of x*y + z; float64(x*y) + z keeps it from that. And
-// functions such as math.Sin and math.Exp have other code there; those that cut or scale a
-// number have nothing to round.
+// Replicas on amd64 and arm64 must compute the same numbers. On arm64 the compiler fuses x*y + z
+// into one instruction that rounds only once; writing float64(x*y) + z prevents that. Functions
+// such as math.Sin and math.Exp also have different code there. Functions that only truncate or
+// scale a number are safe, because they do not round.
 func TestFloatsAreTheSameOnEveryProcessor(t *testing.T) {
 	cmd := exec.Command(testkit.Need(t, "go", "golang"), "build", "-gcflags=-S", "./...")
 	cmd.Env = append(os.Environ(), "GOARCH=arm64", "CGO_ENABLED=0")

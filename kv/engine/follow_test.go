@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// follow applies PINGD.FOLLOW with the present version, a state and commands of database 0.
+// follow applies PINGD.FOLLOW with the current version, the given state, and commands for database
+// 0.
 func follow(e *Engine, at int64, state string, commands ...string) string {
 	words := []string{"PINGD.FOLLOW", strconv.FormatUint(e.Source().Version, 10), state}
 	for _, c := range commands {
@@ -17,7 +18,8 @@ func follow(e *Engine, at int64, state string, commands ...string) string {
 	return apply(e, at, 2, 0, words...)
 }
 
-// The other server decides when a key expires: a command that was written before may need it.
+// The source decides when a key expires, because a command that it ran earlier may still need the
+// key.
 func TestFollowedKeysExpireBySource(t *testing.T) {
 	const done = "*2\r\n:0\r\n$0\r\n\r\n"
 	e := New(Options{})

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// sharedLibrary has functions that share variables, and the ways to go wrong.
+// sharedLibrary has functions that share variables, and functions that fail in various ways.
 const sharedLibrary = `#!lua name=lib
 local version = redis.REDIS_VERSION_NUM
 local names = {'a', 'b'}
@@ -139,7 +139,7 @@ func TestFunctionsLikeRedis(t *testing.T) {
 	}
 }
 
-// TestFunctionsMoveToRedisAndBack passes libraries in the format of FUNCTION DUMP.
+// TestFunctionsMoveToRedisAndBack transfers libraries in the format of FUNCTION DUMP.
 func TestFunctionsMoveToRedisAndBack(t *testing.T) {
 	server := startRedis(t)
 	e := New(Options{})

@@ -107,7 +107,7 @@ func TestFunctionsOfApplicationsNeverGetTheRightsOfOperators(t *testing.T) {
 	}
 }
 
-// A script that asks about FUNCTION DELEGATE must get the same answer on a node of 0.2.
+// A script that asks about FUNCTION DELEGATE must get the same reply as on a node of 0.2.
 func TestOldEntriesDoNotKnowDelegate(t *testing.T) {
 	e := New(Options{})
 	const asks = "return redis.acl_check_cmd('function', 'delegate', 'code')"

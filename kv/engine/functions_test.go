@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// TestFunctionsKeepNothing holds that a call finds the shared variables as the library made them,
-// on a node that has run it often as on one that has just read a snapshot.
+// TestFunctionsKeepNothing checks that each call sees the shared variables as the library
+// initialized them. That must hold both on a node that has run the function often and on a node
+// that was just restored from a snapshot.
 func TestFunctionsKeepNothing(t *testing.T) {
 	e := New(Options{})
 	load := func(body string) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// geoTemplates are commands of places; the words in braces stand for arguments.
+// geoTemplates are GEO commands. The words in braces are placeholders for arguments.
 var geoTemplates = strings.Split(strings.TrimSpace(`
 GEOADD {key} {place} {member}|GEOADD {key} {place} {member}|GEOADD {key} {place} {member} {place} {member}|GEOADD {key} NX {place} {member}|GEOADD {key} XX CH {place} {member}|GEOADD {key} NX XX {place} {member}|GEOADD {key} {place}|GEOADD {key} CH NX|GEOADD {key} {place} {member} 1
 GEOPOS {key} {member} {member}|GEOHASH {key} {member} {member}|GEODIST {key} {member} {member}|GEODIST {key} {member} {member} {unit}|GEODIST {key} {member} {member} km km|GEOPOS {key}
@@ -60,7 +60,7 @@ func (g generator) geoWords(templates []string) []string {
 	return all
 }
 
-// All distances are those of the standard library, to the last digits but one.
+// The results must match the standard library, except in the last digits.
 func TestSineOnEveryProcessor(t *testing.T) {
 	for x := -math.Pi; x <= math.Pi; x += 0.0007 {
 		if got := sine(x); math.Abs(got-math.Sin(x)) > 1e-15 {

@@ -12,8 +12,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// TestHashReplies has exact replies in both protocols. | separates commands; an empty resp3
-// is the same as resp2.
+// TestHashReplies checks exact replies in RESP2 and RESP3. A | separates commands, and an empty
+// resp3 means the same as resp2.
 func TestHashReplies(t *testing.T) {
 	const wrong = "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
 	for _, test := range []struct{ commands, resp2, resp3 string }{
@@ -82,8 +82,8 @@ func TestHashReplies(t *testing.T) {
 	}
 }
 
-// TestHashEvents has the names of Redis's keyspace events. A command that changes nothing has
-// none, and does not change the version.
+// TestHashEvents checks that keyspace events have Redis's names. A command that changes nothing
+// causes no event and keeps the version.
 func TestHashEvents(t *testing.T) {
 	for commands, want := range map[string]string{
 		"HSET h a 1 b 2":                   "hhset",
@@ -131,8 +131,8 @@ func fillHash(e *Engine, key string, n int) {
 	apply(e, 1000, 2, 0, words...)
 }
 
-// TestHashSnapshot changes small and large hashes after each block of a snapshot: it must
-// hold the state from before.
+// TestHashSnapshot changes small and large hashes after each block of a snapshot. The snapshot must
+// hold the earlier state.
 func TestHashSnapshot(t *testing.T) {
 	for seed := range int64(testkit.Cases(1, 10)) {
 		r := rand.New(rand.NewSource(seed))
@@ -168,7 +168,7 @@ func TestHashSnapshot(t *testing.T) {
 	}
 }
 
-// checkBytes compares the counter of memory with a new count.
+// checkBytes compares the running count of memory with a recount.
 func checkBytes(t *testing.T, e *Engine) {
 	t.Helper()
 	var buf bytes.Buffer
@@ -186,8 +186,8 @@ func checkBytes(t *testing.T, e *Engine) {
 	}
 }
 
-// TestHashReplicasAgree changes large hashes on two replicas, one of which restarts from
-// snapshots of the other: order, random choices and state stay the same.
+// TestHashReplicasAgree changes large hashes on two replicas, one of which restarts from snapshots
+// of the other. Order, random choices and state must stay equal.
 func TestHashReplicasAgree(t *testing.T) {
 	r := rand.New(rand.NewSource(5))
 	a, b := New(Options{}), New(Options{})
@@ -231,7 +231,7 @@ func TestHashReplicasAgree(t *testing.T) {
 	checkBytes(t, a)
 }
 
-// A scan of a large hash continues on another replica.
+// A scan of a large hash can continue on another replica.
 func TestHScanOnTwoReplicas(t *testing.T) {
 	a, b := New(Options{}), New(Options{})
 	for i := range 1000 {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// fieldEngine returns an engine and the names of its events since they were last asked for.
+// fieldEngine returns an engine, and a function that returns the names of the events since its
+// previous call.
 func fieldEngine() (e *Engine, events func() string) {
 	e = New(Options{})
 	var list []string
@@ -23,8 +24,8 @@ func fieldEngine() (e *Engine, events func() string) {
 	}
 }
 
-// shown makes a reply shorter: arrays as [a b], strings without their lengths.
-func shown(reply string) string {
+// compactReply formats a reply briefly: arrays as [a b], and strings without their lengths.
+func compactReply(reply string) string {
 	var out []string
 	for line := range strings.SplitSeq(strings.TrimSuffix(reply, "\r\n"), "\r\n") {
 		switch {
@@ -38,7 +39,8 @@ func shown(reply string) string {
 	return strings.Join(out, " ")
 }
 
-// TestFieldExpiryReplies has the replies and keyspace events of Redis 8, all at one moment of log time.
+// TestFieldExpiryReplies checks the replies and keyspace events of Redis 8, all at one moment of
+// log time.
 func TestFieldExpiryReplies(t *testing.T) {
 	const now = 1_000_000
 	e, events := fieldEngine()
@@ -113,7 +115,7 @@ HSETEX s FIELDS 1 a 1 => -WRONGTYPE Operation against a key holding the wrong ki
 `), "\n") {
 		command, rest, _ := strings.Cut(step, " => ")
 		reply, names, _ := strings.Cut(rest, " |")
-		if got := shown(apply(e, now, 2, 0, strings.Fields(command)...)); got != reply {
+		if got := compactReply(apply(e, now, 2, 0, strings.Fields(command)...)); got != reply {
 			t.Errorf("step %d, %s: %s, want %s", i, command, got, reply)
 		}
 		if got := events(); got != strings.TrimSpace(names) {
@@ -122,14 +124,15 @@ HSETEX s FIELDS 1 a 1 => -WRONGTYPE Operation against a key holding the wrong ki
 	}
 }
 
-// Log time alone removes fields; a reader does not see them once its own clock has reached their end.
+// Only log time removes fields, but a read does not see a field that has expired by the reader's
+// clock.
 func TestFieldsExpire(t *testing.T) {
 	e, events := fieldEngine()
-	do := func(at int64, line string) string { return shown(apply(e, at, 2, 0, strings.Fields(line)...)) }
+	do := func(at int64, line string) string { return compactReply(apply(e, at, 2, 0, strings.Fields(line)...)) }
 	read := func(at int64, line string) string {
 		var out Replies
 		e.Read(at, []Command{{Proto: 2, Args: args(strings.Fields(line)...)}}, &out)
-		return shown(string(out.Buf))
+		return compactReply(string(out.Buf))
 	}
 	do(1000, "HSET h a 1 b 2")
 	do(1000, "HPEXPIRE h 500 FIELDS 1 a")
@@ -160,7 +163,7 @@ func TestFieldsExpire(t *testing.T) {
 	var state bytes.Buffer
 	snapshot := e.Snapshot()
 	defer snapshot.Close()
-	do(1500, "PING") // removes a, while the snapshot has it
+	do(1500, "PING") // removes field a while the snapshot still needs it
 	if got := events(); got != "hexpired" || e.Version(0, []byte("h")) == version {
 		t.Errorf("events %s; the version has to change", got)
 	}
@@ -170,7 +173,7 @@ func TestFieldsExpire(t *testing.T) {
 	if err := before.Restore(&state); err != nil {
 		t.Fatal(err)
 	}
-	if got := shown(apply(before, 1400, 2, 0, "HPEXPIRETIME", "h", "FIELDS", "2", "a", "b")); got != "1500 1900" {
+	if got := compactReply(apply(before, 1400, 2, 0, "HPEXPIRETIME", "h", "FIELDS", "2", "a", "b")); got != "1500 1900" {
 		t.Errorf("restored from a snapshot: %s", got)
 	}
 	apply(before, 1500, 2, 0, "PING")
@@ -184,7 +187,8 @@ func TestFieldsExpire(t *testing.T) {
 	}
 }
 
-// Removing many fields takes more than one step of the log; no command sees those that are left.
+// Removing many fields takes several log entries, but no command sees the expired fields that
+// remain.
 func TestManyFieldsExpireAtOnce(t *testing.T) {
 	e, _ := fieldEngine()
 	words := []string{"HSETEX", "h", "PX", "100", "FIELDS", "2000"}
@@ -209,7 +213,7 @@ func TestManyFieldsExpireAtOnce(t *testing.T) {
 	}
 }
 
-// A watched hash has changed once a field of it has expired.
+// A watched hash counts as changed once one of its fields has expired.
 func TestWatchedFieldExpires(t *testing.T) {
 	e, _ := fieldEngine()
 	apply(e, 1000, 2, 0, "HSETEX", "h", "PX", "100", "FIELDS", "1", "a", "1")
@@ -222,11 +226,11 @@ func TestWatchedFieldExpires(t *testing.T) {
 	}
 }
 
-// What else moves a hash takes the expiry of its fields along.
+// Commands that move or copy a hash keep the expiry times of its fields.
 func TestFieldExpiryMovesAlong(t *testing.T) {
 	const now = 1000
 	e, _ := fieldEngine()
-	do := func(line string) string { return shown(apply(e, now, 2, 0, strings.Fields(line)...)) }
+	do := func(line string) string { return compactReply(apply(e, now, 2, 0, strings.Fields(line)...)) }
 	do("HSETEX a PX 500 FIELDS 1 f v")
 	do("HSET a g w")
 	do("COPY a b")

@@ -13,7 +13,7 @@ import (
 	"pingd/kv/spec"
 )
 
-// shell runs commands on a store of its own.
+// shell runs commands on its own store.
 type shell struct {
 	t      *testing.T
 	c      Call
@@ -42,7 +42,7 @@ func (s *shell) fill(key string, from, to int) {
 	}
 }
 
-// lines returns the strings of a reply without their heads.
+// lines returns the strings of a reply without their headers.
 func lines(reply string) (out []string) {
 	words := strings.Split(reply, "\r\n")
 	for i, w := range words {
@@ -114,7 +114,7 @@ func TestRefusedChangesNothing(t *testing.T) {
 		before := s.c.Store.Digest()
 		s.events = nil
 		if command == "HSET h a" {
-			words = append(words, "1", "b") // the least that the arity lets through
+			words = append(words, "1", "b") // the fewest arguments that the arity allows
 		}
 		if got := s.do(words...); got != want {
 			t.Errorf("%s: %q, want %q", command, got, want)
@@ -125,7 +125,7 @@ func TestRefusedChangesNothing(t *testing.T) {
 	}
 }
 
-// TestEdgesOfIntegers has sums at the limits of 64 bits.
+// TestEdgesOfIntegers checks sums at the limits of 64 bits.
 func TestEdgesOfIntegers(t *testing.T) {
 	for _, test := range []struct{ old, delta, want string }{
 		{"9223372036854775806", "1", ":9223372036854775807\r\n"},
@@ -146,14 +146,14 @@ func TestEdgesOfIntegers(t *testing.T) {
 	}
 }
 
-// TestLikeAMap compares random commands with a Go map: replies, order and the counter of
-// memory, also where a hash becomes large.
+// TestLikeAMap compares random commands with a Go map. It checks replies, order and the count of
+// memory, also across the conversion to a large hash.
 func TestLikeAMap(t *testing.T) {
 	for seed := range int64(4) {
 		r := rand.New(rand.NewSource(seed))
 		s, model := newShell(t), map[string]string{}
 		for step := range 3000 {
-			f := "f" + strconv.Itoa(r.Intn(60+step/10)) // past 128 fields with time
+			f := "f" + strconv.Itoa(r.Intn(60+step/10)) // eventually exceeds 128 fields
 			if r.Intn(200) == 0 {
 				f = strings.Repeat("long", 20)
 			}
@@ -205,7 +205,7 @@ func TestLikeAMap(t *testing.T) {
 	}
 }
 
-// compare compares the whole hash h with a map.
+// compare compares the complete hash h with a map.
 func (s *shell) compare(model map[string]string) {
 	s.t.Helper()
 	all := lines(s.do("HGETALL", "h"))
@@ -225,13 +225,13 @@ func (s *shell) compare(model map[string]string) {
 	}
 }
 
-// TestHScanGuarantee has the guarantee of Redis's SCAN: a field that exists from the first
-// step to the last is returned at least once, whatever else changes.
+// TestHScanGuarantee checks the guarantee of Redis's SCAN: a field that exists from the first call
+// to the last is returned at least once, whatever else changes.
 func TestHScanGuarantee(t *testing.T) {
 	for _, test := range []struct {
 		name         string
-		stay, first  int // fields that stay, and the others at the beginning
-		churn, count int // others that change between two steps
+		stay, first  int // the number of permanent fields, and the initial number of others
+		churn, count int // churn is how many other fields change between two calls
 	}{
 		{"small", 50, 0, 0, 10},
 		{"large", 2000, 0, 0, 10},
@@ -270,7 +270,7 @@ func TestHScanGuarantee(t *testing.T) {
 	}
 }
 
-// A scan from any cursor ends, and returns existing fields only.
+// A scan from any cursor terminates, and returns only existing fields.
 func TestHScanFromAnyCursor(t *testing.T) {
 	s := newShell(t)
 	s.fill("large", 0, 500)
@@ -290,7 +290,7 @@ func TestHScanFromAnyCursor(t *testing.T) {
 	}
 }
 
-// TestRandFieldCounts has the largest and smallest counts.
+// TestRandFieldCounts checks the largest and smallest counts.
 func TestRandFieldCounts(t *testing.T) {
 	s := newShell(t)
 	s.fill("h", 0, 2)

@@ -32,7 +32,8 @@ func (g generator) hyperloglogCommand() []string {
 
 func (g generator) pickWords(lines ...string) []string { return strings.Fields(g.pick(lines...)) }
 
-// A HyperLogLog is a string: it moves to Redis and back, sparse and dense, and both go on counting.
+// A HyperLogLog is a string. It can be copied to Redis and back in both encodings, and both sides
+// can keep counting.
 func TestHyperloglogMovesToRedisAndBack(t *testing.T) {
 	server := startRedis(t)
 	e := New(Options{})

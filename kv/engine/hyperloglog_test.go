@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Whatever a string holds that looks like a HyperLogLog, commands refuse it or work.
+// For any string with a HyperLogLog header, commands must either work or reply with an error.
 func FuzzHyperloglog(f *testing.F) {
 	f.Add([]byte("HYLL\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x80\x7f\xff"))
 	f.Add([]byte("HYLL\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x80\x43\xff\x88\x7b\xfe"))

@@ -113,7 +113,7 @@ func cmdRestore(c *Call) {
 	c.OK()
 }
 
-// parseRestoreOptions holds the options of RESTORE.
+// restoreOptions holds the options of RESTORE.
 type restoreOptions struct {
 	replace, absolute bool
 	used              func(u *usageTable, db uint8, key []byte, now int64) // applies IDLETIME or FREQ; nil without them

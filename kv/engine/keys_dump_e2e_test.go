@@ -12,11 +12,11 @@ import (
 	"pingd/kv/engine/keyspace"
 )
 
-// Dumps of Redis and of the engine are read by both, and hold the same value.
+// Redis and the engine can read each other's dumps, and get the same value.
 func TestDumpAndRestoreWithRedis(t *testing.T) {
 	redis := startRedis(t)
 	now := time.Now().UnixMilli()
-	for name, set := range values() {
+	for name, set := range encodingSamples() {
 		e := New(Options{})
 		redis.do(t, "FLUSHALL")
 		redis.do(t, set...)
@@ -31,14 +31,14 @@ func TestDumpAndRestoreWithRedis(t *testing.T) {
 		case "ZADD":
 			read = []string{"ZRANGE", "k", "0", "-1", "WITHSCORES"}
 		}
-		want := comparable(read, redis.do(t, read...))
+		want := normalizeReply(read, redis.do(t, read...))
 
 		dump := bulkOf(t, redis.do(t, "DUMP", "k"))
 		if got := apply(e, now, 2, 0, "RESTORE", "k", "0", dump); got != "+OK\r\n" {
 			t.Errorf("%s: RESTORE of Redis's dump: %s", name, got)
 			continue
 		}
-		if got := comparable(read, apply(e, now, 2, 0, read...)); got != want {
+		if got := normalizeReply(read, apply(e, now, 2, 0, read...)); got != want {
 			t.Errorf("%s: restored here %.80q, want %.80q", name, got, want)
 		}
 		redis.do(t, "DEL", "k")
@@ -46,7 +46,7 @@ func TestDumpAndRestoreWithRedis(t *testing.T) {
 			t.Errorf("%s: RESTORE of our dump: %s", name, got)
 			continue
 		}
-		if got := comparable(read, redis.do(t, read...)); got != want {
+		if got := normalizeReply(read, redis.do(t, read...)); got != want {
 			t.Errorf("%s: restored there %.80q, want %.80q", name, got, want)
 		}
 		for _, at := range []int{0, 1, len(dump) / 2, len(dump) - 9, len(dump) - 1} {
@@ -59,7 +59,7 @@ func TestDumpAndRestoreWithRedis(t *testing.T) {
 	}
 }
 
-// The digest of any data is that of Redis, so that a copy can be compared with its original.
+// The digest of any data equals Redis's digest, so that a copy can be compared with its original.
 func TestDigestOfRedis(t *testing.T) {
 	redis := startRedis(t)
 	if got := redis.do(t, "DEBUG", "DIGEST"); got != "+"+strings.Repeat("0", 40)+"\r\n" {
@@ -68,7 +68,7 @@ func TestDigestOfRedis(t *testing.T) {
 	e := New(Options{})
 	now := time.Now().UnixMilli()
 	n := 0
-	for _, set := range values() {
+	for _, set := range encodingSamples() {
 		n++
 		for _, line := range [][]string{
 			append([]string{set[0], fmt.Sprint("k", n)}, set[2:]...),
@@ -83,7 +83,7 @@ func TestDigestOfRedis(t *testing.T) {
 	}
 	redis.do(t, "MOVE", "k1", "3")
 	apply(e, now, 2, 0, "MOVE", "k1", "3")
-	apply(e, now, 2, 0, "SET", "/pingd/own", "v") // no data of users
+	apply(e, now, 2, 0, "SET", "/pingd/own", "v") // a system key, which the digest ignores
 
 	var sum DatasetDigest
 	var state bytes.Buffer

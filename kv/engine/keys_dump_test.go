@@ -16,8 +16,8 @@ func bulkOf(t *testing.T, reply string) string {
 	return body
 }
 
-// values has one of each of Redis's encodings of strings and hashes.
-func values() map[string][]string {
+// encodingSamples returns commands that create each of Redis's encodings of strings and hashes.
+func encodingSamples() map[string][]string {
 	many := []string{"HSET", "k"}
 	for i := range 1000 {
 		many = append(many, fmt.Sprint("field", i), fmt.Sprint(i))
@@ -44,7 +44,7 @@ func values() map[string][]string {
 
 // Each value survives DUMP and RESTORE, and a damaged dump is refused.
 func TestDumpAndRestore(t *testing.T) {
-	for name, set := range values() {
+	for name, set := range encodingSamples() {
 		original, restored := New(Options{}), New(Options{})
 		apply(original, 1, 2, 0, set...)
 		dump := bulkOf(t, apply(original, 1, 2, 0, "DUMP", "k"))
@@ -80,7 +80,7 @@ func TestRestoreOptions(t *testing.T) {
 		{[]string{"PTTL", "k"}, ":5000\r\n"},
 		{[]string{"RESTORE", "k", "0", dump, "REPLACE"}, "+OK\r\n"},
 		{[]string{"PTTL", "k"}, ":-1\r\n"},
-		{[]string{"RESTORE", "k", "1", dump, "REPLACE", "ABSTTL"}, "+OK\r\n"}, // over before it began
+		{[]string{"RESTORE", "k", "1", dump, "REPLACE", "ABSTTL"}, "+OK\r\n"}, // already expired
 		{[]string{"EXISTS", "k"}, ":0\r\n"},
 	} {
 		if got := do(c.words...); got != c.want {
@@ -89,7 +89,7 @@ func TestRestoreOptions(t *testing.T) {
 	}
 }
 
-// MEMORY USAGE counts what a key adds to the figures.
+// MEMORY USAGE reports what a key adds to the statistics.
 func TestMemoryUsage(t *testing.T) {
 	e := New(Options{})
 	before := e.Stats().Bytes
@@ -109,7 +109,7 @@ func TestMemoryUsage(t *testing.T) {
 // be the same after a further DUMP and RESTORE.
 func FuzzRestoreCommand(f *testing.F) {
 	e := New(Options{})
-	for _, set := range values() {
+	for _, set := range encodingSamples() {
 		apply(e, 1, 2, 0, "DEL", "k")
 		apply(e, 1, 2, 0, set...)
 		_, body, _ := cutLine(apply(e, 1, 2, 0, "DUMP", "k"))
@@ -153,13 +153,13 @@ func TestEncodingsOfRedis(t *testing.T) {
 		apply(e, 1, 2, 0, strings.Fields(c.line)...)
 		var out Replies
 		e.Read(1, []Command{{Proto: 2, Args: args("OBJECT", "ENCODING", "k")}}, &out)
-		if got := shown(string(out.Buf)); got != c.want {
+		if got := compactReply(string(out.Buf)); got != c.want {
 			t.Errorf("%.30s: %s, want %s", c.line, got, c.want)
 		}
 	}
 }
 
-// RESTORE tells when or how often a key was used before, for eviction.
+// RESTORE can set the idle time or the use frequency of a key, for eviction.
 func TestRestoreKeepsUse(t *testing.T) {
 	const now = 1_700_000_000_000
 	e := New(Options{})
@@ -168,7 +168,7 @@ func TestRestoreKeepsUse(t *testing.T) {
 	read := func(line string) string {
 		var out Replies
 		e.Read(now, []Command{{Proto: 2, Args: args(strings.Fields(line)...)}}, &out)
-		return shown(string(out.Buf))
+		return compactReply(string(out.Buf))
 	}
 	apply(e, now, 2, 0, "RESTORE", "k", "0", dump, "REPLACE", "IDLETIME", "1000")
 	if got := read("OBJECT IDLETIME k"); got != "1000" {
@@ -181,8 +181,8 @@ func TestRestoreKeepsUse(t *testing.T) {
 	}
 }
 
-// Reads that follow each other by a millisecond choose at random anew.
-func TestReadsChooseAnew(t *testing.T) {
+// Reads that are a millisecond apart make independent random choices.
+func TestReadsMakeIndependentRandomChoices(t *testing.T) {
 	e := New(Options{})
 	apply(e, 1, 2, 0, "SADD", "s", "a", "b", "c", "d", "e", "f", "g", "h")
 	seen := map[string]int{}

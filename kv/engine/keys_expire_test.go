@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// The clocks of nodes differ. A key that has expired on one must not exist again on another, so
+// The clocks of nodes differ. A key that has expired on one node must not reappear on another, so
 // log time decides.
 func TestSettledReadsExpireKeysByLogTime(t *testing.T) {
 	e := New(Options{})
 	read := func(f func(int64, []Command, *Replies), now int64, words ...string) string {
 		var out Replies
-		f(now, []Command{one(words...)}, &out)
+		f(now, []Command{commandOf(words...)}, &out)
 		return string(out.Buf)
 	}
 	var out Replies
-	e.Apply(Stamp{UnixMilli: 1000}, []Command{one("SET", "k", "v", "PX", "100"), one("SET", "long", "v", "PX", "900")}, &out)
+	e.Apply(Stamp{UnixMilli: 1000}, []Command{commandOf("SET", "k", "v", "PX", "100"), commandOf("SET", "long", "v", "PX", "900")}, &out)
 	steps := []struct {
 		now           int64
 		read, settled string
@@ -48,4 +48,4 @@ func TestSettledReadsExpireKeysByLogTime(t *testing.T) {
 	}
 }
 
-func one(words ...string) Command { return Command{Proto: 2, Args: args(words...)} }
+func commandOf(words ...string) Command { return Command{Proto: 2, Args: args(words...)} }

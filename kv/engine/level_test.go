@@ -12,11 +12,11 @@ import (
 
 func words(text string) Command { return Command{Proto: 2, Args: args(strings.Fields(text)...)} }
 
-// newest returns a command of level 2.
-func newest() Command { return words("PINGD.REMOVED k") }
+// level2Command returns a command of log format version 2.
+func level2Command() Command { return words("PINGD.REMOVED k") }
 
 func TestAnEntryFindsNoCommandOfAHigherLevel(t *testing.T) {
-	cmd := newest()
+	cmd := level2Command()
 	for name, c := range map[string]Command{
 		"alone":              cmd,
 		"in a transaction":   {Proto: 2, Txn: &Txn{Cmds: []Command{cmd}}},
@@ -33,7 +33,7 @@ func TestAnEntryFindsNoCommandOfAHigherLevel(t *testing.T) {
 	}
 }
 
-// An option that came later is an error to older programs, and so in the entries that they wrote.
+// Older programs reject a newer option, so it must also be rejected in the entries that they wrote.
 func TestAnEntryKnowsNoOptionOfAHigherLevel(t *testing.T) {
 	for _, line := range []string{
 		"SET k v IFNE w", "XADD s KEEPREF 1 f v", "XADD s NOMKSTREAM MAXLEN ~ 5 LIMIT 1 ACKED 1 f v", "XTRIM s MAXLEN 1 ACKED", "XADD s IDMP p n * f v",
@@ -60,8 +60,8 @@ func TestAnEntryKnowsNoOptionOfAHigherLevel(t *testing.T) {
 	}
 }
 
-// An entry that an older program wrote may carry a value of a type that came later: newer
-// programs refuse it in the same words, or the replicas would differ.
+// An entry from an older program may carry a value of a newer type. Newer programs must refuse it
+// with the same text, or replicas would differ.
 func TestAnEntryCreatesNoTypeOfAHigherLevel(t *testing.T) {
 	list := value.NewList()
 	list.Insert(0, []byte("a"))
@@ -103,7 +103,7 @@ func TestAnEntryCreatesNoTypeOfAHigherLevel(t *testing.T) {
 }
 
 func TestLevelOf(t *testing.T) {
-	cmd := newest()
+	cmd := level2Command()
 	for _, c := range []struct {
 		cmd  Command
 		want uint8

@@ -129,7 +129,7 @@ func TestLoadFlush(t *testing.T) {
 	}
 }
 
-// Each part of a value has an event: a client may have cached the first part.
+// Each part of a value causes an event, because a client may have cached the first part.
 func TestEventsOfLoad(t *testing.T) {
 	e := New(Options{})
 	var events []string
@@ -173,7 +173,7 @@ func TestLoadDuringSnapshot(t *testing.T) {
 	}
 }
 
-// The memory of loaded values is counted as that of the same values set by commands.
+// Loaded values count as much memory as the same values created by commands.
 func TestLoadCountsBytes(t *testing.T) {
 	loaded, built := New(Options{}), New(Options{})
 	load(loaded, 1, func(p *loadfmt.Payload) {

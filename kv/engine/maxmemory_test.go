@@ -47,8 +47,8 @@ func makeRoom(t *testing.T, e *Engine, now int64) int {
 	}
 }
 
-// TestPoliciesKeepTheRightKeys fills an engine beyond its limit. Every tenth key is in use, or
-// expires last; every second one expires at all.
+// TestPoliciesKeepTheRightKeys fills an engine beyond its limit. Every second key has an expiry
+// time. Every tenth key is in use or expires last, and should survive.
 func TestPoliciesKeepTheRightKeys(t *testing.T) {
 	skipIfShort(t)
 	const start = int64(1_700_000_000_000)
@@ -101,7 +101,7 @@ func TestPoliciesKeepTheRightKeys(t *testing.T) {
 			if got := e.Stats().Bytes; got > limit.Bytes || got < limit.Bytes*9/10 {
 				t.Errorf("%d bytes of %d are in use, limit %d", got, used, limit.Bytes)
 			}
-			left := [2]int{} // the others, and those in use
+			left := [2]int{} // surviving keys that are unused, and that are in use
 			for i := range keys {
 				exists := apply(e, now, 2, uint8(i%2), "EXISTS", name(i)) == ":1\r\n"
 				if !exists && strings.HasPrefix(policy, "volatile-") && i%2 == 1 {
@@ -128,7 +128,7 @@ func TestPoliciesKeepTheRightKeys(t *testing.T) {
 	}
 }
 
-// Older versions run an eviction as any other transaction: the result must be the same.
+// Older releases run an eviction as an ordinary transaction. The result must be the same.
 func TestEvictionInOlderVersions(t *testing.T) {
 	mixed, old := New(Options{}), New(Options{})
 	var events []string
@@ -177,7 +177,7 @@ func TestRefusalsOverTheLimit(t *testing.T) {
 		reply string // empty: admitted
 	}{
 		{one("SET", "a", "1"), oom},
-		{one("SET", "a"), ""}, // an error of its own
+		{one("SET", "a"), ""}, // admitted, and fails with an arity error
 		{one("NONSENSE"), ""},
 		{one("GET", "a"), ""},
 		{one("DEL", "a"), ""},
@@ -186,7 +186,7 @@ func TestRefusalsOverTheLimit(t *testing.T) {
 		{txn("DEL", "a"), ""},
 		{one("ONCE", "new", "1000", "SET", "a", "1"), oom},
 		{one("ONCE", "new", "1000", "DEL", "a"), ""},
-		{one("ONCE", "token", "1000", "SET", "a", "1"), ""}, // gets the reply that was kept
+		{one("ONCE", "token", "1000", "SET", "a", "1"), ""}, // gets the stored reply
 		{one("ONCEINCR", "n", "1000", "token"), ""},
 		{one("ONCEINCR", "n", "1000", "token", "new"), oom},
 		{one("EVAL", "return redis.call('set', KEYS[1], 1)", "1", "a"), oom},
@@ -217,7 +217,8 @@ func TestRefusalsOverTheLimit(t *testing.T) {
 	}
 }
 
-// A script learns that there is no memory, and may still remove data: queues must be worked off.
+// A script runs even when memory is full, and may remove data, so that workers can drain their
+// queues.
 func TestScriptsOverTheLimit(t *testing.T) {
 	const oom = "-OOM command not allowed when used memory > 'maxmemory'."
 	e := New(Options{})
@@ -250,8 +251,8 @@ func TestScriptsOverTheLimit(t *testing.T) {
 	}
 }
 
-// Keys that have expired make room by themselves: until then no write is refused for want of
-// keys to evict.
+// Expired keys free their memory without eviction. Until they are removed, no write is refused for
+// lack of keys to evict.
 func TestExpiredKeysMakeRoom(t *testing.T) {
 	e := New(Options{})
 	for i := range 2000 {
@@ -280,7 +281,7 @@ func TestObjectIdleTimeAndFreq(t *testing.T) {
 	if got := read(start+10_500, "OBJECT", "IDLETIME", "a"); got != ":10" {
 		t.Errorf("idle for %s", got)
 	}
-	read(start+20_000, "TTL", "a") // is no use
+	read(start+20_000, "TTL", "a") // does not count as a use
 	if got := read(start+20_500, "OBJECT", "IDLETIME", "a"); got != ":20" {
 		t.Errorf("idle for %s after TTL", got)
 	}
@@ -314,7 +315,8 @@ func TestObjectIdleTimeAndFreq(t *testing.T) {
 	}
 }
 
-// A snapshot has no uses of keys: those that it brings count as used when it was taken.
+// A snapshot does not store when keys were used. Restored keys count as used at the time of the
+// snapshot.
 func TestUsesAfterRestore(t *testing.T) {
 	from, e := New(Options{}), New(Options{})
 	for i := range 3 * minPages * pageSlots {
@@ -331,7 +333,7 @@ func TestUsesAfterRestore(t *testing.T) {
 	}
 }
 
-// While the table grows page by page, each key keeps what is known of it.
+// While the usage table grows page by page, each key keeps its statistics.
 func TestUsageGrowsInParts(t *testing.T) {
 	store := keyspace.New(0)
 	var u usageTable

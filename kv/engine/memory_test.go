@@ -10,8 +10,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// TestMemoryOfKeys holds how much memory a key takes, beside Redis 7.0.15, whose
-// used_memory grows by the figure of the third column.
+// TestMemoryOfKeys bounds the memory of a key. For comparison, the third column is the growth of
+// used_memory in Redis 7.0.15.
 func TestMemoryOfKeys(t *testing.T) {
 	skipIfShort(t)
 	for _, test := range []struct {
@@ -40,8 +40,8 @@ func TestMemoryOfKeys(t *testing.T) {
 	}
 }
 
-// elements returns a command with n elements, each of the texts that formats make of its
-// number.
+// elements returns a command with n elements. Each element has one argument per format, which is
+// applied to the element's number.
 func elements(command, key string, n int, formats ...string) []string {
 	words := []string{command, key}
 	for i := range n {
@@ -60,7 +60,7 @@ func liveHeap() uint64 {
 	return m.HeapAlloc
 }
 
-// restoreFrom makes the state of e that of another engine, by a snapshot.
+// restoreFrom copies the state of another engine to e through a snapshot.
 func restoreFrom(t *testing.T, e, from *Engine) {
 	t.Helper()
 	var buf bytes.Buffer
@@ -74,8 +74,8 @@ func restoreFrom(t *testing.T, e, from *Engine) {
 	}
 }
 
-// TestRandomMembersAfterRestore takes random members of a set that was larger once, on a
-// replica that has seen it shrink and on one restored from a snapshot.
+// TestRandomMembersAfterRestore takes random members from a set that was once larger, both on a
+// replica that saw it shrink and on a replica that was restored from a snapshot.
 func TestRandomMembersAfterRestore(t *testing.T) {
 	a, b := New(Options{}), New(Options{})
 	for i := range 3000 {

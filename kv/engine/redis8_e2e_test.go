@@ -10,8 +10,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// newStringTemplates are commands of strings that came with Redis 8; the words in braces stand for
-// arguments.
+// newStringTemplates are string commands that Redis 8 introduced. The words in braces are
+// placeholders for arguments.
 var newStringTemplates = strings.Split(strings.TrimSpace(`
 SET {key} {val}|SET {key} {val}|SET {key} {val} {if} {val}|SET {key} {val} {if} {val}|SET {key} {val} {if} {digest}|SET {key} {val} {equal} {val} GET|SET {key} {val} GET {equal} {val}|SET {key} {val} {if} {val} {expiry} {at}|SET {key} {val} {option} {equal} {val}|SET {key} {val} {equal} {val} {option}|SET {key} {val} {if} {val} {if} {val}|SET {key} {val} {if}|GET {key}|GET {key}|TTL {key}
 DELEX {key}|DELEX {key} {if} {val}|DELEX {key} {if} {val}|DELEX {key} {if} {digest}|DELEX {key} foo 1|DELEX {key} {if}|DELEX {key} {if} {val} x|DIGEST {key}|DIGEST {key}|RPUSH {key} a|TYPE {key}|DEL {key}
@@ -57,7 +57,7 @@ func (g generator) newStringCommand() []string {
 	return all
 }
 
-// newOptionTemplates are options that bitmaps and sorted sets have got since Redis 7.0.
+// newOptionTemplates use the options that bitmaps and sorted sets have gained since Redis 7.0.
 var newOptionTemplates = strings.Split(strings.TrimSpace(`
 BITOP {operation} {string} {string}|BITOP {operation} {string} {string} {string}|BITOP {operation} {string} {string} {string} {string}|BITOP {operation} {string} {string} {string} {set}|GET {string}|GET {string}|SET {string} {val}|SET {string} {val}|DEL {string}
 ZADD {set} {n} a {n} b|ZADD {set} 1 c|ZREM {set} a|ZRANK {set} {member} WITHSCORE|ZREVRANK {set} {member} WITHSCORE|ZRANK {set} {member}|ZRANK {set} {member} WITHSCORES|ZRANK {set} {member} WITHSCORE 1
@@ -85,7 +85,7 @@ func (g generator) newOptionCommand() []string {
 	return words
 }
 
-// valkeyTemplates are commands and options of Valkey 9 alone.
+// valkeyTemplates are commands and options that only Valkey 9 has.
 var valkeyTemplates = strings.Split(strings.TrimSpace(`
 GEOADD {key} {place} {member}|GEOADD {key} {place} {member} {place} {member} {place} {member}|ZREM {key} {member}
 GEOSEARCH {key} BYPOLYGON 3 {near} {near} {near} ASC|GEOSEARCH {key} BYPOLYGON 4 {near} {near} {near} {near} ASC {with}|GEOSEARCH {key} BYPOLYGON 5 {near} {near} {near} {near} {near} DESC COUNT {n} {with}|GEOSEARCH {key} BYPOLYGON {n} {near} {near} {near} ASC
@@ -110,14 +110,14 @@ func startRedis8(t *testing.T) *redis {
 	return startServer(t, testkit.Need(t, "redis8-server", "Redis 8.8 or later under that name"))
 }
 
-// TestLikeValkey has what only Valkey 9 has.
+// TestLikeValkey is TestLikeRedis for valkeyTemplates.
 func TestLikeValkey(t *testing.T) {
 	bin := testkit.Need(t, "valkey-server", "Valkey 9")
 	likeRedis(t, startServer(t, bin), Stamp{Seed: 1, Level: redis8Level}, 2, 5, func(g generator) []string { return g.geoWords(valkeyTemplates) })
 }
 
-// A stream with released entries and the names of others moves between Redis 8.8 and the engine, in both
-// directions.
+// A stream with released entries and idempotent IDs can be copied between Redis 8.8 and the engine,
+// in both directions.
 func TestNewerStreamsMoveToRedisAndBack(t *testing.T) {
 	server := startRedis8(t)
 	e := New(Options{})

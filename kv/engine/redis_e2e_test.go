@@ -98,17 +98,18 @@ func (c *redis) read(t *testing.T, b *strings.Builder) {
 	}
 }
 
-// unordered are the commands whose replies have any order.
+// unordered lists the commands whose replies have no defined order.
 var unordered = []string{"KEYS", "SCAN", "HKEYS", "HVALS", "HGETALL", "HSCAN", "HRANDFIELD", "SMEMBERS", "SINTER", "SUNION", "SDIFF", "SSCAN", "SPOP", "SRANDMEMBER", "ZRANDMEMBER", "ZSCAN"}
 
-// comparable makes replies comparable: it sorts those without an order, and removes the times of streams.
-func comparable(words []string, reply string) string {
+// normalizeReply makes replies comparable. It sorts unordered replies, and removes the times from
+// stream replies.
+func normalizeReply(words []string, reply string) string {
 	name := strings.ToUpper(words[0])
-	if name[0] == 'Z' { // a score of -0 is 0 here, and in Redis where the set is small
+	if name[0] == 'Z' { // a score of -0 becomes 0 here, but in Redis only in a small set
 		reply = strings.NewReplacer("$2\r\n-0\r\n", "$1\r\n0\r\n", ",-0\r\n", ",0\r\n").Replace(reply)
 	}
 	switch {
-	case name == "XREADGROUP" && slices.Contains(words, "CLAIM"): // in the order of times
+	case name == "XREADGROUP" && slices.Contains(words, "CLAIM"): // the order depends on delivery times
 		lines := strings.Split(idleAndCount.ReplaceAllString(reply, "$1"), "\r\n")
 		slices.Sort(lines)
 		return strings.Join(lines, "\r\n")
@@ -134,7 +135,7 @@ func sameReply(words []string, got, want string) bool {
 			return max(a-b, b-a) <= int64(clockSlack/unit)
 		}
 	}
-	return comparable(words, got) == comparable(words, want)
+	return normalizeReply(words, got) == normalizeReply(words, want)
 }
 
 // clockSlack is how much later than the engine Redis may run a command. The templates have no
@@ -148,7 +149,7 @@ func TestLikeRedis(t *testing.T) {
 	skipIfShort(t)
 	server := startRedis(t)
 	server.do(t, "CONFIG", "SET", "hash-max-listpack-entries", strconv.Itoa(value.HashSmallFields))
-	likeRedisIn(t, server, redis8Level-1, []commandGroup{ // of a level where they have no newer options
+	likeRedisIn(t, server, redis8Level-1, []commandGroup{ // a log format version without the newer options
 		{"strings, hashes, keys", 1, func(g generator) []string { return g.command(templates) }},
 		{"lists, sets, sorted sets", 1, func(g generator) []string { return g.command(containerTemplates) }},
 		{"streams", 2, generator.streamCommand},
@@ -160,7 +161,7 @@ func TestLikeRedis(t *testing.T) {
 // commandGroup is a group of random commands.
 type commandGroup struct {
 	name string
-	part int // of the usual number of commands
+	part int // scales the usual number of commands
 	next func(generator) []string
 }
 

@@ -35,16 +35,17 @@ func (g generator) at() string {
 	return g.pick("100000", "200000", "4000000000", "4000000001", "5000000000000", "9223372036854775", "9223372036854775807", "-5", "0", "x")
 }
 
-// once returns a time that no other command has: with equal ones the result of GT and LT
-// would depend on a millisecond.
-func (g generator) once() string {
+// uniqueTime returns a time that no other command uses. With equal times, the result of GT and LT
+// would depend on a single millisecond.
+func (g generator) uniqueTime() string {
 	if g.Intn(4) == 0 {
 		return g.pick("-5", "0", "x", "9223372036854775807")
 	}
 	return strconv.Itoa(1_000_000 + 1000*g.Intn(1_000_000))
 }
 
-// templates are commands whose words k v n t and so on stand for arguments of the generator.
+// templates are commands in which the words k, v, n, t and so on are placeholders for generated
+// arguments.
 var templates = strings.Split(strings.TrimSpace(`
 SET k v|SET k v|SET k v NX|SET k v XX GET|SET k v GET|SET k v o|SET k v o o|SET k v o t|SET k v o t o|SET k v EX 1000 EX 2000|SET k v px 500000 PX 900000 NX|SET k v PX 5000 EX 3|GETEX k EX 1000 ex 2000|SET k v o o t
 GET k|GET k|GETSET k v|SETNX k v|SETEX k t v|PSETEX k t v|MGET k k k|MSET k v k v|MSET k v k|MSETNX k v k v|APPEND k v|STRLEN k
@@ -62,8 +63,8 @@ SCAN 0 COUNT 1000|SCAN 0 MATCH p COUNT 1000|SCAN 0 TYPE string|SCAN 0 TYPE hash|
 GET|GET k k|NOSUCH k v|nosuch|SET k|DEL|INCRBY k
 `), "\n")
 
-// containerTemplates are those of lists (l), sets (s) and sorted sets (z); e is an element, j a
-// position, r a score, y a bound of scores and u one of names.
+// containerTemplates are the templates for lists (l), sets (s) and sorted sets (z). e is an
+// element, j a position, r a score, y a score bound and u a lexicographic bound.
 var containerTemplates = strings.Split(strings.TrimSpace(`
 LPUSH l e|LPUSH l e e e|RPUSH l e|RPUSH l e e e|RPUSH l e e e e e e|LPUSHX l e e|RPUSHX l e|LPOP l|RPOP l|LPOP l j|RPOP l j|LPOP l j j|LLEN l|LINDEX l j|LSET l j e|LINSERT l BEFORE e e|LINSERT l AFTER e e|LINSERT l x e e
 LRANGE l j j|LRANGE l 0 -1|LRANGE l 0 -1|LTRIM l j j|LREM l j e|LREM l 0 e|LPOS l e|LPOS l e RANK j|LPOS l e COUNT j|LPOS l e COUNT 0 RANK j|LPOS l e MAXLEN j COUNT 0|LPOS l e RANK|LPOS l e foo 1
@@ -94,7 +95,7 @@ func (g generator) command(templates []string) []string {
 		case w == "k":
 			w = g.key()
 		case w == "h":
-			// Keys of their own, where little else interferes, and sometimes not.
+			// Mostly use dedicated keys, which other commands rarely touch.
 			if w = g.pick("ha", "hb", "hc"); g.Intn(20) == 0 {
 				w = g.key()
 			}
@@ -105,7 +106,7 @@ func (g generator) command(templates []string) []string {
 		case w == "n":
 			w = g.num()
 		case w == "t" && (line == "EXPIRE k t x" || line == "PEXPIRE k t x x"):
-			w = g.once()
+			w = g.uniqueTime()
 		case w == "t":
 			w = g.at()
 		case w == "d":
@@ -129,7 +130,7 @@ func (g generator) command(templates []string) []string {
 			}
 		case w == "b":
 			w = g.pick("u1", "u8", "i8", "i5", "u13", "i16", "u32", "i64", "u63", "i1", "u64", "i65", "x8", "u")
-		case w == "i": // of equal scores: the order by name is defined for them alone
+		case w == "i": // equal scores, because only then is the order by name defined
 			w = g.pick("i1", "i2")
 		case w == "e":
 			if w = g.pick("e1", "e2", "e3", "1", "2", "-3", "70000", "", "E", "e10"); g.Intn(100) == 0 {

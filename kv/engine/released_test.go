@@ -12,17 +12,16 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// releasedLines are commands of level 1. Single letters stand for random words: k a key, h a
-// key of a hash, f a field, n a number, t a time in ms, v a value.
+// releasedLines are commands of log format version 1. Single letters are placeholders for random
+// words: k a key, h the key of a hash, f a field, n a number, t a time in ms, v a value.
 const releasedLines = `SET k v|SET k v PX t|SET k v NX GET|SET k v KEEPTTL|GETSET k v|SETNX k v|SETEX k n v|MSET k v k v|MSETNX k v k v
 APPEND k v|SETRANGE k 7 v|GETEX k PX t|GETEX k PERSIST|GETDEL k|INCR k|DECRBY k n|INCRBYFLOAT k 1.5|HSET h f v f v|HMSET h f v|HSETNX h f v
 HDEL h f f f|HINCRBY h f n|HINCRBYFLOAT h f 0.1|HSET h f v|HSET h f v|DEL k|UNLINK k h|RENAME k k|RENAMENX k k|RENAME h h|COPY k k REPLACE|COPY h h
 MOVE k 1|SWAPDB 0 1|EXPIRE k n|PEXPIRE h t|PEXPIREAT k 1700000000500|PERSIST k|EXPIRE k 1 GT|ONCE n t INCR k|ONCE n t HSET h f v|ONCEINCR k t n n
 HSET k f v|APPEND h v|INCR h|HGET k f|GET h|HRANDFIELD h 1|FLUSHDB`
 
-// Old and new versions of the program run in one cluster and read each other's logs: the same
-// log must lead to the same state, versions of keys included. The digests are those of the
-// first released version.
+// Old and new releases run in one cluster and read each other's logs, so the same log must lead to
+// the same state, including the versions of keys. The expected digests come from 0.1.
 func TestAReleasedLogLeadsToTheSameState(t *testing.T) {
 	lines := strings.FieldsFunc(releasedLines, func(r rune) bool { return r == '|' || r == '\n' })
 	for seed, want := range []uint64{0x12854323f8bcd73b, 0x39a47a0f0bcbf554, 0xd3f02f1460ef1ec9} {
@@ -71,8 +70,8 @@ func TestAReleasedLogLeadsToTheSameState(t *testing.T) {
 }
 
 // testdata/level5.log.gz has random commands of all types, alone and in scripts, and scripts that
-// reach their limit of steps after writes. Each line is a command as a JSON array of base64 strings.
-// The sums are those of 0.2.
+// reach their step limit after writes. Each line is a command as a JSON array of base64 strings.
+// The expected sums come from 0.2.
 func TestALogOfLevel5LeadsToTheSameStateAndReplies(t *testing.T) {
 	skipIfShort(t)
 	const wantState, wantReplies uint64 = 0x7fb0d546b5f02d6a, 0x4d35f8c3926843df

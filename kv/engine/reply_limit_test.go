@@ -31,8 +31,8 @@ func withLarge(t *testing.T) *Engine {
 	return e
 }
 
-// A small request for the same large values many times must not exhaust the memory, above
-// all not that of every node.
+// A small request that asks for the same large values many times must not exhaust the memory, least
+// of all on every node at once.
 func TestRepliesAreLimited(t *testing.T) {
 	many := func(name string, key ...string) [][]byte {
 		return args(append(append([]string{name}, key...), strings.Fields(strings.Repeat(" a f", testkit.Cases(20, 500)))...)...)
@@ -84,7 +84,7 @@ func TestOnlyLargeRepliesAreDropped(t *testing.T) {
 	}
 }
 
-// TestWorkIsLimited has short commands that would take minutes on every node.
+// TestWorkIsLimited runs short commands that would otherwise block every node for minutes.
 func TestWorkIsLimited(t *testing.T) {
 	skipIfShort(t)
 	e := New(Options{})
@@ -114,8 +114,8 @@ func TestWorkIsLimited(t *testing.T) {
 			t.Errorf("%.50q: %.100q", words, got)
 		}
 	}
-	// A search in a long string uses up most steps of a script in little time. The rest must suffice
-	// for a loop of cheap commands, but not for a loop of these.
+	// A search in a long string quickly uses up most of a script's steps. The remaining steps must
+	// be enough for a loop of cheap commands, but not for a loop of the commands under test.
 	const prologue = "local s = string.rep('x', 32000) for i = 1, 19000 do s:find('y', 1, true) end "
 	for command, tooMuch := range map[string]bool{
 		"'DBSIZE'": false, "'SUNIONSTORE', 'd', 's', 's'": true, "'BITCOUNT', 'text'": true, "'SORT', 's', 'BY', 'nosort', 'STORE', 'd'": true,
@@ -127,8 +127,9 @@ func TestWorkIsLimited(t *testing.T) {
 	}
 }
 
-// A script gets the replies of its commands whole, whatever the batch has replied before.
-func TestScriptsGetWholeReplies(t *testing.T) {
+// A script gets the complete replies of its commands, however large the earlier replies of the
+// batch are.
+func TestScriptsGetCompleteReplies(t *testing.T) {
 	e := withLarge(t)
 	out := Replies{Limit: 80_000}
 	e.Apply(Stamp{UnixMilli: 1000}, []Command{
@@ -149,7 +150,7 @@ func TestOnceWithALargeReply(t *testing.T) {
 	if len(first) < dedup.MaxReply {
 		t.Errorf("the first time: %.100q", first)
 	}
-	// This one exceeds the limit of the batch.
+	// This reply exceeds the limit of the batch.
 	out := Replies{Limit: 80_000}
 	cut := Command{Args: args("ONCE", "cut", "5000", "HMGET", "h", "f", "g")}
 	e.Apply(Stamp{UnixMilli: 1000}, []Command{cut}, &out)
@@ -180,8 +181,8 @@ func TestOnceWithALargeReply(t *testing.T) {
 	}
 }
 
-// A command with an endless reply must end as soon as the reply is too large: every node runs
-// it.
+// A command with an endless reply must stop as soon as the reply is too large, because every node
+// runs it.
 func TestEndlessReplies(t *testing.T) {
 	for _, endless := range []string{"HRANDFIELD h -9223372036854775807", "HRANDFIELD h -4000000000000000000 WITHVALUES"} {
 		for proto := uint8(2); proto <= 3; proto++ {

@@ -10,7 +10,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// readInScripts are further templates of commands whose replies a script may store.
+// readInScripts are more templates of commands whose replies a script may store.
 const readInScripts = `MEMORY USAGE l1|MEMORY USAGE s1|MEMORY USAGE z1|MEMORY USAGE ha|MEMORY USAGE a|SCAN 0 COUNT 3|RANDOMKEY|DBSIZE|HSCAN ha 0 COUNT 5|SSCAN s1 0 COUNT 5|ZSCAN z1 0 COUNT 4
 HRANDFIELD ha|HRANDFIELD ha -5 WITHVALUES|SRANDMEMBER s1|SRANDMEMBER s1 -4|SRANDMEMBER s1 3|SPOP s1|SPOP s1 2|ZRANDMEMBER z1|ZRANDMEMBER z1 3|DUMP l1|DUMP s1|DUMP z1|DUMP ha
 PINGD.VERSION a|PINGD.REMOVED a|PINGD.SIZES|OBJECT IDLETIME a|OBJECT FREQ a|OBJECT REFCOUNT a|PTTL a|TIME|APPEND k v|INCRBYFLOAT k v`
@@ -30,9 +30,9 @@ func (g generator) large() []string {
 	return words
 }
 
-// TestScriptsAgreeAfterRestore runs scripts on two engines, one of which restarts from snapshots
-// of the other. What a command replies within a script may be stored: it must not tell what the
-// engine or a value went through.
+// TestScriptsAgreeAfterRestore runs scripts on two engines, one of which restarts from snapshots of
+// the other. A script may store the reply of a command, so that reply must not depend on the
+// history of the engine or of a value.
 func TestScriptsAgreeAfterRestore(t *testing.T) {
 	const source = `local r = redis.pcall(unpack(ARGV)) return type(r) == 'table' and cjson.encode(r) or tostring(r)`
 	g := generator{rand.New(rand.NewSource(1))}
@@ -71,8 +71,8 @@ func TestScriptsAgreeAfterRestore(t *testing.T) {
 	}
 }
 
-// TestEmptyStringsAfterRestore changes strings that have become empty, or grown by nothing, on an
-// engine that holds them since and on one that read them from a snapshot.
+// TestEmptyStringsAfterRestore changes strings that have become empty or have grown by zero bytes,
+// both on the original engine and on an engine that was restored from a snapshot.
 func TestEmptyStringsAfterRestore(t *testing.T) {
 	for _, create := range [][]string{{"SET", "k", ""}, {"APPEND", "k", ""}} {
 		for _, change := range [][]string{{"INCRBYFLOAT", "k", "1"}, {"INCR", "k"}, {"APPEND", "k", ""}, {"SETRANGE", "k", "0", ""}} {

@@ -2,8 +2,8 @@ package engine
 
 import "testing"
 
-// BenchmarkRateLimiter applies entries of one command: a rate limiter's script, and the plain
-// increment that it is compared with.
+// BenchmarkRateLimiter applies entries of one command each: a rate limiter's script or, for
+// comparison, a plain increment.
 func BenchmarkRateLimiter(b *testing.B) {
 	script := `local n = redis.call('INCR', KEYS[1])
 		if tonumber(n) == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end

@@ -10,8 +10,8 @@ import (
 	"pingd/kv/lua"
 )
 
-// TestScriptCommandsLikeRedis compares EVAL and its relatives with a real Redis: flags, what the
-// script cache has, and what remains of a script that fails.
+// TestScriptCommandsLikeRedis compares EVAL and related commands with a real Redis: flags, the
+// script cache, and the effects of a script that fails.
 func TestScriptCommandsLikeRedis(t *testing.T) {
 	server := startRedis(t)
 	const broken, good = "return 1 +", "return {KEYS[1], ARGV[1]}"
@@ -78,8 +78,8 @@ func TestScriptCommandsLikeRedis(t *testing.T) {
 	}
 }
 
-// TestScriptRepliesLikeRedis compares what becomes of the values that a script returns, for clients
-// of both protocols.
+// TestScriptRepliesLikeRedis compares how the results of a script are converted to replies, in
+// RESP2 and RESP3.
 func TestScriptRepliesLikeRedis(t *testing.T) {
 	server := startRedis(t)
 	server.do(t, "DEBUG", "SET-DISABLE-DENY-SCRIPTS", "1")

@@ -7,8 +7,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// TestScriptsFindNoCommandOfAHigherLevel holds that a script gets the same error from versions that
-// know a command and from those that do not.
+// TestScriptsFindNoCommandOfAHigherLevel checks that a script gets the same error from releases
+// that know a command and from releases that do not.
 func TestScriptsFindNoCommandOfAHigherLevel(t *testing.T) {
 	h := scriptHost{c: &Call{Level: 2}}
 	refuse := func(words ...string) string { return h.checkCommand(spec.Find(args(words...)), args(words...)) }
@@ -17,7 +17,7 @@ func TestScriptsFindNoCommandOfAHigherLevel(t *testing.T) {
 	}
 }
 
-// Entries that an earlier version wrote must do what they did.
+// Entries from an earlier release keep their original effect.
 func TestOldEntriesKeepTheirParser(t *testing.T) {
 	for source, want := range map[string][2]string{
 		"local goto = 1 return goto": {"-ERR Error compiling script", ":1\r\n"},

@@ -28,7 +28,7 @@ func TestScriptsLikeRedis(t *testing.T) {
 	}
 }
 
-// scripts has a script on each line, then its keys and arguments as EVAL takes them.
+// scripts has a script on each line, followed by its keys and arguments as EVAL takes them.
 const scripts = `
 return 1
 return 3.99

@@ -35,15 +35,15 @@ func TestScriptLibrariesLikeRedis(t *testing.T) {
 			call = []string{"FCALL", "f", "0"}
 		}
 		got := apply(e, 1_000_000, 2, 0, call...)
-		if want := server.do(t, call...); meaning(got) != meaning(want) && !knownDifference(got, want) {
+		if want := server.do(t, call...); comparableMeaning(got) != comparableMeaning(want) && !knownDifference(got, want) {
 			t.Errorf("-scripts.seed=%d\n%s\n got %q\nwant %q", seed, script, got, want)
 		}
 	}
 }
 
 // knownDifference reports whether two replies differ in a way that docs/store.md lists: only Redis
-// decodes "-nan", and only Redis ends a recursion with "C stack overflow". This excuses the whole
-// reply, so it applies only with the build tag deep: the first 300 scripts must match exactly.
+// decodes "-nan", and only Redis ends a recursion with "C stack overflow". This excuses the entire
+// reply, so it applies only with the build tag deep; the first 300 scripts must match exactly.
 func knownDifference(got, want string) bool {
 	if !testkit.Deep {
 		return false
@@ -53,13 +53,13 @@ func knownDifference(got, want string) bool {
 	return negativeNaN || strings.Count(want, overflow) > strings.Count(got, overflow)
 }
 
-// grammarWriter writes random programs by a grammar.
+// grammarWriter generates random programs from a grammar.
 type grammarWriter struct {
 	*rand.Rand
 	grammar map[string]*rule
 }
 
-// rule has the templates of one kind, and those among them that have no parts.
+// rule holds all templates of one grammar symbol. leaves are the templates without placeholders.
 type rule struct{ all, leaves []string }
 
 func parseGrammar(text string) map[string]*rule {
@@ -79,7 +79,7 @@ func parseGrammar(text string) map[string]*rule {
 	return grammar
 }
 
-// part stands in a template for something of a kind.
+// part matches a placeholder for a grammar symbol in a template.
 var part = regexp.MustCompile(`@[a-z]+`)
 
 const maxProgramDepth = 9
@@ -95,8 +95,8 @@ func (p grammarWriter) expand(kind string, depth int) string {
 	})
 }
 
-// luaStart has the variables that all templates use, and put, which adds values to the result.
-// tick ends what would not end.
+// luaStart defines the variables that all templates use, and put, which adds values to the result.
+// tick stops programs that would run forever.
 const luaStart = `local out, ticks = {}, 0
 local function tick() ticks = ticks + 1 if ticks > 300 then error('ticks', 0) end end
 local function show(v, depth)
@@ -120,7 +120,7 @@ local g = function(a, b) return b, a end
 
 const luaEnd = `put(n, m, s, r, b, t, u) return out`
 
-// luaGrammar has on each line a kind and a template for it.
+// luaGrammar has a grammar symbol and one template for it on each line.
 const luaGrammar = `
 block @stat
 block @stat @block

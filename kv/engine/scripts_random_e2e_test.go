@@ -57,7 +57,7 @@ func (p programs) statement(depth int) string {
 		case 0:
 			return "local " + v + " = " + p.expr(2)
 		case 1:
-			return fmt.Sprintf("t[%s] = %s or 0", p.pick("1", "'k'", "t", "a == b", "nil", "0/0", "S(a)"), p.expr(2)) // no holes: what length a list has then is not defined
+			return fmt.Sprintf("t[%s] = %s or 0", p.pick("1", "'k'", "t", "a == b", "nil", "0/0", "S(a)"), p.expr(2)) // no holes, because the length of a list with holes is undefined
 		case 2:
 			return fmt.Sprintf("%s, t.x = %s, %s", v, p.expr(2), p.expr(1))
 		case 3:
@@ -84,8 +84,8 @@ func (p programs) statement(depth int) string {
 	return p.statement(0)
 }
 
-// sameMeaning removes what need not be alike: names in errors, and signs of zero and of what is no
-// number.
+// sameMeaning removes the parts of a reply that may differ: names in errors, and the signs of zero
+// and NaN.
 var sameMeaning = []struct {
 	from *regexp.Regexp
 	to   string
@@ -95,7 +95,7 @@ var sameMeaning = []struct {
 	{regexp.MustCompile(`\$\d+`), "$$"},
 }
 
-func meaning(reply string) string {
+func comparableMeaning(reply string) string {
 	for _, s := range sameMeaning {
 		reply = s.from.ReplaceAllString(reply, s.to)
 	}
@@ -125,7 +125,7 @@ local function f(x, y) return y, x end local a, b, c, t, r = 1, 'two', {3}, {4, 
 			call[0], call[1] = "FCALL", "f"
 		}
 		got, want := apply(e, 1000, 2, 0, call...), server.do(t, call...)
-		if meaning(got) != meaning(want) {
+		if comparableMeaning(got) != comparableMeaning(want) {
 			t.Errorf("%s of %s\n got %.300q\nwant %.300q", call[0], head+source, got, want)
 			if failed++; failed == 15 {
 				return
@@ -134,7 +134,7 @@ local function f(x, y) return y, x end local a, b, c, t, r = 1, 'two', {3}, {4, 
 	}
 }
 
-// texts makes texts that are nearly scripts.
+// text returns a random text that is almost a valid script.
 func (p programs) text() string {
 	words := strings.Split(p.block(p.Intn(3)), " ")
 	for range p.Intn(5) {
@@ -151,7 +151,7 @@ func (p programs) text() string {
 	return strings.Join(words, " ")
 }
 
-// What is no script is refused with the words of Redis.
+// Invalid scripts are refused with Redis's error texts.
 func TestScriptTextsLikeRedis(t *testing.T) {
 	server, e := startRedis(t), New(Options{})
 	p := programs{generator{rand.New(rand.NewSource(1))}}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// killer ends each script that may end early.
+// killer is an observer that kills every script that may be killed.
 type killer struct{ works int }
 
 func (k *killer) Called(ScriptCall) {}
@@ -19,8 +19,8 @@ func (k *killer) Working(started *ScriptRun, mayEnd bool) bool {
 	return mayEnd
 }
 
-// A script of the log ends early only if it cannot have seen or changed data: on other nodes it
-// goes on.
+// A script in the log can be killed only if it cannot have read or changed data, because it keeps
+// running on the other nodes.
 func TestScriptsEndEarlyOnlyIfReplicasStayEqual(t *testing.T) {
 	const killed, rest = "-ERR Script killed by user with SCRIPT KILL.", " for i = 1, 200000 do end return 1"
 	k := &killer{}

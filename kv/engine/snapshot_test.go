@@ -22,7 +22,7 @@ func batch(g generator, n int) []Command {
 	for i := range cmds {
 		words := g.command(slices.Concat(templates, containerTemplates))
 		for j, w := range words {
-			// More keys, so that the table splits; hashes stay few and grow large.
+			// Use more keys, so that the table splits. Hashes stay few and grow large.
 			switch {
 			case j > 0 && len(w) == 1 && w >= "a" && w <= "f":
 				words[j] = w + strconv.Itoa(g.Intn(300))
@@ -147,7 +147,7 @@ func (w *slowWriter) Write(p []byte) (int, error) {
 	return w.Buffer.Write(p)
 }
 
-// TestSnapshotStep changes the state within the writer of a snapshot, after each block: by
+// TestSnapshotStep changes the state from within the writer of a snapshot, after each block, by
 // flush, swap, rename and expiry.
 func TestSnapshotStep(t *testing.T) {
 	skipIfShort(t)
@@ -233,7 +233,7 @@ func oneOfEach() *Engine {
 	return e
 }
 
-// Restore refuses a snapshot with any damaged byte, and the state stays as it was.
+// Restore refuses a snapshot in which any byte is damaged, and keeps the previous state.
 func TestRestoreRefuses(t *testing.T) {
 	e := oneOfEach()
 	var buf bytes.Buffer
@@ -292,7 +292,7 @@ func FuzzApply(f *testing.F) {
 		e := New(Options{})
 		words := bytes.Split(line, []byte{0})
 		if len(words) > 3 && bytes.EqualFold(words[0], []byte("SETRANGE")) && len(words[2]) > 6 {
-			return // half a gigabyte each
+			return // each would allocate half a gigabyte
 		}
 		var out Replies
 		cmd := Command{Proto: 3, Args: words}

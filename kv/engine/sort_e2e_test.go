@@ -4,8 +4,9 @@ package engine
 
 import "testing"
 
-// TestSortLikeRedis has what random commands cannot compare: Redis gives a sorted set another
-// encoding when it sorts it, and leaves open how elements of equal weight are ordered.
+// TestSortLikeRedis covers the cases that random commands cannot compare. Redis changes the
+// encoding of a sorted set when it sorts it, and does not define the order of elements with equal
+// weight.
 func TestSortLikeRedis(t *testing.T) {
 	server := startRedis(t)
 	e := New(Options{})

@@ -50,7 +50,8 @@ func TestStateHashOfVersion1(t *testing.T) {
 	}
 }
 
-// Both sides of a pair make the same number of changes, so that the versions do not tell them apart.
+// Both sides of a pair make the same number of changes, so that the version counters alone do not
+// distinguish them.
 func TestStateHashSeesEveryDifference(t *testing.T) {
 	const stream = "XADD x 1-1 f v|XADD x 2-1 f v|XGROUP CREATE x g 0|"
 	for _, pair := range [][2]string{
@@ -94,7 +95,7 @@ func TestStateHashSeesTheOwnerOfALibrary(t *testing.T) {
 }
 
 func TestStateHashIgnoresHowValuesAreStored(t *testing.T) {
-	long := strings.Repeat("x", 100) // makes a container large for good
+	long := strings.Repeat("x", 100) // converts a container to its large form permanently
 	for _, pair := range [][2]string{
 		{"SET k 0|SET k 12", "SET k 1|APPEND k 2"},
 		{"SADD k a b", "SADD k b a"},
@@ -113,8 +114,8 @@ func TestStateHashIgnoresHowValuesAreStored(t *testing.T) {
 }
 
 // TestStateHashAndSnapshotOverlap opens a hash and a snapshot in either order, and applies random
-// commands before, between and during their reading. Each must see the state of its own moment,
-// and a restored engine must have the hash of its original.
+// commands before, between and while they are read. Each must see the state at the moment it was
+// opened, and a restored engine must have the same hash as its original.
 func TestStateHashAndSnapshotOverlap(t *testing.T) {
 	g := generator{rand.New(rand.NewSource(5))}
 	e := New(Options{})
@@ -123,7 +124,7 @@ func TestStateHashAndSnapshotOverlap(t *testing.T) {
 		now += int64(g.Intn(50))
 		e.Apply(Stamp{UnixMilli: now, Seed: g.Uint64()}, batch(g, 150), &Replies{})
 	}
-	for round := range testkit.Cases(4, 24) { // four rounds have all orders
+	for round := range testkit.Cases(4, 24) { // four rounds cover all orders
 		for i := range 3000 { // enough for several pauses and blocks
 			apply(e, now, 2, uint8(i%3), "SET", "x"+strconv.Itoa(i), strings.Repeat("v", 60))
 		}
@@ -131,7 +132,7 @@ func TestStateHashAndSnapshotOverlap(t *testing.T) {
 		var snap *Snapshot
 		var wantHash, hashOfSnapshot keyspace.StateHash
 		var wantDigest uint64
-		hashOfCopy := func() keyspace.StateHash { // leaves what is open on e alone
+		hashOfCopy := func() keyspace.StateHash { // does not disturb the open snapshots of e
 			twin := New(Options{})
 			restoreFrom(t, twin, e)
 			return stateHash(t, twin)

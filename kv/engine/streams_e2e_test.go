@@ -12,16 +12,17 @@ import (
 
 var times, idle = regexp.MustCompile(`:1\d{12}\r`), regexp.MustCompile(`(idle\r\n|\$\d+\r\n(?:alice|bob|carol)\r\n):\d+`)
 
-// idleAndCount is what follows each entry that XREADGROUP replies with under CLAIM.
+// idleAndCount matches the idle time and delivery count that follow each entry in a reply of
+// XREADGROUP with CLAIM.
 var idleAndCount = regexp.MustCompile(`:\d+\r\n(:\d+\r\n)`)
 
-// withoutTimes takes the times out of the reply to a command of streams: the two servers were asked
-// at different ones.
+// withoutTimes removes the times from the reply to a stream command, because the two servers ran it
+// at different moments.
 func withoutTimes(reply string) string {
 	return idle.ReplaceAllString(times.ReplaceAllString(reply, "time"), "$1")
 }
 
-// A stream with groups moves between a real Redis and the engine, in both directions.
+// A stream with groups can be copied between a real Redis and the engine, in both directions.
 func TestStreamsMoveToRedisAndBack(t *testing.T) {
 	skipIfShort(t)
 	server := startRedis(t)
@@ -38,7 +39,7 @@ func TestStreamsMoveToRedisAndBack(t *testing.T) {
 			t.Fatalf("%s: %s", line, got)
 		}
 	}
-	nodes := regexp.MustCompile(`nodes\r\n:\d+|keys\r\n:\d+`) // as they lie in memory
+	nodes := regexp.MustCompile(`nodes\r\n:\d+|keys\r\n:\d+`) // these depend on the memory layout
 	same := func(where, got, want string) {
 		t.Helper()
 		got, want = nodes.ReplaceAllString(got, ""), nodes.ReplaceAllString(want, "")

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// streamTemplates are commands of streams; the words in braces stand for arguments.
+// streamTemplates are stream commands. The words in braces are placeholders for arguments.
 var streamTemplates = strings.Split(strings.TrimSpace(`
 XADD {key} {new} f {val}|XADD {key} {new} f {val} g {val}|XADD {key} {new} f {val}|XADD {key} {new} {val} {val}|XADD {key} {new} f|XADD {key} {trim} {new} f v|XADD {key} {trim} LIMIT {n} {new} f v|XADD {key} NOMKSTREAM {new} f v|XADD {key} {trim} NOMKSTREAM {new} f v|XADD {key} LIMIT {n} {new} f v
 XRANGE {key} - +|XRANGE {key} - +|XRANGE {key} {bound} {bound}|XRANGE {key} {bound} {bound} COUNT {n}|XREVRANGE {key} + -|XREVRANGE {key} {bound} {bound}|XREVRANGE {key} {bound} {bound} COUNT {n}|XRANGE {key} - + COUNT|XRANGE {key} - + foo 1
@@ -52,7 +52,7 @@ func (g generator) streamWords(templates []string) []string {
 			w = g.pick("0", "2", "5", "10", "-1", "x")
 		case "{refs}":
 			w = g.pick("KEEPREF", "DELREF", "ACKED", "ACKED")
-		case "{ahead}": // of the clock: so new IDs do not depend on it
+		case "{ahead}": // its IDs are ahead of the clock, so new IDs do not depend on the clock
 			w = g.pick("y1", "y2")
 		case "{mode}":
 			w = g.pick("SILENT", "FAIL", "FATAL", "fail")
@@ -70,7 +70,8 @@ func (g generator) streamWords(templates []string) []string {
 	return all
 }
 
-// newStreamTemplates are commands of streams that came with Redis 8, and others that make them do something.
+// newStreamTemplates are the stream commands that Redis 8 introduced, and older commands that set
+// up data for them.
 var newStreamTemplates = strings.Split(strings.TrimSpace(`
 XADD {key} {new} f {val}|XADD {key} {new} f {val} g {val}|XADD {key} {new} f {val}|XADD {key} {refs} {trim} {new} f v|XADD {key} {trim} {refs} {new} f v|XADD {key} {refs} {new} f v|XADD {key} {refs} {refs} {new} f v|XADD {key} NOMKSTREAM {refs} {new} f v
 XRANGE {key} - +|XDEL {key} {id}|XTRIM {key} {refs} {trim}|XTRIM {key} {trim} {refs}|XTRIM {key} {trim} {refs} LIMIT {n}|XTRIM {key} {trim} {refs} {refs}|XGROUP CREATE {key} {group} {start}|XGROUP CREATE {key} {group} 0 MKSTREAM|XGROUP SETID {key} {group} {start}|XGROUP DESTROY {key} {group}|XGROUP DELCONSUMER {key} {group} {consumer}

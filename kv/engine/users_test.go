@@ -5,14 +5,14 @@ import (
 	"testing"
 )
 
-// TestUsersAreKept takes users through a snapshot, and FLUSHALL.
+// TestUsersAreKept checks that users survive a snapshot and FLUSHALL.
 func TestUsersAreKept(t *testing.T) {
 	e, changes := New(Options{}), 0
 	e.OnUsers(func() { changes++ })
 	do := func(words ...string) string { return apply(e, 1_000_000, 2, 0, words...) }
 	for _, c := range []struct{ name, rules, before, want string }{
 		{"a", "on\n+get", "", ":1\r\n"},
-		{"a", "off", "", "$7\r\non\n+get\r\n"}, // somebody else was first
+		{"a", "off", "", "$7\r\non\n+get\r\n"}, // another client changed the user first
 		{"b", "on", "", ":2\r\n"},
 		{"a", "off", "on\n+get", ":3\r\n"},
 		{"b", "", "on", ":4\r\n"},

@@ -16,15 +16,15 @@ import (
 	"pingd/kv/resp"
 )
 
-// hook is a host that calls a function for each command.
-type hook struct {
-	fixed
+// hookHost is a host that calls a function for each command.
+type hookHost struct {
+	fixedHost
 	called func(args [][]byte)
 }
 
-func (h hook) Command(args [][]byte, proto uint8) ([]byte, Cost) {
+func (h hookHost) Command(args [][]byte, proto uint8) ([]byte, Cost) {
 	h.called(args)
-	return h.fixed.Command(args, proto)
+	return h.fixedHost.Command(args, proto)
 }
 
 func runWithBudget(r *Runtime, source string, budget Cost, host Host) string {
@@ -41,10 +41,10 @@ func liveBytes() int {
 }
 
 // listReply is the reply to every command of the tests below.
-const listReply = fixed("*3\r\n$40\r\n0123456789012345678901234567890123456789\r\n+OK\r\n*1\r\n:100000\r\n")
+const listReply = fixedHost("*3\r\n$40\r\n0123456789012345678901234567890123456789\r\n+OK\r\n*1\r\n:100000\r\n")
 
-// hoarded are expressions that make a new value for each i. long is a string of 2,000 bytes, and
-// list a table of 100 numbers.
+// hoarded lists expressions that create a new value for each i. long is a string of 2,000 bytes,
+// and list is a table of 100 numbers.
 var hoarded = []string{
 	`i + 0.5`, `tostring(i)`, `'0123456789012345678901234567890123456789' .. i`, `long .. i`, `{}`, `{i, i, i}`, `{a = i, b = {}}`, `{unpack(list)}`,
 	`function() return i, long end`, `(function(...) return arg end)(unpack(list))`, `coroutine.wrap(function() end)`,
@@ -78,7 +78,7 @@ func TestCountedMemoryCoversWhatAScriptKeeps(t *testing.T) {
 	for _, source := range sources {
 		r := New()
 		before, measured := liveBytes(), false
-		reply := runWithBudget(r, hoardPrologue+source, Cost{Steps: 1 << 40, Bytes: 1 << 40}, hook{listReply, func(args [][]byte) {
+		reply := runWithBudget(r, hoardPrologue+source, Cost{Steps: 1 << 40, Bytes: 1 << 40}, hookHost{listReply, func(args [][]byte) {
 			if string(args[0]) != "measure" {
 				return
 			}
@@ -93,7 +93,7 @@ func TestCountedMemoryCoversWhatAScriptKeeps(t *testing.T) {
 	}
 }
 
-func TestScriptCannotCatchTheEndOfItsMemory(t *testing.T) {
+func TestScriptCannotCatchMemoryLimit(t *testing.T) {
 	r := New()
 	for _, source := range []string{
 		`return string.rep('x', 1e8)`,
@@ -116,13 +116,13 @@ func TestScriptCannotCatchTheEndOfItsMemory(t *testing.T) {
 func TestGarbageOfOrdinaryLoopsIsNotCounted(t *testing.T) {
 	r := New()
 	source := `local function key(i) return 'job:' .. i end for i = 1, 25000 do redis.call('set', key(i), i) end return 1`
-	if reply := runWithBudget(r, source, Cost{Steps: 1 << 40, Bytes: 16 << 10}, fixed("+OK\r\n")); reply != ":1\r\n" {
+	if reply := runWithBudget(r, source, Cost{Steps: 1 << 40, Bytes: 16 << 10}, fixedHost("+OK\r\n")); reply != ":1\r\n" {
 		t.Errorf("%q", reply)
 	}
 }
 
-// slowOperations are statements whose work is in proportion to long, a string of a million bytes,
-// or to holes, a table with a million empty places.
+// slowOperations are statements whose work is proportional to long, a string of a million bytes, or
+// to holes, a table with a million empty slots.
 var slowOperations = map[string]string{
 	"rawequal": `rawequal(long, same)`, "rawget": `rawget(keyed, long)`, "next": `next(keyed, long)`, "constructor": `local t = {[long] = 1}`,
 	"newindex": `watched[long] = 1`, "error": `pcall(function() error(long) end)`, "assert": `pcall(assert, false, long)`,
@@ -147,7 +147,7 @@ func TestLongOperandsAreCharged(t *testing.T) {
 		source += slowOperations[name] + " redis.call('mark') "
 	}
 	var marks []int
-	reply := runWithBudget(r, source, Cost{Steps: 1 << 40, Bytes: 1 << 40}, hook{listReply, func([][]byte) { marks = append(marks, r.Spent().Steps) }})
+	reply := runWithBudget(r, source, Cost{Steps: 1 << 40, Bytes: 1 << 40}, hookHost{listReply, func([][]byte) { marks = append(marks, r.Spent().Steps) }})
 	if len(marks) != len(names)+1 {
 		t.Fatalf("after %d operations: %q", len(marks), reply)
 	}
@@ -179,7 +179,7 @@ func BenchmarkStep(b *testing.B) {
 			r := New()
 			var start time.Duration
 			var before int
-			host := hook{listReply, func(args [][]byte) {
+			host := hookHost{listReply, func(args [][]byte) {
 				if string(args[0]) == "start" {
 					start, before = cpuTime(), r.Spent().Steps
 				}

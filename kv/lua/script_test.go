@@ -15,18 +15,18 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fixed replies with the same to every command.
-type fixed string
+// fixedHost is a host that gives the same reply to every command.
+type fixedHost string
 
-func (f fixed) Command([][]byte, uint8) ([]byte, Cost) { return []byte(f), Cost{} }
+func (f fixedHost) Command([][]byte, uint8) ([]byte, Cost) { return []byte(f), Cost{} }
 
-func (f fixed) Permits([][]byte) (yes, known bool) { return true, true }
-func (f fixed) Stop(bool) bool                     { return false }
+func (f fixedHost) Permits([][]byte) (yes, known bool) { return true, true }
+func (f fixedHost) Stop(bool) bool                     { return false }
 
 // run returns the reply of a script.
 func run(r *Runtime, source string, args ...string) string {
 	out := resp.Writer{Proto: resp.RESP2}
-	call := Call{Source: []byte(source), Sum: Sum([]byte(source)), Host: fixed("$1\r\nx\r\n")}
+	call := Call{Source: []byte(source), Sum: Sum([]byte(source)), Host: fixedHost("$1\r\nx\r\n")}
 	for _, a := range args {
 		call.Args = append(call.Args, []byte(a))
 	}
@@ -34,9 +34,9 @@ func run(r *Runtime, source string, args ...string) string {
 	return string(out.Out)
 }
 
-// TestNoScriptEscapesTheLimit runs what would never end, or take all memory: each must be
-// refused. Operations on large operands must succeed once and exceed the limit in a loop that is
-// far too short to do so by itself.
+// TestNoScriptEscapesTheLimit runs scripts that would never end or would use all memory. Each must
+// be aborted. Operations on large operands must succeed once, but exceed the limit in a loop that
+// is far too short to do so by itself.
 func TestNoScriptEscapesTheLimit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("one goroutine computes for long")
@@ -93,8 +93,8 @@ local list, keyed = {}, {} for i = 1, 2000 do list[i] = -i end `
 	}
 }
 
-// TestLargeTables has what loaders of many rows do. With 100,000 rows, each must end well
-// within the limit of steps.
+// TestLargeTables runs scripts that are typical of bulk loaders. With 100,000 rows, each must
+// finish well within the step limit.
 func TestLargeTables(t *testing.T) {
 	if testing.Short() {
 		t.Skip("one goroutine computes for long")
@@ -160,7 +160,7 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// TestDeepNesting has texts and values that functions calling themselves could not follow.
+// TestDeepNesting uses sources and values that are nested too deeply for unbounded recursion.
 func TestDeepNesting(t *testing.T) {
 	r := New()
 	const many = 30_000
@@ -191,7 +191,7 @@ func TestDeepNesting(t *testing.T) {
 	}
 }
 
-// TestScriptsLeaveNothingBehind tries to keep something for the next script.
+// TestScriptsLeaveNothingBehind tries to leave state for the next script.
 func TestScriptsLeaveNothingBehind(t *testing.T) {
 	r := New()
 	for _, source := range []string{
@@ -209,8 +209,8 @@ func TestScriptsLeaveNothingBehind(t *testing.T) {
 	}
 }
 
-// TestRandomNumbersAreThoseOfTheSeed holds that replicas get the same numbers.
-func TestRandomNumbersAreThoseOfTheSeed(t *testing.T) {
+// TestRandomNumbersFollowTheSeed checks that replicas get the same numbers.
+func TestRandomNumbersFollowTheSeed(t *testing.T) {
 	source := []byte(`return {tostring(math.random()), math.random(100), math.random(5, 6)}`)
 	reply := func(seed uint64) string {
 		out := resp.Writer{Proto: resp.RESP2}
@@ -260,8 +260,8 @@ func TestExactFunctions(t *testing.T) {
 	}
 }
 
-// FuzzRun runs arbitrary texts: whatever they are, there is one reply, and the next script
-// runs as ever.
+// FuzzRun runs arbitrary sources. Each must produce exactly one reply and must not affect the next
+// script.
 func FuzzRun(f *testing.F) {
 	for _, source := range []string{
 		`return {KEYS[1], ARGV[1]}`, `for i = 1, 3 do redis.call('SET', i, i) end`, `return cjson.decode('{"a":[1,2]}')`,
@@ -282,13 +282,13 @@ func FuzzRun(f *testing.F) {
 	})
 }
 
-// BenchmarkRateLimiter is a script as libraries that limit rates run it.
+// BenchmarkRateLimiter runs a script that is typical of rate-limiting libraries.
 func BenchmarkRateLimiter(b *testing.B) {
 	source := []byte(`local n = redis.call('INCR', KEYS[1])
 		if tonumber(n) == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 		local ttl = redis.call('PTTL', KEYS[1])
 		return {n, ttl}`)
-	r, call := New(), Call{Source: source, Sum: Sum(source), Keys: [][]byte{[]byte("key")}, Args: [][]byte{[]byte("1000")}, Host: fixed(":1\r\n")}
+	r, call := New(), Call{Source: source, Sum: Sum(source), Keys: [][]byte{[]byte("key")}, Args: [][]byte{[]byte("1000")}, Host: fixedHost(":1\r\n")}
 	out := resp.Writer{Proto: resp.RESP2}
 	for range b.N {
 		out.Out = out.Out[:0]
@@ -296,8 +296,8 @@ func BenchmarkRateLimiter(b *testing.B) {
 	}
 }
 
-// TestCompiledCodeIsBounded holds that many large scripts and libraries, each of which runs once, do
-// not stay in memory.
+// TestCompiledCodeIsBounded checks that many large scripts and libraries, each of which runs once,
+// do not stay in memory.
 func TestCompiledCodeIsBounded(t *testing.T) {
 	r := New()
 	const size = 300_000

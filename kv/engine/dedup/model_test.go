@@ -12,8 +12,8 @@ func init() {
 	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
 }
 
-// remembered is one record of the model.
-type remembered struct {
+// modelRecord is one record of the model.
+type modelRecord struct {
 	id    int
 	due   int64
 	reply string
@@ -23,7 +23,7 @@ type remembered struct {
 // model is a simple model of Table: a list of all records that it must contain, oldest first.
 // Replaced records stay until they expire or are removed for lack of room.
 type model struct {
-	list []remembered
+	list []modelRecord
 	max  int
 }
 
@@ -48,7 +48,7 @@ func (m *model) put(id int, due int64, reply string) {
 	if len(m.list) >= m.max {
 		m.drop()
 	}
-	m.list = append(m.list, remembered{id, due, reply, due / slotMillis})
+	m.list = append(m.list, modelRecord{id, due, reply, due / slotMillis})
 }
 
 func (m *model) expire(now int64, limit int) {
@@ -70,8 +70,8 @@ func (m *model) get(id int, now int64) (string, bool) {
 	return "", false
 }
 
-// TestAgainstModel compares a table with the model after random changes, expiry and restores
-// from snapshots. A token never gets an expired reply or that of another token.
+// TestAgainstModel compares a table with the model after random changes, expiry and restores from
+// snapshots. A token never gets an expired reply or the reply of another token.
 func TestAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &model{max: rapid.IntRange(1, 60).Draw(t, "max")}

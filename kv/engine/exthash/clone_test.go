@@ -19,13 +19,13 @@ func init() {
 	_ = flag.Set("rapid.checks", strconv.Itoa(testkit.Cases(30, 500)))
 }
 
-// keyed is an item with a value, replaced and never changed.
+// keyed is an immutable item with a value.
 type keyed struct{ name, val string }
 
 func (k *keyed) Name() []byte { return []byte(k.name) }
 
-// TestClonesAgainstMaps changes a table and its clones at random; each must hold
-// what a map of its own holds, in the same order whatever its history.
+// TestClonesAgainstMaps changes a table and its clones at random. Each must match its own map, and
+// its order must not depend on its history.
 func TestClonesAgainstMaps(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tables, maps := []*Table[*keyed]{New[*keyed]()}, []map[string]string{{}}
@@ -68,8 +68,8 @@ func TestClonesAgainstMaps(t *testing.T) {
 	})
 }
 
-// TestCloneOfManyPages changes a table with many pages and its clone at random: neither shows
-// what the other was given. Names that begin alike crowd one part of the directory.
+// TestCloneOfManyPages changes a table with many pages and its clone at random. Neither may see the
+// other's changes. Names with a common prefix crowd one part of the directory.
 func TestCloneOfManyPages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("one goroutine computes for long")
@@ -125,8 +125,8 @@ func TestCloneOfManyPages(t *testing.T) {
 	}
 }
 
-// compare holds a table, all ways of walking it included, against a map and
-// against a table filled anew.
+// compare checks a table, through every way of iterating, against a map and against a freshly
+// filled table.
 func compare(t *rapid.T, table *Table[*keyed], want map[string]string) {
 	fresh := New[*keyed]()
 	for name, val := range want {

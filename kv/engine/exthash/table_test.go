@@ -57,7 +57,7 @@ func TestAgainstMap(t *testing.T) {
 	}
 }
 
-// TestSameOrder builds a table in two ways.
+// TestSameOrder builds a table in two ways and expects the same order.
 func TestSameOrder(t *testing.T) {
 	a, b := New[*item](), New[*item]()
 	for i := range 5000 {
@@ -70,9 +70,9 @@ func TestSameOrder(t *testing.T) {
 	}
 }
 
-// TestStep walks with a cursor while other items come and go: those present all
-// the time are seen exactly once.
-func TestStep(t *testing.T) {
+// TestScan scans with a cursor while other items are added and removed. Items that are present
+// throughout must be seen exactly once.
+func TestScan(t *testing.T) {
 	table := New[*item]()
 	for i := range 3000 {
 		n := "stay" + strconv.Itoa(i)
@@ -98,8 +98,8 @@ func TestStep(t *testing.T) {
 	}
 }
 
-// TestCollisions puts all items on few hashes: nothing may be lost, no directory
-// explode, no cursor stop.
+// TestCollisions gives all items one of a few hashes. No item may be lost, the directory must stay
+// small, and a scan must still finish.
 func TestCollisions(t *testing.T) {
 	table := New[*item]()
 	for i := range 2000 {
@@ -152,8 +152,8 @@ func TestRandomIsFair(t *testing.T) {
 	}
 }
 
-// TestRandomForgetsHistory chooses from a table that was a hundred times larger and from
-// a new one with the same items.
+// TestRandomForgetsHistory expects the same random choices from a table that was once a hundred
+// times larger and from a new table with the same items.
 func TestRandomForgetsHistory(t *testing.T) {
 	for _, left := range []int{1, 40, 150, testkit.Cases(600, 3000)} {
 		old, fresh := New[*item](), New[*item]()

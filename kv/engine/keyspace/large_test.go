@@ -20,8 +20,8 @@ func largeHash(size int) *value.Hash {
 	return h
 }
 
-// TestLargeValuesAreStoredAsOneBlock holds the format: a large value is in one block
-// with its length and checksum before it, as earlier versions write and read it.
+// TestLargeValuesAreStoredAsOneBlock pins the format: a large value is one block, preceded by its
+// length and checksum, as earlier releases write and read it.
 func TestLargeValuesAreStoredAsOneBlock(t *testing.T) {
 	s := New(0)
 	s.Create(0, []byte("small"), value.NewString([]byte("x")))
@@ -42,7 +42,7 @@ func TestLargeValuesAreStoredAsOneBlock(t *testing.T) {
 		}
 		body := d.B
 		if blocks.digest != nil {
-			body = d.Take(uint64(largeBlock)) // its record begins it
+			body = d.Take(uint64(largeBlock)) // the block starts with the value's record
 			d.Take(uint64(len(d.B)))
 			for d.More() && !d.Bad {
 				d.Byte()

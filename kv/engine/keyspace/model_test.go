@@ -19,30 +19,30 @@ func init() {
 	_ = flag.Set("rapid.checks", strconv.Itoa(testkit.Cases(25, 500)))
 }
 
-// fact is what a model knows about a key.
-type fact struct {
+// modelKey is the state of one key in the model.
+type modelKey struct {
 	val      string
 	expireAt int64
 }
 
-// facts is a model of a store: plain maps, copied whole.
-type facts [Databases]map[string]fact
+// modelStore is a model of a store, made of plain maps that are copied completely.
+type modelStore [Databases]map[string]modelKey
 
-func (f *facts) clone() (c facts) {
+func (f *modelStore) clone() (c modelStore) {
 	for db := range f {
 		c[db] = maps.Clone(f[db])
 	}
 	return c
 }
 
-// look reads a store into a model, and checks what it counts on the way.
-func look(t *rapid.T, s *Store) (f facts) {
+// readModel converts a store to a model, and checks the store's counters on the way.
+func readModel(t *rapid.T, s *Store) (f modelStore) {
 	weight := int64(0)
 	for db := range uint8(Databases) {
-		f[db] = map[string]fact{}
+		f[db] = map[string]modelKey{}
 		size, expires, next := int64(0), 0, int64(0)
 		s.Each(db, func(ent *Entry) bool {
-			f[db][string(ent.Name())] = fact{string(value.Append([]byte{byte(ent.Val.Kind())}, ent.Val)), ent.ExpireAt}
+			f[db][string(ent.Name())] = modelKey{string(value.Append([]byte{byte(ent.Val.Kind())}, ent.Val)), ent.ExpireAt}
 			size += ent.Size()
 			weight += ent.weight()
 			if ent.ExpireAt != 0 {
@@ -70,7 +70,7 @@ func look(t *rapid.T, s *Store) (f facts) {
 	return f
 }
 
-func same(a, b facts) bool {
+func modelsEqual(a, b modelStore) bool {
 	for db := range a {
 		if !maps.Equal(a[db], b[db]) {
 			return false
@@ -79,11 +79,11 @@ func same(a, b facts) bool {
 	return true
 }
 
-// machine changes a store and its model alike, by Store's rules.
+// machine applies the same changes to a store and to its model, following the rules of Store.
 type machine struct {
 	t *rapid.T
 	s *Store
-	f facts
+	f modelStore
 }
 
 func text(val value.Value) string {
@@ -99,7 +99,7 @@ func (m *machine) change() {
 	switch op := rapid.IntRange(0, 19).Draw(m.t, "op"); {
 	case op == 0 && n < 100:
 		m.s.Flush(db)
-		m.f[db] = map[string]fact{}
+		m.f[db] = map[string]modelKey{}
 	case op == 1 && n < 300:
 		other := uint8(rapid.IntRange(0, 2).Draw(m.t, "other"))
 		m.s.Swap(db, other)
@@ -114,7 +114,7 @@ func (m *machine) change() {
 	case op < 11:
 		m.s.Touch(db, ent)
 		m.s.SetExpire(db, ent, int64(n))
-		m.f[db][key] = fact{m.f[db][key].val, int64(n)}
+		m.f[db][key] = modelKey{m.f[db][key].val, int64(n)}
 	case op < 13:
 		m.s.Touch(db, ent)
 		if n%2 == 0 {
@@ -122,7 +122,7 @@ func (m *machine) change() {
 		} else {
 			m.s.ReplaceString(db, ent, fmt.Append(nil, "text", n))
 		}
-		m.f[db][key] = fact{text(ent.Val), m.f[db][key].expireAt}
+		m.f[db][key] = modelKey{text(ent.Val), m.f[db][key].expireAt}
 	default:
 		m.inPlace(db, key, ent, n)
 	}
@@ -141,10 +141,10 @@ func (m *machine) create(db uint8, key string, n int) {
 		val = &value.Text{B: fmt.Append(nil, "new", n)}
 	}
 	m.s.Create(db, []byte(key), val)
-	m.f[db][key] = fact{val: text(val)}
+	m.f[db][key] = modelKey{val: text(val)}
 }
 
-// move renames a key to one that is absent, perhaps in another database.
+// move renames a key to an absent key, possibly in another database.
 func (m *machine) move(db uint8, key string, ent *Entry) {
 	to, name := uint8(rapid.IntRange(0, 2).Draw(m.t, "to")), key+"x"
 	if m.s.Lookup(to, []byte(name)) != nil {
@@ -156,7 +156,7 @@ func (m *machine) move(db uint8, key string, ent *Entry) {
 	delete(m.f[db], key)
 }
 
-// inPlace changes the value itself.
+// inPlace modifies a value in place.
 func (m *machine) inPlace(db uint8, key string, ent *Entry, n int) {
 	switch ent.Val.(type) {
 	case *value.Number:
@@ -180,7 +180,7 @@ func (m *machine) inPlace(db uint8, key string, ent *Entry, n int) {
 		}
 		m.s.Edited(db, ent, before)
 	}
-	m.f[db][key] = fact{text(ent.Val), m.f[db][key].expireAt}
+	m.f[db][key] = modelKey{text(ent.Val), m.f[db][key].expireAt}
 }
 
 // step makes one change, or several within a savepoint that is committed or rolled back.
@@ -215,14 +215,14 @@ func (w *stepWriter) Write(p []byte) (int, error) {
 	return w.Buffer.Write(p)
 }
 
-// TestStoreAgainstModel changes a store at random and takes snapshots, changing
-// more while they are written and now and then abandoning one: the store is what
-// the model is, and a restored snapshot what the model was.
+// TestStoreAgainstModel changes a store at random and takes snapshots. It keeps changing the store
+// while a snapshot is written, and sometimes abandons one. The store must match the model, and a
+// restored snapshot must match the model at the time of the snapshot.
 func TestStoreAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &machine{t: t, s: New(0)}
 		for db := range m.f {
-			m.f[db] = map[string]fact{}
+			m.f[db] = map[string]modelKey{}
 		}
 		for range rapid.IntRange(1, 4).Draw(t, "rounds") {
 			for range rapid.IntRange(0, 150).Draw(t, "changes") {
@@ -250,18 +250,18 @@ func TestStoreAgainstModel(t *testing.T) {
 			if err := restored.Restore(&w.Buffer); err != nil {
 				t.Fatal(err)
 			}
-			if !same(look(t, restored), want) || restored.version != version || restored.Now != m.s.Now {
+			if !modelsEqual(readModel(t, restored), want) || restored.version != version || restored.Now != m.s.Now {
 				t.Fatal("a snapshot is not the state at the moment it was taken")
 			}
-			if !same(look(t, m.s), m.f) {
+			if !modelsEqual(readModel(t, m.s), m.f) {
 				t.Fatal("the store is not what was done to it")
 			}
 		}
 	})
 }
 
-// TestOrderAndDigest makes the same keys in opposite orders: cursors, choice and
-// digest must not tell the difference, but a different value must show.
+// TestOrderAndDigest creates the same keys in opposite orders. Cursors, random choices and the
+// digest must be equal, but a different value must change the digest.
 func TestOrderAndDigest(t *testing.T) {
 	a, b := New(0), New(0)
 	const n = 1000
@@ -269,7 +269,7 @@ func TestOrderAndDigest(t *testing.T) {
 		a.Create(3, fmt.Append(nil, i), &value.Number{N: 1})
 		b.Create(3, fmt.Append(nil, n-1-i), &value.Number{N: 1})
 	}
-	for i := range n { // the same versions too
+	for i := range n { // make the versions equal too
 		for _, s := range []*Store{a, b} {
 			s.Touch(3, s.Lookup(3, fmt.Append(nil, i)))
 		}
@@ -303,7 +303,7 @@ func TestOrderAndDigest(t *testing.T) {
 	}
 }
 
-// TestNextDue takes the earliest of all databases.
+// TestNextDue expects the earliest expiry time of all databases.
 func TestNextDue(t *testing.T) {
 	s := New(0)
 	if _, ok := s.NextDue(); ok {

@@ -8,7 +8,7 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// sealed puts records into a well-formed block.
+// sealed wraps records in a well-formed block.
 func sealed(t testing.TB, records []byte) *bytes.Buffer {
 	t.Helper()
 	var out bytes.Buffer
@@ -22,7 +22,7 @@ func sealed(t testing.TB, records []byte) *bytes.Buffer {
 	return &out
 }
 
-// hashRecord returns the record of a hash with the body.
+// hashRecord returns the record of a hash with the given encoded value.
 func hashRecord(body ...byte) []byte {
 	return append([]byte{recordKey, byte(value.KindHash), 1, 'h', 0, 1}, body...)
 }
@@ -34,7 +34,7 @@ func keyRecord(dst []byte, key string, val value.Value, version uint64, expireAt
 	return ent.append(dst)
 }
 
-// records returns a whole small state.
+// records returns the records of a small, complete state.
 func records() []byte {
 	buf := appendHeader(nil, 1000, 9)
 	buf = append(buf, recordDB, 2)
@@ -58,7 +58,7 @@ func TestRestoreRecords(t *testing.T) {
 	}
 }
 
-// TestRestoreRecordsRefused has valid checksums over impossible records.
+// TestRestoreRecordsRefused restores invalid records that have valid checksums.
 func TestRestoreRecordsRefused(t *testing.T) {
 	good := records()
 	end := good[len(good)-3:]
@@ -86,7 +86,7 @@ func TestRestoreRecordsRefused(t *testing.T) {
 	}
 }
 
-// FuzzRecords gives restoring arbitrary records under a valid checksum.
+// FuzzRecords restores arbitrary records that have a valid checksum.
 func FuzzRecords(f *testing.F) {
 	f.Add(records())
 	head := appendHeader(nil, 1000, 9)

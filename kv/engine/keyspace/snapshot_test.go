@@ -10,10 +10,9 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// TestFirstWriteBesideSnapshotCopiesLittle bounds what the first change of a large value
-// copies while a snapshot still needs the old state: the longer it takes, the longer every
-// write waits.
-func TestFirstWriteBesideSnapshotCopiesLittle(t *testing.T) {
+// TestFirstWriteDuringSnapshotCopiesLittle bounds how much the first change of a large value copies
+// while a snapshot still needs the old state. All other writes wait for that copy.
+func TestFirstWriteDuringSnapshotCopiesLittle(t *testing.T) {
 	members := testkit.Cases(40_000, 200_000)
 	for _, v := range []value.Value{value.NewSet(), value.NewHash(), value.NewSortedSet(), value.NewList()} {
 		s := New(0)
@@ -43,9 +42,9 @@ func TestFirstWriteBesideSnapshotCopiesLittle(t *testing.T) {
 	}
 }
 
-// TestStringsBesideTheirKeys changes strings of all kinds into one another, and looks
-// whether the key and the copy of a snapshot survive.
-func TestStringsBesideTheirKeys(t *testing.T) {
+// TestInlineStrings replaces each kind of string with each other kind, and checks that the key and
+// the snapshot's copy stay intact.
+func TestInlineStrings(t *testing.T) {
 	texts := []string{"", "a", "12", "text", fmt.Sprintf("%0*d", maxInlineString, 0), fmt.Sprintf("%0*d", maxInlineString+1, 0)}
 	for _, from := range texts {
 		for _, to := range texts {
@@ -58,7 +57,7 @@ func TestStringsBesideTheirKeys(t *testing.T) {
 			if string(got) != to || string(ent.Name()) != "key" {
 				t.Errorf("%.20q after %.20q: %.20q = %.20q", to, from, ent.Name(), got)
 			}
-			_ = append(got, "xyz"...) // must not reach the key
+			_ = append(got, "xyz"...) // must not overwrite the key
 			if v, ok := s.Own(0, ent).(*value.Text); ok {
 				v.B = append(v.B, "more"...)
 				if got := value.Bytes(ent.Val, nil); string(got) != to+"more" {

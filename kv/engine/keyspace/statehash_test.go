@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// A rollback puts entries back that both open snapshots have saved. Neither may see them twice.
-func TestRollbackBesideHashAndSnapshot(t *testing.T) {
+// A rollback reinserts entries that both open snapshots have saved. Neither snapshot may see them
+// twice.
+func TestRollbackDuringHashAndSnapshot(t *testing.T) {
 	hash := func(f *Frozen) StateHash {
 		defer f.Close()
 		h, err := f.Hash(func() error { return nil })

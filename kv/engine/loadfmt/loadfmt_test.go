@@ -89,7 +89,7 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// newest is higher than every existing level.
+// newest is higher than every existing log format version.
 const newest = 99
 
 // A program rejects a payload with a type that it does not support, whatever version the

@@ -47,7 +47,7 @@ func count(list []run) (n int) {
 	return n
 }
 
-// check compares a tree with the list of its items, and looks at its nodes.
+// check compares a tree with the list of its items, and validates its nodes.
 func check(t *rapid.T, tree *Tree[run], want []run) {
 	if got := items(tree); !slices.Equal(got, want) {
 		t.Fatalf("items %v, want %v", got, want)
@@ -92,8 +92,8 @@ func shape(t *rapid.T, n *node[run], depth int, depths map[int]bool) {
 	}
 }
 
-// TestTreeAgainstModel inserts, replaces, deletes and clones at random: every clone
-// stays as it was and changes by itself.
+// TestTreeAgainstModel inserts, replaces, deletes and clones at random. Clones must be independent
+// of each other.
 func TestTreeAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		trees, models := []*Tree[run]{{}}, [][]run{nil}

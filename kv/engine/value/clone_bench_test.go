@@ -9,8 +9,8 @@ import (
 )
 
 // BenchmarkWriteAfterClone changes values of ten million elements that a snapshot still reads. It
-// reports the longest time of a write, the clone included: the shortest of several rounds, for
-// what else the machine does is no matter here. Garbage is collected all the time.
+// reports the slowest write, including the clone. It takes the best of several rounds, to exclude
+// other load on the machine. The garbage collector runs throughout.
 func BenchmarkWriteAfterClone(b *testing.B) {
 	const elements = 10_000_000
 	name := func(buf []byte, i int) []byte { return strconv.AppendInt(append(buf, "member:"...), int64(i), 10) }

@@ -22,9 +22,9 @@ func init() {
 	_ = flag.Set("rapid.checks", strconv.Itoa(testkit.Cases(25, 500)))
 }
 
-// again checks that a value comes out the same from its stored form and from its
-// elements, in one piece and in parts, and returns a copy from the stored form.
-func again(t *rapid.T, v Value) Value {
+// roundTrip checks that a value can be rebuilt from its stored form and from its elements, both in
+// one piece and in parts. It returns the copy from the stored form.
+func roundTrip(t *rapid.T, v Value) Value {
 	stored := Append(nil, v)
 	d := Decoder{B: stored}
 	c := d.Value(v.Kind())
@@ -51,7 +51,7 @@ func again(t *rapid.T, v Value) Value {
 	return c
 }
 
-// word returns strings that differ in kind: small and large numbers, short and long text.
+// word returns strings of various kinds: small and large numbers, short and long text.
 func word(n int) string {
 	switch n % 11 {
 	case 9:
@@ -90,8 +90,8 @@ func checkList(t *rapid.T, v *List, m []string) {
 	}
 }
 
-// TestListAgainstModel inserts, sets, deletes and clones at random: every clone stays as
-// it was and changes by itself.
+// TestListAgainstModel inserts, sets, deletes and clones at random. Clones must be independent of
+// each other.
 func TestListAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		lists, models := []*List{NewList()}, [][]string{nil}
@@ -152,7 +152,7 @@ func TestListAgainstModel(t *testing.T) {
 		}
 		for i, v := range lists {
 			if checkList(t, v, models[i]); v.Len() > 0 {
-				checkList(t, again(t, v).(*List), models[i])
+				checkList(t, roundTrip(t, v).(*List), models[i])
 			}
 		}
 	})
@@ -191,7 +191,7 @@ func TestSetAgainstModel(t *testing.T) {
 		}
 		for i, v := range sets {
 			if checkSet(t, v, models[i]); v.Len() > 0 {
-				checkSet(t, again(t, v).(*Set), models[i])
+				checkSet(t, roundTrip(t, v).(*Set), models[i])
 			}
 		}
 	})
@@ -284,7 +284,7 @@ func TestSortedSetAgainstModel(t *testing.T) {
 		}
 		for i, v := range sets {
 			if checkSorted(t, v, ordered(models[i])); v.Len() > 0 {
-				checkSorted(t, again(t, v).(*SortedSet), ordered(models[i]))
+				checkSorted(t, roundTrip(t, v).(*SortedSet), ordered(models[i]))
 			}
 		}
 	})
@@ -322,7 +322,7 @@ func checkSorted(t *rapid.T, v *SortedSet, want []pair) {
 	}
 }
 
-// TestPackedScores holds that each score comes out as it went in, to the bit.
+// TestPackedScores checks that packing preserves every bit of a score.
 func TestPackedScores(t *testing.T) {
 	for _, score := range []float64{0, math.Copysign(0, -1), 1, -1, 63, 64, -64, 1e15, -1e15, 1e16, 0.1, math.Inf(1), math.Inf(-1), 1<<50 - 1, 1 << 50, math.MaxFloat64} {
 		packed := appendScore(nil, score)
@@ -334,8 +334,8 @@ func TestPackedScores(t *testing.T) {
 	}
 }
 
-// FuzzDecode reads arbitrary bytes as a value of each kind: what is accepted must come
-// out the same again.
+// FuzzDecode decodes arbitrary bytes as a value of each kind. A value that is accepted must survive
+// another round trip.
 func FuzzDecode(f *testing.F) {
 	for _, k := range kinds {
 		v := k.of.New()

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// expiring is what a field of a hash must be.
+// expiring is the expected state of a hash field.
 type expiring struct {
 	val string
 	at  int64
@@ -48,8 +48,8 @@ func checkExpiring(t *rapid.T, v *Hash, m map[string]expiring, now int64) {
 	}
 }
 
-// TestExpiringHashAgainstModel changes fields and their expiry at random: every clone stays as it was,
-// and each hash survives a snapshot.
+// TestExpiringHashAgainstModel changes fields and their expiry times at random. Clones must be
+// independent of each other, and each hash must survive a snapshot.
 func TestExpiringHashAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		hashes, models := []*Hash{NewHash()}, []map[string]expiring{{}}
@@ -105,7 +105,7 @@ func TestExpiringHashAgainstModel(t *testing.T) {
 		for i, v := range hashes {
 			checkExpiring(t, v, models[i], now)
 			if len(models[i]) > 0 {
-				checkExpiring(t, again(t, v).(*Hash), models[i], now)
+				checkExpiring(t, roundTrip(t, v).(*Hash), models[i], now)
 			}
 		}
 	})

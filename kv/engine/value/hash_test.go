@@ -17,7 +17,7 @@ func pairs(h *Hash) (list []string) {
 	return list
 }
 
-// sizeOf counts the bytes of a hash anew.
+// sizeOf recounts the bytes of a hash.
 func sizeOf(h *Hash) int {
 	n := hashOverhead
 	h.Each(func(f Field) {
@@ -30,7 +30,7 @@ func sizeOf(h *Hash) int {
 	return n
 }
 
-// model is what a Hash must behave like: the fields in order of arrival.
+// model is a simple model of Hash, with the fields in insertion order.
 type model struct {
 	names []string
 	vals  map[string]string
@@ -69,7 +69,7 @@ func (m *model) pairs() (list []string) {
 	return list
 }
 
-// check compares a hash with its model: order counts while small.
+// check compares a hash with its model. The order matters only while the hash is small.
 func check(t *rapid.T, h *Hash, m *model) {
 	got, want := pairs(h), m.pairs()
 	if m.large {
@@ -84,8 +84,8 @@ func check(t *rapid.T, h *Hash, m *model) {
 	}
 }
 
-// TestHashAgainstModel sets, deletes and clones at random: every clone stays as it
-// was and lives on by itself, and each survives a snapshot.
+// TestHashAgainstModel sets, deletes and clones at random. Clones must be independent of each
+// other, and each must survive a snapshot.
 func TestHashAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		hashes, models := []*Hash{NewHash()}, []*model{{vals: map[string]string{}}}
@@ -158,7 +158,7 @@ func TestHashGetAndSample(t *testing.T) {
 	}
 }
 
-// TestSampleIsFair takes a few and most of the fields again and again.
+// TestSampleIsFair repeatedly takes small and large samples of the fields.
 func TestSampleIsFair(t *testing.T) {
 	h := NewHash()
 	for i := range 30 {
@@ -181,8 +181,8 @@ func TestSampleIsFair(t *testing.T) {
 	}
 }
 
-// FuzzHashDecode reads arbitrary bytes as a hash: what is accepted must come out
-// the same again.
+// FuzzHashDecode decodes arbitrary bytes as a hash. A hash that is accepted must survive another
+// round trip.
 func FuzzHashDecode(f *testing.F) {
 	h := NewHash()
 	h.Set([]byte("f"), []byte("v"))

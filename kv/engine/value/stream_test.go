@@ -79,7 +79,7 @@ func checkStream(t *rapid.T, v *Stream, m *modelStream) {
 	}
 }
 
-// checkOldest compares the order by age with the sorted list.
+// checkOldest compares the order by delivery time with a sorted list.
 func checkOldest(t *rapid.T, g *StreamGroup) {
 	var want []Pending
 	g.EachPending(StreamID{}, func(p Pending) bool {
@@ -94,8 +94,8 @@ func checkOldest(t *rapid.T, g *StreamGroup) {
 	}
 }
 
-// TestStreamAgainstModel appends, deletes, trims, delivers, acknowledges and clones at random: every
-// clone stays as it was and changes by itself.
+// TestStreamAgainstModel appends, deletes, trims, delivers, acknowledges and clones at random.
+// Clones must be independent of each other.
 func TestStreamAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		first := NewStream()
@@ -130,7 +130,7 @@ func TestStreamAgainstModel(t *testing.T) {
 		}
 		for i, v := range streams {
 			checkStream(t, v, models[i])
-			c := again(t, v).(*Stream)
+			c := roundTrip(t, v).(*Stream)
 			if checkStream(t, c, models[i]); c.Last != v.Last || c.Size() > 2*v.Size() {
 				t.Fatalf("last %v, %d bytes; want %v, %d", c.Last, c.Size(), v.Last, v.Size())
 			}

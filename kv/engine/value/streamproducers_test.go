@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestProducersAgainstModel names entries at random: those that are younger than the limit, and the latest ones of
-// their producer, are found.
+// TestProducersAgainstModel records random idempotent IDs. An ID must be found if it is within the
+// time limit and among the latest of its producer.
 func TestProducersAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		v := NewStream()
@@ -35,8 +35,8 @@ func TestProducersAgainstModel(t *testing.T) {
 				first := slices.IndexFunc(model, same)
 				model = slices.Delete(model, first, first+1)
 			}
-			if step%10 == 9 { // goes on as a stored copy
-				v = again(t, v).(*Stream)
+			if step%10 == 9 { // continue with a copy from the stored form
+				v = roundTrip(t, v).(*Stream)
 				p = &v.Producers
 			}
 		}

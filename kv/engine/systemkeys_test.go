@@ -7,9 +7,9 @@ import (
 	"pingd/kv/engine/keyspace"
 )
 
-// TestOwnKeysAreNotTheUsers has a user count, list, flush and swap databases beside a
-// registered server and what nodes share.
-func TestOwnKeysAreNotTheUsers(t *testing.T) {
+// TestSystemKeysAreHiddenFromUsers counts, lists, flushes and swaps databases that also hold a
+// registration and shared state.
+func TestSystemKeysAreHiddenFromUsers(t *testing.T) {
 	e := New(Options{})
 	do := func(level uint8, words ...string) string {
 		var out Replies
@@ -47,7 +47,7 @@ func TestOwnKeysAreNotTheUsers(t *testing.T) {
 	if e.Version(0, []byte("/app/servers/app1")) == version {
 		t.Error("a key that was moved kept its version")
 	}
-	// What an earlier version put into the log does what it did there.
+	// Entries from an earlier release keep their original effect.
 	if do(2, "FLUSHALL"); read("EXISTS", "/app/servers/app1") != ":0\r\n" || e.store.SystemKeys(0) != 0 {
 		t.Error("an entry of level 2 kept a key that earlier versions remove")
 	}
