@@ -39,7 +39,8 @@ func viewBytes(c *Call, key []byte) (b []byte, ok bool) {
 	if ent == nil {
 		return nil, ok
 	}
-	if b = value.Bytes(ent.Val, make([]byte, 0, 20)); b == nil {
+	b = value.Bytes(ent.Val, make([]byte, 0, 20))
+	if b == nil {
 		b = []byte{} // nil would mean that the key is absent
 	}
 	return b, true

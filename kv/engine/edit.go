@@ -9,7 +9,8 @@ import (
 // the key holds another type, lookup replies with an error and ok is false. V is a pointer to a
 // value type, such as *value.Hash.
 func lookup[V value.Value](c *Call, key []byte) (ent *keyspace.Entry, v V, ok bool) {
-	if ent = c.Get(key); ent == nil {
+	ent = c.Get(key)
+	if ent == nil {
 		return nil, v, true
 	}
 	if v, ok = ent.Val.(V); !ok {

@@ -82,13 +82,15 @@ func (ev *evictor) random() uint64 {
 func (ev *evictor) next() (db uint8, ent *keyspace.Entry) {
 	for range evictionTries {
 		if strings.HasSuffix(ev.limit.Policy, "-random") {
-			if db, ent = ev.sample(); ent != nil && ev.removable(db, ent) {
+			db, ent = ev.sample()
+			if ent != nil && ev.removable(db, ent) {
 				return db, ent
 			}
 			continue
 		}
 		ev.collectCandidates()
-		if db, ent = ev.takeBest(); ent != nil {
+		db, ent = ev.takeBest()
+		if ent != nil {
 			return db, ent
 		}
 	}

@@ -46,7 +46,7 @@ func (c *Call) failProtected(lib *lua.Library) {
 		"An operator can hand it over to applications with FUNCTION DELEGATE <code>")
 }
 
-// withoutProtected returns those of libs that the client may install. It leaves out exact copies
+// withoutProtected returns the libraries that the client may install. It leaves out exact copies
 // of protected libraries, so that an application that loads the same code at each start keeps
 // working. It is not ok after replying that a protected library would change.
 func (c *Call) withoutProtected(libs []*lua.Library) (allowed []*lua.Library, ok bool) {

@@ -202,7 +202,7 @@ func hllToDense(b []byte) (dense []byte, ok bool) {
 	return r.dense(), ok
 }
 
-// merge raises the registers to those of b.
+// merge raises each register to at least its value in b. ok is false if b is corrupt.
 func (r *hllRegisterArray) merge(b []byte) (ok bool) {
 	i := 0
 	return eachHLLRun(b, func(v uint8, n int) {

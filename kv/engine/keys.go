@@ -216,7 +216,8 @@ func cmdUnknownSubcommand(c *Call) { c.Fail(resp.MsgUnknownSubcommand(c.Spec.Nam
 // lookupObject returns the entry that a subcommand of OBJECT refers to. If the key is absent, it
 // replies with null and ok is false.
 func lookupObject(c *Call) (ent *keyspace.Entry, ok bool) {
-	if ent = c.Get(c.Args[2]); ent == nil {
+	ent = c.Get(c.Args[2])
+	if ent == nil {
 		c.Null()
 		return nil, false
 	}

@@ -266,7 +266,7 @@ func cmdRPopLPush(c *Call) {
 	moveElement(c, rightEnd, leftEnd)
 }
 
-// moveElement moves an element from the list of the first key to that of the second, which
+// moveElement moves an element from the source list to the destination list, which
 // may be the same.
 func moveElement(c *Call, from, to listEnd) {
 	src, dst := c.Args[1], c.Args[2]

@@ -161,7 +161,7 @@ func TestLikeRedis(t *testing.T) {
 // commandGroup is a group of random commands.
 type commandGroup struct {
 	name string
-	part int // scales the usual number of commands
+	part int // the usual number of commands is divided by this
 	next func(generator) []string
 }
 

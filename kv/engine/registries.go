@@ -14,7 +14,7 @@ import (
 // The value is a list of prefixes, one on each line.
 const RegistriesPrefix = keyspace.StatePrefix + "registries/"
 
-// Reading the declared prefixes visits all of pingd's own keys, so the list is reused.
+// Reading the declared prefixes visits all system keys, so the list is reused.
 const (
 	// registriesMaxAge is for how many milliseconds of log time the list is reused.
 	registriesMaxAge = 1000
