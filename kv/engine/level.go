@@ -102,3 +102,37 @@ func levelOf(c *Command) uint8 {
 	}
 	return max(cmd.Level, level)
 }
+
+// LevelWanted returns the log format version that an entry with cmds should preferably have, or 0
+// if the version from LevelOf is enough. If some node does not support the result, the leader uses
+// the highest version that all nodes support. A higher version gives the entry a budget, makes a
+// flush keep the system keys, and lets scripts call newer commands.
+func LevelWanted(cmds []Command) (level uint8) {
+	for i := range cmds {
+		if c := &cmds[i]; c.Txn != nil {
+			level = max(level, LevelWanted(c.Txn.Cmds))
+		} else {
+			level = max(level, levelWanted(c), accessLevelWanted(c))
+		}
+	}
+	return level
+}
+
+func levelWanted(c *Command) uint8 {
+	cmd, args := c.Resolve(), c.Args
+	switch {
+	case cmd == nil || !Runs(cmd):
+	case cmd.Group == spec.GroupScripting && cmd.Writes():
+		return spec.Level
+	case cmd == setCommand && len(args) == 6 && isWord(args[3], "PX") && isWord(args[5], "GET"):
+		// Every node renews its registration with this command, so it must not prevent a downgrade
+		// to 0.2. It needs no budget, because its reply is a value that the command frees.
+	case !isBounded(c):
+		return BudgetLevel
+	case len(args) > 5 && (cmd.Name == "set" || cmd.Name == "getex") && repeatsExpiry(args):
+		return repeatedExpiryLevel
+	case c.ResolveOnce() != nil:
+		return levelWanted(c.WithoutOnce())
+	}
+	return 0
+}
