@@ -231,7 +231,7 @@ func noLeaderError(st replica.Status) error {
 		}
 	}
 	need := st.Voters/2 + 1
-	// there are no voters until the node has joined a cluster
+	// There are no voters until the node has joined a cluster.
 	if st.Voters == 0 || len(unreachable) <= st.Voters-need {
 		return ErrNoLeader
 	}

@@ -16,7 +16,7 @@ func startCluster(t *testing.T, n int, changes ...func(*Config)) (nodes []*Node,
 	for i := range n {
 		cfg := singleNodeConfig(t, t.TempDir())
 		cfg.Name = fmt.Sprintf("s%d", i+1)
-		// a stopping leader transfers leadership at once, and no other election is wanted
+		// A stopping leader transfers leadership at once, and no other election is wanted.
 		cfg.ElectionTimeout = 2 * time.Second
 		if i > 0 {
 			cfg.Join = []string{nodes[0].Addrs()["redis"]}

@@ -11,11 +11,10 @@ import (
 
 // batch collects the data commands for one call of Store.Do.
 type batch struct {
-	cmds []engine.Command
-	// the table entry of each command, for statistics
-	calls    []*command
-	writes   bool // at least one command writes
-	writeEnd int  // index after the last command that writes
+	cmds     []engine.Command
+	calls    []*command // the table entry of each command, for statistics
+	writes   bool       // at least one command writes
+	writeEnd int        // index after the last command that writes
 	replies  engine.Replies
 
 	tracked      []string // keys that the batch reads for a client with CLIENT TRACKING

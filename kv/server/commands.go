@@ -29,7 +29,7 @@ func argsOnly(f func(*resp.Writer, [][]byte)) func(*conn, [][]byte) {
 func connectionCommands() handlers {
 	return handlers{
 		"client|caching": {run: func(c *conn, a [][]byte) { c.tracker.ClientCaching(&c.Writer, a) }},
-		// no reply depends on the client's capabilities
+		// No reply depends on the client's capabilities.
 		"client|capa":         {run: func(c *conn, _ [][]byte) { c.OK() }},
 		"client|getname":      {run: onSession((*session.Session).GetName)},
 		"client|getredir":     {run: func(c *conn, _ [][]byte) { c.tracker.ClientGetRedir(&c.Writer) }},

@@ -46,7 +46,7 @@ type singleNodeStore struct {
 	shortened atomic.Int64                  // calls of ShortenLog
 	doCalls   atomic.Int64                  // calls of Do
 	wait      func(ctx context.Context) int // if set, replaces WaitReplicas
-	// if set, runs before each Do, and its error makes Do fail
+	// If before is set, it runs before each Do, and its error makes Do fail.
 	before func(ctx context.Context, cmds []engine.Command) error
 }
 

@@ -18,9 +18,8 @@ type poller struct {
 	file   *os.File
 	raw    syscall.RawConn
 	events [256]syscall.EpollEvent
-	// number of valid events
-	n    int                   // number of valid events
-	poll func(fd uintptr) bool // fetches events without blocking; stored to avoid an allocation per call
+	n      int                   // number of valid events
+	poll   func(fd uintptr) bool // fetches events without blocking; stored to avoid an allocation per call
 }
 
 // epollET is EPOLLET. The constant in package syscall is negative on some architectures.
