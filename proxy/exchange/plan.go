@@ -164,9 +164,9 @@ func (p *Plan) fillForward(f *http1.Forward) {
 	}
 }
 
-// fillReply puts the plan's additions to the response headers into o. It builds header lines in the
+// FillReply puts the plan's additions to the response headers into o. It builds header lines in the
 // buffer extra, and returns that buffer because it may have grown.
-func (p *Plan) fillReply(o *http1.Reply, r *Record, extra []byte) []byte {
+func (p *Plan) FillReply(o *http1.Reply, r *Record, extra []byte) []byte {
 	o.RequestID = p.id
 	setCookie := p.Cookie != "" && (r.Server != p.Want.Prefer || p.OldCookie)
 	if !setCookie && p.listenerHeaders == "" {

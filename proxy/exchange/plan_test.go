@@ -202,7 +202,7 @@ func TestCookieOfReply(t *testing.T) {
 			p.Want.Prefer = c.prefers
 			var reply http1.Reply
 			memory := make([]byte, 0, 200)
-			memory = p.fillReply(&reply, &Record{Server: server}, memory)
+			memory = p.FillReply(&reply, &Record{Server: server}, memory)
 			want := ""
 			if c.want {
 				want = string(sticky.AppendField(nil, c.cookie, server.Mark(), c.secure))

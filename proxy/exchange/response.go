@@ -119,7 +119,7 @@ func (m *Machine) startResponse(buf []byte, n int) {
 		Method: req.Method, Minor: req.Minor(), Close: closing,
 		Chunk: w.kind == http1.UntilClose && !http10, Date: env.dates.At(env.Now),
 	}
-	env.extra = m.Plan.fillReply(&env.reply, r, env.extra)
+	env.extra = m.Plan.FillReply(&env.reply, r, env.extra)
 	if env.Config.Compress != nil {
 		m.startCompression(buf[:n])
 	}

@@ -11,7 +11,7 @@ func (m *Machine) startTunnel(buf []byte, n int) {
 	r.Answered = env.Now
 	r.Server.Responses[1].Add(1)
 	env.reply = http1.Reply{Method: m.req.Method, Minor: 1, Switch: true}
-	env.extra = m.Plan.fillReply(&env.reply, r, env.extra)
+	env.extra = m.Plan.FillReply(&env.reply, r, env.extra)
 	before := len(m.toClient.buf)
 	m.toClient.buf = m.resp.Append(m.toClient.buf, buf[:n], &env.reply)
 	m.trimSentPrefix(before)

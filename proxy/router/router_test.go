@@ -310,21 +310,21 @@ func TestCookie(t *testing.T) {
 	}
 	rec := exchange.Record{Server: b}
 	var reply http1.Reply
-	if p.fillReply(&reply, &rec, nil); len(reply.Extra) > 0 {
+	if p.FillReply(&reply, &rec, nil); len(reply.Extra) > 0 {
 		t.Errorf("a valid cookie is set again: %q", reply.Extra)
 	}
 	p = planFor(t, r, get("Cookie: srv=0123456789abcdef"))
 	if p.Want.Prefer != nil {
 		t.Error("an unknown cookie value selects a server")
 	}
-	p.fillReply(&reply, &rec, nil)
+	p.FillReply(&reply, &rec, nil)
 	if !strings.HasPrefix(string(reply.Extra), "Set-Cookie: srv="+string(b.Mark()[:])+"; ") || strings.Contains(string(reply.Extra), "Secure") {
 		t.Errorf("%q", reply.Extra)
 	}
 	a := get()
 	a.secure = true
 	p = planFor(t, r, a)
-	if p.fillReply(&reply, &rec, nil); !strings.Contains(string(reply.Extra), "; Secure") {
+	if p.FillReply(&reply, &rec, nil); !strings.Contains(string(reply.Extra), "; Secure") {
 		t.Errorf("%q", reply.Extra)
 	}
 }
