@@ -152,7 +152,7 @@ func TestWithdraw(t *testing.T) {
 		}
 		close(release)
 		if o := <-stays.outcome; o.number != 2 {
-			t.Errorf("the visit behind it: %+v", o)
+			t.Errorf("the next visit: %+v", o)
 		}
 		cancel()
 		<-b.finished

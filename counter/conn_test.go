@@ -110,7 +110,7 @@ func TestConversations(t *testing.T) {
 				c := start(t, Config{Grace: time.Millisecond, VisitTimeout: testkit.Patience})
 				got, closed := exchangeRaw(t, c.Addr().String(), tc.send, len(tc.want))
 				if strings.Join(got, "|") != strings.Join(tc.want, "|") {
-					t.Errorf("answers %q, want %q", got, tc.want)
+					t.Errorf("responses %q, want %q", got, tc.want)
 				}
 				if want := strings.HasSuffix(tc.want[len(tc.want)-1], " close"); closed != want {
 					t.Errorf("connection closed %v, want %v", closed, want)
@@ -268,7 +268,7 @@ func TestSlowClientsAreDisconnected(t *testing.T) {
 				defer conn.Close()
 				if tc.visits {
 					if a, _, err := ask(conn, "/"); err != nil || !strings.HasPrefix(a, "200 ") {
-						t.Errorf("answer %q, %v", a, err)
+						t.Errorf("response %q, %v", a, err)
 					}
 				}
 				time.Sleep(tc.idle)
@@ -320,7 +320,7 @@ func TestAcceptErrorsAreRetried(t *testing.T) {
 		}
 		go io.WriteString(conn, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 		if a, _, err := readResponse(bufio.NewReader(conn), false); a != "200 1" {
-			t.Errorf("answer %q, %v", a, err)
+			t.Errorf("response %q, %v", a, err)
 		}
 	}, none, none, none)
 }
@@ -367,7 +367,7 @@ func TestConnectionOutlivesAVisitThatWasLate(t *testing.T) {
 		expect := func(want string) {
 			t.Helper()
 			if a, _, err := ask(conn, "/"); a != want {
-				t.Errorf("answer %q, %v, want %q", a, err, want)
+				t.Errorf("response %q, %v, want %q", a, err, want)
 			}
 		}
 		expect("503 " + strings.TrimSpace(textUncertain))  // sent, and without a result in time
@@ -387,11 +387,11 @@ func TestLargeReadBufferIsReleased(t *testing.T) {
 		for _, fill := range []int{10, 3000, 12000, 10} {
 			go fmt.Fprintf(conn, "GET / HTTP/1.1\r\nHost: x\r\nA: %s\r\n\r\n", strings.Repeat("a", fill))
 			if a, _, err := readResponse(in, false); !strings.HasPrefix(a, "200") {
-				t.Errorf("answer %q, %v", a, err)
+				t.Errorf("response %q, %v", a, err)
 			}
 			synctest.Wait()
 			if got := cap(c.conns.list(nil)[0].in); got > maxKeptBufferSize {
-				t.Errorf("after a head of %d bytes %d are kept", fill, got)
+				t.Errorf("after a request of %d bytes, a buffer of %d is kept", fill, got)
 			}
 		}
 	})
@@ -407,7 +407,7 @@ func TestStopWaitsForIncompleteRequest(t *testing.T) {
 		time.Sleep(3 * time.Second) // the listener is closed by now
 		go io.WriteString(conn, "x\r\n\r\n")
 		if a, _, err := readResponse(bufio.NewReader(conn), false); a != "200 1 close" {
-			t.Errorf("answer %q, %v", a, err)
+			t.Errorf("response %q, %v", a, err)
 		}
 	})
 }

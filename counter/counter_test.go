@@ -271,7 +271,7 @@ func TestEveryVisitorGetsANumberOfItsOwn(t *testing.T) {
 					resp, body, err := c.try("GET", "/")
 					n, perr := strconv.Atoi(strings.TrimSuffix(body, "\n"))
 					if err != nil || perr != nil || resp.StatusCode != 200 || n < 1 || n >= len(seen) {
-						t.Errorf("answer %q: %v %v", body, err, perr)
+						t.Errorf("response %q: %v %v", body, err, perr)
 						return
 					}
 					mu.Lock()

@@ -30,7 +30,7 @@ func TestPipelinedVisitsShareACall(t *testing.T) {
 		in := bufio.NewReader(strings.NewReader(string(all[:n])))
 		for _, want := range append(append(numbers(5), "404 not found"), numbers(10)[5:]...) {
 			if got, _, err := readResponse(in, false); got != want {
-				t.Errorf("answer %q, %v, want %q", got, err, want)
+				t.Errorf("response %q, %v, want %q", got, err, want)
 			}
 		}
 		if store.batches() != 1 {
@@ -46,7 +46,7 @@ func TestMoreThanIsReadAhead(t *testing.T) {
 		c := start(t, Config{MaxWaiting: 2 * maxPending})
 		got, closed := exchangeRaw(t, c.Addr().String(), strings.Repeat(getVisit, visits), visits)
 		if want := numbers(visits); strings.Join(got, "|") != strings.Join(want, "|") || closed {
-			t.Errorf("answers %q, closed %v", got, closed)
+			t.Errorf("responses %q, closed %v", got, closed)
 		}
 	})
 }
@@ -123,6 +123,6 @@ func TestPipelinedAndHalfClosed(t *testing.T) {
 func expectResponse(t *testing.T, in *bufio.Reader, want string) {
 	t.Helper()
 	if a, _, err := readResponse(in, false); a != want {
-		t.Errorf("answer %q, %v, want %q", a, err, want)
+		t.Errorf("response %q, %v, want %q", a, err, want)
 	}
 }

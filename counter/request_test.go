@@ -163,7 +163,7 @@ func FuzzHead(f *testing.F) {
 		theirs, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(data)))
 		if err != nil {
 			if r.path != "" && r.method != "" && !r.hasBody && !isStricterThanCounter(err) {
-				t.Fatalf("%q is answered, net/http refuses it: %v", data, err)
+				t.Fatalf("%q is accepted, but net/http refuses it: %v", data, err)
 			}
 			return
 		}

@@ -138,7 +138,7 @@ func TestStopWaitsForVisitsInFlight(t *testing.T) {
 		})
 		close(release)
 		if got := <-answer; got != "1\n" {
-			t.Errorf("visit under way got %q", got)
+			t.Errorf("visit in flight got %q", got)
 		}
 		if err := c.wait(); err != nil {
 			t.Errorf("Run: %v", err)

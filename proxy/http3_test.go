@@ -110,7 +110,7 @@ func TestHTTP3(t *testing.T) {
 		req, _ := http.NewRequestWithContext(t.Context(), "GET", url+"/", nil)
 		req.Header.Set("X-Big", strings.Repeat("x", 60<<10))
 		if resp, _ := fetchReq(t, c, req); resp.StatusCode != 431 {
-			t.Errorf("a large head: %v", resp)
+			t.Errorf("large headers: %v", resp)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { <-arrived; cancel() }()

@@ -140,7 +140,7 @@ func TestIdleClientsAreEvicted(t *testing.T) {
 				p := run(t, Config{Source: echoServer(t), Loops: loops, MaxConn: most, Timeouts: longTimeouts})
 				occupy(t, most, p.Addrs()["proxy"], c.first, c.more)
 				if !getSucceeds(t.Context(), plainClient(t), "http://"+p.Addrs()["proxy"]) {
-					t.Error("a visitor gets no page")
+					t.Error("a new client gets no response")
 				}
 			})
 		})
@@ -160,7 +160,7 @@ func TestIdleClientsAreEvicted(t *testing.T) {
 			p, pool := runWithTLS(t, Config{Source: echoServer(t), MaxConn: most, Timeouts: longTimeouts})
 			occupy(t, most, p.Addrs()["proxy-tls"], "", "")
 			if !getSucceeds(t.Context(), tlsClient(t, pool, false), "https://"+p.Addrs()["proxy-tls"]) {
-				t.Error("a visitor gets no page")
+				t.Error("a new client gets no response")
 			}
 		})
 	})
@@ -201,7 +201,7 @@ func expectRoom(t *testing.T, p *Proxy) {
 		}
 	})
 	if !getSucceeds(t.Context(), plainClient(t), "http://"+p.Addrs()["proxy"]) {
-		t.Error("a visitor gets no page")
+		t.Error("a new client gets no response")
 	}
 }
 
@@ -299,7 +299,7 @@ func TestTCPLeavesRoom(t *testing.T) {
 			t.Errorf("TCP mode has %d of %d slots", n, most)
 		}
 		if !getSucceeds(t.Context(), plainClient(t), "http://"+p.Addrs()["proxy"]) {
-			t.Error("a visitor gets no page")
+			t.Error("a new client gets no response")
 		}
 	})
 }

@@ -34,7 +34,7 @@ func TestReady(t *testing.T) {
 			t.Errorf("without servers: %v", err)
 		}
 		if err := run(t, Config{Source: Static(nil), ReadyWithoutServers: true}).Ready(); err != nil {
-			t.Errorf("beside a store: %v", err)
+			t.Errorf("with ReadyWithoutServers: %v", err)
 		}
 		p, _ := runWithTwoBackends(t, Config{})
 		if err := p.Ready(); err != nil {

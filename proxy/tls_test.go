@@ -168,7 +168,7 @@ func TestStrictOverHTTP2(t *testing.T) {
 		req, _ := http.NewRequestWithContext(t.Context(), "GET", url+"/", nil)
 		req.Header.Set("X-Big", strings.Repeat("x", 40<<10))
 		if resp, err := c.Do(req); err != nil || resp.StatusCode != 431 {
-			t.Errorf("a large head: %v %v", resp, err)
+			t.Errorf("large headers: %v %v", resp, err)
 		}
 		raw := dialHTTP2(t, p, pool) // net/http refuses to send such a host
 		raw.sendHeaders(flagEndStream, ":method", "GET", ":scheme", "https", ":path", "/", ":authority", "a b")

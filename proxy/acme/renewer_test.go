@@ -172,7 +172,7 @@ func TestApplyStore(t *testing.T) {
 		t.Errorf("%v are due", names)
 	}
 	if a, ok := k.ChallengeResponse("tok"); a != "tok.answer" || !ok {
-		t.Errorf("answer %q", a)
+		t.Errorf("response %q", a)
 	}
 	if _, ok := k.ChallengeResponse("other"); ok {
 		t.Error("a response for an unknown token")

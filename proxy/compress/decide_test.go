@@ -12,7 +12,7 @@ func decide(t *testing.T, c *Compressor, request, response string) Decision {
 	t.Helper()
 	req, resp, reqBuf, respBuf, ok := parseMessages(request, response)
 	if !ok {
-		t.Fatalf("no heads: %q, %q", request, response)
+		t.Fatalf("cannot parse the messages: %q, %q", request, response)
 	}
 	return c.Decide(req, reqBuf, resp, respBuf)
 }

@@ -27,6 +27,14 @@ const (
 	neighborAdvertisement = 136
 )
 
+// The functions below use these byte offsets:
+//
+//	IPv4 header             9 protocol, 10 checksum, 12 source, 16 destination; 20 bytes without options
+//	IPv6 header             6 next header, 7 hop limit, 8 source, 24 destination; 40 bytes
+//	TCP header              0 and 2 ports, 4 sequence, 8 acknowledgment, 12 size, 13 flags, 16 checksum
+//	ARP packet              6 operation, 8 sender MAC, 14 sender address; 28 bytes
+//	neighbor advertisement  40 type, 48 target, 64 first option, counted from the IPv6 header
+
 var broadcastMAC = macAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 func etherTypeOf(ip netip.Addr) uint16 {

@@ -75,7 +75,7 @@ func TestNothingPrivateInTheClear(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 	if text, stale := own.Reseal(unsealed); stale {
-		t.Errorf("%q cannot be read by 25a7ce5 without a secret", text)
+		t.Errorf("%q cannot be read by an early version without a secret", text)
 	}
 }
 

@@ -313,7 +313,7 @@ func (f *fence) removeOldTables() error {
 	return f.removeTables(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: name}, &nftables.Table{Family: nftables.TableFamilyARP, Name: name})
 }
 
-// removeTables deletes those of the tables that exist. Without any, there is no transaction.
+// removeTables deletes the given tables if they exist. If none exists, there is no transaction.
 func (f *fence) removeTables(tables ...*nftables.Table) error {
 	return f.transact(func(c *nftables.Conn) error {
 		existing, err := c.ListTables()

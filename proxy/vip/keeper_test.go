@@ -402,7 +402,7 @@ func TestReasonIsLogged(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		synctest.Wait()
 		if n := strings.Count(log.String(), "the interface has gone"); n != 1 {
-			t.Errorf("the reason is told %d times:\n%s", n, &log)
+			t.Errorf("the reason is logged %d times:\n%s", n, &log)
 		}
 	})
 }
@@ -448,7 +448,7 @@ func TestForeignMachineKeepsAddress(t *testing.T) {
 				t.Errorf("%s: %q has it", what, h)
 			}
 			if n := strings.Count(log.String(), mac); n != told {
-				t.Errorf("%s: told %d times\n%s", what, n, &log)
+				t.Errorf("%s: logged %d times\n%s", what, n, &log)
 			}
 		}
 		check("it was there first", "", 1)

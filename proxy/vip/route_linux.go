@@ -87,7 +87,7 @@ func configuredRoutes(index int, virtual netip.Addr) []netlink.Route {
 	return routes
 }
 
-// restoreRoutes adds those of the routes that are missing and still possible.
+// restoreRoutes adds back the routes that are missing and still possible.
 func restoreRoutes(routes []netlink.Route) error {
 	var errs []error
 	for _, route := range routes {
