@@ -13,13 +13,14 @@ import (
 	"strings"
 	"time"
 
+	"pingd/kv/backoff"
 	"pingd/monitor/api"
 	"pingd/monitor/history"
 	"pingd/monitor/series"
 )
 
-// clusterSeries returns the patterns of the series that every monitor of a cluster
-// records. Series of a host exist on its own monitor only.
+// clusterSeries returns the patterns of the series that every monitor of a cluster records. The
+// series of a host exist only on that host's monitor.
 func clusterSeries() []string {
 	var patterns []string
 	for i := range series.Families {
@@ -33,12 +34,12 @@ func clusterSeries() []string {
 const (
 	maxBackfill     = 64 << 20
 	backfillTimeout = 20 * time.Second
-	// backfillPause is the pause between two requests, so that copying a month is no load.
+	// backfillPause is the pause between two requests, so that copying a month causes little load.
 	backfillPause = time.Second
 )
 
-// backfill copies from another monitor what this one lacks of the last day and month,
-// because it is new in the cluster or was away for long.
+// backfill copies the missing parts of the long-term history from another monitor. Parts are
+// missing if this monitor is new to the cluster or was down for a long time.
 func (m *Monitor) backfill(ctx context.Context, now time.Time, pause time.Duration) {
 	peer, ok := m.peerMonitor()
 	if !ok || !m.history.OnDisk() {
@@ -51,21 +52,17 @@ func (m *Monitor) backfill(ctx context.Context, now time.Time, pause time.Durati
 		if ctx.Err() != nil {
 			return
 		}
-		answer, err := fetchSeries(ctx, client, peer, gap)
+		response, err := fetchSeries(ctx, client, peer, gap)
 		if err != nil {
 			m.cfg.Logger.Debug("could not copy history from another monitor", "component", "monitor", "err", err)
 			return
 		}
-		start, points := answer.Unpack()
+		start, points := response.Unpack()
 		if m.history.Backfill(gap, start, points) {
 			copied++
 		}
-		t := time.NewTimer(pause)
-		select {
-		case <-ctx.Done():
-			t.Stop()
+		if !backoff.Sleep(ctx, pause) {
 			return
-		case <-t.C:
 		}
 	}
 	if copied > 0 {
@@ -106,12 +103,12 @@ func fetchSeries(ctx context.Context, client *http.Client, peer api.Peer, q hist
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("request history from %s: %s", peer.Base, resp.Status)
 	}
-	answer := &api.Series{}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxBackfill)).Decode(answer); err != nil {
+	response := &api.Series{}
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxBackfill)).Decode(response); err != nil {
 		return nil, fmt.Errorf("read history from %s: %w", peer.Base, err)
 	}
-	if answer.Step != q.Step || answer.From%q.Step != 0 {
-		return nil, errors.New("the other monitor answered with another resolution")
+	if response.Step != q.Step || response.From%q.Step != 0 {
+		return nil, errors.New("the other monitor responded with a different resolution")
 	}
-	return answer, nil
+	return response, nil
 }

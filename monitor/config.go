@@ -21,22 +21,23 @@ import (
 // Config configures a Monitor. The zero value watches the monitor's own host and keeps the
 // history in memory.
 type Config struct {
-	// Name is this node's name, shown as that of the host. Default: the host name.
+	// Name is this node's name, which is also shown as the name of the host. Default: the host
+	// name.
 	Name string
 	// Version is shown on the page.
 	Version string
 
-	// Cluster returns the state of the whole cluster. It is called once a second with a
-	// deadline, never concurrently. Nil: the monitor shows its host only.
+	// Cluster returns the state of the whole cluster. It is called up to once a second with a
+	// deadline, and never concurrently. If it is nil, the monitor shows only its own host.
 	Cluster func(ctx context.Context) (cluster.State, error)
-	// Past returns the states that the processes of the cluster remember of the seconds
-	// from..to, one a second, oldest first. Nil: missed seconds stay gaps.
+	// Past returns the states that the processes of the cluster have kept for the given period, one
+	// for each second, oldest first. If it is nil, missed seconds remain gaps.
 	Past func(ctx context.Context, from, to time.Time) ([]cluster.State, error)
-	// Peer returns the address of another node's monitor. Nil: there are no peers.
+	// Peer returns the address of another node's monitor. If it is nil, there are no peers.
 	Peer func(node string) (api.Peer, bool)
-	// Dial opens connections to peers with http. Nil: the default of net/http.
+	// Dial opens HTTP connections to peers. If it is nil, the default of net/http is used.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// DialTLS opens connections to peers with https. Nil: the default of net/http.
+	// DialTLS opens HTTPS connections to peers. If it is nil, the default of net/http is used.
 	DialTLS func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	// HostProc and HostSys are where the host's /proc and /sys are mounted.
@@ -50,40 +51,42 @@ type Config struct {
 	// containers. Default: /var/run/docker.sock; "off" disables it.
 	Engine string
 
-	// Span is how long every second is kept in memory. Default 1 h, at least 5 minutes; an
-	// hour of a series takes about 14 KB.
+	// Span is how long values are kept in memory at a resolution of one second. The default is an
+	// hour and the minimum is 5 minutes. An hour of one series takes about 14 KB.
 	Span time.Duration
-	// Dir is the directory of the history on disk. Empty: memory only.
+	// Dir is the directory of the history on disk. If it is empty, the history is only in memory.
 	Dir string
 	// Keep is how long the history on disk is kept. Default 30 days.
 	Keep time.Duration
 
-	// Rules are the alert rules. Nil: alert.Defaults.
+	// Rules are the alert rules. If it is nil, alert.Defaults is used.
 	Rules []alert.Rule
 	// Channels deliver notifications of alerts.
 	Channels []notify.Channel
 	// Page is the address of the page, for links in notifications.
 	Page string
-	// Heartbeat is a URL that is called each minute while visitors are served. Empty: none.
+	// Heartbeat is an optional URL that is requested every minute while clients are being served.
 	Heartbeat string
 
-	// Actions lets users who pass Authorize change something from the page: silences, and
-	// what Operator offers.
+	// Actions lets users who pass Authorize make changes from the page: silences, notes, and the
+	// changes that Operator offers.
 	Actions bool
-	// Inspect has the sources of what a click on the page opens.
+	// Inspect provides the detail views of the page, such as failed requests and logs.
 	Inspect api.Inspect
-	// Silences stores silences for all monitors of a cluster. Nil: this monitor keeps its
-	// own.
+	// Silences shares silences among all monitors of a cluster. If it is nil, this monitor keeps
+	// its own silences.
 	Silences Silences
-	// Notes stores what users noted for all monitors of a cluster. Nil: this monitor keeps its own.
+	// Notes shares users' notes among all monitors of a cluster. If it is nil, this monitor keeps
+	// its own notes.
 	Notes Notes
-	// Operator changes backends. Nil: the page does not offer it.
+	// Operator drains backends and changes their weights. If it is nil, the page does not offer
+	// that.
 	Operator Operator
 
 	// Hosts are further accepted values of the Host header; see api.Config.
 	Hosts []string
-	// Authorize, when set, decides whether a request is served; others are answered 401.
-	// The admin listener usually checks requests before.
+	// Authorize, if set, decides whether a request is served. Rejected requests get status 401.
+	// Usually the admin listener has already checked the request.
 	Authorize func(*http.Request) bool
 	// Logger gets warnings and changes of state. Nil discards them.
 	Logger *slog.Logger
@@ -99,7 +102,8 @@ type Silences interface {
 	Delete(ctx context.Context, id string) error
 }
 
-// Notes stores the notes of users for all monitors of a cluster, for as long as a monitor may be down.
+// Notes stores users' notes for all monitors of a cluster. It keeps them long enough for a monitor
+// that was down to catch up.
 type Notes interface {
 	// Watch calls fn with all notes, at first and after each change, until ctx ends.
 	Watch(ctx context.Context, fn func([]cluster.Note)) error
@@ -113,9 +117,10 @@ type Operator interface {
 	SetWeight(ctx context.Context, backend string, weight int) error
 }
 
-// containerRefusal is for operators who open the page of a container without a secret: all requests come
-// from the engine's network, also their own.
-const containerRefusal = "in containers, a secret tells who they are. In the folder of compose.yaml: " +
+// containerRefusal is shown to an operator who opens the page of a container that has no secret.
+// All requests come from the container engine's network, so the operator's requests cannot be
+// recognized as local.
+const containerRefusal = "in a container, operators must log in with a secret. In the directory of compose.yaml, run: " +
 	"echo PINGD_SECRET=$(head -c 24 /dev/urandom | base64) >> .env && docker compose up -d; then log in with it"
 
 const (
@@ -137,13 +142,13 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Keep < 0 || c.Keep > maxKeep {
 		errs = append(errs, fmt.Errorf("monitor keep %v is not between 0 and %v", c.Keep, maxKeep))
 	}
-	c.HostProc = firstDir(c.HostProc, "/host/proc", "/proc")
-	c.HostSys = firstDir(c.HostSys, "/host/sys", "/sys")
+	c.HostProc = chooseDir(c.HostProc, "/host/proc", "/proc")
+	c.HostSys = chooseDir(c.HostSys, "/host/sys", "/sys")
 	root := ""
 	if c.HostProc == "/proc" {
 		root = "/"
 	}
-	c.HostRoot = firstDir(c.HostRoot, "/host/root", root)
+	c.HostRoot = chooseDir(c.HostRoot, "/host/root", root)
 	if c.Engine == "" {
 		c.Engine = defaultEngine
 	}
@@ -165,15 +170,16 @@ func (c Config) withDefaults() (Config, error) {
 	return c, errors.Join(errs...)
 }
 
-// firstDir returns set unless it is empty, else usual if that is a directory, else last.
-func firstDir(set, usual, last string) string {
-	if set != "" {
-		return set
+// chooseDir returns configured if it is not empty, otherwise usual if that directory exists, and
+// otherwise fallback.
+func chooseDir(configured, usual, fallback string) string {
+	if configured != "" {
+		return configured
 	}
 	if i, err := os.Stat(usual); err == nil && i.IsDir() {
 		return usual
 	}
-	return last
+	return fallback
 }
 
 // inContainer reports whether this process runs in a container of Docker or Podman.

@@ -1,5 +1,5 @@
-// Package monitor watches a host and the cluster it belongs to. Its page shows whether
-// all is well, which node leads and what happened last.
+// Package monitor watches a host and the cluster that the host belongs to. Its web page shows
+// whether the cluster is healthy, which node is the leader, and what happened recently.
 //
 //	host: each second ───────┐                 ┌─► api: page, JSON, CSV, SSE, text
 //	                         ├─► history ──────┤
@@ -7,12 +7,16 @@
 //	later                         ▼    ▼
 //	                            alert ─► notify: webhook, Slack, mail
 //
-// A Monitor samples its host at each whole second and asks for the cluster's state half a
-// second later. It records both as series (package series) in memory and on disk (package
-// history), derives events from changes (package cluster), evaluates the alert rules
-// (package alert) and serves the result (package api). Package state holds what is known
-// at the moment. Seconds that a monitor missed are filled in from the processes of the
-// cluster and from other monitors (Config.Past, Config.Peer).
+// A Monitor samples its host at the start of each second and polls the cluster half a second later.
+// It records both as time series (package series) in memory and on disk (package history). It
+// derives events from the changes (package cluster), evaluates the alert rules (package alert) and
+// serves the results (package api). Package state holds the current values.
+//
+// Every monitor of a cluster records the same cluster series, so no monitor is a single point of
+// failure. A monitor that has missed some seconds rebuilds them from the statuses that each process
+// keeps (Config.Past), and copies older history from another monitor (Config.Peer). Every monitor
+// also raises the same cluster alerts, but only the live monitor whose name sorts first sends
+// notifications about them. Each monitor sends the notifications about its own host.
 //
 // Monitor is also a prometheus.Collector that uses the names of node_exporter and cAdvisor
 // for host and containers.

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -14,40 +15,42 @@ import (
 const (
 	// gapInterval is the time between two searches for gaps.
 	gapInterval = 10 * time.Second
-	// settleSeconds is the age from which a second without a value is a gap.
+	// settleSeconds is how old a second without a value must be before it counts as a gap.
 	settleSeconds = 5
 	// minGap is the shortest gap worth filling, in seconds; shorter ones are late polls.
 	minGap     = 3
 	gapTimeout = 30 * time.Second
-	// maxGap is how much is requested at once, in seconds: every process answers with some
-	// kilobytes a second.
+	// maxGap is the number of seconds that are requested at once. Every process sends several
+	// kilobytes for each second.
 	maxGap = 300
-	// probeSeries has a value in every second in which the cluster answered.
+	// probeSeries is used to find gaps. It has a value for every second in which the cluster
+	// responded.
 	probeSeries = "nodes.alive"
 )
 
-// gapFiller finds gaps in the last hour, from before this monitor started or while it
-// could not reach the cluster, and fills them with what the processes of the cluster
-// remember. It belongs to pollCluster.
+// gapFiller finds gaps in the last hour of history, and fills them from the statuses that the
+// processes of the cluster have kept. Gaps arise before this monitor starts and while it cannot
+// reach the cluster. A gapFiller belongs to the pollCluster goroutine.
 type gapFiller struct {
-	m         *Monitor
+	monitor   *Monitor
 	lastCheck time.Time
 	wg        sync.WaitGroup
 	slot      chan struct{} // holds one token while a goroutine fills gaps and owns the fields below
 
-	tried      map[int64]bool // gaps that were requested already, by their last second
+	requested  map[int64]bool // gaps that were requested already, by their last second
 	backfilled bool           // older history was requested from other monitors
 }
 
 func newGapFiller(m *Monitor) *gapFiller {
-	return &gapFiller{m: m, tried: map[int64]bool{}, slot: make(chan struct{}, 1)}
+	return &gapFiller{monitor: m, requested: map[int64]bool{}, slot: make(chan struct{}, 1)}
 }
 
-// wait waits until the running goroutine ends.
+// wait waits for the background goroutine to exit.
 func (f *gapFiller) wait() { f.wg.Wait() }
 
-// fill looks for gaps every gapInterval and fills them in the background, one at a time.
-func (f *gapFiller) fill(ctx context.Context, now time.Time) {
+// fillInBackground starts a goroutine that fills all gaps, one at a time. It does nothing if such a
+// goroutine is running or was started less than gapInterval ago.
+func (f *gapFiller) fillInBackground(ctx context.Context, now time.Time) {
 	if now.Sub(f.lastCheck) < gapInterval {
 		return
 	}
@@ -64,62 +67,63 @@ func (f *gapFiller) fill(ctx context.Context, now time.Time) {
 			if !ok {
 				break
 			}
-			f.tried[to] = true
+			f.requested[to] = true
 			f.fillGap(ctx, from, to)
 		}
 		if !f.backfilled && ctx.Err() == nil {
 			f.backfilled = true
-			f.m.backfill(ctx, now, backfillPause)
+			f.monitor.backfill(ctx, now, backfillPause)
 		}
 	})
 }
 
 // findGap returns the newest gap that was not requested yet.
 func (f *gapFiller) findGap(now int64) (from, to int64, ok bool) {
-	if f.m.cfg.Past == nil {
+	if f.monitor.cfg.Past == nil {
 		return 0, 0, false
 	}
-	span := int64(f.m.cfg.Span / time.Second)
+	span := int64(f.monitor.cfg.Span / time.Second)
 	start := now - settleSeconds - span
-	values := f.m.history.AppendValues(nil, probeSeries, start, now-settleSeconds)
+	values := f.monitor.history.AppendValues(nil, probeSeries, start, now-settleSeconds)
+	missing := func(i int) bool { return math.IsNaN(float64(values[i])) }
 	for i := len(values) - 1; i >= 0; i-- {
-		if values[i] == values[i] {
+		if !missing(i) {
 			continue
 		}
 		end := i
-		for i > 0 && values[i-1] != values[i-1] && (start+int64(i))%maxGap != 0 {
+		for i > 0 && missing(i-1) && (start+int64(i))%maxGap != 0 {
 			i--
 		}
-		if last := start + int64(end); end-i+1 >= minGap && !f.tried[last] {
+		if last := start + int64(end); end-i+1 >= minGap && !f.requested[last] {
 			return start + int64(i), last, true
 		}
 	}
 	return 0, 0, false
 }
 
-// fillGap requests the seconds from..to from the processes of the cluster and records the
-// answers as if they had arrived in time.
+// fillGap requests the given seconds from the processes of the cluster, and records the responses
+// as if they had arrived on time.
 func (f *gapFiller) fillGap(ctx context.Context, from, to int64) {
 	c, cancel := context.WithTimeout(ctx, gapTimeout)
 	defer cancel()
-	// A rate needs two states: one second more at both ends.
-	states, err := f.m.cfg.Past(c, time.Unix(from-1, 0), time.Unix(to+1, 0))
+	// A rate needs two states, so request one more second at each end.
+	states, err := f.monitor.cfg.Past(c, time.Unix(from-1, 0), time.Unix(to+1, 0))
 	if err != nil {
-		f.m.cfg.Logger.Debug("could not fill a gap in the history", "component", "monitor", "from", from, "to", to, "err", err)
+		f.monitor.cfg.Logger.Debug("could not fill a gap in the history", "component", "monitor", "from", from, "to", to, "err", err)
 		return
 	}
 	ring, events := replay(states)
 	filled := false
 	for _, name := range ring.Names() {
-		f.m.history.Fill(name, from, ring.AppendValues(nil, name, from, to))
+		f.monitor.history.Fill(name, from, ring.AppendValues(nil, name, from, to))
 		filled = true
 	}
 	if !filled {
 		return
 	}
-	f.m.history.RewriteSeconds(from, to)
-	f.m.cfg.Logger.Info("filled a gap in the history", "component", "monitor", "from", time.Unix(from, 0).UTC(), "seconds", len(states))
-	f.m.recordEvents(f.m.state.Events.Add(f.newEvents(events, from, to)))
+	f.monitor.history.RewriteSeconds(from, to)
+	f.monitor.cfg.Logger.Info("filled a gap in the history", "component", "monitor", "from", time.Unix(from, 0).UTC(), "seconds", len(states))
+	f.monitor.recordEvents(f.monitor.state.Events.Add(f.newEvents(events, from, to)))
 }
 
 // replay records past states, oldest first, and returns their series and events.
@@ -141,14 +145,15 @@ func replay(states []cluster.State) (*history.Ring, []cluster.Event) {
 	return ring, events
 }
 
-// newEvents removes events that are known already: the first poll after a gap reports all
-// changes since, at a later time.
+// newEvents removes the events that are already known. The first poll after a gap has reported all
+// changes that happened during the gap, with a later timestamp.
 func (f *gapFiller) newEvents(events []cluster.Event, from, to int64) []cluster.Event {
-	known := f.m.state.Events.Since(0)
+	known := f.monitor.state.Events.Since(0)
 	return slices.DeleteFunc(events, func(e cluster.Event) bool {
 		t := e.Time.Unix()
-		return t < from || t > to || slices.ContainsFunc(known, func(k cluster.Event) bool {
+		isSame := func(k cluster.Event) bool {
 			return k.Kind == e.Kind && k.Subject == e.Subject && k.Time.Unix() >= from && k.Time.Unix() <= to+settleSeconds
-		})
+		}
+		return t < from || t > to || slices.ContainsFunc(known, isSame)
 	})
 }

@@ -152,7 +152,7 @@ func TestBackfill(t *testing.T) {
 			}
 			state := c.At(at)
 			old.state.UpdateCluster(state, at)
-			old.prev.Time = at.Add(-time.Second)
+			old.previousSample.Time = at.Add(-time.Second)
 			old.sample.Time = at
 			old.record(at)
 			if at.Second() == 3 || i%60 == 0 {

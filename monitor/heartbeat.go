@@ -10,14 +10,14 @@ import (
 
 const (
 	heartbeatEvery = time.Minute
-	// heartbeatRetry is short enough for some attempts before the next call is due.
+	// heartbeatRetry is short enough to allow several attempts before the next heartbeat is due.
 	heartbeatRetry = 10 * time.Second
 )
 
-// beat calls Config.Heartbeat each minute while visitors are served, until ctx ends. Of several
-// monitors the one that sends the alerts of the cluster does.
-func (m *Monitor) beat(ctx context.Context) {
-	timer := time.NewTimer(heartbeatRetry) // until there is a first verdict
+// sendHeartbeats requests Config.Heartbeat every minute while clients are being served, until ctx
+// is canceled.
+func (m *Monitor) sendHeartbeats(ctx context.Context) {
+	timer := time.NewTimer(heartbeatRetry) // wait for the first verdict
 	defer timer.Stop()
 	failed := false
 	for {
@@ -27,7 +27,7 @@ func (m *Monitor) beat(ctx context.Context) {
 		case <-timer.C:
 		}
 		timer.Reset(heartbeatEvery)
-		if !m.serves(time.Now()) {
+		if !m.shouldSendHeartbeat(time.Now()) {
 			continue
 		}
 		c, cancel := context.WithTimeout(ctx, heartbeatRetry)
@@ -39,17 +39,18 @@ func (m *Monitor) beat(ctx context.Context) {
 		if err != nil {
 			timer.Reset(heartbeatRetry)
 			if !failed {
-				m.cfg.Logger.Warn("the heartbeat is not received", "component", "monitor", "err", err)
+				m.cfg.Logger.Warn("could not send the heartbeat", "component", "monitor", "err", err)
 			}
 		}
 		failed = err != nil
 	}
 }
 
-// serves reports whether visitors are served, and this monitor is the one that says so.
-func (m *Monitor) serves(now time.Time) bool {
+// shouldSendHeartbeat reports whether clients are being served and this monitor is responsible for
+// saying so. In a cluster, that is the monitor that sends the cluster's notifications.
+func (m *Monitor) shouldSendHeartbeat(now time.Time) bool {
 	m.mu.RLock()
-	sends := m.sendsCluster || m.cfg.Cluster == nil
+	sends := m.notifiesForCluster || m.cfg.Cluster == nil
 	m.mu.RUnlock()
 	word := m.state.Verdict(now).Word
 	return sends && (word == cluster.OK || word == cluster.Degraded)

@@ -14,26 +14,26 @@ func TestServes(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		m, c := newTicked(t, Config{Name: "h1"}, 2)
 		now := time.Now()
-		if !m.serves(now) {
+		if !m.shouldSendHeartbeat(now) {
 			t.Error("a host alone is not well")
 		}
 		other, _ := newTicked(t, Config{Name: "h1", Cluster: c.State}, 2)
 		state := c.At(now)
 		other.updateCluster(state, nil, now)
-		if !other.serves(now) {
+		if !other.shouldSendHeartbeat(now) {
 			t.Errorf("%+v", other.state.Verdict(now))
 		}
-		if other.serves(now.Add(time.Hour)) {
+		if other.shouldSendHeartbeat(now.Add(time.Hour)) {
 			t.Error("serves without news from the cluster")
 		}
 		state.Leader = ""
 		other.updateCluster(state, nil, now)
-		if other.serves(now) {
+		if other.shouldSendHeartbeat(now) {
 			t.Error("serves without a leader")
 		}
 		state.Leader, state.Nodes = "h1", append([]cluster.Node{{Name: "a", Alive: true, Roles: []string{"monitor"}}}, state.Nodes...)
 		other.updateCluster(state, nil, now)
-		if other.serves(now) {
+		if other.shouldSendHeartbeat(now) {
 			t.Error("two monitors call")
 		}
 	})

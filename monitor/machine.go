@@ -14,13 +14,13 @@ const (
 	machineInterval = 30 * time.Second
 	// trendSpan is the time over which the growth of a file system is measured.
 	trendSpan, minTrendSpan = 30 * time.Minute, 5 * time.Minute
-	// nameInterval is the least time between two requests to the container engine because
-	// of a container without a name.
+	// nameInterval is the minimum time between two requests to the container engine for the names
+	// of new containers.
 	nameInterval = 5 * time.Second
 )
 
-// watchMachine reads what takes longer than a sample every machineInterval, and the names
-// of containers when one without a name appears.
+// watchMachine reads the data that is too slow to read every second. It also requests the names of
+// containers whenever a container without a name appears.
 func (m *Monitor) watchMachine(ctx context.Context) {
 	ticker := time.NewTicker(machineInterval)
 	defer ticker.Stop()
@@ -31,7 +31,7 @@ func (m *Monitor) watchMachine(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.unnamed:
+		case <-m.unnamedContainer:
 			if time.Since(lastNames) > nameInterval {
 				lastNames = time.Now()
 				m.readContainerNames(ctx)
@@ -47,7 +47,7 @@ func (m *Monitor) readMachine(ctx context.Context) {
 		Inventory: m.roots.Take(ctx), Temperatures: m.roots.Temperatures(), Interfaces: m.roots.Interfaces(),
 	}
 	if machine.Inventory.Host == "" || m.cfg.HostProc != "/proc" {
-		machine.Inventory.Host = m.cfg.Name // the kernel's answer is the container's own name
+		machine.Inventory.Host = m.cfg.Name // the kernel would report the container's host name
 	}
 	problem := ""
 	spaces, err := m.readSpaces(ctx)
@@ -62,7 +62,8 @@ func (m *Monitor) readMachine(ctx context.Context) {
 	m.state.SetMachine(machine)
 }
 
-// forecastSpace estimates from the last half hour when each file system will be full.
+// forecastSpace estimates, from the last half hour, in how many hours each file system will be
+// full.
 func (m *Monitor) forecastSpace(spaces []host.Space) map[string]float64 {
 	out := map[string]float64{}
 	oldest, newest := m.history.Bounds()

@@ -18,10 +18,10 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 	stats, slow, machine := m.history.Stats(), m.state.Slow(), m.state.Machine()
 	own := export.Own{
 		Series: m.history.Len(), Viewers: m.viewers(), Warnings: len(slow.Warnings),
-		Samples: m.samples.Load(), Took: time.Duration(m.tookNano.Load()),
+		Samples: m.samples.Load(), Took: time.Duration(m.sampleNanos.Load()),
 		Bytes: stats.Bytes, Syncs: stats.Syncs, Failures: stats.Failures, Alerts: m.state.OwnAlerts(time.Now()),
 	}
-	index := map[string]int{} // two notifiers with the same host share a label
+	index := map[string]int{} // channels with the same name share a label, so their counts are added
 	for _, w := range m.notify.Status() {
 		i, ok := index[w.Channel]
 		if !ok {

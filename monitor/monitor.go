@@ -35,33 +35,35 @@ type Monitor struct {
 	readSpaces func(context.Context) ([]host.Space, error)
 
 	// The fields below belong to the sampling goroutine.
-	sampler   host.SampleReader
-	processes host.ProcessReader
-	rec       series.Recorder
-	alerts    *alert.Engine
-	prev      *host.Sample
-	spare     *host.Sample
-	recorded  time.Time // time of the newest cluster state in the history
-	ticks     int
-	nextScan  int // tick of the next scan of the whole process table
-	self      selfUsage
-	visits    visits
-	served    cluster.Word // of the newest state of the cluster
-	told      teller
+	sampler        host.SampleReader
+	processes      host.ProcessReader
+	rec            series.Recorder
+	alerts         *alert.Engine
+	previousSample *host.Sample
+	// the buffer for the next sample
+	spareSample  *host.Sample
+	lastRecorded time.Time // time of the newest cluster state in the history
+	ticks        int
+	nextScan     int // tick of the next scan of the whole process table
+	self         selfUsage
+	traffic      trafficBaseline
+	lastVerdict  cluster.Word // the verdict on the newest cluster state
+	reporter     reporter
 
-	outage totalOutage // belongs to pollCluster
+	outage outageDetector // belongs to the pollCluster goroutine
 
-	samples  atomic.Uint64
-	tookNano atomic.Int64
-	unnamed  chan struct{} // signals a container without a name
+	samples atomic.Uint64
+	// how long the last tick took
+	sampleNanos      atomic.Int64
+	unnamedContainer chan struct{} // signals a container without a name
 
-	mu             sync.RWMutex
-	sample         *host.Sample                    // guarded by mu: Collect reads it
-	containerNames map[string]host.EngineContainer // guarded by mu: by container ID
-	spaceHours     map[string]float64              // guarded by mu: hours until a file system is full, by mount point
-	silences       map[string]alert.Silence        // guarded by mu: silences by ID, without Config.Silences
-	spaceProblem   string                          // guarded by mu: why the space on the host's disks is unknown
-	sendsCluster   bool                            // guarded by mu: this monitor sends notifications about the cluster
+	mu                 sync.RWMutex
+	sample             *host.Sample                    // guarded by mu: Collect reads it
+	containerNames     map[string]host.EngineContainer // guarded by mu: by container ID
+	spaceHours         map[string]float64              // guarded by mu: hours until a file system is full, by mount point
+	silences           map[string]alert.Silence        // guarded by mu: by ID; used only if Config.Silences is nil
+	spaceProblem       string                          // guarded by mu: why the space on the host's disks is unknown
+	notifiesForCluster bool                            // guarded by mu: this monitor sends notifications about the cluster
 }
 
 // New creates a Monitor and opens its history; Run starts it. The error lists every
@@ -81,8 +83,8 @@ func New(cfg Config) (*Monitor, error) {
 		processes:  readers.Processes,
 		alerts:     alert.New(cfg.Rules),
 		notify:     notify.New(cfg.Name, cfg.Page, cfg.Logger, cfg.Channels...),
-		sample:     &host.Sample{}, prev: &host.Sample{}, spare: &host.Sample{},
-		unnamed: make(chan struct{}, 1), silences: map[string]alert.Silence{},
+		sample:     &host.Sample{}, previousSample: &host.Sample{}, spareSample: &host.Sample{},
+		unnamedContainer: make(chan struct{}, 1), silences: map[string]alert.Silence{},
 	}
 	if cfg.Engine != "off" {
 		m.engine = host.NewContainerEngine(cfg.Engine)
@@ -92,7 +94,7 @@ func New(cfg Config) (*Monitor, error) {
 		return nil, err
 	}
 	if _, newest := m.history.Bounds(); newest > 0 {
-		m.outage.before = time.Unix(newest, 0)
+		m.outage.historyEnd = time.Unix(newest, 0)
 	}
 	m.state = state.New(cfg.Name, cfg.Version, m.history, m.Status)
 	m.state.HasCluster = cfg.Cluster != nil
@@ -145,15 +147,15 @@ func (m *Monitor) restore() {
 	m.state.SetAlerts(m.alerts.Active())
 }
 
-// Tags of the state that the history keeps across restarts.
+// These tags identify the state that the history keeps across restarts.
 const (
 	stateAlerts   byte = 'a'
 	stateSilences byte = 's'
 	statePast     byte = 'p'
 )
 
-// Run samples until ctx ends. It then ends every stream, writes the history to disk and
-// returns nil.
+// Run samples until ctx is canceled. It then closes all streams, writes the history to disk and
+// closes the monitor.
 func (m *Monitor) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -164,7 +166,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		wg.Go(func() { m.pollCluster(ctx) })
 	}
 	if m.cfg.Heartbeat != "" {
-		wg.Go(func() { m.beat(ctx) })
+		wg.Go(func() { m.sendHeartbeats(ctx) })
 	}
 	if m.cfg.Silences != nil {
 		wg.Go(func() { m.watchSilences(ctx) })
@@ -183,7 +185,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	m.api.Close()
 	cancel()
 	wg.Wait()
-	stopHistory() // last: it writes what the other goroutines recorded
+	stopHistory() // last, so that it writes everything that the other goroutines recorded
 	writer.Wait()
 	return m.Close()
 }
@@ -202,7 +204,7 @@ func (m *Monitor) Close() error {
 // Handler serves the page and the API; see package api.
 func (m *Monitor) Handler() http.Handler { return m.api.Handler() }
 
-// Addrs is empty: the monitor is served by the admin listener.
+// Addrs returns no addresses, because the admin listener serves the monitor.
 func (m *Monitor) Addrs() map[string]string { return map[string]string{} }
 
 // recordEvents stores events and sends them to all open pages.

@@ -177,7 +177,7 @@ func TestTickAllocations(t *testing.T) {
 	next := func() {
 		now = now.Add(time.Second)
 		m.ticks, m.nextScan = 6, 1000 // between two scans of all processes
-		m.self.at = now
+		m.self.measuredAt = now
 		m.tick(now)
 	}
 	for range 12 { // the first ten samples look for the networks of containers

@@ -13,26 +13,28 @@ import (
 const (
 	// outageSettle is how long after its start a monitor waits for all nodes to be known.
 	outageSettle = 15 * time.Second
-	// minOutage is the shortest outage that is told. After a crash the history ends up to a minute too
-	// early, and a restart is no outage.
+	// minOutage is the shortest outage that is reported. After a crash, up to a minute is missing
+	// from the end of the history, and a quick restart should not count as an outage.
 	minOutage = 90 * time.Second
 )
 
-// totalOutage finds out once after the start whether the whole cluster was down before: while it was,
-// no monitor could tell. before is the newest second in the history of before the start.
-type totalOutage struct {
-	before time.Time
-	since  time.Time // when the cluster answered first
-	done   bool
+// outageDetector finds out, once after the monitor starts, whether the whole cluster was down. No
+// monitor can report such an outage while it lasts, because all monitors are down too.
+type outageDetector struct {
+	// the newest second in the history when the monitor started
+	historyEnd time.Time
+	firstPoll  time.Time // when the cluster first responded
+	done       bool
 }
 
-// look returns when the cluster was down as a whole, from the newest state at time now; false if it was
-// not, or it is not known yet.
-func (o *totalOutage) look(c *cluster.State, now time.Time) (from, to time.Time, ok bool) {
-	if o.since.IsZero() {
-		o.since = now
+// detect returns the period during which the whole cluster was down, given the newest state at time
+// now. It returns false if there was no outage, if it is too early to tell, or if it has already
+// given its result.
+func (o *outageDetector) detect(c *cluster.State, now time.Time) (from, to time.Time, ok bool) {
+	if o.firstPoll.IsZero() {
+		o.firstPoll = now
 	}
-	if o.done || now.Sub(o.since) < outageSettle {
+	if o.done || now.Sub(o.firstPoll) < outageSettle {
 		return from, to, false
 	}
 	o.done = true
@@ -40,25 +42,27 @@ func (o *totalOutage) look(c *cluster.State, now time.Time) (from, to time.Time,
 		n := &c.Nodes[i]
 		switch {
 		case !n.Alive || n.Started.IsZero():
-		case !n.Started.After(o.before): // it ran all the time
+		case !n.Started.After(o.historyEnd): // this node kept running
 			return from, to, false
 		case to.IsZero() || n.Started.Before(to):
 			to = n.Started
 		}
 	}
-	return o.before, to, !o.before.IsZero() && to.Sub(o.before) >= minOutage
+	return o.historyEnd, to, !o.historyEnd.IsZero() && to.Sub(o.historyEnd) >= minOutage
 }
 
-// tellOutage records that the whole cluster was down, and sends it.
-func (m *Monitor) tellOutage(from, to, now time.Time) {
+// reportOutage records that the whole cluster was down, and sends a notification.
+func (m *Monitor) reportOutage(from, to, now time.Time) {
 	text := fmt.Sprintf("the whole cluster was down for about %s, until %s", api.Ago(to.Sub(from)), to.Local().Format("15:04:05 MST"))
 	m.recordEvents(m.state.Events.Add([]cluster.Event{{Time: to.UTC(), Kind: "cluster", Severity: cluster.Bad, Subject: "cluster", Text: text}}))
 	m.state.Past.Add(cluster.PastProblem{Title: "the whole cluster was down", Severity: alert.Crit, Since: from.Unix(), Until: to.Unix()})
 	m.savePast(now)
-	m.history.Fill("served.share", from.Unix(), make([]float32, to.Unix()-max(from.Unix(), to.Unix()-3600))) // memory has an hour
+	// Record the outage as 0 % served. The history in memory holds at most an hour.
+	zeros := make([]float32, min(to.Unix()-from.Unix(), 3600))
+	m.history.Fill("served.share", from.Unix(), zeros)
 	m.history.RewriteSeconds(from.Unix(), to.Unix())
 	m.mu.RLock()
-	sends := m.sendsCluster
+	sends := m.notifiesForCluster
 	m.mu.RUnlock()
 	if sends {
 		m.notify.Notify([]notify.Notice{{

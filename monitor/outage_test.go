@@ -23,24 +23,24 @@ func TestTotalOutage(t *testing.T) {
 		"a quick restart":         {60, []cluster.Node{node("h1", 0)}, 0},
 		"nothing is known before": {0, []cluster.Node{node("h1", 0)}, 0},
 	} {
-		o := totalOutage{before: start.Add(-time.Duration(tc.before) * time.Second)}
+		o := outageDetector{historyEnd: start.Add(-time.Duration(tc.before) * time.Second)}
 		if tc.before == 0 {
-			o.before = time.Time{}
+			o.historyEnd = time.Time{}
 		}
 		c := &cluster.State{Nodes: tc.nodes}
-		if _, _, ok := o.look(c, start); ok {
+		if _, _, ok := o.detect(c, start); ok {
 			t.Errorf("%s: told before all nodes are known", name)
 		}
-		from, to, ok := o.look(c, start.Add(outageSettle))
+		from, to, ok := o.detect(c, start.Add(outageSettle))
 		if ok != (tc.want > 0) || ok && to.Sub(from) != tc.want {
 			t.Errorf("%s: %v to %v, %v", name, from, to, ok)
 		}
-		if _, _, again := o.look(c, start.Add(time.Minute)); again {
+		if _, _, again := o.detect(c, start.Add(time.Minute)); again {
 			t.Errorf("%s: told twice", name)
 		}
 	}
 	m, _ := newTicked(t, Config{Name: "h1"}, 2)
-	m.tellOutage(start.Add(-time.Hour), start, start)
+	m.reportOutage(start.Add(-time.Hour), start, start)
 	if e := m.state.Events.Newest(1); len(e) != 1 || !strings.HasPrefix(e[0].Text, "the whole cluster was down for about 1 h 0 m, until ") || e[0].Severity != cluster.Bad {
 		t.Errorf("%+v", e)
 	}

@@ -10,37 +10,36 @@ import (
 
 const (
 	pollTimeout = 2 * time.Second
-	// pollPhase is when within a second the cluster is polled: each tick then finds one new
-	// state.
+	// pollPhase is the offset within each second at which the cluster is polled, so that every tick
+	// finds exactly one new state.
 	pollPhase = 500 * time.Millisecond
-	// A monitor looks at lookRows nodes and servers of proxies a second, so that a hundred
-	// nodes that watch each other, and all their servers, are little work. maxLook is less than
-	// the time for which the announcement of a dead process remains.
-	lookRows = 500
-	maxLook  = 5 * time.Second
+	// pollRowsPerSecond slows the polling of large clusters down, so that a hundred nodes can watch
+	// each other cheaply. Each node, and each backend of each proxy, counts as one row.
+	pollRowsPerSecond = 500
+	// maxPollInterval is shorter than the time for which a dead process stays announced.
+	maxPollInterval = 5 * time.Second
 )
 
-// lookEvery returns the time from a look at the cluster to the next one.
-func lookEvery(c *cluster.State) time.Duration {
+// pollInterval returns the time between two polls of the cluster.
+func pollInterval(c *cluster.State) time.Duration {
 	rows := len(c.Nodes)
 	for i := range c.Proxies {
 		rows += len(c.Proxies[i].Backends)
 	}
-	return min(max(time.Duration(rows/lookRows)*time.Second, time.Second), maxLook)
+	return min(max(time.Duration(rows/pollRowsPerSecond)*time.Second, time.Second), maxPollInterval)
 }
 
-// startTime is how long the cluster's state may be missing without a warning: as long as a healthy
-// start takes on a busy machine.
-const startTime = 5 * time.Second
+// pollWarningDelay is how long polls may fail before a warning is logged. A healthy start on a busy
+// machine can take that long.
+const pollWarningDelay = 5 * time.Second
 
-// pollCluster polls the cluster at once and then halfway between ticks: after each, or less
-// often if the cluster is large. It also fills gaps
-// of the history.
+// pollCluster polls the cluster immediately, and then halfway between two ticks at every
+// pollInterval. It also fills gaps in the history.
 func (m *Monitor) pollCluster(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	<-timer.C
-	var failing time.Time // since when there is no state
+	var failingSince time.Time
 	warned := false
 	gaps := newGapFiller(m)
 	defer gaps.wait()
@@ -55,17 +54,18 @@ func (m *Monitor) pollCluster(ctx context.Context) {
 		m.updateCluster(next, err, start)
 		switch {
 		case err == nil:
-			failing, warned = time.Time{}, false
-			gaps.fill(ctx, start)
-		case failing.IsZero():
-			failing = start
-		case !warned && start.Sub(failing) >= startTime:
+			failingSince, warned = time.Time{}, false
+			gaps.fillInBackground(ctx, start)
+		case failingSince.IsZero():
+			failingSince = start
+		case !warned && start.Sub(failingSince) >= pollWarningDelay:
 			m.cfg.Logger.Warn("could not get the cluster's state", "component", "monitor", "err", err)
 			warned = true
 		}
 		now := time.Now()
 		state := m.state.Cluster()
-		timer.Reset(time.Until(now.Add(pollPhase).Truncate(time.Second).Add(pollPhase)) + lookEvery(&state) - time.Second)
+		nextPhase := now.Add(pollPhase).Truncate(time.Second).Add(pollPhase)
+		timer.Reset(time.Until(nextPhase) + pollInterval(&state) - time.Second)
 		select {
 		case <-ctx.Done():
 			return
@@ -74,7 +74,7 @@ func (m *Monitor) pollCluster(ctx context.Context) {
 	}
 }
 
-// updateCluster stores a new state, or why there is none.
+// updateCluster stores the result of a poll, which is either a new state or an error.
 func (m *Monitor) updateCluster(next cluster.State, err error, now time.Time) {
 	if err != nil {
 		m.state.SetClusterError(err)
@@ -83,13 +83,13 @@ func (m *Monitor) updateCluster(next cluster.State, err error, now time.Time) {
 	m.recordEvents(m.state.UpdateCluster(next, now))
 	m.chooseNotifier()
 	c := m.state.Cluster()
-	if from, to, ok := m.outage.look(&c, now); ok {
-		m.tellOutage(from, to, now)
+	if from, to, ok := m.outage.detect(&c, now); ok {
+		m.reportOutage(from, to, now)
 	}
 }
 
-// chooseNotifier decides whether this monitor sends the alerts about the cluster: the live
-// monitor whose name sorts first does, so that they are sent once.
+// chooseNotifier decides whether this monitor sends the notifications about the cluster. Only the
+// live monitor whose name sorts first does, so that each notification is sent once.
 func (m *Monitor) chooseNotifier() {
 	c := m.state.Cluster()
 	first := true
@@ -100,6 +100,6 @@ func (m *Monitor) chooseNotifier() {
 		}
 	}
 	m.mu.Lock()
-	m.sendsCluster = first
+	m.notifiesForCluster = first
 	m.mu.Unlock()
 }

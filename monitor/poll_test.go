@@ -82,7 +82,7 @@ func BenchmarkLook(b *testing.B) {
 				s := wide(c, n)
 				s.Time = now
 				m.updateCluster(s, nil, now)
-				m.prev.Time = now
+				m.previousSample.Time = now
 				m.record(now)
 			}
 		})

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"strings"
@@ -15,21 +16,21 @@ import (
 )
 
 const (
-	// firstGap is the time between the first two samples: rates exist soon after the start.
-	firstGap = 250 * time.Millisecond
-	// slowEvery is how often, in ticks, the whole process table is read and sent to pages.
-	// Where a scan takes long it is done less often, so that it costs at most 1/scanShare
-	// of a core.
-	slowEvery    = 5
-	scanShare    = 200
-	topProcesses = 10
+	// firstSampleDelay is the time between the first two samples. It is short, so that rates are
+	// available soon after the start.
+	firstSampleDelay = 250 * time.Millisecond
+	// slowEvery is the number of ticks between two scans of the whole process table. If a scan is
+	// slow, scans become less frequent, so that they use at most 1/scanCostFactor of a core.
+	slowEvery      = 5
+	scanCostFactor = 200
+	topProcesses   = 10
 )
 
-// runSampler takes two samples close together, then one at each whole second: the seconds
-// of all monitors are the same.
+// runSampler takes two samples close together, and then a sample at the start of each second, so
+// that the samples of all monitors line up.
 func (m *Monitor) runSampler(ctx context.Context) {
 	m.tick(time.Now())
-	timer := time.NewTimer(firstGap)
+	timer := time.NewTimer(firstSampleDelay)
 	defer timer.Stop()
 	for {
 		select {
@@ -39,18 +40,18 @@ func (m *Monitor) runSampler(ctx context.Context) {
 		}
 		now := time.Now()
 		m.tick(now)
-		// Measured since now, as time.Until the next whole second would be an hour if the
-		// clock were set back by one meanwhile.
+		// This uses the monotonic clock. Waiting until a wall-clock time would take an hour if the
+		// clock were set back by an hour in the meantime.
 		timer.Reset(time.Second - time.Duration(now.Nanosecond()) - time.Since(now))
 	}
 }
 
 // tick takes a sample, records it, evaluates the alerts and updates the pages.
 func (m *Monitor) tick(now time.Time) {
-	m.sampler.Read(now, m.spare)
+	m.sampler.Read(now, m.spareSample)
 	slow := m.readProcesses(now)
 	m.mu.Lock()
-	m.prev, m.sample, m.spare = m.sample, m.spare, m.prev
+	m.previousSample, m.sample, m.spareSample = m.sample, m.spareSample, m.previousSample
 	m.mu.Unlock()
 	m.ticks++
 	if slow {
@@ -59,12 +60,12 @@ func (m *Monitor) tick(now time.Time) {
 	m.record(now)
 	m.evaluateAlerts(now)
 	m.samples.Add(1)
-	m.tookNano.Store(int64(time.Since(now)))
+	m.sampleNanos.Store(int64(time.Since(now)))
 	m.api.Publish(now, slow)
 }
 
-// readProcesses reads the process table, or only the busiest processes. It reports whether
-// it read all.
+// readProcesses reads either the whole process table or only the busiest processes. It reports
+// whether it read the whole table.
 func (m *Monitor) readProcesses(now time.Time) bool {
 	seconds := float64(now.UnixNano()) / 1e9
 	if m.ticks >= 2 && m.ticks < m.nextScan {
@@ -75,14 +76,14 @@ func (m *Monitor) readProcesses(now time.Time) bool {
 	if err := m.processes.Scan(seconds); err != nil {
 		m.cfg.Logger.Debug("could not read the process table", "component", "monitor", "err", err)
 	}
-	every := max(slowEvery, int(time.Since(started)*scanShare/time.Second))
+	every := max(slowEvery, int(time.Since(started)*scanCostFactor/time.Second))
 	m.nextScan = m.ticks - m.ticks%slowEvery + every
 	return true
 }
 
 // record writes the newest second into the history.
 func (m *Monitor) record(now time.Time) {
-	if m.prev.Time.IsZero() {
+	if m.previousSample.Time.IsZero() {
 		return
 	}
 	before, state := m.state.ClusterStates()
@@ -91,32 +92,34 @@ func (m *Monitor) record(now time.Time) {
 	hours := m.spaceHours
 	m.mu.RUnlock()
 	m.checkClock(now.Unix())
-	share, known := m.visits.share(m.history.Ring, now.Unix())
-	if state.Time != m.recorded {
-		m.served = m.state.Verdict(now).Word
+	share, known := m.traffic.percentOfUsual(m.history.Ring, now.Unix())
+	if state.Time != m.lastRecorded {
+		m.lastVerdict = m.state.Verdict(now).Word
 	}
 	m.rec.Begin(m.history.Ring, now.Unix())
 	defer m.rec.End()
-	if m.state.HasCluster && m.served != "" && m.served != cluster.Unknown && now.Sub(state.Time) < maxLook+pollTimeout {
-		m.rec.Put(100*series.Bool(m.served != cluster.Down), "served.share")
+	hasVerdict := m.state.HasCluster && m.lastVerdict != "" && m.lastVerdict != cluster.Unknown
+	if hasVerdict && now.Sub(state.Time) < maxPollInterval+pollTimeout {
+		m.rec.Put(100*series.Bool(m.lastVerdict != cluster.Down), "served.share")
 	}
 	if known {
-		m.rec.Put(m.visits.usual, "requests.usual")
+		m.rec.Put(m.traffic.usual, "requests.usual")
 		m.rec.Put(share, "requests.of_usual")
 	}
-	host.Record(&m.rec, m.prev, m.sample)
+	host.Record(&m.rec, m.previousSample, m.sample)
 	if count := m.processes.Count(); count > 0 {
 		m.rec.Put(float64(count), "procs.count")
 	}
 	host.RecordSpaces(&m.rec, machine.Spaces, hours)
 	host.RecordTemperatures(&m.rec, machine.Temperatures)
 	m.self.record(&m.rec, m.processes, now)
-	switch every := lookEvery(&state); {
-	case state.Time != m.recorded:
+	switch every := pollInterval(&state); {
+	case state.Time != m.lastRecorded:
 		m.rec.Keep(func() { cluster.Record(&m.rec, &before, &state) })
-		m.recorded = state.Time
+		m.lastRecorded = state.Time
 	case every > time.Second && now.Sub(state.Time) < every+time.Second:
-		m.rec.Repeat("raft.leader_changes", "raft.failovers", "node.*.restarts") // each counts once
+		// A large cluster is not polled every second. Repeat its values, except the counts of events.
+		m.rec.Repeat("raft.leader_changes", "raft.failovers", "node.*.restarts")
 	}
 }
 
@@ -130,20 +133,20 @@ func (m *Monitor) checkClock(now int64) {
 	}
 }
 
-// refreshSlow updates what pages get every slowEvery ticks.
+// refreshSlow updates the processes, containers and warnings that the page shows.
 func (m *Monitor) refreshSlow() {
 	s := state.Slow{
 		Processes: m.processes.Top(topProcesses), Count: m.processes.Count(),
-		Containers: m.containers(), Warnings: m.warnings(),
+		Containers: m.listContainers(), Warnings: m.collectWarnings(),
 	}
 	if m.state.SetSlow(s) && len(s.Warnings) > 0 {
 		m.cfg.Logger.Info("some metrics of the host are missing", "component", "monitor", "missing", strings.Join(s.Warnings, "; "))
 	}
 }
 
-// containers lists the containers, named by the engine, by the pingd in them, or by their
-// ID.
-func (m *Monitor) containers() []state.Container {
+// listContainers lists the containers. A container's name comes from the container engine if
+// possible, otherwise from the pingd node that runs in it, and otherwise from its ID.
+func (m *Monitor) listContainers() []state.Container {
 	nodes := m.state.Cluster().Nodes
 	m.mu.RLock()
 	names := m.containerNames
@@ -154,7 +157,7 @@ func (m *Monitor) containers() []state.Container {
 		known, ok := names[c.ID]
 		if !ok && c.Engine != "lxc" && c.Engine != "nspawn" {
 			select {
-			case m.unnamed <- struct{}{}:
+			case m.unnamedContainer <- struct{}{}:
 			default:
 			}
 		}
@@ -167,18 +170,13 @@ func (m *Monitor) containers() []state.Container {
 				b.Node, b.Roles = n.Name, n.Roles
 			}
 		}
-		if b.Name == "" {
-			b.Name = b.Node
-		}
-		if b.Name == "" {
-			b.Name = b.ID
-		}
+		b.Name = cmp.Or(b.Name, b.Node, b.ID)
 		out = append(out, b)
 	}
 	return out
 }
 
-func (m *Monitor) warnings() []string {
+func (m *Monitor) collectWarnings() []string {
 	w := append(m.sampler.Warnings(), m.processes.Warnings()...)
 	if m.cfg.HostProc == "/proc" && inContainer() {
 		w = append(w, "showing this container, not its host: start it with -v /proc:/host/proc:ro -v /sys:/host/sys:ro")
@@ -203,22 +201,22 @@ func (m *Monitor) warnings() []string {
 // evaluateAlerts applies the rules to the newest second and handles what changed.
 func (m *Monitor) evaluateAlerts(now time.Time) {
 	changes := m.alerts.Evaluate(now.Unix(), m.history.Ring)
-	defer m.tellProblems(now)
+	defer m.reportProblems(now)
 	if len(changes) == 0 {
 		if m.ticks%slowEvery == 0 || m.ticks == 1 {
-			m.state.SetAlerts(m.alerts.Active()) // with new values, or those of before the start
-			m.rememberProblems(now)
+			m.state.SetAlerts(m.alerts.Active()) // refresh the values, or publish the restored alerts
+			m.updatePastProblems(now)
 		}
 		return
 	}
 	m.state.SetAlerts(m.alerts.Active())
-	m.rememberProblems(now)
+	m.updatePastProblems(now)
 	m.history.SaveState(now.Unix(), stateAlerts, m.alerts.Save(now.Unix()))
 	m.recordEvents(m.state.Events.Add(eventsOf(changes, now)))
 }
 
-// rememberProblems keeps a list of the problems that are over.
-func (m *Monitor) rememberProblems(now time.Time) {
+// updatePastProblems updates the log of resolved problems and saves it if necessary.
+func (m *Monitor) updatePastProblems(now time.Time) {
 	if m.state.Past.Open() == 0 && !m.state.Raised() {
 		return
 	}
@@ -238,7 +236,7 @@ func eventsOf(changes []alert.Change, now time.Time) []cluster.Event {
 		e := cluster.Event{Time: now.UTC(), Kind: "alert", Subject: c.Rule, Severity: cluster.Warn, Text: c.Text()}
 		switch {
 		case c.Severity == alert.Clear && c.Gone:
-			e.Severity, e.Text = cluster.Info, "no more values: "+c.Text()
+			e.Severity, e.Text = cluster.Info, "no more data: "+c.Text()
 		case c.Severity == alert.Clear:
 			e.Severity, e.Text = cluster.Good, "cleared: "+c.Text()
 		case c.Severity == alert.Crit:
@@ -249,30 +247,33 @@ func eventsOf(changes []alert.Change, now time.Time) []cluster.Event {
 	return events
 }
 
-// visits compares the present visits with the usual ones.
-type visits struct {
-	usual float64 // a second, in the hour before
-	at    int64   // when usual was measured
+// trafficBaseline compares the current request rate with the usual rate.
+type trafficBaseline struct {
+	usual      float64 // requests per second during the previous hour
+	measuredAt int64   // when usual was measured
 }
 
 const (
-	usualSpan  = 3600 // seconds that tell what is usual
-	recentSpan = 120  // seconds that are compared with them
+	usualSpan  = 3600 // the seconds that define the usual rate
+	recentSpan = 120  // the seconds that define the current rate
 	usualEvery = 30   // seconds between two measurements
 )
 
-// share returns the visits of the last two minutes as a percentage of the usual ones; false while
-// it is not known what is usual. While hardly any visit comes the usual ones stay what they were.
-func (v *visits) share(ring *history.Ring, now int64) (float64, bool) {
+// percentOfUsual returns the request rate of the last two minutes as a percentage of the usual
+// rate, or false if the usual rate is not known yet. The usual rate is frozen while traffic is
+// below a tenth of it, so that an outage does not become the new normal.
+func (v *trafficBaseline) percentOfUsual(ring *history.Ring, now int64) (float64, bool) {
 	recent := ring.Stat("requests.rate", now-recentSpan, now)
 	if recent.N == 0 {
 		return 0, false
 	}
 	rate := recent.Sum / float64(recent.N)
-	if (now-v.at >= usualEvery || now < v.at) && rate >= v.usual/10 {
-		v.at = now
+	due := now-v.measuredAt >= usualEvery || now < v.measuredAt
+	if due && rate >= v.usual/10 {
+		v.measuredAt = now
 		before := ring.Stat("requests.rate", now-usualSpan, now-recentSpan)
-		if v.usual = 0; before.N > usualSpan/4 {
+		v.usual = 0
+		if before.N > usualSpan/4 {
 			v.usual = before.Sum / float64(before.N)
 		}
 	}
@@ -281,18 +282,18 @@ func (v *visits) share(ring *history.Ring, now int64) (float64, bool) {
 
 // selfUsage measures the CPU and memory that this process uses.
 type selfUsage struct {
-	last host.Usage
-	at   time.Time
-	rate float64
+	last       host.Usage
+	measuredAt time.Time
+	cpuPercent float64
 }
 
 // selfEvery is the time between two measurements.
 const selfEvery = 5 * time.Second
 
 func (s *selfUsage) record(r *series.Recorder, processes host.ProcessReader, now time.Time) {
-	span := now.Sub(s.at)
-	if span < selfEvery && !s.at.IsZero() {
-		r.Put(s.rate, "self.cpu")
+	span := now.Sub(s.measuredAt)
+	if span < selfEvery && !s.measuredAt.IsZero() {
+		r.Put(s.cpuPercent, "self.cpu")
 		r.Put(s.last.Memory, "self.memory")
 		return
 	}
@@ -301,16 +302,16 @@ func (s *selfUsage) record(r *series.Recorder, processes host.ProcessReader, now
 		return
 	}
 	elapsed := usage.ReadAt - s.last.ReadAt
-	if !s.at.IsZero() && elapsed > 0 && usage.CPUSeconds >= s.last.CPUSeconds {
-		s.rate = 100 * (usage.CPUSeconds - s.last.CPUSeconds) / elapsed
+	if !s.measuredAt.IsZero() && elapsed > 0 && usage.CPUSeconds >= s.last.CPUSeconds {
+		s.cpuPercent = 100 * (usage.CPUSeconds - s.last.CPUSeconds) / elapsed
 	}
-	s.last, s.at = usage, now
-	r.Put(s.rate, "self.cpu")
+	s.last, s.measuredAt = usage, now
+	r.Put(s.cpuPercent, "self.cpu")
 	r.Put(usage.Memory, "self.memory")
 }
 
-// encode is json.Marshal for values that cannot fail.
-func encode(v any) []byte {
+// encodeJSON is json.Marshal for values that cannot fail.
+func encodeJSON(v any) []byte {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return nil

@@ -23,7 +23,7 @@ type Status struct {
 	Alerts        []cluster.Alert `json:"alerts,omitempty"`
 }
 
-// Status returns the monitor's own condition as a value of type Status.
+// Status returns the monitor's own status as a value of type Status.
 func (m *Monitor) Status() any {
 	slow := m.state.Slow()
 	m.mu.RLock()
@@ -31,7 +31,7 @@ func (m *Monitor) Status() any {
 	m.mu.RUnlock()
 	return Status{
 		Series: m.history.Len(), Samples: m.samples.Load(),
-		SampleMS: float64(m.tookNano.Load()) / 1e6, Viewers: m.viewers(),
+		SampleMS: float64(m.sampleNanos.Load()) / 1e6, Viewers: m.viewers(),
 		Containers: containers, Cgroups: string(m.sampler.Mode()),
 		History: m.history.Stats(), Notifications: m.notify.Status(), Warnings: slow.Warnings,
 		Host: m.state.Host(), Alerts: m.state.OwnAlerts(time.Now()),

@@ -137,7 +137,7 @@ func TestPage(t *testing.T) {
 	for _, tc := range [][2]string{
 		{`document.documentElement.dataset.theme`, "dark"},
 		{`document.images.length + document.title`, "0pingd · h1"},
-		{`document.querySelector("#word").textContent`, "All is well"},
+		{`document.querySelector("#word").textContent`, "Healthy"},
 		{`document.querySelector(".lead b").textContent`, "h1"},
 		{`[...document.querySelectorAll(".node b")].some(b => b.textContent.startsWith("<img"))`, "true"},
 		{`document.documentElement.scrollWidth <= innerWidth`, "true"},
@@ -151,12 +151,12 @@ func TestPage(t *testing.T) {
 			t.Errorf("%s = %q, want %q", tc[0], got, tc[1])
 		}
 	}
-	b.Wait(`[...document.querySelectorAll("#log li")].some(l => l.textContent.includes("h1 leads"))`) // from the history
+	b.Wait(`[...document.querySelectorAll("#log li")].some(l => l.textContent.includes("h1 is the leader"))`) // from the history
 	b.Shot("dark.png")
 	b.Eval(`[...document.querySelectorAll("button.tile")].find(e => e.textContent.startsWith("Errors")).click()`) // a click opens what is behind
 	b.Wait(`document.querySelector("#found pre")?.textContent === "request 7\n0 ms first byte\n12 ms ended"`)
 	for title, want := range map[string]string{
-		"Slow commands": "KEYS " + evil, "Largest keys": "2.0 KiB" + evil, "Past alerts": "none lately",
+		"Slow commands": "KEYS " + evil, "Largest keys": "2.0 KiB" + evil, "Past alerts": "none recently",
 	} {
 		b.Eval(`[...document.querySelectorAll("#lists button")].find(e => e.textContent === "` + title + `").click()`)
 		b.Wait(`document.querySelector("#found").textContent.replaceAll("\u202f", " ").includes(` + strconv.Quote(want) + `)`)
@@ -251,9 +251,9 @@ func TestPageAlerts(t *testing.T) {
 	s.c.Break("h3", true)
 	b.Wait(`document.querySelector("#word").textContent === "h3 is down, visits go on" && document.querySelectorAll("#alert-list .events li").length === 3`)
 	for _, tc := range [][2]string{
-		{`document.querySelector("#why").textContent.startsWith("one more lost store stops writing; start pingd there")`, "true"},
+		{`document.querySelector("#why").textContent.startsWith("writes stop if one more store fails; start pingd there")`, "true"},
 		{`document.querySelectorAll("#alert-list>li").length`, "1"}, // one cause
-		{`document.querySelector("#alert-list .grow").textContent`, "h3 does not answer (store, proxy, counter, sentinel, monitor)"},
+		{`document.querySelector("#alert-list .grow").textContent`, "h3 is not responding (store, proxy, counter, sentinel, monitor)"},
 		{`[...document.querySelectorAll("#alert-list li:first-child code")].map(e => e.textContent).join("; ")`, "systemctl start pingd; pingd replace h3 NEW"},
 		{`document.querySelector("#bell").textContent`, "1 alert"},
 		{`document.title.startsWith("h3 is down")`, "true"},
@@ -283,8 +283,8 @@ func TestPageAlerts(t *testing.T) {
 	b.Wait(`[...document.querySelectorAll("#t-backends [type=checkbox]")].slice(1).every(e => e.checked || e.click()) &&
 		document.querySelector("#t-backends .tools").textContent.includes("2 selected")`)
 	b.Eval(`window.confirm = q => { window.asked = q; return true; }; document.querySelector("#t-backends .tools .act").click()`) // drains both that are up
-	b.Wait(`window.asked?.startsWith("No server would be left")`)
-	b.Wait(`document.querySelector("#note").textContent.startsWith("2 servers were not changed. h")`)
+	b.Wait(`window.asked?.startsWith("No backend would be left")`)
+	b.Wait(`document.querySelector("#note").textContent.startsWith("2 backends were not changed. h")`)
 	b.Eval(`[...document.querySelectorAll("#t-backends .act")].find(e => e.textContent === "by proxy").click()`)
 	b.Wait(`document.querySelectorAll("#t-backends tbody tr").length === 6`)
 	b.Eval(`(() => { const f = document.querySelector("#t-backends [type=search]"); f.value = "10.0.0.2:"; f.dispatchEvent(new Event("input")); })()`)
@@ -409,13 +409,13 @@ func TestOutages(t *testing.T) {
 		headline, sign string
 	}{
 		{"the leader is killed", func() { s.c.Break("h1", true); s.c.Lead("h2") }, func() { s.c.Break("h1", false) }, "h1 is down, visits go on", "!"},
-		{"every second visitor gets an error", func() { f.set(50, nil) }, func() { f.set(0, nil) }, "Some visitors get errors", "!"},
+		{"every second visitor gets an error", func() { f.set(50, nil) }, func() { f.set(0, nil) }, "Some requests are failing", "!"},
 		{"a server is killed", func() { f.set(0, withoutServer) }, func() { f.set(0, nil) }, "h3 is down, visits go on", "!"},
-		{"the stores have no leader", func() { f.set(0, withoutLeader) }, func() { f.set(0, nil) }, "Nothing can be written", "✕"},
-		{"no server is up", func() { f.set(0, withoutServers) }, func() { f.set(0, nil) }, "Visitors get errors", "✕"},
-		{"both proxies die", func() { s.c.Break("h1", true); s.c.Break("h2", true); s.c.Lead("h3") }, func() { s.c.Break("h1", false); s.c.Break("h2", false) }, "Visitors get no answer", "✕"},
-		{"all visitors get errors", func() { f.set(100, nil) }, func() { f.set(0, nil) }, "Visitors get errors", "✕"},
-		{"the monitor hangs", func() { f.freeze(true); b.Eval(later) }, func() { f.freeze(false) }, "No news since", "…"},
+		{"the stores have no leader", func() { f.set(0, withoutLeader) }, func() { f.set(0, nil) }, "Writes are unavailable", "✕"},
+		{"no server is up", func() { f.set(0, withoutServers) }, func() { f.set(0, nil) }, "Requests are failing", "✕"},
+		{"both proxies die", func() { s.c.Break("h1", true); s.c.Break("h2", true); s.c.Lead("h3") }, func() { s.c.Break("h1", false); s.c.Break("h2", false) }, "The service is unreachable", "✕"},
+		{"all visitors get errors", func() { f.set(100, nil) }, func() { f.set(0, nil) }, "Requests are failing", "✕"},
+		{"the monitor hangs", func() { f.freeze(true); b.Eval(later) }, func() { f.freeze(false) }, "No data since", "…"},
 	} {
 		tc.begin()
 		b.Wait(`document.querySelector("#word").textContent.startsWith("` + tc.headline + `") && document.querySelector("#sign").textContent === "` + tc.sign + `"`)
@@ -427,7 +427,7 @@ func TestOutages(t *testing.T) {
 			}
 		}
 		if tc.sign == "…" {
-			if got := b.Eval(`document.querySelector("#why").textContent + [...document.querySelectorAll("#why a")].length`); got != "h1 does not answer. Look from: h2 · h32" {
+			if got := b.Eval(`document.querySelector("#why").textContent + [...document.querySelectorAll("#why a")].length`); got != "h1 is not responding. Other monitors: h2 · h32" {
 				t.Errorf("%s: %q", tc.name, got)
 			}
 			b.Shot("lost.png")
@@ -443,7 +443,7 @@ func TestOutages(t *testing.T) {
 		}
 		tc.end()
 	}
-	b.Wait(`document.querySelector("#word").textContent === "All is well" && document.querySelector("#why").textContent.includes("h1: CPU busy")`)
+	b.Wait(`document.querySelector("#word").textContent === "Healthy" && document.querySelector("#why").textContent.includes("h1: CPU busy")`)
 	if len(b.Console()) > 0 {
 		t.Errorf("console: %s", strings.Join(b.Console(), "\n"))
 	}
@@ -461,7 +461,7 @@ func TestOneHost(t *testing.T) {
 	s := show(t, func(cfg *monitor.Config, _ *demo.Cluster) { cfg.Cluster, cfg.Past = nil, nil })
 	b := Start(t, 1440, 900)
 	b.Open(s.url + "?theme=dark")
-	b.Wait(`document.querySelector("#word").textContent === "All is well" && document.querySelector("#lead").textContent === "h1"`)
+	b.Wait(`document.querySelector("#word").textContent === "Healthy" && document.querySelector("#lead").textContent === "h1"`)
 	b.Wait(`document.querySelectorAll("#t-processes tbody tr").length > 0 && document.getElementById("cluster").hidden`)
 	b.Shot("host.png")
 	b.Size(360, 900)

@@ -270,7 +270,7 @@ func (s *manualSite) replaceMachine() {
 	if said, err := h1.try(testkit.Context(s.t), steps[1]); err == nil || !strings.Contains(said, "pingd: replace h3: "+conflict) {
 		s.t.Fatalf("replace with a duplicate address: %v\n%s", err, said)
 	}
-	if status := s.awaitStatus("one more lost store stops writing"); !strings.Contains(status, " of 3 members alive") || strings.Contains(status, "may fail") {
+	if status := s.awaitStatus("writes stop if one more store fails"); !strings.Contains(status, " of 3 members alive") || strings.Contains(status, "may fail") {
 		s.t.Errorf("status with a duplicate address:\n%s", status)
 	}
 	h4.run("systemctl stop pingd")

@@ -1,5 +1,5 @@
-// Package alert evaluates rules over series. It is pure: the caller passes the time and the
-// series, and gets back what changed.
+// Package alert evaluates alert rules over time series. It is pure: the caller passes in the time
+// and the series, and gets back the alerts that have changed.
 //
 // A rule is one line:
 //
@@ -13,12 +13,13 @@
 // The series may contain one "*". Every series that matches is then watched separately, and
 // the part that matches the star is the subject of its alert.
 //
-// An alert is raised once its value was beyond the level for the time after "for". It is
-// cleared once the value was not beyond the clear level for the time after "down"; that
-// time grows by half, up to an hour, each time the alert comes back within an hour.
+// An alert is raised when its value has been beyond the threshold (LEVEL) for the time given by
+// "for". It is cleared when the value has been within the clear threshold for the time given by
+// "down". To damp flapping, the "down" time grows by half, up to an hour, whenever the alert
+// returns within an hour.
 //
-//	       beyond the level for "for"
+//	     beyond the threshold for "for"
 //	clear ────────────────────────────► raised ──► Change, sent by package notify
 //	  ▲                                   │
-//	  └── within the clear level for "down"
+//	  └── within the clear threshold for "down"
 package alert

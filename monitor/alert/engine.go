@@ -13,16 +13,17 @@ import (
 )
 
 const (
-	// lostAfter is how many seconds a series may have no value before its alerts are
-	// cleared: what it measured no longer exists.
+	// lostAfter is how many seconds a series may have no value before its alerts are cleared. By
+	// then, the disk or container that it measured is assumed to be gone.
 	lostAfter = 60
 	// Rules with a window of slowWindow or more are evaluated every slowEvery seconds.
 	slowWindow = time.Minute
 	slowEvery  = 5
-	// An alert that returns within flapWindow seconds must stay clear for longer.
+	// An alert that returns within flapWindow seconds is flapping, and takes longer to clear the
+	// next time, up to maxDown.
 	flapWindow = int64(3600)
 	maxDown    = time.Hour
-	// maxAlerts bounds the series that are watched.
+	// maxAlerts limits the number of series that are watched.
 	maxAlerts = 5000
 )
 
@@ -30,22 +31,22 @@ const (
 type Change struct {
 	Alert
 	Before Severity // severity before the change
-	Gone   bool     // cleared because the series has no more values
+	Gone   bool     // cleared because the series has no more data
 }
 
 // Alert is the state of a rule for one series.
 type Alert struct {
 	Rule     string   `json:"rule"`
-	Subject  string   `json:"subject,omitempty"` // what matches the star of the rule's series
+	Subject  string   `json:"subject,omitempty"` // the part of the series name that matches the * in the rule
 	Series   string   `json:"series"`
 	Severity Severity `json:"severity"`
-	Since    int64    `json:"since"` // unix second of its raising
+	Since    int64    `json:"since"` // the unix second at which it was raised
 	Changed  int64    `json:"changed"`
-	Value    float64  `json:"value"` // newest
+	Value    float64  `json:"value"` // the newest value
 	Unit     string   `json:"unit,omitempty"`
-	About    string   `json:"about"` // text of the alert; see defaults
+	About    string   `json:"about"` // the template of its text; see builtinRule
 	Cluster  bool     `json:"cluster,omitempty"`
-	Quiet    bool     `json:"quiet,omitempty"` // shown, but not sent
+	Quiet    bool     `json:"quiet,omitempty"` // shown, but no notification is sent
 }
 
 // ID identifies the alert among those of one monitor.
@@ -90,31 +91,31 @@ func Value(v float64, unit string) string {
 	return n(v) + " " + unit
 }
 
-// Engine evaluates rules. Create it with New. Not for concurrent use.
+// Engine evaluates rules. Create it with New. It is not safe for concurrent use.
 type Engine struct {
-	rules  []watcher
-	states map[string]*state // by Alert.ID
-	gen    uint64
-	ready  bool
+	rules      []watchedRule
+	states     map[string]*alertState // by Alert.ID
+	generation uint64                 // the Source's generation when the series were last matched to the rules
+	matched    bool                   // matchSeries has run at least once
 }
 
-// watcher is a rule with the states of the series that match it.
-type watcher struct {
+// watchedRule is a rule together with the states of all series that match it.
+type watchedRule struct {
 	Rule
-	states []*state
+	states []*alertState
 }
 
-// state is the state of one series under one rule. Its JSON is stored across restarts.
-type state struct {
+// alertState is the state of one series under one rule. Its JSON is stored across restarts.
+type alertState struct {
 	Alert
-	Pending Severity `json:"pending,omitempty"` // the severity that it may change to
-	From    int64    `json:"from,omitempty"`    // unix second since which the value asks for Pending
-	Cleared int64    `json:"cleared,omitempty"` // unix second of the last clearing
+	Pending Severity `json:"pending,omitempty"` // the severity that the alert is waiting to change to
+	From    int64    `json:"from,omitempty"`    // the unix second at which that wait began; 0 if there is none
+	Cleared int64    `json:"cleared,omitempty"` // the unix second at which the alert was last cleared
 	Flaps   int      `json:"flaps,omitempty"`
-	Seen    int64    `json:"heard"` // newest second with a value
+	Seen    int64    `json:"heard"` // the newest second that had a value
 
 	warnIf, critIf string        // the series of the rule's conditions
-	parts          *series.Parts // nil: the series is no share
+	parts          *series.Parts // nil unless the series is a ratio of two counts
 }
 
 // Source provides the series. *history.Ring implements it.
@@ -126,10 +127,10 @@ type Source interface {
 
 // New creates an engine for rules with distinct names.
 func New(rules []Rule) *Engine {
-	e := &Engine{states: map[string]*state{}}
+	e := &Engine{states: map[string]*alertState{}}
 	for _, r := range rules {
 		if !r.Off {
-			e.rules = append(e.rules, watcher{Rule: r})
+			e.rules = append(e.rules, watchedRule{Rule: r})
 		}
 	}
 	return e
@@ -148,9 +149,9 @@ func (e *Engine) Rules() []Rule {
 // the rules. Call it once a second. It allocates nothing while the set of series and all
 // severities stay the same.
 func (e *Engine) Evaluate(now int64, from Source) []Change {
-	if gen := from.Generation(); !e.ready || gen != e.gen {
+	if gen := from.Generation(); !e.matched || gen != e.generation {
 		e.matchSeries(from)
-		e.gen, e.ready = gen, true
+		e.generation, e.matched = gen, true
 	}
 	var changes []Change
 	for i := range e.rules {
@@ -159,7 +160,7 @@ func (e *Engine) Evaluate(now int64, from Source) []Change {
 			continue
 		}
 		for _, s := range w.states {
-			value, ok := s.value(&w.Rule, now, from)
+			value, ok := s.currentValue(&w.Rule, now, from)
 			if ok {
 				s.Value, s.Seen = value, now
 			}
@@ -170,9 +171,9 @@ func (e *Engine) Evaluate(now int64, from Source) []Change {
 			case lost:
 				target = Clear
 			case ok:
-				target = s.target(&w.Rule, now, from)
+				target = s.targetSeverity(&w.Rule, now, from)
 			}
-			if s.step(&w.Rule, now, target, lost) {
+			if s.advance(&w.Rule, now, target, lost) {
 				changes = append(changes, Change{s.Alert, before, lost})
 			}
 		}
@@ -180,8 +181,8 @@ func (e *Engine) Evaluate(now int64, from Source) []Change {
 	return changes
 }
 
-// Rewind adapts the engine to a clock that was set back to unix second now: waiting times
-// that began later begin now.
+// Rewind adapts the engine to a clock that was set back to unix second now. All timestamps after
+// now are moved to now.
 func (e *Engine) Rewind(now int64) {
 	for _, s := range e.states {
 		for _, t := range [...]*int64{&s.From, &s.Seen, &s.Cleared, &s.Since, &s.Changed} {
@@ -199,7 +200,8 @@ func (e *Engine) matchSeries(from Source) {
 		old := w.states
 		w.states = nil
 		for _, name := range from.Names(w.Series) {
-			if total++; total > maxAlerts {
+			total++
+			if total > maxAlerts {
 				break
 			}
 			w.states = append(w.states, e.stateFor(&w.Rule, name))
@@ -212,7 +214,7 @@ func (e *Engine) matchSeries(from Source) {
 		}
 		for _, s := range e.states {
 			if s.Rule == w.Name && s.Severity > Clear && !slices.Contains(w.states, s) {
-				w.states = append(w.states, s) // restored, and its series is gone
+				w.states = append(w.states, s) // restored after a restart, but its series is gone
 			}
 		}
 		for _, s := range w.states {
@@ -226,7 +228,7 @@ func (e *Engine) matchSeries(from Source) {
 	}
 }
 
-func (e *Engine) stateFor(r *Rule, name string) *state {
+func (e *Engine) stateFor(r *Rule, name string) *alertState {
 	before, after, star := strings.Cut(r.Series, "*")
 	subject := ""
 	if star {
@@ -237,7 +239,7 @@ func (e *Engine) stateFor(r *Rule, name string) *state {
 	}
 	s := e.states[a.ID()]
 	if s == nil {
-		s = &state{Alert: a}
+		s = &alertState{Alert: a}
 		e.states[a.ID()] = s
 	}
 	s.warnIf, s.critIf = strings.Replace(r.WarnIf.Series, "*", subject, 1), strings.Replace(r.CritIf.Series, "*", subject, 1)
@@ -245,10 +247,11 @@ func (e *Engine) stateFor(r *Rule, name string) *state {
 	return s
 }
 
-// value returns what the rule compares with its levels; false without enough values. The average of
-// a share is that of the counts: a second with few requests counts as little as they are.
-func (s *state) value(r *Rule, now int64, from Source) (float64, bool) {
-	v, ok := r.Measure.value(s.Series, now, from)
+// currentValue returns the value that the rule compares with its thresholds, or false if there are
+// too few samples. The average of a ratio is computed from the underlying counts, so that a second
+// with few requests has little weight.
+func (s *alertState) currentValue(r *Rule, now int64, from Source) (float64, bool) {
+	v, ok := r.Measure.evaluate(s.Series, now, from)
 	if s.parts == nil || r.Func != Avg || !ok {
 		return v, ok
 	}
@@ -263,15 +266,16 @@ func (s *state) value(r *Rule, now int64, from Source) (float64, bool) {
 	return series.Percent(part.Sum, max(whole, part.Sum)), true
 }
 
-// value reduces a series to one value; false without enough values.
-func (m *Measure) value(name string, now int64, from Source) (float64, bool) {
+// evaluate reduces a series to one value. It returns false if there are too few samples.
+func (m *Measure) evaluate(name string, now int64, from Source) (float64, bool) {
 	if m.Window == 0 {
 		s := from.Stat(name, now-2, now) // the cluster's values arrive up to two seconds late
 		return float64(s.Last), s.N > 0
 	}
 	window := int64(m.Window / time.Second)
 	s := from.Stat(name, now-window+1, now)
-	if s.N == 0 || m.Func != Sum && int64(s.N) < window/2 {
+	tooSparse := m.Func != Sum && int64(s.N) < window/2
+	if s.N == 0 || tooSparse {
 		return 0, false
 	}
 	switch m.Func {
@@ -290,40 +294,51 @@ func (c *Condition) holds(name string, now int64, from Source) bool {
 	if c.Series == "" {
 		return true
 	}
-	v, ok := c.Measure.value(name, now, from)
-	return ok && v != c.Value && v > c.Value != c.Below
+	v, ok := c.Measure.evaluate(name, now, from)
+	return ok && isBeyond(v, c.Value, c.Below)
 }
 
-// target returns the severity for the current value. A raised severity holds until the
-// value is within its clear level.
-func (s *state) target(r *Rule, now int64, from Source) Severity {
+// isBeyond reports whether value is strictly above limit or, if below is set, strictly below it.
+func isBeyond(value, limit float64, below bool) bool {
+	if below {
+		return value < limit
+	}
+	return value > limit
+}
+
+// targetSeverity returns the severity that the current value calls for. A severity that has been
+// reached is kept until the value is within its clear threshold.
+func (s *alertState) targetSeverity(r *Rule, now int64, from Source) Severity {
 	switch {
-	case s.at(r, r.Crit, Crit) && r.CritIf.holds(s.critIf, now, from):
+	case s.exceeds(r, r.Crit, Crit) && r.CritIf.holds(s.critIf, now, from):
 		return Crit
-	case s.at(r, r.Warn, Warn) && r.WarnIf.holds(s.warnIf, now, from):
+	case s.exceeds(r, r.Warn, Warn) && r.WarnIf.holds(s.warnIf, now, from):
 		return Warn
 	}
 	return Clear
 }
 
-// at reports whether the value is beyond the level of a severity.
-func (s *state) at(r *Rule, l Level, of Severity) bool {
+// exceeds reports whether the value is beyond the threshold of the given severity.
+func (s *alertState) exceeds(r *Rule, l Level, of Severity) bool {
 	limit := l.Raise
 	if s.Severity >= of {
-		limit = l.Clear // it is the easier one to be beyond
+		limit = l.Clear // hysteresis: a raised alert stays raised more easily
 	}
-	return l.Set && s.Value != limit && s.Value > limit != r.Below
+	return l.Set && isBeyond(s.Value, limit, r.Below)
 }
 
-// step updates the state and reports whether its severity changed.
-func (s *state) step(r *Rule, now int64, target Severity, lost bool) bool {
+// advance moves the alert toward the target severity, and reports whether its severity has changed.
+// The change happens once the rule's waiting time has passed, or at once if the series is lost.
+func (s *alertState) advance(r *Rule, now int64, target Severity, lost bool) bool {
 	if target == s.Severity {
 		s.Pending, s.From = target, 0
 		return false
 	}
 	if s.Pending != target || s.From == 0 {
-		// A value that gets worse while it waits to be raised does not restart the wait.
-		if !(s.From != 0 && s.Pending > s.Severity && target > s.Severity) {
+		// The wait does not restart if the value moves between warn and crit while the alert is
+		// waiting to be raised.
+		stillRising := s.From != 0 && s.Pending > s.Severity && target > s.Severity
+		if !stillRising {
 			s.From = now
 		}
 		s.Pending = target
@@ -339,7 +354,7 @@ func (s *state) step(r *Rule, now int64, target Severity, lost bool) bool {
 	return true
 }
 
-func (s *state) setSeverity(target Severity, now int64) {
+func (s *alertState) setSeverity(target Severity, now int64) {
 	switch {
 	case s.Severity == Clear:
 		s.Since = now
@@ -351,12 +366,13 @@ func (s *state) setSeverity(target Severity, now int64) {
 	case target == Clear:
 		s.Cleared = now
 	}
-	s.Severity, s.Changed, s.Pending, s.From = target, now, target, 0
+	s.Severity, s.Changed = target, now
+	s.Pending, s.From = target, 0
 }
 
-// clearDelay returns how long the value must be within the clear level: longer each time
-// the alert came back.
-func (s *state) clearDelay(r *Rule) time.Duration {
+// clearDelay returns how long the value must stay within the clear threshold. The delay grows each
+// time the alert flaps.
+func (s *alertState) clearDelay(r *Rule) time.Duration {
 	d := r.Down
 	for range min(s.Flaps, 20) {
 		d = min(d+d/2, max(maxDown, r.Down))

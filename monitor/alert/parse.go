@@ -13,7 +13,7 @@ import (
 
 // ParseError describes a mistake in a rule and suggests a correction.
 type ParseError struct {
-	Rule string // what is wrong
+	Rule string // the description of the mistake
 	Hint string // a rule, or a part of one, to type instead
 }
 
@@ -22,7 +22,7 @@ func (e *ParseError) Error() string { return e.Rule + "\nhint: " + e.Hint }
 
 const (
 	example   = "10min_cpu_usage: cpu.busy avg 10m warn > 85 clear 75 crit > 95 clear 85 for 1m down 15m"
-	maxWindow = time.Hour // the history in memory
+	maxWindow = time.Hour // the span of the history in memory
 	maxTime   = 24 * time.Hour
 	maxLine   = 1000
 )
@@ -46,39 +46,39 @@ func Parse(line string) (Rule, error) {
 
 func parse(line string) (Rule, error) {
 	if len(line) > maxLine {
-		return Rule{}, fmt.Errorf("the rule has %d characters, at most %d", len(line), maxLine)
+		return Rule{}, fmt.Errorf("the rule has %d characters; the maximum is %d", len(line), maxLine)
 	}
 	name, rest, ok := strings.Cut(line, ":")
 	name = strings.TrimSpace(name)
 	if !ok || !isName(name) {
 		return Rule{}, errors.New("a rule begins with its name and a colon; names consist of letters, digits, dashes and underscores")
 	}
-	w := words{strings.Fields(rest)}
+	w := tokenizer{strings.Fields(rest)}
 	r := Rule{Name: name, Measure: Measure{Func: Last}}
 	if w.is("off") && len(w.left) == 1 {
 		r.Off = true
 		return r, nil
 	}
 	var err error
-	if r.Measure, err = w.measure(); err != nil {
+	if r.Measure, err = w.parseMeasure(); err != nil {
 		return r, err
 	}
-	return r, r.clauses(&w)
+	return r, r.parseClauses(&w)
 }
 
-// measure reads "cpu.busy avg 10m".
-func (w *words) measure() (m Measure, err error) {
+// parseMeasure reads "cpu.busy avg 10m".
+func (w *tokenizer) parseMeasure() (m Measure, err error) {
 	m = Measure{Series: w.next(), Func: Last}
 	if f := Function(w.peek()); f == Avg || f == Min || f == Max || f == Sum {
 		w.next()
 		m.Func = f
-		m.Window, err = w.duration("the window of "+string(f), time.Second, maxWindow)
+		m.Window, err = w.parseDuration("the window of "+string(f), time.Second, maxWindow)
 	}
 	return m, err
 }
 
-// clauses reads what follows the series.
-func (r *Rule) clauses(w *words) (err error) {
+// parseClauses reads what follows the series.
+func (r *Rule) parseClauses(w *tokenizer) (err error) {
 	op := ""
 	for len(w.left) > 0 {
 		switch word := w.next(); word {
@@ -87,18 +87,18 @@ func (r *Rule) clauses(w *words) (err error) {
 			if word == "crit" {
 				level, only = &r.Crit, &r.CritIf
 			}
-			if err = w.level(word, level, &op); err != nil {
+			if err = w.parseLevel(word, level, &op); err != nil {
 				return err
 			}
-			if err = w.condition(only); err != nil {
+			if err = w.parseCondition(only); err != nil {
 				return err
 			}
 		case "for":
-			if r.For, err = w.duration("for", 0, maxTime); err != nil {
+			if r.For, err = w.parseDuration("for", 0, maxTime); err != nil {
 				return err
 			}
 		case "down":
-			if r.Down, err = w.duration("down", 0, maxTime); err != nil {
+			if r.Down, err = w.parseDuration("down", 0, maxTime); err != nil {
 				return err
 			}
 		case "quiet":
@@ -111,17 +111,17 @@ func (r *Rule) clauses(w *words) (err error) {
 	return nil
 }
 
-// words are the remaining words of a line.
-type words struct{ left []string }
+// tokenizer splits a rule into words and parses them from left to right.
+type tokenizer struct{ left []string }
 
-func (w *words) peek() string {
+func (w *tokenizer) peek() string {
 	if len(w.left) == 0 {
 		return ""
 	}
 	return w.left[0]
 }
 
-func (w *words) next() string {
+func (w *tokenizer) next() string {
 	s := w.peek()
 	if len(w.left) > 0 {
 		w.left = w.left[1:]
@@ -129,19 +129,19 @@ func (w *words) next() string {
 	return s
 }
 
-func (w *words) is(s string) bool { return w.peek() == s }
+func (w *tokenizer) is(s string) bool { return w.peek() == s }
 
-func (w *words) duration(of string, least, most time.Duration) (time.Duration, error) {
+func (w *tokenizer) parseDuration(of string, least, most time.Duration) (time.Duration, error) {
 	text := w.next()
 	d, err := time.ParseDuration(text)
 	if err != nil || d < least || d > most || d%time.Second != 0 {
-		return 0, fmt.Errorf("%s is %q, must be whole seconds from %s to %s, such as 30s or 10m", of, text, short(least), short(most))
+		return 0, fmt.Errorf("%s is %q, must be whole seconds from %s to %s, such as 30s or 10m", of, text, formatDuration(least), formatDuration(most))
 	}
 	return d, nil
 }
 
-// level reads "> 85 clear 75".
-func (w *words) level(of string, l *Level, op *string) error {
+// parseLevel reads "> 85 clear 75".
+func (w *tokenizer) parseLevel(of string, l *Level, op *string) error {
 	if l.Set {
 		return fmt.Errorf("%s is set twice", of)
 	}
@@ -153,27 +153,27 @@ func (w *words) level(of string, l *Level, op *string) error {
 		return errors.New("warn and crit must both use >, or both <")
 	}
 	*op = sign
-	raise, err := w.number(of)
+	raise, err := w.parseNumber(of)
 	if err != nil {
 		return err
 	}
 	*l = Level{Raise: raise, Clear: raise, Set: true}
 	if w.is("clear") {
 		w.next()
-		if l.Clear, err = w.number("the clear level of " + of); err != nil {
+		if l.Clear, err = w.parseNumber("the clear level of " + of); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// condition reads "if requests.errors sum 1m > 9", if it is there.
-func (w *words) condition(c *Condition) (err error) {
+// parseCondition reads "if requests.errors sum 1m > 9", if it is there.
+func (w *tokenizer) parseCondition(c *Condition) (err error) {
 	if !w.is("if") {
 		return nil
 	}
 	w.next()
-	if c.Measure, err = w.measure(); err != nil {
+	if c.Measure, err = w.parseMeasure(); err != nil {
 		return err
 	}
 	op := w.next()
@@ -181,11 +181,11 @@ func (w *words) condition(c *Condition) (err error) {
 		return fmt.Errorf("if %s is followed by %q, must be followed by > or <", c.Measure, op)
 	}
 	c.Below = op == "<"
-	c.Value, err = w.number("the value behind if")
+	c.Value, err = w.parseNumber("the value after if")
 	return err
 }
 
-func (w *words) number(of string) (float64, error) {
+func (w *tokenizer) parseNumber(of string) (float64, error) {
 	text := w.next()
 	v, err := strconv.ParseFloat(text, 64)
 	if err != nil || math.IsNaN(v) || math.IsInf(v, 0) {
@@ -194,7 +194,7 @@ func (w *words) number(of string) (float64, error) {
 	return v, nil
 }
 
-// check finds contradictions.
+// check returns an error if the rule is incomplete or contradicts itself.
 func (r *Rule) check() error {
 	if r.Off {
 		return nil
@@ -216,18 +216,18 @@ func (r *Rule) check() error {
 	if !r.Warn.Set && !r.Crit.Set {
 		return errors.New("a rule needs a level, warn or crit")
 	}
-	beyond := func(a, b float64) bool { return a > b != r.Below && a != b }
+	beyond := func(a, b float64) bool { return isBeyond(a, b, r.Below) }
 	for _, l := range [...]Level{r.Warn, r.Crit} {
 		if l.Set && beyond(l.Clear, l.Raise) {
 			return &ParseError{
-				fmt.Sprintf("clear %s is beyond the level %s that raises the alert", number(l.Clear), number(l.Raise)),
-				fmt.Sprintf("clear %s", number(l.Raise)),
+				fmt.Sprintf("clear %s is beyond the level %s that raises the alert", formatNumber(l.Clear), formatNumber(l.Raise)),
+				fmt.Sprintf("clear %s", formatNumber(l.Raise)),
 			}
 		}
 	}
 	if r.Warn.Set && r.Crit.Set && beyond(r.Warn.Raise, r.Crit.Raise) {
 		return &ParseError{
-			fmt.Sprintf("warn %s is beyond crit %s", number(r.Warn.Raise), number(r.Crit.Raise)),
+			fmt.Sprintf("warn %s is beyond crit %s", formatNumber(r.Warn.Raise), formatNumber(r.Crit.Raise)),
 			"swap the two levels",
 		}
 	}
@@ -241,17 +241,17 @@ func checkSeries(s string) error {
 	case strings.Count(s, "*") > 1:
 		return fmt.Errorf("series %q contains more than one *", s)
 	case len(s) > 256:
-		return fmt.Errorf("the series has %d characters, at most 256", len(s))
+		return fmt.Errorf("the series has %d characters; the maximum is 256", len(s))
 	}
 	if series.FamilyOf(s) != nil {
 		return nil
 	}
 	if strings.HasPrefix(s, "*") {
-		return fmt.Errorf("series %q begins with *: name its first word", s)
+		return fmt.Errorf("series %q begins with *: its first word must be spelled out", s)
 	}
 	first, _, _ := strings.Cut(s, ".")
-	hint := "GET /api/v1/names lists the series there are; they begin with " + strings.Join(familyNames(), ", ")
-	if n := nearest(first); n != "" {
+	hint := "GET /api/v1/names lists all series; they begin with " + strings.Join(familyNames(), ", ")
+	if n := suggestFamily(first); n != "" {
 		hint = strings.Replace(s, first, n, 1)
 	}
 	return &ParseError{fmt.Sprintf("there is no series %q", s), hint}
@@ -265,25 +265,26 @@ func familyNames() []string {
 	return names
 }
 
-// nearest returns the family that a misspelt word may mean, empty if there is none: it
-// differs by a letter, or by two that changed places.
-func nearest(word string) string {
+// suggestFamily returns the family of series that a misspelled word probably means, or "" if there
+// is none. It prefers a family that differs by one letter. For longer words it also accepts two
+// differences, or a prefix.
+func suggestFamily(word string) string {
 	families := familyNames()
 	for _, f := range families {
-		if distance(word, f) <= 1 {
+		if editDistance(word, f) <= 1 {
 			return f
 		}
 	}
 	for _, f := range families {
-		if len(word) > 3 && (distance(word, f) <= 2 || strings.HasPrefix(f, word)) {
+		if len(word) > 3 && (editDistance(word, f) <= 2 || strings.HasPrefix(f, word)) {
 			return f
 		}
 	}
 	return ""
 }
 
-// distance returns the Levenshtein distance.
-func distance(a, b string) int {
+// editDistance returns the Levenshtein distance.
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
@@ -306,7 +307,9 @@ func distance(a, b string) int {
 func isName(s string) bool {
 	for i := range len(s) {
 		c := s[i]
-		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '_' || c == '-') {
+		letter := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
+		digit := c >= '0' && c <= '9'
+		if !letter && !digit && c != '_' && c != '-' {
 			return false
 		}
 	}

@@ -60,11 +60,11 @@ func TestParseErrors(t *testing.T) {
 		"a: cpu.busy warn > 1 because":                     `unexpected "because"`,
 		"a: cpu.busy warn > 1 if":                          "must be followed by",
 		"a: cpu.busy warn > 1 if cpu.busy":                 `if cpu.busy is followed by ""`,
-		"a: cpu.busy warn > 1 if cpu.busy > x":             "the value behind if",
+		"a: cpu.busy warn > 1 if cpu.busy > x":             "the value after if",
 		"a: cpu.busy warn > 1 if cpoo.busy > 1":            `there is no series "cpoo.busy"`,
 		"a: cpu.busy warn > 1 if disk.*.util > 1":          "has no meaning",
 		"a: cpu.busy off":                                  `unexpected "off"`,
-		"a: " + strings.Repeat("x", maxLine):               "at most 1000",
+		"a: " + strings.Repeat("x", maxLine):               "the maximum is 1000",
 		"a: cpu." + strings.Repeat("x", 300) + " warn > 1": "has 304 characters",
 	} {
 		_, err := Parse(in)
@@ -87,7 +87,7 @@ func TestDefaults(t *testing.T) {
 			t.Errorf("%s is defined twice", r.Name)
 		}
 		seen[r.Name] = true
-		if d := presetOf(r.Name); d != &defaults[i] || d.about == "" || d.do == "" || d.cause == "" {
+		if d := findBuiltin(r.Name); d != &defaults[i] || d.about == "" || d.nextStep == "" || d.cause == "" {
 			t.Errorf("preset of %s: %+v", r.Name, d)
 		}
 	}

@@ -48,8 +48,8 @@ const (
 	Sum  Function = "sum"
 )
 
-// Level has the value from which an alert is raised and the one at which it is cleared.
-// They differ so that a value between them does not make the alert flap.
+// Level holds the threshold at which an alert is raised and the threshold at which it is cleared.
+// The two can differ, so that a value near one threshold does not make the alert flap.
 type Level struct {
 	Raise, Clear float64
 	Set          bool
@@ -62,7 +62,8 @@ type Measure struct {
 	Window time.Duration // 0 for Last
 }
 
-// Condition limits a level to when another series is beyond a value. The zero value always holds.
+// Condition makes a level apply only while another series is beyond a value. The zero value always
+// holds.
 type Condition struct {
 	Measure
 	Below bool
@@ -73,14 +74,14 @@ type Condition struct {
 type Rule struct {
 	Name string
 	Measure
-	Below  bool // raised below its levels instead of above
+	Below  bool // the alert is raised below the thresholds instead of above them
 	Warn   Level
 	Crit   Level
 	WarnIf Condition
 	CritIf Condition
-	For    time.Duration // how long the value must be beyond the level
-	Down   time.Duration // how long the value must be within the clear level
-	Quiet  bool          // shown, but not sent
+	For    time.Duration // how long the value must be beyond the threshold
+	Down   time.Duration // how long the value must be within the clear threshold
+	Quiet  bool          // shown, but no notification is sent
 	Off    bool          // the rule is disabled
 }
 
@@ -91,27 +92,27 @@ func (r Rule) String() string {
 	}
 	var b strings.Builder
 	b.WriteString(r.Name + ": " + r.Measure.String())
-	op := sign(r.Below)
+	op := formatOperator(r.Below)
 	for _, l := range [...]struct {
 		word  string
 		level Level
 		only  Condition
 	}{{"warn", r.Warn, r.WarnIf}, {"crit", r.Crit, r.CritIf}} {
 		if l.level.Set {
-			fmt.Fprintf(&b, " %s %s %s", l.word, op, number(l.level.Raise))
+			fmt.Fprintf(&b, " %s %s %s", l.word, op, formatNumber(l.level.Raise))
 			if l.level.Clear != l.level.Raise {
-				b.WriteString(" clear " + number(l.level.Clear))
+				b.WriteString(" clear " + formatNumber(l.level.Clear))
 			}
 			if c := l.only; c.Series != "" {
-				fmt.Fprintf(&b, " if %s %s %s", c.Measure, sign(c.Below), number(c.Value))
+				fmt.Fprintf(&b, " if %s %s %s", c.Measure, formatOperator(c.Below), formatNumber(c.Value))
 			}
 		}
 	}
 	if r.For > 0 {
-		b.WriteString(" for " + short(r.For))
+		b.WriteString(" for " + formatDuration(r.For))
 	}
 	if r.Down > 0 {
-		b.WriteString(" down " + short(r.Down))
+		b.WriteString(" down " + formatDuration(r.Down))
 	}
 	if r.Quiet {
 		b.WriteString(" quiet")
@@ -124,20 +125,20 @@ func (m Measure) String() string {
 	if m.Window == 0 {
 		return m.Series
 	}
-	return fmt.Sprintf("%s %s %s", m.Series, m.Func, short(m.Window))
+	return fmt.Sprintf("%s %s %s", m.Series, m.Func, formatDuration(m.Window))
 }
 
-func sign(below bool) string {
+func formatOperator(below bool) string {
 	if below {
 		return "<"
 	}
 	return ">"
 }
 
-func number(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
+func formatNumber(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
 
-// short formats a duration without its zero parts: 1m, not 1m0s.
-func short(d time.Duration) string {
+// formatDuration formats a duration without its zero parts: 1m, not 1m0s.
+func formatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
 		s = strings.TrimSuffix(s, "0s")

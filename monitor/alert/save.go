@@ -7,16 +7,17 @@ import (
 	"slices"
 )
 
-// Save encodes the state that must survive a restart: alerts that are raised, about to be
-// raised, or were cleared lately.
+// Save encodes the state that must survive a restart: the alerts that are raised, are about to be
+// raised, or were cleared recently.
 func (e *Engine) Save(now int64) []byte {
-	list := []*state{}
+	list := []*alertState{}
 	for _, s := range e.states {
-		if s.Severity > Clear || s.From != 0 || s.Cleared > 0 && now-s.Cleared < flapWindow {
+		recentlyCleared := s.Cleared > 0 && now-s.Cleared < flapWindow
+		if s.Severity > Clear || s.From != 0 || recentlyCleared {
 			list = append(list, s)
 		}
 	}
-	slices.SortFunc(list, func(a, b *state) int { return cmp.Compare(a.ID(), b.ID()) })
+	slices.SortFunc(list, func(a, b *alertState) int { return cmp.Compare(a.ID(), b.ID()) })
 	b, err := json.Marshal(list)
 	if err != nil {
 		return []byte("[]") // only a NaN value can fail
@@ -24,13 +25,13 @@ func (e *Engine) Save(now int64) []byte {
 	return b
 }
 
-// Restore loads what Save encoded. Call it before the first Evaluate, with the current
-// unix second. States without a rule are dropped.
+// Restore loads the output of Save. Call it before the first Evaluate, with the current unix
+// second. It drops the states of rules that no longer exist.
 func (e *Engine) Restore(b []byte, now int64) error {
 	if len(b) == 0 {
 		return nil
 	}
-	var list []*state
+	var list []*alertState
 	if err := json.Unmarshal(b, &list); err != nil {
 		return fmt.Errorf("restore alerts: %w", err)
 	}
@@ -38,13 +39,16 @@ func (e *Engine) Restore(b []byte, now int64) error {
 		if s == nil || len(e.states) >= maxAlerts || s.Severity < Clear || s.Severity > Crit {
 			continue
 		}
-		i := slices.IndexFunc(e.rules, func(w watcher) bool { return w.Name == s.Rule })
+		i := slices.IndexFunc(e.rules, func(w watchedRule) bool { return w.Name == s.Rule })
 		if i < 0 {
 			continue
 		}
-		// No values arrived while the process was down: that does not make the series lost.
+		// No values arrived while the process was down, but that does not mean that the series is
+		// gone.
 		s.Seen = now
-		s.Unit, s.About, s.Cluster = unitOf(s.Series), textOf(s.Rule, s.Series), e.rules[i].OfCluster()
+		s.Unit = unitOf(s.Series)
+		s.About = textOf(s.Rule, s.Series)
+		s.Cluster = e.rules[i].OfCluster()
 		s.Quiet = e.rules[i].Quiet
 		e.states[s.ID()] = s
 	}

@@ -22,7 +22,7 @@ const (
 	maxSilenceText = 300
 )
 
-// Check returns what is wrong with a silence that begins at time now.
+// Check returns an error if s is not valid for a silence that starts at time now.
 func (s Silence) Check(now time.Time) error {
 	switch {
 	case s.Rule != "*" && !isName(s.Rule):

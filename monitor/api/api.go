@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"slices"
@@ -28,16 +29,17 @@ type Config struct {
 	// and names without a dot. The check stops DNS rebinding: a foreign site that points
 	// its own name at this address cannot read the page.
 	Hosts []string
-	// Authorize, when set, decides whether a request is served; others are answered 401.
-	// The admin listener usually checks requests before.
+	// Authorize, if set, decides whether a request is served. Rejected requests get status 401.
+	// Usually the admin listener has already checked the request.
 	Authorize func(*http.Request) bool
-	// Peer returns the address of another node's monitor. Nil, or false: there is none.
+	// Peer returns the address of another node's monitor, or false if that node has none. It may be
+	// nil.
 	Peer func(node string) (Peer, bool)
-	// Dial opens connections to peers with http. Nil: the default of net/http.
+	// Dial opens HTTP connections to peers. If it is nil, the default of net/http is used.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// DialTLS opens connections to peers with https. Nil: the default of net/http.
+	// DialTLS opens HTTPS connections to peers. If it is nil, the default of net/http is used.
 	DialTLS func(ctx context.Context, network, addr string) (net.Conn, error)
-	// Sockets counts TCP connections by state. Nil: the route answers 404.
+	// Sockets counts TCP connections by state. If it is nil, the route responds with 404.
 	Sockets func(ctx context.Context) (map[string]int, error)
 	Inspect Inspect
 	// Operator performs the actions that State.Actions allows.
@@ -61,14 +63,15 @@ type Operator interface {
 	SetWeight(ctx context.Context, backend string, weight int) error
 }
 
-// Server serves the page and the API. Create it with New. Safe for concurrent use.
+// Server serves the page and the API. Create it with New. It is safe for concurrent use.
 type Server struct {
-	cfg       Config
-	state     *state.State
+	cfg   Config
+	state *state.State
+	// the viewers of the full stream
 	hub       hub
 	publisher publisher
-	parts     parts
-	uptimes   uptimes
+	deltas    deltaPublisher
+	uptimes   uptimeCache
 	handler   http.Handler
 
 	encoding, sending semaphore // see maxEncoding
@@ -88,7 +91,7 @@ func New(cfg Config) *Server {
 		ResponseHeaderTimeout: 5 * time.Second, MaxIdleConnsPerHost: 4, IdleConnTimeout: 30 * time.Second,
 		DialContext: limitDial(cfg.Dial), DialTLSContext: limitDial(cfg.DialTLS),
 	}}
-	s.parts.seed = maphash.MakeSeed()
+	s.deltas.seed = maphash.MakeSeed()
 	s.handler = s.routes()
 	return s
 }
@@ -97,12 +100,12 @@ func New(cfg Config) *Server {
 func (s *Server) Handler() http.Handler { return s.handler }
 
 // Viewers returns the number of open pages.
-func (s *Server) Viewers() int { return s.hub.count() + s.parts.hub.count() }
+func (s *Server) Viewers() int { return s.hub.count() + s.deltas.hub.count() }
 
-// Close ends all streams and refuses new ones.
+// Close closes all streams and refuses new streams.
 func (s *Server) Close() {
 	s.hub.close()
-	s.parts.hub.close()
+	s.deltas.hub.close()
 	s.transport.CloseIdleConnections()
 }
 
@@ -119,7 +122,7 @@ func (s *Server) routes() http.Handler {
 	value("details", func() any { return st.Details() })
 	value("host", func() any { return st.Host() })
 	value("status", func() any { return st.Details().Monitor })
-	value("alerts", func() any { return s.alerts() })
+	value("alerts", func() any { return s.currentAlerts() })
 	get("now", s.serveNow)
 	get("names", s.serveNames)
 	get("series", s.serveSeries)
@@ -146,7 +149,7 @@ func writeJSON(w http.ResponseWriter, r *http.Request, v any) {
 	sendJSON(w, r, mustJSON(v))
 }
 
-// minGzip is the size in bytes from which answers are compressed.
+// minGzip is the size in bytes from which responses are compressed.
 const minGzip = 16 << 10
 
 func sendJSON(w http.ResponseWriter, r *http.Request, b []byte) {
@@ -165,7 +168,7 @@ func sendJSON(w http.ResponseWriter, r *http.Request, b []byte) {
 	_ = z.Close()
 }
 
-// replyError answers with a reason and a hint.
+// replyError sends an error response with a reason and an optional hint.
 func replyError(w http.ResponseWriter, status int, reason, hint string) {
 	if hint != "" {
 		reason += "\nhint: " + hint
@@ -173,8 +176,9 @@ func replyError(w http.ResponseWriter, status int, reason, hint string) {
 	http.Error(w, reason, status)
 }
 
-// patterns returns the values of a parameter: name=a&name=b* or name=a,b*.
-func patterns(r *http.Request, key string) []string {
+// queryList returns the values of a query parameter, given either as name=a&name=b* or as
+// name=a,b*.
+func queryList(r *http.Request, key string) []string {
 	var out []string
 	for _, v := range r.URL.Query()[key] {
 		for p := range strings.SplitSeq(v, ",") {
@@ -186,7 +190,7 @@ func patterns(r *http.Request, key string) []string {
 	return out
 }
 
-// Now has the newest value of each series.
+// Now is the response of /api/v1/now: the newest value of each series.
 type Now struct {
 	Time   time.Time          `json:"time"`
 	Values map[string]float64 `json:"values"`
@@ -194,18 +198,18 @@ type Now struct {
 
 func (s *Server) serveNow(w http.ResponseWriter, r *http.Request) {
 	ring := s.state.History.Ring
-	names := ring.Names(patterns(r, "name")...)
+	names := ring.Names(queryList(r, "name")...)
 	_, newest := ring.Bounds()
 	out := Now{Time: time.Unix(newest, 0).UTC(), Values: make(map[string]float64, len(names))}
 	for i, v := range ring.Latest(names, nil) {
-		if v == v {
+		if !math.IsNaN(float64(v)) {
 			out.Values[names[i]] = round6(v)
 		}
 	}
 	writeJSON(w, r, out)
 }
 
-// round6 rounds v to six digits.
+// round6 rounds v to six significant digits.
 func round6(v float32) float64 {
 	f, err := strconv.ParseFloat(strconv.FormatFloat(float64(v), 'g', 6, 32), 64)
 	if err != nil {
@@ -214,7 +218,7 @@ func round6(v float32) float64 {
 	return f
 }
 
-// Alerts is the answer of /api/v1/alerts.
+// Alerts is the response of /api/v1/alerts.
 type Alerts struct {
 	Problems []cluster.Problem     `json:"problems"` // the causes of the active alerts
 	Active   []cluster.Alert       `json:"active"`
@@ -223,14 +227,15 @@ type Alerts struct {
 	Rules    []string              `json:"rules"`
 }
 
-func (s *Server) alerts() Alerts {
+func (s *Server) currentAlerts() Alerts {
 	now := time.Now()
 	return Alerts{Problems: notNil(s.state.Problems(now)), Active: s.state.Alerts(now), Past: notNil(s.state.Past.Newest(maxPast)), Silences: s.state.Silences(now), Rules: s.cfg.Rules}
 }
 
-// maxPast is the number of past problems in an answer.
+// maxPast is the maximum number of resolved problems in a response.
 const maxPast = 100
 
+// notNil turns a nil slice into an empty slice, which JSON encodes as [] instead of null.
 func notNil[T any](list []T) []T {
 	if list == nil {
 		return []T{}
@@ -255,7 +260,7 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 		events = events[uint64(len(events))-limit:]
 	}
 	if r.URL.Query().Get("format") == "csv" {
-		writeEvents(w, events)
+		writeEventsCSV(w, events)
 		return
 	}
 	if events == nil {
@@ -264,7 +269,7 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, r, events)
 }
 
-func writeEvents(w http.ResponseWriter, events []cluster.Event) {
+func writeEventsCSV(w http.ResponseWriter, events []cluster.Event) {
 	out := startCSV(w, "events")
 	_ = out.Write([]string{"id", "time", "severity", "kind", "subject", "text"}) // Flush returns the error, too
 	for _, e := range events {
@@ -281,8 +286,9 @@ func startCSV(w http.ResponseWriter, name string) *csv.Writer {
 	return csv.NewWriter(w)
 }
 
-// escapeFormulas keeps spreadsheets from reading names as formulas. Where they expect a
-// semicolon or a tab between cells, a cell of ours is several of theirs.
+// escapeFormulas prevents spreadsheets from reading names as formulas. A spreadsheet that expects
+// semicolons or tabs as separators splits one of our cells into several, so the text after each
+// such character is escaped too.
 func escapeFormulas(texts ...string) []string {
 	out := make([]string, len(texts))
 	for i, t := range texts {

@@ -88,7 +88,7 @@ func TestAnswers(t *testing.T) {
 			{"/api/v1/series?to=99999999999999999999", "not a number", 400},
 			{"/api/v1/series?name=cpu.busy&from=99999999999", `"points":1`, 200},
 			{"/api/v1/cluster", `"leader":"h1"`, 200},
-			{"/api/v1/verdict", `{"word":"OK","headline":"All is well","why":"leader h1, term 8, 3 stores, 3 servers"}`, 200},
+			{"/api/v1/verdict", `{"word":"OK","headline":"Healthy","why":"leader h1, term 8, 3 stores, 3 backends"}`, 200},
 			{"/api/v1/events?limit=1", `"text":"store h2 is back"`, 200},
 			{"/api/v1/events?format=csv", "id,time,severity,kind,subject,text\n1,", 200},
 			{"/api/v1/events?since=999999", `[]`, 200},
@@ -235,7 +235,7 @@ func TestTextOfHost(t *testing.T) {
 		b, _ := newTestState(t)
 		b.HasCluster = false
 		w := request(newTestServer(t, Config{State: b}), http.MethodGet, "/?format=text", "")
-		if body := w.Body.String(); !strings.HasPrefix(body, "pingd test  host OK: All is well\n  h1\n") || strings.Contains(body, "STORE") {
+		if body := w.Body.String(); !strings.HasPrefix(body, "pingd test  host OK: Healthy\n  h1\n") || strings.Contains(body, "STORE") {
 			t.Errorf("text %s", body)
 		}
 	})
@@ -294,7 +294,7 @@ func TestActions(t *testing.T) {
 			{"POST", "/api/v1/silences", `{"rule":"full","until":"2001-01-01T00:00:00Z"}`, json, 400, ""},
 			{"POST", "/api/v1/silences", `{"rule":"full","unknown":1}`, json, 400, ""},
 			{"POST", "/api/v1/silences", `{} {}`, json, 400, ""},
-			{"POST", "/api/v1/silences", strings.Repeat(" ", maxAction+1), json, 400, ""},
+			{"POST", "/api/v1/silences", strings.Repeat(" ", maxActionBytes+1), json, 400, ""},
 			{"POST", "/", "{}", json, 405, ""},
 			// Requests that a page of another site can make a browser send.
 			{"POST", "/api/v1/backends/drain", `{"backend":"c1"}`, []string{"Content-Type", "text/plain"}, 405, ""},
@@ -341,8 +341,8 @@ func TestForwardToNode(t *testing.T) {
 			{"GET", "/api/v1/host?node=h1", `"name":"h1"`, 200},
 			{"GET", "/api/v1/names?node=h2&name=mem.total", `["mem.total"]`, 200},
 			{"GET", "/api/v1/host?node=h3", "no monitor on that node", 404},
-			{"GET", "/api/v1/host?node=h4", "does not answer", 502},
-			{"GET", "/api/v1/host?node=h5", "does not answer", 502},
+			{"GET", "/api/v1/host?node=h4", "is not responding", 502},
+			{"GET", "/api/v1/host?node=h5", "is not responding", 502},
 			{"POST", "/api/v1/silences?node=h2", "read only", 405},
 		} {
 			w := request(s, tc.method, tc.url, "{}", "Authorization", "Basic viewer", "Cookie", "pingd=viewer", "Content-Type", "application/json")

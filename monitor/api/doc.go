@@ -13,23 +13,27 @@
 //	/api/v1/details      state.Details: processes, file systems, containers, inventory, warnings
 //	/api/v1/host         cluster.Host: summary of this machine
 //	/api/v1/sockets      TCP connections by state, counted on request
-//	/api/v1/requests     []Request: those that went wrong lately
+//	/api/v1/requests     []Request: recent failed, retried or slow requests
 //	/api/v1/slow         []SlowCommand of all stores
 //	/api/v1/keys         KeySizes: the largest keys by type
 //	/api/v1/log          LogLines: the last lines of a process  ?of=NAME
 //	/api/v1/uptime       []Uptime
-//	/api/v1/status       condition of the monitor itself
+//	/api/v1/status       status of the monitor itself
 //
-// With ?node=NAME the monitor of another node answers, so that one address shows everything.
-// Routes that change something are disabled by default and require the secret:
+// With ?node=NAME, the request is forwarded to that node's monitor, so that one address is enough
+// to see every host. Routes that change something are disabled by default and require the secret:
 //
 //	POST   /api/v1/silences           alert.Silence
 //	DELETE /api/v1/silences?id=
+//	POST   /api/v1/notes              {"text": "deployed 1.4"}
 //	POST   /api/v1/backends/drain     {"backend": NAME, "drain": true}
 //	POST   /api/v1/backends/weight    {"backend": NAME, "weight": 3}
 //
-// Times are RFC 3339, or unix seconds where they are numbers; from and to at or below zero
-// count from the newest sample. Gaps are null.
+// Times are either RFC 3339 strings or unix seconds. Values of from and to that are zero or
+// negative are relative to the newest sample. Gaps in a series are null.
+//
+// The stream has two forms. By default, each tick carries the complete state of the cluster. With
+// ?parts=1, which the page uses, ticks carry only the changes; delta.go explains how.
 //
 // The page is one HTML document, one ES module and one style sheet, written without a build
 // step. It loads nothing from other origins. Names that users chose are always set as text,

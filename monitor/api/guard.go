@@ -12,25 +12,25 @@ import (
 const contentPolicy = "default-src 'self'; img-src 'self' data:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'"
 
 // guard checks each request: the Host header, authorization, and whether it may change
-// something. It sends no CORS headers, so that other origins cannot read answers.
+// something. It sends no CORS headers, so that other origins cannot read responses.
 func (s *Server) guard(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		head := w.Header()
-		head.Set("Content-Security-Policy", contentPolicy)
-		head.Set("X-Content-Type-Options", "nosniff")
-		head.Set("Referrer-Policy", "no-referrer")
-		head.Set("Cross-Origin-Resource-Policy", "same-origin")
+		header := w.Header()
+		header.Set("Content-Security-Policy", contentPolicy)
+		header.Set("X-Content-Type-Options", "nosniff")
+		header.Set("Referrer-Policy", "no-referrer")
+		header.Set("Cross-Origin-Resource-Policy", "same-origin")
 		if !s.hostAllowed(r.Host) {
 			replyError(w, http.StatusMisdirectedRequest, "unknown host name", "use the address, or add the name to --admin-host")
 			return
 		}
 		if s.cfg.Authorize != nil && !s.cfg.Authorize(r) {
-			head.Set("WWW-Authenticate", `Basic realm="pingd"`)
+			header.Set("WWW-Authenticate", `Basic realm="pingd"`)
 			replyError(w, http.StatusUnauthorized, "this requires the secret", "")
 			return
 		}
 		if r.Method != http.MethodGet && r.Method != http.MethodHead && !s.mayAct(r) {
-			head.Set("Allow", "GET, HEAD")
+			header.Set("Allow", "GET, HEAD")
 			replyError(w, http.StatusMethodNotAllowed, "read only", "start pingd with --monitor-actions and a secret to allow changes")
 			return
 		}

@@ -9,7 +9,7 @@ const (
 	viewerQueue = 16
 )
 
-// hub sends the same messages to all open pages. The zero value is ready. Safe for
+// hub broadcasts messages to all open pages. The zero value is ready to use. It is safe for
 // concurrent use.
 type hub struct {
 	mu      sync.Mutex
@@ -17,6 +17,7 @@ type hub struct {
 	closed  bool
 }
 
+// viewer is one open stream.
 type viewer struct {
 	queue chan *message // closed when the viewer is disconnected
 }

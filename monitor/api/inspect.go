@@ -9,26 +9,29 @@ import (
 	"pingd/monitor/cluster"
 )
 
-// Inspect has the sources of what a click on the page opens. Where one is nil the route answers 404.
+// Inspect provides the data for the detail views of the page. If a function is nil, its route
+// responds with 404.
 type Inspect struct {
-	// Requests returns the newest requests that went wrong.
+	// Requests returns the newest requests that failed, were retried or were slow.
 	Requests func(ctx context.Context) ([]Request, error)
 	// Slow returns the newest slow commands of all stores.
 	Slow func(ctx context.Context) ([]SlowCommand, error)
-	// Keys returns the largest keys as far as they are known, and looks further in the background.
+	// Keys returns the largest keys found so far, and continues the search in the background.
 	Keys func(ctx context.Context) (KeySizes, error)
-	// Log returns the last lines that a process wrote: a node, or a program that one has started.
+	// Log returns the last output of a node, or of a program that a node has started.
 	Log func(ctx context.Context, name string) (LogLines, error)
 	// Troubles returns the last warnings and errors in the logs of all nodes, oldest first. They have no ID.
 	Troubles func(ctx context.Context) ([]cluster.Event, error)
-	// Refusal says what to do when Trusts refuses a request. Empty: how it is on a machine, not in a container.
+	// Refusal tells the user what to do when Trusts rejects a request. If it is empty, a default
+	// text is used that suits a monitor outside a container.
 	Refusal string
-	// Trusts reports whether a request may see what belongs to users: all but Requests, which has no such data.
-	// Nil: every request may.
+	// Trusts reports whether a request may see user data such as commands, keys and logs. It guards
+	// every view except Requests, which contains no such data. If it is nil, every request is
+	// trusted.
 	Trusts func(*http.Request) bool
 }
 
-// Request is one that failed, was retried or was slow.
+// Request is a proxied request that failed, was retried or was slow.
 type Request struct {
 	ID     string    `json:"id"`
 	Time   time.Time `json:"time"`
@@ -48,20 +51,20 @@ type SlowCommand struct {
 	MS      float64   `json:"ms"`
 	Command string    `json:"command"`
 	Client  string    `json:"client"`
-	Own     bool      `json:"own,omitempty"` // of pingd itself
+	Own     bool      `json:"own,omitempty"` // pingd itself sent the command
 }
 
-// KeySizes has the largest keys of each type.
+// KeySizes lists the largest keys of each type.
 type KeySizes struct {
 	Since time.Time `json:"since"`           // when the search began
-	Seen  int64     `json:"seen"`            // keys so far
-	Total int64     `json:"total"`           // keys that there were
-	Done  bool      `json:"done"`            // nothing more is looked at
+	Seen  int64     `json:"seen"`            // the number of keys examined so far
+	Total int64     `json:"total"`           // the number of keys when the search began
+	Done  bool      `json:"done"`            // the search has ended
 	Error string    `json:"error,omitempty"` // why it ended early
 	Types []KeyType `json:"types"`           // the type that uses most memory first
 }
 
-// KeyType is what is known of the keys of one type.
+// KeyType summarizes the keys of one type.
 type KeyType struct {
 	Type    string `json:"type"`
 	Keys    int64  `json:"keys"`
@@ -76,37 +79,39 @@ type Key struct {
 	Bytes int64  `json:"bytes"`
 }
 
-// LogLines are the last lines of a process.
+// LogLines holds the last lines that a process wrote.
 type LogLines struct {
 	Of       string   `json:"of"`
 	Lines    []string `json:"lines"`              // oldest first
-	Programs []string `json:"programs,omitempty"` // that the same node has started
+	Programs []string `json:"programs,omitempty"` // the programs that the same node has started
 }
 
 func (s *Server) handleInspect(get func(path string, fn http.HandlerFunc)) {
 	from := &s.cfg.Inspect
-	get("requests", inspected(s, from.Requests, "this monitor knows no proxies", false))
-	get("slow", inspected(s, from.Slow, "this monitor knows no stores", true))
-	get("keys", inspected(s, from.Keys, "this monitor knows no stores", true))
-	get("troubles", inspected(s, from.Troubles, "this monitor knows no other processes", true))
+	get("requests", inspectHandler(s, from.Requests, "this monitor knows no proxies", false))
+	get("slow", inspectHandler(s, from.Slow, "this monitor knows no stores", true))
+	get("keys", inspectHandler(s, from.Keys, "this monitor knows no stores", true))
+	get("troubles", inspectHandler(s, from.Troubles, "this monitor knows no other processes", true))
 	get("log", func(w http.ResponseWriter, r *http.Request) {
 		var log func(ctx context.Context) (LogLines, error)
 		if from.Log != nil {
 			log = func(ctx context.Context) (LogLines, error) { return from.Log(ctx, r.URL.Query().Get("of")) }
 		}
-		inspected(s, log, "this monitor knows no other processes", true)(w, r)
+		inspectHandler(s, log, "this monitor knows no other processes", true)(w, r)
 	})
 }
 
-// inspected returns a handler that answers with what source returns.
-func inspected[T any](s *Server, source func(context.Context) (T, error), none string, private bool) http.HandlerFunc {
+// inspectHandler returns a handler that responds with the result of source. If source is nil, the
+// handler responds with 404 and the text unavailable. If private is set, only trusted requests are
+// served.
+func inspectHandler[T any](s *Server, source func(context.Context) (T, error), unavailable string, private bool) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case source == nil:
-			replyError(w, http.StatusNotFound, none, "")
+			replyError(w, http.StatusNotFound, unavailable, "")
 			return
 		case private && s.cfg.Inspect.Trusts != nil && !s.cfg.Inspect.Trusts(r):
-			replyError(w, http.StatusForbidden, "only operators see this: "+cmp.Or(s.cfg.Inspect.Refusal, "start pingd with --secret-file=FILE, or open the page on its own machine"), "")
+			replyError(w, http.StatusForbidden, "only operators may see this: "+cmp.Or(s.cfg.Inspect.Refusal, "start pingd with --secret-file=FILE, or open the page on the monitor's own machine"), "")
 			return
 		}
 		found, err := source(r.Context())

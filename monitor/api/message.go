@@ -10,66 +10,68 @@ import (
 	"sync"
 )
 
-// message is sent to all open pages. It is compressed once, for those that accept that.
+// message is one message for all open pages. It is compressed at most once, however many pages
+// accept gzip.
 type message struct {
-	plain  []byte
-	once   sync.Once
-	packed []byte
+	plain      []byte
+	once       sync.Once
+	compressed []byte
 }
 
-var packers = sync.Pool{New: func() any {
+var compressors = sync.Pool{New: func() any {
 	w, _ := flate.NewWriter(nil, flate.BestSpeed) // fails only for an invalid level
 	return w
 }}
 
-// pack returns the message as blocks of a DEFLATE stream. They refer to nothing before them and
-// end at a byte, so that they fit into any stream.
-func (m *message) pack() []byte {
+// compress returns the message as DEFLATE blocks. The blocks refer to no earlier data and end on a
+// byte boundary, so they can be appended to the gzip stream of any viewer.
+func (m *message) compress() []byte {
 	m.once.Do(func() {
 		var b bytes.Buffer
-		w := packers.Get().(*flate.Writer)
-		defer packers.Put(w)
+		w := compressors.Get().(*flate.Writer)
+		defer compressors.Put(w)
 		w.Reset(&b)
 		_, _ = w.Write(m.plain) // writes to a bytes.Buffer do not fail
 		_ = w.Flush()
-		m.packed = b.Bytes()
+		m.compressed = b.Bytes()
 	})
-	return m.packed
+	return m.compressed
 }
 
-// encoder makes one stream of messages: plain, or as gzip has it (RFC 1952).
-type encoder struct {
+// streamEncoder joins messages into one stream, either uncompressed or in the gzip format (RFC
+// 1952).
+type streamEncoder struct {
 	gzip      bool
-	sum, size uint32 // of all messages
+	sum, size uint32 // the CRC and length of all messages so far, for the trailer
 }
 
-// start returns what comes before the first message.
-func (e *encoder) start() []byte {
+// header returns the bytes that precede the first message.
+func (e *streamEncoder) header() []byte {
 	if !e.gzip {
 		return nil
 	}
-	return []byte{0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff} // without name and time
+	return []byte{0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff} // a gzip header without a file name or time
 }
 
-func (e *encoder) next(m *message) []byte {
+func (e *streamEncoder) encode(m *message) []byte {
 	if !e.gzip {
 		return m.plain
 	}
 	e.sum = crc32.Update(e.sum, crc32.IEEETable, m.plain)
 	e.size += uint32(len(m.plain))
-	return m.pack()
+	return m.compress()
 }
 
-// end returns what comes behind the last message.
-func (e *encoder) end() []byte {
+// trailer returns the bytes that follow the last message.
+func (e *streamEncoder) trailer() []byte {
 	if !e.gzip {
 		return nil
 	}
-	b := []byte{1, 0, 0, 0xff, 0xff} // a last, empty block
+	b := []byte{1, 0, 0, 0xff, 0xff} // a final, empty DEFLATE block
 	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(b, e.sum), e.size)
 }
 
-// acceptsGzip reports whether the client of r can read compressed answers.
+// acceptsGzip reports whether the client accepts gzip-compressed responses.
 func acceptsGzip(r *http.Request) bool {
 	return strings.Contains(r.Header.Get("Accept-Encoding"), "gzip")
 }

@@ -21,12 +21,12 @@ type pageSource struct {
 	files []string
 }
 
-// pageSources lists all URLs. The module has several files but is served as one, as each
-// request costs a round trip. Its last file starts it.
+// pageSources lists the URLs of the page. The script consists of several files but is served as one
+// module, because each request costs a round trip. The last file starts the page.
 var pageSources = []pageSource{
 	{"/", []string{"index.html"}},
 	{"/app.css", []string{"app.css"}},
-	{"/app.js", []string{"js/format.js", "js/data.js", "js/chart.js", "js/pointer.js", "js/map.js", "js/behind.js", "js/tables.js", "js/alerts.js", "js/app.js"}},
+	{"/app.js", []string{"js/format.js", "js/data.js", "js/chart.js", "js/pointer.js", "js/map.js", "js/details.js", "js/tables.js", "js/alerts.js", "js/app.js"}},
 }
 
 func (s pageSource) read() []byte {
@@ -36,17 +36,18 @@ func (s pageSource) read() []byte {
 		if err != nil {
 			panic(fmt.Sprintf("embedded %s: %v", name, err)) // cannot happen: the files are embedded
 		}
-		all = append(all, shortened(raw)...)
+		all = append(all, minify(raw)...)
 	}
 	return all
 }
 
-// shortened returns a file without indentation and without lines that are comments, which are a sixth
-// of what crosses the line. No text of the page extends over several lines.
-func shortened(raw []byte) []byte {
+// minify removes indentation, empty lines and comment lines, which make up a sixth of the
+// transferred size. That is safe because no string in the page spans several lines.
+func minify(raw []byte) []byte {
 	var out []byte
 	for line := range bytes.Lines(raw) {
-		if line = bytes.TrimLeft(line, " "); len(line) > 1 && !bytes.HasPrefix(line, []byte("//")) {
+		line = bytes.TrimLeft(line, " ")
+		if len(line) > 1 && !bytes.HasPrefix(line, []byte("//")) {
 			out = append(out, line...)
 		}
 	}
@@ -60,22 +61,22 @@ var pageTypes = map[string]string{
 	".css":  "text/css; charset=utf-8",
 }
 
-// pagePart is a file with its compressed form.
-type pagePart struct {
+// pageAsset is a file with its compressed form.
+type pageAsset struct {
 	raw, zipped []byte
 	etag        string
 	contentType string
 }
 
-// pageHandler serves "/", "/app.js" and "/app.css", compressed if the client accepts that,
-// and answers 304 to clients that have the current version.
+// pageHandler serves "/", "/app.js" and "/app.css". It compresses them if the client accepts gzip,
+// and responds with 304 if the client has the current version.
 func pageHandler() http.Handler {
-	parts := map[string]pagePart{}
+	parts := map[string]pageAsset{}
 	for _, s := range pageSources {
 		raw := s.read()
 		sum := sha256.Sum256(raw)
-		parts[s.url] = pagePart{
-			raw: raw, zipped: compress(raw), contentType: pageTypes[path.Ext(s.files[0])],
+		parts[s.url] = pageAsset{
+			raw: raw, zipped: gzipBytes(raw), contentType: pageTypes[path.Ext(s.files[0])],
 			etag: `"` + hex.EncodeToString(sum[:8]) + `"`,
 		}
 	}
@@ -89,7 +90,7 @@ func pageHandler() http.Handler {
 	})
 }
 
-func (p pagePart) send(w http.ResponseWriter, r *http.Request) {
+func (p pageAsset) send(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Type", p.contentType)
 	h.Set("Cache-Control", "no-cache") // revalidate: a new binary has a new page
@@ -110,7 +111,7 @@ func (p pagePart) send(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func compress(raw []byte) []byte {
+func gzipBytes(raw []byte) []byte {
 	var b bytes.Buffer
 	z, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 func pageSize() int {
 	n := 0
 	for _, s := range pageSources {
-		n += len(compress(s.read()))
+		n += len(gzipBytes(s.read()))
 	}
 	return n
 }

@@ -17,11 +17,11 @@ const (
 	defaultRange = 5 * 60
 	maxPoints    = 4000
 	maxNames     = 1000
-	// maxValues bounds a whole answer: with more series its steps grow.
+	// maxValues limits the size of a response. If more series are requested, the step grows.
 	maxValues = 600_000
-	// maxEncoding is how many answers are encoded at once, and maxSending how many are
-	// encoded or being sent; further requests wait. An answer takes tens of megabytes while
-	// it is encoded, and some until a slow client has it.
+	// maxEncoding limits the responses that are being encoded, and maxSending limits the responses
+	// that are being encoded or sent. Further requests wait. A response takes tens of megabytes
+	// while it is encoded, and several megabytes until a slow client has received it.
 	maxEncoding = 2
 	maxSending  = 32
 )
@@ -40,8 +40,9 @@ func (t semaphore) acquire(r *http.Request) (release func(), ok bool) {
 	}
 }
 
-// parseSpan reads the parameters of a range: from and to (unix seconds; at or below zero
-// they count from the newest sample), step (seconds) and points (a maximum).
+// parseSpan parses the query parameters that select a time range. The parameters from and to are
+// unix seconds, or relative to the newest sample if they are zero or negative. The parameter step
+// is in seconds, and points is the maximum number of points.
 func parseSpan(r *http.Request, h *history.History) (history.Query, error) {
 	q := r.URL.Query()
 	out := history.Query{From: -defaultRange}
@@ -72,7 +73,8 @@ func parseSpan(r *http.Request, h *history.History) (history.Query, error) {
 	}
 	out.To = min(out.To, newest)
 	out.From = max(min(out.From, out.To), newest-h.Reach())
-	if points = min(max(points, 0), maxPoints); points == 0 {
+	points = min(max(points, 0), maxPoints)
+	if points == 0 {
 		points = maxPoints
 	}
 	length := out.To - out.From + 1
@@ -83,8 +85,8 @@ func parseSpan(r *http.Request, h *history.History) (history.Query, error) {
 	return h.Fit(out), nil
 }
 
-// Series is the answer of /api/v1/series: the average of each step, with minmax=1 also the
-// minimum and maximum; null for a gap.
+// Series is the response of /api/v1/series. It holds the average of each step and, with minmax=1,
+// also the minimum and maximum. Gaps are null.
 type Series struct {
 	From   int64             `json:"from"` // unix second of the first point
 	Step   int64             `json:"step"`
@@ -101,7 +103,7 @@ func (s *Server) serveNames(w http.ResponseWriter, r *http.Request) {
 		replyError(w, http.StatusBadRequest, err.Error(), "from=-3600")
 		return
 	}
-	names := h.NamesIn(q.From, patterns(r, "name")...)
+	names := h.NamesIn(q.From, queryList(r, "name")...)
 	if names == nil {
 		names = []string{}
 	}
@@ -115,9 +117,9 @@ func (s *Server) serveSeries(w http.ResponseWriter, r *http.Request) {
 		replyError(w, http.StatusBadRequest, err.Error(), "from=-300&to=0&points=300")
 		return
 	}
-	names := h.NamesIn(q.From, patterns(r, "name")...)
+	names := h.NamesIn(q.From, queryList(r, "name")...)
 	if len(names) > maxNames {
-		replyError(w, http.StatusBadRequest, fmt.Sprintf("%d series match, at most %d are answered at once", len(names), maxNames), "name=cpu.*,mem.*")
+		replyError(w, http.StatusBadRequest, fmt.Sprintf("%d series match, but the limit is %d per request", len(names), maxNames), "name=cpu.*,mem.*")
 		return
 	}
 	minmax, csv := r.URL.Query().Get("minmax") == "1", r.URL.Query().Get("format") == "csv"
@@ -137,7 +139,7 @@ func (s *Server) serveSeries(w http.ResponseWriter, r *http.Request) {
 	}
 	if csv {
 		release() // the lines are encoded one by one
-		writeSeries(w, names, all, q)
+		writeSeriesCSV(w, names, all, q)
 		return
 	}
 	body := mustJSON(seriesOf(names, all, q, minmax && q.Step > 1))
@@ -145,7 +147,7 @@ func (s *Server) serveSeries(w http.ResponseWriter, r *http.Request) {
 	sendJSON(w, r, body)
 }
 
-// limitPoints lengthens the steps of q until the answer is below maxValues.
+// limitPoints increases the step of q until the response has at most maxValues values.
 func limitPoints(h *history.History, q history.Query, series int, minmax bool) history.Query {
 	if minmax {
 		series *= 3
@@ -213,7 +215,7 @@ func (v *values) UnmarshalJSON(b []byte) error {
 // appendValue appends f as JSON with at most five digits, null for a gap.
 func appendValue(b []byte, f float32) []byte {
 	switch {
-	case f != f:
+	case math.IsNaN(float64(f)):
 		return append(b, "null"...)
 	case f == float32(int32(f)) && f < 1e6 && f > -1e6:
 		return strconv.AppendInt(b, int64(f), 10)
@@ -229,7 +231,7 @@ func column(points []chunk.Point, of func(chunk.Point) float32) values {
 	return out
 }
 
-func writeSeries(w http.ResponseWriter, names []string, all [][]chunk.Point, q history.Query) {
+func writeSeriesCSV(w http.ResponseWriter, names []string, all [][]chunk.Point, q history.Query) {
 	out := startCSV(w, "series")
 	row := append([]string{"time"}, escapeFormulas(names...)...)
 	_ = out.Write(row) // Flush returns the error, too
@@ -247,8 +249,8 @@ func writeSeries(w http.ResponseWriter, names []string, all [][]chunk.Point, q h
 	out.Flush()
 }
 
-// Unpack returns the points of each series and the unix second of the first one. Without
-// minimum and maximum in the answer, both are the average.
+// Unpack returns the points of each series and the unix second of the first point. If the response
+// has no minimum and maximum, both are set to the average.
 func (s *Series) Unpack() (start int64, all map[string][]chunk.Point) {
 	all = make(map[string][]chunk.Point, len(s.Avg))
 	for name, avg := range s.Avg {
@@ -256,7 +258,7 @@ func (s *Series) Unpack() (start int64, all map[string][]chunk.Point) {
 		least, greatest := s.Min[name], s.Max[name]
 		for i, v := range avg {
 			points[i] = chunk.Point{Min: v, Avg: v, Max: v}
-			if i < len(least) && i < len(greatest) && v == v {
+			if i < len(least) && i < len(greatest) && !math.IsNaN(float64(v)) {
 				points[i].Min, points[i].Max = least[i], greatest[i]
 			}
 		}

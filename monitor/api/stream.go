@@ -15,20 +15,21 @@ import (
 )
 
 const (
-	// A client must take each part of partSize bytes within writeTimeout.
-	writeTimeout = 10 * time.Second
-	partSize     = 64 << 10
-	// fillPoints is the number of points of each series that a new page gets. Of patterns that
-	// match more than maxFill series it gets none, and asks for those that it draws.
-	fillPoints = 300
-	maxFill    = 50
+	// A client must accept each chunk of writeChunkSize bytes within writeTimeout.
+	writeTimeout   = 10 * time.Second
+	writeChunkSize = 64 << 10
+	// fillPoints is the number of points per series that a new page gets. A pattern that matches
+	// more than maxFillSeries series is skipped, and the page then requests only the series that it
+	// draws.
+	fillPoints    = 300
+	maxFillSeries = 50
 	// maxEvents is the number of events that a new page gets.
 	maxEvents = 1000
-	// A cluster state of bigState bytes or more is not sent each second, so that clusters
-	// of hundreds of nodes do not overload a page: at twice the size every third time, and
-	// at least every tenth. Series, verdict and alerts are sent each second.
-	bigState = 256 << 10
-	maxSkip  = 10
+	// For each largeStateBytes of its size, the cluster's state is left out of one tick, so that
+	// clusters with hundreds of nodes do not overload a viewer. It is still sent at least every
+	// maxSkip ticks. The series, the verdict and the alerts are sent in every tick.
+	largeStateBytes = 256 << 10
+	maxSkip         = 10
 )
 
 // mustJSON encodes values that cannot fail. If one does, pages get null instead of a
@@ -50,20 +51,20 @@ func appendEvent(b []byte, event, id string, data []byte) []byte {
 	return append(append(append(b, "data: "...), data...), "\n\n"...)
 }
 
-// publisher is the state of Publish between ticks.
+// publisher holds the state of the full stream between calls of Publish.
 type publisher struct {
-	gen    uint64
-	names  []string
-	latest []float32
-	buf    []byte
-	skip   int    // ticks until the cluster's state is sent again
-	sent   string // the time and error of the last one that was sent
+	gen         uint64
+	names       []string
+	latest      []float32
+	buf         []byte
+	skip        int    // ticks until the cluster's state is sent again
+	lastVersion string // the time and error of the cluster state that was sent last
 }
 
-// Publish sends the second at now to all open pages, encoded once. slow is true if the
-// details were read again. Only one goroutine may call it.
+// Publish sends the second at now to all open pages, encoding it only once. If slow is true, the
+// details have been read again and are sent too. Only one goroutine may call Publish.
 func (s *Server) Publish(now time.Time, slow bool) {
-	s.parts.publish(s.state, now, slow)
+	s.deltas.publish(s.state, now, slow)
 	st := &s.publisher
 	if s.hub.count() == 0 {
 		st.gen = 0 // the next page gets the names in its greeting
@@ -93,11 +94,11 @@ func (s *Server) Publish(now time.Time, slow bool) {
 	c := s.state.Cluster()
 	version := c.Time.String() + c.Error
 	var state []byte
-	if st.skip == 0 && version != st.sent {
-		state = mustJSON(s.snapshot(now, nil))
-		st.skip, st.sent = min(len(state)/bigState, maxSkip-1), version
+	if st.skip == 0 && version != st.lastVersion {
+		state = mustJSON(s.fullSnapshot(now, nil))
+		st.skip, st.lastVersion = min(len(state)/largeStateBytes, maxSkip-1), version
 	} else {
-		state = mustJSON(s.brief(now))
+		state = mustJSON(s.briefSnapshot(now))
 		st.skip = max(st.skip-1, 0)
 	}
 	b = append(append(b, ",\"state\":"...), state...)
@@ -115,16 +116,16 @@ func (s *Server) PublishEvents(events []cluster.Event) {
 	if len(events) == 0 {
 		return
 	}
-	s.parts.publishEvents(s.state, events)
+	s.deltas.publishEvents(s.state, events)
 	if s.hub.count() == 0 {
 		return
 	}
-	s.hub.send(appendEvent(nil, "news", "", mustJSON(s.snapshot(time.Now(), events))))
+	s.hub.send(appendEvent(nil, "news", "", mustJSON(s.fullSnapshot(time.Now(), events))))
 }
 
 // snapshot is the current state without the series.
 type snapshot struct {
-	Cluster  *cluster.State    `json:"cluster,omitempty"` // nil: unchanged
+	Cluster  *cluster.State    `json:"cluster,omitempty"` // nil if it is unchanged or skipped
 	Verdict  cluster.Verdict   `json:"verdict"`
 	Problems []cluster.Problem `json:"problems"`
 	Alerts   []cluster.Alert   `json:"alerts"`
@@ -132,25 +133,26 @@ type snapshot struct {
 	Events   []cluster.Event   `json:"events,omitempty"`
 }
 
-func (s *Server) snapshot(now time.Time, events []cluster.Event) snapshot {
-	out, c := s.brief(now), s.state.Cluster().WithoutBuckets()
+func (s *Server) fullSnapshot(now time.Time, events []cluster.Event) snapshot {
+	out, c := s.briefSnapshot(now), s.state.Cluster().WithoutBuckets()
 	out.Cluster, out.Events = &c, events
 	return out
 }
 
-// brief returns the current state without the cluster.
-func (s *Server) brief(now time.Time) snapshot {
+// briefSnapshot returns the current state without the cluster.
+func (s *Server) briefSnapshot(now time.Time) snapshot {
 	st := s.state
 	return snapshot{Verdict: st.Verdict(now), Problems: st.Problems(now), Alerts: st.Alerts(now), Silences: st.Silences(now)}
 }
 
-// greeting is the first message of a stream. It has all that a page needs to draw.
+// greeting is the first message of a full stream. It holds everything that a viewer needs to draw
+// the page.
 type greeting struct {
 	Gen     uint64        `json:"gen"`
 	Names   []string      `json:"names"`
 	Newest  int64         `json:"newest"` // unix second
-	Span    int64         `json:"span"`   // seconds with a value each second
-	Reach   int64         `json:"reach"`  // seconds of the whole history
+	Span    int64         `json:"span"`   // how many seconds are kept at full resolution
+	Reach   int64         `json:"reach"`  // how many seconds the whole history covers
 	State   snapshot      `json:"state"`
 	Details state.Details `json:"details"`
 	Rules   []string      `json:"rules"`
@@ -158,22 +160,22 @@ type greeting struct {
 	Fill    Series        `json:"fill"`
 }
 
-// serveStream sends a greeting with the past, then each tick. A page that reconnects gets
-// a new greeting, as its past has a gap.
+// serveStream sends a greeting with the recent history, and then every tick. A page that reconnects
+// gets a new greeting, because it has missed some ticks.
 func (s *Server) serveStream(w http.ResponseWriter, r *http.Request) {
-	all := &s.hub
+	hub := &s.hub
 	if r.URL.Query().Get("parts") == "1" {
-		all = &s.parts.hub
+		hub = &s.deltas.hub
 	}
-	v := all.join()
+	v := hub.join()
 	if v == nil {
 		w.Header().Set("Retry-After", "5")
 		replyError(w, http.StatusServiceUnavailable, "too many open pages", "")
 		return
 	}
-	defer all.leave(v)
+	defer hub.leave(v)
 	out := newStreamWriter(w, r)
-	if !out.write(out.encode.start()) || !s.greet(r, v, out) {
+	if !out.write(out.encoder.header()) || !s.sendGreetings(r, v, out) {
 		return
 	}
 	for {
@@ -181,26 +183,26 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request) {
 		case <-r.Context().Done():
 			return
 		case m, open := <-v.queue:
-			if !out.pass(m, open) {
+			if !out.writeMessage(m, open) {
 				return
 			}
 		}
 	}
 }
 
-// greet sends the first messages of a stream, and between them what is queued for v; false if the
-// stream has ended.
-func (s *Server) greet(r *http.Request, v *viewer, out *streamWriter) bool {
-	first := s.greetings(r, v)
+// sendGreetings sends the opening messages of a stream, interleaved with the messages that are
+// queued for v in the meantime. It returns false if the stream has ended.
+func (s *Server) sendGreetings(r *http.Request, v *viewer, out *streamWriter) bool {
+	nextGreeting := s.greetings(r, v)
 	for {
 		release, ok := s.encoding.acquire(r)
 		if !ok {
 			return false
 		}
-		text := first()
+		text := nextGreeting()
 		var packed []byte
 		if text != nil {
-			packed = out.encode.next(&message{plain: text})
+			packed = out.encoder.encode(&message{plain: text})
 		}
 		release()
 		if text == nil {
@@ -210,7 +212,7 @@ func (s *Server) greet(r *http.Request, v *viewer, out *streamWriter) bool {
 			return false
 		}
 		for len(v.queue) > 0 {
-			if m, open := <-v.queue; !out.pass(m, open) {
+			if m, open := <-v.queue; !out.writeMessage(m, open) {
 				return false
 			}
 		}
@@ -219,51 +221,51 @@ func (s *Server) greet(r *http.Request, v *viewer, out *streamWriter) bool {
 
 // streamWriter writes the messages of one stream.
 type streamWriter struct {
-	w      http.ResponseWriter
-	out    *http.ResponseController
-	encode encoder
+	w          http.ResponseWriter
+	controller *http.ResponseController
+	encoder    streamEncoder
 }
 
 func newStreamWriter(w http.ResponseWriter, r *http.Request) *streamWriter {
-	o := &streamWriter{w, http.NewResponseController(w), encoder{gzip: acceptsGzip(r)}}
+	o := &streamWriter{w, http.NewResponseController(w), streamEncoder{gzip: acceptsGzip(r)}}
 	h := w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no") // no buffering in reverse proxies
 	h.Set("Vary", "Accept-Encoding")
-	if o.encode.gzip {
+	if o.encoder.gzip {
 		h.Set("Content-Encoding", "gzip")
 	}
-	// The server's time-outs are for answers that end.
-	_ = o.out.SetReadDeadline(time.Time{}) // test recorders do not support it
+	// The server's timeouts are meant for finite responses.
+	_ = o.controller.SetReadDeadline(time.Time{}) // test recorders do not support it
 	return o
 }
 
-// write sends b; false if the client does not take it.
+// write sends b, and returns false if the client does not accept it in time.
 func (o *streamWriter) write(b []byte) bool {
-	for part := range slices.Chunk(b, partSize) {
-		_ = o.out.SetWriteDeadline(time.Now().Add(writeTimeout))
+	for part := range slices.Chunk(b, writeChunkSize) {
+		_ = o.controller.SetWriteDeadline(time.Now().Add(writeTimeout))
 		if _, err := o.w.Write(part); err != nil {
 			return false
 		}
 	}
-	return o.out.Flush() == nil
+	return o.controller.Flush() == nil
 }
 
-// pass sends a message of the hub, or the end of the stream if the hub is not open; false if nothing
-// may follow.
-func (o *streamWriter) pass(m *message, open bool) bool {
+// writeMessage sends a message from the viewer's queue, or ends the stream if the queue was closed.
+// It returns false if the stream has ended.
+func (o *streamWriter) writeMessage(m *message, open bool) bool {
 	if !open {
-		o.write(o.encode.end())
+		o.write(o.encoder.trailer())
 		return false
 	}
-	return o.write(o.encode.next(m))
+	return o.write(o.encoder.encode(m))
 }
 
-// greetings returns the first messages of a stream one by one, and nil behind the last.
+// greetings returns a function that yields the opening messages of a stream, and then nil.
 func (s *Server) greetings(r *http.Request, v *viewer) func() []byte {
 	if r.URL.Query().Get("parts") == "1" {
-		return s.partsGreetings(r, v)
+		return s.deltaGreetings(r, v)
 	}
 	sent := false
 	return func() []byte {
@@ -271,24 +273,24 @@ func (s *Server) greetings(r *http.Request, v *viewer) func() []byte {
 			return nil
 		}
 		sent = true
-		return s.greeting(r)
+		return s.encodeGreeting(r)
 	}
 }
 
-func (s *Server) greeting(r *http.Request) []byte {
+func (s *Server) encodeGreeting(r *http.Request) []byte {
 	h, now := s.state.History, time.Now()
 	_, newest := h.Bounds()
 	g := greeting{
 		Gen: h.Generation(), Names: h.Names(), Newest: newest, Span: h.Span(), Reach: h.Reach(),
-		State: s.snapshot(now, s.state.Events.Newest(maxEvents)), Details: s.state.Details(), Rules: s.cfg.Rules,
-		Uptime: s.uptimes.of(h, now), Fill: s.fill(r, patterns(r, "fill")),
+		State: s.fullSnapshot(now, s.state.Events.Newest(maxEvents)), Details: s.state.Details(), Rules: s.cfg.Rules,
+		Uptime: s.uptimes.get(h, now), Fill: s.recentHistory(r, queryList(r, "fill")),
 	}
 	return appendEvent([]byte("retry: 1000\n"), "hello", fmt.Sprint(newest), mustJSON(g))
 }
 
-// fill returns the past of the series that match, for the range that the page shows. Of patterns that
-// match too many it has none.
-func (s *Server) fill(r *http.Request, matching []string) Series {
+// recentHistory returns the matching series for the time range that the page shows. It skips
+// patterns that match more than maxFillSeries series.
+func (s *Server) recentHistory(r *http.Request, matching []string) Series {
 	h, length := s.state.History, int64(defaultRange)
 	if n, err := strconv.ParseInt(r.URL.Query().Get("range"), 10, 64); err == nil && n > 0 {
 		length = min(n, h.Span())
@@ -302,7 +304,7 @@ func (s *Server) fill(r *http.Request, matching []string) Series {
 	q.From -= q.From % step
 	var names []string
 	for _, p := range matching {
-		if found := h.Names(p); len(found) <= maxFill {
+		if found := h.Names(p); len(found) <= maxFillSeries {
 			names = append(names, found...)
 		}
 	}

@@ -47,11 +47,11 @@ func (s *Server) WriteText(w io.Writer, now time.Time) {
 		what = "cluster"
 	}
 	fmt.Fprintf(out, "pingd %s  %s %s: %s\n  %s\n", st.Version, what, v.Word, Headline(&v, now), termtext.Sanitize(v.Why))
-	textProblems(out, st.Problems(now), now)
+	writeProblems(out, st.Problems(now), now)
 	if st.HasCluster {
-		textCluster(out, st.Cluster(), now)
+		writeCluster(out, st.Cluster(), now)
 	}
-	s.textHosts(out)
+	s.writeHosts(out)
 	events := st.Events.Newest(10)
 	slices.SortStableFunc(events, func(a, b cluster.Event) int { return a.Time.Compare(b.Time) })
 	if len(events) > 0 {
@@ -62,7 +62,7 @@ func (s *Server) WriteText(w io.Writer, now time.Time) {
 	}
 }
 
-// Headline returns the verdict's headline with its duration, as every text for a terminal has it.
+// Headline returns the verdict's headline and duration in the form that all terminal output uses.
 func Headline(v *cluster.Verdict, now time.Time) string {
 	text := termtext.Sanitize(v.Title())
 	if v.Word != cluster.OK && !v.Since.IsZero() {
@@ -83,8 +83,8 @@ func severityMark(s cluster.Severity) string {
 	return "·"
 }
 
-// textProblems lists the causes of all alerts, each with the next step.
-func textProblems(out io.Writer, all []cluster.Problem, now time.Time) {
+// writeProblems lists the causes of all alerts, each with the next step.
+func writeProblems(out io.Writer, all []cluster.Problem, now time.Time) {
 	if len(all) == 0 {
 		return
 	}
@@ -111,9 +111,9 @@ func Label(p *cluster.Problem) string {
 	return "warning"
 }
 
-func textCluster(out io.Writer, c cluster.State, now time.Time) {
+func writeCluster(out io.Writer, c cluster.State, now time.Time) {
 	if c.Error != "" {
-		fmt.Fprintf(out, "  ! old data: %s\n", termtext.Sanitize(c.Error))
+		fmt.Fprintf(out, "  ! stale data: %s\n", termtext.Sanitize(c.Error))
 	}
 	fmt.Fprintf(out, "\nSTORE\tSTATE\tTERM\tCOMMIT\tAPPLIED\tLAG\tCONTACT\n")
 	for i := range c.Stores {
@@ -139,11 +139,11 @@ func textCluster(out io.Writer, c cluster.State, now time.Time) {
 		fmt.Fprintf(out, "%s\t%s\t%d\t%s\n", termtext.Sanitize(n.Name), state, n.Visits, termtext.Sanitize(n.Addr))
 	}
 	for i := range c.Proxies {
-		textProxy(out, &c.Proxies[i], now)
+		writeProxy(out, &c.Proxies[i], now)
 	}
 }
 
-func textProxy(out io.Writer, p *cluster.Proxy, now time.Time) {
+func writeProxy(out io.Writer, p *cluster.Proxy, now time.Time) {
 	state := "up"
 	if !p.Alive {
 		state = deadSince(p.LastSeen, now)
@@ -165,7 +165,7 @@ func deadSince(seen, now time.Time) string {
 // gapsAsDashes replaces the formatted values that were not measured.
 var gapsAsDashes = strings.NewReplacer("NaN %", "–", "NaN PiB", "–", "NaN", "–")
 
-func (s *Server) textHosts(out io.Writer) {
+func (s *Server) writeHosts(out io.Writer) {
 	d := s.state.Details()
 	fmt.Fprintf(out, "\nHOST\tCPU\tIOWAIT\tSTEAL\tLOAD\tMEMORY\tPSI c/m/i\tDISK\tNET in/out\n")
 	line := func(h *cluster.Host) {
@@ -187,13 +187,13 @@ func (s *Server) textHosts(out io.Writer) {
 			line(&others[i])
 		}
 	}
-	textSpaces(out, d.Spaces)
+	writeSpaces(out, d.Spaces)
 	for _, warning := range d.Warnings {
 		fmt.Fprintf(out, "  ! %s\n", termtext.Sanitize(warning))
 	}
 }
 
-func textSpaces(out io.Writer, spaces []host.Space) {
+func writeSpaces(out io.Writer, spaces []host.Space) {
 	for i := range spaces {
 		s := &spaces[i]
 		fmt.Fprintf(out, "  %s\t%.0f %% of %s used\n", termtext.Sanitize(s.Mount), 100*s.Used(), Size(float64(s.Size)))

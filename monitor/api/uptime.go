@@ -8,17 +8,17 @@ import (
 	"pingd/monitor/history"
 )
 
-// servedSeries has the share of visitors' time that was served: 100, or 0 in an outage.
+// servedSeries is 100 in each second in which clients were served, and 0 during an outage.
 const servedSeries = "served.share"
 
-// Uptime is how long visitors were served, of the time that is known.
+// Uptime is the availability during the last days. Periods without data are not counted.
 type Uptime struct {
 	Days   int     `json:"days"`
 	Served float64 `json:"served"` // percent
 	Down   float64 `json:"down"`   // seconds without service
 }
 
-// uptimeDays are the spans that the page shows, as far as the history reaches.
+// uptimeDays lists the periods that are computed, if the history reaches back that far.
 var uptimeDays = [...]int{1, 7, 30, 90}
 
 // uptimeOf returns the uptime of each span up to unix second now.
@@ -42,7 +42,7 @@ func uptimeOf(h *history.History, now int64) []Uptime {
 			}
 		}
 		if len(out) > 0 && known*float64(q.Step) < float64(span)/2 {
-			break // too little is known of it
+			break // less than half of the period has data
 		}
 		if known > 0 {
 			out = append(out, Uptime{Days: days, Served: served / known, Down: (100*known - served) / 100 * float64(q.Step)})
@@ -51,17 +51,17 @@ func uptimeOf(h *history.History, now int64) []Uptime {
 	return out
 }
 
-// uptimeEvery is how often the uptime is computed anew: it reads months of history.
+// uptimeEvery is how long the uptime is cached, because computing it reads months of history.
 const uptimeEvery = 5 * time.Minute
 
-// uptimes caches the uptime. The zero value is ready. Safe for concurrent use.
-type uptimes struct {
+// uptimeCache caches the uptime. The zero value is ready to use. It is safe for concurrent use.
+type uptimeCache struct {
 	mu   sync.Mutex
 	at   time.Time
 	list []Uptime
 }
 
-func (u *uptimes) of(h *history.History, now time.Time) []Uptime {
+func (u *uptimeCache) get(h *history.History, now time.Time) []Uptime {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if age := now.Sub(u.at); age < 0 || age > uptimeEvery {
@@ -71,5 +71,5 @@ func (u *uptimes) of(h *history.History, now time.Time) []Uptime {
 }
 
 func (s *Server) serveUptime(w http.ResponseWriter, r *http.Request) {
-	writeJSON(w, r, s.uptimes.of(s.state.History, time.Now()))
+	writeJSON(w, r, s.uptimes.get(s.state.History, time.Now()))
 }

@@ -7,13 +7,13 @@ import (
 	"pingd/monitor/series"
 )
 
-// Address is a virtual address, which is at one machine at a time.
+// Address is a virtual IP address, which one machine holds at a time.
 type Address struct {
 	Name string `json:"name"` // the address itself
-	// Holder is the process that has it; empty: none.
+	// Holder is the process that holds the address, or empty if no process does.
 	Holder string    `json:"holder,omitempty"`
 	Since  time.Time `json:"since"`
-	Why    string    `json:"why,omitempty"` // it is there, or nowhere
+	Why    string    `json:"why,omitempty"` // why the address is at its holder, or why it has none
 	// MovingTo is the process that has the lease, but whose --vip-notify has not succeeded yet.
 	// Holder is empty meanwhile.
 	MovingTo string `json:"moving_to,omitempty"`
@@ -23,7 +23,7 @@ type Address struct {
 	ReleaseError string `json:"release_error,omitempty"`
 }
 
-// Leased reports whether a process has the address or is moving it to its machine.
+// Leased reports whether a process holds the address or is moving it to its machine.
 func (a *Address) Leased() bool { return a.Holder != "" || a.MovingTo != "" }
 
 // recordAddresses records which addresses have a holder, and for which --vip-notify fails.
@@ -36,14 +36,15 @@ func recordAddresses(r *series.Recorder, now *State) {
 	}
 }
 
-// addresses adds events for addresses that moved.
-func (d *differ) addresses(old, next []Address) {
+// compareAddresses adds events for addresses that have moved or failed to move.
+func (d *eventFinder) compareAddresses(old, next []Address) {
 	for _, a := range next {
 		i := slices.IndexFunc(old, func(o Address) bool { return o.Name == a.Name })
 		if a.MoveError != "" && (i < 0 || old[i].MoveError != a.MoveError) {
 			d.add("address", Bad, a.Name, "the address %s has not moved: %s", a.Name, a.MoveError)
 		}
-		if a.MovingTo != "" || i >= 0 && old[i].Holder == a.Holder && old[i].MovingTo == "" {
+		sameHolder := i >= 0 && old[i].Holder == a.Holder && old[i].MovingTo == ""
+		if a.MovingTo != "" || sameHolder {
 			continue
 		}
 		why := ""
@@ -52,9 +53,9 @@ func (d *differ) addresses(old, next []Address) {
 		}
 		switch {
 		case a.Holder == "" && i >= 0:
-			d.add("address", Bad, a.Name, "no machine has %s%s", a.Name, why)
+			d.add("address", Bad, a.Name, "no machine holds %s%s", a.Name, why)
 		case a.Holder != "":
-			d.add("address", Good, a.Name, "%s has the address %s%s", a.Holder, a.Name, why)
+			d.add("address", Good, a.Name, "%s holds the address %s%s", a.Holder, a.Name, why)
 		}
 	}
 }

@@ -16,15 +16,15 @@ func TestAddressesInTimeline(t *testing.T) {
 		old, next State
 		want      string
 	}{
-		{State{Time: time.Unix(1, 0)}, at("h1", ""), "h1 has the address 10.0.0.100"},
+		{State{Time: time.Unix(1, 0)}, at("h1", ""), "h1 holds the address 10.0.0.100"},
 		{at("h1", ""), at("h1", "it moved there and back"), ""},
-		{at("h1", ""), at("h2", "h1 gave it up: pingd stops"), "h2 has the address 10.0.0.100: h1 gave it up: pingd stops"},
-		{at("h1", ""), at("", "h1 gave it up: no server is up"), "no machine has 10.0.0.100: h1 gave it up: no server is up"},
+		{at("h1", ""), at("h2", "h1 gave it up: pingd stops"), "h2 holds the address 10.0.0.100: h1 gave it up: pingd stops"},
+		{at("h1", ""), at("", "h1 gave it up: no backend is up"), "no machine holds 10.0.0.100: h1 gave it up: no backend is up"},
 		{at("h1", ""), moving(""), ""},
 		{moving(""), moving("exit status 1"), "the address 10.0.0.100 has not moved: exit status 1"},
 		{moving("exit status 1"), moving("exit status 1"), ""},
-		{moving("exit status 1"), at("h2", ""), "h2 has the address 10.0.0.100"},
-		{moving(""), at("", ""), "no machine has 10.0.0.100"},
+		{moving("exit status 1"), at("h2", ""), "h2 holds the address 10.0.0.100"},
+		{moving(""), at("", ""), "no machine holds 10.0.0.100"},
 		{at("h1", ""), State{Time: time.Unix(1, 0)}, ""},
 	} {
 		got := ""

@@ -1,7 +1,8 @@
 package cluster
 
-// divergence returns the verdict if stores hold different data; without a word, if none is known to.
-func (s *State) divergence() Verdict {
+// divergenceVerdict returns the verdict for stores that hold different data, or the zero Verdict if
+// no difference is known.
+func (s *State) divergenceVerdict() Verdict {
 	var disputed, diverged []string
 	for i := range s.Stores {
 		switch st := &s.Stores[i]; {
@@ -14,7 +15,7 @@ func (s *State) divergence() Verdict {
 	}
 	switch {
 	case disputed != nil:
-		return Verdict{Word: Degraded, Headline: "The stores hold different data", Why: "no majority agrees, and clients may get wrong data: pingd check --cluster says what to do"}
+		return Verdict{Word: Degraded, Headline: "The stores hold different data", Why: "no majority agrees, and clients may get wrong data: pingd check --cluster explains how to fix it"}
 	case diverged != nil:
 		return Verdict{Word: Degraded, Headline: "The data of " + joinNames(diverged) + " has diverged", Why: "the other stores serve until it is rebuilt"}
 	}

@@ -31,14 +31,14 @@ func TestEvents(t *testing.T) {
 		{"nothing", func(_, _ *State) {}, nil},
 		{"first state", func(o, _ *State) { *o = State{} }, nil},
 		{"leader moves", func(_, n *State) { n.Leader, n.Term = "s2", 4 }, []string{"warn leader leader s1 → s2, term 4"}},
-		{"leader lost", func(_, n *State) { n.Leader = "" }, []string{"bad leader no leader: s1 led in term 3"}},
+		{"leader lost", func(_, n *State) { n.Leader = "" }, []string{"bad leader no leader: s1 was the leader in term 3"}},
 		{
 			"leader found", func(o, n *State) { o.Leader, o.LeaderLost = "", t0.Add(-500*time.Millisecond) },
-			[]string{"good leader s1 leads, term 3, after 1.5 s without a leader"},
+			[]string{"good leader s1 is the leader, term 3, after 1.5 s without a leader"},
 		},
 		{"store dies", func(_, n *State) { n.Stores[2].Alive = false }, []string{"bad store store s3 is down"}},
 		{"disk is full", func(_, n *State) { n.Stores[0].Refuses = "why" }, []string{"bad store s1 refuses writes: its disk is nearly full"}},
-		{"disk has space again", func(o, _ *State) { o.Stores[0].Refuses = "why" }, []string{"good store s1 takes writes again"}},
+		{"disk has space again", func(o, _ *State) { o.Stores[0].Refuses = "why" }, []string{"good store s1 accepts writes again"}},
 		{"store returns", func(o, _ *State) { o.Stores[2].Alive = false }, []string{"good store store s3 is back"}},
 		{"store joins", func(o, _ *State) { o.Stores = o.Stores[:2] }, []string{"info store store s3 appeared"}},
 		{"node stopped", func(_, n *State) {
@@ -65,7 +65,7 @@ func TestEvents(t *testing.T) {
 		{"backend reconfigured", func(o, n *State) {
 			o.Proxies[0].Backends[0].Weight, o.Proxies[0].Backends[0].Addr = 1, "a:1"
 			n.Proxies[0].Backends[0].Weight, n.Proxies[0].Backends[0].Addr = 3, "a:2"
-		}, []string{"info config server c1: address a:1 → a:2", "info config server c1: weight 1 → 3"}},
+		}, []string{"info config backend c1: address a:1 → a:2", "info config backend c1: weight 1 → 3"}},
 		{"learner votes", func(o, _ *State) { o.Stores[0].Voter = false }, []string{"good member s1 is a voter"}},
 		{"node dies with its roles", func(o, n *State) {
 			o.Stores[1].Name, n.Stores[1].Name = "h2", "h2"
@@ -77,7 +77,7 @@ func TestEvents(t *testing.T) {
 		}, nil},
 		{"backend falls", func(_, n *State) {
 			n.Proxies[0].Backends = []Backend{{Name: "c1", State: "DOWN", Check: "L4CON"}, {Name: "c2", State: "UP"}}
-		}, []string{"bad backend server c1 is down at proxy p1: refuses connections"}},
+		}, []string{"bad backend backend c1 is down at proxy p1: refuses connections"}},
 		{"backend that another proxy has, too", func(o, n *State) {
 			more := Proxy{Name: "p2", Alive: true, Backends: []Backend{{Name: "c1", State: "UP"}, {Name: "c9", State: "UP"}}}
 			o.Proxies, n.Proxies = append(o.Proxies, more), append(n.Proxies, more)
@@ -85,14 +85,14 @@ func TestEvents(t *testing.T) {
 		}, nil},
 		{"backend added and removed", func(_, n *State) {
 			n.Proxies[0].Backends = []Backend{{Name: "c2", State: "UP"}, {Name: "c9", Addr: "a:1", State: "CHECKING"}}
-		}, []string{"info backend server c9 (a:1) was added", "info backend server c1 was removed"}},
+		}, []string{"info backend backend c9 (a:1) was added", "info backend backend c1 was removed"}},
 		{"two proxies, one event", func(o, n *State) {
 			o.Proxies = append(o.Proxies, Proxy{Name: "p2", Alive: true, Backends: []Backend{{Name: "c1", State: "UP"}}})
 			n.Proxies = []Proxy{
 				{Name: "p1", Alive: true, Backends: []Backend{{Name: "c1", State: "DRAIN"}, {Name: "c2", State: "UP"}}},
 				{Name: "p2", Alive: true, Backends: []Backend{{Name: "c1", State: "DRAIN"}}},
 			}
-		}, []string{"info backend server c1 is drained: it gets no new requests"}},
+		}, []string{"info backend backend c1 is drained: it gets no new requests"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			old, next := healthy(0), healthy(1)

@@ -2,15 +2,15 @@ package cluster
 
 import "slices"
 
-// Latency is a distribution of durations. Without Counts, P50MS, P95MS and P99MS are shown
-// as they are; with Counts, the percentiles of each second are computed from them.
+// Latency is a distribution of durations. If it has Counts, the percentiles of each second are
+// computed from them. Otherwise P50MS, P95MS and P99MS are shown as they are.
 type Latency struct {
 	P50MS float64 `json:"p50_ms"`
 	P95MS float64 `json:"p95_ms"`
 	P99MS float64 `json:"p99_ms"`
-	// Bounds are the upper bounds of the buckets in seconds, ascending. Counts are the
-	// durations in each bucket since the process started, not cumulative over buckets, and
-	// one more count for durations above the last bound.
+	// Bounds holds the upper bounds of the buckets in seconds, in ascending order. Counts holds the
+	// number of durations in each bucket since the process started; unlike in Prometheus, a bucket
+	// does not include the smaller ones. The last count is for durations above the last bound.
 	Bounds []float64 `json:"bounds,omitempty"`
 	Counts []uint64  `json:"counts,omitempty"`
 }
@@ -21,8 +21,8 @@ func (l Latency) WithoutBuckets() Latency {
 	return l
 }
 
-// Since returns the distribution of the durations added after old. It returns l if the
-// buckets changed or a count fell, as the process then restarted.
+// Since returns the distribution of the durations that were added after old. If the buckets have
+// changed or a count has decreased, the process has restarted, and Since returns l.
 func (l Latency) Since(old Latency) Latency {
 	if len(l.Counts) != len(l.Bounds)+1 || len(old.Counts) != len(l.Counts) || !slices.Equal(l.Bounds, old.Bounds) {
 		return l
@@ -55,9 +55,8 @@ func (l Latency) Plus(m Latency) Latency {
 	return l
 }
 
-// Percentiles returns p50, p95 and p99 in milliseconds, false without a measurement.
-// Durations are taken as evenly spread within a bucket, as in histogram_quantile of
-// Prometheus.
+// Percentiles returns p50, p95 and p99 in milliseconds, or false if nothing was measured. Like
+// histogram_quantile in Prometheus, it assumes that durations are spread evenly within a bucket.
 func (l Latency) Percentiles() ([3]float64, bool) {
 	if len(l.Counts) == 0 || len(l.Counts) != len(l.Bounds)+1 {
 		return [3]float64{l.P50MS, l.P95MS, l.P99MS}, l.P50MS > 0 || l.P95MS > 0 || l.P99MS > 0

@@ -6,14 +6,14 @@ import (
 	"sync"
 )
 
-// maxEvents bounds the events in memory. A healthy cluster has a handful a day.
+// maxEvents limits the number of events in memory. A healthy cluster has only a few events a day.
 const maxEvents = 2000
 
-// Log keeps the newest events. The zero value is ready. Safe for concurrent use.
+// Log keeps the newest events. The zero value is ready to use. It is safe for concurrent use.
 type Log struct {
-	mu   sync.RWMutex
-	list []Event // ascending by ID
-	last uint64  // newest ID
+	mu     sync.RWMutex
+	list   []Event // ascending by ID
+	lastID uint64
 }
 
 // Add gives the events their IDs, stores them and returns them.
@@ -21,10 +21,10 @@ func (l *Log) Add(events []Event) []Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := range events {
-		l.last++
-		events[i].ID = l.last
+		l.lastID++
+		events[i].ID = l.lastID
 	}
-	l.keep(events)
+	l.appendAndTrim(events)
 	return events
 }
 
@@ -35,19 +35,19 @@ func (l *Log) Restore(events []Event) {
 	events = slices.Clone(events)
 	slices.SortFunc(events, func(a, b Event) int { return cmp.Compare(a.ID, b.ID) })
 	for i := range events {
-		l.last = max(l.last, events[i].ID)
+		l.lastID = max(l.lastID, events[i].ID)
 	}
-	l.keep(events)
+	l.appendAndTrim(events)
 }
 
-func (l *Log) keep(events []Event) {
+func (l *Log) appendAndTrim(events []Event) {
 	l.list = append(l.list, events...)
 	if over := len(l.list) - maxEvents; over > 0 {
 		l.list = slices.Delete(l.list, 0, over)
 	}
 }
 
-// Since returns the events with a higher ID, oldest first.
+// Since returns the events whose ID is greater than id, oldest first.
 func (l *Log) Since(id uint64) []Event {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -9,30 +9,32 @@ import (
 )
 
 const (
-	// keepDeadNode is how long a missing process is shown as dead, keepDeadServer how long
-	// a missing role that may have been stopped on purpose.
-	keepDeadNode   = 24 * time.Hour
-	keepDeadServer = 10 * time.Minute
-	// A process that answered within recentAnswer before its announcement ended was stopped
-	// in good order. The announcement of one that died outlives it by more than that, and it
-	// is found dead meanwhile.
-	recentAnswer = 6 * time.Second
+	// keepDeadNode is how long a missing process is shown as dead.
+	keepDeadNode = 24 * time.Hour
+	// keepDeadRole is how long a missing proxy or counter, or a cleanly stopped process, is shown.
+	// It is shorter because these may have been stopped on purpose.
+	keepDeadRole = 10 * time.Minute
+	// A process was stopped cleanly if it responded within cleanStopWindow before its announcement
+	// disappeared from the store. The announcement of a crashed process takes longer than that to
+	// expire, and the monitor sees the process as dead in the meantime.
+	cleanStopWindow = 6 * time.Second
 )
 
-// Merge completes next, which was requested at time now, with what old knew: missing parts
-// stay for some time, as dead, and the lag of the stores and the loss of the leader are
-// computed. All lists are sorted by name. old is not changed.
+// Merge completes the state next, which was requested at time now, with information from the
+// previous state. Components that are missing from next are kept for some time and marked as dead.
+// Merge also computes the lag of the stores and the time at which the leader was lost, and it sorts
+// all lists by name. It does not modify old.
 func Merge(old, next State, now time.Time) State {
 	if next.Time.IsZero() {
 		next.Time = now
 	}
-	next.Nodes = mergeParts(old.Nodes, next.Nodes, now, keepDeadNode, nodeView)
+	next.Nodes = mergeComponents(old.Nodes, next.Nodes, now, keepDeadNode, nodeView)
 	markStopped(next.Nodes, old.Nodes, now)
-	next.Proxies = mergeParts(old.Proxies, next.Proxies, now, keepDeadServer, proxyView)
-	next.Counters = mergeParts(old.Counters, next.Counters, now, keepDeadServer, counterView)
-	next.Stores = mergeParts(old.Stores, next.Stores, now, keepDeadNode, storeView)
-	next.Stores = slices.DeleteFunc(next.Stores, func(s Store) bool { return !s.Alive && next.removed(s.Name) })
-	next.Hosts = mergeParts(old.Hosts, next.Hosts, now, keepDeadNode, hostView)
+	next.Proxies = mergeComponents(old.Proxies, next.Proxies, now, keepDeadRole, proxyView)
+	next.Counters = mergeComponents(old.Counters, next.Counters, now, keepDeadRole, counterView)
+	next.Stores = mergeComponents(old.Stores, next.Stores, now, keepDeadNode, storeView)
+	next.Stores = slices.DeleteFunc(next.Stores, func(s Store) bool { return !s.Alive && next.wasRemoved(s.Name) })
+	next.Hosts = mergeComponents(old.Hosts, next.Hosts, now, keepDeadNode, hostView)
 	for i := range next.Proxies {
 		p := &next.Proxies[i]
 		byName := func(a, b Backend) int { return cmp.Compare(a.Name, b.Name) }
@@ -55,20 +57,20 @@ func Merge(old, next State, now time.Time) State {
 	return next
 }
 
-// removed reports whether the store is known not to be a member.
-func (s *State) removed(store string) bool {
+// wasRemoved reports whether the store is known not to be a member of the cluster.
+func (s *State) wasRemoved(store string) bool {
 	return s.Members != nil && !slices.Contains(s.Members, store)
 }
 
-// markStopped sets Left of processes that were stopped in good order. It modifies next.
+// markStopped sets Node.Left in next for the processes that were stopped cleanly.
 func markStopped(next, old []Node, now time.Time) {
 	for i := range next {
 		n := &next[i]
 		o := series.Find(old, i, n.Name, func(n *Node) string { return n.Name })
 		switch {
-		case n.Alive || n.Error != "": // it answers, or is announced and does not
+		case n.Alive || n.Error != "": // it responds, or it is still announced but does not respond
 			n.Left = time.Time{}
-		case o != nil && o.Alive && now.Sub(n.LastSeen) <= recentAnswer:
+		case o != nil && o.Alive && now.Sub(n.LastSeen) <= cleanStopWindow:
 			n.Left = now
 		}
 	}
@@ -90,27 +92,38 @@ func fillLag(s *State) {
 	}
 }
 
-// part is the common part of the elements of all lists.
-type part struct {
+// component gives generic code access to the fields that nodes, proxies, counters, stores and hosts
+// have in common.
+type component struct {
 	name    string
 	alive   *bool
 	seen    *time.Time
-	stopped time.Time // when it was stopped in good order
+	stopped time.Time // when it was stopped cleanly; zero otherwise
 }
 
-func (p part) wasStopped() bool { return !p.stopped.IsZero() }
+func (p component) wasStopped() bool { return !p.stopped.IsZero() }
 
-func nodeView(n *Node) part {
-	return part{name: n.Name, alive: &n.Alive, seen: &n.LastSeen, stopped: n.Left}
+func nodeView(n *Node) component {
+	return component{name: n.Name, alive: &n.Alive, seen: &n.LastSeen, stopped: n.Left}
 }
-func proxyView(p *Proxy) part     { return part{name: p.Name, alive: &p.Alive, seen: &p.LastSeen} }
-func counterView(c *Counter) part { return part{name: c.Name, alive: &c.Alive, seen: &c.LastSeen} }
-func storeView(s *Store) part     { return part{name: s.Name, alive: &s.Alive, seen: &s.LastSeen} }
-func hostView(h *Host) part       { return part{name: h.Name, alive: &h.Alive, seen: &h.Time} }
 
-// mergeParts returns next with the missing elements of old, as dead, unless they were last
-// seen longer than keep ago.
-func mergeParts[T any](old, next []T, now time.Time, keep time.Duration, view func(*T) part) []T {
+func proxyView(p *Proxy) component {
+	return component{name: p.Name, alive: &p.Alive, seen: &p.LastSeen}
+}
+
+func counterView(c *Counter) component {
+	return component{name: c.Name, alive: &c.Alive, seen: &c.LastSeen}
+}
+
+func storeView(s *Store) component {
+	return component{name: s.Name, alive: &s.Alive, seen: &s.LastSeen}
+}
+
+func hostView(h *Host) component { return component{name: h.Name, alive: &h.Alive, seen: &h.Time} }
+
+// mergeComponents returns next plus the elements of old that are missing from it, marked as dead.
+// It drops a missing element that was last seen more than keep ago.
+func mergeComponents[T any](old, next []T, now time.Time, keep time.Duration, view func(*T) component) []T {
 	out := slices.Clone(next)
 	have := make(map[string]int, len(out))
 	for i := range out {
@@ -131,7 +144,7 @@ func mergeParts[T any](old, next []T, now time.Time, keep time.Duration, view fu
 		}
 		limit := keep
 		if p.wasStopped() {
-			limit = keepDeadServer
+			limit = keepDeadRole
 		}
 		if p.seen.IsZero() || now.Sub(*p.seen) > limit {
 			continue

@@ -36,7 +36,7 @@ func TestMerge(t *testing.T) {
 	if !old.Stores[1].Alive {
 		t.Error("the old state was changed")
 	}
-	if got.Stores[1].Alive || got.removed("s2") {
+	if got.Stores[1].Alive || got.wasRemoved("s2") {
 		t.Error("a store that is still a member has not left")
 	}
 	gone := Merge(got, next, t0.Add(25*time.Hour))
@@ -53,10 +53,10 @@ func TestStoppedNode(t *testing.T) {
 	if n := stopped.Nodes[2]; n.Alive || n.Left.IsZero() {
 		t.Errorf("stopped right after its last answer: %+v", n)
 	}
-	if v := VerdictOf(stopped, Answers{}); v.Word != OK {
+	if v := VerdictOf(stopped, Responses{}); v.Word != OK {
 		t.Errorf("verdict %v with a stopped node", v)
 	}
-	if later := Merge(stopped, next, t0.Add(keepDeadServer+2*time.Second)); len(later.Nodes) != 2 {
+	if later := Merge(stopped, next, t0.Add(keepDeadRole+2*time.Second)); len(later.Nodes) != 2 {
 		t.Errorf("a stopped node is kept: %+v", later.Nodes)
 	}
 
@@ -67,7 +67,7 @@ func TestStoppedNode(t *testing.T) {
 	if n := died.Nodes[2]; n.Alive || !n.Left.IsZero() {
 		t.Errorf("found dead before its announcement ended: %+v", n)
 	}
-	if v := VerdictOf(died, Answers{}); v.Word != Degraded || !strings.HasPrefix(v.Headline, "h3 is down") {
+	if v := VerdictOf(died, Responses{}); v.Word != Degraded || !strings.HasPrefix(v.Headline, "h3 is down") {
 		t.Errorf("verdict %v", v)
 	}
 	back := Merge(stopped, healthy(20), t0.Add(20*time.Second))
@@ -111,7 +111,7 @@ func TestMergeKeepsOld(t *testing.T) {
 		before := fmt.Sprintf("%+v", old)
 		next := Merge(old, b, t0.Add(time.Second))
 		Events(old, next)
-		VerdictOf(next, Answers{})
+		VerdictOf(next, Responses{})
 		if after := fmt.Sprintf("%+v", old); after != before {
 			t.Fatalf("the old state changed\n from %s\n to   %s", before, after)
 		}

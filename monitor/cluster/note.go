@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// Note is what a user wrote on the timeline, such as "deployed 1.4".
+// Note is a text that a user has put on the timeline, such as "deployed 1.4".
 type Note struct {
 	Time time.Time `json:"time"`
 	Text string    `json:"text"`
@@ -15,10 +15,10 @@ type Note struct {
 
 const maxNote = 300
 
-// ErrNote is returned for a text that is no note.
+// ErrNote is returned for a text that is empty or too long.
 var ErrNote = errors.New("a note needs 1 to 300 characters")
 
-// NoteText returns a text as one line, or an error if it cannot be a note.
+// NoteText returns text as a single line, or ErrNote if it is not a valid note.
 func NoteText(text string) (string, error) {
 	text = strings.Join(strings.Fields(strings.ToValidUTF8(text, "�")), " ")
 	if text == "" || utf8.RuneCountInString(text) > maxNote {
@@ -29,7 +29,7 @@ func NoteText(text string) (string, error) {
 
 const noteKind = "note"
 
-// AddNotes adds an event for each note that has none yet, and returns these.
+// AddNotes adds an event for each note that does not have one yet, and returns the new events.
 func (l *Log) AddNotes(notes []Note) []Event {
 	type key struct {
 		at   int64

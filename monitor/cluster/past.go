@@ -11,38 +11,40 @@ import (
 )
 
 const (
-	maxPast     = 200
-	maxPastKeys = 20 // alerts by which a problem is known
-	// pastAfter is how many seconds a problem must be gone to be over: the alerts of another monitor
-	// are missing while that does not answer in time.
-	pastAfter = 10
+	maxPast      = 200
+	maxAlertKeys = 20 // the number of alert keys that are kept for an open problem
+	// resolvedAfter is how many seconds a problem must be absent before it counts as resolved. The
+	// alerts of another monitor disappear briefly whenever that monitor responds too late.
+	resolvedAfter = 10
 )
 
-// PastProblem is a problem that is over.
+// PastProblem is a problem that has been resolved.
 type PastProblem struct {
 	Title    string         `json:"title"`
-	Node     string         `json:"node,omitempty"` // the host that it was about; empty: the cluster
-	Severity alert.Severity `json:"severity"`       // the highest
+	Node     string         `json:"node,omitempty"` // the affected host; empty for a problem of the cluster
+	Severity alert.Severity `json:"severity"`       // the highest severity that it reached
 	Since    int64          `json:"since"`          // unix second
 	Until    int64          `json:"until"`
 }
 
-// openProblem is a problem that lasts, or is gone since Until, which is then not 0.
+// openProblem is a problem that does not count as resolved yet. Until is 0 while the problem is
+// present, and otherwise the time at which it disappeared.
 type openProblem struct {
 	PastProblem
 	ID   string   `json:"id"`
 	Keys []string `json:"alerts"`
 }
 
-// PastLog keeps the problems that are over. The zero value is ready. Safe for concurrent use.
+// PastLog records problems and keeps a list of the resolved ones. The zero value is ready to use.
+// It is safe for concurrent use.
 type PastLog struct {
 	mu   sync.RWMutex
 	open []openProblem
-	past []PastProblem // in the order of their ends
+	past []PastProblem // in the order in which they were resolved
 }
 
-// Update takes the present problems at unix second now, and reports whether Save would return something else
-// than before. Quiet ones are left out.
+// Update records the problems that are present at unix second now, ignoring quiet problems. It
+// reports whether the log has changed enough to be saved again.
 func (l *PastLog) Update(problems []Problem, now int64) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,7 +59,8 @@ func (l *PastLog) Update(problems []Problem, now int64) (changed bool) {
 		}
 		at := slices.IndexFunc(l.open, func(o openProblem) bool { return o.ID == p.ID })
 		if at < 0 {
-			at, changed = len(l.open), true
+			at = len(l.open)
+			changed = true
 			l.open = append(l.open, openProblem{ID: p.ID, PastProblem: PastProblem{Node: p.Node, Since: p.Since}})
 		}
 		o := &l.open[at]
@@ -65,22 +68,25 @@ func (l *PastLog) Update(problems []Problem, now int64) (changed bool) {
 			changed = changed || p.Severity > o.Severity
 			o.Title, o.Severity = p.Title, p.Severity
 		}
-		o.Since, o.Until, o.Keys = min(o.Since, p.Since), 0, p.Keys[:min(len(p.Keys), maxPastKeys)]
+		o.Since = min(o.Since, p.Since)
+		o.Until = 0
+		o.Keys = p.Keys[:min(len(p.Keys), maxAlertKeys)]
 	}
 	present := func(o *openProblem) bool {
 		return slices.ContainsFunc(problems, func(p Problem) bool { return p.ID == o.ID && !p.Quiet })
 	}
 	for i := range l.open {
-		if o := &l.open[i]; !present(o) && (o.Until == 0 || o.Until > now) { // or the clock was set back
+		if o := &l.open[i]; !present(o) && (o.Until == 0 || o.Until > now) { // Until > now: the clock was set back
 			o.Until = now
 		}
 	}
 	l.open = slices.DeleteFunc(l.open, func(o openProblem) bool {
-		if o.Until == 0 || now-o.Until < pastAfter {
+		if o.Until == 0 || now-o.Until < resolvedAfter {
 			return false
 		}
 		changed = true
-		if !slices.ContainsFunc(o.Keys, func(key string) bool { return raised[key] }) { // else it has become part of another one
+		// If any of its alerts is still raised, the problem has become part of another problem.
+		if !slices.ContainsFunc(o.Keys, func(key string) bool { return raised[key] }) {
 			l.add(o.PastProblem)
 		}
 		return true
@@ -88,14 +94,14 @@ func (l *PastLog) Update(problems []Problem, now int64) (changed bool) {
 	return changed
 }
 
-// Open returns the number of problems that are not over.
+// Open returns the number of problems that are not resolved yet.
 func (l *PastLog) Open() int {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return len(l.open)
 }
 
-// Add takes a problem that no monitor saw while it lasted.
+// Add records a resolved problem that no monitor could observe, such as an outage of all nodes.
 func (l *PastLog) Add(p PastProblem) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,7 +116,7 @@ func (l *PastLog) add(p PastProblem) {
 	}
 }
 
-// Newest returns the newest n problems, the newest first.
+// Newest returns the n most recently resolved problems, newest first.
 func (l *PastLog) Newest(n int) []PastProblem {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -119,8 +125,8 @@ func (l *PastLog) Newest(n int) []PastProblem {
 	return out
 }
 
-// savedPast is the stored form.
-type savedPast struct {
+// savedPastLog is the stored form of a PastLog.
+type savedPastLog struct {
 	Open []openProblem `json:"open"`
 	Past []PastProblem `json:"past"`
 }
@@ -129,19 +135,19 @@ type savedPast struct {
 func (l *PastLog) Save() []byte {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	b, err := json.Marshal(savedPast{l.open, l.past})
+	b, err := json.Marshal(savedPastLog{l.open, l.past})
 	if err != nil {
-		return nil // cannot happen: texts and integers
+		return nil // cannot happen: there are only strings and integers
 	}
 	return b
 }
 
-// Restore loads what Save encoded; nothing is stored at first.
+// Restore loads the output of Save. Empty input means that nothing has been saved yet.
 func (l *PastLog) Restore(b []byte) error {
 	if len(b) == 0 {
 		return nil
 	}
-	var s savedPast
+	var s savedPastLog
 	if err := json.Unmarshal(b, &s); err != nil {
 		return fmt.Errorf("restore past alerts: %w", err)
 	}

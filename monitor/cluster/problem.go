@@ -11,130 +11,140 @@ import (
 	"pingd/monitor/alert"
 )
 
-// Problem is one cause with the alerts that it raised. Its texts are plain text and may contain
-// names that users chose.
+// Problem is one root cause together with the alerts that it has raised. Its texts are plain text
+// and may contain names that users chose.
 type Problem struct {
 	ID       string         `json:"id"`
 	Severity alert.Severity `json:"severity"`
 	Since    int64          `json:"since"` // unix second
 	Title    string         `json:"title"`
 	Works    string         `json:"works"`              // what still works
-	Do       string         `json:"do,omitempty"`       // the next step
-	Commands []string       `json:"commands,omitempty"` // that stand in Do
-	Node     string         `json:"node,omitempty"`     // the host that it is about; empty: the cluster
+	Do       string         `json:"do,omitempty"`       // the recommended next step
+	Commands []string       `json:"commands,omitempty"` // the shell commands within Do
+	Node     string         `json:"node,omitempty"`     // the affected host; empty for a problem of the cluster
 	Silenced bool           `json:"silenced,omitempty"`
-	Quiet    bool           `json:"quiet,omitempty"` // not sent
-	Lost     []string       `json:"lost,omitempty"`  // the nodes that do not answer, if that is the cause
-	LastLost time.Time      `json:"-"`               // when the last of them answered last
-	Keys     []string       `json:"alerts"`          // of Alerts: node/rule/subject
-	Alerts   []Alert        `json:"-"`               // the first tells most
+	Quiet    bool           `json:"quiet,omitempty"` // shown, but no notification is sent
+	Lost     []string       `json:"lost,omitempty"`  // the unreachable nodes, if they are the cause
+	LastLost time.Time      `json:"-"`               // the latest time at which one of those nodes responded
+	Keys     []string       `json:"alerts"`          // the keys of Alerts: node/rule/subject
+	Alerts   []Alert        `json:"-"`               // the most informative alert first
 
-	// Headline begins with that of the verdict, if both tell of the same; else it is empty. Rest is Works
-	// without what the headline says.
+	// Headline and Rest are set only on the problem that the verdict describes. Headline starts
+	// with the verdict's headline. Rest is Works without the part that the headline already states.
 	Headline, Rest string `json:"-"`
 }
 
 // Key identifies an alert among those of all monitors.
 func (a *Alert) Key() string { return a.Node + "/" + a.ID() }
 
-// aftermath is how long after the loss of a node new alerts about the cluster are consequences of
-// it.
-const aftermath = 2 * time.Minute
+// consequenceWindow is how long after the loss of a node new cluster alerts are attributed to that
+// loss.
+const consequenceWindow = 2 * time.Minute
 
-// Problems groups alerts by their cause, worst first. v is the verdict on the state.
+// lostNodesID is the ID of the problem that is caused by unreachable nodes.
+const lostNodesID = "nodes"
+
+// Problems groups alerts by their cause and returns the worst problem first. The verdict v must
+// belong to the state s.
 func Problems(s *State, alerts []Alert, v Verdict) []Problem {
-	lost := s.lostNodes()
+	lost := s.findLostNodes()
 	var out []Problem
-	place := map[string]int{}
+	indexByID := map[string]int{}
 	for i := range alerts {
 		a := &alerts[i]
 		id := a.Cause()
 		switch {
-		case lost.explain(a):
-			id = "nodes"
+		case lost.isCauseOf(a):
+			id = lostNodesID
 		case !a.Cluster:
 			id += "/" + a.Node
 		}
-		// A refusal is one problem, however often the leader changes while it lasts.
-		if id != "nodes" && a.Rule != "store_refuses_writes" && (a.Cause() == "space" || a.Cause() == "certificate" || a.Cause() == "restarts") {
-			id += "/" + a.Subject // each is a cause of its own
+		// For these causes, each file system, certificate or node is a separate problem. Refused
+		// writes remain one problem, however often the leader changes.
+		perSubject := a.Cause() == "space" || a.Cause() == "certificate" || a.Cause() == "restarts"
+		if perSubject && id != lostNodesID && a.Rule != "store_refuses_writes" {
+			id += "/" + a.Subject
 		}
-		at, known := place[id]
+		at, known := indexByID[id]
 		if !known {
-			at, place[id] = len(out), len(out)
+			at = len(out)
+			indexByID[id] = at
 			out = append(out, Problem{ID: id, Since: a.Since, Silenced: true, Quiet: true})
 		}
 		p := &out[at]
 		p.Alerts = append(p.Alerts, *a)
-		p.Since, p.Silenced, p.Quiet = min(p.Since, a.Since), p.Silenced && a.Silenced, p.Quiet && a.Quiet
+		p.Since = min(p.Since, a.Since)
+		p.Silenced = p.Silenced && a.Silenced
+		p.Quiet = p.Quiet && a.Quiet
 		if !a.Quiet || p.Severity == alert.Clear {
 			p.Severity = max(p.Severity, a.Severity)
 		}
 	}
-	goesOn, rest := s.works(v)
+	goesOn, rest := s.describeService(v)
 	for i := range out {
 		out[i].describe(lost, goesOn+rest)
 		out[i].describeRefusal(s)
 	}
-	if p := v.problem(out); p != nil {
+	if p := v.findProblem(out); p != nil {
 		p.Headline, p.Rest = v.Headline, strings.TrimLeft(rest, ",; ")
-		if v.Word == Down || v.Headline == SomeErrors || v.Headline == Slow { // these name no part
+		if v.Word == Down || v.Headline == SomeErrors || v.Headline == Slow { // these headlines name no component
 			p.Headline += ": " + p.Title
 		}
 	}
 	slices.SortStableFunc(out, func(a, b Problem) int {
-		return cmp.Or(cmp.Compare(b.weight(), a.weight()), cmp.Compare(b.Since, a.Since), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(b.urgency(), a.urgency()), cmp.Compare(b.Since, a.Since), cmp.Compare(a.ID, b.ID))
 	})
 	return out
 }
 
-// problem returns the one of which the verdict tells, nil if there is none.
-func (v *Verdict) problem(all []Problem) *Problem {
+// findProblem returns the problem that the verdict describes, or nil if there is none.
+func (v *Verdict) findProblem(all []Problem) *Problem {
 	if v.Word != Down && v.Word != Degraded {
 		return nil
 	}
 	cause := ""
 	switch v.Headline {
-	case "Visitors get no answer":
+	case headlineUnreachable:
 		cause = "proxies"
-	case "Nothing can be written":
+	case headlineNoLeader:
 		cause = "stores"
-	case "Writes are refused":
+	case headlineWritesRefused:
 		cause = "space"
 	case Slow:
 		cause = "load"
-	case SomeErrors, "Visitors get errors", "Most visitors get errors":
+	case SomeErrors, headlineMostErrors, headlineAllErrors:
 		cause = "servers"
 	}
-	var lost, server *Problem
+	var lost, backend *Problem
 	for i := range all {
 		p := &all[i]
 		if p.Quiet || p.Node != "" {
 			continue
 		}
 		switch first := p.Alerts[0].Cause(); {
-		case p.ID == "nodes":
+		case p.ID == lostNodesID:
 			lost = p
 		case first == cause:
 			return p
 		case first == "servers":
-			server = p
+			backend = p
 		}
 	}
 	if lost == nil && cause == "" {
-		return server
+		return backend
 	}
 	return lost
 }
 
-// weight orders problems: those that need action first.
-func (p *Problem) weight() int {
+// urgency orders problems. Silenced and quiet problems need no action and come last.
+func (p *Problem) urgency() int {
 	if p.Silenced || p.Quiet {
 		return 0
 	}
 	return int(p.Severity)
 }
 
+// describe fills in the title, the next step and the other texts of the problem.
 func (p *Problem) describe(lost lostNodes, works string) {
 	slices.SortStableFunc(p.Alerts, func(a, b Alert) int { return cmp.Compare(a.Rank(), b.Rank()) })
 	for i := range p.Alerts {
@@ -142,11 +152,12 @@ func (p *Problem) describe(lost lostNodes, works string) {
 	}
 	first := &p.Alerts[0]
 	p.Works = works
-	if p.ID == "nodes" {
-		p.Title, p.Lost, p.LastLost = lost.title(), lost.names, lost.last
-		p.Do, p.Commands = lost.do()
-		if first := lost.first(); !first.IsZero() { // else no monitor has seen them
-			p.Since = first.Unix() // an alert may last from an earlier loss
+	if p.ID == lostNodesID {
+		p.Title = lost.title()
+		p.Lost, p.LastLost = lost.names, lost.last
+		p.Do, p.Commands = lost.nextStep()
+		if first := lost.firstLoss(); !first.IsZero() { // zero if no monitor has ever seen the nodes
+			p.Since = first.Unix() // an alert may date from an earlier loss
 		}
 		return
 	}
@@ -155,13 +166,14 @@ func (p *Problem) describe(lost lostNodes, works string) {
 	if !first.Cluster {
 		p.Node = first.Node
 	}
-	if more := similar(p.Alerts); more > 0 {
+	if more := countOtherSubjects(p.Alerts); more > 0 {
 		p.Title += fmt.Sprintf(", and %d more", more)
 	}
 }
 
-// similar counts the other subjects of the first alert's rule.
-func similar(alerts []Alert) int {
+// countOtherSubjects counts the alerts that have the same rule as the first alert but another
+// subject.
+func countOtherSubjects(alerts []Alert) int {
 	n := 0
 	for i := range alerts[1:] {
 		if a := &alerts[i+1]; a.Rule == alerts[0].Rule && a.Subject != alerts[0].Subject {
@@ -171,13 +183,14 @@ func similar(alerts []Alert) int {
 	return n
 }
 
-// works says what still works: whether visits go on, and the rest.
-func (s *State) works(v Verdict) (text, rest string) {
+// describeService says what still works. The result text says whether clients are served, and rest
+// continues that sentence with the leader and the remaining fault tolerance.
+func (s *State) describeService(v Verdict) (text, rest string) {
 	if s.Time.IsZero() {
 		return "", ""
 	}
-	text = "Writing goes on"
-	running, _, _ := s.proxies()
+	text = "Writes continue"
+	running, _, _ := s.countProxies()
 	switch {
 	case v.Word == Down || v.Headline == SomeErrors || v.Headline == Slow:
 		text = v.Headline
@@ -185,31 +198,32 @@ func (s *State) works(v Verdict) (text, rest string) {
 		text = "Visits go on"
 	}
 	if s.Leader != "" {
-		rest = ", " + s.Leader + " leads"
+		rest = ", " + s.Leader + " is the leader"
 	}
-	if safety := strings.TrimSuffix(s.safety(), "; "); safety != "" {
+	if safety := strings.TrimSuffix(s.faultTolerance(), "; "); safety != "" {
 		rest += "; " + safety
 	}
 	return text, rest
 }
 
-// lostNodes are processes that do not answer.
+// lostNodes describes the processes that do not respond.
 type lostNodes struct {
 	names   []string
-	roles   []string // what they did, if it is one
-	hosts   []string // their addresses
-	stopped bool     // all were stopped in good order
-	last    time.Time
-	times   []time.Time // when each answered last
+	roles   []string    // set only if a single node is lost
+	hosts   []string    // their addresses
+	stopped bool        // all of them were stopped cleanly
+	last    time.Time   // the latest of times
+	times   []time.Time // when each node last responded
 }
 
-func (s *State) lostNodes() lostNodes {
+func (s *State) findLostNodes() lostNodes {
 	names, last := s.deadNodes()
 	l := lostNodes{names: names, last: last, stopped: len(names) > 0}
 	for _, name := range names {
 		n := findByName(s.Nodes, name, func(n *Node) string { return n.Name })
 		if n == nil {
-			l.stopped, l.times = false, append(l.times, last)
+			l.stopped = false
+			l.times = append(l.times, last)
 			continue
 		}
 		l.times = append(l.times, n.LastSeen)
@@ -224,8 +238,8 @@ func (s *State) lostNodes() lostNodes {
 	return l
 }
 
-// first returns when the first of the nodes was lost; the zero time if that is not known.
-func (l *lostNodes) first() time.Time {
+// firstLoss returns when the first of the nodes was lost, or the zero time if that is unknown.
+func (l *lostNodes) firstLoss() time.Time {
 	var first time.Time
 	for _, t := range l.times {
 		if !t.IsZero() && (first.IsZero() || t.Before(first)) {
@@ -235,8 +249,8 @@ func (l *lostNodes) first() time.Time {
 	return first
 }
 
-// explain reports whether the loss of the nodes is the cause of an alert.
-func (l *lostNodes) explain(a *Alert) bool {
+// isCauseOf reports whether the loss of the nodes explains an alert.
+func (l *lostNodes) isCauseOf(a *Alert) bool {
 	if len(l.names) == 0 || !a.Cluster {
 		return false
 	}
@@ -245,18 +259,20 @@ func (l *lostNodes) explain(a *Alert) bool {
 		return true
 	case "backend_down", "follower_lag":
 		host, _, err := net.SplitHostPort(a.Subject)
-		if slices.Contains(l.names, a.Subject) || err == nil && slices.Contains(l.hosts, host) {
+		if slices.Contains(l.names, a.Subject) || (err == nil && slices.Contains(l.hosts, host)) {
 			return true
 		}
 	case "certificate_ends", "clock_skew", "store_refuses_writes":
 		return false
 	}
 	since := time.Unix(a.Since, 0)
-	return slices.ContainsFunc(l.times, func(t time.Time) bool { return since.After(t.Add(-time.Second)) && since.Before(t.Add(aftermath)) })
+	return slices.ContainsFunc(l.times, func(t time.Time) bool {
+		return since.After(t.Add(-time.Second)) && since.Before(t.Add(consequenceWindow))
+	})
 }
 
 func (l *lostNodes) title() string {
-	verb, verbs := " does not answer", " do not answer"
+	verb, verbs := " is not responding", " are not responding"
 	if l.stopped {
 		verb, verbs = " is stopped", " are stopped"
 	}
@@ -270,9 +286,9 @@ func (l *lostNodes) title() string {
 	return text
 }
 
-func (l *lostNodes) do() (text string, commands []string) {
+func (l *lostNodes) nextStep() (text string, commands []string) {
 	if len(l.names) > 1 {
-		return alert.Step("`systemctl start pingd`, on each of them; `pingd members` shows them", "")
+		return alert.Step("`systemctl start pingd` on each of them; `pingd members` lists them", "")
 	}
-	return alert.Step("`systemctl start pingd`, on {s}; if it is lost for good: `pingd replace {s} NEW`", l.names[0])
+	return alert.Step("`systemctl start pingd` on {s}; if it is permanently lost: `pingd replace {s} NEW`", l.names[0])
 }

@@ -7,8 +7,8 @@ import (
 	"pingd/monitor/series"
 )
 
-// Record records the series of a second from two successive states. The counters of a
-// process that was unreachable are divided by the whole time since its last answer, so
+// Record records the series for one second from two successive states. If a process was unreachable
+// for a while, the growth of its counters is divided by the whole time since its last response, so
 // that its return causes no spike.
 func Record(r *series.Recorder, old, now *State) {
 	if old.Time.IsZero() || !now.Time.After(old.Time) {
@@ -23,9 +23,9 @@ func Record(r *series.Recorder, old, now *State) {
 	recordAddresses(r, now)
 }
 
-// since returns the seconds between two answers of a process, or between the states if the
-// process does not say when it was seen.
-func since(old, now *State, seenBefore, seen time.Time) float64 {
+// secondsBetween returns the time between two responses of a process. If those times are unknown,
+// it returns the time between the two states.
+func secondsBetween(old, now *State, seenBefore, seen time.Time) float64 {
 	if !seenBefore.IsZero() && seen.After(seenBefore) {
 		return seen.Sub(seenBefore).Seconds()
 	}
@@ -65,7 +65,7 @@ func recordVisits(r *series.Recorder, old, now *State) {
 		if o == nil || !n.Alive {
 			continue
 		}
-		dt := since(old, now, o.LastSeen, n.LastSeen)
+		dt := secondsBetween(old, now, o.LastSeen, n.LastSeen)
 		v := series.Rate(o.Visits, n.Visits, dt)
 		r.Put(v, "counter", n.Name, "visits")
 		visits += v
@@ -97,7 +97,7 @@ func recordStores(r *series.Recorder, old, now *State) {
 		if o == nil {
 			continue
 		}
-		dt := since(old, now, o.LastSeen, n.LastSeen)
+		dt := secondsBetween(old, now, o.LastSeen, n.LastSeen)
 		r.Put(float64(n.Lag), "store", n.Name, "lag")
 		r.Put(series.Bool(n.Diverged), "store", n.Name, "diverged")
 		r.Put(series.Bool(n.Rebuilt), "store", n.Name, "rebuilt")
@@ -110,12 +110,14 @@ func recordStores(r *series.Recorder, old, now *State) {
 		}
 		c := series.Rate(o.Commands, n.Commands, dt)
 		r.Put(c, "store", n.Name, "commands")
-		commands, keys, clients = commands+c, max(keys, float64(n.Keys)), clients+float64(n.Clients)
+		commands += c
+		clients += float64(n.Clients)
+		keys = max(keys, float64(n.Keys)) // every store holds all keys
 		commit, oldCommit = max(commit, n.Commit), max(oldCommit, o.Commit)
 		lag = max(lag, float64(n.Lag))
 	}
 	r.Put(commands, "raft.commands")
-	if oldCommit > 0 { // else all stores have just started
+	if oldCommit > 0 { // 0 if all stores have just started
 		r.Put(series.Rate(oldCommit, commit, now.Time.Sub(old.Time).Seconds()), "raft.commits")
 	}
 	r.Put(float64(now.Term), "raft.term")
@@ -128,7 +130,8 @@ func recordStores(r *series.Recorder, old, now *State) {
 	r.Put(series.Bool(leaderChanged), "raft.leader_changes")
 	r.Put(series.Bool(leaderChanged && !now.leaderWasTransferred()), "raft.failovers")
 	r.Put(float64(alive), "raft.alive")
-	// One or two stores can never lose a voter: a margin of 0 would be a permanent alert.
+	// A cluster of one or two stores never tolerates a failure. Recording its margin of 0 would
+	// raise a permanent alert.
 	if now.Quorum > 0 && len(now.Stores) > 2 {
 		r.Put(float64(alive-now.Quorum), "raft.margin")
 	}

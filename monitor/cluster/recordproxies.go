@@ -6,7 +6,7 @@ import (
 	"pingd/monitor/series"
 )
 
-// traffic is the sum of one second of requests.
+// traffic sums one second of requests, either for all proxies or for one backend.
 type traffic struct {
 	requests, errors, retries, redispatches, in, out, queue, connections float64
 	codes                                                                [5]float64
@@ -15,7 +15,7 @@ type traffic struct {
 }
 
 func recordProxies(r *series.Recorder, old, now *State) {
-	if running, silent, _ := now.proxies(); running+len(silent) > 0 {
+	if running, silent, _ := now.countProxies(); running+len(silent) > 0 {
 		r.Put(float64(running), "proxies.alive")
 	}
 	if len(now.Proxies) == 0 {
@@ -33,9 +33,9 @@ func recordProxies(r *series.Recorder, old, now *State) {
 		o := series.Find(old.Proxies, i, n.Name, func(p *Proxy) string { return p.Name })
 		if o == nil {
 			o = &Proxy{}
-			*o = *n // new: no rates yet
+			*o = *n // a new proxy has no rates yet
 		}
-		dt := since(old, now, o.LastSeen, n.LastSeen)
+		dt := secondsBetween(old, now, o.LastSeen, n.LastSeen)
 		requests := series.Rate(o.Requests, n.Requests, dt)
 		r.Put(requests, "proxy", n.Name, "requests")
 		r.Put(float64(n.Connections), "proxy", n.Name, "connections")
@@ -49,7 +49,7 @@ func recordProxies(r *series.Recorder, old, now *State) {
 		addBackends(backends, o.Backends, n.Backends, dt)
 	}
 	recordTraffic(r, &all)
-	if alive { // without a proxy their state is unknown
+	if alive { // without a live proxy, the state of the backends is unknown
 		recordBackends(r, backends)
 	}
 }

@@ -22,11 +22,11 @@ func (s *Store) refusalCause() string {
 
 // markRefusals sets Store.RefusesSince and State.Refusing.
 func markRefusals(next, old *State) {
-	next.Refusing = slices.DeleteFunc(slices.Clone(old.Refusing), next.removed)
+	next.Refusing = slices.DeleteFunc(slices.Clone(old.Refusing), next.wasRemoved)
 	for i := range next.Stores {
 		s := &next.Stores[i]
 		if s.Refuses == "" || !s.Alive {
-			s.Refuses, s.RefusesSince = "", time.Time{} // a dead one refuses nothing
+			s.Refuses, s.RefusesSince = "", time.Time{} // a dead store refuses nothing
 			continue
 		}
 		s.RefusesSince = next.Time
@@ -68,7 +68,7 @@ func recordRefusals(r *series.Recorder, s *State) {
 // leader reports.
 func (p *Problem) describeRefusal(s *State) {
 	at := slices.IndexFunc(s.Stores, func(st Store) bool { return st.Refuses != "" })
-	if p.ID == "nodes" || p.Alerts[0].Rule != "store_refuses_writes" || at < 0 {
+	if p.ID == lostNodesID || p.Alerts[0].Rule != "store_refuses_writes" || at < 0 {
 		return
 	}
 	leader := &s.Stores[at]

@@ -27,7 +27,7 @@ func ledBy(second int, leader, refuses string, names ...string) State {
 	return s
 }
 
-// An alert is cleared when its series has no more values, so the series must outlast the report.
+// An alert is cleared when its series has no more data, so the series must outlast the report.
 func TestRefusalLastsUntilALeaderAcceptsWrites(t *testing.T) {
 	state := Merge(State{}, ledBy(0, "s1", "", "s1", "s2"), t0)
 	for _, step := range []struct {
@@ -53,14 +53,14 @@ func TestRefusalLastsUntilALeaderAcceptsWrites(t *testing.T) {
 func TestFullDisksAreNamedAsTheCauseOfNoLeader(t *testing.T) {
 	state := ledBy(0, "", "", "s1", "s2")
 	state.Stores[0].Refuses = diskRefusal
-	if verdict := VerdictOf(state, Answers{}); !strings.HasSuffix(verdict.Why, "; the disk of node s1 has 9 MiB free") {
+	if verdict := VerdictOf(state, Responses{}); !strings.HasSuffix(verdict.Why, "; the disk of node s1 has 9 MiB free") {
 		t.Errorf("verdict: %+v", verdict)
 	}
 }
 
 func TestFullMemoryIsNamedAsTheCause(t *testing.T) {
 	state := Merge(State{}, ledBy(0, "s1", memoryRefusal, "s1", "s2"), t0)
-	verdict := VerdictOf(state, Answers{})
+	verdict := VerdictOf(state, Responses{})
 	if verdict.Headline != "Writes are refused" || !strings.HasPrefix(verdict.Why, "memory is full") {
 		t.Errorf("verdict: %+v", verdict)
 	}

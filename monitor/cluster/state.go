@@ -8,45 +8,46 @@ import (
 	"pingd/monitor/alert"
 )
 
-// State is the state of a cluster at one moment. Its counters only grow; the monitor
-// computes rates. Lists may have any order. Parts that could not be reached are missing,
-// or have Alive false. The zero value is an unknown cluster.
+// State is the state of a cluster at one moment. Its counters only increase, and the monitor
+// computes rates from them. The lists may be in any order. A component that could not be reached is
+// either missing or has Alive set to false. The zero value is an unknown cluster.
 type State struct {
-	// Time is when the state was requested; zero: the monitor's own time.
+	// Time is when the state was requested. If it is zero, Merge uses the monitor's own time.
 	Time time.Time `json:"time"`
 	// Name is the cluster's name or ID.
 	Name string `json:"name,omitempty"`
-	// Leader is the name of the leading store; empty: unknown.
+	// Leader is the name of the leading store, or empty if it is unknown.
 	Leader string `json:"leader"`
 	// Term is the newest known Raft term.
 	Term uint64 `json:"term"`
-	// Quorum is the number of voters that a write needs; 0: unknown.
+	// Quorum is the number of voters that must acknowledge a write, or 0 if it is unknown.
 	Quorum int `json:"quorum"`
-	// Members are the names of the stores in Raft's configuration; nil: unknown.
+	// Members holds the names of the stores in the Raft configuration, or nil if it is unknown.
 	Members  []string  `json:"members,omitempty"`
 	Nodes    []Node    `json:"nodes"`
 	Proxies  []Proxy   `json:"proxies"`
 	Counters []Counter `json:"counters"`
 	Stores   []Store   `json:"stores"`
 	Hosts    []Host    `json:"hosts,omitempty"`
-	// Addresses are the virtual ones, by name.
+	// Addresses holds the virtual IP addresses, sorted by name.
 	Addresses []Address `json:"addresses,omitempty"`
-	// Alerts are those that other monitors raised for their hosts.
+	// Alerts holds the alerts that other monitors have raised for their hosts.
 	Alerts []Alert `json:"alerts,omitempty"`
-	// Error is why the state is old or incomplete; empty: it is neither.
+	// Error says why the state is stale or incomplete. It is normally empty.
 	Error string `json:"error,omitempty"`
 	// LeaderLost is when the cluster was first seen without a leader; zero while it has
 	// one. Merge sets it.
 	LeaderLost time.Time `json:"leader_lost,omitzero"`
-	// LastLeader is the leader, or the last one while there is none. Merge sets it.
+	// LastLeader is the current leader or, while there is none, the previous leader. Merge sets it.
 	LastLeader string `json:"last_leader,omitempty"`
 	// Refusing names the stores that have refused writes since a leader last accepted them.
 	// Merge sets it.
 	Refusing []string `json:"-"`
 }
 
-// WithoutBuckets returns the state without the buckets of its latencies, which are most of
-// its size: pages get the percentiles as series. It shares what it does not change.
+// WithoutBuckets returns the state without its latency histograms, which make up most of its size.
+// The page does not need them, because it receives the percentiles as series. The result shares all
+// unchanged slices with s.
 func (s State) WithoutBuckets() State {
 	s.Proxies, s.Stores = slices.Clone(s.Proxies), slices.Clone(s.Stores)
 	for i := range s.Proxies {
@@ -62,7 +63,7 @@ func (s State) WithoutBuckets() State {
 	return s
 }
 
-// Monitors returns the processes that answered and have a page like this one's.
+// Monitors returns the live processes that run a monitor.
 func (s *State) Monitors() []Node {
 	var out []Node
 	for i := range s.Nodes {
@@ -84,16 +85,15 @@ type Node struct {
 	Started  time.Time `json:"started,omitzero"`
 	Version  string    `json:"version,omitempty"`
 	Error    string    `json:"error,omitempty"` // why it is not alive
-	// Container is the ID of the container that it runs in; empty: none or unknown.
+	// Container is the ID of the container that the process runs in, if any is known.
 	Container string `json:"container,omitempty"`
-	// SkewMS is how many milliseconds its clock is ahead of the monitor's, as far as a
-	// request can tell.
+	// SkewMS estimates how many milliseconds the node's clock is ahead of the monitor's clock.
 	SkewMS float64 `json:"skew_ms"`
-	// Left is when it was stopped in good order; zero: it was not. Merge sets it.
+	// Left is when the process was stopped cleanly, and zero otherwise. Merge sets it.
 	Left time.Time `json:"left,omitzero"`
 }
 
-// Store is one store node. Its counters start with the process.
+// Store is one node of the store. Its counters start at zero when the process starts.
 type Store struct {
 	Name  string `json:"name"`
 	Addr  string `json:"addr,omitempty"`  // Redis address
@@ -111,26 +111,30 @@ type Store struct {
 	// Lag is the number of committed entries that it has not applied yet. Merge computes it
 	// if it is 0.
 	Lag uint64 `json:"lag"`
-	// LastContactMS is the time since the last message of the leader; 0 on the leader.
+	// LastContactMS is the time since the last message from the leader. It is 0 on the leader.
 	LastContactMS float64 `json:"last_contact_ms"`
 	// Fsync is the time that syncing the log takes.
 	Fsync Latency `json:"fsync"`
-	// Gap is how many seconds this node had no leader before the current one; 0: unknown.
+	// Gap is how many seconds this node was without a leader before the current leader was elected,
+	// or 0 if that is unknown.
 	Gap float64 `json:"gap,omitempty"`
-	// TransferTerm is the term that began with the last leadership transfer from or to this store; 0: none.
+	// TransferTerm is the term that began with the last leadership transfer from or to this store,
+	// or 0 if there was none.
 	TransferTerm uint64 `json:"transfer_term,omitempty"`
-	// Refuses is why it refuses writes, as the leader or because its disk is too full to lead; empty: it does not.
+	// Refuses says why the store refuses writes, and is normally empty. It is set on the leader,
+	// and on a store whose disk is too full for it to become the leader.
 	Refuses string `json:"refuses,omitempty"`
-	// RefusesSince is when it was first seen to refuse them. Merge sets it.
+	// RefusesSince is when the monitor first saw the store refuse writes. Merge sets it.
 	RefusesSince time.Time `json:"refuses_since,omitzero"`
-	// Diverged is set from when its data is found to differ from the majority's until it has been
-	// rebuilt, and Rebuilt for a day after that. Disputed: its data differs, and no majority agrees.
+	// Diverged is set from the moment that the store's data is found to differ from the majority's
+	// data until the store has been rebuilt. Rebuilt is set for a day after that. Disputed is set
+	// if the data differs and no majority agrees.
 	Diverged bool `json:"diverged,omitempty"`
 	Rebuilt  bool `json:"rebuilt,omitempty"`
 	Disputed bool `json:"disputed,omitempty"`
 
 	Commands  uint64    `json:"commands"` // all commands
-	Writes    uint64    `json:"writes"`   // those that went through the log
+	Writes    uint64    `json:"writes"`   // commands that went through the Raft log
 	Keys      uint64    `json:"keys"`
 	Clients   int       `json:"clients"`
 	Bytes     uint64    `json:"bytes"`      // approximate size of the data in memory
@@ -146,7 +150,7 @@ func (s *State) leaderWasTransferred() bool {
 	return slices.ContainsFunc(s.Stores, func(st Store) bool { return st.TransferTerm != 0 && st.TransferTerm == s.Term })
 }
 
-// Counter is one process of the visit service. Its counters start with the process.
+// Counter is one process of the visit counter. Its counters start at zero when the process starts.
 type Counter struct {
 	Name     string    `json:"name"`
 	Addr     string    `json:"addr,omitempty"`
@@ -158,13 +162,13 @@ type Counter struct {
 	LastSeen time.Time `json:"last_seen,omitzero"`
 }
 
-// Proxy is one proxy process. Its counters start with the process.
+// Proxy is one proxy process. Its counters start at zero when the process starts.
 type Proxy struct {
 	Name        string    `json:"name"`
 	Addr        string    `json:"addr,omitempty"`
 	Alive       bool      `json:"alive"`
 	Requests    uint64    `json:"requests"`
-	Errors      uint64    `json:"errors"` // requests answered 5xx
+	Errors      uint64    `json:"errors"` // responses with a 5xx status
 	Codes       Codes     `json:"codes"`
 	Retries     uint64    `json:"retries"`
 	Redispatch  uint64    `json:"redispatches"`
@@ -173,10 +177,10 @@ type Proxy struct {
 	Queue       int       `json:"queue"`
 	BytesIn     uint64    `json:"bytes_in"`
 	BytesOut    uint64    `json:"bytes_out"`
-	Latency     Latency   `json:"latency"` // of whole requests
+	Latency     Latency   `json:"latency"` // of complete requests
 	Backends    []Backend `json:"backends"`
 	LastSeen    time.Time `json:"last_seen,omitzero"`
-	// Ending are the certificates that end soon.
+	// Ending lists the certificates that expire soon.
 	Ending []Certificate `json:"ending,omitempty"`
 }
 
@@ -186,8 +190,8 @@ type Certificate struct {
 	Ends time.Time `json:"ends"`
 }
 
-// Backend is one server as one proxy sees it, with the columns of HAProxy's statistics
-// page (management guide 9.1); their names there are in brackets.
+// Backend is one backend as one proxy sees it. It has the columns of HAProxy's statistics page
+// (management guide, section 9.1), whose names are given in brackets.
 type Backend struct {
 	Name   string `json:"name"`
 	Addr   string `json:"addr"`
@@ -218,9 +222,9 @@ type Backend struct {
 // Codes counts responses by the first digit of their status: index 0 is 1xx.
 type Codes [5]uint64
 
-// Host is a summary of one machine by its own monitor, as GET /api/v1/host returns it.
-// Shares are 0 to 1. PSI values are the share of the last second in which some task
-// waited.
+// Host is the summary that a monitor reports for its own machine, as returned by GET /api/v1/host.
+// Fractions range from 0 to 1. The PSI values are the fraction of the last second in which at least
+// one task was stalled.
 type Host struct {
 	Name      string    `json:"name"`
 	Time      time.Time `json:"time"`
@@ -241,7 +245,7 @@ type Host struct {
 	Space     float64   `json:"space"`      // the fullest file system
 	Rx        float64   `json:"rx"`         // bytes a second, without internal interfaces
 	Tx        float64   `json:"tx"`
-	Retrans   float64   `json:"retrans"` // share of TCP segments
+	Retrans   float64   `json:"retrans"` // the fraction of TCP segments that were retransmitted
 
 	// Missing holds the JSON names of the fields that were not measured and are therefore zero.
 	Missing []string `json:"missing,omitempty"`

@@ -7,34 +7,40 @@ import (
 	"time"
 )
 
-// Word is the verdict in one word.
+// Word is the health of a cluster in one word.
 type Word string
 
 // The verdicts, from good to bad.
 const (
-	Unknown  Word = "UNKNOWN"  // no state yet, or an old one
-	OK       Word = "OK"       // visitors are served
-	Degraded Word = "DEGRADED" // some visitors get errors, or a part is broken that others replace
-	Down     Word = "DOWN"     // visitors are not served, or nothing can be written
+	Unknown  Word = "UNKNOWN"  // there is no state yet, or it is stale
+	OK       Word = "OK"       // clients are being served
+	Degraded Word = "DEGRADED" // some requests fail, or a redundant component is down
+	Down     Word = "DOWN"     // clients are not being served, or writes fail
 )
 
-// Headlines of a cluster that serves visitors.
+// Headlines of verdicts.
 const (
-	AllWell    = "All is well"
-	SomeErrors = "Some visitors get errors"
-	Slow       = "Visitors wait"
+	Healthy    = "Healthy"
+	SomeErrors = "Some requests are failing"
+	Slow       = "Responses are slow"
+
+	headlineMostErrors    = "Most requests are failing"
+	headlineAllErrors     = "Requests are failing"
+	headlineUnreachable   = "The service is unreachable"
+	headlineNoLeader      = "Writes are unavailable"
+	headlineWritesRefused = "Writes are refused"
 )
 
-// Verdict tells whether visitors are served. Its texts are plain text and may contain names
+// Verdict says whether clients are being served. Its texts are plain text and may contain names
 // that users chose.
 type Verdict struct {
 	Word     Word      `json:"word"`
-	Headline string    `json:"headline"`       // what visitors feel
+	Headline string    `json:"headline"`       // the effect on clients
 	Why      string    `json:"why"`            // the cause, and what still works
 	Since    time.Time `json:"since,omitzero"` // when it began, if known
 }
 
-// Sign returns a character for the word, so that colour is never the only sign.
+// Sign returns a symbol for the word, so that colour is never the only indicator.
 func (v *Verdict) Sign() string {
 	switch v.Word {
 	case OK:
@@ -47,31 +53,33 @@ func (v *Verdict) Sign() string {
 	return "…"
 }
 
-// Title returns the headline. Monitors of earlier versions send none.
+// Title returns the headline. Older monitors send no headline, in which case Title derives one from
+// the word.
 func (v *Verdict) Title() string {
 	switch {
 	case v.Headline != "":
 		return v.Headline
 	case v.Word == OK:
-		return AllWell
+		return Healthy
 	}
 	return string(v.Word)
 }
 
-// VerdictOf rates the state of a cluster and the answers of the last minute. Only what
-// visitors feel makes it Down.
-func VerdictOf(c State, a Answers) Verdict {
+// VerdictOf rates the state of a cluster and the responses of the last minute. The verdict is Down
+// only if clients are affected.
+func VerdictOf(c State, a Responses) Verdict {
 	if c.Time.IsZero() {
-		return Verdict{Word: Unknown, Headline: "No data yet", Why: "the stores have not answered yet"}
+		return Verdict{Word: Unknown, Headline: "No data yet", Why: "the stores have not responded yet"}
 	}
 	errors := a.verdict()
-	if v := c.cutOff(); v.Word != "" {
+	if v := c.outageVerdict(); v.Word != "" {
 		return v
 	}
 	if len(c.Stores) > 0 && c.Leader == "" {
-		alive, voters := c.voters()
-		v := Verdict{Down, "Nothing can be written", fmt.Sprintf("no leader: %d of %d stores answer", alive, voters), c.LeaderLost}
-		if refusal := c.refusal(); refusal.Word != "" {
+		alive, voters := c.countVoters()
+		why := fmt.Sprintf("no leader: %d of %d stores are responding", alive, voters)
+		v := Verdict{Down, headlineNoLeader, why, c.LeaderLost}
+		if refusal := c.refusalVerdict(); refusal.Word != "" {
 			v.Why += "; " + refusal.Why
 		}
 		if errors.Word == Down {
@@ -79,7 +87,7 @@ func VerdictOf(c State, a Answers) Verdict {
 		}
 		return v
 	}
-	if v := c.refusal(); v.Word != "" {
+	if v := c.refusalVerdict(); v.Word != "" {
 		if errors.Word == Down {
 			v.Headline = errors.Headline
 		}
@@ -88,36 +96,38 @@ func VerdictOf(c State, a Answers) Verdict {
 	if errors.Word != "" {
 		return errors
 	}
-	if v := c.divergence(); v.Word != "" {
+	if v := c.divergenceVerdict(); v.Word != "" {
 		return v
 	}
-	if v := c.broken(); v.Word != "" {
+	if v := c.degradedVerdict(); v.Word != "" {
 		return v
 	}
-	return Verdict{Word: OK, Headline: AllWell, Why: c.summary()}
+	return Verdict{Word: OK, Headline: Healthy, Why: c.summary()}
 }
 
-// cutOff returns the verdict if no visitor can be served; without a word, if some can.
-func (s *State) cutOff() Verdict {
-	running, silent, last := s.proxies()
-	up, down := s.backends()
+// outageVerdict returns the verdict for a cluster that cannot serve any client. It returns the zero
+// Verdict if some clients can be served.
+func (s *State) outageVerdict() Verdict {
+	running, silent, last := s.countProxies()
+	up, down := s.countBackends()
 	switch {
 	case running == 0 && len(silent) > 0:
-		return Verdict{Down, "Visitors get no answer", "no proxy answers: " + joinNames(silent), last}
+		return Verdict{Down, headlineUnreachable, "no proxy is responding: " + joinNames(silent), last}
 	case running > 0 && up == 0 && len(down) > 0:
-		check, since := s.failure(down)
-		return Verdict{Down, "Visitors get errors", "no server is up: " + joinNames(down) + check, since}
-	case running > 0 && up == 0 && s.starting():
-		return Verdict{Word: Unknown, Headline: "Starting", Why: "the proxies have yet to find their servers"}
+		check, since := s.describeFailure(down)
+		return Verdict{Down, headlineAllErrors, "no backend is up: " + joinNames(down) + check, since}
+	case running > 0 && up == 0 && s.proxiesJustStarted():
+		return Verdict{Word: Unknown, Headline: "Starting", Why: "the proxies are waiting for their backends to register"}
 	case running > 0 && up == 0:
-		return Verdict{Word: Down, Headline: "Visitors get errors", Why: "the proxies have no server: visitors get 503"}
+		return Verdict{Word: Down, Headline: headlineAllErrors, Why: "the proxies have no backends and respond with 503"}
 	}
 	return Verdict{}
 }
 
-// starting reports whether all processes that proxy have just started. Their servers register in the
-// first second, and the state is that of a second ago.
-func (s *State) starting() bool {
+// proxiesJustStarted reports whether all proxies started within the last few seconds. Their
+// backends register during the first second, and a state can be a second old, so having no backends
+// is not yet a fault.
+func (s *State) proxiesJustStarted() bool {
 	found := false
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Alive && slices.Contains(n.Roles, "proxy") {
@@ -130,9 +140,10 @@ func (s *State) starting() bool {
 	return found
 }
 
-// proxies counts the processes that proxy, and names those that do not answer, with the time
-// when the last of them did. A process is remembered for longer than its roles.
-func (s *State) proxies() (running int, silent []string, last time.Time) {
+// countProxies returns the number of running proxies, the names of the proxies that do not respond,
+// and the latest time at which one of those responded. It also checks s.Nodes, because Merge
+// remembers a dead process for longer than its roles.
+func (s *State) countProxies() (running int, silent []string, last time.Time) {
 	seen := map[string]bool{}
 	add := func(name string, alive bool, at time.Time) {
 		if seen[name] {
@@ -159,9 +170,9 @@ func (s *State) proxies() (running int, silent []string, last time.Time) {
 	return running, silent, last
 }
 
-// failure returns what the checks of the servers say, if it is the same for all, and when the
-// last of them went down.
-func (s *State) failure(names []string) (check string, since time.Time) {
+// describeFailure returns the health check result of the named backends in parentheses, if it is
+// the same for all of them, and the time at which the last of them went down.
+func (s *State) describeFailure(names []string) (check string, since time.Time) {
 	same := true
 	for i := range s.Proxies {
 		for j := range s.Proxies[i].Backends {
@@ -182,46 +193,48 @@ func (s *State) failure(names []string) (check string, since time.Time) {
 	return " (" + CheckText(check) + ")", since
 }
 
-// refusal returns the verdict if a store takes no writes; without a word, if all do.
-func (s *State) refusal() Verdict {
+// refusalVerdict returns the verdict for a store that refuses writes, or the zero Verdict if no
+// store does.
+func (s *State) refusalVerdict() Verdict {
 	for i := range s.Stores {
 		st := &s.Stores[i]
 		if !st.Alive || st.Refuses == "" {
 			continue
 		}
-		why := st.Refuses // after the error that clients get comes the cause
+		why := st.Refuses // the error that clients get, then ": " and the cause
 		if _, cause, ok := strings.Cut(why, ": "); ok {
 			why = cause
 		}
-		return Verdict{Down, "Writes are refused", why, st.RefusesSince}
+		return Verdict{Down, headlineWritesRefused, why, st.RefusesSince}
 	}
 	return Verdict{}
 }
 
-// broken returns the verdict if a part is down that others replace.
-func (s *State) broken() Verdict {
+// degradedVerdict returns the verdict for a cluster in which a redundant component is down, or the
+// zero Verdict if nothing is down.
+func (s *State) degradedVerdict() Verdict {
 	dead, last := s.deadNodes()
-	up, down := s.backends()
-	running, _, _ := s.proxies()
-	goesOn := "writing goes on"
+	up, down := s.countBackends()
+	running, _, _ := s.countProxies()
+	goesOn := "writes continue"
 	if running > 0 {
 		goesOn = "visits go on"
 	}
 	cutOff := slices.IndexFunc(s.Stores, func(st Store) bool { return st.CutOff })
 	switch {
 	case len(dead) > 0:
-		return Verdict{Degraded, AreDown(dead) + ", " + goesOn, s.safety() + "start pingd there", last}
+		return Verdict{Degraded, AreDown(dead) + ", " + goesOn, s.faultTolerance() + "start pingd there", last}
 	case cutOff >= 0:
 		headline := s.Stores[cutOff].Name + " is cut off from the leader, " + goesOn
-		return Verdict{Word: Degraded, Headline: headline, Why: s.safety() + "check its network and its --advertise"}
+		return Verdict{Word: Degraded, Headline: headline, Why: s.faultTolerance() + "check its network and its --advertise"}
 	case len(down) > 0:
-		check, since := s.failure(down)
-		return Verdict{Degraded, AreDown(down) + ", " + goesOn, fmt.Sprintf("%d of %d servers serve%s", up, up+len(down), check), since}
+		check, since := s.describeFailure(down)
+		return Verdict{Degraded, AreDown(down) + ", " + goesOn, fmt.Sprintf("%d of %d backends are up%s", up, up+len(down), check), since}
 	}
 	return Verdict{}
 }
 
-// AreDown says of one or more parts that they are down.
+// AreDown returns a phrase such as "h1 is down" or "h1 and h2 are down".
 func AreDown(names []string) string {
 	if len(names) == 1 {
 		return names[0] + " is down"
@@ -229,7 +242,7 @@ func AreDown(names []string) string {
 	return joinNames(names) + " are down"
 }
 
-// AreBack says of one or more parts that they work again.
+// AreBack returns a phrase such as "h1 is back" or "h1 and h2 are back".
 func AreBack(names []string) string {
 	if len(names) == 1 {
 		return names[0] + " is back"
@@ -237,8 +250,8 @@ func AreBack(names []string) string {
 	return joinNames(names) + " are back"
 }
 
-// deadNodes names the processes that do not answer and were not stopped in good order, and
-// returns when the last of them did.
+// deadNodes returns the names of the stores that do not respond and of the other processes that
+// disappeared without a clean stop. It also returns the latest time at which one of them responded.
 func (s *State) deadNodes() (names []string, last time.Time) {
 	seen := map[string]bool{}
 	add := func(name string, at time.Time) {
@@ -264,8 +277,9 @@ func (s *State) deadNodes() (names []string, last time.Time) {
 	return names, last
 }
 
-// voters counts the stores that vote, and those of them that answer.
-func (s *State) voters() (alive, all int) {
+// countVoters returns the number of voters that respond and the number of all voters. A dead store
+// is assumed to be a voter.
+func (s *State) countVoters() (alive, all int) {
 	for i := range s.Stores {
 		st := &s.Stores[i]
 		if st.Alive && st.Voter {
@@ -291,13 +305,14 @@ func (s *State) RespondingVoters() (count int) {
 	return count
 }
 
-// safety says how many more stores may fail, followed by a semicolon.
-func (s *State) safety() string {
+// faultTolerance says how many more stores may fail. The text ends with a semicolon and a space,
+// unless it is empty.
+func (s *State) faultTolerance() string {
 	switch spare := s.RespondingVoters() - s.Quorum; {
 	case s.Quorum == 0 || len(s.Stores) == 0 || spare < 0:
 		return ""
 	case spare == 0:
-		return "one more lost store stops writing; "
+		return "writes stop if one more store fails; "
 	case spare == 1:
 		return "one more store may fail; "
 	default:
@@ -314,8 +329,8 @@ func (s *State) summary() string {
 	if n := len(s.Stores); n > 0 {
 		parts = append(parts, plural(n, "store"))
 	}
-	if up, _ := s.backends(); up > 0 {
-		parts = append(parts, plural(up, "server"))
+	if up, _ := s.countBackends(); up > 0 {
+		parts = append(parts, plural(up, "backend"))
 	}
 	if len(parts) == 0 {
 		return plural(len(s.Nodes), "node")
@@ -342,9 +357,9 @@ func joinNames(names []string) string {
 	return strings.Join(names, "")
 }
 
-// backends counts each backend once and returns the names of those that are down. A
-// backend is up if it is up at any live proxy.
-func (s *State) backends() (up int, down []string) {
+// countBackends returns the number of backends that are up and the names of the backends that are
+// down. A backend counts as up unless every live proxy reports it as down.
+func (s *State) countBackends() (up int, down []string) {
 	state := map[string]bool{}
 	var names []string
 	for i := range s.Proxies {
@@ -369,14 +384,16 @@ func (s *State) backends() (up int, down []string) {
 	return up, down
 }
 
-// checkTexts are the results of checks in words.
+// checkTexts describes the result codes of health checks. CHECKS in the page's map.js has the same texts.
 var checkTexts = map[string]string{
-	"L4TOUT": "does not answer", "L6TOUT": "does not answer", "L6RSP": "answers without TLS", "L7TOUT": "answers too slowly", "L7RSP": "answers no HTTP",
-	"L7OK": "answers", "L7STS": "answers", "L4OK": "accepts connections", "L6OK": "accepts connections",
+	"L4TOUT": "connect timeout", "L6TOUT": "TLS timeout", "L7TOUT": "response timeout",
+	"L6RSP": "invalid TLS response", "L7RSP": "invalid response",
+	"L4OK": "accepts connections", "L6OK": "accepts connections",
+	"L7OK": "responds", "L7STS": "responds",
 }
 
-// CheckText says in words what a check found, such as "refuses connections" for "L4CON
-// connection refused", and "answers 500" for "L7STS 500".
+// CheckText describes the result of a health check in words. For example, "L4CON connection
+// refused" becomes "refuses connections", and "L7STS 500" becomes "responds 500".
 func CheckText(check string) string {
 	code, rest, _ := strings.Cut(strings.Replace(check, "/", " ", 1), " ")
 	text, known := checkTexts[code]
@@ -387,7 +404,7 @@ func CheckText(check string) string {
 		return "cannot be reached: " + rest
 	case !known:
 		return check
-	case strings.HasPrefix(code, "L7") && rest != "" && (code == "L7OK" || code == "L7STS"):
+	case rest != "" && (code == "L7OK" || code == "L7STS"):
 		return text + " " + rest
 	}
 	return text

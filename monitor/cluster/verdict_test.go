@@ -11,8 +11,8 @@ import (
 var nan = float32(math.NaN())
 
 func TestVerdict(t *testing.T) {
-	seconds := func(requests, errors float32) Answers {
-		return Answers{From: t0, Requests: slices.Repeat([]float32{requests}, 60), Errors: slices.Repeat([]float32{errors}, 60)}
+	seconds := func(requests, errors float32) Responses {
+		return Responses{From: t0, Requests: slices.Repeat([]float32{requests}, 60), Errors: slices.Repeat([]float32{errors}, 60)}
 	}
 	down := func(s *State) {
 		for i := range s.Proxies[0].Backends {
@@ -26,53 +26,53 @@ func TestVerdict(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
 		change   func(*State)
-		answers  Answers
+		answers  Responses
 		word     Word
 		headline string
 		why      string
 	}{
-		{"nothing", func(*State) {}, Answers{}, OK, "All is well", "leader s1, term 3, 3 stores, 2 servers"},
-		{"traffic", func(*State) {}, seconds(500, 0), OK, "All is well", ""},
-		{"no state", func(s *State) { *s = State{} }, Answers{}, Unknown, "No data yet", ""},
-		{"no leader", func(s *State) { s.Leader = "" }, Answers{}, Down, "Nothing can be written", "no leader: 3 of 3 stores answer"},
-		{"no leader, and visitors feel it", func(s *State) { s.Leader = "" }, seconds(5, 5), Down, "Visitors get errors", "no leader"},
-		{"a disk is full", refuses, Answers{}, Down, "Writes are refused", "the disk of node s1 has 9 MiB free; make room there"},
-		{"a disk is full, and visitors feel it", refuses, seconds(5, 5), Down, "Visitors get errors", "the disk of node s1"},
-		{"a store is lost", func(s *State) { s.Quorum, s.Stores[0].Alive = 2, false }, Answers{}, Degraded, "s1 is down, visits go on", "one more lost store stops writing; start pingd there"},
+		{"nothing", func(*State) {}, Responses{}, OK, "Healthy", "leader s1, term 3, 3 stores, 2 backends"},
+		{"traffic", func(*State) {}, seconds(500, 0), OK, "Healthy", ""},
+		{"no state", func(s *State) { *s = State{} }, Responses{}, Unknown, "No data yet", ""},
+		{"no leader", func(s *State) { s.Leader = "" }, Responses{}, Down, "Writes are unavailable", "no leader: 3 of 3 stores are responding"},
+		{"no leader, and visitors feel it", func(s *State) { s.Leader = "" }, seconds(5, 5), Down, "Requests are failing", "no leader"},
+		{"a disk is full", refuses, Responses{}, Down, "Writes are refused", "the disk of node s1 has 9 MiB free; make room there"},
+		{"a disk is full, and visitors feel it", refuses, seconds(5, 5), Down, "Requests are failing", "the disk of node s1"},
+		{"a store is lost", func(s *State) { s.Quorum, s.Stores[0].Alive = 2, false }, Responses{}, Degraded, "s1 is down, visits go on", "writes stop if one more store fails; start pingd there"},
 		{"one of five stores is lost", func(s *State) {
 			s.Quorum = 3
 			s.Stores = append(s.Stores, Store{Name: "s4", Alive: true, Voter: true}, Store{Name: "s5"})
-		}, Answers{}, Degraded, "s5 is down, visits go on", "one more store may fail"},
-		{"a node is lost", func(s *State) { s.Nodes[1].Alive = false }, Answers{}, Degraded, "h2 is down, visits go on", "start pingd there"},
-		{"a node without proxies is lost", func(s *State) { s.Nodes[1].Alive, s.Proxies = false, nil }, Answers{}, Degraded, "h2 is down, writing goes on", ""},
-		{"one node", func(s *State) { s.Nodes, s.Stores, s.Proxies, s.Leader = s.Nodes[:1], nil, nil, "" }, Answers{}, OK, "All is well", "1 node"},
-		{"the only proxy is lost", func(s *State) { s.Proxies[0].Alive = false }, Answers{}, Down, "Visitors get no answer", "no proxy answers: p1"},
+		}, Responses{}, Degraded, "s5 is down, visits go on", "one more store may fail"},
+		{"a node is lost", func(s *State) { s.Nodes[1].Alive = false }, Responses{}, Degraded, "h2 is down, visits go on", "start pingd there"},
+		{"a node without proxies is lost", func(s *State) { s.Nodes[1].Alive, s.Proxies = false, nil }, Responses{}, Degraded, "h2 is down, writes continue", ""},
+		{"one node", func(s *State) { s.Nodes, s.Stores, s.Proxies, s.Leader = s.Nodes[:1], nil, nil, "" }, Responses{}, OK, "Healthy", "1 node"},
+		{"the only proxy is lost", func(s *State) { s.Proxies[0].Alive = false }, Responses{}, Down, "The service is unreachable", "no proxy is responding: p1"},
 		{"the only proxy was lost an hour ago", func(s *State) {
 			s.Proxies, s.Nodes[2].Roles, s.Nodes[2].Alive = nil, []string{"proxy"}, false
-		}, Answers{}, Down, "Visitors get no answer", "no proxy answers: h3"},
+		}, Responses{}, Down, "The service is unreachable", "no proxy is responding: h3"},
 		{"one of two proxies is lost", func(s *State) {
 			s.Nodes[2].Roles, s.Nodes[2].Alive = []string{"proxy"}, false
-		}, Answers{}, Degraded, "h3 is down, visits go on", ""},
+		}, Responses{}, Degraded, "h3 is down, visits go on", ""},
 		{"many nodes are lost", func(s *State) {
 			for i := range 7 {
 				s.Nodes = append(s.Nodes, Node{Name: string(rune('t' + i))})
 			}
-		}, Answers{}, Degraded, "t, u, v, w and 3 more are down, visits go on", ""},
-		{"a server is lost", func(s *State) { s.Proxies[0].Backends[0].State = "DOWN" }, Answers{}, Degraded, "c1 is down, visits go on", "1 of 2 servers serve"},
-		{"all servers are lost", down, Answers{}, Down, "Visitors get errors", "no server is up: c1 and c2 (refuses connections)"},
-		{"no servers", func(s *State) { s.Proxies[0].Backends = nil }, Answers{}, Down, "Visitors get errors", "visitors get 503"},
+		}, Responses{}, Degraded, "t, u, v, w and 3 more are down, visits go on", ""},
+		{"a server is lost", func(s *State) { s.Proxies[0].Backends[0].State = "DOWN" }, Responses{}, Degraded, "c1 is down, visits go on", "1 of 2 backends are up"},
+		{"all servers are lost", down, Responses{}, Down, "Requests are failing", "no backend is up: c1 and c2 (refuses connections)"},
+		{"no servers", func(s *State) { s.Proxies[0].Backends = nil }, Responses{}, Down, "Requests are failing", "respond with 503"},
 		{"no servers yet", func(s *State) {
 			s.Proxies[0].Backends = nil
 			s.Nodes[2].Roles, s.Nodes[2].Started = []string{"proxy"}, s.Time.Add(-time.Second)
-		}, Answers{}, Unknown, "Starting", ""},
+		}, Responses{}, Unknown, "Starting", ""},
 		{"no servers for long", func(s *State) {
 			s.Proxies[0].Backends = nil
 			s.Nodes[2].Roles, s.Nodes[2].Started = []string{"proxy"}, s.Time.Add(-time.Minute)
-		}, Answers{}, Down, "Visitors get errors", "visitors get 503"},
-		{"4 % of the answers are errors", func(*State) {}, seconds(50, 2), Degraded, "Some visitors get errors", "120 of the last 3000 answers were errors (4.0 %)"},
-		{"most answers are errors", func(*State) {}, seconds(50, 30), Down, "Most visitors get errors", "60 %"},
-		{"every answer is an error", func(*State) {}, Answers{From: t0, Requests: seconds(5, 0).Requests, Errors: seconds(5, 5).Errors, Worst: "c1", Share: 1}, Down, "Visitors get errors", "(100 %), all from c1"},
-		{"a server is lost, and some visitors feel it", func(s *State) { s.Proxies[0].Backends[0].State = "DOWN" }, seconds(50, 2), Degraded, "Some visitors get errors", ""},
+		}, Responses{}, Down, "Requests are failing", "respond with 503"},
+		{"4 % of the answers are errors", func(*State) {}, seconds(50, 2), Degraded, "Some requests are failing", "120 of the last 3000 responses were errors (4.0 %)"},
+		{"most answers are errors", func(*State) {}, seconds(50, 30), Down, "Most requests are failing", "60 %"},
+		{"every answer is an error", func(*State) {}, Responses{From: t0, Requests: seconds(5, 0).Requests, Errors: seconds(5, 5).Errors, Worst: "c1", Share: 1}, Down, "Requests are failing", "(100 %), all from c1"},
+		{"a server is lost, and some visitors feel it", func(s *State) { s.Proxies[0].Backends[0].State = "DOWN" }, seconds(50, 2), Degraded, "Some requests are failing", ""},
 	} {
 		s := healthy(0)
 		tc.change(&s)
@@ -82,7 +82,7 @@ func TestVerdict(t *testing.T) {
 	}
 	s := healthy(0)
 	down(&s)
-	if v := VerdictOf(s, Answers{}); !v.Since.Equal(t0.Add(time.Minute)) {
+	if v := VerdictOf(s, Responses{}); !v.Since.Equal(t0.Add(time.Minute)) {
 		t.Errorf("no server since %v, want the time when the last went down", v.Since)
 	}
 }
@@ -94,17 +94,17 @@ func TestAnswers(t *testing.T) {
 		"":                                      "",
 		"oooooooooooooooooooooooooooooo":        "",
 		"oooooooooooooooosooooooooooooo":        "", // one bad link at night
-		"oooooooooooooooooooooooooooox?":        "Visitors get errors",
-		"ooooooooooooooooooooooxxxxxxxx":        "Visitors get errors",
-		"....s.....s....s......s...s...s":       "Visitors get errors", // a quiet site, all fail
-		"oooooooooooosoooooosooooooosoo":        "Some visitors get errors",
-		"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxo":        "",                    // over: as many would have failed
-		"xxxxxxxxxxoooooooooooooooosooo":        "",                    // over, with one bad link since
-		"xxxxxxxxxxxxxxxxxxxxxxxxxxx...":        "Visitors get errors", // nobody knows
-		"osososososososososososooo":             "Some visitors get errors",
+		"oooooooooooooooooooooooooooox?":        "Requests are failing",
+		"ooooooooooooooooooooooxxxxxxxx":        "Requests are failing",
+		"....s.....s....s......s...s...s":       "Requests are failing", // a quiet site, all fail
+		"oooooooooooosoooooosooooooosoo":        "Some requests are failing",
+		"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxo":        "",                     // over: as many would have failed
+		"xxxxxxxxxxoooooooooooooooosooo":        "",                     // over, with one bad link since
+		"xxxxxxxxxxxxxxxxxxxxxxxxxxx...":        "Requests are failing", // nobody knows
+		"osososososososososososooo":             "Some requests are failing",
 		"ososososososososososososooooooooooooo": "",
 	} {
-		a := Answers{From: t0}
+		a := Responses{From: t0}
 		for _, c := range seconds {
 			n := map[rune][2]float32{'.': {}, 'o': {10, 0}, 'x': {10, 10}, 's': {1, 1}, '?': {nan, nan}}[c]
 			a.Requests, a.Errors = append(a.Requests, n[0]), append(a.Errors, n[1])
@@ -118,7 +118,7 @@ func TestAnswers(t *testing.T) {
 func TestCheckText(t *testing.T) {
 	for check, want := range map[string]string{
 		"L4CON connection refused": "refuses connections", "L4CON": "refuses connections", "L4CON name not found": "cannot be reached: name not found",
-		"L7STS 500": "answers 500", "L7OK/200": "answers 200", "L4TOUT": "does not answer", "": "", "new in a later version": "new in a later version",
+		"L7STS 500": "responds 500", "L7OK/200": "responds 200", "L4TOUT": "connect timeout", "": "", "new in a later version": "new in a later version",
 	} {
 		if got := CheckText(check); got != want {
 			t.Errorf("%q: %q, want %q", check, got, want)

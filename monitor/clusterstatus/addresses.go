@@ -8,10 +8,10 @@ import (
 	"pingd/proxy/vip"
 )
 
-// addresses adds what one process knows of the virtual addresses. Who sees a lease being renewed is
-// right: a process that is cut off from the store knows only that of earlier. Otherwise the newest
-// change counts.
-func addresses(list []cluster.Address, known *vip.Statuses) []cluster.Address {
+// mergeAddresses adds one process's view of the virtual addresses to list. A view in which the
+// lease is being renewed wins, because a process that is cut off from the store has only stale
+// information. Otherwise the view with the newest change wins.
+func mergeAddresses(list []cluster.Address, known *vip.Statuses) []cluster.Address {
 	for i := range known.Addresses {
 		s := &known.Addresses[i]
 		a := cluster.Address{Name: s.Address, Since: s.Lease.Since, Why: s.Lease.Why}
@@ -23,7 +23,7 @@ func addresses(list []cluster.Address, known *vip.Statuses) []cluster.Address {
 		case s.Lease.Rival != "":
 			a.Why = "another machine uses it, with the hardware address " + s.Lease.Rival
 		case s.Lease.Holder != "":
-			a.Why = s.Lease.Holder + " does not renew its lease"
+			a.Why = s.Lease.Holder + " is not renewing its lease"
 		}
 		at := slices.IndexFunc(list, func(o cluster.Address) bool { return o.Name == a.Name })
 		if at < 0 {

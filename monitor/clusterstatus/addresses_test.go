@@ -17,11 +17,11 @@ func TestPendingMoveHasNoHolder(t *testing.T) {
 		}
 		return &vip.Statuses{Addresses: []vip.Status{{Address: "10.0.0.100", Alive: true, Lease: lease, ReleaseError: releaseError}}}
 	}
-	list := addresses(addresses(nil, view(true, "")), view(true, "so did h1"))
+	list := mergeAddresses(mergeAddresses(nil, view(true, "")), view(true, "so did h1"))
 	if want := (cluster.Address{Name: "10.0.0.100", MovingTo: "h2", MoveError: "it failed", ReleaseError: "so did h1"}); list[0] != want {
 		t.Errorf("%+v, want %+v", list[0], want)
 	}
-	list = addresses(addresses(list, view(false, "")), view(true, ""))
+	list = mergeAddresses(mergeAddresses(list, view(false, "")), view(true, ""))
 	if want := (cluster.Address{Name: "10.0.0.100", Holder: "h2", ReleaseError: "so did h1"}); list[0] != want {
 		t.Errorf("%+v, want %+v", list[0], want)
 	}
@@ -43,12 +43,12 @@ func TestAddressesOfCluster(t *testing.T) {
 		{"one is cut off", []*vip.Statuses{known("h1", 9, false, ""), known("h2", 5, true, "")}, "h2", "it moved"},
 		{"one has just lost it", []*vip.Statuses{known("h2", 9, true, ""), known("h1", 5, true, "")}, "h2", "it moved"},
 		{"nobody", []*vip.Statuses{known("h1", 5, false, ""), known("", 7, false, "")}, "", "it moved"},
-		{"its holder has gone", []*vip.Statuses{known("h1", 5, false, "")}, "", "h1 does not renew its lease"},
+		{"its holder has gone", []*vip.Statuses{known("h1", 5, false, "")}, "", "h1 is not renewing its lease"},
 		{"a foreign machine has it", []*vip.Statuses{known("h1", 5, false, "02:00:00:00:00:01")}, "", "another machine uses it, with the hardware address 02:00:00:00:00:01"},
 	} {
 		var list []cluster.Address
 		for _, k := range c.all {
-			list = addresses(list, k)
+			list = mergeAddresses(list, k)
 		}
 		if len(list) != 1 || list[0].Holder != c.holder || list[0].Why != c.why {
 			t.Errorf("%s: %+v", c.name, list)

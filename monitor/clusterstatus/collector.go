@@ -26,25 +26,27 @@ import (
 	"pingd/proxy/vip"
 )
 
-// Prefix begins the keys under which processes announce themselves.
+// Prefix is the prefix of the keys under which processes announce themselves.
 const Prefix = "/pingd/nodes/"
 
-// Silences begins the keys of alert silences, which all monitors share. They expire.
+// Silences is the prefix of the keys that hold the silences of all monitors. The keys expire.
 const Silences = "/pingd/silences/"
 
-// Notes begins the keys of what users noted on the timeline. They expire.
+// Notes is the prefix of the keys that hold users' notes for the timeline. The keys expire.
 const Notes = "/pingd/notes/"
 
 const (
-	// askTimeout is the time limit for one process, so that one that hangs does not delay the
-	// state of the others.
-	askTimeout = 600 * time.Millisecond
-	atOnce     = 128      // requests at the same time, so that many dead processes do not delay the others
-	limit      = 64 << 20 // bytes of one answer: some 200,000 servers of a proxy
+	// requestTimeout limits the request to one process, so that a process that hangs does not delay
+	// the state of the others.
+	requestTimeout = 600 * time.Millisecond
+	// maxConcurrentRequests is high, so that many dead processes do not delay the live ones.
+	maxConcurrentRequests = 128
+	// maxResponseSize, in bytes, is enough for a proxy with about 200,000 backends.
+	maxResponseSize = 64 << 20
 )
 
-// answers has the latest status of each process, by its announced address.
-type answers map[string]*ProcessStatus
+// statusesByAddress holds the latest status of each process, by its admin address.
+type statusesByAddress map[string]*ProcessStatus
 
 // Announcement is the value of the key Prefix + Name.
 type Announcement struct {
@@ -53,8 +55,8 @@ type Announcement struct {
 	Admin     string            `json:"admin"` // host:port of the admin listener, as others reach it; empty if off
 	Addrs     map[string]string `json:"addrs"` // listener -> host:port, as others reach it
 	Container string            `json:"container,omitempty"`
-	// ServerOptions tells of a proxy that it finds the options of servers in keys of their own.
-	// Without it, the keys of servers need to hold them.
+	// ServerOptions is set by a proxy that reads the options of backends from separate keys. For
+	// older proxies, the options must be in the backend's own key.
 	ServerOptions bool `json:"server_options,omitempty"`
 }
 
@@ -70,19 +72,20 @@ type Collector struct {
 	log     *slog.Logger
 	scheme  string // of the admin listeners: either all use TLS or none
 	http    http.Client
-	// transport is the transport of http, below the login.
+	// transport is the transport underneath http, without the login.
 	transport *http.Transport
-	nodes     atomic.Pointer[[]Announcement] // the latest list; nil until the store has answered
-	listed    chan struct{}                  // closed when there is a first list
-	last      atomic.Pointer[answers]        // what changes little is not read again
+	nodes     atomic.Pointer[[]Announcement]    // the latest list; nil until the store has responded
+	listed    chan struct{}                     // closed when the first list arrives
+	previous  atomic.Pointer[statusesByAddress] // the last poll, to avoid decoding unchanged backends
 
-	recent   recentProcesses
-	silent   *silentProcesses
-	troubles troubles
+	recent        recentProcesses
+	silent        *silentProcesses
+	troublesCache cachedTroubles
 }
 
-// New returns a collector for the cluster of store. secrets are passwords of operators, none if
-// there is none. dialTLS opens TLS connections to admin listeners; nil: they do not use TLS.
+// New returns a collector for the cluster that store belongs to. It logs in to the admin listeners
+// with secrets, which may be empty. If the listeners use TLS, dialTLS must open the connections;
+// otherwise it is nil.
 func New(store Watcher, secrets []string, dialTLS func(ctx context.Context, network, addr string) (net.Conn, error), log *slog.Logger) *Collector {
 	transport := &http.Transport{MaxIdleConnsPerHost: 2, DialTLSContext: dialTLS}
 	c := &Collector{
@@ -121,7 +124,7 @@ func (c *Collector) Follow(ctx context.Context) error {
 }
 
 // ErrNoList is returned until the store has sent the list of processes.
-var ErrNoList = errors.New("the store has not answered yet")
+var ErrNoList = errors.New("the store has not responded yet")
 
 // Nodes returns the announced processes, sorted by name.
 func (c *Collector) Nodes() ([]Announcement, error) {
@@ -138,7 +141,7 @@ type ProcessStatus struct {
 	Version string    `json:"version"`
 	Started time.Time `json:"started"`
 	Now     time.Time `json:"now"`
-	Age     float64   `json:"age_seconds"` // of the roles' values
+	Age     float64   `json:"age_seconds"` // the age of the values in Roles
 	Roles   struct {
 		Store   *kv.Status      `json:"store"`
 		Proxy   *proxy.Status   `json:"proxy"`
@@ -147,16 +150,19 @@ type ProcessStatus struct {
 		VIP     *vip.Statuses   `json:"vip"`
 	} `json:"roles"`
 
-	skew     float64           // milliseconds by which its clock is ahead of this process's
-	packed   []byte            // the servers of its proxy as they came
-	backends []cluster.Backend // the same
+	skew     float64           // milliseconds by which the process's clock is ahead of ours
+	packed   []byte            // the proxy's backends in their packed wire format
+	backends []cluster.Backend // packed, after decoding
 }
 
-// State returns the state of the cluster. Announced processes that do not answer are in it, with the
-// error, and so are processes that still answer after their announcement has gone. It fails only without a list of processes, for which it waits a moment: a store that has
-// just started needs a leader first.
+// State returns the state of the cluster. The state includes announced processes that do not
+// respond, together with the error, and processes that still respond although their announcement
+// has disappeared.
+//
+// State fails only if there is no list of processes. It waits briefly for that list, because a
+// store that has just started must elect a leader first.
 func (c *Collector) State(ctx context.Context) (cluster.State, error) {
-	wait := time.NewTimer(askTimeout)
+	wait := time.NewTimer(requestTimeout)
 	defer wait.Stop()
 	select {
 	case <-c.listed:
@@ -171,8 +177,8 @@ func (c *Collector) State(ctx context.Context) (cluster.State, error) {
 	statuses := make([]*ProcessStatus, len(nodes))
 	errs := make([]error, len(nodes))
 	c.silent.keepOnly(nodes)
-	each(len(nodes), func(i int) {
-		statuses[i], errs[i] = c.silent.ask(ctx, nodes[i].Admin, c.ask)
+	forEachConcurrently(len(nodes), func(i int) {
+		statuses[i], errs[i] = c.silent.fetch(ctx, nodes[i].Admin, c.fetchStatus)
 		if st := statuses[i]; st != nil && st.Name != "" && st.Name != nodes[i].Name {
 			statuses[i], errs[i] = nil, fmt.Errorf("%s responds at its address %s: check --advertise of %s", st.Name, nodes[i].Admin, nodes[i].Name)
 		}
@@ -180,23 +186,26 @@ func (c *Collector) State(ctx context.Context) (cluster.State, error) {
 	now := time.Now()
 	for i := len(nodes) - 1; i >= 0; i-- {
 		if !c.recent.record(now, nodes[i], i < len(announced), statuses[i]) {
-			nodes, statuses, errs = slices.Delete(nodes, i, i+1), slices.Delete(statuses, i, i+1), slices.Delete(errs, i, i+1)
+			nodes = slices.Delete(nodes, i, i+1)
+			statuses = slices.Delete(statuses, i, i+1)
+			errs = slices.Delete(errs, i, i+1)
 		}
 	}
-	last := make(answers, len(nodes))
+	last := make(statusesByAddress, len(nodes))
 	for i, a := range statuses {
 		if a != nil {
 			last[nodes[i].Admin] = a
 		}
 	}
-	c.last.Store(&last)
+	c.previous.Store(&last)
 	return merge(now, nodes, statuses, errs), nil
 }
 
-// each calls fn for 0 to n-1, up to atOnce at the same time, and waits for all.
-func each(n int, fn func(i int)) {
+// forEachConcurrently calls fn for 0 to n-1, with up to maxConcurrentRequests calls at a time, and
+// waits for all calls to return.
+func forEachConcurrently(n int, fn func(i int)) {
 	var wg sync.WaitGroup
-	slots := make(chan struct{}, atOnce)
+	slots := make(chan struct{}, maxConcurrentRequests)
 	for i := range n {
 		slots <- struct{}{}
 		wg.Go(func() {
@@ -207,14 +216,15 @@ func each(n int, fn func(i int)) {
 	wg.Wait()
 }
 
-func (c *Collector) ask(ctx context.Context, admin string) (*ProcessStatus, error) {
+// fetchStatus requests the status of one process and estimates its clock skew.
+func (c *Collector) fetchStatus(ctx context.Context, admin string) (*ProcessStatus, error) {
 	st := new(ProcessStatus)
 	asked := time.Now()
 	err := c.get(ctx, admin, "/status?brief=1", func(r io.Reader) error {
-		if err := json.NewDecoder(io.LimitReader(r, limit)).Decode(st); err != nil {
+		if err := json.NewDecoder(io.LimitReader(r, maxResponseSize)).Decode(st); err != nil {
 			return fmt.Errorf("read status of %s: %w", admin, err)
 		}
-		if err := st.unpack(c.lastOf(admin)); err != nil {
+		if err := st.unpackBackends(c.previousStatus(admin)); err != nil {
 			return fmt.Errorf("read status of %s: %w", admin, err)
 		}
 		return nil
@@ -223,8 +233,8 @@ func (c *Collector) ask(ctx context.Context, admin string) (*ProcessStatus, erro
 		return nil, err
 	}
 	if !st.Now.IsZero() {
-		// The other clock was read at some time during the request: a difference within
-		// that time is not skew.
+		// The other clock was read at an unknown moment during the request, so a difference smaller
+		// than half the round trip does not prove any skew.
 		took := time.Since(asked)
 		ahead := st.Now.Sub(asked.Add(took / 2))
 		if ahead.Abs() > took/2 {
@@ -234,21 +244,24 @@ func (c *Collector) ask(ctx context.Context, admin string) (*ProcessStatus, erro
 	return st, nil
 }
 
-func (c *Collector) lastOf(admin string) *ProcessStatus {
-	if last := c.last.Load(); last != nil {
+func (c *Collector) previousStatus(admin string) *ProcessStatus {
+	if last := c.previous.Load(); last != nil {
 		return (*last)[admin]
 	}
 	return nil
 }
 
-// unpack reads the servers of a brief status, unless they are those of last.
-func (st *ProcessStatus) unpack(last *ProcessStatus) error {
+// unpackBackends decodes the packed backends of a brief status. If they are unchanged since the
+// status last, it reuses that result.
+func (st *ProcessStatus) unpackBackends(last *ProcessStatus) error {
 	p := st.Roles.Proxy
 	if p == nil || p.Packed == nil {
 		return nil
 	}
 	st.packed = p.Packed
-	if last != nil && last.Roles.Proxy != nil && bytes.Equal(last.packed, st.packed) && (len(last.Roles.Proxy.Services) > 1) == (len(p.Services) > 1) {
+	sameBytes := last != nil && last.Roles.Proxy != nil && bytes.Equal(last.packed, st.packed)
+	// The names of the backends depend on whether the proxy has several services.
+	if sameBytes && (len(last.Roles.Proxy.Services) > 1) == (len(p.Services) > 1) {
 		st.backends, p.Packed = last.backends, nil
 		return nil
 	}
@@ -259,7 +272,7 @@ func (st *ProcessStatus) unpack(last *ProcessStatus) error {
 	return nil
 }
 
-// statusError is an answer other than 200.
+// statusError is a response with a status other than 200.
 type statusError struct {
 	admin string
 	code  int
@@ -279,14 +292,14 @@ func (c *Collector) get(ctx context.Context, admin, path string, read func(io.Re
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return err // it names the method and the address
+		return err // the error already names the method and the address
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		return &statusError{admin, resp.StatusCode, resp.Status}
 	}
 	err = read(resp.Body)
-	_, _ = io.CopyN(io.Discard, resp.Body, 1<<10) // only a connection that was read to the end is used again
+	_, _ = io.CopyN(io.Discard, resp.Body, 1<<10) // a connection is reused only if its body was read to the end
 	return err
 }
 
@@ -308,13 +321,13 @@ func (c *Collector) Peer(node string) (api.Peer, bool) {
 	return api.Peer{}, false
 }
 
-// Self is a Watcher for a process without a store: its list has only this process. Set a before
-// Watch is called.
-func Self(a *atomic.Pointer[Announcement]) Watcher { return self{a} }
+// Self returns a Watcher for a process that has no store. Its list contains only this process. The
+// announcement must be stored in a before Watch is called.
+func Self(a *atomic.Pointer[Announcement]) Watcher { return selfWatcher{a} }
 
-type self struct{ announcement *atomic.Pointer[Announcement] }
+type selfWatcher struct{ announcement *atomic.Pointer[Announcement] }
 
-func (s self) Watch(ctx context.Context, _ string, fn func(values map[string]string)) error {
+func (s selfWatcher) Watch(ctx context.Context, _ string, fn func(values map[string]string)) error {
 	if a := s.announcement.Load(); a != nil {
 		text, err := json.Marshal(a)
 		if err != nil {

@@ -122,8 +122,8 @@ func account(now time.Time) *ProcessStatus {
 
 func TestState(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := newCollector(t, "hush", // takes askTimeout
-			process(t, "s1", account(time.Now().Add(time.Hour+askTimeout)), "", "hush"),
+		s := newCollector(t, "hush", // takes requestTimeout
+			process(t, "s1", account(time.Now().Add(time.Hour+requestTimeout)), "", "hush"),
 			process(t, "s2", nil, "", "hush"),
 			Announcement{Name: "s3"},
 			Announcement{Name: "s4", Admin: "127.0.0.1:1"},
@@ -169,8 +169,8 @@ func TestProcessesThatHang(t *testing.T) {
 		if err != nil || c.Nodes[0].Alive || len(c.Nodes) != 101 || c.Leader != "s1" {
 			t.Fatalf("leader %q, nodes %+v, %v", c.Leader, c.Nodes, err)
 		}
-		if took := time.Since(began); took != askTimeout {
-			t.Errorf("the state took %v, want %v", took, askTimeout)
+		if took := time.Since(began); took != requestTimeout {
+			t.Errorf("the state took %v, want %v", took, requestTimeout)
 		}
 	})
 }

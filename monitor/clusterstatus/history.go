@@ -16,8 +16,8 @@ import (
 // maxHistory is the maximum size of the history of one process, in bytes.
 const maxHistory = 64 << 20
 
-// History returns the state of the cluster for each second from..to that any process has
-// recorded, oldest first. Use it for a few minutes at a time.
+// History returns the state of the cluster for each second in the given period that any process has
+// recorded, oldest first. Request only a few minutes at a time.
 func (c *Collector) History(ctx context.Context, from, to time.Time) ([]cluster.State, error) {
 	nodes, err := c.Nodes()
 	if err != nil {
@@ -25,8 +25,8 @@ func (c *Collector) History(ctx context.Context, from, to time.Time) ([]cluster.
 	}
 	recorded := make([]map[int64]*ProcessStatus, len(nodes))
 	path := fmt.Sprintf("/status/past?from=%d&to=%d", from.Unix(), to.Unix())
-	each(len(nodes), func(i int) {
-		// A process that does not answer, or whose version has no history, is left out.
+	forEachConcurrently(len(nodes), func(i int) {
+		// Skip processes that do not respond, and older versions that keep no history.
 		if c.silent.lastTimeout(nodes[i].Admin) != nil {
 			return
 		}
@@ -54,7 +54,7 @@ func (c *Collector) History(ctx context.Context, from, to time.Time) ([]cluster.
 func readHistory(r io.Reader) (map[int64]*ProcessStatus, error) {
 	out := map[int64]*ProcessStatus{}
 	lines := bufio.NewScanner(io.LimitReader(r, maxHistory))
-	lines.Buffer(nil, limit)
+	lines.Buffer(nil, maxResponseSize)
 	for lines.Scan() {
 		number, status, _ := bytes.Cut(lines.Bytes(), []byte{' '})
 		t, err := strconv.ParseInt(string(number), 10, 64)

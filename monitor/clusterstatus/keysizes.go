@@ -17,44 +17,49 @@ import (
 )
 
 const (
-	largestKept = 20              // keys of each type
-	maxTypes    = 32              // Redis has six; modules of a foreign store may add some
-	searchTime  = 5 * time.Minute // of a search at most: the keys so far are a sample of all
-	unaskedTime = 15 * time.Second
-	freshTime   = time.Minute // for which a search that ended is not repeated
+	largestKept = 20 // keys of each type
+	maxTypes    = 32 // Redis has six; modules of a foreign store may add some
+	// maxSearchTime limits a search. The keys seen by then serve as a sample.
+	maxSearchTime = 5 * time.Minute
+	// idleTimeout stops a search if Get has not been called for this long.
+	idleTimeout = 15 * time.Second
+	// resultLifetime is how long the result of a search is used before a new search starts.
+	resultLifetime = time.Minute
 )
 
-// KeyStore is what KeySizes asks; kv/client's Client implements it.
+// KeyStore is the store that KeySizes searches. The Client of kv/client implements it.
 type KeyStore interface {
 	Sizes(ctx context.Context) ([]int64, error)
 	KeySizes(ctx context.Context, visit func([]client.KeySize) bool) error
 }
 
-// KeySizes finds the largest keys of the store while they are asked for. Create it with NewKeySizes.
-// It is safe for concurrent use.
+// KeySizes searches for the largest keys in the store, but only while somebody keeps calling Get.
+// Create it with NewKeySizes. It is safe for concurrent use.
 type KeySizes struct {
-	store  KeyStore
-	wanted chan struct{}
+	store          KeyStore
+	searchRequests chan struct{}
 
-	mu    sync.Mutex
-	asked time.Time
-	ended time.Time // when the last search ended; zero: never, or one is under way
-	found api.KeySizes
+	mu          sync.Mutex
+	lastGet     time.Time
+	searchEnded time.Time // zero before the first search and during a search
+	found       api.KeySizes
 }
 
-// NewKeySizes returns a KeySizes, which finds something while Run runs.
+// NewKeySizes returns a KeySizes. Searches happen only while Run is running.
 func NewKeySizes(store KeyStore) *KeySizes {
-	return &KeySizes{store: store, wanted: make(chan struct{}, 1)}
+	return &KeySizes{store: store, searchRequests: make(chan struct{}, 1)}
 }
 
-// Get returns what is known so far, and keeps a search going.
+// Get returns the results so far. It starts a search if necessary, and keeps a running search
+// alive.
 func (k *KeySizes) Get(context.Context) (api.KeySizes, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.asked = time.Now()
-	if k.found.Since.IsZero() || !k.ended.IsZero() && time.Since(k.ended) > freshTime {
+	k.lastGet = time.Now()
+	expired := !k.searchEnded.IsZero() && time.Since(k.searchEnded) > resultLifetime
+	if k.found.Since.IsZero() || expired {
 		select {
-		case k.wanted <- struct{}{}:
+		case k.searchRequests <- struct{}{}:
 		default:
 		}
 	}
@@ -67,24 +72,25 @@ func (k *KeySizes) Get(context.Context) (api.KeySizes, error) {
 	return out, nil
 }
 
-// Run searches when Get asks for it, until ctx ends.
+// Run performs the searches that Get requests, until ctx is canceled.
 func (k *KeySizes) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-k.wanted:
+		case <-k.searchRequests:
 			k.search(ctx)
 		}
 	}
 }
 
-// search looks at the keys until all are seen, no more are asked for, or the time is over.
+// search scans the keys until it has seen all of them, Get is no longer being called, or
+// maxSearchTime has passed.
 func (k *KeySizes) search(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, searchTime)
+	ctx, cancel := context.WithTimeout(ctx, maxSearchTime)
 	defer cancel()
 	k.mu.Lock()
-	k.found, k.ended = api.KeySizes{Since: time.Now().UTC()}, time.Time{}
+	k.found, k.searchEnded = api.KeySizes{Since: time.Now().UTC()}, time.Time{}
 	k.mu.Unlock()
 	sizes, err := k.store.Sizes(ctx)
 	total := int64(0)
@@ -99,13 +105,13 @@ func (k *KeySizes) search(ctx context.Context) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.ended, k.found.Done = time.Now(), true
+	k.searchEnded, k.found.Done = time.Now(), true
 	if err != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		k.found.Error = err.Error()
 	}
 }
 
-// add takes some keys and reports whether more are asked for.
+// add adds a batch of keys to the results, and reports whether the search should continue.
 func (k *KeySizes) add(keys []client.KeySize) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -131,16 +137,16 @@ func (k *KeySizes) add(keys []client.KeySize) bool {
 	slices.SortFunc(k.found.Types, func(a, b api.KeyType) int {
 		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), strings.Compare(a.Type, b.Type))
 	})
-	return time.Since(k.asked) < unaskedTime
+	return time.Since(k.lastGet) < idleTimeout
 }
 
-const longWord = 200 // bytes of a name or argument that are shown
+const maxQuotedBytes = 200 // how much of a key or argument is shown
 
-// Quoted returns a key or an argument as it can be typed in redis-cli, and its beginning if it is long.
+// Quoted returns a key or an argument as it would be typed in redis-cli. It truncates long values.
 func Quoted(word string) string {
 	rest := ""
-	if end := longWord; len(word) > end {
-		for end > longWord-utf8.UTFMax && !utf8.RuneStart(word[end]) {
+	if end := maxQuotedBytes; len(word) > end {
+		for end > maxQuotedBytes-utf8.UTFMax && !utf8.RuneStart(word[end]) {
 			end--
 		}
 		word, rest = word[:end], "…"

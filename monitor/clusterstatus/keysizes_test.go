@@ -44,7 +44,7 @@ func ended(t *testing.T, k *KeySizes) api.KeySizes {
 	if _, err := k.Get(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(unaskedTime / 2)
+	time.Sleep(idleTimeout / 2)
 	found, err := k.Get(t.Context())
 	if err != nil || !found.Done {
 		t.Fatalf("the search has not ended: %+v, %v", found, err)
@@ -81,7 +81,7 @@ func TestLargestKeys(t *testing.T) {
 			t.Errorf("a broken search: %+v", found)
 		}
 		k = NewKeySizes(sized{})
-		k.asked = time.Now().Add(-time.Minute)
+		k.lastGet = time.Now().Add(-time.Minute)
 		if k.add(nil) {
 			t.Error("it searches on although nobody looks")
 		}

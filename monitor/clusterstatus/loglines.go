@@ -20,42 +20,43 @@ import (
 )
 
 var (
-	errNoProcess = errors.New("no log lines: pingd has not started a process of that name, or is an older version there")
+	errNoProcess = errors.New("no log lines: pingd has not started a process of that name, or that node runs an older version")
 	errNoSecret  = errors.New("that node sends its log to operators only: start all nodes with --secret-file=FILE")
 )
 
-// troublesAge is how old the list of Troubles may be, so that many open pages ask the nodes no more than one.
-const troublesAge = 5 * time.Second
+// troublesCacheTime is how long the result of Troubles is cached, so that many open pages cause no
+// more requests to the nodes than one page.
+const troublesCacheTime = 5 * time.Second
 
-// troubles is what Troubles returned last.
-type troubles struct {
+// cachedTroubles is the last result of Troubles.
+type cachedTroubles struct {
 	sync.Mutex
 	at   time.Time
 	list []cluster.Event
 }
 
-// Troubles returns the last warnings and errors in the logs of all nodes, oldest first. Nodes that do not answer, or
-// keep them to themselves, are left out.
+// Troubles returns the latest warnings and errors from the logs of all nodes, oldest first. It
+// skips nodes that do not respond or that deny access to their log.
 func (c *Collector) Troubles(ctx context.Context) ([]cluster.Event, error) {
-	c.troubles.Lock()
-	defer c.troubles.Unlock()
-	if time.Since(c.troubles.at) < troublesAge {
-		return c.troubles.list, nil
+	c.troublesCache.Lock()
+	defer c.troublesCache.Unlock()
+	if time.Since(c.troublesCache.at) < troublesCacheTime {
+		return c.troublesCache.list, nil
 	}
 	nodes, err := c.Nodes()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	found := make([]adminclient.LastLines, len(nodes))
 	errs := make([]error, len(nodes))
-	each(len(nodes), func(i int) {
+	forEachConcurrently(len(nodes), func(i int) {
 		if c.silent.lastTimeout(nodes[i].Admin) != nil {
 			return
 		}
 		errs[i] = c.get(ctx, nodes[i].Admin, "/log?troubles=1", func(r io.Reader) error {
-			return json.NewDecoder(io.LimitReader(r, limit)).Decode(&found[i])
+			return json.NewDecoder(io.LimitReader(r, maxResponseSize)).Decode(&found[i])
 		})
 	})
 	list, refused := []cluster.Event{}, 0
@@ -75,20 +76,20 @@ func (c *Collector) Troubles(ctx context.Context) ([]cluster.Event, error) {
 		return nil, errNoSecret
 	}
 	slices.SortStableFunc(list, func(a, b cluster.Event) int { return a.Time.Compare(b.Time) })
-	c.troubles.at, c.troubles.list = time.Now(), list
+	c.troublesCache.at, c.troublesCache.list = time.Now(), list
 	return list, nil
 }
 
-// LogLines returns the last lines of the log of a node, or what a program wrote that a node started. The names of
-// programs begin with that of their node.
+// LogLines returns the last lines of a node's log, or the last output of a program that a node has
+// started. The name of such a program starts with the name of its node.
 func (c *Collector) LogLines(ctx context.Context, name string) (api.LogLines, error) {
 	nodes, err := c.Nodes()
 	if err != nil {
 		return api.LogLines{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	name = name[strings.LastIndexByte(name, '/')+1:] // of SERVICE/SERVER
+	name = name[strings.LastIndexByte(name, '/')+1:] // strip the service from SERVICE/BACKEND
 	err = errNoProcess
 	for _, n := range nodes {
 		path := "/log"
@@ -100,7 +101,7 @@ func (c *Collector) LogLines(ctx context.Context, name string) (api.LogLines, er
 		}
 		var last adminclient.LastLines
 		if err = c.get(ctx, n.Admin, path, func(r io.Reader) error {
-			if err := json.NewDecoder(io.LimitReader(r, limit)).Decode(&last); err != nil {
+			if err := json.NewDecoder(io.LimitReader(r, maxResponseSize)).Decode(&last); err != nil {
 				return fmt.Errorf("read the log of %s: %w", n.Name, err)
 			}
 			return nil

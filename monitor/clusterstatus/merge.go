@@ -10,35 +10,36 @@ import (
 	"pingd/proxy"
 )
 
-// merge combines the statuses of all processes. statuses[i] is that of nodes[i]; if it is nil,
-// errs[i] has the reason.
+// merge combines the statuses of all processes into one state. The slices are parallel: statuses[i]
+// belongs to nodes[i], and if it is nil, errs[i] holds the reason.
 func merge(now time.Time, nodes []Announcement, statuses []*ProcessStatus, errs []error) cluster.State {
 	c := cluster.State{Time: now}
 	var stores []storeResponse
 	for i, n := range nodes {
-		a := statuses[i]
-		c.Nodes = append(c.Nodes, node(now, n, a, errs[i]))
-		if a == nil {
+		status := statuses[i]
+		c.Nodes = append(c.Nodes, nodeOf(now, n, status, errs[i]))
+		if status == nil {
 			continue
 		}
-		seen := now.Add(-time.Duration(a.Age * float64(time.Second))) // rates count from there
-		if st := a.Roles.Store; st != nil {
-			stores = append(stores, storeResponse{&st.Raft, store(seen, n, st)})
+		// when the values were read, which rates depend on
+		seen := now.Add(-time.Duration(status.Age * float64(time.Second)))
+		if st := status.Roles.Store; st != nil {
+			stores = append(stores, storeResponse{&st.Raft, storeOf(seen, n, st)})
 		}
-		if p := a.Roles.Proxy; p != nil {
-			backends := a.backends
+		if p := status.Roles.Proxy; p != nil {
+			backends := status.backends
 			if backends == nil {
 				backends = backendsOf(p)
 			}
 			c.Proxies = append(c.Proxies, proxyOf(seen, n, p, backends))
 		}
-		if v := a.Roles.Counter; v != nil {
+		if v := status.Roles.Counter; v != nil {
 			c.Counters = append(c.Counters, counterOf(seen, n, v))
 		}
-		if v := a.Roles.VIP; v != nil {
-			c.Addresses = addresses(c.Addresses, v)
+		if v := status.Roles.VIP; v != nil {
+			c.Addresses = mergeAddresses(c.Addresses, v)
 		}
-		if m := a.Roles.Monitor; m != nil {
+		if m := status.Roles.Monitor; m != nil {
 			h := m.Host
 			h.Name, h.Alive = n.Name, true
 			c.Hosts = append(c.Hosts, h)
@@ -52,17 +53,19 @@ func merge(now time.Time, nodes []Announcement, statuses []*ProcessStatus, errs 
 	return c
 }
 
-func node(now time.Time, n Announcement, a *ProcessStatus, failure error) cluster.Node {
-	out := cluster.Node{Name: n.Name, Roles: n.Roles, Admin: n.Admin, Container: n.Container, Alive: a != nil}
-	if a != nil {
-		out.LastSeen, out.Started, out.Version, out.SkewMS = now, a.Started, a.Version, a.skew
+func nodeOf(now time.Time, n Announcement, status *ProcessStatus, failure error) cluster.Node {
+	out := cluster.Node{Name: n.Name, Roles: n.Roles, Admin: n.Admin, Container: n.Container, Alive: status != nil}
+	if status != nil {
+		out.LastSeen = now
+		out.Started, out.Version = status.Started, status.Version
+		out.SkewMS = status.skew
 	} else if failure != nil {
 		out.Error = failure.Error()
 	}
 	return out
 }
 
-func store(now time.Time, n Announcement, s *kv.Status) cluster.Store {
+func storeOf(now time.Time, n Announcement, s *kv.Status) cluster.Store {
 	r := &s.Raft
 	state := r.State
 	if state == "follower" && !r.Voter {
@@ -135,7 +138,8 @@ func backendsOf(s *proxy.Status) []cluster.Backend {
 	}
 	for i := range s.Backends {
 		b := &s.Backends[i]
-		if all[i] = backendOf(b); len(s.Services) > 1 {
+		all[i] = backendOf(b)
+		if len(s.Services) > 1 {
 			all[i].Name = b.Service + ServiceSeparator + b.Name
 		}
 	}
@@ -151,7 +155,7 @@ func backendOf(b *proxy.BackendStatus) cluster.Backend {
 		RespErrors: uint64(b.Errors["died"] + b.Errors["timeout"] + b.Errors["invalid"] + b.Errors["truncated"]),
 		Latency:    latencyOf(b.Latency),
 	}
-	if out.State == "NEW" && out.ChecksFail >= failedForGood {
+	if out.State == "NEW" && out.ChecksFail >= maxInitialCheckFailures {
 		out.State = "DOWN"
 	}
 	for class, count := range b.Responses {
@@ -160,12 +164,12 @@ func backendOf(b *proxy.BackendStatus) cluster.Backend {
 	return out
 }
 
-// failedForGood is the number of failed checks after which a server that never passed one
-// counts as down. Proxies of earlier versions leave it in state NEW.
-const failedForGood = 5
+// maxInitialCheckFailures is the number of failed checks after which a backend that has never
+// passed a check counts as down. Older proxies leave such a backend in the state NEW.
+const maxInitialCheckFailures = 5
 
-// ServiceSeparator separates the names of service and server if a proxy has several services,
-// because names of servers must be unique.
+// ServiceSeparator joins the names of a service and a backend. If a proxy has several services, the
+// service is part of the backend's name, which keeps the names unique.
 const ServiceSeparator = "/"
 
 // latencyOf converts the distribution. The monitor computes the percentiles of each second.

@@ -105,7 +105,7 @@ func TestNewer(t *testing.T) {
 		{replica.Status{Term: 2, State: "leader"}, replica.Status{Term: 2, State: "leader"}, false},
 		{replica.Status{Term: 2}, replica.Status{Term: 2}, false},
 	} {
-		if got := newer(&c.a, &c.b); got != c.want {
+		if got := isNewerView(&c.a, &c.b); got != c.want {
 			t.Errorf("%+v against %+v: %v", c.a, c.b, got)
 		}
 	}
@@ -171,7 +171,7 @@ func TestUnchangedServersAreReadOnce(t *testing.T) {
 		requests uint64
 		reads    bool
 	}{{first, nil, 3, true}, {same, first, 3, false}, {other, same, 4, true}} {
-		if err := c.st.unpack(c.last); err != nil {
+		if err := c.st.unpackBackends(c.last); err != nil {
 			t.Fatal(err)
 		}
 		b := c.st.backends
@@ -184,7 +184,7 @@ func TestUnchangedServersAreReadOnce(t *testing.T) {
 	}
 	damaged := status(3)
 	damaged.Roles.Proxy.Packed = damaged.Roles.Proxy.Packed[:9]
-	if damaged.unpack(nil) == nil {
+	if damaged.unpackBackends(nil) == nil {
 		t.Error("a damaged status is taken")
 	}
 }

@@ -13,14 +13,14 @@ import (
 // usually responds within it, and so appears in the same poll.
 const silentWait = 50 * time.Millisecond
 
-// silentProcesses keeps a machine without power from delaying every poll by askTimeout. After one timeout, the
+// silentProcesses keeps a machine without power from delaying every poll by requestTimeout. After one timeout, the
 // requests to a process run in the background, until one of them gets a response. It is safe for concurrent use.
 type silentProcesses struct {
-	background context.Context    // of the requests that outlive their poll
-	stop       context.CancelFunc // ends background
+	background context.Context    // for requests that outlive their poll
+	stop       context.CancelFunc // cancels background
 
 	mu      sync.Mutex
-	timeout map[string]error // of the last request, by admin address
+	timeout map[string]error // the timeout error of the last request, by admin address
 }
 
 func newSilentProcesses() *silentProcesses {
@@ -29,15 +29,15 @@ func newSilentProcesses() *silentProcesses {
 	return s
 }
 
-// ask calls request with a limit of askTimeout. If the last request to admin timed out, ask waits
+// fetch calls request with a limit of requestTimeout. If the last request to admin timed out, ask waits
 // only for silentWait, and then returns the earlier error.
-func (s *silentProcesses) ask(ctx context.Context, admin string, request func(context.Context, string) (*ProcessStatus, error)) (*ProcessStatus, error) {
+func (s *silentProcesses) fetch(ctx context.Context, admin string, request func(context.Context, string) (*ProcessStatus, error)) (*ProcessStatus, error) {
 	type result struct {
 		status *ProcessStatus
 		err    error
 	}
 	send := func(parent context.Context) result {
-		ctx, cancel := context.WithTimeout(parent, askTimeout)
+		ctx, cancel := context.WithTimeout(parent, requestTimeout)
 		defer cancel()
 		status, err := request(ctx, admin)
 		if parent.Err() == nil {

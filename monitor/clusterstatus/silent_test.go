@@ -30,10 +30,10 @@ func TestSilentProcessDelaysOnePoll(t *testing.T) {
 			alive       bool
 		}{
 			{0, 0, true},
-			{time.Hour, askTimeout, false},
+			{time.Hour, requestTimeout, false},
 			{time.Hour, silentWait, false},
 			{0, 0, true},
-			{time.Hour, askTimeout, false},
+			{time.Hour, requestTimeout, false},
 			{slow, silentWait, false},
 			{slow, slow, true},
 		} {

@@ -60,15 +60,16 @@ func authoritativeView(responses []storeResponse) (best *replica.Status) {
 		return responding[s.Cluster]
 	}
 	for _, r := range responses {
-		if best == nil || weight(r.raft) > weight(best) || weight(r.raft) == weight(best) && newer(r.raft, best) {
+		if best == nil || weight(r.raft) > weight(best) || (weight(r.raft) == weight(best) && isNewerView(r.raft, best)) {
 			best = r.raft
 		}
 	}
 	return best
 }
 
-// newer reports whether a is from a newer term than b, or from its leader.
-func newer(a, b *replica.Status) bool {
+// isNewerView reports whether a has a newer term than b, or has the same term and comes from the
+// leader while b does not.
+func isNewerView(a, b *replica.Status) bool {
 	if a.Term != b.Term {
 		return a.Term > b.Term
 	}

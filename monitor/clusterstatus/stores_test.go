@@ -47,8 +47,8 @@ func TestOnlyMembersCountAsStores(t *testing.T) {
 		if !slices.Equal(stores, []string{"h1", "h2", "h3"}) || state.Leader != "h1" || state.Quorum != 2 {
 			t.Errorf("%s: stores %v, leader %s, quorum %d", name, stores, state.Leader, state.Quorum)
 		}
-		verdict := cluster.VerdictOf(state, cluster.Answers{})
-		if verdict.Word != cluster.Degraded || !strings.HasPrefix(verdict.Headline, "h3 ") || !strings.Contains(verdict.Why, "one more lost store stops writing") {
+		verdict := cluster.VerdictOf(state, cluster.Responses{})
+		if verdict.Word != cluster.Degraded || !strings.HasPrefix(verdict.Headline, "h3 ") || !strings.Contains(verdict.Why, "writes stop if one more store fails") {
 			t.Errorf("%s: verdict %+v", name, verdict)
 		}
 	}
@@ -75,7 +75,7 @@ func TestLostStoreThatTheLeaderStillCounts(t *testing.T) {
 	members := []replica.Member{{Name: "h1", Voter: true, Alive: true}, {Name: "h2", Voter: true, Alive: true}, {Name: "h3", Voter: true, Alive: true}}
 	leader := storeAccount(replica.Status{Name: "h1", State: "leader", Leader: "h1", Voters: 3, Members: members})
 	state := merge(mergeTime, []Announcement{{Name: "h1"}, {Name: "h3", Admin: "h3:19999"}}, []*ProcessStatus{leader, nil}, make([]error, 2))
-	if verdict := cluster.VerdictOf(state, cluster.Answers{}); !strings.Contains(verdict.Why, "one more lost store stops writing") {
+	if verdict := cluster.VerdictOf(state, cluster.Responses{}); !strings.Contains(verdict.Why, "writes stop if one more store fails") {
 		t.Errorf("verdict %+v", verdict)
 	}
 }

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// askUnannouncedFor is how long after its last response a process without an announcement is still asked.
+// askUnannouncedFor is how long a process without an announcement is still polled after its last
+// response.
 const askUnannouncedFor = time.Minute
 
 // recentProcesses remembers the processes that have responded lately. An announcement also
@@ -20,7 +21,7 @@ type recentProcesses struct {
 
 type recentProcess struct {
 	announcement Announcement
-	started      time.Time // tells the process from a later one at the same address
+	started      time.Time // distinguishes the process from a later process at the same address
 	responded    time.Time
 }
 

@@ -12,58 +12,60 @@ import (
 	"pingd/monitor/cluster"
 )
 
-// Cluster is a simulated cluster. Create it with New. Safe for concurrent use.
+// Cluster is a simulated cluster. Create it with New. It is safe for concurrent use.
 type Cluster struct {
-	mu     sync.Mutex
-	start  time.Time
-	s      cluster.State
+	mu    sync.Mutex
+	start time.Time
+	state cluster.State
+	// the bucket bounds of all latency histograms
 	bounds []float64
 	rand   *rand.Rand
 
 	// Set by Break and Lead.
-	dead   map[string]bool
-	leader string
-	last   time.Time // time of the last call of At
-	dt     float64   // seconds since the call before
+	dead    map[string]bool
+	leader  string
+	last    time.Time // time of the last call of At
+	elapsed float64   // seconds since the call before
 }
 
-// New returns a cluster that starts at start. After 100 s a counter fails for 45 s; after
-// 200 s the leader dies, and is back 12 s later.
+// New returns a cluster that starts at the given time. After 100 s, a counter fails for 45 s. After
+// 200 s, the leader dies; a new leader is elected 2 s later, and the old leader returns 12 s after
+// that.
 func New(start time.Time) *Cluster {
 	c := &Cluster{start: start, rand: rand.New(rand.NewPCG(7, 7)), dead: map[string]bool{}}
 	for b := 0.0002; b < 5; b *= 1.6 {
 		c.bounds = append(c.bounds, b)
 	}
 	at := start.Add(-3 * time.Hour)
-	c.s = cluster.State{Name: "demo", Leader: "h2", Term: 7, Quorum: 2}
+	c.state = cluster.State{Name: "demo", Leader: "h2", Term: 7, Quorum: 2}
 	for i := 1; i <= 3; i++ {
 		name, host := fmt.Sprintf("h%d", i), fmt.Sprintf("10.0.0.%d", i)
-		c.s.Members = append(c.s.Members, name)
-		c.s.Nodes = append(c.s.Nodes, cluster.Node{
+		c.state.Members = append(c.state.Members, name)
+		c.state.Nodes = append(c.state.Nodes, cluster.Node{
 			Name: name, Roles: []string{"store", "proxy", "counter", "sentinel", "monitor"},
 			Admin: host + ":19999", Alive: true, Started: at, Version: "demo",
 		})
-		c.s.Stores = append(c.s.Stores, cluster.Store{
+		c.state.Stores = append(c.state.Stores, cluster.Store{
 			Name: name, Addr: host + ":6379", State: "follower", Alive: true, Voter: true,
 			Term: 7, Commit: 90211, Applied: 90211, Keys: 12044, Clients: 9 + i, Bytes: 41 << 20, DiskBytes: 120 << 20,
-			Fsync: c.latency(),
+			Fsync: c.newLatency(),
 		})
-		c.s.Counters = append(c.s.Counters, cluster.Counter{Name: name, Addr: host + ":8000", Alive: true})
+		c.state.Counters = append(c.state.Counters, cluster.Counter{Name: name, Addr: host + ":8000", Alive: true})
 	}
 	for i := 1; i <= 2; i++ {
-		p := cluster.Proxy{Name: fmt.Sprintf("h%d", i), Addr: fmt.Sprintf("10.0.0.%d:8080", i), Alive: true, MaxConn: 2000, Latency: c.latency()}
+		p := cluster.Proxy{Name: fmt.Sprintf("h%d", i), Addr: fmt.Sprintf("10.0.0.%d:8080", i), Alive: true, MaxConn: 2000, Latency: c.newLatency()}
 		for j := 1; j <= 3; j++ {
 			p.Backends = append(p.Backends, cluster.Backend{
 				Name: fmt.Sprintf("h%d", j), Addr: fmt.Sprintf("10.0.0.%d:8000", j), State: "UP", Weight: 1,
-				Check: "L7OK 200", CheckMS: 0.8, LastChange: at, Limit: 400, Latency: c.latency(),
+				Check: "L7OK 200", CheckMS: 0.8, LastChange: at, Limit: 400, Latency: c.newLatency(),
 			})
 		}
-		c.s.Proxies = append(c.s.Proxies, p)
+		c.state.Proxies = append(c.state.Proxies, p)
 	}
 	return c
 }
 
-func (c *Cluster) latency() cluster.Latency {
+func (c *Cluster) newLatency() cluster.Latency {
 	return cluster.Latency{Bounds: c.bounds, Counts: make([]uint64, len(c.bounds)+1)}
 }
 
@@ -71,7 +73,7 @@ func (c *Cluster) latency() cluster.Latency {
 func (c *Cluster) Change(fn func(*cluster.State)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	fn(&c.s)
+	fn(&c.state)
 }
 
 // Break kills a node, or starts it again.
@@ -96,11 +98,11 @@ func (c *Cluster) At(t time.Time) cluster.State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	age := t.Sub(c.start).Seconds()
-	c.dt = 1
+	c.elapsed = 1
 	if !c.last.IsZero() {
-		c.dt = min(max(t.Sub(c.last).Seconds(), 0), 60)
+		c.elapsed = min(max(t.Sub(c.last).Seconds(), 0), 60)
 	}
-	c.s.Time, c.last = t, t
+	c.state.Time, c.last = t, t
 	failing := age > 100 && age < 145
 	lead := "h2"
 	switch {
@@ -111,51 +113,56 @@ func (c *Cluster) At(t time.Time) cluster.State {
 	case age >= 202:
 		lead = "h1"
 	}
-	if lead != "" && lead != c.s.Leader {
-		c.s.Term++
+	if lead != "" && lead != c.state.Leader {
+		c.state.Term++
 	}
-	c.s.Leader = lead
-	for i := range c.s.Nodes {
-		n := &c.s.Nodes[i]
-		if n.Alive = !c.dead[n.Name]; n.Alive {
+	c.state.Leader = lead
+	for i := range c.state.Nodes {
+		n := &c.state.Nodes[i]
+		n.Alive = !c.dead[n.Name]
+		if n.Alive {
 			n.LastSeen, n.Error = t, ""
 		} else {
 			n.Error = "connection refused"
 		}
 	}
-	for i := range c.s.Counters {
-		n := &c.s.Counters[i]
-		if n.Alive = !c.dead[n.Name] && !(failing && n.Name == "h3"); n.Alive {
+	for i := range c.state.Counters {
+		n := &c.state.Counters[i]
+		n.Alive = !c.dead[n.Name] && !(failing && n.Name == "h3")
+		if n.Alive {
 			n.LastSeen = t
 		}
 	}
-	c.traffic(t, failing, lead != "")
-	c.raft(t, age, lead)
-	c.hosts(t)
-	return copied(c.s)
+	c.simulateTraffic(t, failing, lead != "")
+	c.simulateStores(t, age, lead)
+	c.simulateHosts(t)
+	return cloneState(c.state)
 }
 
-func (c *Cluster) traffic(t time.Time, failing, ok bool) {
-	for i := range c.s.Proxies {
-		p := &c.s.Proxies[i]
-		if p.Alive = !c.dead[p.Name]; !p.Alive {
+func (c *Cluster) simulateTraffic(t time.Time, failing, hasLeader bool) {
+	for i := range c.state.Proxies {
+		p := &c.state.Proxies[i]
+		p.Alive = !c.dead[p.Name]
+		if !p.Alive {
 			continue
 		}
 		p.LastSeen = t
 		load := uint64(6000 + 900*math.Sin(float64(t.Unix())/25) + 300*c.rand.Float64())
-		if !ok {
+		if !hasLeader {
 			load /= 12
 		}
-		load = uint64(float64(load) * c.dt)
+		load = uint64(float64(load) * c.elapsed)
 		p.Connections = 40 + c.rand.IntN(20)
 		for j := range p.Backends {
-			c.serve(p, &p.Backends[j], j, load/3, t, failing && j == 2 || c.dead[p.Backends[j].Name], ok)
+			down := (failing && j == 2) || c.dead[p.Backends[j].Name]
+			c.simulateBackend(p, &p.Backends[j], j, load/3, t, down, hasLeader)
 		}
 	}
 }
 
-// serve adds n requests to a backend that is up.
-func (c *Cluster) serve(p *cluster.Proxy, b *cluster.Backend, j int, n uint64, t time.Time, down, ok bool) {
+// simulateBackend updates the state of b, which is backend number j of proxy p, and adds n requests
+// unless it is down.
+func (c *Cluster) simulateBackend(p *cluster.Proxy, b *cluster.Backend, j int, n uint64, t time.Time, down, hasLeader bool) {
 	if down != (b.State == "DOWN") && (b.State == "UP" || b.State == "DOWN") {
 		b.LastChange = t
 		b.State, b.Check = "UP", "L7OK 200"
@@ -165,7 +172,7 @@ func (c *Cluster) serve(p *cluster.Proxy, b *cluster.Backend, j int, n uint64, t
 		}
 	}
 	if b.State == "DOWN" {
-		b.DowntimeSec += c.dt
+		b.DowntimeSec += c.elapsed
 		b.Current = 0
 		b.ConnErrors++
 		return
@@ -175,26 +182,26 @@ func (c *Cluster) serve(p *cluster.Proxy, b *cluster.Backend, j int, n uint64, t
 	b.BytesIn += 80 * n
 	b.BytesOut += 210 * n
 	b.Current, b.Max = 6+c.rand.IntN(8), 31
-	c.spread(&b.Latency, n, 0.0009+0.0002*float64(j))
+	c.addDurations(&b.Latency, n, 0.0009+0.0002*float64(j))
 	p.Requests += n
 	p.Codes[1] += n
 	p.BytesIn += 80 * n
 	p.BytesOut += 210 * n
-	if c.rand.IntN(90) == 0 || !ok {
+	if c.rand.IntN(90) == 0 || !hasLeader {
 		p.Errors++
 		p.Codes[4]++
 		p.Retries += 2
 		b.Retries++
 	}
-	c.spread(&p.Latency, n, 0.0011+0.0002*float64(j))
-	if j < len(c.s.Counters) {
-		c.s.Counters[j].Visits += n
-		c.s.Counters[j].Batches += n / 9
+	c.addDurations(&p.Latency, n, 0.0011+0.0002*float64(j))
+	if j < len(c.state.Counters) {
+		c.state.Counters[j].Visits += n
+		c.state.Counters[j].Batches += n / 9
 	}
 }
 
-// spread adds n log-normal durations with that median in seconds.
-func (c *Cluster) spread(l *cluster.Latency, n uint64, median float64) {
+// addDurations adds about n log-normally distributed durations with the given median in seconds.
+func (c *Cluster) addDurations(l *cluster.Latency, n uint64, median float64) {
 	for range 30 {
 		v := median * math.Exp(0.55*c.rand.NormFloat64())
 		i := 0
@@ -205,30 +212,32 @@ func (c *Cluster) spread(l *cluster.Latency, n uint64, median float64) {
 	}
 }
 
-func (c *Cluster) raft(t time.Time, age float64, lead string) {
+func (c *Cluster) simulateStores(t time.Time, age float64, lead string) {
 	var top uint64
-	for i := range c.s.Stores {
-		s := &c.s.Stores[i]
+	for i := range c.state.Stores {
+		s := &c.state.Stores[i]
 		s.Alive = !c.dead[s.Name] && !(s.Name == "h2" && age > 200 && age < 214)
 		if !s.Alive {
 			s.State = "down"
 			continue
 		}
-		n := uint64((1300 + 100*c.rand.Float64()) * c.dt)
+		n := uint64((1300 + 100*c.rand.Float64()) * c.elapsed)
 		if lead == "" {
 			n = 0
 		}
-		s.LastSeen, s.State, s.Term, s.LastContactMS = t, "follower", c.s.Term, 20+30*c.rand.Float64()
+		s.LastSeen = t
+		s.State, s.Term = "follower", c.state.Term
+		s.LastContactMS = 20 + 30*c.rand.Float64()
 		if s.Name == lead {
 			s.State, s.LastContactMS = "leader", 0
 		}
 		s.Commit += n
 		s.Commands += 9 * n
-		c.spread(&s.Fsync, n, 0.0008)
+		c.addDurations(&s.Fsync, n, 0.0008)
 		top = max(top, s.Commit)
 	}
-	for i := range c.s.Stores {
-		if s := &c.s.Stores[i]; s.Alive {
+	for i := range c.state.Stores {
+		if s := &c.state.Stores[i]; s.Alive {
 			s.Lag = 0
 			if s.Name == "h3" {
 				s.Lag = uint64(c.rand.IntN(40))
@@ -238,11 +247,11 @@ func (c *Cluster) raft(t time.Time, age float64, lead string) {
 	}
 }
 
-func (c *Cluster) hosts(t time.Time) {
-	c.s.Hosts = c.s.Hosts[:0]
-	for i := range c.s.Nodes {
-		n := &c.s.Nodes[i]
-		c.s.Hosts = append(c.s.Hosts, cluster.Host{
+func (c *Cluster) simulateHosts(t time.Time) {
+	c.state.Hosts = c.state.Hosts[:0]
+	for i := range c.state.Nodes {
+		n := &c.state.Nodes[i]
+		c.state.Hosts = append(c.state.Hosts, cluster.Host{
 			Name: n.Name, Time: t, Alive: n.Alive, Cores: 4,
 			CPU: 0.3 + 0.1*float64(i) + 0.1*c.rand.Float64(), Iowait: 0.03 * c.rand.Float64(), Steal: 0.01,
 			Load1: 1.2 + c.rand.Float64(), Memory: 5 << 30, MemoryMax: 16 << 30,
@@ -252,10 +261,11 @@ func (c *Cluster) hosts(t time.Time) {
 	}
 }
 
-// copied returns a copy of what At modifies in place.
-func copied(s cluster.State) cluster.State {
+// cloneState returns a copy of s that later calls of At do not modify.
+func cloneState(s cluster.State) cluster.State {
 	latency := func(l *cluster.Latency) { l.Counts = slices.Clone(l.Counts) }
-	s.Nodes, s.Hosts, s.Counters, s.Stores = slices.Clone(s.Nodes), slices.Clone(s.Hosts), slices.Clone(s.Counters), slices.Clone(s.Stores)
+	s.Nodes, s.Hosts = slices.Clone(s.Nodes), slices.Clone(s.Hosts)
+	s.Counters, s.Stores = slices.Clone(s.Counters), slices.Clone(s.Stores)
 	for i := range s.Stores {
 		latency(&s.Stores[i].Fsync)
 	}

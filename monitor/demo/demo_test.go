@@ -44,10 +44,10 @@ func TestTimeline(t *testing.T) {
 			t.Errorf("at %d s the store h2 lives: %v", at, all[at].Stores[1].Alive)
 		}
 	}
-	if v := cluster.VerdictOf(all[50], cluster.Answers{}); v.Word != cluster.OK {
+	if v := cluster.VerdictOf(all[50], cluster.Responses{}); v.Word != cluster.OK {
 		t.Errorf("at the beginning %+v", v)
 	}
-	if v := cluster.VerdictOf(all[201], cluster.Answers{}); v.Word != cluster.Down {
+	if v := cluster.VerdictOf(all[201], cluster.Responses{}); v.Word != cluster.Down {
 		t.Errorf("without a leader %+v", v)
 	}
 }

@@ -19,7 +19,7 @@ func (c *Cluster) Past(ring *history.Ring, now time.Time) (cluster.State, []clus
 		next := cluster.Merge(before, c.At(t), t)
 		rec.Begin(ring, t.Unix())
 		cluster.Record(&rec, &before, &next)
-		c.host(&rec, float64(t.Unix()))
+		c.recordHost(&rec, float64(t.Unix()))
 		rec.End()
 		events = append(events, cluster.Events(before, next)...)
 		before = next
@@ -27,8 +27,8 @@ func (c *Cluster) Past(ring *history.Ring, now time.Time) (cluster.State, []clus
 	return before, events
 }
 
-// host records simulated series of this host for unix second x.
-func (c *Cluster) host(rec *series.Recorder, x float64) {
+// recordHost records simulated host series for unix second x.
+func (c *Cluster) recordHost(rec *series.Recorder, x float64) {
 	r := c.rand.Float64
 	busy := 38 + 12*math.Sin(x/40) + 6*r()
 	for name, v := range map[string]float64{

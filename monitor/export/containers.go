@@ -9,11 +9,11 @@ import (
 var containerLabels = []string{"id", "image", "name"}
 
 func containerCounter(name, help string, of func(*host.Container) float64) column[host.Container] {
-	return col(counterOf("container_"+name, help, containerLabels...), of)
+	return newColumn(counterOf("container_"+name, help, containerLabels...), of)
 }
 
 func containerGauge(name, help string, of func(*host.Container) float64) column[host.Container] {
-	return col(gaugeOf("container_"+name, help, containerLabels...), of)
+	return newColumn(gaugeOf("container_"+name, help, containerLabels...), of)
 }
 
 const nano = 1e9

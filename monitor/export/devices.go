@@ -6,33 +6,34 @@ import (
 	"pingd/monitor/host"
 )
 
-// column is a metric with one value for each element of a list.
+// column is a metric together with the function that reads its value from a disk, an interface or a
+// similar item.
 type column[T any] struct {
 	metric
 	of func(*T) float64
 }
 
-// col returns a column. The help texts are those of node_exporter and cAdvisor.
-func col[T any](m metric, of func(*T) float64) column[T] { return column[T]{m, of} }
+// newColumn returns a column. The help texts are the same as in node_exporter and cAdvisor.
+func newColumn[T any](m metric, of func(*T) float64) column[T] { return column[T]{m, of} }
 
 var diskColumns = []column[host.Disk]{
-	col(counterOf("node_disk_reads_completed_total", "The total number of reads completed successfully.", "device"), func(d *host.Disk) float64 { return float64(d.Reads) }),
-	col(counterOf("node_disk_writes_completed_total", "The total number of writes completed successfully.", "device"), func(d *host.Disk) float64 { return float64(d.Writes) }),
-	col(counterOf("node_disk_read_bytes_total", "The total number of bytes read successfully.", "device"), func(d *host.Disk) float64 { return host.SectorSize * float64(d.ReadSectors) }),
-	col(counterOf("node_disk_written_bytes_total", "The total number of bytes written successfully.", "device"), func(d *host.Disk) float64 { return host.SectorSize * float64(d.WriteSectors) }),
-	col(counterOf("node_disk_read_time_seconds_total", "The total number of seconds spent by all reads.", "device"), func(d *host.Disk) float64 { return float64(d.ReadMS) / 1000 }),
-	col(counterOf("node_disk_write_time_seconds_total", "This is the total number of seconds spent by all writes.", "device"), func(d *host.Disk) float64 { return float64(d.WriteMS) / 1000 }),
-	col(counterOf("node_disk_io_time_seconds_total", "Total seconds spent doing I/Os.", "device"), func(d *host.Disk) float64 { return float64(d.BusyMS) / 1000 }),
-	col(counterOf("node_disk_io_time_weighted_seconds_total", "The weighted # of seconds spent doing I/Os.", "device"), func(d *host.Disk) float64 { return float64(d.WeightedMS) / 1000 }),
-	col(counterOf("node_disk_reads_merged_total", "The total number of reads merged.", "device"), func(d *host.Disk) float64 { return float64(d.ReadMerged) }),
-	col(counterOf("node_disk_writes_merged_total", "The number of writes merged.", "device"), func(d *host.Disk) float64 { return float64(d.WriteMerged) }),
-	col(gaugeOf("node_disk_io_now", "The number of I/Os currently in progress.", "device"), func(d *host.Disk) float64 { return float64(d.InFlight) }),
+	newColumn(counterOf("node_disk_reads_completed_total", "The total number of reads completed successfully.", "device"), func(d *host.Disk) float64 { return float64(d.Reads) }),
+	newColumn(counterOf("node_disk_writes_completed_total", "The total number of writes completed successfully.", "device"), func(d *host.Disk) float64 { return float64(d.Writes) }),
+	newColumn(counterOf("node_disk_read_bytes_total", "The total number of bytes read successfully.", "device"), func(d *host.Disk) float64 { return host.SectorSize * float64(d.ReadSectors) }),
+	newColumn(counterOf("node_disk_written_bytes_total", "The total number of bytes written successfully.", "device"), func(d *host.Disk) float64 { return host.SectorSize * float64(d.WriteSectors) }),
+	newColumn(counterOf("node_disk_read_time_seconds_total", "The total number of seconds spent by all reads.", "device"), func(d *host.Disk) float64 { return float64(d.ReadMS) / 1000 }),
+	newColumn(counterOf("node_disk_write_time_seconds_total", "This is the total number of seconds spent by all writes.", "device"), func(d *host.Disk) float64 { return float64(d.WriteMS) / 1000 }),
+	newColumn(counterOf("node_disk_io_time_seconds_total", "Total seconds spent doing I/Os.", "device"), func(d *host.Disk) float64 { return float64(d.BusyMS) / 1000 }),
+	newColumn(counterOf("node_disk_io_time_weighted_seconds_total", "The weighted # of seconds spent doing I/Os.", "device"), func(d *host.Disk) float64 { return float64(d.WeightedMS) / 1000 }),
+	newColumn(counterOf("node_disk_reads_merged_total", "The total number of reads merged.", "device"), func(d *host.Disk) float64 { return float64(d.ReadMerged) }),
+	newColumn(counterOf("node_disk_writes_merged_total", "The number of writes merged.", "device"), func(d *host.Disk) float64 { return float64(d.WriteMerged) }),
+	newColumn(gaugeOf("node_disk_io_now", "The number of I/Os currently in progress.", "device"), func(d *host.Disk) float64 { return float64(d.InFlight) }),
 }
 
 func collectDisks(ch chan<- prometheus.Metric, disks []host.Disk) {
 	for i := range disks {
 		if disks[i].Partition(disks) {
-			continue // node_exporter leaves them out, so that sums are right
+			continue // node_exporter skips partitions too, so that sums count each byte once
 		}
 		for _, c := range diskColumns {
 			c.emit(ch, c.of(&disks[i]), disks[i].Name)
@@ -45,12 +46,12 @@ func spaceGauge(name, help string) metric {
 }
 
 var spaceColumns = []column[host.Space]{
-	col(spaceGauge("size_bytes", "Filesystem size in bytes."), func(s *host.Space) float64 { return float64(s.Size) }),
-	col(spaceGauge("free_bytes", "Filesystem free space in bytes."), func(s *host.Space) float64 { return float64(s.Free) }),
-	col(spaceGauge("avail_bytes", "Filesystem space available to non-root users in bytes."), func(s *host.Space) float64 { return float64(s.Avail) }),
-	col(spaceGauge("files", "Filesystem total file nodes."), func(s *host.Space) float64 { return float64(s.Files) }),
-	col(spaceGauge("files_free", "Filesystem total free file nodes."), func(s *host.Space) float64 { return float64(s.FilesFree) }),
-	col(spaceGauge("readonly", "Filesystem read-only status."), func(s *host.Space) float64 { return truth(s.ReadOnly) }),
+	newColumn(spaceGauge("size_bytes", "Filesystem size in bytes."), func(s *host.Space) float64 { return float64(s.Size) }),
+	newColumn(spaceGauge("free_bytes", "Filesystem free space in bytes."), func(s *host.Space) float64 { return float64(s.Free) }),
+	newColumn(spaceGauge("avail_bytes", "Filesystem space available to non-root users in bytes."), func(s *host.Space) float64 { return float64(s.Avail) }),
+	newColumn(spaceGauge("files", "Filesystem total file nodes."), func(s *host.Space) float64 { return float64(s.Files) }),
+	newColumn(spaceGauge("files_free", "Filesystem total free file nodes."), func(s *host.Space) float64 { return float64(s.FilesFree) }),
+	newColumn(spaceGauge("readonly", "Filesystem read-only status."), func(s *host.Space) float64 { return boolValue(s.ReadOnly) }),
 }
 
 func collectSpaces(ch chan<- prometheus.Metric, spaces []host.Space) {
@@ -67,21 +68,21 @@ func netCounter(name, help string) metric {
 }
 
 var netColumns = []column[host.Net]{
-	col(netCounter("receive_bytes", "Network device statistic receive_bytes."), func(n *host.Net) float64 { return float64(n.RxBytes) }),
-	col(netCounter("receive_packets", "Network device statistic receive_packets."), func(n *host.Net) float64 { return float64(n.RxPackets) }),
-	col(netCounter("receive_errs", "Network device statistic receive_errs."), func(n *host.Net) float64 { return float64(n.RxErrors) }),
-	col(netCounter("transmit_bytes", "Network device statistic transmit_bytes."), func(n *host.Net) float64 { return float64(n.TxBytes) }),
-	col(netCounter("transmit_packets", "Network device statistic transmit_packets."), func(n *host.Net) float64 { return float64(n.TxPackets) }),
-	col(netCounter("transmit_errs", "Network device statistic transmit_errs."), func(n *host.Net) float64 { return float64(n.TxErrors) }),
+	newColumn(netCounter("receive_bytes", "Network device statistic receive_bytes."), func(n *host.Net) float64 { return float64(n.RxBytes) }),
+	newColumn(netCounter("receive_packets", "Network device statistic receive_packets."), func(n *host.Net) float64 { return float64(n.RxPackets) }),
+	newColumn(netCounter("receive_errs", "Network device statistic receive_errs."), func(n *host.Net) float64 { return float64(n.RxErrors) }),
+	newColumn(netCounter("transmit_bytes", "Network device statistic transmit_bytes."), func(n *host.Net) float64 { return float64(n.TxBytes) }),
+	newColumn(netCounter("transmit_packets", "Network device statistic transmit_packets."), func(n *host.Net) float64 { return float64(n.TxPackets) }),
+	newColumn(netCounter("transmit_errs", "Network device statistic transmit_errs."), func(n *host.Net) float64 { return float64(n.TxErrors) }),
 }
 
 var netDropColumns = []column[host.Net]{
-	col(netCounter("receive_drop", "Network device statistic receive_drop."), func(n *host.Net) float64 { return float64(n.RxDrops) }),
-	col(netCounter("transmit_drop", "Network device statistic transmit_drop."), func(n *host.Net) float64 { return float64(n.TxDrops) }),
+	newColumn(netCounter("receive_drop", "Network device statistic receive_drop."), func(n *host.Net) float64 { return float64(n.RxDrops) }),
+	newColumn(netCounter("transmit_drop", "Network device statistic transmit_drop."), func(n *host.Net) float64 { return float64(n.TxDrops) }),
 }
 
 func tcpColumn(name string, of func(*host.TCP) uint64) column[host.TCP] {
-	return col(untypedOf("node_netstat_"+name, "Statistic "+name+"."), func(t *host.TCP) float64 { return float64(of(t)) })
+	return newColumn(untypedOf("node_netstat_"+name, "Statistic "+name+"."), func(t *host.TCP) float64 { return float64(of(t)) })
 }
 
 var tcpColumns = []column[host.TCP]{
@@ -103,7 +104,7 @@ var tcpColumns = []column[host.TCP]{
 }
 
 func socketColumn(name, what string, of func(*host.Sockets) uint64) column[host.Sockets] {
-	return col(gaugeOf("node_sockstat_"+name, "Number of "+what+"."), func(s *host.Sockets) float64 { return float64(of(s)) })
+	return newColumn(gaugeOf("node_sockstat_"+name, "Number of "+what+"."), func(s *host.Sockets) float64 { return float64(of(s)) })
 }
 
 var socketColumns = []column[host.Sockets]{
@@ -150,7 +151,7 @@ var (
 func collectInterfaces(ch chan<- prometheus.Metric, all []host.Interface) {
 	for i := range all {
 		n := &all[i]
-		netUp.emit(ch, truth(n.Up), n.Name)
+		netUp.emit(ch, boolValue(n.Up), n.Name)
 		netMTU.emit(ch, float64(n.MTU), n.Name)
 		if n.Speed > 0 {
 			netSpeed.emit(ch, float64(n.Speed), n.Name)

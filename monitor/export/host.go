@@ -10,8 +10,8 @@ import (
 	"pingd/monitor/host"
 )
 
-// metric is one exported metric. Names are those of node_exporter and cAdvisor wherever
-// the meaning is the same, even where promtool prefers snake_case.
+// metric is one exported metric. It has the same name as in node_exporter or cAdvisor if it has the
+// same meaning, even where promtool would prefer snake_case.
 type metric struct {
 	desc *prometheus.Desc
 	kind prometheus.ValueType
@@ -122,8 +122,9 @@ var memoryMetrics = []memoryMetric{
 	memoryOf("Committed_AS", host.LinuxParts, func(m *host.Memory) uint64 { return m.Committed }),
 }
 
-// Collect sends the metrics of a sample and of slow. name returns the name and image of a
-// container by its ID. Before the first sample, when s is zero, it sends nothing.
+// Collect sends the metrics of the sample s and of slow. The function name returns the name and
+// image of the container with the given ID. Before the first sample, when s is zero, Collect sends
+// nothing.
 func Collect(ch chan<- prometheus.Metric, s *host.Sample, slow Slow, name func(id string) (name, image string)) {
 	if s.Time.IsZero() {
 		return
@@ -159,7 +160,7 @@ func Collect(ch chan<- prometheus.Metric, s *host.Sample, slow Slow, name func(i
 // systemName returns the name of the operating system as uname prints it.
 func systemName() string { return strings.ToUpper(runtime.GOOS[:1]) + runtime.GOOS[1:] }
 
-// Slow is what is read less often than every second.
+// Slow holds the data that is read less often than every second.
 type Slow struct {
 	Inventory    host.Inventory
 	Spaces       []host.Space
@@ -177,13 +178,13 @@ func collectLimits(ch chan<- prometheus.Metric, s *host.Sample) {
 	entropy.emit(ch, float64(s.Limits.Entropy))
 	if s.Clock.Known {
 		timexOffset.emit(ch, s.Clock.Offset)
-		timexSync.emit(ch, truth(s.Clock.Synced))
+		timexSync.emit(ch, boolValue(s.Clock.Synced))
 		timexMax.emit(ch, s.Clock.MaxError)
 		timexEst.emit(ch, s.Clock.Estimated)
 	}
 }
 
-func truth(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -9,33 +9,33 @@ import (
 )
 
 var (
-	monitorSeries   = gaugeOf("pingd_monitor_series", "Series the monitor keeps in memory.")
+	monitorSeries   = gaugeOf("pingd_monitor_series", "Number of time series that the monitor keeps in memory.")
 	monitorSamples  = counterOf("pingd_monitor_samples_total", "Samples taken since the start.")
-	monitorViewers  = gaugeOf("pingd_monitor_viewers", "Open pages.")
+	monitorViewers  = gaugeOf("pingd_monitor_viewers", "Number of open monitor pages.")
 	monitorDuration = gaugeOf("pingd_monitor_sample_duration_seconds", "Duration of the last sample.")
 	monitorBytes    = gaugeOf("pingd_monitor_history_bytes", "Size of the history on disk.")
 	monitorSyncs    = counterOf("pingd_monitor_history_syncs_total", "Syncs of the history to disk.")
 	monitorFailures = counterOf("pingd_monitor_history_failures_total", "Failed writes of the history.")
 	monitorWarnings = gaugeOf("pingd_monitor_warnings", "Warnings about metrics of the host that the monitor cannot read.")
 
-	alerts      = gaugeOf("pingd_alert", "Raised alerts; always 1.", "rule", "subject", "severity", "silenced")
-	noticesSent = counterOf("pingd_monitor_notifications_total", "Notifications sent.", "way")
-	noticesLost = counterOf("pingd_monitor_notifications_failed_total", "Failed attempts to send a notification.", "way")
-	noticesWait = gaugeOf("pingd_monitor_notifications_waiting", "Changes of alerts that wait to be sent.", "way")
+	alerts         = gaugeOf("pingd_alert", "Raised alerts; always 1.", "rule", "subject", "severity", "silenced")
+	noticesSent    = counterOf("pingd_monitor_notifications_total", "Notifications sent.", "way")
+	noticesFailed  = counterOf("pingd_monitor_notifications_failed_total", "Failed attempts to send a notification.", "way")
+	noticesWaiting = gaugeOf("pingd_monitor_notifications_waiting", "Number of notifications waiting to be sent.", "way")
 )
 
-// Own is the condition of the monitor itself.
+// Own holds the statistics of the monitor itself.
 type Own struct {
 	Series, Viewers, Warnings int
 	Samples                   uint64
-	Took                      time.Duration // of the last sample
-	Bytes                     int64         // of the history on disk
+	Took                      time.Duration // the duration of the last sample
+	Bytes                     int64         // the size of the history on disk
 	Syncs, Failures           uint64
 	Alerts                    []cluster.Alert
 	Channels                  []Channel
 }
 
-// Channel is the condition of a notification channel.
+// Channel holds the statistics of a notification channel.
 type Channel struct {
 	Name         string
 	Sent, Failed uint64
@@ -62,7 +62,7 @@ func CollectOwn(ch chan<- prometheus.Metric, o Own) {
 	}
 	for _, w := range o.Channels {
 		noticesSent.emit(ch, float64(w.Sent), w.Name)
-		noticesLost.emit(ch, float64(w.Failed), w.Name)
-		noticesWait.emit(ch, float64(w.Waiting), w.Name)
+		noticesFailed.emit(ch, float64(w.Failed), w.Name)
+		noticesWaiting.emit(ch, float64(w.Waiting), w.Name)
 	}
 }

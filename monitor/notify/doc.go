@@ -1,8 +1,8 @@
-// Package notify sends notifications of alerts by webhook, to Slack and compatible services,
-// and by mail.
+// Package notify delivers alert notifications by webhook, by mail, to Slack and compatible
+// services, and to any HTTP service through a template.
 //
-// A Notifier has a queue and a goroutine for each channel, so that a slow one does not delay
-// the others. Failed deliveries are retried for a day, at growing intervals; alerts that
-// arrive meanwhile go out in the same message. A message that the receiver rejects for good
-// is dropped.
+// A Notifier has a queue and a goroutine for each channel, so that a slow channel does not delay
+// the others. A failed delivery is retried for a day with exponential backoff, and notices that
+// arrive in the meantime are sent in the same message. A message that the receiver rejects
+// permanently is dropped.
 package notify

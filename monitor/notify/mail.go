@@ -34,9 +34,10 @@ type MailConfig struct {
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// Mail returns a channel for each recipient, which sends mail over SMTP (RFC 5321): a server may take
-// the mail for one and ask to try again later for another, as greylisting does. It uses TLS if the
-// server offers it, and never sends a password without TLS.
+// Mail returns channels that send mail over SMTP (RFC 5321). There is one channel for each
+// recipient, because a server may accept the mail for one recipient and defer it for another, as
+// greylisting does. The channels use TLS if the server offers it, and never send a password to
+// another machine without TLS.
 func Mail(c MailConfig) []Channel {
 	var all []Channel
 	for _, to := range c.To {
@@ -50,7 +51,7 @@ type mailer struct {
 	to  string
 }
 
-func (m mailer) Name() string { return "mail " + address(m.to) + " through " + m.cfg.Server }
+func (m mailer) Name() string { return "mail " + bareAddress(m.to) + " through " + m.cfg.Server }
 
 func (m mailer) Send(ctx context.Context, msg Message) error {
 	if err := m.send(ctx, m.compose(msg, time.Now())); err != nil {
@@ -77,17 +78,17 @@ func (m mailer) send(ctx context.Context, text []byte) error {
 	}
 	defer c.Close()              // already closed after Quit
 	hostName, _ := os.Hostname() // without a host name, hello uses the address
-	name := m.hello(hostName, conn.LocalAddr())
+	name := m.helloName(hostName, conn.LocalAddr())
 	if err := c.Hello(name); err != nil {
-		return fmt.Errorf("the server hangs up after EHLO %s (--monitor-mail-from sets the domain): %w", name, err)
+		return fmt.Errorf("the server closed the connection after EHLO %s (--monitor-mail-from sets the domain): %w", name, err)
 	}
 	if err := m.login(c, host); err != nil {
 		return err
 	}
-	if err := c.Mail(address(m.cfg.From)); err != nil {
+	if err := c.Mail(bareAddress(m.cfg.From)); err != nil {
 		return err
 	}
-	if err := c.Rcpt(address(m.to)); err != nil {
+	if err := c.Rcpt(bareAddress(m.to)); err != nil {
 		return fmt.Errorf("%s: %w", m.to, err)
 	}
 	w, err := c.Data()
@@ -100,14 +101,14 @@ func (m mailer) send(ctx context.Context, text []byte) error {
 	if err := w.Close(); err != nil {
 		return err
 	}
-	_ = c.Quit() // the server has accepted the mail: an error would send it again
+	_ = c.Quit() // the server has accepted the mail, and returning an error would send it again
 	return nil
 }
 
-// hello returns the name for EHLO. RFC 5321, 4.1.1.1, asks for a domain, or else an address; Google's
-// relay hangs up after "localhost".
-func (m mailer) hello(hostName string, local net.Addr) string {
-	_, domain, _ := strings.Cut(address(m.cfg.From), "@")
+// helloName returns the name to send with EHLO. RFC 5321, section 4.1.1.1, requires a full domain
+// or an address literal. Google's relay closes the connection if it gets "localhost".
+func (m mailer) helloName(hostName string, local net.Addr) string {
+	_, domain, _ := strings.Cut(bareAddress(m.cfg.From), "@")
 	for _, name := range [...]string{domain, hostName} {
 		if strings.Contains(strings.Trim(name, "."), ".") {
 			return name
@@ -134,7 +135,7 @@ func (m mailer) dial(ctx context.Context) (conn net.Conn, host string, err error
 	if err != nil || port != "465" {
 		return conn, host, err
 	}
-	secured := tls.Client(conn, m.tls(host))
+	secured := tls.Client(conn, m.tlsConfig(host))
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = conn.Close() // the handshake's error is the one to report
 		return nil, "", err
@@ -142,7 +143,7 @@ func (m mailer) dial(ctx context.Context) (conn net.Conn, host string, err error
 	return secured, host, nil
 }
 
-func (m mailer) tls(host string) *tls.Config {
+func (m mailer) tlsConfig(host string) *tls.Config {
 	c := &tls.Config{}
 	if m.cfg.TLS != nil {
 		c = m.cfg.TLS.Clone()
@@ -151,11 +152,12 @@ func (m mailer) tls(host string) *tls.Config {
 	return c
 }
 
-// login starts TLS and authenticates: by PLAIN, or by LOGIN where that is all that is offered, as
-// Microsoft does. Both refuse to send a password to another machine without TLS.
+// login starts TLS if it is offered, and then authenticates. It uses PLAIN, unless the server
+// offers only LOGIN, as Microsoft's servers do. Both mechanisms refuse to send a password to
+// another machine without TLS.
 func (m mailer) login(c *smtp.Client, host string) error {
 	if ok, _ := c.Extension("STARTTLS"); ok {
-		if err := c.StartTLS(m.tls(host)); err != nil {
+		if err := c.StartTLS(m.tlsConfig(host)); err != nil {
 			return err
 		}
 	}
@@ -169,13 +171,14 @@ func (m mailer) login(c *smtp.Client, host string) error {
 	return c.Auth(plain)
 }
 
-// loginAuth is the mechanism LOGIN, which asks for the name and then for the password.
+// loginAuth implements the LOGIN mechanism, in which the server asks for the user name and then for
+// the password.
 type loginAuth struct {
 	plain          smtp.Auth
 	user, password string
 }
 
-// Start implements smtp.Auth. What it checks before is as for PLAIN.
+// Start implements smtp.Auth. It applies the same safety checks as PLAIN.
 func (a *loginAuth) Start(server *smtp.ServerInfo) (string, []byte, error) {
 	_, _, err := a.plain.Start(server)
 	return "LOGIN", nil, err
@@ -191,12 +194,12 @@ func (a *loginAuth) Next(question []byte, more bool) ([]byte, error) {
 	case strings.HasPrefix(text, "pass"):
 		return []byte(a.password), nil
 	default:
-		return nil, fmt.Errorf("the server asks %q instead of for name and password", question)
+		return nil, fmt.Errorf("unexpected LOGIN challenge %q: expected a request for the user name or password", question)
 	}
 }
 
-// address returns the bare address of "Name <address>".
-func address(s string) string {
+// bareAddress returns the bare address of "Name <address>".
+func bareAddress(s string) string {
 	if a, err := mail.ParseAddress(s); err == nil {
 		return a.Address
 	}
@@ -209,7 +212,7 @@ func (m mailer) compose(msg Message, now time.Time) []byte {
 	var b bytes.Buffer
 	id := make([]byte, 12)
 	_, _ = rand.Read(id) // never fails
-	_, domain, _ := strings.Cut(address(m.cfg.From), "@")
+	_, domain, _ := strings.Cut(bareAddress(m.cfg.From), "@")
 	for _, h := range [...][2]string{
 		{"From", m.cfg.From},
 		{"To", strings.Join(m.cfg.To, ", ")},

@@ -392,7 +392,7 @@ func TestHello(t *testing.T) {
 			}
 		}
 		for hostName, want := range map[string]string{"h1.example.net": "h1.example.net", "h1": "[127.0.0.1]", "": "[127.0.0.1]"} {
-			if got := (mailer{cfg: MailConfig{From: "pingd@h1"}}).hello(hostName, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}); got != want {
+			if got := (mailer{cfg: MailConfig{From: "pingd@h1"}}).helloName(hostName, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}); got != want {
 				t.Errorf("a sender without a domain on host %q: %q, want %q", hostName, got, want)
 			}
 		}

@@ -13,24 +13,24 @@ import (
 	"pingd/monitor/alert"
 )
 
-// Message is what a Channel sends.
+// Message is a batch of notices that a Channel sends together.
 type Message struct {
 	Node    string // name of the monitor
 	Page    string // address of its page; may be empty
 	Notices []Notice
 }
 
-// Notice tells that a problem began, got worse or is over.
+// Notice reports that a problem has begun, has become worse or is resolved.
 type Notice struct {
-	alert.Change        // the alert that tells most about it
+	alert.Change        // the problem's most informative alert
 	ID           string // the same for all notices of a problem
-	Title        string // what is wrong, or what is well again; empty: the text of the alert
+	Title        string // the problem or its resolution; if empty, the alert's text is used
 	Works        string // what still works
 	Do           string // the next step
-	// More are further alerts with the same cause.
+	// More holds further alerts with the same cause.
 	More []alert.Change
-	// Joined marks further alerts of a problem that was told already. Only channels for programs
-	// get them.
+	// Joined is set if the notice only adds alerts to a problem that has already been reported.
+	// Such notices go only to channels that programs read, not to people.
 	Joined bool
 }
 
@@ -45,7 +45,7 @@ type Channel interface {
 	Send(ctx context.Context, m Message) error
 }
 
-// ErrRefused is wrapped by errors of receivers that would reject the message again.
+// ErrRefused marks a permanent failure: the receiver would reject the message again.
 var ErrRefused = errors.New("refused")
 
 // RetryAfter is an error with the time that the receiver asked to wait.
@@ -65,36 +65,36 @@ const (
 	minRetryWait = time.Second
 	maxRetryWait = 5 * time.Minute
 	maxAge       = 24 * time.Hour
-	// maxQueue bounds the waiting changes of a channel. The oldest are dropped first.
-	maxQueue = 500
-	// maxChanges bounds the changes in one message.
-	maxChanges = 50
-	// groupWait is how long the first change waits for others with the same cause.
+	// maxQueue limits the notices that wait for a channel. The oldest are dropped first.
+	maxQueue             = 500
+	maxNoticesPerMessage = 50
+	// groupWait is how long the first notice waits, so that notices that follow it share its
+	// message.
 	groupWait = time.Second
 )
 
-// Notifier sends notifications to its channels. Create it with New. Notify may be called
-// at any time, also before Run. Safe for concurrent use.
+// Notifier sends notifications to its channels. Create it with New. Notify may be called at any
+// time, even before Run. A Notifier is safe for concurrent use.
 type Notifier struct {
 	node, page string
 	queues     []*queue
 	log        *slog.Logger
 }
 
-// queue holds the waiting changes of a channel.
+// queue holds the notices that wait for one channel. The mutex guards the fields after it.
 type queue struct {
 	channel Channel
 	signal  chan struct{}
 
-	mu      sync.Mutex
-	waiting []waiting
-	dropped int // changes dropped since the start
-	sent    uint64
-	failed  uint64
-	problem string
+	mu        sync.Mutex
+	waiting   []queuedNotice
+	dropped   int // the number of notices dropped because the queue was full
+	sent      uint64
+	failed    uint64
+	lastError string
 }
 
-type waiting struct {
+type queuedNotice struct {
 	Notice
 	since time.Time
 }
@@ -111,9 +111,9 @@ func New(node, page string, log *slog.Logger, channels ...Channel) *Notifier {
 // Channels returns the number of channels.
 func (n *Notifier) Channels() int { return len(n.queues) }
 
-// selective is implemented by channels that need all alerts, also those that join a problem that was
-// told already, or a single notice in each message.
-type selective interface{ Wants() (all, single bool) }
+// configurableChannel is a Channel with special needs. If all is set, it also gets the notices that
+// are marked Joined. If single is set, each message contains only one notice.
+type configurableChannel interface{ Wants() (all, single bool) }
 
 // Notify queues notices and returns at once.
 func (n *Notifier) Notify(notices []Notice) {
@@ -126,7 +126,7 @@ func (n *Notifier) Notify(notices []Notice) {
 		q.mu.Lock()
 		for i := range notices {
 			if all || !notices[i].Joined {
-				q.waiting = append(q.waiting, waiting{notices[i], now})
+				q.waiting = append(q.waiting, queuedNotice{notices[i], now})
 			}
 		}
 		if over := len(q.waiting) - maxQueue; over > 0 {
@@ -141,37 +141,37 @@ func (n *Notifier) Notify(notices []Notice) {
 	}
 }
 
-// Status is the condition of a channel.
+// Status holds the delivery statistics of a channel.
 type Status struct {
 	Channel string `json:"way"`
 	Sent    uint64 `json:"sent"`   // messages
 	Failed  uint64 `json:"failed"` // attempts
 	Waiting int    `json:"waiting"`
-	Problem string `json:"problem,omitempty"` // of the last attempt
+	Problem string `json:"problem,omitempty"` // the error of the last attempt
 }
 
-// Status returns the condition of each channel.
+// Status returns the delivery statistics of each channel.
 func (n *Notifier) Status() []Status {
 	var all []Status
 	for _, q := range n.queues {
 		q.mu.Lock()
-		all = append(all, Status{q.channel.Name(), q.sent, q.failed, len(q.waiting), q.problem})
+		all = append(all, Status{q.channel.Name(), q.sent, q.failed, len(q.waiting), q.lastError})
 		q.mu.Unlock()
 	}
 	return all
 }
 
-// Run delivers until ctx ends. Changes that still wait are lost; their alerts are shown
-// again after a restart.
+// Run delivers notices until ctx is canceled. Notices that are still queued are then lost, but
+// their alerts are shown again after a restart.
 func (n *Notifier) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, q := range n.queues {
-		wg.Go(func() { n.serve(ctx, q) })
+		wg.Go(func() { n.deliverQueue(ctx, q) })
 	}
 	wg.Wait()
 }
 
-func (n *Notifier) serve(ctx context.Context, q *queue) {
+func (n *Notifier) deliverQueue(ctx context.Context, q *queue) {
 	wait := groupWait
 	for {
 		select {
@@ -179,39 +179,41 @@ func (n *Notifier) serve(ctx context.Context, q *queue) {
 			return
 		case <-q.signal:
 		}
-		for q.pending() && backoff.Sleep(ctx, wait) {
-			wait = n.attempt(ctx, q, wait)
+		for q.hasNotices() && backoff.Sleep(ctx, wait) {
+			wait = n.trySend(ctx, q, wait)
 		}
 		wait = groupWait
 	}
 }
 
 func (q *queue) wants() (all, single bool) {
-	if s, ok := q.channel.(selective); ok {
+	if s, ok := q.channel.(configurableChannel); ok {
 		return s.Wants()
 	}
 	return false, false
 }
 
-func (q *queue) pending() bool {
+func (q *queue) hasNotices() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.waiting) > 0
 }
 
-// attempt sends the waiting changes once and returns the time to wait before the next
-// attempt.
-func (n *Notifier) attempt(ctx context.Context, q *queue, waited time.Duration) time.Duration {
+// trySend makes one attempt to send the queued notices, and returns how long to wait before the
+// next attempt.
+func (n *Notifier) trySend(ctx context.Context, q *queue, waited time.Duration) time.Duration {
 	q.mu.Lock()
 	m := Message{Node: n.node, Page: n.page}
-	most := maxChanges
+	most := maxNoticesPerMessage
 	if _, single := q.wants(); single {
 		most = 1
 	}
 	for _, w := range q.waiting[:min(len(q.waiting), most)] {
 		m.Notices = append(m.Notices, w.Notice)
 	}
-	oldest, count, dropped := q.waiting[0].since, len(m.Notices), q.dropped
+	oldest := q.waiting[0].since
+	count := len(m.Notices)
+	dropped := q.dropped
 	q.mu.Unlock()
 
 	c, cancel := context.WithTimeout(ctx, sendTimeout)
@@ -220,21 +222,21 @@ func (n *Notifier) attempt(ctx context.Context, q *queue, waited time.Duration) 
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	done := func() {
+	dequeueBatch := func() {
 		left := max(0, count-(q.dropped-dropped)) // some may have been dropped meanwhile
 		q.waiting = append(q.waiting[:0], q.waiting[min(left, len(q.waiting)):]...)
 	}
 	if err == nil {
 		q.sent++
-		q.problem = ""
-		done()
+		q.lastError = ""
+		dequeueBatch()
 		return minRetryWait
 	}
 	q.failed++
-	q.problem = err.Error()
+	q.lastError = err.Error()
 	if errors.Is(err, ErrRefused) || time.Since(oldest) > maxAge {
 		n.log.Warn("dropped a notification", "component", "monitor", "channel", q.channel.Name(), "err", err)
-		done()
+		dequeueBatch()
 		return minRetryWait
 	}
 	wait := min(max(2*waited, minRetryWait), maxRetryWait)
@@ -263,14 +265,14 @@ func (m *Message) Headline() string {
 	case len(m.Notices) == 1:
 		return Line(first)
 	case raised == 0:
-		return fmt.Sprintf("%s solved, says %s", problems(cleared), m.Node)
+		return fmt.Sprintf("%s resolved, reported by %s", countProblems(cleared), m.Node)
 	case cleared == 0:
-		return fmt.Sprintf("%s: %s, says %s", label(worst), problems(raised), m.Node)
+		return fmt.Sprintf("%s: %s, reported by %s", severityLabel(worst), countProblems(raised), m.Node)
 	}
-	return fmt.Sprintf("%s: %s, %d solved, says %s", label(worst), problems(raised), cleared, m.Node)
+	return fmt.Sprintf("%s: %s, %d resolved, reported by %s", severityLabel(worst), countProblems(raised), cleared, m.Node)
 }
 
-func problems(n int) string {
+func countProblems(n int) string {
 	if n == 1 {
 		return "1 problem"
 	}
@@ -281,16 +283,17 @@ func problems(n int) string {
 func Line(n *Notice) string {
 	switch {
 	case n.Severity == alert.Clear && n.Gone && n.Title == "":
-		return "CLEARED: " + n.Text() + " (no more values)"
+		return "CLEARED: " + n.Text() + " (no more data)"
 	case n.Severity == alert.Clear:
 		return "CLEARED: " + n.Summary()
 	case n.Before > n.Severity:
-		return label(n.Severity) + " (was worse): " + n.Summary()
+		return severityLabel(n.Severity) + " (downgraded): " + n.Summary()
 	}
-	return label(n.Severity) + ": " + n.Summary()
+	return severityLabel(n.Severity) + ": " + n.Summary()
 }
 
-// Details returns the lines below Line: since when, what still works, and what to do.
+// Details returns the lines that follow Line: when the problem began, what still works, and what to
+// do.
 func Details(n *Notice) []string {
 	if n.Severity == alert.Clear {
 		return nil
@@ -305,7 +308,7 @@ func Details(n *Notice) []string {
 	return lines
 }
 
-func label(s alert.Severity) string {
+func severityLabel(s alert.Severity) string {
 	switch s {
 	case alert.Crit:
 		return "CRITICAL"

@@ -165,7 +165,7 @@ func TestQueueLimit(t *testing.T) {
 				n.Notify([]Notice{change(fmt.Sprint(i), alert.Clear, alert.Warn)})
 			}
 		})
-		if len(f.got) != maxQueue/maxChanges || !strings.HasPrefix(f.got[0], "100=warn ") {
+		if len(f.got) != maxQueue/maxNoticesPerMessage || !strings.HasPrefix(f.got[0], "100=warn ") {
 			t.Errorf("%d messages, the first %.40s", len(f.got), f.got[0])
 		}
 	})
@@ -176,14 +176,14 @@ func TestHeadlines(t *testing.T) {
 	gone := cleared
 	gone.Gone = true
 	for want, changes := range map[string][]Notice{
-		"WARNING: space used on /: 95 %":                  {raised},
-		"CRITICAL: space used on /: 95 %":                 {worse},
-		"WARNING (was worse): space used on /: 95 %":      {better},
-		"CLEARED: space used on /: 95 %":                  {cleared},
-		"CLEARED: space used on /: 95 % (no more values)": {gone},
-		"2 problems solved, says h1":                      {cleared, gone},
-		"CRITICAL: 2 problems, says h1":                   {raised, worse},
-		"WARNING: 1 problem, 1 solved, says h1":           {raised, cleared},
+		"WARNING: space used on /: 95 %":                {raised},
+		"CRITICAL: space used on /: 95 %":               {worse},
+		"WARNING (downgraded): space used on /: 95 %":    {better},
+		"CLEARED: space used on /: 95 %":                {cleared},
+		"CLEARED: space used on /: 95 % (no more data)": {gone},
+		"2 problems resolved, reported by h1":                    {cleared, gone},
+		"CRITICAL: 2 problems, reported by h1":                 {raised, worse},
+		"WARNING: 1 problem, 1 resolved, reported by h1":         {raised, cleared},
 	} {
 		if got := (&Message{Node: "h1", Notices: changes}).Headline(); got != want {
 			t.Errorf("headline %q, want %q", got, want)
@@ -224,13 +224,13 @@ func TestDropWhileSending(t *testing.T) {
 		}
 		n.Notify(numbered(0, maxQueue))
 		<-began
-		n.Notify(numbered(maxQueue, maxQueue+maxChanges)) // drops those that are being sent
+		n.Notify(numbered(maxQueue, maxQueue+maxNoticesPerMessage)) // drops those that are being sent
 		close(s.goOn)
 		advance(time.Hour)
 		cancel()
 		<-done
 		got := " " + strings.Join(s.got, " ") + " "
-		for i := range maxQueue + maxChanges {
+		for i := range maxQueue + maxNoticesPerMessage {
 			if !strings.Contains(got, fmt.Sprintf(" r%d=warn ", i)) {
 				t.Fatalf("r%d was never sent", i)
 			}

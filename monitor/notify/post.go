@@ -12,13 +12,14 @@ import (
 	"pingd/monitor/alert"
 )
 
-// Post returns a channel that posts each notice by itself to a service such as ntfy, Telegram,
-// PagerDuty or Discord. body is a template with the words of Fill; empty: the text alone.
+// Post returns a channel that posts each notice separately to a service such as ntfy, Telegram,
+// PagerDuty or Discord. The body is a template with the placeholders that Fill describes. An empty
+// body means "{text}".
 func Post(address, body string) Channel {
 	if body == "" {
 		body = "{text}"
 	}
-	p := &post{kind: "post", address: address, client: newClient(), single: true}
+	p := &httpChannel{kind: "post", address: address, client: newClient(), single: true}
 	p.encode = func(m Message) any { return rawBody{Fill(body, m), isJSON(body)} }
 	return p
 }
@@ -29,28 +30,30 @@ type rawBody struct {
 	json bool
 }
 
-// isJSON reports whether a template is JSON, and not text that begins with one of our words.
+// isJSON reports whether a template is JSON, as opposed to plain text that starts with a
+// placeholder.
 func isJSON(template string) bool {
 	template = strings.TrimSpace(template)
 	inner, object := strings.CutPrefix(template, "{")
-	return object && strings.HasPrefix(strings.TrimSpace(inner), `"`) || strings.HasPrefix(template, "[")
+	startsWithKey := object && strings.HasPrefix(strings.TrimSpace(inner), `"`)
+	return startsWithKey || strings.HasPrefix(template, "[")
 }
 
-// Services limit the length of texts: PagerDuty the title to 1024 characters, Discord the text to
-// 2000.
+// These limits keep texts below those of the services: PagerDuty allows 1024 characters in a title,
+// and Discord allows 2000 in a text.
 const maxTitle, maxText = 500, 1900
 
-// Fill replaces words in a template by what the first notice of a message says:
+// Fill replaces the placeholders in a template with values from the first notice of a message:
 //
-//	{title}     what is wrong, or well again
-//	{text}      the same with since when, what still works, the next step, and the page's address
+//	{title}     the problem or its resolution
+//	{text}      the title, the start time, what still works, the next step and the page's URL
 //	{severity}  critical, warning or info
-//	{action}    trigger, or resolve when it is over
-//	{id}        the same for all messages about a problem
-//	{node}      the monitor that sends it
-//	{url}       the address of its page
+//	{action}    trigger, or resolve when the problem is over
+//	{id}        an ID that is the same for all messages about one problem
+//	{node}      the monitor that sends the message
+//	{url}       the URL of that monitor's page
 //
-// In a template that is JSON they are written as JSON has it.
+// If the template is JSON, the values are escaped for use in JSON strings.
 func Fill(template string, m Message) string {
 	template = strings.TrimSpace(template)
 	n := &m.Notices[0]
@@ -58,14 +61,14 @@ func Fill(template string, m Message) string {
 	if m.Page != "" {
 		lines = append(lines, m.Page)
 	}
-	severity, action := severity(n.Severity), "trigger"
+	severity, action := prometheusSeverity(n.Severity), "trigger"
 	if n.Severity == alert.Clear {
 		severity, action = "info", "resolve"
 	}
 	var pairs []string
 	for _, w := range [...][2]string{
-		{"{title}", shorten(n.Summary(), maxTitle)},
-		{"{text}", shorten(strings.Join(lines, "\n"), maxText)},
+		{"{title}", truncate(n.Summary(), maxTitle)},
+		{"{text}", truncate(strings.Join(lines, "\n"), maxText)},
 		{"{severity}", severity},
 		{"{action}", action},
 		{"{id}", n.ID},
@@ -74,15 +77,15 @@ func Fill(template string, m Message) string {
 	} {
 		value := w[1]
 		if isJSON(template) {
-			value = inJSON(value)
+			value = escapeJSON(value)
 		}
 		pairs = append(pairs, w[0], value)
 	}
 	return strings.NewReplacer(pairs...).Replace(template)
 }
 
-// inJSON returns a text as it stands between the quotes of a JSON string.
-func inJSON(s string) string {
+// escapeJSON returns s as a JSON string without the enclosing quotes.
+func escapeJSON(s string) string {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
@@ -90,24 +93,24 @@ func inJSON(s string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(b.String()), `"`), `"`)
 }
 
-func shorten(s string, most int) string {
+func truncate(s string, most int) string {
 	if r := []rune(s); len(r) > most {
 		return string(r[:most-1]) + "…"
 	}
 	return s
 }
 
-// CheckTemplate returns what is wrong with a template.
+// CheckTemplate returns an error if a JSON template does not produce valid JSON.
 func CheckTemplate(template string) error {
 	text := Fill(template, Message{Notices: []Notice{{Title: "\"a\"\n"}}})
 	if isJSON(template) && !json.Valid([]byte(text)) {
-		return errors.New("begins as JSON and is none")
+		return errors.New("starts like JSON but is not valid JSON")
 	}
 	return nil
 }
 
-// Heartbeat calls a URL. A service there, such as healthchecks.io or a push monitor of Uptime Kuma, tells
-// people when the calls stay away.
+// Heartbeat sends a GET request to a service such as healthchecks.io or a push monitor of Uptime
+// Kuma. Such a service raises an alarm when the requests stop.
 func Heartbeat(ctx context.Context, address string) error {
 	return sendHeartbeat(ctx, newClient(), address)
 }
@@ -115,7 +118,7 @@ func Heartbeat(ctx context.Context, address string) error {
 func sendHeartbeat(ctx context.Context, client *http.Client, address string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
-		return errors.New("the address is invalid") // without it: it is a secret
+		return errors.New("the address is invalid") // the address is a secret, so it is not quoted
 	}
 	req.Header.Set("User-Agent", "pingd")
 	resp, err := client.Do(req)
@@ -124,7 +127,7 @@ func sendHeartbeat(ctx context.Context, client *http.Client, address string) err
 	}
 	_ = resp.Body.Close()
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("%s answers %s", req.URL.Host, resp.Status)
+		return fmt.Errorf("%s responded with %s", req.URL.Host, resp.Status)
 	}
 	return nil
 }

@@ -18,8 +18,8 @@ import (
 	"pingd/monitor/alert"
 )
 
-// post is a channel that sends JSON to a URL.
-type post struct {
+// httpChannel is a channel that posts each message to a URL.
+type httpChannel struct {
 	kind    string
 	address string
 	client  *http.Client
@@ -29,31 +29,31 @@ type post struct {
 }
 
 // Wants implements selective.
-func (p *post) Wants() (all, single bool) { return p.all, p.single }
+func (p *httpChannel) Wants() (all, single bool) { return p.all, p.single }
 
 // Webhook returns a channel that posts the JSON of Prometheus's Alertmanager
 // (webhook_config, data version 4).
 func Webhook(address string) Channel {
-	return &post{kind: "webhook", address: address, client: newClient(), encode: alertmanager, all: true}
+	return &httpChannel{kind: "webhook", address: address, client: newClient(), encode: encodeAlertmanager, all: true}
 }
 
 // Slack returns a channel for incoming webhooks of Slack, Mattermost, Rocket.Chat and
 // similar services.
 func Slack(address string) Channel {
-	return &post{kind: "slack", address: address, client: newClient(), encode: slack}
+	return &httpChannel{kind: "slack", address: address, client: newClient(), encode: encodeSlack}
 }
 
 func newClient() *http.Client {
 	return &http.Client{
 		// A redirect would send the message, and the secret in the URL, to another server.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		// Used seldom: a connection that is kept open would only time out.
+		// Notifications are rare, so an idle connection would only time out.
 		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
 	}
 }
 
-// Name contains the host only: the path is often a secret.
-func (p *post) Name() string {
+// Name includes only the host of the URL, because the path often contains a secret.
+func (p *httpChannel) Name() string {
 	u, err := url.Parse(p.address)
 	if err != nil {
 		return p.kind
@@ -61,13 +61,14 @@ func (p *post) Name() string {
 	return p.kind + " " + u.Host
 }
 
-func (p *post) Send(ctx context.Context, m Message) error {
+func (p *httpChannel) Send(ctx context.Context, m Message) error {
 	kind := "application/json"
 	var body []byte
 	var err error
 	content := p.encode(m)
 	if raw, ok := content.(rawBody); ok {
-		if body = []byte(raw.text); !raw.json {
+		body = []byte(raw.text)
+		if !raw.json {
 			kind = "text/plain; charset=utf-8"
 		}
 	} else if body, err = json.Marshal(content); err != nil {
@@ -84,8 +85,8 @@ func (p *post) Send(ctx context.Context, m Message) error {
 		return fmt.Errorf("post to %s: %w", p.Name(), withoutURL(err))
 	}
 	defer resp.Body.Close()
-	answer, _ := io.ReadAll(io.LimitReader(resp.Body, 200)) // for the log only
-	err = fmt.Errorf("post to %s: %s %s", p.Name(), resp.Status, strings.ToValidUTF8(strings.TrimSpace(string(answer)), "?"))
+	excerpt, _ := io.ReadAll(io.LimitReader(resp.Body, 200)) // for the log only
+	err = fmt.Errorf("post to %s: %s %s", p.Name(), resp.Status, strings.ToValidUTF8(strings.TrimSpace(string(excerpt)), "?"))
 	switch code := resp.StatusCode; {
 	case code/100 == 2:
 		return nil
@@ -107,21 +108,21 @@ func withoutURL(err error) error {
 	return err
 }
 
-// hook is the JSON that Alertmanager posts.
-type hook struct {
-	Version           string            `json:"version"`
-	GroupKey          string            `json:"groupKey"`
-	TruncatedAlerts   int               `json:"truncatedAlerts"`
-	Status            string            `json:"status"`
-	Receiver          string            `json:"receiver"`
-	GroupLabels       map[string]string `json:"groupLabels"`
-	CommonLabels      map[string]string `json:"commonLabels"`
-	CommonAnnotations map[string]string `json:"commonAnnotations"`
-	ExternalURL       string            `json:"externalURL"`
-	Alerts            []hookAlert       `json:"alerts"`
+// alertmanagerMessage is the JSON that Alertmanager posts.
+type alertmanagerMessage struct {
+	Version           string              `json:"version"`
+	GroupKey          string              `json:"groupKey"`
+	TruncatedAlerts   int                 `json:"truncatedAlerts"`
+	Status            string              `json:"status"`
+	Receiver          string              `json:"receiver"`
+	GroupLabels       map[string]string   `json:"groupLabels"`
+	CommonLabels      map[string]string   `json:"commonLabels"`
+	CommonAnnotations map[string]string   `json:"commonAnnotations"`
+	ExternalURL       string              `json:"externalURL"`
+	Alerts            []alertmanagerAlert `json:"alerts"`
 }
 
-type hookAlert struct {
+type alertmanagerAlert struct {
 	Status       string            `json:"status"`
 	Labels       map[string]string `json:"labels"`
 	Annotations  map[string]string `json:"annotations"`
@@ -131,15 +132,15 @@ type hookAlert struct {
 	Fingerprint  string            `json:"fingerprint"`
 }
 
-func alertmanager(m Message) any {
-	h := hook{
+func encodeAlertmanager(m Message) any {
+	h := alertmanagerMessage{
 		Version: "4", GroupKey: "pingd/" + m.Node, Status: "resolved", Receiver: "pingd",
 		GroupLabels: map[string]string{"instance": m.Node, "job": "pingd"}, ExternalURL: m.Page,
 	}
 	for i := range m.Notices {
 		n := &m.Notices[i]
 		for j, c := range append([]alert.Change{n.Change}, n.More...) {
-			a := hookAlertOf(m, &c)
+			a := newAlertmanagerAlert(m, &c)
 			if j == 0 && n.Title != "" {
 				a.Annotations["summary"] = n.Title
 			}
@@ -154,16 +155,16 @@ func alertmanager(m Message) any {
 			h.Alerts = append(h.Alerts, a)
 		}
 	}
-	h.CommonLabels = common(h.Alerts, func(a *hookAlert) map[string]string { return a.Labels })
-	h.CommonAnnotations = common(h.Alerts, func(a *hookAlert) map[string]string { return a.Annotations })
+	h.CommonLabels = commonPairs(h.Alerts, func(a *alertmanagerAlert) map[string]string { return a.Labels })
+	h.CommonAnnotations = commonPairs(h.Alerts, func(a *alertmanagerAlert) map[string]string { return a.Annotations })
 	return h
 }
 
-func hookAlertOf(m Message, c *alert.Change) hookAlert {
-	a := hookAlert{
+func newAlertmanagerAlert(m Message, c *alert.Change) alertmanagerAlert {
+	a := alertmanagerAlert{
 		Status: "firing",
 		Labels: map[string]string{
-			"alertname": c.Rule, "instance": m.Node, "job": "pingd", "series": c.Series, "severity": severity(max(c.Severity, c.Before)),
+			"alertname": c.Rule, "instance": m.Node, "job": "pingd", "series": c.Series, "severity": prometheusSeverity(max(c.Severity, c.Before)),
 		},
 		Annotations: map[string]string{"summary": c.Text(), "value": strconv.FormatFloat(c.Value, 'g', 6, 64), "unit": c.Unit},
 		StartsAt:    time.Unix(c.Since, 0).UTC(), GeneratorURL: m.Page, Fingerprint: fingerprint(m.Node, &c.Alert),
@@ -174,25 +175,25 @@ func hookAlertOf(m Message, c *alert.Change) hookAlert {
 	if c.Severity == alert.Clear {
 		a.Status, a.EndsAt = "resolved", time.Unix(c.Changed, 0).UTC()
 	} else {
-		a.Labels["severity"] = severity(c.Severity)
+		a.Labels["severity"] = prometheusSeverity(c.Severity)
 	}
 	return a
 }
 
-// common returns what all alerts have in common, as Alertmanager does.
-func common(all []hookAlert, of func(*hookAlert) map[string]string) map[string]string {
+// commonPairs returns the labels or annotations that all alerts share, as Alertmanager does.
+func commonPairs(all []alertmanagerAlert, of func(*alertmanagerAlert) map[string]string) map[string]string {
 	out := map[string]string{}
 	for name, value := range of(&all[0]) {
-		same := func(a hookAlert) bool { return of(&a)[name] == value }
-		if !slices.ContainsFunc(all, func(a hookAlert) bool { return !same(a) }) {
+		same := func(a alertmanagerAlert) bool { return of(&a)[name] == value }
+		if !slices.ContainsFunc(all, func(a alertmanagerAlert) bool { return !same(a) }) {
 			out[name] = value
 		}
 	}
 	return out
 }
 
-// severity returns the label that Prometheus rules commonly use.
-func severity(s alert.Severity) string {
+// prometheusSeverity returns the label that Prometheus rules commonly use.
+func prometheusSeverity(s alert.Severity) string {
 	if s == alert.Crit {
 		return "critical"
 	}
@@ -220,20 +221,20 @@ type slackAttachment struct {
 	TS        int64  `json:"ts"`
 }
 
-func slack(m Message) any {
-	out := slackMessage{Text: escape(m.Headline())}
+func encodeSlack(m Message) any {
+	out := slackMessage{Text: escapeSlack(m.Headline())}
 	for i := range m.Notices {
 		n := &m.Notices[i]
-		text := escape(strings.Join(append([]string{Line(n)}, Details(n)...), "\n"))
+		text := escapeSlack(strings.Join(append([]string{Line(n)}, Details(n)...), "\n"))
 		out.Attachments = append(out.Attachments, slackAttachment{
 			Color: map[alert.Severity]string{alert.Clear: "good", alert.Warn: "warning", alert.Crit: "danger"}[n.Severity],
-			Title: escape(n.Rule), TitleLink: m.Page, Text: text, Fallback: text, Footer: "pingd " + escape(m.Node), TS: n.Changed,
+			Title: escapeSlack(n.Rule), TitleLink: m.Page, Text: text, Fallback: text, Footer: "pingd " + escapeSlack(m.Node), TS: n.Changed,
 		})
 	}
 	return out
 }
 
-// escape prevents Slack from reading names as markup, such as mentions.
-func escape(s string) string {
+// escapeSlack prevents Slack from reading names as markup, such as mentions.
+func escapeSlack(s string) string {
 	return strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(s)
 }

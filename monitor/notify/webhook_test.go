@@ -41,7 +41,7 @@ func simulate(t *testing.T, client *http.Client) *http.Client {
 
 // postTo sends a message through a channel that uses HTTP, on the simulated network.
 func postTo(t *testing.T, c Channel, m Message) error {
-	simulate(t, c.(*post).client)
+	simulate(t, c.(*httpChannel).client)
 	return c.Send(t.Context(), m)
 }
 
@@ -101,7 +101,7 @@ func TestSlack(t *testing.T) {
 		if err := json.Unmarshal([]byte((*bodies)[0]), &got); err != nil {
 			t.Fatal(err)
 		}
-		if got.Text != "CRITICAL: 1 problem, 1 solved, says h1" || len(got.Attachments) != 2 || got.Attachments[0].Color != "danger" || got.Attachments[1].Color != "good" {
+		if got.Text != "CRITICAL: 1 problem, 1 resolved, reported by h1" || len(got.Attachments) != 2 || got.Attachments[0].Color != "danger" || got.Attachments[1].Color != "good" {
 			t.Errorf("body %+v", got)
 		}
 		if text := got.Attachments[1].Text; text != "CLEARED: evil &amp; co &lt;!channel&gt;: 95 %" {

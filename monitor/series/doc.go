@@ -1,15 +1,15 @@
 // Package series names the time series that a monitor keeps, and records them.
 //
-// Names are dotted words such as "cpu.busy" or "disk.vda.util". Their first word is the
-// family; Families lists all of them with the units of their series. Alert rules, their
-// units and texts, the Prometheus metrics and what monitors copy from each other follow
-// that list.
+// A name consists of words separated by dots, such as "cpu.busy" or "disk.vda.util". The first word
+// is the family. Families lists all families with the units of their series. That list determines
+// which series alert rules may use, how their values are formatted, which Prometheus metrics must
+// exist, and which series monitors copy from each other.
 //
 // To add a collector for the host:
 //
-//   - package host: a file with the parser of the kernel's file, the field of Sample that
-//     it fills and a function that records it; one line each in sources and Record
-//   - Families: its series and their units
-//   - package export: its raw counters, under node_exporter's names
-//   - api/page/js/chart.js for a chart, alert/defaults.go for a rule
+//   - In package host, add a file with a parser for the kernel's file and a function that records
+//     the series. Add a field to Sample, and a line each to sourcesOf and Record.
+//   - List the series and their units in Families.
+//   - In package export, export the raw counters under node_exporter's names.
+//   - Add a chart to api/page/js/chart.js and a rule to alert/defaults.go, if they are useful.
 package series

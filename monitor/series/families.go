@@ -7,21 +7,21 @@ import (
 	"pingd/monitor/history"
 )
 
-// Family is all series whose names begin with the same word.
+// Family is the group of all series whose names start with the same word.
 type Family struct {
 	Name string
-	// Cluster marks figures of the whole cluster, which every monitor records alike. The
-	// others are of the monitor's own host.
+	// Cluster is set if the series describe the whole cluster, so that every monitor records the
+	// same values. Other series describe the monitor's own host.
 	Cluster bool
-	// Metrics is the prefix under which package export has the same figures. It is empty
-	// where the process that they are about exports them itself.
+	// Metrics is the prefix of the Prometheus metrics under which package export provides the same
+	// data. It is empty if the measured process exports the data itself.
 	Metrics string
-	// Series are the rest of the names, by unit.
+	// Series lists the names without the family prefix, grouped by unit.
 	Series []Unit
 }
 
-// Unit is the names of series with the same unit, separated by spaces. A "*" stands for
-// a name from outside, such as that of a disk. Counts, and events a second, have no
+// Unit lists the series that have one unit. Series holds their names, separated by spaces. A "*"
+// stands for a variable part, such as the name of a disk. Counts and rates of events have an empty
 // unit.
 type Unit struct{ Name, Series string }
 
@@ -33,7 +33,8 @@ var Families = []Family{
 		{"", "*.requests *.errors *.retries *.current *.queue *.up"}, {"%", "*.error_share"}, {"ms", "*.p50 *.p95 *.p99"},
 	}},
 	{Name: "backends", Cluster: true, Series: []Unit{{"", "up down"}}},
-	{Name: "certificate", Cluster: true, Series: []Unit{{"days", "*.days"}}}, // until it ends, from 30 days on
+	// days until expiry, recorded for the last 30 days
+	{Name: "certificate", Cluster: true, Series: []Unit{{"days", "*.days"}}},
 	{Name: "clock", Metrics: "node_timex_", Series: []Unit{{"ms", "offset"}, {"", "synced"}}},
 	{Name: "conntrack", Metrics: "node_nf_conntrack_", Series: []Unit{{"", "entries"}, {"%", "share"}}},
 	{Name: "container", Metrics: "container_", Series: []Unit{
@@ -53,7 +54,8 @@ var Families = []Family{
 		{"%", "*.cpu *.iowait *.steal *.memory *.psi_io *.disk_util *.space"}, {"bytes/s", "*.rx *.tx"},
 	}},
 	{Name: "latency", Cluster: true, Series: []Unit{{"ms", percentiles}}},
-	{Name: "load", Metrics: "node_load", Series: []Unit{{"", "1 5 15"}, {"%", "15_share"}}}, // share: of the cores
+	// 15_share: relative to the cores
+	{Name: "load", Metrics: "node_load", Series: []Unit{{"", "1 5 15"}, {"%", "15_share"}}},
 	{Name: "mem", Metrics: "node_memory_", Series: []Unit{
 		{"bytes", "total used available free buffers cached slab dirty anon"}, {"%", "available_share"}, {"", "major_faults oom_kills"},
 	}},
@@ -72,8 +74,9 @@ var Families = []Family{
 	{Name: "requests", Cluster: true, Series: []Unit{
 		{"", "rate errors retries redispatches queue connections usual 1xx 2xx 3xx 4xx 5xx"}, {"%", "error_share of_usual"}, {"bytes/s", "in out"},
 	}},
-	{Name: "self", Series: []Unit{{"%", "cpu"}, {"bytes", "memory"}}},                                                              // this process
-	{Name: "served", Cluster: true, Series: []Unit{{"%", "share"}}},                                                                // 100 while visitors are served, 0 in an outage
+	{Name: "self", Series: []Unit{{"%", "cpu"}, {"bytes", "memory"}}}, // this process
+	// 100 while clients are served, 0 during an outage
+	{Name: "served", Cluster: true, Series: []Unit{{"%", "share"}}},
 	{Name: "space", Metrics: "node_filesystem_", Series: []Unit{{"%", "*.used *.inodes"}, {"bytes", "*.avail"}, {"h", "*.hours"}}}, // hours until full
 	{Name: "store", Cluster: true, Series: []Unit{{"", "keys clients *.commands *.lag *.refuses *.diverged *.rebuilt *.disputed"}, {"ms", "*.last_contact *.p50 *.p95 *.p99"}}},
 	{Name: "swap", Metrics: "node_memory_Swap", Series: []Unit{{"bytes", "total used"}, {"%", "used_share"}, {"bytes/s", "in out"}}},
@@ -87,8 +90,7 @@ var Families = []Family{
 	{Name: "visits", Cluster: true, Series: []Unit{{"", "rate batches errors"}}},
 }
 
-// FamilyOf returns the family of a series, or of a pattern of series; nil if there is
-// none.
+// FamilyOf returns the family of a series or a pattern, or nil if there is none.
 func FamilyOf(name string) *Family {
 	first, _, dotted := strings.Cut(name, ".")
 	i, ok := slices.BinarySearchFunc(Families, first, func(f Family, name string) int { return strings.Compare(f.Name, name) })
@@ -114,26 +116,26 @@ func UnitOf(name string) (unit string, known bool) {
 	return "", false
 }
 
-// shares are series of percentages with the counts that they are made of.
-var shares = [...]struct {
+// ratios lists the percentage series together with the counts from which they are computed.
+var ratios = [...]struct {
 	share, part string
-	whole       [2]string // their sum
+	whole       [2]string // the denominator is the sum of these
 }{
 	{"requests.error_share", "errors", [2]string{"rate"}},
 	{"backend.*.error_share", "errors", [2]string{"requests"}},
 	{"net.*.drop_share", "drops", [2]string{"rx_packets", "tx_packets"}},
 }
 
-// Parts are the series of counts of which a share is the quotient.
+// Parts names the series from which a percentage is computed.
 type Parts struct {
-	Part  string
-	Whole []string // their sum
+	Part  string   // the numerator
+	Whole []string // the denominator is the sum of these
 }
 
-// PartsOf returns the parts of a share; nil if the series is none.
+// PartsOf returns the parts of a percentage series, or nil for any other series.
 func PartsOf(name string) *Parts {
-	for i := range shares {
-		s := &shares[i]
+	for i := range ratios {
+		s := &ratios[i]
 		if !history.Match(s.share, name) {
 			continue
 		}

@@ -7,19 +7,20 @@ import (
 	"pingd/monitor/history"
 )
 
-// Recorder writes the values of one second. It builds names in a buffer that it keeps,
-// so that recording allocates nothing. The zero value is ready. Not for concurrent use.
+// Recorder writes the values of one second. It builds the names in a reusable buffer, so that
+// recording does not allocate. The zero value is ready to use. It is not safe for concurrent use.
 type Recorder struct {
 	w   history.Writer
 	key []byte
 
+	// Keep is running
 	keeping bool
-	kept    []value
-	names   []byte // of kept, one behind the other
+	kept    []keptValue
+	names   []byte // the concatenated names of the values in kept
 }
 
-// value is a value that was put, with the end of its name in names.
-type value struct {
+// keptValue is a value that Repeat can write again. Its name ends at Recorder.names[end].
+type keptValue struct {
 	end int
 	v   float64
 }
@@ -42,19 +43,20 @@ func (r *Recorder) Put(v float64, parts ...string) {
 	r.w.Put(r.key, v)
 	if r.keeping {
 		r.names = append(r.names, r.key...)
-		r.kept = append(r.kept, value{len(r.names), v})
+		r.kept = append(r.kept, keptValue{len(r.names), v})
 	}
 }
 
-// Keep calls put and records its values for Repeat.
+// Keep calls put and remembers the values that it writes, for use by Repeat.
 func (r *Recorder) Keep(put func()) {
-	r.keeping, r.kept, r.names = true, r.kept[:0], r.names[:0]
+	r.keeping = true
+	r.kept, r.names = r.kept[:0], r.names[:0]
 	put()
 	r.keeping = false
 }
 
-// Repeat puts the values of the last Keep again, but for the series that match except: names, or
-// patterns with one "*".
+// Repeat writes the values of the last Keep again, skipping the series in except. Each element of
+// except is a name or a pattern with one "*".
 func (r *Recorder) Repeat(except ...string) {
 	start := 0
 	for _, k := range r.kept {
@@ -75,8 +77,8 @@ func match(pattern string, name []byte) bool {
 	return len(name) >= len(before)+len(after) && string(name[:len(before)]) == before && string(name[len(name)-len(after):]) == after
 }
 
-// Rate returns the growth of a counter per second. A counter that fell was reset, as its
-// device or process was restarted: its rate is 0.
+// Rate returns the growth of a counter per second. If the counter has decreased, its device or
+// process was restarted, and the rate is 0.
 func Rate(old, now uint64, seconds float64) float64 {
 	if now < old || seconds <= 0 {
 		return 0
@@ -103,8 +105,8 @@ func Bool(b bool) float64 {
 	return 0
 }
 
-// Find returns the element of that name, nil if there is none. It looks at index i first:
-// lists seldom change between two samples.
+// Find returns the element with the given name, or nil if there is none. It checks index i first,
+// because lists rarely change between two samples.
 func Find[T any](list []T, i int, name string, nameOf func(*T) string) *T {
 	if i < len(list) && nameOf(&list[i]) == name {
 		return &list[i]

@@ -1,4 +1,4 @@
-// Package state holds what a monitor knows at the moment: the sampling and polling
-// goroutines write it, the API reads it. Its locks are held only to copy values, and
-// values that it returned are not modified.
+// Package state holds the current knowledge of a monitor. The sampling and polling goroutines write
+// it, and the API reads it. The lock is held only while values are copied, and a value that has
+// been returned is never modified.
 package state

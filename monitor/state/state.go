@@ -13,7 +13,7 @@ import (
 	"pingd/monitor/host"
 )
 
-// State is the current state of a monitor. Create it with New. Safe for concurrent use.
+// State is the current state of a monitor. Create it with New. It is safe for concurrent use.
 type State struct {
 	Name, Version string
 	History       *history.History
@@ -21,7 +21,7 @@ type State struct {
 	Past          cluster.PastLog
 	// HasCluster is true if a cluster is watched, and not only this host.
 	HasCluster bool
-	// Actions are those that the page may offer. Set it before serving.
+	// Actions lists the actions that the page may offer. Set it before serving.
 	Actions Actions
 
 	mu       sync.RWMutex
@@ -42,7 +42,7 @@ type Actions struct {
 	Weight  bool `json:"weight"`
 }
 
-// Slow is what is read every few seconds. Its slices are not modified.
+// Slow holds the data that is read every few seconds. Its slices must not be modified.
 type Slow struct {
 	Processes  []host.Process `json:"processes"`
 	Count      int            `json:"process_count"`
@@ -50,7 +50,7 @@ type Slow struct {
 	Warnings   []string       `json:"warnings"`
 }
 
-// Machine is what is read every half minute. Its slices are not modified.
+// Machine holds the data that is read every 30 seconds. Its slices must not be modified.
 type Machine struct {
 	Inventory    host.Inventory     `json:"inventory"`
 	Spaces       []host.Space       `json:"spaces"`
@@ -58,13 +58,13 @@ type Machine struct {
 	Interfaces   []host.Interface   `json:"interfaces"`
 }
 
-// Container describes the container of the series container.<id>.*.
+// Container describes a container. Its metrics are in the series container.<id>.*.
 type Container struct {
 	ID       string   `json:"id"` // as in the names of series
 	Path     string   `json:"path"`
 	Name     string   `json:"name"`
 	Image    string   `json:"image,omitempty"`
-	Service  string   `json:"service,omitempty"` // of Docker Compose
+	Service  string   `json:"service,omitempty"` // the Docker Compose service
 	Node     string   `json:"node,omitempty"`    // the pingd node that runs in it
 	Roles    []string `json:"roles,omitempty"`
 	Engine   string   `json:"engine,omitempty"`
@@ -207,16 +207,15 @@ func (st *State) OwnAlerts(now time.Time) []cluster.Alert {
 	return out
 }
 
-// Raised reports whether Alerts returns any, at hardly any cost.
+// Raised is a cheap check of whether this monitor or any other has raised an alert.
 func (st *State) Raised() bool {
 	st.mu.RLock()
 	defer st.mu.RUnlock()
 	return len(st.alerts)+len(st.cluster.Alerts) > 0
 }
 
-// Alerts returns this monitor's alerts and those that other monitors raised for their
-// hosts, worst and newest first. Every monitor raises those about the cluster: they are
-// listed once.
+// Alerts returns this monitor's alerts and the host alerts of the other monitors, worst and newest
+// first. Every monitor raises the same cluster alerts, so those of other monitors are skipped.
 func (st *State) Alerts(now time.Time) []cluster.Alert {
 	out := st.OwnAlerts(now)
 	c := st.Cluster()
@@ -237,59 +236,62 @@ func (st *State) Problems(now time.Time) []cluster.Problem {
 	return cluster.Problems(&c, st.Alerts(now), st.Verdict(now))
 }
 
-// Verdict tells whether visitors are served. Alerts about hosts never change that: the worst is
-// named behind it. Where no cluster is watched the host itself is rated.
+// Verdict says whether clients are being served. Host alerts never change the verdict on a cluster;
+// the worst host alert is only appended to the explanation. A monitor that watches no cluster rates
+// its own host instead.
 func (st *State) Verdict(now time.Time) cluster.Verdict {
 	alerts := st.Alerts(now)
 	if !st.HasCluster {
-		v := cluster.Verdict{Word: cluster.OK, Headline: cluster.AllWell, Why: st.Name}
-		if a := worst(alerts, func(a *cluster.Alert) bool { return a.Severity == alert.Crit }); a != nil {
+		v := cluster.Verdict{Word: cluster.OK, Headline: cluster.Healthy, Why: st.Name}
+		if a := firstUnsilenced(alerts, func(a *cluster.Alert) bool { return a.Severity == alert.Crit }); a != nil {
 			v = cluster.Verdict{Word: cluster.Degraded, Headline: st.Name + " needs attention", Why: a.Text, Since: time.Unix(a.Since, 0)}
 		}
 		return v
 	}
 	before, c := st.ClusterStates()
 	if !c.Time.IsZero() && now.Sub(c.Time) > staleAfter+min(c.Time.Sub(before.Time), staleAfter) {
-		return cluster.Verdict{Word: cluster.Unknown, Headline: "No news from the cluster", Why: cmp.Or(c.Error, "its processes do not answer "+st.Name), Since: c.Time}
+		why := cmp.Or(c.Error, st.Name+" cannot reach the other nodes")
+		return cluster.Verdict{Word: cluster.Unknown, Headline: "No data from the cluster", Why: why, Since: c.Time}
 	}
-	v := cluster.VerdictOf(c, st.answers())
+	v := cluster.VerdictOf(c, st.recentResponses())
 	if v.Word != cluster.OK {
 		return v
 	}
-	if a := worst(alerts, func(a *cluster.Alert) bool {
+	if a := firstUnsilenced(alerts, func(a *cluster.Alert) bool {
 		return a.Severity == alert.Crit && strings.HasPrefix(a.Series, "latency.")
 	}); a != nil {
 		return cluster.Verdict{Word: cluster.Degraded, Headline: cluster.Slow, Why: a.Text, Since: time.Unix(a.Since, 0)}
 	}
-	if a := worst(alerts, func(a *cluster.Alert) bool { return !a.Cluster }); a != nil {
+	if a := firstUnsilenced(alerts, func(a *cluster.Alert) bool { return !a.Cluster }); a != nil {
 		v.Why += "; " + a.Node + ": " + a.Text
 	}
 	return v
 }
 
-// worst returns the first alert for which is holds and that is not silenced; nil if there is none.
-func worst(alerts []cluster.Alert, is func(*cluster.Alert) bool) *cluster.Alert {
+// firstUnsilenced returns the first alert that matches and is not silenced, or nil if there is
+// none.
+func firstUnsilenced(alerts []cluster.Alert, matches func(*cluster.Alert) bool) *cluster.Alert {
 	for i := range alerts {
-		if a := &alerts[i]; !a.Silenced && is(a) {
+		if a := &alerts[i]; !a.Silenced && matches(a) {
 			return a
 		}
 	}
 	return nil
 }
 
-// staleAfter is how late a state of the cluster may be before the last one says nothing about the
-// present. Those of large clusters come some seconds apart.
+// staleAfter is how overdue the next cluster state may be before the verdict becomes Unknown.
+// Verdict adds the polling interval, which is several seconds in large clusters.
 const staleAfter = 4 * time.Second
 
-// answersSpan is how many seconds of answers the verdict considers.
-const answersSpan = 60
+// responsesSpan is how many seconds of responses the verdict considers.
+const responsesSpan = 60
 
-// answers returns what visitors got in the last minute.
-func (st *State) answers() cluster.Answers {
+// recentResponses returns the responses that clients received in the last minute.
+func (st *State) recentResponses() cluster.Responses {
 	ring := st.History.Ring
 	_, newest := ring.Bounds()
-	from := newest - answersSpan + 1
-	a := cluster.Answers{
+	from := newest - responsesSpan + 1
+	a := cluster.Responses{
 		From: time.Unix(from, 0), Requests: ring.AppendValues(nil, "requests.rate", from, newest), Errors: ring.AppendValues(nil, "requests.errors", from, newest),
 	}
 	total := ring.Stat("requests.errors", from, newest).Sum

@@ -71,7 +71,7 @@ func lost(s *Snapshot, since time.Time) []Line {
 			others = append(others, Span{". Look from there: pingd top --admin-addr=" + termtext.Sanitize(n.Admin), Normal})
 		}
 	}
-	return []Line{{{"… No news since " + since.Format(time.TimeOnly), Warn}}, others}
+	return []Line{{{"… No data since " + since.Format(time.TimeOnly), Warn}}, others}
 }
 
 // newest returns the newest event that is neither informational nor an alert, or else the newest

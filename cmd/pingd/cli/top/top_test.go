@@ -106,7 +106,7 @@ func TestOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, want := range []string{
-			"✓ All is well  ★ h1 leads", "leader h1, term 8, 3 stores, 3 servers", "★ leader", "● follower", "answers 200", "NODE", "HOST", "PROCESS", "EVENTS", "requests", "commits", " of ",
+			"✓ Healthy  ★ h1 leads", "leader h1, term 8, 3 stores, 3 backends", "★ leader", "● follower", "responds 200", "NODE", "HOST", "PROCESS", "EVENTS", "requests", "commits", " of ",
 		} {
 			if !strings.Contains(out.String(), want) {
 				t.Errorf("no %q in\n%s", want, &out)
@@ -125,7 +125,7 @@ func TestFollow(t *testing.T) {
 		<-screen.taken
 		screen.SetSize(120, 12)
 		_ = screen.PostEvent(tcell.NewEventResize(120, 12))
-		see(t, screen, "✓ All is well")
+		see(t, screen, "✓ Healthy")
 		see(t, screen, "q quit")
 		for _, r := range "/FOLLOWER" {
 			screen.InjectKey(tcell.KeyRune, r, tcell.ModNone)
@@ -141,7 +141,7 @@ func TestFollow(t *testing.T) {
 		see(t, screen, "NODE")
 		screen.InjectKey(tcell.KeyRune, 's', tcell.ModNone)
 		see(t, screen, "sorted by CPU")
-		for tab, want := range []string{"p99 ", "answers 200", "GET /broken", "KEYS *", "IOWAIT", "nothing is wrong", "h2: disk is slow"} {
+		for tab, want := range []string{"p99 ", "responds 200", "GET /broken", "KEYS *", "IOWAIT", "nothing is wrong", "h2: disk is slow"} {
 			if tab > 0 {
 				screen.InjectKey(tcell.KeyTab, 0, tcell.ModNone)
 			}

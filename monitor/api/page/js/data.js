@@ -1,223 +1,349 @@
-// Data of the page: the series and the state from the stream, and older series, which are
-// requested when the view needs them.
+// The page's data: the series and the state that arrive on the stream, and older series, which are requested
+// formatTime the view needs them.
 
-const HOLD = 3600;
+// MEMORY_SECONDS is how many seconds of each series the page keeps at full resolution.
+const MEMORY_SECONDS = 3600;
 const MAX_LINES = 12; // series in a chart
 const MAX_EVENTS = 2000;
-const PAST_SERIES = ["requests.*", "latency.*", "backends.*", "raft.*", "store.*.lag", "store.*.p99", "visits.rate", "nodes.*", "host.*.cpu",
-  "container.*.cpu", "container.*.memory", "cpu.user", "cpu.nice", "cpu.system", "cpu.irq", "cpu.iowait", "cpu.steal", "cpu.busy", "cpu.core.*", "load.1", "load.15", "psi.*",
-  "mem.used", "mem.cached", "mem.total", "swap.used", "disk.read", "disk.write", "disk.util", "disk.await", "net.rx", "net.tx", "tcp.retrans", "tcp.established",
-  "tcp.time_wait", "procs.running", "procs.blocked", "temp.*"];
+const PAST_SERIES = [
+  "requests.*",
+  "latency.*",
+  "backends.*",
+  "raft.*",
+  "store.*.lag",
+  "store.*.p99",
+  "visits.rate",
+  "nodes.*",
+  "host.*.cpu",
+  "container.*.cpu",
+  "container.*.memory",
+  "cpu.user",
+  "cpu.nice",
+  "cpu.system",
+  "cpu.irq",
+  "cpu.iowait",
+  "cpu.steal",
+  "cpu.busy",
+  "cpu.core.*",
+  "load.1",
+  "load.15",
+  "psi.*",
+  "mem.used",
+  "mem.cached",
+  "mem.total",
+  "swap.used",
+  "disk.read",
+  "disk.write",
+  "disk.util",
+  "disk.await",
+  "net.rx",
+  "net.tx",
+  "tcp.retrans",
+  "tcp.established",
+  "tcp.time_wait",
+  "procs.running",
+  "procs.blocked",
+  "temp.*",
+];
 
-const series = new Map(); // name -> values, one a second, at t % HOLD
-const recent = []; // the last ticks: of the servers that no chart shows only the newest values are kept
-const ofServers = new Map(); // name of a server -> its newest figures, in the order of FIGURES
-// membership counts how often servers came or went.
+const series = new Map(); // name -> values, one a second, at t % MEMORY_SECONDS
+const recentTicks = []; // the last few ticks, which hold the only values of backends that are not charted
+const backendValues = new Map(); // backend name -> newest values, in the order of BACKEND_SERIES
+// state is the newest state of the monitor. Its field membership increases whenever a component is added or
+// removed, which invalidates the caches of backend names.
 const state = {
-  names: [], count: 0, membership: 0, newest: 0, first: 0, reach: HOLD, connected: false, heard: performance.now(), details: null, rules: [], events: [],
-  cluster: null, verdict: null, problems: [], alerts: [], silences: [],
+  names: [],
+  count: 0,
+  membership: 0,
+  newest: 0,
+  first: 0,
+  reach: MEMORY_SECONDS,
+  connected: false,
+  heard: performance.now(),
+  details: null,
+  rules: [],
+  events: [],
+  cluster: null,
+  verdict: null,
+  problems: [],
+  alerts: [],
+  silences: [],
 };
-const view = { span: 300, end: 0, cursor: 0, node: "", ago: 0 }; // end 0: live; cursor 0: none; node "": the monitor that serves the page; ago: seconds, to compare with; 0: nothing
-let past = null; // {from, step, n, avg, min, max} of a view that starts before the last hour
+// view is what the user has chosen to see. The field end is 0 for live data, and cursor is 0 without a cursor.
+// The field node is "" for the monitor that serves the page, and ago is the offset in seconds of the period to
+// compare with, or 0.
+const view = { span: 300, end: 0, cursor: 0, node: "", ago: 0 };
+let longRange = null; // {from, step, n, avg, min, max} of a view that starts before the last hour
 
-function slots(name) {
+function seriesBuffer(name) {
   let a = series.get(name);
-  if (!a) series.set(name, a = new Float32Array(HOLD).fill(NaN));
+  if (!a) series.set(name, (a = new Float32Array(MEMORY_SECONDS).fill(NaN)));
   return a;
 }
 
-const at = (name, t) => {
+const valueInMemory = (name, t) => {
   const a = series.get(name);
-  return a && t > state.newest - HOLD && t <= state.newest ? a[t % HOLD] : NaN;
+  return a && t > state.newest - MEMORY_SECONDS && t <= state.newest ? a[t % MEMORY_SECONDS] : NaN;
 };
 
-// now returns the newest value of a series. Values of the cluster may arrive up to two
-// seconds late.
-const now = (name) => {
-  for (let i = 0; i < 3; i++) { const v = at(name, state.newest - i); if (isNum(v)) return v; }
-  for (const tick of recent) { const v = tick.v[tick.index.get(name)]; if (isNum(v)) return v; }
+// latest returns the newest value of a series. Cluster values may arrive up to two seconds late.
+const latest = (name) => {
+  for (let i = 0; i < 3; i++) {
+    const v = valueInMemory(name, state.newest - i);
+    if (isNum(v)) return v;
+  }
+  for (const tick of recentTicks) {
+    const v = tick.v[tick.index.get(name)];
+    if (isNum(v)) return v;
+  }
   if (name.startsWith("backend.")) {
-    const end = name.lastIndexOf("."), v = ofServers.get(name.slice(8, end))?.[FIGURES.indexOf(name.slice(end + 1))];
+    const end = name.lastIndexOf("."),
+      v = backendValues.get(name.slice(8, end))?.[BACKEND_SERIES.indexOf(name.slice(end + 1))];
     if (isNum(v)) return v;
   }
   return NaN;
 };
 
-// Of many servers the charts show the first ones.
-const drawnServers = () => chartedServers().slice(0, MAX_LINES).map((n) => `backend.${n}.requests`);
+// drawnBackendSeries returns the request series of the backends that the chart shows by name.
+const drawnBackendSeries = () =>
+  chartedBackends()
+    .slice(0, MAX_LINES)
+    .map((n) => `backend.${n}.requests`);
 
-// keep stores the values of a tick.
-let index = new Map(); // name -> place in a tick
-function keep(t, v) {
-  const drawn = new Set(drawnServers());
+// seriesIndex maps the name of a series to its position in the values of a tick.
+let seriesIndex = new Map();
+// storeTick stores the values of a tick.
+function storeTick(t, v) {
+  const drawn = new Set(drawnBackendSeries());
   v.forEach((x, i) => {
     const name = state.names[i];
-    if (x !== null && (!name.startsWith("backend.") || drawn.has(name))) slots(name)[t % HOLD] = x;
+    if (x !== null && (!name.startsWith("backend.") || drawn.has(name))) seriesBuffer(name)[t % MEMORY_SECONDS] = x;
   });
-  recent.unshift({ v, index });
-  recent.length = Math.min(recent.length, 3);
+  recentTicks.unshift({ v, index: seriesIndex });
+  recentTicks.length = Math.min(recentTicks.length, 3);
 }
 
 function setNames(names) {
   state.names = names;
-  index = new Map(names.map((n, i) => [n, i]));
-  for (const n of series.keys()) if (!index.has(n)) series.delete(n); // containers come and go while a page is open for weeks
+  seriesIndex = new Map(names.map((n, i) => [n, i]));
+  for (const n of series.keys()) if (!seriesIndex.has(n)) series.delete(n); // containers come and go while a page is open for weeks
 }
 
 const viewEnd = () => view.end || state.newest;
-// viewStart is later than the span says as long as a live view would be empty before its first value.
+// viewStart returns the start of the view. If the history is shorter than the span, a live view starts at the
+// first value.
 const viewStart = () => Math.max(viewEnd() - view.span, view.end ? 0 : Math.min(state.first, state.newest - 60));
 const viewSpan = () => viewEnd() - viewStart();
-const inMemory = () => viewStart() >= state.newest - HOLD;
+const inMemory = () => viewStart() >= state.newest - MEMORY_SECONDS;
 
-// shownValue returns the value at the cursor, else the newest.
+// shownValue returns the value at the cursor or, without a cursor, at the end of the view.
 function shownValue(name) {
-  if (!view.cursor) return view.end ? valueAt(name, viewEnd()) : now(name);
+  if (!view.cursor) return view.end ? valueAt(name, viewEnd()) : latest(name);
   return valueAt(name, view.cursor);
 }
 
 function valueAt(name, t) {
-  if (inMemory() || !past) return at(name, t);
-  const a = past.avg[name], v = a && a[Math.floor((t - past.from) / past.step)];
+  if (inMemory() || !longRange) return valueInMemory(name, t);
+  const a = longRange.avg[name],
+    v = a && a[Math.floor((t - longRange.from) / longRange.step)];
   return isNum(v) ? v : NaN;
 }
 
-// sample divides the view of a series into steps and returns minimum, average and maximum
+// downsample divides the view of a series into steps and returns minimum, average and maximum
 // of each.
-function sample(name, step) {
-  const out = { avg: [], min: [], max: [] }, start = viewStart(), end = viewEnd();
-  const live = inMemory() || !past, a = live ? series.get(name) : past.avg[name];
-  const lo = !live && past.min && past.min[name] || a, hi = !live && past.max && past.max[name] || a;
-  for (let t = start - start % step; t <= end; t += step) {
-    let n = 0, sum = 0, min = NaN, max = NaN;
+function downsample(name, step) {
+  const out = { avg: [], min: [], max: [] },
+    start = viewStart(),
+    end = viewEnd();
+  const live = inMemory() || !longRange,
+    a = live ? series.get(name) : longRange.avg[name];
+  const lo = (!live && longRange.min && longRange.min[name]) || a,
+    hi = (!live && longRange.max && longRange.max[name]) || a;
+  for (let t = start - (start % step); t <= end; t += step) {
+    let n = 0,
+      sum = 0,
+      min = NaN,
+      max = NaN;
     if (a && live) {
-      for (let s = Math.max(t, state.newest - HOLD + 1); s < t + step && s <= state.newest; s++) {
-        const v = a[s % HOLD];
+      for (let s = Math.max(t, state.newest - MEMORY_SECONDS + 1); s < t + step && s <= state.newest; s++) {
+        const v = a[s % MEMORY_SECONDS];
         if (v !== v) continue;
-        n++; sum += v;
+        n++;
+        sum += v;
         if (!(v >= min)) min = v;
         if (!(v <= max)) max = v;
       }
     } else if (a) {
-      for (let i = Math.max(0, Math.floor((t - past.from) / past.step)); i < past.n && past.from + i * past.step < t + step; i++) {
+      for (
+        let i = Math.max(0, Math.floor((t - longRange.from) / longRange.step));
+        i < longRange.n && longRange.from + i * longRange.step < t + step;
+        i++
+      ) {
         if (!isNum(a[i])) continue;
-        n++; sum += a[i];
+        n++;
+        sum += a[i];
         if (!(lo[i] >= min)) min = lo[i];
         if (!(hi[i] <= max)) max = hi[i];
       }
     }
-    out.avg.push(n ? sum / n : NaN); out.min.push(min); out.max.push(max);
+    out.avg.push(n ? sum / n : NaN);
+    out.min.push(min);
+    out.max.push(max);
   }
   return out;
 }
 
-// advance makes gaps of all seconds up to t.
+// advance moves the newest second forward to t and marks the new seconds as gaps.
 function advance(t) {
   if (t <= state.newest) return;
-  const from = Math.max(state.newest + 1, t - HOLD + 1);
-  for (const a of series.values()) for (let i = from; i <= t; i++) a[i % HOLD] = NaN;
+  const from = Math.max(state.newest + 1, t - MEMORY_SECONDS + 1);
+  for (const a of series.values()) for (let i = from; i <= t; i++) a[i % MEMORY_SECONDS] = NaN;
   state.newest = t;
 }
 
-// addPast stores a range of the past. A point of several seconds fills all of them.
-function addPast(f) {
+// addHistory stores a range of history. A point that covers several seconds fills all of them.
+function addHistory(f) {
   if (!f || !f.points) return;
   for (const [name, vals] of Object.entries(f.avg)) {
-    const a = slots(name);
+    const a = seriesBuffer(name);
     vals.forEach((v, i) => {
       for (let k = 0; k < f.step; k++) {
         const t = f.from + i * f.step + k;
-        if (t <= state.newest && t > state.newest - HOLD && v !== null) a[t % HOLD] = v;
+        if (t <= state.newest && t > state.newest - MEMORY_SECONDS && v !== null) a[t % MEMORY_SECONDS] = v;
       }
     });
   }
 }
 
-// firstValue returns the second from which on a range has values; 0 if that is its start.
-function firstValue(f) {
-  const at = Math.min(...Object.values(f?.avg || {}).map((vals) => vals.findIndex((v) => v !== null)).filter((i) => i >= 0));
+// firstValueTime returns the second of the first value in a range, or 0 if the range has values from its start.
+function firstValueTime(f) {
+  const at = Math.min(
+    ...Object.values(f?.avg || {})
+      .map((vals) => vals.findIndex((v) => v !== null))
+      .filter((i) => i >= 0),
+  );
   return at > 2 && at < Infinity ? f.from + at * f.step : 0;
 }
 
 const apiURL = (path, q) => "api/v1/" + path + "?" + new URLSearchParams(view.node ? { ...q, node: view.node } : q);
 
-let earlier = null; // {from, step, points, avg} of the same time a day or a week before
+let comparison = null; // {from, step, points, avg} of the same time a day or a week before
 
-// loadEarlier requests the time that the charts are compared with.
-async function loadEarlier() {
+// loadComparison requests the earlier period that the charts are compared with.
+async function loadComparison() {
   const ago = view.ago;
-  if (!ago || !state.newest) { earlier = null; return; }
-  const r = await fetch(apiURL("series", { name: [...PAST_SERIES, ...drawnServers()].join(","), from: viewStart() - ago, to: viewEnd() - ago, points: 240 }));
+  if (!ago || !state.newest) {
+    comparison = null;
+    return;
+  }
+  const r = await fetch(
+    apiURL("series", {
+      name: [...PAST_SERIES, ...drawnBackendSeries()].join(","),
+      from: viewStart() - ago,
+      to: viewEnd() - ago,
+      points: 240,
+    }),
+  );
   if (!r.ok || ago !== view.ago) return;
-  earlier = await r.json();
+  comparison = await r.json();
   redraw();
 }
 
-// load requests what the view needs and the stream did not send.
-let loads = 0;
-async function load() {
-  const turn = ++loads, memory = inMemory();
-  loadEarlier();
-  if (memory) past = null;
-  if (!state.newest || memory && view.span <= 900 && !view.end) return;
-  const r = await fetch(apiURL("series", { name: [...PAST_SERIES, ...drawnServers()].join(","), from: viewStart(), to: viewEnd(), points: 720, minmax: memory ? 0 : 1 }));
-  if (!r.ok || turn !== loads) return;
+// loadCount identifies the newest call of loadView, so that outdated responses are ignored.
+let loadCount = 0;
+// loadView requests the history that the view needs and that the stream has not sent.
+async function loadView() {
+  const turn = ++loadCount,
+    memory = inMemory();
+  loadComparison();
+  if (memory) longRange = null;
+  if (!state.newest || (memory && view.span <= 900 && !view.end)) return;
+  const r = await fetch(
+    apiURL("series", {
+      name: [...PAST_SERIES, ...drawnBackendSeries()].join(","),
+      from: viewStart(),
+      to: viewEnd(),
+      points: 720,
+      minmax: memory ? 0 : 1,
+    }),
+  );
+  if (!r.ok || turn !== loadCount) return;
   const f = await r.json();
-  if (memory) addPast(f); else past = { ...f, n: f.points };
+  if (memory) addHistory(f);
+  else longRange = { ...f, n: f.points };
   redraw();
 }
 
-function takePast(f) {
-  addPast(f);
-  state.first = firstValue(f);
+function applyHistory(f) {
+  addHistory(f);
+  state.first = firstValueTime(f);
 }
 
-// loadMore requests what the first messages of the stream do not have.
-function loadMore() {
-  if (view.span > 900 || view.end) load(); else { loadServers(); loadEarlier(); }
+// loadRemaining requests the history that the opening messages of the stream do not include.
+function loadRemaining() {
+  if (view.span > 900 || view.end) loadView();
+  else {
+    loadBackendHistory();
+    loadComparison();
+  }
 }
 
-// loadServers requests the past of the servers that the charts show: the greeting has it only
-// if they are few.
-async function loadServers() {
-  const names = drawnServers();
+// loadBackendHistory requests the history of the charted backends. The stream includes it only if there are few
+// backends.
+async function loadBackendHistory() {
+  const names = drawnBackendSeries();
   if (names.every((n) => series.has(n))) return;
-  const r = await fetch(apiURL("series", { name: names.join(","), from: state.newest - Math.min(view.span, 900) + 1, to: state.newest, points: 300 }));
+  const r = await fetch(
+    apiURL("series", { name: names.join(","), from: state.newest - Math.min(view.span, 900) + 1, to: state.newest, points: 300 }),
+  );
   if (!r.ok) return;
-  addPast(await r.json());
+  addHistory(await r.json());
   redraw();
 }
 
 // A long live view is loaded again as time passes.
-setInterval(() => { if (document.hidden || view.end) return; if (!inMemory()) load(); else loadEarlier(); }, 30000);
+setInterval(() => {
+  if (document.hidden || view.end) return;
+  if (!inMemory()) loadView();
+  else loadComparison();
+}, 30000);
 
-const silent = () => performance.now() - state.heard; // ms without a message, which come each second
-const LOST = 4500; // ms of silence after which the last state says nothing about the present
-const lost = () => state.newest > 0 && silent() > LOST;
+const silenceMillis = () => performance.now() - state.heard; // messages normally arrive every second
+const STALE_AFTER_MS = 4500; // after this much silence, the last state is no longer trusted
+const isStale = () => state.newest > 0 && silenceMillis() > STALE_AFTER_MS;
 
-// A frozen host or a cut network raises no error in an EventSource. Each further attempt has more time,
-// as the greeting may take long over a slow line.
-let patience = 2 * LOST;
+// An EventSource reports no error if the host freezes or the network is cut, so the page reconnects after a
+// period of silence. Each attempt waits longer, because the greeting can take a long time on a slow connection.
+let reconnectAfterMillis = 2 * STALE_AFTER_MS;
 setInterval(() => {
   if (document.hidden) return;
-  if (lost()) header();
-  if (silent() > patience && performance.now() - connect.at > patience) {
-    patience = Math.min(4 * patience, 60000);
+  if (isStale()) drawHeader();
+  if (silenceMillis() > reconnectAfterMillis && performance.now() - connect.at > reconnectAfterMillis) {
+    reconnectAfterMillis = Math.min(4 * reconnectAfterMillis, 60000);
     connect();
   }
 }, 1000);
 
-// A monitor sends what has changed. One of an earlier version sends the whole state each time.
-function takeState(s) {
+// applyState applies the state in a message. Current monitors send a delta, and older monitors send the complete
+// state.
+function applyState(s) {
   state.heard = performance.now();
-  if (s.parts) takeParts(s.parts); else if (s.cluster) { state.cluster = s.cluster; state.membership++; }
+  if (s.parts) applyDelta(s.parts);
+  else if (s.cluster) {
+    state.cluster = s.cluster;
+    state.membership++;
+  }
   if (s.verdict) state.verdict = s.verdict;
   const raised = s.parts ? s.raised : s;
-  if (raised) { state.problems = raised.problems || []; state.alerts = raised.alerts || []; state.silences = raised.silences || []; }
-  takeEvents(s.events);
+  if (raised) {
+    state.problems = raised.problems || [];
+    state.alerts = raised.alerts || [];
+    state.silences = raised.silences || [];
+  }
+  addEvents(s.events);
 }
 
-function takeEvents(events) {
+function addEvents(events) {
   if (!events) return;
   const known = new Set(state.events.map((e) => e.id));
   state.events.push(...events.filter((e) => !known.has(e.id)));
@@ -225,100 +351,148 @@ function takeEvents(events) {
   state.events.splice(0, state.events.length - MAX_EVENTS);
 }
 
-// SERVER names the columns of the row of a server, FIGURES those behind them.
-const SERVER = ["name", "addr", "state", "check", "last_change", "weight", "current", "max", "limit", "queue", "ok", "refused", "failed",
-  "conn_errors", "resp_errors", "retries", "redispatches", "bytes_in", "bytes_out", "downtime_sec", "check_ms"];
-const FIGURES = ["requests", "error_share", "p50", "p99"];
+// BACKEND_COLUMNS names the columns of a backend's row (see encodeBackend in delta.go). BACKEND_SERIES names the
+// columns that follow them.
+const BACKEND_COLUMNS = [
+  "name",
+  "addr",
+  "state",
+  "check",
+  "last_change",
+  "weight",
+  "current",
+  "max",
+  "limit",
+  "queue",
+  "ok",
+  "refused",
+  "failed",
+  "conn_errors",
+  "resp_errors",
+  "retries",
+  "redispatches",
+  "bytes_in",
+  "bytes_out",
+  "downtime_sec",
+  "check_ms",
+];
+const BACKEND_SERIES = ["requests", "error_share", "p50", "p99"];
 
-function serverOf(row) {
+function parseBackendRow(row) {
   const b = { codes: [0, row[10], 0, row[11], row[12]] };
-  SERVER.forEach((k, i) => { b[k] = row[i]; });
-  ofServers.set(b.name, row.slice(SERVER.length));
+  BACKEND_COLUMNS.forEach((k, i) => {
+    b[k] = row[i];
+  });
+  backendValues.set(b.name, row.slice(BACKEND_COLUMNS.length));
   return b;
 }
 
-// takeParts changes the state of the cluster by what a message says of its parts.
-function takeParts(u) {
-  const old = state.cluster, c = state.cluster = { ...u.top };
-  for (const list of ["stores", "proxies", "nodes", "hosts", "counters"]) c[list] = merged(old?.[list], u, list);
+// applyDelta applies a delta to the state of the cluster.
+function applyDelta(u) {
+  const old = state.cluster,
+    c = (state.cluster = { ...u.top });
+  for (const list of ["stores", "proxies", "nodes", "hosts", "counters"]) c[list] = mergeList(old?.[list], u, list);
   for (const p of c.proxies) {
     const before = (old?.proxies || []).find((o) => o.name === p.name);
-    p.backends = merged(p.backends || before?.backends, u, "servers/" + p.name, serverOf);
+    p.backends = mergeList(p.backends || before?.backends, u, "servers/" + p.name, parseBackendRow);
   }
 }
 
-// merged returns a list with its new and changed elements, and without those that are gone. It is the
-// same list if nothing has changed.
-function merged(list, u, name, read = (x) => x) {
-  const news = u.set[name], gone = (u.gone || []).filter((g) => g[0] === name);
+// mergeList returns the list with the delta's additions, changes and removals applied. It returns the same array if
+// nothing has changed.
+function mergeList(list, u, name, read = (x) => x) {
+  const news = u.set[name],
+    gone = (u.gone || []).filter((g) => g[0] === name);
   if (!news && !gone.length) return list || [];
-  const all = new Map((list || []).map((x) => [x.name, x])), before = all.size;
+  const all = new Map((list || []).map((x) => [x.name, x])),
+    before = all.size;
   for (const x of (news || []).map(read)) all.set(x.name, x);
   for (const [, n] of gone) all.delete(n);
   const out = [...all.values()];
   if (all.size === before && !gone.length) return out;
   state.membership++;
-  return out.sort((a, b) => a.name < b.name ? -1 : 1);
+  return out.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 let stream;
 function connect() {
   if (stream) stream.close();
   connect.at = performance.now();
-  stream = new EventSource(apiURL("stream", { parts: 1, range: Math.min(view.span, 900), fill: [...PAST_SERIES, "backend.*.requests"].join(",") }));
+  stream = new EventSource(
+    apiURL("stream", { parts: 1, range: Math.min(view.span, 900), fill: [...PAST_SERIES, "backend.*.requests"].join(",") }),
+  );
   const on = (name, fn) => stream.addEventListener(name, (e) => fn(JSON.parse(e.data)));
   on("hello", (h) => {
-    patience = 2 * LOST;
-    series.clear(); // values of before a restart, or of another host
-    ofServers.clear();
-    recent.length = 0;
+    reconnectAfterMillis = 2 * STALE_AFTER_MS;
+    series.clear(); // the values may be from before a restart, or from another host
+    backendValues.clear();
+    recentTicks.length = 0;
     state.events = [];
     state.cluster = null;
     state.membership++;
     setNames(h.names);
     state.count = h.series || h.names.length;
-    state.reach = h.reach; state.details = h.details; state.rules = h.rules || state.rules;
+    state.reach = h.reach;
+    state.details = h.details;
+    state.rules = h.rules || state.rules;
     state.newest = h.newest;
-    takeState(h.state);
-    takeUptime(h.uptime);
-    takePast(h.fill);
+    applyState(h.state);
+    setUptime(h.uptime);
+    applyHistory(h.fill);
     state.connected = true;
     update();
-    if (!h.state.parts) loadMore();
+    if (!h.state.parts) loadRemaining();
   });
   on("rest", (m) => {
     state.rules = m.rules || [];
-    takeEvents(m.events);
-    takePast(m.fill);
+    addEvents(m.events);
+    applyHistory(m.fill);
     update();
-    loadMore();
+    loadRemaining();
   });
   on("names", (m) => setNames(m.names));
-  on("news", (s) => { takeState(s); if (s.verdict) update(); else updateSoon(); });
+  on("news", (s) => {
+    applyState(s);
+    if (s.verdict) update();
+    else updateSoon();
+  });
   const tick = (m) => {
     if (m.t < state.newest) return connect(); // the clock of the monitor was set back
     if (m.names) setNames(m.names);
     advance(m.t);
-    takeState(m.state);
-    keep(m.t, m.v);
+    applyState(m.state);
+    storeTick(m.t, m.v);
     if (m.details) state.details = m.details;
     state.connected = true;
     update();
   };
   on("tick", tick);
   on("message", tick);
-  stream.onerror = () => { state.connected = false; header(); };
+  stream.onerror = () => {
+    state.connected = false;
+    drawHeader();
+  };
 }
 
-// A hidden page closes its stream. It gets the past when it is visible again.
+// A hidden page closes its stream. When it becomes visible, it reconnects and receives the missed history.
 document.addEventListener("visibilitychange", () => {
-  if (document.hidden) { stream.close(); state.connected = false; } else { state.heard = performance.now(); connect(); }
+  if (document.hidden) {
+    stream.close();
+    state.connected = false;
+  } else {
+    state.heard = performance.now();
+    connect();
+  }
 });
 
-// act asks the monitor to change something. It returns why that failed, "" if it did not.
-async function act(method, path, body) {
-  const r = await fetch("api/v1/" + path, { method, headers: { "Content-Type": "application/json" }, body: body && JSON.stringify(body) }).catch(() => null);
-  return !r ? "the monitor does not answer" : r.ok ? "" : (await r.text()).split("\n")[0];
+// sendAction asks the monitor to change something. It returns an error message, or "" on success.
+async function sendAction(method, path, body) {
+  const r = await fetch("api/v1/" + path, {
+    method,
+    headers: { "Content-Type": "application/json" },
+    body: body && JSON.stringify(body),
+  }).catch(() => null);
+  return !r ? "the monitor is not responding" : r.ok ? "" : (await r.text()).split("\n")[0];
 }
 
-const postAction = async (method, path, body) => showError(await act(method, path, body));
+const postAction = async (method, path, body) => showError(await sendAction(method, path, body));

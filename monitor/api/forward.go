@@ -26,8 +26,8 @@ func limitDial(dial dialFunc) dialFunc {
 	}
 }
 
-// forwardToNode lets the monitor of another node answer requests with ?node=NAME. It
-// forwards only reads, and only to nodes of the cluster.
+// forwardToNode forwards requests with ?node=NAME to that node's monitor, and passes all other
+// requests to own. It forwards only reads, and only to nodes of the cluster.
 func (s *Server) forwardToNode(own http.Handler) http.Handler {
 	proxy := &httputil.ReverseProxy{
 		FlushInterval: -1, // for streams
@@ -44,7 +44,7 @@ func (s *Server) forwardToNode(own http.Handler) http.Handler {
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			replyError(w, http.StatusBadGateway, "the monitor of that node does not answer: "+err.Error(), "leave out node= to ask this monitor")
+			replyError(w, http.StatusBadGateway, "the monitor of that node is not responding: "+err.Error(), "omit node= to query this monitor")
 		},
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -83,7 +83,7 @@ func (s *Server) rewrite(p *httputil.ProxyRequest) {
 	}
 	p.Out.URL.Scheme, p.Out.URL.Host, p.Out.URL.RawQuery = base.Scheme, base.Host, q.Encode()
 	p.Out.Host = ""
-	// Compressed answers are passed on as they are.
+	// Compressed responses are passed through unchanged.
 	encoding := "identity"
 	if acceptsGzip(p.In) {
 		encoding = "gzip"

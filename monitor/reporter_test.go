@@ -34,7 +34,7 @@ func TestOneCauseOneMessage(t *testing.T) {
 			func(r running) { r.c.Break("h1", true) },
 			func(r running) { r.c.Break("h1", false); r.c.Break("h2", false) },
 			time.Minute,
-			[]string{"WARNING: h2 is down, visits go on", "CRITICAL: Visitors get no answer: h1 and h2 do not answer", "CLEARED: h1 and h2 are back"},
+			[]string{"WARNING: h2 is down, visits go on", "CRITICAL: The service is unreachable: h1 and h2 are not responding", "CLEARED: h1 and h2 are back"},
 		},
 	} {
 		testkit.Simulate(t, func(t *testing.T) {
@@ -97,14 +97,14 @@ func TestTeller(t *testing.T) {
 		}
 		return p
 	}
-	tell := &teller{}
+	tell := &reporter{}
 	for i, step := range []struct {
 		what     string
 		problems []cluster.Problem
 		want     string
 	}{
 		{"known before the start", []cluster.Problem{problem(alert.Warn, false, "a")}, ""},
-		{"over", nil, "CLEARED: over after 0 s: full"},
+		{"over", nil, "CLEARED: resolved after 0 s: full"},
 		{"new", []cluster.Problem{problem(alert.Warn, false, "a")}, "WARNING: full"},
 		{"the same", []cluster.Problem{problem(alert.Warn, false, "a")}, ""},
 		{"another alert of it", []cluster.Problem{problem(alert.Warn, false, "a", "b")}, "joined WARNING: full"},
@@ -127,8 +127,8 @@ func TestTeller(t *testing.T) {
 			t.Errorf("%d, %s: %q, want %q", i, step.what, got, step.want)
 		}
 	}
-	if len(tell.all) != 0 {
-		t.Errorf("remembers %+v", tell.all)
+	if len(tell.problems) != 0 {
+		t.Errorf("remembers %+v", tell.problems)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestReturnOfTheFirstMonitor(t *testing.T) {
 	}
 	c := &cluster.State{Nodes: []cluster.Node{{Name: "h1", Alive: true}}}
 	for _, late := range []time.Duration{0, 2 * takeoverWindow} {
-		tell := &teller{began: true}
+		tell := &reporter{initialized: true}
 		if got := tell.update(c, []cluster.Problem{problem}, true, now); len(got) != 1 {
 			t.Fatalf("the loss has %d messages", len(got))
 		}

@@ -75,10 +75,10 @@ func (b *busyCluster) setState(server int, to string) {
 // known is what a page knows of the cluster, by list and name.
 type known map[string]map[string]string
 
-func (k known) take(t *testing.T, message []byte) (state partsState) {
+func (k known) take(t *testing.T, message []byte) (state deltaState) {
 	t.Helper()
 	_, data, _ := strings.Cut(string(message), "data: ")
-	whole := struct{ State *partsState }{&state}
+	whole := struct{ State *deltaState }{&state}
 	if !strings.Contains(string(message), "event: news") {
 		if err := json.Unmarshal([]byte(data), &whole); err != nil {
 			t.Fatal(err)
@@ -117,17 +117,17 @@ func TestBytesOfAThousandServers(t *testing.T) {
 		b.setState(700, "MAINT")
 		b.second()
 		s := newTestServer(t, Config{State: b.State})
-		v := s.parts.hub.join()
-		defer s.parts.hub.leave(v)
-		next := s.partsGreetings(httptest.NewRequest(http.MethodGet, pageQuery, nil), v)
+		v := s.deltas.hub.join()
+		defer s.deltas.hub.leave(v)
+		next := s.deltaGreetings(httptest.NewRequest(http.MethodGet, pageQuery, nil), v)
 		page := known{}
 		first, rest := next(), 0
 		page.take(t, first)
-		if p := page["servers/h1"]; !strings.Contains(p["server-697"], "MAINT") || len(p) != firstParts+1 {
+		if p := page["servers/h1"]; !strings.Contains(p["server-697"], "MAINT") || len(p) != greetingHealthy+1 {
 			t.Errorf("the first message has %d servers, and of the sick one %q", len(p), p["server-697"])
 		}
 		for text := next(); text != nil; text = next() {
-			rest += len((&message{plain: text}).pack())
+			rest += len((&message{plain: text}).compress())
 			page.take(t, text)
 		}
 		if n := len(page["servers/h1"]); n != 1003 {
@@ -137,9 +137,9 @@ func TestBytesOfAThousandServers(t *testing.T) {
 		for range 5 {
 			b.second()
 			s.Publish(b.now, false)
-			tick = max(tick, len((<-v.queue).pack()))
+			tick = max(tick, len((<-v.queue).compress()))
 		}
-		hello := len((&message{plain: first}).pack())
+		hello := len((&message{plain: first}).compress())
 		t.Logf("compressed: first message %d bytes, the others %d, a tick %d", hello, rest, tick)
 		if hello > 15_000 || rest > 200_000 || tick > 10_000 {
 			t.Error("at most 15,000, 200,000 and 10,000 are allowed")
@@ -153,16 +153,16 @@ func TestPartsAddUp(t *testing.T) {
 		b := newBusyCluster(t, 300)
 		s := newTestServer(t, Config{State: b.State})
 		open := func() (known, *viewer) {
-			v, page := s.parts.hub.join(), known{}
-			next := s.partsGreetings(httptest.NewRequest(http.MethodGet, pageQuery, nil), v)
+			v, page := s.deltas.hub.join(), known{}
+			next := s.deltaGreetings(httptest.NewRequest(http.MethodGet, pageQuery, nil), v)
 			for text := next(); text != nil; text = next() {
 				page.take(t, text)
 			}
 			return page, v
 		}
 		page, v := open()
-		defer s.parts.hub.leave(v)
-		read := func() (last partsState) {
+		defer s.deltas.hub.leave(v)
+		read := func() (last deltaState) {
 			for len(v.queue) > 0 {
 				last = page.take(t, (<-v.queue).plain)
 			}
@@ -193,7 +193,7 @@ func TestPartsAddUp(t *testing.T) {
 			read()
 		}
 		other, w := open()
-		s.parts.hub.leave(w)
+		s.deltas.hub.leave(w)
 		for list, all := range other {
 			for name, text := range all {
 				if page[list][name] != text {

@@ -11,18 +11,18 @@ import (
 	"pingd/monitor/cluster"
 )
 
-const maxAction = 4 << 10
+const maxActionBytes = 4 << 10
 
-// handleActions adds the routes that change something. guard checks who may use them.
+// handleActions adds the routes that change something. The guard method decides who may use them.
 func (s *Server) handleActions(mux *http.ServeMux) {
-	op, may := s.cfg.Operator, s.state.Actions
+	op, allowed := s.cfg.Operator, s.state.Actions
 	if op == nil {
 		return
 	}
-	if may.Silence {
+	if allowed.Silence {
 		mux.HandleFunc("POST /api/v1/silences", func(w http.ResponseWriter, r *http.Request) {
 			var silence alert.Silence
-			if !decode(w, r, &silence) {
+			if !decodeBody(w, r, &silence) {
 				return
 			}
 			if err := silence.Check(time.Now()); err != nil {
@@ -33,13 +33,13 @@ func (s *Server) handleActions(mux *http.ServeMux) {
 		})
 		mux.HandleFunc("DELETE /api/v1/silences", func(w http.ResponseWriter, r *http.Request) {
 			id := r.URL.Query().Get("id")
-			s.finishAction(w, r, "ended a silence", id, op.Unsilence(r.Context(), id))
+			s.finishAction(w, r, "removed a silence", id, op.Unsilence(r.Context(), id))
 		})
 	}
-	if may.Note {
+	if allowed.Note {
 		mux.HandleFunc("POST /api/v1/notes", func(w http.ResponseWriter, r *http.Request) {
 			var a struct{ Text string }
-			if !decode(w, r, &a) {
+			if !decodeBody(w, r, &a) {
 				return
 			}
 			text, err := cluster.NoteText(a.Text)
@@ -47,35 +47,37 @@ func (s *Server) handleActions(mux *http.ServeMux) {
 				replyError(w, http.StatusBadRequest, err.Error(), `{"text": "deployed 1.4"}`)
 				return
 			}
-			s.finishAction(w, r, "noted", text, op.Note(r.Context(), text))
+			s.finishAction(w, r, "added a note", text, op.Note(r.Context(), text))
 		})
 	}
-	if may.Drain {
+	if allowed.Drain {
 		mux.HandleFunc("POST /api/v1/backends/drain", func(w http.ResponseWriter, r *http.Request) {
 			var a struct {
 				Backend string
 				Drain   bool
 			}
-			if decode(w, r, &a) {
+			if decodeBody(w, r, &a) {
 				s.finishAction(w, r, "changed the drain state of a backend", a.Backend, op.Drain(r.Context(), a.Backend, a.Drain))
 			}
 		})
 	}
-	if may.Weight {
+	if allowed.Weight {
 		mux.HandleFunc("POST /api/v1/backends/weight", func(w http.ResponseWriter, r *http.Request) {
 			var a struct {
 				Backend string
 				Weight  int
 			}
-			if decode(w, r, &a) {
+			if decodeBody(w, r, &a) {
 				s.finishAction(w, r, "changed the weight of a backend", a.Backend, op.SetWeight(r.Context(), a.Backend, a.Weight))
 			}
 		})
 	}
 }
 
-func decode(w http.ResponseWriter, r *http.Request, to any) bool {
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAction))
+// decodeBody decodes the JSON body of a request. If that fails, it sends an error response and
+// returns false.
+func decodeBody(w http.ResponseWriter, r *http.Request, to any) bool {
+	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxActionBytes))
 	d.DisallowUnknownFields()
 	err := d.Decode(to)
 	if err == nil && d.Decode(&struct{}{}) != io.EOF {
@@ -87,12 +89,13 @@ func decode(w http.ResponseWriter, r *http.Request, to any) bool {
 	return err == nil
 }
 
-// finishAction answers an action and logs it with the address of the client.
-func (s *Server) finishAction(w http.ResponseWriter, r *http.Request, what, of string, err error) {
+// finishAction sends the response to an action. If the action succeeded, it is logged with the
+// client's address.
+func (s *Server) finishAction(w http.ResponseWriter, r *http.Request, message, subject string, err error) {
 	if err != nil {
 		replyError(w, http.StatusConflict, err.Error(), "")
 		return
 	}
-	s.cfg.Logger.Info(what, "component", "monitor", "subject", of, "from", r.RemoteAddr)
+	s.cfg.Logger.Info(message, "component", "monitor", "subject", subject, "from", r.RemoteAddr)
 	w.WriteHeader(http.StatusNoContent)
 }

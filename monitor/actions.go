@@ -9,7 +9,7 @@ import (
 	"pingd/monitor/state"
 )
 
-// actions returns what the page may offer.
+// actions returns the actions that the page may offer.
 func (m *Monitor) actions() state.Actions {
 	if !m.cfg.Actions {
 		return state.Actions{}
@@ -29,7 +29,7 @@ func (m *Monitor) watchSilences(ctx context.Context) {
 	}
 }
 
-// listSilences returns this monitor's own silences. The caller holds mu, or is New.
+// listSilences returns this monitor's own silences. The caller must hold mu, except during New.
 func (m *Monitor) listSilences() []alert.Silence {
 	var out []alert.Silence
 	for _, s := range m.silences {
@@ -69,10 +69,10 @@ func (m *Monitor) changeSilences(change func(map[string]alert.Silence)) {
 		}
 	}
 	m.state.SetSilences(m.listSilences())
-	m.history.SaveState(now.Unix(), stateSilences, encode(m.silences))
+	m.history.SaveState(now.Unix(), stateSilences, encodeJSON(m.silences))
 }
 
-// ErrNoOperator is returned where Config.Operator is nil.
+// ErrNoOperator is returned by backend actions if Config.Operator is nil.
 var ErrNoOperator = errors.New("this monitor cannot change backends")
 
 func (a pageActions) Drain(ctx context.Context, backend string, drain bool) error {
