@@ -44,7 +44,7 @@ func (m *Monitor) watchMachine(ctx context.Context) {
 
 func (m *Monitor) readMachine(ctx context.Context) {
 	machine := state.Machine{
-		Inventory: m.roots.Take(ctx), Temperatures: m.roots.Temperatures(), Interfaces: m.roots.Interfaces(),
+		Inventory: m.roots.Inventory(ctx), Temperatures: m.roots.Temperatures(), Interfaces: m.roots.Interfaces(),
 	}
 	if machine.Inventory.Host == "" || m.cfg.HostProc != "/proc" {
 		machine.Inventory.Host = m.cfg.Name // the kernel would report the container's host name

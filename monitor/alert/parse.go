@@ -55,7 +55,7 @@ func parse(line string) (Rule, error) {
 	}
 	w := tokenizer{strings.Fields(rest)}
 	r := Rule{Name: name, Measure: Measure{Func: Last}}
-	if w.is("off") && len(w.left) == 1 {
+	if w.is("off") && len(w.remaining) == 1 {
 		r.Off = true
 		return r, nil
 	}
@@ -80,7 +80,7 @@ func (w *tokenizer) parseMeasure() (m Measure, err error) {
 // parseClauses reads what follows the series.
 func (r *Rule) parseClauses(w *tokenizer) (err error) {
 	op := ""
-	for len(w.left) > 0 {
+	for len(w.remaining) > 0 {
 		switch word := w.next(); word {
 		case "warn", "crit":
 			level, only := &r.Warn, &r.WarnIf
@@ -112,19 +112,19 @@ func (r *Rule) parseClauses(w *tokenizer) (err error) {
 }
 
 // tokenizer splits a rule into words and parses them from left to right.
-type tokenizer struct{ left []string }
+type tokenizer struct{ remaining []string }
 
 func (w *tokenizer) peek() string {
-	if len(w.left) == 0 {
+	if len(w.remaining) == 0 {
 		return ""
 	}
-	return w.left[0]
+	return w.remaining[0]
 }
 
 func (w *tokenizer) next() string {
 	s := w.peek()
-	if len(w.left) > 0 {
-		w.left = w.left[1:]
+	if len(w.remaining) > 0 {
+		w.remaining = w.remaining[1:]
 	}
 	return s
 }

@@ -32,7 +32,7 @@ var diskColumns = []column[host.Disk]{
 
 func collectDisks(ch chan<- prometheus.Metric, disks []host.Disk) {
 	for i := range disks {
-		if disks[i].Partition(disks) {
+		if disks[i].IsPartition(disks) {
 			continue // node_exporter skips partitions too, so that sums count each byte once
 		}
 		for _, c := range diskColumns {

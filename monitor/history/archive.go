@@ -23,12 +23,11 @@ import (
 // lockTimeout is how long to wait for another process that has a file open.
 const lockTimeout = 2 * time.Second
 
-// eventsBucket has its name from the file format.
+// eventsBucket holds the events. Its name is part of the file format.
 var eventsBucket = []byte("notes")
 
-// archive keeps the hours that are over in bbolt files, in ten seconds for a day and in
-// minutes for longer. Safe for concurrent use, one operation at a time: bbolt locks its
-// files.
+// archive stores completed hours in bbolt files, at each of the resolutions. It is safe for
+// concurrent use. It runs one operation at a time, because bbolt locks its files.
 type archive struct {
 	dir string
 
@@ -43,13 +42,13 @@ func openArchive(dir string) *archive { return &archive{dir: dir} }
 
 // archiveFile is a file of the archive.
 type archiveFile struct {
-	path  string
-	level level
-	start int64 // unix second
-	size  int64
+	path       string
+	resolution resolution
+	start      int64 // unix second
+	size       int64
 }
 
-// files lists the files, oldest first, fine levels before coarse ones.
+// files lists the files, oldest first. For equal start times, the finer resolution comes first.
 func (a *archive) files() ([]archiveFile, error) {
 	entries, err := os.ReadDir(a.dir)
 	if err != nil {
@@ -57,7 +56,7 @@ func (a *archive) files() ([]archiveFile, error) {
 	}
 	var all []archiveFile
 	for _, e := range entries {
-		level, start, ok := parseFileName(e.Name())
+		res, start, ok := parseFileName(e.Name())
 		if !ok {
 			continue
 		}
@@ -68,25 +67,25 @@ func (a *archive) files() ([]archiveFile, error) {
 		if err != nil {
 			return nil, fmt.Errorf("list the archive in %s: %w", a.dir, err)
 		}
-		all = append(all, archiveFile{filepath.Join(a.dir, e.Name()), level, start, info.Size()})
+		all = append(all, archiveFile{filepath.Join(a.dir, e.Name()), res, start, info.Size()})
 	}
 	slices.SortFunc(all, func(a, b archiveFile) int {
-		return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(a.level.step, b.level.step))
+		return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(a.resolution.step, b.resolution.step))
 	})
 	return all, nil
 }
 
-// with opens the file of second t for fn. A damaged file is renamed, so that it does not
-// end the history, and replaced by a new one if write is set; fn may then run twice. A
-// missing file is skipped unless write is set.
-func (a *archive) with(l level, t int64, write bool, fn func(*bbolt.Tx) error) error {
+// withFile calls fn in a transaction on the file that holds second t. If the file is damaged,
+// withFile renames it, so that the history can continue. For a write it then creates a new file,
+// and fn may run twice. For a read, a missing or damaged file is skipped.
+func (a *archive) withFile(l resolution, t int64, write bool, fn func(*bbolt.Tx) error) error {
 	path := filepath.Join(a.dir, l.fileName(t))
 	if !write {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 	}
-	err := useFile(path, write, fn)
+	err := runTransaction(path, write, fn)
 	if isDamaged(err) {
 		if err := os.Rename(path, path+".damaged"); err != nil {
 			return fmt.Errorf("rename the damaged file %s: %w", path, err)
@@ -94,7 +93,7 @@ func (a *archive) with(l level, t int64, write bool, fn func(*bbolt.Tx) error) e
 		if !write {
 			return nil
 		}
-		err = useFile(path, write, fn)
+		err = runTransaction(path, write, fn)
 	}
 	if err != nil {
 		return fmt.Errorf("history in %s: %w", path, err)
@@ -102,10 +101,10 @@ func (a *archive) with(l level, t int64, write bool, fn func(*bbolt.Tx) error) e
 	return nil
 }
 
-// useFile opens a file for one transaction. It turns panics of bbolt, and faults on
-// missing pages, into errors. The file then stays locked, which does not matter as it gets
-// another name.
-func useFile(path string, write bool, fn func(*bbolt.Tx) error) (err error) {
+// runTransaction opens a file for one transaction. Panics in bbolt, and faults on missing pages,
+// become errors. The file stays locked in that case, which is harmless because the caller renames
+// it.
+func runTransaction(path string, write bool, fn func(*bbolt.Tx) error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
@@ -126,7 +125,7 @@ func useFile(path string, write bool, fn func(*bbolt.Tx) error) (err error) {
 	return errors.Join(err, db.Close())
 }
 
-// boltPageSize fits several chunks, so that pages are well filled.
+// boltPageSize is large enough for several chunks, so that little space is wasted.
 const boltPageSize = 16 << 10
 
 func isDamaged(err error) bool {
@@ -136,15 +135,16 @@ func isDamaged(err error) bool {
 
 func bucketKey(n int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(n)) }
 
-// merge writes points over what a level has. The points of each series begin at unix
-// second start, a multiple of the level's step, and lie in one chunk. Gaps leave what is
-// there. Events are stored in the same transaction; only the level minutes has them.
-func (a *archive) merge(l level, start int64, series iter.Seq2[string, []chunk.Point], events ...event) error {
+// merge writes points over the stored points of a resolution. The points of each series begin at
+// unix second start, which must be a multiple of the step, and must lie within one chunk. A gap
+// leaves the stored point unchanged. The events are stored in the same transaction; they belong
+// only in the files of the resolution minutes.
+func (a *archive) merge(l resolution, start int64, series iter.Seq2[string, []chunk.Point], events ...event) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	at := floor(start, l.chunk)
+	at := floor(start, l.chunkSpan)
 	offset := int((start - at) / l.step)
-	return a.with(l, start, true, func(tx *bbolt.Tx) error {
+	return a.withFile(l, start, true, func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucketIfNotExists(bucketKey(at))
 		if err != nil {
 			return err
@@ -153,7 +153,7 @@ func (a *archive) merge(l level, start int64, series iter.Seq2[string, []chunk.P
 		var old []chunk.Point
 		var packed []byte
 		for name, points := range series {
-			old = a.chunkOf(b, l, name, old[:0])
+			old = a.readChunk(b, l, name, old[:0])
 			touched := false
 			for i, p := range points {
 				if j := offset + i; !p.Empty() && j < len(old) {
@@ -172,29 +172,30 @@ func (a *archive) merge(l level, start int64, series iter.Seq2[string, []chunk.P
 	})
 }
 
-// chunkOf appends the chunk of a series to to; gaps if it is missing or damaged.
-func (a *archive) chunkOf(b *bbolt.Bucket, l level, name string, to []chunk.Point) []chunk.Point {
+// readChunk appends the stored points of a series to to. It appends gaps if the chunk is missing or
+// damaged.
+func (a *archive) readChunk(b *bbolt.Bucket, l resolution, name string, to []chunk.Point) []chunk.Point {
 	if packed := b.Get([]byte(name)); packed != nil {
 		got, err := a.dec.Append(to, packed)
-		if err == nil && len(got) == l.points() {
+		if err == nil && len(got) == l.pointsPerChunk() {
 			return got
 		}
 	}
-	for range l.points() {
+	for range l.pointsPerChunk() {
 		to = append(to, chunk.Gap)
 	}
 	return to
 }
 
-// read calls fn for each point that a level has of the series in the seconds from..to.
-// series is an index of names, t the second at which the point begins.
-func (a *archive) read(l level, names []string, from, to int64, fn func(series int, t int64, p chunk.Point)) error {
+// read calls fn for each stored point of the named series between the seconds from and to. The
+// argument series is an index into names, and t is the second at which the point begins.
+func (a *archive) read(l resolution, names []string, from, to int64, fn func(series int, t int64, p chunk.Point)) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var points []chunk.Point
-	for t := floor(from, l.file); t <= to; t += l.file {
-		err := a.with(l, t, false, func(tx *bbolt.Tx) error {
-			for at := max(t, floor(from, l.chunk)); at < t+l.file && at <= to; at += l.chunk {
+	for t := floor(from, l.fileSpan); t <= to; t += l.fileSpan {
+		err := a.withFile(l, t, false, func(tx *bbolt.Tx) error {
+			for at := max(t, floor(from, l.chunkSpan)); at < t+l.fileSpan && at <= to; at += l.chunkSpan {
 				b := tx.Bucket(bucketKey(at))
 				if b == nil {
 					continue
@@ -224,14 +225,14 @@ func (a *archive) read(l level, names []string, from, to int64, fn func(series i
 	return nil
 }
 
-// names returns the series that a level has in the seconds from..to, sorted.
-func (a *archive) names(l level, from, to int64) ([]string, error) {
+// names returns the sorted names of the series that are stored between the seconds from and to.
+func (a *archive) names(l resolution, from, to int64) ([]string, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	seen := map[string]bool{}
-	for t := floor(from, l.file); t <= to; t += l.file {
-		err := a.with(l, t, false, func(tx *bbolt.Tx) error {
-			for at := max(t, floor(from, l.chunk)); at < t+l.file && at <= to; at += l.chunk {
+	for t := floor(from, l.fileSpan); t <= to; t += l.fileSpan {
+		err := a.withFile(l, t, false, func(tx *bbolt.Tx) error {
+			for at := max(t, floor(from, l.chunkSpan)); at < t+l.fileSpan && at <= to; at += l.chunkSpan {
 				if b := tx.Bucket(bucketKey(at)); b != nil {
 					if err := b.ForEach(func(k, _ []byte) error { seen[string(k)] = true; return nil }); err != nil {
 						return err

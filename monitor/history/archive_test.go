@@ -41,7 +41,7 @@ func must(t testing.TB, err error) {
 }
 
 // readPoints returns the points of a series as "second:average ...".
-func readPoints(t *testing.T, a *archive, l level, name string, from, to int64) string {
+func readPoints(t *testing.T, a *archive, l resolution, name string, from, to int64) string {
 	t.Helper()
 	out := ""
 	must(t, a.read(l, []string{"other", name}, from, to, func(i int, s int64, p chunk.Point) {
@@ -87,7 +87,7 @@ func TestMergePoints(t *testing.T) {
 }
 
 // oldest returns the unix second at which a level begins, 0 if it is empty.
-func (a *archive) oldest(l level) int64 {
+func (a *archive) oldest(l resolution) int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	files, err := a.files()
@@ -95,7 +95,7 @@ func (a *archive) oldest(l level) int64 {
 		return 0
 	}
 	for _, f := range files {
-		if f.level == l {
+		if f.resolution == l {
 			return f.start
 		}
 	}
@@ -128,7 +128,7 @@ func TestEvents(t *testing.T) {
 func TestPrune(t *testing.T) {
 	dir := t.TempDir()
 	now := weekStart + 3*week + 100
-	file := func(l level, s int64) string { return l.fileName(s) }
+	file := func(l resolution, s int64) string { return l.fileName(s) }
 	plant := func() {
 		for _, name := range []string{
 			file(minutes, now), file(minutes, now-week), file(minutes, now-2*week), file(minutes, now-3*week),

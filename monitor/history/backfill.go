@@ -7,32 +7,33 @@ import (
 	"pingd/monitor/history/chunk"
 )
 
-// Missing returns the parts of the archive in which a series has no values, newest first:
-// hours of the last day in steps of ten seconds, and days in minutes. Another monitor may
-// have them. The running hour is in memory and not part of the archive.
+// Missing returns queries for the parts of the archive in which less than half of a series is
+// present, so that they can be copied from another monitor. It returns the hours of the last day at
+// ten seconds, and then the days at one minute, each newest first. The current hour is in memory
+// and is not part of the archive.
 func (h *History) Missing(name string, now int64) []Query {
 	if h.archive == nil {
 		return nil
 	}
 	var out []Query
-	for _, l := range []level{tenSeconds, minutes} {
-		oldest := now - l.file
+	for _, l := range []resolution{tenSeconds, minutes} {
+		oldest := now - l.fileSpan
 		if l == minutes {
 			oldest = now - int64(h.cfg.Keep.Seconds())
 		}
 		have := map[int64]int64{}
-		err := h.archive.read(l, []string{name}, oldest, now, func(_ int, t int64, _ chunk.Point) { have[t-t%l.chunk]++ })
+		err := h.archive.read(l, []string{name}, oldest, now, func(_ int, t int64, _ chunk.Point) { have[t-t%l.chunkSpan]++ })
 		if err != nil {
 			h.reportFailure(err)
 			return nil
 		}
-		end := now - now%l.chunk
+		end := now - now%l.chunkSpan
 		if l == minutes {
-			end += l.chunk // minutes of the running day are archived each hour
+			end += l.chunkSpan // the current day is archived hour by hour
 		}
-		for start := end - l.chunk; start >= oldest; start -= l.chunk {
-			to := min(start+l.chunk-1, now-now%tenSeconds.chunk-1)
-			if whole := (to - start + 1) / l.step; whole > 0 && have[start] < whole/2 {
+		for start := end - l.chunkSpan; start >= oldest; start -= l.chunkSpan {
+			to := min(start+l.chunkSpan-1, now-now%tenSeconds.chunkSpan-1)
+			if expected := (to - start + 1) / l.step; expected > 0 && have[start] < expected/2 {
 				out = append(out, Query{From: start, To: to, Step: l.step})
 			}
 		}
@@ -40,8 +41,8 @@ func (h *History) Missing(name string, now int64) []Query {
 	return out
 }
 
-// Backfill fills gaps of the archive with points of another monitor, for a query that
-// Missing returned. It reports whether it stored any.
+// Backfill fills gaps in the archive with points from another monitor. The query q must come from
+// Missing. Backfill reports whether it wrote to the archive.
 func (h *History) Backfill(q Query, start int64, all map[string][]chunk.Point) bool {
 	if h.archive == nil || h.paused.Load() || len(all) == 0 {
 		return false
@@ -52,7 +53,7 @@ func (h *History) Backfill(q Query, start int64, all map[string][]chunk.Point) b
 	}
 	names := slices.Sorted(maps.Keys(all))
 	shift := (start - q.From) / l.step
-	// Existing points win: drop their counterparts.
+	// Stored points take precedence, so drop the copied points that would overwrite them.
 	err := h.archive.read(l, names, q.From, q.To, func(i int, t int64, _ chunk.Point) {
 		if j := (t-q.From)/l.step - shift; j >= 0 && j < int64(len(all[names[i]])) {
 			all[names[i]][j] = chunk.Gap
@@ -78,7 +79,7 @@ func (h *History) Backfill(q Query, start int64, all map[string][]chunk.Point) b
 	return true
 }
 
-// align shifts points that begin shift steps late to their place among n points.
+// align returns n points in which the given points start at index shift. The others are gaps.
 func align(points []chunk.Point, shift int64, n int) []chunk.Point {
 	out := make([]chunk.Point, n)
 	for i := range out {

@@ -11,7 +11,7 @@ import (
 	"pingd/monitor/history/chunk"
 )
 
-// Limits of a block, so that a damaged file cannot make a reader use much memory.
+// These limits keep a damaged file from making a reader allocate a lot of memory.
 const (
 	maxBlockSeconds = 3600
 	maxBlockSeries  = 1 << 16
@@ -24,34 +24,35 @@ type block struct {
 	start   int64 // unix second of the first value
 	seconds int
 	names   []string
-	values  [][]float32 // of each name: one a second, NaN for a gap
+	values  [][]float32 // for each name, one value per second; NaN for a gap
 }
 
 // errBlock is wrapped by all errors of decodeBlock.
 var errBlock = errors.New("block is malformed")
 
-// blockEncoder encodes blocks. It reuses its buffers. Not for concurrent use.
+// blockEncoder encodes blocks and reuses its buffers. It is not safe for concurrent use.
 type blockEncoder struct {
 	raw    []byte
 	flater *flate.Writer
 }
 
-// encode appends b to to: start, length and number of series, then compressed the names,
-// each without the prefix that it shares with the one before, and the values.
+// encode appends b to to. The encoding consists of the start, the number of seconds and the number
+// of series, followed by a compressed section with the names and the values. Each name omits the
+// prefix that it shares with the previous name.
 func (e *blockEncoder) encode(to []byte, b *block) []byte {
 	to = binary.AppendVarint(to, b.start)
 	to = binary.AppendUvarint(to, uint64(b.seconds))
 	to = binary.AppendUvarint(to, uint64(len(b.names)))
-	raw, before := e.raw[:0], ""
+	raw, previous := e.raw[:0], ""
 	for _, name := range b.names {
 		shared := 0
-		for shared < min(len(name), len(before)) && name[shared] == before[shared] {
+		for shared < min(len(name), len(previous)) && name[shared] == previous[shared] {
 			shared++
 		}
 		raw = binary.AppendUvarint(raw, uint64(shared))
 		raw = binary.AppendUvarint(raw, uint64(len(name)-shared))
 		raw = append(raw, name[shared:]...)
-		before = name
+		previous = name
 	}
 	for _, v := range b.values {
 		raw = chunk.AppendValues(raw, v)
@@ -92,7 +93,8 @@ func decodeBlock(payload []byte) (*block, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errBlock, err)
 	}
-	if uint64(len(raw)) < series*(seconds+2) { // each has two sizes and a byte for each value
+	// each series needs two lengths for its name and at least one byte per value
+	if uint64(len(raw)) < series*(seconds+2) {
 		return bad("shorter than its values")
 	}
 	b := &block{start: start, seconds: int(seconds)}
@@ -114,10 +116,10 @@ func decodeBlock(payload []byte) (*block, error) {
 }
 
 func (b *block) readNames(raw []byte, count int) (rest []byte, err error) {
-	before := ""
+	previous := ""
 	for range count {
 		shared, n := binary.Uvarint(raw)
-		if n <= 0 || shared > uint64(len(before)) {
+		if n <= 0 || shared > uint64(len(previous)) {
 			return nil, fmt.Errorf("%w: name", errBlock)
 		}
 		raw = raw[n:]
@@ -125,12 +127,12 @@ func (b *block) readNames(raw []byte, count int) (rest []byte, err error) {
 		if n <= 0 || size > maxBlockName || uint64(len(raw)-n) < size {
 			return nil, fmt.Errorf("%w: name", errBlock)
 		}
-		before = before[:shared] + string(raw[n:n+int(size)])
-		if len(before) > maxBlockName {
-			return nil, fmt.Errorf("%w: name of %d bytes", errBlock, len(before))
+		previous = previous[:shared] + string(raw[n:n+int(size)])
+		if len(previous) > maxBlockName {
+			return nil, fmt.Errorf("%w: name of %d bytes", errBlock, len(previous))
 		}
 		raw = raw[n+int(size):]
-		b.names = append(b.names, before)
+		b.names = append(b.names, previous)
 	}
 	return raw, nil
 }

@@ -7,15 +7,16 @@ import (
 	"pingd/monitor/history/chunk"
 )
 
-// syncsPerCommit is how often bbolt syncs in a transaction: data, meta page and file size.
+// syncsPerCommit is how often bbolt syncs in one transaction: for the data, the meta page and the
+// file size.
 const syncsPerCommit = 3
 
-// compact archives the hours that are over, oldest first, as far as syncBudget allows.
-// Hours from before a restart are archived at once, as queries cannot see them until then.
+// compact archives completed hours, oldest first, as far as syncBudget allows. The first call after
+// a restart ignores the budget, because queries cannot see older hours until they are archived.
 func (h *History) compact(now int64) error {
-	slices.Sort(h.hours)
-	for len(h.hours) > 0 && (h.syncBudget > -syncsPerCommit || !h.started) {
-		hour := h.hours[0]
+	slices.Sort(h.unarchivedHours)
+	for len(h.unarchivedHours) > 0 && (h.syncBudget > -syncsPerCommit || !h.caughtUp) {
+		hour := h.unarchivedHours[0]
 		ring := h.Ring
 		if oldest, _ := ring.Bounds(); oldest > hour {
 			ring = h.readHour(hour) // from before a restart
@@ -23,21 +24,21 @@ func (h *History) compact(now int64) error {
 		if err := h.compactHour(hour, ring); err != nil {
 			return err
 		}
-		h.hours = h.hours[1:]
+		h.unarchivedHours = h.unarchivedHours[1:]
 		if err := h.removeOld(now); err != nil {
 			return err
 		}
 	}
-	h.started = true
+	h.caughtUp = true
 	return nil
 }
 
-// compactHour archives an hour in both levels.
+// compactHour archives an hour at both resolutions.
 func (h *History) compactHour(hour int64, from *Ring) error {
-	for _, l := range []level{tenSeconds, minutes} {
+	for _, l := range []resolution{tenSeconds, minutes} {
 		var events []event
 		if l == minutes {
-			events = h.pending
+			events = h.unarchivedEvents
 		}
 		h.syncBudget -= syncsPerCommit
 		h.stats.syncs.Add(syncsPerCommit)
@@ -45,7 +46,7 @@ func (h *History) compactHour(hour int64, from *Ring) error {
 			return err
 		}
 	}
-	h.pending = nil
+	h.unarchivedEvents = nil
 	h.stats.seals.Add(1)
 	return nil
 }
@@ -63,15 +64,15 @@ func hourSeries(r *Ring, hour, step int64) iter.Seq2[string, []chunk.Point] {
 	}
 }
 
-// removeOld deletes log files before the last two hours, which a restart reads, and
-// archive files that are too old.
+// removeOld deletes expired archive files and old log files. It keeps the logs of the current and
+// the previous hour, which a restart reads.
 func (h *History) removeOld(now int64) error {
 	hours, err := h.wal.hours()
 	if err != nil {
 		return err
 	}
 	for _, hour := range hours {
-		if hour < now-now%secondsPerHour-secondsPerHour && !slices.Contains(h.hours, hour) {
+		if hour < now-now%secondsPerHour-secondsPerHour && !slices.Contains(h.unarchivedHours, hour) {
 			if err := h.wal.remove(hour); err != nil {
 				return err
 			}

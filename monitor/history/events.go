@@ -40,10 +40,10 @@ func (a *archive) newestEvents(limit int) ([]event, error) {
 	}
 	var newest []event
 	for _, f := range slices.Backward(files) {
-		if f.level != minutes || len(newest) >= limit {
+		if f.resolution != minutes || len(newest) >= limit {
 			continue
 		}
-		err := a.with(minutes, f.start, false, func(tx *bbolt.Tx) error {
+		err := a.withFile(minutes, f.start, false, func(tx *bbolt.Tx) error {
 			b := tx.Bucket(eventsBucket)
 			if b == nil {
 				return nil

@@ -14,49 +14,50 @@ import (
 
 // Config configures a History.
 type Config struct {
-	// Dir is the directory of the history on disk, created if it is missing. Only one
-	// process may use it. Empty: memory only.
+	// Dir is the directory of the history on disk. It is created if it is missing, and only one
+	// process may use it. If Dir is empty, the history is kept only in memory.
 	Dir string
-	// Span is how long every second is kept in memory. The ring is a few minutes longer, as
-	// an hour is archived only after it is over.
+	// Span is how long values are kept in memory at a resolution of one second. The ring is a few
+	// minutes longer, because an hour can be archived only after it has ended.
 	Span time.Duration
-	// Keep is how long minutes are kept on disk. Default 30 days.
+	// Keep is how long one-minute points are kept on disk. The default is 30 days.
 	Keep time.Duration
-	// Limit is the maximum size of all files in bytes; the oldest minutes are deleted
-	// earlier to meet it. Default 1 GiB.
+	// Limit is the maximum size of all files in bytes. The oldest files are deleted early to stay
+	// below it. The default is 1 GiB.
 	Limit int64
-	// Logger gets errors of the disk. Nil discards them.
+	// Logger receives disk errors. If it is nil, they are discarded.
 	Logger *slog.Logger
 
-	// space returns the available and the total bytes of the disk of dir; set by tests.
-	space func(dir string) (free, size int64, err error)
+	// measureDisk returns the available and the total bytes of the disk that holds dir. Tests
+	// replace it.
+	measureDisk func(dir string) (free, size int64, err error)
 }
 
 const (
 	defaultKeep  = 30 * 24 * time.Hour
 	defaultLimit = 1 << 30
-	// slack is how much longer than Span the ring is.
-	slack = 10 * time.Minute
+	// ringSlack is how much longer than Span the ring is.
+	ringSlack = 10 * time.Minute
 )
 
-// History stores time series in memory and on disk. Create it with Open. Safe for
-// concurrent use; Run may be called once.
+// History stores time series in memory and on disk. Create it with Open. It is safe for concurrent
+// use, but Run may be called only once.
 type History struct {
 	*Ring
 	cfg     Config
 	archive *archive // nil without a directory
 	lock    *os.File
 
-	mu         sync.Mutex // guards the disk and the fields below; held while the disk works
-	wal        *wal
-	pending    []event // events of hours that are not archived yet
-	hours      []int64 // starts of hours that are over, but not archived
-	nextMinute int64   // start of the minute to write next
-	syncBudget int     // allowed fsyncs; negative after an hour was archived
-	started    bool    // hours from before the restart are archived
+	mu               sync.Mutex // guards the files and the fields below; held during disk I/O
+	wal              *wal
+	unarchivedEvents []event
+	unarchivedHours  []int64 // the start times of completed hours that are not archived yet
+	nextMinute       int64   // start of the minute to write next
+	syncBudget       int     // the fsyncs that are allowed now; grows by one each minute
+	caughtUp         bool    // the hours from before the restart have been archived
 
-	// queue holds frames of callers that must not wait for the disk. Its mutex is never
-	// held while the disk works; it may be locked while mu is held.
+	// queue holds the frames of callers that must not wait for the disk. Lock order: mu before
+	// queue.
 	queue struct {
 		sync.Mutex
 		frames []frame
@@ -64,6 +65,7 @@ type History struct {
 		signal chan struct{}
 	}
 
+	// the disk is nearly full
 	paused  atomic.Bool
 	stats   counters
 	problem atomic.Pointer[string]
@@ -103,12 +105,12 @@ func Open(cfg Config, now time.Time) (*History, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	if cfg.space == nil {
-		cfg.space = diskSpace
+	if cfg.measureDisk == nil {
+		cfg.measureDisk = diskSpace
 	}
-	h := &History{Ring: NewRing(int((cfg.Span + slack) / time.Second)), cfg: cfg, syncBudget: 1}
+	h := &History{Ring: NewRing(int((cfg.Span + ringSlack) / time.Second)), cfg: cfg, syncBudget: 1}
 	h.queue.state, h.queue.signal = map[byte][]byte{}, make(chan struct{}, 1)
-	h.Ring.Begin(now.Unix()).Close() // allows Fill to add the past
+	h.Ring.Begin(now.Unix()).Close() // gives the ring a current time, so that Fill can add the past
 	if cfg.Dir == "" {
 		return h, nil
 	}
@@ -145,7 +147,8 @@ func (h *History) Stats() Stats {
 // OnDisk reports whether the history is written to disk.
 func (h *History) OnDisk() bool { return h.archive != nil }
 
-// Run writes the history to disk until ctx ends, and then the running minute.
+// Run writes the history to disk until ctx is canceled. It then writes the incomplete current
+// minute.
 func (h *History) Run(ctx context.Context) error {
 	if h.archive == nil {
 		<-ctx.Done()
@@ -168,12 +171,11 @@ func (h *History) Run(ctx context.Context) error {
 	}
 }
 
-// settle is how long after its end a minute is written, as values of the cluster arrive
-// late.
-const settle = 3 * time.Second
+// writeDelay is how long after its end a minute is written, because cluster values arrive late.
+const writeDelay = 3 * time.Second
 
 func nextWrite(now time.Time) time.Time {
-	return now.Add(-settle).Truncate(time.Minute).Add(time.Minute + settle)
+	return now.Add(-writeDelay).Truncate(time.Minute).Add(time.Minute + writeDelay)
 }
 
 // Close releases the directory. It does not write what Run has not written.
@@ -188,7 +190,7 @@ func (h *History) Close() error {
 	return err
 }
 
-// reportFailure counts an error of the disk, and logs it if it is new.
+// reportFailure counts a disk error, and logs it unless it is the same as the previous error.
 func (h *History) reportFailure(err error) {
 	h.stats.failures.Add(1)
 	text := err.Error()

@@ -251,7 +251,7 @@ func TestAtMostOneSyncAMinute(t *testing.T) {
 func TestNearlyFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	free := int64(10 << 30)
-	cfg := Config{Dir: dir, space: func(string) (int64, int64, error) { return free, 20 << 30, nil }}
+	cfg := Config{Dir: dir, measureDisk: func(string) (int64, int64, error) { return free, 20 << 30, nil }}
 	l := begin(t, cfg, epoch)
 	l.pass(300)
 	before := l.Stats()

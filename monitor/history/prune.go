@@ -5,13 +5,13 @@ import (
 	"os"
 )
 
-// keepTenSeconds is how long the level tenSeconds is kept, in seconds.
+// keepTenSeconds is how many seconds the ten-second points are kept.
 const keepTenSeconds = 86400
 
-// prune deletes files that are too old at unix second now: ten seconds after a day,
-// minutes after keep seconds. It deletes further minutes, oldest first, while all files
-// together exceed limit bytes, but never a file that is still written. It returns the
-// remaining bytes and the number of deleted files.
+// prune deletes the files that have expired at unix second now. Ten-second points expire after a
+// day, and one-minute points after keep seconds. While the files exceed limit bytes in total, prune
+// also deletes the oldest other files, but never a file that is still being written. It returns the
+// remaining size and the number of deleted files.
 func (a *archive) prune(now, keep, limit int64) (size int64, deleted int, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -24,11 +24,13 @@ func (a *archive) prune(now, keep, limit int64) (size int64, deleted int, err er
 	}
 	for _, f := range files {
 		keepFor := int64(keepTenSeconds)
-		if f.level == minutes {
+		if f.resolution == minutes {
 			keepFor = keep
 		}
-		inUse := f.start+f.level.file > now
-		if inUse || f.start+f.level.file > now-keepFor && size <= limit {
+		end := f.start + f.resolution.fileSpan
+		inUse := end > now
+		expired := end <= now-keepFor
+		if inUse || (!expired && size <= limit) {
 			continue
 		}
 		if err := os.Remove(f.path); err != nil {

@@ -6,11 +6,11 @@ import (
 	"pingd/monitor/history/chunk"
 )
 
-// Query asks for points of Step seconds: from the one that begins at From to the one that
-// contains To, in unix seconds.
+// Query selects points of Step seconds each. The first point begins at From, and the last point
+// contains To. Both are unix seconds.
 type Query struct{ From, To, Step int64 }
 
-// maxPoints bounds the points of each series in an answer.
+// maxPoints limits the points of each series in a result.
 const maxPoints = 20_000
 
 // Fit adapts q to the stored history: From lies within it, Step is no finer than the
@@ -23,7 +23,7 @@ func (h *History) Fit(q Query) Query {
 	switch {
 	case q.From >= oldest || h.archive == nil:
 		q.From = max(q.From, oldest)
-	case q.From >= newest-tenSeconds.file:
+	case q.From >= newest-tenSeconds.fileSpan:
 		unit = tenSeconds.step
 	default:
 		q.From = max(q.From, newest-int64(h.cfg.Keep.Seconds()))
@@ -43,9 +43,9 @@ func (h *History) Reach() int64 {
 	return int64(h.cfg.Keep.Seconds())
 }
 
-// Points returns the points of each series for a query from Fit, each second from the
-// finest resolution that has it. The error is that of the disk; what memory has is
-// returned even then.
+// Points returns the points of each series for a query that Fit has adapted. It uses the finest
+// resolution available for each period. If reading the disk fails, Points returns the error
+// together with the points that are in memory.
 func (h *History) Points(names []string, q Query) ([][]chunk.Point, error) {
 	if q.Step < 1 || q.To < q.From || (q.To-q.From)/q.Step > maxPoints {
 		return make([][]chunk.Point, len(names)), nil
@@ -59,24 +59,25 @@ func (h *History) Points(names []string, q Query) ([][]chunk.Point, error) {
 		}
 		return out, nil
 	}
-	sums := make([][]sum, len(names))
+	sums := make([][]pointSum, len(names))
 	for i := range sums {
-		sums[i] = make([]sum, n)
+		sums[i] = make([]pointSum, n)
 	}
-	// Resolutions change between two points of the coarser one.
-	seconds := ceil(oldest, tenSeconds.step)
-	fine := min(ceil(newest-tenSeconds.file, minutes.step), seconds)
-	err := h.addArchived(names, sums, q, minutes, q.From, fine-1)
+	// The switch to a finer resolution happens at a boundary between two points of the coarser
+	// resolution.
+	ringStart := ceil(oldest, tenSeconds.step)
+	tenSecondsStart := min(ceil(newest-tenSeconds.fileSpan, minutes.step), ringStart)
+	err := h.addArchived(names, sums, q, minutes, q.From, tenSecondsStart-1)
 	if err == nil {
-		err = h.addArchived(names, sums, q, tenSeconds, max(q.From, fine), seconds-1)
+		err = h.addArchived(names, sums, q, tenSeconds, max(q.From, tenSecondsStart), ringStart-1)
 	}
 	out := make([][]chunk.Point, len(names))
 	var values []float32
 	for i, name := range names {
-		start := max(q.From, seconds)
+		start := max(q.From, ringStart)
 		values = h.Ring.AppendValues(values[:0], name, start, q.To)
 		for k, v := range values {
-			if v == v {
+			if !isGap(v) {
 				sums[i][(start+int64(k)-q.From)/q.Step].add(chunk.Point{Min: v, Avg: v, Max: v}, 1)
 			}
 		}
@@ -91,8 +92,8 @@ func (h *History) Points(names []string, q Query) ([][]chunk.Point, error) {
 // ceil rounds t up to a multiple of unit.
 func ceil(t, unit int64) int64 { return (t + unit - 1) / unit * unit }
 
-// addArchived adds the points that a level has of the seconds from..to.
-func (h *History) addArchived(names []string, sums [][]sum, q Query, l level, from, to int64) error {
+// addArchived adds the archived points between the seconds from and to into sums.
+func (h *History) addArchived(names []string, sums [][]pointSum, q Query, l resolution, from, to int64) error {
 	if to < from {
 		return nil
 	}
@@ -112,7 +113,7 @@ func (h *History) NamesIn(from int64, patterns ...string) []string {
 		return names
 	}
 	l := minutes
-	if from >= newest-tenSeconds.file {
+	if from >= newest-tenSeconds.fileSpan {
 		l = tenSeconds
 	}
 	old, err := h.archive.names(l, from, oldest)
@@ -128,26 +129,26 @@ func (h *History) NamesIn(from int64, patterns ...string) []string {
 	return slices.Compact(names)
 }
 
-// sum combines points into one.
-type sum struct {
-	min, max     float32
-	total, spans float64
+// pointSum combines points into one point, weighting each average by its duration.
+type pointSum struct {
+	min, max       float32
+	total, seconds float64
 }
 
-func (s *sum) add(p chunk.Point, span float64) {
-	if s.spans == 0 || p.Min < s.min {
+func (s *pointSum) add(p chunk.Point, span float64) {
+	if s.seconds == 0 || p.Min < s.min {
 		s.min = p.Min
 	}
-	if s.spans == 0 || p.Max > s.max {
+	if s.seconds == 0 || p.Max > s.max {
 		s.max = p.Max
 	}
 	s.total += float64(p.Avg) * span
-	s.spans += span
+	s.seconds += span
 }
 
-func (s *sum) point() chunk.Point {
-	if s.spans == 0 {
+func (s *pointSum) point() chunk.Point {
+	if s.seconds == 0 {
 		return chunk.Gap
 	}
-	return chunk.Point{Min: s.min, Avg: float32(s.total / s.spans), Max: s.max}
+	return chunk.Point{Min: s.min, Avg: float32(s.total / s.seconds), Max: s.max}
 }

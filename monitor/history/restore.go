@@ -27,7 +27,7 @@ func (h *History) restore(now int64) error {
 				}
 			case kindEvent:
 				if n, used := binary.Uvarint(payload); used > 0 {
-					h.pending = append(h.pending, event{id: n, text: slices.Clone(payload[used:])})
+					h.unarchivedEvents = append(h.unarchivedEvents, event{id: n, text: slices.Clone(payload[used:])})
 				}
 			case kindState:
 				if len(payload) > 0 {
@@ -40,9 +40,9 @@ func (h *History) restore(now int64) error {
 			return fmt.Errorf("restore the history: %w", err)
 		}
 		if hour+secondsPerHour <= now {
-			// Archiving an hour twice does no harm, and the last hour before an orderly stop
-			// is archived only in part.
-			h.hours = append(h.hours, hour)
+			// Archiving an hour twice is harmless, and the hour before a stop may not have been
+			// archived completely.
+			h.unarchivedHours = append(h.unarchivedHours, hour)
 		}
 	}
 	h.nextMinute = now - now%secondsPerMinute
@@ -85,16 +85,16 @@ func (h *History) Events() [][]byte {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	texts := map[uint64][]byte{}
-	var numbers []uint64
-	for _, n := range append(archived, h.pending...) {
+	var ids []uint64
+	for _, n := range append(archived, h.unarchivedEvents...) {
 		if texts[n.id] == nil {
-			numbers = append(numbers, n.id)
+			ids = append(ids, n.id)
 		}
 		texts[n.id] = n.text
 	}
-	slices.Sort(numbers)
+	slices.Sort(ids)
 	var out [][]byte
-	for _, n := range numbers[max(0, len(numbers)-maxEvents):] {
+	for _, n := range ids[max(0, len(ids)-maxEvents):] {
 		out = append(out, texts[n])
 	}
 	return out

@@ -11,35 +11,37 @@ import (
 
 const (
 	blockLen = 300 // seconds in a block: 5 minutes, 1.2 KB
-	// maxSeries bounds memory if a machine creates new names without end.
+	// maxSeries limits the memory if a machine keeps creating new names.
 	maxSeries = 20000
 	maxName   = 256 // bytes; series with longer names are dropped
 )
 
-// Ring stores the last span seconds of every series. Create it with NewRing. Safe for
-// concurrent use.
+// Ring stores the last span seconds of every series in circular buffers. Create it with NewRing. It
+// is safe for concurrent use.
 type Ring struct {
 	span int64 // seconds, a multiple of blockLen
 
-	mu     sync.RWMutex
-	series map[string]*series
-	first  int64 // unix second of the first values; 0: none yet
-	last   int64 // newest unix second
-	gen    uint64
+	mu         sync.RWMutex
+	series     map[string]*ringSeries
+	first      int64 // the unix second of the first value; 0 if there is none yet
+	last       int64 // newest unix second
+	generation uint64
 }
 
-type series struct {
-	name   string
-	blocks []*[blockLen]float32 // nil without a value
-	seen   int64                // unix second of the newest value
-	now    float32
+// ringSeries holds the values of one series. Second t is at position t % span, and the positions
+// are divided into blocks that are allocated on first use.
+type ringSeries struct {
+	name         string
+	blocks       []*[blockLen]float32
+	newestSecond int64
+	newestValue  float32
 }
 
 // NewRing returns a ring for span seconds, rounded up to whole blocks of five minutes.
 // Each value takes about 4 bytes.
 func NewRing(span int) *Ring {
 	blocks := (span + blockLen - 1) / blockLen
-	return &Ring{span: int64(max(blocks, 1) * blockLen), series: map[string]*series{}}
+	return &Ring{span: int64(max(blocks, 1) * blockLen), series: map[string]*ringSeries{}}
 }
 
 // Span returns how many seconds the ring stores.
@@ -51,8 +53,8 @@ type Writer struct {
 	t int64
 }
 
-// Begin starts writing unix second t. If t is not newer than the newest second, values are
-// overwritten: the clock may step back, and gaps are filled late.
+// Begin starts writing unix second t. If t is not after the newest second, existing values are
+// overwritten. That happens when the clock steps back and when gaps are filled late.
 func (r *Ring) Begin(t int64) Writer {
 	r.mu.Lock()
 	if t < r.last-r.span || t > r.last+r.span {
@@ -70,27 +72,28 @@ func (r *Ring) Begin(t int64) Writer {
 			s.clear(from, t, r.span)
 		}
 		if t/blockLen != r.last/blockLen {
-			r.forget(t)
+			r.dropExpired(t)
 		}
 		r.last = t
 	}
 	return Writer{r, t}
 }
 
-// Rewind deletes the seconds from t on, which were recorded while the clock was ahead.
-// Otherwise the newest values would not change until the clock gets there again.
+// Rewind deletes the seconds from t onward, which were recorded while the clock was ahead. Without
+// that, the newest values would stay frozen until the clock caught up.
 func (r *Ring) Rewind(t int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.last == 0 || t > r.last || t <= r.last-r.span {
-		return // nothing to delete, or everything, which Begin does
+		return // either there is nothing to delete, or Begin will delete everything
 	}
 	for _, s := range r.series {
 		s.clear(t, r.last, r.span)
-		if s.now = r.at(s, t-1); s.now != s.now {
-			s.seen = min(s.seen, t-2)
+		s.newestValue = r.valueAt(s, t-1)
+		if isGap(s.newestValue) {
+			s.newestSecond = min(s.newestSecond, t-2)
 		}
-		s.seen = min(s.seen, t-1)
+		s.newestSecond = min(s.newestSecond, t-1)
 	}
 	r.last = t - 1
 	r.first = min(r.first, r.last)
@@ -100,13 +103,14 @@ func (r *Ring) reset(t int64) {
 	if r.last == 0 {
 		return
 	}
-	r.series, r.first, r.last = map[string]*series{}, t, 0
-	r.gen++
+	r.series = map[string]*ringSeries{}
+	r.first, r.last = t, 0
+	r.generation++
 }
 
-// clear makes gaps of the seconds from..to, which still have the values of the previous
-// round.
-func (s *series) clear(from, to, span int64) {
+// clear turns the given seconds into gaps. Their positions still hold values from the previous pass
+// through the ring.
+func (s *ringSeries) clear(from, to, span int64) {
 	for t := from; t <= to; t++ {
 		i := t % span
 		if b := s.blocks[i/blockLen]; b != nil {
@@ -117,12 +121,15 @@ func (s *series) clear(from, to, span int64) {
 
 var gap = float32(math.NaN())
 
-// forget deletes series without a value in the whole ring.
-func (r *Ring) forget(t int64) {
+// isGap reports whether v is NaN, which marks a second without a value.
+func isGap(v float32) bool { return v != v }
+
+// dropExpired deletes the series that have no value left in the ring.
+func (r *Ring) dropExpired(t int64) {
 	for name, s := range r.series {
-		if s.seen <= t-r.span {
+		if s.newestSecond <= t-r.span {
 			delete(r.series, name)
-			r.gen++
+			r.generation++
 		}
 	}
 }
@@ -131,35 +138,35 @@ func (r *Ring) forget(t int64) {
 // block. NaN, infinities and values beyond float32 are gaps.
 func (w Writer) Put(key []byte, v float64) {
 	kept := float32(v)
-	if kept != kept || math.IsInf(float64(kept), 0) {
+	if isGap(kept) || math.IsInf(float64(kept), 0) {
 		return
 	}
 	r := w.r
 	s := r.series[string(key)]
 	if s == nil {
-		if s = r.make(string(key)); s == nil {
+		if s = r.addSeries(string(key)); s == nil {
 			return
 		}
 	}
 	*s.slot(w.t, r.span) = kept
-	if w.t >= s.seen {
-		s.seen, s.now = w.t, kept
+	if w.t >= s.newestSecond {
+		s.newestSecond, s.newestValue = w.t, kept
 	}
 }
 
-// make adds a series. It returns nil if there are too many.
-func (r *Ring) make(name string) *series {
+// addSeries adds a series. It returns nil if there are too many.
+func (r *Ring) addSeries(name string) *ringSeries {
 	if len(r.series) >= maxSeries || len(name) > maxName {
 		return nil
 	}
-	s := &series{name: name, blocks: make([]*[blockLen]float32, r.span/blockLen)}
+	s := &ringSeries{name: name, blocks: make([]*[blockLen]float32, r.span/blockLen)}
 	r.series[name] = s
-	r.gen++
+	r.generation++
 	return s
 }
 
-// slot returns the place of second t.
-func (s *series) slot(t, span int64) *float32 {
+// slot returns a pointer to the value of second t, allocating its block if necessary.
+func (s *ringSeries) slot(t, span int64) *float32 {
 	i := t % span
 	b := s.blocks[i/blockLen]
 	if b == nil {
@@ -172,26 +179,26 @@ func (s *series) slot(t, span int64) *float32 {
 	return &b[i%blockLen]
 }
 
-// Fill stores one value for each second from start on, where the ring has a gap.
+// Fill stores one value for each second from start onward. It writes only into gaps.
 func (r *Ring) Fill(name string, start int64, values []float32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.series[name]
 	for i, v := range values {
 		t := start + int64(i)
-		if v != v || t > r.last || t <= r.last-r.span {
+		if isGap(v) || t > r.last || t <= r.last-r.span {
 			continue
 		}
 		if s == nil {
-			if s = r.make(name); s == nil {
+			if s = r.addSeries(name); s == nil {
 				return
 			}
 		}
-		if at := s.slot(t, r.span); *at != *at {
+		if at := s.slot(t, r.span); isGap(*at) {
 			*at = v
 		}
-		if t > s.seen {
-			s.seen, s.now = t, v
+		if t > s.newestSecond {
+			s.newestSecond, s.newestValue = t, v
 		}
 		r.first = min(r.first, t)
 	}
@@ -217,8 +224,8 @@ func (r *Ring) Names(patterns ...string) []string {
 
 // Match reports whether a pattern matches a name. The first "*" stands for any text.
 func Match(pattern, name string) bool {
-	before, after, any := strings.Cut(pattern, "*")
-	if !any {
+	before, after, hasStar := strings.Cut(pattern, "*")
+	if !hasStar {
 		return pattern == name
 	}
 	return len(name) >= len(before)+len(after) && strings.HasPrefix(name, before) && strings.HasSuffix(name, after)
@@ -228,7 +235,7 @@ func Match(pattern, name string) bool {
 func (r *Ring) Generation() uint64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.gen
+	return r.generation
 }
 
 // Len returns the number of series.
@@ -251,8 +258,8 @@ func (r *Ring) Latest(names []string, to []float32) []float32 {
 	defer r.mu.RUnlock()
 	for _, name := range names {
 		v := gap
-		if s := r.series[name]; s != nil && s.seen == r.last {
-			v = s.now
+		if s := r.series[name]; s != nil && s.newestSecond == r.last {
+			v = s.newestValue
 		}
 		to = append(to, v)
 	}
@@ -264,10 +271,10 @@ func (r *Ring) Value(name string) (float64, bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	s := r.series[name]
-	if s == nil || s.seen != r.last {
+	if s == nil || s.newestSecond != r.last {
 		return 0, false
 	}
-	return float64(s.now), true
+	return float64(s.newestValue), true
 }
 
 // Range returns the seconds from..to as points of step seconds, oldest first. Seconds
@@ -297,13 +304,13 @@ func (r *Ring) AppendValues(values []float32, name string, from, to int64) []flo
 	defer r.mu.RUnlock()
 	s := r.series[name]
 	for t := from; t <= to; t++ {
-		values = append(values, r.at(s, t))
+		values = append(values, r.valueAt(s, t))
 	}
 	return values
 }
 
-// at returns the value of second t, NaN for a gap.
-func (r *Ring) at(s *series, t int64) float32 {
+// valueAt returns the value of second t, NaN for a gap.
+func (r *Ring) valueAt(s *ringSeries, t int64) float32 {
 	if s == nil || t > r.last || t <= r.last-r.span || t < 0 {
 		return gap
 	}
@@ -323,8 +330,8 @@ func (r *Ring) Stat(name string, from, to int64) (s Stat) {
 		return s
 	}
 	for t := max(from, r.last-r.span+1, 0); t <= min(to, r.last); t++ {
-		v := r.at(series, t)
-		if v != v {
+		v := r.valueAt(series, t)
+		if isGap(v) {
 			continue
 		}
 		if s.N == 0 || v < s.Min {
@@ -340,22 +347,22 @@ func (r *Ring) Stat(name string, from, to int64) (s Stat) {
 	return s
 }
 
-// Stat summarizes some seconds of a series. N is the number of values; without any, all is
-// zero.
+// Stat summarizes a period of a series. N is the number of values. If N is 0, all fields are zero.
 type Stat struct {
 	N              int
 	Min, Max, Last float32
 	Sum            float64
 }
 
-func (r *Ring) reduce(s *series, from, to int64) chunk.Point {
+// reduce combines the seconds from..to of a series into one point.
+func (r *Ring) reduce(s *ringSeries, from, to int64) chunk.Point {
 	p, sum, n := chunk.Gap, 0.0, 0
 	if s == nil {
 		return p
 	}
 	for t := max(from, r.last-r.span+1, 0); t <= min(to, r.last); t++ {
-		v := r.at(s, t)
-		if v != v {
+		v := r.valueAt(s, t)
+		if isGap(v) {
 			continue
 		}
 		if n == 0 || v < p.Min {

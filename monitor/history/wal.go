@@ -22,20 +22,20 @@ const secondsPerHour = 3600
 const kindBlock byte = 1
 
 const (
-	frameHead = 5
-	frameTail = 4
-	maxFrame  = 16 << 20
+	frameHeaderSize   = 5
+	frameChecksumSize = 4
+	maxFrame          = 16 << 20
 )
 
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
 
-// wal is the write-ahead log: what is not archived yet, so that a start after kill -9 or a
-// power cut continues where the history ended. Not for concurrent use.
+// wal is the write-ahead log. It holds the data that is not archived yet, so that the history
+// survives kill -9 and power failures. It is not safe for concurrent use.
 type wal struct {
 	dir   string
-	hour  int64 // start of the open file; 0: none is open
+	hour  int64 // the start of the open file's hour; 0 if no file is open
 	file  *os.File
-	size  int64 // up to the last whole frame
+	size  int64 // the end of the last complete frame
 	dirty bool  // appended to since the last sync
 	enc   blockEncoder
 	buf   []byte
@@ -73,23 +73,23 @@ func (l *wal) appendBlock(b *block) error {
 	return l.append(b.start, kindBlock, l.buf)
 }
 
-// append writes a frame to the file of the hour of unix second now. After an error no part
-// of the frame is left. Frames survive the end of the process at once, and a power cut
-// after sync.
+// append writes a frame to the file for the hour that contains unix second now. If it fails, no
+// partial frame is left behind. A frame survives a crash of the process immediately, and a power
+// failure after the next sync.
 func (l *wal) append(now int64, kind byte, payload []byte) error {
 	if len(payload) > maxFrame {
-		return fmt.Errorf("append to the log: a frame of %d bytes, at most %d", len(payload), maxFrame)
+		return fmt.Errorf("append to the log: the frame has %d bytes; the maximum is %d", len(payload), maxFrame)
 	}
 	if err := l.open(now - now%secondsPerHour); err != nil {
 		return err
 	}
-	frame := make([]byte, 0, frameHead+len(payload)+frameTail)
+	frame := make([]byte, 0, frameHeaderSize+len(payload)+frameChecksumSize)
 	frame = binary.LittleEndian.AppendUint32(frame, uint32(len(payload)))
 	frame = append(append(frame, kind), payload...)
-	frame = binary.LittleEndian.AppendUint32(frame, crc32.Checksum(frame[frameHead-1:], crcTable))
+	frame = binary.LittleEndian.AppendUint32(frame, crc32.Checksum(frame[frameHeaderSize-1:], crcTable))
 	if n, err := l.file.WriteAt(frame, l.size); err != nil {
 		if n > 0 {
-			err = errors.Join(err, l.file.Truncate(l.size)) // a full disk may take a part
+			err = errors.Join(err, l.file.Truncate(l.size)) // a full disk may have accepted part of the frame
 		}
 		return fmt.Errorf("append to the log: %w", err)
 	}
@@ -133,7 +133,7 @@ func (l *wal) sync() error {
 	return nil
 }
 
-// read calls fn for each whole frame of an hour, in order, until a frame is torn or fn
+// read calls fn for each complete frame of an hour, in order. It stops at a torn frame or when fn
 // fails. A missing file has no frames.
 func (l *wal) read(hour int64, fn func(kind byte, payload []byte) error) error {
 	f, err := os.Open(l.path(hour))
@@ -148,37 +148,38 @@ func (l *wal) read(hour int64, fn func(kind byte, payload []byte) error) error {
 	return err
 }
 
-// readFrames returns the size of all whole frames.
+// readFrames calls fn for each valid frame, and returns the total size of those frames.
 func readFrames(f io.ReadSeeker, fn func(kind byte, payload []byte) error) (size int64, err error) {
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return 0, err
 	}
 	in := bufio.NewReaderSize(f, 64<<10)
-	var head [frameHead]byte
+	var header [frameHeaderSize]byte
 	for {
-		if _, err := io.ReadFull(in, head[:]); err != nil {
+		if _, err := io.ReadFull(in, header[:]); err != nil {
 			return size, ignoreEOF(err)
 		}
-		n := binary.LittleEndian.Uint32(head[:])
+		n := binary.LittleEndian.Uint32(header[:])
 		if n > maxFrame {
 			return size, nil
 		}
-		body, err := io.ReadAll(io.LimitReader(in, int64(n)+frameTail)) // reads no more than the file has
+		// a corrupt size cannot allocate more than the file holds
+		body, err := io.ReadAll(io.LimitReader(in, int64(n)+frameChecksumSize))
 		if err != nil {
 			return size, err
 		}
-		if len(body) < int(n)+frameTail {
+		if len(body) < int(n)+frameChecksumSize {
 			return size, nil
 		}
 		payload, sum := body[:n], body[n:]
-		crc := crc32.Update(crc32.Checksum(head[frameHead-1:], crcTable), crcTable, payload)
+		crc := crc32.Update(crc32.Checksum(header[frameHeaderSize-1:], crcTable), crcTable, payload)
 		if crc != binary.LittleEndian.Uint32(sum) {
 			return size, nil
 		}
-		if err := fn(head[frameHead-1], payload); err != nil {
+		if err := fn(header[frameHeaderSize-1], payload); err != nil {
 			return size, err
 		}
-		size += frameHead + int64(n) + frameTail
+		size += frameHeaderSize + int64(n) + frameChecksumSize
 	}
 }
 
@@ -210,7 +211,9 @@ func (l *wal) closeFile() error {
 		return nil
 	}
 	err := l.file.Close()
-	l.file, l.hour, l.size, l.dirty = nil, 0, 0, false
+	l.file = nil
+	l.hour, l.size = 0, 0
+	l.dirty = false
 	if err != nil {
 		return fmt.Errorf("close the log: %w", err)
 	}
@@ -225,8 +228,8 @@ func (l *wal) close() error {
 	return errors.Join(l.sync(), l.closeFile())
 }
 
-// has reports whether there is a file for the hour of unix second now.
-func (l *wal) has(now int64) bool {
+// hasFileFor reports whether there is a file for the hour of unix second now.
+func (l *wal) hasFileFor(now int64) bool {
 	hour := now - now%secondsPerHour
 	if l.file != nil && l.hour == hour {
 		return true

@@ -101,7 +101,7 @@ func TestLog(t *testing.T) {
 	if hours, err := l.hours(); err != nil || !slices.Equal(hours, []int64{0, 3600}) {
 		t.Errorf("hours %v, %v", hours, err)
 	}
-	if !l.has(5) || !l.has(3700) || l.has(7200) {
+	if !l.hasFileFor(5) || !l.hasFileFor(3700) || l.hasFileFor(7200) {
 		t.Error("has reports the wrong hours")
 	}
 	must(t, l.append(20, 2, []byte("late"))) // as after the clock was set back
@@ -196,7 +196,7 @@ func FuzzReadLog(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		total := 0
 		size, err := readFrames(bytes.NewReader(b), func(_ byte, payload []byte) error {
-			total += frameHead + len(payload) + frameTail
+			total += frameHeaderSize + len(payload) + frameChecksumSize
 			return nil
 		})
 		if err != nil || size != int64(total) || total > len(b) {

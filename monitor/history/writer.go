@@ -8,14 +8,14 @@ import (
 
 const secondsPerMinute = 60
 
-// Kinds of frames beside blocks.
+// These are the kinds of frames other than kindBlock.
 const (
 	kindEvent byte = 2 // an event: ID as a uvarint, then its text
 	kindState byte = 3 // state of which only the newest value counts: a tag, then the value
 )
 
-// WriteMinute writes the minutes that are over at unix second now and archives the hours
-// that are. Run calls it each minute.
+// WriteMinute writes the minutes that have ended by unix second now, and archives the hours that
+// have ended. Run calls it every minute.
 func (h *History) WriteMinute(now int64) {
 	if h.archive == nil {
 		return
@@ -24,23 +24,23 @@ func (h *History) WriteMinute(now int64) {
 	defer h.mu.Unlock()
 	h.drainQueue()
 	h.syncBudget = min(h.syncBudget+1, 1)
-	over := now - now%secondsPerMinute // start of the running minute
-	if h.nextMinute == 0 || h.nextMinute > over || h.nextMinute < over-secondsPerHour {
-		h.nextMinute = max(h.nextMinute, over-secondsPerMinute)
-		h.nextMinute = min(h.nextMinute, over)
+	currentMinute := now - now%secondsPerMinute
+	if h.nextMinute == 0 || h.nextMinute > currentMinute || h.nextMinute < currentMinute-secondsPerHour {
+		h.nextMinute = max(h.nextMinute, currentMinute-secondsPerMinute)
+		h.nextMinute = min(h.nextMinute, currentMinute)
 	}
 	h.checkSpace()
 	if h.paused.Load() {
-		h.nextMinute = over // these minutes stay in memory only
+		h.nextMinute = currentMinute // these minutes stay in memory only
 		return
 	}
-	for ; h.nextMinute < over; h.nextMinute += secondsPerMinute {
+	for ; h.nextMinute < currentMinute; h.nextMinute += secondsPerMinute {
 		if err := h.writeBlock(h.nextMinute, secondsPerMinute); err != nil {
 			h.reportFailure(err)
 			return
 		}
 		if after := h.nextMinute + secondsPerMinute; after%secondsPerHour == 0 {
-			h.hours = append(h.hours, after-secondsPerHour)
+			h.unarchivedHours = append(h.unarchivedHours, after-secondsPerHour)
 		}
 	}
 	if err := h.syncWAL(); err != nil {
@@ -59,7 +59,7 @@ func (h *History) writeBlock(start int64, seconds int) error {
 	b := block{start: start, seconds: seconds}
 	for _, name := range h.Ring.Names() {
 		v := h.Ring.AppendValues(nil, name, start, start+int64(seconds)-1)
-		if slices.ContainsFunc(v, func(f float32) bool { return f == f }) {
+		if slices.ContainsFunc(v, func(f float32) bool { return !isGap(f) }) {
 			b.names, b.values = append(b.names, name), append(b.values, v)
 		}
 	}
@@ -74,8 +74,8 @@ func (h *History) writeBlock(start int64, seconds int) error {
 	return nil
 }
 
-// syncWAL syncs the log, at most once a minute. Archiving an hour syncs several times and
-// uses up the next ones.
+// syncWAL syncs the log if the budget allows. Archiving an hour takes several fsyncs, so the log is
+// not synced during the following few minutes.
 func (h *History) syncWAL() error {
 	if h.syncBudget < 1 {
 		return nil
@@ -97,8 +97,8 @@ func (h *History) RewriteSeconds(from, to int64) {
 			h.reportFailure(err)
 			return
 		}
-		if hour := t - t%secondsPerHour; hour+secondsPerHour <= h.nextMinute && !slices.Contains(h.hours, hour) {
-			h.hours = append(h.hours, hour)
+		if hour := t - t%secondsPerHour; hour+secondsPerHour <= h.nextMinute && !slices.Contains(h.unarchivedHours, hour) {
+			h.unarchivedHours = append(h.unarchivedHours, hour)
 		}
 	}
 }
@@ -111,9 +111,9 @@ type frame struct {
 	event   event
 }
 
-// AddEvent stores an event of unix second now; IDs must ascend. It does not wait for the
-// disk. The event survives the end of the process a moment later, and a power cut after a
-// minute.
+// AddEvent stores an event that happened at unix second now. IDs must increase. AddEvent does not
+// wait for the disk. The event survives a crash of the process a moment later, and a power failure
+// after the next sync of the log.
 func (h *History) AddEvent(now int64, id uint64, text []byte) {
 	h.enqueue(frame{
 		at: now, kind: kindEvent, payload: append(binary.AppendUvarint(nil, id), text...),
@@ -121,8 +121,8 @@ func (h *History) AddEvent(now int64, id uint64, text []byte) {
 	})
 }
 
-// SaveState stores a value under a tag, such as the raised alerts, and replaces the one
-// before. It does not wait for the disk.
+// SaveState stores a value, such as the raised alerts, under a tag, and replaces the previous
+// value. It does not wait for the disk.
 func (h *History) SaveState(now int64, tag byte, value []byte) {
 	h.queue.Lock()
 	h.queue.state[tag] = slices.Clone(value)
@@ -130,8 +130,8 @@ func (h *History) SaveState(now int64, tag byte, value []byte) {
 	h.enqueue(frame{at: now, kind: kindState, payload: append([]byte{tag}, value...)})
 }
 
-// State returns the value that SaveState stored last under a tag, also before a restart;
-// nil if there is none.
+// State returns the value that SaveState last stored under a tag, even if that was before a
+// restart. It returns nil if there is none.
 func (h *History) State(tag byte) []byte {
 	h.queue.Lock()
 	defer h.queue.Unlock()
@@ -171,7 +171,7 @@ func (h *History) drainQueue() {
 	h.queue.Unlock()
 	for _, f := range frames {
 		if f.kind == kindEvent {
-			h.pending = append(h.pending, f.event)
+			h.unarchivedEvents = append(h.unarchivedEvents, f.event)
 		}
 		h.carryState(f.at)
 		h.writeFrame(f)
@@ -192,7 +192,7 @@ func (h *History) writeFrame(f frame) {
 // carryState copies the saved state into a new log file, as older files are deleted once
 // they are archived.
 func (h *History) carryState(now int64) {
-	if h.wal.has(now) {
+	if h.wal.hasFileFor(now) {
 		return
 	}
 	h.queue.Lock()
@@ -202,7 +202,7 @@ func (h *History) carryState(now int64) {
 	}
 }
 
-// flushMinute writes the running minute at an orderly stop.
+// flushMinute writes the incomplete current minute during a clean shutdown.
 func (h *History) flushMinute(now int64) {
 	h.WriteMinute(now)
 	h.mu.Lock()
@@ -225,20 +225,20 @@ const (
 	maxReserve = 2 << 30
 )
 
-// checkSpace pauses writing while the disk is nearly full. It resumes with a quarter more
-// space than is reserved, so that it does not flap.
+// checkSpace pauses writing while the disk is nearly full. To avoid flapping, writing resumes only
+// when the free space is a quarter larger than the reserve.
 func (h *History) checkSpace() {
-	free, size, err := h.cfg.space(h.cfg.Dir)
+	free, size, err := h.cfg.measureDisk(h.cfg.Dir)
 	if err != nil {
 		return // then writing will fail, too
 	}
-	room := min(max(size/20, minReserve), maxReserve)
+	reserve := min(max(size/20, minReserve), maxReserve)
 	if h.paused.Load() {
-		room += room / 4
+		reserve += reserve / 4
 	}
-	full := free < room
+	full := free < reserve
 	if full {
-		h.reportFailure(fmt.Errorf("the disk of %s has %d MiB left, and the history leaves %d MiB free", h.cfg.Dir, free>>20, room>>20))
+		h.reportFailure(fmt.Errorf("the disk of %s has %d MiB left, but the history keeps %d MiB free", h.cfg.Dir, free>>20, reserve>>20))
 	}
 	h.paused.Store(full)
 }

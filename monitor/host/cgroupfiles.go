@@ -15,34 +15,34 @@ type cgroupFile struct {
 }
 
 var cgroupFilesV2 = []cgroupFile{
-	{"", "cpu.stat", parseCPU2},
-	{"", "cpu.max", parseCPUMax2},
+	{"", "cpu.stat", parseCPUStatV2},
+	{"", "cpu.max", parseCPUMaxV2},
 	{"", "memory.current", func(b []byte, c *Container) { c.Memory = scan.Number(b) }},
 	{"", "memory.max", func(b []byte, c *Container) { c.MemoryLimit = parseLimit(b) }},
 	{"", "memory.stat", parseMemoryStat},
-	{"", "memory.events", parseMemoryEvents2},
-	{"", "io.stat", parseIO2},
+	{"", "memory.events", parseOOMKills},
+	{"", "io.stat", parseIOStatV2},
 	{"", "pids.current", func(b []byte, c *Container) { c.Processes = scan.Number(b) }},
 	{"", "cpu.pressure", func(b []byte, c *Container) { c.Pressure.CPU = ParseStall(b) }},
 	{"", "memory.pressure", func(b []byte, c *Container) { c.Pressure.Memory = ParseStall(b) }},
 	{"", "io.pressure", func(b []byte, c *Container) { c.Pressure.IO = ParseStall(b) }},
 }
 
-// cgroupFilesHybrid are the files that version 2 has where the controllers are in version
-// 1.
+// cgroupFilesHybrid lists the pressure files. On a hybrid system, they are the only files that are
+// read from the version 2 tree.
 var cgroupFilesHybrid = cgroupFilesV2[len(cgroupFilesV2)-3:]
 
 var cgroupFilesV1 = []cgroupFile{
 	{"cpuacct", "cpuacct.usage", func(b []byte, c *Container) { c.CPUNanos = scan.Number(b) }},
-	{"cpuacct", "cpuacct.stat", parseCPUStat1},
-	{"cpu", "cpu.stat", parseThrottle1},
-	{"cpu", "cpu.cfs_quota_us", parseQuota1},
-	{"cpu", "cpu.cfs_period_us", parsePeriod1},
+	{"cpuacct", "cpuacct.stat", parseCPUAcctV1},
+	{"cpu", "cpu.stat", parseThrottlingV1},
+	{"cpu", "cpu.cfs_quota_us", parseQuotaV1},
+	{"cpu", "cpu.cfs_period_us", parsePeriodV1},
 	{"memory", "memory.usage_in_bytes", func(b []byte, c *Container) { c.Memory = scan.Number(b) }},
 	{"memory", "memory.limit_in_bytes", func(b []byte, c *Container) { c.MemoryLimit = parseLimit(b) }},
 	{"memory", "memory.stat", parseMemoryStat},
-	{"memory", "memory.oom_control", parseMemoryEvents2}, // also has an "oom_kill n" line
-	{"blkio", "blkio.throttle.io_service_bytes", parseIO1},
+	{"memory", "memory.oom_control", parseOOMKills}, // also has an "oom_kill n" line
+	{"blkio", "blkio.throttle.io_service_bytes", parseIOBytesV1},
 	{"pids", "pids.current", func(b []byte, c *Container) { c.Processes = scan.Number(b) }},
 }
 
@@ -57,7 +57,8 @@ func eachCounter(b []byte, fn func(key []byte, n uint64, c *Container), c *Conta
 	}
 }
 
-// parseLimit reads a limit. It returns 0 for "max" and for numbers beyond any machine.
+// parseLimit parses a limit. It returns 0 if there is none: for "max", and for the huge number that
+// version 1 uses instead.
 func parseLimit(b []byte) uint64 {
 	if n := scan.Number(b); n < minUnlimited {
 		return n
@@ -65,7 +66,7 @@ func parseLimit(b []byte) uint64 {
 	return 0
 }
 
-func parseCPU2(b []byte, c *Container) {
+func parseCPUStatV2(b []byte, c *Container) {
 	eachCounter(b, func(key []byte, n uint64, c *Container) {
 		switch string(key) {
 		case "usage_usec":
@@ -84,7 +85,7 @@ func parseCPU2(b []byte, c *Container) {
 	}, c)
 }
 
-func parseCPUMax2(b []byte, c *Container) {
+func parseCPUMaxV2(b []byte, c *Container) {
 	line, _ := scan.Line(b)
 	quota, rest := scan.Field(line)
 	period, _ := scan.NextNumber(rest)
@@ -93,8 +94,8 @@ func parseCPUMax2(b []byte, c *Container) {
 	}
 }
 
-// parseMemoryStat reads memory.stat of both versions. In version 1 only the total_ lines
-// include the groups below, as version 2 always does.
+// parseMemoryStat parses memory.stat of both cgroup versions. Version 2 always includes child
+// groups. In version 1, only the total_ lines include them.
 func parseMemoryStat(b []byte, c *Container) {
 	eachCounter(b, func(key []byte, n uint64, c *Container) {
 		switch string(key) {
@@ -108,7 +109,7 @@ func parseMemoryStat(b []byte, c *Container) {
 	}, c)
 }
 
-func parseMemoryEvents2(b []byte, c *Container) {
+func parseOOMKills(b []byte, c *Container) {
 	eachCounter(b, func(key []byte, n uint64, c *Container) {
 		if string(key) == "oom_kill" {
 			c.OOMKills = n
@@ -116,23 +117,23 @@ func parseMemoryEvents2(b []byte, c *Container) {
 	}, c)
 }
 
-// parseIO2 sums io.stat over all devices: "254:0 rbytes=1 wbytes=2 ...".
-func parseIO2(b []byte, c *Container) {
+// parseIOStatV2 sums io.stat over all devices: "254:0 rbytes=1 wbytes=2 ...".
+func parseIOStatV2(b []byte, c *Container) {
 	for len(b) > 0 {
 		var line, f []byte
 		line, b = scan.Line(b)
 		for f, line = scan.Field(line); len(f) > 0; f, line = scan.Field(line) {
 			switch {
 			case scan.HasPrefix(f, "rbytes="):
-				c.ReadBytes += scan.Number(f[7:])
+				c.ReadBytes += scan.Number(f[len("rbytes="):])
 			case scan.HasPrefix(f, "wbytes="):
-				c.WriteBytes += scan.Number(f[7:])
+				c.WriteBytes += scan.Number(f[len("wbytes="):])
 			}
 		}
 	}
 }
 
-func parseCPUStat1(b []byte, c *Container) {
+func parseCPUAcctV1(b []byte, c *Container) {
 	eachCounter(b, func(key []byte, n uint64, c *Container) {
 		switch string(key) {
 		case "user":
@@ -143,7 +144,7 @@ func parseCPUStat1(b []byte, c *Container) {
 	}, c)
 }
 
-func parseThrottle1(b []byte, c *Container) {
+func parseThrottlingV1(b []byte, c *Container) {
 	eachCounter(b, func(key []byte, n uint64, c *Container) {
 		switch string(key) {
 		case "nr_periods":
@@ -156,18 +157,18 @@ func parseThrottle1(b []byte, c *Container) {
 	}, c)
 }
 
-// parseQuota1 stores the quota in CPULimit; parsePeriod1, which follows, divides it by the
-// period. A quota of -1, no limit, reads as 0.
-func parseQuota1(b []byte, c *Container) { c.CPULimit = float64(scan.Number(b)) }
+// parseQuotaV1 stores the quota in CPULimit, and parsePeriodV1, which runs next, divides it by the
+// period. A quota of -1 means no limit and is read as 0.
+func parseQuotaV1(b []byte, c *Container) { c.CPULimit = float64(scan.Number(b)) }
 
-func parsePeriod1(b []byte, c *Container) {
+func parsePeriodV1(b []byte, c *Container) {
 	if period := scan.Number(b); period > 0 {
 		c.CPULimit /= float64(period)
 	}
 }
 
-// parseIO1 sums lines such as "254:0 Read 4096". The last line is a total.
-func parseIO1(b []byte, c *Container) {
+// parseIOBytesV1 sums lines such as "254:0 Read 4096". The last line is a total.
+func parseIOBytesV1(b []byte, c *Container) {
 	for len(b) > 0 {
 		var line []byte
 		line, b = scan.Line(b)
@@ -189,7 +190,7 @@ func parseContainerNet(b []byte, c *Container) {
 	for len(b) > 0 {
 		var line []byte
 		line, b = scan.Line(b)
-		name, rest, ok := scan.Colon(line)
+		name, rest, ok := scan.CutColon(line)
 		if !ok || len(name) == 0 || string(name) == "lo" {
 			continue
 		}

@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	maxCgroupDepth = 7 // of the walk over the tree
+	maxCgroupDepth = 7 // how deep the search for containers goes
 	maxContainers  = 1000
-	// The tree is walked every cgroupRescan reads even without a change, as inotify may
-	// have refused a watch.
+	// The tree is scanned after cgroupRescan reads even if no change was reported, because inotify
+	// may have refused a watch.
 	cgroupRescan = 30
-	// The same where the tree cannot be watched.
+	// cgroupRescanUnwatched replaces cgroupRescan if inotify is not available.
 	cgroupRescanUnwatched = 3
-	// maxNetTries is how many reads look for a container's network.
+	// maxNetTries is how many reads try to open a container's network counters.
 	maxNetTries = 10
 )
 
-// CgroupMode is the layout of a machine's control groups.
+// CgroupMode is the layout of a machine's cgroups.
 type CgroupMode string
 
 // The layouts.
@@ -32,9 +32,9 @@ const (
 	CgroupHybrid CgroupMode = "hybrid" // controllers in version 1, other files in version 2
 )
 
-// cgroups finds containers by their control groups and keeps the files of the groups open.
-// Not for concurrent use.
-type cgroups struct {
+// cgroupReader finds containers by their cgroups and keeps the files of those cgroups open. It is
+// not safe for concurrent use.
+type cgroupReader struct {
 	proc, root string // <HostProc> and <HostSys>/fs/cgroup
 	mode       CgroupMode
 	open       []*cgroup // sorted by ID
@@ -42,7 +42,7 @@ type cgroups struct {
 	reads      int
 }
 
-// cgroup is the control group of a container.
+// cgroup is the cgroup of one container.
 type cgroup struct {
 	Container // ID, Path and Engine only
 	dir       string
@@ -58,9 +58,9 @@ type cgroupSource struct {
 }
 
 // newCgroups reads the trees mounted at proc and sys.
-func newCgroups(proc, sys string) *cgroups {
+func newCgroups(proc, sys string) *cgroupReader {
 	root := filepath.Join(sys, "fs", "cgroup")
-	return &cgroups{proc: proc, root: root, mode: cgroupModeOf(root)}
+	return &cgroupReader{proc: proc, root: root, mode: cgroupModeOf(root)}
 }
 
 func cgroupModeOf(root string) CgroupMode {
@@ -81,11 +81,11 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// layout returns the layout of the machine's control groups.
-func (g *cgroups) layout() CgroupMode { return g.mode }
+// layout returns the layout of the machine's cgroups.
+func (g *cgroupReader) layout() CgroupMode { return g.mode }
 
 // warnings describes what cannot be read.
-func (g *cgroups) warnings() []string {
+func (g *cgroupReader) warnings() []string {
 	if g.mode == CgroupNone {
 		return []string{g.root + " has no cgroup tree: no containers"}
 	}
@@ -93,7 +93,7 @@ func (g *cgroups) warnings() []string {
 }
 
 // hierarchy returns the tree that contains the groups of all containers.
-func (g *cgroups) hierarchy() string {
+func (g *cgroupReader) hierarchy() string {
 	if g.mode == CgroupV2 {
 		return g.root
 	}
@@ -105,8 +105,8 @@ func (g *cgroups) hierarchy() string {
 	return g.root
 }
 
-// scan updates the open groups from the tree.
-func (g *cgroups) scan() {
+// rescan walks the tree, opens the files of new containers and closes those of removed containers.
+func (g *cgroupReader) rescan() {
 	var found []*cgroup
 	root := g.hierarchy()
 	g.walk(root, "", "", 0, &found)
@@ -129,7 +129,7 @@ func (g *cgroups) scan() {
 	g.open = found
 }
 
-func (g *cgroups) walk(root, rel, parent string, depth int, found *[]*cgroup) {
+func (g *cgroupReader) walk(root, rel, parent string, depth int, found *[]*cgroup) {
 	if depth > maxCgroupDepth || len(*found) >= maxContainers {
 		return
 	}
@@ -152,7 +152,7 @@ func (g *cgroups) walk(root, rel, parent string, depth int, found *[]*cgroup) {
 	}
 }
 
-func (g *cgroups) openFiles(c *cgroup) {
+func (g *cgroupReader) openFiles(c *cgroup) {
 	add := func(path string, parse func([]byte, *Container)) bool {
 		f, err := scan.Open(path)
 		if err == nil {
@@ -168,8 +168,7 @@ func (g *cgroups) openFiles(c *cgroup) {
 	default:
 		for _, f := range cgroupFilesV1 {
 			if !add(filepath.Join(g.root, f.controller, c.dir, f.name), f.parse) && f.controller != "memory" {
-				// Without the usual symlinks, cpu and cpuacct have one directory with both
-				// names.
+				// Without the usual symlinks, cpu and cpuacct share one directory named after both.
 				add(filepath.Join(g.root, "cpu,cpuacct", c.dir, f.name), f.parse)
 			}
 		}
@@ -179,8 +178,9 @@ func (g *cgroups) openFiles(c *cgroup) {
 	}
 }
 
-// firstProcess returns the first process of a group, if deep also of that below it into
-// which crun or the container's own systemd puts all. Empty: there is none.
+// firstProcess returns the PID of the first process in a cgroup, or "" if there is none. If deep is
+// set, it also looks in the child groups into which crun or a container's own systemd moves all
+// processes.
 func firstProcess(group string, deep bool) string {
 	first := func(path string) (pid string, err error) {
 		b, err := os.ReadFile(path)
@@ -201,9 +201,9 @@ func firstProcess(group string, deep bool) string {
 	return ""
 }
 
-// openNet opens the network counters of the container's first process. The open file keeps
-// the network namespace alive; scan closes it soon after the container ends.
-func (g *cgroups) openNet(c *cgroup) {
+// openNet opens the network counters of the container's first process. The open file keeps the
+// network namespace alive, so rescan closes it soon after the container exits.
+func (g *cgroupReader) openNet(c *cgroup) {
 	pid := firstProcess(filepath.Join(g.hierarchy(), c.dir), c.netTries == maxNetTries/2)
 	if pid == "" {
 		return
@@ -216,11 +216,10 @@ func (g *cgroups) openNet(c *cgroup) {
 	c.net, c.hasNet = f, err == nil
 }
 
-// read stores an entry for each running container in to. buf is used to read files. It
-// returns both, as they may have grown. It allocates nothing while no container starts or
-// ends.
-func (g *cgroups) read(buf []byte, to []Container) ([]byte, []Container) {
-	g.look(buf)
+// read stores an entry for each running container in to, using buf to read files. It returns both
+// slices, because they may have grown. It does not allocate unless a container starts or exits.
+func (g *cgroupReader) read(buf []byte, to []Container) ([]byte, []Container) {
+	g.rescanIfNeeded(buf)
 	to = to[:0]
 	for _, c := range g.open {
 		to = scan.Grow(to)
@@ -254,8 +253,8 @@ func (g *cgroups) read(buf []byte, to []Container) ([]byte, []Container) {
 	return buf, to
 }
 
-// look scans the tree after a change, and now and then anyway.
-func (g *cgroups) look(buf []byte) {
+// rescanIfNeeded scans the tree if it has changed, and periodically in any case.
+func (g *cgroupReader) rescanIfNeeded(buf []byte) {
 	if g.mode == CgroupNone {
 		return
 	}
@@ -264,14 +263,14 @@ func (g *cgroups) look(buf []byte) {
 		limit = cgroupRescanUnwatched
 	}
 	if changed := g.watch.changed(buf); changed || g.reads%limit == 0 {
-		g.scan()
+		g.rescan()
 		g.reads = 0
 	}
 	g.reads++
 }
 
 // close closes all files. read opens them again.
-func (g *cgroups) close() {
+func (g *cgroupReader) close() {
 	for _, c := range g.open {
 		c.close()
 	}

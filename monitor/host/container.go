@@ -3,16 +3,17 @@ package host
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"pingd/monitor/series"
 )
 
-// Container has the values of a container's cgroup. Counters start with the container.
-// Fields that the cgroup version lacks or that cannot be read are zero.
+// Container holds the values from a container's cgroup. The counters start at zero when the
+// container starts. Fields are zero if the cgroup version lacks them or if they cannot be read.
 type Container struct {
 	ID     string // as the engine names it: 64 hex digits for Docker and similar engines
-	Path   string // of the cgroup within its hierarchy: "/docker/<id>"
+	Path   string // the cgroup's path within its hierarchy, such as "/docker/<id>"
 	Engine string // docker, containerd, crio, podman, lxc, nspawn; empty if unknown
 
 	CPUNanos, UserNanos, SystemNanos uint64
@@ -31,7 +32,7 @@ type Container struct {
 	Pressure              Pressure
 
 	RxBytes, TxBytes, RxDrops, TxDrops uint64
-	NetKnown                           bool // it has its own network, and that can be read
+	NetKnown                           bool // the container has its own network, and its counters are readable
 }
 
 // WorkingSet returns the memory without inactive page cache, as kubelet and cAdvisor
@@ -43,13 +44,13 @@ func (c *Container) WorkingSet() uint64 {
 	return c.Memory - c.Inactive
 }
 
-// cgroup v1 writes "no limit" as the largest multiple of the page size in an int64. Values
-// from minUnlimited on are beyond any machine.
+// cgroup v1 writes "no limit" as the largest multiple of the page size that fits in an int64. No
+// real limit is as large as minUnlimited.
 const minUnlimited = 1 << 62
 
-// engines maps the prefixes of scopes, as the systemd cgroup driver names them, to
+// enginePrefixes maps the prefixes of scopes, as the systemd cgroup driver names them, to
 // engines.
-var engines = [...]struct{ prefix, name string }{
+var enginePrefixes = [...]struct{ prefix, name string }{
 	{"docker-", "docker"},
 	{"cri-containerd-", "containerd"},
 	{"crio-", "crio"},
@@ -72,7 +73,7 @@ func parseCgroupName(parent, name string) (id, engine string, ok bool) {
 	if parent == "docker" || parent == "podman" {
 		engine = parent
 	}
-	for _, e := range engines {
+	for _, e := range enginePrefixes {
 		if rest, ok := strings.CutPrefix(base, e.prefix); ok {
 			base, engine = rest, e.name
 			break
@@ -97,8 +98,8 @@ func isContainerID(s string) bool {
 // OwnContainerID returns the ID of the container in which the process at dir, such as
 // "/proc/self", runs. It is empty outside containers, or if it is unknown.
 func OwnContainerID(dir string) string {
-	// A private cgroup namespace hides the path of the group. But engines mount their own
-	// files from directories that have the ID as their name.
+	// A private cgroup namespace hides the path of the cgroup. However, engines mount files such as
+	// /etc/hosts from a directory that is named after the container's ID.
 	for _, file := range [...]string{"mountinfo", "cgroup"} {
 		text, err := os.ReadFile(filepath.Join(dir, file))
 		if err != nil {
@@ -111,14 +112,15 @@ func OwnContainerID(dir string) string {
 	return ""
 }
 
-// findContainerID looks for the ID of a container in the lines of a file. Of mounts it
-// reads only those that every engine makes, as others may belong to another container.
+// findContainerID searches the lines of a cgroup or mountinfo file for a container ID. In mountinfo
+// it considers only the mounts that every engine creates, because other mounts may belong to
+// another container.
 func findContainerID(text string, mounts bool) string {
 	for line := range strings.Lines(text) {
 		path := line
 		if mounts {
 			fields := strings.Fields(line)
-			if len(fields) < 5 || fields[4] != "/etc/hostname" && fields[4] != "/etc/hosts" && fields[4] != "/etc/resolv.conf" {
+			if len(fields) < 5 || !slices.Contains([]string{"/etc/hostname", "/etc/hosts", "/etc/resolv.conf"}, fields[4]) {
 				continue
 			}
 			path = fields[3]

@@ -16,7 +16,7 @@ type Disk struct {
 	ReadSectors, WriteSectors uint64
 	ReadMS, WriteMS           uint64 // summed over all operations
 	ReadMerged, WriteMerged   uint64 // operations merged into another
-	InFlight                  uint64 // operations now
+	InFlight                  uint64 // operations in progress
 	BusyMS                    uint64 // time with at least one operation
 	WeightedMS                uint64 // BusyMS multiplied by the operations in flight
 	layer                     layer
@@ -32,7 +32,7 @@ func ParseDisks(b []byte, to []Disk) []Disk {
 		_, rest := scan.Field(line) // major
 		_, rest = scan.Field(rest)  // minor
 		name, rest := scan.Field(rest)
-		if len(name) == 0 || virtual(name) {
+		if len(name) == 0 || isVirtualDisk(name) {
 			continue
 		}
 		d := Disk{}
@@ -48,30 +48,37 @@ func ParseDisks(b []byte, to []Disk) []Disk {
 		}
 		to = scan.Grow(to)
 		last := &to[len(to)-1]
-		d.Name = scan.Keep(last.Name, name)
+		d.Name = scan.ReuseString(last.Name, name)
 		*last = d
 	}
 	return to
 }
 
-func virtual(name []byte) bool {
+func isVirtualDisk(name []byte) bool {
 	return scan.HasPrefix(name, "loop") || scan.HasPrefix(name, "ram") || scan.HasPrefix(name, "zram")
 }
 
-// Partition reports whether the disk is a part of another one.
-func (d *Disk) Partition(all []Disk) bool {
-	return d.layer == partition || d.layer == unknown && !d.wholeByName(all)
+// IsPartition reports whether the disk is a partition of another disk.
+func (d *Disk) IsPartition(all []Disk) bool {
+	if d.layer == unknown {
+		return !d.looksPhysical(all)
+	}
+	return d.layer == partition
 }
 
-// Whole reports whether the disk is a device, and not a partition or made of others as a
-// logical volume is, so that sums count each byte once.
-func (d *Disk) Whole(all []Disk) bool {
-	return d.layer == physical || d.layer == unknown && d.wholeByName(all)
+// IsPhysical reports whether the disk is a device of its own, rather than a partition or a logical
+// volume. Totals include only such disks, so that each byte is counted once.
+func (d *Disk) IsPhysical(all []Disk) bool {
+	if d.layer == unknown {
+		return d.looksPhysical(all)
+	}
+	return d.layer == physical
 }
 
-// wholeByName is for machines whose /sys is not mounted. Partitions are named by appending digits (sda1), or p and digits if the name
-// of the device ends in a digit (nvme0n1p1, mmcblk0p2).
-func (d *Disk) wholeByName(all []Disk) bool {
+// looksPhysical guesses from the name that a disk is not a partition. It is used if /sys is not
+// mounted. A partition's name is the device's name followed by digits (sda1), or by p and digits if
+// the device's name ends in a digit (nvme0n1p1, mmcblk0p2).
+func (d *Disk) looksPhysical(all []Disk) bool {
 	base := d.Name
 	for len(base) > 0 && base[len(base)-1] >= '0' && base[len(base)-1] <= '9' {
 		base = base[:len(base)-1]
@@ -110,7 +117,7 @@ func recordDisks(r *series.Recorder, old, now *Sample, dt float64) {
 		r.Put(busy, "disk", n.Name, "util")
 		r.Put(wait, "disk", n.Name, "await")
 		r.Put(float64(n.InFlight), "disk", n.Name, "queue")
-		if n.Whole(now.Disks) {
+		if n.IsPhysical(now.Disks) {
 			read, write = read+rd, write+wr
 			util, await = max(util, busy), max(await, wait)
 		}

@@ -3,17 +3,17 @@
 // Systems without /proc, such as macOS, get portable readers that are built on gopsutil and
 // provide fewer metrics. NewReaders chooses between the two.
 //
-// Each kind of metric has a file with its type, the parser of the kernel's file and the
-// function that records its series. Parsers take the bytes of a file, accept any input and
-// skip unknown lines, as kernels add lines and columns over time.
+// Each kind of metric has a source file with its type, the parser for the kernel's file, and the
+// function that records its series. The parsers accept any input and skip unknown lines, because
+// kernels add lines and columns over time.
 //
-// A Sampler reads a Sample each second. It keeps the files open, and allocates nothing while
-// the set of disks, interfaces and containers stays the same. Record turns two samples into
-// series. Roots reads what is slow or changes seldom: file systems, sensors, interfaces and
-// the inventory. A ProcessTable reads all processes every few seconds and the busiest each
-// second, as a scan of the whole table is expensive.
+// A Sampler reads a Sample every second. It keeps its files open, and does not allocate as long as
+// the set of disks, interfaces and containers stays the same. Record turns two samples into series.
+// The methods of Roots read the data that is slow to read or rarely changes: file systems, sensors,
+// interfaces and the inventory. Scanning all processes is expensive, so a ProcessTable does that
+// only every few seconds, and reads just the busiest processes in between.
 //
-// The paths of /proc and /sys can be set, for monitors in a container and for tests. In a
-// container /proc/net has the container's own network, so <proc>/1/net is read instead:
-// that is the host's if <proc> is the host's /proc.
+// The paths of /proc and /sys are configurable, for monitors in containers and for tests. Since
+// /proc/net always shows the network of the reading process, the package reads <proc>/1/net
+// instead. That is the host's network if <proc> is the host's /proc.
 package host

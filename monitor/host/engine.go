@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// EngineContainer is how an engine names a container.
+// EngineContainer holds the names that a container engine has for a container.
 type EngineContainer struct {
 	Name    string // without the leading slash of the API
 	Image   string
-	Service string // of Docker Compose, if any
+	Service string // the Docker Compose service, if any
 }
 
 const (
@@ -24,9 +24,9 @@ const (
 	maxEngineBody = 16 << 20
 )
 
-// ContainerEngine asks a container engine for the names of its containers, which control
-// groups do not have. Docker and Podman have the same API. It never requests statistics,
-// which keep an engine busy for a second for each container. Safe for concurrent use.
+// ContainerEngine asks Docker or Podman for the names of their containers, which cgroups do not
+// reveal. It never requests statistics, because those keep an engine busy for a second per
+// container. It is safe for concurrent use.
 type ContainerEngine struct {
 	path   string
 	client http.Client
@@ -37,7 +37,7 @@ func NewContainerEngine(path string) *ContainerEngine {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", path)
 	}
-	// Used seldom: a connection that is kept open would only time out.
+	// Requests are rare, so an idle connection would only time out.
 	return &ContainerEngine{path, http.Client{Timeout: engineTimeout, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
 }
 
@@ -74,10 +74,11 @@ func (e *ContainerEngine) Containers(ctx context.Context) (map[string]EngineCont
 	all := make(map[string]EngineContainer, len(list))
 	for _, c := range list {
 		out := EngineContainer{Image: c.Image, Service: c.Labels["com.docker.compose.service"]}
-		// Old links give a container further names, such as "/web/db". Its own name has one
-		// slash.
+		// Legacy links give a container additional names, such as "/web/db". Its own name has only
+		// the leading slash.
 		for _, n := range c.Names {
-			if n = strings.TrimPrefix(n, "/"); out.Name == "" || !strings.Contains(n, "/") {
+			n = strings.TrimPrefix(n, "/")
+			if out.Name == "" || !strings.Contains(n, "/") {
 				out.Name = n
 			}
 		}

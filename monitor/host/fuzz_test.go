@@ -32,7 +32,7 @@ func FuzzHostFiles(f *testing.F) {
 			if s.Disks[i].Name == "" {
 				t.Fatal("nameless disk")
 			}
-			s.Disks[i].Whole(s.Disks)
+			s.Disks[i].IsPhysical(s.Disks)
 		}
 		for i := range s.Nets {
 			if s.Nets[i].Name == "" {

@@ -6,11 +6,11 @@ import (
 	"strconv"
 )
 
-// Interface has the properties of a network interface; Net has its counters.
+// Interface holds the properties of a network interface. Its counters are in Net.
 type Interface struct {
 	Name  string `json:"name"`
 	Up    bool   `json:"up"`
-	Speed int64  `json:"speed"` // bytes a second; 0: unknown, as for virtual ones
+	Speed int64  `json:"speed"` // bytes per second; 0 if unknown, as for virtual interfaces
 	MTU   int64  `json:"mtu"`
 }
 
@@ -26,15 +26,15 @@ func (r Roots) Interfaces() []Interface {
 	var all []Interface
 	for _, e := range entries[:min(len(entries), maxInterfaces)] {
 		at := func(file string) string { return filepath.Join(dir, e.Name(), file) }
-		state := word(at("operstate"))
+		state := readTrimmed(at("operstate"))
 		if state == "" {
-			continue // a file of the bonding driver
+			continue // not an interface, but a file of the bonding driver
 		}
 		i := Interface{Name: e.Name(), Up: state == "up"}
-		if n, err := strconv.ParseInt(word(at("speed")), 10, 64); err == nil && n > 0 {
+		if n, err := strconv.ParseInt(readTrimmed(at("speed")), 10, 64); err == nil && n > 0 {
 			i.Speed = n * 1_000_000 / 8 // Mbit/s
 		}
-		i.MTU, _ = strconv.ParseInt(word(at("mtu")), 10, 64)
+		i.MTU, _ = strconv.ParseInt(readTrimmed(at("mtu")), 10, 64)
 		all = append(all, i)
 	}
 	return all

@@ -16,7 +16,7 @@ type Inventory struct {
 	Host           string    `json:"host"`
 	OS             string    `json:"os"`             // "debian 12.5"
 	Kernel         string    `json:"kernel"`         // "6.1.0-18-amd64"
-	Version        string    `json:"-"`              // of the kernel's build
+	Version        string    `json:"-"`              // the kernel's build string
 	Arch           string    `json:"arch"`           // "x86_64"
 	Virtualization string    `json:"virtualization"` // "kvm guest"; empty on hardware
 	CPU            string    `json:"cpu"`            // model name
@@ -24,12 +24,13 @@ type Inventory struct {
 	Boot           time.Time `json:"boot"`
 }
 
-// Roots are the paths at which a machine's trees are mounted. Root is "/" on the machine
-// itself. It is empty in a container without a mount of the host's root: Spaces then uses
-// the root of process 1, which requires root's rights.
+// Roots holds the paths at which a machine's /proc, /sys and root file system are mounted. Outside
+// a container, Root is "/". It is empty in a container that has not mounted the host's root. Spaces
+// then goes through the root directory of process 1, which requires root privileges.
 type Roots struct{ Proc, Sys, Root string }
 
-func (r Roots) context(ctx context.Context) context.Context {
+// gopsutilContext returns a context that makes gopsutil read from these paths.
+func (r Roots) gopsutilContext(ctx context.Context) context.Context {
 	root := r.Root
 	if root == "" {
 		root = filepath.Join(r.Proc, "1", "root") // never this container's own root
@@ -41,9 +42,9 @@ func (r Roots) context(ctx context.Context) context.Context {
 	})
 }
 
-// Take reads the inventory. What cannot be read stays zero.
-func (r Roots) Take(ctx context.Context) Inventory {
-	ctx = r.context(ctx)
+// Inventory reads the inventory. Fields that cannot be read stay zero.
+func (r Roots) Inventory(ctx context.Context) Inventory {
+	ctx = r.gopsutilContext(ctx)
 	var inv Inventory
 	if i, err := host.InfoWithContext(ctx); err == nil {
 		inv.Host, inv.Kernel, inv.Arch = i.Hostname, i.KernelVersion, i.KernelArch
@@ -53,7 +54,7 @@ func (r Roots) Take(ctx context.Context) Inventory {
 			inv.Virtualization = strings.TrimSpace(i.VirtualizationSystem + " " + i.VirtualizationRole)
 		}
 	}
-	inv.Version = word(filepath.Join(r.Proc, "sys", "kernel", "version"))
+	inv.Version = readTrimmed(filepath.Join(r.Proc, "sys", "kernel", "version"))
 	if c, err := cpu.InfoWithContext(ctx); err == nil && len(c) > 0 {
 		inv.CPU = strings.Join(strings.Fields(c[0].ModelName), " ")
 	}

@@ -17,10 +17,10 @@ func TestMounts(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("mounts\n got %+v\nwant %+v", got, want)
 	}
-	if got := unescape(`/srv/my\040data\134x\9`); got != `/srv/my data\x\9` {
+	if got := unescapeMountField(`/srv/my\040data\134x\9`); got != `/srv/my data\x\9` {
 		t.Errorf("unescaped %q", got)
 	}
-	if got := unescape(`\377`); got != "\uFFFD" {
+	if got := unescapeMountField(`\377`); got != "\uFFFD" {
 		t.Errorf("an invalid byte: %q", got)
 	}
 }

@@ -5,28 +5,30 @@ import (
 	"path/filepath"
 )
 
-// layer tells where a disk or an interface stands: what goes through a stacked one, such as a
-// logical volume or a bond, goes through those below it, too.
+// layer is the position of a disk or a network interface in a stack of devices. Traffic through a
+// stacked device, such as a logical volume or a bond, also passes through the devices below it, so
+// totals must not count both.
 type layer uint8
 
 const (
-	unknown   layer = iota // there is no /sys to ask
-	physical               // a device of the machine
-	stacked                // made of others, or within the machine
-	partition              // of a disk
+	unknown   layer = iota // /sys is not available
+	physical               // a real device
+	stacked                // built on other devices, or purely virtual
+	partition              // a partition of a disk
 )
 
-// layers finds the layers of devices in /sys and caches them. The zero value is empty.
-type layers struct {
-	dir   string // with a directory for each device
+// layerCache looks up the layers of devices in /sys and caches them. Call reset before the first
+// lookup.
+type layerCache struct {
+	dir   string // contains a directory for each device
 	find  func(device string) layer
 	known map[string]layer
 }
 
-// forget makes of look at all devices again.
-func (l *layers) forget() { l.known = map[string]layer{} }
+// reset empties the cache.
+func (l *layerCache) reset() { l.known = map[string]layer{} }
 
-func (l *layers) of(name string) layer {
+func (l *layerCache) lookup(name string) layer {
 	at, ok := l.known[name]
 	if !ok {
 		at = unknown
@@ -38,7 +40,7 @@ func (l *layers) of(name string) layer {
 	return at
 }
 
-// diskLayer looks at <sys>/class/block/NAME: slaves has the devices that it is made of.
+// diskLayer examines <sys>/class/block/NAME. The directory slaves lists the underlying devices.
 func diskLayer(path string) layer {
 	if exists(filepath.Join(path, "partition")) {
 		return partition
@@ -49,7 +51,7 @@ func diskLayer(path string) layer {
 	return physical
 }
 
-// netLayer looks at <sys>/class/net/NAME: only what has a wire or an antenna has a device.
+// netLayer examines <sys>/class/net/NAME. Only a physical interface has a device entry.
 func netLayer(path string) layer {
 	if exists(filepath.Join(path, "device")) {
 		return physical

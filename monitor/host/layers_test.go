@@ -46,7 +46,7 @@ func TestStackedDevices(t *testing.T) {
 	})
 	var parts []string
 	for i := range now.Disks {
-		if now.Disks[i].Partition(now.Disks) {
+		if now.Disks[i].IsPartition(now.Disks) {
 			parts = append(parts, now.Disks[i].Name)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"pingd/monitor/series"
 )
 
-// Limits are the use and size of kernel tables that can run full.
+// Limits holds the usage and the size of kernel tables that can fill up.
 type Limits struct {
 	Files, FilesMax         uint64 // /proc/sys/fs/file-nr
 	Conntrack, ConntrackMax uint64 // 0 if connection tracking is not loaded

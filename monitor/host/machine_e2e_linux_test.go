@@ -18,14 +18,14 @@ func TestThisMachine(t *testing.T) {
 	if a.Memory.Total == 0 || len(a.Stat.Cores) == 0 || a.Stat.BootTime == 0 {
 		t.Errorf("implausible sample of this machine: %+v", a)
 	}
-	if n := testing.AllocsPerRun(retry-5, func() { s.Read(time.Time{}, &a) }); n != 0 {
+	if n := testing.AllocsPerRun(reopenEvery-5, func() { s.Read(time.Time{}, &a) }); n != 0 {
 		t.Errorf("one sample of this machine allocates %v times, want 0", n)
 	}
 }
 
 func TestInventoryOfThisMachine(t *testing.T) {
 	roots := Roots{Proc: "/proc", Sys: "/sys", Root: "/"}
-	inv := roots.Take(t.Context())
+	inv := roots.Inventory(t.Context())
 	if inv.Cores < 1 || inv.Kernel == "" || inv.Boot.Unix() <= 0 {
 		t.Errorf("inventory %+v", inv)
 	}

@@ -84,7 +84,7 @@ func (m *Memory) field(key []byte) *uint64 {
 	return nil
 }
 
-// VM has some counters of /proc/vmstat.
+// VM holds selected counters from /proc/vmstat.
 type VM struct {
 	SwapIn, SwapOut uint64 // pages since boot
 	Faults          uint64 // page faults since boot

@@ -24,8 +24,8 @@ type Space struct {
 	ReadOnly  bool   `json:"read_only"`
 }
 
-// Used returns the used share, 0 to 1, as df(1) computes it: space reserved for root does
-// not count as free.
+// Used returns the used fraction, from 0 to 1, as df(1) computes it. Space that is reserved for
+// root does not count as free.
 func (s *Space) Used() float64 {
 	used := s.Size - min(s.Free, s.Size)
 	if used+s.Avail == 0 {
@@ -40,16 +40,17 @@ type mount struct {
 	readOnly          bool
 }
 
-// onDisk are the types of file systems on devices of the machine. Others are skipped:
-// those in memory cannot fill a disk, and those in the network may hang.
+// onDisk lists the file system types that live on local disks. Other types are skipped: file
+// systems in memory cannot fill a disk, and network file systems may hang.
 var onDisk = map[string]bool{
 	"ext2": true, "ext3": true, "ext4": true, "xfs": true, "btrfs": true, "zfs": true, "f2fs": true, "jfs": true,
 	"reiserfs": true, "bcachefs": true, "vfat": true, "exfat": true, "ntfs": true, "ntfs3": true, "hfsplus": true, "apfs": true,
 	"hfs": true, "msdos": true, "ufs": true,
 }
 
-// internalMounts are managed by the kernel, and what is below engineMounts by container engines. A disk
-// of its own where containers live is one of the machine.
+// Mounts at or below internalMounts are managed by the system, and mounts below engineMounts are
+// managed by container engines. Both are skipped. A disk that is mounted exactly at one of
+// engineMounts is a normal disk of the machine.
 var (
 	internalMounts = []string{"/proc", "/sys", "/dev", "/run", "/snap"}
 	engineMounts   = []string{"/var/lib/docker", "/var/lib/containers", "/var/lib/kubelet", "/var/lib/containerd"}
@@ -60,24 +61,28 @@ func isInternal(point string) bool {
 	return slices.Contains(internalMounts, point) || slices.ContainsFunc(internalMounts, below) || slices.ContainsFunc(engineMounts, below)
 }
 
-// parseMounts reads /proc/<pid>/mountinfo. It returns the file systems on disks, each
-// device once, at the mount with the shortest path.
+// parseMounts parses /proc/<pid>/mountinfo and returns the file systems on local disks, with one
+// mount for each device.
 func parseMounts(text string) []mount {
 	var all []mount
 	for line := range strings.Lines(text) {
+		// The format is "ID PARENT DEVICE ROOT POINT OPTIONS ... - TYPE SOURCE SUPER_OPTIONS".
 		before, after, ok := strings.Cut(strings.TrimSuffix(line, "\n"), " - ")
-		head, tail := strings.Fields(before), strings.Fields(after)
-		if !ok || len(head) < 6 || len(tail) < 2 {
+		mountFields, fsFields := strings.Fields(before), strings.Fields(after)
+		if !ok || len(mountFields) < 6 || len(fsFields) < 2 {
 			continue
 		}
-		m := mount{point: unescape(head[4]), fs: tail[0], device: unescape(tail[1])}
-		// A mount of a part, such as a file mounted into a container, is not a file system.
-		part := head[3] != "/" && m.fs != "btrfs"
-		if !onDisk[m.fs] || part || isInternal(m.point) {
+		root, point, options := mountFields[3], mountFields[4], mountFields[5]
+		m := mount{point: unescapeMountField(point), fs: fsFields[0], device: unescapeMountField(fsFields[1])}
+		// Skip bind mounts of a subtree, such as a file that is mounted into a container.
+		subtree := root != "/" && m.fs != "btrfs"
+		if !onDisk[m.fs] || subtree || isInternal(m.point) {
 			continue
 		}
-		m.readOnly = slices.Contains(strings.Split(head[5], ","), "ro") ||
-			len(tail) > 2 && slices.Contains(strings.Split(tail[2], ","), "ro")
+		if len(fsFields) > 2 {
+			options += "," + fsFields[2]
+		}
+		m.readOnly = slices.Contains(strings.Split(options, ","), "ro")
 		all = append(all, m)
 	}
 	return oneMountPerDevice(all)
@@ -97,8 +102,8 @@ func oneMountPerDevice(all []mount) []mount {
 	return all
 }
 
-// unescape decodes the white space and backslashes that the kernel writes as \ooo.
-func unescape(s string) string {
+// unescapeMountField decodes the white space and backslashes that the kernel writes as \ooo.
+func unescapeMountField(s string) string {
 	if !strings.Contains(s, `\`) {
 		return s
 	}
@@ -123,22 +128,22 @@ func (r Roots) Spaces() ([]Space, error) {
 	if err != nil {
 		return nil, err
 	}
-	root, err := r.lookInto()
+	root, err := r.rootDir()
 	if err != nil {
 		return nil, err
 	}
 	var all []Space
 	for _, m := range parseMounts(string(text)) {
 		s := Space{Mount: m.point, Device: m.device, FS: m.fs, ReadOnly: m.readOnly}
-		if measure(filepath.Join(root, m.point), &s) == nil && s.Size > 0 {
+		if measureSpace(filepath.Join(root, m.point), &s) == nil && s.Size > 0 {
 			all = append(all, s)
 		}
 	}
 	return all, nil
 }
 
-// lookInto returns the directory that shows the machine's root.
-func (r Roots) lookInto() (string, error) {
+// rootDir returns the directory through which the machine's root file system is visible.
+func (r Roots) rootDir() (string, error) {
 	if r.Root != "" {
 		return r.Root, nil
 	}
@@ -147,8 +152,8 @@ func (r Roots) lookInto() (string, error) {
 	return root, err
 }
 
-// RecordSpaces records file systems. hours has the hours until each is full, 0 if it is
-// not filling.
+// RecordSpaces records the series of file systems. The map hours holds, by mount point, the hours
+// until a file system is full, or 0 if it is not filling up.
 func RecordSpaces(r *series.Recorder, all []Space, hours map[string]float64) {
 	for i := range all {
 		s := &all[i]
@@ -163,9 +168,9 @@ func RecordSpaces(r *series.Recorder, all []Space, hours map[string]float64) {
 	}
 }
 
-// HoursLeft returns in how many hours a file system will be full that had before bytes
-// available and has now bytes left after that many seconds. It returns 0 if it is not
-// filling, or only in more than a year.
+// HoursLeft estimates in how many hours a file system will be full, given that its available bytes
+// went from before to now in the given number of seconds. It returns 0 if the file system is not
+// filling up, or will last more than a year.
 func HoursLeft(before, now, seconds float64) float64 {
 	const year = 365 * 24
 	if seconds <= 0 || now >= before {

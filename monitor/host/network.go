@@ -7,7 +7,8 @@ import (
 	"pingd/monitor/series"
 )
 
-// Net is an interface in /proc/net/dev. Its counters start with the interface.
+// Net holds the counters of an interface from /proc/net/dev. They start at zero when the interface
+// is created.
 type Net struct {
 	Name                                  string
 	RxBytes, RxPackets, RxErrors, RxDrops uint64
@@ -15,9 +16,9 @@ type Net struct {
 	layer                                 layer
 }
 
-// Local reports whether the interface carries traffic within this machine only, by its name. Sums skip
-// such interfaces where no interface has a device.
-func (n *Net) Local() bool {
+// IsLocal guesses from its name whether the interface carries traffic only within this machine. If
+// no interface is known to be physical, the totals include all interfaces except these.
+func (n *Net) IsLocal() bool {
 	for _, p := range [...]string{"lo", "veth", "docker", "br-", "cni", "flannel", "virbr", "ifb", "dummy", "tap"} {
 		if len(n.Name) >= len(p) && n.Name[:len(p)] == p {
 			return p != "lo" || n.Name == "lo"
@@ -26,9 +27,9 @@ func (n *Net) Local() bool {
 	return false
 }
 
-// Paired reports whether the interface is the outer end of a container's interface. Those
-// come and go with random names, and the container has the same counters.
-func (n *Net) Paired() bool { return len(n.Name) > 4 && n.Name[:4] == "veth" }
+// IsVeth reports whether the interface is the host's end of a container's veth pair. Such
+// interfaces come and go under random names, and the container has the same counters.
+func (n *Net) IsVeth() bool { return len(n.Name) > 4 && n.Name[:4] == "veth" }
 
 // ParseNets reads /proc/net/dev into to, whose elements it reuses.
 func ParseNets(b []byte, to []Net) []Net {
@@ -36,7 +37,7 @@ func ParseNets(b []byte, to []Net) []Net {
 	for len(b) > 0 {
 		var line []byte
 		line, b = scan.Line(b)
-		name, rest, ok := scan.Colon(line)
+		name, rest, ok := scan.CutColon(line)
 		if !ok || len(name) == 0 {
 			continue // one of the two header lines
 		}
@@ -50,7 +51,7 @@ func ParseNets(b []byte, to []Net) []Net {
 		}
 		to = scan.Grow(to)
 		last := &to[len(to)-1]
-		n.Name = scan.Keep(last.Name, name)
+		n.Name = scan.ReuseString(last.Name, name)
 		*last = n
 	}
 	return to
@@ -58,11 +59,12 @@ func ParseNets(b []byte, to []Net) []Net {
 
 func recordNetwork(r *series.Recorder, old, now *Sample, dt float64) {
 	var rx, tx float64
-	wired := slices.ContainsFunc(now.Nets, func(n Net) bool { return n.layer == physical }) // none has a device in a container
+	// false in a container
+	anyPhysical := slices.ContainsFunc(now.Nets, func(n Net) bool { return n.layer == physical })
 	for i := range now.Nets {
 		n := &now.Nets[i]
 		o := series.Find(old.Nets, i, n.Name, func(n *Net) string { return n.Name })
-		if o == nil || n.Paired() {
+		if o == nil || n.IsVeth() {
 			continue
 		}
 		in, out := series.Rate(o.RxBytes, n.RxBytes, dt), series.Rate(o.TxBytes, n.TxBytes, dt)
@@ -77,7 +79,7 @@ func recordNetwork(r *series.Recorder, old, now *Sample, dt float64) {
 			r.Put(drops, "net", n.Name, "drops")
 			r.Put(series.Percent(drops, drops+packets), "net", n.Name, "drop_share")
 		}
-		if n.layer == physical || !wired && !n.Local() {
+		if n.layer == physical || (!anyPhysical && !n.IsLocal()) {
 			rx, tx = rx+in, tx+out
 		}
 	}

@@ -180,7 +180,7 @@ func readDiskCounters(ctx context.Context) ([]Disk, error) {
 	var disks []Disk
 	for name, c := range counters {
 		unused := c.ReadCount == 0 && c.WriteCount == 0
-		if unused || virtual([]byte(name)) {
+		if unused || isVirtualDisk([]byte(name)) {
 			continue
 		}
 		disks = append(disks, Disk{
@@ -218,7 +218,7 @@ func readNets(ctx context.Context, to *Sample) error {
 			layer: physical,
 		}
 		hasPrefix := func(prefix string) bool { return strings.HasPrefix(n.Name, prefix) }
-		if n.Local() || slices.ContainsFunc(virtualNetPrefixes, hasPrefix) {
+		if n.IsLocal() || slices.ContainsFunc(virtualNetPrefixes, hasPrefix) {
 			n.layer = stacked
 		}
 		to.Nets = append(to.Nets, n)

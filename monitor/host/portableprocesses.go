@@ -27,11 +27,11 @@ func (t *portableProcesses) Scan(now float64) error {
 	rows := make(map[int]*processRow, len(list))
 	for _, p := range list {
 		p.Partial = true
-		p.seen = now
+		p.ticksReadAt = now
 		// A different name, or less CPU time than before, means that the PID was reused.
 		old := t.rows[p.PID]
-		if old != nil && old.Name == p.Name && p.ticks >= old.ticks && now > old.seen {
-			p.CPU = float64(p.ticks-old.ticks) / UserHZ / (now - old.seen)
+		if old != nil && old.Name == p.Name && p.ticks >= old.ticks && now > old.ticksReadAt {
+			p.CPU = float64(p.ticks-old.ticks) / UserHZ / (now - old.ticksReadAt)
 		}
 		rows[p.PID] = &processRow{Process: p}
 	}
@@ -67,7 +67,7 @@ func (t *portableProcesses) OwnUsage(float64) (Usage, bool) {
 	if r == nil {
 		return Usage{}, false
 	}
-	return Usage{CPUSeconds: float64(r.ticks) / UserHZ, Memory: float64(r.RSS), ReadAt: r.seen}, true
+	return Usage{CPUSeconds: float64(r.ticks) / UserHZ, Memory: float64(r.RSS), ReadAt: r.ticksReadAt}, true
 }
 
 // Warnings describes the failure of the last Scan, if any.

@@ -5,20 +5,20 @@ import (
 	"pingd/monitor/series"
 )
 
-// Stall is a file of pressure stall information (Documentation/accounting/psi.rst): how
-// long some or all runnable tasks waited for a resource, in microseconds since boot. Known
-// is false if the kernel does not provide it.
+// Stall holds one file of pressure stall information (Documentation/accounting/psi.rst): how long
+// some or all runnable tasks have waited for a resource, in microseconds since boot. Known is false
+// if the kernel does not provide the file.
 type Stall struct {
 	Some, Full uint64
 	Known      bool
 }
 
-// Pressure is the pressure of a machine or container. IRQ has Full only, and only on
-// kernels built with interrupt accounting.
+// Pressure holds the stall information of a machine or a container. IRQ has only the Full value,
+// and only if the kernel was built with interrupt accounting.
 type Pressure struct{ CPU, Memory, IO, IRQ Stall }
 
-// ParseStall reads a pressure file. It uses only total=, as the kernel's averages cover 10
-// s and more.
+// ParseStall parses a pressure file. It uses only the totals, because the kernel's averages cover
+// 10 seconds or more.
 func ParseStall(b []byte) (s Stall) {
 	for len(b) > 0 {
 		var line []byte
@@ -26,17 +26,19 @@ func ParseStall(b []byte) (s Stall) {
 		kind, rest := scan.Field(line)
 		for {
 			var f []byte
-			if f, rest = scan.Field(rest); len(f) == 0 {
+			f, rest = scan.Field(rest)
+			if len(f) == 0 {
 				break
 			}
 			if !scan.HasPrefix(f, "total=") {
 				continue
 			}
+			total := scan.Number(f[len("total="):])
 			switch string(kind) {
 			case "some":
-				s.Some, s.Known = scan.Number(f[6:]), true
+				s.Some, s.Known = total, true
 			case "full":
-				s.Full, s.Known = scan.Number(f[6:]), true
+				s.Full, s.Known = total, true
 			}
 		}
 	}
@@ -45,7 +47,7 @@ func ParseStall(b []byte) (s Stall) {
 
 // recordPressure records the waiting time as a percentage.
 func recordPressure(r *series.Recorder, o, n *Pressure, dt float64, prefix ...string) {
-	one := func(o, n Stall, name, full string) {
+	recordResource := func(o, n Stall, name, full string) {
 		if !o.Known || !n.Known {
 			return
 		}
@@ -54,9 +56,9 @@ func recordPressure(r *series.Recorder, o, n *Pressure, dt float64, prefix ...st
 			recordStall(r, 100*series.Rate(o.Full, n.Full, dt)/1e6, prefix, full)
 		}
 	}
-	one(o.CPU, n.CPU, "cpu", "")
-	one(o.Memory, n.Memory, "memory", "memory_full")
-	one(o.IO, n.IO, "io", "io_full")
+	recordResource(o.CPU, n.CPU, "cpu", "")
+	recordResource(o.Memory, n.Memory, "memory", "memory_full")
+	recordResource(o.IO, n.IO, "io", "io_full")
 	if o.IRQ.Known && n.IRQ.Known {
 		recordStall(r, 100*series.Rate(o.IRQ.Full, n.IRQ.Full, dt)/1e6, prefix, "irq")
 	}

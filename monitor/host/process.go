@@ -9,7 +9,8 @@ import (
 
 var pageSize = uint64(os.Getpagesize())
 
-// Process is a process with values of /proc/<pid>/stat and /proc/<pid>/io (proc(5)).
+// Process describes a process. On Linux the values come from /proc/<pid>/stat and /proc/<pid>/io
+// (proc(5)).
 type Process struct {
 	PID     int    `json:"pid"`
 	Parent  int    `json:"parent"`
@@ -19,22 +20,35 @@ type Process struct {
 	RSS     uint64 `json:"rss"` // bytes
 	// CPU is the number of cores used between the last two reads: 2.0 is two whole cores.
 	CPU float64 `json:"cpu"`
-	// Read and Write are bytes a second from and to disks; 0 if they cannot be read.
+	// Read and Write are the bytes per second read from and written to disks, or 0 if they are
+	// unknown.
 	Read    float64 `json:"read"`
 	Write   float64 `json:"write"`
 	Command string  `json:"command,omitempty"` // set by Top
-	Own     bool    `json:"own,omitempty"`     // it is a pingd
+	Own     bool    `json:"own,omitempty"`     // the process is a pingd
 	// Partial is set if Threads, Read, Write and Command were not measured.
 	Partial bool `json:"partial,omitempty"`
 
-	ticks, start uint64
-	seen         float64 // time at which ticks was read, in seconds
-	in, out      uint64  // bytes read and written
-	ioSeen       float64 // time at which they were read; 0: never
+	ticks                   uint64  // the total CPU time
+	startTicks              uint64  // the start time since boot, which reveals a reused PID
+	ticksReadAt             float64 // when ticks was read, in seconds
+	bytesRead, bytesWritten uint64
+	ioReadAt                float64 // when the byte counts were read; 0 if never
 }
 
-// parseProcess reads /proc/<pid>/stat into p and reports whether it is valid. The name is
-// in parentheses and may contain any byte, even ") 1 (": fields are counted from the last
+// These are positions in /proc/<pid>/stat, counted from the first field after the name.
+const (
+	statState      = 1
+	statParent     = 2
+	statUserTime   = 12
+	statSystemTime = 13
+	statThreads    = 18
+	statStartTime  = 20
+	statRSS        = 22
+)
+
+// parseProcess parses /proc/<pid>/stat into p and reports whether the text is valid. The name is in
+// parentheses and may contain any bytes, even ") 1 (", so the fields are counted from the last
 // closing parenthesis.
 func parseProcess(b []byte, p *Process) bool {
 	from, to := bytes.IndexByte(b, '('), bytes.LastIndexByte(b, ')')
@@ -42,28 +56,29 @@ func parseProcess(b []byte, p *Process) bool {
 		return false
 	}
 	p.PID = parseInt(b)
-	p.Name = scan.Keep(p.Name, b[from+1:to])
+	p.Name = scan.ReuseString(p.Name, b[from+1:to])
 	rest, n := b[to+1:], 0
 	for {
 		var f []byte
-		if f, rest = scan.Field(rest); len(f) == 0 {
-			return n > 21
+		f, rest = scan.Field(rest)
+		if len(f) == 0 {
+			return n >= statRSS
 		}
 		n++
 		switch n {
-		case 1:
-			p.State = scan.Keep(p.State, f)
-		case 2:
+		case statState:
+			p.State = scan.ReuseString(p.State, f)
+		case statParent:
 			p.Parent = parseInt(f)
-		case 12:
+		case statUserTime:
 			p.ticks = scan.Number(f)
-		case 13:
+		case statSystemTime:
 			p.ticks += scan.Number(f)
-		case 18:
+		case statThreads:
 			p.Threads = parseInt(f)
-		case 20:
-			p.start = scan.Number(f)
-		case 22:
+		case statStartTime:
+			p.startTicks = scan.Number(f)
+		case statRSS:
 			p.RSS = scan.Number(f) * pageSize
 		}
 	}
@@ -71,8 +86,8 @@ func parseProcess(b []byte, p *Process) bool {
 
 func parseInt(b []byte) int { return int(min(scan.Number(b), 1<<30)) }
 
-// parseProcessIO reads /proc/<pid>/io: bytes that went to and from devices, not those
-// served by the page cache.
+// parseProcessIO parses /proc/<pid>/io. It returns the bytes that were transferred to and from
+// devices, which excludes reads from the page cache.
 func parseProcessIO(b []byte) (read, written uint64) {
 	for len(b) > 0 {
 		var line []byte

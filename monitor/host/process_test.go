@@ -23,7 +23,7 @@ func TestParseProcess(t *testing.T) {
 		if !tc.ok {
 			continue
 		}
-		if p.Name != tc.name || p.PID != 77 || p.State != "S" || p.Parent != 1 || p.ticks != 200 || p.Threads != 4 || p.start != 9000 || p.RSS != 25*pageSize {
+		if p.Name != tc.name || p.PID != 77 || p.State != "S" || p.Parent != 1 || p.ticks != 200 || p.Threads != 4 || p.startTicks != 9000 || p.RSS != 25*pageSize {
 			t.Errorf("Parse(%q) = %+v", tc.in, p)
 		}
 	}

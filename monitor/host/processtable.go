@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	busyCount = 30 // processes read each second
-	// maxOpenProcesses bounds the open files. Those of further processes are opened for
-	// each read.
+	busyCount = 30 // the number of processes that Refresh reads
+	// maxOpenProcesses limits the stat files that stay open. The files of any further processes are
+	// opened for each read.
 	maxOpenProcesses = 1000
 	maxProcesses     = 65536
 	// kthreadd is the parent of the kernel's own threads, which have no I/O counters and no
@@ -19,33 +19,35 @@ const (
 	kthreadd = 2
 )
 
-// ProcessTable reads the processes of a machine. Create it with NewProcessTable. Not for
-// concurrent use.
+// ProcessTable reads the processes of a machine from /proc. Create it with NewProcessTable. It is
+// not safe for concurrent use.
 type ProcessTable struct {
 	proc    string
 	dir     scan.File
 	dirOpen bool
-	all     map[int]*processRow
-	busy    []*processRow
-	rank    []*processRow // buffer of pickBusy and Top
-	buf     []byte
-	dirs    []byte // buffer for the entries of /proc
-	gen     uint64
-	open    int
-	io      ioAccess
+	// by PID
+	rows      map[int]*processRow
+	busy      []*processRow
+	ranked    []*processRow // a buffer for pickBusy and Top
+	buf       []byte
+	dirBuf    []byte // buffer for the entries of /proc
+	scans     uint64
+	openFiles int
+	io        ioAccess
 }
 
 type processRow struct {
 	Process
 	stat       scan.File
 	isOpen     bool   // stat is open
-	gen        uint64 // the last Scan that found it
+	lastScan   uint64 // the last Scan that found it
 	command    string
 	hasCommand bool // command was read
 }
 
-// ioAccess finds out whether the I/O counters of processes may be read. That requires
-// root's rights or those of the owner.
+// ioAccess finds out whether this process may read the I/O counters of other processes, which
+// requires being root or their owner. If the first ioTries attempts are all denied, the table stops
+// trying.
 type ioAccess struct{ tried, denied int }
 
 const ioTries = 20
@@ -54,11 +56,11 @@ func (a ioAccess) refused() bool { return a.tried >= ioTries && a.denied == a.tr
 
 // NewProcessTable returns a table for the tree at proc, usually "/proc".
 func NewProcessTable(proc string) *ProcessTable {
-	return &ProcessTable{proc: proc, all: map[int]*processRow{}, buf: make([]byte, 4096), dirs: make([]byte, 32<<10)}
+	return &ProcessTable{proc: proc, rows: map[int]*processRow{}, buf: make([]byte, 4096), dirBuf: make([]byte, 32<<10)}
 }
 
-// Scan reads every process. now is in seconds, of any monotonic clock. It then selects the
-// busiest processes for Refresh.
+// Scan reads every process and selects the busiest for Refresh. The time now is in seconds on any
+// monotonic clock.
 func (t *ProcessTable) Scan(now float64) error {
 	if !t.dirOpen {
 		dir, err := scan.Open(t.proc)
@@ -67,14 +69,14 @@ func (t *ProcessTable) Scan(now float64) error {
 		}
 		t.dir, t.dirOpen = dir, true
 	}
-	t.gen++
-	if err := scan.Numbers(t.dir, t.dirs, func(pid int) { t.readProcess(pid, now) }); err != nil {
+	t.scans++
+	if err := scan.NumericEntries(t.dir, t.dirBuf, func(pid int) { t.readProcess(pid, now) }); err != nil {
 		t.dir.Close()
 		t.dirOpen = false
 		return err
 	}
-	for pid, r := range t.all {
-		if r.gen != t.gen {
+	for pid, r := range t.rows {
+		if r.lastScan != t.scans {
 			t.removeRow(pid, r)
 		}
 	}
@@ -84,46 +86,51 @@ func (t *ProcessTable) Scan(now float64) error {
 
 // readProcess reads one process.
 func (t *ProcessTable) readProcess(pid int, now float64) {
-	r := t.all[pid]
+	r := t.rows[pid]
 	if r == nil {
-		if len(t.all) >= maxProcesses {
+		if len(t.rows) >= maxProcesses {
 			return
 		}
 		r = &processRow{}
-		t.all[pid] = r
+		t.rows[pid] = r
 	}
-	if !t.read(pid, r, now) {
-		return // it ended; Scan removes it
+	if !t.readStat(pid, r, now) {
+		return // the process has exited, and Scan removes it
 	}
-	r.gen = t.gen
+	r.lastScan = t.scans
 	t.readIO(r, now)
 }
 
-// read updates a row and the CPU that the process used since the last read.
-func (t *ProcessTable) read(pid int, r *processRow, now float64) bool {
+// readStat updates a row, including the CPU usage since the previous read. It returns false if the
+// process has exited.
+func (t *ProcessTable) readStat(pid int, r *processRow, now float64) bool {
 	if !r.isOpen {
 		f, err := scan.Open(t.path(pid, "stat"))
 		if err != nil {
 			return false
 		}
 		r.stat, r.isOpen = f, true
-		if t.open++; t.open > maxOpenProcesses {
+		t.openFiles++
+		if t.openFiles > maxOpenProcesses {
 			defer t.closeRow(r)
 		}
 	}
-	ticks, start, seen := r.ticks, r.start, r.seen
+	oldTicks, oldStart := r.ticks, r.startTicks
 	buf, data, err := r.stat.ReadAll(t.buf)
-	if t.buf = buf; err != nil || !parseProcess(data, &r.Process) {
+	t.buf = buf
+	if err != nil || !parseProcess(data, &r.Process) {
 		t.closeRow(r) // the PID may belong to another process now
 		return false
 	}
 	r.CPU = 0
-	if r.start != start { // another process with the same PID
-		r.command, r.hasCommand, r.ioSeen, r.Read, r.Write = "", false, 0, 0, 0
-	} else if span := now - seen; seen > 0 && span > 0 && r.ticks >= ticks {
-		r.CPU = float64(r.ticks-ticks) / UserHZ / span
+	if r.startTicks != oldStart { // another process with the same PID
+		r.command, r.hasCommand = "", false
+		r.Read, r.Write = 0, 0
+		r.ioReadAt = 0
+	} else if span := now - r.ticksReadAt; r.ticksReadAt > 0 && span > 0 && r.ticks >= oldTicks {
+		r.CPU = float64(r.ticks-oldTicks) / UserHZ / span
 	}
-	r.seen = now
+	r.ticksReadAt = now
 	return true
 }
 
@@ -149,10 +156,11 @@ func (t *ProcessTable) readIO(r *processRow, now float64) {
 	}
 	in, out := parseProcessIO(data)
 	r.Read, r.Write = 0, 0
-	if span := now - r.ioSeen; r.ioSeen > 0 && span > 0 && in >= r.in && out >= r.out {
-		r.Read, r.Write = float64(in-r.in)/span, float64(out-r.out)/span
+	if span := now - r.ioReadAt; r.ioReadAt > 0 && span > 0 && in >= r.bytesRead && out >= r.bytesWritten {
+		r.Read, r.Write = float64(in-r.bytesRead)/span, float64(out-r.bytesWritten)/span
 	}
-	r.in, r.out, r.ioSeen = in, out, now
+	r.bytesRead, r.bytesWritten = in, out
+	r.ioReadAt = now
 }
 
 func (t *ProcessTable) path(pid int, file string) string {
@@ -163,13 +171,13 @@ func (t *ProcessTable) closeRow(r *processRow) {
 	if r.isOpen {
 		r.stat.Close()
 		r.isOpen = false
-		t.open--
+		t.openFiles--
 	}
 }
 
 func (t *ProcessTable) removeRow(pid int, r *processRow) {
 	t.closeRow(r)
-	delete(t.all, pid)
+	delete(t.rows, pid)
 }
 
 // byCPU sorts the busiest process first. The PID makes the order unique.
@@ -186,40 +194,40 @@ func byIO(a, b *processRow) int {
 }
 
 func (t *ProcessTable) pickBusy() {
-	t.rank = t.rank[:0]
-	for _, r := range t.all {
-		t.rank = append(t.rank, r)
+	t.ranked = t.ranked[:0]
+	for _, r := range t.rows {
+		t.ranked = append(t.ranked, r)
 	}
-	slices.SortFunc(t.rank, byCPU)
-	t.busy = append(t.busy[:0], t.rank[:min(len(t.rank), busyCount)]...)
+	slices.SortFunc(t.ranked, byCPU)
+	t.busy = append(t.busy[:0], t.ranked[:min(len(t.ranked), busyCount)]...)
 }
 
 // Refresh reads the busiest processes of the last Scan again. It allocates nothing.
 func (t *ProcessTable) Refresh(now float64) {
 	for _, r := range t.busy {
-		if t.all[r.PID] == r && !t.read(r.PID, r, now) {
+		if t.rows[r.PID] == r && !t.readStat(r.PID, r, now) {
 			t.removeRow(r.PID, r)
 		}
 	}
 }
 
 // Count returns the number of processes at the last Scan.
-func (t *ProcessTable) Count() int { return len(t.all) }
+func (t *ProcessTable) Count() int { return len(t.rows) }
 
 // Warnings describes what cannot be read.
 func (t *ProcessTable) Warnings() []string {
 	if t.io.refused() {
-		return []string{t.proc + "/<pid>/io cannot be read: no I/O by process; run as root, in a container with --user=0 --cap-add=SYS_PTRACE"}
+		return []string{t.proc + "/<pid>/io cannot be read: no per-process I/O metrics; run as root or, in a container, with --user=0 --cap-add=SYS_PTRACE"}
 	}
 	return nil
 }
 
 // Close closes the open files. The table may be used again.
 func (t *ProcessTable) Close() {
-	for pid, r := range t.all {
+	for pid, r := range t.rows {
 		t.removeRow(pid, r)
 	}
-	t.busy, t.rank = nil, nil
+	t.busy, t.ranked = nil, nil
 	if t.dirOpen {
 		t.dir.Close()
 		t.dirOpen = false

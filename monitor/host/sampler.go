@@ -10,13 +10,12 @@ import (
 )
 
 const (
-	firstBuffer = 16 << 10
-	// retry is how often missing files are tried again, in samples.
-	retry = 30
+	initialBufferSize = 16 << 10
+	// reopenEvery is the number of samples between two attempts to open missing files.
+	reopenEvery = 30
 )
 
-// Sample has the metrics that are read each second. The zero value is ready for
-// Sampler.Read.
+// Sample holds the metrics that are read every second. The zero value is ready for Sampler.Read.
 type Sample struct {
 	Time       time.Time
 	Stat       Stat
@@ -56,15 +55,16 @@ const (
 // Has reports whether all the given parts were measured.
 func (s *Sample) Has(parts Parts) bool { return s.Missing&parts == 0 }
 
-// Sampler reads samples. Create it with NewSampler. Not for concurrent use.
+// Sampler reads samples from /proc and /sys. Create it with NewSampler. It is not safe for
+// concurrent use.
 type Sampler struct {
-	sources []source
-	groups  *cgroups
-	disks   layers
-	nets    layers
-	clock   error // why the state of the clock is unknown
-	buf     []byte
-	reads   int
+	sources  []source
+	groups   *cgroupReader
+	disks    layerCache
+	nets     layerCache
+	clockErr error // why the state of the clock is unknown
+	buf      []byte
+	reads    int
 }
 
 // source is a file and the parser that stores it in a Sample.
@@ -72,9 +72,10 @@ type source struct {
 	path     string
 	file     scan.File
 	open     bool
-	optional bool // it may be missing without a warning
-	loss     string
-	parse    func([]byte, *Sample)
+	optional bool // a missing file causes no warning
+	// what is missing without the file, for the warning
+	consequence string
+	parse       func([]byte, *Sample)
 }
 
 // NewSampler returns a Sampler for the trees mounted at proc and sys, usually "/proc" and
@@ -82,17 +83,17 @@ type source struct {
 // zero; see Warnings.
 func NewSampler(proc, sys string) *Sampler {
 	return &Sampler{
-		buf: make([]byte, firstBuffer), groups: newCgroups(proc, sys), sources: sourcesOf(proc),
-		disks: layers{dir: filepath.Join(sys, "class", "block"), find: diskLayer}, nets: layers{dir: filepath.Join(sys, "class", "net"), find: netLayer},
+		buf: make([]byte, initialBufferSize), groups: newCgroups(proc, sys), sources: sourcesOf(proc),
+		disks: layerCache{dir: filepath.Join(sys, "class", "block"), find: diskLayer}, nets: layerCache{dir: filepath.Join(sys, "class", "net"), find: netLayer},
 	}
 }
 
-// sourcesOf lists the files that are read each second. Those of the network belong to
-// process 1: <proc>/net is that of the reading process.
+// sourcesOf lists the files that are read every second. It uses the network files of process 1,
+// because <proc>/net shows the network of the reading process.
 func sourcesOf(proc string) []source {
 	at := func(parts ...string) string { return filepath.Join(append([]string{proc}, parts...)...) }
-	required := func(path, loss string, parse func([]byte, *Sample)) source {
-		return source{path: path, loss: loss, parse: parse}
+	required := func(path, consequence string, parse func([]byte, *Sample)) source {
+		return source{path: path, consequence: consequence, parse: parse}
 	}
 	optional := func(path string, parse func([]byte, *Sample)) source {
 		return source{path: path, optional: true, parse: parse}
@@ -118,18 +119,19 @@ func sourcesOf(proc string) []source {
 	}
 }
 
-// Read stores a sample in to and reuses its slices. It allocates nothing while disks,
-// interfaces and containers stay the same, except for a search for new files every half
-// minute.
+// Read stores a sample in to and reuses its slices. As long as the disks, interfaces and containers
+// stay the same, it allocates only when it searches for new files, every 30 seconds.
 func (s *Sampler) Read(now time.Time, to *Sample) {
-	if s.reads%retry == 0 {
+	if s.reads%reopenEvery == 0 {
 		s.reopen()
-		s.disks.forget()
-		s.nets.forget()
+		s.disks.reset()
+		s.nets.reset()
 	}
 	s.reads++
 	to.Time = now
-	to.TCP, to.Limits, to.Pressure = TCP{}, Limits{}, Pressure{}
+	to.TCP = TCP{}
+	to.Limits = Limits{}
+	to.Pressure = Pressure{}
 	for i := range s.sources {
 		src := &s.sources[i]
 		if !src.open {
@@ -145,12 +147,12 @@ func (s *Sampler) Read(now time.Time, to *Sample) {
 		src.parse(data, to)
 	}
 	for i := range to.Disks {
-		to.Disks[i].layer = s.disks.of(to.Disks[i].Name)
+		to.Disks[i].layer = s.disks.lookup(to.Disks[i].Name)
 	}
 	for i := range to.Nets {
-		to.Nets[i].layer = s.nets.of(to.Nets[i].Name)
+		to.Nets[i].layer = s.nets.lookup(to.Nets[i].Name)
 	}
-	s.clock = readClock(&to.Clock)
+	s.clockErr = readClock(&to.Clock)
 	s.buf, to.Containers = s.groups.read(s.buf, to.Containers)
 }
 
@@ -173,16 +175,16 @@ func (s *Sampler) Warnings() []string {
 	var w []string
 	for _, src := range s.sources {
 		if !src.open && !src.optional {
-			w = append(w, src.path+" cannot be read: "+src.loss)
+			w = append(w, src.path+" cannot be read: "+src.consequence)
 		}
 	}
-	if s.clock != nil {
-		w = append(w, "the state of the clock cannot be read, so no alert tells if it is wrong: allow the system call adjtimex ("+s.clock.Error()+")")
+	if s.clockErr != nil {
+		w = append(w, "the clock's synchronization status cannot be read, so there is no alert for it: allow the system call adjtimex ("+s.clockErr.Error()+")")
 	}
 	return append(w, s.groups.warnings()...)
 }
 
-// Mode returns the layout of the machine's control groups.
+// Mode returns the layout of the machine's cgroups.
 func (s *Sampler) Mode() CgroupMode { return s.groups.layout() }
 
 // Close closes the files. Read opens them again.

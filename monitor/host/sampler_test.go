@@ -29,7 +29,7 @@ func TestSampleOfMachine(t *testing.T) {
 				{}, // offline
 				{User: 400, Nice: 10, System: 100, Idle: 45000, Iowait: 20, IRQ: 2, SoftIRQ: 2, Steal: 2, Guest: 20},
 			},
-			Context: 987654, Intr: 123456, Forks: 4321, BootTime: 1700000000, Running: 3, Blocked: 1, SoftIRQed: 777,
+			Context: 987654, Intr: 123456, Forks: 4321, BootTime: 1700000000, Running: 3, Blocked: 1, SoftIntr: 777,
 		},
 		Load: Load{0.52, 1.05, 12},
 		Memory: Memory{
@@ -69,7 +69,7 @@ func TestSampleOfMachine(t *testing.T) {
 	}
 	var whole []string
 	for i := range got.Disks {
-		if got.Disks[i].Whole(got.Disks) {
+		if got.Disks[i].IsPhysical(got.Disks) {
 			whole = append(whole, got.Disks[i].Name)
 		}
 	}
@@ -77,7 +77,7 @@ func TestSampleOfMachine(t *testing.T) {
 		t.Errorf("whole disks %q, want %q", whole, want)
 	}
 	for i, local := range []bool{true, false, true} {
-		if got.Nets[i].Local() != local {
+		if got.Nets[i].IsLocal() != local {
 			t.Errorf("%s local = %v", got.Nets[i].Name, !local)
 		}
 	}
@@ -111,7 +111,7 @@ func TestLateFile(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(proc, "loadavg"), []byte("3.25 0 0"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	for range retry {
+	for range reopenEvery {
 		s.Read(time.Now(), &a)
 	}
 	if a.Load.One != 3.25 {
@@ -127,7 +127,7 @@ func TestSampleAllocations(t *testing.T) {
 		for range maxNetTries { // until nothing more is looked for
 			s.Read(time.Now(), &a)
 		}
-		if n := testing.AllocsPerRun(retry-5-maxNetTries, func() { s.Read(time.Time{}, &a) }); n != 0 {
+		if n := testing.AllocsPerRun(reopenEvery-5-maxNetTries, func() { s.Read(time.Time{}, &a) }); n != 0 {
 			t.Errorf("%s: one sample allocates %v times, want 0", name, n)
 		}
 	}

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,9 +22,9 @@ type Temperature struct {
 
 const (
 	maxSensors = 256
-	// usualLimit is the critical temperature of chips that do not tell theirs. Some tell zero, or
-	// nonsense below minLimit.
-	usualLimit, minLimit = 100, 40
+	// defaultLimit is the critical temperature of chips that do not report one. A reported value
+	// below minLimit is implausible and is ignored.
+	defaultLimit, minLimit = 100, 40
 )
 
 // Temperatures returns the sensors in <sys>/class/hwmon (Documentation/hwmon). Most
@@ -38,7 +39,7 @@ func (r Roots) Temperatures() []Temperature {
 	for _, dir := range chips {
 		chip := chipName(dir)
 		if taken[chip] { // chips without a device, such as two thermal zones
-			chip += "_" + plain(filepath.Base(dir))
+			chip += "_" + sanitizeName(filepath.Base(dir))
 		}
 		taken[chip] = true
 		inputs, err := filepath.Glob(filepath.Join(dir, "temp*_input"))
@@ -47,15 +48,13 @@ func (r Roots) Temperatures() []Temperature {
 		}
 		for _, input := range inputs {
 			base := strings.TrimSuffix(input, "_input")
-			v, ok := milli(input)
+			v, ok := readThousandths(input)
 			if !ok || len(all) >= maxSensors {
 				continue
 			}
 			t := Temperature{Chip: chip, Sensor: filepath.Base(base), Celsius: v}
-			t.Limit, _ = milli(base + "_crit")
-			if t.Label = word(base + "_label"); t.Label == "" {
-				t.Label = t.Sensor
-			}
+			t.Limit, _ = readThousandths(base + "_crit")
+			t.Label = cmp.Or(readTrimmed(base+"_label"), t.Sensor)
 			all = append(all, t)
 		}
 	}
@@ -63,7 +62,7 @@ func (r Roots) Temperatures() []Temperature {
 	return all
 }
 
-func word(path string) string {
+func readTrimmed(path string) string {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return ""
@@ -71,32 +70,34 @@ func word(path string) string {
 	return strings.ToValidUTF8(strings.TrimSpace(string(b)), "\uFFFD")
 }
 
-func milli(path string) (float64, bool) {
-	n, err := strconv.ParseInt(word(path), 10, 64)
+func readThousandths(path string) (float64, bool) {
+	n, err := strconv.ParseInt(readTrimmed(path), 10, 64)
 	return float64(n) / 1000, err == nil
 }
 
-// chipName names a chip as node_exporter does: by bus and device, as the numbers of hwmon
+// chipName names a chip by its bus and device, as node_exporter does, because the hwmon numbers
 // change with each boot.
 func chipName(dir string) string {
 	if device, err := filepath.EvalSymlinks(filepath.Join(dir, "device")); err == nil {
-		bus, name := filepath.Base(filepath.Dir(device)), filepath.Base(device)
-		if bus, name = plain(bus), plain(name); bus != "" && name != "" {
+		bus := sanitizeName(filepath.Base(filepath.Dir(device)))
+		name := sanitizeName(filepath.Base(device))
+		if bus != "" && name != "" {
 			return bus + "_" + name
-		} else if name != "" {
+		}
+		if name != "" {
 			return name
 		}
 	}
-	if name := plain(word(filepath.Join(dir, "name"))); name != "" {
+	if name := sanitizeName(readTrimmed(filepath.Join(dir, "name"))); name != "" {
 		return name
 	}
 	return filepath.Base(dir)
 }
 
-// plain replaces characters that are not allowed in names of metrics.
-func plain(s string) string {
+// sanitizeName replaces characters that are not allowed in names of metrics.
+func sanitizeName(s string) string {
 	s = strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == ':' || r == '_' {
+		if (r >= 'a' && r <= 'z') || (r >= '0' && r <= '9') || r == ':' || r == '_' {
 			return r
 		}
 		return '_'
@@ -111,7 +112,7 @@ func RecordTemperatures(r *series.Recorder, all []Temperature) {
 		r.Put(t.Celsius, "temp", t.Chip, t.Sensor)
 		limit := t.Limit
 		if limit < minLimit {
-			limit = usualLimit
+			limit = defaultLimit
 		}
 		r.Put(series.Percent(t.Celsius, limit), "heat", t.Chip, t.Sensor)
 	}

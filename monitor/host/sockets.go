@@ -20,9 +20,9 @@ var tcpStates = [...]string{
 	9: "last_ack", 10: "listen", 11: "closing", 12: "new_syn_recv",
 }
 
-// Sockets counts the machine's TCP connections by state. The time that it takes grows with
-// their number. It asks the kernel by sock_diag(7) if this process shares the machine's
-// network, else it reads the files of process 1.
+// Sockets counts the machine's TCP connections by state, which takes time in proportion to their
+// number. If this process shares the machine's network namespace, Sockets uses sock_diag(7).
+// Otherwise it reads the files of process 1.
 func (r Roots) Sockets(ctx context.Context) (map[string]int, error) {
 	if own, machine := netNamespace("/proc/self"), netNamespace(filepath.Join(r.Proc, "1")); own != "" && own == machine {
 		if counts, err := diagSockets(ctx); err == nil {
@@ -39,7 +39,7 @@ func (r Roots) Sockets(ctx context.Context) (map[string]int, error) {
 			return nil, fmt.Errorf("count sockets: %w", err)
 		}
 		err = countSockets(ctx, f, counts)
-		_ = f.Close() // only read from
+		_ = f.Close() // nothing was written, so the error does not matter
 		if err != nil {
 			return nil, fmt.Errorf("count sockets: %w", err)
 		}
@@ -67,7 +67,7 @@ func countSockets(ctx context.Context, r io.Reader, counts map[string]int) error
 		for range 4 { // sl, local, remote, state
 			state, rest = scan.Field(rest)
 		}
-		if n := hex(state); n > 0 && n < len(tcpStates) {
+		if n := parseHexState(state); n > 0 && n < len(tcpStates) {
 			counts[tcpStates[n]]++
 		}
 		if ctx.Err() != nil {
@@ -77,8 +77,8 @@ func countSockets(ctx context.Context, r io.Reader, counts map[string]int) error
 	return lines.Err()
 }
 
-// hex parses the two digits of a state. It returns 0 for anything else.
-func hex(b []byte) int {
+// parseHexState parses the two digits of a state. It returns 0 for anything else.
+func parseHexState(b []byte) int {
 	n := 0
 	for _, c := range b {
 		switch {

@@ -25,7 +25,7 @@ func diagSockets(ctx context.Context) (map[string]int, error) {
 	defer unix.Close(fd) //nolint:errcheck // nothing was written that could be lost
 	tv := unix.NsecToTimeval(int64(diagTimeout))
 	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &tv); err != nil {
-		return nil, fmt.Errorf("set the time-out of a netlink socket: %w", err)
+		return nil, fmt.Errorf("set the timeout of a netlink socket: %w", err)
 	}
 	counts := map[string]int{}
 	buf := make([]byte, 64<<10)
@@ -58,13 +58,14 @@ func diagRequest(family byte) []byte {
 	binary.NativeEndian.PutUint32(b, uint32(len(b)))
 	binary.NativeEndian.PutUint16(b[4:], sockDiagByFamily)
 	binary.NativeEndian.PutUint16(b[6:], unix.NLM_F_REQUEST|unix.NLM_F_DUMP)
-	b[16], b[17] = family, unix.IPPROTO_TCP
-	binary.NativeEndian.PutUint32(b[20:], 0xffffffff) // states
+	request := b[unix.SizeofNlMsghdr:]
+	request[0], request[1] = family, unix.IPPROTO_TCP
+	binary.NativeEndian.PutUint32(request[4:], 0xffffffff) // a bit mask of all states
 	return b
 }
 
-// countDiag adds the messages of an answer to counts. done reports whether it was the
-// last.
+// countDiag adds the sockets in one netlink response to counts, and reports whether that response
+// was the last.
 func countDiag(b []byte, counts map[string]int) (done bool, err error) {
 	for len(b) >= unix.SizeofNlMsghdr {
 		size := int(binary.NativeEndian.Uint32(b))
@@ -83,7 +84,7 @@ func countDiag(b []byte, counts map[string]int) (done bool, err error) {
 				counts[tcpStates[n]]++
 			}
 		}
-		b = b[min((size+3)&^3, len(b)):]
+		b = b[min((size+3)&^3, len(b)):] // messages are aligned to 4 bytes
 	}
 	return false, nil
 }

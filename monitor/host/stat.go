@@ -7,15 +7,15 @@ import (
 	"pingd/monitor/series"
 )
 
-// UserHZ is the unit of CPU times in /proc, in ticks a second. It is 100 on all
-// architectures that Go supports, whatever the kernel's HZ.
+// UserHZ is the number of ticks per second in the CPU times of /proc. It is 100 on all
+// architectures that Go supports, regardless of the kernel's HZ.
 const UserHZ = 100
 
 // maxCores bounds the memory that a malformed line can make ParseStat allocate.
 const maxCores = 4096
 
-// CPU has the times of one core, or the sum of all, since boot in ticks (proc(5),
-// /proc/stat). User and Nice include guest time.
+// CPU holds the time that one core, or all cores together, spent in each mode since boot, in ticks
+// (see /proc/stat in proc(5)). User and Nice include guest time.
 type CPU struct {
 	User, Nice, System, Idle, Iowait, IRQ, SoftIRQ, Steal uint64
 	Guest, GuestNice                                      uint64 // parts of User and Nice
@@ -29,15 +29,15 @@ func (c CPU) Total() uint64 {
 // Stat is /proc/stat. The index of Cores is the kernel's CPU number; offline cores are
 // zero.
 type Stat struct {
-	Total     CPU
-	Cores     []CPU
-	Context   uint64 // context switches since boot
-	Intr      uint64 // interrupts since boot
-	Forks     uint64 // processes created since boot
-	BootTime  uint64 // unix seconds
-	Running   uint64 // runnable threads now
-	Blocked   uint64 // threads waiting for a device now
-	SoftIRQed uint64 // soft interrupts since boot
+	Total    CPU
+	Cores    []CPU
+	Context  uint64 // context switches since boot
+	Intr     uint64 // interrupts since boot
+	Forks    uint64 // processes created since boot
+	BootTime uint64 // unix seconds
+	Running  uint64 // runnable threads now
+	Blocked  uint64 // threads waiting for a device now
+	SoftIntr uint64 // soft interrupts since boot
 }
 
 // ParseStat reads /proc/stat into s and reuses s.Cores.
@@ -58,20 +58,21 @@ func ParseStat(b []byte, s *Stat) {
 			if !scan.IsNumber(key[3:]) || n >= maxCores {
 				continue
 			}
-			// Offline cores are missing: keep the kernel's numbers.
+			// Offline cores have no line. Leave their entries zero, so that the index is the
+			// kernel's number.
 			for uint64(len(cores)) <= n {
 				cores = scan.Grow(cores)
 				cores[len(cores)-1] = CPU{}
 			}
 			cores[n] = parseCPU(rest)
 		default:
-			s.counter(key, rest)
+			s.parseCounter(key, rest)
 		}
 	}
 	s.Cores = cores
 }
 
-func (s *Stat) counter(key, rest []byte) {
+func (s *Stat) parseCounter(key, rest []byte) {
 	var to *uint64
 	switch string(key) {
 	case "ctxt":
@@ -79,7 +80,7 @@ func (s *Stat) counter(key, rest []byte) {
 	case "intr":
 		to = &s.Intr
 	case "softirq":
-		to = &s.SoftIRQed
+		to = &s.SoftIntr
 	case "processes":
 		to = &s.Forks
 	case "btime":

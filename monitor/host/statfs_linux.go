@@ -2,8 +2,8 @@ package host
 
 import "golang.org/x/sys/unix"
 
-// measure reads the sizes of the file system at path.
-func measure(path string, s *Space) error {
+// measureSpace reads the sizes of the file system at path.
+func measureSpace(path string, s *Space) error {
 	var f unix.Statfs_t
 	if err := unix.Statfs(path, &f); err != nil {
 		return err

@@ -4,4 +4,4 @@ package host
 
 import "errors"
 
-func measure(string, *Space) error { return errors.ErrUnsupported }
+func measureSpace(string, *Space) error { return errors.ErrUnsupported }

@@ -2,7 +2,7 @@ package host
 
 import "pingd/monitor/host/scan"
 
-// TCP has counters of /proc/net/snmp and /proc/net/netstat.
+// TCP holds the TCP and UDP counters from /proc/net/snmp and /proc/net/netstat.
 type TCP struct {
 	ActiveOpens, PassiveOpens, AttemptFails uint64
 	Established                             uint64 // open connections
@@ -13,16 +13,16 @@ type TCP struct {
 	UDPRcvbufErrors, UDPSndbufErrors        uint64
 }
 
-// ParseTCP adds the values of /proc/net/snmp or /proc/net/netstat to t. Both files have
-// pairs of lines: names, and values in the same order.
+// ParseTCP stores the values from /proc/net/snmp or /proc/net/netstat in t. Both files consist of
+// pairs of lines: a line of names, and a line of values in the same order.
 func ParseTCP(b []byte, t *TCP) {
 	for len(b) > 0 {
 		var names, values []byte
 		names, b = scan.Line(b)
 		values, b = scan.Line(b)
 		group, names := scan.Field(names)
-		same, values := scan.Field(values)
-		if string(group) != string(same) {
+		valuesGroup, values := scan.Field(values)
+		if string(group) != string(valuesGroup) {
 			return
 		}
 		for {
@@ -42,16 +42,16 @@ func ParseTCP(b []byte, t *TCP) {
 func (t *TCP) field(group, name []byte) *uint64 {
 	switch string(group) {
 	case "Tcp:":
-		return t.tcp(name)
+		return t.tcpField(name)
 	case "TcpExt:":
-		return t.tcpExt(name)
+		return t.tcpExtField(name)
 	case "Udp:":
-		return t.udp(name)
+		return t.udpField(name)
 	}
 	return nil
 }
 
-func (t *TCP) tcp(name []byte) *uint64 {
+func (t *TCP) tcpField(name []byte) *uint64 {
 	switch string(name) {
 	case "ActiveOpens":
 		return &t.ActiveOpens
@@ -75,7 +75,7 @@ func (t *TCP) tcp(name []byte) *uint64 {
 	return nil
 }
 
-func (t *TCP) tcpExt(name []byte) *uint64 {
+func (t *TCP) tcpExtField(name []byte) *uint64 {
 	switch string(name) {
 	case "ListenOverflows":
 		return &t.ListenOverflows
@@ -87,7 +87,7 @@ func (t *TCP) tcpExt(name []byte) *uint64 {
 	return nil
 }
 
-func (t *TCP) udp(name []byte) *uint64 {
+func (t *TCP) udpField(name []byte) *uint64 {
 	switch string(name) {
 	case "InDatagrams":
 		return &t.UDPIn
@@ -123,7 +123,8 @@ func ParseSockets(b []byte, s *Sockets) {
 		for {
 			var name []byte
 			var n uint64
-			if name, rest = scan.Field(rest); len(name) == 0 {
+			name, rest = scan.Field(rest)
+			if len(name) == 0 {
 				break
 			}
 			n, rest = scan.NextNumber(rest)

@@ -11,11 +11,11 @@ import (
 
 const maxCommand = 160
 
-// Top returns the n processes that use most CPU, the n with most memory, the n with most
-// I/O and every pingd, busiest first, with their command lines.
+// Top returns the top n processes by CPU, by memory and by I/O, and every pingd. The busiest
+// process comes first, and the command lines are filled in.
 func (t *ProcessTable) Top(n int) []Process {
-	t.rank = slices.DeleteFunc(t.rank, func(r *processRow) bool { return t.all[r.PID] != r })
-	picked := selectTop(t.rank, n, byCPU, byMemory, byIO)
+	t.ranked = slices.DeleteFunc(t.ranked, func(r *processRow) bool { return t.rows[r.PID] != r })
+	picked := selectTop(t.ranked, n, byCPU, byMemory, byIO)
 	out := make([]Process, len(picked))
 	for i, r := range picked {
 		if !r.hasCommand {
@@ -53,7 +53,7 @@ func selectTop(rows []*processRow, n int, orders ...func(a, b *processRow) int) 
 	return picked
 }
 
-// commandOf returns the command line of a process, nothing for threads of the kernel.
+// commandOf returns the command line of a process, or "" for a kernel thread.
 func (t *ProcessTable) commandOf(r *processRow) string {
 	if r.Parent == kthreadd {
 		return ""
@@ -64,22 +64,24 @@ func (t *ProcessTable) commandOf(r *processRow) string {
 	}
 	defer f.Close()
 	buf, data, err := f.ReadAll(t.buf)
-	if t.buf = buf; err != nil {
+	t.buf = buf
+	if err != nil {
 		return ""
 	}
 	return commandLine(data, r.Own)
 }
 
-// commandLine formats a cmdline file for the page. Of other programs it shows the name and
-// the first argument, as any further one may be a password; our own flags are known.
+// commandLine formats a cmdline file for the page. For other programs it shows only the name and
+// the first argument, because any further argument may be a password. For pingd it shows everything
+// but the secrets, because it knows which flags those are.
 func commandLine(data []byte, own bool) string {
 	text := string(bytes.TrimRight(data, "\x00 "))
 	var s string
 	if own {
-		s = ownCommand(strings.Split(text, "\x00"))
+		s = redactOwnCommand(strings.Split(text, "\x00"))
 	} else {
-		// Some programs write a title over their arguments, with spaces in between.
-		s = otherCommand(strings.FieldsFunc(text, func(r rune) bool { return r == 0 || r == ' ' }))
+		// Some programs overwrite their arguments with a title that is separated by spaces.
+		s = redactOtherCommand(strings.FieldsFunc(text, func(r rune) bool { return r == 0 || r == ' ' }))
 	}
 	if len(s) > maxCommand {
 		s = s[:maxCommand]
@@ -87,43 +89,43 @@ func commandLine(data []byte, own bool) string {
 	return strings.ToValidUTF8(s, "\uFFFD")
 }
 
-// ownCommand returns all words of a pingd, without its secrets.
-func ownCommand(words []string) string {
-	hide := false
+// redactOwnCommand returns the command line of a pingd with its secrets hidden.
+func redactOwnCommand(words []string) string {
+	hideNext := false
 	for i, w := range words {
-		name, _, inOne := strings.Cut(w, "=")
+		name, _, hasValue := strings.Cut(w, "=")
 		switch {
-		case hide:
-			words[i], hide = "***", false
-		case !secretFlag(name):
-			words[i] = withoutUser(w)
-		case inOne:
+		case hideNext:
+			words[i], hideNext = "***", false
+		case !isSecretFlag(name):
+			words[i] = redactUserinfo(w)
+		case hasValue:
 			words[i] = name + "=***"
 		default:
-			hide = strings.HasPrefix(w, "-")
+			hideNext = strings.HasPrefix(w, "-")
 		}
 	}
 	return strings.Join(words, " ")
 }
 
-// otherCommand returns the program and its first argument, or the module that an interpreter
-// runs, without values.
-func otherCommand(words []string) string {
+// redactOtherCommand returns the program and its first argument with any value hidden. For an
+// interpreter, it also includes the module or jar that is being run.
+func redactOtherCommand(words []string) string {
 	shown := min(len(words), 2)
 	if len(words) > 2 && (words[1] == "-m" || words[1] == "-jar") {
 		shown = 3
 	}
 	out := make([]string, 0, shown+1)
 	for i, w := range words[:shown] {
-		name, _, valued := strings.Cut(w, "=")
+		name, _, hasValue := strings.Cut(w, "=")
 		switch {
 		case i == 0:
-		case valued:
+		case hasValue:
 			w = name + "=***"
 		case len(w) > 2 && w[0] == '-' && w[1] != '-' && w != "-jar": // -pPASSWORD
 			w = w[:2] + "***"
 		}
-		out = append(out, withoutUser(w))
+		out = append(out, redactUserinfo(w))
 	}
 	if len(words) > shown {
 		out = append(out, "…")
@@ -131,8 +133,8 @@ func otherCommand(words []string) string {
 	return strings.Join(out, " ")
 }
 
-// withoutUser hides what stands before the host in an address, as in redis://:PASSWORD@h1.
-func withoutUser(word string) string {
+// redactUserinfo hides the user and password in an address such as redis://:PASSWORD@h1.
+func redactUserinfo(word string) string {
 	at := strings.LastIndexByte(word, '@')
 	if at < 0 {
 		return word
@@ -144,9 +146,9 @@ func withoutUser(word string) string {
 	return word[:scheme+3] + "***" + word[at:]
 }
 
-// secretFlag reports whether a flag or variable seems to contain a password or a secret
+// isSecretFlag reports whether a flag or variable seems to contain a password or a secret
 // URL.
-func secretFlag(name string) bool {
+func isSecretFlag(name string) bool {
 	name = strings.ToLower(path.Base(name))
 	if strings.HasSuffix(name, "file") {
 		return false

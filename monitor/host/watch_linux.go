@@ -2,10 +2,10 @@ package host
 
 import "golang.org/x/sys/unix"
 
-// treeWatch notices new and removed control groups by inotify(7). The zero value is
-// closed. It is polled, so that it needs no goroutine.
+// treeWatch uses inotify(7) to notice new and removed cgroups. It is polled, so it needs no
+// goroutine. The zero value is a closed watch.
 type treeWatch struct {
-	fd     int // 0: closed, as descriptor 0 is never ours
+	fd     int // 0 means closed, because descriptor 0 is standard input
 	failed error
 }
 
@@ -23,8 +23,8 @@ func (w *treeWatch) open() error {
 	return nil
 }
 
-// add watches a directory; adding it again is harmless. If the limit of watches is
-// reached, the regular scan finds the changes.
+// add watches a directory. Adding it again is harmless. If the limit on watches has been reached,
+// the periodic scan finds the changes instead.
 func (w *treeWatch) add(dir string) {
 	if w.fd != 0 {
 		_, _ = unix.InotifyAddWatch(w.fd, dir, unix.IN_CREATE|unix.IN_DELETE|unix.IN_MOVED_TO|unix.IN_ONLYDIR|unix.IN_EXCL_UNLINK)
@@ -33,7 +33,7 @@ func (w *treeWatch) add(dir string) {
 
 // changed reports whether a group was created or removed since the last call.
 func (w *treeWatch) changed(buf []byte) bool {
-	any := false
+	sawEvent := false
 	for w.fd != 0 {
 		n, err := unix.Read(w.fd, buf)
 		if err == unix.EINTR {
@@ -42,14 +42,14 @@ func (w *treeWatch) changed(buf []byte) bool {
 		if err != nil || n <= 0 {
 			break
 		}
-		any = true
+		sawEvent = true
 	}
-	return any
+	return sawEvent
 }
 
 func (w *treeWatch) close() {
 	if w.fd != 0 {
-		_ = unix.Close(w.fd) // only read from
+		_ = unix.Close(w.fd) // nothing was written, so the error does not matter
 	}
 	*w = treeWatch{}
 }

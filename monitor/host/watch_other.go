@@ -4,7 +4,7 @@ package host
 
 import "errors"
 
-// treeWatch does nothing on systems without control groups.
+// treeWatch does nothing on systems without cgroups.
 type treeWatch struct{}
 
 func (*treeWatch) open() error         { return errors.ErrUnsupported }

@@ -8,5 +8,5 @@ import (
 
 // seal appends a valid checksum to b.
 func seal(b []byte) []byte {
-	return binary.LittleEndian.AppendUint32(slices.Clone(b), crc32.Checksum(b, table))
+	return binary.LittleEndian.AppendUint32(slices.Clone(b), crc32.Checksum(b, crcTable))
 }

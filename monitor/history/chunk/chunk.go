@@ -19,44 +19,47 @@ var Gap = Point{nan, nan, nan}
 
 var nan = float32(math.NaN())
 
+func isNaN(v float32) bool { return v != v }
+
 // Empty reports whether p is a gap.
-func (p Point) Empty() bool { return p.Avg != p.Avg }
+func (p Point) Empty() bool { return isNaN(p.Avg) }
 
 // MaxPoints is the largest size of a chunk: more than a day of seconds.
 const MaxPoints = 100_000
 
 const (
-	version  = 1
-	sumSize  = 4
-	kept     = 11 // bits of the mantissa that are stored
-	cut      = 23 - kept
-	greatest = 0x7f7fffff >> cut // code of the largest finite value
+	version      = 1
+	checksumSize = 4
+	keptBits     = 11 // bits of the mantissa that are stored
+	droppedBits  = 23 - keptBits
+	maxCode      = 0x7f7fffff >> droppedBits // code of the largest finite value
 )
 
 // ErrCorrupt is wrapped by the errors of Decoder.
 var ErrCorrupt = errors.New("chunk is corrupt")
 
-var table = crc32.MakeTable(crc32.Castagnoli)
+var crcTable = crc32.MakeTable(crc32.Castagnoli)
 
-// code returns the integer that stores v. It keeps the order of values.
-func code(v float32) int32 {
+// encodeValue rounds v to keptBits and returns it as an integer. Larger values give larger
+// integers.
+func encodeValue(v float32) int32 {
 	b := math.Float32bits(v)
-	m := int32(min((b&0x7fffffff+1<<(cut-1))>>cut, greatest))
+	m := int32(min((b&0x7fffffff+1<<(droppedBits-1))>>droppedBits, maxCode))
 	if b>>31 != 0 {
 		return -m
 	}
 	return m
 }
 
-// value returns the number that c stores.
-func value(c int32) float32 {
+// decodeValue is the inverse of encodeValue.
+func decodeValue(c int32) float32 {
 	if c < 0 {
-		return -math.Float32frombits(uint32(-c) << cut)
+		return -math.Float32frombits(uint32(-c) << droppedBits)
 	}
-	return math.Float32frombits(uint32(c) << cut)
+	return math.Float32frombits(uint32(c) << droppedBits)
 }
 
-// Encoder encodes chunks. The zero value is ready. It reuses its buffers. Not for
+// Encoder encodes chunks and reuses its buffers. The zero value is ready to use. It is not safe for
 // concurrent use.
 type Encoder struct {
 	raw     []byte
@@ -64,8 +67,9 @@ type Encoder struct {
 	scratch bytes.Buffer
 }
 
-// Append encodes points and appends the chunk to to. Infinities become the largest finite
-// values; a point with any NaN is a gap. It panics above MaxPoints.
+// Append encodes points and appends the chunk to to. Infinities become the largest finite values,
+// and a point that contains a NaN becomes a gap. Append panics if there are more than MaxPoints
+// points.
 func (e *Encoder) Append(to []byte, points []Point) []byte {
 	if len(points) > MaxPoints {
 		panic(fmt.Sprintf("chunk of %d points, at most %d", len(points), MaxPoints))
@@ -83,30 +87,30 @@ func (e *Encoder) Append(to []byte, points []Point) []byte {
 	_, _ = e.flater.Write(e.raw) // writes to a bytes.Buffer do not fail
 	_ = e.flater.Close()
 	to = append(to, e.scratch.Bytes()...)
-	return binary.LittleEndian.AppendUint32(to, crc32.Checksum(to[start:], table))
+	return binary.LittleEndian.AppendUint32(to, crc32.Checksum(to[start:], crcTable))
 }
 
 // pack fills raw with the three columns.
 func (e *Encoder) pack(points []Point) {
-	raw, before := e.raw[:0], int32(0)
-	gap := func(p Point) bool { return p.Min != p.Min || p.Avg != p.Avg || p.Max != p.Max }
+	raw, previous := e.raw[:0], int32(0)
+	gap := func(p Point) bool { return isNaN(p.Min) || isNaN(p.Avg) || isNaN(p.Max) }
 	for _, p := range points {
 		if gap(p) {
 			raw = append(raw, 0)
 			continue
 		}
-		c := code(p.Avg)
-		raw = binary.AppendUvarint(raw, 1+zigzag(int64(c)-int64(before)))
-		before = c
+		c := encodeValue(p.Avg)
+		raw = binary.AppendUvarint(raw, 1+zigzag(int64(c)-int64(previous)))
+		previous = c
 	}
 	for _, p := range points {
 		if !gap(p) {
-			raw = binary.AppendUvarint(raw, uint64(max(0, int64(code(p.Max))-int64(code(p.Avg)))))
+			raw = binary.AppendUvarint(raw, uint64(max(0, int64(encodeValue(p.Max))-int64(encodeValue(p.Avg)))))
 		}
 	}
 	for _, p := range points {
 		if !gap(p) {
-			raw = binary.AppendUvarint(raw, uint64(max(0, int64(code(p.Avg))-int64(code(p.Min)))))
+			raw = binary.AppendUvarint(raw, uint64(max(0, int64(encodeValue(p.Avg))-int64(encodeValue(p.Min)))))
 		}
 	}
 	e.raw = raw
@@ -115,7 +119,7 @@ func (e *Encoder) pack(points []Point) {
 func zigzag(n int64) uint64   { return uint64(n<<1) ^ uint64(n>>63) }
 func unzigzag(u uint64) int64 { return int64(u>>1) ^ -int64(u&1) }
 
-// Decoder decodes chunks. The zero value is ready. It reuses its buffers. Not for
+// Decoder decodes chunks and reuses its buffers. The zero value is ready to use. It is not safe for
 // concurrent use.
 type Decoder struct {
 	src   bytes.Reader
@@ -127,11 +131,11 @@ type Decoder struct {
 // Append decodes a chunk and appends its points to to. Its memory is bounded by MaxPoints,
 // whatever the input.
 func (d *Decoder) Append(to []Point, b []byte) ([]Point, error) {
-	if len(b) < 2+sumSize {
+	if len(b) < 2+checksumSize {
 		return to, fmt.Errorf("%w: %d bytes", ErrCorrupt, len(b))
 	}
-	body, sum := b[:len(b)-sumSize], b[len(b)-sumSize:]
-	if crc32.Checksum(body, table) != binary.LittleEndian.Uint32(sum) {
+	body, sum := b[:len(b)-checksumSize], b[len(b)-checksumSize:]
+	if crc32.Checksum(body, crcTable) != binary.LittleEndian.Uint32(sum) {
 		return to, fmt.Errorf("%w: checksum differs", ErrCorrupt)
 	}
 	if body[0] != version {
@@ -164,7 +168,7 @@ func (d *Decoder) inflate(b []byte, points int64) error {
 
 // unpack reads the three columns of n points.
 func (d *Decoder) unpack(raw []byte, n int, to []Point) ([]Point, error) {
-	start, before := len(to), int64(0)
+	start, previous := len(to), int64(0)
 	bad := func(what string) ([]Point, error) { return to[:start], fmt.Errorf("%w: %s", ErrCorrupt, what) }
 	next := func() (uint64, bool) {
 		u, used := binary.Uvarint(raw)
@@ -184,27 +188,27 @@ func (d *Decoder) unpack(raw []byte, n int, to []Point) ([]Point, error) {
 			to, d.codes = append(to, Gap), append(d.codes, 0)
 			continue
 		}
-		before += unzigzag(u - 1)
-		if before > greatest || before < -greatest {
+		previous += unzigzag(u - 1)
+		if previous > maxCode || previous < -maxCode {
 			return bad("value out of range")
 		}
-		to, d.codes = append(to, Point{Avg: value(int32(before))}), append(d.codes, int32(before))
+		to, d.codes = append(to, Point{Avg: decodeValue(int32(previous))}), append(d.codes, int32(previous))
 	}
-	for _, up := range [...]int64{1, -1} {
+	for _, direction := range [...]int64{1, -1} { // the maxima, then the minima
 		for i := range to[start:] {
 			p := &to[start+i]
 			if p.Empty() {
 				continue
 			}
 			u, ok := next()
-			c := int64(d.codes[i]) + up*int64(min(u, 4*greatest))
-			if !ok || c > greatest || c < -greatest {
+			c := int64(d.codes[i]) + direction*int64(min(u, 4*maxCode))
+			if !ok || c > maxCode || c < -maxCode {
 				return bad("bounds end early or are out of range")
 			}
-			if up > 0 {
-				p.Max = value(int32(c))
+			if direction > 0 {
+				p.Max = decodeValue(int32(c))
 			} else {
-				p.Min = value(int32(c))
+				p.Min = decodeValue(int32(c))
 			}
 		}
 	}
@@ -217,15 +221,15 @@ func (d *Decoder) unpack(raw []byte, n int, to []Point) ([]Point, error) {
 // AppendValues encodes one column of values, NaN as a gap, without compression and
 // checksum.
 func AppendValues(raw []byte, values []float32) []byte {
-	before := int32(0)
+	previous := int32(0)
 	for _, v := range values {
-		if v != v {
+		if isNaN(v) {
 			raw = append(raw, 0)
 			continue
 		}
-		c := code(v)
-		raw = binary.AppendUvarint(raw, 1+zigzag(int64(c)-int64(before)))
-		before = c
+		c := encodeValue(v)
+		raw = binary.AppendUvarint(raw, 1+zigzag(int64(c)-int64(previous)))
+		previous = c
 	}
 	return raw
 }
@@ -233,7 +237,7 @@ func AppendValues(raw []byte, values []float32) []byte {
 // CutValues decodes a column that AppendValues encoded into to, and returns the rest of
 // raw.
 func CutValues(raw []byte, to []float32) (rest []byte, err error) {
-	before := int64(0)
+	previous := int64(0)
 	for i := range to {
 		u, used := binary.Uvarint(raw)
 		if used <= 0 {
@@ -244,10 +248,11 @@ func CutValues(raw []byte, to []float32) (rest []byte, err error) {
 			to[i] = nan
 			continue
 		}
-		if before += unzigzag(u - 1); before > greatest || before < -greatest {
+		previous += unzigzag(u - 1)
+		if previous > maxCode || previous < -maxCode {
 			return nil, fmt.Errorf("%w: value out of range", ErrCorrupt)
 		}
-		to[i] = value(int32(before))
+		to[i] = decodeValue(int32(previous))
 	}
 	return raw, nil
 }

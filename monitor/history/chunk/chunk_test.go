@@ -70,8 +70,8 @@ func TestRoundTrip(t *testing.T) {
 
 func TestWholeNumbers(t *testing.T) {
 	for i := -4095; i < 4096; i++ {
-		if v := float32(i); value(code(v)) != v {
-			t.Fatalf("%v is kept as %v", v, value(code(v)))
+		if v := float32(i); decodeValue(encodeValue(v)) != v {
+			t.Fatalf("%v is kept as %v", v, decodeValue(encodeValue(v)))
 		}
 	}
 }

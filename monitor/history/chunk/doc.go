@@ -1,17 +1,18 @@
-// Package chunk encodes the points of one series in few bytes. It is pure.
+// Package chunk compresses the points of one series.
 //
-// A point has the least, average and greatest value of a span of time, or is a gap. Of each
-// value the 11 most significant bits of the mantissa are stored, an error of at most
-// 0.025 %, which is more precise than a chart; whole numbers below 4096 stay exact. Values
-// become integers in the same order, and a series with small changes has small differences:
+// A point holds the minimum, average and maximum of a period, or is a gap. Only the 11 most
+// significant bits of each mantissa are stored. The error is at most 0.025 %, which is invisible in
+// a chart, and integers below 4096 stay exact. Each value is mapped to an integer in an
+// order-preserving way, so a series with small changes has small differences, which compress well:
 //
-//	version  byte
-//	points   uvarint
-//	flate of
-//	  average  for each point: 0 for a gap, else 1 + zigzag(difference to the one before)
-//	  above    for each that is no gap: greatest less average
-//	  below    for each that is no gap: average less least, both as uvarint
-//	checksum 4 bytes, CRC-32C of all before
+//	version   byte
+//	points    uvarint
+//	compressed with DEFLATE, as uvarints:
+//	  average   for each point: 0 for a gap, otherwise 1 + zigzag(difference from the previous one)
+//	  above     for each point that is not a gap: maximum minus average
+//	  below     for each point that is not a gap: average minus minimum
+//	checksum  4 bytes, CRC-32C of everything before it
 //
-// A point takes about a byte in a busy series, and a few hundredths in a constant one.
+// A point takes about one byte in a busy series, and a few hundredths of a byte in a constant
+// series.
 package chunk

@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Numbers calls fn for each entry of the directory f that is a number, such as the
-// processes in /proc. buf is used to read entries. It allocates nothing.
-func Numbers(f File, buf []byte, fn func(n int)) error {
+// NumericEntries calls fn for each entry of the directory f whose name is a number, such as the
+// processes in /proc. It reads the entries into buf and does not allocate.
+func NumericEntries(f File, buf []byte, fn func(n int)) error {
 	if _, err := unix.Seek(f.fd, 0, unix.SEEK_SET); err != nil {
 		return err
 	}
@@ -22,14 +22,14 @@ func Numbers(f File, buf []byte, fn func(n int)) error {
 		case n <= 0:
 			return nil
 		}
-		// struct linux_dirent64: inode 8, offset 8, length of the record 2, type 1, name.
-		const head = 19
-		for b := buf[:n]; len(b) >= head; {
-			size := int(binary.NativeEndian.Uint16(b[16:]))
-			if size < head || size > len(b) {
+		// struct linux_dirent64: inode (8 bytes), offset (8), record length (2), type (1), name.
+		const lengthOffset, nameOffset = 16, 19
+		for b := buf[:n]; len(b) >= nameOffset; {
+			size := int(binary.NativeEndian.Uint16(b[lengthOffset:]))
+			if size < nameOffset || size > len(b) {
 				break
 			}
-			name := b[head:size]
+			name := b[nameOffset:size]
 			for i, c := range name {
 				if c == 0 {
 					name = name[:i]

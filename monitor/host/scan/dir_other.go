@@ -4,8 +4,8 @@ package scan
 
 import "strconv"
 
-// Numbers calls fn for each entry of the directory f that is a number.
-func Numbers(f File, _ []byte, fn func(n int)) error {
+// NumericEntries calls fn for each entry of the directory f that is a number.
+func NumericEntries(f File, _ []byte, fn func(n int)) error {
 	if _, err := f.f.Seek(0, 0); err != nil {
 		return err
 	}

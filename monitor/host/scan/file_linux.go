@@ -2,9 +2,8 @@ package scan
 
 import "golang.org/x/sys/unix"
 
-// File is an open file of /proc or /sys. It is not an os.File, which would register
-// pressure and cgroup files with the runtime's poller and wake it at each of their
-// changes.
+// File is an open file of /proc or /sys. It does not use os.File, which would register pressure and
+// cgroup files with the runtime's poller and wake the poller whenever they change.
 type File struct{ fd int }
 
 // Open opens the file at path for reading.
@@ -18,9 +17,10 @@ func Open(path string) (File, error) {
 	}
 }
 
-// wholeRead is less than the kernel returns at once of a file with more to come: it hands out whole
-// lines up to a page, which has 4 KiB or more (fs/seq_file.c).
-const wholeRead = 2048
+// A read that returns fewer than shortRead bytes has reached the end of the file, which saves a
+// system call. If more data follows, the kernel returns as many complete lines as fit in a page of
+// at least 4 KiB (fs/seq_file.c).
+const shortRead = 2048
 
 // ReadAll reads the whole file into buf. It returns buf, which may have grown, and the
 // bytes read.
@@ -31,7 +31,7 @@ func (f File) ReadAll(buf []byte) (grown, data []byte, err error) {
 			if n >= MaxFile {
 				return buf, buf, nil
 			}
-			buf = append(buf, make([]byte, max(len(buf), wholeRead))...)
+			buf = append(buf, make([]byte, max(len(buf), shortRead))...)
 		}
 		free := len(buf) - n
 		m, err := unix.Pread(f.fd, buf[n:], int64(n))
@@ -42,7 +42,7 @@ func (f File) ReadAll(buf []byte) (grown, data []byte, err error) {
 			return buf, nil, err
 		}
 		n += m
-		if m < min(free, wholeRead) {
+		if m < min(free, shortRead) {
 			return buf, buf[:n], nil
 		}
 	}
@@ -51,6 +51,6 @@ func (f File) ReadAll(buf []byte) (grown, data []byte, err error) {
 // Close closes the file. On the zero File it does nothing.
 func (f File) Close() {
 	if f.fd > 0 {
-		_ = unix.Close(f.fd) // only read from
+		_ = unix.Close(f.fd) // nothing was written, so the error does not matter
 	}
 }

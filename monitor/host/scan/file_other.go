@@ -8,7 +8,8 @@ import (
 	"os"
 )
 
-// File is an open file of a test; only Linux has these files in /proc.
+// File is an open file. Outside Linux it is used only by tests, which read recorded copies of
+// /proc.
 type File struct{ f *os.File }
 
 // Open opens the file at path for reading.
@@ -37,6 +38,6 @@ func (f File) ReadAll(buf []byte) (grown, data []byte, err error) {
 // Close closes the file. On the zero File it does nothing.
 func (f File) Close() {
 	if f.f != nil {
-		_ = f.f.Close() // only read from
+		_ = f.f.Close() // nothing was written, so the error does not matter
 	}
 }

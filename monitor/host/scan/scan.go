@@ -19,17 +19,17 @@ func Line(b []byte) (line, rest []byte) {
 // Field skips blanks and returns the next word and the rest.
 func Field(b []byte) (field, rest []byte) {
 	start := 0
-	for start < len(b) && blank(b[start]) {
+	for start < len(b) && isBlank(b[start]) {
 		start++
 	}
 	end := start
-	for end < len(b) && !blank(b[end]) {
+	for end < len(b) && !isBlank(b[end]) {
 		end++
 	}
 	return b[start:end], b[end:]
 }
 
-func blank(c byte) bool { return c == ' ' || c == '\t' || c == '\r' }
+func isBlank(c byte) bool { return c == ' ' || c == '\t' || c == '\r' }
 
 // Number parses the decimal digits at the start of b, up to the first other byte. Numbers
 // that are too large become the largest uint64.
@@ -85,17 +85,17 @@ func IsNumber(b []byte) bool {
 	return len(b) > 0
 }
 
-// Keep returns old if it equals b, else a new string. Names seldom change, so that this
-// usually allocates nothing.
-func Keep(old string, b []byte) string {
+// ReuseString returns old if it equals b, and a new string otherwise. Names rarely change between
+// samples, so this usually avoids an allocation.
+func ReuseString(old string, b []byte) string {
 	if old == string(b) {
 		return old
 	}
 	return string(b)
 }
 
-// Grow returns s with one more element. It reuses the spare capacity, whose elements still
-// have the names of earlier samples for Keep.
+// Grow returns s with one more element. If there is spare capacity, the new element keeps its
+// contents from an earlier sample, so that ReuseString can reuse its name.
 func Grow[T any](s []T) []T {
 	if len(s) < cap(s) {
 		return s[:len(s)+1]
@@ -104,8 +104,8 @@ func Grow[T any](s []T) []T {
 	return append(s, zero)
 }
 
-// Colon splits "  eth0:123 ..." at the colon and trims the name.
-func Colon(line []byte) (name, rest []byte, ok bool) {
+// CutColon splits "  eth0:123 ..." at the colon and trims the name.
+func CutColon(line []byte) (name, rest []byte, ok bool) {
 	for i, c := range line {
 		if c == ':' {
 			name, _ = Field(line[:i])

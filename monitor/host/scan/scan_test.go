@@ -46,11 +46,11 @@ func TestLinesAndFields(t *testing.T) {
 	if n, rest := NextNumber([]byte("  12kB 3")); n != 12 || string(rest) != " 3" {
 		t.Errorf("number %d, rest %q", n, rest)
 	}
-	name, value, ok := Colon([]byte("  eth0:12 3"))
+	name, value, ok := CutColon([]byte("  eth0:12 3"))
 	if !ok || string(name) != "eth0" || string(value) != "12 3" {
 		t.Errorf("%q %q %v", name, value, ok)
 	}
-	if _, _, ok := Colon([]byte("no colon")); ok {
+	if _, _, ok := CutColon([]byte("no colon")); ok {
 		t.Error("found a colon in text without one")
 	}
 	if !HasPrefix([]byte("total=1"), "total=") || HasPrefix([]byte("t"), "total=") {
@@ -97,7 +97,7 @@ func TestNumbersOfADirectory(t *testing.T) {
 	buf := make([]byte, 64) // a few entries at a time
 	for range 2 {
 		var got []int
-		if err := Numbers(f, buf, func(n int) { got = append(got, n) }); err != nil {
+		if err := NumericEntries(f, buf, func(n int) { got = append(got, n) }); err != nil {
 			t.Fatal(err)
 		}
 		slices.Sort(got)
@@ -114,7 +114,7 @@ func TestNumbersOfADirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	if err := Numbers(file, buf, func(int) {}); err == nil {
+	if err := NumericEntries(file, buf, func(int) {}); err == nil {
 		t.Error("no error for a file that is not a directory")
 	}
 }
@@ -132,7 +132,7 @@ func FuzzScan(f *testing.F) {
 				Decimal(field)
 				IsNumber(field)
 			}
-			Colon(line)
+			CutColon(line)
 		}
 		if total > len(b) {
 			t.Fatalf("lines of %d bytes from %d", total, len(b))

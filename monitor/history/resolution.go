@@ -1,0 +1,55 @@
+package history
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// resolution describes one of the resolutions at which the archive stores points.
+type resolution struct {
+	name      string
+	step      int64 // seconds covered by a point
+	chunkSpan int64 // seconds covered by a chunk
+	fileSpan  int64 // seconds covered by a file
+}
+
+// The resolutions of the archive, from fine to coarse.
+var (
+	tenSeconds = resolution{name: "10s", step: 10, chunkSpan: 3600, fileSpan: 86400}
+	minutes    = resolution{name: "1m", step: 60, chunkSpan: 86400, fileSpan: 7 * 86400}
+)
+
+var resolutions = [...]resolution{tenSeconds, minutes}
+
+// pointsPerChunk returns the number of points in a chunk.
+func (l resolution) pointsPerChunk() int { return int(l.chunkSpan / l.step) }
+
+// floor rounds unix second t down to a multiple of size.
+func floor(t, size int64) int64 {
+	if r := t % size; r < 0 {
+		return t - r - size
+	} else {
+		return t - r
+	}
+}
+
+// fileName returns the name of the file for second t.
+func (l resolution) fileName(t int64) string {
+	return fmt.Sprintf("%s-%d.db", l.name, floor(t, l.fileSpan)/l.fileSpan)
+}
+
+// parseFileName returns the resolution and the start time of an archive file.
+func parseFileName(name string) (l resolution, start int64, ok bool) {
+	for _, l := range resolutions {
+		rest, hasPrefix := strings.CutPrefix(name, l.name+"-")
+		number, isDB := strings.CutSuffix(rest, ".db")
+		if !hasPrefix || !isDB {
+			continue
+		}
+		if n, err := strconv.ParseInt(number, 10, 64); err == nil && n > -1<<40 && n < 1<<40 {
+			return l, n * l.fileSpan, true
+		}
+	}
+	return resolution{}, 0, false
+}
