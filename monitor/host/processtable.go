@@ -139,7 +139,8 @@ func (t *ProcessTable) readIO(r *processRow, now float64) {
 	if t.io.refused() || r.Parent == kthreadd || r.PID == kthreadd {
 		return
 	}
-	if t.io.tried < ioTries {
+	probing := t.io.tried < ioTries
+	if probing {
 		t.io.tried++
 	}
 	f, err := scan.Open(t.path(r.PID, "io"))
@@ -149,7 +150,7 @@ func (t *ProcessTable) readIO(r *processRow, now float64) {
 		f.Close()
 	}
 	if err != nil {
-		if t.io.denied < ioTries {
+		if probing {
 			t.io.denied++
 		}
 		return

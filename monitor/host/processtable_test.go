@@ -64,3 +64,27 @@ func TestProcessTable(t *testing.T) {
 		t.Error("no error for a missing tree")
 	}
 }
+
+// A process may exit between the reads of its stat and io files. However often that happens, it
+// does not mean that access to the I/O counters is denied.
+func TestExitingProcessesDoNotDisableIO(t *testing.T) {
+	f := tree{}
+	for pid := 10; pid < 10+ioTries; pid++ {
+		f[fmt.Sprintf("proc/%d/stat", pid)] = procStat(pid, "app", 0, pid, 1)
+		f[fmt.Sprintf("proc/%d/io", pid)] = "read_bytes: 1\nwrite_bytes: 1\n"
+	}
+	proc, _ := f.write(t)
+	if err := os.Remove(filepath.Join(proc, "10", "io")); err != nil {
+		t.Fatal(err)
+	}
+	table := NewProcessTable(proc)
+	defer table.Close()
+	for second := range 2 * ioTries {
+		if err := table.Scan(float64(100 + second)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if w := table.Warnings(); len(w) > 0 {
+		t.Errorf("warnings %q", w)
+	}
+}
