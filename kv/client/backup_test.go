@@ -17,12 +17,12 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// unusedAddr is an address where no program listens.
+// unusedAddr is an address on which nothing listens.
 const unusedAddr = "127.99.99.99:1"
 
-// script starts a server that reads a line from each connection, sends answer and closes
-// the connection.
-func script(t *testing.T, answer string) string {
+// startCannedServer starts a server that reads one line from each connection, sends reply and
+// closes the connection.
+func startCannedServer(t *testing.T, reply string) string {
 	t.Helper()
 	ln := testkit.Listen(t)
 	done := make(chan struct{})
@@ -34,7 +34,7 @@ func script(t *testing.T, answer string) string {
 				return
 			}
 			_, _ = bufio.NewReader(conn).ReadString('\n')
-			_, _ = io.WriteString(conn, answer)
+			_, _ = io.WriteString(conn, reply)
 			_ = conn.Close()
 		}
 	}()
@@ -59,8 +59,8 @@ func newClient(t *testing.T, secret string, addrs ...string) *client.Client {
 func TestBackupStream(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx := t.Context()
-		good := script(t, "$?\r\n;5\r\nHello\r\n;0\r\n")
-		refused := script(t, "-ERR unknown command 'PINGD'\r\n")
+		good := startCannedServer(t, "$?\r\n;5\r\nHello\r\n;0\r\n")
+		refused := startCannedServer(t, "-ERR unknown command 'PINGD'\r\n")
 		c := newClient(t, "", unusedAddr, good)
 		rc, err := c.Backup(ctx, false)
 		if err != nil {
@@ -73,7 +73,7 @@ func TestBackupStream(t *testing.T) {
 			t.Error(err)
 		}
 
-		rc, err = newClient(t, "", script(t, "$?\r\n;5\r\nHel")).Backup(ctx, true)
+		rc, err = newClient(t, "", startCannedServer(t, "$?\r\n;5\r\nHel")).Backup(ctx, true)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -86,20 +86,20 @@ func TestBackupStream(t *testing.T) {
 		if _, err := newClient(t, "", refused, good).Backup(ctx, false); !errors.As(err, &reply) {
 			t.Errorf("server without backups: %v", err)
 		}
-		if _, err := newClient(t, "", script(t, "-NOAUTH Authentication required.\r\n")).Backup(ctx, false); !errors.Is(err, client.ErrAuth) {
+		if _, err := newClient(t, "", startCannedServer(t, "-NOAUTH Authentication required.\r\n")).Backup(ctx, false); !errors.Is(err, client.ErrAuth) {
 			t.Errorf("without a password: %v", err)
 		}
-		if _, err := newClient(t, "wrong", script(t, "-WRONGPASS no\r\n")).Backup(ctx, false); !errors.Is(err, client.ErrAuth) {
+		if _, err := newClient(t, "wrong", startCannedServer(t, "-WRONGPASS no\r\n")).Backup(ctx, false); !errors.Is(err, client.ErrAuth) {
 			t.Errorf("with a wrong password: %v", err)
 		}
-		_, err = newClient(t, "", unusedAddr, script(t, "-CLUSTERDOWN no leader\r\n"), script(t, "+OK\r\n")).Backup(ctx, false)
+		_, err = newClient(t, "", unusedAddr, startCannedServer(t, "-CLUSTERDOWN no leader\r\n"), startCannedServer(t, "+OK\r\n")).Backup(ctx, false)
 		if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "CLUSTERDOWN no leader") {
 			t.Errorf("no node with a backup: %v", err)
 		}
 	})
 }
 
-// The end of the context also ends the wait for a node that does not answer.
+// Cancelling the context ends the wait for a node that does not respond.
 func TestBackupEndsWithItsContext(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ln := testkit.Listen(t) // connections wait in its backlog
@@ -119,7 +119,7 @@ func TestBackupEndsWithItsContext(t *testing.T) {
 func TestLoadAndBackupOfARealStore(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		nodes := startStore(t, 3)
-		leaderAmong(t, nodes)
+		awaitLeader(t, nodes)
 		c := newClient(t, "", nodes[0].redis)
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
@@ -147,13 +147,13 @@ func TestLoadAndBackupOfARealStore(t *testing.T) {
 				t.Fatal(err)
 			}
 			var keys []string
-			head, _, err := backup.Read(rc, func(k keyspace.Stored) error {
+			header, _, err := backup.Read(rc, func(k keyspace.Stored) error {
 				keys = append(keys, fmt.Sprintf("%d %q %d %q", k.DB, k.Name, k.ExpireAt, value.Append(nil, k.Value)))
 				return nil
 			})
 			_ = rc.Close()
-			if err != nil || head.Node != n.name {
-				t.Fatalf("%s: head %+v, %v", n.name, head, err)
+			if err != nil || header.Node != n.name {
+				t.Fatalf("%s: head %+v, %v", n.name, header, err)
 			}
 			if first == "" {
 				first = fmt.Sprint(keys)

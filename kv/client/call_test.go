@@ -12,11 +12,11 @@ import (
 	"pingd/integration/testkit"
 )
 
-// startSlowFake starts a node that replies to GET and INCR only when its channel release is closed.
-func startSlowFake(t *testing.T) *fake {
+// startSlowFake starts a node that holds back its replies to GET and INCR until release is closed.
+func startSlowFake(t *testing.T) *fakeNode {
 	return startFake(t, func(args []string) string {
 		if args[0] == "GET" || args[0] == "INCR" {
-			return late
+			return replyLate
 		}
 		return ""
 	})
@@ -32,10 +32,10 @@ func TestSlowNodeIsNotCutOff(t *testing.T) {
 				time.AfterFunc(slow, func() { close(f.release) })
 				c := connect(t, f.addr, testkit.Addr(t))
 				began := time.Now()
-				if got := must(t, c, command, "k"); got != "late" || time.Since(began) != slow {
+				if got := mustDo(t, c, command, "k"); got != "late" || time.Since(began) != slow {
 					t.Errorf("%v after %v", got, time.Since(began))
 				}
-				if n := f.seen("INCR"); n > 1 {
+				if n := f.count("INCR"); n > 1 {
 					t.Errorf("INCR was sent %d times", n)
 				}
 			})
@@ -43,19 +43,19 @@ func TestSlowNodeIsNotCutOff(t *testing.T) {
 	}
 }
 
-// A write fails soon when its node falls silent, and no other node gets it.
+// A write fails promptly when its node goes silent, and is not sent to another node.
 func TestWriteInFlightAtSilentNode(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		first, second := startSlowFake(t), startFake(t, replying(":1\r\n"))
 		defer close(first.release)
-		time.AfterFunc(time.Millisecond, func() { first.set(replying(hang)) })
+		time.AfterFunc(time.Millisecond, func() { first.setHandler(replying(replyHang)) })
 		c := connect(t, first.addr, second.addr)
 		began := time.Now()
 		_, err := c.Do(testkit.Context(t), "INCR", "k")
 		if took := time.Since(began); !errors.Is(err, ErrUncertain) || took > 1500*time.Millisecond {
 			t.Errorf("%v after %v", err, took)
 		}
-		if second.seen("INCR") > 0 {
+		if second.count("INCR") > 0 {
 			t.Error("the second node got the command too")
 		}
 	})
@@ -68,13 +68,13 @@ func TestSlowStoreGetsCommandsOnce(t *testing.T) {
 		testkit.Network(t).SetLatency(75*time.Millisecond, 0)
 		c := connect(t, first.addr, second.addr)
 		for range 5 {
-			must(t, c, "GET", "k")
+			mustDo(t, c, "GET", "k")
 		}
-		before := first.seen("GET") + second.seen("GET")
+		before := first.count("GET") + second.count("GET")
 		for range 10 {
-			must(t, c, "GET", "k")
+			mustDo(t, c, "GET", "k")
 		}
-		if n := first.seen("GET") + second.seen("GET") - before; n != 10 {
+		if n := first.count("GET") + second.count("GET") - before; n != 10 {
 			t.Errorf("10 commands were sent %d times", n)
 		}
 	})
@@ -84,7 +84,7 @@ func TestSlowStoreGetsCommandsOnce(t *testing.T) {
 func TestRacingOpensFewConnections(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		const callers = 20
-		nodes := []*fake{startFake(t, nil), startFake(t, nil), startFake(t, nil)}
+		nodes := []*fakeNode{startFake(t, nil), startFake(t, nil), startFake(t, nil)}
 		var handshakes, running, mostRunning atomic.Int64
 		dial := func(ctx context.Context, addr, _ string) (net.Conn, error) {
 			handshakes.Add(1)
@@ -95,9 +95,9 @@ func TestRacingOpensFewConnections(t *testing.T) {
 		}
 		c := connectWith(t, Config{Addrs: []string{nodes[0].addr, nodes[1].addr, nodes[2].addr}, Dial: dial})
 		for _, f := range nodes {
-			f.set(func(args []string) string {
+			f.setHandler(func(args []string) string {
 				if args[0] == "GET" {
-					return late
+					return replyLate
 				}
 				return "+PONG\r\n"
 			})

@@ -14,7 +14,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-func TestPlain(t *testing.T) {
+func TestBytesToStrings(t *testing.T) {
 	for _, tc := range []struct{ reply, want any }{
 		{nil, nil},
 		{int64(1), int64(1)},
@@ -28,23 +28,23 @@ func TestPlain(t *testing.T) {
 	}
 }
 
-// A node that accepts connections but does not answer AUTH was not sent the command, so a
-// write may go to the next node.
+// If a node accepts the connection but does not reply to AUTH, it has not received the command, so
+// a write may go to the next node.
 func TestWriteMovesOnAfterUnansweredAuth(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		paused, healthy := startFake(t, replying(hang)), startFake(t, replying("+OK\r\n"))
+		paused, healthy := startFake(t, replying(replyHang)), startFake(t, replying("+OK\r\n"))
 		c := connectWith(t, Config{Addrs: []string{paused.addr, healthy.addr}, Secrets: []string{"s"}, TryTimeout: 50 * time.Millisecond})
-		if got := must(t, c, "INCRBY", "k", 1); got != "OK" {
+		if got := mustDo(t, c, "INCRBY", "k", 1); got != "OK" {
 			t.Errorf("reply %v", got)
 		}
-		if paused.seen("INCRBY") != 0 || paused.seen("AUTH") == 0 {
+		if paused.count("INCRBY") != 0 || paused.count("AUTH") == 0 {
 			t.Error("the paused node should have received AUTH only")
 		}
 	})
 }
 
-// The end of the caller's context ends the wait at once, and no later command gets the
-// late reply.
+// Cancelling the caller's context ends the wait at once, and no later command receives the late
+// reply.
 func TestCancelledCommand(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := startFake(t, func(args []string) string {
@@ -52,17 +52,17 @@ func TestCancelledCommand(t *testing.T) {
 			case "ECHO":
 				return fmt.Sprintf("$%d\r\n%s\r\n", len(args[1]), args[1])
 			case "SLOW":
-				return late
+				return replyLate
 			}
 			return ""
 		})
 		c := connectWith(t, Config{Addrs: []string{f.addr}, TryTimeout: time.Minute})
-		must(t, c, "ECHO", "warm")
+		mustDo(t, c, "ECHO", "warm")
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { _, err := c.Do(ctx, "SLOW"); done <- err }()
 		synctest.Wait()
-		if f.seen("SLOW") != 1 || len(done) > 0 {
+		if f.count("SLOW") != 1 || len(done) > 0 {
 			t.Error("the command is not waiting for its reply")
 		}
 		start := time.Now()
@@ -73,7 +73,7 @@ func TestCancelledCommand(t *testing.T) {
 		close(f.release)
 		synctest.Wait()
 		for i := range 3 {
-			if got := must(t, c, "ECHO", fmt.Sprint(i)); got != fmt.Sprint(i) {
+			if got := mustDo(t, c, "ECHO", fmt.Sprint(i)); got != fmt.Sprint(i) {
 				t.Errorf("reply %v to ECHO %d", got, i)
 			}
 		}
@@ -83,7 +83,7 @@ func TestCancelledCommand(t *testing.T) {
 // At most maxIdle connections are kept, however many commands run at the same time.
 func TestIdleConnectionsAreLimited(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		f := startFake(t, replying(late))
+		f := startFake(t, replying(replyLate))
 		c := connect(t, f.addr)
 		var wg sync.WaitGroup
 		for i := range 50 {
@@ -109,7 +109,7 @@ func TestIdleConnectionsAreLimited(t *testing.T) {
 	})
 }
 
-// BenchmarkOnceIncr is one call of the counter for 50 visits.
+// BenchmarkOnceIncr measures one call that counts 50 visits.
 func BenchmarkOnceIncr(b *testing.B) {
 	reply := "*50\r\n" + strings.Repeat(":123456789\r\n", 50)
 	f := startFake(b, replying(reply))

@@ -14,22 +14,22 @@ import (
 	"pingd/integration/testkit"
 )
 
-// dials records the calls of Config.Dial.
-type dials struct {
+// dialRecorder records the calls of Config.Dial.
+type dialRecorder struct {
 	next testkit.DialFunc
 
 	mu   sync.Mutex
 	seen []string
 }
 
-func (d *dials) dial(ctx context.Context, addr, name string) (net.Conn, error) {
+func (d *dialRecorder) dial(ctx context.Context, addr, name string) (net.Conn, error) {
 	d.mu.Lock()
 	d.seen = append(d.seen, name+"="+addr)
 	d.mu.Unlock()
 	return d.next(ctx, addr)
 }
 
-func (d *dials) saw(dial string) bool {
+func (d *dialRecorder) saw(dial string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Contains(d.seen, dial)
@@ -49,7 +49,7 @@ func lookupStore(ips ...string) func(context.Context, string) ([]string, error) 
 // resolves to.
 func TestDialGetsTheHostName(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		d := dials{next: testkit.Dialer(t)}
+		d := dialRecorder{next: testkit.Dialer(t)}
 		member := startFake(t, replying("+OK\r\n"))
 		seed := startFake(t, func(args []string) string {
 			if args[0] == "PINGD" {
@@ -63,13 +63,13 @@ func TestDialGetsTheHostName(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := connectWith(t, Config{Addrs: []string{"store.test:" + port}, Dial: d.dial, LookupHost: lookupStore("127.0.0.1")})
-		must(t, c, "SET", "k", "v")
+		mustDo(t, c, "SET", "k", "v")
 		if !d.saw("store.test=" + seed.addr) {
 			t.Errorf("dialled %q", d.seen)
 		}
 		testkit.Eventually(t, "the client to use the member", func() bool {
-			must(t, c, "SET", "k", "v")
-			return member.seen("SET") > 0
+			mustDo(t, c, "SET", "k", "v")
+			return member.count("SET") > 0
 		})
 		if !d.saw("127.0.0.1=" + member.addr) {
 			t.Errorf("dialled %q", d.seen)
@@ -81,11 +81,11 @@ func TestDialGetsTheHostName(t *testing.T) {
 // sent the command, so a write may go to another node.
 func TestWriteMovesOnAfterRejectedCertificate(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		d := dials{next: testkit.Dialer(t)}
-		refuses, healthy := startFake(t, replying(cut)), startFake(t, replying("+OK\r\n"))
+		d := dialRecorder{next: testkit.Dialer(t)}
+		refuses, healthy := startFake(t, replying(replyClose)), startFake(t, replying("+OK\r\n"))
 		c := connectWith(t, Config{Addrs: []string{refuses.addr, healthy.addr}, Dial: d.dial})
-		must(t, c, "INCRBY", "k", 1)
-		if refuses.seen("INCRBY") != 0 || refuses.seen("PING") == 0 {
+		mustDo(t, c, "INCRBY", "k", 1)
+		if refuses.count("INCRBY") != 0 || refuses.count("PING") == 0 {
 			t.Error("the refusing node should have received PING only")
 		}
 		alone := connectWith(t, Config{Addrs: []string{refuses.addr}, Dial: d.dial})
@@ -95,7 +95,7 @@ func TestWriteMovesOnAfterRejectedCertificate(t *testing.T) {
 	})
 }
 
-// The timeout of the last try does not hide why earlier ones failed.
+// The timeout of the last attempt does not hide why the earlier attempts failed.
 func TestErrorNamesTheReasonBeforeTheDeadline(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var tries atomic.Int64
@@ -113,7 +113,7 @@ func TestErrorNamesTheReasonBeforeTheDeadline(t *testing.T) {
 	})
 }
 
-// A handshake that is too slow gets more time in the next tries.
+// A handshake that is too slow gets more time in later attempts.
 func TestDialTimeoutGrows(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := startFake(t, replying("+OK\r\n"))

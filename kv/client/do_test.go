@@ -46,7 +46,7 @@ func checkReplies(t *testing.T, addr string) {
 		{[]any{"INCR", "n"}, int64(1)},
 		{[]any{"MGET", "k", "none", "n"}, []any{"v", nil, "1"}},
 	} {
-		if got := must(t, c, tc.args...); fmt.Sprintf("%#v", got) != fmt.Sprintf("%#v", tc.want) {
+		if got := mustDo(t, c, tc.args...); fmt.Sprintf("%#v", got) != fmt.Sprintf("%#v", tc.want) {
 			t.Errorf("%v: %#v, want %#v", tc.args, got, tc.want)
 		}
 	}
@@ -57,21 +57,22 @@ func checkReplies(t *testing.T, addr string) {
 	}
 }
 
-// How long a failing first node delays a command, and whether the second one gets it.
+// For each way in which the first node can fail, the test checks the delay and whether the second
+// node gets the command.
 func TestSecondNodeIsTried(t *testing.T) {
 	ok := replying("$2\r\nok\r\n")
 	for _, tc := range []struct {
 		name  string
 		first string // reply of the first node; empty = nothing listens there
 		args  []any
-		err   error // nil: the second node's answer
+		err   error // nil means that the second node's reply is expected
 		delay time.Duration
 	}{
 		{"killed, read", "", []any{"GET", "k"}, nil, 0},
 		{"killed, write", "", []any{"SET", "k", "v"}, nil, 0},
-		{"paused, read", hang, []any{"GET", "k"}, nil, DefaultTryTimeout / 3},
-		{"broken, read", cut, []any{"GET", "k"}, nil, 0},
-		{"broken, write", cut, []any{"INCR", "k"}, ErrUncertain, 0},
+		{"paused, read", replyHang, []any{"GET", "k"}, nil, DefaultTryTimeout / 3},
+		{"broken, read", replyClose, []any{"GET", "k"}, nil, 0},
+		{"broken, write", replyClose, []any{"INCR", "k"}, ErrUncertain, 0},
 		{"no leader", "-CLUSTERDOWN no leader\r\n", []any{"INCR", "k"}, nil, 0},
 		{"loading", "-LOADING Redis is loading the dataset in memory\r\n", []any{"INCR", "k"}, nil, 0},
 		{"read only", "-READONLY You can't write against a read only replica.\r\n", []any{"INCR", "k"}, nil, 0},
@@ -97,7 +98,7 @@ func TestSecondNodeIsTried(t *testing.T) {
 				if took != tc.delay {
 					t.Errorf("took %v, want %v", took, tc.delay)
 				}
-				if sent := second.seen(tc.args[0].(string)) > 0; sent != (tc.err == nil) {
+				if sent := second.count(tc.args[0].(string)) > 0; sent != (tc.err == nil) {
 					t.Errorf("the second node got the command: %v", sent)
 				}
 			})
@@ -108,19 +109,19 @@ func TestSecondNodeIsTried(t *testing.T) {
 // A paused node is tried once and then avoided.
 func TestPausedNodeIsAvoided(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		paused, healthy := startFake(t, replying(hang)), startFake(t, replying("+ok\r\n"))
+		paused, healthy := startFake(t, replying(replyHang)), startFake(t, replying("+ok\r\n"))
 		c := connect(t, paused.addr, healthy.addr)
 		for range 20 {
-			must(t, c, "GET", "k")
+			mustDo(t, c, "GET", "k")
 		}
 		time.Sleep(avoidSilent - time.Millisecond)
-		must(t, c, "GET", "k")
-		if n := paused.seen("GET"); n != 1 {
+		mustDo(t, c, "GET", "k")
+		if n := paused.count("GET"); n != 1 {
 			t.Errorf("the paused node got %d commands while it was avoided, want 1", n)
 		}
 		time.Sleep(time.Millisecond)
-		must(t, c, "GET", "k")
-		if n := paused.seen("GET"); n != 2 {
+		mustDo(t, c, "GET", "k")
+		if n := paused.count("GET"); n != 2 {
 			t.Errorf("the paused node got %d commands after %v, want 2", n, avoidSilent)
 		}
 	})
@@ -131,12 +132,12 @@ func TestRealPausedServer(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a, b := startSimRedis(t, "10.0.0.1", ""), startSimRedis(t, "10.0.0.2", "")
 		c := connect(t, a.addr, b.addr)
-		must(t, c, "SET", "k", "v")
+		mustDo(t, c, "SET", "k", "v")
 		synctest.Wait()
 		testkit.Network(t).Freeze("10.0.0.1")
 		for i, want := range []time.Duration{DefaultTryTimeout / 3, 0} {
 			start := time.Now()
-			must(t, c, "GET", "k")
+			mustDo(t, c, "GET", "k")
 			if took := time.Since(start); took != want {
 				t.Errorf("read %d took %v, want %v", i, took, want)
 			}
@@ -144,9 +145,9 @@ func TestRealPausedServer(t *testing.T) {
 	})
 }
 
-// A command with a token is repeated after any failure.
-func TestOnceIsRepeated(t *testing.T) {
-	for _, reply := range []string{"-UNCERTAIN leader lost\r\n", cut, hang, "-CLUSTERDOWN no leader\r\n"} {
+// A command with a token is retried after any failure.
+func TestOnceIsRetried(t *testing.T) {
+	for _, reply := range []string{"-UNCERTAIN leader lost\r\n", replyClose, replyHang, "-CLUSTERDOWN no leader\r\n"} {
 		t.Run(strings.Fields(reply)[0], func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
 				first, second := startFake(t, replying(reply)), startFake(t, replying(":7\r\n"))
@@ -155,8 +156,8 @@ func TestOnceIsRepeated(t *testing.T) {
 				if err != nil || got != int64(7) {
 					t.Fatalf("%v %v", got, err)
 				}
-				for i, f := range []*fake{first, second} {
-					if !f.got("ONCE", "tok", "60000", "INCR", "k") {
+				for i, f := range []*fakeNode{first, second} {
+					if !f.received("ONCE", "tok", "60000", "INCR", "k") {
 						t.Errorf("node %d did not get the command", i)
 					}
 				}
@@ -184,7 +185,7 @@ func TestOnceIncrWithLostReplies(t *testing.T) {
 			}
 			switch calls % 3 {
 			case 1:
-				return cut // counted without a reply
+				return replyClose // counted without a reply
 			case 2:
 				return "-UNCERTAIN leader lost\r\n"
 			}
@@ -192,7 +193,7 @@ func TestOnceIncrWithLostReplies(t *testing.T) {
 		})
 		c := connect(t, f.addr)
 		for i := range 5 {
-			// Each call is counted at once and answered at the third attempt.
+			// The first attempt counts the tokens, but only the third gets a reply.
 			tokens := []string{fmt.Sprint("a", i), fmt.Sprint("b", i)}
 			got, err := c.OnceIncr(timeoutContext(t, 5*time.Second), "hits", time.Minute, tokens)
 			if want := []int64{int64(2*i + 1), int64(2*i + 2)}; err != nil || !slices.Equal(got, want) {
@@ -253,7 +254,7 @@ func checkWrongPassword(t *testing.T, addr string) {
 		}
 	}
 	c := connectWith(t, Config{Addrs: []string{addr}, Secrets: []string{"old", "right"}})
-	must(t, c, "SET", "k", "v")
+	mustDo(t, c, "SET", "k", "v")
 }
 
 // At the deadline the error shows whether the command may have run.
@@ -265,8 +266,8 @@ func TestErrorAtTheDeadline(t *testing.T) {
 	}{
 		{"no listener", "", ErrUnavailable},
 		{"no leader", "-CLUSTERDOWN no leader\r\n", ErrUnavailable},
-		{"no answer", hang, ErrUncertain},
-		{"connections end", cut, ErrUncertain},
+		{"no answer", replyHang, ErrUncertain},
+		{"connections end", replyClose, ErrUncertain},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
@@ -302,9 +303,9 @@ func TestStoreRestarts(t *testing.T) {
 			_, err := c.Do(t.Context(), "INCR", "k")
 			done <- err
 		}()
-		testkit.Eventually(t, "a few tries", func() bool { return f.seen("INCR") > 3 })
+		testkit.Eventually(t, "a few tries", func() bool { return f.count("INCR") > 3 })
 		time.Sleep(time.Second) // the pause between tries reaches its maximum
-		f.set(replying(":1\r\n"))
+		f.setHandler(replying(":1\r\n"))
 		start := time.Now()
 		if err := <-done; err != nil {
 			t.Fatal(err)
@@ -318,7 +319,7 @@ func TestStoreRestarts(t *testing.T) {
 func TestCloseIsFinal(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := connect(t, startFake(t, replying("+OK\r\n")).addr)
-		must(t, c, "SET", "k", "v")
+		mustDo(t, c, "SET", "k", "v")
 		for range 2 {
 			if err := c.Close(); err != nil {
 				t.Fatal(err)
@@ -336,8 +337,8 @@ func TestCloseIsFinal(t *testing.T) {
 	})
 }
 
-// A store that starts beside its client and elects a leader is no fault.
-func TestStartOfStoreIsSilent(t *testing.T) {
+// Nothing is logged while a store that started together with its client elects a leader.
+func TestStartupFailuresAreNotLogged(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var log bytes.Buffer
 		tries := 0
@@ -348,11 +349,11 @@ func TestStartOfStoreIsSilent(t *testing.T) {
 			return "+OK\r\n"
 		})
 		c := connectWith(t, Config{Addrs: []string{f.addr}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		must(t, c, "SET", "k", "v")
+		mustDo(t, c, "SET", "k", "v")
 		if log.Len() > 0 {
 			t.Errorf("logged at a healthy start:\n%s", log.String())
 		}
-		f.set(replying(cut))
+		f.setHandler(replying(replyClose))
 		if _, err := c.Do(timeoutContext(t, 5*time.Second), "SET", "k", "v"); err == nil {
 			t.Fatal("no error")
 		}

@@ -1,4 +1,4 @@
 package client
 
-// ForTier is forTier for the tests in package client_test.
+// ForTier exports forTier to the tests in package client_test.
 var ForTier = forTier

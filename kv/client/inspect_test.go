@@ -12,7 +12,7 @@ import (
 	"pingd/kv/client"
 )
 
-// The sizes of all keys come from one node, and a command for all reaches each.
+// KeySizes reports every key, and Each reaches every member.
 func TestInspect(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		nodes := startStore(t, 2)
@@ -24,8 +24,8 @@ func TestInspect(t *testing.T) {
 		for i := range keys {
 			all = append(all, fmt.Sprint("k", i), i)
 		}
-		write(ctx, t, c, all...)
-		write(ctx, t, c, "HSET", "big\r\n<b>", "f", strings.Repeat("v", 10_000))
+		writeWithRetry(ctx, t, c, all...)
+		writeWithRetry(ctx, t, c, "HSET", "big\r\n<b>", "f", strings.Repeat("v", 10_000))
 		testkit.Eventually(t, "all keys on both nodes", func() bool {
 			seen := map[string]client.KeySize{}
 			err := c.KeySizes(ctx, func(found []client.KeySize) bool {
@@ -39,7 +39,7 @@ func TestInspect(t *testing.T) {
 		})
 		steps := 0
 		if err := c.KeySizes(ctx, func([]client.KeySize) bool { steps++; return false }); err != nil || steps != 1 {
-			t.Errorf("%d steps after the first was enough, %v", steps, err)
+			t.Errorf("visit was called %d times although it returned false, %v", steps, err)
 		}
 		testkit.Eventually(t, "the addresses of both nodes", func() bool {
 			members, err := c.Members(ctx)

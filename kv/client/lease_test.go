@@ -9,8 +9,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// hold starts a Lease and returns a function that ends it and returns its error.
-func hold(t *testing.T, c *Client, key, value string, ttl time.Duration) func() error {
+// startLease runs Lease in the background. The returned function stops it and returns its error.
+func startLease(t *testing.T, c *Client, key, value string, ttl time.Duration) func() error {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -33,46 +33,47 @@ func TestLease(t *testing.T) { withSimRedis(t, checkLeaseRestoresItsKey) }
 func checkLeaseRestoresItsKey(t *testing.T, addr string) {
 	c := connect(t, addr)
 
-	// Removed by another client: written again at once, not at the next renewal.
-	stop := hold(t, c, "/app/a", "h:1", time.Hour)
-	has := func() bool { return must(t, c, "GET", "/app/a") == "h:1" }
+	// A key that another client deletes is written again at once, not at the next renewal.
+	stop := startLease(t, c, "/app/a", "h:1", time.Hour)
+	has := func() bool { return mustDo(t, c, "GET", "/app/a") == "h:1" }
 	testkit.Eventually(t, "the key to be written", has)
 	for _, remove := range [][]any{{"DEL", "/app/a"}, {"RENAME", "/app/a", "notRun"}} {
-		must(t, c, remove...)
+		mustDo(t, c, remove...)
 		testkit.Eventually(t, "the key to come back", has)
 	}
 	if err := stop(); err != nil {
 		t.Errorf("Lease: %v", err)
 	}
 
-	stop = hold(t, c, "/app/a", "h:1", 600*time.Millisecond)
+	stop = startLease(t, c, "/app/a", "h:1", 600*time.Millisecond)
 	testkit.Eventually(t, "the key to be written", has)
-	// Removed without an event (FLUSHALL of Redis): the next renewal writes it.
-	must(t, c, "FLUSHALL")
+	// A key that disappears without an event, as with FLUSHALL in Redis, returns with the next
+	// renewal.
+	mustDo(t, c, "FLUSHALL")
 	testkit.Eventually(t, "the key to come back", has)
-	// Overwritten: the next renewal restores the value.
-	must(t, c, "SET", "/app/a", "other")
+	// The next renewal also restores a value that was overwritten.
+	mustDo(t, c, "SET", "/app/a", "other")
 	testkit.Eventually(t, "the value to be restored", has)
 
 	if err := stop(); err != nil {
 		t.Errorf("Lease: %v", err)
 	}
-	if got := must(t, c, "EXISTS", "/app/a"); got != int64(0) {
-		t.Error("the key is left behind")
+	if got := mustDo(t, c, "EXISTS", "/app/a"); got != int64(0) {
+		t.Error("the key still exists after the lease")
 	}
 }
 
 func TestLeaseIsRenewedAfterAThirdOfItsTTL(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := connect(t, startSimRedis(t, "10.0.0.1", "").addr)
-		hold(t, c, "k", "v", 3*time.Second)
+		startLease(t, c, "k", "v", 3*time.Second)
 		for _, step := range []struct {
 			after time.Duration
 			ttl   int64
 		}{{0, 3000}, {999 * time.Millisecond, 2001}, {time.Millisecond, 3000}, {1500 * time.Millisecond, 2500}} {
 			time.Sleep(step.after)
 			synctest.Wait()
-			if got := must(t, c, "PTTL", "k"); got != step.ttl {
+			if got := mustDo(t, c, "PTTL", "k"); got != step.ttl {
 				t.Errorf("after another %v: PTTL is %v, want %d", step.after, got, step.ttl)
 			}
 		}
@@ -83,15 +84,15 @@ func TestLeaseIsRenewedAfterAThirdOfItsTTL(t *testing.T) {
 func TestLeaseKeepsAnOverwrittenKey(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := connect(t, startSimRedis(t, "10.0.0.1", "").addr)
-		stop := hold(t, c, "k", "mine", time.Minute)
+		stop := startLease(t, c, "k", "mine", time.Minute)
 		synctest.Wait()
-		if old := must(t, c, "SET", "k", "theirs", "GET"); old != "mine" {
+		if old := mustDo(t, c, "SET", "k", "theirs", "GET"); old != "mine" {
 			t.Errorf("key held %v", old)
 		}
 		if err := stop(); err != nil {
 			t.Errorf("Lease: %v", err)
 		}
-		if got := must(t, c, "GET", "k"); got != "theirs" {
+		if got := mustDo(t, c, "GET", "k"); got != "theirs" {
 			t.Errorf("key holds %v", got)
 		}
 	})
@@ -101,8 +102,8 @@ func TestLeaseWithoutStore(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		server := startSimRedis(t, "10.0.0.1", "")
 		c := connect(t, server.addr)
-		stop := hold(t, c, "k", "v", time.Second)
-		has := func() bool { return must(t, c, "GET", "k") == "v" }
+		stop := startLease(t, c, "k", "v", time.Second)
+		has := func() bool { return mustDo(t, c, "GET", "k") == "v" }
 		testkit.Eventually(t, "the key to be written", has)
 		server.kill()
 		server.start()
@@ -110,7 +111,7 @@ func TestLeaseWithoutStore(t *testing.T) {
 		server.kill()
 		start := time.Now()
 		if err := stop(); err == nil {
-			t.Error("removal from a dead store without an error")
+			t.Error("got no error for deleting the key from a dead store")
 		}
 		if took := time.Since(start); took != releaseTimeout {
 			t.Errorf("giving up took %v", took)
@@ -121,7 +122,7 @@ func TestLeaseWithoutStore(t *testing.T) {
 func TestLeaseWithCancelledContext(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := connect(t, testkit.Addr(t))
-		stop := hold(t, c, "k", "v", time.Second)
+		stop := startLease(t, c, "k", "v", time.Second)
 		if err := stop(); err != nil {
 			t.Errorf("Lease: %v", err)
 		}

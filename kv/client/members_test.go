@@ -16,7 +16,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-func TestOrder(t *testing.T) {
+func TestRankAddrs(t *testing.T) {
 	now := time.Unix(1000, 0)
 	members := []Member{
 		{Name: "a", Redis: "a:1", Alive: true},
@@ -29,7 +29,7 @@ func TestOrder(t *testing.T) {
 		name    string
 		members []Member
 		seeds   []string
-		bad     map[string]time.Duration // until, from now
+		bad     map[string]time.Duration // for how long each address is avoided
 		want    string
 	}{
 		{"seeds alone", nil, []string{"x:1", "y:1"}, nil, "x:1 y:1"},
@@ -41,7 +41,7 @@ func TestOrder(t *testing.T) {
 			map[string]time.Duration{"c:1": 2 * time.Second, "a:1": time.Second},
 			"d:1 b:1 a:1 c:1",
 		},
-		{"over", members, nil, map[string]time.Duration{"c:1": -time.Second}, "c:1 a:1 d:1 b:1"},
+		{"no longer avoided", members, nil, map[string]time.Duration{"c:1": -time.Second}, "c:1 a:1 d:1 b:1"},
 		{
 			"all to be avoided", nil,
 			[]string{"x:1", "y:1"},
@@ -99,7 +99,7 @@ type timeoutError struct{}
 func (timeoutError) Error() string { return "i/o timeout" }
 func (timeoutError) Timeout() bool { return true }
 
-func TestReadOnly(t *testing.T) {
+func TestIsReadOnly(t *testing.T) {
 	for _, tc := range []struct {
 		args []any
 		want bool
@@ -137,8 +137,8 @@ func TestParseMembers(t *testing.T) {
 	}
 }
 
-// node is a fake pingd node that knows the members and counts calls.
-func pingdNode(t *testing.T, members func() []Member) *fake {
+// startPingdFake starts a fake node that implements the subcommands of PINGD.
+func startPingdFake(t *testing.T, members func() []Member) *fakeNode {
 	t.Helper()
 	return startFake(t, func(args []string) string {
 		switch {
@@ -164,31 +164,31 @@ func TestMembersAreLearned(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var list []Member
 		members := func() []Member { return list }
-		a, b := pingdNode(t, members), pingdNode(t, members)
+		a, b := startPingdFake(t, members), startPingdFake(t, members)
 		list = []Member{
 			{Name: "a", Redis: a.addr, Alive: true, Voter: true},
 			{Name: "b", Redis: b.addr, Alive: true, Voter: true, Leader: true},
 		}
 		c := connect(t, a.addr)
-		must(t, c, "SET", "k", "v") // goes to the seed
+		mustDo(t, c, "SET", "k", "v") // goes to the seed
 		testkit.Eventually(t, "commands to go to the leader", func() bool {
-			must(t, c, "SET", "k", "v")
-			return b.seen("SET") > 0
+			mustDo(t, c, "SET", "k", "v")
+			return b.count("SET") > 0
 		})
-		before := a.seen("SET")
-		must(t, c, "SET", "k", "v")
-		if a.seen("SET") != before {
+		before := a.count("SET")
+		mustDo(t, c, "SET", "k", "v")
+		if a.count("SET") != before {
 			t.Error("the seed gets commands although the leader is known")
 		}
 		a.stop()
-		must(t, c, "SET", "k", "v")
+		mustDo(t, c, "SET", "k", "v")
 	})
 }
 
 func TestPingdSubcommands(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		want := []Member{{Name: "a", Redis: "127.0.0.1:1", Alive: true}}
-		f := pingdNode(t, func() []Member { return want })
+		f := startPingdFake(t, func() []Member { return want })
 		c := connect(t, f.addr)
 		ctx := timeoutContext(t, 5*time.Second)
 		if got, err := c.Members(ctx); err != nil || !slices.Equal(got, want) {
@@ -206,11 +206,11 @@ func TestPingdSubcommands(t *testing.T) {
 			}
 		}
 		for _, call := range []string{"PINGD TRANSFER", "PINGD TRANSFER b", "PINGD REMOVE c"} {
-			if !f.got(strings.Fields(call)...) {
+			if !f.received(strings.Fields(call)...) {
 				t.Errorf("%s was not sent", call)
 			}
 		}
-		f.set(func([]string) string { return "+not JSON\r\n" })
+		f.setHandler(func([]string) string { return "+not JSON\r\n" })
 		if _, err := c.Status(ctx); !errors.Is(err, errNotJSON) {
 			t.Errorf("Status: %v", err)
 		}
@@ -219,7 +219,7 @@ func TestPingdSubcommands(t *testing.T) {
 
 func TestPeers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		a := pingdNode(t, func() []Member { return nil })
+		a := startPingdFake(t, func() []Member { return nil })
 		got, err := Peers(timeoutContext(t, 5*time.Second), forTier(t, Config{Addrs: []string{testkit.Addr(t), a.addr}}))
 		if err != nil || len(got) != 1 || string(got[0]) != `{"name":"a"}` {
 			t.Errorf("%s %v", got, err)
@@ -239,7 +239,7 @@ func TestNamesAreResolved(t *testing.T) {
 		startSimRedis(t, "10.0.0.2", "")
 		lookup := lookupStore("10.0.0.1", "10.0.0.2")
 		c := connectWith(t, Config{Addrs: []string{"store.test:6379"}, LookupHost: lookup})
-		must(t, c, "SET", "k", "v")
+		mustDo(t, c, "SET", "k", "v")
 		c.mu.Lock()
 		seeds := slices.Clone(c.seeds)
 		c.mu.Unlock()

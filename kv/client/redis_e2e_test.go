@@ -74,13 +74,14 @@ func TestWithRealRedis(t *testing.T) {
 	t.Run("wrong password", func(t *testing.T) { checkWrongPassword(t, startRedis(t, "--requirepass", "right").addr) })
 }
 
-// The restart of a server closes idle connections. A write on one of them would have an
-// unknown outcome. Only the kernel can tell the state of a connection without a read.
+// A restart of the server closes idle connections, and a write on such a connection would have an
+// unknown outcome. This needs a real socket, because only the kernel can report a connection's
+// state without a read.
 func TestIdleConnectionIsCheckedBeforeAWrite(t *testing.T) {
 	server := startRedis(t)
 	c := connect(t, server.addr)
 	for i := range 3 {
-		must(t, c, "INCR", "k")
+		mustDo(t, c, "INCR", "k")
 		server.kill()
 		server.start()
 		if got, err := c.Do(testkit.Context(t), "INCR", "k"); err != nil || got != int64(1) {
@@ -97,7 +98,7 @@ func TestSystemResolverIsTheDefault(t *testing.T) {
 	server := startFake(t, replying("+OK\r\n"))
 	_, port, _ := net.SplitHostPort(server.addr)
 	c := connect(t, net.JoinHostPort("localhost", port))
-	must(t, c, "SET", "k", "v")
+	mustDo(t, c, "SET", "k", "v")
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !slices.Contains(c.seeds, server.addr) {

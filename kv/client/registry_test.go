@@ -10,38 +10,38 @@ import (
 	"pingd/integration/testkit"
 )
 
-// readers stands for the proxies of a cluster, of which one may be of an earlier version.
-type readers struct {
+// fakeProxies stands for the proxies of a cluster, one of which may run an earlier release.
+type fakeProxies struct {
 	mu      sync.Mutex
 	whole   bool
 	known   bool
 	changed chan struct{}
 }
 
-func (r *readers) need() (whole, known bool, changed <-chan struct{}) {
+func (r *fakeProxies) needOptionsInline() (whole, known bool, changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.whole, r.known, r.changed
 }
 
-func (r *readers) set(whole bool) {
+func (r *fakeProxies) set(whole bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	close(r.changed)
 	r.whole, r.known, r.changed = whole, true, make(chan struct{})
 }
 
-// The key of a server holds its address alone, as programs for etcd's registry expect it, unless
-// a proxy needs the options there. Watchers get the options either way.
+// A backend's key holds only its address, as programs written for etcd's registry expect, unless a
+// proxy needs the options there. WatchServers reports the options either way.
 func TestServersWithOptions(t *testing.T) { withSimRedis(t, checkServersWithOptions) }
 
 func checkServersWithOptions(t *testing.T, addr string) {
-	c := byEvents(t, addr)
-	proxies := &readers{changed: make(chan struct{})}
+	c := connectWithoutResync(t, addr)
+	proxies := &fakeProxies{changed: make(chan struct{})}
 	ctx, stop := context.WithCancel(t.Context())
 	done, watched := make(chan error, 1), make(chan error, 1)
 	go func() {
-		done <- c.Register(ctx, Registration{Key: "/app/a", Addr: "h:1", Options: "weight=2 check=/ok", Whole: proxies.need}, time.Minute)
+		done <- c.Register(ctx, Registration{Key: "/app/a", Addr: "h:1", Options: "weight=2 check=/ok", Whole: proxies.needOptionsInline}, time.Minute)
 	}()
 	seen, last := sync.Mutex{}, map[string]string{}
 	watching, end := context.WithCancel(t.Context())
@@ -62,12 +62,12 @@ func checkServersWithOptions(t *testing.T, addr string) {
 	}
 	holds := func(key string, want any) {
 		t.Helper()
-		testkit.Eventually(t, key, func() bool { return must(t, c, "GET", key) == want })
+		testkit.Eventually(t, key, func() bool { return mustDo(t, c, "GET", key) == want })
 	}
 
-	must(t, c, "SET", "/app/old", "h:2 weight=3")
+	mustDo(t, c, "SET", "/app/old", "h:2 weight=3")
 	shows("/app/old", "h:2 weight=3")
-	holds("/app/a", nil) // nobody knows yet what the proxies need
+	holds("/app/a", nil) // it is not yet known what the proxies need
 	proxies.set(false)
 	shows("/app/a", "h:1 weight=2 check=/ok")
 	holds("/app/a", "h:1")
@@ -77,14 +77,14 @@ func checkServersWithOptions(t *testing.T, addr string) {
 	holds("/app/a", "h:1")
 	shows("/app/a", "h:1 weight=2 check=/ok")
 
-	// By hand: the options may come later, and are for one address only.
-	must(t, c, "SET", "/app/b", "h:3")
+	// With manual registration, the options may arrive later, and they apply to one address only.
+	mustDo(t, c, "SET", "/app/b", "h:3")
 	shows("/app/b", "h:3")
-	must(t, c, "SET", OptionsPrefix+"/app/b", "h:3 weight=9")
+	mustDo(t, c, "SET", OptionsPrefix+"/app/b", "h:3 weight=9")
 	shows("/app/b", "h:3 weight=9")
-	must(t, c, "SET", "/app/b", "h:33")
+	mustDo(t, c, "SET", "/app/b", "h:33")
 	shows("/app/b", "h:33")
-	must(t, c, "SET", "/app/b", "h:3 weight=1")
+	mustDo(t, c, "SET", "/app/b", "h:3 weight=1")
 	shows("/app/b", "h:3 weight=1")
 
 	stop()

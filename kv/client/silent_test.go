@@ -16,7 +16,8 @@ import (
 
 const clientMachine = "127.0.0.1"
 
-// silentFaults are the ways to lose a node without a reset. peers are the machines of the other nodes.
+// silentFaults are the ways in which a node can fail without resetting its connections. peers are
+// the machines of the other nodes.
 var silentFaults = map[string]func(network *simnet.Network, victim string, peers []string){
 	"frozen": func(network *simnet.Network, victim string, _ []string) { network.Freeze(victim) },
 	"cannot send": func(network *simnet.Network, victim string, peers []string) {
@@ -36,10 +37,10 @@ var silentFaults = map[string]func(network *simnet.Network, victim string, peers
 	},
 }
 
-// faultyStore is a cluster of three nodes, of which a test loses one.
+// faultyStore is a cluster of three nodes. Calling lose makes the victim fail.
 type faultyStore struct {
-	victim *member
-	others []*member
+	victim *storeNode
+	others []*storeNode
 	lose   func()
 }
 
@@ -56,9 +57,9 @@ func withEachSilentFault(t *testing.T, victimLeads bool, test func(*testing.T, *
 				nodes := startStore(t, 3)
 				network := testkit.Network(t)
 				t.Cleanup(func() { network.ThawAll(); network.HealAll() })
-				leaderAmong(t, nodes)
+				awaitLeader(t, nodes)
 				time.Sleep(2 * time.Second) // all nodes vote and have announced their addresses
-				i := slices.IndexFunc(nodes, func(m *member) bool { return m.Replica().IsLeader() == victimLeads })
+				i := slices.IndexFunc(nodes, func(m *storeNode) bool { return m.Replica().IsLeader() == victimLeads })
 				s := &faultyStore{victim: nodes[i], others: slices.Delete(slices.Clone(nodes), i, i+1)}
 				s.lose = func() { fault(network, s.victim.machine, []string{s.others[0].machine, s.others[1].machine}) }
 				test(t, s)
@@ -105,7 +106,7 @@ func TestVisitsWhileLeaderIsSilent(t *testing.T) {
 	})
 }
 
-// The first address of a new client is that of a lost node.
+// A new client works even if its first address belongs to a failed node.
 func TestFirstAddressIsSilent(t *testing.T) {
 	withEachSilentFault(t, false, func(t *testing.T, s *faultyStore) {
 		s.lose()
@@ -137,11 +138,12 @@ func TestFirstAddressIsSilent(t *testing.T) {
 	})
 }
 
-// A write that is not repeatable is not sent on an idle connection to a leader that has just been lost.
+// A write that is not idempotent is not sent on an idle connection to a leader that has just
+// failed.
 func TestWriteAvoidsSilentLeader(t *testing.T) {
 	withEachSilentFault(t, true, func(t *testing.T, s *faultyStore) {
 		c := newClient(t, "", s.addrs()...)
-		write(t.Context(), t, c, "INCR", "n")
+		writeWithRetry(t.Context(), t, c, "INCR", "n")
 		s.lose()
 		time.Sleep(300 * time.Millisecond)
 		within(t, 700*time.Millisecond, "INCR", func(ctx context.Context) error {
@@ -165,7 +167,7 @@ func TestWatchLeavesSilentNode(t *testing.T) {
 		watcher.Go(func() { _ = c.Watch(ctx, "/app/", func(list map[string]string) { sizes <- len(list) }) })
 		<-sizes
 		s.lose()
-		write(ctx, t, newClient(t, "", s.others[0].redis), "SET", "/app/a", "h:1")
+		writeWithRetry(ctx, t, newClient(t, "", s.others[0].redis), "SET", "/app/a", "h:1")
 		within(t, 1500*time.Millisecond, "the change", func(context.Context) error { <-sizes; return nil })
 	})
 }

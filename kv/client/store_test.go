@@ -16,15 +16,15 @@ import (
 	"pingd/kv/client"
 )
 
-// member is one node of the real store.
-type member struct {
+// storeNode is one node of a real store.
+type storeNode struct {
 	*kv.Node
 	name, machine, redis string
 	stop                 context.CancelFunc
 	done                 chan error
 }
 
-func (m *member) end(t *testing.T) {
+func (m *storeNode) shutDown(t *testing.T) {
 	t.Helper()
 	m.stop()
 	if err := <-m.done; err != nil {
@@ -36,8 +36,8 @@ func (m *member) end(t *testing.T) {
 // machineOf returns the address of the machine of node i.
 func machineOf(i int) string { return fmt.Sprint("10.0.0.", i+1) }
 
-// startStore starts n store nodes that form one cluster, each on a machine of its own.
-func startStore(t *testing.T, n int) []*member {
+// startStore starts a cluster of n nodes, each on its own simulated machine.
+func startStore(t *testing.T, n int) []*storeNode {
 	t.Helper()
 	var redis, raft []net.Listener
 	var join []string
@@ -47,7 +47,7 @@ func startStore(t *testing.T, n int) []*member {
 		join = append(join, redis[len(redis)-1].Addr().String())
 	}
 	booted := time.Now().Add(-time.Hour)
-	nodes := make([]*member, n)
+	nodes := make([]*storeNode, n)
 	for i := range n {
 		name := fmt.Sprint("n", i)
 		dial := testkit.Network(t).Host(machineOf(i)).Dial
@@ -63,19 +63,19 @@ func startStore(t *testing.T, n int) []*member {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		m := &member{Node: node, name: name, machine: machineOf(i), redis: join[i], stop: cancel, done: make(chan error, 1)}
+		m := &storeNode{Node: node, name: name, machine: machineOf(i), redis: join[i], stop: cancel, done: make(chan error, 1)}
 		go func() { m.done <- node.Run(ctx) }()
 		nodes[i] = m
-		t.Cleanup(func() { m.end(t) })
+		t.Cleanup(func() { m.shutDown(t) })
 	}
 	return nodes
 }
 
-func leaderAmong(t *testing.T, nodes []*member) *member {
+func awaitLeader(t *testing.T, nodes []*storeNode) *storeNode {
 	t.Helper()
-	var leader *member
+	var leader *storeNode
 	testkit.Eventually(t, "a leader", func() bool {
-		i := slices.IndexFunc(nodes, func(m *member) bool { return m.Replica().IsLeader() })
+		i := slices.IndexFunc(nodes, func(m *storeNode) bool { return m.Replica().IsLeader() })
 		if i < 0 {
 			return false
 		}
@@ -85,8 +85,9 @@ func leaderAmong(t *testing.T, nodes []*member) *member {
 	return leader
 }
 
-// write runs a command that may run twice: if a leader is lost meanwhile, its outcome is unknown.
-func write(ctx context.Context, t *testing.T, c *client.Client, args ...any) {
+// writeWithRetry runs a command until it succeeds. The command must be safe to run twice, because a
+// change of leader leaves its outcome unknown.
+func writeWithRetry(ctx context.Context, t *testing.T, c *client.Client, args ...any) {
 	t.Helper()
 	testkit.Eventually(t, fmt.Sprint("the reply to ", args[0]), func() bool {
 		_, err := c.Do(ctx, args...)
@@ -159,18 +160,18 @@ func TestRealStoreLosesItsLeader(t *testing.T) {
 			}
 			return len(members) == 3 && !slices.ContainsFunc(members, func(m client.Member) bool { return m.Redis == "" })
 		})
-		gone := leaderAmong(t, nodes)
+		gone := awaitLeader(t, nodes)
 		ended := make(chan struct{})
-		go func() { gone.end(t); close(ended) }()
+		go func() { gone.shutDown(t); close(ended) }()
 		count(100)
 		<-ended
 		count(50)
 		if longest > 2*time.Second {
 			t.Errorf("a call took %v", longest)
 		}
-		write(ctx, t, c, "SET", "/app/b", "h:2")
+		writeWithRetry(ctx, t, c, "SET", "/app/b", "h:2")
 		shows(map[string]string{"/app/a": "h:1", "/app/b": "h:2"})
-		write(ctx, t, c, "FLUSHALL")
+		writeWithRetry(ctx, t, c, "FLUSHALL")
 		shows(map[string]string{"/app/a": "h:1"}) // the lease writes its key again
 		stop()
 		wg.Wait()

@@ -13,8 +13,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// observed is a Watch under test.
-type observed struct {
+// watchRecorder records the calls that a Watch makes.
+type watchRecorder struct {
 	t    *testing.T
 	stop context.CancelFunc
 	done chan error
@@ -24,10 +24,10 @@ type observed struct {
 	calls int
 }
 
-func observe(t *testing.T, c *Client, prefix string) *observed {
+func startWatch(t *testing.T, c *Client, prefix string) *watchRecorder {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	o := &observed{t: t, stop: cancel, done: make(chan error, 1)}
+	o := &watchRecorder{t: t, stop: cancel, done: make(chan error, 1)}
 	go func() {
 		o.done <- c.Watch(ctx, prefix, func(m map[string]string) {
 			o.mu.Lock()
@@ -44,8 +44,8 @@ func observe(t *testing.T, c *Client, prefix string) *observed {
 	return o
 }
 
-// shows waits until the list is as wanted.
-func (o *observed) shows(pairs ...string) {
+// awaitList waits until the watch has reported exactly these keys and values.
+func (o *watchRecorder) awaitList(pairs ...string) {
 	o.t.Helper()
 	want := map[string]string{}
 	for i := 0; i < len(pairs); i += 2 {
@@ -58,13 +58,13 @@ func (o *observed) shows(pairs ...string) {
 	})
 }
 
-// byEvents returns a client that learns of changes by events only.
-func byEvents(t *testing.T, addr string) *Client {
+// connectWithoutResync returns a client that learns of changes only through events.
+func connectWithoutResync(t *testing.T, addr string) *Client {
 	t.Helper()
 	return connectWith(t, Config{Addrs: []string{addr}, Resync: time.Hour})
 }
 
-func (o *observed) count() int {
+func (o *watchRecorder) count() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.calls
@@ -73,52 +73,52 @@ func (o *observed) count() int {
 func TestWatchReportsEveryChange(t *testing.T) { withSimRedis(t, checkWatchReportsEveryChange) }
 
 func checkWatchReportsEveryChange(t *testing.T, addr string) {
-	c := byEvents(t, addr)
-	must(t, c, "SET", "/app/a", "1")
-	must(t, c, "SET", "/other", "x")
-	o := observe(t, c, "/app/")
-	o.shows("/app/a", "1")
-	must(t, c, "SET", "/app/b", "2")
-	o.shows("/app/a", "1", "/app/b", "2")
-	must(t, c, "SET", "/app/b", "3")
-	o.shows("/app/a", "1", "/app/b", "3")
-	must(t, c, "RENAME", "/app/b", "/app/c")
-	o.shows("/app/a", "1", "/app/c", "3")
-	must(t, c, "DEL", "/app/a")
-	o.shows("/app/c", "3")
-	must(t, c, "PEXPIRE", "/app/c", "20")
-	o.shows()
-	must(t, c, "HSET", "/app/hash", "f", "v") // not a string: left out
-	must(t, c, "SET", "/app/d", "4")
-	o.shows("/app/d", "4")
+	c := connectWithoutResync(t, addr)
+	mustDo(t, c, "SET", "/app/a", "1")
+	mustDo(t, c, "SET", "/other", "x")
+	o := startWatch(t, c, "/app/")
+	o.awaitList("/app/a", "1")
+	mustDo(t, c, "SET", "/app/b", "2")
+	o.awaitList("/app/a", "1", "/app/b", "2")
+	mustDo(t, c, "SET", "/app/b", "3")
+	o.awaitList("/app/a", "1", "/app/b", "3")
+	mustDo(t, c, "RENAME", "/app/b", "/app/c")
+	o.awaitList("/app/a", "1", "/app/c", "3")
+	mustDo(t, c, "DEL", "/app/a")
+	o.awaitList("/app/c", "3")
+	mustDo(t, c, "PEXPIRE", "/app/c", "20")
+	o.awaitList()
+	mustDo(t, c, "HSET", "/app/hash", "f", "v") // not a string: left out
+	mustDo(t, c, "SET", "/app/d", "4")
+	o.awaitList("/app/d", "4")
 
 	calls := o.count()
-	must(t, c, "SET", "/app/d", "4")
-	must(t, c, "SET", "/other", "y")
-	must(t, c, "SET", "/app/e", "5")
-	o.shows("/app/d", "4", "/app/e", "5")
+	mustDo(t, c, "SET", "/app/d", "4")
+	mustDo(t, c, "SET", "/other", "y")
+	mustDo(t, c, "SET", "/app/e", "5")
+	o.awaitList("/app/d", "4", "/app/e", "5")
 	if got := o.count(); got != calls+1 {
 		t.Errorf("%d calls for one change", got-calls)
 	}
 }
 
-// Special characters of patterns have no meaning in a prefix.
+// Glob characters have no special meaning in a prefix.
 func TestWatchPrefixWithSpecialCharacters(t *testing.T) {
 	withSimRedis(t, checkWatchPrefixWithSpecialCharacters)
 }
 
 func checkWatchPrefixWithSpecialCharacters(t *testing.T, addr string) {
-	c := byEvents(t, addr)
+	c := connectWithoutResync(t, addr)
 	for _, prefix := range []string{`a*b?[c]\d^`, ""} {
-		must(t, c, "FLUSHALL")
-		must(t, c, "SET", prefix+"1", "x")
-		o := observe(t, c, prefix)
-		o.shows(prefix+"1", "x")
-		must(t, c, "SET", prefix+"2", "y")
+		mustDo(t, c, "FLUSHALL")
+		mustDo(t, c, "SET", prefix+"1", "x")
+		o := startWatch(t, c, prefix)
+		o.awaitList(prefix+"1", "x")
+		mustDo(t, c, "SET", prefix+"2", "y")
 		if prefix != "" {
-			must(t, c, "SET", "aXbYcZ", "z")
+			mustDo(t, c, "SET", "aXbYcZ", "z")
 		}
-		o.shows(prefix+"1", "x", prefix+"2", "y")
+		o.awaitList(prefix+"1", "x", prefix+"2", "y")
 		o.stop()
 	}
 }
@@ -126,7 +126,7 @@ func checkWatchPrefixWithSpecialCharacters(t *testing.T, addr string) {
 func TestWatchLongList(t *testing.T) { withSimRedis(t, checkWatchLongList) }
 
 func checkWatchLongList(t *testing.T, addr string) {
-	c := byEvents(t, addr)
+	c := connectWithoutResync(t, addr)
 	var want []string
 	set := func(from, to int) {
 		args := []any{"MSET"}
@@ -135,50 +135,49 @@ func checkWatchLongList(t *testing.T, addr string) {
 			args = append(args, key, value)
 			want = append(want, key, value)
 		}
-		must(t, c, args...)
+		mustDo(t, c, args...)
 	}
 	set(0, 2500)
-	o := observe(t, c, "/app/")
-	o.shows(want...)
+	o := startWatch(t, c, "/app/")
+	o.awaitList(want...)
 	set(2500, 4000) // more than maxDirty
-	o.shows(want...)
+	o.awaitList(want...)
 }
 
-// FLUSHALL has no keyspace event in Redis: the resync finds it.
+// Redis publishes no event for FLUSHALL, so only the periodic resync notices it.
 func TestWatchResync(t *testing.T) { withSimRedis(t, checkWatchResync) }
 
 func checkWatchResync(t *testing.T, addr string) {
 	c := connectWith(t, Config{Addrs: []string{addr}, Resync: 50 * time.Millisecond})
-	must(t, c, "SET", "/app/a", "1")
-	o := observe(t, c, "/app/")
-	o.shows("/app/a", "1")
-	must(t, c, "FLUSHALL")
-	o.shows()
+	mustDo(t, c, "SET", "/app/a", "1")
+	o := startWatch(t, c, "/app/")
+	o.awaitList("/app/a", "1")
+	mustDo(t, c, "FLUSHALL")
+	o.awaitList()
 }
 
-// pingd publishes FLUSHALL.
+// pingd publishes an event for FLUSHALL, which the watch acts on at once.
 func TestWatchFlushEvent(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c := byEvents(t, startSimRedis(t, "10.0.0.1", "").addr)
-		must(t, c, "SET", "/app/a", "1")
-		o := observe(t, c, "/app/")
-		o.shows("/app/a", "1")
-		must(t, c, "FLUSHALL")
+		c := connectWithoutResync(t, startSimRedis(t, "10.0.0.1", "").addr)
+		mustDo(t, c, "SET", "/app/a", "1")
+		o := startWatch(t, c, "/app/")
+		o.awaitList("/app/a", "1")
+		mustDo(t, c, "FLUSHALL")
 		synctest.Wait()
-		o.shows("/app/a", "1")
-		must(t, c, "PUBLISH", "__keyevent@0__:flushall", "")
-		o.shows()
+		o.awaitList("/app/a", "1")
+		mustDo(t, c, "PUBLISH", "__keyevent@0__:flushall", "")
+		o.awaitList()
 	})
 }
 
-// While no node answers the last list stays valid; afterwards the current one is
-// reported.
+// While no node responds, the last list stays in effect. Afterwards the current list is reported.
 func TestWatchSurvivesARestart(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		server := startSimRedis(t, "10.0.0.1", "")
-		must(t, connect(t, server.addr), "SET", "/app/a", "1")
-		o := observe(t, byEvents(t, server.addr), "/app/")
-		o.shows("/app/a", "1")
+		mustDo(t, connect(t, server.addr), "SET", "/app/a", "1")
+		o := startWatch(t, connectWithoutResync(t, server.addr), "/app/")
+		o.awaitList("/app/a", "1")
 		calls := o.count()
 		server.kill()
 		c := connect(t, server.addr)
@@ -189,29 +188,29 @@ func TestWatchSurvivesARestart(t *testing.T) {
 			t.Error("called back while the store was down")
 		}
 		server.start()
-		must(t, c, "SET", "/app/b", "2")
-		o.shows("/app/b", "2")
-		must(t, c, "SET", "/app/c", "3")
-		o.shows("/app/b", "2", "/app/c", "3")
+		mustDo(t, c, "SET", "/app/b", "2")
+		o.awaitList("/app/b", "2")
+		mustDo(t, c, "SET", "/app/c", "3")
+		o.awaitList("/app/b", "2", "/app/c", "3")
 	})
 }
 
-// A subscription moves to another node when its own stops answering.
+// A subscription moves to another node when its current node stops responding.
 func TestWatchMovesFromAPausedNode(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a, b := startSimRedis(t, "10.0.0.1", ""), startSimRedis(t, "10.0.0.2", "")
 		c := connectWith(t, Config{Addrs: []string{a.addr, b.addr}, TryTimeout: 100 * time.Millisecond, Resync: time.Hour})
 		for _, s := range []*simRedis{a, b} {
-			must(t, connect(t, s.addr), "SET", "/app/x", "1")
+			mustDo(t, connect(t, s.addr), "SET", "/app/x", "1")
 		}
-		o := observe(t, c, "/app/")
-		o.shows("/app/x", "1")
+		o := startWatch(t, c, "/app/")
+		o.awaitList("/app/x", "1")
 		testkit.Network(t).Freeze("10.0.0.1")
 		direct := connect(t, b.addr)
-		must(t, direct, "SET", "/app/y", "2")
-		o.shows("/app/x", "1", "/app/y", "2")
-		must(t, direct, "SET", "/app/z", "3")
-		o.shows("/app/x", "1", "/app/y", "2", "/app/z", "3")
+		mustDo(t, direct, "SET", "/app/y", "2")
+		o.awaitList("/app/x", "1", "/app/y", "2")
+		mustDo(t, direct, "SET", "/app/z", "3")
+		o.awaitList("/app/x", "1", "/app/y", "2", "/app/z", "3")
 	})
 }
 

@@ -36,7 +36,7 @@ func TestParseSource(t *testing.T) {
 	}
 }
 
-// The mark behind a snapshot may arrive in pieces.
+// The mark after a snapshot may arrive in pieces.
 func TestMarkReader(t *testing.T) {
 	mark := strings.Repeat("m", 39) + "n"
 	for _, size := range []int{0, 1, 39, 40, 41, 200_000} {

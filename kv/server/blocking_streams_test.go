@@ -8,8 +8,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// streamScripts are conversations with clients that wait for entries of streams: "client: command |
-// clients that wait after it".
+// streamScripts are scripts for blocked stream reads, in the format of blockingScripts.
 var streamScripts = map[string]string{
 	"XREAD gets what is added later": `
 		a: XREAD BLOCK 0 STREAMS s $ | 1
@@ -67,7 +66,7 @@ var streamScripts = map[string]string{
 		c: CLIENT UNBLOCK ID(a) | 0`,
 }
 
-// A client waits until what another one has not acknowledged is old enough for CLAIM.
+// A read with CLAIM blocks until another consumer's pending entry has been idle for long enough.
 func TestWaitingForIdleEntries(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		k := &conversationClients{t: t, addr: start(t, nil).addr, all: map[string]*replyClient{}, ids: map[string]string{}}
@@ -86,7 +85,7 @@ func TestWaitingForIdleEntries(t *testing.T) {
 	})
 }
 
-// What a consumer gives back goes to one that waits, at once.
+// An entry that a consumer releases with XNACK goes to a blocked consumer at once.
 func TestWaitingForReleasedEntries(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		s := start(t, nil)

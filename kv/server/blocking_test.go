@@ -19,10 +19,10 @@ import (
 	"pingd/kv/replica"
 )
 
-// blockingScripts have lines "connection: command | waiting", where the last number is how many
-// clients wait once the command has had its effect. In the end every connection must have
-// received the same as from a real Redis. ID(x) is the ID of connection x. Connections with a 3
-// in their name use RESP3; "\n" stands for a further command of a pipeline.
+// Each line of a script has the form "connection: command | blocked", where blocked is the number
+// of blocked clients once the command has taken effect. At the end, every connection must have
+// received the same replies as from a real Redis. ID(x) stands for the client ID of connection x,
+// and "\n" separates the commands of a pipeline. Connections with a 3 in their name use RESP3.
 var blockingScripts = map[string]string{
 	"first come first served": `
 a: BLPOP k 0 | 1
@@ -182,7 +182,8 @@ a: CLIENT REPLY OFF\nBLPOP k 0.01\nCLIENT REPLY ON | 0
 
 var waitingClients = regexp.MustCompile(`blocked_clients:(\d+)`)
 
-// playBlocking is the player of blockingScripts. Each step has all that one connection has received.
+// playBlocking runs one of blockingScripts. Each step of the result holds everything that one
+// connection received.
 func playBlocking(t *testing.T, addr, script string, _ transcript) (steps transcript) {
 	t.Helper()
 	info := newReplyClient(t, addr)
@@ -204,7 +205,7 @@ func playBlocking(t *testing.T, addr, script string, _ transcript) (steps transc
 			t.Fatal(err)
 		}
 		if waiting <= before { // the command itself does not wait
-			received[name] += a.upToMarker()
+			received[name] += a.readUntilMarker()
 		}
 		before = waiting
 		settle(t)
@@ -213,13 +214,13 @@ func playBlocking(t *testing.T, addr, script string, _ transcript) (steps transc
 		})
 	}
 	for _, n := range names {
-		steps = append(steps, fmt.Sprintf("> %s gets\n%q\n", n, received[n]+k.all[n].upToMarker()))
+		steps = append(steps, fmt.Sprintf("> %s gets\n%q\n", n, received[n]+k.all[n].readUntilMarker()))
 	}
 	return steps
 }
 
-// upToMarker sends a PING and returns the replies before its own.
-func (a *replyClient) upToMarker() (all string) {
+// readUntilMarker sends a PING and returns all replies that precede the reply to it.
+func (a *replyClient) readUntilMarker() (all string) {
 	if _, err := io.WriteString(a.nc, "PING marker\r\n"); err != nil {
 		return "(end)"
 	}
@@ -237,7 +238,7 @@ func (a *replyClient) upToMarker() (all string) {
 	}
 }
 
-// block starts n clients that wait for a command and returns them in order.
+// block starts n clients that block in the given command, and returns them in order.
 func (r *testServer) block(n int, command string) (clients []*testClient) {
 	for range n {
 		p := r.dial()
@@ -248,8 +249,7 @@ func (r *testServer) block(n int, command string) (clients []*testClient) {
 	return clients
 }
 
-// recordWrites makes the store of r call written with each group of commands that goes into
-// the log.
+// recordWrites makes the store call written with each batch of commands that goes into the log.
 func (r *testServer) recordWrites(written func(cmds []engine.Command) error) {
 	r.store.before = func(_ context.Context, cmds []engine.Command) error {
 		if allReads(cmds) {
@@ -259,7 +259,7 @@ func (r *testServer) recordWrites(written func(cmds []engine.Command) error) {
 	}
 }
 
-// One element wakes one client, and clients that wait for nothing cost no entry of the log.
+// One element wakes one client, and blocking on an empty list adds nothing to the log.
 func TestOneElementWakesOneClient(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
@@ -280,7 +280,7 @@ func TestOneElementWakesOneClient(t *testing.T) {
 	})
 }
 
-func TestWaitingClientsThatEnd(t *testing.T) {
+func TestBlockedClientDisconnects(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, func(c *Config) { c.DrainTimeout = time.Hour }) // the stop must not wait for it
 		p := r.dial()
@@ -307,8 +307,8 @@ func TestWaitingClientsThatEnd(t *testing.T) {
 	})
 }
 
-// A client that waits goes on while there is no leader; one that has just sent its command
-// gets the error.
+// While there is no leader, a blocked client keeps waiting, but a client that has just sent its
+// command gets the error.
 func TestBlockingWithoutLeader(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
@@ -329,7 +329,7 @@ func TestBlockingWithoutLeader(t *testing.T) {
 
 		c = r.block(1, "BLPOP k 0")[0]
 		lost.Store(2)
-		p.talk("EVAL \"return redis.call('RPUSH', 'k', '1')\" 0", ":1\r\n") // the key shows in its event only
+		p.talk("EVAL \"return redis.call('RPUSH', 'k', '1')\" 0", ":1\r\n") // only the keyspace event reveals the key
 		c.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
 
 		p.talk("RPUSH k 1", ":1\r\n")
@@ -345,7 +345,7 @@ func TestBlockingWithoutLeader(t *testing.T) {
 	})
 }
 
-// ONCE makes a blocking command safe to send again: only an element uses the token up.
+// ONCE makes a blocking command safe to retry. The token is used up only when an element is popped.
 func TestOnceWaits(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
@@ -363,7 +363,7 @@ func TestOnceWaits(t *testing.T) {
 	})
 }
 
-// A connection works as before after a wait, also with TLS and with the setting timeout.
+// A connection works normally after a wait, even with TLS and an idle timeout.
 func TestConnectionAfterAWait(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		secured := simhttp.NewUnstartedServer(t, nil) // for its certificate
@@ -395,8 +395,7 @@ func TestConnectionAfterAWait(t *testing.T) {
 	})
 }
 
-// One element goes through a chain of clients, each of which waits for what the one before it
-// moves, in the entry of the push.
+// An element passes through a chain of blocked moves within the log entry of the push.
 func TestChainOfMovesIsServedAtOnce(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
@@ -417,13 +416,14 @@ func TestChainOfMovesIsServedAtOnce(t *testing.T) {
 		if n := rounds.Load(); n != 1 {
 			t.Errorf("%d entries of the log for a push and what follows, want 1", n)
 		}
-		r.dial().talk("RPUSH d 2", ":1\r\n") // the last client waits still
+		r.dial().talk("RPUSH d 2", ":1\r\n") // the last client is still blocked
 		chain[4].want("$1\r\n2\r\n")
 	})
 }
 
-// Nobody sees an element that a client waits for, not even behind the push in one pipeline.
-func TestWaitingClientIsServedBeforeThePushIsAnswered(t *testing.T) {
+// No client can see an element that a blocked client is waiting for, not even through the next
+// command in the pipeline of the push.
+func TestBlockedClientIsServedWithThePush(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)
 		p := r.dial()
@@ -446,7 +446,7 @@ func TestWaitingClientIsServedBeforeThePushIsAnswered(t *testing.T) {
 	})
 }
 
-// A client whose command fails leaves the element to the next one, in the same entry.
+// A client whose move fails leaves the element to the next client, in the same log entry.
 func TestFailedMoveLeavesTheElement(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		r := start(t, nil)

@@ -7,15 +7,18 @@ import (
 	"pingd/kv/resp"
 )
 
-// A Redis server that was told to be a replica of pingd sends REPLCONF and PSYNC. The error code
-// NOMASTERLINK makes it try again once a second; after any other it tries SYNC, and then
-// again at once. It logs the text.
-const msgNoMaster = "NOMASTERLINK pingd is no master for replicas of Redis. End this on the replica with REPLICAOF NO ONE;" +
-	" to copy the data: pingd backup dump.rdb --format=rdb --join=HOST"
+// This file handles clients that try to replicate from pingd. Redis replicas are refused, but
+// redis-cli --rdb can fetch a snapshot.
 
-func refuseReplica(w *resp.Writer) { w.Fail(msgNoMaster) }
+// msgNotAMaster is the reply to a Redis replica, which writes it to its log. The code NOMASTERLINK
+// makes the replica retry once a second. After any other error, it would fall back to SYNC and then
+// retry without a pause.
+const msgNotAMaster = "NOMASTERLINK pingd does not support Redis replicas. Run REPLICAOF NO ONE on the replica;" +
+	" to copy the data, use: pingd backup dump.rdb --format=rdb --join=HOST"
 
-// replConf is REPLCONF name value [name value ...].
+func refuseReplica(w *resp.Writer) { w.Fail(msgNotAMaster) }
+
+// replConf implements REPLCONF name value [name value ...]. It ignores all options except rdb-only.
 func (c *conn) replConf(args [][]byte) {
 	if len(args)%2 == 0 {
 		c.Fail(resp.MsgSyntax)
@@ -29,12 +32,13 @@ func (c *conn) replConf(args [][]byte) {
 	c.OK()
 }
 
-// sendRDB is SYNC. After REPLCONF rdb-only 1, which redis-cli --rdb sends, the reply is all data
-// as an RDB file between two marks. An error in the middle closes the connection, so that the
-// client knows that the file is incomplete.
+// sendRDB implements SYNC, but only after REPLCONF rdb-only 1, which redis-cli --rdb sends. The
+// reply is an RDB file of all data between two copies of a random mark. The connection is closed
+// afterwards. If an error occurs midway, the second mark is missing, so the client knows that the
+// file is incomplete.
 func (c *conn) sendRDB([][]byte) {
 	if !c.rdbOnly {
-		c.Fail(msgNoMaster)
+		c.Fail(msgNotAMaster)
 		return
 	}
 	if text := c.checkCanStream("SYNC"); text != "" {
@@ -43,7 +47,7 @@ func (c *conn) sendRDB([][]byte) {
 	}
 	mark, begun := randomID(), false
 	w := bufio.NewWriterSize(writerFunc(func(b []byte) (int, error) {
-		if !begun { // an error before the first byte of the file has a reply
+		if !begun { // the header is delayed so that an early failure can still get an error reply
 			begun = true
 			c.Out = append(c.Out, "$EOF:"+mark+"\r\n"...)
 			if err := c.writeOutput(); err != nil {
@@ -63,7 +67,7 @@ func (c *conn) sendRDB([][]byte) {
 	if err == nil {
 		err = w.Flush()
 	}
-	c.quit = true // there is no replication after the file
+	c.quit = true // no replication stream follows the file
 	log := c.srv.log.With("client", c.ID, "addr", c.Addr)
 	if err != nil {
 		log.Warn("sending the data as an RDB file failed", "err", err)
@@ -73,6 +77,7 @@ func (c *conn) sendRDB([][]byte) {
 	log.Info("sent the data as an RDB file")
 }
 
+// writerFunc adapts a function to io.Writer.
 type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }

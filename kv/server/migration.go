@@ -9,7 +9,8 @@ import (
 	"pingd/kv/resp"
 )
 
-// replicaOf is REPLICAOF host port, and REPLICAOF NO ONE.
+// replicaOf implements REPLICAOF host port, which starts a migration from a Redis server, and
+// REPLICAOF NO ONE, which stops it. See package migrate.
 func (c *conn) replicaOf(args [][]byte) {
 	host, port := string(args[1]), string(args[2])
 	if strings.EqualFold(host, "no") && strings.EqualFold(port, "one") {
@@ -23,8 +24,11 @@ func (c *conn) replicaOf(args [][]byte) {
 	c.replyOKOrError(c.srv.migrator.Start(c.ctx, net.JoinHostPort(host, port), migrate.Options{}))
 }
 
-// pingdFollow is PINGD FOLLOW [url [REPLACE] [SKIP]] and PINGD FOLLOW SWITCH: it begins to copy another
-// server, tells how far that is, and makes the cluster take over.
+// pingdFollow implements the three forms of PINGD FOLLOW:
+//
+//	PINGD FOLLOW                       reports the status of the migration as JSON
+//	PINGD FOLLOW url [REPLACE] [SKIP]  starts a migration
+//	PINGD FOLLOW SWITCH                makes the cluster take over from the source
 func (c *conn) pingdFollow(args [][]byte) {
 	if len(args) == 2 {
 		status, _ := migrate.ReadStatus(c.srv.cfg.Store.Engine())

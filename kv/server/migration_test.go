@@ -16,8 +16,9 @@ import (
 	"pingd/kv/resp"
 )
 
-// master is a server that is copied: it plays its part in each of the connections in turn.
-func master(t *testing.T, parts ...func(c *replicaLink, psync string)) (addr string) {
+// startFakeMaster starts a fake Redis master. It handles the handshake itself, and passes each
+// successive PSYNC to the next function in sessions.
+func startFakeMaster(t *testing.T, sessions ...func(c *replicaLink, psync string)) (addr string) {
 	t.Helper()
 	l := testkit.Listen(t)
 	var served sync.WaitGroup
@@ -38,28 +39,28 @@ func master(t *testing.T, parts ...func(c *replicaLink, psync string)) (addr str
 					}
 					switch string(words[0]) {
 					case "PINGD", "ROLE":
-						c.say("-ERR unknown command\r\n")
+						c.send("-ERR unknown command\r\n")
 					case "INFO":
-						c.say(string(resp.AppendBulkString(nil, "# Replication\r\nmaster_repl_offset:0\r\n")))
+						c.send(string(resp.AppendBulkString(nil, "# Replication\r\nmaster_repl_offset:0\r\n")))
 					case "REPLCONF":
 						if string(words[1]) == "version" {
 							version = true
-							c.say("-ERR Unrecognized REPLCONF option: version\r\n")
+							c.send("-ERR Unrecognized REPLCONF option: version\r\n")
 						} else {
-							c.say("+OK\r\n")
+							c.send("+OK\r\n")
 						}
 					case "PSYNC":
 						if !version {
-							t.Error("Valkey 9 writes no hash with expiring fields for a replica without a version")
+							t.Error("the replica announced no version, so Valkey 9 would not send hashes with expiring fields")
 						}
-						if len(parts) > 0 {
-							part := parts[0]
-							parts = parts[1:]
-							part(c, string(bytes.Join(words[1:], []byte(" "))))
+						if len(sessions) > 0 {
+							session := sessions[0]
+							sessions = sessions[1:]
+							session(c, string(bytes.Join(words[1:], []byte(" "))))
 						}
 						return
 					default:
-						c.say("+OK\r\n")
+						c.send("+OK\r\n")
 					}
 				}
 			})
@@ -69,14 +70,15 @@ func master(t *testing.T, parts ...func(c *replicaLink, psync string)) (addr str
 	return l.Addr().String()
 }
 
+// replicaLink is the fake master's end of a replication connection.
 type replicaLink struct {
 	net.Conn
 	in *backup.Commands
 }
 
-func (c *replicaLink) say(text string) { _, _ = io.WriteString(c, text) }
+func (c *replicaLink) send(text string) { _, _ = io.WriteString(c, text) }
 
-func encoded(words ...string) string {
+func encodeCommand(words ...string) string {
 	text := resp.AppendArray(nil, len(words))
 	for _, w := range words {
 		text = resp.AppendBulkString(text, w)
@@ -84,8 +86,9 @@ func encoded(words ...string) string {
 	return string(text)
 }
 
-// snapshotAt is the start of a copy at an offset: one key, n, with the value 5.
-func snapshotAt(t *testing.T, offset int) string {
+// fullResyncAt returns a reply to PSYNC with a snapshot at the given offset. The snapshot holds the
+// key n with the value 5.
+func fullResyncAt(t *testing.T, offset int) string {
 	t.Helper()
 	var dump bytes.Buffer
 	w := rdb.NewWriter(&dump)
@@ -97,8 +100,8 @@ func snapshotAt(t *testing.T, offset int) string {
 	return fmt.Sprintf("\n+FULLRESYNC id %d\r\n\n$%d\r\n%s", offset, dump.Len(), dump.String())
 }
 
-// untilClosed reads what the copy acknowledges until it gives up.
-func (c *replicaLink) untilClosed() {
+// drain discards the replica's acknowledgements until it closes the connection.
+func (c *replicaLink) drain() {
 	for {
 		if _, err := c.in.Next(); err != nil {
 			return
@@ -106,13 +109,13 @@ func (c *replicaLink) untilClosed() {
 	}
 }
 
-// The cluster takes over from a server that has had no write since its start, whose offset is 0.
+// The switch works for a source that has never had a write, and whose offset is therefore 0.
 func TestSwitchFromIdleMaster(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		snapshot := snapshotAt(t, 0)
-		addr := master(t,
-			func(c *replicaLink, _ string) { c.say(snapshot); c.untilClosed() },
-			func(c *replicaLink, _ string) { c.say("+CONTINUE\r\n"); c.untilClosed() })
+		snapshot := fullResyncAt(t, 0)
+		addr := startFakeMaster(t,
+			func(c *replicaLink, _ string) { c.send(snapshot); c.drain() },
+			func(c *replicaLink, _ string) { c.send("+CONTINUE\r\n"); c.drain() })
 		s := start(t, nil)
 		p := s.dial()
 		p.talk("PINGD FOLLOW redis://"+addr, "+OK\r\n")
@@ -123,21 +126,23 @@ func TestSwitchFromIdleMaster(t *testing.T) {
 	})
 }
 
-// A server that goes away in the middle of its snapshot or of a command, comes back, and sends what
-// the store does not know: nothing is lost, doubled or left out.
-func TestFollowMasterThatGoesAway(t *testing.T) {
+// The source disconnects in the middle of its snapshot, then in the middle of a command, and
+// finally sends an unsupported command. Every write before that command is applied exactly once.
+func TestMigrationResumesAfterDisconnects(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		snapshot := snapshotAt(t, 1000)
-		first, cut := encoded("SELECT", "3")+encoded("INCR", "n")+encoded("MULTI")+encoded("SET", "a", "1")+encoded("INCR", "n")+encoded("EXEC"), encoded("INCR", "n")
-		addr := master(t,
-			func(c *replicaLink, _ string) { c.say(snapshot[:len(snapshot)-5]) },
-			func(c *replicaLink, _ string) { c.say(snapshot + first + cut[:9]) },
+		snapshot := fullResyncAt(t, 1000)
+		first := encodeCommand("SELECT", "3") + encodeCommand("INCR", "n") +
+			encodeCommand("MULTI") + encodeCommand("SET", "a", "1") + encodeCommand("INCR", "n") + encodeCommand("EXEC")
+		cut := encodeCommand("INCR", "n")
+		addr := startFakeMaster(t,
+			func(c *replicaLink, _ string) { c.send(snapshot[:len(snapshot)-5]) },
+			func(c *replicaLink, _ string) { c.send(snapshot + first + cut[:9]) },
 			func(c *replicaLink, psync string) {
 				if want := fmt.Sprintf("id %d", 1000+len(first)+1); psync != want {
-					t.Errorf("it goes on from %s, want %s", psync, want)
+					t.Errorf("resumed from %s, want %s", psync, want)
 				}
-				c.say("+CONTINUE id2\r\n" + cut + encoded("REPLCONF", "GETACK", "*") + encoded("JSON.SET", "a", "$", "1") + encoded("INCR", "n"))
-				c.untilClosed()
+				c.send("+CONTINUE id2\r\n" + cut + encodeCommand("REPLCONF", "GETACK", "*") + encodeCommand("JSON.SET", "a", "$", "1") + encodeCommand("INCR", "n"))
+				c.drain()
 			})
 		s := start(t, nil)
 		p := s.dial()

@@ -134,8 +134,8 @@ func TestReplicaOfRedisIsRefused(t *testing.T) {
 			{"REPLCONF listening-port 6380", "+OK\r\n"},
 			{"REPLCONF capa eof capa psync2", "+OK\r\n"},
 			{"REPLCONF capa", "-ERR syntax error\r\n"},
-			{"PSYNC ? -1", "-" + msgNoMaster + "\r\n"},
-			{"SYNC", "-" + msgNoMaster + "\r\n"},
+			{"PSYNC ? -1", "-" + msgNotAMaster + "\r\n"},
+			{"SYNC", "-" + msgNotAMaster + "\r\n"},
 		})
 	})
 }

@@ -34,7 +34,7 @@ func TestOldestReplaceableConnectionLosesItsSlot(t *testing.T) {
 	slots[3].Release() // its goroutine ends late: the slot is not given back twice
 	slots[3].SetReplaceable(true)
 	if added, _ := add(8, true); added {
-		t.Error("a displaced connection has made room")
+		t.Error("releasing a displaced connection freed a slot")
 	}
 	slots[1].Release()
 	if added, displaced := add(9, true); !added || displaced {
@@ -42,7 +42,8 @@ func TestOldestReplaceableConnectionLosesItsSlot(t *testing.T) {
 	}
 }
 
-// Strangers cannot take the memory of a small machine, however many connections are permitted.
+// Unauthenticated clients cannot exhaust the memory of a small machine, however high the connection
+// limit is.
 func TestReplaceableConnectionsAreLimited(t *testing.T) {
 	l := Limiter{Replaceable: 2}
 	var dropped []int
@@ -56,7 +57,7 @@ func TestReplaceableConnectionsAreLimited(t *testing.T) {
 	}
 }
 
-// After random calls the limiter agrees with a list of connections.
+// After each of many random calls, the Limiter agrees with a simple list of connections.
 func TestLimiterModel(t *testing.T) {
 	type conn struct {
 		slot        *Slot
@@ -65,7 +66,7 @@ func TestLimiterModel(t *testing.T) {
 	g := rand.New(rand.NewPCG(1, 2))
 	var l Limiter
 	var dropped *conn
-	var open []*conn // those that can be replaced are in the order of their wait
+	var open []*conn // the replaceable connections are in order, oldest first
 	for step := range 20000 {
 		limit := 1 + g.IntN(10)
 		switch at := g.IntN(max(len(open), 1)); {
@@ -91,7 +92,7 @@ func TestLimiterModel(t *testing.T) {
 			}
 			if displaced {
 				if dropped != open[first] {
-					t.Fatalf("step %d: not the longest wait was dropped", step)
+					t.Fatalf("step %d: the displaced connection was not the oldest", step)
 				}
 				open = slices.Delete(open, first, first+1)
 			}

@@ -11,27 +11,28 @@ import (
 	"pingd/integration/testkit"
 )
 
-// failing is a listener whose Accept fails some times before it succeeds.
-type failing struct {
+// failingListener is a listener whose Accept fails a given number of times before it succeeds.
+type failingListener struct {
 	net.Listener
 	failures int
 }
 
-func (f *failing) Accept() (net.Conn, error) {
-	if f.failures--; f.failures >= 0 {
+func (f *failingListener) Accept() (net.Conn, error) {
+	f.failures--
+	if f.failures >= 0 {
 		return nil, &net.OpError{Op: "accept", Err: syscall.EMFILE}
 	}
 	conn, _ := net.Pipe()
 	return conn, nil
 }
 
-func (f *failing) Close() error   { return nil }
-func (f *failing) Addr() net.Addr { return &net.TCPAddr{} }
+func (f *failingListener) Close() error   { return nil }
+func (f *failingListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 func TestRetryWaitsLongerAfterEachFailure(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		for failures, want := range []time.Duration{0, 5 * time.Millisecond, 15 * time.Millisecond, 35 * time.Millisecond} {
-			l := Retry(&failing{failures: failures}, slog.New(slog.DiscardHandler))
+			l := Retry(&failingListener{failures: failures}, slog.New(slog.DiscardHandler))
 			start := time.Now()
 			conn, err := l.Accept()
 			if took := time.Since(start); err != nil || took != want {
@@ -40,7 +41,7 @@ func TestRetryWaitsLongerAfterEachFailure(t *testing.T) {
 			_ = conn.Close()
 		}
 		start := time.Now()
-		l := Retry(&failing{failures: 100}, slog.New(slog.DiscardHandler))
+		l := Retry(&failingListener{failures: 100}, slog.New(slog.DiscardHandler))
 		if _, err := l.Accept(); err != nil || time.Since(start) > 100*retryMax {
 			t.Errorf("%v after %v", err, time.Since(start))
 		}
@@ -49,7 +50,7 @@ func TestRetryWaitsLongerAfterEachFailure(t *testing.T) {
 
 func TestCloseEndsTheWait(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		l := Retry(&failing{failures: 1 << 30}, slog.New(slog.DiscardHandler))
+		l := Retry(&failingListener{failures: 1 << 30}, slog.New(slog.DiscardHandler))
 		time.AfterFunc(time.Minute, func() { _, _ = l.Close(), l.Close() })
 		start := time.Now()
 		if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) || time.Since(start) != time.Minute {

@@ -17,7 +17,7 @@ func TestPeek(t *testing.T) {
 		"closed by this side":           func(near, _ net.Conn) { _ = near.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			near, far := pair(t)
+			near, far := connPair(t)
 			if got := Peek(near); got != Quiet {
 				t.Errorf("state %d of a new connection", got)
 			}
@@ -28,7 +28,7 @@ func TestPeek(t *testing.T) {
 }
 
 func TestPeekReadsNothing(t *testing.T) {
-	near, far := pair(t)
+	near, far := connPair(t)
 	if _, err := far.Write([]byte("PING")); err != nil {
 		t.Fatal(err)
 	}

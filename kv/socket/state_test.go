@@ -14,8 +14,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// pair returns both ends of a connection.
-func pair(t *testing.T) (near, far net.Conn) {
+// connPair returns both ends of a connection.
+func connPair(t *testing.T) (near, far net.Conn) {
 	t.Helper()
 	ln := testkit.Listen(t)
 	far = testkit.Dial(t, ln.Addr().String())
@@ -32,12 +32,12 @@ func TestBelowTLS(t *testing.T) {
 	defer other.Close()
 	defer conn.Close()
 	if BelowTLS(conn) != conn || BelowTLS(tls.Client(conn, &tls.Config{ServerName: "a"})) != conn {
-		t.Error("not the connection below")
+		t.Error("BelowTLS did not return the underlying connection")
 	}
 }
 
 // A connection that is not a socket has no known state, and waiting for it does not block.
-func TestConnectionThatIsNoSocket(t *testing.T) {
+func TestConnectionThatIsNotASocket(t *testing.T) {
 	pipe, other := net.Pipe()
 	_ = other.Close()
 	if got := Peek(pipe); got != Unknown {
@@ -55,7 +55,7 @@ func TestAwaitEnd(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.InBothTiers(t, func(t *testing.T) {
-				near, far := pair(t)
+				near, far := connPair(t)
 				if _, err := far.Write([]byte("not read")); err != nil {
 					t.Fatal(err)
 				}
@@ -82,7 +82,7 @@ func TestAwaitEnd(t *testing.T) {
 
 func TestAwaitInput(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		near, far := pair(t)
+		near, far := connPair(t)
 		_ = near.SetReadDeadline(time.Now().Add(time.Millisecond))
 		if AwaitInput(near) {
 			t.Error("true without input")

@@ -15,15 +15,15 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// recorder records its messages.
+// recorder is a Subscriber that records its messages.
 type recorder struct {
-	mu   sync.Mutex
-	got  []string
-	cut  string
-	come chan struct{}
+	mu      sync.Mutex
+	got     []string
+	cut     string
+	arrived chan struct{}
 }
 
-func newRecorder() *recorder { return &recorder{come: make(chan struct{}, 1<<16)} }
+func newRecorder() *recorder { return &recorder{arrived: make(chan struct{}, 1<<16)} }
 
 func (r *recorder) Push(m []byte) {
 	f := strings.Split(string(m), "\r\n")
@@ -34,7 +34,7 @@ func (r *recorder) Push(m []byte) {
 	r.mu.Lock()
 	r.got = append(r.got, strings.Join(words, " "))
 	r.mu.Unlock()
-	r.come <- struct{}{}
+	r.arrived <- struct{}{}
 }
 
 func (r *recorder) Sees([]byte) bool { return true }
@@ -43,13 +43,13 @@ func (r *recorder) Cut(reason string) {
 	r.mu.Lock()
 	r.cut = reason
 	r.mu.Unlock()
-	r.come <- struct{}{}
+	r.arrived <- struct{}{}
 }
 
 func (r *recorder) want(t *testing.T, messages ...string) {
 	t.Helper()
 	for range messages {
-		<-r.come
+		<-r.arrived
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,7 +59,7 @@ func (r *recorder) want(t *testing.T, messages ...string) {
 	r.got = nil
 }
 
-func nothing() {}
+func noConfirmation() {}
 
 func TestHub(t *testing.T) {
 	h := NewHub()
@@ -107,7 +107,7 @@ func TestHub(t *testing.T) {
 	}
 }
 
-// startEvents runs a queue until the test ends.
+// startEvents returns an event queue that runs until the test ends.
 func startEvents(t *testing.T, h *Hub) *Events {
 	e := NewEvents(h)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -123,7 +123,7 @@ func TestEvents(t *testing.T) {
 		e := startEvents(t, h)
 		set := engine.Event{DB: 3, Class: engine.ClassString, Name: "set", Key: []byte("k")}
 		e.Add([]engine.Event{set}) // without subscribers
-		h.subscribePattern(r, "__key*", nothing)
+		h.subscribePattern(r, "__key*", noConfirmation)
 		e.Add([]engine.Event{set, {DB: 3, Class: engine.ClassGeneric, Name: "del", Key: []byte{}}})
 		r.want(t, "pmessage __key* __keyspace@3__:k set", "pmessage __key* __keyevent@3__:set k",
 			"pmessage __key* __keyspace@3__: del", "pmessage __key* __keyevent@3__:del ")
@@ -137,7 +137,7 @@ func TestEvents(t *testing.T) {
 		r.want(t, "pmessage __key* __keyevent@1__:flushdb ")
 		e.Add([]engine.Event{{DB: 1, Class: engine.ClassGeneric, Name: "flushall"}})
 		for range engine.Databases {
-			<-r.come
+			<-r.arrived
 		}
 	})
 }
@@ -147,7 +147,7 @@ func TestEventsCopyAndOrder(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		h, r := NewHub(), newRecorder()
 		e := startEvents(t, h)
-		h.subscribePattern(r, "__keyspace*", nothing)
+		h.subscribePattern(r, "__keyspace*", noConfirmation)
 		key := []byte("0")
 		var want []string
 		for i := range 10 {
@@ -165,7 +165,7 @@ func TestEventsOverflow(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		h, r := NewHub(), newRecorder()
 		e := NewEvents(h) // not running: nothing is delivered
-		h.Subscribe(r, "__keyevent@0__:del", nothing)
+		h.Subscribe(r, "__keyevent@0__:del", noConfirmation)
 		e.Add([]engine.Event{
 			{Class: engine.ClassString, Name: "set", Key: make([]byte, maxQueuedBytes)},
 			{Class: engine.ClassString, Name: "set", Key: []byte("k")},
@@ -173,7 +173,7 @@ func TestEventsOverflow(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan struct{})
 		go func() { defer close(done); e.Run(ctx) }()
-		<-r.come
+		<-r.arrived
 		cancel()
 		<-done
 		if r.cut == "" {
@@ -184,7 +184,7 @@ func TestEventsOverflow(t *testing.T) {
 
 func BenchmarkEvents(b *testing.B) {
 	h := NewHub()
-	h.subscribePattern(discard{}, "__keyspace@0__:app/*", nothing)
+	h.subscribePattern(discard{}, "__keyspace@0__:app/*", noConfirmation)
 	e := NewEvents(h)
 	ev := []engine.Event{{Class: engine.ClassString, Name: "set", Key: []byte("key:12345678")}}
 	b.ReportAllocs()

@@ -12,7 +12,7 @@ func (silentSubscriber) Push([]byte)      {}
 func (silentSubscriber) Cut(string)       {}
 func (silentSubscriber) Sees([]byte) bool { return true }
 
-func TestKeyFilterPassesWhatASubscriptionMatches(t *testing.T) {
+func TestKeyFilterPassesSubscribedKeys(t *testing.T) {
 	keys := []string{"", "a", "ab", "b", "/pingd/x", "*", "__:a", "flushdb", "\xff"}
 	names := []string{
 		"*", "?*", "_*", "__key*", "__keys*", "__keyspace@*", "__keyspace@0__:*", "__keyspace@0__:", "__keyspace@*__:a", "__keyspace@0__:a",

@@ -2,7 +2,7 @@ package settings
 
 import "testing"
 
-func TestEvents(t *testing.T) {
+func TestNormalizeEventFlags(t *testing.T) {
 	for in, want := range map[string]string{
 		"": "", "KEA": "AKE", "Kg": "gK", "Eg$lshzxetd": "AE", "xE": "xE", "KEAmn": "AKEmn", "Kq": "!", "A": "A",
 	} {
@@ -33,7 +33,7 @@ func TestBufferLimits(t *testing.T) {
 	}
 	for _, bad := range []string{"", "pubsub 1", "foo 1 2 3", "pubsub x 2 3"} {
 		if err := tab.set([]pair{{name, bad}}); err == nil {
-			t.Errorf("%q was taken", bad)
+			t.Errorf("%q was accepted", bad)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func TestSetIsAllOrNothing(t *testing.T) {
 	var changed []string
 	tab := New(func(name, value string) { changed = append(changed, name+"="+value) })
 	if err := tab.set([]pair{{"timeout", "5"}, {"loglevel", "loud"}}); err == nil {
-		t.Fatal("taken")
+		t.Fatal("an invalid value was accepted")
 	}
 	if got := tab.Int("timeout"); got != 0 || changed != nil {
 		t.Errorf("timeout %d, changes %v", got, changed)
@@ -68,7 +68,7 @@ func TestSetIsAllOrNothing(t *testing.T) {
 		t.Errorf("priority %d, changes %v", tab.Int("replica-priority"), changed)
 	}
 	if tab.Int("loglevel") != 0 {
-		t.Error("a word is no number")
+		t.Error("Int of a non-numeric setting is not 0")
 	}
 }
 
@@ -83,7 +83,7 @@ func FuzzSet(f *testing.F) {
 		}
 		stored := tab.Get(name)
 		if err := tab.set([]pair{{name, stored}}); err != nil {
-			t.Fatalf("%s: what %q was stored as, %q, is refused: %v", name, value, stored, err)
+			t.Fatalf("%s: %q was stored as %q, which is rejected: %v", name, value, stored, err)
 		}
 	})
 }
@@ -103,7 +103,7 @@ func TestShareOfMaxmemory(t *testing.T) {
 	}
 	for _, bad := range []string{"101%", "-1%", "%", "x", "-1"} {
 		if err := tab.set([]pair{{"maxmemory-clients", bad}}); err == nil {
-			t.Errorf("%q was taken", bad)
+			t.Errorf("%q was accepted", bad)
 		}
 	}
 }

@@ -22,7 +22,9 @@ func (c *client) Subscribes() bool { return c.subscribes }
 func (c *client) Sees([]byte) bool { return true }
 func (c *client) Push(b []byte) {
 	words := strings.Split(strings.TrimSuffix(string(b), "\r\n"), "\r\n")
-	words = slices.DeleteFunc(words, func(w string) bool { return w != "" && (w[0] == '*' && w != "*-1" || w[0] == '$' && w != "$-1") })
+	words = slices.DeleteFunc(words, func(w string) bool { // drops the length headers, but keeps nulls
+		return (strings.HasPrefix(w, "*") && w != "*-1") || (strings.HasPrefix(w, "$") && w != "$-1")
+	})
 	c.got = append(c.got, strings.Join(words, " "))
 }
 
@@ -33,7 +35,7 @@ func (c *client) take() string {
 	return s
 }
 
-// node is a table with connections 1, 2 ...
+// node is a Table with connections whose IDs start at 1.
 type node struct {
 	*Table
 	clients  map[int64]*client
@@ -76,11 +78,12 @@ func (nd *node) read(id int64, keys ...string) {
 	r.EndCaching()
 }
 
-// change changes keys as the client by, 0 for any other.
-func (nd *node) change(by int64, keys ...string) {
+// change reports that the client with the ID writer has changed keys. 0 stands for an unknown
+// client.
+func (nd *node) change(writer int64, keys ...string) {
 	var events []engine.Event
 	for _, k := range keys {
-		events = append(events, engine.Event{Name: "set", Key: []byte(k), Client: uint64(by)})
+		events = append(events, engine.Event{Name: "set", Key: []byte(k), Client: uint64(writer)})
 	}
 	nd.Changed(events)
 }
@@ -165,7 +168,7 @@ func TestNoLoop(t *testing.T) {
 	nd.want(t, 1, "")
 	nd.want(t, 2, "invalidate a")
 	nd.change(2, "a", "ab")
-	nd.want(t, 1, "") // as in Redis its own change has ended the tracking of the key
+	nd.want(t, 1, "") // as in Redis, the client's own change has ended the tracking of the key
 	nd.want(t, 2, "")
 	nd.read(1, "a")
 	nd.change(2, "a")
@@ -235,7 +238,7 @@ func TestRESP2WithoutRedirect(t *testing.T) {
 	}
 }
 
-// Messages that arise before a reply is written follow it.
+// Invalidations that occur before a reply is written are sent after the reply.
 func TestMessagesWaitForTheReply(t *testing.T) {
 	nd := newNode(1)
 	nd.run(1, "TRACKING on")
@@ -293,8 +296,7 @@ func TestTableIsBounded(t *testing.T) {
 	}
 }
 
-// Random reads and changes by clients that cache: none ever keeps an outdated value, except
-// of keys that it does not track.
+// Under random reads and changes, no client ever keeps a stale value of a key that it tracks.
 func TestCachesAreNeverStale(t *testing.T) {
 	g := rand.New(rand.NewPCG(1, 2))
 	const clients, keys = 4, 12
@@ -308,7 +310,7 @@ func TestCachesAreNeverStale(t *testing.T) {
 			t.Fatal(got)
 		}
 	}
-	heed := func(id int64) {
+	applyInvalidations := func(id int64) {
 		for _, m := range nd.clients[id].got {
 			words := strings.Fields(m)[1:]
 			if words[0] == "_" {
@@ -339,7 +341,11 @@ func TestCachesAreNeverStale(t *testing.T) {
 				nd.run(id, "CACHING yes")
 			}
 			r := nd.trackers[id]
-			r.Begin([]string{key}[:map[bool]int{true: 1}[r.Tracks()]])
+			var tracked []string
+			if r.Tracks() {
+				tracked = []string{key}
+			}
+			r.Begin(tracked)
 			value := store[key]
 			if g.IntN(3) == 0 { // a write between the read and its reply
 				store[key] = -step
@@ -350,7 +356,7 @@ func TestCachesAreNeverStale(t *testing.T) {
 			r.EndCaching()
 		}
 		for id, cache := range caches {
-			heed(id)
+			applyInvalidations(id)
 			for k, v := range cache {
 				if store[k] != v {
 					t.Fatalf("step %d: client %d keeps %s=%d, the store has %d", step, id, k, v, store[k])

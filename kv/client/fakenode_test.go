@@ -20,11 +20,11 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fake is a node whose replies a test defines.
-type fake struct {
+// fakeNode is a node whose replies the test defines.
+type fakeNode struct {
 	addr     string
 	listener net.Listener
-	release  chan struct{} // close it to send the replies of late
+	release  chan struct{} // closing it sends the pending replies of kind replyLate
 	wg       sync.WaitGroup
 
 	mu      sync.Mutex
@@ -34,25 +34,25 @@ type fake struct {
 	stopped bool
 }
 
-// Special replies of a fake.
+// A fakeNode's handler can return these values instead of a reply.
 const (
-	hang = "hang" // never answer
-	cut  = "cut"  // close the connection
-	late = "late" // reply +late once fake.release is closed
+	replyHang  = "hang" // never reply
+	replyClose = "cut"  // close the connection
+	replyLate  = "late" // reply +late once fakeNode.release is closed
 )
 
-// startFake starts a node. handle returns RESP, a special reply, or "" for an unknown command;
-// one goroutine at a time calls it.
-func startFake(t testing.TB, handle func(args []string) string) *fake {
+// startFake starts a fakeNode. handle returns a RESP reply, one of the special values, or "" for an
+// unknown command. Its calls are serialized.
+func startFake(t testing.TB, handle func(args []string) string) *fakeNode {
 	t.Helper()
 	l := testkit.Listen(t)
-	f := &fake{addr: l.Addr().String(), listener: l, handle: handle, release: make(chan struct{})}
+	f := &fakeNode{addr: l.Addr().String(), listener: l, handle: handle, release: make(chan struct{})}
 	f.wg.Go(f.accept)
 	t.Cleanup(f.stop)
 	return f
 }
 
-func (f *fake) stop() {
+func (f *fakeNode) stop() {
 	f.listener.Close()
 	f.mu.Lock()
 	f.stopped = true
@@ -63,7 +63,7 @@ func (f *fake) stop() {
 	f.wg.Wait()
 }
 
-func (f *fake) accept() {
+func (f *fakeNode) accept() {
 	for {
 		conn, err := f.listener.Accept()
 		if err != nil {
@@ -82,7 +82,7 @@ func (f *fake) accept() {
 	}
 }
 
-func (f *fake) serve(conn net.Conn) {
+func (f *fakeNode) serve(conn net.Conn) {
 	r := bufio.NewReader(conn)
 	for {
 		args, err := readArgs(r)
@@ -99,12 +99,12 @@ func (f *fake) serve(conn net.Conn) {
 			f.mu.Unlock()
 		}
 		switch reply {
-		case hang:
+		case replyHang:
 			_, _ = io.Copy(io.Discard, r)
 			return
-		case cut:
+		case replyClose:
 			return
-		case late:
+		case replyLate:
 			<-f.release
 			reply = "+late\r\n"
 		}
@@ -142,8 +142,8 @@ func readArgs(r *bufio.Reader) ([]string, error) {
 	return args, nil
 }
 
-// seen returns how often the fake got the named command.
-func (f *fake) seen(name string) int {
+// count returns how many times the node has received the named command.
+func (f *fakeNode) count(name string) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := 0
@@ -155,20 +155,20 @@ func (f *fake) seen(name string) int {
 	return n
 }
 
-// got reports whether the fake was sent exactly this command.
-func (f *fake) got(words ...string) bool {
+// received reports whether the node has received exactly this command.
+func (f *fakeNode) received(words ...string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.ContainsFunc(f.calls, func(c []string) bool { return slices.Equal(c, words) })
 }
 
-func (f *fake) set(handle func(args []string) string) {
+func (f *fakeNode) setHandler(handle func(args []string) string) {
 	f.mu.Lock()
 	f.handle = handle
 	f.mu.Unlock()
 }
 
-// replying returns a handler with the same reply to every command but PINGD.
+// replying returns a handler that gives the same reply to every command except PINGD.
 func replying(reply string) func([]string) string {
 	return func(args []string) string {
 		if strings.EqualFold(args[0], "PINGD") {
@@ -213,8 +213,8 @@ func timeoutContext(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// must runs a command that has to succeed.
-func must(t *testing.T, c *Client, args ...any) any {
+// mustDo runs a command and fails the test if it returns an error.
+func mustDo(t *testing.T, c *Client, args ...any) any {
 	t.Helper()
 	reply, err := c.Do(testkit.Context(t), args...)
 	if err != nil {
