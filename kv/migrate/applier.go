@@ -143,8 +143,9 @@ func (a *applier) flush(ctx context.Context) error {
 	if err := a.commit(ctx, batch); err != nil {
 		return err
 	}
-	for _, m := range messages {
-		_, _ = a.cfg.Store.Publish(ctx, m[1], m[2]) // Pub/Sub does not guarantee delivery
+	for _, words := range messages {
+		shard := strings.EqualFold(string(words[0]), "SPUBLISH")
+		_, _ = a.cfg.Publish(ctx, words[1], words[2], shard) // Pub/Sub does not guarantee delivery
 	}
 	return nil
 }

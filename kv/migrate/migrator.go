@@ -53,15 +53,18 @@ type Store interface {
 	Do(ctx context.Context, cmds []engine.Command, out *engine.Replies) error
 	Engine() *engine.Engine
 	IsLeader() bool
-	Publish(ctx context.Context, channel, payload []byte) (receivers int64, err error)
 }
 
-// Config configures a Migrator. Store and Logger are required.
+// Config configures a Migrator. Store, Logger and Publish are required.
 type Config struct {
 	Store  Store
 	Dir    string // for temporary files
 	Logger *slog.Logger
 	Dial   DialFunc // connects to the source; default: TCP
+
+	// Publish delivers a message from the source to the subscribers on all nodes. shard is set for
+	// SPUBLISH.
+	Publish func(ctx context.Context, channel, payload []byte, shard bool) (receivers int64, err error)
 }
 
 // New returns a Migrator. The caller must call Run, and must call Changed as described there.

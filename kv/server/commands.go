@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"strconv"
 	"time"
 
@@ -159,7 +160,7 @@ func (c *conn) subscribe(k pubsub.Kind, names [][]byte) {
 
 func (c *conn) publish(args [][]byte, shard bool) {
 	c.awaitPause(true)
-	n, err := c.srv.cfg.Store.Publish(c.ctx, pubsub.Envelope(args[1], shard), args[2])
+	n, err := c.srv.publishToCluster(c.ctx, args[1], args[2], shard)
 	if err != nil {
 		c.Fail(resp.ErrorText(err))
 		return
@@ -218,4 +219,9 @@ func parseDB(b []byte) (uint8, bool) {
 func isInt(b []byte) bool {
 	_, err := strconv.ParseInt(string(b), 10, 32)
 	return err == nil
+}
+
+// publishToCluster delivers a message to the subscribers on all nodes and returns their number.
+func (s *Server) publishToCluster(ctx context.Context, channel, payload []byte, shard bool) (int64, error) {
+	return s.cfg.Store.Publish(ctx, pubsub.Envelope(channel, shard), payload)
 }

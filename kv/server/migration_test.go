@@ -172,3 +172,17 @@ func (r *testServer) migration() migrate.Status {
 	status, _ := migrate.ReadStatus(r.store.engine)
 	return status
 }
+
+// Messages that are published on the source reach the cluster's subscribers on the same channel.
+func TestMigrationRelaysMessages(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		stream := fullResyncAt(t, 0) + encodeCommand("PUBLISH", "news", "a") + encodeCommand("SPUBLISH", "news", "b")
+		addr := startFakeMaster(t, func(c *replicaLink, _ string) { c.send(stream); c.drain() })
+		s := start(t, nil)
+		subscriber := s.dial()
+		subscriber.talk("SUBSCRIBE news", "*3\r\n"+bulk("subscribe")+bulk("news")+":1\r\n")
+		subscriber.talk("SSUBSCRIBE news", "*3\r\n"+bulk("ssubscribe")+bulk("news")+":1\r\n")
+		s.dial().talk("PINGD FOLLOW redis://"+addr, "+OK\r\n")
+		subscriber.want(encodeCommand("message", "news", "a") + encodeCommand("smessage", "news", "b"))
+	})
+}

@@ -146,7 +146,7 @@ func New(cfg Config) (*Server, error) {
 	s.events = pubsub.NewEvents(s.hub)
 	s.blocking = blocking.NewManager(cfg.Store, func(ctx context.Context) { s.pause.wait(ctx, true) })
 	s.saves = newSaveState()
-	s.migrator = migrate.New(migrate.Config{Store: cfg.Store, Dir: cfg.Dir, Logger: s.log, Dial: cfg.dialSource})
+	s.migrator = migrate.New(migrate.Config{Store: cfg.Store, Dir: cfg.Dir, Logger: s.log, Dial: cfg.dialSource, Publish: s.publishToCluster})
 	s.configure()
 	if cfg.Metrics != nil {
 		if err := cfg.Metrics.Register(collector{s}); err != nil {

@@ -26,7 +26,7 @@ type Store interface {
 	Lacks(level uint8) bool
 	// Engine returns the engine, for statistics and keyspace events.
 	Engine() *engine.Engine
-	// Publish delivers a message on every node.
+	// Publish delivers a message on every node. The channel must be encoded by pubsub.Envelope.
 	Publish(ctx context.Context, channel, payload []byte) (receivers int64, err error)
 	// OnPublish sets the function that delivers a message on this node. It is called once, before
 	// the server runs.
