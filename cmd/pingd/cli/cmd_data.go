@@ -60,7 +60,7 @@ func (c *restoreCmd) followProblem(join []string) (p config.Problem) {
 		}
 		return p
 	}
-	address := datacmd.PlainURL(c.File)
+	address := datacmd.RedactURL(c.File)
 	_, host, _ := strings.Cut(address, "://")
 	host, _, _ = strings.Cut(host, "/")
 	switch {
@@ -89,7 +89,7 @@ func isLoopback(addr string) bool {
 // Run loads a backup.
 func (c *restoreCmd) Run(ctx context.Context, e *env) error {
 	c.Join = strings.Join(e.JoinAddrs(), ",")
-	return e.withStore(datacmd.LoadTry, func(store *client.Client) error { return c.Load(ctx, store, e.streams()) })
+	return e.withStore(datacmd.LoadTryTimeout, func(store *client.Client) error { return c.Load(ctx, store, e.streams()) })
 }
 
 // recoverCmd is "pingd recover".

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,28 +21,29 @@ import (
 	"pingd/kv/resp"
 )
 
-// redisCLICmd speaks with a Redis server as redis-cli does, which images without a shell lack.
+// redisCLICmd is "pingd redis-cli", a small replacement for redis-cli. pingd's container images
+// contain neither redis-cli nor a shell.
 type redisCLICmd struct {
 	Arguments []string `arg:"" optional:"" name:"COMMAND"`
 }
 
-// redisCLI is what the arguments of redis-cli ask for.
-type redisCLI struct {
+// redisCLIArgs holds the parsed arguments of redis-cli.
+type redisCLIArgs struct {
 	host, port     string
 	user, password string
 	database       string
 	resp3, raw     bool
-	typed          bool // --no-raw
-	stdin          bool // -x: the last argument is standard input
+	noRaw          bool // --no-raw
+	stdin          bool // -x: read the last argument from standard input
 	repeat         int
 	interval       time.Duration
 	command        []string
 }
 
-var errRedisCLI = errors.New("this redis-cli knows -h -p -a -u -n -r -i -x -3 --user --pass --raw --no-raw, and the command")
+var errUnsupportedFlag = errors.New("this redis-cli supports only -h -p -a -u -n -r -i -x -3 --user --pass --raw --no-raw")
 
-// parseRedisCLI reads the arguments of redis-cli.
-func parseRedisCLI(args []string) (c redisCLI, err error) {
+// parseRedisCLI parses the arguments of redis-cli.
+func parseRedisCLI(args []string) (c redisCLIArgs, err error) {
 	c.repeat = 1
 	for len(args) > 0 && strings.HasPrefix(args[0], "-") && len(args[0]) > 1 {
 		flag, v := args[0], ""
@@ -59,11 +61,11 @@ func parseRedisCLI(args []string) (c redisCLI, err error) {
 			c.raw = true
 			continue
 		case "--no-raw":
-			c.typed = true
+			c.noRaw = true
 			continue
 		}
 		if len(args) == 0 {
-			return c, fmt.Errorf("%s: %w", flag, errRedisCLI)
+			return c, fmt.Errorf("%s: %w", flag, errUnsupportedFlag)
 		}
 		v, args = args[0], args[1:]
 		switch flag {
@@ -84,9 +86,9 @@ func parseRedisCLI(args []string) (c redisCLI, err error) {
 			seconds, err = strconv.ParseFloat(v, 64)
 			c.interval = time.Duration(seconds * float64(time.Second))
 		case "-u":
-			err = c.url(v)
+			err = c.parseURL(v)
 		default:
-			err = errRedisCLI
+			err = errUnsupportedFlag
 		}
 		if err != nil {
 			return c, fmt.Errorf("%s %s: %w", flag, v, err)
@@ -96,8 +98,8 @@ func parseRedisCLI(args []string) (c redisCLI, err error) {
 	return c, nil
 }
 
-// url reads redis://user:password@host:port/database.
-func (c *redisCLI) url(text string) error {
+// parseURL parses redis://user:password@host:port/database.
+func (c *redisCLIArgs) parseURL(text string) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" {
 		return errors.New("is not an address such as redis://:password@localhost:6379/0")
@@ -108,8 +110,8 @@ func (c *redisCLI) url(text string) error {
 	return nil
 }
 
-// Run sends the command, or those of standard input, and prints the replies. An interrupt ends it
-// while it waits for a reply or for input.
+// Run sends the command, or the commands on standard input, and prints the replies. An interrupt
+// ends it even while it waits for a reply or for input.
 func (cmd *redisCLICmd) Run(ctx context.Context, e *env) error {
 	restore := func() {}
 	if fd, ok := terminalOf(e.in); ok {
@@ -118,7 +120,7 @@ func (cmd *redisCLICmd) Run(ctx context.Context, e *env) error {
 		}
 	}
 	done := make(chan error, 1)
-	go func() { done <- cmd.talk(ctx, e) }() // after an interrupt it ends with the process
+	go func() { done <- cmd.runSession(ctx, e) }() // abandoned after an interrupt, because the process exits
 	select {
 	case err := <-done:
 		return err
@@ -128,7 +130,7 @@ func (cmd *redisCLICmd) Run(ctx context.Context, e *env) error {
 	}
 }
 
-// terminalOf returns the descriptor of a reader that is a terminal.
+// terminalOf returns r's file descriptor if r is a terminal.
 func terminalOf(r io.Reader) (fd int, ok bool) {
 	f, ok := r.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
@@ -137,7 +139,7 @@ func terminalOf(r io.Reader) (fd int, ok bool) {
 	return int(f.Fd()), true
 }
 
-func (cmd *redisCLICmd) talk(ctx context.Context, e *env) error {
+func (cmd *redisCLICmd) runSession(ctx context.Context, e *env) error {
 	c, err := parseRedisCLI(e.Program)
 	if err != nil {
 		return err
@@ -149,14 +151,14 @@ func (cmd *redisCLICmd) talk(ctx context.Context, e *env) error {
 		}
 		c.command = append(c.command, string(last))
 	}
-	s, err := e.redisSession(ctx, &c)
+	s, err := e.openRedisSession(ctx, &c)
 	if err != nil {
 		return err
 	}
 	defer s.conn.Close()
-	s.typed = c.typed || !c.raw && isTerminal(e.raw)
+	s.formatted = c.noRaw || (!c.raw && isTerminal(e.raw))
 	if len(c.command) == 0 {
-		return s.lines(e)
+		return s.runInteractive(e)
 	}
 	for i := 0; c.repeat < 0 || i < c.repeat; i++ {
 		if i > 0 {
@@ -171,25 +173,20 @@ func (cmd *redisCLICmd) talk(ctx context.Context, e *env) error {
 
 // redisSession is a connection to a Redis server.
 type redisSession struct {
-	conn  net.Conn
-	in    *bufio.Reader
-	addr  string
-	typed bool
-	last  resp.Reply
+	conn net.Conn
+	in   *bufio.Reader
+	addr string
+	// print replies with their types, as in a terminal
+	formatted bool
+	last      resp.Reply
 }
 
-// redisSession connects, and logs in with the password of the arguments or else the settings.
-func (e *env) redisSession(ctx context.Context, c *redisCLI) (*redisSession, error) {
+// openRedisSession connects and logs in. It uses the password from redis-cli's arguments, or else
+// from pingd's settings.
+func (e *env) openRedisSession(ctx context.Context, c *redisCLIArgs) (*redisSession, error) {
 	addrs := e.storeAddrs()
 	if c.host != "" || c.port != "" {
-		host, port := "127.0.0.1", config.DefaultRedisPort
-		if c.host != "" {
-			host = c.host
-		}
-		if c.port != "" {
-			port = c.port
-		}
-		addrs = []string{net.JoinHostPort(host, port)}
+		addrs = []string{net.JoinHostPort(cmp.Or(c.host, "127.0.0.1"), cmp.Or(c.port, config.DefaultRedisPort))}
 	}
 	certificates, err := node.OpenCerts(e.Options, nil)
 	if err != nil {
@@ -212,23 +209,23 @@ func (e *env) redisSession(ctx context.Context, c *redisCLI) (*redisSession, err
 		})
 	}
 	if err == nil {
-		limited, cancel := context.WithTimeout(ctx, queryTimeout)
+		dialCtx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
-		s.conn, err = dial(limited, s.addr, "")
+		s.conn, err = dial(dialCtx, s.addr, "")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("could not connect to Redis at %s: %w\nhint: --join=HOST:PORT before redis-cli, or -h and -p after it, name a server", s.addr, err)
+		return nil, fmt.Errorf("could not connect to Redis at %s: %w\nhint: choose a server with --join=HOST:PORT before redis-cli, or with -h and -p after it", s.addr, err)
 	}
 	s.in = bufio.NewReader(s.conn)
 	logins := e.StoreLogins()
 	if _, named := e.Given["secret-file"]; e.SecretFile == config.ServiceSecret && !named && (c.host != "" || c.port != "") {
-		logins = nil // -h and -p may name any server, which must not learn the secret of the service
+		logins = nil // -h and -p may name any server, which must not learn the service's secret
 	}
 	return s, s.login(c, logins)
 }
 
-// pingAndClose returns nil if the server sends any reply to PING. The kernel of a frozen server still
-// accepts connections.
+// pingAndClose returns nil if the server sends any reply to PING. Connecting is not enough, because
+// the kernel still accepts connections for a frozen server.
 func pingAndClose(ctx context.Context, conn net.Conn) error {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
@@ -239,29 +236,30 @@ func pingAndClose(ctx context.Context, conn net.Conn) error {
 	return err
 }
 
-// login sends the password, and chooses protocol and database.
-func (s *redisSession) login(c *redisCLI, own []string) error {
+// login authenticates and selects the protocol and the database. secrets are the passwords from
+// pingd's settings. Errors are reported only if the user gave a password to redis-cli.
+func (s *redisSession) login(c *redisCLIArgs, secrets []string) error {
 	password, explicit := c.password, c.password != ""
 	if env := os.Getenv("REDISCLI_AUTH"); !explicit && env != "" {
 		password, explicit = env, true
 	}
-	if !explicit && len(own) > 0 {
-		password = own[0]
+	if !explicit && len(secrets) > 0 {
+		password = secrets[0]
 	}
-	var first [][]string
+	var setup [][]string
 	switch {
 	case password != "" && c.user != "":
-		first = append(first, []string{"AUTH", c.user, password})
+		setup = append(setup, []string{"AUTH", c.user, password})
 	case password != "":
-		first = append(first, []string{"AUTH", password})
+		setup = append(setup, []string{"AUTH", password})
 	}
 	if c.resp3 {
-		first = append(first, []string{"HELLO", "3"})
+		setup = append(setup, []string{"HELLO", "3"})
 	}
 	if c.database != "" {
-		first = append(first, []string{"SELECT", c.database})
+		setup = append(setup, []string{"SELECT", c.database})
 	}
-	for _, command := range first {
+	for _, command := range setup {
 		if err := s.do(io.Discard, command); err != nil && explicit {
 			return errors.Join(err, s.conn.Close())
 		}
@@ -269,8 +267,9 @@ func (s *redisSession) login(c *redisCLI, own []string) error {
 	return nil
 }
 
-// isText reports whether the reply is a text for people, which a terminal shows as it is.
-func isText(command []string) bool {
+// hasTextReply reports whether a command's reply is human-readable text, which is printed without
+// quoting.
+func hasTextReply(command []string) bool {
 	name := strings.ToUpper(strings.Join(command[:min(2, len(command))], " "))
 	for _, text := range []string{"INFO", "CLIENT LIST", "CLIENT INFO", "MEMORY DOCTOR", "MEMORY MALLOC-STATS", "LATENCY DOCTOR", "LATENCY GRAPH", "CLUSTER INFO", "CLUSTER NODES"} {
 		if name == text || strings.HasPrefix(name, text+" ") {
@@ -280,10 +279,10 @@ func isText(command []string) bool {
 	return false
 }
 
-// errReply is an error that the server answers with.
+// errReply is returned if the server replies with an error.
 var errReply = errors.New("the server refused the command")
 
-// do sends a command and prints its reply. After SUBSCRIBE and MONITOR it prints what comes
+// do sends a command and prints its reply. After SUBSCRIBE or MONITOR it keeps printing messages
 // until the connection ends.
 func (s *redisSession) do(out io.Writer, command []string) error {
 	b := resp.AppendArray(nil, len(command))
@@ -293,17 +292,18 @@ func (s *redisSession) do(out io.Writer, command []string) error {
 	if _, err := s.conn.Write(b); err != nil {
 		return fmt.Errorf("send to %s: %w", s.addr, err)
 	}
-	follows := map[string]bool{"SUBSCRIBE": true, "PSUBSCRIBE": true, "SSUBSCRIBE": true, "MONITOR": true}[strings.ToUpper(command[0])]
+	streams := map[string]bool{"SUBSCRIBE": true, "PSUBSCRIBE": true, "SSUBSCRIBE": true, "MONITOR": true}[strings.ToUpper(command[0])]
 	for {
 		var err error
-		if s.last, err = resp.ReadReply(s.in, maxReplyBytes); err != nil {
+		s.last, err = resp.ReadReply(s.in, maxReplyBytes)
+		if err != nil {
 			return fmt.Errorf("read from %s: %w", s.addr, err)
 		}
 		var text []byte
 		switch {
-		case isText(command): // it ends its own lines
+		case hasTextReply(command): // the text has its own line ends
 			text = appendRaw(nil, s.last)
-		case s.typed:
+		case s.formatted:
 			text = append(appendFormatted(nil, s.last, ""), '\n')
 		case s.last.Kind == '-': // as redis-cli does
 			text = append(appendRaw(nil, s.last), "\n\n"...)
@@ -313,18 +313,18 @@ func (s *redisSession) do(out io.Writer, command []string) error {
 		if _, err := out.Write(text); err != nil {
 			return err
 		}
-		if s.last.Kind == '-' && !s.typed {
+		if s.last.Kind == '-' && !s.formatted {
 			return fmt.Errorf("%s: %w", command[0], errReply)
 		}
-		if !follows {
+		if !streams {
 			return nil
 		}
 	}
 }
 
-// lines runs the commands of standard input, one a line. In a terminal it shows a prompt, and the
-// arrow keys bring back earlier lines.
-func (s *redisSession) lines(e *env) error {
+// runInteractive runs the commands on standard input, one per line. In a terminal it shows a
+// prompt, and the arrow keys recall earlier lines.
+func (s *redisSession) runInteractive(e *env) error {
 	var next func() (string, error)
 	out := e.raw
 	if fd, ok := terminalOf(e.in); ok {
@@ -332,7 +332,7 @@ func (s *redisSession) lines(e *env) error {
 			io.Reader
 			io.Writer
 		}{e.in, e.raw}, s.addr+"> ")
-		next = func() (string, error) { // only the prompt takes keys: Ctrl-C ends a command
+		next = func() (string, error) { // Use raw mode only at the prompt, so that Ctrl-C can interrupt a command.
 			before, err := term.MakeRaw(fd)
 			if err != nil {
 				return "", fmt.Errorf("open the terminal: %w", err)

@@ -10,12 +10,14 @@ import (
 )
 
 // maxReplyBytes is the size of the largest reply that redis-cli reads, so that a server that is not
-// Redis cannot exhaust the memory.
+// Redis cannot exhaust memory.
 const maxReplyBytes = math.MaxInt32
 
-// appendRaw appends a reply as redis-cli prints it for other programs: without types, one value a line.
+// appendRaw appends a reply as redis-cli prints it for other programs: without types, one value per
+// line. A reply's Kind is its RESP type byte.
 func appendRaw(dst []byte, v resp.Reply) []byte {
 	switch v.Kind {
+	// array, map, set, push
 	case '*', '%', '~', '>':
 		for i, e := range v.List {
 			if i > 0 {
@@ -24,6 +26,7 @@ func appendRaw(dst []byte, v resp.Reply) []byte {
 			dst = appendRaw(dst, e)
 		}
 		return dst
+	// boolean
 	case '#':
 		return append(dst, map[string]string{"t": "true", "f": "false"}[v.Text]...)
 	}
@@ -54,20 +57,21 @@ func appendFormatted(dst []byte, v resp.Reply, indent string) []byte {
 	if len(v.List) == 0 {
 		return append(dst, map[byte]string{'*': "(empty array)", '%': "(empty hash)", '~': "(empty set)", '>': "(empty push)"}[v.Kind]...)
 	}
-	step, sign := 1, byte(')')
+	step, marker := 1, byte(')')
+	// a map alternates keys and values
 	if v.Kind == '%' {
-		step, sign = 2, '#'
+		step, marker = 2, '#'
 	} else if v.Kind == '~' {
-		sign = '~'
+		marker = '~'
 	}
 	width := len(strconv.Itoa(len(v.List) / step))
 	for i := 0; i < len(v.List); i += step {
 		if i > 0 {
 			dst = append(append(dst, '\n'), indent...)
 		}
-		head := fmt.Sprintf("%*d%c ", width, i/step+1, sign)
-		dst = append(dst, head...)
-		inner := indent + strings.Repeat(" ", len(head))
+		label := fmt.Sprintf("%*d%c ", width, i/step+1, marker)
+		dst = append(dst, label...)
+		inner := indent + strings.Repeat(" ", len(label))
 		dst = appendFormatted(dst, v.List[i], inner)
 		if step == 2 {
 			dst = appendFormatted(append(dst, " => "...), v.List[i+1], inner)
@@ -76,7 +80,7 @@ func appendFormatted(dst []byte, v resp.Reply, indent string) []byte {
 	return dst
 }
 
-// appendQuoted appends a text in quotes, with escapes for what a terminal would not show.
+// appendQuoted appends s in double quotes, with unprintable bytes escaped.
 func appendQuoted(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	for i := range len(s) {

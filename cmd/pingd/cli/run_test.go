@@ -210,7 +210,7 @@ func TestCommandsWithoutAdminListener(t *testing.T) {
 		addr := "--admin-addr=" + testkit.Addr(t)
 		for line, want := range map[string]string{
 			"health":     `connection refused\nhint: this checks the process on this machine; use --admin-addr=HOST:PORT for another process$`,
-			"top --once": `^hint: --admin-addr=HOST:PORT names the admin listener of a process with role monitor$`,
+			"top --once": `^hint: use --admin-addr=HOST:PORT with the admin listener of a process with role monitor$`,
 		} {
 			if status, out := runCommand(t, append(strings.Fields(line), addr)...); status != statusFailed || !matches(out, want) {
 				t.Errorf("pingd %s: status %d\n%s", line, status, out)

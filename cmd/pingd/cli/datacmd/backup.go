@@ -13,8 +13,8 @@ import (
 	"pingd/kv/engine/keyspace"
 )
 
-// stdoutName is the file name that stands for standard output, or input.
-const stdoutName = "-"
+// stdioName is the file name that stands for standard input or standard output.
+const stdioName = "-"
 
 // The formats of a backup.
 const (
@@ -22,33 +22,33 @@ const (
 	FormatRDB   = "rdb"
 )
 
-// Backup is the command that writes a backup. Its tags are those of the command line.
+// Backup is "pingd backup". Its struct tags define the command line.
 type Backup struct {
 	File   string `arg:"" name:"FILE"`
-	Format string `name:"format" default:"pingd" placeholder:"KIND" complete:"pingd,rdb" help:"pingd, or rdb for a file that Redis can load."`
-	Stale  bool   `name:"stale" help:"Use the data of the node that answers, even if the cluster has no leader."`
+	Format string `name:"format" default:"pingd" placeholder:"KIND" complete:"pingd,rdb" help:"Format of the file: pingd, or rdb for a file that Redis can load."`
+	Stale  bool   `name:"stale" help:"Use the data of whichever node responds, even if the cluster has no leader."`
 }
 
 // Write writes a backup of the cluster.
 func (b *Backup) Write(ctx context.Context, c *client.Client, std Streams) (err error) {
-	out, err := create(b.File, std.Out)
+	out, err := createOutFile(b.File, std.Out)
 	if err != nil {
 		return err
 	}
 	defer out.abort()
-	from, err := c.Backup(ctx, b.Stale)
+	stream, err := c.Backup(ctx, b.Stale)
 	if err != nil {
 		return err
 	}
-	defer from.Close()
+	defer stream.Close()
 	bar := newProgress(std.Err, "backup")
 	w := bufio.NewWriterSize(out, 256<<10)
 	keys := 0
 	if b.Format == FormatRDB {
-		keys, err = backup.ToRDB(w, bar.reader(from), isProcessState)
+		keys, err = backup.ToRDB(w, bar.reader(stream), isProcessState)
 	} else {
 		// Verify the backup while it is written.
-		_, _, err = backup.Read(io.TeeReader(bar.reader(from), w), func(k keyspace.Stored) error {
+		_, _, err = backup.Read(io.TeeReader(bar.reader(stream), w), func(k keyspace.Stored) error {
 			if !isProcessState(k.DB, k.Name, k.ExpireAt) {
 				keys++
 			}
@@ -70,41 +70,41 @@ func (b *Backup) Write(ctx context.Context, c *client.Client, std Streams) (err 
 
 // progress prints how much data a command has read or written.
 type progress struct {
-	w       io.Writer
-	what    string
-	bytes   int64
-	started time.Time
-	printed time.Time
+	w         io.Writer
+	operation string
+	bytes     int64
+	started   time.Time
+	printed   time.Time
 }
 
-// progressEvery is the minimum time between two lines.
-const progressEvery = 2 * time.Second
+// progressInterval is the minimum time between progress lines.
+const progressInterval = 2 * time.Second
 
 func newProgress(w io.Writer, what string) *progress {
 	now := time.Now()
-	return &progress{w: w, what: what, started: now, printed: now}
+	return &progress{w: w, operation: what, started: now, printed: now}
 }
 
-// add counts bytes.
+// add counts n bytes, and prints a progress line if one is due.
 func (p *progress) add(n int) {
 	p.bytes += int64(n)
-	if now := time.Now(); now.Sub(p.printed) >= progressEvery {
+	if now := time.Now(); now.Sub(p.printed) >= progressInterval {
 		p.printed = now
-		fmt.Fprintf(p.w, "pingd: %s: %s\n", p.what, p.amount())
+		fmt.Fprintf(p.w, "pingd: %s: %s\n", p.operation, p.summary())
 	}
 }
 
-func (p *progress) amount() string {
+func (p *progress) summary() string {
 	took := time.Since(p.started)
 	return fmt.Sprintf("%.1f MB in %s, %.1f MB/s", float64(p.bytes)/1e6, took.Round(100*time.Millisecond), float64(p.bytes)/1e6/max(took.Seconds(), 1e-3))
 }
 
 // done prints the last line.
 func (p *progress) done(format string, args ...any) {
-	fmt.Fprintf(p.w, "pingd: %s done: %s, %s\n", p.what, fmt.Sprintf(format, args...), p.amount())
+	fmt.Fprintf(p.w, "pingd: %s done: %s, %s\n", p.operation, fmt.Sprintf(format, args...), p.summary())
 }
 
-// reader returns r with its bytes counted.
+// reader returns a reader that reads from r and counts the bytes.
 func (p *progress) reader(r io.Reader) io.Reader { return countedReader{r, p} }
 
 type countedReader struct {

@@ -13,11 +13,11 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// Check checks whether a data directory, or a backup, is intact.
+// Check verifies that a stopped node's data directory, or a backup file, is intact.
 func Check(path string, std Streams) error {
 	info, err := os.Stat(path)
 	if err != nil {
-		return fmt.Errorf("check %s: %w\nhint: pingd check DIR, the directory of a stopped node, or the FILE of a backup", path, cause(err))
+		return fmt.Errorf("check %s: %w\nhint: pingd check DIR, the directory of a stopped node, or the FILE of a backup", path, withoutPath(err))
 	}
 	if !info.IsDir() {
 		return checkFile(path, std)
@@ -32,7 +32,7 @@ func Check(path string, std Streams) error {
 			fmt.Fprintln(std.Out, "             followed by an incomplete entry, cut short by a crash; the next start removes it")
 		}
 		for _, s := range r.Snapshots {
-			fmt.Fprintf(std.Out, "  snapshot   up to entry %d, %d bytes%s\n", s.Index, s.Bytes, damage(s.Err))
+			fmt.Fprintf(std.Out, "  snapshot   up to entry %d, %d bytes%s\n", s.Index, s.Bytes, damageSuffix(s.Err))
 		}
 	}
 	if err != nil {
@@ -54,7 +54,7 @@ func Check(path string, std Streams) error {
 	return nil
 }
 
-func damage(err error) string {
+func damageSuffix(err error) string {
 	if err == nil {
 		return ""
 	}
@@ -73,7 +73,7 @@ func checkFile(path string, std Streams) error {
 	if err != nil {
 		return fmt.Errorf("check %s: %w", path, err)
 	}
-	describe(std.Out, path, report)
+	describeFile(std.Out, path, report)
 	for _, line := range report.UnsupportedList() {
 		fmt.Fprintln(std.Out, "the store does not support "+line)
 	}

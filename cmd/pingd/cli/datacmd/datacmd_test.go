@@ -50,7 +50,7 @@ func TestOutFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, commit := range []bool{false, true} {
-		f, err := create(path, nil)
+		f, err := createOutFile(path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func TestOutFileRefuses(t *testing.T) {
 		filepath.Join(os.DevNull, "x"):  "",
 		filepath.Join(dir, "x\x00y"):    "",
 	} {
-		f, err := create(path, nil)
+		f, err := createOutFile(path, nil)
 		if err == nil || !strings.Contains(err.Error(), hint) || !strings.Contains(err.Error(), path) {
 			t.Errorf("%q: %v, %v", path, f, err)
 		}
@@ -99,7 +99,7 @@ func TestOutFileRefuses(t *testing.T) {
 		t.Errorf("left behind: %q", got)
 	}
 	var out bytes.Buffer
-	f, err := create(stdoutName, &out)
+	f, err := createOutFile(stdioName, &out)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestOutFileRefuses(t *testing.T) {
 // Standard input can be read twice, and a file that cannot is refused.
 func TestOpenInput(t *testing.T) {
 	const text = "what was backed up"
-	f, err := openInput(stdoutName, strings.NewReader(text))
+	f, err := openInput(stdioName, strings.NewReader(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func TestOpenInput(t *testing.T) {
 		t.Errorf("the copy is still in its directory: %v", err)
 	}
 	broken := errors.New("broken pipe")
-	if _, err := openInput(stdoutName, iotest.ErrReader(broken)); !errors.Is(err, broken) {
+	if _, err := openInput(stdioName, iotest.ErrReader(broken)); !errors.Is(err, broken) {
 		t.Error(err)
 	}
 	dir := t.TempDir()

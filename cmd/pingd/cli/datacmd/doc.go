@@ -1,13 +1,15 @@
-// Package datacmd implements the subcommands for data in files: backup, restore, check and
-// recover. A backup file is complete or does not exist, a restore reads its file to the end
-// before it changes anything, and recover explains what may be lost, and what it drops,
-// before it acts.
+// Package datacmd implements the subcommands that work with the store's data: backup, restore,
+// check and recover.
+//
+// They are careful not to make things worse. A backup file is either complete or absent. A restore
+// reads its whole file before it changes anything. Recover explains what may be lost, and what it
+// will drop, before it acts.
 package datacmd
 
 import "io"
 
-// Streams are where a subcommand reads and writes.
+// Streams holds a subcommand's input and output.
 type Streams struct {
 	In       io.Reader
-	Out, Err io.Writer // Out: results; Err: progress
+	Out, Err io.Writer // for results and for progress messages
 }

@@ -13,56 +13,58 @@ import (
 )
 
 const (
-	followPoll  = 500 * time.Millisecond
-	followEvery = 10 * time.Second // between two lines while nothing else changes
+	followPoll   = 500 * time.Millisecond
+	followRepeat = 10 * time.Second // between progress lines while the state is unchanged
 )
 
 // IsServer reports whether the argument of restore names a server rather than a file.
 func IsServer(file string) bool { return strings.Contains(file, "://") }
 
-// following is the reply to PINGD FOLLOW.
-type following struct {
-	Source    string
-	Loads     bool
-	Switch    bool
-	Link      bool
-	Size      int64
-	Loaded    int64
-	Behind    int64
-	BehindMS  int64 `json:"behind_ms"`
-	Halted    bool
+// followStatus is the reply to PINGD FOLLOW. It describes how far the cluster has copied a running
+// Redis server.
+type followStatus struct {
+	Source    string // the server being copied; empty if no copy is in progress
+	Loads     bool   // the initial snapshot has not been loaded yet
+	Switch    bool   // the switch to the cluster has been requested
+	Link      bool   // the connection to the server is up
+	Size      int64  // the size of the snapshot in bytes
+	Loaded    int64  // how much of the snapshot has been loaded
+	Behind    int64  // replication lag in bytes
+	BehindMS  int64  `json:"behind_ms"`
+	Halted    bool   // the copy has stopped because of Problem
 	Problem   string
-	Failed    int
+	Failed    int    // commands that failed in the cluster
 	FirstFail string `json:"first_fail"`
-	Skipped   int
+	Skipped   int    // unsupported commands that were left out
 }
 
-func askFollowing(ctx context.Context, c *client.Client, words ...any) (f following, err error) {
-	ctx, cancel := context.WithTimeout(ctx, loadLimit)
+// sendFollow sends PINGD FOLLOW with the given arguments. Without arguments it returns the status.
+func sendFollow(ctx context.Context, c *client.Client, args ...any) (f followStatus, err error) {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	reply, err := c.Do(ctx, append([]any{"PINGD", "FOLLOW"}, words...)...)
-	if text, ok := reply.(string); err == nil && ok && len(words) == 0 {
+	reply, err := c.Do(ctx, append([]any{"PINGD", "FOLLOW"}, args...)...)
+	if text, ok := reply.(string); err == nil && ok && len(args) == 0 {
 		err = json.Unmarshal([]byte(text), &f)
 	}
 	return f, err
 }
 
-// follow makes the cluster copy a server, and shows how far it is until it takes over. The cluster goes
-// on without this process.
+// follow makes the cluster copy a running Redis server, or switch over from it, and shows the
+// progress. The cluster does the copying, so the copy continues if this process exits.
 func (r *Restore) follow(ctx context.Context, c *client.Client, std Streams) error {
-	now, err := askFollowing(ctx, c)
+	status, err := sendFollow(ctx, c)
 	if err != nil {
 		return err
 	}
 	switch {
-	case r.Switch && now.Source == "":
-		return errors.New("the cluster copies no server\nhint: pingd restore " + PlainURL(r.File) + " --follow begins")
+	case r.Switch && status.Source == "":
+		return errors.New("the cluster is not copying a server\nhint: start with pingd restore " + RedactURL(r.File) + " --follow")
 	case r.Switch:
-		if _, err := askFollowing(ctx, c, "SWITCH"); err != nil {
+		if _, err := sendFollow(ctx, c, "SWITCH"); err != nil {
 			return err
 		}
-		fmt.Fprintf(std.Out, "%s is told to refuse writes; the cluster takes over once it has the last one\n", now.Source)
-	case now.Source == "" || now.Halted || r.Replace:
+		fmt.Fprintf(std.Out, "asked %s to refuse writes; the cluster takes over once it has received the last write\n", status.Source)
+	case status.Source == "" || status.Halted || r.Replace:
 		words := []any{r.File}
 		if r.Replace {
 			words = append(words, "REPLACE")
@@ -70,38 +72,38 @@ func (r *Restore) follow(ctx context.Context, c *client.Client, std Streams) err
 		if r.SkipUnsupported {
 			words = append(words, "SKIP")
 		}
-		if _, err := askFollowing(ctx, c, words...); err != nil {
+		if _, err := sendFollow(ctx, c, words...); err != nil {
 			return err
 		}
-		fmt.Fprintf(std.Out, "the cluster copies %s; Ctrl-C ends this display, not the copy\n", PlainURL(r.File))
+		fmt.Fprintf(std.Out, "the cluster is copying %s; Ctrl-C stops this display, not the copy\n", RedactURL(r.File))
 	}
 	return r.watch(ctx, c, std.Out)
 }
 
-// watch prints how far the copy is until it ends.
+// watch prints the progress until the copy ends.
 func (r *Restore) watch(ctx context.Context, c *client.Client, out io.Writer) error {
 	tick := time.NewTicker(followPoll)
 	defer tick.Stop()
-	var last following
+	var last followStatus
 	var printed time.Time
 	for {
-		now, err := askFollowing(ctx, c)
+		status, err := sendFollow(ctx, c)
 		switch {
 		case ctx.Err() != nil:
 			return nil // Ctrl-C
 		case err != nil:
 			return err
-		case now.Source == "":
-			return r.ended(last, out)
-		case now.Halted:
-			return r.halted(ctx, c, now)
+		case status.Source == "":
+			return r.reportFollowEnd(last, out)
+		case status.Halted:
+			return r.handleHalt(ctx, c, status)
 		}
-		state := func(f following) string { return fmt.Sprint(f.Loads, f.Link, f.Switch, f.Problem, f.Failed) }
-		if state(now) != state(last) || time.Since(printed) >= followEvery {
-			fmt.Fprintln(out, r.line(now))
+		state := func(f followStatus) string { return fmt.Sprint(f.Loads, f.Link, f.Switch, f.Problem, f.Failed) }
+		if state(status) != state(last) || time.Since(printed) >= followRepeat {
+			fmt.Fprintln(out, r.describeFollow(status))
 			printed = time.Now()
 		}
-		last = now
+		last = status
 		select {
 		case <-ctx.Done():
 			return nil
@@ -110,7 +112,8 @@ func (r *Restore) watch(ctx context.Context, c *client.Client, out io.Writer) er
 	}
 }
 
-func (r *Restore) line(f following) string {
+// describeFollow returns the progress line for a status.
+func (r *Restore) describeFollow(f followStatus) string {
 	text := ""
 	switch {
 	case f.Problem != "":
@@ -128,7 +131,7 @@ func (r *Restore) line(f following) string {
 		text = fmt.Sprintf("%d bytes, %.1f s behind; to switch: %s", f.Behind, float64(f.BehindMS)/1000, r.switchCommand())
 	}
 	if f.Failed > 0 {
-		text += fmt.Sprintf("\n%d commands had an error here, which they had not there; the first: %s", f.Failed, f.FirstFail)
+		text += fmt.Sprintf("\n%d commands that succeeded on the server failed in the cluster; the first: %s", f.Failed, f.FirstFail)
 	}
 	if f.Skipped > 0 {
 		text += fmt.Sprintf("\n%d commands that the store does not know were left out", f.Skipped)
@@ -136,29 +139,30 @@ func (r *Restore) line(f following) string {
 	return text
 }
 
-// switchCommand is what to type for the switch.
+// switchCommand returns the command line that switches over to the cluster.
 func (r *Restore) switchCommand() string {
-	command := "pingd restore " + PlainURL(r.File) + " --switch"
+	command := "pingd restore " + RedactURL(r.File) + " --switch"
 	if r.Join != "" {
 		command += " --join=" + r.Join
 	}
 	return command
 }
 
-// ended tells what to do next.
-func (r *Restore) ended(last following, out io.Writer) error {
+// reportFollowEnd tells the user what to do after the copy has ended.
+func (r *Restore) reportFollowEnd(last followStatus, out io.Writer) error {
 	if !last.Switch && !r.Switch {
-		fmt.Fprintln(out, "the copy has ended: the cluster takes writes, and none that come to the old server from now on")
+		fmt.Fprintln(out, "the copy has ended: the cluster accepts writes, and no longer receives writes made to the old server")
 		return nil
 	}
-	fmt.Fprintf(out, "the cluster has everything and takes writes: point the applications to it\n"+
-		"the old server refuses writes; to let it take them again: redis-cli CONFIG SET min-replicas-to-write 0\n")
+	fmt.Fprintf(out, "the cluster has all data and accepts writes: point the applications to it\n"+
+		"the old server refuses writes; to let it accept them again: redis-cli CONFIG SET min-replicas-to-write 0\n")
 	return nil
 }
 
-// halted ends a copy that had no data yet, so that the cluster takes writes again.
-func (r *Restore) halted(ctx context.Context, c *client.Client, f following) error {
-	hint := "\nhint: redis-cli REPLICAOF NO ONE ends the copy with what is there"
+// handleHalt returns the error for a copy that has halted. If no data has been loaded yet, it also
+// ends the copy, so that the cluster accepts writes again.
+func (r *Restore) handleHalt(ctx context.Context, c *client.Client, f followStatus) error {
+	hint := "\nhint: redis-cli REPLICAOF NO ONE ends the copy and keeps the data copied so far"
 	if f.Loads { // the old data is still there
 		if _, err := c.Do(ctx, "REPLICAOF", "NO", "ONE"); err != nil {
 			return err
@@ -171,8 +175,8 @@ func (r *Restore) halted(ctx context.Context, c *client.Client, f following) err
 	return errors.New(f.Problem + hint)
 }
 
-// PlainURL returns a URL without user and password.
-func PlainURL(url string) string {
+// RedactURL returns a URL without its user and password.
+func RedactURL(url string) string {
 	scheme, rest, _ := strings.Cut(url, "://")
 	return scheme + "://" + rest[strings.LastIndexByte(rest, '@')+1:]
 }

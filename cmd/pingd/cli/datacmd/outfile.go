@@ -9,17 +9,17 @@ import (
 	"path/filepath"
 )
 
-// outFile is a file that is complete or does not exist: it is written under another name in the
-// same directory, and renamed once it is synced to the disk.
+// outFile is an output file that is either complete or absent. It is written under a temporary name
+// in the same directory, and renamed once it has been synced to disk.
 type outFile struct {
 	io.Writer
 	temp *os.File // nil for standard output, and after commit
 	path string
 }
 
-// create creates a file at path; "-" is stdout.
-func create(path string, stdout io.Writer) (*outFile, error) {
-	if path == stdoutName {
+// createOutFile creates a file at path. The path "-" stands for stdout.
+func createOutFile(path string, stdout io.Writer) (*outFile, error) {
+	if path == stdioName {
 		return &outFile{Writer: stdout}, nil
 	}
 	// Renaming would replace a device or a pipe by a file.
@@ -32,20 +32,21 @@ func create(path string, stdout io.Writer) (*outFile, error) {
 	}
 	temp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // readable only by its owner
 	if err != nil {
-		return nil, fmt.Errorf("write %s: %w\nhint: ls -ld %s", path, cause(err), filepath.Dir(path))
+		return nil, fmt.Errorf("write %s: %w\nhint: ls -ld %s", path, withoutPath(err), filepath.Dir(path))
 	}
 	return &outFile{Writer: temp, temp: temp, path: path}, nil
 }
 
-// cause returns what the system said of a file whose name the message has already.
-func cause(err error) error {
+// withoutPath strips the operation and file name from a file error, for messages that already name
+// the file.
+func withoutPath(err error) error {
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		return p.Err
 	}
 	return err
 }
 
-// commit syncs the file and gives it its name.
+// commit syncs the file and renames it to its final name.
 func (f *outFile) commit() error {
 	if f.temp == nil {
 		return nil

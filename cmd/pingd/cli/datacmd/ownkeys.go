@@ -13,29 +13,23 @@ import (
 	"pingd/proxy/vip"
 )
 
-// Database 0 holds pingd's own keys next to the user's data. A restore treats them in two ways.
-//
-// The own keys of the running cluster are not data. They do not make the cluster "not empty", and a
-// restore never removes or overwrites them. The lease of a virtual address, for example, is all that
-// keeps a second machine from taking the address.
-//
-// The own keys in the file are either process state or settings. Process state describes processes that
-// ran at the time of the backup, and is ignored. Settings, such as certificates and the weights of
-// backends, are loaded if the cluster has no key of that name.
+// The own keys of the running cluster are not data. They do not make the cluster count as
+// non-empty, and a restore never removes or overwrites them. The lease of a virtual address, for
+// example, is all that keeps a second machine from taking the address.
 
 var (
-	// registrationPrefixes begin keys that are process state if they have an expiry. Without an expiry
-	// a user has set them.
+	// Keys with registrationPrefixes are process state if they have an expiry. A key without an
+	// expiry was set by a user.
 	registrationPrefixes = []string{keyspace.RegistryPrefix, client.OptionsPrefix, clusterstatus.Silences}
 
-	// processStatePrefixes begin keys that are always process state.
+	// Keys with processStatePrefixes are always process state.
 	processStatePrefixes = []string{
 		clusterstatus.Prefix, engine.RegistriesPrefix, vip.KeyPrefix, "/pingd/rate/", "/pingd/proxy/state/", "/pingd/proxy/tickets",
 		"/pingd/proxy/acme/lock", "/pingd/proxy/acme/token/", "/pingd/proxy/acme/proof/",
 	}
 )
 
-// The prefixes of settings that keep visitors away from backends.
+// The key prefixes of settings that keep requests away from backends.
 const (
 	maintenancePrefix = "/pingd/proxy/maintenance/"
 	overridesPrefix   = "/pingd/proxy/servers/"
@@ -47,7 +41,7 @@ func isProcessState(db uint8, name []byte, expireAt int64) bool {
 		return false
 	}
 	key := string(name)
-	return hasAnyPrefix(key, processStatePrefixes) || expireAt != 0 && hasAnyPrefix(key, registrationPrefixes)
+	return hasAnyPrefix(key, processStatePrefixes) || (expireAt != 0 && hasAnyPrefix(key, registrationPrefixes))
 }
 
 func hasAnyPrefix(key string, prefixes []string) bool {

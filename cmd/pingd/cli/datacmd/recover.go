@@ -72,7 +72,8 @@ func (c Recover) Run(ctx context.Context, std Streams) (err error) {
 		return c.list(r, std)
 	}
 	c.printNode(r, std.Out)
-	if c.Drop, err = r.Plan(c.Drop); err != nil {
+	c.Drop, err = r.Plan(c.Drop)
+	if err != nil {
 		return err
 	}
 	if err := printDropped(std.Out, r, c.Drop); err != nil {
@@ -90,7 +91,7 @@ func (c Recover) Run(ctx context.Context, std Streams) (err error) {
 		return err
 	}
 	if !c.Confirmed {
-		return c.explain(r, std.Out)
+		return c.endDryRun(r, std.Out)
 	}
 	if err := r.Commit(); err != nil {
 		return fmt.Errorf("%w\nhint: fix the cause, then run the same command again", err)
@@ -105,7 +106,9 @@ func (c Recover) list(r *replica.Recovery, std Streams) error {
 	if err != nil {
 		return err
 	}
-	if _, _, unlisted := r.Unlisted(); !r.Oldest.IsZero() && (unlisted || !drop.UntilTime.IsZero() && drop.UntilTime.Before(r.Oldest)) {
+	_, _, unlisted := r.Unlisted()
+	beforeLogStart := !drop.UntilTime.IsZero() && drop.UntilTime.Before(r.Oldest)
+	if !r.Oldest.IsZero() && (unlisted || beforeLogStart) {
 		fmt.Fprintf(std.Err, "The log begins at %s.\n", r.Oldest.Format(replica.EntryTimeLayout))
 	}
 	return r.WriteLost(std.Out)
@@ -142,8 +145,9 @@ func (c Recover) replay(ctx context.Context, r *replica.Recovery, std Streams) e
 	return nil
 }
 
-// explain ends a dry run. Its error holds the command that confirms.
-func (c Recover) explain(r *replica.Recovery, w io.Writer) error {
+// endDryRun explains the consequences of the recovery. It returns an error that contains the
+// command to confirm it.
+func (c Recover) endDryRun(r *replica.Recovery, w io.Writer) error {
 	switch {
 	case !c.Drop.Any():
 		fmt.Fprintf(w, lostMajorityText, replica.ShellWord(c.Dir))
@@ -176,8 +180,8 @@ func (c Recover) printDone(r *replica.Recovery, w io.Writer) {
 		"directories and --join to it; they will receive all data.\n", c.Name)
 }
 
-// command returns the dry run for drop. A time appears as the index that it was resolved to,
-// so the command means the same whenever and wherever it is pasted.
+// command returns the command line of a dry run for drop. A time appears as the index that it was
+// resolved to, so the command means the same whenever and wherever it is pasted.
 func (c Recover) command(drop replica.Drop) string {
 	return "pingd recover --data=" + replica.ShellWord(c.Dir) + dropFlags(drop)
 }

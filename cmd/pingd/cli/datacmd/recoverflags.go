@@ -13,11 +13,13 @@ import (
 // ParseSkip parses a value of --skip: INDEX or INDEX:NUMBER.
 func ParseSkip(text string) (ref replica.CommandRef, err error) {
 	index, number, hasNumber := strings.Cut(text, ":")
-	if ref.Index, err = strconv.ParseUint(index, 10, 64); err != nil || ref.Index == 0 {
+	ref.Index, err = strconv.ParseUint(index, 10, 64)
+	if err != nil || ref.Index == 0 {
 		return ref, errors.New("is not the index of a log entry")
 	}
 	if hasNumber {
-		if ref.Number, err = strconv.Atoi(number); err != nil || ref.Number < 1 {
+		ref.Number, err = strconv.Atoi(number)
+		if err != nil || ref.Number < 1 {
 			return ref, errors.New("has no number of a command after the colon; the first command is 1")
 		}
 	}
@@ -56,7 +58,7 @@ var timeSyntax = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)?[T ]?(?:(\d\d?:\d\d)(:\d
 // parseTime parses a time. A time of day without a date is the last one that has passed.
 func parseTime(text string, now time.Time) (time.Time, error) {
 	parts := timeSyntax.FindStringSubmatch(text)
-	if parts == nil || parts[1] == "" && parts[2] == "" {
+	if parts == nil || (parts[1] == "" && parts[2] == "") {
 		return time.Time{}, errUntil
 	}
 	date, clock, seconds, zone := parts[1], parts[2], parts[3], parts[4]

@@ -13,7 +13,7 @@ import (
 // maxListed is how many commands a report shows one by one.
 const maxListed = 20
 
-// printSuspects prints the entries in which a process has ended.
+// printSuspects prints the log entries that a process was applying when it died.
 func printSuspects(w io.Writer, suspects []replica.Suspect) {
 	for _, s := range suspects {
 		written := s.Entry.Time.Format(replica.EntryTimeLayout)

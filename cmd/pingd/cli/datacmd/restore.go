@@ -23,28 +23,28 @@ import (
 )
 
 const (
-	// LoadTry is the time limit of a node for one part of a restore. Restore.Load needs a client
-	// with this TryTimeout.
-	LoadTry = 3 * time.Second
+	// LoadTryTimeout is how long one node may take to load one part of a restore. Restore.Load
+	// needs a client with this TryTimeout.
+	LoadTryTimeout = 3 * time.Second
 
-	loadLimit  = 2 * time.Minute // for one part, including fail-overs
-	loadAtOnce = 4               // parts sent at the same time
+	loadTimeout        = 2 * time.Minute // for one part, including failovers
+	maxConcurrentParts = 4
 )
 
-// Restore is the command that loads a backup. Its tags are those of the command line.
+// Restore is "pingd restore". Its struct tags define the command line.
 type Restore struct {
 	File            string `arg:"" name:"FILE"`
-	Replace         bool   `name:"replace" help:"Remove all keys of the cluster first."`
-	Merge           bool   `name:"merge" help:"Keep the keys of the cluster; a key that is also in the file is overwritten."`
+	Replace         bool   `name:"replace" help:"Remove all keys from the cluster first."`
+	Merge           bool   `name:"merge" help:"Keep the cluster's keys; a key that is also in the file is overwritten."`
 	SkipUnsupported bool   `name:"skip-unsupported" help:"Leave out keys of types that the store does not support."`
-	Follow          bool   `name:"follow" help:"FILE is the address of a Redis server: copy its data, then each write, until --switch."`
-	Switch          bool   `name:"switch" help:"End --follow: the old server refuses writes, and the cluster takes them once it has the last one."`
-	Join            string `kong:"-"` // as the user named the cluster; empty: the one on this machine
+	Follow          bool   `name:"follow" help:"FILE is the URL of a Redis server: copy its data, then every write, until --switch."`
+	Switch          bool   `name:"switch" help:"End --follow: the old server refuses writes, and the cluster accepts writes once it has received the last one."`
+	Join            string `kong:"-"` // the user's --join, for hints
 	DryRun          bool   `name:"dry-run" help:"Check the file, print what a restore would do, and change nothing."`
 }
 
-// Load loads the file into the cluster. It reads the file to its end first, so that a
-// damaged one changes nothing.
+// Load loads the file into the cluster. It verifies the whole file first, so that a damaged file
+// changes nothing.
 func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error {
 	if IsServer(r.File) {
 		return r.follow(ctx, c, std)
@@ -56,7 +56,7 @@ func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error
 	if err != nil {
 		return err
 	}
-	if err := r.acceptable(report, std.Out); err != nil {
+	if err := r.checkSupported(report, std.Out); err != nil {
 		return err
 	}
 	plan, err := r.plan(ctx, c)
@@ -74,22 +74,22 @@ func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error
 	if _, err := in.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("read %s: %w", r.File, err)
 	}
-	l := &loader{ctx: ctx, c: c, run: rand.Text(), slots: make(chan struct{}, loadAtOnce)}
+	l := &loader{ctx: ctx, c: c, restoreID: rand.Text(), slots: make(chan struct{}, maxConcurrentParts)}
 	err = l.load(newProgress(std.Err, "restore"), in, plan, r.Replace)
 	if err != nil {
-		how := "--merge"
+		retryFlag := "--merge"
 		if r.Replace || plan.empty {
-			how = "--replace"
+			retryFlag = "--replace"
 		}
-		return fmt.Errorf("restore %s: %w\nhint: part of the file has been loaded; run the same command with %s again when the cluster is healthy", r.File, err, how)
+		return fmt.Errorf("restore %s: %w\nhint: part of the file has been loaded; run the same command with %s again when the cluster is healthy", r.File, err, retryFlag)
 	}
 	fmt.Fprintf(std.Out, "%d keys restored", l.sum.Set)
-	if late := l.sum.Expired + l.sum.Orphans; late > 0 {
-		fmt.Fprintf(std.Out, ", %d left out because they had expired", late)
+	if expired := l.sum.Expired + l.sum.Orphans; expired > 0 {
+		fmt.Fprintf(std.Out, ", %d left out because they had expired", expired)
 	}
 	fmt.Fprintln(std.Out)
 	if l.maintenance {
-		fmt.Fprintln(std.Out, "the backup was taken during maintenance, so visitors get 503; to end it: pingd maintenance off")
+		fmt.Fprintln(std.Out, "the backup was taken during maintenance, so clients get 503; to end it: pingd maintenance off")
 	}
 	if l.overrides {
 		fmt.Fprintln(std.Out, "the drains and weights of the backup apply again; to see them: pingd servers")
@@ -100,10 +100,12 @@ func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error
 	return restoreUsers(ctx, c, report.Users, std.Out)
 }
 
-// verify reads the file to its end and says what it contains. An append-only file of Redis is
-// replayed into a backup, which in is then. The caller closes in, also after an error, unless it is nil.
+// verify reads the whole file and prints what it contains. A Redis append-only file is first
+// converted to a backup, and in is then that backup. The caller must close in unless it is nil,
+// even after an error.
 func (r *Restore) verify(std Streams) (in *os.File, report *backup.Report, err error) {
-	if in, err = r.open(std); err != nil {
+	in, err = r.open(std)
+	if err != nil {
 		return nil, nil, err
 	}
 	read := func() (*backup.Report, error) {
@@ -120,27 +122,27 @@ func (r *Restore) verify(std Streams) (in *os.File, report *backup.Report, err e
 		report, err = read()
 	}
 	if err != nil {
-		return in, nil, fmt.Errorf("read %s: %w\nhint: nothing was changed; restore takes what pingd backup wrote, or an RDB file of Redis", r.File, err)
+		return in, nil, fmt.Errorf("read %s: %w\nhint: nothing was changed; restore accepts a file written by pingd backup, or a Redis RDB file", r.File, err)
 	}
-	describe(std.Out, r.File, report)
+	describeFile(std.Out, r.File, report)
 	if n := len(report.Users); n > 0 {
 		fmt.Fprintf(std.Out, "and the rules of %d users (ACL)\n", n)
 	}
 	return in, report, nil
 }
 
-// describe prints where a file comes from and what it contains.
-func describe(w io.Writer, path string, report *backup.Report) {
+// describeFile prints where a file comes from and what it contains.
+func describeFile(w io.Writer, path string, report *backup.Report) {
 	fmt.Fprintf(w, "%s: %s\nit contains %s\n", path, report.Origin(), report.Contents())
 	if report.Ignored > 0 {
 		fmt.Fprintf(w, "and registrations of processes, which are ignored: %d\n", report.Ignored)
 	}
 }
 
-// restoreFunctions loads libraries of functions, in the place of those that have their names.
-// A library of applications remains theirs.
+// restoreFunctions loads the function libraries, replacing libraries with the same names. A library
+// that an application loaded keeps only the application's rights.
 func restoreFunctions(ctx context.Context, c *client.Client, report *backup.Report, stdout io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, loadLimit)
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	for _, source := range report.Libraries {
 		load := []any{"FUNCTION", "LOAD", "REPLACE", source}
@@ -157,10 +159,9 @@ func restoreFunctions(ctx context.Context, c *client.Client, report *backup.Repo
 	return nil
 }
 
-// restoreUsers gives the users of a backup the rules that they had. Those that only the cluster
-// has stay.
+// restoreUsers restores the ACL users of a backup. Users that exist only in the cluster are kept.
 func restoreUsers(ctx context.Context, c *client.Client, users map[string]string, stdout io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, loadLimit)
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	for _, name := range slices.Sorted(maps.Keys(users)) {
 		words := []any{"ACL", "SETUSER", name, "reset"}
@@ -175,15 +176,15 @@ func restoreUsers(ctx context.Context, c *client.Client, users map[string]string
 	return nil
 }
 
-// open opens the file, or the data of an append-only file in several parts.
+// open opens the file. A multi-part append-only file is converted to a backup.
 func (r *Restore) open(std Streams) (*os.File, error) {
 	parts := []string{r.File}
-	if r.File != stdoutName {
+	if r.File != stdioName {
 		list, err := backup.AppendOnlyParts(r.File)
 		switch {
 		case errors.Is(err, backup.ErrFormat):
 			return nil, fmt.Errorf("read %s: %w", r.File, err)
-		case err == nil: // else openInput tells what is wrong
+		case err == nil: // other errors are reported by openInput
 			parts = list
 		}
 	}
@@ -206,10 +207,10 @@ func (r *Restore) open(std Streams) (*os.File, error) {
 	return r.replay(files, std)
 }
 
-// replay runs the commands of an append-only file, and returns the data that result as a backup. It
-// takes the memory of the data on this machine.
+// replay runs the commands of an append-only file and returns the resulting data as a temporary
+// backup. It holds all data in this machine's memory.
 func (r *Restore) replay(parts []*os.File, std Streams) (*os.File, error) {
-	out, err := newTemp("run the commands of " + r.File)
+	out, err := newUnlinkedTemp("run the commands of " + r.File)
 	if err != nil {
 		return nil, err
 	}
@@ -233,8 +234,9 @@ func (r *Restore) replay(parts []*os.File, std Streams) (*os.File, error) {
 	return out, nil
 }
 
-// newTemp returns a temporary file that is removed from its directory already.
-func newTemp(what string) (*os.File, error) {
+// newUnlinkedTemp returns a temporary file that has already been removed from its directory. what
+// is the prefix for errors.
+func newUnlinkedTemp(what string) (*os.File, error) {
 	f, err := os.CreateTemp("", "pingd-restore-*")
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
@@ -245,24 +247,25 @@ func newTemp(what string) (*os.File, error) {
 	return f, nil
 }
 
-// openInput opens a file that can be read twice. Standard input is copied to a temporary file,
-// which is removed from its directory at once.
+// openInput opens a file so that it can be read twice. Standard input is copied to a temporary file
+// for that purpose.
 func openInput(path string, stdin io.Reader) (*os.File, error) {
-	if path != stdoutName {
+	if path != stdioName {
 		f, err := os.Open(path)
 		if err != nil {
-			return nil, fmt.Errorf("read %s: %w\nhint: ls -l %s", path, cause(err), filepath.Dir(path))
+			return nil, fmt.Errorf("read %s: %w\nhint: ls -l %s", path, withoutPath(err), filepath.Dir(path))
 		}
 		if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 			return nil, errors.Join(fmt.Errorf("read %s: it is not a regular file\nhint: pingd restore - < %[1]s", path), f.Close())
 		}
 		return f, nil
 	}
-	f, err := newTemp("copy standard input")
+	f, err := newUnlinkedTemp("copy standard input")
 	if err != nil {
 		return nil, err
 	}
-	if _, err = io.Copy(f, stdin); err == nil {
+	_, err = io.Copy(f, stdin)
+	if err == nil {
 		_, err = f.Seek(0, io.SeekStart)
 	}
 	if err != nil {
@@ -271,9 +274,9 @@ func openInput(path string, stdin io.Reader) (*os.File, error) {
 	return f, nil
 }
 
-// acceptable prints what the store does not support, and refuses the file for it without
-// --skip-unsupported.
-func (r *Restore) acceptable(report *backup.Report, stdout io.Writer) error {
+// checkSupported prints the file's contents that the store does not support, and returns an error
+// unless --skip-unsupported is set.
+func (r *Restore) checkSupported(report *backup.Report, stdout io.Writer) error {
 	if report.TooLarge != "" {
 		return fmt.Errorf("restore %s: key %s has an element of more than 15 MiB, which no command can carry", r.File, report.TooLarge)
 	}
@@ -290,14 +293,16 @@ func (r *Restore) acceptable(report *backup.Report, stdout io.Writer) error {
 
 // restorePlan describes what a restore will do.
 type restorePlan struct {
-	text    string
+	// the description for the user
+	text string
+	// why the restore must not proceed, or nil
 	refusal error
 	empty   bool            // the cluster holds no data
 	keep    map[string]bool // pingd's own keys in the cluster, which a restore leaves as they are
 }
 
 func (r *Restore) plan(ctx context.Context, c *client.Client) (p restorePlan, err error) {
-	ctx, cancel := context.WithTimeout(ctx, loadLimit)
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	keys, err := takeCensus(ctx, c)
 	if err != nil {
@@ -307,11 +312,11 @@ func (r *Restore) plan(ctx context.Context, c *client.Client) (p restorePlan, er
 	p.keep, p.empty = keys.own, data == 0
 	switch {
 	case p.empty:
-		p.text = "the cluster has no keys: those of the file are added"
+		p.text = "the cluster has no keys: the file's keys are added"
 	case r.Replace:
-		p.text = fmt.Sprintf("the cluster has %d keys: they are removed, then those of the file are added", data)
+		p.text = fmt.Sprintf("the cluster has %d keys: they are removed, then the file's keys are added", data)
 	case r.Merge:
-		p.text = fmt.Sprintf("the cluster has %d keys: they are kept, except that keys of the file overwrite those of the same name", data)
+		p.text = fmt.Sprintf("the cluster has %d keys: they are kept, unless the file has a key with the same name", data)
 	default:
 		p.text = fmt.Sprintf("the cluster has %d keys", data)
 		p.refusal = fmt.Errorf("restore %s: the cluster is not empty; nothing was changed\nhint: --replace removes its keys first, --merge keeps those that the file does not have", r.File)
@@ -321,12 +326,14 @@ func (r *Restore) plan(ctx context.Context, c *client.Client) (p restorePlan, er
 
 // loader sends the parts of a file to the cluster, several at a time.
 type loader struct {
-	ctx   context.Context
-	c     *client.Client
-	run   string // identifies this restore
+	ctx       context.Context
+	c         *client.Client
+	restoreID string // makes the tokens of this restore unique
+	// limits the number of parts in flight
 	slots chan struct{}
 	wg    sync.WaitGroup
-	n     int
+	// the number of parts sent so far
+	parts int
 
 	maintenance bool // a route that is closed for maintenance was loaded
 	overrides   bool // the drain or weight of a backend was loaded
@@ -338,6 +345,7 @@ type loader struct {
 	failed atomic.Bool
 }
 
+// load sends the backup in to the cluster. If replace is set, it first removes the cluster's keys.
 func (l *loader) load(bar *progress, in io.Reader, plan restorePlan, replace bool) error {
 	ctx, cancel := context.WithCancel(l.ctx)
 	defer cancel()
@@ -356,16 +364,18 @@ func (l *loader) load(bar *progress, in io.Reader, plan restorePlan, replace boo
 		l.wg.Wait()
 	}
 	ignore := func(db uint8, name []byte, expireAt int64) bool {
-		if isProcessState(db, name, expireAt) || db == 0 && plan.keep[string(name)] {
+		if isProcessState(db, name, expireAt) || (db == 0 && plan.keep[string(name)]) {
 			return true
 		}
-		l.maintenance = l.maintenance || db == 0 && bytes.HasPrefix(name, []byte(maintenancePrefix))
-		l.overrides = l.overrides || db == 0 && bytes.HasPrefix(name, []byte(overridesPrefix))
+		if db == 0 {
+			l.maintenance = l.maintenance || bytes.HasPrefix(name, []byte(maintenancePrefix))
+			l.overrides = l.overrides || bytes.HasPrefix(name, []byte(overridesPrefix))
+		}
 		return false
 	}
 	err := backup.Load(bar.reader(in), ignore, l.send)
 	if err != nil {
-		cancel() // the parts under way are useless
+		cancel() // abandon the parts in flight
 	}
 	l.wg.Wait()
 	if first := l.failure(); first != nil {
@@ -377,40 +387,41 @@ func (l *loader) load(bar *progress, in io.Reader, plan restorePlan, replace boo
 	return err
 }
 
-// errBroken stops reading the file after a part could not be loaded.
-var errBroken = errors.New("a part could not be loaded")
+// errPartFailed stops the reading of the file after a part could not be loaded.
+var errPartFailed = errors.New("a part could not be loaded")
 
-// send sends a part, and blocks while loadAtOnce others are under way. An ordered part continues
-// a value of the parts before it: send waits for those first, and then for this one.
+// send sends a part, and blocks while maxConcurrentParts other parts are in flight. An ordered part
+// continues a value from the earlier parts, so send waits for those parts first, and then for this
+// part.
 func (l *loader) send(payload []byte, ordered bool) error {
 	if ordered {
 		l.wg.Wait()
 	}
 	if l.failed.Load() {
-		return errBroken
+		return errPartFailed
 	}
-	l.n++
-	token := fmt.Sprintf("restore/%s/%d", l.run, l.n)
+	l.parts++
+	token := fmt.Sprintf("restore/%s/%d", l.restoreID, l.parts)
 	l.slots <- struct{}{}
-	late := false
+	expired := false
 	l.wg.Go(func() {
 		defer func() { <-l.slots }()
-		ctx, cancel := context.WithTimeout(l.ctx, loadLimit)
+		ctx, cancel := context.WithTimeout(l.ctx, loadTimeout)
 		defer cancel()
 		got, err := l.c.Load(ctx, token, payload)
-		l.add(got, err)
-		late = got.Expired > 0
+		l.recordResult(got, err)
+		expired = got.Expired > 0
 	})
 	if ordered {
 		l.wg.Wait()
-		if late {
+		if expired {
 			return backup.ErrExpired
 		}
 	}
 	return nil
 }
 
-func (l *loader) add(got client.Loaded, err error) {
+func (l *loader) recordResult(got client.Loaded, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sum.Set += got.Set

@@ -26,28 +26,29 @@ type Snapshot struct {
 	Alerts  api.Alerts
 	Events  []cluster.Event // oldest first
 	Now     api.Now
-	Past    past // charted series of the last two minutes
+	Past    recentSeries // the charted series of the last two minutes
 
-	lists lists
+	tabData tabData
 }
 
-// past is the client's side of api.Series, in which gaps are nil.
-type past struct {
+// recentSeries decodes an api.Series, in which gaps are null.
+type recentSeries struct {
 	Avg map[string][]*float64 `json:"avg"`
 }
 
-// of returns the values of one series, with NaN for gaps.
-func (p past) of(name string) []float64 {
+// values returns the values of one series, with NaN for gaps.
+func (p recentSeries) values(name string) []float64 {
 	out := make([]float64, len(p.Avg[name]))
 	for i, v := range p.Avg[name] {
-		if out[i] = math.NaN(); v != nil {
+		out[i] = math.NaN()
+		if v != nil {
 			out[i] = *v
 		}
 	}
 	return out
 }
 
-// value returns the newest value of a series, NaN if there is none.
+// value returns the latest value of a series, or NaN if there is none.
 func (s *Snapshot) value(name string) float64 {
 	if v, ok := s.Now.Values[name]; ok {
 		return v
@@ -55,22 +56,22 @@ func (s *Snapshot) value(name string) float64 {
 	return math.NaN()
 }
 
-// charted are the series that are shown as charts.
-const charted = "requests.rate,requests.error_share,latency.p99,raft.commits,cpu.busy,mem.used"
+// chartedSeries lists the series that are shown as charts.
+const chartedSeries = "requests.rate,requests.error_share,latency.p99,raft.commits,cpu.busy,mem.used"
 
 // Client reads the API of a monitor. It is not safe for concurrent use.
 type Client struct {
 	Base string      // http://host:port
-	Node string      // show the host of this node; empty: that of the monitor
-	HTTP http.Client // logs in, if the monitor has a password
+	Node string      // the node whose host is shown; if empty, the monitor's own
+	HTTP http.Client // must add the secret, if the monitor requires one
 }
 
-// refusal is an answer with the reason why there is none.
-type refusal struct{ who, text string }
+// statusError is an error response from the monitor. text is the reason that the monitor gave.
+type statusError struct{ prefix, text string }
 
-func (r *refusal) Error() string { return r.who + r.text }
+func (r *statusError) Error() string { return r.prefix + r.text }
 
-const maxAnswer = 32 << 20
+const maxResponseSize = 32 << 20
 
 // Fetch returns the current state.
 func (c *Client) Fetch(ctx context.Context) (*Snapshot, error) {
@@ -85,18 +86,20 @@ func (c *Client) Fetch(ctx context.Context) (*Snapshot, error) {
 		{"alerts", "", &s.Alerts},
 		{"events", "limit=30", &s.Events},
 		{"now", "name=cpu.*,mem.*,psi.*,load.*,disk.*,net.rx,net.tx,tcp.retrans,requests.*,latency.*,raft.*,backend.*,proxy.*,store.*,swap.*", &s.Now},
-		{"series", "from=-119&step=2&name=" + charted, &s.Past},
+		{"series", "from=-119&step=2&name=" + chartedSeries, &s.Past},
 	} {
 		if err := c.get(ctx, q.path, q.query, q.to); err != nil {
 			return nil, err
 		}
 	}
-	// What a monitor learns later, such as after its start, has a higher number.
+	// Events arrive in the order in which the monitor learned of them, which can differ from the
+	// order in which they happened.
 	slices.SortStableFunc(s.Events, func(a, b cluster.Event) int { return a.Time.Compare(b.Time) })
 	return s, nil
 }
 
-// Summary returns what the first lines of the screen say: whether visitors are served, and what is wrong.
+// Summary returns the first lines of the screen, which say whether clients are being served and
+// what is wrong.
 func (c *Client) Summary(ctx context.Context, now time.Time) ([]Line, error) {
 	s := new(Snapshot)
 	if err := c.get(ctx, "verdict", "", &s.Verdict); err != nil {
@@ -105,7 +108,7 @@ func (c *Client) Summary(ctx context.Context, now time.Time) ([]Line, error) {
 	if err := c.get(ctx, "alerts", "", &s.Alerts); err != nil {
 		return nil, err
 	}
-	return append(verdict(s, now), alerts(s, now, false)...), nil
+	return append(verdictLines(s, now), alertLines(s, now, false)...), nil
 }
 
 // Cluster returns the state of the cluster as the monitor last saw it.
@@ -121,14 +124,14 @@ func (c *Client) get(ctx context.Context, path, query string, to any) error {
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
-		return fmt.Errorf("ask %s: %w", c.Base, err)
+		return fmt.Errorf("query %s: %w", c.Base, err)
 	}
 	resp, err := c.HTTP.Do(r)
 	if err != nil {
-		return fmt.Errorf("ask %s: %w\nhint: --admin-addr=HOST:PORT names the admin listener of a process with role monitor", c.Base, err)
+		return fmt.Errorf("query %s: %w\nhint: use --admin-addr=HOST:PORT with the admin listener of a process with role monitor", c.Base, err)
 	}
 	defer resp.Body.Close()
-	body := io.LimitReader(resp.Body, maxAnswer)
+	body := io.LimitReader(resp.Body, maxResponseSize)
 	switch {
 	case resp.StatusCode == http.StatusUnauthorized:
 		return fmt.Errorf("%s requires the secret\nhint: --secret-file=FILE", c.Base)
@@ -138,10 +141,10 @@ func (c *Client) get(ctx context.Context, path, query string, to any) error {
 		return fmt.Errorf("node %s has no monitor\nhint: pingd top --once, without a name, lists the hosts", termtext.Sanitize(c.Node))
 	case resp.StatusCode != http.StatusOK:
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // an incomplete text is enough
-		return &refusal{fmt.Sprintf("ask %s: %s: ", c.Base, resp.Status), termtext.Sanitize(strings.TrimSpace(string(text)))}
+		return &statusError{fmt.Sprintf("query %s: %s: ", c.Base, resp.Status), termtext.Sanitize(strings.TrimSpace(string(text)))}
 	}
 	if err := json.NewDecoder(body).Decode(to); err != nil {
-		return fmt.Errorf("read the answer of %s: %w", c.Base, err)
+		return fmt.Errorf("read the response from %s: %w", c.Base, err)
 	}
 	return nil
 }

@@ -1,6 +1,9 @@
-// Package top shows in a terminal what the monitor's page shows: the health of the cluster, its
-// leader and the latest event, then stores, servers, hosts and processes.
+// Package top implements "pingd top", a terminal version of the monitor page. It shows the health
+// of the cluster, its leader and the latest event, followed by tables of stores, backends, hosts
+// and processes.
 //
-//	a monitor's API ──Client.Fetch──► Snapshot ──Lines──► styled text ──► a screen, or a pipe
-//	                  each second                pure
+//	monitor API ── Client.Fetch ──► Snapshot ── Lines ──► styled text ──► a terminal or a pipe
+//	               (every second)               (pure)
+//
+// The "verdict" is the monitor's one-line summary of whether clients are being served.
 package top

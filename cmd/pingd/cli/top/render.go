@@ -15,35 +15,35 @@ import (
 	"pingd/monitor/termtext"
 )
 
-// Lines returns a snapshot as text for a screen of the given width: first the health, the leader
-// and the latest event, then the numbers, then the tables, sorted by a column if there is one of that name.
-// It is a pure function.
-func Lines(s *Snapshot, screen int, sorted string, now time.Time) []Line {
-	return append(verdict(s, now), overview(s, layout{screen: screen, sorted: sorted, now: now})...)
+// Lines renders a snapshot for a screen of the given width: first the verdict, the leader and the
+// latest event, then the key figures, then the tables. Tables that have a column named sortColumn
+// are sorted by it. Lines is a pure function.
+func Lines(s *Snapshot, screenWidth int, sortColumn string, now time.Time) []Line {
+	return append(verdictLines(s, now), overview(s, layout{width: screenWidth, sortColumn: sortColumn, now: now})...)
 }
 
-// overview returns all but the verdict.
+// overview renders the overview tab, without the verdict.
 func overview(s *Snapshot, l layout) []Line {
 	var out []Line
 	now := l.now
-	if e := newest(s.Events); e != nil {
-		mark, style := sign(e.Severity)
+	if e := headlineEvent(s.Events); e != nil {
+		mark, style := severityMark(e.Severity)
 		out = append(out, Line{{"  just happened  ", Dim}, {mark + " ", style}, {termtext.Sanitize(e.Text), Normal}, {"  " + api.Ago(now.Sub(e.Time)) + " ago", Dim}})
 	}
-	out = append(out, alerts(s, now, false)...)
-	out = append(append(out, Line{}), numbers(s, l.screen)...)
-	out = append(append(out, Line{}), l.tables(nodes(s, now), stores(s, now), servers(s, now), hosts(s), processes(s), pastAlerts(s, now))...)
-	out = append(out, events(s)...)
+	out = append(out, alertLines(s, now, false)...)
+	out = append(append(out, Line{}), keyFigureLines(s, l.width)...)
+	out = append(append(out, Line{}), l.tables(nodeTable(s, now), storeTable(s, now), backendTable(s, now), hostTable(s), processTable(s), pastAlertTable(s, now))...)
+	out = append(out, eventLines(s)...)
 	for _, w := range s.Details.Warnings {
-		out = append(out, Line{{"! ", Warn}, name(w)})
+		out = append(out, Line{{"! ", Warn}, sanitizedSpan(w)})
 	}
 	return out
 }
 
 var wordStyles = map[cluster.Word]Style{cluster.OK: Good, cluster.Degraded: Warn, cluster.Down: Bad}
 
-// verdict returns two lines: what visitors feel and who leads, then the cause.
-func verdict(s *Snapshot, now time.Time) []Line {
+// verdictLines returns two lines: the verdict with the leader, and the cause.
+func verdictLines(s *Snapshot, now time.Time) []Line {
 	style, ok := wordStyles[s.Verdict.Word]
 	if !ok {
 		style = Info
@@ -61,22 +61,22 @@ func verdict(s *Snapshot, now time.Time) []Line {
 	return []Line{first, {{"  " + termtext.Sanitize(s.Verdict.Why), Normal}}}
 }
 
-// lost returns what takes the place of the verdict when the monitor does not answer: since when,
-// and which others to ask.
-func lost(s *Snapshot, since time.Time) []Line {
-	others := Line{{"  " + termtext.Sanitize(s.Details.Name) + " does not answer", Normal}}
-	const most = 3
+// connectionLostLines replaces the verdict when the monitor does not respond. It says since when,
+// and which other monitors to use.
+func connectionLostLines(s *Snapshot, since time.Time) []Line {
+	others := Line{{"  " + termtext.Sanitize(s.Details.Name) + " does not respond", Normal}}
+	const maxSuggestions = 3
 	for _, n := range s.Cluster.Monitors() {
-		if n.Name != s.Details.Name && len(others) <= most {
-			others = append(others, Span{". Look from there: pingd top --admin-addr=" + termtext.Sanitize(n.Admin), Normal})
+		if n.Name != s.Details.Name && len(others) <= maxSuggestions {
+			others = append(others, Span{". Try: pingd top --admin-addr=" + termtext.Sanitize(n.Admin), Normal})
 		}
 	}
 	return []Line{{{"… No data since " + since.Format(time.TimeOnly), Warn}}, others}
 }
 
-// newest returns the newest event that is neither informational nor an alert, or else the newest
-// one.
-func newest(events []cluster.Event) *cluster.Event {
+// headlineEvent returns the newest event that is neither informational nor an alert or, if there is
+// none, the newest event.
+func headlineEvent(events []cluster.Event) *cluster.Event {
 	for i := len(events) - 1; i >= 0; i-- {
 		if e := &events[i]; e.Severity != cluster.Info && e.Kind != "alert" {
 			return e
@@ -88,7 +88,7 @@ func newest(events []cluster.Event) *cluster.Event {
 	return &events[len(events)-1]
 }
 
-func sign(s cluster.Severity) (mark string, style Style) {
+func severityMark(s cluster.Severity) (mark string, style Style) {
 	switch s {
 	case cluster.Bad:
 		return "✕", Bad
@@ -100,10 +100,11 @@ func sign(s cluster.Severity) (mark string, style Style) {
 	return "·", Info
 }
 
-// alerts returns the causes of alerts, each with the next step: the first ones without those that are
-// quiet, or all, with what still works.
-func alerts(s *Snapshot, now time.Time, all bool) []Line {
-	const most = 4
+// alertLines lists the current problems, each with the suggested next step. By default it shows
+// only the first few and omits quiet problems. With all, it shows every problem and what still
+// works.
+func alertLines(s *Snapshot, now time.Time, all bool) []Line {
+	const maxShown = 4
 	var out []Line
 	more := 0
 	for i := range s.Alerts.Problems {
@@ -111,20 +112,20 @@ func alerts(s *Snapshot, now time.Time, all bool) []Line {
 		if p.Quiet && !all {
 			continue
 		}
-		if i >= most && !all {
+		if i >= maxShown && !all {
 			more++
 			continue
 		}
-		word := Span{"! ", Warn}
+		mark := Span{"! ", Warn}
 		switch {
 		case p.Quiet:
-			word = Span{"· ", Dim}
+			mark = Span{"· ", Dim}
 		case p.Silenced:
-			word = Span{"◌ silenced: ", Dim}
+			mark = Span{"◌ silenced: ", Dim}
 		case p.Severity == alert.Crit:
-			word = Span{"✕ ", Bad}
+			mark = Span{"✕ ", Bad}
 		}
-		out = append(out, Line{{"  ", Normal}, word, {termtext.Sanitize(p.Title), Normal}, {strings.TrimRight("  "+termtext.Sanitize(p.Node), " ") + "  for " + api.Ago(now.Sub(time.Unix(p.Since, 0))), Dim}})
+		out = append(out, Line{{"  ", Normal}, mark, {termtext.Sanitize(p.Title), Normal}, {strings.TrimRight("  "+termtext.Sanitize(p.Node), " ") + "  for " + api.Ago(now.Sub(time.Unix(p.Since, 0))), Dim}})
 		if all && p.Works != "" && !p.Quiet {
 			out = append(out, Line{{"    " + termtext.Sanitize(p.Works), Dim}})
 		}
@@ -138,42 +139,45 @@ func alerts(s *Snapshot, now time.Time, all bool) []Line {
 	return out
 }
 
-// numbers returns the most important numbers, with charts of the last two minutes.
-func numbers(s *Snapshot, screen int) []Line {
+// keyFigureLines returns the most important figures, with charts of the last two minutes.
+func keyFigureLines(s *Snapshot, screenWidth int) []Line {
 	v := s.value
 	cells := []struct {
 		title, text, series string
-		top                 float64
-		style               Style
+		// the value of a full bar; 0 scales to the maximum
+		top   float64
+		style Style
 	}{
-		{"requests", rate(v("requests.rate")) + "/s", "requests.rate", 0, Info},
-		{"errors", percent(v("requests.error_share")), "requests.error_share", 5, level(v("requests.error_share"), 0.1, 1)},
-		{"p99", millis(v("latency.p99")) + "  p50 " + millis(v("latency.p50")), "latency.p99", 0, Info},
-		{"commits", rate(v("raft.commits")) + "/s  sync " + millis(v("raft.fsync.p99")), "raft.commits", 0, Good},
-		{"cpu", percent(v("cpu.busy")) + "  waits " + percent(v("psi.cpu")), "cpu.busy", 100, level(v("cpu.busy"), 85, 95)},
-		{"memory", size(v("mem.used")) + " of " + size(v("mem.total")), "mem.used", v("mem.total"), Info},
+		{"requests", formatRate(v("requests.rate")) + "/s", "requests.rate", 0, Info},
+		{"errors", formatPercent(v("requests.error_share")), "requests.error_share", 5, thresholdStyle(v("requests.error_share"), 0.1, 1)},
+		{"p99", formatMillis(v("latency.p99")) + "  p50 " + formatMillis(v("latency.p50")), "latency.p99", 0, Info},
+		{"commits", formatRate(v("raft.commits")) + "/s  sync " + formatMillis(v("raft.fsync.p99")), "raft.commits", 0, Good},
+		{"cpu", formatPercent(v("cpu.busy")) + "  waits " + formatPercent(v("psi.cpu")), "cpu.busy", 100, thresholdStyle(v("cpu.busy"), 85, 95)},
+		{"memory", formatBytes(v("mem.used")) + " of " + formatBytes(v("mem.total")), "mem.used", v("mem.total"), Info},
 	}
-	wide := 46
-	if screen < 2*wide {
-		wide = 40 // two fit on 80 columns
+	cellWidth := 46
+	if screenWidth < 2*cellWidth {
+		cellWidth = 40 // two fit on 80 columns
 	}
-	perLine := max(screen/wide, 1)
+	perLine := max(screenWidth/cellWidth, 1)
 	var out []Line
 	for _, c := range cells {
 		if math.IsNaN(v(c.series)) {
 			continue
 		}
+		// A cell consists of three spans.
 		if len(out) == 0 || len(out[len(out)-1]) >= 3*perLine {
 			out = append(out, Line{})
 		}
 		last := &out[len(out)-1]
 		text := fmt.Sprintf("%-22s", c.text)
-		*last = append(*last, Span{fmt.Sprintf("%9s ", c.title), Dim}, Span{text, Bold}, Span{chart(s.Past.of(c.series), wide-10-max(22, len(text))-2, c.top) + "  ", c.style})
+		*last = append(*last, Span{fmt.Sprintf("%9s ", c.title), Dim}, Span{text, Bold}, Span{chart(s.Past.values(c.series), cellWidth-10-max(22, len(text))-2, c.top) + "  ", c.style})
 	}
 	return out
 }
 
-func level(v, warn, bad float64) Style {
+// thresholdStyle returns the style for a value with the given warning and error thresholds.
+func thresholdStyle(v, warn, bad float64) Style {
 	switch {
 	case v > bad:
 		return Bad
@@ -183,10 +187,10 @@ func level(v, warn, bad float64) Style {
 	return Good
 }
 
-// nodes returns a row for each node, with all its roles, so that a cluster fits on a small screen. A
-// single one needs none.
-func nodes(s *Snapshot, now time.Time) *table {
-	t := &table{head: []string{"NODE ", "STATE ", "STORE ", "SERVER", "PROXY", "CPU", "MEMORY", "DISK"}}
+// nodeTable has a row for each node that covers all its roles, so that a cluster fits on a small
+// screen. It is empty for a single node.
+func nodeTable(s *Snapshot, now time.Time) *table {
+	t := &table{header: []string{"NODE ", "STATE ", "STORE ", "SERVER", "PROXY", "CPU", "MEMORY", "DISK"}}
 	if len(s.Cluster.Nodes) < 2 {
 		return t
 	}
@@ -199,19 +203,20 @@ func nodes(s *Snapshot, now time.Time) *table {
 		case !n.Alive:
 			state = Span{"✕ " + api.Ago(now.Sub(n.LastSeen)), Bad}
 		}
-		store := text("–")
+		store := textSpan("–")
 		for j := range s.Cluster.Stores {
 			if st := &s.Cluster.Stores[j]; st.Name == n.Name && st.Alive {
-				if store = text(termtext.Sanitize(st.State)); st.Name == s.Cluster.Leader {
+				store = textSpan(termtext.Sanitize(st.State))
+				if st.Name == s.Cluster.Leader {
 					store = Span{"★ leader", Good}
 				}
 			}
 		}
-		row := []Span{name(n.Name), state, store, text(rateOf(s, "backend."+n.Name+".requests")), text(rateOf(s, "proxy."+n.Name+".requests"))}
+		row := []Span{sanitizedSpan(n.Name), state, store, textSpan(formatSeriesRate(s, "backend."+n.Name+".requests")), textSpan(formatSeriesRate(s, "proxy."+n.Name+".requests"))}
 		for j := range s.Cluster.Hosts {
 			if h := &s.Cluster.Hosts[j]; h.Name == n.Name && h.Alive && n.Alive {
 				memory := 100 * float64(h.Memory) / max(float64(h.MemoryMax), 1)
-				row = append(row, Span{percent(100 * h.CPU), level(100*h.CPU, 85, 95)}, text(percent(memory)), Span{percent(100 * h.Space), level(100*h.Space, 90, 98)})
+				row = append(row, Span{formatPercent(100 * h.CPU), thresholdStyle(100*h.CPU, 85, 95)}, textSpan(formatPercent(memory)), Span{formatPercent(100 * h.Space), thresholdStyle(100*h.Space, 90, 98)})
 			}
 		}
 		t.add(row...)
@@ -219,38 +224,38 @@ func nodes(s *Snapshot, now time.Time) *table {
 	return t
 }
 
-func rateOf(s *Snapshot, series string) string {
+func formatSeriesRate(s *Snapshot, series string) string {
 	v := s.value(series)
 	if math.IsNaN(v) {
 		return "–"
 	}
-	return rate(v) + "/s"
+	return formatRate(v) + "/s"
 }
 
-func stores(s *Snapshot, now time.Time) *table {
-	t := &table{head: []string{"STORE ", "STATE ", "TERM", "COMMIT", "APPLIED", "LAG", "CONTACT", "SYNC P99", "CMD/S", "KEYS", "DATA"}}
+func storeTable(s *Snapshot, now time.Time) *table {
+	t := &table{header: []string{"STORE ", "STATE ", "TERM", "COMMIT", "APPLIED", "LAG", "CONTACT", "SYNC P99", "CMD/S", "KEYS", "DATA"}}
 	for i := range s.Cluster.Stores {
 		n := &s.Cluster.Stores[i]
 		state := Span{"● " + termtext.Sanitize(n.State), Info}
 		switch {
 		case !n.Alive:
-			state = Span{dead(n.LastSeen, now), Bad}
+			state = Span{deadLabel(n.LastSeen, now), Bad}
 		case n.Name == s.Cluster.Leader:
 			state = Span{"★ leader", Good}
 		case !n.Voter:
 			state = Span{"○ " + termtext.Sanitize(n.State), Warn}
 		}
-		t.add(name(n.Name), state, plain(n.Term), plain(n.Commit), plain(n.Applied), Span{fmt.Sprint(n.Lag), level(float64(n.Lag), 1000, 10000)},
-			text(millis(n.LastContactMS)), text(millis(s.value("store."+n.Name+".p99"))), text(rate(s.value("store."+n.Name+".commands"))),
-			plain(n.Keys), text(size(float64(n.Bytes))))
+		t.add(sanitizedSpan(n.Name), state, valueSpan(n.Term), valueSpan(n.Commit), valueSpan(n.Applied), Span{fmt.Sprint(n.Lag), thresholdStyle(float64(n.Lag), 1000, 10000)},
+			textSpan(formatMillis(n.LastContactMS)), textSpan(formatMillis(s.value("store."+n.Name+".p99"))), textSpan(formatRate(s.value("store."+n.Name+".commands"))),
+			valueSpan(n.Keys), textSpan(formatBytes(float64(n.Bytes))))
 	}
 	return t
 }
 
-// servers returns a row for each server, with the sums of all proxies and the state of one that
-// does not see it up, if there is any.
-func servers(s *Snapshot, now time.Time) *table {
-	t := &table{head: []string{"SERVER ", "ADDRESS ", "STATE ", "CHECK ", "WEIGHT", "REQ/S", "CONNS", "QUEUE", "ERRORS", "RETRIES", "P50", "P99", "SINCE"}}
+// backendTable has a row for each backend, with the counters of all proxies summed. If any proxy
+// does not see the backend as up, the row shows that proxy's state.
+func backendTable(s *Snapshot, now time.Time) *table {
+	t := &table{header: []string{"SERVER ", "ADDRESS ", "STATE ", "CHECK ", "WEIGHT", "REQ/S", "CONNS", "QUEUE", "ERRORS", "RETRIES", "P50", "P99", "SINCE"}}
 	var order []string
 	sum := map[string]*cluster.Backend{}
 	for i := range s.Cluster.Proxies {
@@ -258,15 +263,22 @@ func servers(s *Snapshot, now time.Time) *table {
 			continue
 		}
 		for _, b := range s.Cluster.Proxies[i].Backends {
-			o := sum[b.Name]
-			if o == nil {
-				sum[b.Name], order = &b, append(order, b.Name)
+			total := sum[b.Name]
+			if total == nil {
+				sum[b.Name] = &b
+				order = append(order, b.Name)
 				continue
 			}
 			if b.State != "UP" {
-				o.State, o.Check, o.LastChange = b.State, b.Check, b.LastChange
+				total.State = b.State
+				total.Check = b.Check
+				total.LastChange = b.LastChange
 			}
-			o.Current, o.Queue, o.ConnErrors, o.RespErrors, o.Retries = o.Current+b.Current, o.Queue+b.Queue, o.ConnErrors+b.ConnErrors, o.RespErrors+b.RespErrors, o.Retries+b.Retries
+			total.Current += b.Current
+			total.Queue += b.Queue
+			total.ConnErrors += b.ConnErrors
+			total.RespErrors += b.RespErrors
+			total.Retries += b.Retries
 		}
 	}
 	slices.Sort(order)
@@ -281,19 +293,19 @@ func servers(s *Snapshot, now time.Time) *table {
 			state = Span{"◐ " + termtext.Sanitize(b.State), Warn}
 		}
 		series := "backend." + b.Name + "."
-		t.add(name(b.Name), Span{termtext.Sanitize(b.Addr), Dim}, state, Span{termtext.Sanitize(cluster.CheckText(b.Check)), Dim}, plain(b.Weight), text(rate(s.value(series+"requests"))), plain(b.Current), plain(b.Queue),
-			Span{fmt.Sprint(b.ConnErrors + b.RespErrors), level(float64(b.ConnErrors+b.RespErrors), 0, math.Inf(1))}, plain(b.Retries),
-			text(millis(s.value(series+"p50"))), text(millis(s.value(series+"p99"))), text(api.Ago(now.Sub(b.LastChange))))
+		t.add(sanitizedSpan(b.Name), Span{termtext.Sanitize(b.Addr), Dim}, state, Span{termtext.Sanitize(cluster.CheckText(b.Check)), Dim}, valueSpan(b.Weight), textSpan(formatRate(s.value(series+"requests"))), valueSpan(b.Current), valueSpan(b.Queue),
+			Span{fmt.Sprint(b.ConnErrors + b.RespErrors), thresholdStyle(float64(b.ConnErrors+b.RespErrors), 0, math.Inf(1))}, valueSpan(b.Retries),
+			textSpan(formatMillis(s.value(series+"p50"))), textSpan(formatMillis(s.value(series+"p99"))), textSpan(api.Ago(now.Sub(b.LastChange))))
 	}
 	return t
 }
 
-func hosts(s *Snapshot) *table {
-	t := &table{head: []string{"HOST ", "CPU", "IOWAIT", "STEAL", "LOAD", "MEMORY", "PSI C/M/I", "DISK", "SPACE", "IN", "OUT"}}
+func hostTable(s *Snapshot) *table {
+	t := &table{header: []string{"HOST ", "CPU", "IOWAIT", "STEAL", "LOAD", "MEMORY", "PSI C/M/I", "DISK", "SPACE", "IN", "OUT"}}
 	v := s.value
-	add := func(host string, cpu, iowait, steal, load, mem, pc, pm, pi, disk, space, rx, tx float64) {
-		t.add(name(host), Span{percent(cpu), level(cpu, 85, 95)}, text(percent(iowait)), text(percent(steal)), text(gapsAsDashes("%.2f", load)), text(size(mem)),
-			text(gapsAsDashes("%.0f/%.0f/%.0f", pc, pm, pi)), text(percent(disk)), Span{percent(space), level(space, 90, 98)}, text(size(rx)+"/s"), text(size(tx)+"/s"))
+	add := func(host string, cpu, iowait, steal, load, mem, psiCPU, psiMemory, psiIO, disk, space, rx, tx float64) {
+		t.add(sanitizedSpan(host), Span{formatPercent(cpu), thresholdStyle(cpu, 85, 95)}, textSpan(formatPercent(iowait)), textSpan(formatPercent(steal)), textSpan(gapsAsDashes("%.2f", load)), textSpan(formatBytes(mem)),
+			textSpan(gapsAsDashes("%.0f/%.0f/%.0f", psiCPU, psiMemory, psiIO)), textSpan(formatPercent(disk)), Span{formatPercent(space), thresholdStyle(space, 90, 98)}, textSpan(formatBytes(rx)+"/s"), textSpan(formatBytes(tx)+"/s"))
 	}
 	space := 0.0
 	for i := range s.Details.Spaces {
@@ -304,7 +316,7 @@ func hosts(s *Snapshot) *table {
 		switch {
 		case h.Name == s.Details.Name:
 		case !h.Alive:
-			t.add(name(h.Name), Span{"✕ dead", Bad})
+			t.add(sanitizedSpan(h.Name), Span{"✕ dead", Bad})
 		default:
 			h := h.WithGaps()
 			add(h.Name, 100*h.CPU, 100*h.Iowait, 100*h.Steal, h.Load1, float64(h.Memory), 100*h.PSICPU, 100*h.PSIMemory, 100*h.PSIIO, 100*h.DiskUtil, 100*h.Space, h.Rx, h.Tx)
@@ -313,8 +325,8 @@ func hosts(s *Snapshot) *table {
 	return t
 }
 
-func processes(s *Snapshot) *table {
-	t := &table{head: []string{"PROCESS ", "PID", "CPU", "MEMORY", "READ", "WRITE", "THREADS", "COMMAND "}, most: 12}
+func processTable(s *Snapshot) *table {
+	t := &table{header: []string{"PROCESS ", "PID", "CPU", "MEMORY", "READ", "WRITE", "THREADS", "COMMAND "}, maxRows: 12}
 	list := slices.SortedFunc(slices.Values(s.Details.Processes), func(a, b host.Process) int {
 		return cmp.Or(cmp.Compare(b.CPU, a.CPU), cmp.Compare(b.RSS, a.RSS))
 	})
@@ -323,48 +335,48 @@ func processes(s *Snapshot) *table {
 		if p.Own {
 			style = Good
 		}
-		read, write, threads := text(size(p.Read)+"/s"), text(size(p.Write)+"/s"), plain(p.Threads)
+		read, write, threads := textSpan(formatBytes(p.Read)+"/s"), textSpan(formatBytes(p.Write)+"/s"), valueSpan(p.Threads)
 		if p.Partial {
-			read, write, threads = text("–"), text("–"), text("–")
+			read, write, threads = textSpan("–"), textSpan("–"), textSpan("–")
 		}
-		t.add(Span{termtext.Sanitize(p.Name), style}, plain(p.PID), text(percent(100*p.CPU)), text(size(float64(p.RSS))), read, write,
+		t.add(Span{termtext.Sanitize(p.Name), style}, valueSpan(p.PID), textSpan(formatPercent(100*p.CPU)), textSpan(formatBytes(float64(p.RSS))), read, write,
 			threads, Span{termtext.Sanitize(p.Command), Dim})
 	}
 	return t
 }
 
-// pastAlerts returns the latest problems that are over.
-func pastAlerts(s *Snapshot, now time.Time) *table {
-	t := &table{head: []string{"PAST ALERT ", "NODE ", "LASTED", "ENDED"}, most: 5}
+// pastAlertTable lists the most recent problems that have ended.
+func pastAlertTable(s *Snapshot, now time.Time) *table {
+	t := &table{header: []string{"PAST ALERT ", "NODE ", "LASTED", "ENDED"}, maxRows: 5}
 	for i := range s.Alerts.Past {
 		p := &s.Alerts.Past[i]
-		t.add(name(p.Title), name(p.Node), text(api.Ago(p.Lasted())), text(api.Ago(now.Sub(time.Unix(p.Until, 0)))+" ago"))
+		t.add(sanitizedSpan(p.Title), sanitizedSpan(p.Node), textSpan(api.Ago(p.Lasted())), textSpan(api.Ago(now.Sub(time.Unix(p.Until, 0)))+" ago"))
 	}
 	return t
 }
 
-func events(s *Snapshot) []Line {
-	out := []Line{{}, {{"EVENTS", Head}}}
+func eventLines(s *Snapshot) []Line {
+	out := []Line{{}, {{"EVENTS", Header}}}
 	for _, e := range slices.Backward(s.Events) {
-		mark, style := sign(e.Severity)
-		out = append(out, Line{{e.Time.Local().Format(time.TimeOnly) + "  ", Dim}, {mark + "  ", style}, name(e.Text)})
+		mark, style := severityMark(e.Severity)
+		out = append(out, Line{{e.Time.Local().Format(time.TimeOnly) + "  ", Dim}, {mark + "  ", style}, sanitizedSpan(e.Text)})
 	}
 	return out
 }
 
-func dead(seen, now time.Time) string {
+func deadLabel(seen, now time.Time) string {
 	if seen.IsZero() {
 		return "✕ dead"
 	}
 	return "✕ dead " + api.Ago(now.Sub(seen))
 }
 
-func plain[T any](v T) Span { return Span{fmt.Sprint(v), Normal} }
+func valueSpan[T any](v T) Span { return Span{fmt.Sprint(v), Normal} }
 
-func text(s string) Span { return Span{s, Normal} }
+func textSpan(s string) Span { return Span{s, Normal} }
 
-// short returns v with three digits, and a dash for NaN.
-func short(v float64) string {
+// formatNumber formats v with about three significant digits, or as a dash if it is NaN.
+func formatNumber(v float64) string {
 	switch {
 	case math.IsNaN(v):
 		return "–"
@@ -376,14 +388,14 @@ func short(v float64) string {
 	return fmt.Sprintf("%.2f", v)
 }
 
-func rate(v float64) string {
+func formatRate(v float64) string {
 	switch {
 	case v >= 1e6:
-		return short(v/1e6) + "M"
+		return formatNumber(v/1e6) + "M"
 	case v >= 1e4:
-		return short(v/1e3) + "k"
+		return formatNumber(v/1e3) + "k"
 	}
-	return short(v)
+	return formatNumber(v)
 }
 
 // gapsAsDashes formats numbers and shows a dash for each number that was not measured.
@@ -391,24 +403,24 @@ func gapsAsDashes(format string, numbers ...any) string {
 	return strings.ReplaceAll(fmt.Sprintf(format, numbers...), "NaN", "–")
 }
 
-func percent(v float64) string {
+func formatPercent(v float64) string {
 	if math.IsNaN(v) {
 		return "–"
 	}
-	return short(v) + "%"
+	return formatNumber(v) + "%"
 }
 
-func millis(v float64) string {
+func formatMillis(v float64) string {
 	switch {
 	case math.IsNaN(v):
 		return "–"
 	case v >= 1000:
-		return short(v/1000) + "s"
+		return formatNumber(v/1000) + "s"
 	}
-	return short(v) + "ms"
+	return formatNumber(v) + "ms"
 }
 
-func size(v float64) string {
+func formatBytes(v float64) string {
 	if math.IsNaN(v) {
 		return "–"
 	}

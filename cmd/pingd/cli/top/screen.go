@@ -15,7 +15,7 @@ import (
 const (
 	pollInterval = time.Second
 	fetchTimeout = 3 * time.Second
-	// lostAfter is the age from which the last state says nothing about the present.
+	// lostAfter is the age at which the last snapshot counts as out of date.
 	lostAfter = 3 * time.Second
 )
 
@@ -33,23 +33,24 @@ func Once(ctx context.Context, c *Client, w io.Writer) error {
 	return nil
 }
 
-// view is the content of the screen.
+// view is the state of the interactive screen.
 type view struct {
 	screen tcell.Screen
 	last   *Snapshot
-	err    error // why the content is out of date
-	at     time.Time
-	down   int // lines scrolled
+	err    error // the error of the last fetch, if it failed
+	// when last was fetched
+	updated time.Time
+	scroll  int // lines scrolled down
 
-	tab    int
-	opened bool          // with the details of each row
-	asks   *atomic.Int32 // the tab for which poll requests the state
-	wake   chan struct{} // tells it not to wait for the next second
+	tab       int
+	expanded  bool          // show the details of each row
+	polledTab *atomic.Int32 // the tab whose data poll fetches
+	wake      chan struct{} // makes poll fetch at once
 
-	filter string // only lines with it are shown
-	typing bool   // the filter
-	help   bool
-	sorted int // place in sortable of the column that sorts, from 1; 0: none
+	filter    string // only lines that contain it are shown
+	typing    bool   // the user is typing the filter
+	help      bool
+	sortIndex int // 1-based index into sortableColumns; 0 means unsorted
 }
 
 // Follow shows the state of c on the screen, updated each second, until ctx ends or the user
@@ -65,34 +66,35 @@ func Follow(ctx context.Context, c *Client, screen tcell.Screen) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan answer)
-	v := &view{screen: screen, at: time.Now(), asks: new(atomic.Int32), wake: make(chan struct{}, 1)}
-	go v.poll(ctx, c, answers)
+	results := make(chan fetchResult)
+	v := &view{screen: screen, updated: time.Now(), polledTab: new(atomic.Int32), wake: make(chan struct{}, 1)}
+	go v.poll(ctx, c, results)
 	keys := make(chan tcell.Event)
-	left := make(chan struct{})
-	go screen.ChannelEvents(keys, left)
+	quit := make(chan struct{})
+	go screen.ChannelEvents(keys, quit)
 	defer func() {
 		cancel()
-		close(left)
+		close(quit)
 		screen.Fini()
-		for range keys { // until the goroutine of ChannelEvents has ended
+		for range keys { // wait for the ChannelEvents goroutine to exit
 		}
-		for range answers {
+		for range results {
 		}
 	}()
 	v.show(first)
 	for {
 		v.draw()
 		select {
-		case a, ok := <-answers:
+		case a, ok := <-results:
 			if !ok { // ctx has ended
 				return nil
 			}
-			if v.err = a.err; a.err == nil {
+			v.err = a.err
+			if a.err == nil {
 				v.show(a.snapshot)
 			}
 		case e, ok := <-keys:
-			if !ok || v.handle(e) {
+			if !ok || v.handleEvent(e) {
 				return nil
 			}
 		case <-ctx.Done():
@@ -101,7 +103,7 @@ func Follow(ctx context.Context, c *Client, screen tcell.Screen) error {
 	}
 }
 
-type answer struct {
+type fetchResult struct {
 	snapshot *Snapshot
 	err      error
 }
@@ -111,14 +113,14 @@ func fetch(ctx context.Context, c *Client, tab int) (*Snapshot, error) {
 	defer cancel()
 	s, err := c.Fetch(ctx)
 	if err == nil {
-		c.ask(ctx, s, tab)
+		c.fetchTabData(ctx, s, tab)
 	}
 	return s, err
 }
 
-// poll sends a snapshot each second until ctx ends, and then closes answers.
-func (v *view) poll(ctx context.Context, c *Client, answers chan<- answer) {
-	defer close(answers)
+// poll sends a snapshot every second until ctx ends, and then closes results.
+func (v *view) poll(ctx context.Context, c *Client, results chan<- fetchResult) {
+	defer close(results)
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
@@ -128,9 +130,9 @@ func (v *view) poll(ctx context.Context, c *Client, answers chan<- answer) {
 		case <-ctx.Done():
 			return
 		}
-		s, err := fetch(ctx, c, int(v.asks.Load()))
+		s, err := fetch(ctx, c, int(v.polledTab.Load()))
 		select {
-		case answers <- answer{s, err}:
+		case results <- fetchResult{s, err}:
 		case <-ctx.Done():
 			return
 		}
@@ -138,31 +140,35 @@ func (v *view) poll(ctx context.Context, c *Client, answers chan<- answer) {
 }
 
 func (v *view) show(s *Snapshot) {
-	v.at, v.last = time.Now(), s
+	v.updated, v.last = time.Now(), s
 }
 
-// choose opens a tab, counted around the end.
-func (v *view) choose(tab int) {
-	v.tab, v.down, v.opened = (tab+len(tabs))%len(tabs), 0, false
-	v.asks.Store(int32(v.tab)) //nolint:gosec // one of a few
+// selectTab opens a tab. The index wraps around at both ends.
+func (v *view) selectTab(tab int) {
+	v.tab = (tab + len(tabs)) % len(tabs)
+	v.scroll = 0
+	v.expanded = false
+	v.polledTab.Store(int32(v.tab)) //nolint:gosec // one of a few
 	select {
 	case v.wake <- struct{}{}:
 	default:
 	}
 }
 
-// handle handles a key; it reports whether to leave.
-func (v *view) handle(e tcell.Event) (leave bool) {
+// handleEvent handles a key press or a resize, and reports whether to quit.
+func (v *view) handleEvent(e tcell.Event) (quit bool) {
 	_, height := v.screen.Size()
 	switch e := e.(type) {
 	case *tcell.EventResize:
 		v.screen.Sync()
 	case *tcell.EventKey:
 		if v.typing {
-			v.edit(e)
+			v.editFilter(e)
 			return false
 		}
-		v.help = v.help != (e.Key() == tcell.KeyRune && e.Rune() == '?')
+		if e.Key() == tcell.KeyRune && e.Rune() == '?' {
+			v.help = !v.help
+		}
 		switch e.Key() {
 		case tcell.KeyEscape, tcell.KeyCtrlC:
 			if v.filter != "" && e.Key() == tcell.KeyEscape {
@@ -171,44 +177,45 @@ func (v *view) handle(e tcell.Event) (leave bool) {
 			}
 			return true
 		case tcell.KeyDown:
-			v.down++
+			v.scroll++
 		case tcell.KeyUp:
-			v.down--
+			v.scroll--
 		case tcell.KeyPgDn:
-			v.down += height - 3
+			v.scroll += height - 3
 		case tcell.KeyPgUp:
-			v.down -= height - 3
+			v.scroll -= height - 3
 		case tcell.KeyHome:
-			v.down = 0
+			v.scroll = 0
 		case tcell.KeyTab, tcell.KeyRight:
-			v.choose(v.tab + 1)
+			v.selectTab(v.tab + 1)
 		case tcell.KeyBacktab, tcell.KeyLeft:
-			v.choose(v.tab - 1)
+			v.selectTab(v.tab - 1)
 		case tcell.KeyEnter:
-			v.opened = !v.opened
+			v.expanded = !v.expanded
 		case tcell.KeyRune:
 			if n := int(e.Rune() - '1'); n >= 0 && n < len(tabs) {
-				v.choose(n)
+				v.selectTab(n)
 			}
 			switch e.Rune() {
 			case 'q':
 				return true
 			case '/':
-				v.typing, v.filter, v.down = true, "", 0
+				v.typing, v.filter = true, ""
+				v.scroll = 0
 			case 's':
-				v.sorted = (v.sorted + 1) % (len(sortable) + 1)
+				v.sortIndex = (v.sortIndex + 1) % (len(sortableColumns) + 1)
 			case 'j', ' ':
-				v.down++
+				v.scroll++
 			case 'k':
-				v.down--
+				v.scroll--
 			}
 		}
 	}
 	return false
 }
 
-// edit changes the filter as the user types it.
-func (v *view) edit(e *tcell.EventKey) {
+// editFilter applies a key press to the filter that is being typed.
+func (v *view) editFilter(e *tcell.EventKey) {
 	switch e.Key() {
 	case tcell.KeyEnter:
 		v.typing = false
@@ -223,8 +230,8 @@ func (v *view) edit(e *tcell.EventKey) {
 	}
 }
 
-// matching returns the lines with the filter.
-func (v *view) matching(lines []Line) []Line {
+// filterLines returns the lines that contain the filter, ignoring case.
+func (v *view) filterLines(lines []Line) []Line {
 	if v.filter == "" {
 		return lines
 	}
@@ -239,58 +246,58 @@ func (v *view) matching(lines []Line) []Line {
 
 var helpLines = []Line{
 	{{"q, Escape   quit", Normal}},
-	{{"Tab, 1 to 7 another view; Shift-Tab goes back", Normal}},
+	{{"Tab, 1 to 7 switch view; Shift-Tab goes back", Normal}},
 	{{"↑ ↓ Page    scroll", Normal}},
 	{{"Enter       requests: what happened to each; events: whole lines", Normal}},
-	{{"/           show only lines with a word; Escape ends that", Normal}},
-	{{"s           sort by CPU, memory, requests ..., whatever a table has", Normal}},
-	{{"?           these keys", Normal}},
+	{{"/           show only lines that contain a word; Escape clears the filter", Normal}},
+	{{"s           sort by the next column: CPU, memory, requests ...", Normal}},
+	{{"?           show or hide this help", Normal}},
 	{},
 	{{"pingd top NODE shows the host of another node.", Dim}},
 }
 
 var styles = map[Style]tcell.Style{
-	Normal: tcell.StyleDefault, Dim: tcell.StyleDefault.Dim(true), Bold: tcell.StyleDefault.Bold(true), Head: tcell.StyleDefault.Dim(true).Underline(true),
+	Normal: tcell.StyleDefault, Dim: tcell.StyleDefault.Dim(true), Bold: tcell.StyleDefault.Bold(true), Header: tcell.StyleDefault.Dim(true).Underline(true),
 	Good: tcell.StyleDefault.Foreground(tcell.ColorGreen), Warn: tcell.StyleDefault.Foreground(tcell.ColorYellow).Bold(true),
 	Bad: tcell.StyleDefault.Foreground(tcell.ColorRed).Bold(true), Info: tcell.StyleDefault.Foreground(tcell.ColorTeal),
 }
 
-// draw shows the health and the names of the tabs, which do not scroll, and the open tab below them.
+// draw shows the verdict and the tab bar, which do not scroll, and the open tab below them.
 func (v *view) draw() {
-	wide, height := v.screen.Size()
+	screenWidth, height := v.screen.Size()
 	column := ""
-	if v.sorted > 0 {
-		column = sortable[v.sorted-1]
+	if v.sortIndex > 0 {
+		column = sortableColumns[v.sortIndex-1]
 	}
-	head := verdict(v.last, v.at)
-	if v.err != nil && time.Since(v.at) > lostAfter {
-		head = lost(v.last, v.at)
+	head := verdictLines(v.last, v.updated)
+	if v.err != nil && time.Since(v.updated) > lostAfter {
+		head = connectionLostLines(v.last, v.updated)
 	}
-	lines := tabs[v.tab].lines(v.last, layout{screen: wide, sorted: column, open: v.opened, now: v.at})
+	lines := tabs[v.tab].lines(v.last, layout{width: screenWidth, sortColumn: column, expanded: v.expanded, now: v.updated})
 	switch {
 	case v.help:
 		lines = helpLines
 	case v.tab == 0:
 		lines = append(head[1:len(head):len(head)], lines...)
 	}
-	lines = v.matching(lines)
+	lines = v.filterLines(lines)
 	keys := "s sort"
-	if tabs[v.tab].brief && !v.opened {
-		if slices.ContainsFunc(lines, func(l Line) bool { return width(l.String()) > wide }) {
+	if tabs[v.tab].truncates && !v.expanded {
+		if slices.ContainsFunc(lines, func(l Line) bool { return width(l.String()) > screenWidth }) {
 			keys = "Enter whole lines"
 		}
 	} else {
-		lines = folded(lines, wide)
+		lines = wrapLines(lines, screenWidth)
 	}
-	const above, below = 2, 1 // lines that stay
-	v.down = max(min(v.down, len(lines)-height+above+below), 0)
+	const above, below = 2, 1 // lines that do not scroll
+	v.scroll = max(min(v.scroll, len(lines)-height+above+below), 0)
 	v.screen.Clear()
-	v.put(0, head[0])
-	v.put(1, bar(v.tab))
-	for y := above; y < height-below && y-above+v.down < len(lines); y++ {
-		v.put(y, lines[y-above+v.down])
+	v.drawLine(0, head[0])
+	v.drawLine(1, tabBar(v.tab))
+	for y := above; y < height-below && y-above+v.scroll < len(lines); y++ {
+		v.drawLine(y, lines[y-above+v.scroll])
 	}
-	foot := Line{{v.at.Format(time.TimeOnly) + "  q quit  Tab views  ↑↓ scroll  / filter  " + keys + "  ? help", Dim}}
+	foot := Line{{v.updated.Format(time.TimeOnly) + "  q quit  Tab views  ↑↓ scroll  / filter  " + keys + "  ? help", Dim}}
 	if column != "" {
 		foot = append(foot, Span{"  sorted by " + column, Normal})
 	}
@@ -300,19 +307,19 @@ func (v *view) draw() {
 	if v.err != nil {
 		foot = Line{{"out of date: " + v.err.Error(), Warn}}
 	}
-	v.put(height-1, foot)
+	v.drawLine(height-1, foot)
 	v.screen.Show()
 }
 
-func folded(lines []Line, wide int) []Line {
+func wrapLines(lines []Line, screenWidth int) []Line {
 	var out []Line
 	for _, l := range lines {
-		out = append(out, l.fold(wide)...)
+		out = append(out, l.wrap(screenWidth)...)
 	}
 	return out
 }
 
-func (v *view) put(y int, l Line) {
+func (v *view) drawLine(y int, l Line) {
 	x := 0
 	limit, _ := v.screen.Size()
 	for _, s := range l {

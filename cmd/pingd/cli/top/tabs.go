@@ -13,82 +13,86 @@ import (
 	"pingd/monitor/termtext"
 )
 
-// layout is what the lines of a tab depend on besides the state.
+// layout holds what rendering depends on besides the snapshot.
 type layout struct {
-	screen int    // its width
-	sorted string // the column that sorts
-	open   bool   // with the details of each row
-	now    time.Time
+	width      int    // of the screen, in cells
+	sortColumn string // the column to sort by
+	expanded   bool   // show the details of each row
+	now        time.Time
 }
 
-// tab is one of the views that the key Tab changes between.
+// tab is one of the views that the Tab key cycles through.
 type tab struct {
 	name  string
 	lines func(*Snapshot, layout) []Line
-	// more requests what only this tab shows. Nil: nothing.
-	more func(context.Context, *Client, *Snapshot) error
-	// brief cuts long lines until Enter opens them.
-	brief bool
+	// fetchExtra, if set, fetches the data that only this tab shows.
+	fetchExtra func(context.Context, *Client, *Snapshot) error
+	// truncates cuts off long lines instead of wrapping them, until Enter is pressed.
+	truncates bool
 }
 
-// lists are what only one tab shows.
-type lists struct {
-	of       string // the name of the tab that they were requested for
-	refused  string
+// tabData holds the data that is fetched only while a particular tab is open.
+type tabData struct {
+	tab string // the name of the tab that it was fetched for
+	// why the fetch failed
+	failure  string
 	requests []api.Request
 	slow     []api.SlowCommand
 	events   []cluster.Event
-	troubles []cluster.Event // of the logs
+	troubles []cluster.Event // warnings and errors from the logs
 }
 
 var tabs = [...]tab{
 	{name: "overview", lines: overview},
-	{name: "servers", lines: func(s *Snapshot, l layout) []Line { return l.tables(servers(s, l.now)) }},
-	{name: "requests", lines: failedRequests, more: func(ctx context.Context, c *Client, s *Snapshot) error {
-		return c.get(ctx, "requests", "", &s.lists.requests)
+	{name: "servers", lines: func(s *Snapshot, l layout) []Line { return l.tables(backendTable(s, l.now)) }},
+	{name: "requests", lines: failedRequests, fetchExtra: func(ctx context.Context, c *Client, s *Snapshot) error {
+		return c.get(ctx, "requests", "", &s.tabData.requests)
 	}},
 	{
-		name: "stores", lines: func(s *Snapshot, l layout) []Line { return append(l.tables(stores(s, l.now)), slowCommands(s, l)...) },
-		more: func(ctx context.Context, c *Client, s *Snapshot) error {
-			return c.get(ctx, "slow", "", &s.lists.slow)
+		name: "stores", lines: func(s *Snapshot, l layout) []Line {
+			return append(l.tables(storeTable(s, l.now)), slowCommands(s, l)...)
+		},
+		fetchExtra: func(ctx context.Context, c *Client, s *Snapshot) error {
+			return c.get(ctx, "slow", "", &s.tabData.slow)
 		},
 	},
 	{name: "hosts", lines: func(s *Snapshot, l layout) []Line {
-		all := processes(s)
-		all.most = 0
-		return l.tables(nodes(s, l.now), hosts(s), spaces(s), all)
+		all := processTable(s)
+		all.maxRows = 0
+		return l.tables(nodeTable(s, l.now), hostTable(s), fileSystemTable(s), all)
 	}},
 	{name: "alerts", lines: func(s *Snapshot, l layout) []Line {
-		raised := alerts(s, l.now, true)
+		raised := alertLines(s, l.now, true)
 		if len(raised) == 0 {
 			raised = []Line{{{"nothing is wrong", Dim}}}
 		}
-		past := pastAlerts(s, l.now)
-		past.most = 0
+		past := pastAlertTable(s, l.now)
+		past.maxRows = 0
 		return append(raised, l.tables(past)...)
 	}},
-	{name: "events", lines: allEvents, brief: true, more: func(ctx context.Context, c *Client, s *Snapshot) error {
-		return errors.Join(c.get(ctx, "events", "limit=500", &s.lists.events), c.get(ctx, "troubles", "", &s.lists.troubles))
+	{name: "events", lines: allEvents, truncates: true, fetchExtra: func(ctx context.Context, c *Client, s *Snapshot) error {
+		return errors.Join(c.get(ctx, "events", "limit=500", &s.tabData.events), c.get(ctx, "troubles", "", &s.tabData.troubles))
 	}},
 }
 
-// ask requests what tab number at shows, besides the state. Why that fails is shown in the tab.
-func (c *Client) ask(ctx context.Context, s *Snapshot, at int) {
-	s.lists = lists{of: tabs[at].name}
-	more := tabs[at].more
-	if more == nil {
+// fetchTabData adds the data of the tab with the given index to s. An error is recorded in s and
+// shown in the tab.
+func (c *Client) fetchTabData(ctx context.Context, s *Snapshot, index int) {
+	s.tabData = tabData{tab: tabs[index].name}
+	fetchExtra := tabs[index].fetchExtra
+	if fetchExtra == nil {
 		return
 	}
-	err := more(ctx, c, s)
-	if refusal, ok := errors.AsType[*refusal](err); ok {
-		s.lists.refused = refusal.text
+	err := fetchExtra(ctx, c, s)
+	if status, ok := errors.AsType[*statusError](err); ok {
+		s.tabData.failure = status.text
 	} else if err != nil {
-		s.lists.refused = err.Error()
+		s.tabData.failure = err.Error()
 	}
 }
 
-// bar lists the tabs, with the open one in brackets.
-func bar(open int) Line {
+// tabBar lists the tabs, with the open tab in brackets.
+func tabBar(open int) Line {
 	line := Line{{" ", Normal}}
 	for i := range tabs {
 		if i == open {
@@ -100,12 +104,12 @@ func bar(open int) Line {
 	return line
 }
 
-// tables returns tables with an empty line between them.
+// tables renders tables with an empty line between them.
 func (l layout) tables(all ...*table) []Line {
 	var out []Line
 	for _, t := range all {
-		t.sort(l.sorted)
-		if lines := t.lines(l.screen); lines != nil {
+		t.sort(l.sortColumn)
+		if lines := t.lines(l.width); lines != nil {
 			if out != nil {
 				out = append(out, Line{})
 			}
@@ -115,18 +119,19 @@ func (l layout) tables(all ...*table) []Line {
 	return out
 }
 
-// missing says why a list is empty.
-func (s *Snapshot) missing(tab, none string) []Line {
+// emptyListLines explains an empty list: its data is still loading, could not be fetched, or is
+// really empty, in which case the text none is shown.
+func (s *Snapshot) emptyListLines(tab, none string) []Line {
 	switch {
-	case s.lists.of != tab:
+	case s.tabData.tab != tab:
 		return []Line{{{"…", Dim}}}
-	case s.lists.refused != "":
-		return []Line{{{termtext.Sanitize(s.lists.refused), Warn}}}
+	case s.tabData.failure != "":
+		return []Line{{{termtext.Sanitize(s.tabData.failure), Warn}}}
 	}
 	return []Line{{{none, Dim}}}
 }
 
-func at(t, now time.Time) string {
+func formatTime(t, now time.Time) string {
 	if now.Sub(t) < 18*time.Hour {
 		return t.Local().Format(time.TimeOnly)
 	}
@@ -134,21 +139,21 @@ func at(t, now time.Time) string {
 }
 
 func failedRequests(s *Snapshot, l layout) []Line {
-	list := s.lists.requests
+	list := s.tabData.requests
 	if len(list) == 0 {
-		return s.missing("requests", "no request went wrong lately")
+		return s.emptyListLines("requests", "no recent request failed or was slow")
 	}
-	t := &table{head: []string{"TIME ", "STATUS", "TOOK", "SERVER ", "WHY ", "REQUEST "}}
+	t := &table{header: []string{"TIME ", "STATUS", "TOOK", "SERVER ", "WHY ", "REQUEST "}}
 	for i := range list {
 		q := &list[i]
 		style := Warn
 		if q.Status >= 500 || q.Status == 0 {
 			style = Bad
 		}
-		t.add(Span{at(q.Time, l.now), Dim}, Span{fmt.Sprint(q.Status), style}, text(millis(q.MS)), name(q.Server), name(q.Why), Span{termtext.Sanitize(q.Method + " " + q.Path), Normal})
+		t.add(Span{formatTime(q.Time, l.now), Dim}, Span{fmt.Sprint(q.Status), style}, textSpan(formatMillis(q.MS)), sanitizedSpan(q.Server), sanitizedSpan(q.Why), Span{termtext.Sanitize(q.Method + " " + q.Path), Normal})
 	}
-	rows := t.lines(l.screen)
-	if !l.open {
+	rows := t.lines(l.width)
+	if !l.expanded {
 		return append(rows, Line{}, Line{{"Enter shows what happened to each", Dim}})
 	}
 	out := rows[:1:1]
@@ -162,45 +167,45 @@ func failedRequests(s *Snapshot, l layout) []Line {
 }
 
 func slowCommands(s *Snapshot, l layout) []Line {
-	t := &table{head: []string{"SLOW COMMAND ", "TOOK", "STORE ", "TIME "}}
-	for i := range s.lists.slow {
-		if c := &s.lists.slow[i]; !c.Own {
-			t.add(name(c.Command), text(millis(c.MS)), name(c.Store), Span{at(c.Time, l.now), Dim})
+	t := &table{header: []string{"SLOW COMMAND ", "TOOK", "STORE ", "TIME "}}
+	for i := range s.tabData.slow {
+		if c := &s.tabData.slow[i]; !c.Own {
+			t.add(sanitizedSpan(c.Command), textSpan(formatMillis(c.MS)), sanitizedSpan(c.Store), Span{formatTime(c.Time, l.now), Dim})
 		}
 	}
 	if len(t.rows) == 0 {
-		return append([]Line{{}}, s.missing("stores", "no slow commands of applications lately")...)
+		return append([]Line{{}}, s.emptyListLines("stores", "no recent slow commands from applications")...)
 	}
-	return append([]Line{{}}, t.lines(l.screen)...)
+	return append([]Line{{}}, t.lines(l.width)...)
 }
 
-// spaces returns the file systems of the host.
-func spaces(s *Snapshot) *table {
-	t := &table{head: []string{"FILE SYSTEM ", "USED", "FREE", "SIZE", "DEVICE "}}
+// fileSystemTable lists the file systems of the host.
+func fileSystemTable(s *Snapshot) *table {
+	t := &table{header: []string{"FILE SYSTEM ", "USED", "FREE", "SIZE", "DEVICE "}}
 	for i := range s.Details.Spaces {
 		f := &s.Details.Spaces[i]
 		used := 100 * f.Used()
-		t.add(name(f.Mount), Span{percent(used), level(used, 90, 98)}, text(size(float64(f.Avail))), text(size(float64(f.Size))), Span{termtext.Sanitize(f.Device), Dim})
+		t.add(sanitizedSpan(f.Mount), Span{formatPercent(used), thresholdStyle(used, 90, 98)}, textSpan(formatBytes(float64(f.Avail))), textSpan(formatBytes(float64(f.Size))), Span{termtext.Sanitize(f.Device), Dim})
 	}
 	return t
 }
 
-// allEvents returns the events, with the warnings and errors of all logs, the newest first.
+// allEvents lists the events together with the warnings and errors of all logs, newest first.
 func allEvents(s *Snapshot, l layout) []Line {
-	list := append(slices.Clone(s.lists.events), s.lists.troubles...)
+	list := append(slices.Clone(s.tabData.events), s.tabData.troubles...)
 	if len(list) == 0 {
-		return s.missing("events", "no events yet")
+		return s.emptyListLines("events", "no events yet")
 	}
 	slices.SortStableFunc(list, func(a, b cluster.Event) int { return b.Time.Compare(a.Time) })
 	out := make([]Line, 0, len(list)+1)
 	for i := range list {
 		e := &list[i]
-		mark, style := sign(e.Severity)
-		stamp := at(e.Time, l.now)
-		out = append(out, Line{{stamp + strings.Repeat(" ", max(1, 9-len(stamp))), Dim}, {mark + " ", style}, name(e.Text)})
+		mark, style := severityMark(e.Severity)
+		stamp := formatTime(e.Time, l.now)
+		out = append(out, Line{{stamp + strings.Repeat(" ", max(1, 9-len(stamp))), Dim}, {mark + " ", style}, sanitizedSpan(e.Text)})
 	}
-	if s.lists.refused != "" {
-		out = append(out, Line{{"without the logs: " + termtext.Sanitize(s.lists.refused), Dim}})
+	if s.tabData.failure != "" {
+		out = append(out, Line{{"without the logs: " + termtext.Sanitize(s.tabData.failure), Dim}})
 	}
 	return out
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/rivo/uniseg"
 )
 
-// Style is the meaning of a piece of text. Colour is never the only sign of it.
+// Style is the meaning of a piece of text. The text never relies on color alone to convey it.
 type Style int
 
 // The styles.
@@ -19,7 +19,7 @@ const (
 	Normal Style = iota
 	Dim
 	Bold
-	Head // of a table
+	Header // a table's header row
 	Good
 	Warn
 	Bad
@@ -48,23 +48,24 @@ func (l Line) String() string {
 // replaced by termtext.Sanitize.
 func width(s string) int { return uniseg.StringWidth(s) }
 
-// cut shortens a text to n cells and marks it with ….
-func cut(s string, n int) string {
+// truncate shortens s to at most n cells, ending in an ellipsis.
+func truncate(s string, n int) string {
 	if width(s) <= n {
 		return s
 	}
 	used := 0
 	for at, r := range s {
-		if used += width(string(r)); used > n-1 {
+		used += width(string(r))
+		if used > n-1 {
 			return s[:at] + "…"
 		}
 	}
 	return s
 }
 
-// fold breaks a line between words so that it fits on a screen of n cells. The next lines are indented
-// as the last span is. Words that are too long are broken, so that nothing is lost.
-func (l Line) fold(n int) []Line {
+// wrap breaks a line between words so that it fits in n cells. Continuation lines are indented to
+// where the last span starts. A word that is too long is split, so that nothing is lost.
+func (l Line) wrap(n int) []Line {
 	if width(l.String()) <= n || n < 8 {
 		return []Line{l}
 	}
@@ -80,116 +81,126 @@ func (l Line) fold(n int) []Line {
 		for _, word := range strings.SplitAfter(s.Text, " ") {
 			for word != "" {
 				if used+width(strings.TrimRight(word, " ")) <= n {
-					line, used = append(line, Span{word, s.Style}), used+width(word)
+					line = append(line, Span{word, s.Style})
+					used += width(word)
 					break
 				}
 				if used > indent { // it may fit on the next line
-					out, line, used = append(out, line), Line{{strings.Repeat(" ", indent), Normal}}, indent
+					out = append(out, line)
+					line = Line{{strings.Repeat(" ", indent), Normal}}
+					used = indent
 					continue
 				}
-				part, at := 0, 0
+				// The word does not fit on a line of its own, so split it.
+				partWidth, end := 0, 0
 				for i, r := range word {
-					if part += width(string(r)); used+part > n && i > 0 {
+					partWidth += width(string(r))
+					if used+partWidth > n && i > 0 {
 						break
 					}
-					at = i + len(string(r))
+					end = i + len(string(r))
 				}
-				line, used, word = append(line, Span{word[:at], s.Style}), n, word[at:]
+				line = append(line, Span{word[:end], s.Style})
+				used = n
+				word = word[end:]
 			}
 		}
 	}
 	return append(out, line)
 }
 
-// name returns a text from another machine, without control characters.
-func name(s string) Span { return Span{termtext.Sanitize(s), Normal} }
+// sanitizedSpan returns text from another machine with its control characters replaced.
+func sanitizedSpan(s string) Span { return Span{termtext.Sanitize(s), Normal} }
 
-// table has rows of cells under a head. Columns whose head ends in a blank are aligned left, the
-// others right.
+// table holds rows of cells under a header. A column whose header ends in a space is left-aligned,
+// and the other columns are right-aligned.
 type table struct {
-	head []string
-	rows [][]Span
-	most int // rows that are shown, after sorting; 0: all
+	header  []string
+	rows    [][]Span
+	maxRows int // the number of rows shown, after sorting; 0 means all
 }
 
 func (t *table) add(cells ...Span) { t.rows = append(t.rows, cells) }
 
-// sortable are the columns by which the tables may be sorted, in the order of the key s.
-var sortable = [...]string{"CPU", "MEMORY", "REQ/S", "ERRORS", "P99", "LAG", "DATA"}
+// sortableColumns lists the columns that the key s cycles through.
+var sortableColumns = [...]string{"CPU", "MEMORY", "REQ/S", "ERRORS", "P99", "LAG", "DATA"}
 
-// sort puts the rows with the greatest values of a column first. Tables without it stay as they are.
+// sort sorts the rows by a column, in descending order. It does nothing if the table has no such
+// column.
 func (t *table) sort(column string) {
-	at := slices.Index(t.head, column)
-	if at < 0 {
+	index := slices.Index(t.header, column)
+	if index < 0 {
 		return
 	}
 	value := func(row []Span) float64 {
-		if at >= len(row) {
+		if index >= len(row) {
 			return -1
 		}
-		return quantity(row[at].Text)
+		return parseQuantity(row[index].Text)
 	}
 	slices.SortStableFunc(t.rows, func(a, b []Span) int { return cmp.Compare(value(b), value(a)) })
 }
 
-// factors are the units that this package writes. Those of times give milliseconds.
-var factors = map[string]float64{
+// unitFactors gives the factor of each unit that this package prints. Times are converted to
+// milliseconds.
+var unitFactors = map[string]float64{
 	"": 1, "/s": 1, "%": 1, "k": 1e3, "k/s": 1e3, "M": 1e6, "M/s": 1e6, "ms": 1, "s": 1e3,
 	"B": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40, "PiB": 1 << 50,
 }
 
-// quantity returns the value of a cell as it is written; -1 for one without a value.
-func quantity(text string) float64 {
+// parseQuantity returns the numeric value of a cell's text, or -1 if it has none.
+func parseQuantity(text string) float64 {
 	end := strings.IndexFunc(text, func(r rune) bool { return (r < '0' || r > '9') && r != '.' && r != '-' && r != '+' && r != 'e' })
 	if end < 0 {
 		end = len(text)
 	}
 	n, err := strconv.ParseFloat(text[:end], 64)
-	factor, known := factors[strings.TrimSpace(text[end:])]
+	factor, known := unitFactors[strings.TrimSpace(text[end:])]
 	if err != nil || !known {
 		return -1
 	}
 	return n * factor
 }
 
-// leastCut is how many cells a column must have left to be shown in part.
-const leastCut = 10
+// minTruncatedWidth is the least space in which a text column is shown truncated instead of being
+// dropped.
+const minTruncatedWidth = 10
 
-// lines returns the table, without the columns that do not fit on the screen.
-func (t *table) lines(screen int) []Line {
+// lines renders the table, without the columns that do not fit on the screen.
+func (t *table) lines(screenWidth int) []Line {
 	if len(t.rows) == 0 {
 		return nil
 	}
-	if t.most > 0 {
-		t.rows = t.rows[:min(len(t.rows), t.most)]
+	if t.maxRows > 0 {
+		t.rows = t.rows[:min(len(t.rows), t.maxRows)]
 	}
-	wide := make([]int, len(t.head))
-	for i, h := range t.head {
-		wide[i] = width(strings.TrimSpace(h))
+	widths := make([]int, len(t.header))
+	for i, h := range t.header {
+		widths[i] = width(strings.TrimSpace(h))
 	}
 	for _, row := range t.rows {
 		for i, c := range row {
-			wide[i] = min(max(wide[i], width(c.Text)), max(screen/2, 8))
+			widths[i] = min(max(widths[i], width(c.Text)), max(screenWidth/2, 8))
 		}
 	}
-	head := make([]Span, len(t.head))
-	for i, h := range t.head {
-		head[i] = Span{strings.TrimSpace(h), Head}
+	header := make([]Span, len(t.header))
+	for i, h := range t.header {
+		header[i] = Span{strings.TrimSpace(h), Header}
 	}
 	out := make([]Line, 0, len(t.rows)+1)
-	for _, row := range append([][]Span{head}, t.rows...) {
+	for _, row := range append([][]Span{header}, t.rows...) {
 		line, used := Line{}, 0
 		for i, c := range row {
-			cell := wide[i]
-			if rest := screen - used; cell > rest && rest >= leastCut && strings.HasSuffix(t.head[i], " ") {
+			cell := widths[i]
+			if rest := screenWidth - used; cell > rest && rest >= minTruncatedWidth && strings.HasSuffix(t.header[i], " ") {
 				cell = rest // part of a text is better than none
 			}
-			text := cut(c.Text, cell)
+			text := truncate(c.Text, cell)
 			gap := strings.Repeat(" ", cell-width(text))
-			if !strings.HasSuffix(t.head[i], " ") {
+			if !strings.HasSuffix(t.header[i], " ") {
 				text, gap = gap+text, ""
 			}
-			if used+cell > screen && i > 0 {
+			if used+cell > screenWidth && i > 0 {
 				break
 			}
 			line = append(line, Span{text + gap, c.Style}, Span{"  ", Normal})
@@ -200,11 +211,11 @@ func (t *table) lines(screen int) []Line {
 	return out
 }
 
-// bars are the heights in a chart.
+// bars are the characters for the heights in a chart.
 var bars = []rune("▁▂▃▄▅▆▇█")
 
-// chart returns a chart of values in n cells, the newest on the right. top is the value of the
-// highest bar, 0: the greatest value. A gap is blank.
+// chart draws values as a bar chart of n cells, with the newest value on the right. top is the
+// value of a full bar; 0 scales the chart to the largest value. A gap (NaN) is left blank.
 func chart(values []float64, n int, top float64) string {
 	n = max(n, 0) // a long number may leave no space
 	if len(values) > n {

@@ -136,7 +136,7 @@ func TestFollow(t *testing.T) {
 		}
 		screen.InjectKey(tcell.KeyEscape, 0, tcell.ModNone)
 		screen.InjectKey(tcell.KeyRune, '?', tcell.ModNone)
-		see(t, screen, "these keys")
+		see(t, screen, "show or hide this help")
 		screen.InjectKey(tcell.KeyRune, '?', tcell.ModNone)
 		see(t, screen, "NODE")
 		screen.InjectKey(tcell.KeyRune, 's', tcell.ModNone)
@@ -259,7 +259,7 @@ func TestRefusals(t *testing.T) {
 			status int
 			want   string
 		}{
-			{200, "read the answer"},
+			{200, "read the response"},
 			{401, "hint: --secret-file=FILE"},
 			{404, "has no monitor\nhint: --admin-addr="},
 			{500, "500 Internal Server Error: x"},
@@ -270,7 +270,7 @@ func TestRefusals(t *testing.T) {
 			}
 		}
 		c.Base = "http://" + testkit.Addr(t)
-		if err := Follow(t.Context(), c, nil); err == nil || !strings.Contains(err.Error(), "hint: --admin-addr=") {
+		if err := Follow(t.Context(), c, nil); err == nil || !strings.Contains(err.Error(), "hint: use --admin-addr=") {
 			t.Errorf("without a monitor: %v", err)
 		}
 	})
@@ -288,15 +288,15 @@ func TestHostileNames(t *testing.T) {
 	s.Details.Processes = []host.Process{{Name: evil, Command: evil, Own: true}}
 	s.Alerts = api.Alerts{Active: []cluster.Alert{{Node: evil, Text: evil}, {Node: "b", Text: evil}, {Alert: alert.Alert{Severity: alert.Crit, Rule: "r"}, Silenced: true}}, Past: []cluster.PastProblem{{Title: evil, Node: evil}}}
 	s.Events = []cluster.Event{{Text: evil, Severity: cluster.Bad}, {Text: "then", Severity: cluster.Info}}
-	s.lists = lists{
-		refused: evil, requests: []api.Request{{ID: evil, Method: evil, Path: evil, Why: evil, Server: evil, Steps: []string{evil}}},
+	s.tabData = tabData{
+		failure: evil, requests: []api.Request{{ID: evil, Method: evil, Path: evil, Why: evil, Server: evil, Steps: []string{evil}}},
 		slow: []api.SlowCommand{{Command: evil, Store: evil}}, troubles: []cluster.Event{{Text: evil}},
 	}
 	for _, width := range []int{0, 1, 7, 40, 80, 300} {
-		all := Lines(s, width, sortable[0], time.Now())
+		all := Lines(s, width, sortableColumns[0], time.Now())
 		for i := range tabs {
-			s.lists.of = tabs[i].name
-			all = append(all, tabs[i].lines(s, layout{screen: width, open: true})...)
+			s.tabData.tab = tabs[i].name
+			all = append(all, tabs[i].lines(s, layout{width: width, expanded: true})...)
 		}
 		for _, l := range all {
 			if strings.ContainsAny(l.String(), "\x1b\x07\n\u202e") {
@@ -307,9 +307,9 @@ func TestHostileNames(t *testing.T) {
 }
 
 func TestTableFits(t *testing.T) {
-	tab := &table{head: []string{"NAME ", "N", "TEXT "}}
-	tab.add(text("日本語"), text("5"), text(strings.Repeat("long ", 50)))
-	tab.add(text("a"), text("12345"), text("b"))
+	tab := &table{header: []string{"NAME ", "N", "TEXT "}}
+	tab.add(textSpan("日本語"), textSpan("5"), textSpan(strings.Repeat("long ", 50)))
+	tab.add(textSpan("a"), textSpan("12345"), textSpan("b"))
 	for _, width := range []int{20, 40, 80} {
 		for _, l := range tab.lines(width) {
 			if w := strings.TrimRight(l.String(), " "); len([]rune(w)) > width {
@@ -328,11 +328,11 @@ func TestTableFits(t *testing.T) {
 
 // The key s sorts each table that has the column, by values and not by their text.
 func TestSort(t *testing.T) {
-	tab := &table{head: []string{"NAME ", "MEMORY", "P99"}, most: 5}
+	tab := &table{header: []string{"NAME ", "MEMORY", "P99"}, maxRows: 5}
 	for _, row := range [][3]string{{"a", "9 B", "5ms"}, {"b", "1.5 GiB", "1.2s"}, {"c", "2 KiB", "–"}, {"d", "40 MiB", "900ms"}, {"e", "1e+03 B", "7ms"}} {
-		tab.add(text(row[0]), text(row[1]), text(row[2]))
+		tab.add(textSpan(row[0]), textSpan(row[1]), textSpan(row[2]))
 	}
-	tab.add(text("dead"))
+	tab.add(textSpan("dead"))
 	for _, tc := range [][2]string{{"MEMORY", "bdcea"}, {"P99", "bdeac"}, {"CPU", "bdeac"}} {
 		tab.sort(tc[0])
 		got := ""
@@ -349,7 +349,7 @@ func TestSort(t *testing.T) {
 }
 
 func TestChart(t *testing.T) {
-	nan := past{Avg: map[string][]*float64{"a": {nil}}}.of("a")[0]
+	nan := recentSeries{Avg: map[string][]*float64{"a": {nil}}}.values("a")[0]
 	for _, tc := range []struct {
 		values []float64
 		n      int
@@ -372,7 +372,7 @@ func TestChart(t *testing.T) {
 // Huge numbers must not break the layout.
 func TestHugeNumbers(t *testing.T) {
 	s := &Snapshot{Now: api.Now{Values: map[string]float64{}}}
-	for _, series := range strings.Split(charted, ",") {
+	for _, series := range strings.Split(chartedSeries, ",") {
 		s.Now.Values[series] = math.MaxFloat64
 	}
 	s.Now.Values["mem.total"] = math.MaxFloat64
@@ -398,7 +398,7 @@ func TestFold(t *testing.T) {
 		{Line{{strings.Repeat("界", 12), Normal}}, strings.Repeat("界", 10) + "|" + strings.Repeat("界", 2)},
 	} {
 		var got []string
-		for _, l := range tc.line.fold(20) {
+		for _, l := range tc.line.wrap(20) {
 			got = append(got, l.String())
 		}
 		if text := strings.Join(got, "|"); text != tc.want {
