@@ -2,6 +2,7 @@ package top
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -223,14 +224,16 @@ func chart(values []float64, n int, top float64) string {
 	}
 	if top == 0 {
 		for _, v := range values {
-			top = max(top, v)
+			if !math.IsNaN(v) {
+				top = max(top, v)
+			}
 		}
 	}
 	var b strings.Builder
 	b.WriteString(strings.Repeat(" ", n-len(values)))
 	for _, v := range values {
 		switch {
-		case v != v:
+		case math.IsNaN(v):
 			b.WriteByte(' ')
 		case top <= 0:
 			b.WriteRune(bars[0])
