@@ -252,7 +252,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error {
 		select {
 		case <-ctx.Done():
-			n.replica.HandOver(ctx)
+			n.replica.PrepareStop(ctx)
 			stopServer()
 			n.replica.AwaitStranded(replicaCtx)
 			stopReplica()

@@ -338,7 +338,7 @@ func TestStopWaitsForNoLeaderThatCannotCome(t *testing.T) {
 					return !slices.ContainsFunc(last.Replica().Status().Members, func(m replica.Member) bool { return m.Applied == 0 })
 				})
 				for _, n := range nodes[1:] {
-					n.Replica().HandOver(t.Context()) // as if all nodes got the signal at the same time
+					n.Replica().PrepareStop(t.Context()) // as if all nodes got the signal at the same time
 				}
 				stop := func(list []func() error) {
 					for _, stop := range list {

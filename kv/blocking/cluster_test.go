@@ -155,7 +155,7 @@ func (n *node) Do(ctx context.Context, cmds []engine.Command, out *engine.Replie
 	var pops []engine.Command
 	var done func(*engine.Replies, error)
 	if leader != n {
-		pops, done = leader.hooks.Behind(cmds)
+		pops, done = leader.hooks.FollowUp(cmds)
 	}
 	n.delay()
 	var replies, popReplies engine.Replies

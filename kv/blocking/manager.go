@@ -92,7 +92,7 @@ func NewManager(store Store, awaitPause func(context.Context)) *Manager {
 		remoteWaiters: map[string]*waiter{},
 		remoteNodes:   map[string]*remoteNode{},
 	}
-	store.SetServer(replica.ServerHooks{Asked: m.handleRequest, Behind: m.serveAfterForwarded})
+	store.SetServer(replica.ServerHooks{Asked: m.handleRequest, FollowUp: m.serveAfterForwarded})
 	return m
 }
 

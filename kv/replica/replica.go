@@ -69,7 +69,7 @@ type Replica struct {
 	clockError        atomic.Int64           // correction for this node's clock, in nanoseconds
 	diskHangs         atomic.Bool            // a write to this node's disk is hanging
 	yields            atomic.Bool            // see Yield
-	stopping          atomic.Bool            // see HandOver
+	stopping          atomic.Bool            // see PrepareStop
 	stranded          atomic.Bool            // see AwaitStranded
 	snapshotRequested atomic.Bool            // see ShortenLog
 	retainLog         atomic.Bool            // see retainingLog

@@ -46,7 +46,7 @@ func (r *Replica) Run(ctx context.Context) error {
 
 	err := r.serve(ctx, busDone)
 	if err == nil {
-		r.HandOver(ctx)
+		r.PrepareStop(ctx)
 		r.drain(ctx)
 	}
 	return errors.Join(err, r.stop(ctx, func() { stopBus(); <-busDone }, err != nil))

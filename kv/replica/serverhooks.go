@@ -10,14 +10,14 @@ import (
 )
 
 // ServerHooks are the functions of a node's Redis server that the leader calls on behalf of other
-// nodes. They serve clients that are blocked on those nodes. Asked must not block, and Behind may
+// nodes. They serve clients that are blocked on those nodes. Asked must not block, and FollowUp may
 // block only in Question.Probe.
 type ServerHooks struct {
 	// Asked handles a question from another node's Redis server.
 	Asked func(Question)
-	// Behind returns commands that run directly after a forwarded group, in the same log entry, and
+	// FollowUp returns commands that run directly after a forwarded group, in the same log entry, and
 	// a function that receives their replies. If cmds is empty, nothing is added.
-	Behind func(forwarded []engine.Command) (cmds []engine.Command, done func(out *engine.Replies, err error))
+	FollowUp func(forwarded []engine.Command) (cmds []engine.Command, done func(out *engine.Replies, err error))
 }
 
 // Question is a request that another node's Redis server has sent with AskLeader.
@@ -82,7 +82,7 @@ func (r *Replica) followUpFor(forwarded []engine.Command) *proposer.FollowUp {
 	if h == nil {
 		return nil
 	}
-	cmds, done := h.Behind(forwarded)
+	cmds, done := h.FollowUp(forwarded)
 	if len(cmds) == 0 {
 		return nil
 	}

@@ -13,10 +13,10 @@ import (
 	"pingd/kv/replica/membership"
 )
 
-// HandOver prepares the node to stop, even if ctx is already done. If the node is the leader, it
+// PrepareStop prepares the node to stop, even if ctx is already done. If the node is the leader, it
 // transfers its leadership. The node keeps serving during and after the transfer, by forwarding
 // commands to the new leader. Only the first call has an effect.
-func (r *Replica) HandOver(ctx context.Context) {
+func (r *Replica) PrepareStop(ctx context.Context) {
 	if r.stopping.Swap(true) || !r.route().Self || r.voterCount() < 2 || !r.majorityRuns() {
 		return
 	}
@@ -57,7 +57,7 @@ func (r *Replica) mayCommit() bool {
 // exited. A connection that has merely broken is replaced sooner.
 const exitedAfter = 2 * membership.ProbeInterval
 
-// AwaitStranded is called after HandOver. It waits until ctx is done or this node is stranded,
+// AwaitStranded is called after PrepareStop. It waits until ctx is done or this node is stranded,
 // which means that no command can be committed any more, as when the complete cluster is being
 // stopped.
 func (r *Replica) AwaitStranded(ctx context.Context) {
