@@ -26,7 +26,7 @@ func TestFillGap(t *testing.T) {
 		var mu sync.Mutex
 		remembered := map[int64]cluster.State{} // what the processes remember; guarded by mu
 		cut := false
-		r := start(t, proc, sys, func(cfg *Config) {
+		r := startMonitor(t, proc, sys, func(cfg *Config) {
 			cfg.Rules = []alert.Rule{}
 			cfg.Cluster = func(context.Context) (cluster.State, error) {
 				now := time.Now()
@@ -83,8 +83,8 @@ func TestFillGap(t *testing.T) {
 	})
 }
 
-// TestFillFirstHour starts a monitor in a cluster that has run for 15 minutes: it must
-// have their series, and their events at the right time.
+// TestFillFirstHour starts a monitor in a cluster that has run for 15 minutes. The monitor must get
+// the series of those minutes, and their events with the right times.
 func TestFillFirstHour(t *testing.T) {
 	proc, sys := fakeHost(t, "")
 	testkit.Simulate(t, func(t *testing.T) {
@@ -96,7 +96,7 @@ func TestFillFirstHour(t *testing.T) {
 			remembered = append(remembered, old.At(s))
 		}
 		requests := 0
-		r := start(t, proc, sys, func(cfg *Config) {
+		r := startMonitor(t, proc, sys, func(cfg *Config) {
 			cfg.Rules = []alert.Rule{}
 			cfg.Past = func(_ context.Context, from, to time.Time) (out []cluster.State, err error) {
 				requests++
@@ -192,6 +192,6 @@ func TestBackfill(t *testing.T) {
 			}
 		}
 		srv.Close()
-		m.backfill(t.Context(), now, 0) // the peer does not answer
+		m.backfill(t.Context(), now, 0) // the peer does not respond
 	})
 }

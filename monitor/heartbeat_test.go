@@ -8,16 +8,16 @@ import (
 	"pingd/monitor/cluster"
 )
 
-// Only the monitor that sends the cluster's alerts calls the heartbeat, and only while visitors are
-// served.
-func TestServes(t *testing.T) {
+// Only the monitor that sends the cluster's notifications sends the heartbeat, and only while
+// clients are being served.
+func TestShouldSendHeartbeat(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		m, c := newTicked(t, Config{Name: "h1"}, 2)
+		m, c := newSampledMonitor(t, Config{Name: "h1"}, 2)
 		now := time.Now()
 		if !m.shouldSendHeartbeat(now) {
 			t.Error("a host alone is not well")
 		}
-		other, _ := newTicked(t, Config{Name: "h1", Cluster: c.State}, 2)
+		other, _ := newSampledMonitor(t, Config{Name: "h1", Cluster: c.State}, 2)
 		state := c.At(now)
 		other.updateCluster(state, nil, now)
 		if !other.shouldSendHeartbeat(now) {

@@ -13,9 +13,9 @@ import (
 	"pingd/monitor/host"
 )
 
-// fakeHost writes the /proc and /sys of a machine from the testdata of package host,
-// later archives over earlier ones, and returns their paths. loadavg, unless it is
-// empty, becomes the content of /proc/loadavg.
+// fakeHost writes a /proc and a /sys from the testdata of package host, and returns their paths.
+// Later archives override earlier ones. If loadavg is not empty, it becomes the content of
+// /proc/loadavg.
 func fakeHost(t testing.TB, loadavg string, archives ...string) (proc, sys string) {
 	t.Helper()
 	dir := t.TempDir()

@@ -44,9 +44,9 @@ func newMonitor(t testing.TB, cfg Config) *Monitor {
 	return m
 }
 
-// newTicked returns a monitor that has sampled for so many seconds beside
-// the demo cluster.
-func newTicked(t testing.TB, cfg Config, seconds int) (*Monitor, *demo.Cluster) {
+// newSampledMonitor returns a monitor that has watched the demo cluster for the given number of
+// seconds.
+func newSampledMonitor(t testing.TB, cfg Config, seconds int) (*Monitor, *demo.Cluster) {
 	t.Helper()
 	m := newMonitor(t, cfg)
 	start := time.Now().Truncate(time.Second).Add(-time.Duration(seconds) * time.Second)
@@ -82,7 +82,7 @@ func TestTicks(t *testing.T) {
 func checkTicks(t *testing.T, cfg Config) {
 	cfg.Name = "h1"
 	cfg.Cluster = func(context.Context) (cluster.State, error) { return cluster.State{}, nil }
-	m, _ := newTicked(t, cfg, 3)
+	m, _ := newSampledMonitor(t, cfg, 3)
 	for url, want := range map[string]string{
 		"/api/v1/now?name=cpu.busy,raft.has_leader,procs.count,self.memory": `"raft.has_leader":1`,
 		"/api/v1/details":            `"processes":[{"pid":`,
@@ -100,10 +100,10 @@ func checkTicks(t *testing.T, cfg Config) {
 	}
 }
 
-// TestClockSetBack: samples, page and alerts continue at the new time.
+// After the clock is set back, samples, page and alerts continue at the new time.
 func TestClockSetBack(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		m, c := newTicked(t, Config{Name: "h1"}, 90)
+		m, c := newSampledMonitor(t, Config{Name: "h1"}, 90)
 		_, newest := m.history.Bounds()
 		for i := range int64(3) {
 			now := time.Unix(newest-60+i, 0)
@@ -124,7 +124,7 @@ func TestClockSetBack(t *testing.T) {
 
 func TestFailingPollKeepsTheState(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		m, _ := newTicked(t, Config{Rules: []alert.Rule{}}, 2)
+		m, _ := newSampledMonitor(t, Config{Rules: []alert.Rule{}}, 2)
 		m.updateCluster(cluster.State{}, errors.New("no route"), time.Now())
 		c := m.state.Cluster()
 		if c.Error != "no route" || c.Leader != "h2" || !c.Stores[0].Alive || len(m.state.Events.Since(0)) != 0 {
@@ -141,7 +141,7 @@ func TestMetrics(t *testing.T) {
 func checkMetrics(t *testing.T, cfg Config) string {
 	reg := prometheus.NewPedanticRegistry()
 	cfg.Metrics = reg
-	m, _ := newTicked(t, cfg, 2)
+	m, _ := newSampledMonitor(t, cfg, 2)
 	m.readMachine(t.Context())
 	m.state.SetAlerts([]alert.Alert{{Rule: "full", Subject: "/", Severity: alert.Crit}})
 	m.sample.Containers = []host.Container{{
@@ -167,8 +167,8 @@ func checkMetrics(t *testing.T, cfg Config) string {
 	return body
 }
 
-// TestTickAllocations: sampling, reading the busiest processes, recording and evaluating
-// alerts allocate nothing while no page is open.
+// Sampling, reading the busiest processes, recording and evaluating alerts do not allocate while no
+// page is open.
 func TestTickAllocations(t *testing.T) {
 	proc, sys := fakeHost(t, "", "cgroup-v2")
 	m := newMonitor(t, Config{HostProc: proc, HostSys: sys})
@@ -237,7 +237,7 @@ func TestConfigErrors(t *testing.T) {
 	}
 }
 
-// TestWithoutHostRoot: a monitor in a container reports what it cannot see.
+// A monitor in a container reports what it cannot see.
 func TestWithoutHostRoot(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		proc, sys := fakeHost(t, "", "cgroup-v2")
@@ -260,7 +260,7 @@ func TestWithoutHostRoot(t *testing.T) {
 }
 
 func BenchmarkTick(b *testing.B) {
-	m, _ := newTicked(b, Config{HostProc: "/proc", HostSys: "/sys"}, 2)
+	m, _ := newSampledMonitor(b, Config{HostProc: "/proc", HostSys: "/sys"}, 2)
 	now := time.Now()
 	b.ReportAllocs()
 	for b.Loop() {

@@ -20,7 +20,7 @@ import (
 	"pingd/monitor/notify"
 )
 
-// recorder is a notify.Way that keeps the messages it is given.
+// recorder is a notify.Channel that records its messages.
 type recorder struct {
 	mu  sync.Mutex
 	got []string
@@ -58,18 +58,18 @@ func rules(t *testing.T, lines ...string) []alert.Rule {
 	return out
 }
 
-// running is a monitor that runs in fake time.
-type running struct {
+// runningMonitor is a monitor that runs in fake time.
+type runningMonitor struct {
 	*Monitor
 	c   *demo.Cluster
 	way *recorder
 }
 
-// start starts a monitor that stops at the end of the test. Its host has no file systems, so that a full
+// startMonitor starts a monitor that stops at the end of the test. Its host has no file systems, so that a full
 // disk of the real machine raises no alert.
-func start(t *testing.T, proc, sys string, change func(*Config)) running {
+func startMonitor(t *testing.T, proc, sys string, change func(*Config)) runningMonitor {
 	t.Helper()
-	r := running{c: demo.New(time.Now()), way: &recorder{}}
+	r := runningMonitor{c: demo.New(time.Now()), way: &recorder{}}
 	cfg := Config{
 		Name: "h1", HostProc: proc, HostSys: sys, HostRoot: filepath.Join(proc, "no-root"), Engine: "off", Cluster: r.c.State, Channels: []notify.Channel{r.way},
 		Rules: rules(t, "no_leader: raft.has_leader crit < 1 for 2s", "dead: nodes.dead warn > 0", "busy: load.1 warn > 1"),
@@ -103,7 +103,7 @@ func advance(d time.Duration) {
 func TestNotifications(t *testing.T) {
 	proc, sys := fakeHost(t, "0.5 0 0 1/1 1")
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, proc, sys, nil)
+		r := startMonitor(t, proc, sys, nil)
 		advance(5 * time.Second)
 		if got := r.way.take(); got != "" {
 			t.Errorf("notifications without a problem: %q", got)
@@ -127,12 +127,12 @@ func TestNotifications(t *testing.T) {
 	})
 }
 
-// TestOneMonitorNotifies: the first monitor by name sends alerts about the cluster, each
-// monitor those of its own host, and the next one takes over.
+// The monitor whose name sorts first sends the cluster's notifications, and the next monitor takes
+// over when it dies. Each monitor sends the notifications about its own host.
 func TestOneMonitorNotifies(t *testing.T) {
 	proc, sys := fakeHost(t, "5 0 0 1/1 1")
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, proc, sys, func(c *Config) { c.Name = "h2" })
+		r := startMonitor(t, proc, sys, func(c *Config) { c.Name = "h2" })
 		advance(5 * time.Second)
 		if got := r.way.take(); got != "h2 WARNING: load.1: 5" {
 			t.Errorf("sent %q, want the alert of its own host", got)
@@ -154,7 +154,7 @@ func TestSilence(t *testing.T) {
 	proc, sys := fakeHost(t, "5 0 0 1/1 1")
 	dir := t.TempDir()
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, proc, sys, func(c *Config) { c.Actions, c.Dir = true, dir })
+		r := startMonitor(t, proc, sys, func(c *Config) { c.Actions, c.Dir = true, dir })
 		post := func(method, url, body string) int {
 			req := httptest.NewRequest(method, url, strings.NewReader(body))
 			req.Host = "127.0.0.1"
@@ -193,7 +193,7 @@ func TestSilence(t *testing.T) {
 	})
 	// Alerts, silences and events survive a restart, and notifications are not repeated.
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, proc, sys, func(c *Config) { c.Dir = dir })
+		r := startMonitor(t, proc, sys, func(c *Config) { c.Dir = dir })
 		r.c.Break("h3", true)
 		advance(5 * time.Second)
 		if got := r.way.take(); got != "" {
@@ -260,7 +260,7 @@ func TestSharedActions(t *testing.T) {
 	proc, sys := fakeHost(t, "")
 	testkit.Simulate(t, func(t *testing.T) {
 		s, o := &sharedSilences{all: map[string]alert.Silence{}}, &fakeOperator{}
-		r := start(t, proc, sys, func(c *Config) { c.Actions, c.Silences, c.Operator = true, s, o })
+		r := startMonitor(t, proc, sys, func(c *Config) { c.Actions, c.Silences, c.Operator = true, s, o })
 		advance(2 * time.Second)
 		a := pageActions{r.Monitor}
 		if err := a.Silence(t.Context(), alert.Silence{Rule: "busy", Until: time.Now().Add(time.Hour)}); err != nil {
@@ -291,11 +291,10 @@ func TestSharedActions(t *testing.T) {
 	}
 }
 
-// TestAlertsOfOtherHosts: a page shows alerts that other monitors raised for their hosts,
-// and alerts about the cluster once.
+// A page shows the host alerts of other monitors, and shows each cluster alert only once.
 func TestAlertsOfOtherHosts(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		m, c := newTicked(t, Config{Name: "h1", Rules: []alert.Rule{}}, 2)
+		m, c := newSampledMonitor(t, Config{Name: "h1", Rules: []alert.Rule{}}, 2)
 		now := time.Now()
 		state := c.At(now)
 		state.Alerts = []cluster.Alert{

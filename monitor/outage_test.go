@@ -39,7 +39,7 @@ func TestTotalOutage(t *testing.T) {
 			t.Errorf("%s: told twice", name)
 		}
 	}
-	m, _ := newTicked(t, Config{Name: "h1"}, 2)
+	m, _ := newSampledMonitor(t, Config{Name: "h1"}, 2)
 	m.reportOutage(start.Add(-time.Hour), start, start)
 	if e := m.state.Events.Newest(1); len(e) != 1 || !strings.HasPrefix(e[0].Text, "the whole cluster was down for about 1 h 0 m, until ") || e[0].Severity != cluster.Bad {
 		t.Errorf("%+v", e)

@@ -13,8 +13,8 @@ import (
 	"pingd/monitor/demo"
 )
 
-// wide returns the demo cluster with n nodes, each with a proxy that has all n servers.
-func wide(c *demo.Cluster, n int) cluster.State {
+// largeCluster returns the demo cluster with n nodes, each with a proxy that has all n backends.
+func largeCluster(c *demo.Cluster, n int) cluster.State {
 	s := c.At(time.Now())
 	node, p := s.Nodes[0], s.Proxies[0]
 	s.Nodes, s.Proxies = nil, nil
@@ -32,21 +32,21 @@ func wide(c *demo.Cluster, n int) cluster.State {
 	return s
 }
 
-// TestLargeClusterIsLookedAtLessOften: the series have a value in each second all the same,
-// and a change of the leader counts once.
-func TestLargeClusterIsLookedAtLessOften(t *testing.T) {
+// Although a large cluster is polled less often, its series have a value for every second, and a
+// change of leader counts only once.
+func TestLargeClusterIsPolledLessOften(t *testing.T) {
 	proc, sys := fakeHost(t, "")
 	testkit.Simulate(t, func(t *testing.T) {
-		var mu sync.Mutex // the monitor looks on a goroutine of its own
+		var mu sync.Mutex // the monitor polls on its own goroutine
 		looks := 0
 		c := demo.New(time.Now())
-		r := start(t, proc, sys, func(cfg *Config) {
+		r := startMonitor(t, proc, sys, func(cfg *Config) {
 			cfg.Rules = []alert.Rule{}
 			cfg.Cluster = func(context.Context) (cluster.State, error) {
 				mu.Lock()
 				defer mu.Unlock()
 				looks++
-				return wide(c, 100), nil
+				return largeCluster(c, 100), nil
 			}
 		})
 		advance(20 * time.Second)
@@ -70,8 +70,8 @@ func TestLargeClusterIsLookedAtLessOften(t *testing.T) {
 	})
 }
 
-// BenchmarkLook is what a look at a cluster costs behind the network.
-func BenchmarkLook(b *testing.B) {
+// BenchmarkPoll measures the cost of processing one poll, excluding the network.
+func BenchmarkPoll(b *testing.B) {
 	for _, n := range []int{10, 100} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			m := newMonitor(b, Config{Rules: []alert.Rule{}})
@@ -79,7 +79,7 @@ func BenchmarkLook(b *testing.B) {
 			now := time.Now()
 			for b.Loop() {
 				now = now.Add(time.Second)
-				s := wide(c, n)
+				s := largeCluster(c, n)
 				s.Time = now
 				m.updateCluster(s, nil, now)
 				m.previousSample.Time = now

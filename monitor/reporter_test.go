@@ -12,34 +12,34 @@ import (
 	"pingd/monitor/notify"
 )
 
-// TestOneCauseOneMessage plays outages with the built-in rules: each has one message, with a next
-// step, and one when it is over.
+// TestOneCauseOneMessage simulates outages with the built-in rules. Each outage must cause one
+// message with a next step, and one message when it is resolved.
 func TestOneCauseOneMessage(t *testing.T) {
 	proc, sys := fakeHost(t, "0.5 0 0 1/1 1")
 	for _, tc := range []struct {
 		name   string
-		begin  func(r running)
-		worsen func(r running) // 20 seconds later; nil: nothing
-		end    func(r running)
+		begin  func(r runningMonitor)
+		worsen func(r runningMonitor) // 20 seconds later; nil: nothing
+		end    func(r runningMonitor)
 		after  time.Duration // no further message comes in this time
 		want   []string      // parts of each message
 	}{
 		{
-			"the leader dies", func(r running) { r.c.Break("h2", true); r.c.Lead("h3") }, nil, func(r running) { r.c.Break("h2", false) },
+			"the leader dies", func(r runningMonitor) { r.c.Break("h2", true); r.c.Lead("h3") }, nil, func(r runningMonitor) { r.c.Break("h2", false) },
 			11 * time.Minute,
 			[]string{"h1 WARNING: h2 is down, visits go on", "h1 CLEARED: h2 is back after 1 m"},
 		},
 		{
-			"one after the other", func(r running) { r.c.Break("h2", true); r.c.Lead("h3") },
-			func(r running) { r.c.Break("h1", true) },
-			func(r running) { r.c.Break("h1", false); r.c.Break("h2", false) },
+			"one after the other", func(r runningMonitor) { r.c.Break("h2", true); r.c.Lead("h3") },
+			func(r runningMonitor) { r.c.Break("h1", true) },
+			func(r runningMonitor) { r.c.Break("h1", false); r.c.Break("h2", false) },
 			time.Minute,
 			[]string{"WARNING: h2 is down, visits go on", "CRITICAL: The service is unreachable: h1 and h2 are not responding", "CLEARED: h1 and h2 are back"},
 		},
 	} {
 		testkit.Simulate(t, func(t *testing.T) {
 			old := demo.New(time.Now().Add(-time.Hour)) // its own failures are over
-			r := start(t, proc, sys, func(c *Config) { c.Rules, c.Cluster = alert.Defaults(), old.State })
+			r := startMonitor(t, proc, sys, func(c *Config) { c.Rules, c.Cluster = alert.Defaults(), old.State })
 			r.c = old
 			r.c.Lead("h2")
 			advance(30 * time.Second)
@@ -70,11 +70,11 @@ func TestOneCauseOneMessage(t *testing.T) {
 	}
 }
 
-// TestBusyMachine: a build machine wakes nobody.
+// A machine that is merely busy, such as a build server, causes no notification.
 func TestBusyMachine(t *testing.T) {
 	proc, sys := fakeHost(t, "80 80 80 99/1000 1")
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, proc, sys, func(c *Config) { c.Rules, c.Cluster = alert.Defaults(), nil })
+		r := startMonitor(t, proc, sys, func(c *Config) { c.Rules, c.Cluster = alert.Defaults(), nil })
 		advance(time.Minute)
 		if body := get(t, r.Monitor, "/api/v1/alerts"); !strings.Contains(body, `"rule":"load_average_15"`) {
 			t.Errorf("no alert on the page: %.300s", body)
@@ -85,8 +85,8 @@ func TestBusyMachine(t *testing.T) {
 	})
 }
 
-// TestTeller checks which changes of problems are told.
-func TestTeller(t *testing.T) {
+// TestReporter checks which changes of problems are reported.
+func TestReporter(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	c := &cluster.State{}
 	problem := func(severity alert.Severity, silenced bool, rules ...string) cluster.Problem {
@@ -132,8 +132,8 @@ func TestTeller(t *testing.T) {
 	}
 }
 
-// The first monitor by name sends what is about the cluster. If it was lost itself, the one that told
-// so also tells that it is back.
+// The monitor whose name sorts first sends the cluster's notifications. If that monitor's own node
+// was lost, the monitor that reported the loss also reports the return.
 func TestReturnOfTheFirstMonitor(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	lost := cluster.Alert{Alert: alert.Alert{Rule: "node_dead", Severity: alert.Warn, Cluster: true}, Node: "h2"}

@@ -16,8 +16,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const epoch = int64(1_800_000_000)
 
-// watch drives an engine over a ring in fake time.
-type watch struct {
+// testEngine drives an engine over a ring in fake time.
+type testEngine struct {
 	t    *testing.T
 	ring *history.Ring
 	e    *Engine
@@ -25,7 +25,7 @@ type watch struct {
 	log  string // changes, as "second:rule/subject=severity "
 }
 
-func newWatch(t *testing.T, lines ...string) *watch {
+func newTestEngine(t *testing.T, lines ...string) *testEngine {
 	t.Helper()
 	var rules []Rule
 	for _, l := range lines {
@@ -35,11 +35,11 @@ func newWatch(t *testing.T, lines ...string) *watch {
 		}
 		rules = append(rules, r)
 	}
-	return &watch{t: t, ring: history.NewRing(3900), e: New(rules), now: epoch}
+	return &testEngine{t: t, ring: history.NewRing(3900), e: New(rules), now: epoch}
 }
 
-// advance lets seconds pass in which the series have these values.
-func (w *watch) advance(seconds int, values map[string]float64) {
+// advance simulates the given number of seconds, during which the series have the given values.
+func (w *testEngine) advance(seconds int, values map[string]float64) {
 	w.t.Helper()
 	for range seconds {
 		w.now++
@@ -58,7 +58,7 @@ func (w *watch) advance(seconds int, values map[string]float64) {
 	}
 }
 
-func (w *watch) expect(want string) {
+func (w *testEngine) expect(want string) {
 	w.t.Helper()
 	if got := strings.TrimSpace(w.log); got != want {
 		w.t.Errorf("changes %q, want %q", got, want)
@@ -69,7 +69,7 @@ func (w *watch) expect(want string) {
 func cpu(v float64) map[string]float64 { return map[string]float64{"cpu.busy": v} }
 
 func TestRaiseAndClear(t *testing.T) {
-	w := newWatch(t, "a: cpu.busy warn > 80 clear 70 crit > 95 clear 85")
+	w := newTestEngine(t, "a: cpu.busy warn > 80 clear 70 crit > 95 clear 85")
 	w.advance(5, cpu(80))
 	w.expect("")
 	w.advance(5, cpu(81))
@@ -90,7 +90,7 @@ func TestRaiseAndClear(t *testing.T) {
 }
 
 func TestBelow(t *testing.T) {
-	w := newWatch(t, "a: mem.available_share warn < 10 clear 15 crit < 5 clear 10")
+	w := newTestEngine(t, "a: mem.available_share warn < 10 clear 15 crit < 5 clear 10")
 	for _, v := range []float64{10, 9, 4, 9, 11, 14, 15} {
 		w.advance(1, map[string]float64{"mem.available_share": v})
 	}
@@ -98,7 +98,7 @@ func TestBelow(t *testing.T) {
 }
 
 func TestForAndDown(t *testing.T) {
-	w := newWatch(t, "a: cpu.busy warn > 80 crit > 90 for 10s down 20s")
+	w := newTestEngine(t, "a: cpu.busy warn > 80 crit > 90 for 10s down 20s")
 	w.advance(9, cpu(85))
 	w.advance(1, cpu(1)) // not long enough: the wait restarts
 	w.advance(10, cpu(85))
@@ -113,10 +113,9 @@ func TestForAndDown(t *testing.T) {
 	w.expect("52:a=clear") // 20 s after the last value beyond the level
 }
 
-// TestFlapping: each time an alert comes back within an hour, it must stay clear half as
-// long again.
+// Each time an alert returns within an hour, it takes 50 % longer to clear.
 func TestFlapping(t *testing.T) {
-	w := newWatch(t, "a: cpu.busy warn > 80 down 100s")
+	w := newTestEngine(t, "a: cpu.busy warn > 80 down 100s")
 	for range 3 {
 		w.advance(1, cpu(99))
 		w.advance(300, cpu(1))
@@ -129,7 +128,7 @@ func TestFlapping(t *testing.T) {
 }
 
 func TestWindows(t *testing.T) {
-	w := newWatch(t,
+	w := newTestEngine(t,
 		"avg: cpu.busy avg 100s warn > 50",
 		"max: cpu.busy max 30s warn > 90",
 		"min: cpu.busy min 30s warn > 90",
@@ -150,19 +149,19 @@ func TestWindows(t *testing.T) {
 	}
 }
 
-// TestShares: an average of a share is that of the requests, whenever they came.
+// The average of a ratio is weighted by requests, not by seconds.
 func TestShares(t *testing.T) {
-	w := newWatch(t, "errors: requests.error_share avg 1m warn > 1 crit > 5 if requests.errors sum 1m > 9")
+	w := newTestEngine(t, "errors: requests.error_share avg 1m warn > 1 crit > 5 if requests.errors sum 1m > 9")
 	of := func(requests, errors float64) map[string]float64 {
 		return map[string]float64{"requests.rate": requests, "requests.errors": errors, "requests.error_share": 100 * errors / max(requests, 1)}
 	}
-	for range 5 { // 5 of 1205: seconds with one bad visit
+	for range 5 { // 5 errors in 1205 requests, each alone in its second
 		w.advance(11, of(22, 0))
 		w.advance(1, of(1, 1))
 	}
 	w.expect("")
 	w.advance(60, of(0, 0))
-	for range 6 { // 6 visits a minute, all fail
+	for range 6 { // 6 requests a minute, and all of them fail
 		w.advance(9, of(0, 0))
 		w.advance(1, of(1, 1))
 	}
@@ -177,12 +176,12 @@ func TestShares(t *testing.T) {
 }
 
 func TestConditions(t *testing.T) {
-	w := newWatch(t, "full: space.*.used warn > 90 crit > 98 if space.*.avail < 5e9")
+	w := newTestEngine(t, "full: space.*.used warn > 90 crit > 98 if space.*.avail < 5e9")
 	w.advance(2, map[string]float64{"space./.used": 99, "space./.avail": 2e11, "space./srv.used": 99, "space./srv.avail": 1e9})
 	w.expect("1:full/=warn 1:full//srv=crit")
 	w.advance(1, map[string]float64{"space./.used": 99, "space./.avail": 4e9, "space./srv.used": 99, "space./srv.avail": 6e9})
 	w.expect("3:full/=crit 3:full//srv=warn")
-	q := newWatch(t, "busy: cpu.busy warn > 50 quiet")
+	q := newTestEngine(t, "busy: cpu.busy warn > 50 quiet")
 	q.advance(1, cpu(99))
 	if all := q.e.Active(); len(all) != 1 || !all[0].Quiet {
 		t.Errorf("%+v", all)
@@ -190,7 +189,7 @@ func TestConditions(t *testing.T) {
 }
 
 func TestSubjects(t *testing.T) {
-	w := newWatch(t, "full: space.*.used warn > 90")
+	w := newTestEngine(t, "full: space.*.used warn > 90")
 	w.advance(2, map[string]float64{"space./.used": 95, "space./srv.used": 10, "space./.avail": 99})
 	w.expect("1:full/=warn")
 	w.advance(2, map[string]float64{"space./.used": 95, "space./srv.used": 91, "space./new.used": 1})
@@ -201,10 +200,9 @@ func TestSubjects(t *testing.T) {
 	}
 }
 
-// TestLostSeries: the alert of a removed container is cleared, that of a late series is
-// kept.
+// The alert of a removed container is cleared, but an alert whose series is only late is kept.
 func TestLostSeries(t *testing.T) {
-	w := newWatch(t, "c: container.*.memory_share warn > 90")
+	w := newTestEngine(t, "c: container.*.memory_share warn > 90")
 	w.advance(5, map[string]float64{"container.x.memory_share": 95})
 	w.advance(50, map[string]float64{"container.y.memory_share": 1})
 	w.expect("1:c/x=warn")
@@ -217,12 +215,12 @@ func TestLostSeries(t *testing.T) {
 
 func TestRestore(t *testing.T) {
 	lines := []string{"a: cpu.busy warn > 80 for 10s down 20s", "full: space.*.used warn > 90", "gone: load.1 warn > 1"}
-	w := newWatch(t, lines...)
+	w := newTestEngine(t, lines...)
 	w.advance(12, map[string]float64{"cpu.busy": 85, "space./.used": 95, "load.1": 5})
 	w.expect("1:full/=warn 1:gone=warn 11:a=warn")
 	saved := w.e.Save(w.now)
 
-	next := newWatch(t, lines[:2]...)
+	next := newTestEngine(t, lines[:2]...)
 	if err := next.e.Restore(saved, w.now+30); err != nil {
 		t.Fatal(err)
 	}
@@ -237,7 +235,7 @@ func TestRestore(t *testing.T) {
 	next.expect("48:full/=clear 68:a=clear")
 
 	// An alert whose series is gone is cleared after the usual time.
-	third := newWatch(t, lines[1])
+	third := newTestEngine(t, lines[1])
 	if err := third.e.Restore(saved, w.now); err != nil {
 		t.Fatal(err)
 	}
@@ -260,7 +258,7 @@ func TestRestore(t *testing.T) {
 }
 
 func TestEvaluateAllocations(t *testing.T) {
-	w := newWatch(t)
+	w := newTestEngine(t)
 	w.e = New(Defaults())
 	values := map[string]float64{"cpu.busy": 10, "space./.used": 95, "raft.has_leader": 1, "net.eth0.drop_share": 0, "disk.vda.util": 3}
 	w.advance(700, values)
@@ -345,9 +343,9 @@ func TestTexts(t *testing.T) {
 	}
 }
 
-// TestClockSetBack: waiting times stay the same.
+// Setting the clock back does not change how long alerts wait.
 func TestClockSetBack(t *testing.T) {
-	w := newWatch(t, "up: cpu.busy crit > 90 for 10s down 20s", "gone: mem.used crit > 5")
+	w := newTestEngine(t, "up: cpu.busy crit > 90 for 10s down 20s", "gone: mem.used crit > 5")
 	back := func() {
 		w.now -= 3000
 		w.ring.Rewind(w.now + 1)

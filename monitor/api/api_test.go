@@ -65,7 +65,7 @@ func request(s *Server, method, url, body string, head ...string) *httptest.Resp
 	return w
 }
 
-func TestAnswers(t *testing.T) {
+func TestResponses(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b, _ := newTestState(t)
 		s := newTestServer(t, Config{State: b, Rules: []string{"a: cpu.busy warn > 1"}, Sockets: func(context.Context) (map[string]int, error) {
@@ -241,40 +241,43 @@ func TestTextOfHost(t *testing.T) {
 	})
 }
 
-// operator records its calls.
-type operator struct{ did []string }
+// fakeOperator records its calls.
+type fakeOperator struct{ calls []string }
 
-func (o *operator) note(format string, args ...any) error {
-	o.did = append(o.did, fmt.Sprintf(format, args...))
+func (o *fakeOperator) record(format string, args ...any) error {
+	o.calls = append(o.calls, fmt.Sprintf(format, args...))
 	if strings.Contains(format, "fail") {
 		return errors.New("no such backend")
 	}
 	return nil
 }
 
-func (o *operator) Silence(_ context.Context, s alert.Silence) error {
-	return o.note("silence %s", s.ID())
+func (o *fakeOperator) Silence(_ context.Context, s alert.Silence) error {
+	return o.record("silence %s", s.ID())
 }
 
-func (o *operator) Note(_ context.Context, text string) error    { return o.note("note %s", text) }
-func (o *operator) Unsilence(_ context.Context, id string) error { return o.note("unsilence %s", id) }
+func (o *fakeOperator) Note(_ context.Context, text string) error { return o.record("note %s", text) }
 
-func (o *operator) Drain(_ context.Context, b string, d bool) error {
+func (o *fakeOperator) Unsilence(_ context.Context, id string) error {
+	return o.record("unsilence %s", id)
+}
+
+func (o *fakeOperator) Drain(_ context.Context, b string, d bool) error {
 	if b == "none" {
-		return o.note("fail")
+		return o.record("fail")
 	}
-	return o.note("drain %s %v", b, d)
+	return o.record("drain %s %v", b, d)
 }
 
-func (o *operator) SetWeight(_ context.Context, b string, w int) error {
-	return o.note("weight %s %d", b, w)
+func (o *fakeOperator) SetWeight(_ context.Context, b string, w int) error {
+	return o.record("weight %s %d", b, w)
 }
 
 func TestActions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b, _ := newTestState(t)
 		b.Actions = state.Actions{Silence: true, Note: true, Drain: true}
-		op := &operator{}
+		op := &fakeOperator{}
 		s := newTestServer(t, Config{State: b, Operator: op})
 		json := []string{"Content-Type", "application/json; charset=utf-8"}
 		until := time.Now().Add(time.Hour).Format(time.RFC3339)
@@ -304,9 +307,9 @@ func TestActions(t *testing.T) {
 			{"POST", "/api/v1/backends/drain", `{"backend":"c1"}`, append([]string{"Sec-Fetch-Site", "cross-site"}, json...), 405, ""},
 			{"POST", "/api/v1/backends/drain", `{"backend":"c2"}`, append([]string{"Sec-Fetch-Site", "same-origin", "Origin", "http://127.0.0.1:19999"}, json...), 204, "drain c2 false"},
 		} {
-			op.did = nil
+			op.calls = nil
 			w := request(s, tc.method, tc.url, tc.body, tc.head...)
-			if did := strings.Join(op.did, ","); w.Code != tc.code || did != tc.did {
+			if did := strings.Join(op.calls, ","); w.Code != tc.code || did != tc.did {
 				t.Errorf("%s %s %.60s %v: %d, did %q; want %d, %q\n%s", tc.method, tc.url, tc.body, tc.head, w.Code, did, tc.code, tc.did, w.Body)
 			}
 		}
@@ -326,7 +329,7 @@ func TestForwardToNode(t *testing.T) {
 		srv := simhttp.NewServer(t, other.Handler())
 		silent := simhttp.NewServer(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 		b, _ := newTestState(t)
-		s := newTestServer(t, Config{State: b, Operator: &operator{}, Dial: testkit.Dialer(t).DialContext, Peer: func(node string) (Peer, bool) {
+		s := newTestServer(t, Config{State: b, Operator: &fakeOperator{}, Dial: testkit.Dialer(t).DialContext, Peer: func(node string) (Peer, bool) {
 			return map[string]Peer{
 				"h2": {Base: srv.URL, Header: http.Header{"Authorization": {"Bearer cluster's"}}},
 				"h4": {Base: silent.URL},
@@ -368,7 +371,7 @@ func TestForwardToNode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		in := newEvents(resp.Body)
+		in := newEventReader(resp.Body)
 		if name, _, data := in.next(t); name != "hello" || !strings.Contains(data, `"name":"h2"`) {
 			t.Errorf("greeting %q %.100s", name, data)
 		}
@@ -388,7 +391,7 @@ func TestFormulasInCSV(t *testing.T) {
 		"app1":         "app1",
 		"a;b-c":        "a;b-c",
 		"=1+1":         "'=1+1",
-		"x;=1+1":       "x;'=1+1", // split at semicolons, as in many countries
+		"x;=1+1":       "x;'=1+1", // spreadsheets in many countries split cells at semicolons
 		"x\t@SUM(A1)":  "x\t'@SUM(A1)",
 		`x;"=1+1&"`:    `x;'"=1+1&"`,
 		"\t=1":         "'\t'=1",

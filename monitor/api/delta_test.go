@@ -18,7 +18,7 @@ import (
 	"pingd/monitor/state"
 )
 
-// busyCluster is a cluster with many servers, all of which get requests.
+// busyCluster is a cluster with many backends, all of which get requests.
 type busyCluster struct {
 	*state.State
 	c    *demo.Cluster
@@ -41,13 +41,13 @@ func newBusyCluster(t testing.TB, servers int) *busyCluster {
 	})
 	out := &busyCluster{State: b, c: c, now: time.Now(), rand: rand.New(rand.NewPCG(1, 2))}
 	for range 3 {
-		out.second()
+		out.advanceSecond()
 	}
 	return out
 }
 
-// second lets a second pass.
-func (b *busyCluster) second() {
+// advanceSecond simulates one second.
+func (b *busyCluster) advanceSecond() {
 	b.now = b.now.Add(time.Second)
 	b.c.Change(func(st *cluster.State) {
 		for p := range st.Proxies {
@@ -72,10 +72,10 @@ func (b *busyCluster) setState(server int, to string) {
 	})
 }
 
-// known is what a page knows of the cluster, by list and name.
-type known map[string]map[string]string
+// pageState is the page's copy of the cluster, by list and name.
+type pageState map[string]map[string]string
 
-func (k known) take(t *testing.T, message []byte) (state deltaState) {
+func (k pageState) apply(t *testing.T, message []byte) (state deltaState) {
 	t.Helper()
 	_, data, _ := strings.Cut(string(message), "data: ")
 	whole := struct{ State *deltaState }{&state}
@@ -109,33 +109,33 @@ func (k known) take(t *testing.T, message []byte) (state deltaState) {
 
 const pageQuery = "/api/v1/stream?parts=1&range=300&fill=requests.*,latency.*,raft.*,store.*.p99,host.*.cpu,cpu.*,mem.used,backend.*.requests"
 
-// Over a line of 200 KB/s a page of a thousand servers must be useful within a second, and then
-// leave room for other things.
+// On a connection of 200 KB/s, the page of a thousand backends must be useful within a second, and
+// must then leave bandwidth for other traffic.
 func TestBytesOfAThousandServers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newBusyCluster(t, 1000)
 		b.setState(700, "MAINT")
-		b.second()
+		b.advanceSecond()
 		s := newTestServer(t, Config{State: b.State})
 		v := s.deltas.hub.join()
 		defer s.deltas.hub.leave(v)
 		next := s.deltaGreetings(httptest.NewRequest(http.MethodGet, pageQuery, nil), v)
-		page := known{}
+		page := pageState{}
 		first, rest := next(), 0
-		page.take(t, first)
+		page.apply(t, first)
 		if p := page["servers/h1"]; !strings.Contains(p["server-697"], "MAINT") || len(p) != greetingHealthy+1 {
 			t.Errorf("the first message has %d servers, and of the sick one %q", len(p), p["server-697"])
 		}
 		for text := next(); text != nil; text = next() {
 			rest += len((&message{plain: text}).compress())
-			page.take(t, text)
+			page.apply(t, text)
 		}
 		if n := len(page["servers/h1"]); n != 1003 {
 			t.Errorf("the page knows %d servers, want 1003", n)
 		}
 		tick := 0
 		for range 5 {
-			b.second()
+			b.advanceSecond()
 			s.Publish(b.now, false)
 			tick = max(tick, len((<-v.queue).compress()))
 		}
@@ -147,16 +147,17 @@ func TestBytesOfAThousandServers(t *testing.T) {
 	})
 }
 
-// However the cluster changes, a page that gets parts ends up with what one has that is opened then.
-func TestPartsAddUp(t *testing.T) {
+// However the cluster changes, a page that applies the deltas ends up with the same state as a
+// newly opened page.
+func TestDeltasAddUp(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newBusyCluster(t, 300)
 		s := newTestServer(t, Config{State: b.State})
-		open := func() (known, *viewer) {
-			v, page := s.deltas.hub.join(), known{}
+		open := func() (pageState, *viewer) {
+			v, page := s.deltas.hub.join(), pageState{}
 			next := s.deltaGreetings(httptest.NewRequest(http.MethodGet, pageQuery, nil), v)
 			for text := next(); text != nil; text = next() {
-				page.take(t, text)
+				page.apply(t, text)
 			}
 			return page, v
 		}
@@ -164,7 +165,7 @@ func TestPartsAddUp(t *testing.T) {
 		defer s.deltas.hub.leave(v)
 		read := func() (last deltaState) {
 			for len(v.queue) > 0 {
-				last = page.take(t, (<-v.queue).plain)
+				last = page.apply(t, (<-v.queue).plain)
 			}
 			return last
 		}
@@ -181,14 +182,14 @@ func TestPartsAddUp(t *testing.T) {
 			case 8:
 				b.c.Break("h3", false)
 			}
-			b.second()
+			b.advanceSecond()
 			s.Publish(b.now, i%3 == 0)
 			read()
 			if row := page["servers/h2"]["server-247"]; strings.Contains(row, "MAINT") != (i == 1 || i == 2) {
 				t.Errorf("second %d: a change of state is late: %s", i, row)
 			}
 		}
-		for range 8 { // nothing changes any more, and each part has its turn
+		for range 8 { // nothing changes any more, and the rotation reaches every component
 			s.Publish(b.now, false)
 			read()
 		}

@@ -34,9 +34,9 @@ func newLongServer(t *testing.T) *Server {
 	return newTestServer(t, Config{State: state.New("h1", "test", h, func() any { return nil })})
 }
 
-// TestAnswerLimits requests everything at once: the steps grow, the answer covers the
-// whole time, and its memory is bounded.
-func TestAnswerLimits(t *testing.T) {
+// TestResponseLimits requests everything at once. The step must grow so that the response covers
+// the whole period with bounded memory.
+func TestResponseLimits(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newLongServer(t)
 		for _, tc := range []struct {
@@ -76,7 +76,7 @@ func TestAnswerLimits(t *testing.T) {
 	})
 }
 
-// TestSemaphore: requests wait while others are encoded, and are all answered.
+// Requests wait while other responses are being encoded, and all of them are served.
 func TestSemaphore(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b, _ := newTestState(t)

@@ -15,12 +15,12 @@ import (
 	"pingd/monitor/cluster"
 )
 
-// events reads Server-Sent Events.
-type events struct{ in *bufio.Reader }
+// eventReader reads Server-Sent Events.
+type eventReader struct{ in *bufio.Reader }
 
-func newEvents(r io.Reader) *events { return &events{bufio.NewReader(r)} }
+func newEventReader(r io.Reader) *eventReader { return &eventReader{bufio.NewReader(r)} }
 
-func (e *events) next(t *testing.T) (name, id, data string) {
+func (e *eventReader) next(t *testing.T) (name, id, data string) {
 	t.Helper()
 	for {
 		line, err := e.in.ReadString('\n')
@@ -56,7 +56,7 @@ func TestStream(t *testing.T) {
 		if res.Header.Get("Content-Type") != "text/event-stream" {
 			t.Fatalf("type %q", res.Header.Get("Content-Type"))
 		}
-		in := newEvents(res.Body)
+		in := newEventReader(res.Body)
 		name, id, data := in.next(t)
 		var h greeting
 		if err := json.Unmarshal([]byte(data), &h); err != nil || name != "hello" || id == "" {
@@ -168,8 +168,7 @@ func BenchmarkPublish(b *testing.B) {
 	}
 }
 
-// TestLargeCluster: the state of a very large cluster is sent less often, the verdict each
-// second.
+// The state of a very large cluster is sent less often, but the verdict is sent every second.
 func TestLargeCluster(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b, c := newTestState(t)
@@ -205,7 +204,7 @@ func TestLargeCluster(t *testing.T) {
 	})
 }
 
-// TestCompressedStream: a page that accepts gzip gets each message as soon as it is sent.
+// A page that accepts gzip receives each message as soon as it is sent.
 func TestCompressedStream(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b, c := newTestState(t)
@@ -220,7 +219,7 @@ func TestCompressedStream(t *testing.T) {
 		if !res.Uncompressed {
 			t.Error("it is not compressed")
 		}
-		in := newEvents(res.Body)
+		in := newEventReader(res.Body)
 		if name, _, _ := in.next(t); name != "hello" {
 			t.Errorf("got %q", name)
 		}

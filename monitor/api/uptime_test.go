@@ -22,7 +22,7 @@ func TestUptime(t *testing.T) {
 	var rec series.Recorder
 	for i := range int64(3000) {
 		if i >= 1000 && i < 2000 {
-			continue // nobody knows
+			continue // a period without data
 		}
 		rec.Begin(h.Ring, start.Unix()+i)
 		rec.Put(100*series.Bool(i >= 100), "served.share")

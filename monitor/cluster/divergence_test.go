@@ -2,7 +2,7 @@ package cluster
 
 import "testing"
 
-func TestStoresWithDifferentDataAreNotWell(t *testing.T) {
+func TestStoresWithDifferentDataAreNotHealthy(t *testing.T) {
 	for want, store := range map[string]Store{
 		"The stores hold different data": {Disputed: true},
 		"The data of s2 has diverged":    {Diverged: true},

@@ -10,7 +10,7 @@ import (
 
 var t0 = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// healthy is a cluster of three nodes in which all is well, at second i.
+// healthy returns the state of a healthy cluster of three nodes at second i.
 func healthy(i int) State {
 	s := State{Time: t0.Add(time.Duration(i) * time.Second), Leader: "s1", Term: 3}
 	for _, n := range []string{"1", "2", "3"} {

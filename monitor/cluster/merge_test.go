@@ -12,7 +12,7 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the flag is given
 }
 
 func TestMerge(t *testing.T) {
@@ -90,7 +90,7 @@ func TestRemovedStore(t *testing.T) {
 	}
 }
 
-// TestMergeKeepsOld: the old state is never changed.
+// Merge never modifies the old state.
 func TestMergeKeepsOld(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(label string) State {
@@ -121,7 +121,8 @@ func TestMergeKeepsOld(t *testing.T) {
 	})
 }
 
-// A store refuses writes since the first state that says so; one that died refuses none.
+// RefusesSince is the time of the first state that reports the refusal. A dead store refuses
+// nothing.
 func TestRefusesSince(t *testing.T) {
 	var s State
 	for i, refuses := range []string{"", "why", "why"} {

@@ -25,10 +25,10 @@ func TestPastProblems(t *testing.T) {
 		changed  bool
 	}{
 		{100, []Problem{servers, disk, note}, true},
-		{101, []Problem{lost, worse}, true}, // the server is down because its node is
+		{101, []Problem{lost, worse}, true}, // the backend is down because its node is down
 		{102, []Problem{lost}, false},
-		{105, []Problem{lost, disk}, false}, // h2 did not answer in time
-		{112, []Problem{lost, disk}, true},  // the server's own problem is no more
+		{105, []Problem{lost, disk}, false}, // h2 did not respond in time
+		{112, []Problem{lost, disk}, true},  // the backend's separate problem is gone
 		{115, nil, false},
 		{124, nil, false},
 		{125, nil, true},
@@ -76,7 +76,8 @@ func TestProblemOfUnseenNode(t *testing.T) {
 	}
 }
 
-// A node that is lost again while the alert of its first loss lasts is lost since the second time.
+// If a node is lost again while the alert for its first loss is still raised, the problem dates
+// from the second loss.
 func TestProblemOfNodeLostAgain(t *testing.T) {
 	s := healthy(0)
 	s.Stores[0].Alive, s.Stores[0].LastSeen = false, t0

@@ -26,7 +26,8 @@ func recorded(t *testing.T, fn func(*series.Recorder)) *history.Ring {
 	return ring
 }
 
-// expect checks values; series whose names begin with "-" must have none.
+// expect checks the values of series. A name that starts with "-" means that the series must have
+// no value.
 func expect(t *testing.T, ring *history.Ring, want map[string]float64) {
 	t.Helper()
 	for name, v := range want {
@@ -40,14 +41,14 @@ func expect(t *testing.T, ring *history.Ring, want map[string]float64) {
 	}
 }
 
-func proxied(t time.Time, requests uint64) State {
+func stateWithProxy(t time.Time, requests uint64) State {
 	b := Backend{Name: "c1", State: "UP", Requests: requests, Current: 3}
 	p := Proxy{Name: "p1", Alive: true, LastSeen: t, Requests: requests, Connections: 5, MaxConn: 20, Backends: []Backend{b, {Name: "c2", State: "DOWN"}}}
 	return State{Time: t, Leader: "s1", Term: 3, Quorum: 2, Proxies: []Proxy{p}}
 }
 
 func TestRecord(t *testing.T) {
-	old, now := proxied(t0, 100), proxied(t0.Add(2*time.Second), 300)
+	old, now := stateWithProxy(t0, 100), stateWithProxy(t0.Add(2*time.Second), 300)
 	now.Proxies[0].Errors, now.Proxies[0].Codes = 20, Codes{0, 180, 0, 0, 20}
 	now.Proxies[0].Backends[0].Codes[4] = 20
 	now.Proxies[0].Backends[0].LastChange = t0
@@ -91,13 +92,13 @@ func TestRecordLeadershipTransfer(t *testing.T) {
 	expect(t, recorded(t, record), map[string]float64{"raft.leader_changes": 1, "raft.failovers": 1})
 }
 
-// TestRecordAfterOutage: a minute of requests after an outage of a minute is no spike.
+// The requests that a proxy counted during a minute of being unreachable cause no spike.
 func TestRecordAfterOutage(t *testing.T) {
-	old, now := proxied(t0, 100), proxied(t0.Add(61*time.Second), 6200)
+	old, now := stateWithProxy(t0, 100), stateWithProxy(t0.Add(61*time.Second), 6200)
 	old.Time, old.Proxies[0].Alive = t0.Add(60*time.Second), false // as Merge keeps it
 	ring := recorded(t, func(r *series.Recorder) { Record(r, &old, &now) })
 	expect(t, ring, map[string]float64{"requests.rate": 100, "backend.c1.requests": 100})
-	restarted := proxied(t0.Add(62*time.Second), 5)
+	restarted := stateWithProxy(t0.Add(62*time.Second), 5)
 	ring = recorded(t, func(r *series.Recorder) { Record(r, &now, &restarted) })
 	expect(t, ring, map[string]float64{"requests.rate": 0})
 	fresh := State{Time: t0.Add(60 * time.Second), Proxies: []Proxy{}}
@@ -105,9 +106,9 @@ func TestRecordAfterOutage(t *testing.T) {
 	expect(t, ring, map[string]float64{"requests.rate": 0, "proxy.p1.connections": 5})
 }
 
-// TestProxyWithoutServers: it serves nobody, which the rule for backends that are down must see.
-func TestProxyWithoutServers(t *testing.T) {
-	old, now := proxied(t0, 1), proxied(t0.Add(time.Second), 1)
+// A proxy without backends serves nobody, so the rule all_backends_down must get a value.
+func TestProxyWithoutBackends(t *testing.T) {
+	old, now := stateWithProxy(t0, 1), stateWithProxy(t0.Add(time.Second), 1)
 	now.Proxies[0].Backends = nil
 	expect(t, recorded(t, func(r *series.Recorder) { Record(r, &old, &now) }), map[string]float64{"backends.up": 0})
 	now.Proxies[0].Alive = false

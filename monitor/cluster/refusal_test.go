@@ -65,7 +65,7 @@ func TestFullMemoryIsNamedAsTheCause(t *testing.T) {
 		t.Errorf("verdict: %+v", verdict)
 	}
 	var alerts []Alert
-	for _, name := range []string{"s2", "s1"} { // s2 led before
+	for _, name := range []string{"s2", "s1"} { // s2 was the previous leader
 		alerts = append(alerts, Alert{Alert: alert.Alert{Rule: "store_refuses_writes", Subject: name, Severity: alert.Crit, Cluster: true}})
 	}
 	problems := Problems(&state, alerts, verdict)

@@ -87,9 +87,10 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-// TestAnswers checks when errors begin and end to matter. Each letter is a second: "." without
-// visits, "o" with ten good ones, "x" with ten that failed, "s" with one that failed, "?" unknown.
-func TestAnswers(t *testing.T) {
+// TestResponsesVerdict checks when errors start and stop affecting the verdict. Each character is a
+// second: "." has no requests, "o" has ten successful requests, "x" has ten failed requests, "s"
+// has one failed request, and "?" is unknown.
+func TestResponsesVerdict(t *testing.T) {
 	for seconds, want := range map[string]string{
 		"":                                      "",
 		"oooooooooooooooooooooooooooooo":        "",
@@ -98,9 +99,9 @@ func TestAnswers(t *testing.T) {
 		"ooooooooooooooooooooooxxxxxxxx":        "Requests are failing",
 		"....s.....s....s......s...s...s":       "Requests are failing", // a quiet site, all fail
 		"oooooooooooosoooooosooooooosoo":        "Some requests are failing",
-		"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxo":        "",                     // over: as many would have failed
-		"xxxxxxxxxxoooooooooooooooosooo":        "",                     // over, with one bad link since
-		"xxxxxxxxxxxxxxxxxxxxxxxxxxx...":        "Requests are failing", // nobody knows
+		"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxo":        "",                     // recovered: these ten would have failed
+		"xxxxxxxxxxoooooooooooooooosooo":        "",                     // recovered, with one broken link since
+		"xxxxxxxxxxxxxxxxxxxxxxxxxxx...":        "Requests are failing", // no sign of recovery
 		"osososososososososososooo":             "Some requests are failing",
 		"ososososososososososososooooooooooooo": "",
 	} {

@@ -27,7 +27,8 @@ func TestPendingMoveHasNoHolder(t *testing.T) {
 	}
 }
 
-// The cluster's address is where a process that reaches the store sees it, whatever the clocks say.
+// The view of a process that can reach the store decides who holds an address, regardless of the
+// clocks.
 func TestAddressesOfCluster(t *testing.T) {
 	known := func(holder string, since int64, alive bool, rival string) *vip.Statuses {
 		return &vip.Statuses{Addresses: []vip.Status{{

@@ -29,10 +29,10 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// keys is a store with these keys.
-type keys map[string]string
+// fakeStore is a store with fixed keys.
+type fakeStore map[string]string
 
-func (k keys) Watch(ctx context.Context, prefix string, fn func(map[string]string)) error {
+func (k fakeStore) Watch(ctx context.Context, prefix string, fn func(map[string]string)) error {
 	if prefix != Prefix {
 		return errors.New("another prefix")
 	}
@@ -41,8 +41,8 @@ func (k keys) Watch(ctx context.Context, prefix string, fn func(map[string]strin
 	return ctx.Err()
 }
 
-// process starts the admin listener of a process.
-func process(t *testing.T, name string, status *ProcessStatus, past string, secret string) Announcement {
+// startProcess starts the admin listener of a process.
+func startProcess(t *testing.T, name string, status *ProcessStatus, past string, secret string) Announcement {
 	t.Helper()
 	mux := http.NewServeMux()
 	mux.HandleFunc("/status", func(w http.ResponseWriter, r *http.Request) {
@@ -71,7 +71,7 @@ func process(t *testing.T, name string, status *ProcessStatus, past string, secr
 // newCollector returns a collector that has the list of processes.
 func newCollector(t *testing.T, secret string, list ...Announcement) *Collector {
 	t.Helper()
-	k := keys{Prefix + "broken": "{"}
+	k := fakeStore{Prefix + "broken": "{"}
 	for _, a := range list {
 		text, err := json.Marshal(a)
 		if err != nil {
@@ -106,7 +106,7 @@ func follow(t *testing.T, s *Collector) {
 	}
 }
 
-func account(now time.Time) *ProcessStatus {
+func newStatus(now time.Time) *ProcessStatus {
 	a := &ProcessStatus{Now: now}
 	a.Roles.Store = &kv.Status{Raft: replica.Status{
 		Name: "s1", Leader: "s1", State: "leader", Term: 3, Voters: 1, LeaderGap: 0.25,
@@ -123,11 +123,11 @@ func account(now time.Time) *ProcessStatus {
 func TestState(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newCollector(t, "hush", // takes requestTimeout
-			process(t, "s1", account(time.Now().Add(time.Hour+requestTimeout)), "", "hush"),
-			process(t, "s2", nil, "", "hush"),
+			startProcess(t, "s1", newStatus(time.Now().Add(time.Hour+requestTimeout)), "", "hush"),
+			startProcess(t, "s2", nil, "", "hush"),
 			Announcement{Name: "s3"},
 			Announcement{Name: "s4", Admin: "127.0.0.1:1"},
-			process(t, "s5", account(time.Now()), "", "another"),
+			startProcess(t, "s5", newStatus(time.Now()), "", "another"),
 		)
 		c, err := s.State(t.Context())
 		if err != nil {
@@ -153,13 +153,13 @@ func TestState(t *testing.T) {
 	})
 }
 
-// Many processes that do not answer must not delay the state of the others.
+// Many processes that do not respond must not delay the state of the others.
 func TestProcessesThatHang(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		hang := make(chan struct{})
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-hang }))
 		defer close(hang)
-		list := []Announcement{process(t, "z1", account(time.Now()), "", "")}
+		list := []Announcement{startProcess(t, "z1", newStatus(time.Now()), "", "")}
 		for i := range 100 {
 			list = append(list, Announcement{Name: fmt.Sprint("h", i), Admin: strings.TrimPrefix(srv.URL, "http://")})
 		}
@@ -175,18 +175,18 @@ func TestProcessesThatHang(t *testing.T) {
 	})
 }
 
-// TestManyServers: a proxy with thousands of servers says much, and is alive. Its status is in
-// the form of earlier versions, which do not know a brief one.
-func TestManyServers(t *testing.T) {
+// A proxy with thousands of backends has a large status, and must still count as alive. The status
+// is in the format of older versions, which have no brief form.
+func TestManyBackends(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		a := account(time.Now())
+		a := newStatus(time.Now())
 		a.Roles.Proxy = &proxy.Status{Latency: proxy.Latency{Bounds: []float64{1}, Counts: []uint64{0, 0}}}
 		for i := range 12_000 {
 			a.Roles.Proxy.Backends = append(a.Roles.Proxy.Backends, proxy.BackendStatus{
 				Name: fmt.Sprint("server-", i), State: "UP", Check: strings.Repeat("L7OK", 20), Latency: proxy.Latency{Bounds: []float64{1}, Counts: []uint64{1, 0}},
 			})
 		}
-		s := newCollector(t, "", process(t, "s1", a, "", ""))
+		s := newCollector(t, "", startProcess(t, "s1", a, "", ""))
 		c, err := s.State(t.Context())
 		if err != nil || c.Leader != "s1" || !c.Nodes[0].Alive || len(c.Proxies[0].Backends) != 12_000 {
 			t.Fatalf("leader %q, nodes %+v, %v", c.Leader, c.Nodes, err)
@@ -197,17 +197,17 @@ func TestManyServers(t *testing.T) {
 	})
 }
 
-// TestConnectionsAreKept: a look every second must not connect, and begin TLS, each time.
+// Polling every second must not open a new connection, with a TLS handshake, each time.
 func TestConnectionsAreKept(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		text, err := json.Marshal(account(time.Now()))
+		text, err := json.Marshal(newStatus(time.Now()))
 		if err != nil {
 			t.Fatal(err)
 		}
 		var connected atomic.Int64
 		srv := simhttp.NewUnstartedServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write(text)
-			_ = http.NewResponseController(w).Flush() // so that the end comes by itself, as that of a long answer
+			_ = http.NewResponseController(w).Flush() // sends the end of the body separately, as in a long response
 			_, _ = w.Write([]byte("\n"))
 		}))
 		srv.Config.ConnState = func(_ net.Conn, s http.ConnState) {
@@ -229,9 +229,9 @@ func TestConnectionsAreKept(t *testing.T) {
 	})
 }
 
-// TestAge: rates count from when a process made its values, not from when it was asked.
+// Rates are based on when a process read its values, not on when it was polled.
 func TestAge(t *testing.T) {
-	a := account(time.Now())
+	a := newStatus(time.Now())
 	a.Age = 0.75
 	a.Roles.Counter = &counter.Status{Visits: 1}
 	c := merge(mergeTime, []Announcement{{Name: "s1"}}, []*ProcessStatus{a}, []error{nil})
@@ -240,7 +240,7 @@ func TestAge(t *testing.T) {
 	}
 }
 
-// TestLongHistory: five minutes of a process are more than one packet.
+// Five minutes of a process's history do not fit in one packet.
 func TestLongHistory(t *testing.T) {
 	var lines strings.Builder
 	for i := range 300 {
@@ -254,7 +254,7 @@ func TestLongHistory(t *testing.T) {
 func TestHistory(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		line := func(second, term int) string {
-			a := account(time.Time{})
+			a := newStatus(time.Time{})
 			a.Roles.Store.Raft.Term = uint64(term)
 			a.Roles.Monitor = nil
 			text, err := json.Marshal(a)
@@ -264,8 +264,8 @@ func TestHistory(t *testing.T) {
 			return fmt.Sprintf("%d %s\n", second, text)
 		}
 		s := newCollector(t, "",
-			process(t, "s1", nil, line(100, 1)+line(102, 2), ""),
-			process(t, "s2", nil, line(102, 3)+"torn", ""),
+			startProcess(t, "s1", nil, line(100, 1)+line(102, 2), ""),
+			startProcess(t, "s2", nil, line(102, 3)+"torn", ""),
 			Announcement{Name: "s3", Admin: "127.0.0.1:1"},
 		)
 		got, err := s.History(t.Context(), time.Unix(100, 0), time.Unix(103, 0))
@@ -286,7 +286,7 @@ func TestHistory(t *testing.T) {
 	})
 }
 
-// Servers of the same name in several services must have different names.
+// Backends with the same name in different services must get different names.
 func TestSeveralServices(t *testing.T) {
 	p := &proxy.Status{Services: []proxy.ServiceStatus{{Name: "app"}}, Backends: []proxy.BackendStatus{{Service: "app", Name: "a"}}}
 	if got := proxyOf(time.Now(), Announcement{}, p, backendsOf(p)).Backends[0].Name; got != "a" {
@@ -299,8 +299,8 @@ func TestSeveralServices(t *testing.T) {
 	}
 }
 
-// Proxies of earlier versions say NEW of a server that never passed a check.
-func TestServerThatNeverAnswered(t *testing.T) {
+// Older proxies report the state NEW for a backend that has never passed a check.
+func TestBackendThatNeverResponded(t *testing.T) {
 	for failed, want := range map[int64]string{0: "NEW", 1: "NEW", 5: "DOWN"} {
 		if got := backendOf(&proxy.BackendStatus{State: "NEW", ChecksFailed: failed}).State; got != want {
 			t.Errorf("after %d failed checks: %s", failed, got)
@@ -319,7 +319,7 @@ func TestPeer(t *testing.T) {
 				t.Errorf("%q has no monitor", name)
 			}
 		}
-		if _, ok := New(keys{}, nil, nil, nil).Peer("m"); ok {
+		if _, ok := New(fakeStore{}, nil, nil, nil).Peer("m"); ok {
 			t.Error("a peer before the store has answered")
 		}
 	})
@@ -328,7 +328,7 @@ func TestPeer(t *testing.T) {
 func TestSelf(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var announced atomic.Pointer[Announcement]
-		a := process(t, "me", account(time.Now()), "", "")
+		a := startProcess(t, "me", newStatus(time.Now()), "", "")
 		announced.Store(&a)
 		s := New(Self(&announced), nil, nil, slog.New(slog.DiscardHandler))
 		follow(t, s)
@@ -339,14 +339,14 @@ func TestSelf(t *testing.T) {
 }
 
 func TestFollowFails(t *testing.T) {
-	s := New(failing{}, nil, nil, slog.New(slog.DiscardHandler))
+	s := New(failingStore{}, nil, nil, slog.New(slog.DiscardHandler))
 	if err := s.Follow(t.Context()); err == nil || !strings.Contains(err.Error(), "watch the list of processes") {
 		t.Errorf("got %v", err)
 	}
 }
 
-type failing struct{}
+type failingStore struct{}
 
-func (failing) Watch(context.Context, string, func(map[string]string)) error {
+func (failingStore) Watch(context.Context, string, func(map[string]string)) error {
 	return errors.New("no store")
 }

@@ -13,15 +13,18 @@ import (
 	"pingd/monitor/api"
 )
 
-// sized is a store of strings, some at a time, and one large hash. It fails at the end if broken.
-type sized struct {
+// fakeKeyStore returns string keys in batches, and one large hash. If broken is set, it fails at
+// the end.
+type fakeKeyStore struct {
 	steps  int
 	broken bool
 }
 
-func (s sized) Sizes(context.Context) ([]int64, error) { return []int64{int64(100 * s.steps), 1}, nil }
+func (s fakeKeyStore) Sizes(context.Context) ([]int64, error) {
+	return []int64{int64(100 * s.steps), 1}, nil
+}
 
-func (s sized) KeySizes(_ context.Context, visit func([]client.KeySize) bool) error {
+func (s fakeKeyStore) KeySizes(_ context.Context, visit func([]client.KeySize) bool) error {
 	for i := range s.steps {
 		keys := make([]client.KeySize, 100)
 		for j := range keys {
@@ -38,8 +41,8 @@ func (s sized) KeySizes(_ context.Context, visit func([]client.KeySize) bool) er
 	return nil
 }
 
-// ended asks for a search, and returns its result.
-func ended(t *testing.T, k *KeySizes) api.KeySizes {
+// awaitSearch requests a search and returns its final result.
+func awaitSearch(t *testing.T, k *KeySizes) api.KeySizes {
 	t.Helper()
 	if _, err := k.Get(t.Context()); err != nil {
 		t.Fatal(err)
@@ -54,7 +57,7 @@ func ended(t *testing.T, k *KeySizes) api.KeySizes {
 
 func TestLargestKeys(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		run := func(s sized) *KeySizes {
+		run := func(s fakeKeyStore) *KeySizes {
 			k := NewKeySizes(s)
 			ctx, cancel := context.WithCancel(t.Context())
 			done := make(chan error)
@@ -62,8 +65,8 @@ func TestLargestKeys(t *testing.T) {
 			t.Cleanup(func() { cancel(); <-done })
 			return k
 		}
-		k := run(sized{steps: 5})
-		found := ended(t, k)
+		k := run(fakeKeyStore{steps: 5})
+		found := awaitSearch(t, k)
 		if found.Seen != 501 || found.Total != 501 || found.Error != "" || len(found.Types) != 2 {
 			t.Fatalf("%+v", found)
 		}
@@ -74,13 +77,13 @@ func TestLargestKeys(t *testing.T) {
 		if texts.Keys != 500 || texts.Bytes != 499*500/2 || len(texts.Largest) != largestKept || texts.Largest[0].Name != "k499" || texts.Largest[largestKept-1].Name != "k480" {
 			t.Errorf("strings %+v", texts)
 		}
-		if again := ended(t, k); again.Since != found.Since {
+		if again := awaitSearch(t, k); again.Since != found.Since {
 			t.Error("a search that has just ended was repeated")
 		}
-		if found := ended(t, run(sized{steps: 1, broken: true})); found.Error != "cut off" || found.Seen != 100 {
+		if found := awaitSearch(t, run(fakeKeyStore{steps: 1, broken: true})); found.Error != "cut off" || found.Seen != 100 {
 			t.Errorf("a broken search: %+v", found)
 		}
-		k = NewKeySizes(sized{})
+		k = NewKeySizes(fakeKeyStore{})
 		k.lastGet = time.Now().Add(-time.Minute)
 		if k.add(nil) {
 			t.Error("it searches on although nobody looks")

@@ -29,7 +29,7 @@ func TestLogLines(t *testing.T) {
 		})
 		_, _ = out.Write([]byte("level=INFO msg=started\n"))
 		out.Add("h1-8001", "GET /")
-		older := process(t, "h1-8", nil, "", "")
+		older := startProcess(t, "h1-8", nil, "", "")
 		c := newCollector(t, "", Announcement{Name: "h1", Admin: s.Addr()}, older)
 		for name, want := range map[string]string{"h1": "level=INFO msg=started", "h1-8001": "GET /", "shop/h1-8001": "GET /"} {
 			if l, err := c.LogLines(t.Context(), name); err != nil || !slices.Equal(l.Lines, []string{want}) || !slices.Equal(l.Programs, []string{"h1-8001"}) {

@@ -15,7 +15,7 @@ import (
 
 var mergeTime = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-func storeAccount(st replica.Status) *ProcessStatus {
+func storeStatus(st replica.Status) *ProcessStatus {
 	a := new(ProcessStatus)
 	a.Roles.Store = &kv.Status{Raft: st}
 	return a
@@ -40,8 +40,8 @@ func TestMerge(t *testing.T) {
 			{Name: "silent"},
 		},
 		[]*ProcessStatus{
-			storeAccount(replica.Status{Name: "s1", Cluster: "c", Term: 4, Leader: "s9", State: "leader", Voters: 3}),
-			storeAccount(replica.Status{Name: "s2", Cluster: "c", Term: 5, Leader: "s1", State: "follower", Voters: 3, Members: members}),
+			storeStatus(replica.Status{Name: "s1", Cluster: "c", Term: 4, Leader: "s9", State: "leader", Voters: 3}),
+			storeStatus(replica.Status{Name: "s2", Cluster: "c", Term: 5, Leader: "s1", State: "follower", Voters: 3, Members: members}),
 			edge, nil, nil,
 		},
 		[]error{nil, nil, nil, errors.New("connection refused"), nil})
@@ -157,9 +157,9 @@ func TestAddCode(t *testing.T) {
 	}
 }
 
-// TestUnchangedServersAreReadOnce: a hundred nodes that watch each other cost little.
-func TestUnchangedServersAreReadOnce(t *testing.T) {
-	// Two servers: one has 3 requests, the other none.
+// Skipping unchanged backends keeps it cheap for a hundred nodes to watch each other.
+func TestUnchangedBackendsAreDecodedOnce(t *testing.T) {
+	// Two backends: one has 3 requests, and the other has none.
 	status := func(requests byte) *ProcessStatus {
 		st := &ProcessStatus{}
 		st.Roles.Proxy = &proxy.Status{Packed: []byte{3, 0, 1, 'a', 1, 'b', 2, 5, 2, 0, 1, 6, 1, 0, 0, 0, 0, requests, 0, 0, 0, 5, 2, 0, 2, 0, 0, 0, 0}}

@@ -23,7 +23,7 @@ func TestSilentProcessDelaysOnePoll(t *testing.T) {
 			case <-r.Context().Done():
 			}
 		}))
-		c := newCollector(t, "", process(t, "a", &ProcessStatus{Name: "a"}, "", ""), Announcement{Name: "b", Admin: server.Listener.Addr().String()})
+		c := newCollector(t, "", startProcess(t, "a", &ProcessStatus{Name: "a"}, "", ""), Announcement{Name: "b", Admin: server.Listener.Addr().String()})
 		const slow = 400 * time.Millisecond
 		for i, step := range []struct {
 			delay, took time.Duration

@@ -37,7 +37,7 @@ func TestOnlyMembersCountAsStores(t *testing.T) {
 		var nodes []Announcement
 		var statuses []*ProcessStatus
 		for i, status := range []replica.Status{extra, member("h1", "leader"), member("h2", "follower")} {
-			nodes, statuses = append(nodes, Announcement{Name: fmt.Sprint("process", i)}), append(statuses, storeAccount(status))
+			nodes, statuses = append(nodes, Announcement{Name: fmt.Sprint("process", i)}), append(statuses, storeStatus(status))
 		}
 		state := cluster.Merge(cluster.State{}, merge(mergeTime, nodes, statuses, make([]error, 3)), mergeTime)
 		var stores []string
@@ -57,9 +57,9 @@ func TestOnlyMembersCountAsStores(t *testing.T) {
 // A process that announces the address of another process is not healthy, and the other one counts once.
 func TestAddressOfAnotherProcess(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		status := account(time.Now())
+		status := newStatus(time.Now())
 		status.Name = "s1"
-		first := process(t, "s1", status, "", "")
+		first := startProcess(t, "s1", status, "", "")
 		state, err := newCollector(t, "", first, Announcement{Name: "s4", Admin: first.Admin}).State(t.Context())
 		if err != nil || len(state.Stores) != 1 || len(state.Hosts) != 1 {
 			t.Fatalf("stores %+v, hosts %+v, error %v", state.Stores, state.Hosts, err)
@@ -73,7 +73,7 @@ func TestAddressOfAnotherProcess(t *testing.T) {
 // The leader takes a second to notice that a member is lost. The monitor does not promise a spare store meanwhile.
 func TestLostStoreThatTheLeaderStillCounts(t *testing.T) {
 	members := []replica.Member{{Name: "h1", Voter: true, Alive: true}, {Name: "h2", Voter: true, Alive: true}, {Name: "h3", Voter: true, Alive: true}}
-	leader := storeAccount(replica.Status{Name: "h1", State: "leader", Leader: "h1", Voters: 3, Members: members})
+	leader := storeStatus(replica.Status{Name: "h1", State: "leader", Leader: "h1", Voters: 3, Members: members})
 	state := merge(mergeTime, []Announcement{{Name: "h1"}, {Name: "h3", Admin: "h3:19999"}}, []*ProcessStatus{leader, nil}, make([]error, 2))
 	if verdict := cluster.VerdictOf(state, cluster.Responses{}); !strings.Contains(verdict.Why, "writes stop if one more store fails") {
 		t.Errorf("verdict %+v", verdict)

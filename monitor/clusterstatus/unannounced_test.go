@@ -9,9 +9,9 @@ import (
 
 func TestProcessThatRespondsIsAliveWithoutItsAnnouncement(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		status := account(time.Now())
+		status := newStatus(time.Now())
 		status.Name = "s1"
-		c := newCollector(t, "", process(t, "s1", status, "", ""))
+		c := newCollector(t, "", startProcess(t, "s1", status, "", ""))
 		if _, err := c.State(t.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -85,14 +85,14 @@ func TestCountersOnlyGrow(t *testing.T) {
 	}
 }
 
-// TestDeterminism: two clusters behave the same, so that failures of tests repeat.
+// Two clusters behave identically, so that test failures are reproducible.
 func TestDeterminism(t *testing.T) {
 	if a, b := play(New(begin), 120), play(New(begin), 120); !reflect.DeepEqual(a, b) {
 		t.Error("two clusters differ")
 	}
 }
 
-// TestStatesAreCopies: a returned state does not change later.
+// A returned state does not change later.
 func TestStatesAreCopies(t *testing.T) {
 	c := New(begin)
 	first, twin := c.At(second(1)), New(begin).At(second(1))
@@ -122,7 +122,7 @@ func TestBreakAndLead(t *testing.T) {
 	}
 }
 
-// TestClockJumps: a clock that stands still, goes back or leaps causes no absurd counters.
+// A clock that stops, goes back or jumps forward causes no absurd counter values.
 func TestClockJumps(t *testing.T) {
 	c := New(begin)
 	last := c.At(second(10))

@@ -67,8 +67,8 @@ func gather(t *testing.T, c *collector) map[string]float64 {
 	return all
 }
 
-// full returns a sample in which every value is known and distinct.
-func full() *collector {
+// fullCollector returns a collector whose values are all known and distinct.
+func fullCollector() *collector {
 	c := &collector{
 		slow: Slow{
 			Spaces:       make([]host.Space, 2),
@@ -83,28 +83,28 @@ func full() *collector {
 	s := &c.sample
 	s.Stat.Cores, s.Disks, s.Nets, s.Containers = make([]host.CPU, 2), make([]host.Disk, 2), make([]host.Net, 2), make([]host.Container, 2)
 	n := uint64(0)
-	number(reflect.ValueOf(s), &n)
-	number(reflect.ValueOf(&c.slow), &n)
+	fillDistinct(reflect.ValueOf(s), &n)
+	fillDistinct(reflect.ValueOf(&c.slow), &n)
 	s.Time = time.Unix(1_700_000_000, 0)
 	return c
 }
 
-// number sets every field below v to a distinct value.
-func number(v reflect.Value, n *uint64) {
+// fillDistinct sets every field below v to a distinct value.
+func fillDistinct(v reflect.Value, n *uint64) {
 	*n++
 	switch v.Kind() {
 	case reflect.Pointer:
-		number(v.Elem(), n)
+		fillDistinct(v.Elem(), n)
 	case reflect.Struct:
 		if v.Type() == reflect.TypeFor[time.Time]() {
 			return
 		}
 		for i := range v.NumField() {
-			number(v.Field(i), n)
+			fillDistinct(v.Field(i), n)
 		}
 	case reflect.Slice:
 		for i := range v.Len() {
-			number(v.Index(i), n)
+			fillDistinct(v.Index(i), n)
 		}
 	case reflect.Uint64:
 		v.SetUint(1_000_000 + *n)
@@ -119,10 +119,9 @@ func number(v reflect.Value, n *uint64) {
 	}
 }
 
-// TestEveryMetric: a full sample yields every described metric, and no two have the same
-// value by mistake.
+// A full sample yields every described metric, and no two metrics read the same field by mistake.
 func TestEveryMetric(t *testing.T) {
-	c := full()
+	c := fullCollector()
 	all := gather(t, c)
 	names := map[string]bool{}
 	for name := range all {
@@ -150,7 +149,7 @@ func TestEveryMetric(t *testing.T) {
 
 // Parts that the portable sampler has not measured are left out rather than exported as zero.
 func TestMissingPartsAreNotExported(t *testing.T) {
-	c := full()
+	c := fullCollector()
 	c.sample.Missing = host.LinuxParts | host.SwapPart
 	all := gather(t, c)
 	for name, want := range map[string]bool{
@@ -166,9 +165,9 @@ func TestMissingPartsAreNotExported(t *testing.T) {
 	}
 }
 
-// TestEveryFamily: every family of series of the host has metrics, too.
+// Every family of host series also has Prometheus metrics.
 func TestEveryFamily(t *testing.T) {
-	all := gather(t, full())
+	all := gather(t, fullCollector())
 	for _, f := range series.Families {
 		if f.Cluster || f.Name == "self" { // exported by the processes themselves
 			continue
@@ -224,9 +223,9 @@ func TestUnits(t *testing.T) {
 	}
 }
 
-// TestBeforeFirstSample: no metrics of the host before the first sample.
+// There are no host metrics before the first sample.
 func TestBeforeFirstSample(t *testing.T) {
-	c := full()
+	c := fullCollector()
 	c.sample.Time = time.Time{}
 	for name := range gather(t, c) {
 		if !strings.HasPrefix(name, "pingd_") {
@@ -245,7 +244,7 @@ func FuzzNames(f *testing.F) {
 		if strings.HasPrefix(name, "s") {
 			t.Skip("full has such names already")
 		}
-		c := full()
+		c := fullCollector()
 		c.sample.Disks[0].Name, c.sample.Nets[0].Name = name, name
 		c.sample.Containers[0].Path, c.slow.Spaces[0].Mount = "/"+name, "/"+name
 		c.slow.Temperatures[0].Chip, c.slow.Interfaces[0].Name = name, name

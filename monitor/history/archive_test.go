@@ -86,7 +86,7 @@ func TestMergePoints(t *testing.T) {
 	}
 }
 
-// oldest returns the unix second at which a level begins, 0 if it is empty.
+// oldest returns the unix second of the first point of a resolution, or 0 if there is none.
 func (a *archive) oldest(l resolution) int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -167,8 +167,8 @@ func TestPrune(t *testing.T) {
 	}
 }
 
-// dayOfMinutes returns a day of one of 500 series with the mix of a real machine: half of
-// them hardly change, some change slowly, the others all the time.
+// dayOfMinutes returns a day of one of 500 series. The series imitate a real machine: half of them
+// hardly change, some change slowly, and the rest change constantly.
 func dayOfMinutes(series, day int, p []chunk.Point) []chunk.Point {
 	r := rand.New(rand.NewPCG(uint64(series), uint64(day)))
 	for i := range 1440 {

@@ -17,26 +17,27 @@ import (
 // epoch is a whole hour. Tests count seconds from it.
 const epoch = int64(1_800_000_000) - 1_800_000_000%3600
 
-// life runs a History in fake time, which is possible as it never reads a clock.
-type life struct {
+// testHistory runs a History in fake time, which works because the methods that it calls read no
+// clock.
+type testHistory struct {
 	*History
 	t   *testing.T
 	now int64
 }
 
-func begin(t *testing.T, cfg Config, now int64) *life {
+func startHistory(t *testing.T, cfg Config, now int64) *testHistory {
 	t.Helper()
 	h, err := Open(cfg, time.Unix(now, 0))
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &life{h, t, now}
-	t.Cleanup(func() { l.end(false) })
+	l := &testHistory{h, t, now}
+	t.Cleanup(func() { l.stop(false) })
 	return l
 }
 
-// end stops the History: in good order, or as kill -9 does.
-func (l *life) end(orderly bool) {
+// stop stops the History, either cleanly or as kill -9 would.
+func (l *testHistory) stop(orderly bool) {
 	l.t.Helper()
 	if l.lock == nil {
 		return
@@ -58,8 +59,8 @@ func (l *life) end(orderly bool) {
 // wave is the value of series "wave" at second t.
 func wave(t int64) float64 { return float64(t%97) + 10*math.Sin(float64(t)/500) }
 
-// pass lets seconds go by and records a value in each.
-func (l *life) pass(seconds int) {
+// advance simulates the given number of seconds and records a value in each.
+func (l *testHistory) advance(seconds int) {
 	l.t.Helper()
 	for range seconds {
 		l.now++
@@ -74,7 +75,7 @@ func (l *life) pass(seconds int) {
 }
 
 // expect checks the points of wave whose seconds were all recorded between from and to.
-func (l *life) expect(q Query, from, to int64, tolerance float64) {
+func (l *testHistory) expect(q Query, from, to int64, tolerance float64) {
 	l.t.Helper()
 	all, err := l.Points([]string{"wave", "nothing"}, q)
 	if err != nil {
@@ -107,8 +108,8 @@ func (l *life) expect(q Query, from, to int64, tolerance float64) {
 }
 
 func TestEveryResolution(t *testing.T) {
-	l := begin(t, Config{Dir: t.TempDir()}, epoch)
-	l.pass(3*3600 + 200)
+	l := startHistory(t, Config{Dir: t.TempDir()}, epoch)
+	l.advance(3*3600 + 200)
 	for _, q := range []Query{
 		{l.now - 299, l.now, 1},
 		{l.now - 3600, l.now, 1},
@@ -128,8 +129,8 @@ func TestEveryResolution(t *testing.T) {
 }
 
 func TestFit(t *testing.T) {
-	l := begin(t, Config{Dir: t.TempDir(), Keep: 48 * time.Hour}, epoch+86400)
-	l.pass(10)
+	l := startHistory(t, Config{Dir: t.TempDir(), Keep: 48 * time.Hour}, epoch+86400)
+	l.advance(10)
 	for _, tc := range []struct{ q, want Query }{
 		{Query{l.now - 5, l.now, 1}, Query{l.now - 5, l.now, 1}},
 		{Query{l.now - 5, l.now + 99, 0}, Query{l.now - 5, l.now, 1}},
@@ -141,8 +142,8 @@ func TestFit(t *testing.T) {
 			t.Errorf("Fit(%+v) = %+v, want %+v", tc.q, got, tc.want)
 		}
 	}
-	memory := begin(t, Config{}, epoch)
-	memory.pass(10)
+	memory := startHistory(t, Config{}, epoch)
+	memory.advance(10)
 	if got := memory.Fit(Query{0, memory.now, 1}); got.From != epoch {
 		t.Errorf("memory begins %+d", got.From-epoch)
 	}
@@ -153,11 +154,11 @@ func TestFit(t *testing.T) {
 
 func TestSurvivesARestart(t *testing.T) {
 	dir := t.TempDir()
-	l := begin(t, Config{Dir: dir}, epoch)
-	l.pass(5*3600 + 1234)
-	l.end(true)
-	next := begin(t, Config{Dir: dir}, l.now+5)
-	next.pass(30)
+	l := startHistory(t, Config{Dir: dir}, epoch)
+	l.advance(5*3600 + 1234)
+	l.stop(true)
+	next := startHistory(t, Config{Dir: dir}, l.now+5)
+	next.advance(30)
 	next.expect(next.Fit(Query{l.now - 3000, l.now, 1}), epoch+1, l.now, 0.001)
 	next.expect(next.Fit(Query{epoch, l.now, 60}), epoch+1, l.now, 0.001)
 	if got, _ := next.Points([]string{"wave"}, Query{l.now + 1, l.now + 5, 1}); !got[0][0].Empty() {
@@ -165,28 +166,28 @@ func TestSurvivesARestart(t *testing.T) {
 	}
 }
 
-// TestSurvivesAKill: a killed process loses at most the running minute.
+// A killed process loses at most the current minute.
 func TestSurvivesAKill(t *testing.T) {
 	dir := t.TempDir()
-	l := begin(t, Config{Dir: dir}, epoch)
-	l.pass(3600 + 59*60 + 50)
-	l.end(false)
+	l := startHistory(t, Config{Dir: dir}, epoch)
+	l.advance(3600 + 59*60 + 50)
+	l.stop(false)
 	written := l.now - l.now%60 - 1
-	next := begin(t, Config{Dir: dir}, l.now+600) // in the next hour: the last one is archived
+	next := startHistory(t, Config{Dir: dir}, l.now+600) // in the next hour: the last one is archived
 	next.expect(next.Fit(Query{written - 3000, written, 1}), epoch+1, written, 0.001)
-	next.pass(120)
-	next.end(false)
-	late := begin(t, Config{Dir: dir}, l.now+5*3600) // beyond the hour in memory
-	late.pass(1)
+	next.advance(120)
+	next.stop(false)
+	late := startHistory(t, Config{Dir: dir}, l.now+5*3600) // beyond the hour in memory
+	late.advance(1)
 	late.WriteMinute(late.now)
 	late.expect(late.Fit(Query{epoch, written, 10}), epoch+1, written, 0.001)
 }
 
 func TestDamagedLog(t *testing.T) {
 	dir := t.TempDir()
-	l := begin(t, Config{Dir: dir}, epoch)
-	l.pass(600)
-	l.end(false)
+	l := startHistory(t, Config{Dir: dir}, epoch)
+	l.advance(600)
+	l.stop(false)
 	logs, _ := filepath.Glob(filepath.Join(dir, "head-*.log"))
 	if len(logs) != 1 {
 		t.Fatalf("logs %q", logs)
@@ -198,14 +199,14 @@ func TestDamagedLog(t *testing.T) {
 	if err := os.Truncate(logs[0], info.Size()-7); err != nil { // as a power cut does
 		t.Fatal(err)
 	}
-	next := begin(t, Config{Dir: dir}, l.now+1)
+	next := startHistory(t, Config{Dir: dir}, l.now+1)
 	next.expect(next.Fit(Query{epoch + 60, l.now, 1}), epoch+60, l.now-121, 0.001)
-	next.pass(300) // appended after the last whole frame
-	next.end(false)
-	third := begin(t, Config{Dir: dir}, next.now+1)
+	next.advance(300) // appended after the last complete frame
+	next.stop(false)
+	third := startHistory(t, Config{Dir: dir}, next.now+1)
 	third.expect(third.Fit(Query{l.now + 60, next.now, 1}), l.now+60, next.now-63, 0.001)
 
-	third.end(false)
+	third.stop(false)
 	b, err := os.ReadFile(logs[0])
 	if err != nil {
 		t.Fatal(err)
@@ -214,8 +215,8 @@ func TestDamagedLog(t *testing.T) {
 	if err := os.WriteFile(logs[0], b, 0o640); err != nil {
 		t.Fatal(err)
 	}
-	fourth := begin(t, Config{Dir: dir}, next.now+1)
-	fourth.pass(61)
+	fourth := startHistory(t, Config{Dir: dir}, next.now+1)
+	fourth.advance(61)
 	if s := fourth.Stats(); s.Problem != "" {
 		t.Errorf("problem %q", s.Problem)
 	}
@@ -223,12 +224,12 @@ func TestDamagedLog(t *testing.T) {
 
 func TestDirectoryInUse(t *testing.T) {
 	dir := t.TempDir()
-	l := begin(t, Config{Dir: dir}, epoch)
+	l := startHistory(t, Config{Dir: dir}, epoch)
 	if _, err := Open(Config{Dir: dir}, time.Unix(epoch, 0)); !errors.Is(err, ErrInUse) {
 		t.Errorf("opened twice: %v", err)
 	}
-	l.end(true)
-	begin(t, Config{Dir: dir}, epoch)
+	l.stop(true)
+	startHistory(t, Config{Dir: dir}, epoch)
 	if _, err := Open(Config{Dir: "/dev/null/x"}, time.Unix(epoch, 0)); err == nil || !strings.Contains(err.Error(), "/dev/null") {
 		t.Errorf("a directory that cannot be created: %v", err)
 	}
@@ -236,9 +237,9 @@ func TestDirectoryInUse(t *testing.T) {
 
 // TestAtMostOneSyncAMinute counts the fsyncs of seven hours.
 func TestAtMostOneSyncAMinute(t *testing.T) {
-	l := begin(t, Config{Dir: t.TempDir()}, epoch+1800)
+	l := startHistory(t, Config{Dir: t.TempDir()}, epoch+1800)
 	const hours = 7
-	l.pass(hours * 3600)
+	l.advance(hours * 3600)
 	s := l.Stats()
 	if s.Syncs > hours*60 {
 		t.Errorf("%d syncs in %d minutes", s.Syncs, hours*60)
@@ -252,11 +253,11 @@ func TestNearlyFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	free := int64(10 << 30)
 	cfg := Config{Dir: dir, measureDisk: func(string) (int64, int64, error) { return free, 20 << 30, nil }}
-	l := begin(t, cfg, epoch)
-	l.pass(300)
+	l := startHistory(t, cfg, epoch)
+	l.advance(300)
 	before := l.Stats()
 	free = 1<<30 - 1 // 1 of 20 GiB is reserved
-	l.pass(300)
+	l.advance(300)
 	l.AddEvent(l.now, 1, []byte("x"))
 	l.flushQueue()
 	full := l.Stats()
@@ -265,12 +266,12 @@ func TestNearlyFullDisk(t *testing.T) {
 	}
 	l.expect(l.Fit(Query{epoch + 1, l.now, 1}), epoch+1, l.now, 1e-6) // memory has all of it
 	free = 1<<30 + 1<<20
-	l.pass(60)
+	l.advance(60)
 	if s := l.Stats(); s.Frames != before.Frames {
 		t.Error("writing resumed too early")
 	}
 	free = 2 << 30
-	l.pass(120)
+	l.advance(120)
 	if s := l.Stats(); s.Frames == before.Frames || s.Problem != "" {
 		t.Errorf("writing did not resume: %+v", s)
 	}
@@ -278,25 +279,25 @@ func TestNearlyFullDisk(t *testing.T) {
 
 func TestEventsAndState(t *testing.T) {
 	dir := t.TempDir()
-	l := begin(t, Config{Dir: dir}, epoch)
-	add := func(l *life, n uint64) { l.AddEvent(l.now, n, fmt.Appendf(nil, "event %d", n)) }
-	l.pass(60)
+	l := startHistory(t, Config{Dir: dir}, epoch)
+	add := func(l *testHistory, n uint64) { l.AddEvent(l.now, n, fmt.Appendf(nil, "event %d", n)) }
+	l.advance(60)
 	add(l, 1)
 	l.SaveState(l.now, 'a', []byte("first"))
 	l.SaveState(l.now, 'a', []byte("second"))
 	l.SaveState(l.now, 'b', []byte("other"))
 	l.flushQueue()
-	l.end(false)
-	next := begin(t, Config{Dir: dir}, l.now+1)
+	l.stop(false)
+	next := startHistory(t, Config{Dir: dir}, l.now+1)
 	if got := string(next.State('a')) + string(next.State('b')) + string(next.State('c')); got != "secondother" {
 		t.Errorf("kept %q", got)
 	}
 	add(next, 2)
-	next.pass(5 * 3600) // over several log files
+	next.advance(5 * 3600) // over several log files
 	add(next, 3)
 	next.flushQueue()
-	next.end(false)
-	last := begin(t, Config{Dir: dir}, next.now+1)
+	next.stop(false)
+	last := startHistory(t, Config{Dir: dir}, next.now+1)
 	if got := fmt.Sprintf("%s", last.Events()); got != "[event 1 event 2 event 3]" {
 		t.Errorf("events %s", got)
 	}
@@ -312,8 +313,8 @@ func TestEventsAndState(t *testing.T) {
 // TestLateSeconds fills seconds after their hour was archived.
 func TestLateSeconds(t *testing.T) {
 	dir := t.TempDir()
-	l := begin(t, Config{Dir: dir}, epoch)
-	l.pass(3600 + 300)
+	l := startHistory(t, Config{Dir: dir}, epoch)
+	l.advance(3600 + 300)
 	const from, to = epoch + 3000, epoch + 3299 // in an archived hour
 	for s := int64(from); s <= to; s++ {
 		w := l.Begin(s)
@@ -324,10 +325,10 @@ func TestLateSeconds(t *testing.T) {
 		t.Errorf("writing the past changed the newest value: %v", v)
 	}
 	l.RewriteSeconds(from, to)
-	l.pass(600)
-	l.end(false)
-	late := begin(t, Config{Dir: dir}, epoch+6*3600)
-	late.pass(1)
+	l.advance(600)
+	l.stop(false)
+	late := startHistory(t, Config{Dir: dir}, epoch+6*3600)
+	late.advance(1)
 	late.WriteMinute(late.now)
 	got, err := late.Points([]string{"late"}, Query{from, to, 10})
 	if err != nil {
@@ -341,12 +342,12 @@ func TestLateSeconds(t *testing.T) {
 	late.expect(Query{epoch, to, 60}, epoch+1, to, 0.001)
 }
 
-// TestDamagedArchive: a file that bbolt cannot read costs that file only.
+// If bbolt cannot read a file, only that file is lost.
 func TestDamagedArchive(t *testing.T) {
 	dir := t.TempDir()
-	l := begin(t, Config{Dir: dir}, epoch)
-	l.pass(2*3600 + 60)
-	l.end(true)
+	l := startHistory(t, Config{Dir: dir}, epoch)
+	l.advance(2*3600 + 60)
+	l.stop(true)
 	week, _ := filepath.Glob(filepath.Join(dir, "1m-*.db"))
 	if len(week) != 1 {
 		t.Fatalf("files %q", week)
@@ -367,24 +368,24 @@ func TestDamagedArchive(t *testing.T) {
 		if err := os.WriteFile(week[0], damage(b), 0o640); err != nil {
 			t.Fatal(err)
 		}
-		again := begin(t, Config{Dir: dir}, l.now+60)
-		again.pass(3600)
+		again := startHistory(t, Config{Dir: dir}, l.now+60)
+		again.advance(3600)
 		if s := again.Stats(); s.Problem != "" || s.Seals == 0 {
 			t.Errorf("%s: %+v", name, s)
 		}
 		again.expect(Query{again.now - 3000, again.now, 60}, epoch+1, again.now, 0.001)
-		again.end(true)
+		again.stop(true)
 		l.now = again.now
 	}
 }
 
 func TestHistoryClockJumps(t *testing.T) {
-	l := begin(t, Config{Dir: t.TempDir()}, epoch)
-	l.pass(300)
+	l := startHistory(t, Config{Dir: t.TempDir()}, epoch)
+	l.advance(300)
 	l.now += 86400 // suspended
-	l.pass(300)
+	l.advance(300)
 	l.now -= 7200 // clock set back
-	l.pass(300)
+	l.advance(300)
 	if s := l.Stats(); s.Problem != "" {
 		t.Errorf("problem %q", s.Problem)
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the flag is given
 }
 
 func put(r *Ring, t int64, name string, v float64) {
@@ -51,7 +51,7 @@ func TestGaps(t *testing.T) {
 	if p[0].Avg != 1 || p[1].Avg == p[1].Avg || p[3].Avg != 4 {
 		t.Errorf("points %v", p)
 	}
-	// The values of the previous round must not show.
+	// The values from the previous pass through the ring must not reappear.
 	put(r, 1000+r.Span()+1, "b", 1)
 	if p := r.Range("a", 1000, 1001, 1); p[0].Avg == p[0].Avg || p[1].Avg == p[1].Avg {
 		t.Errorf("values of the previous round: %v", p)
@@ -157,7 +157,7 @@ func FuzzMatch(f *testing.F) {
 	})
 }
 
-// TestLargeValues: values beyond float32 are gaps. JSON has no infinity, and one would end
+// Values beyond the range of float32 are gaps. JSON has no infinity, so such a value would break
 // the stream of every page.
 func TestLargeValues(t *testing.T) {
 	r := NewRing(300)
@@ -172,8 +172,7 @@ func TestLargeValues(t *testing.T) {
 	}
 }
 
-// TestClockSetBack: after Rewind the newest value is the one written last, and later
-// seconds are gaps.
+// After Rewind, the newest value is the value that was written last, and later seconds are gaps.
 func TestClockSetBack(t *testing.T) {
 	for _, back := range []int64{1, 40, 299} {
 		r := NewRing(300)

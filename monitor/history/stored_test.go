@@ -35,9 +35,9 @@ func unpack(t *testing.T, path string) string {
 // TestStoredHistory opens files of an earlier version: 70 minutes from epoch
 // on, the first hour archived, the rest in the write-ahead log.
 func TestStoredHistory(t *testing.T) {
-	l := begin(t, Config{Dir: unpack(t, "testdata/stored.tar.gz")}, epoch+4205)
+	l := startHistory(t, Config{Dir: unpack(t, "testdata/stored.tar.gz")}, epoch+4205)
 	l.expect(l.Fit(Query{epoch + 1, epoch + 4200, 1}), epoch+1, epoch+4200, 0.001)
-	l.pass(3 * 3600) // beyond the hour in memory
+	l.advance(3 * 3600) // beyond the hour in memory
 	l.expect(l.Fit(Query{epoch, epoch + 4200, 10}), epoch+1, epoch+4200, 0.001)
 	l.expect(Query{epoch, epoch + 4140, 60}, epoch+1, epoch+4200, 0.001)
 	if got := fmt.Sprintf("%s", l.Events()); got != "[first note second note]" {

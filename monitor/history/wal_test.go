@@ -142,8 +142,8 @@ func TestLog(t *testing.T) {
 	}
 }
 
-// TestTornAtEveryByte cuts a log at each byte. The whole frames before the cut are read,
-// and the next frame follows them.
+// TestTornAtEveryByte truncates a log at each byte. The complete frames before the cut must be
+// readable, and the next frame must be appended right after them.
 func TestTornAtEveryByte(t *testing.T) {
 	dir := t.TempDir()
 	l := openWAL(dir)

@@ -28,7 +28,7 @@ func TestCgroupLayouts(t *testing.T) {
 	}{
 		{"v2", machineV2, CgroupV2, []Container{pressed(full, Stall{Some: 55, Full: 5, Known: true}), {ID: podID, Path: "/kubepods.slice/kubepods-besteffort.slice/pod1.slice/cri-containerd-" + podID + ".scope", Engine: "containerd", CPUNanos: 1000}}},
 		{"v1", machineV1, CgroupV1, []Container{unlimited}},
-		{"v1 combined", combined(), CgroupV1, []Container{unlimited}},
+		{"v1 combined", machineWithCombinedCPU(), CgroupV1, []Container{unlimited}},
 		{"hybrid", machineHybrid, CgroupHybrid, []Container{pressed(unlimited, Stall{Some: 55, Known: true})}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -95,7 +95,7 @@ func TestContainersComeAndGo(t *testing.T) {
 	}
 }
 
-// TestHostNetwork: with --net=host a container does not get the counters of the machine.
+// A container with --net=host does not get the network counters of the machine.
 func TestHostNetwork(t *testing.T) {
 	proc, sys := machineV2.write(t)
 	for _, pid := range []string{"1", "4242"} {
@@ -118,7 +118,7 @@ func TestCgroupReadAllocations(t *testing.T) {
 		g := newCgroups(tree.write(t))
 		defer g.close()
 		buf, all := g.read(make([]byte, 4096), nil)
-		for range maxNetTries { // until nothing more is looked for
+		for range maxNetTries { // until the search for network counters has ended
 			buf, all = g.read(buf, all)
 		}
 		// Fewer rounds than cgroupRescan, as a scan allocates.

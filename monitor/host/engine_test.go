@@ -11,7 +11,7 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
-// fakeEngine returns a client of a server that answers like an engine.
+// fakeEngine returns a client for a server that responds like a container engine.
 func fakeEngine(t *testing.T, status int, body string) *ContainerEngine {
 	t.Helper()
 	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

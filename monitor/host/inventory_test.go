@@ -30,7 +30,7 @@ func TestSpacesSeenFromAContainer(t *testing.T) {
 	if all, err := (Roots{Proc: proc, Sys: sys}).Spaces(); err == nil {
 		t.Errorf("spaces %+v without access to the machine's root", all)
 	}
-	// With the rights to read the root of process 1 it works.
+	// It works with permission to read the root directory of process 1.
 	root := filepath.Join(proc, "1/root")
 	if err := os.MkdirAll(filepath.Join(root, "mnt/again"), 0o755); err != nil {
 		t.Fatal(err)
@@ -90,8 +90,7 @@ func TestInterfaces(t *testing.T) {
 	}
 }
 
-// TestDuplicateSensors: sensors have distinct names, as two metrics with the same name
-// make a scrape fail.
+// Sensors get distinct names, because duplicate metrics make a scrape fail.
 func TestDuplicateSensors(t *testing.T) {
 	sys := t.TempDir()
 	for file, text := range map[string]string{

@@ -10,8 +10,9 @@ import (
 	"pingd/monitor/series"
 )
 
-// stackedMachine writes to a logical volume on one partition of a disk, and sends through a bridge
-// over a bond of two cards. One of its four processors is offline.
+// stackedMachine returns a sample of a machine that writes to a logical volume on a partition of a
+// disk, and sends through a bridge over a bond of two network cards. One of its four cores is
+// offline.
 func stackedMachine(t *testing.T, step int) Sample {
 	t.Helper()
 	f := tree{"proc/1/x": "", "proc/stat": fmt.Sprintf("cpu %d 0 0 %d\ncpu0 %d 0 0 %d\ncpu1 0 0 0 %d\ncpu3 0 0 0 %d\n", step*50, step*250, step*50, step*50, step*100, step*100)}

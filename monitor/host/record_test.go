@@ -29,7 +29,8 @@ func recorded(t *testing.T, fn func(*series.Recorder)) *history.Ring {
 	return ring
 }
 
-// expect checks values; series whose names begin with "-" must have none.
+// expect checks the values of series. A name that starts with "-" means that the series must have
+// no value.
 func expect(t *testing.T, ring *history.Ring, want map[string]float64) {
 	t.Helper()
 	for name, v := range want {

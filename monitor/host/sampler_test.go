@@ -124,7 +124,7 @@ func TestSampleAllocations(t *testing.T) {
 		s := NewSampler(f.write(t))
 		defer s.Close()
 		var a Sample
-		for range maxNetTries { // until nothing more is looked for
+		for range maxNetTries { // until the search for network counters has ended
 			s.Read(time.Now(), &a)
 		}
 		if n := testing.AllocsPerRun(reopenEvery-5-maxNetTries, func() { s.Read(time.Time{}, &a) }); n != 0 {

@@ -92,7 +92,7 @@ func TestCommandLine(t *testing.T) {
 	}
 }
 
-// TestCommandLineOfOthers: no spelling in which programs take passwords gets to the page.
+// No password reaches the page, in any of the forms in which programs accept passwords.
 func TestCommandLineOfOthers(t *testing.T) {
 	for in, want := range map[string]string{
 		"":                                             "",

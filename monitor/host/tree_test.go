@@ -23,7 +23,7 @@ const (
 // begins with proc/ or sys/.
 type tree map[string]string
 
-// One machine, without containers and with each layout of control groups.
+// These fixtures are one machine without containers, and the same machine with each cgroup layout.
 var (
 	machine       = readTree("machine")
 	machineV2     = readTree("machine", "cgroup-v2")
@@ -46,9 +46,9 @@ func readTree(names ...string) tree {
 	return all
 }
 
-// combined is machineV1 as older versions of systemd mount it: cpu and cpuacct in one
-// directory, where their cpu.stat files are one, too.
-func combined() tree {
+// machineWithCombinedCPU returns machineV1 as older versions of systemd mount it, with cpu and
+// cpuacct in one directory.
+func machineWithCombinedCPU() tree {
 	all := tree{}
 	for path, content := range maps.All(machineV1) {
 		path = strings.Replace(path, "cgroup/cpu/", "cgroup/cpu,cpuacct/", 1)

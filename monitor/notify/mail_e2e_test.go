@@ -45,7 +45,8 @@ async def main(cert, key):
 asyncio.run(main(sys.argv[1] if len(sys.argv) > 1 else "", sys.argv[2] if len(sys.argv) > 2 else ""))
 `
 
-// startAiosmtpd is a mailServer of another author, which runs in a process of its own.
+// startAiosmtpd is a mailServer that runs aiosmtpd, an independent implementation, in a separate
+// process.
 func startAiosmtpd(t *testing.T, certAndKey ...string) (addr string, next func() received) {
 	t.Helper()
 	python := testkit.Need(t, "/usr/bin/python3", "python3") // Debian's Python, which has Debian's packages

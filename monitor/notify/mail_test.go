@@ -35,9 +35,10 @@ type received struct {
 	TLS              bool
 }
 
-// mailServer starts an SMTP server, which offers STARTTLS if it gets the files of a certificate and its key.
-// The server knows the user pingd with the password hush, and rejects recipients that begin with "nobody"
-// for good and with "later" for now. next returns the next mail that it has accepted.
+// mailServer starts an SMTP server, which offers STARTTLS if it is given a certificate file and a
+// key file. It knows the user pingd with the password hush. It permanently rejects recipients that
+// start with "nobody", and defers recipients that start with "later". The function next returns the
+// next accepted mail.
 type mailServer func(t *testing.T, certAndKey ...string) (addr string, next func() received)
 
 // startMail is a mailServer on the simulated network.
@@ -310,8 +311,7 @@ func TestCompose(t *testing.T) {
 	}
 }
 
-// TestMailWithoutGoodbye: a mail is not sent again if the server accepts it and closes the
-// connection before QUIT.
+// A mail is not sent again if the server accepts it and then closes the connection before QUIT.
 func TestMailWithoutGoodbye(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ln := testkit.Listen(t)
@@ -352,8 +352,9 @@ func TestMailWithoutGoodbye(t *testing.T) {
 	})
 }
 
-// strict speaks SMTP as a server that is not the usual one. It returns what the client said.
-func strict(t *testing.T, answer func(line string) string) (addr string, said func() string) {
+// startScriptedServer starts an SMTP server whose replies come from a function. It returns the
+// address and a function that returns what the client sent.
+func startScriptedServer(t *testing.T, answer func(line string) string) (addr string, said func() string) {
 	t.Helper()
 	ln := testkit.Listen(t)
 	lines := make(chan string, 1)
@@ -382,7 +383,7 @@ func strict(t *testing.T, answer func(line string) string) (addr string, said fu
 func TestHello(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		for from, want := range map[string]string{"pingd@example.org": "EHLO example.org\n", "pingd <p@h1.example.org>": "EHLO h1.example.org\n"} {
-			addr, said := strict(t, func(string) string { return "421 4.7.0 Try again later, closing connection. (EHLO)\r\n" })
+			addr, said := startScriptedServer(t, func(string) string { return "421 4.7.0 Try again later, closing connection. (EHLO)\r\n" })
 			err := mailTo(t, MailConfig{Server: addr, From: from, To: []string{"b@example.org"}})[0].Send(t.Context(), message())
 			if err == nil || errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), strings.TrimSpace(want)) {
 				t.Errorf("%s: %v", from, err)
@@ -402,7 +403,7 @@ func TestHello(t *testing.T) {
 // Microsoft's servers offer LOGIN, and not PLAIN.
 func TestLogin(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		addr, said := strict(t, func(line string) string {
+		addr, said := startScriptedServer(t, func(line string) string {
 			switch word, _, _ := strings.Cut(line, " "); word {
 			case "EHLO":
 				return "250-there\r\n250 AUTH LOGIN XOAUTH2\r\n"

@@ -30,24 +30,24 @@ func change(rule string, before, now alert.Severity) Notice {
 	}}
 }
 
-// fake is a channel that returns the given errors and keeps the messages.
-type fake struct {
+// fakeChannel is a channel that returns the given errors and keeps the messages.
+type fakeChannel struct {
 	mu      sync.Mutex
-	answers []error // errors of the next attempts, then nil
+	results []error // errors of the next attempts, then nil
 	got     []string
 	at      []time.Duration // since the start
 	start   time.Time
 }
 
-func (f *fake) Name() string { return "fake" }
+func (f *fakeChannel) Name() string { return "fake" }
 
-func (f *fake) Send(_ context.Context, m Message) error {
+func (f *fakeChannel) Send(_ context.Context, m Message) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.at = append(f.at, time.Since(f.start))
-	if len(f.answers) > 0 {
-		err := f.answers[0]
-		f.answers = f.answers[1:]
+	if len(f.results) > 0 {
+		err := f.results[0]
+		f.results = f.results[1:]
 		if err != nil {
 			return err
 		}
@@ -60,8 +60,8 @@ func (f *fake) Send(_ context.Context, m Message) error {
 	return nil
 }
 
-// notify runs a notifier with one channel for some fake time.
-func notify(t *testing.T, f *fake, d time.Duration, send func(*Notifier)) *Notifier {
+// runNotifier runs a notifier with one channel for some fake time.
+func runNotifier(t *testing.T, f *fakeChannel, d time.Duration, send func(*Notifier)) *Notifier {
 	t.Helper()
 	f.start = time.Now()
 	n := New("h1", "", slog.New(slog.DiscardHandler), f)
@@ -83,8 +83,8 @@ func advance(d time.Duration) {
 
 func TestGrouping(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		f := &fake{}
-		notify(t, f, time.Minute, func(n *Notifier) {
+		f := &fakeChannel{}
+		runNotifier(t, f, time.Minute, func(n *Notifier) {
 			n.Notify([]Notice{change("a", alert.Clear, alert.Warn)})
 			advance(300 * time.Millisecond)
 			n.Notify([]Notice{change("b", alert.Clear, alert.Crit)})
@@ -101,8 +101,8 @@ func TestGrouping(t *testing.T) {
 func TestRetries(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		down := errors.New("down")
-		f := &fake{answers: []error{down, down, down}}
-		n := notify(t, f, time.Minute, func(n *Notifier) {
+		f := &fakeChannel{results: []error{down, down, down}}
+		n := runNotifier(t, f, time.Minute, func(n *Notifier) {
 			n.Notify([]Notice{change("a", alert.Clear, alert.Warn)})
 			advance(4 * time.Second)
 			n.Notify([]Notice{change("b", alert.Clear, alert.Warn)}) // while the channel fails
@@ -125,8 +125,8 @@ func TestRetries(t *testing.T) {
 
 func TestGivesUp(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		f := &fake{answers: []error{fmt.Errorf("%w: no such channel", ErrRefused)}}
-		notify(t, f, time.Hour, func(n *Notifier) {
+		f := &fakeChannel{results: []error{fmt.Errorf("%w: no such channel", ErrRefused)}}
+		runNotifier(t, f, time.Hour, func(n *Notifier) {
 			n.Notify([]Notice{change("a", alert.Clear, alert.Warn)})
 			advance(10 * time.Second)
 			n.Notify([]Notice{change("b", alert.Clear, alert.Warn)})
@@ -136,11 +136,11 @@ func TestGivesUp(t *testing.T) {
 		}
 	})
 	testkit.Simulate(t, func(t *testing.T) {
-		f := &fake{}
+		f := &fakeChannel{}
 		for range 1000 {
-			f.answers = append(f.answers, errors.New("down"))
+			f.results = append(f.results, errors.New("down"))
 		}
-		n := notify(t, f, 26*time.Hour, func(n *Notifier) { n.Notify([]Notice{change("a", alert.Clear, alert.Warn)}) })
+		n := runNotifier(t, f, 26*time.Hour, func(n *Notifier) { n.Notify([]Notice{change("a", alert.Clear, alert.Warn)}) })
 		if s := n.Status()[0]; s.Waiting != 0 || s.Failed > 320 {
 			t.Errorf("still trying after a day: %+v", s)
 		}
@@ -149,8 +149,8 @@ func TestGivesUp(t *testing.T) {
 
 func TestRetryAfter(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		f := &fake{answers: []error{&RetryAfter{2 * time.Minute, errors.New("slow down")}}}
-		notify(t, f, 10*time.Minute, func(n *Notifier) { n.Notify([]Notice{change("a", alert.Clear, alert.Warn)}) })
+		f := &fakeChannel{results: []error{&RetryAfter{2 * time.Minute, errors.New("slow down")}}}
+		runNotifier(t, f, 10*time.Minute, func(n *Notifier) { n.Notify([]Notice{change("a", alert.Clear, alert.Warn)}) })
 		if got := fmt.Sprint(f.at); got != "[1s 2m1s]" {
 			t.Errorf("attempts at %s", got)
 		}
@@ -159,8 +159,8 @@ func TestRetryAfter(t *testing.T) {
 
 func TestQueueLimit(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		f := &fake{answers: []error{errors.New("down")}}
-		notify(t, f, time.Hour, func(n *Notifier) {
+		f := &fakeChannel{results: []error{errors.New("down")}}
+		runNotifier(t, f, time.Hour, func(n *Notifier) {
 			for i := range maxQueue + 100 {
 				n.Notify([]Notice{change(fmt.Sprint(i), alert.Clear, alert.Warn)})
 			}
@@ -176,14 +176,14 @@ func TestHeadlines(t *testing.T) {
 	gone := cleared
 	gone.Gone = true
 	for want, changes := range map[string][]Notice{
-		"WARNING: space used on /: 95 %":                {raised},
-		"CRITICAL: space used on /: 95 %":               {worse},
+		"WARNING: space used on /: 95 %":                 {raised},
+		"CRITICAL: space used on /: 95 %":                {worse},
 		"WARNING (downgraded): space used on /: 95 %":    {better},
-		"CLEARED: space used on /: 95 %":                {cleared},
-		"CLEARED: space used on /: 95 % (no more data)": {gone},
-		"2 problems resolved, reported by h1":                    {cleared, gone},
-		"CRITICAL: 2 problems, reported by h1":                 {raised, worse},
-		"WARNING: 1 problem, 1 resolved, reported by h1":         {raised, cleared},
+		"CLEARED: space used on /: 95 %":                 {cleared},
+		"CLEARED: space used on /: 95 % (no more data)":  {gone},
+		"2 problems resolved, reported by h1":            {cleared, gone},
+		"CRITICAL: 2 problems, reported by h1":           {raised, worse},
+		"WARNING: 1 problem, 1 resolved, reported by h1": {raised, cleared},
 	} {
 		if got := (&Message{Node: "h1", Notices: changes}).Headline(); got != want {
 			t.Errorf("headline %q, want %q", got, want)
@@ -191,26 +191,25 @@ func TestHeadlines(t *testing.T) {
 	}
 }
 
-// slow is a channel whose first Send waits for goOn.
-type slow struct {
-	fake
-	began, goOn chan struct{}
+// slowChannel is a channel whose first Send waits for release.
+type slowChannel struct {
+	fakeChannel
+	began, release chan struct{}
 }
 
-func (s *slow) Send(ctx context.Context, m Message) error {
+func (s *slowChannel) Send(ctx context.Context, m Message) error {
 	if s.began != nil {
 		close(s.began)
 		s.began = nil
-		<-s.goOn
+		<-s.release
 	}
-	return s.fake.Send(ctx, m)
+	return s.fakeChannel.Send(ctx, m)
 }
 
-// TestDropWhileSending: if old changes are dropped while a message is being sent, all
-// changes that were not dropped are still sent.
+// If old notices are dropped while a message is being sent, all the other notices are still sent.
 func TestDropWhileSending(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := &slow{began: make(chan struct{}), goOn: make(chan struct{})}
+		s := &slowChannel{began: make(chan struct{}), release: make(chan struct{})}
 		began := s.began
 		n := New("h1", "", slog.New(slog.DiscardHandler), s)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -225,7 +224,7 @@ func TestDropWhileSending(t *testing.T) {
 		n.Notify(numbered(0, maxQueue))
 		<-began
 		n.Notify(numbered(maxQueue, maxQueue+maxNoticesPerMessage)) // drops those that are being sent
-		close(s.goOn)
+		close(s.release)
 		advance(time.Hour)
 		cancel()
 		<-done

@@ -15,7 +15,8 @@ import (
 	"pingd/monitor/alert"
 )
 
-// templates are those of docs/monitoring.md, with what the services demand.
+// templates holds the templates from docs/monitoring.md, with the fields that each service
+// requires.
 var templates = map[string]struct {
 	body string
 	has  map[string]string
@@ -72,17 +73,18 @@ func TestPost(t *testing.T) {
 	})
 }
 
-// selecting is a channel that wants one notice in a message, and all or only new ones.
-type selecting struct {
-	fake
+// singleNoticeChannel is a channel that wants one notice per message. The field all says whether it
+// also wants joined notices.
+type singleNoticeChannel struct {
+	fakeChannel
 	all bool
 }
 
-func (s *selecting) Wants() (all, single bool) { return s.all, true }
+func (s *singleNoticeChannel) Wants() (all, single bool) { return s.all, true }
 
 func TestSelection(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		program, people := &selecting{all: true}, &selecting{}
+		program, people := &singleNoticeChannel{all: true}, &singleNoticeChannel{}
 		n := New("h1", "", slog.New(slog.DiscardHandler), program, people)
 		done := make(chan struct{})
 		go func() { n.Run(t.Context()); close(done) }()

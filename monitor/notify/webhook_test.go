@@ -14,7 +14,7 @@ import (
 	"pingd/monitor/alert"
 )
 
-// receiver answers with a status and keeps the bodies.
+// receiver starts a server that responds with the given status and records the request bodies.
 func receiver(t *testing.T, status int, head ...string) (address string, bodies *[]string) {
 	t.Helper()
 	bodies = &[]string{}
@@ -110,7 +110,7 @@ func TestSlack(t *testing.T) {
 	})
 }
 
-func TestAnswers(t *testing.T) {
+func TestResponseStatuses(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		for _, tc := range []struct {
 			status  int

@@ -68,7 +68,7 @@ func TestUpdateCluster(t *testing.T) {
 	}
 }
 
-// TestSetClusterError: a failed poll does not change the last state.
+// A failed poll does not change the last state.
 func TestSetClusterError(t *testing.T) {
 	b := newState(t)
 	b.HasCluster = true
@@ -136,8 +136,7 @@ func TestSilences(t *testing.T) {
 	}
 }
 
-// TestAlerts checks the order of alerts, their nodes, and that those about the cluster are
-// listed once.
+// TestAlerts checks the order of alerts and their nodes, and that cluster alerts are listed once.
 func TestAlerts(t *testing.T) {
 	b := newState(t)
 	own := []alert.Alert{
@@ -210,8 +209,8 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-// TestVerdictOfAnswers counts errors by requests, not by seconds, and names the server.
-func TestVerdictOfAnswers(t *testing.T) {
+// The verdict weights errors by requests, not by seconds, and names the failing backend.
+func TestVerdictOfResponses(t *testing.T) {
 	b := newState(t)
 	b.HasCluster = true
 	b.UpdateCluster(cluster.State{Leader: "a", Quorum: 1, Stores: []cluster.Store{store("a", true)}}, noon)
@@ -220,7 +219,7 @@ func TestVerdictOfAnswers(t *testing.T) {
 		rec.Begin(b.History.Ring, noon.Unix()-59+i)
 		requests, errors := 20.0, 0.0
 		if i%12 == 11 {
-			requests, errors = 1, 1 // five seconds in which the only visitor gets an error
+			requests, errors = 1, 1 // five seconds in which the only request fails
 		}
 		rec.Put(requests, "requests.rate")
 		rec.Put(errors, "requests.errors")
@@ -258,7 +257,7 @@ func TestHost(t *testing.T) {
 	}
 	rec.End()
 	b.SetMachine(Machine{Inventory: host.Inventory{Cores: 4}, Spaces: []host.Space{
-		{Mount: "/boot/efi", Size: 100, Free: 1, Avail: 1}, // full, as it should be
+		{Mount: "/boot/efi", Size: 100, Free: 1, Avail: 1}, // a full boot partition is normal
 		{Mount: "/", Size: 100, Free: 60, Avail: 60},
 		{Mount: "/data", Size: 100, Free: 30, Avail: 30},
 	}})

@@ -12,7 +12,7 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the flag is given
 }
 
 func decode(t testing.TB, b []byte) []Point {
@@ -76,8 +76,7 @@ func TestWholeNumbers(t *testing.T) {
 	}
 }
 
-// TestProperties: decoded points keep their order and are near the originals, also with
-// reused buffers.
+// Decoded points keep their order and are close to the originals, even when buffers are reused.
 func TestProperties(t *testing.T) {
 	var e Encoder
 	var d Decoder
@@ -164,7 +163,8 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte{1, 2, 3})
 	var d Decoder
 	f.Fuzz(func(t *testing.T, b []byte) {
-		// As it is, and with a valid checksum, so that the code after it is tested, too.
+		// Try the input both unchanged and with a valid checksum, to reach the code after that
+		// check.
 		for _, in := range [][]byte{b, seal(b)} {
 			points, err := d.Append(nil, in)
 			if err != nil {

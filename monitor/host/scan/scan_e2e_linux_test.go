@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The kernel hands out a file of many lines a page at a time, whatever the size of the buffer.
+// The kernel returns a long file one page at a time, regardless of the size of the buffer.
 func TestWholeFileOfProc(t *testing.T) {
 	f, err := Open("/proc/self/smaps")
 	if err != nil {
