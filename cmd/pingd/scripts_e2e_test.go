@@ -20,7 +20,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// leakChecked runs the tests and then reports goroutines that still run.
+// leakChecked runs the tests and then reports leaked goroutines.
 type leakChecked struct{ *testing.M }
 
 func (m leakChecked) Run() int {
@@ -35,14 +35,14 @@ func (m leakChecked) Run() int {
 }
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "4") // the scripts mostly wait; an argument has precedence
+	_ = flag.Set("test.parallel", "4") // the scripts mostly wait; a command-line flag overrides this
 	testscript.Main(leakChecked{m}, map[string]func(){"pingd": main})
 }
 
-// TestScripts runs the scenarios of the command line in testdata. Each can use $PORT1
-// to $PORT6, which no other program gets.
+// TestScripts runs the command-line scenarios in testdata. Each script can use $PORT1 to $PORT6,
+// which are reserved for it.
 func TestScripts(t *testing.T) {
-	testkit.NeedRoot(t) // for a small disk and a network of their own
+	testkit.NeedRoot(t) // for a small file system and a network namespace
 	for program, pkg := range map[string]string{
 		"curl": "curl", "ip": "iproute2", "openssl": "openssl", "python3": "python3",
 		"redis-cli": "redis-tools", "redis-server": "redis-server", "unshare": "util-linux",
@@ -53,7 +53,7 @@ func TestScripts(t *testing.T) {
 		Dir: "testdata",
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("PINGD_MONITOR_DOCKER", "off")
-			env.Setenv("GORACE", "atexit_sleep_ms=0") // else every process waits a second at its end
+			env.Setenv("GORACE", "atexit_sleep_ms=0") // otherwise every process sleeps a second when it exits
 			first := testkit.Ports(t, 6)
 			for i := range 6 {
 				env.Setenv(fmt.Sprintf("PORT%d", i+1), strconv.Itoa(first+i))
@@ -61,16 +61,16 @@ func TestScripts(t *testing.T) {
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"answers": answers,
-			"shows":   shows,
-			"busy":    busy,
+			"answers": cmdAnswers,
+			"shows":   cmdShows,
+			"busy":    cmdBusy,
 		},
 	})
 }
 
-// answers URL STATUS [TEXT] waits until a GET is answered with that status, and with
-// that text somewhere in its body.
-func answers(ts *testscript.TestScript, neg bool, args []string) {
+// cmdAnswers implements "answers URL STATUS [TEXT]", which waits until a GET returns that status
+// and a body that contains the text.
+func cmdAnswers(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 || len(args) > 3 {
 		ts.Fatalf("usage: answers URL STATUS [TEXT]")
 	}
@@ -96,8 +96,9 @@ func answers(ts *testscript.TestScript, neg bool, args []string) {
 	}))
 }
 
-// shows TEXT COMMAND... runs a command until it succeeds with that text in its output.
-func shows(ts *testscript.TestScript, neg bool, args []string) {
+// cmdShows implements "shows TEXT COMMAND...", which retries a command until it succeeds and its
+// output contains the text.
+func cmdShows(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: shows TEXT COMMAND...")
 	}
@@ -114,8 +115,8 @@ func shows(ts *testscript.TestScript, neg bool, args []string) {
 	}))
 }
 
-// busy PORT holds a port of 127.0.0.1 until the script ends.
-func busy(ts *testscript.TestScript, neg bool, args []string) {
+// cmdBusy implements "busy PORT", which occupies a port on 127.0.0.1 until the script ends.
+func cmdBusy(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: busy PORT")
 	}

@@ -74,7 +74,7 @@ func TestReplaceNamesAnAddressConflict(t *testing.T) {
 	})
 }
 
-// fakeCluster answers the commands and records their changes.
+// fakeCluster implements clusterAdmin and records the changes that commands make.
 type fakeCluster struct {
 	status  string
 	err     error
@@ -98,28 +98,28 @@ func (f *fakeCluster) Transfer(_ context.Context, name string) error {
 	return f.err
 }
 
-// endingLeader is a cluster whose leader, s1, ends before it answers a transfer. After a while next
-// leads.
-type endingLeader struct {
+// exitingLeader is a cluster whose leader, s1, exits before it replies to a transfer. After a
+// while, the node named next becomes the leader.
+type exitingLeader struct {
 	fakeCluster
-	next string
-	asks int
+	next    string
+	queries int
 }
 
-func (c *endingLeader) Transfer(context.Context, string) error {
+func (c *exitingLeader) Transfer(context.Context, string) error {
 	return errors.New("connection lost")
 }
 
-func (c *endingLeader) Members(context.Context) ([]client.Member, error) {
-	c.asks++
-	c.members[0].Alive = c.asks < 4 // the others do not notice its end at once
+func (c *exitingLeader) Members(context.Context) ([]client.Member, error) {
+	c.queries++
+	c.members[0].Alive = c.queries < 4 // the other nodes do not notice the exit at once
 	for i := range c.members {
-		c.members[i].Leader = c.members[i].Name == c.next && c.asks > 6 || i == 0 && c.asks <= 6
+		c.members[i].Leader = c.members[i].Name == c.next && c.queries > 6 || i == 0 && c.queries <= 6
 	}
 	return c.members, nil
 }
 
-func TestTransferWhoseAnswerIsLost(t *testing.T) {
+func TestTransferWhoseReplyIsLost(t *testing.T) {
 	for _, tt := range []struct{ to, next, err string }{
 		{"", "s2", ""},
 		{"s2", "s2", ""},
@@ -128,7 +128,7 @@ func TestTransferWhoseAnswerIsLost(t *testing.T) {
 		{"", "", "transfer leadership: the cluster has no leader"},
 	} {
 		testkit.Simulate(t, func(t *testing.T) {
-			c := &endingLeader{next: tt.next, fakeCluster: fakeCluster{members: []client.Member{
+			c := &exitingLeader{next: tt.next, fakeCluster: fakeCluster{members: []client.Member{
 				{Name: "s1", Voter: true, Alive: true, Leader: true}, {Name: "s2", Voter: true, Alive: true}, {Name: "s3", Voter: true, Alive: true},
 			}}}
 			var out bytes.Buffer
@@ -140,7 +140,7 @@ func TestTransferWhoseAnswerIsLost(t *testing.T) {
 	}
 }
 
-// silentCluster is a cluster of which no node answers.
+// silentCluster is a cluster in which no node responds.
 type silentCluster struct{ fakeCluster }
 
 var errSilent = fmt.Errorf("%w: connection refused", client.ErrUnavailable)
@@ -203,7 +203,7 @@ const threeNodes = `{"leader":"s1","term":7,"members":[
 {"name":"s2","redis":"h2:6379","voter":true,"alive":true,"lag_entries":12,"last_contact_seconds":0.0213},
 {"name":"s3","alive":false,"last_contact_seconds":-1}]}`
 
-// clusterCommand is a command that a store node answers.
+// clusterCommand is a subcommand that works through a clusterAdmin.
 type clusterCommand interface {
 	runWith(ctx context.Context, e *env, cluster clusterAdmin) error
 }
@@ -289,7 +289,7 @@ func TestClusterCommands(t *testing.T) {
 	}
 }
 
-// The first line of "pingd status" is that of the page, from whichever monitor answers.
+// "pingd status" begins with the verdict of the monitor page, from whichever monitor responds.
 func TestStatusBeginsWithTheVerdict(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		without := simhttp.NewServer(t, http.NotFoundHandler())
@@ -309,7 +309,7 @@ func TestStatusBeginsWithTheVerdict(t *testing.T) {
 		if got := out.String(); !strings.HasPrefix(got, "! h2 is down, visits go on\n  start. it\n  ! h2 does not answer") || !strings.Contains(got, "do: systemctl start pingd\n") {
 			t.Errorf("%q", got)
 		}
-		// pingd top asks the same one, also while the cluster has no leader.
+		// pingd top finds the same monitor, even while the cluster has no leader.
 		m := &top.Client{HTTP: *simhttp.Client(t)}
 		if !chooseMemberMonitor(t.Context(), m, "http://", &fakeCluster{members: []client.Member{member(without), member(with)}}) || m.Base != with.URL {
 			t.Errorf("pingd top asks %s, want %s", m.Base, with.URL)

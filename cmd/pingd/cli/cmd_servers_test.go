@@ -8,8 +8,9 @@ import (
 	"pingd/proxy"
 )
 
-// A server has one line, which names the proxies that do not see it up, and fits on 80 columns while they agree.
-func TestServersHaveALineEach(t *testing.T) {
+// Each backend takes one line, which names the proxies that do not see it as up. The table fits in
+// 80 columns while the proxies agree.
+func TestServersTable(t *testing.T) {
 	seen := func(states ...string) map[string]proxy.BackendStatus {
 		out := map[string]proxy.BackendStatus{}
 		for i, state := range states {

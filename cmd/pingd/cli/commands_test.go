@@ -69,8 +69,8 @@ func TestCommandMistakes(t *testing.T) {
 	}
 }
 
-// Every registered command can run, has a help text of its own, and shows an example for an
-// argument that it needs.
+// Every registered subcommand can run, has its own help text, and shows an example when a required
+// argument is missing.
 func TestCommandsAreComplete(t *testing.T) {
 	all := reflect.TypeFor[commands]()
 	for i := range all.NumField() {

@@ -25,8 +25,8 @@ func scriptOf(t *testing.T, name string) (path, script string) {
 	return path, script
 }
 
-// output runs a command without the user's settings and returns its words.
-func output(t *testing.T, path string, args ...string) []string {
+// runShell runs a shell without the user's settings and returns the words of its output.
+func runShell(t *testing.T, path string, args ...string) []string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), path, args...)
 	cmd.Env = append(os.Environ(), "HOME="+t.TempDir())
@@ -46,10 +46,10 @@ func output(t *testing.T, path string, args ...string) []string {
 
 // completions lists what a user types, and what must and must not be offered.
 var completions = []struct {
-	typed  []string // the last one is incomplete
+	typed  []string // the last word is incomplete
 	some   []string
 	never  string
-	exact  bool // only some
+	exact  bool // nothing but the words in some may be offered
 	static bool // only for bash: split as readline does
 }{
 	{typed: []string{"ba"}, some: []string{"backup"}, exact: true},
@@ -73,11 +73,11 @@ func TestBashCompletes(t *testing.T) {
 	path, script := scriptOf(t, "bash")
 	const run = `source "$1"; shift; COMP_WORDS=(pingd "$@"); COMP_CWORD=$#; _pingd; printf '%s\n' "${COMPREPLY[@]}"`
 	for _, tc := range completions {
-		got := output(t, path, append([]string{"--norc", "-c", run, "bash", script}, tc.typed...)...)
+		got := runShell(t, path, append([]string{"--norc", "-c", run, "bash", script}, tc.typed...)...)
 		for i := range got {
 			got[i] = strings.TrimSuffix(got[i], "=")
 		}
-		compare(t, "bash", tc.typed, got, tc.some, tc.never, tc.exact)
+		checkOffered(t, "bash", tc.typed, got, tc.some, tc.never, tc.exact)
 	}
 }
 
@@ -88,15 +88,15 @@ func TestFishCompletes(t *testing.T) {
 			continue
 		}
 		line := strings.Join(append([]string{"pingd"}, tc.typed...), " ")
-		got := output(t, path, "--no-config", "-c", `source $argv[1]; complete -C $argv[2] | string replace -r '\t.*' '' | string trim -r -c /; true`, script, line)
+		got := runShell(t, path, "--no-config", "-c", `source $argv[1]; complete -C $argv[2] | string replace -r '\t.*' '' | string trim -r -c /; true`, script, line)
 		for i := range got {
 			got[i] = strings.TrimSuffix(got[i], "=")
 		}
-		compare(t, "fish", tc.typed, got, tc.some, tc.never, tc.exact)
+		checkOffered(t, "fish", tc.typed, got, tc.some, tc.never, tc.exact)
 	}
 }
 
-func compare(t *testing.T, shell string, typed, got, some []string, never string, exact bool) {
+func checkOffered(t *testing.T, shell string, typed, got, some []string, never string, exact bool) {
 	t.Helper()
 	for _, want := range some {
 		if !slices.Contains(got, want) {
@@ -114,7 +114,7 @@ func TestZshAcceptsTheScript(t *testing.T) {
 	path, script := scriptOf(t, "zsh")
 	const run = `autoload -Uz compinit; compinit -u -D; source $1; print -r -- $_comps[pingd]
 _arguments() { print -rl -- "$@"; }; state=; _pingd; words=(backup); state=argument; _pingd`
-	got := strings.Join(output(t, path, "-f", "-c", run, "zsh", script), " ")
+	got := strings.Join(runShell(t, path, "-f", "-c", run, "zsh", script), " ")
 	for _, want := range []string{
 		"_pingd -C --help[", // registered and called
 		`--role=[Roles to start\: any of store, proxy, counter, sentinel, monitor, or all]:role:_values -s , role store proxy`,

@@ -9,7 +9,7 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
-// What the import prints is a configuration that pingd accepts.
+// The output of pingd import is a configuration that pingd accepts.
 func TestImportedFilesAreAccepted(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
@@ -33,7 +33,7 @@ func TestImportedFilesAreAccepted(t *testing.T) {
 		if len(l.Problems) > 0 {
 			t.Errorf("%s: %v\n%s", name, l.Problems, &out)
 		}
-		// Given directly, such a file is told by its name.
+		// Passed to --config, the original file is recognized as another program's.
 		l = config.Load([]string{"--config=" + file}, config.Sources{ReadFile: os.ReadFile, HostName: os.Hostname}, nil)
 		if len(l.Problems) != 1 || !strings.Contains(l.Problems[0].Hint, "pingd import "+file) {
 			t.Errorf("--config=%s: %v", name, l.Problems)
@@ -41,7 +41,7 @@ func TestImportedFilesAreAccepted(t *testing.T) {
 	}
 }
 
-// A site of nginx has its includes in the directory above its own.
+// The includes of an nginx site file are relative to its parent directory.
 func TestImportedSiteWithIncludes(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{

@@ -13,7 +13,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// commandsForCLI are read by redis-cli and by pingd redis-cli.
+// commandsForCLI is the input for both redis-cli and pingd redis-cli.
 const commandsForCLI = `set x 1
 "set" "a b" "c\n\xff"
 get "a b"
@@ -31,7 +31,7 @@ exec
 info nosuch
 `
 
-// The output is that of redis-cli, in a terminal and for other programs.
+// pingd redis-cli prints the same as redis-cli, both formatted and raw.
 func TestRedisCLI(t *testing.T) {
 	server := testkit.Need(t, "redis-server", "redis-server")
 	testkit.Need(t, "redis-cli", "redis-tools")

@@ -11,7 +11,7 @@ import (
 	"pingd/cmd/pingd/node"
 )
 
-// cancelAt collects output, and calls cancel once it has a text.
+// cancelAt collects output, and calls cancel once the output contains text.
 type cancelAt struct {
 	bytes.Buffer
 	text   string

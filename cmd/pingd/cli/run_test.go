@@ -27,7 +27,7 @@ func runPingd(t *testing.T, environ []string, args ...string) (status int, stdou
 	return status, out.String(), errs.String()
 }
 
-// simulatedEnv returns the surroundings of a command that connects to the simulated network and writes to out.
+// simulatedEnv returns an env that dials the simulated network and writes to out.
 func simulatedEnv(t *testing.T, o config.Options, out io.Writer) *env {
 	e := newEnv(o, strings.NewReader(""), out, out)
 	e.dial = testkit.Dialer(t).DialContext
@@ -82,7 +82,7 @@ func TestRunExitStatus(t *testing.T) {
 		{"--check --proxy-cert=/no/such/file", 1, "", "/no/such/file"},
 		{"--check --access-log=/no/such/file", 0, `^configuration ok$`, "pingd: warning: --access-log=/no/such/file: no such file or directory for this user"},
 
-		// Mistakes.
+		// Invalid command lines.
 		{"--no-such", 2, nothing, "pingd: --no-such: unknown flag"},
 		{"--raft-adr=:1", 2, nothing, `\Apingd: --raft-adr=:1: unknown flag\nhint: --raft-addr=:1\n\z`},
 		{"stauts", 2, nothing, `^hint: pingd status$`},
@@ -101,7 +101,7 @@ func TestRunExitStatus(t *testing.T) {
 		},
 		{"--role=store --bind=0.0.0.0 --insecure --check", 0, `^configuration ok$`, ""},
 
-		// Files that are not there.
+		// Missing files.
 		{"restore none", 1, "", `^pingd: read none: no such file or directory$`},
 		{"check none", 1, "", `^hint: pingd check DIR, `},
 		{"recover --data=none", 1, "", `^hint: pingd recover --data=DIR, `},
@@ -219,7 +219,7 @@ func TestCommandsWithoutAdminListener(t *testing.T) {
 	})
 }
 
-// pingd health asks again until the process is healthy, for as long as --wait says.
+// pingd health retries until the process is healthy or --wait has passed.
 func TestHealthWaits(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		began := time.Now()

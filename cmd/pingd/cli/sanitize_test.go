@@ -16,7 +16,8 @@ import (
 	"pingd/proxy"
 )
 
-// Control characters in names, answers and errors from other machines must not reach the terminal.
+// Control characters in names, responses and errors from other machines must not reach the
+// terminal.
 func TestControlCharactersAreReplaced(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		const evil = "a\x1b[2J\u202eb"

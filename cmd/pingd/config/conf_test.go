@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// confExamples are the values in docs/pingd.conf of settings without a default.
+// confExamples holds the example values that docs/pingd.conf shows for settings without a default.
 var confExamples = map[string]string{
 	"name": "node1", "advertise": "10.0.0.1", "join": "h1,h2,h3", "secret-file": "/etc/pingd.secret",
 	"admin-host": "pingd.example.org", "backend": "127.0.0.1:9001 weight=3 check=/healthz",

@@ -46,9 +46,9 @@ func TestDirectReturnRules(t *testing.T) {
 	}
 }
 
-// The backend on the balancer's machine listens on the port, so pingd must not.
+// A backend on the proxy's machine listens on the port, so pingd must not bind it.
 func TestDirectPortIsNotBound(t *testing.T) {
-	o := valid(t, "--vip=10.0.0.100/24", "--proxy-tcp=10.0.0.100:80=10.0.0.1:80 return=direct")
+	o := validOptions(t, "--vip=10.0.0.100/24", "--proxy-tcp=10.0.0.100:80=10.0.0.1:80 return=direct")
 	if slices.ContainsFunc(o.Listeners(), func(l Listener) bool { return l.Flag == "proxy-tcp" }) {
 		t.Errorf("listeners: %v", o.Listeners())
 	}

@@ -66,7 +66,7 @@ func FuzzParseFile(f *testing.F) {
 				t.Errorf("setting %+v", s)
 			}
 			if strings.Contains(s.Value, `"`) {
-				continue // quoteForFile cannot write every one
+				continue // quoteForFile cannot represent every value
 			}
 			again, problems := ParseFile("f", s.Key+" = "+quoteForFile(s.Value)+" # comment")
 			if len(problems) > 0 || len(again) != 1 || again[0].Key != s.Key || again[0].Value != s.Value {
@@ -91,7 +91,7 @@ func TestReadFileReadsNoMoreThanAllowed(t *testing.T) {
 	}
 }
 
-// Lines may end as those of old programs for the Mac.
+// Lines may end in a lone carriage return, as on classic Mac OS.
 func TestFileWithCarriageReturnsOnly(t *testing.T) {
 	settings, problems := ParseFile("f", "# comment\rrole = proxy\rname = n1\r")
 	if len(problems) > 0 || len(settings) != 2 || settings[1] != (Setting{Key: "name", Value: "n1", Line: 3}) {
@@ -99,7 +99,7 @@ func TestFileWithCarriageReturnsOnly(t *testing.T) {
 	}
 }
 
-// People write settings as in other programs' files.
+// The notations of other programs' configuration files are accepted.
 func TestFileInOtherNotations(t *testing.T) {
 	text := `; comment
 Role = store

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A container that runs with only the variables of its image must name the variables that are
-// missing, not flags.
+// In a container that has only its image's variables, the hints must name the missing variables,
+// not flags.
 func TestImagesNameMissingVariables(t *testing.T) {
 	const secret = "hint: PINGD_SECRET=..., generated with: head -c 24 /dev/urandom | base64; or PINGD_INSECURE=true in a closed network"
 	for role, wants := range map[string][]string{

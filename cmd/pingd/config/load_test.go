@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// from returns sources over files in memory.
-func from(files map[string]string, environ ...string) Sources {
+// fakeSources returns Sources with in-memory files and the given environment.
+func fakeSources(files map[string]string, environ ...string) Sources {
 	fsys := fstest.MapFS{}
 	for name, text := range files {
 		fsys[strings.TrimPrefix(name, "/")] = &fstest.MapFile{Data: []byte(text), Mode: 0o600}
@@ -28,7 +28,7 @@ func from(files map[string]string, environ ...string) Sources {
 
 func TestFlagBeforeVariableBeforeFileBeforeDefault(t *testing.T) {
 	files := map[string]string{"pingd.conf": "check-rise = 7\ncheck-fall = 7\nproxy-retries = 7\n"}
-	l := Load([]string{"--config=pingd.conf", "--check-rise=9"}, from(files, "PINGD_CHECK_RISE=8", "PINGD_CHECK_FALL=8"), &testCommands{})
+	l := Load([]string{"--config=pingd.conf", "--check-rise=9"}, fakeSources(files, "PINGD_CHECK_RISE=8", "PINGD_CHECK_FALL=8"), &testCommands{})
 	if len(l.Problems) > 0 {
 		t.Fatal(l.Problems)
 	}
@@ -62,7 +62,7 @@ func TestLists(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			l := Load(append(tt.args, "--config=f"), from(map[string]string{"f": tt.file}, tt.environ...), &testCommands{})
+			l := Load(append(tt.args, "--config=f"), fakeSources(map[string]string{"f": tt.file}, tt.environ...), &testCommands{})
 			if len(l.Problems) > 0 {
 				t.Fatal(l.Problems)
 			}
@@ -71,7 +71,7 @@ func TestLists(t *testing.T) {
 			}
 		})
 	}
-	l := Load([]string{"--join=h1, h2:7", "--join", "h3"}, from(nil), &testCommands{})
+	l := Load([]string{"--join=h1, h2:7", "--join", "h3"}, fakeSources(nil), &testCommands{})
 	if want := []string{"h1:6379", "h2:7", "h3:6379"}; !reflect.DeepEqual(l.Options.JoinAddrs(), want) {
 		t.Errorf("join: got %q, want %q", l.Options.JoinAddrs(), want)
 	}
@@ -120,7 +120,7 @@ func TestLoadMistakes(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			l := Load(tt.args, from(tt.files, tt.environ...), &testCommands{})
+			l := Load(tt.args, fakeSources(tt.files, tt.environ...), &testCommands{})
 			if len(l.Problems) != len(tt.want) {
 				t.Fatalf("got %d problems, want %d: %v", len(l.Problems), len(tt.want), l.Problems)
 			}
@@ -141,7 +141,7 @@ func TestUnreadableFile(t *testing.T) {
 		{&fs.PathError{Op: "open", Path: "f", Err: fs.ErrPermission}, "permission denied"},
 		{errors.New("is a directory"), "is a directory"},
 	} {
-		src := from(nil)
+		src := fakeSources(nil)
 		src.ReadFile = func(string) ([]byte, error) { return nil, tt.err }
 		l := Load([]string{"--config=f"}, src, &testCommands{})
 		if len(l.Problems) != 1 || !strings.Contains(l.Problems[0].Error(), tt.want) {
@@ -151,7 +151,7 @@ func TestUnreadableFile(t *testing.T) {
 }
 
 func TestEnvironment(t *testing.T) {
-	l := Load(nil, from(nil,
+	l := Load(nil, fakeSources(nil,
 		// Variables that Kubernetes sets for the Services pingd and pingd-store.
 		"PINGD_PORT=tcp://10.0.0.1:8080", "PINGD_SERVICE_HOST=10.0.0.1", "PINGD_SERVICE_PORT=8080", "PINGD_SERVICE_PORT_HTTP=8080",
 		"PINGD_PORT_8080_TCP=tcp://10.0.0.1:8080", "PINGD_PORT_8080_TCP_PROTO=tcp", "PINGD_PORT_8080_TCP_PORT=8080", "PINGD_PORT_8080_TCP_ADDR=10.0.0.1",
@@ -206,7 +206,7 @@ func TestSecret(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			l := Load(tt.args, from(map[string]string{
+			l := Load(tt.args, fakeSources(map[string]string{
 				"f": " of the file\n", "c": "secret-file = f", "run/credentials/pingd.service/secret": "of systemd\n", "blank/secret": "\n",
 				"/etc/pingd.conf": "secret-file = f", "/etc/pingd.secret": "of the service",
 			}, tt.environ...), &testCommands{})
@@ -220,7 +220,7 @@ func TestSecret(t *testing.T) {
 	}
 }
 
-// A file of secrets is read as it was meant, however it was saved.
+// A secret file yields the same passwords whatever its encoding and line ends.
 func TestSecretFiles(t *testing.T) {
 	for name, tt := range map[string]struct{ text, want string }{
 		"one line":            {"new", "new"},
@@ -234,7 +234,7 @@ func TestSecretFiles(t *testing.T) {
 		"UTF-16, big endian":  {"\xfe\xff\x00n\x00e\x00w\x00\n", "new"},
 		"UTF-16, no mark":     {"n\x00e\x00w\x00\n\x00", "new"},
 	} {
-		l := Load([]string{"--app-secret-file=f", "--secret-file=c"}, from(map[string]string{"f": tt.text, "c": "c"}), &testCommands{})
+		l := Load([]string{"--app-secret-file=f", "--secret-file=c"}, fakeSources(map[string]string{"f": tt.text, "c": "c"}), &testCommands{})
 		if got := strings.Join(l.Options.AppSecret.Lines(), "|"); got != tt.want || len(l.Problems) > 0 {
 			t.Errorf("%s: got %q %v, want %q", name, got, l.Problems, tt.want)
 		}
@@ -242,14 +242,15 @@ func TestSecretFiles(t *testing.T) {
 	for text, want := range map[string]string{
 		"\r\n \n": "the file is empty", "\xff\xfe": "the file is empty", "\xff\xfea": "save it as UTF-8", "n\x00e\x00wer": "without control characters",
 	} {
-		l := Load([]string{"--secret-file=f"}, from(map[string]string{"f": text}), &testCommands{})
+		l := Load([]string{"--secret-file=f"}, fakeSources(map[string]string{"f": text}), &testCommands{})
 		if len(l.Problems) != 1 || !strings.Contains(l.Problems[0].Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, l.Problems, want)
 		}
 	}
 }
 
-// A short secret of the cluster is a warning: a cluster of an earlier version must start.
+// A short cluster secret causes only a warning, because clusters set up with an earlier version
+// must still start.
 func TestShortSecret(t *testing.T) {
 	files := map[string]string{"short": "0123456789abcde", "long": "0123456789abcdef", "other": "another long secret", "tiny": "x"}
 	for _, tt := range []struct {
@@ -267,7 +268,7 @@ func TestShortSecret(t *testing.T) {
 		{"--secret-file=long --admin-secret-file=short --bind=0.0.0.0", false, 1},
 		{"--secret-file=long --admin-secret-file=other --bind=0.0.0.0", false, 0},
 	} {
-		l := Load(strings.Fields(tt.args), from(files), &testCommands{})
+		l := Load(strings.Fields(tt.args), fakeSources(files), &testCommands{})
 		if (len(l.Warnings) > 0) != tt.warning || len(l.Problems) != tt.problems {
 			t.Errorf("%s: warnings %q, problems %v", tt.args, l.Warnings, l.Problems)
 		}
@@ -297,7 +298,7 @@ func TestSecretFileThatAllUsersCanRead(t *testing.T) {
 	}
 }
 
-// testCommands are subcommands with a flag, without arguments, and with one and two.
+// testCommands has subcommands with a flag, and with zero, one and two arguments.
 type testCommands struct {
 	Status struct {
 		JSON bool `name:"json" help:"Print JSON."`
@@ -323,17 +324,17 @@ func (r *replaceTest) Problems(o Options) []Problem {
 }
 
 func TestSubcommand(t *testing.T) {
-	l := Load([]string{"--join", "h1", "replace", "s3", "--tls-ca=a", "s4"}, from(nil, "PINGD_BIND=0.0.0.0"), &testCommands{})
+	l := Load([]string{"--join", "h1", "replace", "s3", "--tls-ca=a", "s4"}, fakeSources(nil, "PINGD_BIND=0.0.0.0"), &testCommands{})
 	if got, ok := l.Command.(*replaceTest); !ok || *got != (replaceTest{"s3", "s4"}) || l.Options.Command != "replace" || len(l.Problems) > 0 {
 		t.Errorf("got %+v %v", l.Command, l.Problems)
 	}
-	if l := Load(nil, from(nil), &testCommands{}); l.Command != nil || l.Options.Command != "" || len(l.Problems) > 0 {
+	if l := Load(nil, fakeSources(nil), &testCommands{}); l.Command != nil || l.Options.Command != "" || len(l.Problems) > 0 {
 		t.Errorf("without a subcommand: %+v %v", l.Command, l.Problems)
 	}
 }
 
 func TestCheckTimeoutIsAtMostTheInterval(t *testing.T) {
-	if o := valid(t, "--check-interval=500ms"); o.CheckTimeout != 500*time.Millisecond {
+	if o := validOptions(t, "--check-interval=500ms"); o.CheckTimeout != 500*time.Millisecond {
 		t.Errorf("got %v, want the interval", o.CheckTimeout)
 	}
 }
@@ -343,7 +344,7 @@ func TestPrintedSettingsAreAValidFile(t *testing.T) {
 		"--name=n1", "--join=h1,h2:7", "--backend=a:1 weight=2 check=/x,y", "--backend=b:2", "--check-interval=1m30s",
 		"--insecure", "--bind=0.0.0.0", "--counter-key=a#b", "--expect=3", "--secret-file=f",
 	}
-	src := from(map[string]string{"f": "hush"})
+	src := fakeSources(map[string]string{"f": "hush"})
 	l := Load(args, src, &testCommands{})
 	if len(l.Problems) > 0 {
 		t.Fatal(l.Problems)
@@ -354,7 +355,7 @@ func TestPrintedSettingsAreAValidFile(t *testing.T) {
 	if strings.Contains(text.String(), "hush") || !strings.Contains(text.String(), "# secret: set") {
 		t.Errorf("the secret must only show as set:\n%s", &text)
 	}
-	l = Load([]string{"--config=c"}, from(map[string]string{"c": text.String(), "f": "hush"}), &testCommands{})
+	l = Load([]string{"--config=c"}, fakeSources(map[string]string{"c": text.String(), "f": "hush"}), &testCommands{})
 	if len(l.Problems) > 0 {
 		t.Fatalf("%v in\n%s", l.Problems, &text)
 	}
@@ -367,7 +368,7 @@ func TestPrintedSettingsAreAValidFile(t *testing.T) {
 
 func TestPrintLeavesOutRolesThatAreNotStarted(t *testing.T) {
 	var text bytes.Buffer
-	Print(&text, valid(t, "--role=monitor"))
+	Print(&text, validOptions(t, "--role=monitor"))
 	if strings.Contains(text.String(), "proxy-addr") || !strings.Contains(text.String(), "monitor-proc = /proc") {
 		t.Errorf("got\n%s", &text)
 	}
@@ -378,7 +379,7 @@ func FuzzLoad(f *testing.F) {
 		f.Add(args, "PINGD_EXPECT=3", "name = a")
 	}
 	f.Fuzz(func(t *testing.T, args, variable, file string) {
-		l := Load(append([]string{"--config=c"}, strings.Fields(args)...), from(map[string]string{"c": file}, variable), &testCommands{})
+		l := Load(append([]string{"--config=c"}, strings.Fields(args)...), fakeSources(map[string]string{"c": file}, variable), &testCommands{})
 		if len(l.Problems) == 0 && l.Help == "" {
 			if p := Validate(l.Options); p != nil {
 				t.Errorf("loaded without a problem, then: %v", p)

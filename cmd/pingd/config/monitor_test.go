@@ -51,7 +51,7 @@ monitor-alert = oom_kill: off
 monitor-alert = my_queue: requests.queue min 10s crit > 5 # of the proxies
 monitor-alert = "10min_cpu_usage: cpu.busy avg 5m warn > 50"
 `
-	l := Load([]string{"--config=c"}, from(map[string]string{"c": file}), nil)
+	l := Load([]string{"--config=c"}, fakeSources(map[string]string{"c": file}), nil)
 	if len(l.Problems) > 0 {
 		t.Fatal(l.Problems)
 	}
@@ -67,14 +67,14 @@ monitor-alert = "10min_cpu_usage: cpu.busy avg 5m warn > 50"
 			t.Errorf("rules lack %q:\n%s", want, text)
 		}
 	}
-	bad := Load([]string{"--config=c"}, from(map[string]string{"c": "name = n1\nmonitor-alert = x: cpu.busy\n"}), nil)
+	bad := Load([]string{"--config=c"}, fakeSources(map[string]string{"c": "name = n1\nmonitor-alert = x: cpu.busy\n"}), nil)
 	if len(bad.Problems) != 1 || !strings.Contains(bad.Problems[0].Error(), "c:2: monitor-alert = x: cpu.busy: a rule needs a level") {
 		t.Errorf("problems %v", bad.Problems)
 	}
 }
 
 func TestAlertRulesFromTheEnvironment(t *testing.T) {
-	l := Load([]string{"--name=n1"}, from(nil, "PINGD_MONITOR_ALERT=oom_kill: off, mine: load.1 warn > 9", "HOST_ROOT=/host/root"), nil)
+	l := Load([]string{"--name=n1"}, fakeSources(nil, "PINGD_MONITOR_ALERT=oom_kill: off, mine: load.1 warn > 9", "HOST_ROOT=/host/root"), nil)
 	if len(l.Problems) > 0 || len(l.Options.MonitorAlert) != 2 || l.Options.MonitorRoot != "/host/root" {
 		t.Errorf("rules %q, root %q, problems %v", l.Options.MonitorAlert, l.Options.MonitorRoot, l.Problems)
 	}
@@ -82,7 +82,7 @@ func TestAlertRulesFromTheEnvironment(t *testing.T) {
 
 func TestPostTemplates(t *testing.T) {
 	for value, fine := range map[string]bool{`https://h/x {"text": "{text}"}`: true, "https://h/x": true, `https://h/x {"text": {text}}`: false} {
-		if l := Load([]string{"--role=monitor", "--monitor-post=" + value}, from(nil), nil); (len(l.Problems) == 0) != fine {
+		if l := Load([]string{"--role=monitor", "--monitor-post=" + value}, fakeSources(nil), nil); (len(l.Problems) == 0) != fine {
 			t.Errorf("%s: %v", value, l.Problems)
 		}
 	}
@@ -91,7 +91,7 @@ func TestPostTemplates(t *testing.T) {
 // A webhook's URL contains its key, which must not be printed.
 func TestHooksAreSecrets(t *testing.T) {
 	var text bytes.Buffer
-	Print(&text, valid(t, "--role=monitor", "--monitor-slack=https://hooks.example.org/services/T0/KEY", "--monitor-webhook=http://user:KEY@h/x?KEY",
+	Print(&text, validOptions(t, "--role=monitor", "--monitor-slack=https://hooks.example.org/services/T0/KEY", "--monitor-webhook=http://user:KEY@h/x?KEY",
 		"--monitor-heartbeat=https://hc.example.org/KEY", `--monitor-post=https://a.example.org/KEY {"key": "KEY"}`, "--monitor-post=https://b.example.org/KEY"))
 	if strings.Contains(text.String(), "KEY") || !strings.Contains(text.String(), "monitor-slack = https://hooks.example.org/***") || !strings.Contains(text.String(), "monitor-webhook = http://h/***") ||
 		!strings.Contains(text.String(), "monitor-post = https://a.example.org/*** ***") || !strings.Contains(text.String(), "monitor-post = https://b.example.org/***") {
@@ -103,12 +103,12 @@ func TestHooksAreSecrets(t *testing.T) {
 }
 
 func TestMonitorAccepts(t *testing.T) {
-	o := valid(t, "--monitor-mail-to=a@b.org,Ops <ops@b.org>", "--monitor-smtp=mail:587", "--monitor-smtp-user=u", "--monitor-smtp-file=f",
+	o := validOptions(t, "--monitor-mail-to=a@b.org,Ops <ops@b.org>", "--monitor-smtp=mail:587", "--monitor-smtp-user=u", "--monitor-smtp-file=f",
 		"--monitor-history=0s", "--monitor-url=https://mon.example.org/", "--monitor-docker=off")
 	if len(o.MonitorMailTo) != 2 || o.MonitorHistory != 0 {
 		t.Errorf("options %+v", o.MonitorOptions)
 	}
-	if o := valid(t); o.MonitorHistory != 720*time.Hour {
+	if o := validOptions(t); o.MonitorHistory != 720*time.Hour {
 		t.Errorf("history %v", o.MonitorHistory)
 	}
 }

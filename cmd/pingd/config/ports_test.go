@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A list of listeners has one notation on the command line, in a variable and in a file.
+// A list of listeners is written the same way on the command line, in a variable and in a file.
 func TestHTTPListeners(t *testing.T) {
 	const value = ":80, [::1]:81 name=inner proxy-protocol=10.0.0.0/8 proxy-protocol=192.168.1.7,unix:/run/web proxy-protocol=off,/run/b proxy-protocol"
 	const want = "[127.0.0.1:80  [] true [::1]:81 inner [10.0.0.0/8 192.168.1.7/32] false unix:/run/web  [] false unix:/run/b  [0.0.0.0/0 ::/0] false]"

@@ -26,13 +26,13 @@ func TestSubcommandsUseTheServiceSecret(t *testing.T) {
 		"status --secret-file=own":            false,
 		"--role=store":                        false,
 	} {
-		loaded := Load(strings.Fields(line), from(files), &commands{})
+		loaded := Load(strings.Fields(line), fakeSources(files), &commands{})
 		logins := loaded.Options.StoreLogins()
 		if got := len(logins) > 0 && logins[0] == "the secret of the service"; got != want || loaded.Problems != nil {
 			t.Errorf("pingd %s: uses the secret: %v; problems: %v", line, got, loaded.Problems)
 		}
 	}
-	loaded := Load([]string{"status"}, from(files, "PINGD_ADMIN_SECRET=that of an operator"), &commands{})
+	loaded := Load([]string{"status"}, fakeSources(files, "PINGD_ADMIN_SECRET=that of an operator"), &commands{})
 	if loaded.Options.Secret.Set() {
 		t.Error("the secret of the service is preferred to the one that the user gave")
 	}

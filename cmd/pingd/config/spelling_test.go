@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Values are taken as people type them.
+// Values are accepted in the spellings that people commonly type.
 func TestSpellings(t *testing.T) {
 	l := Load([]string{"--name=n1", "--role=STORE Proxy", "--log-level=DEBUG", "--join=redis://h1:7/ h2", "--shutdown-timeout=10s", "--data=~/x"}, Sources{}, nil)
 	o := l.Options

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestNearest(t *testing.T) {
+func TestClosestMatch(t *testing.T) {
 	names := allSettings().names()
 	for name, want := range map[string]string{
 		"raft-adr":       "raft-addr",
@@ -31,7 +31,7 @@ func TestNearest(t *testing.T) {
 	}
 }
 
-func TestDistance(t *testing.T) {
+func TestEditDistance(t *testing.T) {
 	for _, tt := range []struct {
 		a, b string
 		want int
@@ -59,7 +59,7 @@ func TestSecretNeverShows(t *testing.T) {
 	}
 }
 
-func TestShort(t *testing.T) {
+func TestFormatDuration(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		0: "0s", 150 * time.Millisecond: "150ms", 2 * time.Second: "2s", time.Minute: "1m", 90 * time.Second: "1m30s",
 		time.Hour: "1h", time.Hour + time.Second: "1h0m1s", 24 * time.Hour: "24h",
@@ -122,7 +122,7 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-// FuzzParseSecret: what was read from a file is the same when it is written as one a line.
+// Passwords parsed from a file are unchanged when they are written one per line and parsed again.
 func FuzzParseSecret(f *testing.F) {
 	for _, text := range []string{"a\r\nb \n", "\xff\xfea\x00\n\x00b\x00", "\xef\xbb\xbfa", "\xfe\xff\x00", "\u2028a\u0085b"} {
 		f.Add([]byte(text))

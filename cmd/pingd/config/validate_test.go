@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// valid returns the default options, changed by args.
-func valid(t testing.TB, args ...string) Options {
+// validOptions returns the default options, changed by args.
+func validOptions(t testing.TB, args ...string) Options {
 	t.Helper()
 	l := Load(append([]string{"--name=n1"}, args...), Sources{}, nil)
 	if len(l.Problems) > 0 {
@@ -17,13 +17,13 @@ func valid(t testing.TB, args ...string) Options {
 }
 
 func TestValidateDefaults(t *testing.T) {
-	if p := Validate(valid(t)); p != nil {
+	if p := Validate(validOptions(t)); p != nil {
 		t.Fatalf("the defaults break rules: %v", p)
 	}
 }
 
-// A proxy without a store needs servers of any one kind.
-func TestProxyWithOneKindOfServers(t *testing.T) {
+// A proxy without a store needs backends, but any one kind is enough.
+func TestProxyWithOneKindOfBackends(t *testing.T) {
 	for _, servers := range []string{"--backend=10.0.0.7:80", "--route=/a=10.0.0.7:80", "--proxy-tcp=:2525=10.0.0.7:25"} {
 		if p := Load([]string{"--name=n1", "--role=proxy", servers}, Sources{}, nil).Problems; p != nil {
 			t.Errorf("%s: %v", servers, p)
@@ -39,7 +39,7 @@ func TestValidate(t *testing.T) {
 		name   string
 		args   []string
 		mutate func(*Options)
-		want   string // of the problem's text: where, rule and hint
+		want   string // a part of the problem's text
 		hint   string
 	}{
 		{name: "no role", mutate: func(o *Options) { o.Role = nil }, want: "must name a role", hint: "--role=all"},
@@ -160,7 +160,7 @@ func TestValidate(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var problems []Problem
 			if tt.mutate != nil {
-				o := valid(t, tt.args...)
+				o := validOptions(t, tt.args...)
 				tt.mutate(&o)
 				problems = Validate(o)
 			} else {
@@ -219,7 +219,7 @@ func TestValidateAccepts(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			o := valid(t)
+			o := validOptions(t)
 			tt.mutate(&o)
 			if p := Validate(o); p != nil {
 				t.Errorf("got %v", p)
@@ -232,7 +232,7 @@ func TestMemoryLimit(t *testing.T) {
 	for size, want := range map[string]int64{
 		"0": 0, "100mb": 100 << 20, "2gb": 2 << 30, "1G": 1e9, "512 MB": 512 << 20, " 512MiB ": 512 << 20, "1 GiB": 1 << 30, "1048576": 1 << 20,
 	} {
-		o := valid(t, "--store-maxmemory="+size, "--store-maxmemory-policy=ALLKEYS-LRU")
+		o := validOptions(t, "--store-maxmemory="+size, "--store-maxmemory-policy=ALLKEYS-LRU")
 		if l := o.MemoryLimit(); l.Bytes != want || l.Policy != "allkeys-lru" {
 			t.Errorf("%q: got %+v, want %d", size, l, want)
 		}
@@ -261,7 +261,7 @@ func TestAuthClients(t *testing.T) {
 		{[]string{"--tls-cert=c", "--tls-key=k", "--tls-ca=a", "--tls-auth-clients=no"}, AuthNo},
 		{[]string{"--tls-cert=c", "--tls-key=k", "--secret-file=s"}, AuthNo},
 	} {
-		l := Load(append([]string{"--name=n1"}, tt.args...), from(map[string]string{"s": "hush"}), nil)
+		l := Load(append([]string{"--name=n1"}, tt.args...), fakeSources(map[string]string{"s": "hush"}), nil)
 		if got := l.Options.AuthClients(); got != tt.want || len(l.Problems) > 0 {
 			t.Errorf("%q: got %s %v, want %s", tt.args, got, l.Problems, tt.want)
 		}
@@ -269,15 +269,15 @@ func TestAuthClients(t *testing.T) {
 }
 
 func TestValidateReportsAllMistakes(t *testing.T) {
-	o := valid(t)
+	o := validOptions(t)
 	o.Name, o.LogLevel, o.ProxyAddr, o.CheckRise, o.LogStore = "", "loud", []string{"x"}, 0, "paper"
 	if p := Validate(o); len(p) != 5 {
 		t.Errorf("got %d problems, want 5: %v", len(p), p)
 	}
 }
 
-func TestHintUsesTheNotationOfThePlace(t *testing.T) {
-	o := valid(t)
+func TestHintUsesTheNotationOfTheSource(t *testing.T) {
+	o := validOptions(t)
 	o.CheckRise = 0
 	for _, tt := range []struct {
 		at   Source
@@ -314,7 +314,7 @@ func TestStarts(t *testing.T) {
 }
 
 func TestListeners(t *testing.T) {
-	o := valid(t, "--role=store", "--sentinel-addr=off", "--bind=::1", "--raft-addr=127.0.0.2:1")
+	o := validOptions(t, "--role=store", "--sentinel-addr=off", "--bind=::1", "--raft-addr=127.0.0.2:1")
 	var got []string
 	for _, l := range o.Listeners() {
 		got = append(got, l.Flag+" "+l.Addr)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// An address that no proxy would serve is refused with the way out.
+// A virtual address that the proxy would not serve is refused, with a hint.
 func TestVirtualAddressNeedsListener(t *testing.T) {
 	for args, want := range map[string]string{
 		"--vip=10.0.0.100/24": "--proxy-addr=0.0.0.0:8080",

@@ -10,7 +10,8 @@ import (
 )
 
 func TestAdvertisedByRoute(t *testing.T) {
-	// Bound to every address: one of this machine, or the name if it has none.
+	// With a wildcard --bind, the result is an address of this machine, or its name if it has no
+	// address.
 	o := config.Options{General: config.General{Name: "n1", Bind: "0.0.0.0"}}
 	got := advertisedHost(t.Context(), o)
 	if ip := net.ParseIP(got); got != "n1" && (ip == nil || ip.IsUnspecified() || ip.IsLoopback()) {

@@ -6,7 +6,7 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
-func TestReachable(t *testing.T) {
+func TestWithAdvertisedHost(t *testing.T) {
 	for _, tt := range []struct{ bound, bind, advertise, want string }{
 		{"0.0.0.0:80", "0.0.0.0", "h1", "h1:80"},
 		{"[::]:80", "0.0.0.0", "10.0.0.1", "10.0.0.1:80"},
@@ -22,8 +22,8 @@ func TestReachable(t *testing.T) {
 	}
 }
 
-// Behind published ports of Docker or NAT, others use other ports than those that are bound.
-func TestReachOfListeners(t *testing.T) {
+// Behind NAT or Docker's published ports, the advertised ports differ from the bound ports.
+func TestAdvertisedListenerAddrs(t *testing.T) {
 	p := &process{advertise: "203.0.113.5", opts: config.Options{General: config.General{Bind: "0.0.0.0", Advertise: "203.0.113.5,redis=7001,raft=gw:17001"}}}
 	for name, want := range map[string]string{"redis": "203.0.113.5:7001", "raft": "gw:17001", "admin": "203.0.113.5:80"} {
 		if got := p.advertisedAddr(name, "0.0.0.0:80"); got != want {
@@ -32,7 +32,7 @@ func TestReachOfListeners(t *testing.T) {
 	}
 }
 
-func TestLocal(t *testing.T) {
+func TestLocalAddr(t *testing.T) {
 	for bound, want := range map[string]string{
 		"0.0.0.0:80": "127.0.0.1:80", "[::]:80": "localhost:80", "10.0.0.1:80": "10.0.0.1:80", "db1:80": "db1:80", "nonsense": "nonsense",
 	} {

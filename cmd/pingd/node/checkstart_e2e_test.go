@@ -21,7 +21,7 @@ func TestFilesThatTheServiceCannotRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, err := os.MkdirTemp("/tmp", "pingd-files") // that of t, and often TMPDIR, are closed to other users
+	dir, err := os.MkdirTemp("/tmp", "pingd-files") // other users cannot enter t.TempDir, and often not TMPDIR
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestFilesThatTheServiceCannotRead(t *testing.T) {
 	}
 }
 
-// A check names ports that a start would not get, and leaves those alone that are free.
+// The check reports the ports that a start could not bind, and does not report free ports.
 func TestCheckOfPorts(t *testing.T) {
 	ln := testkit.Listen(t)
 	_, port, _ := net.SplitHostPort(ln.Addr().String())

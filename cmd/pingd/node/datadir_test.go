@@ -54,12 +54,12 @@ func TestSlotsAreFoundAgain(t *testing.T) {
 		}
 		writeMark(t, s)
 	}
-	// One in the middle is replaced.
+	// A node in the middle is replaced.
 	releaseSlots(t, b)
 	if b = claim(t, dir); b.name != "store-2" || b.founder || !writeMark(t, b) {
 		t.Errorf("the one that came back: %+v", b)
 	}
-	// Fewer nodes, then as many as before: the first one is still the founder.
+	// Fewer nodes run, then as many as before. The first is still the founder.
 	releaseSlots(t, a, c)
 	if a = claim(t, dir); a.name != "store-1" || !a.founder || !writeMark(t, a) {
 		t.Errorf("the first: %+v", a)
@@ -172,8 +172,8 @@ func TestSlotsInUnusableDirectory(t *testing.T) {
 	}
 }
 
-// The process that created the first slot was killed before it wrote the mark: without a
-// founder no cluster would ever start.
+// The process that created the first slot was killed before it wrote the marker file. The next
+// process must become the founder, or no cluster would ever start.
 func TestFounderAfterAKill(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "store-1"), 0o700); err != nil {

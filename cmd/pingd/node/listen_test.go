@@ -69,7 +69,7 @@ func TestOwnersOfPorts(t *testing.T) {
 	link("13/fd/3", "socket:[502]") // a client
 	write("14/comm", "nginx\n")
 	link("14/fd/6", "socket:[503]")
-	write("15/comm", "pingd\n") // of another user: its descriptors are hidden
+	write("15/comm", "pingd\n") // another user's process, whose descriptors cannot be read
 	write("15/cgroup", "0::/system.slice/pingd.service\n")
 	got := findPortOwners(proc, []int{8080, 80, 81, 82})
 	if len(got) != 3 || got[8080] != (portOwner{pid: 12, name: "pingd", data: "/srv/d1"}) || got[80] != (portOwner{pid: 14, name: "nginx"}) ||

@@ -21,7 +21,7 @@ func TestCgroupMemory(t *testing.T) {
 	write("slice/memory.max", "1000000\n")
 	write("slice/service/memory.max", "max\n")
 	write("slice/small/memory.max", "5000\n")
-	write("memory/memory.limit_in_bytes", "9000\n") // version 1, in a container
+	write("memory/memory.limit_in_bytes", "9000\n") // cgroup v1, in a container
 	write("memory/old/memory.limit_in_bytes", "9223372036854771712\n")
 	write("memory/old/small/memory.limit_in_bytes", "7000\n")
 	for text, want := range map[string]int64{

@@ -18,8 +18,8 @@ import (
 	"pingd/proxy"
 )
 
-// The services have servers of the same name, and one has the separator between service and
-// server in its own name.
+// Two services have backends with the same name, and one service's name contains the separator
+// between service and backend.
 func TestPageActions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var got []proxy.Action
@@ -71,7 +71,7 @@ func TestPageActions(t *testing.T) {
 	})
 }
 
-// What the page shows of a request has no secrets of its query, and not the client's address.
+// The page shows neither a request's query string nor the client's address.
 func TestPageRequest(t *testing.T) {
 	done := 12.5
 	got := pageRequest(&proxy.Request{

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// What the process does, and the syncs of its log, show in its usage.
+// The meter measures the process's CPU time and the syncs of its log.
 func TestUsage(t *testing.T) {
 	var n int64
 	m := usageMeter{syncs: func() (int64, time.Duration) { return n, time.Duration(n) * time.Millisecond }, latencies: []metrics.Sample{{Name: "/sched/latencies:seconds"}}}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestWaitedForProcessor(t *testing.T) {
+func TestRunQueueWait(t *testing.T) {
 	dir := t.TempDir()
 	for thread, text := range map[string]string{"1": "5 1000 3\n", "2": "7 20 1\n", "3": "0 0 0", "4": "", "5": "x"} {
 		if err := os.MkdirAll(filepath.Join(dir, thread), 0o755); err != nil {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A store has one processor while that is enough, and tries again after an ever longer time.
-func TestProcessors(t *testing.T) {
+// A store uses a single P while that is enough, and waits longer after each failed attempt.
+func TestProcsTuner(t *testing.T) {
 	const step = 100 * time.Millisecond
 	usual := cpuUsage{interval: step, ran: step / 2, waited: step / 4, sync: time.Millisecond}
 	with := func(change func(*cpuUsage)) cpuUsage {
@@ -17,7 +17,7 @@ func TestProcessors(t *testing.T) {
 	type while struct {
 		lasts time.Duration
 		does  cpuUsage
-		one   bool // at its end
+		one   bool // whether a single P is in use at the end of the step
 	}
 	for name, whiles := range map[string][]while{
 		"calm": {{900 * time.Millisecond, usual, false}, {step, usual, true}, {time.Hour, usual, true}},
@@ -56,8 +56,8 @@ func TestProcessors(t *testing.T) {
 	}
 }
 
-// A load that one processor cannot carry is tried with one for a small part of the time.
-func TestProcessorsTryRarely(t *testing.T) {
+// Under a load that is too high for a single P, only a small part of the time is spent trying one.
+func TestProcsTunerBacksOff(t *testing.T) {
 	const step = 100 * time.Millisecond
 	var p procsTuner
 	with := 0
@@ -71,8 +71,9 @@ func TestProcessorsTryRarely(t *testing.T) {
 	}
 }
 
-// A machine that stalls for a moment now and then, as virtual ones do, is no reason to keep several processors.
-func TestProcessorsAfterRareStalls(t *testing.T) {
+// Occasional short stalls, which are common on virtual machines, do not keep the tuner from using a
+// single P.
+func TestProcsTunerToleratesRareStalls(t *testing.T) {
 	const step, steps = 100 * time.Millisecond, 36_000
 	var p procsTuner
 	with := 0

@@ -22,7 +22,7 @@ func TestReadinessIsLogged(t *testing.T) {
 			return a
 		}}))
 		began := time.Now()
-		waits := func() []string { // by the time since the start
+		waits := func() []string { // depends on the time since the start
 			switch at := time.Since(began); {
 			case at < time.Second: // a start
 			case at < 20*time.Second:

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// TestPublicRoots: without a list of the system, as in the images, webhooks, mail servers and
-// authorities are verified all the same. It runs in a process of its own, because a process
-// reads the system's list once.
+// On a system without a CA bundle, such as the container images, webhooks, mail servers and ACME
+// CAs can still be verified. The test runs in a child process, because a process reads the system's
+// bundle only once.
 func TestPublicRoots(t *testing.T) {
 	const child = "PINGD_TEST_NO_ROOTS"
 	if os.Getenv(child) == "" {

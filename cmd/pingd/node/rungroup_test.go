@@ -38,7 +38,7 @@ func (j *journal) String() string {
 func (j *journal) component(name string, stopping time.Duration, err error) component {
 	return component{name: name, run: func(ctx context.Context) error {
 		<-ctx.Done()
-		<-time.After(stopping) // time in the bubble: the work of a drain
+		<-time.After(stopping) // fake time that stands for draining
 		j.add(name)
 		return err
 	}}
@@ -143,7 +143,7 @@ func TestComponentThatHangsLeavesTimeForTheOthers(t *testing.T) {
 		if !errors.Is(err, errStopTimeout) || !strings.Contains(err.Error(), "proxy: did not stop in time (20s)") {
 			t.Errorf("got %v", err)
 		}
-		// 20 s less 2 s for each of the two others, then one after the other.
+		// The component gets 20 s minus 2 s for each of the other two, which then stop in turn.
 		if got, want := j.String(), "counter@17s store@18s"; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}

@@ -87,8 +87,8 @@ func TestNotifyReady(t *testing.T) {
 	})
 }
 
-// The first of three machines is not ready before a second one runs, and systemd would wait
-// for it.
+// The first of three machines is not ready until a second machine runs, and systemd must not wait
+// for that.
 func TestNotifyReadyAfterAWhile(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		n := &notifications{}

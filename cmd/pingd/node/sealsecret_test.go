@@ -8,9 +8,9 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
-// A store that is alone encrypts private keys without a secret of the cluster too, also after a
-// restart and once there is one.
-func TestSecretOfALoneStore(t *testing.T) {
+// A standalone store encrypts private keys even without a cluster secret. It keeps its own secret
+// after a restart and after a cluster secret is added.
+func TestStandaloneStoreSecret(t *testing.T) {
 	dir := t.TempDir()
 	o := config.Options{}
 	o.Role, o.Data, o.ProxyCert = []string{config.All}, dir, []string{"x"}

@@ -29,7 +29,7 @@ func TestSignals(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
-	// It counts only if it is no copy of the first one, as timeout(1) sends it.
+	// A second signal counts only if it is not a duplicate of the first, such as timeout(1) sends.
 	t.Run("second signal", func(t *testing.T) {
 		testkit.Simulate(t, func(t *testing.T) {
 			signals := make(chan os.Signal, 2)

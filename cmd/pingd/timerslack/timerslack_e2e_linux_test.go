@@ -13,7 +13,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// asProgram makes this test's binary tell of itself, as a program that serves.
+// asProgram makes the test binary act as a daemon and report on itself.
 const asProgram = "TIMERSLACK_TEST_PROGRAM=1"
 
 func TestMain(m *testing.M) {
@@ -40,8 +40,8 @@ func TestMain(m *testing.M) {
 	_ = child()
 }
 
-// All threads of a program that serves have the timer slack, Go's monitor thread too, and what it
-// starts by Usual has not.
+// All threads of the daemon have the larger timer slack, including Go's sysmon thread. A program
+// started through Usual does not.
 func TestProgram(t *testing.T) {
 	testkit.NeedRoot(t) // to read the timer slack of other threads
 	// The program inherits the timer slack of this thread, which ends with the test.

@@ -2,7 +2,7 @@ package timerslack
 
 import "testing"
 
-func TestServes(t *testing.T) {
+func TestStartsDaemon(t *testing.T) {
 	for _, tt := range []struct {
 		args []string
 		want bool
@@ -15,7 +15,7 @@ func TestServes(t *testing.T) {
 		{[]string{"pingd", "--help"}, false},
 		{[]string{"/usr/bin/redis-cli", "-h", "s1"}, false},
 		{[]string{"redis-cli"}, false},
-		{[]string{"timerslack.test", "-test.run=TestServes"}, false},
+		{[]string{"timerslack.test", "-test.run=TestStartsDaemon"}, false},
 	} {
 		if got := startsDaemon(tt.args); got != tt.want {
 			t.Errorf("%q: %t", tt.args, got)

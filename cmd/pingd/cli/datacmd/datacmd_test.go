@@ -28,8 +28,8 @@ func read(t *testing.T, path string) string {
 	return string(b)
 }
 
-// names lists what lies in a directory.
-func names(t *testing.T, dir string) (all []string) {
+// listDir returns the names of the files in a directory.
+func listDir(t *testing.T, dir string) (all []string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -41,8 +41,8 @@ func names(t *testing.T, dir string) (all []string) {
 	return all
 }
 
-// A file gets its name only when it is complete, is readable only by its owner, and the previous
-// one stays until then.
+// An output file gets its name only when it is complete, and is readable only by its owner. Until
+// then, the previous file stays in place.
 func TestOutFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "file")
@@ -72,7 +72,7 @@ func TestOutFile(t *testing.T) {
 		if got := read(t, path); got != want {
 			t.Errorf("committed %v: %q", commit, got)
 		}
-		if got := names(t, dir); len(got) != 1 {
+		if got := listDir(t, dir); len(got) != 1 {
 			t.Errorf("committed %v: there are %q", commit, got)
 		}
 	}
@@ -95,7 +95,7 @@ func TestOutFileRefuses(t *testing.T) {
 			t.Errorf("%q: %v, %v", path, f, err)
 		}
 	}
-	if got := names(t, dir); len(got) > 0 {
+	if got := listDir(t, dir); len(got) > 0 {
 		t.Errorf("left behind: %q", got)
 	}
 	var out bytes.Buffer
@@ -110,7 +110,7 @@ func TestOutFileRefuses(t *testing.T) {
 	f.abort()
 }
 
-// Standard input can be read twice, and a file that cannot is refused.
+// Standard input can be read twice. A file that is not a regular file is refused.
 func TestOpenInput(t *testing.T) {
 	const text = "what was backed up"
 	f, err := openInput(stdioName, strings.NewReader(text))
@@ -169,7 +169,7 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// A restore ignores the state of the processes in a backup, but neither data nor settings.
+// A restore ignores the process state in a backup, but not data or settings.
 func TestProcessState(t *testing.T) {
 	for _, test := range []struct {
 		db     uint8
@@ -197,7 +197,7 @@ func TestProcessState(t *testing.T) {
 	}
 }
 
-// Check returns an error with the name of anything that is neither a data directory nor a backup.
+// Check returns an error that names the path if it is neither a data directory nor a backup.
 func TestCheckRefuses(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"empty": "", "text": "hello", "half": "REDIS0011", "zeros": strings.Repeat("\x00", 100)} {
@@ -205,7 +205,7 @@ func TestCheckRefuses(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, path := range append(names(t, dir), "none", ".") {
+	for _, path := range append(listDir(t, dir), "none", ".") {
 		path = filepath.Join(dir, path)
 		var out bytes.Buffer
 		err := Check(path, Streams{Out: &out, Err: io.Discard})

@@ -51,12 +51,12 @@ func fakeHost(t *testing.T) (proc, sys string) {
 	return filepath.Join(dir, "proc"), filepath.Join(dir, "sys")
 }
 
-// see waits until the screen shows a text.
-func see(t *testing.T, screen tcell.SimulationScreen, want string) {
+// waitForText waits until the screen shows a text.
+func waitForText(t *testing.T, screen tcell.SimulationScreen, want string) {
 	t.Helper()
 	testkit.Await(t, func(context.Context) error {
 		synctest.Wait() // until the screen is drawn completely
-		if text := seen(screen); !strings.Contains(text, want) {
+		if text := screenText(screen); !strings.Contains(text, want) {
 			return fmt.Errorf("no %q on\n%s", want, text)
 		}
 		return nil
@@ -125,53 +125,53 @@ func TestFollow(t *testing.T) {
 		<-screen.taken
 		screen.SetSize(120, 12)
 		_ = screen.PostEvent(tcell.NewEventResize(120, 12))
-		see(t, screen, "✓ Healthy")
-		see(t, screen, "q quit")
+		waitForText(t, screen, "✓ Healthy")
+		waitForText(t, screen, "q quit")
 		for _, r := range "/FOLLOWER" {
 			screen.InjectKey(tcell.KeyRune, r, tcell.ModNone)
 		}
-		see(t, screen, "/FOLLOWER")
-		if text := seen(screen); strings.Contains(text, "NODE") || !strings.Contains(text, "● follower") {
+		waitForText(t, screen, "/FOLLOWER")
+		if text := screenText(screen); strings.Contains(text, "NODE") || !strings.Contains(text, "● follower") {
 			t.Errorf("filtered:\n%s", text)
 		}
 		screen.InjectKey(tcell.KeyEscape, 0, tcell.ModNone)
 		screen.InjectKey(tcell.KeyRune, '?', tcell.ModNone)
-		see(t, screen, "show or hide this help")
+		waitForText(t, screen, "show or hide this help")
 		screen.InjectKey(tcell.KeyRune, '?', tcell.ModNone)
-		see(t, screen, "NODE")
+		waitForText(t, screen, "NODE")
 		screen.InjectKey(tcell.KeyRune, 's', tcell.ModNone)
-		see(t, screen, "sorted by CPU")
+		waitForText(t, screen, "sorted by CPU")
 		for tab, want := range []string{"p99 ", "responds 200", "GET /broken", "KEYS *", "IOWAIT", "nothing is wrong", "h2: disk is slow"} {
 			if tab > 0 {
 				screen.InjectKey(tcell.KeyTab, 0, tcell.ModNone)
 			}
-			see(t, screen, want)
-			see(t, screen, "["+tabs[tab].name+"]")
+			waitForText(t, screen, want)
+			waitForText(t, screen, "["+tabs[tab].name+"]")
 		}
-		see(t, screen, "Enter whole lines")
+		waitForText(t, screen, "Enter whole lines")
 		screen.InjectKey(tcell.KeyEnter, 0, tcell.ModNone)
-		see(t, screen, "long: the end")
+		waitForText(t, screen, "long: the end")
 		screen.InjectKey(tcell.KeyRune, '3', tcell.ModNone)
-		see(t, screen, "GET /broken")
+		waitForText(t, screen, "GET /broken")
 		screen.InjectKey(tcell.KeyEnter, 0, tcell.ModNone)
-		see(t, screen, "pingd explain 7")
-		see(t, screen, "0 ms first byte")
+		waitForText(t, screen, "pingd explain 7")
+		waitForText(t, screen, "0 ms first byte")
 		screen.InjectKey(tcell.KeyRune, '1', tcell.ModNone)
-		see(t, screen, "p99 ")
+		waitForText(t, screen, "p99 ")
 		made.Break("h3", true)
-		see(t, screen, "! h3 is down, visits go on")
+		waitForText(t, screen, "! h3 is down, visits go on")
 		for range 200 {
 			screen.InjectKey(tcell.KeyPgDn, 0, tcell.ModNone)
 		}
-		see(t, screen, "node h3 is down")
-		if !strings.HasPrefix(seen(screen), "! h3 is down") {
+		waitForText(t, screen, "node h3 is down")
+		if !strings.HasPrefix(screenText(screen), "! h3 is down") {
 			t.Error("the first line scrolls")
 		}
 		screen.InjectKey(tcell.KeyHome, 0, tcell.ModNone)
-		see(t, screen, "just happened")
+		waitForText(t, screen, "just happened")
 		screen.SetSize(20, 3)
 		_ = screen.PostEvent(tcell.NewEventResize(20, 3))
-		see(t, screen, "q qui")
+		waitForText(t, screen, "q qui")
 		screen.InjectKey(tcell.KeyRune, 'q', tcell.ModNone)
 		if err := <-done; err != nil {
 			t.Error(err)
@@ -179,7 +179,8 @@ func TestFollow(t *testing.T) {
 	})
 }
 
-// terminal closes taken when Follow has initialised it; it must not be read before.
+// terminal is a screen that closes taken once Follow has initialized it. It must not be read before
+// that.
 type terminal struct {
 	tcell.SimulationScreen
 	taken chan struct{}
@@ -190,7 +191,7 @@ func (t terminal) Init() error {
 	return t.SimulationScreen.Init()
 }
 
-func seen(s tcell.SimulationScreen) string {
+func screenText(s tcell.SimulationScreen) string {
 	width, height := s.Size()
 	var b strings.Builder
 	for y := range height {
@@ -203,8 +204,7 @@ func seen(s tcell.SimulationScreen) string {
 	return b.String()
 }
 
-// When the monitor stops answering, the screen keeps the last state and says that it is out of
-// date.
+// When the monitor stops responding, the screen keeps the last state and marks it as out of date.
 func TestOutOfDate(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		broken := make(chan struct{})
@@ -230,10 +230,10 @@ func TestOutOfDate(t *testing.T) {
 		c := &Client{Base: srv.URL, HTTP: *simhttp.Client(t)}
 		go func() { done <- Follow(ctx, c, screen) }()
 		<-screen.taken
-		see(t, screen, "as ever")
+		waitForText(t, screen, "as ever")
 		close(broken)
-		see(t, screen, "out of date: ")
-		if text := seen(screen); !strings.Contains(text, "as ever") || strings.Contains(text, "\x1b") {
+		waitForText(t, screen, "out of date: ")
+		if text := screenText(screen); !strings.Contains(text, "as ever") || strings.Contains(text, "\x1b") {
 			t.Errorf("screen\n%s", text)
 		}
 		cancel()
@@ -243,7 +243,7 @@ func TestOutOfDate(t *testing.T) {
 	})
 }
 
-func TestRefusals(t *testing.T) {
+func TestMonitorErrors(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		status := http.StatusOK
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -326,7 +326,7 @@ func TestTableFits(t *testing.T) {
 	}
 }
 
-// The key s sorts each table that has the column, by values and not by their text.
+// The key s sorts each table that has the column, by value rather than by text.
 func TestSort(t *testing.T) {
 	tab := &table{header: []string{"NAME ", "MEMORY", "P99"}, maxRows: 5}
 	for _, row := range [][3]string{{"a", "9 B", "5ms"}, {"b", "1.5 GiB", "1.2s"}, {"c", "2 KiB", "–"}, {"d", "40 MiB", "900ms"}, {"e", "1e+03 B", "7ms"}} {
@@ -386,8 +386,8 @@ func TestHugeNumbers(t *testing.T) {
 	}
 }
 
-// A line that is too long goes on below, and no character is lost.
-func TestFold(t *testing.T) {
+// A line that is too long is wrapped, and no character is lost.
+func TestWrap(t *testing.T) {
 	for _, tc := range []struct {
 		line Line
 		want string

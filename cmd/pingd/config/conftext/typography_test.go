@@ -2,9 +2,9 @@ package conftext
 
 import "testing"
 
-// TestAsTyped: quotes and spaces that a word processor or a web page has changed mean what was typed; text in plain
-// quotes stays.
-func TestAsTyped(t *testing.T) {
+// Typographic quotes and special spaces are replaced by their ASCII forms, except inside ASCII
+// quotes.
+func TestNormalizeTypography(t *testing.T) {
 	for text, want := range map[string]string{
 		"\u3000add_header\u00a0X “a b”;":  ` add_header X "a b";`,
 		"root = „/srv“ # it’s":            `root = "/srv" # it’s`,

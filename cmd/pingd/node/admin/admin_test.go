@@ -50,8 +50,8 @@ func newServer(t *testing.T, mutate func(*Config)) *Server {
 	return s
 }
 
-// ask sends a request to the handler.
-func ask(s *Server, method, target string, change ...func(*http.Request)) *httptest.ResponseRecorder {
+// request sends a request to the handler.
+func request(s *Server, method, target string, change ...func(*http.Request)) *httptest.ResponseRecorder {
 	req := httptest.NewRequest(method, target, nil)
 	req.Host = "127.0.0.1"
 	for _, c := range change {
@@ -73,9 +73,9 @@ func TestPaths(t *testing.T) {
 			"/status":  `"requests": 7`,
 			"/metrics": "promhttp_metric_handler_requests_total",
 		} {
-			w := ask(s, http.MethodGet, path)
+			w := request(s, http.MethodGet, path)
 			if path == "/metrics" {
-				w = ask(s, http.MethodGet, path)
+				w = request(s, http.MethodGet, path)
 			}
 			if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), want) {
 				t.Errorf("%s: got %d %q, want %q", path, w.Code, w.Body, want)
@@ -84,7 +84,7 @@ func TestPaths(t *testing.T) {
 				t.Errorf("%s: headers %v", path, w.Header())
 			}
 		}
-		if w := ask(s, http.MethodGet, "/nothing"); w.Code != http.StatusNotFound {
+		if w := request(s, http.MethodGet, "/nothing"); w.Code != http.StatusNotFound {
 			t.Errorf("got %d", w.Code)
 		}
 	})
@@ -98,7 +98,7 @@ func TestStatus(t *testing.T) {
 			statusHeader
 			statusBody
 		}
-		if err := json.Unmarshal(ask(s, http.MethodGet, "/status").Body.Bytes(), &st); err != nil {
+		if err := json.Unmarshal(request(s, http.MethodGet, "/status").Body.Bytes(), &st); err != nil {
 			t.Fatal(err)
 		}
 		if st.Name != "Node1" || st.Version != "1.2" || st.Started.IsZero() || st.Roles["proxy"] != "fine" ||
@@ -108,19 +108,19 @@ func TestStatus(t *testing.T) {
 	})
 }
 
-// askedRole counts how often its status is made. The full status takes a millisecond.
-type askedRole struct {
+// countingRole counts the calls for its status. The full status takes a millisecond.
+type countingRole struct {
 	fakeRole
 	full, brief int
 }
 
-func (r *askedRole) Status() any { r.full++; time.Sleep(time.Millisecond); return r.full }
-func (r *askedRole) Brief() any  { r.brief++; return r.brief }
+func (r *countingRole) Status() any { r.full++; time.Sleep(time.Millisecond); return r.full }
+func (r *countingRole) Brief() any  { r.brief++; return r.brief }
 
-// TestStatusOnceASecond: a hundred monitors cost no more than one, and each reads the clock.
+// A hundred monitors cost no more than one, yet each response has the current time.
 func TestStatusOnceASecond(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s, r := newServer(t, nil), &askedRole{}
+		s, r := newServer(t, nil), &countingRole{}
 		s.Add("proxy", r)
 		start := time.Unix(1_800_000_000, 0)
 		for i := range 100 {
@@ -140,7 +140,7 @@ func TestStatusOnceASecond(t *testing.T) {
 		if _, err := s.statusText(start.Add(time.Second), true); err != nil || r.brief != 2 {
 			t.Errorf("made %d times, %v", r.brief, err)
 		}
-		// The status for people is made again after 50 times the time that it took.
+		// The full status is refreshed after 50 times the time that it took to collect.
 		for _, after := range []time.Duration{0, 49 * time.Millisecond, 50 * time.Millisecond} {
 			if _, err := s.statusText(start.Add(after), false); err != nil {
 				t.Fatal(err)
@@ -149,7 +149,7 @@ func TestStatusOnceASecond(t *testing.T) {
 		if r.full != 2 {
 			t.Errorf("made %d times for people", r.full)
 		}
-		if w := ask(s, http.MethodGet, "/status?brief=1"); strings.Contains(w.Body.String(), "  ") || r.brief != 3 {
+		if w := request(s, http.MethodGet, "/status?brief=1"); strings.Contains(w.Body.String(), "  ") || r.brief != 3 {
 			t.Errorf("brief: %s", w.Body)
 		}
 	})
@@ -159,7 +159,7 @@ func TestStatusThatCannotBeEncoded(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, nil)
 		s.Add("proxy", &fakeRole{status: func() {}})
-		if w := ask(s, http.MethodGet, "/status"); w.Code != http.StatusInternalServerError {
+		if w := request(s, http.MethodGet, "/status"); w.Code != http.StatusInternalServerError {
 			t.Errorf("got %d", w.Code)
 		}
 	})
@@ -170,18 +170,18 @@ func TestReady(t *testing.T) {
 		s := newServer(t, nil)
 		r := &fakeRole{ready: errors.New("no leader yet")}
 		s.Add("store", r)
-		if w := ask(s, http.MethodGet, "/readyz"); w.Code != http.StatusServiceUnavailable || w.Body.String() != "store: no leader yet\n" {
+		if w := request(s, http.MethodGet, "/readyz"); w.Code != http.StatusServiceUnavailable || w.Body.String() != "store: no leader yet\n" {
 			t.Errorf("got %d %q", w.Code, w.Body)
 		}
 		r.ready = nil
-		if w := ask(s, http.MethodGet, "/readyz"); w.Code != http.StatusOK {
+		if w := request(s, http.MethodGet, "/readyz"); w.Code != http.StatusOK {
 			t.Errorf("got %d", w.Code)
 		}
 		s.Stopping()
-		if w := ask(s, http.MethodGet, "/readyz"); w.Code != http.StatusServiceUnavailable || w.Body.String() != "stopping\n" {
+		if w := request(s, http.MethodGet, "/readyz"); w.Code != http.StatusServiceUnavailable || w.Body.String() != "stopping\n" {
 			t.Errorf("got %d %q", w.Code, w.Body)
 		}
-		if w := ask(s, http.MethodGet, "/healthz"); w.Code != http.StatusOK {
+		if w := request(s, http.MethodGet, "/healthz"); w.Code != http.StatusOK {
 			t.Errorf("a process that stops is alive; got %d", w.Code)
 		}
 	})
@@ -191,14 +191,14 @@ func TestPageNeedsTheSecret(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, func(c *Config) { c.Secrets = []string{"hush"} })
 		s.Mount(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "page "+r.URL.Path) }))
-		if w := ask(s, http.MethodGet, "/api/v1/x"); w.Code != http.StatusUnauthorized {
+		if w := request(s, http.MethodGet, "/api/v1/x"); w.Code != http.StatusUnauthorized {
 			t.Errorf("without the secret: %d", w.Code)
 		}
 		bearer := func(r *http.Request) { r.Header.Set("Authorization", "Bearer hush") }
-		if w := ask(s, http.MethodGet, "/api/v1/x", bearer); w.Body.String() != "page /api/v1/x" {
+		if w := request(s, http.MethodGet, "/api/v1/x", bearer); w.Body.String() != "page /api/v1/x" {
 			t.Errorf("got %q", w.Body)
 		}
-		if w := ask(s, http.MethodGet, "/status", bearer); !strings.Contains(w.Body.String(), `"Node1"`) {
+		if w := request(s, http.MethodGet, "/status", bearer); !strings.Contains(w.Body.String(), `"Node1"`) {
 			t.Errorf("the page must not replace /status; got %q", w.Body)
 		}
 	})
@@ -228,7 +228,7 @@ func TestHosts(t *testing.T) {
 			"\x00":                 421,
 			"127.0.0.1:1.evil.org": 421,
 		} {
-			if w := ask(s, http.MethodGet, "/status", func(r *http.Request) { r.Host = host }); w.Code != want {
+			if w := request(s, http.MethodGet, "/status", func(r *http.Request) { r.Host = host }); w.Code != want {
 				t.Errorf("Host %q: got %d, want %d", host, w.Code, want)
 			}
 		}
@@ -240,12 +240,12 @@ func TestOnlyReads(t *testing.T) {
 		s := newServer(t, nil)
 		for _, method := range []string{"POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "CONNECT", "X"} {
 			for _, path := range []string{"/", "/status", "/metrics", "/healthz"} {
-				if w := ask(s, method, path); w.Code != http.StatusMethodNotAllowed || w.Header().Get("Allow") != "GET, HEAD" {
+				if w := request(s, method, path); w.Code != http.StatusMethodNotAllowed || w.Header().Get("Allow") != "GET, HEAD" {
 					t.Errorf("%s %s: got %d", method, path, w.Code)
 				}
 			}
 		}
-		if w := ask(s, http.MethodHead, "/status"); w.Code != http.StatusOK {
+		if w := request(s, http.MethodHead, "/status"); w.Code != http.StatusOK {
 			t.Errorf("HEAD: got %d", w.Code)
 		}
 	})
@@ -286,12 +286,12 @@ func TestSecret(t *testing.T) {
 		}
 		for _, tt := range tests {
 			for _, path := range []string{"/", "/status", "/metrics"} {
-				if w := ask(s, http.MethodGet, path, tt.change); w.Code != tt.want {
+				if w := request(s, http.MethodGet, path, tt.change); w.Code != tt.want {
 					t.Errorf("%s, %s: got %d, want %d", tt.name, path, w.Code, tt.want)
 				}
 			}
 			for _, path := range []string{"/healthz", "/readyz"} {
-				if w := ask(s, http.MethodGet, path, tt.change); w.Code != 200 {
+				if w := request(s, http.MethodGet, path, tt.change); w.Code != 200 {
 					t.Errorf("%s, %s: got %d, want 200", tt.name, path, w.Code)
 				}
 			}
@@ -302,15 +302,15 @@ func TestSecret(t *testing.T) {
 func TestLogin(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, func(c *Config) { c.Secrets = []string{"hush"} })
-		w := ask(s, http.MethodGet, "/", func(r *http.Request) { r.Header.Set("Accept", "text/html") })
+		w := request(s, http.MethodGet, "/", func(r *http.Request) { r.Header.Set("Accept", "text/html") })
 		if w.Code != http.StatusSeeOther || w.Header().Get("Location") != "/login" {
 			t.Fatalf("a browser is sent to %d %q", w.Code, w.Header().Get("Location"))
 		}
-		if w := ask(s, http.MethodGet, "/login"); w.Code != 200 || !strings.Contains(w.Body.String(), `type="password"`) {
+		if w := request(s, http.MethodGet, "/login"); w.Code != 200 || !strings.Contains(w.Body.String(), `type="password"`) {
 			t.Errorf("form: %d %q", w.Code, w.Body)
 		}
 		post := func(body string) *httptest.ResponseRecorder {
-			return ask(s, http.MethodPost, "/login", func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader(body)) })
+			return request(s, http.MethodPost, "/login", func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader(body)) })
 		}
 		for _, body := range []string{"", "secret=", "secret=x", "secret=%zz", "secret=" + strings.Repeat("a", 5<<10), "other=hush"} {
 			if w := post(body); w.Code != http.StatusUnauthorized || len(w.Result().Cookies()) > 0 {
@@ -322,7 +322,7 @@ func TestLogin(t *testing.T) {
 		if w.Code != http.StatusSeeOther || len(cookies) != 1 || !cookies[0].HttpOnly || cookies[0].SameSite != http.SameSiteStrictMode {
 			t.Fatalf("got %d with %v", w.Code, cookies)
 		}
-		if w := ask(s, http.MethodGet, "/status", func(r *http.Request) { r.AddCookie(cookies[0]) }); w.Code != 200 {
+		if w := request(s, http.MethodGet, "/status", func(r *http.Request) { r.AddCookie(cookies[0]) }); w.Code != 200 {
 			t.Errorf("with the cookie: %d", w.Code)
 		}
 	})
@@ -343,7 +343,7 @@ func TestLoginIsSlowedDown(t *testing.T) {
 	if !a.allowLoginAttempt("192.0.2.2:9") || !a.allowLoginAttempt("[2001:db8::1]:9") || !a.allowLoginAttempt("") {
 		t.Error("another address is refused")
 	}
-	for i := range 2 * maxLoginAttempts { // a host has all addresses of its network
+	for i := range 2 * maxLoginAttempts { // a host can use all addresses of its /64
 		if got, want := a.allowLoginAttempt(fmt.Sprintf("[2001:db8:5::%x%%eth0]:9", i)), i < maxLoginAttempts; got != want {
 			t.Errorf("address %d of a network of version 6: %v", i, got)
 		}
@@ -363,8 +363,8 @@ func TestLoginIsSlowedDown(t *testing.T) {
 	}
 }
 
-// Wrong secrets are counted and logged, without filling the log, and do not lock out clients
-// with the right one at the same address.
+// Wrong secrets are counted and logged without filling the log. They do not lock out clients at the
+// same address that have the correct secret.
 func TestWrongSecretsAreLogged(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -372,7 +372,7 @@ func TestWrongSecretsAreLogged(t *testing.T) {
 		now := time.Now()
 		s.auth.now = func() time.Time { return now }
 		bearer := func(secret string) int {
-			return ask(s, http.MethodGet, "/status", func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+secret) }).Code
+			return request(s, http.MethodGet, "/status", func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+secret) }).Code
 		}
 		const guesses = 1000
 		for i := range guesses {
@@ -383,9 +383,9 @@ func TestWrongSecretsAreLogged(t *testing.T) {
 		if code := bearer("hush"); code != 200 {
 			t.Errorf("the right secret is refused: %d", code)
 		}
-		ask(s, http.MethodGet, "/status") // without a secret
-		ask(s, http.MethodPost, "/login", func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("secret=x")) })
-		text := ask(s, http.MethodGet, "/metrics", func(r *http.Request) { r.SetBasicAuth("x", "hush") }).Body.String()
+		request(s, http.MethodGet, "/status") // without a secret
+		request(s, http.MethodPost, "/login", func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("secret=x")) })
+		text := request(s, http.MethodGet, "/metrics", func(r *http.Request) { r.SetBasicAuth("x", "hush") }).Body.String()
 		if want := fmt.Sprintf("pingd_admin_wrong_passwords_total %d\n", guesses+1); !strings.Contains(text, want) {
 			t.Errorf("metrics lack %q", want)
 		}
@@ -464,18 +464,18 @@ func TestLargeHeadersAreRefused(t *testing.T) {
 	})
 }
 
-func TestPast(t *testing.T) {
+func TestStatusHistory(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, func(c *Config) { c.RecordHistory = true })
 		s.Add("proxy", &fakeRole{status: "busy"})
 		s.Add("monitor", &fakeRole{status: "long"})
 		serve(t, s)
 		time.Sleep(2 * time.Second)
-		body := ask(s, http.MethodGet, fmt.Sprintf("/status/past?from=%d&to=%d", time.Now().Unix()-60, time.Now().Unix()+1)).Body.String()
+		body := request(s, http.MethodGet, fmt.Sprintf("/status/past?from=%d&to=%d", time.Now().Unix()-60, time.Now().Unix()+1)).Body.String()
 		if !strings.Contains(body, `"proxy":"busy"`) || strings.Contains(body, "long") {
 			t.Errorf("recorded %q, want no monitor", body)
 		}
-		zipped := ask(s, http.MethodGet, "/status/past?from=0&to=9999999999", func(r *http.Request) { r.Header.Set("Accept-Encoding", "gzip") })
+		zipped := request(s, http.MethodGet, "/status/past?from=0&to=9999999999", func(r *http.Request) { r.Header.Set("Accept-Encoding", "gzip") })
 		z, err := gzip.NewReader(zipped.Body)
 		if err != nil {
 			t.Fatal(err)
@@ -483,7 +483,7 @@ func TestPast(t *testing.T) {
 		if text, err := io.ReadAll(z); err != nil || !strings.Contains(string(text), "busy") {
 			t.Errorf("compressed %q, %v", text, err)
 		}
-		if w := ask(s, http.MethodGet, "/status/past?from=x"); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "hint: ") {
+		if w := request(s, http.MethodGet, "/status/past?from=x"); w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "hint: ") {
 			t.Errorf("got %d %s", w.Code, w.Body)
 		}
 	})
@@ -509,7 +509,7 @@ func TestActions(t *testing.T) {
 		} {
 			s := newServer(t, tc.change)
 			s.Mount(page)
-			w := ask(s, http.MethodPost, tc.path, tc.with)
+			w := request(s, http.MethodPost, tc.path, tc.with)
 			if w.Code != tc.want {
 				t.Errorf("%s: %d, want %d", name, w.Code, tc.want)
 			}
@@ -520,7 +520,7 @@ func TestActions(t *testing.T) {
 	})
 }
 
-// TestProxyAPI tests which requests may reach the API of the proxy.
+// TestProxyAPI tests which requests may reach the proxy's API.
 func TestProxyAPI(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Method, " ", r.URL.Path) })
@@ -529,7 +529,7 @@ func TestProxyAPI(t *testing.T) {
 		}
 		key := func(r *http.Request) { r.Header.Set("Authorization", "Bearer s3cret") }
 		open, closed := newServer(t, nil), newServer(t, func(c *Config) { c.Secrets = []string{"s3cret"} })
-		if w := ask(open, http.MethodGet, "/proxy/servers"); w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "hint: ") {
+		if w := request(open, http.MethodGet, "/proxy/servers"); w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "hint: ") {
 			t.Errorf("without a proxy: %d %s", w.Code, w.Body)
 		}
 		open.MountProxy(api)
@@ -551,7 +551,7 @@ func TestProxyAPI(t *testing.T) {
 			{"form with the secret", closed, "POST", []func(*http.Request){from("10.1.2.3:4", "text/plain"), key}, 405},
 			{"read without the secret", closed, "GET", nil, 401},
 		} {
-			w := ask(c.s, c.method, "/proxy/servers", c.change...)
+			w := request(c.s, c.method, "/proxy/servers", c.change...)
 			if w.Code != c.want || c.want == 200 && w.Body.String() != c.method+" /servers" {
 				t.Errorf("%s: %d %s", c.name, w.Code, w.Body)
 			}

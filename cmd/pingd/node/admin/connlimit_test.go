@@ -131,7 +131,7 @@ func TestResponsesAreNotCutOff(t *testing.T) {
 	})
 }
 
-// A new connection is refused if all others are being answered.
+// A new connection is refused if all other connections are being served.
 func TestAllSlotsInUse(t *testing.T) {
 	l := &limitedListener{max: 2}
 	connect := func() (*limitedConn, net.Conn) {

@@ -12,7 +12,7 @@ import (
 	"pingd/monitor/adminclient"
 )
 
-// Operators read the last lines of the log and of the programs, and nobody else does.
+// Only operators can read the last lines of the log and of the programs.
 func TestLastLines(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		out := new(Output)
@@ -20,7 +20,7 @@ func TestLastLines(t *testing.T) {
 		local := func(r *http.Request) { r.RemoteAddr = "127.0.0.1:5000" }
 		get := func(path string) (l adminclient.LastLines) {
 			t.Helper()
-			w := ask(s, http.MethodGet, path, local)
+			w := request(s, http.MethodGet, path, local)
 			if err := json.Unmarshal(w.Body.Bytes(), &l); err != nil || w.Code != http.StatusOK {
 				t.Fatalf("%s: %d %s", path, w.Code, w.Body)
 			}
@@ -44,22 +44,22 @@ func TestLastLines(t *testing.T) {
 		if l := get("/log?of=h1-8001"); len(l.Lines) != 1 || !strings.HasPrefix(l.Lines[0], "<b>\x1b[31mé") || !strings.HasSuffix(l.Lines[0], "é…") {
 			t.Errorf("%q", l.Lines)
 		}
-		if w := ask(s, http.MethodGet, "/log?of=none", local); w.Code != http.StatusNotFound {
+		if w := request(s, http.MethodGet, "/log?of=none", local); w.Code != http.StatusNotFound {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
 		for name, change := range map[string]func(*http.Request){
 			"from another machine":  func(*http.Request) {},
 			"through another proxy": func(r *http.Request) { local(r); r.Header.Set("X-Forwarded-For", "192.0.2.7") },
 		} {
-			if w := ask(s, http.MethodGet, "/log", change); w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), "--secret-file") {
+			if w := request(s, http.MethodGet, "/log", change); w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), "--secret-file") {
 				t.Errorf("%s: %d %s", name, w.Code, w.Body)
 			}
 		}
 		s = newServer(t, func(c *Config) { c.Output, c.Secrets = out, []string{"operator"} })
-		if w := ask(s, http.MethodGet, "/log"); w.Code != http.StatusUnauthorized {
+		if w := request(s, http.MethodGet, "/log"); w.Code != http.StatusUnauthorized {
 			t.Errorf("%d without the secret", w.Code)
 		}
-		if w := ask(s, http.MethodGet, "/log", func(r *http.Request) { r.SetBasicAuth("", "operator") }); w.Code != http.StatusOK {
+		if w := request(s, http.MethodGet, "/log", func(r *http.Request) { r.SetBasicAuth("", "operator") }); w.Code != http.StatusOK {
 			t.Errorf("%d with the secret", w.Code)
 		}
 	})

@@ -13,7 +13,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// sharedKeys is a Shared in memory.
+// sharedKeys is an in-memory Shared.
 type sharedKeys struct {
 	mu     sync.Mutex
 	values map[string]string
@@ -39,7 +39,8 @@ func (s *sharedKeys) Set(_ context.Context, key, value string, _ time.Duration) 
 	return nil
 }
 
-// A session lasts a day, and ends at all nodes when somebody logs out there or everywhere.
+// A session lasts a day. Logging out on one node ends it on all nodes, and so does logging out
+// everywhere.
 func TestSessionsEnd(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		shared := &sharedKeys{values: map[string]string{}}
@@ -54,7 +55,7 @@ func TestSessionsEnd(t *testing.T) {
 		synctest.Wait() // until both watch the shared keys
 		logIn := func() *http.Cookie {
 			t.Helper()
-			w := ask(here, http.MethodPost, "/login", func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("secret=hush")) })
+			w := request(here, http.MethodPost, "/login", func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("secret=hush")) })
 			cookies := w.Result().Cookies()
 			if len(cookies) != 1 || time.Until(cookies[0].Expires) > 24*time.Hour {
 				t.Fatalf("%d, cookies %v", w.Code, cookies)
@@ -67,19 +68,19 @@ func TestSessionsEnd(t *testing.T) {
 				r.Body = io.NopCloser(strings.NewReader(body))
 				r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 			}
-			return ask(here, http.MethodPost, "/logout", append(change, with(c), form)...).Code
+			return request(here, http.MethodPost, "/logout", append(change, with(c), form)...).Code
 		}
 		check := func(what string, c *http.Cookie, want int) {
 			t.Helper()
 			for _, s := range []*Server{here, there} {
-				if w := ask(s, http.MethodGet, "/status", with(c)); w.Code != want {
+				if w := request(s, http.MethodGet, "/status", with(c)); w.Code != want {
 					t.Errorf("%s: %d, want %d", what, w.Code, want)
 				}
 			}
 		}
 		first, second, third := logIn(), logIn(), logIn()
 		check("logged in", first, 200)
-		if w := ask(here, http.MethodGet, "/logout", with(first)); w.Code != 200 || !strings.Contains(w.Body.String(), `action="/logout"`) {
+		if w := request(here, http.MethodGet, "/logout", with(first)); w.Code != 200 || !strings.Contains(w.Body.String(), `action="/logout"`) {
 			t.Errorf("the form: %d %s", w.Code, w.Body)
 		}
 		for name, change := range map[string]func(*http.Request){
@@ -102,7 +103,7 @@ func TestSessionsEnd(t *testing.T) {
 		check("logged out everywhere", second, 401)
 		check("and all others", third, 401)
 		check("logged in again", logIn(), 200)
-		if code := logOut(third, "all=yes"); code != http.StatusSeeOther || ask(here, http.MethodGet, "/logout").Header().Get("Location") != "/login" {
+		if code := logOut(third, "all=yes"); code != http.StatusSeeOther || request(here, http.MethodGet, "/logout").Header().Get("Location") != "/login" {
 			t.Errorf("without a session: %d", code)
 		}
 	})

@@ -49,8 +49,7 @@ func TestStatusLogHoldsAnHour(t *testing.T) {
 	}
 }
 
-// Ten minutes of statuses that change like real ones must take at most a sixth of what is
-// planned for an hour.
+// Ten minutes of realistic statuses must take at most a sixth of the budget for an hour.
 func TestStatusLogSize(t *testing.T) {
 	l := &statusLog{}
 	r := rand.New(rand.NewPCG(1, 1))

@@ -23,18 +23,18 @@ func TestClientCertificates(t *testing.T) {
 		}
 		for path, want := range map[string]int{"/": 403, "/status": 403, "/metrics": 403, "/login": 403, "/healthz": 200, "/readyz": 200} {
 			for _, none := range []func(*http.Request){func(*http.Request) {}, unverified} {
-				if w := ask(s, http.MethodGet, path, none); w.Code != want {
+				if w := request(s, http.MethodGet, path, none); w.Code != want {
 					t.Errorf("%s without a certificate: got %d, want %d", path, w.Code, want)
 				}
 			}
-			if w := ask(s, http.MethodGet, path, shown); w.Code != 200 && !(path == "/metrics" && w.Code == 404) {
+			if w := request(s, http.MethodGet, path, shown); w.Code != 200 && !(path == "/metrics" && w.Code == 404) {
 				t.Errorf("%s with a certificate: got %d", path, w.Code)
 			}
 		}
 	})
 }
 
-// Over TLS the cookie of a login is only for TLS, and a request without TLS gets an error.
+// Over TLS the login cookie is marked Secure, and a plaintext request gets an error.
 func TestTLS(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		signed := simhttp.NewUnstartedServer(t, nil)

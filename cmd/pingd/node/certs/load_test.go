@@ -10,7 +10,7 @@ import (
 )
 
 func TestOpenNamesTheWrongFlag(t *testing.T) {
-	good, other := newAuthority(t, "good"), newAuthority(t, "other")
+	good, other := newTestCA(t, "good"), newTestCA(t, "other")
 	cert, key := good.sign(forNodes, nil)
 	_, otherKey := good.sign(forNodes, nil)
 	server, serverKey := good.sign(forServers, nil)
@@ -21,7 +21,7 @@ func TestOpenNamesTheWrongFlag(t *testing.T) {
 	tests := []struct {
 		name  string
 		files Files
-		want  []string // of the error; nil: none
+		want  []string // parts of the error; nil if none is expected
 	}{
 		{"valid", Files{f[0], f[1], f[2]}, nil},
 		{"no authorities", Files{f[0], f[1], ""}, nil},
@@ -60,7 +60,7 @@ func TestOpenNamesTheWrongFlag(t *testing.T) {
 }
 
 func TestWarnings(t *testing.T) {
-	a := newAuthority(t, "a")
+	a := newTestCA(t, "a")
 	tests := []struct {
 		name   string
 		change func(*x509.Certificate)
@@ -83,7 +83,7 @@ func TestWarnings(t *testing.T) {
 
 // A running process logs a warning about its certificate once a day.
 func TestWarningsAreRepeated(t *testing.T) {
-	a := newAuthority(t, "a")
+	a := newTestCA(t, "a")
 	cert, key := a.sign(forNodes, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(13 * 24 * time.Hour) })
 	f := write(t, cert, key, a.pem)
 	var log bytes.Buffer

@@ -20,8 +20,8 @@ import (
 
 func TestDialSelf(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		a, b := newAuthority(t, "a"), newAuthority(t, "b")
-		files := func(a *authority) Files {
+		a, b := newTestCA(t, "a"), newTestCA(t, "b")
+		files := func(a *testCA) Files {
 			cert, key := a.sign(forNodes, func(c *x509.Certificate) { c.IPAddresses = nil }, "node1.example")
 			f := write(t, cert, key, a.pem)
 			return Files{f[0], f[1], f[2]}
@@ -43,10 +43,11 @@ func TestDialSelf(t *testing.T) {
 	})
 }
 
-// A certificate is renewed in place: open connections continue, new ones get the new one.
+// When a certificate is renewed in place, open connections continue and new connections get the new
+// certificate.
 func TestFilesAreReadAgain(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		a := newAuthority(t, "a")
+		a := newTestCA(t, "a")
 		var log bytes.Buffer
 		files := a.filesOf(forNodes)
 		server := open(t, Config{Files: files, Serves: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
@@ -97,9 +98,9 @@ func TestFilesAreReadAgain(t *testing.T) {
 		}
 		replace(t, files.Cert, cert)
 
-		// The authority is replaced: first both are trusted, then the nodes get new certificates,
-		// then only the new one is trusted.
-		b := newAuthority(t, "b")
+		// Rotate the CA: first trust both CAs, then issue new node certificates, then trust only
+		// the new CA.
+		b := newTestCA(t, "b")
 		both := append(append([]byte{}, a.pem...), b.pem...)
 		replace(t, files.CA, both)
 		if shown() != second {
@@ -123,10 +124,10 @@ func TestFilesAreReadAgain(t *testing.T) {
 	})
 }
 
-// Without handshakes the files are not checked; with many, once a second.
+// The files are not checked without handshakes, and only once a second with many handshakes.
 func TestFilesAreCheckedOnceASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newAuthority(t, "a")
+		a := newTestCA(t, "a")
 		files := a.filesOf(forNodes)
 		k := open(t, Config{Files: files, Serves: true})
 		was := k.current()
@@ -144,7 +145,7 @@ func TestFilesAreCheckedOnceASecond(t *testing.T) {
 }
 
 func TestMetrics(t *testing.T) {
-	a := newAuthority(t, "a")
+	a := newTestCA(t, "a")
 	k := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
 	r := prometheus.NewPedanticRegistry()
 	if err := k.Register(r); err != nil {

@@ -24,7 +24,7 @@ import (
 
 const plainText = "-ERR this port speaks TLS\r\n"
 
-// echo serves a listener until the test ends, and returns all input.
+// echo runs an echo server with TLS until the test ends.
 func echo(t *testing.T, k *Reloader, c ClientAuth) (addr string) {
 	t.Helper()
 	ln := testkit.Listen(t)
@@ -46,7 +46,7 @@ func echo(t *testing.T, k *Reloader, c ClientAuth) (addr string) {
 	return ln.Addr().String()
 }
 
-// talk dials, says hello and expects it back.
+// talk dials, sends a greeting and expects it back.
 func talk(ctx context.Context, dial func(context.Context) (net.Conn, error)) error {
 	c, err := dial(ctx)
 	if err != nil {
@@ -72,7 +72,7 @@ func hello(c net.Conn) error {
 
 func TestClientAuth(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		ours, theirs := newAuthority(t, "ours"), newAuthority(t, "theirs")
+		ours, theirs := newTestCA(t, "ours"), newTestCA(t, "theirs")
 		server := open(t, Config{Files: ours.filesOf(forNodes), Serves: true})
 		withCA := func(f Files) Files { f.CA = write(t, ours.pem)[0]; return f }
 		expired, expiredKey := ours.sign(forNodes, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Second) })
@@ -83,9 +83,9 @@ func TestClientAuth(t *testing.T) {
 			"node":    ours.filesOf(forNodes),
 			"any use": ours.filesOf(nil),
 			"expired": {f[0], f[1], f[2]},
-			"foreign": theirs.filesOf(forNodes), // does not trust our authority
+			"foreign": theirs.filesOf(forNodes), // does not trust our CA
 		}
-		foreign := withCA(theirs.filesOf(forNodes)) // has a certificate of another authority
+		foreign := withCA(theirs.filesOf(forNodes)) // has a certificate from another CA
 		accepted := map[ClientAuth]string{
 			NoCert:       "none client node anyuse expired",
 			OptionalCert: "none client node anyuse",
@@ -105,7 +105,8 @@ func TestClientAuth(t *testing.T) {
 					t.Errorf("listener for %d, %s: no hint in %q", kind, name, err)
 				}
 			}
-			// A client whose certificate does not belong to its authority; Open would refuse it.
+			// A client whose certificate was not signed by its own CA. Open would refuse these
+			// files.
 			k := &Reloader{cfg: Config{Files: foreign}, dialTCP: testkit.Dialer(t).DialContext}
 			m, err := (Files{CA: foreign.CA}).load(false)
 			if err != nil {
@@ -127,7 +128,7 @@ func TestClientAuth(t *testing.T) {
 
 func TestNamesAreVerified(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		a := newAuthority(t, "a")
+		a := newTestCA(t, "a")
 		server := open(t, Config{Files: a.filesOf(forNodes, "node1.example", "nodes.example"), Serves: true})
 		addr := echo(t, server, NoCert)
 		for _, tt := range []struct {
@@ -156,7 +157,7 @@ func TestNamesAreVerified(t *testing.T) {
 // With Config.Name a node's certificate must have that name.
 func TestNodesNeedTheName(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		a := newAuthority(t, "a")
+		a := newTestCA(t, "a")
 		server := open(t, Config{Files: a.filesOf(forNodes, "nodes.example"), Serves: true, Name: "nodes.example"})
 		addr := echo(t, server, NodeCert)
 		for name, ok := range map[string]bool{"nodes.example": true, "web.example": false} {
@@ -171,7 +172,7 @@ func TestNodesNeedTheName(t *testing.T) {
 
 func TestVersions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		a := newAuthority(t, "a")
+		a := newTestCA(t, "a")
 		server := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
 		for kind, least := range map[ClientAuth]uint16{NoCert: tls.VersionTLS12, RequiredCert: tls.VersionTLS12, NodeCert: tls.VersionTLS13} {
 			addr := echo(t, server, kind)
@@ -192,7 +193,7 @@ func TestVersions(t *testing.T) {
 
 func TestPlainClientsAndServers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		a := newAuthority(t, "a")
+		a := newTestCA(t, "a")
 		k := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
 		c := testkit.Dial(t, echo(t, k, NoCert))
 		if _, err := io.WriteString(c, "*1\r\n$4\r\nPING\r\n"); err != nil {
@@ -223,7 +224,7 @@ func TestPlainClientsAndServers(t *testing.T) {
 	})
 }
 
-// pipes is a listener of connections without a network.
+// pipes is a listener for in-memory connections.
 type pipes chan net.Conn
 
 func (p pipes) Accept() (net.Conn, error) { return <-p, nil }
@@ -232,7 +233,7 @@ func (pipes) Addr() net.Addr              { return &net.UnixAddr{} }
 
 func TestHandshakeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newAuthority(t, "a")
+		a := newTestCA(t, "a")
 		var log bytes.Buffer
 		k := open(t, Config{Files: a.filesOf(forNodes), Serves: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		p := make(pipes, 1)
@@ -267,7 +268,7 @@ func TestHandshakeTimeout(t *testing.T) {
 
 // Closing the connection of a client that does not read takes at most closeTimeout.
 func TestCloseDoesNotWait(t *testing.T) {
-	a := newAuthority(t, "a")
+	a := newTestCA(t, "a")
 	k := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
 	synctest.Test(t, func(t *testing.T) {
 		k := open(t, k.cfg)
@@ -281,7 +282,7 @@ func TestCloseDoesNotWait(t *testing.T) {
 		}
 		go func() { _, _ = in.Read(make([]byte, 1)) }()
 		cfg := k.clientConfig("127.0.0.1:1", "")
-		cfg.InsecureSkipVerify = true // the certificate is not valid in the time of the bubble
+		cfg.InsecureSkipVerify = true // the certificate is not valid at the fake time
 		if err := tls.Client(here, cfg).HandshakeContext(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -301,7 +302,7 @@ func FuzzIncoming(f *testing.F) {
 	f.Add([]byte("\x16\x03\x01\x00\x05hello"))
 	f.Add([]byte{0x16, 3, 1, 0xff, 0xff})
 	t := new(testing.T)
-	a := newAuthority(t, "a")
+	a := newTestCA(t, "a")
 	cert, key := a.sign(forNodes, nil)
 	dir := f.TempDir()
 	files := Files{dir + "/c", dir + "/k", dir + "/a"}

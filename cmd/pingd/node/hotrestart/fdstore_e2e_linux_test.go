@@ -10,14 +10,14 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// A stored socket on a wildcard address is used again only if it serves the versions of IP that the new
+// A stored socket on a wildcard address is reused only if it serves the IP versions that the new
 // settings ask for. Otherwise one version would be lost, or its port would be occupied.
 func TestStoredListenerServesTheWantedVersions(t *testing.T) {
 	machine := procs.NewLAN(t).AddMachine("h1") // where every port is free
 	for _, test := range []struct {
-		stored  []string // networks of package net
+		stored  []string // network names for net.Listen
 		version string
-		want    int // index in stored; -1: none
+		want    int // index into stored, or -1 for none
 	}{
 		{[]string{"tcp"}, "", 0},
 		{[]string{"tcp"}, "4", -1},

@@ -18,8 +18,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// answer accepts one connection and sends text.
-func answer(t *testing.T, ln net.Listener, text string) {
+// serveOnce accepts one connection and sends text.
+func serveOnce(t *testing.T, ln net.Listener, text string) {
 	t.Helper()
 	conn, err := ln.Accept()
 	if err != nil {
@@ -84,7 +84,7 @@ func TestTakeover(t *testing.T) {
 	}
 	o.Close()
 	_ = ln.Close()
-	answer(t, mine, "successor")
+	serveOnce(t, mine, "successor")
 	if text, err := io.ReadAll(client); err != nil || string(text) != "successor" {
 		t.Errorf("%q, %v", text, err)
 	}
@@ -119,7 +119,7 @@ func TestFailedTakeover(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	answer(t, ln, "still here")
+	serveOnce(t, ln, "still here")
 	if text, err := io.ReadAll(client); err != nil || string(text) != "still here" {
 		t.Errorf("%q, %v", text, err)
 	}

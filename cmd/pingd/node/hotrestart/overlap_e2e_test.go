@@ -15,8 +15,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// While both processes read the socket, the old one drops packets of the new one. If the new one fails, the old
-// one sees such packets again, and can reset their connections.
+// While both processes read the socket, the old process drops the new process's packets. If the new
+// process fails, the old process sees such packets again and can reset their connections.
 func TestOldProcessDropsPacketsOfTheNewOne(t *testing.T) {
 	ctx, cancel := context.WithCancel(testkit.Context(t))
 	defer cancel()

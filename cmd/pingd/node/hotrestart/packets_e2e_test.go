@@ -25,10 +25,10 @@ import (
 	"pingd/integration/testkit"
 )
 
-// patientQUIC keeps the timeouts of QUIC from ending a connection on a loaded machine.
+// patientQUIC keeps QUIC's timeouts from ending a connection on a loaded machine.
 var patientQUIC = &quic.Config{HandshakeIdleTimeout: testkit.Patience, MaxIdleTimeout: testkit.Patience}
 
-// serveQUIC answers each stream on p with name.
+// serveQUIC responds to each stream on p with name.
 func serveQUIC(t *testing.T, p *Packets, name string) (stop func()) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -66,8 +66,8 @@ func serveQUIC(t *testing.T, p *Packets, name string) (stop func()) {
 	return func() { _ = tr.Close(); _ = p.Close() }
 }
 
-// TestPackets: two restarts, the first process still has a connection. Each connection stays with its
-// process, and new ones go to the newest.
+// After two restarts, the first process still has a connection. Each connection stays with its
+// process, and new connections go to the newest process.
 func TestPackets(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	first, err := ListenPackets(t.Context(), "127.0.0.1:0")
@@ -112,7 +112,7 @@ func TestPackets(t *testing.T) {
 		}
 		taken := make(chan bool, 1)
 		go func() { taken <- o.Run(t.Context()) }()
-		// One that fails changes nothing.
+		// A failed takeover changes nothing.
 		i, err := Take(t.Context(), path)
 		if err != nil || i.Packets("127.0.0.1:1") != nil {
 			t.Fatal(err)
@@ -135,9 +135,9 @@ func TestPackets(t *testing.T) {
 	}
 }
 
-// TestPacketsAfterTheHandOver: what arrives once the next process has taken over is left to it, also if
-// this one was about to read an earlier packet.
-func TestPacketsAfterTheHandOver(t *testing.T) {
+// Packets that arrive after the takeover are left to the next process, even if this process was
+// about to read an earlier packet.
+func TestPacketsAfterTakeover(t *testing.T) {
 	for range 1000 {
 		p, err := ListenPackets(t.Context(), "127.0.0.1:0")
 		if err != nil {
@@ -179,8 +179,8 @@ func TestPacketsAfterTheHandOver(t *testing.T) {
 	}
 }
 
-// TestPacketsOfAnEndedSuccessor: the next process has ended before this one leaves it the socket.
-func TestPacketsOfAnEndedSuccessor(t *testing.T) {
+// The next process has exited before this process yields the socket to it.
+func TestPacketsWhenSuccessorHasExited(t *testing.T) {
 	for range 1000 {
 		p, err := ListenPackets(t.Context(), "127.0.0.1:0")
 		if err != nil {
@@ -203,7 +203,7 @@ func TestPacketsOfAnEndedSuccessor(t *testing.T) {
 	}
 }
 
-// TestPacketsEndWithTheNextProcess: this process stops to read while the next one ends.
+// This process stops reading at the moment when the next process exits.
 func TestPacketsEndWithTheNextProcess(t *testing.T) {
 	for i := range 1000 {
 		p, err := ListenPackets(t.Context(), "127.0.0.1:0")
@@ -226,7 +226,8 @@ func TestPacketsEndWithTheNextProcess(t *testing.T) {
 		}()
 		time.Sleep(time.Duration(i%4) * 10 * time.Microsecond)
 		_ = next.Close()
-		for until := time.Now().Add(time.Duration(i) * 50 * time.Nanosecond); time.Now().Before(until); { // any moment
+		// vary the timing
+		for until := time.Now().Add(time.Duration(i) * 50 * time.Nanosecond); time.Now().Before(until); {
 		}
 		_ = p.SetReadDeadline(time.Unix(1, 0))
 		select {

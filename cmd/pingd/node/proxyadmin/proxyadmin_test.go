@@ -77,7 +77,7 @@ func TestProxyAdmin(t *testing.T) {
 	})
 }
 
-func TestNoProxyAnswers(t *testing.T) {
+func TestNoProxyResponds(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		m := fakeProxy(t, "p1", nil, nil)
 		for name, f := range map[string]*Client{

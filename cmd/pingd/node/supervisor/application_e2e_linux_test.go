@@ -24,7 +24,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// TestMain is also the program that the tests run: its first argument says what it does.
+// TestMain also acts as the program that the tests supervise. Its first argument selects the
+// behavior.
 func TestMain(m *testing.M) {
 	if len(os.Args) < 3 || os.Args[1] != "program" {
 		os.Exit(m.Run())
@@ -40,7 +41,7 @@ func TestMain(m *testing.M) {
 		select {}
 	case "fixed":
 		listen = os.Args[3]
-	case "early": // listens before it can answer
+	case "early": // listens before it can respond
 		ln, err := net.Listen("tcp", listen)
 		if err != nil {
 			os.Exit(1)
@@ -60,13 +61,13 @@ func TestMain(m *testing.M) {
 	os.Exit(1)
 }
 
-// proxies stands for those in front of the copies.
-type proxies struct {
+// fakeProxies plays the proxies in front of the instances.
+type fakeProxies struct {
 	mu      sync.Mutex
 	servers map[string]string
 }
 
-func (p *proxies) register(ctx context.Context, name, addr string) error {
+func (p *fakeProxies) register(ctx context.Context, name, addr string) error {
 	p.mu.Lock()
 	p.servers[name] = addr
 	p.mu.Unlock()
@@ -77,9 +78,9 @@ func (p *proxies) register(ctx context.Context, name, addr string) error {
 	return nil
 }
 
-// request sends a request to one of the servers. It connects while the server is registered, so the
-// application must wait for the response before it stops that server.
-func (p *proxies) request(n int) error {
+// request sends a request to one of the backends. It connects while the backend is registered, so
+// the application must wait for the response before it stops that backend.
+func (p *fakeProxies) request(n int) error {
 	p.mu.Lock()
 	servers := slices.Sorted(maps.Values(p.servers))
 	conn, err := net.Dial("tcp", servers[n%len(servers)])
@@ -100,16 +101,16 @@ func (p *proxies) request(n int) error {
 	return err
 }
 
-func (p *proxies) all() []string {
+func (p *fakeProxies) all() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Sorted(maps.Values(p.servers))
 }
 
-// started runs copies of the program of TestMain until the test ends. stop ends them earlier.
-func started(t *testing.T, copies int, stopTime time.Duration, args ...string) (a *Application, p *proxies, out *logs, stop func()) {
+// startApp runs instances of the test program (see TestMain) until the test ends or stop is called.
+func startApp(t *testing.T, copies int, stopTime time.Duration, args ...string) (a *Application, p *fakeProxies, out *logs, stop func()) {
 	t.Helper()
-	p, out = &proxies{servers: map[string]string{}}, &logs{}
+	p, out = &fakeProxies{servers: map[string]string{}}, &logs{}
 	var err error
 	a, err = New(Config{
 		Programs: []Program{{Name: "app", Args: append([]string{os.Args[0], "program"}, args...), Copies: copies, Serves: true}},
@@ -139,10 +140,10 @@ func pids(a *Application) (list []int) {
 	return list
 }
 
-// No request is lost while the copies are replaced, and no process is left at the end.
-func TestCopiesAreReplacedUnderLoad(t *testing.T) {
+// No request is lost while the instances are replaced, and no process is left at the end.
+func TestInstancesAreReplacedUnderLoad(t *testing.T) {
 	t.Parallel()
-	a, p, out, stop := started(t, 2, testkit.Patience, "serve")
+	a, p, out, stop := startApp(t, 2, testkit.Patience, "serve")
 	testkit.Eventually(t, "two servers", func() bool { return len(p.all()) == 2 })
 	if err := a.Ready(); err != nil {
 		t.Error(err)
@@ -191,7 +192,7 @@ func TestProgramsThatDoNotBehave(t *testing.T) {
 	t.Parallel()
 	t.Run("ends at once", func(t *testing.T) {
 		t.Parallel()
-		_, p, out, _ := started(t, 1, testkit.Patience, "fail")
+		_, p, out, _ := startApp(t, 1, testkit.Patience, "fail")
 		testkit.Eventually(t, "the reason", func() bool { return strings.Contains(out.String(), `result="exit status 3: no module named app"`) })
 		if len(p.all()) > 0 {
 			t.Error("it was registered")
@@ -199,7 +200,7 @@ func TestProgramsThatDoNotBehave(t *testing.T) {
 	})
 	t.Run("ignores SIGTERM", func(t *testing.T) {
 		t.Parallel()
-		a, p, out, stop := started(t, 1, 200*time.Millisecond, "stubborn")
+		a, p, out, stop := startApp(t, 1, 200*time.Millisecond, "stubborn")
 		testkit.Eventually(t, "the server", func() bool { return len(p.all()) == 1 })
 		pid := pids(a)[0]
 		stop()
@@ -209,7 +210,7 @@ func TestProgramsThatDoNotBehave(t *testing.T) {
 	})
 	t.Run("successor does not answer", func(t *testing.T) {
 		t.Parallel()
-		a, p, out, _ := started(t, 1, testkit.Patience, "serve")
+		a, p, out, _ := startApp(t, 1, testkit.Patience, "serve")
 		testkit.Eventually(t, "the server", func() bool { return len(p.all()) == 1 })
 		pid := pids(a)[0]
 		a.cfg.StartTimeout = 200 * time.Millisecond
@@ -223,8 +224,9 @@ func TestProgramsThatDoNotBehave(t *testing.T) {
 	})
 	t.Run("listens before it is loaded", func(t *testing.T) {
 		t.Parallel()
-		loaded := filepath.Join(t.TempDir(), "loaded") // what it prints may come after its first answer
-		_, p, out, _ := started(t, 1, testkit.Patience, "early", loaded)
+		// a file, because its output could arrive after its first response
+		loaded := filepath.Join(t.TempDir(), "loaded")
+		_, p, out, _ := startApp(t, 1, testkit.Patience, "early", loaded)
 		testkit.Eventually(t, "the server", func() bool { return len(p.all()) == 1 })
 		if _, err := os.Stat(loaded); err != nil {
 			t.Errorf("it got requests too early: %v\n%s", err, out)
@@ -233,7 +235,7 @@ func TestProgramsThatDoNotBehave(t *testing.T) {
 	t.Run("has a port of its own", func(t *testing.T) {
 		t.Parallel()
 		own := testkit.Addr(t)
-		a, p, _, _ := started(t, 1, testkit.Patience, "fixed", own)
+		a, p, _, _ := startApp(t, 1, testkit.Patience, "fixed", own)
 		testkit.Eventually(t, "the server", func() bool { return slices.Equal(p.all(), []string{own}) })
 		if err := a.Reload(t.Context()); err != nil {
 			t.Error(err)

@@ -35,7 +35,7 @@ func (l *logs) String() string {
 	return l.buf.String()
 }
 
-// A program that stays silent gets requests all the same, but late.
+// A program that never responds to the probe still gets requests, but later.
 func TestSilentProgram(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr := testkit.Listen(t).Addr().String()
@@ -52,7 +52,7 @@ func TestSilentProgram(t *testing.T) {
 	})
 }
 
-// TestLoopbackOnly: a program that proxies cannot reach is told from one that is slow to answer.
+// A program that proxies cannot reach is distinguished from a program that is slow to respond.
 func TestLoopbackOnly(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ln := testkit.Listen(t)
@@ -79,7 +79,7 @@ func TestProgramIsMissing(t *testing.T) {
 	}
 }
 
-func TestExpand(t *testing.T) {
+func TestExpandPort(t *testing.T) {
 	for _, tc := range []struct{ args, outer, want string }{
 		{"gunicorn app -b 127.0.0.1:$PORT", "", "gunicorn app -b 127.0.0.1:8001"},
 		{"node s.js --port=${PORT} $PORTAL", "", "node s.js --port=8001 $PORTAL"},

@@ -7,11 +7,12 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
-// What people type on their first day: it is taken as they mean it, or the hint can be pasted.
-func TestCommandLineForgives(t *testing.T) {
+// Typical mistakes of a new user are either accepted as they were meant, or rejected with a hint
+// that can be pasted.
+func TestNewUserMistakes(t *testing.T) {
 	for _, tt := range []struct {
 		typed []string
-		hint  string // of the only mistake; empty: the line is valid
+		hint  string // the hint of the only problem; empty if the line is valid
 	}{
 		{[]string{"-v"}, ""},
 		{[]string{"-V"}, ""},

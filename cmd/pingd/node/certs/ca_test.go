@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// authority signs certificates.
-type authority struct {
+// testCA is a certificate authority for tests.
+type testCA struct {
 	t    *testing.T
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
@@ -33,9 +33,9 @@ type authority struct {
 
 var serial atomic.Int64
 
-func newAuthority(t *testing.T, name string) *authority {
+func newTestCA(t *testing.T, name string) *testCA {
 	t.Helper()
-	a := &authority{t: t, key: newKey(t)}
+	a := &testCA{t: t, key: newKey(t)}
 	a.cert = &x509.Certificate{
 		SerialNumber: big.NewInt(serial.Add(1)), Subject: pkix.Name{CommonName: name},
 		NotBefore: time.Now().Add(-time.Minute), NotAfter: time.Now().Add(24 * time.Hour),
@@ -59,7 +59,7 @@ func newKey(t *testing.T) *ecdsa.PrivateKey {
 	return k
 }
 
-// The uses that certificates of tests have.
+// The extended key usages of test certificates.
 var (
 	forNodes   = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	forServers = forNodes[:1]
@@ -67,7 +67,7 @@ var (
 )
 
 // sign returns a certificate for 127.0.0.1 and the names, and its key.
-func (a *authority) sign(uses []x509.ExtKeyUsage, change func(*x509.Certificate), names ...string) (cert, key []byte) {
+func (a *testCA) sign(uses []x509.ExtKeyUsage, change func(*x509.Certificate), names ...string) (cert, key []byte) {
 	a.t.Helper()
 	k := newKey(a.t)
 	c := &x509.Certificate{
@@ -90,7 +90,7 @@ func (a *authority) sign(uses []x509.ExtKeyUsage, change func(*x509.Certificate)
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})
 }
 
-// write puts texts into new files and returns their names.
+// write writes each text to a new file and returns the file names.
 func write(t *testing.T, texts ...[]byte) []string {
 	t.Helper()
 	dir := t.TempDir()
@@ -103,7 +103,7 @@ func write(t *testing.T, texts ...[]byte) []string {
 	return names
 }
 
-// replace puts a file in the place of another, as tools that renew certificates do.
+// replace replaces a file, as tools that renew certificates do.
 func replace(t *testing.T, name string, text []byte) {
 	t.Helper()
 	if err := os.WriteFile(name+".new", text, 0o600); err != nil {
@@ -114,14 +114,14 @@ func replace(t *testing.T, name string, text []byte) {
 	}
 }
 
-// filesOf writes what a node with a certificate of a has.
-func (a *authority) filesOf(uses []x509.ExtKeyUsage, names ...string) Files {
+// filesOf writes the files of a node whose certificate is signed by a.
+func (a *testCA) filesOf(uses []x509.ExtKeyUsage, names ...string) Files {
 	cert, key := a.sign(uses, nil, names...)
 	f := write(a.t, cert, key, a.pem)
 	return Files{f[0], f[1], f[2]}
 }
 
-// open returns the keeper of files that are right.
+// open returns a Reloader for valid files.
 func open(t *testing.T, cfg Config) *Reloader {
 	t.Helper()
 	k, err := Open(cfg)

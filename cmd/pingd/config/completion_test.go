@@ -58,7 +58,7 @@ func TestFirstSentence(t *testing.T) {
 	}
 }
 
-// The completed values of a flag must be valid, and no others.
+// The values that completion offers for a flag are exactly its valid values.
 func TestOfferedValuesAreValid(t *testing.T) {
 	for _, f := range allSettings().settings() {
 		words, _, _ := completedValues(f)
