@@ -15,21 +15,21 @@ type timeFormatter struct {
 }
 
 // append appends t as 2006-01-02T15:04:05.000Z.
-func (s *timeFormatter) append(b []byte, t time.Time) []byte {
-	if u := t.Unix(); u != s.second || s.text == nil {
-		s.second = u
-		s.text = t.UTC().AppendFormat(s.text[:0], "2006-01-02T15:04:05")
+func (f *timeFormatter) append(b []byte, t time.Time) []byte {
+	if u := t.Unix(); u != f.second || f.text == nil {
+		f.second = u
+		f.text = t.UTC().AppendFormat(f.text[:0], "2006-01-02T15:04:05")
 	}
-	b = append(b, s.text...)
+	b = append(b, f.text...)
 	ms := t.Nanosecond() / 1_000_000
 	return append(b, '.', byte('0'+ms/100), byte('0'+ms/10%10), byte('0'+ms%10), 'Z')
 }
 
 // appendTextLine appends r in the text format that is described at accessLog.
-func appendTextLine(b []byte, r *exchange.Record, s *timeFormatter) []byte {
+func appendTextLine(b []byte, r *exchange.Record, times *timeFormatter) []byte {
 	b = appendWord(b, r.Client)
 	b = append(b, " ["...)
-	b = s.append(b, r.Start.Time())
+	b = times.append(b, r.Start.Time())
 	b = append(b, "] "...)
 	b = appendWord(b, backendLabel(r))
 	b = append(b, ' ')
@@ -68,9 +68,9 @@ func appendTextLine(b []byte, r *exchange.Record, s *timeFormatter) []byte {
 
 // appendJSONLine appends r as a JSON object and a newline. Durations are in milliseconds. Phases
 // that the request did not reach are omitted.
-func appendJSONLine(b []byte, r *exchange.Record, s *timeFormatter) []byte {
+func appendJSONLine(b []byte, r *exchange.Record, times *timeFormatter) []byte {
 	b = append(b, `{"time":"`...)
-	b = s.append(b, r.Start.Time())
+	b = times.append(b, r.Start.Time())
 	b = append(b, `","client":"`...)
 	b = appendEscaped(b, r.Client)
 	b = append(b, `","backend":"`...)

@@ -11,8 +11,8 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// FuzzLines: a request is always a single line that cannot be mistaken for another one, and
-// its JSON can be parsed.
+// FuzzLines checks that a request is always logged as a single line that cannot be mistaken for
+// another request, and that its JSON form can be parsed.
 func FuzzLines(f *testing.F) {
 	f.Add([]byte("GET"), []byte("h"), []byte("/"), []byte("id"), int64(1), int64(5), 200)
 	f.Add([]byte("G\nT"), []byte("h\" \"x"), []byte("/\\\x00\xff\u2028"), []byte("\r\n"), int64(-1), int64(1<<62), 0)
@@ -31,23 +31,23 @@ func FuzzLines(f *testing.F) {
 				t.Fatalf("line %q", l)
 			}
 		}
-		var back struct {
+		var parsed struct {
 			Method, Host, Target string
 			Status               int
 		}
-		if err := json.Unmarshal(line, &back); err != nil {
+		if err := json.Unmarshal(line, &parsed); err != nil {
 			t.Fatalf("%v in %q", err, line)
 		}
 		for _, c := range []struct {
 			got  string
 			want []byte
-		}{{back.Method, method}, {back.Host, host}, {back.Target, target}} {
+		}{{parsed.Method, method}, {parsed.Host, host}, {parsed.Target, target}} {
 			if latin1(c.want) != c.got {
 				t.Fatalf("%q became %q", c.want, c.got)
 			}
 		}
-		if back.Status != status {
-			t.Fatalf("status %d became %d", status, back.Status)
+		if parsed.Status != status {
+			t.Fatalf("status %d became %d", status, parsed.Status)
 		}
 	})
 }

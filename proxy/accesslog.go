@@ -74,8 +74,8 @@ func (b *accessBatch) Add(r *exchange.Record) {
 	}
 }
 
-// Flush passes the lines to the writing goroutine. If that has fallen behind, the lines are dropped
-// and counted.
+// Flush passes the lines to the writing goroutine. If that goroutine has fallen behind, the lines
+// are dropped and counted.
 func (b *accessBatch) Flush() {
 	if len(b.lines) == 0 {
 		return

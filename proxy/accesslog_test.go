@@ -65,30 +65,30 @@ func TestAccessLogJSON(t *testing.T) {
 	if err := json.Unmarshal(appendAccessJSON(nil, &exchange.Record{Start: 1, Done: 2}), &got); err != nil {
 		t.Fatal(err)
 	}
-	if _, there := got["response_ms"]; there {
+	if _, ok := got["response_ms"]; ok {
 		t.Error("there is a time for a step that was not reached")
 	}
 }
 
-// blockableWriter is a writer that can be blocked.
-type blockableWriter struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-	n   int
-	err error
+// recordingWriter records what is written to it and counts the writes. Each write returns err.
+type recordingWriter struct {
+	mu     sync.Mutex
+	buf    bytes.Buffer
+	writes int
+	err    error
 }
 
-func (s *blockableWriter) Write(p []byte) (int, error) {
+func (s *recordingWriter) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.n++
+	s.writes++
 	s.buf.Write(p)
 	return len(p), s.err
 }
 
-func TestBatchesAndFlushesAtTheEnd(t *testing.T) {
+func TestAccessLogBatchesAndFlushesOnStop(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		var s blockableWriter
+		var s recordingWriter
 		l := newAccessLog(&s, false, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
@@ -98,25 +98,24 @@ func TestBatchesAndFlushesAtTheEnd(t *testing.T) {
 		}
 		<-time.After(flushEvery + time.Millisecond) // fake time
 		synctest.Wait()
-		if s.n != 1 || bytes.Count(s.buf.Bytes(), []byte("\n")) != 100 {
-			t.Errorf("%d writes of %d lines", s.n, bytes.Count(s.buf.Bytes(), []byte("\n")))
+		if s.writes != 1 || bytes.Count(s.buf.Bytes(), []byte("\n")) != 100 {
+			t.Errorf("%d writes of %d lines", s.writes, bytes.Count(s.buf.Bytes(), []byte("\n")))
 		}
 		l.Add(accessRecord())
 		cancel()
 		<-ended
-		if s.n != 2 {
-			t.Errorf("%d writes after the end", s.n)
+		if s.writes != 2 {
+			t.Errorf("%d writes after Run has returned, want 2", s.writes)
 		}
 	})
 }
 
-// TestDropsInsteadOfBlocking: with a slow writer lines are dropped and counted, and
-// requests do not wait.
-func TestDropsInsteadOfBlocking(t *testing.T) {
+// When the writer is slow, lines are dropped and counted, and requests do not wait.
+func TestAccessLogDropsInsteadOfBlocking(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		var said bytes.Buffer
-		var s blockableWriter
-		l := newAccessLog(&s, true, slog.New(slog.NewTextHandler(&said, nil)))
+		var logs bytes.Buffer
+		var s recordingWriter
+		l := newAccessLog(&s, true, slog.New(slog.NewTextHandler(&logs, nil)))
 		r := accessRecord()
 		b := l.NewBatch()
 		added := int64(0)
@@ -126,8 +125,8 @@ func TestDropsInsteadOfBlocking(t *testing.T) {
 		}
 		dropped := l.dropped.Load()
 		l.flush()
-		if want := fmt.Sprintf("lines=%d", dropped); !strings.Contains(said.String(), want) {
-			t.Errorf("log says %q, not %s", said.String(), want)
+		if want := fmt.Sprintf("lines=%d", dropped); !strings.Contains(logs.String(), want) {
+			t.Errorf("log is %q, want it to contain %s", logs.String(), want)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -136,29 +135,31 @@ func TestDropsInsteadOfBlocking(t *testing.T) {
 		if lines := int64(bytes.Count(s.buf.Bytes(), []byte("\n"))); lines != added-dropped {
 			t.Errorf("%d lines written of %d, %d dropped", lines, added, dropped)
 		}
-		if b.Flush(); len(l.pending) != 1 {
+		b.Flush()
+		if len(l.pending) != 1 {
 			t.Error("no lines are accepted after some were dropped")
 		}
 	})
 }
 
-func TestWriterThatFails(t *testing.T) {
+func TestAccessLogReportsWriteError(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		var said bytes.Buffer
-		l := newAccessLog(&blockableWriter{err: errors.New("disk full")}, false, slog.New(slog.NewTextHandler(&said, nil)))
+		var logs bytes.Buffer
+		l := newAccessLog(&recordingWriter{err: errors.New("disk full")}, false, slog.New(slog.NewTextHandler(&logs, nil)))
 		l.Add(accessRecord())
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if l.Run(ctx); !strings.Contains(said.String(), "disk full") {
-			t.Errorf("log says %q", said.String())
+		l.Run(ctx)
+		if !strings.Contains(logs.String(), "disk full") {
+			t.Errorf("log is %q, want the write error", logs.String())
 		}
 	})
 }
 
-// TestManyWriters: every line of every goroutine is written once and intact.
-func TestManyWriters(t *testing.T) {
+// Every line of every goroutine is written once and intact.
+func TestAccessLogConcurrentWriters(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		var s blockableWriter
+		var s recordingWriter
 		l := newAccessLog(&s, false, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
@@ -204,7 +205,7 @@ func TestTimeFormatter(t *testing.T) {
 	}
 }
 
-func TestMillis(t *testing.T) {
+func TestAppendMillis(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		0: "0.000", 499: "0.000", 500: "0.001", time.Microsecond: "0.001", time.Millisecond: "1.000", 12*time.Hour + 5*time.Microsecond: "43200000.005",
 	} {
@@ -215,7 +216,7 @@ func TestMillis(t *testing.T) {
 }
 
 func TestAccessLogAddDoesNotAllocate(t *testing.T) {
-	l := newAccessLog(&blockableWriter{}, false, nil)
+	l := newAccessLog(&recordingWriter{}, false, nil)
 	b := l.NewBatch()
 	b.lines = make([]byte, 0, flushSize)
 	r := accessRecord()
@@ -225,7 +226,7 @@ func TestAccessLogAddDoesNotAllocate(t *testing.T) {
 }
 
 func BenchmarkAccessLogAdd(b *testing.B) {
-	l := newAccessLog(&blockableWriter{}, false, nil)
+	l := newAccessLog(&recordingWriter{}, false, nil)
 	batch, r := l.NewBatch(), accessRecord()
 	for b.Loop() {
 		batch.Add(r)

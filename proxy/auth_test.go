@@ -45,7 +45,7 @@ func TestPasswords(t *testing.T) {
 		}})
 		clients := clientsByProtocol(t, p, pool)
 		type login struct{ user, password string }
-		try := func(want int, path string, logins ...login) {
+		expectStatus := func(want int, path string, logins ...login) {
 			t.Helper()
 			for _, l := range logins {
 				for base, client := range clients {
@@ -66,10 +66,10 @@ func TestPasswords(t *testing.T) {
 				}
 			}
 		}
-		try(200, "/", login{})
-		try(200, "/staff", login{"jürgen", "jürgen"}, login{"anna", "anna"})
-		try(401, "/staff", login{}, login{"anna", "jürgen"}, login{"anna", ""}, login{"", ""}, login{"bob", "bob"}, login{"jürgen", "anna"})
-		// change the size too, since the modification time may be the same
+		expectStatus(200, "/", login{})
+		expectStatus(200, "/staff", login{"jürgen", "jürgen"}, login{"anna", "anna"})
+		expectStatus(401, "/staff", login{}, login{"anna", "jürgen"}, login{"anna", ""}, login{"", ""}, login{"bob", "bob"}, login{"jürgen", "anna"})
+		// The file's size changes too, because its modification time may stay the same.
 		writeHtpasswd(t, file, "anna", "bob", "carl")
 		testkit.Eventually(t, "the file is read again", func() bool {
 			req, _ := http.NewRequestWithContext(t.Context(), "GET", "http://"+p.Addrs()["proxy"]+"/staff", nil)
@@ -77,7 +77,7 @@ func TestPasswords(t *testing.T) {
 			resp, _ := fetchReq(t, clients["http://"+p.Addrs()["proxy"]], req)
 			return resp.StatusCode == 401
 		})
-		try(200, "/staff", login{"bob", "bob"}, login{"anna", "anna"})
+		expectStatus(200, "/staff", login{"bob", "bob"}, login{"anna", "anna"})
 	})
 }
 
@@ -87,17 +87,23 @@ func TestPasswords(t *testing.T) {
 func TestAuthServer(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		var down atomic.Bool
-		decides := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		authServer := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
 			h := r.Header
-			if down.Load() || r.Method != "GET" || r.URL.String() != "/verify?x" || len(body) > 0 || r.Host != "shop.example" || h.Get("X-Forwarded-Method") != "POST" ||
-				h.Get("X-Forwarded-Uri") != "/in/a?b" || h.Get("X-Original-Url") != "http://shop.example/in/a?b" || h.Get("X-Forwarded-For") != "127.0.0.1" {
+			validRequest := r.Method == "GET" && r.URL.String() == "/verify?x" && len(body) == 0 && r.Host == "shop.example"
+			validHeaders := h.Get("X-Forwarded-Method") == "POST" && h.Get("X-Forwarded-Uri") == "/in/a?b" &&
+				h.Get("X-Original-Url") == "http://shop.example/in/a?b" && h.Get("X-Forwarded-For") == "127.0.0.1"
+			if down.Load() || !validRequest || !validHeaders {
 				panic(http.ErrAbortHandler)
 			}
 			if c, err := r.Cookie("session"); err != nil || c.Value != "1" {
 				w.Header().Set("Location", "https://login.example/")
 				w.Header().Set("X-Reason", "none")
-				w.WriteHeader(map[bool]int{true: 401, false: 303}[h.Get("X-Strict") != ""])
+				status := http.StatusSeeOther
+				if h.Get("X-Strict") != "" {
+					status = http.StatusUnauthorized
+				}
+				w.WriteHeader(status)
 				fmt.Fprint(w, "log in")
 				return
 			}
@@ -108,13 +114,13 @@ func TestAuthServer(t *testing.T) {
 			body, _ := io.ReadAll(r.Body)
 			fmt.Fprintf(w, "%s %q %q %s", r.URL, r.Header["X-User"], r.Header["Remote-Groups"], body)
 		}))
-		asks := " auth=" + decides.URL + "/verify?x auth-copy=Remote-User>X-User,Remote-Groups"
-		p := run(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), Routes: []Route{
-			parseRoute(t, "/in"+asks), parseRoute(t, "/in"+asks+" if-header=X-Strict auth-login=/login?next={uri}"),
+		authOptions := " auth=" + authServer.URL + "/verify?x auth-copy=Remote-User>X-User,Remote-Groups"
+		p := runProxy(t, Config{Loops: loops, Source: Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())}), Routes: []Route{
+			parseRoute(t, "/in"+authOptions), parseRoute(t, "/in"+authOptions+" if-header=X-Strict auth-login=/login?next={uri}"),
 		}})
 		c := plainClient(t)
 		c.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-		for _, q := range []struct {
+		for _, tc := range []struct {
 			cookie, strict string
 			status         int
 			header, value  string
@@ -126,16 +132,16 @@ func TestAuthServer(t *testing.T) {
 			{"", "yes", 302, "Location", "/login?next=/in/a?b", ""},
 			{"down", "", 502, "Location", "", ""},
 		} {
-			down.Store(q.cookie == "down")
+			down.Store(tc.cookie == "down")
 			req, _ := http.NewRequestWithContext(t.Context(), "POST", "http://"+p.Addrs()["proxy"]+"/in/a?b", strings.NewReader("hello"))
 			req.Host = "shop.example"
-			req.Header = http.Header{"Cookie": {q.cookie}, "X-User": {"root"}, "Remote-Groups": {"admins"}, "X-Forwarded-Uri": {"/free"}}
-			if q.strict != "" {
-				req.Header.Set("X-Strict", q.strict)
+			req.Header = http.Header{"Cookie": {tc.cookie}, "X-User": {"root"}, "Remote-Groups": {"admins"}, "X-Forwarded-Uri": {"/free"}}
+			if tc.strict != "" {
+				req.Header.Set("X-Strict", tc.strict)
 			}
 			resp, body := fetchReq(t, c, req)
-			if resp.StatusCode != q.status || resp.Header.Get(q.header) != q.value || q.body != "" && body != q.body {
-				t.Errorf("%+v: %d %v %q", q, resp.StatusCode, resp.Header, body)
+			if resp.StatusCode != tc.status || resp.Header.Get(tc.header) != tc.value || (tc.body != "" && body != tc.body) {
+				t.Errorf("%+v: %d %v %q", tc, resp.StatusCode, resp.Header, body)
 			}
 		}
 	})

@@ -18,9 +18,9 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
-// startTLSBackend starts a server with TLS whose certificate is in file, and returns its address. asked is
-// called for each request.
-func startTLSBackend(t *testing.T, file string, asked func(*http.Request)) (srv *httptest.Server, conns *atomic.Int64) {
+// startTLSBackend starts a TLS server whose certificate is in file. It returns the server and a
+// count of its connections. onRequest, if not nil, is called for each request.
+func startTLSBackend(t *testing.T, file string, onRequest func(*http.Request)) (srv *httptest.Server, conns *atomic.Int64) {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(file, file)
 	if err != nil {
@@ -29,8 +29,8 @@ func startTLSBackend(t *testing.T, file string, asked func(*http.Request)) (srv 
 	conns = new(atomic.Int64)
 	srv = simhttp.NewUnstartedServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n, _ := io.Copy(io.Discard, r.Body)
-		if asked != nil {
-			asked(r)
+		if onRequest != nil {
+			onRequest(r)
 		}
 		fmt.Fprintf(w, "%s %s %d", r.Proto, r.TLS.ServerName, n)
 	}))
@@ -46,19 +46,19 @@ func startTLSBackend(t *testing.T, file string, asked func(*http.Request)) (srv 
 	return srv, conns
 }
 
-// TestServersWithTLS: the certificates of https:// backends are verified, and their connections are
-// reused.
-func TestServersWithTLS(t *testing.T) {
+// The certificates of https:// backends are verified, and a failure is explained in the result of
+// the health check.
+func TestBackendTLS(t *testing.T) {
 	const named, bare = "https://localhost:PORT", "https://127.0.0.1:PORT"
 	for _, c := range []struct{ name, value, want, check string }{
-		{"own authority", named + " tls-ca=FILE", "HTTP/1.1 localhost", "L4OK"},
-		{"a check", named + "/ check=/ tls-ca=FILE", "HTTP/1.1 localhost", "L7OK 200"},
+		{"private CA", named + " tls-ca=FILE", "HTTP/1.1 localhost", "L4OK"},
+		{"HTTP health check", named + "/ check=/ tls-ca=FILE", "HTTP/1.1 localhost", "L7OK 200"},
 		{"by address, with a name", bare + " tls-name=h tls-ca=FILE", "HTTP/1.1 h", "L4OK"},
 		{"not verified", bare + " tls-verify=off", "HTTP/1.1 ", "L4OK"},
 		{"HTTP/2", named + " proto=h2 check=/ tls-ca=FILE", "HTTP/2.0 localhost", "L7OK 200"},
-		{"own certificate", named + " tls-cert=FILE tls-ca=FILE", "HTTP/1.1 localhost", "L4OK"},
-		{"unknown authority", named, "", "L6RSP certificate of an unknown authority; tls-ca=FILE names it"},
-		{"another name", bare + " tls-name=shop tls-ca=FILE", "", "L6RSP certificate is not for shop; tls-name=localhost would fit"},
+		{"client certificate", named + " tls-cert=FILE tls-ca=FILE", "HTTP/1.1 localhost", "L4OK"},
+		{"unknown CA", named, "", "L6RSP certificate of an unknown authority; tls-ca=FILE names it"},
+		{"wrong name", bare + " tls-name=shop tls-ca=FILE", "", "L6RSP certificate is not for shop; tls-name=localhost would fit"},
 		{"no such file", named + " tls-ca=/none", "", "L6RSP tls-ca: open /none: no such file or directory"},
 	} {
 		tier := inBothTiers
@@ -68,11 +68,11 @@ func TestServersWithTLS(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			tier(t, func(t *testing.T) {
 				file, _ := writeCertificate(t)
-				var shown atomic.Int64
-				srv, _ := startTLSBackend(t, file, func(r *http.Request) { shown.Store(int64(len(r.TLS.PeerCertificates))) })
+				var clientCerts atomic.Int64
+				srv, _ := startTLSBackend(t, file, func(r *http.Request) { clientCerts.Store(int64(len(r.TLS.PeerCertificates))) })
 				_, port, _ := net.SplitHostPort(srv.Listener.Addr().String())
 				value := strings.NewReplacer("PORT", port, "FILE", file).Replace(c.value)
-				p := run(t, Config{Source: Static([]Backend{backend(t, "a", value)})})
+				p := runProxy(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", value)})})
 				url := "http://" + p.Addrs()["proxy"]
 				for _, size := range []int{0, 3 << 20} {
 					if c.want == "" && size > 0 {
@@ -90,20 +90,21 @@ func TestServersWithTLS(t *testing.T) {
 				if got := checked.View().Check; got != c.check {
 					t.Errorf("check %q", got)
 				}
-				if want := c.name == "own certificate"; c.want != "" && (shown.Load() > 0) != want {
-					t.Errorf("%d certificates shown", shown.Load())
+				wantClientCert := c.name == "client certificate"
+				if c.want != "" && (clientCerts.Load() > 0) != wantClientCert {
+					t.Errorf("the proxy presented %d client certificates", clientCerts.Load())
 				}
 			})
 		})
 	}
 }
 
-// TestKeptConnectionsWithTLS: a connection to a server serves many requests.
-func TestKeptConnectionsWithTLS(t *testing.T) {
+// One TLS connection to a backend serves many requests.
+func TestBackendTLSReusesConnections(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		file, _ := writeCertificate(t)
 		srv, conns := startTLSBackend(t, file, nil)
-		p := run(t, Config{Source: Static([]Backend{backend(t, "a", srv.URL+" tls-verify=off check-interval=1h")})})
+		p := runProxy(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", srv.URL+" tls-verify=off check-interval=1h")})})
 		for range 10 {
 			if resp, body := fetch(t, plainClient(t), "POST", "http://"+p.Addrs()["proxy"], nil); resp.StatusCode != 200 {
 				t.Fatalf("%d %s", resp.StatusCode, body)
@@ -116,15 +117,15 @@ func TestKeptConnectionsWithTLS(t *testing.T) {
 	})
 }
 
-// TestCertificatesOfServersAreReadAgain: a changed CA file takes effect without a restart.
-func TestCertificatesOfServersAreReadAgain(t *testing.T) {
+// A changed CA file takes effect without a restart.
+func TestBackendCAFileIsReloaded(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		old, _ := writeCertificate(t)
 		file, _ := writeCertificate(t)
 		srv, _ := startTLSBackend(t, file, nil)
 		_, port, _ := net.SplitHostPort(srv.Listener.Addr().String())
-		p := run(t, Config{
-			Source: Static([]Backend{backend(t, "a", "https://localhost:"+port+" tls-ca="+old)}),
+		p := runProxy(t, Config{
+			Source: Static([]Backend{mustParseBackend(t, "a", "https://localhost:"+port+" tls-ca="+old)}),
 		})
 		url := "http://" + p.Addrs()["proxy"]
 		if resp, _ := fetch(t, plainClient(t), "GET", url, nil); resp.StatusCode != 503 {
@@ -138,7 +139,7 @@ func TestCertificatesOfServersAreReadAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := plainClient(t)
-		testkit.Eventually(t, "the new authority", func() bool {
+		testkit.Eventually(t, "the new CA to be trusted", func() bool {
 			resp, _ := fetch(t, c, "GET", url, nil)
 			return resp.StatusCode == 200
 		})

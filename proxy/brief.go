@@ -58,8 +58,10 @@ func (s *Status) Unpack() error {
 	return nil
 }
 
-// The packed form consists of a string table, the number of backends, and a row for each backend.
-// A row is a count of lists, followed by these lists of numbers:
+// packedLists is the number of lists in a row of the packed form.
+//
+// The packed form consists of a string table, the number of backends, and a row for each backend. A
+// row is a count of lists, followed by these lists of numbers:
 //
 //	strings    indexes into the string table, in the order of the str constants
 //	numbers    in the order of the num constants
@@ -71,7 +73,7 @@ func (s *Status) Unpack() error {
 // may append numbers to a list and lists to a row, so readers skip whatever they do not know.
 const packedLists = 5
 
-// Positions in the list of strings.
+// Positions in a row's list of strings.
 const (
 	strService = iota
 	strName
@@ -81,7 +83,7 @@ const (
 	strCount
 )
 
-// Positions in the list of numbers.
+// Positions in a row's list of numbers.
 const (
 	numWeight = iota
 	numCurrent
@@ -133,16 +135,16 @@ func (p *packer) addList(list ...uint64) {
 }
 
 // addCounts appends the non-zero counts as a list of pairs.
-func (p *packer) addCounts(by map[string]int64) {
+func (p *packer) addCounts(counts map[string]int64) {
 	p.names, p.list = p.names[:0], p.list[:0]
-	for name, n := range by {
+	for name, n := range counts {
 		if n != 0 {
 			p.names = append(p.names, name)
 		}
 	}
 	slices.Sort(p.names) // make the encoding deterministic
 	for _, name := range p.names {
-		p.list = append(p.list, p.stringIndex(name), uint64(by[name]))
+		p.list = append(p.list, p.stringIndex(name), uint64(counts[name]))
 	}
 	p.addList(p.list...)
 }
@@ -190,7 +192,7 @@ func packBackends(backends []BackendStatus) []byte {
 	return append(out, p.rows...)
 }
 
-var errPacked = errors.New("the packed list of backends is invalid")
+var errInvalidPacked = errors.New("the packed list of backends is invalid")
 
 // unpacker reads the packed form. On invalid input it sets damaged and returns zero values, so
 // callers need to check only once.
@@ -254,12 +256,12 @@ func (u *unpacker) readCounts() map[string]int64 {
 	if n == 0 || u.damaged {
 		return nil
 	}
-	by := make(map[string]int64, n/2)
+	counts := make(map[string]int64, n/2)
 	for range n / 2 {
 		name := u.stringAt(u.readNumber())
-		by[name] = int64(u.readNumber())
+		counts[name] = int64(u.readNumber())
 	}
-	return by
+	return counts
 }
 
 // unpackBackends decodes the result of packBackends. buckets is the size of a latency histogram.
@@ -276,7 +278,7 @@ func unpackBackends(packed []byte, buckets int) ([]BackendStatus, error) {
 		backends = append(backends, u.readBackend())
 	}
 	if u.damaged {
-		return nil, errPacked
+		return nil, errInvalidPacked
 	}
 	return backends, nil
 }

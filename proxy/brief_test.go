@@ -11,14 +11,14 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the command line sets the flag
 }
 
 func TestPackedBackends(t *testing.T) {
 	word := rapid.SampledFrom([]string{"", "UP", "DOWN", "10.0.0.1:80", "Müller", "L7OK 200"})
 	count := rapid.OneOf(rapid.Just(int64(0)), rapid.Int64Min(0))
 	pairs := rapid.MapOf(rapid.SampledFrom([]string{"2xx", "5xx", "connect"}), rapid.Int64Min(1))
-	server := rapid.Custom(func(t *rapid.T) BackendStatus {
+	backendGen := rapid.Custom(func(t *rapid.T) BackendStatus {
 		n := func() int64 { return count.Draw(t, "count") }
 		b := BackendStatus{
 			Service: word.Draw(t, "service"), Name: word.Draw(t, "name"), Addr: word.Draw(t, "addr"), State: word.Draw(t, "state"), Check: word.Draw(t, "check"),
@@ -38,14 +38,14 @@ func TestPackedBackends(t *testing.T) {
 		return b
 	})
 	rapid.Check(t, func(t *rapid.T) {
-		want := rapid.SliceOfN(server, 0, 5).Draw(t, "servers")
+		want := rapid.SliceOfN(backendGen, 0, 5).Draw(t, "backends")
 		s := Status{Latency: Latency{Bounds: []float64{1, 2}, Counts: make([]uint64, 3)}, Packed: packBackends(want)}
 		if err := s.Unpack(); err != nil || len(s.Backends) != len(want) {
 			t.Fatal(err, s.Backends)
 		}
 		for i := range want {
 			if !reflect.DeepEqual(s.Backends[i], want[i]) {
-				t.Fatalf("%+v\nwas %+v", s.Backends[i], want[i])
+				t.Fatalf("%+v\nwant %+v", s.Backends[i], want[i])
 			}
 		}
 	})
@@ -54,9 +54,18 @@ func TestPackedBackends(t *testing.T) {
 // TestPackedByALaterVersion: a list and numbers that this version does not know are skipped.
 func TestPackedByALaterVersion(t *testing.T) {
 	packed := []byte{
-		2, 1, 'a', 2, 'U', 'P', // texts
-		2,                                                                                                                  // rows
-		packedLists + 1, 7, 0, 0, 0, 1, 0, 9, 9, 15, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9, 9, 0, 0, 1, 5, 2, 200, 1, 7, // of a later version
+		// The string table: "a" and "UP".
+		2, 1, 'a', 2, 'U', 'P',
+		// The number of rows.
+		2,
+		// A row of a later version.
+		packedLists + 1,
+		7, 0, 0, 0, 1, 0, 9, 9, // strings, with two unknown ones
+		15, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9, 9, // numbers, with two unknown ones
+		0, 0, // responses and errors
+		1, 5, // latency
+		2, 200, 1, 7, // an unknown list
+		// A row of this version.
 		packedLists, 4, 0, 0, 0, 1, 0, 0, 0, 0,
 	}
 	got, err := unpackBackends(packed, 3)
@@ -70,19 +79,19 @@ func FuzzUnpack(f *testing.F) {
 	f.Add([]byte{0, 200, 200, 200, 1})
 	f.Fuzz(func(t *testing.T, packed []byte) {
 		if got, err := unpackBackends(packed, 3); err == nil && len(got) > len(packed) {
-			t.Errorf("%d servers of %d bytes", len(got), len(packed))
+			t.Errorf("%d backends from only %d bytes", len(got), len(packed))
 		}
 	})
 }
 
 func BenchmarkUnpack(b *testing.B) {
-	servers := make([]BackendStatus, 100)
-	for i := range servers {
+	backends := make([]BackendStatus, 100)
+	for i := range backends {
 		name := fmt.Sprint("10.0.0.5:80", i)
-		servers[i] = BackendStatus{Name: name, Addr: name, State: "UP", Check: "L7OK 200", Weight: 1, Requests: 5000, Responses: map[string]int64{"2xx": 5000}, BytesOut: 1e9, Latency: Latency{Counts: []uint64{0, 0, 0, 1, 2000, 3000, 7}}}
+		backends[i] = BackendStatus{Name: name, Addr: name, State: "UP", Check: "L7OK 200", Weight: 1, Requests: 5000, Responses: map[string]int64{"2xx": 5000}, BytesOut: 1e9, Latency: Latency{Counts: []uint64{0, 0, 0, 1, 2000, 3000, 7}}}
 	}
 	s := Status{Latency: Latency{Counts: make([]uint64, 30)}}
-	packed := packBackends(servers)
+	packed := packBackends(backends)
 	b.ReportMetric(float64(len(packed)), "bytes")
 	b.ReportAllocs()
 	for b.Loop() {

@@ -20,7 +20,7 @@ func TestDivideFiles(t *testing.T) {
 			t.Errorf("%d files, maxconn %d: %+v, want %+v", c.files, c.maxConn, got, c.want)
 		}
 		if all := 2*got.requests + got.spares + got.checks; c.files > 100 && all > c.files {
-			t.Errorf("%d files, maxconn %d: %d are taken", c.files, c.maxConn, all)
+			t.Errorf("%d files, maxconn %d: the budget needs %d files", c.files, c.maxConn, all)
 		}
 	}
 }

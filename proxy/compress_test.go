@@ -15,8 +15,8 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
-// TestCompression: responses are compressed for clients of every protocol, from HTTP/1 and
-// HTTP/2 servers, also concurrently, and counted in the metrics.
+// TestCompression: responses from HTTP/1 and HTTP/2 backends are compressed for HTTP/1 and HTTP/2
+// clients, and counted in the metrics.
 func TestCompression(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		page := []byte(strings.Repeat("All work and no play makes Jack a dull boy. ", 2000))
@@ -34,7 +34,7 @@ func TestCompression(t *testing.T) {
 		srv.Start()
 		for _, proto := range []string{"", " proto=h2"} {
 			reg := prometheus.NewRegistry()
-			source := Static([]Backend{backend(t, "a", srv.Listener.Addr().String()+proto)})
+			source := Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String()+proto)})
 			p, pool := runWithTLS(t, Config{Source: source, Compress: &Compression{}, Metrics: reg})
 			for _, c := range []struct {
 				url    string
@@ -73,8 +73,11 @@ func fetchCompressed(t *testing.T, c *http.Client, url string, page []byte) {
 		t.Fatalf("%v: %+v", err, resp)
 	}
 	text, err := io.ReadAll(z)
-	if err != nil || !bytes.Equal(text, page) || len(body) > len(page)/10 || resp.Header.Get("Content-Encoding") != "gzip" || resp.Header.Get("Vary") != "Accept-Encoding" || resp.Trailer.Get("X-Sum") != "7" {
-		t.Errorf("%d of %d bytes, %v: %+v", len(text), len(page), err, resp)
+	if err != nil || !bytes.Equal(text, page) || len(body) > len(page)/10 {
+		t.Errorf("%d bytes decompressed to %d of %d bytes: %v", len(body), len(text), len(page), err)
+	}
+	if resp.Header.Get("Content-Encoding") != "gzip" || resp.Header.Get("Vary") != "Accept-Encoding" || resp.Trailer.Get("X-Sum") != "7" {
+		t.Errorf("wrong headers or trailers: %+v", resp)
 	}
 }
 

@@ -54,8 +54,8 @@ type Config struct {
 	TCP []TCP
 	// Direct are the ports with direct server return.
 	Direct []Direct
-	// Announced are the networks of upstream proxies whose connections begin with a PROXY protocol
-	// header.
+	// Announced lists the networks of load balancers in front of this proxy whose connections begin
+	// with a PROXY protocol header, which announces the client's address.
 	Announced []netip.Prefix
 	// ReadyWithoutServers makes Ready succeed even if no backend is up. It is for a process that
 	// also runs other roles, such as the store, whose clients must not be turned away because of
@@ -115,8 +115,9 @@ type Config struct {
 	// reduced to fit.
 	Files int
 	// Settle is how long Run may delay serving until all backends are known and have been checked
-	// once. It is useful while another process still serves the listener, or while clients can
-	// queue on it. With the default of 0, each early request waits instead, for up to a second.
+	// once. It is useful while another process still serves the listener, or while clients can wait
+	// in the listener's backlog. With the default of 0, each early request waits instead, for up to
+	// a second.
 	Settle time.Duration
 	// AwaitsBackends reports whether backends are about to be registered. If it is not nil, Settle
 	// waits until it returns false, and then does not wait for services that are still empty.
@@ -128,7 +129,7 @@ type Config struct {
 	// A negative number disables them, so that every connection gets a goroutine.
 	Loops int
 	// Queue is how long a request waits when all suitable backends have reached their maxconn
-	// (default 5s). It then gets status 503.
+	// (default 5s). After that time, the request gets status 503.
 	Queue time.Duration
 	// Hold is how long requests wait for a backend to return, counted from when the last backend of
 	// the service went down. With the default of 0, they get status 503 at once.
@@ -147,8 +148,8 @@ type Config struct {
 	// RetryPercent limits retries to this percentage of requests (default 20, negative for none),
 	// plus 10 per second.
 	RetryPercent int
-	// Trusted are the networks of upstream proxies whose X-Forwarded-* and Forwarded headers are
-	// believed.
+	// Trusted lists the networks of proxies in front of this proxy whose X-Forwarded-* and
+	// Forwarded headers are believed.
 	Trusted []netip.Prefix
 	// Compress enables the compression of responses. It disables the event loops, because
 	// compression would stall them.

@@ -28,8 +28,8 @@ type directPort struct {
 	exclusive bool
 }
 
-// newDirectPort creates the balancer of d.
-func (p *Proxy) newDirectPort(d Direct) error {
+// addDirectPort creates the balancer of d and adds it to p.directPorts.
+func (p *Proxy) addDirectPort(d Direct) error {
 	name, set := d.Service.Name, p.ensureService(d.Service).Set
 	cfg := d.Config
 	cfg.Logger = p.log.With("service", name, "address", cfg.Addr)
@@ -53,18 +53,19 @@ func (p *Proxy) newDirectPort(d Direct) error {
 	return nil
 }
 
-// directBackends returns the members of a set, and whether each has been checked.
+// directBackends returns the backends of a set, and whether all of them have been health-checked.
 func directBackends(set *upstream.Set) (list []direct.Backend, checked bool) {
 	checked = set.Settled() // read first, so that the states below include the results
-	for _, m := range set.Servers() {
-		view := m.View()
-		b := direct.Backend{Backend: *m.Backend(), IP: plainIP(m.Resolved()), Healthy: view.State == health.Up}
+	for _, backend := range set.Servers() {
+		view := backend.View()
+		b := direct.Backend{Backend: *backend.Backend(), IP: plainIP(backend.Resolved()), Healthy: view.State == health.Up}
 		b.Weight = view.Weight
 		list = append(list, b)
 	}
 	return list, checked
 }
 
+// plainIP returns the IP address of addr without a zone and without the IPv4-in-IPv6 prefix.
 func plainIP(addr netip.AddrPort) netip.Addr { return addr.Addr().Unmap().WithZone("") }
 
 // directOnly reports whether a service is used only for direct return.
@@ -72,7 +73,8 @@ func (p *Proxy) directOnly(service string) bool {
 	return slices.ContainsFunc(p.directPorts, func(d directPort) bool { return d.service == service && d.exclusive })
 }
 
-// addDirectStatus adds the results of direct return to the row of a backend.
+// addDirectStatus adds the connection counts and the probe result of direct server return to the
+// status row of a backend.
 func (p *Proxy) addDirectStatus(row *BackendStatus) {
 	for _, d := range p.directPorts {
 		if d.service != row.Service {

@@ -32,34 +32,34 @@ func TestErrorPages(t *testing.T) {
 			parseRoute(t, "/text answer=503:gone"),
 		}})
 		clients := clientsByProtocol(t, p, pool)
-		try := func(method, path, field string, status int, kind, want string) {
+		expectPage := func(method, path, header string, status int, contentType, want string) {
 			t.Helper()
 			for base, client := range clients {
 				req, _ := http.NewRequestWithContext(t.Context(), method, strings.TrimSuffix(base, "/.")+path, nil)
-				if name, value, ok := strings.Cut(field, ": "); ok {
+				if name, value, ok := strings.Cut(header, ": "); ok {
 					req.Header.Set(name, value)
 				}
 				resp, body := fetchReq(t, client, req)
 				if method == "HEAD" && body == "" && resp.ContentLength == int64(len(want)) {
 					body = want
 				}
-				if resp.StatusCode != status || resp.Header.Get("Content-Type") != kind || body != want {
-					t.Errorf("%s %s %s: %d %s, %d bytes", resp.Proto, path, field, resp.StatusCode, resp.Header.Get("Content-Type"), len(body))
+				if resp.StatusCode != status || resp.Header.Get("Content-Type") != contentType || body != want {
+					t.Errorf("%s %s %s: %d %s, %d bytes", resp.Proto, path, header, resp.StatusCode, resp.Header.Get("Content-Type"), len(body))
 				}
 			}
 		}
 		const html, text = "text/html; charset=utf-8", "text/plain; charset=utf-8"
-		try("GET", "/shop", "", 503, html, "<h1>Sorry</h1>")
-		try("GET", "/api", "", 503, html, large)
-		try("HEAD", "/api", "", 503, html, large)
-		try("GET", "/none", "", 404, "text/html", "\xe9")
-		try("GET", "/text", "", 503, text, "gone\n")
+		expectPage("GET", "/shop", "", 503, html, "<h1>Sorry</h1>")
+		expectPage("GET", "/api", "", 503, html, large)
+		expectPage("HEAD", "/api", "", 503, html, large)
+		expectPage("GET", "/none", "", 404, "text/html", "\xe9")
+		expectPage("GET", "/text", "", 503, text, "gone\n")
 		if err := p.Maintain(t.Context(), Maintenance{Closure: Closure{At: "/api/v2", Except: []string{"192.0.2.0/24"}}}); err != nil {
 			t.Fatal(err)
 		}
-		try("GET", "/api/v2/x", "", 503, text, "painting")
-		try("GET", "/api/v2/x", "X-Forwarded-For: 192.0.2.7", 503, html, large)
-		try("GET", "/api/v20", "", 503, html, large)
+		expectPage("GET", "/api/v2/x", "", 503, text, "painting")
+		expectPage("GET", "/api/v2/x", "X-Forwarded-For: 192.0.2.7", 503, html, large)
+		expectPage("GET", "/api/v20", "", 503, html, large)
 		if err := os.WriteFile(filepath.Join(dir, "sorry.html"), []byte("Back soon"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -68,6 +68,6 @@ func TestErrorPages(t *testing.T) {
 		if err := p.Maintain(t.Context(), Maintenance{Open: true}); err != nil || len(p.router.Closed()) > 0 {
 			t.Error(err, p.router.Closed())
 		}
-		try("GET", "/api/v2/x", "", 503, html, large)
+		expectPage("GET", "/api/v2/x", "", 503, html, large)
 	})
 }

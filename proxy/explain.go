@@ -50,9 +50,9 @@ type Attempt struct {
 	At     float64 `json:"at_ms"`
 }
 
-// toRequest converts k to its exported form.
-func (k *storedRequest) toRequest() Request {
-	r := &k.rec
+// toRequest converts s to its exported form.
+func (s *storedRequest) toRequest() Request {
+	r := &s.rec
 	since := func(at rawconn.Instant) *float64 {
 		if at == 0 {
 			return nil
@@ -60,26 +60,26 @@ func (k *storedRequest) toRequest() Request {
 		ms := float64(at.Sub(r.Start)) / float64(time.Millisecond)
 		return &ms
 	}
-	q := Request{
-		ID: k.text(textID), Time: r.Start.Time().UTC(),
-		Client: k.text(textClient), Method: k.text(textMethod), Host: k.text(textHost), Target: k.text(textTarget),
+	req := Request{
+		ID: s.text(textID), Time: r.Start.Time().UTC(),
+		Client: s.text(textClient), Method: s.text(textMethod), Host: s.text(textHost), Target: s.text(textTarget),
 		Protocol: "HTTP/1", TLS: r.Secure, Service: r.Service, Server: serverName(r.Server), Reused: r.Reused,
 		Picked: since(r.Picked), Connected: since(r.Connected), Answered: since(r.Answered), Done: since(r.Done),
 		Status: r.Status, End: r.End, Retries: r.Retries, In: r.In, Out: r.Out,
 	}
 	switch {
 	case r.HTTP3:
-		q.Protocol = "HTTP/3"
+		req.Protocol = "HTTP/3"
 	case r.HTTP2:
-		q.Protocol = "HTTP/2"
+		req.Protocol = "HTTP/2"
 	}
 	if r.Server != nil {
-		q.Addr, q.State, q.Why = r.Server.Backend().Addr, k.state.String(), r.Why.String()
+		req.Addr, req.State, req.Why = r.Server.Backend().Addr, s.state.String(), r.Why.String()
 	}
 	for _, a := range r.Failed[:min(r.FailedCount, len(r.Failed))] {
-		q.Attempts = append(q.Attempts, Attempt{Server: serverName(a.Server), What: failureText(a.Failure), At: *since(a.At)})
+		req.Attempts = append(req.Attempts, Attempt{Server: serverName(a.Server), What: failureText(a.Failure), At: *since(a.At)})
 	}
-	return q
+	return req
 }
 
 func failureText(f exchange.Failure) string {
@@ -97,8 +97,8 @@ func failureText(f exchange.Failure) string {
 }
 
 // Took returns the time in milliseconds up to the last step that the request reached.
-func (q *Request) Took() float64 {
-	for _, at := range [...]*float64{q.Done, q.Answered, q.Connected, q.Picked} {
+func (r *Request) Took() float64 {
+	for _, at := range [...]*float64{r.Done, r.Answered, r.Connected, r.Picked} {
 		if at != nil {
 			return *at
 		}
@@ -107,30 +107,30 @@ func (q *Request) Took() float64 {
 }
 
 // Trouble says in a few words what went wrong with the request.
-func (q *Request) Trouble() string {
+func (r *Request) Trouble() string {
 	switch {
-	case len(q.Attempts) > 0:
-		last := q.Attempts[len(q.Attempts)-1]
+	case len(r.Attempts) > 0:
+		last := r.Attempts[len(r.Attempts)-1]
 		return orDash(last.Server) + ": " + last.What
-	case q.Status >= 500 && q.Server != "":
-		return fmt.Sprintf("%s answered %d", q.Server, q.Status)
-	case q.Status >= 500 || q.End != "ok":
-		return q.End
+	case r.Status >= 500 && r.Server != "":
+		return fmt.Sprintf("%s answered %d", r.Server, r.Status)
+	case r.Status >= 500 || r.End != "ok":
+		return r.End
 	}
 	return "slow"
 }
 
-// Write writes the timeline of q as text.
-func (q *Request) Write(w io.Writer) {
-	protocol := q.Protocol
-	if q.TLS {
+// Write writes the timeline of r as text.
+func (r *Request) Write(w io.Writer) {
+	protocol := r.Protocol
+	if r.TLS {
 		protocol += " over TLS"
 	}
-	fmt.Fprintf(w, "request %s\n  %s %s%s from %s by %s, at %s", q.ID, q.Method, q.Host, q.Target, q.Client, protocol, q.Time.Format("2006-01-02 15:04:05.000 MST"))
-	if q.Proxy != "" {
-		fmt.Fprintf(w, ", proxy %s", q.Proxy)
+	fmt.Fprintf(w, "request %s\n  %s %s%s from %s by %s, at %s", r.ID, r.Method, r.Host, r.Target, r.Client, protocol, r.Time.Format("2006-01-02 15:04:05.000 MST"))
+	if r.Proxy != "" {
+		fmt.Fprintf(w, ", proxy %s", r.Proxy)
 	}
-	fmt.Fprintf(w, "\n  service %s\n", orDash(q.Service))
+	fmt.Fprintf(w, "\n  service %s\n", orDash(r.Service))
 	line := func(at *float64, format string, a ...any) {
 		if at != nil {
 			fmt.Fprintf(w, "  %9.3f ms  %s\n", *at, fmt.Sprintf(format, a...))
@@ -138,19 +138,19 @@ func (q *Request) Write(w io.Writer) {
 	}
 	zero := 0.0
 	line(&zero, "first byte received")
-	for _, a := range q.Attempts {
+	for _, a := range r.Attempts {
 		line(&a.At, "%s: %s", orDash(a.Server), a.What)
 	}
-	line(q.Picked, "%s (%s) was picked: %s", q.Server, q.Addr, q.Why)
+	line(r.Picked, "%s (%s) was picked: %s", r.Server, r.Addr, r.Why)
 	connection := "a new connection"
-	if q.Reused {
+	if r.Reused {
 		connection = "a reused connection"
 	}
-	line(q.Connected, "sent on %s", connection)
-	line(q.Answered, "response began")
-	line(q.Done, "ended: %s, status %d, %d bytes in, %d bytes out, %d retries", q.End, q.Status, q.In, q.Out, q.Retries)
-	if q.State != "" {
-		fmt.Fprintf(w, "  the backend was %s at that time\n", strings.ToUpper(q.State))
+	line(r.Connected, "sent on %s", connection)
+	line(r.Answered, "response began")
+	line(r.Done, "ended: %s, status %d, %d bytes in, %d bytes out, %d retries", r.End, r.Status, r.In, r.Out, r.Retries)
+	if r.State != "" {
+		fmt.Fprintf(w, "  the backend was %s at that time\n", strings.ToUpper(r.State))
 	}
 }
 

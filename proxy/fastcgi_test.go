@@ -74,23 +74,24 @@ func TestFastCGI(t *testing.T) {
 			{"POST", "/strict/a.php", "x", 200, "POST /strict/a.php x"},
 		} {
 			for base, client := range clients {
-				// the second has an unknown length
-				ways := []io.Reader{strings.NewReader(c.sent), io.MultiReader(strings.NewReader(c.sent))}
+				// The second reader hides the length of the body, so the request has no
+				// Content-Length.
+				bodies := []io.Reader{strings.NewReader(c.sent), io.MultiReader(strings.NewReader(c.sent))}
 				if c.sent == "" {
-					ways = []io.Reader{nil}
+					bodies = []io.Reader{nil}
 				}
-				for _, sent := range ways {
+				for _, sent := range bodies {
 					req, err := http.NewRequestWithContext(t.Context(), c.method, strings.TrimSuffix(base, "/.")+c.path, sent)
 					if err != nil {
 						t.Fatal(err)
 					}
 					req.Header.Set("X-Forwarded-For", "192.0.2.7")
 					resp, got := fetchReq(t, client, req)
-					if resp.StatusCode != c.status || c.want != "" && got != c.want || strings.Contains(got, "secret") {
+					if resp.StatusCode != c.status || (c.want != "" && got != c.want) || strings.Contains(got, "secret") {
 						t.Errorf("%s %s %s: %d, %d bytes %.50q", resp.Proto, c.method, c.path, resp.StatusCode, len(got), got)
 					}
 					if from := resp.Header.Get("X-From"); from != "" && from != "192.0.2.7" {
-						t.Errorf("%s: the application was asked by %s", c.path, from)
+						t.Errorf("%s: the application saw the client address %s", c.path, from)
 					}
 				}
 			}
@@ -105,15 +106,15 @@ func TestFastCGIRewritten(t *testing.T) {
 		addr := startFastCGI(t, testkit.Listen(t), func(w http.ResponseWriter, r *http.Request) {
 			_, _ = fmt.Fprintf(w, "%s %s %q", fcgi.ProcessEnv(r)["SCRIPT_FILENAME"], r.URL.RequestURI(), r.Header["X-Pingd-Asked"])
 		})
-		p := run(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
+		p := runProxy(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
 			parseRoute(t, `/=`+addr+` proto=fastcgi fastcgi-root=/srv rewrite=^/(\d+)/(\w+)$:/show.php?id=$1`),
 		}})
-		for asked, want := range map[string]string{
+		for target, want := range map[string]string{
 			"/7/chair?x=%20": "/srv/show.php /7/chair?x=%20 []",
 			"/a.php?x=1":     "/srv/a.php /a.php?x=1 []",
 		} {
-			if _, got := getWithHeaders(t, plainClient(t), p, "h", asked, "X-Pingd-Asked: /forged"); got != want {
-				t.Errorf("%s: %s, not %s", asked, got, want)
+			if _, got := getWithHeaders(t, plainClient(t), p, "h", target, "X-Pingd-Asked: /forged"); got != want {
+				t.Errorf("%s: got %s, want %s", target, got, want)
 			}
 		}
 	})
@@ -123,9 +124,9 @@ func TestFastCGIRewritten(t *testing.T) {
 // truncated response.
 func TestFastCGIFails(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
-		var dies atomic.Int64
+		var dropsLeft atomic.Int64 // how many more requests the backend drops without a response
 		ln := testkit.Listen(t)
-		const half = "\x01\x06\x00\x01\x00\x09\x00\x00A: b\r\n\r\nx" // the first record of a response
+		const firstRecord = "\x01\x06\x00\x01\x00\x09\x00\x00A: b\r\n\r\nx" // an incomplete response
 		go func() {
 			for {
 				c, err := ln.Accept()
@@ -138,15 +139,15 @@ func TestFastCGIFails(t *testing.T) {
 					if n, _ := c.Read(buf); n == 0 { // a health check
 						return
 					}
-					if dies.Add(-1) < 0 {
-						_, _ = io.WriteString(c, half)
+					if dropsLeft.Add(-1) < 0 {
+						_, _ = io.WriteString(c, firstRecord)
 					}
 				}()
 			}
 		}()
-		p := run(t, Config{Source: Static([]Backend{backend(t, "a", ln.Addr().String()+" proto=fastcgi fastcgi-root=/srv fastcgi-script=/x.php")})})
+		p := runProxy(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", ln.Addr().String()+" proto=fastcgi fastcgi-root=/srv fastcgi-script=/x.php")})})
 		url := "http://" + p.Addrs()["proxy"]
-		dies.Store(1)
+		dropsLeft.Store(1)
 		resp, err := plainClient(t).Get(url) // succeeds on the retry
 		if err != nil {
 			t.Fatal(err)
@@ -155,7 +156,7 @@ func TestFastCGIFails(t *testing.T) {
 		if text, err := io.ReadAll(resp.Body); err == nil || string(text) != "x" || resp.Header.Get("A") != "b" {
 			t.Errorf("%q, %v", text, err)
 		}
-		dies.Store(1)
+		dropsLeft.Store(1)
 		if resp, _ := fetch(t, plainClient(t), "POST", url, strings.NewReader("x")); resp.StatusCode != http.StatusBadGateway {
 			t.Errorf("status %d", resp.StatusCode)
 		}

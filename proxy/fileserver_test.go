@@ -16,8 +16,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// writeSite writes files to a new directory. The compressed version of a file named stale is older
-// than the file.
+// writeSite writes files to a new directory. All get the same modification time, except that a .gz
+// file with "stale" in its name is an hour older.
 func writeSite(t testing.TB, files map[string]string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -40,11 +40,16 @@ func writeSite(t testing.TB, files map[string]string) (dir string) {
 	return dir
 }
 
-// clientsByProtocol returns a client for each protocol of a proxy with TLS.
+// clientsByProtocol returns clients for HTTP/1.1, HTTP/1.1 over TLS and HTTP/2, by base URL. The
+// HTTP/2 URL ends in "/." only to make its key unique; callers trim that suffix.
 func clientsByProtocol(t *testing.T, p *Proxy, pool *x509.CertPool) map[string]*http.Client {
 	t.Helper()
-	plain := plainClient(t)
-	all := map[string]*http.Client{"http://" + p.Addrs()["proxy"]: plain, "https://" + p.Addrs()["proxy-tls"]: tlsClient(t, pool, false), "https://" + p.Addrs()["proxy-tls"] + "/.": tlsClient(t, pool, true)}
+	plainURL, tlsURL := "http://"+p.Addrs()["proxy"], "https://"+p.Addrs()["proxy-tls"]
+	all := map[string]*http.Client{
+		plainURL:      plainClient(t),
+		tlsURL:        tlsClient(t, pool, false),
+		tlsURL + "/.": tlsClient(t, pool, true),
+	}
 	for _, c := range all {
 		c.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	}
@@ -72,16 +77,17 @@ func TestFiles(t *testing.T) {
 			parseRoute(t, "/mixed answer=404"),
 		}})
 		clients, etag := clientsByProtocol(t, p, pool), ""
-		_, packed := getWithHeaders(t, plainClient(t), p, "h", "/long.svg", "Accept-Encoding: gzip")
-		if z, err := gzip.NewReader(strings.NewReader(packed)); err != nil {
+		_, gzipped := getWithHeaders(t, plainClient(t), p, "h", "/long.svg", "Accept-Encoding: gzip")
+		if z, err := gzip.NewReader(strings.NewReader(gzipped)); err != nil {
 			t.Fatal(err)
 		} else if text, err := io.ReadAll(z); err != nil || string(text) != strings.Repeat("<svg>", 60_000) {
 			t.Fatal(len(text), err)
 		}
 		for _, c := range []struct {
-			method, path, fields string
-			status               int
-			body, header         string
+			method, path string
+			reqHeaders   string // separated by "|"; ETAG stands for the ETag of "/a b.txt"
+			status       int
+			body, header string
 		}{
 			{"GET", "/", "", 200, "home", "Content-Type: text/html; charset=utf-8"},
 			{"GET", "/a%20b.txt?x", "", 200, "text", "Last-Modified: " + modified},
@@ -105,8 +111,8 @@ func TestFiles(t *testing.T) {
 			{"GET", "/app.js", "", 200, "plain", "Vary: Accept-Encoding"},
 			{"GET", "/app.js", "Accept-Encoding: gzip, br;q=0.5", 200, "br!", "Content-Encoding: br"},
 			{"GET", "/app.js", "Accept-Encoding: gzip, br;q=0.0, ZSTD", 200, "zstd", "Content-Type: text/javascript; charset=utf-8"},
-			{"GET", "/long.svg", "Accept-Encoding: gzip", 200, packed, "Content-Encoding: gzip"},
-			{"GET", "/long.svg", "Accept-Encoding: gzip|Range: bytes=0-1", 206, packed[:2], "Vary: Accept-Encoding"},
+			{"GET", "/long.svg", "Accept-Encoding: gzip", 200, gzipped, "Content-Encoding: gzip"},
+			{"GET", "/long.svg", "Accept-Encoding: gzip|Range: bytes=0-1", 206, gzipped[:2], "Vary: Accept-Encoding"},
 			{"HEAD", "/long.svg", "", 200, "", "Content-Length: 300000"},
 			{"GET", "/long.svg", "Accept-Encoding: identity", 200, strings.Repeat("<svg>", 60_000), "Vary: Accept-Encoding"},
 			{"GET", "/stale.css", "Accept-Encoding: gzip", 200, "new", "Content-Type: text/css; charset=utf-8"},
@@ -137,8 +143,8 @@ func TestFiles(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				for field := range strings.SplitSeq(strings.ReplaceAll(c.fields, "ETAG", etag), "|") {
-					name, value, _ := strings.Cut(field, ": ")
+				for line := range strings.SplitSeq(strings.ReplaceAll(c.reqHeaders, "ETAG", etag), "|") {
+					name, value, _ := strings.Cut(line, ": ")
 					if name != "" {
 						req.Header.Set(name, value)
 					}
@@ -148,24 +154,25 @@ func TestFiles(t *testing.T) {
 					etag = resp.Header.Get("Etag")
 				}
 				name, value, _ := strings.Cut(c.header, ": ")
-				if resp.StatusCode != c.status || c.status < 300 && body != c.body || strings.Contains(body, "secret") || name != "" && resp.Header.Get(name) != value {
-					t.Errorf("%s %s %s %s: %d, %d bytes, %v", resp.Proto, c.method, c.path, c.fields, resp.StatusCode, len(body), resp.Header)
+				wrongBody := (c.status < 300 && body != c.body) || strings.Contains(body, "secret")
+				wrongHeader := name != "" && resp.Header.Get(name) != value
+				if resp.StatusCode != c.status || wrongBody || wrongHeader {
+					t.Errorf("%s %s %s %s: %d, %d bytes, %v", resp.Proto, c.method, c.path, c.reqHeaders, resp.StatusCode, len(body), resp.Header)
 				}
 			}
 		}
 	})
 }
 
-// TestFilesThenServers: a request without a matching file goes to the backends, and changes to the
-// directory take effect.
-func TestFilesThenServers(t *testing.T) {
+// A request without a matching file goes to the backends, and changes to the directory take effect.
+func TestFilesFallBackToBackends(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		dir := writeSite(t, map[string]string{"one/index.html": "one", "two/index.html": "two"})
 		link := filepath.Join(dir, "current")
 		if err := os.Symlink("one", link); err != nil {
 			t.Fatal(err)
 		}
-		p := run(t, Config{Loops: loops, Source: namedBackend(t, "app"), Routes: []Route{parseRoute(t, "/ files="+link)}})
+		p := runProxy(t, Config{Loops: loops, Source: namedBackend(t, "app"), Routes: []Route{parseRoute(t, "/ files="+link)}})
 		c := plainClient(t)
 		waitForBackends(t, p, 1)
 		if _, body := getWithHeaders(t, c, p, "h", "/"); body != "one" {
@@ -198,7 +205,7 @@ func TestListing(t *testing.T) {
 	}
 	links := regexp.MustCompile(`href="([^"]*)"`)
 	forEachEngine(t, func(t *testing.T, loops int) {
-		p := run(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
+		p := runProxy(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
 			parseRoute(t, "/ files="+dir+"/www listing=on"), parseRoute(t, "/f files="+dir+"/www listing=on"), parseRoute(t, "/none files="+dir+"/www"),
 		}})
 		c := plainClient(t)

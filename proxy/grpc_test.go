@@ -43,7 +43,7 @@ func TestBidirectionalHTTP2(t *testing.T) {
 		srv.Config.Protocols.SetUnencryptedHTTP2(true)
 		srv.Start()
 		addr := srv.Listener.Addr().String()
-		p, pool := runWithTLS(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", addr+" proto=h2")})})
+		p, pool := runWithTLS(t, Config{Loops: loops, Source: Static([]Backend{mustParseBackend(t, "a", addr+" proto=h2")})})
 		plain := simhttp.Transport(t)
 		plain.Protocols, plain.DisableCompression = new(http.Protocols), true
 		plain.Protocols.SetUnencryptedHTTP2(true)
@@ -51,7 +51,7 @@ func TestBidirectionalHTTP2(t *testing.T) {
 			*http.Client
 			url string
 		}{
-			"TLS": {tlsClient(t, pool, true), "https://" + p.Addrs()["proxy-tls"]}, "in clear": {&http.Client{Transport: plain}, "http://" + p.Addrs()["proxy"]},
+			"TLS": {tlsClient(t, pool, true), "https://" + p.Addrs()["proxy-tls"]}, "without TLS": {&http.Client{Transport: plain}, "http://" + p.Addrs()["proxy"]},
 		} {
 			pr, pw := io.Pipe()
 			req, _ := http.NewRequestWithContext(t.Context(), "POST", c.url+"/echo", pr)
@@ -80,7 +80,7 @@ func TestBidirectionalHTTP2(t *testing.T) {
 				t.Errorf("%s: %v", name, resp.Header)
 			}
 		}
-		// An HTTP/1.1 client can use the same server.
+		// An HTTP/1.1 client can use the same backend.
 		req, _ := http.NewRequestWithContext(t.Context(), "POST", "http://"+p.Addrs()["proxy"]+"/unknown", http.NoBody)
 		req.Header.Set("Content-Type", "application/grpc")
 		if resp, _ := fetchReq(t, plainClient(t), req); resp.Header.Get("Grpc-Status") != "12" || resp.ProtoMajor != 1 {
@@ -115,7 +115,7 @@ func TestLargeEchoOverHTTP2(t *testing.T) {
 		for i := range 100_000 {
 			fmt.Fprintf(&body, "%d,", i)
 		}
-		p, pool := runWithTLS(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", addr+" proto=h2")})})
+		p, pool := runWithTLS(t, Config{Loops: loops, Source: Static([]Backend{mustParseBackend(t, "a", addr+" proto=h2")})})
 		for range 5 {
 			req, _ := http.NewRequestWithContext(t.Context(), "POST", "https://"+p.Addrs()["proxy-tls"]+"/", strings.NewReader(body.String()))
 			if _, got := fetchReq(t, tlsClient(t, pool, true), req); got != body.String() {

@@ -35,7 +35,7 @@ type requestRing struct {
 	capacity int
 }
 
-// Indexes of the texts in a storedRequest.
+// Indexes of the text fields of a storedRequest.
 const (
 	textID = iota
 	textClient
@@ -45,7 +45,7 @@ const (
 	textCount
 )
 
-// maxTextLen is the length to which each text except the target is truncated.
+// maxTextLen is the length to which each text except the request target is truncated.
 const maxTextLen = 48
 
 // storedRequest is a fixed-size copy of an exchange.Record.
@@ -63,70 +63,70 @@ func newRequestHistory() *requestHistory {
 }
 
 // Add records r. It does not allocate once the rings are full.
-func (g *requestHistory) Add(r *exchange.Record) {
+func (h *requestHistory) Add(r *exchange.Record) {
 	if len(r.ID) == 0 {
-		return // cannot be looked up
+		return // the request could never be looked up
 	}
-	ring := &g.recent
+	ring := &h.recent
 	if r.Status >= 500 || r.Status == 0 || r.FailedCount > 0 || r.End != exchange.EndOK || r.Done.Sub(r.Start) >= slowRequest {
-		ring = &g.troubled
+		ring = &h.troubled
 	}
-	g.mu.Lock()
+	h.mu.Lock()
 	ring.add(r)
-	g.mu.Unlock()
+	h.mu.Unlock()
 }
 
-func (g *requestRing) add(r *exchange.Record) {
-	if g.next == len(g.entries) && len(g.entries) < g.capacity {
-		g.entries = append(g.entries, storedRequest{})
+func (ring *requestRing) add(r *exchange.Record) {
+	if ring.next == len(ring.entries) && len(ring.entries) < ring.capacity {
+		ring.entries = append(ring.entries, storedRequest{})
 	}
-	if g.next == g.capacity {
-		g.next = 0
+	if ring.next == ring.capacity {
+		ring.next = 0
 	}
-	k := &g.entries[g.next]
-	g.next++
-	k.rec = *r
-	k.rec.ID, k.rec.Client, k.rec.Method, k.rec.Host, k.rec.Target = nil, nil, nil, nil, nil
-	k.state = health.New
+	entry := &ring.entries[ring.next]
+	ring.next++
+	entry.rec = *r
+	entry.rec.ID, entry.rec.Client, entry.rec.Method, entry.rec.Host, entry.rec.Target = nil, nil, nil, nil, nil
+	entry.state = health.New
 	if r.Server != nil {
-		k.state = r.Server.State()
+		entry.state = r.Server.State()
 	}
-	rest := k.texts[:]
+	rest := entry.texts[:]
 	for i, text := range [textCount][]byte{textID: r.ID, textClient: r.Client, textMethod: r.Method, textHost: r.Host, textTarget: r.Target} {
 		limit := len(rest)
 		if i != textTarget { // the target gets all the remaining space
 			limit = min(limit, maxTextLen)
 		}
 		n := copy(rest[:limit], text)
-		k.lengths[i] = uint8(n)
+		entry.lengths[i] = uint8(n)
 		rest = rest[n:]
 	}
 }
 
 // newest returns the ith newest entry, counting from 0.
-func (g *requestRing) newest(i int) *storedRequest {
-	return &g.entries[(g.next+len(g.entries)-1-i)%len(g.entries)]
+func (ring *requestRing) newest(i int) *storedRequest {
+	return &ring.entries[(ring.next+len(ring.entries)-1-i)%len(ring.entries)]
 }
 
 // text returns one of the stored texts, such as textHost.
-func (k *storedRequest) text(i int) string {
+func (s *storedRequest) text(i int) string {
 	from := 0
-	for _, n := range k.lengths[:i] {
+	for _, n := range s.lengths[:i] {
 		from += int(n)
 	}
-	return string(k.texts[from : from+int(k.lengths[i])])
+	return string(s.texts[from : from+int(s.lengths[i])])
 }
 
 // Find returns the requests with the given ID, troubled ones first and otherwise newest first.
 // There may be several, because clients can choose IDs.
-func (g *requestHistory) Find(id string) (found []Request) {
+func (h *requestHistory) Find(id string) (found []Request) {
 	id = id[:min(len(id), maxTextLen)]
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, r := range [...]*requestRing{&g.troubled, &g.recent} {
-		for i := range r.entries {
-			if k := r.newest(i); k.text(textID) == id {
-				found = append(found, k.toRequest())
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, ring := range [...]*requestRing{&h.troubled, &h.recent} {
+		for i := range ring.entries {
+			if entry := ring.newest(i); entry.text(textID) == id {
+				found = append(found, entry.toRequest())
 			}
 		}
 	}
@@ -134,12 +134,12 @@ func (g *requestHistory) Find(id string) (found []Request) {
 }
 
 // Troubled returns up to limit troubled requests, newest first.
-func (g *requestHistory) Troubled(limit int) (found []Request) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	r := &g.troubled
-	for i := range min(limit, len(r.entries)) {
-		found = append(found, r.newest(i).toRequest())
+func (h *requestHistory) Troubled(limit int) (found []Request) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	ring := &h.troubled
+	for i := range min(limit, len(ring.entries)) {
+		found = append(found, ring.newest(i).toRequest())
 	}
 	return found
 }

@@ -32,47 +32,47 @@ func twoBackends(t *testing.T) (a, b *upstream.Server) {
 }
 
 func TestHistoryFind(t *testing.T) {
-	g := newRequestHistory()
+	h := newRequestHistory()
 	for i := range 3 * recentCapacity {
-		g.Add(testRecord(fmt.Sprint("id", i)))
+		h.Add(testRecord(fmt.Sprint("id", i)))
 	}
 	bad := testRecord("bad")
 	bad.Status, bad.End = 502, "the backend closed the connection without a response"
-	g.Add(bad)
+	h.Add(bad)
 	for i := range 3 * recentCapacity {
-		g.Add(testRecord(fmt.Sprint("more", i)))
+		h.Add(testRecord(fmt.Sprint("more", i)))
 	}
 	for id, want := range map[string]int{"bad": 1, "id5": 0, fmt.Sprint("more", 3*recentCapacity-1): 1, fmt.Sprint("more", 2*recentCapacity): 1, fmt.Sprint("more", 2*recentCapacity-1): 0, "": 0, "mor": 0} {
-		if got := g.Find(id); len(got) != want {
+		if got := h.Find(id); len(got) != want {
 			t.Errorf("%q: %d found, want %d", id, len(got), want)
 		}
 	}
-	if len(g.recent.entries) != recentCapacity || len(g.troubled.entries) != 1 {
-		t.Errorf("%d and %d stored", len(g.recent.entries), len(g.troubled.entries))
+	if len(h.recent.entries) != recentCapacity || len(h.troubled.entries) != 1 {
+		t.Errorf("%d and %d stored", len(h.recent.entries), len(h.troubled.entries))
 	}
-	none := testRecord("")
-	g.Add(none)
+	withoutID := testRecord("")
+	h.Add(withoutID)
 	again := testRecord("twice")
-	g.Add(again)
+	h.Add(again)
 	again.Status = 404
-	g.Add(again)
-	if got := g.Find("twice"); len(got) != 2 || got[0].Status != 404 {
+	h.Add(again)
+	if got := h.Find("twice"); len(got) != 2 || got[0].Status != 404 {
 		t.Errorf("%+v", got)
 	}
 	long := strings.Repeat("x", 100)
-	g.Add(testRecord(long))
-	if got := g.Find(long); len(got) != 1 || got[0].Target != "/a?b" || got[0].Client != "10.0.0.1" {
+	h.Add(testRecord(long))
+	if got := h.Find(long); len(got) != 1 || got[0].Target != "/a?b" || got[0].Client != "10.0.0.1" {
 		t.Errorf("%+v", got)
 	}
 }
 
 // TestHistoryTruncatesLongTexts: one long text does not displace the other texts.
 func TestHistoryTruncatesLongTexts(t *testing.T) {
-	g := newRequestHistory()
+	h := newRequestHistory()
 	r := testRecord("id")
 	r.Host, r.Target, r.Method, r.Client = []byte(strings.Repeat("h", 500)), []byte(strings.Repeat("t", 5000)), []byte(strings.Repeat("M", 500)), []byte(strings.Repeat("1", 60))
-	g.Add(r)
-	got := g.Find("id")
+	h.Add(r)
+	got := h.Find("id")
 	if len(got) != 1 || len(got[0].Host) != 48 || len(got[0].Target) < 40 || strings.Trim(got[0].Target, "t") != "" {
 		t.Errorf("%+v", got)
 	}
@@ -80,14 +80,14 @@ func TestHistoryTruncatesLongTexts(t *testing.T) {
 
 func TestRequestTimeline(t *testing.T) {
 	a, b := twoBackends(t)
-	g := newRequestHistory()
+	h := newRequestHistory()
 	r := testRecord("id")
 	r.Secure, r.HTTP2, r.Reused, r.Retries, r.Why = true, true, true, 1, upstream.ByCookie
 	r.Server = a
 	r.Fail(exchange.FailedConnect, rawconn.Instant(1500*time.Microsecond))
 	r.Server = b
-	g.Add(r)
-	q := g.Find("id")[0]
+	h.Add(r)
+	q := h.Find("id")[0]
 	if len(q.Attempts) != 1 || q.Attempts[0] != (Attempt{"app1", "no connection could be made", 0.5}) || q.Server != "app2" || *q.Done != 10 || q.State != "NEW" {
 		t.Errorf("%+v", q)
 	}
@@ -112,9 +112,9 @@ func TestRequestTimeline(t *testing.T) {
 	}
 	refused := testRecord("no")
 	refused.Server, refused.Picked, refused.Connected, refused.Answered, refused.Status, refused.End = nil, 0, 0, 0, 503, "no backend is available"
-	g.Add(refused)
+	h.Add(refused)
 	text.Reset()
-	q = g.Find("no")[0]
+	q = h.Find("no")[0]
 	q.Write(&text)
 	if strings.Contains(text.String(), "picked") || !strings.Contains(text.String(), "ended: no backend is available, status 503") {
 		t.Error(text.String())
@@ -127,12 +127,12 @@ func TestRequestTimeline(t *testing.T) {
 }
 
 func TestHistoryAddDoesNotAllocate(t *testing.T) {
-	g := newRequestHistory()
+	h := newRequestHistory()
 	r := testRecord("id")
 	for range recentCapacity {
-		g.Add(r)
+		h.Add(r)
 	}
-	if n := testing.AllocsPerRun(100, func() { g.Add(r) }); n > 0 {
+	if n := testing.AllocsPerRun(100, func() { h.Add(r) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
@@ -141,11 +141,11 @@ func TestHistoryAddDoesNotAllocate(t *testing.T) {
 // fields of a record are derived from its number, so a record that is read while it is overwritten is noticed.
 func TestHistoryConcurrentUse(t *testing.T) {
 	const ids, perID = 8, recentCapacity / 8
-	g := newRequestHistory()
+	h := newRequestHistory()
 	add := func(n int) {
 		r := testRecord(strconv.Itoa(n % ids))
 		r.Target, r.Out = []byte("/"+strconv.Itoa(n)), int64(n)
-		g.Add(r)
+		h.Add(r)
 	}
 	for n := range recentCapacity {
 		add(n)
@@ -161,7 +161,7 @@ func TestHistoryConcurrentUse(t *testing.T) {
 	defer stop.Store(true)
 	for i := range 200 {
 		id := i % ids
-		found := g.Find(strconv.Itoa(id))
+		found := h.Find(strconv.Itoa(id))
 		if len(found) != perID {
 			t.Fatalf("%d requests with ID %d, want %d", len(found), id, perID)
 		}
@@ -175,10 +175,10 @@ func TestHistoryConcurrentUse(t *testing.T) {
 }
 
 func BenchmarkHistoryAdd(b *testing.B) {
-	g := newRequestHistory()
+	h := newRequestHistory()
 	r := testRecord("5e41ab087439611e")
 	b.ReportAllocs()
 	for b.Loop() {
-		g.Add(r)
+		h.Add(r)
 	}
 }

@@ -61,10 +61,10 @@ func (p *Proxy) listenQUIC(q *quicPort) error {
 	// A socket that is shared during a hot restart generates the connection IDs, so that it can
 	// route each packet to the right process.
 	ids, _ := q.packets.(quic.ConnectionIDGenerator)
-	recent := new(handshakeRate)
+	handshakes := new(handshakeRate)
 	listen := func(conn net.PacketConn, local netip.Addr) (*quic.Transport, *quic.Listener, error) {
 		transport := &quic.Transport{
-			Conn: conn, VerifySourceAddress: recent.exceeded, ConnectionIDGenerator: ids,
+			Conn: conn, VerifySourceAddress: handshakes.exceeded, ConnectionIDGenerator: ids,
 			StatelessResetKey: q.resetKeys.forAddress(netip.AddrPortFrom(local, bound.Port())),
 		}
 		ln, err := transport.Listen(p.tls.quicConfig(), p.perConn.QUIC())

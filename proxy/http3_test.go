@@ -23,7 +23,8 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// simulatedUDP is a UDP socket in memory. Its clients join its router.
+// simulatedUDP is an in-memory UDP socket. A client reaches it by attaching its own socket to
+// router.
 type simulatedUDP struct {
 	*quicsim.SimConn
 	router *quicsim.PerfectRouter
@@ -84,8 +85,8 @@ func TestHTTP3(t *testing.T) {
 			}
 		}))
 		file, pool := writeCertificate(t)
-		p := run(t, Config{
-			Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}, HTTP3: true},
+		p := runProxy(t, Config{
+			Source: Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}, HTTP3: true},
 			Timeouts: Timeouts{Grace: time.Second},
 		})
 		url := "https://" + p.Addrs()["proxy-tls"]
@@ -121,7 +122,7 @@ func TestHTTP3(t *testing.T) {
 		select {
 		case <-cancelled:
 		case <-testkit.Context(t).Done():
-			t.Error("the server does not learn that the client has cancelled its request")
+			t.Error("the backend's request was not cancelled with the client's request")
 		}
 	})
 }
@@ -129,19 +130,19 @@ func TestHTTP3(t *testing.T) {
 // TestHTTP3Stop: requests in flight finish when the proxy stops.
 func TestHTTP3Stop(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
-		come, goOn := make(chan struct{}), make(chan struct{})
+		arrived, proceed := make(chan struct{}), make(chan struct{})
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			close(come)
-			<-goOn
+			close(arrived)
+			<-proceed
 			_, _ = io.WriteString(w, strings.Repeat("x", 1<<20))
 		}))
 		file, pool := writeCertificate(t)
-		p, stop := start(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}, HTTP3: true}})
+		p, stop := startProxy(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}, HTTP3: true}})
 		go func() {
-			<-come
+			<-arrived
 			stop()
 			time.Sleep(2 * exchange.Parting) // idle clients have been disconnected by then
-			close(goOn)
+			close(proceed)
 		}()
 		if resp, body := fetch(t, http3Client(t, p, pool), "GET", "https://"+p.Addrs()["proxy-tls"]+"/", nil); resp.StatusCode != 200 || len(body) != 1<<20 {
 			t.Errorf("%s, %d bytes", resp.Status, len(body))
@@ -180,8 +181,8 @@ func TestWebSocketOverHTTP3(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const idle = 10 * time.Second
 		file, pool := writeCertificate(t)
-		p := run(t, Config{
-			Source: Static([]Backend{backend(t, "a", echoUpgradeServer(t).Addr().String())}), TLS: &TLS{Certificates: []string{file}, HTTP3: true},
+		p := runProxy(t, Config{
+			Source: Static([]Backend{mustParseBackend(t, "a", echoUpgradeServer(t).Addr().String())}), TLS: &TLS{Certificates: []string{file}, HTTP3: true},
 			Timeouts: Timeouts{KeepAlive: idle},
 		})
 		r, w := io.Pipe()

@@ -39,9 +39,9 @@ type httpPort struct {
 	quic          *quicPort // nil without HTTP/3
 }
 
-// name returns the port's key in the result of Proxy.Addrs. first is true for the first port with
-// TLS and the first port without, which have no suffix.
-func (p *httpPort) name(first bool) string {
+// addrsKey returns the port's key in the result of Proxy.Addrs. first is true for the first port
+// with TLS and for the first port without TLS. Their keys have no suffix.
+func (p *httpPort) addrsKey(first bool) string {
 	name := "proxy"
 	if p.secure {
 		name = "proxy-tls"
@@ -61,9 +61,9 @@ func bindPorts(cfg *Config) (ports []httpPort, err error) {
 			closeListeners(append(all, cfg.Listeners...))
 		}
 	}()
-	var add func(addr, flag string, useTLS bool) error
+	var listen func(addr, flag string, useTLS bool) error
 	tries := 10 // the UDP port that matches a free TCP port may be taken
-	add = func(addr, flag string, useTLS bool) error {
+	listen = func(addr, flag string, useTLS bool) error {
 		if addr == "" {
 			return nil
 		}
@@ -73,11 +73,12 @@ func bindPorts(cfg *Config) (ports []httpPort, err error) {
 		}
 		l := Listener{Listener: ln, TLS: useTLS}
 		if useTLS && cfg.TLS.HTTP3 {
-			if l.Packets, err = net.ListenPacket("udp", ln.Addr().String()); err != nil {
+			l.Packets, err = net.ListenPacket("udp", ln.Addr().String())
+			if err != nil {
 				_ = ln.Close()
 				tries--
 				if tries > 0 && strings.HasSuffix(addr, ":0") {
-					return add(addr, flag, useTLS)
+					return listen(addr, flag, useTLS)
 				}
 				return fmt.Errorf("listen for HTTP/3: %w", err)
 			}
@@ -85,22 +86,22 @@ func bindPorts(cfg *Config) (ports []httpPort, err error) {
 		all = append(all, l)
 		return nil
 	}
-	if err := add(cfg.Addr, "proxy-addr", false); err != nil {
+	if err := listen(cfg.Addr, "proxy-addr", false); err != nil {
 		return nil, err
 	}
 	if cfg.TLS != nil {
-		if err := add(cfg.TLS.Addr, "proxy-tls-addr", true); err != nil {
+		if err := listen(cfg.TLS.Addr, "proxy-tls-addr", true); err != nil {
 			return nil, err
 		}
 	}
 	deriveResetKeys := sync.OnceValues(func() (resetKeys, error) { return newResetKeys(cfg.Secrets) })
 	for _, l := range append(all, cfg.Listeners...) {
-		on := &exchange.Listener{Name: l.Name, Port: l.Addr().String(), Announced: l.Announced}
-		if _, number, err := net.SplitHostPort(on.Port); err == nil && l.Addr().Network() == "tcp" {
-			on.Port = number
+		info := &exchange.Listener{Name: l.Name, Port: l.Addr().String(), Announced: l.Announced}
+		if _, number, err := net.SplitHostPort(info.Port); err == nil && l.Addr().Network() == "tcp" {
+			info.Port = number
 		}
 		_, isTCP := l.Listener.(*net.TCPListener)
-		port := httpPort{Port: eventloop.Port{Listener: l.Listener, On: on}, addr: l.Addr().String(), secure: l.TLS}
+		port := httpPort{Port: eventloop.Port{Listener: l.Listener, On: info}, addr: l.Addr().String(), secure: l.TLS}
 		port.usesEventLoop = isTCP && !l.TLS && eventloop.Supported && cfg.Loops > 0
 		if l.Packets != nil {
 			keys, err := deriveResetKeys()
@@ -108,7 +109,7 @@ func bindPorts(cfg *Config) (ports []httpPort, err error) {
 				return nil, err
 			}
 			port.quic = &quicPort{packets: l.Packets, resetKeys: keys}
-			on.Extra = altSvcHeader(cmp.Or(cfg.TLS.Advertised, udpPortOf(l.Packets.LocalAddr())))
+			info.Extra = altSvcHeader(cmp.Or(cfg.TLS.Advertised, udpPortOf(l.Packets.LocalAddr())))
 		}
 		ports = append(ports, port)
 	}

@@ -16,8 +16,8 @@ func TestListeners(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		file, pool := writeCertificate(t)
 		inner := testkit.Listen(t)
-		p := run(t, Config{
-			Loops: loops, Source: echoServer(t), TLS: &TLS{Certificates: []string{file}},
+		p := runProxy(t, Config{
+			Loops: loops, Source: echoBackend(t), TLS: &TLS{Certificates: []string{file}},
 			Announced: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
 			Listeners: []Listener{
 				{Listener: testkit.Listen(t)},
@@ -35,16 +35,16 @@ func TestListeners(t *testing.T) {
 		if len(addrs) != 7 {
 			t.Errorf("%v", addrs)
 		}
-		plain, tls1, tls2 := plainClient(t), tlsClient(t, pool, false), tlsClient(t, pool, true)
+		plain, http1Client, http2Client := plainClient(t), tlsClient(t, pool, false), tlsClient(t, pool, true)
 		for _, c := range []struct {
 			c         *http.Client
 			url, want string
 		}{
 			{plain, "http://" + addrs["proxy"], "GET "},
 			{plain, "http://" + addrs["proxy inner"], "inner\n"},
-			{tls1, "https://" + addrs["proxy-tls partners"], "partners\n"},
-			{tls2, "https://" + addrs["proxy-tls partners"], "partners\n"},
-			{tls1, "https://" + addrs["proxy-tls"], "GET "},
+			{http1Client, "https://" + addrs["proxy-tls partners"], "partners\n"},
+			{http2Client, "https://" + addrs["proxy-tls partners"], "partners\n"},
+			{http1Client, "https://" + addrs["proxy-tls"], "GET "},
 		} {
 			if resp, body := fetch(t, c.c, "GET", c.url+"/", nil); resp.StatusCode != 200 || !strings.HasPrefix(body, c.want) {
 				t.Errorf("%s: %s %q", c.url, resp.Status, body)
@@ -53,7 +53,7 @@ func TestListeners(t *testing.T) {
 		conn := testkit.Dial(t, addrs["proxy lb"])
 		_, _ = io.WriteString(conn, "PROXY TCP4 203.0.113.7 192.0.2.2 56324 443\r\nGET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 		if got, _ := io.ReadAll(conn); !strings.Contains(string(got), " for=203.0.113.7 ") {
-			t.Errorf("announced: %q", got)
+			t.Errorf("with a PROXY header: %q", got)
 		}
 	})
 }

@@ -22,20 +22,21 @@ type Maintenance struct {
 	Open bool `json:"open,omitempty"`
 }
 
-// errClosure is returned for an invalid Closure.
-var errClosure = errors.New("invalid maintenance request")
+// errInvalidClosure is returned for an invalid Closure.
+var errInvalidClosure = errors.New("invalid maintenance request")
 
 // Maintain closes a host and path for maintenance, or reopens it. With a store, the change applies
 // to all proxies. Otherwise it applies to this proxy until it exits.
 func (p *Proxy) Maintain(ctx context.Context, m Maintenance) error {
-	if m.At != "" || !m.Open {
+	reopenAll := m.Open && m.At == ""
+	if !reopenAll {
 		c, err := m.Check()
 		if err != nil {
-			return fmt.Errorf("%w: %w", errClosure, err)
+			return fmt.Errorf("%w: %w", errInvalidClosure, err)
 		}
 		m.Closure = c
 	}
-	if p.sync != nil {
+	if p.peerSync != nil {
 		return p.maintainInStore(ctx, m)
 	}
 	p.mu.Lock()
@@ -56,12 +57,12 @@ func (p *Proxy) Maintain(ctx context.Context, m Maintenance) error {
 func (p *Proxy) maintainInStore(ctx context.Context, m Maintenance) error {
 	switch {
 	case !m.Open:
-		return p.sync.CloseSite(ctx, m.Closure)
+		return p.peerSync.CloseSite(ctx, m.Closure)
 	case m.At != "":
-		return p.sync.OpenSite(ctx, m.At)
+		return p.peerSync.OpenSite(ctx, m.At)
 	}
 	for _, c := range p.router.Closed() {
-		if err := p.sync.OpenSite(ctx, c.At); err != nil {
+		if err := p.peerSync.OpenSite(ctx, c.At); err != nil {
 			return err
 		}
 	}
@@ -84,7 +85,7 @@ func (p *Proxy) addMaintenanceAPI(mux *http.ServeMux) {
 		switch err := p.Maintain(r.Context(), m); {
 		case err == nil:
 			w.WriteHeader(http.StatusNoContent)
-		case errors.Is(err, errClosure):
+		case errors.Is(err, errInvalidClosure):
 			http.Error(w, err.Error(), http.StatusBadRequest)
 		default:
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)

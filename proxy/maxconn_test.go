@@ -21,18 +21,19 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
-// slowServer is a server whose responses take some time, so that fake time advances while clients keep it busy.
-func slowServer(t *testing.T) Source {
+// slowBackend returns a backend whose responses take some time, so that fake time advances while
+// clients keep it busy.
+func slowBackend(t *testing.T) Source {
 	t.Helper()
 	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		time.Sleep(5 * time.Millisecond)
 		_, _ = io.WriteString(w, "hello")
 	}))
-	return Static([]Backend{backend(t, "a", srv.Listener.Addr().String())})
+	return Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())})
 }
 
-// startClients starts clients goroutines that send requests with c, one after the other, until the test ends. It
-// returns the number of responses so far.
+// startClients starts the given number of goroutines, each of which sends requests with c until the
+// test ends. It returns a counter of the successful responses.
 func startClients(t *testing.T, c *http.Client, url string, clients int) *atomic.Int64 {
 	t.Helper()
 	responses := new(atomic.Int64)
@@ -70,14 +71,14 @@ func getSucceeds(ctx context.Context, c *http.Client, url string) bool {
 // TestOverloadedListenersAllServe: with more clients than MaxConn, every listener still serves some.
 func TestOverloadedListenersAllServe(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
-		source := slowServer(t)
+		source := slowBackend(t)
 		p, pool := runWithTLS(t, Config{
 			Source: source, Loops: loops, MaxConn: 4,
 			TCP: []TCP{{Listener: testkit.Listen(t), Service: Service{Name: "tcp", Source: source}}},
 		})
-		at := p.Addrs()
+		addrs := p.Addrs()
 		counts := map[string]*atomic.Int64{}
-		for name, url := range map[string]string{"plain": "http://" + at["proxy"], "TLS": "https://" + at["proxy-tls"], "TCP": "http://" + at["proxy-tcp tcp"]} {
+		for name, url := range map[string]string{"plain": "http://" + addrs["proxy"], "TLS": "https://" + addrs["proxy-tls"], "TCP": "http://" + addrs["proxy-tcp tcp"]} {
 			c := tlsClient(t, pool, false)
 			c.Transport.(*http.Transport).DisableKeepAlives = true
 			counts[name] = startClients(t, c, url, 6)
@@ -88,14 +89,14 @@ func TestOverloadedListenersAllServe(t *testing.T) {
 	})
 }
 
-// TestKeptConnectionsMakeRoom: clients that use all connections all the time do not lock
-// out others: the proxy closes a connection after its response when another client waits.
-func TestKeptConnectionsMakeRoom(t *testing.T) {
+// Clients that keep all connections busy do not lock out other clients: when another client is
+// waiting, the proxy closes a connection after its response.
+func TestBusyKeepAliveClientsMakeRoom(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
-		const most = 3
-		p := run(t, Config{Source: slowServer(t), Loops: loops, MaxConn: most})
+		const maxConn = 3
+		p := runProxy(t, Config{Source: slowBackend(t), Loops: loops, MaxConn: maxConn})
 		url := "http://" + p.Addrs()["proxy"]
-		for range most {
+		for range maxConn {
 			responses := startClients(t, plainClient(t), url, 1)
 			testkit.Eventually(t, "a busy client's first response", func() bool { return responses.Load() > 0 })
 		}
@@ -110,8 +111,8 @@ func TestKeptConnectionsMakeRoom(t *testing.T) {
 // longTimeouts never expire during a test, so a client that loses its slot must have been evicted.
 var longTimeouts = Timeouts{Head: time.Hour, Body: time.Hour, Response: time.Hour, KeepAlive: time.Hour}
 
-// occupy opens n connections. Each sends the text first, and then the text more every 300 ms.
-func occupy(t *testing.T, n int, addr, first, more string) {
+// occupySlots opens n connections. Each sends the text first, and then the text more every 300 ms.
+func occupySlots(t *testing.T, n int, addr, first, more string) {
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
 	for range n {
@@ -128,17 +129,17 @@ func occupy(t *testing.T, n int, addr, first, more string) {
 // TestIdleClientsAreEvicted: clients that occupy all slots and send almost nothing do not lock out
 // other clients.
 func TestIdleClientsAreEvicted(t *testing.T) {
-	const most = 4
+	const maxConn = 4
 	for _, c := range []struct{ name, first, more string }{
 		{"nothing", "", ""},
-		{"half a head", "GET / HTTP/1.1\r\n", ""},
+		{"incomplete headers", "GET / HTTP/1.1\r\n", ""},
 		{"a request, then nothing", "GET / HTTP/1.1\r\nHost: h\r\n\r\n", ""},
-		{"an upload without an end", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000\r\n\r\n", "x"},
+		{"endless upload", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000\r\n\r\n", "x"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			forEachEngine(t, func(t *testing.T, loops int) {
-				p := run(t, Config{Source: echoServer(t), Loops: loops, MaxConn: most, Timeouts: longTimeouts})
-				occupy(t, most, p.Addrs()["proxy"], c.first, c.more)
+				p := runProxy(t, Config{Source: echoBackend(t), Loops: loops, MaxConn: maxConn, Timeouts: longTimeouts})
+				occupySlots(t, maxConn, p.Addrs()["proxy"], c.first, c.more)
 				if !getSucceeds(t.Context(), plainClient(t), "http://"+p.Addrs()["proxy"]) {
 					t.Error("a new client gets no response")
 				}
@@ -148,17 +149,17 @@ func TestIdleClientsAreEvicted(t *testing.T) {
 	// These clients get their responses before the proxy is full, so it keeps their connections.
 	t.Run("idle connections", func(t *testing.T) {
 		forEachEngine(t, func(t *testing.T, loops int) {
-			p := run(t, Config{Source: echoServer(t), Loops: loops, MaxConn: most, Timeouts: longTimeouts})
-			for range most - 1 {
+			p := runProxy(t, Config{Source: echoBackend(t), Loops: loops, MaxConn: maxConn, Timeouts: longTimeouts})
+			for range maxConn - 1 {
 				getWithHeaders(t, plainClient(t), p, "h", "/")
 			}
-			expectRoom(t, p)
+			expectNewClientServed(t, p)
 		})
 	})
 	t.Run("no TLS handshake", func(t *testing.T) {
 		simulate(t, func(t *testing.T) {
-			p, pool := runWithTLS(t, Config{Source: echoServer(t), MaxConn: most, Timeouts: longTimeouts})
-			occupy(t, most, p.Addrs()["proxy-tls"], "", "")
+			p, pool := runWithTLS(t, Config{Source: echoBackend(t), MaxConn: maxConn, Timeouts: longTimeouts})
+			occupySlots(t, maxConn, p.Addrs()["proxy-tls"], "", "")
 			if !getSucceeds(t.Context(), tlsClient(t, pool, false), "https://"+p.Addrs()["proxy-tls"]) {
 				t.Error("a new client gets no response")
 			}
@@ -166,9 +167,9 @@ func TestIdleClientsAreEvicted(t *testing.T) {
 	})
 	t.Run("HTTP/3 without a request", func(t *testing.T) {
 		simulate(t, func(t *testing.T) {
-			p, pool := runWithTLS(t, Config{Source: echoServer(t), MaxConn: most, Timeouts: longTimeouts})
+			p, pool := runWithTLS(t, Config{Source: echoBackend(t), MaxConn: maxConn, Timeouts: longTimeouts})
 			dial := quicDialer(t, p)
-			for range most {
+			for range maxConn {
 				conn, err := dial(t.Context(), p.Addrs()["proxy-tls"], &tls.Config{RootCAs: pool, ServerName: "localhost", NextProtos: []string{"h3"}}, &quic.Config{KeepAlivePeriod: time.Second})
 				if err != nil {
 					t.Fatal(err)
@@ -176,19 +177,20 @@ func TestIdleClientsAreEvicted(t *testing.T) {
 				defer func() { _ = conn.CloseWithError(0, "") }()
 			}
 			testkit.Eventually(t, "a full proxy", p.gate.Crowded)
-			expectRoom(t, p)
+			expectNewClientServed(t, p)
 		})
 	})
 	for _, h2 := range []bool{false, true} {
-		t.Run(fmt.Sprintf("a slow line, HTTP/2 %t", h2), func(t *testing.T) {
+		t.Run(fmt.Sprintf("slow sender, HTTP/2 %t", h2), func(t *testing.T) {
 			simulate(t, func(t *testing.T) { testSlowSender(t, h2) })
 		})
 	}
 }
 
-// expectRoom fails the test unless a full proxy serves a new client. The listener has reserved a slot
-// for its next connection, so an upload that is fast enough to keep it takes that slot first.
-func expectRoom(t *testing.T, p *Proxy) {
+// expectNewClientServed fails the test unless a full proxy serves a new client. The listener has
+// reserved a slot for its next connection, so the function first fills that slot with an upload
+// that is too fast to be evicted.
+func expectNewClientServed(t *testing.T, p *Proxy) {
 	t.Helper()
 	conn := testkit.Dial(t, p.Addrs()["proxy"])
 	_, _ = io.WriteString(conn, "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000000\r\n\r\n")
@@ -213,7 +215,8 @@ type pausingBody struct {
 }
 
 func (p *pausingBody) Read(b []byte) (int, error) {
-	if p.parts++; p.parts == 2 {
+	p.parts++
+	if p.parts == 2 {
 		time.Sleep(2700 * time.Millisecond)
 	}
 	return p.Reader.Read(b[:min(len(b), 2000)])
@@ -227,11 +230,11 @@ func testSlowSender(t *testing.T, h2 bool) {
 		text, _ := io.ReadAll(r.Body)
 		_, _ = w.Write(text)
 	}))
-	p, pool := runWithTLS(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), MaxConn: 3})
+	p, pool := runWithTLS(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())}), MaxConn: 3})
 	text := strings.Repeat("x", 4000)
 	waiting := make(chan bool, 1)
-	visitor, sender := plainClient(t), tlsClient(t, pool, h2)
-	time.AfterFunc(100*time.Millisecond, func() { waiting <- getSucceeds(t.Context(), visitor, "http://"+p.Addrs()["proxy"]) })
+	otherClient, sender := plainClient(t), tlsClient(t, pool, h2)
+	time.AfterFunc(100*time.Millisecond, func() { waiting <- getSucceeds(t.Context(), otherClient, "http://"+p.Addrs()["proxy"]) })
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://"+p.Addrs()["proxy-tls"], &pausingBody{Reader: strings.NewReader(text)})
 	if err != nil {
 		t.Fatal(err)
@@ -245,7 +248,7 @@ func testSlowSender(t *testing.T, h2 bool) {
 	}
 	_ = resp.Body.Close()
 	if !<-waiting {
-		t.Error("the other client gets no page")
+		t.Error("the other client gets no response")
 	}
 }
 
@@ -253,25 +256,25 @@ func testSlowSender(t *testing.T, h2 bool) {
 // either.
 func TestIdleStreamsAreEvicted(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		const most = 4
-		p, pool := runWithTLS(t, Config{Source: echoServer(t), MaxConn: most, Timeouts: longTimeouts})
-		stranger := tlsClient(t, pool, true)
-		stranger.Timeout = 0
-		// so that all streams share one connection
-		fetch(t, stranger, http.MethodGet, "https://"+p.Addrs()["proxy-tls"], nil)
-		ctx, leave := context.WithCancel(t.Context())
+		const maxConn = 4
+		p, pool := runWithTLS(t, Config{Source: echoBackend(t), MaxConn: maxConn, Timeouts: longTimeouts})
+		idleClient := tlsClient(t, pool, true)
+		idleClient.Timeout = 0
+		// Open the connection first, so that all streams share it.
+		fetch(t, idleClient, http.MethodGet, "https://"+p.Addrs()["proxy-tls"], nil)
+		ctx, cancel := context.WithCancel(t.Context())
 		var uploads sync.WaitGroup
 		defer uploads.Wait()
-		defer leave()
-		for range most {
-			body, never := io.Pipe()
-			defer never.Close()
+		defer cancel()
+		for range maxConn {
+			body, bodyWriter := io.Pipe()
+			defer bodyWriter.Close()
 			req, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+p.Addrs()["proxy-tls"], body)
 			if err != nil {
 				t.Fatal(err)
 			}
 			uploads.Go(func() {
-				if resp, err := stranger.Do(req); err == nil {
+				if resp, err := idleClient.Do(req); err == nil {
 					_ = resp.Body.Close()
 				}
 			})
@@ -280,7 +283,7 @@ func TestIdleStreamsAreEvicted(t *testing.T) {
 		if !p.gate.Crowded() {
 			t.Fatal("the uploads have not taken all slots")
 		}
-		expectRoom(t, p)
+		expectNewClientServed(t, p)
 	})
 }
 
@@ -288,15 +291,15 @@ func TestIdleStreamsAreEvicted(t *testing.T) {
 func TestTCPLeavesRoom(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-		source := Static([]Backend{backend(t, "a", srv.Listener.Addr().String())})
-		const most = 20
-		p := run(t, Config{Source: source, MaxConn: most, TCP: []TCP{{Listener: testkit.Listen(t), Service: Service{Name: "tcp", Source: source}}}})
-		for range 2 * most {
+		source := Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())})
+		const maxConn = 20
+		p := runProxy(t, Config{Source: source, MaxConn: maxConn, TCP: []TCP{{Listener: testkit.Listen(t), Service: Service{Name: "tcp", Source: source}}}})
+		for range 2 * maxConn {
 			testkit.Dial(t, p.Addrs()["proxy-tcp tcp"])
 		}
 		synctest.Wait()
-		if n := p.gate.Stats().Connections; n != most*9/10 {
-			t.Errorf("TCP mode has %d of %d slots", n, most)
+		if n := p.gate.Stats().Connections; n != maxConn*9/10 {
+			t.Errorf("TCP mode has %d of %d slots", n, maxConn)
 		}
 		if !getSucceeds(t.Context(), plainClient(t), "http://"+p.Addrs()["proxy"]) {
 			t.Error("a new client gets no response")
@@ -307,8 +310,8 @@ func TestTCPLeavesRoom(t *testing.T) {
 // heldBackend responds only after it is released, except to /now.
 type heldBackend struct {
 	*httptest.Server
-	now, peak atomic.Int64
-	release   func()
+	inFlight, peak atomic.Int64
+	release        func()
 }
 
 func newHeldBackend(t *testing.T) *heldBackend {
@@ -319,8 +322,8 @@ func newHeldBackend(t *testing.T) *heldBackend {
 		if r.URL.Path == "/now" {
 			return
 		}
-		n := h.now.Add(1)
-		defer h.now.Add(-1)
+		n := h.inFlight.Add(1)
+		defer h.inFlight.Add(-1)
 		for peak := h.peak.Load(); n > peak && !h.peak.CompareAndSwap(peak, n); peak = h.peak.Load() {
 		}
 		<-released
@@ -335,9 +338,9 @@ func newHeldBackend(t *testing.T) *heldBackend {
 // once.
 func TestHTTP2RequestsCountAgainstMaxConn(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
-		const most = 12
+		const maxConn = 12
 		srv := newHeldBackend(t)
-		p, pool := runWithTLS(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), MaxConn: most, Queue: time.Minute})
+		p, pool := runWithTLS(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())}), MaxConn: maxConn, Queue: time.Minute})
 		url := "https://" + p.Addrs()["proxy-tls"]
 		ctx := testkit.Context(t)
 		var wg sync.WaitGroup
@@ -374,14 +377,14 @@ func TestHTTP2RequestsCountAgainstMaxConn(t *testing.T) {
 				})
 			}
 		}
-		testkit.Eventually(t, "the crowd", func() bool { return refused.Load() >= 120-2*most-3 })
-		testkit.Eventually(t, "requests at the server", func() bool { return srv.peak.Load() >= most/2 })
-		if s := p.Status().(Status); s.Connections > most || s.PeakConnections > most {
-			t.Errorf("%d connections and requests, %d at most", s.Connections, s.PeakConnections)
+		testkit.Eventually(t, "the excess requests to be refused", func() bool { return refused.Load() >= 120-2*maxConn-3 })
+		testkit.Eventually(t, "requests at the backend", func() bool { return srv.peak.Load() >= maxConn/2 })
+		if s := p.Status().(Status); s.Connections > maxConn || s.PeakConnections > maxConn {
+			t.Errorf("%d connections and requests, peak %d", s.Connections, s.PeakConnections)
 		}
 		srv.release()
 		wg.Wait()
-		if peak := srv.peak.Load(); served.Load()+refused.Load() != 120 || served.Load() < most || peak > most {
+		if peak := srv.peak.Load(); served.Load()+refused.Load() != 120 || served.Load() < maxConn || peak > maxConn {
 			t.Errorf("%d served, %d refused, %d at once", served.Load(), refused.Load(), peak)
 		}
 	})
@@ -393,7 +396,7 @@ func TestHTTP2TakesItsShareOfMemory(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		srv := newHeldBackend(t)
 		defer srv.release()
-		p, pool := runWithTLS(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), Memory: 8 << 20, Queue: time.Second})
+		p, pool := runWithTLS(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())}), Memory: 8 << 20, Queue: time.Second})
 		url := "https://" + p.Addrs()["proxy-tls"]
 		var first *http.Client
 		for i := range minMaxConn + 4 {
@@ -406,14 +409,14 @@ func TestHTTP2TakesItsShareOfMemory(t *testing.T) {
 			}
 		}
 		// The connection has one slot. A second concurrent request would need another.
-		ctx, leave := context.WithCancel(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() { getSucceeds(ctx, first, url) })
-		testkit.Eventually(t, "the first request", func() bool { return srv.now.Load() == 1 })
+		testkit.Eventually(t, "the first request", func() bool { return srv.inFlight.Load() == 1 })
 		if resp, text := fetch(t, first, http.MethodGet, url+"/now", nil); resp.StatusCode != 503 {
 			t.Errorf("%s %q", resp.Status, text)
 		}
-		leave()
+		cancel()
 		wg.Wait()
 	})
 }

@@ -10,32 +10,32 @@ import (
 	"pingd/proxy/upstream"
 )
 
-func desc(name, help string, labels ...string) *prometheus.Desc {
+func newDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("pingd_proxy_"+name, help, labels, nil)
 }
 
 var (
-	descRequests     = desc("requests_total", "Responses sent to clients, by service, backend and status class. The backend is \"none\" for responses that the proxy generated.", "service", "backend", "code")
-	descDuration     = desc("request_duration_seconds", "Time from the first byte of a request to the last byte of its response.")
-	descResponseTime = desc("backend_response_seconds", "Time from sending a request to the backend until its response headers arrive.", "service", "backend")
-	descUp           = desc("backend_up", "Whether the backend may get traffic.", "service", "backend")
-	descActive       = desc("backend_connections", "Requests in flight.", "service", "backend")
-	descChecksFailed = desc("backend_checks_failed_total", "Failed health checks.", "service", "backend")
-	descErrors       = desc("backend_errors_total", "Attempts that failed, by class.", "service", "backend", "class")
-	descRetries      = desc("retries_total", "Requests sent again because this backend failed.", "service", "backend")
-	descRedispatches = desc("redispatches_total", "Retries that went to another backend.", "service", "backend")
-	descBytes        = desc("bytes_total", "Body bytes received from clients (in) and sent to clients (out).", "service", "backend", "direction")
-	descConnections  = desc("connections", "Open client connections. Each additional concurrent request on an HTTP/2 connection counts as one more.")
-	descMaximum      = desc("connections_max", "Highest number of client connections open at once.")
-	descLimit        = desc("connections_limit", "Limit on concurrent client connections. Further connections wait to be accepted.")
-	descAccepted     = desc("connections_total", "Client connections accepted.")
-	descQueue        = desc("queue", "Requests waiting for a free slot.")
-	descServiceQueue = desc("service_queue", "Requests waiting for a free slot at a backend of the service.", "service")
-	descHandshakes   = desc("tls_handshakes_total", "TLS handshakes, by result: new session, resumed or failed.", "result")
-	descCertificate  = desc("certificate_expiry_timestamp_seconds", "When the certificate expires.", "name")
-	descCompressed   = desc("compressed_total", "Responses eligible for compression, by result: compressed, or busy if the limit on concurrent compressions was reached.", "result")
-	descCompression  = desc("compression_bytes_total", "Body bytes of compressed responses, before (in) and after (out) compression.", "direction")
-	descWeight       = desc("backend_weight", "Weight of the backend, 0 while it is drained.", "service", "backend")
+	descRequests     = newDesc("requests_total", "Responses sent to clients, by service, backend and status class. The backend is \"none\" for responses that the proxy generated.", "service", "backend", "code")
+	descDuration     = newDesc("request_duration_seconds", "Time from the first byte of a request to the last byte of its response.")
+	descResponseTime = newDesc("backend_response_seconds", "Time from sending a request to the backend until its response headers arrive.", "service", "backend")
+	descUp           = newDesc("backend_up", "Whether the backend may get traffic.", "service", "backend")
+	descActive       = newDesc("backend_connections", "Requests in flight.", "service", "backend")
+	descChecksFailed = newDesc("backend_checks_failed_total", "Failed health checks.", "service", "backend")
+	descErrors       = newDesc("backend_errors_total", "Attempts that failed, by class.", "service", "backend", "class")
+	descRetries      = newDesc("retries_total", "Requests sent again because this backend failed.", "service", "backend")
+	descRedispatches = newDesc("redispatches_total", "Retries that went to another backend.", "service", "backend")
+	descBytes        = newDesc("bytes_total", "Body bytes received from clients (in) and sent to clients (out).", "service", "backend", "direction")
+	descConnections  = newDesc("connections", "Open client connections. Each additional concurrent request on an HTTP/2 connection counts as one more.")
+	descMaximum      = newDesc("connections_max", "Highest number of client connections open at once.")
+	descLimit        = newDesc("connections_limit", "Limit on concurrent client connections. Further connections wait to be accepted.")
+	descAccepted     = newDesc("connections_total", "Client connections accepted.")
+	descQueue        = newDesc("queue", "Requests waiting for a free slot.")
+	descServiceQueue = newDesc("service_queue", "Requests waiting for a free slot at a backend of the service.", "service")
+	descHandshakes   = newDesc("tls_handshakes_total", "TLS handshakes, by result: new session, resumed or failed.", "result")
+	descCertificate  = newDesc("certificate_expiry_timestamp_seconds", "When the certificate expires.", "name")
+	descCompressed   = newDesc("compressed_total", "Responses eligible for compression, by result: compressed, or busy if the limit on concurrent compressions was reached.", "result")
+	descCompression  = newDesc("compression_bytes_total", "Body bytes of compressed responses, before (in) and after (out) compression.", "direction")
+	descWeight       = newDesc("backend_weight", "Weight of the backend, 0 while it is drained.", "service", "backend")
 )
 
 // collector exports the proxy's existing counters, so that metrics cost nothing per
@@ -63,9 +63,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	waiting := 0
 	for _, s := range c.p.services {
-		for _, m := range s.Set.Servers() {
-			c.collectBackend(s.Name, m, counter, gauge)
-			ch <- histogram(descResponseTime, &m.Answer, s.Name, m.Name())
+		for _, backend := range s.Set.Servers() {
+			c.collectBackend(s.Name, backend, counter, gauge)
+			ch <- histogram(descResponseTime, &backend.Answer, s.Name, backend.Name())
 		}
 		n := s.Set.Waiting()
 		waiting += n
@@ -87,14 +87,18 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		counter(descHandshakes, n.Failed, "failed")
 		seen := map[string]bool{}
 		for _, info := range s.certs.List() {
-			if name := strings.Join(info.Names[:min(len(info.Names), 1)], ""); !seen[name] {
+			name := ""
+			if len(info.Names) > 0 {
+				name = info.Names[0]
+			}
+			if !seen[name] {
 				seen[name] = true
 				gauge(descCertificate, info.Ends.Unix(), name)
 			}
 		}
 	}
-	if z := c.p.compressor; z != nil {
-		n := z.Stats()
+	if compressor := c.p.compressor; compressor != nil {
+		n := compressor.Stats()
 		counter(descCompressed, n.Responses, "compressed")
 		counter(descCompressed, n.Passed, "busy")
 		counter(descCompression, n.In, "in")
@@ -117,30 +121,30 @@ func sanitizeLabels(labels []string) []string {
 	return labels
 }
 
-func (c collector) collectBackend(service string, m *upstream.Server, counter, gauge func(*prometheus.Desc, int64, ...string)) {
-	name, v := m.Name(), m.View()
+func (c collector) collectBackend(service string, backend *upstream.Server, counter, gauge func(*prometheus.Desc, int64, ...string)) {
+	name, view := backend.Name(), backend.View()
 	for i := 1; i < len(statusClasses); i++ {
-		counter(descRequests, m.Responses[i].Load(), service, name, statusClasses[i])
+		counter(descRequests, backend.Responses[i].Load(), service, name, statusClasses[i])
 	}
-	row := BackendStatus{Service: service, Name: name, State: v.State.String(), Current: v.Active}
+	row := BackendStatus{Service: service, Name: name, State: view.State.String(), Current: view.Active}
 	c.p.addDirectStatus(&row)
 	up := int64(0)
 	if row.State == health.Up.String() {
 		up = 1
 	}
 	gauge(descUp, up, service, name)
-	gauge(descWeight, int64(v.Weight), service, name)
+	gauge(descWeight, int64(view.Weight), service, name)
 	gauge(descActive, row.Current, service, name)
-	counter(descChecksFailed, m.ChecksFailed.Load(), service, name)
-	counter(descErrors, m.ConnectErrors.Load(), service, name, "connect")
-	counter(descErrors, m.Deaths.Load(), service, name, "died")
-	counter(descErrors, m.Timeouts.Load(), service, name, "timeout")
-	counter(descErrors, m.Invalid.Load(), service, name, "invalid")
-	counter(descErrors, m.Truncated.Load(), service, name, "truncated")
-	counter(descRetries, m.Retries.Load(), service, name)
-	counter(descRedispatches, m.Redispatches.Load(), service, name)
-	counter(descBytes, m.BytesIn.Load(), service, name, "in")
-	counter(descBytes, m.BytesOut.Load(), service, name, "out")
+	counter(descChecksFailed, backend.ChecksFailed.Load(), service, name)
+	counter(descErrors, backend.ConnectErrors.Load(), service, name, "connect")
+	counter(descErrors, backend.Deaths.Load(), service, name, "died")
+	counter(descErrors, backend.Timeouts.Load(), service, name, "timeout")
+	counter(descErrors, backend.Invalid.Load(), service, name, "invalid")
+	counter(descErrors, backend.Truncated.Load(), service, name, "truncated")
+	counter(descRetries, backend.Retries.Load(), service, name)
+	counter(descRedispatches, backend.Redispatches.Load(), service, name)
+	counter(descBytes, backend.BytesIn.Load(), service, name, "in")
+	counter(descBytes, backend.BytesOut.Load(), service, name, "out")
 }
 
 // record records a finished request of the goroutine-per-connection engine. It is safe for

@@ -19,8 +19,8 @@ var hostileNames = []string{"\xff", "a\x1b[2J", "a\nb", "a\x00", "\u202eb", "a\u
 // serves as the name.
 func TestHostileNamesAreRefused(t *testing.T) {
 	for _, name := range hostileNames {
-		var wrong *upstream.ParseError
-		if b, err := ParseBackend(name, "127.0.0.1:80"); !errors.As(err, &wrong) {
+		var parseErr *upstream.ParseError
+		if b, err := ParseBackend(name, "127.0.0.1:80"); !errors.As(err, &parseErr) {
 			t.Errorf("%q: %+v, %v", name, b, err)
 		}
 	}
@@ -36,14 +36,14 @@ func TestHostileNamesAreRefused(t *testing.T) {
 	}
 }
 
-// TestMetricsOfHostileNames: an invalid UTF-8 name does not end the process when metrics
-// are collected.
+// TestMetricsOfHostileNames: a name with invalid UTF-8 does not crash the process when metrics are
+// collected.
 func TestMetricsOfHostileNames(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		reg := prometheus.NewPedanticRegistry()
-		b := backend(t, "a", testkit.Addr(t))
+		b := mustParseBackend(t, "a", testkit.Addr(t))
 		b.Name = "\xff"
-		run(t, Config{Source: Static([]Backend{b}), Metrics: reg})
+		runProxy(t, Config{Source: Static([]Backend{b}), Metrics: reg})
 		synctest.Wait() // the proxy knows the backend
 		if n, err := testutil.GatherAndCount(reg, "pingd_proxy_backend_up"); n != 1 || err != nil {
 			t.Errorf("%d backends in the metrics, %v", n, err)

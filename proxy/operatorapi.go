@@ -32,27 +32,27 @@ var (
 // change applies to all proxies. Otherwise it applies to this proxy until it exits. service may be
 // empty if the backend's name is unique.
 func (p *Proxy) Override(ctx context.Context, service, server string, o Override) error {
-	found, err := p.findService(service, server)
+	serviceName, err := p.findService(service, server)
 	if err != nil {
 		return err
 	}
-	if p.sync != nil {
-		return p.sync.Override(ctx, found, server, o)
+	if p.peerSync != nil {
+		return p.peerSync.Override(ctx, serviceName, server, o)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.overrides[found] == nil {
-		p.overrides[found] = map[string]Override{}
+	if p.overrides[serviceName] == nil {
+		p.overrides[serviceName] = map[string]Override{}
 	}
 	// The set retains the map, so build a new one instead of modifying the old one.
 	updated := map[string]Override{server: o}
-	for name, other := range p.overrides[found] {
+	for name, other := range p.overrides[serviceName] {
 		if name != server {
 			updated[name] = other
 		}
 	}
-	p.overrides[found] = updated
-	p.ensureService(Service{Name: found}).Set.Override(updated)
+	p.overrides[serviceName] = updated
+	p.ensureService(Service{Name: serviceName}).Set.Override(updated)
 	return nil
 }
 
@@ -85,15 +85,22 @@ func (p *Proxy) OverrideOf(service, server string) Override {
 	return Override{}
 }
 
-// Settle waits until the backends of every service are known and have been checked once. It returns
+// Settle waits until the backends of every service are known and have been checked once, and until
+// every port with direct server return is active. See also Config.AwaitsBackends. Settle returns
 // false if ctx is done first.
 func (p *Proxy) Settle(ctx context.Context) bool {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	awaits := p.cfg.AwaitsBackends
-	unsettled := func(s *router.Service) bool { return !s.Set.Settled() && (awaits == nil || !s.Set.Empty()) }
+	awaitsBackends := p.cfg.AwaitsBackends
+	unsettled := func(s *router.Service) bool { return !s.Set.Settled() && (awaitsBackends == nil || !s.Set.Empty()) }
 	inactive := func(d directPort) bool { return !d.Active() }
-	for (awaits != nil && awaits()) || slices.ContainsFunc(p.services, unsettled) || slices.ContainsFunc(p.directPorts, inactive) {
+	mustWait := func() bool {
+		if awaitsBackends != nil && awaitsBackends() {
+			return true
+		}
+		return slices.ContainsFunc(p.services, unsettled) || slices.ContainsFunc(p.directPorts, inactive)
+	}
+	for mustWait() {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -174,16 +181,16 @@ func (a Action) Apply(o Override) (Override, error) {
 		o.Drain = false
 	case "weight":
 		if a.Weight < -1 || a.Weight > 256 {
-			return o, fmt.Errorf("weight %d is not between 0 and 256: %w", a.Weight, errAction)
+			return o, fmt.Errorf("weight %d is not between 0 and 256: %w", a.Weight, errInvalidAction)
 		}
 		o.Weight, o.Weighted = max(a.Weight, 0), a.Weight >= 0
 	default:
-		return o, fmt.Errorf("%q is not drain, ready or weight: %w", a.Do, errAction)
+		return o, fmt.Errorf("%q is not drain, ready or weight: %w", a.Do, errInvalidAction)
 	}
 	return o, nil
 }
 
-var errAction = errors.New("invalid action")
+var errInvalidAction = errors.New("invalid action")
 
 // maxAPIBody limits the body of a POST.
 const maxAPIBody = 64 << 10
@@ -212,7 +219,7 @@ func (p *Proxy) API() http.Handler {
 			w.WriteHeader(http.StatusNoContent)
 		case errors.Is(err, ErrNoServer):
 			http.Error(w, err.Error(), http.StatusNotFound)
-		case errors.Is(err, ErrAmbiguousServer), errors.Is(err, errAction):
+		case errors.Is(err, ErrAmbiguousServer), errors.Is(err, errInvalidAction):
 			http.Error(w, err.Error(), http.StatusBadRequest)
 		default:
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)

@@ -3,7 +3,6 @@ package proxy
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -24,7 +23,7 @@ func runWithTwoBackends(t *testing.T, cfg Config) (p *Proxy, shares func(n int) 
 		_ = namedBackend(t, name).Watch(cancelledContext(), func(l []Backend) { list = append(list, l...) })
 	}
 	cfg.Source = Static(list)
-	p = run(t, cfg)
+	p = runProxy(t, cfg)
 	waitForBackends(t, p, 2)
 	c := plainClient(t)
 	return p, func(n int) map[string]int {
@@ -68,9 +67,9 @@ func TestAct(t *testing.T) {
 		if s := p.Status().(Status); s.Backends[0].Weight != 1 || s.Backends[1].Weight != 1 {
 			t.Errorf("%+v", s.Backends)
 		}
-		for name, a := range map[string]Action{"no server": {Server: "x", Do: "drain"}, "no action": {Server: "a", Do: "kill"}, "heavy": {Server: "a", Do: "weight", Weight: 257}} {
+		for name, a := range map[string]Action{"unknown backend": {Server: "x", Do: "drain"}, "unknown action": {Server: "a", Do: "kill"}, "weight too high": {Server: "a", Do: "weight", Weight: 257}} {
 			if err := p.Act(t.Context(), a); err == nil {
-				t.Error(name)
+				t.Errorf("%s: no error", name)
 			}
 		}
 	})
@@ -79,7 +78,7 @@ func TestAct(t *testing.T) {
 func TestSameNameInTwoServices(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		src := Static([]Backend{{Name: "a", Addr: testkit.Addr(t), Weight: 1}})
-		p := run(t, Config{Source: src, Routes: []Route{{Pattern: mustParsePattern(t, "/x"), Service: Service{Name: "x", Source: src}}}})
+		p := runProxy(t, Config{Source: src, Routes: []Route{{Pattern: mustParsePattern(t, "/x"), Service: Service{Name: "x", Source: src}}}})
 		synctest.Wait() // both services know their backends
 		if err := p.Act(t.Context(), Action{Server: "a", Do: "drain"}); !errors.Is(err, ErrAmbiguousServer) {
 			t.Errorf("without a service: %v", err)
@@ -107,7 +106,7 @@ func TestExplain(t *testing.T) {
 		}
 		for _, q := range p.Explain("") {
 			if testkit.Simulated(t) || q.Trouble() != "slow" { // in real time any request may be slow
-				t.Errorf("went wrong: %+v", q)
+				t.Errorf("unexpected troubled request: %+v", q)
 			}
 		}
 	})
@@ -115,16 +114,16 @@ func TestExplain(t *testing.T) {
 
 // Without an ID, Explain returns the newest requests that went wrong.
 func TestTroubledRequests(t *testing.T) {
-	g := newRequestHistory()
+	h := newRequestHistory()
 	for i := range 600 {
 		status := 200
 		if i%2 == 0 {
 			status = 502
 		}
-		g.Add(&exchange.Record{ID: []byte(strconv.Itoa(i)), Status: status, End: exchange.EndOK})
+		h.Add(&exchange.Record{ID: []byte(strconv.Itoa(i)), Status: status, End: exchange.EndOK})
 	}
-	got := g.Troubled(3)
-	if len(got) != 3 || got[0].ID != "598" || got[2].ID != "594" || len(g.Troubled(1000)) != 300 {
+	got := h.Troubled(3)
+	if len(got) != 3 || got[0].ID != "598" || got[2].ID != "594" || len(h.Troubled(1000)) != 300 {
 		t.Errorf("%+v", got)
 	}
 	for want, q := range map[string]Request{
@@ -171,7 +170,7 @@ func TestAPI(t *testing.T) {
 			t.Errorf("%d %s %v", code, text, err)
 		}
 		if code, _ := do("DELETE", "/proxy/servers", ""); code != 405 {
-			t.Error(fmt.Sprint("DELETE gives ", code))
+			t.Errorf("DELETE: status %d, want 405", code)
 		}
 	})
 }

@@ -21,19 +21,19 @@ func TestH2spec(t *testing.T) {
 	}
 	t.Parallel()
 	h2spec := testkit.Need(t, "h2spec", "github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible")
-	p, _ := runWithTLS(t, Config{Source: echoServer(t), Timeouts: Timeouts{Grace: time.Second}})
-	spec := func(name string, args ...string) string {
+	p, _ := runWithTLS(t, Config{Source: echoBackend(t), Timeouts: Timeouts{Grace: time.Second}})
+	runH2spec := func(name string, args ...string) string {
 		host, port, _ := net.SplitHostPort(p.Addrs()[name])
 		out, _ := exec.CommandContext(testkit.Context(t), h2spec, append(args, "-h", host, "-p", port, "-o", "60")...).CombinedOutput()
 		return string(out)
 	}
-	if out := spec("proxy-tls", "-t", "-k"); !strings.Contains(out, "145 tests, 145 passed, 0 skipped, 0 failed") {
+	if out := runH2spec("proxy-tls", "-t", "-k"); !strings.Contains(out, "145 tests, 145 passed, 0 skipped, 0 failed") {
 		t.Errorf("over TLS: %s", out)
 	}
 	// Without TLS the port also serves HTTP/1: a connection without the HTTP/2 preface gets
 	// an HTTP/1 response, which one test of h2spec cannot parse.
-	wrong := regexp.MustCompile(`(?s)Failures:.*HTTP/2 Connection Preface\s+× 2: Sends invalid connection preface.*145 tests, 144 passed, 0 skipped, 1 failed`)
-	if out := spec("proxy"); !wrong.MatchString(out) {
+	expectedFailure := regexp.MustCompile(`(?s)Failures:.*HTTP/2 Connection Preface\s+× 2: Sends invalid connection preface.*145 tests, 144 passed, 0 skipped, 1 failed`)
+	if out := runH2spec("proxy"); !expectedFailure.MatchString(out) {
 		t.Errorf("without TLS: %s", out)
 	}
 }
@@ -44,7 +44,7 @@ func TestCurl(t *testing.T) {
 	}
 	t.Parallel()
 	curl := testkit.Need(t, "curl", "curl")
-	p, _ := runWithTLS(t, Config{Source: echoServer(t)})
+	p, _ := runWithTLS(t, Config{Source: echoBackend(t)})
 	large := filepath.Join(writeSite(t, map[string]string{"large": strings.Repeat("x", 8<<20)}), "large")
 	plain, secure := "http://"+p.Addrs()["proxy"]+"/x", "https://"+p.Addrs()["proxy-tls"]+"/x"
 	for name, c := range map[string]struct {
@@ -86,7 +86,7 @@ func TestCurl(t *testing.T) {
 func TestH2load(t *testing.T) {
 	t.Parallel()
 	h2load := testkit.Need(t, "h2load", "nghttp2-client")
-	p, _ := runWithTLS(t, Config{Source: echoServer(t)})
+	p, _ := runWithTLS(t, Config{Source: echoBackend(t)})
 	for _, url := range []string{"http://" + p.Addrs()["proxy"] + "/", "https://" + p.Addrs()["proxy-tls"] + "/"} {
 		out, err := exec.CommandContext(testkit.Context(t), h2load, "-n", "2000", "-c", "10", "-m", "20", url).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "2000 succeeded, 0 failed, 0 errored") {

@@ -48,13 +48,13 @@ type Proxy struct {
 	sources  []Source          // sources[i] provides the backends of services[i]
 
 	// Each of these is nil if its feature is off.
-	watcher    *liveness.Watcher
-	compressor *compress.Compressor
-	accessLog  *accessLog
-	limit      *ratelimit.Limiter
-	tls        *tlsState
-	acme       *acme.Renewer
-	sync       *peers.Sync
+	watcher     *liveness.Watcher
+	compressor  *compress.Compressor
+	accessLog   *accessLog
+	rateLimiter *ratelimit.Limiter
+	tls         *tlsState
+	acme        *acme.Renewer
+	peerSync    *peers.Sync
 
 	began     chan struct{} // closed when Run starts serving
 	closeOnce sync.Once
@@ -62,7 +62,7 @@ type Proxy struct {
 	history   *requestHistory    // for perConn; each event loop has its own
 
 	mu        sync.Mutex                     // protects the fields below
-	overrides map[string]map[string]Override // by service and backend; used only if sync is nil
+	overrides map[string]map[string]Override // by service and backend; used only if peerSync is nil
 	histories []*requestHistory
 }
 
@@ -83,7 +83,7 @@ func New(cfg Config) (*Proxy, error) {
 	}
 	p.history = p.newHistory()
 	if cfg.RateLimit != (Rate{}) {
-		p.limit = ratelimit.NewLimiter(cfg.RateLimit, rand.Uint64(), rateReportInterval, 1)
+		p.rateLimiter = ratelimit.NewLimiter(cfg.RateLimit, rand.Uint64(), rateReportInterval, 1)
 	}
 	if limit := maxConnForMemory(cfg.Memory); cfg.MaxConn > limit {
 		p.log.Info("maxconn reduced to fit the memory of the process", "maxconn", limit, "configured", cfg.MaxConn, "memory", cfg.Memory)
@@ -113,50 +113,50 @@ func New(cfg Config) (*Proxy, error) {
 	if cfg.AccessLog != nil {
 		p.accessLog = newAccessLog(cfg.AccessLog, cfg.AccessLogJSON, p.log)
 	}
-	ec, err := p.exchangeConfig(router)
+	exchangeCfg, err := p.exchangeConfig(router)
 	if err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
-	p.perConn = perconn.New(ec)
+	p.perConn = perconn.New(exchangeCfg)
 	if eventloop.Supported && cfg.Loops > 0 {
-		p.loops, err = eventloop.New(eventloop.Config{Exchange: ec, Loops: cfg.Loops, Spares: p.spares, Sets: p.sets(), Adopt: p.perConn.Adopt, Recorder: p.newLoopRecorder}, p.eventLoopPorts()...)
+		p.loops, err = eventloop.New(eventloop.Config{Exchange: exchangeCfg, Loops: cfg.Loops, Spares: p.spares, Sets: p.sets(), Adopt: p.perConn.Adopt, Recorder: p.newLoopRecorder}, p.eventLoopPorts()...)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("serve %s: %w", p.joinAddrs(false), err), p.Close())
 		}
 		p.perConn.Offload(p.loops.Admit)
 	}
-	if err := p.initOptionalParts(&ec); err != nil {
+	if err := p.initOptionalParts(&exchangeCfg); err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
 	return p, nil
 }
 
 // exchangeConfig returns the configuration that both engines share.
-func (p *Proxy) exchangeConfig(router exchange.Router) (ec exchange.Config, err error) {
+func (p *Proxy) exchangeConfig(router exchange.Router) (exchangeCfg exchange.Config, err error) {
 	cfg := &p.cfg
-	ec = exchange.Config{
+	exchangeCfg = exchange.Config{
 		Router: router, NoRequestID: cfg.NoRequestID, Announced: cfg.Announced, Limits: cfg.Limits, Timeouts: cfg.Timeouts, Gate: p.gate, HTTP2: p.http2Gate, Queue: cfg.Queue,
 		Retry:  exchange.RetryPolicy{Connects: cfg.Retries, Replays: min(cfg.Retries, 1)},
 		Budget: exchange.NewRetryBudget(cfg.RetryPercent, 100), Trusted: cfg.Trusted, Logger: p.log, Record: p.record,
 	}
-	if ec.Pages, err = p.router.Pages(cfg.Errors); err != nil {
-		return ec, fmt.Errorf("error pages: %w", err)
+	if exchangeCfg.Pages, err = p.router.Pages(cfg.Errors); err != nil {
+		return exchangeCfg, fmt.Errorf("error pages: %w", err)
 	}
 	if !cfg.NoVia {
-		ec.Via = "pingd"
+		exchangeCfg.Via = "pingd"
 	}
 	if cfg.Compress != nil {
 		if p.compressor, err = compress.New(*cfg.Compress); err != nil {
-			return ec, err
+			return exchangeCfg, err
 		}
-		ec.Compress = p.compressor
+		exchangeCfg.Compress = p.compressor
 	}
-	return ec, nil
+	return exchangeCfg, nil
 }
 
 // initOptionalParts sets up TLS, the TCP and direct ports, ACME, the exchange of state with other
 // proxies, and the metrics, as far as they are configured.
-func (p *Proxy) initOptionalParts(ec *exchange.Config) (err error) {
+func (p *Proxy) initOptionalParts(exchangeCfg *exchange.Config) (err error) {
 	cfg := &p.cfg
 	if cfg.TLS != nil {
 		if p.tls, err = p.newTLSState(cfg.TLS); err != nil {
@@ -164,12 +164,12 @@ func (p *Proxy) initOptionalParts(ec *exchange.Config) (err error) {
 		}
 	}
 	for _, t := range cfg.TCP {
-		if err := p.addTCPPort(t, ec); err != nil {
+		if err := p.addTCPPort(t, exchangeCfg); err != nil {
 			return err
 		}
 	}
 	for _, d := range cfg.Direct {
-		if err := p.newDirectPort(d); err != nil {
+		if err := p.addDirectPort(d); err != nil {
 			return err
 		}
 	}
@@ -194,37 +194,37 @@ func (p *Proxy) initOptionalParts(ec *exchange.Config) (err error) {
 // rateReportInterval is how often proxies report busy clients to each other.
 const rateReportInterval = 250 * time.Millisecond
 
-// checksChanged tells the other proxies that this proxy's health check results have changed.
-func (p *Proxy) checksChanged() {
-	if p.sync != nil {
-		p.sync.Publish()
+// publishCheckResults tells the other proxies that this proxy's health check results have changed.
+func (p *Proxy) publishCheckResults() {
+	if p.peerSync != nil {
+		p.peerSync.Publish()
 	}
 }
 
 // newHistory returns a new request history and registers it for Explain.
 func (p *Proxy) newHistory() *requestHistory {
-	g := newRequestHistory()
+	history := newRequestHistory()
 	p.mu.Lock()
-	p.histories = append(p.histories, g)
+	p.histories = append(p.histories, history)
 	p.mu.Unlock()
-	return g
+	return history
 }
 
 // initSync sets up the exchange of state with the other proxies.
 func (p *Proxy) initSync() (err error) {
-	cc := peers.Config{
-		Name: p.cfg.Name, Store: p.cfg.Store, Sets: map[string]*upstream.Set{}, Limit: p.limit, Router: p.router, Every: rateReportInterval, Secrets: p.cfg.Secrets, Logger: p.log,
+	cfg := peers.Config{
+		Name: p.cfg.Name, Store: p.cfg.Store, Sets: map[string]*upstream.Set{}, Limit: p.rateLimiter, Router: p.router, Every: rateReportInterval, Secrets: p.cfg.Secrets, Logger: p.log,
 	}
 	for _, s := range p.services {
-		cc.Sets[s.Name] = s.Set
+		cfg.Sets[s.Name] = s.Set
 	}
 	if p.tls != nil {
-		cc.Tickets = func(k tlscert.TicketKeys) {
+		cfg.Tickets = func(k tlscert.TicketKeys) {
 			p.tls.cfg.SetSessionTicketKeys(k.Secrets())
 			p.tls.http3.SetSessionTicketKeys(k.Secrets())
 		}
 	}
-	p.sync, err = peers.New(cc)
+	p.peerSync, err = peers.New(cfg)
 	return err
 }
 
@@ -233,11 +233,11 @@ func (p *Proxy) initSync() (err error) {
 // listener's name or port for the others, and "proxy-tcp SERVICE" for TCP listeners.
 func (p *Proxy) Addrs() map[string]string {
 	addrs := map[string]string{}
-	seen := map[bool]bool{}
+	seenSecure := map[bool]bool{}
 	for _, l := range p.ports {
 		if l.On.Port != l.addr { // they are equal for a Unix socket
-			addrs[l.name(!seen[l.secure])] = l.addr
-			seen[l.secure] = true
+			addrs[l.addrsKey(!seenSecure[l.secure])] = l.addr
+			seenSecure[l.secure] = true
 		}
 	}
 	for _, t := range p.tcpPorts {
@@ -288,8 +288,8 @@ func (p *Proxy) Run(ctx context.Context) error {
 
 	var wg sync.WaitGroup
 	wg.Go(func() { p.watchServices(background, fail) })
-	if p.sync != nil {
-		wg.Go(func() { p.sync.Run(background) })
+	if p.peerSync != nil {
+		wg.Go(func() { p.peerSync.Run(background) })
 	}
 	wg.Go(func() { p.router.Run(background, p.log) })
 	for _, d := range p.directPorts {
@@ -325,8 +325,8 @@ func (p *Proxy) Run(ctx context.Context) error {
 	return nil
 }
 
-// serve runs the listeners until ctx ends and all clients are gone. If one fails, the
-// others stop.
+// serve runs the listeners until ctx is done and all clients have disconnected. If one listener
+// fails, the others stop.
 func (p *Proxy) serve(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 		// Each event loop occupies one of GOMAXPROCS (see eventloop.Config), so add two for each
 		// parallel test.
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 16)
-		_ = flag.Set("test.parallel", "8") // most tests wait; an argument has precedence
+		_ = flag.Set("test.parallel", "8") // most tests only wait; the command line overrides this
 	}
 	goleak.VerifyTestMain(m)
 }
@@ -79,9 +79,9 @@ func onTestNetwork(t *testing.T, cfg Config) Config {
 		if cfg.TLS != nil {
 			cfg.TLS.Addr = "127.0.0.1:0"
 		}
-		limits := &cfg.Timeouts
-		for _, limit := range []*time.Duration{&limits.Connect, &limits.Head, &limits.Body, &limits.Response, &cfg.Queue, &cfg.Checks.Timeout} {
-			*limit = cmp.Or(*limit, testkit.Patience)
+		timeouts := &cfg.Timeouts
+		for _, timeout := range []*time.Duration{&timeouts.Connect, &timeouts.Head, &timeouts.Body, &timeouts.Response, &cfg.Queue, &cfg.Checks.Timeout} {
+			*timeout = cmp.Or(*timeout, testkit.Patience)
 		}
 		return cfg
 	}
@@ -101,9 +101,10 @@ func onTestNetwork(t *testing.T, cfg Config) Config {
 	return cfg
 }
 
-// start starts a proxy for cfg on the network of the test. stop makes it shut down and does not
-// wait. The end of the test stops the proxy too, waits for it, and fails if Run returned an error.
-func start(t *testing.T, cfg Config) (p *Proxy, stop func()) {
+// startProxy starts a proxy for cfg on the network of the test. stop makes it shut down and does
+// not wait. The end of the test stops the proxy too, waits for it, and fails if Run returned an
+// error.
+func startProxy(t *testing.T, cfg Config) (p *Proxy, stop func()) {
 	t.Helper()
 	p, err := New(onTestNetwork(t, cfg))
 	if err != nil {
@@ -121,14 +122,14 @@ func start(t *testing.T, cfg Config) (p *Proxy, stop func()) {
 	return p, stop
 }
 
-// run is start for a proxy that runs until the end of the test.
-func run(t *testing.T, cfg Config) *Proxy {
+// runProxy starts a proxy that runs until the end of the test.
+func runProxy(t *testing.T, cfg Config) *Proxy {
 	t.Helper()
-	p, _ := start(t, cfg)
+	p, _ := startProxy(t, cfg)
 	return p
 }
 
-func backend(t *testing.T, name, value string) Backend {
+func mustParseBackend(t *testing.T, name, value string) Backend {
 	t.Helper()
 	b, err := ParseBackend(name, value)
 	if err != nil {
@@ -150,7 +151,7 @@ func TestServesFromTheFirstRequest(t *testing.T) {
 			body, _ := io.ReadAll(r.Body)
 			fmt.Fprintf(w, "%s %s %s %s", r.Method, r.URL, r.Header.Get("X-Forwarded-For"), body)
 		}))
-		p := run(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())})})
+		p := runProxy(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())})})
 		c := plainClient(t)
 		url := "http://" + p.Addrs()["proxy"]
 		for range 3 {
@@ -182,8 +183,8 @@ func TestStatusAndMetrics(t *testing.T) {
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }))
 		reg := prometheus.NewPedanticRegistry()
 		var lines syncBuffer
-		p := run(t, Config{
-			Source:  Merge(Static(nil), Static([]Backend{backend(t, "a", srv.Listener.Addr().String()+" check=/ weight=2")})),
+		p := runProxy(t, Config{
+			Source:  Merge(Static(nil), Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String()+" check=/ weight=2")})),
 			Metrics: reg, AccessLog: &lines,
 		})
 		resp, err := plainClient(t).Get("http://" + p.Addrs()["proxy"] + "/x")
@@ -285,7 +286,7 @@ func (p manualSource) Watch(ctx context.Context, fn func([]Backend)) error {
 	}
 }
 
-func TestMergeKeepsTheFirstOfAName(t *testing.T) {
+func TestMergePrefersEarlierSource(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		a, b := make(manualSource), make(manualSource)
 		got := make(chan []Backend, 10)
@@ -307,7 +308,7 @@ func TestMergeKeepsTheFirstOfAName(t *testing.T) {
 	})
 }
 
-func TestSourceThatBreaksEndsTheProxy(t *testing.T) {
+func TestSourceFailureStopsProxy(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		src := make(manualSource)
 		p, err := New(onTestNetwork(t, Config{Source: src}))

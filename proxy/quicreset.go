@@ -34,8 +34,8 @@ const resetKeyIterations = 100_000
 // bootIDFile has a random value that Linux keeps until the next boot.
 const bootIDFile = "/proc/sys/kernel/random/boot_id"
 
-// newResetKeys uses the secret that lasts longest: the cluster's, the data directory's, the kernel's boot ID,
-// or else a random one.
+// newResetKeys derives the keys from the most durable secret that is available: the cluster's
+// secret, the data directory's secret, the kernel's boot ID, or else a random value.
 func newResetKeys(secrets tlscert.Secrets) (resetKeys, error) {
 	secret := secrets.Own
 	if len(secrets.Cluster) > 0 {

@@ -17,7 +17,7 @@ func TestResetKeys(t *testing.T) {
 	}
 	here := derive(tlscert.Secrets{Cluster: []string{"secret", "former"}})
 	peer := derive(tlscert.Secrets{Cluster: []string{"secret"}, Own: "own"})
-	stranger := derive(tlscert.Secrets{Own: "own"})
+	otherCluster := derive(tlscert.Secrets{Own: "own"})
 	want := *here.forAddress(netip.MustParseAddrPort("10.0.0.100:443"))
 	for _, tc := range []struct {
 		name string
@@ -26,10 +26,10 @@ func TestResetKeys(t *testing.T) {
 		same bool
 	}{
 		{"another machine has the address", peer, "10.0.0.100:443", true},
-		{"on a socket for both IP versions", peer, "[::ffff:10.0.0.100]:443", true},
+		{"dual-stack socket", peer, "[::ffff:10.0.0.100]:443", true},
 		{"another address", here, "10.0.0.1:443", false},
 		{"another port", here, "10.0.0.100:8443", false},
-		{"another secret", stranger, "10.0.0.100:443", false},
+		{"another secret", otherCluster, "10.0.0.100:443", false},
 	} {
 		if same := *tc.keys.forAddress(netip.MustParseAddrPort(tc.addr)) == want; same != tc.same {
 			t.Errorf("%s: same key: %t", tc.name, same)

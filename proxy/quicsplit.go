@@ -41,13 +41,13 @@ type batchReader interface {
 // The transports write to the socket directly.
 type splitListener struct {
 	socket quic.OOBCapablePacketConn
-	// listen starts a transport on conn. local is the zero address for the transport that gets the packets of
-	// unknown addresses, and of those beyond maxLocalAddresses.
+	// listen starts a transport on conn. local is the zero address for the catch-all transport,
+	// which gets the packets whose destination is unknown or would exceed maxLocalAddresses.
 	listen func(conn net.PacketConn, local netip.Addr) (*quic.Transport, *quic.Listener, error)
 
 	accepted chan *quic.Conn
-	ctx      context.Context // ends with Close, or with the error of the socket
-	end      context.CancelCauseFunc
+	ctx      context.Context // cancelled by Close, or with the socket's error
+	cancel   context.CancelCauseFunc
 	reader   sync.WaitGroup
 	accepts  sync.WaitGroup
 
@@ -59,13 +59,13 @@ type splitListener struct {
 // listenSplit starts to read socket. Close does not close the socket.
 func listenSplit(socket quic.OOBCapablePacketConn, listen func(net.PacketConn, netip.Addr) (*quic.Transport, *quic.Listener, error)) (*splitListener, error) {
 	l := &splitListener{socket: socket, listen: listen, accepted: make(chan *quic.Conn), conns: map[netip.Addr]*addressConn{}}
-	l.ctx, l.end = context.WithCancelCause(context.Background())
+	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	// The first transport also sets the socket option that reports the destination of each packet.
 	if _, err := l.connFor(netip.Addr{}); err != nil {
-		l.end(err)
+		l.cancel(err)
 		return nil, err
 	}
-	l.reader.Go(func() { l.end(l.read()) })
+	l.reader.Go(func() { l.cancel(l.readPackets()) })
 	return l, nil
 }
 
@@ -88,7 +88,7 @@ func (l *splitListener) connFor(local netip.Addr) (*addressConn, error) {
 		for {
 			accepted, err := ln.Accept(l.ctx)
 			if err != nil {
-				l.end(err)
+				l.cancel(err)
 				return
 			}
 			select {
@@ -100,8 +100,9 @@ func (l *splitListener) connFor(local netip.Addr) (*addressConn, error) {
 	return conn, nil
 }
 
-// read passes the packets of the socket to their transports, until the socket fails or Close interrupts it.
-func (l *splitListener) read() error {
+// readPackets passes the packets of the socket to their transports, until the socket fails or Close
+// interrupts it.
+func (l *splitListener) readPackets() error {
 	socket, ok := l.socket.(batchReader)
 	if !ok {
 		socket = ipv4.NewPacketConn(l.socket)
@@ -111,7 +112,8 @@ func (l *splitListener) read() error {
 	for i := range messages {
 		messages[i].Buffers = make([][]byte, 1)
 	}
-	for used := readBatchSize; l.ctx.Err() == nil; {
+	used := readBatchSize // number of leading messages that need a new buffer
+	for l.ctx.Err() == nil {
 		for i := range used {
 			packets[i] = packetPool.Get().(*packet)
 			messages[i].Buffers[0], messages[i].OOB = packets[i].data[:], packets[i].control[:]
@@ -169,7 +171,7 @@ func (l *splitListener) Accept(ctx context.Context) (*quic.Conn, error) {
 
 // Close closes the transports and their connections. The caller closes the socket afterwards.
 func (l *splitListener) Close() (err error) {
-	l.end(net.ErrClosed)
+	l.cancel(net.ErrClosed)
 	_ = l.socket.SetReadDeadline(time.Unix(1, 0)) // fails only if the socket is closed, which ends the read too
 	l.reader.Wait()
 	for _, transport := range l.transports {

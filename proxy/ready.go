@@ -24,33 +24,34 @@ func (p *Proxy) Ready() error {
 func (p *Proxy) Serves() error {
 	var directErr error
 	for _, d := range p.directPorts {
-		if directErr = d.Serves(); directErr == nil {
+		directErr = d.Serves()
+		if directErr == nil {
 			return nil
 		}
 	}
-	servers := 0
+	backends := 0
 	for _, service := range p.services {
 		if p.directOnly(service.Name) {
 			continue
 		}
-		for _, m := range service.Set.Servers() {
-			servers++
-			state := m.State()
+		for _, backend := range service.Set.Servers() {
+			backends++
+			state := backend.State()
 			usable := state == health.Up || state == health.Refusing
-			if usable && !m.Draining() && m.View().Weight > 0 {
+			if usable && !backend.Draining() && backend.View().Weight > 0 {
 				return nil
 			}
 		}
 	}
 	needsNoBackend := func(r Route) bool { return r.Files != nil || (r.Rules != nil && r.Rules.Own != nil) }
-	if servers == 0 && slices.ContainsFunc(p.cfg.Routes, needsNoBackend) {
+	if backends == 0 && slices.ContainsFunc(p.cfg.Routes, needsNoBackend) {
 		return nil
 	}
 	if directErr != nil {
 		return directErr
 	}
-	if servers == 0 {
+	if backends == 0 {
 		return errNoServers
 	}
-	return fmt.Errorf("none of its %d backends is up; pingd servers shows why", servers)
+	return fmt.Errorf("none of its %d backends is up; pingd servers shows why", backends)
 }

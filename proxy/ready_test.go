@@ -9,11 +9,10 @@ import (
 	"pingd/integration/testkit"
 )
 
-// TestServerThatNeverAnswered: a backend with a mistyped address counts as down, and the proxy
-// reports that it is not ready.
-func TestServerThatNeverAnswered(t *testing.T) {
+// A backend with a mistyped address counts as down, and the proxy reports that it is not ready.
+func TestUnreachableBackendIsDown(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		p := run(t, Config{
+		p := runProxy(t, Config{
 			Source: Static([]Backend{{Name: "a", Addr: testkit.Addr(t), Weight: 1}}),
 			Checks: Checks{Interval: time.Second, Fall: 2},
 		})
@@ -23,17 +22,17 @@ func TestServerThatNeverAnswered(t *testing.T) {
 			t.Errorf("after two failed checks: %+v", s.Backends)
 		}
 		if err := p.Ready(); err == nil || errors.Is(err, errNoServers) {
-			t.Errorf("with a dead server: %v", err)
+			t.Errorf("with a dead backend: %v", err)
 		}
 	})
 }
 
 func TestReady(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		if err := run(t, Config{Source: Static(nil)}).Ready(); !errors.Is(err, errNoServers) {
-			t.Errorf("without servers: %v", err)
+		if err := runProxy(t, Config{Source: Static(nil)}).Ready(); !errors.Is(err, errNoServers) {
+			t.Errorf("without backends: %v", err)
 		}
-		if err := run(t, Config{Source: Static(nil), ReadyWithoutServers: true}).Ready(); err != nil {
+		if err := runProxy(t, Config{Source: Static(nil), ReadyWithoutServers: true}).Ready(); err != nil {
 			t.Errorf("with ReadyWithoutServers: %v", err)
 		}
 		p, _ := runWithTwoBackends(t, Config{})

@@ -43,11 +43,11 @@ func newRestartableBackend(t *testing.T) *restartableBackend {
 	return r
 }
 
-// TestLastServerRestarts: requests wait while the only server is restarted.
-func TestLastServerRestarts(t *testing.T) {
+// Requests wait while the only backend is restarted.
+func TestLastBackendRestarts(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		r := newRestartableBackend(t)
-		p := run(t, Config{Loops: loops, Hold: testkit.Patience, Source: Static([]Backend{backend(t, "a", r.addr)})})
+		p := runProxy(t, Config{Loops: loops, Hold: testkit.Patience, Source: Static([]Backend{mustParseBackend(t, "a", r.addr)})})
 		url := "http://" + p.Addrs()["proxy"]
 		c := plainClient(t)
 		if _, body := fetch(t, c, "GET", url, nil); body != "here" {
@@ -75,31 +75,31 @@ func TestLastServerRestarts(t *testing.T) {
 	})
 }
 
-// TestLastServerStaysAway: requests wait at most Hold for the only backend to return. Later
-// requests fail at once.
-func TestLastServerStaysAway(t *testing.T) {
-	simulate(t, func(t *testing.T) { testLastServerStaysAway(t, 0) })
+// Requests wait at most Hold for the only backend to return. Later requests fail at once.
+func TestLastBackendStaysDown(t *testing.T) {
+	simulate(t, func(t *testing.T) { testLastBackendStaysDown(t, 0) })
 }
 
-// testLastServerStaysAway accepts a delay of up to tolerance for a request that should fail at once.
-func testLastServerStaysAway(t *testing.T, tolerance time.Duration) {
+// testLastBackendStaysDown accepts a delay of up to tolerance for a request that should fail at
+// once.
+func testLastBackendStaysDown(t *testing.T, tolerance time.Duration) {
 	const hold = 2 * time.Second
 	r := newRestartableBackend(t)
-	p := run(t, Config{Hold: hold, Source: Static([]Backend{backend(t, "a", r.addr)})})
+	p := runProxy(t, Config{Hold: hold, Source: Static([]Backend{mustParseBackend(t, "a", r.addr)})})
 	waitForBackends(t, p, 1)
 	c := plainClient(t)
 	r.stop()
-	fail := func() time.Duration {
+	timeFailedRequest := func() time.Duration {
 		began := time.Now()
 		if resp, body := getWithHeaders(t, c, p, "h", "/"); resp.StatusCode != 503 {
 			t.Errorf("%s %q", resp.Status, body)
 		}
 		return time.Since(began)
 	}
-	if took := fail(); took < hold || took > 2*hold {
+	if took := timeFailedRequest(); took < hold || took > 2*hold {
 		t.Errorf("the first request failed after %v", took)
 	}
-	if took := fail(); took > tolerance {
+	if took := timeFailedRequest(); took > tolerance {
 		t.Errorf("a later request failed after %v", took)
 	}
 }
@@ -119,7 +119,7 @@ func TestCloseTunnels(t *testing.T) {
 		ln := testkit.Listen(t)
 		go func() { _ = srv.Serve(ln) }()
 		t.Cleanup(func() { _ = srv.Close() })
-		p := run(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", ln.Addr().String())})})
+		p := runProxy(t, Config{Loops: loops, Source: Static([]Backend{mustParseBackend(t, "a", ln.Addr().String())})})
 
 		conn := testkit.Dial(t, p.Addrs()["proxy"])
 		defer conn.Close()

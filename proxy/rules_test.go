@@ -41,7 +41,7 @@ func TestRules(t *testing.T) {
 		}))
 		addr := srv.Listener.Addr().String()
 		p, pool := runWithTLS(t, Config{
-			Loops: loops, Source: Static([]Backend{backend(t, "a", addr)}),
+			Loops: loops, Source: Static([]Backend{mustParseBackend(t, "a", addr)}),
 			Routes: []Route{
 				parseRoute(t, "/api="+addr+" path=/ request-header=Host:app.internal request-header=X-Env:a%20b request-header=X-Real-IP:{client} request-header=-Cookie request-header=X-From:{uri} response-header=X-Server:{server} response-header=-Server response-header=Strict-Transport-Security:max-age=63072000"),
 				parseRoute(t, "/v="+addr+" rewrite=^/v/(\\d+)/(.*)$:/new/$2?v=$1 rewrite=^/v/old.*:/new?"),
@@ -57,23 +57,23 @@ func TestRules(t *testing.T) {
 			{"/v/x?c", "h /v/x?c env= real= prefix= cookie=a=b", "secret", "", ""},
 			{"/none/x", "503 Service Unavailable: no backend is available\n", "", "", "SAMEORIGIN"},
 		} {
-			for _, at := range []struct {
+			for _, endpoint := range []struct {
 				base string
 				c    *http.Client
 			}{{"http://" + p.Addrs()["proxy"], plainClient(t)}, {"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, true)}} {
-				req, _ := http.NewRequestWithContext(t.Context(), "GET", at.base+c.path, nil)
+				req, _ := http.NewRequestWithContext(t.Context(), "GET", endpoint.base+c.path, nil)
 				req.Host = "h"
 				req.Header.Set("Cookie", "a=b")
-				resp, body := fetchReq(t, at.c, req)
+				resp, body := fetchReq(t, endpoint.c, req)
 				h := resp.Header
 				if c.path == "/api/x?y" && h.Get("X-Server") != addr {
 					t.Errorf("X-Server: %v", h)
 				}
 				if c.path == "/none/x" && h.Get("Cache-Control") != "no-store" {
-					t.Errorf("a failure may be kept: %v", h)
+					t.Errorf("an error response is cacheable: %v", h)
 				}
 				if body != c.body || h.Get("Server") != c.server || h.Get("Strict-Transport-Security") != c.security || h.Get("X-Frame-Options") != c.frame {
-					t.Errorf("loops %d, %s%s: %q, %v", loops, at.base, c.path, body, h)
+					t.Errorf("loops %d, %s%s: %q, %v", loops, endpoint.base, c.path, body, h)
 				}
 			}
 		}
@@ -84,7 +84,7 @@ func TestRules(t *testing.T) {
 // and a fixed response needs no backend.
 func TestRedirectsAndFixedResponses(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
-		p := run(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
+		p := runProxy(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{
 			parseRoute(t, "example.org/ redirect=https://www.example.org"),
 			parseRoute(t, "/old redirect=/new/"),
 			parseRoute(t, "/shop answer=503:Back%20at%20noon response-header=Content-Type:text/html response-header=Retry-After:3600"),
@@ -127,7 +127,7 @@ func TestRedirectsAndFixedResponses(t *testing.T) {
 			{"x", "/private", 403, "", "Forbidden\n"},
 		} {
 			resp, body := getWithHeaders(t, c, p, q.host, q.path)
-			if resp.StatusCode != q.status || resp.Header.Get("Location") != q.location || q.body != "" && body != q.body {
+			if resp.StatusCode != q.status || resp.Header.Get("Location") != q.location || (q.body != "" && body != q.body) {
 				t.Errorf("%s%s: %d to %q, %q", q.host, q.path, resp.StatusCode, resp.Header.Get("Location"), body)
 			}
 			if q.path == "/none" && (resp.Header.Get("Access-Control-Max-Age") != "60" || "127.0.0.1:"+resp.Header.Get("X-Port") != p.Addrs()["proxy"] || resp.Header["Content-Length"] != nil) {
@@ -144,7 +144,7 @@ func TestRedirectsAndFixedResponses(t *testing.T) {
 // route without conditions, then the routes for shorter prefixes.
 func TestConditions(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
-		p := run(t, Config{Loops: loops, Source: Static(nil), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, Routes: []Route{
+		p := runProxy(t, Config{Loops: loops, Source: Static(nil), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, Routes: []Route{
 			parseRoute(t, "/ answer=404:rest"),
 			parseRoute(t, "/admin answer=403"),
 			parseRoute(t, "/admin answer=200:office if-client=192.0.2.0/24,2001:db8::7"),
@@ -193,15 +193,15 @@ func TestConditions(t *testing.T) {
 // Content-Length, and otherwise as soon as it exceeds the limit.
 func TestMaxBody(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
-		p, pool := runWithTLS(t, Config{Loops: loops, Source: echoServer(t), Routes: []Route{parseRoute(t, "/up max-body=100k")}})
-		for _, at := range []struct {
+		p, pool := runWithTLS(t, Config{Loops: loops, Source: echoBackend(t), Routes: []Route{parseRoute(t, "/up max-body=100k")}})
+		for _, endpoint := range []struct {
 			base string
 			c    *http.Client
 		}{{"http://" + p.Addrs()["proxy"], plainClient(t)}, {"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, true)}} {
 			for _, c := range []struct {
 				path      string
 				size      int
-				announced bool
+				hasLength bool
 				want      int
 			}{
 				{"/up", 100 << 10, true, 200},
@@ -212,15 +212,15 @@ func TestMaxBody(t *testing.T) {
 				{"/", 500 << 10, true, 200},
 			} {
 				var body io.Reader = bytes.NewReader(make([]byte, c.size))
-				if !c.announced {
+				if !c.hasLength {
 					body = io.MultiReader(body)
 				}
-				resp, text := fetch(t, at.c, "POST", at.base+c.path, body)
-				if resp.StatusCode != c.want || c.want == 413 && text != "413 Request Entity Too Large: the request body is larger than the limit\n" {
+				resp, text := fetch(t, endpoint.c, "POST", endpoint.base+c.path, body)
+				if resp.StatusCode != c.want || (c.want == 413 && text != "413 Request Entity Too Large: the request body is larger than the limit\n") {
 					t.Errorf("%s: %+v: %d %q", resp.Proto, c, resp.StatusCode, text)
 				}
 			}
-			if resp, _ := fetch(t, at.c, "GET", at.base+"/up", nil); resp.StatusCode != 200 {
+			if resp, _ := fetch(t, endpoint.c, "GET", endpoint.base+"/up", nil); resp.StatusCode != 200 {
 				t.Errorf("no body: %d", resp.StatusCode)
 			}
 		}
@@ -231,7 +231,7 @@ func TestMaxBody(t *testing.T) {
 // the proxy's own responses.
 func TestRulesForEveryRoute(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
-		p := run(t, Config{Loops: loops, Source: echoServer(t), Routes: []Route{
+		p := runProxy(t, Config{Loops: loops, Source: echoBackend(t), Routes: []Route{
 			parseRoute(t, "/plain=default"),
 			parseRoute(t, "/own answer=200 response-header=x-frame-options:SAMEORIGIN response-header=+Link:b"),
 			parseRoute(t, "* response-header=X-Frame-Options:DENY response-header=+Link:a max-body=5"),

@@ -71,21 +71,21 @@ const defaultServiceName = "default"
 // buildRouter creates the HTTP services, beginning with the default service, and the router.
 func (p *Proxy) buildRouter() (*router.Router, error) {
 	cfg := &p.cfg
-	routerConfig := router.Config{Limit: p.limit, RedirectPort: cfg.RedirectPort, Dial: cfg.Dial}
+	routerConfig := router.Config{Limit: p.rateLimiter, RedirectPort: cfg.RedirectPort, Dial: cfg.Dial}
 	if cfg.ACME != nil {
 		routerConfig.Challenge = func(token string) (string, bool) { return p.acme.ChallengeResponse(token) }
 	}
 	routerConfig.Default = p.ensureService(cfg.defaultService())
 	for _, r := range cfg.Routes {
-		to := *routerConfig.Default
+		service := *routerConfig.Default
 		if r.Service.Source != nil {
-			to = *p.ensureService(r.Service)
+			service = *p.ensureService(r.Service)
 		}
-		to.Rules = r.Rules
-		to.Guard = r.Guard
-		to.Errors = r.Errors
-		to.Files = r.Files
-		routerConfig.Routes = append(routerConfig.Routes, router.Route[*router.Service]{Pattern: r.Pattern, To: &to, If: r.If})
+		service.Rules = r.Rules
+		service.Guard = r.Guard
+		service.Errors = r.Errors
+		service.Files = r.Files
+		routerConfig.Routes = append(routerConfig.Routes, router.Route[*router.Service]{Pattern: r.Pattern, To: &service, If: r.If})
 	}
 	router, err := router.New(routerConfig)
 	if err != nil {
@@ -105,7 +105,7 @@ func (p *Proxy) ensureService(s Service) *router.Service {
 	created := &router.Service{Name: s.Name, Balance: s.Balance, Cookie: s.Cookie}
 	created.Set = upstream.NewSet(upstream.Config{
 		Name: s.Name, Balance: s.Balance.New, StickyKeys: p.cfg.Secrets.Cluster, SlowStart: p.cfg.SlowStart,
-		Health: p.cfg.Checks, Queue: p.cfg.Queue, Hold: p.cfg.Hold, Logger: p.log.With("service", s.Name), Changed: p.checksChanged, Spares: p.spares, Checks: p.checkSlots,
+		Health: p.cfg.Checks, Queue: p.cfg.Queue, Hold: p.cfg.Hold, Logger: p.log.With("service", s.Name), Changed: p.publishCheckResults, Spares: p.spares, Checks: p.checkSlots,
 		Dial: p.cfg.Dial, Watcher: p.watcher, OwnerPort: p.cfg.OwnerPort,
 	})
 	if list, ok := s.Source.(staticSource); ok && len(list) == 0 {
@@ -127,20 +127,20 @@ func (p *Proxy) sets() (all []*upstream.Set) {
 // SuspectHost takes the backends on a host out of the rotation until their checks pass again, in each
 // service that has another backend. It is for evidence from outside the proxy that the host has failed.
 func (p *Proxy) SuspectHost(host, why string) {
-	var servers []*upstream.Server
+	var backends []*upstream.Server
 	for _, set := range p.sets() {
-		servers = append(servers, set.Servers()...)
+		backends = append(backends, set.Servers()...)
 	}
 	// Some backends may name the host, and others its IP address.
 	ip, _ := netip.ParseAddr(host)
-	for _, server := range servers {
-		if name, _, _ := net.SplitHostPort(server.Backend().Addr); name == host && server.Resolved().IsValid() {
-			ip = server.Resolved().Addr()
+	for _, backend := range backends {
+		if name, _, _ := net.SplitHostPort(backend.Backend().Addr); name == host && backend.Resolved().IsValid() {
+			ip = backend.Resolved().Addr()
 		}
 	}
-	for _, server := range servers {
-		if ip.IsValid() && server.Resolved().Addr() == ip {
-			server.Suspect(why)
+	for _, backend := range backends {
+		if ip.IsValid() && backend.Resolved().Addr() == ip {
+			backend.Suspect(why)
 		}
 	}
 }

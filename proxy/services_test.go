@@ -24,21 +24,21 @@ import (
 func namedBackend(t *testing.T, name string) Source {
 	t.Helper()
 	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("X-Request-Id", "of the server")
+		w.Header().Set("X-Request-Id", "from the backend")
 		fmt.Fprintf(w, "%s id=%s for=%s proto=%s", name, r.Header.Get("X-Request-Id"), r.Header.Get("X-Forwarded-For"), r.Header.Get("X-Forwarded-Proto"))
 	}))
-	return Static([]Backend{backend(t, name, srv.Listener.Addr().String())})
+	return Static([]Backend{mustParseBackend(t, name, srv.Listener.Addr().String())})
 }
 
 // getWithHeaders sends a GET with additional "Name: value" headers and returns the response.
-func getWithHeaders(t *testing.T, c *http.Client, p *Proxy, host, path string, fields ...string) (*http.Response, string) {
+func getWithHeaders(t *testing.T, c *http.Client, p *Proxy, host, path string, headers ...string) (*http.Response, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+p.Addrs()["proxy"]+path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	req.Host = host
-	for _, f := range fields {
+	for _, f := range headers {
 		name, value, _ := strings.Cut(f, ": ")
 		req.Header.Set(name, value)
 	}
@@ -67,7 +67,7 @@ func TestServicesByHostAndPath(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		reg := prometheus.NewPedanticRegistry()
 		shop := namedBackend(t, "shop1")
-		p := run(t, Config{
+		p := runProxy(t, Config{
 			Loops: loops, Source: Static(nil), Metrics: reg,
 			Routes: []Route{
 				{Pattern: mustParsePattern(t, "shop.example/"), Service: Service{Name: "shop", Source: shop}},
@@ -99,14 +99,21 @@ func TestServicesByHostAndPath(t *testing.T) {
 	})
 }
 
-func TestConfigOfRoutes(t *testing.T) {
+func TestInvalidRoutes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		src := Static(nil)
-		if _, err := New(onTestNetwork(t, Config{Source: src, Routes: []Route{{Pattern: mustParsePattern(t, "/a"), Service: Service{Name: "a"}}}})); err == nil || !strings.Contains(err.Error(), "route /a/") {
-			t.Error(err)
+		pattern := mustParsePattern(t, "/a")
+		withoutSource := []Route{{Pattern: pattern, Service: Service{Name: "a"}}}
+		_, err := New(onTestNetwork(t, Config{Source: src, Routes: withoutSource}))
+		if err == nil || !strings.Contains(err.Error(), "route /a/") {
+			t.Errorf("service without a source: %v", err)
 		}
-		if _, err := New(onTestNetwork(t, Config{Source: src, Routes: []Route{{Pattern: mustParsePattern(t, "/a"), Service: Service{Name: "a", Source: src}}, {Pattern: mustParsePattern(t, "/a"), Service: Service{Name: "b", Source: src}}}})); err == nil {
-			t.Error("two services for the same path")
+		duplicates := []Route{
+			{Pattern: pattern, Service: Service{Name: "a", Source: src}},
+			{Pattern: pattern, Service: Service{Name: "b", Source: src}},
+		}
+		if _, err := New(onTestNetwork(t, Config{Source: src, Routes: duplicates})); err == nil {
+			t.Error("two services for the same path were accepted")
 		}
 	})
 }
@@ -114,7 +121,7 @@ func TestConfigOfRoutes(t *testing.T) {
 func TestRequestIDs(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		c := plainClient(t)
-		p := run(t, Config{Loops: loops, Source: namedBackend(t, "a")})
+		p := runProxy(t, Config{Loops: loops, Source: namedBackend(t, "a")})
 		resp, body := getWithHeaders(t, c, p, "h", "/", "X-Request-Id: mine", "X-Forwarded-For: 9.9.9.9")
 		id := resp.Header.Get("X-Request-Id")
 		if len(id) != 16 || body != "a id="+id+" for=127.0.0.1 proto=http" || len(resp.Header["X-Request-Id"]) != 1 {
@@ -123,14 +130,14 @@ func TestRequestIDs(t *testing.T) {
 		if resp, _ := getWithHeaders(t, c, p, "h", "/"); resp.Header.Get("X-Request-Id") == id {
 			t.Error("the same ID twice")
 		}
-		trusting := run(t, Config{Loops: loops, Source: namedBackend(t, "a"), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
+		trusting := runProxy(t, Config{Loops: loops, Source: namedBackend(t, "a"), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
 		resp, body = getWithHeaders(t, c, trusting, "h", "/", "X-Request-Id: mine", "X-Forwarded-For: 9.9.9.9", "X-Forwarded-Proto: https")
 		if resp.Header.Get("X-Request-Id") != "mine" || body != "a id=mine for=9.9.9.9, 127.0.0.1 proto=https" {
 			t.Errorf("from a trusted proxy: %q, %q", resp.Header["X-Request-Id"], body)
 		}
-		none := run(t, Config{Loops: loops, Source: namedBackend(t, "a"), NoRequestID: true})
-		resp, body = getWithHeaders(t, c, none, "h", "/", "X-Request-Id: mine")
-		if resp.Header.Get("X-Request-Id") != "of the server" || !strings.HasPrefix(body, "a id=mine ") {
+		withoutIDs := runProxy(t, Config{Loops: loops, Source: namedBackend(t, "a"), NoRequestID: true})
+		resp, body = getWithHeaders(t, c, withoutIDs, "h", "/", "X-Request-Id: mine")
+		if resp.Header.Get("X-Request-Id") != "from the backend" || !strings.HasPrefix(body, "a id=mine ") {
 			t.Errorf("without ids: %q, %q", resp.Header["X-Request-Id"], body)
 		}
 	})
@@ -142,7 +149,7 @@ func TestStickyCookie(t *testing.T) {
 		for _, name := range []string{"a", "b", "c"} {
 			_ = namedBackend(t, name).Watch(cancelledContext(), func(l []Backend) { list = append(list, l...) })
 		}
-		p := run(t, Config{Loops: loops, Source: Static(list), Cookie: "srv", Secrets: tlscert.Secrets{Cluster: []string{"s"}}})
+		p := runProxy(t, Config{Loops: loops, Source: Static(list), Cookie: "srv", Secrets: tlscert.Secrets{Cluster: []string{"s"}}})
 		c := plainClient(t)
 		waitForBackends(t, p, 3)
 		resp, first := getWithHeaders(t, c, p, "h", "/")
@@ -150,11 +157,11 @@ func TestStickyCookie(t *testing.T) {
 		if len(cookies) != 1 || cookies[0].Name != "srv" || !cookies[0].HttpOnly {
 			t.Fatalf("%v", resp.Header)
 		}
-		back := "Cookie: x=y; srv=" + cookies[0].Value
+		cookieHeader := "Cookie: x=y; srv=" + cookies[0].Value
 		for range 6 {
-			resp, body := getWithHeaders(t, c, p, "h", "/", back)
+			resp, body := getWithHeaders(t, c, p, "h", "/", cookieHeader)
 			if body[:1] != first[:1] || len(resp.Cookies()) != 0 {
-				t.Fatalf("from %s to %s, %v", first, body, resp.Header)
+				t.Fatalf("the client moved from %s to %s, %v", first, body, resp.Header)
 			}
 		}
 		if resp, _ := getWithHeaders(t, c, p, "h", "/", "Cookie: srv=0000000000000000"); len(resp.Cookies()) != 1 {
@@ -163,17 +170,17 @@ func TestStickyCookie(t *testing.T) {
 	})
 }
 
-// cancelledContext returns a context that has ended.
+// cancelledContext returns a context that is already cancelled.
 func cancelledContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }
 
-// waitForBackends waits until n servers are up.
+// waitForBackends waits until n backends are up.
 func waitForBackends(t *testing.T, p *Proxy, n int) {
 	t.Helper()
-	testkit.Eventually(t, fmt.Sprint(n, " servers to be up"), func() bool {
+	testkit.Eventually(t, fmt.Sprint(n, " backends to be up"), func() bool {
 		up := 0
 		for _, b := range p.Status().(Status).Backends {
 			if b.State == "UP" {
@@ -186,64 +193,70 @@ func waitForBackends(t *testing.T, p *Proxy, n int) {
 
 func TestRateLimit(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
-		p := run(t, Config{Loops: loops, Source: namedBackend(t, "a"), RateLimit: Rate{Every: time.Hour, Burst: 3}})
+		p := runProxy(t, Config{Loops: loops, Source: namedBackend(t, "a"), RateLimit: Rate{Every: time.Hour, Burst: 3}})
 		c := plainClient(t)
 		began := time.Now()
 		for i := range 5 {
 			resp, body := getWithHeaders(t, c, p, "h", "/")
-			if want := map[bool]int{true: 200, false: 429}[i < 3]; resp.StatusCode != want {
+			want := 200
+			if i >= 3 {
+				want = 429
+			}
+			if resp.StatusCode != want {
 				t.Errorf("request %d: %s %q", i, resp.Status, body)
 			}
 			after, err := strconv.Atoi(resp.Header.Get("Retry-After"))
-			if i == 4 && (err != nil || after > 3600 || after < 3600-int(time.Since(began)/time.Second)) { // it counts from the first request
+			// the hour counts from the first request
+			if i == 4 && (err != nil || after > 3600 || after < 3600-int(time.Since(began)/time.Second)) {
 				t.Errorf("retry after %q", resp.Header.Get("Retry-After"))
 			}
 		}
 	})
 }
 
-// TestSendProxy: a server with send-proxy gets the client's address, and connections are
-// not reused.
+// TestSendProxy: a backend with send-proxy gets the client's address, and connections are not
+// reused.
 func TestSendProxy(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		ln := testkit.Listen(t)
-		heads := make(chan string, 10)
+		requests := make(chan string, 10)
 		go func() {
 			for {
 				c, err := ln.Accept()
 				if err != nil {
 					return
 				}
-				var head []byte
-				for b := make([]byte, 1); !strings.HasSuffix(string(head), "\r\n\r\n"); head = append(head, b...) {
+				var received []byte
+				for b := make([]byte, 1); !strings.HasSuffix(string(received), "\r\n\r\n"); received = append(received, b...) {
 					if _, err := c.Read(b); err != nil {
 						break
 					}
 				}
-				if s := string(head); strings.Contains(s, "GET /") {
-					heads <- s
+				if s := string(received); strings.Contains(s, "GET /") {
+					requests <- s
 					_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
 				}
 				_ = c.Close()
 			}
 		}()
-		p := run(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", ln.Addr().String()+" send-proxy=v1")})})
+		p := runProxy(t, Config{Loops: loops, Source: Static([]Backend{mustParseBackend(t, "a", ln.Addr().String()+" send-proxy=v1")})})
 		c := plainClient(t)
 		for range 2 {
 			if resp, body := getWithHeaders(t, c, p, "h", "/"); resp.StatusCode != 200 || body != "ok" {
 				t.Fatalf("%s %q", resp.Status, body)
 			}
 			want := "PROXY TCP4 127.0.0.1 127.0.0.1 "
-			if head := <-heads; !strings.HasPrefix(head, want) || !strings.Contains(head, p.Addrs()["proxy"][strings.LastIndex(p.Addrs()["proxy"], ":")+1:]+"\r\nGET / HTTP/1.1\r\n") {
-				t.Errorf("%q", head)
+			_, port, _ := strings.Cut(p.Addrs()["proxy"], ":")
+			got := <-requests
+			if !strings.HasPrefix(got, want) || !strings.Contains(got, port+"\r\nGET / HTTP/1.1\r\n") {
+				t.Errorf("the backend received %q", got)
 			}
 		}
 	})
 }
 
-// TestNoServersAreKnownAtOnce: a proxy with routes but no default backends responds without delay
-// from its first request on.
-func TestNoServersAreKnownAtOnce(t *testing.T) {
+// A proxy with routes but no default backends responds without delay from its first request on.
+func TestEmptyBackendListIsKnownAtOnce(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		p, err := New(onTestNetwork(t, Config{Source: Static(nil), Routes: []Route{parseRoute(t, "/a answer=204")}}))
 		if err != nil {
@@ -251,7 +264,7 @@ func TestNoServersAreKnownAtOnce(t *testing.T) {
 		}
 		defer p.Close()
 		if !p.services[0].Set.Empty() {
-			t.Error("requests would wait for a list of servers")
+			t.Error("requests would wait for a list of backends")
 		}
 	})
 }

@@ -10,12 +10,12 @@ import (
 
 // A browser sends an operator's session cookie to every port of a host. The proxy removes that
 // cookie in every protocol and both engines, and forwards other cookies.
-func TestSessionsOfOperatorsStay(t *testing.T) {
+func TestOperatorSessionCookieIsNotForwarded(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.WriteString(w, r.Header.Get("Cookie"))
 		}))
-		source := Static([]Backend{backend(t, "a", srv.Listener.Addr().String())})
+		source := Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())})
 		check := func(name string, c *http.Client, url string) {
 			t.Helper()
 			for sent, want := range map[string]string{

@@ -31,13 +31,13 @@ func (c pausedConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p[:min(len(p), 1<<10)])
 }
 
-// TestUnsentIsNotIdle: a slow HTTP/2 client gets its entire response, even if the keep-alive
-// timeout expires or the proxy stops while the end of the response is still buffered.
-func TestUnsentIsNotIdle(t *testing.T) {
-	t.Run("keep-alive timeout", func(t *testing.T) { simulate(t, testUnsentAfterKeepAlive) })
+// A slow HTTP/2 client gets its entire response, even if the keep-alive timeout expires or the
+// proxy stops while the end of the response is still buffered.
+func TestSlowReaderIsNotIdle(t *testing.T) {
+	t.Run("keep-alive timeout", func(t *testing.T) { simulate(t, testSlowReaderAfterKeepAlive) })
 	t.Run("stop", func(t *testing.T) {
 		inBothTiers(t, func(t *testing.T) {
-			testUnsent(t, Timeouts{KeepAlive: time.Hour, Grace: time.Hour}, func(stop func()) {
+			testSlowReader(t, Timeouts{KeepAlive: time.Hour, Grace: time.Hour}, func(stop func()) {
 				stop()
 				time.Sleep(2 * exchange.Parting) // idle clients have been disconnected by then
 			})
@@ -45,21 +45,21 @@ func TestUnsentIsNotIdle(t *testing.T) {
 	})
 }
 
-func testUnsentAfterKeepAlive(t *testing.T) {
+func testSlowReaderAfterKeepAlive(t *testing.T) {
 	const keepAlive = time.Second
-	testUnsent(t, Timeouts{KeepAlive: keepAlive}, func(func()) { time.Sleep(3 * keepAlive) })
+	testSlowReader(t, Timeouts{KeepAlive: keepAlive}, func(func()) { time.Sleep(3 * keepAlive) })
 }
 
-// testUnsent calls pause when the clients have received their response headers and stopped reading.
-// The argument of pause stops the proxy. The responses have many sizes, because the capacity of a
-// connection's buffers is unknown.
-func testUnsent(t *testing.T, timeouts Timeouts, pause func(stop func())) {
+// testSlowReader calls pause when the clients have received their response headers and stopped
+// reading. The argument of pause stops the proxy. The responses have many sizes, because the
+// capacity of a connection's buffers is unknown.
+func testSlowReader(t *testing.T, timeouts Timeouts, pause func(stop func())) {
 	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n, _ := strconv.Atoi(r.URL.Path[1:])
 		_, _ = w.Write(make([]byte, n))
 	}))
 	file, pool := writeCertificate(t)
-	p, stop := start(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}}, Timeouts: timeouts})
+	p, stop := startProxy(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}}, Timeouts: timeouts})
 	resumed := make(chan struct{})
 	var clients sync.WaitGroup
 	defer clients.Wait()

@@ -18,9 +18,9 @@ type sniRoute struct {
 }
 
 // matches reports whether the route applies to a server name.
-func (b *sniRoute) matches(name string) bool {
+func (r *sniRoute) matches(name string) bool {
 	name = strings.ToLower(strings.TrimSuffix(name, "."))
-	return slices.ContainsFunc(b.names, func(n string) bool {
+	return slices.ContainsFunc(r.names, func(n string) bool {
 		suffix, wildcard := strings.CutPrefix(n, "*")
 		return n == name || (wildcard && len(name) > len(suffix) && strings.HasSuffix(name, suffix))
 	})

@@ -34,16 +34,16 @@ func TestSNIRouting(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		own := &tls.Config{Certificates: []tls.Certificate{cert}}
+		serverTLS := &tls.Config{Certificates: []tls.Certificate{cert}}
 		var tcps []TCP
 		for _, text := range []string{
-			":0=" + startNamedTLSServer(t, own, "shop") + " if-sni=shop.example,*.shop.example",
+			":0=" + startNamedTLSServer(t, serverTLS, "shop") + " if-sni=shop.example,*.shop.example",
 			":0=" + startTCPServer(t, func(c net.Conn) { // not TLS
 				line, _ := bufio.NewReader(c).ReadString('\n')
 				fmt.Fprint(c, "plain ", line)
 				_ = c.Close()
 			}),
-			":0=" + startNamedTLSServer(t, own, "mail") + " if-sni=Mail.example",
+			":0=" + startNamedTLSServer(t, serverTLS, "mail") + " if-sni=Mail.example",
 		} {
 			_, s, err := router.ParseTCP(text)
 			if err != nil {
@@ -52,7 +52,7 @@ func TestSNIRouting(t *testing.T) {
 			tcps = append(tcps, TCP{Addr: "127.0.0.1:0", Service: Service{Name: s.Name, Source: Static(s.Servers)}, Names: s.ServerNames})
 		}
 		tcps[0].Listener = testkit.Listen(t) // the other services share it
-		p := run(t, Config{Source: Static(nil), TCP: tcps})
+		p := runProxy(t, Config{Source: Static(nil), TCP: tcps})
 		waitForBackends(t, p, 3)
 		addr := p.Addrs()["proxy-tcp "+tcps[0].Service.Name]
 		for name, want := range map[string]string{"shop.example": "shop shop.example\n", "A.Shop.Example": "shop A.Shop.Example\n", "mail.example": "mail mail.example\n"} {

@@ -31,9 +31,8 @@ func listenUnix(t *testing.T) (ln net.Listener, file string) {
 	return ln, file
 }
 
-// TestServerAtSocket: a backend can listen on a Unix socket. Health checks use it too, and
-// connections are reused.
-func TestServerAtSocket(t *testing.T) {
+// A backend can listen on a Unix socket. Health checks use it too, and connections are reused.
+func TestBackendOnUnixSocket(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		ln, file := listenUnix(t)
 		srv := simhttp.NewUnstartedServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -49,14 +48,15 @@ func TestServerAtSocket(t *testing.T) {
 			}
 		}
 		srv.Start()
-		p := run(t, Config{Loops: loops, Source: Static([]Backend{backend(t, "a", "unix:"+file+" check=/ check-interval=1h")})})
+		p := runProxy(t, Config{Loops: loops, Source: Static([]Backend{mustParseBackend(t, "a", "unix:"+file+" check=/ check-interval=1h")})})
 		c, url := plainClient(t), "http://"+p.Addrs()["proxy"]
 		for _, size := range []int{0, 1, 1 << 20, 1, 1, 1, 1, 1} {
 			if resp, body := fetch(t, c, "POST", url, strings.NewReader(strings.Repeat("x", size))); body != fmt.Sprint(strings.TrimPrefix(url, "http://"), " ", size) {
 				t.Errorf("%d %q", resp.StatusCode, body)
 			}
 		}
-		// the health check opens one, and a response may arrive before its connection is free
+		// The health check opens one connection, and a response may arrive before its connection is
+		// free.
 		if n := conns.Load(); n > 5 {
 			t.Errorf("%d connections for 8 requests", n)
 		}
@@ -66,15 +66,15 @@ func TestServerAtSocket(t *testing.T) {
 	})
 }
 
-// TestFastCGIAtSocket: a FastCGI application can listen on a Unix socket.
-func TestFastCGIAtSocket(t *testing.T) {
+// A FastCGI application can listen on a Unix socket.
+func TestFastCGIOnUnixSocket(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		ln, file := listenUnix(t)
 		startFastCGI(t, ln, func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
 			fmt.Fprintf(w, "%s %s", fcgi.ProcessEnv(r)["SCRIPT_FILENAME"], body)
 		})
-		p := run(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{parseRoute(t, "/=unix:"+file+" proto=fastcgi fastcgi-root=/srv")}})
+		p := runProxy(t, Config{Loops: loops, Source: Static(nil), Routes: []Route{parseRoute(t, "/=unix:"+file+" proto=fastcgi fastcgi-root=/srv")}})
 		sent := strings.Repeat("x", 1<<20)
 		if resp, body := fetch(t, plainClient(t), "POST", "http://"+p.Addrs()["proxy"]+"/a.php", strings.NewReader(sent)); body != "/srv/a.php "+sent {
 			t.Errorf("%s, %d bytes %.50q", resp.Status, len(body), body)
@@ -82,12 +82,13 @@ func TestFastCGIAtSocket(t *testing.T) {
 	})
 }
 
-// TestListenerAtSocket: the proxy accepts clients on a Unix socket. Routes name it by its path, and Addrs omits it.
-func TestListenerAtSocket(t *testing.T) {
+// The proxy accepts clients on a Unix socket. Routes name the socket by its path, and Addrs omits
+// it.
+func TestListenerOnUnixSocket(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		ln, file := listenUnix(t)
-		p := run(t, Config{
-			Loops: loops, Source: echoServer(t), Listeners: []Listener{{Listener: ln, Name: "local"}},
+		p := runProxy(t, Config{
+			Loops: loops, Source: echoBackend(t), Listeners: []Listener{{Listener: ln, Name: "local"}},
 			Routes: []Route{parseRoute(t, "/ answer=200:local if-listener="+file)},
 		})
 		if addrs := p.Addrs(); len(addrs) != 1 {
@@ -129,13 +130,13 @@ func TestPortInUse(t *testing.T) {
 	}
 }
 
-// TestClosedConnectionsWithTLS: an idle connection that the backend has closed gets no further
-// request. The proxy must detect this in advance, because it could not retry a POST.
-func TestClosedConnectionsWithTLS(t *testing.T) {
+// An idle connection that the backend has closed gets no further request. The proxy must detect
+// this in advance, because it could not retry a POST.
+func TestClosedTLSConnectionIsNotReused(t *testing.T) {
 	file, _ := writeCertificate(t)
 	srv, conns := startTLSBackend(t, file, nil)
-	p := run(t, Config{Source: Static([]Backend{backend(t, "a", srv.URL+" tls-verify=off check-interval=1h")})})
-	c := plainClient(t) // the proxy frees the server's connection before it reads this client's next request
+	p := runProxy(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", srv.URL+" tls-verify=off check-interval=1h")})})
+	c := plainClient(t) // the proxy frees the backend's connection before it reads this client's next request
 	for round := range 2 {
 		conns.Store(0)
 		for range 10 {
@@ -161,5 +162,5 @@ func TestResetIsForwarded(t *testing.T) {
 	readLine(t, r)
 	_, _ = io.WriteString(conn, "x")
 	_, err := r.ReadByte()
-	expectReset(t, "after the server's reset", err)
+	expectReset(t, "after the backend's reset", err)
 }

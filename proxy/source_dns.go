@@ -59,7 +59,8 @@ func (s resolvingSource) Watch(ctx context.Context, fn func([]Backend)) error {
 		}
 		s.resolve(ctx, list, known, refresh)
 		expanded := expandBackends(list, known)
-		if ctx.Err() == nil && (!refresh || !slices.Equal(expanded, last)) {
+		unchanged := refresh && slices.Equal(expanded, last)
+		if ctx.Err() == nil && !unchanged {
 			fn(expanded)
 		}
 		last = expanded

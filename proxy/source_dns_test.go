@@ -46,8 +46,8 @@ func TestNameWithSeveralAddresses(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		r := &fakeResolver{names: map[string]string{"one": "10.0.0.1", "dual": "10.0.0.2 fd00::2", "app": "::ffff:10.0.0.4 10.0.0.3 fd00::3"}}
 		src := resolvingSource{Static([]Backend{
-			backend(t, "", "one:80"), backend(t, "", "dual:80"), backend(t, "", "none:80"), backend(t, "", "10.0.0.9:80"),
-			backend(t, "", "https://app:443 check=/ weight=3"),
+			mustParseBackend(t, "", "one:80"), mustParseBackend(t, "", "dual:80"), mustParseBackend(t, "", "none:80"), mustParseBackend(t, "", "10.0.0.9:80"),
+			mustParseBackend(t, "", "https://app:443 check=/ weight=3"),
 		}), r.lookup, time.Second}
 		var got []string
 		ctx, cancel := context.WithCancel(t.Context())
@@ -65,7 +65,7 @@ func TestNameWithSeveralAddresses(t *testing.T) {
 			})
 		}()
 		const others = "one:80=one:80 dual:80=dual:80 none:80=none:80 10.0.0.9:80=10.0.0.9:80 "
-		step := func(what, want string) {
+		expectUpdates := func(what, want string) {
 			t.Helper()
 			time.Sleep(1500 * time.Millisecond)
 			synctest.Wait()
@@ -74,14 +74,14 @@ func TestNameWithSeveralAddresses(t *testing.T) {
 			}
 			got = nil
 		}
-		step("at the start", others+"app:443@10.0.0.3=10.0.0.3:443 app:443@10.0.0.4=10.0.0.4:443")
-		step("unchanged", "")
+		expectUpdates("at the start", others+"app:443@10.0.0.3=10.0.0.3:443 app:443@10.0.0.4=10.0.0.4:443")
+		expectUpdates("unchanged", "")
 		r.set("app", "10.0.0.4 10.0.0.5")
-		step("another container", others+"app:443@10.0.0.4=10.0.0.4:443 app:443@10.0.0.5=10.0.0.5:443")
+		expectUpdates("another container", others+"app:443@10.0.0.4=10.0.0.4:443 app:443@10.0.0.5=10.0.0.5:443")
 		r.set("app", "")
-		step("the name is gone, its addresses stay", "")
+		expectUpdates("the name is gone, its addresses stay", "")
 		r.set("app", "10.0.0.5")
-		step("one is left", others+"app:443=app:443")
+		expectUpdates("one is left", others+"app:443=app:443")
 	})
 }
 
@@ -94,7 +94,7 @@ func TestRequestsGoToAllAddresses(t *testing.T) {
 			go func() { _ = srv.Serve(ln) }()
 			defer srv.Close()
 		}
-		p := run(t, Config{Source: Static([]Backend{backend(t, "", "app:8000")}), Lookup: r.lookup})
+		p := runProxy(t, Config{Source: Static([]Backend{mustParseBackend(t, "", "app:8000")}), Lookup: r.lookup})
 		waitForBackends(t, p, 2)
 		c, served := plainClient(t), map[string]int{}
 		for range 4 {

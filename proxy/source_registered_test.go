@@ -23,7 +23,7 @@ func TestRegistrationsNameOnlyListedFiles(t *testing.T) {
 		"127.0.0.1:1 fastcgi-root=/srv":                                                "fastcgi",
 	} {
 		_, err := ParseRegistered("x", value, allowed)
-		if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
+		if (err == nil) != (refusal == "") || (err != nil && !strings.Contains(err.Error(), refusal)) {
 			t.Errorf("%s: got %v, want %q", value, err, refusal)
 		}
 	}

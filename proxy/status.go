@@ -125,8 +125,8 @@ func (s *Status) addService(p *Proxy, service *router.Service) {
 			row.Balance = "hash:connection"
 		}
 	}
-	for _, m := range service.Set.Servers() {
-		b := backendStatus(service.Name, m)
+	for _, backend := range service.Set.Servers() {
+		b := backendStatus(service.Name, backend)
 		p.addDirectStatus(&b)
 		s.Backends = append(s.Backends, b)
 		row.Servers++
@@ -134,8 +134,8 @@ func (s *Status) addService(p *Proxy, service *router.Service) {
 			row.Up++
 		}
 	}
-	for _, m := range service.Set.Leaving() {
-		b := backendStatus(service.Name, m)
+	for _, backend := range service.Set.Leaving() {
+		b := backendStatus(service.Name, backend)
 		b.State = "LEAVING"
 		s.Backends = append(s.Backends, b)
 	}
@@ -143,26 +143,26 @@ func (s *Status) addService(p *Proxy, service *router.Service) {
 	s.Services = append(s.Services, row)
 }
 
-func backendStatus(service string, m *upstream.Server) BackendStatus {
-	b, v := m.Backend(), m.View()
+func backendStatus(service string, backend *upstream.Server) BackendStatus {
+	cfg, view := backend.Backend(), backend.View()
 	row := BackendStatus{
-		Service: service, Name: m.Name(), Addr: b.Addr, State: v.State.String(), Check: v.Check, Weight: v.Weight,
-		Current: v.Active, Max: v.Peak, Limit: b.MaxConn, Idle: v.Idle, Requests: m.Requests.Load(),
+		Service: service, Name: backend.Name(), Addr: cfg.Addr, State: view.State.String(), Check: view.Check, Weight: view.Weight,
+		Current: view.Active, Max: view.Peak, Limit: cfg.MaxConn, Idle: view.Idle, Requests: backend.Requests.Load(),
 		Responses: map[string]int64{},
 		Errors: map[string]int64{
-			"connect": m.ConnectErrors.Load(), "died": m.Deaths.Load(), "timeout": m.Timeouts.Load(),
-			"invalid": m.Invalid.Load(), "truncated": m.Truncated.Load(),
+			"connect": backend.ConnectErrors.Load(), "died": backend.Deaths.Load(), "timeout": backend.Timeouts.Load(),
+			"invalid": backend.Invalid.Load(), "truncated": backend.Truncated.Load(),
 		},
-		Retries: m.Retries.Load(), Redispatches: m.Redispatches.Load(),
-		BytesIn: m.BytesIn.Load(), BytesOut: m.BytesOut.Load(), ChecksFailed: m.ChecksFailed.Load(),
-		LastChange: v.Changed, Downtime: v.Downtime.Seconds(),
-		Latency: m.Answer.Counts(),
+		Retries: backend.Retries.Load(), Redispatches: backend.Redispatches.Load(),
+		BytesIn: backend.BytesIn.Load(), BytesOut: backend.BytesOut.Load(), ChecksFailed: backend.ChecksFailed.Load(),
+		LastChange: view.Changed, Downtime: view.Downtime.Seconds(),
+		Latency: backend.Answer.Counts(),
 	}
-	if v.Draining && v.State == health.Up {
+	if view.Draining && view.State == health.Up {
 		row.State = "DRAIN"
 	}
 	for i := 1; i < len(statusClasses); i++ {
-		row.Responses[statusClasses[i]] = m.Responses[i].Load()
+		row.Responses[statusClasses[i]] = backend.Responses[i].Load()
 	}
 	return row
 }

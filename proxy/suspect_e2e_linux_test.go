@@ -11,6 +11,8 @@ import (
 	"pingd/integration/testkit"
 )
 
+// SuspectHost finds the backends on a host by name and by address, and never removes the last
+// backend that is up.
 func TestSuspectHost(t *testing.T) {
 	listen := func(ip string) (port int) {
 		ln, err := net.Listen("tcp", ip+":0")
@@ -21,13 +23,13 @@ func TestSuspectHost(t *testing.T) {
 		return ln.Addr().(*net.TCPAddr).Port
 	}
 	suspected, other := listen("127.0.0.1"), listen("127.0.0.2")
-	p := run(t, Config{
+	p := runProxy(t, Config{
 		LostTimeout: time.Second,
 		Checks:      Checks{Rise: 1000}, // a suspected backend stays out for the rest of the test
 		Source: Static([]Backend{
-			backend(t, "by-name", fmt.Sprint("localhost:", suspected)),
-			backend(t, "by-address", fmt.Sprint("127.0.0.1:", suspected)),
-			backend(t, "elsewhere", fmt.Sprint("127.0.0.2:", other)),
+			mustParseBackend(t, "by-name", fmt.Sprint("localhost:", suspected)),
+			mustParseBackend(t, "by-address", fmt.Sprint("127.0.0.1:", suspected)),
+			mustParseBackend(t, "elsewhere", fmt.Sprint("127.0.0.2:", other)),
 		}),
 	})
 	states := func() string {
@@ -39,7 +41,7 @@ func TestSuspectHost(t *testing.T) {
 	}
 	testkit.Eventually(t, "all backends are up", func() bool { return states() == "[UP UP UP]" })
 
-	for _, host := range []string{"localhost", "127.0.0.2"} { // the second one has the last backend that is up
+	for _, host := range []string{"localhost", "127.0.0.2"} { // the second host has the last backend that is up
 		p.SuspectHost(host, "a test")
 		if got, want := states(), "[REFUSING REFUSING UP]"; got != want {
 			t.Errorf("after suspecting %s: %s, want %s", host, got, want)

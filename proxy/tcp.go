@@ -34,7 +34,7 @@ type tcpPort struct {
 
 // addTCPPort binds the listener of t, or adds t's service to an earlier listener with the same
 // address.
-func (p *Proxy) addTCPPort(t TCP, ec *exchange.Config) error {
+func (p *Proxy) addTCPPort(t TCP, exchangeCfg *exchange.Config) error {
 	set := p.ensureService(t.Service).Set
 	for _, known := range p.tcpPorts {
 		c := &known.proxy.cfg
@@ -59,10 +59,11 @@ func (p *Proxy) addTCPPort(t TCP, ec *exchange.Config) error {
 	}
 	port := &tcpPort{ln: ln, addr: ln.Addr().String(), configuredAddr: t.Addr, name: t.Service.Name}
 	port.proxy = newTCPProxy(tcpProxyConfig{
-		Set: set, Gate: p.gate, TCPGate: p.tcpGate, Announces: ec.Announces, Timeouts: ec.Timeouts.WithDefaults(), Retries: p.cfg.Retries, Logger: p.log.With("service", port.name),
+		Set: set, Gate: p.gate, TCPGate: p.tcpGate, Announces: exchangeCfg.Announces, Timeouts: exchangeCfg.Timeouts.WithDefaults(), Retries: p.cfg.Retries, Logger: p.log.With("service", port.name),
 	})
-	if c := &port.proxy.cfg; t.Names != nil {
-		c.Set, c.SNIRoutes = nil, []sniRoute{{t.Names, set}}
+	if t.Names != nil {
+		port.proxy.cfg.Set = nil
+		port.proxy.cfg.SNIRoutes = []sniRoute{{t.Names, set}}
 	}
 	p.tcpPorts = append(p.tcpPorts, port)
 	return nil

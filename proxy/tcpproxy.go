@@ -33,8 +33,8 @@ type tcpProxyConfig struct {
 	// Announces, if not nil, reports whether connections from an address begin with a PROXY
 	// protocol header.
 	Announces func(netip.Addr) bool
-	// Of Timeouts, the TCP proxy uses Connect, Head (for the PROXY header and the ClientHello),
-	// Body (for writes), Tunnel (for idle connections) and Grace.
+	// Timeouts holds the timeouts. The TCP proxy uses Connect, Head (for the PROXY header and the
+	// ClientHello), Body (for writes), Tunnel (for idle connections) and Grace.
 	Timeouts exchange.Timeouts
 	// Retries is the number of further backends to try after a failed connection attempt.
 	Retries int
@@ -161,7 +161,7 @@ func (s *tcpProxy) forward(ctx context.Context, conn net.Conn) {
 	if len(s.cfg.SNIRoutes) > 0 {
 		var name string
 		name, peeked = peekServerName(client, time.Now().Add(s.cfg.Timeouts.Head))
-		if i := slices.IndexFunc(s.cfg.SNIRoutes, func(b sniRoute) bool { return b.matches(name) }); i >= 0 {
+		if i := slices.IndexFunc(s.cfg.SNIRoutes, func(r sniRoute) bool { return r.matches(name) }); i >= 0 {
 			set = s.cfg.SNIRoutes[i].set
 		}
 	}
@@ -169,23 +169,23 @@ func (s *tcpProxy) forward(ctx context.Context, conn net.Conn) {
 		resetOnClose(conn)
 		return
 	}
-	up := s.connect(ctx, set, tcpAddress(client.RemoteAddr()), tcpAddress(client.LocalAddr()))
-	if up == nil {
+	backendConn := s.connect(ctx, set, tcpAddress(client.RemoteAddr()), tcpAddress(client.LocalAddr()))
+	if backendConn == nil {
 		resetOnClose(conn)
 		return
 	}
-	srv := up.Server
-	defer set.Release(srv)
-	s.track(up.Conn.Conn)
-	defer s.untrack(up.Conn.Conn)
-	srv.Requests.Add(1)
-	if len(peeked) > 0 && up.Conn.Write(peeked, s.cfg.Timeouts.Body) != nil {
+	backend := backendConn.Server
+	defer set.Release(backend)
+	s.track(backendConn.Conn.Conn)
+	defer s.untrack(backendConn.Conn.Conn)
+	backend.Requests.Add(1)
+	if len(peeked) > 0 && backendConn.Conn.Write(peeked, s.cfg.Timeouts.Body) != nil {
 		resetOnClose(conn)
 		return
 	}
-	in, out := rawconn.Tunnel(rawconn.New(client), up.Conn, s.cfg.Timeouts.Tunnel, s.cfg.Timeouts.Body)
-	srv.BytesIn.Add(in + int64(len(peeked)))
-	srv.BytesOut.Add(out)
+	in, out := rawconn.Tunnel(rawconn.New(client), backendConn.Conn, s.cfg.Timeouts.Tunnel, s.cfg.Timeouts.Body)
+	backend.BytesIn.Add(in + int64(len(peeked)))
+	backend.BytesOut.Add(out)
 }
 
 // connect connects to a backend of set and takes one of its slots. It returns nil if no backend can
@@ -194,29 +194,29 @@ func (s *tcpProxy) connect(ctx context.Context, set *upstream.Set, src, dst neti
 	want := upstream.Want{Key: xxhash.Sum64String(src.Addr().String())}
 	began := rawconn.Now()
 	for tries := 1; ; tries++ {
-		srv, err := set.Acquire(ctx, &want)
+		backend, err := set.Acquire(ctx, &want)
 		if err != nil {
 			s.log.Debug("no backend for a connection", "from", src, "err", err)
 			return nil
 		}
-		up, err := srv.Dial(ctx, s.cfg.Timeouts.Connect, src, dst)
+		conn, err := backend.Dial(ctx, s.cfg.Timeouts.Connect, src, dst)
 		if err == nil {
-			return up
+			return conn
 		}
-		set.Release(srv)
+		set.Release(backend)
 		exhausted := tries > s.cfg.Retries && rawconn.Now().Sub(began) >= set.Hold()
 		if ctx.Err() != nil || exhausted {
 			return nil
 		}
-		if want.Tried.Has(srv) { // there is no other backend, and this one is probably starting
+		if want.Tried.Has(backend) { // there is no other backend, and this one is probably starting
 			select {
 			case <-time.After(s.cfg.Timeouts.Pause(rand.Int64N)):
 			case <-ctx.Done():
 				return nil
 			}
 		}
-		want.Tried.Add(srv)
-		srv.Retries.Add(1)
+		want.Tried.Add(backend)
+		backend.Retries.Add(1)
 	}
 }
 

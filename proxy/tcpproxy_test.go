@@ -66,13 +66,15 @@ type testTCPProxy struct {
 	closed chan struct{} // closed with the listener
 }
 
-func runTCPProxy(t *testing.T, change func(*tcpProxyConfig), servers ...string) *testTCPProxy {
+// runTCPProxy runs a TCP proxy for the given backends until the test ends. change, if not nil,
+// modifies its configuration.
+func runTCPProxy(t *testing.T, change func(*tcpProxyConfig), backends ...string) *testTCPProxy {
 	t.Helper()
 	set := upstream.NewSet(upstream.Config{
 		Name: "s", Hold: testkit.Patience, Queue: testkit.Patience, Health: Checks{Timeout: testkit.Patience}, Dial: testkit.Dialer(t),
 	})
 	var list []upstream.Backend
-	for i, value := range servers {
+	for i, value := range backends {
 		b, err := upstream.Parse(fmt.Sprintf("s%d", i), value)
 		if err != nil {
 			t.Fatal(err)
@@ -90,9 +92,9 @@ func runTCPProxy(t *testing.T, change func(*tcpProxyConfig), servers ...string) 
 	closed := make(chan struct{})
 	ln := watchedListener{testkit.Listen(t), sync.OnceFunc(func() { close(closed) })}
 	ctx, cancel := context.WithCancel(context.Background())
-	checking, unchecked := context.WithCancel(context.Background())
+	checkCtx, stopChecks := context.WithCancel(context.Background())
 	var checks sync.WaitGroup
-	checks.Go(func() { set.Run(checking) })
+	checks.Go(func() { set.Run(checkCtx) })
 	served := make(chan error, 1)
 	go func() { served <- newTCPProxy(cfg).Serve(ctx, ln) }()
 	p := &testTCPProxy{addr: ln.Addr().String(), set: set, closed: closed}
@@ -101,7 +103,7 @@ func runTCPProxy(t *testing.T, change func(*tcpProxyConfig), servers ...string) 
 		if err := p.stop(); err != nil {
 			t.Error(err)
 		}
-		unchecked()
+		stopChecks()
 		checks.Wait()
 		set.Close()
 	})
@@ -156,7 +158,7 @@ func TestTCPForwardsBothWays(t *testing.T) {
 			}
 		}
 		if seen["a"] != 3 || seen["b"] != 3 {
-			t.Errorf("connections per server: %v", seen)
+			t.Errorf("connections per backend: %v", seen)
 		}
 		if err := p.stop(); err != nil { // all connections have ended and are counted
 			t.Error(err)
@@ -171,7 +173,7 @@ func TestTCPForwardsBothWays(t *testing.T) {
 	})
 }
 
-// TestTCPBackendUnreachable: another server is tried; if there is none, the connection is reset.
+// TestTCPBackendUnreachable: another backend is tried; if there is none, the connection is reset.
 func TestTCPBackendUnreachable(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		p := runTCPProxy(t, nil, testkit.Addr(t), namedTCPServer(t, "b"))
@@ -187,12 +189,12 @@ func TestTCPBackendUnreachable(t *testing.T) {
 			defer conn.Close()
 			_, err = conn.Read(make([]byte, 1))
 		}
-		expectReset(t, "without a server", err)
+		expectReset(t, "without a backend", err)
 	})
 }
 
-// TestTCPServerRestarts: a connection waits while the only server is restarted.
-func TestTCPServerRestarts(t *testing.T) {
+// A connection waits while the only backend is restarted.
+func TestTCPBackendRestarts(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		r := newRestartableBackend(t)
 		p := runTCPProxy(t, nil, r.addr)
@@ -223,21 +225,21 @@ func TestTCPSlotsAndQueue(t *testing.T) {
 	})
 }
 
-// TestTCPDrain: a drained server gets no new connections and keeps its open ones.
+// TestTCPDrain: a drained backend gets no new connections and keeps its open connections.
 func TestTCPDrain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		p := runTCPProxy(t, nil, namedTCPServer(t, "a"), namedTCPServer(t, "b"))
 		conn, r := dialTCP(t, p.addr)
-		mine := readLine(t, r)
+		drained := readLine(t, r)
 		server := "s0"
-		if mine == "b" {
+		if drained == "b" {
 			server = "s1"
 		}
 		p.set.Override(map[string]upstream.Override{server: {Drain: true}})
 		for range 4 {
 			_, other := dialTCP(t, p.addr)
-			if got := readLine(t, other); got == mine {
-				t.Errorf("%s is drained, and served", got)
+			if got := readLine(t, other); got == drained {
+				t.Errorf("%s got a new connection although it is drained", got)
 			}
 		}
 		if _, err := io.WriteString(conn, "still\n"); err != nil || readLine(t, r) != "still" {
@@ -246,7 +248,7 @@ func TestTCPDrain(t *testing.T) {
 	})
 }
 
-// TestTCPStop: open connections may continue during the grace time, and are then reset.
+// TestTCPStop: open connections may continue during the grace period, and are then reset.
 func TestTCPStop(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		p := runTCPProxy(t, nil, namedTCPServer(t, "a"))
@@ -256,33 +258,33 @@ func TestTCPStop(t *testing.T) {
 		go func() { stopped <- p.stop() }()
 		<-p.closed
 		if _, err := io.WriteString(conn, "still\n"); err != nil || readLine(t, r) != "still" {
-			t.Error("closed before the end of the grace time", err)
+			t.Error("closed before the end of the grace period", err)
 		}
 		_ = conn.Close()
 		if err := <-stopped; err != nil {
 			t.Error(err)
 		}
 
-		hasty := runTCPProxy(t, func(c *tcpProxyConfig) { c.Timeouts.Grace = time.Millisecond }, namedTCPServer(t, "a"))
-		_, r = dialTCP(t, hasty.addr)
+		shortGrace := runTCPProxy(t, func(c *tcpProxyConfig) { c.Timeouts.Grace = time.Millisecond }, namedTCPServer(t, "a"))
+		_, r = dialTCP(t, shortGrace.addr)
 		readLine(t, r)
-		if err := hasty.stop(); err != nil {
+		if err := shortGrace.stop(); err != nil {
 			t.Error(err)
 		}
 		_, err := r.ReadByte()
-		expectReset(t, "after the grace time", err)
+		expectReset(t, "after the grace period", err)
 	})
 }
 
-// TestTCPAnnounced: PROXY protocol headers are read from clients and sent to servers.
-func TestTCPAnnounced(t *testing.T) {
+// PROXY protocol headers are read from clients and sent to backends.
+func TestTCPProxyProtocol(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
-		says := startTCPServer(t, func(conn net.Conn) {
+		backendAddr := startTCPServer(t, func(conn net.Conn) {
 			s, _ := bufio.NewReader(conn).ReadString('\n')
 			_, _ = io.WriteString(conn, "got "+s)
 		})
-		from := func(a netip.Addr) bool { return a.IsLoopback() }
-		p := runTCPProxy(t, func(c *tcpProxyConfig) { c.Announces = from }, says+" send-proxy=v1")
+		sendsProxyHeader := func(a netip.Addr) bool { return a.IsLoopback() }
+		p := runTCPProxy(t, func(c *tcpProxyConfig) { c.Announces = sendsProxyHeader }, backendAddr+" send-proxy=v1")
 		conn, r := dialTCP(t, p.addr)
 		_, _ = io.WriteString(conn, "PROXY TCP4 9.8.7.6 1.2.3.4 555 443\r\n")
 		if got := readLine(t, r); got != "got PROXY TCP4 9.8.7.6 1.2.3.4 555 443\r" {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// The tests in this file repeat tests of fake time with the event loops, which need real sockets and real
-// time. They can fail on an overloaded machine.
+// The tests in this file repeat some fake-time tests with the event loops, which need real sockets
+// and real time. They can fail on an overloaded machine.
 
 func TestEventDelayInEventLoops(t *testing.T) {
 	for name, delays := range eventDelays(t) {
@@ -27,8 +27,8 @@ func TestHandshakeWhileStoppingInEventLoops(t *testing.T) {
 	}
 }
 
-func TestLastServerStaysAwayInEventLoops(t *testing.T) {
-	testLastServerStaysAway(t, 500*time.Millisecond)
+func TestLastBackendStaysDownInEventLoops(t *testing.T) {
+	testLastBackendStaysDown(t, 500*time.Millisecond)
 }
 
 func TestSlowSenderInEventLoops(t *testing.T) {
@@ -37,6 +37,6 @@ func TestSlowSenderInEventLoops(t *testing.T) {
 	}
 }
 
-func TestUnsentIsNotIdleInEventLoops(t *testing.T) {
-	testUnsentAfterKeepAlive(t)
+func TestSlowReaderIsNotIdleInEventLoops(t *testing.T) {
+	testSlowReaderAfterKeepAlive(t)
 }

@@ -63,12 +63,12 @@ func writeCertificate(t testing.TB) (file string, pool *x509.CertPool) {
 	return file, pool
 }
 
-// runWithTLS is run with a TLS listener.
+// runWithTLS is runProxy with an additional TLS listener. pool trusts its certificate.
 func runWithTLS(t *testing.T, cfg Config) (p *Proxy, pool *x509.CertPool) {
 	t.Helper()
 	file, pool := writeCertificate(t)
 	cfg.TLS = &TLS{Certificates: []string{file}, HTTP3: true}
-	return run(t, cfg), pool
+	return runProxy(t, cfg), pool
 }
 
 // tlsClient returns a TLS client, with HTTP/2 or without.
@@ -100,8 +100,8 @@ func fetch(t *testing.T, c *http.Client, method, url string, body io.Reader) (*h
 	return resp, string(text)
 }
 
-// echoServer responds with the request's details.
-func echoServer(t *testing.T) Source {
+// echoBackend returns a backend that responds with the request's details.
+func echoBackend(t *testing.T) Source {
 	t.Helper()
 	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n, _ := io.Copy(io.Discard, r.Body)
@@ -113,14 +113,14 @@ func echoServer(t *testing.T) Source {
 		}
 		w.Header().Set("X-Sum", "7")
 	}))
-	return Static([]Backend{backend(t, "a", srv.Listener.Addr().String())})
+	return Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())})
 }
 
 func TestOverTLS(t *testing.T) {
 	for _, name := range []string{"HTTP/1.1", "HTTP/2.0", "HTTP/3.0"} {
 		t.Run(name, func(t *testing.T) {
 			inBothTiers(t, func(t *testing.T) {
-				p, pool := runWithTLS(t, Config{Source: echoServer(t)})
+				p, pool := runWithTLS(t, Config{Source: echoBackend(t)})
 				url := "https://" + p.Addrs()["proxy-tls"]
 				c := tlsClient(t, pool, name == "HTTP/2.0")
 				if name == "HTTP/3.0" {
@@ -159,10 +159,10 @@ func TestOverTLS(t *testing.T) {
 	}
 }
 
-// TestStrictOverHTTP2: HTTP/2 requests must follow the same rules.
+// TestStrictOverHTTP2: HTTP/2 requests are validated as strictly as HTTP/1 requests.
 func TestStrictOverHTTP2(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
-		p, pool := runWithTLS(t, Config{Source: echoServer(t)})
+		p, pool := runWithTLS(t, Config{Source: echoBackend(t)})
 		c := tlsClient(t, pool, true)
 		url := "https://" + p.Addrs()["proxy-tls"]
 		req, _ := http.NewRequestWithContext(t.Context(), "GET", url+"/", nil)
@@ -179,7 +179,7 @@ func TestStrictOverHTTP2(t *testing.T) {
 		req.Header["X-Forwarded-For"] = []string{"9.9.9.9"}
 		req.Header["X-Forwarded-Proto"] = []string{"gopher"}
 		if _, body := fetchReq(t, c, req); !strings.Contains(body, "for=127.0.0.1 proto=https") {
-			t.Error("forwarded fields of an untrusted client are used:", body)
+			t.Error("X-Forwarded headers of an untrusted client are used:", body)
 		}
 	})
 }
@@ -201,7 +201,7 @@ func fetchReq(t *testing.T, c *http.Client, req *http.Request) (*http.Response, 
 // TestRedirectToHTTPS: clients without TLS are redirected.
 func TestRedirectToHTTPS(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
-		p, pool := runWithTLS(t, Config{Loops: loops, Source: echoServer(t), RedirectPort: 8443})
+		p, pool := runWithTLS(t, Config{Loops: loops, Source: echoBackend(t), RedirectPort: 8443})
 		c := plainClient(t)
 		c.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 		if resp, _ := fetch(t, c, "GET", "http://"+p.Addrs()["proxy"]+"/a?b", nil); resp.StatusCode != 308 || resp.Header.Get("Location") != "https://127.0.0.1:8443/a?b" {
@@ -217,9 +217,9 @@ func TestRedirectToHTTPS(t *testing.T) {
 // proxy.
 func TestProxyProtocol(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
-		near := []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
+		loopback := []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
 		file, pool := writeCertificate(t)
-		p := run(t, Config{Loops: loops, Source: echoServer(t), Announced: near, TLS: &TLS{Certificates: []string{file}}})
+		p := runProxy(t, Config{Loops: loops, Source: echoBackend(t), Announced: loopback, TLS: &TLS{Certificates: []string{file}}})
 		dial := func(name string, first ...string) net.Conn {
 			c := testkit.Dial(t, p.Addrs()[name])
 			_ = c.SetDeadline(time.Now().Add(testkit.Patience))
@@ -239,15 +239,15 @@ func TestProxyProtocol(t *testing.T) {
 			}
 		}
 		if got := read(dial("proxy", "\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00", request)); !strings.Contains(got, " for=127.0.0.1 ") {
-			t.Errorf("the proxy's own connection: %q", got)
+			t.Errorf("with the LOCAL command: %q", got)
 		}
 		if got := read(dial("proxy", request)); got != "" {
 			t.Errorf("without a header: %q", got)
 		}
-		// A request that an event loop passes on keeps the client's address.
-		up := "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade, close\r\nUpgrade: x\r\n\r\n"
-		if got := read(dial("proxy", header+up)); !strings.Contains(got, " for=203.0.113.7 ") {
-			t.Errorf("handed over: %q", got)
+		// A request that an event loop passes to the goroutine engine keeps the client's address.
+		upgrade := "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade, close\r\nUpgrade: x\r\n\r\n"
+		if got := read(dial("proxy", header+upgrade)); !strings.Contains(got, " for=203.0.113.7 ") {
+			t.Errorf("after an engine switch: %q", got)
 		}
 		c := tls.Client(dial("proxy-tls", header), &tls.Config{RootCAs: pool, ServerName: "localhost"})
 		_, _ = io.WriteString(c, request)
@@ -349,21 +349,21 @@ func TestWebSocketOverHTTP2(t *testing.T) {
 				}
 				go func() {
 					defer c.Close()
-					var head []byte
-					for b := make([]byte, 1); !bytes.HasSuffix(head, []byte("\r\n\r\n")); head = append(head, b...) {
+					var request []byte
+					for b := make([]byte, 1); !bytes.HasSuffix(request, []byte("\r\n\r\n")); request = append(request, b...) {
 						if _, err := c.Read(b); err != nil {
 							return
 						}
 					}
-					if !bytes.HasPrefix(head, []byte("GET /chat HTTP/1.1\r\n")) || !bytes.Contains(head, []byte("\r\nConnection: Upgrade\r\n")) {
-						t.Errorf("request %q", head)
+					if !bytes.HasPrefix(request, []byte("GET /chat HTTP/1.1\r\n")) || !bytes.Contains(request, []byte("\r\nConnection: Upgrade\r\n")) {
+						t.Errorf("request %q", request)
 					}
 					_, _ = io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\r\nhello ")
 					_, _ = io.Copy(c, c)
 				}()
 			}
 		}()
-		p, pool := runWithTLS(t, Config{Source: Static([]Backend{backend(t, "a", ln.Addr().String())})})
+		p, pool := runWithTLS(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", ln.Addr().String())})})
 		c := dialHTTP2(t, p, pool)
 		c.sendHeaders(0, ":method", "CONNECT", ":protocol", "websocket", ":scheme", "https", ":path", "/chat", ":authority", "localhost", "sec-websocket-version", "13")
 		c.sendFrame(frameData, 0, 1, []byte("and "))
@@ -374,8 +374,8 @@ func TestWebSocketOverHTTP2(t *testing.T) {
 	})
 }
 
-// TestServerSentEvents: events are forwarded immediately, with every protocol. The server sends an
-// event only after the client has received the previous one.
+// TestServerSentEvents: events are forwarded immediately, with every protocol. The backend sends an
+// event only after the client has received the previous event.
 func TestServerSentEvents(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		for name, delays := range eventDelays(t) {
@@ -399,7 +399,7 @@ func eventDelays(t *testing.T) map[string][]time.Duration {
 			_ = http.NewResponseController(w).Flush()
 		}
 	}))
-	p, pool := runWithTLS(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())})})
+	p, pool := runWithTLS(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())})})
 	for name, c := range map[string]struct {
 		*http.Client
 		url string
@@ -415,7 +415,7 @@ func eventDelays(t *testing.T) map[string][]time.Duration {
 			began := time.Now()
 			next <- struct{}{}
 			n, err := resp.Body.Read(buf)
-			if want := fmt.Sprintf("data: %d\n\n", i); err != nil && err != io.EOF || string(buf[:n]) != want {
+			if want := fmt.Sprintf("data: %d\n\n", i); (err != nil && err != io.EOF) || string(buf[:n]) != want {
 				t.Fatalf("%s: %q, %v", name, buf[:n], err)
 			}
 			delays[name] = append(delays[name], time.Since(began))
@@ -445,7 +445,7 @@ func TestGoAwayOverHTTP2(t *testing.T) {
 			_, _ = io.WriteString(w, "late")
 		}))
 		file, pool := writeCertificate(t)
-		p, stop := start(t, Config{Source: Static([]Backend{backend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}}})
+		p, stop := startProxy(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}}})
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			resp, err := tlsClient(t, pool, true).Get("https://" + p.Addrs()["proxy-tls"] + "/")
@@ -478,7 +478,7 @@ func TestHandshakeWhileStopping(t *testing.T) {
 
 func testHandshakeWhileStopping(t *testing.T, protocol string) {
 	file, pool := writeCertificate(t)
-	p, stop := start(t, Config{Source: echoServer(t), TLS: &TLS{Certificates: []string{file}}})
+	p, stop := startProxy(t, Config{Source: echoBackend(t), TLS: &TLS{Certificates: []string{file}}})
 	addr := p.Addrs()["proxy-tls"]
 	waitForBackends(t, p, 1)
 	conn := testkit.Dial(t, addr)
