@@ -37,10 +37,11 @@ func (r *Replica) Remove(ctx context.Context, name string) error {
 		if !leaderChanging || ctx.Err() != nil {
 			return err
 		}
-		backoff.Sleep(ctx, retryInterval) // the leader changes
+		backoff.Sleep(ctx, retryInterval) // wait for the next leader
 	}
 }
 
+// removeWait is the timeout for Remove, including all its retries.
 const removeWait = 10 * time.Second
 
 // errLeaderTransferring is the response of a leader that was asked to remove itself. It has tried
@@ -75,6 +76,8 @@ func (r *Replica) runOnLeader(ctx context.Context, kind byte, name string, f fun
 	return err
 }
 
+// removeAsLeader implements Remove on the leader. It removes the node from Raft's configuration,
+// and then its record from the log.
 func (r *Replica) removeAsLeader(ctx context.Context, name string) error {
 	if !r.route().Self {
 		return ErrNoLeader

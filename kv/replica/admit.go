@@ -129,6 +129,7 @@ func refusesBlockedClient(cmds []engine.Command, a engine.Admission) bool {
 	return false
 }
 
+// blocksWithToken reports whether c is, or contains, a blocking command with a ONCE token.
 func blocksWithToken(c engine.Command) bool {
 	if c.Txn != nil {
 		return slices.ContainsFunc(c.Txn.Cmds, blocksWithToken)

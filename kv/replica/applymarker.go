@@ -165,15 +165,15 @@ func (m *applyMarker) end(index uint64) {
 	defer m.mu.Unlock()
 	m.applying = false
 	m.store(currentRecord+fieldIndex, 0)
-	passed := m.earlier != 0 && index >= m.earlier
-	if passed {
+	appliedEarlier := m.earlier != 0 && index >= m.earlier
+	if appliedEarlier {
 		m.earlier = 0
 		m.store(earlierRecord+fieldIndex, 0)
 	}
 	if m.duration > 0 {
 		m.store(currentRecord+fieldSeconds, 0)
 	}
-	if (passed || m.duration >= stuckAfter) && m.page != nil {
+	if (appliedEarlier || m.duration >= stuckAfter) && m.page != nil {
 		_ = unix.Msync(m.page, unix.MS_SYNC) // at worst a stale record survives a power cut
 	}
 	m.duration = 0

@@ -17,8 +17,8 @@ const capacityInterval = time.Second
 // commands does, because memory has to be checked before each command. Only the proposer's
 // goroutine calls entryBudget.
 func (r *Replica) entryBudget(size int) (budget engine.Budget, required bool) {
-	if now := r.cfg.Clock(); now >= r.capacityDue {
-		r.capacityDue = now + capacityInterval
+	if now := r.cfg.Clock(); now >= r.nextCapacityUpdate {
+		r.nextCapacityUpdate = now + capacityInterval
 		r.updateCapacity()
 	}
 	budget = r.engine.Budget()

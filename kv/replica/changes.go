@@ -12,21 +12,21 @@ import (
 // status. The channel is closed when ctx is done.
 func (r *Replica) Changes(ctx context.Context) <-chan Status {
 	out := make(chan Status)
-	c := r.changes.listen()
+	changed := r.changes.listen()
 	go func() { // exits when ctx is done
 		defer close(out)
-		defer r.changes.unlisten(c)
+		defer r.changes.unlisten(changed)
 		s := r.Status()
 		send := out
-		var last string
+		var lastSent string
 		for {
 			select {
 			case send <- s:
-				last, send = s.fingerprint(), nil
-			case <-c:
+				lastSent, send = s.fingerprint(), nil
+			case <-changed:
 				s = r.Status()
 				send = nil // disables the first case
-				if s.fingerprint() != last {
+				if s.fingerprint() != lastSent {
 					send = out
 				}
 			case <-ctx.Done():
@@ -89,16 +89,16 @@ func (r *Replica) logLeader(ctx context.Context) {
 // Everything that Do has acknowledged is on the disks of a majority, so the other nodes of a
 // majority always count.
 func (r *Replica) WaitReplicas(ctx context.Context, n int) int {
-	have := max(0, r.voterCount()/2)
-	if n <= have {
-		return have
+	replicas := max(0, r.voterCount()/2)
+	if n <= replicas {
+		return replicas
 	}
 	// This node's own commit index may be lower than what the leader has just acknowledged to a
 	// client of this node.
 	target, err := r.leaderIndex(ctx)
 	for err != nil {
 		if !backoff.Sleep(ctx, retryInterval) {
-			return have
+			return replicas
 		}
 		target, err = r.leaderIndex(ctx)
 	}
@@ -109,9 +109,9 @@ func (r *Replica) WaitReplicas(ctx context.Context, n int) int {
 				count++
 			}
 		}
-		have = max(have, count)
-		if have >= n || ctx.Err() != nil {
-			return have
+		replicas = max(replicas, count)
+		if replicas >= n || ctx.Err() != nil {
+			return replicas
 		}
 		backoff.Sleep(ctx, 5*time.Millisecond)
 	}

@@ -39,10 +39,10 @@ func (r *Replica) watchClock(ctx context.Context) {
 	warned := false // the log has said that the newest write is in the future
 	for membership.Tick(ctx, membership.ProbeInterval) {
 		r.compareClocks()
-		late := time.Duration(r.engine.Now()-r.now().UnixMilli()) * time.Millisecond
-		wrong := late > clockTolerance
+		logAhead := time.Duration(r.engine.Now()-r.now().UnixMilli()) * time.Millisecond
+		wrong := logAhead > clockTolerance
 		if wrong && !warned {
-			r.log.Error("the clock is behind the newest write: no key expires until it has caught up", "behind", late.Round(time.Second), "hint", clockHint)
+			r.log.Error("the clock is behind the newest write: no key expires until it has caught up", "behind", logAhead.Round(time.Second), "hint", clockHint)
 		}
 		warned = wrong
 	}

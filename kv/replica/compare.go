@@ -58,6 +58,7 @@ func (r *Replica) isReachable(name string) bool {
 	return r.prober.SilentFor(name) == 0 && !r.prober.Disconnected(name)
 }
 
+// appendMarker appends the entry at which all nodes hash their data for a round of a comparison.
 func (r *Replica) appendMarker(ctx context.Context, round uint64) error {
 	switch {
 	case !r.route().Self:
@@ -68,6 +69,7 @@ func (r *Replica) appendMarker(ctx context.Context, round uint64) error {
 	return r.proposer.ProposeMarker(ctx, round)
 }
 
+// callChecker sends a request to the consistency.Checker of another member.
 func (r *Replica) callChecker(ctx context.Context, name string, request []byte) ([]byte, error) {
 	server, ok := r.members.Server(name)
 	if !ok {

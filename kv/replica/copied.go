@@ -100,8 +100,9 @@ func lastMembers(s *logstore.Store) ([]raft.Server, error) {
 	return c.Servers, nil
 }
 
-// historiesFact stores how far this node has seen the other members get. It has to survive a
-// restart of this node, because another node's disk image may be restored at any later time.
+// historiesFact stores the highest term and commit index that this node has seen from each other
+// member. They have to survive a restart of this node, because another node's disk image may be
+// restored at any later time.
 const (
 	historiesFact     = "lives"
 	historiesInterval = 30 * time.Second
@@ -118,15 +119,15 @@ func (r *Replica) saveHistories(ctx context.Context) {
 		case <-ctx.Done():
 			stopped = true
 		}
-		now := r.prober.Histories()
-		if maps.Equal(now, stored) || r.space.isFull() {
+		current := r.prober.Histories()
+		if maps.Equal(current, stored) || r.space.isFull() {
 			continue
 		}
-		if err := r.store.SetFact(historiesFact, now); err != nil {
+		if err := r.store.SetFact(historiesFact, current); err != nil {
 			r.log.Debug("could not store the progress of the other nodes", "err", err)
 			continue
 		}
-		stored = now
+		stored = current
 	}
 }
 

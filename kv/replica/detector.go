@@ -49,12 +49,13 @@ func (d *failureDetector) recordDelay(by time.Duration) {
 	}
 }
 
-// check is called after each wait, and reports whether the peer counts as failed. since is the time
-// since the last check, asleep is the part of it in which this node could not run, and silence is
-// the time since the peer was last heard.
-func (d *failureDetector) check(since, asleep, silence time.Duration) (gone bool) {
+// check is called after each wait, and reports whether the peer counts as failed. asleep is the
+// part of sinceLastCheck in which this node could not run, and silence is the time since the peer
+// was last heard.
+func (d *failureDetector) check(sinceLastCheck, asleep, silence time.Duration) (failed bool) {
+	// If this node was asleep for longer than this, it starts to count the silence from zero.
 	tolerated := max(d.timeout()/delayFactor, min(d.longestDelay, d.maxTimeout/2))
-	decay := math.Exp2(-since.Seconds() / delayHalfLife.Seconds())
+	decay := math.Exp2(-sinceLastCheck.Seconds() / delayHalfLife.Seconds())
 	d.delay, d.longestDelay = time.Duration(float64(d.delay)*decay), time.Duration(float64(d.longestDelay)*decay)
 	d.recordDelay(asleep)
 	// The peer has been heard again after a long gap. Shorter gaps are normal (see
@@ -67,7 +68,7 @@ func (d *failureDetector) check(since, asleep, silence time.Duration) (gone bool
 		d.awakeSilence = 0
 		return false
 	}
-	d.awakeSilence = min(silence, d.awakeSilence+since)
+	d.awakeSilence = min(silence, d.awakeSilence+sinceLastCheck)
 	return d.awakeSilence >= d.timeout()+d.jitter
 }
 

@@ -29,7 +29,8 @@ func (r *Replica) watchDisk(ctx context.Context) {
 			r.fail(fmt.Errorf("%w for %s", ErrStalled, busy.Round(time.Millisecond)))
 			return
 		}
-		if hangs := busy > r.cfg.DiskSlow; r.diskHangs.Swap(hangs) != hangs {
+		hangs := busy > r.cfg.DiskSlow
+		if r.diskHangs.Swap(hangs) != hangs {
 			if hangs {
 				r.log.Warn("disk hangs: this node cannot lead", "write_takes", busy.Round(time.Millisecond))
 			} else {
@@ -84,8 +85,8 @@ func (r *Replica) updateDiskRefusal(diskLow bool) {
 		why = fmt.Sprintf("the disk of node %s has %d MiB free and keeps %d in reserve", r.cfg.Name, r.space.freeBytes()>>20, r.cfg.Reserve>>20)
 	}
 	voters := 0
-	unfit := 0 // voters that are silent or have a nearly full disk
-	low := ""  // names of the latter
+	unfit := 0         // voters that are silent or have a nearly full disk
+	lowDiskNames := "" // the voters with a nearly full disk
 	for _, s := range r.members.Servers() {
 		if s.Suffrage != raft.Voter {
 			continue
@@ -98,14 +99,14 @@ func (r *Replica) updateDiskRefusal(diskLow bool) {
 		seen, known := r.prober.LastSeen(name)
 		switch {
 		case known && seen.State.LowDisk && r.prober.SilentFor(name) == 0:
-			low += " " + name
+			lowDiskNames += " " + name
 			unfit++
 		case r.prober.SilentFor(name) > 0:
 			unfit++
 		}
 	}
-	if low != "" && voters-unfit < voters/2+1 && why == "" {
-		why = "the disks of too many nodes are nearly full:" + low
+	if lowDiskNames != "" && voters-unfit < voters/2+1 && why == "" {
+		why = "the disks of too many nodes are nearly full:" + lowDiskNames
 	}
 	before := r.diskRefusal.Load()
 	if why == "" {

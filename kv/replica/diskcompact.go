@@ -2,9 +2,9 @@ package replica
 
 import "time"
 
-// lowDiskCompactor takes the snapshots of a node whose disk is nearly full. Renewals keep growing
-// the log, so old segments have to be freed. A snapshot needs space itself, however, and an attempt
-// that does not fit would fill the disk completely.
+// lowDiskCompactor takes the snapshots of a node whose disk is nearly full. Backends keep renewing
+// their registrations, which grows the log, so old segments have to be freed. A snapshot needs
+// space itself, however, and an attempt that does not fit would fill the disk completely.
 type lowDiskCompactor struct {
 	r         *Replica
 	notBefore time.Time // earliest time of the next attempt
@@ -44,7 +44,8 @@ func (c *lowDiskCompactor) compact() {
 		trailing = applied - segment.First
 	}
 	shrunk := dataBytes < snapshotBytes/2 && snapshotBytes-dataBytes > minShrinkage
-	if !freesSegments && !shrunk && !r.snapshotRequested.Load() && r.replayCost(grown, entries) < r.snapshotThreshold() {
+	logIsLong := func() bool { return r.replayCost(grown, entries) >= r.snapshotThreshold() }
+	if !freesSegments && !shrunk && !r.snapshotRequested.Load() && !logIsLong() {
 		return
 	}
 

@@ -63,7 +63,7 @@ func (r *Replica) watchStall(now time.Time) {
 	switch {
 	case r.logStalled():
 		s.extensionNeeded.Store(true)
-	case follows && advanced: // the leader has taken care of it
+	case follows && advanced: // the leader is writing again, so it has extended the leases
 		s.extensionNeeded.Store(false)
 	case follows && disksLow && r.engine.Overdue(r.now().UnixMilli()) > fullDiskGrace: // the leader cannot write
 		s.extensionNeeded.Store(true)
@@ -85,7 +85,7 @@ func (r *Replica) applyEntry(data []byte) (any, error) {
 // extendLeases commits the entries that extend all leases, without advancing log time.
 func (r *Replica) extendLeases() error {
 	stamp := engine.Stamp{UnixMilli: r.engine.Now(), Level: 1}
-	if r.newTerm() { // the engine may lack entries of earlier terms
+	if r.isNewTerm() { // the engine may lack entries of earlier terms
 		if _, err := r.commitEntry(fsm.AppendBatch(nil, stamp, 0)); err != nil {
 			return err
 		}

@@ -16,7 +16,7 @@ import (
 
 // The files that a node adds to its data directory when its data has diverged.
 const (
-	DivergenceFile = "divergence.json" // a divergence
+	DivergenceFile = "divergence.json" // holds the JSON encoding of a divergence
 	DivergedDir    = "diverged"        // one data directory for each rebuild, named by its time
 )
 
@@ -107,6 +107,7 @@ func (d *divergence) write(dir string) error {
 	return syncPath(dir)
 }
 
+// syncPath syncs a file or a directory.
 func syncPath(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -137,9 +138,9 @@ func (d *divergence) finishMove(dir string) error {
 	return d.write(dir)
 }
 
-// deleteKept deletes the diverged data of all rebuilds except the newest keep, and returns the
-// deleted paths. It ignores directories whose names it has not chosen itself.
-func deleteKept(dir string, keep int) (deleted []string, err error) {
+// deleteDivergedData deletes the diverged data of earlier rebuilds, and returns the deleted paths.
+// The data of the last keep rebuilds stays. It ignores directories that a rebuild has not created.
+func deleteDivergedData(dir string, keep int) (deleted []string, err error) {
 	entries, err := os.ReadDir(filepath.Join(dir, DivergedDir))
 	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -148,7 +149,7 @@ func deleteKept(dir string, keep int) (deleted []string, err error) {
 		return nil, err
 	}
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
-		_, err := time.Parse(keptLayout, e.Name())
+		_, err := time.Parse(divergedDirLayout, e.Name())
 		return err != nil
 	})
 	for _, e := range entries[:max(0, len(entries)-keep)] { // sorted by name, which is the time
@@ -161,5 +162,5 @@ func deleteKept(dir string, keep int) (deleted []string, err error) {
 	return deleted, nil
 }
 
-// keptLayout is the format of the names in DivergedDir, in UTC.
-const keptLayout = "20060102T150405.000Z"
+// divergedDirLayout is the time format of the names in DivergedDir, in UTC.
+const divergedDirLayout = "20060102T150405.000Z"

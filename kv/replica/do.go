@@ -35,7 +35,7 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	if err != nil {
 		return err
 	}
-	all, level := cmds, a.level
+	original, level := cmds, a.level
 	if a.Changed {
 		cmds = a.Cmds
 		first, last = writeSpan(cmds)
@@ -53,7 +53,7 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	// write stay out of the log and run locally, because committing the entry has just confirmed
 	// the leadership.
 	end := last + 1
-	if !a.isLeader || len(cmds) < len(all) {
+	if !a.isLeader || len(cmds) < len(original) {
 		end = len(cmds)
 	}
 	if level > 1 {
@@ -64,9 +64,9 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	if err != nil {
 		return err
 	}
-	switch next := first + out.Len() - before; {
-	case next < end || len(cmds) < len(all): // the entry's budget or the admission has postponed commands
-		return r.doPostponed(ctx, all, next, out)
+	switch firstPostponed := first + out.Len() - before; {
+	case firstPostponed < end || len(cmds) < len(original): // the entry's budget or the admission has postponed commands
+		return r.doPostponed(ctx, original, firstPostponed, out)
 	case end == len(cmds):
 		return nil
 	}

@@ -139,6 +139,8 @@ func summarizeCommand(c *engine.Command) string {
 	return text
 }
 
+// summarizeArgs describes one command. It shows the keys and the script, and only the size of each
+// other argument.
 func summarizeArgs(args [][]byte) string {
 	cmd, args := spec.Innermost(spec.Find(args), args)
 	name := specName(cmd)
@@ -192,6 +194,7 @@ func maskLuaStrings(script []byte) []byte {
 	return bytes.Join(bytes.Fields(masked), []byte(" "))
 }
 
+// quoteBounded quotes at most limit bytes of b.
 func quoteBounded(b []byte, limit int) string {
 	if len(b) > limit {
 		return string(appendQuoted(nil, b[:limit])) + "..."

@@ -62,6 +62,7 @@ type watchingNode interface {
 	leaderChanges(ctx context.Context) <-chan struct{}
 }
 
+// followedLeader identifies a leader and its term.
 type followedLeader struct {
 	name, addr string
 	term       uint64
@@ -87,18 +88,18 @@ func (w *leaderWatch) run(ctx context.Context) {
 	var lastElection time.Time
 	for ctx.Err() == nil {
 		l, ok := w.node.followedLeader()
-		var ended <-chan struct{} // nil if there is no leader to watch
+		var connClosed <-chan struct{} // nil if there is no leader to watch
 		if ok {
 			var err error
-			if ended, err = w.node.connToLeader(ctx, l); err != nil {
+			if connClosed, err = w.node.connToLeader(ctx, l); err != nil {
 				// The leader may have exited before this node could connect to it.
-				now := make(chan struct{})
-				close(now)
-				ended = now
+				alreadyClosed := make(chan struct{})
+				close(alreadyClosed)
+				connClosed = alreadyClosed
 			}
 		}
 		select {
-		case <-ended:
+		case <-connClosed:
 		case <-changes:
 			continue
 		case <-ctx.Done():
@@ -145,7 +146,7 @@ func (w *leaderWatch) replaceLeader(ctx context.Context, l followedLeader) {
 // tryElection starts an election if the leader refuses connections from a majority and this node
 // has the longest log among them. It reports whether both conditions hold.
 func (w *leaderWatch) tryElection(ctx context.Context, l followedLeader) bool {
-	all, others := w.node.otherVoters(l)
+	voters, others := w.node.otherVoters(l)
 	logs := []logEnd{w.node.logEnd()}
 	results := make(chan *logEnd, len(others))
 	ctx, cancel := context.WithTimeout(ctx, questionTimeout)
@@ -165,7 +166,7 @@ func (w *leaderWatch) tryElection(ctx context.Context, l followedLeader) bool {
 			logs = append(logs, *end)
 		}
 	}
-	if len(logs) < all/2+1 {
+	if len(logs) < voters/2+1 {
 		w.log.Debug("the leader refuses connections, but not to a majority", "leader", l.name, "refused", len(logs))
 		return false
 	}
@@ -314,7 +315,7 @@ var errNotFollowing = errors.New("this node follows another leader, or its disk 
 // does it when it receives TimeoutNow, the request that a leader sends to its successor. So the
 // node sends that request to itself over the bus.
 func (r *Replica) startElection(l followedLeader) error {
-	if now, ok := r.followedLeader(); !ok || now != l || r.diskHangs.Load() || r.avoidsElection(false) {
+	if current, ok := r.followedLeader(); !ok || current != l || r.diskHangs.Load() || r.avoidsElection(false) {
 		return errNotFollowing
 	}
 	self := transport.Target(r.cfg.Name, r.cfg.Self.Raft)

@@ -60,17 +60,17 @@ func (r *readIndex) quorumAgeOf(s *leaderState) (time.Duration, bool) {
 	if h.term != s.term {
 		return 0, false
 	}
-	var all []time.Duration
+	var sentTimes []time.Duration
 	for _, v := range s.others {
 		if at, ok := h.sent[string(v.ID)]; ok {
-			all = append(all, at)
+			sentTimes = append(sentTimes, at)
 		}
 	}
-	if len(all) < needed {
+	if len(sentTimes) < needed {
 		return 0, false
 	}
-	slices.Sort(all)
-	return r.clock() - all[len(all)-needed], true
+	slices.Sort(sentTimes)
+	return r.clock() - sentTimes[len(sentTimes)-needed], true
 }
 
 // indexFromLease returns the result of get if the lease is valid. It reads the commit index before

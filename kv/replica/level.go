@@ -55,16 +55,16 @@ func (r *Replica) levelFor(cmds []engine.Command) (uint8, error) {
 		return wanted, nil
 	}
 	common := r.commonLevel()
-	level := min(wanted, common.atMost)
+	supported := min(wanted, common.atMost)
 	switch {
-	case level < r.cfg.levelOf(cmds):
+	case supported < r.cfg.levelOf(cmds):
 		return 0, fmt.Errorf("%w: node %s runs an older version of pingd; upgrade it, or remove it", ErrLevel, common.olderNode)
-	case level > common.atLeast && common.atLeast >= r.cfg.levelOf(cmds) && r.stoppedWaitingFor(common.unknownNode):
+	case supported > common.atLeast && common.atLeast >= r.cfg.levelOf(cmds) && r.stoppedWaitingFor(common.unknownNode):
 		return common.atLeast, nil
-	case level > common.atLeast:
+	case supported > common.atLeast:
 		return 0, fmt.Errorf("%w: waiting for node %s; the command was not applied", errLevelPending, common.unknownNode)
 	}
-	return level, nil
+	return supported, nil
 }
 
 // awaitLevel is like levelFor, but waits up to Config.RouteWait while a member's level is not

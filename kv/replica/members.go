@@ -51,7 +51,10 @@ func (r *Replica) Peer() []byte {
 		membership.Peer
 		Leader  string   `json:"leader,omitempty"` // name of the leader, if known
 		Members []Member `json:"members,omitempty"`
-	}{Peer: membership.Peer{Name: self.Name, Instance: self.Instance, Bus: self.Raft, Former: r.formerInstance, Level: self.Level}, Leader: r.route().Name}
+	}{
+		Peer:   membership.Peer{Name: self.Name, Instance: self.Instance, Bus: self.Raft, Former: r.formerInstance, Level: self.Level},
+		Leader: r.route().Name,
+	}
 	if cluster := r.bootstrapper.Cluster(); cluster != "" && r.raftNode() != nil {
 		p.Cluster, p.Formed = cluster, true
 		p.Members = r.Members()

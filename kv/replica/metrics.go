@@ -33,34 +33,34 @@ var syncBounds = [...]float64{
 }
 
 var (
-	stateDesc   = desc("state", "1 for the state that Raft is in.", "state")
-	leaderDesc  = desc("has_leader", "Whether this node knows a leader.")
-	changesDesc = desc("leader_changes_total", "Leaders seen since the start.")
-	electedDesc = desc("failovers_total", "Elections that this node has won since the start, not counting leadership transfers.")
-	termDesc    = desc("term", "Raft's current term.")
-	commitDesc  = desc("commit_index", "Last log index known to be committed.")
-	appliedDesc = desc("applied_index", "Last log index applied to the store.")
-	contactDesc = desc("last_contact_seconds", "Time since a follower heard from its leader.")
-	lagDesc     = desc("peer_lag_entries", "Entries that a peer has not applied.", "peer")
-	aliveDesc   = desc("peer_alive", "Whether a peer responds.", "peer")
-	votersDesc  = desc("voters", "Members that vote.")
-	gapDesc     = desc("leader_gap_seconds", "How long this node had no leader before the current one.")
-	timeoutDesc = desc("election_timeout_seconds", "How long a leader may be silent now; longer than configured while the machine is busy.")
-	logDesc     = desc("log_bytes", "Log bytes since the last snapshot.")
-	snapDesc    = desc("snapshot_size_bytes", "Size of the last snapshot.")
-	freeDesc    = desc("disk_free_bytes", "Free space on the disk of the data; -1 if unknown.")
-	refusesDesc = desc("refuses_writes", "Whether this node, as leader, refuses writes because memory or disk is full.")
-	hangsDesc   = desc("disk_hangs", "Whether a write to the log is hanging.")
-	stuckDesc   = desc("apply_stuck_seconds", "How long this node has been applying one log entry; 0 below 10 seconds.")
-	snapAtDesc  = desc("snapshot_index", "Log index of the last snapshot.")
-	dataDesc    = desc("consistency", "1 for what the last comparison found about this node's data.", "state")
-	equalDesc   = desc("verified_timestamp_seconds", "When this node's data last equaled the majority's; 0: not since the start.")
-	rebuiltDesc = desc("rebuilt_timestamp_seconds", "When this node last set diverged data aside to rebuild itself; 0: never.")
-	raftStates  = []raft.RaftState{raft.Follower, raft.Candidate, raft.Leader, raft.Shutdown}
-	descs       = []*prometheus.Desc{
-		stateDesc, leaderDesc, changesDesc, electedDesc, termDesc, commitDesc, appliedDesc, contactDesc,
-		lagDesc, aliveDesc, votersDesc, gapDesc, timeoutDesc, logDesc, snapDesc, snapAtDesc, freeDesc, refusesDesc, hangsDesc,
-		stuckDesc, dataDesc, equalDesc, rebuiltDesc,
+	stateDesc         = desc("state", "1 for the state that Raft is in.", "state")
+	leaderDesc        = desc("has_leader", "Whether this node knows a leader.")
+	changesDesc       = desc("leader_changes_total", "Leaders seen since the start.")
+	failoversDesc     = desc("failovers_total", "Elections that this node has won since the start, not counting leadership transfers.")
+	termDesc          = desc("term", "Raft's current term.")
+	commitDesc        = desc("commit_index", "Last log index known to be committed.")
+	appliedDesc       = desc("applied_index", "Last log index applied to the store.")
+	contactDesc       = desc("last_contact_seconds", "Time since a follower heard from its leader.")
+	lagDesc           = desc("peer_lag_entries", "Entries that a peer has not applied.", "peer")
+	aliveDesc         = desc("peer_alive", "Whether a peer responds.", "peer")
+	votersDesc        = desc("voters", "Members that vote.")
+	gapDesc           = desc("leader_gap_seconds", "How long this node had no leader before the current one.")
+	timeoutDesc       = desc("election_timeout_seconds", "How long a leader may be silent now; longer than configured while the machine is busy.")
+	logDesc           = desc("log_bytes", "Log bytes since the last snapshot.")
+	snapshotSizeDesc  = desc("snapshot_size_bytes", "Size of the last snapshot.")
+	freeDesc          = desc("disk_free_bytes", "Free space on the disk of the data; -1 if unknown.")
+	refusesDesc       = desc("refuses_writes", "Whether this node, as leader, refuses writes because memory or disk is full.")
+	hangsDesc         = desc("disk_hangs", "Whether a write to the log is hanging.")
+	stuckDesc         = desc("apply_stuck_seconds", "How long this node has been applying one log entry; 0 below 10 seconds.")
+	snapshotIndexDesc = desc("snapshot_index", "Log index of the last snapshot.")
+	consistencyDesc   = desc("consistency", "1 for what the last comparison found about this node's data.", "state")
+	verifiedDesc      = desc("verified_timestamp_seconds", "When this node's data last equaled the majority's; 0: not since the start.")
+	rebuiltDesc       = desc("rebuilt_timestamp_seconds", "When this node last set diverged data aside to rebuild itself; 0: never.")
+	raftStates        = []raft.RaftState{raft.Follower, raft.Candidate, raft.Leader, raft.Shutdown}
+	descs             = []*prometheus.Desc{
+		stateDesc, leaderDesc, changesDesc, failoversDesc, termDesc, commitDesc, appliedDesc, contactDesc,
+		lagDesc, aliveDesc, votersDesc, gapDesc, timeoutDesc, logDesc, snapshotSizeDesc, snapshotIndexDesc, freeDesc, refusesDesc, hangsDesc,
+		stuckDesc, consistencyDesc, verifiedDesc, rebuiltDesc,
 	}
 )
 
@@ -157,7 +157,7 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(leaderDesc, boolValue(s.Leader != ""))
 	ch <- prometheus.MustNewConstMetric(changesDesc, prometheus.CounterValue, float64(m.leaderChanges.Load()))
-	ch <- prometheus.MustNewConstMetric(electedDesc, prometheus.CounterValue, float64(m.failovers.Load()))
+	ch <- prometheus.MustNewConstMetric(failoversDesc, prometheus.CounterValue, float64(m.failovers.Load()))
 	gauge(termDesc, float64(s.Term))
 	gauge(commitDesc, float64(s.Commit))
 	gauge(appliedDesc, float64(s.Applied))
@@ -166,8 +166,8 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	gauge(gapDesc, m.gap())
 	gauge(timeoutDesc, s.Timeout)
 	gauge(logDesc, float64(s.LogBytes))
-	gauge(snapDesc, float64(s.SnapBytes))
-	gauge(snapAtDesc, float64(s.SnapIndex))
+	gauge(snapshotSizeDesc, float64(s.SnapBytes))
+	gauge(snapshotIndexDesc, float64(s.SnapIndex))
 	gauge(freeDesc, float64(s.DiskFree))
 	gauge(refusesDesc, boolValue(s.Refuses != ""))
 	gauge(hangsDesc, boolValue(s.DiskHangs))
@@ -177,9 +177,9 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(stuckDesc, stuck)
 	for _, state := range consistency.States {
-		gauge(dataDesc, boolValue(state == s.Consistency.State), string(state))
+		gauge(consistencyDesc, boolValue(state == s.Consistency.State), string(state))
 	}
-	gauge(equalDesc, unixSeconds(s.Consistency.VerifiedAt))
+	gauge(verifiedDesc, unixSeconds(s.Consistency.VerifiedAt))
 	gauge(rebuiltDesc, unixSeconds(s.Consistency.RebuiltAt))
 	for _, p := range s.Members {
 		if p.Name != s.Name {

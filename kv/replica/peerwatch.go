@@ -91,10 +91,10 @@ func (w *peerWatch) check(took, planned time.Duration) {
 	case target.leader != "":
 		silence = time.Since(node.LastContact())
 	}
-	gone := w.detector.check(took, max(took-planned, w.r.store.WriteDuration()), silence)
+	failed := w.detector.check(took, max(took-planned, w.r.store.WriteDuration()), silence)
 	w.setTimeout(w.detector.timeout())
 	switch {
-	case !gone:
+	case !failed:
 		w.silentTerm.Store(0)
 	case isLeader:
 		w.r.log.Warn("no majority of the nodes responds: this node steps down as the leader", "term", target.term, "silent_for", silence.Round(time.Millisecond))

@@ -70,8 +70,8 @@ func (r *Replica) reloadRaft(change func(*raft.ReloadableConfig)) error {
 	}
 	// Raft rejects a heartbeat timeout that is shorter than its leader lease, so the lease is
 	// shortened for the reload and then restored.
-	lease := func(c *raft.Config) { c.LeaderLeaseTimeout = r.cfg.ElectionTimeout }
-	err := errors.Join(changeConfig(node, lease), node.ReloadConfig(after.ReloadableConfig), r.relaxRaftTimeouts(node, after.isLeader))
+	shortenLease := func(c *raft.Config) { c.LeaderLeaseTimeout = r.cfg.ElectionTimeout }
+	err := errors.Join(changeConfig(node, shortenLease), node.ReloadConfig(after.ReloadableConfig), r.relaxRaftTimeouts(node, after.isLeader))
 	if err == nil {
 		r.raftConfig = after
 	}

@@ -85,7 +85,7 @@ func (r *readIndex) get(ctx context.Context) (index, term uint64, err error) {
 	if r.next == nil {
 		r.next = &confirmationRound{done: make(chan struct{})}
 	}
-	mine := r.next
+	round := r.next
 	if !r.running {
 		r.running = r.node.spawn(r.run)
 	}
@@ -95,8 +95,8 @@ func (r *readIndex) get(ctx context.Context) (index, term uint64, err error) {
 		return 0, 0, errNotLeader // the node is stopping
 	}
 	select {
-	case <-mine.done:
-		return mine.index, mine.term, mine.err
+	case <-round.done:
+		return round.index, round.term, round.err
 	case <-ctx.Done():
 		return 0, 0, ctx.Err()
 	}

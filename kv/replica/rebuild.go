@@ -49,7 +49,7 @@ type rebuilder struct {
 	// mu guards the fields below. Only the goroutine of run changes them.
 	mu      sync.Mutex
 	record  divergence
-	waiting string // the current obstacle
+	waiting string // text of the current obstacle; empty if there is none
 }
 
 // newRebuilder reads the record of the data directory and finishes moving diverged files. It must
@@ -137,7 +137,7 @@ func (b *rebuilder) run(ctx context.Context) {
 	var divergedAt time.Time
 	for {
 		state, _ := b.r.checker.State()
-		var again <-chan time.Time
+		var recheck <-chan time.Time
 		if state == consistency.Diverged {
 			if divergedAt.IsZero() {
 				divergedAt = time.Now()
@@ -147,17 +147,17 @@ func (b *rebuilder) run(ctx context.Context) {
 			if time.Since(divergedAt) >= rebuildDelay && b.tryRebuild() {
 				return
 			}
-			again = time.After(watchInterval)
+			recheck = time.After(watchInterval)
 		} else {
 			divergedAt = time.Time{}
 			b.finishRebuild(state)
 			if b.record.Kept != "" {
-				again = time.After(keptDataInterval)
+				recheck = time.After(keptDataInterval)
 			}
 		}
 		select {
 		case <-b.wakeup:
-		case <-again:
+		case <-recheck:
 		case <-ctx.Done():
 			return
 		}
@@ -215,7 +215,7 @@ func (b *rebuilder) tryRebuild() bool {
 	defer b.r.snapshotMu.Unlock()
 	_, verdict := b.r.checker.State()
 	err := b.recordRebuild(verdict)
-	b.setWaiting(err)
+	b.setObstacle(err)
 	if err != nil {
 		return false
 	}
@@ -234,7 +234,7 @@ func (b *rebuilder) recordRebuild(verdict *consistency.Report) (err error) {
 		return err
 	}
 	now := b.r.cfg.Now().UTC()
-	record.Kept = now.Format(keptLayout)
+	record.Kept = now.Format(divergedDirLayout)
 	record.Rebuilds = append(slices.Clone(record.Rebuilds[max(0, len(record.Rebuilds)-maxRebuilds+1):]), now)
 	record.Peers = nil
 	for _, s := range b.r.members.Others() {
@@ -243,7 +243,8 @@ func (b *rebuilder) recordRebuild(verdict *consistency.Report) (err error) {
 	return b.save(record)
 }
 
-func (b *rebuilder) setWaiting(obstacle error) {
+// setObstacle publishes and logs why the rebuild has to wait. nil clears the reason.
+func (b *rebuilder) setObstacle(obstacle error) {
 	text := ""
 	if obstacle != nil {
 		text = obstacle.Error()
@@ -267,7 +268,7 @@ func (b *rebuilder) obstacle(verdict *consistency.Report) error {
 		return errors.New("no other node is the leader")
 	}
 	agreeing := verdict.Names(consistency.Agrees)
-	present := 0
+	agreeingVoters := 0
 	for _, s := range r.members.Others() {
 		name := string(s.ID)
 		switch {
@@ -275,10 +276,10 @@ func (b *rebuilder) obstacle(verdict *consistency.Report) error {
 		case s.Suffrage != raft.Voter:
 			return fmt.Errorf("node %s is catching up, so too few voters would remain", name)
 		case slices.Contains(agreeing, name):
-			present++
+			agreeingVoters++
 		}
 	}
-	if present <= r.voterCount()/2 {
+	if agreeingVoters <= r.voterCount()/2 {
 		return errors.New("too few nodes with the majority's data are reachable; start the nodes that are down")
 	}
 	if past := b.record.Rebuilds; len(past) >= maxRebuilds {
@@ -306,7 +307,7 @@ func (b *rebuilder) makeRoom() (dropSnapshots []string, err error) {
 	}
 	var free int64
 	for _, keep := range []int{maxRebuilds - 1, 0} {
-		b.deleteKept(keep)
+		b.deleteEarlierData(keep)
 		if free, err = r.store.Free(); err != nil {
 			return nil, fmt.Errorf("read the free disk space: %w", err)
 		}
@@ -326,8 +327,9 @@ func (b *rebuilder) makeRoom() (dropSnapshots []string, err error) {
 	return dropSnapshots, nil
 }
 
-func (b *rebuilder) deleteKept(keep int) {
-	deleted, err := deleteKept(b.r.cfg.Dir, keep)
+// deleteEarlierData calls deleteDivergedData and logs the result.
+func (b *rebuilder) deleteEarlierData(keep int) {
+	deleted, err := deleteDivergedData(b.r.cfg.Dir, keep)
 	if len(deleted) > 0 {
 		b.r.log.Warn("deleted diverged data of earlier rebuilds to make room", "paths", deleted)
 	}
@@ -340,7 +342,7 @@ func (b *rebuilder) deleteKept(keep int) {
 // it deletes the diverged data if the disk is nearly full, because the node would otherwise fall
 // behind.
 func (b *rebuilder) finishRebuild(state consistency.State) {
-	b.setWaiting(nil)
+	b.setObstacle(nil)
 	if state == consistency.Rebuilding {
 		return
 	}
@@ -348,7 +350,7 @@ func (b *rebuilder) finishRebuild(state consistency.State) {
 	record.Step = stepSettled
 	if record.Kept != "" {
 		if state == consistency.Consistent && b.r.space.isLow() {
-			b.deleteKept(0)
+			b.deleteEarlierData(0)
 		}
 		if _, err := os.Stat(record.keptPath(b.r.cfg.Dir)); errors.Is(err, os.ErrNotExist) {
 			record.Kept = ""

@@ -61,11 +61,11 @@ type Recovery struct {
 	duplicates map[groupRef]bool  // groups that an earlier entry holds too
 
 	// Set by Replay.
-	state   *fsm.FSM
-	data    *engine.Engine
-	skipped bool                  // a command has been skipped
-	later   int                   // commands that were applied after a skipped one
-	failing map[CommandRef]string // why commands after a skipped one fail
+	state            *fsm.FSM
+	data             *engine.Engine
+	skipped          bool                  // a command has been skipped
+	appliedAfterSkip int                   // commands that were applied after a skipped one
+	failing          map[CommandRef]string // why commands after a skipped one fail
 }
 
 // OpenRecovery locks and reads the data directory of the stopped node with that name.

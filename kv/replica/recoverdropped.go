@@ -48,9 +48,9 @@ func (r *Recovery) commandsOf(l *raft.Log, e *fsm.Entry) iter.Seq[*LoggedCommand
 	return func(yield func(*LoggedCommand) bool) {
 		c := LoggedCommand{Ref: CommandRef{Index: l.Index}, Time: time.UnixMilli(e.Stamp.UnixMilli), entry: l}
 		for group, g := range e.Groups {
-			for place := range g.Cmds {
+			for position := range g.Cmds {
 				c.Ref.Number++
-				c.cmd, c.group, c.position = &g.Cmds[place], group, place
+				c.cmd, c.group, c.position = &g.Cmds[position], group, position
 				if !r.duplicates[groupRef{l.Index, group}] && !yield(&c) {
 					return
 				}
@@ -68,7 +68,7 @@ func (r *Recovery) EachLost(visit func(*LoggedCommand)) error {
 	return r.eachEntry(r.drop.firstIndex(), func(l *raft.Log, e *fsm.Entry) error {
 		if e == nil || len(e.Groups) == 0 {
 			undecodable := e == nil && l.Type == raft.LogCommand
-			if r.drop.Touches(l.Index) && (undecodable || !r.drop.cuts(l.Index)) {
+			if r.drop.Touches(l.Index) && (undecodable || !r.drop.isPastUntil(l.Index)) {
 				visit(&LoggedCommand{Ref: CommandRef{Index: l.Index}, Time: summarizeEntry(l).Time, entry: l})
 			}
 			return nil

@@ -43,14 +43,15 @@ func (d *Drop) Any() bool { return d.Until != 0 || !d.UntilTime.IsZero() || len(
 
 // Touches reports whether d drops the entry at index, or one of its commands.
 func (d *Drop) Touches(index uint64) bool {
-	return d.cuts(index) || slices.ContainsFunc(d.Skip, func(s CommandRef) bool { return s.Index == index })
+	return d.isPastUntil(index) || slices.ContainsFunc(d.Skip, func(s CommandRef) bool { return s.Index == index })
 }
 
-func (d *Drop) cuts(index uint64) bool { return d.Until != 0 && index >= d.Until }
+// isPastUntil reports whether Until drops the entry at index.
+func (d *Drop) isPastUntil(index uint64) bool { return d.Until != 0 && index >= d.Until }
 
 // covers reports whether d drops a command, or a complete entry.
 func (d *Drop) covers(c CommandRef) bool {
-	return d.cuts(c.Index) || slices.Contains(d.Skip, CommandRef{Index: c.Index}) || slices.Contains(d.Skip, c)
+	return d.isPastUntil(c.Index) || slices.Contains(d.Skip, CommandRef{Index: c.Index}) || slices.Contains(d.Skip, c)
 }
 
 // firstIndex returns the first entry that d touches; 0 if there is none.
@@ -227,7 +228,7 @@ func (r *Recovery) chooseBase() error {
 // logFollows reports whether the log has the entry after index.
 func (r *Recovery) logFollows(index uint64) bool { return r.first <= index+1 && index+1 <= r.last }
 
-// reachHint says how far back the directory can go.
+// reachHint returns a hint that says how far back in the log this directory can be recovered.
 func (r *Recovery) reachHint() string {
 	if r.logFollows(0) {
 		return "this directory has all entries of its cluster"

@@ -20,9 +20,9 @@ var droppedReply = []byte("-ERR command was dropped by pingd recover\r\n")
 // Replay builds the data in memory as Plan has decided, and returns the number of keys.
 // onStuck is called from another goroutine when an entry takes too long.
 //
-// If an entry crashes the process, or is stuck when ctx ends, the next OpenRecovery lists it
-// among the suspects. An entry cannot be interrupted: when ctx ends, Replay returns and leaves
-// the goroutine that applies the entry behind.
+// If an entry crashes the process, or is stuck when ctx is done, the next OpenRecovery lists it
+// among the suspects. An entry cannot be interrupted: when ctx is done, Replay returns, and the
+// goroutine that applies the entry keeps running.
 func (r *Recovery) Replay(ctx context.Context, onStuck func(EntrySummary, StuckEntry)) (keys int, err error) {
 	var failed error
 	data := engine.New(engine.Options{})
@@ -97,7 +97,7 @@ func replaceMarker(path string, earlier Interruption) {
 }
 
 // Later returns how many commands Replay has applied after the first skipped one.
-func (r *Recovery) Later() int { return r.later }
+func (r *Recovery) Later() int { return r.appliedAfterSkip }
 
 // restoreBase loads the snapshot that the plan starts from, and returns the entry after it.
 func (r *Recovery) restoreBase(state *fsm.FSM) (next uint64, err error) {
@@ -155,7 +155,7 @@ func (r *Recovery) withoutDropped(l *raft.Log, e *fsm.Entry) *raft.Log {
 		return l
 	}
 	kept := &raft.Log{Index: l.Index, Term: l.Term, Type: l.Type}
-	cut := r.drop.cuts(l.Index)
+	cut := r.drop.isPastUntil(l.Index)
 	switch {
 	case e != nil && e.Kind != fsm.KindBatch && cut:
 		// Only the data goes back in time. The node may have joined after the cut, and
@@ -197,7 +197,7 @@ func (r *Recovery) noteFailures(l *raft.Log, e *fsm.Entry, outcomes []fsm.Outcom
 		if !r.skipped || replies == nil || c.position >= replies.Len() || c.cmd.Literal != nil {
 			continue
 		}
-		r.later++
+		r.appliedAfterSkip++
 		reply := replies.At(c.position)
 		switch {
 		case len(reply) == 0:

@@ -40,6 +40,7 @@ func (l retainingLog) DeleteRange(from, to uint64) error {
 		older = list[1].Index
 	}
 	switch {
+	// All entries up to the older snapshot are already gone.
 	case from == older+1:
 		return nil
 	case from <= older:

@@ -49,7 +49,7 @@ func copyStoreFiles(dir string) (name string, err error) {
 		if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		// Snapshots are large and never change, so hard links do.
+		// Snapshots are large and never change, so hard links are enough.
 		if err := copyTree(from, filepath.Join(temp, file), file == "snapshots"); err != nil {
 			return "", err
 		}

@@ -23,42 +23,42 @@ import (
 // Replica is one node of the replicated store. New opens it, and Run serves until its context is
 // done. A Replica that never runs must be closed. The other methods are safe for concurrent use.
 type Replica struct {
-	cfg             Config
-	log             *slog.Logger
-	raftLog         hclog.Logger
-	store           *logstore.Store
-	engine          *engine.Engine
-	fsm             *fsm.FSM
-	bus             *transport.Bus
-	control         *transport.Pool
-	questions       *transport.Pool // connections to the leader for AskLeader
-	bootstrapper    *membership.Bootstrapper
-	prober          *membership.Prober
-	members         *membership.Manager
-	proposer        *proposer.Proposer
-	readIndex       *readIndex
-	leaderWatch     *leaderWatch
-	peerWatch       *peerWatch
-	checker         *consistency.Checker
-	rebuilder       *rebuilder
-	space           *diskSpace
-	stall           logStall
-	metrics         *metrics
-	changes         notifier // signals changes of the leader, the term and the members
-	incarnation     uint64
-	newDirectory    bool          // this process has created the data directory's instance
-	formerInstance  string        // if the directory is a copy, the instance of the original
-	formerMembers   []raft.Server // if the directory is a copy, the last configuration in its log
-	backgroundSlots chan struct{} // semaphore for the requests that are handled in the background
-	failed          chan error    // why the node has to exit; has capacity 1
-	onPublish       atomic.Pointer[func(channel, payload []byte) int64]
-	serverHooks     atomic.Pointer[ServerHooks]
-	syncs           syncWindow
-	snapshotMu      sync.Mutex    // held while a snapshot is taken
-	reloadMu        sync.Mutex    // held while Raft's configuration changes; guards raftConfig
-	transferring    chan struct{} // semaphore, held during a leadership transfer
-	raftConfig      appliedRaftConfig
-	capacityDue     time.Duration // see entryBudget
+	cfg                Config
+	log                *slog.Logger
+	raftLog            hclog.Logger
+	store              *logstore.Store
+	engine             *engine.Engine
+	fsm                *fsm.FSM
+	bus                *transport.Bus
+	control            *transport.Pool
+	questions          *transport.Pool // connections to the leader for AskLeader
+	bootstrapper       *membership.Bootstrapper
+	prober             *membership.Prober
+	members            *membership.Manager
+	proposer           *proposer.Proposer
+	readIndex          *readIndex
+	leaderWatch        *leaderWatch
+	peerWatch          *peerWatch
+	checker            *consistency.Checker
+	rebuilder          *rebuilder
+	space              *diskSpace
+	stall              logStall
+	metrics            *metrics
+	changes            notifier // signals changes of the leader, the term and the members
+	incarnation        uint64
+	newDirectory       bool          // this process has created the data directory's instance
+	formerInstance     string        // if the directory is a copy, the instance of the original
+	formerMembers      []raft.Server // if the directory is a copy, the last configuration in its log
+	backgroundSlots    chan struct{} // semaphore for the requests that are handled in the background
+	failed             chan error    // why the node has to exit; has capacity 1
+	onPublish          atomic.Pointer[func(channel, payload []byte) int64]
+	serverHooks        atomic.Pointer[ServerHooks]
+	syncs              syncWindow
+	snapshotMu         sync.Mutex    // held while a snapshot is taken
+	reloadMu           sync.Mutex    // held while Raft's configuration changes; guards raftConfig
+	transferring       chan struct{} // semaphore, held during a leadership transfer
+	raftConfig         appliedRaftConfig
+	nextCapacityUpdate time.Duration // see entryBudget
 
 	raft          atomic.Pointer[raft.Raft] // nil before the node belongs to a cluster
 	raftTransport *transport.RaftTransport  // set before raft
@@ -141,7 +141,7 @@ func (r *Replica) assemble() (err error) {
 	r.bus = transport.New(transport.Config{
 		Listener: cfg.Listener, Secrets: cfg.Secrets, Self: r.identity,
 		Logger: r.log, Dial: cfg.Dial, Handler: r.handle,
-		Clear: func(ctx context.Context, peer string) bool { return r.members.ObtainClearance(ctx, peer) },
+		HasClearance: func(ctx context.Context, peer string) bool { return r.members.ObtainClearance(ctx, peer) },
 	})
 	r.control = r.bus.NewPool(transport.Control)
 	r.questions = r.bus.NewPool(transport.Forward)
@@ -150,7 +150,7 @@ func (r *Replica) assemble() (err error) {
 		RouteWait: cfg.RouteWait, ResponseWait: responseWait + cfg.RouteWait, MaxCommand: cfg.MaxCommand,
 		Now: r.now, Logger: r.log, Engine: r.engine, Bus: r.bus,
 		Route: r.route, Read: r.readEncoded, Spawn: r.spawn,
-		Apply: r.applyEntry, NewTerm: r.newTerm, NextExpiry: r.nextExpiry, Evict: r.evict, Level: r.fsm.Level, Budget: r.entryBudget,
+		Apply: r.applyEntry, NewTerm: r.isNewTerm, NextExpiry: r.nextExpiry, Evict: r.evict, Level: r.fsm.Level, Budget: r.entryBudget,
 	})
 	r.readIndex = newReadIndex(r, cfg.Clock, cfg.leaseDuration())
 	r.leaderWatch = &leaderWatch{node: r, name: cfg.Name, log: r.log}
@@ -183,17 +183,17 @@ func (r *Replica) assembleMembership() (err error) {
 	r.prober = membership.NewProber(membership.ProberConfig{
 		Now: cfg.Now, Pool: r.control, Servers: func() []raft.Server { return r.members.Others() }, Self: r.state, OnChange: r.notifyChange,
 	})
-	var lives map[string]membership.InstanceHistory
-	if _, err := r.store.Fact(historiesFact, &lives); err != nil {
+	var histories map[string]membership.InstanceHistory
+	if _, err := r.store.Fact(historiesFact, &histories); err != nil {
 		return err
 	}
-	r.prober.SetHistories(lives)
+	r.prober.SetHistories(histories)
 	start, err := r.clearanceRequest()
 	if err != nil {
 		return err
 	}
 	r.members = membership.New(membership.Config{
-		Start: start, New: r.newDirectory, Settle: r.saveInstance, OnClock: r.compareClocks, OnReplaced: func() { r.raftTransport.CloseStreams() },
+		Start: start, NewDirectory: r.newDirectory, SaveInstance: r.saveInstance, OnClock: r.compareClocks, OnReplaced: func() { r.raftTransport.CloseStreams() },
 		Self: cfg.Self, Dir: cfg.Dir, Join: cfg.Join, RemoveDead: cfg.RemoveDead, MaxLag: nearlyCaughtUp, Logger: r.log,
 		FSM: r.fsm, Client: client, Bootstrapper: r.bootstrapper, Prober: r.prober,
 		Raft: r.raftNode, Route: r.route, CatchUp: r.catchUpAsLeader,

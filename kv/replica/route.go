@@ -53,18 +53,18 @@ func (r *Replica) commitEntry(data []byte) (any, error) {
 	return nil, fsm.ErrStopped
 }
 
-// failOnShutdown makes future fail once ended is closed. If Raft stops after committing an entry
+// failOnShutdown makes future fail once raftEnded is closed. If Raft stops after committing an entry
 // but before applying it, Raft itself never completes the future.
-func failOnShutdown(future raft.ApplyFuture, ended chan struct{}) {
+func failOnShutdown(future raft.ApplyFuture, raftEnded chan struct{}) {
 	if v := reflect.ValueOf(future); v.Kind() == reflect.Pointer {
-		if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() && field.Type() == reflect.TypeOf(ended) {
-			field.Set(reflect.ValueOf(ended))
+		if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() && field.Type() == reflect.TypeOf(raftEnded) {
+			field.Set(reflect.ValueOf(raftEnded))
 		}
 	}
 }
 
-// newTerm reports whether no entry of the current term has been applied yet.
-func (r *Replica) newTerm() bool {
+// isNewTerm reports whether no entry of the current term has been applied yet.
+func (r *Replica) isNewTerm() bool {
 	_, term := r.fsm.Applied()
 	return term != r.raftNode().CurrentTerm()
 }

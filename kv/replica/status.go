@@ -90,12 +90,12 @@ func (r *Replica) Status() Status {
 		s.AddressConflict = r.bootstrapper.AddressConflict()
 		return s
 	}
-	st, to := r.state(), r.route()
+	state, leader := r.state(), r.route()
 	s.State = stateName(node.State().String())
-	s.Term = st.Term
-	s.LastIndex, s.Commit, s.Applied = st.Last, st.Commit, st.Applied
-	s.Leader = to.Name
-	s.Ready = (to.Self || to.Addr != "") && r.caughtUp() && !r.checker.Diverged()
+	s.Term = state.Term
+	s.LastIndex, s.Commit, s.Applied = state.Last, state.Commit, state.Applied
+	s.Leader = leader.Name
+	s.Ready = (leader.Self || leader.Addr != "") && r.caughtUp() && !r.checker.Diverged()
 	s.Stuck = r.Stuck()
 	if s.Stuck != nil || s.Applied < r.applyWatch.suspect {
 		s.Ready = false
@@ -107,7 +107,7 @@ func (r *Replica) Status() Status {
 			s.Voter = true
 		}
 	}
-	if last := node.LastContact(); !to.Self && !last.IsZero() {
+	if last := node.LastContact(); !leader.Self && !last.IsZero() {
 		s.LastHeard = time.Since(last).Seconds()
 	}
 	s.FsyncMean, s.FsyncMax = r.metrics.syncStats()
@@ -116,7 +116,7 @@ func (r *Replica) Status() Status {
 	s.LogBytes, _ = r.store.Logs.Growth()
 	s.SnapIndex, s.SnapBytes, s.SnapshotID = r.lastSnapshot()
 	s.DiskFree, s.DiskHangs = r.space.freeBytes(), r.diskHangs.Load()
-	if to.Self || (to.Name == "" && r.space.preventsLeading()) {
+	if leader.Self || (leader.Name == "" && r.space.preventsLeading()) {
 		s.Refuses = r.whyWritesAreRefused()
 	}
 	return s
@@ -163,6 +163,7 @@ func (r *Replica) state() membership.NodeState {
 	return s
 }
 
+// lastSnapshot describes the newest snapshot. It returns zero values if there is none.
 func (r *Replica) lastSnapshot() (index uint64, bytes int64, id string) {
 	list, err := r.store.Snapshots.List()
 	if err != nil || len(list) == 0 {

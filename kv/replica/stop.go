@@ -17,7 +17,7 @@ import (
 // transfers its leadership. The node keeps serving during and after the transfer, by forwarding
 // commands to the new leader. Only the first call has an effect.
 func (r *Replica) PrepareStop(ctx context.Context) {
-	if r.stopping.Swap(true) || !r.route().Self || r.voterCount() < 2 || !r.majorityRuns() {
+	if r.stopping.Swap(true) || !r.route().Self || r.voterCount() < 2 || !r.majorityIsRunning() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), transferWait)
@@ -26,14 +26,14 @@ func (r *Replica) PrepareStop(ctx context.Context) {
 		r.log.Debug("could not transfer the leadership", "err", err)
 		return
 	}
-	for r.route().Name == "" && r.majorityRuns() && ctx.Err() == nil { // until the next leader is known
+	for r.route().Name == "" && r.majorityIsRunning() && ctx.Err() == nil { // until the next leader is known
 		backoff.Sleep(ctx, time.Millisecond)
 	}
 	r.log.Debug("transferred the leadership")
 }
 
-// majorityRuns reports whether enough voters are still running to elect a leader and to commit.
-func (r *Replica) majorityRuns() bool {
+// majorityIsRunning reports whether enough voters are still running to elect a leader and to commit.
+func (r *Replica) majorityIsRunning() bool {
 	gone := 0
 	for _, s := range r.members.Others() {
 		if s.Suffrage == raft.Voter && r.prober.Disconnected(string(s.ID)) {
@@ -47,10 +47,15 @@ func (r *Replica) majorityRuns() bool {
 // mayCommit reports whether commands can still be committed while this node stops. That requires a
 // running majority, in which some node is the leader or may become the leader.
 func (r *Replica) mayCommit() bool {
-	return r.majorityRuns() && (r.route().Self || slices.ContainsFunc(r.members.Others(), func(s raft.Server) bool {
-		seen, _ := r.prober.LastSeen(string(s.ID))
-		return s.Suffrage == raft.Voter && !r.prober.Disconnected(string(s.ID)) && (!seen.State.Stops || seen.State.IsLeader)
-	}))
+	if !r.majorityIsRunning() {
+		return false
+	}
+	mayLead := func(s raft.Server) bool {
+		name := string(s.ID)
+		seen, _ := r.prober.LastSeen(name)
+		return s.Suffrage == raft.Voter && !r.prober.Disconnected(name) && (!seen.State.Stops || seen.State.IsLeader)
+	}
+	return r.route().Self || slices.ContainsFunc(r.members.Others(), mayLead)
 }
 
 // exitedAfter is how long the connections to other nodes must be lost before those nodes count as
@@ -73,10 +78,10 @@ func (r *Replica) drain(ctx context.Context) {
 
 // awaitUnlessStranded polls until done returns true, this node is stranded or ctx is done.
 func (r *Replica) awaitUnlessStranded(ctx context.Context, done func() bool) {
-	for lastAble := time.Now(); !done() && !r.stranded.Load() && ctx.Err() == nil; backoff.Sleep(ctx, time.Millisecond) {
+	for lastCouldCommit := time.Now(); !done() && !r.stranded.Load() && ctx.Err() == nil; backoff.Sleep(ctx, time.Millisecond) {
 		if r.mayCommit() {
-			lastAble = time.Now()
-		} else if time.Since(lastAble) >= exitedAfter {
+			lastCouldCommit = time.Now()
+		} else if time.Since(lastCouldCommit) >= exitedAfter {
 			r.stranded.Store(true)
 		}
 	}
@@ -98,7 +103,7 @@ func (r *Replica) stop(ctx context.Context, stopBus func(), failed bool) error {
 		stopBus()
 	}
 	wait := shutdownWait / 5 // Raft may be waiting for other nodes; closing the bus releases it
-	if !r.majorityRuns() {
+	if !r.majorityIsRunning() {
 		wait = 0
 	}
 	forceBusStop := time.AfterFunc(wait, stopBus)

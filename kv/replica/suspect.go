@@ -53,7 +53,7 @@ func findSuspect(store *logstore.Store, path string) *Suspect {
 	if found.Index == 0 {
 		return nil
 	}
-	if list, err := store.Snapshots.List(); err != nil || len(list) > 0 && list[0].Index >= found.Index {
+	if list, err := store.Snapshots.List(); err != nil || (len(list) > 0 && list[0].Index >= found.Index) {
 		return nil
 	}
 	var l raft.Log

@@ -37,13 +37,13 @@ func (r *Replica) transferAsLeader(ctx context.Context, name string) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	to := []string{name}
+	targets := []string{name}
 	if others := r.successors(); name == "" && len(others) > 0 {
-		to = others
+		targets = others
 	}
 	var err error
-	for try := range max(2, len(to)) {
-		err = r.tryTransfer(ctx, to[try%len(to)])
+	for try := range max(2, len(targets)) {
+		err = r.tryTransfer(ctx, targets[try%len(targets)])
 		if err == nil || errors.Is(err, ErrUnknown) || !r.route().Self || ctx.Err() != nil {
 			break
 		}
@@ -51,6 +51,7 @@ func (r *Replica) transferAsLeader(ctx context.Context, name string) error {
 	return err
 }
 
+// tryTransfer makes one attempt to transfer the leadership to the named node.
 func (r *Replica) tryTransfer(ctx context.Context, name string) error {
 	node := r.raftNode()
 	if node == nil || !r.route().Self {
@@ -71,6 +72,7 @@ func (r *Replica) tryTransfer(ctx context.Context, name string) error {
 	return nil
 }
 
+// transferTo performs the steps that are listed at transferAsLeader.
 func (r *Replica) transferTo(ctx context.Context, node *raft.Raft, to raft.Server) error {
 	if err := r.awaitFollowerLog(ctx, node, to, nearlyCaughtUp); err != nil {
 		return err
@@ -163,6 +165,7 @@ func (r *Replica) successors() []string {
 	return names
 }
 
+// compareBool orders false before true.
 func compareBool(a, b bool) int {
 	switch {
 	case a == b:

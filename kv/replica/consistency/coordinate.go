@@ -58,16 +58,16 @@ func (c *Checker) Compare(ctx context.Context) (*Report, error) {
 		c.awaitLeaderChange(ctx, leader)
 		cancel()
 	})
-	a, err := c.call(ctx, leader, request{Op: opCompare})
+	resp, err := c.call(ctx, leader, request{Op: opCompare})
 	switch {
 	case errors.Is(err, ErrUnsupported):
 		return nil, fmt.Errorf("the leader, %s, %w", leader, err)
 	case err != nil:
 		return nil, fmt.Errorf("the leader, %s, %s", leader, reasonSilent)
-	case a.Report == nil:
-		return nil, errors.New(a.Refusal)
+	case resp.Report == nil:
+		return nil, errors.New(resp.Refusal)
 	}
-	return a.Report, nil
+	return resp.Report, nil
 }
 
 // awaitLeaderChange returns when ctx is done, or callTimeout after the named node has stopped being
@@ -137,6 +137,7 @@ func hashesOf(report *Report) []string {
 
 // runRound collects the hashes of the members at one marker and judges them.
 func (c *Checker) runRound(ctx context.Context, members []Member) (*Report, error) {
+	// The round number is made odd so that it is never 0.
 	report := &Report{Round: rand.Uint64() | 1, Time: c.cfg.Now(), Nodes: make([]NodeResult, len(members))}
 	for i, m := range members {
 		report.Nodes[i] = NodeResult{Name: m.Name, Voter: m.Voter}
@@ -149,9 +150,9 @@ func (c *Checker) runRound(ctx context.Context, members []Member) (*Report, erro
 	}
 	prepare := request{Op: opPrepare, Round: report.Round, HashVersion: keyspace.HashVersion, Applied: c.cfg.Applied()}
 	participants := eachParticipant(report, func(n *NodeResult) {
-		var a response
-		a, n.Reason = c.askMember(ctx, n.Name, prepare)
-		n.Status = a.Status
+		var resp response
+		resp, n.Reason = c.askMember(ctx, n.Name, prepare)
+		n.Status = resp.Status
 	})
 	if participants < 2 {
 		eachParticipant(report, func(n *NodeResult) { n.Reason = reasonTooFew })
@@ -165,15 +166,15 @@ func (c *Checker) runRound(ctx context.Context, members []Member) (*Report, erro
 	}
 	var mu sync.Mutex
 	eachParticipant(report, func(n *NodeResult) {
-		var a response
-		a, n.Reason = c.awaitHash(ctx, n.Name, report.Round)
+		var resp response
+		resp, n.Reason = c.awaitHash(ctx, n.Name, report.Round)
 		if n.Reason != "" {
 			return
 		}
-		n.Hash, n.Keys, n.WorkSeconds = a.Hash, a.Keys, a.WorkSeconds
+		n.Hash, n.Keys, n.WorkSeconds = resp.Hash, resp.Keys, resp.WorkSeconds
 		mu.Lock()
 		defer mu.Unlock()
-		report.Index = a.Index // the same on every node, because the marker is in the log only once
+		report.Index = resp.Index // the same on every node, because the marker is in the log only once
 	})
 	report.judge()
 	return report, ctx.Err()
@@ -198,32 +199,32 @@ func eachParticipant(report *Report, f func(*NodeResult)) (remaining int) {
 }
 
 // askMember sends a request to a member. If the member did not carry it out, reason says why.
-func (c *Checker) askMember(ctx context.Context, name string, q request) (a response, reason string) {
+func (c *Checker) askMember(ctx context.Context, name string, q request) (resp response, reason string) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	a, err := c.call(ctx, name, q)
+	resp, err := c.call(ctx, name, q)
 	switch {
 	case errors.Is(err, ErrUnsupported):
-		return a, ErrUnsupported.Error()
+		return resp, ErrUnsupported.Error()
 	case err != nil:
 		c.cfg.Logger.Debug("a node did not respond to a comparison request", "peer", name, "request", q.Op, "err", err)
-		return a, reasonSilent
+		return resp, reasonSilent
 	}
-	return a, a.Refusal
+	return resp, resp.Refusal
 }
 
 // awaitHash waits for a member's hash, for as long as the member reports that it is hashing.
-func (c *Checker) awaitHash(ctx context.Context, name string, round uint64) (a response, reason string) {
+func (c *Checker) awaitHash(ctx context.Context, name string, round uint64) (resp response, reason string) {
 	for began := time.Now(); ctx.Err() == nil; {
-		a, reason = c.askMember(ctx, name, request{Op: opCollect, Round: round})
+		resp, reason = c.askMember(ctx, name, request{Op: opCollect, Round: round})
 		switch {
-		case reason != "" || a.Phase == hashed:
-			return a, reason
-		case a.Phase != hashing && time.Since(began) > reachWait:
-			return a, errBehind.Error()
+		case reason != "" || resp.Phase == hashed:
+			return resp, reason
+		case resp.Phase != hashing && time.Since(began) > reachWait:
+			return resp, errBehind.Error()
 		}
 	}
-	return a, reasonSilent
+	return resp, reasonSilent
 }
 
 // announce sends the report to the members that respond. This node accepts the report last, because

@@ -57,11 +57,11 @@ func (c *Checker) Handle(ctx context.Context, payload []byte) ([]byte, error) {
 func (c *Checker) handleRequest(ctx context.Context, q request) response {
 	switch {
 	case q.Op == opPrepare:
-		a := response{Status: c.Status().NodeStatus}
+		resp := response{Status: c.Status().NodeStatus}
 		if err := c.prepare(ctx, q); err != nil {
-			a.Refusal = err.Error()
+			resp.Refusal = err.Error()
 		}
-		return a
+		return resp
 	case q.Op == opCollect:
 		return c.collect(ctx, q.Round)
 	case q.Op == opAnnounce && q.Report != nil:
@@ -97,9 +97,9 @@ func (c *Checker) call(ctx context.Context, name string, q request) (response, e
 	if err != nil {
 		return response{}, err
 	}
-	var a response
-	if err := json.Unmarshal(payload, &a); err != nil {
+	var resp response
+	if err := json.Unmarshal(payload, &resp); err != nil {
 		return response{}, fmt.Errorf("read response: %w", err)
 	}
-	return a, nil
+	return resp, nil
 }

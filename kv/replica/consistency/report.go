@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Outcome is the result of a comparison for the whole cluster.
+// Outcome is the result of a comparison for the entire cluster.
 type Outcome string
 
 const (

@@ -43,8 +43,9 @@ type round struct {
 	work  time.Duration
 }
 
+// abandon ends the round without a hash. The caller holds Checker.mu.
 func (r *round) abandon(reason error) {
-	if r.phase == prepared { // in phase hashing, the goroutine closes it
+	if r.phase == prepared { // in phase hashing, hashData closes r.idle
 		close(r.idle)
 	}
 	r.phase, r.err = abandoned, reason
@@ -147,6 +148,7 @@ const (
 	pauseSlice = 3 * time.Millisecond
 )
 
+// pause sleeps for pauseSlice if the goroutine has worked for workSlice since the last pause.
 func (p *pacer) pause() {
 	worked := time.Since(p.resumed)
 	if worked < workSlice {

@@ -90,17 +90,18 @@ func (c *Checker) Run(ctx context.Context) {
 // differ from.
 func (c *Checker) resetAsOnlyMember() {
 	c.mu.Lock()
-	changes := c.state != Unverified
+	changed := c.state != Unverified
 	c.transition(becameOnlyMember)
 	if c.last != nil && len(c.last.Nodes) > 1 {
 		c.last = nil
 	}
 	c.mu.Unlock()
-	if changes {
+	if changed {
 		c.cfg.OnChange()
 	}
 }
 
+// requestIfNeeded asks the leader for a comparison if this node's data has not been compared yet.
 func (c *Checker) requestIfNeeded(ctx context.Context, leader string, tick time.Duration) {
 	c.mu.Lock()
 	s := &c.schedule
@@ -119,6 +120,7 @@ func (c *Checker) requestIfNeeded(ctx context.Context, leader string, tick time.
 	s.requests++
 }
 
+// noteRequest records on the leader that the named member needs a comparison.
 func (c *Checker) noteRequest(name string) {
 	if !slices.ContainsFunc(c.cfg.Members(), func(m Member) bool { return m.Name == name }) {
 		return

@@ -113,7 +113,8 @@ const (
 
 	// withClient means that Command.Client follows the database and protocol bytes.
 	withClient = 0x80
-	// withRights means that Command.Rights follows as the last field of the header.
+	// withRights means that Command.Rights, the client's ACL permissions, follows as the last field
+	// of the header.
 	withRights = 0x40
 )
 

@@ -164,8 +164,8 @@ func (f *FSM) applyGroups(e *Entry, out []Outcome, apply func(engine.Stamp, []en
 	for i := range e.Groups {
 		g := &e.Groups[i]
 		s := f.sessions.find(g.Origin)
-		if done, known := s.outcome(g.Origin.Number); known {
-			out[i] = done
+		if stored, known := s.outcome(g.Origin.Number); known {
+			out[i] = stored
 			continue
 		}
 		r := &engine.Replies{Ends: make([]int, 0, len(g.Cmds)), Buf: make([]byte, 0, 16*len(g.Cmds))}

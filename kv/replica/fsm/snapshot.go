@@ -62,11 +62,11 @@ type savedGroup struct {
 
 // Snapshot captures the state. It may be written while further entries are applied.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
-	var head bytes.Buffer
-	if err := f.writeHeader(&head); err != nil {
+	var header bytes.Buffer
+	if err := f.writeHeader(&header); err != nil {
 		return nil, err
 	}
-	return &snapshot{header: head.Bytes(), engine: f.cfg.Engine.Snapshot()}, nil
+	return &snapshot{header: header.Bytes(), engine: f.cfg.Engine.Snapshot()}, nil
 }
 
 func (f *FSM) writeHeader(w *bytes.Buffer) error {
@@ -116,31 +116,31 @@ var ErrOldSnapshot = errors.New("snapshot is older than the applied entries")
 // is unchanged.
 func (f *FSM) Restore(rc io.ReadCloser) error {
 	r := bufio.NewReaderSize(rc, 256<<10)
-	head, err := readHeader(r)
+	header, err := readHeader(r)
 	if err != nil {
 		return err
 	}
-	if applied, _ := f.Applied(); head.Index < applied {
-		return fmt.Errorf("restore snapshot of entry %d after entry %d: %w", head.Index, applied, ErrOldSnapshot)
+	if applied, _ := f.Applied(); header.Index < applied {
+		return fmt.Errorf("restore snapshot of entry %d after entry %d: %w", header.Index, applied, ErrOldSnapshot)
 	}
 	if err := f.cfg.Engine.Restore(r); err != nil {
 		return fmt.Errorf("restore engine: %w", err)
 	}
-	f.sessions, f.removed = loadSessions(head.Sessions), map[string]int64{}
-	maps.Copy(f.removed, head.Removed)
+	f.sessions, f.removed = loadSessions(header.Sessions), map[string]int64{}
+	maps.Copy(f.removed, header.Removed)
 	f.mu.Lock()
 	clear(f.members)
-	for _, n := range head.Members {
+	for _, n := range header.Members {
 		f.members[n.Name] = n
 	}
 	f.mu.Unlock()
 	f.broken = false
-	f.level.Store(uint32(head.level))
-	f.countRestore(head.Index)
+	f.level.Store(uint32(header.level))
+	f.countRestore(header.Index)
 	if f.cfg.OnRestore != nil {
 		f.cfg.OnRestore()
 	}
-	f.progress.advance(head.Index, head.Term)
+	f.progress.advance(header.Index, header.Term)
 	f.cfg.OnChange()
 	return nil
 }
@@ -149,21 +149,21 @@ func (f *FSM) Restore(rc io.ReadCloser) error {
 // It returns ErrSnapshot if the header is damaged.
 func SkipHeader(r io.Reader) (body io.Reader, level uint8, err error) {
 	in := bufio.NewReaderSize(r, 256<<10)
-	head, err := readHeader(in)
+	header, err := readHeader(in)
 	if err != nil {
 		return nil, 0, err
 	}
-	return in, head.level, nil
+	return in, header.level, nil
 }
 
 // SnapshotMembers returns the member records of the snapshot in r. It returns ErrSnapshot if the
 // header is damaged.
 func SnapshotMembers(r io.Reader) ([]NodeInfo, error) {
-	head, err := readHeader(r)
+	header, err := readHeader(r)
 	if err != nil {
 		return nil, err
 	}
-	return head.Members, nil
+	return header.Members, nil
 }
 
 // countRestore stops the node if it restores the same snapshot too often in a row.
@@ -178,19 +178,19 @@ func (f *FSM) countRestore(index uint64) {
 }
 
 func readHeader(r io.Reader) (*snapshotMeta, error) {
-	head := make([]byte, fixedHeaderBytes)
-	if _, err := io.ReadFull(r, head); err != nil {
+	fixed := make([]byte, fixedHeaderBytes)
+	if _, err := io.ReadFull(r, fixed); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
-	size := binary.LittleEndian.Uint32(head[len(snapshotMagic)+1:])
-	version := head[len(snapshotMagic)]
-	if string(head[:len(snapshotMagic)]) != snapshotMagic || size > maxMeta {
+	size := binary.LittleEndian.Uint32(fixed[len(snapshotMagic)+1:])
+	version := fixed[len(snapshotMagic)]
+	if string(fixed[:len(snapshotMagic)]) != snapshotMagic || size > maxMeta {
 		return nil, ErrSnapshot
 	}
 	if version == 0 || version > Version {
 		return nil, fmt.Errorf("%w: version %d, this program knows %d\nhint: run the newest version of pingd on every node", ErrSnapshot, version, Version)
 	}
-	buf := bytes.NewBuffer(head)
+	buf := bytes.NewBuffer(fixed)
 	// CopyN allocates memory only for the bytes that exist, even if the length field is corrupt.
 	if _, err := io.CopyN(buf, r, int64(size)); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
@@ -215,15 +215,15 @@ func (s sessions) save() []savedSession {
 	var list []savedSession
 	for _, node := range slices.Sorted(maps.Keys(s)) {
 		for _, r := range s[node] {
-			v := savedSession{Node: node, Incarnation: r.incarnation, Floor: r.floor}
+			saved := savedSession{Node: node, Incarnation: r.incarnation, Floor: r.floor}
 			for _, n := range slices.Sorted(maps.Keys(r.groups)) {
-				f := savedGroup{Number: n, Gone: r.groups[n] == nil}
-				if !f.Gone {
-					f.Buf, f.Ends = r.groups[n].Buf, r.groups[n].Ends
+				group := savedGroup{Number: n, Gone: r.groups[n] == nil}
+				if !group.Gone {
+					group.Buf, group.Ends = r.groups[n].Buf, r.groups[n].Ends
 				}
-				v.Groups = append(v.Groups, f)
+				saved.Groups = append(saved.Groups, group)
 			}
-			list = append(list, v)
+			list = append(list, saved)
 		}
 	}
 	return list
@@ -231,15 +231,15 @@ func (s sessions) save() []savedSession {
 
 func loadSessions(list []savedSession) sessions {
 	s := sessions{}
-	for _, v := range list {
-		r := &session{incarnation: v.Incarnation, floor: v.Floor, groups: map[uint64]*engine.Replies{}}
-		for _, f := range v.Groups {
-			r.groups[f.Number] = nil
-			if !f.Gone {
-				r.groups[f.Number] = &engine.Replies{Buf: f.Buf, Ends: f.Ends}
+	for _, saved := range list {
+		r := &session{incarnation: saved.Incarnation, floor: saved.Floor, groups: map[uint64]*engine.Replies{}}
+		for _, group := range saved.Groups {
+			r.groups[group.Number] = nil
+			if !group.Gone {
+				r.groups[group.Number] = &engine.Replies{Buf: group.Buf, Ends: group.Ends}
 			}
 		}
-		s[v.Node] = append(s[v.Node], r)
+		s[saved.Node] = append(s[saved.Node], r)
 	}
 	return s
 }

@@ -43,7 +43,7 @@ func damageError(dir, file string, err error) error {
 		ErrDamaged, filepath.Join(dir, file), err, dir, dir)
 }
 
-// dirContents is what inspect finds in a data directory.
+// dirContents holds the result of inspecting a data directory.
 type dirContents struct {
 	fresh         bool              // no node has stored anything yet
 	kind          string            // the kind of log store; empty if fresh
@@ -110,11 +110,11 @@ const factPrefix = "pingd/"
 
 func (c *dirContents) readStable(dir string) error {
 	err := walkBolt(dir, stableFile, []string{"conf"}, func(_, key, sealed []byte) error {
-		value, old, err := openValue(key, sealed)
+		value, unchecksummed, err := openValue(key, sealed)
 		if err != nil {
 			return fmt.Errorf("%w: %w", boltfile.ErrDamaged, err)
 		}
-		if old {
+		if unchecksummed {
 			c.unchecksummed = append(c.unchecksummed, string(key))
 		}
 		c.facts[string(key)] = bytes.Clone(value)
@@ -160,7 +160,7 @@ func (c *dirContents) checkLog(dir string) error {
 		return err
 	}
 	// A node that has a term has a log.
-	if _, voted := c.facts["CurrentTerm"]; voted {
+	if _, hasTerm := c.facts["CurrentTerm"]; hasTerm {
 		return damageError(dir, "the log", err)
 	}
 	return nil

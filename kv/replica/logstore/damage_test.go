@@ -476,7 +476,7 @@ func TestCheck(t *testing.T) {
 		populate(t, dir, kind)
 		before := fmt.Sprint(listFiles(t, dir))
 		r, err := Check(dir)
-		if err != nil || r.Kind != kind || r.Cluster != "c" || r.Term != 7 || r.First != 31 || r.Last != 95 || len(r.Snapshots) != 2 || r.Rest {
+		if err != nil || r.Kind != kind || r.Cluster != "c" || r.Term != 7 || r.First != 31 || r.Last != 95 || len(r.Snapshots) != 2 || r.TornWrite {
 			t.Errorf("%s: %+v, %v", kind, r, err)
 		}
 		if after := fmt.Sprint(listFiles(t, dir)); after != before {

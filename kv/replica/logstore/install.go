@@ -85,7 +85,7 @@ func (l *Log) removeHidden() error {
 	return err
 }
 
-// substituteEntry sets e for an index that is not in the log, if Raft needs its term all the same.
+// substituteEntry sets e for an index that is not in the log but whose term Raft needs.
 //
 // One case is described at replacedLog. The other case is the last entry of the newest snapshot. The leader sends
 // the entries after a snapshot again if it got no response. To accept them, a follower needs the term of the
@@ -99,7 +99,7 @@ func (l *Log) substituteEntry(index uint64, e *raft.Log) bool {
 	switch {
 	case index == snapshotIndex:
 		// If the log has earlier entries, Raft has stored the snapshot but failed to restore it.
-		if first, err := l.FirstIndex(); err != nil || first != 0 && first < index {
+		if first, err := l.FirstIndex(); err != nil || (first != 0 && first < index) {
 			return false
 		}
 		*e = raft.Log{Index: index, Term: snapshotTerm, Type: raft.LogNoop}

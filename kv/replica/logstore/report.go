@@ -22,7 +22,7 @@ type Report struct {
 	Term      uint64 // the node's current term
 	First     uint64 // first and last log index; 0 if the log is empty
 	Last      uint64
-	Rest      bool // a crash left a torn write, which the next start clears
+	TornWrite bool // a crash left a torn write, which the next start clears
 	Snapshots []Snapshot
 }
 
@@ -47,10 +47,10 @@ func Check(dir string) (r Report, err error) {
 	if found == nil {
 		return r, dirError(dir, err)
 	}
-	r = Report{Kind: found.kind, First: found.first, Last: found.last, Rest: found.tornWrite, Snapshots: found.snapshots}
+	r = Report{Kind: found.kind, First: found.first, Last: found.last, TornWrite: found.tornWrite, Snapshots: found.snapshots}
 	var cluster struct{ ID string }
 	if b, ok := found.facts[factPrefix+"cluster"]; ok {
-		_ = json.Unmarshal(b, &cluster) // the name remains empty
+		_ = json.Unmarshal(b, &cluster) // after an error, the ID stays empty
 	}
 	r.Cluster = cluster.ID
 	if b := found.facts["CurrentTerm"]; len(b) == 8 {

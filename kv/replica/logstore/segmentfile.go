@@ -16,7 +16,8 @@ func (f *segmentFile) Sync() error {
 	}
 	err := f.File.Sync()
 	if err == nil {
-		err, f.dir = f.dir.Sync(), nil
+		err = f.dir.Sync()
+		f.dir = nil
 	}
 	return err
 }

@@ -128,7 +128,7 @@ func (f segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) 
 	if err != nil {
 		return nil, err
 	}
-	return &sealedSegment{r, info, walfile.Entries{File: f.reads.last}}, nil
+	return &sealedSegment{r, info, walfile.Entries{File: f.reads.lastOpened}}, nil
 }
 
 // RecoverTail opens the last segment.
@@ -151,7 +151,7 @@ func (f segmentFiler) wrapTail(w types.SegmentWriter, err error) (types.SegmentW
 	if err != nil {
 		return nil, err
 	}
-	return &tailSegment{w, walfile.Entries{File: f.reads.last}}, nil
+	return &tailSegment{w, walfile.Entries{File: f.reads.lastOpened}}, nil
 }
 
 // sealedSegment is a full segment, which ends with a table of the offsets of its entries. It reads

@@ -17,7 +17,7 @@ const (
 // system call.
 type smallReads struct {
 	types.VFS
-	last io.ReaderAt // the file that was opened or created most recently
+	lastOpened io.ReaderAt // the file that was opened or created most recently
 }
 
 // OpenReader implements types.VFS.
@@ -27,7 +27,7 @@ func (s *smallReads) OpenReader(dir, name string) (types.ReadableFile, error) {
 		return nil, err
 	}
 	read := &sealedFile{Closer: f, readCache: readCache{file: f}}
-	s.last = read
+	s.lastOpened = read
 	return read, nil
 }
 
@@ -45,7 +45,7 @@ func (s *smallReads) wrapWritable(f types.WritableFile, err error) (types.Writab
 	if err != nil {
 		return nil, err
 	}
-	s.last = f
+	s.lastOpened = f
 	return &appendFile{WritableFile: f, cache: readCache{file: f}}, nil
 }
 

@@ -40,7 +40,8 @@ func (c *dirContents) listSnapshots(dir string, logger hclog.Logger, all bool) e
 	slices.SortFunc(c.snapshots, func(a, b Snapshot) int {
 		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index), strings.Compare(b.ID, a.ID))
 	})
-	for i, intact := 0, false; i < len(c.snapshots); i++ {
+	intact := false // an intact snapshot has been found
+	for i := range c.snapshots {
 		s := &c.snapshots[i]
 		// Raft relies on the metadata of all snapshots, also of those that are not read
 		// here.
@@ -87,19 +88,19 @@ func (c *dirContents) checkComplete(dir string) error {
 		return damageError(dir, "the log", errors.New("it is empty, but this node has led or followed a leader; was it copied in part?"))
 	}
 	var damage error
-	var needed uint64 // last entry of the newest damaged snapshot
-	var have uint64   // last entry of the newest intact snapshot
+	var damagedUpTo uint64 // last entry of the newest damaged snapshot
+	var intactUpTo uint64  // last entry of the newest intact snapshot
 	for _, s := range c.snapshots {
 		if s.Err == nil {
-			have = s.Index
+			intactUpTo = s.Index
 			break
 		}
-		needed = max(needed, s.Index)
+		damagedUpTo = max(damagedUpTo, s.Index)
 		damage = errors.Join(damage, fmt.Errorf("%s: %w", filepath.Join(snapshotsDir, s.ID), s.Err))
 	}
-	logStartsTooLate := c.last > 0 && c.first > have+1
-	if logStartsTooLate || needed > max(have, c.last) {
-		return c.gapError(dir, have, damage)
+	logStartsTooLate := c.last > 0 && c.first > intactUpTo+1
+	if logStartsTooLate || damagedUpTo > max(intactUpTo, c.last) {
+		return c.gapError(dir, intactUpTo, damage)
 	}
 	return nil
 }

@@ -70,30 +70,30 @@ func (m *Manager) findMoved(ctx context.Context) {
 	}
 	peers, err := m.cfg.Bootstrapper.Discover(ctx)
 	if err != nil {
-		m.cfg.Logger.Debug("no join address answered", "err", err)
+		m.cfg.Logger.Debug("no join address responded", "err", err)
 		return
 	}
-	own := m.cfg.Bootstrapper.Cluster()
-	other := ""
-	found := false
+	ownCluster := m.cfg.Bootstrapper.Cluster()
+	otherCluster := ""
+	foundOwnCluster := false
 	for _, p := range peers {
-		if p.Cluster == own {
-			found = true
+		if p.Cluster == ownCluster {
+			foundOwnCluster = true
 			m.recordMove(p)
 		} else if p.Formed {
-			other = p.Cluster
+			otherCluster = p.Cluster
 		}
 	}
-	if other == "" || found {
+	if otherCluster == "" || foundOwnCluster {
 		return
 	}
 	if servers := m.Servers(); len(servers) == 1 && string(servers[0].ID) == m.cfg.Self.Name {
 		m.cfg.Fail(fmt.Errorf("data directory %q belongs to a separate cluster, %s: %w, %s\nhint: to join the other cluster, use an empty --data directory; to keep this data, start without --join\n"+
 			"hint: after pingd recover on this node, keep its data: stop the other nodes and move their data directories away",
-			m.cfg.Dir, own, ErrOtherCluster, other))
+			m.cfg.Dir, ownCluster, ErrOtherCluster, otherCluster))
 		return
 	}
-	m.cfg.Logger.Warn("join addresses lead to another cluster", "own", own, "other", other)
+	m.cfg.Logger.Warn("join addresses lead to another cluster", "own", ownCluster, "other", otherCluster)
 }
 
 // recordMove records the address of a discovered member if it has changed.
@@ -110,16 +110,17 @@ func (m *Manager) recordMove(p Peer) {
 		return
 	}
 	m.cfg.Logger.Info("member has a new address", "member", p.Name, "old", string(s.Address), "new", p.Bus)
-	m.book.set(p.Name, p.Bus)
+	m.addresses.set(p.Name, p.Bus)
 }
 
-// dropOldMoves removes the addresses that Raft's configuration now has too, and the addresses at
-// which a member does not respond. Once there is a leader, a node that has moved announces itself.
-func (m *Manager) dropOldMoves() {
+// forgetObsoleteAddresses removes two kinds of addresses from the address book: addresses that
+// Raft's configuration now has too, and addresses at which the member does not respond. It is
+// called only while there is a leader, to which a node that has moved announces itself.
+func (m *Manager) forgetObsoleteAddresses() {
 	for _, s := range m.Servers() {
 		id := string(s.ID)
-		if m.book.has(id) && (m.Addr(s) == string(s.Address) || m.cfg.Prober.SilentFor(id) > 0) {
-			m.book.set(id, "")
+		if m.addresses.has(id) && (m.Addr(s) == string(s.Address) || m.cfg.Prober.SilentFor(id) > 0) {
+			m.addresses.set(id, "")
 		}
 	}
 }

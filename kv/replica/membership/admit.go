@@ -34,12 +34,12 @@ func (m *Manager) Admit(ctx context.Context, q JoinRequest) (JoinResponse, error
 	case <-ctx.Done():
 		return JoinResponse{}, ctx.Err()
 	}
-	a, err := m.applyJoinRequest(ctx, q)
+	resp, err := m.applyJoinRequest(ctx, q)
 	if err != nil {
 		_, conflict := errors.AsType[addressConflict](err)
 		return JoinResponse{Retry: err.Error(), Conflict: conflict}, nil
 	}
-	return a, nil
+	return resp, nil
 }
 
 // applyJoinRequest makes the changes to Raft's configuration and to the log that a request needs.
@@ -67,8 +67,8 @@ func (m *Manager) applyJoinRequest(ctx context.Context, q JoinRequest) (JoinResp
 		}
 	}
 	// The leader's own instance differs from its record if it runs on a copy of its directory.
-	itself := n.Name == m.cfg.Self.Name && n.Instance == m.cfg.Self.Instance
-	if known && stored.Instance != n.Instance && !itself {
+	isSelf := n.Name == m.cfg.Self.Name && n.Instance == m.cfg.Self.Instance
+	if known && stored.Instance != n.Instance && !isSelf {
 		switch {
 		case m.nameInUse(ctx, n, m.Addr(s)):
 			return JoinResponse{NameTaken: true}, nil
@@ -132,6 +132,7 @@ func (m *Manager) setAddress(ctx context.Context, n fsm.NodeInfo, voter bool) er
 	return m.setServer(ctx, raft.ServerID(n.Name), n.Raft, voter)
 }
 
+// setServer adds a member to Raft's configuration, or changes its address.
 func (m *Manager) setServer(ctx context.Context, id raft.ServerID, addr string, voter bool) error {
 	return m.changeConfig(ctx, func(node *raft.Raft) raft.IndexFuture {
 		if voter {

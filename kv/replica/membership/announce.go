@@ -28,7 +28,7 @@ func (m *Manager) KeepAnnounced(ctx context.Context) {
 	for more := ctx.Err() == nil; more; more = Tick(ctx, announceInterval) {
 		if to := m.cfg.Route(); to.Self || to.Addr != "" {
 			lastLeaderSeen = time.Now()
-			m.dropOldMoves()
+			m.forgetObsoleteAddresses()
 			lost = false
 		} else {
 			lost = time.Since(lastLeaderSeen) > searchAfter
@@ -61,10 +61,10 @@ func (m *Manager) announceSelf(ctx context.Context) {
 	defer cancel()
 	q := JoinRequest{Cluster: m.cfg.Bootstrapper.Cluster(), Member: m.cfg.Self, Rejoin: !m.copied.Load()}
 	if m.cfg.Route().Self {
-		if a, err := m.Admit(ctx, q); err != nil {
+		if resp, err := m.Admit(ctx, q); err != nil {
 			m.cfg.Logger.Debug("could not record this node's addresses", "err", err)
-		} else if a.Conflict {
-			m.logConflict(addressConflict(a.Retry))
+		} else if resp.Conflict {
+			m.logConflict(addressConflict(resp.Retry))
 		}
 		return
 	}
@@ -100,7 +100,7 @@ func (m *Manager) leaderAddrs(ctx context.Context) []string {
 	if len(m.cfg.Join) > 0 {
 		peers, err := m.cfg.Bootstrapper.Discover(ctx)
 		if err != nil {
-			m.cfg.Logger.Debug("no join address answered", "err", err)
+			m.cfg.Logger.Debug("no join address responded", "err", err)
 		}
 		for _, p := range peers {
 			if p.Cluster == m.cfg.Bootstrapper.Cluster() {

@@ -48,9 +48,10 @@ type ClearanceResponse struct {
 	Starting bool   `json:"starting,omitempty"` // the responder has not read its log yet; ask again
 	Replaced bool   `json:"replaced,omitempty"` // the log has another instance for the node; this may change
 	Runs     string `json:"runs,omitempty"`     // address of another process with the same instance
-	Term     uint64 `json:"term,omitempty"`     // with Commit, how far the node had got before
-	Commit   uint64 `json:"commit,omitempty"`
-	Clock    int64  `json:"clock,omitempty"` // the responder's wall clock in Unix milliseconds
+	// if set, Term and Commit are the progress that the node's data directory has lost
+	Term   uint64 `json:"term,omitempty"`
+	Commit uint64 `json:"commit,omitempty"`
+	Clock  int64  `json:"clock,omitempty"` // the responder's wall clock in Unix milliseconds
 
 	// Members holds the addresses of the responder's fellow members by name. An outdated directory
 	// does not list the members that joined later, and one of them may be the only node that knows
@@ -61,34 +62,34 @@ type ClearanceResponse struct {
 // HandleClearance responds to a process that has just started. The process's data must not be older
 // than what this node has seen from the same instance, because a majority may have relied on the
 // missing entries.
-func (m *Manager) HandleClearance(ctx context.Context, q ClearanceRequest) (a ClearanceResponse, _ error) {
-	a.Clock = m.cfg.Prober.cfg.Now().UnixMilli()
-	a.Starting = m.cfg.Raft() == nil
-	if a.Starting {
-		return a, nil
+func (m *Manager) HandleClearance(ctx context.Context, q ClearanceRequest) (resp ClearanceResponse, _ error) {
+	resp.Clock = m.cfg.Prober.cfg.Now().UnixMilli()
+	resp.Starting = m.cfg.Raft() == nil
+	if resp.Starting {
+		return resp, nil
 	}
-	a.Members = map[string]string{}
+	resp.Members = map[string]string{}
 	for _, s := range m.Others() {
-		a.Members[string(s.ID)] = string(s.Address)
+		resp.Members[string(s.ID)] = string(s.Address)
 	}
 	if r, ok := m.newestRecord(q.Name); ok && r.instance != q.Instance && r.instance != q.Former && q.lacksEntry(r.index, r.term) {
-		a.Replaced = true
-		return a, nil
+		resp.Replaced = true
+		return resp, nil
 	}
 	seen := m.cfg.Prober.progressBefore(q.Name, q.Instance, q.Incarnation)
 	if seen.Addr == "" {
-		return a, nil
+		return resp, nil
 	}
 	if q.Last < seen.Commit || q.Term < seen.Term {
-		a.Term, a.Commit = seen.Term, seen.Commit
-		return a, nil
+		resp.Term, resp.Commit = seen.Term, seen.Commit
+		return resp, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, clearanceTimeout/2)
 	defer cancel()
 	if st, err := m.requests.state(ctx, q.Name, seen.Addr); err == nil && st.Incarnation != q.Incarnation && st.Incarnation != 0 {
-		a.Runs = seen.Addr
+		resp.Runs = seen.Addr
 	}
-	return a, nil
+	return resp, nil
 }
 
 // clearanceTimeout is the timeout for the response to a ClearanceRequest.
@@ -140,7 +141,7 @@ func (m *Manager) HasClearance() bool { return m.clearances.any.Load() }
 func (m *Manager) askForClearance(ctx context.Context, name string) bool {
 	s, ok := m.Server(name)
 	members := m.Others()
-	if !ok && (len(members) > 0 || m.cfg.New || len(m.cfg.Join) == 0) {
+	if !ok && (len(members) > 0 || m.cfg.NewDirectory || len(m.cfg.Join) == 0) {
 		return true
 	}
 	if !ok { // the log is empty, so it does not list the members
@@ -153,21 +154,21 @@ func (m *Manager) askForClearance(ctx context.Context, name string) bool {
 		s = members[max(0, slices.IndexFunc(members, func(o raft.Server) bool { return string(o.ID) == name }))]
 	}
 	todo := []raft.Server{s}
-	if !m.cfg.New {
+	if !m.cfg.NewDirectory {
 		todo = append(todo, slices.DeleteFunc(members, func(o raft.Server) bool { return o.ID == s.ID || m.clearances.has(string(o.ID)) })...)
 	}
 	known := map[string]bool{m.cfg.Self.Name: true}
 	for _, o := range todo {
 		known[string(o.ID)] = true
 	}
-	answers := map[string]ClearanceResponse{}
+	responses := map[string]ClearanceResponse{}
 	for len(todo) > 0 {
-		more := m.askMembers(ctx, todo, s.ID)
+		received := m.askMembers(ctx, todo, s.ID)
 		todo = nil
-		for from, a := range more {
-			answers[from] = a
-			for o, addr := range a.Members {
-				if !known[o] && !m.cfg.New && !m.clearances.has(o) {
+		for from, resp := range received {
+			responses[from] = resp
+			for o, addr := range resp.Members {
+				if !known[o] && !m.cfg.NewDirectory && !m.clearances.has(o) {
 					known[o] = true
 					todo = append(todo, raft.Server{ID: raft.ServerID(o), Address: raft.ServerAddress(addr)})
 				}
@@ -175,9 +176,9 @@ func (m *Manager) askForClearance(ctx context.Context, name string) bool {
 		}
 	}
 	allowed := true
-	for from, a := range answers {
-		if from == string(s.ID) || !a.Replaced {
-			allowed = m.applyClearance(from, a) && allowed
+	for from, resp := range responses {
+		if from == string(s.ID) || !resp.Replaced {
+			allowed = m.applyClearance(from, resp) && allowed
 		}
 	}
 	return allowed
@@ -188,24 +189,24 @@ func (m *Manager) askForClearance(ctx context.Context, name string) bool {
 func (m *Manager) askMembers(ctx context.Context, list []raft.Server, expected raft.ServerID) map[string]ClearanceResponse {
 	var all sync.WaitGroup
 	var mu sync.Mutex
-	answers := map[string]ClearanceResponse{}
+	responses := map[string]ClearanceResponse{}
 	for _, s := range list {
 		all.Go(func() {
-			limit := clearanceTimeout / 2
+			timeout := clearanceTimeout / 2
 			if s.ID == expected {
-				limit = clearanceTimeout
+				timeout = clearanceTimeout
 			}
-			ctx, cancel := context.WithTimeout(ctx, limit)
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			if a, ok := m.askMember(ctx, s, s.ID == expected); ok {
 				mu.Lock()
-				answers[string(s.ID)] = a
+				responses[string(s.ID)] = a
 				mu.Unlock()
 			}
 		})
 	}
 	all.Wait()
-	return answers
+	return responses
 }
 
 // discoverMembers returns the members that are found through the join addresses.
@@ -221,35 +222,35 @@ func (m *Manager) discoverMembers(ctx context.Context) (members []raft.Server) {
 
 // askMember sends the ClearanceRequest to one member. If the member is expected to respond,
 // askMember retries until ctx is done.
-func (m *Manager) askMember(ctx context.Context, s raft.Server, expected bool) (a ClearanceResponse, ok bool) {
+func (m *Manager) askMember(ctx context.Context, s raft.Server, expected bool) (resp ClearanceResponse, ok bool) {
 	for err := error(nil); ; backoff.Sleep(ctx, retryInterval) {
 		asked := time.Now()
-		a, err = m.requests.askClearance(ctx, m.Addr(s), m.cfg.Start)
+		resp, err = m.requests.askClearance(ctx, m.Addr(s), m.cfg.Start)
 		// An older version does not know the request and responds with an error.
 		_, unsupported := errors.AsType[transport.RemoteError](err)
-		if unsupported || (err == nil && !a.Starting) {
-			m.recordClock(string(s.ID), a.Clock, asked)
-			return a, true
+		if unsupported || (err == nil && !resp.Starting) {
+			m.recordClock(string(s.ID), resp.Clock, asked)
+			return resp, true
 		}
 		if !expected || ctx.Err() != nil {
-			return a, false
+			return resp, false
 		}
 	}
 }
 
 // applyClearance acts on a member's response and reports whether it grants clearance.
-func (m *Manager) applyClearance(name string, a ClearanceResponse) bool {
+func (m *Manager) applyClearance(name string, resp ClearanceResponse) bool {
 	switch {
-	case m.cfg.New: // a new directory cannot be outdated
-	case a.Replaced:
-		return false // the leader has the final say; see announceSelf
-	case a.Runs != "":
-		m.cfg.Fail(m.copyError(a.Runs))
+	case m.cfg.NewDirectory: // a new directory cannot be outdated
+	case resp.Replaced:
+		return false // the leader decides; see announceSelf
+	case resp.Runs != "":
+		m.cfg.Fail(m.copyError(resp.Runs))
 		return false
-	case a.Commit > 0 || a.Term > 0:
+	case resp.Commit > 0 || resp.Term > 0:
 		m.cfg.Fail(fmt.Errorf("%w: %s ends with entry %d of term %d, and node %s has seen %s at entry %d of term %d; was an image of the disk restored?\n"+
 			"hint: replace this node: mv %[2]s %[2]s.old, then start it with the same flags and --join to another node; it gets all data from that node",
-			ErrOutdated, m.cfg.Dir, m.cfg.Start.Last, m.cfg.Start.Term, name, m.cfg.Self.Name, a.Commit, a.Term))
+			ErrOutdated, m.cfg.Dir, m.cfg.Start.Last, m.cfg.Start.Term, name, m.cfg.Self.Name, resp.Commit, resp.Term))
 		return false
 	}
 	m.clearances.add(name)
@@ -266,6 +267,7 @@ func (m *Manager) recordClock(name string, ms int64, asked time.Time) {
 	m.cfg.OnClock()
 }
 
+// copyError returns an ErrCopy that names the address at which the original runs.
 func (m *Manager) copyError(at string) error {
 	return fmt.Errorf("%w: node %s runs at %s with the original of %s\nhint: an additional node needs its own name and directory: --name=%[2]s-2 --data=%[4]s-2",
 		ErrCopy, m.cfg.Self.Name, at, m.cfg.Dir)

@@ -113,14 +113,14 @@ func (c *Client) state(ctx context.Context, name, addr string) (NodeState, error
 	return s, nil
 }
 
-func (c *Client) join(ctx context.Context, addr string, q JoinRequest) (a JoinResponse, err error) {
-	err = c.call(ctx, addr, transport.KindJoin, q, &a)
-	return a, err
+func (c *Client) join(ctx context.Context, addr string, q JoinRequest) (resp JoinResponse, err error) {
+	err = c.call(ctx, addr, transport.KindJoin, q, &resp)
+	return resp, err
 }
 
-func (c *Client) askClearance(ctx context.Context, addr string, q ClearanceRequest) (a ClearanceResponse, err error) {
-	err = c.call(ctx, addr, transport.KindClear, q, &a)
-	return a, err
+func (c *Client) askClearance(ctx context.Context, addr string, q ClearanceRequest) (resp ClearanceResponse, err error) {
+	err = c.call(ctx, addr, transport.KindClear, q, &resp)
+	return resp, err
 }
 
 // promise asks a founder to promise to take part in attempt a.
@@ -169,23 +169,23 @@ func askLeader(ctx context.Context, r requester, addr string, q JoinRequest) err
 	ctx, cancel := context.WithTimeout(ctx, 2*ChangeWait)
 	defer cancel()
 	for range 3 {
-		a, err := r.join(ctx, addr, q)
+		resp, err := r.join(ctx, addr, q)
 		if err != nil {
 			return fmt.Errorf("ask %s to join: %w", addr, err)
 		}
 		switch {
-		case a.NameTaken:
+		case resp.NameTaken:
 			return fmt.Errorf("join as %s: %w", q.Member.Name, ErrNameTaken)
-		case a.Removed:
+		case resp.Removed:
 			return ErrRemoved
-		case a.Conflict:
-			return addressConflict(a.Retry)
-		case a.Retry != "":
-			return fmt.Errorf("ask %s to join: %s", addr, a.Retry)
-		case a.Leader == "":
+		case resp.Conflict:
+			return addressConflict(resp.Retry)
+		case resp.Retry != "":
+			return fmt.Errorf("ask %s to join: %s", addr, resp.Retry)
+		case resp.Leader == "":
 			return nil
 		}
-		addr = a.Leader
+		addr = resp.Leader
 	}
 	return errors.New("ask to join: no node responds as the leader")
 }

@@ -106,7 +106,7 @@ func (m *Manager) logConflict(conflict error) {
 func (b *Bootstrapper) diagnose(ctx context.Context, err error) error {
 	conflict, refused := err.(addressConflict) //nolint:errorlint // a wrapped conflict is about another node, see Client.discover
 	if !refused {
-		if peer, failed := b.requests.identify(ctx, b.self.Raft); failed == nil && peer.Name != b.self.Name {
+		if peer, identifyErr := b.requests.identify(ctx, b.self.Raft); identifyErr == nil && peer.Name != b.self.Name {
 			conflict = newAddressConflict(b.self.Name, b.self.Raft, peer.Name)
 		}
 	}

@@ -47,9 +47,9 @@ type twoNodeWarning struct {
 const twoNodeGrace = time.Minute
 
 // due returns true once, when the cluster has had two members for longer than twoNodeGrace.
-func (w *twoNodeWarning) due(two bool, now time.Time) bool {
+func (w *twoNodeWarning) due(hasTwoMembers bool, now time.Time) bool {
 	switch {
-	case !two:
+	case !hasTwoMembers:
 		*w = twoNodeWarning{}
 	case w.since.IsZero():
 		w.since = now
@@ -66,9 +66,9 @@ func (w *twoNodeWarning) due(two bool, now time.Time) bool {
 // rejected as a different node.
 func (m *Manager) announceFounder(ctx context.Context, f Founder) error {
 	missing := func() bool {
-		_, in := m.Server(f.Name)
+		_, isMember := m.Server(f.Name)
 		_, announced := m.cfg.FSM.Member(f.Name)
-		return in && !announced && f.Name != m.cfg.Self.Name
+		return isMember && !announced && f.Name != m.cfg.Self.Name
 	}
 	if !missing() {
 		return nil

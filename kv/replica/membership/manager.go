@@ -49,7 +49,7 @@ type JoinResponse struct {
 	Conflict bool `json:"conflict,omitempty"`
 }
 
-// Config configures a Manager. All fields but Join, RemoveDead and Settle are required.
+// Config configures a Manager. All fields but Join, RemoveDead and SaveInstance are required.
 type Config struct {
 	Self       fsm.NodeInfo
 	Dir        string        // the node's data directory, for messages
@@ -62,14 +62,14 @@ type Config struct {
 	OnClock func()
 	// Start describes this process when it asks the other members for clearance.
 	Start ClearanceRequest
-	// New is true if this process has created the data directory.
-	New bool
+	// NewDirectory is true if this process has created the data directory.
+	NewDirectory bool
 	// OnReplaced is called when a new instance has taken the place of a member. The old instance
 	// may still be connected.
 	OnReplaced func()
-	// Settle is called once the log has the new instance of a copied data directory, and makes that
+	// SaveInstance is called once the log has the new instance of a copied data directory, and makes that
 	// instance permanent. It is called only if Start.Former is set.
-	Settle func() error
+	SaveInstance func() error
 
 	FSM          *fsm.FSM
 	Client       *Client
@@ -94,7 +94,7 @@ type Config struct {
 type Manager struct {
 	cfg        Config
 	requests   requester
-	book       addressBook
+	addresses  addressBook
 	admission  chan struct{} // semaphore, held while a node is admitted
 	copied     atomic.Bool   // the directory is a copy, and the log does not have its new instance yet
 	clearances clearances
@@ -147,7 +147,7 @@ func (m *Manager) Addr(s raft.Server) string { return m.Resolve(string(s.ID), st
 
 // Resolve returns the current bus address of the member whose address in Raft's configuration is
 // addr.
-func (m *Manager) Resolve(id, addr string) string { return m.book.resolve(id, addr) }
+func (m *Manager) Resolve(id, addr string) string { return m.addresses.resolve(id, addr) }
 
 // Await waits until a Raft future completes or ctx is done. An error is prefixed with what.
 func Await(ctx context.Context, what string, f raft.Future) error {

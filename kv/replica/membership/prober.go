@@ -79,19 +79,21 @@ func (p *Prober) Histories() map[string]InstanceHistory {
 
 // SetHistories restores the histories that an earlier process of this node has stored. Call it
 // before Run.
-func (p *Prober) SetHistories(l map[string]InstanceHistory) { maps.Copy(p.histories, l) }
+func (p *Prober) SetHistories(histories map[string]InstanceHistory) {
+	maps.Copy(p.histories, histories)
+}
 
 // progressBefore returns how far an instance had got before the process with the given incarnation.
 func (p *Prober) progressBefore(name, instance string, incarnation uint64) ProcessProgress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch l := p.histories[name]; {
-	case l.Instance != instance:
+	switch history := p.histories[name]; {
+	case history.Instance != instance:
 		return ProcessProgress{}
-	case l.Last.Incarnation == incarnation:
-		return l.Before
+	case history.Last.Incarnation == incarnation:
+		return history.Before
 	default:
-		return l.Last.merge(l.Before)
+		return history.Last.merge(history.Before)
 	}
 }
 
@@ -103,15 +105,15 @@ func (r ProcessProgress) merge(before ProcessProgress) ProcessProgress {
 
 // recordProgress adds a reported state to the member's history. The caller holds p.mu.
 func (p *Prober) recordProgress(name, instance, addr string, s NodeState) {
-	l := p.histories[name]
-	if l.Instance != instance {
-		l = InstanceHistory{Instance: instance}
+	history := p.histories[name]
+	if history.Instance != instance {
+		history = InstanceHistory{Instance: instance}
 	}
-	if l.Last.Incarnation != s.Incarnation {
-		l.Before, l.Last = l.Last.merge(l.Before), ProcessProgress{Incarnation: s.Incarnation}
+	if history.Last.Incarnation != s.Incarnation {
+		history.Before, history.Last = history.Last.merge(history.Before), ProcessProgress{Incarnation: s.Incarnation}
 	}
-	l.Last = ProcessProgress{Addr: addr, Incarnation: s.Incarnation, Term: s.Term, Commit: s.Commit}.merge(l.Last)
-	p.histories[name] = l
+	history.Last = ProcessProgress{Addr: addr, Incarnation: s.Incarnation, Term: s.Term, Commit: s.Commit}.merge(history.Last)
+	p.histories[name] = history
 }
 
 // NewProber returns a Prober. Run starts it.

@@ -41,18 +41,18 @@ func (b *Bootstrapper) storePromise(a *Attempt) error {
 // Promise handles an initiator's request to take part in attempt a. It returns true if this node
 // has promised to do so.
 func (b *Bootstrapper) Promise(ctx context.Context, a Attempt) (bool, error) {
-	granted, holder, err := b.grant(&a)
-	if granted || err != nil || holder == nil {
+	granted, promisedTo, err := b.grant(&a)
+	if granted || err != nil || promisedTo == nil {
 		return granted, err
 	}
 	// This node has promised another initiator, which may have given up its attempt since.
 	ask, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if stands, err := b.requests.attemptStands(ask, holder.Initiator, holder.Number); err != nil || stands {
+	if stands, err := b.requests.attemptStands(ask, promisedTo.Initiator, promisedTo.Number); err != nil || stands {
 		return false, err
 	}
 	b.mu.Lock()
-	if b.cluster.ID == "" && b.promised != nil && b.promised.sameAs(holder) {
+	if b.cluster.ID == "" && b.promised != nil && b.promised.sameAs(promisedTo) {
 		err = b.storePromise(nil)
 	}
 	b.mu.Unlock()

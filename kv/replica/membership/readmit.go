@@ -105,7 +105,7 @@ func (m *Manager) confirmInstance() {
 	if !m.copied.Load() {
 		return
 	}
-	if err := m.cfg.Settle(); err != nil {
+	if err := m.cfg.SaveInstance(); err != nil {
 		m.cfg.Logger.Warn("could not record the instance of the data directory", "err", err)
 		return
 	}

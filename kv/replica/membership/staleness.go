@@ -12,15 +12,17 @@ type staleness struct {
 	probeSent time.Time // zero if no index is pending
 }
 
-// update records the commit index that the leader reported to a probe that was sent at asked.
-func (s *staleness) update(commit uint64, asked time.Time, applied uint64) {
+// update records the commit index that the leader reported in response to a probe. sent is when the
+// probe was sent, and applied is this node's last applied index.
+func (s *staleness) update(commit uint64, sent time.Time, applied uint64) {
 	s.check(applied)
 	if s.probeSent.IsZero() { // otherwise keep waiting for the earlier index
-		s.commit, s.probeSent = commit, asked
+		s.commit, s.probeSent = commit, sent
 		s.check(applied)
 	}
 }
 
+// check advances fresh if the pending commit index has been applied.
 func (s *staleness) check(applied uint64) {
 	if !s.probeSent.IsZero() && applied >= s.commit {
 		s.fresh, s.probeSent = s.probeSent, time.Time{}

@@ -31,9 +31,9 @@ func (pr *Proposer) runApplier(ctx context.Context) {
 	for {
 		select {
 		case data := <-pr.entries:
-			var a applyResult
-			a.response, a.err = pr.cfg.Apply(data)
-			pr.results <- a
+			var result applyResult
+			result.response, result.err = pr.cfg.Apply(data)
+			pr.results <- result
 		case <-ctx.Done():
 			return
 		}
@@ -59,8 +59,8 @@ func (pr *Proposer) applyEntry(ctx context.Context, data []byte) (any, error) {
 	pr.leaderCheck.Reset(leaderCheckInterval)
 	for {
 		select {
-		case a := <-pr.results:
-			return a.response, a.err
+		case result := <-pr.results:
+			return result.response, result.err
 		case <-pr.leaderCheck.C:
 			if pr.cfg.Route().Self {
 				pr.failOverdueWhileApplying(time.Now())

@@ -182,28 +182,28 @@ func (pr *Proposer) send(conn *transport.Client, f *frame) {
 	}
 	f.inFlight = true
 	err := conn.Start(kind, f.body, func(status byte, payload []byte, err error) {
-		a := response{f: f, err: err}
+		resp := response{f: f, err: err}
 		if err == nil {
 			switch status {
 			case transport.StatusOK:
-				a.replies, a.err = fsm.ParseReplies(payload)
+				resp.replies, resp.err = fsm.ParseReplies(payload)
 			case StatusRetry:
-				a.err = errRetry
+				resp.err = errRetry
 			case transport.StatusBusy:
-				a.err = errConnBusy
+				resp.err = errConnBusy
 			case StatusRepliesGone:
-				a.err = fsm.ErrRepliesGone
+				resp.err = fsm.ErrRepliesGone
 			case StatusMalformed:
-				a.err = errMalformed
+				resp.err = errMalformed
 			case StatusTooLarge:
-				a.err = errTooLarge
+				resp.err = errTooLarge
 			case StatusRefused:
-				a.err = refusedError(string(payload))
+				resp.err = refusedError(string(payload))
 			default:
-				a.err = errUncertain
+				resp.err = errUncertain
 			}
 		}
-		pr.queueResponse(a)
+		pr.queueResponse(resp)
 	})
 	if err != nil {
 		f.inFlight = false

@@ -59,7 +59,9 @@ func (pr *Proposer) runAsLeader(ctx context.Context) time.Time {
 		// A new leader commits an entry at once, even an empty one. Until an entry of its own term
 		// is applied, its commit index may be lower than what earlier leaders acknowledged, so it
 		// cannot serve reads (Raft paper, section 8).
-		if len(b.own)+len(b.forwarded) == 0 && !pr.cfg.NewTerm() && (due.IsZero() || due.After(now)) {
+		empty := len(b.own)+len(b.forwarded) == 0
+		expiryIsDue := !due.IsZero() && !due.After(now)
+		if empty && !pr.cfg.NewTerm() && !expiryIsDue {
 			return due
 		}
 		pr.lastEntry = now

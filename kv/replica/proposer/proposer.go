@@ -167,10 +167,10 @@ func (pr *Proposer) Accept(body []byte, level uint8, reply func(status byte, pay
 	return ok
 }
 
-// proposeFollowUp creates the proposal for b and starts a goroutine that passes its outcome to
-// b.Done. It returns nil if the node is stopping.
-func (pr *Proposer) proposeFollowUp(b *FollowUp) *proposal {
-	p := newProposal(b.Cmds, b.Level)
+// proposeFollowUp creates the proposal for followUp and starts a goroutine that passes its outcome
+// to followUp.Done. It returns nil if the node is stopping.
+func (pr *Proposer) proposeFollowUp(followUp *FollowUp) *proposal {
+	p := newProposal(followUp.Cmds, followUp.Level)
 	pr.pending.Add(1)
 	if !pr.cfg.Spawn(func() {
 		defer pr.pending.Add(-1)
@@ -179,18 +179,18 @@ func (pr *Proposer) proposeFollowUp(b *FollowUp) *proposal {
 		if got.err == nil {
 			appendReplyRange(&out, got.replies, got.from, p.numCmds-got.postponed)
 		}
-		b.Done(&out, got.err)
+		followUp.Done(&out, got.err)
 	}) {
 		pr.pending.Add(-1)
-		b.Done(nil, ErrClosed)
+		followUp.Done(nil, ErrClosed)
 		return nil
 	}
 	return p
 }
 
-func (pr *Proposer) queueResponse(a response) {
+func (pr *Proposer) queueResponse(resp response) {
 	pr.mu.Lock()
-	pr.responses = append(pr.responses, a)
+	pr.responses = append(pr.responses, resp)
 	pr.mu.Unlock()
 	pr.Wake()
 }
@@ -244,45 +244,45 @@ func (pr *Proposer) step(ctx context.Context) time.Time {
 // handleResponses handles the queued responses and forgets the finished frames.
 func (pr *Proposer) handleResponses() {
 	pr.mu.Lock()
-	answers := pr.responses
+	responses := pr.responses
 	pr.responses = nil
 	pr.mu.Unlock()
-	for _, a := range answers {
-		pr.handleResponse(a)
+	for _, resp := range responses {
+		pr.handleResponse(resp)
 	}
 	pr.frames = slices.DeleteFunc(pr.frames, (*frame).finished)
 }
 
 // handleResponse finishes a frame, or leaves it waiting to be sent again.
-func (pr *Proposer) handleResponse(a response) {
-	f := a.f
+func (pr *Proposer) handleResponse(resp response) {
+	f := resp.f
 	if f.finished() {
 		return
 	}
 	f.inFlight = false
 	switch {
-	case a.err == nil:
+	case resp.err == nil:
 		if f.read {
-			pr.readWindow.update(f.proposals, a.replies)
-			f.deliverReplies(a.replies, a.local)
+			pr.readWindow.update(f.proposals, resp.replies)
+			f.deliverReplies(resp.replies, resp.local)
 		} else {
-			pr.deliverWriteReplies(f, a.replies, a.local)
+			pr.deliverWriteReplies(f, resp.replies, resp.local)
 		}
 		f.proposals = nil
-	case a.err == errRetry:
+	case resp.err == errRetry:
 		pr.pausedUntil = time.Now().Add(retryInterval)
-	case a.err == fsm.ErrRepliesGone:
+	case resp.err == fsm.ErrRepliesGone:
 		f.maybeApplied = true
 		f.fail(ErrUncertain)
 		f.proposals = nil
-	case a.err == errTooLarge && f.read:
+	case resp.err == errTooLarge && f.read:
 		pr.readWindow.shrink(len(f.proposals))
 		pr.frames = append(pr.frames, f.split()...)
-	case a.err == errConnBusy:
+	case resp.err == errConnBusy:
 		f.maybeApplied = true
 		pr.readWindow.shrink(1) // the earlier replies have arrived by now, so the retry need not wait
-	case errors.Is(a.err, ErrRefused):
-		f.fail(a.err)
+	case errors.Is(resp.err, ErrRefused):
+		f.fail(resp.err)
 		f.proposals = nil
 	default:
 		// The frame was sent, but there is no usable response. Its number makes a retry safe.

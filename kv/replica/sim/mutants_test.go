@@ -77,7 +77,7 @@ var mutants = []mutant{
 		{"kv/replica/logstore/install.go", "if l.Contains(index, term) {", "if l.Contains(index, 0*term) {"},
 	}},
 	{"an older snapshot replaces newer data", []edit{
-		{"kv/replica/fsm/snapshot.go", "head.Index < applied {", "head.Index < applied*0 {"},
+		{"kv/replica/fsm/snapshot.go", "header.Index < applied {", "header.Index < applied*0 {"},
 	}},
 	{"a full disk refuses changes of members", []edit{
 		{"kv/replica/logstore/log.go", "!l.truncated.Load() && !changesMembers(entries)", "!l.truncated.Load() && changesMembers != nil"},

@@ -27,9 +27,9 @@ type Config struct {
 	// Handler handles the requests on Forward and Control connections.
 	Handler Handler
 
-	// Clear reports whether this node has clearance to exchange Raft requests with a peer. It may
+	// HasClearance reports whether this node has clearance to exchange Raft requests with a peer. It may
 	// take as long as a handshake. By default every peer is allowed.
-	Clear func(ctx context.Context, peer string) bool
+	HasClearance func(ctx context.Context, peer string) bool
 
 	// HandshakeTimeout is the timeout for a handshake. The default is 3 s.
 	HandshakeTimeout time.Duration
@@ -74,8 +74,8 @@ func New(cfg Config) *Bus {
 	if len(cfg.Secrets) == 0 {
 		cfg.Secrets = []string{""}
 	}
-	if cfg.Clear == nil {
-		cfg.Clear = func(context.Context, string) bool { return true }
+	if cfg.HasClearance == nil {
+		cfg.HasClearance = func(context.Context, string) bool { return true }
 	}
 	cfg.Listener = socket.Retry(cfg.Listener, cfg.Logger)
 	return &Bus{cfg: cfg, conns: map[net.Conn]*peerConn{}}
@@ -183,7 +183,7 @@ func (b *Bus) serveConn(ctx context.Context, c net.Conn, handshake *socket.Slot)
 	}
 	b.notePeer(c, peerConn{name: peer.Name, purpose: p})
 	if p.carriesRaft() {
-		if !b.cfg.Clear(ctx, peer.Name) || !b.passToRaft(c, p) {
+		if !b.cfg.HasClearance(ctx, peer.Name) || !b.passToRaft(c, p) {
 			b.closeConn(c)
 		}
 		return
@@ -192,13 +192,13 @@ func (b *Bus) serveConn(ctx context.Context, c net.Conn, handshake *socket.Slot)
 	serveRequests(ctx, c, peer, p, b.cfg.Handler)
 }
 
-// warnEvery limits warnings: a misconfigured node retries all the time.
-const warnEvery = 10 * time.Second
+// warningInterval limits warnings: a misconfigured node retries all the time.
+const warningInterval = 10 * time.Second
 
 func (b *Bus) mayWarn() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if time.Since(b.lastWarning) < warnEvery {
+	if time.Since(b.lastWarning) < warningInterval {
 		return false
 	}
 	b.lastWarning = time.Now()

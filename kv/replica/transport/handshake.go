@@ -87,12 +87,13 @@ func statusError(s byte) error {
 }
 
 // dialHandshake performs the dialer's side of a handshake and returns the listener's identity. The
-// proof in the hello uses the secret first. The listener may prove that it knows any of secrets.
-func dialHandshake(c net.Conn, first string, secrets []string, self Identity, p Purpose, deadline time.Time) (Identity, error) {
+// proof in the hello, the dialer's first message, uses helloSecret. The listener may prove that it
+// knows any of secrets.
+func dialHandshake(c net.Conn, helloSecret string, secrets []string, self Identity, p Purpose, deadline time.Time) (Identity, error) {
 	if err := c.SetDeadline(deadline); err != nil {
 		return Identity{}, err
 	}
-	bound, err := channelBinding(c)
+	binding, err := channelBinding(c)
 	if err != nil {
 		return Identity{}, err
 	}
@@ -100,7 +101,7 @@ func dialHandshake(c net.Conn, first string, secrets []string, self Identity, p 
 	hello = append(hello, version, byte(p))
 	hello = appendIdentity(hello, self)
 	hello = appendRandom(hello, randomLen)
-	hello = append(hello, proveHello(first, bound, hello)...)
+	hello = append(hello, proveHello(helloSecret, binding, hello)...)
 	if _, err := c.Write(hello); err != nil {
 		return Identity{}, err
 	}
@@ -120,12 +121,12 @@ func dialHandshake(c net.Conn, first string, secrets []string, self Identity, p 
 		return Identity{}, err
 	}
 	shared := slices.IndexFunc(secrets, func(s string) bool {
-		return hmac.Equal(proof[:], prove(s, "listener", bound, hello, response))
+		return hmac.Equal(proof[:], prove(s, "listener", binding, hello, response))
 	})
 	if shared < 0 {
 		return Identity{}, ErrSecret
 	}
-	if _, err := c.Write(prove(secrets[shared], "dialer", bound, hello, response)); err != nil {
+	if _, err := c.Write(prove(secrets[shared], "dialer", binding, hello, response)); err != nil {
 		return Identity{}, err
 	}
 	var last [1]byte
@@ -171,18 +172,18 @@ func acceptHandshake(c net.Conn, secrets []string, self Identity, deadline time.
 	if err != nil {
 		return Identity{}, 0, err
 	}
-	bound, err := channelBinding(c)
+	binding, err := channelBinding(c)
 	if err != nil {
 		return peer, p, err
 	}
-	secret, ok := matchSecret(hello, secrets, bound)
+	secret, ok := matchSecret(hello, secrets, binding)
 	if !ok && !mayProveFirst(secrets[0], self, peer) {
 		_, _ = c.Write([]byte{statusUnproven}) // the dialer may have left
 		return peer, p, fmt.Errorf("%w; a node from before 0.2 may need a secret of at least %d characters to join", ErrSecret, safeSecretLength)
 	}
 	response := appendIdentity([]byte{statusOK}, self)
 	response = appendRandom(response, nonceLen)
-	full := append(response[:len(response):len(response)], prove(secret, "listener", bound, hello, response)...)
+	full := append(response[:len(response):len(response)], prove(secret, "listener", binding, hello, response)...)
 	if _, err := c.Write(full); err != nil {
 		return Identity{}, 0, err
 	}
@@ -193,7 +194,7 @@ func acceptHandshake(c net.Conn, secrets []string, self Identity, deadline time.
 		return peer, p, fmt.Errorf("read the dialer's proof: %w", err)
 	}
 	status := byte(statusSecret)
-	if hmac.Equal(proof[:], prove(secret, "dialer", bound, hello, response)) {
+	if hmac.Equal(proof[:], prove(secret, "dialer", binding, hello, response)) {
 		status = admit(peer, p)
 	}
 	if _, err := c.Write([]byte{status}); err != nil {
@@ -207,10 +208,10 @@ func acceptHandshake(c net.Conn, secrets []string, self Identity, deadline time.
 
 // matchSecret returns the secret with which the proof in a hello was made. If no secret matches, it
 // returns the first secret and false.
-func matchSecret(hello []byte, secrets []string, bound []byte) (secret string, ok bool) {
+func matchSecret(hello []byte, secrets []string, binding []byte) (secret string, ok bool) {
 	text, proof := hello[:len(hello)-nonceLen+randomLen], hello[len(hello)-nonceLen+randomLen:]
 	for _, s := range secrets {
-		if hmac.Equal(proof, proveHello(s, bound, text)) {
+		if hmac.Equal(proof, proveHello(s, binding, text)) {
 			return s, true
 		}
 	}
@@ -227,16 +228,16 @@ func mayProveFirst(secret string, self, peer Identity) bool {
 }
 
 // proveHello computes the proof at the end of a hello, which replaces the second half of the nonce.
-func proveHello(secret string, bound, hello []byte) []byte {
-	return prove(secret, "hello", bound, hello, nil)[:nonceLen-randomLen]
+func proveHello(secret string, binding, hello []byte) []byte {
+	return prove(secret, "hello", binding, hello, nil)[:nonceLen-randomLen]
 }
 
 // prove computes the proof of one side. With an empty secret it proves only that both
 // sides have none.
-func prove(secret, side string, bound, hello, response []byte) []byte {
+func prove(secret, side string, binding, hello, response []byte) []byte {
 	m := hmac.New(sha256.New, []byte(secret))
 	m.Write([]byte(side))
-	m.Write(bound)
+	m.Write(binding)
 	m.Write(hello)
 	m.Write(response)
 	return m.Sum(nil)
@@ -251,11 +252,11 @@ func channelBinding(c net.Conn) ([]byte, error) {
 		return nil, nil
 	}
 	s := secured.ConnectionState()
-	bound, err := s.ExportKeyingMaterial("EXPORTER-Channel-Binding", nil, 32)
+	binding, err := s.ExportKeyingMaterial("EXPORTER-Channel-Binding", nil, 32)
 	if err != nil {
 		return nil, fmt.Errorf("bind to TLS: %w", err)
 	}
-	return bound, nil
+	return binding, nil
 }
 
 // isTLS reports whether first is the beginning of a TLS handshake (RFC 8446, section

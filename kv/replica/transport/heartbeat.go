@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// isHeartbeat reports whether a is a heartbeat, by the same rule as the library.
-func isHeartbeat(a *raft.AppendEntriesRequest) bool {
-	return a.Term != 0 && a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0
+// isHeartbeat reports whether req is a heartbeat, by the same rule as hashicorp/raft.
+func isHeartbeat(req *raft.AppendEntriesRequest) bool {
+	return req.Term != 0 && req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 }
 
 // sendHeartbeat sends a heartbeat and waits for the response. If this node resigns in the meantime,
@@ -30,26 +30,26 @@ func (t *RaftTransport) sendHeartbeat(id raft.ServerID, target raft.ServerAddres
 	req := *args
 	if !t.cfg.Spawn(func() {
 		sent := t.cfg.Clock()
-		var a result
-		a.err = retryOnClosedConn(func() error {
-			return t.Network.AppendEntries(id, t.target(id, target), &req, &a.AppendEntriesResponse)
+		var res result
+		res.err = retryOnClosedConn(func() error {
+			return t.Network.AppendEntries(id, t.target(id, target), &req, &res.AppendEntriesResponse)
 		})
-		if a.err != nil {
+		if res.err != nil {
 			t.heartbeatFailures.Add(1)
 		} else {
 			t.heartbeatWaiters.notify(id)
 		}
-		if a.err == nil && a.Success && a.Term == req.Term {
+		if res.err == nil && res.Success && res.Term == req.Term {
 			t.cfg.OnHeartbeat(string(id), req.Term, sent)
 		}
-		results <- a
+		results <- res
 	}) {
 		return raft.ErrTransportShutdown
 	}
 	select {
-	case a := <-results:
-		*resp = a.AppendEntriesResponse
-		return a.err
+	case res := <-results:
+		*resp = res.AppendEntriesResponse
+		return res.err
 	case <-resigned:
 		*resp = raft.AppendEntriesResponse{Term: args.Term}
 		return nil

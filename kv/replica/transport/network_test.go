@@ -141,7 +141,7 @@ func TestReplicationNeedsClearance(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		leader, _ := startNetwork(t, "leader", testTimeout)
 		follower, target := startNetwork(t, "follower", testTimeout, func(c *Config) {
-			c.Clear = func(context.Context, string) bool { return false }
+			c.HasClearance = func(context.Context, string) bool { return false }
 		})
 		p := openPipeline(t, leader, target)
 		if _, err := p.AppendEntries(sampleRequest(), new(raft.AppendEntriesResponse)); err != nil {

@@ -40,11 +40,11 @@ const retryDial = 50 * time.Millisecond
 
 // Get returns the connection to the named node at addr, and dials if there is none. An empty name
 // accepts any node. Get returns ErrOtherNode if a different node is at addr.
-func (l *Pool) Get(ctx context.Context, name, addr string) (*Client, error) {
-	k := l.lookup(ctx, endpoint{name, addr})
+func (p *Pool) Get(ctx context.Context, name, addr string) (*Client, error) {
+	conn := p.lookup(ctx, endpoint{name, addr})
 	select {
-	case <-k.ready:
-		return k.client, k.err
+	case <-conn.ready:
+		return conn.client, conn.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -52,11 +52,11 @@ func (l *Pool) Get(ctx context.Context, name, addr string) (*Client, error) {
 
 // TryGet returns the same connection as Get if there is a live one. Otherwise it starts
 // to dial and returns nil. It never waits.
-func (l *Pool) TryGet(ctx context.Context, name, addr string) *Client {
-	k := l.lookup(ctx, endpoint{name, addr})
+func (p *Pool) TryGet(ctx context.Context, name, addr string) *Client {
+	conn := p.lookup(ctx, endpoint{name, addr})
 	select {
-	case <-k.ready:
-		return k.client
+	case <-conn.ready:
+		return conn.client
 	default:
 		return nil
 	}
@@ -66,96 +66,96 @@ func (l *Pool) TryGet(ctx context.Context, name, addr string) *Client {
 // after a connection has closed. Otherwise a request would be lost just because one of the nodes
 // has just started. It waits until the dial has taken limit, and does not wait again for a peer
 // whose last dial failed.
-func (l *Pool) TryGetFirst(ctx context.Context, name, addr string, limit time.Duration) *Client {
-	k := l.lookup(ctx, endpoint{name, addr})
-	if wait := limit - time.Since(k.dialStarted); k.expectSuccess && wait > 0 {
+func (p *Pool) TryGetFirst(ctx context.Context, name, addr string, limit time.Duration) *Client {
+	conn := p.lookup(ctx, endpoint{name, addr})
+	if wait := limit - time.Since(conn.dialStarted); conn.expectSuccess && wait > 0 {
 		timer := time.NewTimer(wait)
 		defer timer.Stop()
 		select {
-		case <-k.ready:
+		case <-conn.ready:
 		case <-timer.C:
 		case <-ctx.Done():
 			return nil
 		}
 	}
-	return l.TryGet(ctx, name, addr)
+	return p.TryGet(ctx, name, addr)
 }
 
 // lookup returns the entry of an endpoint, and starts to dial if there is none.
-func (l *Pool) lookup(ctx context.Context, to endpoint) *pooledConn {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	k := l.conns[to]
-	if k == nil || k.stale() {
-		k = &pooledConn{ready: make(chan struct{}), dialStarted: time.Now(), expectSuccess: k == nil || k.err == nil}
-		l.conns[to] = k
-		if !l.bus.spawn(func() {
+func (p *Pool) lookup(ctx context.Context, to endpoint) *pooledConn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	conn := p.conns[to]
+	if conn == nil || conn.stale() {
+		conn = &pooledConn{ready: make(chan struct{}), dialStarted: time.Now(), expectSuccess: conn == nil || conn.err == nil}
+		p.conns[to] = conn
+		if !p.bus.spawn(func() {
 			// The dial is not canceled with ctx, because other callers wait for it too.
-			k.client, k.err = l.bus.Connect(context.WithoutCancel(ctx), to.addr, l.purpose)
-			if k.err == nil && to.name != "" && k.client.Peer.Name != to.name {
-				k.client.Close()
-				k.err = fmt.Errorf("dial %s at %s: %w: %s", to.name, to.addr, ErrOtherNode, k.client.Peer.Name)
-				k.client = nil
+			conn.client, conn.err = p.bus.Connect(context.WithoutCancel(ctx), to.addr, p.purpose)
+			if conn.err == nil && to.name != "" && conn.client.Peer.Name != to.name {
+				conn.client.Close()
+				conn.err = fmt.Errorf("dial %s at %s: %w: %s", to.name, to.addr, ErrOtherNode, conn.client.Peer.Name)
+				conn.client = nil
 			}
-			close(k.ready)
+			close(conn.ready)
 		}) {
-			k.err = net.ErrClosed
-			close(k.ready)
+			conn.err = net.ErrClosed
+			close(conn.ready)
 		}
 	}
-	return k
+	return conn
 }
 
 // Drop closes the connection that Get would return. Call it when the peer does not respond on that
 // connection.
-func (l *Pool) Drop(name, addr string) {
+func (p *Pool) Drop(name, addr string) {
 	// This entry is already stale, and its error keeps TryGetFirst from waiting for the next dial.
 	failed := &pooledConn{ready: make(chan struct{}), err: ErrLost}
 	close(failed.ready)
-	l.mu.Lock()
-	k := l.conns[endpoint{name, addr}]
-	l.conns[endpoint{name, addr}] = failed
-	l.mu.Unlock()
-	k.close()
+	p.mu.Lock()
+	conn := p.conns[endpoint{name, addr}]
+	p.conns[endpoint{name, addr}] = failed
+	p.mu.Unlock()
+	conn.close()
 }
 
 // Close closes all connections.
-func (l *Pool) Close() {
-	l.mu.Lock()
-	conns := l.conns
-	l.conns = map[endpoint]*pooledConn{}
-	l.mu.Unlock()
-	for _, k := range conns {
-		k.close()
+func (p *Pool) Close() {
+	p.mu.Lock()
+	conns := p.conns
+	p.conns = map[endpoint]*pooledConn{}
+	p.mu.Unlock()
+	for _, conn := range conns {
+		conn.close()
 	}
 }
 
-// stale reports whether k has to be replaced by a new dial.
-func (k *pooledConn) stale() bool {
+// stale reports whether c has to be replaced by a new dial.
+func (c *pooledConn) stale() bool {
 	select {
-	case <-k.ready:
+	case <-c.ready:
 	default:
 		return false
 	}
-	if k.err != nil {
-		return time.Since(k.dialStarted) > retryDial
+	if c.err != nil {
+		return time.Since(c.dialStarted) > retryDial
 	}
 	select {
-	case <-k.client.Done():
+	case <-c.client.Done():
 		return true
 	default:
 		return false
 	}
 }
 
-func (k *pooledConn) close() {
-	if k == nil {
+func (c *pooledConn) close() {
+	if c == nil {
 		return
 	}
 	select {
-	case <-k.ready:
-		if k.client != nil {
-			k.client.Close()
+	case <-c.ready:
+		if c.client != nil {
+			c.client.Close()
 		}
 	default: // still dialing; Bus.Shutdown closes it
 	}

@@ -277,11 +277,11 @@ func (cl *Client) Call(ctx context.Context, kind byte, payload []byte) ([]byte, 
 		return nil, err
 	}
 	select {
-	case a := <-ch:
-		if a.err == nil && a.status != StatusOK {
-			a.err = RemoteError(a.payload)
+	case res := <-ch:
+		if res.err == nil && res.status != StatusOK {
+			res.err = RemoteError(res.payload)
 		}
-		return a.payload, a.err
+		return res.payload, res.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

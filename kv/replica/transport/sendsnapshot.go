@@ -7,8 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// firstSnapshotHold is how long the leader waits before it sends a snapshot again to a follower that could not
-// store the last one, and still reports a nearly full disk. The time doubles with each failure in a row.
+// firstSnapshotHold is how long the leader waits before it sends a snapshot again to a follower
+// that could not store the last one and still reports a nearly full disk. The time doubles with
+// each consecutive failure.
 const firstSnapshotHold = 10 * time.Second
 
 // InstallSnapshot sends a snapshot. After an error it returns only once a retry may succeed,

@@ -28,7 +28,7 @@ func Check(path string, std Streams) error {
 	if r.Kind != "" {
 		fmt.Fprintf(std.Out, "%s: term %d, cluster %s\n", path, r.Term, cmp.Or(r.Cluster, "-"))
 		fmt.Fprintf(std.Out, "  log        %s, entries %d to %d\n", r.Kind, r.First, r.Last)
-		if r.Rest {
+		if r.TornWrite {
 			fmt.Fprintln(std.Out, "             followed by an incomplete entry, cut short by a crash; the next start removes it")
 		}
 		for _, s := range r.Snapshots {

@@ -17,14 +17,14 @@ func (p *Progress) Advance(file io.ReaderAt, size int64) error {
 	p.end = max(p.end, fileHeaderSize)
 	r := bufio.NewReaderSize(io.NewSectionReader(file, p.end, max(0, size-p.end)), 16<<10)
 	for {
-		head, err := r.Peek(frameHeaderSize)
+		header, err := r.Peek(frameHeaderSize)
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return readError(p.end, err)
 		}
-		f, ok := parseFrame(head)
+		f, ok := parseFrame(header)
 		if !ok {
 			return nil
 		}
@@ -38,7 +38,8 @@ func (p *Progress) Advance(file io.ReaderAt, size int64) error {
 	}
 }
 
-// Bytes returns the size of the segment if it were sealed now, with the index of its entries.
+// Bytes returns the size that the segment would have if it were sealed now, including its table of
+// offsets.
 func (p *Progress) Bytes() int64 {
 	const indexBytesPerEntry = 4
 	return p.end + p.entries*indexBytesPerEntry + 3*frameHeaderSize

@@ -90,7 +90,7 @@ type batch struct {
 	from, commit int64 // offsets of its first frame and of its commit frame
 	crc          uint32
 	offsets      []uint32
-	index        int64 // offset of the table of offsets; 0 if the batch has none
+	offsetTable  int64 // offset of the table of offsets; 0 if the batch has none
 }
 
 // nextBatch reads the frames of the next batch. ok is false if they do not end with a commit frame.
@@ -107,11 +107,11 @@ func (r *reader) nextBatch() (b batch, ok bool) {
 			// After a truncation, raft-wal may end a segment with a batch that has only an index
 			// frame.
 			b.commit, b.crc = at, f.crc
-			return b, len(b.offsets) > 0 || b.index != 0
+			return b, len(b.offsets) > 0 || b.offsetTable != 0
 		case frameEntry:
 			b.offsets = append(b.offsets, uint32(at))
 		case frameIndex:
-			b.index = at + frameHeaderSize
+			b.offsetTable = at + frameHeaderSize
 		}
 		at += f.length()
 	}
@@ -126,8 +126,8 @@ func (r *reader) valid(b batch) bool {
 func (r *reader) accept(b batch) {
 	r.at = b.commit + frameHeaderSize
 	r.offsets = append(r.offsets, b.offsets...)
-	if b.index != 0 {
-		r.offsetTable = b.index
+	if b.offsetTable != 0 {
+		r.offsetTable = b.offsetTable
 	}
 }
 
